@@ -19,6 +19,14 @@ LINT        := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 build:
 	CGO_ENABLED=0 $(GOBUILD) -o bin/kvnet ./cmd/kvnet
 
+# ARCH is the architecture of the machines that the image is for, as GOARCH has it.
+ARCH        ?= $(shell $(GO) env GOARCH)
+
+.PHONY: image
+image:
+	CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/kvnet ./cmd/kvnet
+	$(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -arch $(ARCH) -version '$(VERSION)' -out bin/kvnet-image-$(ARCH).tar
+
 .PHONY: test
 test: deps vet test-unit test-integration
 
@@ -39,7 +47,9 @@ test-unit:
 test-integration: build
 	@[ "$$(id -u)" = 0 ] || echo 'The packet, golden and wire tests make network namespaces and switches, which needs root: run make test as root.' >&2
 	$(GO) test -race -p 1 -count 1 -timeout 25m $(TESTFLAGS) $(INTEGRATION)
-	$(GO) test -race -count 1 -timeout 25m $(TESTFLAGS) ./integration/packets -run '^TestSNAT(1|5|6|11)$$' -inside VXLAN
+	$(GO) test -race -count 1 -timeout 25m $(TESTFLAGS) ./integration/packets -run '^TestSNAT(2|7|11)$$' -inside VLAN
+	$(GO) test -race -count 1 -timeout 25m $(TESTFLAGS) ./integration/packets -inside VXLAN \
+		-run '^TestSNAT(1|5|6|11)$$|^TestLB$$/^FLAT$$/^(LB-11|client|long)|^TestLB18$$/^FLAT$$'
 
 .PHONY: test-golden
 test-golden: deps build
@@ -107,6 +117,14 @@ demo-cluster:
 	@$(MAKE) --no-print-directory build
 	@$(GO) run -buildvcs=false ./integration/cmd/democluster -binary bin/kvnet
 
+.PHONY: demo-kubevirt
+demo-kubevirt:
+	@[ "$$(id -u)" = 0 ] || { echo 'The demo makes network namespaces and switches, which needs root: run make demo-kubevirt as root.' >&2; exit 1; }
+	@.ci/deps ovs-vswitchd ip openssl busybox
+	@$(MAKE) --no-print-directory build
+	@integration/kubernetes/build
+	@$(GO) run -buildvcs=false ./integration/cmd/demokubevirt -binary bin/kvnet
+
 # FAULTS are the cases to run, by an expression on their names; KILLS is how often
 # the leader is killed for the figures.
 FAULTS      ?= all
@@ -144,6 +162,36 @@ test-faults-kernel: deps build
 	$(GO) test -c -o bin/faults.test ./integration/faults
 	cd integration/faults && OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet \
 		../kernel/run $(CURDIR)/bin/faults.test -test.v -test.timeout 3h -faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS),gateway: )'
+
+# CONNECTIONS is how many are held on each way, BEFORE the last version whose rules did not
+# keep them.
+CONNECTIONS ?= 200
+BEFORE      ?= 6fbbc27a8217270ca5ece71f14c512a600a0e1e8
+
+.PHONY: test-connections
+test-connections: deps build
+	@[ "$$(id -u)" = 0 ] || { echo 'The connections pass network namespaces and switches, which needs root: run make test-connections as root.' >&2; exit 1; }
+	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && \
+		KVNET_BINARY=$(CURDIR)/bin/kvnet KVNET_EARLIER_BINARY=$$earlier \
+		$(GO) test -count 1 -timeout 2h -v ./integration/connections -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS)
+
+# The same connections with the rules of before, for comparison.
+.PHONY: test-connections-before
+test-connections-before: deps
+	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && KVNET_BINARY=$$earlier \
+		$(GO) test -count 1 -timeout 2h -v ./integration/connections -run '^TestConnections$$' -connections $(CONNECTIONS) -crowd 1000 -print-only . $(TESTFLAGS)
+
+.PHONY: test-connections-kernel
+test-connections-kernel: CONNECTIONS = 8
+test-connections-kernel: deps build
+	@.ci/deps qemu-system-x86_64
+	$(GO) test -c -o bin/packets.test ./integration/packets
+	cd integration/packets && OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet \
+		../kernel/run $(CURDIR)/bin/packets.test -test.v -test.timeout 3h -test.run '^TestLB$$/^FLAT$$/^(client|long)'
+	$(GO) test -c -o bin/connections.test ./integration/connections
+	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && cd integration/connections && \
+		OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet KVNET_EARLIER_BINARY=$$earlier \
+		../kernel/run $(CURDIR)/bin/connections.test -test.v -test.timeout 10h -connections $(CONNECTIONS) $(TESTFLAGS)
 
 # DURATION is how long clients and faults go on.
 DURATION    ?= 10m

@@ -35,6 +35,14 @@ func (s Site) DeliveryTo(db state.View, network string) (d Delivery, missing Wai
 // came from.
 func (d Delivery) Learns() bool { return d.port.IsZero() }
 
+// Lacks says what is missing for To.
+func (d Delivery) Lacks(db state.View, p *model.Port) Waiting {
+	if missing := LacksOfPort(p); missing != "" || d.tunnel == (Tunnel{}) {
+		return missing
+	}
+	return d.gateway.LacksWayTo(db, d.tunnel, p)
+}
+
 // To are Snat-P, by which a packet from the router gets the VM's MAC and the tag of its
 // network, and for a tunnel network Snat-T, which takes it through the tunnel to the VM's
 // worker. Handlers that lead packets to VMs beside SNAT want the same two rules, so a VM has

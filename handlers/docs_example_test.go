@@ -89,7 +89,7 @@ func pageState(t *testing.T) *handlertest.Lab {
 			lb.Members = append(lb.Members, netip.MustParseAddr(m))
 		}
 		l.Put(lb)
-		l.Put(&model.LoadBalancerStatus{Name: b.name, Life: lb.Created, GroupID: flow.GroupIDMin + uint32(i)})
+		l.Put(&model.LoadBalancerStatus{Name: b.name, Life: lb.Created, GroupID: flow.GroupIDMin + uint32(i), Members: lb.Members})
 	}
 	l.Put(
 		&model.FloatingIP{ID: "f1", RouterName: "r1", NetworkName: "ext", FloatingIP: netip.MustParseAddr("172.16.0.150"), FixedIP: netip.MustParseAddr("192.168.10.200")},

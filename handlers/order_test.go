@@ -115,6 +115,8 @@ func drawStatus(t *rapid.T, router string) *model.RouterStatus {
 	return &model.RouterStatus{
 		Name: router, Gateway: usually(t, "gateway", pick(t, "gateway", hostnames[:2]), "w1", "", "gone"), PeerIP: usually(t, "peer ip", peer, addresses...),
 		PeerMAC: usually(t, "peer mac", mac(t, "peer mac"), model.MAC{}), Zone: usually[uint16](t, "zone", 1, 0, 2), PeerWrite: usually[uint64](t, "peer write", 0, 1),
+		Moves:      usually[uint64](t, "moves", 0, 1),
+		OtherPorts: usually(t, "other ports", nil, []model.OtherPort{{VM: netip.AddrPortFrom(addresses[1], 5000), Far: netip.AddrPortFrom(peer, 443), Port: usually[uint16](t, "other port", 5001, 5002)}}),
 	}
 }
 
@@ -177,11 +179,18 @@ func drawBalancer(t *rapid.T, name string) *model.LoadBalancer {
 		}
 		lb.Rules = append(lb.Rules, r)
 	}
+	if how := usually(t, "health check", model.CheckTCP, "", model.CheckPing); how != "" {
+		lb.HealthCheck = &model.HealthCheck{Type: how, Port: usually[*int32](t, "port", nil, new(int32(8)))}
+	}
 	return lb
 }
 
 func drawBalancerStatus(t *rapid.T, name string) *model.LoadBalancerStatus {
-	return &model.LoadBalancerStatus{Name: name, GroupID: usually[uint32](t, "group", flow.GroupIDMin+1, 0, flow.GroupIDMin+2)}
+	st := &model.LoadBalancerStatus{Name: name, GroupID: usually[uint32](t, "group", flow.GroupIDMin+1, 0, flow.GroupIDMin+2)}
+	for _, a := range addresses[1:] {
+		st.Health = append(st.Health, model.MemberHealth{IP: a, State: usually(t, "health", model.MemberUp, model.MemberDown)})
+	}
+	return st
 }
 
 // populate writes one object for each of the most important keys.

@@ -18,6 +18,20 @@ type Place struct {
 // only, so that all their rules agree.
 func PlaceOf(db state.View, p *model.Port) Place { return placeAt(db, deviceOf(db, p), p.NetworkID) }
 
+// PlacesOf returns the place of a port and then those that its VM may be moving to. What is for the
+// VM goes to all of them, so that none is lost when it moves.
+func PlacesOf(db state.View, p *model.Port) []Place {
+	out := []Place{PlaceOf(db, p)}
+	if st := db.PortStatus(p); st != nil {
+		for _, x := range st.Targets {
+			if to := placeAt(db, x.DeviceID, p.NetworkID); to != (Place{}) && !slices.Contains(out, to) {
+				out = append(out, to)
+			}
+		}
+	}
+	return out
+}
+
 // BridgeOf returns the bridge that VMs of a network are plugged into on the worker with that
 // br-int, or 0.
 func BridgeOf(db state.View, device model.DeviceID, network string) model.DPID {
@@ -67,20 +81,19 @@ var hosts = state.NewFact(func(db state.View, device model.DeviceID) host {
 	return host{n.Hostname, n.IntegrationDPID(), DataAddress(db, n.Hostname), n.Type == model.NodeWorker, hasTenantBridges(n)}
 })
 
-// DataAddressOf returns the address at which the worker of a port of a tunnel network takes
-// packets from tunnels. If it is not known, missing says why.
-func DataAddressOf(db state.View, p *model.Port) (data netip.Addr, missing Waiting) {
+// LacksDataAddress says why it is not known at which address the worker of a port of a tunnel
+// network takes packets from tunnels.
+func LacksDataAddress(db state.View, p *model.Port) Waiting {
 	device := deviceOf(db, p)
 	switch h := hosts.Of(db, device); {
 	case device == "":
-		return data, Waitf("place of port %s", p.MAC)
+		return Waitf("place of port %s", p.MAC)
 	case !h.tenants:
-		return data, Waitf("worker with integration bridge %s", device)
+		return Waitf("worker with integration bridge %s", device)
 	case !h.data.Is4():
-		return data, Waitf("IPv4 data address of node %s", h.name)
-	default:
-		return h.data, ""
+		return Waitf("IPv4 data address of node %s", h.name)
 	}
+	return ""
 }
 
 // DataAddress returns the address at which a node takes packets from tunnels.

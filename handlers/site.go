@@ -108,15 +108,15 @@ func unless(ok bool, format string, args ...any) Waiting {
 	return Waitf(format, args...)
 }
 
-// NeedGateway: the gateway is elected, and its br-int is a switch.
+// NeedGateway is met if the gateway is elected, and its br-int is a switch.
 func NeedGateway(s Site) Waiting { return s.noGateway }
 
-// NeedPatch: the gateway has a port to the outside.
+// NeedPatch is met if the gateway has a port to the outside.
 func NeedPatch(s Site) Waiting {
 	return unless(s.Hostname == "" || s.Patch != "", "gatewayBridgeName of node %s", s.Hostname)
 }
 
-// NeedMAC: the router has a MAC, and not that of a group, which clients of ONOS give
+// NeedMAC is met if the router has a MAC, and not that of a group, which clients of ONOS give
 // too. A rule for one would take everybody's broadcasts.
 func NeedMAC(s Site) Waiting {
 	if s.MAC.IsZero() {
@@ -125,20 +125,20 @@ func NeedMAC(s Site) Waiting {
 	return unless(!s.MAC.IsMulticast(), "unicast MAC of router %s", s.Router)
 }
 
-// NeedSNATIP: the router has an IPv4 address outside.
+// NeedSNATIP is met if the router has an IPv4 address outside.
 func NeedSNATIP(s Site) Waiting {
 	return unless(s.SNATIP.IsValid(), "external IPv4 address of router %s", s.Router)
 }
 
-// NeedExternal: an external network is named.
+// NeedExternal is met if an external network is named.
 func NeedExternal(s Site) Waiting {
 	return unless(s.External != "", "external network of router %s", s.Router)
 }
 
-// NeedExternalTag: the tag of the external network is known, if one is named.
+// NeedExternalTag is met if the tag of the external network is known, if one is named.
 func NeedExternalTag(s Site) Waiting { return s.noTag }
 
-// NeedPeer: the MAC of the upstream router is known.
+// NeedPeer is met if the MAC of the upstream router is known.
 func NeedPeer(s Site) Waiting {
 	if !s.PeerIP.IsValid() {
 		return Waitf("IPv4 address of the peer router of router %s", s.Router)
@@ -149,5 +149,5 @@ func NeedPeer(s Site) Waiting {
 	return unless(!s.PeerMAC.IsMulticast(), "unicast MAC of peer router %s", s.PeerIP)
 }
 
-// NeedZone: the router has a conntrack zone.
+// NeedZone is met if the router has a conntrack zone.
 func NeedZone(s Site) Waiting { return unless(s.Zone != 0, "conntrack zone of router %s", s.Router) }

@@ -55,6 +55,22 @@ func (t Tunnel) To(data netip.Addr) []flow.Action {
 	return []flow.Action{t.setID, flow.SetIP{Field: flow.FieldTunDst, IP: data}, t.output}
 }
 
+// ToPlaces are the actions of br-tun that send a packet to all places that aren't on the worker
+// from, as far as their data addresses are known. There are none if that is nowhere.
+func (t Tunnel) ToPlaces(db state.View, from string, places []Place) (out []flow.Action) {
+	for _, x := range places {
+		data := DataAddress(db, x.Worker)
+		switch {
+		case x.Worker == from || !data.Is4():
+		case out == nil:
+			out = t.To(data)
+		default:
+			out = append(out, flow.SetIP{Field: flow.FieldTunDst, IP: data}, t.output)
+		}
+	}
+	return out
+}
+
 // LacksWayTo says what is missing for ToWorker.
 func (g Gateway) LacksWayTo(db state.View, t Tunnel, p *model.Port) Waiting {
 	if g.Tunnel == 0 {
@@ -63,8 +79,7 @@ func (g Gateway) LacksWayTo(db state.View, t Tunnel, p *model.Port) Waiting {
 	if t.Missing != "" {
 		return t.Missing
 	}
-	_, missing := DataAddressOf(db, p)
-	return missing
+	return LacksDataAddress(db, p)
 }
 
 // ToWorker is the rule on the gateway's br-tun that sends packets for a VM of a
@@ -75,10 +90,9 @@ func (g Gateway) ToWorker(db state.View, t Tunnel, p *model.Port, priority uint1
 	if missing := g.LacksWayTo(db, t, p); missing != "" {
 		return flow.Rule{}, missing
 	}
-	data, _ := DataAddressOf(db, p)
 	return flow.Rule{
 		Switch: g.Tunnel, Table: flow.TableTunnelDefault, Priority: priority,
 		Match:   flow.Match{EthType: flow.EthTypeIPv4, EthDst: p.MAC, IPDst: flow.Host(p.IP)},
-		Actions: t.To(data),
+		Actions: t.ToPlaces(db, "", PlacesOf(db, p)),
 	}, ""
 }

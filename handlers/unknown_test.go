@@ -62,7 +62,7 @@ func sending(t *testing.T, db state.Snapshot) map[string]bool {
 			}
 		}
 		set.Groups = nil
-		set.Rules = slices.DeleteFunc(set.Rules, func(r flow.Rule) bool { return len(r.Actions) == 0 && r.Goto == 0 })
+		set.Rules = slices.DeleteFunc(set.Rules, sendsNothing)
 		for line := range strings.Lines(handlertest.Text(set, nil)) {
 			out[strings.TrimSpace(asSNAT.Replace(line))] = true
 		}
@@ -71,6 +71,13 @@ func sending(t *testing.T, db state.Snapshot) map[string]bool {
 		t.Fatal("nothing sends packets")
 	}
 	return out
+}
+
+// sendsNothing reports whether a rule drops packets, has kvnet refuse them, or only chooses which rule
+// for a member of a balancer sends them.
+func sendsNothing(r flow.Rule) bool {
+	return len(r.Actions) == 0 && r.Goto == 0 || r.Table == flow.TableGwSlots ||
+		r.Goto == flow.TableGwMetered && slices.Contains(r.Actions, flow.Action(flow.Load{Field: flow.FieldReg1, Value: 1}))
 }
 
 var asSNAT = strings.NewReplacer(
@@ -99,7 +106,7 @@ func marks(db state.Snapshot, o model.Object) (texts []string) {
 			texts = append(texts, fmt.Sprintf("dl_vlan=%d,", id), fmt.Sprintf("set_field:%d->vlan_vid", 0x1000|id))
 		}
 		for r := range db.RoutersByExternal(o.ID) {
-			texts = append(texts, "nat(src="+r.SNATIP().String()+":", "arp_tpa="+r.SNATIP().String()+",arp_op=1,", "announces "+r.SNATIP().String()+" ")
+			texts = append(texts, "nat(src="+r.SNATIP().String()+")", "arp_tpa="+r.SNATIP().String()+",arp_op=1,", "announces "+r.SNATIP().String()+" ")
 		}
 	case *model.Port:
 		toVM(o)
@@ -186,12 +193,12 @@ func TestWhatLacksAPartGetsNoPackets(t *testing.T) {
 		"the data address of a worker":       {node("w1", func(n *model.Node) { n.DataIP = netip.Addr{} }), []string{toA}},
 		"the integration bridge of a worker": {node("w1", func(n *model.Node) { n.IntegrationBridge = "" }), []string{toA}},
 		"the tunnel bridge of a gateway":     {node("gw1", func(n *model.Node) { n.TunnelBridge = "" }), []string{toA}},
-		"the way out of a gateway":           {node("gw1", func(n *model.Node) { n.GatewayBridgeName = nil }), []string{"nat(src=172.16.0.100:"}},
+		"the way out of a gateway":           {node("gw1", func(n *model.Node) { n.GatewayBridgeName = nil }), []string{"nat(src=172.16.0.100)"}},
 		"the segment of a tunnel network":    {network("net1", noSegment), []string{toA}},
 		"the segment of a VLAN network":      {network("vlan1", noSegment), marks(whole, whole.Network("vlan1"))},
 		"the segment of a VLAN outside":      {network("ext-vlan", noSegment), marks(whole, whole.Network("ext-vlan"))},
 		"a network behind a router":          {router(func(r *model.Router) { r.Internal = []string{"flat1", "net1"} }), marks(whole, whole.Network("vlan1"))},
-		"all networks behind a router":       {router(func(r *model.Router) { r.Internal = nil }), []string{"nat(src=172.16.0.100:"}},
+		"all networks behind a router":       {router(func(r *model.Router) { r.Internal = nil }), []string{"nat(src=172.16.0.100)"}},
 		"the MAC of a router":                {router(func(r *model.Router) { r.MAC = model.MAC{} }), marks(whole, whole.Router("r1"))},
 	} {
 		l := wholeState(t)

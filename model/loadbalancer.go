@@ -16,6 +16,10 @@ type LoadBalancer struct {
 	NetworkID   string             `json:"networkId"`
 	Members     []netip.Addr       `json:"members,omitempty"` // sorted, without duplicates
 	Rules       []LoadBalancerRule `json:"rules,omitempty"`
+	// SessionAffinity is for how many seconds after its last packet a client keeps its member; 0:
+	// each connection gets one of its own.
+	SessionAffinity int32        `json:"sessionAffinity,omitempty"`
+	HealthCheck     *HealthCheck `json:"healthCheck,omitempty"` // nil: members are not checked
 }
 
 // The protocols that can be balanced, in upper case.
@@ -25,7 +29,7 @@ const (
 	ProtocolICMP = "ICMP"
 )
 
-// MaxMembers is how many members a balancer may have: as many as one OpenFlow
+// MaxMembers is how many members a balancer may have: about as many as one OpenFlow
 // message holds buckets, which is at most 64 KiB long and names all of a group.
 const MaxMembers = 1023
 
@@ -34,6 +38,8 @@ type LoadBalancerRule struct {
 	Protocol     string `json:"protocol"`               // as the client wrote it
 	PortRangeMin *int32 `json:"portRangeMin,omitempty"` // only of TCP and UDP
 	PortRangeMax *int32 `json:"portRangeMax,omitempty"`
+	// TargetPort is the port of the members; nil: the same. A range of ports has none.
+	TargetPort *int32 `json:"targetPort,omitempty"`
 }
 
 // Kind implements Object.
@@ -48,9 +54,18 @@ type LoadBalancerStatus struct {
 	Name string `json:"name"`
 	// Life is Created of the balancer that this is about.
 	Life int64 `json:"life"`
-	// GroupID is the OpenFlow group of the balancer, 0x6b000000 to 0x6bffffff.
+	// GroupID is the OpenFlow group of the balancer, 0x6b000000 to 0x6b7fffff.
 	GroupID uint32 `json:"groupId"`
+	// Members are those that the balancer has and those that it had: connections stay with a
+	// member that is removed. They are sorted.
+	Members []netip.Addr `json:"members,omitempty"`
+	// Health is what checks have said of the balancer's present members, by address.
+	Health []MemberHealth `json:"health,omitempty"`
 }
+
+// AskingGroup is the group that hands a packet to each member of the balancer with that group.
+// The groups of balancers take the lower half of the ids.
+func AskingGroup(id uint32) uint32 { return id + 0x800000 }
 
 // Kind implements Object.
 func (*LoadBalancerStatus) Kind() Kind { return KindLoadBalancerStatus }
@@ -66,13 +81,29 @@ func (l *LoadBalancer) Validate(f *Faults) {
 	if n := len(l.Members); n > MaxMembers {
 		f.Add("members: %d different addresses, a load balancer can have at most %d", n, MaxMembers)
 	}
+	before := len(*f)
+	targets := map[string]int32{}
 	for i := range l.Rules {
-		l.Rules[i].validate(f, fmt.Sprintf("rules[%d]", i))
+		l.Rules[i].validate(f, fmt.Sprintf("rules[%d]", i), targets)
+	}
+	if l.SessionAffinity < 0 || l.SessionAffinity > maxAffinity {
+		f.Add("sessionAffinity %d is not a number of seconds from 0 to %d", l.SessionAffinity, maxAffinity)
+	}
+	if len(*f) == before {
+		l.validateCheck(f)
 	}
 }
 
-func (r *LoadBalancerRule) validate(f *Faults, path string) {
+// maxAffinity is the longest time-out of a learned rule in OpenFlow, in seconds.
+const maxAffinity = 65535
+
+// validate adds what is wrong with a rule. targets are the ports of members that the rules before
+// it lead to, by protocol and port.
+func (r *LoadBalancerRule) validate(f *Faults, path string, targets map[string]int32) {
 	if !HasPorts(r.Protocol) {
+		if r.TargetPort != nil {
+			f.Add("%s.targetPort: only TCP and UDP have ports, and not the protocol %q", path, Shown(r.Protocol))
+		}
 		return
 	}
 	ok := true
@@ -87,6 +118,23 @@ func (r *LoadBalancerRule) validate(f *Faults, path string) {
 	}
 	if ok {
 		inOrder(f, path, r.PortRangeMin, r.PortRangeMax)
+	}
+	if ok = inRange(f, path+".targetPort", r.TargetPort, 1) && ok; !ok || r.PortRangeMin == nil || r.PortRangeMax == nil {
+		return
+	}
+	port, target := *r.PortRangeMin, *r.PortRangeMin
+	if r.TargetPort != nil {
+		target = *r.TargetPort
+	}
+	switch {
+	case port == *r.PortRangeMax:
+		service := fmt.Sprintf("%s port %d", strings.ToUpper(r.Protocol), port)
+		if other, ok := targets[service]; ok && other != target {
+			f.Add("%s.targetPort is %d, but another rule leads %s to port %d", path, target, service, other)
+		}
+		targets[service] = target
+	case r.TargetPort != nil:
+		f.Add("%s.targetPort is only possible for one port, not for those from %d to %d", path, port, *r.PortRangeMax)
 	}
 }
 

@@ -49,6 +49,8 @@ type Node struct {
 	GatewayBridgeName *string `json:"gatewayBridgeName,omitempty"`
 	// InitRequest counts the requests to start the bootstrap again.
 	InitRequest uint64 `json:"initRequest,omitempty"`
+	// Drained has routers leave the gateway, and none come to it.
+	Drained bool `json:"drained,omitempty" rules:"-"`
 }
 
 // PhysicalIntf attaches a node to a physical network.

@@ -81,6 +81,20 @@ type RouterStatus struct {
 	PeerWrite uint64     `json:"peerWrite,omitempty"`
 	// Zone is the conntrack zone of the router on its gateway; 0: none yet.
 	Zone uint16 `json:"zone,omitempty"`
+	// Moves counts how often the router has changed its gateway.
+	Moves uint64 `json:"moves,omitempty"`
+	// OtherPorts are the latest connections by SNAT that have another port than the VM's, the
+	// oldest first.
+	OtherPorts []OtherPort `json:"otherPorts,omitempty"`
+}
+
+// OtherPort is a TCP connection by SNAT whose source port was taken, so that it got another
+// one. Only the gateway that has chosen that port knows it by itself.
+type OtherPort struct {
+	VM    netip.AddrPort `json:"vm"`
+	Far   netip.AddrPort `json:"far"`
+	Port  uint16         `json:"port"`            // that the far side sees
+	Moves uint64         `json:"moves,omitempty"` // RouterStatus.Moves when the connection began
 }
 
 // Kind implements Object.

@@ -17,6 +17,26 @@ const (
 // ranges stay, so their numbers must not be given to others.
 func ZoneNumber(zone uint16) uint16 { return zone % ZoneBalancers }
 
+// ZonesOfBalancers are the zones that go with the zone of a router's SNAT: that in which its
+// balancers track connections, and that of connections that return to the network that they come
+// from. The three of a router differ, also where its own is above ZoneSNATMax.
+func ZonesOfBalancers(snat uint16) (balancers, hairpin uint16) {
+	n := ZoneNumber(snat)
+	var free []uint16
+	for _, z := range []uint16{n + ZoneBalancers, n + ZoneHairpin, n} {
+		if z != snat {
+			free = append(free, z)
+		}
+	}
+	return free[0], free[1]
+}
+
+// RouterZones are all zones of a router, by that of its SNAT.
+func RouterZones(snat uint16) []uint16 {
+	balancers, hairpin := ZonesOfBalancers(snat)
+	return []uint16{snat, balancers, hairpin}
+}
+
 // NetworkStatus is what is decided about a network.
 type NetworkStatus struct {
 	Meta

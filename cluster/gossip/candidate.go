@@ -3,6 +3,7 @@ package gossip
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 )
 
@@ -37,6 +38,10 @@ func ComparePrecedence(a, b Member) int {
 	return cmp.Or(cmp.Compare(b.Meta.RulesVersion, a.Meta.RulesVersion), cmp.Compare(a.Name, b.Name))
 }
 
+// settle is how long a server that joins waits for the recorded leader to show up among the
+// members. It hears of them one after the other.
+const settle = 300 * time.Millisecond
+
 // Stand waits until this server is the candidate. leader is the recorded leader
 // and a channel that is closed when another one is recorded; size is the number
 // of servers in the cluster.
@@ -44,10 +49,12 @@ func (g *Gossip) Stand(ctx context.Context, leader func() (name string, changed 
 	// The size may change without notice; it seldom does.
 	look := time.NewTicker(time.Second)
 	defer look.Stop()
-	for {
+	settled := time.NewTimer(settle)
+	defer settled.Stop()
+	for early := true; ; {
 		members, changed := g.view.members()
 		name, other := leader()
-		if Candidate(members, g.ClusterID(), size(), name) == g.c.Name {
+		if Candidate(members, g.ClusterID(), size(), name) == g.c.Name && !(early && mayCome(members, name)) {
 			return ctx.Err()
 		}
 		select {
@@ -57,7 +64,14 @@ func (g *Gossip) Stand(ctx context.Context, leader func() (name string, changed 
 			return ErrClosed
 		case <-changed:
 		case <-other:
+		case <-settled.C:
+			early = false
 		case <-look.C:
 		}
 	}
+}
+
+// mayCome reports whether a recorded leader is one that members don't show, neither alive nor gone.
+func mayCome(members []Member, leader string) bool {
+	return leader != "" && !slices.ContainsFunc(members, func(m Member) bool { return m.Name == leader })
 }

@@ -133,3 +133,30 @@ func TestRecordedLeaderChanges(t *testing.T) {
 		}
 	})
 }
+
+// A server that joins hears of the others one after the other. It must not take the lead because it has
+// not heard of the leader yet.
+func TestServerThatJoinsWaitsForTheRecordedLeader(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		n1 := w.start(1, cluster("x"))
+		n2 := w.start(2, cluster("x"), join(1))
+		n1.sees("n1 n2")
+		done := make(chan error, 1)
+		go func() {
+			done <- n1.Stand(t.Context(), func() (string, <-chan struct{}) { return "n3", nil }, func() int { return 3 })
+		}()
+		time.Sleep(settle / 2) // virtual
+		n3 := w.start(3, cluster("x"), join(1))
+		n1.sees("n1 n2 n3")
+		select {
+		case err := <-done:
+			t.Fatalf("n1 stands beside the recorded leader: %v", err)
+		case <-time.After(time.Minute):
+		}
+		n3.kill()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		n2.close()
+	})
+}

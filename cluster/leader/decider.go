@@ -45,6 +45,9 @@ type DeciderConfig struct {
 	// gateway and router, and a channel that is closed when that changes. Nil: they
 	// are not asked.
 	Answers func() (map[string]map[string]decide.Answer, <-chan struct{})
+	// OtherPorts adds to the stored connections of a router whose port SNAT has changed what has
+	// been heard of them since. A router that moves needs it. Nil: there is nothing to add.
+	OtherPorts func(router string, stored []model.OtherPort) []model.OtherPort
 	// Grace is how long a new leader waits for a bridge to connect before it treats the
 	// bridge as lost, unless its node is known to serve. Default: 10 s.
 	Grace time.Duration
@@ -80,6 +83,8 @@ type Decider struct {
 	lost                                       map[string]loss     // nodes that became INCOMPLETE
 	began                                      time.Time
 	answers                                    map[string]map[string]decide.Answer
+	drained                                    map[string]struct{} // gateways
+	left                                       time.Time           // when a router left one of them last
 }
 
 // NewDecider makes a Decider.
@@ -107,11 +112,11 @@ func NewDecider(c DeciderConfig) *Decider {
 	}
 	return &Decider{c: c, lost: map[string]loss{},
 		zones:  newNumbers(decide.NewAllocator(uint32(c.ZoneBase)+1, uint32(model.ZoneSNATMax))),
-		groups: newNumbers(decide.NewAllocator(flow.GroupIDMin, flow.GroupIDMax)),
+		groups: newNumbers(decide.NewAllocator(flow.GroupIDMin, model.AskingGroup(flow.GroupIDMin)-1)),
 		macs:   newNumbers(decide.NewExternalMACs()),
 		tracks: newNumbers(decide.NewAllocator(uint32(model.ZoneNetworks), math.MaxUint16)),
 		nodes:  map[string]struct{}{}, routers: map[string]struct{}{}, balancers: map[string]struct{}{}, ports: map[string]struct{}{},
-		networks: map[string]struct{}{}}
+		networks: map[string]struct{}{}, drained: map[string]struct{}{}}
 }
 
 // Run decides until ctx is done, and then returns nil. If the term is no longer in force
@@ -183,6 +188,7 @@ func (d *Decider) Run(ctx context.Context) error {
 func (d *Decider) begin(snap state.Snapshot) {
 	for n := range snap.Nodes() {
 		d.nodes[n.Hostname] = struct{}{}
+		d.noteDrained(snap, n.Hostname)
 	}
 	for st := range snap.NodeStatuses() {
 		d.macs.Use(decide.ExternalMACNumber(st.ExternalMAC))
@@ -222,6 +228,7 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 	switch c.Kind {
 	case model.KindNode:
 		d.nodes[c.Key] = struct{}{}
+		d.noteDrained(snap, c.Key)
 		d.gatewayChanged(snap, c.Key)
 	case model.KindNodeStatus:
 		st := snap.NodeStatus(c.Key)
@@ -323,8 +330,11 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			}
 		}
 	}
-	if len(d.routers) > 0 {
+	if len(d.routers) > 0 || len(d.drained) > 0 {
 		gateways := d.gateways(snap)
+		if gateways.Leaving, again = d.leaving(snap, gateways); gateways.Leaving != "" {
+			d.routers[gateways.Leaving] = struct{}{}
+		}
 		for name := range d.routers {
 			ds = d.add(ds, snap, model.KindRouterStatus, name, func() model.Object {
 				r := snap.Router(name)
@@ -335,6 +345,9 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 				st := decide.Router(snap, r, gateways, d.zones.of(name))
 				if st.Zone == 0 {
 					d.c.Logger.Error("no conntrack zone is free", "router", name)
+				}
+				if old := snap.RouterStatus(name); old != nil && old.Moves != st.Moves && d.c.OtherPorts != nil {
+					st.OtherPorts = d.c.OtherPorts(name, st.OtherPorts)
 				}
 				return st
 			})
@@ -384,7 +397,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 		d.policy = false
 	}
 	if len(ds) == 0 {
-		return false, nil
+		return again, nil
 	}
 	return d.write(ctx, ds)
 }
@@ -472,25 +485,56 @@ func (d *Decider) write(ctx context.Context, ds []store.Decision) (again bool, e
 // Learned stores the MAC of a router's upstream router that was seen in an ARP
 // reply. It does nothing if the router has another upstream router by now.
 func (d *Decider) Learned(ctx context.Context, router string, peerIP netip.Addr, mac model.MAC) error {
+	err := d.learn(ctx, router, func(r *model.Router, st *model.RouterStatus) bool {
+		if r.Peer == nil || r.Peer.IP != peerIP || st.PeerIP != peerIP || st.PeerWrite != r.Peer.Write || st.PeerMAC == mac {
+			return false
+		}
+		st.PeerMAC = mac
+		return true
+	})
+	if err != nil {
+		return fmt.Errorf("store the MAC %s of peer router %s of router %q: %w", mac, peerIP, router, err)
+	}
+	return nil
+}
+
+// OtherPortsChanged stores for which connections of a router SNAT has chosen another port.
+// change gets those that are stored, which it must not modify.
+func (d *Decider) OtherPortsChanged(ctx context.Context, router string, change func([]model.OtherPort) []model.OtherPort) error {
+	err := d.learn(ctx, router, func(_ *model.Router, st *model.RouterStatus) bool {
+		old := st.OtherPorts
+		st.OtherPorts = change(old)
+		return !slices.Equal(old, st.OtherPorts)
+	})
+	if err != nil {
+		return fmt.Errorf("store ports of connections of router %q: %w", router, err)
+	}
+	return nil
+}
+
+// learn stores what was seen of a router. change tells whether it has changed anything.
+func (d *Decider) learn(ctx context.Context, router string, change func(*model.Router, *model.RouterStatus) bool) error {
 	for {
 		snap := d.c.DB.Snapshot()
 		r, old := snap.Router(router), snap.RouterStatus(router)
-		if r == nil || old == nil || r.Peer == nil || r.Peer.IP != peerIP || old.PeerIP != peerIP || old.PeerWrite != r.Peer.Write || old.PeerMAC == mac {
+		if r == nil || old == nil {
 			return nil
 		}
 		next := *old
-		next.PeerMAC = mac
+		if !change(r, &next) {
+			return nil
+		}
 		rev, err := d.c.Store.Decide(ctx, d.c.Term, []store.Decision{{Old: old, New: &next}})
 		if err == nil {
 			return d.c.DB.WaitRevision(ctx, rev)
 		}
 		if !errors.Is(err, store.ErrConflict) {
-			return fmt.Errorf("store the MAC %s of peer router %s of router %q: %w", mac, peerIP, router, err)
+			return err
 		}
 		// Somebody decided about the router meanwhile: look again when the
 		// snapshot shows it.
 		if err := d.c.DB.Wait(ctx, func(s state.Snapshot) bool { return s.RouterStatus(router) != old }); err != nil {
-			return fmt.Errorf("store the MAC %s of peer router %s of router %q: %w", mac, peerIP, router, err)
+			return err
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -308,6 +309,33 @@ func TestLearnedMACIsStoredForItsPeerOnly(t *testing.T) {
 	if err := d.Learned(t.Context(), "r1", ip, mac); err != nil || l.db.Snapshot().RouterStatus("r1").PeerMAC != mac {
 		t.Fatalf("the MAC was not stored: %v", err)
 	}
+}
+
+// A router that moves takes along what was heard of its connections and isn't stored yet.
+func TestPortsThatSNATHasChangedAreStored(t *testing.T) {
+	port := func(n uint16) model.OtherPort { return model.OtherPort{Port: n} }
+	l, d, _ := decider(t, func(c *leader.DeciderConfig) {
+		c.OtherPorts = func(_ string, stored []model.OtherPort) []model.OtherPort {
+			return append(slices.Clone(stored), port(2))
+		}
+	})
+	l.client(&model.Router{Name: "r1"})
+	has := func(ports ...model.OtherPort) func(state.Snapshot) bool {
+		return func(s state.Snapshot) bool {
+			st := s.RouterStatus("r1")
+			return st != nil && slices.Equal(st.OtherPorts, ports)
+		}
+	}
+	eventually(t, l.db, "a decision", has())
+	for range 2 { // the second one changes nothing
+		if err := d.OtherPortsChanged(t.Context(), "r1", func([]model.OtherPort) []model.OtherPort { return []model.OtherPort{port(1)} }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, l.db, "one is stored", has(port(1)))
+	l.client(gateway("gw1", 1))
+	connect(l.db, 0xa1, 0xb1)
+	eventually(t, l.db, "the other one too", has(port(1), port(2)))
 }
 
 func TestBridgeThatDoesNotComeBackCountsAsLostAfterTheGrace(t *testing.T) {

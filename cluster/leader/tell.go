@@ -5,8 +5,8 @@ import (
 	"kvnet/model"
 )
 
-// tell logs what operators look for: nodes that come and go, routers that move, and what
-// holds for the traffic of VMs.
+// tell logs what operators look for: nodes that come and go, routers that move, members of balancers
+// that go down, and what holds for the traffic of VMs.
 func (d *Decider) tell(ds []store.Decision) {
 	for _, x := range ds {
 		switch now := x.New.(type) {
@@ -19,6 +19,9 @@ func (d *Decider) tell(ds []store.Decision) {
 			if old == nil && now.Gateway != "" || old != nil && old.Gateway != now.Gateway {
 				d.c.Logger.Info("router has another gateway", "router", now.Name, "gateway", now.Gateway)
 			}
+		case *model.LoadBalancerStatus:
+			old, _ := x.Old.(*model.LoadBalancerStatus)
+			d.tellMembers(old, now)
 		case *model.Policy:
 			d.c.Logger.Info("the policy for VMs has changed", "security_groups", now.SecurityGroups, "guard", now.Guard)
 			switch {

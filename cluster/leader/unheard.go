@@ -54,6 +54,9 @@ func (d *Decider) gateways(snap state.Snapshot) decide.Gateways {
 		if n.Type != model.NodeGateway {
 			continue
 		}
+		if n.Drained {
+			out.Drained = append(out.Drained, n.Hostname)
+		}
 		h, complete := n.Hostname, snap.NodeState(n.Hostname) == model.NodeComplete
 		l, lost := d.lost[h]
 		heard, late := decide.Heard(snap, n), d.late(snap, n)

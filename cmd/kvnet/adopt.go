@@ -22,6 +22,7 @@ import (
 type adoptCall struct {
 	cookie, dpid, url, user string
 	yes, removeUnsupported  bool
+	withoutVMs              bool
 }
 
 func adoptCommand() *cobra.Command {
@@ -59,6 +60,7 @@ The password is taken from KVNET_PASSWORD.`,
 	f.StringVar(&a.dpid, "switch", "", "only this switch (of:…); default: all that are connected")
 	f.BoolVar(&a.yes, "yes", false, "do it, rather than only show what would be done")
 	f.BoolVar(&a.removeUnsupported, "remove-unsupported", false, "also remove rules that do what kvnet can't do yet")
+	f.BoolVar(&a.withoutVMs, "without-vms", false, "take over rules of ONOS although kvnet knows no port of a VM")
 	f.StringVar(&a.url, "url", "http://127.0.0.1:8181", "address of a server's REST")
 	f.StringVar(&a.user, "user", "onos", "account; its password is taken from KVNET_PASSWORD")
 	return cmd
@@ -85,7 +87,7 @@ func (a adoptCall) check() error {
 func (a adoptCall) run(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, 80*time.Second)
 	defer cancel()
-	request := map[string]any{"switch": a.dpid, "dryRun": !a.yes, "removeUnsupported": a.removeUnsupported}
+	request := map[string]any{"switch": a.dpid, "dryRun": !a.yes, "removeUnsupported": a.removeUnsupported, "withoutVMs": a.withoutVMs}
 	if a.cookie != "" {
 		request["cookie"] = a.cookie
 	}
@@ -113,7 +115,7 @@ func (a adoptCall) run(ctx context.Context, out io.Writer) error {
 		Message string `json:"message"`
 	}
 	if err := json.Unmarshal(text, &answer); err != nil || resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("adopt: the server answers %s: %s%s", resp.Status, answer.Message, passwordHint(resp))
+		return fmt.Errorf("adopt: the server answers %s: %s%s", resp.Status, answer.Message, passwordHint(resp.StatusCode))
 	}
 	return a.show(out, answer.AdoptReport)
 }

@@ -10,16 +10,21 @@ import (
 	"kvnet/southbound/openflow/oftest"
 )
 
-// adopt calls the command and returns what it prints.
-func adopt(t *testing.T, args ...string) (string, error) {
+// command calls a client command and returns what it prints.
+func command(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	t.Setenv("KVNET_PASSWORD", "rocks")
 	var out bytes.Buffer
 	cmd := root()
 	cmd.SetOut(&out)
-	cmd.SetArgs(append([]string{"adopt"}, args...))
+	cmd.SetArgs(args)
 	err := cmd.ExecuteContext(t.Context())
 	return out.String(), err
+}
+
+func adopt(t *testing.T, args ...string) (string, error) {
+	t.Helper()
+	return command(t, append([]string{"adopt"}, args...)...)
 }
 
 func TestAdoptRefusesCookiesThatAreNotOfAFormerController(t *testing.T) {
@@ -43,7 +48,7 @@ func TestAdoptShowsTheSwitches(t *testing.T) {
 		out, err := adopt(t, "--url", url, "--cookie", "0x00b5000000000000/0xffff000000000000")
 		return err == nil && strings.Contains(out, "of:00000000000000a1  0 ") && strings.Contains(out, "dry run")
 	})
-	out, err := adopt(t, "--url", url, "--cookie", "0xb5000000000000/0xffff000000000000", "--yes", "--switch", "of:00000000000000a2")
+	out, err := adopt(t, "--url", url, "--cookie", "0xb5000000000000/0xffff000000000000", "--yes", "--without-vms", "--switch", "of:00000000000000a2")
 	if err == nil || !strings.Contains(out, "not connected") || strings.Contains(out, "dry run") {
 		t.Errorf("a switch that is not there: %v\n%s", err, out)
 	}

@@ -3,15 +3,17 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	restclient "kvnet/northbound/client"
 )
 
 // client calls a server's REST.
@@ -30,33 +32,40 @@ func checkURL(text string) error {
 	return nil
 }
 
+// server returns the server that the flags name.
+func (c client) server() (restclient.Client, error) {
+	if err := checkURL(c.url); err != nil {
+		return restclient.Client{}, misused("--url: %w", err)
+	}
+	return restclient.Client{URL: c.url, User: c.user, Password: os.Getenv("KVNET_PASSWORD")}, nil
+}
+
 // open sends a request without a body and returns the body of the answer, if it is
 // a success.
 func (c client) open(ctx context.Context, method, path string) (io.ReadCloser, error) {
-	if err := checkURL(c.url); err != nil {
-		return nil, misused("--url: %w", err)
-	}
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(c.url, "/")+path, nil)
-	if err != nil {
-		return nil, misused("--url: %w", err)
-	}
-	req.SetBasicAuth(c.user, os.Getenv("KVNET_PASSWORD"))
-	resp, err := http.DefaultClient.Do(req)
+	server, err := c.server()
 	if err != nil {
 		return nil, err
 	}
-	if resp.StatusCode < http.StatusMultipleChoices {
-		return resp.Body, nil
+	resp, err := server.Open(ctx, method, path, nil)
+	if err != nil {
+		return nil, hinted(err)
 	}
-	defer func() { _ = resp.Body.Close() }()
-	var answer struct{ Message string }
-	_ = json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&answer) // the status says enough
-	return nil, fmt.Errorf("the server answers %s: %s%s", resp.Status, answer.Message, passwordHint(resp))
+	return resp.Body, nil
+}
+
+// hinted adds to a refusal that a forgotten password explains.
+func hinted(err error) error {
+	var r *restclient.Refusal
+	if errors.As(err, &r) {
+		return fmt.Errorf("%w%s", err, passwordHint(r.Status))
+	}
+	return err
 }
 
 // passwordHint is to be added to an answer that a forgotten password explains.
-func passwordHint(resp *http.Response) string {
-	if resp.StatusCode == http.StatusUnauthorized && os.Getenv("KVNET_PASSWORD") == "" {
+func passwordHint(status int) string {
+	if status == http.StatusUnauthorized && os.Getenv("KVNET_PASSWORD") == "" {
 		return "; KVNET_PASSWORD, which has the password, is empty"
 	}
 	return ""

@@ -10,10 +10,14 @@ import (
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
 	"kvnet/handlers/all"
+	"kvnet/handlers/asker"
 	"kvnet/handlers/dhcp"
+	"kvnet/handlers/health"
 	"kvnet/handlers/liveness"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/handlers/moving"
 	"kvnet/handlers/routerarp"
+	"kvnet/handlers/snat"
 	"kvnet/handlers/tenant"
 	"kvnet/model"
 	"kvnet/northbound/kubernetes"
@@ -37,19 +41,28 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		AuditInterval: s.c.auditInterval, FullAuditInterval: s.c.fullAuditInterval,
 	})
 	gatewayProber := liveness.NewProber(liveness.Config{DB: s.db, Sender: sender{s}, HeardElsewhere: s.heardElsewhere, Logger: s.log})
+	var vmAsker *asker.Asker
 	decider := leader.NewDecider(leader.DeciderConfig{
 		DB: s.db, Store: s.store, Term: t, ZoneBase: s.c.snatZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.securityGroups), Guard: s.c.guardSetting(),
 		Answers: gatewayProber.Answers, Logger: s.log,
+		OtherPorts: func(router string, stored []model.OtherPort) []model.OtherPort {
+			return vmAsker.OtherPorts(router, stored)
+		},
 	})
 	peerProber := routerarp.NewProber(routerarp.ProberConfig{DB: s.db, Sender: peerSender{sender{s}}, Learner: decider, Logger: s.log})
+	vmAsker = asker.New(asker.Config{DB: s.db, Sender: sender{s}, Learner: decider, Logger: s.log, Metrics: s.unknown})
+	memberChecker := health.New(health.Config{DB: s.db, Sender: sender{s}, Recorder: decider, Logger: s.log, Metrics: s.checks})
 	moves := moving.NewListener(decider, s.log)
 	addresses := dhcp.NewResponder(dhcp.ResponderConfig{DB: s.db, Logger: s.log, Send: func(d model.DPID, port uint32, frame []byte) error {
 		return sender{s}.send(ctx, d, flow.NumberedPort(port), frame)
 	}})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
-	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.store, Term: t, Kubeconfig: s.c.kubeconfig, Logger: s.log})
+	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.store, Term: t, Kubeconfig: s.c.kubeconfig, Logger: s.log, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
 	// Packets that rules send to the controller, by the rules' handler.
 	engine.Receive(routerarp.Name, peerProber.HandlePacketIn)
+	engine.Receive(snat.Name, vmAsker.HandlePacketIn)
+	engine.Receive(loadbalancer.Name, vmAsker.HandlePacketIn)
+	engine.Receive(loadbalancer.ChecksName, memberChecker.HandlePacketIn)
 	engine.Receive(liveness.Name, gatewayProber.HandlePacketIn)
 	engine.Receive(moving.Name, moves.HandlePacketIn)
 	engine.Receive(dhcp.Name, addresses.HandlePacketIn)
@@ -66,6 +79,8 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		{"make the bridges of nodes", func(ctx context.Context) error { return s.makeBridges(ctx, t) }},
 		{"find MACs of upstream routers", peerProber.Run},
 		{"ask silent gateways", gatewayProber.Run},
+		{"ask VMs whose unknown connections are", vmAsker.Run},
+		{"check members of balancers", memberChecker.Run},
 		{"follow VMs that move", moves.Run},
 		{"read counters of switches", counters.Run},
 		{"watch Kubernetes", watcher.Run},
@@ -73,6 +88,16 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		{"watch for servers that reach more switches", func(ctx context.Context) error { return s.watchReach(ctx, t) }},
 		{"keep the store's leader on another server", func(ctx context.Context) error { s.store.KeepAway(ctx, s.present); return nil }},
 	})
+}
+
+// lacks lists what objects wait for.
+func lacks(e *reconcile.Engine) (out []kubernetes.Lack) {
+	for _, w := range e.Waiting(reconcile.Filter{}) {
+		if kind, key, part := all.ObjectOf(w.Owner); kind != "" {
+			out = append(out, kubernetes.Lack{Kind: kind, Key: key, Part: part, For: w.For})
+		}
+	}
+	return out
 }
 
 // watchStale says what to do about switches that know a newer generation of this
@@ -250,11 +275,16 @@ func (x sender) PacketIntoTables(ctx context.Context, d model.DPID, frame []byte
 }
 
 func (x sender) send(ctx context.Context, d model.DPID, port flow.Port, frame []byte) error {
+	return x.PacketThrough(ctx, d, []flow.Action{flow.Output{Port: port}}, frame)
+}
+
+// PacketThrough has a switch do actions with frame.
+func (x sender) PacketThrough(ctx context.Context, d model.DPID, actions []flow.Action, frame []byte) error {
 	sess := x.s.of.Session(d)
 	if sess == nil {
 		return errors.New("the switch is not connected")
 	}
-	m, err := openflow.PacketOut(port, frame)
+	m, err := openflow.PacketThrough(actions, frame)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func root() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	cmd.AddCommand(serverCommand(), clusterCommand(), adoptCommand())
+	cmd.AddCommand(serverCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand())
 	cmd.InitDefaultCompletionCmd() // a group, too
 	refuseMistakes(cmd)
 	return cmd

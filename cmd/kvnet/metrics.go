@@ -43,6 +43,7 @@ var (
 	quorumDesc   = prometheus.NewDesc("kvnet_store_quorum", "1 if the embedded store has a quorum, as far as this server knows.", nil, nil)
 	storeLeads   = prometheus.NewDesc("kvnet_store_leads", "1 if the embedded store's own leader runs here.", nil, nil)
 	votersDesc   = prometheus.NewDesc("kvnet_store_voters", "Members of the embedded store that have a vote.", nil, nil)
+	membersDesc  = prometheus.NewDesc("kvnet_members", "Members of load balancers with a health check, by what the checks say.", []string{"state"}, nil)
 	termDesc     = prometheus.NewDesc("kvnet_term", "Term under which this server leads.", nil, nil)
 )
 
@@ -51,7 +52,7 @@ type collector struct{ s *server }
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{revisionDesc, usedDesc, quotaDesc, freeDesc, watchesDesc, badDesc, leadingDesc, termDesc, storedDesc, quorumDesc, storeLeads, votersDesc, lagDesc, delayDesc, switchesDesc, tlsDesc} {
+	for _, d := range []*prometheus.Desc{revisionDesc, usedDesc, quotaDesc, freeDesc, watchesDesc, badDesc, leadingDesc, termDesc, storedDesc, quorumDesc, storeLeads, votersDesc, lagDesc, delayDesc, switchesDesc, tlsDesc, membersDesc} {
 		ch <- d
 	}
 	(*reconcile.Engine)(nil).Describe(ch)
@@ -71,6 +72,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(lagDesc, float64(c.s.lag.revisions(st.Revision)))
 	gauge(delayDesc, time.Duration(c.s.lag.delay.Load()).Seconds())
 	c.switches(ch)
+	c.members(ch)
 	ch <- prometheus.MustNewConstMetric(tlsDesc, prometheus.CounterValue, float64(c.s.of.TLSFailures()))
 	if st.Quota > 0 {
 		gauge(usedDesc, float64(st.Used))
@@ -111,5 +113,18 @@ func (c collector) switches(ch chan<- prometheus.Metric) {
 	}
 	for role, n := range roles {
 		ch <- prometheus.MustNewConstMetric(switchesDesc, prometheus.GaugeValue, float64(n), string(role))
+	}
+}
+
+// members counts members of balancers by their state.
+func (c collector) members(ch chan<- prometheus.Metric) {
+	states := map[model.MemberState]int{model.MemberUp: 0, model.MemberDown: 0, model.MemberUnknown: 0}
+	for st := range c.s.db.Snapshot().LoadBalancerStatuses() {
+		for _, h := range st.Health {
+			states[h.State]++
+		}
+	}
+	for state, n := range states {
+		ch <- prometheus.MustNewConstMetric(membersDesc, prometheus.GaugeValue, float64(n), string(state))
 	}
 }

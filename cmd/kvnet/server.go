@@ -19,6 +19,8 @@ import (
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
+	"kvnet/handlers/asker"
+	"kvnet/handlers/health"
 	"kvnet/model/state"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/openflow"
@@ -71,6 +73,8 @@ type server struct {
 	of         *openflow.Server
 	leadership *leader.Leadership
 	metrics    *reconcile.Metrics
+	unknown    *prometheus.CounterVec // connections, of asker.NewMetrics
+	checks     *prometheus.CounterVec // of health.NewMetrics
 	cluster    *clusterMetrics
 	storeStats store.Observer
 	gauges     *stats.Gauges
@@ -106,7 +110,7 @@ func run(ctx context.Context, c *config, log *slog.Logger) error {
 func runWith(ctx context.Context, c *config, log *slog.Logger, registry *prometheus.Registry) error {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s := &server{
-		c: c, log: log, db: state.New(), metrics: reconcile.NewMetrics(registry), cluster: newClusterMetrics(registry),
+		c: c, log: log, db: state.New(), metrics: reconcile.NewMetrics(registry), unknown: asker.NewMetrics(registry), checks: health.NewMetrics(registry), cluster: newClusterMetrics(registry),
 		storeStats: newStoreMetrics(registry), takeOver: make(chan uint64, 1), stale: make(chan uint64, 1), started: time.Now(),
 	}
 	s.phase.set(openingStore)

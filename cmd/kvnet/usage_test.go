@@ -14,6 +14,7 @@ func TestMistakesInACallAreNamed(t *testing.T) {
 		{"servr", []string{`no subcommand "servr"`, "server"}},
 		{"cluster", []string{"kvnet cluster needs a subcommand", "members", "restore"}},
 		{"cluster membrs", []string{`kvnet cluster has no subcommand "membrs"`, "members", "raise-epoch"}},
+		{"gateway drain", []string{"NODE"}},
 		{"completion", []string{"needs a subcommand", "bash"}},
 		{"cluster members --colour", []string{"unknown flag: --colour"}},
 		{"cluster members --url nonsense", []string{"--url", `"nonsense"`, "http://"}},

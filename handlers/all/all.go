@@ -21,7 +21,7 @@ import (
 // Handlers returns one of each handler.
 func Handlers() []handlers.Handler {
 	return []handlers.Handler{
-		pipeline.New(), network.New(), routerarp.New(), liveness.New(), snat.New(), loadbalancer.New(), floatingip.New(),
+		pipeline.New(), network.New(), routerarp.New(), liveness.New(), snat.New(), loadbalancer.New(), loadbalancer.NewChecks(), floatingip.New(),
 		tenant.New(), routing.New(), moving.New(), dhcp.New(), securitygroup.New(), guard.New(),
 	}
 }

@@ -42,6 +42,9 @@ func lacks(db state.View, f *model.FloatingIP) (missing []handlers.Waiting) {
 	}
 	missing = handlers.SiteOf(db, f.RouterName).Lacks(handlers.NeedGateway, handlers.NeedMAC, handlers.NeedPatch, handlers.NeedPeer, handlers.NeedExternalTag)
 	missing = append(missing, handlers.Waits(handlers.LacksAddress(db, f))...)
+	if !f.FixedIP.IsValid() {
+		return append(missing, handlers.Waitf("fixedIp of floating IP %s: the address of VM %s", f.ID, *f.VMName))
+	}
 	port := db.PortOfFloatingIP(f)
 	if port == nil {
 		return append(missing, handlers.Waitf("port of VM %s with address %s behind router %s", *f.VMName, f.FixedIP, f.RouterName))

@@ -9,46 +9,63 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// rules are the group of a balancer and the ways to it.
-func (f front) rules(db state.View, members []netip.Addr) (set flow.Set, waiting []handlers.Waiting) {
+// States of a connection that is not known, and of an error about one that is.
+var (
+	unknownConnection = flow.Masked32{Value: flow.CTTrk | flow.CTNew, Mask: flow.CTTrk | flow.CTNew}
+	relatedError      = flow.Masked32{Value: flow.CTTrk | flow.CTRel, Mask: flow.CTTrk | flow.CTRel}
+)
+
+// Flags of the TCP packet that opens a connection, and of those in the middle of one.
+var (
+	opening = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
+	midway  = flow.Masked16{Mask: flow.TCPSyn | flow.TCPRst}
+)
+
+const icmpEchoRequest = 8
+
+// rules are the groups of a balancer, the ways to it, and what its members share.
+func (f front) rules(db state.View) (set flow.Set, waiting []handlers.Waiting) {
 	for _, p := range f.others {
 		waiting = append(waiting, handlers.Waitf("protocol TCP, UDP or ICMP in a rule of balancer %s instead of %q", f.name, p))
 	}
 	served, lost := f.atVIP(db)
 	waiting = append(waiting, lost...)
-	set.Groups = []flow.Group{f.toMembers(db, members)}
-	for _, x := range served {
-		set.Rules = append(set.Rules, f.downstream(x))
-	}
-	set.Rules = append(set.Rules, f.arrivals(db,
-		flow.Match{EthType: flow.EthTypeIPv4, EthDst: f.mac, IPDst: flow.Host(f.vip)})...)
+	c := f.choice(db)
+	set.Groups = []flow.Group{c.selecting(), f.asking(db)}
+	set.Rules = f.fromNetworks(db, flow.PriorityLB, flow.Match{IPDst: flow.Host(f.vip)}, f.track()) // L-1
+	set.Rules = append(set.Rules, f.question(), f.answerInside())
+	set.Rules = append(set.Rules, c.toMembers(f.vip, served)...)
+	set.Rules = append(set.Rules, c.slots()...)
+	set.Rules = append(set.Rules, f.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: f.mac, Registers: f.speaksFor()},
+		flow.Meter{ID: f.meter}, flow.ToGroup{ID: model.AskingGroup(f.group)}))
+	set.Rules = append(set.Rules, f.refused())
+	set.Rules = append(set.Rules, f.resumed(db)...)
+	set.Rules = append(set.Rules, f.returning()...)
 	set.Rules = append(set.Rules, f.vipResponders(db)...)
 	return set, waiting
 }
 
-// toMembers is Lb-G with Lb-B: a select group with a bucket for each member that
-// packets can reach, in the order of their addresses. What others lack is told by
-// their own owners.
-func (f front) toMembers(db state.View, members []netip.Addr) flow.Group {
-	g := flow.Group{Switch: f.gateway.Integration, ID: f.group, Type: flow.GroupSelect}
-	out := flow.Output{Port: flow.Normal}
-	tunnel := f.tunnel != handlers.Tunnel{}
-	if tunnel {
-		// NORMAL never learns where members are, so it would flood (row L-21).
-		out.Port = flow.NamedPort(flow.PortIntToTun)
-	}
-	for _, ip := range members {
-		p := portOf(db, f.network, ip)
-		if p == nil || tunnel && f.gateway.LacksWayTo(db, f.tunnel, p) != "" {
-			continue
+// asking is Lb-Q: a group that hands a packet of a connection that nobody here knows to all who
+// may have it. Who has it answers, and the answer makes it known (row L-20 of
+// docs/deviations.md).
+func (f front) asking(db state.View) flow.Group {
+	g := flow.Group{Switch: f.gateway.Integration, ID: model.AskingGroup(f.group), Type: flow.GroupAll}
+	if st := db.LoadBalancerStatus(f.name); st != nil {
+		for _, ip := range st.Members {
+			if f.reaches(db, ip) {
+				g.Buckets = append(g.Buckets, flow.Bucket{Actions: []flow.Action{
+					flow.SetIP{Field: flow.FieldIPDst, IP: ip}, flow.Resubmit{Table: flow.TableGwDrop},
+				}})
+			}
 		}
-		g.Buckets = append(g.Buckets, flow.Bucket{Weight: 1, Actions: []flow.Action{
-			flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC},
-			flow.SetIP{Field: flow.FieldIPDst, IP: ip},
-			out,
-		}})
 	}
 	return g
+}
+
+// reaches reports whether the router can send packets to a member.
+func (f front) reaches(db state.View, ip netip.Addr) bool {
+	p := portOf(db, f.network, ip)
+	return p != nil && f.undelivered == "" && f.delivery.Lacks(db, p) == ""
 }
 
 // portOf is the port of a member: of those of the network with its address, the
@@ -67,29 +84,43 @@ func portOf(db state.View, network string, ip netip.Addr) *model.Port {
 	return first
 }
 
-// downstream is Lb-D: what is for the VIP goes to the group. Members of a VLAN get
-// their packets with its tag (row S-3).
-func (f front) downstream(x service) flow.Rule {
-	r := flow.Rule{
-		Switch: f.gateway.Integration, Table: flow.TableGwDrop, Priority: flow.PriorityLB,
-		Match:   flow.Match{EthType: flow.EthTypeIPv4, IPProto: x.protocol, IPDst: flow.Host(f.vip), TPDst: x.ports},
-		Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: f.mac}},
+// toMembers are Lb-D, Lb-Q and Lb-E for an address that the balancer is reached by: its VIP or a
+// floating IP. Connections that are known don't meet them, because they have the address of their
+// member by now.
+func (c choice) toMembers(address netip.Addr, served []service) (rules []flow.Rule) {
+	to := func(priority uint16, m flow.Match, way ...flow.Action) *flow.Rule {
+		m.EthSrc, m.IPDst = c.mac, flow.Host(address)
+		rules = append(rules, c.rule(flow.TableGwDrop, priority, m, way...))
+		return &rules[len(rules)-1]
 	}
-	if f.mark != 0 {
-		r.Priority, r.Match.Metadata = flow.PriorityLBShared, flow.Masked64{Value: f.mark, Mask: ^uint64(0)}
+	for _, x := range served {
+		m := flow.Match{CTState: unknownConnection, IPProto: x.protocol, TPDst: x.ports}
+		switch x.protocol {
+		case flow.ProtoICMP:
+			m.ICMPType = flow.Uint8(icmpEchoRequest)
+		case flow.ProtoTCP:
+			m.TCPFlags = midway
+			way := []flow.Action{c.speaks()}
+			if x.target != 0 {
+				way = append(way, flow.SetUint{Field: flow.FieldTCPDst, Value: uint64(x.target)})
+			}
+			to(flow.PriorityLB, m, way...).Goto = flow.TableGwMetered
+			m.TCPFlags = opening
+		}
+		way, table := c.choose(x.protocol)
+		to(flow.PriorityLB, m, way...).Goto = table
 	}
-	r.Actions = append(r.Actions, handlers.PushTag(f.tag)...)
-	if f.tunnel != (handlers.Tunnel{}) {
-		r.Actions = append(r.Actions, flow.FromNowhere) // the client may be in a tunnel network too
-	}
-	r.Actions = append(r.Actions, flow.ToGroup{ID: f.group})
-	return r
+	// Linux translates an error that comes from the client's side only when it is committed. Register
+	// 1 keeps it from coming here again. Register 0 stays 0: the error may have to meet Lb-H1.
+	to(flow.PriorityLBError, flow.Match{CTState: relatedError, Registers: notResumed}, flow.Load{Field: flow.FieldReg1, Value: committed},
+		flow.CT{Commit: true, Zone: c.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}})
+	return rules
 }
 
 // vipResponders answer for the VIP with the router's MAC in the balancer's network (row
 // L-2 of docs/deviations.md): the gateway, or in a tunnel network the workers with its VMs.
 func (f front) vipResponders(db state.View) (rules []flow.Rule) {
-	if f.tunnel == (handlers.Tunnel{}) {
+	if handlers.TunnelOf(db, f.network) == (handlers.Tunnel{}) {
 		from := f.gateway.From(db, handlers.NetworkOf(db, f.network), f.tag)
 		return []flow.Rule{handlers.ARPResponder{Switch: f.gateway.Integration, From: from, IP: f.vip, MAC: f.mac}.Rule()}
 	}

@@ -1,9 +1,11 @@
 package loadbalancer
 
 import (
+	"net/netip"
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/snat"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -18,7 +20,7 @@ func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []hand
 	}
 	f := frontOf(db, lb)
 	if !slices.Contains(r.Internal, f.network) {
-		return flow.Set{}, nil // an equal VIP behind another router (row L-15)
+		return flow.Set{}, nil // an equal VIP behind another router
 	}
 	if len(f.missing) != 0 {
 		return flow.Set{}, f.wait()
@@ -26,39 +28,79 @@ func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []hand
 	if f.router != r.Name {
 		return flow.Set{}, []handlers.Waiting{handlers.Waitf("router %s to serve balancer %s instead of router %s", r.Name, lb, f.router)}
 	}
-	site := handlers.SiteOf(db, r.Name)
-	missing := site.Lacks(handlers.NeedPatch, handlers.NeedPeer, handlers.NeedExternalTag)
-	if first := handlers.FirstFloatingIP(db, fip); first != nil {
-		missing = append(missing, handlers.Waitf("VIP %s to lose floating IP %s (%s), because answers leave with one address", f.vip, first.ID, first.FloatingIP))
-	}
+	o := outside{f, handlers.SiteOf(db, r.Name), fip}
+	missing := o.site.Lacks(handlers.NeedPatch, handlers.NeedPeer, handlers.NeedExternalTag)
 	missing = append(missing, handlers.Waits(handlers.LacksAddress(db, fip))...)
 	if len(missing) != 0 {
 		return flow.Set{}, missing
 	}
-	rules := f.arrivals(db,
-		flow.Match{EthType: flow.EthTypeIPv4, IPDst: flow.Host(fip.FloatingIP)}, // Lb-FD
-		flow.SetIP{Field: flow.FieldIPDst, IP: f.vip})
+	served, _ := f.atVIP(db) // what is lost is told by the balancer's owner
 	// The last one is Lb-FA.
-	return flow.Set{Rules: append(rules, f.leave(site, fip, len(r.Internal) > 1), site.AnswerOutside(fip.FloatingIP, site.ExternalMAC))}, nil
+	rules := append(f.choice(db).toMembers(fip.FloatingIP, served), o.arrival(), o.leave(), o.site.AnswerOutside(fip.FloatingIP, o.site.ExternalMAC))
+	if snat.Delivers(db, r) {
+		rules = append(rules, o.fromInside(db)...)
+	}
+	if handlers.FirstFloatingIP(db, fip) == nil {
+		rules = append(rules, o.resumed()...)
+	}
+	return flow.Set{Rules: rules}, nil
 }
 
-// leave is Lb-FU: what comes from the VIP leaves with the floating IP. A router with
-// several networks may have clients of the VIP inside, and their answers must not
-// leave: there Lb-FU comes after Snat-P, which leads to VMs (row L-22 of
-// docs/deviations.md).
-func (f front) leave(site handlers.Site, fip *model.FloatingIP, several bool) flow.Rule {
-	actions := []flow.Action{
-		flow.SetMAC{Field: flow.FieldEthSrc, MAC: site.ExternalMAC},
-		flow.SetIP{Field: flow.FieldIPSrc, IP: fip.FloatingIP},
-		flow.SetMAC{Field: flow.FieldEthDst, MAC: site.PeerMAC},
+// outside is a balancer with one of its floating IPs.
+type outside struct {
+	front
+	site handlers.Site
+	fip  *model.FloatingIP
+}
+
+// arrival is Lb-FD: what comes from outside for the floating IP goes to the balancer. It may come
+// to any MAC, as that of a VM's floating IP.
+func (o outside) arrival() flow.Rule {
+	m := flow.Match{InPort: flow.NamedPort(o.site.Patch), IPDst: flow.Host(o.fip.FloatingIP)}
+	return o.untagged(flow.PriorityLB, m, o.site.ExternalTag, o.fromRouter(o.track())...)
+}
+
+// answer matches an answer of a member that has the floating IP by now.
+func (o outside) answer() flow.Match {
+	return flow.Match{CTState: tracked, EthDst: o.mac, IPSrc: flow.Host(o.fip.FloatingIP)}
+}
+
+// leave is Lb-FU: an answer with the floating IP leaves.
+func (o outside) leave() flow.Rule {
+	return o.untagged(flow.PriorityLBAnswer, o.answer(), o.tag, append([]flow.Action{
+		flow.SetMAC{Field: flow.FieldEthDst, MAC: o.site.PeerMAC},
+		flow.SetMAC{Field: flow.FieldEthSrc, MAC: o.site.ExternalMAC},
+	}, o.site.Leave()...)...)
+}
+
+// fromInside are Lb-F1 to Lb-F4, for clients behind the router. They leave by SNAT and come in
+// again, so that an answer says by its address whether the client asked for the VIP or for the
+// floating IP.
+func (o outside) fromInside(db state.View) []flow.Rule {
+	ip := flow.Host(o.fip.FloatingIP)
+	known := flow.CT{Zone: o.site.Zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}}
+	rules := o.fromNetworks(db, flow.PriorityLBInside, flow.Match{IPDst: ip},
+		flow.CT{Commit: true, Zone: o.site.Zone, NAT: flow.NAT{Kind: flow.NATSource, IPMin: o.site.SNATIP, IPMax: o.site.SNATIP}}, o.track())
+
+	// A VM that is asked whether a connection is its own resets it if it is not. So a reset goes
+	// on only if the connection is known.
+	reset := known
+	reset.Table = flow.TableGwResumed
+	rules = append(rules, o.fromNetworks(db, flow.PriorityLBReset, flow.Match{IPDst: ip, IPProto: flow.ProtoTCP, TCPFlags: flow.Masked16{Value: flow.TCPRst, Mask: flow.TCPRst}}, reset)...)
+	translated := flow.Masked32{Value: flow.CTTrk | flow.CTSNAT, Mask: flow.CTTrk | flow.CTSNAT}
+	rules = append(rules, o.rule(flow.TableGwResumed, flow.PriorityLBReset, flow.Match{CTState: translated, EthSrc: o.mac, IPDst: ip}, o.track()),
+		o.rule(flow.TableGwResumed, flow.PriorityLBInside, flow.Match{EthSrc: o.mac, IPDst: ip}))
+
+	m := o.answer()
+	m.IPDst = flow.Host(o.site.SNATIP)
+	return append(rules, o.untagged(flow.PriorityLBToSNAT, m, o.tag, o.fromRouter(known)...))
+}
+
+// resumed are Lb-R5: a connection from outside that a member goes on with had the floating IP. Of
+// several the first by id counts.
+func (o outside) resumed() (rules []flow.Rule) {
+	for _, s := range o.sources() {
+		rules = append(rules, s.rule(flow.PriorityLBResumed, netip.Prefix{}, s.as(o.fip.FloatingIP)))
 	}
-	priority := flow.PriorityLB
-	if several {
-		priority = flow.PriorityLBLeave
-	}
-	return flow.Rule{
-		Switch: site.Integration, Table: flow.TableGwDrop, Priority: priority,
-		Match:   flow.Match{EthType: flow.EthTypeIPv4, EthSrc: f.mac, IPSrc: flow.Host(f.vip)},
-		Actions: append(actions, site.Leave()...),
-	}
+	return rules
 }

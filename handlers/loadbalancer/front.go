@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -12,23 +13,29 @@ import (
 // front is a balancer without its members, with what its rules need of everything
 // else. The rules exist only if nothing is missing.
 type front struct {
-	name    string
-	vip     netip.Addr
-	served  []service
-	others  []string // protocols that can't be balanced
-	group   uint32
-	missing []handlers.Waiting
+	name   string
+	vip    netip.Addr
+	served []service
+	others []string // protocols that can't be balanced
+	group  uint32
+	// affinity is for how many seconds a client keeps its member; 0: it doesn't.
+	affinity uint16
+	missing  []handlers.Waiting
 
 	network string
-	tag     uint16 // the VLAN id of the network; 0: it has no tags
-	tunnel  handlers.Tunnel
+	tag     uint16       // the VLAN id of the network; 0: it has no tags
+	prefix  netip.Prefix // of the network; invalid: not known
+	gateIP  netip.Addr   // the gateway address of the network
 
-	router  string
-	mac     model.MAC // the router's
-	gateway handlers.Gateway
-	// mark is the metadata that tells packets to this VIP from those to the equal
-	// VIP of another router on the same gateway; 0: none is needed.
-	mark uint64
+	router   string
+	mac      model.MAC // the router's
+	gateway  handlers.Gateway
+	zone     uint16 // where the router's balancers track connections
+	hairpin  uint16 // the same for connections that return to their network
+	meter    uint32 // that of the router for connections that nobody knows
+	delivery handlers.Delivery
+	// undelivered says why the router can't send packets to the members yet.
+	undelivered handlers.Waiting
 }
 
 // frontOf returns the front of a balancer.
@@ -39,7 +46,7 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 	if lb == nil {
 		return front{}
 	}
-	f := front{name: name, vip: lb.VIP, network: lb.NetworkID, router: routers.Of(db, name)}
+	f := front{name: name, vip: lb.VIP, network: lb.NetworkID, router: routers.Of(db, name), affinity: uint16(lb.SessionAffinity)}
 	f.served, f.others = services(lb)
 	need := func(ok bool, format string, args ...any) {
 		if !ok {
@@ -51,7 +58,8 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 	if missing != "" {
 		f.missing = append(f.missing, missing)
 	} else {
-		f.tag, f.tunnel = tag, handlers.TunnelOf(db, lb.NetworkID)
+		n := handlers.NetworkOf(db, lb.NetworkID)
+		f.tag, f.prefix, f.gateIP = tag, n.Prefix(), n.GatewayIP
 	}
 	if st := db.LoadBalancerStatus(name); st != nil {
 		f.group = st.GroupID
@@ -63,12 +71,10 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 	}
 	site := handlers.SiteOf(db, f.router)
 	f.mac, f.gateway = site.MAC, site.Gateway
-	f.missing = append(f.missing, site.Lacks(handlers.NeedMAC, handlers.NeedGateway)...)
-	if f.gateway.Hostname != "" && sharesVIP(db, lb, f.router, f.gateway) {
-		// A router's conntrack zone is a number that no other router has.
-		f.mark = uint64(site.Zone)
-		f.missing = append(f.missing, site.Lacks(handlers.NeedZone)...)
-	}
+	f.missing = append(f.missing, site.Lacks(handlers.NeedMAC, handlers.NeedZone, handlers.NeedGateway)...)
+	f.zone, f.hairpin = model.ZonesOfBalancers(site.Zone)
+	f.meter = flow.MeterIDMin + uint32(site.Zone)
+	f.delivery, f.undelivered = site.DeliveryTo(db, f.network)
 	return f
 })
 
@@ -96,64 +102,70 @@ var routers = state.NewFact(func(db state.View, name string) (first string) {
 	return first
 })
 
-// sharesVIP reports whether a router that comes before this one has a balancer with
-// lb's VIP on the same gateway, where packets to the two can't be told apart by their
-// addresses (row L-15 of docs/deviations.md).
-func sharesVIP(db state.View, lb *model.LoadBalancer, router string, gateway handlers.Gateway) bool {
-	for other := range db.LoadBalancersByVIP(lb.VIP) {
-		r := routers.Of(db, other)
-		if r != "" && r < router && handlers.SiteOf(db, r).Gateway == gateway {
-			return true
-		}
-	}
-	return false
+// inside is what a router has inside.
+type inside struct {
+	tags     []uint16 // the VLAN ids of its networks
+	untagged bool     // packets of some carry none
+	prefixes []netip.Prefix
 }
 
-// tags are the VLAN ids of the networks of a router, inside and outside.
-type tags struct {
-	ids      []uint16
-	untagged bool
-}
-
-var routerTags = state.NewFact(func(db state.View, router string) (t tags) {
+var insides = state.NewFact(func(db state.View, router string) (in inside) {
 	r := db.Router(router)
 	if r == nil {
-		return t
+		return in
 	}
-	networks := r.Internal
-	if r.External != nil {
-		networks = append(networks[:len(networks):len(networks)], r.External.NetworkID)
+	in.tags, in.untagged = handlers.Tags(db, r.Internal...)
+	for _, id := range r.Internal {
+		if n := handlers.NetworkOf(db, id); n != nil {
+			if p := n.Prefix(); p.IsValid() && p.Addr().Is4() && p.Bits() > 0 && !slices.Contains(in.prefixes, p) {
+				in.prefixes = append(in.prefixes, p)
+			}
+		}
 	}
-	t.ids, t.untagged = handlers.Tags(db, networks...)
-	return t
+	return in
 })
 
-// arrivals are the rules in the first table of the gateway for packets to the VIP or
-// to a floating IP, which match m and go on in the second table without a tag. A tag
-// can be removed only by a rule that matches it (row S-3 of docs/deviations.md): each
-// VLAN of the router has a rule, and that for all its other networks is for untagged
-// packets.
-func (f front) arrivals(db state.View, m flow.Match, actions ...flow.Action) (rules []flow.Rule) {
-	if f.mark != 0 {
-		actions = append(actions, flow.SetUint{Field: flow.FieldMetadata, Value: f.mark})
+// rule is a rule on the gateway's br-int.
+func (f front) rule(table uint8, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
+	m.EthType = flow.EthTypeIPv4
+	return flow.Rule{Switch: f.gateway.Integration, Table: table, Priority: priority, Match: m, Actions: actions}
+}
+
+// fromNetworks are the rules for packets to the router that match m, from each of its
+// networks. They lose their tag, and come from the router then. A tag can be removed only by a
+// rule that matches it (row S-3 of docs/deviations.md): each VLAN has a rule, and that for all
+// other networks is for untagged packets.
+func (f front) fromNetworks(db state.View, priority uint16, m flow.Match, actions ...flow.Action) (rules []flow.Rule) {
+	m.EthDst = f.mac
+	in := insides.Of(db, f.router)
+	for _, id := range in.tags {
+		rules = append(rules, f.untagged(priority, m, id, f.fromRouter(actions...)...))
 	}
-	t := routerTags.Of(db, f.router)
-	for _, id := range t.ids {
-		m.VLAN = flow.VLANID(id)
-		rules = append(rules, f.entry(m, append([]flow.Action{flow.PopVLAN{}}, actions...)...))
-	}
-	if t.untagged {
-		m.VLAN = flow.NoVLAN
-		rules = append(rules, f.entry(m, actions...))
+	if in.untagged {
+		rules = append(rules, f.untagged(priority, m, 0, f.fromRouter(actions...)...))
 	}
 	return rules
 }
 
-// entry is a rule of the first table that packets to the gateway meet; from it
-// they go on in the second one.
-func (f front) entry(m flow.Match, actions ...flow.Action) flow.Rule {
-	return flow.Rule{
-		Switch: f.gateway.Integration, Table: flow.TableGwEntry, Priority: flow.PriorityLB,
-		Match: m, Actions: actions, Goto: flow.TableGwDrop,
+// untagged is a rule in the first table of routers for packets with a tag, which it takes away,
+// or for those without one.
+func (f front) untagged(priority uint16, m flow.Match, tag uint16, actions ...flow.Action) flow.Rule {
+	m.VLAN = flow.NoVLAN
+	if tag != 0 {
+		m.VLAN = flow.VLANID(tag)
+		actions = append([]flow.Action{flow.PopVLAN{}}, actions...)
 	}
+	return f.rule(flow.TableGwEntry, priority, m, actions...)
+}
+
+// fromRouter are actions for a packet that comes from the router now, and may return to the port
+// that it came in by.
+func (f front) fromRouter(actions ...flow.Action) []flow.Action {
+	return append([]flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: f.mac}, flow.FromNowhere}, actions...)
+}
+
+// track looks up the connection of a packet to the balancer. If it is known, the packet comes
+// out with the address of its member.
+func (f front) track() flow.Action {
+	return flow.CT{Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}}
 }

@@ -1,6 +1,7 @@
 package loadbalancer_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -20,7 +21,7 @@ const (
 
 // newLab holds the cloud of handlertest with the balancer lb1 in net1, all decided.
 func newLab(t *testing.T) *handlertest.Lab {
-	l := handlertest.NewCloud(t, loadbalancer.New())
+	l := handlertest.NewCloud(t, loadbalancer.New(), loadbalancer.NewChecks())
 	put(l, balancer("lb1", "net1", "10.10.0.200", []string{"10.10.0.11", "10.10.0.12"}, tcp(80, 80)), groupID)
 	return l
 }
@@ -29,7 +30,7 @@ func newLab(t *testing.T) *handlertest.Lab {
 func put(l *handlertest.Lab, lb *model.LoadBalancer, group uint32) {
 	l.T.Helper()
 	l.Put(lb)
-	l.Put(&model.LoadBalancerStatus{Name: lb.Name, Life: l.DB.Snapshot().LoadBalancer(lb.Name).Created, GroupID: group})
+	l.Put(&model.LoadBalancerStatus{Name: lb.Name, Life: l.DB.Snapshot().LoadBalancer(lb.Name).Created, GroupID: group, Members: lb.Members})
 }
 
 func balancer(name, network, vip string, members []string, rules ...model.LoadBalancerRule) *model.LoadBalancer {
@@ -58,44 +59,73 @@ func floatingIP(id, router, ip, fixed string) *model.FloatingIP {
 	return f
 }
 
-// The rules of the original's examples, as lb1 has them on gateway a<n>, b<n>.
+// The rules of lb1 on gateway a<n>, b<n>, behind a router with the zone 1.
 
-// lbG is Lb-G with Lb-B; members are pairs of a MAC and an address.
-func lbG(n int, group uint32, out string, members ...string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "\na%d group_id=%d,type=select", n, group)
-	for i := 0; i < len(members); i += 2 {
-		fmt.Fprintf(&b, ",bucket=weight:1,actions=set_field:%s->eth_dst,set_field:%s->ip_dst,%s", members[i], members[i+1], out)
+// groups are Lb-G with Lb-B, and Lb-Q.
+func groups(n int, group uint32, members ...string) string {
+	choose, ask := fmt.Sprintf("\na%d group_id=%d,type=select", n, group), fmt.Sprintf("\na%d group_id=%d,type=all", n, model.AskingGroup(group))
+	for _, ip := range members {
+		choose += "," + bucket(ip)
+		ask += ",bucket=actions=set_field:" + ip + "->ip_dst,resubmit(,32)"
 	}
-	return b.String()
+	return choose + ask
 }
 
-const tunnel = `output:"int-to-tun"`
+// bucket is Lb-B for a member.
+func bucket(ip string) string {
+	return fmt.Sprintf("bucket=weight:1,actions=load:%#x->NXM_NX_REG2[],resubmit(,52)", number(ip))
+}
 
-// lbD is Lb-D of a tunnel network.
-func lbD(n int, vip, match string, group uint32) string {
-	protocol, port, ok := strings.Cut(match, " ")
-	if ok {
-		port = ",tp_dst=" + port
+// lbN is the way to a member for new connections.
+func lbN(n int, ip string, group uint32) string {
+	return fmt.Sprintf("\na%d table=52,priority=41500,ip,reg1=%#x,reg2=%#x,actions=ct(commit,table=32,zone=16385,nat(dst=%s))", n, group, number(ip), ip)
+}
+
+// lbD is what leads from an address to the groups.
+func lbD(n int, address string, group uint32, matches ...string) string {
+	rules := fmt.Sprintf("\na%d table=32,priority=41501,ct_state=+rel+trk,ip,reg1=0,dl_src=%s,nw_dst=%s,actions=load:0x2->NXM_NX_REG1[],ct(commit,table=32,zone=16385,nat)", n, routerMAC, address)
+	for _, match := range matches {
+		protocol, port, ok := strings.Cut(match, " ")
+		rule := fmt.Sprintf("\na%d table=32,priority=41500,ct_state=+new+trk,%s,dl_src=%s,nw_dst=%s", n, protocol, routerMAC, address)
+		if ok {
+			rule += ",tp_dst=" + port
+		}
+		switch protocol {
+		case "tcp":
+			rules += rule + fmt.Sprintf(",tcp_flags=+syn-ack,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group) + rule + fmt.Sprintf(",tcp_flags=-syn-rst,actions=load:%#x->NXM_NX_REG1[],goto_table:250", group)
+		case "icmp":
+			rules += rule + fmt.Sprintf(",icmp_type=8,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group)
+		default:
+			rules += rule + fmt.Sprintf(",actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group)
+		}
 	}
-	return fmt.Sprintf("\na%d table=32,priority=41500,%s,nw_dst=%s%s,actions=set_field:%s->eth_src,load:0xffff->NXM_OF_IN_PORT[],group:%d", n, protocol, vip, port, routerMAC, group)
+	return rules
 }
 
-func lbU(n int, vip, mac, ip, match string) string {
-	protocol, port, ok := strings.Cut(match, " ")
-	if ok {
-		port = ",tp_src=" + port
-	}
-	return fmt.Sprintf("\na%d table=31,priority=41500,%s,dl_src=%s,nw_src=%s%s,actions=set_field:%s->eth_src,set_field:%s->ip_src,goto_table:32", n, protocol, mac, ip, port, routerMAC, vip)
-}
+const fromRouter = "actions=set_field:" + routerMAC + "->eth_src,load:0xffff->NXM_OF_IN_PORT[],"
 
-func lbT(n int, mac, ip, segment, data, port string) string {
-	return fmt.Sprintf("\nb%d table=0,priority=33000,ip,dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:%q", n, mac, ip, segment, data, port)
-}
-
-// wayIn and vipA are kvnet's own (rows L-1 and L-2 of docs/deviations.md).
+// wayIn is L-1, a rule of kvnet's own (row L-1 of docs/deviations.md).
 func wayIn(n int, vip string) string {
-	return fmt.Sprintf("\na%d table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=%s,nw_dst=%s,actions=goto_table:32", n, routerMAC, vip)
+	return fmt.Sprintf("\na%d table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=%s,nw_dst=%s,%sct(table=32,zone=16385,nat)", n, routerMAC, vip, fromRouter)
+}
+
+// ways are what the members of a balancer in net1 share.
+func ways(n int, vip string, group uint32) string {
+	rules := wayIn(n, vip) + strings.ReplaceAll(strings.ReplaceAll(`
+A table=30,priority=41600,ip,dl_dst=R,nw_dst=VIP,actions=goto_table:31
+A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=VIP,`+fromRouter+`load:0x1->NXM_NX_REG0[],goto_table:32
+A table=32,priority=40650,ip,reg0=0,dl_src=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.0/24,actions=clone(load:0x1->NXM_NX_REG0[],ct(commit,table=32,zone=32769,nat(src=10.10.0.1)))
+A table=0,priority=41500,ip,dl_dst=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.1,actions=ct(table=30,zone=32769,nat)
+A table=33,priority=41500,tcp,reg1=GROUP,tcp_flags=+syn-ack,actions=ct(commit,table=31,zone=16385)
+A table=33,priority=41700,tcp,reg1=GROUP,nw_dst=10.10.0.1,tcp_flags=-syn-rst,actions=set_field:`+routerMAC+`->eth_src,set_field:VIP->ip_src,goto_table:250
+A table=250,priority=41700,ip,dl_src=R,nw_dst=10.10.0.1,actions=meter:1795162113,CONTROLLER:128
+A table=250,priority=41500,ip,reg1=0x1,dl_src=R,actions=meter:1795162113,CONTROLLER:128
+A table=250,priority=41500,ip,reg1=GROUP,dl_src=R,actions=meter:1795162113,group:ASK
+A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=10.10.0.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP))
+A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=192.168.10.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP))`,
+		"GROUP", fmt.Sprintf("%#x", group)), "VIP", vip)
+	rules = strings.ReplaceAll(rules, "ASK", fmt.Sprint(model.AskingGroup(group)))
+	return strings.ReplaceAll(strings.ReplaceAll(rules, "\nA ", fmt.Sprintf("\na%d ", n)), "=R,", "="+routerMAC+",")
 }
 
 const answer = "actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_NX_ARP_SHA[]->NXM_NX_ARP_THA[],move:NXM_OF_ARP_SPA[]->NXM_OF_ARP_TPA[],set_field:2->arp_op,set_field:%[1]s->eth_src,set_field:%[1]s->arp_sha,set_field:%[2]s->arp_spa,IN_PORT"
@@ -112,25 +142,62 @@ func vipT(segment uint32, vip string, workers ...string) (rules string) {
 	return rules
 }
 
-// lbF are Lb-FD, Lb-FU and Lb-FA with the announcement, as in a router with several
-// networks (row L-22).
-func lbF(n int, ip, hexIP, vip string) string {
-	return fmt.Sprintf("\na%d table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,nw_dst=%s,actions=set_field:%s->ip_dst,goto_table:32", n, ip, vip) +
-		fmt.Sprintf("\na%d table=32,priority=40400,ip,dl_src=%s,nw_src=%s,actions=set_field:fe:00:00:00:00:02->eth_src,set_field:%s->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,output:\"int-to-external\"", n, routerMAC, vip, ip) +
+// lbU is the way back from a member.
+func lbU(n int, mac, ip string, group uint32, ports ...string) string {
+	rules := fmt.Sprintf("\na%d table=30,priority=41500,ip,dl_src=%s,dl_dst=%s,nw_src=%s,actions=ct(table=31,zone=16385,nat)", n, mac, routerMAC, ip)
+	for _, port := range ports {
+		rules += fmt.Sprintf("\na%d table=31,priority=41400,ct_state=+new+trk,tcp,reg1=0,dl_src=%s,dl_dst=%s,nw_src=%s,tp_src=%s,actions=", n, mac, routerMAC, ip, port)
+		if group == 0 {
+			rules += "drop"
+		} else {
+			rules += fmt.Sprintf("load:%#x->NXM_NX_REG1[],goto_table:33", group)
+		}
+	}
+	return rules
+}
+
+// lbT is the way to a member of a tunnel network.
+func lbT(n int, mac, ip, segment, data, port string) string {
+	out := fmt.Sprintf(`set_field:%s->eth_dst,load:0xffff->NXM_OF_IN_PORT[],output:"int-to-tun"`, mac)
+	return fmt.Sprintf("\na%d table=32,priority=40500,ip,dl_src=%s,nw_dst=%s,actions=%s", n, routerMAC, ip, out) +
+		fmt.Sprintf("\na%d table=32,priority=40640,ct_state=-dnat,tcp,reg0=0,dl_src=%s,nw_dst=%s,tcp_flags=+syn-ack,actions=ct(commit,zone=16385),%s", n, routerMAC, ip, out) +
+		fmt.Sprintf("\nb%d table=0,priority=30000,ip,dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:%q", n, mac, ip, segment, data, port)
+}
+
+// lbF are the rules of a floating IP of lb1 with the announcement.
+func lbF(n int, ip, hexIP string, group uint32, matches ...string) string {
+	rules := `
+A table=31,priority=41500,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=FIP,` + fromRouter + `ct(table=32,zone=16385,nat)
+A table=31,priority=41600,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,` + fromRouter + `ct(commit,zone=1,nat(src=172.16.0.100)),ct(table=32,zone=16385,nat)
+A table=31,priority=41601,tcp,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,tcp_flags=+rst,` + fromRouter + `ct(table=33,zone=1,nat)
+A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,output:"int-to-external"
+A table=31,priority=41701,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,nw_dst=172.16.0.100,` + fromRouter + `ct(table=32,zone=1,nat)
+A table=33,priority=41400,tcp,reg1=GROUP,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=FIP))
+A table=33,priority=41600,ip,dl_src=R,nw_dst=FIP,actions=drop
+A table=33,priority=41601,ct_state=+trk+snat,ip,dl_src=R,nw_dst=FIP,actions=ct(table=32,zone=16385,nat)`
+	rules = strings.NewReplacer("FIP", ip, "\nA ", fmt.Sprintf("\na%d ", n), "=R,", "="+routerMAC+",", "GROUP", fmt.Sprintf("%#x", group)).Replace(rules)
+	return rules + lbD(n, ip, group, matches...) +
 		fmt.Sprintf("\na%d table=31,priority=41000,arp,in_port=\"int-to-external\",arp_tpa=%s,arp_op=1,", n, ip) + fmt.Sprintf(answer, "fe:00:00:00:00:02", ip) +
 		fmt.Sprintf("\na%d announces %s of ext-net on \"int-to-external\": fffffffffffffe00000000020806"+"0001080006040002"+"fe0000000002%[3]s"+"ffffffffffff%[3]s", n, ip, hexIP)
 }
 
 // lb1Rules are all rules of lb1 on gateway a<n>, b<n>.
 func lb1Rules(n int) string {
-	return lbG(n, groupID, tunnel, vmA, "10.10.0.11", vmB, "10.10.0.12") + lbD(n, "10.10.0.200", "tcp 80", groupID) +
-		wayIn(n, "10.10.0.200") + vipT(1000, "10.10.0.200", "w1", "w2") + memberA(n) + memberB(n)
+	return groups(n, groupID, "10.10.0.11", "10.10.0.12") + lbD(n, vip, groupID, "tcp 80") + ways(n, vip, groupID) + vipT(1000, vip, "w1", "w2") + memberA(n) + memberB(n)
 }
 
+func fip1Rules(n int) string { return lbF(n, fip, fipHex, groupID, "tcp 80") }
+
 func memberA(n int) string {
-	return lbU(n, "10.10.0.200", vmA, "10.10.0.11", "tcp 80") + lbT(n, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")
+	return lbU(n, vmA, "10.10.0.11", groupID, "80") + lbT(n, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan") + lbN(n, "10.10.0.11", groupID)
 }
 
 func memberB(n int) string {
-	return lbU(n, "10.10.0.200", vmB, "10.10.0.12", "tcp 80") + lbT(n, vmB, "10.10.0.12", "0x3e8", "10.0.0.2", "vxlan")
+	return lbU(n, vmB, "10.10.0.12", groupID, "80") + lbT(n, vmB, "10.10.0.12", "0x3e8", "10.0.0.2", "vxlan") + lbN(n, "10.10.0.12", groupID)
+}
+
+// number is an address as a register holds it.
+func number(ip string) uint32 {
+	b := netip.MustParseAddr(ip).As4()
+	return binary.BigEndian.Uint32(b[:])
 }

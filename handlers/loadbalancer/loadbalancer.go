@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -9,13 +10,15 @@ import (
 	"kvnet/southbound/flow"
 )
 
-const name = "lb"
+// Name is the name of the handler.
+const Name = "lb"
 
-// New makes the handler of balancers. A balancer has one owner for its group and the
-// ways to it, one for each member and one for each floating IP that is bound to its VIP.
+// New makes the handler of balancers. A balancer has one owner for its groups and the
+// ways to it, one for each member, one for each VM that was a member, and one for each
+// floating IP that is bound to its VIP.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.For(balancer), handlers.ForEach(members, member), handlers.For(floatingIP),
+	return handlers.Handler{Name: Name, Each: []handlers.Each{
+		handlers.For(balancer), handlers.ForEach(members, member), handlers.ForEach(knownMembers, formerMember), handlers.For(floatingIP),
 	}}
 }
 
@@ -23,9 +26,9 @@ func balancer(db state.View, lb *model.LoadBalancer, give handlers.Give) {
 	f := frontOf(db, lb.Name)
 	set, missing := flow.Set{}, f.missing
 	if len(missing) == 0 {
-		set, missing = f.rules(db, lb.Members)
+		set, missing = f.rules(db)
 	}
-	give(handlers.OwnerOf(name, lb.Name), set, missing)
+	give(handlers.OwnerOf(Name, lb.Name), set, missing)
 }
 
 func members(lb *model.LoadBalancer) []netip.Addr { return lb.Members }
@@ -35,9 +38,36 @@ func member(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	set, missing := flow.Set{}, f.wait()
 	if len(missing) == 0 {
 		set, missing = f.member(db, ip)
+		set.Rules = append(set.Rules, f.present(db, ip)...)
 	}
-	give(handlers.OwnerOf(name, lb, "member", ip.String()), set, missing)
+	give(handlers.OwnerOf(Name, lb, "member", ip.String()), set, missing)
 }
+
+func knownMembers(st *model.LoadBalancerStatus) []netip.Addr { return st.Members }
+
+// formerMember gives a VM that is a member no more the rules of one as long as it runs, because
+// its connections go on (row L-20 of docs/deviations.md). It waits for nothing.
+func formerMember(db state.View, lb string, ip netip.Addr, give handlers.Give) {
+	var set flow.Set
+	if f := frontOf(db, lb); len(f.missing) == 0 && f.name != "" && !isMember.Of(db, memberKey{lb, ip}) {
+		set, _ = f.member(db, ip)
+	}
+	give(handlers.OwnerOf(Name, lb, "former", ip.String()), set, nil)
+}
+
+type memberKey struct {
+	lb string
+	ip netip.Addr
+}
+
+var isMember = state.NewFact(func(db state.View, k memberKey) bool {
+	lb := db.LoadBalancer(k.lb)
+	if lb == nil {
+		return false
+	}
+	_, ok := slices.BinarySearchFunc(lb.Members, k.ip, netip.Addr.Compare)
+	return ok
+})
 
 func floatingIP(db state.View, fip *model.FloatingIP, give handlers.Give) {
 	if !fip.FixedIP.IsValid() {
@@ -45,6 +75,6 @@ func floatingIP(db state.View, fip *model.FloatingIP, give handlers.Give) {
 	}
 	for lb := range db.LoadBalancersByVIP(fip.FixedIP) {
 		set, missing := floating(db, lb, fip)
-		give(handlers.OwnerOf(name, lb, "fip", fip.ID), set, missing)
+		give(handlers.OwnerOf(Name, lb, "fip", fip.ID), set, missing)
 	}
 }

@@ -9,8 +9,7 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// member are the rules of one member: the way back, and for a tunnel network the
-// way there.
+// member are the rules of one member: the way to it, and the way back.
 func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []handlers.Waiting) {
 	if !ip.Is4() {
 		return flow.Set{}, nil
@@ -19,33 +18,68 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []han
 	if p == nil {
 		return flow.Set{}, []handlers.Waiting{handlers.Waitf("port with address %s in network %s", ip, f.network)}
 	}
-	served, waiting := f.atMember(db, p)
-	for _, x := range served {
-		set.Rules = append(set.Rules, f.upstream(p, x))
+	set.Rules = append(f.resuming(db, p), f.upstream(p))
+	way, missing := []flow.Rule(nil), f.undelivered
+	if missing == "" {
+		way, missing = f.delivery.To(db, p)
 	}
-	if f.tunnel == (handlers.Tunnel{}) {
-		return set, waiting
-	}
-	// Lb-T: what the group sends to a member of a tunnel network goes through the
-	// tunnel to the member's worker.
-	r, missing := f.gateway.ToWorker(db, f.tunnel, p, flow.PriorityLBTunnel)
 	if missing != "" {
-		return set, append(waiting, missing)
+		return set, []handlers.Waiting{missing}
 	}
-	set.Rules = append(set.Rules, r)
-	return set, waiting
+	// Snat-P and Snat-T, which are the same wherever a router leads to a VM.
+	set.Rules = append(append(set.Rules, way...), f.direct(way[0]))
+	return set, nil
 }
 
-// upstream is Lb-U: what a member sends from a served port leaves with the VIP.
-func (f front) upstream(p *model.Port, x service) flow.Rule {
-	m := flow.Match{EthType: flow.EthTypeIPv4, EthSrc: p.MAC, IPProto: x.protocol, IPSrc: flow.Host(p.IP), TPSrc: x.ports}
-	var actions []flow.Action
-	if f.tag != 0 {
-		m.VLAN = flow.VLANID(f.tag)
-		actions = append(actions, flow.PopVLAN{})
+// present are the rules that only a present member has: the way to it for new connections, or the end
+// of known ones if its VM is gone or DOWN.
+func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
+	switch {
+	case !ip.Is4():
+	case f.leavesOut(db, ip), portOf(db, f.network, ip) == nil:
+		return []flow.Rule{f.gone(ip)}
+	case f.reaches(db, ip):
+		return f.chosen(ip)
 	}
-	return f.entry(m, append(actions,
-		flow.SetMAC{Field: flow.FieldEthSrc, MAC: f.mac},
-		flow.SetIP{Field: flow.FieldIPSrc, IP: f.vip},
-	)...)
+	return nil
+}
+
+// upstream is Lb-U: what a member sends to the router may be an answer for the balancer.
+func (f front) upstream(p *model.Port) flow.Rule {
+	return f.rule(flow.TableGwMembers, flow.PriorityLB, flow.Match{EthSrc: p.MAC, EthDst: f.mac, IPSrc: flow.Host(p.IP)},
+		flow.CT{Zone: f.zone, Table: flow.TableGwEntry, NAT: flow.NAT{Kind: flow.NATKnown}})
+}
+
+// direct is Lb-N: a connection to the member itself, past the balancer, is tracked too. So its
+// answers are not taken for those of a connection that the balancer had. way is the rule that
+// leads to the member.
+func (f front) direct(way flow.Rule) flow.Rule {
+	way.Priority = flow.PriorityLBDirect
+	way.Match.IPProto, way.Match.TCPFlags, way.Match.Registers = flow.ProtoTCP, opening, handlers.BeforeHairpin
+	way.Match.CTState = flow.Masked32{Mask: flow.CTDNAT}
+	way.Actions = append([]flow.Action{flow.CT{Commit: true, Zone: f.zone}}, way.Actions...)
+	return way
+}
+
+// resuming are Lb-R1: a member speaks from a served port in a connection that is not known. If two
+// balancers serve the port there, nobody can say whose it is, and the packet is dropped until the
+// client speaks.
+func (f front) resuming(db state.View, p *model.Port) (rules []flow.Rule) {
+	add := func(x service, actions ...flow.Action) {
+		r := f.rule(flow.TableGwEntry, flow.PriorityLBResumed, flow.Match{
+			CTState: unknownConnection, Registers: notResumed, EthSrc: p.MAC, EthDst: f.mac, IPProto: x.protocol, IPSrc: flow.Host(p.IP), TPSrc: x.ports,
+		}, actions...)
+		if len(actions) != 0 {
+			r.Goto = flow.TableGwResumed
+		}
+		rules = append(rules, r)
+	}
+	own, shared := f.atMember(db, p)
+	for _, x := range own {
+		add(x, flow.Load{Field: flow.FieldReg1, Value: uint64(f.group)})
+	}
+	for _, x := range shared {
+		add(x)
+	}
+	return rules
 }

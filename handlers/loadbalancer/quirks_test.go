@@ -1,9 +1,9 @@
 package loadbalancer_test
 
 import (
+	"fmt"
 	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,7 +12,6 @@ import (
 	"kvnet/handlers/meet"
 	"kvnet/handlers/snat"
 	"kvnet/model"
-	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )
 
@@ -46,9 +45,9 @@ func TestL2TheVIPIsAnsweredInItsNetwork(t *testing.T) {
 func TestL3OtherProtocolsGiveNoRulesAndAReason(t *testing.T) {
 	l := newLab(t)
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11"}, other("SCTP"), other("icmp"), other("")), groupID)
-	l.Want("only ICMP is served", "lb/lb1", lbG(1, groupID, tunnel, vmA, "10.10.0.11")+lbD(1, vip, "icmp", groupID)+
-		wayIn(1, vip)+vipT(1000, vip, "w1", "w2")+
-		lbU(1, vip, vmA, "10.10.0.11", "icmp")+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+`
+	l.Want("only ICMP is served", "lb/lb1", groups(1, groupID, "10.10.0.11")+lbD(1, vip, groupID, "icmp")+
+		ways(1, vip, groupID)+vipT(1000, vip, "w1", "w2")+
+		lbU(1, vmA, "10.10.0.11", groupID)+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+lbN(1, "10.10.0.11", groupID)+`
 		waits for protocol TCP, UDP or ICMP in a rule of balancer lb1 instead of "SCTP"
 		waits for protocol TCP, UDP or ICMP in a rule of balancer lb1 instead of ""`)
 }
@@ -69,9 +68,9 @@ func TestL4AMemberWithoutAWorkerLeavesTheOthersWhole(t *testing.T) {
 	} {
 		l := newLab(t)
 		c.take(l)
-		l.Want(c.name, "lb/lb1/member/10.10.0.11", lbU(1, vip, vmA, "10.10.0.11", "tcp 80")+"\nwaits for "+c.reason)
+		l.Want(c.name, "lb/lb1/member/10.10.0.11", lbU(1, vmA, "10.10.0.11", groupID, "80")+"\nwaits for "+c.reason)
 		l.Want(c.name, "lb/lb1/member/10.10.0.12", memberB(1))
-		l.Has(c.name, strings.TrimSpace(lbG(1, groupID, tunnel, vmB, "10.10.0.12")))
+		l.Has(c.name, "type=select,"+bucket("10.10.0.12"))
 		l.Put(handlertest.Node(model.NodeWorker, "w1", 1), handlertest.Port(0x11, "net1", "10.10.0.11", "c1"))
 		l.Want(c.name+" no more", "lb/lb1", lb1Rules(1))
 	}
@@ -81,16 +80,15 @@ func TestL5AnUpdateLeavesNothingOfTheOldOne(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.12"}, tcp(80, 80)), groupID)
-	l.Want("a member removed", "lb/lb1", lbG(1, groupID, tunnel, vmB, "10.10.0.12")+lbD(1, vip, "tcp 80", groupID)+
-		wayIn(1, vip)+vipT(1000, vip, "w1", "w2")+memberB(1)+lbF(1, fip, fipHex, vip))
+	l.Want("a member removed", "lb/lb1", groups(1, groupID, "10.10.0.12")+lbD(1, vip, groupID, "tcp 80")+
+		ways(1, vip, groupID)+vipT(1000, vip, "w1", "w2")+memberB(1)+fip1Rules(1))
 
 	r2 := handlertest.Router("r2", "net2")
 	l.Put(r2)
 	l.Complete("r2", "gw2", 2)
 	put(l, balancer("lb1", "net2", vip, []string{"10.20.0.21"}, tcp(80, 80)), groupID)
-	const vmC = "fa:16:3e:00:00:21"
-	l.Want("another network, behind another router and gateway", "lb/lb1", lbG(2, groupID, tunnel, vmC, "10.20.0.21")+lbD(2, vip, "tcp 80", groupID)+
-		wayIn(2, vip)+vipT(2000, vip, "w2")+lbU(2, vip, vmC, "10.20.0.21", "tcp 80")+lbT(2, vmC, "10.20.0.21", "0x7d0", "10.0.0.2", "vxlan"))
+	l.HasNot("another network, behind another router and gateway", "a1 ")
+	l.Has("another network, behind another router and gateway", "a2 group_id=1795162113,type=select,"+bucket("10.20.0.21"))
 
 	put(l, balancer("lb1", "net1", "10.10.0.201", []string{"10.10.0.11", "10.10.0.12"}, tcp(80, 80)), groupID)
 	l.HasNot("another VIP", vip)
@@ -99,12 +97,22 @@ func TestL5AnUpdateLeavesNothingOfTheOldOne(t *testing.T) {
 func TestL6TheGroupKeepsItsID(t *testing.T) {
 	l := newLab(t)
 	l.Put(balancer("lb1", "net1", "10.10.0.201", []string{"10.10.0.12"}, udp(53, 53)))
-	l.Want("after any change", "lb/lb1", lbG(1, groupID, tunnel, vmB, "10.10.0.12")+lbD(1, "10.10.0.201", "udp 53", groupID)+
-		wayIn(1, "10.10.0.201")+vipT(1000, "10.10.0.201", "w1", "w2")+
-		lbU(1, "10.10.0.201", vmB, "10.10.0.12", "udp 53")+lbT(1, vmB, "10.10.0.12", "0x3e8", "10.0.0.2", "vxlan"))
+	l.Has("after any change", "a1 group_id=1795162113,type=select,"+bucket("10.10.0.12"))
 	l.Delete(model.KindLoadBalancer, "lb1")
 	l.Put(balancer("lb1", "net1", vip, []string{"10.10.0.11"}, tcp(80, 80)))
 	l.Want("an earlier life's id is not used", "lb/lb1", "waits for group id of balancer lb1\nwaits for balancer lb1")
+}
+
+// A member that is removed keeps its rules as long as its VM is there, so its connections go on.
+func TestL20AFormerMemberIsStillHeard(t *testing.T) {
+	l := newLab(t)
+	l.Put(balancer("lb1", "net1", vip, []string{"10.10.0.12"}, tcp(80, 80)))
+	l.Want("removed", "lb/lb1/former/10.10.0.11", strings.Replace(memberA(1), lbN(1, "10.10.0.11", groupID), "", 1))
+	l.Has("it gets no new connections", "type=select,"+bucket("10.10.0.12"))
+	l.Has("it is asked for old ones", "type=all,bucket=actions=set_field:10.10.0.11->ip_dst,resubmit(,32),bucket=actions=set_field:10.10.0.12->ip_dst,resubmit(,32)")
+	l.Delete(model.KindPort, vmA)
+	l.HasNot("its VM is gone", "10.10.0.11")
+	l.HasNot("its VM is gone", "waits for")
 }
 
 func TestL7AnEqualUpdateChangesNothing(t *testing.T) {
@@ -121,16 +129,18 @@ func TestL7AnEqualUpdateChangesNothing(t *testing.T) {
 func TestL9MembersFollowTheirPorts(t *testing.T) {
 	l := newLab(t)
 	l.Delete(model.KindPort, vmA)
-	l.Want("deleted", "lb/lb1", lbG(1, groupID, tunnel, vmB, "10.10.0.12")+lbD(1, vip, "tcp 80", groupID)+
-		wayIn(1, vip)+vipT(1000, vip, "w2")+memberB(1)+"\nwaits for port with address 10.10.0.11 in network net1")
+	l.Want("deleted", "lb/lb1", groups(1, groupID, "10.10.0.12")+lbD(1, vip, groupID, "tcp 80")+
+		ways(1, vip, groupID)+vipT(1000, vip, "w2")+memberB(1)+
+		"\na1 table=32,priority=41502,ct_state=+trk+dnat,tcp,dl_src="+routerMAC+",nw_dst=10.10.0.11,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250"+
+		"\nwaits for port with address 10.10.0.11 in network net1")
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c1"))
 	l.Want("created", "lb/lb1", lb1Rules(1))
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c2"))
-	l.Has("migrated", strings.TrimSpace(lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.2", "vxlan")))
+	l.Want("migrated", "lb/lb1/member/10.10.0.11", lbU(1, vmA, "10.10.0.11", groupID, "80")+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.2", "vxlan")+lbN(1, "10.10.0.11", groupID))
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.99", "c1"))
 	l.HasNot("another address", vmA)
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.11", "c1"))
-	l.Has("another port with the address", "set_field:fa:16:3e:00:00:13->eth_dst,set_field:10.10.0.11->ip_dst")
+	l.Has("another port with the address", "nw_dst=10.10.0.11,actions=set_field:fa:16:3e:00:00:13->eth_dst")
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c1"))
 	l.Want("of two the first by MAC", "lb/lb1", lb1Rules(1))
 	l.Put(handlertest.Port(0x11, "net2", "10.10.0.11", "c1"))
@@ -143,24 +153,24 @@ func TestL10PortsWithoutAddressAreNoFault(t *testing.T) {
 	l.Want("nothing changes", "lb/lb1", lb1Rules(1))
 }
 
-// Row L-11 is as in the original: whatever a member sends from a served port has
-// the VIP, to whomever.
-func TestL11UpstreamIsAsInTheOriginal(t *testing.T) {
+// Only what conntrack knows as an answer for the balancer gets its address.
+func TestL11WhatAMemberSendsOtherwiseIsItsOwn(t *testing.T) {
 	l := newLab(t)
-	l.Has("no condition but member and port", strings.TrimSpace(lbU(1, vip, vmA, "10.10.0.11", "tcp 80")))
+	l.Has("a connection that the member opens from a served port", "table=33,priority=41500,tcp,reg1=0x6b000001,tcp_flags=+syn-ack,actions=ct(commit,table=31,zone=16385)")
+	l.Has("one that is opened to the member itself", "table=32,priority=40640,ct_state=-dnat,tcp,reg0=0,dl_src=fa:00:00:00:00:0a,nw_dst=10.10.0.11,tcp_flags=+syn-ack,actions=ct(commit,zone=16385),")
 }
 
 func TestL12ARangeIsBalancedWhole(t *testing.T) {
 	l := newLab(t)
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11"}, tcp(8080, 8090), tcp(8090, 8090)), groupID)
-	want := lbG(1, groupID, tunnel, vmA, "10.10.0.11") + wayIn(1, vip) + vipT(1000, vip, "w1", "w2") + lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")
-	for _, ports := range []string{"0x1f90/0xfff8", "0x1f98/0xfffe", "8090"} {
-		want += lbD(1, vip, "tcp "+ports, groupID) + lbU(1, vip, vmA, "10.10.0.11", "tcp "+ports)
-	}
+	ports := []string{"0x1f90/0xfff8", "0x1f98/0xfffe", "8090"}
+	want := groups(1, groupID, "10.10.0.11") + ways(1, vip, groupID) + vipT(1000, vip, "w1", "w2") +
+		lbU(1, vmA, "10.10.0.11", groupID, ports...) + lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan") + lbN(1, "10.10.0.11", groupID) +
+		lbD(1, vip, groupID, "tcp "+ports[0], "tcp "+ports[1], "tcp "+ports[2])
 	l.Want("by masks, each once", "lb/lb1", want)
 	none := model.LoadBalancerRule{Protocol: "TCP"}
 	put(l, balancer("lb1", "net1", vip, nil, none, tcp(5, 4), tcp(-1, 70000)), groupID)
-	l.Want("no ports, no rules", "lb/lb1", lbG(1, groupID, tunnel)+wayIn(1, vip)+vipT(1000, vip, "w1", "w2"))
+	l.Want("no ports, no rules", "lb/lb1", groups(1, groupID)+lbD(1, vip, groupID)+ways(1, vip, groupID)+vipT(1000, vip, "w1", "w2"))
 }
 
 func TestL13FloatingRulesNeedBothObjects(t *testing.T) {
@@ -169,20 +179,20 @@ func TestL13FloatingRulesNeedBothObjects(t *testing.T) {
 	l.Delete(model.KindLoadBalancer, "lb1")
 	l.Want("balancer removed", "", "")
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11", "10.10.0.12"}, tcp(80, 80)), groupID)
-	l.Want("a new balancer of a bound floating IP", "lb/lb1", lb1Rules(1)+lbF(1, fip, fipHex, vip))
+	l.Want("a new balancer of a bound floating IP", "lb/lb1", lb1Rules(1)+fip1Rules(1))
 }
 
 func TestL14FloatingRulesFollowEveryWrite(t *testing.T) {
 	l := newLab(t)
 	put(l, balancer("lb2", "net1", "10.10.0.201", nil), groupID+1)
-	bound := lb1Rules(1) + lbF(1, fip, fipHex, vip)
+	bound := lb1Rules(1) + fip1Rules(1)
 	fip1(l)
 	l.Want("created bound", "lb/lb1", bound)
 	l.Put(floatingIP("f1", "r1", fip, "10.10.0.201"))
 	l.Want("moved away", "lb/lb1", lb1Rules(1))
-	l.Want("moved to another balancer", "lb/lb2/fip", lbF(1, fip, fipHex, "10.10.0.201"))
+	l.Want("moved to another balancer", "lb/lb2/fip", lbF(1, fip, fipHex, groupID+1))
 	l.Put(floatingIP("f1", "r1", "172.16.0.151", vip))
-	l.Want("another address", "lb/lb1", lb1Rules(1)+lbF(1, "172.16.0.151", "ac100097", vip))
+	l.Want("another address", "lb/lb1", lb1Rules(1)+lbF(1, "172.16.0.151", "ac100097", groupID, "tcp 80"))
 	l.Put(floatingIP("f1", "r1", fip, ""))
 	l.Want("no longer bound", "lb/lb1", lb1Rules(1))
 	fip1(l)
@@ -194,6 +204,7 @@ func TestL14FloatingRulesFollowEveryWrite(t *testing.T) {
 	l.Want("deleted while bound", "lb/lb1", lb1Rules(1))
 }
 
+// Equal VIPs behind two routers on one gateway are told apart by the routers' MACs and zones.
 func TestL15EqualVIPsOfTwoRoutersOnOneGatewayAreKeptApart(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
@@ -203,96 +214,103 @@ func TestL15EqualVIPsOfTwoRoutersOnOneGatewayAreKeptApart(t *testing.T) {
 	l.Complete("r2", "gw1", 2)
 	put(l, balancer("lb0", "net2", vip, []string{"10.20.0.21"}, tcp(80, 80)), groupID+1)
 	l.Put(floatingIP("f2", "r2", "172.16.0.151", vip))
-
-	l.Want("the first keeps its shape", "lb/lb1", lb1Rules(1)+lbF(1, fip, fipHex, vip))
-	for _, want := range []string{
-		"a1 table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,actions=set_field:10.10.0.200->ip_dst,set_field:0x2->metadata,goto_table:32",
-		"a1 table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0b,nw_dst=10.10.0.200,actions=set_field:0x2->metadata,goto_table:32",
-		"a1 table=32,priority=41501,tcp,metadata=0x2,nw_dst=10.10.0.200,tp_dst=80,actions=set_field:fa:00:00:00:00:0b->eth_src,load:0xffff->NXM_OF_IN_PORT[],group:1795162114",
-	} {
-		l.Has("the second is marked", want)
-	}
-	if n := len(l.Lines("lb/lb0/fip")); n != 4 {
-		t.Errorf("the second's floating IP has %d lines: %q", n, l.Lines("lb/lb0/fip"))
+	l.Want("the first keeps its rules", "lb/lb1", lb1Rules(1)+fip1Rules(1))
+	if len(l.Lines("lb/lb0/fip")) != len(l.Lines("lb/lb1/fip")) {
+		t.Errorf("the second's floating IP has %q", l.Lines("lb/lb0/fip"))
 	}
 	keys := map[string]string{}
-	for _, line := range l.Lines("") {
+	for _, line := range append(l.Lines("lb/lb0"), l.Lines("lb/lb1")...) {
 		if match, _, ok := strings.Cut(line, "actions="); ok && keys[match] != "" {
 			t.Errorf("both at one place:\n%s\n%s", keys[match], line)
 		} else if ok {
 			keys[match] = line
 		}
 	}
-
-	l.Decide("r2", func(s *model.RouterStatus) { s.Gateway = "gw2" })
-	l.HasNot("apart by the gateway", "metadata")
-	l.Decide("r2", func(s *model.RouterStatus) { s.Gateway = "gw1" })
-	l.Has("together again", "metadata=0x2")
-	l.Delete(model.KindLoadBalancer, "lb1")
-	l.HasNot("the first is gone", "metadata")
 }
 
 func TestBalancersOfOneRouterMayShareAVIP(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
 	put(l, balancer("lb2", "net1", vip, []string{"10.10.0.11"}, udp(53, 53)), groupID+1)
-	l.Want("no mark among them", "lb/lb2", lbG(1, groupID+1, tunnel, vmA, "10.10.0.11")+lbD(1, vip, "udp 53", groupID+1)+
-		wayIn(1, vip)+vipT(1000, vip, "w1", "w2")+lbU(1, vip, vmA, "10.10.0.11", "udp 53")+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+
-		lbF(1, fip, fipHex, vip))
+	l.Want("each has its group", "lb/lb2", groups(1, groupID+1, "10.10.0.11")+lbD(1, vip, groupID+1, "udp 53")+
+		ways(1, vip, groupID+1)+vipT(1000, vip, "w1", "w2")+lbU(1, vmA, "10.10.0.11", groupID+1)+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+lbN(1, "10.10.0.11", groupID+1)+
+		lbF(1, fip, fipHex, groupID+1, "udp 53"))
 }
 
-// Two floating IPs of one VIP: the answers can have one of them only.
-func TestL23OneFloatingIPOfAVIPWorks(t *testing.T) {
+// A client of a balancer without members needn't wait: kvnet resets its connection.
+func TestABalancerWithoutMembersRefuses(t *testing.T) {
 	l := newLab(t)
-	first, second := lbF(1, fip, fipHex, vip), lbF(1, "172.16.0.151", "ac100097", vip)
-	waits := "\nwaits for VIP 10.10.0.200 to lose floating IP f1 (172.16.0.150), because answers leave with one address"
+	put(l, balancer("lb1", "net1", vip, nil, tcp(80, 80)), groupID)
+	l.Has("the first packet", "tp_dst=80,tcp_flags=+syn-ack,actions=load:0x1->NXM_NX_REG1[],goto_table:250")
+	l.Has("it goes to the controller", "table=250,priority=41500,ip,reg1=0x1,dl_src="+routerMAC+",actions=meter:1795162113,CONTROLLER:128")
+	l.Put(handlertest.Port(0x31, "net2", "10.20.0.31", "c1"))
+	l.Put(handlertest.Network(model.NetworkVLAN, "net1", "7", "10.10.0.0/24"))
+	l.Has("the answer comes with the tag of the members", "tp_dst=80,tcp_flags=+syn-ack,actions=push_vlan:0x8100,set_field:4103->vlan_vid,load:0x1->NXM_NX_REG1[],goto_table:250")
+}
+
+// Members listen on another port than the balancer.
+func TestTargetPortIsTranslatedBothWays(t *testing.T) {
+	l := newLab(t)
+	fip1(l)
+	shop := tcp(80, 80)
+	shop.TargetPort = new(int32(8080))
+	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11"}, shop, tcp(443, 443)), groupID)
+	l.Has("a new connection", "table=52,priority=41600,tcp,reg1=0x6b000001,reg2=0xa0a000b,tp_dst=80,actions=ct(commit,table=32,zone=16385,nat(dst=10.10.0.11:8080))")
+	l.Has("to another port", "table=52,priority=41500,ip,reg1=0x6b000001,reg2=0xa0a000b,actions=ct(commit,table=32,zone=16385,nat(dst=10.10.0.11))")
+	l.Has("the client of an unknown one speaks", "tp_dst=80,tcp_flags=-syn-rst,actions=load:0x6b000001->NXM_NX_REG1[],set_field:8080->tcp_dst,goto_table:250")
+	l.Has("its member speaks", "nw_src=10.10.0.11,tp_src=8080,actions=load:0x6b000001->NXM_NX_REG1[],goto_table:33")
+	l.HasNot("it has no other port", "nw_src=10.10.0.11,tp_src=80,")
+	for where, rule := range map[string]string{
+		"inside":                "priority=41501,tcp,reg1=0x6b000001,nw_dst=192.168.10.0/24,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=10.10.0.200:80))",
+		"in its own network":    "priority=41701,tcp,reg1=0x6b000001,nw_dst=10.10.0.1,tp_src=8080,tcp_flags=-syn-rst,actions=set_field:" + routerMAC + "->eth_src,set_field:10.10.0.200->ip_src,set_field:80->tcp_src,goto_table:250",
+		"outside":               "priority=41401,tcp,reg1=0x6b000001,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=172.16.0.150:80))",
+		"outside, another port": "priority=41400,tcp,reg1=0x6b000001,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=172.16.0.150))",
+	} {
+		l.Has("to a client "+where, "table=33,"+rule)
+	}
+	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11"}, shop, tcp(8080, 8080)), groupID)
+	l.Has("two ports lead to one", "nw_src=10.10.0.11,tp_src=8080,actions=drop")
+}
+
+// The gateways choose the same member for a UDP packet, and for a client with session affinity.
+func TestSlotsChooseWhereNobodyCanBeAsked(t *testing.T) {
+	l := newLab(t)
+	members := []string{"10.10.0.11", "10.10.0.12"}
+	put(l, balancer("lb1", "net1", vip, members, udp(53, 53), tcp(80, 80)), groupID)
+	l.Has("UDP", "udp,dl_src="+routerMAC+",nw_dst=10.10.0.200,tp_dst=53,actions=load:0x6b000001->NXM_NX_REG1[],move:NXM_OF_IP_SRC[0..2]->NXM_NX_REG3[0..2],move:NXM_OF_UDP_SRC[1..3]->NXM_NX_REG3[3..5],goto_table:51")
+	l.Has("TCP", "tp_dst=80,tcp_flags=+syn-ack,actions=load:0x6b000001->NXM_NX_REG1[],group:1795162113")
+	for slot := 1; slot < 64; slot++ {
+		l.Has("each has a member", fmt.Sprintf("table=51,priority=41500,ip,reg1=0x6b000001,reg3=%#x,actions=load:0xa0a000", slot))
+	}
+	lb := balancer("lb1", "net1", vip, members, tcp(80, 80))
+	lb.SessionAffinity = 60
+	put(l, lb, groupID)
+	l.Has("TCP with affinity", "tp_dst=80,tcp_flags=+syn-ack,actions=load:0x6b000001->NXM_NX_REG1[],move:NXM_OF_IP_SRC[0..5]->NXM_NX_REG3[0..5],resubmit(,50),goto_table:51")
+	l.Has("the switch learns it", "actions=learn(table=50,idle_timeout=60,priority=41500,delete_learned,cookie=0x20a0a000b,eth_type=0x800,NXM_OF_IP_SRC[],reg1=0x6b000001,load:0xa0a000b->NXM_NX_REG2[]),ct(commit,table=32,zone=16385,nat(dst=10.10.0.11))")
+	l.Has("a client that isn't known", "table=51,priority=41500,ip,reg1=0x6b000001,reg2=0,reg3=0x1,actions=load:0xa0a000")
+	l.Has("one that is", "table=51,priority=41400,ip,reg1=0x6b000001,actions=goto_table:52")
+	put(l, balancer("lb1", "net1", vip, members[:1], udp(53, 53)), groupID)
+	l.HasNot("nothing is to choose", "table=51")
+}
+
+// Both floating IPs of a VIP serve, because conntrack knows which of them a client has asked. Only a
+// connection that nobody knows any more is taken for one of the first.
+func TestL23TwoFloatingIPsOfAVIPWork(t *testing.T) {
+	l := newLab(t)
+	first, second := fip1Rules(1), lbF(1, "172.16.0.151", "ac100097", groupID, "tcp 80")
+	guess := func(ip string) string {
+		return "\na1 table=33,priority=41400,tcp,reg1=0x6b000001,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=" + ip + "))"
+	}
 	l.Put(floatingIP("f2", "r1", "172.16.0.151", vip))
 	l.Want("alone", "lb/lb1/fip", second)
 	fip1(l)
-	l.Want("a second one", "lb/lb1/fip", first+waits)
-	l.Put(floatingIP("f3", "r1", "172.16.0.152", vip))
-	l.Want("a third one", "lb/lb1/fip", first+waits+waits)
-	l.Delete(model.KindFloatingIP, "f3")
-	l.Put(floatingIP("f1", "r1", fip, ""))
-	l.Want("the first is released", "lb/lb1/fip", second)
-	fip1(l)
-	l.Put(floatingIP("f1", "r2", fip, vip))
-	l.Want("the first is of another router", "lb/lb1/fip", second+"\nwaits for router r2")
-	fip1(l)
-	l.Put(floatingIP("f2", "r1", fip, vip))
-	l.Want("equal addresses are no rivals", "lb/lb1/fip", first+first)
-	l.Put(floatingIP("f2", "r1", "172.16.0.151", vip))
+	l.Want("both", "lb/lb1/fip", first+strings.Replace(second, guess("172.16.0.151"), "", 1))
 	l.Delete(model.KindFloatingIP, "f1")
-	l.Want("the first is deleted", "lb/lb1/fip", second)
+	l.Want("alone again", "lb/lb1/fip", second)
 }
 
-// Lb-FU is as in the original where nobody inside can be a client of the VIP, and below
-// Snat-P where VMs of other networks of the router can.
-func TestL22LbFUComesAfterSnatPInRoutersWithSeveralNetworks(t *testing.T) {
-	l := newLab(t)
-	several := lbF(1, fip, fipHex, vip)
-	single := strings.ReplaceAll(several, "priority=40400", "priority=41500")
-	fip1(l)
-	if l.Want("two networks", "lb/lb1/fip", several); flow.PriorityLBLeave >= flow.PriorityStatefulSNAT || flow.PriorityLBLeave <= flow.PriorityDrop {
-		t.Errorf("priority %d", flow.PriorityLBLeave)
-	}
-	for _, step := range []struct {
-		name, want string
-		internal   []string
-	}{
-		{"another network is detached", single, []string{"net1"}},
-		{"and attached again", several, []string{"net1", "flat1"}},
-		{"in place of the balancer's", "", []string{"flat1"}},
-		{"alone again", single, []string{"net1"}},
-		{"two others come", several, []string{"flat1", "net1", "net2"}},
-	} {
-		l.Edit("r1", func(r *model.Router) { r.Internal = step.internal })
-		l.Want(step.name, "lb/lb1/fip", step.want)
-	}
-}
-
-// Rules of one table and priority meet only where they do in the original.
-func TestL22RulesMeetOnlyAsInTheOriginal(t *testing.T) {
+// Rules of one table and priority don't meet, but for the answers for equal VIPs and those of SNAT.
+func TestL22RulesDoNotMeet(t *testing.T) {
 	l := newLab(t)
 	l.Put(handlertest.Port(0x32, "flat1", "192.168.10.32", "c1"))
 	fip1(l)
@@ -302,29 +320,27 @@ func TestL22RulesMeetOnlyAsInTheOriginal(t *testing.T) {
 	l.Put(handlertest.Network(model.NetworkFLAT, "flat2", "", "192.168.20.0/24"), r2)
 	l.Complete("r2", "gw1", 2)
 	put(l, balancer("lb0", "flat2", vip, nil, tcp(80, 80)), groupID+2)
+	l.Put(floatingIP("f2", "r2", "172.16.0.151", vip))
 	gw := handlertest.Node(model.NodeGateway, "gw1", 1)
 	gw.PhysIntfs = []model.PhysicalIntf{{Network: "flat2"}}
 	l.Put(gw)
 	put(l, balancer("lb3", "flat2", "192.168.10.200", nil, tcp(80, 80)), groupID+3)
-	want := map[[2]string]bool{{"Lb-U", "Lb-FD"}: true, {"Lb-U", "L-1"}: true, {"L-2", "L-2"}: true, {"Snat-U", "Snat-D"}: true}
-	check := func(step string) {
-		t.Helper()
-		unknown, accepted := meet.Find(l.DB.Snapshot().View, loadbalancer.New(), snat.New())
-		for _, p := range unknown {
-			t.Errorf("%s: %s", step, p)
-		}
-		got := map[[2]string]bool{}
-		for _, p := range accepted {
-			got[p.Kinds] = true
-		}
-		if !maps.Equal(got, want) {
-			t.Errorf("%s: %v meet, want %v", step, got, want)
-		}
+	put(l, balancer("lb4", "flat1", "192.168.10.201", []string{"192.168.10.31"}, tcp(80, 90)), groupID+4)
+	put(l, balancer("lb5", "flat1", "192.168.10.202", []string{"192.168.10.31"}, tcp(84, 85), tcp(443, 443)), groupID+5)
+
+	l.Put(balancer("lb4", "flat1", "192.168.10.201", nil, tcp(80, 84))) // its member was one and keeps its rules
+
+	unknown, accepted := meet.Find(l.DB.Snapshot().View, loadbalancer.New(), snat.New())
+	for _, p := range unknown {
+		t.Error(p)
 	}
-	check("no floating IP in a router with one network")
-	l.Put(floatingIP("f2", "r2", "172.16.0.151", vip))
-	want[[2]string{"Lb-D", "Lb-FU"}] = true
-	check("one in a router with one network")
+	got := map[[2]string]bool{}
+	for _, p := range accepted {
+		got[p.Kinds] = true
+	}
+	if want := map[[2]string]bool{{"L-2", "L-2"}: true, {"Snat-U", "Snat-D"}: true}; !maps.Equal(got, want) {
+		t.Errorf("%v meet, want %v", got, want)
+	}
 }
 
 // Two FLAT networks without a physical interface of their own look the same on the
@@ -347,78 +363,54 @@ func TestEqualVIPsOfFLATNetworksWithoutInterfaceWantOneResponder(t *testing.T) {
 	l.Has("with an interface of its own", strings.ReplaceAll(strings.TrimSpace(vipA(1, `in_port="int-to-flat2",vlan_tci=0x0000/0x1fff,arp_tpa=%s`, "192.168.10.200")), routerMAC, "fa:00:00:00:00:0b"))
 }
 
-// Balancers with overlapping ports at one member or one VIP: each port is served by the
-// first by name, whatever the blocks of ports look like.
+// Balancers with overlapping ports at one VIP: each port is served by the first by name, whatever
+// the blocks of ports look like.
 func TestL25OverlappingPortsAreLeftToTheFirst(t *testing.T) {
-	l := newLab(t)
-	l.Delete(model.KindLoadBalancer, "lb1")
-	const wide = "tcp 0x50/0xfffc" // 80 to 83
 	for _, c := range []struct {
-		name, first, second string
-		rules               [2]model.LoadBalancerRule
-		want                []string
-		waits               string
+		name          string
+		first, second model.LoadBalancerRule
+		want          []string // at the VIP
+		waits         string
 	}{
-		{"a part", "lb2", "lb3", [2]model.LoadBalancerRule{tcp(82, 82), tcp(80, 83)}, []string{"tcp 0x50/0xfffe", "tcp 82", "tcp 83"}, "TCP ports 80 to 83"},
-		{"the whole", "lb2", "lb3", [2]model.LoadBalancerRule{tcp(80, 83), tcp(81, 81)}, nil, "TCP port 81"},
-		{"equal", "lb2", "lb3", [2]model.LoadBalancerRule{tcp(80, 83), tcp(80, 83)}, []string{wide}, ""},
-		{"apart", "lb2", "lb3", [2]model.LoadBalancerRule{udp(80, 83), tcp(80, 83)}, []string{wide}, ""},
+		{"a part", tcp(82, 82), tcp(80, 83), []string{"tcp 0x50/0xfffe", "tcp 83"}, "TCP ports 80 to 83"},
+		{"the whole", tcp(80, 83), tcp(81, 81), nil, "TCP port 81"},
+		{"apart", udp(80, 83), tcp(80, 83), []string{"tcp 0x50/0xfffc"}, ""},
 	} {
-		put(l, balancer(c.first, "net1", "10.10.0.201", []string{"10.10.0.11"}, c.rules[0]), groupID+1)
-		for _, at := range []struct {
-			what, vip, member, owner string
-			rule                     func(string) string
-		}{
-			{"member", "10.10.0.202", "10.10.0.11", "lb/lb3/member", func(m string) string { return lbU(1, "10.10.0.202", vmA, "10.10.0.11", m) }},
-			{"VIP", "10.10.0.201", "10.10.0.12", "lb/lb3", func(m string) string { return lbD(1, "10.10.0.201", m, groupID+2) }},
-		} {
-			put(l, balancer(c.second, "net1", at.vip, []string{at.member}, c.rules[1]), groupID+2)
-			table := strings.TrimSpace(at.rule(wide))[:len("a1 table=31")]
-			var got, want []string
-			for _, line := range l.Lines(at.owner) {
-				if strings.HasPrefix(line, table+",priority=41500,") && !strings.Contains(line, vmB) || strings.HasPrefix(line, "waits for") {
-					got = append(got, line)
-				}
-			}
-			for _, m := range c.want {
-				want = append(want, strings.TrimSpace(at.rule(m)))
-			}
-			if c.waits != "" {
-				want = append(want, "waits for balancer lb2 to leave what it serves of "+c.waits)
-			}
-			slices.Sort(want)
-			if !slices.Equal(got, want) {
-				t.Errorf("%s at one %s: got\n\t%s\nwant\n\t%s", c.name, at.what, strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
-			}
-			unknown, _ := meet.Find(l.DB.Snapshot().View, loadbalancer.New())
-			for _, p := range unknown {
-				t.Errorf("%s at one %s: %s", c.name, at.what, p)
+		l := newLab(t)
+		l.Delete(model.KindLoadBalancer, "lb1")
+		put(l, balancer("lb2", "net1", vip, []string{"10.10.0.11"}, c.first), groupID+1)
+		put(l, balancer("lb3", "net1", vip, []string{"10.10.0.12"}, c.second), groupID+2)
+		for _, match := range c.want {
+			for line := range strings.Lines(lbD(1, vip, groupID+2, match)) {
+				l.Has(c.name, strings.TrimSpace(line))
 			}
 		}
+		if c.waits != "" {
+			l.Has(c.name, "waits for balancer lb2 to leave what it serves of "+c.waits)
+		} else {
+			l.HasNot(c.name, "waits for")
+		}
+		l.Delete(model.KindLoadBalancer, "lb2")
+		l.HasNot("the first is gone", "waits for")
+		l.Has("the first is gone", "group:1795162115")
 	}
-	l.Delete(model.KindLoadBalancer, "lb2")
-	l.HasNot("the first is gone", "waits for")
 }
 
-// Blocks of two ranges may shrink to one and the same beside another balancer.
-func TestL25OverlappingRangesOfOneBalancerGiveEachRuleOnce(t *testing.T) {
+// Two balancers with other VIPs may serve one port of a member. If nobody knows a connection there,
+// nobody can say whose it is.
+func TestL25BalancersShareTheServedPortsOfAMember(t *testing.T) {
 	l := newLab(t)
-	l.Delete(model.KindLoadBalancer, "lb1")
-	put(l, balancer("lb2", "net1", "10.10.0.201", []string{"10.10.0.11"}, tcp(1, 6)), groupID+1)
-	put(l, balancer("lb3", "net1", "10.10.0.201", []string{"10.10.0.11"}, tcp(1, 7), tcp(5, 6)), groupID+2)
-	lines := l.Lines("lb/lb3")
-	for i, line := range lines {
-		if slices.Contains(lines[:i], line) {
-			t.Errorf("twice: %s", line)
-		}
-	}
-	l.Has("what two ranges have in common", strings.TrimSpace(lbD(1, "10.10.0.201", "tcp 6", groupID+2)))
+	put(l, balancer("lb2", "net1", "10.10.0.201", []string{"10.10.0.11"}, tcp(80, 83), tcp(80, 81)), groupID+1)
+	shared := lbU(1, vmA, "10.10.0.11", 0, "80")
+	way := lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")
+	l.Want("the first", "lb/lb1/member/10.10.0.11", shared+way+lbN(1, "10.10.0.11", groupID))
+	l.Want("the second", "lb/lb2/member/10.10.0.11", shared+way+lbN(1, "10.10.0.11", groupID+1)+strings.Replace(lbU(1, vmA, "10.10.0.11", groupID+1, "81", "0x52/0xfffe"), lbU(1, vmA, "10.10.0.11", 0), "", 1))
 }
 
 func TestL16AnyOrderOfNetworkRouterAndBalancer(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
-	all := lb1Rules(1) + lbF(1, fip, fipHex, vip)
+	all := lb1Rules(1) + fip1Rules(1)
 	for _, c := range []struct {
 		name       string
 		take, give func()
@@ -463,7 +455,7 @@ func TestL18FloatingRulesWaitForThePeersMAC(t *testing.T) {
 	l.Decide("r1", func(s *model.RouterStatus) { s.PeerMAC = model.MAC{} })
 	l.Want("none without it", "lb/lb1", lb1Rules(1)+"\nwaits for MAC of peer router 172.16.0.1")
 	l.Complete("r1", "gw1", 1)
-	l.Want("all with it", "lb/lb1", lb1Rules(1)+lbF(1, fip, fipHex, vip))
+	l.Want("all with it", "lb/lb1", lb1Rules(1)+fip1Rules(1))
 	gw := handlertest.Node(model.NodeGateway, "gw1", 1)
 	gw.GatewayBridgeName = nil
 	l.Put(gw)
@@ -474,7 +466,7 @@ func TestL19AllMovesToTheNewGatewayAndIsAnnouncedThere(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
 	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "gw2" })
-	l.Want("moved as one", "lb/lb1", lb1Rules(2)+lbF(2, fip, fipHex, vip))
+	l.Want("moved as one", "lb/lb1", lb1Rules(2)+fip1Rules(2))
 }
 
 func TestF5FloatingIPsHaveTheGatewaysMAC(t *testing.T) {
@@ -482,22 +474,19 @@ func TestF5FloatingIPsHaveTheGatewaysMAC(t *testing.T) {
 	fip1(l)
 	l.Put(&model.NodeStatus{Hostname: "gw1", Life: l.DB.Snapshot().Node("gw1").Created, ExternalMAC: model.MAC{0xfe, 0, 0, 0, 0, 3}})
 	l.Has("Lb-FA", "set_field:fe:00:00:00:00:03->arp_sha,set_field:172.16.0.150->arp_spa")
-	l.Has("Lb-FU", "set_field:fe:00:00:00:00:03->eth_src,set_field:172.16.0.150->ip_src")
+	l.Has("Lb-FU", "nw_src=172.16.0.150,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:03->eth_src")
 	l.HasNot("the announcement too", "fe0000000002")
 }
 
-func TestL21BucketsLeadToTheTunnelBridgeOrWhereNORMALKnows(t *testing.T) {
+func TestL21MembersAreReachedAsAllVMs(t *testing.T) {
 	l := newLab(t)
-	for _, c := range []struct {
-		kind model.NetworkType
-		out  string
-	}{{model.NetworkGRE, tunnel}, {model.NetworkGENEVE, tunnel}, {model.NetworkSTT, tunnel}, {model.NetworkFLAT, "NORMAL"}, {model.NetworkVLAN, "NORMAL"}} {
-		l.Put(handlertest.Network(c.kind, "net1", "7", "10.10.0.0/24"))
-		l.Has(string(c.kind), strings.TrimSpace(lbG(1, groupID, c.out, vmA, "10.10.0.11", vmB, "10.10.0.12")))
-		if c.out == tunnel {
-			l.Has(string(c.kind), strings.TrimSpace(lbT(1, vmA, "10.10.0.11", "0x7", "10.0.0.1", strings.ToLower(string(c.kind)))))
+	for _, kind := range []model.NetworkType{model.NetworkGRE, model.NetworkGENEVE, model.NetworkSTT, model.NetworkFLAT, model.NetworkVLAN} {
+		l.Put(handlertest.Network(kind, "net1", "7", "10.10.0.0/24"))
+		l.Has(string(kind), strings.TrimSpace(strings.Split(groups(1, groupID, "10.10.0.11", "10.10.0.12"), "\n")[1]))
+		if n := kind; n.IsTunnel() {
+			l.Want(string(kind), "lb/lb1/member/10.10.0.11", lbU(1, vmA, "10.10.0.11", groupID, "80")+lbT(1, vmA, "10.10.0.11", "0x7", "10.0.0.1", strings.ToLower(string(kind)))+lbN(1, "10.10.0.11", groupID))
 		} else {
-			l.HasNot(string(c.kind), "priority=33000")
+			l.HasNot(string(kind), "int-to-tun")
 		}
 	}
 }
@@ -507,12 +496,12 @@ func TestS3TagsOfVLANNetworks(t *testing.T) {
 	fip1(l)
 	l.Put(handlertest.Network(model.NetworkVLAN, "net1", "7", "10.10.0.0/24"), handlertest.Network(model.NetworkVLAN, "ext-net", "100", "172.16.0.0/24"))
 	for step, want := range map[string]string{
-		"members get their tag":               "table=32,priority=41500,tcp,nw_dst=10.10.0.200,tp_dst=80,actions=set_field:fa:00:00:00:00:0a->eth_src,push_vlan:0x8100,set_field:4103->vlan_vid,group:",
-		"and answer with it":                  "table=31,priority=41500,tcp,dl_vlan=7,dl_src=fa:16:3e:00:00:11,nw_src=10.10.0.11,tp_src=80,actions=pop_vlan,set_field:fa:00:00:00:00:0a->eth_src,set_field:10.10.0.200->ip_src,goto_table:32",
-		"what comes from outside loses its":   "table=31,priority=41500,ip,dl_vlan=100,nw_dst=172.16.0.150,actions=pop_vlan,set_field:10.10.0.200->ip_dst,goto_table:32",
-		"also from a tagged internal network": "table=31,priority=41500,ip,dl_vlan=7,dl_dst=fa:00:00:00:00:0a,nw_dst=10.10.0.200,actions=pop_vlan,goto_table:32",
-		"and without a tag from the others":   "table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,nw_dst=10.10.0.200,actions=goto_table:32",
-		"what leaves gets the outside's":      "set_field:172.16.0.150->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,push_vlan:0x8100,set_field:4196->vlan_vid,output:\"int-to-external\"",
+		"members get their tag":               "table=32,priority=40500,ip,dl_src=fa:00:00:00:00:0a,nw_dst=10.10.0.11,actions=set_field:fa:16:3e:00:00:11->eth_dst,push_vlan:0x8100,set_field:4103->vlan_vid,",
+		"and answer with it":                  "table=31,priority=41700,ct_state=+trk,ip,dl_vlan=7,dl_dst=fa:00:00:00:00:0a,nw_src=10.10.0.200,actions=pop_vlan,",
+		"what comes from outside loses its":   "table=31,priority=41500,ip,in_port=\"int-to-external\",dl_vlan=100,nw_dst=172.16.0.150,actions=pop_vlan,",
+		"also from a tagged internal network": "table=31,priority=41500,ip,dl_vlan=7,dl_dst=fa:00:00:00:00:0a,nw_dst=10.10.0.200,actions=pop_vlan,",
+		"and without a tag from the others":   "table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,nw_dst=10.10.0.200,actions=set_field",
+		"what leaves gets the outside's":      "set_field:fe:00:00:00:00:02->eth_src,push_vlan:0x8100,set_field:4196->vlan_vid,output:\"int-to-external\"",
 		"the announcement too":                "announces 172.16.0.150 of ext-net on \"int-to-external\": fffffffffffffe000000000281000064080600010800",
 	} {
 		l.Has(step, want)
@@ -526,19 +515,11 @@ func TestAnotherPeersMACIsFollowed(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
 	l.Decide("r1", func(s *model.RouterStatus) { s.PeerMAC[5] = 9 })
-	l.Has("learned", "set_field:172.16.0.150->ip_src,set_field:52:54:00:aa:bb:09->eth_dst")
+	l.Has("learned", "nw_src=172.16.0.150,actions=set_field:52:54:00:aa:bb:09->eth_dst")
 	l.Edit("r1", func(r *model.Router) {
 		r.Peer = &model.PeerRouter{IP: handlertest.PeerIP, MAC: model.MAC{0x52, 0x54, 0, 0xaa, 0xbb, 8}, Write: 1}
 	})
-	l.Has("written", "set_field:172.16.0.150->ip_src,set_field:52:54:00:aa:bb:08->eth_dst")
-}
-
-func TestTwoBalancersMayShareAMemberAndAPort(t *testing.T) {
-	l := newLab(t)
-	put(l, balancer("lb2", "net1", "10.10.0.201", []string{"10.10.0.11"}, tcp(80, 80)), groupID+1)
-	l.Want("the first", "lb/lb1", lb1Rules(1))
-	l.Want("the second wants the same places, and the same way through the tunnel", "lb/lb2/member/10.10.0.11",
-		lbU(1, "10.10.0.201", vmA, "10.10.0.11", "tcp 80")+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan"))
+	l.Has("written", "nw_src=172.16.0.150,actions=set_field:52:54:00:aa:bb:08->eth_dst")
 }
 
 func TestAFloatingIPOfARouterThatDoesNotServeTheBalancerWaits(t *testing.T) {
@@ -555,6 +536,10 @@ func TestIPv6IsIgnored(t *testing.T) {
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11", "10.10.0.12", "fd00::1"}, tcp(80, 80)), groupID)
 	l.Put(handlertest.Port(0x14, "net1", "fd00::1", "c1"))
 	l.Want("a member", "lb/lb1", lb1Rules(1))
+	st := *l.DB.Snapshot().LoadBalancerStatus("lb1")
+	st.Health = []model.MemberHealth{{IP: netip.MustParseAddr("fd00::1"), State: model.MemberDown}}
+	l.Put(&st)
+	l.Want("one that is down", "lb/lb1", lb1Rules(1))
 	put(l, balancer("lb1", "net1", "fd00::200", nil, tcp(80, 80)), groupID)
 	l.Want("a VIP", "lb/lb1", "waits for IPv4 address as VIP of balancer lb1")
 }
@@ -570,18 +555,15 @@ func TestTheLargestGroupFitsIntoAMessage(t *testing.T) {
 	}
 	put(l, lb, groupID)
 	set := l.Set("lb/lb1", loadbalancer.New())
-	if len(set.Groups) != 1 || len(set.Groups[0].Buckets) != model.MaxMembers {
+	if len(set.Groups) != 2 {
 		t.Fatalf("%d groups", len(set.Groups))
 	}
-	g := set.Groups[0]
-	for i := range g.Buckets {
-		g.Buckets[i].Actions[2] = flow.Output{Port: flow.NumberedPort(1)}
-	}
-	if _, err := openflow.AddGroup(g); err != nil {
-		t.Errorf("%d buckets: %v", len(g.Buckets), err)
-	}
-	g.Buckets = append(g.Buckets, g.Buckets[0])
-	if _, err := openflow.AddGroup(g); err == nil {
-		t.Error("one more bucket fits too: MaxMembers is too small")
+	for _, g := range set.Groups {
+		if len(g.Buckets) != model.MaxMembers {
+			t.Errorf("group %d has %d buckets", g.ID, len(g.Buckets))
+		}
+		if _, err := openflow.AddGroup(g); err != nil {
+			t.Errorf("%d buckets: %v", len(g.Buckets), err)
+		}
 	}
 }

@@ -12,15 +12,29 @@ import (
 type service struct {
 	protocol uint8
 	ports    flow.PortMask
+	// target is the port of the members, if it is another one. Then ports is a single one.
+	target uint16
+}
+
+// atMembers is x as members see it: its ports are theirs, and its target is the one that clients know.
+func (x service) atMembers() service {
+	if x.target == 0 {
+		return x
+	}
+	return service{protocol: x.protocol, ports: flow.ExactPort(x.target), target: x.ports.Value}
 }
 
 // services are what lb serves, each once, in the order of its rules, and the
 // protocols that can't be balanced (row L-3 of docs/deviations.md).
 func services(lb *model.LoadBalancer) (served []service, others []string) {
 	seen := map[service]bool{}
-	add := func(protocol uint8, masks ...flow.PortMask) {
+	add := func(protocol uint8, r model.LoadBalancerRule, masks ...flow.PortMask) {
 		for _, m := range masks {
-			if x := (service{protocol, m}); !seen[x] {
+			x := service{protocol: protocol, ports: m}
+			if t := r.TargetPort; t != nil && m.Mask == 0xffff && *t != int32(m.Value) {
+				x.target = uint16(*t)
+			}
+			if !seen[x] {
 				seen[x] = true
 				served = append(served, x)
 			}
@@ -29,11 +43,11 @@ func services(lb *model.LoadBalancer) (served []service, others []string) {
 	for _, r := range lb.Rules {
 		switch strings.ToUpper(r.Protocol) {
 		case model.ProtocolTCP:
-			add(flow.ProtoTCP, portMasks(r)...)
+			add(flow.ProtoTCP, r, portMasks(r)...)
 		case model.ProtocolUDP:
-			add(flow.ProtoUDP, portMasks(r)...)
+			add(flow.ProtoUDP, r, portMasks(r)...)
 		case model.ProtocolICMP:
-			add(flow.ProtoICMP, flow.PortMask{})
+			add(flow.ProtoICMP, r, flow.PortMask{})
 		default:
 			others = append(others, r.Protocol)
 		}

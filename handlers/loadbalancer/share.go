@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -11,34 +12,92 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// Two balancers may serve overlapping ports at one VIP or at one member. Their rules
-// would meet, so each port is left to the balancer whose name comes first (row L-25 of
-// docs/deviations.md). Only a service that both have as it is stays with both: the
-// claims of one place show as conflict.
+// Two balancers may serve overlapping ports at one VIP. Their rules would meet, so each port is
+// left to the balancer whose name comes first (row L-25 of docs/deviations.md). Only a service
+// that both have as it is stays with both: the claims of one place show as conflict.
 
 // atVIP are the services of f at its VIP, and what others have taken of them.
 func (f front) atVIP(db state.View) ([]service, []handlers.Waiting) {
-	var before []front
-	for name := range db.LoadBalancersByVIP(f.vip) {
-		if name < f.name && routers.Of(db, name) == f.router {
-			before = append(before, frontOf(db, name))
-		}
-	}
-	return f.after(before)
+	return f.after(f.before(db))
 }
 
-// atMember is the same at a member. Where the VIPs are equal, so are the rules.
-func (f front) atMember(db state.View, p *model.Port) ([]service, []handlers.Waiting) {
-	var before []front
-	for name := range db.LoadBalancersByMember(f.network, p.IP) {
-		if name >= f.name {
-			continue
-		}
-		if o := frontOf(db, name); o.vip.Is4() && o.vip != f.vip {
-			before = append(before, o)
+// before are the balancers with the VIP of f that come before it.
+func (f front) before(db state.View) (all []front) {
+	for name := range db.LoadBalancersByVIP(f.vip) {
+		if name < f.name && routers.Of(db, name) == f.router {
+			all = append(all, frontOf(db, name))
 		}
 	}
-	return f.after(before)
+	return all
+}
+
+// atMember are the TCP services that only f has at a member, by the ports of the member, and those
+// that it shares there: with another balancer, or with another port of its own.
+func (f front) atMember(db state.View, p *model.Port) (own, shared []service) {
+	var others []service
+	for _, name := range withMember(db, f.network, p.IP) {
+		if name != f.name {
+			others = append(others, answered.Of(db, name)...)
+		}
+	}
+	mine := answered.Of(db, f.name)
+	for _, x := range mine {
+		meets := others
+		for _, y := range mine {
+			if y.target != x.target {
+				meets = append(slices.Clip(meets), y)
+			}
+		}
+		apart, met := x.split(meets)
+		own, shared = added(own, apart), added(shared, met)
+	}
+	return own, shared
+}
+
+// answered are the TCP services that members answer for a balancer, by their own ports: without
+// what a balancer before it serves at the same VIP.
+var answered = state.NewFact(func(db state.View, name string) (list []service) {
+	f := frontOf(db, name)
+	if !f.vip.Is4() {
+		return nil
+	}
+	var taken []service
+	for _, o := range f.before(db) {
+		taken = append(taken, o.served...)
+	}
+	for _, x := range f.served {
+		if x.protocol != flow.ProtoTCP {
+			continue
+		}
+		left, _ := x.split(taken)
+		for i := range left {
+			left[i] = left[i].atMembers()
+		}
+		list = added(list, left)
+	}
+	return list
+})
+
+// added is list with those of more that it lacks: ranges of one balancer may overlap.
+func added(list, more []service) []service {
+	for _, x := range more {
+		if !slices.Contains(list, x) {
+			list = append(list, x)
+		}
+	}
+	return list
+}
+
+// withMember are the names of the balancers that have or had a VM as a member: one that is a member
+// no more keeps its rules.
+func withMember(db state.View, network string, ip netip.Addr) []string {
+	all := slices.Collect(db.LoadBalancersByMember(network, ip))
+	for name := range db.LoadBalancersByKnownMember(ip) {
+		if !slices.Contains(all, name) && frontOf(db, name).network == network {
+			all = append(all, name)
+		}
+	}
+	return all
 }
 
 // after returns the services that are left of f after other balancers.
@@ -52,12 +111,7 @@ func (f front) after(before []front) (left []service, lost []handlers.Waiting) {
 			if !slices.Equal(parts, []service{x}) {
 				lost = append(lost, handlers.Waitf("balancer %s to leave what it serves of %s", o.name, x))
 			}
-			// Ranges of f may overlap, so that one block is left of two of them.
-			for _, part := range parts {
-				if !slices.Contains(rest, part) {
-					rest = append(rest, part)
-				}
-			}
+			rest = added(rest, parts)
 		}
 		left = rest
 	}
@@ -66,30 +120,43 @@ func (f front) after(before []front) (left []service, lost []handlers.Waiting) {
 
 // without are the blocks of x that don't overlap any of taken, or are one of them.
 func (x service) without(taken []service) []service {
-	var equal, inside bool
-	for _, t := range taken {
-		if t.protocol != x.protocol || (t.ports.Value^x.ports.Value)&t.ports.Mask&x.ports.Mask != 0 {
-			continue
-		}
-		// Blocks of ports that overlap contain each other.
-		switch {
-		case t.ports == x.ports:
-			equal = true
-		case t.ports.Mask < x.ports.Mask:
-			return nil
-		default:
-			inside = true
+	if slices.Contains(taken, x) && !slices.ContainsFunc(taken, func(t service) bool { return t != x && t.contains(x) }) {
+		return []service{x}
+	}
+	apart, met := x.split(taken)
+	for _, y := range met {
+		if y != x && slices.Contains(taken, y) {
+			apart = append(apart, y.without(taken)...)
 		}
 	}
-	if equal || !inside {
-		return []service{x}
+	return apart
+}
+
+// split divides x into blocks that overlap none of others, and those that lie in one of them.
+func (x service) split(others []service) (apart, met []service) {
+	overlaps := false
+	for _, o := range others {
+		if o.contains(x) {
+			return nil, []service{x}
+		}
+		overlaps = overlaps || x.contains(o)
+	}
+	if !overlaps {
+		return []service{x}, nil
 	}
 	low, high := x, x
 	half := ^x.ports.Mask/2 + 1
 	low.ports.Mask |= half
 	high.ports.Mask |= half
 	high.ports.Value |= half
-	return append(low.without(taken), high.without(taken)...)
+	apart, met = low.split(others)
+	a, m := high.split(others)
+	return append(apart, a...), append(met, m...)
+}
+
+// contains reports whether o lies in x. Blocks of ports that overlap contain each other.
+func (x service) contains(o service) bool {
+	return x.protocol == o.protocol && x.ports.Mask&o.ports.Mask == x.ports.Mask && o.ports.Value&x.ports.Mask == x.ports.Value
 }
 
 // String names x, for example "TCP port 80" or "UDP ports 5000 to 5003".

@@ -28,9 +28,6 @@ func (p Pair) turned() Pair {
 // asInTheOriginal are the kinds that may meet, because they do in the original and its
 // priorities are kept (row L-22 of docs/deviations.md), and what happens then.
 var asInTheOriginal = map[[2]string]string{
-	{"Lb-U", "Lb-FD"}:    "a member sends from a served port to a floating IP",
-	{"Lb-U", "L-1"}:      "a member sends from a served port to a VIP, through the router",
-	{"Lb-D", "Lb-FU"}:    "a VIP with a floating IP answers another VIP; only routers with one network have Lb-FU there",
 	{"L-2", "L-2"}:       "the answer for a VIP at a port and the one for an equal VIP everywhere",
 	{"Snat-U", "Snat-D"}: "a VM sends to a SNAT address of its gateway, where nothing answers either way",
 }
@@ -87,36 +84,16 @@ func placeOf(r flow.Rule) place { return place{uint64(r.Switch), r.Key()} }
 // kindOf names the rules that may meet others; "" are those that must not.
 func kindOf(o flow.Owner, r flow.Rule) string {
 	if parts, ok := handlers.OwnerParts("lb", o); ok {
-		return kindOfBalancer(parts, r)
+		if len(parts) == 1 && r.Table == flow.TableGwEntry && r.Match.EthType == flow.EthTypeARP {
+			return "L-2"
+		}
+		return ""
 	}
 	if _, ok := handlers.OwnerParts("snat", o); ok && r.Table == flow.TableGwEntry && r.Priority == flow.PriorityStatefulSNAT {
 		if r.Match.EthDst.IsZero() {
 			return "Snat-D"
 		}
 		return "Snat-U"
-	}
-	return ""
-}
-
-func kindOfBalancer(owner []string, r flow.Rule) string {
-	of := ""
-	if len(owner) > 1 {
-		of = owner[1]
-	}
-	isARP := r.Match.EthType == flow.EthTypeARP
-	switch {
-	case of == "member" && r.Table == flow.TableGwEntry:
-		return "Lb-U"
-	case of == "fip" && r.Table == flow.TableGwEntry && !isARP:
-		return "Lb-FD"
-	case of == "fip" && r.Table == flow.TableGwDrop:
-		return "Lb-FU"
-	case of == "" && r.Table == flow.TableGwDrop:
-		return "Lb-D"
-	case of == "" && r.Table == flow.TableGwEntry && isARP:
-		return "L-2"
-	case of == "" && r.Table == flow.TableGwEntry:
-		return "L-1"
 	}
 	return ""
 }

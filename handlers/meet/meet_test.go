@@ -42,9 +42,6 @@ func TestFindAcceptsOnlyWhatMeetsInTheOriginal(t *testing.T) {
 		rules             map[flow.Owner]string
 		unknown, accepted int
 	}{
-		"Lb-U, Lb-FD":            {map[flow.Owner]string{"lb/a/member/1": up, "lb/b/fip/1": outside}, 0, 1},
-		"Lb-U, L-1":              {map[flow.Owner]string{"lb/a/member/1": up, "lb/b": inside}, 0, 1},
-		"Lb-D, Lb-FU":            {map[flow.Owner]string{"lb/a": down, "lb/b/fip/1": leave}, 0, 1},
 		"L-2, L-2":               {map[flow.Owner]string{"lb/a": any, "lb/b": port}, 0, 1},
 		"Snat-U, Snat-D":         {map[flow.Owner]string{"snat/a": snatU, "snat/b": snatD}, 0, 1},
 		"Lb-U, Lb-U":             {map[flow.Owner]string{"lb/a/member/1": up, "lb/b/member/1": "table=31,priority=41500,tcp,actions=drop"}, 1, 0},

@@ -15,7 +15,7 @@ const vmF = "fa:16:3e:00:00:31" // of flat1
 func closed(bridge, intf, mac string) string {
 	return fmt.Sprintf(`
 		%[1]s table=0,priority=45000,rarp,in_port=%[2]q,dl_src=%[3]s,actions=CONTROLLER:65535,NORMAL
-		%[1]s table=0,priority=44000,in_port=%[2]q,actions=drop`, bridge, intf, mac)
+		%[1]s table=0,priority=44000,ipv6,in_port=%[2]q,actions=drop`, bridge, intf, mac)
 }
 
 // status says where the VM of a port may move to.
@@ -25,7 +25,7 @@ func status(l *handlertest.Lab, mac string, targets ...model.Plug) {
 	l.Put(&model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, DeviceID: p.DeviceID, Targets: targets})
 }
 
-func TestNothingButRARPComesInFromWhereAVMMovesTo(t *testing.T) {
+func TestThePodThatAVMMovesToIsNotTakenForTheVM(t *testing.T) {
 	l := handlertest.NewCloud(t, moving.New())
 	l.Want("no VM moves", "", "")
 	w2 := model.Plug{DeviceID: "of:00000000000000c2", Interface: "tap2"}
@@ -38,7 +38,8 @@ func TestNothingButRARPComesInFromWhereAVMMovesTo(t *testing.T) {
 
 	const vmA = "fa:16:3e:00:00:11" // of net1
 	status(l, vmA, w2)
-	l.Want("a tunnel network, on its bridge", "moving/port/"+vmA, closed("2b0e3cf7", "tap2", vmA))
+	l.Want("a tunnel network, on its bridge", "moving/port/"+vmA, closed("2b0e3cf7", "tap2", vmA)+`
+		2b0e3cf7 table=80,priority=30002,dl_dst=fa:16:3e:00:00:11,actions=output:"tap2"`)
 	l.Delete(model.KindPort, vmA)
 	l.Want("the port is gone, and its status not yet", "", "")
 }

@@ -29,13 +29,16 @@ func node(_ state.View, n *model.Node, give handlers.Give) {
 	give(handlers.OwnerOf(name, n.Hostname), set, waiting)
 }
 
-// gatewayRules are Flow-GW-1 to Flow-GW-4.
-var gatewayRules = []flow.Rule{
-	{Table: flow.TableStatInbound, Goto: flow.TableGwEntry},
+// gatewayRules are Flow-GW-1 to Flow-GW-9. Those from Flow-GW-5 on are kvnet's own: what the
+// tables of balancers don't take goes on as if they weren't there.
+var gatewayRules = append([]flow.Rule{
+	{Table: flow.TableStatInbound, Goto: flow.TableGwMembers},
+	{Table: flow.TableGwMembers, Goto: flow.TableGwEntry},
 	{Table: flow.TableGwEntry, Goto: flow.TableGwDrop},
 	{Table: flow.TableGwDrop},
+	{Table: flow.TableGwResumed, Actions: []flow.Action{flow.Resubmit{Table: flow.TableGwEntry}}},
 	{Table: flow.TableForwarding, Priority: flow.PriorityLow, Actions: []flow.Action{flow.Output{Port: flow.Normal}}},
-}
+}, otherPortRules()...)
 
 // workerRules are Flow-W-1 to Flow-W-6, and the misses of the access lists, which
 // let traffic pass as long as there is no handler of security groups.

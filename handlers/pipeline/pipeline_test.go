@@ -1,6 +1,7 @@
 package pipeline_test
 
 import (
+	"fmt"
 	"testing"
 
 	"kvnet/handlers/internal/handlertest"
@@ -8,11 +9,27 @@ import (
 	"kvnet/model"
 )
 
+// gatewayLines are the base rules of a gateway. The rules that compare ports differ in the bit that
+// they look at.
+var gatewayLines = func() string {
+	lines := gatewayWays
+	for bit := range 8 {
+		for _, x := range []string{"reg7=0x%[1]x/0x%[1]x,tp_src=0x0/0x%[1]x", "reg7=0/0x%[1]x,tp_src=0x%[1]x/0x%[1]x"} {
+			lines += "\na1 table=37,priority=40500,tcp," + fmt.Sprintf(x, 1<<bit) + ",actions=clone(resubmit(,34)),goto_table:250"
+		}
+	}
+	return lines
+}()
+
 const (
-	gatewayLines = `
-		a1 table=0,priority=0,actions=goto_table:31
+	gatewayWays = `
+		a1 table=0,priority=0,actions=goto_table:30
+		a1 table=30,priority=0,actions=goto_table:31
 		a1 table=31,priority=0,actions=goto_table:32
 		a1 table=32,priority=0,actions=drop
+		a1 table=33,priority=0,actions=resubmit(,31)
+		a1 table=36,priority=40500,ct_state=-inv+trk,tcp,actions=move:NXM_NX_CT_TP_SRC[0..7]->NXM_NX_REG7[0..7],goto_table:37
+		a1 table=37,priority=0,actions=resubmit(,34)
 		a1 table=80,priority=10000,actions=NORMAL`
 	workerLines = `
 		c1 table=0,priority=0,actions=goto_table:1
@@ -29,7 +46,7 @@ func TestBaseRulesFollowTheTypeOfTheNode(t *testing.T) {
 	l := handlertest.New(t, pipeline.New())
 	gw, worker := handlertest.Node(model.NodeGateway, "gw1", 1), handlertest.Node(model.NodeWorker, "w1", 1)
 	l.Put(gw, worker, handlertest.Node(model.NodeMaster, "m1", 2), handlertest.Node(model.NodeOther, "o1", 3))
-	l.Want("Flow-GW-1 to 4", "pipeline/gw1", gatewayLines)
+	l.Want("Flow-GW-1 to 9", "pipeline/gw1", gatewayLines)
 	l.Want("Flow-W-1 to 6 and the access lists off", "pipeline/w1", workerLines)
 	l.Want("a master has none", "pipeline/m1", "")
 	l.Want("a node of another type has none", "pipeline/o1", "")

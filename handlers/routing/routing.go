@@ -14,7 +14,7 @@ import (
 const name = "routing"
 
 // New makes the handler. It has an owner for each router with several networks, and one
-// for each port behind such a router, if there is no SNAT that leads to it.
+// for each port that a router leads to without SNAT.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router), handlers.For(port)}}
 }
@@ -90,12 +90,12 @@ type way struct {
 	delivery handlers.Delivery
 }
 
-// ways are those of all routers that a network shares with another one, unless SNAT has
-// them. All ports of the network read them.
+// ways are those of all routers that a network shares with another one, or that serve a balancer
+// in it, unless SNAT has them. All ports of the network read them.
 var ways = state.NewFact(func(db state.View, id string) (out []way) {
 	for r := range db.RoutersByInternal(id) {
 		networks := networksOf(db, r)
-		if len(networks) < 2 || snat.Delivers(db, r) || !slices.ContainsFunc(networks, func(n network) bool { return n.id == id }) {
+		if len(networks) < 2 && !balanced.Of(db, id) || snat.Delivers(db, r) || !slices.ContainsFunc(networks, func(n network) bool { return n.id == id }) {
 			continue
 		}
 		w := way{router: r.Name}
@@ -107,6 +107,15 @@ var ways = state.NewFact(func(db state.View, id string) (out []way) {
 		out = append(out, w)
 	}
 	return out
+})
+
+// balanced reports whether a network has a balancer. Its answers come from the router, also to VMs of
+// the same network.
+var balanced = state.NewFact(func(db state.View, network string) bool {
+	for range db.LoadBalancersByNetwork(network) {
+		return true
+	}
+	return false
 })
 
 // port computes the rules that lead to a VM from the other networks of its routers.

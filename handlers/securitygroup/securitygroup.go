@@ -10,10 +10,11 @@ import (
 const name = "securitygroup"
 
 // New makes the handler. It has owners for the bridges of each worker, for each group, and
-// for each port: one for its VM, and one for the groups whose rules are about its address.
+// for each port: one for its VM, and one for the groups whose rules are about its address. And one
+// for each member of a balancer that is checked.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.For(node), handlers.For(network), handlers.For(group), handlers.For(port),
+		handlers.For(node), handlers.For(network), handlers.For(group), handlers.For(port), handlers.ForEach(members, check),
 	}}
 }
 

@@ -15,16 +15,40 @@ func newLab(t *testing.T) *handlertest.Lab { return handlertest.NewCloud(t, snat
 
 const responderActions = `actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_NX_ARP_SHA[]->NXM_NX_ARP_THA[],move:NXM_OF_ARP_SPA[]->NXM_OF_ARP_TPA[],set_field:2->arp_op,set_field:fe:00:00:00:00:02->eth_src,set_field:fe:00:00:00:00:02->arp_sha,set_field:%[2]s->arp_spa,IN_PORT`
 
-// snatA is Snat-A on gateway a<n> with its announcement.
+// snatA is Snat-A of r1 on gateway a<n> with its announcement.
 func snatA(n int, ip string, hexIP string) string {
 	return fmt.Sprintf(`
 		a%[1]d table=31,priority=41000,arp,in_port="int-to-external",arp_tpa=%[2]s,arp_op=1,`+responderActions+`
-		a%[1]d announces %[2]s of ext-net on "int-to-external": fffffffffffffe00000000020806`+`0001080006040002`+`fe0000000002%[3]s`+`ffffffffffff%[3]s`, n, ip, hexIP)
+		a%[1]d announces %[2]s of ext-net on "int-to-external": fffffffffffffe00000000020806`+`0001080006040002`+`fe0000000002%[3]s`+`ffffffffffff%[3]s
+		a%[1]d empties zones [1 16385 32769] with %[2]s of ext-net`, n, ip, hexIP)
 }
 
 func snatU(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%d table=31,priority=40500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=ct(commit,zone=%d,nat(src=%s:1025-65535)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,output:"int-to-external"`, n, zone, ip)
+		a%d table=31,priority=40500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=ct(commit,zone=%d,nat(src=%s)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,output:"int-to-external"`, n, zone, ip)
+}
+
+// snatR are the two rules of Snat-R.
+func snatR(n int, zone int) string {
+	return fmt.Sprintf(`
+		a%[1]d table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=ct(table=36,zone=%[2]d,nat)
+		a%[1]d table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,output:"int-to-external"`, n, zone)
+}
+
+// snatQ are Snat-Q and Snat-O.
+func snatQ(n int, ip string, zone int) string {
+	return fmt.Sprintf(`
+		a%[1]d table=32,priority=40450,ct_state=+new+trk,tcp,dl_src=fa:00:00:00:00:0a,nw_dst=%[2]s,tcp_flags=-syn-rst,actions=goto_table:250
+		a%[1]d table=250,priority=40450,ip,dl_src=fa:00:00:00:00:0a,nw_dst=%[2]s,actions=meter:%[3]d,CONTROLLER:128
+		a%[1]d table=34,priority=40450,ip,in_port=CONTROLLER,dl_src=fa:00:00:00:00:0a,actions=CONTROLLER:128`, n, ip, 0x6b000000+zone)
+}
+
+// snatB are Snat-B and Snat-N.
+func snatB(n int, ip string, zone int) string {
+	return fmt.Sprintf(`
+		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+syn-ack,actions=ct(commit,table=36,zone=%[3]d,nat(src=%[2]s))
+		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+fin,actions=ct(commit,table=36,zone=%[3]d,nat(src=%[2]s))
+		a%[1]d table=250,priority=40500,ct_state=-inv+trk,tcp,dl_dst=fa:00:00:00:00:0a,actions=meter:%[4]d,move:NXM_NX_CT_NW_SRC[]->NXM_OF_ETH_SRC[16..47],move:NXM_NX_CT_TP_SRC[]->NXM_OF_ETH_SRC[0..15],CONTROLLER:128`, n, ip, zone, 0x6b000000+zone)
 }
 
 func snatD(n int, ip string, zone int) string {
@@ -65,7 +89,12 @@ const (
 
 // r1Rules are the rules of r1 itself on gateway a<n>.
 func r1Rules(n int) string {
-	return snatA(n, "172.16.0.100", "ac100064") + snatU(n, "172.16.0.100", 1) + snatD(n, "172.16.0.100", 1) + drops(n, "192.168.10.0/24", "10.10.0.0/24")
+	return translation(n, "172.16.0.100", "ac100064") + drops(n, "192.168.10.0/24", "10.10.0.0/24")
+}
+
+// translation are the rules of r1 that translate to an address.
+func translation(n int, ip, hexIP string) string {
+	return snatA(n, ip, hexIP) + snatU(n, ip, 1) + snatD(n, ip, 1) + snatR(n, 1) + snatQ(n, ip, 1) + snatB(n, ip, 1)
 }
 
 // portRules are the rules of r1's ports on gateway a<n>, b<n>.

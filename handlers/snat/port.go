@@ -49,6 +49,6 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		if missing == "" {
 			set.Rules, missing = x.delivery.To(db, p)
 		}
-		give(handlers.OwnerOf(name, x.router, "port", p.Key()), set, handlers.Waits(missing))
+		give(handlers.OwnerOf(Name, x.router, "port", p.Key()), set, handlers.Waits(missing))
 	}
 }

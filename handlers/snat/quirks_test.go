@@ -21,7 +21,7 @@ func TestS1AllRulesAreOnTheDecidedGateway(t *testing.T) {
 func TestS2ReplacedExternalAddressLeavesNothing(t *testing.T) {
 	l := newLab(t)
 	l.Edit("r1", func(r *model.Router) { r.External = &model.External{IPText: "172.16.0.101", NetworkID: "ext-net"} })
-	l.Want("address", "snat/r1", snatA(1, "172.16.0.101", "ac100065")+snatU(1, "172.16.0.101", 1)+snatD(1, "172.16.0.101", 1)+
+	l.Want("address", "snat/r1", translation(1, "172.16.0.101", "ac100065")+
 		drops(1, "192.168.10.0/24", "10.10.0.0/24")+portRules(1))
 
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-vlan", "100", "172.16.0.0/24"))
@@ -36,7 +36,7 @@ func TestS3TagsArePoppedAndPushed(t *testing.T) {
 		return handlertest.Network(model.NetworkVLAN, id, segment, "192.168.11.0/24")
 	}
 	const (
-		out  = "actions=ct(commit,zone=1,nat(src=172.16.0.100:1025-65535)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,"
+		out  = "actions=ct(commit,zone=1,nat(src=172.16.0.100)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,"
 		push = "push_vlan:0x8100,set_field:4196->vlan_vid,"
 	)
 	snatU := func(match, actions string) string { return "table=31,priority=40500,ip," + match + actions }
@@ -106,8 +106,7 @@ func TestS5WhatIsBehindTheRouterDoesNotLeave(t *testing.T) {
 	l.Put(balancer("inside", "net1", "10.10.0.200"), balancer("outside", "net1", "10.99.0.1"), balancer("again", "flat1", "10.99.0.1"),
 		balancer("elsewhere", "net2", "10.98.0.1"), balancer("six", "net1", "fd00::1"))
 	all := []string{"192.168.10.0/24", "10.10.0.0/24", "10.99.0.1"}
-	l.Want("prefixes, and VIPs outside of them once", "snat/r1", snatA(1, "172.16.0.100", "ac100064")+snatU(1, "172.16.0.100", 1)+
-		snatD(1, "172.16.0.100", 1)+drops(1, all...)+portRules(1))
+	l.Want("prefixes, and VIPs outside of them once", "snat/r1", translation(1, "172.16.0.100", "ac100064")+drops(1, all...)+portRules(1))
 	l.Put(balancer("outside", "net1", "10.10.0.201"))
 	l.Delete(model.KindLoadBalancer, "again")
 	l.HasNot("a VIP changed", "10.99.0.1")
@@ -191,8 +190,8 @@ func TestS12EachRouterHasItsZone(t *testing.T) {
 	l.Put(r2)
 	l.Complete("r2", "gw1", 7)
 	for _, want := range []string{
-		"ct(commit,zone=1,nat(src=172.16.0.100:1025-65535))", "fa:00:00:00:00:0a->eth_src,ct(table=32,zone=1,nat)",
-		"ct(commit,zone=7,nat(src=172.16.0.200:1025-65535))", "fa:00:00:00:00:0b->eth_src,ct(table=32,zone=7,nat)",
+		"ct(commit,zone=1,nat(src=172.16.0.100))", "fa:00:00:00:00:0a->eth_src,ct(table=32,zone=1,nat)",
+		"ct(commit,zone=7,nat(src=172.16.0.200))", "fa:00:00:00:00:0b->eth_src,ct(table=32,zone=7,nat)",
 	} {
 		l.Has("zone", want)
 	}
@@ -217,8 +216,7 @@ func TestS16ADetachedNetworkLeavesNothingWhateverElseChanged(t *testing.T) {
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1"} })
 	l.Want("SNAT off", "", "")
 	l.Edit("r1", func(r *model.Router) { r.EnableSNAT = true })
-	l.Want("only what is attached comes back", "snat/r1", snatA(1, "172.16.0.100", "ac100064")+snatU(1, "172.16.0.100", 1)+
-		snatD(1, "172.16.0.100", 1)+drops(1, "192.168.10.0/24")+snatP(1, "192.168.10.31", vmF))
+	l.Want("only what is attached comes back", "snat/r1", translation(1, "172.16.0.100", "ac100064")+drops(1, "192.168.10.0/24")+snatP(1, "192.168.10.31", vmF))
 }
 
 func TestS17APortIsItsMAC(t *testing.T) {
@@ -246,4 +244,26 @@ func TestN6AGatewayOfOthersIsNoFault(t *testing.T) {
 	l.Delete(model.KindNode, "gw1")
 	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "gw2" })
 	l.Want("a router without gateway doesn't stop the others", "snat/r1", r1Rules(2)+portRules(2))
+}
+
+func TestS20ResetsLeaveOnlyIfTheirConnectionIsKnown(t *testing.T) {
+	l := newLab(t)
+	vlan := handlertest.Network(model.NetworkVLAN, "vlan1", "101", "192.168.11.0/24")
+	l.Put(vlan, handlertest.Network(model.NetworkVLAN, "ext-net", "100", "172.16.0.0/24"))
+	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "vlan1"} })
+	l.Has("untagged", "table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=ct(table=36,zone=1,nat)")
+	l.Has("of a VLAN network", "table=31,priority=40600,tcp,dl_vlan=101,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=pop_vlan,ct(table=36,zone=1,nat)")
+	l.Has("with the tag outside", `table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,push_vlan:0x8100,set_field:4196->vlan_vid,output:"int-to-external"`)
+}
+
+func TestS22ConnectionsWithAnotherPortAreMadeKnownOnTheNextGateway(t *testing.T) {
+	l := newLab(t)
+	port := model.OtherPort{VM: netip.MustParseAddrPort("192.168.10.31:5000"), Far: netip.MustParseAddrPort("203.0.113.5:443"), Port: 40001}
+	l.Decide("r1", func(s *model.RouterStatus) { s.OtherPorts = []model.OtherPort{port} })
+	l.Want("its own gateway knows it", "snat/r1", r1Rules(1)+portRules(1))
+	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway, s.Moves = "gw2", 1 })
+	l.Want("the next one doesn't", "snat/r1", r1Rules(2)+portRules(2)+`
+		a2 table=30,priority=41700,tcp,dl_dst=fa:00:00:00:00:0a,nw_src=192.168.10.31,nw_dst=203.0.113.5,tp_src=5000,tp_dst=443,tcp_flags=-syn,actions=clone(ct(commit,zone=1,nat(src=172.16.0.100:40001))),goto_table:31`)
+	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway, s.Moves = "gw1", 2 })
+	l.Has("the first one has forgotten it", "a1 table=30,priority=41700,tcp,dl_dst=fa:00:00:00:00:0a,nw_src=192.168.10.31")
 }

@@ -4,15 +4,9 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
-)
-
-// The ports that translated connections leave with (TP_PORT_MINIMUM_NUM and
-// TP_PORT_MAXIMUM_NUM of the original).
-const (
-	natPortMin = 1025
-	natPortMax = 65535
 )
 
 // shared makes the rules that all VMs of a router share.
@@ -24,8 +18,12 @@ func (s shared) rules(db state.View, internal []string) (rules []flow.Rule, wait
 		// Nobody knows how packets travel there, so none leaves and none is asked for.
 		return rules, append(waiting, missing)
 	}
-	rules = append(rules, s.AnswerOutside(s.SNATIP, s.ExternalMAC), s.downstream()) // Snat-A and Snat-D
-	return append(rules, s.upstream(db, internal)...), waiting
+	answer := s.AnswerOutside(s.SNATIP, s.ExternalMAC) // Snat-A
+	answer.Announce.Zones = model.RouterZones(s.Zone)
+	rules = append(rules, answer, s.downstream())
+	rules = append(rules, s.upstream(db, internal)...)
+	rules = append(rules, s.unknown(db, internal)...)
+	return append(rules, s.otherPorts(db, internal)...), waiting
 }
 
 // entry is a rule of the first table that packets to the gateway meet.
@@ -41,26 +39,37 @@ func (s shared) entry(priority uint16, m flow.Match, actions ...flow.Action) flo
 // router has a Snat-U of its own, and that of all other networks is for untagged
 // packets. What comes with another tag is from a network that is not behind the
 // router, and does not leave.
-func (s shared) upstream(db state.View, internal []string) (rules []flow.Rule) {
-	m := flow.Match{EthType: flow.EthTypeIPv4, EthDst: s.MAC}
+//
+// A packet keeps its source port if that is free: then each gateway translates a connection in
+// the same way, and it outlives the one that it was opened by (row S-15 of docs/deviations.md).
+func (s shared) upstream(db state.View, internal []string) []flow.Rule {
+	return s.fromVMs(db, internal, flow.PriorityStatefulSNAT, flow.Match{EthType: flow.EthTypeIPv4}, append([]flow.Action{s.translate()}, s.leave()...)...)
+}
+
+// translate gives a packet the SNAT address, and makes its connection known.
+func (s shared) translate() flow.CT {
+	return flow.CT{Commit: true, Zone: s.Zone, NAT: flow.NAT{Kind: flow.NATSource, IPMin: s.SNATIP, IPMax: s.SNATIP}}
+}
+
+// fromVMs makes a rule for what VMs send to the router, once for each tag that it may have. The
+// actions get it without.
+func (s shared) fromVMs(db state.View, internal []string, priority uint16, m flow.Match, actions ...flow.Action) (rules []flow.Rule) {
+	m.EthDst = s.MAC
 	tags, untagged := handlers.Tags(db, internal...)
 	for _, id := range tags {
 		m.VLAN = flow.VLANID(id)
-		rules = append(rules, s.entry(flow.PriorityStatefulSNAT, m, append([]flow.Action{flow.PopVLAN{}}, s.leave()...)...))
+		rules = append(rules, s.entry(priority, m, append([]flow.Action{flow.PopVLAN{}}, actions...)...))
 	}
 	if untagged {
 		m.VLAN = flow.NoVLAN
-		rules = append(rules, s.entry(flow.PriorityStatefulSNAT, m, s.leave()...))
+		rules = append(rules, s.entry(priority, m, actions...))
 	}
 	return rules
 }
 
-// leave takes an untagged packet of a VM to the outside.
+// leave takes an untagged packet with the SNAT address to the outside.
 func (s shared) leave() []flow.Action {
 	return append([]flow.Action{
-		flow.CT{Commit: true, Zone: s.Zone, NAT: flow.NAT{
-			Kind: flow.NATSource, IPMin: s.SNATIP, IPMax: s.SNATIP, PortMin: natPortMin, PortMax: natPortMax,
-		}},
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: s.PeerMAC},
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: s.ExternalMAC},
 	}, s.Leave()...)

@@ -7,12 +7,13 @@ import (
 	"kvnet/southbound/flow"
 )
 
-const name = "snat"
+// Name is the name of the handler.
+const Name = "snat"
 
 // New makes the handler of SNAT. A router has one owner for the rules that all its VMs
 // share, and one for each port of its internal networks.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router), handlers.For(port)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(router), handlers.For(port)}}
 }
 
 // wanted reports whether a router translates addresses.
@@ -34,5 +35,5 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	if len(missing) == 0 {
 		set.Rules, missing = s.rules(db, r.Internal)
 	}
-	give(handlers.OwnerOf(name, r.Name), set, missing)
+	give(handlers.OwnerOf(Name, r.Name), set, missing)
 }

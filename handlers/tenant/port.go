@@ -16,15 +16,17 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 	var set flow.Set
 	var missing handlers.Waiting
-	place := handlers.PlaceOf(db, p)
-	data, lacksData := handlers.DataAddressOf(db, p)
+	places := handlers.PlacesOf(db, p)
+	lacksData := handlers.LacksDataAddress(db, p)
 	switch {
 	case p.MAC.IsMulticast():
 		missing = handlers.Waitf("unicast MAC of port %s", p.MAC)
-	case place == handlers.Place{}:
+	case places[0] == handlers.Place{}:
 		missing = lacksData
 	default:
-		set.Rules = local(place.Bridge, patchToTunnel(t), p)
+		for _, x := range places {
+			set.Rules = append(set.Rules, local(x.Bridge, patchToTunnel(t), p, len(places) > 1)...)
+		}
 		switch {
 		case !p.IP.IsValid():
 			missing = handlers.LacksOfPort(p)
@@ -33,8 +35,8 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 			missing = lacksData
 		default:
 			for _, b := range handlers.TenantBridgesInUse(db, p.NetworkID) {
-				if b.Worker != place.Worker {
-					set.Rules = append(set.Rules, remote(b, t, p, t.To(data))...)
+				if way := t.ToPlaces(db, b.Worker, places); way != nil {
+					set.Rules = append(set.Rules, remote(b, t, p, way)...)
 				}
 			}
 		}
@@ -45,12 +47,17 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 // local are Ten-L1 and Ten-L2 on the bridge that a VM is on. The first is for packets
 // from the same bridge. The second is for those from the tunnel, and hides from NORMAL
 // where they come from: it would learn that their sender is behind the tunnel, and go on
-// sending there when the sender has moved here.
-func local(bridge model.DPID, patch flow.Port, p *model.Port) []flow.Rule {
+// sending there when the sender has moved here. If the VM moves, packets from the same bridge go to
+// its other place, too.
+func local(bridge model.DPID, patch flow.Port, p *model.Port, moves bool) []flow.Rule {
+	var elsewhere []flow.Action
+	if moves {
+		elsewhere = []flow.Action{flow.Output{Port: patch}}
+	}
 	return []flow.Rule{
 		{
 			Switch: bridge, Table: flow.TableACLRecirc, Priority: flow.PriorityACL,
-			Match: flow.Match{EthType: flow.EthTypeIPv4, EthDst: p.MAC}, Goto: flow.TableACLIngress,
+			Match: flow.Match{EthType: flow.EthTypeIPv4, EthDst: p.MAC}, Actions: elsewhere, Goto: flow.TableACLIngress,
 		},
 		{
 			Switch: bridge, Table: flow.TableTenantICMP, Priority: flow.PriorityIPToVM,

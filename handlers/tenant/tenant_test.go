@@ -112,6 +112,16 @@ func TestT3RulesFollowAVMThatMoves(t *testing.T) {
 	l.Want("and back", "tenant/port/"+vmB, local(w2Net1, vmB)+remote("d1", "10.10.0.12", "10.0.0.2"))
 }
 
+func TestAVMThatMovesIsReachedInBothPlaces(t *testing.T) {
+	l := handlertest.NewCloud(t, tenant.New())
+	l.Put(handlertest.Node(model.NodeWorker, "w3", 3), handlertest.Port(0x13, "net1", "10.10.0.13", "c3"))
+	p := l.DB.Snapshot().PortByKey(vmA)
+	l.Put(&model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, DeviceID: p.DeviceID, Targets: []model.Plug{{DeviceID: "of:00000000000000c2", Interface: "tap2"}}})
+	both := strings.ReplaceAll(remote("d3", "10.10.0.11", "10.0.0.1"), `output:"vxlan"`, `output:"vxlan",set_field:10.0.0.2->tun_dst,output:"vxlan"`)
+	neighbours := strings.NewReplacer("actions=goto_table:44", `actions=output:"i-to-t-0003e8",goto_table:44`).Replace(local(w1Net1, vmA) + local(w2Net1, vmA))
+	l.Want("from each worker to the other places", "tenant/port/"+vmA, neighbours+both+remote("d1", "10.10.0.11", "10.0.0.2")+remote("d2", "10.10.0.11", "10.0.0.1"))
+}
+
 func TestT4AWorkerWithoutDataAddressKeepsNobodyElseBack(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
 	w1 := handlertest.Node(model.NodeWorker, "w1", 1)

@@ -30,6 +30,8 @@ func (a *agreeable) Bundle(_ context.Context, m []openflow.Message) error {
 
 func (*agreeable) Send(context.Context, openflow.Message) error { return nil }
 
+func (*agreeable) SendAll(context.Context, []openflow.Message) error { return nil }
+
 func (*agreeable) Flows(context.Context, openflow.FlowQuery) ([]openflow.FlowEntry, error) {
 	return nil, nil
 }

@@ -168,7 +168,7 @@ func (w *World) WaitQuiet(ctx context.Context) error {
 func (w *World) WaitBalancer(ctx context.Context, members ...string) error {
 	want := slices.Sorted(slices.Values(members))
 	return Await(ctx, setUpTime, "the balancer's group", func() error {
-		groups, err := w.Node(lab.Gateway).Groups(ctx, lab.BrInt)
+		groups, err := w.Node(lab.Gateway).Selecting(ctx, lab.BrInt)
 		if err != nil {
 			return err
 		}
@@ -184,7 +184,7 @@ func (w *World) WaitBalancer(ctx context.Context, members ...string) error {
 func (w *World) WaitTargets(ctx context.Context, there bool, members ...string) error {
 	want := slices.Sorted(slices.Values(members))
 	return Await(ctx, setUpTime, "a balancer's group", func() error {
-		groups, err := w.Node(lab.Gateway).Groups(ctx, lab.BrInt)
+		groups, err := w.Node(lab.Gateway).Selecting(ctx, lab.BrInt)
 		if err == nil && slices.ContainsFunc(groups, func(g ovs.Group) bool { return slices.Equal(g.Targets(), want) }) != there {
 			err = fmt.Errorf("the groups are %v", groups)
 		}

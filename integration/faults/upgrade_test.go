@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,9 +13,6 @@ import (
 	"kvnet/integration/server"
 )
 
-// earlierVariable is the environment variable with the path of an earlier kvnet.
-const earlierVariable = "KVNET_EARLIER_BINARY"
-
 // tries is how often an upgrade is tried on a machine that loses packets by itself.
 const tries = 3
 
@@ -24,7 +20,7 @@ const tries = 3
 // place, one after the other and with the same data, while packets flow. No packet may
 // be lost, and the rules may change at most once.
 func TestUpgrade(t *testing.T) {
-	earlier := os.Getenv(earlierVariable)
+	earlier := server.EarlierBinary()
 	if earlier == "" {
 		t.Skip("no earlier version is given: run make test-upgrade")
 	}

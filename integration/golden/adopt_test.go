@@ -84,7 +84,7 @@ func (r *replay) adopt(ctx context.Context, last int) {
 	if after, err := r.state(ctx); err != nil || fmt.Sprint(after) != fmt.Sprint(before) {
 		r.t.Errorf("the dry run has changed something, %v: %v, before %v", err, after, before)
 	}
-	args := []string{"--yes"}
+	args := []string{"--yes", "--without-vms"} // some scenarios have none
 	if r.compares(handlerNetwork) {
 		args = append(args, "--remove-unsupported") // security groups, floating IPs of VMs
 	}

@@ -14,6 +14,7 @@ type handler string
 const (
 	handlerBase         handler = "base rules (Flow-…)"
 	handlerSNAT         handler = "SNAT (Snat-…)"
+	handlerUnknownConns handler = "unknown connections, added by kvnet (S-20 to S-22)"
 	handlerInternalDrop handler = "SNAT, added by kvnet (S-5)"
 	handlerBalancer     handler = "load balancer (Lb-…)"
 	handlerVIP          handler = "answers of workers for a VIP, added by kvnet (L-2)"
@@ -45,7 +46,10 @@ func owner(device model.DPID, r ovs.Flow, known addresses) handler {
 		return ownerOnTenantBridge(r, known)
 	}
 	switch r.Table {
-	case groupTable:
+	case groupTable, 33:
+		if r.Priority == 0 && len(r.Match) == 0 && r.Table != groupTable {
+			return handlerBase
+		}
 		return handlerBalancer
 	case 0:
 		return ownerInTable0(r)
@@ -60,8 +64,12 @@ func owner(device model.DPID, r ovs.Flow, known addresses) handler {
 		case r.Table == 35 && r.Priority == 30000:
 			return handlerNetwork // Phy-1
 		}
-	case 31, 32:
+	case 30, 31, 32:
 		return ownerInGatewayTable(r, known)
+	case 51, 52:
+		return handlerBalancer
+	case 34, 36, 37, 250:
+		return handlerUnknownConns
 	}
 	return handlerUnknown
 }
@@ -103,6 +111,8 @@ func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 		return handlerPeerARP
 	case 40500:
 		return handlerSNAT
+	case 40450, 40590, 40600:
+		return handlerUnknownConns
 	case 40700, 40800:
 		return handlerFloatingIP
 	case 40900:

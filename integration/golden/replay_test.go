@@ -225,7 +225,7 @@ func (r *replay) await(ctx context.Context, step int, want State) error {
 		if err != nil {
 			return err
 		}
-		err = r.compare(step, want, got)
+		err = r.compare(step, want, r.purposes(got))
 		switch {
 		case err != nil && time.Now().After(deadline):
 			return err

@@ -39,7 +39,13 @@ func (w *wanted) rewrite(want State) (State, error) {
 			}
 		}
 	}
-	return out, w.routes(out)
+	if err := w.routes(out); err != nil {
+		return nil, err
+	}
+	if err := w.waysToMembers(want, out); err != nil {
+		return nil, err
+	}
+	return w.purposes(out), nil
 }
 
 // withGatewayMAC is row F-5: the second gateway has a MAC of its own.
@@ -52,35 +58,21 @@ func (w *wanted) withGatewayMAC(device model.DPID, actions string) string {
 
 func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 	group, _ := r.Field("group")
-	_, group2, _ := strings.Cut(r.Actions, "group:")
-	_, fromMember := r.Field("dl_src")
 	switch {
 	case r.Table == groupTable:
-		return w.group(r, w.byGroup(group))
-	case r.Table == 32 && r.Priority == 41500 && group2 != "":
-		lb := w.byGroup(group2)
-		way := push(w.tag(text(lb, "networkId")))
-		if w.tunnelled(text(lb, "networkId")) {
-			way = fromNowhere
-		}
-		r.Actions = strings.Replace(r.Actions, "group:", way+"group:", 1)
-		return ranges(r, "tp_dst", lb)
-	case r.Table == 31 && r.Priority == 41500 && fromMember:
-		lb := w.byVIP(r.Actions)
-		return ranges(pop(r, w.tag(text(lb, "networkId"))), "tp_src", lb)
-	case r.Table == 31 && r.Priority == 41500:
-		return w.arrivals(r, w.routerOf(w.byVIP(r.Actions)), true), nil
+		return w.answerForVIP(r, w.byGroup(group))
+	case r.Table == 32 && r.Priority == 41500 && strings.Contains(r.Actions, "group:"):
+		_, name, _ := strings.Cut(r.Actions, "group:")
+		return ranges(r, "tp_dst", w.byGroup(name))
+	case r.Table == 0 && r.Actions == "goto_table:31":
+		return w.tablesOfBalancers(r)
 	case r.Table == 31 && r.Priority == 40500 && r.Has("ip") && !strings.Contains(r.Actions, "nat)"):
 		mac, _ := r.Field("dl_dst")
 		if router := w.routerAt(mac); router != nil {
 			external, _ := router["external"].(map[string]any)
+			r.Actions = strings.Replace(r.Actions, ":1025-65535)", ")", 1) // row S-15
 			r.Actions = strings.Replace(r.Actions, "output:", push(w.tag(text(external, "network")))+"output:", 1)
-			return w.arrivals(r, router, false), nil
-		}
-	case r.Table == 32 && r.Priority == 41500: // Lb-FU, row L-22
-		mac, _ := r.Field("dl_src")
-		if len(internal(w.routerAt(mac))) > 1 {
-			r.Priority = 40400
+			return w.arrivals(r, router), nil
 		}
 	case r.Table == 32 && r.Priority == 40500:
 		ip, _ := r.Field("nw_dst")
@@ -92,9 +84,22 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 	return []ovs.Flow{r}, nil
 }
 
-// group is row L-21 (buckets of tunnel networks lead to the tunnel bridge), and
-// the additions of rows L-1 and L-2 for each balancer that has a group.
-func (w *wanted) group(r ovs.Flow, lb map[string]any) ([]ovs.Flow, error) {
+// tablesOfBalancers are the base rules that lead past the tables which only kvnet has.
+func (w *wanted) tablesOfBalancers(r ovs.Flow) ([]ovs.Flow, error) {
+	r.Actions = "goto_table:30"
+	rules := []ovs.Flow{r}
+	for _, line := range []string{"table=30, priority=0 actions=goto_table:31", "table=33, priority=0 actions=resubmit(,31)"} {
+		f, err := ovs.ParseFlow(line)
+		if err != nil {
+			return nil, err
+		}
+		rules = append(rules, f)
+	}
+	return rules, nil
+}
+
+// answerForVIP adds the answer for the VIP (row L-2) of each balancer that has a group.
+func (w *wanted) answerForVIP(r ovs.Flow, lb map[string]any) ([]ovs.Flow, error) {
 	network := text(lb, "networkId")
 	from := "vlan_tci=0x0000/0x1fff"
 	switch text(w.networks[network], "type") {
@@ -102,24 +107,11 @@ func (w *wanted) group(r ovs.Flow, lb map[string]any) ([]ovs.Flow, error) {
 	case "VLAN":
 		from = fmt.Sprintf("dl_vlan=%d", w.tag(network))
 	default:
-		r.Actions = strings.ReplaceAll(r.Actions, "NORMAL", fmt.Sprintf("output:%d", intToTun))
-		from = "" // workers answer
+		return []ovs.Flow{r}, nil // workers answer
 	}
-	router := w.routerOf(lb)
-	vip, mac := text(lb, "vip"), text(router, "mac")
-	way, err := ovs.ParseFlow(fmt.Sprintf("table=31, priority=41500,ip,dl_dst=%s,nw_dst=%s actions=goto_table:32", mac, vip))
-	if err != nil {
-		return nil, err
-	}
-	answer, err := ovs.ParseFlow(fmt.Sprintf("table=31, priority=41000,arp,%s,arp_op=1,arp_tpa=%s actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_NX_ARP_SHA[]->NXM_NX_ARP_THA[],move:NXM_OF_ARP_SPA[]->NXM_OF_ARP_TPA[],set_field:2->arp_op,set_field:%[3]s->eth_src,set_field:%[3]s->arp_sha,set_field:%[2]s->arp_spa,IN_PORT", from, vip, mac))
-	if err != nil {
-		return nil, err
-	}
-	rules := append([]ovs.Flow{r}, w.arrivals(way, router, true)...)
-	if from != "" {
-		rules = append(rules, answer)
-	}
-	return rules, nil
+	answer, err := ovs.ParseFlow(fmt.Sprintf("table=31, priority=41000,arp,%s,arp_op=1,arp_tpa=%s actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_NX_ARP_SHA[]->NXM_NX_ARP_THA[],move:NXM_OF_ARP_SPA[]->NXM_OF_ARP_TPA[],set_field:2->arp_op,set_field:%[3]s->eth_src,set_field:%[3]s->arp_sha,set_field:%[2]s->arp_spa,IN_PORT",
+		from, text(lb, "vip"), text(w.routerOf(lb), "mac")))
+	return []ovs.Flow{r, answer}, err
 }
 
 // fromNowhere lets a packet go back to where it came from: a client and a member, or two
@@ -137,13 +129,9 @@ const intToTun = 11
 
 // arrivals are rows S-3 and S-19: a rule of the gateway's first table becomes one for
 // each VLAN network of the router, that removes the tag, and one for packets without a
-// tag if it has other networks. outside says whether they may come from the external
-// network too.
-func (w *wanted) arrivals(r ovs.Flow, router map[string]any, outside bool) (rules []ovs.Flow) {
+// tag if it has other networks.
+func (w *wanted) arrivals(r ovs.Flow, router map[string]any) (rules []ovs.Flow) {
 	networks := internal(router)
-	if external, ok := router["external"].(map[string]any); ok && outside {
-		networks = append(networks, text(external, "network"))
-	}
 	untagged := false
 	for _, id := range networks {
 		if w.networks[id] == nil {
@@ -206,16 +194,6 @@ func pop(r ovs.Flow, tag int) ovs.Flow {
 func (w *wanted) byGroup(name string) map[string]any {
 	name, _, _ = strings.Cut(strings.TrimPrefix(name, "G("), ")")
 	return w.lbs[name]
-}
-
-// byVIP is the balancer whose VIP actions write into a packet.
-func (w *wanted) byVIP(actions string) map[string]any {
-	for _, lb := range w.lbs {
-		if strings.Contains(actions, "set_field:"+text(lb, "vip")+"->") {
-			return lb
-		}
-	}
-	return nil
 }
 
 func (w *wanted) routerAt(mac string) map[string]any {

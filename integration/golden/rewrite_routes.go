@@ -21,7 +21,7 @@ func (w *wanted) routes(want State) error {
 				networks = append(networks, id)
 			}
 		}
-		if gw == nil || len(networks) < 2 {
+		if gw == nil || len(networks) < 2 && !w.balanced(networks) {
 			continue
 		}
 		integration, tunnel := text(gw, "integrationBridge"), text(gw, "tunnelBridge")
@@ -67,6 +67,16 @@ func (w *wanted) routes(want State) error {
 		}
 	}
 	return nil
+}
+
+// balanced reports whether one of some networks has a balancer, whose answers come from the router.
+func (w *wanted) balanced(networks []string) bool {
+	for _, lb := range w.lbs {
+		if slices.Contains(networks, text(lb, "networkId")) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasSnatP reports whether SNAT leads packets of a router to a VM.

@@ -37,7 +37,7 @@ func StartBare(t testing.TB, ctx context.Context, c lab.BareConfig, o Options) *
 			t.Error(err)
 		}
 	})
-	binary, err := server.Binary()
+	binary, err := o.binary()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,9 +69,19 @@ type Options struct {
 	AuditInterval, FullAuditInterval time.Duration
 	SecurityGroups                   string // as in server.Config
 	Args                             []string
+	// Binary returns the server's binary. Default: server.Binary.
+	Binary func() (string, error)
 	// ManageBridges has kvnet make all bridges, on hosts that have nothing but Open vSwitch.
 	// Only then are there tunnels.
 	ManageBridges bool
+}
+
+// binary is the path of the server's binary.
+func (o Options) binary() (string, error) {
+	if o.Binary != nil {
+		return o.Binary()
+	}
+	return server.Binary()
 }
 
 // withAudits are options with short intervals where none are given.
@@ -93,7 +103,7 @@ type Rig struct {
 // failed the log is shown.
 func Start(t testing.TB, ctx context.Context, dir string, o Options) *Rig {
 	t.Helper()
-	binary, err := server.Binary()
+	binary, err := o.binary()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,12 +1,10 @@
 package kubernetes
 
 import (
-	"bytes"
 	"context"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -23,11 +21,11 @@ const limit = 2 * time.Minute
 // recorded has the objects that the tests of northbound/kubernetes read, too.
 const recorded = "../../northbound/kubernetes/testdata/"
 
-// world is an API server, and a kvnet that has the rights of deploy/rbac.yaml there.
+// world is an API server, and a kvnet that has the rights of deploy/base there.
 type world struct {
 	t     *testing.T
 	ctx   context.Context
-	env   []string
+	api   *API
 	kvnet *server.Server
 }
 
@@ -39,19 +37,22 @@ func newWorld(t *testing.T) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &world{t: t, ctx: harness.Context(t, 10*time.Minute), env: append(os.Environ(), "RUN="+t.TempDir())}
-	up := w.sh(`./apiserver up`)
-	t.Cleanup(func() { w.sh(`./apiserver down`) })
-	w.env = strings.Split(w.sh(up+"\nenv"), "\n")
+	w := &world{t: t, ctx: harness.Context(t, 10*time.Minute)}
+	w.api, err = StartAPI(w.ctx, ".", t.TempDir(), nil, "127.0.0.1")
+	if w.api != nil { // it may run although something failed later
+		t.Cleanup(func() {
+			if err := w.api.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	config := t.TempDir() + "/kubeconfig"
-	w.sh(`
-		./apiserver crds
-		kubectl apply -f ../../deploy/rbac.yaml
-		kubectl config view --raw --flatten >` + config + `
-		export TOKEN=$(kubectl create token kvnet -n kvnet) KUBECONFIG=` + config + `
-		kubectl config set-credentials kvnet --token="$TOKEN"
-		kubectl config set-context --current --user=kvnet
-		kubectl config unset users.admin`)
+	if err := w.api.Account(w.ctx, config); err != nil {
+		t.Fatal(err)
+	}
 	w.kvnet, err = server.New(server.Config{Binary: binary, Dir: t.TempDir(), Name: "kvnet", Args: []string{"--kubeconfig", config}})
 	if err == nil {
 		err = w.kvnet.Start(w.ctx)
@@ -73,15 +74,13 @@ func newWorld(t *testing.T) *world {
 // sh runs shell commands and returns what they print.
 func (w *world) sh(commands string) string {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*limit)
+	ctx, cancel := context.WithTimeout(w.ctx, 2*limit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-euc", commands)
-	var out, errs bytes.Buffer
-	cmd.Env, cmd.Stdout, cmd.Stderr = w.env, &out, &errs
-	if err := cmd.Run(); err != nil {
-		w.t.Fatalf("%s: %v\n%s", commands, err, &errs)
+	out, err := w.api.Sh(ctx, commands)
+	if err != nil {
+		w.t.Fatal(err)
 	}
-	return strings.TrimSpace(out.String())
+	return out
 }
 
 // until waits until a GET of the path has all the texts, and none of those that begin with "!".
@@ -214,11 +213,20 @@ status: {phase: Running, nodeName: w%d}
 		return time.Since(began)
 	}
 	t.Logf("%d VMs created within %s; the last has its address %s later", n, created.Round(time.Millisecond), count(n).Round(time.Millisecond))
+	if used, _, err := w.kvnet.Metric(w.ctx, "process_resident_memory_bytes"); err == nil {
+		t.Logf("resident memory: %.0f MiB", used/(1<<20))
+	}
 
 	if err := w.kvnet.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	w.sh("kubectl delete virtualmachineinstances --all --wait=false >/dev/null")
+	// While a definition is younger than a minute, its objects may be on their way.
+	defined, err := time.Parse(time.RFC3339, w.sh("kubectl get crd virtualmachineinstances.kubevirt.io -o jsonpath={.metadata.creationTimestamp}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Until(defined.Add(time.Minute)))
 	began = time.Now()
 	if err := w.kvnet.Start(w.ctx); err != nil {
 		t.Fatal(err)

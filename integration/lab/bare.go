@@ -140,16 +140,16 @@ func (b *Bare) addBare(ctx context.Context, name string, number int, physical ..
 	if err != nil {
 		return err
 	}
-	if err := b.attach(ctx, n.NS, name, netManagement, netManagement); err != nil {
-		return err
-	}
-	if err := b.attach(ctx, n.NS, name, "eth0", netData); err != nil {
-		return err
-	}
-	for i, network := range physical {
-		if err := b.attach(ctx, n.NS, name, fmt.Sprintf("eth%d", i+1), network); err != nil {
+	for i, network := range append([]string{netManagement, netData}, physical...) {
+		intf := network
+		if network != netManagement {
+			intf = fmt.Sprintf("eth%d", i-1)
+		}
+		if err := b.attach(ctx, n.NS, name, intf, network); err != nil {
 			return err
 		}
+		// The other end goes down, so that the host sees a loss of carrier.
+		n.cables = append(n.cables, cable{b.fabric, name + "-" + network})
 	}
 	management, data := fmt.Sprintf("192.0.2.%d", number), fmt.Sprintf("10.0.0.%d", number)
 	if err := n.NS.IP(ctx, "addr", "add", management+"/24", "dev", netManagement); err != nil {

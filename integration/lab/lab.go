@@ -30,7 +30,13 @@ type Lab struct {
 type Node struct {
 	*ovs.Instance
 	Name   string
-	cables []string // its interfaces to other nodes
+	cables []cable // to other nodes
+}
+
+// cable is what is taken down when a cable is out.
+type cable struct {
+	ns   *netns.NS
+	intf string
 }
 
 // Unplug takes all cables to other nodes out.
@@ -42,7 +48,7 @@ func (n *Node) Plug(ctx context.Context) error { return n.setCables(ctx, "up") }
 func (n *Node) setCables(ctx context.Context, state string) error {
 	var errs []error
 	for _, c := range n.cables {
-		errs = append(errs, n.NS.IP(ctx, "link", "set", c, state))
+		errs = append(errs, c.ns.IP(ctx, "link", "set", c.intf, state))
 	}
 	return errors.Join(errs...)
 }
@@ -140,7 +146,7 @@ func (l *Lab) Wire(ctx context.Context, a, b *Node) (endA, endB string, err erro
 	if err := Veth(ctx, a.NS, endA, b.NS, endB); err != nil {
 		return "", "", fmt.Errorf("wire %s to %s: %w", a.Name, b.Name, err)
 	}
-	a.cables, b.cables = append(a.cables, endA), append(b.cables, endB)
+	a.cables, b.cables = append(a.cables, cable{a.NS, endA}), append(b.cables, cable{b.NS, endB})
 	return endA, endB, nil
 }
 

@@ -38,7 +38,9 @@ func (l *Lab) AddMobile(ctx context.Context, c HostConfig) (*Mobile, error) {
 		{"link", "add", "stays", "type", "veth", "peer", "name", "end"},
 		{"link", "set", "end", "up"},
 		{"link", "set", "stays", "master", "eth0", "up"},
-		{"addr", "add", c.Address, "dev", "eth0"},
+	}
+	if c.Address != "" {
+		commands = append(commands, []string{"addr", "add", c.Address, "dev", "eth0"})
 	}
 	if c.Gateway != "" {
 		commands = append(commands, []string{"route", "add", "default", "via", c.Gateway})
@@ -54,6 +56,16 @@ func (l *Lab) AddMobile(ctx context.Context, c HostConfig) (*Mobile, error) {
 // Plug plugs the VM into a bridge of a worker, as a CNI plugin does before the VM moves
 // there, and returns the name of the bridge's port.
 func (m *Mobile) Plug(ctx context.Context, n *Node, bridge string) (port string, err error) {
+	return m.plug(ctx, n, bridge, ovs.Port{AttachedMAC: m.mac, InterfaceID: "default/" + m.Name + "/eth0"})
+}
+
+// PlugPod is Plug as ovs-cni does it: it names the pod and the interface there.
+func (m *Mobile) PlugPod(ctx context.Context, n *Node, bridge, uid, intf string) error {
+	_, err := m.plug(ctx, n, bridge, ovs.Port{PodUID: uid, PodInterface: intf})
+	return err
+}
+
+func (m *Mobile) plug(ctx context.Context, n *Node, bridge string, p ovs.Port) (port string, err error) {
 	port, intf := "tap-"+m.Name, "to-"+n.Name
 	if err := Veth(ctx, n.NS, port, m.NS, intf); err != nil {
 		return "", fmt.Errorf("plug %s into %s of %s: %w", m.Name, bridge, n.Name, err)
@@ -62,8 +74,8 @@ func (m *Mobile) Plug(ctx context.Context, n *Node, bridge string) (port string,
 		return "", err
 	}
 	m.plugs[n] = intf
-	err = n.AddPort(ctx, bridge, ovs.Port{Name: port, AttachedMAC: m.mac, InterfaceID: "default/" + m.Name + "/eth0"})
-	return port, err
+	p.Name = port
+	return port, n.AddPort(ctx, bridge, p)
 }
 
 // Unplug takes away what Plug has made.
@@ -78,15 +90,17 @@ func (m *Mobile) Unplug(ctx context.Context, n *Node) error {
 
 // Run lets the VM go on on a worker where it is plugged in. The hypervisor there sends RARP.
 func (m *Mobile) Run(ctx context.Context, n *Node) error {
+	move := fmt.Sprintf("link set %s master eth0\n", m.plugs[n])
 	if m.runs != nil {
-		if err := m.IP(ctx, "link", "set", m.plugs[m.runs], "nomaster"); err != nil {
-			return err
-		}
+		move = fmt.Sprintf("link set %s nomaster\n", m.plugs[m.runs]) + move
+	}
+	// In one go: the VM is away for less than a millisecond.
+	ip := m.Command(ctx, "ip", "-batch", "-")
+	ip.Stdin = strings.NewReader(move)
+	if out, err := ip.CombinedOutput(); err != nil {
+		return fmt.Errorf("move %s to %s: %w: %s", m.Name, n.Name, err, out)
 	}
 	m.runs = n
-	if err := m.IP(ctx, "link", "set", m.plugs[n], "master", "eth0"); err != nil {
-		return err
-	}
 	mac := strings.ReplaceAll(m.mac, ":", "")
 	const reverseRequest = "8035" + "0001080006040003"
 	return m.speak(n, "ffffffffffff"+mac+reverseRequest+mac+"00000000"+mac+"00000000")

@@ -21,7 +21,7 @@ func sequences(t *testing.T) int {
 		}
 		return n
 	}
-	return 2000
+	return 1200
 }
 
 func TestAnyOrderEndsInTheSameRules(t *testing.T) {

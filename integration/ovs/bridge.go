@@ -49,6 +49,8 @@ type Port struct {
 	// AttachedMAC and InterfaceID say in the interface's external_ids which VM is
 	// behind it, as whoever plugs in a VM does; empty: nobody says so.
 	AttachedMAC, InterfaceID string
+	// PodUID and PodInterface say so in the way of ovs-cni: in the external_ids of the port.
+	PodUID, PodInterface string
 }
 
 // ControllerSocket is where a controlled bridge looks for its controller: Open
@@ -163,6 +165,10 @@ func (p Port) add(bridge string) []string {
 	}
 	if p.Number != 0 {
 		args = append(args, "ofport_request="+strconv.FormatUint(uint64(p.Number), 10))
+	}
+	if p.PodUID != "" {
+		args = append(args, "--", "set", "port", p.Name, "external_ids:contPodUid="+p.PodUID, "external_ids:contIface="+p.PodInterface,
+			"external_ids:owner=ovs-cni.network.kubevirt.io")
 	}
 	return args
 }

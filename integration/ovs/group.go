@@ -2,7 +2,9 @@ package ovs
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -52,6 +54,12 @@ func ParseGroup(line string) (Group, error) {
 	return g, nil
 }
 
+// Selecting returns the groups of a bridge that choose the member of a connection.
+func (i *Instance) Selecting(ctx context.Context, bridge string) ([]Group, error) {
+	groups, err := i.Groups(ctx, bridge)
+	return slices.DeleteFunc(groups, func(g Group) bool { return g.Type != "select" }), err
+}
+
 // Groups returns the groups of a bridge.
 func (i *Instance) Groups(ctx context.Context, bridge string) ([]Group, error) {
 	out, err := i.Ofctl(ctx, nil, "dump-groups", bridge)
@@ -71,7 +79,8 @@ func (i *Instance) Groups(ctx context.Context, bridge string) ([]Group, error) {
 
 var (
 	bucketPackets = regexp.MustCompile(`bucket\d+:packet_count=(\d+)`)
-	newAddress    = regexp.MustCompile(`set_field:([0-9.]+)->ip_dst`)
+	member        = regexp.MustCompile(`load:(0x[0-9a-f]+)->NXM_NX_REG2\[\]`)
+	newAddress    = regexp.MustCompile(`(?:set_field:|nat\(dst=)(\d+\.\d+\.\d+\.\d+)`)
 )
 
 // BucketPackets are the packets that each bucket of a group has sent, in the
@@ -95,11 +104,21 @@ func (i *Instance) BucketPackets(ctx context.Context, bridge, group string) ([]u
 // Targets are the IPv4 addresses that the buckets write into packets, sorted as
 // texts.
 func (g Group) Targets() []string {
-	var targets []string
-	for _, b := range g.Buckets {
-		for _, m := range newAddress.FindAllStringSubmatch(b, -1) {
-			targets = append(targets, m[1])
+	return TargetsOf(strings.Join(g.Buckets, " "))
+}
+
+// TargetsOf are the addresses that actions write into packets, or into the register from which the
+// gateway's rules take a balancer's member, sorted as texts.
+func TargetsOf(actions string) (targets []string) {
+	for _, m := range newAddress.FindAllStringSubmatch(actions, -1) {
+		targets = append(targets, m[1])
+	}
+	for _, m := range member.FindAllStringSubmatch(actions, -1) {
+		n, err := strconv.ParseUint(m[1], 0, 32)
+		if err != nil {
+			continue // it is no number that a register holds
 		}
+		targets = append(targets, netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, uint32(n)))).String())
 	}
 	slices.Sort(targets)
 	return targets

@@ -112,6 +112,9 @@ func (i *Instance) PauseSwitch() error { return i.vswitchd.signal(syscall.SIGSTO
 // ResumeSwitch lets a paused ovs-vswitchd go on.
 func (i *Instance) ResumeSwitch() error { return i.vswitchd.signal(syscall.SIGCONT) }
 
+// SwitchTime is the processor time that ovs-vswitchd has had.
+func (i *Instance) SwitchTime() (time.Duration, error) { return i.vswitchd.processorTime() }
+
 // Stop ends all processes of the instance.
 func (i *Instance) Stop() error {
 	return errors.Join(i.vswitchd.kill(), i.database.kill())
@@ -139,6 +142,12 @@ func (i *Instance) Ofctl(ctx context.Context, options []string, command, bridge 
 	all := append([]string{"-O", "OpenFlow13"}, options...)
 	all = append(all, command, "unix:"+i.path(bridge+".mgmt"))
 	return i.output(ctx, "ovs-ofctl", append(all, args...)...)
+}
+
+// Shell runs a script of a shell in which the tools of Open vSwitch mean this instance. It
+// ends at the first command that fails.
+func (i *Instance) Shell(ctx context.Context, script string) (string, error) {
+	return i.output(ctx, "bash", "-euc", script)
 }
 
 func (i *Instance) path(name string) string { return filepath.Join(i.Dir, name) }

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 
 	"kvnet/integration/netns"
 )
@@ -54,6 +56,20 @@ func (p *process) signal(s os.Signal) error {
 		return fmt.Errorf("send %v to %s: %w", s, p.name, err)
 	}
 	return nil
+}
+
+// processorTime is how long the threads of the process have had a processor.
+func (p *process) processorTime() (sum time.Duration, err error) {
+	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.cmd.Process.Pid))
+	for _, thread := range threads {
+		text, readErr := os.ReadFile(thread)
+		var ran time.Duration
+		if _, scanErr := fmt.Sscan(string(text), &ran); readErr != nil || scanErr != nil {
+			return 0, fmt.Errorf("read the processor time of %s: %w", p.name, errors.Join(readErr, scanErr))
+		}
+		sum += ran
+	}
+	return sum, err
 }
 
 func (p *process) outputTail() string {

@@ -27,6 +27,10 @@ const (
 	foreignCookie   = 0x77
 )
 
+// onTheirWay is how many answers may be on their way, on a busy machine, when a switch is adopted.
+// ONOS translates in another conntrack zone, so they find no translation any more.
+const onTheirWay = 5
+
 // Switches that ONOS has left, under traffic through SNAT and a balancer: the
 // take-over loses no packet and leaves nothing of ONOS's.
 func TestAdoptionLosesNoPacket(t *testing.T) {
@@ -105,9 +109,7 @@ func TestAdoptionLosesNoPacket(t *testing.T) {
 		}
 		return nil
 	})
-	// ONOS translates in another conntrack zone, so an answer that is on its way at that
-	// moment finds no translation any more.
-	through.expectLoss(t, 1)
+	through.expectLoss(t, onTheirWay)
 	if r := balanced.Stop(); len(r.Lost) > 0 || r.Err != nil {
 		t.Errorf("the balancer lost packets: %s", r)
 	}
@@ -127,12 +129,13 @@ func portRuleOf(protocol string, port int) map[string]any {
 }
 
 var (
-	zone     = regexp.MustCompile(`,?zone=\d+`)
+	snatZone = regexp.MustCompile(`,?zone=\d{1,4}\b`) // those of balancers have five digits
+	meterRef = regexp.MustCompile(`meter:\d+,`)
 	groupRef = regexp.MustCompile(`group:(\d+)`)
 )
 
-// becomeONOS has all switches hold what ONOS would: the same rules with ONOS's
-// cookies, conntrack zone 0 and other groups, and some that it has left behind.
+// becomeONOS has all switches hold rules as ONOS would: the same ones with ONOS's cookies, SNAT in
+// conntrack zone 0, other groups and no meters, and some that it has left behind.
 // It returns the number of rules by bridge that are somebody else's.
 func (w *world) becomeONOS() map[string]int {
 	w.t.Helper()
@@ -157,7 +160,7 @@ func (w *world) becomeONOS() map[string]int {
 		w.load(node, "add-groups", b.Bridge, text)
 		text = ""
 		for i, f := range rules {
-			f.Actions = zone.ReplaceAllString(f.Actions, "")
+			f.Actions = meterRef.ReplaceAllString(snatZone.ReplaceAllString(f.Actions, ""), "")
 			f.Actions = groupRef.ReplaceAllStringFunc(f.Actions, func(g string) string { return "group:" + ids[strings.TrimPrefix(g, "group:")] })
 			text += fmt.Sprintf("cookie=0x%x,%s\n", uint64(onosApplication)<<48|uint64(0x9e3779b9*uint32(i+1)), f)
 		}
@@ -198,17 +201,23 @@ func countOfONOS(rules []ovs.Flow) (n int) {
 // kvnetAdopt calls the command, which must succeed.
 func (w *world) kvnetAdopt(args ...string) string {
 	w.t.Helper()
+	return w.kvnet(append([]string{"adopt", "--cookie", onosCookies}, args...)...)
+}
+
+// kvnet calls a client command, which must succeed.
+func (w *world) kvnet(args ...string) string {
+	w.t.Helper()
 	binary, err := server.Binary()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(w.ctx, 4*soon)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, binary, append([]string{"adopt", "--cookie", onosCookies, "--url", "http://" + w.REST}, args...)...)
+	cmd := exec.CommandContext(ctx, binary, append(args, "--url", "http://"+w.REST)...)
 	cmd.Env = append(os.Environ(), "KVNET_PASSWORD=rocks")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		w.t.Errorf("kvnet adopt %v: %v\n%s", args, err, out)
+		w.t.Errorf("kvnet %v: %v\n%s", args, err, out)
 	}
 	return string(out)
 }

@@ -81,8 +81,9 @@ func (w *balancerWorld) lb18(clients map[netip.Addr]*lab.Host) {
 	if err := probe.Ping(w.within(soon), w.ext.NS, firstFIP); err != nil {
 		w.t.Error(err)
 	}
+	w.expectServedEverywhere(vip)
 	w.delete("floating-ip", "f1")
-	w.waitRules("no way out with the floating IP", noRule(func(f ovs.Flow) bool { return f.Has("nw_src=" + b.vip) }))
+	w.waitRules("no way out with the floating IP", noRule(func(f ovs.Flow) bool { return f.Has("nw_src=" + firstFIP.String()) }))
 	served("without a floating IP again")
 
 	// In its own network the VIP is found, at the router's MAC.
@@ -102,6 +103,30 @@ func (w *balancerWorld) lb18(clients map[netip.Addr]*lab.Host) {
 	w.expectSpread(w.askOutside(40, secondFIP), 4, w.members[:2]...)
 	w.delete("loadbalancer", b.name)
 	w.expectNothingLeft()
+}
+
+// expectServedEverywhere has VMs of each network behind the router reach a balancer: one in the
+// members' network, a member, and one whose network is behind the same port of the gateway. By the
+// VIP and by the floating IP.
+func (w *balancerWorld) expectServedEverywhere(vip netip.Addr) {
+	w.t.Helper()
+	gateway := netip.MustParseAddr(w.members[0].gateway)
+	for _, c := range []struct {
+		client vm
+		seen   netip.Addr // by a member that is asked at the VIP
+	}{{w.members[2], gateway}, {w.members[0], gateway}, {w.other, netip.MustParseAddr(w.other.ip)}} {
+		host := w.Host(c.client.name)
+		w.expectSpread(w.ask(40, host, c.seen, netip.AddrPortFrom(vip, 80)), 4, w.members[:2]...)
+		w.expectSpread(w.ask(40, host, snatIP, netip.AddrPortFrom(firstFIP, 80)), 4, w.members[:2]...)
+		for _, address := range []netip.Addr{vip, firstFIP} {
+			if err := probe.AskUDP(w.within(soon), host.NS, 0, netip.AddrPortFrom(address, 53)); err != nil {
+				w.t.Errorf("%s asks %s by UDP: %v", c.client.name, address, err)
+			}
+			if err := probe.Ping(w.within(soon), host.NS, address); err != nil {
+				w.t.Errorf("%s pings %s: %v", c.client.name, address, err)
+			}
+		}
+	}
 }
 
 // expectServedInside has clients reach a VIP by TCP, which spreads over the members,

@@ -61,71 +61,73 @@ func (w *balancerWorld) movesBetweenBalancers() {
 		members []vm
 	}{{first, w.members[:1]}, {second, w.members[1:2]}, {first, w.members[:1]}} {
 		w.Must(w.ctx, http.MethodPut, server.ObjectPath("floating-ip", "f1"), floatingIP("f1", "r1", firstFIP, b.to.vip))
-		w.waitRules("the floating IP leads to "+b.to.name, leadsTo(firstFIP, b.to.vip))
+		w.waitRules("the floating IP leads to "+b.to.name, w.leadsTo(firstFIP, b.to))
 		w.expectSpread(w.askOutside(10, firstFIP), 10, b.members...)
 	}
 }
 
-// Of two floating IPs of one VIP the first serves; the other one waits, isn't
-// answered for, and serves when the first is released.
+// Two floating IPs of one VIP both serve, and each answers with its own address.
 func (w *balancerWorld) twoFloatingIPs() {
 	b := w.balancer()
-	w.create(b)
+	w.serveFirst(b)
 	w.bind("f2", secondFIP, b.vip)
 	w.waitFloating(gw1, secondFIP)
-	w.expectSpread(w.askOutside(40, secondFIP), 4, w.members[:2]...)
-	w.bind("f1", firstFIP, b.vip)
-	w.waitFloating(gw1, firstFIP)
-	w.expectSpread(w.askOutside(40, firstFIP), 4, w.members[:2]...)
-	w.expectNoARP(secondFIP)
-	flows, waiting, err := w.Flows(w.ctx, "", "lb/lb1/fip/f2")
-	if err != nil || len(flows) != 0 || len(waiting) != 1 || !strings.Contains(waiting[0].For, firstFIP.String()) {
-		w.t.Errorf("the second floating IP has %v and waits for %v, %v", flows, waiting, err)
+	for range 2 {
+		w.expectSpread(w.askOutside(40, firstFIP), 4, w.members[:2]...)
+		w.expectSpread(w.askOutside(40, secondFIP), 4, w.members[:2]...)
 	}
-	released := floatingIP("f1", "r1", firstFIP, "")
-	delete(released, "fixedIp")
-	w.Must(w.ctx, http.MethodPut, server.ObjectPath("floating-ip", "f1"), released)
-	w.waitFloating(gw1, secondFIP)
+	w.delete("floating-ip", "f1")
+	w.expectNoARP(firstFIP)
 	w.expectSpread(w.askOutside(40, secondFIP), 4, w.members[:2]...)
 }
 
-// What leaves with a floating IP has another priority while its router has several
-// networks. The rule is exchanged without a loss.
+// Networks come to the router and leave it without a loss.
 func (w *balancerWorld) networksUnderTraffic() {
 	b := w.balancer()
 	w.serveFirst(b)
 	several := w.router["internal"]
-	leaveAt := func(priority int) {
+	prefixes := func(n int) {
 		w.t.Helper()
-		w.waitRules(fmt.Sprintf("the way out at priority %d", priority), func(rules []ovs.Flow) error {
-			i := slices.IndexFunc(rules, func(f ovs.Flow) bool { return f.Table == 32 && f.Has("nw_src="+b.vip) })
-			if i < 0 || rules[i].Priority != priority {
-				return fmt.Errorf("the rules are %v", rules)
+		w.waitRules(fmt.Sprintf("clients in %d networks", n), func(rules []ovs.Flow) error {
+			got := 0
+			for _, f := range rules {
+				if dst, _ := f.Field("nw_dst"); f.Table == 33 && strings.HasSuffix(dst, "/24") {
+					got++
+				}
+			}
+			if got != n {
+				return fmt.Errorf("in %d", got)
 			}
 			return nil
 		})
 	}
-	leaveAt(40400)
+	prefixes(2)
 	traffic := w.startOutside()
 	for range 3 {
 		w.updateRouter(map[string]any{"internal": []string{b.network}})
-		leaveAt(41500)
+		prefixes(1)
 		w.updateRouter(map[string]any{"internal": several})
-		leaveAt(40400)
+		prefixes(2)
 	}
 	traffic.expectNoLoss(w.t)
 }
 
-// leadsTo accepts the rules in which a floating IP leads to a VIP and to nothing
-// else.
-func leadsTo(address netip.Addr, vip string) func([]ovs.Flow) error {
+// leadsTo accepts the rules in which a floating IP leads to the group of a balancer and to no
+// other one.
+func (w *balancerWorld) leadsTo(address netip.Addr, b balancer) func([]ovs.Flow) error {
+	w.t.Helper()
+	groups := w.groups(gw1)
+	i := slices.IndexFunc(groups, func(g ovs.Group) bool { return slices.Equal(g.Targets(), b.members) })
+	if i < 0 {
+		w.t.Fatalf("no group of %s among %v", b.name, groups)
+	}
 	return func(rules []ovs.Flow) error {
 		found := false
 		for _, f := range rules {
-			if to, ok := f.Field("nw_dst"); !ok || to != address.String() {
+			if !f.Has("nw_dst="+address.String()) || !f.Has("tcp_flags=+syn-ack") || f.Table != 32 {
 				continue
 			}
-			if !strings.Contains(f.Actions, "set_field:"+vip+"->ip_dst") {
+			if !strings.HasSuffix(f.Actions, "group:"+groups[i].ID) {
 				return fmt.Errorf("there is %s", f)
 			}
 			found = true
@@ -137,34 +139,27 @@ func leadsTo(address netip.Addr, vip string) func([]ovs.Flow) error {
 	}
 }
 
-// Two balancers share a member and a port. Each works alone. Together the first by
-// name is served, the conflict shows, and removing either leaves the other whole.
+// Two balancers share a member and a port: both serve, and removing either leaves the other whole.
 func (w *balancerWorld) sharedMember() {
 	first, second := w.balancer(), w.second(w.members[0])
-	serve := func(b balancer, id string, address netip.Addr) {
+	w.serveFirst(first)
+	w.create(second)
+	w.bind("f2", secondFIP, second.vip)
+	w.waitFloating(gw1, secondFIP)
+	both := func() {
 		w.t.Helper()
-		w.create(b)
-		w.bind(id, address, b.vip)
-		w.waitFloating(gw1, address)
+		w.waitGroups(gw1, first.members, second.members)
+		w.expectConflicts("lb/lb1", 0)
+		w.expectConflicts("lb/lb2", 0)
+		w.expectSpread(w.askOutside(many, firstFIP), many/4, w.members[:2]...)
+		w.expectSpread(w.askOutside(10, secondFIP), 10, w.members[0])
 	}
-	serve(second, "f2", secondFIP)
-	w.expectSpread(w.askOutside(10, secondFIP), 10, w.members[0])
-	w.expectConflicts("lb/lb2", 0)
-
-	serve(first, "f1", firstFIP)
-	w.waitGroups(gw1, first.members, second.members)
-	w.expectConflicts("lb/lb1", 0)
-	w.expectConflicts("lb/lb2", len(second.rules))
-	w.expectSpread(w.askOutside(many, firstFIP), many/4, w.members[:2]...)
-
+	both()
 	w.delete("loadbalancer", "lb1")
 	w.waitGroups(gw1, second.members)
-	w.expectConflicts("lb/lb2", 0)
 	w.expectSpread(w.askOutside(10, secondFIP), 10, w.members[0])
-
 	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/loadbalancer", first.body())
-	w.waitGroups(gw1, first.members, second.members)
-	w.expectConflicts("lb/lb2", len(second.rules))
+	both()
 	w.delete("loadbalancer", "lb2")
 	w.waitGroups(gw1, first.members)
 	w.expectSpread(w.askOutside(many, firstFIP), many/4, w.members[:2]...)
@@ -207,9 +202,7 @@ func (w *balancerWorld) updatesUnderTraffic() {
 	traffic.expectNoLoss(w.t)
 }
 
-// Members that come and go 100 times a second leave no gap. Only a question that
-// is at a member while it is removed may stay without answer. TCP connections may
-// break, as the hash leads some to another member each time (L-20).
+// Members that come and go 100 times a second leave no gap.
 func (w *balancerWorld) membersUnderTraffic() {
 	w.serveFirst(w.balancer())
 	traffic := w.startOutside()

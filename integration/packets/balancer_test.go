@@ -42,6 +42,7 @@ func TestLB(t *testing.T) {
 			w.run("LB-8", (*balancerWorld).lb8)
 			w.run("LB-9", (*balancerWorld).lb9)
 			w.run("LB-10", (*balancerWorld).lb10)
+			w.run("LB-11", (*balancerWorld).lb11)
 			w.run("LB-12", (*balancerWorld).lb12)
 			w.run("LB-13", (*balancerWorld).lb13)
 			w.run("LB-14", (*balancerWorld).lb14)
@@ -51,10 +52,15 @@ func TestLB(t *testing.T) {
 			w.run("floating IP that moves between balancers", (*balancerWorld).movesBetweenBalancers)
 			w.run("two floating IPs of one VIP", (*balancerWorld).twoFloatingIPs)
 			w.run("two balancers that share a member and a port", (*balancerWorld).sharedMember)
+			w.run("another port of the members", (*balancerWorld).targetPort)
+			w.run("session affinity", (*balancerWorld).sessionAffinity)
+			w.run("nobody to take a connection", (*balancerWorld).refusal)
 			w.run("updates under traffic", (*balancerWorld).updatesUnderTraffic)
 			w.run("networks that come and go under traffic", (*balancerWorld).networksUnderTraffic)
 			w.run("members that come and go under traffic", (*balancerWorld).membersUnderTraffic)
 			w.run("group that was edited by hand", (*balancerWorld).editedGroup)
+			w.run("client behind a narrow link", (*balancerWorld).narrowLink)
+			w.run("long datagrams", (*balancerWorld).longDatagrams)
 		})
 	}
 }
@@ -99,33 +105,25 @@ func (w *balancerWorld) lb3() {
 	}
 }
 
-// A connection stays with its member.
+// Connections stay with their members, whoever comes and goes, and also with a member that is
+// removed while its VM runs.
 func (w *balancerWorld) lb4() {
-	w.serveFirst(w.balancer())
-	c := w.open(firstFIP)
-	for i := range 50 {
-		if err := c.Echo(fmt.Sprint("message ", i), soon); err != nil {
-			w.t.Fatal(err)
+	b := w.balancer()
+	w.serveFirst(b)
+	var connections []*probe.Connection
+	for range 20 {
+		connections = append(connections, w.open(firstFIP))
+	}
+	for _, members := range [][]vm{w.members[:2], w.members, w.members[1:], w.members[2:], w.members[:2]} {
+		b.setMembers(members...)
+		w.update(b)
+		w.waitGroups(gw1, b.members)
+		for i, c := range connections {
+			if err := c.Echo(fmt.Sprint("message to ", i), soon); err != nil {
+				w.t.Errorf("with the members %v connection %d: %v", b.members, i, err)
+			}
 		}
 	}
-	id := w.groups(gw1)[0].ID
-	var counts []uint64
-	harness.Eventually(w.t, soon, "a bucket counts the connection", func() (err error) {
-		if counts, err = w.Node(gw1).BucketPackets(w.ctx, lab.BrInt, id); err == nil && sum(counts) < 50 {
-			err = fmt.Errorf("the buckets have %v packets", counts)
-		}
-		return err
-	})
-	if len(counts) != 2 || counts[0] != 0 && counts[1] != 0 {
-		w.t.Errorf("the buckets have %v packets, want them in one", counts)
-	}
-}
-
-func sum(counts []uint64) (n uint64) {
-	for _, c := range counts {
-		n += c
-	}
-	return n
 }
 
 // open makes a connection from outside that lasts.
@@ -149,27 +147,26 @@ func (w *balancerWorld) lb5() {
 	}
 }
 
-// A member that is added gets connections, one that is removed gets none, and
-// the rules and buckets are exactly those of the members.
+// A member that is added gets connections, one that is removed gets none any more, and its rules
+// stay, because connections may be left.
 func (w *balancerWorld) lb6() {
 	b := w.balancer()
 	w.serveFirst(b)
+	all := w.balancer(w.members...).members
 	for _, members := range [][]vm{w.members, w.members[1:]} {
 		b.setMembers(members...)
 		w.update(b)
 		w.waitGroups(gw1, b.members)
 		w.waitRules("the members' rules", func(rules []ovs.Flow) error {
-			n := 0
+			var got []string
 			for _, f := range rules {
-				if ip, ok := f.Field("nw_src"); ok && f.Table == 31 && f.Priority == 41500 {
-					if !slices.Contains(b.members, ip) {
-						return fmt.Errorf("a rule of %s", ip)
-					}
-					n++
+				if ip, ok := f.Field("nw_src"); ok && f.Table == 30 {
+					got = append(got, ip)
 				}
 			}
-			if n != len(b.members)*len(b.rules) {
-				return fmt.Errorf("%d", n)
+			slices.Sort(got)
+			if !slices.Equal(got, all) {
+				return fmt.Errorf("of %v, want %v", got, all)
 			}
 			return nil
 		})
@@ -293,6 +290,35 @@ func (w *balancerWorld) lb10() {
 	_, waiting, err := w.Flows(w.ctx, "", "lb/lb1")
 	if err != nil || len(waiting) != 2 {
 		w.t.Errorf("it waits for %v, %v, want a line for each protocol", waiting, err)
+	}
+}
+
+// What a member sends and gets beside the balancer is its own, also at the port that the balancer
+// serves: by its own floating IP, from another network, and from that port.
+func (w *balancerWorld) lb11() {
+	w.serveFirst(w.balancer())
+	member := w.members[0]
+	own := floatingIP("f2", "r1", secondFIP, member.ip)
+	own["vmName"] = member.name
+	w.t.Cleanup(func() { w.remove("floating-ip", "f2") })
+	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/floating-ip", own)
+	w.waitRules("the member's floating IP", func(rules []ovs.Flow) error {
+		if !slices.ContainsFunc(rules, func(f ovs.Flow) bool { return f.Has("nw_dst=" + secondFIP.String()) }) {
+			return fmt.Errorf("no rule for %s", secondFIP)
+		}
+		return nil
+	})
+	w.expectSpread(w.askOutside(10, secondFIP), 10, member)
+	address := netip.MustParseAddr(member.ip)
+	w.expectSpread(w.ask(10, w.Host(w.other.name), netip.MustParseAddr(w.other.ip), netip.AddrPortFrom(address, 80)), 10, member)
+	w.expectSpread(w.askOutside(many, firstFIP), many/4, w.members[:2]...)
+
+	for _, v := range w.members[:2] {
+		for _, to := range []netip.Addr{peerIP, netip.MustParseAddr(w.other.ip)} {
+			if err := probe.Ping(w.within(soon), w.Host(v.name).NS, to); err != nil {
+				w.t.Errorf("%s pings %s: %v", v.name, to, err)
+			}
+		}
 	}
 }
 

@@ -82,6 +82,8 @@ type balancer struct {
 	members            []string
 	rules              []map[string]any
 	description        string
+	affinity           int // seconds
+	healthCheck        map[string]any
 }
 
 func portRule(protocol string, port int) map[string]any {
@@ -123,9 +125,14 @@ func (w *balancerWorld) vip(last byte) netip.Addr {
 }
 
 func (b balancer) body() map[string]any {
-	return map[string]any{
+	body := map[string]any{
 		"name": b.name, "vip": b.vip, "networkId": b.network, "members": b.members, "rules": b.rules, "description": b.description,
+		"healthCheck": b.healthCheck,
 	}
+	if b.affinity != 0 {
+		body["sessionAffinity"] = b.affinity
+	}
+	return body
 }
 
 func (w *balancerWorld) create(b balancer) {
@@ -202,9 +209,10 @@ func (w *balancerWorld) waitGroups(gateway string, want ...[]string) {
 	})
 }
 
+// groups are those that choose members.
 func (w *balancerWorld) groups(gateway string) []ovs.Group {
 	w.t.Helper()
-	groups, err := w.Node(gateway).Groups(w.ctx, lab.BrInt)
+	groups, err := w.Node(gateway).Selecting(w.ctx, lab.BrInt)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -215,7 +223,7 @@ func (w *balancerWorld) groups(gateway string) []ovs.Group {
 func (w *balancerWorld) waitFloating(gateway string, address netip.Addr) {
 	w.t.Helper()
 	w.waitRulesOn(gateway, "rules of "+address.String(), func(rules []ovs.Flow) error {
-		for _, part := range []string{"arp_tpa=" + address.String(), "nw_dst=" + address.String(), "set_field:" + address.String() + "->ip_src"} {
+		for _, part := range []string{"arp_tpa=" + address.String(), "nw_dst=" + address.String(), "nw_src=" + address.String()} {
 			if !slices.ContainsFunc(rules, func(f ovs.Flow) bool { return strings.Contains(f.String(), part) }) {
 				return fmt.Errorf("no rule with %s", part)
 			}
@@ -236,7 +244,7 @@ func ofBalancer(f ovs.Flow) bool {
 			return true
 		}
 	}
-	return slices.Contains([]int{41500, 41501, 40400}, f.Priority)
+	return f.Priority > 41100 && f.Priority < 42000 || slices.Contains([]int{40640, 40650, 40651}, f.Priority)
 }
 
 // expectNothingLeft checks that no switch has a rule or group of a balancer.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -24,43 +23,17 @@ func serversOf(t *testing.T, ctx context.Context, b *lab.Bare) (members []*clust
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := filepath.Join(b.Dir, "gossip.key")
-	if err := cluster.WriteKey(key); err != nil {
+	members, err = cluster.OnBareHosts(ctx, b, server.Config{Binary: binary}, 3)
+	if err != nil {
 		t.Fatal(err)
 	}
-	addresses := []string{"192.0.2.201", "192.0.2.202", "192.0.2.203"}
-	for i, name := range cluster.Names(len(addresses)) {
-		ns, err := b.AddServer(ctx, name, addresses[i])
-		if err != nil {
-			t.Fatal(err)
-		}
-		args := []string{"--advertise", addresses[i], "--gossip-key-file", key, "--gossip-preset", "rack", "--allow-default-accounts",
-			"--bootstrap-expect", fmt.Sprint(len(addresses)), "--join", strings.Join(addresses, ":7946,") + ":7946"}
-		if !ovs.InKernel() {
-			args = append(args, "--datapath-type=netdev")
-		}
-		s, err := server.New(server.Config{Binary: binary, Dir: filepath.Join(b.Dir, name), Name: name, ManageBridges: true, Args: args, NS: ns, Host: addresses[i]})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if err := errors.Join(s.Stop(), s.CheckLog()); err != nil {
-				t.Error(err)
-			}
+	t.Cleanup(func() {
+		for _, m := range members {
 			if t.Failed() {
-				t.Logf("end of the log of %s:\n%s", name, s.LogTail())
+				t.Logf("end of the log of %s:\n%s", m.Name, m.LogTail())
 			}
-		})
-		if err := s.Launch(); err != nil {
-			t.Fatal(err)
 		}
-		members = append(members, &cluster.Member{Server: s})
-	}
-	for _, m := range members {
-		if err := m.WaitReady(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 	return members
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
@@ -89,7 +90,10 @@ func (w *world) expectFloating(when string, v vm) {
 	if err := probe.Ping(w.within(soon), w.Host(v.name).NS, internet); err != nil {
 		w.t.Errorf("%s: %v", when, err)
 	}
-	frames := capture.Matching(anyIPv4)
+	frames := capture.Matching(func(p gopacket.Packet) bool { // others have connections, too
+		ip, ok := p.Layer(layers.LayerTypeIPv4).(*layers.IPv4)
+		return ok && ip.SrcIP.String() == secondFIP.String()
+	})
 	if i := slices.IndexFunc(frames, func(f probe.Frame) bool {
 		return f.Packet().Layer(layers.LayerTypeEthernet).(*layers.Ethernet).SrcMAC.String() != v.mac
 	}); i >= 0 || len(frames) == 0 {

@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
@@ -21,6 +25,10 @@ const (
 	// through the other one.
 	failOver = time.Second
 )
+
+// farFirst is what may pass until the far side's next try reaches a VM through the other
+// gateway. The pauses between its tries double.
+const farFirst = 20 * time.Second
 
 // secondOutside is what the second gateway speaks to the outside with.
 var secondOutside = mustMAC("fe:00:00:00:00:03")
@@ -48,6 +56,28 @@ func newGatewaysWorld(t *testing.T, c lab.FlatConfig, vms []vm, internal ...netw
 // tables are there in any case.
 func ofRouter(f ovs.Flow) bool {
 	return (f.Table == 31 || f.Table == 32) && f.Priority > 0 && !f.Has("arp_tpa=0.0.0.0")
+}
+
+// startDownload has a service send for four seconds. The result is what the client says when it
+// has got all of it.
+func startDownload(from *probe.Service, to *probe.Connection) <-chan error {
+	const pieces = 400
+	piece := strings.Repeat("0123456789abcdef", 256)
+	go func() {
+		for range pieces {
+			from.Say(piece)
+			time.Sleep(10 * time.Millisecond)
+		}
+	}()
+	done := make(chan error, 1)
+	go func() { done <- to.Hear(strings.Repeat(piece, pieces), farFirst) }()
+	return done
+}
+
+// isReset recognises resets of TCP with the SNAT address.
+func isReset(p gopacket.Packet) bool {
+	tcp, ok := p.Layer(layers.LayerTypeTCP).(*layers.TCP)
+	return ok && tcp.RST && isIPv4(func(_ *layers.Ethernet, ip *layers.IPv4) bool { return ip.SrcIP.String() == snatIP.String() })(p)
 }
 
 func (w *world) expectGateway(want string) {
@@ -83,6 +113,22 @@ func TestSNAT8(t *testing.T) {
 			}
 			outer, inner := w.capture(w.ext), w.capture(w.Host(c.vms[0].name))
 			traffic := w.startTraffic(c.vms[0])
+			open := func(service *probe.Service) *probe.Connection {
+				t.Helper()
+				x, err := probe.OpenTCP(w.within(soon), w.Host(c.vms[1].name).NS, service.Address)
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { _ = x.Close() })
+				return x
+			}
+			connection, idle := open(w.services.tcp), open(w.services.tcp)
+			downloads, err := probe.ServeTCP(w.ext.NS, netip.AddrPortFrom(internet, 8080))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = downloads.Close() }()
+			download := startDownload(downloads, open(downloads))
 			watch(never / 3)
 
 			dead := time.Now()
@@ -96,6 +142,24 @@ func TestSNAT8(t *testing.T) {
 			}
 			if reply, err := probe.RequestARP(w.within(soon), w.ext.NS, "eth0", peerMAC, peerIP, snatIP); err != nil || reply.SenderMAC != secondOutside {
 				t.Errorf("the SNAT address is at %+v, %v, want %s", reply, err, secondOutside)
+			}
+			if err := connection.Echo("still there", soon); err != nil {
+				t.Errorf("a connection of before: %v", err)
+			}
+			w.services.tcp.Say("are you still there")
+			if err := idle.Hear("are you still there", farFirst); err != nil {
+				t.Errorf("a connection of before on which the far side speaks first: %v", err)
+			}
+			if err := <-download; err != nil {
+				t.Errorf("a download: %v", err)
+			}
+			// The other VMs were asked too, and have answered with a reset.
+			if resets := outer.Matching(isReset); len(resets) > 0 {
+				t.Errorf("resets of VMs that don't know a connection have left:\n%s", describe(resets))
+			}
+			_ = idle.Reset()
+			if _, err := outer.Wait(w.within(soon), 1, isReset); err != nil {
+				t.Errorf("the reset of a connection: %v", err)
 			}
 			first, err := outer.Wait(w.within(soon), 3, probe.IsARP(announcements(snatIP, secondOutside)))
 			if err != nil {

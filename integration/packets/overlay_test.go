@@ -23,7 +23,7 @@ import (
 // behind no router.
 func overlay() []network {
 	kind := *inside
-	if kind == "FLAT" {
+	if kind == "FLAT" || kind == "VLAN" {
 		kind = "VXLAN"
 	}
 	return []network{

@@ -35,9 +35,9 @@ func TestSNAT1(t *testing.T) {
 	if err := probe.Ping(w.within(soon), b.NS, internet); err != nil {
 		t.Fatal(err)
 	}
-	for protocol, peer := range map[string]netip.AddrPort{"TCP": seen, "UDP": w.services.udp.Peers()[0]} {
-		if peer.Addr() != snatIP || peer.Port() < 1025 {
-			t.Errorf("%s: seen as %s, want %s and a port from 1025 on", protocol, peer, snatIP)
+	for peer, port := range map[netip.AddrPort]uint16{seen: 5000, w.services.udp.Peers()[0]: 5001} {
+		if peer != netip.AddrPortFrom(snatIP, port) {
+			t.Errorf("seen as %s, want %s and the VM's port %d", peer, snatIP, port)
 		}
 	}
 	protocols := map[layers.IPProtocol]bool{}
@@ -198,10 +198,10 @@ func TestSNAT6(t *testing.T) {
 	stream.Stop()
 }
 
-// isSNAT recognises Snat-A, U, D, P and T.
+// isSNAT recognises Snat-A, U, D, P and T. The rules of tables 36 and 37 are on each gateway.
 func isSNAT(f ovs.Flow) bool {
 	_, fromPort := f.Field("in_port")
-	return f.Priority == 40500 ||
+	return f.Priority == 40500 && f.Table != 36 && f.Table != 37 ||
 		f.Priority == 41000 && strings.Contains(f.Actions, outside.String()) ||
 		f.Table == 0 && f.Priority == 30000 && !fromPort
 }

@@ -97,13 +97,17 @@ type network struct {
 }
 
 // inside lets all tests run with other networks where they have FLAT ones.
-var inside = flag.String("inside", "FLAT", "type of the internal networks without VLAN: FLAT, VXLAN, GRE or GENEVE")
+var inside = flag.String("inside", "FLAT", "type of the internal networks without VLAN: FLAT, VLAN, VXLAN, GRE or GENEVE")
 
 // asAsked are networks of the type that the command line asks for.
 func asAsked(networks []network) []network {
 	networks = slices.Clone(networks)
 	for i, n := range networks {
-		if *inside != "FLAT" && n.vlan == 0 && n.tunnel == "" && !n.flat {
+		switch {
+		case *inside == "FLAT" || n.vlan != 0 || n.tunnel != "" || n.flat:
+		case *inside == "VLAN":
+			networks[i].vlan = uint16(201 + i)
+		default:
 			networks[i].tunnel, networks[i].segment = *inside, uint32(1000*(i+1))
 		}
 	}
@@ -113,9 +117,10 @@ func asAsked(networks []network) []network {
 // newWorldOf is newWorld with other networks behind r1.
 func newWorldOf(t *testing.T, c lab.FlatConfig, o harness.Options, internal ...network) *world {
 	t.Helper()
-	internal = asAsked(internal)
+	given := internal
+	internal = asAsked(given)
 	o.ManageBridges = slices.ContainsFunc(internal, func(n network) bool { return n.tunnel != "" })
-	if *inside != "FLAT" && !o.ManageBridges {
+	if *inside != "FLAT" && !o.ManageBridges && slices.Equal(internal, given) {
 		t.Skipf("it has no %s network", *inside)
 	}
 	w := &world{t: t, ctx: harness.Context(t, 10*time.Minute), vlans: map[string]uint16{}, bridges: map[string]string{}}
@@ -247,7 +252,7 @@ func (w *world) waitSNAT(address netip.Addr) {
 func (w *world) waitSNATOn(gateway string, address netip.Addr) {
 	w.t.Helper()
 	w.waitRulesOn(gateway, "SNAT rules for "+address.String(), func(rules []ovs.Flow) error {
-		for _, part := range []string{"nat(src=" + address.String() + ":", "nw_dst=" + address.String(), "arp_tpa=" + address.String()} {
+		for _, part := range []string{"nat(src=" + address.String() + ")", "nw_dst=" + address.String(), "arp_tpa=" + address.String()} {
 			if !slices.ContainsFunc(rules, func(f ovs.Flow) bool { return f.Table == 31 && strings.Contains(f.String(), part) }) {
 				return fmt.Errorf("no rule with %s", part)
 			}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,12 @@ type Connection struct {
 
 // OpenTCP connects from ns to a service of ServeTCP.
 func OpenTCP(ctx context.Context, ns *netns.NS, service netip.AddrPort) (*Connection, error) {
-	conn, err := dialIn(ctx, ns, &net.Dialer{}, "tcp4", service)
+	return OpenTCPFrom(ctx, ns, 0, service)
+}
+
+// OpenTCPFrom is OpenTCP from a port of the client; 0: any.
+func OpenTCPFrom(ctx context.Context, ns *netns.NS, localPort uint16, service netip.AddrPort) (*Connection, error) {
+	conn, err := dialIn(ctx, ns, &net.Dialer{LocalAddr: &net.TCPAddr{Port: int(localPort)}, Control: reuseAddress}, "tcp4", service)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s from %s: %w", service, ns.Name, err)
 	}
@@ -53,14 +59,28 @@ func (c *Connection) Echo(text string, limit time.Duration) error {
 	if _, err := io.WriteString(c.conn, text); err != nil {
 		return fmt.Errorf("send to %s: %w", c.conn.RemoteAddr(), err)
 	}
-	back := make([]byte, len(text))
-	if _, err := io.ReadFull(c.conn, back); err != nil {
-		return fmt.Errorf("read from %s: %w", c.conn.RemoteAddr(), err)
+	return c.Hear(text, limit)
+}
+
+// Hear reads a text, which has to come within limit.
+func (c *Connection) Hear(text string, limit time.Duration) error {
+	_ = c.conn.SetReadDeadline(time.Now().Add(limit))
+	heard := make([]byte, len(text))
+	if n, err := io.ReadFull(c.conn, heard); err != nil {
+		return fmt.Errorf("read from %s, after %d of %d bytes: %w", c.conn.RemoteAddr(), n, len(text), err)
 	}
-	if string(back) != text {
-		return fmt.Errorf("%s answers %q, want %q", c.conn.RemoteAddr(), back, text)
+	if string(heard) != text {
+		return fmt.Errorf("%s says %.100q, want %.100q", c.conn.RemoteAddr(), heard, text)
 	}
 	return nil
+}
+
+// Reset ends the connection with a reset.
+func (c *Connection) Reset() error {
+	if t, ok := c.conn.(*net.TCPConn); ok {
+		_ = t.SetLinger(0)
+	}
+	return c.conn.Close()
 }
 
 // Close ends the connection.
@@ -71,24 +91,49 @@ func AskUDPFrom(ctx context.Context, ns *netns.NS, local netip.Addr, service net
 	return askUDP(ctx, ns, &net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(netip.AddrPortFrom(local, 0))}, service)
 }
 
-// askUDP sends one datagram each 200 ms until an echo comes or ctx ends.
-func askUDP(ctx context.Context, ns *netns.NS, dialer *net.Dialer, service netip.AddrPort) error {
+// AskUDPAtLength asks from one port with datagrams of several lengths, one after the other.
+func AskUDPAtLength(ctx context.Context, ns *netns.NS, service netip.AddrPort, lengths ...int) error {
+	return askUDP(ctx, ns, &net.Dialer{}, service, lengths...)
+}
+
+// askUDP sends a datagram of each length, or a short one, again each 200 ms until its echo comes
+// or ctx ends.
+func askUDP(ctx context.Context, ns *netns.NS, dialer *net.Dialer, service netip.AddrPort, lengths ...int) error {
 	conn, err := dialIn(ctx, ns, dialer, "udp4", service)
 	if err != nil {
 		return fmt.Errorf("ask UDP service %s from %s: %w", service, ns.Name, err)
 	}
 	defer func() { _ = conn.Close() }()
-	buffer := make([]byte, 64)
-	for ctx.Err() == nil {
-		if _, err := conn.Write([]byte("kvnet")); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
-			return fmt.Errorf("ask UDP service %s: %w", service, err)
-		}
-		_ = conn.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
-		if _, err := conn.Read(buffer); err == nil {
-			return nil
-		} else if !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, syscall.ECONNREFUSED) {
-			return fmt.Errorf("read from UDP service %s: %w", service, err)
+	if len(lengths) == 0 {
+		lengths = []int{5}
+	}
+	for _, n := range lengths {
+		if err := echo(ctx, conn, bytes.Repeat([]byte{byte(n)}, n)); err != nil {
+			return fmt.Errorf("ask UDP service %s with %d bytes: %w", service, n, err)
 		}
 	}
-	return fmt.Errorf("ask UDP service %s: no answer: %w", service, ctx.Err())
+	return nil
+}
+
+func echo(ctx context.Context, conn net.Conn, question []byte) error {
+	buffer := make([]byte, longestDatagram)
+	for ctx.Err() == nil {
+		if _, err := conn.Write(question); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+			return err
+		}
+		_ = conn.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+		for {
+			n, err := conn.Read(buffer)
+			if err == nil && bytes.Equal(buffer[:n], question) {
+				return nil
+			}
+			if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNREFUSED) {
+				break
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return fmt.Errorf("no answer: %w", ctx.Err())
 }

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -59,6 +61,8 @@ func ServeTCP(ns *netns.NS, address netip.AddrPort) (*Service, error) {
 	return s, nil
 }
 
+const longestDatagram = 1 << 16
+
 // ServeUDP starts a UDP echo service at address.
 func ServeUDP(ns *netns.NS, address netip.AddrPort) (*Service, error) {
 	conn, err := listenUDP(ns, address)
@@ -67,7 +71,7 @@ func ServeUDP(ns *netns.NS, address netip.AddrPort) (*Service, error) {
 	}
 	s := &Service{Address: address, close: conn.Close}
 	s.done.Go(func() {
-		buffer := make([]byte, 2048)
+		buffer := make([]byte, longestDatagram)
 		for {
 			n, from, err := conn.ReadFrom(buffer)
 			if err != nil {
@@ -110,6 +114,16 @@ func (s *Service) Close() error {
 	s.mu.Unlock()
 	s.done.Wait()
 	return err
+}
+
+// Say sends a text to all clients that are connected, unasked.
+func (s *Service) Say(text string) {
+	s.mu.Lock()
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	for _, conn := range conns {
+		_, _ = io.WriteString(conn, text) // the client notices what is missing
+	}
 }
 
 // Peers returns the addresses that clients were seen with, each as often as it

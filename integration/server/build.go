@@ -18,7 +18,12 @@ const (
 	binaryVariable       = "KVNET_BINARY"
 	noGenerationVariable = "KVNET_NOGENERATION_BINARY"
 	togetherVariable     = "KVNET_TOGETHER_BINARY"
+	earlierVariable      = "KVNET_EARLIER_BINARY"
 )
+
+// EarlierBinary is the path of a kvnet of an earlier version, for tests of upgrades. It is
+// empty if none is given.
+func EarlierBinary() string { return os.Getenv(earlierVariable) }
 
 // Binary is the path of a kvnet binary of this source tree. It is built once in a
 // process, with the race detector if the test has it.

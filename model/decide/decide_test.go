@@ -108,15 +108,16 @@ func TestWrittenGatewayCountsAtTheWriteOnly(t *testing.T) {
 		t.Fatalf("%+v", st)
 	}
 	apply(t, db, st)
+	moves := st.Moves
 	// gw2 comes later: the old wish is not remembered.
-	if st = decide.Router(db.Snapshot(), r, decide.Gateways{Able: []string{"gw1", "gw2"}}, zones); st.Gateway != "gw1" {
+	if st = decide.Router(db.Snapshot(), r, decide.Gateways{Able: []string{"gw1", "gw2"}}, zones); st.Gateway != "gw1" || st.Moves != moves {
 		t.Fatalf("moved to %q", st.Gateway)
 	}
 	r2 := *r
 	r2.GatewayWrite = 2
 	apply(t, db, &r2)
 	st = decide.Router(db.Snapshot(), &r2, decide.Gateways{Able: []string{"gw1", "gw2"}}, zones)
-	if st.Gateway != "gw2" || st.Zone != 1 {
+	if st.Gateway != "gw2" || st.Zone != 1 || st.Moves != moves+1 {
 		t.Fatalf("%+v", st)
 	}
 	apply(t, db, st)

@@ -46,6 +46,12 @@ type Gateways struct {
 	// nothing can be written there. A router stays on one, because its rules may be there
 	// already, but comes to one only if no other gateway is able.
 	Foreign []string
+	// Drained are those that are to be emptied, able or not. A router comes to one only if
+	// no other gateway is able.
+	Drained []string
+	// Leaving is the router that leaves a drained gateway now. The others stay there until
+	// it is their turn.
+	Leaving string
 	// Cut are those that were complete until a moment ago, and of which one switch
 	// at least is still connected: they live, as far as is known, and forward. A
 	// router stays there, because moving it costs packets, and one that lives but
@@ -97,17 +103,26 @@ func (g Gateways) elect(router, present string) string {
 		return present
 	}
 	if len(g.Able) > 0 {
-		return Elect(router, present, g.writable(present))
+		return Elect(router, present, g.candidates(router, present))
 	}
 	return Elect(router, present, g.unheardComplete())
 }
 
-// writable are the able gateways without foreign ones other than present, or all if there
-// are no others.
-func (g Gateways) writable(present string) []string {
+// Free reports whether a gateway is able that isn't to be avoided.
+func (g Gateways) Free() bool {
+	return slices.ContainsFunc(g.Able, func(h string) bool { return !g.avoided(h) })
+}
+
+func (g Gateways) avoided(gateway string) bool {
+	return slices.Contains(g.Foreign, gateway) || slices.Contains(g.Drained, gateway)
+}
+
+// candidates are the able gateways without those to be avoided, or all if there are no
+// others. The present one is to be avoided only if the router leaves it.
+func (g Gateways) candidates(router, present string) []string {
 	var out []string
 	for _, h := range g.Able {
-		if h == present || !slices.Contains(g.Foreign, h) {
+		if h == present && router != g.Leaving || !g.avoided(h) {
 			out = append(out, h)
 		}
 	}
@@ -128,7 +143,7 @@ func (g Gateways) unheardComplete() (out []string) {
 
 // accepts reports whether a written gateway counts.
 func (g Gateways) accepts(gateway string) bool {
-	return slices.Contains(g.Able, gateway) || g.Unheard[gateway].Complete
+	return !slices.Contains(g.Drained, gateway) && (slices.Contains(g.Able, gateway) || g.Unheard[gateway].Complete)
 }
 
 // Router decides about a router: it returns the status that should be stored.
@@ -138,6 +153,7 @@ func Router(db state.Snapshot, r *model.Router, gateways Gateways, zones Numbers
 	if old := db.RouterStatus(r.Name); old != nil {
 		next = *old
 	}
+	before := next.Gateway
 	if r.GatewayWrite != next.GatewayWrite {
 		// A written gateway counts once, at the write, and only if it can
 		// serve; it isn't remembered as a wish.
@@ -147,6 +163,9 @@ func Router(db state.Snapshot, r *model.Router, gateways Gateways, zones Numbers
 		next.GatewayWrite = r.GatewayWrite
 	}
 	next.Gateway = gateways.elect(r.Name, next.Gateway)
+	if next.Gateway != before {
+		next.Moves++
+	}
 
 	switch {
 	case r.Peer == nil || !r.Peer.IP.IsValid():

@@ -1,19 +1,68 @@
 package decide
 
 import (
+	"net/netip"
+	"slices"
+
 	"kvnet/model"
 	"kvnet/model/state"
 )
 
-// LoadBalancer decides about a balancer: its group id, once for its life. It
-// returns nil if no id is free.
+// LoadBalancer decides about a balancer: its group id, once for its life, and whose connections
+// it knows. It returns nil if no id is free.
 func LoadBalancer(db state.Snapshot, l *model.LoadBalancer, groups Numbers) *model.LoadBalancerStatus {
+	st := model.LoadBalancerStatus{Name: l.Name, Life: l.Created}
 	if old := db.LoadBalancerStatus(l.Name); old != nil {
-		return old
-	}
-	id, ok := groups.Next()
-	if !ok {
+		st = *old
+	} else if id, ok := groups.Next(); ok {
+		st.GroupID = id
+	} else {
 		return nil
 	}
-	return &model.LoadBalancerStatus{Name: l.Name, Life: l.Created, GroupID: id}
+	st.Members = knownMembers(db, l, st.Members)
+	return Checked(l, &st, nil)
+}
+
+// Checked is the status of a balancer with the states that members have by now. What is not known of a
+// present member stays as it was.
+func Checked(l *model.LoadBalancer, st *model.LoadBalancerStatus, states map[netip.Addr]model.MemberHealth) *model.LoadBalancerStatus {
+	out := *st
+	out.Health = nil
+	if l.HealthCheck == nil {
+		return &out
+	}
+	for _, ip := range l.Members {
+		h, ok := states[ip]
+		if !ok {
+			h = st.HealthOf(ip)
+		}
+		out.Health = append(out.Health, h)
+	}
+	return &out
+}
+
+// knownMembers are the members of a balancer with those that were members and whose VM is
+// still there, as far as one group holds them.
+func knownMembers(db state.Snapshot, l *model.LoadBalancer, before []netip.Addr) []netip.Addr {
+	all := slices.Clone(l.Members)
+	for _, ip := range before {
+		if len(all) == model.MaxMembers {
+			break
+		}
+		if _, still := slices.BinarySearchFunc(l.Members, ip, netip.Addr.Compare); !still && hasPort(db, l.NetworkID, ip) {
+			all = append(all, ip)
+		}
+	}
+	if len(all) == 0 {
+		return nil // as it is read back
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return all
+}
+
+func hasPort(db state.Snapshot, network string, ip netip.Addr) bool {
+	for range db.PortsByAddress(network, ip) {
+		return true
+	}
+	return false
 }

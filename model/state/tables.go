@@ -248,6 +248,13 @@ var (
 		}
 		return out
 	})
+	loadBalancerStatusByMember = byNames("member", func(s *model.LoadBalancerStatus) []string {
+		out := make([]string, len(s.Members))
+		for i, ip := range s.Members {
+			out[i] = ip.String()
+		}
+		return out
+	})
 
 	nodeByBridge = by("bridge", func(n *model.Node) []string {
 		var out []string
@@ -364,7 +371,7 @@ func newTables(db *statedb.DB) *tables {
 		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),
 		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary),
-		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses"),
+		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses", loadBalancerStatusByMember.secondary),
 		nodeStatuses:         newTable[*model.NodeStatus](db, "node-statuses"),
 		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary),
 		networkStatuses:      newTable[*model.NetworkStatus](db, "network-statuses"),

@@ -275,6 +275,12 @@ func (v View) LoadBalancersByMember(networkID string, ip netip.Addr) iter.Seq[st
 	return names(v, v.t.loadBalancers, loadBalancerByMember, addressKey(networkID, ip))
 }
 
+// LoadBalancersByKnownMember iterates over the names of the balancers, of any network, that have or
+// had the address as a member.
+func (v View) LoadBalancersByKnownMember(ip netip.Addr) iter.Seq[string] {
+	return names(v, v.t.loadBalancerStatuses, loadBalancerStatusByMember, ip.String())
+}
+
 // LoadBalancerStatus returns what is decided about a balancer of this life, or
 // nil.
 func (v View) LoadBalancerStatus(name string) *model.LoadBalancerStatus {

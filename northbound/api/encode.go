@@ -50,8 +50,6 @@ func Marshal(v any) (text []byte, err error) {
 	return text, err
 }
 
-func ptr[T any](v T) *T { return &v }
-
 // upperMAC writes a MAC as ONOS does; nil for the absent one.
 func upperMAC(m model.MAC) *string {
 	if m.IsZero() {

@@ -6,12 +6,15 @@ import (
 
 // FloatingIP is ONOS's form of a floating IP.
 type FloatingIP struct {
-	ID          *string `json:"id" validate:"required,key" example:"fip-1" minLength:"1" maxLength:"4096"`
-	RouterName  *string `json:"routerName" validate:"required" example:"edge"`
+	ID *string `json:"id" validate:"required,key" example:"fip-1" minLength:"1" maxLength:"4096"`
+	// The router behind which the VM or the load balancer is.
+	RouterName *string `json:"routerName" validate:"required" example:"edge"`
+	// The networkId of the network outside.
 	NetworkName *string `json:"networkName" validate:"required" example:"outside"`
-	FloatingIP  *string `json:"floatingIp" validate:"required,host" example:"203.0.113.20" format:"ip"`
-	PodName     *string `json:"podName,omitempty" example:"virt-launcher-vm1"`
-	VMName      *string `json:"vmName,omitempty" example:"vm1"`
+	// The address outside.
+	FloatingIP *string `json:"floatingIp" validate:"required,host" example:"203.0.113.20" format:"ip"`
+	PodName    *string `json:"podName,omitempty" example:"virt-launcher-vm1"`
+	VMName     *string `json:"vmName,omitempty" example:"vm1"`
 	// The address of the VM, or of a load balancer, that the floating IP leads to.
 	FixedIP *string `json:"fixedIp,omitempty" validate:"omitempty,host" example:"192.0.2.10" format:"ip"`
 } // @name KubevirtFloatingIp

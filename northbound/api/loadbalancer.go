@@ -8,13 +8,21 @@ import (
 
 // LoadBalancer is ONOS's form of a load balancer.
 type LoadBalancer struct {
-	Name        *string `json:"name" validate:"required,key" example:"web" minLength:"1" maxLength:"4096"`
-	VIP         *string `json:"vip" validate:"required,host" example:"192.0.2.100" format:"ip"`
+	Name *string `json:"name" validate:"required,key" example:"web" minLength:"1" maxLength:"4096"`
+	// The virtual address, at which the VMs are reached.
+	VIP *string `json:"vip" validate:"required,host" example:"192.0.2.100" format:"ip"`
+	// The networkId of the network that the VIP is in.
 	NetworkID   *string `json:"networkId" validate:"required" example:"net-1"`
 	Description *string `json:"description,omitempty" example:"the shop"`
 	// The addresses of the VMs that serve.
-	Members []string           `json:"members,omitempty" validate:"dive,host" example:"192.0.2.10,192.0.2.11" format:"ip"`
+	Members []string           `json:"members,omitempty" validate:"dive,host" example:"192.0.2.11,192.0.2.12" format:"ip"`
 	Rules   []LoadBalancerRule `json:"rules,omitempty" validate:"dive"`
+	// For how many seconds after its last packet a client keeps its member. Absent or 0: each connection gets a member of its own. ONOS has no such field.
+	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535"`
+	// How the members are checked. Absent: they are not. ONOS has no such field.
+	HealthCheck *HealthCheck `json:"healthCheck,omitempty"`
+	// What the checks say of each member, if there is a healthCheck. It is not read in requests.
+	MemberStates []MemberState `json:"memberStates,omitempty" read:"-" readonly:"true"`
 } // @name KubevirtLoadBalancer
 
 // LoadBalancerRule is a protocol with its ports. ONOS keeps ports for TCP and
@@ -26,7 +34,37 @@ type LoadBalancerRule struct {
 	// TCP and UDP need both ports; other protocols have none.
 	PortMax *int32 `json:"portRangeMax,omitempty" example:"80" minimum:"1" maximum:"65535"`
 	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"1" maximum:"65535"`
+	// The port of the members, if it is another one. Only TCP and UDP have it, and only if portRangeMin is portRangeMax. ONOS has no such field.
+	TargetPort *int32 `json:"targetPort,omitempty" example:"8080" minimum:"1" maximum:"65535"`
 } // @name KubevirtLoadBalancerRule
+
+// HealthCheck says how the members of a load balancer are checked. A member that is DOWN gets no
+// new connections, unless all are.
+type HealthCheck struct {
+	// TCP: the member takes a connection. HTTP: it answers a GET with a status from 200 to 399. PING: it answers a ping.
+	Type *string `json:"type" validate:"required,oneof=TCP HTTP PING" example:"HTTP"`
+	// The port of the members that is checked, by default that of the first rule for TCP.
+	Port *int32 `json:"port,omitempty" example:"8080" minimum:"1" maximum:"65535"`
+	// What HTTP asks for, by default /.
+	Path *string `json:"path,omitempty" example:"/healthy" minLength:"1" maxLength:"2048"`
+	// The seconds from one check of a member to the next, by default 5.
+	Interval *int32 `json:"interval,omitempty" example:"5" minimum:"1" maximum:"3600"`
+	// The seconds that a member has to answer, by default 2, and never more than the interval.
+	Timeout *int32 `json:"timeout,omitempty" example:"2" minimum:"1" maximum:"60"`
+	// How many checks in a row have to fail until a member is DOWN, by default 3.
+	UnhealthyAfter *int32 `json:"unhealthyAfter,omitempty" example:"3" minimum:"1" maximum:"100"`
+	// How many have to succeed until it is UP again, by default 2.
+	HealthyAfter *int32 `json:"healthyAfter,omitempty" example:"2" minimum:"1" maximum:"100"`
+} // @name KubevirtHealthCheck
+
+// MemberState is what health checks say of a member of a load balancer.
+type MemberState struct {
+	IP *string `json:"ipAddress" validate:"required" example:"192.0.2.11" format:"ip"`
+	// UNKNOWN: it could not be checked, which takes no connections away from it.
+	State *string `json:"state" validate:"required" enums:"UP,DOWN,UNKNOWN" example:"DOWN"`
+	// Why it is not UP.
+	Reason *string `json:"reason,omitempty" example:"connection refused"`
+} // @name KubevirtMemberState
 
 // Entity implements Body.
 func (*LoadBalancer) Entity() string { return "KubevirtLoadBalancer" }
@@ -45,15 +83,26 @@ func (l *LoadBalancer) convert() *model.LoadBalancer {
 		VIP:         address(l.VIP),
 		NetworkID:   *l.NetworkID,
 		Members:     sortedAddresses(l.Members),
+		HealthCheck: l.HealthCheck.convert(),
+	}
+	if l.SessionAffinity != nil {
+		out.SessionAffinity = *l.SessionAffinity
 	}
 	for _, r := range l.Rules {
-		rule := model.LoadBalancerRule{Protocol: text(r.Protocol)}
+		rule := model.LoadBalancerRule{Protocol: text(r.Protocol), TargetPort: r.TargetPort}
 		if model.HasPorts(rule.Protocol) {
 			rule.PortRangeMin, rule.PortRangeMax = r.PortMin, r.PortMax
 		}
 		out.Rules = append(out.Rules, rule)
 	}
 	return out
+}
+
+func (h *HealthCheck) convert() *model.HealthCheck {
+	if h == nil {
+		return nil
+	}
+	return &model.HealthCheck{Type: *h.Type, Port: h.Port, Path: h.Path, Interval: h.Interval, Timeout: h.Timeout, UnhealthyAfter: h.UnhealthyAfter, HealthyAfter: h.HealthyAfter}
 }
 
 // Apply implements Object. Of equal rules one is stored.
@@ -75,7 +124,7 @@ func (l *LoadBalancer) Apply(model.Object) model.Object {
 	return out
 }
 
-// LoadBalancerOf returns a load balancer as clients see it.
+// LoadBalancerOf returns a load balancer as clients see it, without the states of its members.
 func LoadBalancerOf(l *model.LoadBalancer) *LoadBalancer {
 	out := &LoadBalancer{
 		Name:        &l.Name,
@@ -87,7 +136,26 @@ func LoadBalancerOf(l *model.LoadBalancer) *LoadBalancer {
 		out.Members = append(out.Members, m.String())
 	}
 	for _, r := range l.Rules {
-		out.Rules = append(out.Rules, LoadBalancerRule{&r.Protocol, r.PortRangeMax, r.PortRangeMin})
+		out.Rules = append(out.Rules, LoadBalancerRule{&r.Protocol, r.PortRangeMax, r.PortRangeMin, r.TargetPort})
+	}
+	if l.SessionAffinity != 0 {
+		out.SessionAffinity = &l.SessionAffinity
+	}
+	if h := l.HealthCheck; h != nil {
+		out.HealthCheck = &HealthCheck{&h.Type, h.Port, h.Path, h.Interval, h.Timeout, h.UnhealthyAfter, h.HealthyAfter}
+	}
+	return out
+}
+
+// MemberStatesOf returns the states of a balancer's members by what is decided about it, which may
+// be nil. A balancer without a health check has none.
+func MemberStatesOf(l *model.LoadBalancer, st *model.LoadBalancerStatus) (out []MemberState) {
+	if l.HealthCheck == nil {
+		return nil
+	}
+	for _, ip := range l.Members {
+		h := st.HealthOf(ip)
+		out = append(out, MemberState{addressText(ip), new(string(h.State)), textOrNil(h.Reason)})
 	}
 	return out
 }

@@ -18,7 +18,9 @@ type Node struct {
 	// Written, never read.
 	State *string `json:"state" read:"-" readonly:"true" enums:"PRE_ON_BOARD,ON_BOARDED,INIT,DEVICE_CREATED,COMPLETE,INCOMPLETE" example:"COMPLETE"`
 	// Why the node isn't COMPLETE, or what is wrong with one that is. Written, never read.
-	Reason       *string `json:"reason,omitempty" read:"-" readonly:"true" example:"ovsdb at 192.0.2.201:6650 refused the connection"`
+	Reason *string `json:"reason,omitempty" read:"-" readonly:"true" example:"ovsdb at 192.0.2.201:6650 refused the connection"`
+	// Whether the gateway is drained. Written, never read: there are calls for it.
+	Drained      *bool   `json:"drained,omitempty" read:"-" readonly:"true" example:"true"`
 	ManagementIP *string `json:"managementIp" validate:"required,address" example:"192.0.2.201" format:"ip"`
 	// The datapath ids of the node's bridges. Made from the host's name if they are
 	// left out.
@@ -102,7 +104,7 @@ func (n *Node) Model() *model.Node {
 // returns old itself.
 func (n *Node) Update(old *model.Node) *model.Node {
 	out := n.Model()
-	out.Meta, out.InitRequest = old.Meta, old.InitRequest
+	out.Meta, out.InitRequest, out.Drained = old.Meta, old.InitRequest, old.Drained
 	if text(n.IntegrationBridge) == "" {
 		out.IntegrationBridge = old.IntegrationBridge
 	}
@@ -145,6 +147,9 @@ func NodeOf(n *model.Node, state model.NodeState, reason string) *Node {
 		TunnelBridge:      textOrNil(string(n.TunnelBridge)),
 		DataIP:            addressText(n.DataIP),
 		GatewayBridgeName: n.GatewayBridgeName,
+	}
+	if n.Drained {
+		out.Drained = &n.Drained
 	}
 	for _, p := range n.PhysIntfs {
 		out.PhysIntfs = append(out.PhysIntfs, PhysicalInterface{&p.Network, &p.Intf, textOrNil(string(p.PhysBridge))})

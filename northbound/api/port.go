@@ -94,6 +94,9 @@ func (p *Port) Apply(old model.Object) model.Object {
 	case auto, given && p.IP == nil:
 		out.IPGiven = true
 	}
+	if present != nil {
+		keepPort(present, out)
+	}
 	return out
 }
 

@@ -10,8 +10,9 @@ import (
 // Router is ONOS's form of a router. ONOS writes `external` as a list and
 // reads it as one object; kvnet reads both (row C1 of the quirks).
 type Router struct {
-	Name       *string `json:"name" validate:"required,key" example:"edge" minLength:"1" maxLength:"4096"`
-	EnableSNAT *bool   `json:"enableSnat" example:"true"`
+	Name *string `json:"name" validate:"required,key" example:"edge" minLength:"1" maxLength:"4096"`
+	// Whether VMs speak to the outside with the router's address there.
+	EnableSNAT *bool `json:"enableSnat" example:"true"`
 	// A unicast address. That of a group is stored, with a Warning, and the router gets no
 	// rules.
 	MAC         *string `json:"mac" validate:"required,mac48" example:"02:00:00:00:01:01" format:"mac"`
@@ -21,7 +22,7 @@ type Router struct {
 	// The router's address in the network outside: at most one. It is written as a
 	// list; in a body one object {"ip":…,"network":…} in the place of the list is read
 	// as well, which is the form that ONOS wants.
-	External RouterExternals `json:"external,omitempty" validate:"dive"`
+	External RouterExternals `json:"external,omitempty" validate:"dive" extensions:"x-or-object"`
 	// The next router outside.
 	Peer *PeerRouter `json:"peerRouter,omitempty"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
@@ -91,6 +92,7 @@ func (r *Router) Apply(before model.Object) model.Object {
 		out.Gateway = *r.Gateway
 		out.GatewayWrite++
 	}
+	keepRouter(old, out)
 	return out
 }
 

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/metadata"
 )
 
 // returning is how long the objects of a kind may take to come back after its definition.
@@ -19,16 +22,33 @@ const returning = time.Minute
 // CustomResourceDefinition deletes all its objects, seldom on purpose.
 type serverDefinitions struct {
 	client dynamic.Interface
+	// metadata gets the metadata alone. Some of KubeVirt's definitions are huge, and each object
+	// that is gone asks.
+	metadata  metadata.Interface
+	questions map[*kind]*question
 }
+
+func newDefinitions(client dynamic.Interface, meta metadata.Interface) serverDefinitions {
+	d := serverDefinitions{client, meta, map[*kind]*question{}}
+	for _, k := range kinds {
+		d.questions[k] = &question{}
+	}
+	return d
+}
+
+var definitionResource = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
 
 // defined implements definitions.
 func (d serverDefinitions) defined(ctx context.Context, k *kind) error {
 	if k.resource.Group == "" {
 		return nil // Kubernetes' own
 	}
-	r := schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
+	return d.questions[k].ask(func() error { return d.ask(ctx, k) })
+}
+
+func (d serverDefinitions) ask(ctx context.Context, k *kind) error {
 	name := k.resource.GroupResource().String()
-	crd, err := d.client.Resource(r).Get(ctx, name, metav1.GetOptions{})
+	crd, err := d.metadata.Resource(definitionResource).Get(ctx, name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		return errors.New("its definition " + name + " is gone, too")
@@ -40,4 +60,18 @@ func (d serverDefinitions) defined(ctx context.Context, k *kind) error {
 		return fmt.Errorf("its definition %s is there for less than %s, and the objects may be on their way", name, returning)
 	}
 	return nil
+}
+
+// hasStatus reports whether the objects of a kind have a status of their own.
+func (d serverDefinitions) hasStatus(ctx context.Context, k *kind) bool {
+	crd, err := d.client.Resource(definitionResource).Get(ctx, k.resource.GroupResource().String(), metav1.GetOptions{})
+	if err != nil {
+		return false
+	}
+	versions, _, _ := unstructured.NestedSlice(crd.Object, "spec", "versions")
+	return slices.ContainsFunc(versions, func(v any) bool {
+		version, _ := v.(map[string]any)
+		_, ok, _ := unstructured.NestedMap(version, "subresources", "status")
+		return ok && version["name"] == k.resource.Version
+	})
 }

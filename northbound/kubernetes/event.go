@@ -40,17 +40,17 @@ func refusals(err error) (out []*refusal) {
 
 // note is something to be told to the owner of an object.
 type note struct {
-	object *object
-	text   string
+	object       *object
+	reason, text string
 }
 
 // maxNotes bounds how many notes wait. More are in the log and in the report only.
 const maxNotes = 1000
 
 // note has an event written about an object, which `kubectl describe` shows.
-func (s *session) note(o *object, text string) {
+func (s *session) note(o *object, reason, text string) {
 	select {
-	case s.notes <- note{o, text}:
+	case s.notes <- note{o, reason, text}:
 	default:
 	}
 }
@@ -60,7 +60,7 @@ func (s *session) writeNotes(ctx context.Context) {
 	for {
 		select {
 		case n := <-s.notes:
-			s.writeEvent(ctx, n.object, n.text)
+			s.writeEvent(ctx, n)
 		case <-ctx.Done():
 			return
 		}
@@ -72,9 +72,10 @@ const eventTimeout = 5 * time.Second
 
 // writeEvent writes an event. Its name follows from the text, so another leader doesn't say the
 // same again. A cluster that lets kvnet write no events goes without.
-func (s *session) writeEvent(ctx context.Context, o *object, text string) {
+func (s *session) writeEvent(ctx context.Context, n note) {
+	o := n.object
 	sum := fnv.New64a()
-	_, _ = fmt.Fprint(sum, o.UID, text)
+	_, _ = fmt.Fprint(sum, o.UID, n.text)
 	namespace, now := o.Namespace, metav1.Now().UTC().Format(time.RFC3339)
 	if namespace == "" {
 		namespace = metav1.NamespaceDefault // as Kubernetes does it for nodes
@@ -86,7 +87,7 @@ func (s *session) writeEvent(ctx context.Context, o *object, text string) {
 			"apiVersion": o.kind.resource.GroupVersion().String(), "kind": o.kind.name,
 			"name": o.Name, "namespace": o.Namespace, "uid": string(o.UID),
 		},
-		"type": "Warning", "reason": "NotAsWanted", "message": text,
+		"type": "Warning", "reason": n.reason, "message": n.text,
 		"source": map[string]any{"component": "kvnet"}, "reportingComponent": "kvnet", "reportingInstance": s.term.Name,
 		"firstTimestamp": now, "lastTimestamp": now, "count": int64(1),
 	}}

@@ -32,19 +32,25 @@ type object struct {
 	misfits []string
 	// vm is set for virtual machines and their instances.
 	vm *vm
+	// status is what the object says of itself, if kvnet writes that.
+	status status
 }
 
 // read makes an object of its JSON. If something about it can't be had, its err says so.
 func (k *kind) read(raw []byte) (*object, error) {
 	var head struct {
 		Metadata metav1.ObjectMeta `json:"metadata"`
+		Status   json.RawMessage   `json:"status"`
 	}
 	if err := json.Unmarshal(raw, &head); err != nil {
 		return nil, fmt.Errorf("read the metadata of a %s: %w", k.name, err)
 	}
 	m := &head.Metadata
 	o := &object{kind: k, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, UID: m.UID,
-		ResourceVersion: m.ResourceVersion, CreationTimestamp: m.CreationTimestamp}}
+		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp}}
+	if k.reports && len(head.Status) > 0 {
+		_ = json.Unmarshal(head.Status, &o.status) // what can't be read is written anew
+	}
 	if k.want != nil {
 		o.wanted, o.err = k.want(m, raw)
 	} else {

@@ -149,7 +149,25 @@ func (m *mirror) port(ctx context.Context, o *object, i vmInterface, given map[s
 		next.IPGiven = false
 		err = errors.Join(err, m.putPort(ctx, old, next))
 	}
+	if err == nil {
+		err = m.shared(next.MAC)
+	}
 	return err
+}
+
+// shared says who else has the address of a port. Two VMs may ask for one.
+func (m *mirror) shared(mac model.MAC) error {
+	db := m.db.Snapshot()
+	p := db.Port(mac)
+	if p == nil || !p.IP.IsValid() {
+		return nil
+	}
+	for other := range db.PortsByAddress(p.NetworkID, p.IP) {
+		if other.MAC != mac {
+			return fmt.Errorf("its address %s is that of VM %q, too", p.IP, other.VMName)
+		}
+	}
+	return nil
 }
 
 // portOf is the port that a body of REST means, with what old has got from kvnet.

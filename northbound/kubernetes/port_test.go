@@ -208,6 +208,14 @@ func TestAMACBelongsToTheVMThatHadItFirst(t *testing.T) {
 	}
 }
 
+func TestTwoVMsWithOneAddressAreTold(t *testing.T) {
+	c := withNetworks(t)
+	c.refused(c.apply(recorded(t, "vm.yaml")...))
+	second := strings.NewReplacer("vm1", "vm2", "fa:16:3e:00:00:31", "fa:16:3e:00:00:32")
+	c.refused(c.apply(one(t, second.Replace(file(t, "vm.yaml")))), `VirtualMachine default/vm2: interface "tenant-a-net": its address 10.10.0.31 is that of VM "vm1", too`)
+	c.wantPorts("vm2", "tenant-a fa:16:3e:00:00:32 10.10.0.31 nowhere")
+}
+
 func TestInterfacesInOtherNetworksHaveNoPort(t *testing.T) {
 	c := withNetworks(t)
 	c.refused(c.apply(instance(t, "default", "v", "sriov 02:00:00:00:00:01", "absent 02:00:00:00:00:02", "other/office 02:00:00:00:00:03")))

@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -24,9 +25,11 @@ type apiServer struct {
 	objects map[string]map[string]any // by URL path
 	events  []event
 	wake    chan struct{}
-	refuse  int   // the status of all answers; 0: they are right
-	late    *kind // that isn't answered for yet; nil: none
-	old     bool  // the server knows lists only, and no watch that begins with what is there
+	refuse  int            // the status of all answers; 0: they are right
+	late    *kind          // that isn't answered for yet; nil: none
+	old     bool           // the server knows lists only, and no watch that begins with what is there
+	plain   bool           // objects have no status of their own
+	patches map[string]int // how often a status was written, by URL path
 }
 
 type event struct {
@@ -36,7 +39,7 @@ type event struct {
 }
 
 func newAPIServer(t testing.TB) *apiServer {
-	s := &apiServer{t: t, objects: map[string]map[string]any{}, wake: make(chan struct{})}
+	s := &apiServer{t: t, objects: map[string]map[string]any{}, patches: map[string]int{}, wake: make(chan struct{})}
 	s.http = httptest.NewServer(s)
 	t.Cleanup(s.http.Close)
 	for _, k := range kinds {
@@ -75,6 +78,7 @@ func (s *apiServer) define(k *kind) {
 	s.put("ADDED", definitionPath(k), map[string]any{
 		"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
 		"metadata": map[string]any{"name": k.resource.GroupResource().String(), "creationTimestamp": "2026-01-01T00:00:00Z"},
+		"spec":     map[string]any{"versions": []any{map[string]any{"name": "v1", "subresources": map[string]any{"status": map[string]any{}}}}},
 	})
 }
 
@@ -114,6 +118,11 @@ func (s *apiServer) delete(k *kind, name string) { s.put("DELETED", folder(k)+"/
 func (s *apiServer) put(kind, at string, o map[string]any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.store(kind, at, o)
+}
+
+// store is put with s.mu held.
+func (s *apiServer) store(kind, at string, o map[string]any) {
 	old := s.objects[at]
 	if o == nil {
 		o = old
@@ -165,6 +174,8 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.status(w, http.StatusServiceUnavailable, "ServiceUnavailable")
 	case r.Method == http.MethodPost:
 		s.create(w, r)
+	case r.Method == http.MethodPatch:
+		s.patchStatus(w, r)
 	case path.Dir(r.URL.Path) == definitionFolder:
 		if o := s.objects[r.URL.Path]; o != nil {
 			_ = json.NewEncoder(w).Encode(o)
@@ -212,6 +223,50 @@ func (s *apiServer) create(w http.ResponseWriter, r *http.Request) {
 	s.objects[at] = o
 	w.WriteHeader(http.StatusCreated)
 	_ = json.NewEncoder(w).Encode(o)
+}
+
+// patchStatus merges the body of a request into the status of an object, if the kind has one. It
+// is called with s.mu held.
+func (s *apiServer) patchStatus(w http.ResponseWriter, r *http.Request) {
+	at, ok := strings.CutSuffix(r.URL.Path, "/status")
+	old := s.objects[at]
+	if !ok || old == nil || s.plain {
+		s.status(w, http.StatusNotFound, "NotFound")
+		return
+	}
+	var patch struct {
+		Metadata struct{ ResourceVersion string }
+		Status   map[string]any
+	}
+	if err := json.NewDecoder(r.Body).Decode(&patch); err != nil {
+		s.status(w, http.StatusBadRequest, "BadRequest")
+		return
+	}
+	if patch.Metadata.ResourceVersion != old["metadata"].(map[string]any)["resourceVersion"] {
+		s.status(w, http.StatusConflict, "Conflict")
+		return
+	}
+	next := maps.Clone(old)
+	next["metadata"], next["status"] = maps.Clone(old["metadata"].(map[string]any)), patch.Status
+	s.patches[at]++
+	s.store("MODIFIED", at, next)
+	_ = json.NewEncoder(w).Encode(next)
+}
+
+// ready returns the condition of an object that says how it fares, in a line.
+func (s *apiServer) ready(k *kind, name string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.objects[folder(k)+"/"+name]
+	raw, _ := json.Marshal(o["status"])
+	var st status
+	_ = json.Unmarshal(raw, &st)
+	for _, c := range st.Conditions {
+		if c.Type == conditionReady {
+			return strings.TrimSpace(fmt.Sprintf("%s %s %s", c.Status, c.Reason, c.Message))
+		}
+	}
+	return ""
 }
 
 // told are the texts of the events about an object.

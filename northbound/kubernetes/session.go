@@ -13,8 +13,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
@@ -39,20 +41,23 @@ const (
 type session struct {
 	mirror
 	client    dynamic.Interface
+	server    serverDefinitions
+	lacks     func() []Lack
 	reach     *reach
 	informers map[*kind]cache.SharedIndexInformer
 	queue     workqueue.TypedRateLimitingInterface[subject]
 
 	mu   sync.Mutex
-	said map[subject]string // what was last logged about a subject
+	said map[subject]error // what was last logged about a subject
 
 	notes chan note
 }
 
-func newSession(c Config, client dynamic.Interface) *session {
+func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *session {
+	server := newDefinitions(client, meta)
 	s := &session{
-		mirror: mirror{db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{}, definitions: serverDefinitions{client}},
-		client: client, reach: &reach{log: c.Logger, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{}, said: map[subject]string{}, notes: make(chan note, maxNotes),
+		mirror: mirror{db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{}, definitions: server},
+		client: client, server: server, lacks: c.Lacks, reach: &reach{log: c.Logger, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{}, said: map[subject]error{}, notes: make(chan note, maxNotes),
 		queue: workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[subject](firstRetry, lastRetry)),
 	}
 	for _, k := range kinds {
@@ -79,6 +84,7 @@ func (s *session) run(ctx context.Context) error {
 		})
 	}
 	all.Go(func() { s.writeNotes(ctx) })
+	all.Go(func() { s.report(ctx) })
 	for range workers {
 		all.Go(func() {
 			for s.next(ctx, stop) {
@@ -141,7 +147,7 @@ func (s *session) changed(old, now any) {
 	is, _ := now.(*object)
 	if is != nil && is.complaint() != "" && (was == nil || was.complaint() != is.complaint()) {
 		s.log.Warn("an object of Kubernetes isn't as it should be", "object", is.String(), "error", is.complaint())
-		s.note(is, is.complaint())
+		s.note(is, reasonNotAsWanted, is.complaint())
 	}
 	for _, o := range []*object{was, is} {
 		if o != nil {
@@ -245,11 +251,27 @@ func (s *session) refused() (out []Refused) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for x, why := range s.said {
-		out = append(out, Refused{x.String(), why})
+		out = append(out, Refused{x.String(), sentence(why)})
 	}
 	slices.SortFunc(out, func(a, b Refused) int {
 		return cmp.Or(cmp.Compare(a.Object, b.Object), cmp.Compare(a.Reason, b.Reason))
 	})
+	return out
+}
+
+// sentence is the text of an error, which may be several of errors.Join.
+func sentence(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
+
+// refusals are the reasons why objects can't have what they want, by UID.
+func (s *session) refusals() map[types.UID]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := map[types.UID]string{}
+	for _, err := range s.said {
+		for _, r := range refusals(err) {
+			out[r.object.UID] = sentence(r.err)
+		}
+	}
 	return out
 }
 
@@ -262,11 +284,11 @@ func (s *session) say(x subject, err error) {
 	defer s.mu.Unlock()
 	if err == nil {
 		delete(s.said, x)
-	} else if why := strings.ReplaceAll(err.Error(), "\n", "; "); s.said[x] != why { // of errors.Join
-		s.said[x] = why
+	} else if last, why := s.said[x], sentence(err); last == nil || sentence(last) != why {
+		s.said[x] = err
 		s.log.Warn("what Kubernetes wants can't be had; trying again", "what", x.String(), "error", why)
 		for _, r := range refusals(err) {
-			s.note(r.object, r.err.Error())
+			s.note(r.object, reasonNotAsWanted, r.err.Error())
 		}
 	}
 }

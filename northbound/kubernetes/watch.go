@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/metadata"
 
 	"kvnet/cluster/store"
 	"kvnet/internal/pause"
@@ -26,7 +27,9 @@ type Config struct {
 	// Kubeconfig is a file that says where the API server is. Empty: the pod's service account
 	// does, or REST's API configuration.
 	Kubeconfig string
-	Logger     *slog.Logger
+	// Lacks lists what objects wait for; nil: nobody knows.
+	Lacks  func() []Lack
+	Logger *slog.Logger
 }
 
 // Watcher watches Kubernetes for a leader.
@@ -45,6 +48,9 @@ type attempt struct {
 // New makes a Watcher.
 func New(c Config) *Watcher {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
+	if c.Lacks == nil {
+		c.Lacks = func() []Lack { return nil }
+	}
 	return &Watcher{c: c}
 }
 
@@ -113,8 +119,12 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 		return nil
 	}
 	var client dynamic.Interface
+	var meta metadata.Interface
 	if err == nil {
 		client, err = dynamic.NewForConfig(config)
+	}
+	if err == nil {
+		meta, err = metadata.NewForConfig(config)
 	}
 	if err != nil {
 		err = fmt.Errorf("the settings for Kubernetes can't be used: %w", err)
@@ -125,7 +135,7 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 		return nil
 	}
 	w.c.Logger.Info("watching Kubernetes", "server", config.Host)
-	s := newSession(w.c, client)
+	s := newSession(w.c, client, meta)
 	w.now.Store(&attempt{server: config.Host, session: s})
 	return s.run(ctx)
 }

@@ -20,8 +20,14 @@ import (
 
 // watching runs a Watcher until the test ends.
 func watching(t *testing.T, kubeconfig string) *Watcher {
+	return watchingWith(t, Config{Kubeconfig: kubeconfig})
+}
+
+// watchingWith runs a Watcher with some settings until the test ends.
+func watchingWith(t *testing.T, c Config) *Watcher {
 	newCluster(t) // empties the store
-	w := New(Config{DB: engine.db, Store: engine, Term: engine.term, Kubeconfig: kubeconfig, Logger: slog.New(slog.DiscardHandler)})
+	c.DB, c.Store, c.Term, c.Logger = engine.db, engine, engine.term, slog.New(slog.DiscardHandler)
+	w := New(c)
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- w.Run(ctx) }()

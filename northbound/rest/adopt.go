@@ -88,6 +88,9 @@ type adoptJSON struct {
 	// Also remove rules of a former controller for which kvnet has no handler. Without it
 	// a switch that holds some, which none of kvnet's rules replace, is left as it is.
 	RemoveUnsupported *bool `json:"removeUnsupported" example:"false"`
+	// Go on although kvnet knows no port of a VM. Without it that is refused for rules of a
+	// former controller, because VMs would lose their traffic with them.
+	WithoutVMs *bool `json:"withoutVMs" example:"false"`
 } // @name Adoption
 
 // Entity implements api.Body.
@@ -139,6 +142,7 @@ func (a *adoptJSON) request(f *model.Faults) (r AdoptRequest) {
 // @Produce     json
 // @Param       adoption body adoptJSON true "which rules"
 // @Success     200 {object} AdoptReport "what was done on each switch; with dryRun, what would be done"
+// @Failure     409
 // @x-added     true
 // @Router      /kvnet/v1/adopt [post]
 func (s *Server) adopt(c *gin.Context) error {
@@ -147,7 +151,11 @@ func (s *Server) adopt(c *gin.Context) error {
 		return err
 	}
 	var none model.Faults // api.Decode has found none
-	report, err := s.adopter.Adopt(c.Request.Context(), a.request(&none))
+	r := a.request(&none)
+	if withoutVMs := a.WithoutVMs != nil && *a.WithoutVMs; !r.Kvnet && !r.DryRun && !withoutVMs && s.db.Snapshot().Len(model.KindPort) == 0 {
+		return refuse(http.StatusConflict, "kvnet knows no port of a VM, so all VMs would lose their traffic with the old rules; bring the ports over first (kvnet import), or say that there are no VMs (--without-vms, withoutVMs)")
+	}
+	report, err := s.adopter.Adopt(c.Request.Context(), r)
 	var refusal AdoptRefusal
 	if errors.As(err, &refusal) {
 		return badRequest("cookie: %s", refusal.Error())

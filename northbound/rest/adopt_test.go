@@ -33,6 +33,10 @@ func TestAdoption(t *testing.T) {
 	if r := l.must(http.StatusOK, http.MethodPost, path, "{"+cookie+`,"dryRun":true}`); string(r.body) != want {
 		t.Errorf("answer %s", r.body)
 	}
+	if r := l.must(http.StatusConflict, http.MethodPost, path, "{"+cookie+"}"); !strings.Contains(string(r.body), "kvnet import") {
+		t.Errorf("without a port: %s", r.body)
+	}
+	l.must(http.StatusCreated, http.MethodPost, networkingPath+"/port", `{"vmName":"v","networkId":"n","macAddress":"02:00:00:00:00:01"}`)
 	l.must(http.StatusOK, http.MethodPost, path, "{"+cookie+`,"switch":"of:00000000000000a1","dryRun":false,"removeUnsupported":true}`)
 	l.must(http.StatusOK, http.MethodPost, path, `{"dryRun":true}`)
 	all := AdoptRequest{Cookie: 0xb5 << 48, Mask: 0xffff << 48, DryRun: true}

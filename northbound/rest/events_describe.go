@@ -34,6 +34,8 @@ func describe(log *slog.Logger, prev, next state.Snapshot, changes []model.Chang
 			x.kind = model.KindRouter
 		case model.KindNodeStatus:
 			x.kind = model.KindNode
+		case model.KindLoadBalancerStatus:
+			x.kind = model.KindLoadBalancer
 		}
 		if seen[x] {
 			continue
@@ -115,7 +117,9 @@ func encodeObject(db state.Snapshot, o model.Object) any {
 	case *model.SecurityGroup:
 		return api.SecurityGroupOf(x)
 	case *model.LoadBalancer:
-		return api.LoadBalancerOf(x)
+		out := api.LoadBalancerOf(x)
+		out.MemberStates = api.MemberStatesOf(x, db.LoadBalancerStatus(x.Name))
+		return out
 	case *model.Node:
 		return api.NodeOf(x, db.NodeState(x.Hostname), db.NodeReason(x.Hostname))
 	case *model.APIConfig:

@@ -32,8 +32,9 @@ type list struct {
 
 // shownFrom are the kinds, besides its own, that the JSON of an object depends on.
 var shownFrom = map[model.Kind][]model.Kind{
-	model.KindRouter: {model.KindRouterStatus, model.KindNode, model.KindNodeStatus},
-	model.KindNode:   {model.KindNodeStatus},
+	model.KindRouter:       {model.KindRouterStatus, model.KindNode, model.KindNodeStatus},
+	model.KindNode:         {model.KindNodeStatus},
+	model.KindLoadBalancer: {model.KindLoadBalancerStatus},
 }
 
 // subject names a stored object.
@@ -61,6 +62,8 @@ func decidedAbout(db state.Snapshot, o model.Object) decided {
 		return decided{status: db.RouterStatus(x.Name), gateway: shownGateway(db, x)}
 	case *model.Node:
 		return decided{status: db.NodeStatus(x.Hostname)}
+	case *model.LoadBalancer:
+		return decided{status: db.LoadBalancerStatus(x.Name)}
 	}
 	return decided{}
 }

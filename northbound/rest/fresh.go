@@ -37,16 +37,8 @@ func (s *Server) freshen(c *gin.Context, r *route) error {
 	if r.stateless || r.writes() || c.Request.URL.RawQuery == "" {
 		return nil
 	}
-	text, asked := c.GetQuery(consistentParam)
-	if !asked {
-		return nil
-	}
-	want, err := strconv.ParseBool(text)
-	if err != nil {
-		return badRequest("%s: %q is neither true nor false", consistentParam, model.Shown(text))
-	}
-	if !want {
-		return nil
+	if want, err := asked(c, consistentParam); err != nil || !want {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Request.Context(), freshTimeout)
 	defer cancel()
@@ -59,4 +51,17 @@ func (s *Server) freshen(c *gin.Context, r *route) error {
 			message: "this server can't find out now whether it has everything that is stored; without consistent=true it shows what it has"}
 	}
 	return nil
+}
+
+// asked reports whether a parameter of the query is true.
+func asked(c *gin.Context, name string) (bool, error) {
+	text, given := c.GetQuery(name)
+	if !given {
+		return false, nil
+	}
+	yes, err := strconv.ParseBool(text)
+	if err != nil {
+		return false, badRequest("%s: %q is neither true nor false", name, model.Shown(text))
+	}
+	return yes, nil
 }

@@ -149,17 +149,20 @@ func (l *lab) addRule(rule json.RawMessage) {
 	l.must(200, "PUT", path, string(b))
 }
 
-// setNodeState puts a node's state into this server's state, as the leader's
-// decision would come out of the store.
+// setNodeState decides the state of a node.
 func (l *lab) setNodeState(host string, s model.NodeState) {
 	l.t.Helper()
-	db := l.db.Snapshot()
-	n := db.Node(host)
+	n := l.db.Snapshot().Node(host)
 	if n == nil {
 		l.t.Fatalf("there is no node %q", host)
 	}
-	st := &model.NodeStatus{Hostname: host, Life: n.Created, State: s, InitRequest: n.InitRequest}
-	if err := l.db.Apply(db.Revision(), []state.Event{{Kind: st.Kind(), Key: st.Key(), Object: st}}); err != nil {
+	l.decide(&model.NodeStatus{Hostname: host, Life: n.Created, State: s, InitRequest: n.InitRequest})
+}
+
+// decide puts a decision into this server's state, as it would come out of the store.
+func (l *lab) decide(st model.Object) {
+	l.t.Helper()
+	if err := l.db.Apply(l.db.Snapshot().Revision(), []state.Event{{Kind: st.Kind(), Key: st.Key(), Object: st}}); err != nil {
 		l.t.Fatal(err)
 	}
 	l.t.Cleanup(func() {

@@ -69,6 +69,7 @@ func (s *Server) table() []route {
 		s.adoptRoutes(),
 		s.memberRoutes(),
 		s.clusterRoutes(),
+		s.gatewayRoutes(),
 		s.eventRoutes(),
 	)
 }

@@ -32,9 +32,27 @@ const (
 	FieldTunDst   Field = "tun_dst"
 	FieldVLANVID  Field = "vlan_vid"
 	FieldMetadata Field = "metadata"
-	FieldIPTTL    Field = "nw_ttl"    // NXM_NX_IP_TTL
-	FieldICMPType Field = "icmp_type" // NXM_OF_ICMP_TYPE
-	FieldInPort   Field = "in_port"   // NXM_OF_IN_PORT
+	FieldTCPSrc   Field = "tcp_src"
+	FieldTCPDst   Field = "tcp_dst"
+	FieldUDPSrc   Field = "udp_src"
+	FieldUDPDst   Field = "udp_dst"
+
+	// Of the first packet of the connection. They can't be written.
+	FieldCTIPSrc Field = "ct_nw_src"
+	FieldCTTPSrc Field = "ct_tp_src"
+
+	// Those that Load writes.
+	FieldIPTTL    Field = "nw_ttl"
+	FieldICMPType Field = "icmp_type"
+	FieldInPort   Field = "in_port"
+	FieldReg0     Field = "reg0"
+	FieldReg1     Field = "reg1"
+	FieldReg2     Field = "reg2"
+	FieldReg3     Field = "reg3"
+	FieldReg4     Field = "reg4"
+	FieldReg5     Field = "reg5"
+	FieldReg6     Field = "reg6"
+	FieldReg7     Field = "reg7"
 )
 
 // Output sends the packet to a port. MaxLen counts only for the controller.
@@ -58,18 +76,23 @@ type SetIP struct {
 	IP    netip.Addr
 }
 
-// SetUint writes a number into arp_op, tun_id, metadata or vlan_vid (for vlan_vid
-// the VLAN id without the 0x1000 bit).
+// SetUint writes a number into arp_op, tun_id, metadata, a port of TCP or UDP, or vlan_vid
+// (for vlan_vid the VLAN id without the 0x1000 bit).
 type SetUint struct {
 	Field Field
 	Value uint64
 }
 
-// Move copies a whole field into another (NXAST_REG_MOVE): eth_src to eth_dst,
-// ip_src to ip_dst, arp_sha to arp_tha, arp_spa to arp_tpa.
-type Move struct{ From, To Field }
+// Move copies a field into another of the same size (NXAST_REG_MOVE), or some bits of it into
+// bits of another.
+type Move struct {
+	From, To Field
+	// Bits is the number of bits to copy, from FromBit on into those from ToBit on. Bit 0 is
+	// the lowest. 0: the whole field.
+	Bits, FromBit, ToBit uint8
+}
 
-// Load writes a number into nw_ttl, icmp_type or in_port (NXAST_REG_LOAD).
+// Load writes a number into nw_ttl, icmp_type, in_port or a register (NXAST_REG_LOAD).
 type Load struct {
 	Field Field
 	Value uint64
@@ -80,6 +103,17 @@ type PopVLAN struct{}
 
 // PushVLAN adds a VLAN tag of Ethernet type 0x8100.
 type PushVLAN struct{}
+
+// Meter drops the packet if the meter of the switch has no room for it. It is the first action
+// of a rule.
+type Meter struct{ ID uint32 }
+
+// MaxMeter is OFPM_MAX: the largest number of a meter. The smallest is 1.
+const MaxMeter uint32 = 0xffff0000
+
+// Resubmit looks the packet up in a table, as it is by now, and does what is said there.
+// Then the actions that follow go on with it. Unlike Goto it may lead to an earlier table.
+type Resubmit struct{ Table uint8 }
 
 // Conjunction is one dimension of a conjunctive match (ovs-fields(7)): a packet that
 // meets a rule for each of the Of dimensions of ID is matched again, with conj_id=ID.
@@ -119,6 +153,8 @@ const (
 	NATDestination
 )
 
+func (Meter) action()       {}
+func (Resubmit) action()    {}
 func (Conjunction) action() {}
 func (Output) action()      {}
 func (ToGroup) action()     {}

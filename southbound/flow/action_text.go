@@ -49,7 +49,19 @@ func setField(f Field, value string) string { return "set_field:" + value + "->"
 
 // String implements Action.
 func (a Move) String() string {
-	return "move:" + fields[a.From].nxm + "[]->" + fields[a.To].nxm + "[]"
+	return "move:" + bitsOf(a.From, a.FromBit, a.Bits) + "->" + bitsOf(a.To, a.ToBit, a.Bits)
+}
+
+// bitsOf names n bits of a field from first on.
+func bitsOf(f Field, first, n uint8) string {
+	info := fields[f]
+	switch {
+	case n == 0, first == 0 && int(n) == info.size():
+		return info.nxm + "[]"
+	case n == 1:
+		return fmt.Sprintf("%s[%d]", info.nxm, first)
+	}
+	return fmt.Sprintf("%s[%d..%d]", info.nxm, first, int(first)+int(n)-1)
 }
 
 // String implements Action.
@@ -60,6 +72,12 @@ func (PopVLAN) String() string { return "pop_vlan" }
 
 // String implements Action.
 func (PushVLAN) String() string { return "push_vlan:0x8100" }
+
+// String implements Action.
+func (a Meter) String() string { return "meter:" + strconv.FormatUint(uint64(a.ID), 10) }
+
+// String implements Action.
+func (a Resubmit) String() string { return fmt.Sprintf("resubmit(,%d)", a.Table) }
 
 // String implements Action.
 func (a Conjunction) String() string {

@@ -31,6 +31,21 @@ const (
 	CTRpl
 	CTInv
 	CTTrk
+	CTSNAT // its source has been translated
+	CTDNAT // its destination has
+)
+
+// Bits of TCPFlags (RFC 9293, section 3.1, and RFC 3540).
+const (
+	TCPFin uint16 = 1 << iota
+	TCPSyn
+	TCPRst
+	TCPPsh
+	TCPAck
+	TCPUrg
+	TCPEce
+	TCPCwr
+	TCPNs
 )
 
 // Match says which packets a rule is for. A zero field matches anything. Match
@@ -39,25 +54,28 @@ const (
 // Fields have to be set together with what they need (ETH_TYPE for IP fields,
 // IP_PROTO for ports); Validate checks that.
 type Match struct {
-	InPort   Port
-	EthSrc   model.MAC
-	EthDst   model.MAC
-	EthType  uint16
-	VLAN     VLAN
-	IPProto  uint8
-	IPSrc    netip.Prefix // IPv4, masked
-	IPDst    netip.Prefix
-	TPSrc    PortMask // of the protocol IPProto: TCP, UDP or SCTP
-	TPDst    PortMask
-	ICMPType OptUint8
-	ICMPCode OptUint8
-	ARPOp    uint16
-	ARPSPA   netip.Prefix
-	ARPTPA   netip.Prefix
-	TunID    OptUint64
-	CTState  Masked32
-	Metadata Masked64
-	ConjID   uint32 // the packet meets all dimensions of this Conjunction
+	InPort    Port
+	EthSrc    model.MAC
+	EthDst    model.MAC
+	EthType   uint16
+	VLAN      VLAN
+	IPProto   uint8
+	Fragment  Fragment
+	TCPFlags  Masked16
+	IPSrc     netip.Prefix // IPv4, masked
+	IPDst     netip.Prefix
+	TPSrc     PortMask // of the protocol IPProto: TCP, UDP or SCTP
+	TPDst     PortMask
+	ICMPType  OptUint8
+	ICMPCode  OptUint8
+	ARPOp     uint16
+	ARPSPA    netip.Prefix
+	ARPTPA    netip.Prefix
+	TunID     OptUint64
+	CTState   Masked32
+	Metadata  Masked64
+	Registers Registers
+	ConjID    uint32 // the packet meets all dimensions of this Conjunction
 	// Connection says that the fields from IPProto to TPDst are those of the first packet
 	// of the connection that this packet belongs to (ct_nw_src and so on), whichever way it
 	// goes. They are known after CT, of packets that are not invalid. For ICMP, TPSrc is the
@@ -77,8 +95,22 @@ func VLANID(id uint16) VLAN { return VLAN(0x1000 | id&0xfff) }
 // ID is the VLAN id; ok is false if v isn't made by VLANID.
 func (v VLAN) ID() (id uint16, ok bool) { return uint16(v) & 0xfff, v&0x1000 != 0 }
 
+// Fragment says which packets of IP match by what part they are of a larger one. The zero
+// value matches all.
+type Fragment uint8
+
+// The parts, by the names of ovs-ofctl: a whole packet is "no" fragment, and each other is
+// the first or a later one. Only the first has the ports of TCP and UDP.
+const (
+	FragmentNo       Fragment = 1
+	FragmentFirst    Fragment = 2
+	FragmentLater    Fragment = 4
+	FragmentYes               = FragmentFirst | FragmentLater
+	FragmentNotLater          = FragmentNo | FragmentFirst
+)
+
 // PortMask matches a transport port under a mask. Its zero value matches any.
-type PortMask struct{ Value, Mask uint16 }
+type PortMask = Masked16
 
 // ExactPort matches one transport port.
 func ExactPort(p uint16) PortMask { return PortMask{p, 0xffff} }
@@ -100,6 +132,9 @@ type OptUint64 struct {
 
 // Uint64 is a present OptUint64.
 func Uint64(v uint64) OptUint64 { return OptUint64{v, true} }
+
+// Masked16 is a value under a mask; a zero mask matches anything.
+type Masked16 struct{ Value, Mask uint16 }
 
 // Masked32 is a value under a mask; a zero mask matches anything.
 type Masked32 struct{ Value, Mask uint32 }

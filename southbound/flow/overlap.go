@@ -8,8 +8,11 @@ import "net/netip"
 func (m Match) Overlaps(o Match) bool {
 	return same(m.InPort, o.InPort) && same(m.EthSrc, o.EthSrc) && same(m.EthDst, o.EthDst) &&
 		same(m.EthType, o.EthType) && same(m.VLAN, o.VLAN) && (m.Connection != o.Connection || m.overlapsIP(o)) &&
+		(m.Fragment == 0 || o.Fragment == 0 || m.Fragment&o.Fragment != 0) &&
+		meet(m.TCPFlags.Value, m.TCPFlags.Mask, o.TCPFlags.Value, o.TCPFlags.Mask) &&
 		same(m.ICMPType, o.ICMPType) && same(m.ICMPCode, o.ICMPCode) && same(m.ARPOp, o.ARPOp) &&
 		prefixes(m.ARPSPA, o.ARPSPA) && prefixes(m.ARPTPA, o.ARPTPA) && same(m.TunID, o.TunID) && same(m.ConjID, o.ConjID) &&
+		m.Registers.overlaps(o.Registers) &&
 		meet(m.CTState.Value, m.CTState.Mask, o.CTState.Value, o.CTState.Mask) &&
 		meet(m.Metadata.Value, m.Metadata.Mask, o.Metadata.Value, o.Metadata.Mask)
 }

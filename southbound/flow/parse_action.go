@@ -38,6 +38,22 @@ func parseAction(w string) (Action, error) {
 			return parseConjunction(in)
 		}
 	}
+	if in, ok := strings.CutPrefix(w, "clone("); ok {
+		if in, ok = strings.CutSuffix(in, ")"); ok {
+			return parseClone(in)
+		}
+	}
+	if in, ok := strings.CutPrefix(w, "learn("); ok {
+		if in, ok = strings.CutSuffix(in, ")"); ok {
+			return parseLearn(in)
+		}
+	}
+	if in, ok := strings.CutPrefix(w, "resubmit(,"); ok {
+		if in, ok = strings.CutSuffix(in, ")"); ok {
+			table, err := number[uint8](in)
+			return Resubmit{table}, err
+		}
+	}
 	name, arg, _ := strings.Cut(w, ":")
 	switch name {
 	case "output":
@@ -48,6 +64,9 @@ func parseAction(w string) (Action, error) {
 	case "group":
 		id, err := number[uint32](arg)
 		return ToGroup{id}, err
+	case "meter":
+		id, err := number[uint32](arg)
+		return Meter{id}, err
 	case "set_field":
 		return parseSetField(arg)
 	case "move":
@@ -105,7 +124,7 @@ func parseSetField(arg string) (Action, error) {
 	}
 	f := Field(to)
 	info, ok := fields[f]
-	if !ok || info.load {
+	if !ok || info.load || info.read {
 		return nil, fmt.Errorf("%q is not a field that kvnet sets", to)
 	}
 	switch info.kind {
@@ -140,14 +159,30 @@ func parseIPv4(s string) (netip.Addr, error) {
 	return a, nil
 }
 
-// wholeField reads the name of a field as move and load give it.
-func wholeField(s string) (Field, error) {
-	if name, ok := strings.CutSuffix(s, "[]"); ok {
-		if f, ok := fieldByNXM(name); ok {
-			return f, nil
-		}
+// parseBits reads a field, or n bits of it from first on, as move and load name them.
+func parseBits(s string) (f Field, first, n uint8, err error) {
+	name, in, _ := strings.Cut(s, "[")
+	f, known := fieldByNXM(name)
+	in, closed := strings.CutSuffix(in, "]")
+	if !known || !closed {
+		return "", 0, 0, fmt.Errorf("%q is not a field that kvnet moves or loads, with []", s)
 	}
-	return "", fmt.Errorf("%q is not a whole field that kvnet moves or loads", s)
+	size := fields[f].size()
+	if in == "" {
+		return f, 0, uint8(size), nil
+	}
+	low, high, ranged := strings.Cut(in, "..")
+	if !ranged {
+		high = low
+	}
+	if first, err = number[uint8](low); err != nil {
+		return "", 0, 0, err
+	}
+	last, err := number[uint8](high)
+	if err == nil && (last < first || int(last) >= size) {
+		err = fmt.Errorf("%s has no bits %s", name, in)
+	}
+	return f, first, last - first + 1, err
 }
 
 func parseMove(arg string) (Action, error) {
@@ -156,11 +191,18 @@ func parseMove(arg string) (Action, error) {
 		return nil, err
 	}
 	var m Move
-	if m.From, err = wholeField(from); err != nil {
+	var n uint8
+	if m.From, m.FromBit, m.Bits, err = parseBits(from); err != nil {
 		return nil, err
 	}
-	if m.To, err = wholeField(to); err != nil {
+	if m.To, m.ToBit, n, err = parseBits(to); err != nil {
 		return nil, err
+	}
+	if n != m.Bits {
+		return nil, fmt.Errorf("%d bits don't go into %d", m.Bits, n)
+	}
+	if m.whole() {
+		m.Bits = 0
 	}
 	return m, nil
 }
@@ -170,11 +212,11 @@ func parseLoad(arg string) (Action, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := wholeField(to)
+	f, _, bits, err := parseBits(to)
 	if err != nil {
 		return nil, err
 	}
-	if !fields[f].load {
+	if !fields[f].load || int(bits) != fields[f].size() {
 		return nil, fmt.Errorf("%q is not a field that kvnet loads", to)
 	}
 	n, err := number[uint64](value)

@@ -3,6 +3,7 @@ package flow
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,7 +29,7 @@ func nonZero[T uint8 | uint16 | uint32](s string) (T, error) {
 }
 
 // masked reads value/mask, or a value that counts in all its bits.
-func masked[T uint16 | uint64](s string) (value, mask T, err error) {
+func masked[T uint16 | uint32 | uint64](s string) (value, mask T, err error) {
 	v, m, has := strings.Cut(s, "/")
 	if value, err = number[T](v); err != nil {
 		return 0, 0, err
@@ -129,11 +130,28 @@ func (m *Match) parseField(name, value string) (err error) {
 	case "conj_id":
 		m.ConjID, err = nonZero[uint32](value)
 	case "ct_state":
-		m.CTState, err = parseCTState(value)
+		m.CTState, err = parseFlags(ctStateNames, value)
+	case "nw_frag", "ip_frag":
+		m.Fragment, err = parseFragment(value)
+	case "tcp_flags":
+		var f Masked32
+		f, err = parseFlags(tcpFlagNames, value)
+		m.TCPFlags = Masked16{uint16(f.Value), uint16(f.Mask)}
 	default:
-		err = fmt.Errorf("it is not a field that kvnet knows")
+		err = m.parseRegister(name, value)
 	}
 	return err
+}
+
+func (m *Match) parseRegister(name, value string) error {
+	for n := range m.Registers.All() {
+		if registerName(n) == name {
+			v, mask, err := masked[uint32](value)
+			m.Registers = m.Registers.And(n, v, mask)
+			return err
+		}
+	}
+	return fmt.Errorf("it is not a field that kvnet knows")
 }
 
 func parseMAC(s string) (model.MAC, error) {
@@ -168,8 +186,21 @@ func parsePrefix(s string) (netip.Prefix, error) {
 	return p.Masked(), nil
 }
 
-// parseCTState reads the flags that must be set (+) and clear (-).
-func parseCTState(s string) (Masked32, error) {
+func parseFragment(s string) (Fragment, error) {
+	for f, name := range fragmentNames {
+		if name == s {
+			return f, nil
+		}
+	}
+	return 0, fmt.Errorf("it is neither no, yes, first, later nor not_later")
+}
+
+// parseFlags reads the flags that must be set (+) and clear (-), or the only ones that are
+// set.
+func parseFlags(names []string, s string) (Masked32, error) {
+	if s != "" && s[0] != '+' && s[0] != '-' {
+		return parseSetFlags(names, s)
+	}
 	var m Masked32
 	rest := s
 	for rest != "" {
@@ -178,20 +209,35 @@ func parseCTState(s string) (Masked32, error) {
 			break
 		}
 		i := 0
-		for i < len(ctStateNames) && !strings.HasPrefix(rest[1:], ctStateNames[i]) {
+		for i < len(names) && !strings.HasPrefix(rest[1:], names[i]) {
 			i++
 		}
-		if i == len(ctStateNames) || m.Mask&(1<<i) != 0 {
+		if i == len(names) || m.Mask&(1<<i) != 0 {
 			break
 		}
 		m.Mask |= 1 << i
 		if sign == '+' {
 			m.Value |= 1 << i
 		}
-		rest = rest[1+len(ctStateNames[i]):]
+		rest = rest[1+len(names[i]):]
 	}
 	if s == "" || rest != "" {
 		return Masked32{}, fmt.Errorf("it is not a list of flags each with + or -, each once")
+	}
+	return m, nil
+}
+
+func parseSetFlags(names []string, s string) (Masked32, error) {
+	m := Masked32{Mask: allFlags(names)}
+	if s == "0" {
+		return m, nil
+	}
+	for name := range strings.SplitSeq(s, "|") {
+		i := slices.Index(names, name)
+		if i < 0 || m.Value&(1<<i) != 0 {
+			return Masked32{}, fmt.Errorf("it is not a list of flags, each once")
+		}
+		m.Value |= 1 << i
 	}
 	return m, nil
 }

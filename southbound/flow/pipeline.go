@@ -6,15 +6,27 @@ const (
 	TableStatInbound  uint8 = 0  // STAT_INBOUND_TABLE
 	TableVTapInbound  uint8 = 1  // VTAP_INBOUND_TABLE
 	TableDHCP         uint8 = 5  // DHCP_TABLE
+	TableGwMembers    uint8 = 30 // kvnet's own
 	TableGwEntry      uint8 = 31 // GW_ENTRY_TABLE (the SNAT seed: PRE_FLAT_TABLE)
 	TableGwDrop       uint8 = 32 // GW_DROP_TABLE (the SNAT seed: FLAT_TABLE)
+	TableGwResumed    uint8 = 33 // kvnet's own
+	TableGwTracked    uint8 = 34 // kvnet's own: what conntrack has said of a packet
 	TableARP          uint8 = 35 // ARP_TABLE
+	TableGwSNATPort   uint8 = 36 // kvnet's own: reads the port that a VM has chosen
+	TableGwOtherPort  uint8 = 37 // kvnet's own: finds out whether SNAT has changed it
 	TableACLEgress    uint8 = 40 // ACL_EGRESS_TABLE
 	TableACLRules     uint8 = 41 // kvnet's own
 	TableACLRecirc    uint8 = 43 // ACL_RECIRC_TABLE
 	TableACLIngress   uint8 = 44 // ACL_INGRESS_TABLE
 	TableACLConntrack uint8 = 45 // ACL_CT_TABLE
+	TableGwAffinity   uint8 = 50 // kvnet's own: switches learn there which client has which member
+	TableGwSlots      uint8 = 51 // kvnet's own: which member has a slot of a balancer
+	TableGwMember     uint8 = 52 // kvnet's own: translates new connections to the member that is chosen
 	TableForwarding   uint8 = 80 // FORWARDING_TABLE
+	// TableGwMetered has the rules with a meter, and is the last one. Open vSwitch forgets its
+	// meters when it is restarted, and what puts its rules back ends at the first one that is
+	// refused.
+	TableGwMetered uint8 = 250 // kvnet's own
 
 	TableTunnelDefault uint8 = 0 // TUNNEL_DEFAULT_TABLE of br-tun
 )
@@ -41,16 +53,28 @@ const (
 	PriorityICMP               uint16 = 43000 // PRIORITY_ICMP_RULE
 	PriorityDHCPOutside        uint16 = 42001 // kvnet's own: row D-4 of docs/deviations.md
 	PriorityDHCP               uint16 = 42000 // PRIORITY_DHCP_RULE
-	PriorityLBShared           uint16 = 41501 // kvnet's own: row L-15 of docs/deviations.md
+	PriorityLBToSNAT           uint16 = 41701 // kvnet's own: row L-11 of docs/deviations.md
+	PriorityLBAnswer           uint16 = 41700 // likewise
+	PriorityLBReset            uint16 = 41601 // likewise
+	PriorityLBInside           uint16 = 41600 // likewise
+	PriorityLBCheck            uint16 = 41550 // kvnet's own: row L-h of docs/deviations.md
+	PriorityLBGone             uint16 = 41502 // kvnet's own: row L-27 of docs/deviations.md
+	PriorityLBError            uint16 = 41501 // kvnet's own: row L-11 of docs/deviations.md
 	PriorityLB                 uint16 = 41500 // PRIORITY_LB_RULE
+	PriorityLBResumed          uint16 = 41400 // kvnet's own: row L-20 of docs/deviations.md
 	PriorityARPGateway         uint16 = 41000 // PRIORITY_ARP_GATEWAY_RULE
 	PriorityInternalRouting    uint16 = 41000 // PRIORITY_INTERNAL_ROUTING_RULE
 	PriorityInternalDrop       uint16 = 40900 // kvnet's own: row S-5 of docs/deviations.md
 	PriorityFloatingUpstream   uint16 = 40800 // PRIORITY_FLOATING_IP_UPSTREAM_RULE
 	PriorityFloatingDownstream uint16 = 40700 // PRIORITY_FLOATING_IP_DOWNSTREAM_RULE
+	PriorityLBHairpinPort      uint16 = 40651 // kvnet's own: row L-h of docs/deviations.md
+	PriorityLBHairpin          uint16 = 40650 // kvnet's own: row L-2 of docs/deviations.md
+	PriorityLBDirect           uint16 = 40640 // kvnet's own: row L-11 of docs/deviations.md
+	PriorityReset              uint16 = 40600 // kvnet's own: row S-20 of docs/deviations.md
+	PriorityBeginningEnd       uint16 = 40590 // kvnet's own: row S-22 of docs/deviations.md
 	PriorityStatefulSNAT       uint16 = 40500 // PRIORITY_STATEFUL_SNAT_RULE
 	PriorityRouted             uint16 = 40499 // kvnet's own: row R-8 of docs/deviations.md
-	PriorityLBLeave            uint16 = 40400 // kvnet's own: row L-22 of docs/deviations.md
+	PriorityUnknownConnection  uint16 = 40450 // kvnet's own: row S-21 of docs/deviations.md
 	PriorityARPDefault         uint16 = 40000 // PRIORITY_ARP_DEFAULT_RULE
 	PriorityLBTunnel           uint16 = 33000 // PRIORITY_LB_GATEWAY_TUN_BRIDGE_RULE
 	PriorityACLCommit          uint16 = 32000 // PRIORITY_CT_RULE
@@ -59,6 +83,7 @@ const (
 	PriorityACL                uint16 = 31000 // PRIORITY_ACL_RULE
 	PriorityACLLeave           uint16 = 30500 // PRIORITY_CT_HOOK_RULE
 	PriorityArrival            uint16 = 30001 // kvnet's own: row T-a of docs/deviations.md
+	PriorityMovingArrival      uint16 = 30002 // kvnet's own: row M-3 of docs/deviations.md
 	PriorityForwarding         uint16 = 30000 // PRIORITY_FORWARDING_RULE
 	PriorityRoutedTunnel       uint16 = 29999 // kvnet's own: row R-8 of docs/deviations.md
 	PriorityACLIngress         uint16 = 30000 // PRIORITY_ACL_INGRESS_RULE
@@ -71,7 +96,7 @@ const (
 	PriorityDrop               uint16 = 0     // DROP
 )
 
-// Cookies and group ids of kvnet's own. The low 56 bits of a cookie are a hash of
+// Cookies and the ids of groups and meters of kvnet's own. The low 56 bits of a cookie are a hash of
 // the rule as sent (southbound/reconcile).
 const (
 	CookieMark uint64 = 0x6b << 56
@@ -79,7 +104,13 @@ const (
 
 	GroupIDMin uint32 = 0x6b000000
 	GroupIDMax uint32 = 0x6bffffff
+	MeterIDMin uint32 = 0x6b000000
 )
+
+// MeterRate is how many packets a second each meter lets pass. It protects the controller from
+// what anybody outside can send. A gateway that takes over a router with some thousand
+// connections needs some seconds to have asked about all of them.
+const MeterRate uint32 = 1000
 
 // Names of ports that the pipeline relies on.
 const (

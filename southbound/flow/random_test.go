@@ -63,14 +63,21 @@ func drawMatch(t *rapid.T, named bool) Match {
 	if rapid.Bool().Draw(t, "tun_id") {
 		m.TunID = Uint64(rapid.Uint64().Draw(t, "tun_id"))
 	}
-	m.CTState.Mask = rapid.SampledFrom([]uint32{0, CTTrk, CTTrk | CTEst, 0x3f}).Draw(t, "ct mask")
-	m.CTState.Value = rapid.SampledFrom([]uint32{0, CTTrk, CTTrk | CTEst, 0x3f}).Draw(t, "ct value") & m.CTState.Mask
+	m.CTState.Mask = rapid.SampledFrom([]uint32{0, CTTrk, CTTrk | CTEst, 0xff}).Draw(t, "ct mask")
+	m.CTState.Value = rapid.SampledFrom([]uint32{0, CTTrk, CTTrk | CTEst, CTTrk | CTSNAT, 0xff}).Draw(t, "ct value") & m.CTState.Mask
 	m.Metadata.Mask = rapid.SampledFrom([]uint64{0, 1<<64 - 1, 0xff}).Draw(t, "metadata mask")
 	m.Metadata.Value = rapid.Uint64().Draw(t, "metadata") & m.Metadata.Mask
+	for range rapid.IntRange(0, 2).Draw(t, "registers") {
+		mask := rapid.SampledFrom([]uint32{1<<32 - 1, 0xff, 0}).Draw(t, "register mask")
+		m.Registers = m.Registers.And(rapid.IntRange(0, 7).Draw(t, "register"), rapid.Uint32().Draw(t, "register value")&mask, mask)
+	}
 	m.ConjID = rapid.SampledFrom([]uint32{0, 0, 1, 1<<32 - 1}).Draw(t, "conj_id")
 	m.EthType = rapid.SampledFrom([]uint16{0, EthTypeIPv4, EthTypeARP, EthTypeRARP, EthTypeIPv6, EthTypeVLAN, 0x88cc}).Draw(t, "dl_type")
 	if m.VLAN != 0 && m.EthType == EthTypeVLAN {
 		m.EthType = 0
+	}
+	if m.EthType == EthTypeIPv4 || m.EthType == EthTypeIPv6 {
+		m.Fragment = rapid.SampledFrom([]Fragment{0, 0, FragmentNo, FragmentYes, FragmentFirst, FragmentLater, FragmentNotLater}).Draw(t, "nw_frag")
 	}
 	switch m.EthType {
 	case EthTypeIPv4:
@@ -80,9 +87,13 @@ func drawMatch(t *rapid.T, named bool) Match {
 			m.Connection = rapid.Bool().Draw(t, "fields of the connection")
 		}
 		switch {
-		case m.Connection && m.IPProto == 47, m.IPProto == 0:
+		case m.Connection && m.IPProto == 47, m.IPProto == 0, !m.Connection && m.Fragment == FragmentLater:
 		case m.Connection, m.IPProto == ProtoTCP, m.IPProto == ProtoUDP, m.IPProto == ProtoSCTP:
 			m.TPSrc, m.TPDst = drawPortMask(t, "tp_src"), drawPortMask(t, "tp_dst")
+			if m.IPProto == ProtoTCP && !m.Connection {
+				m.TCPFlags.Mask = rapid.Uint16Max(0xfff).Draw(t, "tcp_flags mask")
+				m.TCPFlags.Value = rapid.Uint16().Draw(t, "tcp_flags") & m.TCPFlags.Mask
+			}
 		case m.IPProto == ProtoICMP:
 			m.ICMPType, m.ICMPCode = drawOptUint8(t, "icmp_type"), drawOptUint8(t, "icmp_code")
 		}
@@ -128,6 +139,19 @@ func drawCT(t *rapid.T) CT {
 	return c
 }
 
+// drawBits draws a move of some bits.
+func drawBits(t *rapid.T, from, to Field) Move {
+	m := Move{From: from, To: to}
+	low, high := fields[from].size(), fields[to].size()
+	m.Bits = uint8(rapid.IntRange(1, min(low, high)).Draw(t, "bits"))
+	m.FromBit = uint8(rapid.IntRange(0, low-int(m.Bits)).Draw(t, "first bit"))
+	m.ToBit = uint8(rapid.IntRange(0, high-int(m.Bits)).Draw(t, "first bit there"))
+	if m.whole() {
+		m.Bits = 0
+	}
+	return m
+}
+
 // drawAction draws an action that packets of m can take; m nil: of a bucket.
 func drawAction(t *rapid.T, m *Match, named bool) Action {
 	mac := rapid.Custom(func(t *rapid.T) model.MAC { return drawMAC(t, "set mac") })
@@ -141,31 +165,47 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 		Load{FieldInPort, uint64(rapid.Uint16().Draw(t, "load port"))},
 		Output{Port: rapid.SampledFrom([]Port{InPort, Normal, Flood, Local}).Draw(t, "reserved port")},
 		Output{Port: Controller, MaxLen: rapid.Uint16().Draw(t, "max_len")},
+		Resubmit{rapid.Uint8Range(0, 254).Draw(t, "resubmit")},
 		ToGroup{rapid.Uint32Range(0, maxPort).Draw(t, "group")},
 		SetMAC{FieldEthSrc, mac.Draw(t, "eth")}, SetMAC{FieldEthDst, mac.Draw(t, "eth")},
 		SetIP{FieldTunDst, ip.Draw(t, "tun_dst")},
 		SetUint{FieldTunID, rapid.Uint64().Draw(t, "set tun_id")}, SetUint{FieldMetadata, rapid.Uint64().Draw(t, "set metadata")},
-		Move{FieldEthSrc, FieldEthDst},
+		Move{From: FieldEthSrc, To: FieldEthDst}, Load{FieldReg7, uint64(rapid.Uint32().Draw(t, "load register"))},
+		drawBits(t, FieldReg0, FieldReg1), drawBits(t, FieldEthSrc, FieldInPort),
 	}
 	switch {
 	case m == nil:
 	case m.EthType == EthTypeIPv4:
 		choices = append(choices, SetIP{FieldIPSrc, ip.Draw(t, "ip_src")}, SetIP{FieldIPDst, ip.Draw(t, "ip_dst")},
-			Move{FieldIPSrc, FieldIPDst}, Load{FieldIPTTL, uint64(rapid.Byte().Draw(t, "ttl"))}, tracked)
-		if m.IPProto == ProtoICMP {
+			Move{From: FieldIPSrc, To: FieldIPDst}, Move{From: FieldIPSrc, To: FieldReg3}, drawBits(t, FieldIPSrc, FieldReg4), Load{FieldIPTTL, uint64(rapid.Byte().Draw(t, "ttl"))}, tracked)
+		choices = append(choices, Learn{Table: 39, Priority: 41500, IdleTimeout: rapid.Uint16Min(1).Draw(t, "idle"), Cookie: rapid.Uint64Range(1, 1<<40).Draw(t, "learned"),
+			If: Load{FieldReg1, uint64(rapid.Uint32().Draw(t, "learned of"))}, Then: Load{FieldReg2, uint64(rapid.Uint32().Draw(t, "learned load"))}})
+		if m.has(ProtoTCP) {
+			choices = append(choices, SetUint{FieldTCPSrc, uint64(rapid.Uint16().Draw(t, "set tcp_src"))}, SetUint{FieldTCPDst, 80}, drawBits(t, FieldTCPSrc, FieldReg2))
+		}
+		if m.has(ProtoUDP) {
+			choices = append(choices, SetUint{FieldUDPSrc, 53}, SetUint{FieldUDPDst, uint64(rapid.Uint16().Draw(t, "set udp_dst"))}, drawBits(t, FieldReg2, FieldUDPDst))
+		}
+		if m.CTState.known() {
+			choices = append(choices, drawBits(t, FieldCTTPSrc, FieldReg0), drawBits(t, FieldCTIPSrc, FieldEthSrc))
+		}
+		if m.has(ProtoICMP) {
 			choices = append(choices, Load{FieldICMPType, uint64(rapid.Byte().Draw(t, "load type"))})
 		}
 	case m.EthType == EthTypeARP:
 		choices = append(choices, SetMAC{FieldARPSHA, mac.Draw(t, "sha")}, SetMAC{FieldARPTHA, mac.Draw(t, "tha")},
 			SetIP{FieldARPSPA, ip.Draw(t, "spa")}, SetIP{FieldARPTPA, ip.Draw(t, "tpa")},
 			SetUint{FieldARPOp, uint64(rapid.Byte().Draw(t, "op"))},
-			Move{FieldARPSHA, FieldARPTHA}, Move{FieldARPSPA, FieldARPTPA}, Move{FieldEthSrc, FieldARPTHA})
+			Move{From: FieldARPSHA, To: FieldARPTHA}, Move{From: FieldARPSPA, To: FieldARPTPA}, Move{From: FieldEthSrc, To: FieldARPTHA})
 	}
 	return rapid.SampledFrom(choices).Draw(t, "action")
 }
 
 func drawActions(t *rapid.T, m *Match, named bool) (actions []Action) {
 	if m != nil {
+		if rapid.IntRange(0, 7).Draw(t, "metered") == 7 {
+			actions = append(actions, Meter{rapid.Uint32Range(1, MaxMeter).Draw(t, "meter")})
+		}
 		_, tagged := m.VLAN.ID()
 		switch {
 		case tagged && rapid.Bool().Draw(t, "pop"):
@@ -175,7 +215,15 @@ func drawActions(t *rapid.T, m *Match, named bool) (actions []Action) {
 		}
 	}
 	for range rapid.IntRange(0, 5).Draw(t, "actions") {
-		actions = append(actions, drawAction(t, m, named))
+		a := drawAction(t, m, named)
+		if rapid.IntRange(0, 7).Draw(t, "clone") == 7 {
+			c := Clone{a}
+			for i := range rapid.IntRange(0, len(c)-1).Draw(t, "more in the clone") {
+				c[i+1] = drawAction(t, m, named)
+			}
+			a = c
+		}
+		actions = append(actions, a)
 	}
 	return actions
 }

@@ -51,6 +51,10 @@ type Announcement struct {
 	Ports []Port
 	// Frame is the whole Ethernet frame.
 	Frame string
+	// Zones are the conntrack zones of whom the address belongs to. They are emptied when the
+	// responder comes to a switch that none of them is served by yet: what it knows of
+	// connections is from an earlier time, and would end those that have gone on elsewhere.
+	Zones []uint16
 	// Roams is set if the MAC moves with the responder. Switches in between must then
 	// learn its port again, and packets still in flight from the old place can undo
 	// that. So the frame is repeated.
@@ -62,7 +66,7 @@ func (a *Announcement) Equal(o *Announcement) bool {
 	if a == nil || o == nil {
 		return a == o
 	}
-	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Roams == o.Roams && slices.Equal(a.Ports, o.Ports)
+	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Roams == o.Roams && slices.Equal(a.Ports, o.Ports) && slices.Equal(a.Zones, o.Zones)
 }
 
 // GroupType is the type of a group (OpenFlow 1.3.5, section 7.3.4.2).

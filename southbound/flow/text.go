@@ -42,7 +42,7 @@ func (m Match) String() string {
 		w.add("conj_id", strconv.FormatUint(uint64(m.ConjID), 10))
 	}
 	if m.CTState.Mask != 0 {
-		w.add("ct_state", m.CTState.flags())
+		w.add("ct_state", flags(ctStateNames, m.CTState.Value, m.CTState.Mask))
 	}
 	if m.Connection {
 		w.connection(m)
@@ -52,6 +52,7 @@ func (m Match) String() string {
 	if shorthand != "" {
 		w.parts = append(w.parts, shorthand)
 	}
+	w.registers(m.Registers)
 	if m.TunID.Set {
 		w.add("tun_id", hex(m.TunID.Value))
 	}
@@ -81,11 +82,17 @@ func (m Match) String() string {
 	if m.IPProto != 0 && protoNames[m.IPProto] == "" {
 		w.add("nw_proto", strconv.Itoa(int(m.IPProto)))
 	}
+	if m.Fragment != 0 {
+		w.add("nw_frag", m.Fragment.String())
+	}
 	w.port("tp_src", m.TPSrc)
 	w.port("tp_dst", m.TPDst)
+	if m.TCPFlags.Mask != 0 {
+		w.add("tcp_flags", flags(tcpFlagNames, uint32(m.TCPFlags.Value), uint32(m.TCPFlags.Mask)))
+	}
 	w.optUint8("icmp_type", m.ICMPType)
 	w.optUint8("icmp_code", m.ICMPCode)
-	return strings.Join(w.parts, ",")
+	return w.String()
 }
 
 // protoNames are the IP protocols that ovs-ofctl has a shorthand for.
@@ -112,6 +119,9 @@ func (m Match) shorthand() string {
 
 // fieldWriter collects the fields of a match.
 type fieldWriter struct{ parts []string }
+
+// String is the text of all fields.
+func (w *fieldWriter) String() string { return strings.Join(w.parts, ",") }
 
 func (w *fieldWriter) add(name, value string) { w.parts = append(w.parts, name+"="+value) }
 
@@ -171,28 +181,69 @@ func hex(x uint64) string {
 	return "0x" + strconv.FormatUint(x, 16)
 }
 
-func (m Masked64) text() string {
-	if m.Mask == 1<<64-1 {
-		return hex(m.Value)
+func (m Masked64) text() string { return maskedText(m.Value, m.Mask, 1<<64-1) }
+
+func (m Masked32) text() string { return maskedText(uint64(m.Value), uint64(m.Mask), 1<<32-1) }
+
+// maskedText leaves out a mask that has all bits.
+func maskedText(value, mask, all uint64) string {
+	if mask == all {
+		return hex(value)
 	}
-	return hex(m.Value) + "/" + hex(m.Mask)
+	return hex(value) + "/" + hex(mask)
 }
 
-// ctStateNames are the names of the bits of CTState, lowest first.
-var ctStateNames = []string{"new", "est", "rel", "rpl", "inv", "trk"}
+var fragmentNames = map[Fragment]string{
+	FragmentNo: "no", FragmentYes: "yes", FragmentFirst: "first", FragmentLater: "later", FragmentNotLater: "not_later",
+}
 
-func (m Masked32) flags() string {
+// String names f as ovs-ofctl does.
+func (f Fragment) String() string {
+	if n, ok := fragmentNames[f]; ok {
+		return n
+	}
+	return strconv.Itoa(int(f))
+}
+
+// ctStateNames and tcpFlagNames are the names of the bits of CTState and TCPFlags, lowest
+// first.
+var (
+	ctStateNames = []string{"new", "est", "rel", "rpl", "inv", "trk", "snat", "dnat"}
+	tcpFlagNames = []string{"fin", "syn", "rst", "psh", "ack", "urg", "ece", "cwr", "ns", "[200]", "[400]", "[800]"}
+)
+
+// flags writes the bits of mask: those that are set in value with + and the others with -,
+// or if mask has all bits, only those that are set.
+func flags(names []string, value, mask uint32) string {
+	if mask == allFlags(names) {
+		return setFlags(names, value)
+	}
 	var b strings.Builder
-	for i, name := range ctStateNames {
+	for i, name := range names {
 		switch bit := uint32(1) << i; {
-		case m.Mask&bit == 0:
-		case m.Value&bit != 0:
+		case mask&bit == 0:
+		case value&bit != 0:
 			b.WriteString("+" + name)
 		default:
 			b.WriteString("-" + name)
 		}
 	}
 	return b.String()
+}
+
+func allFlags(names []string) uint32 { return 1<<len(names) - 1 }
+
+func setFlags(names []string, value uint32) string {
+	var set []string
+	for i, name := range names {
+		if value&(1<<i) != 0 {
+			set = append(set, name)
+		}
+	}
+	if len(set) == 0 {
+		return "0"
+	}
+	return strings.Join(set, "|")
 }
 
 // String writes g as ovs-ofctl reads it, with the weights of a select group

@@ -60,6 +60,14 @@ var canonical = []string{
 	`table=45,priority=32500,ct_state=+new+trk,ip,actions=drop`,
 	`table=45,priority=31000,ct_state=-inv+trk,ct_nw_src=10.0.0.0/8,ct_nw_dst=10.1.0.1,ct_nw_proto=6,ct_tp_dst=0x1f40/0xfffc,ip,actions=conjunction(5,2/3)`,
 	`table=45,priority=31000,ct_state=-inv+trk,ct_nw_proto=1,ct_tp_src=8,ct_tp_dst=0,ip,actions=conjunction(5,2/3)`,
+	`table=32,priority=40400,ct_state=+new+trk-snat+dnat,tcp,dl_src=fa:00:00:00:00:0a,nw_dst=172.16.0.100,tp_dst=80,tcp_flags=-syn-rst,actions=drop`,
+	`table=50,priority=300,ct_state=+est+trk,ip,nw_dst=192.168.0.0/16,actions=set_field:fa:00:00:00:00:0a->eth_src,resubmit(,52),resubmit(,0)`,
+	`table=31,priority=41510,ip,dl_src=fa:16:3e:00:00:1f,nw_src=192.168.10.31,nw_frag=yes,actions=ct(table=50,zone=16385,nat)`,
+	`table=32,priority=41500,ct_state=+new+trk,tcp,nw_dst=172.16.0.150,tp_dst=80,tcp_flags=+syn-ack,actions=load:0x7->NXM_NX_REG4[],move:NXM_OF_TCP_SRC[1..8]->NXM_NX_REG2[0..7],resubmit(,60)`,
+	`table=60,priority=10,tcp,reg2=0x5/0xff,reg4=0x7,actions=set_field:8080->tcp_dst,ct(commit,table=32,zone=16385,nat(dst=192.168.10.31:8080))`,
+	`table=58,priority=10,ct_state=-inv+trk,tcp,reg1=0,actions=move:NXM_NX_CT_TP_SRC[3]->NXM_NX_REG1[31],move:NXM_OF_IP_SRC[]->NXM_NX_REG7[],move:NXM_NX_REG7[0..15]->NXM_OF_TCP_DST[]`,
+	`table=32,priority=40600,ip,dl_src=fa:00:00:00:00:0a,nw_src=192.168.10.0/24,actions=clone(ct(commit,zone=32769,nat(src=192.168.10.1)),set_field:fa:16:3e:00:00:1f->eth_dst,load:0xffff->NXM_OF_IN_PORT[],output:12),clone(clone(resubmit(,32)))`,
+	`table=32,priority=40400,ct_state=+new+trk,tcp,dl_src=fa:00:00:00:00:0a,nw_dst=172.16.0.100,tcp_flags=-syn,actions=meter:1,group:1`,
 	`table=46,priority=100,ct_state=+new+trk,ip,actions=ct(commit,zone=NXM_NX_CT_ZONE[]),goto_table:47`,
 	`table=1,priority=1,sctp,metadata=0x5/0xff,in_port=LOCAL,actions=push_vlan:0x8100,set_field:4196->vlan_vid,output:10`,
 }
@@ -91,6 +99,7 @@ func TestOtherFormsOfTheSameRuleAreRead(t *testing.T) {
 		{"protocol by number", `priority=5,dl_type=0x0800,nw_proto=6,tp_dst=80,actions=CONTROLLER`, `table=0,priority=5,tcp,tp_dst=80,actions=CONTROLLER:65535`},
 		{"an unquoted port name", `priority=5,in_port=vxlan,actions=output:eth0`, `table=0,priority=5,in_port="vxlan",actions=output:"eth0"`},
 		{"host bits below a prefix", `priority=5,ip,nw_src=10.1.2.3/8,nw_dst=0.0.0.0/0,actions=drop`, `table=0,priority=5,ip,nw_src=10.0.0.0/8,actions=drop`},
+		{"the other name of nw_frag", `priority=5,ip_frag=later,ip,actions=drop`, `table=0,priority=5,ip,nw_frag=later,actions=drop`},
 		{"ranges of one", `priority=5,ip,actions=ct(commit,nat(src=1.2.3.4-1.2.3.4:80-80))`, `table=0,priority=5,ip,actions=ct(commit,nat(src=1.2.3.4:80))`},
 		{"a port name with separators", `priority=5,in_port="a, actions=(b",actions=output:"x\"),y"`, `table=0,priority=5,in_port="a, actions=(b",actions=output:"x\"),y"`},
 	} {
@@ -109,14 +118,14 @@ func TestWhatARuleCannotSayIsRefused(t *testing.T) {
 	for _, text := range []string{
 		``, `table=1`, `table=256,actions=drop`, `priority=65536,actions=drop`, `actions=`,
 		`ip,tcp,actions=drop`, `ip,ip,actions=drop`, `in_port=1,in_port=2,actions=drop`,
-		`idle_timeout=5,actions=drop`, `reg0=1,actions=drop`, `tcp6,actions=drop`,
+		`idle_timeout=5,actions=drop`, `reg8=1,actions=drop`, `reg0=1,reg0=1,actions=drop`, `reg00=1,actions=drop`, `tcp6,actions=drop`,
 		`dl_src=00:00:00:00:00:00,actions=drop`, `dl_dst=01:00:00:00:00:00/01:00:00:00:00:00,actions=drop`,
 		`ip,nw_src=::1,actions=drop`, `ip,nw_src=1.2.3.4/33,actions=drop`, `vlan_tci=0x1064,actions=drop`,
 		`in_port=ANY,actions=drop`, `in_port="",actions=drop`, `in_port="x,actions=drop`, `ct_state=+odd,actions=drop`,
-		`ct_state=+trk-trk,actions=drop`, `actions=resubmit(,5)`, `ct_nw_src=1.2.3.4,ip,nw_dst=1.2.3.4,actions=drop`, `ct_nw_proto=6,tcp,actions=drop`, `actions=goto_table:5,drop`, `actions=goto_table:0`,
+		`ct_state=+trk-trk,actions=drop`, `tcp,tcp_flags=syn|syn,actions=drop`, `tcp,tcp_flags=0x2/0x2,actions=drop`, `ip,nw_frag=never,actions=drop`, `actions=resubmit(5,)`, `actions=clone(drop)`, `actions=clone(LOCAL`, `actions=clone(LOCAL,LOCAL,LOCAL,LOCAL,LOCAL,LOCAL,LOCAL,LOCAL,LOCAL)`, `actions=resubmit(,5,ct)`, `actions=resubmit(,)`, `ct_nw_src=1.2.3.4,ip,nw_dst=1.2.3.4,actions=drop`, `ct_nw_proto=6,tcp,actions=drop`, `actions=goto_table:5,drop`, `actions=goto_table:0`,
 		`actions=set_field:5->reg0`, `actions=set_field:300->arp_op`, `actions=set_field:100->vlan_vid`,
-		`actions=move:NXM_OF_ETH_SRC[]`, `actions=move:NXM_OF_ETH_SRC[0..3]->NXM_OF_ETH_DST[0..3]`,
-		`actions=load:5->NXM_OF_ETH_SRC[]`, `actions=ct(commit`, `actions=ct)`, `actions=ct(zone=reg0[0..15])`,
+		`actions=move:NXM_OF_ETH_SRC[]`, `actions=move:NXM_OF_ETH_SRC[0..3]->NXM_OF_ETH_DST[0..4]`, `actions=move:NXM_NX_REG0[0..32]->NXM_OF_ETH_DST[0..32]`, `actions=move:NXM_NX_REG0[3..2]->NXM_NX_REG1[3..2]`, `actions=move:NXM_NX_REG0[0->NXM_NX_REG1[0]`, `actions=move:NXM_NX_ARP_SHA[]->NXM_OF_ARP_TPA[]`,
+		`actions=load:5->NXM_OF_ETH_SRC[]`, `actions=load:5->NXM_NX_REG0[0..7]`, `actions=ct(commit`, `actions=ct)`, `actions=ct(zone=reg0[0..15])`,
 		`actions=ct(nat(both=1.2.3.4))`, `actions=ct(nat(src=1.2.3.4:x))`, `actions=ct(force)`, `actions=push_vlan:0x88a8`,
 	} {
 		if r, err := ParseRule(text); err == nil {

@@ -69,9 +69,11 @@ func (g Group) Validate() error {
 // Validate reports whether a switch can take m.
 func (m Match) Validate() error {
 	ip, arp := m.EthType == EthTypeIPv4, m.EthType == EthTypeARP
-	icmp := ip && m.IPProto == ProtoICMP
-	ports := ip && (m.IPProto == ProtoTCP || m.IPProto == ProtoUDP || m.IPProto == ProtoSCTP) || icmp && m.Connection
-	icmp = icmp && !m.Connection
+	tcp, icmp := m.has(ProtoTCP), m.has(ProtoICMP)
+	ports := tcp || m.has(ProtoUDP) || m.has(ProtoSCTP)
+	if m.Connection {
+		ports = ip && (m.IPProto == ProtoICMP || m.IPProto == ProtoTCP || m.IPProto == ProtoUDP || m.IPProto == ProtoSCTP)
+	}
 	needs := []struct {
 		set, ok    bool
 		name, what string
@@ -79,8 +81,10 @@ func (m Match) Validate() error {
 		{m.IPProto != 0, ip, "nw_proto", "ip"},
 		{m.IPSrc != netip.Prefix{}, ip, "nw_src", "ip"},
 		{m.IPDst != netip.Prefix{}, ip, "nw_dst", "ip"},
+		{m.Fragment != 0, ip || m.EthType == EthTypeIPv6, "nw_frag", "ip or ipv6"},
 		{m.TPSrc != PortMask{}, ports, "tp_src", "tcp, udp or sctp"},
 		{m.TPDst != PortMask{}, ports, "tp_dst", "tcp, udp or sctp"},
+		{m.TCPFlags != Masked16{}, tcp, "tcp_flags", "tcp"},
 		{m.ICMPType != OptUint8{}, icmp, "icmp_type", "icmp"},
 		{m.ICMPCode != OptUint8{}, icmp, "icmp_code", "icmp"},
 		{m.Connection, ip && m.CTState.known(), "a field of the connection", "ip and a ct_state that is not invalid"},
@@ -96,10 +100,15 @@ func (m Match) Validate() error {
 	return m.validateValues()
 }
 
+// has reports whether all packets of m have a header of that protocol.
+func (m Match) has(proto uint8) bool {
+	return m.EthType == EthTypeIPv4 && m.IPProto == proto && !m.Connection && m.Fragment != FragmentLater
+}
+
 // known reports whether packets of that state belong to a connection, or begin one.
-func (s Masked32) known() bool {
+func (m Masked32) known() bool {
 	const valid = CTNew | CTEst | CTRel | CTRpl
-	return s.Value&valid != 0 || s.Value&CTTrk != 0 && s.Mask&CTInv != 0 && s.Value&CTInv == 0
+	return m.Value&valid != 0 || m.Value&CTTrk != 0 && m.Mask&CTInv != 0 && m.Value&CTInv == 0
 }
 
 func (m Match) validateValues() error {
@@ -121,14 +130,20 @@ func (m Match) validateValues() error {
 		}
 	}
 	switch {
+	case m.Fragment != 0 && fragmentNames[m.Fragment] == "":
+		return fmt.Errorf("nw_frag: there is no kind %d of fragments", m.Fragment)
 	case m.ARPOp > 0xff:
 		return fmt.Errorf("arp_op: Open vSwitch knows no operation above 255")
 	case m.TPSrc.Value&^m.TPSrc.Mask != 0, m.TPDst.Value&^m.TPDst.Mask != 0:
 		return fmt.Errorf("a transport port has bits outside of its mask")
 	case m.CTState.Value&^m.CTState.Mask != 0, m.CTState.Mask>>len(ctStateNames) != 0:
 		return fmt.Errorf("ct_state has bits outside of its mask or unknown bits")
+	case m.TCPFlags.Value&^m.TCPFlags.Mask != 0, m.TCPFlags.Mask>>len(tcpFlagNames) != 0:
+		return fmt.Errorf("tcp_flags has bits outside of its mask or unknown bits")
 	case m.Connection && m.IPProto == 0 && m.IPSrc == netip.Prefix{} && m.IPDst == netip.Prefix{}:
 		return fmt.Errorf("of the connection there is no field")
+	case !m.Registers.valid():
+		return fmt.Errorf("a register has bits outside of its mask")
 	case m.Metadata.Value&^m.Metadata.Mask != 0:
 		return fmt.Errorf("metadata has bits outside of its mask")
 	case !m.TunID.Set && m.TunID.Value != 0, !m.ICMPType.Set && m.ICMPType.Value != 0, !m.ICMPCode.Set && m.ICMPCode.Value != 0:

@@ -10,9 +10,12 @@ import (
 type actionCheck struct {
 	match  *Match
 	tagged bool // the packet has a VLAN tag at this point
+	begun  bool // there was an action before
 }
 
 func (c *actionCheck) check(a Action) error {
+	first := !c.begun
+	c.begun = true
 	switch a := a.(type) {
 	case Output:
 		return checkOutput(a)
@@ -45,6 +48,23 @@ func (c *actionCheck) check(a Action) error {
 		return nil
 	case CT:
 		return c.ct(a)
+	case Meter:
+		switch {
+		case c.match == nil || !first:
+			return fmt.Errorf("a meter is the first action of a rule")
+		case a.ID == 0 || a.ID > MaxMeter:
+			return fmt.Errorf("meter %d is reserved", a.ID)
+		}
+		return nil
+	case Resubmit:
+		if a.Table > 254 {
+			return fmt.Errorf("table 255 does not exist")
+		}
+		return nil
+	case Clone:
+		return c.clone(a)
+	case Learn:
+		return c.learn(a)
 	case Conjunction:
 		return c.conjunction(a)
 	case nil:
@@ -67,7 +87,7 @@ func checkOutput(a Output) error {
 // there in the packets of the match.
 func (c *actionCheck) field(f Field, kind fieldKind, load bool) error {
 	info, ok := fields[f]
-	if !ok || info.kind != kind || info.load != load {
+	if !ok || info.kind != kind || info.load != load || info.read {
 		return fmt.Errorf("field %q can't be written this way", f)
 	}
 	return c.present(f)
@@ -95,7 +115,13 @@ func (c *actionCheck) present(f Field) error {
 	case FieldIPTTL:
 		ok, what = c.match.EthType == EthTypeIPv4 || c.match.EthType == EthTypeIPv6, "ip or ipv6"
 	case FieldICMPType:
-		ok, what = c.match.EthType == EthTypeIPv4 && c.match.IPProto == ProtoICMP, "icmp"
+		ok, what = c.match.has(ProtoICMP), "icmp"
+	case FieldTCPSrc, FieldTCPDst:
+		ok, what = c.match.has(ProtoTCP), "tcp"
+	case FieldUDPSrc, FieldUDPDst:
+		ok, what = c.match.has(ProtoUDP), "udp"
+	case FieldCTIPSrc, FieldCTTPSrc:
+		ok, what = c.match.EthType == EthTypeIPv4 && c.match.CTState.known(), "ip and a ct_state that is not invalid"
 	case FieldARPOp, FieldARPSHA, FieldARPTHA, FieldARPSPA, FieldARPTPA:
 		ok, what = c.match.EthType == EthTypeARP, "arp"
 	case FieldVLANVID:
@@ -109,13 +135,25 @@ func (c *actionCheck) present(f Field) error {
 
 func (c *actionCheck) move(a Move) error {
 	from, to := fields[a.From], fields[a.To]
-	if from.nxm == "" || to.nxm == "" || from.load || to.load || from.kind != to.kind {
+	switch {
+	case from.nxm == "" || to.nxm == "" || to.read:
 		return fmt.Errorf("field %q can't be moved to %q", a.From, a.To)
+	case a.Bits == 0 && (from.size() != to.size() || a.FromBit != 0 || a.ToBit != 0):
+		return fmt.Errorf("fields %q and %q don't have the same size", a.From, a.To)
+	case a.whole():
+		return fmt.Errorf("whole fields are moved without a number of bits")
+	case int(a.FromBit)+int(a.Bits) > from.size() || int(a.ToBit)+int(a.Bits) > to.size():
+		return fmt.Errorf("field %q or %q ends before bit %d", a.From, a.To, a.Bits)
 	}
 	if err := c.present(a.From); err != nil {
 		return err
 	}
 	return c.present(a.To)
+}
+
+// whole reports whether Bits, which is not 0, is all of both fields.
+func (a Move) whole() bool {
+	return int(a.Bits) == fields[a.From].size() && int(a.Bits) == fields[a.To].size()
 }
 
 func (c *actionCheck) conjunction(a Conjunction) error {

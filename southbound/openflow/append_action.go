@@ -27,15 +27,15 @@ func appendAction(b []byte, a flow.Action) ([]byte, error) {
 	case flow.SetUint:
 		return appendSetUint(b, a)
 	case flow.Move:
-		m, ok := moves[a]
-		if !ok {
-			return nil, fmt.Errorf("move from %s to %s isn't known", a.From, a.To)
+		from, to, bits, err := moved(a)
+		if err != nil {
+			return nil, err
 		}
-		b = appendNicira(b, wire.NiciraMove, 24)
-		b = append(be.AppendUint16(b, 8*uint16(m[0].Len)), 0, 0, 0, 0) // both from their first bit
-		return be.AppendUint32(be.AppendUint32(b, m[0].Header()), m[1].Header()), nil
+		b = be.AppendUint16(appendNicira(b, wire.NiciraMove, 24), bits)
+		b = be.AppendUint16(be.AppendUint16(b, uint16(a.FromBit)), uint16(a.ToBit))
+		return be.AppendUint32(be.AppendUint32(b, from.Header()), to.Header()), nil
 	case flow.Load:
-		f, ok := loads[a.Field]
+		f, ok := wire.ActionFields[a.Field]
 		if !ok {
 			return nil, fmt.Errorf("load into %s isn't known", a.Field)
 		}
@@ -45,6 +45,13 @@ func appendAction(b []byte, a flow.Action) ([]byte, error) {
 		return append(appendActionHead(b, wire.ActionPopVLAN, 8), 0, 0, 0, 0), nil
 	case flow.PushVLAN:
 		return append(be.AppendUint16(appendActionHead(b, wire.ActionPushVLAN, 8), flow.EthTypeVLAN), 0, 0), nil
+	case flow.Resubmit:
+		b = be.AppendUint16(appendNicira(b, wire.NiciraResubmit, 16), wire.SamePort)
+		return append(b, a.Table, 0, 0, 0), nil
+	case flow.Clone:
+		return appendClone(b, a)
+	case flow.Learn:
+		return appendLearn(b, a)
 	case flow.Conjunction:
 		b = append(appendNicira(b, wire.NiciraConj, 16), a.Dimension-1, a.Of)
 		return be.AppendUint32(b, a.ID), nil
@@ -52,6 +59,19 @@ func appendAction(b []byte, a flow.Action) ([]byte, error) {
 		return appendCT(b, a), nil
 	}
 	return nil, fmt.Errorf("action %T isn't known", a)
+}
+
+// moved are the fields of a move and its number of bits.
+func moved(a flow.Move) (from, to wire.Field, bits uint16, err error) {
+	from, ok := wire.ActionFields[a.From]
+	to, too := wire.ActionFields[a.To]
+	if !ok || !too {
+		return from, to, 0, fmt.Errorf("move from %s to %s isn't known", a.From, a.To)
+	}
+	if a.Bits == 0 {
+		return from, to, 8 * uint16(from.Len), nil
+	}
+	return from, to, uint16(a.Bits), nil
 }
 
 func appendActionHead(b []byte, typ, length uint16) []byte {
@@ -85,6 +105,18 @@ func appendSetUint(b []byte, a flow.SetUint) ([]byte, error) {
 		be.PutUint16(v[:], uint16(a.Value))
 	}
 	return appendSetField(b, a.Field, v[:2])
+}
+
+func appendClone(b []byte, a flow.Clone) (_ []byte, err error) {
+	start := len(b)
+	b = append(appendNicira(b, wire.NiciraClone, 0), 0, 0, 0, 0, 0, 0) // the length follows
+	for _, a := range a.Actions() {
+		if b, err = appendAction(b, a); err != nil {
+			return nil, err
+		}
+	}
+	be.PutUint16(b[start+2:], uint16(len(b)-start))
+	return b, nil
 }
 
 func appendCT(b []byte, a flow.CT) []byte {

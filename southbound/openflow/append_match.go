@@ -34,8 +34,8 @@ func appendMatch(b []byte, m *flow.Match) []byte {
 		b = appendPrefix(b, wire.FieldIPv4Src, m.IPSrc)
 		b = appendPrefix(b, wire.FieldIPv4Dst, m.IPDst)
 		if src, dst, ok := portFields(m.IPProto); ok {
-			b = appendPortMask(b, src, m.TPSrc)
-			b = appendPortMask(b, dst, m.TPDst)
+			b = appendMasked16(b, src, m.TPSrc)
+			b = appendMasked16(b, dst, m.TPDst)
 		}
 	}
 	b = appendUint8(b, m.ICMPType.Set, wire.FieldICMPType, m.ICMPType.Value)
@@ -46,16 +46,21 @@ func appendMatch(b []byte, m *flow.Match) []byte {
 	if m.TunID.Set {
 		b = be.AppendUint64(appendField(b, wire.FieldTunnelID), m.TunID.Value)
 	}
+	for n, r := range m.Registers.All() {
+		b = appendMasked32(b, wire.FieldRegister(n), r)
+	}
 	if m.ConjID != 0 {
 		b = be.AppendUint32(appendField(b, wire.FieldConjID), m.ConjID)
 	}
 	b = appendMasked32(b, wire.FieldCTState, m.CTState)
+	b = appendFragment(b, m.Fragment)
+	b = appendMasked16(b, wire.FieldTCPFlags, m.TCPFlags)
 	if m.Connection {
 		b = appendUint8(b, m.IPProto != 0, wire.FieldCTIPProto, m.IPProto)
 		b = appendPrefix(b, wire.FieldCTIPv4Src, m.IPSrc)
 		b = appendPrefix(b, wire.FieldCTIPv4Dst, m.IPDst)
-		b = appendPortMask(b, wire.FieldCTTPSrc, m.TPSrc)
-		b = appendPortMask(b, wire.FieldCTTPDst, m.TPDst)
+		b = appendMasked16(b, wire.FieldCTTPSrc, m.TPSrc)
+		b = appendMasked16(b, wire.FieldCTTPDst, m.TPDst)
 	}
 	be.PutUint16(b[start+2:], uint16(len(b)-start))
 	return pad8(b, start)
@@ -105,14 +110,25 @@ func appendPrefix(b []byte, f wire.Field, p netip.Prefix) []byte {
 	return be.AppendUint32(b, ^uint32(0)<<(32-p.Bits()))
 }
 
-func appendPortMask(b []byte, f wire.Field, p flow.PortMask) []byte {
-	switch p.Mask {
+func appendFragment(b []byte, f flow.Fragment) []byte {
+	if f == 0 {
+		return b
+	}
+	v := wire.Fragments[f]
+	if v[1] == 0xff {
+		return append(appendField(b, wire.FieldFragment), v[0])
+	}
+	return append(appendMaskedField(b, wire.FieldFragment), v[0], v[1])
+}
+
+func appendMasked16(b []byte, f wire.Field, m flow.Masked16) []byte {
+	switch m.Mask {
 	case 0:
 		return b
-	case 0xffff:
-		return be.AppendUint16(appendField(b, f), p.Value)
+	case 1<<16 - 1:
+		return be.AppendUint16(appendField(b, f), m.Value)
 	}
-	return be.AppendUint16(be.AppendUint16(appendMaskedField(b, f), p.Value), p.Mask)
+	return be.AppendUint16(be.AppendUint16(appendMaskedField(b, f), m.Value), m.Mask)
 }
 
 func appendMasked32(b []byte, f wire.Field, m flow.Masked32) []byte {

@@ -28,6 +28,25 @@ func (s *Session) Bundle(ctx context.Context, msgs []Message) error {
 	return s.Finish(ctx, s.Start(len(msgs)), msgs)
 }
 
+// SendAll sends messages that can't be part of a bundle, and waits until the switch has worked
+// on them. A *BundleError names those that it has refused; all others are in force.
+func (s *Session) SendAll(ctx context.Context, msgs []Message) error {
+	if !s.master() {
+		return fmt.Errorf("switch %s: %w", s.dpid, ErrNotMaster)
+	}
+	b := s.calls.newBundle(len(msgs)) // only for its transaction ids, by which refusals are found
+	defer s.calls.endBundle(b)
+	for i, m := range msgs {
+		if err := s.enqueue(ctx, appendMessage(nil, b.message(i), m)); err != nil {
+			return err
+		}
+	}
+	if err := s.Barrier(ctx); err != nil {
+		return err
+	}
+	return s.calls.bundleErr(b)
+}
+
 // Started is a bundle of which a part may have been sent. It is used by one
 // goroutine.
 type Started struct {

@@ -41,14 +41,14 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 	case flow.SetUint:
 		return encodeSetUint(a)
 	case flow.Move:
-		m, ok := moves[a]
-		if !ok {
-			return nil, fmt.Errorf("move from %s to %s isn't known", a.From, a.To)
+		from, to, bits, err := moved(a)
+		if err != nil {
+			return nil, err
 		}
-		src, dst := field(m[0], nil, nil), field(m[1], nil, nil)
-		return ofp.NewNXActionRegMove(8*uint16(m[0].Len), 0, 0, &src, &dst), nil
+		src, dst := field(from, nil, nil), field(to, nil, nil)
+		return ofp.NewNXActionRegMove(bits, uint16(a.FromBit), uint16(a.ToBit), &src, &dst), nil
 	case flow.Load:
-		f, ok := loads[a.Field]
+		f, ok := wire.ActionFields[a.Field]
 		if !ok {
 			return nil, fmt.Errorf("load into %s isn't known", a.Field)
 		}
@@ -58,6 +58,14 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 		return ofp.NewActionPopVlan(), nil
 	case flow.PushVLAN:
 		return ofp.NewActionPushVlan(flow.EthTypeVLAN), nil
+	case flow.Resubmit:
+		return ofp.NewNXActionResubmitTableAction(wire.SamePort, a.Table), nil
+	case flow.Clone:
+		b, err := appendClone(nil, a)
+		return encoded{value: b}, err
+	case flow.Learn:
+		b, err := appendLearn(nil, a)
+		return encoded{value: b}, err
 	case flow.Conjunction:
 		return ofp.NewNXActionConjunction(a.Dimension-1, a.Of, a.ID), nil
 	case flow.CT:
@@ -66,30 +74,20 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 	return nil, fmt.Errorf("action %T isn't known", a)
 }
 
+// encoded is an action that the library doesn't know, as bytes.
+type encoded struct{ value }
+
+// Header implements the library's Action.
+func (encoded) Header() *ofp.ActionHeader { return nil }
+
 // setFields are the fields that set_field writes. tun_dst has no number in
 // OpenFlow 1.3; Open vSwitch takes Nicira's.
 var setFields = map[flow.Field]wire.Field{
 	flow.FieldEthSrc: wire.FieldEthSrc, flow.FieldEthDst: wire.FieldEthDst, flow.FieldARPSHA: wire.FieldARPSHA, flow.FieldARPTHA: wire.FieldARPTHA,
 	flow.FieldIPSrc: wire.FieldIPv4Src, flow.FieldIPDst: wire.FieldIPv4Dst, flow.FieldARPSPA: wire.FieldARPSPA, flow.FieldARPTPA: wire.FieldARPTPA,
 	flow.FieldTunDst: wire.FieldTunIPv4Dst, flow.FieldARPOp: wire.FieldARPOp, flow.FieldTunID: wire.FieldTunnelID, flow.FieldVLANVID: wire.FieldVLANVID,
-	flow.FieldMetadata: wire.FieldMetadata,
+	flow.FieldMetadata: wire.FieldMetadata, flow.FieldTCPSrc: wire.FieldTCPSrc, flow.FieldTCPDst: wire.FieldTCPDst, flow.FieldUDPSrc: wire.FieldUDPSrc, flow.FieldUDPDst: wire.FieldUDPDst,
 }
-
-// moves and loads are Nicira's actions of OpenFlow 1.3 with Nicira's numbers of
-// fields, as the original sends them and Open vSwitch writes them back.
-var (
-	moves = map[flow.Move][2]wire.Field{
-		{From: flow.FieldEthSrc, To: flow.FieldEthDst}: {wire.FieldNXMEthSrc, wire.FieldNXMEthDst},
-		{From: flow.FieldIPSrc, To: flow.FieldIPDst}:   {wire.FieldNXMIPSrc, wire.FieldNXMIPDst},
-		{From: flow.FieldARPSHA, To: flow.FieldARPTHA}: {wire.FieldNXMARPSHA, wire.FieldNXMARPTHA},
-		{From: flow.FieldARPSPA, To: flow.FieldARPTPA}: {wire.FieldNXMARPSPA, wire.FieldNXMARPTPA},
-	}
-	loads = map[flow.Field]wire.Field{
-		flow.FieldIPTTL:    wire.FieldNXMIPTTL,
-		flow.FieldICMPType: wire.FieldNXMICMPType,
-		flow.FieldInPort:   wire.FieldNXMInPort,
-	}
-)
 
 func setField(name flow.Field, v value) (ofp.Action, error) {
 	f, ok := setFields[name]

@@ -1,6 +1,7 @@
 package openflow
 
 import (
+	"errors"
 	"fmt"
 
 	ofp "github.com/contiv/libOpenflow/openflow13"
@@ -60,28 +61,68 @@ func groupMod(command uint16, g flow.Group) (Message, error) {
 	return finish("group-mod", b)
 }
 
-// packetOutFixedLen is the length of a PACKET_OUT with one output action and no
-// frame.
-const packetOutFixedLen = 24 + 16
+// Values of a METER_MOD.
+const (
+	meterAdd       = 0
+	meterModify    = 1
+	meterDelete    = 2
+	meterInPackets = 1 << 1 // the rate is in packets a second
+	meterDrop      = 1      // type of a band
+	meterBandLen   = 16
+)
+
+// AddMeter adds a meter that lets this many packets a second pass. It can't be part of a
+// bundle: Open vSwitch refuses that.
+func AddMeter(id, packetsPerSecond uint32) Message { return setMeter(meterAdd, id, packetsPerSecond) }
+
+// ModifyMeter gives an existing meter another rate.
+func ModifyMeter(id, packetsPerSecond uint32) Message {
+	return setMeter(meterModify, id, packetsPerSecond)
+}
+
+func setMeter(command uint16, id, packetsPerSecond uint32) Message {
+	band := be.AppendUint32([]byte{0, meterDrop, 0, meterBandLen}, packetsPerSecond)
+	return meterMod(command, meterInPackets, id, append(band, make([]byte, 8)...)) // no burst
+}
+
+// DeleteMeter deletes a meter, and with it the rules that use it.
+func DeleteMeter(id uint32) Message { return meterMod(meterDelete, 0, id, nil) }
+
+func meterMod(command, flags uint16, id uint32, band []byte) Message {
+	b := be.AppendUint32(be.AppendUint16(be.AppendUint16(nil, command), flags), id)
+	return Message{newMessage(wire.TypeMeterMod, 0, append(b, band...))}
+}
+
+// FlushZone forgets all connections of a conntrack zone. It can't be part of a bundle.
+func FlushZone(zone uint16) Message {
+	b := be.AppendUint32(be.AppendUint32(nil, wire.ExperimenterNicira), wire.NiciraFlushZone)
+	return Message{newMessage(wire.TypeExperimenter, 0, be.AppendUint16(append(b, 0, 0, 0, 0, 0, 0), zone))}
+}
 
 // PacketOut sends a frame out of a port.
 func PacketOut(port flow.Port, frame []byte) (Message, error) {
-	if port.Name != "" || port.IsZero() {
-		return Message{}, fmt.Errorf("packet-out to port %s: the port has no number", port)
+	if port.IsZero() {
+		return Message{}, errors.New("packet-out: the port is missing")
 	}
-	if n := packetOutFixedLen + len(frame); n > maxMessage {
+	return PacketThrough([]flow.Action{flow.Output{Port: port}}, frame)
+}
+
+// PacketThrough does actions with a frame, as if the controller were a port that it came in by.
+func PacketThrough(actions []flow.Action, frame []byte) (Message, error) {
+	b := be.AppendUint32(be.AppendUint32(nil, noBuffer), flow.Controller.Number)
+	b = append(b, make([]byte, 8)...) // the length of the actions follows
+	head := len(b)
+	for _, a := range actions {
+		var err error
+		if b, err = appendAction(b, a); err != nil {
+			return Message{}, fmt.Errorf("packet-out: %w", err)
+		}
+	}
+	if n := wire.HeaderLen + len(b) + len(frame); n > maxMessage {
 		return Message{}, fmt.Errorf("packet-out of %d bytes: %w", n, ErrTooLarge)
 	}
-	m := ofp.NewPacketOut()
-	m.InPort, m.Data, m.Xid = flow.Controller.Number, value(frame), 0
-	out := ofp.NewActionOutput(port.Number)
-	out.MaxLen = 0
-	m.AddAction(out)
-	b, err := marshal("packet-out", m)
-	if err != nil {
-		return Message{}, err
-	}
-	return finish("packet-out", b)
+	be.PutUint16(b[8:], uint16(len(b)-head))
+	return Message{newMessage(wire.TypePacketOut, 0, append(b, frame...))}, nil
 }
 
 const bundleFlags = wire.BundleAtomic | wire.BundleOrdered

@@ -129,6 +129,12 @@ func appendFlowMod(b []byte, f flowMod) []byte {
 // with 16 bits: whoever calls refuses what is too large.
 func appendInstructions(b []byte, actions []flow.Action, table uint8) ([]byte, error) {
 	if len(actions) > 0 {
+		if m, ok := actions[0].(flow.Meter); ok {
+			b = be.AppendUint32(append(b, 0, byte(wire.InstructionMeter), 0, instructionLen), m.ID)
+			actions = actions[1:]
+		}
+	}
+	if len(actions) > 0 {
 		start := len(b)
 		b = append(b, 0, byte(wire.InstructionApply), 0, 0, 0, 0, 0, 0)
 		var err error

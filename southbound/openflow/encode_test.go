@@ -125,7 +125,7 @@ func TestRulesThatCantBeSentAreRefused(t *testing.T) {
 		"a VLAN id out of range":          {Match: flow.Match{VLAN: flow.VLANID(1)}, Actions: []flow.Action{flow.SetUint{Field: flow.FieldVLANVID, Value: 4096}}},
 		"a goto backwards":                {Table: 5, Goto: 4},
 		"an action is missing":            {Actions: []flow.Action{nil}},
-		"a move that isn't known":         {Match: flow.Match{EthType: flow.EthTypeIPv4}, Actions: []flow.Action{flow.Move{From: flow.FieldIPDst, To: flow.FieldIPSrc}}},
+		"a move that isn't known":         {Match: flow.Match{EthType: flow.EthTypeIPv4}, Actions: []flow.Action{flow.Move{From: flow.FieldIPDst, To: flow.FieldTunDst}}},
 		"too many actions":                {Actions: many},
 	} {
 		if _, err := EncodeRule(r); err == nil {
@@ -147,7 +147,7 @@ func TestTooLargeMessagesAreRefusedBeforeTheyAreSent(t *testing.T) {
 	if _, err := PacketOut(flow.NumberedPort(1), make([]byte, 65536)); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("a frame of 65536 bytes: %v", err)
 	}
-	m, err := PacketOut(flow.NumberedPort(1), make([]byte, maxMessage-packetOutFixedLen))
+	m, err := PacketOut(flow.NumberedPort(1), make([]byte, maxMessage-40))
 	if err != nil || m.Len() != maxMessage {
 		t.Fatalf("the largest frame: %v, %d bytes", err, m.Len())
 	}

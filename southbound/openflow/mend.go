@@ -20,7 +20,6 @@ import (
 //   - A CT action takes the length of a nested NAT when that is added, and a NAT
 //     with a lowest port only is a nil pointer: a NAT is added when it is
 //     complete, always with both ends of its ranges.
-//   - PacketOut.Data must not be nil: packetOut always sets it.
 //   - The constructors of fields are not used (see field).
 //   - Hello claims OpenFlow 1.0, role requests don't exist, requests for
 //     statistics have the layout of 1.0 and NXActionResubmit has a wrong type: none

@@ -88,8 +88,14 @@ func encodeMatch(m flow.Match) *ofp.Match {
 	addPrefix(out, wire.FieldARPSPA, m.ARPSPA)
 	addPrefix(out, wire.FieldARPTPA, m.ARPTPA)
 	add(m.TunID.Set, wire.FieldTunnelID, u64(m.TunID.Value), nil)
+	for n, r := range m.Registers.All() {
+		add(r.Mask != 0, wire.FieldRegister(n), u32(r.Value), maskUnlessFull(u32(r.Mask)))
+	}
 	add(m.ConjID != 0, wire.FieldConjID, u32(m.ConjID), nil)
 	add(m.CTState.Mask != 0, wire.FieldCTState, u32(m.CTState.Value), maskUnlessFull(u32(m.CTState.Mask)))
+	fragment := wire.Fragments[m.Fragment]
+	add(m.Fragment != 0, wire.FieldFragment, u8(fragment[0]), maskUnlessFull(u8(fragment[1])))
+	add(m.TCPFlags.Mask != 0, wire.FieldTCPFlags, u16(m.TCPFlags.Value), maskUnlessFull(u16(m.TCPFlags.Mask)))
 	if m.Connection {
 		add(whole.IPProto != 0, wire.FieldCTIPProto, u8(whole.IPProto), nil)
 		addPrefix(out, wire.FieldCTIPv4Src, whole.IPSrc)
@@ -123,6 +129,15 @@ func maskUnlessFull(mask value) value {
 func encodeInstructions(r flow.Rule, before int) ([]byte, error) {
 	var out []byte
 	if len(r.Actions) > 0 {
+		if m, ok := r.Actions[0].(flow.Meter); ok {
+			b, err := marshal("meter", ofp.NewInstrMeter(m.ID))
+			if err != nil {
+				return nil, err
+			}
+			out, r.Actions = b, r.Actions[1:]
+		}
+	}
+	if len(r.Actions) > 0 {
 		actions, size, err := encodeActions(r.Actions)
 		if err != nil {
 			return nil, err
@@ -133,9 +148,11 @@ func encodeInstructions(r flow.Rule, before int) ([]byte, error) {
 		apply := ofp.NewInstrApplyActions()
 		apply.Actions = actions
 		apply.Length = apply.Len()
-		if out, err = marshal("list of actions", apply); err != nil {
+		b, err := marshal("list of actions", apply)
+		if err != nil {
 			return nil, err
 		}
+		out = append(out, b...)
 	}
 	if r.Goto != 0 {
 		b, err := marshal("goto_table", ofp.NewInstrGotoTable(r.Goto))

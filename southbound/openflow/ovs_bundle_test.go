@@ -239,7 +239,8 @@ func groupsAreReadBack(t *testing.T, s *openflow.Session, holds func() []string)
 	empty := flow.Group{Switch: 0x42, ID: 0x6b000001, Type: flow.GroupSelect}
 	full := empty
 	full.Buckets = []flow.Bucket{bucket(1, 1), bucket(1, 2), bucket(100, 3)}
-	all := flow.Group{Switch: 0x42, ID: 0x6bffffff, Type: flow.GroupAll, Buckets: []flow.Bucket{{Actions: []flow.Action{output(1)}}, {Actions: []flow.Action{output(2)}}, {}}}
+	all := flow.Group{Switch: 0x42, ID: 0x6bffffff, Type: flow.GroupAll, Buckets: []flow.Bucket{{Actions: []flow.Action{output(1)}}, {Actions: []flow.Action{output(2)}}, {},
+		{Actions: []flow.Action{flow.Clone{flow.CT{Commit: true, NAT: flow.NAT{Kind: flow.NATDestination, IPMin: addr("10.0.0.1"), IPMax: addr("10.0.0.1")}}, flow.Resubmit{Table: 32}}, output(2)}}}}
 
 	if err := s.Bundle(until(t), []openflow.Message{group(t, openflow.AddGroup, empty), group(t, openflow.AddGroup, all)}); err != nil {
 		t.Fatal(err)

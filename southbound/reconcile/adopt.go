@@ -224,6 +224,15 @@ func (t *target) carryOut(ctx context.Context, s Session, a Adoption) (AdoptView
 	t.mu.Unlock()
 	t.announceRecent(read, now)
 
+	if err := t.prepare(ctx, s, out.needs); err != nil {
+		t.mu.Lock()
+		t.failed(out.ops)
+		t.mu.Unlock()
+		if errors.Is(err, errMeterless) {
+			return t.carryOut(ctx, s, a)
+		}
+		return failed, err
+	}
 	ops, msgs := insertTakeover(out.ops, out.msgs, a, unused)
 	if v.Err, err = t.sendTakeover(ctx, s, ops, msgs); v.Err != nil || err != nil {
 		return v, err

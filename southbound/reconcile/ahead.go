@@ -35,6 +35,7 @@ type outgoing struct {
 	started *openflow.Started // the first bundle, if a part of it was sent
 	ops     []op
 	msgs    []openflow.Message
+	needs   needs // of the first bundle
 }
 
 // grow makes room for n more messages.
@@ -65,8 +66,8 @@ func (o *outgoing) begin() {
 // split takes the first bundle out of o.
 func (o *outgoing) split() (first *outgoing) {
 	n := min(len(o.ops), maxBundle)
-	first = &outgoing{s: o.s, started: o.started, ops: o.ops[:n:n], msgs: o.msgs[:n:n]}
-	o.started, o.ops, o.msgs = nil, o.ops[n:], o.msgs[n:]
+	first = &outgoing{s: o.s, started: o.started, ops: o.ops[:n:n], msgs: o.msgs[:n:n], needs: o.needs}
+	o.started, o.ops, o.msgs, o.needs = nil, o.ops[n:], o.msgs[n:], needs{}
 	return first
 }
 
@@ -126,7 +127,7 @@ func (c *cell) mayLeaveEarly() bool {
 	if w == nil || w.announce != nil || c.missing != "" || c.have || c.inflight {
 		return false
 	}
-	for _, a := range w.actions {
+	for a := range flow.Deep(w.actions) {
 		if _, ok := a.(flow.ToGroup); ok {
 			return false
 		}

@@ -74,6 +74,9 @@ func (b *flowBuilder) adds(cells []*cell) {
 		if c.have && c.haveInPort != o.inPort && t.held[c.haveCookie] == c {
 			b.cleans = append(b.cleans, op{kind: opFlowClean, owner: w.owner, c: c, table: c.key.table, cookie: c.haveCookie})
 		}
+		if id, ok := meterOf(w.actions); ok && !t.meterless {
+			b.out.needs.meters = append(b.out.needs.meters, id)
+		}
 		t.take(c)
 		b.out.add(o, x.m)
 	}

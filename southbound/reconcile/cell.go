@@ -98,6 +98,9 @@ func (c *cell) find(o flow.Owner) (int, bool) {
 // depend on who came first.
 func (c *cell) stands() flow.Rule {
 	r := c.rule(c.winner())
+	if _, metered := meterOf(r.Actions); metered && c.t.meterless {
+		r.Actions = r.Actions[1:]
+	}
 	if !c.claims[0].shares() {
 		return r
 	}

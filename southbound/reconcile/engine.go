@@ -312,6 +312,7 @@ func (e *Engine) MasterUp(s Session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.session, t.synced, t.upSince, t.lastError, t.lagging = s, false, time.Now(), "", false
+	t.meterless = false // it may be another version by now
 	t.rivalry.clean, t.rivalry.stale = false, false
 	t.wake()
 }

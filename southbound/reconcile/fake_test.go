@@ -31,6 +31,7 @@ func newFake(d model.DPID) *fake {
 func (f *fake) DPID() model.DPID                                       { return f.dpid }
 func (f *fake) Bundle(ctx context.Context, m []openflow.Message) error { return f.bundle(ctx, m) }
 func (f *fake) Send(context.Context, openflow.Message) error           { return nil }
+func (f *fake) SendAll(context.Context, []openflow.Message) error      { return nil }
 func (f *fake) Groups(context.Context) ([]openflow.GroupEntry, error)  { return nil, nil }
 func (f *fake) Close(string)                                           { f.closed() }
 func (f *fake) Flows(ctx context.Context, q openflow.FlowQuery) ([]openflow.FlowEntry, error) {

@@ -85,7 +85,7 @@ func eachGroupPort(gc *groupCell, f func(string)) {
 		return
 	}
 	for _, b := range w.group.Buckets {
-		for _, a := range b.Actions {
+		for a := range flow.Deep(b.Actions) {
 			if o, ok := a.(flow.Output); ok && o.Port.Name != "" {
 				f(o.Port.Name)
 			}

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"net/netip"
+	"unique"
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
@@ -11,10 +12,9 @@ import (
 // flow.Match is room for addresses of any kind. Equal keys are equal values.
 type key struct {
 	portName           string
-	metadata           flow.Masked64
+	few                unique.Handle[few] // its zero value: of a zero few
 	tunID              uint64
 	portNumber         uint32
-	ctState            flow.Masked32
 	tpSrc, tpDst       flow.PortMask
 	ethType, arpOp     uint16
 	vlan               flow.VLAN
@@ -28,6 +28,30 @@ type key struct {
 	connection         bool
 	tunIDSet           bool
 	table              uint8
+}
+
+// few are those fields of a match that few rules have, or that have few different values in
+// all rules. Each combination is in memory once.
+type few struct {
+	metadata  flow.Masked64
+	ctState   flow.Masked32
+	tcpFlags  flow.Masked16
+	fragment  flow.Fragment
+	registers flow.Registers
+}
+
+func packFew(f few) (h unique.Handle[few]) {
+	if f != (few{}) {
+		h = unique.Make(f)
+	}
+	return h
+}
+
+func unpackFew(h unique.Handle[few]) (f few) {
+	if h != (unique.Handle[few]{}) {
+		f = h.Value()
+	}
+	return f
 }
 
 // prefix is an IPv4 prefix: its address, and its length plus one. Its zero value
@@ -65,7 +89,8 @@ func packKey(table uint8, priority uint16, m *flow.Match) key {
 	return key{
 		table: table, priority: priority,
 		portName: m.InPort.Name, portNumber: m.InPort.Number,
-		metadata: m.Metadata, tunID: m.TunID.Value, tunIDSet: m.TunID.Set, ctState: m.CTState, conjID: m.ConjID,
+		few:   packFew(few{metadata: m.Metadata, ctState: m.CTState, tcpFlags: m.TCPFlags, fragment: m.Fragment, registers: m.Registers}),
+		tunID: m.TunID.Value, tunIDSet: m.TunID.Set, conjID: m.ConjID,
 		tpSrc: m.TPSrc, tpDst: m.TPDst, icmpType: m.ICMPType, icmpCode: m.ICMPCode,
 		ethType: m.EthType, arpOp: m.ARPOp, vlan: m.VLAN, ethSrc: m.EthSrc, ethDst: m.EthDst, ipProto: m.IPProto, connection: m.Connection,
 		ipSrc: packPrefix(m.IPSrc), ipDst: packPrefix(m.IPDst), arpSPA: packPrefix(m.ARPSPA), arpTPA: packPrefix(m.ARPTPA),
@@ -77,8 +102,10 @@ func (k *key) inPort() flow.Port { return flow.Port{Name: k.portName, Number: k.
 
 // match is the match of k, the port by name.
 func (k *key) match() flow.Match {
+	f := unpackFew(k.few)
 	return flow.Match{
-		InPort: k.inPort(), Metadata: k.metadata, TunID: flow.OptUint64{Value: k.tunID, Set: k.tunIDSet}, CTState: k.ctState, ConjID: k.conjID,
+		InPort: k.inPort(), Metadata: f.metadata, CTState: f.ctState, TCPFlags: f.tcpFlags, Fragment: f.fragment, Registers: f.registers,
+		TunID: flow.OptUint64{Value: k.tunID, Set: k.tunIDSet}, ConjID: k.conjID,
 		TPSrc: k.tpSrc, TPDst: k.tpDst, ICMPType: k.icmpType, ICMPCode: k.icmpCode,
 		EthType: k.ethType, ARPOp: k.arpOp, VLAN: k.vlan, EthSrc: k.ethSrc, EthDst: k.ethDst, IPProto: k.ipProto, Connection: k.connection,
 		IPSrc: k.ipSrc.unpack(), IPDst: k.ipDst.unpack(), ARPSPA: k.arpSPA.unpack(), ARPTPA: k.arpTPA.unpack(),

@@ -18,7 +18,7 @@ func fullMatch() flow.Match {
 		TPSrc: flow.PortMask{Value: 8, Mask: 9}, TPDst: flow.ExactPort(10), ICMPType: flow.Uint8(11), ICMPCode: flow.Uint8(0), ARPOp: 12,
 		ARPSPA: netip.MustParsePrefix("13.0.0.0/8"), ARPTPA: netip.MustParsePrefix("0.0.0.0/0"), TunID: flow.Uint64(0),
 		CTState: flow.Masked32{Value: 14, Mask: 15}, Metadata: flow.Masked64{Value: 16, Mask: 17}, ConjID: 18,
-		Connection: true,
+		Connection: true, TCPFlags: flow.Masked16{Value: 19, Mask: 20}, Fragment: 21, Registers: flow.Register(0, 0),
 	}
 }
 

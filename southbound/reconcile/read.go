@@ -87,6 +87,7 @@ func (t *target) begin(flows []openflow.FlowEntry, groups []openflow.GroupEntry,
 	r.repairs += t.takeInGroups(groups)
 	if t.blocked == "" {
 		t.warnForeign(flows)
+		t.findHomes(flows)
 	}
 	clear(t.suspects)
 	t.synced, t.recheck = true, false
@@ -284,6 +285,26 @@ func (t *target) checkOriginal(flows []openflow.FlowEntry) {
 	}
 	if t.blocked != "" && was == "" {
 		t.e.log.Warn("switch is left alone", "switch", t.dpid, "reason", t.blocked)
+	}
+}
+
+// findHomes finds the addresses that the switch answers for with other rules than those that
+// are about to replace them.
+func (t *target) findHomes(flows []openflow.FlowEntry) {
+	keys := map[flow.Key]*flow.Announcement{}
+	for _, c := range t.dirty.all() {
+		if w := c.winner(); w != nil && w.announce != nil && c.missing == "" {
+			keys[t.keyThere(c)] = w.announce
+		}
+	}
+	for i := range flows {
+		f := &flows[i]
+		if !own(f.Cookie) || f.DecodeErr != nil || f.Rule.Match.ARPOp == 0 {
+			continue
+		}
+		if a := keys[f.Rule.Key()]; a != nil {
+			t.e.announcer.atHome(responderOf(a), t.dpid)
+		}
 	}
 }
 

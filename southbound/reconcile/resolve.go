@@ -23,12 +23,12 @@ func (p ports) resolve(x flow.Port) (y flow.Port, missing string) {
 func (p ports) actions(in []flow.Action) (out []flow.Action, missing string) {
 	out = in
 	for i, a := range in {
-		o, ok := a.(flow.Output)
-		if !ok || o.Port.Name == "" {
-			continue
-		}
-		if o.Port, missing = p.resolve(o.Port); missing != "" {
+		o, missing := p.action(a)
+		if missing != "" {
 			return nil, missing
+		}
+		if o == nil {
+			continue
 		}
 		if &out[0] == &in[0] {
 			out = append([]flow.Action(nil), in...)
@@ -36,6 +36,22 @@ func (p ports) actions(in []flow.Action) (out []flow.Action, missing string) {
 		out[i] = o
 	}
 	return out, ""
+}
+
+// action fills in the port numbers of an action. It is nil if there is nothing to fill in.
+func (p ports) action(a flow.Action) (out flow.Action, missing string) {
+	switch a := a.(type) {
+	case flow.Output:
+		if a.Port.Name != "" {
+			a.Port, missing = p.resolve(a.Port)
+			return a, missing
+		}
+	case flow.Clone:
+		actions, missing := p.actions(a.Actions())
+		copy(a[:], actions)
+		return a, missing
+	}
+	return nil, ""
 }
 
 // rule fills in the port numbers of a rule, as far as the switch has the ports.

@@ -43,7 +43,7 @@ func addressRule(t *testing.T, d model.DPID) flow.Rule {
 // sent counts the ARP packets of a kind that left a switch.
 func sent(s *oftest.Switch, kind func(arp.Packet) bool) (n int) {
 	for _, p := range s.PacketOuts() {
-		if a, err := arp.Parse([]byte(p.Frame)); err == nil && kind(a) {
+		if a, err := arp.Parse(p.Frame); err == nil && kind(a) {
 			n++
 		}
 	}

@@ -87,7 +87,7 @@ func useNested(used map[uint32]bool, groups []openflow.GroupEntry) {
 }
 
 func groupsIn(actions []flow.Action) (ids []uint32) {
-	for _, a := range actions {
+	for a := range flow.Deep(actions) {
 		if g, ok := a.(flow.ToGroup); ok {
 			ids = append(ids, g.ID)
 		}

@@ -18,6 +18,7 @@ type Session interface {
 	DPID() model.DPID
 	Bundle(ctx context.Context, msgs []openflow.Message) error
 	Send(ctx context.Context, m openflow.Message) error
+	SendAll(ctx context.Context, msgs []openflow.Message) error
 	Flows(ctx context.Context, q openflow.FlowQuery) ([]openflow.FlowEntry, error)
 	// EachFlow hands rules on as they come, while others are still to come.
 	EachFlow(ctx context.Context, q openflow.FlowQuery, f func(rules iter.Seq[*openflow.FlowStats])) error
@@ -53,6 +54,7 @@ type target struct {
 	ports     ports
 	encoder   openflow.Encoder // of encode
 	session   Session
+	meterless bool // the switch has refused meters in this session
 	upSince   time.Time
 	staged    bool   // a plan is under way that concerns the switch
 	growth    int    // changed claims of the plan since the worker was last woken for them
@@ -308,7 +310,7 @@ func (t *target) eachPort(c *cell, f func(string)) {
 	if n := c.key.portName; n != "" {
 		f(n)
 	}
-	for _, a := range w.actions {
+	for a := range flow.Deep(w.actions) {
 		if o, ok := a.(flow.Output); ok && o.Port.Name != "" {
 			f(o.Port.Name)
 		}
@@ -318,7 +320,7 @@ func (t *target) eachPort(c *cell, f func(string)) {
 // eachGroup calls f for each group that the rule of a cell leads to.
 func eachGroup(c *cell, f func(uint32)) {
 	if w := c.winner(); w != nil {
-		for _, a := range w.actions {
+		for a := range flow.Deep(w.actions) {
 			if g, ok := a.(flow.ToGroup); ok {
 				f(g.ID)
 			}
@@ -332,7 +334,7 @@ func (t *target) missingOf(c *cell, w *claim) string {
 	if _, missing := t.ports.resolve(c.key.inPort()); missing != "" {
 		return missing
 	}
-	for _, a := range w.actions {
+	for a := range flow.Deep(w.actions) {
 		if o, ok := a.(flow.Output); ok {
 			if _, missing := t.ports.resolve(o.Port); missing != "" {
 				return missing

@@ -207,7 +207,12 @@ func (t *target) send(ctx context.Context, out *outgoing) (whole bool, _ error) 
 		first := out.split()
 		left -= len(first.ops)
 		began := time.Now()
-		err := t.commit(ctx, first, out)
+		err := t.prepare(ctx, first.s, first.needs)
+		if err == nil {
+			err = t.commit(ctx, first, out)
+		} else {
+			first.drop()
+		}
 		now := time.Now()
 		if err == nil {
 			t.e.metrics.bundle(now.Sub(began))
@@ -224,7 +229,7 @@ func (t *target) send(ctx context.Context, out *outgoing) (whole bool, _ error) 
 		t.failed(out.ops)
 		out.ops, out.msgs = nil, nil
 		var refused *openflow.BundleError
-		progress := false
+		progress := errors.Is(err, errMeterless)
 		if errors.As(err, &refused) {
 			t.lastError = err.Error()
 			progress = t.refusedBy(first.ops, refused, now)

@@ -3,6 +3,7 @@ package stats_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -202,6 +203,7 @@ func TestCountersOfARealSwitchArriveInTheGauges(t *testing.T) {
 	// Others' rules and those of other routers count for nobody here.
 	ovs.Ofctl("add-flow", "br-int", "table=31,priority=40500,ip,dl_dst="+routerMAC.String()+",nw_tos=4,actions=drop")
 	ovs.Ofctl("add-flow", "br-int", "cookie=0x6b00000000000099,table=31,priority=40500,ip,nw_dst=172.16.0.99,actions=drop")
+	ovs.Ofctl("add-meter", "br-int", fmt.Sprintf("meter=%d,pktps,band=type=drop,rate=1", flow.MeterIDMin+1))
 	for _, r := range set.Rules {
 		r.Announce = nil
 		ovs.Ofctl("add-flow", "br-int", "cookie=0x6b00000000000001,"+r.String())

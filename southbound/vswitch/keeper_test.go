@@ -93,6 +93,12 @@ func TestWhatIsRemovedByHandComesBack(t *testing.T) {
 	}
 }
 
+// hasProblem reports whether the host has the problem. Others may stand beside it:
+// Open vSwitch says when it likes that a port's peer is missing.
+func hasProblem(h Host, text string) bool {
+	return slices.ContainsFunc(h.Problems, func(p Problem) bool { return p.String() == text })
+}
+
 func TestWhatOthersMadeStays(t *testing.T) {
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br-ext", 0xee, "p1")
@@ -103,7 +109,7 @@ func TestWhatOthersMadeStays(t *testing.T) {
 	k := keep(t, ovs, 7)
 	all := want(t, worker(), vxlan("1000"))
 	h := k.settle(all)
-	if text := "bridge br-tun: it was not made by kvnet and has the datapath id of:00000000000000ef instead of of:00000000000000b1, so it is left alone"; h.Problems[0].String() != text {
+	if text := "bridge br-tun: it was not made by kvnet and has the datapath id of:00000000000000ef instead of of:00000000000000b1, so it is left alone"; !hasProblem(h, text) {
 		t.Errorf("problems %q", h.Problems)
 	}
 	ovs.AddPort("br-int", "vm1", "external_ids:attached-mac=fa:16:3e:00:00:31", "external_ids:iface-id=default/vm1/eth0")
@@ -112,7 +118,7 @@ func TestWhatOthersMadeStays(t *testing.T) {
 
 	// Deleting the node takes away what kvnet has made, but for a bridge with a VM.
 	h = k.settle(nil)
-	if text := "bridge br-int: it isn't wanted any more and stays because of port vm1, which kvnet has not made"; h.Problems[0].String() != text {
+	if text := "bridge br-int: it isn't wanted any more and stays because of port vm1, which kvnet has not made"; !hasProblem(h, text) {
 		t.Errorf("problems %q", h.Problems)
 	}
 	for _, i := range h.Interfaces {
@@ -312,12 +318,17 @@ func TestRefreshIsOneWrite(t *testing.T) {
 	ovs := ovstest.Start(t)
 	k := keep(t, ovs, 7)
 	k.settle(want(t, worker()))
-	var before, after int
-	fmt.Sscan(writes(ovs), &before)
+	count := func() (n int) {
+		if _, err := fmt.Sscan(writes(ovs), &n); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	before := count()
 	k.Refresh()
-	k.await("refresh", func(Host) bool { fmt.Sscan(writes(ovs), &after); return after > before })
+	k.await("refresh", func(Host) bool { return count() > before })
 	k.settle(want(t, worker()))
-	if fmt.Sscan(writes(ovs), &after); after != before+1 {
+	if after := count(); after != before+1 {
 		t.Errorf("%d became %d", before, after)
 	}
 }

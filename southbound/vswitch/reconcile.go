@@ -40,7 +40,7 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 	h.Settled = len(steps) == 0 && v.applied() && owned == (len(want) > 0)
 	k.publish(h)
 
-	if len(steps) == 0 && owned == (len(want) > 0) && !(owned && refresh) {
+	if len(steps) == 0 && owned == (len(want) > 0) && (!owned || !refresh) {
 		return again, nil
 	}
 	if wait := k.pace.wait(time.Now()); wait > 0 {

@@ -74,7 +74,7 @@ func (d *demo) showBalancer(ctx context.Context) error {
 func (d *demo) awaitGroup(ctx context.Context, gateway string, b balancerBody) error {
 	want := slices.Sorted(slices.Values(b.Members))
 	return await(ctx, "the balancer's group on "+gateway, func() error {
-		groups, err := d.lab.Node(gateway).Groups(ctx, lab.BrInt)
+		groups, err := d.lab.Node(gateway).Selecting(ctx, lab.BrInt)
 		if err != nil {
 			return err
 		}
@@ -145,23 +145,17 @@ func (d *demo) changeMembers(ctx context.Context, ext *netns.NS) error {
 			_ = c.Close()
 		}
 	}()
-	hold := func() error {
-		for len(open) < held {
-			c, err := probe.OpenTCP(ctx, ext, floating)
-			if err != nil {
-				return err
-			}
-			open = append(open, c)
+	for range held {
+		c, err := probe.OpenTCP(ctx, ext, floating)
+		if err != nil {
+			return err
 		}
-		return nil
+		open = append(open, c)
 	}
 	for _, step := range []struct {
 		what    string
 		members []int
 	}{{"vm3 is added", []int{0, 1, 2}}, {"vm1 is removed", []int{1, 2}}} {
-		if err := hold(); err != nil {
-			return err
-		}
 		b := web(step.members...)
 		if err := d.write(ctx, http.MethodPut, server.ObjectPath("loadbalancer", balancerName), b); err != nil {
 			return err
@@ -172,10 +166,10 @@ func (d *demo) changeMembers(ctx context.Context, ext *netns.NS) error {
 		if err := d.connect(ctx, step.members...); err != nil {
 			return err
 		}
-		if open = alive(open); len(open) == 0 {
-			return fmt.Errorf("%s: no connection lives on", step.what)
+		if open = alive(open); len(open) < held {
+			return fmt.Errorf("%s: %d of %d open connections live on", step.what, len(open), held)
 		}
-		d.OK("%s: %d of %d open connections live on; the hash leads the others to another member now", step.what, len(open), held)
+		d.OK("%s: all %d connections that were open before live on", step.what, held)
 	}
 	return nil
 }
@@ -202,7 +196,7 @@ func alive(open []*probe.Connection) (still []*probe.Connection) {
 func (d *demo) showHealing(ctx context.Context) error {
 	d.Say("A group that somebody edits by hand heals", "")
 	gateway := d.lab.Node(lab.Gateway)
-	groups, err := gateway.Groups(ctx, lab.BrInt)
+	groups, err := gateway.Selecting(ctx, lab.BrInt)
 	if err != nil {
 		return err
 	}
@@ -227,10 +221,15 @@ func (d *demo) showHealing(ctx context.Context) error {
 	return d.connect(ctx, 1, 2)
 }
 
-// showFailOver kills the gateway.
+// showFailOver kills the gateway while a VM downloads a file through it.
 func (d *demo) showFailOver(ctx context.Context) error {
 	const second = "gw2"
-	d.Say("The gateway dies, and the other one serves", "")
+	d.Say("The gateway dies in the middle of a download, and the download goes on",
+		fmt.Sprintf("%s gets a file from a server outside, through %s.", downloader, lab.Gateway))
+	file, err := d.startDownload(ctx)
+	if err != nil {
+		return err
+	}
 	out, err := probe.StartPing(d.lab.Host(vms[0].name).NS, internet, pulse)
 	if err != nil {
 		return err
@@ -240,14 +239,14 @@ func (d *demo) showFailOver(ctx context.Context) error {
 		out.Stop()
 		return err
 	}
-	err = await(ctx, "answers", func() error {
-		if out.Answered() < 50 || in.Answered() < 50 {
+	err = await(ctx, "answers and a part of the file", func() error {
+		if out.Answered() < 50 || in.Answered() < 50 || file.size() < fileSize/4 {
 			return errors.New("too few yet")
 		}
 		return nil
 	})
 	if err == nil {
-		fmt.Printf("     (ovs-vswitchd of %s is killed)\n", lab.Gateway)
+		fmt.Printf("     (%s has %d of %d MB when ovs-vswitchd of %s is killed)\n", downloader, file.size()>>20, fileSize>>20, lab.Gateway)
 		err = d.dieAndMove(ctx, second)
 	}
 	outward, inward := out.Stop(), in.Stop()
@@ -260,6 +259,10 @@ func (d *demo) showFailOver(ctx context.Context) error {
 		}
 		d.OK("%s: %d of %d pings lost, one each %s; the gap was %s", name, len(r.Lost), r.Sent, pulse, r.LongestGap.Round(time.Millisecond))
 	}
+	if err := <-file.done; err != nil {
+		return err
+	}
+	d.OK("the download went on in the same connection: %s has all %d MB. Nothing came for %.1f s", downloader, file.size()>>20, file.pause.Seconds())
 	return nil
 }
 

@@ -11,20 +11,25 @@ func bundleFailed(code uint16) Refusal { return Refusal{Type: wire.ErrorExperime
 
 // Codes of ONF's bundle errors.
 const (
-	codeBadID      uint16 = 2302
-	codeExists     uint16 = 2303
-	codeClosed     uint16 = 2304
-	codeBadXID     uint16 = 2309
-	codeMsgFailed  uint16 = 2313
-	bundleAddFixed        = 16 + 8 // header, experimenter, then id, padding and flags
+	codeBadID       uint16 = 2302
+	codeExists      uint16 = 2303
+	codeClosed      uint16 = 2304
+	codeBadXID      uint16 = 2309
+	codeUnsupported uint16 = 2310
+	codeMsgFailed   uint16 = 2313
+	bundleAddFixed         = 16 + 8 // header, experimenter, then id, padding and flags
 )
 
 func (c *conn) handleExperimenter(h wire.Header, msg []byte) error {
-	if len(msg) < bundleAddFixed || be.Uint32(msg[8:]) != wire.ExperimenterONF {
+	if len(msg) < bundleAddFixed || be.Uint32(msg[8:]) != wire.ExperimenterONF && !isFlush(msg) {
 		return fmt.Errorf("experimenter's message of %d bytes: %w", len(msg), errGarbage)
 	}
 	if c.role == wire.RoleSlave {
 		c.refuse(h.XID, isSlave, msg)
+		return nil
+	}
+	if isFlush(msg) {
+		c.s.flushed = append(c.s.flushed, be.Uint16(msg[22:]))
 		return nil
 	}
 	id := be.Uint32(msg[16:])
@@ -44,6 +49,11 @@ func (c *conn) handleExperimenter(h wire.Header, msg []byte) error {
 		return fmt.Errorf("ONF's message of type %d: %w", typ, errGarbage)
 	}
 	return nil
+}
+
+// isFlush recognises the order to empty a conntrack zone.
+func isFlush(msg []byte) bool {
+	return be.Uint32(msg[8:]) == wire.ExperimenterNicira && be.Uint32(msg[12:]) == wire.NiciraFlushZone
 }
 
 // bundleAdd adds a message to a bundle. As in Open vSwitch, a message that is
@@ -69,6 +79,9 @@ func (c *conn) bundleAdd(h wire.Header, id uint32, inner []byte) *Refusal {
 	m, err := decodeMod(ih, inner)
 	if err != nil {
 		return refusalOf(err)
+	}
+	if m.Type == wire.TypeMeterMod {
+		return refusal(codeUnsupported)
 	}
 	m.InBundle = true
 	if r := c.s.check(m, true); r != nil {

@@ -138,7 +138,7 @@ func (c *conn) handle(h wire.Header, msg []byte) error {
 		return c.handleRole(h, body)
 	case wire.TypeMultipartRequest:
 		return c.handleMultipart(h, body)
-	case wire.TypeFlowMod, wire.TypeGroupMod, wire.TypePacketOut:
+	case wire.TypeFlowMod, wire.TypeGroupMod, wire.TypeMeterMod, wire.TypePacketOut:
 		c.handleMod(h, msg)
 	case wire.TypeExperimenter:
 		return c.handleExperimenter(h, msg)

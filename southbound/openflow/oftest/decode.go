@@ -36,7 +36,7 @@ func refusalOf(err error) *Refusal {
 	return &r
 }
 
-// decodeMod decodes a flow-mod, group-mod or packet-out, which it copies.
+// decodeMod decodes a flow-mod, group-mod, meter-mod or packet-out, which it copies.
 func decodeMod(h wire.Header, msg []byte) (Mod, error) {
 	b := slices.Clone(msg)
 	m := Mod{Type: h.Type, xid: h.XID, raw: b}
@@ -46,6 +46,8 @@ func decodeMod(h wire.Header, msg []byte) (Mod, error) {
 		err = m.decodeFlowMod(b)
 	case wire.TypeGroupMod:
 		err = m.decodeGroupMod(b)
+	case wire.TypeMeterMod:
+		err = m.decodeMeterMod(b)
 	case wire.TypePacketOut:
 		err = m.decodePacketOut(b)
 	default:
@@ -96,6 +98,14 @@ func (m *Mod) decodeGroupMod(b []byte) error {
 	var err error
 	m.Group.Buckets, err = wire.DecodeBuckets(m.buckets)
 	return err
+}
+
+func (m *Mod) decodeMeterMod(b []byte) error {
+	if len(b) < 16 {
+		return fmt.Errorf("meter-mod of %d bytes: %w", len(b), errGarbage)
+	}
+	m.Command, m.Meter = binary.BigEndian.Uint16(b[8:]), binary.BigEndian.Uint32(b[12:])
+	return nil
 }
 
 func (m *Mod) decodePacketOut(b []byte) error {

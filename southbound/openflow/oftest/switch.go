@@ -25,6 +25,8 @@ type Switch struct {
 	ports      map[uint32]model.SwitchPort
 	flows      map[flowKey]*flowEntry
 	groups     map[uint32]groupEntry
+	meters     map[uint32]struct{}
+	flushed    []uint16
 	generation uint64
 	hasGen     bool
 	conns      map[*conn]struct{}
@@ -45,13 +47,14 @@ type PacketOut struct {
 
 // Mod is a message that changes a switch or sends a frame.
 type Mod struct {
-	Type     uint8 // wire.TypeFlowMod, wire.TypeGroupMod or wire.TypePacketOut
+	Type     uint8 // wire.TypeFlowMod, wire.TypeGroupMod, wire.TypeMeterMod or wire.TypePacketOut
 	Command  uint16
 	InBundle bool
 	Cookie   uint64
 	Mask     uint64
 	Rule     flow.Rule  // of a flow-mod
 	Group    flow.Group // of a group-mod
+	Meter    uint32     // of a meter-mod
 	Packet   PacketOut  // of a packet-out
 
 	xid                 uint32
@@ -61,7 +64,7 @@ type Mod struct {
 	buckets             []byte // of a group-mod
 }
 
-// Commands of flow-mods and group-mods.
+// Commands of flow-mods, group-mods and meter-mods.
 const (
 	FlowAdd          uint16 = 0
 	FlowModify       uint16 = 1
@@ -71,6 +74,10 @@ const (
 	GroupAdd    uint16 = 0
 	GroupModify uint16 = 1
 	GroupDelete uint16 = 2
+
+	MeterAdd    uint16 = 0
+	MeterModify uint16 = 1
+	MeterDelete uint16 = 2
 )
 
 // Refusal is the error with which a switch refuses a message.
@@ -84,7 +91,7 @@ type Refusal struct {
 // New makes a switch whose ports have the numbers 1, 2, … and the local port.
 func New(d model.DPID, ports ...string) *Switch {
 	s := &Switch{
-		dpid: d, ports: map[uint32]model.SwitchPort{}, flows: map[flowKey]*flowEntry{}, groups: map[uint32]groupEntry{},
+		dpid: d, ports: map[uint32]model.SwitchPort{}, flows: map[flowKey]*flowEntry{}, groups: map[uint32]groupEntry{}, meters: map[uint32]struct{}{},
 		conns: map[*conn]struct{}{},
 	}
 	s.ports[flow.Local.Number] = model.SwitchPort{DPID: d, Number: flow.Local.Number, Name: fmt.Sprintf("br%x", uint64(d))}
@@ -214,6 +221,13 @@ func (s *Switch) Counts() Counts {
 	return s.counts
 }
 
+// Flushed are the conntrack zones that were emptied, in order.
+func (s *Switch) Flushed() []uint16 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.flushed)
+}
+
 // PacketOuts are the frames that the switch has sent out, in order.
 func (s *Switch) PacketOuts() []PacketOut {
 	s.mu.Lock()
@@ -326,12 +340,13 @@ func (s *Switch) ChangeFlows(change func(r flow.Rule, instructions []byte) []byt
 	return nil
 }
 
-// Wipe forgets rules, groups and the generation, as a restart does.
+// Wipe forgets rules, groups, meters and the generation, as a restart does.
 func (s *Switch) Wipe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.flows)
 	clear(s.groups)
+	clear(s.meters)
 	s.generation, s.hasGen = 0, false
 }
 

@@ -1,6 +1,7 @@
 package oftest
 
 import (
+	"slices"
 	"time"
 
 	"kvnet/southbound/flow"
@@ -43,6 +44,8 @@ func (s *Switch) apply(m Mod) (undo func(), removed []removedFlow, refused *Refu
 		return s.applyFlow(m)
 	case wire.TypeGroupMod:
 		return s.applyGroup(m)
+	case wire.TypeMeterMod:
+		return s.applyMeter(m)
 	}
 	return func() {}, nil, nil
 }
@@ -56,10 +59,15 @@ func (s *Switch) applyFlow(m Mod) (func(), []removedFlow, *Refusal) {
 	key := flowKey{m.Rule.Table, m.Rule.Priority, string(m.match)}
 	switch m.Command {
 	case FlowAdd:
-		for _, a := range m.Rule.Actions {
+		for a := range flow.Deep(m.Rule.Actions) {
 			if g, ok := a.(flow.ToGroup); ok {
 				if _, ok := s.groups[g.ID]; !ok {
 					return nil, nil, &Refusal{Type: 2, Code: 9} // BAD_ACTION/BAD_OUT_GROUP
+				}
+			}
+			if x, ok := a.(flow.Meter); ok {
+				if _, ok := s.meters[x.ID]; !ok {
+					return nil, nil, &Refusal{Type: 12, Code: 2} // METER_MOD_FAILED/INVALID_METER
 				}
 			}
 		}
@@ -123,7 +131,7 @@ func (s *Switch) applyGroup(m Mod) (func(), []removedFlow, *Refusal) {
 	case GroupDelete:
 		delete(s.groups, id)
 		undoFlows, removed, _ := s.removeWhere(reasonGroupDelete, func(_ flowKey, e *flowEntry) bool {
-			for _, a := range e.rule.Actions {
+			for a := range flow.Deep(e.rule.Actions) {
 				if g, ok := a.(flow.ToGroup); ok && g.ID == id {
 					return true
 				}
@@ -133,6 +141,24 @@ func (s *Switch) applyGroup(m Mod) (func(), []removedFlow, *Refusal) {
 		return func() { undoFlows(); restore() }, removed, nil
 	}
 	return nil, nil, &Refusal{Type: 6, Code: 11} // GROUP_MOD_FAILED/BAD_COMMAND
+}
+
+// applyMeter carries out a meter-mod, which is never part of a bundle and so not undone.
+func (s *Switch) applyMeter(m Mod) (func(), []removedFlow, *Refusal) {
+	_, exists := s.meters[m.Meter]
+	switch {
+	case m.Command == MeterAdd && exists:
+		return nil, nil, &Refusal{Type: 12, Code: 1} // METER_MOD_FAILED/METER_EXISTS
+	case m.Command == MeterModify && !exists:
+		return nil, nil, &Refusal{Type: 12, Code: 3} // METER_MOD_FAILED/UNKNOWN_METER
+	case m.Command == MeterDelete:
+		delete(s.meters, m.Meter)
+		return s.removeWhere(reasonDelete, func(_ flowKey, e *flowEntry) bool {
+			return slices.Contains(e.rule.Actions, flow.Action(flow.Meter{ID: m.Meter}))
+		})
+	}
+	s.meters[m.Meter] = struct{}{}
+	return nil, nil, nil
 }
 
 // done notes that m is carried out for good. s.mu is held.

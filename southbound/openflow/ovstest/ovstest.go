@@ -194,6 +194,12 @@ func (s *Switch) TryOfctl(command, bridge string, args ...string) (string, error
 	return s.try("ovs-ofctl", append([]string{"-O", "OpenFlow13", command, "unix:" + s.path(bridge+".mgmt")}, args...)...)
 }
 
+// Appctl runs ovs-appctl, which speaks to the switch daemon.
+func (s *Switch) Appctl(args ...string) string {
+	s.t.Helper()
+	return s.run("ovs-appctl", append([]string{"--target=" + s.path("ovs-vswitchd.ctl")}, args...)...)
+}
+
 // AddBridge adds a bridge with ports, which are patch ports that lead nowhere and
 // have the numbers 1, 2, … in their order. Without rules it forwards nothing.
 func (s *Switch) AddBridge(name string, d model.DPID, ports ...string) {

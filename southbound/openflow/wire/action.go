@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -21,15 +22,19 @@ const (
 
 	InstructionGoto  uint16 = 1
 	InstructionApply uint16 = 4
+	InstructionMeter uint16 = 6
 )
 
 // Subtypes of Nicira's actions and flags of ct and nat.
 const (
-	NiciraMove uint16 = 6
-	NiciraLoad uint16 = 7
-	NiciraConj uint16 = 34
-	NiciraCT   uint16 = 35
-	NiciraNAT  uint16 = 36
+	NiciraMove     uint16 = 6
+	NiciraLoad     uint16 = 7
+	NiciraResubmit uint16 = 14 // with a table
+	NiciraLearn    uint16 = 16
+	NiciraConj     uint16 = 34
+	NiciraCT       uint16 = 35
+	NiciraNAT      uint16 = 36
+	NiciraClone    uint16 = 42
 
 	CTCommit   uint16 = 1
 	CTNoTable  uint8  = 0xff
@@ -41,6 +46,10 @@ const (
 	NATPortMin uint16 = 1 << 4
 	NATPortMax uint16 = 1 << 5
 )
+
+// SamePort is OFPP_IN_PORT with the 16 bits that Nicira's actions have for a port: a
+// resubmitted packet keeps the port by which it came.
+const SamePort uint16 = 0xfff8
 
 // WholeZone are the 16 bits of the field from which ct takes its zone.
 const WholeZone uint16 = 15
@@ -66,14 +75,21 @@ func DecodeInstructions(b []byte) (actions []flow.Action, table uint8, err error
 			break
 		}
 		switch {
-		case typ == InstructionApply && last == 0:
+		case typ == InstructionMeter && last == 0:
+			actions = append(actions, flow.Meter{ID: body.u32()})
+			if body.err != nil || body.more() {
+				return nil, 0, fmt.Errorf("meter of %d bytes: %w", n, ErrLength)
+			}
+		case typ == InstructionApply && (last == 0 || last == InstructionMeter):
 			body.skip(4)
 			if !body.more() && body.err == nil {
 				return nil, 0, fmt.Errorf("instruction that applies no action")
 			}
-			if actions, err = decodeActions(body); err != nil {
+			applied, err := decodeActions(body)
+			if err != nil {
 				return nil, 0, err
 			}
+			actions = append(actions, applied...)
 		case typ == InstructionGoto && last != InstructionGoto:
 			table = body.u8()
 			body.skip(3)
@@ -162,7 +178,7 @@ var setFields = map[Field]flow.Field{
 	FieldEthSrc: flow.FieldEthSrc, FieldEthDst: flow.FieldEthDst, FieldARPSHA: flow.FieldARPSHA, FieldARPTHA: flow.FieldARPTHA,
 	FieldIPv4Src: flow.FieldIPSrc, FieldIPv4Dst: flow.FieldIPDst, FieldARPSPA: flow.FieldARPSPA, FieldARPTPA: flow.FieldARPTPA,
 	FieldTunIPv4Dst: flow.FieldTunDst, FieldARPOp: flow.FieldARPOp, FieldTunnelID: flow.FieldTunID, FieldVLANVID: flow.FieldVLANVID,
-	FieldMetadata: flow.FieldMetadata,
+	FieldMetadata: flow.FieldMetadata, FieldTCPSrc: flow.FieldTCPSrc, FieldTCPDst: flow.FieldTCPDst, FieldUDPSrc: flow.FieldUDPSrc, FieldUDPDst: flow.FieldUDPDst,
 }
 
 func decodeSetField(body *reader) flow.Action {
@@ -181,7 +197,7 @@ func decodeSetField(body *reader) flow.Action {
 	switch name {
 	case flow.FieldEthSrc, flow.FieldEthDst, flow.FieldARPSHA, flow.FieldARPTHA:
 		return flow.SetMAC{Field: name, MAC: model.MAC(o.value)}
-	case flow.FieldARPOp, flow.FieldTunID, flow.FieldMetadata:
+	case flow.FieldARPOp, flow.FieldTunID, flow.FieldMetadata, flow.FieldTCPSrc, flow.FieldTCPDst, flow.FieldUDPSrc, flow.FieldUDPDst:
 		return flow.SetUint{Field: name, Value: number(o.value)}
 	case flow.FieldVLANVID:
 		v := uint16(number(o.value))
@@ -201,6 +217,12 @@ func decodeNicira(body *reader) flow.Action {
 		return decodeMove(body)
 	case sub == NiciraLoad:
 		return decodeLoad(body)
+	case sub == NiciraClone:
+		return decodeClone(body)
+	case sub == NiciraLearn:
+		return decodeLearn(body)
+	case sub == NiciraResubmit:
+		return decodeResubmit(body)
 	case sub == NiciraConj:
 		return decodeConjunction(body)
 	case sub == NiciraCT:
@@ -211,41 +233,46 @@ func decodeNicira(body *reader) flow.Action {
 	return nil
 }
 
-// Moves are the moves that flow can say.
-var moves = map[[2]Field]flow.Move{
-	{FieldNXMEthSrc, FieldNXMEthDst}: {From: flow.FieldEthSrc, To: flow.FieldEthDst},
-	{FieldNXMIPSrc, FieldNXMIPDst}:   {From: flow.FieldIPSrc, To: flow.FieldIPDst},
-	{FieldNXMARPSHA, FieldNXMARPTHA}: {From: flow.FieldARPSHA, To: flow.FieldARPTHA},
-	{FieldNXMARPSPA, FieldNXMARPTPA}: {From: flow.FieldARPSPA, To: flow.FieldARPTPA},
-}
-
 func decodeMove(body *reader) flow.Action {
-	bits, srcOfs, dstOfs := body.u16(), body.u16(), body.u16()
-	src, dst := fieldOf(body.u32()), fieldOf(body.u32())
-	m, ok := moves[[2]Field{src, dst}]
-	if !ok || srcOfs != 0 || dstOfs != 0 || int(bits) != 8*int(src.Len) {
-		body.fail("move of %d bits from %v, bit %d, to %v, bit %d", bits, src, srcOfs, dst, dstOfs)
+	bits, fromBit, toBit := int(body.u16()), int(body.u16()), int(body.u16())
+	from, src := actionField(body.u32())
+	to, dst := actionField(body.u32())
+	if bits == 0 || fromBit+bits > 8*int(src.Len) || toBit+bits > 8*int(dst.Len) {
+		body.fail("move of %d bits from %v, bit %d, to %v, bit %d", bits, src, fromBit, dst, toBit)
 	}
-	return m
+	if bits == 8*int(src.Len) && bits == 8*int(dst.Len) {
+		bits = 0 // whole fields
+	}
+	return flow.Move{From: from, To: to, Bits: uint8(bits), FromBit: uint8(fromBit), ToBit: uint8(toBit)}
 }
 
 func decodeLoad(body *reader) flow.Action {
-	ofsBits, dst, value := body.u16(), fieldOf(body.u32()), body.u64()
-	l := flow.Load{Value: value}
-	switch dst {
-	case FieldNXMIPTTL:
-		l.Field = flow.FieldIPTTL
-	case FieldNXMICMPType:
-		l.Field = flow.FieldICMPType
-	case FieldNXMInPort:
-		l.Field = flow.FieldInPort
-	default:
-		body.fail("load into %v", dst)
-	}
-	if bits := 8 * uint16(dst.Len); ofsBits != bits-1 || value>>bits != 0 {
+	ofsBits := body.u16()
+	name, dst := actionField(body.u32())
+	value := body.u64()
+	if bits := 8 * uint16(dst.Len); bits == 0 || ofsBits != bits-1 || value>>bits != 0 {
 		body.fail("load of 0x%x into %v, bits 0x%x", value, dst, ofsBits)
 	}
-	return l
+	return flow.Load{Field: name, Value: value}
+}
+
+func decodeClone(body *reader) flow.Action {
+	body.skip(6)
+	actions, err := decodeActions(&reader{b: body.rest(), err: body.err})
+	c, tooMany := flow.CloneOf(actions)
+	if err = errors.Join(err, tooMany); err != nil {
+		body.fail("clone: %w", err)
+	}
+	return c
+}
+
+func decodeResubmit(body *reader) flow.Action {
+	port, table := body.u16(), body.u8()
+	body.skip(3)
+	if port != SamePort || table > 254 {
+		body.fail("resubmission as from port 0x%04x to table %d", port, table)
+	}
+	return flow.Resubmit{Table: table}
 }
 
 // decodeConjunction reads a dimension that is counted from 0.
@@ -255,13 +282,6 @@ func decodeConjunction(body *reader) flow.Action {
 		body.fail("conjunction %d, dimension %d of %d", id, dimension, of)
 	}
 	return flow.Conjunction{ID: id, Dimension: dimension + 1, Of: of}
-}
-
-func fieldOf(header uint32) Field {
-	if header&(1<<8) != 0 {
-		return Field{Class: 0xffff}
-	}
-	return Field{uint16(header >> 16), uint8(header >> 9 & 0x7f), uint8(header)}
 }
 
 func decodeCT(body *reader) flow.Action {

@@ -1,6 +1,10 @@
 package wire
 
-import "fmt"
+import (
+	"fmt"
+
+	"kvnet/southbound/flow"
+)
 
 // Field is a field of a match or a set_field action, as class, number and length
 // without mask (OpenFlow 1.3.5, section 7.2.3.2).
@@ -15,7 +19,13 @@ const (
 	ClassNXM0  uint16 = 0x0000
 	ClassNXM1  uint16 = 0x0001
 	ClassBasic uint16 = 0x8000
+
+	classExperimenter uint16 = 0xffff
 )
+
+// onfTCPFlags is the number of FieldTCPFlags among the fields of ONF, by which Open vSwitch
+// reports it.
+const onfTCPFlags = 42
 
 // The fields that flow can say.
 var (
@@ -44,6 +54,8 @@ var (
 	FieldTunnelID = Field{ClassBasic, 38, 8}
 
 	FieldTunIPv4Dst = Field{ClassNXM1, 32, 4}
+	FieldFragment   = Field{ClassNXM1, 26, 1}
+	FieldTCPFlags   = Field{ClassNXM1, 34, 2}
 	FieldConjID     = Field{ClassNXM1, 37, 4}
 	FieldCTState    = Field{ClassNXM1, 105, 4}
 
@@ -56,20 +68,56 @@ var (
 
 	// FieldCTZone is where ct may take its zone from.
 	FieldCTZone = Field{ClassNXM1, 106, 2}
-
-	// The names that move and load actions of OpenFlow 1.3 use.
-	FieldNXMInPort   = Field{ClassNXM0, 0, 2}
-	FieldNXMEthDst   = Field{ClassNXM0, 1, 6}
-	FieldNXMEthSrc   = Field{ClassNXM0, 2, 6}
-	FieldNXMIPSrc    = Field{ClassNXM0, 7, 4}
-	FieldNXMIPDst    = Field{ClassNXM0, 8, 4}
-	FieldNXMICMPType = Field{ClassNXM0, 13, 1}
-	FieldNXMARPSPA   = Field{ClassNXM0, 16, 4}
-	FieldNXMARPTPA   = Field{ClassNXM0, 17, 4}
-	FieldNXMARPSHA   = Field{ClassNXM1, 17, 6}
-	FieldNXMARPTHA   = Field{ClassNXM1, 18, 6}
-	FieldNXMIPTTL    = Field{ClassNXM1, 29, 1}
 )
+
+// ActionFields are the fields that move and load name. They do so by Nicira's numbers, as the
+// original sends them and Open vSwitch writes them back.
+var ActionFields = map[flow.Field]Field{
+	flow.FieldInPort:   {ClassNXM0, 0, 2},
+	flow.FieldEthDst:   {ClassNXM0, 1, 6},
+	flow.FieldEthSrc:   {ClassNXM0, 2, 6},
+	flow.FieldIPSrc:    {ClassNXM0, 7, 4},
+	flow.FieldIPDst:    {ClassNXM0, 8, 4},
+	flow.FieldTCPSrc:   {ClassNXM0, 9, 2},
+	flow.FieldTCPDst:   {ClassNXM0, 10, 2},
+	flow.FieldUDPSrc:   {ClassNXM0, 11, 2},
+	flow.FieldUDPDst:   {ClassNXM0, 12, 2},
+	flow.FieldICMPType: {ClassNXM0, 13, 1},
+	flow.FieldARPSPA:   {ClassNXM0, 16, 4},
+	flow.FieldARPTPA:   {ClassNXM0, 17, 4},
+	flow.FieldARPSHA:   {ClassNXM1, 17, 6},
+	flow.FieldARPTHA:   {ClassNXM1, 18, 6},
+	flow.FieldIPTTL:    {ClassNXM1, 29, 1},
+	flow.FieldCTIPSrc:  FieldCTIPv4Src,
+	flow.FieldCTTPSrc:  FieldCTTPSrc,
+	flow.FieldReg0:     FieldRegister(0),
+	flow.FieldReg1:     FieldRegister(1),
+	flow.FieldReg2:     FieldRegister(2),
+	flow.FieldReg3:     FieldRegister(3),
+	flow.FieldReg4:     FieldRegister(4),
+	flow.FieldReg5:     FieldRegister(5),
+	flow.FieldReg6:     FieldRegister(6),
+	flow.FieldReg7:     FieldRegister(7),
+}
+
+// FieldRegister is register n of a packet.
+func FieldRegister(n int) Field { return Field{ClassNXM1, uint8(n), 4} }
+
+// namesByHeader are the names of ActionFields by their headers.
+var namesByHeader = func() map[uint32]flow.Field {
+	names := map[uint32]flow.Field{}
+	for name, f := range ActionFields {
+		names[f.Header()] = name
+	}
+	return names
+}()
+
+// actionField is the field that an action names by this header. It has no length if there is
+// none.
+func actionField(header uint32) (flow.Field, Field) {
+	name := namesByHeader[header]
+	return name, ActionFields[name]
+}
 
 // VLANPresent is the bit of VLAN_VID that says that there is a tag.
 const VLANPresent uint16 = 0x1000
@@ -94,9 +142,13 @@ type oxm struct {
 func (r *reader) oxm() oxm {
 	class, num, n := r.u16(), r.u8(), r.u8()
 	o := oxm{field: Field{class, num >> 1, n}}
-	if class == 0xffff {
-		r.fail("field of an experimenter")
-		return o
+	if class == classExperimenter {
+		if e := r.u32(); r.err == nil && (e != ExperimenterONF || num>>1 != onfTCPFlags || n < 4) {
+			r.fail("field %d of experimenter 0x%08x with %d bytes", num>>1, e, n)
+			return o
+		}
+		n -= 4
+		o.field = Field{FieldTCPFlags.Class, FieldTCPFlags.Number, n}
 	}
 	if num&1 == 0 {
 		o.value = r.take(int(n))

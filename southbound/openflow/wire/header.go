@@ -33,6 +33,7 @@ const (
 	TypePacketOut        uint8 = 13
 	TypeFlowMod          uint8 = 14
 	TypeGroupMod         uint8 = 15
+	TypeMeterMod         uint8 = 29
 	TypeMultipartRequest uint8 = 18
 	TypeMultipartReply   uint8 = 19
 	TypeBarrierRequest   uint8 = 20
@@ -49,6 +50,8 @@ const (
 	ONFRoleStatus    uint32 = 1911
 	ONFBundleControl uint32 = 2300
 	ONFBundleAdd     uint32 = 2301
+
+	NiciraFlushZone uint32 = 29 // NXT_CT_FLUSH_ZONE
 )
 
 // Header starts every message.

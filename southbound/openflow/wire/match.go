@@ -87,6 +87,14 @@ func decodeFields(r *reader, m *flow.Match) error {
 // decodeField puts one field into m. A value that flow writes as "any" is an
 // error, so that a match that is decoded means what the switch means.
 func decodeField(m *flow.Match, o oxm) error {
+	if n := int(o.field.Number); n < 8 && o.field == FieldRegister(n) {
+		v, mask, ok := masked(o)
+		if !ok {
+			return fmt.Errorf("register %d with value %x/%x", n, o.value, o.mask)
+		}
+		m.Registers = m.Registers.And(n, uint32(v), uint32(mask))
+		return nil
+	}
 	d, ok := fieldDecoders[o.field]
 	if !ok {
 		return fmt.Errorf("unknown %v", o.field)
@@ -148,16 +156,30 @@ var fieldDecoders = map[Field]fieldDecoder{
 		m.IPProto = o.value[0]
 		return m.IPProto != 0
 	}},
-	FieldIPv4Src:  {packet: true, masked: true, ethType: flow.EthTypeIPv4, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.IPSrc })},
-	FieldIPv4Dst:  {packet: true, masked: true, ethType: flow.EthTypeIPv4, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.IPDst })},
-	FieldARPSPA:   {masked: true, ethType: flow.EthTypeARP, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.ARPSPA })},
-	FieldARPTPA:   {masked: true, ethType: flow.EthTypeARP, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.ARPTPA })},
-	FieldTCPSrc:   {packet: true, masked: true, proto: flow.ProtoTCP, decode: tpSrc},
-	FieldTCPDst:   {packet: true, masked: true, proto: flow.ProtoTCP, decode: tpDst},
-	FieldUDPSrc:   {packet: true, masked: true, proto: flow.ProtoUDP, decode: tpSrc},
-	FieldUDPDst:   {packet: true, masked: true, proto: flow.ProtoUDP, decode: tpDst},
-	FieldSCTPSrc:  {packet: true, masked: true, proto: flow.ProtoSCTP, decode: tpSrc},
-	FieldSCTPDst:  {packet: true, masked: true, proto: flow.ProtoSCTP, decode: tpDst},
+	FieldIPv4Src: {packet: true, masked: true, ethType: flow.EthTypeIPv4, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.IPSrc })},
+	FieldIPv4Dst: {packet: true, masked: true, ethType: flow.EthTypeIPv4, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.IPDst })},
+	FieldARPSPA:  {masked: true, ethType: flow.EthTypeARP, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.ARPSPA })},
+	FieldARPTPA:  {masked: true, ethType: flow.EthTypeARP, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.ARPTPA })},
+	FieldTCPSrc:  {packet: true, masked: true, proto: flow.ProtoTCP, decode: tpSrc},
+	FieldTCPDst:  {packet: true, masked: true, proto: flow.ProtoTCP, decode: tpDst},
+	FieldUDPSrc:  {packet: true, masked: true, proto: flow.ProtoUDP, decode: tpSrc},
+	FieldUDPDst:  {packet: true, masked: true, proto: flow.ProtoUDP, decode: tpDst},
+	FieldSCTPSrc: {packet: true, masked: true, proto: flow.ProtoSCTP, decode: tpSrc},
+	FieldSCTPDst: {packet: true, masked: true, proto: flow.ProtoSCTP, decode: tpDst},
+	FieldFragment: {masked: true, decode: func(m *flow.Match, o oxm) bool {
+		v, mask, _ := masked(o)
+		for f, b := range Fragments {
+			if b == [2]uint8{uint8(v), uint8(mask)} {
+				m.Fragment = f
+			}
+		}
+		return m.Fragment != 0
+	}},
+	FieldTCPFlags: {masked: true, proto: flow.ProtoTCP, decode: func(m *flow.Match, o oxm) bool {
+		v, mask, ok := masked(o)
+		m.TCPFlags = flow.Masked16{Value: uint16(v), Mask: uint16(mask)}
+		return ok
+	}},
 	FieldICMPType: {ethType: flow.EthTypeIPv4, proto: flow.ProtoICMP, decode: func(m *flow.Match, o oxm) bool { m.ICMPType = flow.Uint8(o.value[0]); return true }},
 	FieldICMPCode: {ethType: flow.EthTypeIPv4, proto: flow.ProtoICMP, decode: func(m *flow.Match, o oxm) bool { m.ICMPCode = flow.Uint8(o.value[0]); return true }},
 	FieldARPOp: {ethType: flow.EthTypeARP, decode: func(m *flow.Match, o oxm) bool {
@@ -179,6 +201,12 @@ var fieldDecoders = map[Field]fieldDecoder{
 	FieldCTIPv4Dst: {connection: true, masked: true, decode: prefix(func(m *flow.Match) *netip.Prefix { return &m.IPDst })},
 	FieldCTTPSrc:   {connection: true, masked: true, decode: tpSrc},
 	FieldCTTPDst:   {connection: true, masked: true, decode: tpDst},
+}
+
+// Fragments are the values of FieldFragment with their masks. Its bit 0 says that the packet
+// is a fragment, bit 1 that it is a later one.
+var Fragments = map[flow.Fragment][2]uint8{
+	flow.FragmentNo: {0, 0xff}, flow.FragmentYes: {1, 1}, flow.FragmentFirst: {1, 0xff}, flow.FragmentLater: {3, 0xff}, flow.FragmentNotLater: {0, 2},
 }
 
 // masked gives value and mask; ok is false if the mask is empty or the value has

@@ -1,8 +1,4 @@
-# What kvnet may do in Kubernetes: read, and write events about objects that can't be as they are wanted. It runs in the namespace kvnet as the service account kvnet.
-apiVersion: v1
-kind: Namespace
-metadata: {name: kvnet}
----
+# What kvnet may do in Kubernetes: read, and say what became of the objects by their status and by events.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: kvnet, namespace: kvnet}
@@ -20,6 +16,9 @@ rules:
 - apiGroups: [kubevirt.io]
   resources: [virtualmachines, virtualmachineinstances, virtualrouters, floatingips, loadbalancers, securitygroups, securitygrouprules]
   verbs: [list, watch]
+- apiGroups: [kubevirt.io]
+  resources: [virtualrouters/status, floatingips/status, loadbalancers/status, securitygroups/status, securitygrouprules/status]
+  verbs: [update, patch]
 - apiGroups: [""]
   resources: [events]
   verbs: [create]

@@ -1,4 +1,4 @@
-package rest
+package effect
 
 import (
 	"strings"
@@ -17,7 +17,7 @@ func TestAWriteOfARouterSaysThatItWaitsForItsGateway(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	waits := func() bool { return strings.Contains(strings.Join(warningsOf(db.Snapshot(), r), " "), "gw1") }
+	waits := func() bool { return strings.Contains(strings.Join(Warnings(db.Snapshot(), r), " "), "gw1") }
 	if waits() {
 		t.Error("it waits for a gateway that this server never had")
 	}

@@ -1,0 +1,148 @@
+# Made by `make generate` of openapi/internal/crd/kinds.yaml and the types of northbound/api.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: floatingips.kubevirt.io
+spec:
+  group: kubevirt.io
+  names:
+    categories:
+      - kvnet
+    kind: FloatingIP
+    listKind: FloatingIPList
+    plural: floatingips
+    shortNames:
+      - fip
+    singular: floatingip
+  scope: Cluster
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: .status.conditions[?(@.type=="Ready")].status
+          name: Ready
+          type: string
+        - description: The address outside.
+          jsonPath: .spec.floatingIp
+          name: Floating-IP
+          type: string
+        - description: The address that it leads to.
+          jsonPath: .spec.fixedIp
+          name: Fixed-IP
+          type: string
+        - jsonPath: .spec.routerName
+          name: Router
+          type: string
+        - jsonPath: .spec.vmName
+          name: VM
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+          name: Reason
+          priority: 1
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].message
+          name: Message
+          priority: 1
+          type: string
+        - jsonPath: .metadata.creationTimestamp
+          name: Age
+          type: date
+      name: v1
+      schema:
+        openAPIV3Schema:
+          description: A FloatingIP is an address outside that leads to a VM or to a load balancer.
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              properties:
+                fixedIp:
+                  anyOf:
+                    - format: ipv4
+                    - format: ipv6
+                  description: 'The address of the VM, or of a load balancer, that the floating IP leads to. Example: 192.0.2.10'
+                  x-kubernetes-int-or-string: true
+                floatingIp:
+                  anyOf:
+                    - format: ipv4
+                    - format: ipv6
+                  description: 'The address outside. Example: 203.0.113.20'
+                  x-kubernetes-int-or-string: true
+                id:
+                  description: 'Example: fip-1'
+                  minLength: 1
+                  x-kubernetes-int-or-string: true
+                networkName:
+                  description: 'The networkId of the network outside. Example: outside'
+                  x-kubernetes-int-or-string: true
+                podName:
+                  description: 'Example: virt-launcher-vm1'
+                  x-kubernetes-int-or-string: true
+                routerName:
+                  description: 'The router behind which the VM or the load balancer is. Example: edge'
+                  x-kubernetes-int-or-string: true
+                vmName:
+                  description: 'Example: vm1'
+                  x-kubernetes-int-or-string: true
+              required:
+                - floatingIp
+                - id
+                - networkName
+                - routerName
+              type: object
+              x-kubernetes-preserve-unknown-fields: true
+            status:
+              description: What kvnet says about the object.
+              properties:
+                conditions:
+                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  items:
+                    properties:
+                      lastTransitionTime:
+                        description: When the status changed last.
+                        format: date-time
+                        type: string
+                      message:
+                        description: The reason in a sentence.
+                        maxLength: 32768
+                        type: string
+                      observedGeneration:
+                        description: The metadata.generation that the condition is about.
+                        format: int64
+                        minimum: 0
+                        type: integer
+                      reason:
+                        description: The reason in one word.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      status:
+                        enum:
+                          - "True"
+                          - "False"
+                          - Unknown
+                        type: string
+                      type:
+                        maxLength: 316
+                        type: string
+                    required:
+                      - type
+                      - status
+                      - lastTransitionTime
+                      - reason
+                      - message
+                    type: object
+                  type: array
+                  x-kubernetes-list-map-keys:
+                    - type
+                  x-kubernetes-list-type: map
+              type: object
+          required:
+            - spec
+          type: object
+      served: true
+      storage: true
+      subresources:
+        status: {}

@@ -1,0 +1,8 @@
+# The definitions of ONOS's kinds. Leave them out if your cluster has some of its own make:
+# kvnet works with those, too, and reports by events alone if they have no status.
+resources:
+- floatingips.yaml
+- loadbalancers.yaml
+- securitygrouprules.yaml
+- securitygroups.yaml
+- virtualrouters.yaml

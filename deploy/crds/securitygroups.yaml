@@ -1,0 +1,159 @@
+# Made by `make generate` of openapi/internal/crd/kinds.yaml and the types of northbound/api.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: securitygroups.kubevirt.io
+spec:
+  group: kubevirt.io
+  names:
+    categories:
+      - kvnet
+    kind: SecurityGroup
+    listKind: SecurityGroupList
+    plural: securitygroups
+    shortNames:
+      - sg
+    singular: securitygroup
+  scope: Cluster
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: .status.conditions[?(@.type=="Ready")].status
+          name: Ready
+          type: string
+        - jsonPath: .spec.name
+          name: Group
+          type: string
+        - jsonPath: .spec.description
+          name: Description
+          priority: 1
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+          name: Reason
+          priority: 1
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].message
+          name: Message
+          priority: 1
+          type: string
+        - jsonPath: .metadata.creationTimestamp
+          name: Age
+          type: date
+      name: v1
+      schema:
+        openAPIV3Schema:
+          description: A SecurityGroup says which packets the VMs that have it may get and send.
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              properties:
+                description:
+                  description: 'Example: lets the web in'
+                  x-kubernetes-int-or-string: true
+                id:
+                  description: 'Example: sg-1'
+                  minLength: 1
+                  x-kubernetes-int-or-string: true
+                name:
+                  description: 'Example: web'
+                  x-kubernetes-int-or-string: true
+                rules:
+                  items:
+                    properties:
+                      direction:
+                        description: 'ingress or egress. Example: ingress'
+                        x-kubernetes-int-or-string: true
+                      etherType:
+                        description: 'IPv4 or IPv6. Example: IPv4'
+                        x-kubernetes-int-or-string: true
+                      id:
+                        description: 'Example: rule-1'
+                        x-kubernetes-int-or-string: true
+                      portRangeMax:
+                        description: 'Example: 80'
+                        x-kubernetes-int-or-string: true
+                      portRangeMin:
+                        description: 'Example: 80'
+                        x-kubernetes-int-or-string: true
+                      protocol:
+                        description: 'Example: TCP'
+                        x-kubernetes-int-or-string: true
+                      remoteGroupId:
+                        description: 'Or the security group that the ports at the other end have. Example: sg-2'
+                        x-kubernetes-int-or-string: true
+                      remoteIpPrefix:
+                        description: 'The addresses of those at the other end. Example: 198.51.100.0/24'
+                        format: cidr
+                        x-kubernetes-int-or-string: true
+                      securityGroupId:
+                        description: 'The id of the group that the rule belongs to. Example: sg-1'
+                        x-kubernetes-int-or-string: true
+                    required:
+                      - direction
+                      - id
+                      - securityGroupId
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  type: array
+              required:
+                - id
+                - name
+              type: object
+              x-kubernetes-preserve-unknown-fields: true
+            status:
+              description: What kvnet says about the object.
+              properties:
+                conditions:
+                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  items:
+                    properties:
+                      lastTransitionTime:
+                        description: When the status changed last.
+                        format: date-time
+                        type: string
+                      message:
+                        description: The reason in a sentence.
+                        maxLength: 32768
+                        type: string
+                      observedGeneration:
+                        description: The metadata.generation that the condition is about.
+                        format: int64
+                        minimum: 0
+                        type: integer
+                      reason:
+                        description: The reason in one word.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      status:
+                        enum:
+                          - "True"
+                          - "False"
+                          - Unknown
+                        type: string
+                      type:
+                        maxLength: 316
+                        type: string
+                    required:
+                      - type
+                      - status
+                      - lastTransitionTime
+                      - reason
+                      - message
+                    type: object
+                  type: array
+                  x-kubernetes-list-map-keys:
+                    - type
+                  x-kubernetes-list-type: map
+              type: object
+          required:
+            - spec
+          type: object
+      served: true
+      storage: true
+      subresources:
+        status: {}

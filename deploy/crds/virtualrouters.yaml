@@ -1,0 +1,162 @@
+# Made by `make generate` of openapi/internal/crd/kinds.yaml and the types of northbound/api.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: virtualrouters.kubevirt.io
+spec:
+  group: kubevirt.io
+  names:
+    categories:
+      - kvnet
+    kind: VirtualRouter
+    listKind: VirtualRouterList
+    plural: virtualrouters
+    shortNames:
+      - vr
+    singular: virtualrouter
+  scope: Cluster
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: .status.conditions[?(@.type=="Ready")].status
+          name: Ready
+          type: string
+        - description: The node that is the router's gateway now.
+          jsonPath: .status.gateway
+          name: Gateway
+          type: string
+        - description: The router's address outside.
+          jsonPath: .spec.external..ip
+          name: External
+          type: string
+        - description: The networks that the router connects.
+          jsonPath: .spec.internal
+          name: Internal
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+          name: Reason
+          priority: 1
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].message
+          name: Message
+          priority: 1
+          type: string
+        - jsonPath: .metadata.creationTimestamp
+          name: Age
+          type: date
+      name: v1
+      schema:
+        openAPIV3Schema:
+          description: A VirtualRouter connects networks with each other and with the outside.
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              properties:
+                description:
+                  description: 'Example: the way out'
+                  x-kubernetes-int-or-string: true
+                enableSnat:
+                  description: 'Whether VMs speak to the outside with the router''s address there. Example: true'
+                  x-kubernetes-preserve-unknown-fields: true
+                external:
+                  description: 'The router''s address in the network outside: at most one. It is written as a list; in a body one object {"ip":…,"network":…} in the place of the list is read as well, which is the form that ONOS wants.'
+                  x-kubernetes-preserve-unknown-fields: true
+                gateway:
+                  description: 'The hostname of the gateway node. kvnet elects one if it is left out. Example: gateway-1'
+                  x-kubernetes-int-or-string: true
+                internal:
+                  description: 'The networkIds of the networks that the router connects. Example: ["net-1"]'
+                  items:
+                    x-kubernetes-int-or-string: true
+                  type: array
+                mac:
+                  description: 'A unicast address. That of a group is stored, with a Warning, and the router gets no rules. Example: 02:00:00:00:01:01'
+                  format: mac
+                  x-kubernetes-int-or-string: true
+                name:
+                  description: 'Example: edge'
+                  minLength: 1
+                  x-kubernetes-int-or-string: true
+                peerRouter:
+                  description: The next router outside.
+                  properties:
+                    ip:
+                      anyOf:
+                        - format: ipv4
+                        - format: ipv6
+                      description: 'Without it the whole peer is ignored. Example: 203.0.113.1'
+                      x-kubernetes-int-or-string: true
+                    mac:
+                      description: 'A unicast address. kvnet asks for it by ARP if it is left out. Example: 02:00:00:00:01:FE'
+                      format: mac
+                      x-kubernetes-int-or-string: true
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+              required:
+                - mac
+                - name
+              type: object
+              x-kubernetes-preserve-unknown-fields: true
+            status:
+              description: What kvnet says about the router.
+              properties:
+                conditions:
+                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  items:
+                    properties:
+                      lastTransitionTime:
+                        description: When the status changed last.
+                        format: date-time
+                        type: string
+                      message:
+                        description: The reason in a sentence.
+                        maxLength: 32768
+                        type: string
+                      observedGeneration:
+                        description: The metadata.generation that the condition is about.
+                        format: int64
+                        minimum: 0
+                        type: integer
+                      reason:
+                        description: The reason in one word.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      status:
+                        enum:
+                          - "True"
+                          - "False"
+                          - Unknown
+                        type: string
+                      type:
+                        maxLength: 316
+                        type: string
+                    required:
+                      - type
+                      - status
+                      - lastTransitionTime
+                      - reason
+                      - message
+                    type: object
+                  type: array
+                  x-kubernetes-list-map-keys:
+                    - type
+                  x-kubernetes-list-type: map
+                gateway:
+                  description: The node that is the router's gateway now.
+                  type: string
+                peerMAC:
+                  description: The MAC address of the upstream router.
+                  type: string
+              type: object
+          required:
+            - spec
+          type: object
+      served: true
+      storage: true
+      subresources:
+        status: {}

@@ -1,0 +1,272 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/google/btree"
+
+	"kvnet/handlers/loadbalancer"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// How much is done at once. A check of a member that is dead takes as long as its time-out, so one
+// balancer must not take all places.
+const (
+	atOnce       = 512
+	ofBalancer   = 128
+	busyPause    = 100 * time.Millisecond // until a check is tried again that found no place
+	storeTimeout = 5 * time.Second
+	// The checks of all members are spread over their interval, but nobody waits longer for the first.
+	firstWithin = time.Minute
+)
+
+// work is one run of a Checker. All of it belongs to Run's goroutine, but for the goroutines that
+// check and store, which speak through results and stored only.
+type work struct {
+	ctx context.Context
+	*Checker
+	units   *state.Follower[*member]
+	due     *btree.BTreeG[*member] // those that are not being checked, the next one first
+	timer   *time.Timer
+	running map[string]int // checks, by balancer
+	total   int
+	results chan result
+	// changed are states that are not stored yet.
+	changed States
+	storing bool
+	stored  chan error
+	group   sync.WaitGroup
+}
+
+// member is a member of a balancer that is checked.
+type member struct {
+	balancer string
+	ip       netip.Addr
+	how      model.HealthCheck
+	next     time.Time // the time of its next check
+	number   uint64    // parts those with equal times
+	busy     bool      // it is being checked
+	gone     bool
+	port     uint16 // with which it was checked last
+	// How its last checks ended, in a row.
+	passed, failed, unsent int32
+}
+
+func newWork(ctx context.Context, c *Checker) *work {
+	return &work{
+		ctx: ctx, Checker: c, units: state.NewFollower[*member](state.Parts(func(l *model.LoadBalancer) []netip.Addr { return l.Members })),
+		due: btree.NewG(32, func(a, b *member) bool {
+			return a.next.Before(b.next) || a.next.Equal(b.next) && a.number < b.number
+		}),
+		timer: time.NewTimer(time.Hour), running: map[string]int{}, results: make(chan result), changed: States{}, stored: make(chan error),
+	}
+}
+
+// close waits for the goroutines; ctx has ended.
+func (w *work) close() {
+	w.timer.Stop()
+	w.group.Wait()
+}
+
+// refresh takes in which members there are, and how they are to be checked.
+func (w *work) refresh(units []*state.Unit[*member]) {
+	for _, u := range units {
+		var how *model.HealthCheck
+		if !u.Gone() {
+			w.units.Run(u, func(db state.View) {
+				if l := db.LoadBalancer(u.Key); l != nil && l.HealthCheck != nil {
+					all := l.Checks()
+					how = &all
+				}
+			})
+		}
+		m := u.Data
+		switch {
+		case how == nil && m != nil:
+			m.gone = true
+			w.due.Delete(m)
+			u.Data = nil
+		case how != nil && m == nil:
+			u.Data = &member{balancer: u.Key, ip: u.Part.(netip.Addr), how: *how, number: rand.Uint64(), port: nextPort(uint16(rand.Uint32()))}
+			w.plan(u.Data, time.Now().Add(rand.N(min(u.Data.interval(), firstWithin))))
+		case how != nil:
+			m.how = *how
+			if soon := time.Now().Add(m.interval()); !m.busy && m.next.After(soon) {
+				w.due.Delete(m)
+				w.plan(m, soon)
+			}
+		}
+	}
+}
+
+func (m *member) interval() time.Duration { return time.Duration(*m.how.Interval) * time.Second }
+
+func (w *work) plan(m *member, at time.Time) {
+	m.next = at
+	w.due.ReplaceOrInsert(m)
+}
+
+// start begins the checks whose time has come, and sets the timer for the next one.
+func (w *work) start() {
+	now := time.Now()
+	for w.total < atOnce {
+		m, ok := w.due.Min()
+		if !ok || m.next.After(now) {
+			break
+		}
+		w.due.Delete(m)
+		if w.running[m.balancer] >= ofBalancer {
+			w.plan(m, now.Add(busyPause))
+			continue
+		}
+		w.begin(m, now)
+	}
+	if m, ok := w.due.Min(); ok && w.total < atOnce {
+		w.timer.Reset(time.Until(m.next))
+	} else {
+		w.timer.Stop() // the end of a check comes first
+	}
+}
+
+// result says how a check has ended.
+type result struct {
+	*member
+	from   loadbalancer.Source
+	err    error
+	missed string // why the member could not be checked; empty: it was
+}
+
+// begin checks a member.
+func (w *work) begin(m *member, now time.Time) {
+	m.next = now.Add(m.interval())
+	from, missing := loadbalancer.SourceOf(w.config.DB.Snapshot().View, m.balancer, m.ip)
+	if missing != "" {
+		w.conclude(result{member: m, missed: "waits for " + string(missing)})
+		w.plan(m, m.next)
+		return
+	}
+	m.busy = true
+	m.port = nextPort(m.port)
+	w.total++
+	w.running[m.balancer]++
+	how, port := m.how, m.port
+	w.group.Go(func() {
+		ctx, cancel := context.WithTimeout(w.ctx, time.Duration(*how.Timeout)*time.Second)
+		defer cancel()
+		r := result{member: m, from: from, err: w.try(ctx, from, port, m.ip, how)}
+		if errors.Is(r.err, context.DeadlineExceeded) {
+			r.err = fmt.Errorf("no answer within %d s", *how.Timeout)
+		}
+		select {
+		case w.results <- r:
+		case <-w.ctx.Done():
+		}
+	})
+}
+
+// judge takes in the end of a check.
+func (w *work) judge(r result) {
+	m := r.member
+	m.busy = false
+	w.total--
+	if w.running[m.balancer]--; w.running[m.balancer] == 0 {
+		delete(w.running, m.balancer)
+	}
+	if m.gone {
+		return
+	}
+	if r.err != nil {
+		r.missed = w.excuse(r)
+	}
+	w.conclude(r)
+	w.plan(m, m.next)
+}
+
+// excuse says why a check that has failed says nothing of its member; empty: it does.
+func (w *work) excuse(r result) string {
+	db := w.config.DB.Snapshot().View
+	var s sendError
+	from, missing := loadbalancer.SourceOf(db, r.balancer, r.ip)
+	switch sw := db.Switch(r.from.Switch); {
+	case errors.As(r.err, &s):
+		return s.Error()
+	case missing != "":
+		return "waits for " + string(missing)
+	case from != r.from:
+		return "its router has moved"
+	case sw == nil || !sw.Connected || sw.Silent:
+		return fmt.Sprintf("switch %s is not heard", r.from.Switch)
+	}
+	return ""
+}
+
+// conclude says what a check means for the state of its member.
+func (w *work) conclude(r result) {
+	m := r.member
+	before := w.config.DB.Snapshot().LoadBalancerStatus(m.balancer).HealthOf(m.ip)
+	now := before
+	switch {
+	case r.missed != "":
+		w.count(unsent)
+		m.passed, m.failed, m.unsent = 0, 0, m.unsent+1
+		// What is DOWN stays so until checks succeed. A switch may be away for a moment only.
+		if before.State == model.MemberUnknown || before.State == model.MemberUp && (r.from.Switch == 0 || m.unsent >= *m.how.UnhealthyAfter) {
+			now.State, now.Reason = model.MemberUnknown, r.missed
+		}
+	case r.err != nil:
+		w.count(failed)
+		m.passed, m.failed, m.unsent = 0, m.failed+1, 0
+		if before.State != model.MemberDown && m.failed >= *m.how.UnhealthyAfter {
+			now.State, now.Reason = model.MemberDown, model.Shown(r.err.Error())
+		}
+	default:
+		w.count(passed)
+		m.passed, m.failed, m.unsent = m.passed+1, 0, 0
+		if before.State == model.MemberUnknown || m.passed >= *m.how.HealthyAfter {
+			now.State, now.Reason = model.MemberUp, ""
+		}
+	}
+	if now != before {
+		if w.changed[m.balancer] == nil {
+			w.changed[m.balancer] = map[netip.Addr]model.MemberHealth{}
+		}
+		w.changed[m.balancer][m.ip] = now
+		w.store()
+	}
+}
+
+func (w *work) count(result string) { w.config.Metrics.WithLabelValues(result).Inc() }
+
+// store has the changed states stored, unless others are being stored.
+func (w *work) store() {
+	if w.storing || len(w.changed) == 0 {
+		return
+	}
+	states := w.changed
+	w.changed, w.storing = States{}, true
+	w.group.Go(func() {
+		ctx, cancel := context.WithTimeout(w.ctx, storeTimeout)
+		defer cancel()
+		select {
+		case w.stored <- w.config.Recorder.Checked(ctx, states):
+		case <-w.ctx.Done():
+		}
+	})
+}
+
+// recorded takes in that states are stored. If they could not be, the next check of each member finds
+// them wrong again.
+func (w *work) recorded(err error) {
+	w.storing = false
+	if err != nil && w.ctx.Err() == nil {
+		w.config.Logger.Warn("states of members of balancers not stored", "error", err)
+	}
+	w.store()
+}

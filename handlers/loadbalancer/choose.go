@@ -1,0 +1,190 @@
+package loadbalancer
+
+import (
+	"encoding/binary"
+	"hash/fnv"
+	"math/bits"
+	"net/netip"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// The member of a new connection is chosen in one of two ways, which both write its address into
+// register 2. The rule for that member then makes the connection.
+//
+// Mostly a select group chooses. Open vSwitch does that by a hash that differs from host to host. That
+// is good enough for TCP, where a member answers for its connections after the gateway's death. UDP
+// has nobody who could say whose a packet is, and clients with session affinity come back later. So
+// the balancer has slots for these: some bits of a packet's source name one, and each slot has a
+// member, which is the same on every gateway.
+
+// choice is a balancer with the members that get new connections.
+type choice struct {
+	front
+	members []netip.Addr // in the order of their addresses
+}
+
+// inUse are the members of a balancer that get new connections: those that packets can reach and that
+// are not DOWN. If all of these are, nothing is gained by leaving them out.
+var inUse = state.NewFact(func(db state.View, name string) (in []netip.Addr) {
+	lb := db.LoadBalancer(name)
+	if lb == nil {
+		return nil
+	}
+	f := frontOf(db, name)
+	for _, ip := range lb.Members {
+		if f.reaches(db, ip) && !f.leavesOut(db, ip) {
+			in = append(in, ip)
+		}
+	}
+	return in
+})
+
+// leavesOut reports whether a member is DOWN while another one isn't.
+func (f front) leavesOut(db state.View, ip netip.Addr) bool {
+	return isDown.Of(db, memberKey{f.name, ip}) && oneUp.Of(db, f.name)
+}
+
+var isDown = state.NewFact(func(db state.View, k memberKey) bool {
+	return db.LoadBalancerStatus(k.lb).HealthOf(k.ip).State == model.MemberDown
+})
+
+var oneUp = state.NewFact(func(db state.View, name string) bool {
+	lb := db.LoadBalancer(name)
+	if lb == nil {
+		return false
+	}
+	f, st := frontOf(db, name), db.LoadBalancerStatus(name)
+	return slices.ContainsFunc(lb.Members, func(ip netip.Addr) bool {
+		return st.HealthOf(ip).State != model.MemberDown && f.reaches(db, ip)
+	})
+})
+
+func (f front) choice(db state.View) choice { return choice{f, inUse.Of(db, f.name)} }
+
+// selecting is Lb-G with Lb-B: a select group with a bucket for each member.
+func (c choice) selecting() flow.Group {
+	g := flow.Group{Switch: c.gateway.Integration, ID: c.group, Type: flow.GroupSelect}
+	for _, ip := range c.members {
+		g.Buckets = append(g.Buckets, flow.Bucket{Weight: 1, Actions: []flow.Action{toMember(ip), flow.Resubmit{Table: flow.TableGwMember}}})
+	}
+	return g
+}
+
+// toMember writes which member a new connection gets.
+func toMember(ip netip.Addr) flow.Action {
+	return flow.Load{Field: flow.FieldReg2, Value: uint64(number(ip))}
+}
+
+func number(ip netip.Addr) uint32 {
+	b := ip.As4()
+	return binary.BigEndian.Uint32(b[:])
+}
+
+// choose is the way to a member for a new connection, and the table where it goes on.
+func (c choice) choose(protocol uint8) (way []flow.Action, table uint8) {
+	switch {
+	case len(c.members) == 0 && protocol == flow.ProtoTCP:
+		return c.refuse()
+	case !c.slotted(protocol):
+		return []flow.Action{c.speaks(), flow.ToGroup{ID: c.group}}, 0
+	}
+	n := c.slotBits()
+	if c.affinity != 0 {
+		return []flow.Action{c.speaks(), flow.Move{From: flow.FieldIPSrc, To: flow.FieldReg3, Bits: n}, flow.Resubmit{Table: flow.TableGwAffinity}}, flow.TableGwSlots
+	}
+	// The lowest bit of a port is nearly always 0 in Linux.
+	const ofAddress = 3
+	return []flow.Action{c.speaks(), flow.Move{From: flow.FieldIPSrc, To: flow.FieldReg3, Bits: ofAddress},
+		flow.Move{From: flow.FieldUDPSrc, FromBit: 1, To: flow.FieldReg3, ToBit: ofAddress, Bits: n - ofAddress}}, flow.TableGwSlots
+}
+
+// slotted reports whether slots choose the members for a protocol.
+func (c choice) slotted(protocol uint8) bool {
+	return len(c.members) > 1 && (protocol == flow.ProtoUDP || c.affinity != 0)
+}
+
+// slots are Lb-S: each slot has a member.
+func (c choice) slots() (rules []flow.Rule) {
+	if !slices.ContainsFunc(c.served, func(x service) bool { return c.slotted(x.protocol) }) {
+		return nil
+	}
+	add := func(priority uint16, of flow.Registers, actions ...flow.Action) {
+		r := c.rule(flow.TableGwSlots, priority, flow.Match{Registers: of}, actions...)
+		r.Goto = flow.TableGwMember
+		rules = append(rules, r)
+	}
+	free := c.speaksFor()
+	if c.affinity != 0 {
+		// The switch knows the client's member if register 2 has it.
+		add(flow.PriorityLBResumed, c.speaksFor())
+		free = free.And(2, 0, 1<<32-1)
+	}
+	for i, ip := range slotsOf(c.members, 1<<c.slotBits()) {
+		add(flow.PriorityLB, free.And(3, uint32(i), 1<<32-1), toMember(ip))
+	}
+	return rules
+}
+
+// slotBits is the number of bits that name a slot. There are at least 16 slots for each member of
+// up to 256, so that their shares differ by a sixteenth at most.
+func (c choice) slotBits() uint8 {
+	const least, most = 6, 12
+	return uint8(min(max(bits.Len(uint(16*len(c.members)-1)), least), most))
+}
+
+// slotsOf gives n slots, a power of two, to members: as many to each, but for one, and when a
+// member comes or goes few others change. It is the way of Google's Maglev: each member has an order of
+// its own in which it wants the slots, and they take turns.
+func slotsOf(members []netip.Addr, n uint32) []netip.Addr {
+	type turn struct{ next, skip uint32 }
+	turns := make([]turn, len(members))
+	for i, ip := range members {
+		h := fnv.New64a()
+		_, _ = h.Write(ip.AsSlice()) // it never fails
+		sum := h.Sum64()
+		turns[i] = turn{uint32(sum), uint32(sum>>32) | 1} // odd numbers reach each slot
+	}
+	slots := make([]netip.Addr, n)
+	for filled := uint32(0); filled < n; filled++ {
+		i := int(filled) % len(members)
+		t := &turns[i]
+		for slots[t.next%n].IsValid() {
+			t.next += t.skip
+		}
+		slots[t.next%n] = members[i]
+	}
+	return slots
+}
+
+// chosen are Lb-T: a new connection becomes one to the member that was chosen, on its port.
+func (f front) chosen(ip netip.Addr) (rules []flow.Rule) {
+	to := func(priority uint16, m flow.Match, port uint16) {
+		m.Registers = f.speaksFor().And(2, number(ip), 1<<32-1)
+		rules = append(rules, f.rule(flow.TableGwMember, priority, m, append(f.remember(ip), flow.CT{
+			Commit: true, Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATDestination, IPMin: ip, IPMax: ip, PortMin: port, PortMax: port},
+		})...))
+	}
+	to(flow.PriorityLB, flow.Match{}, 0)
+	for _, x := range f.served {
+		if x.target != 0 {
+			to(flow.PriorityLBInside, flow.Match{IPProto: x.protocol, TPDst: x.ports}, x.target)
+		}
+	}
+	return rules
+}
+
+// remember has the switch learn that a client has a member, as long as the balancer's session
+// affinity says. What is learned ends with the rules of the member.
+func (f front) remember(ip netip.Addr) []flow.Action {
+	if f.affinity == 0 {
+		return nil
+	}
+	return []flow.Action{flow.Learn{
+		Table: flow.TableGwAffinity, Priority: flow.PriorityLB, IdleTimeout: f.affinity, Cookie: uint64(f.group-flow.GroupIDMin+1)<<32 | uint64(number(ip)),
+		If: flow.Load{Field: flow.FieldReg1, Value: uint64(f.group)}, Then: flow.Load{Field: flow.FieldReg2, Value: uint64(number(ip))},
+	}}
+}

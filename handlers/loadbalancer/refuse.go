@@ -1,0 +1,33 @@
+package loadbalancer
+
+import (
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/southbound/flow"
+)
+
+// A client whose connection has no member gets a reset, so that it needn't wait for its time-out. Only
+// kvnet can make one: these rules bring it the client's packet (package asker).
+
+// refuse is the way for a connection that no member can take.
+func (f front) refuse() (way []flow.Action, table uint8) {
+	// The reset comes back as if a member had sent it, and so with the tag of its network.
+	return append(handlers.PushTag(f.tag), flow.Load{Field: flow.FieldReg1, Value: toNobody}), flow.TableGwMetered
+}
+
+// refused is Lb-X: it hands to kvnet what has nobody.
+func (f front) refused() flow.Rule {
+	return f.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: f.mac, Registers: flow.Register(1, toNobody)}, flow.Meter{ID: f.meter}, handlers.HeadersToController)
+}
+
+// gone is Lb-Y: packets of known connections to a member that is gone.
+func (f front) gone(ip netip.Addr) flow.Rule {
+	way, table := f.refuse()
+	r := f.rule(flow.TableGwDrop, flow.PriorityLBGone, flow.Match{
+		CTState: flow.Masked32{Value: flow.CTTrk | flow.CTDNAT, Mask: flow.CTTrk | flow.CTDNAT}, EthSrc: f.mac, IPDst: flow.Host(ip),
+		IPProto: flow.ProtoTCP, TCPFlags: flow.Masked16{Mask: flow.TCPRst},
+	}, way...)
+	r.Goto = table
+	return r
+}

@@ -1,0 +1,45 @@
+package securitygroup
+
+import (
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+func members(lb *model.LoadBalancer) []netip.Addr { return lb.Members }
+
+// check is Sg-H: the health checks of a balancer reach its member, and the answers leave it, whatever
+// its groups say.
+func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
+	service, ok := loadbalancer.Checked(db, lb)
+	if _, on := policyOf(db); !ok || !on {
+		return
+	}
+	source, missing := loadbalancer.SourceOf(db, lb, ip)
+	if missing != "" {
+		return // the balancer says so
+	}
+	service.Connection, service.IPSrc, service.IPDst = true, flow.Host(source.IP), flow.Host(ip)
+	if service.IPProto == flow.ProtoICMP {
+		service.TPSrc = flow.ExactPort(icmpEchoRequest) // the tracker has the type there
+	}
+	var set flow.Set
+	for p := range db.PortsByAddress(source.Network, ip) {
+		var rules []flow.Rule
+		for _, side := range sides(p.MAC, false) {
+			m := service
+			m.EthSrc, m.EthDst, m.Metadata, m.CTState = side.EthSrc, side.EthDst, side.Metadata, side.CTState
+			rules = append(rules, flow.Rule{Table: flow.TableACLRules, Priority: flow.PriorityACLAllowed, Match: m, Goto: flow.TableACLRecirc})
+		}
+		for _, b := range handlers.BridgesOf(db, p) {
+			set.Rules = append(set.Rules, at(b, rules)...)
+		}
+	}
+	give(handlers.OwnerOf(name, "check", lb, ip.String()), set, nil)
+}
+
+const icmpEchoRequest = 8

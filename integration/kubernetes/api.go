@@ -1,0 +1,80 @@
+package kubernetes
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"kvnet/integration/netns"
+)
+
+// API is a running kube-apiserver.
+type API struct {
+	folder string // of the scripts
+	ns     *netns.NS
+	env    []string
+}
+
+// StartAPI runs a kube-apiserver that knows all kinds that kvnet reads. folder has the scripts of
+// this package, run is a folder for its data. If ns is not nil the server is in that namespace,
+// at an address there.
+func StartAPI(ctx context.Context, folder, run string, ns *netns.NS, address string) (*API, error) {
+	a := &API{folder: folder, ns: ns, env: append(os.Environ(), "RUN="+run, "ADDRESS="+address)}
+	up, err := a.Sh(ctx, "./apiserver up")
+	if err != nil {
+		return nil, err
+	}
+	env, err := a.Sh(ctx, up+"\nenv")
+	if err != nil {
+		return a, err
+	}
+	a.env = strings.Split(env, "\n")
+	_, err = a.Sh(ctx, "./apiserver crds")
+	return a, err
+}
+
+// Close ends the server and deletes its data.
+func (a *API) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	_, err := a.Sh(ctx, "./apiserver down")
+	return err
+}
+
+// Sh runs shell commands as the administrator and returns what they print.
+func (a *API) Sh(ctx context.Context, commands string) (string, error) {
+	return a.Feed(ctx, "", commands)
+}
+
+// Feed is Sh with an input.
+func (a *API) Feed(ctx context.Context, input, commands string) (string, error) {
+	cmd := exec.CommandContext(ctx, "bash", "-euc", commands)
+	if a.ns != nil {
+		cmd = a.ns.Command(ctx, "bash", "-euc", commands)
+	}
+	var out, errs bytes.Buffer
+	cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = a.folder, a.env, strings.NewReader(input), &out, &errs
+	if err := cmd.Run(); err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", commands, err, &errs)
+	}
+	return strings.TrimSpace(out.String()), nil
+}
+
+// Account writes a kubeconfig file with the token of kvnet's service account, which has the rights
+// of deploy/ and no others.
+func (a *API) Account(ctx context.Context, file string) error {
+	_, err := a.Sh(ctx, `
+		kubectl apply -k ../../deploy/base
+		touch `+file+`.part; chmod 600 `+file+`.part
+		kubectl config view --raw --flatten >`+file+`.part
+		export TOKEN=$(kubectl create token kvnet -n kvnet) KUBECONFIG=`+file+`.part
+		kubectl config set-credentials kvnet --token="$TOKEN"
+		kubectl config set-context --current --user=kvnet
+		kubectl config unset users.admin
+		mv `+file+`.part `+file)
+	return err
+}

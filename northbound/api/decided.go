@@ -1,0 +1,41 @@
+package api
+
+import (
+	"net/netip"
+	"reflect"
+
+	"kvnet/model"
+)
+
+// A client may write what kvnet decides otherwise, and nothing else, about an object of
+// Kubernetes: that moves a router to another gateway, or gives a port an address. The object
+// stays Kubernetes' then. Every other write makes it REST's.
+
+// keepRouter gives a router the origin of old if the client has changed nothing but its gateway
+// and the MAC of its upstream router.
+func keepRouter(old, next *model.Router) {
+	if old.GatewayWrite == next.GatewayWrite && (old.Peer == nil || next.Peer == nil || old.Peer.Write == next.Peer.Write) {
+		return // it says nothing about them
+	}
+	was, is := *old, *next
+	for _, r := range []*model.Router{&was, &is} {
+		r.Meta, r.Written, r.Gateway, r.GatewayWrite = model.Meta{}, model.Written{}, "", 0
+		if r.Peer != nil {
+			r.Peer = &model.PeerRouter{IP: r.Peer.IP}
+		}
+	}
+	if reflect.DeepEqual(was, is) {
+		next.Written = old.Written
+	}
+}
+
+// keepPort gives a port the origin of old if the client has changed nothing but its address.
+func keepPort(old, next *model.Port) {
+	was, is := *old, *next
+	for _, p := range []*model.Port{&was, &is} {
+		p.Meta, p.Written, p.IP, p.IPGiven, p.InterfaceIDs = model.Meta{}, model.Written{}, netip.Addr{}, false, nil
+	}
+	if old.IP != next.IP && reflect.DeepEqual(was, is) {
+		next.Written, next.InterfaceIDs = old.Written, old.InterfaceIDs
+	}
+}

@@ -1,0 +1,95 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+// Client calls one server with one account.
+type Client struct {
+	// URL is the address of the server, such as http://127.0.0.1:8181.
+	URL, User, Password string
+}
+
+// Refusal is an answer that isn't a success.
+type Refusal struct {
+	Status int
+	// Message says why, if the server does.
+	Message string
+}
+
+// Error implements error.
+func (r *Refusal) Error() string {
+	text := fmt.Sprintf("the server answers %d %s", r.Status, http.StatusText(r.Status))
+	if r.Message != "" {
+		text += ": " + r.Message
+	}
+	return text
+}
+
+// Open sends a request and returns the answer, whose body the caller closes. body is JSON, or
+// nil. If the answer is no success, the error is a *Refusal.
+func (c Client) Open(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
+	var reader io.Reader
+	if body != nil {
+		reader = bytes.NewReader(body)
+	}
+	req, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(c.URL, "/")+path, reader)
+	if err != nil {
+		return nil, err
+	}
+	if body != nil { // ONOS refuses a type without a body
+		req.Header.Set("Content-Type", "application/json")
+	}
+	req.SetBasicAuth(c.User, c.Password)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode < http.StatusMultipleChoices {
+		return resp, nil
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var answer struct{ Message string }
+	_ = json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&answer) // the status says enough
+	return nil, &Refusal{resp.StatusCode, answer.Message}
+}
+
+// maxAnswer bounds what is read of an answer.
+const maxAnswer = 256 << 20
+
+// Get reads the answer of a GET into v.
+func (c Client) Get(ctx context.Context, path string, v any) error {
+	resp, err := c.Open(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(v); err != nil {
+		return fmt.Errorf("read the answer: %w", err)
+	}
+	return nil
+}
+
+// Write sends a body and returns what the server warns of.
+func (c Client) Write(ctx context.Context, method, path string, body []byte) (warnings []string, err error) {
+	resp, err := c.Open(ctx, method, path, body)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	for _, w := range resp.Header.Values("Warning") { // 199 kvnet "text"
+		text := w[strings.IndexByte(w, '"')+1:]
+		if s, err := strconv.Unquote(`"` + text); err == nil {
+			text = s
+		}
+		warnings = append(warnings, text)
+	}
+	return warnings, nil
+}

@@ -1,0 +1,2 @@
+// Package client calls the REST of a server: of kvnet, or of an ONOS that it replaces.
+package client

@@ -1,0 +1,3 @@
+// Package effect says in sentences what of a stored object has no effect, for the clients that
+// have written it.
+package effect

@@ -1,0 +1,40 @@
+package effect
+
+import (
+	"fmt"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// maxWarnings is how many sentences there are about one object.
+const maxWarnings = 8
+
+// Warnings returns a sentence for each part of an object that has no effect, or that can't be
+// right beside what is stored.
+func Warnings(db state.Snapshot, o model.Object) []string {
+	var out []string
+	if w, ok := o.(model.Warner); ok {
+		out = w.Warnings()
+	}
+	switch x := o.(type) {
+	case *model.Network:
+		out = append(out, segmentWarnings(db, x)...)
+	case *model.Router:
+		out = append(out, routerWarnings(db, x)...)
+	case *model.Port:
+		out = append(out, portWarnings(db, x)...)
+	case *model.SecurityGroup:
+		out = append(out, groupWarnings(db, x)...)
+	case *model.LoadBalancer:
+		if n := db.Network(x.NetworkID); n != nil && x.VIP.IsValid() && x.VIP == n.GatewayIP {
+			out = append(out, fmt.Sprintf("vip %s is the gateway of network %s: only one of the two can answer", x.VIP, model.Shown(n.ID)))
+		}
+	case *model.FloatingIP:
+		out = append(out, floatingIPWarnings(db, x)...)
+	}
+	if more := len(out) - maxWarnings; more > 1 {
+		out = append(out[:maxWarnings], fmt.Sprintf("%d more warnings", more))
+	}
+	return out
+}

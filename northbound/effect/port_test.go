@@ -1,0 +1,42 @@
+package effect
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// What security groups mean for a VM depends on the settings, and on how old the store is.
+func TestWhatSecurityGroupsMeanForAPortIsSaidSo(t *testing.T) {
+	allowed := []netip.Prefix{netip.MustParsePrefix("10.0.0.9/32")}
+	for _, c := range []struct {
+		policy model.Policy
+		port   model.Port
+		want   string
+	}{
+		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}, model.Port{AllowedAddresses: allowed}, "no security group, so its VM has no traffic but DHCP and ARP"},
+		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}, model.Port{SecurityGroups: []string{"g"}, AllowedAddresses: allowed}, ""},
+		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}, model.Port{SecurityGroups: []string{"x"}}, "there is no security group x yet"},
+		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true}, model.Port{}, "stays open until --security-groups=true is given"},
+		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{SecurityGroups: []string{"g"}}, "securityGroups have no effect: --security-groups is false"},
+		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{}, ""},
+		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{AllowedAddresses: allowed}, "allowedAddresses have no effect: --guard is false"},
+	} {
+		db := state.New()
+		var events []state.Event
+		for _, o := range []model.Object{&c.policy, &model.SecurityGroup{ID: "g"}, &model.Network{ID: "n"}} {
+			events = append(events, state.Event{Kind: o.Kind(), Key: o.Key(), Object: o})
+		}
+		if err := db.Apply(1, events); err != nil {
+			t.Fatal(err)
+		}
+		c.port.IP, c.port.NetworkID = netip.MustParseAddr("10.0.0.5"), "n"
+		got := strings.Join(Warnings(db.Snapshot(), &c.port), "\n")
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v with %+v: %q, want %q", c.port, c.policy, got, c.want)
+		}
+	}
+}

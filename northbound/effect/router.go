@@ -1,0 +1,74 @@
+package effect
+
+import (
+	"fmt"
+
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+)
+
+// segmentWarnings says that a tunnel network waits for its segment id.
+func segmentWarnings(db state.Snapshot, n *model.Network) []string {
+	segment, ok := n.Segment()
+	if !ok || !n.Type.IsTunnel() {
+		return nil
+	}
+	if first := db.NetworkBySegment(segment); first != nil && first.ID != n.ID {
+		return []string{fmt.Sprintf("the network has no effect as long as network %s has segmentId %d, too", model.Shown(first.ID), segment)}
+	}
+	return nil
+}
+
+// routerWarnings says what of a written router can't be as it is written.
+func routerWarnings(db state.Snapshot, r *model.Router) (out []string) {
+	if w := deafGateway(db, r.Name); w != "" {
+		out = append(out, w)
+	}
+	if r.Gateway != "" {
+		if why := unfit(db, r.Gateway); why != "" {
+			out = append(out, fmt.Sprintf("gateway %s has no effect: %s", model.Shown(r.Gateway), why))
+		}
+	}
+	for _, id := range r.Internal {
+		for other := range db.RoutersByInternal(id) {
+			if other.Name != r.Name {
+				out = append(out, fmt.Sprintf("network %s is behind router %s, too: both answer for its gateway, and VMs use either", model.Shown(id), model.Shown(other.Name)))
+				break
+			}
+		}
+	}
+	return out
+}
+
+// unfit says why a node can't be the gateway of a router; empty if it can.
+func unfit(db state.Snapshot, hostname string) string {
+	n := db.Node(hostname)
+	if n == nil {
+		return "there is no such node"
+	}
+	if n.Type != model.NodeGateway {
+		return fmt.Sprintf("the node is of type %s", n.Type)
+	}
+	if st := db.NodeState(hostname); st != model.NodeComplete {
+		return fmt.Sprintf("the node is %s", st)
+	}
+	if n.Drained {
+		return "the node is drained"
+	}
+	return ""
+}
+
+// deafGateway says that the write of a router has no effect yet, because its gateway
+// can't be reached. If the write names another gateway, that is still to be decided.
+func deafGateway(db state.Snapshot, router string) string {
+	r, st := db.Router(router), db.RouterStatus(router)
+	if r == nil || st == nil || r.GatewayWrite != st.GatewayWrite {
+		return ""
+	}
+	n := db.Node(st.Gateway)
+	if n == nil || db.Switch(n.IntegrationDPID()) == nil || decide.Heard(db, n) {
+		return ""
+	}
+	return fmt.Sprintf("this waits for gateway %q, which is not heard; writing another gateway moves the router", model.Shown(n.Hostname))
+}

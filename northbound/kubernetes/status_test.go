@@ -1,0 +1,87 @@
+package kubernetes
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// untilReady waits until an object says of itself how it fares.
+func (s *apiServer) untilReady(k *kind, name, want string) {
+	s.t.Helper()
+	var got string
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if got = s.ready(k, name); got == want {
+			return
+		}
+	}
+	s.t.Fatalf("%s %s: %q, want %q", k.name, name, got, want)
+}
+
+func TestObjectsSayHowTheyFare(t *testing.T) {
+	s := newAPIServer(t)
+	var lacks atomic.Pointer[[]Lack]
+	lacks.Store(&[]Lack{
+		{Kind: model.KindRouter, Key: "a", For: "a gateway"},
+		{Kind: model.KindRouter, Key: "a", Part: "fa:16:3e:00:00:31", For: "the VM's worker"},
+		{Kind: model.KindLoadBalancer, Key: "web", Part: "10.10.0.31", For: "its worker"},
+	})
+	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), Lacks: func() []Lack { return *lacks.Load() }})
+	s.apply(router1("a"))
+	s.apply("kind: VirtualRouter\nmetadata: {name: b}\nspec: {name: b}")
+	s.apply("kind: LoadBalancer\nmetadata: {name: web}\nspec: {name: web, networkId: n, vip: 10.10.0.200, members: [10.10.0.31]}")
+	s.apply("kind: FloatingIP\nmetadata: {name: f}\nspec: {id: f, routerName: a, networkName: x, floatingIp: 172.16.0.9, fixedIp: 10.10.0.200}")
+	s.apply("kind: FloatingIP\nmetadata: {name: g}\nspec: {id: g, routerName: a, networkName: x, floatingIp: 172.16.0.8, fixedIp: 10.10.0.7}")
+	s.apply("kind: SecurityGroupRule\nmetadata: {name: r}\nspec: {id: r, securityGroupId: sg, direction: ingress}")
+	s.untilReady(routers, "b", "False NotAsWanted spec: mac is required in KubevirtRouter")
+	s.untilReady(routers, "a", "False Waiting waits for a gateway")
+	s.untilReady(loadBalancers, "web", "True Ready member 10.10.0.31 waits for its worker")
+	s.untilReady(floatingIPs, "f", "True Ready")
+	s.untilReady(floatingIPs, "g", "False NoEffect the floating IP has no effect before a load balancer has the VIP 10.10.0.7, or vmName names the VM with that address")
+	s.untilReady(securityGroupRules, "r", "False Waiting waits for security group sg")
+
+	lacks.Store(new([]Lack))
+	s.apply("kind: SecurityGroup\nmetadata: {name: sg}\nspec: {id: sg, name: sg}")
+	s.untilReady(routers, "a", "True Ready")
+	s.untilReady(securityGroupRules, "r", "True Ready")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := s.patches[folder(routers)+"/b"]; n != 1 {
+		t.Errorf("the status of b, which didn't change, was written %d times", n)
+	}
+}
+
+func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
+	newCluster(t)
+	o, err := routers.read([]byte(`{"metadata": {"name": "a", "uid": "u", "generation": 3},
+		"spec": {"name": "a", "mac": "fe:00:00:00:00:01"},
+		"status": {"conditions": [{"type": "Other", "status": "True"}], "gateway": "gw1", "peerMAC": "fa:00:00:00:00:09"}}`))
+	if err != nil || o.err != nil {
+		t.Fatal(err, o.err)
+	}
+	db := state.New()
+	r := o.wanted.Apply(nil).(*model.Router)
+	r.Created, r.Origin = 1, o.origin()
+	if err := db.Replace(1, []model.Object{r, &model.RouterStatus{Name: "a", Life: 1, Gateway: "gw2"}}); err != nil {
+		t.Fatal(err)
+	}
+	next, ok := statusOf(db.Snapshot(), o, o.status, "", nil)
+	if !ok || next.Gateway != "gw2" || next.PeerMAC != "" || len(next.Conditions) != 2 || next.Conditions[1].ObservedGeneration != 3 {
+		t.Errorf("%+v", next)
+	}
+	if len(o.status.Conditions) != 1 {
+		t.Error("the present status has changed")
+	}
+	// A client of REST has the router now.
+	r.Origin = model.Origin{}
+	if _, ok := statusOf(db.Snapshot(), o, o.status, "", nil); ok {
+		t.Error("something is said about the router of somebody else")
+	}
+	if next, _ := statusOf(db.Snapshot(), o, o.status, errByREST.Error(), nil); !strings.Contains(next.Conditions[1].Message, "written by REST") {
+		t.Errorf("%+v", next)
+	}
+}

@@ -1,0 +1,149 @@
+package onos
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+const (
+	networking = "/onos/kubevirtnetworking/"
+	nodes      = "/onos/kubevirtnode/node"
+)
+
+// kind is a kind of objects that are brought over.
+type kind struct {
+	name    string
+	path    string // of the collection, in both servers
+	wrapper string // the list's name there
+	command string // of ONOS's shell that prints them; empty: ONOS's REST has them
+	// parse reads an object as kvnet's REST does. It returns the object's key and how kvnet
+	// would show it.
+	parse func(raw json.RawMessage) (key string, form any, err error)
+}
+
+// kinds are in an order in which what others refer to comes first.
+var kinds = []*kind{
+	{name: Nodes, path: nodes, wrapper: "nodes", command: "kubevirt-nodes -j", parse: parseNode},
+	{name: "network", path: networking + "network", wrapper: "networks", parse: parser[api.Network](api.NetworkOf)},
+	{name: "security-group", path: networking + "security-group", wrapper: "security-groups", parse: parser[api.SecurityGroup](api.SecurityGroupOf)},
+	{name: Ports, path: networking + "port", wrapper: "ports", command: "kubevirt-ports -j", parse: parser[api.Port](api.PortOf)},
+	{name: "router", path: networking + "router", wrapper: "routers", parse: parser[api.Router](routerOf)},
+	{name: "loadbalancer", path: networking + "loadbalancer", wrapper: "loadBalancers", parse: parser[api.LoadBalancer](api.LoadBalancerOf)},
+	{name: "floating-ip", path: networking + "floating-ip", wrapper: "floating-ips", parse: parser[api.FloatingIP](api.FloatingIPOf)},
+}
+
+func kindOf(name string) *kind {
+	for _, k := range kinds {
+		if k.name == name {
+			return k
+		}
+	}
+	return nil
+}
+
+// parser returns the parse of a kind whose objects are bodies of REST.
+func parser[T any, M model.Object, E interface {
+	*T
+	api.Object
+}](show func(M) E) func(json.RawMessage) (string, any, error) {
+	return func(raw json.RawMessage) (string, any, error) {
+		o, err := api.Decode[T, E](raw)
+		if err != nil {
+			return "", nil, err
+		}
+		return o.Key(), show(o.Apply(nil).(M)), nil
+	}
+}
+
+func routerOf(r *model.Router) *api.Router {
+	var peer model.MAC
+	if r.Peer != nil {
+		peer = r.Peer.MAC
+	}
+	return api.RouterOf(r, r.Gateway, peer)
+}
+
+// parseNode reads a node, which REST knows as an element of a list only.
+func parseNode(raw json.RawMessage) (string, any, error) {
+	list, err := json.Marshal(map[string]any{"nodes": []json.RawMessage{raw}})
+	if err != nil {
+		return "", nil, err
+	}
+	n, err := api.Decode[api.Nodes](list)
+	if err != nil {
+		return "", nil, errors.New(strings.ReplaceAll(err.Error(), "nodes[0].", ""))
+	}
+	m := (*n.Nodes)[0].Model()
+	form := api.NodeOf(m, "", "")
+	form.State = nil // what a client says of it doesn't count
+	return m.Hostname, form, nil
+}
+
+// merged is ONOS's form of an object that kvnet has, too. What ONOS leaves open stays as it is.
+func merged(onos, present any) any {
+	switch o := onos.(type) {
+	case *api.Router:
+		p, out := present.(*api.Router), *o
+		if o.Gateway == nil {
+			out.Gateway = p.Gateway
+		}
+		if o.Peer != nil && o.Peer.MAC == nil && p.Peer != nil && *p.Peer.IP == *o.Peer.IP {
+			out.Peer = p.Peer
+		}
+		return &out
+	case *api.Port:
+		p, out := present.(*api.Port), *o
+		if o.IP == nil {
+			out.IP = p.IP
+		}
+		if o.DeviceID == nil {
+			out.DeviceID = p.DeviceID
+		}
+		if o.PortNumber == nil {
+			out.PortNumber = p.PortNumber
+		}
+		out.AllowedAddresses = p.AllowedAddresses // which ONOS doesn't know
+		return &out
+	case *api.LoadBalancer:
+		p, out := present.(*api.LoadBalancer), *o
+		out.SessionAffinity, out.HealthCheck = p.SessionAffinity, p.HealthCheck // likewise
+		out.Rules = slices.Clone(o.Rules)
+		for _, r := range p.Rules {
+			if j := slices.IndexFunc(out.Rules, func(x api.LoadBalancerRule) bool { return reflect.DeepEqual(x, withoutTarget(r)) }); j >= 0 {
+				out.Rules[j] = r
+			}
+		}
+		return &out
+	}
+	return onos
+}
+
+// withoutTarget is a rule of a balancer as ONOS knows it.
+func withoutTarget(r api.LoadBalancerRule) api.LoadBalancerRule {
+	r.TargetPort = nil
+	return r
+}
+
+// carried is kvnet's form of an object with what a controller decides as ONOS has it.
+func carried(present, onos any) any {
+	switch p := present.(type) {
+	case *api.Router:
+		o, out := onos.(*api.Router), *p
+		out.Gateway = o.Gateway
+		if o.Peer != nil && p.Peer != nil && *p.Peer.IP == *o.Peer.IP {
+			out.Peer = o.Peer
+		}
+		return &out
+	case *api.Port:
+		out := *p
+		out.IP = onos.(*api.Port).IP
+		return &out
+	}
+	return present
+}

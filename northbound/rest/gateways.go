@@ -1,0 +1,141 @@
+package rest
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/gin-gonic/gin"
+
+	"kvnet/cluster/store"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// GatewayView is a gateway with the routers that it serves.
+type GatewayView struct {
+	Hostname string `json:"hostname" validate:"required" example:"gateway-1"`
+	State    string `json:"state" validate:"required" enums:"PRE_ON_BOARD,ON_BOARDED,INIT,DEVICE_CREATED,COMPLETE,INCOMPLETE" example:"COMPLETE"`
+	// Drained says whether routers leave the gateway and none come to it.
+	Drained bool `json:"drained" validate:"required" example:"false"`
+	// Routers are those that it serves, by name.
+	Routers []string `json:"routers" validate:"required" example:"r1"`
+} // @name Gateway
+
+// Serves reports whether routers may come to the gateway.
+func (v GatewayView) Serves() bool { return v.State == string(model.NodeComplete) && !v.Drained }
+
+func gatewayView(db state.Snapshot, n *model.Node) GatewayView {
+	v := GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Routers: []string{}}
+	for r := range db.RoutersByGateway(n.Hostname) {
+		v.Routers = append(v.Routers, r)
+	}
+	slices.Sort(v.Routers)
+	return v
+}
+
+func (s *Server) gatewayRoutes() []route {
+	return []route{
+		{method: http.MethodGet, path: ownPath + "/gateways", output: true, handle: s.listGateways},
+		{method: http.MethodPost, path: ownPath + "/gateways/:hostname/drain", output: true, handle: s.drain},
+		{method: http.MethodPost, path: ownPath + "/gateways/:hostname/undrain", output: true, handle: s.undrain},
+	}
+}
+
+// listGateways lists the gateways.
+//
+// @ID      listGateways
+// @Summary Gateways, and the routers that they serve
+// @Tags    gateways
+// @Produce json
+// @Success 200 {object} object{gateways=[]GatewayView} "the gateways, by name"
+// @x-added true
+// @Router  /kvnet/v1/gateways [get]
+func (s *Server) listGateways(c *gin.Context) error {
+	return s.answer(c, http.StatusOK, map[string]any{"gateways": gateways(s.db.Snapshot())})
+}
+
+// drain is what `kvnet gateway drain` calls.
+//
+// @ID          drainGateway
+// @Summary     Have all routers leave a gateway
+// @Description They move to other gateways one after the other, after the answer, and none comes to this one until undrain. That is stored, and refused if no other gateway could serve them.
+// @Tags        gateways
+// @Produce     json
+// @Param       hostname path string true "hostname of the gateway" extensions(x-example=gateway-1)
+// @Param       force query bool false "do it although no other gateway can serve: routers leave as soon as one can"
+// @Success     200 {object} GatewayView "the gateway, and the routers that are still there"
+// @Failure     400,404,507
+// @Failure     409 "no other gateway can serve, or the node is not a gateway"
+// @x-added     true
+// @Router      /kvnet/v1/gateways/{hostname}/drain [post]
+func (s *Server) drain(c *gin.Context) error {
+	force, err := asked(c, "force")
+	if err != nil {
+		return err
+	}
+	return s.setDrained(c, true, force)
+}
+
+// undrain is what `kvnet gateway undrain` calls.
+//
+// @ID          undrainGateway
+// @Summary     Let a gateway serve again
+// @Description Routers may come to it again. None moves back by itself.
+// @Tags        gateways
+// @Produce     json
+// @Param       hostname path string true "hostname of the gateway" extensions(x-example=gateway-1)
+// @Success     200 {object} GatewayView "the gateway"
+// @Failure     400,404,507
+// @Failure     409 "the node is not a gateway"
+// @x-added     true
+// @Router      /kvnet/v1/gateways/{hostname}/undrain [post]
+func (s *Server) undrain(c *gin.Context) error { return s.setDrained(c, false, true) }
+
+func (s *Server) setDrained(c *gin.Context, drained, force bool) error {
+	host, err := param(c, "hostname")
+	if err != nil {
+		return err
+	}
+	about(c, host)
+	ctx, cancel := s.storeContext(c)
+	defer cancel()
+	others := slices.DeleteFunc(gateways(s.db.Snapshot()), func(g GatewayView) bool { return g.Hostname == host })
+	rev, err := s.store.Update(ctx, model.KindNode, host, func(old model.Object) (model.Object, error) {
+		n := *old.(*model.Node)
+		if n.Type != model.NodeGateway {
+			return nil, refuse(http.StatusConflict, "node %q is of type %s, so it serves no router", model.Shown(host), n.Type)
+		}
+		if !force && !slices.ContainsFunc(others, GatewayView.Serves) {
+			return nil, refuse(http.StatusConflict, "no other gateway can serve the routers of %q: none is COMPLETE and not drained", model.Shown(host))
+		}
+		n.Drained = drained
+		return &n, nil
+	})
+	switch {
+	case errors.Is(err, store.ErrNotFound):
+		return refuse(http.StatusNotFound, "there is no node %q", model.Shown(host))
+	case err != nil:
+		return storeFault(err)
+	}
+	s.settle(c, rev)
+	db := s.db.Snapshot()
+	n := db.Node(host)
+	if n == nil {
+		return refuse(http.StatusNotFound, "node %q was deleted meanwhile", model.Shown(host))
+	}
+	return s.answer(c, http.StatusOK, gatewayView(db, n))
+}
+
+// gateways lists all gateways by name.
+func gateways(db state.Snapshot) []GatewayView {
+	list := []GatewayView{}
+	for n := range db.Nodes() {
+		if n.Type == model.NodeGateway {
+			list = append(list, gatewayView(db, n))
+		}
+	}
+	slices.SortFunc(list, func(a, b GatewayView) int { return strings.Compare(a.Hostname, b.Hostname) })
+	return list
+}

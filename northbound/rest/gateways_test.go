@@ -1,0 +1,53 @@
+package rest
+
+import (
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"strings"
+	"testing"
+
+	"kvnet/model"
+)
+
+func TestAGatewayIsDrainedIfAnotherOneCanServe(t *testing.T) {
+	l := newLab(t)
+	node := func(name, kind string) string {
+		return `{"nodes":[{"hostname":"` + name + `","type":"` + kind + `","managementIp":"192.0.2.1"}]}`
+	}
+	for name, kind := range map[string]string{"gw1": "GATEWAY", "gw2": "GATEWAY", "w1": "WORKER"} {
+		l.must(http.StatusCreated, http.MethodPost, nodesPath, node(name, kind))
+	}
+	const gw1 = ownPath + "/gateways/gw1"
+	for path, status := range map[string]int{
+		gw1 + "/drain":                    http.StatusConflict, // gw2 is not COMPLETE
+		gw1 + "/drain?force=perhaps":      http.StatusBadRequest,
+		ownPath + "/gateways/w1/drain":    http.StatusConflict,
+		ownPath + "/gateways/gw9/drain":   http.StatusNotFound,
+		ownPath + "/gateways/gw9/undrain": http.StatusNotFound,
+		gw1 + "/drain?force=true":         http.StatusOK,
+	} {
+		l.must(status, http.MethodPost, path, "")
+	}
+	l.must(http.StatusOK, http.MethodPost, gw1+"/undrain", "")
+	l.setNodeState("gw2", model.NodeComplete)
+	l.must(http.StatusOK, http.MethodPost, gw1+"/drain", "")
+
+	var list struct{ Gateways []GatewayView }
+	if err := json.Unmarshal(l.must(http.StatusOK, http.MethodGet, ownPath+"/gateways", "").body, &list); err != nil {
+		t.Fatal(err)
+	}
+	if want := []GatewayView{{"gw1", "INIT", true, []string{}}, {"gw2", "COMPLETE", false, []string{}}}; !reflect.DeepEqual(list.Gateways, want) {
+		t.Errorf("the gateways are %+v, want %+v", list.Gateways, want)
+	}
+	// Whoever writes the node again doesn't end it.
+	l.must(http.StatusOK, http.MethodPut, nodesPath, strings.Replace(node("gw1", "GATEWAY"), "192.0.2.1", "192.0.2.2", 1))
+	if body := string(l.must(http.StatusOK, http.MethodGet, nodesPath+"/gw1", "").body); !strings.Contains(body, `"drained":true`) {
+		t.Errorf("the node doesn't say that it is drained: %s", body)
+	}
+	l.setNodeState("gw1", model.NodeComplete)
+	r := l.must(http.StatusCreated, http.MethodPost, networkingPath+"/router", `{"name":"r1","mac":"fa:00:00:00:00:0a","gateway":"gw1"}`)
+	if w := strings.Join(r.header.Values("Warning"), " "); !strings.Contains(w, "drained") {
+		t.Errorf("no warning of a router that names the drained gateway: %q", w)
+	}
+}
