@@ -1,0 +1,232 @@
+package connections
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/cluster"
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/server"
+	"kvnet/model"
+)
+
+const (
+	// settleTime is what a change, a gateway's death or its return may take.
+	settleTime = time.Minute
+	// otherNetwork is the router's second network.
+	otherNetwork = "other"
+	externalVLAN = 100
+)
+
+// vm is a VM in one of the router's networks.
+type vm struct {
+	cluster.VM
+	worker, network string
+}
+
+// The first four VMs are members of the balancer at times.
+var vms = []vm{
+	{cluster.VM{Name: "m1", MAC: "fa:16:3e:00:00:11", IP: "192.168.10.11"}, "w1", cluster.Network},
+	{cluster.VM{Name: "m2", MAC: "fa:16:3e:00:00:12", IP: "192.168.10.12"}, "w2", cluster.Network},
+	{cluster.VM{Name: "m3", MAC: "fa:16:3e:00:00:13", IP: "192.168.10.13"}, "w1", cluster.Network},
+	{cluster.VM{Name: "m4", MAC: "fa:16:3e:00:00:14", IP: "192.168.10.14"}, "w2", cluster.Network},
+	{cluster.VM{Name: "near", MAC: "fa:16:3e:00:00:15", IP: "192.168.10.15"}, "w1", cluster.Network},
+	{cluster.VM{Name: "far", MAC: "fa:16:3e:00:00:21", IP: "192.168.20.21"}, "w2", otherNetwork},
+}
+
+// world is a lab with two gateways, in which a router translates addresses and a balancer
+// has a floating IP.
+type world struct {
+	*harness.Flat
+	t        *testing.T
+	ctx      context.Context
+	services *services
+	// ways are all ways of connections. The first one leads from the VMs to a machine
+	// outside.
+	ways []way
+}
+
+// newWorld builds the lab with internal networks of a type, for a server of its own.
+func newWorld(t *testing.T, networkType model.NetworkType, binary func() (string, error)) *world {
+	t.Helper()
+	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(time.Hour)), services: newServices()}
+	t.Cleanup(w.services.close)
+	c := lab.FlatConfig{Workers: 2, Gateways: 2}
+	external := cluster.NetworkBody("ext", "172.16.0")
+	if networkType == model.NetworkVLAN {
+		c.ExternalVLAN = externalVLAN
+		setType(external, networkType, externalVLAN)
+	}
+	w.Flat = harness.StartFlat(t, w.ctx, c, harness.Options{ManageBridges: true, Binary: binary})
+	w.post("/network", external)
+	for i, body := range []map[string]any{cluster.NetworkBody(cluster.Network, "192.168.10"), cluster.NetworkBody(otherNetwork, "192.168.20")} {
+		segment := uint32(externalVLAN + 1 + i)
+		if networkType != model.NetworkFLAT {
+			setType(body, networkType, segment)
+		}
+		w.post("/network", body)
+		for _, v := range vms {
+			if v.network == body["networkId"] {
+				w.start(v, networkType, segment)
+			}
+		}
+	}
+	before := w.rules()
+	router := cluster.RouterBody()
+	router["internal"] = []string{cluster.Network, otherNetwork}
+	w.post("/router", router)
+	w.post("/loadbalancer", cluster.BalancerBody(vms[0].IP, vms[1].IP, vms[2].IP))
+	w.post("/floating-ip", cluster.FloatingIPBody("web-fip", cluster.BalancerIP, cluster.VIP))
+	w.settled(before, time.Second)
+	w.findWays()
+	return w
+}
+
+func setType(network map[string]any, t model.NetworkType, segment uint32) {
+	network["type"], network["segmentId"] = t, fmt.Sprint(segment)
+}
+
+func (w *world) post(path string, body any) {
+	w.t.Helper()
+	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+path, body)
+}
+
+// start plugs a VM in, writes its port, and has it serve what the balancer does.
+func (w *world) start(v vm, networkType model.NetworkType, segment uint32) {
+	w.t.Helper()
+	subnet, _, _ := strings.Cut(v.IP, v.IP[strings.LastIndex(v.IP, "."):])
+	c, bridge := lab.HostConfig{Name: v.Name, MAC: v.MAC, Address: v.IP + "/24", Gateway: subnet + ".1"}, lab.BrInt
+	switch networkType {
+	case model.NetworkFLAT:
+	case model.NetworkVLAN:
+		c.VLAN = uint16(segment)
+	default:
+		c.MTU, bridge = 1400, model.TenantBridge(segment)
+		harness.Eventually(w.t, ovs.Patience(settleTime), bridge+" on "+v.worker, func() error {
+			bridges, err := w.Node(v.worker).Bridges(w.ctx)
+			if err == nil && !slices.Contains(bridges, bridge) {
+				err = fmt.Errorf("there are %v", bridges)
+			}
+			return err
+		})
+	}
+	if _, err := w.AddHost(w.ctx, w.Node(v.worker), bridge, c); err != nil {
+		w.t.Fatal(err)
+	}
+	port := cluster.PortBody(v.VM)
+	port["networkId"], port["deviceId"] = v.network, lab.BridgeDPID(v.worker, lab.BrInt).String()
+	w.post("/port", port)
+	w.serve(v.Name, netip.MustParseAddrPort(v.IP+":80"))
+}
+
+func (w *world) serve(host string, at netip.AddrPort) {
+	w.t.Helper()
+	if err := w.services.serve(w.Host(host).Do, at); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// findWays has a machine outside serve, and lists who can speak to whom.
+func (w *world) findWays() {
+	w.t.Helper()
+	outside := netip.MustParseAddrPort(lab.InternetIP + ":443")
+	w.serve(lab.External, outside)
+	var all []place
+	for _, v := range vms {
+		all = append(all, w.Host(v.Name).Do)
+	}
+	vip := netip.MustParseAddrPort(cluster.VIP + ":80")
+	w.ways = []way{
+		{name: "SNAT", clients: all, service: outside, serverOutside: true},
+		{name: "floating IP", clients: []place{w.Host(lab.External).Do}, service: netip.MustParseAddrPort(cluster.BalancerIP + ":80"), clientOutside: true},
+		{name: "VIP, other network", clients: []place{w.Host("far").Do}, service: vip},
+		{name: "VIP, same network", clients: []place{w.Host("near").Do}, service: vip},
+	}
+}
+
+// setMembers gives the balancer other members.
+func (w *world) setMembers(members ...vm) error {
+	var addresses []string
+	for _, v := range members {
+		addresses = append(addresses, v.IP)
+	}
+	return w.Write(w.ctx, http.MethodPut, server.ObjectPath("loadbalancer", cluster.Balancer), cluster.BalancerBody(addresses...))
+}
+
+// gateway is the node that serves the router, and the other one.
+func (w *world) gateway() (serves, other string) {
+	w.t.Helper()
+	r, err := w.Router(w.ctx, cluster.Router)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	others := slices.DeleteFunc(slices.Clone(w.Gateways), func(g string) bool { return g == r.Gateway })
+	if len(others) != 1 {
+		w.t.Fatalf("the router's gateway is %q, none of %v", r.Gateway, w.Gateways)
+	}
+	return r.Gateway, others[0]
+}
+
+// move has another gateway serve the router.
+func (w *world) move(to string) error {
+	router := cluster.RouterBody()
+	router["internal"], router["gateway"] = []string{cluster.Network, otherNetwork}, to
+	return w.Write(w.ctx, http.MethodPut, server.ObjectPath("router", cluster.Router), router)
+}
+
+// rules are the rules and groups of all gateways.
+func (w *world) rules() string {
+	w.t.Helper()
+	var lines []string
+	// A switch may close a connection in which it is asked while its ports change.
+	harness.Eventually(w.t, ovs.Patience(settleTime), "the rules of the gateways", func() error {
+		lines = nil
+		for _, g := range w.Gateways {
+			flows, err := w.Node(g).Flows(w.ctx, lab.BrInt)
+			if err != nil {
+				return err
+			}
+			for _, f := range flows {
+				lines = append(lines, g+" "+f.String())
+			}
+			groups, err := w.Node(g).Groups(w.ctx, lab.BrInt)
+			if err != nil {
+				return err
+			}
+			for _, x := range groups {
+				lines = append(lines, fmt.Sprint(g, " ", x))
+			}
+		}
+		return nil
+	})
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+// settled waits until the gateways have other rules than before, and then the same ones for
+// a while.
+func (w *world) settled(before string, while time.Duration) {
+	w.t.Helper()
+	last, since := before, time.Now()
+	harness.Eventually(w.t, ovs.Patience(settleTime), "other rules on the gateways", func() error {
+		if now := w.rules(); now != last {
+			last, since = now, time.Now()
+		}
+		if last == before {
+			return errors.New("they are as before")
+		}
+		if time.Since(since) < while {
+			return errors.New("they still change")
+		}
+		return nil
+	})
+}
