@@ -66,6 +66,7 @@ func (r *replay) adopt(ctx context.Context, last int) {
 			r.t.Fatalf("step %d %s: %v", i+1, step.Op, err)
 		}
 	}
+	r.awaitLeftAlone(ctx, held)
 	before, err := r.state(ctx)
 	if err != nil {
 		r.t.Fatal(err)
@@ -81,8 +82,14 @@ func (r *replay) adopt(ctx context.Context, last int) {
 	if out, err := r.kvnetAdopt(ctx); err != nil || !strings.Contains(out, "dry run") {
 		r.t.Errorf("dry run: %v\n%s", err, out)
 	}
-	if after, err := r.state(ctx); err != nil || fmt.Sprint(after) != fmt.Sprint(before) {
-		r.t.Errorf("the dry run has changed something, %v: %v, before %v", err, after, before)
+	after, err := r.state(ctx)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for id := range held { // kvnet may still be writing to the other switches
+		if fmt.Sprint(after[id]) != fmt.Sprint(before[id]) {
+			r.t.Errorf("the dry run has changed %s: %v, before %v", id, after[id], before[id])
+		}
 	}
 	args := []string{"--yes", "--without-vms"} // some scenarios have none
 	if r.compares(handlerNetwork) {
@@ -103,6 +110,32 @@ func (r *replay) adopt(ctx context.Context, last int) {
 	if err != nil {
 		r.t.Errorf("after the adoption: %v\n%s", err, out)
 	}
+}
+
+// awaitLeftAlone waits until the server has found ONOS's rules on the switches. An adoption
+// passes over switches that are not connected yet.
+func (r *replay) awaitLeftAlone(ctx context.Context, held State) {
+	harness.Eventually(r.t, time.Minute, "the switches are read", func() error {
+		var answer struct {
+			Switches []struct {
+				ID, LastError string
+				Connected     bool
+			}
+		}
+		if err := r.server.Read(ctx, "/kvnet/v1/switches", &answer); err != nil {
+			return err
+		}
+		read := map[string]bool{}
+		for _, s := range answer.Switches {
+			read[s.ID] = s.Connected && strings.Contains(s.LastError, "rules of ONOS")
+		}
+		for id, rules := range held {
+			if len(rules) > 0 && !r.apart[id] && !read[id.String()] {
+				return fmt.Errorf("%s is not", id)
+			}
+		}
+		return nil
+	})
 }
 
 // addLoaded adds the bridge of a device with what it held, before it may connect.

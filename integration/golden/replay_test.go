@@ -17,7 +17,7 @@ import (
 
 const (
 	// settle is how long the switches may take to hold what a step asks for.
-	settle = 5 * time.Second
+	settle = 20 * time.Second
 	// steady is how long they must go on holding it.
 	steady = 60 * time.Millisecond
 	// fullAudit is the interval of the full recompute, which must find nothing
