@@ -90,7 +90,25 @@ func (l *LoadBalancer) Validate(f *Faults) {
 		f.Add("sessionAffinity %d is not a number of seconds from 0 to %d", l.SessionAffinity, maxAffinity)
 	}
 	if len(*f) == before {
+		l.validateRanges(f)
 		l.validateCheck(f)
+	}
+}
+
+// validateRanges adds the ports that one rule leads to another port while a range leaves them as
+// they are. Each rule is valid by itself.
+func (l *LoadBalancer) validateRanges(f *Faults) {
+	for i, r := range l.Rules {
+		if r.TargetPort == nil || *r.TargetPort == *r.PortRangeMin {
+			continue
+		}
+		port := *r.PortRangeMin
+		for j, o := range l.Rules {
+			if o.TargetPort == nil && strings.EqualFold(o.Protocol, r.Protocol) && *o.PortRangeMin <= port && port <= *o.PortRangeMax {
+				f.Add("rules[%d].targetPort is %d, but the range of rules[%d] has port %d, too", i, *r.TargetPort, j, port)
+				return
+			}
+		}
 	}
 }
 

@@ -94,6 +94,7 @@ func TestWhatCannotBeMeantOfABalancerIsRefusedWithItsField(t *testing.T) {
 	for body, want := range map[string]string{
 		`"rules":[{"protocol":"TCP","portRangeMin":80,"portRangeMax":81,"targetPort":8080}]`:                                                        "rules[0].targetPort is only possible for one port, not for those from 80 to 81",
 		`"rules":[{"protocol":"ICMP","targetPort":8080}]`:                                                                                           `rules[0].targetPort: only TCP and UDP have ports, and not the protocol \"ICMP\"`,
+		`"rules":[{"protocol":"TCP","portRangeMin":70,"portRangeMax":90},{"protocol":"tcp","portRangeMin":80,"portRangeMax":80,"targetPort":8080}]`: "rules[1].targetPort is 8080, but the range of rules[0] has port 80, too",
 		`"rules":[{"protocol":"UDP","portRangeMin":80,"portRangeMax":80,"targetPort":0}]`:                                                           "rules[0].targetPort 0 is not a port from 1 to 65535",
 		`"rules":[{"protocol":"TCP","portRangeMin":80,"portRangeMax":80},{"protocol":"tcp","portRangeMin":80,"portRangeMax":80,"targetPort":8080}]`: "rules[1].targetPort is 8080, but another rule leads TCP port 80 to port 80",
 		`"sessionAffinity":65536`:                                            "sessionAffinity 65536 is not a number of seconds from 0 to 65535",
