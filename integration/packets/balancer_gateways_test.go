@@ -1,7 +1,10 @@
 package packets
 
 import (
+	"maps"
 	"net/http"
+	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -62,6 +65,7 @@ func (w *balancerWorld) lb17() {
 func (w *balancerWorld) lb16() {
 	w.serveFirst(w.balancer())
 	w.expectSpread(w.askOutside(40, firstFIP), 4, w.members[:2]...)
+	before := w.membersOfDatagrams()
 	capture, traffic := w.capture(w.ext), w.startOutside()
 	dead := time.Now()
 	if err := w.Node(gw1).KillSwitch(); err != nil {
@@ -77,6 +81,9 @@ func (w *balancerWorld) lb16() {
 	}
 	w.expectSpread(w.askOutside(many, firstFIP), many/4, w.members[:2]...)
 	traffic.expectGap(w.t, failOver)
+	if after := w.membersOfDatagrams(); !maps.Equal(after, before) {
+		w.t.Errorf("clients of UDP have the members %v, and had %v", after, before)
+	}
 
 	if err := w.Node(gw1).StartSwitch(w.ctx); err != nil {
 		w.t.Fatal(err)
@@ -86,4 +93,21 @@ func (w *balancerWorld) lb16() {
 	w.expectGateway(gw2)
 	w.expectNothingOn(gw1)
 	w.expectSpread(w.askOutside(40, firstFIP), 4, w.members[:2]...)
+}
+
+// membersOfDatagrams tells which member answers UDP from outside, by the client's port.
+func (w *balancerWorld) membersOfDatagrams() map[uint16]string {
+	w.t.Helper()
+	members := map[uint16]string{}
+	for port := uint16(6000); port < 6040; port += 2 {
+		if err := probe.AskUDP(w.within(soon), w.ext.NS, port, netip.AddrPortFrom(firstFIP, 53)); err != nil {
+			w.t.Fatal(err)
+		}
+		for _, v := range w.members {
+			if slices.Contains(w.inside[v.name].udp.Peers(), netip.AddrPortFrom(peerIP, port)) {
+				members[port] += v.name // two names if the member has changed
+			}
+		}
+	}
+	return members
 }
