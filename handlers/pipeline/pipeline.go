@@ -29,12 +29,15 @@ func node(_ state.View, n *model.Node, give handlers.Give) {
 	give(handlers.OwnerOf(name, n.Hostname), set, waiting)
 }
 
-// gatewayRules are Flow-GW-1 to Flow-GW-9. Those from Flow-GW-5 on are kvnet's own: what the
+// gatewayRules are Flow-GW-1 to Flow-GW-10. Those from Flow-GW-5 on are kvnet's own: what the
 // tables of balancers don't take goes on as if they weren't there.
 var gatewayRules = append([]flow.Rule{
 	{Table: flow.TableStatInbound, Goto: flow.TableGwMembers},
 	{Table: flow.TableGwMembers, Goto: flow.TableGwEntry},
 	{Table: flow.TableGwEntry, Goto: flow.TableGwDrop},
+	// Flow-GW-10. The next table trusts a router's MAC as the source. A packet that arrives with it
+	// is forged, or another gateway has translated it already.
+	{Table: flow.TableGwEntry, Priority: flow.PriorityUnknown, Match: flow.Match{EthType: flow.EthTypeIPv4}},
 	{Table: flow.TableGwDrop},
 	{Table: flow.TableGwResumed, Actions: []flow.Action{flow.Resubmit{Table: flow.TableGwEntry}}},
 	{Table: flow.TableForwarding, Priority: flow.PriorityLow, Actions: []flow.Action{flow.Output{Port: flow.Normal}}},

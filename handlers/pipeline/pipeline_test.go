@@ -26,6 +26,7 @@ const (
 		a1 table=0,priority=0,actions=goto_table:30
 		a1 table=30,priority=0,actions=goto_table:31
 		a1 table=31,priority=0,actions=goto_table:32
+		a1 table=31,priority=1,ip,actions=drop
 		a1 table=32,priority=0,actions=drop
 		a1 table=33,priority=0,actions=resubmit(,31)
 		a1 table=36,priority=40500,ct_state=-inv+trk,tcp,actions=move:NXM_NX_CT_TP_SRC[0..7]->NXM_NX_REG7[0..7],goto_table:37
@@ -46,7 +47,7 @@ func TestBaseRulesFollowTheTypeOfTheNode(t *testing.T) {
 	l := handlertest.New(t, pipeline.New())
 	gw, worker := handlertest.Node(model.NodeGateway, "gw1", 1), handlertest.Node(model.NodeWorker, "w1", 1)
 	l.Put(gw, worker, handlertest.Node(model.NodeMaster, "m1", 2), handlertest.Node(model.NodeOther, "o1", 3))
-	l.Want("Flow-GW-1 to 9", "pipeline/gw1", gatewayLines)
+	l.Want("Flow-GW-1 to 10", "pipeline/gw1", gatewayLines)
 	l.Want("Flow-W-1 to 6 and the access lists off", "pipeline/w1", workerLines)
 	l.Want("a master has none", "pipeline/m1", "")
 	l.Want("a node of another type has none", "pipeline/o1", "")

@@ -105,7 +105,7 @@ func ownerInTable0(r ovs.Flow) handler {
 
 func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 	switch r.Priority {
-	case 0:
+	case 0, 1:
 		return handlerBase
 	case 40000:
 		return handlerPeerARP

@@ -88,7 +88,7 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 func (w *wanted) tablesOfBalancers(r ovs.Flow) ([]ovs.Flow, error) {
 	r.Actions = "goto_table:30"
 	rules := []ovs.Flow{r}
-	for _, line := range []string{"table=30, priority=0 actions=goto_table:31", "table=33, priority=0 actions=resubmit(,31)"} {
+	for _, line := range []string{"table=30, priority=0 actions=goto_table:31", "table=31, priority=1,ip actions=drop", "table=33, priority=0 actions=resubmit(,31)"} {
 		f, err := ovs.ParseFlow(line)
 		if err != nil {
 			return nil, err

@@ -55,7 +55,7 @@ func newGatewaysWorld(t *testing.T, c lab.FlatConfig, vms []vm, internal ...netw
 // ofRouter recognises the rules of a gateway that exist for a router. All others of these
 // tables are there in any case.
 func ofRouter(f ovs.Flow) bool {
-	return (f.Table == 31 || f.Table == 32) && f.Priority > 0 && !f.Has("arp_tpa=0.0.0.0")
+	return (f.Table == 31 || f.Table == 32) && f.Priority > 1 && !f.Has("arp_tpa=0.0.0.0")
 }
 
 // startDownload has a service send for four seconds. The result is what the client says when it
