@@ -1,0 +1,114 @@
+package trace
+
+import (
+	"net/netip"
+
+	"kvnet/southbound/flow"
+)
+
+// tuple is one direction of a connection.
+type tuple struct {
+	protocol uint8
+	src, dst netip.AddrPort
+}
+
+func (t tuple) reversed() tuple { return tuple{t.protocol, t.dst, t.src} }
+
+func (p Packet) tuple() tuple {
+	return tuple{p.Protocol, netip.AddrPortFrom(p.Src, p.SrcPort), netip.AddrPortFrom(p.Dst, p.DstPort)}
+}
+
+// connection is an entry of conntrack.
+type connection struct {
+	original, reply tuple
+	answered        bool
+}
+
+// entry is the key of a connection. Each has two, one for each direction.
+type entry struct {
+	node string
+	zone uint16
+	tuple
+}
+
+// tracking is what conntrack has said of a packet.
+type tracking struct {
+	state    uint32
+	zone     uint16
+	original tuple
+}
+
+// track passes a packet through conntrack, which may translate it.
+func (t *Tracer) track(c *cursor, a flow.CT) tracking {
+	out := tracking{state: flow.CTTrk, zone: a.Zone}
+	if a.SameZone {
+		out.zone = c.ct.zone
+	}
+	seen := c.tuple()
+	conn := t.connections[entry{c.bridge.Node, out.zone, seen}]
+	if conn == nil {
+		if c.onlyAnswers() {
+			out.state |= flow.CTInv
+			return out
+		}
+		conn = &connection{original: seen, reply: seen.reversed()}
+		if a.Commit {
+			conn.reply = translated(seen, a.NAT).reversed()
+			t.connections[entry{c.bridge.Node, out.zone, conn.reply}] = conn
+			t.connections[entry{c.bridge.Node, out.zone, seen}] = conn
+		}
+	}
+	next := conn.reply.reversed()
+	if seen != conn.original {
+		conn.answered, next = true, conn.original.reversed()
+		out.state |= flow.CTRpl
+	}
+	if conn.answered {
+		out.state |= flow.CTEst
+	} else {
+		out.state |= flow.CTNew
+	}
+	if a.NAT.Kind != flow.NATNone {
+		out.state |= c.rewrite(next)
+	}
+	out.original = conn.original
+	if c.Protocol == flow.ProtoICMP { // rules find the type in the place of the source port
+		out.original.src = netip.AddrPortFrom(out.original.src.Addr(), uint16(EchoRequest))
+	}
+	return out
+}
+
+// onlyAnswers reports whether p can't be the first packet of a connection.
+func (p Packet) onlyAnswers() bool {
+	const synAck = flow.TCPSyn | flow.TCPAck
+	return p.TCPFlags&synAck == synAck || p.Protocol == flow.ProtoICMP && p.ICMPType == EchoReply
+}
+
+// rewrite gives the packet other ends, and returns the bits of ct_state that say so.
+func (c *cursor) rewrite(next tuple) (state uint32) {
+	if next.src != c.tuple().src {
+		state |= flow.CTSNAT
+	}
+	if next.dst != c.tuple().dst {
+		state |= flow.CTDNAT
+	}
+	c.Src, c.SrcPort, c.Dst, c.DstPort = next.src.Addr(), next.src.Port(), next.dst.Addr(), next.dst.Port()
+	return state
+}
+
+// translated returns t after NAT. No port counts as taken.
+func translated(t tuple, n flow.NAT) tuple {
+	if !n.IPMin.IsValid() {
+		return t
+	}
+	end := &t.src
+	if n.Kind == flow.NATDestination {
+		end = &t.dst
+	}
+	port := end.Port()
+	if n.PortMin != 0 && t.protocol != flow.ProtoICMP && (port < n.PortMin || port > n.PortMax) {
+		port = n.PortMin
+	}
+	*end = netip.AddrPortFrom(n.IPMin, port)
+	return t
+}

@@ -1,0 +1,74 @@
+package trace
+
+import (
+	"fmt"
+	"net/netip"
+
+	"kvnet/model"
+	"kvnet/southbound/flow"
+)
+
+// The types of ICMP that ping uses.
+const (
+	EchoReply   uint8 = 0
+	EchoRequest uint8 = 8
+)
+
+// Packet holds the headers of a whole IPv4 packet of TCP, UDP or ICMP.
+type Packet struct {
+	EthSrc, EthDst   model.MAC
+	VLAN             uint16 // 0: no tag
+	Protocol         uint8
+	Src, Dst         netip.Addr
+	SrcPort, DstPort uint16 // 0 for ICMP
+	TCPFlags         uint16
+	ICMPType         uint8
+	// TunID and TunDst are those of the tunnel that the packet leaves by.
+	TunID  uint64
+	TunDst netip.Addr
+}
+
+// Answer returns what the receiver of p sends if it accepts p. It has no Ethernet header yet.
+func (p Packet) Answer() Packet {
+	a := Packet{Protocol: p.Protocol, Src: p.Dst, Dst: p.Src, SrcPort: p.DstPort, DstPort: p.SrcPort, ICMPType: EchoReply}
+	if p.Protocol == flow.ProtoTCP {
+		a.TCPFlags = flow.TCPSyn | flow.TCPAck
+	}
+	return a
+}
+
+// Source returns the source address, with the port if the protocol has one.
+func (p Packet) Source() string { return p.end(p.Src, p.SrcPort) }
+
+// Destination is like Source.
+func (p Packet) Destination() string { return p.end(p.Dst, p.DstPort) }
+
+func (p Packet) end(ip netip.Addr, port uint16) string {
+	if p.Protocol == flow.ProtoICMP {
+		return ip.String()
+	}
+	return netip.AddrPortFrom(ip, port).String()
+}
+
+// Service returns protocol and destination port, such as "TCP 80".
+func (p Packet) Service() string {
+	if p.Protocol == flow.ProtoICMP {
+		return p.protocol()
+	}
+	return fmt.Sprintf("%s %d", p.protocol(), p.DstPort)
+}
+
+// String returns protocol, source and destination.
+func (p Packet) String() string {
+	return fmt.Sprintf("%s %s > %s", p.protocol(), p.Source(), p.Destination())
+}
+
+func (p Packet) protocol() string {
+	switch p.Protocol {
+	case flow.ProtoTCP:
+		return model.ProtocolTCP
+	case flow.ProtoUDP:
+		return model.ProtocolUDP
+	}
+	return model.ProtocolICMP
+}

@@ -1,0 +1,133 @@
+package trace
+
+import (
+	"slices"
+
+	"kvnet/southbound/flow"
+)
+
+// Bounds for rules that lead in a circle.
+const (
+	maxSteps   = 256     // of one path
+	maxLookups = 1 << 14 // of all copies of a packet
+)
+
+// Tracer traces the packets of one exchange. It remembers their connections, so that an answer
+// is translated back.
+type Tracer struct {
+	// Bucket says which bucket select groups take, modulo their number.
+	Bucket int
+	// Buckets is the largest number of buckets that a select group had to choose from.
+	Buckets int
+
+	network     Network
+	connections map[entry]*connection
+	paths       []Path
+	lookups     int
+}
+
+// New returns a Tracer that knows no connection.
+func New(n Network) *Tracer { return &Tracer{network: n, connections: map[entry]*connection{}} }
+
+// cursor is a copy of a packet on its way through a bridge.
+type cursor struct {
+	Packet
+	bridge    *Bridge
+	in        Port
+	registers [8]uint32
+	metadata  uint64
+	ct        tracking
+
+	steps []Step
+	// reported is how many of the steps are part of a path already.
+	reported int
+}
+
+// Trace returns the ways of all copies of a packet that comes to a bridge by a port.
+func (t *Tracer) Trace(b *Bridge, in Port, p Packet) []Path {
+	t.paths, t.lookups = nil, 0
+	t.enter(nil, b, in, p)
+	return t.paths
+}
+
+func (t *Tracer) enter(steps []Step, b *Bridge, in Port, p Packet) {
+	t.fork(&cursor{Packet: p, bridge: b, in: in, steps: steps}, func(c *cursor) { t.table(c, 0) })
+}
+
+// fork goes on with a copy of the packet.
+func (t *Tracer) fork(c *cursor, do func(*cursor)) {
+	clone := *c
+	clone.reported, c.reported = 0, len(c.steps)
+	do(&clone)
+	if clone.reported < len(clone.steps) {
+		t.end(&clone, Dropped, Port{})
+	}
+}
+
+func (t *Tracer) end(c *cursor, e End, p Port) {
+	c.reported = len(c.steps)
+	t.paths = append(t.paths, Path{Steps: c.steps, End: e, Port: p, Packet: c.Packet})
+}
+
+func (t *Tracer) table(c *cursor, table uint8) {
+	if t.lookups++; t.lookups > maxLookups || len(c.steps) > maxSteps {
+		t.end(c, Loop, Port{})
+		return
+	}
+	r, tied := c.bridge.lookup(table, c)
+	c.steps = append(slices.Clip(c.steps), Step{Bridge: c.bridge, In: c.in, Packet: c.Packet, Table: table, Rule: r, Tied: tied})
+	if r == nil {
+		return
+	}
+	t.apply(c, r.Actions)
+	if r.Goto != 0 {
+		t.table(c, r.Goto)
+	}
+}
+
+// apply does actions. Meters let the packet pass, and nothing is learned.
+func (t *Tracer) apply(c *cursor, actions []flow.Action) {
+	for _, a := range actions {
+		switch a := a.(type) {
+		case flow.SetMAC:
+			c.set(a.Field, number(a.MAC[:]))
+		case flow.SetIP:
+			c.set(a.Field, number(a.IP.AsSlice()))
+		case flow.SetUint:
+			c.set(a.Field, a.Value)
+		case flow.Load:
+			c.set(a.Field, a.Value)
+		case flow.Move:
+			c.move(a)
+		case flow.PopVLAN:
+			c.VLAN = 0
+		case flow.Resubmit:
+			t.table(c, a.Table)
+		case flow.Clone:
+			t.fork(c, func(c *cursor) { t.apply(c, a.Actions()) })
+		case flow.CT:
+			if c.ct = t.track(c, a); a.Table != 0 {
+				t.fork(c, func(c *cursor) { t.table(c, a.Table) })
+			}
+			c.ct = tracking{}
+		case flow.ToGroup:
+			t.group(c, c.bridge.Groups[a.ID])
+		case flow.Output:
+			t.output(c, a.Port)
+		}
+	}
+}
+
+func (t *Tracer) group(c *cursor, g flow.Group) {
+	if t.lookups++; t.lookups > maxLookups { // groups of others may lead to each other
+		t.end(c, Loop, Port{})
+		return
+	}
+	buckets := g.Buckets
+	if n := len(buckets); g.Type == flow.GroupSelect && n > 0 {
+		t.Buckets, buckets = max(t.Buckets, n), buckets[t.Bucket%n:][:1]
+	}
+	for _, b := range buckets {
+		t.fork(c, func(c *cursor) { t.apply(c, b.Actions) })
+	}
+}

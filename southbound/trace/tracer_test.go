@@ -1,0 +1,59 @@
+package trace
+
+import (
+	"net/netip"
+	"testing"
+
+	"kvnet/southbound/flow"
+)
+
+// Package explain compares traces with Open vSwitch. These tests are about rules that kvnet never has.
+
+// mirror sends what leaves by port 3 back in by port 1.
+type mirror struct{}
+
+func (mirror) Follow(b *Bridge, out Port, p Packet) Hop {
+	if out.Number == 3 {
+		return Hop{Bridge: b, In: b.Ports[0], Packet: p}
+	}
+	return Hop{}
+}
+
+var syn = Packet{Protocol: flow.ProtoTCP, TCPFlags: flow.TCPSyn, Src: netip.MustParseAddr("10.0.0.1"), Dst: netip.MustParseAddr("10.0.0.2"), SrcPort: 5, DstPort: 80}
+
+func bridgeOf(t *testing.T, rules ...string) *Bridge {
+	b := &Bridge{Ports: []Port{{Number: 1}, {Number: 2}, {Number: 3}}, Groups: map[uint32]flow.Group{1: {Buckets: []flow.Bucket{{Actions: []flow.Action{flow.ToGroup{ID: 1}}}}}}}
+	for _, text := range rules {
+		r, err := flow.ParseRule(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.Rules = append(b.Rules, Rule{Rule: r})
+	}
+	return b
+}
+
+func TestEveryTraceEnds(t *testing.T) {
+	for actions, want := range map[string]End{
+		"resubmit(,1),resubmit(,1)": Loop, "output:3,output:3": Loop, "group:1": Loop,
+		"output:1": Dropped, "group:2": Dropped, "output:9": NoPort, "IN_PORT": Arrived, "CONTROLLER:128": Controller,
+	} {
+		b := bridgeOf(t, "table=0,priority=0,actions=goto_table:1", "table=1,priority=0,actions="+actions)
+		if got := New(mirror{}).Trace(b, b.Ports[0], syn)[0].End; got != want {
+			t.Errorf("%s: end %d, want %d", actions, got, want)
+		}
+	}
+}
+
+func TestOnlyTheAnswerOfACommittedConnectionIsTranslatedBack(t *testing.T) {
+	b := bridgeOf(t, "table=0,priority=1,ip,in_port=1,actions=ct(commit,zone=7,nat(src=192.0.2.1:1024-2048)),output:2",
+		"table=0,priority=1,ip,in_port=2,actions=ct(table=1,zone=7,nat)", "table=1,priority=1,ct_state=+est+rpl+trk,ip,actions=output:1")
+	tracer := New(mirror{})
+	out := tracer.Trace(b, b.Ports[0], syn)[0].Packet
+	if back := tracer.Trace(b, b.Ports[1], out.Answer())[0]; out.Source() != "192.0.2.1:1024" || back.End != Arrived || back.Packet != syn.Answer() {
+		t.Errorf("%s leaves, and %s ends with %d", out, back.Packet, back.End)
+	}
+	if back := New(mirror{}).Trace(b, b.Ports[1], out.Answer())[0]; back.End != Dropped {
+		t.Errorf("an answer without a request ends with %d", back.End)
+	}
+}
