@@ -109,7 +109,12 @@ func PacketOut(port flow.Port, frame []byte) (Message, error) {
 
 // PacketThrough does actions with a frame, as if the controller were a port that it came in by.
 func PacketThrough(actions []flow.Action, frame []byte) (Message, error) {
-	b := be.AppendUint32(be.AppendUint32(nil, noBuffer), flow.Controller.Number)
+	return PacketFrom(flow.Controller.Number, actions, frame)
+}
+
+// PacketFrom does actions with a frame, as if it had come in by a port.
+func PacketFrom(inPort uint32, actions []flow.Action, frame []byte) (Message, error) {
+	b := be.AppendUint32(be.AppendUint32(nil, noBuffer), inPort)
 	b = append(b, make([]byte, 8)...) // the length of the actions follows
 	head := len(b)
 	for _, a := range actions {

@@ -83,6 +83,12 @@ func EncodeRule(r flow.Rule) (EncodedRule, error) { return new(Encoder).Rule(r) 
 // AddFlow is Encoder.AddFlow for a single rule.
 func AddFlow(e EncodedRule, cookie uint64) Message { return Message{appendAddFlow(nil, e, cookie)} }
 
+// AddFlowFor adds a rule that the switch removes after some seconds, without a word.
+func AddFlowFor(e EncodedRule, cookie uint64, seconds uint16) Message {
+	return Message{appendFlowMod(nil, flowMod{command: flowAdd, table: e.Table, priority: e.Priority, cookie: cookie,
+		hardTimeout: seconds, match: e.Match, instructions: e.Instructions})}
+}
+
 func appendAddFlow(b []byte, e EncodedRule, cookie uint64) []byte {
 	return appendFlowMod(b, flowMod{command: flowAdd, table: e.Table, priority: e.Priority, cookie: cookie,
 		flags: flowSendRemoved, match: e.Match, instructions: e.Instructions})
@@ -104,6 +110,7 @@ func DeleteStrict(e EncodedRule) Message {
 
 // flowMod is what differs between flow-mods.
 type flowMod struct {
+	hardTimeout         uint16 // in seconds; 0: none
 	command, table      uint8
 	priority, flags     uint16
 	cookie, mask        uint64
@@ -117,7 +124,7 @@ func appendFlowMod(b []byte, f flowMod) []byte {
 	b = be.AppendUint16(append(b, wire.Version, wire.TypeFlowMod), uint16(size))
 	b = append(b, 0, 0, 0, 0)
 	b = be.AppendUint64(be.AppendUint64(b, f.cookie), f.mask)
-	b = append(b, f.table, f.command, 0, 0, 0, 0) // no timeouts
+	b = be.AppendUint16(append(b, f.table, f.command, 0, 0), f.hardTimeout) // no idle timeout
 	b = be.AppendUint16(b, f.priority)
 	b = be.AppendUint32(b, noBuffer)
 	b = be.AppendUint32(be.AppendUint32(b, wire.AnyPort), wire.AnyGroup) // deletes have no further filter
