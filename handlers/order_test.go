@@ -352,3 +352,23 @@ func TestEveryRuleOfARandomStateIsValidAndSaidOnceByItsOwner(t *testing.T) {
 		}, all.Handlers()...)
 	})
 }
+
+// What kvnet describe shows of all objects together is all rules.
+func TestEveryOwnerExistsForAnObject(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		defer w.follower.Close()
+		w.populate()
+		w.write(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+		w.write(&model.SecurityGroup{ID: "a/b"})
+		db := w.db.Snapshot().View
+		handlers.Compute(db, func(o flow.Owner, _ flow.Set, _ []handlers.Waiting) {
+			for _, kind := range model.WantedKinds {
+				if slices.ContainsFunc(db.Keys(kind), func(key string) bool { return all.OwnersOf(kind, key)(o) }) {
+					return
+				}
+			}
+			t.Fatalf("no object has %s", o)
+		}, all.Handlers()...)
+	})
+}

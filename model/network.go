@@ -138,6 +138,14 @@ func (n *Network) Warnings() (out []string) {
 	return out
 }
 
+// Bridge returns the name of the bridge that the network's VMs are plugged into.
+func (n *Network) Bridge() string {
+	if segment, _ := n.Segment(); n.Type.IsTunnel() {
+		return TenantBridge(segment)
+	}
+	return BridgeIntegration
+}
+
 // TenantBridge is the name of a worker's bridge for the tunnel network with that
 // segment id.
 func TenantBridge(segment uint32) string { return fmt.Sprintf("br-int-%06x", segment) }

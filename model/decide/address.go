@@ -19,6 +19,28 @@ type AddressPool struct {
 // AddressPoolOf is the pool of a network. Nothing has two addresses: neither that of another
 // port, nor the gateway's, a balancer's or a router's is free.
 func AddressPoolOf(db state.View, n *model.Network) AddressPool {
+	p := emptyPool(n)
+	p.Use(n.GatewayIP)
+	for port := range db.PortsByNetwork(n.ID) {
+		p.Use(port.IP)
+	}
+	for b := range db.LoadBalancersByNetwork(n.ID) {
+		p.Use(b.VIP)
+	}
+	for r := range db.RoutersByExternal(n.ID) {
+		p.Use(r.SNATIP())
+		if r.Peer != nil {
+			p.Use(r.Peer.IP)
+		}
+		for f := range db.FloatingIPsByRouter(r.Name) {
+			p.Use(f.FloatingIP)
+		}
+	}
+	return p
+}
+
+// emptyPool is the pool of a network in which nobody has an address.
+func emptyPool(n *model.Network) AddressPool {
 	p := AddressPool{used: map[uint32]bool{}}
 	prefix, start, end := n.Prefix(), n.IPPool.Start, n.IPPool.End
 	if !prefix.IsValid() || !prefix.Addr().Is4() || !start.Is4() || !end.Is4() {
@@ -37,23 +59,22 @@ func AddressPoolOf(db state.View, n *model.Network) AddressPool {
 		p.use(network)
 		p.use(broadcast)
 	}
-	p.Use(n.GatewayIP)
-	for port := range db.PortsByNetwork(n.ID) {
-		p.Use(port.IP)
-	}
-	for b := range db.LoadBalancersByNetwork(n.ID) {
-		p.Use(b.VIP)
-	}
-	for r := range db.RoutersByExternal(n.ID) {
-		p.Use(r.SNATIP())
-		if r.Peer != nil {
-			p.Use(r.Peer.IP)
-		}
-		for f := range db.FloatingIPsByRouter(r.Name) {
-			p.Use(f.FloatingIP)
-		}
-	}
 	return p
+}
+
+// PoolRange returns the first and the last address that a network's pool can give. They are invalid
+// if it has none.
+func PoolRange(n *model.Network) (first, last netip.Addr) {
+	p := emptyPool(n)
+	first, ok := p.Next(0)
+	if !ok {
+		return first, last
+	}
+	end := p.first + uint32(p.size-1)
+	if p.used[end] { // the broadcast address
+		end--
+	}
+	return first, address(end)
 }
 
 // Use says that an address isn't free.

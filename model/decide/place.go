@@ -103,8 +103,8 @@ func targets(plugs []plug, at model.DeviceID) (out []model.Plug) {
 	return out
 }
 
-// interfacesOf are the interfaces of hosts that name a port's VM: by its MAC, or by an ID.
-func interfacesOf(db state.Snapshot, p *model.Port) (out []*model.Interface) {
+// InterfacesOf are the interfaces of hosts that name a port's VM: by its MAC, or by an ID.
+func InterfacesOf(db state.Snapshot, p *model.Port) (out []*model.Interface) {
 	out = slices.AppendSeq(out, db.InterfacesByMAC(p.MAC))
 	for _, id := range p.InterfaceIDs {
 		for i := range db.InterfacesByID(id) {
@@ -124,12 +124,8 @@ func plugsOf(db state.Snapshot, p *model.Port) iter.Seq[plug] {
 		if network == nil {
 			return
 		}
-		bridge := model.BridgeIntegration
-		if network.Type.IsTunnel() {
-			segment, _ := network.Segment()
-			bridge = model.TenantBridge(segment)
-		}
-		for _, i := range interfacesOf(db, p) {
+		bridge := network.Bridge()
+		for _, i := range InterfacesOf(db, p) {
 			n := db.Node(i.Hostname)
 			if n == nil || n.IntegrationDPID() == 0 || i.Bridge != bridge {
 				continue

@@ -38,3 +38,13 @@ func Warnings(db state.Snapshot, o model.Object) []string {
 	}
 	return out
 }
+
+// Standing is like Warnings for an object that was written some time ago. The gateway that a router
+// names counts only at the write.
+func Standing(db state.Snapshot, o model.Object) []string {
+	if r, ok := o.(*model.Router); ok {
+		later := *r
+		later.Gateway, o = "", &later
+	}
+	return Warnings(db, o)
+}

@@ -37,11 +37,17 @@ type host struct {
 	heard  bool // report is by the present Keeper
 }
 
-func (m *Manager) newHost(a netip.Addr) *host {
-	remote := ovsdb.Remote{Method: "tcp", Address: net.JoinHostPort(a.String(), strconv.Itoa(int(m.c.Port)))}
-	if m.c.TLS != nil {
+// Remote returns where the database of a host listens.
+func Remote(host netip.Addr, port uint16, overTLS bool) ovsdb.Remote {
+	remote := ovsdb.Remote{Method: "tcp", Address: net.JoinHostPort(host.String(), strconv.Itoa(int(port)))}
+	if overTLS {
 		remote.Method = "ssl"
 	}
+	return remote
+}
+
+func (m *Manager) newHost(a netip.Addr) *host {
+	remote := Remote(a, m.c.Port, m.c.TLS != nil)
 	done := make(chan struct{})
 	close(done)
 	return &host{

@@ -51,9 +51,18 @@ type SwitchView struct {
 type Filter struct {
 	Switch model.DPID
 	Owner  flow.Owner
+	// Picks reports whether an owner is meant. It must not block.
+	Picks func(flow.Owner) bool
+	// Failed leaves out rules that are installed or pending.
+	Failed bool
 }
 
+func (f Filter) state(s RuleState) bool { return !f.Failed || s == StateRefused || s == StateConflict }
+
 func (f Filter) owner(o flow.Owner) bool {
+	if f.Picks != nil && !f.Picks(o) {
+		return false
+	}
 	if f.Owner == "" {
 		return true
 	}

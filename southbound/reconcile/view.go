@@ -70,7 +70,9 @@ func (t *target) view(f Filter, out *[]RuleView) {
 	var seen []seenClaim
 	render := func() {
 		for i := range seen {
-			*out = append(*out, seen[i].view(t, ports))
+			if f.state(seen[i].state) {
+				*out = append(*out, seen[i].view(t, ports))
+			}
 		}
 		clear(seen)
 		seen = seen[:0]

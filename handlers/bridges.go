@@ -1,0 +1,39 @@
+package handlers
+
+import (
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// Bridge names a bridge for people.
+type Bridge struct{ Node, Name string }
+
+// String returns both names, such as "br-int of w1".
+func (b Bridge) String() string { return b.Name + " of " + b.Node }
+
+// Bridges returns all bridges for which handlers compute rules, by datapath id. It reads all nodes and
+// networks, so it is for reports and not for handlers.
+func Bridges(db state.View) map[model.DPID]Bridge {
+	out := map[model.DPID]Bridge{}
+	for n := range db.Nodes() {
+		if n.Type != model.NodeWorker && n.Type != model.NodeGateway {
+			continue
+		}
+		for _, p := range n.PhysIntfs {
+			if d, _ := p.PhysBridge.DPID(); n.Type == model.NodeGateway {
+				out[d] = Bridge{n.Hostname, model.PhysicalBridge(p.Network)}
+			}
+		}
+		out[n.TunnelDPID()], out[n.IntegrationDPID()] = Bridge{n.Hostname, model.BridgeTunnel}, Bridge{n.Hostname, model.BridgeIntegration}
+	}
+	for n := range db.Networks() {
+		segment, _ := n.Segment()
+		for _, b := range TenantBridges(db, n.ID) {
+			if db.Node(b.Worker).Type == model.NodeWorker {
+				out[b.DPID] = Bridge{b.Worker, model.TenantBridge(segment)}
+			}
+		}
+	}
+	delete(out, 0)
+	return out
+}

@@ -1,0 +1,123 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"kvnet/model"
+)
+
+// TraceQuery describes the packet to trace.
+type TraceQuery struct {
+	From, To         string
+	Protocol         string // one of the protocols of package model
+	Port, SourcePort uint16 // 0 for ICMP; kvnet chooses a source port that is 0
+	Live             bool
+}
+
+// Trace is the way of a packet, and that of its answer.
+type Trace struct {
+	// Whether the packet arrives, and its answer too. Of a load balancer: by each member.
+	Works   bool `json:"works" validate:"required"`
+	Request Way  `json:"request" validate:"required"`
+	// It is absent if nobody gets the request, or if a switch answers it.
+	Answer *Way `json:"answer,omitempty"`
+	// What else may matter.
+	Notes []string `json:"notes,omitempty"`
+	// What became of a real packet, and where the switches differ from the wanted rules.
+	Live []string `json:"live,omitempty"`
+} // @name Trace
+
+// Way is the way of one packet.
+type Way struct {
+	Sender string `json:"sender" validate:"required" example:"VM vm1"`
+	Packet string `json:"packet" validate:"required" example:"TCP 10.0.0.5:40000 > 203.0.113.5:443"`
+	Steps  []Step `json:"steps,omitempty"`
+	// Whether the packet comes to its receiver, or leaves kvnet's switches towards it.
+	Arrives bool `json:"arrives" validate:"required"`
+	// Where the way ends, and why.
+	End string `json:"end" validate:"required" example:"dropped on w1, table 41: no rule of security group web lets TCP 81 in"`
+	// The source and the destination that the packet has at the end.
+	Source      string `json:"source" validate:"required" example:"172.16.0.100:40000"`
+	Destination string `json:"destination" validate:"required" example:"203.0.113.5:443"`
+} // @name Way
+
+// Step is a lookup in a table, or a hop to the next bridge.
+type Step struct {
+	Node   string `json:"node" validate:"required" example:"gw1"`
+	Bridge string `json:"bridge" validate:"required" example:"br-int"`
+	// It is absent for a hop.
+	Table *uint8 `json:"table,omitempty" example:"31"`
+	Owner string `json:"owner,omitempty" example:"snat/r1"`
+	// The rule as ovs-ofctl writes it.
+	Rule string `json:"rule,omitempty"`
+	Does string `json:"does" validate:"required" example:"changes the source to 172.16.0.100:40000"`
+	// The step only leads to the next table.
+	Minor bool `json:"minor,omitempty"`
+} // @name Step
+
+// The severities of findings.
+const (
+	SeverityProblem = "problem" // traffic or kvnet is harmed now
+	SeverityWarning = "warning" // it may be, or will be
+	SeveritySkipped = "skipped" // something could not be checked
+)
+
+// Checkup is the result of a look at what usually goes wrong.
+type Checkup struct {
+	// When the checks ended, by the clock of the server.
+	Time     time.Time `json:"time" validate:"required" format:"date-time"`
+	Findings []Finding `json:"findings" validate:"required"`
+} // @name Checkup
+
+// Sort puts the worst findings first, and drops those that are there twice.
+func (c *Checkup) Sort() {
+	order := []string{SeverityProblem, SeverityWarning, SeveritySkipped}
+	slices.SortFunc(c.Findings, func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity)),
+			cmp.Compare(a.Check, b.Check), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Found, b.Found))
+	})
+	c.Findings = slices.Compact(c.Findings)
+}
+
+// Finding is something that is wrong, with its cure.
+type Finding struct {
+	Severity string `json:"severity" validate:"required" enums:"problem,warning,skipped"`
+	Check    string `json:"check" validate:"required" example:"fail-mode"`
+	Subject  string `json:"subject" validate:"required" example:"br-int of w1"`
+	Found    string `json:"found" validate:"required" example:"the bridge is in standalone mode"`
+	Cure     string `json:"cure" validate:"required" example:"on w1: ovs-vsctl set-fail-mode br-int secure"`
+} // @name Finding
+
+// Detail is a named value, for people.
+type Detail struct {
+	Name  string `json:"name" validate:"required" example:"gateway"`
+	Value string `json:"value" validate:"required" example:"gw1"`
+} // @name Detail
+
+// PastEvent is an event that a server still holds.
+type PastEvent struct {
+	// When the server learned of it.
+	Time     time.Time  `json:"time" validate:"required" format:"date-time"`
+	Revision int64      `json:"revision" validate:"required"`
+	Event    string     `json:"event" validate:"required" example:"KUBEVIRT_ROUTER_UPDATED"`
+	Kind     model.Kind `json:"kind" validate:"required" swaggertype:"string" example:"router"`
+	Key      string     `json:"key" validate:"required" example:"edge"`
+	// The object before and after; absent where there is none.
+	Old json.RawMessage `json:"old,omitempty" swaggertype:"object"`
+	New json.RawMessage `json:"new,omitempty" swaggertype:"object"`
+} // @name PastEvent
+
+// Internals is what a maintainer wants to know of one server.
+type Internals struct {
+	Name    string `json:"name" validate:"required"`
+	Version string `json:"version" validate:"required"`
+	// Settings name the files of secrets, and hold none.
+	Settings []Detail `json:"settings,omitempty"`
+	// The end of the log.
+	Log        string `json:"log" validate:"required"`
+	Metrics    string `json:"metrics" validate:"required"`
+	Goroutines string `json:"goroutines" validate:"required"`
+} // @name Internals

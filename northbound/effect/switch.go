@@ -1,0 +1,21 @@
+package effect
+
+import (
+	"cmp"
+
+	"kvnet/model"
+)
+
+// Uncontrolled says why the leader's rules don't reach a switch; empty: they do. A nil switch has
+// never been connected.
+func Uncontrolled(sw *model.Switch) string {
+	switch {
+	case sw == nil || !sw.Connected:
+		return "the switch is not connected"
+	case sw.Silent:
+		return "the switch is silent"
+	case sw.Foreign || sw.Role != model.RoleMaster:
+		return cmp.Or(sw.LastError, "the switch has another master")
+	}
+	return ""
+}

@@ -1,0 +1,91 @@
+package vswitch
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/southbound/ovsdb"
+)
+
+// Inventory is what the database of a host says at one moment.
+type Inventory struct {
+	Bridges []BridgeSettings // by name
+	Ports   []PortSettings   // by name
+}
+
+// BridgeSettings says how a bridge is controlled.
+type BridgeSettings struct {
+	Name        string
+	DPID        model.DPID
+	Secure      bool // it keeps to its rules while it has no controller
+	Controllers []Controller
+}
+
+// Controller is a controller of a bridge.
+type Controller struct {
+	Target    string
+	Connected bool   // Open vSwitch says so up to 5 s late
+	LastError string // in the words of Open vSwitch
+}
+
+// PortSettings is an interface with the settings of its port.
+type PortSettings struct {
+	Interface
+	Tag uint16 // 0: the port is a trunk
+}
+
+// Names reports whether the interface is marked as that of a port's VM.
+func (i Interface) Names(p *model.Port) bool {
+	if mac, err := model.ParseMAC(i.AttachedMAC); err == nil {
+		return mac == p.MAC
+	}
+	return i.ID != "" && slices.Contains(p.InterfaceIDs, i.ID)
+}
+
+// Inspect reads the database of a host, and changes nothing.
+func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventory, error) {
+	s, err := ovsdb.Dial(ctx, remote, c)
+	if err != nil {
+		return Inventory{}, err
+	}
+	defer s.Close()
+	read := maps.Clone(columns)
+	read[tablePort] = append(slices.Clip(read[tablePort]), "tag", "vlan_mode")
+	read[tableController] = append(slices.Clip(read[tableController]), "status")
+	replica, err := s.Monitor(ctx, read)
+	if err != nil {
+		return Inventory{}, err
+	}
+	v := newView(replica.Tables())
+	if v == nil {
+		return Inventory{}, fmt.Errorf("ovsdb at %s is not initialized", remote.Address)
+	}
+	return v.inventory(), nil
+}
+
+func (v *view) inventory() (out Inventory) {
+	for _, n := range slices.Sorted(maps.Keys(v.bridges)) {
+		r := v.bridges[n]
+		b := BridgeSettings{Name: n, DPID: datapathID(r), Secure: ovsdb.Atom[string](r, "fail_mode") == "secure"}
+		for _, id := range ovsdb.Atoms[ovsdb.UUID](r, "controller") {
+			if c := v.tables.Get(tableController, id); c != nil {
+				lastError, _ := c.Key("status", "last_error")
+				b.Controllers = append(b.Controllers, Controller{ovsdb.Atom[string](c, "target"), ovsdb.Atom[bool](c, "is_connected"), lastError})
+			}
+		}
+		slices.SortFunc(b.Controllers, func(a, b Controller) int { return strings.Compare(a.Target, b.Target) })
+		out.Bridges = append(out.Bridges, b)
+	}
+	for _, i := range v.list() {
+		p := PortSettings{Interface: i}
+		if r := v.portOf[v.interfaces[i.Name].ID]; ovsdb.Atom[string](r, "vlan_mode") != "trunk" {
+			p.Tag = uint16(ovsdb.Atom[int64](r, "tag"))
+		}
+		out.Ports = append(out.Ports, p)
+	}
+	return out
+}
