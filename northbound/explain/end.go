@@ -1,0 +1,154 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/northbound/effect"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/trace"
+)
+
+// end says where a leg ends, and why.
+func (f *fabric) end(l leg, request trace.Packet) string {
+	if l.stuck != "" {
+		return "not sent: " + l.stuck
+	}
+	last, p := l.path.Last(), l.path.Packet
+	at := fmt.Sprintf("on %s, table %d: ", last.Bridge.Node, last.Table)
+	switch l.path.End {
+	case trace.Arrived:
+		if l.astray {
+			return fmt.Sprintf("%s as %s, but the sender waits for %s", last.Hop.Text, p, request.Answer())
+		}
+		return fmt.Sprintf("%s as %s", last.Hop.Text, p)
+	case trace.Lost:
+		return fmt.Sprintf("lost after %s: %s", bridgeName(last.Bridge), last.Hop.Text)
+	case trace.Controller:
+		if lb := f.balancer(p); lb != nil {
+			return fmt.Sprintf("refused %sload balancer %s has no member that can be reached", at, lb.Name)
+		}
+		return "ends " + at + "kvnet itself gets the packet"
+	case trace.NoPort:
+		return fmt.Sprintf("dropped %s%s has no port %s", at, last.Bridge.Name, portName(l.path.Port))
+	case trace.OtherVLAN:
+		return fmt.Sprintf("dropped %sport %s has %s, and the packet has %s", at, portName(l.path.Port), tagName(l.path.Port.Tag), tagName(p.VLAN))
+	case trace.Loop:
+		return "dropped " + at + "the rules lead in a circle"
+	}
+	return "dropped " + at + cmp.Or(f.whyDropped(l), "no rule sends it on")
+}
+
+// whyDropped says what a drop means for who wrote the objects; empty: that is not known.
+func (f *fabric) whyDropped(l leg) string {
+	last, p := l.path.Last(), l.path.Packet
+	switch {
+	case last.Rule != nil && last.Rule.Owner == foreign:
+		return "a rule that kvnet doesn't want takes it: " + last.Rule.String()
+	case last.Bridge.Name == model.BridgeTunnel:
+		if vm := f.DB.Port(p.EthDst); vm != nil && handlers.PlaceOf(f.DB.View, vm).Worker == "" {
+			return unplaced(vm)
+		}
+		return fmt.Sprintf("br-tun has no way to %s", p.Dst)
+	case last.Table == flow.TableACLRules:
+		return f.whyRefused(l)
+	case last.Table == flow.TableStatInbound && last.Rule != nil:
+		return fmt.Sprintf("the guard lets no VM send with MAC %s and address %s here", p.EthSrc, p.Src)
+	case last.Table == flow.TableACLIngress:
+		return fmt.Sprintf("no port with MAC %s is known on this node", p.EthDst)
+	case last.Table == flow.TableForwarding:
+		return fmt.Sprintf("no port of %s leads to MAC %s", last.Bridge.Name, p.EthDst)
+	case f.DB.Node(last.Bridge.Node).Type == model.NodeGateway:
+		return f.whyNotRouted(l)
+	}
+	return ""
+}
+
+// whyRefused says which security groups have refused a packet.
+func (f *fabric) whyRefused(l leg) string {
+	p := l.path.Packet
+	vm, way, far := f.DB.Port(p.EthDst), "in", "from "+p.Src.String()
+	if l.path.Steps[len(l.path.Steps)-2].Table == flow.TableACLEgress {
+		vm, way, far = f.DB.Port(p.EthSrc), "out", "to "+p.Dst.String()
+	}
+	switch {
+	case vm == nil:
+		return ""
+	case len(vm.SecurityGroups) == 0:
+		return fmt.Sprintf("%s has no security group, so nothing goes %s", vmName(vm), way)
+	}
+	return fmt.Sprintf("no rule of security group %s lets %s %s (%s, %s)", strings.Join(vm.SecurityGroups, " or "), p.Service(), way, vmName(vm), far)
+}
+
+// whyNotRouted says why a gateway has no way for a packet.
+func (f *fabric) whyNotRouted(l leg) string {
+	p := l.path.Packet
+	asked := f.DB.RouterByMAC(p.EthDst)
+	if n := l.sender.network; n != nil && asked != nil && p.EthSrc != asked.MAC {
+		if tag, _ := handlers.Tag(f.DB.View, n.ID); tag != p.VLAN {
+			return fmt.Sprintf("the packet has %s, but network %s has %s", tagName(p.VLAN), n.ID, tagName(tag))
+		}
+	}
+	if lb := f.balancer(p); lb != nil {
+		if r := l.path.Last().Rule; r != nil && r.Priority == flow.PriorityLB {
+			return fmt.Sprintf("load balancer %s has no member that can be reached", lb.Name)
+		}
+		if l.path.Last().Table == flow.TableGwDrop {
+			return fmt.Sprintf("load balancer %s has no rule for %s", lb.Name, p.Service())
+		}
+	}
+	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
+		if asked == nil {
+			return cmp.Or(effect.Unused(f.DB, fip), fmt.Sprintf("floating IP %s leads to nobody", fip.ID))
+		}
+	}
+	if r := routerOutside(f.DB, p.Dst); r != nil && r.SNATIP() == p.Dst {
+		return fmt.Sprintf("%s is the SNAT address of router %s, which lets only answers in", p.Dst, r.Name)
+	}
+	if r := cmp.Or(asked, f.DB.RouterByMAC(p.EthSrc)); r != nil {
+		return f.whyNoRoute(r, p)
+	}
+	return ""
+}
+
+func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
+	for _, id := range r.Internal {
+		n := f.DB.Network(id)
+		if n == nil || !n.Prefix().Contains(p.Dst) {
+			continue
+		}
+		for vm := range f.DB.PortsByAddress(id, p.Dst) {
+			return fmt.Sprintf("router %s has no way to %s", r.Name, vmName(vm))
+		}
+		if p.Dst == n.GatewayIP {
+			return fmt.Sprintf("router %s answers nothing but pings", r.Name)
+		}
+		return fmt.Sprintf("no port of network %s has address %s", id, p.Dst)
+	}
+	if !r.EnableSNAT {
+		return fmt.Sprintf("router %s has no way to the outside: enableSnat is false", r.Name)
+	}
+	site := handlers.SiteOf(f.DB.View, r.Name)
+	if missing := site.Lacks(handlers.NeedSNATIP, handlers.NeedExternalTag, handlers.NeedPatch, handlers.NeedPeer); len(missing) > 0 {
+		return fmt.Sprintf("router %s has no way to the outside: it waits for %s", r.Name, missing[0])
+	}
+	return ""
+}
+
+// balancer returns the balancer that a packet on a gateway is for, or nil.
+func (f *fabric) balancer(p trace.Packet) *model.LoadBalancer {
+	vip, r := p.Dst, cmp.Or(f.DB.RouterByMAC(p.EthDst), f.DB.RouterByMAC(p.EthSrc))
+	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
+		vip, r = fip.FixedIP, f.DB.Router(fip.RouterName)
+	}
+	for name := range f.DB.LoadBalancersByVIP(vip) {
+		if lb := f.DB.LoadBalancer(name); r != nil && slices.Contains(r.Internal, lb.NetworkID) {
+			return lb
+		}
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package explain
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/openflow"
+	"kvnet/southbound/reconcile"
+	"kvnet/southbound/tap"
+	"kvnet/southbound/trace"
+	"kvnet/southbound/vswitch"
+)
+
+// Sources are what a trace is made from.
+type Sources struct {
+	DB     state.Snapshot
+	Engine *reconcile.Engine
+	// Inventory reads the database of a host. It is called for hosts that kvnet manages.
+	Inventory func(context.Context, *model.Node) (vswitch.Inventory, error)
+	// Session and Taps are for live traces. Session returns nil for a switch that is not connected.
+	Session func(model.DPID) *openflow.Session
+	Taps    *tap.Runner
+}
+
+const (
+	usualSourcePort = 40000
+	maxMembers      = 32 // of a balancer that are traced
+)
+
+// Trace traces the first packet of a connection, and its answer. The error is a *model.InvalidError
+// if the query names nobody.
+func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) {
+	if q.Live { // conntrack may still know an earlier trace
+		q.SourcePort = cmp.Or(q.SourcePort, uint16(61000+rand.IntN(4000)))
+	}
+	from, p, err := resolve(s.DB, q)
+	if err != nil {
+		return api.Trace{}, err
+	}
+	f := newFabric(ctx, s)
+	all := f.exchanges(from, p)
+	var out api.Trace
+	if q.Live {
+		out = f.live(all)
+	} else {
+		out = f.report(all, worst(all))
+	}
+	if err := ctx.Err(); err != nil {
+		return api.Trace{}, fmt.Errorf("trace %s: %w", p, err)
+	}
+	return out, nil
+}
+
+// leg is the way of one packet.
+type leg struct {
+	sender machine
+	packet trace.Packet
+	path   trace.Path // without steps if the packet comes to no bridge
+	// stuck says why it doesn't.
+	stuck string
+	// astray reports whether the receiver of an answer doesn't expect it.
+	astray bool
+}
+
+func (l leg) arrives() bool { return l.stuck == "" && l.path.End == trace.Arrived && !l.astray }
+
+// exchange is a request, and its answer if a machine gets the request.
+type exchange []leg
+
+func (x exchange) works() bool { return x[len(x)-1].arrives() }
+
+// worst returns the first exchange that doesn't work, or else the first.
+func worst(all []exchange) exchange {
+	return all[max(0, slices.IndexFunc(all, func(x exchange) bool { return !x.works() }))]
+}
+
+// exchanges traces a packet once for each member that a balancer may choose.
+func (f *fabric) exchanges(from machine, p trace.Packet) (all []exchange) {
+	for bucket, buckets := 0, 1; bucket < min(buckets, maxMembers); bucket++ {
+		t := trace.New(f)
+		t.Bucket = bucket
+		x := exchange{f.send(t, from, p)}
+		// A switch answers pings of a router by itself.
+		if got := x[0].path.Packet; x.works() && got.ICMPType == p.ICMPType {
+			answer := f.send(t, f.receiver(x[0].path), got.Answer())
+			back := answer.path.Packet
+			answer.astray = answer.arrives() && (back.Source() != p.Destination() || back.Destination() != p.Source())
+			x = append(x, answer)
+		}
+		if all, buckets = append(all, x), t.Buckets; buckets > maxMembers {
+			f.note("The balancer has %d members in use. The first %d were traced.", buckets, maxMembers)
+		}
+	}
+	return all
+}
+
+// send traces a packet of a machine. Of its copies the one counts that comes nearest to a receiver.
+func (f *fabric) send(t *trace.Tracer, from machine, p trace.Packet) leg {
+	l := leg{sender: from, packet: p, path: trace.Path{Packet: p}}
+	first := f.start(from, p)
+	if first.Bridge == nil {
+		l.stuck = first.Text
+		return l
+	}
+	l.path = slices.MaxFunc(t.Trace(first.Bridge, first.In, first.Packet), func(a, b trace.Path) int {
+		return cmp.Or(cmp.Compare(nearness(a), nearness(b)), cmp.Compare(len(a.Steps), len(b.Steps)))
+	})
+	return l
+}
+
+func nearness(p trace.Path) int {
+	switch last := p.Last(); {
+	case p.End == trace.Arrived:
+		return 3
+	case last.Hop != nil && strings.HasPrefix(last.Hop.Text, stray):
+		return 1
+	case p.End == trace.Dropped && last.In.Name == flow.PortTunToInt: // a gateway floods there, too
+		return 0
+	}
+	return 2
+}
+
+// report puts one of the exchanges into words.
+func (f *fabric) report(all []exchange, x exchange) api.Trace {
+	out := api.Trace{Works: worst(all).works(), Request: f.way(x[0], x[0].packet)}
+	if len(x) > 1 {
+		out.Answer = new(f.way(x[1], x[0].packet))
+	}
+	for _, o := range all {
+		switch member := o[0].path.Packet.Dst; {
+		case len(all) == 1:
+		case o.works():
+			f.note("By member %s the rules let the packet and its answer pass.", member)
+		default:
+			f.note("By member %s: %s.", member, f.end(o[len(o)-1], o[0].packet))
+		}
+	}
+	f.noteTrouble(x)
+	out.Notes = f.notes
+	return out
+}

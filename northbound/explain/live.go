@@ -1,0 +1,201 @@
+package explain
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+
+	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/tap"
+	"kvnet/southbound/trace"
+)
+
+// liveWait is how long a real packet and its answer may take.
+const liveWait = 3 * time.Second
+
+// live traces a packet through the rules that the switches hold, and then sends it.
+func (f *fabric) live(wanted []exchange) api.Trace {
+	h := f.held()
+	all := h.exchanges(wanted[0][0].sender, wanted[0][0].packet)
+	differences := h.differences(wanted, all)
+	w, seen, err := h.try(all)
+	if err != nil {
+		out := h.report(all, worst(all))
+		out.Works, out.Live = false, append(differences, fmt.Sprintf("No real packet was sent: %v.", err))
+		return out
+	}
+	out := h.report(all, w.exchange)
+	text, works := w.verdict(seen)
+	out.Works, out.Live = out.Works && works, append(differences, text...)
+	if len(all) > 1 {
+		out.Live = append(out.Live, "The real packet tried one member. Repeat the trace to meet the others.")
+	}
+	return out
+}
+
+// watch is an exchange with the places where its packets have to be seen.
+type watch struct {
+	exchange
+	posts []post
+}
+
+// post is the entry of a packet into a bridge.
+type post struct {
+	tap    int
+	answer bool
+	bridge *trace.Bridge
+	hop    string // by which the packet comes; empty: from its sender
+}
+
+// missed returns the index of the first post that has not seen its packet, or -1.
+func (w watch) missed(seen tap.Seen) int {
+	return slices.IndexFunc(w.posts, func(p post) bool { return len(seen[p.tap]) == 0 })
+}
+
+// try sends the packet, and returns the exchange that it has followed farthest.
+func (f *fabric) try(all []exchange) (watch, tap.Seen, error) {
+	probe, err := probeOf(all[0][0])
+	if err != nil {
+		return watch{}, nil, err
+	}
+	x := tap.Experiment{Probes: []tap.Probe{probe}, Wait: liveWait}
+	var watches []watch
+	for _, e := range all {
+		w, err := f.watch(e, &x)
+		if err != nil {
+			return watch{}, nil, err
+		}
+		watches = append(watches, w)
+	}
+	// A short way may be the beginning of a longer one, by another member.
+	x.Enough = func(seen tap.Seen) bool {
+		return slices.ContainsFunc(watches, func(w watch) bool { return w.missed(seen) < 0 && (w.works() || len(watches) == 1) })
+	}
+	seen, err := f.Taps.Run(f.ctx, x)
+	if err != nil {
+		return watch{}, nil, err
+	}
+	passed := func(w watch) int {
+		if i := w.missed(seen); i >= 0 {
+			return i
+		}
+		return len(w.posts)
+	}
+	return slices.MaxFunc(watches, func(a, b watch) int { return cmp.Compare(passed(a), passed(b)) }), seen, nil
+}
+
+// probeOf returns the probe that puts a packet into its first bridge, as if its sender had sent it.
+func probeOf(l leg) (tap.Probe, error) {
+	if l.stuck != "" {
+		return tap.Probe{}, errors.New("it comes to no bridge")
+	}
+	first := l.path.Steps[0]
+	switch {
+	case first.Packet.EthSrc == strangerMAC || first.Packet.EthDst == strangerMAC:
+		return tap.Probe{}, errors.New("kvnet doesn't know the MAC of the machine in the physical network")
+	case first.In.Number == 0 && first.In.Tag != 0:
+		return tap.Probe{}, fmt.Errorf("only the interface of %s gives the packet its VLAN tag, and kvnet doesn't see which that is", l.sender)
+	}
+	frame, err := tap.Frame(first.Packet, nil)
+	return tap.Probe{Switch: first.Bridge.DPID, InPort: first.In.Number, Actions: []flow.Action{flow.Output{Port: flow.Table}}, Frame: frame}, err
+}
+
+// watch adds the taps for an exchange to an experiment.
+func (f *fabric) watch(e exchange, x *tap.Experiment) (watch, error) {
+	w := watch{exchange: e}
+	for i, l := range e {
+		for j, s := range l.path.Steps {
+			p := post{answer: i > 0, bridge: s.Bridge}
+			if j > 0 {
+				hop := l.path.Steps[j-1].Hop
+				if hop == nil {
+					continue
+				}
+				p.hop = hop.Text
+			}
+			if why := effect.Uncontrolled(f.DB.Switch(s.Bridge.DPID)); why != "" {
+				return w, fmt.Errorf("%s: %s", bridgeName(s.Bridge), why)
+			}
+			t := tapOf(s)
+			if p.tap = slices.IndexFunc(x.Taps, func(o flow.Rule) bool { return o.Switch == t.Switch && o.Match == t.Match }); p.tap < 0 {
+				p.tap, x.Taps = len(x.Taps), append(x.Taps, t)
+			}
+			w.posts = append(w.posts, p)
+		}
+	}
+	return w, nil
+}
+
+// tapOf returns the tap for the first step in a bridge. It is the rule of that step, narrowed to the
+// packet, so that the packet fares as without it.
+func tapOf(s trace.Step) flow.Rule {
+	var t flow.Rule
+	if s.Rule != nil {
+		t = numbered(s.Bridge, s.Rule.Rule)
+	}
+	t.Switch = s.Bridge.DPID
+	m, p := &t.Match, s.Packet
+	m.InPort, m.EthType, m.IPProto, m.IPSrc, m.IPDst = flow.NumberedPort(s.In.Number), flow.EthTypeIPv4, p.Protocol, flow.Host(p.Src), flow.Host(p.Dst)
+	if m.VLAN = flow.NoVLAN; p.VLAN != 0 {
+		m.VLAN = flow.VLANID(p.VLAN)
+	}
+	if !s.In.MAC.IsZero() {
+		m.EthSrc = p.EthSrc
+	}
+	if p.Protocol == flow.ProtoICMP {
+		m.ICMPType = flow.Uint8(p.ICMPType)
+	} else {
+		m.TPSrc, m.TPDst = flow.ExactPort(p.SrcPort), flow.ExactPort(p.DstPort)
+	}
+	return t
+}
+
+// verdict says how far the real packet and its answer have come.
+func (w watch) verdict(seen tap.Seen) (text []string, works bool) {
+	works = true
+	for i, p := range w.posts {
+		what := "packet"
+		if p.answer {
+			what = "answer"
+		}
+		switch first := p.answer && p.hop == ""; {
+		case len(seen[p.tap]) == 0 && first:
+			return append(text, w.silence()), false
+		case len(seen[p.tap]) == 0 && i == 0:
+			return []string{fmt.Sprintf("The real packet was NOT seen at %s, where it was put in.", bridgeName(p.bridge))}, false
+		case len(seen[p.tap]) == 0:
+			return append(text, fmt.Sprintf("The real %s was NOT seen at %s. It is lost after %s, where it %s.", what, bridgeName(p.bridge), bridgeName(w.posts[i-1].bridge), p.hop)), false
+		case first && isReset(seen[p.tap][0]):
+			text, works = append(text, fmt.Sprintf("The real answer is a reset: nothing listens at %s (%s).", w.exchange[1].packet.Source(), w.exchange[1].sender)), false
+		}
+		text = append(text, fmt.Sprintf("The real %s was seen at %s.", what, bridgeName(p.bridge)))
+	}
+	return text, works
+}
+
+// silence says what it may mean that no answer has come.
+func (w watch) silence() string {
+	answer := w.exchange[1]
+	text := fmt.Sprintf("NO answer came from %s (%s). ", answer.packet.Source(), answer.sender)
+	if answer.sender.port != nil {
+		text += "Look inside the VM: does it run, with this address and a route back, and does its firewall allow the packet?"
+	} else {
+		text += fmt.Sprintf("Look outside: has the upstream router the MAC %s and the same VLAN, and does the server run?", w.exchange[0].path.Packet.EthDst)
+	}
+	if answer.packet.Protocol == flow.ProtoUDP {
+		text += " Many servers of UDP don't answer an empty datagram."
+	}
+	return text
+}
+
+func isReset(frame []byte) bool {
+	tcp, ok := gopacket.NewPacket(frame, layers.LayerTypeEthernet, gopacket.Lazy).Layer(layers.LayerTypeTCP).(*layers.TCP)
+	return ok && tcp.RST
+}

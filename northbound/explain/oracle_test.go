@@ -1,0 +1,304 @@
+package explain
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/southbound/flow"
+	"kvnet/southbound/openflow/ovstest"
+	"kvnet/southbound/trace"
+)
+
+var (
+	states = flag.Int("states", 27, "how many random states are compared with Open vSwitch")
+	seed   = flag.Uint64("seed", 1, "of the random states")
+)
+
+const packetsOfAState = 200
+
+// In each bridge on its way, a first packet meets the rules that ofproto/trace names, and leaves by the
+// same ports with the same headers.
+func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
+	o := newOracle(t)
+	ends, passes := map[trace.End]int{}, 0
+	for n := range *states {
+		c := randomCloud(rand.New(rand.NewPCG(*seed, uint64(n))))
+		f := newFabric(t.Context(), c.sources(t))
+		entries := map[*trace.Bridge][]trace.Step{}
+		for traced := 0; traced < packetsOfAState; {
+			from, p, err := resolve(f.DB, c.query())
+			if err != nil {
+				continue
+			}
+			all := f.exchanges(from, p)
+			x := pick(c, all...)
+			if report := f.report(all, x); strings.HasSuffix(report.Request.End, "no rule sends it on") {
+				t.Errorf("state %d: no reason is given: %+v", n, report.Request)
+			}
+			path := x[0].path
+			for i, s := range path.Steps {
+				if (i == 0 || path.Steps[i-1].Hop != nil) && s.Packet.ICMPType == p.ICMPType { // a switch may have answered
+					entries[s.Bridge] = append(entries[s.Bridge], s)
+				}
+			}
+			if len(path.Steps) > 0 {
+				traced, ends[path.End] = traced+1, ends[path.End]+1
+			}
+		}
+		for b, list := range entries {
+			o.load(b)
+			for i, s := range list {
+				o.compare(b, s.In, s.Packet)
+				if passes++; i%8 == 0 { // a packet that no well-behaved machine sends
+					other := list[(i+1)%len(list)].Packet
+					s.Packet.Src, s.Packet.VLAN = other.Src, uint16(i%3/2*101)
+					o.compare(b, s.In, s.Packet)
+				}
+			}
+		}
+	}
+	t.Logf("%d packets passed a bridge %d times; %d arrive, %d are dropped, %d meet two rules", *states*packetsOfAState, passes, ends[trace.Arrived], ends[trace.Dropped], o.ties)
+	if least := *states * packetsOfAState / 5; ends[trace.Arrived] < least || ends[trace.Dropped] < least || o.ties > least/3 {
+		t.Errorf("the random packets end too much alike: %v", ends)
+	}
+}
+
+// oracle is a real bridge. Its ports lead to a second bridge that recirculates each packet, because
+// ofproto/trace prints the headers of a packet only then.
+type oracle struct {
+	*ovstest.Switch
+	t       *testing.T
+	control net.Conn
+	replies *json.Decoder
+	log     strings.Builder
+	ties    int
+}
+
+const (
+	oraclePorts = 8
+	sinkTable   = "199"
+)
+
+func newOracle(t *testing.T) *oracle {
+	o := &oracle{Switch: ovstest.Start(t), t: t}
+	var near, far []string
+	for i := 1; i <= oraclePorts; i++ {
+		near, far = append(near, fmt.Sprint("p", i)), append(far, fmt.Sprint("q", i))
+	}
+	o.AddBridge("br", 1, near...)
+	o.AddBridge("sink", 2, far...)
+	for i := range near {
+		o.Connect(near[i], far[i])
+	}
+	o.Ofctl("add-flow", "sink", "ip,actions=ct(table="+sinkTable+")")
+	o.Ofctl("add-meter", "br", fmt.Sprintf("meter=%d,pktps,band=type=drop,rate=1000", flow.MeterIDMin+1))
+	var err error
+	if o.control, err = net.Dial("unix", filepath.Join(filepath.Dir(o.Management("br")), "ovs-vswitchd.ctl")); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = o.control.Close() })
+	o.replies = json.NewDecoder(o.control)
+	return o
+}
+
+// load gives the real bridge the rules and the VLANs of b. A rule's cookie is its index and one.
+func (o *oracle) load(b *trace.Bridge) {
+	var settings []string
+	for i := range b.Ports {
+		b.Ports[i].Number = uint32(i + 1)
+		tag := "[]"
+		if b.Ports[i].Tag != 0 {
+			tag = fmt.Sprint(b.Ports[i].Tag)
+		}
+		settings = append(settings, "--", "set", "port", fmt.Sprint("p", i+1), "tag="+tag)
+	}
+	o.Vsctl(settings...)
+	text := []byte("flow delete\ngroup delete group_id=all\n")
+	for _, g := range b.Groups {
+		text = fmt.Appendf(text, "group add %s\n", g)
+	}
+	for i, r := range b.Rules {
+		text = fmt.Appendf(text, "flow add cookie=%d,%s\n", i+1, numbered(b, r.Rule))
+	}
+	file := filepath.Join(filepath.Dir(o.Management("br")), "rules")
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		o.t.Fatal(err)
+	}
+	o.Ofctl("bundle", "br", file)
+}
+
+// Follow implements trace.Network for a bridge by itself.
+func (*oracle) Follow(*trace.Bridge, trace.Port, trace.Packet) trace.Hop { return trace.Hop{} }
+
+// outcome is what a bridge does with a packet: the rules that it meets, and the packets that leave.
+type outcome struct {
+	bridge *trace.Bridge
+	facts  map[string]bool
+	bucket int
+}
+
+func (x *outcome) meets(r *trace.Rule) {
+	rule := r.Rule
+	rule.Match.ConjID = min(rule.Match.ConjID, 1) // of several groups that allow a packet, any may count
+	x.facts[rule.String()] = true
+}
+
+// leaves notes a packet if the port has its receiver, or may have. Nobody has spoken on the real bridge,
+// so it floods.
+func (x *outcome) leaves(f fields, from trace.Port) {
+	n, _ := strconv.Atoi(f["in_port"])
+	own := slices.IndexFunc(x.bridge.Ports, func(p trace.Port) bool { return p.MAC.String() == f["dl_dst"] && (p != from || int(p.Number) == n) })
+	if n == own+1 || own < 0 && n <= len(x.bridge.Ports) && x.bridge.Ports[n-1].MAC.IsZero() {
+		x.facts[fmt.Sprint([]string{f["in_port"], f["dl_vlan"], f["dl_src"], f["dl_dst"], f["nw_src"], f["nw_dst"], f["tp_src"], f["tp_dst"], f["icmp_type"]})] = true
+	}
+}
+
+func (o *oracle) compare(b *trace.Bridge, in trace.Port, p trace.Packet) {
+	in = b.Ports[slices.IndexFunc(b.Ports, func(x trace.Port) bool { return x.Name == in.Name && x.MAC == in.MAC })]
+	want, got := outcome{bridge: b, facts: map[string]bool{}}, outcome{bridge: b, facts: map[string]bool{}}
+	o.log.Reset()
+	o.resume(fieldsOf(p, in), "0", in, &want)
+	t := trace.New(o)
+	t.Bucket = want.bucket
+	for _, path := range t.Trace(b, in, p) {
+		for _, s := range path.Steps {
+			if s.Tied != nil { // OpenFlow leaves it open
+				o.ties++
+				return
+			}
+			if s.Rule != nil {
+				got.meets(s.Rule)
+			}
+		}
+		if path.End == trace.Arrived {
+			got.leaves(fieldsOf(path.Packet, path.Port), in)
+		}
+	}
+	if !maps.Equal(got.facts, want.facts) {
+		list := func(x outcome) string { return strings.Join(slices.Sorted(maps.Keys(x.facts)), "\n") }
+		o.t.Fatalf("%s with ports %v:\n%s\n\nbut Open vSwitch:\n%s\n\n%s", bridgeName(b), b.Ports, list(got), list(want), &o.log)
+	}
+}
+
+var (
+	cookieLine = regexp.MustCompile(`(?m)^ *\d+\. .*cookie (0x\w+)`)
+	forkLine   = regexp.MustCompile(`(?m)^ *(ct\(.*)\n(?:.*\n){0,3}?.*will be resumed at table (\d+)`)
+	flowLine   = regexp.MustCompile(`(?m)^Flow: (.*)`)
+	bucketLine = regexp.MustCompile(`using bucket (\d+)`)
+	silentSNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(src=([\d.]+)\)\)`)
+	natAction  = regexp.MustCompile(`nat\((src|dst)=`)
+)
+
+// resume traces a packet from a table on. ofproto/trace knows no connections: it neither fills in their
+// fields, nor translates a packet that is not recirculated. So each recirculation is traced by itself, with
+// what conntrack says of a first packet.
+func (o *oracle) resume(f fields, table string, in trace.Port, x *outcome) {
+	first, rest, _ := strings.Cut(o.call("ofproto/trace-packet-out", "br", f.String(), "resubmit(,"+table+")"), "\n=====")
+	o.log.WriteString(first)
+	for _, m := range cookieLine.FindAllStringSubmatch(first, -1) {
+		n, _ := strconv.ParseUint(m[1], 0, 32)
+		x.meets(&x.bridge.Rules[n-1])
+	}
+	if m := bucketLine.FindStringSubmatch(first); m != nil {
+		x.bucket, _ = strconv.Atoi(m[1])
+	}
+	resumed := flowLine.FindAllStringSubmatch(rest, -1)
+	for i, fork := range forkLine.FindAllStringSubmatch(first, -1) {
+		next := parseFields(resumed[i][1])
+		if m := silentSNAT.FindStringSubmatch(first); m != nil {
+			next["nw_src"] = m[1]
+		}
+		if fork[2] == sinkTable {
+			x.leaves(next, in)
+			continue
+		}
+		original := next
+		next["ct_state"] = "trk|new"
+		if m := natAction.FindStringSubmatch(fork[1]); m != nil && next["nw_"+m[1]] != f["nw_"+m[1]] {
+			original, next["ct_state"] = f, "trk|new|"+m[1][:1]+"nat"
+		}
+		next["ct_nw_src"], next["ct_nw_dst"], next["ct_nw_proto"] = original["nw_src"], original["nw_dst"], original["nw_proto"]
+		next["ct_tp_src"], next["ct_tp_dst"] = original["tp_src"]+original["icmp_type"], original["tp_dst"]+original["icmp_code"]
+		o.resume(next, fork[2], in, x)
+	}
+}
+
+// call does what ovs-appctl does, without a process for each call.
+func (o *oracle) call(method string, params ...string) string {
+	var reply struct{ Result, Error string }
+	_ = o.control.SetDeadline(time.Now().Add(time.Minute))
+	err := json.NewEncoder(o.control).Encode(map[string]any{"id": 1, "method": method, "params": params})
+	if err == nil {
+		err = o.replies.Decode(&reply)
+	}
+	if err != nil || reply.Error != "" {
+		o.t.Fatalf("%s %q: %v %s", method, params, err, reply.Error)
+	}
+	return reply.Result
+}
+
+// fields are those of a packet, as ofproto/trace prints them.
+type fields map[string]string
+
+var protocolNames = map[string]string{"1": "icmp", "6": "tcp", "17": "udp"}
+
+func fieldsOf(p trace.Packet, in trace.Port) fields {
+	text := fmt.Sprintf("dp_hash=%d,tun_id=%d,in_port=%d,dl_src=%s,dl_dst=%s,nw_src=%s,nw_dst=%s,nw_ttl=64,", p.SrcPort+1, p.TunID, in.Number, p.EthSrc, p.EthDst, p.Src, p.Dst)
+	if p.VLAN != 0 {
+		text += fmt.Sprintf("dl_vlan=%d,", p.VLAN)
+	}
+	switch p.Protocol {
+	case flow.ProtoICMP:
+		return parseFields(text + fmt.Sprintf("icmp,icmp_type=%d,icmp_code=0", p.ICMPType))
+	case flow.ProtoTCP:
+		text += fmt.Sprintf("tcp_flags=%d,", p.TCPFlags)
+	}
+	return parseFields(text + fmt.Sprintf("nw_proto=%d,tp_src=%d,tp_dst=%d", p.Protocol, p.SrcPort, p.DstPort))
+}
+
+func parseFields(text string) fields {
+	f := fields{}
+	for word := range strings.SplitSeq(text, ",") {
+		if name, value, ok := strings.Cut(word, "="); ok && name != "recirc_id" && name != "dl_vlan_pcp" && !strings.HasPrefix(name, "vlan_tci") {
+			f[name] = value
+		}
+		for number, name := range protocolNames {
+			if word == name {
+				f["nw_proto"] = number
+			}
+		}
+	}
+	return f
+}
+
+// String writes what other fields depend on first.
+func (f fields) String() string {
+	protocol := protocolNames[f["nw_proto"]]
+	words := []string{protocol}
+	for name, value := range f {
+		if end, ok := strings.CutPrefix(name, "tp_"); ok {
+			name = protocol + "_" + end
+		}
+		if name == "ct_state" || name == "ct_nw_proto" {
+			words = slices.Insert(words, 1, name+"="+value)
+		} else if name != "nw_proto" {
+			words = append(words, name+"="+value)
+		}
+	}
+	if f["ct_state"] != "" && !strings.HasPrefix(words[1], "ct_state") {
+		words[1], words[2] = words[2], words[1]
+	}
+	return strings.Join(words, ",")
+}

@@ -1,0 +1,142 @@
+package explain
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net/netip"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"kvnet/handlers/all"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/reconcile"
+)
+
+// cloud is a random state. Its pools are small, so that packets often meet rules.
+type cloud struct {
+	*rand.Rand
+	objects           []model.Object
+	senders, services []string
+}
+
+func pick[T any](c *cloud, from ...T) T { return from[c.IntN(len(from))] }
+
+func (c *cloud) usually() bool { return c.IntN(6) > 0 }
+
+func (c *cloud) add(objects ...model.Object) {
+	for _, o := range objects {
+		*o.Revisions() = model.Meta{Created: 1, Modified: 1}
+	}
+	c.objects = append(c.objects, objects...)
+}
+
+func ip(a, b, c, d int) netip.Addr {
+	return netip.AddrFrom4([4]byte{byte(a), byte(b), byte(c), byte(d)})
+}
+
+func device(n int) model.DeviceID { return model.DeviceID(model.DPID(n).String()) }
+
+func randomCloud(r *rand.Rand) *cloud {
+	c := &cloud{Rand: r, senders: []string{outside, "203.0.113.5", "10.0.1.99"}, services: []string{"203.0.113.5", "198.51.100.1", "172.16.0.100", "10.0.2.99"}}
+	c.add(&model.Policy{SecurityGroups: pick(c, model.SecurityGroupsOn, model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS), Inherited: !c.usually(), Guard: c.usually()})
+	for i, name := range []string{"gw", "w1", "w2"} {
+		n := &model.Node{Hostname: name, Type: model.NodeWorker, DataIP: ip(192, 0, 2, i+1), IntegrationBridge: device(0xa0 + i), TunnelBridge: device(0xb0 + i), PhysIntfs: []model.PhysicalIntf{{Network: "lan"}}}
+		if i == 0 {
+			n.Type, n.GatewayBridgeName = model.NodeGateway, new("wan")
+		}
+		c.add(n)
+	}
+	peer := ip(172, 16, 0, 1)
+	c.add(&model.Network{ID: "ext", Type: pick(c, model.NetworkFLAT, model.NetworkVLAN), SegmentID: "100", CIDR: "172.16.0.0/24", GatewayIP: peer},
+		&model.Router{Name: "r", EnableSNAT: c.usually(), MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}, Internal: []string{"n1", "n2"},
+			External: &model.External{IPText: "172.16.0.100", NetworkID: "ext"}, Peer: &model.PeerRouter{IP: peer}},
+		&model.RouterStatus{Name: "r", Life: 1, Gateway: "gw", Zone: 1, PeerIP: peer, PeerMAC: model.MAC{0x52, 0x54, 0, 0, 0, 1}})
+	for n := 1; n <= 2; n++ {
+		c.addGroup(n)
+		c.addNetwork(n)
+		c.addBalancer(n)
+	}
+	return c
+}
+
+func (c *cloud) addGroup(n int) {
+	g := &model.SecurityGroup{ID: fmt.Sprint("g", n)}
+	if c.usually() {
+		g.Rules = append(g.Rules, model.SecurityGroupRule{Direction: "egress"})
+	}
+	for range 1 + c.IntN(5) {
+		r := model.SecurityGroupRule{Direction: pick(c, "ingress", "ingress", "egress"), Protocol: pick(c, nil, new("TCP"), new("UDP"), new("ICMP"))}
+		if r.Protocol != nil && model.HasPorts(*r.Protocol) {
+			r.PortRangeMin, r.PortRangeMax = new(pick[int32](c, 79, 80, 81)), new(pick[int32](c, 81, 8080))
+		} else if r.Protocol != nil {
+			r.PortRangeMin = pick(c, nil, new(int32(8)), new(int32(3)))
+		}
+		if r.RemoteGroupID = pick(c, nil, nil, new("g1"), new("g2")); r.RemoteGroupID == nil {
+			r.RemoteIPPrefix = pick(c, netip.Prefix{}, netip.MustParsePrefix("10.0.1.0/24"), netip.MustParsePrefix("203.0.113.0/24"))
+		}
+		g.Rules = append(g.Rules, r)
+	}
+	c.add(g)
+}
+
+func (c *cloud) addNetwork(n int) {
+	id := fmt.Sprint("n", n)
+	c.add(&model.Network{ID: id, Name: pick(c, id, "lan"), Type: pick(c, model.NetworkFLAT, model.NetworkVLAN, model.NetworkVXLAN, model.NetworkGRE),
+		SegmentID: fmt.Sprint(100 + n), CIDR: fmt.Sprintf("10.0.%d.0/24", n), GatewayIP: ip(10, 0, n, 1)}, &model.NetworkStatus{ID: id, Life: 1, Zone: uint16(50000 + n)})
+	for i := 11; i <= 13; i++ {
+		p := &model.Port{VMName: fmt.Sprint(id, "-", i), NetworkID: id, MAC: model.MAC{2, 0, 0, 0, byte(n), byte(i)}, IP: ip(10, 0, n, i), DeviceID: device(0xa1 + c.IntN(2))}
+		if c.usually() {
+			p.SecurityGroups = pick(c, []string{"g1"}, []string{"g2"}, []string{"g1", "g2"})
+		}
+		c.add(p)
+		c.senders, c.services = append(c.senders, p.VMName), append(c.services, p.VMName)
+	}
+	c.add(&model.FloatingIP{ID: "f" + id, RouterName: "r", FloatingIP: ip(172, 16, 0, 10+n), VMName: new(id + "-11"), FixedIP: ip(10, 0, n, 11)})
+	c.services = append(c.services, "f"+id, ip(10, 0, n, 1).String())
+}
+
+func (c *cloud) addBalancer(n int) {
+	lb := &model.LoadBalancer{Name: fmt.Sprint("lb", n), NetworkID: fmt.Sprint("n", n), VIP: ip(10, 0, n, 250), SessionAffinity: pick[int32](c, 0, 0, 60), Rules: []model.LoadBalancerRule{{Protocol: "ICMP"}}}
+	for _, protocol := range []string{"TCP", "UDP"} {
+		lb.Rules = append(lb.Rules, model.LoadBalancerRule{Protocol: protocol, PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80)), TargetPort: pick(c, nil, new(int32(8080)))})
+	}
+	for i := range c.IntN(5) {
+		lb.Members = append(lb.Members, ip(10, 0, n, 11+i))
+	}
+	c.add(lb, &model.LoadBalancerStatus{Name: lb.Name, Life: 1, GroupID: flow.GroupIDMin + uint32(n), Members: lb.Members},
+		&model.FloatingIP{ID: "f" + lb.Name, RouterName: "r", FloatingIP: ip(172, 16, 0, 20+n), FixedIP: lb.VIP})
+	c.services = append(c.services, lb.Name, lb.Name, "f"+lb.Name)
+}
+
+func (c *cloud) query() api.TraceQuery {
+	return api.TraceQuery{From: pick(c, c.senders...), To: pick(c, c.services...), Protocol: pick(c, "TCP", "TCP", "UDP", "ICMP"),
+		Port: pick[uint16](c, 79, 80, 80, 80, 81, 8080), SourcePort: pick(c, 80, 600, uint16(1024+c.IntN(60000)), uint16(1024+c.IntN(60000)))}
+}
+
+// sources returns the state with an engine that has computed its rules.
+func (c *cloud) sources(t *testing.T) Sources {
+	db := state.New()
+	if err := db.Replace(1, c.objects); err != nil {
+		t.Fatal(err)
+	}
+	e := reconcile.New(reconcile.Config{DB: db, Handlers: all.Handlers(), Logger: slog.New(slog.DiscardHandler), Metrics: reconcile.NewMetrics(prometheus.NewRegistry())})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() { _ = e.Run(ctx) })
+	for ; !e.Planned(); time.Sleep(time.Millisecond) {
+		if ctx.Err() != nil {
+			t.Fatal("the engine computes no rules")
+		}
+	}
+	return Sources{DB: db.Snapshot(), Engine: e}
+}

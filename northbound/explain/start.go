@@ -1,0 +1,124 @@
+package explain
+
+import (
+	"fmt"
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/southbound/trace"
+)
+
+// strangerMAC stands for the MAC of a machine that kvnet doesn't know.
+var strangerMAC = model.MAC{0x02, 0x6b, 0x76, 0, 0, 1}
+
+// start gives the packet of a machine its Ethernet header, and returns the hop to the first bridge.
+func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
+	switch {
+	case from == machine{}:
+		return f.fromOutside(p)
+	case from.network == nil:
+		return lost("there is no network %s, which the port of %s names", from.port.NetworkID, from)
+	}
+	var trouble string
+	if p.EthDst, trouble = f.neighbour(from.network, nextHop(from.network, p.Dst)); trouble != "" {
+		return lost("%s", trouble)
+	}
+	if from.port == nil {
+		if p.EthDst == strangerMAC {
+			return lost("no port has address %s or %s, so the packet passes no switch of kvnet", p.Src, p.Dst)
+		}
+		p.EthSrc = strangerMAC
+		p.VLAN, _ = handlers.Tag(f.DB.View, from.network.ID)
+		return f.cross(model.PatchPort(from.network.ID), false, p)
+	}
+	n := f.DB.Node(handlers.PlaceOf(f.DB.View, from.port).Worker)
+	if n == nil {
+		return lost("%s", unplaced(from.port))
+	}
+	var b *trace.Bridge
+	if segment, _ := from.network.Segment(); from.network.Type.IsTunnel() {
+		b = f.tenant(n, segment)
+	} else {
+		b = f.integration(n)
+	}
+	in, trouble := f.plug(b, from.port)
+	if trouble != "" {
+		return lost("%s", trouble)
+	}
+	p.EthSrc = from.port.MAC
+	return trace.Hop{Bridge: b, In: in, Packet: p}
+}
+
+func unplaced(p *model.Port) string {
+	return fmt.Sprintf("kvnet doesn't know where %s runs: no interface is marked with its MAC %s, and its deviceId names no worker", vmName(p), p.MAC)
+}
+
+// nextHop returns whom a machine sends a packet to, by the routes that DHCP gives.
+func nextHop(n *model.Network, dst netip.Addr) netip.Addr {
+	next, bits := n.GatewayIP, -1
+	for _, r := range append([]model.HostRoute{{Destination: n.Prefix()}}, n.HostRoutes...) {
+		if r.Destination.Contains(dst) && r.Destination.Bits() > bits {
+			if next, bits = r.Nexthop, r.Destination.Bits(); !next.IsValid() {
+				next = dst
+			}
+		}
+	}
+	return next
+}
+
+// neighbour returns the MAC that ARP finds for an address of a network, or why it finds none.
+func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trouble string) {
+	r := routerOf(f.DB, n.ID)
+	balanced := false
+	for lb := range f.DB.LoadBalancersByNetwork(n.ID) {
+		balanced = balanced || lb.VIP == ip
+	}
+	if r != nil && (balanced || ip == n.GatewayIP) {
+		if handlers.SiteOf(f.DB.View, r.Name).Hostname == "" {
+			return mac, fmt.Sprintf("nobody answers ARP for %s: router %s has no gateway", ip, r.Name)
+		}
+		return r.MAC, ""
+	}
+	for p := range f.DB.PortsByAddress(n.ID, ip) {
+		return p.MAC, ""
+	}
+	trouble = fmt.Sprintf("no port of network %s has address %s", n.ID, ip)
+	if balanced || ip == n.GatewayIP {
+		trouble = fmt.Sprintf("no router has network %s among its internal networks", n.ID)
+	}
+	if balanced || n.Type.IsTunnel() {
+		return mac, fmt.Sprintf("nobody answers ARP for %s: %s", ip, trouble)
+	}
+	f.note("A machine in the physical network has to answer for %s, because %s.", ip, trouble)
+	return strangerMAC, ""
+}
+
+// fromOutside returns the hop from the upstream router to the gateway that has the destination.
+func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
+	r := routerOutside(f.DB, p.Dst)
+	if r == nil {
+		return lost("%s is neither a floating IP of a router nor a SNAT address, so no gateway takes it from outside", p.Dst)
+	}
+	site := handlers.SiteOf(f.DB.View, r.Name)
+	if missing := site.Lacks(handlers.NeedGateway, handlers.NeedPatch, handlers.NeedPeer); len(missing) > 0 {
+		return lost("nobody answers ARP for %s: router %s waits for %s", p.Dst, r.Name, missing[0])
+	}
+	n := f.DB.Node(site.Hostname)
+	if down := f.uplinkDown(n, site.Patch); down != "" {
+		return lost("%s", down)
+	}
+	p.EthSrc, p.EthDst, p.VLAN = site.PeerMAC, site.ExternalMAC, site.ExternalTag
+	return enter(f.integration(n), site.Patch, p, "the upstream router")
+}
+
+// receiver returns the machine at the end of a path.
+func (f *fabric) receiver(p trace.Path) machine {
+	if vm := f.DB.Port(p.Port.MAC); vm != nil {
+		return machine{vm, f.DB.Network(vm.NetworkID)}
+	}
+	if from := f.DB.Port(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC {
+		return machine{network: f.DB.Network(from.NetworkID)}
+	}
+	return machine{}
+}

@@ -1,0 +1,122 @@
+package explain
+
+import (
+	"fmt"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/northbound/api"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/trace"
+)
+
+// way puts a leg into words. request is the packet that began the exchange.
+func (f *fabric) way(l leg, request trace.Packet) api.Way {
+	last := l.path.Packet
+	w := api.Way{Sender: l.sender.String(), Packet: l.packet.String(), Arrives: l.arrives(), End: f.end(l, request), Source: last.Source(), Destination: last.Destination()}
+	for i, s := range l.path.Steps {
+		step, after := api.Step{Node: s.Bridge.Node, Bridge: s.Bridge.Name}, last
+		if i+1 < len(l.path.Steps) {
+			after = l.path.Steps[i+1].Packet
+		}
+		switch {
+		case s.Hop != nil && s.Hop.Bridge == nil:
+			continue // the end says it
+		case s.Hop != nil:
+			step.Does = s.Hop.Text
+		case s.Rule == nil:
+			step.Table, step.Does = new(s.Table), "no rule matches"
+		default:
+			step.Table, step.Owner, step.Rule = new(s.Table), string(s.Rule.Owner), s.Rule.String()
+			step.Does, step.Minor = f.does(s, after)
+		}
+		w.Steps = append(w.Steps, step)
+	}
+	return w
+}
+
+// does says what the rule of a step does. after is the packet as the rule leaves it.
+func (f *fabric) does(s trace.Step, after trace.Packet) (text string, minor bool) {
+	r := s.Rule
+	if parts, ok := handlers.OwnerParts("securitygroup/group", r.Owner); ok {
+		return "security group " + parts[0] + " allows it", false
+	}
+	var tracking, sending []string
+	next := r.Goto
+	for a := range flow.Deep(r.Actions) {
+		switch a := a.(type) {
+		case flow.CT:
+			if a.Commit {
+				tracking = append(tracking, "remembers the connection")
+			} else {
+				tracking = append(tracking, "looks up the connection")
+			}
+		case flow.ToGroup:
+			sending = append(sending, "chooses a member")
+		case flow.Output:
+			sending = appendNew(sending, "%s", sends(s.Bridge, a.Port))
+		case flow.Resubmit:
+			next = a.Table
+		}
+	}
+	switch all := append(append(tracking, f.changes(s.Packet, after)...), sending...); {
+	case len(all) > 0:
+		return strings.Join(all, ", "), false
+	case next == 0:
+		return "drops it", false
+	case s.Table == flow.TableStatInbound && r.Priority == flow.PriorityGuardAddress:
+		return "accepts the MAC and the address of the sender", false
+	}
+	return fmt.Sprintf("goes on in table %d", next), r.Owner != foreign
+}
+
+func (f *fabric) changes(before, after trace.Packet) (out []string) {
+	if after.ICMPType != before.ICMPType {
+		return []string{"answers the ping"}
+	}
+	if after.Source() != before.Source() {
+		out = append(out, "changes the source to "+after.Source())
+	}
+	if after.Destination() != before.Destination() {
+		out = append(out, "changes the destination to "+after.Destination())
+	}
+	if r := f.DB.RouterByMAC(after.EthSrc); r != nil && after.EthSrc != before.EthSrc && len(out) == 0 {
+		out = append(out, "hands it to router "+r.Name)
+	}
+	if p := f.DB.Port(after.EthDst); p != nil && after.EthDst != before.EthDst {
+		out = append(out, "addresses it to "+vmName(p))
+	}
+	switch after.VLAN {
+	case before.VLAN:
+	case 0:
+		out = append(out, "removes "+tagName(before.VLAN))
+	default:
+		out = append(out, "sets "+tagName(after.VLAN))
+	}
+	return out
+}
+
+func sends(b *trace.Bridge, to flow.Port) string {
+	switch to {
+	case flow.Normal:
+		return "forwards it by its MAC"
+	case flow.Flood:
+		return "sends it to all ports"
+	case flow.InPort:
+		return "sends it back"
+	case flow.Controller:
+		return "hands it to kvnet"
+	}
+	p, _ := b.Port(to)
+	return "sends it to port " + portName(p)
+}
+
+func portName(p trace.Port) string {
+	switch {
+	case p.Name != "":
+		return p.Name
+	case p.Number != 0:
+		return fmt.Sprint(p.Number)
+	}
+	return p.MAC.String()
+}
