@@ -1,0 +1,90 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
+	"kvnet/southbound/openflow"
+	"kvnet/southbound/reconcile"
+	"kvnet/southbound/tap"
+	"kvnet/southbound/vswitch"
+)
+
+// Sources are what the leader's checks look at.
+type Sources struct {
+	DB     state.Snapshot
+	Engine *reconcile.Engine
+	// Inventory reads the database of a host; nil: hosts are not asked.
+	Inventory func(context.Context, *model.Node) (vswitch.Inventory, error)
+	// Session returns nil for a switch that is not connected.
+	Session func(model.DPID) *openflow.Session
+	// Taps sends test packets; nil: none are sent.
+	Taps *tap.Runner
+}
+
+const (
+	// askTimeout bounds how long a host or a switch may take to answer.
+	askTimeout = 5 * time.Second
+	// atOnce is how many of them are asked at a time.
+	atOnce = 32
+)
+
+// Network checks objects, hosts, switches and the ways between them.
+func Network(ctx context.Context, s Sources) []api.Finding {
+	c := &checker{Sources: s, bridges: handlers.Bridges(s.DB.View)}
+	var g errgroup.Group
+	g.SetLimit(atOnce)
+	do := func(f func()) { g.Go(func() error { f(); return nil }) }
+	do(func() { c.probe(ctx) })
+	for n := range s.DB.Nodes() {
+		do(func() { c.host(ctx, n) })
+	}
+	for d := range c.bridges {
+		do(func() { c.foreignRules(ctx, d) })
+	}
+	c.nodes()
+	c.switches()
+	c.objects()
+	_ = g.Wait() // what fails is a finding
+	return c.list
+}
+
+type checker struct {
+	Sources
+	findings
+	bridges map[model.DPID]handlers.Bridge
+}
+
+func (c *checker) controls(d model.DPID) bool { return effect.Uncontrolled(c.DB.Switch(d)) == "" }
+
+// findings collects the findings of several goroutines.
+type findings struct {
+	mu   sync.Mutex
+	list []api.Finding
+}
+
+func (f *findings) add(severity, check, subject, found, cure string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.list = append(f.list, api.Finding{Severity: severity, Check: check, Subject: subject, Found: found, Cure: cure})
+}
+
+const (
+	problem = api.SeverityProblem
+	warning = api.SeverityWarning
+	skipped = api.SeveritySkipped
+)
+
+// on returns the cure that is a command on a host.
+func on(host, format string, args ...any) string {
+	return "on " + host + ": " + fmt.Sprintf(format, args...)
+}

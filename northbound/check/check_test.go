@@ -1,0 +1,114 @@
+package check
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/southbound/openflow/ovstest"
+	"kvnet/southbound/ovsdb"
+	"kvnet/southbound/vswitch"
+)
+
+// expect compares findings with "severity check: part of the text", one for each.
+func expect(t *testing.T, got []api.Finding, want ...string) {
+	t.Helper()
+	ok := len(got) == len(want)
+	for i := 0; ok && i < len(want); i++ {
+		kind, part, _ := strings.Cut(want[i], ": ")
+		ok = got[i].Severity+" "+got[i].Check == kind && strings.Contains(got[i].Found, part) && got[i].Cure != ""
+	}
+	if !ok {
+		t.Errorf("found %+v, want %q", got, want)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestASlowAnswerIsNoWrongClock(t *testing.T) {
+	from := time.Now()
+	to := from.Add(time.Minute)
+	expect(t, Clock("b", "a", from.Add(30*time.Second), from, to))
+	expect(t, Clock("b", "a", from.Add(-5*time.Second), from, to), "warning clock: 5s behind")
+	expect(t, Clock("b", "a", to.Add(time.Hour), from, to), "warning clock: 1h0m0s ahead")
+}
+
+func TestEachCertificateOfAChainIsFoundBeforeItEnds(t *testing.T) {
+	public, private, err := ed25519.GenerateKey(nil)
+	must(t, err)
+	now, file := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), filepath.Join(t.TempDir(), "chain.pem")
+	var chain []byte
+	for _, days := range []int{31, 29, -1} {
+		c := &x509.Certificate{NotAfter: now.AddDate(0, 0, days)}
+		der, err := x509.CreateCertificate(rand.Reader, c, c, public, private)
+		must(t, err)
+		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	must(t, os.WriteFile(file, chain, 0o600))
+	expect(t, Certificates("a", now, "", file, file+".gone"), "warning certificate: ends on 2030-01-30", "problem certificate: ended on 2029-12-31", "problem certificate: no such file")
+}
+
+func TestAConntrackTableIsFoundBeforeItIsFull(t *testing.T) {
+	proc := func(count string) fstest.MapFS {
+		return fstest.MapFS{"sys/net/netfilter/nf_conntrack_count": {Data: []byte(count)}, "sys/net/netfilter/nf_conntrack_max": {Data: []byte("1000\n")}}
+	}
+	expect(t, Conntrack("a", fstest.MapFS{}))
+	expect(t, Conntrack("a", proc("799\n")))
+	expect(t, Conntrack("a", proc("800\n")), "problem conntrack: 800 of 1000")
+}
+
+func TestADiskIsFoundBeforeItIsFull(t *testing.T) {
+	for size, want := range map[int][]string{2048: nil, 512: {"warning disk: 512 MiB"}, 64: {"problem disk: 64 MiB"}} {
+		dir := t.TempDir()
+		must(t, syscall.Mount("none", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", size)))
+		expect(t, Disk("a", dir), want...)
+		must(t, syscall.Unmount(dir, syscall.MNT_DETACH))
+	}
+}
+
+func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
+	sw := ovstest.Start(t)
+	sw.AddBridge("br-int", 0xc1, "tap1", "tap2")
+	sw.Vsctl("set-fail-mode", "br-int", "standalone", "--", "set-controller", "br-int", "tcp:127.0.0.1:1",
+		"--", "set", "interface", "tap1", "external_ids:attached-mac=02:00:00:00:00:01", "--", "set", "interface", "tap2", "external_ids:attached-mac=02:00:00:00:00:02")
+	remote, err := ovsdb.ParseRemote(sw.Database())
+	must(t, err)
+	db, n := state.New(), &model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000c1"}
+	must(t, db.Replace(1, []model.Object{n, &model.Network{ID: "n", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.Port{NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, 1}}}))
+	c := &checker{bridges: handlers.Bridges(db.Snapshot().View), Sources: Sources{DB: db.Snapshot(), Inventory: func(context.Context, *model.Node) (vswitch.Inventory, error) {
+		return vswitch.Inspect(t.Context(), remote, ovsdb.Config{})
+	}}}
+	c.host(t.Context(), n)
+	expect(t, c.list, "problem fail-mode: standalone", "problem controller: doesn't reach the controller tcp:127.0.0.1:1",
+		"problem plug: network n is on br-int-000001", "warning plug: no port has that MAC")
+}
+
+func TestAGatewayWithoutControlIsFoundWithItsRouters(t *testing.T) {
+	db, life := state.New(), model.Meta{Created: 1}
+	must(t, db.Replace(1, []model.Object{
+		&model.Node{Meta: life, Hostname: "gw1", Type: model.NodeGateway, IntegrationBridge: "of:00000000000000a1"},
+		&model.Router{Meta: life, Name: "edge"}, &model.RouterStatus{Name: "edge", Life: 1, Gateway: "gw1"},
+	}))
+	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	c.nodes()
+	expect(t, c.list, "problem node: not connected", "problem gateway: its routers: edge")
+}

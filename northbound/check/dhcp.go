@@ -1,0 +1,95 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+	"github.com/insomniacslk/dhcp/dhcpv4"
+
+	"kvnet/handlers"
+	"kvnet/handlers/arp"
+	"kvnet/model"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/tap"
+	"kvnet/southbound/trace"
+)
+
+// segment is a VLAN of a physical network, or its untagged part.
+type segment struct {
+	patch string
+	tag   uint16
+}
+
+func (s segment) String() string {
+	name := "physical network " + strings.TrimPrefix(s.patch, model.PatchPortPrefix)
+	if s.tag != 0 {
+		name += fmt.Sprintf(", VLAN %d", s.tag)
+	}
+	return name
+}
+
+// dhcp asks for an address in each physical network with VMs, from one of its workers. Kvnet answers
+// only its ports, so an offer is somebody else's. The offer is not taken.
+func (c *checker) dhcp(ctx context.Context) error {
+	mac := probeMAC(0)
+	discover, err := dhcpv4.NewDiscovery(mac[:])
+	if err != nil {
+		return fmt.Errorf("make a request of DHCP: %w", err)
+	}
+	x := tap.Experiment{Wait: dhcpWait}
+	var segments []segment
+	for s, uplink := range c.segments() {
+		frame, err := tap.Frame(trace.Packet{EthSrc: mac, EthDst: arp.Broadcast, VLAN: s.tag, Protocol: flow.ProtoUDP,
+			Src: netip.IPv4Unspecified(), Dst: netip.AddrFrom4([4]byte{255, 255, 255, 255}), SrcPort: dhcpv4.ClientPort, DstPort: dhcpv4.ServerPort}, discover.ToBytes())
+		if err != nil {
+			return err
+		}
+		offers := flow.Match{InPort: flow.NumberedPort(uplink.Number), VLAN: flow.NoVLAN, EthType: flow.EthTypeIPv4, IPProto: flow.ProtoUDP,
+			TPSrc: flow.ExactPort(dhcpv4.ServerPort), TPDst: flow.ExactPort(dhcpv4.ClientPort)}
+		if s.tag != 0 {
+			offers.VLAN = flow.VLANID(s.tag)
+		}
+		segments = append(segments, s)
+		x.Probes = append(x.Probes, tap.Probe{Switch: uplink.DPID, Actions: []flow.Action{flow.Output{Port: offers.InPort}}, Frame: frame})
+		x.Taps = append(x.Taps, flow.Rule{Switch: uplink.DPID, Match: offers, Goto: flow.TableVTapInbound})
+	}
+	seen, err := c.run(ctx, x)
+	for i, frames := range seen {
+		for _, frame := range frames {
+			if p := gopacket.NewPacket(frame, layers.LayerTypeEthernet, gopacket.Lazy); p.LinkLayer() != nil && p.NetworkLayer() != nil {
+				c.add(warning, "dhcp", segments[i].String(),
+					fmt.Sprintf("a second DHCP server answers at %s (MAC %s); it may give the addresses of VMs to other machines", p.NetworkLayer().NetworkFlow().Src(), p.LinkLayer().LinkFlow().Src()),
+					"stop it, or keep its range apart from the ipPool and the ports of the networks there")
+			}
+		}
+	}
+	return err
+}
+
+// segments returns for each segment that VMs may be in a port of a worker that leads there.
+func (c *checker) segments() map[segment]*model.SwitchPort {
+	out := map[segment]*model.SwitchPort{}
+	for n := range c.DB.Networks() {
+		tag, _ := handlers.Tag(c.DB.View, n.ID)
+		for p := range c.DB.PortsByNetwork(n.ID) {
+			if n.Type.IsTunnel() {
+				break
+			}
+			bridges := handlers.BridgesOf(c.DB.View, p)
+			if len(bridges) == 0 || !c.controls(bridges[0]) {
+				continue
+			}
+			for port := range c.DB.SwitchPorts(bridges[0]) {
+				if strings.HasPrefix(port.Name, model.PatchPortPrefix) {
+					out[segment{port.Name, tag}] = port
+				}
+			}
+			break
+		}
+	}
+	return out
+}

@@ -1,0 +1,101 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/southbound/vswitch"
+)
+
+// host checks the settings of a host's bridges and ports.
+func (c *checker) host(ctx context.Context, n *model.Node) {
+	if n.Type != model.NodeWorker && n.Type != model.NodeGateway {
+		return
+	}
+	if c.Inventory == nil {
+		c.add(skipped, "hosts", "all nodes", "fail modes, controllers and VLAN tags are not checked, because kvnet doesn't manage the bridges",
+			"if the databases of the hosts listen: kvnet check --hosts")
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	inventory, err := c.Inventory(ctx, n)
+	if err != nil {
+		c.add(skipped, "hosts", "node "+n.Hostname, "fail modes, controllers and VLAN tags are not checked: "+err.Error(),
+			on(n.Hostname, "ovs-vsctl get-manager; the database has to listen at %s", n.ManagementIP))
+		return
+	}
+	for _, b := range inventory.Bridges {
+		if _, ok := c.bridges[b.DPID]; ok {
+			c.bridge(n.Hostname, b)
+		}
+	}
+	for _, i := range inventory.Ports {
+		c.plug(n.Hostname, i)
+	}
+}
+
+func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
+	subject := handlers.Bridge{Node: host, Name: b.Name}.String()
+	if !b.Secure {
+		c.add(problem, "fail-mode", subject, "the bridge is in standalone mode: without a controller it drops its rules and lets everything pass",
+			on(host, "ovs-vsctl set-fail-mode %s secure (that empties the bridge until kvnet has written its rules again)", b.Name))
+	}
+	if len(b.Controllers) == 0 {
+		c.add(problem, "controller", subject, "the bridge has no controller", on(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name))
+	}
+	for _, x := range b.Controllers {
+		severity := problem
+		if c.controls(b.DPID) {
+			severity = warning
+		}
+		// The database may not know yet of a connection that works.
+		if x.Connected || severity == warning && (len(b.Controllers) == 1 || x.LastError == "") {
+			continue
+		}
+		c.add(severity, "controller", "node "+host, strings.TrimSuffix(fmt.Sprintf("it doesn't reach the controller %s: %s", x.Target, x.LastError), ": "),
+			"look at that server, and at routes and firewalls on the way; if the address is wrong, give the server the right one with --openflow-advertise")
+	}
+}
+
+// plug checks an interface that is marked as a VM's.
+func (c *checker) plug(host string, i vswitch.PortSettings) {
+	subject := fmt.Sprintf("interface %s of %s", i.Name, host)
+	var ports []*model.Port
+	if mac, err := model.ParseMAC(i.AttachedMAC); err != nil {
+		ports = slices.Collect(c.DB.PortsByInterface(i.ID))
+	} else if p := c.DB.Port(mac); p != nil {
+		ports = append(ports, p)
+	} else if _, ours := c.bridges[i.Switch]; ours {
+		c.add(warning, "plug", subject, fmt.Sprintf("a VM with MAC %s is plugged in, and no port has that MAC", mac), "write its port, or correct the macAddress: kvnet get ports")
+	}
+	for _, p := range ports {
+		if n := c.DB.Network(p.NetworkID); n != nil {
+			c.plugInto(n, host, fmt.Sprintf("%s (VM %s)", subject, p.VMName), i)
+		}
+	}
+}
+
+func (c *checker) plugInto(n *model.Network, host, subject string, i vswitch.PortSettings) {
+	bridge := n.Bridge()
+	tag, _ := handlers.Tag(c.DB.View, n.ID)
+	retag := on(host, `ovs-vsctl set port %s tag=%d vlan_mode=access; with ovs-cni, put "vlan": %d into the network's definition`, i.Name, tag, tag)
+	switch {
+	case i.Bridge != bridge:
+		c.add(problem, "plug", subject, fmt.Sprintf("it is plugged into %s, but network %s is on %s", i.Bridge, n.ID, bridge), "plug the VM into "+bridge+", or correct networkId of its port")
+	case !i.Up:
+		c.add(problem, "plug", subject, "its link is down", "look whether the VM runs, and "+on(host, "ip link show %s", i.Name))
+	case i.Tag == 0 && tag != 0:
+		c.add(problem, "vlan", subject, fmt.Sprintf("the port is in trunk mode, but network %s is VLAN %d", n.ID, tag), retag)
+	case i.Tag != 0 && tag == 0:
+		c.add(problem, "vlan", subject, fmt.Sprintf("the port has VLAN tag %d, but network %s has none", i.Tag, n.ID), on(host, "ovs-vsctl clear port %s tag", i.Name))
+	case i.Tag != tag:
+		c.add(problem, "vlan", subject, fmt.Sprintf("the port has VLAN tag %d, but network %s is VLAN %d", i.Tag, n.ID, tag), retag)
+	case n.Type == model.NetworkFLAT && !c.DB.Policy().Guarded():
+		c.add(warning, "vlan", "network "+n.ID, "its VMs have ports in trunk mode and the guard is off, so they can send into every VLAN", "start the servers with --guard=true")
+	}
+}

@@ -1,0 +1,98 @@
+package check
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+
+	"kvnet/northbound/api"
+)
+
+const (
+	maxSkew        = 2 * time.Second
+	renewBefore    = 30 * 24 * time.Hour
+	littleSpace    = 1 << 30
+	noSpace        = 128 << 20 // the store refuses writes
+	nearlyFullPart = 80        // percent
+)
+
+// Clock checks the clock of a machine, which showed a time between two moments of another one.
+func Clock(subject, other string, shown, from, to time.Time) []api.Finding {
+	var f findings
+	for way, skew := range map[string]time.Duration{"behind": from.Sub(shown), "ahead of": shown.Sub(to)} {
+		if skew > maxSkew {
+			f.add(warning, "clock", subject, fmt.Sprintf("its clock is %s %s that of %s", skew.Round(time.Second), way, other), "let both follow NTP; certificates and epochs depend on the time")
+		}
+	}
+	return f.list
+}
+
+// Certificates checks when the certificates in some files of PEM end. It passes over empty names.
+func Certificates(subject string, now time.Time, files ...string) []api.Finding {
+	var f findings
+	const cure = "put a valid certificate into the file"
+	for _, file := range files {
+		if file == "" {
+			continue
+		}
+		rest, err := os.ReadFile(file)
+		if err != nil {
+			f.add(problem, "certificate", subject, err.Error(), cure)
+		}
+		for block, rest := pem.Decode(rest); block != nil; block, rest = pem.Decode(rest) {
+			if block.Type != "CERTIFICATE" {
+				continue
+			}
+			switch c, err := x509.ParseCertificate(block.Bytes); {
+			case err != nil:
+				f.add(problem, "certificate", subject, fmt.Sprintf("%s: %v", file, err), cure)
+			case now.After(c.NotAfter):
+				f.add(problem, "certificate", subject, fmt.Sprintf("%s in %s ended on %s", c.Subject, file, c.NotAfter.Format(time.DateOnly)), cure)
+			case now.Add(renewBefore).After(c.NotAfter):
+				f.add(warning, "certificate", subject, fmt.Sprintf("%s in %s ends on %s", c.Subject, file, c.NotAfter.Format(time.DateOnly)), cure)
+			}
+		}
+	}
+	return f.list
+}
+
+// Disk checks the space that is left for the store in a directory.
+func Disk(subject, dir string) []api.Finding {
+	var f findings
+	var st syscall.Statfs_t
+	if err := syscall.Statfs(dir, &st); err != nil {
+		f.add(problem, "disk", subject, fmt.Sprintf("%s: %v", dir, err), "look at the disk with the server's --data-dir")
+	} else if free := st.Bavail * uint64(st.Bsize); free < littleSpace {
+		severity := warning
+		if free < noSpace {
+			severity = problem
+		}
+		f.add(severity, "disk", subject, fmt.Sprintf("%d MiB are free in %s", free>>20, dir), fmt.Sprintf("make room; below %d MiB the store refuses writes", noSpace>>20))
+	}
+	return f.list
+}
+
+// Conntrack checks the conntrack table of the kernel whose /proc is given. Neither OpenFlow nor OVSDB
+// tells how full that of another machine is.
+func Conntrack(subject string, proc fs.FS) []api.Finding {
+	var count, limit int
+	for name, n := range map[string]*int{"count": &count, "max": &limit} {
+		text, err := fs.ReadFile(proc, "sys/net/netfilter/nf_conntrack_"+name)
+		if err == nil {
+			_, err = fmt.Sscan(string(text), n)
+		}
+		if err != nil {
+			return nil // this kernel tracks no connections
+		}
+	}
+	var f findings
+	if limit > 0 && count*100 >= limit*nearlyFullPart {
+		f.add(problem, "conntrack", subject, fmt.Sprintf("the conntrack table has %d of %d entries; when it is full, new connections fail", count, limit),
+			fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 2*limit))
+	}
+	return f.list
+}

@@ -1,0 +1,74 @@
+package check
+
+import (
+	"fmt"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/handlers/all"
+	"kvnet/model"
+	"kvnet/northbound/effect"
+	"kvnet/southbound/reconcile"
+)
+
+// objects checks what clients have written.
+func (c *checker) objects() {
+	for _, kind := range model.WantedKinds {
+		for o := range c.DB.Objects(kind) {
+			subject := fmt.Sprintf("%s %s", kind, o.Key())
+			cure := "correct the object; kvnet describe " + subject + " shows it"
+			if p, ok := o.(*model.Port); ok {
+				subject += " (VM " + p.VMName + ")"
+			}
+			for _, w := range effect.Standing(c.DB, o) {
+				c.add(warning, "object", subject, w, cure)
+			}
+		}
+	}
+	for lb := range c.DB.LoadBalancers() {
+		for _, ip := range lb.Members {
+			if h := c.DB.LoadBalancerStatus(lb.Name).HealthOf(ip); h.State == model.MemberDown {
+				c.add(problem, "member", "loadbalancer "+lb.Name, fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason), "look at the VM and its service, or take it out of members")
+			}
+		}
+	}
+	for r := range c.DB.Routers() {
+		c.flooding(r)
+	}
+	for _, w := range c.Engine.Waiting(reconcile.Filter{}) {
+		c.waiting(w)
+	}
+}
+
+// waiting reports what an owner lacks.
+func (c *checker) waiting(w reconcile.WaitingView) {
+	kind, key, part := all.ObjectOf(w.Owner)
+	subject, cure := fmt.Sprintf("%s %s", kind, key), "write what is missing, or correct the object that names it"
+	switch {
+	case strings.HasPrefix(w.For, "MAC of peer router"):
+		cure = "the upstream router doesn't answer ARP: look at peerRouter.ip, at the VLAN of the external network, and at the gateway's cable"
+	case strings.HasPrefix(w.For, "gateway for"):
+		cure = "a node of type GATEWAY has to be COMPLETE: kvnet get gateways"
+	case strings.HasPrefix(w.For, "place of port"):
+		cure = "nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac"
+	}
+	switch {
+	case kind == "":
+		c.add(warning, "waiting", string(w.Owner), "it waits for "+w.For, cure)
+	case part == "":
+		c.add(problem, "waiting", subject, "it waits for "+w.For, cure)
+	case kind != model.KindRouter: // a router's ways to a VM wait for the router or the port, which say so
+		c.add(warning, "waiting", subject, part+" waits for "+w.For, cure)
+	}
+}
+
+// flooding checks whether the gateway of a router knows the ports to its provider networks.
+func (c *checker) flooding(r *model.Router) {
+	site := handlers.SiteOf(c.DB.View, r.Name)
+	for _, id := range r.Internal {
+		if d, missing := site.DeliveryTo(c.DB.View, id); site.Hostname != "" && missing == "" && d.Learns() {
+			c.add(warning, "flooding", "network "+id, fmt.Sprintf("gateway %s sends packets for its VMs into all its physical networks, because none has the network's id or name", site.Hostname),
+				"set the network's name to that of its physical network in the gateway's phyIntfs")
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package check
+
+import (
+	"context"
+	"time"
+
+	"kvnet/model"
+	"kvnet/southbound/tap"
+)
+
+// Test packets are waited for so long. A server of DHCP may ping an address for 3 s before it offers it.
+const (
+	tunnelWait = 3 * time.Second
+	dhcpWait   = 4 * time.Second
+)
+
+// probeMAC returns the nth MAC of test packets.
+func probeMAC(n int) model.MAC {
+	return model.MAC{0x02, 0x6b, 0x77, byte(n >> 16), byte(n >> 8), byte(n)}
+}
+
+// probe does the checks that send test packets.
+func (c *checker) probe(ctx context.Context) {
+	if c.Taps == nil {
+		c.add(skipped, "test-packets", "all nodes", "tunnels, their MTU and other servers of DHCP are not checked, because no test packets were sent",
+			"run kvnet check as an admin, without --passive")
+		return
+	}
+	for name, check := range map[string]func(context.Context) error{"tunnel": c.tunnels, "dhcp": c.dhcp} {
+		if err := check(ctx); err != nil {
+			c.add(skipped, name, "all nodes", err.Error(), "try again")
+		}
+	}
+}
+
+func (c *checker) run(ctx context.Context, x tap.Experiment) (tap.Seen, error) {
+	if len(x.Probes) == 0 {
+		return nil, nil
+	}
+	return c.Taps.Run(ctx, x)
+}

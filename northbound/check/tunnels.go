@@ -1,0 +1,122 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/tap"
+	"kvnet/southbound/trace"
+)
+
+// tunnelKinds are the bytes that a tunnel adds to a VM's packet, and what firewalls see of it.
+var tunnelKinds = map[model.NetworkType]struct {
+	overhead int
+	outer    string
+}{
+	model.NetworkVXLAN: {50, "UDP port 4789"}, model.NetworkGENEVE: {50, "UDP port 6081"}, model.NetworkGRE: {42, "IP protocol 47"},
+}
+
+// Lengths of test packets, from their IP header on.
+const (
+	headersLen = 28
+	shortest   = 68
+	longest    = 9216
+)
+
+// crossing is a test packet through a tunnel.
+type crossing struct {
+	kind     model.NetworkType
+	from, to *model.Node
+	length   int
+}
+
+// tunnels sends packets through each type of tunnel that is in use: a short one, and one with the MTU
+// of each network. The nodes form a ring, so the work grows with their number and not with its square.
+func (c *checker) tunnels(ctx context.Context) error {
+	crossings := c.crossings()
+	x := tap.Experiment{Wait: tunnelWait, Enough: func(s tap.Seen) bool {
+		return !slices.ContainsFunc(s, func(frames [][]byte) bool { return len(frames) == 0 })
+	}}
+	nobody := netip.IPv4Unspecified()
+	for i, way := range crossings {
+		frame, err := tap.Frame(trace.Packet{EthSrc: probeMAC(0), EthDst: probeMAC(i + 1), Protocol: flow.ProtoUDP, Src: nobody, Dst: nobody}, make([]byte, way.length-headersLen))
+		if err != nil {
+			return err
+		}
+		// No network has the segment id 0, so no VM gets the packet.
+		x.Probes = append(x.Probes, tap.Probe{Switch: way.from.TunnelDPID(), Frame: frame, Actions: []flow.Action{
+			flow.SetIP{Field: flow.FieldTunDst, IP: way.to.DataIP}, flow.Output{Port: flow.NumberedPort(c.tunnelPort(way.from, way.kind).Number)},
+		}})
+		x.Taps = append(x.Taps, flow.Rule{Switch: way.to.TunnelDPID(), Match: flow.Match{EthDst: probeMAC(i + 1), TunID: flow.Uint64(0)}})
+	}
+	seen, err := c.run(ctx, x)
+	if err != nil {
+		return err
+	}
+	tooLong, open := map[crossing][]string{}, false
+	for i, way := range crossings { // the shortest packet of each way comes first
+		switch arrived := len(seen[i]) > 0; {
+		case way.length == shortest:
+			if open = arrived; !open {
+				c.add(problem, "tunnel", way.String(), fmt.Sprintf("no %s packet arrives at %s", way.kind, way.to.DataIP),
+					"look at dataIp of both nodes, at the route between them, and whether firewalls allow "+tunnelKinds[way.kind].outer)
+			}
+		case open && !arrived:
+			size := crossing{kind: way.kind, length: way.length}
+			tooLong[size] = append(tooLong[size], way.String())
+		}
+	}
+	for n := range c.DB.Networks() {
+		if ways := tooLong[crossing{kind: n.Type, length: probeLength(n)}]; len(ways) > 0 {
+			overhead := tunnelKinds[n.Type].overhead
+			c.add(problem, "mtu", "network "+n.ID, fmt.Sprintf("packets of its mtu %d don't fit through the tunnel %s; short ones pass", n.MTU, some(ways)),
+				fmt.Sprintf("give the interfaces with the nodes' dataIp, and all between them, an MTU of %d; or make the network's mtu %d less than theirs", int(n.MTU)+overhead, overhead))
+		}
+	}
+	return nil
+}
+
+func (x crossing) String() string { return "from " + x.from.Hostname + " to " + x.to.Hostname }
+
+func some(list []string) string {
+	const most = 4
+	if len(list) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
+	}
+	return strings.Join(list, ", ")
+}
+
+func probeLength(n *model.Network) int { return min(max(int(n.MTU), shortest), longest) }
+
+func (c *checker) tunnelPort(n *model.Node, kind model.NetworkType) *model.SwitchPort {
+	return c.DB.SwitchPort(n.TunnelDPID(), strings.ToLower(string(kind)))
+}
+
+func (c *checker) crossings() (out []crossing) {
+	lengths := map[model.NetworkType][]int{}
+	for n := range c.DB.Networks() {
+		if _, ok := tunnelKinds[n.Type]; ok {
+			lengths[n.Type] = append(lengths[n.Type], shortest, probeLength(n))
+		}
+	}
+	for kind, list := range lengths {
+		slices.Sort(list)
+		list = slices.Compact(list)
+		ring := slices.DeleteFunc(slices.Collect(c.DB.Nodes()), func(n *model.Node) bool {
+			return !n.DataIP.Is4() || !c.controls(n.TunnelDPID()) || c.tunnelPort(n, kind) == nil
+		})
+		for i, from := range ring {
+			for _, length := range list {
+				if to := ring[(i+1)%len(ring)]; to != from {
+					out = append(out, crossing{kind, from, to, length})
+				}
+			}
+		}
+	}
+	return out
+}
