@@ -7,10 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,9 +17,10 @@ import (
 
 // adoptCall is what `kvnet adopt` was called with.
 type adoptCall struct {
-	cookie, dpid, url, user string
-	yes, removeUnsupported  bool
-	withoutVMs              bool
+	client
+	cookie, dpid           string
+	yes, removeUnsupported bool
+	withoutVMs             bool
 }
 
 func adoptCommand() *cobra.Command {
@@ -61,8 +59,7 @@ The password is taken from KVNET_PASSWORD.`,
 	f.BoolVar(&a.yes, "yes", false, "do it, rather than only show what would be done")
 	f.BoolVar(&a.removeUnsupported, "remove-unsupported", false, "also remove rules that do what kvnet can't do yet")
 	f.BoolVar(&a.withoutVMs, "without-vms", false, "take over rules of ONOS although kvnet knows no port of a VM")
-	f.StringVar(&a.url, "url", "http://127.0.0.1:8181", "address of a server's REST")
-	f.StringVar(&a.user, "user", "onos", "account; its password is taken from KVNET_PASSWORD")
+	a.flags(cmd)
 	return cmd
 }
 
@@ -78,14 +75,11 @@ func (a adoptCall) check() error {
 			return fmt.Errorf("--switch: %w", err)
 		}
 	}
-	if err := checkURL(a.url); err != nil {
-		return fmt.Errorf("--url: %w", err)
-	}
 	return nil
 }
 
 func (a adoptCall) run(ctx context.Context, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, 80*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	request := map[string]any{"switch": a.dpid, "dryRun": !a.yes, "removeUnsupported": a.removeUnsupported, "withoutVMs": a.withoutVMs}
 	if a.cookie != "" {
@@ -95,29 +89,15 @@ func (a adoptCall) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("adopt: %w", err)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimRight(a.url, "/")+"/kvnet/v1/adopt", bytes.NewReader(body))
+	server, err := a.server()
 	if err != nil {
-		return misused("--url: %w", err)
+		return err
 	}
-	req.Header.Set("Content-Type", "application/json")
-	req.SetBasicAuth(a.user, os.Getenv("KVNET_PASSWORD"))
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return fmt.Errorf("adopt: %w", err)
+	var report rest.AdoptReport
+	if err := server.Ask(ctx, http.MethodPost, "/kvnet/v1/adopt", body, &report); err != nil {
+		return fmt.Errorf("adopt: %w", hinted(err))
 	}
-	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
-	if err != nil {
-		return fmt.Errorf("adopt: read the answer: %w", err)
-	}
-	var answer struct {
-		rest.AdoptReport
-		Message string `json:"message"`
-	}
-	if err := json.Unmarshal(text, &answer); err != nil || resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("adopt: the server answers %s: %s%s", resp.Status, answer.Message, passwordHint(resp.StatusCode))
-	}
-	return a.show(out, answer.AdoptReport)
+	return a.show(out, report)
 }
 
 // show prints the report. It fails if not every switch was taken over.
@@ -143,6 +123,9 @@ func (a adoptCall) show(out io.Writer, r rest.AdoptReport) error {
 	unsupported := a.showRemoved(&b, r.Switches)
 	for _, x := range r.Waiting {
 		fmt.Fprintf(&b, "%s waits for %s: its rules are not among those that are added.\n", x.Owner, x.For)
+	}
+	for _, w := range r.Warnings {
+		fmt.Fprintf(&b, "Warning: %s.\n", w)
 	}
 	failed := 0
 	for _, s := range r.Switches {

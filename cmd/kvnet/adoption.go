@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"kvnet/northbound/effect"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/reconcile"
 )
@@ -38,7 +39,7 @@ func (a adopter) Adopt(ctx context.Context, r rest.AdoptRequest) (out rest.Adopt
 	for _, v := range views {
 		out.Switches = append(out.Switches, adoptView(v))
 	}
-	out.Waiting = waiting(l, r)
+	out.Waiting, out.Warnings = waiting(l, r), effect.OfAdoption(a.s.db.Snapshot())
 	return out, nil
 }
 

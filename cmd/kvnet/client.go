@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,7 +21,7 @@ import (
 type client struct{ url, user string }
 
 func (c *client) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.url, "url", "http://127.0.0.1:8181", "address of a server's REST")
+	cmd.Flags().StringVar(&c.url, "url", cmp.Or(os.Getenv("KVNET_URL"), "http://127.0.0.1:8181"), "address of a server's REST; KVNET_URL changes the default")
 	cmd.Flags().StringVar(&c.user, "user", "onos", "account; its password is taken from KVNET_PASSWORD")
 }
 

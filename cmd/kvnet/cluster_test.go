@@ -330,29 +330,24 @@ func passOn(t *testing.T, servers []*process, args []string, leader *process) (s
 func TestThreeServersAreOne(t *testing.T) {
 	servers, args := three(t)
 	leader := agreed(t, servers, 3, "")
-	// What only the leader knows or can do the others leave to it.
+	// What only the leader knows or can do the others pass on to it.
 	for _, p := range servers {
-		for what, ask := range map[string]func() (int, string){
-			"flows": func() (int, string) {
-				code, _, text := p.get("/kvnet/v1/flows")
-				return code, text
-			},
-			"adoption": func() (int, string) {
-				return call(t, p.config, http.MethodPost, "/kvnet/v1/adopt", `{"cookie":"0x00b5000000000000/0xffff000000000000","dryRun":true}`)
-			},
+		for _, c := range []struct {
+			method, path, body string
+			status             int
+			part               string
+		}{
+			{http.MethodGet, "flows", "", http.StatusOK, `"waiting"`},
+			{http.MethodGet, "kubernetes", "", http.StatusOK, `"refused"`},
+			{http.MethodGet, "check", "", http.StatusOK, "no test packets were sent"},
+			{http.MethodGet, "trace?from=nobody&to=192.0.2.1", "", http.StatusBadRequest, "is not a VM"},
+			{http.MethodPost, "adopt", `{"cookie":"0x00b5000000000000/0xffff000000000000","dryRun":true}`, http.StatusOK, `"switches"`},
+			{http.MethodPost, "internals?leader=true", "", http.StatusOK, `{"name":"` + leader.name + `"`},
+			{http.MethodPost, "internals", "", http.StatusOK, `{"name":"` + p.name + `"`},
 		} {
-			if p == leader {
-				if code, text := ask(); code != http.StatusOK {
-					t.Errorf("%s by the leader: %d %s", what, code, text)
-				}
-				continue
-			}
-			eventually(t, p.name+" names the leader for "+what, func() bool {
-				code, text := ask()
-				if code != http.StatusServiceUnavailable {
-					t.Errorf("%s by %s: %d %s", what, p.name, code, text)
-				}
-				return code != http.StatusServiceUnavailable || strings.Contains(text, leader.restListen)
+			eventually(t, p.name+" answers "+c.path, func() bool {
+				code, text := call(t, p.config, c.method, "/kvnet/v1/"+c.path, c.body)
+				return code == c.status && strings.Contains(text, c.part)
 			})
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/model"
+	"kvnet/northbound/api"
 )
 
 // config are the settings of `kvnet server`. Every flag can also stand in the
@@ -52,6 +53,8 @@ type config struct {
 	openflowTLSListen, openflowTLSCert, openflowTLSKey, openflowTLSCA string
 
 	logLevel string
+	// shown are all settings as a support bundle shows them.
+	shown []api.Detail
 }
 
 func (c *config) flags(f *pflag.FlagSet) {

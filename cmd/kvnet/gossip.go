@@ -99,6 +99,8 @@ func (s *server) startGossip(ctx context.Context, clusterID string, hasData bool
 	g.Handle(promoteKind, s.servePromote)
 	g.Handle(statusKind, s.serveStatus)
 	g.Handle(hearsKind, s.serveHears)
+	g.Handle(passedKind, s.servePassed)
+	g.Handle(selfCheckKind, s.serveSelfCheck)
 	g.Handle(takeOverKind, s.serveTakeOver)
 	s.gossip.Store(g)
 	if own, _, _ := net.SplitHostPort(g.Address()); s.controllers.address() == "" && !onLoopback(g.Address()) {

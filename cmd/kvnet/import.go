@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"strings"
 	"text/tabwriter"
@@ -102,6 +103,9 @@ func (i importCall) read(ctx context.Context) (state onos.State, err error) {
 		return nil, misused("--from is needed: the address of ONOS's REST, such as http://onos:8181")
 	case checkURL(i.from) == nil:
 		state, err = onos.Read(ctx, restclient.Client{URL: i.from, User: i.fromUser, Password: cmp.Or(os.Getenv("ONOS_PASSWORD"), "rocks")})
+		if restclient.Refused(err, http.StatusUnauthorized) {
+			return nil, fmt.Errorf("%w; ONOS's password is taken from ONOS_PASSWORD", err)
+		}
 	case strings.Contains(i.from, "://"):
 		return nil, misused("--from: %w", checkURL(i.from))
 	default:

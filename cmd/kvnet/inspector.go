@@ -1,6 +1,9 @@
 package main
 
 import (
+	"cmp"
+
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -26,13 +29,17 @@ func (i inspector) Flows(switchID, owner string) (rest.FlowsReport, error) {
 		}
 		f.Switch = d
 	}
-	for _, v := range l.engine.Rules(f) {
+	return flowsReport(l.engine, f), nil
+}
+
+func flowsReport(e *reconcile.Engine, f reconcile.Filter) (r rest.FlowsReport) {
+	for _, v := range e.Rules(f) {
 		r.Flows = append(r.Flows, rest.FlowView{Switch: v.Switch.String(), Owner: string(v.Owner), Rule: v.Rule, State: string(v.State), Reason: v.Reason})
 	}
-	for _, w := range l.engine.Waiting(f) {
+	for _, w := range e.Waiting(f) {
 		r.Waiting = append(r.Waiting, rest.WaitingView{Owner: string(w.Owner), For: w.For})
 	}
-	return r, nil
+	return r
 }
 
 func (i inspector) Kubernetes() (rest.KubernetesReport, error) {
@@ -76,6 +83,13 @@ func (i inspector) Switches() []rest.SwitchView {
 	}
 	if i.s.c.manageBridges {
 		out = append(out, absent(snap)...)
+	}
+	names := map[string]handlers.Bridge{}
+	for d, b := range handlers.Bridges(snap.View) {
+		names[d.String()] = b
+	}
+	for i, v := range out {
+		out[i].Node, out[i].Bridge = cmp.Or(v.Node, names[v.ID].Node), names[v.ID].Name
 	}
 	return out
 }

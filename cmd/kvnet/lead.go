@@ -25,6 +25,7 @@ import (
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/stats"
+	"kvnet/southbound/tap"
 )
 
 // leading is what the process does under one term.
@@ -221,7 +222,9 @@ func (e events) FlowRemoved(x *openflow.Session, f openflow.FlowRemoved) {
 }
 
 func (e events) PacketIn(x *openflow.Session, p openflow.PacketIn) {
-	if l := e.s.leading.Load(); l != nil {
+	if tap.Owns(p.Cookie) {
+		e.s.taps.PacketIn(p)
+	} else if l := e.s.leading.Load(); l != nil {
 		l.engine.PacketIn(x, p)
 	}
 }

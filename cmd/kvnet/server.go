@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"sync"
@@ -26,6 +27,7 @@ import (
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/stats"
+	"kvnet/southbound/tap"
 )
 
 func serverCommand() *cobra.Command {
@@ -45,6 +47,7 @@ func serverCommand() *cobra.Command {
 			if c.dataDirHere {
 				log.Warn("the data in the working directory is used, because --data-dir is not given; started elsewhere, this server would not find it", "data", c.dataDir)
 			}
+			c.shown = settingsOf(cmd.Flags())
 			warnOfOpenKey(c.gossipKeyFile, log)
 			return run(cmd.Context(), c, log)
 		},
@@ -58,7 +61,7 @@ func newLogger(level string) (*slog.Logger, error) {
 	if err := l.UnmarshalText([]byte(level)); err != nil {
 		return nil, fmt.Errorf("--log-level: %q is none of debug, info, warn, error", level)
 	}
-	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: l})), nil
+	return slog.New(slog.NewTextHandler(io.MultiWriter(&recentLog, os.Stderr), &slog.HandlerOptions{Level: l})), nil
 }
 
 // server is the running process: parts that hold for its whole life, and what it
@@ -71,6 +74,9 @@ type server struct {
 	opened     atomic.Pointer[store.Store] // nil until it is open
 	gossip     atomic.Pointer[gossip.Gossip]
 	of         *openflow.Server
+	taps       *tap.Runner
+	rest       *rest.Server
+	registry   *prometheus.Registry
 	leadership *leader.Leadership
 	metrics    *reconcile.Metrics
 	unknown    *prometheus.CounterVec // connections, of asker.NewMetrics
@@ -92,6 +98,7 @@ type server struct {
 	started     time.Time
 	initial     uint64       // generation of the term that was recorded at the start
 	handedOver  atomic.Int64 // when the lead was last handed to a server that reaches more switches
+	passedCalls atomic.Int32 // of other servers that are being answered
 	adopted     adopted
 	// metRestarted: a restarted switch with rules of kvnet has come before the store
 	// held an object.
@@ -131,15 +138,16 @@ func runWith(ctx context.Context, c *config, log *slog.Logger, registry *prometh
 	api, err := rest.New(rest.Config{
 		Listen: c.restListen, MetricsListen: c.metricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.notReady, Trouble: s.trouble, Refused: s.refused,
 		Inspector: inspector{s}, Epochs: epochs{s}, Adopter: adopter{s}, Members: members{s}, Cluster: clusterKeeper{s},
-		ManagesBridges: c.manageBridges,
-		Accounts:       rest.AccountsConfig{UsersFile: c.usersFile, AllowDefaults: c.allowDefaultAccounts},
-		TLS:            rest.TLSConfig{CertFile: c.restTLSCert, KeyFile: c.restTLSKey},
-		Logger:         log, Registry: registry, Version: version,
+		Diagnoser: diagnoser{s}, Leader: toLeader{s}, ManagesBridges: c.manageBridges,
+		Accounts: rest.AccountsConfig{UsersFile: c.usersFile, AllowDefaults: c.allowDefaultAccounts},
+		TLS:      rest.TLSConfig{CertFile: c.restTLSCert, KeyFile: c.restTLSKey},
+		Logger:   log, Registry: registry, Version: version,
 	})
 	if err != nil {
 		return err
 	}
 	s.of = openflow.NewServer(openflow.Config{Observer: s.db, Events: events{s}, Foreign: s.foreign, Attend: s.ofGateway, Logger: log})
+	s.taps, s.rest, s.registry = tap.NewRunner(s.of.Session), api, registry
 	log.With(switches.logged()...).Info("listening", "rest", api.Addr().String(), "metrics", c.metricsListen, "data", c.dataDir)
 
 	// REST answers before there is a cluster, and what it has begun ends before

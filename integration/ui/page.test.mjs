@@ -78,6 +78,23 @@ for (const { name, base, id, balancer } of places) {
       assert.equal((await docs.tryOut('nodeState', { parameters: { hostname: 'worker-1' } })).status, 200);
     });
 
+    await t.test('rules are listed without a filter, and the endless stream can not be tried', async () => {
+      await docs.choose((await docs.descriptions())[2]);
+      assert.equal((await docs.tryOut('listFlows')).url, `${base}/kvnet/v1/flows`);
+      const traced = await docs.tryOut('trace', { parameters: { from: 'outside' } });
+      assert.match(traced.body, /no gateway takes it/);
+      await docs.picture('trace');
+      const stream = docs.page.locator('#operations-inspection-streamEvents');
+      await stream.locator('.opblock-summary-control').click();
+      await stream.locator('.responses-inner').waitFor();
+      assert.equal(await stream.locator('.try-out__btn').count(), 0);
+      await docs.picture('stream');
+    });
+
+    await t.test('the address of the server leads to the page', async () => {
+      assert.equal((await fetch(`${base}/`)).url, `${base}/onos/v1/docs/`);
+    });
+
     await t.test('the password is forgotten with the page', async () => {
       await docs.reload();
       docs.expectError(/401/);

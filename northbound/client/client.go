@@ -9,12 +9,15 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Client calls one server with one account.
 type Client struct {
 	// URL is the address of the server, such as http://127.0.0.1:8181.
 	URL, User, Password string
+	// Timeout bounds each call of Get, Ask and Write; 0: only the context does.
+	Timeout time.Duration
 }
 
 // Refusal is an answer that isn't a success.
@@ -66,7 +69,21 @@ const maxAnswer = 256 << 20
 
 // Get reads the answer of a GET into v.
 func (c Client) Get(ctx context.Context, path string, v any) error {
-	resp, err := c.Open(ctx, http.MethodGet, path, nil)
+	return c.Ask(ctx, http.MethodGet, path, nil, v)
+}
+
+func (c Client) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.Timeout == 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, c.Timeout)
+}
+
+// Ask sends a request and reads the answer into v.
+func (c Client) Ask(ctx context.Context, method, path string, body []byte, v any) error {
+	ctx, cancel := c.bounded(ctx)
+	defer cancel()
+	resp, err := c.Open(ctx, method, path, body)
 	if err != nil {
 		return err
 	}
@@ -79,6 +96,8 @@ func (c Client) Get(ctx context.Context, path string, v any) error {
 
 // Write sends a body and returns what the server warns of.
 func (c Client) Write(ctx context.Context, method, path string, body []byte) (warnings []string, err error) {
+	ctx, cancel := c.bounded(ctx)
+	defer cancel()
 	resp, err := c.Open(ctx, method, path, body)
 	if err != nil {
 		return nil, err

@@ -43,6 +43,8 @@ type AdoptReport struct {
 	// Waiting says whose rules are not whole yet, and so not among those that
 	// are added.
 	Waiting []WaitingView `json:"waiting" validate:"required"`
+	// Warnings say which VMs lose their traffic, and which bridges are left out.
+	Warnings []string `json:"warnings,omitempty"`
 } // @name AdoptionReport
 
 // AdoptView says what an adoption does, or has done, on a switch. Matched rules
@@ -73,7 +75,7 @@ func (s *Server) adoptRoutes() []route {
 	if s.adopter == nil {
 		return nil
 	}
-	return []route{{method: http.MethodPost, path: ownPath + "/adopt", input: true, output: true, handle: s.adopt}}
+	return []route{{method: http.MethodPost, path: ownPath + "/adopt", input: true, output: true, by: leaderOnly, handle: s.adopt}}
 }
 
 type adoptJSON struct {

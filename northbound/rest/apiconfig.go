@@ -34,7 +34,7 @@ func lookupIPv4(ctx context.Context, name string) ([]netip.Addr, error) {
 func (s *Server) apiConfigRoutes() []route {
 	return []route{
 		// ONOS has no way to read it.
-		{method: http.MethodGet, path: apiConfigPath, output: true, handle: s.getAPIConfig},
+		{method: http.MethodGet, path: apiConfigPath, output: true, by: leaderIfAsked, handle: s.getAPIConfig},
 		{method: http.MethodPost, path: apiConfigPath, input: true, output: true, handle: s.createAPIConfig},
 		// The endpoint is a URL, raw or escaped.
 		{method: http.MethodDelete, path: apiConfigPath + "/*endpoint", typed: true, output: true, handle: s.deleteAPIConfig},
@@ -48,6 +48,7 @@ func (s *Server) apiConfigRoutes() []route {
 // @Description The token and the client's key are left out. The leader says CONNECTED while it can read Kubernetes; /kvnet/v1/kubernetes says why it can't.
 // @Tags        api-config
 // @Produce     json
+// @Param       leader query bool false "with the state that the leader sees, if there is one"
 // @Success     200 {object} api.APIConfig "the configuration"
 // @Failure     404
 // @x-added     true

@@ -60,6 +60,10 @@ type Config struct {
 	// Cluster changes who is a member and makes backups; nil: there are no such
 	// calls.
 	Cluster Cluster
+	// Diagnoser traces and checks; nil: there are no such calls.
+	Diagnoser Diagnoser
+	// Leader takes the calls that only the leader can answer; nil: none is passed on.
+	Leader Leader
 	// ManagesBridges says that kvnet makes the bridges of nodes.
 	ManagesBridges bool
 	Accounts       AccountsConfig

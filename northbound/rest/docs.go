@@ -26,11 +26,30 @@ const pagePolicy = "default-src 'none'; script-src 'self'; style-src 'self' 'uns
 // password here would send it to this server for every other page that it shows.
 func (s *Server) docsRoutes() []route {
 	return []route{
+		{method: http.MethodGet, path: "/", public: true, stateless: true, handle: toDocs},
 		{method: http.MethodGet, path: docsPath, public: true, stateless: true, handle: s.docsPage},
 		{method: http.MethodGet, path: docsPath + "/:file", public: true, stateless: true, handle: s.docsFile},
 		{method: http.MethodGet, path: docsPath + "/apis", public: true, stateless: true, output: true, handle: s.listAPIs},
 		{method: http.MethodGet, path: docsPath + "/apis/:context/:app/swagger.json", public: true, stateless: true, output: true, handle: s.describeAPI},
 	}
+}
+
+// toDocs leads a browser from the server's address to the page.
+//
+// @ID       getRoot
+// @Summary  The way to these pages
+// @Tags     docs
+// @Produce  text/html,application/json
+// @Success  200 {file} file "the page, for a client that follows the redirection"
+// @Success  307 "the page is at onos/v1/docs/"
+// @Failure  503
+// @x-public true
+// @x-added  true
+// @Router   / [get]
+func toDocs(c *gin.Context) error {
+	c.Header("Location", docsPath[1:]+"/") // relative, because a proxy may have another path for it
+	empty(c, http.StatusTemporaryRedirect)
+	return nil
 }
 
 // docsPage is the page at /onos/v1/docs/. What it loads stands beside it, so it

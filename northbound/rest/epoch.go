@@ -20,7 +20,7 @@ func (s *Server) epochRoutes() []route {
 	if s.epochs == nil {
 		return nil
 	}
-	return []route{{method: http.MethodPost, path: ownPath + "/cluster/raise-epoch", output: true, handle: s.raiseEpoch}}
+	return []route{{method: http.MethodPost, path: ownPath + "/cluster/raise-epoch", output: true, by: leaderOnly, handle: s.raiseEpoch}}
 }
 
 // raiseEpoch is what `kvnet cluster raise-epoch` calls.

@@ -33,6 +33,11 @@ func badRequest(format string, args ...any) *apiError {
 	return refuse(http.StatusBadRequest, format, args...)
 }
 
+// unavailable is the answer while the cluster can't do what is asked, for example without a leader.
+func unavailable(what string, why error) *apiError {
+	return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, expected: true, message: what + ": " + why.Error()}
+}
+
 // asAPIError is the answer for any error that a handler returns.
 func asAPIError(err error) *apiError {
 	var a *apiError

@@ -42,7 +42,10 @@ func (l EventLimits) withDefaults() EventLimits {
 }
 
 func (s *Server) eventRoutes() []route {
-	return []route{{method: http.MethodGet, path: ownPath + "/events", long: true, handle: s.events}}
+	return []route{
+		{method: http.MethodGet, path: ownPath + "/events", long: true, handle: s.events},
+		{method: http.MethodGet, path: ownPath + "/events/latest", output: true, handle: s.pastEvents},
+	}
 }
 
 // events is GET /kvnet/v1/events: server-sent events (HTML standard, section 9.2).
@@ -57,7 +60,7 @@ func (s *Server) eventRoutes() []route {
 //
 // @ID          streamEvents
 // @Summary     What changes, as it changes
-// @Description Server-sent events. event is ONOS's name of the change, data its object before and after (null where there is none), id the revision up to which everything has been sent; of the events of one revision only the last has it. After a RESYNC event, whose data is a revision and a reason, events are missing: list everything again.
+// @Description Server-sent events. event is ONOS's name of the change, data its object before and after (null where there is none), id the revision up to which everything has been sent; of the events of one revision only the last has it. After a RESYNC event, whose data is a revision and a reason, events are missing: list everything again. The stream has no end, so this page can't try it out: use curl -N, or kvnet get events --watch.
 // @Tags        inspection
 // @Produce     text/event-stream,application/json
 // @Param       since         query  integer false "send what changed after this revision first" minimum(0)
@@ -216,5 +219,5 @@ func resync(revision int64, reason string) event {
 	if err != nil {
 		data = []byte("{}") // two plain fields can't fail
 	}
-	return event{"RESYNC", data}
+	return event{name: "RESYNC", data: data}
 }

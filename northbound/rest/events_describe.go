@@ -85,7 +85,7 @@ func (d describer) events(out []event, old, now model.Object) []event {
 		return out
 	}
 	for _, n := range names {
-		out = append(out, event{string(n), data})
+		out = append(out, event{string(n), data, subject{d.data.Kind, d.data.Key}})
 	}
 	return out
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sort"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -43,14 +44,16 @@ type feed struct {
 // batch is what changed together.
 type batch struct {
 	revision int64
+	time     time.Time
 	events   []event
 	size     int
 }
 
 // event is one event as it is sent, without its id.
 type event struct {
-	name string
-	data []byte
+	name  string
+	data  []byte
+	about subject
 }
 
 func newFeed(db *state.DB, kept *forms, l EventLimits, m *metrics, log *slog.Logger) *feed {
@@ -103,7 +106,7 @@ func (f *feed) add(revision int64, events []event) {
 	if len(events) == 0 {
 		return
 	}
-	b := &batch{revision: revision, events: events}
+	b := &batch{revision: revision, time: time.Now(), events: events}
 	for i, e := range events {
 		f.made.WithLabelValues(e.name).Inc()
 		if i == 0 || &e.data[0] != &events[i-1].data[0] {

@@ -149,7 +149,9 @@ func TestAStoreThatGoesBackMakesReadersListAnew(t *testing.T) {
 func TestEventsAreHeldUpToALimitButTheNewestAlways(t *testing.T) {
 	f := newTestFeed(t, state.New())
 	f.keep = 10
-	big := func(n int) []event { return []event{{"e", make([]byte, n)}, {"e", make([]byte, n)}} }
+	big := func(n int) []event {
+		return []event{{name: "e", data: make([]byte, n)}, {name: "e", data: make([]byte, n)}}
+	}
 	f.made.Reset()
 	for rev, held := range []int{0, 1, 2, 1, 1} {
 		if rev == 0 {
@@ -164,7 +166,7 @@ func TestEventsAreHeldUpToALimitButTheNewestAlways(t *testing.T) {
 		t.Errorf("lost %t, floor %d, size %d", lost, f.floor, f.size)
 	}
 	shared := make([]byte, 8)
-	f.add(5, []event{{"a", shared}, {"b", shared}})
+	f.add(5, []event{{name: "a", data: shared}, {name: "b", data: shared}})
 	if f.size != 8 {
 		t.Errorf("data that events share counts %d bytes", f.size)
 	}

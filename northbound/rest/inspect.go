@@ -11,9 +11,9 @@ import (
 
 func (s *Server) inspectRoutes() []route {
 	return []route{
-		{method: http.MethodGet, path: ownPath + "/flows", output: true, stateless: true, handle: s.flows},
-		{method: http.MethodGet, path: ownPath + "/switches", output: true, stateless: true, handle: s.switches},
-		{method: http.MethodGet, path: ownPath + "/kubernetes", output: true, stateless: true, handle: s.kubernetes},
+		{method: http.MethodGet, path: ownPath + "/flows", output: true, stateless: true, by: leaderOnly, handle: s.flows},
+		{method: http.MethodGet, path: ownPath + "/switches", output: true, stateless: true, by: leaderIfAsked, handle: s.switches},
+		{method: http.MethodGet, path: ownPath + "/kubernetes", output: true, stateless: true, by: leaderOnly, handle: s.kubernetes},
 		{method: http.MethodGet, path: "/onos/v1/cluster", output: true, stateless: true, handle: s.cluster},
 	}
 }
@@ -22,11 +22,11 @@ func (s *Server) inspectRoutes() []route {
 //
 // @ID          listFlows
 // @Summary     Rules on the switches
-// @Description Every rule that kvnet wants, by owner, with what became of it on each switch; and the owners whose rules can't be made yet, with what they wait for. Only the leader knows; another server answers 503 and names it.
+// @Description Every rule that kvnet wants, by owner, with what became of it on each switch; and the owners whose rules can't be made yet, with what they wait for. Only the leader knows; another server asks it.
 // @Tags        inspection
 // @Produce     json
-// @Param       switch query string false "only the switch of this datapath id" extensions(x-example=of:0000000000000001)
-// @Param       owner  query string false "only the rules of this owner and of those below it; snat/r1 means snat/r1/port/1, too" extensions(x-example=snat/edge)
+// @Param       switch query string false "only the switch of this datapath id, such as of:0000000000000001"
+// @Param       owner  query string false "only the rules of this owner and of those below it; snat/r1 means snat/r1/port/1, too"
 // @Success     200 {object} FlowsReport "the rules"
 // @Failure     400
 // @x-added     true
@@ -42,7 +42,7 @@ func (s *Server) flows(c *gin.Context) error {
 	}
 	report, err := s.inspector.Flows(sw, owner)
 	if err != nil {
-		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, expected: true, message: "only the leader knows the rules: " + err.Error()}
+		return unavailable("only the leader knows the rules", err)
 	}
 	out := FlowsReport{Flows: []FlowView{}, Waiting: []WaitingView{}}
 	for _, f := range report.Flows {
@@ -65,7 +65,9 @@ func (s *Server) flows(c *gin.Context) error {
 // @Description The switches as the server that is asked sees them: each server has connections and roles of its own. Rules and groups are counted by the leader only; another server shows 0. If kvnet makes the bridges, those that nodes must have and that have never been connected are listed, too; lastError says why.
 // @Tags        inspection
 // @Produce     json
+// @Param       leader query bool false "as the leader sees them, if there is one"
 // @Success     200 {object} object{switches=[]SwitchView} "the switches"
+// @Failure     400
 // @x-added     true
 // @Router      /kvnet/v1/switches [get]
 func (s *Server) switches(c *gin.Context) error {

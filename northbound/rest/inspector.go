@@ -57,6 +57,8 @@ type SwitchView struct {
 	Connected  bool       `json:"connected" validate:"required"`
 	// TLS says whether the switch is connected over TLS.
 	TLS bool `json:"tls" validate:"required"`
+	// Bridge is its name on the node, if a node names it.
+	Bridge string `json:"bridge,omitempty"`
 } // @name Switch
 
 // MemberView is a member of the cluster in the answer of GET /onos/v1/cluster.

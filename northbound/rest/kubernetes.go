@@ -29,7 +29,7 @@ type RefusedView struct {
 //
 // @ID          getKubernetes
 // @Summary     What is read from Kubernetes
-// @Description Whether the API server can be read, and what its objects want and can't have. Only the leader knows; another server answers 503 and names it.
+// @Description Whether the API server can be read, and what its objects want and can't have. Only the leader knows; another server asks it.
 // @Tags        inspection
 // @Produce     json
 // @Success     200 {object} KubernetesReport "the watch"
@@ -38,7 +38,7 @@ type RefusedView struct {
 func (s *Server) kubernetes(c *gin.Context) error {
 	report, err := s.inspector.Kubernetes()
 	if err != nil {
-		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, expected: true, message: "only the leader watches Kubernetes: " + err.Error()}
+		return unavailable("only the leader watches Kubernetes", err)
 	}
 	if report.Refused == nil {
 		report.Refused = []RefusedView{}

@@ -39,7 +39,12 @@ type route struct {
 	long bool
 	// changes: a GET that changes something, for the audit log.
 	changes bool
+	// costly: the call may read all rules of switches, so few run at a time.
+	costly bool
+	by     answerer
 }
+
+const maxCostly = 4
 
 // writes reports whether the call needs the role admin.
 func (r *route) writes() bool { return writes(r.method) }
@@ -71,6 +76,7 @@ func (s *Server) table() []route {
 		s.clusterRoutes(),
 		s.gatewayRoutes(),
 		s.eventRoutes(),
+		s.diagnoseRoutes(),
 	)
 }
 
@@ -166,9 +172,14 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 			return err
 		}
 	}
+	if passed, err := s.passOn(c, r); passed || err != nil {
+		return err
+	}
 	if !r.long {
 		places := s.readers
-		if r.writes() || r.changes {
+		if r.costly {
+			places = s.costly
+		} else if r.writes() || r.changes {
 			places = s.writers
 		}
 		if err := s.turn(c, places); err != nil {

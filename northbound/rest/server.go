@@ -32,6 +32,8 @@ type Server struct {
 	adopter        Adopter
 	members        Members
 	keeper         Cluster
+	diagnoser      Diagnoser
+	leader         Leader
 	feed           *feed
 	auth           *authenticator
 	audit          *auditor
@@ -42,6 +44,8 @@ type Server struct {
 	forms          *forms
 	// readers and writers are the places of requests that are worked on.
 	readers, writers chan struct{}
+	// costly are those of requests that read all rules of switches.
+	costly chan struct{}
 
 	// lookup resolves the name of an API server, reach connects to one, for all
 	// who ask at the same time.
@@ -89,7 +93,8 @@ func New(c Config) (*Server, error) {
 	kept := newForms(c.DB)
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
-		auth: auth, audit: newAuditor(c.Logger), metrics: m, limits: c.Limits,
+		auth: auth, audit: newAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, leader: c.Leader,
+		costly:  make(chan struct{}, maxCostly),
 		feed:    newFeed(c.DB, kept, c.Limits.Events, m, c.Logger),
 		forms:   kept,
 		bodies:  budget{limit: c.Limits.Bodies},
@@ -255,6 +260,9 @@ func (s *Server) authenticateUnknown(c *gin.Context) error {
 
 // authenticate finds out who the client is.
 func (s *Server) authenticate(c *gin.Context) error {
+	if callOf(c).account = passedAccount(c); accountOf(c) != nil {
+		return nil
+	}
 	acc, err := s.auth.request(c.Request)
 	if err == nil {
 		callOf(c).account = acc

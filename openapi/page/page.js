@@ -23,6 +23,10 @@ const ours = () => ({
       wrapActions: {
         updateSpec: (update) => (text) => update(text ? belowPrefix(text) : text),
       },
+      wrapSelectors: {
+        // The page shows an answer when it has ended, and the stream of events never does.
+        allowTryItOutFor: () => (_, path) => !path.endsWith('/v1/events'),
+      },
     },
   },
 });

@@ -74,7 +74,7 @@ func complete(method string, op *spec.Operation) error {
 
 // ofThisServer are the tags of calls about the server that answers, rather than
 // about what is stored.
-var ofThisServer = []string{"inspection", "cluster", "docs", "health"}
+var ofThisServer = []string{"diagnosis", "inspection", "cluster", "docs", "health"}
 
 // consistent is the parameter of every call that reads what is stored.
 func consistent() *spec.Parameter {

@@ -81,6 +81,7 @@ var tags = []spec.Tag{
 	spec.NewTag("api/mm5/v1", "What a MEC orchestrator asks for", nil),
 	spec.NewTag("node", "Hosts with their bridges", nil),
 	spec.NewTag("api-config", "How to reach the Kubernetes API", nil),
+	spec.NewTag("diagnosis", "Why a packet doesn't arrive, and what to do", nil),
 	spec.NewTag("inspection", "What kvnet is doing", nil),
 	spec.NewTag("cluster", "Members of the cluster", nil),
 	spec.NewTag("adoption", "Moving from another controller", nil),

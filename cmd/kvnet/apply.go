@@ -1,0 +1,93 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"kvnet/northbound/cli"
+)
+
+const filesHelp = "file of YAML or JSON, or - for standard input; may be repeated"
+
+func applyCommand() *cobra.Command {
+	c := newSessionCommand(&cobra.Command{
+		Use:   "apply [KIND] -f FILE",
+		Short: "Create or replace objects",
+		Long: `Create the objects of a file, or replace those that exist. The file has objects with the
+fields of REST, as "kvnet get -o yaml" prints them. All are checked before the first
+is written.`,
+		Example: "  kvnet get router edge -o yaml > edge.yaml\n  kvnet apply -f edge.yaml",
+	}, allFormats...)
+	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
+	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
+		m, err := c.manifest(*files, args)
+		if err != nil {
+			return err
+		}
+		return s.Apply(ctx, m)
+	})
+}
+
+func deleteCommand() *cobra.Command {
+	c := newSessionCommand(&cobra.Command{
+		Use:     "delete (KIND NAME... | -f FILE)",
+		Short:   "Delete objects",
+		Example: "  kvnet delete floating-ip web\n  kvnet delete -f blue.yaml",
+	}, allFormats...)
+	c.ValidArgsFunction = c.kindThenNames(true)
+	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
+	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
+		if len(*files) > 0 {
+			m, err := c.manifest(*files, args)
+			if err != nil {
+				return err
+			}
+			return s.DeleteAll(ctx, m)
+		}
+		switch k, names, err := c.kindAndNames(args); {
+		case err != nil:
+			return err
+		case !k.Writable():
+			return misused("%s can't be deleted with this command", k.Plural)
+		case len(names) == 0:
+			return arguments("KIND", "NAME")(c.Command, args)
+		default:
+			return s.Delete(ctx, k, names)
+		}
+	})
+}
+
+// manifest reads files. args may name the kind of their objects.
+func (c *sessionCommand) manifest(files, args []string) (m cli.Manifest, err error) {
+	var kind *cli.Kind
+	switch {
+	case len(files) == 0:
+		return m, arguments("-f FILE")(c.Command, nil)
+	case len(args) > 1:
+		return m, arguments("KIND")(c.Command, args)
+	case len(args) == 1:
+		if kind, err = cli.KindNamed(args[0]); err != nil {
+			return m, usageError{err}
+		}
+	}
+	for _, file := range files {
+		var content []byte
+		if file == "-" {
+			content, err = io.ReadAll(c.InOrStdin())
+		} else {
+			content, err = os.ReadFile(file)
+		}
+		if err == nil {
+			err = m.Read(bytes.NewReader(content), kind)
+		}
+		if err != nil {
+			return m, fmt.Errorf("read %s: %w; nothing was changed", file, err)
+		}
+	}
+	return m, nil
+}

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"kvnet/northbound/cli"
+)
+
+func checkCommand() *cobra.Command {
+	c := newSessionCommand(&cobra.Command{
+		Use:   "check",
+		Short: "Look at what usually goes wrong, and say what to do",
+		Long: `Check servers, nodes, switches, ports and objects. Test packets show tunnels that are
+blocked or too narrow, and other DHCP servers; that takes some seconds. The exit code
+is 1 if there is a problem. Warnings don't count.`,
+		Args: arguments(),
+	}, cli.Table, cli.JSON, cli.YAML)
+	passive := c.Flags().Bool("passive", false, "send no test packets")
+	hosts := c.Flags().Bool("hosts", false, "read the databases of the hosts although kvnet doesn't manage their bridges")
+	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error { return s.Check(ctx, !*passive, *hosts) })
+}
+
+func supportBundleCommand() *cobra.Command {
+	return newSessionCommand(&cobra.Command{
+		Use:   "support-bundle FILE",
+		Short: "Pack what a maintainer would ask for",
+		Long: `Write a new .tar.gz file with all objects, rules and events, the result of "kvnet check",
+and the settings, log and metrics of this server and of the leader. It holds no
+passwords, keys or tokens. It does hold names and addresses.`,
+		Args: arguments("FILE"),
+	}).runs(func(ctx context.Context, s cli.Session, args []string) error {
+		f, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return fmt.Errorf("write the support bundle: %w", err)
+		}
+		if err := errors.Join(s.SupportBundle(ctx, f), f.Close()); err != nil {
+			return fmt.Errorf("write the support bundle: %w", errors.Join(err, os.Remove(args[0])))
+		}
+		_, err = fmt.Fprintf(s.Out, "%s is written. It holds names and addresses, and no secrets.\n", args[0])
+		return err
+	})
+}

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"kvnet/handlers/all"
+	"kvnet/model"
+	"kvnet/northbound/api"
+	"kvnet/northbound/check"
+	"kvnet/northbound/explain"
+	"kvnet/northbound/rest"
+	"kvnet/southbound/hosts"
+	"kvnet/southbound/ovsdb"
+	"kvnet/southbound/reconcile"
+	"kvnet/southbound/vswitch"
+)
+
+// diagnoser implements rest.Diagnoser.
+type diagnoser struct{ s *server }
+
+// leader returns the work of this server as the leader, once it knows all rules.
+func (d diagnoser) leader() (*leading, error) {
+	switch l := d.s.leading.Load(); {
+	case l == nil:
+		return nil, d.s.notLeading()
+	case !l.engine.Planned():
+		return nil, errors.New("the leader is still computing the rules")
+	default:
+		return l, nil
+	}
+}
+
+func (d diagnoser) RulesOf(kind model.Kind, key string) (rest.FlowsReport, error) {
+	l, err := d.leader()
+	if err != nil {
+		return rest.FlowsReport{}, err
+	}
+	return flowsReport(l.engine, reconcile.Filter{Picks: all.OwnersOf(kind, key)}), nil
+}
+
+func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error) {
+	l, err := d.leader()
+	if err != nil {
+		return api.Trace{}, err
+	}
+	return explain.Trace(ctx, explain.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Inventory: d.inventory, Session: d.s.of.Session, Taps: d.s.taps}, q)
+}
+
+func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Finding {
+	out := d.s.checkServers(ctx)
+	l, err := d.leader()
+	if err != nil {
+		return append(out, api.Finding{Severity: api.SeverityProblem, Check: "cluster", Subject: "server " + d.s.c.name,
+			Found: "nodes and objects are not checked: " + err.Error(), Cure: "most of the servers have to run and reach each other; see docs/cluster.md"})
+	}
+	k := l.kubernetes.Report()
+	if !k.Connected && (k.Server != "" || d.s.c.kubeconfig != "") {
+		out = append(out, api.Finding{Severity: api.SeverityProblem, Check: "kubernetes", Subject: "the API server", Found: k.Reason, Cure: "see docs/kubernetes.md; nothing is deleted meanwhile"})
+	}
+	for _, r := range k.Refused {
+		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: "correct the object with kubectl"})
+	}
+	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session}
+	if probe {
+		sources.Taps = d.s.taps
+	}
+	if askHosts || d.s.c.manageBridges {
+		sources.Inventory = d.inventory
+	}
+	return append(out, check.Network(ctx, sources)...)
+}
+
+func (d diagnoser) inventory(ctx context.Context, n *model.Node) (vswitch.Inventory, error) {
+	remote := hosts.Remote(n.ManagementIP, d.s.c.ovsdbPort, d.s.ovsdbTLS != nil)
+	return vswitch.Inspect(ctx, remote, ovsdb.Config{TLS: d.s.ovsdbTLS, CallTimeout: 3 * time.Second})
+}

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/spf13/pflag"
+)
+
+func TestASupportBundleHoldsNoSecret(t *testing.T) {
+	const secret = "c2VjcmV0"
+	settings := pflag.NewFlagSet("test", pflag.ContinueOnError)
+	settings.String("store-endpoints", "https://root:"+secret+"@etcd:2379", "")
+	c := startWith(t, t.TempDir(), prometheus.NewRegistry(), func(c *config) { c.shown = settingsOf(settings) })
+	body := fmt.Sprintf(`{"scheme":"HTTPS","ipAddress":"127.0.0.1","port":1,"datacenterId":"d","clusterId":"c","token":%[1]q,"caCertData":%[1]q,"clientCertData":%[1]q,"clientKeyData":%[1]q}`, secret)
+	if code, text := call(t, c, http.MethodPost, "/onos/kubevirtnode/api-config", body); code != http.StatusCreated {
+		t.Fatalf("%d %s", code, text)
+	}
+	file := filepath.Join(t.TempDir(), "bundle.tar.gz")
+	if _, err := command(t, "support-bundle", file, "--url", "http://"+c.restListen); err != nil {
+		t.Fatal(err)
+	}
+	packed, _ := os.ReadFile(file)
+	z, err := gzip.NewReader(strings.NewReader(string(packed)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all strings.Builder
+	for r := tar.NewReader(z); err == nil; _, err = r.Next() {
+		_, _ = io.Copy(&all, r)
+	}
+	for part, want := range map[string]bool{secret: false, "https://etcd:2379": true, `"scheme": "HTTPS"`: true} {
+		if strings.Contains(all.String(), part) != want {
+			t.Errorf("the bundle has %s: %t", part, !want)
+		}
+	}
+}
+
+func TestTheEndOfTheLogIsBoundedAndHasWholeLines(t *testing.T) {
+	var tail logTail
+	for i := range 100_000 {
+		fmt.Fprintf(&tail, "line %d\n", i)
+	}
+	if got := tail.String(); len(got) > maxLogTail || !strings.HasPrefix(got, "line ") || !strings.HasSuffix(got, "line 99999\n") {
+		t.Errorf("%d bytes that begin with %q", len(got), got[:20])
+	}
+}

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"kvnet/cluster/gossip"
+	"kvnet/northbound/api"
+	"kvnet/northbound/check"
+	"kvnet/northbound/rest"
+)
+
+// selfCheckKind asks another server to check its own machine.
+const selfCheckKind = "cluster/check"
+
+// selfCheck is what a server has found.
+type selfCheck struct {
+	api.Checkup
+	// Shared is what all servers must have in common, because the leader's counts.
+	Shared string `json:"shared"`
+}
+
+func (s *server) checkSelf() selfCheck {
+	c, subject := s.c, "server "+s.c.name
+	out := selfCheck{Shared: fmt.Sprintf("version %s with --security-groups=%s --guard=%t --manage-bridges=%t", version, c.securityGroups, c.guard, c.manageBridges)}
+	out.Time = time.Now()
+	out.Findings = slices.Concat(check.Conntrack(subject, os.DirFS("/proc")),
+		check.Certificates(subject, out.Time, c.restTLSCert, c.openflowTLSCert, c.openflowTLSCA, c.ovsdbTLSCert, c.ovsdbTLSCA, c.storePeerCert, c.storePeerCA))
+	if len(c.storeEndpoints) == 0 {
+		out.Findings = append(out.Findings, check.Disk(subject, c.dataDir)...)
+	}
+	for _, u := range (lateStore{s}).Unreadable() {
+		out.Findings = append(out.Findings, api.Finding{Severity: api.SeverityProblem, Check: "store", Subject: subject,
+			Found: fmt.Sprintf("it can't read the stored value %s", u.Key), Cure: "GET /kvnet/v1/unreadable says why, and how to delete it"})
+	}
+	return out
+}
+
+func (s *server) serveSelfCheck(context.Context, gossip.Member, []byte) ([]byte, error) {
+	return json.Marshal(s.checkSelf())
+}
+
+// checkServers checks all servers of the cluster.
+func (s *server) checkServers(ctx context.Context) []api.Finding {
+	own, all := s.checkSelf(), members{s}.Members()
+	found := make([][]api.Finding, len(all))
+	var wg sync.WaitGroup
+	for i, m := range all {
+		if m.Name != s.c.name {
+			wg.Go(func() { found[i] = s.checkServer(ctx, m, own) })
+		}
+	}
+	wg.Wait()
+	return append(own.Findings, slices.Concat(found...)...)
+}
+
+func (s *server) checkServer(ctx context.Context, m rest.Member, own selfCheck) []api.Finding {
+	subject := "server " + m.Name
+	finding := func(severity, found, cure string) []api.Finding {
+		return []api.Finding{{Severity: severity, Check: "cluster", Subject: subject, Found: found, Cure: cure}}
+	}
+	if m.State != gossip.Alive.String() {
+		return finding(api.SeverityProblem, "it has "+m.State, "start it again; if it is gone for good: kvnet cluster remove "+m.Name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	var other selfCheck
+	asked := time.Now()
+	answer, err := s.gossip.Load().Call(ctx, m.Name, selfCheckKind, nil)
+	if err == nil {
+		err = json.Unmarshal(answer, &other)
+	}
+	if err != nil {
+		return finding(api.SeveritySkipped, err.Error(), "try again")
+	}
+	out := append(other.Findings, check.Clock(subject, s.c.name, other.Time, asked, time.Now())...)
+	if other.Shared != own.Shared {
+		out = append(out, finding(api.SeverityWarning, fmt.Sprintf("it runs %s, but %s runs %s", other.Shared, s.c.name, own.Shared), "give all servers the same, or traffic changes with the leader")...)
+	}
+	return out
+}

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"kvnet/northbound/cli"
+)
+
+// sessionCommand is a command that package cli carries out.
+type sessionCommand struct {
+	*cobra.Command
+	client  client
+	format  string
+	formats []string
+	filter  cli.Filter
+}
+
+var allFormats = []cli.Format{cli.Table, cli.Wide, cli.JSON, cli.YAML, cli.Name}
+
+// callTimeout bounds each call of a server.
+const callTimeout = 80 * time.Second
+
+func newSessionCommand(cmd *cobra.Command, formats ...cli.Format) *sessionCommand {
+	c := &sessionCommand{Command: cmd}
+	c.client.flags(cmd)
+	for _, f := range formats {
+		c.formats = append(c.formats, string(f))
+	}
+	if len(formats) > 0 {
+		cmd.Flags().StringVarP(&c.format, "output", "o", c.formats[0], "format: "+strings.Join(c.formats, ", "))
+		c.completes("output", cobra.FixedCompletions(c.formats, cobra.ShellCompDirectiveNoFileComp))
+	}
+	return c
+}
+
+// runs says what the command does, and returns it.
+func (c *sessionCommand) runs(run func(ctx context.Context, s cli.Session, args []string) error) *cobra.Command {
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		s, err := c.session()
+		if err != nil {
+			return err
+		}
+		return hinted(run(cmd.Context(), s, args))
+	}
+	return c.Command
+}
+
+func (c *sessionCommand) session() (cli.Session, error) {
+	if len(c.formats) > 0 && !slices.Contains(c.formats, c.format) {
+		return cli.Session{}, misused("--output: %q is none of %s", c.format, strings.Join(c.formats, ", "))
+	}
+	server, err := c.client.server()
+	server.Timeout = callTimeout
+	return cli.Session{Client: server, Out: c.OutOrStdout(), Err: c.ErrOrStderr(), Format: cli.Format(c.format), Filter: c.filter}, err
+}
+
+func (c *sessionCommand) completes(flag string, f cobra.CompletionFunc) {
+	if err := c.RegisterFlagCompletionFunc(flag, f); err != nil {
+		panic(err) // the program names a flag that it doesn't have
+	}
+}
+
+// namesOf completes the names of some kinds. A shell can't show why there are none.
+func (c *sessionCommand) namesOf(kinds ...string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, begun string) (names []string, _ cobra.ShellCompDirective) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), 3*time.Second)
+		defer cancel()
+		s, err := c.session()
+		for _, word := range kinds {
+			if k, unknown := cli.KindNamed(word); err == nil && unknown == nil {
+				var more []string
+				more, err = s.Names(ctx, k)
+				names = append(names, more...)
+			}
+		}
+		return beginningWith(names, begun), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// kindThenNames completes the arguments KIND [NAME...].
+func (c *sessionCommand) kindThenNames(onlyWritable bool) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, begun string) (kinds []string, _ cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return c.namesOf(args[0])(cmd, args, begun)
+		}
+		for _, k := range cli.Kinds {
+			if k.Writable() || !onlyWritable {
+				kinds = append(kinds, k.Plural)
+			}
+		}
+		return beginningWith(kinds, begun), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+func beginningWith(words []string, prefix string) []string {
+	return slices.DeleteFunc(words, func(w string) bool { return !strings.HasPrefix(w, prefix) })
+}
+
+// kindAndNames reads the arguments KIND [NAME...], or KIND/NAME... as -o name prints them.
+func (c *sessionCommand) kindAndNames(args []string) (*cli.Kind, []string, error) {
+	if len(args) == 0 {
+		return nil, nil, arguments("KIND")(c.Command, args)
+	}
+	word, _, joined := strings.Cut(args[0], "/")
+	k, err := cli.KindNamed(word)
+	if err != nil {
+		return nil, nil, usageError{err}
+	}
+	if !joined {
+		return k, args[1:], nil
+	}
+	var names []string
+	for _, arg := range args {
+		name, ok := strings.CutPrefix(arg, word+"/")
+		if !ok {
+			return nil, nil, misused("%q is not of the form %s/NAME; a call is about one kind", arg, word)
+		}
+		names = append(names, name)
+	}
+	return k, names, nil
+}

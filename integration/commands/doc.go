@@ -1,0 +1,2 @@
+// Package commands runs the client commands in scripts, against real switches with planted faults.
+package commands

@@ -1,0 +1,51 @@
+package commands
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/server"
+)
+
+func TestTheFirstNetworkOfTheREADMEWorks(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	readme, err := os.ReadFile("../../README.md")
+	must(err)
+	binary, err := server.Binary()
+	must(err)
+	ctx, l := harness.Context(t, 5*time.Minute), harness.Lab(t)
+	n, err := l.AddNode(ctx, "w1")
+	must(err)
+	s, err := server.New(server.Config{Binary: binary, Dir: filepath.Join(l.Dir, "server"), Name: "n1", NS: n.NS, Host: "127.0.0.1",
+		ManageBridges: true, SecurityGroups: server.Default, Args: []string{"--datapath-type=netdev"}})
+	must(err)
+	t.Cleanup(func() { must(s.Stop()) })
+	must(s.Start(ctx))
+
+	// The script has names of namespaces of its own, and repeats what a person would.
+	script := fmt.Sprintf(`mount -t tmpfs none /run/netns
+again() { for try in $(seq 30); do "$@" && return; sleep 1; done; false; }
+kvnet() { GORACE=atexit_sleep_ms=0 again %q "$@"; }
+ip() { again command ip "$@"; }
+`, binary)
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(readme, -1) {
+		script += string(block[1])
+	}
+	cmd := n.NS.Command(ctx, "bash", "-euc", script)
+	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "OVS_RUNDIR="+n.Dir)
+	out, err := cmd.CombinedOutput()
+	if shown := regexp.MustCompile("=> dropped .*").Find(readme); err != nil || shown == nil || !strings.Contains(string(out), string(shown)) {
+		t.Errorf("%v, want %q in\n%s", err, shown, out)
+	}
+}

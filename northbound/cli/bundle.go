@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"time"
+)
+
+// SupportBundle writes a compressed tar archive with what a maintainer would ask for. It is made of
+// answers of REST, which hold no secrets. What a cluster in trouble can't tell is named in errors.txt.
+func (s Session) SupportBundle(ctx context.Context, w io.Writer) error {
+	if _, err := s.rows(ctx, members); err != nil {
+		return err // the server or the account is wrong
+	}
+	z := gzip.NewWriter(w)
+	b := &bundle{Session: s, archive: tar.NewWriter(z)}
+	for _, k := range Kinds {
+		if k != flows {
+			rows, err := s.rows(ctx, k)
+			b.addJSON(k.Plural+".json", k.wrapped(rows), err)
+		}
+	}
+	rules, err := s.Client.Flows(ctx, "", "")
+	b.addJSON("flows.json", rules, err)
+	kubernetes, err := s.Client.Kubernetes(ctx)
+	b.addJSON("kubernetes.json", kubernetes, err)
+	checkup, err := s.checkup(ctx, true, false)
+	b.add("check.txt", findingsText(checkup.Findings), err)
+	b.addServers(ctx)
+	if b.missing.Len() > 0 {
+		b.add("errors.txt", b.missing.String(), nil)
+	}
+	return errors.Join(b.failure, b.archive.Close(), z.Close())
+}
+
+type bundle struct {
+	Session
+	archive *tar.Writer
+	missing page
+	failure error // of the archive
+}
+
+// addServers adds the server that is asked, and the leader if that is another one.
+func (b *bundle) addServers(ctx context.Context) {
+	added := ""
+	for _, ofLeader := range []bool{false, true} {
+		server, err := b.Client.Internals(ctx, ofLeader)
+		if err != nil {
+			b.add("servers", "", err)
+		}
+		if err != nil || server.Name == added {
+			return
+		}
+		var settings page
+		settings.line("# version %s", server.Version)
+		for _, d := range server.Settings {
+			settings.line("%s: %s", d.Name, d.Value)
+		}
+		added = server.Name
+		dir := "server-" + url.PathEscape(added)
+		b.add(dir+"/settings.txt", settings.String(), nil)
+		b.add(dir+"/log.txt", server.Log, nil)
+		b.add(dir+"/metrics.txt", server.Metrics, nil)
+		b.add(dir+"/goroutines.txt", server.Goroutines, nil)
+	}
+}
+
+func (b *bundle) addJSON(name string, v any, err error) {
+	content, encodeErr := JSON.encode(v)
+	b.add(name, string(content), errors.Join(err, encodeErr))
+}
+
+// add adds a file, unless err says why its content is not known.
+func (b *bundle) add(name, content string, err error) {
+	if err != nil {
+		b.missing.line("%s: %v", name, err)
+		fmt.Fprintf(b.Err, "Warning: the bundle lacks %s: %v\n", name, err)
+		return
+	}
+	if b.failure == nil {
+		b.failure = b.archive.WriteHeader(&tar.Header{Name: "kvnet-support/" + name, Mode: 0o600, Size: int64(len(content)), ModTime: time.Now().Truncate(time.Second)})
+	}
+	if b.failure == nil {
+		_, b.failure = io.WriteString(b.archive, content)
+	}
+}

@@ -1,0 +1,115 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/northbound/rest"
+)
+
+// Describe prints the story of the things of a kind that some names mean, or of all.
+func (s Session) Describe(ctx context.Context, k *Kind, names []string) error {
+	rows, err := s.find(ctx, k, names)
+	if err != nil {
+		return err
+	}
+	if s.Format == Name {
+		return s.print(k.names(rows))
+	}
+	if len(rows) == 0 {
+		fmt.Fprintf(s.Err, "No %s found.\n", k.Plural)
+	}
+	for i, r := range rows {
+		if err := s.describe(ctx, k, r, i == 0); err != nil {
+			return fmt.Errorf("describe %s %q: %w", k.Singular, r.key, err)
+		}
+	}
+	return nil
+}
+
+func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error {
+	story, err := s.story(ctx, k, r)
+	if err != nil {
+		return err
+	}
+	if s.Format.structured() {
+		return s.printDocument(story)
+	}
+	object, err := YAML.encode(story.Object)
+	if err != nil {
+		return err
+	}
+	var p page
+	if !first {
+		p.line("")
+	}
+	p.line("%s/%s", k.Singular, r.key)
+	title := "Seen"
+	if story.Origin != "" {
+		title = "Written by " + story.Origin
+	}
+	p.sentences(title, strings.Split(strings.TrimSpace(string(object)), "\n"))
+	var decided, waiting [][]string
+	for _, d := range story.Decided {
+		decided = append(decided, []string{d.Name + ":", d.Value})
+	}
+	for _, w := range story.Waiting {
+		waiting = append(waiting, []string{w.For, "(" + w.Owner + ")"})
+	}
+	p.section("Decided and seen", decided)
+	p.sentences("Warnings", story.Warnings)
+	p.section("Waits for", waiting)
+	rules, err := s.flowRows(ctx, story.Flows)
+	if err != nil {
+		return err
+	}
+	p.rules(rules, s.Format)
+	if len(story.Events) > 0 {
+		p.section("Events", events.lines(Table, eventRows(story.Events)))
+	}
+	return s.print(p.String())
+}
+
+func (s Session) story(ctx context.Context, k *Kind, r row) (story rest.Story, err error) {
+	if k == gateways {
+		k = nodes
+	}
+	if k.Writable() {
+		return s.Client.Describe(ctx, model.Kind(k.Singular), r.key)
+	}
+	if k == switches {
+		report, err := s.Client.Flows(ctx, r.key, "")
+		if err != nil {
+			return story, err
+		}
+		story.Flows, story.Waiting = report.Flows, report.Waiting
+	}
+	story.Object, err = json.Marshal(r.value)
+	return story, err
+}
+
+// rules adds the rules in the format wide, and else their number by switch and state.
+func (p *page) rules(rows []row, f Format) {
+	if len(rows) == 0 {
+		return
+	}
+	if f == Wide {
+		p.section("Rules", flows.lines(Table, rows))
+		return
+	}
+	counts := map[[3]string]int{}
+	for _, r := range rows {
+		rule := r.value.(rest.FlowView)
+		counts[[3]string{r.cells[0], rule.State, rule.Reason}]++
+	}
+	var lines [][]string
+	for _, k := range slices.SortedFunc(maps.Keys(counts), func(a, b [3]string) int { return slices.Compare(a[:], b[:]) }) {
+		lines = append(lines, []string{k[0], fmt.Sprint(counts[k], " ", k[1]), k[2]})
+	}
+	p.section("Rules (-o wide lists them)", lines)
+}

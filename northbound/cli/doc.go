@@ -1,0 +1,2 @@
+// Package cli does what the client commands ask for, and prints the result for people and scripts.
+package cli

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"kvnet/northbound/api"
+)
+
+// Trace prints the way of a packet and of its answer.
+func (s Session) Trace(ctx context.Context, q api.TraceQuery) error {
+	t, err := s.Client.Trace(ctx, q)
+	if err != nil {
+		return fmt.Errorf("trace: %w", err)
+	}
+	if s.Format.structured() {
+		return s.printValue(t)
+	}
+	var p page
+	p.way("Packet", t.Request, s.Format == Wide)
+	if t.Answer != nil {
+		p.line("")
+		p.way("Answer", *t.Answer, s.Format == Wide)
+	}
+	p.sentences("Notes", t.Notes)
+	p.sentences("Live", t.Live)
+	p.line("")
+	switch {
+	case t.Works && q.Live:
+		p.line("Result: it works.")
+	case t.Works:
+		p.line("Result: the wanted rules let it pass. --live tries a real packet.")
+	case t.Request.Arrives && (t.Answer == nil || t.Answer.Arrives):
+		p.line("Result: the rules above let it pass, but it was not seen to work.")
+	default:
+		p.line("Result: it does not work.")
+	}
+	return s.print(p.String())
+}
+
+func (p *page) way(title string, w api.Way, wide bool) {
+	p.line("%s from %s: %s", title, w.Sender, w.Packet)
+	var lines [][]string
+	for _, step := range w.Steps {
+		switch bridge := step.Node + "/" + step.Bridge; {
+		case step.Minor && !wide:
+		case step.Table == nil:
+			lines = append(lines, []string{"", "", "", step.Does})
+		default:
+			lines = append(lines, []string{bridge, "table " + text(step.Table), step.Owner, step.Does})
+			if wide && step.Rule != "" {
+				lines = append(lines, []string{"", "", "", "  " + step.Rule})
+			}
+		}
+	}
+	p.WriteString((&table{indent: "  "}).format(lines))
+	p.line("  => %s", w.End)
+}

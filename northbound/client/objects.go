@@ -1,0 +1,103 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"kvnet/northbound/api"
+	"kvnet/northbound/rest"
+)
+
+const (
+	networkingPath = "/onos/kubevirtnetworking"
+	nodePath       = "/onos/kubevirtnode"
+	ownPath        = "/kvnet/v1"
+)
+
+// Collection is a list that a server has.
+type Collection[T any] struct {
+	Path string
+	// Wrapper is the member of the answer that holds the list.
+	Wrapper string
+}
+
+// The collections that clients write.
+var (
+	Networks       = Collection[api.Network]{networkingPath + "/network", "networks"}
+	Ports          = Collection[api.Port]{networkingPath + "/port", "ports"}
+	Routers        = Collection[api.Router]{networkingPath + "/router", "routers"}
+	LoadBalancers  = Collection[api.LoadBalancer]{networkingPath + "/loadbalancer", "loadBalancers"}
+	FloatingIPs    = Collection[api.FloatingIP]{networkingPath + "/floating-ip", "floating-ips"}
+	SecurityGroups = Collection[api.SecurityGroup]{networkingPath + "/security-group", "security-groups"}
+	Nodes          = Collection[api.Node]{nodePath + "/node", "nodes"}
+)
+
+// The collections that can only be listed.
+var (
+	Gateways = Collection[rest.GatewayView]{ownPath + "/gateways", "gateways"}
+	Switches = Collection[rest.SwitchView]{ownPath + "/switches?leader=true", "switches"}
+	Members  = Collection[rest.Member]{ownPath + "/members", "members"}
+	Events   = Collection[api.PastEvent]{ownPath + "/events/latest", "events"}
+)
+
+// List returns all objects.
+func (x Collection[T]) List(ctx context.Context, c Client) ([]T, error) {
+	var answer map[string][]T
+	err := c.Get(ctx, x.Path, &answer)
+	return answer[x.Wrapper], err
+}
+
+func (x Collection[T]) item(key string) string { return x.Path + "/" + url.PathEscape(key) }
+
+// Get returns one object, or nil if there is none.
+func (x Collection[T]) Get(ctx context.Context, c Client, key string) (*T, error) {
+	return find[T](ctx, c, x.item(key))
+}
+
+// Create writes a new object, and returns what the server warns of.
+func (x Collection[T]) Create(ctx context.Context, c Client, o *T) ([]string, error) {
+	return x.write(ctx, c, http.MethodPost, x.Path, o)
+}
+
+// Update replaces an object, and returns what the server warns of.
+func (x Collection[T]) Update(ctx context.Context, c Client, key string, o *T) ([]string, error) {
+	return x.write(ctx, c, http.MethodPut, x.item(key), o)
+}
+
+func (x Collection[T]) write(ctx context.Context, c Client, method, path string, o any) ([]string, error) {
+	if n, ok := o.(*api.Node); ok { // ONOS takes nodes in lists only
+		path, o = x.Path, api.Nodes{Nodes: &[]api.Node{*n}}
+	}
+	body, err := json.Marshal(o)
+	if err != nil {
+		return nil, fmt.Errorf("write the body: %w", err)
+	}
+	return c.Write(ctx, method, path, body)
+}
+
+// Delete deletes an object, and returns what the server warns of.
+func (x Collection[T]) Delete(ctx context.Context, c Client, key string) ([]string, error) {
+	return c.Write(ctx, http.MethodDelete, x.item(key), nil)
+}
+
+// APIConfig returns the API configuration without its secrets, or nil if there is none.
+func (c Client) APIConfig(ctx context.Context) (*api.APIConfig, error) {
+	return find[api.APIConfig](ctx, c, nodePath+"/api-config?leader=true")
+}
+
+func find[T any](ctx context.Context, c Client, path string) (o *T, err error) {
+	if err = c.Get(ctx, path, &o); Refused(err, http.StatusNotFound) {
+		return nil, nil
+	}
+	return o, err
+}
+
+// Refused reports whether err is a Refusal with a status.
+func Refused(err error, status int) bool {
+	r, ok := errors.AsType[*Refusal](err)
+	return ok && r.Status == status
+}

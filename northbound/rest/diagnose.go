@@ -1,0 +1,103 @@
+package rest
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/gin-gonic/gin"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// Diagnoser finds out why the network does what it does.
+type Diagnoser interface {
+	// RulesOf lists the rules that exist for an object. The error says why this server doesn't know.
+	RulesOf(kind model.Kind, key string) (FlowsReport, error)
+	// Trace traces a packet. The error is a *model.InvalidError if the query names nobody.
+	Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error)
+	// Check looks at what usually goes wrong. With probe it sends test packets. With hosts it asks the
+	// databases of the hosts although kvnet doesn't manage their bridges.
+	Check(ctx context.Context, probe, hosts bool) []api.Finding
+	// Internals tells of this server.
+	Internals() (api.Internals, error)
+}
+
+// diagnoseTimeout bounds a trace or a check, with the wait for its turn.
+const diagnoseTimeout = 40 * time.Second
+
+func (s *Server) diagnoseRoutes() []route {
+	if s.diagnoser == nil {
+		return nil
+	}
+	return []route{
+		{method: http.MethodGet, path: ownPath + "/describe/:kind/:key", output: true, by: leaderOnly, handle: s.story},
+		{method: http.MethodGet, path: ownPath + "/trace", output: true, by: leaderOnly, costly: true, handle: s.trace},
+		{method: http.MethodPost, path: ownPath + "/trace", output: true, by: leaderOnly, costly: true, handle: s.traceLive},
+		{method: http.MethodGet, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, costly: true, handle: s.check},
+		{method: http.MethodPost, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, costly: true, handle: s.checkLive},
+		{method: http.MethodPost, path: ownPath + "/internals", output: true, stateless: true, by: leaderIfAsked, handle: s.internals},
+	}
+}
+
+// check is what `kvnet check --passive` calls.
+//
+// @ID          check
+// @Summary     Look at what usually goes wrong
+// @Description Servers, nodes, switches, ports and objects are checked. Each finding says what to do.
+// @Tags        diagnosis
+// @Produce     json
+// @Param       hosts query bool false "ask the databases of the hosts although kvnet doesn't manage their bridges"
+// @Success     200 {object} api.Checkup "the findings, the worst first"
+// @Failure     400
+// @x-added     true
+// @Router      /kvnet/v1/check [get]
+func (s *Server) check(c *gin.Context) error { return s.answerCheck(c, false) }
+
+// checkLive is what `kvnet check` calls.
+//
+// @ID          checkLive
+// @Summary     Look at what usually goes wrong, with test packets
+// @Description As GET. Test packets also show tunnels that are blocked or too narrow, and other servers of DHCP. That takes some seconds.
+// @Tags        diagnosis
+// @Produce     json
+// @Param       hosts query bool false "ask the databases of the hosts although kvnet doesn't manage their bridges"
+// @Success     200 {object} api.Checkup "the findings, the worst first"
+// @Failure     400
+// @x-added     true
+// @Router      /kvnet/v1/check [post]
+func (s *Server) checkLive(c *gin.Context) error { return s.answerCheck(c, true) }
+
+func (s *Server) answerCheck(c *gin.Context, probe bool) error {
+	hosts, err := asked(c, "hosts")
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Request.Context(), diagnoseTimeout)
+	defer cancel()
+	out := api.Checkup{Findings: append([]api.Finding{}, s.diagnoser.Check(ctx, probe, hosts)...)}
+	out.Time = time.Now()
+	out.Sort()
+	return s.answer(c, http.StatusOK, out)
+}
+
+// internals is a POST so that only admins get it: the log names accounts and their addresses.
+//
+// @ID          getInternals
+// @Summary     Settings, log, metrics and goroutines of a server
+// @Description What kvnet support-bundle adds to the lists. It holds no secrets and changes nothing.
+// @Tags        diagnosis
+// @Produce     json
+// @Param       leader query bool false "of the leader, if there is one"
+// @Success     200 {object} api.Internals "the server"
+// @Failure     400
+// @x-added     true
+// @Router      /kvnet/v1/internals [post]
+func (s *Server) internals(c *gin.Context) error {
+	out, err := s.diagnoser.Internals()
+	if err != nil {
+		return err
+	}
+	return s.answer(c, http.StatusOK, out)
+}

@@ -1,0 +1,133 @@
+package rest
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"time"
+
+	"github.com/gin-gonic/gin"
+)
+
+// Leader is the way to the leader, for calls that only it can answer.
+type Leader interface {
+	// Elsewhere reports whether another server leads and is alive. It must not block.
+	Elsewhere() bool
+	// Ask hands a request to AnswerPassed of that server.
+	Ask(ctx context.Context, request []byte) ([]byte, error)
+}
+
+// answerer says which server answers a call.
+type answerer int
+
+const (
+	anyServer     answerer = iota
+	leaderOnly             // another server passes the call on
+	leaderIfAsked          // it does so with leader=true
+)
+
+const (
+	passTimeout = 50 * time.Second
+	maxPassed   = 256 << 20 // bytes of a message when it is unpacked
+)
+
+// passedRequest is a request of a client that has signed in at another server. Servers trust each
+// other, so the password stays there.
+type passedRequest struct {
+	Method, URI, From, User string
+	Role                    role
+	Body                    []byte
+}
+
+// passedAnswer is its answer.
+type passedAnswer struct {
+	Status  int
+	Headers http.Header
+	Body    []byte
+}
+
+func (a *passedAnswer) Header() http.Header    { return a.Headers }
+func (a *passedAnswer) WriteHeader(status int) { a.Status = status }
+func (a *passedAnswer) Write(b []byte) (int, error) {
+	a.Body = append(a.Body, b...)
+	return len(b), nil
+}
+
+type passedKey struct{}
+
+// passedAccount returns the account of a request that another server has passed on, or nil.
+func passedAccount(c *gin.Context) *account {
+	a, _ := c.Request.Context().Value(passedKey{}).(*account)
+	return a
+}
+
+// passOn has the leader answer a request, if it is for the leader. No request is passed on twice.
+func (s *Server) passOn(c *gin.Context, r *route) (passed bool, err error) {
+	wanted := r.by == leaderOnly
+	if r.by == leaderIfAsked {
+		wanted, err = asked(c, "leader")
+	}
+	if !wanted || s.leader == nil || passedAccount(c) != nil || !s.leader.Elsewhere() {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(c.Request.Context(), passTimeout)
+	defer cancel()
+	var answer passedAnswer
+	message, err := pack(passedRequest{r.method, c.Request.URL.RequestURI(), c.Request.RemoteAddr, accountOf(c).name, accountOf(c).role, bodyOf(c)})
+	if err == nil {
+		message, err = s.leader.Ask(ctx, message)
+	}
+	if err == nil {
+		err = unpack(message, &answer)
+	}
+	if err != nil {
+		return true, unavailable("the call was passed on to the leader, and no answer came back", err)
+	}
+	maps.Copy(c.Writer.Header(), answer.Headers)
+	return true, s.write(c, answer.Status, answer.Body)
+}
+
+// AnswerPassed answers a request that another server of the cluster has passed on.
+func (s *Server) AnswerPassed(ctx context.Context, message []byte) ([]byte, error) {
+	var p passedRequest
+	if err := unpack(message, &p); err != nil {
+		return nil, err
+	}
+	ctx = context.WithValue(ctx, passedKey{}, &account{name: p.User, role: p.Role})
+	r, err := http.NewRequestWithContext(ctx, p.Method, p.URI, bytes.NewReader(p.Body))
+	if err != nil {
+		return nil, fmt.Errorf("read a request of another server: %w", err)
+	}
+	r.RemoteAddr = p.From
+	r.Header.Set("Content-Type", jsonType)
+	answer := &passedAnswer{Status: http.StatusOK, Headers: http.Header{}}
+	s.handler.ServeHTTP(answer, r)
+	return pack(answer)
+}
+
+// pack compresses, because messages between servers are short and lists of rules are not.
+func pack(v any) ([]byte, error) {
+	var b bytes.Buffer
+	z := gzip.NewWriter(&b)
+	if err := errors.Join(gob.NewEncoder(z).Encode(v), z.Close()); err != nil {
+		return nil, fmt.Errorf("write a message to another server: %w", err)
+	}
+	return b.Bytes(), nil
+}
+
+func unpack(message []byte, v any) error {
+	z, err := gzip.NewReader(bytes.NewReader(message))
+	if err == nil {
+		err = gob.NewDecoder(io.LimitReader(z, maxPassed)).Decode(v)
+	}
+	if err != nil {
+		return fmt.Errorf("read a message of another server: %w", err)
+	}
+	return nil
+}

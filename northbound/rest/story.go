@@ -1,0 +1,82 @@
+package rest
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+
+	"github.com/gin-gonic/gin"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
+)
+
+// Story is all that kvnet knows of one object.
+type Story struct {
+	// The object as GET shows it.
+	Object json.RawMessage `json:"object" validate:"required" swaggertype:"object"`
+	// Who has written it.
+	Origin string `json:"origin" validate:"required" example:"REST"`
+	// What the leader has decided or seen, and what belongs to the object.
+	Decided []api.Detail `json:"decided,omitempty"`
+	// What of the object has no effect.
+	Warnings []string      `json:"warnings,omitempty"`
+	Waiting  []WaitingView `json:"waiting,omitempty"`
+	Flows    []FlowView    `json:"flows,omitempty"`
+	// Its latest events, the oldest first.
+	Events []api.PastEvent `json:"events,omitempty"`
+} // @name Story
+
+const storyEvents = 10
+
+// story is what `kvnet describe` calls.
+//
+// @ID          describe
+// @Summary     The whole story of an object
+// @Description What is written, what is decided, what it waits for, its rules and its latest events.
+// @Tags        diagnosis
+// @Produce     json
+// @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node)
+// @Param       key  path string true "the name or id; of a port the MAC" extensions(x-example=edge)
+// @Success     200 {object} Story "the story"
+// @Failure     400,404
+// @x-added     true
+// @Router      /kvnet/v1/describe/{kind}/{key} [get]
+func (s *Server) story(c *gin.Context) error {
+	key, err := param(c, "key")
+	if err != nil {
+		return err
+	}
+	kind, db := model.Kind(c.Param("kind")), s.db.Snapshot()
+	if !slices.Contains(model.WantedKinds, kind) {
+		return refuse(http.StatusNotFound, "there is no kind %q", model.Shown(string(kind)))
+	}
+	if mac, err := model.ParseMAC(key); err == nil && kind == model.KindPort {
+		key = mac.String()
+	}
+	o := db.Get(kind, key)
+	if o == nil {
+		return refuse(http.StatusNotFound, "there is no %s %q", kind, model.Shown(key))
+	}
+	out := Story{Origin: originOf(o), Decided: detailsOf(db, o), Warnings: effect.Standing(db, o)}
+	if out.Object, err = s.forms.of(db, o); err != nil {
+		return err
+	}
+	if out.Events, err = s.feed.latest(subject{kind, key}, storyEvents); err != nil {
+		return err
+	}
+	rules, err := s.diagnoser.RulesOf(kind, key)
+	if err != nil {
+		out.Warnings = append(out.Warnings, "its rules are not known: "+err.Error())
+	}
+	out.Flows, out.Waiting = rules.Flows, rules.Waiting
+	return s.answer(c, http.StatusOK, out)
+}
+
+func originOf(o model.Object) string {
+	if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok && w.WrittenBy().Kind != "" {
+		return "Kubernetes, " + w.WrittenBy().Kind + " " + w.WrittenBy().UID
+	}
+	return "REST"
+}

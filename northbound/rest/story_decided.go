@@ -1,0 +1,148 @@
+package rest
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
+)
+
+type details []api.Detail
+
+// add adds a detail with any number of values. Of many it shows the first.
+func (d *details) add(name string, values ...string) {
+	const most = 20
+	if more := len(values) - most; more > 0 {
+		values = append(values[:most:most], fmt.Sprintf("and %d more", more))
+	}
+	*d = append(*d, api.Detail{Name: name, Value: cmp.Or(strings.Join(values, ", "), "none")})
+}
+
+func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {
+	for o := range objects {
+		name := o.Key()
+		if p, ok := any(o).(*model.Port); ok {
+			name = cmp.Or(p.VMName, name)
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// detailsOf returns what the leader has decided about an object or sees of it, and what belongs to it.
+func detailsOf(db state.Snapshot, o model.Object) (d details) {
+	switch x := o.(type) {
+	case *model.Network:
+		d.add("bridge of its VMs", x.Bridge())
+		d.add("free addresses", fmt.Sprint(decide.AddressPoolOf(db.View, x).Free()))
+		d.add("VMs", shownNames(db.PortsByNetwork(x.ID))...)
+		d.add("behind router", shownNames(db.RoutersByInternal(x.ID))...)
+		d.add("external network of", shownNames(db.RoutersByExternal(x.ID))...)
+		d.add("load balancers", shownNames(db.LoadBalancersByNetwork(x.ID))...)
+	case *model.Port:
+		d.port(db, x)
+	case *model.Router:
+		d.site(db, x.Name)
+		d.add("floating IPs", shownNames(db.FloatingIPsByRouter(x.Name))...)
+	case *model.FloatingIP:
+		d.site(db, x.RouterName)
+		if p := db.PortOfFloatingIP(x); p != nil {
+			d.add("leads to port", p.Key())
+		} else {
+			d.add("leads to load balancer", slices.Collect(db.LoadBalancersByVIP(x.FixedIP))...)
+		}
+	case *model.LoadBalancer:
+		d.balancer(db, x)
+	case *model.SecurityGroup:
+		d.add("VMs", shownNames(db.PortsByGroup(x.ID))...)
+		d.add("remote group in", shownNames(db.SecurityGroupsByRemote(x.ID))...)
+	case *model.Node:
+		d.node(db, x)
+	}
+	return d
+}
+
+func (d *details) site(db state.Snapshot, router string) {
+	site, peer := handlers.SiteOf(db.View, router), "not known"
+	if !site.PeerMAC.IsZero() {
+		peer = site.PeerMAC.String()
+	}
+	d.add("gateway", site.Hostname)
+	d.add("MAC of the upstream router", peer)
+	if site.Zone != 0 {
+		d.add("conntrack zone", fmt.Sprint(site.Zone))
+	}
+}
+
+func (d *details) port(db state.Snapshot, p *model.Port) {
+	places := handlers.PlacesOf(db.View, p)
+	d.add("node", places[0].Worker)
+	for _, to := range places[1:] {
+		d.add("may be moving to", to.Worker)
+	}
+	var plugs, floating []string
+	for _, i := range decide.InterfacesOf(db, p) {
+		plugs = append(plugs, fmt.Sprintf("%s on %s of %s (%s)", i.Name, i.Bridge, i.Hostname, map[bool]string{true: "up", false: "down"}[i.Up]))
+	}
+	for f := range db.FloatingIPsByFixed(p.IP.String()) {
+		if db.PortOfFloatingIP(f) == p {
+			floating = append(floating, f.FloatingIP.String())
+		}
+	}
+	d.add("interfaces seen", plugs...)
+	d.add("router", shownNames(db.RoutersByInternal(p.NetworkID))...)
+	d.add("floating IP", floating...)
+	d.add("member of", slices.Collect(db.LoadBalancersByMember(p.NetworkID, p.IP))...)
+}
+
+func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {
+	routers := shownNames(db.RoutersByInternal(lb.NetworkID))
+	var floating []string
+	for f := range db.FloatingIPsByFixed(lb.VIP.String()) {
+		if slices.Contains(routers, f.RouterName) {
+			floating = append(floating, f.FloatingIP.String())
+		}
+	}
+	d.add("router", routers...)
+	d.add("floating IPs", floating...)
+	for _, ip := range lb.Members {
+		health := "not checked"
+		if h := db.LoadBalancerStatus(lb.Name).HealthOf(ip); lb.HealthCheck != nil {
+			health = strings.TrimSuffix(string(h.State)+": "+h.Reason, ": ")
+		}
+		d.add("member "+ip.String(), cmp.Or(strings.Join(shownNames(db.PortsByAddress(lb.NetworkID, ip)), ", "), "no port"), health)
+	}
+}
+
+func (d *details) node(db state.Snapshot, n *model.Node) {
+	d.add("state", strings.TrimSuffix(string(db.NodeState(n.Hostname))+": "+db.NodeReason(n.Hostname), ": "))
+	if n.Type == model.NodeGateway {
+		d.add("routers", slices.Sorted(db.RoutersByGateway(n.Hostname))...)
+		d.add("MAC outside", handlers.ExternalMAC(db.View, n).String())
+	}
+	var bridges details
+	for id, b := range handlers.Bridges(db.View) {
+		if b.Node != n.Hostname {
+			continue
+		}
+		var ports []string
+		for p := range db.SwitchPorts(id) {
+			if p.Name != b.Name {
+				ports = append(ports, fmt.Sprintf("%s (%d%s)", p.Name, p.Number, map[bool]string{false: ", down"}[p.Enabled]))
+			}
+		}
+		bridges.add(b.Name, id.String(), cmp.Or(effect.Uncontrolled(db.Switch(id)), "connected"))
+		bridges.add(b.Name+" ports", ports...)
+	}
+	slices.SortFunc(bridges, func(a, b api.Detail) int { return strings.Compare(a.Name, b.Name) })
+	*d = append(*d, bridges...)
+}

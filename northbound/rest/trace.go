@@ -1,0 +1,93 @@
+package rest
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+
+	"github.com/gin-gonic/gin"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// trace is what `kvnet trace` calls.
+//
+// @ID          trace
+// @Summary     Why does this packet arrive, or not?
+// @Description The first packet of a connection and its answer are followed through the wanted rules of all switches. Nothing is sent.
+// @Tags        diagnosis
+// @Produce     json
+// @Param       from query string true "the name of a VM, the MAC of a port, an IPv4 address, or the word outside" extensions(x-example=vm1)
+// @Param       to   query string true "an IPv4 address, or the name of a VM, a load balancer or a floating IP" extensions(x-example=203.0.113.5)
+// @Param       tcp  query integer false "the destination port of TCP; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
+// @Param       udp  query integer false "the destination port of UDP" minimum(1) maximum(65535)
+// @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)
+// @Success     200 {object} api.Trace "the ways of the packet and of its answer"
+// @Failure     400
+// @x-added     true
+// @Router      /kvnet/v1/trace [get]
+func (s *Server) trace(c *gin.Context) error { return s.answerTrace(c, false) }
+
+// traceLive is what `kvnet trace --live` calls.
+//
+// @ID          traceLive
+// @Summary     Send a packet, and see how far it comes
+// @Description As GET, with the rules that the switches hold. Then a real packet is sent in the name of the sender, and looked for at each bridge.
+// @Tags        diagnosis
+// @Produce     json
+// @Param       from query string true "the name of a VM, the MAC of a port, an IPv4 address, or the word outside" extensions(x-example=vm1)
+// @Param       to   query string true "an IPv4 address, or the name of a VM, a load balancer or a floating IP" extensions(x-example=203.0.113.5)
+// @Param       tcp  query integer false "the destination port of TCP; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
+// @Param       udp  query integer false "the destination port of UDP" minimum(1) maximum(65535)
+// @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)
+// @Success     200 {object} api.Trace "the ways of the packet and of its answer"
+// @Failure     400
+// @x-added     true
+// @Router      /kvnet/v1/trace [post]
+func (s *Server) traceLive(c *gin.Context) error { return s.answerTrace(c, true) }
+
+func (s *Server) answerTrace(c *gin.Context, live bool) error {
+	q, err := traceQuery(c)
+	if err != nil {
+		return err
+	}
+	q.Live = live
+	about(c, q.From, q.To)
+	ctx, cancel := context.WithTimeout(c.Request.Context(), diagnoseTimeout)
+	defer cancel()
+	out, err := s.diagnoser.Trace(ctx, q)
+	if _, invalid := errors.AsType[*model.InvalidError](err); invalid {
+		return err
+	} else if err != nil {
+		return unavailable("nothing is traced", err)
+	}
+	return s.answer(c, http.StatusOK, out)
+}
+
+func traceQuery(c *gin.Context) (q api.TraceQuery, err error) {
+	port := func(name string) uint16 {
+		text, given := c.GetQuery(name)
+		n, failure := strconv.ParseUint(text, 10, 16)
+		if given && (failure != nil || n == 0) {
+			err = badRequest("%s: %q is not a port from 1 to 65535", name, model.Shown(text))
+		}
+		return uint16(n)
+	}
+	q = api.TraceQuery{From: c.Query("from"), To: c.Query("to"), Protocol: model.ProtocolICMP, SourcePort: port("sourcePort")}
+	switch tcp, udp := port("tcp"), port("udp"); {
+	case err != nil:
+	case q.From == "" || q.To == "":
+		err = badRequest("from and to are required")
+	case tcp != 0 && udp != 0:
+		err = badRequest("tcp and udp exclude each other")
+	case tcp != 0:
+		q.Protocol, q.Port = model.ProtocolTCP, tcp
+	case udp != 0:
+		q.Protocol, q.Port = model.ProtocolUDP, udp
+	case q.SourcePort != 0:
+		err = badRequest("sourcePort needs tcp or udp")
+	}
+	return q, err
+}
