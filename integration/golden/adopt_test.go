@@ -82,6 +82,9 @@ func (r *replay) adopt(ctx context.Context, last int) {
 	if out, err := r.kvnetAdopt(ctx); err != nil || !strings.Contains(out, "dry run") {
 		r.t.Errorf("dry run: %v\n%s", err, out)
 	}
+	if out, err := r.kvnetAdopt(ctx, "--cookie", "0x00b5", "--yes", "--without-vms"); err == nil || !strings.Contains(out, "no rule has the cookie") {
+		r.t.Errorf("with another cookie: %v\n%s", err, out)
+	}
 	after, err := r.state(ctx)
 	if err != nil {
 		r.t.Fatal(err)
@@ -196,7 +199,7 @@ func (r *replay) kvnetAdopt(ctx context.Context, args ...string) (string, error)
 		return "", err
 	}
 	cmd := exec.CommandContext(ctx, binary, append([]string{"adopt", "--cookie", onosCookies, "--url", "http://" + r.server.REST}, args...)...)
-	cmd.Env = append(os.Environ(), "KVNET_PASSWORD=rocks")
+	cmd.Env = append(os.Environ(), "KVNET_PASSWORD=rocks", "GORACE=atexit_sleep_ms=0")
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

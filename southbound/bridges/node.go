@@ -53,7 +53,7 @@ func OfNode(n *model.Node, networks []*model.Network, s Settings) ([]Bridge, []P
 	}
 	if g := n.GatewayBridgeName; n.Type == model.NodeGateway && g != nil && *g != "" &&
 		!slices.ContainsFunc(n.PhysIntfs, func(p model.PhysicalIntf) bool { return p.Network == *g }) {
-		b.problem("gatewayBridgeName %s is not a network of phyIntfs: nothing leads to the outside", *g)
+		b.problem("gatewayBridgeName %s is not a network of phyIntfs: kvnet makes no way to the outside", *g)
 	}
 	if n.Type == model.NodeWorker {
 		for _, network := range tunnels {

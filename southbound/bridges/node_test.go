@@ -125,7 +125,7 @@ func TestWhatCantBeIsNamedAndTheRestStays(t *testing.T) {
 			n.Type, n.GatewayBridgeName = model.NodeGateway, new(string)
 			*n.GatewayBridgeName = "ext"
 		}, nil,
-			"gatewayBridgeName ext is not a network of phyIntfs: nothing leads to the outside", []string{"br-int", "br-tun"}},
+			"gatewayBridgeName ext is not a network of phyIntfs: kvnet makes no way to the outside", []string{"br-int", "br-tun"}},
 		{"a physical network named tun", func(n *model.Node) {
 			*n = *node(model.NodeGateway, "tun=eth1")
 		}, nil, "physical network tun can't be connected: br-tun uses int-to-tun already", []string{"br-int", "br-tun"}},

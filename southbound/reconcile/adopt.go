@@ -201,6 +201,9 @@ func (t *target) carryOut(ctx context.Context, s Session, a Adoption) (AdoptView
 	if !a.DryRun && !a.RemoveUnsupported {
 		v.Err = v.checkSupported()
 	}
+	if v.Matched == 0 && t.blocked != "" {
+		v.Err = fmt.Errorf("no rule has the cookie 0x%016x/0x%016x, but %s", a.Cookie, a.Mask, t.blocked)
+	}
 	if a.DryRun || v.Matched == 0 || v.Err != nil {
 		t.mu.Unlock()
 		return v, nil
