@@ -182,7 +182,6 @@ test-connections-before: deps
 		$(GO) test -count 1 -timeout 2h -v ./integration/connections -run '^TestConnections$$' -connections $(CONNECTIONS) -crowd 1000 -print-only . $(TESTFLAGS)
 
 .PHONY: test-connections-kernel
-test-connections-kernel: CONNECTIONS = 8
 test-connections-kernel: deps build
 	@.ci/deps qemu-system-x86_64
 	$(GO) test -c -o bin/packets.test ./integration/packets
@@ -191,7 +190,7 @@ test-connections-kernel: deps build
 	$(GO) test -c -o bin/connections.test ./integration/connections
 	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && cd integration/connections && \
 		OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet KVNET_EARLIER_BINARY=$$earlier \
-		../kernel/run $(CURDIR)/bin/connections.test -test.v -test.timeout 10h -connections $(CONNECTIONS) $(TESTFLAGS)
+		../kernel/run $(CURDIR)/bin/connections.test -test.v -test.timeout 10h -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS)
 
 # DURATION is how long clients and faults go on.
 DURATION    ?= 10m
