@@ -131,7 +131,7 @@ func TestPeerThatAnnouncesAnotherMACIsFollowed(t *testing.T) {
 		}
 		return err
 	})
-	if err := probe.Ping(w.within(soon), w.Host(vmA.name).NS, internet); err != nil {
+	if err := w.ping(w.within(soon), w.Host(vmA.name).NS, internet); err != nil {
 		t.Error(err)
 	}
 }

@@ -100,7 +100,7 @@ func (w *balancerWorld) membersOfDatagrams() map[uint16]string {
 	w.t.Helper()
 	members := map[uint16]string{}
 	for port := uint16(6000); port < 6040; port += 2 {
-		if err := probe.AskUDP(w.within(soon), w.ext.NS, port, netip.AddrPortFrom(firstFIP, 53)); err != nil {
+		if err := w.askUDP(w.within(soon), w.ext.NS, port, netip.AddrPortFrom(firstFIP, 53)); err != nil {
 			w.t.Fatal(err)
 		}
 		for _, v := range w.members {

@@ -78,7 +78,7 @@ func (w *balancerWorld) lb18(clients map[netip.Addr]*lab.Host) {
 	w.waitFloating(gw1, firstFIP)
 	served("with a floating IP")
 	w.expectSpread(w.askOutside(many, firstFIP), many/4, w.members[:2]...)
-	if err := probe.Ping(w.within(soon), w.ext.NS, firstFIP); err != nil {
+	if err := w.ping(w.within(soon), w.ext.NS, firstFIP); err != nil {
 		w.t.Error(err)
 	}
 	w.expectServedEverywhere(vip)
@@ -119,10 +119,10 @@ func (w *balancerWorld) expectServedEverywhere(vip netip.Addr) {
 		w.expectSpread(w.ask(40, host, c.seen, netip.AddrPortFrom(vip, 80)), 4, w.members[:2]...)
 		w.expectSpread(w.ask(40, host, snatIP, netip.AddrPortFrom(firstFIP, 80)), 4, w.members[:2]...)
 		for _, address := range []netip.Addr{vip, firstFIP} {
-			if err := probe.AskUDP(w.within(soon), host.NS, 0, netip.AddrPortFrom(address, 53)); err != nil {
+			if err := w.askUDP(w.within(soon), host.NS, 0, netip.AddrPortFrom(address, 53)); err != nil {
 				w.t.Errorf("%s asks %s by UDP: %v", c.client.name, address, err)
 			}
-			if err := probe.Ping(w.within(soon), host.NS, address); err != nil {
+			if err := w.ping(w.within(soon), host.NS, address); err != nil {
 				w.t.Errorf("%s pings %s: %v", c.client.name, address, err)
 			}
 		}
@@ -135,10 +135,10 @@ func (w *balancerWorld) expectServedInside(when string, clients map[netip.Addr]*
 	w.t.Helper()
 	for address, client := range clients {
 		w.expectSpread(w.ask(40, client, address, netip.AddrPortFrom(vip, 80)), 4, w.members[:2]...)
-		if err := probe.AskUDP(w.within(soon), client.NS, 0, netip.AddrPortFrom(vip, 53)); err != nil {
+		if err := w.askUDP(w.within(soon), client.NS, 0, netip.AddrPortFrom(vip, 53)); err != nil {
 			w.t.Errorf("%s: %v", when, err)
 		}
-		if err := probe.Ping(w.within(soon), client.NS, vip); err != nil {
+		if err := w.ping(w.within(soon), client.NS, vip); err != nil {
 			w.t.Errorf("%s: %v", when, err)
 		}
 	}

@@ -20,13 +20,13 @@ func (w *balancerWorld) targetPort() {
 	w.serveFirst(b)
 	for name, seen := range map[string]func() (netip.AddrPort, error){
 		"outside": func() (netip.AddrPort, error) {
-			return probe.AskTCP(w.within(soon), w.ext.NS, 0, netip.AddrPortFrom(firstFIP, 8000))
+			return w.askTCP(w.within(soon), w.ext.NS, 0, netip.AddrPortFrom(firstFIP, 8000))
 		},
 		"in another network": func() (netip.AddrPort, error) {
-			return probe.AskTCP(w.within(soon), w.Host(w.other.name).NS, 0, netip.AddrPortFrom(w.vip(250), 8000))
+			return w.askTCP(w.within(soon), w.Host(w.other.name).NS, 0, netip.AddrPortFrom(w.vip(250), 8000))
 		},
 		"in the members' network": func() (netip.AddrPort, error) {
-			return probe.AskTCP(w.within(soon), w.Host(w.members[2].name).NS, 0, netip.AddrPortFrom(w.vip(250), 8000))
+			return w.askTCP(w.within(soon), w.Host(w.members[2].name).NS, 0, netip.AddrPortFrom(w.vip(250), 8000))
 		},
 	} {
 		if _, err := seen(); err != nil {
@@ -104,6 +104,6 @@ func (w *balancerWorld) refusal() {
 
 // try connects to port 80.
 func (w *balancerWorld) try(from *lab.Host, address netip.Addr) error {
-	_, err := probe.AskTCP(w.within(soon), from.NS, 0, netip.AddrPortFrom(address, 80))
+	_, err := w.askTCP(w.within(soon), from.NS, 0, netip.AddrPortFrom(address, 80))
 	return err
 }

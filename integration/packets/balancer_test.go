@@ -100,7 +100,7 @@ func (w *balancerWorld) lb2() {
 // Pings of the floating IP are answered from it.
 func (w *balancerWorld) lb3() {
 	w.serveFirst(w.balancer())
-	if err := probe.Ping(w.within(soon), w.ext.NS, firstFIP); err != nil {
+	if err := w.ping(w.within(soon), w.ext.NS, firstFIP); err != nil {
 		w.t.Error(err)
 	}
 }
@@ -244,10 +244,10 @@ func (w *balancerWorld) startOutside() traffic {
 	w.t.Helper()
 	// A new rule is in force when ovs-vswitchd has looked through what it keeps of the
 	// old ones for packets that passed before, which may be after it shows the rule.
-	if err := probe.Ping(w.within(soon), w.ext.NS, firstFIP); err != nil {
+	if err := w.ping(w.within(soon), w.ext.NS, firstFIP); err != nil {
 		w.t.Fatal(err)
 	}
-	if err := probe.AskUDP(w.within(soon), w.ext.NS, 0, netip.AddrPortFrom(firstFIP, 53)); err != nil {
+	if err := w.askUDP(w.within(soon), w.ext.NS, 0, netip.AddrPortFrom(firstFIP, 53)); err != nil {
 		w.t.Fatal(err)
 	}
 	ping, err := probe.StartPing(w.ext.NS, firstFIP, pulse)
@@ -315,7 +315,7 @@ func (w *balancerWorld) lb11() {
 
 	for _, v := range w.members[:2] {
 		for _, to := range []netip.Addr{peerIP, netip.MustParseAddr(w.other.ip)} {
-			if err := probe.Ping(w.within(soon), w.Host(v.name).NS, to); err != nil {
+			if err := w.ping(w.within(soon), w.Host(v.name).NS, to); err != nil {
 				w.t.Errorf("%s pings %s: %v", v.name, to, err)
 			}
 		}

@@ -274,8 +274,10 @@ const many = 160
 func (w *balancerWorld) ask(n int, from *lab.Host, client netip.Addr, service netip.AddrPort) map[string]int {
 	w.t.Helper()
 	before := w.counts()
+	connect := w.askTCP
 	for i := range n {
-		seen, err := probe.AskTCP(w.within(soon), from.NS, 0, service)
+		seen, err := connect(w.within(soon), from.NS, 0, service)
+		connect = probe.AskTCP // one trace follows all members
 		if err != nil || seen.Addr() != client {
 			w.t.Fatalf("connection %d of %d to %s: seen as %s, %v, want %s", i+1, n, service, seen, err, client)
 		}
@@ -326,6 +328,9 @@ func (w *balancerWorld) expectSilence(service netip.AddrPort) {
 	w.t.Helper()
 	if seen, err := probe.AskTCP(w.within(never/2), w.ext.NS, 0, service); err == nil {
 		w.t.Errorf("%s answers, it sees %s", service, seen)
+	}
+	if t, err := w.trace(w.ext.NS, "tcp", service); err != nil || t.Works {
+		w.t.Errorf("%s is silent, but its trace is %+v, %v", service, t, err)
 	}
 }
 

@@ -80,7 +80,7 @@ func TestDHCP1(t *testing.T) {
 		}
 	}
 	w.lease(neighbour)
-	if err := probe.Ping(w.within(soon), w.Host("vmf").NS, netip.MustParseAddr(neighbour.ip)); err != nil {
+	if err := w.ping(w.within(soon), w.Host("vmf").NS, netip.MustParseAddr(neighbour.ip)); err != nil {
 		t.Error(err)
 	}
 }

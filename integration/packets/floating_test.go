@@ -80,14 +80,14 @@ func (w *world) expectFloating(when string, v vm) {
 		}
 		return err
 	})
-	if seen, err := probe.AskTCP(w.within(soon), w.ext.NS, 0, netip.AddrPortFrom(secondFIP, 80)); err != nil || seen.Addr() != peerIP {
+	if seen, err := w.askTCP(w.within(soon), w.ext.NS, 0, netip.AddrPortFrom(secondFIP, 80)); err != nil || seen.Addr() != peerIP {
 		w.t.Errorf("%s: %s sees %s, %v, want %s", when, v.name, seen, err, peerIP)
 	}
 	capture := w.capture(w.ext)
-	if seen, err := probe.AskTCP(w.within(soon), w.Host(v.name).NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != secondFIP {
+	if seen, err := w.askTCP(w.within(soon), w.Host(v.name).NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != secondFIP {
 		w.t.Errorf("%s: %s is seen as %s, %v, want %s", when, v.name, seen, err, secondFIP)
 	}
-	if err := probe.Ping(w.within(soon), w.Host(v.name).NS, internet); err != nil {
+	if err := w.ping(w.within(soon), w.Host(v.name).NS, internet); err != nil {
 		w.t.Errorf("%s: %v", when, err)
 	}
 	frames := capture.Matching(func(p gopacket.Packet) bool { // others have connections, too

@@ -261,7 +261,7 @@ func TestTheRouterThatRemainsIsAnnounced(t *testing.T) {
 	if _, err := inner.Wait(w.within(soon), 1, probe.IsARP(announcements(netip.MustParseAddr(vmB.gateway), mustMAC(secondRouterMAC)))); err != nil {
 		t.Errorf("announcements of the remaining router: %v", err)
 	}
-	if err := probe.Ping(w.within(soon), w.Host(vmB.name).NS, netip.MustParseAddr(vmB.gateway)); err != nil {
+	if err := w.ping(w.within(soon), w.Host(vmB.name).NS, netip.MustParseAddr(vmB.gateway)); err != nil {
 		t.Errorf("the gateway's address: %v", err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/northbound/api"
 )
 
 // groupsWorld is a world as shipped: security groups and the guard are on. VMs near and far
@@ -131,6 +132,8 @@ func (w *groupsWorld) expect(when string, all calls) {
 			wg.Go(func() {
 				if err := w.call(c); (err == nil) != want {
 					wrong <- fmt.Errorf("%s to %s, port %d: %v, want an answer: %t", c.from, c.to, c.port, err, want)
+				} else if t, err := w.traceCall(c); err != nil || t.Works != want {
+					wrong <- fmt.Errorf("%s to %s, port %d: the trace is %+v, %v, want an answer: %t", c.from, c.to, c.port, t, err, want)
 				}
 			})
 		}
@@ -142,6 +145,14 @@ func (w *groupsWorld) expect(when string, all calls) {
 		}
 		return errors.Join(errs...)
 	})
+}
+
+func (w *groupsWorld) traceCall(c call) (api.Trace, error) {
+	to := netip.AddrPortFrom(netip.MustParseAddr(c.to), c.port)
+	if _, err := netip.ParseAddr(c.from); err == nil {
+		return w.traceFrom(c.from, "udp", to)
+	}
+	return w.trace(w.Host(c.from).NS, "udp", to)
 }
 
 func (w *groupsWorld) call(c call) error {

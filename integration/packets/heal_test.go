@@ -10,7 +10,6 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
-	"kvnet/integration/probe"
 )
 
 const (
@@ -134,7 +133,7 @@ func TestPortThatComesBackWithAnotherNumberIsFollowedAtOnce(t *testing.T) {
 		}
 		return nil
 	})
-	if err := probe.Ping(w.within(soon), w.Host(vmA.name).NS, internet); err != nil {
+	if err := w.ping(w.within(soon), w.Host(vmA.name).NS, internet); err != nil {
 		t.Error(err)
 	}
 }
@@ -185,10 +184,10 @@ func TestREC1(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := probe.Ping(w.within(15*time.Second), w.Host(vmA.name).NS, internet); err != nil {
+	if err := w.ping(w.within(15*time.Second), w.Host(vmA.name).NS, internet); err != nil {
 		t.Fatal(err)
 	}
-	if seen, err := probe.AskTCP(w.within(soon), w.Host(vmA.name).NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {
+	if seen, err := w.askTCP(w.within(soon), w.Host(vmA.name).NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {
 		t.Errorf("seen as %s, %v", seen, err)
 	}
 	harness.Eventually(t, soon, "the number of rules is as before", func() error {

@@ -17,7 +17,7 @@ func TestNET2(t *testing.T) {
 	w := newSNATWorld(t, vmF, vmC)
 	f := w.Host("vmf")
 	capture := w.capture(f)
-	if err := probe.Ping(w.within(soon), f.NS, gatewayFlat1); err != nil {
+	if err := w.ping(w.within(soon), f.NS, gatewayFlat1); err != nil {
 		t.Fatal(err)
 	}
 	// An answer, not an announcement, which nobody has asked for.
@@ -53,7 +53,7 @@ func TestPIPE1(t *testing.T) {
 	if _, err := w.AddLANHost(w.ctx, lab.HostConfig{Name: "lanhost", MAC: "52:54:00:aa:bb:09", Address: lan.String() + "/24"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := probe.Ping(w.within(soon), w.Host("vmf").NS, lan); err != nil {
+	if err := w.ping(w.within(soon), w.Host("vmf").NS, lan); err != nil {
 		t.Fatal(err)
 	}
 	stream, err := probe.StartPing(w.Host("vmf").NS, lan, 100*time.Millisecond)

@@ -8,7 +8,6 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
-	"kvnet/integration/probe"
 )
 
 // The port to the outside may come after everything that needs it (S-13).
@@ -25,7 +24,7 @@ func TestExternalPatchThatComesLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.waitSNAT(snatIP)
-	if seen, err := probe.AskTCP(w.within(soon), w.Host(vmA.name).NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {
+	if seen, err := w.askTCP(w.within(soon), w.Host(vmA.name).NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {
 		t.Errorf("seen as %s, %v", seen, err)
 	}
 }

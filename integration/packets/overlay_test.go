@@ -129,7 +129,7 @@ func (w *world) expectTCP(from, to vm) {
 		w.t.Fatal(err)
 	}
 	defer s.Close()
-	if seen, err := probe.AskTCP(w.within(soon), w.Host(from.name).NS, 0, s.Address); err != nil || seen.Addr().String() != from.ip {
+	if seen, err := w.askTCP(w.within(soon), w.Host(from.name).NS, 0, s.Address); err != nil || seen.Addr().String() != from.ip {
 		w.t.Errorf("%s to %s: seen as %s, %v, want %s", from.name, to.name, seen, err, from.ip)
 	}
 }
@@ -212,7 +212,7 @@ func (w *overlayWorld) ten2() {
 // A network with the same addresses is another one.
 func (w *overlayWorld) ten3() {
 	capture := w.capture(w.Host(oAlone.name))
-	if err := probe.Ping(w.within(never/2), w.Host(oA.name).NS, netip.MustParseAddr(oAlone.ip)); err == nil {
+	if err := w.ping(w.within(never/2), w.Host(oA.name).NS, netip.MustParseAddr(oAlone.ip)); err == nil {
 		w.t.Error("a VM of another network answers")
 	}
 	if frames := capture.Frames(); len(frames) > 0 {
@@ -224,7 +224,7 @@ func (w *overlayWorld) ten3() {
 func (w *overlayWorld) net1() {
 	since, a, gateway := time.Now(), w.Host(oA.name), netip.MustParseAddr(oA.gateway)
 	capture := w.capture(a)
-	if err := probe.Ping(w.within(soon), a.NS, gateway); err != nil {
+	if err := w.ping(w.within(soon), a.NS, gateway); err != nil {
 		w.t.Fatal(err)
 	}
 	if reply, err := probe.RequestARP(w.within(soon), a.NS, "eth0", mustMAC(oA.mac), netip.MustParseAddr(oA.ip), gateway); err != nil || reply.SenderMAC != routerMAC {
@@ -270,7 +270,7 @@ func (w *world) expectReached(from, to vm) time.Duration {
 	w.t.Helper()
 	began := time.Now()
 	harness.Eventually(w.t, soon, from.name+" reaches "+to.name, func() error {
-		return probe.Ping(w.within(100*time.Millisecond), w.Host(from.name).NS, netip.MustParseAddr(to.ip))
+		return w.ping(w.within(100*time.Millisecond), w.Host(from.name).NS, netip.MustParseAddr(to.ip))
 	})
 	return time.Since(began)
 }

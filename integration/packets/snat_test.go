@@ -25,14 +25,14 @@ func TestSNAT1(t *testing.T) {
 	b := w.Host("vmb")
 	capture := w.capture(w.ext)
 
-	seen, err := probe.AskTCP(w.within(soon), b.NS, 5000, w.services.tcp.Address)
+	seen, err := w.askTCP(w.within(soon), b.NS, 5000, w.services.tcp.Address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := probe.AskUDP(w.within(soon), b.NS, 5001, w.services.udp.Address); err != nil {
+	if err := w.askUDP(w.within(soon), b.NS, 5001, w.services.udp.Address); err != nil {
 		t.Fatal(err)
 	}
-	if err := probe.Ping(w.within(soon), b.NS, internet); err != nil {
+	if err := w.ping(w.within(soon), b.NS, internet); err != nil {
 		t.Fatal(err)
 	}
 	for peer, port := range map[netip.AddrPort]uint16{seen: 5000, w.services.udp.Peers()[0]: 5001} {
@@ -60,11 +60,11 @@ func TestSNAT2(t *testing.T) {
 	w := newSNATWorld(t, vmA, vmB)
 	hold := func(v vm) netip.AddrPort {
 		t.Helper()
-		seen, err := probe.AskTCP(w.within(soon), w.Host(v.name).NS, 5000, w.services.tcp.Address)
+		seen, err := w.askTCP(w.within(soon), w.Host(v.name).NS, 5000, w.services.tcp.Address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := probe.AskUDP(w.within(soon), w.Host(v.name).NS, 5000, w.services.udp.Address); err != nil {
+		if err := w.askUDP(w.within(soon), w.Host(v.name).NS, 5000, w.services.udp.Address); err != nil {
 			t.Fatal(err)
 		}
 		return seen
@@ -107,7 +107,7 @@ func TestSNAT4(t *testing.T) {
 		return 0
 	}
 	before := miss()
-	if _, err := probe.AskTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
+	if _, err := w.askTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
 		t.Error("a connection from outside was accepted")
 	}
 	harness.Eventually(t, soon, "the miss of table 32 counts the packets", func() error {
@@ -189,7 +189,7 @@ func TestSNAT6(t *testing.T) {
 		t.Errorf("left on br-tun: %v", left)
 	}
 	capture := w.capture(w.ext)
-	if _, err := probe.AskTCP(w.within(never), w.Host("vma").NS, 0, w.services.tcp.Address); err == nil {
+	if _, err := w.askTCP(w.within(never), w.Host("vma").NS, 0, w.services.tcp.Address); err == nil {
 		t.Error("a new connection was made")
 	}
 	if frames := capture.Matching(anyIPv4); len(frames) > 0 {
@@ -228,7 +228,7 @@ func TestSNAT7(t *testing.T) {
 		t.Errorf("the old address is answered: %+v", reply)
 	}
 	capture := w.capture(w.ext)
-	if _, err := probe.AskTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
+	if _, err := w.askTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
 		t.Error("the old address accepts a connection")
 	}
 	if frames := capture.Matching(anyIPv4); len(frames) > 0 {
@@ -237,7 +237,7 @@ func TestSNAT7(t *testing.T) {
 	if reply, err := probe.RequestARP(w.within(soon), w.ext.NS, "eth0", peerMAC, peerIP, other); err != nil || reply.SenderMAC != outside {
 		t.Errorf("the new address: %+v, %v", reply, err)
 	}
-	seen, err := probe.AskTCP(w.within(soon), w.Host("vmb").NS, 0, w.services.tcp.Address)
+	seen, err := w.askTCP(w.within(soon), w.Host("vmb").NS, 0, w.services.tcp.Address)
 	if err != nil || seen.Addr() != other {
 		t.Errorf("seen as %s, %v, want %s", seen, err, other)
 	}
@@ -253,7 +253,7 @@ func TestSNAT10(t *testing.T) {
 		netip.AddrPortFrom(gatewayFlat1, 22),
 		netip.MustParseAddrPort("192.168.10.99:80"),
 	} {
-		if _, err := probe.AskTCP(w.within(never/2), b.NS, 0, inside); err == nil {
+		if _, err := w.askTCP(w.within(never/2), b.NS, 0, inside); err == nil {
 			t.Errorf("%s accepts a connection", inside)
 		}
 	}
@@ -261,7 +261,7 @@ func TestSNAT10(t *testing.T) {
 		t.Errorf("left the router:\n%s", describe(frames))
 	}
 	// The same VM does reach the outside, so the silence means something.
-	if _, err := probe.AskTCP(w.within(soon), b.NS, 0, w.services.tcp.Address); err != nil {
+	if _, err := w.askTCP(w.within(soon), b.NS, 0, w.services.tcp.Address); err != nil {
 		t.Error(err)
 	}
 }
@@ -281,15 +281,15 @@ func TestSNAT11(t *testing.T) {
 		return fmt.Errorf("none")
 	})
 	d := w.Host("vmd")
-	if seen, err := probe.AskTCP(w.within(soon), d.NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {
+	if seen, err := w.askTCP(w.within(soon), d.NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {
 		t.Errorf("seen as %s, %v", seen, err)
 	}
 	w.Must(w.ctx, http.MethodDelete, server.ObjectPath("port", vmDMAC), nil)
 	w.waitRules("no rule of a VM whose port is gone", noRule(isOfD))
-	if err := probe.Ping(w.within(never), d.NS, internet); err == nil {
+	if err := w.ping(w.within(never), d.NS, internet); err == nil {
 		t.Error("a VM without port is answered")
 	}
-	if err := probe.Ping(w.within(soon), w.Host("vmb").NS, internet); err != nil {
+	if err := w.ping(w.within(soon), w.Host("vmb").NS, internet); err != nil {
 		t.Errorf("the other VM: %v", err)
 	}
 }

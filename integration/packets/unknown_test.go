@@ -8,7 +8,6 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
-	"kvnet/integration/probe"
 	"kvnet/integration/server"
 )
 
@@ -36,7 +35,7 @@ func TestPacketsOfAVLANThatIsGoneStayInside(t *testing.T) {
 			w.waitRules("no rule for the VLAN", noRule(func(f ovs.Flow) bool { return f.Has(fmt.Sprintf("dl_vlan=%d", vlan1.vlan)) }))
 
 			known := len(capture.Matching(anyIPv4))
-			if _, err := probe.AskTCP(w.within(never), w.Host(vmVA.name).NS, 0, w.services.tcp.Address); err == nil {
+			if _, err := w.askTCP(w.within(never), w.Host(vmVA.name).NS, 0, w.services.tcp.Address); err == nil {
 				t.Error("a VM of the network is answered from outside")
 			}
 			if gone := capture.Matching(anyIPv4)[known:]; len(gone) != 0 {

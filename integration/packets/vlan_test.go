@@ -27,14 +27,14 @@ var (
 func (w *world) expectOutside(v vm) {
 	w.t.Helper()
 	ns := w.Host(v.name).NS
-	if err := probe.Ping(w.within(soon), ns, internet); err != nil {
+	if err := w.ping(w.within(soon), ns, internet); err != nil {
 		w.t.Errorf("%s: %v", v.name, err)
 	}
-	if seen, err := probe.AskTCP(w.within(soon), ns, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {
+	if seen, err := w.askTCP(w.within(soon), ns, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {
 		w.t.Errorf("%s: seen as %s, %v, want %s", v.name, seen, err, snatIP)
 	}
 	before := len(w.services.udp.Peers())
-	if err := probe.AskUDP(w.within(soon), ns, 0, w.services.udp.Address); err != nil {
+	if err := w.askUDP(w.within(soon), ns, 0, w.services.udp.Address); err != nil {
 		w.t.Errorf("%s: %v", v.name, err)
 	}
 	for _, p := range w.services.udp.Peers()[before:] {
@@ -72,7 +72,7 @@ func TestSNAT9(t *testing.T) {
 			if reply, err := probe.RequestARP(w.within(soon), w.ext.NS, "eth0", peerMAC, peerIP, snatIP); err != nil || reply.SenderMAC != outside {
 				t.Errorf("the SNAT address: %+v, %v", reply, err)
 			}
-			if _, err := probe.AskTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
+			if _, err := w.askTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
 				t.Error("a connection from outside was accepted")
 			}
 		})
@@ -96,14 +96,14 @@ func TestVLANNetworksInside(t *testing.T) {
 			w.connect(c.vms...)
 			for _, v := range c.vms {
 				w.expectOutside(v)
-				if err := probe.Ping(w.within(soon), w.Host(v.name).NS, netip.MustParseAddr(v.gateway)); err != nil {
+				if err := w.ping(w.within(soon), w.Host(v.name).NS, netip.MustParseAddr(v.gateway)); err != nil {
 					t.Errorf("%s: %v", v.name, err)
 				}
 			}
 			// What isn't behind the router stays inside, tagged or not (S-5).
 			for _, inside := range []string{"192.168.11.99:80", c.vms[len(c.vms)-1].gateway + ":22"} {
 				known := len(capture.Matching(anyIPv4))
-				if _, err := probe.AskTCP(w.within(never/2), w.Host(vmVA.name).NS, 0, netip.MustParseAddrPort(inside)); err == nil {
+				if _, err := w.askTCP(w.within(never/2), w.Host(vmVA.name).NS, 0, netip.MustParseAddrPort(inside)); err == nil {
 					t.Errorf("%s accepts a connection", inside)
 				}
 				if n := len(capture.Matching(anyIPv4)); n != known {
