@@ -1,6 +1,7 @@
 package packets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -50,7 +51,7 @@ func (w *world) traced(ctx context.Context, ns *netns.NS, protocol string, to ne
 			break
 		}
 		if time.Now().After(end) {
-			w.t.Errorf("%s %s answers and sees %s, but the trace is %+v, then %+v, %v", protocol, to, seen, t, t.Answer, failure)
+			w.t.Errorf("%s %s answers and sees %s, but the trace says %q and %q, %v", protocol, to, seen, t.Request.End, cmp.Or(t.Answer, &api.Way{}).End, failure)
 			break
 		}
 	}

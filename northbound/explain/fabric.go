@@ -47,6 +47,10 @@ var tunnelPorts = []string{"vxlan", "gre", "geneve", "stt"}
 
 func (f *fabric) integration(n *model.Node) *trace.Bridge {
 	links := n.PhysicalPorts()
+	// Only the switch knows the ports that its node doesn't name.
+	if !slices.ContainsFunc(links, func(l string) bool { return l != n.ExternalPatchPort() }) {
+		links = append(links, model.PatchPortPrefix+"(unknown)")
+	}
 	if n.Type == model.NodeGateway {
 		links = append(links, flow.PortIntToTun, n.ExternalPatchPort())
 	}
@@ -95,7 +99,7 @@ func (f *fabric) bridge(n *model.Node, name string, d model.DPID, links []string
 		}
 	}
 	for _, p := range ports {
-		if handlers.PlaceOf(f.DB.View, p).Bridge == d {
+		if handlers.PlaceOf(f.DB.View, p).Bridge == d && !f.offWorkers(p) {
 			port, _ := f.plug(b, p)
 			b.Ports = append(b.Ports, port)
 		}
@@ -103,6 +107,16 @@ func (f *fabric) bridge(n *model.Node, name string, d model.DPID, links []string
 	f.rules(b)
 	f.bridges[d] = b
 	return b
+}
+
+// offWorkers reports whether the port of a provider network counts as a machine somewhere in the physical
+// network: it is on no worker that is known, and packets may reach it all the same.
+func (f *fabric) offWorkers(p *model.Port) bool {
+	n := f.DB.Network(p.NetworkID)
+	if n == nil || n.Type.IsTunnel() || len(handlers.BridgesOf(f.DB.View, p)) > 0 {
+		return false
+	}
+	return handlers.PlaceOf(f.DB.View, p).Worker != "" || !f.DB.Policy().Closed()
 }
 
 // plug returns the port of a VM on its bridge. trouble says why no packet passes it. If no interface

@@ -80,22 +80,17 @@ func (f *fabric) cross(patch string, external bool, p trace.Packet) trace.Hop {
 		wire += fmt.Sprintf(", VLAN %d,", p.VLAN)
 	}
 	var host string
-	if r := f.DB.RouterByMAC(p.EthDst); r != nil {
+	switch r, vm := f.DB.RouterByMAC(p.EthDst), f.DB.Port(p.EthDst); {
+	case r != nil:
 		host = handlers.SiteOf(f.DB.View, r.Name).Hostname
-	} else if vm := f.DB.Port(p.EthDst); vm != nil {
+	case vm == nil:
+		return f.leave(wire, external, p)
+	case !f.offWorkers(vm):
 		if host = handlers.PlaceOf(f.DB.View, vm).Worker; host == "" {
 			return lost("%s", unplaced(vm))
 		}
-	} else if routerOutside(f.DB, p.Dst) != nil && external {
-		hop := f.fromOutside(p)
-		if hop.Bridge != nil {
-			f.note("The upstream router has to send the packet back into the network that it came from.")
-		}
-		return hop
-	} else if p.EthDst == strangerMAC {
-		return trace.Hop{Text: fmt.Sprintf("leaves by %s for a machine that kvnet doesn't know", wire)}
-	} else {
-		return trace.Hop{Text: fmt.Sprintf("leaves by %s for the upstream router %s", wire, p.EthDst)}
+	case !external:
+		return trace.Hop{Text: fmt.Sprintf("leaves by %s for %s", wire, vmName(vm))}
 	}
 	if n := f.DB.Node(host); n != nil {
 		if in := f.uplink(n, patch, external); in != "" {
@@ -106,6 +101,18 @@ func (f *fabric) cross(patch string, external bool, p trace.Packet) trace.Hop {
 		}
 	}
 	return lost("%s%s in %s", stray, p.EthDst, strings.TrimSuffix(wire, ","))
+}
+
+// leave follows a packet to a machine that has no port.
+func (f *fabric) leave(wire string, external bool, p trace.Packet) trace.Hop {
+	switch {
+	case external && routerOutside(f.DB, p.Dst) != nil:
+		f.note("The upstream router has to send the packet back into the network that it came from.")
+		return f.fromOutside(p)
+	case p.EthDst == strangerMAC:
+		return trace.Hop{Text: fmt.Sprintf("leaves by %s for a machine that kvnet doesn't know", wire)}
+	}
+	return trace.Hop{Text: fmt.Sprintf("leaves by %s for the upstream router %s", wire, p.EthDst)}
 }
 
 // uplink returns the port of a node's br-int in the same physical network as another node's patch port.

@@ -63,6 +63,10 @@ func (f *fabric) noteSwitches(bridges []*trace.Bridge) {
 
 // notePlug notes what is wrong with the interface of a VM, if the VM is on a bridge.
 func (f *fabric) notePlug(b *trace.Bridge, p *model.Port) {
+	if f.offWorkers(p) {
+		f.note("%s is on no known worker. The trace assumes that it is somewhere in the physical network.", vmName(p))
+		return
+	}
 	if handlers.PlaceOf(f.DB.View, p).Bridge != b.DPID {
 		return
 	}

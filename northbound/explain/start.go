@@ -24,13 +24,15 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	if p.EthDst, trouble = f.neighbour(from.network, nextHop(from.network, p.Dst)); trouble != "" {
 		return lost("%s", trouble)
 	}
-	if from.port == nil {
-		if p.EthDst == strangerMAC {
-			return lost("no port has address %s or %s, so the packet passes no switch of kvnet", p.Src, p.Dst)
-		}
-		p.EthSrc = strangerMAC
+	if p.EthSrc = strangerMAC; from.port != nil {
+		p.EthSrc = from.port.MAC
+	}
+	if from.port == nil || f.offWorkers(from.port) {
 		p.VLAN, _ = handlers.Tag(f.DB.View, from.network.ID)
-		return f.cross(model.PatchPort(from.network.ID), false, p)
+		if hop := f.cross(model.PatchPort(from.network.ID), false, p); hop.Bridge != nil || hop.Lost {
+			return hop
+		}
+		return lost("neither %s nor %s is on a known worker, so the packet passes no rules of kvnet", p.Src, p.Dst)
 	}
 	n := f.DB.Node(handlers.PlaceOf(f.DB.View, from.port).Worker)
 	if n == nil {
@@ -46,7 +48,6 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	if trouble != "" {
 		return lost("%s", trouble)
 	}
-	p.EthSrc = from.port.MAC
 	return trace.Hop{Bridge: b, In: in, Packet: p}
 }
 
@@ -114,7 +115,7 @@ func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 
 // receiver returns the machine at the end of a path.
 func (f *fabric) receiver(p trace.Path) machine {
-	if vm := f.DB.Port(p.Port.MAC); vm != nil {
+	if vm := f.DB.Port(p.Packet.EthDst); vm != nil {
 		return machine{vm, f.DB.Network(vm.NetworkID)}
 	}
 	if from := f.DB.Port(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC {
