@@ -38,7 +38,7 @@ func TestMembersThatAreDownGetNoNewConnections(t *testing.T) {
 	choosing("all are up", "10.10.0.11", "10.10.0.12")
 	checked(l, tcp, "10.10.0.11")
 	choosing("one is down", "10.10.0.12")
-	l.Has("its clients get a reset", "priority=41502,ct_state=+trk+dnat,tcp,dl_src="+routerMAC+",nw_dst=10.10.0.11,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250")
+	l.Has("its clients get a reset", "priority=41502,ct_state=+trk+dnat,tcp,dl_src="+routerMAC+",nw_dst=10.10.0.11,tp_dst=80,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250")
 	checked(l, tcp, "10.10.0.11", "10.10.0.12")
 	choosing("all are down", "10.10.0.11", "10.10.0.12")
 	l.HasNot("all are down", "priority=41502")

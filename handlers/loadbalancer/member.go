@@ -37,7 +37,7 @@ func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 	switch {
 	case !ip.Is4():
 	case f.leavesOut(db, ip), portOf(db, f.network, ip) == nil:
-		return []flow.Rule{f.gone(ip)}
+		return f.gone(ip)
 	case f.reaches(db, ip):
 		return f.chosen(ip)
 	}

@@ -131,7 +131,7 @@ func TestL9MembersFollowTheirPorts(t *testing.T) {
 	l.Delete(model.KindPort, vmA)
 	l.Want("deleted", "lb/lb1", groups(1, groupID, "10.10.0.12")+lbD(1, vip, groupID, "tcp 80")+
 		ways(1, vip, groupID)+vipT(1000, vip, "w2")+memberB(1)+
-		"\na1 table=32,priority=41502,ct_state=+trk+dnat,tcp,dl_src="+routerMAC+",nw_dst=10.10.0.11,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250"+
+		"\na1 table=32,priority=41502,ct_state=+trk+dnat,tcp,dl_src="+routerMAC+",nw_dst=10.10.0.11,tp_dst=80,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250"+
 		"\nwaits for port with address 10.10.0.11 in network net1")
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c1"))
 	l.Want("created", "lb/lb1", lb1Rules(1))

@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/southbound/flow"
@@ -21,13 +22,23 @@ func (f front) refused() flow.Rule {
 	return f.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: f.mac, Registers: flow.Register(1, toNobody)}, flow.Meter{ID: f.meter}, handlers.HeadersToController)
 }
 
-// gone is Lb-Y: packets of known connections to a member that is gone.
-func (f front) gone(ip netip.Addr) flow.Rule {
+// gone are Lb-Y: packets of known connections to a member that is gone. Answers to the VM's own
+// connections have a translated destination too, so only the ports that the balancer serves count.
+func (f front) gone(ip netip.Addr) (rules []flow.Rule) {
 	way, table := f.refuse()
-	r := f.rule(flow.TableGwDrop, flow.PriorityLBGone, flow.Match{
-		CTState: flow.Masked32{Value: flow.CTTrk | flow.CTDNAT, Mask: flow.CTTrk | flow.CTDNAT}, EthSrc: f.mac, IPDst: flow.Host(ip),
-		IPProto: flow.ProtoTCP, TCPFlags: flow.Masked16{Mask: flow.TCPRst},
-	}, way...)
-	r.Goto = table
-	return r
+	for _, x := range f.served {
+		m := flow.Match{
+			CTState: flow.Masked32{Value: flow.CTTrk | flow.CTDNAT, Mask: flow.CTTrk | flow.CTDNAT}, EthSrc: f.mac, IPDst: flow.Host(ip),
+			EthType: flow.EthTypeIPv4, IPProto: flow.ProtoTCP, TPDst: x.atMembers().ports, TCPFlags: flow.Masked16{Mask: flow.TCPRst},
+		}
+		if m.TPDst != flow.ExactPort(m.TPDst.Value) { // a range may hold the VM's own source ports
+			m.CTState.Mask |= flow.CTRpl
+		}
+		if x.protocol == flow.ProtoTCP && !slices.ContainsFunc(rules, func(r flow.Rule) bool { return r.Match == m }) {
+			r := f.rule(flow.TableGwDrop, flow.PriorityLBGone, m, way...)
+			r.Goto = table
+			rules = append(rules, r)
+		}
+	}
+	return rules
 }

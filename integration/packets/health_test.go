@@ -87,6 +87,8 @@ func TestHealthChecks(t *testing.T) {
 	stop["fa"]()
 	stop["xa"]()
 	expect("one is stopped", "DOWN", "UP", 1)
+	w.expectOutside(flat[0]) // a member that is DOWN keeps connections of its own
+	w.expectOutside(vx[0])
 	stop["fb"]()
 	stop["xb"]()
 	expect("all are stopped", "DOWN", "DOWN", 0, 1)
