@@ -15,9 +15,9 @@ func checkCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "check",
 		Short: "Look at what usually goes wrong, and say what to do",
-		Long: `Check servers, nodes, switches, ports and objects. Test packets show tunnels that are
-blocked or too narrow, and other DHCP servers; that takes some seconds. The exit code
-is 1 if there is a problem. Warnings don't count.`,
+		Long: `Check servers, nodes, switches, ports and objects. Test packets show ways between
+nodes that are blocked or too narrow, and other DHCP servers; that takes some
+seconds. The exit code is 1 if there is a problem. Warnings don't count.`,
 		Args: arguments(),
 	}, cli.Table, cli.JSON, cli.YAML)
 	passive := c.Flags().Bool("passive", false, "send no test packets")

@@ -26,7 +26,7 @@ func getCommand() *cobra.Command {
 	c.ValidArgsFunction = c.kindThenNames(false)
 	f := c.Flags()
 	watch := f.BoolP("watch", "w", false, "go on and print what changes")
-	f.StringVar(&c.filter.Network, "network", "", "only the ports, addresses or balancers of the network with this id")
+	f.StringVar(&c.filter.Network, "network", "", "only the ports, addresses or balancers of this network")
 	f.StringVar(&c.filter.Node, "node", "", "only the switches or flows of this node")
 	f.StringVar(&c.filter.Switch, "switch", "", "only the flows of this switch")
 	f.StringVar(&c.filter.Owner, "owner", "", "only the flows of this owner and of those below it")
@@ -42,6 +42,9 @@ func getCommand() *cobra.Command {
 			if f.Changed(filter) && !slices.Contains(k.Filters, filter) {
 				return misused("--%s is not a filter of %s", filter, k.Plural)
 			}
+		}
+		if err := s.Resolve(ctx, k, names); err != nil {
+			return err
 		}
 		if *watch {
 			return s.Watch(ctx, k, names)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/gopacket/gopacket"
@@ -75,20 +76,11 @@ func (c *checker) segments() map[segment]*model.SwitchPort {
 	out := map[segment]*model.SwitchPort{}
 	for n := range c.DB.Networks() {
 		tag, _ := handlers.Tag(c.DB.View, n.ID)
-		for p := range c.DB.PortsByNetwork(n.ID) {
-			if n.Type.IsTunnel() {
-				break
+		nodes := c.nodesOf(n)
+		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.Type == model.NodeWorker }); i >= 0 {
+			for _, port := range c.uplinks(nodes[i]) {
+				out[segment{port.Name, tag}] = port
 			}
-			bridges := handlers.BridgesOf(c.DB.View, p)
-			if len(bridges) == 0 || !c.controls(bridges[0]) {
-				continue
-			}
-			for port := range c.DB.SwitchPorts(bridges[0]) {
-				if strings.HasPrefix(port.Name, model.PatchPortPrefix) {
-					out[segment{port.Name, tag}] = port
-				}
-			}
-			break
 		}
 	}
 	return out

@@ -26,6 +26,10 @@ func (c *checker) objects() {
 		}
 	}
 	for lb := range c.DB.LoadBalancers() {
+		if lb.HealthCheck == nil && len(lb.Members) > 0 {
+			c.add(skipped, "member", "loadbalancer "+lb.Name, "it has no healthCheck, so a dead member goes unnoticed and still gets connections",
+				"give it a healthCheck, or try each member with kvnet trace --live")
+		}
 		for _, ip := range lb.Members {
 			if h := c.DB.LoadBalancerStatus(lb.Name).HealthOf(ip); h.State == model.MemberDown {
 				c.add(problem, "member", "loadbalancer "+lb.Name, fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason), "look at the VM and its service, or take it out of members")

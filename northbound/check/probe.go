@@ -2,6 +2,7 @@ package check
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"kvnet/model"
@@ -10,8 +11,8 @@ import (
 
 // Test packets are waited for so long. A server of DHCP may ping an address for 3 s before it offers it.
 const (
-	tunnelWait = 3 * time.Second
-	dhcpWait   = 4 * time.Second
+	crossingWait = 3 * time.Second
+	dhcpWait     = 4 * time.Second
 )
 
 // probeMAC returns the nth MAC of test packets.
@@ -22,11 +23,11 @@ func probeMAC(n int) model.MAC {
 // probe does the checks that send test packets.
 func (c *checker) probe(ctx context.Context) {
 	if c.Taps == nil {
-		c.add(skipped, "test-packets", "all nodes", "tunnels, their MTU and other servers of DHCP are not checked, because no test packets were sent",
+		c.add(skipped, "test-packets", "all nodes", "the ways between nodes, their MTU and other servers of DHCP are not checked, because no test packets were sent",
 			"run kvnet check as an admin, without --passive")
 		return
 	}
-	for name, check := range map[string]func(context.Context) error{"tunnel": c.tunnels, "dhcp": c.dhcp} {
+	for name, check := range map[string]func(context.Context) error{"tunnel": c.tunnels, "physical": c.physical, "dhcp": c.dhcp} {
 		if err := check(ctx); err != nil {
 			c.add(skipped, name, "all nodes", err.Error(), "try again")
 		}
@@ -38,4 +39,8 @@ func (c *checker) run(ctx context.Context, x tap.Experiment) (tap.Seen, error) {
 		return nil, nil
 	}
 	return c.Taps.Run(ctx, x)
+}
+
+func allSeen(s tap.Seen) bool {
+	return !slices.ContainsFunc(s, func(frames [][]byte) bool { return len(frames) == 0 })
 }

@@ -46,15 +46,15 @@ func (c *checker) nodes() {
 // switches checks whether switches obey.
 func (c *checker) switches() {
 	for d, b := range c.bridges {
-		sw := c.DB.Switch(d)
+		sw, stopOther := c.DB.Switch(d), on(b.Node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", b.Name)
 		switch why := effect.Uncontrolled(sw); {
 		case why == "":
 		case sw == nil || !sw.Connected || sw.Silent:
 			c.add(problem, "switch", b.String(), why, on(b.Node, "ovs-vsctl show; ovs-vswitchd has to run, and to reach the OpenFlow port of all servers"))
 		case sw.Foreign:
-			c.add(problem, "switch", b.String(), "another controller has taken it: "+why, "stop the other controller, then: kvnet adopt --yes --switch "+d.String())
+			c.add(problem, "switch", b.String(), "another controller has taken it: "+why, stopOther+"kvnet adopt --yes --switch "+d.String())
 		default:
-			c.add(problem, "switch", b.String(), "another controller has taken it: "+why, "stop the other controller, then: kvnet cluster raise-epoch")
+			c.add(problem, "switch", b.String(), "another controller has taken it: "+why, stopOther+"kvnet cluster raise-epoch")
 		}
 	}
 	for sw := range c.DB.Switches() {

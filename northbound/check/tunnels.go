@@ -28,7 +28,10 @@ const (
 	longest    = 9216
 )
 
-// crossing is a test packet through a tunnel.
+// usualMTUs are tried too, so that a finding can say what fits.
+var usualMTUs = []int{1280, 1350, 1400, 1450, 1500}
+
+// crossing is a test packet from one node to another.
 type crossing struct {
 	kind     model.NetworkType
 	from, to *model.Node
@@ -39,9 +42,7 @@ type crossing struct {
 // of each network. The nodes form a ring, so the work grows with their number and not with its square.
 func (c *checker) tunnels(ctx context.Context) error {
 	crossings := c.crossings()
-	x := tap.Experiment{Wait: tunnelWait, Enough: func(s tap.Seen) bool {
-		return !slices.ContainsFunc(s, func(frames [][]byte) bool { return len(frames) == 0 })
-	}}
+	x := tap.Experiment{Wait: crossingWait, Enough: allSeen}
 	nobody := netip.IPv4Unspecified()
 	for i, way := range crossings {
 		frame, err := tap.Frame(trace.Packet{EthSrc: probeMAC(0), EthDst: probeMAC(i + 1), Protocol: flow.ProtoUDP, Src: nobody, Dst: nobody}, make([]byte, way.length-headersLen))
@@ -73,8 +74,13 @@ func (c *checker) tunnels(ctx context.Context) error {
 	}
 	for n := range c.DB.Networks() {
 		if ways := tooLong[crossing{kind: n.Type, length: probeLength(n)}]; len(ways) > 0 {
-			overhead := tunnelKinds[n.Type].overhead
-			c.add(problem, "mtu", "network "+n.ID, fmt.Sprintf("packets of its mtu %d don't fit through the tunnel %s; short ones pass", n.MTU, some(ways)),
+			overhead, fits := tunnelKinds[n.Type].overhead, shortest
+			for _, mtu := range usualMTUs {
+				if mtu < probeLength(n) && tooLong[crossing{kind: n.Type, length: mtu}] == nil {
+					fits = mtu
+				}
+			}
+			c.add(problem, "mtu", "network "+n.ID, fmt.Sprintf("packets of its mtu %d don't fit through the tunnel %s; %d bytes do", n.MTU, some(ways), fits),
 				fmt.Sprintf("give the interfaces with the nodes' dataIp, and all between them, an MTU of %d; or make the network's mtu %d less than theirs", int(n.MTU)+overhead, overhead))
 		}
 	}
@@ -105,6 +111,9 @@ func (c *checker) crossings() (out []crossing) {
 		}
 	}
 	for kind, list := range lengths {
+		for _, mtu := range usualMTUs {
+			list = append(list, min(mtu, slices.Max(list)))
+		}
 		slices.Sort(list)
 		list = slices.Compact(list)
 		ring := slices.DeleteFunc(slices.Collect(c.DB.Nodes()), func(n *model.Node) bool {

@@ -105,6 +105,15 @@ func (s Session) find(ctx context.Context, k *Kind, names []string) (out []row, 
 	return out, nil
 }
 
+// findEach is like find, but each name has to mean one row.
+func (s Session) findEach(ctx context.Context, k *Kind, names []string) ([]row, error) {
+	rows, err := s.find(ctx, k, names)
+	if len(rows) > len(names) {
+		return nil, fmt.Errorf("%s means %d %s; name them one by one: %s", strings.Join(names, ", "), len(rows), k.Plural, joined(rows, func(r row) string { return r.key }))
+	}
+	return rows, err
+}
+
 // Names returns the names that a shell may offer for a kind: keys, and the first alias of each row.
 func (s Session) Names(ctx context.Context, k *Kind) (names []string, err error) {
 	rows, err := s.rows(ctx, k)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Apply creates or replaces the objects of a manifest. It stops at the first that the server refuses.
@@ -24,12 +23,9 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 
 // Delete deletes the objects that some names mean. It deletes none unless each name means exactly one.
 func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
-	rows, err := s.find(ctx, k, names)
+	rows, err := s.findEach(ctx, k, names)
 	if err != nil {
 		return err
-	}
-	if len(rows) > len(names) {
-		return fmt.Errorf("%s means %d %s; name them one by one: %s", strings.Join(names, ", "), len(rows), k.Plural, joined(rows, func(r row) string { return r.key }))
 	}
 	for _, r := range rows {
 		if err := s.delete(ctx, object{kind: k, key: r.key}); err != nil {

@@ -34,6 +34,9 @@ func (f *fabric) live(wanted []exchange) api.Trace {
 	out := h.report(all, w.exchange)
 	text, works := w.verdict(seen)
 	out.Works, out.Live = out.Works && works, append(differences, text...)
+	if from := w.exchange[0].sender; from.port != nil {
+		out.Live = append(out.Live, fmt.Sprintf("Kvnet sent the packet in the name of %s, so that VM itself was not tested.", from))
+	}
 	if len(all) > 1 {
 		out.Live = append(out.Live, "The real packet tried one member. Repeat the trace to meet the others.")
 	}
@@ -170,6 +173,8 @@ func (w watch) verdict(seen tap.Seen) (text []string, works bool) {
 			return append(text, w.silence()), false
 		case len(seen[p.tap]) == 0 && i == 0:
 			return []string{fmt.Sprintf("The real packet was NOT seen at %s, where it was put in.", bridgeName(p.bridge))}, false
+		case len(seen[p.tap]) == 0 && p.bridge == w.posts[i-1].bridge:
+			return append(text, fmt.Sprintf("The real %s has left %s, and the upstream router has NOT sent it back.", what, bridgeName(p.bridge))), false
 		case len(seen[p.tap]) == 0:
 			return append(text, fmt.Sprintf("The real %s was NOT seen at %s. It is lost after %s, where it %s.", what, bridgeName(p.bridge), bridgeName(w.posts[i-1].bridge), p.hop)), false
 		case first && isReset(seen[p.tap][0]):

@@ -34,6 +34,9 @@ func (m machine) String() string {
 // outside is the name of a sender that has the address of the upstream router.
 const outside = "outside"
 
+// anybody is its address if there is no upstream router (RFC 5737).
+var anybody = netip.MustParseAddr("198.51.100.99")
+
 func vmName(p *model.Port) string { return "VM " + cmp.Or(p.VMName, p.Key()) }
 
 func invalid(format string, args ...any) error {
@@ -56,7 +59,7 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 		return from, p, err
 	}
 	if !p.Src.IsValid() {
-		p.Src = netip.IPv4Unspecified()
+		p.Src = anybody
 		if r := routerOutside(db, p.Dst); r != nil && r.Peer != nil && r.Peer.IP.Is4() {
 			p.Src = r.Peer.IP
 		}
@@ -87,6 +90,11 @@ func sender(db state.Snapshot, name string) (machine, netip.Addr, error) {
 		return machine{p, db.Network(p.NetworkID)}, p.IP, nil
 	case !ip.IsGlobalUnicast() || !ip.Is4():
 		return machine{}, ip, invalid("from: %q is not a VM, the MAC of a port, a unicast IPv4 address or the word %s", model.Shown(name), outside)
+	}
+	for n := range db.Networks() {
+		if n.Type.IsTunnel() && n.Prefix().Contains(ip) {
+			return machine{}, ip, invalid("from: %s is in network %s, and no port has it", ip, n.ID)
+		}
 	}
 	return machine{network: providerNetwork(db, ip)}, ip, nil
 }

@@ -160,7 +160,7 @@ func (t *target) pendingReason() string {
 	case t.blocked != "":
 		return t.blocked
 	case t.session == nil:
-		return "the switch is not connected"
+		return "the switch is not connected, or has another master"
 	}
 	return ""
 }
