@@ -158,6 +158,10 @@ func (b *Bare) addBare(ctx context.Context, name string, number int, physical ..
 	at := "eth0"
 	if !ovs.InKernel() {
 		at = "br-phy"
+		// Linux would answer for the bridge's address with this interface's MAC, where no tunnel ends.
+		if err := n.NS.IP(ctx, "link", "set", "eth0", "arp", "off"); err != nil {
+			return err
+		}
 		if err := n.AddBridge(ctx, ovs.Bridge{Name: at, Ports: []ovs.Port{{Name: "eth0"}}}); err != nil {
 			return err
 		}

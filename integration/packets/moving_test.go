@@ -100,10 +100,28 @@ func moveAVM(t *testing.T, kind, segment, bridge string) {
 
 	type span struct{ from, to int }
 	var moves []span
+	// When a link of its host comes or goes, the userspace datapath leaves tunnel packets to the kernel
+	// for a moment, and that refuses them.
+	changeLink := func(change func()) {
+		before := pings.Position()
+		change()
+		answered := pings.Answered()
+		harness.Eventually(t, ovs.Patience(soon), "pings after a link has changed", func() error {
+			if n := pings.Answered() - answered; n < 10 {
+				return fmt.Errorf("%d are answered", n)
+			}
+			return nil
+		})
+		if bridge != lab.BrInt && !ovs.InKernel() {
+			moves = append(moves, span{before, pings.Position()})
+		}
+	}
 	for i, way := range [][2]*lab.Node{{w1, w2}, {w2, w1}} {
 		from, to := way[0], way[1]
-		plug(t, ctx, vm, to, bridge)
-		waitClosed(t, ctx, to, bridge, true)
+		changeLink(func() {
+			plug(t, ctx, vm, to, bridge)
+			waitClosed(t, ctx, to, bridge, true)
+		})
 		began := pings.Position()
 		harness.Eventually(t, soon, "pings while the new pod speaks", func() error {
 			if err := vm.Whisper(to); err != nil {
@@ -124,10 +142,12 @@ func moveAVM(t *testing.T, kind, segment, bridge string) {
 		moves = append(moves, span{before, pings.Position()})
 		waitClosed(t, ctx, to, bridge, false)
 		waitClosed(t, ctx, from, bridge, true)
-		if err := vm.Unplug(ctx, from); err != nil {
-			t.Fatal(err)
-		}
-		waitClosed(t, ctx, from, bridge, false)
+		changeLink(func() {
+			if err := vm.Unplug(ctx, from); err != nil {
+				t.Fatal(err)
+			}
+			waitClosed(t, ctx, from, bridge, false)
+		})
 		if err := connection.Echo("once more", soon); err != nil {
 			t.Errorf("after move %d: the connection: %v", i, err)
 		}
