@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
@@ -142,7 +145,10 @@ func (w *balancerWorld) lb5() {
 	w.serveFirst(w.balancer())
 	capture := w.capture(w.ext)
 	w.expectSilence(netip.AddrPortFrom(firstFIP, 81))
-	if frames := capture.Matching(anyIPv4); len(frames) > 0 {
+	if frames := capture.Matching(func(p gopacket.Packet) bool {
+		tcp, ok := p.Layer(layers.LayerTypeTCP).(*layers.TCP)
+		return anyIPv4(p) && (!ok || tcp.SrcPort != 80) // connections of earlier cases may still be closing
+	}); len(frames) > 0 {
 		w.t.Errorf("something answered:\n%s", describe(frames))
 	}
 }
