@@ -73,7 +73,7 @@ func TestSwitchesMayBeMadeToUseTLS(t *testing.T) {
 	if code != http.StatusCreated {
 		t.Fatal(answer)
 	}
-	eventually(t, "base rules", func() bool { return len(sw.Rules()) == 25 })
+	eventually(t, "base rules", func() bool { return len(sw.Rules()) == 26 })
 }
 
 func TestListenersForSwitchesThatCannotWorkAreRefused(t *testing.T) {

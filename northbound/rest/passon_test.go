@@ -20,17 +20,19 @@ func (n namedServer) Trace(context.Context, api.TraceQuery) (api.Trace, error) {
 	return api.Trace{Notes: []string{string(n)}}, nil
 }
 
-// elsewhere is a Leader that is always another server.
-type elsewhere func(context.Context, []byte) ([]byte, error)
+// remoteLeader is a Leader that is always another server.
+type remoteLeader func(context.Context, []byte) ([]byte, error)
 
-func (elsewhere) Elsewhere() bool                                     { return true }
-func (e elsewhere) Ask(ctx context.Context, b []byte) ([]byte, error) { return e(ctx, b) }
+func (remoteLeader) Elsewhere() bool                                     { return true }
+func (e remoteLeader) Ask(ctx context.Context, b []byte) ([]byte, error) { return e(ctx, b) }
 
 func TestACallIsPassedOnOnceAndOnlyForWhoMayMakeIt(t *testing.T) {
 	second := newLab(t, func(c *Config) {
-		c.Diagnoser, c.Leader = namedServer("second"), elsewhere(func(context.Context, []byte) ([]byte, error) { return nil, errors.New("no way") })
+		c.Diagnoser, c.Leader = namedServer("second"), remoteLeader(func(context.Context, []byte) ([]byte, error) { return nil, errors.New("no way") })
 	})
-	first := newLab(t, func(c *Config) { c.Diagnoser, c.Leader = namedServer("first"), elsewhere(second.server.AnswerPassed) })
+	first := newLab(t, func(c *Config) {
+		c.Diagnoser, c.Leader = namedServer("first"), remoteLeader(second.server.AnswerPassed)
+	})
 	const trace = "/trace?from=a&to=b"
 	for _, c := range []struct {
 		at                    *lab
