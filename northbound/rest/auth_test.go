@@ -363,7 +363,7 @@ func TestUnknownPathsAskForCredentials(t *testing.T) {
 	for path, want := range map[string]int{
 		"/onos": 401, "/onos/": 401, "/onos/x": 401, "/onos/v1/cluster": 401, "/kvnet/v1/flows": 401, "/kvnet/x": 401,
 		"/%6Fnos/kubevirtnetworking/network": 401, "/onos/kubevirtnetworking/netw%6Frk/": 401,
-		"/": 404, "/onosx": 404, "/x": 404, "/livez": 200, "/readyz": 200, "/livez/": 200,
+		"/onosx": 404, "/x": 404, "/livez": 200, "/readyz": 200, "/livez/": 200,
 	} {
 		r := l.send("GET", path, nil, nil)
 		if r.status != want || r.header.Get("Content-Type") != jsonType {

@@ -276,3 +276,9 @@ func TestThePageIsServed(t *testing.T) {
 		t.Errorf("the titles: %s", r.body)
 	}
 }
+
+func TestTheRootLeadsToThePage(t *testing.T) {
+	if r := newLab(t).send("GET", "/", nil, nil); r.status != http.StatusTemporaryRedirect || r.header.Get("Location") != "onos/v1/docs/" {
+		t.Errorf("%d to %q", r.status, r.header.Get("Location"))
+	}
+}

@@ -113,8 +113,8 @@ func (l *lab) nodeCalls(host, what string) {
 func TestTrailingSlashesOfEveryCall(t *testing.T) {
 	l := newLab(t)
 	for _, r := range l.server.table() {
-		if strings.Contains(r.path, "*") || r.path == ownPath+"/events" || r.path == docsPath {
-			continue // an id with slashes; a stream that doesn't end; a page that ONOS has at docs/ only
+		if strings.Contains(r.path, "*") || r.path == ownPath+"/events" || r.path == docsPath || r.path == "/" {
+			continue // an id with slashes; a stream that doesn't end; a page that ONOS has at docs/ only; nothing but a slash
 		}
 		path := r.path
 		for _, p := range []string{":id", ":key", ":hostname", ":name"} {
