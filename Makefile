@@ -55,6 +55,13 @@ test-integration: build
 test-golden: deps build
 	KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -count 1 -timeout 30m ./integration/golden -variants $(TESTFLAGS)
 
+# STATES is how many random states are traced, with 200 packets each.
+STATES      ?= 27
+
+.PHONY: test-trace
+test-trace: deps
+	CGO_ENABLED=0 $(GO) test -trimpath -count 1 -timeout 60m -v ./northbound/explain -states $(STATES) $(TESTFLAGS)
+
 .PHONY: test-lb-minute
 test-lb-minute: deps build
 	$(GO) test -race -count 1 -timeout 30m -v ./integration/packets -run '^TestLB$$/.*/under_traffic' -updating 1m

@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	states = flag.Int("states", 27, "how many random states are compared with Open vSwitch")
+	states = flag.Int("states", 5, "how many random states are compared with Open vSwitch")
 	seed   = flag.Uint64("seed", 1, "of the random states")
 )
 
