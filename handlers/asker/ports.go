@@ -2,6 +2,7 @@ package asker
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -76,17 +77,29 @@ func (x *ports) store(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			x.flush(ctx)
+		}
+	}
+}
+
+// flush stores the news so far. They stay until they are stored, because a router may move meanwhile.
+func (x *ports) flush(ctx context.Context) {
+	x.mu.Lock()
+	all := maps.Clone(x.news)
+	x.mu.Unlock()
+	for router, list := range all {
+		err := x.config.Learner.OtherPortsChanged(ctx, router, func(old []model.OtherPort) []model.OtherPort { return after(old, list) })
+		if err != nil {
+			if ctx.Err() == nil {
+				x.failure.Do(func() { x.config.Logger.Warn("ports of connections are not stored yet", "error", err) })
+			}
+			continue
 		}
 		x.mu.Lock()
-		all := x.news
-		x.news = map[string][]news{}
-		x.mu.Unlock()
-		for router, list := range all {
-			err := x.config.Learner.OtherPortsChanged(ctx, router, func(old []model.OtherPort) []model.OtherPort { return after(old, list) })
-			if err != nil && ctx.Err() == nil {
-				x.failure.Do(func() { x.config.Logger.Warn("ports of connections are forgotten", "error", err) })
-			}
+		if x.news[router] = x.news[router][len(list):]; len(x.news[router]) == 0 {
+			delete(x.news, router)
 		}
+		x.mu.Unlock()
 	}
 }
 
