@@ -79,8 +79,6 @@ func (a adoptCall) check() error {
 }
 
 func (a adoptCall) run(ctx context.Context, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	request := map[string]any{"switch": a.dpid, "dryRun": !a.yes, "removeUnsupported": a.removeUnsupported, "withoutVMs": a.withoutVMs}
 	if a.cookie != "" {
 		request["cookie"] = a.cookie

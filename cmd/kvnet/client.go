@@ -3,8 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -38,7 +36,7 @@ func (c client) server() (restclient.Client, error) {
 	if err := checkURL(c.url); err != nil {
 		return restclient.Client{}, misused("--url: %w", err)
 	}
-	return restclient.Client{URL: c.url, User: c.user, Password: os.Getenv("KVNET_PASSWORD")}, nil
+	return restclient.Client{URL: c.url, User: c.user, Password: os.Getenv("KVNET_PASSWORD"), Timeout: callTimeout}, nil
 }
 
 // open sends a request without a body and returns the body of the answer, if it is
@@ -57,36 +55,23 @@ func (c client) open(ctx context.Context, method, path string) (io.ReadCloser, e
 
 // hinted adds to a refusal that a forgotten password explains.
 func hinted(err error) error {
-	var r *restclient.Refusal
-	if errors.As(err, &r) {
-		return fmt.Errorf("%w%s", err, passwordHint(r.Status))
+	if restclient.Refused(err, http.StatusUnauthorized) && os.Getenv("KVNET_PASSWORD") == "" {
+		return fmt.Errorf("%w; KVNET_PASSWORD, which has the password, is empty", err)
 	}
 	return err
-}
-
-// passwordHint is to be added to an answer that a forgotten password explains.
-func passwordHint(status int) string {
-	if status == http.StatusUnauthorized && os.Getenv("KVNET_PASSWORD") == "" {
-		return "; KVNET_PASSWORD, which has the password, is empty"
-	}
-	return ""
 }
 
 // ask sends a request without a body and reads the answer into v, if there is one
 // to read.
 func (c client) ask(ctx context.Context, timeout time.Duration, method, path string, v any) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	body, err := c.open(ctx, method, path)
+	server, err := c.server()
 	if err != nil {
 		return err
 	}
-	defer func() { _ = body.Close() }()
+	server.Timeout = timeout
 	if v == nil {
-		return nil
+		_, err := server.Write(ctx, method, path, nil)
+		return hinted(err)
 	}
-	if err := json.NewDecoder(io.LimitReader(body, 16<<20)).Decode(v); err != nil {
-		return fmt.Errorf("read the answer: %w", err)
-	}
-	return nil
+	return hinted(server.Ask(ctx, method, path, nil, v))
 }

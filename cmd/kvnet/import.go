@@ -102,7 +102,7 @@ func (i importCall) read(ctx context.Context) (state onos.State, err error) {
 	case i.from == "":
 		return nil, misused("--from is needed: the address of ONOS's REST, such as http://onos:8181")
 	case checkURL(i.from) == nil:
-		state, err = onos.Read(ctx, restclient.Client{URL: i.from, User: i.fromUser, Password: cmp.Or(os.Getenv("ONOS_PASSWORD"), "rocks")})
+		state, err = onos.Read(ctx, restclient.Client{URL: i.from, User: i.fromUser, Password: cmp.Or(os.Getenv("ONOS_PASSWORD"), "rocks"), Timeout: callTimeout})
 		if restclient.Refused(err, http.StatusUnauthorized) {
 			return nil, fmt.Errorf("%w; ONOS's password is taken from ONOS_PASSWORD", err)
 		}

@@ -55,7 +55,6 @@ func (c *sessionCommand) session() (cli.Session, error) {
 		return cli.Session{}, misused("--output: %q is none of %s", c.format, strings.Join(c.formats, ", "))
 	}
 	server, err := c.client.server()
-	server.Timeout = callTimeout
 	return cli.Session{Client: server, Out: c.OutOrStdout(), Err: c.ErrOrStderr(), Format: cli.Format(c.format), Filter: c.filter}, err
 }
 
