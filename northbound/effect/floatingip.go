@@ -1,15 +1,17 @@
 package effect
 
 import (
+	"cmp"
 	"fmt"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 )
 
 // floatingIPWarnings says that a floating IP stands for nothing yet.
 func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
-	if w := Unused(db, f); w != "" {
+	if w := cmp.Or(holderWarning(db, f), Unused(db, f)); w != "" {
 		return []string{w}
 	}
 	return nil
@@ -17,7 +19,7 @@ func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
 
 // Unused says why a floating IP stands for nobody; empty: it does, or it was given nobody yet.
 func Unused(db state.Snapshot, f *model.FloatingIP) string {
-	if w := holderWarning(db, f); w != "" {
+	if w := holderWarning(db, f); w != "" && handlers.LacksAddress(db.View, f) != "" {
 		return w
 	}
 	ofVM := f.VMName != nil && *f.VMName != ""

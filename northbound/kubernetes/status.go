@@ -99,7 +99,7 @@ func ready(db state.Snapshot, o model.Object, lacks []Lack) (reason, message str
 	if len(whole) > 0 {
 		return reasonWaiting, "waits for " + some(whole)
 	}
-	warnings := effect.Warnings(db, o)
+	warnings := effect.Standing(db, o)
 	switch x := o.(type) {
 	case *model.LoadBalancer:
 		for _, ip := range x.Members {

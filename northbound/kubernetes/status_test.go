@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -83,5 +84,26 @@ func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
 	}
 	if next, _ := statusOf(db.Snapshot(), o, o.status, errByREST.Error(), nil); !strings.Contains(next.Conditions[1].Message, "written by REST") {
 		t.Errorf("%+v", next)
+	}
+}
+
+func TestWhatWorksIsNotSaidToHaveNoEffect(t *testing.T) {
+	ip := netip.MustParseAddr
+	r := &model.Router{Name: "a", Gateway: "gone", External: &model.External{IPText: "172.16.0.2", NetworkID: "x"}}
+	older := &model.FloatingIP{ID: "f", RouterName: "a", FloatingIP: ip("172.16.0.9"), FixedIP: ip("10.0.0.1")}
+	newer := &model.FloatingIP{ID: "g", RouterName: "a", FloatingIP: ip("172.16.0.9"), FixedIP: ip("10.0.0.2")}
+	older.Created, newer.Created = 1, 2
+	db := state.New()
+	if err := db.Replace(2, []model.Object{r, older, newer,
+		&model.LoadBalancer{Name: "one", VIP: older.FixedIP}, &model.LoadBalancer{Name: "two", VIP: newer.FixedIP}}); err != nil {
+		t.Fatal(err)
+	}
+	for f, want := range map[*model.FloatingIP]string{older: reasonReady, newer: reasonNoEffect} {
+		if reason, message := ready(db.Snapshot(), f, nil); reason != want {
+			t.Errorf("floating IP %s: %s %s, want %s", f.ID, reason, message, want)
+		}
+	}
+	if _, message := ready(db.Snapshot(), r, nil); strings.Contains(message, "gateway gone") {
+		t.Errorf("a router that has left the gateway that it named says %q", message)
 	}
 }
