@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
-	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -57,7 +56,6 @@ const (
 // Checker checks members, while Run runs.
 type Checker struct {
 	config  Config
-	running atomic.Bool
 	answers answers
 	// try does one check. Tests have their own.
 	try func(ctx context.Context, from loadbalancer.Source, port uint16, member netip.Addr, how model.HealthCheck) error

@@ -25,6 +25,7 @@ func NewChecks() handlers.Handler {
 
 // CheckPorts are the source ports of checks, and the ids of their pings. No client that appears with
 // the gateway address has such a port, so answers to a check are told from all others by it.
+// That doesn't hold for pings, whose id no rule can match.
 var CheckPorts = flow.PortMask{Value: 512, Mask: 0xfe00}
 
 // Source is what a member is checked with.
