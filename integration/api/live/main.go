@@ -21,12 +21,14 @@ import (
 	"time"
 
 	"kvnet/integration/server"
+	"kvnet/internal/testns"
 )
 
 // prefix is the path below which the proxy serves kvnet.
 const prefix = "/clouds/one"
 
 func main() {
+	testns.Enter()
 	binary := flag.String("binary", "bin/kvnet", "the kvnet `program`")
 	limit := flag.Duration("limit", 15*time.Minute, "how long all may take")
 	flag.Parse()

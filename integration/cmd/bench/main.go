@@ -16,12 +16,14 @@ import (
 	"time"
 
 	"kvnet/integration/bench"
+	"kvnet/internal/testns"
 )
 
 // limit is the time after which the measurement gives up.
 const limit = 15 * time.Minute
 
 func main() {
+	testns.Enter()
 	binary := flag.String("binary", "bin/kvnet", "the kvnet binary to measure")
 	only := flag.String("only", bench.Parts, "letters of the figures to measure")
 	child := flag.Bool("child", false, "measure what the arguments say in this process and print it as JSON (used by this program)")

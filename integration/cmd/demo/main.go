@@ -15,9 +15,11 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testns"
 )
 
 func main() {
+	testns.Enter()
 	d := &demo{}
 	d.Main(func(binary string) []func(context.Context) error {
 		return []func(context.Context) error{

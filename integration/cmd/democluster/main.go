@@ -10,9 +10,11 @@ import (
 
 	"kvnet/integration/cluster"
 	"kvnet/integration/cmd/internal/stage"
+	"kvnet/internal/testns"
 )
 
 func main() {
+	testns.Enter()
 	d := &demo{}
 	d.Main(func(binary string) []func(context.Context) error {
 		d.binary = binary

@@ -1,0 +1,5 @@
+package main
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

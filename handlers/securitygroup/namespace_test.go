@@ -1,0 +1,5 @@
+package securitygroup_test
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,5 @@
+package bench
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,5 @@
+package cluster
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,5 @@
+package commands
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

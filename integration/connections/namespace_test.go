@@ -1,0 +1,5 @@
+package connections
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,5 @@
+package faults
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,5 @@
+package golden
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,5 @@
+package linear
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

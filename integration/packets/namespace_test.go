@@ -1,0 +1,5 @@
+package packets
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

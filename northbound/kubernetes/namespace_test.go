@@ -1,0 +1,5 @@
+package kubernetes
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,5 @@
+package rest
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }
