@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"slices"
 	"strings"
 
 	"kvnet/model"
@@ -12,16 +13,27 @@ import (
 // retain frame.
 type Receiver func(sw model.DPID, inPort uint32, frame []byte)
 
-// subscription is a receiver of the packets that the rules of one handler send.
+// subscription is a receiver of the packets that the rules of some handlers send.
 type subscription struct {
-	owners string // what the names of the handler's owners begin with
+	owners []string // what the names of the handlers' owners begin with
 	to     Receiver
 }
 
 // Receive has r get the packets that rules of a handler send to the controller. It must
 // not be called after the first switch has come.
-func (e *Engine) Receive(handler string, r Receiver) {
-	e.receivers = append(e.receivers, subscription{handler + "/", r})
+func (e *Engine) Receive(handler string, r Receiver) { e.Subscribe(r, handler) }
+
+// Subscribe is Receive for several handlers. r gets each packet once, even if more than one
+// of them claims its rule or the rule is unknown.
+func (e *Engine) Subscribe(r Receiver, handlers ...string) {
+	if len(handlers) == 0 {
+		return
+	}
+	s := subscription{to: r}
+	for _, h := range handlers {
+		s.owners = append(s.owners, h+"/")
+	}
+	e.receivers = append(e.receivers, s)
 }
 
 // PacketIn hands a packet to the receivers of the handlers that claim its rule. If nobody
@@ -45,7 +57,7 @@ func (e *Engine) receiversOf(d model.DPID, cookie uint64) []Receiver {
 		}
 	}
 	for _, r := range e.receivers {
-		if c == nil || len(c.claims) == 0 || c.claimedBelow(r.owners) {
+		if c == nil || len(c.claims) == 0 || slices.ContainsFunc(r.owners, c.claimedBelow) {
 			out = append(out, r.to)
 		}
 	}

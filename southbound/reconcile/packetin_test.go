@@ -48,3 +48,41 @@ func TestAPacketGoesToTheHandlersThatClaimTheRuleThatSentIt(t *testing.T) {
 		}
 	}
 }
+
+func TestReceiverOfSeveralHandlersGetsEachPacketOnce(t *testing.T) {
+	w := newWorld(t, nil)
+	var mu sync.Mutex
+	var got []string
+	w.engine.Subscribe(func(_ model.DPID, _ uint32, frame []byte) {
+		mu.Lock()
+		defer mu.Unlock()
+		got = append(got, string(frame))
+	}, "w/a", "w/b")
+	const (
+		onlyA = "table=31,priority=1,actions=CONTROLLER:65535"
+		onlyB = "table=31,priority=2,actions=CONTROLLER:65535"
+		both  = "table=31,priority=3,actions=CONTROLLER:65535"
+		other = "table=31,priority=4,actions=CONTROLLER:65535"
+	)
+	s := w.connect(oftest.New(1))
+	w.want("a/1", rule(t, 1, onlyA), rule(t, 1, both))
+	w.want("b/1", rule(t, 1, onlyB), rule(t, 1, both))
+	w.want("c/1", rule(t, 1, other))
+	holds(t, s, onlyA, onlyB, both, other)
+	s.PacketIn(1, 31, 42, []byte("unknown"))
+	for i, cookie := range s.Cookies() {
+		s.PacketIn(1, 31, cookie, []byte(s.Rules()[i].String()))
+	}
+	s.PacketIn(1, 31, 42, []byte("last"))
+
+	var frames []string
+	until(t, "the last packet has arrived", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		frames = slices.Sorted(slices.Values(got))
+		return slices.Contains(frames, "last")
+	})
+	if want := []string{"last", onlyA, onlyB, both, "unknown"}; !slices.Equal(frames, want) {
+		t.Errorf("got %q, want %q", frames, want)
+	}
+}
