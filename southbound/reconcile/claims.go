@@ -1,8 +1,8 @@
 package reconcile
 
 import (
-	"kvnet/handlers"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -21,11 +21,11 @@ type owned struct {
 // compute makes the claims of a unit's owners equal to what its handler says. It
 // reports whether anything changed.
 func (e *Engine) compute(u *unit, b *batch) (changed bool) {
-	return e.claim(u, b, func(give handlers.Give) { e.units.Compute(u, give) })
+	return e.claim(u, b, func(give desired.Give) { e.units.Compute(u, give) })
 }
 
 // claim makes the claims of a unit's owners equal to what compute gives.
-func (e *Engine) claim(u *unit, b *batch, compute func(handlers.Give)) (changed bool) {
+func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give)) (changed bool) {
 	before := u.Data
 	u.Data = nil
 	last := &u.Data
@@ -39,7 +39,7 @@ func (e *Engine) claim(u *unit, b *batch, compute func(handlers.Give)) (changed 
 		return &owned{owner: o}
 	}
 	if !u.Gone() {
-		compute(func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
+		compute(func(o flow.Owner, set flow.Set, waiting []desired.Waiting) {
 			e.metrics.recomputed.Inc()
 			x := take(o)
 			if e.replace(x, set, waiting, b) {
@@ -60,7 +60,7 @@ func (e *Engine) claim(u *unit, b *batch, compute func(handlers.Give)) (changed 
 }
 
 // replace makes the claims of an owner equal to a set.
-func (e *Engine) replace(x *owned, set flow.Set, waiting []handlers.Waiting, b *batch) (changed bool) {
+func (e *Engine) replace(x *owned, set flow.Set, waiting []desired.Waiting, b *batch) (changed bool) {
 	if x.waits || len(waiting) > 0 {
 		x.waits = len(waiting) > 0
 		e.mu.Lock()

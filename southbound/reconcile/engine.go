@@ -8,10 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvnet/handlers"
-	"kvnet/handlers/liveness"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )
@@ -19,7 +18,7 @@ import (
 // Config says how an Engine works. Zero durations take the defaults.
 type Config struct {
 	DB       *state.DB
-	Handlers []handlers.Handler
+	Handlers []desired.Handler
 	Logger   *slog.Logger
 	Metrics  *Metrics // nil: the counters are not published
 
@@ -82,10 +81,10 @@ type Engine struct {
 	mu      sync.Mutex // guards the fields below
 	ctx     context.Context
 	targets map[model.DPID]*target
-	waiting map[flow.Owner][]handlers.Waiting
+	waiting map[flow.Owner][]desired.Waiting
 
 	// The fields below belong to the goroutine of Run.
-	units *handlers.Follower[*owned]
+	units *desired.Follower[*owned]
 	round uint32 // of replace
 	snap  state.Snapshot
 	queue []*unit // of the full recompute that is under way
@@ -95,9 +94,9 @@ type Engine struct {
 func New(c Config) *Engine {
 	c.defaults()
 	e := &Engine{cfg: c, db: c.DB, log: c.Logger, metrics: c.Metrics, announcer: newAnnouncer(),
-		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]handlers.Waiting{},
-		units: handlers.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
-	e.Receive(liveness.Name, e.hearRival)
+		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]desired.Waiting{},
+		units: desired.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
+	e.Receive(desired.ProbeHandler, e.hearRival)
 	return e
 }
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -93,7 +93,7 @@ func (e *Engine) Rules(f Filter) []RuleView {
 func (e *Engine) Waiting(f Filter) []WaitingView {
 	var out []WaitingView
 	if f.Switch == 0 {
-		inTurns(&e.mu, maps.All(e.waiting), func(o flow.Owner, ws []handlers.Waiting) {
+		inTurns(&e.mu, maps.All(e.waiting), func(o flow.Owner, ws []desired.Waiting) {
 			if f.owner(o) {
 				for _, w := range ws {
 					out = append(out, WaitingView{o, string(w)})

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 )
 
 // batch is what one plan has touched.
@@ -114,7 +114,7 @@ func (e *Engine) someOfFull(ctx context.Context) {
 		u := e.queue[0]
 		e.queue[0] = nil
 		e.queue = e.queue[1:]
-		if e.claim(u, b, func(give handlers.Give) { e.units.Recompute(e.snap.View, u, give) }) {
+		if e.claim(u, b, func(give desired.Give) { e.units.Recompute(e.snap.View, u, give) }) {
 			e.metrics.differences.Inc()
 			e.log.Error("full recompute differs from the incremental one", "object", u.Key)
 			e.compute(u, b) // and remember what it depends on

@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/handlers/arp"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )
@@ -180,7 +180,7 @@ func (t *target) question(a *flow.Announcement, now time.Time) []openflow.Messag
 	if n == nil || err != nil {
 		return nil
 	}
-	return t.leave(a, arp.Tagged(arp.ProbeFrame(handlers.ExternalMAC(snap.View, n), arp.Broadcast, a.Address), announced.VLAN))
+	return t.leave(a, arp.Tagged(arp.ProbeFrame(desired.ExternalMAC(snap.View, n.Hostname), arp.Broadcast, a.Address), announced.VLAN))
 }
 
 // hearRival takes in an answer to a question of a switch: somebody else answers for an

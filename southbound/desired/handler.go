@@ -1,4 +1,4 @@
-package handlers
+package desired
 
 import (
 	"kvnet/model"

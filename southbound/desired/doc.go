@@ -1,0 +1,3 @@
+// Package desired is the contract between handlers, which compute the desired rules from
+// the state, and the engine that installs them.
+package desired
