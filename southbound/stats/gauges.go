@@ -89,7 +89,7 @@ func (g *Gauges) Collect(ch chan<- prometheus.Metric) {
 	g.reads.Collect(ch)
 	db := g.db.Snapshot()
 	for r := range routers(db) {
-		read, ok := g.reading(r.gateway.Integration)
+		read, ok := g.reading(r.gateway.IntegrationDPID())
 		if !ok {
 			continue
 		}

@@ -4,15 +4,15 @@ import (
 	"iter"
 	"slices"
 
-	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
 // router is a router whose SNAT is in force, with its gateway.
 type router struct {
 	*model.Router
-	gateway handlers.Gateway
+	gateway *model.Node
 }
 
 // routers iterates over the routers that have gauges: those with everything that
@@ -20,15 +20,25 @@ type router struct {
 func routers(db state.Snapshot) iter.Seq[router] {
 	return func(yield func(router) bool) {
 		for r := range db.Routers() {
-			if !r.EnableSNAT {
-				continue
-			}
-			site := handlers.SiteOf(db.View, r.Name)
-			if len(site.Lacks(handlers.NeedSNATIP, handlers.NeedPeer, handlers.NeedGateway)) == 0 && !yield(router{r, site.Gateway}) {
+			if n := snatGateway(db, r); n != nil && !yield(router{r, n}) {
 				return
 			}
 		}
 	}
+}
+
+// snatGateway returns the gateway that does SNAT for r. It returns nil if SNAT is disabled
+// or has no external address, next hop or gateway.
+func snatGateway(db state.Snapshot, r *model.Router) *model.Node {
+	st := db.RouterStatus(r.Name)
+	if !r.EnableSNAT || st == nil || !r.SNATIP().IsValid() || r.Peer == nil || !r.Peer.IP.Is4() {
+		return nil
+	}
+	n, nextHop := db.Node(st.Gateway), decide.PeerMAC(r, st)
+	if n == nil || n.IntegrationDPID() == 0 || nextHop.IsZero() || nextHop.IsMulticast() {
+		return nil
+	}
+	return n
 }
 
 // floatingIPs iterates over the floating IPs that have gauges: those of VMs.
@@ -57,7 +67,7 @@ func gateways(db state.Snapshot) iter.Seq[*model.Node] {
 func switches(db state.Snapshot) []model.DPID {
 	var out []model.DPID
 	for r := range routers(db) {
-		out = append(out, r.gateway.Integration)
+		out = append(out, r.gateway.IntegrationDPID())
 	}
 	for range floatingIPs(db) {
 		for n := range gateways(db) {
