@@ -1,3 +1,2 @@
-// Package arp builds and reads the ARP frames (RFC 826, Ethernet and IPv4) that
-// gateways exchange with their upstream routers.
+// Package arp holds aliases for the ARP frames of southbound/packet.
 package arp

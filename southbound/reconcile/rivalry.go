@@ -4,11 +4,11 @@ import (
 	"net/netip"
 	"time"
 
-	"kvnet/handlers/arp"
 	"kvnet/model"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
+	"kvnet/southbound/packet"
 )
 
 // A gateway that was cut off goes on answering for the addresses that have moved to
@@ -161,11 +161,11 @@ func (e *Engine) announceOnceMore(but *target) {
 // somebody else answers for it; called with t.mu held. On internal networks it is an
 // ARP reply, because the other gateway would answer a request from the router's MAC.
 func (t *target) defence(a *flow.Announcement) []openflow.Message {
-	announced, err := arp.Parse([]byte(a.Frame))
+	announced, err := packet.ParseARP([]byte(a.Frame))
 	if a.Roams || err != nil {
 		return t.announcement(a)
 	}
-	return t.leave(a, arp.Tagged(arp.DefenceFrame(announced.SenderMAC, a.Address), announced.VLAN))
+	return t.leave(a, packet.Tagged(packet.DefenceFrame(announced.SenderMAC, a.Address), announced.VLAN))
 }
 
 // question are the packet-outs that ask whether somebody else answers for the
@@ -176,18 +176,18 @@ func (t *target) question(a *flow.Announcement, now time.Time) []openflow.Messag
 	}
 	snap := t.e.db.Snapshot()
 	n := snap.NodeByBridge(t.dpid)
-	announced, err := arp.Parse([]byte(a.Frame))
+	announced, err := packet.ParseARP([]byte(a.Frame))
 	if n == nil || err != nil {
 		return nil
 	}
-	return t.leave(a, arp.Tagged(arp.ProbeFrame(desired.ExternalMAC(snap.View, n.Hostname), arp.Broadcast, a.Address), announced.VLAN))
+	return t.leave(a, packet.Tagged(packet.ProbeFrame(desired.ExternalMAC(snap.View, n.Hostname), packet.Broadcast, a.Address), announced.VLAN))
 }
 
 // hearRival takes in an answer to a question of a switch: somebody else answers for an
 // address of the switch. The rule of handlers/liveness brings such answers.
 func (e *Engine) hearRival(d model.DPID, _ uint32, frame []byte) {
-	a, err := arp.Parse(frame)
-	if err != nil || a.Op != arp.Reply || !a.TargetIP.IsUnspecified() {
+	a, err := packet.ParseARP(frame)
+	if err != nil || a.Op != packet.ARPReply || !a.TargetIP.IsUnspecified() {
 		return
 	}
 	t := e.existing(d)

@@ -1,4 +1,4 @@
-package arp
+package packet
 
 import (
 	"bytes"
@@ -32,12 +32,12 @@ func TestFramesAreByteForByteTheOriginals(t *testing.T) {
 }
 
 func TestParseReadsWhatIsBuilt(t *testing.T) {
-	p, err := Parse(RequestFrame(gateway, snat, peer))
-	if want := (Packet{Op: Request, SenderMAC: gateway, SenderIP: snat, TargetIP: peer}); err != nil || p != want {
+	p, err := ParseARP(RequestFrame(gateway, snat, peer))
+	if want := (ARP{Op: ARPRequest, SenderMAC: gateway, SenderIP: snat, TargetIP: peer}); err != nil || p != want {
 		t.Errorf("got %+v, %v", p, err)
 	}
-	p, err = Parse(GratuitousFrame(gateway, snat))
-	if err != nil || !p.Gratuitous() || p.Op != Reply {
+	p, err = ParseARP(GratuitousFrame(gateway, snat))
+	if err != nil || !p.Gratuitous() || p.Op != ARPReply {
 		t.Errorf("got %+v, %v", p, err)
 	}
 }
@@ -45,7 +45,7 @@ func TestParseReadsWhatIsBuilt(t *testing.T) {
 func TestParseLooksBehindAVLANTag(t *testing.T) {
 	b := GratuitousFrame(gateway, snat)
 	tagged := append(append(append([]byte{}, b[:12]...), 0x81, 0, 0, 100), b[12:]...)
-	if p, err := Parse(tagged); err != nil || p.SenderIP != snat || p.VLAN != 100 {
+	if p, err := ParseARP(tagged); err != nil || p.SenderIP != snat || p.VLAN != 100 {
 		t.Errorf("got %+v, %v", p, err)
 	}
 	if got := Tagged(b, 100); !bytes.Equal(got, tagged) {
@@ -59,14 +59,14 @@ func TestParseLooksBehindAVLANTag(t *testing.T) {
 func TestParseRefusesOtherFrames(t *testing.T) {
 	good := GratuitousFrame(gateway, snat)
 	for i := range good {
-		if _, err := Parse(good[:i]); err == nil {
+		if _, err := ParseARP(good[:i]); err == nil {
 			t.Errorf("a frame cut to %d bytes is read", i)
 		}
 	}
 	for name, at := range map[string]int{"Ethernet type": 12, "hardware type": 15, "protocol": 16, "hardware length": 18, "protocol length": 19} {
 		b := append([]byte{}, good...)
 		b[at] ^= 0xff
-		if _, err := Parse(b); err == nil {
+		if _, err := ParseARP(b); err == nil {
 			t.Errorf("a frame with another %s is read", name)
 		}
 	}
@@ -76,11 +76,11 @@ func FuzzParse(f *testing.F) {
 	f.Add(GratuitousFrame(gateway, snat))
 	f.Add(RequestFrame(gateway, snat, peer))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		p, err := Parse(b)
+		p, err := ParseARP(b)
 		if err != nil {
 			return
 		}
-		again, err := Parse(frame(Broadcast, p))
+		again, err := ParseARP(Tagged(arpFrame(Broadcast, p), p.VLAN))
 		if err != nil || again != p {
 			t.Fatalf("%+v is built and read as %+v, %v", p, again, err)
 		}
