@@ -3,14 +3,13 @@ package asker
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"net/netip"
-	"slices"
 
-	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/model"
+	"kvnet/southbound/flow"
+	frames "kvnet/southbound/packet"
 )
 
 // segment is what counts of a TCP segment.
@@ -40,28 +39,20 @@ var errNoSegment = errors.New("the frame holds no segment of TCP over IPv4")
 
 // parse reads a frame, of which the end may be missing.
 func parse(b []byte) (s segment, err error) {
-	p := gopacket.NewPacket(b, layers.LayerTypeEthernet, gopacket.DecodeOptions{Lazy: true, NoCopy: true})
-	ethernet, _ := p.Layer(layers.LayerTypeEthernet).(*layers.Ethernet)
-	ip, _ := p.Layer(layers.LayerTypeIPv4).(*layers.IPv4)
-	tcp, _ := p.Layer(layers.LayerTypeTCP).(*layers.TCP)
-	if ethernet == nil || ip == nil || tcp == nil {
+	d, ok := frames.ParseIPv4(b)
+	tcp := d.TCP()
+	if !ok || tcp == nil {
 		return segment{}, errNoSegment
 	}
-	tag := uint16(0)
-	if q, ok := p.Layer(layers.LayerTypeDot1Q).(*layers.Dot1Q); ok {
-		tag = q.VLANIdentifier
-	}
 	// The end of the frame may be missing, so only the header says how long it was.
-	length := uint32(max(int(ip.Length)-4*int(ip.IHL)-4*int(tcp.DataOffset), 0))
+	length := uint32(max(len(d.Payload)+d.Missing-4*int(tcp.DataOffset), 0))
 	if tcp.SYN {
 		length++
 	}
-	far, _ := netip.AddrFromSlice(ip.SrcIP)
-	to, _ := netip.AddrFromSlice(ip.DstIP)
 	return segment{
-		router: model.MAC(ethernet.SrcMAC), next: model.MAC(ethernet.DstMAC),
-		far: netip.AddrPortFrom(far, uint16(tcp.SrcPort)), to: netip.AddrPortFrom(to, uint16(tcp.DstPort)),
-		seq: tcp.Seq, ack: tcp.Ack, window: tcp.Window, tag: tag, acks: tcp.ACK, length: length, ends: tcp.FIN || tcp.RST,
+		router: d.Link.Src, next: d.Link.Dst,
+		far: netip.AddrPortFrom(d.Src, uint16(tcp.SrcPort)), to: netip.AddrPortFrom(d.Dst, uint16(tcp.DstPort)),
+		seq: tcp.Seq, ack: tcp.Ack, window: tcp.Window, tag: d.Link.VLAN, acks: tcp.ACK, length: length, ends: tcp.FIN || tcp.RST,
 	}, nil
 }
 
@@ -69,7 +60,7 @@ func parse(b []byte) (s segment, err error) {
 // the number before the next one (RFC 9293, section 3.8.4). Whoever has the connection answers.
 // The rules write where it goes.
 func (s segment) keepalive() ([]byte, error) {
-	return frame(&layers.Ethernet{SrcMAC: s.router[:], DstMAC: make([]byte, 6)}, 0, s.far, s.to,
+	return frame(frames.Ethernet{Src: s.router}, s.far, s.to,
 		&layers.TCP{Seq: s.seq - 1, Ack: s.ack, ACK: true, Window: s.window})
 }
 
@@ -80,24 +71,10 @@ func (s segment) reset() ([]byte, error) {
 	if !s.acks {
 		tcp = &layers.TCP{RST: true, ACK: true, Ack: s.seq + s.length}
 	}
-	return frame(&layers.Ethernet{SrcMAC: make([]byte, 6), DstMAC: s.router[:]}, s.tag, s.to, s.far, tcp)
+	return frame(frames.Ethernet{Dst: s.router, VLAN: s.tag}, s.to, s.far, tcp)
 }
 
-func frame(ethernet *layers.Ethernet, tag uint16, from, to netip.AddrPort, tcp *layers.TCP) ([]byte, error) {
-	ip := &layers.IPv4{Version: 4, TTL: 64, Protocol: layers.IPProtocolTCP, SrcIP: from.Addr().AsSlice(), DstIP: to.Addr().AsSlice()}
+func frame(link frames.Ethernet, from, to netip.AddrPort, tcp *layers.TCP) ([]byte, error) {
 	tcp.SrcPort, tcp.DstPort = layers.TCPPort(from.Port()), layers.TCPPort(to.Port())
-	if err := tcp.SetNetworkLayerForChecksum(ip); err != nil {
-		return nil, fmt.Errorf("make a segment: %w", err)
-	}
-	list := []gopacket.SerializableLayer{ethernet, ip, tcp}
-	ethernet.EthernetType = layers.EthernetTypeIPv4
-	if tag != 0 {
-		ethernet.EthernetType = layers.EthernetTypeDot1Q
-		list = slices.Insert(list, 1, gopacket.SerializableLayer(&layers.Dot1Q{VLANIdentifier: tag, Type: layers.EthernetTypeIPv4}))
-	}
-	b := gopacket.NewSerializeBuffer()
-	if err := gopacket.SerializeLayers(b, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}, list...); err != nil {
-		return nil, fmt.Errorf("make a segment: %w", err)
-	}
-	return b.Bytes(), nil
+	return frames.IPv4{Link: link, Src: from.Addr(), Dst: to.Addr(), Protocol: flow.ProtoTCP, TTL: 64}.Frame(tcp, nil)
 }

@@ -61,7 +61,11 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	if a == nil {
 		return
 	}
-	if err := r.config.Send(sw, inPort, q.frame(a)); err != nil {
+	response, err := q.frame(a)
+	if err == nil {
+		err = r.config.Send(sw, inPort, response)
+	}
+	if err != nil {
 		r.failures.Do(func() {
 			r.config.Logger.Warn("a DHCP request got no answer", "port", q.client(), "switch", sw, "error", err)
 		})

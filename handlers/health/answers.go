@@ -1,15 +1,15 @@
 package health
 
 import (
-	"encoding/binary"
 	"net/netip"
 	"sync"
 
+	"github.com/gopacket/gopacket/layers"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
-	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 )
 
 // end names the end of a check at which its answers arrive.
@@ -62,33 +62,20 @@ func nextPort(p uint16) uint16 {
 	return ports.Value | (p+1)&^ports.Mask
 }
 
-const (
-	ethernetLen = 14
-	tagLen      = 4
-)
-
 // parse reads a frame that a member has sent to a check. Members may send anything.
-func parse(frame []byte) (to end, packet header.IPv4, ok bool) {
-	if len(frame) < ethernetLen+tagLen {
+func parse(frame []byte) (to end, datagram header.IPv4, ok bool) {
+	d, ok := packet.ParseIPv4(frame)
+	if !ok || d.Missing > 0 {
 		return end{}, nil, false
 	}
-	rest := frame[ethernetLen:]
-	if binary.BigEndian.Uint16(frame[ethernetLen-2:]) == flow.EthTypeVLAN {
-		rest = rest[tagLen:]
-	}
-	packet = header.IPv4(rest)
-	if !packet.IsValid(len(rest)) || packet.More() || packet.FragmentOffset() != 0 {
-		return end{}, nil, false
-	}
-	packet = packet[:packet.TotalLength()] // without padding
-	to = end{router: model.MAC(frame[:6]), member: netip.AddrFrom4(packet.SourceAddress().As4()), protocol: packet.Protocol()}
-	switch payload := packet.Payload(); {
-	case packet.Protocol() == flow.ProtoTCP && len(payload) >= header.TCPMinimumSize:
-		to.port = header.TCP(payload).DestinationPort()
-	case packet.Protocol() == flow.ProtoICMP && len(payload) >= header.ICMPv4MinimumSize && header.ICMPv4(payload).Type() == header.ICMPv4EchoReply:
-		to.port = header.ICMPv4(payload).Ident()
+	to = end{router: d.Link.Dst, member: d.Src, protocol: d.Protocol}
+	switch tcp, icmp := d.TCP(), d.ICMP(); {
+	case tcp != nil:
+		to.port = uint16(tcp.DstPort)
+	case icmp != nil && icmp.TypeCode.Type() == layers.ICMPv4TypeEchoReply:
+		to.port = icmp.Id
 	default:
 		return end{}, nil, false
 	}
-	return to, packet, true
+	return to, d.Bytes, true
 }

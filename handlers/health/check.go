@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/gopacket/gopacket/layers"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
@@ -23,6 +24,7 @@ import (
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 )
 
 // check does one check. Its error says why the member is not healthy, or is a sendError.
@@ -99,16 +101,8 @@ func (c *Checker) ping(w *wire, at end) error {
 		}
 	})
 	defer done()
-	p := header.IPv4(make([]byte, header.IPv4MinimumSize+header.ICMPv4MinimumSize))
-	p.Encode(&header.IPv4Fields{
-		TotalLength: uint16(len(p)), TTL: 64, Protocol: flow.ProtoICMP, SrcAddr: tcpip.AddrFrom4(w.from.IP.As4()), DstAddr: tcpip.AddrFrom4(at.member.As4()),
-	})
-	p.SetChecksum(^p.CalculateChecksum())
-	echo := header.ICMPv4(p.Payload())
-	echo.SetType(header.ICMPv4Echo)
-	echo.SetIdent(id)
-	echo.SetChecksum(header.ICMPv4Checksum(echo, 0))
-	w.send(p)
+	echo := &layers.ICMPv4{TypeCode: layers.CreateICMPv4TypeCode(layers.ICMPv4TypeEchoRequest, 0), Id: id}
+	w.send(packet.IPv4{Link: w.link(), Src: w.from.IP, Dst: at.member, Protocol: flow.ProtoICMP, TTL: 64}.Frame(echo, nil))
 	select {
 	case <-answered:
 		return nil
@@ -131,11 +125,15 @@ type sendError struct{ error }
 // toMember leads a packet of the router to a VM, past the rule for clients in the VM's own network.
 var toMember = []flow.Action{handlers.PastHairpin, flow.Resubmit{Table: flow.TableGwDrop}}
 
-func (w *wire) send(packet []byte) {
-	frame := make([]byte, ethernetLen, ethernetLen+len(packet)) // the rules write where it goes
-	copy(frame[6:], w.from.Router[:])
-	frame[12], frame[13] = byte(flow.EthTypeIPv4>>8), byte(flow.EthTypeIPv4&0xff)
-	if err := w.sender.PacketThrough(w.ctx, w.from.Switch, toMember, append(frame, packet...)); err != nil {
+// link is the Ethernet header of a check's frames. The rules set the destination.
+func (w *wire) link() packet.Ethernet { return packet.Ethernet{Src: w.from.Router} }
+
+// send sends a frame. It ends the check if building the frame (err) or sending it failed.
+func (w *wire) send(frame []byte, err error) {
+	if err == nil {
+		err = w.sender.PacketThrough(w.ctx, w.from.Switch, toMember, frame)
+	}
+	if err != nil {
 		w.fail(sendError{err})
 	}
 }
@@ -193,7 +191,7 @@ func (m *machine) dial(ctx context.Context, port uint16, to netip.AddrPort) (net
 // WriteNotify implements channel.Notification: it sends what the stack has written.
 func (m *machine) WriteNotify() {
 	for p := m.link.Read(); p != nil; p = m.link.Read() {
-		m.wire.send(p.ToView().AsSlice())
+		m.wire.send(m.wire.link().WrapIPv4(p.ToView().AsSlice()))
 		p.DecRef()
 	}
 }

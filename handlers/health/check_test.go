@@ -70,7 +70,7 @@ func (v *vm) PacketThrough(_ context.Context, _ model.DPID, _ []flow.Action, fra
 	if model.MAC(frame[6:12]) != handlertest.RouterMAC || binary.BigEndian.Uint16(frame[12:]) != flow.EthTypeIPv4 {
 		return errors.New("no frame of the router")
 	}
-	p := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(frame[ethernetLen:])})
+	p := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(frame[header.EthernetMinimumSize:])})
 	v.InjectInbound(ipv4.ProtocolNumber, p)
 	p.DecRef()
 	return nil
@@ -177,7 +177,7 @@ func FuzzWhatMembersSend(f *testing.F) {
 	f.Add(append(make([]byte, 12), 8, 0, 0x45, 0, 0, 20))
 	f.Add(append(make([]byte, 12), 0x81, 0, 0, 1, 8, 0, 0x46, 0, 0, 28, 0, 0, 0, 0, 64, 1))
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		if _, packet, ok := parse(frame); ok && len(packet) > len(frame)-ethernetLen {
+		if _, packet, ok := parse(frame); ok && len(packet) > len(frame)-header.EthernetMinimumSize {
 			t.Errorf("%d bytes of a frame of %d", len(packet), len(frame))
 		}
 	})
