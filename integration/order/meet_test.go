@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"kvnet/handlers/all"
-	"kvnet/handlers/meet"
+	"kvnet/internal/meet"
 )
 
 // expectOrder checks that no two rules of one table and priority may match the same
