@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"kvnet/model"
-	"kvnet/northbound/rest"
+	"kvnet/northbound/api"
 )
 
 // Describe prints the story of the things of a kind that some names mean, or of all.
@@ -75,7 +75,7 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 	return s.print(p.String())
 }
 
-func (s Session) story(ctx context.Context, k *Kind, r row) (story rest.Story, err error) {
+func (s Session) story(ctx context.Context, k *Kind, r row) (story api.Story, err error) {
 	if k == gateways {
 		k = nodes
 	}
@@ -104,7 +104,7 @@ func (p *page) rules(rows []row, f Format) {
 	}
 	counts := map[[3]string]int{}
 	for _, r := range rows {
-		rule := r.value.(rest.FlowView)
+		rule := r.value.(api.FlowView)
 		counts[[3]string{r.cells[0], rule.State, rule.Reason}]++
 	}
 	var lines [][]string

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/northbound/api"
 	"kvnet/northbound/client"
-	"kvnet/northbound/rest"
 )
 
 var gateways = &Kind{
 	Singular: "gateway", Plural: "gateways", aliases: []string{"gw"}, wrapper: client.Gateways.Wrapper,
 	columns: []string{"HOSTNAME", "STATE", "DRAINED", "ROUTERS"},
-	list: listOf(client.Gateways, func(g rest.GatewayView) row {
+	list: listOf(client.Gateways, func(g api.GatewayView) row {
 		return row{key: g.Hostname, cells: []string{g.Hostname, g.State, fmt.Sprint(g.Drained), commas(g.Routers)}}
 	}, nil),
 }
@@ -22,13 +22,13 @@ var gateways = &Kind{
 var switches = &Kind{
 	Singular: "switch", Plural: "switches", aliases: []string{"bridge", "bridges"}, wrapper: client.Switches.Wrapper, observed: true, Filters: []string{"node"},
 	columns: []string{"NAME", "ID", "CONNECTED", "ROLE", "FLOWS", "GROUPS", "LAST-ERROR", "", "ADDRESS", "TLS", "GENERATION"},
-	list: listOf(client.Switches, func(s rest.SwitchView) row {
+	list: listOf(client.Switches, func(s api.SwitchView) row {
 		return row{key: s.ID, aliases: []string{switchName(s)}, cells: []string{switchName(s), s.ID, fmt.Sprint(s.Connected), string(s.Role), fmt.Sprint(s.Flows), fmt.Sprint(s.Groups),
 			s.LastError, s.Address, fmt.Sprint(s.TLS), fmt.Sprint(s.Generation)}}
-	}, func(s rest.SwitchView, f Filter) bool { return picks(f.Node, s.Node) }),
+	}, func(s api.SwitchView, f Filter) bool { return picks(f.Node, s.Node) }),
 }
 
-func switchName(s rest.SwitchView) string {
+func switchName(s api.SwitchView) string {
 	if s.Bridge == "" {
 		return s.ID
 	}
@@ -55,9 +55,9 @@ var flows = &Kind{
 	},
 }
 
-func (s Session) flowRows(ctx context.Context, list []rest.FlowView) (rows []row, err error) {
+func (s Session) flowRows(ctx context.Context, list []api.FlowView) (rows []row, err error) {
 	all, err := client.Switches.List(ctx, s.Client)
-	known := map[string]rest.SwitchView{}
+	known := map[string]api.SwitchView{}
 	for _, sw := range all {
 		known[sw.ID] = sw
 	}
@@ -74,7 +74,7 @@ func (s Session) flowRows(ctx context.Context, list []rest.FlowView) (rows []row
 var members = &Kind{
 	Singular: "member", Plural: "members", aliases: []string{"server", "servers"}, wrapper: client.Members.Wrapper, observed: true,
 	columns: []string{"NAME", "STATE", "LEADER", "VOTER", "SWITCHES", "VERSION", "", "ADDRESS", "TERM", "LAG"},
-	list: listOf(client.Members, func(m rest.Member) row {
+	list: listOf(client.Members, func(m api.Member) row {
 		return row{key: m.Name, cells: []string{m.Name, m.State, fmt.Sprint(m.Leader), fmt.Sprint(m.Voter), text(m.Switches), m.Version, m.Address, text(m.Term), text(m.Lag)}}
 	}, nil),
 }

@@ -9,23 +9,22 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/rest"
 )
 
 // Flows returns the wanted rules of a switch and an owner. Empty arguments mean all.
-func (c Client) Flows(ctx context.Context, switchID, owner string) (out rest.FlowsReport, err error) {
+func (c Client) Flows(ctx context.Context, switchID, owner string) (out api.FlowsReport, err error) {
 	err = c.Get(ctx, ownPath+"/flows?"+url.Values{"switch": {switchID}, "owner": {owner}}.Encode(), &out)
 	return out, err
 }
 
 // Kubernetes returns how the leader gets on with Kubernetes.
-func (c Client) Kubernetes(ctx context.Context) (out rest.KubernetesReport, err error) {
+func (c Client) Kubernetes(ctx context.Context) (out api.KubernetesReport, err error) {
 	err = c.Get(ctx, ownPath+"/kubernetes", &out)
 	return out, err
 }
 
 // Describe returns the story of an object.
-func (c Client) Describe(ctx context.Context, kind model.Kind, key string) (out rest.Story, err error) {
+func (c Client) Describe(ctx context.Context, kind model.Kind, key string) (out api.Story, err error) {
 	err = c.Get(ctx, fmt.Sprintf("%s/describe/%s/%s", ownPath, kind, url.PathEscape(key)), &out)
 	return out, err
 }

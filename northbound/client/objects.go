@@ -9,7 +9,6 @@ import (
 	"net/url"
 
 	"kvnet/northbound/api"
-	"kvnet/northbound/rest"
 )
 
 const (
@@ -38,9 +37,9 @@ var (
 
 // The collections that can only be listed.
 var (
-	Gateways = Collection[rest.GatewayView]{ownPath + "/gateways", "gateways"}
-	Switches = Collection[rest.SwitchView]{ownPath + "/switches?leader=true", "switches"}
-	Members  = Collection[rest.Member]{ownPath + "/members", "members"}
+	Gateways = Collection[api.GatewayView]{ownPath + "/gateways", "gateways"}
+	Switches = Collection[api.SwitchView]{ownPath + "/switches?leader=true", "switches"}
+	Members  = Collection[api.Member]{ownPath + "/members", "members"}
 	Events   = Collection[api.PastEvent]{ownPath + "/events/latest", "events"}
 )
 

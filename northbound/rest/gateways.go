@@ -13,19 +13,6 @@ import (
 	"kvnet/model/state"
 )
 
-// GatewayView is a gateway with the routers that it serves.
-type GatewayView struct {
-	Hostname string `json:"hostname" validate:"required" example:"gateway-1"`
-	State    string `json:"state" validate:"required" enums:"PRE_ON_BOARD,ON_BOARDED,INIT,DEVICE_CREATED,COMPLETE,INCOMPLETE" example:"COMPLETE"`
-	// Drained says whether routers leave the gateway and none come to it.
-	Drained bool `json:"drained" validate:"required" example:"false"`
-	// Routers are those that it serves, by name.
-	Routers []string `json:"routers" validate:"required" example:"r1"`
-} // @name Gateway
-
-// Serves reports whether routers may come to the gateway.
-func (v GatewayView) Serves() bool { return v.State == string(model.NodeComplete) && !v.Drained }
-
 func gatewayView(db state.Snapshot, n *model.Node) GatewayView {
 	v := GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Routers: []string{}}
 	for r := range db.RoutersByGateway(n.Hostname) {
@@ -49,7 +36,7 @@ func (s *Server) gatewayRoutes() []route {
 // @Summary Gateways, and the routers that they serve
 // @Tags    gateways
 // @Produce json
-// @Success 200 {object} object{gateways=[]GatewayView} "the gateways, by name"
+// @Success 200 {object} object{gateways=[]api.GatewayView} "the gateways, by name"
 // @x-added true
 // @Router  /kvnet/v1/gateways [get]
 func (s *Server) listGateways(c *gin.Context) error {
@@ -65,7 +52,7 @@ func (s *Server) listGateways(c *gin.Context) error {
 // @Produce     json
 // @Param       hostname path string true "hostname of the gateway" extensions(x-example=gateway-1)
 // @Param       force query bool false "do it although no other gateway can serve: routers leave as soon as one can"
-// @Success     200 {object} GatewayView "the gateway, and the routers that are still there"
+// @Success     200 {object} api.GatewayView "the gateway, and the routers that are still there"
 // @Failure     400,404,507
 // @Failure     409 "no other gateway can serve, or the node is not a gateway"
 // @x-added     true
@@ -86,7 +73,7 @@ func (s *Server) drain(c *gin.Context) error {
 // @Tags        gateways
 // @Produce     json
 // @Param       hostname path string true "hostname of the gateway" extensions(x-example=gateway-1)
-// @Success     200 {object} GatewayView "the gateway"
+// @Success     200 {object} api.GatewayView "the gateway"
 // @Failure     400,404,507
 // @Failure     409 "the node is not a gateway"
 // @x-added     true

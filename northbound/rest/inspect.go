@@ -27,7 +27,7 @@ func (s *Server) inspectRoutes() []route {
 // @Produce     json
 // @Param       switch query string false "only the switch of this datapath id, such as of:0000000000000001"
 // @Param       owner  query string false "only the rules of this owner and of those below it; snat/r1 means snat/r1/port/1, too"
-// @Success     200 {object} FlowsReport "the rules"
+// @Success     200 {object} api.FlowsReport "the rules"
 // @Failure     400
 // @x-added     true
 // @Router      /kvnet/v1/flows [get]
@@ -66,7 +66,7 @@ func (s *Server) flows(c *gin.Context) error {
 // @Tags        inspection
 // @Produce     json
 // @Param       leader query bool false "as the leader sees them, if there is one"
-// @Success     200 {object} object{switches=[]SwitchView} "the switches"
+// @Success     200 {object} object{switches=[]api.SwitchView} "the switches"
 // @Failure     400
 // @x-added     true
 // @Router      /kvnet/v1/switches [get]

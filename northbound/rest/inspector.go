@@ -3,8 +3,6 @@ package rest
 import (
 	"strings"
 	"time"
-
-	"kvnet/model"
 )
 
 // Inspector tells what kvnet is doing. It must not block.
@@ -20,46 +18,6 @@ type Inspector interface {
 	// Cluster lists the members of the cluster.
 	Cluster() []MemberView
 }
-
-// FlowsReport is the answer of GET /kvnet/v1/flows.
-type FlowsReport struct {
-	Flows   []FlowView    `json:"flows" validate:"required"`
-	Waiting []WaitingView `json:"waiting" validate:"required"`
-} // @name Flows
-
-// FlowView is a rule that an owner wants on a switch.
-type FlowView struct {
-	Switch string `json:"switch" validate:"required"`
-	Owner  string `json:"owner" validate:"required"`
-	// Rule is the rule as ovs-ofctl writes it.
-	Rule string `json:"rule" validate:"required"`
-	// State is installed, pending, refused or conflict; Reason says more.
-	State  string `json:"state" validate:"required" enums:"installed,pending,refused,conflict"`
-	Reason string `json:"reason" validate:"required"`
-} // @name Flow
-
-// WaitingView says what an owner waits for.
-type WaitingView struct {
-	Owner string `json:"owner" validate:"required"`
-	For   string `json:"for" validate:"required"`
-} // @name Waiting
-
-// SwitchView is a switch in the answer of GET /kvnet/v1/switches.
-type SwitchView struct {
-	ID         string     `json:"id" validate:"required"`
-	Address    string     `json:"address" validate:"required"`
-	Node       string     `json:"node" validate:"required"`
-	Role       model.Role `json:"role" validate:"required" swaggertype:"string" enums:"EQUAL,MASTER,SLAVE"`
-	Generation uint64     `json:"generation" validate:"required"`
-	Flows      int        `json:"flows" validate:"required"`
-	Groups     int        `json:"groups" validate:"required"`
-	LastError  string     `json:"lastError" validate:"required"`
-	Connected  bool       `json:"connected" validate:"required"`
-	// TLS says whether the switch is connected over TLS.
-	TLS bool `json:"tls" validate:"required"`
-	// Bridge is its name on the node, if a node names it.
-	Bridge string `json:"bridge,omitempty"`
-} // @name Switch
 
 // MemberView is a member of the cluster in the answer of GET /onos/v1/cluster.
 type MemberView struct {

@@ -1,32 +1,14 @@
 package rest
 
 import (
-	"encoding/json"
 	"net/http"
 	"slices"
 
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
-	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 )
-
-// Story is all that kvnet knows of one object.
-type Story struct {
-	// The object as GET shows it.
-	Object json.RawMessage `json:"object" validate:"required" swaggertype:"object"`
-	// Who has written it.
-	Origin string `json:"origin" validate:"required" example:"REST"`
-	// What the leader has decided or seen, and what belongs to the object.
-	Decided []api.Detail `json:"decided,omitempty"`
-	// What of the object has no effect.
-	Warnings []string      `json:"warnings,omitempty"`
-	Waiting  []WaitingView `json:"waiting,omitempty"`
-	Flows    []FlowView    `json:"flows,omitempty"`
-	// Its latest events, the oldest first.
-	Events []api.PastEvent `json:"events,omitempty"`
-} // @name Story
 
 const storyEvents = 10
 
@@ -39,7 +21,7 @@ const storyEvents = 10
 // @Produce     json
 // @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node)
 // @Param       key  path string true "the name or id; of a port the MAC" extensions(x-example=edge)
-// @Success     200 {object} Story "the story"
+// @Success     200 {object} api.Story "the story"
 // @Failure     400,404
 // @x-added     true
 // @Router      /kvnet/v1/describe/{kind}/{key} [get]
