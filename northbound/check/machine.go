@@ -10,25 +10,18 @@ import (
 	"time"
 
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/machine"
 )
 
 const (
-	maxSkew        = 2 * time.Second
-	renewBefore    = 30 * 24 * time.Hour
-	littleSpace    = 1 << 30
-	noSpace        = 128 << 20 // the store refuses writes
-	nearlyFullPart = 80        // percent
+	renewBefore = 30 * 24 * time.Hour
+	littleSpace = 1 << 30
+	noSpace     = 128 << 20 // the store refuses writes
 )
 
 // Clock checks the clock of a machine, which showed a time between two moments of another one.
 func Clock(subject, other string, shown, from, to time.Time) []api.Finding {
-	var f findings
-	for way, skew := range map[string]time.Duration{"behind": from.Sub(shown), "ahead of": shown.Sub(to)} {
-		if skew > maxSkew {
-			f.add(warning, "clock", subject, fmt.Sprintf("its clock is %s %s that of %s", skew.Round(time.Second), way, other), "let both follow NTP; certificates and epochs depend on the time")
-		}
-	}
-	return f.list
+	return machine.Clock(subject, other, shown, from, to)
 }
 
 // Certificates checks when the certificates in some files of PEM end. It passes over empty names.
@@ -76,23 +69,5 @@ func Disk(subject, dir string) []api.Finding {
 	return f.list
 }
 
-// Conntrack checks the conntrack table of the kernel whose /proc is given. Neither OpenFlow nor OVSDB
-// tells how full that of another machine is.
-func Conntrack(subject string, proc fs.FS) []api.Finding {
-	var count, limit int
-	for name, n := range map[string]*int{"count": &count, "max": &limit} {
-		text, err := fs.ReadFile(proc, "sys/net/netfilter/nf_conntrack_"+name)
-		if err == nil {
-			_, err = fmt.Sscan(string(text), n)
-		}
-		if err != nil {
-			return nil // this kernel tracks no connections
-		}
-	}
-	var f findings
-	if limit > 0 && count*100 >= limit*nearlyFullPart {
-		f.add(problem, "conntrack", subject, fmt.Sprintf("the conntrack table has %d of %d entries; when it is full, new connections fail", count, limit),
-			fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 2*limit))
-	}
-	return f.list
-}
+// Conntrack checks the conntrack table of the kernel whose /proc is given.
+func Conntrack(subject string, proc fs.FS) []api.Finding { return machine.Conntrack(subject, proc) }

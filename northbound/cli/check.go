@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"kvnet/northbound/api"
-	"kvnet/northbound/check"
 	"kvnet/northbound/client"
+	"kvnet/northbound/internal/machine"
 )
 
 // Check prints what is wrong and what to do. It fails if there is a problem.
@@ -43,8 +43,8 @@ func (s Session) checkup(ctx context.Context, probe, hosts bool) (api.Checkup, e
 		return c, err
 	}
 	const here = "this machine"
-	c.Findings = append(c.Findings, check.Clock("the leader", here, c.Time, asked, time.Now())...)
-	c.Findings = append(c.Findings, check.Conntrack(here, os.DirFS("/proc"))...)
+	c.Findings = append(c.Findings, machine.Clock("the leader", here, c.Time, asked, time.Now())...)
+	c.Findings = append(c.Findings, machine.Conntrack(here, os.DirFS("/proc"))...)
 	c.Sort()
 	return c, nil
 }
