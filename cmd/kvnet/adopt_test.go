@@ -2,11 +2,12 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
 
-	"kvnet/northbound/rest"
 	"kvnet/southbound/openflow/oftest"
 )
 
@@ -57,39 +58,9 @@ func TestAdoptShowsTheSwitches(t *testing.T) {
 	}
 }
 
-func TestAdoptNamesWhoStillWaits(t *testing.T) {
-	var out bytes.Buffer
-	err := adoptCall{yes: true}.show(&out, rest.AdoptReport{
-		Switches: []rest.AdoptView{{ID: "of:1", Error: "the switch refuses it"}, {ID: "of:2"}},
-		Waiting:  []rest.WaitingView{{Owner: "snat/r1", For: "the MAC of the peer"}},
-	})
-	if err == nil || !strings.Contains(err.Error(), "1 of 2") || !strings.Contains(out.String(), "snat/r1 waits for the MAC") {
-		t.Errorf("%v\n%s", err, out.String())
-	}
-}
-
-func TestAdoptShowsTheRulesThatGo(t *testing.T) {
-	report := rest.AdoptReport{Switches: []rest.AdoptView{{ID: "of:1", RemovedRules: []rest.RemovedRule{
-		{Rule: "table=31,actions=drop"}, {Rule: "table=40,actions=drop", Unsupported: "an unknown purpose"},
-	}}}}
-	for _, c := range []struct {
-		call adoptCall
-		want []string
-	}{
-		{adoptCall{cookie: "1"}, []string{"To be removed from of:1", "  table=40,actions=drop  <- an unknown purpose", "  table=31,actions=drop", "unless --remove-unsupported", "dry run"}},
-		{adoptCall{cookie: "1", yes: true, removeUnsupported: true}, []string{"Removed from of:1", "<- an unknown purpose", "table=31"}},
-	} {
-		var out bytes.Buffer
-		if err := c.call.show(&out, report); err != nil {
-			t.Error(err)
-		}
-		rest := out.String()
-		for _, w := range c.want {
-			_, after, ok := strings.Cut(rest, w)
-			if !ok {
-				t.Fatalf("%+v: no %q in its place:\n%s", c.call, w, out.String())
-			}
-			rest = after
-		}
-	}
+func raiseEpoch(ctx context.Context, out io.Writer, url, user string) error {
+	cmd := root()
+	cmd.SetOut(out)
+	cmd.SetArgs([]string{"cluster", "raise-epoch", "--url", url, "--user", user})
+	return cmd.ExecuteContext(ctx)
 }

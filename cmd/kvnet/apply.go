@@ -1,11 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -75,19 +71,5 @@ func (c *sessionCommand) manifest(files, args []string) (m cli.Manifest, err err
 			return m, usageError{err}
 		}
 	}
-	for _, file := range files {
-		var content []byte
-		if file == "-" {
-			content, err = io.ReadAll(c.InOrStdin())
-		} else {
-			content, err = os.ReadFile(file)
-		}
-		if err == nil {
-			err = m.Read(bytes.NewReader(content), kind)
-		}
-		if err != nil {
-			return m, fmt.Errorf("read %s: %w; nothing was changed", file, err)
-		}
-	}
-	return m, nil
+	return cli.ReadManifest(files, c.InOrStdin(), kind)
 }

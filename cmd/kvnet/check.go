@@ -2,9 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -34,14 +31,6 @@ and the settings, log and metrics of this server and of the leader. It holds no
 passwords, keys or tokens. It does hold names and addresses.`,
 		Args: arguments("FILE"),
 	}).runs(func(ctx context.Context, s cli.Session, args []string) error {
-		f, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if err != nil {
-			return fmt.Errorf("write the support bundle: %w", err)
-		}
-		if err := errors.Join(s.SupportBundle(ctx, f), f.Close()); err != nil {
-			return fmt.Errorf("write the support bundle: %w", errors.Join(err, os.Remove(args[0])))
-		}
-		_, err = fmt.Fprintf(s.Out, "%s is written. It holds names and addresses, and no secrets.\n", args[0])
-		return err
+		return s.SaveSupportBundle(ctx, args[0])
 	})
 }

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -9,12 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvnet/northbound/cli"
+	"kvnet/northbound/client"
 )
 
 // sessionCommand is a command that package cli carries out.
 type sessionCommand struct {
 	*cobra.Command
-	client  client
+	client  client.Client
 	format  string
 	formats []string
 	filter  cli.Filter
@@ -26,8 +31,9 @@ var allFormats = []cli.Format{cli.Table, cli.Wide, cli.JSON, cli.YAML, cli.Name}
 const callTimeout = 80 * time.Second
 
 func newSessionCommand(cmd *cobra.Command, formats ...cli.Format) *sessionCommand {
-	c := &sessionCommand{Command: cmd}
-	c.client.flags(cmd)
+	c := &sessionCommand{Command: cmd, client: client.Client{Password: os.Getenv("KVNET_PASSWORD"), Timeout: callTimeout}}
+	cmd.Flags().StringVar(&c.client.URL, "url", cmp.Or(os.Getenv("KVNET_URL"), "http://127.0.0.1:8181"), "address of a server's REST; KVNET_URL changes the default")
+	cmd.Flags().StringVar(&c.client.User, "user", "onos", "account; its password is taken from KVNET_PASSWORD")
 	for _, f := range formats {
 		c.formats = append(c.formats, string(f))
 	}
@@ -50,12 +56,22 @@ func (c *sessionCommand) runs(run func(ctx context.Context, s cli.Session, args 
 	return c.Command
 }
 
+// hinted adds to a refusal that a forgotten password explains.
+func hinted(err error) error {
+	if client.Refused(err, http.StatusUnauthorized) && os.Getenv("KVNET_PASSWORD") == "" {
+		return fmt.Errorf("%w; KVNET_PASSWORD, which has the password, is empty", err)
+	}
+	return err
+}
+
 func (c *sessionCommand) session() (cli.Session, error) {
 	if len(c.formats) > 0 && !slices.Contains(c.formats, c.format) {
 		return cli.Session{}, misused("--output: %q is none of %s", c.format, strings.Join(c.formats, ", "))
 	}
-	server, err := c.client.server()
-	return cli.Session{Client: server, Out: c.OutOrStdout(), Err: c.ErrOrStderr(), Format: cli.Format(c.format), Filter: c.filter}, err
+	if err := checkURL(c.client.URL); err != nil {
+		return cli.Session{}, misused("--url: %w", err)
+	}
+	return cli.Session{Client: c.client, Out: c.OutOrStdout(), Err: c.ErrOrStderr(), Format: cli.Format(c.format), Filter: c.filter}, nil
 }
 
 func (c *sessionCommand) completes(flag string, f cobra.CompletionFunc) {

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -87,4 +88,12 @@ func wrongValue(fl *pflag.Flag, value string) string {
 		return fmt.Sprintf("%q is %s", value, kind)
 	}
 	return fmt.Sprintf("%q can't be its value", value)
+}
+
+// checkURL refuses what is not an address of a server of HTTP.
+func checkURL(text string) error {
+	if u, err := url.Parse(text); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		return fmt.Errorf("%q is not an address of the form http://HOST:PORT or https://HOST:PORT", text)
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"os"
 	"time"
 )
 
@@ -36,6 +37,19 @@ func (s Session) SupportBundle(ctx context.Context, w io.Writer) error {
 		b.add("errors.txt", b.missing.String(), nil)
 	}
 	return errors.Join(b.failure, b.archive.Close(), z.Close())
+}
+
+// SaveSupportBundle writes the archive of SupportBundle to a new file.
+func (s Session) SaveSupportBundle(ctx context.Context, file string) error {
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return fmt.Errorf("write the support bundle: %w", err)
+	}
+	if err := errors.Join(s.SupportBundle(ctx, f), f.Close()); err != nil {
+		return fmt.Errorf("write the support bundle: %w", errors.Join(err, os.Remove(file)))
+	}
+	_, err = fmt.Fprintf(s.Out, "%s is written. It holds names and addresses, and no secrets.\n", file)
+	return err
 }
 
 type bundle struct {

@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 
 	"gopkg.in/yaml.v3"
@@ -14,6 +16,25 @@ import (
 
 // Manifest holds the objects of some files. What others refer to comes first.
 type Manifest struct{ objects []object }
+
+// ReadManifest reads files, of which "-" is stdin. See Manifest.Read for kind.
+func ReadManifest(files []string, stdin io.Reader, kind *Kind) (m Manifest, err error) {
+	for _, file := range files {
+		var content []byte
+		if file == "-" {
+			content, err = io.ReadAll(stdin)
+		} else {
+			content, err = os.ReadFile(file)
+		}
+		if err == nil {
+			err = m.Read(bytes.NewReader(content), kind)
+		}
+		if err != nil {
+			return m, fmt.Errorf("read %s: %w; nothing was changed", file, err)
+		}
+	}
+	return m, nil
+}
 
 // Read adds the objects in documents of YAML or JSON. A document is an object as REST takes it, a list
 // of such, or lists by kind. kind is that of objects that name none; nil: their fields tell it.

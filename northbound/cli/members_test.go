@@ -1,16 +1,16 @@
-package main
+package cli
 
 import (
 	"strings"
 	"testing"
 
-	"kvnet/northbound/rest"
+	"kvnet/northbound/api"
 )
 
 func TestADeadMemberHasNoFigures(t *testing.T) {
 	term, lag, switches := uint32(3), int64(0), 2
 	var out strings.Builder
-	err := showMembers(&out, []rest.Member{
+	err := showMembers(&out, []api.Member{
 		{Name: "s1", Address: "192.0.2.1:7946", State: "alive", Leader: true, Voter: true, Term: &term, Lag: &lag, Switches: &switches, Version: "v1"},
 		{Name: "s2", Address: "192.0.2.2:7946", State: "failed", Voter: true, Version: "v1"},
 		{Name: "s3", Address: "192.0.2.3:7946", State: "failed"},

@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"text/tabwriter"
+
+	"kvnet/northbound/api"
+	"kvnet/northbound/client"
+)
+
+// Adopt takes over switches and prints the result. It fails unless all of them were taken over.
+func (s Session) Adopt(ctx context.Context, a client.Adoption) error {
+	report, err := s.Client.Adopt(ctx, a)
+	if err != nil {
+		return fmt.Errorf("adopt: %w", err)
+	}
+	return showAdoption(s.Out, a, report)
+}
+
+// showAdoption prints the report. It fails if not every switch was taken over.
+func showAdoption(out io.Writer, a client.Adoption, r api.AdoptReport) error {
+	var b bytes.Buffer
+	switch {
+	case len(r.Switches) == 0 && a.Cookie == "":
+		fmt.Fprintln(&b, "No switch of another kvnet is connected. Rules of ONOS are taken over with --cookie.")
+		_, err := out.Write(b.Bytes())
+		return err
+	case len(r.Switches) == 0:
+		fmt.Fprintln(&b, "No switch is connected.")
+	default:
+		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(w, "SWITCH\tMATCHED\tREPLACED\tREMOVED\tGROUPS REMOVED\tADDED\tERROR")
+		for _, s := range r.Switches {
+			fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%s\n", s.ID, s.Matched, s.Replaced, s.Removed, s.Groups, s.Added, s.Error)
+		}
+		if err := w.Flush(); err != nil {
+			return fmt.Errorf("adopt: print: %w", err)
+		}
+	}
+	unsupported := showRemoved(&b, a, r.Switches)
+	for _, x := range r.Waiting {
+		fmt.Fprintf(&b, "%s waits for %s: its rules are not among those that are added.\n", x.Owner, x.For)
+	}
+	for _, w := range r.Warnings {
+		fmt.Fprintf(&b, "Warning: %s.\n", w)
+	}
+	failed := 0
+	for _, s := range r.Switches {
+		if s.Error != "" {
+			failed++
+		}
+	}
+	if unsupported && a.DryRun && !a.RemoveUnsupported {
+		fmt.Fprintln(&b, "Switches with rules that do what kvnet can't do yet are left as they are, unless --remove-unsupported is given.")
+	}
+	if a.DryRun {
+		fmt.Fprintln(&b, "Nothing was changed: this was a dry run. Do it with --yes.")
+	}
+	if _, err := out.Write(b.Bytes()); err != nil {
+		return fmt.Errorf("adopt: print: %w", err)
+	}
+	if failed > 0 {
+		return fmt.Errorf("adopt: %d of %d switches are not taken over", failed, len(r.Switches))
+	}
+	return nil
+}
+
+// showRemoved prints the rules that go, those first that do what kvnet can't do. It
+// reports whether there are such.
+func showRemoved(out io.Writer, a client.Adoption, switches []api.AdoptView) (unsupported bool) {
+	for _, s := range switches {
+		if len(s.RemovedRules) == 0 {
+			continue
+		}
+		if !a.DryRun && s.Error == "" {
+			fmt.Fprintf(out, "\nRemoved from %s:\n", s.ID)
+		} else {
+			fmt.Fprintf(out, "\nTo be removed from %s:\n", s.ID)
+		}
+		for _, r := range s.RemovedRules {
+			if r.Unsupported != "" {
+				unsupported = true
+				fmt.Fprintf(out, "  %s  <- %s: kvnet can't do that yet\n", r.Rule, r.Unsupported)
+			}
+		}
+		for _, r := range s.RemovedRules {
+			if r.Unsupported == "" {
+				fmt.Fprintf(out, "  %s\n", r.Rule)
+			}
+		}
+	}
+	return unsupported
+}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"kvnet/internal/pause"
+	"kvnet/northbound/api"
+	"kvnet/northbound/client"
+)
+
+// settleTime is how long after a router has left a gateway its last announcement is sent. Until
+// then somebody may still send to the old gateway.
+const settleTime = 4 * time.Second
+
+const drainPollInterval = 500 * time.Millisecond
+
+// Drain moves all routers off a gateway, and waits until they have left or ctx ends.
+func (s Session) Drain(ctx context.Context, node string, force bool) error {
+	if err := drain(ctx, s.clientWithin(shortTimeout), node, force); err != nil {
+		return fmt.Errorf("drain gateway %q: %w", node, err)
+	}
+	return s.print(fmt.Sprintf("%s serves nothing, until \"kvnet gateway undrain %s\" lets routers come to it again.\n", node, node))
+}
+
+func drain(ctx context.Context, c client.Client, node string, force bool) error {
+	g, err := c.Drain(ctx, node, force)
+	if err != nil || len(g.Routers) == 0 {
+		return err
+	}
+	for pause.For(ctx, drainPollInterval) {
+		all, err := client.Gateways.List(ctx, c)
+		if ctx.Err() != nil {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(all, func(o api.GatewayView) bool { return o.Hostname == node })
+		if i < 0 || !all[i].Drained {
+			return errors.New("the gateway was undrained or deleted")
+		}
+		if g = all[i]; len(g.Routers) == 0 {
+			pause.For(ctx, settleTime)
+			return nil
+		}
+		if !slices.ContainsFunc(all, api.GatewayView.Serves) {
+			return fmt.Errorf("it goes on serving %s until another gateway can", strings.Join(g.Routers, ", "))
+		}
+	}
+	return fmt.Errorf("it still serves %s; they go on leaving it", strings.Join(g.Routers, ", "))
+}
+
+// Undrain lets a drained gateway serve routers again.
+func (s Session) Undrain(ctx context.Context, node string) error {
+	if err := s.clientWithin(shortTimeout).Undrain(ctx, node); err != nil {
+		return fmt.Errorf("undrain gateway %q: %w", node, err)
+	}
+	return s.print(fmt.Sprintf("Routers may come to %s again.\n", node))
+}
