@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"kvnet/cluster/etcd"
 	"kvnet/model"
 	"kvnet/model/decide"
 )
@@ -58,7 +59,7 @@ func (s *Store) giveAddress(ctx context.Context, obj model.Object) error {
 		late = s.db.WaitRevision(ctx, revision)
 	}
 	if late != nil {
-		return classify(late)
+		return etcd.Classify(late)
 	}
 	p.IP, err = s.freeAddress(p)
 	return err
@@ -110,7 +111,7 @@ func (s *Store) forgetAddress(ctx context.Context, t *addressTakenError) error {
 	_, err := s.client.Txn(ctx).
 		If(clientv3.Compare(clientv3.ModRevision(key), "=", revision)).
 		Then(clientv3.OpDelete(addressRef(t.network, t.ip, t.mac))).Commit()
-	return classify(err)
+	return etcd.Classify(err)
 }
 
 // requireFree demands that no port has the address.

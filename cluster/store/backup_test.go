@@ -120,7 +120,7 @@ func TestABackupOfAFollowerHasEveryAcknowledgedWrite(t *testing.T) {
 		follower = "c"
 	}
 	a, b := fs["a"], fs[follower]
-	server := b.engine.etcd.Server
+	server := b.etcd().Server
 	for _, m := range server.Cluster().Members() {
 		if m.ID != server.MemberID() {
 			server.CutPeer(m.ID)
@@ -179,7 +179,7 @@ func TestABackupThatIsNotWholeIsRefused(t *testing.T) {
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 			t.Errorf("%s: left in the directory: %v, %v", name, left, err)
 		}
-		if exists(absent) {
+		if _, err := os.Stat(absent); err == nil {
 			t.Errorf("%s: a directory was left", name)
 		}
 	}
@@ -189,11 +189,6 @@ func TestABackupThatIsNotWholeIsRefused(t *testing.T) {
 // which it counts.
 func TestAnInterruptedRestoreIsFinishedOrForgotten(t *testing.T) {
 	_, b, _, _ := backedUp(t)
-	whole := t.TempDir()
-	now, err := Restore(ctx(t), bytes.NewReader(b), RestoreConfig{Dir: whole, Logger: testLog(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
 	for name, interrupted := range map[string]struct {
 		staged []string // what had not been moved yet
 		ready  bool
@@ -205,8 +200,13 @@ func TestAnInterruptedRestoreIsFinishedOrForgotten(t *testing.T) {
 	} {
 		c := config(t)
 		open(t, c).close() // what is there already
-		path, err := stage(c.Dir)
+		whole := t.TempDir()
+		now, err := Restore(ctx(t), bytes.NewReader(b), RestoreConfig{Dir: whole, Logger: testLog(t)})
 		if err != nil {
+			t.Fatal(err)
+		}
+		path := filepath.Join(c.Dir, "restoring")
+		if err := os.Mkdir(path, 0o700); err != nil {
 			t.Fatal(err)
 		}
 		for _, part := range []string{"etcd", identityFile} {
@@ -217,12 +217,12 @@ func TestAnInterruptedRestoreIsFinishedOrForgotten(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if err := copyTree(ctx(t), filepath.Join(whole, part), to); err != nil {
+			if err := os.Rename(filepath.Join(whole, part), to); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if interrupted.ready {
-			if err := writeFile(filepath.Join(path, "ready"), nil); err != nil {
+			if err := os.WriteFile(filepath.Join(path, "ready"), nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -123,7 +123,7 @@ func TestThreeServersAreOneStore(t *testing.T) {
 		if h, ok := f.Health(); !ok || !h.Quorum || h.Voters != 3 || h.Leader == "" || h.Learner {
 			t.Errorf("%s: health %+v", n, h)
 		}
-		if len(f.engine.etcd.Clients) != 0 {
+		if len(f.etcd().Clients) != 0 {
 			t.Errorf("%s listens for clients", n)
 		}
 	}
@@ -413,7 +413,7 @@ func TestAMemberFarBehindCatchesUp(t *testing.T) {
 	if leader(t, fs) == "c" {
 		away = fs["b"]
 	}
-	server := away.engine.etcd.Server
+	server := away.etcd().Server
 	for _, m := range server.Cluster().Members() {
 		if m.ID != server.MemberID() {
 			server.CutPeer(m.ID)

@@ -2,8 +2,11 @@ package store
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"time"
+
+	"kvnet/cluster/etcd"
 )
 
 // Config says where the store is. With Endpoints it is an external etcd
@@ -78,6 +81,7 @@ type tuning struct {
 	upkeep      time.Duration // between two looks at the space
 	maxOps      int           // operations in one transaction
 	check       time.Duration // between two looks at the revision of the store
+	leaderWait  time.Duration // how long a request waits for etcd to elect a leader
 	tables      func(tables) tables
 	free        func(dir string) (int64, bool) // space on the disk
 	beforeList  func()                         // called before each listing
@@ -85,6 +89,15 @@ type tuning struct {
 	forceNew    bool                           // make a cluster of one of the data
 	catchUp     uint64                         // entries that the engine keeps for members that lag
 }
+
+// The default timers of the engine.
+const (
+	// Among several, a dead engine's leader is replaced after 0.6 to 0.8 s
+	// (measured). Ten heartbeats have to be missed in a row before an election,
+	// so that a busy processor doesn't cause one.
+	defaultHeartbeat = 50 * time.Millisecond
+	defaultElection  = 500 * time.Millisecond
+)
 
 func (c Config) withDefaults() Config {
 	c.Name = cmp.Or(c.Name, "kvnet")
@@ -105,9 +118,7 @@ func (c Config) withDefaults() Config {
 	c.tuning.backoff = cmp.Or(c.tuning.backoff, 100*time.Millisecond)
 	c.tuning.upkeep = cmp.Or(c.tuning.upkeep, 30*time.Second)
 	c.tuning.check = cmp.Or(c.tuning.check, 10*time.Second)
-	if c.tuning.free == nil {
-		c.tuning.free = freeBytes
-	}
+	c.tuning.leaderWait = cmp.Or(c.tuning.leaderWait, 4*c.Election)
 	if c.tuning.maxOps == 0 {
 		c.tuning.maxOps = 16384
 		if len(c.Endpoints) > 0 {
@@ -115,4 +126,29 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	return c
+}
+
+// location names the store in errors.
+func (c Config) location() string {
+	if len(c.Endpoints) > 0 {
+		return fmt.Sprintf("etcd at %q", c.Endpoints)
+	}
+	return fmt.Sprintf("directory %q", c.Dir)
+}
+
+// embedded returns the configuration of the embedded server.
+func (c Config) embedded() etcd.Config {
+	return etcd.Config{
+		Dir: c.Dir, Name: c.Name, Listen: c.Listen, Advertise: c.Advertise, Cluster: c.Cluster,
+		PeerCertFile: c.PeerCertFile, PeerKeyFile: c.PeerKeyFile, PeerCAFile: c.PeerCAFile,
+		AllowPlaintextPeers: c.AllowPlaintextPeers,
+
+		Heartbeat: c.Heartbeat, Election: c.Election, LocalAfter: c.LocalAfter, OpTimeout: c.OpTimeout,
+		Quota: c.Quota, MinFree: c.MinFree, Logger: c.Logger,
+
+		FenceKey: fencePrefix + escape(c.Name), UnusedKey: nudgeKey,
+		LeaderTimeout: c.tuning.leaderWait, UpkeepInterval: c.tuning.upkeep,
+		Headroom: c.tuning.headroom, MaxOps: c.tuning.maxOps, CatchUpEntries: c.tuning.catchUp,
+		ForceNew: c.tuning.forceNew, FreeBytes: c.tuning.free,
+	}
 }

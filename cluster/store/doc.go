@@ -1,6 +1,6 @@
 // Package store keeps what clients want and what the leader has decided in
-// etcd, embedded in the process or an external cluster, and feeds the tables of
-// model/state from one watch.
+// etcd, embedded in the process (package etcd) or an external cluster, and feeds
+// the tables of model/state from one watch.
 //
 // # Keys
 //
@@ -33,8 +33,7 @@
 // grows out of one server: AddLearner, start the new one with the plan that this
 // returns, Promote. The data directory remembers the plan; a restart needs none.
 // A plan names hosts rather than IP addresses where it can: when names point
-// elsewhere nothing has to be changed. For servers that have addresses only and
-// have all got others, Config.Cluster tells each where the others are now.
+// elsewhere nothing has to be changed.
 //
 // Every server reads from its own copy (the watch and the tables), with or
 // without a quorum. Writes, Get, and Linearizable need one.

@@ -1,14 +1,10 @@
 package store
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
+	"kvnet/cluster/etcd"
 	"kvnet/model"
 )
 
@@ -25,12 +21,12 @@ var (
 	ErrConflict = errors.New("the object was changed by somebody else meanwhile")
 	// ErrTooLarge says that the write is over a limit of the storage engine.
 	// Nothing of it is stored.
-	ErrTooLarge = errors.New("the write is larger than the store accepts")
+	ErrTooLarge = etcd.ErrTooLarge
 	// ErrNoSpace says that the disk or the store's quota is full. Nothing of
 	// the write is stored; deletes still work.
-	ErrNoSpace = errors.New("the store has no space left")
+	ErrNoSpace = etcd.ErrNoSpace
 	// ErrUnavailable says that the store didn't answer in time or has stopped.
-	ErrUnavailable = errors.New("the store is not available")
+	ErrUnavailable = etcd.ErrUnavailable
 	// ErrNoQuorum is an ErrUnavailable: this server isn't in touch with the majority
 	// of the members, and nothing was tried.
 	ErrNoQuorum = fmt.Errorf("%w: the majority of the members is not in touch", ErrUnavailable)
@@ -38,12 +34,20 @@ var (
 	ErrNotLeader = errors.New("this server does not lead under that term")
 	// ErrNewer says that a value was written by a newer version of kvnet in a
 	// form that this version can't read.
-	ErrNewer = errors.New("the value was written by a newer version of kvnet")
+	ErrNewer = etcd.ErrNewer
 	// ErrDamaged says that something in the store or its directory can't be
 	// read.
-	ErrDamaged = errors.New("the stored data is damaged")
+	ErrDamaged = etcd.ErrDamaged
 	// ErrLocked says that another process uses the data directory.
-	ErrLocked = errors.New("the data directory is in use by another process")
+	ErrLocked = etcd.ErrLocked
+	// ErrOtherCluster says that the data belongs to another cluster.
+	ErrOtherCluster = etcd.ErrOtherCluster
+	// ErrRemoved says that this server was removed from its cluster.
+	ErrRemoved = etcd.ErrRemoved
+	// ErrBadBackup says that a file is not an intact backup.
+	ErrBadBackup = etcd.ErrBadBackup
+	// ErrNotEmpty says that the target of a restore already holds a store.
+	ErrNotEmpty = etcd.ErrNotEmpty
 )
 
 // BridgeTakenError says that a node names as its integration or tunnel bridge
@@ -65,41 +69,3 @@ type existsError struct{}
 func (existsError) Error() string { return ErrExists.Error() }
 
 func (existsError) Is(target error) bool { return target == ErrExists || target == ErrConflict }
-
-// classify turns an error of the engine into one of this package's, keeping the
-// cause.
-func classify(err error) error {
-	if err == nil {
-		return nil
-	}
-	switch {
-	case errors.Is(err, rpctypes.ErrNoSpace):
-		return fmt.Errorf("%w: the quota is used up: %w", ErrNoSpace, err)
-	case errors.Is(err, rpctypes.ErrRequestTooLarge), errors.Is(err, rpctypes.ErrTooManyOps):
-		return fmt.Errorf("%w: %w", ErrTooLarge, err)
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	switch code(err) {
-	case codes.ResourceExhausted:
-		// The transport's own limit on the length of a message.
-		if !errors.Is(err, rpctypes.ErrTooManyRequests) {
-			return fmt.Errorf("%w: %w", ErrTooLarge, err)
-		}
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
-	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Aborted, codes.Unknown,
-		codes.PermissionDenied, codes.Unauthenticated, codes.Internal, codes.FailedPrecondition:
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
-	case codes.DataLoss:
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
-	}
-	return err
-}
-
-func code(err error) codes.Code {
-	var e rpctypes.EtcdError
-	if errors.As(err, &e) {
-		return e.Code()
-	}
-	return status.Code(err)
-}

@@ -5,16 +5,47 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"kvnet/cluster/etcd"
 )
 
 // maxMessage bounds a request to an external cluster. The server's own limit is
 // usually smaller, and its answer is clearer.
 const maxMessage = 16 << 20
+
+// externalEngine is an etcd cluster that others operate. It has no data directory or
+// local replica here, and its disks, members and backups are theirs to manage.
+type externalEngine struct{ client *clientv3.Client }
+
+func (e externalEngine) Client() *clientv3.Client                  { return e.client }
+func (externalEngine) Maintain(context.Context, *sync.WaitGroup)   {}
+func (externalEngine) Stop() error                                 { return nil }
+func (externalEngine) ClusterID() string                           { return "" }
+func (externalEngine) Bind(string, func(Identity) error) error     { return nil }
+func (externalEngine) ReadOptions(bool) []clientv3.OpOption        { return nil }
+func (externalEngine) AllowStaleReads()                            {}
+func (externalEngine) MaxRequest() int                             { return maxMessage }
+func (externalEngine) Admit(int, bool) error                       { return nil }
+func (externalEngine) Reclaim()                                    {}
+func (externalEngine) Usage() etcd.Usage                           { return etcd.Usage{} }
+func (externalEngine) Health() (Health, bool)                      { return Health{}, false }
+func (externalEngine) Successor(func(string) bool) (uint64, error) { return 0, ErrNotEmbedded }
+func (externalEngine) Succeed(context.Context, string, int) error  { return nil }
+
+func (externalEngine) Members(context.Context, ...clientv3.OpOption) ([]Member, error) {
+	return nil, ErrNotEmbedded
+}
+
+func (externalEngine) Backup(context.Context, io.Writer, func(context.Context) (BackupInfo, error)) (BackupInfo, error) {
+	return BackupInfo{}, ErrNotEmbedded
+}
 
 // dial makes a client of an external cluster. It doesn't wait for an answer.
 func dial(life context.Context, c Config) (*clientv3.Client, error) {
@@ -27,7 +58,7 @@ func dial(life context.Context, c Config) (*clientv3.Client, error) {
 		DialKeepAliveTimeout: 5 * time.Second,
 		MaxCallSendMsgSize:   maxMessage,
 		Context:              life,
-		Logger:               engineLog(c.Logger, nil, nil),
+		Logger:               etcd.Logger(c.Logger),
 	}
 	for _, e := range c.Endpoints {
 		if strings.HasPrefix(e, "https://") {

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.etcd.io/etcd/server/v3/embed"
 
+	"kvnet/cluster/etcd"
 	"kvnet/internal/tlstest"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -22,14 +24,14 @@ import (
 // URL.
 func external(t *testing.T, change func(*embed.Config)) string {
 	t.Helper()
-	cfg, err := engineConfig(Config{Dir: t.TempDir(), Listen: "127.0.0.1:0"}.withDefaults(), Identity{}, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cfg := embed.NewConfig()
+	cfg.Dir, cfg.EnableGRPCGateway = t.TempDir(), false
+	cfg.TickMs, cfg.ElectionMs = 20, 200
 	u := url.URL{Scheme: "http", Host: "127.0.0.1:0"}
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{u}, []url.URL{u}
-	cfg.MaxTxnOps, cfg.MaxRequestBytes = embed.DefaultMaxTxnOps, embed.DefaultMaxRequestBytes
-	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(engineLog(testLog(t), nil, nil))
+	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{u}, []url.URL{u}
+	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
+	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(etcd.Logger(testLog(t)))
 	if change != nil {
 		change(cfg)
 	}
@@ -156,5 +158,29 @@ func TestAnAbsentExternalClusterIsAnErrorInTime(t *testing.T) {
 		if !strings.Contains(err.Error(), endpoint) {
 			t.Errorf("the error does not say where: %v", err)
 		}
+	}
+}
+
+func TestMemberOperationsAreRefusedOnAnExternalCluster(t *testing.T) {
+	f := open(t, Config{Endpoints: []string{external(t, nil)}, Logger: testLog(t)})
+	anyMember := func(string) bool { return true }
+	_, err := f.Members(ctx(t))
+	wantErr(t, err, ErrNotEmbedded)
+	_, err = f.AddLearner(ctx(t), "b", "127.0.0.1:1")
+	wantErr(t, err, ErrNotEmbedded)
+	_, err = f.ReplaceMember(ctx(t), Member{Name: "b"}, "b", "127.0.0.1:1")
+	wantErr(t, err, ErrNotEmbedded)
+	wantErr(t, f.Promote(ctx(t), "b"), ErrNotEmbedded)
+	wantErr(t, f.RemoveMember(ctx(t), "default"), ErrNotEmbedded)
+	_, err = f.MoveLeader(ctx(t), anyMember)
+	wantErr(t, err, ErrNotEmbedded)
+	_, err = f.Backup(ctx(t), io.Discard)
+	wantErr(t, err, ErrNotEmbedded)
+	if h, ok := f.Health(); ok {
+		t.Errorf("health %+v", h)
+	}
+	limit := ctx(t)
+	if f.KeepAway(limit, anyMember); limit.Err() != nil {
+		t.Error("KeepAway did not return")
 	}
 }

@@ -4,6 +4,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"kvnet/internal/pause"
@@ -23,13 +24,13 @@ const (
 // costs the quorum anyway. fit says which members may have it; one that is about to
 // stop should not.
 func (s *Store) KeepAway(ctx context.Context, fit func(name string) bool) {
-	if s.engine == nil {
-		return
-	}
 	ctx, cancel := s.during(ctx)
 	defer cancel()
 	for wait := keepAwayEvery; pause.For(ctx, wait); {
 		_, err := s.MoveLeader(ctx, fit)
+		if errors.Is(err, ErrNotEmbedded) {
+			return
+		}
 		wait = keepAwayEvery
 		if err != nil && ctx.Err() == nil {
 			wait = keepAwayPause

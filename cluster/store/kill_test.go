@@ -236,7 +236,7 @@ func TestAKillDuringTheFirstStartIsNoHarm(t *testing.T) {
 
 func TestAStoreThatWasOnlyBegunIsBegunAgain(t *testing.T) {
 	c := config(t).withDefaults()
-	dir := filepath.Join(engineDir(c), "member", "wal")
+	dir := filepath.Join(c.Dir, "etcd", "member", "wal")
 	// What a kill between the making of the log and its first entry leaves.
 	id, cluster := uint64(1), uint64(2)
 	metadata, err := proto.Marshal(&etcdserverpb.Metadata{NodeID: &id, ClusterID: &cluster})

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,31 +9,17 @@ import (
 	"slices"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"kvnet/cluster/etcd"
 	"kvnet/internal/pause"
 )
 
 // Member is a server that keeps a copy of the embedded store.
-type Member struct {
-	// ID is etcd's. A server that joins again under the same name has another.
-	ID      uint64
-	Name    string
-	Address string // host:port
-	// Learner says that it receives everything but doesn't vote yet.
-	Learner bool
-	// Started says that it has been in touch once.
-	Started bool
-	// Leader says that etcd's leader runs on it. It has nothing to do with the
-	// term.
-	Leader bool
-}
+type Member = etcd.Member
 
 var (
-	// ErrRemoved says that this server is not a member of its cluster any more.
-	ErrRemoved = errors.New("this server was removed from the cluster; it can join again as a new one, after its data directory has been emptied")
 	// ErrNotEmbedded says that the operation is about members, and the store is
 	// an external cluster, which has its own tools for that.
 	ErrNotEmbedded = errors.New("the store is an external etcd cluster")
@@ -56,16 +43,13 @@ func (s *Store) Members(ctx context.Context) (members []Member, err error) {
 }
 
 func (s *Store) members(ctx context.Context, opts ...clientv3.OpOption) ([]Member, error) {
-	if s.engine == nil {
-		return nil, ErrNotEmbedded
-	}
-	list, err := s.client.MemberList(ctx, opts...)
+	out, err := s.engine.Members(ctx, opts...)
 	if err != nil {
-		return nil, classify(err)
+		return nil, err
 	}
 	resp, err := s.client.Get(ctx, membersPrefix, append(opts, clientv3.WithPrefix())...)
 	if err != nil {
-		return nil, classify(err)
+		return nil, etcd.Classify(err)
 	}
 	names := map[string]string{}
 	for _, kv := range resp.Kvs {
@@ -74,18 +58,10 @@ func (s *Store) members(ctx context.Context, opts ...clientv3.OpOption) ([]Membe
 			names[addr] = lastSegment(string(kv.Key))
 		}
 	}
-	leader := s.engine.etcd.Server.Lead()
-	var out []Member
-	for _, m := range list.Members {
-		addr, err := addressOf(m.PeerURLs)
-		if err != nil {
-			return nil, err
+	for i, m := range out {
+		if !m.Started {
+			out[i].Name = names[m.Address]
 		}
-		x := Member{ID: m.ID, Name: memberName(m.Name), Address: addr, Learner: m.IsLearner, Started: m.Name != "", Leader: m.ID == leader}
-		if m.Name == "" {
-			x.Name = names[addr]
-		}
-		out = append(out, x)
 	}
 	slices.SortFunc(out, compareMembers)
 	return out, nil
@@ -96,7 +72,7 @@ func (s *Store) members(ctx context.Context, opts ...clientv3.OpOption) ([]Membe
 // before Promote. Repeating the call does no harm: it returns the plan again.
 func (s *Store) AddLearner(ctx context.Context, name, address string) (plan Cluster, err error) {
 	err = s.changeMembers(ctx, fmt.Sprintf("add member %q at %s", name, address), func(ctx context.Context) (bool, error) {
-		u, err := peerURL(s.c.scheme(), address)
+		u, err := s.c.embedded().PeerURL(address)
 		if name == "" || err != nil {
 			return false, errors.Join(err, ErrInvalidMember)
 		}
@@ -121,10 +97,10 @@ func (s *Store) AddLearner(ctx context.Context, name, address string) (plan Clus
 			return false, err
 		}
 		if _, err := s.client.Txn(ctx).Then(clientv3.OpPut(membersPrefix+escape(name), string(value))).Commit(); err != nil {
-			return true, classify(err)
+			return true, etcd.Classify(err)
 		}
 		if _, err := s.client.MemberAddAsLearner(ctx, []string{u.String()}); err != nil {
-			return true, classify(err)
+			return true, etcd.Classify(err)
 		}
 		return true, errAgain // for the list of members as it is now
 	})
@@ -167,7 +143,7 @@ func (s *Store) Promote(ctx context.Context, name string) error {
 			return false, nil
 		}
 		if _, err := s.client.MemberPromote(ctx, members[i].ID); err != nil {
-			return true, classify(err)
+			return true, etcd.Classify(err)
 		}
 		return true, s.forgetName(ctx, name)
 	})
@@ -200,7 +176,7 @@ func (s *Store) remove(ctx context.Context, members []Member, m Member) (again b
 		return false, errors.New("it is the only member")
 	}
 	if _, err := s.client.MemberRemove(ctx, m.ID); err != nil && !errors.Is(err, rpctypes.ErrMemberNotFound) {
-		return true, classify(err)
+		return true, etcd.Classify(err)
 	}
 	return true, s.forgetName(ctx, m.Name)
 }
@@ -213,7 +189,7 @@ func (s *Store) ReplaceMember(ctx context.Context, dead Member, name, address st
 	if name == "" {
 		return Cluster{}, ErrInvalidMember
 	}
-	if _, err := peerURL(s.c.scheme(), address); err != nil {
+	if _, err := s.c.embedded().PeerURL(address); err != nil {
 		return Cluster{}, errors.Join(err, ErrInvalidMember)
 	}
 	doing := fmt.Sprintf("replace member %q", dead.Name)
@@ -238,7 +214,7 @@ func (s *Store) forgetName(ctx context.Context, name string) error {
 		return nil
 	}
 	_, err := s.client.Txn(ctx).Then(clientv3.OpDelete(membersPrefix + escape(name))).Commit()
-	return classify(err)
+	return etcd.Classify(err)
 }
 
 // errAgain says that a step is done and the next one is to be looked for.
@@ -250,9 +226,6 @@ func (s *Store) changeMembers(ctx context.Context, doing string, f func(context.
 	ctx, cancel := deadline(ctx, memberTimeout)
 	defer cancel()
 	_, err := s.op(ctx, OpMember, doing, func(ctx context.Context) (int64, error) {
-		if s.engine == nil {
-			return 0, ErrNotEmbedded
-		}
 		var last error
 		for {
 			// One attempt must not use up the time of all.
@@ -291,49 +264,6 @@ func mayPass(err error) bool {
 	return false
 }
 
-// announceAddress tells the others where this member is now, if that isn't what
-// they know. It ends when they do.
-func (s *Store) announceAddress(ctx context.Context) {
-	server := s.engine.etcd.Server
-	want := s.engine.etcd.Config().AdvertisePeerUrls[0]
-	if want.Port() == "0" {
-		return // any free port: for one member alone
-	}
-	select {
-	case <-ctx.Done():
-		return
-	case <-server.ReadyNotify():
-	}
-	own := server.MemberID()
-	if m := server.Cluster().Member(own); m == nil || slices.Equal(m.PeerURLs, []string{want.String()}) {
-		return
-	}
-	for wait := s.c.tuning.backoff; ; wait = min(2*wait, maxBackoff) {
-		err := func() error {
-			ctx, cancel := context.WithTimeout(ctx, s.c.OpTimeout)
-			defer cancel()
-			list, err := s.client.MemberList(ctx)
-			if err != nil {
-				return err
-			}
-			i := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return m.ID == uint64(own) })
-			if i < 0 || slices.Equal(list.Members[i].PeerURLs, []string{want.String()}) {
-				return nil
-			}
-			_, err = s.client.MemberUpdate(ctx, uint64(own), []string{want.String()})
-			if err == nil {
-				s.log.Info("told the other members the new address", "address", want.Host, "before", list.Members[i].PeerURLs)
-			}
-			return err
-		}()
-		if err == nil || ctx.Err() != nil {
-			return
-		}
-		if wait >= maxBackoff {
-			s.log.Warn("could not tell the other members the address of this one; trying again", "address", want.Host, "err", err)
-		}
-		if !pause.For(ctx, wait) {
-			return
-		}
-	}
+func compareMembers(a, b Member) int {
+	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 }

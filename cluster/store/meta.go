@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"kvnet/cluster/etcd"
 	"kvnet/model"
 )
 
@@ -29,11 +29,8 @@ func (s *Store) makeMeta(ctx context.Context, now time.Time) error {
 	if _, _, err := s.readMeta(ctx); !errors.Is(err, errNoMeta) {
 		return err
 	}
-	var id string
+	id := s.engine.ClusterID()
 	var err error
-	if s.engine != nil {
-		id = s.engine.identity.Cluster.ID
-	}
 	if id == "" {
 		if id, err = NewClusterID(); err != nil {
 			return err
@@ -67,33 +64,14 @@ func (s *Store) makeMeta(ctx context.Context, now time.Time) error {
 // settle makes sure that the store and the data directory agree on which cluster
 // this is, and that both know it from now on.
 func (s *Store) settle(ctx context.Context, now time.Time) error {
-	if err := s.makeMeta(ctx, now); err != nil || s.engine == nil {
+	if err := s.makeMeta(ctx, now); err != nil {
 		return err
 	}
 	m, _, err := s.readMeta(ctx)
 	if err != nil {
 		return err
 	}
-	id := s.engine.identity
-	switch {
-	case id.Cluster.ID == "": // made by a version without clusters
-		if planned := s.c.Cluster.ID; planned != "" && planned != m.ClusterID {
-			return fmt.Errorf("%w: the data is of cluster %s, not of %s", ErrOtherCluster, m.ClusterID, planned)
-		}
-		id.Cluster.ID = m.ClusterID
-	case id.Previous != "":
-		if err := s.adoptMeta(ctx, id); err != nil {
-			return err
-		}
-		id.Previous, id.Epoch = "", 0
-	case id.Cluster.ID != m.ClusterID:
-		return fmt.Errorf("%w: the members are of cluster %s, this server was to be of %s", ErrOtherCluster, m.ClusterID, id.Cluster.ID)
-	case id.Started && id.Name == s.c.Name:
-		return nil
-	}
-	id.Started, id.Name = true, s.c.Name
-	s.engine.identity = id
-	return writeIdentity(s.c.Dir, id)
+	return s.engine.Bind(m.ClusterID, func(id Identity) error { return s.adoptMeta(ctx, id) })
 }
 
 // adoptMeta makes restored data the new cluster's: its own id, and an epoch that
@@ -127,13 +105,9 @@ var errNoMeta = fmt.Errorf("%w: key %q is missing", ErrDamaged, metaKey)
 
 // readMeta returns the meta key and its revision.
 func (s *Store) readMeta(ctx context.Context) (meta, int64, error) {
-	var opts []clientv3.OpOption
-	if s.engine != nil && s.engine.local() {
-		opts = append(opts, clientv3.WithSerializable())
-	}
-	resp, err := s.client.Get(ctx, metaKey, opts...)
+	resp, err := s.client.Get(ctx, metaKey, s.engine.ReadOptions(true)...)
 	if err != nil {
-		return meta{}, 0, fmt.Errorf("read key %q: %w", metaKey, classify(err))
+		return meta{}, 0, fmt.Errorf("read key %q: %w", metaKey, etcd.Classify(err))
 	}
 	if len(resp.Kvs) == 0 {
 		return meta{}, 0, errNoMeta

@@ -51,9 +51,7 @@ func (s *Store) Stats() Stats {
 	s.mu.Lock()
 	st.Unreadable = len(s.unreadable)
 	s.mu.Unlock()
-	if s.engine != nil {
-		st.Used, st.Size, st.Quota = s.engine.used(), s.engine.size(), s.c.Quota
-		st.Free, _ = s.c.tuning.free(s.c.Dir)
-	}
+	u := s.engine.Usage()
+	st.Used, st.Size, st.Quota, st.Free = u.Used, u.Size, u.Quota, u.Free
 	return st
 }

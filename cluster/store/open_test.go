@@ -138,7 +138,7 @@ func freeAddr(t *testing.T) string {
 
 func TestNoPortIsOpenForClients(t *testing.T) {
 	f := open(t, config(t))
-	if n := len(f.engine.etcd.Clients); n != 0 {
+	if n := len(f.etcd().Clients); n != 0 {
 		t.Fatalf("%d listeners for clients", n)
 	}
 }
@@ -305,7 +305,7 @@ func TestAnEngineThatCannotGoOnIsToldOf(t *testing.T) {
 	ended := make(chan struct{})
 	go func() { // as the goroutines of the engine do when the disk fails
 		defer close(ended)
-		log := f.engine.etcd.Server.Logger()
+		log := f.etcd().Server.Logger()
 		log.Fatal("failed to save Raft hard state and entries", zap.Error(errors.New("no space left on device")))
 		t.Error("the engine went on")
 	}()

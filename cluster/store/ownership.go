@@ -6,7 +6,8 @@ import (
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"kvnet/cluster/etcd"
 )
 
 // Ownership is what tells this cluster's switches from those of other clusters. It is
@@ -144,13 +145,9 @@ func (p *plan) putOwnership(o Ownership, modified int64) error {
 // readOwnership returns the stored ownership and its revision, both zero if there is
 // none: the store was made by a version that doesn't know it, or has had one epoch.
 func (s *Store) readOwnership(ctx context.Context) (o Ownership, modified int64, err error) {
-	var opts []clientv3.OpOption
-	if s.engine != nil && s.engine.local() {
-		opts = append(opts, clientv3.WithSerializable())
-	}
-	resp, err := s.client.Get(ctx, ownershipKey, opts...)
+	resp, err := s.client.Get(ctx, ownershipKey, s.engine.ReadOptions(true)...)
 	if err != nil {
-		return o, 0, fmt.Errorf("read key %q: %w", ownershipKey, classify(err))
+		return o, 0, fmt.Errorf("read key %q: %w", ownershipKey, etcd.Classify(err))
 	}
 	if len(resp.Kvs) == 0 {
 		return o, 0, nil

@@ -28,11 +28,7 @@ type plan struct {
 }
 
 func (s *Store) newPlan() *plan {
-	max := maxMessage
-	if s.engine != nil {
-		max = maxRequest
-	}
-	return &plan{objects: map[string]bool{}, maxValue: max}
+	return &plan{objects: map[string]bool{}, maxValue: s.engine.MaxRequest()}
 }
 
 type condition struct {

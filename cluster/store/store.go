@@ -24,7 +24,7 @@ type Store struct {
 	log    *slog.Logger
 	db     tables
 	client *clientv3.Client
-	engine *embedded // nil: external
+	engine engine
 
 	// life ends with Close, or with the reason why the store can't go on.
 	life        context.Context
@@ -33,8 +33,7 @@ type Store struct {
 	closeOnce   sync.Once
 	closeErr    error
 	failOnce    sync.Once
-	work        sync.WaitGroup // the watch and the upkeep
-	kick        chan struct{}  // wakes the upkeep
+	work        sync.WaitGroup // the watch and the engine's maintenance
 	watchesLost atomic.Int64
 
 	mu            sync.Mutex
@@ -43,7 +42,6 @@ type Store struct {
 	epoch         uint32                // of the meta key
 	ownership     Ownership             // as stored
 	breakWatch    context.CancelFunc    // ends the present watch, which starts again
-	compacted     int64                 // only of makeRoom
 	unreadable    map[string]unreadable // by key: last values that couldn't be read
 }
 
@@ -68,7 +66,6 @@ func Open(ctx context.Context, c Config, db *state.DB) (*Store, error) {
 	s := &Store{
 		c: c, log: c.Logger, db: db,
 		failed:        make(chan struct{}),
-		kick:          make(chan struct{}, 1),
 		leaderChanged: make(chan struct{}),
 		unreadable:    map[string]unreadable{},
 	}
@@ -76,45 +73,22 @@ func Open(ctx context.Context, c Config, db *state.DB) (*Store, error) {
 		s.db = c.tuning.tables(db)
 	}
 	s.life, s.end = context.WithCancelCause(context.Background())
-	if err := s.open(ctx); err != nil {
-		return nil, errors.Join(err, s.Close())
+	var err error
+	if s.engine, err = s.startEngine(ctx); err != nil {
+		s.end(errClosed)
+		return nil, fmt.Errorf("open the store in %s: %w", c.location(), err)
 	}
-	return s, nil
-}
-
-func (s *Store) open(ctx context.Context) (err error) {
-	where := fmt.Sprintf("directory %q", s.c.Dir)
-	if len(s.c.Endpoints) > 0 {
-		where = fmt.Sprintf("etcd at %q", s.c.Endpoints)
-		s.client, err = dial(s.life, s.c)
-	} else {
-		s.engine, err = startEmbedded(ctx, s.c, s.fail)
-		if err == nil {
-			s.client = s.engine.client
-			if !s.engine.alone() {
-				s.recoverSpace(ctx)
-			}
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("open the store in %s: %w", where, err)
-	}
-	ctx, cancel := s.during(ctx)
-	defer cancel()
+	s.client = s.engine.Client()
+	ctx, release := s.during(ctx)
+	defer release()
 	revision, err := s.begin(ctx)
 	if err != nil {
-		return fmt.Errorf("open the store in %s: %w", where, s.reason(err))
+		err = fmt.Errorf("open the store in %s: %w", c.location(), s.reason(err))
+		return nil, errors.Join(err, s.Close())
 	}
 	s.work.Go(func() { s.follow(s.life, revision) })
-	if s.engine != nil {
-		s.engine.readsAlone.Store(false)
-		s.work.Go(func() { s.upkeep(s.life) })
-		s.work.Go(func() { s.guard(s.life) })
-		s.work.Go(func() { s.announceAddress(s.life) })
-		s.work.Go(func() { s.boundSilence(s.life) })
-		s.work.Go(func() { s.nudge(s.life) })
-	}
-	return nil
+	s.engine.Maintain(s.life, &s.work)
+	return s, nil
 }
 
 // begin finds out which cluster this is and reads everything. Another server may
@@ -132,8 +106,8 @@ func (s *Store) begin(ctx context.Context) (revision int64, err error) {
 		if !asked {
 			s.log.Info("the store did not answer while it was opened; asking again", "reason", err)
 		}
-		if s.engine != nil && s.engine.mayReadAlone && time.Now().After(local) && !s.engine.readsAlone.Swap(true) {
-			s.log.Warn("the other members are gone again; what is stored here can be read, nothing can be written", "at", s.engine.peerAddresses())
+		if time.Now().After(local) {
+			s.engine.AllowStaleReads()
 		}
 	}
 }
@@ -147,16 +121,11 @@ func (s *Store) Close() error {
 func (s *Store) close() error {
 	s.end(errClosed)
 	s.work.Wait()
-	var err error
-	if s.client != nil {
-		if err = s.client.Close(); errors.Is(err, context.Canceled) {
-			err = nil
-		}
+	err := s.client.Close()
+	if errors.Is(err, context.Canceled) {
+		err = nil
 	}
-	if s.engine != nil {
-		err = errors.Join(err, s.engine.stop())
-	}
-	return err
+	return errors.Join(err, s.engine.Stop())
 }
 
 // Failed is closed when the embedded engine can't go on, for example because the
@@ -174,18 +143,17 @@ func (s *Store) Err() error {
 	}
 }
 
-// guard notices when the engine stops by itself.
-func (s *Store) guard(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-s.engine.etcd.Server.StopNotify():
-		s.fail(errors.New("the engine has stopped by itself"))
-	}
-}
-
 // Revision asks the store, not the local copy, for its present revision.
 func (s *Store) Revision(ctx context.Context) (int64, error) {
 	return s.op(ctx, OpRead, "ask for the revision", s.revision)
+}
+
+// Linearizable returns a revision that contains every write that was
+// acknowledged, by whichever server, before the call. An answer made from a
+// snapshot that has reached it (state.DB.WaitRevision) is as good as one from
+// the store itself.
+func (s *Store) Linearizable(ctx context.Context) (int64, error) {
+	return s.op(ctx, OpRead, "ask which writes are in force", s.revision)
 }
 
 // Ping returns nil if the store answers with what is in force.

@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/goleak"
 
+	"kvnet/cluster/etcd"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -38,6 +40,13 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(code)
 }
+
+// Stored formats and limits of the embedded server that these tests hold it to.
+const (
+	identityFile = "cluster.json"
+	backupMagic  = "kvnet backup\n"
+	maxRequest   = 10 << 20
+)
 
 // fixture is a store with its tables, in a directory of its own.
 type fixture struct {
@@ -68,6 +77,9 @@ func open(t testing.TB, c Config) *fixture {
 	t.Cleanup(func() { f.close() })
 	return f
 }
+
+// etcd returns the embedded etcd, to inject faults.
+func (f *fixture) etcd() *embed.Etcd { return f.engine.(*etcd.Server).Unwrap() }
 
 func (f *fixture) close() {
 	f.t.Helper()

@@ -26,7 +26,7 @@ func TestAMemberStandsForTheStoresLeaderAtOnce(t *testing.T) {
 			t.Fatalf("%s: %+v", n, h)
 		}
 	}
-	dead := fs[led].engine.etcd.Server
+	dead := fs[led].etcd().Server
 	for _, m := range dead.Cluster().Members() {
 		if m.ID != dead.MemberID() {
 			dead.CutPeer(m.ID)

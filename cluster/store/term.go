@@ -9,6 +9,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"kvnet/cluster/etcd"
 )
 
 // Term is the right to lead, held by one life of one process.
@@ -43,7 +45,7 @@ func (s *Store) takeTerm(ctx context.Context, name, instance string, after *Term
 	take := func(ctx context.Context) (int64, error) {
 		resp, err := s.client.Txn(ctx).Then(clientv3.OpGet(leaderKey), clientv3.OpGet(metaKey)).Commit()
 		if err != nil {
-			return 0, classify(err)
+			return 0, etcd.Classify(err)
 		}
 		last, seen, err := termOf(resp.Responses[0].GetResponseRange().GetKvs())
 		if err != nil {
@@ -117,7 +119,7 @@ func (s *Store) CurrentTerm(ctx context.Context) (t Term, err error) {
 	_, err = s.op(ctx, OpRead, "read the term", func(ctx context.Context) (int64, error) {
 		resp, err := s.client.Get(ctx, leaderKey)
 		if err != nil {
-			return 0, classify(err)
+			return 0, etcd.Classify(err)
 		}
 		t, _, err = termOf(resp.Kvs)
 		return resp.Header.Revision, err

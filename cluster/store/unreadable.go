@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"kvnet/cluster/etcd"
 	"kvnet/model"
 )
 
@@ -141,7 +142,7 @@ func (s *Store) planDeleteUnreadable(ctx context.Context, kind model.Kind, name 
 	if held != nil {
 		resp, err := s.client.Get(ctx, under, clientv3.WithPrefix())
 		if err != nil {
-			return nil, fmt.Errorf("look for what %s %q holds: %w", kind, name, classify(err))
+			return nil, fmt.Errorf("look for what %s %q holds: %w", kind, name, etcd.Classify(err))
 		}
 		for _, kv := range resp.Kvs {
 			if held(kv) {

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"kvnet/cluster/etcd"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -177,11 +178,7 @@ func (s *Store) read(events []*clientv3.Event) []state.Event {
 func (s *Store) checkRevision(ctx context.Context, revision int64) error {
 	ctx, cancel := deadline(ctx, s.c.OpTimeout)
 	defer cancel()
-	var opts []clientv3.OpOption
-	if s.engine != nil {
-		opts = append(opts, clientv3.WithSerializable())
-	}
-	now, err := s.askRevision(ctx, opts...)
+	now, err := s.askRevision(ctx, s.engine.ReadOptions(false)...)
 	if err != nil {
 		// The watch itself tells when it is lost; a slow answer is no reason.
 		return nil
@@ -220,7 +217,7 @@ func (s *Store) list(ctx context.Context, strict bool) (objects []model.Object, 
 	snapshot := s.db.Snapshot()
 	// Once the watch runs, what this member has is what there is to follow. It
 	// can be read without a quorum.
-	local := s.engine != nil && (!strict || s.engine.local())
+	consistency := s.engine.ReadOptions(strict)
 	for from := prefix; from != ""; {
 		opts := []clientv3.OpOption{
 			clientv3.WithRange(prefixEnd(prefix)),
@@ -229,12 +226,10 @@ func (s *Store) list(ctx context.Context, strict bool) (objects []model.Object, 
 		if revision > 0 {
 			opts = append(opts, clientv3.WithRev(revision))
 		}
-		if local {
-			opts = append(opts, clientv3.WithSerializable())
-		}
+		opts = append(opts, consistency...)
 		resp, err := s.client.Get(ctx, from, opts...)
 		if err != nil {
-			return nil, leader, 0, fmt.Errorf("list the keys from %q on: %w", from, classify(err))
+			return nil, leader, 0, fmt.Errorf("list the keys from %q on: %w", from, etcd.Classify(err))
 		}
 		if revision == 0 {
 			revision = resp.Header.Revision

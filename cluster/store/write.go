@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"kvnet/cluster/etcd"
 	"kvnet/internal/pause"
 	"kvnet/model"
 )
@@ -196,7 +197,7 @@ func (s *Store) swap(ctx context.Context, kind model.Kind, key string, f func(*m
 	for attempt := 0; ; attempt++ {
 		resp, err := s.client.Get(ctx, k)
 		if err != nil {
-			return 0, classify(err)
+			return 0, etcd.Classify(err)
 		}
 		if len(resp.Kvs) == 0 {
 			return 0, ErrNotFound
@@ -229,14 +230,14 @@ func backOff(ctx context.Context, attempt int) bool {
 
 // commit runs the transaction and returns its revision, or why it was refused.
 func (s *Store) commit(ctx context.Context, p *plan, w writer) (int64, error) {
-	if err := s.room(p, w); err != nil {
+	if err := s.engine.Admit(p.puts, w == leaderWrite); err != nil {
 		return 0, err
 	}
 	resp, err := s.client.Txn(ctx).If(p.cmps()...).Then(p.ops...).Else(p.probes()...).Commit()
 	if err != nil {
-		err = classify(err)
+		err = etcd.Classify(err)
 		if errors.Is(err, ErrNoSpace) {
-			s.relieve()
+			s.engine.Reclaim()
 		}
 		return 0, err
 	}
@@ -252,7 +253,7 @@ func (s *Store) revision(ctx context.Context) (int64, error) { return s.askRevis
 func (s *Store) askRevision(ctx context.Context, opts ...clientv3.OpOption) (int64, error) {
 	resp, err := s.client.Get(ctx, metaKey, append(opts, clientv3.WithKeysOnly())...)
 	if err != nil {
-		return 0, classify(err)
+		return 0, etcd.Classify(err)
 	}
 	return resp.Header.Revision, nil
 }
@@ -280,7 +281,7 @@ func (s *Store) Get(ctx context.Context, kind model.Kind, key string) (obj model
 		}
 		resp, err := s.client.Get(ctx, k)
 		if err != nil {
-			return 0, classify(err)
+			return 0, etcd.Classify(err)
 		}
 		if len(resp.Kvs) == 0 {
 			return 0, ErrNotFound
@@ -290,3 +291,16 @@ func (s *Store) Get(ctx context.Context, kind model.Kind, key string) (obj model
 	})
 	return obj, err
 }
+
+// writer says on whose behalf a transaction is, which decides how much space it
+// must leave.
+type writer int
+
+const (
+	// clientWrite stores what a client wants.
+	clientWrite writer = iota
+	// leaderWrite stores what keeps the cluster going: terms and decisions.
+	// They may use the space that clients may not, so that a full store doesn't
+	// stop the network.
+	leaderWrite
+)

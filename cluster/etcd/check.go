@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"bytes"
@@ -21,7 +21,7 @@ import (
 // checkFiles finds out before etcd starts what etcd would die or wait for ever
 // of, and puts right what can be. It returns the members that the database knows.
 func checkFiles(c Config, id Identity) ([]membership.Member, error) {
-	if free, ok := c.tuning.free(c.Dir); ok && c.MinFree > 0 && free < segment {
+	if free, ok := c.free(); ok && c.MinFree > 0 && free < segment {
 		if _, err := os.Stat(filepath.Join(engineDir(c), "member", "wal")); errors.Is(err, os.ErrNotExist) {
 			return nil, fmt.Errorf("%w: the disk has %d MiB left, the store's log alone needs %d MiB", ErrNoSpace, free>>20, segment>>20)
 		}

@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -19,14 +19,14 @@ const succeedTurn = 3
 // that only by an election timeout of silence. turn is how many others stand
 // before it: one whose log is behind is refused by the rest. An error in who is
 // dead costs a change of etcd's leader and no more.
-func (s *Store) Succeed(ctx context.Context, dead string, turn int) error {
-	h, ok := s.Health()
-	if !ok || h.Leader != dead || h.Leads || h.Learner {
+func (e *Server) Succeed(ctx context.Context, dead string, turn int) error {
+	h, _ := e.Health()
+	if h.Leader != dead || h.Leads || h.Learner {
 		return nil
 	}
-	server := s.engine.etcd.Server
+	server := e.etcd.Server
 	led := server.Lead()
-	if !pause.For(ctx, time.Duration(turn)*succeedTurn*s.c.Heartbeat) {
+	if !pause.For(ctx, time.Duration(turn)*succeedTurn*e.c.Heartbeat) {
 		return context.Cause(ctx)
 	}
 	if lead := server.Lead(); lead != led && lead != raft.None {

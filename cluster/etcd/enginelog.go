@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -15,6 +15,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 )
+
+// Logger adapts log for an etcd client.
+func Logger(log *slog.Logger) *zap.Logger { return engineLog(log, nil, nil) }
 
 // engineLog makes a logger for etcd that writes to log: warnings and errors
 // only, without those that mean nothing to an operator. fatal, if not nil, is

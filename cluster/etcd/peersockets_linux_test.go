@@ -1,12 +1,15 @@
-package store
+package etcd
 
 import (
 	"net"
 	"os"
 	"strconv"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"kvnet/internal/pause"
 )
 
 // silences are the bounds of all connections of the process that are between such
@@ -48,14 +51,16 @@ func bounded(all []int) bool {
 }
 
 func TestConnectionsBetweenMembersAreGivenUpWhenTheyHang(t *testing.T) {
-	cs := planned(t, "a", "b", "c")
-	fs := openAll(t, cs)
-	for _, f := range fs {
-		p := f.engine.peerPorts()
+	for _, e := range startCluster(t, "a", "b", "c") {
+		p := e.peerPorts()
 		if p.own <= 0 || len(p.others) != 2 {
 			t.Fatalf("ports %+v", p)
 		}
-		until(t, "all connections are bounded", func() bool { return bounded(silences(t, p)) })
+		for ctx := testContext(t); !bounded(silences(t, p)); {
+			if !pause.For(ctx, 20*time.Millisecond) {
+				t.Fatalf("timeouts of the connections: %v", silences(t, p))
+			}
+		}
 	}
 }
 

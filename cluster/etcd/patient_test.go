@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -136,10 +136,10 @@ func TestOnlyWhatWasNotCarriedOutIsRepeated(t *testing.T) {
 func TestWithoutALeaderPatienceEnds(t *testing.T) {
 	e := &engine{}
 	k := patientKV{e, e, newFence(e, e, "a"), time.Millisecond}
-	if _, err := k.Txn(t.Context(), put()); !errors.Is(classify(err), ErrUnavailable) || e.calls != 0 {
+	if _, err := k.Txn(t.Context(), put()); !errors.Is(Classify(err), ErrUnavailable) || e.calls != 0 {
 		t.Errorf("a write: %d calls, error %v", e.calls, err)
 	}
-	if _, err := k.Range(t.Context(), &pb.RangeRequest{}); !errors.Is(classify(err), ErrUnavailable) || e.calls != 0 {
+	if _, err := k.Range(t.Context(), &pb.RangeRequest{}); !errors.Is(Classify(err), ErrUnavailable) || e.calls != 0 {
 		t.Errorf("a read: %d calls, error %v", e.calls, err)
 	}
 	if _, err := k.Range(t.Context(), &pb.RangeRequest{Serializable: true}); err != nil || e.calls != 1 {
@@ -171,7 +171,7 @@ func TestAWriteToALeaderThatDiedIsRepeatedBehindAFence(t *testing.T) {
 			e.changeLeader()
 		}()
 		_, err := patientKV{e, e, newFence(e, e, "a"), time.Minute}.Txn(t.Context(), put())
-		if !errors.Is(err, c.want) || c.want != nil && !errors.Is(classify(err), ErrUnavailable) || e.calls != c.calls {
+		if !errors.Is(err, c.want) || c.want != nil && !errors.Is(Classify(err), ErrUnavailable) || e.calls != c.calls {
 			t.Errorf("%s: %d calls, error %v", name, e.calls, err)
 		}
 	}

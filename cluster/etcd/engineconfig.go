@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"crypto/tls"
@@ -66,12 +66,12 @@ func engineConfig(c Config, id Identity, members int) (*embed.Config, error) {
 	cfg.MaxLearners = maxLearners
 	cfg.AutoCompactionMode = embed.CompactorModePeriodic
 	cfg.AutoCompactionRetention = compactAfter
-	cfg.QuotaBackendBytes = c.Quota + c.tuning.headroom
-	cfg.MaxTxnOps = uint(c.tuning.maxOps) + 1 // the fence's
+	cfg.QuotaBackendBytes = c.Quota + c.Headroom
+	cfg.MaxTxnOps = uint(c.MaxOps) + 1 // the fence's
 	cfg.MaxRequestBytes = maxRequest
-	cfg.ForceNewCluster = c.tuning.forceNew
-	if c.tuning.catchUp > 0 {
-		cfg.SnapshotCatchUpEntries = c.tuning.catchUp
+	cfg.ForceNewCluster = c.ForceNew
+	if c.CatchUpEntries > 0 {
+		cfg.SnapshotCatchUpEntries = c.CatchUpEntries
 	}
 	if c.secure() {
 		if err := peerTLS(c, cfg); err != nil {

@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"bufio"
@@ -40,40 +40,21 @@ type BackupInfo struct {
 	Member string `json:"member"`
 }
 
-// Backup writes everything that is stored to w. It contains every write that was
-// acknowledged before the call. Writes go on meanwhile.
-func (s *Store) Backup(ctx context.Context, w io.Writer) (info BackupInfo, err error) {
-	ctx, cancel := s.during(ctx)
-	defer cancel()
-	if s.engine == nil {
-		return BackupInfo{}, fmt.Errorf("back up the store: %w", ErrNotEmbedded)
-	}
-	if info, err = s.backup(ctx, w); err != nil {
-		return BackupInfo{}, fmt.Errorf("back up the store: %w", s.reason(err))
-	}
-	return info, nil
-}
-
-func (s *Store) backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
-	revision, err := s.Linearizable(ctx)
+// Backup writes a snapshot to w. describe is called first and supplies the cluster ID,
+// epoch and revision of the header.
+func (e *Server) Backup(ctx context.Context, w io.Writer, describe func(context.Context) (BackupInfo, error)) (BackupInfo, error) {
+	info, err := describe(ctx)
 	if err != nil {
 		return BackupInfo{}, err
 	}
-	m, _, err := s.readMeta(ctx)
-	if err != nil {
-		return BackupInfo{}, err
-	}
-	info := BackupInfo{
-		Schema: backupSchema, ClusterID: m.ClusterID, Epoch: m.Epoch, Revision: revision,
-		Time: time.Now().UTC(), Member: s.c.Name,
-	}
+	info.Schema, info.Time, info.Member = backupSchema, time.Now().UTC(), e.c.Name
 	header, err := json.Marshal(info)
 	if err != nil {
 		return BackupInfo{}, err
 	}
-	snapshot, err := s.client.Snapshot(ctx)
+	snapshot, err := e.client.Snapshot(ctx)
 	if err != nil {
-		return BackupInfo{}, classify(err)
+		return BackupInfo{}, Classify(err)
 	}
 	sum := sha256.New()
 	all := io.MultiWriter(w, sum)

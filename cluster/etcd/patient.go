@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -26,12 +26,11 @@ import (
 // election, but not through a loss of the quorum. etcd refuses writes at once
 // while it knows of no leader, and lets reads wait for 6 s and more. Here both
 // wait until there is a leader, for no longer than patience, and then fail. What
-// surely wasn't carried out because the leader has changed is repeated. name is
-// this member's.
-func newClient(server *etcdserver.EtcdServer, name string, patience time.Duration) *clientv3.Client {
+// surely wasn't carried out because the leader has changed is repeated.
+func newClient(server *etcdserver.EtcdServer, fenceKey string, patience time.Duration) *clientv3.Client {
 	c := v3client.New(server)
 	kv := adapter.KvServerToKvClient(v3rpc.NewQuotaKVServer(server))
-	c.KV = clientv3.NewKVFromKVClient(patientKV{kv, server, newFence(kv, server, name), patience}, c)
+	c.KV = clientv3.NewKVFromKVClient(patientKV{kv, server, newFence(kv, server, fenceKey), patience}, c)
 	return c
 }
 

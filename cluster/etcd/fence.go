@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -30,9 +30,9 @@ type fence struct {
 	turn     chan struct{} // full while one raises it
 }
 
-// newFence makes the fence of the member of that name.
-func newFence(kv pb.KVClient, server election, name string) *fence {
-	return &fence{kv: kv, server: server, key: []byte(fencePrefix + escape(name)), turn: make(chan struct{}, 1)}
+// newFence makes the fence that is stored under key.
+func newFence(kv pb.KVClient, server election, key string) *fence {
+	return &fence{kv: kv, server: server, key: []byte(key), turn: make(chan struct{}, 1)}
 }
 
 // held is the last known revision of the fence. A new process knows none, and is

@@ -1,8 +1,6 @@
-package store
+package etcd
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,15 +33,12 @@ func (h Health) Lag() uint64 {
 	return h.Committed - h.Applied
 }
 
-// Health returns the present health. ok is false for an external store.
-func (s *Store) Health() (h Health, ok bool) {
-	if s.engine == nil {
-		return Health{}, false
-	}
-	server := s.engine.etcd.Server
+// Health returns the present health. ok is always true: only an external cluster has none.
+func (e *Server) Health() (h Health, ok bool) {
+	server := e.etcd.Server
 	lead := server.Lead()
 	h = Health{
-		Quorum: lead != 0 && s.life.Err() == nil, Leads: lead == uint64(server.MemberID()), Learner: server.IsLearner(),
+		Quorum: lead != 0, Leads: lead == uint64(server.MemberID()), Learner: server.IsLearner(),
 		Applied: server.AppliedIndex(), Committed: server.CommittedIndex(),
 	}
 	for _, m := range server.Cluster().Members() {
@@ -59,7 +54,7 @@ func (s *Store) Health() (h Health, ok bool) {
 
 // peerAddresses returns the other members and the addresses at which this one looks
 // for them.
-func (e *embedded) peerAddresses() []string {
+func (e *Server) peerAddresses() []string {
 	var out []string
 	for _, m := range e.etcd.Server.Cluster().Members() {
 		if m.ID != e.etcd.Server.MemberID() {
@@ -68,16 +63,4 @@ func (e *embedded) peerAddresses() []string {
 	}
 	slices.Sort(out)
 	return out
-}
-
-// Linearizable returns a revision that contains every write that was
-// acknowledged, by whichever server, before the call. An answer made from a
-// snapshot that has reached it (state.DB.WaitRevision) is as good as one from
-// the store itself.
-func (s *Store) Linearizable(ctx context.Context) (int64, error) {
-	return s.op(ctx, OpRead, "ask which writes are in force", s.revision)
-}
-
-func compareMembers(a, b Member) int {
-	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 }

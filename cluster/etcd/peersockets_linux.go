@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -32,12 +32,12 @@ const (
 // network that was cut in one direction and is whole again would stay useless for
 // about as long as it was cut. etcd has no way to set options on its sockets, so
 // they are found among all files of the process.
-func (s *Store) boundSilence(ctx context.Context) {
+func (e *Server) boundSilence(ctx context.Context) {
 	var warned bool
 	for pause.For(ctx, socketsEvery) {
-		if err := boundSockets(s.engine.peerPorts()); err != nil && !warned {
+		if err := boundSockets(e.peerPorts()); err != nil && !warned {
 			warned = true
-			s.log.Warn("connections with the stores of other servers may hang for long after a failure of the network", "err", err)
+			e.log.Warn("connections with the stores of other servers may hang for long after a failure of the network", "err", err)
 		}
 	}
 }
@@ -51,7 +51,7 @@ type ports struct {
 // of reports whether a connection between these ports is one between members.
 func (p ports) of(local, remote int) bool { return local == p.own || p.others[remote] }
 
-func (e *embedded) peerPorts() ports {
+func (e *Server) peerPorts() ports {
 	p := ports{own: -1, others: map[int]bool{}}
 	if a, ok := e.etcd.Peers[0].Addr().(*net.TCPAddr); ok {
 		p.own = a.Port

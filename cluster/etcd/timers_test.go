@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import "testing"
 
@@ -20,11 +20,12 @@ func TestTheTimersFitThoseWhoCanJoin(t *testing.T) {
 		"three on loopback":          {listen: "127.0.0.1:2380", members: 3},
 		"about to found on loopback": {listen: "127.0.0.1:2380", identity: three},
 	} {
-		cfg, err := engineConfig(Config{Dir: t.TempDir(), Listen: c.listen, AllowPlaintextPeers: true}.withDefaults(), c.identity, c.members)
+		member := config(t, "kvnet", c.listen)
+		cfg, err := engineConfig(member, c.identity, c.members)
 		if err != nil {
 			t.Fatal(err)
 		}
-		heartbeat, election := defaultHeartbeat, defaultElection
+		heartbeat, election := member.Heartbeat, member.Election
 		if c.alone {
 			heartbeat, election = aloneHeartbeat, aloneElection
 		}

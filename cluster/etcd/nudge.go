@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -17,22 +17,22 @@ const nudgeEvery = time.Second
 // its own; when the stream from the leader is lost just then, as it is when a
 // snapshot has come, it was seen to wait for the next entry, which in a cluster
 // without writers doesn't come.
-func (s *Store) nudge(ctx context.Context) {
+func (e *Server) nudge(ctx context.Context) {
 	for pause.For(ctx, nudgeEvery) {
-		if !s.engine.leadsLaggards() {
+		if !e.leadsLaggards() {
 			continue
 		}
 		try, cancel := context.WithTimeout(ctx, nudgeEvery)
 		// A key that never exists: an entry, but neither a revision nor an event. If it
 		// fails there is no leader, and the next one does the same.
-		_, _ = s.client.Delete(try, nudgeKey)
+		_, _ = e.client.Delete(try, e.c.UnusedKey)
 		cancel()
 	}
 }
 
 // leadsLaggards reports whether etcd's leader is here and another member isn't up to
 // date, or has no vote yet.
-func (e *embedded) leadsLaggards() bool {
+func (e *Server) leadsLaggards() bool {
 	server := e.etcd.Server
 	self := uint64(server.MemberID())
 	if server.Lead() != self {

@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -7,29 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"kvnet/model/state"
 )
 
-// Recover makes a cluster of one out of what one member of a lost cluster has
-// stored in c.Dir, with a new id and epoch. It is the last resort when most
-// members are gone for good: writes that this member had not heard of are lost,
-// and so may be the very last ones that it had. The other members can't come
-// back: they have to be emptied and added again. The old data is kept in the
-// directory, as "etcd.replaced-…". Of c, the fields about the embedded engine
-// count.
-func Recover(ctx context.Context, c Config) (Restored, error) {
-	c = c.withDefaults()
-	ctx, cancel := deadline(ctx, c.OpenTimeout)
-	defer cancel()
-	out, err := recoverDir(ctx, c)
-	if err != nil {
-		return Restored{}, fmt.Errorf("make a cluster of one out of the data in %q: %w", c.Dir, err)
-	}
-	return out, nil
-}
-
-func recoverDir(ctx context.Context, c Config) (out Restored, err error) {
+// Recover turns the data in c.Dir into a new cluster of one member. backup must start a
+// server with ForceNew on dir, a copy of the data, and write its backup to file.
+func Recover(ctx context.Context, c Config, backup func(dir, file string) (BackupInfo, error), firstEpoch EpochFunc) (out Restored, err error) {
 	if !HasData(c.Dir) {
 		return out, errors.New("there is no data")
 	}
@@ -54,7 +36,7 @@ func recoverDir(ctx context.Context, c Config) (out Restored, err error) {
 		return out, fmt.Errorf("copy the data: %w", err)
 	}
 	file := filepath.Join(path, "snapshot")
-	if out.Backup, err = backupAlone(ctx, c, old, file); err != nil {
+	if out.Backup, err = backup(old, file); err != nil {
 		return out, err
 	}
 	if err := os.RemoveAll(old); err != nil {
@@ -76,32 +58,12 @@ func recoverDir(ctx context.Context, c Config) (out Restored, err error) {
 	if err = errors.Join(err, f.Close(), os.Remove(file)); err != nil {
 		return out, err
 	}
-	identity := newIdentity(c.Name, Cluster{ID: id}, out.Backup)
+	identity := newIdentity(c.Name, Cluster{ID: id}, out.Backup, firstEpoch)
 	if err := unpack(raw, path, RestoreConfig{Name: c.Name, TLS: c.secure(), Logger: c.Logger}, identity); err != nil {
 		return out, err
 	}
 	out.ClusterID, out.Epoch = id, identity.Epoch
 	return out, commitStage(c.Dir, identity)
-}
-
-// backupAlone writes a backup of the data in dir to file, whether or not the
-// other members are there.
-func backupAlone(ctx context.Context, c Config, dir, file string) (info BackupInfo, err error) {
-	alone := Config{
-		Dir: dir, Name: c.Name, Listen: "127.0.0.1:0", MinFree: -1, Quota: c.Quota, Logger: c.Logger, tuning: c.tuning,
-	}
-	alone.tuning.forceNew = true
-	s, err := Open(ctx, alone, state.New())
-	if err != nil {
-		return info, err
-	}
-	defer func() { err = errors.Join(err, s.Close()) }()
-	f, err := os.OpenFile(file, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return info, err
-	}
-	info, err = s.Backup(ctx, f)
-	return info, errors.Join(err, f.Close())
 }
 
 // copyTree copies a directory of files.

@@ -1,10 +1,11 @@
-package store
+package etcd
 
 import (
 	"errors"
 	"fmt"
 	"maps"
 	"net"
+	"net/url"
 	"slices"
 	"time"
 )
@@ -53,17 +54,12 @@ func (p Cluster) check(name string) error {
 	return nil
 }
 
-// The timers of the engine, for one member and for several.
+// The timers of the engine for one member.
 const (
 	// With one member there is nobody whose messages could be late: it elects
 	// itself at once. The timers of several make its start 0.2 to 0.4 s slower.
 	aloneHeartbeat = 20 * time.Millisecond
 	aloneElection  = 200 * time.Millisecond
-	// Among several, a dead engine's leader is replaced after 0.6 to 0.8 s
-	// (measured). Ten heartbeats have to be missed in a row before an election,
-	// so that a busy processor doesn't cause one.
-	defaultHeartbeat = 50 * time.Millisecond
-	defaultElection  = 500 * time.Millisecond
 )
 
 // maxLearners is how many members may be on their way in at one time. etcd's
@@ -81,6 +77,9 @@ func (c Config) scheme() string {
 	}
 	return "http"
 }
+
+// PeerURL returns the URL of the member at addr, which must be host:port.
+func (c Config) PeerURL(addr string) (url.URL, error) { return peerURL(c.scheme(), addr) }
 
 // checkPeers refuses what would let strangers into the cluster. Whoever can
 // speak to a member's port unauthenticated can write the store.

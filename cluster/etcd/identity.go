@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"crypto/rand"
@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/google/renameio/v2"
 )
 
 // Identity is what a data directory says about itself, so that a restart needs
@@ -19,13 +21,13 @@ type Identity struct {
 	// Name is the name that the server had when it was started last.
 	Name string `json:"name"`
 	// Cluster is the plan by which it came to be. Its Members are those of that
-	// day; Store.Members tells those of today.
+	// day; Server.Members tells those of today.
 	Cluster Cluster `json:"cluster"`
 	// Started says that the store has been open once. From then on the
 	// directory without the engine's data is a loss of data, not a beginning.
 	Started bool `json:"started,omitempty"`
 	// Previous is the id of the cluster that the data was restored from, and
-	// Epoch the least that the epoch has to become; see adoptMeta.
+	// Epoch the least that the epoch has to become; see Server.Bind.
 	Previous string `json:"previous,omitempty"`
 	Epoch    uint32 `json:"epoch,omitempty"`
 }
@@ -86,24 +88,12 @@ func writeIdentity(dir string, id Identity) error {
 
 // writeFile writes a file that is there whole or not at all, also after a power
 // failure.
-func writeFile(path string, b []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
-	if err != nil {
+func writeFile(path string, b []byte) error {
+	dir := filepath.Dir(path)
+	if err := renameio.WriteFile(path, b, 0o600, renameio.WithTempDir(dir)); err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err = os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
+	return syncDir(dir) // renameio does not make the rename durable
 }
 
 func syncDir(dir string) error {
@@ -159,4 +149,33 @@ func NewClusterID() (string, error) {
 		return "", fmt.Errorf("make a cluster id: %w", err)
 	}
 	return hex.EncodeToString(id[:]), nil
+}
+
+// ClusterID returns the cluster that the data directory names; empty if it names none.
+func (e *Server) ClusterID() string { return e.identity.Cluster.ID }
+
+// Bind checks the data directory against the cluster ID found in the stored data, and
+// records that the store has been open. For restored data it first calls adopt, which
+// must store the new cluster's ID and epoch.
+func (e *Server) Bind(stored string, adopt func(Identity) error) error {
+	id := e.identity
+	switch {
+	case id.Cluster.ID == "": // made by a version without clusters
+		if planned := e.c.Cluster.ID; planned != "" && planned != stored {
+			return fmt.Errorf("%w: the data is of cluster %s, not of %s", ErrOtherCluster, stored, planned)
+		}
+		id.Cluster.ID = stored
+	case id.Previous != "":
+		if err := adopt(id); err != nil {
+			return err
+		}
+		id.Previous, id.Epoch = "", 0
+	case id.Cluster.ID != stored:
+		return fmt.Errorf("%w: the members are of cluster %s, this server was to be of %s", ErrOtherCluster, stored, id.Cluster.ID)
+	case id.Started && id.Name == e.c.Name:
+		return nil
+	}
+	id.Started, id.Name = true, e.c.Name
+	e.identity = id
+	return writeIdentity(e.c.Dir, id)
 }

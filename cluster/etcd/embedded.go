@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -29,8 +30,12 @@ const (
 	segment = 64 << 20
 )
 
-// embedded is an etcd server in this process.
-type embedded struct {
+// Server is an etcd server in this process.
+type Server struct {
+	c    Config
+	log  *slog.Logger
+	fail func(error)
+
 	etcd     *embed.Etcd
 	client   *clientv3.Client
 	lock     *os.File
@@ -38,14 +43,17 @@ type embedded struct {
 	dead     atomic.Bool // it has met an error that it can't handle
 	removed  atomic.Bool // the others say that it is not a member any more
 	// mayReadAlone tells that what is stored here may be read without the others,
-	// readsAlone that Open does so although it had met them.
+	// readsAlone that the store does so while it opens, although it had met them.
 	mayReadAlone bool
 	readsAlone   atomic.Bool
+
+	kick      chan struct{} // wakes the upkeep
+	compacted int64         // only of makeRoom
 }
 
-// startEmbedded starts etcd in c.Dir and waits until it is ready. fail is told
+// Start starts etcd in c.Dir and waits until it is ready. fail is told
 // when it can't go on later.
-func startEmbedded(ctx context.Context, c Config, fail func(error)) (*embedded, error) {
+func Start(ctx context.Context, c Config, fail func(error)) (*Server, error) {
 	if c.Dir == "" {
 		return nil, errors.New("a directory for the data is needed")
 	}
@@ -59,15 +67,45 @@ func startEmbedded(ctx context.Context, c Config, fail func(error)) (*embedded, 
 	if err != nil {
 		return nil, err
 	}
-	e := &embedded{lock: lock}
+	e := &Server{c: c, log: c.Logger, fail: fail, lock: lock, kick: make(chan struct{}, 1)}
 	if err := e.prepare(ctx, c, fail); err != nil {
-		return nil, errors.Join(err, e.stop())
+		return nil, errors.Join(err, e.Stop())
+	}
+	if !e.alone() {
+		e.makeRoom(ctx, false) // in case the store was full when it ended
 	}
 	return e, nil
 }
 
+// Client returns the in-process client. The caller closes it before Stop.
+func (e *Server) Client() *clientv3.Client { return e.client }
+
+// Unwrap returns etcd itself, for tests that inject faults.
+func (e *Server) Unwrap() *embed.Etcd { return e.etcd }
+
+// MaxRequest returns the size limit of a transaction in bytes.
+func (e *Server) MaxRequest() int { return maxRequest }
+
+// Maintain ends the startup phase and starts the member's background tasks, which run
+// until ctx ends. The caller waits for them before Stop.
+func (e *Server) Maintain(ctx context.Context, tasks *sync.WaitGroup) {
+	e.readsAlone.Store(false)
+	for _, task := range []func(context.Context){e.upkeep, e.guard, e.announceAddress, e.boundSilence, e.nudge} {
+		tasks.Go(func() { task(ctx) })
+	}
+}
+
+// guard notices when the engine stops by itself.
+func (e *Server) guard(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-e.etcd.Server.StopNotify():
+		e.fail(errors.New("the engine has stopped by itself"))
+	}
+}
+
 // prepare looks at the directory and starts etcd as it demands.
-func (e *embedded) prepare(ctx context.Context, c Config, fail func(error)) error {
+func (e *Server) prepare(ctx context.Context, c Config, fail func(error)) error {
 	if err := install(c.Dir); err != nil {
 		return err
 	}
@@ -89,7 +127,7 @@ func (e *embedded) prepare(ctx context.Context, c Config, fail func(error)) erro
 
 // start starts etcd and waits until it is in touch with the quorum, or, if it is
 // a member already and the others don't come, until local data can be read.
-func (e *embedded) start(ctx context.Context, c Config, cfg *embed.Config, member bool, fail func(error)) error {
+func (e *Server) start(ctx context.Context, c Config, cfg *embed.Config, member bool, fail func(error)) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
 	}
@@ -170,15 +208,29 @@ func (e *embedded) start(ctx context.Context, c Config, cfg *embed.Config, membe
 	case <-ctx.Done():
 		return fmt.Errorf("%w: the engine was not in touch with the quorum in time: %w", ErrUnavailable, context.Cause(ctx))
 	}
-	e.client = newClient(e.etcd.Server, c.Name, 4*c.Election)
+	e.client = newClient(e.etcd.Server, c.FenceKey, c.LeaderTimeout)
 	return nil
 }
 
-// local tells that what this member has is to be read without the others.
-func (e *embedded) local() bool { return e.readsAlone.Load() || e.alone() }
+// ReadOptions returns the options of a read. It is served from the local replica unless
+// latest is set, and even then on a member that is starting without a quorum.
+func (e *Server) ReadOptions(latest bool) []clientv3.OpOption {
+	if latest && !e.readsAlone.Load() && !e.alone() {
+		return nil
+	}
+	return []clientv3.OpOption{clientv3.WithSerializable()}
+}
+
+// AllowStaleReads lets a member that lost the quorum during startup read its local
+// replica until Maintain, if the replica is fit for that.
+func (e *Server) AllowStaleReads() {
+	if e.mayReadAlone && !e.readsAlone.Swap(true) {
+		e.log.Warn("the other members are gone again; what is stored here can be read, nothing can be written", "at", e.peerAddresses())
+	}
+}
 
 // alone tells that this member hasn't been in touch with a quorum yet.
-func (e *embedded) alone() bool {
+func (e *Server) alone() bool {
 	select {
 	case <-e.etcd.Server.ReadyNotify():
 		return false
@@ -195,7 +247,7 @@ type result struct {
 
 // abandon leaves a start alone that isn't waited for any more. The engine may
 // still come up, and the directory is its own until it has gone again.
-func (e *embedded) abandon(started <-chan result, log *slog.Logger) {
+func (e *Server) abandon(started <-chan result, log *slog.Logger) {
 	lock := e.lock
 	e.lock = nil
 	go func() {
@@ -216,8 +268,8 @@ func causeOfDeath(err error) error {
 	return fmt.Errorf("%w: %w", ErrDamaged, err)
 }
 
-// stop ends etcd and gives the directory back.
-func (e *embedded) stop() error {
+// Stop ends etcd and gives the directory back.
+func (e *Server) Stop() error {
 	var err error
 	if e.etcd != nil {
 		done := make(chan struct{})
@@ -247,7 +299,7 @@ func (e *embedded) stop() error {
 
 // handOver stops etcd's server, having moved etcd's leader elsewhere if it is
 // here. etcd itself would wait for 6 s for members that don't answer.
-func (e *embedded) handOver() {
+func (e *Server) handOver() {
 	moved := make(chan struct{})
 	go func() {
 		defer close(moved)

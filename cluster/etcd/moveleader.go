@@ -1,9 +1,7 @@
-package store
+package etcd
 
 import (
-	"context"
 	"expvar"
-	"fmt"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/raft/v3"
@@ -13,17 +11,12 @@ import (
 // inSync is by how many entries a member may lag to be worth leading.
 const inSync = 64
 
-// MoveLeader transfers etcd's leadership from this server to the member whose name sorts
-// last among those that are fit and in sync. The first is likely to lead kvnet next, and
-// the two leaders should be on different servers. moved is false if etcd's leader isn't
-// here, or if fewer than two others are in sync.
-func (s *Store) MoveLeader(ctx context.Context, fit func(name string) bool) (moved bool, err error) {
-	if s.engine == nil {
-		return false, ErrNotEmbedded
-	}
-	server := s.engine.etcd.Server
+// Successor returns the ID of the member to transfer etcd's leadership to. It is 0 if
+// this member is not the leader, or if fewer than two others are fit and in sync.
+func (e *Server) Successor(fit func(name string) bool) (uint64, error) {
+	server := e.etcd.Server
 	if server.Lead() != uint64(server.MemberID()) {
-		return false, nil
+		return 0, nil
 	}
 	name := func(id uint64) string {
 		if m := server.Cluster().Member(types.ID(id)); m != nil {
@@ -33,16 +26,9 @@ func (s *Store) MoveLeader(ctx context.Context, fit func(name string) bool) (mov
 	}
 	to, ok := successor(raftStatus(), uint64(server.MemberID()), name, fit)
 	if !ok {
-		return false, nil
+		return 0, nil
 	}
-	_, err = s.op(ctx, OpMember, fmt.Sprintf("move etcd's leader to member %x", to), func(ctx context.Context) (int64, error) {
-		// raft gives up after an election timeout.
-		ctx, cancel := context.WithTimeout(ctx, 2*s.c.Election)
-		defer cancel()
-		_, err := s.client.MoveLeader(ctx, to)
-		return 0, classify(err)
-	})
-	return err == nil, err
+	return to, nil
 }
 
 // raftStatus is the state of raft in this process. etcd shows it nowhere else.

@@ -1,4 +1,4 @@
-package store
+package etcd
 
 import (
 	"cmp"
@@ -45,18 +45,11 @@ type Restored struct {
 	Backup BackupInfo
 }
 
-// Restore makes the store of a new cluster of a backup: with another id, so that
-// no member of the old one is listened to, and a later epoch, so that switches
-// obey. Nothing is in the directory unless it has succeeded.
-func Restore(ctx context.Context, r io.Reader, c RestoreConfig) (Restored, error) {
-	out, err := restoreBackup(ctx, r, c)
-	if err != nil {
-		return Restored{}, fmt.Errorf("restore a backup into %q: %w", c.Dir, err)
-	}
-	return out, nil
-}
+// EpochFunc returns the first epoch of a cluster that is made of data of the epoch old.
+type EpochFunc func(clusterID string, old uint32, now time.Time) uint32
 
-func restoreBackup(ctx context.Context, r io.Reader, c RestoreConfig) (out Restored, err error) {
+// Restore makes the data directory of a new cluster from a backup.
+func Restore(ctx context.Context, r io.Reader, c RestoreConfig, firstEpoch EpochFunc) (out Restored, err error) {
 	c.Name = cmp.Or(c.Name, "kvnet")
 	if len(c.Members) > 1 && c.ClusterID == "" {
 		return out, errors.New("members that are restored together need one cluster id")
@@ -97,7 +90,7 @@ func restoreBackup(ctx context.Context, r io.Reader, c RestoreConfig) (out Resto
 	if out.Backup, err = receiveBackup(&reader{ctx, r}, file); err != nil {
 		return out, errors.Join(err, os.RemoveAll(path))
 	}
-	id := newIdentity(c.Name, plan, out.Backup)
+	id := newIdentity(c.Name, plan, out.Backup, firstEpoch)
 	if err := unpack(file, path, c, id); err != nil {
 		return out, errors.Join(err, os.RemoveAll(path))
 	}
@@ -106,7 +99,7 @@ func restoreBackup(ctx context.Context, r io.Reader, c RestoreConfig) (out Resto
 }
 
 // newIdentity is that of the cluster that is made of the one of info.
-func newIdentity(name string, plan Cluster, info BackupInfo) Identity {
+func newIdentity(name string, plan Cluster, info BackupInfo, firstEpoch EpochFunc) Identity {
 	return Identity{
 		Name: name, Cluster: plan, Previous: info.ClusterID,
 		Epoch: firstEpoch(plan.ID, info.Epoch, time.Now()),

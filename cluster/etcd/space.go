@@ -1,0 +1,148 @@
+package etcd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/client/pkg/v3/types"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"kvnet/internal/pause"
+)
+
+// Admit refuses a transaction for which there is no space. The engine doesn't
+// survive a full disk, so it must not come to that.
+// size is the bytes that it stores; reserved lets it use the space kept from clients.
+func (e *Server) Admit(size int, reserved bool) error {
+	need := e.c.MinFree
+	if reserved || size == 0 {
+		need /= 2
+	}
+	if free, ok := e.c.free(); ok && e.c.MinFree > 0 && free < need+int64(size) {
+		return fmt.Errorf("%w: the disk of %q has %d MiB left, %d MiB are kept for the store's log",
+			ErrNoSpace, e.c.Dir, free>>20, need>>20)
+	}
+	if !reserved && size > 0 {
+		if used := e.used(); used+int64(size) > e.c.Quota {
+			e.Reclaim()
+			return fmt.Errorf("%w: %d of %d MiB are used", ErrNoSpace, used>>20, e.c.Quota>>20)
+		}
+	}
+	return nil
+}
+
+// Usage is the disk usage of a member in bytes.
+type Usage struct {
+	Used  int64 // in the database file
+	Size  int64 // of the database file
+	Quota int64 // limit of Used
+	Free  int64 // on the disk
+}
+
+// Usage returns the present disk usage.
+func (e *Server) Usage() Usage {
+	free, _ := e.c.free()
+	return Usage{Used: e.used(), Size: e.size(), Quota: e.c.Quota, Free: free}
+}
+
+// used is the size of what is stored, with revisions that are not compacted yet.
+func (e *Server) used() int64 { return e.etcd.Server.Backend().SizeInUse() }
+
+// size is the size of the file.
+func (e *Server) size() int64 { return e.etcd.Server.Backend().Size() }
+
+// Reclaim asks the upkeep to make room.
+func (e *Server) Reclaim() {
+	select {
+	case e.kick <- struct{}{}:
+	default:
+	}
+}
+
+// upkeep makes room when it is asked to, and looks now and then by itself.
+func (e *Server) upkeep(ctx context.Context) {
+	tick := time.NewTicker(e.c.UpkeepInterval)
+	defer tick.Stop()
+	for {
+		forced := false
+		select {
+		case <-ctx.Done():
+			return
+		case <-e.kick:
+			forced = true
+		case <-tick.C:
+		}
+		e.makeRoom(ctx, forced)
+		// Refused writers kick again and again; each compaction costs the same.
+		if forced && !pause.For(ctx, min(time.Second, e.c.UpkeepInterval)) {
+			return
+		}
+	}
+}
+
+// makeRoom drops old revisions and gives the file's empty pages back, as far as
+// that is needed, and lifts the engine's refusal to write. Failures are logged:
+// the next round tries again, and writers are told ErrNoSpace meanwhile.
+func (e *Server) makeRoom(ctx context.Context, forced bool) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	hard := e.c.Quota + e.c.Headroom
+	alarms := e.alarms()
+	refuses := len(alarms) > 0
+	if !refuses && !forced && e.used() < e.c.Quota && e.size() < hard-hard/10 {
+		return
+	}
+	resp, err := e.client.Get(ctx, e.c.UnusedKey)
+	if err == nil && resp.Header.Revision > e.compacted {
+		rev := resp.Header.Revision
+		_, err = e.client.Compact(ctx, rev, clientv3.WithCompactPhysical())
+		if err == nil || errors.Is(err, rpctypes.ErrCompacted) {
+			e.compacted, err = rev, nil
+		}
+	}
+	if err != nil {
+		e.log.Warn("could not drop old revisions to make room", "err", err)
+		return
+	}
+	backend := e.etcd.Server.Backend()
+	backend.ForceCommit() // counts the pages that are free now
+	if e.size() >= hard-hard/10 && e.used() < hard-hard/5 {
+		free, ok := e.c.free()
+		if ok && free < e.used()+segment {
+			e.log.Warn("the disk is too full to shrink the store's file", "free", free, "needed", e.used()+segment)
+			return
+		}
+		if err := backend.Defrag(); err != nil {
+			e.log.Warn("could not shrink the store's file", "err", err)
+			return
+		}
+	}
+	if refuses && e.size() < hard-hard/10 {
+		for _, id := range alarms {
+			_, err := e.client.AlarmDisarm(ctx, &clientv3.AlarmMember{MemberID: id, Alarm: etcdserverpb.AlarmType_NOSPACE})
+			if err != nil {
+				e.log.Warn("could not let the store write again after room was made", "err", err)
+				return
+			}
+		}
+		e.log.Info("the store has room again", "used", e.used())
+	}
+}
+
+// alarms lists the members that have met the engine's hard quota and for which
+// this one has to care: itself, and those that are members no longer. While
+// there is one, all members refuse writes.
+func (e *Server) alarms() (ids []uint64) {
+	server := e.etcd.Server
+	for _, a := range server.Alarms() {
+		gone := server.Cluster().Member(types.ID(a.MemberID)) == nil
+		if a.Alarm == etcdserverpb.AlarmType_NOSPACE && (gone || a.MemberID == uint64(server.MemberID())) {
+			ids = append(ids, a.MemberID)
+		}
+	}
+	return ids
+}
