@@ -44,7 +44,7 @@ func (f *fixture) created(p *model.Port) *model.Port {
 }
 
 func TestPortsCreatedAtOnceOnThreeServersNeverShareAnAddress(t *testing.T) {
-	const n = 1000
+	n := repetitions(150, 1000)
 	fs := openAll(t, planned(t, "a", "b", "c"))
 	rev, err := fs["a"].Create(ctx(t), pool("net", n))
 	fs["a"].at(rev, err)
@@ -90,6 +90,7 @@ func TestPortsCreatedAtOnceOnThreeServersNeverShareAnAddress(t *testing.T) {
 
 // Neither the gateway's nor anybody else's address is given to a port.
 func TestAddressesInUseAreNotGiven(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), pool("net", 2)))
 	written := &model.Port{MAC: model.MAC{2, 1}, NetworkID: "net", IP: netip.MustParseAddr("10.0.0.2")}
@@ -123,6 +124,7 @@ func TestAddressesInUseAreNotGiven(t *testing.T) {
 
 // During a rolling upgrade an earlier version deletes a port and leaves its key under ref/.
 func TestAnAddressIsFreeWhoeverHasDeletedItsPort(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), pool("net", 1)))
 	for _, mac := range []string{"02:00:00:00:00:99", waiting("net", 1).Key()} {

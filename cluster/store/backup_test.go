@@ -59,6 +59,7 @@ func wantEpochs(t *testing.T, g *fixture, old Term) {
 }
 
 func TestARestoredBackupIsAnotherClusterWithTheSameObjects(t *testing.T) {
+	t.Parallel()
 	f, b, info, term := backedUp(t)
 	old, err := f.ClusterID(ctx(t))
 	if err != nil || info.ClusterID != old || info.Revision < f.db.Snapshot().Revision() {
@@ -85,6 +86,7 @@ func TestARestoredBackupIsAnotherClusterWithTheSameObjects(t *testing.T) {
 }
 
 func TestABackupIsRestoredAsThree(t *testing.T) {
+	t.Parallel()
 	f, b, _, term := backedUp(t)
 	old, err := f.ClusterID(ctx(t))
 	if err != nil {
@@ -114,6 +116,7 @@ func TestABackupIsRestoredAsThree(t *testing.T) {
 }
 
 func TestABackupOfAFollowerHasEveryAcknowledgedWrite(t *testing.T) {
+	t.Parallel()
 	fs := openAll(t, planned(t, "a", "b", "c"))
 	follower := "b"
 	if leader(t, fs) == follower {
@@ -150,6 +153,7 @@ func TestABackupOfAFollowerHasEveryAcknowledgedWrite(t *testing.T) {
 }
 
 func TestABackupThatIsNotWholeIsRefused(t *testing.T) {
+	t.Parallel()
 	_, b, _, _ := backedUp(t)
 	header := bytes.IndexByte(b[len(backupMagic):], '\n') + len(backupMagic)
 	newer := slices.Clone(b)
@@ -188,6 +192,7 @@ func TestABackupThatIsNotWholeIsRefused(t *testing.T) {
 // restored is a directory in which a restore was interrupted at the moment at
 // which it counts.
 func TestAnInterruptedRestoreIsFinishedOrForgotten(t *testing.T) {
+	t.Parallel()
 	_, b, _, _ := backedUp(t)
 	for name, interrupted := range map[string]struct {
 		staged []string // what had not been moved yet
@@ -238,6 +243,7 @@ func TestAnInterruptedRestoreIsFinishedOrForgotten(t *testing.T) {
 }
 
 func TestOneMemberOfALostClusterGoesOnAlone(t *testing.T) {
+	t.Parallel()
 	cs := planned(t, "a", "b", "c")
 	fs := openAll(t, cs)
 	term := takeTerm(fs["a"], "a", "1")
@@ -281,6 +287,7 @@ func TestOneMemberOfALostClusterGoesOnAlone(t *testing.T) {
 }
 
 func TestAnIdentityOfANewerVersionIsNotTouched(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	open(t, c).close()
 	b, err := json.Marshal(map[string]any{"schema": 99, "cluster": map[string]string{"id": "x"}})

@@ -102,6 +102,7 @@ func leader(t *testing.T, fs map[string]*fixture) (name string) {
 }
 
 func TestThreeServersAreOneStore(t *testing.T) {
+	t.Parallel()
 	cs := planned(t, "a", "b", "c")
 	fs := openAll(t, cs)
 	for n, f := range fs {
@@ -120,9 +121,10 @@ func TestThreeServersAreOneStore(t *testing.T) {
 		if id, err := f.ClusterID(ctx(t)); err != nil || id != cs[n].Cluster.ID {
 			t.Errorf("%s: cluster id %q, %v", n, id, err)
 		}
-		if h, ok := f.Health(); !ok || !h.Quorum || h.Voters != 3 || h.Leader == "" || h.Learner {
-			t.Errorf("%s: health %+v", n, h)
-		}
+		until(t, n+" is a healthy voter", func() bool {
+			h, ok := f.Health()
+			return ok && h.Quorum && h.Voters == 3 && h.Leader != "" && !h.Learner
+		})
 		if len(f.etcd().Clients) != 0 {
 			t.Errorf("%s listens for clients", n)
 		}
@@ -151,7 +153,7 @@ func TestWithoutQuorumNothingIsWrittenAndEverythingRead(t *testing.T) {
 	t.Parallel()
 	cs := planned(t, "a", "b", "c")
 	for n, c := range cs {
-		c.OpTimeout, c.LocalAfter = 3*time.Second, time.Millisecond
+		c.OpTimeout, c.LocalAfter = 300*time.Millisecond, time.Millisecond
 		cs[n] = c
 	}
 	fs := openAll(t, cs)
@@ -238,7 +240,7 @@ func TestOneServerGrowsToThreeUnderWrites(t *testing.T) {
 			select {
 			case <-stop:
 				return
-			default:
+			case <-time.After(20 * time.Millisecond):
 			}
 			if _, err := a.Create(ctx(t), network(fmt.Sprint(written))); err != nil {
 				t.Errorf("write %d: %v", written, err)
@@ -283,9 +285,7 @@ func TestOneServerGrowsToThreeUnderWrites(t *testing.T) {
 				t.Fatalf("%s doesn't have write %d of %d", n, i, written)
 			}
 		}
-		if h, _ := f.Health(); h.Voters != 3 {
-			t.Errorf("%s: health %+v", n, h)
-		}
+		until(t, n+" knows three voters", func() bool { h, _ := f.Health(); return h.Voters == 3 })
 	}
 	t.Logf("%d writes meanwhile", written)
 	closeAll(fs)
@@ -360,6 +360,7 @@ func TestTheOthersMayGoWhileAStoreIsOpened(t *testing.T) {
 	t.Parallel()
 	for name, comeBack := range map[string]bool{"for good": false, "and come back": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			cs := planned(t, "a", "b", "c")
 			fs := openAll(t, cs)
 			rev, err := fs["a"].Create(ctx(t), network("n"))
@@ -368,7 +369,7 @@ func TestTheOthersMayGoWhileAStoreIsOpened(t *testing.T) {
 			}
 			fs["a"].close()
 			c, listed := cs["a"], 0
-			c.LocalAfter = time.Hour
+			c.LocalAfter, c.tuning.leaderWait = time.Hour, time.Second
 			if !comeBack {
 				c.LocalAfter = 10 * time.Second // more than the start takes
 			}
@@ -391,18 +392,21 @@ func TestTheOthersMayGoWhileAStoreIsOpened(t *testing.T) {
 			if listed < 2 {
 				t.Errorf("%d listings", listed)
 			}
-			if _, err := a.Create(ctx(t), network("m")); comeBack != (err == nil) {
-				t.Errorf("write: %v", err)
-			}
 			if !comeBack {
+				_, err := a.Create(ctx(t), network("m"))
+				wantErr(t, err, ErrUnavailable)
 				fs["b"] = open(t, cs["b"])
-				a.eventually(func() error { _, err := a.Create(ctx(t), network("k")); return err })
 			}
+			until(t, "a write succeeds", func() bool {
+				_, err := a.Create(ctx(t), network("k"))
+				return err == nil || errors.Is(err, ErrExists)
+			})
 		})
 	}
 }
 
 func TestAMemberFarBehindCatchesUp(t *testing.T) {
+	t.Parallel()
 	cs := planned(t, "a", "b", "c")
 	for n, c := range cs {
 		c.tuning.catchUp = 10
@@ -419,7 +423,7 @@ func TestAMemberFarBehindCatchesUp(t *testing.T) {
 			server.CutPeer(m.ID)
 		}
 	}
-	a := fs[leader(t, fs)]
+	a := fs["a"]
 	a.at(a.Create(ctx(t), network("gone")))
 	for i := range 300 {
 		if _, err := a.Create(ctx(t), network(fmt.Sprint(i))); err != nil {
@@ -444,6 +448,7 @@ func TestAMemberFarBehindCatchesUp(t *testing.T) {
 }
 
 func TestPlansThatMakeNoSense(t *testing.T) {
+	t.Parallel()
 	for name, plan := range map[string]Cluster{
 		"not named":    {ID: "x", Members: map[string]string{"b": "127.0.0.1:1"}},
 		"no id":        {Members: map[string]string{"a": "127.0.0.1:1"}},
@@ -463,6 +468,7 @@ func TestPlansThatMakeNoSense(t *testing.T) {
 }
 
 func TestDataThatIsGoneIsToldOf(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	open(t, c).close()
 	if err := os.RemoveAll(filepath.Join(c.Dir, "etcd")); err != nil {

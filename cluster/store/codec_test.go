@@ -27,6 +27,7 @@ func mustObjectKey(kind model.Kind, id string) string {
 }
 
 func TestHostileNamesRoundTrip(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	for _, id := range hostileIDs {
 		f.at(f.Create(ctx(t), network(id)))
@@ -68,6 +69,7 @@ func TestHostileNamesRoundTrip(t *testing.T) {
 }
 
 func TestAKeyIsOneSegmentAndIsReadBack(t *testing.T) {
+	t.Parallel()
 	for _, id := range hostileIDs {
 		for kind := range segments {
 			key := mustObjectKey(kind, id)
@@ -82,6 +84,7 @@ func TestAKeyIsOneSegmentAndIsReadBack(t *testing.T) {
 }
 
 func TestANameHasOneKey(t *testing.T) {
+	t.Parallel()
 	for _, key := range []string{"network/a%2fb", "network/%61", "network/a b", "network/%", "network/%zz", "network/ä"} {
 		if _, _, id, err := parseKey(prefix + key); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%q was read as %q, %v", key, id, err)
@@ -90,6 +93,7 @@ func TestANameHasOneKey(t *testing.T) {
 }
 
 func TestEveryStoredKindHasAKeyAndAType(t *testing.T) {
+	t.Parallel()
 	seen := map[string]bool{}
 	for _, k := range slices.Concat(model.WantedKinds, model.DecidedKinds) {
 		seg, ok := segments[k]
@@ -149,6 +153,7 @@ func full() []model.Object {
 }
 
 func TestStoredValuesRoundTrip(t *testing.T) {
+	t.Parallel()
 	objects := full()
 	for kind := range segments {
 		objects = append(objects, model.New(kind)) // all fields zero
@@ -167,6 +172,7 @@ func TestStoredValuesRoundTrip(t *testing.T) {
 }
 
 func TestTheTestOfRoundTripsSetsEveryField(t *testing.T) {
+	t.Parallel()
 	var walk func(path string, v reflect.Value)
 	walk = func(path string, v reflect.Value) {
 		if path != "" && v.IsZero() {
@@ -191,6 +197,7 @@ func TestTheTestOfRoundTripsSetsEveryField(t *testing.T) {
 }
 
 func TestRevisionsAreNoPartOfTheValue(t *testing.T) {
+	t.Parallel()
 	a, b := network("n"), network("n")
 	b.Meta = model.Meta{Created: 1, Modified: 2}
 	x, _ := encodeObject(a, maxRequest)
@@ -201,6 +208,7 @@ func TestRevisionsAreNoPartOfTheValue(t *testing.T) {
 }
 
 func TestUnknownFieldsAreTolerated(t *testing.T) {
+	t.Parallel()
 	o, err := decodeObject(model.KindNetwork, "n", []byte(`{"v":1,"future":{},"o":{"id":"n","mtu":5,"future":[1,{"x":2}]}}`))
 	if err != nil || o.(*model.Network).MTU != 5 {
 		t.Fatalf("%+v, %v", o, err)
@@ -208,6 +216,7 @@ func TestUnknownFieldsAreTolerated(t *testing.T) {
 }
 
 func TestWhatCannotBeReadAgainIsNotWritten(t *testing.T) {
+	t.Parallel()
 	n := network("n")
 	n.HostRoutes = []model.HostRoute{{Destination: netip.PrefixFrom(netip.MustParseAddr("10.0.0.0"), 99)}}
 	for name, o := range map[string]model.Object{
@@ -221,6 +230,7 @@ func TestWhatCannotBeReadAgainIsNotWritten(t *testing.T) {
 }
 
 func TestValuesOfANewerVersionAreNamed(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	f := open(t, c)
 	f.at(f.Create(ctx(t), network("n")))

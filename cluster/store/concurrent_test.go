@@ -12,6 +12,7 @@ import (
 )
 
 func TestNoUpdateIsLost(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), network("n")))
 	const writers, rounds = 16, 12
@@ -41,6 +42,7 @@ func TestNoUpdateIsLost(t *testing.T) {
 }
 
 func TestOneOfManyCreatesWins(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	for i := range 20 {
 		var wg sync.WaitGroup
@@ -63,6 +65,7 @@ func TestOneOfManyCreatesWins(t *testing.T) {
 }
 
 func TestOldNamesInPutAreCompareAndSwap(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	s := f.at(f.Put(ctx(t), []Write{{New: network("a")}, {New: network("b")}}))
 	a, b := s.Network("a"), s.Network("b")
@@ -87,6 +90,7 @@ func TestOldNamesInPutAreCompareAndSwap(t *testing.T) {
 }
 
 func TestTooManyOperationsAreRefusedAsAWhole(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	c.tuning.maxOps = 10
 	f := open(t, c)
@@ -102,6 +106,7 @@ func TestTooManyOperationsAreRefusedAsAWhole(t *testing.T) {
 }
 
 func TestAnObjectOfFourMebibytesFits(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	n := network("big")
 	n.Name = strings.Repeat("x", 4<<20)

@@ -49,6 +49,7 @@ func external(t *testing.T, change func(*embed.Config)) string {
 }
 
 func TestAnExternalClusterIsTheSame(t *testing.T) {
+	t.Parallel()
 	c := Config{Endpoints: []string{external(t, nil)}, Logger: testLog(t)}
 	f := open(t, c)
 	g := open(t, c) // a second server at the same cluster
@@ -100,6 +101,7 @@ func TestAnExternalClusterIsTheSame(t *testing.T) {
 }
 
 func TestAnExternalClusterWithATLSServer(t *testing.T) {
+	t.Parallel()
 	ca := tlstest.NewCA(t)
 	files := tlstest.NewFiles(t, ca.Issue("etcd"), ca)
 	endpoint := external(t, func(cfg *embed.Config) {
@@ -143,6 +145,7 @@ func TestAnExternalClusterWithATLSServer(t *testing.T) {
 }
 
 func TestAnAbsentExternalClusterIsAnErrorInTime(t *testing.T) {
+	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -162,6 +165,7 @@ func TestAnAbsentExternalClusterIsAnErrorInTime(t *testing.T) {
 }
 
 func TestMemberOperationsAreRefusedOnAnExternalCluster(t *testing.T) {
+	t.Parallel()
 	f := open(t, Config{Endpoints: []string{external(t, nil)}, Logger: testLog(t)})
 	anyMember := func(string) bool { return true }
 	_, err := f.Members(ctx(t))

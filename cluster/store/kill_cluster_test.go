@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strings"
@@ -129,6 +128,14 @@ func (p *process) kill() {
 }
 
 func TestAcknowledgedWritesSurviveTheLossOfAnyServer(t *testing.T) {
+	// MoveLeader prefers the last name, so c is the likeliest to lead.
+	for i, lost := range []string{"c", "b", "a"}[:repetitions(1, 3)] {
+		t.Run(lost, func(t *testing.T) { loseServer(t, lost, 10+20*i) })
+	}
+}
+
+// loseServer kills one of three writing members after that many writes.
+func loseServer(t *testing.T, lost string, writes int) {
 	cs := planned(t, "a", "b", "c")
 	ps := map[string]*process{}
 	for n, c := range cs {
@@ -169,8 +176,7 @@ func TestAcknowledgedWritesSurviveTheLossOfAnyServer(t *testing.T) {
 			next(p, 1)
 		}
 	}
-	lost := []string{"a", "b", "c"}[rand.IntN(3)]
-	next(ps[lost], rand.IntN(50))
+	next(ps[lost], writes)
 	ps[lost].kill()
 	for line := range ps[lost].lines {
 		hear(line)

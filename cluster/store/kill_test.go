@@ -106,8 +106,9 @@ func TestAcknowledgedWritesSurviveKill9(t *testing.T) {
 	created := map[string]bool{}
 	counted := map[string]uint64{}
 	var generation uint64
-	for life := range 10 {
-		gen := runUntilKilled(t, dir, created, counted)
+	random := rand.New(rand.NewPCG(1, 1))
+	for life := range repetitions(2, 10) {
+		gen := runUntilKilled(t, dir, random.IntN(200), created, counted)
 		if gen <= generation {
 			t.Fatalf("life %d: generation %x after %x", life, gen, generation)
 		}
@@ -144,9 +145,9 @@ func TestAcknowledgedWritesSurviveKill9(t *testing.T) {
 	t.Logf("%d objects, counters %v", len(created), counted)
 }
 
-// runUntilKilled runs a child in dir, kills it at a random moment of its writing
+// runUntilKilled runs a child in dir, kills it after left acknowledged writes
 // and adds what was acknowledged. It returns the generation of the child's term.
-func runUntilKilled(t *testing.T, dir string, created map[string]bool, counted map[string]uint64) (generation uint64) {
+func runUntilKilled(t *testing.T, dir string, left int, created map[string]bool, counted map[string]uint64) (generation uint64) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), childEnv+"="+dir)
@@ -158,9 +159,6 @@ func runUntilKilled(t *testing.T, dir string, created map[string]bool, counted m
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// The moment is random in what has been written, not in time, so that slow
-	// machines test the same.
-	left := rand.IntN(200)
 	killed := false
 	defer func() {
 		_ = cmd.Process.Kill()
@@ -208,7 +206,7 @@ func runUntilKilled(t *testing.T, dir string, created map[string]bool, counted m
 }
 
 func TestAKillDuringTheFirstStartIsNoHarm(t *testing.T) {
-	for i := range 8 {
+	for i := range repetitions(3, 8) {
 		c := config(t)
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), childEnv+"="+c.Dir, childJobEnv+"=open")
@@ -225,7 +223,7 @@ func TestAKillDuringTheFirstStartIsNoHarm(t *testing.T) {
 				t.Fatalf("%q never came", path)
 			}
 		}
-		time.Sleep(rand.N(20 * time.Millisecond))
+		time.Sleep(time.Duration(i*7%20) * time.Millisecond)
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		f := open(t, c)

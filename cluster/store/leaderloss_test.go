@@ -239,7 +239,8 @@ func (s *story) check(f *fixture) {
 // patience is enough. So there have to be enough rounds in which no write failed,
 // and not only such.
 func TestNoWriteFailsWhenTheStoreLosesItsLeader(t *testing.T) {
-	const rounds, most = 5, 15
+	const most = 15
+	rounds := repetitions(1, 5)
 	names := []string{"a", "b", "c"}
 	for _, kill := range []bool{true, false} {
 		t.Run(map[bool]string{true: "killed", false: "stopped"}[kill], func(t *testing.T) {

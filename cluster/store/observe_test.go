@@ -27,6 +27,7 @@ func (h *heard) Operation(op Op, took time.Duration, err error) {
 }
 
 func TestEveryOperationIsObserved(t *testing.T) {
+	t.Parallel()
 	h := &heard{ops: map[Op][]error{}}
 	c := config(t)
 	c.Observer = h
@@ -58,6 +59,7 @@ func TestEveryOperationIsObserved(t *testing.T) {
 }
 
 func TestStatsSayHowFullTheStoreIs(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	rev, err := f.Create(ctx(t), network("n"))
 	f.at(rev, err)

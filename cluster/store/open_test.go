@@ -56,6 +56,7 @@ func openErr(t *testing.T, c Config) error {
 }
 
 func TestARestartKeepsEverything(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	f := open(t, c)
 	var want []model.Object
@@ -91,6 +92,7 @@ func TestARestartKeepsEverything(t *testing.T) {
 }
 
 func TestASecondUserOfTheDirectoryIsToldSo(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	f := open(t, c)
 	err := openErr(t, c)
@@ -102,6 +104,7 @@ func TestASecondUserOfTheDirectoryIsToldSo(t *testing.T) {
 }
 
 func TestAnEngineOfAnotherProgramInTheDirectoryIsToldSo(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	f := open(t, c)
 	// As if something else than kvnet used the files.
@@ -113,6 +116,7 @@ func TestAnEngineOfAnotherProgramInTheDirectoryIsToldSo(t *testing.T) {
 }
 
 func TestTwoStoresOnOneMachine(t *testing.T) {
+	t.Parallel()
 	a, b := config(t), config(t)
 	a.Listen, b.Listen = freeAddr(t), freeAddr(t)
 	f, g := open(t, a), open(t, b)
@@ -137,6 +141,7 @@ func freeAddr(t *testing.T) string {
 }
 
 func TestNoPortIsOpenForClients(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	if n := len(f.etcd().Clients); n != 0 {
 		t.Fatalf("%d listeners for clients", n)
@@ -144,6 +149,7 @@ func TestNoPortIsOpenForClients(t *testing.T) {
 }
 
 func TestBadConfigurationIsRefused(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*Config){
 		"no directory":     func(c *Config) { c.Dir = "" },
 		"no port":          func(c *Config) { c.Listen = "127.0.0.1" },
@@ -250,6 +256,7 @@ func TestDamagedFilesAreToldOf(t *testing.T) {
 }
 
 func TestOpenGivesUpWhenItsContextEnds(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	s, err := Open(ctx, config(t), state.New())
@@ -260,6 +267,7 @@ func TestOpenGivesUpWhenItsContextEnds(t *testing.T) {
 }
 
 func TestAnOpenThatGaveUpLeavesTheDirectoryInTheEnd(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	for i := range 10 {
 		short, cancel := context.WithTimeout(context.Background(), time.Duration(i*i)*time.Millisecond)
@@ -289,6 +297,7 @@ func TestAnOpenThatGaveUpLeavesTheDirectoryInTheEnd(t *testing.T) {
 }
 
 func TestOperationsEndWithTheirContext(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	c, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -298,6 +307,7 @@ func TestOperationsEndWithTheirContext(t *testing.T) {
 }
 
 func TestAnEngineThatCannotGoOnIsToldOf(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	c.Logger = slog.New(slog.DiscardHandler)
 	f := open(t, c)

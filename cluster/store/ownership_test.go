@@ -22,6 +22,7 @@ func (f *fixture) sees(what string, ok func(Ownership) bool) {
 }
 
 func TestAStoreKnowsItsFormerEpochs(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	f := open(t, c)
 	first := takeTerm(f, "a", "1").Epoch
@@ -63,6 +64,7 @@ func TestAStoreKnowsItsFormerEpochs(t *testing.T) {
 }
 
 func TestWhoseRestartedSwitchesAreIsDecidedOnce(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	own := f.Ownership().Epochs
 	for _, owner := range []Owner{AnotherOne, ThisCluster} {
@@ -80,6 +82,7 @@ func TestWhoseRestartedSwitchesAreIsDecidedOnce(t *testing.T) {
 }
 
 func TestADamagedOwnershipChangesNothing(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	if err := f.DecideRestarted(ctx(t), ThisCluster); err != nil {
 		t.Fatal(err)

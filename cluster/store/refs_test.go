@@ -15,6 +15,7 @@ import (
 )
 
 func TestARouterWithAFloatingIPCannotBeDeleted(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	for _, o := range []model.Object{router("r1"), router("r1/x"), router("r2"), fip("f/1", "r1")} {
 		f.at(f.Create(ctx(t), o))
@@ -43,6 +44,7 @@ func TestARouterWithAFloatingIPCannotBeDeleted(t *testing.T) {
 }
 
 func TestABridgeBelongsToOneNode(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), node("a", "of:00000000000000a1", "of:00000000000000a2")))
 	for name, n := range map[string]*model.Node{
@@ -82,6 +84,7 @@ func TestABridgeBelongsToOneNode(t *testing.T) {
 }
 
 func TestBridgesMayChangeHandsInOneTransaction(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Put(ctx(t), []Write{{New: node("a", "of:1", "of:2")}, {New: node("b", "of:3", "of:4")}}))
 	s := f.db.Snapshot()
@@ -102,6 +105,7 @@ func TestBridgesMayChangeHandsInOneTransaction(t *testing.T) {
 }
 
 func TestPutIsAllOrNothing(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Put(ctx(t), []Write{{New: network("n1")}, {New: network("n2")}}))
 	s := f.db.Snapshot()
@@ -173,6 +177,7 @@ func (f *fixture) wantRefs() {
 }
 
 func TestIndexKeysSayWhatTheObjectsSay(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	var writers sync.WaitGroup
 	for g := range 8 {

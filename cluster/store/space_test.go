@@ -60,6 +60,7 @@ func smallQuota(t *testing.T) Config {
 }
 
 func TestAFullStoreRefusesClientsOnly(t *testing.T) {
+	t.Parallel()
 	f := open(t, smallQuota(t))
 	term := takeTerm(f, "a", "1")
 	n := f.fill()
@@ -83,6 +84,7 @@ func TestAFullStoreRefusesClientsOnly(t *testing.T) {
 }
 
 func TestHistoryAloneDoesNotFillTheStore(t *testing.T) {
+	t.Parallel()
 	f := open(t, smallQuota(t))
 	f.at(f.Create(ctx(t), bigNetwork("n")))
 	for i := range 100 { // three times the quota
@@ -113,6 +115,7 @@ func (f *fixture) overfill() {
 }
 
 func TestAnEngineThatRefusesWritesIsPutRight(t *testing.T) {
+	t.Parallel()
 	c := smallQuota(t)
 	c.tuning.headroom = 1 << 20
 	c.tuning.upkeep = time.Hour // only when a write was refused
@@ -129,6 +132,7 @@ func TestAnEngineThatRefusesWritesIsPutRight(t *testing.T) {
 }
 
 func TestAFullStoreIsPutRightWhenItIsOpened(t *testing.T) {
+	t.Parallel()
 	c := smallQuota(t)
 	c.tuning.headroom = 1 << 20
 	c.tuning.upkeep = time.Hour
@@ -145,6 +149,7 @@ func TestAFullStoreIsPutRightWhenItIsOpened(t *testing.T) {
 }
 
 func TestTheLastSpaceOfTheDiskIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	c.MinFree = 100 << 20
 	var free atomic.Int64

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -24,6 +25,12 @@ func TestMain(m *testing.M) {
 			os.Exit(memberChild(dir, member))
 		}
 		os.Exit(child(dir))
+	}
+	// Most tests wait for etcd's timers, so more of them run at once than there are cores.
+	// Tests that start processes stay serial: between fork and exec a child holds the file
+	// locks and ports of every other test.
+	if err := flag.Set("test.parallel", "6"); err != nil {
+		panic(err)
 	}
 	code := m.Run()
 	// etcd leaves connections between members behind when it stops. They end
@@ -58,7 +65,17 @@ type fixture struct {
 // config is that of a store that other tests can't disturb: any free port, and
 // no demands on the free space of the machine that tests.
 func config(t testing.TB) Config {
-	return Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", MinFree: -1, Logger: testLog(t)}
+	c := Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", MinFree: -1, Logger: testLog(t)}
+	c.tuning.leaderWait = time.Minute // a busy machine may need several elections
+	return c
+}
+
+// repetitions returns short under -short, and long otherwise.
+func repetitions(short, long int) int {
+	if testing.Short() {
+		return short
+	}
+	return long
 }
 
 // testLog writes to the test's log.
@@ -127,6 +144,7 @@ func node(host string, integration, tunnel model.DeviceID) *model.Node {
 }
 
 func TestWrittenObjectsReachTheTables(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	n := network("n1")
 	r1, err := f.Create(ctx(t), n)
@@ -155,6 +173,7 @@ func TestWrittenObjectsReachTheTables(t *testing.T) {
 }
 
 func TestDuplicateAndAbsentObjectsAreRefused(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), network("n1")))
 	_, err := f.Create(ctx(t), network("n1"))
@@ -170,6 +189,7 @@ func TestDuplicateAndAbsentObjectsAreRefused(t *testing.T) {
 }
 
 func TestAnUpdateKeepsTheName(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), network("n1")))
 	for _, bad := range []model.Object{network("n2"), router("n1"), nil} {
@@ -180,6 +200,7 @@ func TestAnUpdateKeepsTheName(t *testing.T) {
 }
 
 func TestTheCallersErrorIsReturnedUnchanged(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), network("n1")))
 	mine := fmt.Errorf("mine")
@@ -189,6 +210,7 @@ func TestTheCallersErrorIsReturnedUnchanged(t *testing.T) {
 }
 
 func TestAnUpdateThatChangesNothingWritesNothing(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	r1, err := f.Create(ctx(t), network("n1"))
 	f.at(r1, err)

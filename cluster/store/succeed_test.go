@@ -6,6 +6,7 @@ import (
 )
 
 func TestAMemberStandsForTheStoresLeaderAtOnce(t *testing.T) {
+	t.Parallel()
 	cs := planned(t, "a", "b", "c")
 	for n, c := range cs {
 		// Either of those that stay could win an election, but later.
@@ -25,6 +26,11 @@ func TestAMemberStandsForTheStoresLeaderAtOnce(t *testing.T) {
 		if h, _ := f.Health(); h.Leader != led {
 			t.Fatalf("%s: %+v", n, h)
 		}
+	}
+	// A member whose log is behind gets no vote.
+	rev, err := fs[led].Create(ctx(t), network("last"))
+	for _, f := range fs {
+		f.at(rev, err)
 	}
 	dead := fs[led].etcd().Server
 	for _, m := range dead.Cluster().Members() {

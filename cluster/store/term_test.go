@@ -26,6 +26,7 @@ func takeTerm(f *fixture, name, instance string) Term {
 }
 
 func TestTermsOnlyGrow(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	var last Term
 	for life := range 3 {
@@ -45,6 +46,7 @@ func TestTermsOnlyGrow(t *testing.T) {
 }
 
 func TestANewStoreHasTheEpochOfItsTime(t *testing.T) {
+	t.Parallel()
 	before := time.Now().Unix()
 	f := open(t, config(t))
 	term := takeTerm(f, "a", "i")
@@ -57,6 +59,7 @@ func TestANewStoreHasTheEpochOfItsTime(t *testing.T) {
 }
 
 func TestEpochsGoOnAfterTheClock(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		old  uint32
 		now  int64
@@ -75,6 +78,7 @@ func TestEpochsGoOnAfterTheClock(t *testing.T) {
 }
 
 func TestClustersOfTheSameSecondHaveEpochsOfTheirOwn(t *testing.T) {
+	t.Parallel()
 	now, seen := time.Unix(1_800_000_000, 0), map[uint32]bool{}
 	for i := range 100 {
 		seen[firstEpoch(fmt.Sprint("cluster ", i), 0, now)] = true
@@ -88,6 +92,7 @@ func TestClustersOfTheSameSecondHaveEpochsOfTheirOwn(t *testing.T) {
 }
 
 func TestTheTermAfterTheLastBelongsToTheNextEpoch(t *testing.T) {
+	t.Parallel()
 	last := Term{Epoch: 7, Term: math.MaxUint32}
 	if next := nextTerm(last, 7); next.Generation() <= last.Generation() || next.Term == 0 {
 		t.Fatalf("%+v after %+v", next, last)
@@ -98,6 +103,7 @@ func TestTheTermAfterTheLastBelongsToTheNextEpoch(t *testing.T) {
 }
 
 func TestARaisedEpochCountsForTheNextTerm(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	first := takeTerm(f, "a", "i")
 	want := first.Epoch + 1000
@@ -115,6 +121,7 @@ func TestARaisedEpochCountsForTheNextTerm(t *testing.T) {
 }
 
 func TestATermHasOneOwner(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	var mu sync.Mutex
 	owners := map[uint64]string{}
@@ -148,6 +155,7 @@ func TestATermHasOneOwner(t *testing.T) {
 }
 
 func TestOnlyTheLeaderDecides(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	_, err := f.Decide(ctx(t), Term{Term: 1}, []Decision{{New: routerStatus("r", "g")}})
 	wantErr(t, err, ErrNotLeader)
@@ -177,6 +185,7 @@ func TestOnlyTheLeaderDecides(t *testing.T) {
 }
 
 func TestStaleDecisionsAreConflicts(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	term := takeTerm(f, "a", "1")
 	s := f.at(f.Decide(ctx(t), term, []Decision{{New: routerStatus("r", "g1")}, {New: routerStatus("q", "g1")}}))
@@ -204,6 +213,7 @@ func TestStaleDecisionsAreConflicts(t *testing.T) {
 }
 
 func TestTheLeaderWritesDecidedKindsOnly(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	term := takeTerm(f, "a", "1")
 	for _, d := range []Decision{{New: router("r")}, {}} {
@@ -217,6 +227,7 @@ func TestTheLeaderWritesDecidedKindsOnly(t *testing.T) {
 }
 
 func TestManyDecisionsAreWritten(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	term := takeTerm(f, "a", "1")
 	var d []Decision
@@ -229,6 +240,7 @@ func TestManyDecisionsAreWritten(t *testing.T) {
 }
 
 func TestTheWatchShowsTheLeader(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	seen, changed := f.Leader()
 	if seen != (Term{}) {
@@ -246,6 +258,7 @@ func TestTheWatchShowsTheLeader(t *testing.T) {
 }
 
 func TestTheClusterIDStays(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	f := open(t, c)
 	id, err := f.ClusterID(ctx(t))
@@ -264,6 +277,7 @@ func TestTheClusterIDStays(t *testing.T) {
 }
 
 func TestACandidateTakesOverOnlyFromWhomItHasSeen(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	a := takeTerm(f, "a", "1")
 	b, err := f.TakeTermAfter(ctx(t), "b", "2", a)

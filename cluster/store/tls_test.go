@@ -59,6 +59,7 @@ func TestMembersSpeakTLSWithTheirOwnCA(t *testing.T) {
 }
 
 func TestMembersWithoutTLSOnlyOnLoopback(t *testing.T) {
+	t.Parallel()
 	ca := tlstest.NewCA(t)
 	files := tlstest.NewFiles(t, ca.Issue("a"), ca)
 	cert, key := files.Cert, files.Key

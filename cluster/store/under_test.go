@@ -18,6 +18,7 @@ func underTerm(t *testing.T) (*fixture, Term) {
 }
 
 func TestAFormerLeaderWritesNothingOfWhatOthersWant(t *testing.T) {
+	t.Parallel()
 	f, former := underTerm(t)
 	if _, err := f.TakeTerm(ctx(t), "b", "2"); err != nil {
 		t.Fatal(err)
@@ -30,6 +31,7 @@ func TestAFormerLeaderWritesNothingOfWhatOthersWant(t *testing.T) {
 }
 
 func TestAPortThatTakesThePlaceOfAnotherKeepsItsAddress(t *testing.T) {
+	t.Parallel()
 	f, term := underTerm(t)
 	rev, err := f.PutUnder(ctx(t), term, []Write{{New: pool("net", 1)}})
 	f.at(rev, err)

@@ -27,6 +27,7 @@ func (f *fixture) damage(kind model.Kind, name string) {
 }
 
 func TestAnObjectThatCannotBeReadCanBeDeleted(t *testing.T) {
+	t.Parallel()
 	for _, restarted := range []bool{false, true} {
 		c := config(t)
 		f := open(t, c)
@@ -79,6 +80,7 @@ func TestAnObjectThatCannotBeReadCanBeDeleted(t *testing.T) {
 }
 
 func TestARouterThatCannotBeReadStaysWhileAFloatingIPUsesIt(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), router("r")))
 	f.at(f.Create(ctx(t), fip("f", "r")))
@@ -88,6 +90,7 @@ func TestARouterThatCannotBeReadStaysWhileAFloatingIPUsesIt(t *testing.T) {
 }
 
 func TestADecisionTakesThePlaceOfOneThatCannotBeRead(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	term := takeTerm(f, "a", "1")
 	f.at(f.Decide(ctx(t), term, []Decision{{New: routerStatus("r", "g")}}))

@@ -58,6 +58,7 @@ func record(c *Config) *recorder {
 }
 
 func TestOneRevisionIsOneApply(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	r := record(&c)
 	f := open(t, c)
@@ -99,6 +100,7 @@ func TestOneRevisionIsOneApply(t *testing.T) {
 }
 
 func TestNoSnapshotShowsHalfATransaction(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	s := f.at(f.Put(ctx(t), []Write{{New: network("a")}, {New: network("b")}}))
 	stop := make(chan struct{})
@@ -129,6 +131,7 @@ func TestNoSnapshotShowsHalfATransaction(t *testing.T) {
 }
 
 func TestARevisionOfIndexKeysAloneIsPublished(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	resp, err := f.client.Put(ctx(t), refPrefix+"test", "")
 	if err != nil {
@@ -166,13 +169,14 @@ func lose(t *testing.T, c *Config) (holding func(*fixture), release func()) {
 		f.mu.Unlock()
 		select {
 		case <-arrived:
-		case <-time.After(10 * time.Second):
+		case <-ctx(t).Done():
 			t.Fatal("the watch did not start again")
 		}
 	}, open
 }
 
 func TestAWatchThatWasLostGoesOnWhereItWas(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	r := record(&c)
 	hold, release := lose(t, &c)
@@ -194,6 +198,7 @@ func TestAWatchThatWasLostGoesOnWhereItWas(t *testing.T) {
 }
 
 func TestCompactedWhileBehindTheDifferenceBecomesChanges(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	c.tuning.listLimit = 2 // several pages
 	r := record(&c)
@@ -256,6 +261,7 @@ func TestCompactedWhileBehindTheDifferenceBecomesChanges(t *testing.T) {
 }
 
 func TestTablesThatRefuseARevisionAreReadAnew(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	r := record(&c)
 	f := open(t, c)
@@ -268,6 +274,7 @@ func TestTablesThatRefuseARevisionAreReadAnew(t *testing.T) {
 }
 
 func TestAStoreThatWentBackIsReadAnew(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	c.tuning.check = 5 * time.Millisecond
 	r := record(&c)
@@ -290,6 +297,7 @@ func TestAStoreThatWentBackIsReadAnew(t *testing.T) {
 }
 
 func TestAValueThatCannotBeReadChangesNothing(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), network("n")))
 	key := mustObjectKey(model.KindNetwork, "n")
@@ -335,6 +343,7 @@ func TestAValueThatCannotBeReadChangesNothing(t *testing.T) {
 }
 
 func TestUnknownKeysAreLeftAlone(t *testing.T) {
+	t.Parallel()
 	f := open(t, config(t))
 	for _, key := range []string{prefix + "future", prefix + "future/x", statusPrefix + "future/x", prefix + "network", prefix + "status"} {
 		resp, err := f.client.Put(ctx(t), key, "x")
@@ -352,6 +361,7 @@ func TestUnknownKeysAreLeftAlone(t *testing.T) {
 }
 
 func TestTheWatchEndsWithTheStore(t *testing.T) {
+	t.Parallel()
 	c := config(t)
 	db := state.New()
 	s, err := Open(ctx(t), c, db)

@@ -1,0 +1,5 @@
+package etcd
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,5 @@
+package store
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }
