@@ -20,7 +20,7 @@ func (a adopter) Adopt(ctx context.Context, r rest.AdoptRequest) (out rest.Adopt
 	}
 	l := a.s.leading.Load()
 	if l == nil {
-		return out, a.s.notLeading()
+		return out, a.s.node.NotLeading()
 	}
 	if r.Kvnet {
 		out, err = a.adoptSwitches(ctx, l, r)

@@ -15,13 +15,13 @@ func (s *server) makeBridges(ctx context.Context, t store.Term) error {
 	if !s.c.manageBridges {
 		return nil
 	}
-	id, err := s.store.ClusterID(ctx)
+	id, err := s.node.Store().ClusterID(ctx)
 	for err != nil {
 		s.log.Warn("the cluster's id can't be read, so no bridges are made yet; trying again", "error", err)
 		if !pause.For(ctx, time.Second) {
 			return nil
 		}
-		id, err = s.store.ClusterID(ctx)
+		id, err = s.node.Store().ClusterID(ctx)
 	}
 	return hosts.New(hosts.Config{
 		DB: s.db, Cluster: id, Generation: t.Generation(), Port: s.c.ovsdbPort, TLS: s.ovsdbTLS,

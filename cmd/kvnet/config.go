@@ -12,31 +12,23 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvnet/cluster/gossip"
+	"kvnet/cluster/node"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
 
-// config are the settings of `kvnet server`. Every flag can also stand in the
+// serverFlags are the settings of `kvnet server`. Every flag can also stand in the
 // YAML file that --config names, under the flag's name, and in the environment as
 // KVNET_ and the name in capitals with underscores. A flag wins over the
 // environment, the environment over the file.
-type config struct {
-	file    string
-	name    string
-	dataDir string
+type serverFlags struct {
+	node.Config
+
+	file string
 	// dataDirHere says that the data was found in the working directory.
 	dataDirHere bool
 
 	restListen, openflowListen, metricsListen string
-	gossipListen, advertise, storeListen      string
-	join                                      []string
-	bootstrapExpect                           int
-	gossipKeyFile, gossipPreset               string
-	// gossipGiven says that the gossip was configured, so that a server that
-	// can't listen for it must not start.
-	gossipGiven                              bool
-	storePeerCert, storePeerKey, storePeerCA string
-	storeEndpoints                           []string
 
 	usersFile            string
 	allowDefaultAccounts bool
@@ -57,27 +49,28 @@ type config struct {
 	shown []api.Detail
 }
 
-func (c *config) flags(f *pflag.FlagSet) {
+func (c *serverFlags) flags(f *pflag.FlagSet) {
+	c.Version, c.RulesVersion = version, rulesVersion
 	host, err := os.Hostname()
 	if err != nil || host == "" {
 		host = "kvnet"
 	}
 	f.StringVar(&c.file, "config", "", "YAML file with any of these settings")
-	f.StringVar(&c.name, "name", host, "name of this server in the cluster")
-	f.StringVar(&c.dataDir, "data-dir", "", "directory of the store; default: ./kvnet-data if it exists, else /var/lib/kvnet for root, else kvnet in the user's state directory")
+	f.StringVar(&c.Name, "name", host, "name of this server in the cluster")
+	f.StringVar(&c.DataDir, "data-dir", "", "directory of the store; default: ./kvnet-data if it exists, else /var/lib/kvnet for root, else kvnet in the user's state directory")
 	f.StringVar(&c.restListen, "rest-listen", "127.0.0.1:8181", "address of REST")
 	f.StringVar(&c.openflowListen, "openflow-listen", "0.0.0.0:6653", "address for switches; -: none, so that all use TLS")
 	f.StringVar(&c.metricsListen, "metrics-listen", "127.0.0.1:9300", "address of the metrics")
-	f.StringVar(&c.gossipListen, "gossip-listen", "127.0.0.1:7946", "address of the gossip")
-	f.StringVar(&c.advertise, "advertise", "", "host name or address by which other servers reach this one")
-	f.StringSliceVar(&c.join, "join", nil, "gossip address of another server; may be repeated")
-	f.IntVar(&c.bootstrapExpect, "bootstrap-expect", 0, "number of servers that found a cluster together")
-	f.StringVar(&c.gossipKeyFile, "gossip-key-file", "", "file with one line: base64 of 32 bytes")
-	f.StringVar(&c.storeListen, "store-listen", "127.0.0.1:2380", "address of the store for other servers")
-	f.StringVar(&c.storePeerCert, "store-peer-cert", "", "certificate file for the stores of other servers (PEM); default: one made from the gossip key")
-	f.StringVar(&c.storePeerKey, "store-peer-key", "", "key file of that certificate (PEM)")
-	f.StringVar(&c.storePeerCA, "store-peer-ca", "", "file of the authority that signs the servers' certificates (PEM)")
-	f.StringSliceVar(&c.storeEndpoints, "store-endpoints", nil, "URLs of an external etcd cluster, instead of the embedded store")
+	f.StringVar(&c.GossipListen, "gossip-listen", "127.0.0.1:7946", "address of the gossip")
+	f.StringVar(&c.Advertise, "advertise", "", "host name or address by which other servers reach this one")
+	f.StringSliceVar(&c.Join, "join", nil, "gossip address of another server; may be repeated")
+	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", 0, "number of servers that found a cluster together")
+	f.StringVar(&c.GossipKeyFile, "gossip-key-file", "", "file with one line: base64 of 32 bytes")
+	f.StringVar(&c.StoreListen, "store-listen", "127.0.0.1:2380", "address of the store for other servers")
+	f.StringVar(&c.StorePeerCert, "store-peer-cert", "", "certificate file for the stores of other servers (PEM); default: one made from the gossip key")
+	f.StringVar(&c.StorePeerKey, "store-peer-key", "", "key file of that certificate (PEM)")
+	f.StringVar(&c.StorePeerCA, "store-peer-ca", "", "file of the authority that signs the servers' certificates (PEM)")
+	f.StringSliceVar(&c.StoreEndpoints, "store-endpoints", nil, "URLs of an external etcd cluster, instead of the embedded store")
 	f.StringVar(&c.usersFile, "users-file", "", "file of accounts: name:bcrypt-hash:role[,role] per line")
 	f.BoolVar(&c.allowDefaultAccounts, "allow-default-accounts", false, "accept onos:rocks and guest:guest also where REST listens beyond loopback")
 	f.StringVar(&c.kubeconfig, "kubeconfig", "", "file that says how to reach Kubernetes (default: the service account of the pod, else the API configuration in REST)")
@@ -87,7 +80,7 @@ func (c *config) flags(f *pflag.FlagSet) {
 	f.Uint16Var(&c.snatZoneBase, "snat-zone-base", 0, "number below the first conntrack zone for SNAT")
 	f.StringVar(&c.securityGroups, "security-groups", "", "whether security groups hold: true, false, or onos for its reading of the rules; default: true, but ports from before they had an effect stay open without a group")
 	f.BoolVar(&c.guard, "guard", true, "hold VMs to their own MAC and addresses")
-	f.StringVar(&c.gossipPreset, "gossip-preset", "lan", "timing of the gossip: lan or rack")
+	f.StringVar(&c.GossipPreset, "gossip-preset", "lan", "timing of the gossip: lan or rack")
 	f.StringVar(&c.restTLSCert, "rest-tls-cert", "", "file of REST's certificate, with its chain (PEM); with it REST speaks HTTPS")
 	f.StringVar(&c.restTLSKey, "rest-tls-key", "", "file of the certificate's key (PEM)")
 	f.StringVar(&c.openflowTLSListen, "openflow-tls-listen", "", "address for switches that use TLS")
@@ -99,7 +92,7 @@ func (c *config) flags(f *pflag.FlagSet) {
 
 // load fills in what the environment and the file say, for flags that the caller
 // has not set.
-func (c *config) load(cmd *cobra.Command) error {
+func (c *serverFlags) load(cmd *cobra.Command) error {
 	f := cmd.Flags()
 	set := func(fl *pflag.Flag, value, where string) error {
 		if err := f.Set(fl.Name, value); err != nil {
@@ -158,10 +151,10 @@ func (c *config) load(cmd *cobra.Command) error {
 const minAuditInterval = 100 * time.Millisecond
 
 // check refuses settings that can't work, in words.
-func (c *config) check(f *pflag.FlagSet) error {
+func (c *serverFlags) check(f *pflag.FlagSet) error {
 	for _, a := range []struct{ flag, addr string }{
 		{"rest-listen", c.restListen}, {"openflow-listen", c.openflowListen}, {"metrics-listen", c.metricsListen},
-		{"gossip-listen", c.gossipListen}, {"store-listen", c.storeListen}, {"openflow-tls-listen", c.openflowTLSListen},
+		{"gossip-listen", c.GossipListen}, {"store-listen", c.StoreListen}, {"openflow-tls-listen", c.openflowTLSListen},
 	} {
 		off := a.addr == "" && a.flag == "openflow-tls-listen" ||
 			a.addr == "-" && (a.flag == "metrics-listen" || a.flag == "openflow-listen")
@@ -172,23 +165,23 @@ func (c *config) check(f *pflag.FlagSet) error {
 			return misused("--%s: %q is not an address of the form HOST:PORT: %w", a.flag, a.addr, err)
 		}
 	}
-	if err := gossip.CheckName(c.name); err != nil {
+	if err := gossip.CheckName(c.Name); err != nil {
 		return misused("--name: %w", err)
 	}
 	if err := checkEnvironment(f, os.Environ()); err != nil {
 		return usageError{err}
 	}
 	switch {
-	case strings.HasPrefix(c.dataDir, "~"):
-		return misused("--data-dir: %q is not a path: only a shell knows home directories by ~; a directory of that name is ./%s", c.dataDir, c.dataDir)
+	case strings.HasPrefix(c.DataDir, "~"):
+		return misused("--data-dir: %q is not a path: only a shell knows home directories by ~; a directory of that name is ./%s", c.DataDir, c.DataDir)
 	case c.auditInterval < minAuditInterval:
 		return misused("--audit-interval: %s is less than %s", c.auditInterval, minAuditInterval)
 	case c.fullAuditInterval < minAuditInterval:
 		return misused("--full-audit-interval: %s is less than %s", c.fullAuditInterval, minAuditInterval)
 	case !slices.Contains([]model.SecurityGroupMode{"", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS}, model.SecurityGroupMode(c.securityGroups)):
 		return misused("--security-groups: %q is neither true, false nor onos", c.securityGroups)
-	case c.gossipPreset != "lan" && c.gossipPreset != "rack":
-		return misused("--gossip-preset: %q is neither lan nor rack", c.gossipPreset)
+	case c.GossipPreset != "lan" && c.GossipPreset != "rack":
+		return misused("--gossip-preset: %q is neither lan nor rack", c.GossipPreset)
 	case c.snatZoneBase >= model.ZoneSNATMax:
 		return misused("--snat-zone-base: no zone is left above %d; the last one for SNAT is %d", c.snatZoneBase, model.ZoneSNATMax)
 	case (c.restTLSCert == "") != (c.restTLSKey == ""):
@@ -196,20 +189,20 @@ func (c *config) check(f *pflag.FlagSet) error {
 	}
 	c.guardGiven = f.Changed("guard")
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
-		c.gossipGiven = c.gossipGiven || f.Changed(name)
+		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}
-	if err := errors.Join(c.checkCluster(), c.checkOpenFlow(), c.bridgeSettings.check()); err != nil {
+	if err := errors.Join(c.Check(), c.checkOpenFlow(), c.bridgeSettings.check()); err != nil {
 		return usageError{err}
 	}
 	var err error
-	if c.dataDir, c.dataDirHere, err = findDataDir(c.dataDir, os.Geteuid()); err != nil {
+	if c.DataDir, c.dataDirHere, err = findDataDir(c.DataDir, os.Geteuid()); err != nil {
 		return misused("--data-dir: %w", err)
 	}
 	return nil
 }
 
 // guardSetting is --guard, or nil if it isn't given.
-func (c *config) guardSetting() *bool {
+func (c *serverFlags) guardSetting() *bool {
 	if !c.guardGiven {
 		return nil
 	}

@@ -12,9 +12,9 @@ import (
 )
 
 // loaded parses settings as `kvnet server` does.
-func loaded(t *testing.T, args ...string) (*config, error) {
+func loaded(t *testing.T, args ...string) (*serverFlags, error) {
 	t.Helper()
-	c := &config{}
+	c := &serverFlags{}
 	cmd := &cobra.Command{Use: "server", RunE: func(cmd *cobra.Command, _ []string) error { return c.load(cmd) }}
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	c.flags(cmd.Flags())
@@ -39,11 +39,11 @@ func TestFlagWinsOverEnvironmentOverFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.restListen != "127.0.0.1:3" || c.name != "from-env" || c.auditInterval != 7*time.Second || c.snatZoneBase != 9 || c.manageBridges {
+	if c.restListen != "127.0.0.1:3" || c.Name != "from-env" || c.auditInterval != 7*time.Second || c.snatZoneBase != 9 || c.manageBridges {
 		t.Errorf("%+v", c)
 	}
-	if strings.Join(c.join, " ") != "a:1 b:2" || strings.Join(c.storeEndpoints, " ") != "http://x:1 http://y:2" {
-		t.Errorf("%q %q", c.join, c.storeEndpoints)
+	if strings.Join(c.Join, " ") != "a:1 b:2" || strings.Join(c.StoreEndpoints, " ") != "http://x:1 http://y:2" {
+		t.Errorf("%q %q", c.Join, c.StoreEndpoints)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/store"
+	"kvnet/internal/hostport"
 )
 
 // controllers are the addresses by which switches reach the servers of the cluster:
@@ -29,13 +30,13 @@ type controllers struct {
 }
 
 // newControllers takes in where this server listens for switches.
-func newControllers(listen net.Addr, c *config) *controllers {
+func newControllers(listen net.Addr, c *serverFlags) *controllers {
 	host, port, _ := net.SplitHostPort(listen.String())
 	out := &controllers{method: "tcp", port: port, changed: make(chan struct{})}
 	if c.openflowListen == "-" {
 		out.method = "ssl"
 	}
-	if !unspecified(host) {
+	if !hostport.Unspecified(host) {
 		out.own = host
 	}
 	return out
@@ -77,9 +78,9 @@ func sourceTo(host netip.Addr) string {
 	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().String()
 }
 
-// advertise says by which host switches reach this server, if the settings or the gossip
+// Advertise says by which host switches reach this server, if the settings or the gossip
 // tell.
-func (c *controllers) advertise(host string) {
+func (c *controllers) Advertise(host string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if host != "" {
@@ -87,8 +88,8 @@ func (c *controllers) advertise(host string) {
 	}
 }
 
-// address is where switches reach this server, for the others; empty if that is not known.
-func (c *controllers) address() string {
+// Address is where switches reach this server, for the others; empty if that is not known.
+func (c *controllers) Address() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.own == "" {
@@ -110,10 +111,10 @@ func (c *controllers) set(others []string) {
 	c.changed = make(chan struct{})
 }
 
-// setMembers takes in who the members of the cluster are. One that the gossip doesn't know,
+// SetMembers takes in who the members of the cluster are. One that the gossip doesn't know,
 // because it failed before this server was started, is taken to listen for switches where
 // its store is, at the port of this server.
-func (c *controllers) setMembers(own string, stored []store.Member, known []gossip.Member) {
+func (c *controllers) SetMembers(own string, stored []store.Member, known []gossip.Member) {
 	told := map[string]string{}
 	for _, m := range known {
 		told[m.Name] = m.Meta.OpenFlow

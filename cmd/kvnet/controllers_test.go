@@ -14,7 +14,7 @@ import (
 func TestControllersAreAllMembers(t *testing.T) {
 	node := netip.MustParseAddr("127.0.0.9")
 	listen := &net.TCPAddr{IP: net.IPv4zero, Port: 6653}
-	c := newControllers(listen, &config{openflowListen: "0.0.0.0:6653"})
+	c := newControllers(listen, &serverFlags{openflowListen: "0.0.0.0:6653"})
 	want := func(what string, all ...string) {
 		t.Helper()
 		if got := c.Controllers(node); !slices.Equal(got, all) {
@@ -31,30 +31,30 @@ func TestControllersAreAllMembers(t *testing.T) {
 		t.Error("nobody is told")
 	}
 
-	c.advertise("192.0.2.1")
+	c.Advertise("192.0.2.1")
 	member := func(name, address string) store.Member { return store.Member{Name: name, Address: address} }
 	stored := []store.Member{member("s1", "192.0.2.1:2380"), member("s2", "192.0.2.2:2380"), member("s3", "192.0.2.3:2380"), member("", "192.0.2.4:2380")}
 	known := []gossip.Member{
 		{Name: "s2", State: gossip.Failed, Meta: gossip.Meta{OpenFlow: "198.51.100.2:6654"}},
 		{Name: "s9", State: gossip.Alive, Meta: gossip.Meta{OpenFlow: "198.51.100.9:6653"}},
 	}
-	c.setMembers("s1", stored, known)
+	c.SetMembers("s1", stored, known)
 	three := []string{"tcp:192.0.2.1:6653", "tcp:192.0.2.3:6653", "tcp:198.51.100.2:6654"}
 	want("one is failed, one was never heard, one is not a member", three...)
 
 	changed = c.ControllersChanged()
 	known[0].State = gossip.Alive
-	c.setMembers("s1", stored, known)
+	c.SetMembers("s1", stored, known)
 	want("the failed one is back", three...)
 	select {
 	case <-changed:
 		t.Error("a member that comes back changes bridges")
 	default:
 	}
-	c.setMembers("s1", stored[:2], known)
+	c.SetMembers("s1", stored[:2], known)
 	want("one was removed", three[0], three[2])
 
-	c = newControllers(listen, &config{openflowListen: "-"})
+	c = newControllers(listen, &serverFlags{openflowListen: "-"})
 	c.set(nil)
 	want("switches may only use TLS", "ssl:127.0.0.1:6653")
 }

@@ -24,7 +24,7 @@ type diagnoser struct{ s *server }
 func (d diagnoser) leader() (*leading, error) {
 	switch l := d.s.leading.Load(); {
 	case l == nil:
-		return nil, d.s.notLeading()
+		return nil, d.s.node.NotLeading()
 	case !l.engine.Planned():
 		return nil, errors.New("the leader is still computing the rules")
 	default:
@@ -52,7 +52,7 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 	out := d.s.checkServers(ctx)
 	l, err := d.leader()
 	if err != nil {
-		return append(out, api.Finding{Severity: api.SeverityProblem, Check: "cluster", Subject: "server " + d.s.c.name,
+		return append(out, api.Finding{Severity: api.SeverityProblem, Check: "cluster", Subject: "server " + d.s.c.Name,
 			Found: "nodes and objects are not checked: " + err.Error(), Cure: "most of the servers have to run and reach each other; see docs/cluster.md"})
 	}
 	k := l.kubernetes.Report()

@@ -36,7 +36,7 @@ func (s *server) serveHears(_ context.Context, _ gossip.Member, payload []byte) 
 // heardElsewhere reports whether another server hears a switch. It returns true at the
 // first server that does, and false when all have answered or ctx is done.
 func (s *server) heardElsewhere(ctx context.Context, d model.DPID) bool {
-	g := s.gossip.Load()
+	g := s.node.Gossip()
 	payload, err := json.Marshal(d)
 	if g == nil || err != nil {
 		return false
@@ -45,7 +45,7 @@ func (s *server) heardElsewhere(ctx context.Context, d model.DPID) bool {
 	defer cancel()
 	answers, asked := make(chan bool), 0
 	for _, m := range g.Members() {
-		if m.Name == s.c.name || m.State != gossip.Alive {
+		if m.Name == s.c.Name || m.State != gossip.Alive {
 			continue
 		}
 		asked++

@@ -19,7 +19,7 @@ func (i inspector) Flows(switchID, owner string) (rest.FlowsReport, error) {
 	r := rest.FlowsReport{Flows: []rest.FlowView{}, Waiting: []rest.WaitingView{}}
 	l := i.s.leading.Load()
 	if l == nil {
-		return r, i.s.ledElsewhere()
+		return r, i.s.node.LedElsewhere()
 	}
 	f := reconcile.Filter{Owner: flow.Owner(owner)}
 	if switchID != "" {
@@ -45,7 +45,7 @@ func flowsReport(e *reconcile.Engine, f reconcile.Filter) (r rest.FlowsReport) {
 func (i inspector) Kubernetes() (rest.KubernetesReport, error) {
 	l := i.s.leading.Load()
 	if l == nil {
-		return rest.KubernetesReport{}, i.s.notLeading()
+		return rest.KubernetesReport{}, i.s.node.NotLeading()
 	}
 	k := l.kubernetes.Report()
 	out := rest.KubernetesReport{Server: k.Server, Connected: k.Connected, Reason: k.Reason}

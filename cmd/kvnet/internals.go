@@ -69,6 +69,6 @@ func (d diagnoser) Internals() (api.Internals, error) {
 	if err := pprof.Lookup("goroutine").WriteTo(&goroutines, 1); err != nil {
 		return api.Internals{}, fmt.Errorf("list the goroutines: %w", err)
 	}
-	return api.Internals{Name: d.s.c.name, Version: version, Settings: d.s.c.shown, Log: withoutCredentials(recentLog.String()),
+	return api.Internals{Name: d.s.c.Name, Version: version, Settings: d.s.c.shown, Log: withoutCredentials(recentLog.String()),
 		Metrics: metrics.String(), Goroutines: goroutines.String()}, nil
 }

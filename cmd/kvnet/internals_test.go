@@ -19,7 +19,7 @@ func TestASupportBundleHoldsNoSecret(t *testing.T) {
 	const secret = "c2VjcmV0"
 	settings := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	settings.String("store-endpoints", "https://root:"+secret+"@etcd:2379", "")
-	c := startWith(t, t.TempDir(), prometheus.NewRegistry(), func(c *config) { c.shown = settingsOf(settings) })
+	c := startWith(t, t.TempDir(), prometheus.NewRegistry(), func(c *serverFlags) { c.shown = settingsOf(settings) })
 	body := fmt.Sprintf(`{"scheme":"HTTPS","ipAddress":"127.0.0.1","port":1,"datacenterId":"d","clusterId":"c","token":%[1]q,"caCertData":"cHVibGlj","clientCertData":"cHVibGlj","clientKeyData":%[1]q}`, secret)
 	if code, text := call(t, c, http.MethodPost, "/onos/kubevirtnode/api-config", body); code != http.StatusCreated {
 		t.Fatalf("%d %s", code, text)

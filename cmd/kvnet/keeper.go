@@ -30,16 +30,16 @@ func (k clusterKeeper) RemoveMember(ctx context.Context, name string) error {
 		return err
 	case !slices.ContainsFunc(members, func(m store.Member) bool { return m.Name == name }):
 		return fmt.Errorf("remove member %q: %w", name, store.ErrNotFound)
-	case name == k.s.c.name && len(members) == 1:
+	case name == k.s.c.Name && len(members) == 1:
 		return rest.ClusterRefusal("this server is the only member")
-	case name == k.s.c.name:
+	case name == k.s.c.Name:
 		return rest.ClusterRefusal("a server can't remove itself: ask another one, or stop this one before")
 	}
 	if err := st.RemoveMember(ctx, name); err != nil {
 		return err
 	}
 	k.s.log.Info("a server is not a member of the cluster any more", "member", name)
-	if g := k.s.gossip.Load(); g != nil {
+	if g := k.s.node.Gossip(); g != nil {
 		g.Forget(name)
 	}
 	return nil

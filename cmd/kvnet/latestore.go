@@ -3,39 +3,20 @@ package main
 import (
 	"context"
 	"fmt"
-	"sync"
 
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/rest"
 )
 
-// phase is what this server is doing until the store is open.
-type phase struct {
-	mu   sync.Mutex
-	text string
-}
-
-func (p *phase) set(text string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.text = text
-}
-
-func (p *phase) get() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text
-}
-
 // lateStore is the store for REST, which answers before the store is open.
 type lateStore struct{ s *server }
 
 func (l lateStore) now() (*store.Store, error) {
-	if st := l.s.opened.Load(); st != nil {
+	if st := l.s.node.Store(); st != nil {
 		return st, nil
 	}
-	return nil, fmt.Errorf("%w: %w: %s", store.ErrUnavailable, rest.ErrNotOpen, l.s.notReady())
+	return nil, fmt.Errorf("%w: %w: %s", store.ErrUnavailable, rest.ErrNotOpen, l.s.node.NotReady())
 }
 
 func (l lateStore) Create(ctx context.Context, obj model.Object) (int64, error) {

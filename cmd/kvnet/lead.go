@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"kvnet/cluster/gossip"
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
 	"kvnet/handlers/all"
@@ -44,7 +43,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	gatewayProber := liveness.NewProber(liveness.Config{DB: s.db, Sender: sender{s}, HeardElsewhere: s.heardElsewhere, Logger: s.log})
 	var vmAsker *asker.Asker
 	decider := leader.NewDecider(leader.DeciderConfig{
-		DB: s.db, Store: s.store, Term: t, ZoneBase: s.c.snatZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.securityGroups), Guard: s.c.guardSetting(),
+		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.snatZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.securityGroups), Guard: s.c.guardSetting(),
 		Answers: gatewayProber.Answers, Logger: s.log,
 		OtherPorts: func(router string, stored []model.OtherPort) []model.OtherPort {
 			return vmAsker.OtherPorts(router, stored)
@@ -58,7 +57,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		return sender{s}.send(ctx, d, flow.NumberedPort(port), frame)
 	}})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
-	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.store, Term: t, Kubeconfig: s.c.kubeconfig, Logger: s.log, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
+	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.kubeconfig, Logger: s.log, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
 	// Packets that rules send to the controller, by the rules' handler.
 	engine.Receive(routerarp.Name, peerProber.HandlePacketIn)
 	engine.Receive(snat.Name, vmAsker.HandlePacketIn)
@@ -86,8 +85,6 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		{"read counters of switches", counters.Run},
 		{"watch Kubernetes", watcher.Run},
 		{"watch for switches with a newer leader", func(ctx context.Context) error { return s.watchStale(ctx, t) }},
-		{"watch for servers that reach more switches", func(ctx context.Context) error { return s.watchReach(ctx, t) }},
-		{"keep the store's leader on another server", func(ctx context.Context) error { s.store.KeepAway(ctx, s.present); return nil }},
 	})
 }
 
@@ -122,7 +119,7 @@ func (s *server) watchStale(ctx context.Context, t store.Term) error {
 // and than every generation that a switch has refused this server for.
 func (s *server) raiseEpoch(ctx context.Context, t store.Term) (uint32, error) {
 	known := uint32(s.newest.Load()>>32) + 1
-	epoch, err := s.store.RaiseEpoch(ctx, max(t.Epoch+1, known, uint32(time.Now().Unix())))
+	epoch, err := s.node.Store().RaiseEpoch(ctx, max(t.Epoch+1, known, uint32(time.Now().Unix())))
 	if err != nil {
 		return 0, fmt.Errorf("raise the epoch of the cluster: %w", err)
 	}
@@ -136,66 +133,17 @@ func (s *server) noteGeneration(g uint64) {
 	}
 }
 
-// notLeading is the error of what only the leader can do. It names the leader.
-func (s *server) notLeading() error {
-	if err := s.ledElsewhere(); err != nil {
-		return err
-	}
-	return notLeader("this server does not lead at the moment")
-}
-
-// notLeader is a sentence about who leads in place of this server.
-type notLeader string
-
-func (n notLeader) Error() string { return string(n) }
-
-func (notLeader) Is(target error) bool { return target == store.ErrNotLeader }
-
-// ledElsewhere is an error that names the leader or says that none is known, or nil
-// if no other server has led.
-func (s *server) ledElsewhere() error {
-	st, g := s.opened.Load(), s.gossip.Load()
-	if st == nil || g == nil {
-		return nil
-	}
-	if why := s.trouble(); why != "" {
-		return notLeader("this server knows of no leader: " + why)
-	}
-	t, _ := st.Leader()
-	if t.Name == "" || t.Name == s.c.name {
-		if unknown := st.Unknown(); len(unknown) > 0 {
-			return notLeader("no server leads: " + unknownText(unknown))
-		}
-		return nil
-	}
-	return leaderAmong(t.Name, g.Members())
-}
-
-// leaderAmong says where the recorded leader is, or that none is known.
-func leaderAmong(name string, members []gossip.Member) error {
-	for _, m := range members {
-		switch {
-		case m.Name != name:
-		case m.State == gossip.Alive:
-			return notLeader(fmt.Sprintf("this server does not lead; ask %q, its REST is at %s", name, m.Meta.REST))
-		default:
-			return notLeader(fmt.Sprintf("this server knows of no leader: the last one, %q, has %s", name, m.State))
-		}
-	}
-	return notLeader(fmt.Sprintf("this server knows of no leader: the last one, %q, is not there", name))
-}
-
 // epochs raises the epoch on a client's request and takes a term of it.
 type epochs struct{ s *server }
 
 func (e epochs) RaiseEpoch(ctx context.Context) (uint32, error) {
 	l := e.s.leading.Load()
 	if l == nil {
-		return 0, fmt.Errorf("raise the epoch of the cluster: %w", e.s.notLeading())
+		return 0, fmt.Errorf("raise the epoch of the cluster: %w", e.s.node.NotLeading())
 	}
 	epoch, err := e.s.raiseEpoch(ctx, l.term)
 	if err == nil {
-		e.s.renew()
+		e.s.node.Renew()
 	}
 	return epoch, err
 }

@@ -1,31 +1,11 @@
 package main
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/southbound/reconcile"
 )
-
-// storeMetrics publishes how long the store's operations take and how they end.
-type storeMetrics struct{ seconds *prometheus.HistogramVec }
-
-func newStoreMetrics(r prometheus.Registerer) storeMetrics {
-	m := storeMetrics{prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "kvnet_store_operation_seconds", Help: "Time that operations of the store took, by kind and result.",
-		Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
-	}, []string{"operation", "result"})}
-	r.MustRegister(m.seconds)
-	return m
-}
-
-// Operation implements store.Observer.
-func (m storeMetrics) Operation(op store.Op, took time.Duration, err error) {
-	m.seconds.WithLabelValues(string(op), outcome(err)).Observe(took.Seconds())
-}
 
 var (
 	revisionDesc = prometheus.NewDesc("kvnet_store_revision", "Revision of the store that this server has reached.", nil, nil)
@@ -61,7 +41,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64) { ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v) }
-	opened := c.s.opened.Load()
+	opened := c.s.node.Store()
 	if opened == nil {
 		return
 	}
@@ -69,8 +49,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(revisionDesc, float64(st.Revision))
 	gauge(badDesc, float64(st.Unreadable))
 	ch <- prometheus.MustNewConstMetric(watchesDesc, prometheus.CounterValue, float64(st.WatchesLost))
-	gauge(lagDesc, float64(c.s.lag.revisions(st.Revision)))
-	gauge(delayDesc, time.Duration(c.s.lag.delay.Load()).Seconds())
+	lag, delay := c.s.node.Lag(st.Revision)
+	gauge(lagDesc, float64(lag))
+	gauge(delayDesc, delay.Seconds())
 	c.switches(ch)
 	c.members(ch)
 	ch <- prometheus.MustNewConstMetric(tlsDesc, prometheus.CounterValue, float64(c.s.of.TLSFailures()))

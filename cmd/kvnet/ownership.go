@@ -44,7 +44,7 @@ func (a *adopted) has(d model.DPID, generation uint64) bool {
 // foreign returns the reason why this server must not control a switch, or "" if it may.
 // It is openflow.Config.Foreign.
 func (s *server) foreign(d model.DPID, signs openflow.Signs) string {
-	st := s.opened.Load()
+	st := s.node.Store()
 	if st == nil {
 		return "it is not known yet whose the switch is: the store is not open"
 	}
@@ -117,11 +117,11 @@ func (s *server) watchOwnership(ctx context.Context) error {
 		if why == before && why != logged {
 			logged = why
 			if why != "" {
-				s.log.Error(why, "data", s.c.dataDir)
+				s.log.Error(why, "data", s.c.DataDir)
 			}
 		}
 		before = why
-		if s.store.Ownership().Restarted != store.NotDecided {
+		if s.node.Store().Ownership().Restarted != store.NotDecided {
 			continue
 		}
 		owner := store.ThisCluster
@@ -133,7 +133,7 @@ func (s *server) watchOwnership(ctx context.Context) error {
 		case s.amongForeign(0):
 			owner = store.AnotherOne
 		}
-		if err := s.store.DecideRestarted(ctx, owner); err != nil && ctx.Err() == nil {
+		if err := s.node.Store().DecideRestarted(ctx, owner); err != nil && ctx.Err() == nil {
 			s.log.Warn("could not store whose restarted switches are; trying again", "error", err)
 		}
 	}

@@ -22,12 +22,12 @@ type toLeader struct{ s *server }
 
 // name returns the name of the leader if that is another server and alive.
 func (l toLeader) name() string {
-	st, g := l.s.opened.Load(), l.s.gossip.Load()
+	st, g := l.s.node.Store(), l.s.node.Gossip()
 	if st == nil || g == nil || l.s.leading.Load() != nil {
 		return ""
 	}
 	t, _ := st.Leader()
-	if t.Name == l.s.c.name || !slices.ContainsFunc(g.Members(), func(m gossip.Member) bool { return m.Name == t.Name && m.State == gossip.Alive }) {
+	if t.Name == l.s.c.Name || !slices.ContainsFunc(g.Members(), func(m gossip.Member) bool { return m.Name == t.Name && m.State == gossip.Alive }) {
 		return ""
 	}
 	return t.Name
@@ -36,7 +36,7 @@ func (l toLeader) name() string {
 func (l toLeader) Elsewhere() bool { return l.name() != "" }
 
 func (l toLeader) Ask(ctx context.Context, request []byte) ([]byte, error) {
-	g, name := l.s.gossip.Load(), l.name()
+	g, name := l.s.node.Gossip(), l.name()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { // a leader that has failed will never answer
@@ -50,7 +50,7 @@ func (l toLeader) Ask(ctx context.Context, request []byte) ([]byte, error) {
 	}()
 	answer, err := g.Call(ctx, name, passedKind, request)
 	if err != nil {
-		return nil, fmt.Errorf("%w; %w", err, l.s.notLeading())
+		return nil, fmt.Errorf("%w; %w", err, l.s.node.NotLeading())
 	}
 	return answer, nil
 }

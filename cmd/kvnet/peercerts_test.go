@@ -1,24 +1,21 @@
 package main
 
 import (
-	"bytes"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+
+	"kvnet/internal/tlstest"
 )
 
-// ownCerts are the arguments for certificates of an authority of the user's. Here it
-// is one that is made as for a gossip key, which the servers don't have.
-func ownCerts(t *testing.T, fill byte) []string {
+// ownCerts are the arguments for a certificate of an authority of the user's.
+func ownCerts(t *testing.T, ca *tlstest.CA, name string) []string {
 	t.Helper()
-	f, err := peerTLSFromKey(t.TempDir(), bytes.Repeat([]byte{fill}, 32), "127.0.0.1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return []string{"--store-peer-cert", f.cert, "--store-peer-key", f.key, "--store-peer-ca", f.ca}
+	f := tlstest.NewFiles(t, ca.Issue(name), ca)
+	return []string{"--store-peer-cert", f.Cert, "--store-peer-key", f.Key, "--store-peer-ca", f.CA}
 }
 
 func TestServersUseCertificatesOfTheUsers(t *testing.T) {
@@ -27,9 +24,9 @@ func TestServersUseCertificatesOfTheUsers(t *testing.T) {
 	for _, p := range servers {
 		args = append(args, "--join", p.gossipListen)
 	}
-	own := map[*process][]string{}
+	ca, own := tlstest.NewCA(t), map[*process][]string{}
 	for _, p := range servers {
-		own[p] = ownCerts(t, 8) // each its own certificate, of the same authority
+		own[p] = ownCerts(t, ca, p.name) // each its own certificate, of the same authority
 		p.run(append(own[p], args...)...)
 	}
 	for _, p := range servers {

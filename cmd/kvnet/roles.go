@@ -25,7 +25,7 @@ func (s *server) askSlave(t store.Term, ended bool) {
 		return
 	}
 	s.master = false
-	read, _ := s.store.Leader()
+	read, _ := s.node.Store().Leader()
 	if generation := max(t.Generation(), read.Generation()); generation != 0 {
 		s.of.SetRole(openflow.Role{Generation: generation})
 	}
@@ -36,8 +36,8 @@ func (s *server) askSlave(t store.Term, ended bool) {
 // alone is about to lead, and asks for nothing before.
 func (s *server) followTerm(ctx context.Context) error {
 	for {
-		t, changed := s.store.Leader()
-		if t.Name != "" && t.Instance != s.leadership.Instance() && s.others() {
+		t, changed := s.node.Store().Leader()
+		if t.Name != "" && t.Instance != s.node.Instance() && s.node.Others() {
 			s.askSlave(t, false)
 		}
 		select {

@@ -26,13 +26,13 @@ type selfCheck struct {
 }
 
 func (s *server) checkSelf() selfCheck {
-	c, subject := s.c, "server "+s.c.name
+	c, subject := s.c, "server "+s.c.Name
 	out := selfCheck{Shared: fmt.Sprintf("version %s with --security-groups=%s --guard=%t --manage-bridges=%t", version, c.securityGroups, c.guard, c.manageBridges)}
 	out.Time = time.Now()
 	out.Findings = slices.Concat(check.Conntrack(subject, os.DirFS("/proc")),
-		check.Certificates(subject, out.Time, c.restTLSCert, c.openflowTLSCert, c.openflowTLSCA, c.ovsdbTLSCert, c.ovsdbTLSCA, c.storePeerCert, c.storePeerCA))
-	if len(c.storeEndpoints) == 0 {
-		out.Findings = append(out.Findings, check.Disk(subject, c.dataDir)...)
+		check.Certificates(subject, out.Time, c.restTLSCert, c.openflowTLSCert, c.openflowTLSCA, c.ovsdbTLSCert, c.ovsdbTLSCA, c.StorePeerCert, c.StorePeerCA))
+	if len(c.StoreEndpoints) == 0 {
+		out.Findings = append(out.Findings, check.Disk(subject, c.DataDir)...)
 	}
 	for _, u := range (lateStore{s}).Unreadable() {
 		out.Findings = append(out.Findings, api.Finding{Severity: api.SeverityProblem, Check: "store", Subject: subject,
@@ -51,7 +51,7 @@ func (s *server) checkServers(ctx context.Context) []api.Finding {
 	found := make([][]api.Finding, len(all))
 	var wg sync.WaitGroup
 	for i, m := range all {
-		if m.Name != s.c.name {
+		if m.Name != s.c.Name {
 			wg.Go(func() { found[i] = s.checkServer(ctx, m, own) })
 		}
 	}
@@ -71,16 +71,16 @@ func (s *server) checkServer(ctx context.Context, m rest.Member, own selfCheck) 
 	defer cancel()
 	var other selfCheck
 	asked := time.Now()
-	answer, err := s.gossip.Load().Call(ctx, m.Name, selfCheckKind, nil)
+	answer, err := s.node.Gossip().Call(ctx, m.Name, selfCheckKind, nil)
 	if err == nil {
 		err = json.Unmarshal(answer, &other)
 	}
 	if err != nil {
 		return finding(api.SeveritySkipped, err.Error(), "try again")
 	}
-	out := append(other.Findings, check.Clock(subject, s.c.name, other.Time, asked, time.Now())...)
+	out := append(other.Findings, check.Clock(subject, s.c.Name, other.Time, asked, time.Now())...)
 	if other.Shared != own.Shared {
-		out = append(out, finding(api.SeverityWarning, fmt.Sprintf("it runs %s, but %s runs %s", other.Shared, s.c.name, own.Shared), "give all servers the same, or traffic changes with the leader")...)
+		out = append(out, finding(api.SeverityWarning, fmt.Sprintf("it runs %s, but %s runs %s", other.Shared, s.c.Name, own.Shared), "give all servers the same, or traffic changes with the leader")...)
 	}
 	return out
 }

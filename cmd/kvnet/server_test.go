@@ -18,6 +18,12 @@ import (
 	"kvnet/southbound/openflow/oftest"
 )
 
+// config holds the name, directory and addresses of a test's server.
+type config struct {
+	name, dataDir                                                                           string
+	restListen, openflowListen, openflowTLSListen, metricsListen, storeListen, gossipListen string
+}
+
 // start runs a server until the test ends and returns its settings.
 func start(t *testing.T, dir string) *config {
 	t.Helper()
@@ -26,12 +32,12 @@ func start(t *testing.T, dir string) *config {
 
 // startWith is start with the metrics in a registry of the test's, and with settings
 // that the test changes.
-func startWith(t *testing.T, dir string, registry *prometheus.Registry, change ...func(*config)) *config {
+func startWith(t *testing.T, dir string, registry *prometheus.Registry, change ...func(*serverFlags)) *config {
 	t.Helper()
-	c := &config{}
+	c := &serverFlags{}
 	c.flags(pflag.NewFlagSet("test", pflag.ContinueOnError))
-	c.name, c.dataDir, c.manageBridges = "test", dir, false
-	for _, a := range []*string{&c.restListen, &c.openflowListen, &c.metricsListen, &c.storeListen} {
+	c.Name, c.DataDir, c.manageBridges = "test", dir, false
+	for _, a := range []*string{&c.restListen, &c.openflowListen, &c.metricsListen, &c.StoreListen} {
 		*a = freePort(t)
 	}
 	for _, f := range change {
@@ -54,7 +60,7 @@ func startWith(t *testing.T, dir string, registry *prometheus.Registry, change .
 		defer func() { _ = resp.Body.Close() }()
 		return resp.StatusCode == http.StatusOK
 	})
-	return c
+	return &config{restListen: c.restListen, openflowListen: c.openflowListen, openflowTLSListen: c.openflowTLSListen}
 }
 
 func freePort(t *testing.T) string {

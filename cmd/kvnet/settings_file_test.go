@@ -50,8 +50,8 @@ func TestASettingOfTheFileWithoutAValueIsRefused(t *testing.T) {
 
 func TestTheFilesNameReachesTheServer(t *testing.T) {
 	c, err := loaded(t, "--config", file(t, "name: 0123\n"))
-	if err != nil || c.name != "0123" {
-		t.Errorf("name %q, %v", c.name, err)
+	if err != nil || c.Name != "0123" {
+		t.Errorf("name %q, %v", c.Name, err)
 	}
 }
 
@@ -61,8 +61,8 @@ func TestAListForOneValueIsRefused(t *testing.T) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
-	if c, err := loaded(t, "--config", file(t, "join: [a:1, b:1]")); err != nil || len(c.join) != 2 {
-		t.Errorf("join %q, %v", c.join, err)
+	if c, err := loaded(t, "--config", file(t, "join: [a:1, b:1]")); err != nil || len(c.Join) != 2 {
+		t.Errorf("join %q, %v", c.Join, err)
 	}
 }
 

@@ -8,12 +8,13 @@ import (
 	"log/slog"
 	"net"
 
+	"kvnet/internal/hostport"
 	"kvnet/southbound/openflow"
 )
 
 // checkOpenFlow refuses settings of the connections of switches that can't work, in
 // words.
-func (c *config) checkOpenFlow() error {
+func (c *serverFlags) checkOpenFlow() error {
 	files := 0
 	for _, f := range []string{c.openflowTLSCert, c.openflowTLSKey, c.openflowTLSCA} {
 		if f != "" {
@@ -35,7 +36,7 @@ func (c *config) checkOpenFlow() error {
 type switchListeners struct{ plain, secure net.Listener }
 
 // listenForSwitches opens the listeners of the settings.
-func listenForSwitches(ctx context.Context, c *config, log *slog.Logger) (l switchListeners, err error) {
+func listenForSwitches(ctx context.Context, c *serverFlags, log *slog.Logger) (l switchListeners, err error) {
 	defer func() {
 		if err != nil {
 			l.close()
@@ -61,7 +62,7 @@ func listenForSwitches(ctx context.Context, c *config, log *slog.Logger) (l swit
 		}
 		l.secure = tls.NewListener(ln, settings)
 	}
-	if l.secure != nil && l.plain != nil && !onLoopback(c.openflowListen) {
+	if l.secure != nil && l.plain != nil && !hostport.OnLoopback(c.openflowListen) {
 		log.Warn("switches are accepted without TLS, too, on an address that others can reach; --openflow-listen - ends that", "listen", c.openflowListen)
 	}
 	return l, nil

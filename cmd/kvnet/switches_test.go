@@ -18,10 +18,10 @@ import (
 )
 
 // overTLS changes settings so that switches connect over TLS only.
-func overTLS(t *testing.T, trusted *tlstest.CA, shown tlstest.Pair) func(*config) {
+func overTLS(t *testing.T, trusted *tlstest.CA, shown tlstest.Pair) func(*serverFlags) {
 	f := tlstest.NewFiles(t, shown, trusted)
 	listen := freePort(t)
-	return func(c *config) {
+	return func(c *serverFlags) {
 		c.openflowListen, c.openflowTLSListen = "-", listen
 		c.openflowTLSCert, c.openflowTLSKey, c.openflowTLSCA = f.Cert, f.Key, f.CA
 	}
@@ -84,15 +84,15 @@ func TestListenersForSwitchesThatCannotWorkAreRefused(t *testing.T) {
 	}
 	defer func() { _ = taken.Close() }()
 	for law, test := range map[string]struct {
-		change func(*config)
+		change func(*serverFlags)
 		want   string
 	}{
-		"the files exist":              {func(c *config) { c.openflowTLSCA = "/nowhere/ca.pem" }, "/nowhere/ca.pem"},
-		"the key is the certificate's": {func(c *config) { c.openflowTLSKey = tlstest.NewFiles(t, ca.Issue("b"), ca).Key }, "private key does not match"},
-		"the address is free":          {func(c *config) { c.openflowTLSListen = taken.Addr().String() }, "--openflow-tls-listen"},
-		"that of TCP, too":             {func(c *config) { c.openflowListen = taken.Addr().String() }, "--openflow-listen"},
+		"the files exist":              {func(c *serverFlags) { c.openflowTLSCA = "/nowhere/ca.pem" }, "/nowhere/ca.pem"},
+		"the key is the certificate's": {func(c *serverFlags) { c.openflowTLSKey = tlstest.NewFiles(t, ca.Issue("b"), ca).Key }, "private key does not match"},
+		"the address is free":          {func(c *serverFlags) { c.openflowTLSListen = taken.Addr().String() }, "--openflow-tls-listen"},
+		"that of TCP, too":             {func(c *serverFlags) { c.openflowListen = taken.Addr().String() }, "--openflow-listen"},
 	} {
-		c := &config{}
+		c := &serverFlags{}
 		overTLS(t, ca, ca.Issue("a"))(c)
 		test.change(c)
 		if l, err := listenForSwitches(t.Context(), c, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), test.want) {
@@ -107,7 +107,7 @@ func TestTLSBesideAnOpenPortIsWarnedOf(t *testing.T) {
 	ca := tlstest.NewCA(t)
 	for listen, want := range map[string]int{"-": 0, "127.0.0.1:0": 0, "0.0.0.0:0": 1} {
 		var log bytes.Buffer
-		c := &config{}
+		c := &serverFlags{}
 		overTLS(t, ca, ca.Issue("a"))(c)
 		c.openflowListen = listen
 		l, err := listenForSwitches(context.Background(), c, slog.New(slog.NewTextHandler(&log, nil)))

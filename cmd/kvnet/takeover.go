@@ -70,7 +70,7 @@ func (s *server) takeSwitches(ctx context.Context, l *leading, found []*openflow
 		if _, err := s.raiseEpoch(ctx, l.term); err != nil {
 			return err
 		}
-		s.renew()
+		s.node.Renew()
 	}
 	for i, x := range found {
 		views[i].Err = s.awaitMaster(ctx, x.DPID())
@@ -78,7 +78,7 @@ func (s *server) takeSwitches(ctx context.Context, l *leading, found []*openflow
 	if !all {
 		return nil
 	}
-	return s.store.AdoptEpochs(ctx, epochs...)
+	return s.node.Store().AdoptEpochs(ctx, epochs...)
 }
 
 // awaitMaster waits until this server is MASTER of a switch.

@@ -28,7 +28,7 @@ func damage(t *testing.T, endpoint, key string) {
 // It starts all the same, so that the damaged object can be deleted.
 func TestAServerThatCannotReadAnObjectLeadsOnceItIsDeleted(t *testing.T) {
 	endpoint := externalEtcd(t)
-	external := func(c *config) { c.storeEndpoints = []string{endpoint} }
+	external := func(c *serverFlags) { c.StoreEndpoints = []string{endpoint} }
 	const path = "/onos/kubevirtnetworking/router/r"
 	t.Run("before", func(t *testing.T) {
 		c := startWith(t, t.TempDir(), prometheus.NewRegistry(), external)

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -51,7 +51,7 @@ func (r *reach) better(own int, switches map[string]int, now time.Time) string {
 
 // watchReach gives the lead to a server that reaches more switches than this one,
 // if that lasts.
-func (s *server) watchReach(ctx context.Context, t store.Term) error {
+func (n *Node) watchReach(ctx context.Context, t store.Term) error {
 	var r reach
 	tick := time.NewTicker(reachLook)
 	defer tick.Stop()
@@ -62,20 +62,20 @@ func (s *server) watchReach(ctx context.Context, t store.Term) error {
 		case <-tick.C:
 		}
 		switches := map[string]int{}
-		for _, m := range s.successors() {
-			if peer := s.peers.get(m.Name); peer.fresh() && peer.Quorum {
+		for _, m := range n.successors() {
+			if peer := n.peers.get(m.Name); peer.fresh() && peer.Quorum {
 				switches[m.Name] = peer.Switches
 			}
 		}
-		own := len(s.of.Sessions())
+		own := n.host.Switches()
 		name := r.better(own, switches, time.Now())
-		if name == "" || time.Since(time.Unix(0, s.handedOver.Load())) < reachPause {
+		if name == "" || time.Since(time.Unix(0, n.handedOver.Load())) < reachPause {
 			continue
 		}
-		s.handedOver.Store(time.Now().UnixNano())
-		s.log.Warn("another server reaches more switches than this one and gets the lead", "name", name, "its_switches", switches[name], "own", own)
-		if err := s.askToTakeOver(ctx, name, takeOverRequest{Generation: t.Generation(), Switches: true}); err != nil && ctx.Err() == nil {
-			s.log.Warn("another server could not take the lead", "name", name, "error", err)
+		n.handedOver.Store(time.Now().UnixNano())
+		n.log.Warn("another server reaches more switches than this one and gets the lead", "name", name, "its_switches", switches[name], "own", own)
+		if err := n.askToTakeOver(ctx, name, takeOverRequest{Generation: t.Generation(), Switches: true}); err != nil && ctx.Err() == nil {
+			n.log.Warn("another server could not take the lead", "name", name, "error", err)
 		}
 	}
 }

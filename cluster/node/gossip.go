@@ -1,19 +1,17 @@
-package main
+package node
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"time"
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/store"
+	"kvnet/internal/hostport"
 	"kvnet/internal/pause"
 )
 
@@ -31,82 +29,70 @@ type joinRequest struct {
 	Address string `json:"address"`
 }
 
-func (s *server) gossipKey() ([]byte, error) {
-	if s.c.gossipKeyFile == "" {
+func (n *Node) gossipKey() ([]byte, error) {
+	if n.c.GossipKeyFile == "" {
 		return nil, nil
 	}
-	return gossip.ReadKey(s.c.gossipKeyFile)
-}
-
-// warnOfOpenKey warns of a key that other accounts of the machine can read. Whoever
-// has it can write everything that is stored.
-func warnOfOpenKey(file string, log *slog.Logger) {
-	if file == "" {
-		return
-	}
-	if st, err := os.Stat(file); err == nil && st.Mode().Perm()&0o077 != 0 {
-		log.Warn("other accounts of this machine can read the gossip key: take the right from them (chmod 600)", "file", file, "mode", st.Mode().Perm())
-	}
+	return gossip.ReadKey(n.c.GossipKeyFile)
 }
 
 // peerAddress is where other servers reach this one's store.
-func (s *server) peerAddress() string {
+func (n *Node) peerAddress() string {
 	var host string
-	if g := s.gossip.Load(); g != nil {
+	if g := n.gossip.Load(); g != nil {
 		host, _, _ = net.SplitHostPort(g.Address())
 	}
-	if a := s.c.storeAdvertise(host); a != "" {
+	if a := n.c.storeAdvertise(host); a != "" {
 		return a
 	}
-	return s.c.storeListen
+	return n.c.StoreListen
 }
 
 // peerURL is peerAddress with the way to speak to it.
-func (s *server) peerURL() string {
-	if s.c.gossipKeyFile != "" || s.c.storePeerCert != "" {
-		return "https://" + s.peerAddress()
+func (n *Node) peerURL() string {
+	if n.c.GossipKeyFile != "" || n.c.StorePeerCert != "" {
+		return "https://" + n.peerAddress()
 	}
-	return "http://" + s.peerAddress()
+	return "http://" + n.peerAddress()
 }
 
 // startGossip begins to look for other servers. A server that was not told to do
 // so listens all the same, so that others can join it later, but goes without if
 // it can't.
-func (s *server) startGossip(ctx context.Context, clusterID string, hasData bool, restAddr string) error {
-	key, err := s.gossipKey()
+func (n *Node) startGossip(ctx context.Context, clusterID string, hasData bool, restAddr string) error {
+	key, err := n.gossipKey()
 	if err != nil {
 		return err
 	}
-	host, _, _ := net.SplitHostPort(s.c.gossipAdvertise())
-	s.controllers.advertise(resolved(ctx, cmp.Or(s.c.openflowAdvertise, s.c.advertise)))
+	host, _, _ := net.SplitHostPort(n.c.gossipAdvertise())
 	g, err := gossip.Start(ctx, gossip.Config{
-		Name: s.c.name, Listen: s.c.gossipListen, Advertise: s.c.advertise, Join: s.c.join,
-		Preset: gossip.Preset(s.c.gossipPreset), Key: key, ClusterID: clusterID,
+		Name: n.c.Name, Listen: n.c.GossipListen, Advertise: n.c.Advertise, Join: n.c.Join,
+		Preset: gossip.Preset(n.c.GossipPreset), Key: key, ClusterID: clusterID,
 		Meta: gossip.Meta{
-			REST: reachable(restAddr, host), OpenFlow: s.controllers.address(), PeerURL: s.peerURL(),
-			Version: version, HasData: hasData, RulesVersion: rulesVersion,
+			REST: reachable(restAddr, host), OpenFlow: n.host.Controllers.Address(), PeerURL: n.peerURL(),
+			Version: n.c.Version, HasData: hasData, RulesVersion: n.c.RulesVersion,
 		},
-		SeedFile: filepath.Join(s.c.dataDir, "gossip-seeds.json"), Logger: s.log, Observer: s.cluster,
+		SeedFile: filepath.Join(n.c.DataDir, "gossip-seeds.json"), Logger: n.log, Observer: n.cluster,
 	})
 	if err != nil {
-		if s.c.clustered() || s.c.gossipGiven {
-			return fmt.Errorf("start the gossip on --gossip-listen %s: %w", s.c.gossipListen, err)
+		if n.c.clustered() || n.c.GossipGiven {
+			return fmt.Errorf("start the gossip on --gossip-listen %s: %w", n.c.GossipListen, err)
 		}
-		s.log.Warn("no gossip: other servers can't join this one", "listen", s.c.gossipListen, "error", err)
+		n.log.Warn("no gossip: other servers can't join this one", "listen", n.c.GossipListen, "error", err)
 		return nil
 	}
-	g.Handle(joinKind, s.serveJoin)
-	g.Handle(promoteKind, s.servePromote)
-	g.Handle(statusKind, s.serveStatus)
-	g.Handle(hearsKind, s.serveHears)
-	g.Handle(passedKind, s.servePassed)
-	g.Handle(selfCheckKind, s.serveSelfCheck)
-	g.Handle(takeOverKind, s.serveTakeOver)
-	s.gossip.Store(g)
-	if own, _, _ := net.SplitHostPort(g.Address()); s.controllers.address() == "" && !onLoopback(g.Address()) {
-		s.controllers.advertise(own)
+	g.Handle(joinKind, n.serveJoin)
+	g.Handle(promoteKind, n.servePromote)
+	g.Handle(statusKind, n.serveStatus)
+	g.Handle(takeOverKind, n.serveTakeOver)
+	for kind, h := range n.host.Handlers {
+		g.Handle(kind, h)
 	}
-	return g.UpdateMeta(func(m *gossip.Meta) { m.PeerURL, m.OpenFlow = s.peerURL(), s.controllers.address() })
+	n.gossip.Store(g)
+	if own, _, _ := net.SplitHostPort(g.Address()); n.host.Controllers.Address() == "" && !hostport.OnLoopback(g.Address()) {
+		n.host.Controllers.Advertise(own)
+	}
+	return g.UpdateMeta(func(m *gossip.Meta) { m.PeerURL, m.OpenFlow = n.peerURL(), n.host.Controllers.Address() })
 }
 
 var errNotOpen = errors.New("its store is not open yet")
@@ -116,8 +102,8 @@ var errNotOpen = errors.New("its store is not open yet")
 // nobody in who has a living member's name or address: it is removed first. To
 // let the newcomer go on under the old one's identity would lose writes that the
 // old one had promised to keep.
-func (s *server) serveJoin(ctx context.Context, from gossip.Member, payload []byte) ([]byte, error) {
-	st := s.opened.Load()
+func (n *Node) serveJoin(ctx context.Context, from gossip.Member, payload []byte) ([]byte, error) {
+	st := n.opened.Load()
 	if st == nil {
 		return nil, errNotOpen
 	}
@@ -136,10 +122,10 @@ func (s *server) serveJoin(ctx context.Context, from gossip.Member, payload []by
 		for _, m := range members {
 			same := m.Name == from.Name && m.Address == r.Address
 			if (m.Name == from.Name || m.Address == r.Address) && (m.Started || !same) {
-				if m.Name != from.Name && s.alive(m.Name) {
+				if m.Name != from.Name && n.alive(m.Name) {
 					return store.Cluster{}, fmt.Errorf("the member %q, which is alive, has the address %s", m.Name, r.Address)
 				}
-				s.log.Warn("a member has lost its data and is replaced", "member", m.Name, "address", m.Address, "by", from.Name, "at", r.Address)
+				n.log.Warn("a member has lost its data and is replaced", "member", m.Name, "address", m.Address, "by", from.Name, "at", r.Address)
 				return st.ReplaceMember(ctx, m, from.Name, r.Address)
 			}
 		}
@@ -148,26 +134,26 @@ func (s *server) serveJoin(ctx context.Context, from gossip.Member, payload []by
 	if err != nil {
 		return nil, err
 	}
-	s.log.Info("a server has been taken in; it has no vote yet", "member", from.Name, "address", r.Address)
+	n.log.Info("a server has been taken in; it has no vote yet", "member", from.Name, "address", r.Address)
 	return json.Marshal(plan)
 }
 
 // servePromote gives the sender its vote once it has caught up.
-func (s *server) servePromote(ctx context.Context, from gossip.Member, _ []byte) ([]byte, error) {
-	st := s.opened.Load()
+func (n *Node) servePromote(ctx context.Context, from gossip.Member, _ []byte) ([]byte, error) {
+	st := n.opened.Load()
 	if st == nil {
 		return nil, errNotOpen
 	}
 	if err := st.Promote(ctx, from.Name); err != nil {
 		return nil, err
 	}
-	s.log.Info("a server has a vote now", "member", from.Name)
+	n.log.Info("a server has a vote now", "member", from.Name)
 	return nil, nil
 }
 
 // alive reports whether the gossip knows a living server of the name.
-func (s *server) alive(name string) bool {
-	g := s.gossip.Load()
+func (n *Node) alive(name string) bool {
+	g := n.gossip.Load()
 	if g == nil {
 		return false
 	}
@@ -184,12 +170,12 @@ const promoteTimeout = 15 * time.Second
 
 // seekVote asks the members for a vote until this server has one, and only then
 // tells the others that it is one of the cluster: who has no vote can't lead.
-func (s *server) seekVote(ctx context.Context) {
-	g := s.gossip.Load()
+func (n *Node) seekVote(ctx context.Context) {
+	g := n.gossip.Load()
 	var logged string
-	for s.learner() {
+	for n.learner() {
 		for _, m := range g.Members() {
-			if m.Name == s.c.name || m.State != gossip.Alive || m.Meta.ClusterID == "" || !s.learner() {
+			if m.Name == n.c.Name || m.State != gossip.Alive || m.Meta.ClusterID == "" || !n.learner() {
 				continue
 			}
 			ask, cancel := context.WithTimeout(ctx, promoteTimeout)
@@ -200,7 +186,7 @@ func (s *server) seekVote(ctx context.Context) {
 			}
 			if err.Error() != logged && ctx.Err() == nil {
 				logged = err.Error()
-				s.log.Info("this server has no vote in the cluster yet", "reason", err)
+				n.log.Info("this server has no vote in the cluster yet", "reason", err)
 			}
 		}
 		if !pause.For(ctx, 200*time.Millisecond) {
@@ -209,13 +195,13 @@ func (s *server) seekVote(ctx context.Context) {
 	}
 	for id := ""; ; {
 		var err error
-		if id, err = s.store.ClusterID(ctx); err == nil {
+		if id, err = n.store.ClusterID(ctx); err == nil {
 			err = errors.Join(g.SetCluster(id), g.UpdateMeta(func(m *gossip.Meta) { m.HasData, m.Expect = true, 0 }))
 		}
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		s.log.Warn("this server could not tell the others which cluster it belongs to; trying again", "error", err)
+		n.log.Warn("this server could not tell the others which cluster it belongs to; trying again", "error", err)
 		if !pause.For(ctx, time.Second) {
 			return
 		}
@@ -223,8 +209,8 @@ func (s *server) seekVote(ctx context.Context) {
 }
 
 // learner reports whether this server's store has no vote yet.
-func (s *server) learner() bool {
-	st := s.opened.Load() // nil while it is opened again
+func (n *Node) learner() bool {
+	st := n.opened.Load() // nil while it is opened again
 	if st == nil {
 		return false
 	}

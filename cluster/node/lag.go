@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -23,11 +23,11 @@ func (l *lag) revisions(snapshot int64) int64 { return max(0, l.stored.Load()-sn
 
 // watchLag asks the store for its revision now and then, and waits a moment until
 // the snapshot has reached it.
-func (s *server) watchLag(ctx context.Context) error {
+func (n *Node) watchLag(ctx context.Context) error {
 	tick := time.NewTicker(lagInterval)
 	defer tick.Stop()
 	for {
-		s.measureLag(ctx)
+		n.measureLag(ctx)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -36,16 +36,22 @@ func (s *server) watchLag(ctx context.Context) error {
 	}
 }
 
-func (s *server) measureLag(ctx context.Context) {
+func (n *Node) measureLag(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
-	revision, err := s.store.Revision(ctx)
+	revision, err := n.store.Revision(ctx)
 	if err != nil {
 		return // the store's own metrics count that
 	}
 	asked := time.Now()
-	s.lag.stored.Store(revision)
+	n.lag.stored.Store(revision)
 	// If the wait ends before, its time is the least that the lag can be.
-	_ = s.db.WaitRevision(ctx, revision)
-	s.lag.delay.Store(int64(time.Since(asked)))
+	_ = n.host.DB.WaitRevision(ctx, revision)
+	n.lag.delay.Store(int64(time.Since(asked)))
+}
+
+// Lag returns how many revisions a snapshot is behind the store, and how long this server
+// took to catch up at the last measurement.
+func (n *Node) Lag(snapshot int64) (revisions int64, delay time.Duration) {
+	return n.lag.revisions(snapshot), time.Duration(n.lag.delay.Load())
 }

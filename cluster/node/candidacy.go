@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -35,28 +35,28 @@ const (
 	alonePatience      = 5 * time.Second
 )
 
-func (s *server) timing() (checkInterval, patience time.Duration) {
-	if h, ok := s.store.Health(); ok && h.Voters > 1 {
+func (n *Node) timing() (checkInterval, patience time.Duration) {
+	if h, ok := n.store.Health(); ok && h.Voters > 1 {
 		return leader.ClusterCheckInterval, leader.ClusterPatience
 	}
 	return aloneCheckInterval, alonePatience
 }
 
 // waitForCandidacy waits until this server should take the lead.
-func (s *server) waitForCandidacy(ctx context.Context) error {
-	if err := s.awaitReadable(ctx); err != nil {
+func (n *Node) waitForCandidacy(ctx context.Context) error {
+	if err := n.awaitReadable(ctx); err != nil {
 		return err
 	}
 	for logged := false; ; logged = true {
-		if err := s.waitForTurn(ctx); err != nil {
+		if err := n.waitForTurn(ctx); err != nil {
 			return err
 		}
-		stranger := s.stranger()
+		stranger := n.stranger()
 		if stranger == "" {
 			return nil
 		}
 		if !logged {
-			s.log.Error("a server that this one doesn't know leads on the same external store; this one doesn't lead before the gossip knows it: start all with --join and --bootstrap-expect", "leader", stranger)
+			n.log.Error("a server that this one doesn't know leads on the same external store; this one doesn't lead before the gossip knows it: start all with --join and --bootstrap-expect", "leader", stranger)
 		}
 		if !pause.For(ctx, candidacyCheck) {
 			return context.Cause(ctx)
@@ -66,14 +66,14 @@ func (s *server) waitForCandidacy(ctx context.Context) error {
 
 // awaitReadable waits until this server knows all that is wanted. Under a leader that
 // can't read an object the switches would lose what belongs to it.
-func (s *server) awaitReadable(ctx context.Context) error {
+func (n *Node) awaitReadable(ctx context.Context) error {
 	for logged := false; ; logged = true {
-		unknown := s.store.Unknown()
+		unknown := n.store.Unknown()
 		if len(unknown) == 0 {
 			return nil
 		}
 		if !logged {
-			s.log.Error("this server does not take the lead", "reason", unknownText(unknown))
+			n.log.Error("this server does not take the lead", "reason", unknownText(unknown))
 		}
 		if !pause.For(ctx, candidacyCheck) {
 			return context.Cause(ctx)
@@ -91,15 +91,15 @@ func unknownText(unknown []store.Unreadable) string {
 // stranger returns the name of a leader that gossip doesn't know but that must be alive,
 // because it has taken the lead since this server started, or "". That happens only with
 // an external store, whose servers would otherwise take the lead from each other in turn.
-func (s *server) stranger() string {
-	if _, embedded := s.store.Health(); embedded {
+func (n *Node) stranger() string {
+	if _, embedded := n.store.Health(); embedded {
 		return ""
 	}
-	t, _ := s.store.Leader()
-	if t.Name == s.c.name || t.Generation() <= s.initial {
+	t, _ := n.store.Leader()
+	if t.Name == n.c.Name || t.Generation() <= n.initial {
 		return ""
 	}
-	if g := s.gossip.Load(); g != nil {
+	if g := n.gossip.Load(); g != nil {
 		for _, m := range g.Members() {
 			if m.Name == t.Name {
 				return ""
@@ -112,27 +112,27 @@ func (s *server) stranger() string {
 // waitForTurn waits until this server is alone, or the gossip's candidate, or
 // the leader has asked it to take over, or the server that should lead can't do it
 // although it is alive.
-func (s *server) waitForTurn(ctx context.Context) error {
+func (n *Node) waitForTurn(ctx context.Context) error {
 	look := time.NewTicker(candidacyCheck)
 	defer look.Stop()
-	for s.learner() {
+	for n.learner() {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-look.C:
 		}
 	}
-	if !s.others() {
+	if !n.Others() {
 		return context.Cause(ctx)
 	}
 	standing, cancel := context.WithCancel(ctx)
 	defer cancel()
 	candidate := make(chan error, 1)
 	go func() {
-		candidate <- s.gossip.Load().Stand(standing, func() (string, <-chan struct{}) {
-			t, changed := s.store.Leader()
+		candidate <- n.gossip.Load().Stand(standing, func() (string, <-chan struct{}) {
+			t, changed := n.store.Leader()
 			return t.Name, changed
-		}, s.voters)
+		}, n.voters)
 	}()
 	var idle idleCandidate
 	var since time.Time
@@ -144,12 +144,12 @@ func (s *server) waitForTurn(ctx context.Context) error {
 				return context.Cause(ctx)
 			}
 			return err
-		case asked := <-s.takeOver:
-			if t, _ := s.store.Leader(); t.Generation() == asked {
+		case asked := <-n.takeOver:
+			if t, _ := n.store.Leader(); t.Generation() == asked {
 				return nil
 			}
 		case <-look.C:
-			switch now, ok := s.findIdleCandidate(); {
+			switch now, ok := n.findIdleCandidate(); {
 			case !ok:
 				idle = idleCandidate{}
 			case now != idle:
@@ -171,23 +171,23 @@ type idleCandidate struct {
 // although the gossip has it among the living. ok is false if there is none, or if
 // this server is not the next after it. The way of such a server to the other stores
 // may be cut, or it may not be able to read what is stored.
-func (s *server) findIdleCandidate() (a idleCandidate, ok bool) {
-	g := s.gossip.Load()
-	if h, embedded := s.store.Health(); g == nil || embedded && !h.Quorum {
+func (n *Node) findIdleCandidate() (a idleCandidate, ok bool) {
+	g := n.gossip.Load()
+	if h, embedded := n.store.Health(); g == nil || embedded && !h.Quorum {
 		return idleCandidate{}, false
 	}
-	t, _ := s.store.Leader()
+	t, _ := n.store.Leader()
 	members := g.Members()
-	a = idleCandidate{gossip.Candidate(members, g.ClusterID(), s.voters(), t.Name), t.Generation()}
-	if a.name == "" || a.name == s.c.name {
+	a = idleCandidate{gossip.Candidate(members, g.ClusterID(), n.voters(), t.Name), t.Generation()}
+	if a.name == "" || a.name == n.c.Name {
 		return idleCandidate{}, false
 	}
-	if peer := s.peers.get(a.name); !peer.fresh() || peer.Leading {
+	if peer := n.peers.get(a.name); !peer.fresh() || peer.Leading {
 		return idleCandidate{}, false
 	}
-	for _, m := range s.successors() {
-		if peer := s.peers.get(m.Name); m.Name != a.name && (peer.Quorum || !peer.fresh()) {
-			own := gossip.Member{Name: s.c.name, Meta: gossip.Meta{RulesVersion: rulesVersion}}
+	for _, m := range n.successors() {
+		if peer := n.peers.get(m.Name); m.Name != a.name && (peer.Quorum || !peer.fresh()) {
+			own := gossip.Member{Name: n.c.Name, Meta: gossip.Meta{RulesVersion: n.c.RulesVersion}}
 			return a, gossip.ComparePrecedence(own, m) < 0
 		}
 	}
@@ -198,18 +198,18 @@ func (s *server) findIdleCandidate() (a idleCandidate, ok bool) {
 // in which they should: those with the newest rules first, although the store of one
 // that has just been started may be without a quorum for a moment, and among them those
 // that have a quorum for sure.
-func (s *server) successors() []gossip.Member {
-	g := s.gossip.Load()
+func (n *Node) successors() []gossip.Member {
+	g := n.gossip.Load()
 	if g == nil {
 		return nil
 	}
 	var out []gossip.Member
 	unsure := map[string]int{}
 	for _, m := range g.Members() {
-		if m.Name == s.c.name || m.State != gossip.Alive || m.Meta.ClusterID != g.ClusterID() {
+		if m.Name == n.c.Name || m.State != gossip.Alive || m.Meta.ClusterID != g.ClusterID() {
 			continue
 		}
-		switch peer := s.peers.get(m.Name); {
+		switch peer := n.peers.get(m.Name); {
 		case peer.fresh() && (peer.Learner || peer.Unfit):
 		case peer.fresh() && peer.Quorum:
 			out = append(out, m)
@@ -226,8 +226,8 @@ func (s *server) successors() []gossip.Member {
 
 // present reports whether the gossip counts a server as alive. One that stops takes its
 // leave before its store does.
-func (s *server) present(name string) bool {
-	g := s.gossip.Load()
+func (n *Node) present(name string) bool {
+	g := n.gossip.Load()
 	return g == nil || slices.ContainsFunc(g.Members(), func(m gossip.Member) bool {
 		return m.Name == name && m.State == gossip.Alive
 	})
@@ -242,22 +242,22 @@ type takeOverRequest struct {
 }
 
 // askToTakeOver has another server take the lead, and returns when it has it.
-func (s *server) askToTakeOver(ctx context.Context, name string, r takeOverRequest) error {
+func (n *Node) askToTakeOver(ctx context.Context, name string, r takeOverRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTimeout)
 	defer cancel()
 	b, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	_, err = s.gossip.Load().Call(ctx, name, takeOverKind, b)
+	_, err = n.gossip.Load().Call(ctx, name, takeOverKind, b)
 	return err
 }
 
 // serveTakeOver makes this server a candidate for the lead that the sender gives up, and
 // answers when it has it.
-func (s *server) serveTakeOver(ctx context.Context, from gossip.Member, payload []byte) ([]byte, error) {
-	st := s.opened.Load()
-	if st == nil || s.learner() {
+func (n *Node) serveTakeOver(ctx context.Context, from gossip.Member, payload []byte) ([]byte, error) {
+	st := n.opened.Load()
+	if st == nil || n.learner() {
 		return nil, errors.New("it has no vote yet")
 	}
 	var r takeOverRequest
@@ -268,7 +268,7 @@ func (s *server) serveTakeOver(ctx context.Context, from gossip.Member, payload 
 	for {
 		t, changed := st.Leader()
 		switch {
-		case asked && t.Name == s.c.name && t.Generation() > r.Generation:
+		case asked && t.Name == n.c.Name && t.Generation() > r.Generation:
 			return nil, nil
 		case t.Generation() > r.Generation:
 			return nil, fmt.Errorf("%q leads under a later term", t.Name)
@@ -277,13 +277,13 @@ func (s *server) serveTakeOver(ctx context.Context, from gossip.Member, payload 
 		case t.Generation() == r.Generation && !asked:
 			asked = true
 			if r.Switches {
-				s.handedOver.Store(time.Now().UnixNano())
+				n.handedOver.Store(time.Now().UnixNano())
 			}
 			select {
-			case <-s.takeOver: // of an earlier term
+			case <-n.takeOver: // of an earlier term
 			default:
 			}
-			s.takeOver <- r.Generation
+			n.takeOver <- r.Generation
 		}
 		select {
 		case <-changed:
@@ -295,26 +295,26 @@ func (s *server) serveTakeOver(ctx context.Context, from gossip.Member, payload 
 
 // handOver gives the lead to another server, if this one has it, and takes leave
 // of the others. It takes a bounded time.
-func (s *server) handOver() {
+func (n *Node) handOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
 	defer cancel()
-	g := s.gossip.Load()
+	g := n.gossip.Load()
 	if g == nil {
 		return
 	}
-	if t, ok := s.leadership.Term(); ok && s.others() {
+	if t, ok := n.leadership.Term(); ok && n.Others() {
 		began := time.Now()
 		// A server that has just been started could not lead when it was asked last.
 		asking, stop := context.WithTimeout(ctx, handOverAsk)
-		s.askMembers(asking, g)
+		n.askMembers(asking, g)
 		stop()
-		for _, m := range s.successors() {
-			err := s.askToTakeOver(ctx, m.Name, takeOverRequest{Generation: t.Generation()})
+		for _, m := range n.successors() {
+			err := n.askToTakeOver(ctx, m.Name, takeOverRequest{Generation: t.Generation()})
 			if err == nil {
-				s.log.Info("another server leads from now on", "name", m.Name, "took", time.Since(began))
+				n.log.Info("another server leads from now on", "name", m.Name, "took", time.Since(began))
 				break
 			}
-			s.log.Warn("another server could not take the lead", "name", m.Name, "error", err)
+			n.log.Warn("another server could not take the lead", "name", m.Name, "error", err)
 			if ctx.Err() != nil {
 				break
 			}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -86,40 +86,40 @@ func (p *peers) keep(names map[string]bool) {
 }
 
 // status is this server's own.
-func (s *server) status() status {
-	out := status{Version: version, Leading: s.leading.Load() != nil, Quorum: true}
-	st := s.opened.Load()
+func (n *Node) status() status {
+	out := status{Version: n.c.Version, Leading: n.host.Leading(), Quorum: true}
+	st := n.opened.Load()
 	if st == nil {
-		return status{Version: version, Learner: true}
+		return status{Version: n.c.Version, Learner: true}
 	}
 	t, _ := st.Leader()
 	out.Term = t.Term
-	out.Lag = s.lag.revisions(s.db.Snapshot().Revision())
+	out.Lag = n.lag.revisions(n.host.DB.Snapshot().Revision())
 	if h, ok := st.Health(); ok {
 		out.Quorum, out.Learner = h.Quorum, h.Learner
 	}
-	out.Switches = len(s.of.Sessions())
+	out.Switches = n.host.Switches()
 	out.Unfit = len(st.Unknown()) > 0
 	return out
 }
 
-func (s *server) serveStatus(context.Context, gossip.Member, []byte) ([]byte, error) {
-	return json.Marshal(s.status())
+func (n *Node) serveStatus(context.Context, gossip.Member, []byte) ([]byte, error) {
+	return json.Marshal(n.status())
 }
 
 // beMember asks the other members for their status again and again, and follows
 // who the members are.
-func (s *server) beMember(ctx context.Context) error {
-	g := s.gossip.Load()
+func (n *Node) beMember(ctx context.Context) error {
+	g := n.gossip.Load()
 	if g == nil {
-		s.controllers.set(nil)
+		n.host.Controllers.SetMembers(n.c.Name, nil, nil)
 		return nil
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { s.seekVote(ctx) })
+	wg.Go(func() { n.seekVote(ctx) })
 	for {
-		s.lookAtMembers(ctx, g)
+		n.lookAtMembers(ctx, g)
 		changed := g.Changes()
 		select {
 		case <-ctx.Done():
@@ -130,19 +130,19 @@ func (s *server) beMember(ctx context.Context) error {
 	}
 }
 
-func (s *server) lookAtMembers(ctx context.Context, g *gossip.Gossip) {
+func (n *Node) lookAtMembers(ctx context.Context, g *gossip.Gossip) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	switch members, err := s.store.Members(ctx); {
+	switch members, err := n.store.Members(ctx); {
 	case err == nil:
-		s.forgetRemoved(g, members)
-		s.peers.setMembers(members)
+		n.forgetRemoved(g, members)
+		n.peers.setMembers(members)
 		g.SetSize(len(members))
-		s.controllers.setMembers(s.c.name, members, g.Members())
+		n.host.Controllers.SetMembers(n.c.Name, members, g.Members())
 	case errors.Is(err, store.ErrNotEmbedded):
-		s.controllers.setMembers(s.c.name, inGossip(g), g.Members())
+		n.host.Controllers.SetMembers(n.c.Name, inGossip(g), g.Members())
 	}
-	s.peers.keep(s.askMembers(ctx, g))
+	n.peers.keep(n.askMembers(ctx, g))
 }
 
 // inGossip lists the servers that share an external store. Only the gossip knows them.
@@ -157,11 +157,11 @@ func inGossip(g *gossip.Gossip) (out []store.Member) {
 
 // askMembers asks the living members for their status, and returns their names when
 // all have answered or ctx has ended.
-func (s *server) askMembers(ctx context.Context, g *gossip.Gossip) map[string]bool {
+func (n *Node) askMembers(ctx context.Context, g *gossip.Gossip) map[string]bool {
 	names := map[string]bool{}
 	var wg sync.WaitGroup
 	for _, m := range g.Members() {
-		if m.Name == s.c.name || m.State != gossip.Alive || m.Meta.ClusterID == "" && !s.stored(m.Name) {
+		if m.Name == n.c.Name || m.State != gossip.Alive || m.Meta.ClusterID == "" && !n.stored(m.Name) {
 			continue
 		}
 		names[m.Name] = true
@@ -170,7 +170,7 @@ func (s *server) askMembers(ctx context.Context, g *gossip.Gossip) map[string]bo
 			b, err := g.Call(ctx, m.Name, statusKind, nil)
 			var st status
 			if err == nil && json.Unmarshal(b, &st) == nil {
-				s.peers.set(m.Name, heard{st, asked})
+				n.peers.set(m.Name, heard{st, asked})
 			}
 		})
 	}
@@ -179,8 +179,8 @@ func (s *server) askMembers(ctx context.Context, g *gossip.Gossip) map[string]bo
 }
 
 // stored reports whether the server of the name is a member of the store.
-func (s *server) stored(name string) bool {
-	for _, m := range s.peers.members() {
+func (n *Node) stored(name string) bool {
+	for _, m := range n.peers.members() {
 		if m.Name == name {
 			return true
 		}
@@ -190,12 +190,12 @@ func (s *server) stored(name string) bool {
 
 // forgetRemoved drops servers from the gossip that were members of the store and
 // are so no longer.
-func (s *server) forgetRemoved(g *gossip.Gossip, now []store.Member) {
+func (n *Node) forgetRemoved(g *gossip.Gossip, now []store.Member) {
 	left := map[string]bool{}
 	for _, m := range now {
 		left[m.Name] = true
 	}
-	for _, m := range s.peers.members() {
+	for _, m := range n.peers.members() {
 		if !left[m.Name] && m.Name != "" {
 			g.Forget(m.Name)
 		}
@@ -203,18 +203,18 @@ func (s *server) forgetRemoved(g *gossip.Gossip, now []store.Member) {
 }
 
 // voters is the number of servers that decide together: 1 for one that is alone.
-func (s *server) voters() int {
-	if h, ok := s.store.Health(); ok {
+func (n *Node) voters() int {
+	if h, ok := n.store.Health(); ok {
 		return max(h.Voters, 1)
 	}
-	return max(s.c.bootstrapExpect, 1)
+	return max(n.c.BootstrapExpect, 1)
 }
 
-// others reports whether there are, or may be, other servers that could lead.
-func (s *server) others() bool {
-	if s.gossip.Load() == nil {
+// Others reports whether there are, or may be, other servers that could lead.
+func (n *Node) Others() bool {
+	if n.gossip.Load() == nil {
 		return false
 	}
-	h, embedded := s.store.Health()
+	h, embedded := n.store.Health()
 	return !embedded || h.Voters > 1 || h.Learner
 }

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -9,18 +9,18 @@ import (
 
 // replaceStoreLeader has the store replace its own (etcd's) leader as soon as the
 // gossip knows that the server on which that is has failed.
-func (s *server) replaceStoreLeader(ctx context.Context) error {
-	g := s.gossip.Load()
+func (n *Node) replaceStoreLeader(ctx context.Context) error {
+	g := n.gossip.Load()
 	if g == nil {
 		return nil
 	}
 	for {
 		changed := g.Changes()
-		if h, ok := s.store.Health(); ok && h.Leader != "" {
-			leader, _ := s.store.Leader()
-			if turn, ok := successionTurn(g.Members(), g.ClusterID(), s.c.name, h.Leader, leader.Name, h.Voters); ok {
-				if err := s.store.Succeed(ctx, h.Leader, turn); err != nil && ctx.Err() == nil {
-					s.log.Warn("could not stand for the store's leader; the store will elect one", "dead", h.Leader, "error", err)
+		if h, ok := n.store.Health(); ok && h.Leader != "" {
+			leader, _ := n.store.Leader()
+			if turn, ok := successionTurn(g.Members(), g.ClusterID(), n.c.Name, h.Leader, leader.Name, h.Voters); ok {
+				if err := n.store.Succeed(ctx, h.Leader, turn); err != nil && ctx.Err() == nil {
+					n.log.Warn("could not stand for the store's leader; the store will elect one", "dead", h.Leader, "error", err)
 				}
 			}
 		}
