@@ -2,8 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -56,11 +54,4 @@ func TestAdoptShowsTheSwitches(t *testing.T) {
 	if _, err := adopt(t, "--url", url, "--user", "guest", "--cookie", "0xb5000000000000/0xffff000000000000"); err == nil || !strings.Contains(err.Error(), http.StatusText(http.StatusUnauthorized)) {
 		t.Errorf("with a wrong password: %v", err)
 	}
-}
-
-func raiseEpoch(ctx context.Context, out io.Writer, url, user string) error {
-	cmd := root()
-	cmd.SetOut(out)
-	cmd.SetArgs([]string{"cluster", "raise-epoch", "--url", url, "--user", user})
-	return cmd.ExecuteContext(ctx)
 }

@@ -49,22 +49,14 @@ type process struct {
 // newProcess chooses the addresses of a server. Its first start is run.
 func newProcess(t *testing.T, name string) *process {
 	t.Helper()
-	c := &config{name: name, dataDir: filepath.Join(t.TempDir(), name)}
-	for _, a := range []*string{&c.restListen, &c.openflowListen, &c.metricsListen, &c.storeListen, &c.gossipListen} {
-		*a = freePort(t)
-	}
-	return &process{config: c, t: t}
+	return &process{config: newConfig(t, name, filepath.Join(t.TempDir(), name)), t: t}
 }
 
 // run starts the server. It is killed when the test ends.
 func (p *process) run(args ...string) {
 	p.t.Helper()
 	p.args = args
-	p.cmd = exec.Command(os.Args[0], append([]string{
-		"server", "--name", p.name, "--data-dir", p.dataDir, "--rest-listen", p.restListen,
-		"--openflow-listen", p.openflowListen, "--metrics-listen", p.metricsListen, "--store-listen", p.storeListen,
-		"--gossip-listen", p.gossipListen, "--gossip-preset", "rack", "--manage-bridges=false",
-	}, args...)...)
+	p.cmd = exec.Command(os.Args[0], p.commandLine(args...)...)
 	p.cmd.Env = append(os.Environ(), childEnv+"=1")
 	if p.rules != 0 {
 		p.cmd.Env = append(p.cmd.Env, rulesEnv+"="+strconv.Itoa(p.rules))

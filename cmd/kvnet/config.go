@@ -12,9 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvnet/cluster/gossip"
-	"kvnet/cluster/node"
+	"kvnet/internal/server"
 	"kvnet/model"
-	"kvnet/northbound/api"
 )
 
 // serverFlags are the settings of `kvnet server`. Every flag can also stand in the
@@ -22,31 +21,12 @@ import (
 // KVNET_ and the name in capitals with underscores. A flag wins over the
 // environment, the environment over the file.
 type serverFlags struct {
-	node.Config
+	server.Config
 
 	file string
 	// dataDirHere says that the data was found in the working directory.
 	dataDirHere bool
-
-	restListen, openflowListen, metricsListen string
-
-	usersFile            string
-	allowDefaultAccounts bool
-	kubeconfig           string
-	bridgeSettings
-
-	auditInterval, fullAuditInterval time.Duration
-	snatZoneBase                     uint16
-	securityGroups                   string
-	guard                            bool
-	guardGiven                       bool
-
-	restTLSCert, restTLSKey                                           string
-	openflowTLSListen, openflowTLSCert, openflowTLSKey, openflowTLSCA string
-
-	logLevel string
-	// shown are all settings as a support bundle shows them.
-	shown []api.Detail
+	logLevel    string
 }
 
 func (c *serverFlags) flags(f *pflag.FlagSet) {
@@ -58,9 +38,9 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.file, "config", "", "YAML file with any of these settings")
 	f.StringVar(&c.Name, "name", host, "name of this server in the cluster")
 	f.StringVar(&c.DataDir, "data-dir", "", "directory of the store; default: ./kvnet-data if it exists, else /var/lib/kvnet for root, else kvnet in the user's state directory")
-	f.StringVar(&c.restListen, "rest-listen", "127.0.0.1:8181", "address of REST")
-	f.StringVar(&c.openflowListen, "openflow-listen", "0.0.0.0:6653", "address for switches; -: none, so that all use TLS")
-	f.StringVar(&c.metricsListen, "metrics-listen", "127.0.0.1:9300", "address of the metrics")
+	f.StringVar(&c.RESTListen, "rest-listen", "127.0.0.1:8181", "address of REST")
+	f.StringVar(&c.OpenFlowListen, "openflow-listen", "0.0.0.0:6653", "address for switches; -: none, so that all use TLS")
+	f.StringVar(&c.MetricsListen, "metrics-listen", "127.0.0.1:9300", "address of the metrics")
 	f.StringVar(&c.GossipListen, "gossip-listen", "127.0.0.1:7946", "address of the gossip")
 	f.StringVar(&c.Advertise, "advertise", "", "host name or address by which other servers reach this one")
 	f.StringSliceVar(&c.Join, "join", nil, "gossip address of another server; may be repeated")
@@ -71,22 +51,22 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.StorePeerKey, "store-peer-key", "", "key file of that certificate (PEM)")
 	f.StringVar(&c.StorePeerCA, "store-peer-ca", "", "file of the authority that signs the servers' certificates (PEM)")
 	f.StringSliceVar(&c.StoreEndpoints, "store-endpoints", nil, "URLs of an external etcd cluster, instead of the embedded store")
-	f.StringVar(&c.usersFile, "users-file", "", "file of accounts: name:bcrypt-hash:role[,role] per line")
-	f.BoolVar(&c.allowDefaultAccounts, "allow-default-accounts", false, "accept onos:rocks and guest:guest also where REST listens beyond loopback")
-	f.StringVar(&c.kubeconfig, "kubeconfig", "", "file that says how to reach Kubernetes (default: the service account of the pod, else the API configuration in REST)")
-	c.bridgeSettings.flags(f)
-	f.DurationVar(&c.auditInterval, "audit-interval", 30*time.Second, "time between two comparisons of cookies and groups")
-	f.DurationVar(&c.fullAuditInterval, "full-audit-interval", 5*time.Minute, "time between two comparisons of what the rules do")
-	f.Uint16Var(&c.snatZoneBase, "snat-zone-base", 0, "number below the first conntrack zone for SNAT")
-	f.StringVar(&c.securityGroups, "security-groups", "", "whether security groups hold: true, false, or onos for its reading of the rules; default: true, but ports from before they had an effect stay open without a group")
-	f.BoolVar(&c.guard, "guard", true, "hold VMs to their own MAC and addresses")
+	f.StringVar(&c.UsersFile, "users-file", "", "file of accounts: name:bcrypt-hash:role[,role] per line")
+	f.BoolVar(&c.AllowDefaultAccounts, "allow-default-accounts", false, "accept onos:rocks and guest:guest also where REST listens beyond loopback")
+	f.StringVar(&c.Kubeconfig, "kubeconfig", "", "file that says how to reach Kubernetes (default: the service account of the pod, else the API configuration in REST)")
+	c.bridgeFlags(f)
+	f.DurationVar(&c.AuditInterval, "audit-interval", 30*time.Second, "time between two comparisons of cookies and groups")
+	f.DurationVar(&c.FullAuditInterval, "full-audit-interval", 5*time.Minute, "time between two comparisons of what the rules do")
+	f.Uint16Var(&c.SNATZoneBase, "snat-zone-base", 0, "number below the first conntrack zone for SNAT")
+	f.StringVar(&c.SecurityGroups, "security-groups", "", "whether security groups hold: true, false, or onos for its reading of the rules; default: true, but ports from before they had an effect stay open without a group")
+	f.BoolVar(&c.Guard, "guard", true, "hold VMs to their own MAC and addresses")
 	f.StringVar(&c.GossipPreset, "gossip-preset", "lan", "timing of the gossip: lan or rack")
-	f.StringVar(&c.restTLSCert, "rest-tls-cert", "", "file of REST's certificate, with its chain (PEM); with it REST speaks HTTPS")
-	f.StringVar(&c.restTLSKey, "rest-tls-key", "", "file of the certificate's key (PEM)")
-	f.StringVar(&c.openflowTLSListen, "openflow-tls-listen", "", "address for switches that use TLS")
-	f.StringVar(&c.openflowTLSCert, "openflow-tls-cert", "", "file of the certificate shown to switches, with its chain (PEM)")
-	f.StringVar(&c.openflowTLSKey, "openflow-tls-key", "", "file of that certificate's key (PEM)")
-	f.StringVar(&c.openflowTLSCA, "openflow-tls-ca", "", "file of the authority that signs the switches' certificates (PEM)")
+	f.StringVar(&c.RESTTLSCert, "rest-tls-cert", "", "file of REST's certificate, with its chain (PEM); with it REST speaks HTTPS")
+	f.StringVar(&c.RESTTLSKey, "rest-tls-key", "", "file of the certificate's key (PEM)")
+	f.StringVar(&c.OpenFlowTLSListen, "openflow-tls-listen", "", "address for switches that use TLS")
+	f.StringVar(&c.OpenFlowTLSCert, "openflow-tls-cert", "", "file of the certificate shown to switches, with its chain (PEM)")
+	f.StringVar(&c.OpenFlowTLSKey, "openflow-tls-key", "", "file of that certificate's key (PEM)")
+	f.StringVar(&c.OpenFlowTLSCA, "openflow-tls-ca", "", "file of the authority that signs the switches' certificates (PEM)")
 	f.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
 }
 
@@ -153,8 +133,8 @@ const minAuditInterval = 100 * time.Millisecond
 // check refuses settings that can't work, in words.
 func (c *serverFlags) check(f *pflag.FlagSet) error {
 	for _, a := range []struct{ flag, addr string }{
-		{"rest-listen", c.restListen}, {"openflow-listen", c.openflowListen}, {"metrics-listen", c.metricsListen},
-		{"gossip-listen", c.GossipListen}, {"store-listen", c.StoreListen}, {"openflow-tls-listen", c.openflowTLSListen},
+		{"rest-listen", c.RESTListen}, {"openflow-listen", c.OpenFlowListen}, {"metrics-listen", c.MetricsListen},
+		{"gossip-listen", c.GossipListen}, {"store-listen", c.StoreListen}, {"openflow-tls-listen", c.OpenFlowTLSListen},
 	} {
 		off := a.addr == "" && a.flag == "openflow-tls-listen" ||
 			a.addr == "-" && (a.flag == "metrics-listen" || a.flag == "openflow-listen")
@@ -174,24 +154,24 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	switch {
 	case strings.HasPrefix(c.DataDir, "~"):
 		return misused("--data-dir: %q is not a path: only a shell knows home directories by ~; a directory of that name is ./%s", c.DataDir, c.DataDir)
-	case c.auditInterval < minAuditInterval:
-		return misused("--audit-interval: %s is less than %s", c.auditInterval, minAuditInterval)
-	case c.fullAuditInterval < minAuditInterval:
-		return misused("--full-audit-interval: %s is less than %s", c.fullAuditInterval, minAuditInterval)
-	case !slices.Contains([]model.SecurityGroupMode{"", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS}, model.SecurityGroupMode(c.securityGroups)):
-		return misused("--security-groups: %q is neither true, false nor onos", c.securityGroups)
+	case c.AuditInterval < minAuditInterval:
+		return misused("--audit-interval: %s is less than %s", c.AuditInterval, minAuditInterval)
+	case c.FullAuditInterval < minAuditInterval:
+		return misused("--full-audit-interval: %s is less than %s", c.FullAuditInterval, minAuditInterval)
+	case !slices.Contains([]model.SecurityGroupMode{"", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS}, model.SecurityGroupMode(c.SecurityGroups)):
+		return misused("--security-groups: %q is neither true, false nor onos", c.SecurityGroups)
 	case c.GossipPreset != "lan" && c.GossipPreset != "rack":
 		return misused("--gossip-preset: %q is neither lan nor rack", c.GossipPreset)
-	case c.snatZoneBase >= model.ZoneSNATMax:
-		return misused("--snat-zone-base: no zone is left above %d; the last one for SNAT is %d", c.snatZoneBase, model.ZoneSNATMax)
-	case (c.restTLSCert == "") != (c.restTLSKey == ""):
+	case c.SNATZoneBase >= model.ZoneSNATMax:
+		return misused("--snat-zone-base: no zone is left above %d; the last one for SNAT is %d", c.SNATZoneBase, model.ZoneSNATMax)
+	case (c.RESTTLSCert == "") != (c.RESTTLSKey == ""):
 		return misused("--rest-tls-cert and --rest-tls-key need each other")
 	}
-	c.guardGiven = f.Changed("guard")
+	c.GuardGiven = f.Changed("guard")
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}
-	if err := errors.Join(c.Check(), c.checkOpenFlow(), c.bridgeSettings.check()); err != nil {
+	if err := errors.Join(c.Check(), c.checkOpenFlow(), c.checkBridges()); err != nil {
 		return usageError{err}
 	}
 	var err error
@@ -201,10 +181,22 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	return nil
 }
 
-// guardSetting is --guard, or nil if it isn't given.
-func (c *serverFlags) guardSetting() *bool {
-	if !c.guardGiven {
-		return nil
+// checkOpenFlow refuses settings of the connections of switches that can't work, in
+// words.
+func (c *serverFlags) checkOpenFlow() error {
+	files := 0
+	for _, f := range []string{c.OpenFlowTLSCert, c.OpenFlowTLSKey, c.OpenFlowTLSCA} {
+		if f != "" {
+			files++
+		}
 	}
-	return &c.guard
+	switch {
+	case c.OpenFlowTLSListen != "" && files < 3:
+		return errors.New("--openflow-tls-listen needs --openflow-tls-cert, --openflow-tls-key and --openflow-tls-ca")
+	case c.OpenFlowTLSListen == "" && files > 0:
+		return errors.New("--openflow-tls-cert, --openflow-tls-key and --openflow-tls-ca are for --openflow-tls-listen, which is missing")
+	case c.OpenFlowTLSListen == "" && c.OpenFlowListen == "-":
+		return errors.New("--openflow-listen -: switches can't connect without --openflow-tls-listen")
+	}
+	return nil
 }

@@ -39,7 +39,7 @@ func TestFlagWinsOverEnvironmentOverFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.restListen != "127.0.0.1:3" || c.Name != "from-env" || c.auditInterval != 7*time.Second || c.snatZoneBase != 9 || c.manageBridges {
+	if c.RESTListen != "127.0.0.1:3" || c.Name != "from-env" || c.AuditInterval != 7*time.Second || c.SNATZoneBase != 9 || c.ManageBridges {
 		t.Errorf("%+v", c)
 	}
 	if strings.Join(c.Join, " ") != "a:1 b:2" || strings.Join(c.StoreEndpoints, " ") != "http://x:1 http://y:2" {

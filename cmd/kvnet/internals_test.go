@@ -10,16 +10,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/spf13/pflag"
 )
 
 func TestASupportBundleHoldsNoSecret(t *testing.T) {
 	const secret = "c2VjcmV0"
-	settings := pflag.NewFlagSet("test", pflag.ContinueOnError)
-	settings.String("store-endpoints", "https://root:"+secret+"@etcd:2379", "")
-	c := startWith(t, t.TempDir(), prometheus.NewRegistry(), func(c *serverFlags) { c.shown = settingsOf(settings) })
+	endpoint := externalEtcd(t)
+	c := start(t, t.TempDir(), "--store-endpoints", strings.Replace(endpoint, "://", "://root:"+secret+"@", 1))
 	body := fmt.Sprintf(`{"scheme":"HTTPS","ipAddress":"127.0.0.1","port":1,"datacenterId":"d","clusterId":"c","token":%[1]q,"caCertData":"cHVibGlj","clientCertData":"cHVibGlj","clientKeyData":%[1]q}`, secret)
 	if code, text := call(t, c, http.MethodPost, "/onos/kubevirtnode/api-config", body); code != http.StatusCreated {
 		t.Fatalf("%d %s", code, text)
@@ -37,19 +33,9 @@ func TestASupportBundleHoldsNoSecret(t *testing.T) {
 	for r := tar.NewReader(z); err == nil; _, err = r.Next() {
 		_, _ = io.Copy(&all, r)
 	}
-	for part, want := range map[string]bool{secret: false, "https://etcd:2379": true, `"scheme": "HTTPS"`: true} {
+	for part, want := range map[string]bool{secret: false, endpoint: true, `"scheme": "HTTPS"`: true} {
 		if strings.Contains(all.String(), part) != want {
 			t.Errorf("the bundle has %s: %t", part, !want)
 		}
-	}
-}
-
-func TestTheEndOfTheLogIsBoundedAndHasWholeLines(t *testing.T) {
-	var tail logTail
-	for i := range 100_000 {
-		fmt.Fprintf(&tail, "line %d\n", i)
-	}
-	if got := tail.String(); len(got) > maxLogTail || !strings.HasPrefix(got, "line ") || !strings.HasSuffix(got, "line 99999\n") {
-		t.Errorf("%d bytes that begin with %q", len(got), got[:20])
 	}
 }

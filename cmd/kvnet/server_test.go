@@ -1,104 +1,56 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"io"
-	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/spf13/pflag"
-
-	"kvnet/integration/freeport"
+	"kvnet/internal/server/servertest"
 	"kvnet/southbound/openflow/oftest"
 )
 
 // config holds the name, directory and addresses of a test's server.
 type config struct {
-	name, dataDir                                                                           string
-	restListen, openflowListen, openflowTLSListen, metricsListen, storeListen, gossipListen string
+	name, dataDir                                                        string
+	restListen, openflowListen, metricsListen, storeListen, gossipListen string
 }
 
-// start runs a server until the test ends and returns its settings.
-func start(t *testing.T, dir string) *config {
+// newConfig chooses free addresses for a server.
+func newConfig(t *testing.T, name, dir string) *config {
 	t.Helper()
-	return startWith(t, dir, prometheus.NewRegistry())
-}
-
-// startWith is start with the metrics in a registry of the test's, and with settings
-// that the test changes.
-func startWith(t *testing.T, dir string, registry *prometheus.Registry, change ...func(*serverFlags)) *config {
-	t.Helper()
-	c := &serverFlags{}
-	c.flags(pflag.NewFlagSet("test", pflag.ContinueOnError))
-	c.Name, c.DataDir, c.manageBridges = "test", dir, false
-	for _, a := range []*string{&c.restListen, &c.openflowListen, &c.metricsListen, &c.StoreListen} {
+	c := &config{name: name, dataDir: dir}
+	for _, a := range []*string{&c.restListen, &c.openflowListen, &c.metricsListen, &c.storeListen, &c.gossipListen} {
 		*a = freePort(t)
 	}
-	for _, f := range change {
-		f(c)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- runWith(ctx, c, slog.New(slog.DiscardHandler), registry) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Errorf("the server ended with: %v", err)
-		}
-	})
-	eventually(t, "ready", func() bool {
-		resp, err := http.Get("http://" + c.restListen + "/readyz")
-		if err != nil {
-			return false
-		}
-		defer func() { _ = resp.Body.Close() }()
-		return resp.StatusCode == http.StatusOK
-	})
-	return &config{restListen: c.restListen, openflowListen: c.openflowListen, openflowTLSListen: c.openflowTLSListen}
+	return c
 }
 
-func freePort(t *testing.T) string {
-	t.Helper()
-	at, err := freeport.Address()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return at
+// commandLine returns the arguments that start the server.
+func (c *config) commandLine(more ...string) []string {
+	return append([]string{
+		"server", "--name", c.name, "--data-dir", c.dataDir, "--rest-listen", c.restListen,
+		"--openflow-listen", c.openflowListen, "--metrics-listen", c.metricsListen, "--store-listen", c.storeListen,
+		"--gossip-listen", c.gossipListen, "--gossip-preset", "rack", "--manage-bridges=false",
+	}, more...)
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
+// start runs a server in this process until the test ends.
+func start(t *testing.T, dir string, args ...string) *config {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
+	c, cmd := newConfig(t, "test", dir), root()
+	cmd.SetArgs(c.commandLine(args...))
+	cmd.SetErr(io.Discard)
+	servertest.Start(t, c.restListen, cmd.ExecuteContext)
+	return c
 }
+
+var freePort, eventually = servertest.FreePort, servertest.Eventually
 
 func call(t *testing.T, c *config, method, path, body string) (int, string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+c.restListen+path, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.SetBasicAuth("onos", "rocks")
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, string(b)
+	return servertest.Call(t, c.restListen, method, path, body)
 }
 
 // role is the role and generation of the only switch.
@@ -138,13 +90,8 @@ func TestRaisingTheEpochWinsSwitchesBackThatKnowALaterTerm(t *testing.T) {
 		code, body := call(t, c, http.MethodGet, "/readyz", "")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "raise-epoch")
 	})
-	var out bytes.Buffer
-	t.Setenv("KVNET_PASSWORD", "rocks")
-	if err := raiseEpoch(t.Context(), &out, "http://"+c.restListen, "onos"); err != nil {
-		t.Fatal(err)
-	}
-	if !strings.HasPrefix(out.String(), "The epoch is ") {
-		t.Error(out.String())
+	if out, err := command(t, "cluster", "raise-epoch", "--url", "http://"+c.restListen); err != nil || !strings.HasPrefix(out, "The epoch is ") {
+		t.Fatal(out, err)
 	}
 	eventually(t, "MASTER with the raised epoch, and ready", func() bool {
 		r, g := role(t, c)
@@ -156,7 +103,7 @@ func TestRaisingTheEpochWinsSwitchesBackThatKnowALaterTerm(t *testing.T) {
 func TestRaiseEpochSaysWhatIsWrong(t *testing.T) {
 	c := start(t, t.TempDir())
 	t.Setenv("KVNET_PASSWORD", "wrong")
-	err := raiseEpoch(t.Context(), io.Discard, "http://"+c.restListen, "onos")
+	_, err := kvnet(t, "cluster", "raise-epoch", "--url", "http://"+c.restListen)
 	if err == nil || !strings.Contains(err.Error(), "401") {
 		t.Errorf("error %v", err)
 	}

@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	clientv3 "go.etcd.io/etcd/client/v3" //nolint:depguard // the test damages what is stored
 )
 
@@ -28,17 +27,16 @@ func damage(t *testing.T, endpoint, key string) {
 // It starts all the same, so that the damaged object can be deleted.
 func TestAServerThatCannotReadAnObjectLeadsOnceItIsDeleted(t *testing.T) {
 	endpoint := externalEtcd(t)
-	external := func(c *serverFlags) { c.StoreEndpoints = []string{endpoint} }
 	const path = "/onos/kubevirtnetworking/router/r"
 	t.Run("before", func(t *testing.T) {
-		c := startWith(t, t.TempDir(), prometheus.NewRegistry(), external)
+		c := start(t, t.TempDir(), "--store-endpoints", endpoint)
 		if code, body := call(t, c, http.MethodPost, "/onos/kubevirtnetworking/router", `{"name":"r","mac":"02:00:00:00:00:01"}`); code != http.StatusCreated {
 			t.Fatalf("%d %s", code, body)
 		}
 	})
 	damage(t, endpoint, "/kvnet/v1/router/r")
 
-	c := startWith(t, t.TempDir(), prometheus.NewRegistry(), external)
+	c := start(t, t.TempDir(), "--store-endpoints", endpoint)
 	eventually(t, "it says why it doesn't lead", func() bool {
 		code, body := call(t, c, http.MethodGet, "/kvnet/v1/flows", "")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, `router \"r\"`)

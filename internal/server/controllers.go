@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"cmp"
@@ -30,10 +30,10 @@ type controllers struct {
 }
 
 // newControllers takes in where this server listens for switches.
-func newControllers(listen net.Addr, c *serverFlags) *controllers {
+func newControllers(listen net.Addr, c *Config) *controllers {
 	host, port, _ := net.SplitHostPort(listen.String())
 	out := &controllers{method: "tcp", port: port, changed: make(chan struct{})}
-	if c.openflowListen == "-" {
+	if c.OpenFlowListen == "-" {
 		out.method = "ssl"
 	}
 	if !hostport.Unspecified(host) {

@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"net"
@@ -14,7 +14,7 @@ import (
 func TestControllersAreAllMembers(t *testing.T) {
 	node := netip.MustParseAddr("127.0.0.9")
 	listen := &net.TCPAddr{IP: net.IPv4zero, Port: 6653}
-	c := newControllers(listen, &serverFlags{openflowListen: "0.0.0.0:6653"})
+	c := newControllers(listen, &Config{OpenFlowListen: "0.0.0.0:6653"})
 	want := func(what string, all ...string) {
 		t.Helper()
 		if got := c.Controllers(node); !slices.Equal(got, all) {
@@ -54,7 +54,7 @@ func TestControllersAreAllMembers(t *testing.T) {
 	c.SetMembers("s1", stored[:2], known)
 	want("one was removed", three[0], three[2])
 
-	c = newControllers(listen, &serverFlags{openflowListen: "-"})
+	c = newControllers(listen, &Config{OpenFlowListen: "-"})
 	c.set(nil)
 	want("switches may only use TLS", "ssl:127.0.0.1:6653")
 }

@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"context"
@@ -27,10 +27,10 @@ type selfCheck struct {
 
 func (s *server) checkSelf() selfCheck {
 	c, subject := s.c, "server "+s.c.Name
-	out := selfCheck{Shared: fmt.Sprintf("version %s with --security-groups=%s --guard=%t --manage-bridges=%t", version, c.securityGroups, c.guard, c.manageBridges)}
+	out := selfCheck{Shared: fmt.Sprintf("version %s with --security-groups=%s --guard=%t --manage-bridges=%t", c.Version, c.SecurityGroups, c.Guard, c.ManageBridges)}
 	out.Time = time.Now()
 	out.Findings = slices.Concat(check.Conntrack(subject, os.DirFS("/proc")),
-		check.Certificates(subject, out.Time, c.restTLSCert, c.openflowTLSCert, c.openflowTLSCA, c.ovsdbTLSCert, c.ovsdbTLSCA, c.StorePeerCert, c.StorePeerCA))
+		check.Certificates(subject, out.Time, c.RESTTLSCert, c.OpenFlowTLSCert, c.OpenFlowTLSCA, c.OVSDBTLSCert, c.OVSDBTLSCA, c.StorePeerCert, c.StorePeerCA))
 	if len(c.StoreEndpoints) == 0 {
 		out.Findings = append(out.Findings, check.Disk(subject, c.DataDir)...)
 	}

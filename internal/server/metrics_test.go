@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"context"
@@ -14,11 +14,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
+
+	"kvnet/internal/server/servertest"
 )
 
 func TestThePageOfMetricsNamesThemAll(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	startWith(t, t.TempDir(), registry)
+	start(t, registry)
 	descs := make(chan *prometheus.Desc)
 	go func() {
 		registry.Describe(descs)
@@ -62,17 +64,17 @@ func TestThePageOfMetricsNamesThemAll(t *testing.T) {
 }
 
 func TestTheOnlyMemberLeadsAndIsUpToDate(t *testing.T) {
-	c := start(t, t.TempDir())
+	c := start(t, prometheus.NewRegistry())
 	type member struct {
 		Name, Address, State, Version string
 		Leader                        bool
 		Term, Lag                     int64
 	}
-	want := member{Name: "test", Address: "127.0.0.1:7946", State: "alive", Version: version, Leader: true, Term: 1}
+	want := member{Name: "test", Address: "127.0.0.1:7946", State: "alive", Version: c.Version, Leader: true, Term: 1}
 	var body string
-	eventually(t, "the member leads", func() bool {
+	servertest.Eventually(t, "the member leads", func() bool {
 		var v struct{ Members []member }
-		_, body = call(t, c, http.MethodGet, "/kvnet/v1/members", "")
+		_, body = servertest.Call(t, c.RESTListen, http.MethodGet, "/kvnet/v1/members", "")
 		return json.Unmarshal([]byte(body), &v) == nil && len(v.Members) == 1 && v.Members[0] == want
 	})
 	var nodes struct {
@@ -81,7 +83,7 @@ func TestTheOnlyMemberLeadsAndIsUpToDate(t *testing.T) {
 			TCPPort int
 		}
 	}
-	if _, body := call(t, c, http.MethodGet, "/onos/v1/cluster", ""); json.Unmarshal([]byte(body), &nodes) != nil || len(nodes.Nodes) != 1 ||
+	if _, body := servertest.Call(t, c.RESTListen, http.MethodGet, "/onos/v1/cluster", ""); json.Unmarshal([]byte(body), &nodes) != nil || len(nodes.Nodes) != 1 ||
 		nodes.Nodes[0].ID != "test" || nodes.Nodes[0].IP != "127.0.0.1" || nodes.Nodes[0].TCPPort != 7946 {
 		t.Errorf("ONOS's form of the cluster: %s", body)
 	}
@@ -92,8 +94,8 @@ func TestServerStopsBelowAStreamOfEvents(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	var stream *http.Response
 	t.Run("server", func(t *testing.T) {
-		c := start(t, t.TempDir())
-		req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+c.restListen+"/kvnet/v1/events", nil)
+		c := start(t, prometheus.NewRegistry())
+		req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+c.RESTListen+"/kvnet/v1/events", nil)
 		if err != nil {
 			t.Fatal(err)
 		}

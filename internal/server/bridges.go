@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 // makeBridges makes the bridges of all nodes under a term, until ctx ends. It does nothing
 // if others make them.
 func (s *server) makeBridges(ctx context.Context, t store.Term) error {
-	if !s.c.manageBridges {
+	if !s.c.ManageBridges {
 		return nil
 	}
 	id, err := s.node.Store().ClusterID(ctx)
@@ -24,7 +24,7 @@ func (s *server) makeBridges(ctx context.Context, t store.Term) error {
 		id, err = s.node.Store().ClusterID(ctx)
 	}
 	return hosts.New(hosts.Config{
-		DB: s.db, Cluster: id, Generation: t.Generation(), Port: s.c.ovsdbPort, TLS: s.ovsdbTLS,
-		Controllers: s.controllers, DatapathType: s.c.datapathType, Logger: s.log,
+		DB: s.db, Cluster: id, Generation: t.Generation(), Port: s.c.OVSDBPort, TLS: s.ovsdbTLS,
+		Controllers: s.controllers, DatapathType: s.c.DatapathType, Logger: s.log,
 	}).Run(ctx)
 }

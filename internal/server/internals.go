@@ -1,31 +1,28 @@
-package main
+package server
 
 import (
 	"bytes"
 	"fmt"
 	"regexp"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/prometheus/common/expfmt"
-	"github.com/spf13/pflag"
 
 	"kvnet/northbound/api"
 )
 
-// recentLog is the end of this process's log.
-var recentLog logTail
-
-// logTail keeps the last lines that are written to it.
-type logTail struct {
+// LogTail keeps the last lines that are written to it.
+type LogTail struct {
 	mu    sync.Mutex
 	lines []byte
 }
 
 const maxLogTail = 512 << 10
 
-func (t *logTail) Write(line []byte) (int, error) {
+func (t *LogTail) Write(line []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.lines = append(t.lines, line...); len(t.lines) > maxLogTail {
@@ -35,7 +32,7 @@ func (t *logTail) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (t *logTail) String() string {
+func (t *LogTail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return string(t.lines)
@@ -45,15 +42,6 @@ func (t *logTail) String() string {
 var credentials = regexp.MustCompile(`://[^/\s]*@`)
 
 func withoutCredentials(text string) string { return credentials.ReplaceAllString(text, "://") }
-
-func settingsOf(f *pflag.FlagSet) (out []api.Detail) {
-	f.VisitAll(func(fl *pflag.Flag) {
-		if fl.Name != "help" {
-			out = append(out, api.Detail{Name: fl.Name, Value: withoutCredentials(fl.Value.String())})
-		}
-	})
-	return out
-}
 
 func (d diagnoser) Internals() (api.Internals, error) {
 	var metrics, goroutines strings.Builder
@@ -69,6 +57,10 @@ func (d diagnoser) Internals() (api.Internals, error) {
 	if err := pprof.Lookup("goroutine").WriteTo(&goroutines, 1); err != nil {
 		return api.Internals{}, fmt.Errorf("list the goroutines: %w", err)
 	}
-	return api.Internals{Name: d.s.c.Name, Version: version, Settings: d.s.c.shown, Log: withoutCredentials(recentLog.String()),
+	settings := slices.Clone(d.s.c.Shown)
+	for i := range settings {
+		settings[i].Value = withoutCredentials(settings[i].Value)
+	}
+	return api.Internals{Name: d.s.c.Name, Version: d.s.c.Version, Settings: settings, Log: withoutCredentials(d.s.c.RecentLog.String()),
 		Metrics: metrics.String(), Goroutines: goroutines.String()}, nil
 }

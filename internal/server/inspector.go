@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"cmp"
@@ -81,7 +81,7 @@ func (i inspector) Switches() []rest.SwitchView {
 		}
 		out = append(out, v)
 	}
-	if i.s.c.manageBridges {
+	if i.s.c.ManageBridges {
 		out = append(out, absent(snap)...)
 	}
 	names := map[string]handlers.Bridge{}

@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"context"
@@ -38,12 +38,12 @@ type leading struct {
 func (s *server) work(ctx context.Context, t store.Term) error {
 	engine := reconcile.New(reconcile.Config{
 		DB: s.db, Handlers: all.Handlers(), Logger: s.log, Metrics: s.metrics,
-		AuditInterval: s.c.auditInterval, FullAuditInterval: s.c.fullAuditInterval,
+		AuditInterval: s.c.AuditInterval, FullAuditInterval: s.c.FullAuditInterval,
 	})
 	gatewayProber := liveness.NewProber(liveness.Config{DB: s.db, Sender: sender{s}, HeardElsewhere: s.heardElsewhere, Logger: s.log})
 	var vmAsker *asker.Asker
 	decider := leader.NewDecider(leader.DeciderConfig{
-		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.snatZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.securityGroups), Guard: s.c.guardSetting(),
+		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(),
 		Answers: gatewayProber.Answers, Logger: s.log,
 		OtherPorts: func(router string, stored []model.OtherPort) []model.OtherPort {
 			return vmAsker.OtherPorts(router, stored)
@@ -57,7 +57,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		return sender{s}.send(ctx, d, flow.NumberedPort(port), frame)
 	}})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
-	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.kubeconfig, Logger: s.log, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
+	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
 	// Packets that rules send to the controller, by the rules' handler.
 	engine.Receive(routerarp.Name, peerProber.HandlePacketIn)
 	engine.Receive(snat.Name, vmAsker.HandlePacketIn)

@@ -1,20 +1,18 @@
-package main
+// Package server wires the parts of a kvnet server together: the cluster node, REST,
+// OpenFlow and the work of the leader.
+package server
 
 import (
 	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
-	"io"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/cluster/gossip"
@@ -29,44 +27,10 @@ import (
 	"kvnet/southbound/tap"
 )
 
-func serverCommand() *cobra.Command {
-	c := &serverFlags{}
-	cmd := &cobra.Command{
-		Use:   "server",
-		Short: "Run the server: REST, store and the southbound to the switches",
-		Args:  arguments(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := c.load(cmd); err != nil {
-				return err
-			}
-			log, err := newLogger(c.logLevel)
-			if err != nil {
-				return usageError{err}
-			}
-			if c.dataDirHere {
-				log.Warn("the data in the working directory is used, because --data-dir is not given; started elsewhere, this server would not find it", "data", c.DataDir)
-			}
-			c.shown = settingsOf(cmd.Flags())
-			warnOfOpenKey(c.GossipKeyFile, log)
-			return run(cmd.Context(), c, log)
-		},
-	}
-	c.flags(cmd.Flags())
-	return cmd
-}
-
-func newLogger(level string) (*slog.Logger, error) {
-	var l slog.Level
-	if err := l.UnmarshalText([]byte(level)); err != nil {
-		return nil, fmt.Errorf("--log-level: %q is none of debug, info, warn, error", level)
-	}
-	return slog.New(slog.NewTextHandler(io.MultiWriter(&recentLog, os.Stderr), &slog.HandlerOptions{Level: l})), nil
-}
-
 // server is the running process: parts that hold for its whole life, and what it
 // does while it leads.
 type server struct {
-	c        *serverFlags
+	c        *Config
 	log      *slog.Logger
 	db       *state.DB
 	node     *node.Node
@@ -94,13 +58,13 @@ type server struct {
 	master bool // what the switches were asked for last
 }
 
-// run starts everything and returns when ctx ends or a part fails.
-func run(ctx context.Context, c *serverFlags, log *slog.Logger) error {
+// Run starts everything and returns when ctx ends or a part fails.
+func Run(ctx context.Context, c *Config, log *slog.Logger) error {
 	return runWith(ctx, c, log, prometheus.NewRegistry())
 }
 
-// runWith is run with the metrics in a registry of the caller's.
-func runWith(ctx context.Context, c *serverFlags, log *slog.Logger, registry *prometheus.Registry) error {
+// runWith is Run with the metrics in a registry of the caller's.
+func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometheus.Registry) error {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s := &server{
 		c: c, log: log, db: state.New(), metrics: reconcile.NewMetrics(registry), unknown: asker.NewMetrics(registry), checks: health.NewMetrics(registry),
@@ -127,26 +91,26 @@ func runWith(ctx context.Context, c *serverFlags, log *slog.Logger, registry *pr
 	s.gauges = stats.NewGauges(s.db)
 	registry.MustRegister(collector{s}, s.gauges)
 	api, err := rest.New(rest.Config{
-		Listen: c.restListen, MetricsListen: c.metricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.node.NotReady, Trouble: s.node.Trouble, Refused: s.refused,
+		Listen: c.RESTListen, MetricsListen: c.MetricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.node.NotReady, Trouble: s.node.Trouble, Refused: s.refused,
 		Inspector: inspector{s}, Epochs: epochs{s}, Adopter: adopter{s}, Members: members{s}, Cluster: clusterKeeper{s},
-		Diagnoser: diagnoser{s}, Leader: toLeader{s}, ManagesBridges: c.manageBridges,
-		Accounts: rest.AccountsConfig{UsersFile: c.usersFile, AllowDefaults: c.allowDefaultAccounts},
-		TLS:      rest.TLSConfig{CertFile: c.restTLSCert, KeyFile: c.restTLSKey},
-		Logger:   log, Registry: registry, Version: version,
+		Diagnoser: diagnoser{s}, Leader: toLeader{s}, ManagesBridges: c.ManageBridges,
+		Accounts: rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
+		TLS:      rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
+		Logger:   log, Registry: registry, Version: c.Version,
 	})
 	if err != nil {
 		return err
 	}
 	s.of = openflow.NewServer(openflow.Config{Observer: s.db, Events: events{s}, Foreign: s.foreign, Attend: s.ofGateway, Logger: log})
 	s.taps, s.rest, s.registry = tap.NewRunner(s.of.Session), api, registry
-	log.With(switches.logged()...).Info("listening", "rest", api.Addr().String(), "metrics", c.metricsListen, "data", c.DataDir)
+	log.With(switches.logged()...).Info("listening", "rest", api.Addr().String(), "metrics", c.MetricsListen, "data", c.DataDir)
 
 	// REST answers before there is a cluster, and what it has begun ends before
 	// the store is closed.
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return api.Serve(ctx) })
 	g.Go(func() error {
-		s.controllers.Advertise(resolved(ctx, cmp.Or(s.c.openflowAdvertise, s.c.Advertise)))
+		s.controllers.Advertise(resolved(ctx, cmp.Or(s.c.OpenFlowAdvertise, s.c.Advertise)))
 		if err := s.node.Enter(ctx, api.Addr()); err != nil {
 			return err
 		}
@@ -180,15 +144,4 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 		return err
 	}
 	return nil
-}
-
-// warnOfOpenKey warns of a key that other accounts of the machine can read. Whoever
-// has it can write everything that is stored.
-func warnOfOpenKey(file string, log *slog.Logger) {
-	if file == "" {
-		return
-	}
-	if st, err := os.Stat(file); err == nil && st.Mode().Perm()&0o077 != 0 {
-		log.Warn("other accounts of this machine can read the gossip key: take the right from them (chmod 600)", "file", file, "mode", st.Mode().Perm())
-	}
 }

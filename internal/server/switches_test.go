@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"bytes"
@@ -13,26 +13,27 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvnet/internal/server/servertest"
 	"kvnet/internal/tlstest"
 	"kvnet/southbound/openflow/oftest"
 )
 
 // overTLS changes settings so that switches connect over TLS only.
-func overTLS(t *testing.T, trusted *tlstest.CA, shown tlstest.Pair) func(*serverFlags) {
+func overTLS(t *testing.T, trusted *tlstest.CA, shown tlstest.Pair) func(*Config) {
 	f := tlstest.NewFiles(t, shown, trusted)
-	listen := freePort(t)
-	return func(c *serverFlags) {
-		c.openflowListen, c.openflowTLSListen = "-", listen
-		c.openflowTLSCert, c.openflowTLSKey, c.openflowTLSCA = f.Cert, f.Key, f.CA
+	listen := servertest.FreePort(t)
+	return func(c *Config) {
+		c.OpenFlowListen, c.OpenFlowTLSListen = "-", listen
+		c.OpenFlowTLSCert, c.OpenFlowTLSKey, c.OpenFlowTLSCA = f.Cert, f.Key, f.CA
 	}
 }
 
 func TestSwitchesMayBeMadeToUseTLS(t *testing.T) {
 	controllers, switches := tlstest.NewCA(t), tlstest.NewCA(t)
 	registry := prometheus.NewRegistry()
-	c := startWith(t, t.TempDir(), registry, overTLS(t, switches, controllers.Issue("kvnet")))
+	c := start(t, registry, overTLS(t, switches, controllers.Issue("kvnet")))
 
-	stranger, err := tls.Dial("tcp", c.openflowTLSListen, &tls.Config{InsecureSkipVerify: true})
+	stranger, err := tls.Dial("tcp", c.OpenFlowTLSListen, &tls.Config{InsecureSkipVerify: true})
 	if err == nil {
 		// With TLS 1.3 the refusal comes after the client's own part.
 		_, err = io.ReadAll(stranger)
@@ -41,7 +42,7 @@ func TestSwitchesMayBeMadeToUseTLS(t *testing.T) {
 	if err == nil {
 		t.Error("a client without a certificate is not refused")
 	}
-	eventually(t, "it is counted", func() bool {
+	servertest.Eventually(t, "it is counted", func() bool {
 		families, err := registry.Gather()
 		if err != nil {
 			t.Fatal(err)
@@ -54,7 +55,7 @@ func TestSwitchesMayBeMadeToUseTLS(t *testing.T) {
 		return false
 	})
 
-	conn, err := tls.Dial("tcp", c.openflowTLSListen, &tls.Config{
+	conn, err := tls.Dial("tcp", c.OpenFlowTLSListen, &tls.Config{
 		RootCAs: controllers.Pool(), Certificates: []tls.Certificate{switches.Issue("switch").TLS(t)},
 	})
 	if err != nil {
@@ -64,16 +65,16 @@ func TestSwitchesMayBeMadeToUseTLS(t *testing.T) {
 	go func() { defer close(ended); _ = sw.Serve(conn) }()
 	t.Cleanup(func() { _ = conn.Close(); <-ended })
 	var body string
-	eventually(t, "MASTER over TLS", func() bool {
-		_, body = call(t, c, http.MethodGet, "/kvnet/v1/switches", "")
+	servertest.Eventually(t, "MASTER over TLS", func() bool {
+		_, body = servertest.Call(t, c.RESTListen, http.MethodGet, "/kvnet/v1/switches", "")
 		return strings.Contains(body, `"role":"MASTER"`) && strings.Contains(body, `"tls":true`)
 	})
-	code, answer := call(t, c, http.MethodPost, "/onos/kubevirtnode/node",
+	code, answer := servertest.Call(t, c.RESTListen, http.MethodPost, "/onos/kubevirtnode/node",
 		`{"nodes":[{"hostname":"gw1","type":"GATEWAY","managementIp":"192.0.2.1","integrationBridge":"of:00000000000000a1","tunnelBridge":"of:00000000000000b1"}]}`)
 	if code != http.StatusCreated {
 		t.Fatal(answer)
 	}
-	eventually(t, "base rules", func() bool { return len(sw.Rules()) == 26 })
+	servertest.Eventually(t, "base rules", func() bool { return len(sw.Rules()) == 26 })
 }
 
 func TestListenersForSwitchesThatCannotWorkAreRefused(t *testing.T) {
@@ -84,15 +85,15 @@ func TestListenersForSwitchesThatCannotWorkAreRefused(t *testing.T) {
 	}
 	defer func() { _ = taken.Close() }()
 	for law, test := range map[string]struct {
-		change func(*serverFlags)
+		change func(*Config)
 		want   string
 	}{
-		"the files exist":              {func(c *serverFlags) { c.openflowTLSCA = "/nowhere/ca.pem" }, "/nowhere/ca.pem"},
-		"the key is the certificate's": {func(c *serverFlags) { c.openflowTLSKey = tlstest.NewFiles(t, ca.Issue("b"), ca).Key }, "private key does not match"},
-		"the address is free":          {func(c *serverFlags) { c.openflowTLSListen = taken.Addr().String() }, "--openflow-tls-listen"},
-		"that of TCP, too":             {func(c *serverFlags) { c.openflowListen = taken.Addr().String() }, "--openflow-listen"},
+		"the files exist":              {func(c *Config) { c.OpenFlowTLSCA = "/nowhere/ca.pem" }, "/nowhere/ca.pem"},
+		"the key is the certificate's": {func(c *Config) { c.OpenFlowTLSKey = tlstest.NewFiles(t, ca.Issue("b"), ca).Key }, "private key does not match"},
+		"the address is free":          {func(c *Config) { c.OpenFlowTLSListen = taken.Addr().String() }, "--openflow-tls-listen"},
+		"that of TCP, too":             {func(c *Config) { c.OpenFlowListen = taken.Addr().String() }, "--openflow-listen"},
 	} {
-		c := &serverFlags{}
+		c := &Config{}
 		overTLS(t, ca, ca.Issue("a"))(c)
 		test.change(c)
 		if l, err := listenForSwitches(t.Context(), c, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), test.want) {
@@ -107,9 +108,9 @@ func TestTLSBesideAnOpenPortIsWarnedOf(t *testing.T) {
 	ca := tlstest.NewCA(t)
 	for listen, want := range map[string]int{"-": 0, "127.0.0.1:0": 0, "0.0.0.0:0": 1} {
 		var log bytes.Buffer
-		c := &serverFlags{}
+		c := &Config{}
 		overTLS(t, ca, ca.Issue("a"))(c)
-		c.openflowListen = listen
+		c.OpenFlowListen = listen
 		l, err := listenForSwitches(context.Background(), c, slog.New(slog.NewTextHandler(&log, nil)))
 		if err != nil {
 			t.Fatal(err)

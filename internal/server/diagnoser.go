@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"context"
@@ -56,7 +56,7 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 			Found: "nodes and objects are not checked: " + err.Error(), Cure: "most of the servers have to run and reach each other; see docs/cluster.md"})
 	}
 	k := l.kubernetes.Report()
-	if !k.Connected && (k.Server != "" || d.s.c.kubeconfig != "") {
+	if !k.Connected && (k.Server != "" || d.s.c.Kubeconfig != "") {
 		out = append(out, api.Finding{Severity: api.SeverityProblem, Check: "kubernetes", Subject: "the API server", Found: k.Reason, Cure: "see docs/kubernetes.md; nothing is deleted meanwhile"})
 	}
 	for _, r := range k.Refused {
@@ -66,13 +66,13 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 	if probe {
 		sources.Taps = d.s.taps
 	}
-	if askHosts || d.s.c.manageBridges {
+	if askHosts || d.s.c.ManageBridges {
 		sources.Inventory = d.inventory
 	}
 	return append(out, check.Network(ctx, sources)...)
 }
 
 func (d diagnoser) inventory(ctx context.Context, n *model.Node) (vswitch.Inventory, error) {
-	remote := hosts.Remote(n.ManagementIP, d.s.c.ovsdbPort, d.s.ovsdbTLS != nil)
+	remote := hosts.Remote(n.ManagementIP, d.s.c.OVSDBPort, d.s.ovsdbTLS != nil)
 	return vswitch.Inspect(ctx, remote, ovsdb.Config{TLS: d.s.ovsdbTLS, CallTimeout: 3 * time.Second})
 }

@@ -1,0 +1,69 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"kvnet/internal/server"
+	"kvnet/northbound/api"
+)
+
+func serverCommand() *cobra.Command {
+	c := &serverFlags{}
+	cmd := &cobra.Command{
+		Use:   "server",
+		Short: "Run the server: REST, store and the southbound to the switches",
+		Args:  arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := c.load(cmd); err != nil {
+				return err
+			}
+			c.RecentLog = &server.LogTail{}
+			log, err := newLogger(io.MultiWriter(c.RecentLog, cmd.ErrOrStderr()), c.logLevel)
+			if err != nil {
+				return usageError{err}
+			}
+			if c.dataDirHere {
+				log.Warn("the data in the working directory is used, because --data-dir is not given; started elsewhere, this server would not find it", "data", c.DataDir)
+			}
+			c.Shown = settingsOf(cmd.Flags())
+			warnOfOpenKey(c.GossipKeyFile, log)
+			return server.Run(cmd.Context(), &c.Config, log)
+		},
+	}
+	c.flags(cmd.Flags())
+	return cmd
+}
+
+func newLogger(w io.Writer, level string) (*slog.Logger, error) {
+	var l slog.Level
+	if err := l.UnmarshalText([]byte(level)); err != nil {
+		return nil, fmt.Errorf("--log-level: %q is none of debug, info, warn, error", level)
+	}
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: l})), nil
+}
+
+// warnOfOpenKey warns of a key that other accounts of the machine can read. Whoever
+// has it can write everything that is stored.
+func warnOfOpenKey(file string, log *slog.Logger) {
+	if file == "" {
+		return
+	}
+	if st, err := os.Stat(file); err == nil && st.Mode().Perm()&0o077 != 0 {
+		log.Warn("other accounts of this machine can read the gossip key: take the right from them (chmod 600)", "file", file, "mode", st.Mode().Perm())
+	}
+}
+
+func settingsOf(f *pflag.FlagSet) (out []api.Detail) {
+	f.VisitAll(func(fl *pflag.Flag) {
+		if fl.Name != "help" {
+			out = append(out, api.Detail{Name: fl.Name, Value: fl.Value.String()})
+		}
+	})
+	return out
+}

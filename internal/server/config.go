@@ -1,0 +1,64 @@
+package server
+
+import (
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"kvnet/cluster/node"
+	"kvnet/northbound/api"
+	"kvnet/southbound/ovsdb"
+)
+
+// Config holds the validated settings of a server. A field without a comment is the flag
+// of `kvnet server` with the same name.
+type Config struct {
+	node.Config
+
+	RESTListen, MetricsListen string
+	RESTTLSCert, RESTTLSKey   string
+	UsersFile                 string
+	AllowDefaultAccounts      bool
+	Kubeconfig                string
+
+	OpenFlowListen, OpenFlowTLSListen, OpenFlowAdvertise string
+	OpenFlowTLSCert, OpenFlowTLSKey, OpenFlowTLSCA       string
+	AuditInterval, FullAuditInterval                     time.Duration
+
+	ManageBridges                         bool
+	OVSDBPort                             uint16
+	OVSDBTLSCert, OVSDBTLSKey, OVSDBTLSCA string
+	DatapathType                          string
+
+	SNATZoneBase   uint16
+	SecurityGroups string
+	Guard          bool
+	// GuardGiven says that Guard was set explicitly.
+	GuardGiven bool
+
+	// Shown are all settings, for support bundles.
+	Shown []api.Detail
+	// RecentLog must receive a copy of the log, for support bundles.
+	RecentLog *LogTail
+}
+
+// guardSetting is --guard, or nil if it isn't given.
+func (c *Config) guardSetting() *bool {
+	if !c.GuardGiven {
+		return nil
+	}
+	return &c.Guard
+}
+
+// tls returns the settings for connections to databases; nil: they are not over TLS.
+func (c *Config) tls(log *slog.Logger) (func() *tls.Config, error) {
+	if c.OVSDBTLSCert == "" {
+		return nil, nil
+	}
+	settings, err := ovsdb.NewTLS(ovsdb.TLSFiles{Cert: c.OVSDBTLSCert, Key: c.OVSDBTLSKey, CA: c.OVSDBTLSCA}, log)
+	if err != nil {
+		return nil, fmt.Errorf("--ovsdb-tls-cert, --ovsdb-tls-key, --ovsdb-tls-ca: %w", err)
+	}
+	return settings, nil
+}

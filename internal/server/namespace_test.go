@@ -1,0 +1,7 @@
+package server
+
+import (
+	"kvnet/internal/testns"
+)
+
+func init() { testns.Enter() }
