@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"slices"
+
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
@@ -61,6 +63,11 @@ func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give)) (changed b
 
 // replace makes the claims of an owner equal to a set.
 func (e *Engine) replace(x *owned, set flow.Set, waiting []desired.Waiting, b *batch) (changed bool) {
+	set, conflicts := mergeDuplicates(set)
+	for _, conflict := range conflicts {
+		e.log.Error("an owner's rules conflict with each other", "owner", x.owner, "not_installed", conflict)
+		waiting = append(slices.Clip(waiting), desired.Waitf("a fix in kvnet: %s conflicts with another one of this owner", conflict))
+	}
 	if x.waits || len(waiting) > 0 {
 		x.waits = len(waiting) > 0
 		e.mu.Lock()
