@@ -81,6 +81,21 @@ func (p *Port) Addresses() (out []netip.Prefix) {
 	return out
 }
 
+// ReservedAddresses are the addresses that must not be allocated to another port: IP, and the single
+// addresses in AllowedAddresses, such as a VRRP address. A wider prefix reserves nothing, because a
+// VM that routes may be allowed a whole network.
+func (p *Port) ReservedAddresses() (out []netip.Addr) {
+	if p.IP.IsValid() {
+		out = append(out, p.IP)
+	}
+	for _, a := range p.AllowedAddresses {
+		if a.IsSingleIP() {
+			out = append(out, a.Addr())
+		}
+	}
+	return out
+}
+
 // Validate implements Validator.
 func (p *Port) Validate(f *Faults) {
 	if p.NetworkID == "" {

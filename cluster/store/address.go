@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"net/netip"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -75,6 +76,7 @@ func (s *Store) freeAddress(p *model.Port) (netip.Addr, error) {
 		return netip.Addr{}, &NoAddressError{Network: p.NetworkID, Reason: "there is no such network"}
 	}
 	pool := decide.AddressPoolOf(db.View, n)
+	pool.Reserve(p)
 	if pool.Size() == 0 {
 		return netip.Addr{}, &NoAddressError{Network: n.ID, Reason: "its ipPool has no IPv4 address inside of its cidr"}
 	}
@@ -103,7 +105,7 @@ func (s *Store) forgetAddress(ctx context.Context, t *addressTakenError) error {
 	key, _ := objectKey(model.KindPort, t.mac)
 	revision := int64(0)
 	if p := s.db.Snapshot().PortByKey(t.mac); p != nil {
-		if p.NetworkID == t.network && p.IP == t.ip {
+		if p.NetworkID == t.network && slices.Contains(p.ReservedAddresses(), t.ip) {
 			return nil
 		}
 		revision = p.Modified
@@ -112,6 +114,19 @@ func (s *Store) forgetAddress(ctx context.Context, t *addressTakenError) error {
 		If(clientv3.Compare(clientv3.ModRevision(key), "=", revision)).
 		Then(clientv3.OpDelete(addressRef(t.network, t.ip, t.mac))).Commit()
 	return etcd.Classify(err)
+}
+
+// maxAddressRefs keeps the write of a port within an external etcd's limit of 128 operations. Further
+// addresses are reserved by the tables alone.
+const maxAddressRefs = 32
+
+// addressRefsOf are the index keys that reserve the addresses of a port.
+func addressRefsOf(p *model.Port) (out []ref) {
+	reserved := p.ReservedAddresses()
+	for _, ip := range reserved[:min(len(reserved), maxAddressRefs)] {
+		out = append(out, ref{key: addressRef(p.NetworkID, ip, p.Key()), value: p.Key()})
+	}
+	return out
 }
 
 // requireFree demands that no port has the address.

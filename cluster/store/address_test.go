@@ -140,3 +140,29 @@ func TestAnAddressIsFreeWhoeverHasDeletedItsPort(t *testing.T) {
 		f.at(f.Delete(ctx(t), model.KindPort, p.Key()))
 	}
 }
+
+func TestAllowedHostAddressesAreNotAllocated(t *testing.T) {
+	f := open(t, config(t))
+	f.at(f.Create(ctx(t), pool("net", 2)))
+	virtual := netip.MustParsePrefix("10.0.0.2/32")
+	for i := range 4 { // each MAC starts its search at another address
+		holder := waiting("net", i)
+		holder.AllowedAddresses = []netip.Prefix{virtual, netip.MustParsePrefix("0.0.0.0/0")}
+		f.at(f.Create(ctx(t), holder))
+		if holder.IP == virtual.Addr() {
+			t.Fatalf("%s was allocated its own virtual address", holder.MAC)
+		}
+		var none *NoAddressError
+		if _, err := f.Create(ctx(t), waiting("net", 9)); !errors.As(err, &none) || !none.Full {
+			t.Fatalf("with only the virtual address left: %v", err)
+		}
+		// A server whose tables lag behind is stopped by this key.
+		if got, err := f.client.Get(ctx(t), addressRef("net", virtual.Addr(), holder.Key())); err != nil || got.Count != 1 {
+			t.Fatalf("the virtual address is not reserved in the store: %v", err)
+		}
+		f.at(f.Delete(ctx(t), model.KindPort, holder.Key()))
+	}
+	f.at(f.Create(ctx(t), waiting("net", 1)))
+	f.at(f.Create(ctx(t), waiting("net", 2)))
+	f.wantRefs()
+}

@@ -187,9 +187,7 @@ func refsOf(obj model.Object) []ref {
 			return []ref{{key: routerRef(o.RouterName, o.ID), value: o.ID}}
 		}
 	case *model.Port:
-		if o.IP.IsValid() {
-			return []ref{{key: addressRef(o.NetworkID, o.IP, o.Key()), value: o.Key()}}
-		}
+		return addressRefsOf(o)
 	case *model.Node:
 		var out []ref
 		for _, b := range []model.DeviceID{o.IntegrationBridge, o.TunnelBridge} {

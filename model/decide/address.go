@@ -22,7 +22,7 @@ func AddressPoolOf(db state.View, n *model.Network) AddressPool {
 	p := emptyPool(n)
 	p.Use(n.GatewayIP)
 	for port := range db.PortsByNetwork(n.ID) {
-		p.Use(port.IP)
+		p.Reserve(port)
 	}
 	for b := range db.LoadBalancersByNetwork(n.ID) {
 		p.Use(b.VIP)
@@ -75,6 +75,17 @@ func PoolRange(n *model.Network) (first, last netip.Addr) {
 		end--
 	}
 	return first, address(end)
+}
+
+// Reserve takes the addresses that a port reserves out of the pool.
+func (p AddressPool) Reserve(port *model.Port) {
+	p.Use(port.IP)
+	if len(port.AllowedAddresses) == 0 {
+		return // the usual case needs no allocation
+	}
+	for _, ip := range port.ReservedAddresses() {
+		p.Use(ip)
+	}
 }
 
 // Use says that an address isn't free.
