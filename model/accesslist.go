@@ -67,6 +67,8 @@ func (r *SecurityGroupRule) List() (l AccessList, why string) {
 		return l, "protocol " + Shown(*r.Protocol) + " is neither TCP, UDP, ICMP, SCTP, ANY nor a number"
 	case proto == protoICMP && (above(r.PortRangeMin, 255) || above(r.PortRangeMax, 255)):
 		return l, "types and codes of ICMP end at 255"
+	case r.hasEmptyPortRange():
+		return l, "portRangeMin is greater than portRangeMax"
 	case strings.EqualFold(r.Direction, "egress"):
 		l.Egress = true
 	case !strings.EqualFold(r.Direction, "ingress"):

@@ -54,12 +54,27 @@ func (r *SecurityGroupRule) validate(f *Faults, path string) {
 	if !ok {
 		return
 	}
-	switch proto, known := r.ProtocolNumber(); {
+	switch proto, _ := r.ProtocolNumber(); {
 	case proto == protoTCP || proto == protoUDP || proto == protoSCTP:
 		inOrder(f, path, r.PortRangeMin, r.PortRangeMax)
-	case known && proto == 0 && r.restrictsPorts():
-		f.Add("%s: portRangeMin and portRangeMax need a protocol that has ports: without one all packets would pass", path)
+	case r.HasPortsWithoutProtocol():
+		f.Add("%s: portRangeMin and portRangeMax need a protocol that has ports: TCP, UDP or SCTP", path)
 	}
+}
+
+// HasPortsWithoutProtocol reports whether the rule restricts ports and names no protocol. A new rule
+// of that form is refused. One that an earlier release stored applies to TCP and UDP.
+func (r *SecurityGroupRule) HasPortsWithoutProtocol() bool {
+	proto, known := r.ProtocolNumber()
+	return known && proto == 0 && r.restrictsPorts()
+}
+
+// hasEmptyPortRange reports whether the rule's ports end before they begin, which an earlier
+// release did not refuse for every protocol.
+func (r *SecurityGroupRule) hasEmptyPortRange() bool {
+	proto, _ := r.ProtocolNumber()
+	hasPorts := proto == protoTCP || proto == protoUDP || proto == protoSCTP || r.HasPortsWithoutProtocol()
+	return hasPorts && r.PortRangeMin != nil && r.PortRangeMax != nil && *r.PortRangeMin > *r.PortRangeMax
 }
 
 // restrictsPorts reports whether the rule is about some ports only. Clients also write 0 for
@@ -97,6 +112,8 @@ func (g *SecurityGroup) Warnings() (out []string) {
 		l, why := r.List()
 		if why != "" {
 			out = append(out, fmt.Sprintf("rules[%d] has no effect: %s", i, why))
+		} else if r.HasPortsWithoutProtocol() {
+			out = append(out, fmt.Sprintf("rules[%d] has ports and no protocol, so it applies to TCP and UDP: set its protocol", i))
 		}
 		if l.Group != "" && r.RemoteIPPrefix.IsValid() {
 			out = append(out, fmt.Sprintf("rules[%d].remoteIpPrefix has no effect beside remoteGroupId", i))

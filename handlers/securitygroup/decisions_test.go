@@ -122,12 +122,15 @@ func drawRule(t *rapid.T, groups []string) rule {
 		Direction: rapid.SampledFrom([]string{"ingress", "egress"}).Draw(t, "direction"),
 		Protocol:  rapid.SampledFrom([]string{"ANY", "TCP", "UDP", "ICMP"}).Draw(t, "protocol"),
 	}
-	if r.Protocol != "ANY" && rapid.Bool().Draw(t, "not all ports") {
+	if rapid.Bool().Draw(t, "not all ports") {
 		low, high := 0, 0
 		if r.Protocol == "ICMP" {
 			low, high = rapid.SampledFrom(icmpTypes).Draw(t, "type"), rapid.IntRange(0, 1).Draw(t, "code")
 		} else {
 			low = rapid.IntRange(0, 65535).Draw(t, "first port")
+			if r.Protocol == "ANY" {
+				low = max(low, 2) // the full range restricts nothing
+			}
 			high = rapid.IntRange(max(low, 1), 65535).Draw(t, "last port")
 		}
 		r.PortRangeMin, r.PortRangeMax = &low, &high

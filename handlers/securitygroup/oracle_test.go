@@ -45,7 +45,7 @@ func (s setup) allows(direction string, vm, other netip.Addr, q request) bool {
 	for _, group := range s.Groups[vm] {
 		for _, r := range s.Rules[group] {
 			if r.Direction == direction &&
-				(r.Protocol == "ANY" || r.Protocol == q.Protocol && r.hasPort(q.Port)) &&
+				(r.Protocol == q.Protocol || r.Protocol == "ANY" && (r.PortRangeMin == nil || q.Protocol != "ICMP")) && r.hasPort(q.Port) &&
 				(!r.RemoteIPPrefix.IsValid() || r.RemoteIPPrefix.Contains(other)) &&
 				(r.RemoteGroupID == "" || slices.Contains(s.Groups[other], r.RemoteGroupID)) {
 				return true

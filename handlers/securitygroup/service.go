@@ -6,9 +6,16 @@ import (
 )
 
 // service matches connections of the protocol and ports of a rule.
-func service(r *model.SecurityGroupRule, mode model.SecurityGroupMode) (out []flow.Match) {
-	m := flow.Match{EthType: flow.EthTypeIPv4, CTState: known}
-	m.IPProto, _ = r.ProtocolNumber()
+func service(r *model.SecurityGroupRule, mode model.SecurityGroupMode) []flow.Match {
+	if r.HasPortsWithoutProtocol() {
+		return append(serviceOf(flow.ProtoTCP, r, mode), serviceOf(flow.ProtoUDP, r, mode)...)
+	}
+	protocol, _ := r.ProtocolNumber()
+	return serviceOf(protocol, r, mode)
+}
+
+func serviceOf(protocol uint8, r *model.SecurityGroupRule, mode model.SecurityGroupMode) (out []flow.Match) {
+	m := flow.Match{EthType: flow.EthTypeIPv4, CTState: known, IPProto: protocol}
 	m.Connection = m.IPProto != 0
 	onos := mode == model.SecurityGroupsONOS
 	low, high := r.PortRangeMin, r.PortRangeMax
