@@ -118,7 +118,7 @@ func TestRandomTestsFindPlantedFaults(t *testing.T) {
 	}
 	for _, c := range tests {
 		binary := filepath.Join(dir, filepath.Base(c.test))
-		if out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary, c.pkg).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-trimpath", "-overlay", overlay, "-o", binary, c.pkg).CombinedOutput(); err != nil {
 			t.Fatalf("build the test of %s: %v\n%s", c.pkg, err, out)
 		}
 		for i, f := range faults {

@@ -125,6 +125,9 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 		MAC: mac, NetworkID: pick(t, "network", networks),
 		IP:       usually(t, "ip", pick(t, "ip", addresses[1:3]), addresses...),
 		DeviceID: usually(t, "device", bridges[pick(t, "worker", hostnames[2:])][0], devices...),
+
+		SecurityGroups:   some(t, "groups", securityGroups),
+		AllowedAddresses: usually(t, "allowed addresses", nil, []netip.Prefix{netip.MustParsePrefix(pick(t, "prefix", prefixes))}),
 	}
 }
 
@@ -138,7 +141,13 @@ func drawPlace(t *rapid.T, mac model.MAC) *model.PortStatus {
 }
 
 func drawObject(t *rapid.T) model.Object {
-	switch rapid.IntRange(0, 14).Draw(t, "kind") {
+	switch rapid.IntRange(0, 17).Draw(t, "kind") {
+	case 15:
+		return drawSecurityGroup(t, pick(t, "group", securityGroups))
+	case 16:
+		return drawPolicy(t)
+	case 17:
+		return drawNetworkStatus(t, pick(t, "network", networks))
 	case 0:
 		return drawNode(t, pick(t, "hostname", hostnames))
 	case 1:
@@ -200,6 +209,11 @@ func (w *world) populate() {
 	}
 	for _, id := range networks {
 		w.write(drawNetwork(w.t, id))
+		w.write(drawNetworkStatus(w.t, id))
+	}
+	w.write(drawPolicy(w.t))
+	for _, id := range securityGroups {
+		w.write(drawSecurityGroup(w.t, id))
 	}
 	for _, name := range routers {
 		w.write(drawRouter(w.t, name))
@@ -269,6 +283,11 @@ func (w *world) write(o model.Object) {
 	if st, ok := o.(*model.LoadBalancerStatus); ok {
 		if lb := w.db.Snapshot().LoadBalancer(st.Name); lb != nil {
 			st.Life = usually(w.t, "life", lb.Created, 0)
+		}
+	}
+	if st, ok := o.(*model.NetworkStatus); ok {
+		if n := w.db.Snapshot().Network(st.ID); n != nil {
+			st.Life = usually(w.t, "life", n.Created, 0)
 		}
 	}
 	if st, ok := o.(*model.PortStatus); ok {

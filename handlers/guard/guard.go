@@ -2,6 +2,7 @@ package guard
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -107,11 +108,15 @@ func own(p *model.Port, next uint8) (rules []flow.Rule) {
 	if p.IP.Is4() {
 		allow := func(m flow.Match) {
 			m.VLAN = flow.NoVLAN
-			rules = append(rules, flow.Rule{Priority: flow.PriorityGuardAddress, Match: m, Goto: next})
+			if !slices.ContainsFunc(rules, func(r flow.Rule) bool { return r.Match == m }) {
+				rules = append(rules, flow.Rule{Priority: flow.PriorityGuardAddress, Match: m, Goto: next})
+			}
 		}
 		for _, a := range p.Addresses() {
 			from, asks := ip, arp
-			from.IPSrc, asks.ARPSPA = a, a
+			if a.Bits() > 0 { // a match for every address leaves the field out
+				from.IPSrc, asks.ARPSPA = a, a
+			}
 			allow(from)
 			allow(asks)
 		}

@@ -1,6 +1,7 @@
 package securitygroup
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -108,20 +109,27 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 	addresses := slices.DeleteFunc(p.Addresses(), func(a netip.Prefix) bool {
 		return a.Bits() == 0 // a VM that may send from anywhere: its group is not everybody
 	})
+	// Groups that share a bridge share the match for an address, so clauses are collected by bridge.
+	byBridge := map[model.DPID]*clauses{}
 	for _, id := range p.SecurityGroups {
 		for _, user := range remotes.Of(db, id) {
-			var c clauses
 			for _, l := range listsOf.Of(db, user) {
-				if l.Group == id {
+				if l.Group != id {
+					continue
+				}
+				for _, b := range bridgesOf.Of(db, user) {
+					if byBridge[b] == nil {
+						byBridge[b] = &clauses{}
+					}
 					for _, a := range addresses {
-						c.add(l, endRemote, l.remote(a))
+						byBridge[b].add(l, endRemote, l.remote(a))
 					}
 				}
 			}
-			for _, b := range bridgesOf.Of(db, user) {
-				set.Rules = append(set.Rules, at(b, c.rules)...)
-			}
 		}
+	}
+	for _, b := range slices.Sorted(maps.Keys(byBridge)) {
+		set.Rules = append(set.Rules, at(b, byBridge[b].rules)...)
 	}
 	return set
 }

@@ -96,12 +96,19 @@ func (w *worker) replaceRules() error {
 	for _, b := range bridges {
 		want[b.id] = map[flow.Key]*flow.Rule{}
 	}
-	handlers.Compute(w.DB.Snapshot().View, func(_ flow.Owner, set flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(w.DB.Snapshot().View, func(owner flow.Owner, set flow.Set, _ []handlers.Waiting) {
+		emitted := map[string]bool{}
 		for _, r := range set.Rules {
 			rules, here := want[r.Switch]
 			if !here {
 				continue
 			}
+			// Only the rules of different owners are merged here, or a handler's duplicates would go unnoticed.
+			match := fmt.Sprint(r.Switch, r.Key())
+			if emitted[match] {
+				w.T.Errorf("%s emits the match of %s twice", owner, r)
+			}
+			emitted[match] = true
 			r.Switch = 0
 			if old := rules[r.Key()]; old != nil {
 				r.Actions = joined(old.Actions, r.Actions)

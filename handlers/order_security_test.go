@@ -1,0 +1,59 @@
+package handlers_test
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"kvnet/model"
+)
+
+var (
+	securityGroups = []string{"admin", "db", "web"}
+	prefixes       = []string{"10.0.0.1/32", "10.0.0.0/24", "0.0.0.0/0", "0.0.0.0/32", "fd00::/64"}
+)
+
+func drawPolicy(t *rapid.T) *model.Policy {
+	return &model.Policy{
+		SecurityGroups: usually(t, "mode", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS),
+		Guard:          usually(t, "port security", true, false),
+		Inherited:      usually(t, "inherited", false, true),
+	}
+}
+
+func drawNetworkStatus(t *rapid.T, id string) *model.NetworkStatus {
+	return &model.NetworkStatus{ID: id, Zone: usually(t, "zone", model.ZoneNetworks+uint16(slices.Index(networks, id)), 0)}
+}
+
+func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
+	g := &model.SecurityGroup{ID: id}
+	for range rapid.IntRange(0, 3).Draw(t, "rules") {
+		r := model.SecurityGroupRule{
+			Direction:    pick(t, "direction", []string{"ingress", "egress"}),
+			Protocol:     new(pick(t, "protocol", []string{"TCP", "ICMP", "ANY"})),
+			PortRangeMin: pick(t, "port", []*int32{nil, new(int32(22))}),
+		}
+		if rapid.Bool().Draw(t, "has a remote prefix") {
+			r.RemoteIPPrefix = netip.MustParsePrefix(pick(t, "prefix", prefixes))
+		} else {
+			r.RemoteGroupID = new(pick(t, "remote group", securityGroups))
+		}
+		g.Rules = append(g.Rules, r)
+	}
+	return g
+}
+
+// The property tests say nothing about a handler whose input they never draw.
+func TestRandomStatesHaveEveryKindThatHandlersRead(t *testing.T) {
+	drawn := map[model.Kind]bool{model.KindAPIConfig: true} // no handler reads it
+	for seed := range 500 {
+		drawn[rapid.Custom(drawObject).Example(seed).Kind()] = true
+	}
+	for _, kind := range slices.Concat(model.WantedKinds, model.DecidedKinds) {
+		if !drawn[kind] {
+			t.Errorf("drawObject never draws a %s", kind)
+		}
+	}
+}
