@@ -6,6 +6,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 )
 
 // Site says how a router is served: on which gateway, and with which addresses and
@@ -80,12 +81,7 @@ func ExternalMAC(db state.View, gateway *model.Node) model.MAC {
 	return externalMACs.Of(db, gateway.Hostname)
 }
 
-var externalMACs = state.NewFact(func(db state.View, gateway string) model.MAC {
-	if st := db.NodeStatus(gateway); st != nil && !st.ExternalMAC.IsZero() {
-		return st.ExternalMAC
-	}
-	return model.FirstExternalMAC
-})
+var externalMACs = state.NewFact(desired.ExternalMAC)
 
 // Need is something of a Site that rules can't do without. It returns what is missing;
 // empty: nothing.

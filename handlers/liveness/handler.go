@@ -6,11 +6,12 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 // Name is the name of the handler.
-const Name = "liveness"
+const Name = desired.ProbeHandler
 
 // New makes the handler of the rule that brings answers to a gateway's own questions to
 // the controller. Each gateway has one, because any of them may have to ask.
