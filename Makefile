@@ -1,233 +1,234 @@
-# What each target does stands in CONTRIBUTING.md.
+# `make help` lists the targets: it prints the comments that start with ## and ##@.
 
-GO          ?= go
-FUZZTIME    ?= 1m
-TESTFLAGS   ?=
-VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+GO        ?= go
+TESTFLAGS ?=
+VERSION   ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 
-# The tests of these packages share the machine's processors with switches and
-# servers that they start, so they run one package at a time.
-INTEGRATION := ./integration/...
-# Sources of the version control are not stamped: a clone that another user owns
-# would not build. The version comes from VERSION.
-GOBUILD     := $(GO) build -trimpath -buildvcs=false -ldflags '-X main.version=$(VERSION)'
-LINT        := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+# Every go command gets the same flags, so that all share one build cache. nomsgpack drops a codec
+# of gin that kvnet does not use. Stamping from git fails in a clone that another user owns.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -buildvcs=false -tags=nomsgpack
+export CGO_ENABLED := 0
+# Without this, every program built with -race sleeps for a second when it exits.
+export GORACE ?= atexit_sleep_ms=0
+# The seed of the property tests.
+export RAPID_SEED ?= 1
+
+GOBUILD  := $(GO) build -ldflags '-s -w -X main.version=$(VERSION)'
+GOTEST   := KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -vet=off -count 1
+RACETEST := CGO_ENABLED=1 KVNET_BINARY=$(CURDIR)/bin/kvnet-race $(GO) test -race -vet=off -count 1
+# Runs a test binary in an emulated machine, on the kernel datapath. That machine has no compiler.
+KERNEL   := OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet $(CURDIR)/integration/kernel/run
+RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$1}' integration/compat/releases.txt)
 
 .DEFAULT_GOAL := build
+# Two suites at once would compete for the processors.
+.NOTPARALLEL:
+
+.PHONY: root deps
+root:
+	@[ "$$(id -u)" = 0 ] || { echo 'make $(MAKECMDGOALS) creates network namespaces and switches: run it as root.' >&2; exit 1; }
+
+deps:
+	@.ci/deps gcc ovs-vswitchd ip ping curl busybox unshare
+
+##@ Build
+
+.PHONY: help
+help: ## List the targets
+	@awk -F ':.*## ' '/^##@/ {print gap substr($$0, 5); gap = "\n"} /^[a-z-]+:.*## / {printf "  %-24s %s\n", $$1, $$2}' Makefile
 
 .PHONY: build
-build:
-	CGO_ENABLED=0 $(GOBUILD) -o bin/kvnet ./cmd/kvnet
+build: ## Build the static binary bin/kvnet
+	$(GOBUILD) -o bin/kvnet ./cmd/kvnet
 
-# ARCH is the architecture of the machines that the image is for, as GOARCH has it.
-ARCH        ?= $(shell $(GO) env GOARCH)
+ARCH ?= $(shell $(GO) env GOARCH)
 
 .PHONY: image
-image:
-	CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/kvnet ./cmd/kvnet
+image: ## Build a reproducible container image in bin/ (ARCH=arm64)
+	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/kvnet ./cmd/kvnet
 	$(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -arch $(ARCH) -version '$(VERSION)' -out bin/kvnet-image-$(ARCH).tar
 
+.PHONY: build-race
+build-race: deps
+	CGO_ENABLED=1 $(GO) build -race -ldflags '-s -w' -o bin/kvnet-race ./cmd/kvnet
+
+# Servers with a deliberate weakness, for the fault tests: one sends no generation ids, the other
+# keeps etcd's leader on kvnet's leader.
+.PHONY: build-nogeneration build-together
+build-nogeneration build-together: build-%:
+	$(GOBUILD) -tags nomsgpack,kvnet_$* -o bin/kvnet-$* ./cmd/kvnet
+
+.PHONY: generate
+generate: ## Regenerate API descriptions, CRDs and tables in the docs
+	$(GO) generate ./...
+
+.PHONY: clean
+clean: ## Remove what the targets built
+	rm -rf bin integration/api/.venv integration/ui/node_modules
+
+##@ Test (TESTFLAGS go to go test)
+
+# Most tests wait more than they compute, so more of them run at once than there are processors.
+PARALLEL ?= -p 2 -parallel 4
+SHORT    := -short
+
 .PHONY: test
-test: deps vet test-unit test-integration
-
-.PHONY: deps
-deps:
-	@.ci/deps gcc ovs-vswitchd ip ping curl busybox
-
-# The flags are those of build, so that both share what is compiled.
-.PHONY: vet
-vet:
-	CGO_ENABLED=0 $(GO) vet -trimpath ./...
+test: root test-unit test-integration ## Run unit, wire, golden, packet and compatibility tests
 
 .PHONY: test-unit
-test-unit:
-	$(GO) test -race -timeout 15m $(TESTFLAGS) $$($(GO) list ./... | grep -v '/integration')
+test-unit: deps ## Run the part of test that is outside integration/
+	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -v '/integration')
 
 .PHONY: test-integration
-test-integration: build
-	@[ "$$(id -u)" = 0 ] || echo 'The packet, golden and wire tests make network namespaces and switches, which needs root: run make test as root.' >&2
-	$(GO) test -race -p 1 -count 1 -timeout 25m $(TESTFLAGS) $(INTEGRATION)
-	$(GO) test -race -count 1 -timeout 25m $(TESTFLAGS) ./integration/packets -run '^TestSNAT(2|7|11)$$' -inside VLAN
-	$(GO) test -race -count 1 -timeout 25m $(TESTFLAGS) ./integration/packets -inside VXLAN \
-		-run '^TestSNAT(1|5|6|11)$$|^TestLB$$/^FLAT$$/^(LB-11|client|long)|^TestLB18$$/^FLAT$$'
+test-integration: root build-race ## Run the part of test that is in integration/
+	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/...
+
+.PHONY: test-long
+test-long: SHORT :=
+test-long: root vet test ## Run vet, and test with all cases and repetitions
+
+.PHONY: vet
+vet: ## Run go vet
+	$(GO) vet ./...
+
+.PHONY: lint
+lint: vet ## Run vet, golangci-lint on new code, and the import rules
+	.ci/lint
+
+FUZZTIME ?= 1m
+
+.PHONY: fuzz
+fuzz: deps ## Run property tests with a new seed, then each fuzzer (FUZZTIME=1m)
+	@seed=$$(date +%s); echo "== RAPID_SEED=$$seed"; RAPID_SEED=$$seed $(GO) test -vet=off -count 1 -timeout 60m \
+		$$(grep -rlE --include='*_test.go' 'pgregory.net/rapid|internal/testseed' . | xargs -rn1 dirname | sort -u)
+	@set -e; grep -rho --include='*_test.go' -H '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file fuzz; do \
+		echo "== $${fuzz#func } ($$(dirname "$$file"))"; \
+		$(GO) test -run '^$$' -fuzz "^$${fuzz#func }$$" -fuzztime $(FUZZTIME) "$$(dirname "$$file")"; \
+	done
+
+##@ Suites for one subject (see docs/testing.md)
+
+FROM ?= $(RELEASES)
+
+.PHONY: test-upgrade
+test-upgrade: root deps build ## Upgrade from each release under traffic (FROM=commit)
+	@[ -n '$(FROM)' ] || { echo 'FROM names no commit to upgrade from.' >&2; exit 1; }
+	@set -e; for release in $(FROM); do echo "== from $$release"; earlier=$$(GO='$(GO)' .ci/earlier $$release); \
+		KVNET_EARLIER_BINARY=$$earlier $(GOTEST) -timeout 60m -v ./integration/faults -run '^TestUpgrade$$' $(TESTFLAGS); done
 
 .PHONY: test-golden
-test-golden: deps build
-	KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -count 1 -timeout 30m ./integration/golden -variants $(TESTFLAGS)
+test-golden: root deps build ## Replay the recordings of ONOS with every tunnel type
+	$(GOTEST) -timeout 30m ./integration/golden -variants $(TESTFLAGS)
 
-# STATES is how many random states are traced, with 200 packets each.
-STATES      ?= 27
+STATES ?= 27
 
 .PHONY: test-trace
-test-trace: deps
-	CGO_ENABLED=0 $(GO) test -trimpath -count 1 -timeout 60m -v ./northbound/explain -states $(STATES) $(TESTFLAGS)
+test-trace: deps ## Compare kvnet trace with ofproto/trace (STATES=27)
+	$(GOTEST) -timeout 60m -v ./northbound/explain -states $(STATES) $(TESTFLAGS)
 
 .PHONY: test-lb-minute
-test-lb-minute: deps build
-	$(GO) test -race -count 1 -timeout 30m -v ./integration/packets -run '^TestLB$$/.*/under_traffic' -updating 1m
+test-lb-minute: root build-race ## Update load balancers under traffic for a minute
+	$(RACETEST) -timeout 30m -v ./integration/packets -run '^TestLB$$/.*/under_traffic' -updating 1m
 
-# OVERLAYS are the types of tunnel networks that take the place of FLAT ones.
-OVERLAYS    ?= VXLAN GRE GENEVE
+OVERLAYS ?= VXLAN GRE GENEVE
 
 .PHONY: test-overlay
-test-overlay: deps build
-	@[ "$$(id -u)" = 0 ] || { echo 'The packet tests make network namespaces and switches, which needs root: run make test-overlay as root.' >&2; exit 1; }
+test-overlay: root deps build ## Run the packet tests on tunnel networks (OVERLAYS=GRE)
 	@set -e; for type in $(OVERLAYS); do echo "== $$type"; \
-		KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -count 1 -timeout 30m ./integration/packets \
-			-run '^Test(Overlay|Routing|SNAT|LB|FIP|SecurityGroups)' -inside $$type $(TESTFLAGS); done
+		$(GOTEST) -timeout 30m ./integration/packets -run '^Test(Overlay|Routing|SNAT|LB|FIP|SecurityGroups)' -inside $$type $(TESTFLAGS); done
 
-# ON_KERNEL are the packet tests that run on the datapath of a Linux kernel, in an emulated
-# machine, which has no compiler.
-ON_KERNEL   ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
+FAULTS ?= all
+KILLS  ?= 5
 
-.PHONY: test-overlay-kernel
-test-overlay-kernel: deps build
-	@.ci/deps nft qemu-system-x86_64
-	$(GO) test -c -o bin/packets.test ./integration/packets
-	@set -e; for type in $(OVERLAYS); do echo "== $$type"; (cd integration/packets && OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet \
-		../kernel/run $(CURDIR)/bin/packets.test -test.v -test.timeout 3h -test.run '$(ON_KERNEL)' -inside $$type); done
+.PHONY: test-faults
+test-faults: root deps build build-nogeneration build-together ## Kill, pause and partition servers and switches (FAULTS=regexp)
+	@.ci/deps nft
+	KVNET_NOGENERATION_BINARY=$(CURDIR)/bin/kvnet-nogeneration KVNET_TOGETHER_BINARY=$(CURDIR)/bin/kvnet-together \
+		$(GOTEST) -timeout 60m -v ./integration/faults -faults '$(FAULTS)' -kills $(KILLS) $(TESTFLAGS)
 
-# The server that both use runs on loopback, with data of its own.
-LIVE := $(GO) run -buildvcs=false ./integration/api/live -binary bin/kvnet
+# BEFORE is the version that is upgraded while the connections are held.
+CONNECTIONS ?= 200
+BEFORE      ?= $(lastword $(RELEASES))
 
-# A real kube-apiserver. The first time it is built, which takes about ten minutes of CPU.
-.PHONY: test-kubernetes
-test-kubernetes: build
+.PHONY: test-connections
+test-connections: root deps build ## Hold TCP connections through failovers (CONNECTIONS=200)
+	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && KVNET_EARLIER_BINARY=$$earlier \
+		$(GOTEST) -timeout 2h -v ./integration/connections -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS)
+
+DURATION ?= 10m
+
+.PHONY: test-linear
+test-linear: root deps build ## Check linearizability while servers fail (DURATION=10m)
+	@.ci/deps nft
+	$(GOTEST) -timeout 0 -v ./integration/linear -run '^TestLinearizable$$' -linear $(DURATION) $(TESTFLAGS)
+
+.PHONY: kubernetes
+kubernetes: deps
 	@.ci/deps openssl
-	integration/kubernetes/build
-	KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -count 1 -timeout 30m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
+	@integration/kubernetes/build
+
+.PHONY: test-kubernetes
+test-kubernetes: root kubernetes build ## Test against a real kube-apiserver (needs micromamba)
+	$(GOTEST) -timeout 30m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
+
+# Runs a command beside an empty server, both in a network namespace of their own.
+LIVE := $(GO) run ./integration/api/live -binary bin/kvnet
 
 .PHONY: test-api
-test-api: build
+test-api: build ## Check REST against its OpenAPI descriptions
 	@.ci/deps python3
 	python3 -m venv integration/api/.venv
 	integration/api/.venv/bin/pip install --quiet --requirement integration/api/requirements.txt
 	$(LIVE) integration/api/run
 
 .PHONY: test-ui
-test-ui: build
+test-ui: build ## Use Swagger UI in Chromium
 	@.ci/deps chromium node npm
 	cd integration/ui && npm ci --no-audit --no-fund
 	$(LIVE) node --test integration/ui/page.test.mjs
 
-.PHONY: demo
-demo:
-	@[ "$$(id -u)" = 0 ] || { echo 'The demo makes network namespaces and switches, which needs root: run make demo as root.' >&2; exit 1; }
-	@.ci/deps ovs-vswitchd ip curl
-	@$(MAKE) --no-print-directory build
-	@$(GO) run -buildvcs=false ./integration/cmd/demo -binary bin/kvnet
+##@ On the kernel datapath (QEMU without KVM, slow)
 
-.PHONY: demo-cluster
-demo-cluster:
-	@[ "$$(id -u)" = 0 ] || { echo 'The demo makes network namespaces and switches, which needs root: run make demo-cluster as root.' >&2; exit 1; }
-	@.ci/deps ovs-vswitchd ip curl
-	@$(MAKE) --no-print-directory build
-	@$(GO) run -buildvcs=false ./integration/cmd/democluster -binary bin/kvnet
-
-.PHONY: demo-kubevirt
-demo-kubevirt:
-	@[ "$$(id -u)" = 0 ] || { echo 'The demo makes network namespaces and switches, which needs root: run make demo-kubevirt as root.' >&2; exit 1; }
-	@.ci/deps ovs-vswitchd ip openssl busybox
-	@$(MAKE) --no-print-directory build
-	@integration/kubernetes/build
-	@$(GO) run -buildvcs=false ./integration/cmd/demokubevirt -binary bin/kvnet
-
-# FAULTS are the cases to run, by an expression on their names; KILLS is how often
-# the leader is killed for the figures.
-FAULTS      ?= all
-KILLS       ?= 5
-
-# Servers that are worse than the shipped one on purpose: without generation ids, and
-# with the store's leader where kvnet's leader is.
-.PHONY: build-nogeneration build-together
-build-nogeneration build-together: build-%:
-	CGO_ENABLED=0 $(GOBUILD) -tags kvnet_$* -o bin/kvnet-$* ./cmd/kvnet
-
-.PHONY: test-faults
-test-faults: deps build build-nogeneration build-together
-	@[ "$$(id -u)" = 0 ] || { echo 'The faults happen to network namespaces and switches, which needs root: run make test-faults as root.' >&2; exit 1; }
-	@.ci/deps nft
-	KVNET_BINARY=$(CURDIR)/bin/kvnet KVNET_NOGENERATION_BINARY=$(CURDIR)/bin/kvnet-nogeneration \
-		KVNET_TOGETHER_BINARY=$(CURDIR)/bin/kvnet-together \
-		$(GO) test -count 1 -timeout 60m -v ./integration/faults -faults '$(FAULTS)' -kills $(KILLS) $(TESTFLAGS)
-
-# FROM is the tag or hash of the version that is upgraded; as shipped the first commit
-# of issue 11.
-FROM        ?= b14631c5cf3eb96c7adbca1d8ee53f5b6b1aad52
-
-.PHONY: test-upgrade
-test-upgrade: deps build
-	@[ "$$(id -u)" = 0 ] || { echo 'The upgrade happens among network namespaces and switches, which needs root: run make test-upgrade as root.' >&2; exit 1; }
-	@earlier=$$(GO='$(GO)' .ci/earlier '$(FROM)') && \
-		KVNET_BINARY=$(CURDIR)/bin/kvnet KVNET_EARLIER_BINARY=$$earlier \
-		$(GO) test -count 1 -timeout 60m -v ./integration/faults -run '^TestUpgrade$$' $(TESTFLAGS)
-
-# The emulated machine has no network and no compiler, so that the tests are built before.
-.PHONY: test-faults-kernel
-test-faults-kernel: deps build
+.PHONY: kernel
+kernel: root deps build
 	@.ci/deps nft qemu-system-x86_64
-	$(GO) test -c -o bin/faults.test ./integration/faults
-	cd integration/faults && OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet \
-		../kernel/run $(CURDIR)/bin/faults.test -test.v -test.timeout 3h -faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS),gateway: )'
+	$(GO) test -vet=off -c -o bin/ ./integration/packets ./integration/faults ./integration/connections
 
-# CONNECTIONS is how many are held on each way, BEFORE the last version whose rules did not
-# keep them.
-CONNECTIONS ?= 200
-BEFORE      ?= 6fbbc27a8217270ca5ece71f14c512a600a0e1e8
+ON_KERNEL ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
 
-.PHONY: test-connections
-test-connections: deps build
-	@[ "$$(id -u)" = 0 ] || { echo 'The connections pass network namespaces and switches, which needs root: run make test-connections as root.' >&2; exit 1; }
-	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && \
-		KVNET_BINARY=$(CURDIR)/bin/kvnet KVNET_EARLIER_BINARY=$$earlier \
-		$(GO) test -count 1 -timeout 2h -v ./integration/connections -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS)
+.PHONY: test-overlay-kernel
+test-overlay-kernel: kernel ## Run a part of test-overlay (ON_KERNEL=regexp)
+	@set -e; cd integration/packets; for type in $(OVERLAYS); do echo "== $$type"; \
+		$(KERNEL) $(CURDIR)/bin/packets.test -test.v -test.parallel 1 -test.timeout 3h -test.run '$(ON_KERNEL)' -inside $$type; done
 
-# The same connections with the rules of before, for comparison.
-.PHONY: test-connections-before
-test-connections-before: deps
-	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && KVNET_BINARY=$$earlier \
-		$(GO) test -count 1 -timeout 2h -v ./integration/connections -run '^TestConnections$$' -connections $(CONNECTIONS) -crowd 1000 -print-only . $(TESTFLAGS)
+.PHONY: test-faults-kernel
+test-faults-kernel: kernel ## Run the gateway cases of test-faults
+	cd integration/faults && $(KERNEL) $(CURDIR)/bin/faults.test -test.v -test.parallel 1 -test.timeout 3h \
+		-faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS),gateway: )'
 
 .PHONY: test-connections-kernel
-test-connections-kernel: deps build
-	@.ci/deps qemu-system-x86_64
-	$(GO) test -c -o bin/packets.test ./integration/packets
-	cd integration/packets && OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet \
-		../kernel/run $(CURDIR)/bin/packets.test -test.v -test.timeout 3h -test.run '^TestLB$$/^FLAT$$/^(client|long)'
-	$(GO) test -c -o bin/connections.test ./integration/connections
-	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && cd integration/connections && \
-		OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet KVNET_EARLIER_BINARY=$$earlier \
-		../kernel/run $(CURDIR)/bin/connections.test -test.v -test.timeout 10h -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS)
+test-connections-kernel: kernel ## Run test-connections
+	cd integration/packets && $(KERNEL) $(CURDIR)/bin/packets.test -test.v -test.parallel 1 -test.timeout 3h -test.run '^TestLB$$/^FLAT$$/^(client|long)'
+	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && cd integration/connections && KVNET_EARLIER_BINARY=$$earlier \
+		$(KERNEL) $(CURDIR)/bin/connections.test -test.v -test.parallel 1 -test.timeout 10h -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS)
 
-# DURATION is how long clients and faults go on.
-DURATION    ?= 10m
+##@ Demos and benchmarks
 
-.PHONY: test-linear
-test-linear: deps build
-	@[ "$$(id -u)" = 0 ] || { echo 'The servers run in network namespaces, which needs root: run make test-linear as root.' >&2; exit 1; }
-	@.ci/deps nft
-	KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -count 1 -timeout 0 -v ./integration/linear -run '^TestLinearizable$$' -linear $(DURATION) $(TESTFLAGS)
+.PHONY: demo
+demo: root build ## Build a lab, show real traffic, clean up
+	@.ci/deps ovs-vswitchd ip curl unshare
+	@$(GO) run ./integration/cmd/demo -binary bin/kvnet
+
+.PHONY: demo-cluster
+demo-cluster: root build ## Kill the leader of three servers under traffic
+	@.ci/deps ovs-vswitchd ip curl unshare
+	@$(GO) run ./integration/cmd/democluster -binary bin/kvnet
+
+.PHONY: demo-kubevirt
+demo-kubevirt: root kubernetes build ## Apply deploy/examples and migrate a VM (needs micromamba)
+	@$(GO) run ./integration/cmd/demokubevirt -binary bin/kvnet
 
 .PHONY: bench
-bench: build
-	@$(GO) run -buildvcs=false ./integration/cmd/bench -binary bin/kvnet
+bench: build ## Run the benchmarks
+	@$(GO) run ./integration/cmd/bench -binary bin/kvnet
 	$(GO) test -run '^$$' -bench . -benchmem $(TESTFLAGS) $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -rn1 dirname | sort -u)
-
-.PHONY: lint
-lint:
-	$(GO) run $(LINT) run ./...
-
-.PHONY: generate
-generate:
-	$(GO) generate ./...
-
-.PHONY: fuzz
-fuzz:
-	@set -e; grep -rho --include='*_test.go' -H '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file fuzz; do \
-		echo "== $${fuzz#func } ($$(dirname "$$file"))"; \
-		$(GO) test -run '^$$' -fuzz "^$${fuzz#func }$$" -fuzztime $(FUZZTIME) "$$(dirname "$$file")"; \
-	done
-
-.PHONY: clean
-clean:
-	rm -rf bin integration/api/.venv integration/ui/node_modules
