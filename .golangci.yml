@@ -23,15 +23,50 @@ linters:
             - pkg: github.com/contiv/libOpenflow
               desc: only southbound/openflow knows the wire
         etcd:
-          files: ["!**/cluster/store/**"]
+          files: ["!**/cluster/store/**", "!**/cluster/etcd/**"]
           deny:
             - pkg: go.etcd.io
-              desc: only cluster/store knows the engine
+              desc: only cluster/store and cluster/etcd use etcd
         gin:
           files: ["!**/northbound/rest/**"]
           deny:
             - pkg: github.com/gin-gonic/gin
               desc: only northbound/rest knows the web framework
+        client-go:
+          files: ["!**/northbound/kubernetes/**", "!**/integration/**"]
+          deny:
+            - pkg: k8s.io/client-go
+              desc: only northbound/kubernetes talks to Kubernetes
+        southbound:
+          files: ["**/southbound/**", "!$test"]
+          deny:
+            - pkg: kvnet/handlers
+              desc: the contract between handlers and the southbound is in southbound/desired
+            - pkg: kvnet/northbound
+              desc: data flows from the northbound to the southbound
+            - pkg: kvnet/cluster
+              desc: the southbound reads model/state, not the store
+        handlers:
+          files: ["**/handlers/**", "!$test"]
+          deny:
+            - pkg: kvnet/northbound
+              desc: data flows from the northbound to the handlers
+            - pkg: kvnet/cluster
+              desc: handlers read model/state, not the store
+        client:
+          files: ["**/northbound/api/**", "**/northbound/client/**", "**/northbound/cli/**", "**/northbound/onos/**", "!$test"]
+          deny:
+            - pkg: kvnet/northbound/rest
+              desc: the client does not import the server; shared types are in northbound/api
+            - pkg: kvnet/northbound/kubernetes
+              desc: the client does not import the server
+            - pkg: kvnet/cluster
+              desc: the client does not import the server
+        server:
+          files: ["!**/cmd/kvnet/**", "!**/internal/server/**", "!$test"]
+          deny:
+            - pkg: kvnet/internal/server
+              desc: internal/server wires the other packages, and only main imports it
         model:
           files: ["**/model/**", "!$test"]
           deny:
@@ -67,6 +102,10 @@ linters:
       # all lines say the same.
       - path: _test\.go
         linters: [unparam]
+
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
 
 formatters:
   enable:
