@@ -15,13 +15,12 @@ import (
 )
 
 var (
-	number    = flag.Int("connections", 0, "how many connections to hold on each way; 0: none, and no lab is made")
-	crowd     = flag.Int("crowd", 0, "how many connections to one port of one server to hold while the gateway dies; 0: none")
-	networks  = flag.String("networks", "FLAT,VLAN,VXLAN", "types of internal networks, each of which gets a lab of its own")
-	events    = flag.String("events", "", "expression that the names of the events match; empty: all")
-	ways      = flag.String("ways", "", "expression that the names of the ways match; empty: all")
-	printOnly = flag.String("print-only", "^$", `expression for the goals that are printed and not checked, such as "VLAN: gateway dead: SNAT"`)
-	patience  = flag.Duration("patience", time.Minute, "how long a connection may take to go on after a change")
+	number   = flag.Int("connections", 0, "how many connections to hold on each way; 0: none, and no lab is made")
+	crowd    = flag.Int("crowd", 0, "how many connections to one port of one server to hold while the gateway dies; 0: none")
+	networks = flag.String("networks", "FLAT,VLAN,VXLAN", "types of internal networks, each of which gets a lab of its own")
+	events   = flag.String("events", "", "expression that the names of the events match; empty: all")
+	ways     = flag.String("ways", "", "expression that the names of the ways match; empty: all")
+	patience = flag.Duration("patience", time.Minute, "how long a connection may take to go on after a change")
 )
 
 // run is a world with connections on several ways.
@@ -133,22 +132,9 @@ func (r *run) under(e event, n int) {
 	for _, f := range r.fleets {
 		result := f.result()
 		r.t.Logf("    %-20s %s", f.name, result)
-		r.judge(e, f.way, result)
-	}
-}
-
-// judge fails the test if a goal is missed that is to be checked.
-func (r *run) judge(e event, w way, got result) {
-	r.t.Helper()
-	goal := strings.Join([]string{r.network, e.name, w.name}, ": ")
-	missed := e.missed(w, got)
-	if missed == nil {
-		return
-	}
-	if r.matches(*printOnly, goal) {
-		r.t.Logf("        missed: %v", missed)
-	} else {
-		r.t.Errorf("%s: %v", goal, missed)
+		if err := e.missed(f.way, result); err != nil {
+			r.t.Errorf("%s: %s: %s: %v", r.network, e.name, f.name, err)
+		}
 	}
 }
 
