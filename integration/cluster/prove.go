@@ -23,7 +23,7 @@ const (
 )
 
 // workTime is what new work may take until it shows on a switch.
-const workTime = 10 * time.Second
+const workTime = time.Minute
 
 // ProveWork shows that new work is done: a balancer with a floating IP that one
 // server takes shows on another and on the switches, packets to it arrive, and

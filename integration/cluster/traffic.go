@@ -43,7 +43,7 @@ func (w *World) StartTraffic(ctx context.Context) (t *Traffic, err error) {
 			return t, err
 		}
 	}
-	tcp, cancel := context.WithTimeout(ctx, ovs.Patience(10*time.Second))
+	tcp, cancel := context.WithTimeout(ctx, ovs.Patience(setUpTime))
 	defer cancel()
 	for range held {
 		out, err := probe.OpenTCP(tcp, vm, outside)
@@ -57,7 +57,7 @@ func (w *World) StartTraffic(ctx context.Context) (t *Traffic, err error) {
 		}
 		t.open = append(t.open, in)
 	}
-	return t, Await(ctx, 10*time.Second, "traffic", func() error {
+	return t, Await(ctx, setUpTime, "traffic", func() error {
 		for name, s := range t.streams {
 			if s.Answered() < 10 {
 				return fmt.Errorf("%s: %d answers", name, s.Answered())

@@ -104,7 +104,7 @@ func talker() VM {
 }
 
 // setUpTime is what nodes, rules and the first packets may take.
-const setUpTime = 20 * time.Second
+const setUpTime = time.Minute
 
 // WaitWorking waits until all nodes are COMPLETE, the balancer has both members,
 // and packets pass.

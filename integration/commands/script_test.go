@@ -19,6 +19,7 @@ var update = flag.Bool("update", false, "write what the commands print into the 
 
 // The scripts share one lab, and run one after the other. Each leaves the lab as it has found it.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	files, err := filepath.Glob("testdata/*.txtar")
 	if err != nil {
@@ -75,7 +76,7 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 // until EXPRESSION PROGRAM... runs a program until what it prints matches.
 func until(ts *testscript.TestScript, _ bool, args []string) {
 	want := args[0]
-	for end := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(patience); ; time.Sleep(500 * time.Millisecond) {
 		if stdout, stderr, _ := run(ts, args[1:]); regexp.MustCompile(want).MatchString(stdout) {
 			show(ts, stdout, stderr)
 			return

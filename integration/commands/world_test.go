@@ -25,7 +25,7 @@ import (
 )
 
 // patience is how long the lab may take to follow a change.
-const patience = 45 * time.Second
+const patience = 2 * harness.Timeout
 
 // world is the lab of testdata/lab.yaml.
 type world struct {

@@ -225,7 +225,7 @@ func (f *field) compare(ctx context.Context, c fault, before cluster.Record, r *
 		errs = append(errs, fmt.Errorf("two servers wrote at once:\n%s", r.verdict))
 	}
 	for _, m := range f.Serving() {
-		errs = append(errs, cluster.Await(ctx, 5*time.Second, "the objects of "+m.Name, func() error { return before.CompareObjects(ctx, m) }))
+		errs = append(errs, cluster.Await(ctx, soon, "the objects of "+m.Name, func() error { return before.CompareObjects(ctx, m) }))
 	}
 	if err := f.ProveWork(ctx); err != nil {
 		return errors.Join(append(errs, err)...)

@@ -60,7 +60,7 @@ func (f *field) keep(do func() error) error {
 		return err
 	}
 	for _, m := range f.Serving() {
-		if err := cluster.Await(f.ctx, 5*time.Second, "all writes on "+m.Name, func() error { return f.Missing(f.ctx, m, accepted) }); err != nil {
+		if err := cluster.Await(f.ctx, soon, "all writes on "+m.Name, func() error { return f.Missing(f.ctx, m, accepted) }); err != nil {
 			return err
 		}
 	}

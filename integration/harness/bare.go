@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
@@ -91,7 +90,7 @@ func (b *Bare) WriteNodes(ctx context.Context) {
 // WaitNode waits until a node has a state and the reason for it.
 func (b *Bare) WaitNode(ctx context.Context, node, state, reason string) {
 	b.t.Helper()
-	Eventually(b.t, ovs.Patience(20*time.Second), node+" "+state, func() error {
+	Eventually(b.t, ovs.Patience(Timeout), node+" "+state, func() error {
 		n, err := b.ReadNode(ctx, node)
 		if err == nil && (n.State != state || n.Reason != reason) {
 			err = fmt.Errorf("it is %s: %q", n.State, n.Reason)

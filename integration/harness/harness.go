@@ -16,6 +16,24 @@ import (
 	"kvnet/integration/server"
 )
 
+// Timeout bounds the wait for something that must happen. It is generous for the sake of busy
+// machines: a passing test never waits that long.
+const Timeout = time.Minute
+
+// Long skips a test under -short.
+func Long(t testing.TB) {
+	t.Helper()
+	LongUnless(t, false)
+}
+
+// LongUnless skips a case of a table under -short, unless it represents the table there.
+func LongUnless(t testing.TB, representative bool) {
+	t.Helper()
+	if testing.Short() && !representative {
+		t.Skip("make test-long runs it")
+	}
+}
+
 // NeedRoot fails a test that isn't run by root.
 func NeedRoot(t testing.TB) {
 	t.Helper()
@@ -51,16 +69,17 @@ func Lab(t testing.TB) *lab.Lab {
 // with its last error when that takes longer than limit.
 func Eventually(t testing.TB, limit time.Duration, what string, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(limit)
+	began := time.Now()
 	for {
 		err := check()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(began) > limit {
 			t.Fatalf("%s: not within %s: %v", what, limit, err)
 		}
-		time.Sleep(20 * time.Millisecond)
+		// Many checks start a process, so a long wait polls less often.
+		time.Sleep(min(20*time.Millisecond+time.Since(began)/4, 250*time.Millisecond))
 	}
 }
 
@@ -145,7 +164,7 @@ func (r *Rig) checkRecompute() {
 	if !r.Running() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	value, ok, err := r.Metric(ctx, RecomputeMetric)
 	if err != nil || !ok || value != 0 {
@@ -175,21 +194,13 @@ func StartFlat(t testing.TB, ctx context.Context, c lab.FlatConfig, o Options) *
 		return startFlatOnBareHosts(t, ctx, c, o)
 	}
 	NeedRoot(t)
-	l, err := lab.NewFlat(ctx, c)
+	empty := Lab(t)
+	rig := Start(t, ctx, empty.Dir, o)
+	l, err := empty.BuildFlat(ctx, c, rig.Relay)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := l.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	f := &Flat{Flat: l, Rig: Start(t, ctx, l.Dir, o)}
-	for _, b := range l.Controlled {
-		if _, err := f.Relay.Listen(b.Name(), "unix", b.Socket); err != nil {
-			t.Fatal(err)
-		}
-	}
+	f := &Flat{Flat: l, Rig: rig}
 	f.Must(ctx, http.MethodPost, server.NodePath, l.NodeBody())
 	f.WaitComplete(ctx)
 	return f
@@ -206,7 +217,7 @@ func (f *Flat) In(t testing.TB) *Flat {
 func (f *Flat) WaitComplete(ctx context.Context) {
 	f.t.Helper()
 	for _, node := range slices.Concat(f.Gateways, f.Workers) {
-		Eventually(f.t, 15*time.Second, node+" COMPLETE", func() error {
+		Eventually(f.t, Timeout, node+" COMPLETE", func() error {
 			state, err := f.NodeState(ctx, node)
 			if err == nil && state != "COMPLETE" {
 				err = fmt.Errorf("it is %s", state)

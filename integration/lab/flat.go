@@ -2,7 +2,9 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 
 	"kvnet/integration/ovs"
 	"kvnet/model"
@@ -82,6 +84,7 @@ type Flat struct {
 	Workers    []string
 	Controlled []Controlled
 	config     FlatConfig
+	controller Listener
 	bare       *Bare // nil: the lab has made the bridges itself
 }
 
@@ -91,9 +94,23 @@ func NewFlat(ctx context.Context, c FlatConfig) (*Flat, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Flat{Lab: l, config: c}
+	f, err := l.BuildFlat(ctx, c, nil)
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return f, nil
+}
+
+// Listener accepts the OpenFlow connections of a switch. A relay is one.
+type Listener interface {
+	Listen(switchName, network, address string) (net.Addr, error)
+}
+
+// BuildFlat builds the reference lab in an empty lab. The controller, if not nil, listens before
+// each bridge is created: after a failed attempt a bridge backs off for up to 8 s.
+func (l *Lab) BuildFlat(ctx context.Context, c FlatConfig, controller Listener) (*Flat, error) {
+	f := &Flat{Lab: l, config: c, controller: controller}
 	if err := f.build(ctx); err != nil {
-		_ = f.Close()
 		return nil, err
 	}
 	return f, nil
@@ -225,13 +242,16 @@ func (f *Flat) PlugExternal(ctx context.Context) error {
 
 func (f *Flat) addBridge(ctx context.Context, n *Node, b ovs.Bridge) error {
 	b.DPID = BridgeDPID(n.Name, b.Name)
-	if err := n.AddBridge(ctx, b); err != nil {
-		return err
-	}
 	if b.Controlled {
-		f.Controlled = append(f.Controlled, Controlled{n.Name, b.Name, b.DPID, n.ControllerSocket(b.Name)})
+		c := Controlled{n.Name, b.Name, b.DPID, n.ControllerSocket(b.Name)}
+		f.Controlled = append(f.Controlled, c)
+		if f.controller != nil {
+			if _, err := f.controller.Listen(c.Name(), "unix", c.Socket); err != nil {
+				return err
+			}
+		}
 	}
-	return nil
+	return n.AddBridge(ctx, b)
 }
 
 // AddVM plugs a VM into br-int of a worker.

@@ -16,7 +16,8 @@ import (
 // A lab without a controller forwards nothing through br-int; with one rule that
 // says NORMAL a VM reaches the outside, which shows that all wires are right.
 func TestFlatLabForwardsAsItsRulesSay(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	f, err := lab.NewFlat(ctx, lab.FlatConfig{Workers: 2})
 	if err != nil {
@@ -39,13 +40,14 @@ func TestFlatLabForwardsAsItsRulesSay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := vm.Command(ctx, "ping", "-c2", "-W2", lab.InternetIP).CombinedOutput(); err != nil {
+	if out, err := vm.Command(ctx, "ping", "-c1", "-w50", lab.InternetIP).CombinedOutput(); err != nil {
 		t.Fatalf("no answer through all bridges: %v\n%s", err, out)
 	}
 }
 
 func TestCloseLeavesNothing(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	l, err := lab.New()
 	if err != nil {
@@ -77,7 +79,8 @@ func TestCloseLeavesNothing(t *testing.T) {
 // The hosts of a bare lab have no bridges of kvnet's, a database that kvnet can reach,
 // and addresses for tunnels to each other.
 func TestBareHostsHaveADatabaseAndReachEachOther(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	b, err := lab.NewBare(ctx, lab.BareConfig{Gateways: 1, Workers: 2})
 	if err != nil {
@@ -89,11 +92,11 @@ func TestBareHostsHaveADatabaseAndReachEachOther(t *testing.T) {
 		}
 	})
 	for _, n := range b.NodeBody().Nodes {
-		out, err := b.ServerNS.Command(ctx, "ovs-vsctl", "--timeout=5", fmt.Sprintf("--db=tcp:%s:%d", n.ManagementIP, lab.OVSDBPort), "list-br").CombinedOutput()
+		out, err := b.ServerNS.Command(ctx, "ovs-vsctl", "--timeout=50", fmt.Sprintf("--db=tcp:%s:%d", n.ManagementIP, lab.OVSDBPort), "list-br").CombinedOutput()
 		if err != nil || strings.Contains(string(out), lab.BrInt) {
 			t.Errorf("the bridges of %s: %v\n%s", n.Hostname, err, out)
 		}
-		if out, err := b.Node("w1").NS.Command(ctx, "ping", "-c1", "-W5", n.DataIP).CombinedOutput(); err != nil {
+		if out, err := b.Node("w1").NS.Command(ctx, "ping", "-c1", "-w50", n.DataIP).CombinedOutput(); err != nil {
 			t.Errorf("w1 doesn't reach %s: %v\n%s", n.Hostname, err, out)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,7 +93,7 @@ func unmount(dir string) error {
 
 func exists(namespace string) bool {
 	names, err := netns.Names(namespace)
-	return err == nil && len(names) > 0
+	return err == nil && slices.Contains(names, namespace)
 }
 
 // orphan reports whether name was made by a process that is dead.

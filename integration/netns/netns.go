@@ -34,7 +34,7 @@ func Create(ctx context.Context, name string) (*NS, error) {
 
 // Delete removes the namespace with all its interfaces.
 func (n *NS) Delete() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return IP(ctx, "netns", "delete", n.Name)
 }

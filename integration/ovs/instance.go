@@ -38,10 +38,10 @@ func Patience(d time.Duration) time.Duration {
 }
 
 // commandTimeout bounds each call of a tool of Open vSwitch.
-var commandTimeout = Patience(15 * time.Second)
+var commandTimeout = Patience(time.Minute)
 
 // vsctlTimeout has ovs-vsctl give up by itself, with a reason.
-var vsctlTimeout = fmt.Sprintf("--timeout=%d", int(Patience(10*time.Second).Seconds()))
+var vsctlTimeout = fmt.Sprintf("--timeout=%d", int(Patience(50*time.Second).Seconds()))
 
 // Instance is a running Open vSwitch.
 type Instance struct {
@@ -115,6 +115,17 @@ func (i *Instance) ResumeSwitch() error { return i.vswitchd.signal(syscall.SIGCO
 // SwitchTime is the processor time that ovs-vswitchd has had.
 func (i *Instance) SwitchTime() (time.Duration, error) { return i.vswitchd.processorTime() }
 
+// RevalidateOften shortens WaitRevalidated from at most 500 ms to 100 ms.
+func (i *Instance) RevalidateOften(ctx context.Context) error {
+	return i.Vsctl(ctx, "set", "Open_vSwitch", ".", "other_config:max-revalidator=100")
+}
+
+// WaitRevalidated waits until the switch has checked its cached flows against the OpenFlow tables.
+func (i *Instance) WaitRevalidated(ctx context.Context) error {
+	_, err := i.Appctl(ctx, "revalidator/wait")
+	return err
+}
+
 // Stop ends all processes of the instance.
 func (i *Instance) Stop() error {
 	return errors.Join(i.vswitchd.kill(), i.database.kill())
@@ -177,7 +188,9 @@ func (i *Instance) output(ctx context.Context, name string, args ...string) (str
 
 func (i *Instance) spawn(name string, args ...string) (*process, error) {
 	// The command outlives every context of a call: Stop ends it.
-	cmd := i.NS.Command(context.Background(), name, args...)
+	// The priority is the one that ovs-ctl gives. A switch that has to wait for a CPU drops packets
+	// and misses the server's liveness timeout.
+	cmd := i.NS.Command(context.Background(), "nice", append([]string{"-n", "-10", name}, args...)...)
 	cmd.Env = i.environment()
 	return startProcess(cmd, name, i.path(name+".out"))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"time"
 
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
@@ -61,13 +62,35 @@ func IsARP(match func(ARP) bool) func(gopacket.Packet) bool {
 }
 
 // RequestARP asks who has target, from iface in ns with the given sender, and
-// returns the first answer.
+// returns the first reply. It repeats the request each second until ctx ends.
 func RequestARP(ctx context.Context, ns *netns.NS, iface string, senderMAC model.MAC, sender, target netip.Addr) (ARP, error) {
 	c, err := StartCapture(ns, iface)
 	if err != nil {
 		return ARP{}, err
 	}
 	defer func() { _, _ = c.Stop() }()
+	for ctx.Err() == nil {
+		if err := c.SendARPRequest(senderMAC, sender, target); err != nil {
+			return ARP{}, err
+		}
+		attempt, cancel := context.WithTimeout(ctx, time.Second)
+		replies, err := c.Wait(attempt, 1, IsARPReply(target, sender))
+		cancel()
+		if err == nil {
+			a, _ := ParseARP(replies[0].Packet())
+			return a, nil
+		}
+	}
+	return ARP{}, fmt.Errorf("ask who has %s: %w", target, ctx.Err())
+}
+
+// IsARPReply accepts ARP replies from one address to another, and so no gratuitous ARP.
+func IsARPReply(from, to netip.Addr) func(gopacket.Packet) bool {
+	return IsARP(func(a ARP) bool { return a.Reply && a.SenderIP == from && a.TargetIP == to })
+}
+
+// SendARPRequest broadcasts one ARP request for target from the capture's interface.
+func (c *Capture) SendARPRequest(senderMAC model.MAC, sender, target netip.Addr) error {
 	frame, err := Serialize(
 		&layers.Ethernet{SrcMAC: senderMAC[:], DstMAC: net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, EthernetType: layers.EthernetTypeARP},
 		&layers.ARP{
@@ -76,17 +99,9 @@ func RequestARP(ctx context.Context, ns *netns.NS, iface string, senderMAC model
 			DstHwAddress: make([]byte, 6), DstProtAddress: target.AsSlice(),
 		})
 	if err != nil {
-		return ARP{}, err
+		return err
 	}
-	if err := SendFrame(ns, iface, frame); err != nil {
-		return ARP{}, err
-	}
-	replies, err := c.Wait(ctx, 1, IsARP(func(a ARP) bool { return a.Reply && a.SenderIP == target }))
-	if err != nil {
-		return ARP{}, fmt.Errorf("ask who has %s: %w", target, err)
-	}
-	a, _ := ParseARP(replies[0].Packet())
-	return a, nil
+	return c.Send(frame)
 }
 
 // SendARPReply tells targetMAC and target that sender is at senderMAC, from iface

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/gopacket/gopacket"
@@ -39,11 +41,11 @@ type Capture struct {
 	socket *socket
 	done   chan struct{}
 
-	mu      sync.Mutex
-	frames  []Frame
-	more    chan struct{} // closed and replaced when a frame comes
-	stopped bool
-	err     error
+	mu     sync.Mutex
+	frames []Frame
+	more   chan struct{} // closed and replaced when a frame comes
+	buffer []byte
+	err    error
 }
 
 // StartCapture begins to collect at iface in ns, until Stop.
@@ -52,39 +54,46 @@ func StartCapture(ns *netns.NS, iface string) (*Capture, error) {
 	if err != nil {
 		return nil, fmt.Errorf("capture at %s in %s: %w", iface, ns.Name, err)
 	}
-	c := &Capture{socket: s, done: make(chan struct{}), more: make(chan struct{})}
+	c := &Capture{socket: s, done: make(chan struct{}), more: make(chan struct{}), buffer: make([]byte, 1<<16)}
 	go c.run()
 	return c, nil
 }
 
 func (c *Capture) run() {
 	defer close(c.done)
-	buffer := make([]byte, 1<<16)
+	_ = c.socket.raw.Read(c.drain) // it fails when Stop closes the socket
+}
+
+// drain collects the frames that are queued at the socket. It never blocks.
+func (c *Capture) drain(fd uintptr) (failed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for {
-		n, outgoing, err := c.socket.read(buffer)
-		if err == nil && outgoing {
+		n, from, err := unix.Recvfrom(int(fd), c.buffer, 0)
+		if errors.Is(err, unix.EAGAIN) {
+			return false
+		}
+		if err != nil {
+			c.err = err
+			return true
+		}
+		if link, ok := from.(*unix.SockaddrLinklayer); ok && link.Pkttype == unix.PACKET_OUTGOING {
 			continue
 		}
-		c.mu.Lock()
-		if err != nil {
-			if !c.stopped {
-				c.err = err
-			}
-			c.mu.Unlock()
-			return
-		}
-		c.frames = append(c.frames, Frame{time.Now(), append([]byte(nil), buffer[:n]...)})
+		c.frames = append(c.frames, Frame{time.Now(), slices.Clone(c.buffer[:n])})
 		close(c.more)
 		c.more = make(chan struct{})
-		c.mu.Unlock()
 	}
+}
+
+// flush collects what the interface has received, even if the reading goroutine lags behind.
+func (c *Capture) flush() {
+	_ = c.socket.raw.Control(func(fd uintptr) { c.drain(fd) }) // after Stop nothing is queued
 }
 
 // Stop ends the capture and returns all frames.
 func (c *Capture) Stop() ([]Frame, error) {
-	c.mu.Lock()
-	c.stopped = true
-	c.mu.Unlock()
+	c.flush()
 	_ = c.socket.file.Close()
 	<-c.done
 	c.mu.Lock()
@@ -94,6 +103,7 @@ func (c *Capture) Stop() ([]Frame, error) {
 
 // Frames returns what has come so far.
 func (c *Capture) Frames() []Frame {
+	c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return append([]Frame(nil), c.frames...)
@@ -166,7 +176,13 @@ func SendFrame(ns *netns.NS, iface string, frame []byte) error {
 }
 
 // socket is a packet socket that is bound to an interface (packet(7)).
-type socket struct{ file *os.File }
+type socket struct {
+	file *os.File
+	raw  syscall.RawConn
+}
+
+// receiveBuffer holds the frames of several seconds in which a capture gets no CPU.
+const receiveBuffer = 16 << 20
 
 func openSocket(ns *netns.NS, iface string) (*socket, error) {
 	var s *socket
@@ -176,7 +192,8 @@ func openSocket(ns *netns.NS, iface string) (*socket, error) {
 			return err
 		}
 		protocol := networkOrder(unix.ETH_P_ALL)
-		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, int(protocol))
+		// With a protocol, the socket would receive from all interfaces until it is bound.
+		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		if err != nil {
 			return fmt.Errorf("open packet socket: %w", err)
 		}
@@ -184,32 +201,14 @@ func openSocket(ns *netns.NS, iface string) (*socket, error) {
 			_ = unix.Close(fd)
 			return fmt.Errorf("bind packet socket: %w", err)
 		}
-		s = &socket{os.NewFile(uintptr(fd), "packet socket of "+iface)}
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) // a user namespace keeps the default
+		s = &socket{file: os.NewFile(uintptr(fd), "packet socket of "+iface)}
+		if s.raw, err = s.file.SyscallConn(); err != nil {
+			return errors.Join(err, s.file.Close())
+		}
 		return nil
 	})
 	return s, err
-}
-
-// read returns the length of the next frame and whether this machine has sent it.
-func (s *socket) read(buffer []byte) (n int, outgoing bool, err error) {
-	raw, err := s.file.SyscallConn()
-	if err != nil {
-		return 0, false, err
-	}
-	var from unix.Sockaddr
-	var readErr error
-	err = raw.Read(func(fd uintptr) bool {
-		n, from, readErr = unix.Recvfrom(int(fd), buffer, 0)
-		return !errors.Is(readErr, unix.EAGAIN)
-	})
-	if err != nil {
-		return 0, false, err
-	}
-	if readErr != nil {
-		return 0, false, readErr
-	}
-	link, ok := from.(*unix.SockaddrLinklayer)
-	return n, ok && link.Pkttype == unix.PACKET_OUTGOING, nil
 }
 
 func networkOrder(v uint16) uint16 {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
+	"syscall"
 
 	"kvnet/integration/netns"
 )
@@ -28,6 +30,10 @@ done
 // configures it. It returns what the client was told, by the client's names of the options. The
 // error is that of the client if nobody answers three questions.
 func Lease(ctx context.Context, ns *netns.NS, iface string) (map[string]string, error) {
+	// A child that is forked while the script is open for writing would make it fail with ETXTBSY.
+	syscall.ForkLock.RLock()
+	unlock := sync.OnceFunc(syscall.ForkLock.RUnlock)
+	defer unlock()
 	script, err := os.CreateTemp("", "kvnet-lease-")
 	if err != nil {
 		return nil, fmt.Errorf("make a script for the DHCP client: %w", err)
@@ -40,6 +46,7 @@ func Lease(ctx context.Context, ns *netns.NS, iface string) (map[string]string, 
 	if closed := script.Close(); err == nil {
 		err = closed
 	}
+	unlock()
 	if err != nil {
 		return nil, fmt.Errorf("write the script of the DHCP client: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 // Two hosts on one learning switch can do all that the probes know.
 func TestProbesWorkOverAnOrdinarySwitch(t *testing.T) {
+	t.Parallel()
 	ctx := harness.Context(t, time.Minute)
 	l := harness.Lab(t)
 	a, b := twoHosts(ctx, t, l)
@@ -45,6 +46,16 @@ func TestProbesWorkOverAnOrdinarySwitch(t *testing.T) {
 	if err := probe.AskUDP(ctx, a.NS, 5000, port); err != nil || udp.Peers()[0] != netip.AddrPortFrom(addressA, 5000) {
 		t.Errorf("UDP: seen as %v, %v", udp.Peers(), err)
 	}
+	for service, want := range map[netip.AddrPort]bool{port: true, netip.MustParseAddrPort("192.168.7.3:80"): false} {
+		got, err := probe.ConnectsBefore(a.NS, service, func() {
+			if err := probe.Ping(ctx, a.NS, addressB); err != nil {
+				t.Error(err)
+			}
+		})
+		if err != nil || got != want {
+			t.Errorf("connected to %s before the marker: %t, %v, want %t", service, got, err, want)
+		}
+	}
 	stream, err := probe.StartUDP(a.NS, port, 10*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
@@ -67,6 +78,7 @@ func TestProbesWorkOverAnOrdinarySwitch(t *testing.T) {
 }
 
 func TestStreamCountsWhatIsLost(t *testing.T) {
+	t.Parallel()
 	ctx := harness.Context(t, time.Minute)
 	l := harness.Lab(t)
 	a, _ := twoHosts(ctx, t, l)

@@ -57,7 +57,7 @@ type Server struct {
 }
 
 // readyTimeout bounds the time from the start until /readyz is 200.
-const readyTimeout = 30 * time.Second
+const readyTimeout = time.Minute
 
 // New chooses free addresses for a server, which is not started yet.
 func New(c Config) (*Server, error) {
@@ -204,7 +204,7 @@ func (s *Server) Kill() error {
 }
 
 // stopTimeout is how long a server may take to end after SIGTERM.
-const stopTimeout = 15 * time.Second
+const stopTimeout = time.Minute
 
 // Stop asks the server to end and checks that it does so without complaint.
 func (s *Server) Stop() error {

@@ -1,0 +1,35 @@
+package probe
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"kvnet/integration/netns"
+)
+
+// ConnectsBefore sends a SYN from ns, calls marker, and reports whether the connection is
+// established by then. The marker sends packets behind the SYN and waits for their replies, which
+// shows that the SYN was dropped without waiting for a timeout.
+func ConnectsBefore(ns *netns.NS, service netip.AddrPort, marker func()) (bool, error) {
+	var fd int
+	if err := ns.Do(func() (err error) {
+		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+		return err
+	}); err != nil {
+		return false, fmt.Errorf("open a TCP socket in %s: %w", ns.Name, err)
+	}
+	defer func() { _ = unix.Close(fd) }()
+	err := unix.Connect(fd, &unix.SockaddrInet4{Addr: service.Addr().As4(), Port: int(service.Port())})
+	if err != nil && !errors.Is(err, unix.EINPROGRESS) {
+		return false, fmt.Errorf("connect to %s from %s: %w", service, ns.Name, err)
+	}
+	marker()
+	_, err = unix.Getpeername(fd)
+	if errors.Is(err, unix.ENOTCONN) {
+		return false, nil
+	}
+	return err == nil, err
+}
