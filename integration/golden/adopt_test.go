@@ -30,6 +30,7 @@ const (
 // adopted; then they hold what kvnet wants after the same steps, and nothing of
 // ONOS's.
 func TestAdoptedSwitchesHoldNothingOfONOS(t *testing.T) {
+	t.Parallel()
 	harness.NeedRoot(t)
 	for _, c := range []struct {
 		folder string
@@ -40,6 +41,7 @@ func TestAdoptedSwitchesHoldNothingOfONOS(t *testing.T) {
 		{"69-all-handlers-vxlan", 46},
 	} {
 		t.Run(c.folder, func(t *testing.T) {
+			harness.LongUnless(t, c.folder == "69-all-handlers-vxlan")
 			t.Parallel()
 			s, err := Load(filepath.Join("testdata/scenarios", c.folder))
 			if err != nil {

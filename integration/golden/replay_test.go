@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/ovs"
 	"kvnet/integration/relay"
 	"kvnet/model"
 )
 
 const (
 	// settle is how long the switches may take to hold what a step asks for.
-	settle = 20 * time.Second
+	settle = harness.Timeout
 	// steady is how long they must go on holding it.
 	steady = 60 * time.Millisecond
 	// fullAudit is the interval of the full recompute, which must find nothing
@@ -32,7 +33,13 @@ func variant(folder string) bool {
 	return slices.ContainsFunc([]string{"-gre", "-geneve", "-stt"}, func(kind string) bool { return strings.HasSuffix(folder, kind) })
 }
 
+// shortScenarios are replayed under -short. They cover every handler, and FLAT, VLAN and tunnel networks.
+var shortScenarios = []string{
+	"01-lb-flat", "11-snat-vxlan-extvlan", "15-gateways-flat", "20-peermac-flat", "62-node-removed", "68-all-handlers-vlan", "69-all-handlers-vxlan",
+}
+
 func TestSwitchesHoldWhatONOSHeld(t *testing.T) {
+	t.Parallel()
 	harness.NeedRoot(t)
 	folders, err := filepath.Glob("testdata/scenarios/*")
 	if err != nil || len(folders) == 0 {
@@ -43,6 +50,7 @@ func TestSwitchesHoldWhatONOSHeld(t *testing.T) {
 			if variant(folder) && !*variants {
 				t.Skip("make test-golden replays it")
 			}
+			harness.LongUnless(t, slices.Contains(shortScenarios, filepath.Base(folder)))
 			t.Parallel()
 			s, err := Load(folder)
 			if err != nil {
@@ -70,7 +78,7 @@ func newReplay(t *testing.T, s *Scenario) *replay {
 	rig := harness.Start(t, harness.Context(t, time.Minute), l.Dir, o)
 	return &replay{
 		Scenario: s, t: t,
-		switches: &switches{lab: l, relay: rig.Relay, bridges: map[model.DPID]bridge{}, apart: map[model.DPID]bool{}},
+		switches: &switches{lab: l, relay: rig.Relay, bridges: map[model.DPID]bridge{}, apart: map[model.DPID]bool{}, dumps: map[string][]ovs.Flow{}},
 		wanted:   newWanted(rig.Server, s.addresses()),
 	}
 }
@@ -219,23 +227,19 @@ func (r *replay) awaitNode(ctx context.Context, hostname, want string) {
 // await waits until the switches hold what is wanted and stay so for a while.
 func (r *replay) await(ctx context.Context, step int, want State) error {
 	deadline := time.Now().Add(settle)
-	var since time.Time
 	for {
+		r.waitCommit(ctx, steady)
 		got, err := r.state(ctx)
 		if err != nil {
 			return err
 		}
 		err = r.compare(step, want, r.purposes(got))
-		switch {
-		case err != nil && time.Now().After(deadline):
-			return err
-		case err != nil:
-			since = time.Time{}
-		case since.IsZero():
-			since = time.Now()
-		case time.Since(since) > steady:
-			return nil
+		limit := steady
+		if err != nil {
+			limit = time.Until(deadline)
 		}
-		time.Sleep(20 * time.Millisecond)
+		if time.Now().After(deadline) || !r.waitCommit(ctx, limit) {
+			return err
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
@@ -23,6 +24,9 @@ type switches struct {
 	// apart are bridges that are cut off or whose node was deleted: they are
 	// not compared.
 	apart map[model.DPID]bool
+	// dumps are the rules of the bridges, by their names at the relay, as of the mark dumped.
+	dumps  map[string][]ovs.Flow
+	dumped relay.Mark
 }
 
 type machine struct {
@@ -99,11 +103,30 @@ func (s *switches) machineFor(ctx context.Context, ports map[string]uint32) (*ma
 	return m, nil
 }
 
-// state reads the rules of all bridges.
+// waitCommit reports whether a bridge has committed a bundle since the last call of state, or does
+// so within limit.
+func (s *switches) waitCommit(ctx context.Context, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return s.relay.Wait(ctx, s.dumped, relay.Frame.Committed)
+}
+
+// state returns the rules of all bridges. It dumps those that were written to since the last call.
 func (s *switches) state(ctx context.Context) (State, error) {
+	for _, f := range s.relay.Since(s.dumped, nil) {
+		s.dumped++
+		// A commit reply may be lost with its connection.
+		if f.Writes() || f.Committed() || f.Type == relay.Hello {
+			delete(s.dumps, f.Switch)
+		}
+	}
 	out := State{}
 	for id, b := range s.bridges {
 		if s.apart[id] {
+			continue
+		}
+		if flows, ok := s.dumps[id.String()]; ok {
+			out[id] = slices.Clone(flows)
 			continue
 		}
 		flows, err := b.Flows(ctx, b.name)
@@ -117,7 +140,7 @@ func (s *switches) state(ctx context.Context) (State, error) {
 		for _, g := range groups {
 			flows = append(flows, groupRule(g))
 		}
-		out[id] = flows
+		s.dumps[id.String()], out[id] = flows, slices.Clone(flows)
 	}
 	return out, nil
 }

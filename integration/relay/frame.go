@@ -58,6 +58,9 @@ const (
 	BundleCommit = 4
 )
 
+// bundleCommitReply is the response of a switch that has applied a bundle.
+const bundleCommitReply = 5
+
 // headerLength is the length of the OpenFlow header, and the offset at which a
 // message inside a bundle-add begins is bundleInner.
 const (
@@ -92,7 +95,17 @@ func (f Frame) Writes() bool {
 
 // BundleControl reads a bundle-control message that goes to a switch.
 func (f Frame) BundleControl() (bundle uint32, request uint16, ok bool) {
-	if f.Direction != ToSwitch || f.Type != Experimenter || len(f.Bytes) < bundleInner ||
+	return f.bundleControl(ToSwitch)
+}
+
+// Committed reports whether the frame is a switch's confirmation that a bundle is in effect.
+func (f Frame) Committed() bool {
+	_, kind, ok := f.bundleControl(ToServer)
+	return ok && kind == bundleCommitReply
+}
+
+func (f Frame) bundleControl(d Direction) (bundle uint32, kind uint16, ok bool) {
+	if f.Direction != d || f.Type != Experimenter || len(f.Bytes) < bundleInner ||
 		binary.BigEndian.Uint32(f.Bytes[8:]) != bundleExperimenter || binary.BigEndian.Uint32(f.Bytes[12:]) != bundleControl {
 		return 0, 0, false
 	}

@@ -1,7 +1,9 @@
 package relay
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -10,6 +12,7 @@ import (
 type Recorder struct {
 	mu     sync.Mutex
 	frames []Frame
+	more   chan struct{} // closed by the next frame; nil if Wait has not asked for it
 }
 
 // Mark is a moment in the record.
@@ -33,6 +36,27 @@ func (r *Recorder) Since(m Mark, keep func(Frame) bool) []Frame {
 		}
 	}
 	return out
+}
+
+// Wait waits for a frame after m that match accepts, and reports whether one came before ctx ended.
+func (r *Recorder) Wait(ctx context.Context, m Mark, match func(Frame) bool) bool {
+	for {
+		r.mu.Lock()
+		if r.more == nil {
+			r.more = make(chan struct{})
+		}
+		frames, more := r.frames[m:], r.more
+		r.mu.Unlock()
+		if slices.ContainsFunc(frames, match) {
+			return true
+		}
+		m += Mark(len(frames))
+		select {
+		case <-more:
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 // Count counts messages by type; those in bundles count like the others.
@@ -78,5 +102,9 @@ func (r *Recorder) record(switchName string, d Direction, message []byte) Frame 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.frames = append(r.frames, f)
+	if r.more != nil {
+		close(r.more)
+		r.more = nil
+	}
 	return f
 }

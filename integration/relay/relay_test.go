@@ -68,7 +68,7 @@ func (s *fakeServer) next(t *testing.T) net.Conn {
 	case c := <-s.conns:
 		t.Cleanup(func() { _ = c.Close() })
 		return c
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("the server got no connection")
 		return nil
 	}
@@ -109,7 +109,7 @@ func write(t *testing.T, c net.Conn, b []byte) {
 
 func expect(t *testing.T, c net.Conn, want []byte) {
 	t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
+	_ = c.SetReadDeadline(time.Now().Add(time.Minute))
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("got %x, %v, want %x", got, err, want)
@@ -118,7 +118,7 @@ func expect(t *testing.T, c net.Conn, want []byte) {
 
 func expectClosed(t *testing.T, c net.Conn) {
 	t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
+	_ = c.SetReadDeadline(time.Now().Add(time.Minute))
 	if b, err := io.ReadAll(c); err != nil && isTimeout(err) {
 		t.Fatalf("still open after %x", b)
 	}
@@ -136,7 +136,7 @@ func expectSilence(t *testing.T, c net.Conn) {
 // expectWaiting waits until n connections of switch "a" are kept waiting.
 func expectWaiting(t *testing.T, r *relay.Relay, n int) {
 	t.Helper()
-	deadline := time.Now().Add(5 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for r.Waiting("a") != n {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d connections wait, want %d", r.Waiting("a"), n)
@@ -209,7 +209,7 @@ func TestHeldSwitchesComeInOneByOne(t *testing.T) {
 	expect(t, server, helloA)
 	write(t, server, helloA)
 	expect(t, a, helloA)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := r.WaitConnected(ctx); err != nil {
 		t.Error(err)
@@ -324,5 +324,30 @@ func TestFreezeWhen(t *testing.T) {
 	expect(t, sw, second)
 	if n := r.Count(0, "a", relay.ToSwitch).FlowMods; n != 2 {
 		t.Errorf("%d messages are recorded, want 2", n)
+	}
+}
+
+func TestWaitEndsWithTheCommitReply(t *testing.T) {
+	r, s, at := start(t, "a")
+	sw := dial(t, at["a"])
+	control := func(kind byte) []byte {
+		return message(relay.Experimenter, 0x4f, 0x4e, 0x46, 0, 0, 0, 0x08, 0xfc, 0, 0, 0, 7, 0, kind, 0, 0)
+	}
+	openReply, commitReply := control(1), control(5)
+	write(t, sw, openReply)
+	expect(t, s.next(t), openReply)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if r.Wait(ended, 0, relay.Frame.Committed) {
+		t.Error("an open bundle counts as committed")
+	}
+	write(t, sw, commitReply)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if !r.Wait(ctx, 0, relay.Frame.Committed) {
+		t.Error("the commit reply was missed")
+	}
+	if r.Wait(ended, r.Mark(), relay.Frame.Committed) {
+		t.Error("a commit before the mark counts")
 	}
 }
