@@ -34,6 +34,7 @@ const onTheirWay = 5
 // Switches that ONOS has left, under traffic through SNAT and a balancer: the
 // take-over loses no packet and leaves nothing of ONOS's.
 func TestAdoptionLosesNoPacket(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, lab.FlatConfig{Workers: 2}, harness.Options{})
 	w.connect(vmA, vmB)
 	vip := netip.MustParseAddr("192.168.20.250")
@@ -67,10 +68,11 @@ func TestAdoptionLosesNoPacket(t *testing.T) {
 	if err := probe.AskUDP(w.within(soon), w.ext.NS, 0, netip.AddrPortFrom(public, 53)); err != nil {
 		t.Fatal(err)
 	}
-	w.Relay.Hold(w.names()...)
+	w.waitInstalled()
 	if err := w.Kill(); err != nil {
 		t.Fatal(err)
 	}
+	w.Relay.Hold(w.names()...)
 	kept := w.becomeONOS()
 	through := w.startTraffic(vmA)
 	balanced, err := probe.StartUDP(w.ext.NS, netip.AddrPortFrom(public, 53), pulse)
@@ -88,6 +90,7 @@ func TestAdoptionLosesNoPacket(t *testing.T) {
 	}
 	w.letIn(w.names()...)
 	w.WaitComplete(w.ctx)
+	w.waitONOSDetected()
 	before := w.rulesByBridge()
 	for name, rules := range before {
 		if n := countOfONOS(rules); n == 0 && len(rules) > 0 {
@@ -122,6 +125,29 @@ func TestAdoptionLosesNoPacket(t *testing.T) {
 	if t.Failed() {
 		t.Logf("dry run:\n%s\nadoption:\n%s", dry, done)
 	}
+}
+
+// waitONOSDetected waits until the server names ONOS's application for every switch. An adoption
+// skips switches that it has not read yet.
+func (w *world) waitONOSDetected() {
+	w.t.Helper()
+	harness.Eventually(w.t, soon, "the rules of ONOS are detected", func() error {
+		var known struct {
+			Switches []struct{ ID, LastError string }
+		}
+		if err := w.Read(w.ctx, "/kvnet/v1/switches", &known); err != nil {
+			return err
+		}
+		if len(known.Switches) != len(w.Controlled) {
+			return fmt.Errorf("%d switches are listed, want %d", len(known.Switches), len(w.Controlled))
+		}
+		for _, sw := range known.Switches {
+			if !strings.Contains(sw.LastError, "0x00b5") {
+				return fmt.Errorf("%s: %q doesn't name the application of the rules", sw.ID, sw.LastError)
+			}
+		}
+		return nil
+	})
 }
 
 func portRuleOf(protocol string, port int) map[string]any {
@@ -211,7 +237,7 @@ func (w *world) kvnet(args ...string) string {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(w.ctx, 4*soon)
+	ctx, cancel := context.WithTimeout(w.ctx, soon)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append(args, "--url", "http://"+w.REST)...)
 	cmd.Env = append(os.Environ(), "KVNET_PASSWORD=rocks")

@@ -30,9 +30,10 @@ func asksForPeer(p gopacket.Packet) bool {
 	return ok && !a.Reply && a.TargetIP == peerIP
 }
 
-// The upstream router is asked for its MAC at once and again after a growing time, 1 s
-// at first; with its answer the rules come and the questions end.
+// The upstream router is asked for its MAC at once and again; with its reply the rules come and
+// the requests end. The tests of handlers/routerarp check the intervals with a fake clock.
 func TestARP1(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, lab.FlatConfig{Workers: 1, ControlledPhysical: true}, harness.Options{})
 	w.silenceExternal()
 	capture := w.capture(w.ext)
@@ -49,29 +50,24 @@ func TestARP1(t *testing.T) {
 	if a != want {
 		t.Errorf("asked %+v\nwant  %+v", a, want)
 	}
-	frames, err = capture.Wait(w.within(6*soon), 3, asksForPeer)
-	if err != nil {
+	if _, err := capture.Wait(w.within(soon), 3, asksForPeer); err != nil {
 		t.Fatal(err)
-	}
-	first, second := frames[1].Time.Sub(frames[0].Time), frames[2].Time.Sub(frames[1].Time)
-	if first < 900*time.Millisecond || second < 1900*time.Millisecond {
-		t.Errorf("asked again after %s and %s, want at least 1 s and 2 s", first, second)
 	}
 	if rules := w.flows(lab.Gateway, lab.BrInt); noRule(isSNAT)(rules) != nil {
 		t.Errorf("SNAT rules though the peer's MAC is unknown: %v", rules)
 	}
 
-	if err := probe.SendARPReply(w.ext.NS, "eth0", peerMAC, peerIP, outside, snatIP); err != nil {
-		t.Fatal(err)
-	}
-	w.waitSNAT(snatIP)
 	harness.Eventually(t, soon, "the router shows the MAC", func() error {
+		if err := probe.SendARPReply(w.ext.NS, "eth0", peerMAC, peerIP, outside, snatIP); err != nil {
+			return err
+		}
 		r, err := w.Router(w.ctx, "r1")
 		if err == nil && !sameMAC(r.Peer.MAC, lab.PeerMAC) {
 			err = fmt.Errorf("it is %q", r.Peer.MAC)
 		}
 		return err
 	})
+	w.waitSNAT(snatIP)
 	known := len(capture.Matching(asksForPeer))
 	watch(6 * time.Second)
 	if n := len(capture.Matching(asksForPeer)); n != known {
@@ -81,6 +77,8 @@ func TestARP1(t *testing.T) {
 
 // Nobody asks for a router that was deleted.
 func TestARP2(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	w := newWorld(t, lab.FlatConfig{Workers: 1, ControlledPhysical: true}, harness.Options{})
 	w.silenceExternal()
 	capture := w.capture(w.ext)
@@ -89,6 +87,7 @@ func TestARP2(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Must(w.ctx, http.MethodDelete, server.ObjectPath("router", "r1"), nil)
+	w.waitRules("no rule of the router", noRule(ofRouter))
 	known := len(capture.Matching(asksForPeer))
 	watch(7 * time.Second)
 	if n := len(capture.Matching(asksForPeer)); n != known {
@@ -100,6 +99,7 @@ func TestARP2(t *testing.T) {
 // announcement that it does not confirm itself is not believed, nor an answer of
 // another machine.
 func TestPeerThatAnnouncesAnotherMACIsFollowed(t *testing.T) {
+	t.Parallel()
 	w := newSNATWorld(t, vmA)
 	moved := mustMAC("52:54:00:aa:bb:02")
 	for name, forged := range map[string]struct{ sender, target netip.Addr }{
@@ -119,7 +119,7 @@ func TestPeerThatAnnouncesAnotherMACIsFollowed(t *testing.T) {
 	if err := w.ext.IP(w.ctx, "link", "set", "eth0", "address", moved.String()); err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, 15*time.Second, "the router shows the new MAC", func() error {
+	harness.Eventually(t, soon, "the router shows the new MAC", func() error {
 		// A router that moves announces itself more than once.
 		if err := probe.SendARPReply(w.ext.NS, "eth0", moved, peerIP, broadcast, peerIP); err != nil {
 			return err

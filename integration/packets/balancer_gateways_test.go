@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -15,6 +16,7 @@ import (
 
 // The cases with two gateways: LB-17, then LB-16, after which one of them is dead.
 func TestLBWithTwoGateways(t *testing.T) {
+	parallelIfShort(t)
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network
@@ -25,6 +27,8 @@ func TestLBWithTwoGateways(t *testing.T) {
 		"VLAN": {lab.FlatConfig{ExternalVLAN: externalVLAN}, []network{vlan1, vlan2}, vlanMembers, vmVC},
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "FLAT")
+			parallelIfShort(t)
 			plain := newGatewaysWorld(t, c.config, append(c.members[:len(c.members):len(c.members)], c.other), c.internal...)
 			w := newBalancerWorld(plain, c.members, c.other)
 			w.run("LB-17", (*balancerWorld).lb17)

@@ -17,7 +17,8 @@ import (
 // a floating IP is bound to it and while none is. Behind the members' own port the
 // gateway's bridge would have to send a packet back to where it came from.
 func TestLB18(t *testing.T) {
-	for name, c := range map[string]struct {
+	t.Parallel()
+	cases := map[string]struct {
 		config   lab.FlatConfig
 		internal []network
 		members  []vm
@@ -39,8 +40,16 @@ func TestLB18(t *testing.T) {
 				{"client3", "vlan3", gw1, "fa:16:3e:00:00:78", "192.168.13.77", "192.168.13.1"},
 			},
 		},
-	} {
+	}
+	if *inside == "FLAT" {
+		c := cases["FLAT"]
+		c.internal = ofType("VXLAN", c.internal)
+		cases["VXLAN"] = c
+	}
+	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "VLAN")
+			t.Parallel()
 			plain := newWorldOf(t, c.config, harness.Options{}, c.internal...)
 			plain.connect(append(c.members[:len(c.members):len(c.members)], c.other)...)
 			w := newBalancerWorld(plain, c.members, c.other)

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"kvnet/integration/harness"
@@ -211,10 +212,11 @@ func (w *balancerWorld) membersUnderTraffic() {
 			b.setMembers(w.members...)
 		}
 	})
+	traffic.waitFlowing(w.t)
 	for name, stream := range map[string]*probe.Stream{"ping": traffic.ping, "UDP": traffic.udp} {
 		r := stream.Stop()
 		w.t.Logf("%s: %s", name, r)
-		if r.LongestGap > gapOfMembers || r.Err != nil {
+		if r.LongestGap > latencyGoal(gapOfMembers) || r.Err != nil {
 			w.t.Errorf("%s: %s", name, r)
 		}
 	}
@@ -227,6 +229,9 @@ const gapOfMembers = 500 * time.Millisecond
 // balancer as it was.
 func (w *balancerWorld) updateEach10ms(long time.Duration, change func(b *balancer, i int)) {
 	w.t.Helper()
+	if testing.Short() {
+		long /= 5
+	}
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	began, writes := time.Now(), 0
@@ -246,6 +251,7 @@ func (w *balancerWorld) updateEach10ms(long time.Duration, change func(b *balanc
 // Groups that were changed or deleted by hand come back, with the rules that lead
 // to them (the rest of REC-1).
 func (w *balancerWorld) editedGroup() {
+	harness.Long(w.t) // it waits for four audits
 	b := w.balancer()
 	w.serveFirst(b)
 	rules, groups := w.flows(gw1, lab.BrInt), w.groups(gw1)
@@ -258,7 +264,7 @@ func (w *balancerWorld) editedGroup() {
 	} {
 		w.ofctl(nil, edit[0], edit[1:]...)
 		began := time.Now()
-		harness.Eventually(w.t, fullAuditInterval+2*auditInterval, "a group heals: "+name, func() error {
+		harness.Eventually(w.t, soon, "a group heals: "+name, func() error {
 			now := w.groups(gw1)
 			if !slices.EqualFunc(now, groups, func(a, b ovs.Group) bool {
 				return a.ID == b.ID && a.Type == b.Type && slices.Equal(a.Buckets, b.Buckets)

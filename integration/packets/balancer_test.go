@@ -20,8 +20,9 @@ import (
 )
 
 // The cases LB-1 to LB-15 and what belongs to them, each in FLAT networks and, with
-// tags inside and outside, in VLAN networks.
+// tags inside and outside, in VLAN networks. Those that a tunnel affects also run in VXLAN networks.
 func TestLB(t *testing.T) {
+	parallelIfShort(t)
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network
@@ -32,6 +33,8 @@ func TestLB(t *testing.T) {
 		"VLAN": {lab.FlatConfig{Workers: 2, ExternalVLAN: externalVLAN}, []network{vlan1, vlan2}, vlanMembers, vmVC},
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "FLAT")
+			t.Parallel()
 			plain := newWorldOf(t, c.config, harness.Options{}, c.internal...)
 			plain.connect(append(c.members[:len(c.members):len(c.members)], c.other)...)
 			w := newBalancerWorld(plain, c.members, c.other)
@@ -66,6 +69,16 @@ func TestLB(t *testing.T) {
 			w.run("long datagrams", (*balancerWorld).longDatagrams)
 		})
 	}
+	if *inside != "FLAT" {
+		return
+	}
+	t.Run("VXLAN", func(t *testing.T) {
+		t.Parallel()
+		w := newBalancerWorld(newSNATWorldOf(t, ofType("VXLAN", flatNetworks), vmA, vmB, vmD, vmC), flatMembers, vmC)
+		w.run("LB-11", (*balancerWorld).lb11)
+		w.run("client behind a narrow link", (*balancerWorld).narrowLink)
+		w.run("long datagrams", (*balancerWorld).longDatagrams)
+	})
 }
 
 // Connections from outside to the floating IP spread over the members, which see
@@ -147,7 +160,7 @@ func (w *balancerWorld) lb5() {
 	w.expectSilence(netip.AddrPortFrom(firstFIP, 81))
 	if frames := capture.Matching(func(p gopacket.Packet) bool {
 		tcp, ok := p.Layer(layers.LayerTypeTCP).(*layers.TCP)
-		return anyIPv4(p) && (!ok || tcp.SrcPort != 80) // connections of earlier cases may still be closing
+		return anyIPv4ButMarkers(p) && (!ok || tcp.SrcPort != 80) // connections of earlier cases may still be closing
 	}); len(frames) > 0 {
 		w.t.Errorf("something answered:\n%s", describe(frames))
 	}
@@ -203,6 +216,7 @@ func (w *balancerWorld) writePort(method, path string, v vm, device string) {
 // Equal updates lose no packet. A balancer that is deleted and made again at once
 // serves again when the second call is answered, with one group.
 func (w *balancerWorld) lb8() {
+	harness.Long(w.t) // it measures the length of a gap
 	b := w.balancer()
 	w.serveFirst(b)
 	traffic := w.startOutside()
@@ -265,12 +279,7 @@ func (w *balancerWorld) startOutside() traffic {
 		w.t.Fatal(err)
 	}
 	x := traffic{ping, udp}
-	harness.Eventually(w.t, soon, "traffic flows", func() error {
-		if ping.Answered() < 10 || udp.Answered() < 10 {
-			return fmt.Errorf("%d pings and %d datagrams are answered", ping.Answered(), udp.Answered())
-		}
-		return nil
-	})
+	x.waitFlowing(w.t)
 	return x
 }
 

@@ -38,6 +38,9 @@ var (
 // newBalancerWorld starts the services of a world's VMs.
 func newBalancerWorld(w *world, members []vm, other vm) *balancerWorld {
 	w.t.Helper()
+	if err := w.Node(gw1).RevalidateOften(w.ctx); err != nil {
+		w.t.Fatal(err)
+	}
 	b := &balancerWorld{world: w, members: members, other: other, inside: map[string]memberServices{}}
 	for _, v := range append(slices.Clone(members), other) {
 		b.serveBalanced(v)
@@ -207,6 +210,7 @@ func (w *balancerWorld) waitGroups(gateway string, want ...[]string) {
 		}
 		return nil
 	})
+	w.waitFlowCache(gateway)
 }
 
 // groups are those that choose members.
@@ -253,10 +257,13 @@ func (w *balancerWorld) expectNothingLeft() {
 	for _, gateway := range w.Gateways {
 		w.expectNothingOn(gateway)
 	}
-	flows, _, err := w.Flows(w.ctx, "", "lb")
-	if err != nil || len(flows) > 0 {
-		w.t.Errorf("/kvnet/v1/flows still shows %v, %v", flows, err)
-	}
+	harness.Eventually(w.t, soon, "/kvnet/v1/flows shows no rule of a balancer", func() error {
+		flows, _, err := w.Flows(w.ctx, "", "lb")
+		if len(flows) > 0 {
+			return fmt.Errorf("it shows %v", flows)
+		}
+		return err
+	})
 }
 
 func (w *balancerWorld) expectNothingOn(gateway string) {
@@ -326,9 +333,7 @@ func (w *balancerWorld) expectSpread(got map[string]int, least int, members ...v
 // expectSilence checks that nothing answers a connection from outside.
 func (w *balancerWorld) expectSilence(service netip.AddrPort) {
 	w.t.Helper()
-	if seen, err := probe.AskTCP(w.within(never/2), w.ext.NS, 0, service); err == nil {
-		w.t.Errorf("%s answers, it sees %s", service, seen)
-	}
+	w.expectNoConnection(w.ext, service, w.members[:2]...)
 	if t, err := w.trace(w.ext.NS, "tcp", service); err != nil || t.Works {
 		w.t.Errorf("%s is silent, but its trace is %+v, %v", service, t, err)
 	}
@@ -337,7 +342,6 @@ func (w *balancerWorld) expectSilence(service netip.AddrPort) {
 // expectNoARP checks that nobody answers for an address outside.
 func (w *balancerWorld) expectNoARP(address netip.Addr) {
 	w.t.Helper()
-	if reply, err := probe.RequestARP(w.within(never/2), w.ext.NS, "eth0", peerMAC, peerIP, address); err == nil {
-		w.t.Errorf("%s is still at %s", address, reply.SenderMAC)
-	}
+	w.waitRules("no ARP responder", noRule(func(f ovs.Flow) bool { return f.Has("arp_tpa=" + address.String()) }))
+	w.expectNoARPReply(address, w.other)
 }

@@ -16,6 +16,8 @@ import (
 // The database of a host listens at two addresses. Whatever managementIp is written, also one
 // where nobody is, and for another node, the host keeps its bridges.
 func TestAHostKeepsItsBridgesWhateverAddressIsWritten(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	const first, second, nobody = "192.0.2.12", "192.0.2.99", "192.0.2.98"
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 2}, harness.Options{})
@@ -42,7 +44,7 @@ func TestAHostKeepsItsBridgesWhateverAddressIsWritten(t *testing.T) {
 		node.Nodes[0].ManagementIP = ip
 		b.Must(ctx, method, server.NodePath, node)
 		name := node.Nodes[0].Hostname
-		harness.Eventually(t, ovs.Patience(20*time.Second), name+" at "+ip, func() error {
+		harness.Eventually(t, ovs.Patience(soon), name+" at "+ip, func() error {
 			n, err := b.ReadNode(ctx, name)
 			if err == nil && (!strings.Contains(n.Reason, reason) || reason == "" && (n.Reason != "" || n.State != "COMPLETE")) {
 				err = fmt.Errorf("it is %s: %q", n.State, n.Reason)

@@ -50,6 +50,8 @@ func leaderOf(t *testing.T, ctx context.Context, members []*cluster.Member) (lea
 // The leader is killed while ten nodes are set up. Another server goes on with them, and
 // nothing is made twice.
 func TestTheNextLeaderGoesOnWithTheBootstrapOfTenNodes(t *testing.T) {
+	harness.Long(t)
+	// Not parallel: the outcome depends on liveness timeouts.
 	harness.NeedRoot(t)
 	ctx := harness.Context(t, 5*time.Minute)
 	b, err := lab.NewBare(ctx, lab.BareConfig{Gateways: 2, Workers: 8})

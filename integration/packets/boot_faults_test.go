@@ -18,6 +18,8 @@ import (
 // What is wrong with a host stands in the reason of its node, and the node is COMPLETE as
 // soon as it is put right. Other nodes don't notice.
 func TestWhatIsWrongWithAHostIsSaidAndMended(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	ctx := harness.Context(t, 8*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 5}, harness.Options{})
 	body := b.NodeBody()
@@ -124,6 +126,8 @@ func speakNonsense(t *testing.T, n *lab.Node) (stop func()) {
 
 // A node's state follows the bridges' connections. Its database changes nothing about it.
 func TestANodeSurvivesRestartsOfItsOpenVSwitch(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	ctx := harness.Context(t, 8*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 1}, harness.Options{})
 	b.WriteNodes(ctx)
@@ -176,7 +180,7 @@ func TestANodeSurvivesRestartsOfItsOpenVSwitch(t *testing.T) {
 		}, "", "ovsdb at 192.0.2.11:6650 refused the connection"},
 	} {
 		mend := c.hurt()
-		harness.Eventually(t, ovs.Patience(20*time.Second), c.law, func() error { return nodeIs(ctx, b, "w1", c.state, c.reason) })
+		harness.Eventually(t, ovs.Patience(soon), c.law, func() error { return nodeIs(ctx, b, "w1", c.state, c.reason) })
 		mend()
 		b.WaitNode(ctx, "w1", "COMPLETE", "")
 	}

@@ -19,6 +19,7 @@ import (
 // The bridge of a tunnel network is on all workers from the POST of the network to its
 // DELETE, and longer where VMs are plugged into it.
 func TestBridgesOfATunnelNetworkComeAndGoWithIt(t *testing.T) {
+	t.Parallel()
 	ctx := harness.Context(t, 8*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 2}, harness.Options{})
 	b.WriteNodes(ctx)

@@ -17,6 +17,7 @@ import (
 // A host whose bridges somebody else has made, with a controller of theirs, becomes a node
 // while its VM is pinged.
 func TestBridgesAreTakenOverWithoutAPacketLost(t *testing.T) {
+	t.Parallel()
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 1}, harness.Options{})
 	w := b.Node("w1")

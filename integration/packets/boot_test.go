@@ -54,6 +54,8 @@ func wantTunnels(t *testing.T, ctx context.Context, n *lab.Node) {
 }
 
 func TestBOOT1AWorkerGetsItsBridges(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 1}, harness.Options{})
 	b.WriteNodes(ctx)
@@ -68,6 +70,7 @@ func TestBOOT1AWorkerGetsItsBridges(t *testing.T) {
 }
 
 func TestBOOT2AGatewayGetsItsBridgesAndNeedsItsInterfaces(t *testing.T) {
+	t.Parallel()
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1}, harness.Options{})
 	b.WriteNodes(ctx)
@@ -93,6 +96,7 @@ func TestBOOT2AGatewayGetsItsBridgesAndNeedsItsInterfaces(t *testing.T) {
 }
 
 func TestBOOT3BridgesOfOthersStay(t *testing.T) {
+	t.Parallel()
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 1}, harness.Options{})
 	w := b.Node("w1")
@@ -127,6 +131,8 @@ func bridgesOf(t *testing.T, ctx context.Context, n *lab.Node) []string {
 
 // A server that is killed in the middle of a bootstrap goes on where it was.
 func TestABootstrapSurvivesTheDeathOfTheLeader(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1, Workers: 3}, harness.Options{})
 	b.Must(ctx, "POST", "/onos/kubevirtnode/node", b.NodeBody())

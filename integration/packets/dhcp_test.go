@@ -26,6 +26,7 @@ func newDHCPWorld(t *testing.T, vms ...vm) *world {
 		w.plug(silent)
 		w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/port", v.port())
 	}
+	w.waitInstalled()
 	return w
 }
 
@@ -35,6 +36,7 @@ func isDHCP(p gopacket.Packet) bool { return p.Layer(layers.LayerTypeDHCPv4) != 
 // A VM that boots gets its port's address by a real DHCP client and can use it. Nobody but the
 // VM hears of that.
 func TestDHCP1(t *testing.T) {
+	t.Parallel()
 	vms := []vm{
 		oA, {"vmf", "lan", "w1", vmFMAC, "192.168.10.31", "192.168.10.1"}, vmVB,
 		{"neighbour", "lan", "w1", vmDMAC, "192.168.10.32", "192.168.10.1"},
@@ -47,7 +49,7 @@ func TestDHCP1(t *testing.T) {
 	neighbour := vms[len(vms)-1]
 	others := []*probe.Capture{w.capture(machine), w.capture(w.Host(neighbour.name))}
 	for _, v := range vms[:len(vms)-1] {
-		capture := w.capture(w.Host(v.name))
+		capture, sent := w.capture(w.Host(v.name)), w.captureSent(v)
 		lease := w.lease(v)
 		for name, want := range map[string]string{"ip": v.ip, "mask": "24", "router": v.gateway, "serverid": v.gateway, "dns": "8.8.8.8 8.8.4.4", "mtu": "1500", "lease": "4294967295"} {
 			if lease[name] != want {
@@ -55,7 +57,8 @@ func TestDHCP1(t *testing.T) {
 			}
 		}
 		answers := capture.Matching(isDHCP)
-		if len(answers) != 2 {
+		// The client repeats a request whose response is late.
+		if len(answers) < 2 || len(answers) > len(sent.Matching(isDHCP)) {
 			t.Errorf("%s got %d answers, want an OFFER and an ACK:\n%s", v.name, len(answers), describe(answers))
 		}
 		for _, a := range answers {
@@ -89,7 +92,7 @@ func TestDHCP1(t *testing.T) {
 func (w *world) lease(v vm) map[string]string {
 	w.t.Helper()
 	var lease map[string]string
-	harness.Eventually(w.t, 2*soon, "address for "+v.name, func() (err error) {
+	harness.Eventually(w.t, soon, "address for "+v.name, func() (err error) {
 		lease, err = probe.Lease(w.within(soon), w.Host(v.name).NS, "eth0")
 		return err
 	})
@@ -99,6 +102,8 @@ func (w *world) lease(v vm) map[string]string {
 // Who has no port gets no answer, nor does a machine of the provider's. There may be any
 // number of name servers (D-1), and clients that read host routes have a default route (D-3).
 func TestDHCP2(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	v := vm{"vmf", "lan", "w1", vmFMAC, "192.168.10.31", "192.168.10.1"}
 	w := newDHCPWorld(t, v)
 	w.Must(w.ctx, http.MethodDelete, server.ObjectPath("network", "lan"), nil)
@@ -119,7 +124,7 @@ func TestDHCP2(t *testing.T) {
 	}
 	w.plug(vm{name: "foreign", network: "lan", worker: "w1", mac: vmCMAC})
 	for _, name := range []string{elsewhere.name, "foreign"} {
-		if lease, err := probe.Lease(w.within(2*soon), w.Host(name).NS, "eth0"); err == nil {
+		if lease, err := probe.Lease(w.within(soon), w.Host(name).NS, "eth0"); err == nil {
 			t.Errorf("%s gets an answer: %v", name, lease)
 		}
 	}

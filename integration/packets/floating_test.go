@@ -21,6 +21,7 @@ import (
 // A VM is reached from outside by its floating IP, and leaves with it (FIP-1, FIP-2). The
 // address follows when it is given to another VM (FIP-3) and when the gateway dies (FIP-4).
 func TestFIP(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network
@@ -30,6 +31,8 @@ func TestFIP(t *testing.T) {
 		"VLAN": {lab.FlatConfig{ExternalVLAN: externalVLAN}, []network{vlan1, vlan2}, [2]vm{vmVB, vmVC}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "FLAT")
+			t.Parallel()
 			w := newGatewaysWorld(t, c.config, c.vms[:], c.internal...)
 			first, second := c.vms[0], c.vms[1]
 			for _, v := range c.vms {

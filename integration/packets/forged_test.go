@@ -12,6 +12,7 @@ import (
 // A gateway takes no packet for one of its router's own because of the source MAC. Such packets come
 // from forgers, and from a former gateway that still has the router.
 func TestNobodySpeaksToVMsWithTheMACOfTheirRouter(t *testing.T) {
+	t.Parallel()
 	w := newSNATWorld(t, vmA)
 	forger := netip.MustParseAddr("198.51.100.66")
 	frame, err := probe.Serialize(

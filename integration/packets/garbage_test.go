@@ -5,14 +5,18 @@ import (
 	"crypto/rand"
 	"errors"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/relay"
 )
 
 // A switch that sends garbage loses its connection, nothing else.
 func TestGarbageEndsOnlyItsOwnConnection(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	w := newRestartWorld(t)
 	before, began := w.rulesByBridge(), time.Now()
 	traffic := w.startTraffic(vmA)
@@ -33,14 +37,12 @@ func TestGarbageEndsOnlyItsOwnConnection(t *testing.T) {
 		"short features reply":     append(bytes.Clone(hello), 4, 6, 0, 9, 0, 0, 0, 2, 1),
 		"half a message":           append(bytes.Clone(hello), 4, 6, 0xff, 0xff, 0, 0, 0, 2),
 	}
-	t.Run("kinds", func(t *testing.T) {
-		for name, garbage := range kinds {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				sendGarbage(t, w.Server.OpenFlow, garbage)
-			})
-		}
-	})
+	// Parallel subtests would queue behind other labs while the traffic runs.
+	var wg sync.WaitGroup
+	for name, garbage := range kinds {
+		wg.Go(func() { t.Run(name, func(t *testing.T) { sendGarbage(t, w.OpenFlow, garbage) }) })
+	}
+	wg.Wait()
 	passed := time.Since(began) - 100*time.Millisecond // the switches count in milliseconds
 	expectUntouched(t, before, w.rulesByBridge(), passed)
 	if again := w.Relay.Since(mark, func(f relay.Frame) bool { return f.Type == relay.Hello }); len(again) > 0 {

@@ -28,7 +28,7 @@ const (
 
 // farFirst is what may pass until the far side's next try reaches a VM through the other
 // gateway. The pauses between its tries double.
-const farFirst = 20 * time.Second
+const farFirst = soon
 
 // secondOutside is what the second gateway speaks to the outside with.
 var secondOutside = mustMAC("fe:00:00:00:00:03")
@@ -98,6 +98,7 @@ func announcements(ip netip.Addr, mac fmt.Stringer) func(probe.ARP) bool {
 // connections work through the other one. When it comes back it takes nothing
 // back, and no rule of the router is on it.
 func TestSNAT8(t *testing.T) {
+	parallelIfShort(t)
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network
@@ -107,6 +108,8 @@ func TestSNAT8(t *testing.T) {
 		"VLAN": {lab.FlatConfig{ExternalVLAN: externalVLAN}, []network{vlan1, vlan2}, []vm{vmVB, vmVC}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "VLAN")
+			parallelIfShort(t)
 			w := newGatewaysWorld(t, c.config, c.vms, c.internal...)
 			for _, v := range c.vms {
 				w.expectOutside(v)
@@ -195,6 +198,8 @@ func TestSNAT8(t *testing.T) {
 // the same, and the new gateway's announcements win. When the old one is back, the router's
 // rules on it go, and nothing is lost.
 func TestGatewayThatWasCutOffHasNoRulesOfTheRouterLeft(t *testing.T) {
+	harness.Long(t)
+	// Not parallel: the outcome depends on liveness timeouts.
 	w := newGatewaysWorld(t, lab.FlatConfig{}, []vm{vmB}, network{id: "flat2", subnet: "192.168.20"})
 	w.expectOutside(vmB)
 	cut := []string{gw1 + "/" + lab.BrInt, gw1 + "/" + lab.BrTun}
@@ -232,6 +237,8 @@ func hasBaseRules(rules []ovs.Flow) error {
 // expectGap ends the traffic, which may have stopped once, no longer than limit.
 func (x traffic) expectGap(t *testing.T, limit time.Duration) {
 	t.Helper()
+	x.waitFlowing(t)
+	limit = latencyGoal(limit)
 	for name, stream := range map[string]*probe.Stream{"ping": x.ping, "UDP": x.udp} {
 		r := stream.Stop()
 		t.Logf("%s: %d of %d packets lost, longest gap %s", name, len(r.Lost), r.Sent, r.LongestGap)
@@ -245,6 +252,8 @@ func (x traffic) expectGap(t *testing.T, limit time.Duration) {
 // Two routers are behind one network and one of them is deleted: VMs that sent to it hear of
 // the other one at once, and go on.
 func TestTheRouterThatRemainsIsAnnounced(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	w := newGatewaysWorld(t, lab.FlatConfig{}, []vm{vmB}, network{id: "flat2", subnet: "192.168.20"})
 
 	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/router", map[string]any{

@@ -31,10 +31,13 @@ type groupsWorld struct {
 var groupPorts = []uint16{80, 81, 82, 7999, 8000, 8003, 8004}
 
 func TestSecurityGroups(t *testing.T) {
+	t.Parallel()
 	for name, n := range map[string]network{
 		"FLAT": {id: "n", subnet: "10.10.0", flat: true}, "VLAN": {id: "n", subnet: "10.10.0", vlan: 101}, "tunnel": overlay()[0],
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name != "VLAN")
+			t.Parallel()
 			w := newGroupsWorld(t, n)
 			w.expect("SG-1: no group", calls{{w.near.name, w.web.ip, 80}: false, {w.web.name, internet.String(), 443}: false})
 			w.rules("all", rule("egress", "", ""))
@@ -122,22 +125,33 @@ type call struct {
 // calls says which of them are answered.
 type calls map[call]bool
 
-// expect waits until the calls that shall be answered are, and none of the others.
+// expect waits until the calls that shall be answered are, and none of the others. The allowed
+// ones are the markers: the others are repeated until all of those have been answered.
 func (w *groupsWorld) expect(when string, all calls) {
 	w.t.Helper()
-	harness.Eventually(w.t, 2*soon, when, func() error {
-		var wg sync.WaitGroup
+	harness.Eventually(w.t, soon, when, func() error {
+		w.waitInstalled()
+		denied, stop := context.WithCancel(w.ctx)
+		defer stop()
+		var markers, others sync.WaitGroup
 		wrong := make(chan error, len(all))
 		for c, want := range all {
+			ctx, wg := denied, &others
+			if want {
+				ctx, wg = w.within(ovs.Patience(soon/4)), &markers
+			}
 			wg.Go(func() {
-				if err := w.call(c); (err == nil) != want {
+				if err := w.call(ctx, c); (err == nil) != want {
 					wrong <- fmt.Errorf("%s to %s, port %d: %v, want an answer: %t", c.from, c.to, c.port, err, want)
 				} else if t, err := w.traceCall(c); err != nil || t.Works != want {
 					wrong <- fmt.Errorf("%s to %s, port %d: the trace is %+v, %v, want an answer: %t", c.from, c.to, c.port, t, err, want)
 				}
 			})
 		}
-		wg.Wait()
+		markers.Wait()
+		watch(ovs.Patience(never / 3)) // for one more repetition under the same rules
+		stop()
+		others.Wait()
 		close(wrong)
 		var errs []error
 		for err := range wrong {
@@ -155,9 +169,7 @@ func (w *groupsWorld) traceCall(c call) (api.Trace, error) {
 	return w.trace(w.Host(c.from).NS, "udp", to)
 }
 
-func (w *groupsWorld) call(c call) error {
-	ctx, cancel := context.WithTimeout(w.ctx, ovs.Patience(never/2))
-	defer cancel()
+func (w *groupsWorld) call(ctx context.Context, c call) error {
 	to := netip.AddrPortFrom(netip.MustParseAddr(c.to), c.port)
 	if local, err := netip.ParseAddr(c.from); err == nil {
 		return probe.AskUDPFrom(ctx, w.ext.NS, local, to)
@@ -223,7 +235,7 @@ func (w *groupsWorld) guards(n network) {
 		w.t.Errorf("%s speaks as %s", w.near.name, other)
 	}
 	w.allow(w.near, []string{"all"}, []string{other.String() + "/32"})
-	harness.Eventually(w.t, 2*soon, "an allowed address", ask)
+	harness.Eventually(w.t, soon, "an allowed address", ask)
 	if !n.flat {
 		return
 	}

@@ -12,23 +12,36 @@ import (
 	"kvnet/integration/ovs"
 )
 
-const (
-	// atOnce is what may pass until a change that the switch tells of is
-	// mended.
-	atOnce = time.Second
-	// Intervals of the audits in these tests.
-	auditInterval     = 2 * time.Second
-	fullAuditInterval = 5 * time.Second
+// These options turn off the audits that a fix must not depend on, so no test needs a time limit
+// to tell which mechanism has made it.
+var (
+	noAudits     = harness.Options{AuditInterval: time.Hour, FullAuditInterval: time.Hour}
+	cookieAudits = harness.Options{AuditInterval: time.Second, FullAuditInterval: time.Hour}
+	fullAudits   = harness.Options{AuditInterval: time.Second, FullAuditInterval: 2 * time.Second}
 )
 
-func newHealWorld(t *testing.T) *world {
+func newHealWorld(t *testing.T, audits harness.Options) *world {
 	t.Helper()
-	w := newWorld(t, lab.FlatConfig{Workers: 1}, harness.Options{AuditInterval: auditInterval, FullAuditInterval: fullAuditInterval})
+	w := newWorld(t, lab.FlatConfig{Workers: 1}, audits)
 	w.connect(vmA)
-	// Everything is in place and nothing more comes: what changes from here
-	// on is the test's doing.
-	watch(never)
 	return w
+}
+
+// breakRuleOfA runs an ovs-ofctl command that makes VM-A's rule drop. It repeats the command if an
+// audit undoes it before it is seen.
+func (w *world) breakRuleOfA(command string, cookie uint64) {
+	w.t.Helper()
+	harness.Eventually(w.t, soon, command+" takes effect", func() error {
+		rule := w.ruleOfA().Key() + " actions=drop"
+		if command == "add-flow" {
+			rule = fmt.Sprintf("cookie=%#x,%s", cookie, rule)
+		}
+		w.ofctl([]string{"--strict"}, command, rule)
+		if f := w.ruleOfA(); f.Actions != "drop" || f.Cookie != cookie {
+			return fmt.Errorf("the rule is %s", f)
+		}
+		return nil
+	})
 }
 
 func (w *world) ofctl(options []string, command string, args ...string) {
@@ -51,9 +64,9 @@ func (w *world) ruleOfA() ovs.Flow {
 }
 
 // expectAgain waits until exactly the rules of before are there.
-func (w *world) expectAgain(limit time.Duration, what string, before []ovs.Flow) {
+func (w *world) expectAgain(what string, before []ovs.Flow) {
 	w.t.Helper()
-	harness.Eventually(w.t, limit, what, func() error { return sameRules(before, w.flows(lab.Gateway, lab.BrInt)) })
+	harness.Eventually(w.t, soon, what, func() error { return sameRules(before, w.flows(lab.Gateway, lab.BrInt)) })
 }
 
 func sameRules(want, got []ovs.Flow) error {
@@ -72,42 +85,38 @@ func sameRules(want, got []ovs.Flow) error {
 }
 
 func TestDeletedRuleComesBackAtOnce(t *testing.T) {
-	w := newHealWorld(t)
+	harness.Long(t)
+	t.Parallel()
+	w := newHealWorld(t, noAudits)
 	before := w.flows(lab.Gateway, lab.BrInt)
 	w.ofctl([]string{"--strict"}, "del-flows", w.ruleOfA().Key())
-	w.expectAgain(atOnce, "a deleted rule", before)
+	w.expectAgain("a deleted rule", before)
 	w.ofctl(nil, "del-flows")
-	w.expectAgain(2*atOnce, "all rules of a bridge, deleted together", before)
+	w.expectAgain("all rules of a bridge, deleted together", before)
 }
 
 func TestChangedActionsAreMendedAtTheNextFullAudit(t *testing.T) {
-	w := newHealWorld(t)
+	t.Parallel()
+	w := newHealWorld(t, fullAudits)
 	before := w.flows(lab.Gateway, lab.BrInt)
-	w.ofctl([]string{"--strict"}, "mod-flows", w.ruleOfA().Key()+" actions=drop")
-	if f := w.ruleOfA(); f.Actions != "drop" {
-		t.Fatalf("the edit did not take: %s", f)
+	for _, command := range []string{"mod-flows", "add-flow"} {
+		w.breakRuleOfA(command, w.ruleOfA().Cookie)
+		w.expectAgain("actions changed by "+command, before)
 	}
-	w.expectAgain(fullAuditInterval+auditInterval, "changed actions", before)
 }
 
 func TestReAddedRuleIsMendedAtTheNextAudit(t *testing.T) {
-	w := newHealWorld(t)
+	harness.Long(t)
+	t.Parallel()
+	w := newHealWorld(t, cookieAudits)
 	before := w.flows(lab.Gateway, lab.BrInt)
-	for _, cookie := range []uint64{0, w.ruleOfA().Cookie} {
-		w.ofctl(nil, "add-flow", fmt.Sprintf("cookie=%#x,%s actions=drop", cookie, w.ruleOfA().Key()))
-		if f := w.ruleOfA(); f.Actions != "drop" || f.Cookie != cookie {
-			t.Fatalf("the edit did not take: %s", f)
-		}
-		limit := auditInterval + atOnce
-		if cookie != 0 {
-			limit = fullAuditInterval + auditInterval
-		}
-		w.expectAgain(limit, fmt.Sprintf("a rule re-added with cookie %#x", cookie), before)
-	}
+	w.breakRuleOfA("add-flow", 0)
+	w.expectAgain("a rule re-added with another cookie", before)
 }
 
 func TestPortThatComesBackWithAnotherNumberIsFollowedAtOnce(t *testing.T) {
-	w := newHealWorld(t)
+	t.Parallel()
+	w := newHealWorld(t, noAudits)
 	gw := w.Node(lab.Gateway)
 	old, err := gw.PortNumber(w.ctx, lab.ExternalPatch)
 	if err != nil {
@@ -119,7 +128,7 @@ func TestPortThatComesBackWithAnotherNumberIsFollowedAtOnce(t *testing.T) {
 	if err := gw.AddPort(w.ctx, lab.BrInt, ovs.Port{Name: lab.ExternalPatch, Kind: ovs.Patch, Peer: "external-to-int", Number: old + 40}); err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, 2*atOnce, "the rules lead to the new number", func() error {
+	harness.Eventually(t, soon, "the rules lead to the new number", func() error {
 		out, in := false, false
 		for _, f := range w.flows(lab.Gateway, lab.BrInt) {
 			if strings.HasSuffix(f.Actions, fmt.Sprintf("output:%d", old)) || f.Has(fmt.Sprintf("in_port=%d", old)) {
@@ -139,7 +148,8 @@ func TestPortThatComesBackWithAnotherNumberIsFollowedAtOnce(t *testing.T) {
 }
 
 func TestForeignRuleIsNeverTouched(t *testing.T) {
-	w := newHealWorld(t)
+	t.Parallel()
+	w := newHealWorld(t, fullAudits)
 	foreign := []string{
 		"cookie=0x1,table=60,priority=7,tcp,tp_dst=7,actions=drop",
 		"cookie=0,table=31,priority=39999,ip,nw_dst=198.51.100.7,actions=drop",
@@ -153,7 +163,7 @@ func TestForeignRuleIsNeverTouched(t *testing.T) {
 	w.waitRules("no SNAT rule", noRule(isSNAT))
 	w.updateRouter(map[string]any{"enableSnat": true})
 	w.waitSNAT(snatIP)
-	watch(fullAuditInterval + auditInterval - time.Since(added))
+	watch(fullAudits.FullAuditInterval + fullAudits.AuditInterval)
 	passed := time.Since(added) - 100*time.Millisecond
 	rules := w.flows(lab.Gateway, lab.BrInt)
 	for _, line := range foreign {
@@ -171,10 +181,11 @@ func TestForeignRuleIsNeverTouched(t *testing.T) {
 // ovs-vswitchd dies and starts anew: its rules are lost and its ports may have
 // other numbers; everything comes back (REC-1, rules).
 func TestREC1(t *testing.T) {
-	w := newHealWorld(t)
+	t.Parallel()
+	w := newHealWorld(t, noAudits)
 	before := w.flows(lab.Gateway, lab.BrInt)
 	w.ofctl([]string{"--strict"}, "del-flows", w.ruleOfA().Key())
-	w.expectAgain(atOnce, "a deleted rule", before)
+	w.expectAgain("a deleted rule", before)
 
 	for _, node := range []string{lab.Gateway, "w1"} {
 		if err := w.Node(node).KillSwitch(); err != nil {
@@ -184,7 +195,7 @@ func TestREC1(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := w.ping(w.within(15*time.Second), w.Host(vmA.name).NS, internet); err != nil {
+	if err := w.ping(w.within(soon), w.Host(vmA.name).NS, internet); err != nil {
 		t.Fatal(err)
 	}
 	if seen, err := w.askTCP(w.within(soon), w.Host(vmA.name).NS, 0, w.services.tcp.Address); err != nil || seen.Addr() != snatIP {

@@ -17,6 +17,7 @@ import (
 // A member whose service is stopped gets no new connections until it is back; if that is so of all,
 // all get them. The service that is checked is none that the members' security groups let anybody to.
 func TestHealthChecks(t *testing.T) {
+	t.Parallel()
 	if *inside != "FLAT" {
 		t.Skip("it has a tunnel network anyway")
 	}
@@ -81,7 +82,7 @@ func TestHealthChecks(t *testing.T) {
 		t.Error("a client gets in as a health check does")
 	}
 	groups.rules("web", web, rule("egress", "", ""), web8080(flat[0].gateway+"/32"))
-	harness.Eventually(t, 2*soon, "a client that a rule lets in", enter)
+	harness.Eventually(t, soon, "a client that a rule lets in", enter)
 	groups.rules("web", web, rule("egress", "", ""))
 
 	stop["fa"]()
@@ -145,7 +146,7 @@ func (w *balancerWorld) dialFrom(v vm, port int, to string) error {
 // expectStates waits until a balancer shows these states of its members.
 func (w *balancerWorld) expectStates(when string, b balancer, want ...string) {
 	w.t.Helper()
-	harness.Eventually(w.t, 4*soon, when+": states of the members of "+b.name, func() error {
+	harness.Eventually(w.t, soon, when+": states of the members of "+b.name, func() error {
 		status, text, err := w.Do(w.ctx, http.MethodGet, server.ObjectPath("loadbalancer", b.name), nil)
 		var shown struct{ MemberStates []struct{ State string } }
 		if err == nil {

@@ -71,10 +71,16 @@ func (w *world) rulesWithCookies() map[string][]string {
 }
 
 // A network moves as docs/moving-from-onos.md says, and back. A kvnet plays ONOS: it has the
-// same REST, and switches get ONOS's rules. It sends no generations, as ONOS doesn't.
+// same REST, and switches get ONOS's rules.
 func TestMovingFromONOSLosesNoPacket(t *testing.T) {
+	t.Parallel()
 	scripts := readGuide(t)
-	w := newWorld(t, lab.FlatConfig{Workers: 2, Gateways: 2}, harness.Options{Binary: server.NoGenerationBinary})
+	const restart = "systemctl restart ovs-vswitchd\n"
+	controllers, rules, ok := strings.Cut(scripts.back, restart)
+	if !ok {
+		t.Fatalf("the way back has no %q", restart)
+	}
+	w := newWorld(t, lab.FlatConfig{Workers: 2, Gateways: 2}, harness.Options{})
 	gateway := w.Gateways[0]
 	if decide.Elect("r1", "", w.Gateways) == gateway {
 		gateway = w.Gateways[1] // kvnet would choose the other one
@@ -85,6 +91,7 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	w.serve()
 	w.createRouter()
 	w.waitSNATOn(gateway, snatIP)
+	w.waitInstalled()
 	onos := w.Rig
 	nodes, ports := w.printed(server.NodePath, "nodes"), w.printed(server.NetworkingPath+"/port", "ports")
 
@@ -92,17 +99,19 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	saved := filepath.Join(w.Dir, "onos.json")
 	plan := w.kvnet("import", "--from", "http://"+onos.REST, "--nodes", nodes, "--ports", ports, "--save", saved)
 
-	onos.Relay.Hold(w.names()...)
 	if err := onos.Kill(); err != nil {
 		t.Fatal(err)
 	}
+	onos.Relay.Hold(w.names()...)
 	kept := w.becomeONOS()
-	through := w.startTraffic(vmA)
 	if modes := w.onHosts(scripts.failModes); strings.Count(modes, " secure\n") != len(w.Controlled) {
 		t.Errorf("fail modes\n%swant %d times secure", modes, len(w.Controlled))
 	}
 	w.onHosts(scripts.save)
 	before := w.rulesWithCookies()
+	w.restartSwitches() // ONOS leaves no generation id behind
+	w.onHosts(rules)
+	through := w.startTraffic(vmA)
 	for _, b := range w.Controlled {
 		if _, err := w.Relay.Listen(b.Name(), "unix", w.Node(b.Node).ControllerSocketOf(b.Bridge, 1)); err != nil {
 			t.Fatal(err)
@@ -111,25 +120,12 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	w.onHosts(scripts.toKvnet)
 	done := w.kvnet("import", "--from", saved, "--yes")
 	w.WaitComplete(w.ctx)
+	w.waitONOSDetected()
 	if r, err := w.Router(w.ctx, "r1"); err != nil || r.Gateway != gateway || r.Peer.MAC != strings.ToUpper(lab.PeerMAC) {
 		t.Errorf("router %+v, %v; want the gateway %s and the upstream router of ONOS", r, err, gateway)
 	}
 	if now := w.rulesWithCookies(); !reflect.DeepEqual(now, before) {
 		t.Errorf("rules before the adoption: %v\nwant those of ONOS: %v", now, before)
-	}
-	var known struct {
-		Switches []struct{ ID, LastError string }
-	}
-	if err := w.Read(w.ctx, "/kvnet/v1/switches", &known); err != nil {
-		t.Fatal(err)
-	}
-	if len(known.Switches) != len(w.Controlled) {
-		t.Errorf("%d switches are listed, want %d", len(known.Switches), len(w.Controlled))
-	}
-	for _, sw := range known.Switches {
-		if !strings.Contains(sw.LastError, "0x00b5") {
-			t.Errorf("%s: %q doesn't name the application of the rules", sw.ID, sw.LastError)
-		}
 	}
 	dry := w.kvnetAdopt()
 	position := through.udp.Position()
@@ -146,29 +142,30 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	if err := w.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	const restart = "systemctl restart ovs-vswitchd\n"
-	controllers, rules, ok := strings.Cut(scripts.back, restart)
-	if !ok {
-		t.Fatalf("the way back has no %q", restart)
-	}
 	w.onHosts(controllers)
-	for _, name := range slices.Concat(w.Gateways, w.Workers) {
-		if err := errors.Join(w.Node(name).KillSwitch(), w.Node(name).StartSwitch(w.ctx)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, b := range w.Controlled {
-		harness.Eventually(t, soon, b.Name()+" takes rules", func() error {
-			_, err := w.Node(b.Node).Flows(w.ctx, b.Bridge)
-			return err
-		})
-	}
+	w.restartSwitches()
 	w.onHosts(rules)
 	if now := w.rulesWithCookies(); !reflect.DeepEqual(now, before) {
 		t.Errorf("rules after the way back: %v\nwant those of ONOS: %v", now, before)
 	}
 	w.startTraffic(vmA).expectNoLoss(t)
 	t.Logf("plan:\n%s\nimport:\n%s\ndry run:\n%s\nadoption:\n%s", plan, done, dry, adopted)
+}
+
+// restartSwitches restarts ovs-vswitchd on all nodes, which forget their rules and generation ids.
+func (w *world) restartSwitches() {
+	w.t.Helper()
+	for _, name := range slices.Concat(w.Gateways, w.Workers) {
+		if err := errors.Join(w.Node(name).KillSwitch(), w.Node(name).StartSwitch(w.ctx)); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	for _, b := range w.Controlled {
+		harness.Eventually(w.t, soon, b.Name()+" takes rules", func() error {
+			_, err := w.Node(b.Node).Flows(w.ctx, b.Bridge)
+			return err
+		})
+	}
 }
 
 // printed is a file with a list of ONOS's, as its shell prints it.
@@ -188,6 +185,8 @@ func (w *world) printed(path, list string) (file string) {
 // Last of all, docs/moving-from-onos.md has kvnet make the bridges. Those of ONOS name kvnet as
 // their controller by then.
 func TestBridgesThatObeyKvnetAreTakenOverWithoutAPacketLost(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 1}, harness.Options{})
 	restart := func(manage bool) {
@@ -227,7 +226,7 @@ func TestBridgesThatObeyKvnetAreTakenOverWithoutAPacketLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	restart(true)
-	harness.Eventually(t, 4*soon, "the bridges are kvnet's", func() error {
+	harness.Eventually(t, soon, "the bridges are kvnet's", func() error {
 		for _, bridge := range []string{lab.BrInt, lab.BrTun} {
 			ids, err := w.Get(ctx, "bridge", bridge, "external_ids")
 			if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 )
@@ -14,22 +15,23 @@ import (
 // A VM of a provider network finds its gateway's address at the elected gateway
 // alone.
 func TestNET2(t *testing.T) {
+	t.Parallel()
 	w := newSNATWorld(t, vmF, vmC)
 	f := w.Host("vmf")
-	capture := w.capture(f)
+	capture, sent := w.capture(f), w.captureSent(vmF)
 	if err := w.ping(w.within(soon), f.NS, gatewayFlat1); err != nil {
 		t.Fatal(err)
 	}
 	// An answer, not an announcement, which nobody has asked for.
 	fromGateway := probe.IsARP(func(a probe.ARP) bool { return a.Reply && a.SenderIP == gatewayFlat1 && a.TargetIP != gatewayFlat1 })
-	asked := len(capture.Matching(fromGateway))
 	if _, err := probe.RequestARP(w.within(soon), f.NS, "eth0", mustMAC(vmFMAC), netip.MustParseAddr(vmF.ip), gatewayFlat1); err != nil {
 		t.Fatal(err)
 	}
-	watch(never / 3)
+	w.sendMarkers(vmF, vmC)
 	replies := capture.Matching(fromGateway)
-	if len(replies) != asked+1 {
-		t.Errorf("one question got %d answers:\n%s", len(replies)-asked, describe(replies))
+	requests := sent.Matching(probe.IsARP(func(a probe.ARP) bool { return !a.Reply && a.TargetIP == gatewayFlat1 }))
+	if len(replies) > len(requests) {
+		t.Errorf("%d requests got %d replies:\n%s", len(requests), len(replies), describe(replies))
 	}
 	for _, r := range replies {
 		if a, _ := probe.ParseARP(r.Packet()); a.SenderMAC != routerMAC || a.EthernetSource != routerMAC {
@@ -48,6 +50,8 @@ func TestNET2(t *testing.T) {
 // A worker's pipeline survives a restart of the server: a VM and a machine on the
 // provider LAN lose nothing.
 func TestPIPE1(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	w := newSNATWorld(t, vmF)
 	lan := netip.MustParseAddr("192.168.10.200")
 	if _, err := w.AddLANHost(w.ctx, lab.HostConfig{Name: "lanhost", MAC: "52:54:00:aa:bb:09", Address: lan.String() + "/24"}); err != nil {

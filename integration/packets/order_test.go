@@ -12,6 +12,8 @@ import (
 
 // The port to the outside may come after everything that needs it (S-13).
 func TestExternalPatchThatComesLate(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	w := newWorld(t, lab.FlatConfig{Workers: 1, ControlledPhysical: true, WithoutExternalPatch: true}, harness.Options{})
 	w.startVM(vmA)
 	w.serve()
@@ -31,6 +33,7 @@ func TestExternalPatchThatComesLate(t *testing.T) {
 
 // A switch that answers nothing holds up no other one.
 func TestFrozenSwitchHoldsUpNobody(t *testing.T) {
+	t.Parallel()
 	w := newSNATWorld(t)
 	worker := w.Node(lab.Worker(1))
 	if err := worker.PauseSwitch(); err != nil {

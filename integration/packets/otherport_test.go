@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -12,6 +13,7 @@ import (
 // Two VMs have the same source port to the same port of a server, and the gateway dies. Both
 // connections go on, whoever speaks first (S-22).
 func TestConnectionsWithOnePortOutliveTheirGateway(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network
@@ -21,6 +23,8 @@ func TestConnectionsWithOnePortOutliveTheirGateway(t *testing.T) {
 		"VLAN": {lab.FlatConfig{ExternalVLAN: externalVLAN}, []network{vlan1, vlan2}, []vm{vmVB, vmVC}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "FLAT")
+			t.Parallel()
 			w := newGatewaysWorld(t, c.config, c.vms, c.internal...)
 			const port = 5000
 			open := func(s *probe.Service) (both [2]*probe.Connection) {

@@ -50,6 +50,7 @@ type overlayWorld struct {
 }
 
 func TestOverlay(t *testing.T) {
+	t.Parallel()
 	networks := overlay()
 	plain := newWorldOf(t, lab.FlatConfig{Workers: 3, ControlledPhysical: true}, harness.Options{}, networks...)
 	plain.router["internal"] = []string{"net1", "net2"}
@@ -92,6 +93,7 @@ func (w *overlayWorld) run(name string, test func(*overlayWorld)) {
 
 // A choice of the cases, with the types of tunnel that the others don't have.
 func TestOtherTunnels(t *testing.T) {
+	t.Parallel()
 	if *inside != "FLAT" {
 		t.Skipf("all cases run with %s", *inside)
 	}
@@ -111,9 +113,8 @@ func TestOtherTunnels(t *testing.T) {
 		pair, other := vms[2*i:2*i+2], vms[2-2*i]
 		w := newOverlayWorld(plain, n.tunnel)
 		w.run(n.tunnel, func(w *overlayWorld) {
-			since := time.Now()
 			w.expectTCP(pair[0], pair[1])
-			w.expectTunnels("w1", since, fmt.Sprintf("10.0.0.12 %d", n.segment))
+			w.expectTunnels("w1", pair[1].ip, fmt.Sprintf("10.0.0.12 %d", n.segment))
 			w.expectOutside(pair[0])
 			w.expectTCP(pair[1], other)
 			newBalancerWorld(w.world, pair, other).run("LB-1", (*balancerWorld).lb1)
@@ -134,13 +135,13 @@ func (w *world) expectTCP(from, to vm) {
 	}
 }
 
-// tunnelled are the packets that have left a node in tunnels since a moment, as
+// tunnelled are the packets from or to an address that have left a node in tunnels, as
 // "to data address, segment".
-func (w *overlayWorld) tunnelled(node string, since time.Time) map[string]int {
+func (w *overlayWorld) tunnelled(node, address string) map[string]int {
 	out := map[string]int{}
 	for _, f := range w.underlay[node].Frames() {
 		ip, ok := f.Packet().Layer(layers.LayerTypeIPv4).(*layers.IPv4)
-		if !ok || f.Time.Before(since) {
+		if !ok || !involves(f.Packet(), address) {
 			continue
 		}
 		if segment, ok := w.segment(ip); ok {
@@ -148,6 +149,17 @@ func (w *overlayWorld) tunnelled(node string, since time.Time) map[string]int {
 		}
 	}
 	return out
+}
+
+// involves reports whether an IPv4 or ARP header of a packet, also inside a tunnel, has an address.
+func involves(p gopacket.Packet, address string) bool {
+	if a, ok := probe.ParseARP(p); ok {
+		return a.SenderIP.String() == address || a.TargetIP.String() == address
+	}
+	return slices.ContainsFunc(p.Layers(), func(l gopacket.Layer) bool {
+		ip, ok := l.(*layers.IPv4)
+		return ok && (ip.SrcIP.String() == address || ip.DstIP.String() == address)
+	})
 }
 
 // segment reads the segment id of a packet of the world's type of tunnel.
@@ -170,14 +182,15 @@ func (w *overlayWorld) segment(ip *layers.IPv4) (id uint32, ok bool) {
 	return number(udp.Payload[4:]), true
 }
 
-// expectTunnels compares where a node has sent packets through tunnels.
-func (w *overlayWorld) expectTunnels(node string, since time.Time, want ...string) {
+// expectTunnels compares where a node has sent packets from or to an address through tunnels. The
+// address keeps out late packets of other cases.
+func (w *overlayWorld) expectTunnels(node, address string, want ...string) {
 	w.t.Helper()
 	if len(want) == 0 {
 		watch(never / 5)
 	}
 	harness.Eventually(w.t, soon, "packets in tunnels of "+node, func() error {
-		got := w.tunnelled(node, since)
+		got := w.tunnelled(node, address)
 		for _, x := range want {
 			if got[x] == 0 {
 				return fmt.Errorf("%v, want %q", got, want)
@@ -192,18 +205,16 @@ func (w *overlayWorld) expectTunnels(node string, since time.Time, want ...strin
 
 // VMs on one worker reach each other without a tunnel.
 func (w *overlayWorld) ten1() {
-	since := time.Now()
 	w.expectTCP(oA, oA2)
-	w.expectTunnels("w1", since)
+	w.expectTunnels("w1", oA2.ip)
 }
 
 // VMs on two workers reach each other through the tunnel of their network's type.
 func (w *overlayWorld) ten2() {
-	since := time.Now()
 	w.expectTCP(oA, oB)
 	w.expectTCP(oB, oA2)
-	w.expectTunnels("w1", since, "10.0.0.12 1000")
-	w.expectTunnels("w2", since, "10.0.0.11 1000")
+	w.expectTunnels("w1", oB.ip, "10.0.0.12 1000")
+	w.expectTunnels("w2", oB.ip, "10.0.0.11 1000")
 	if reply, err := probe.RequestARP(w.within(soon), w.Host(oA.name).NS, "eth0", mustMAC(oA.mac), netip.MustParseAddr(oA.ip), netip.MustParseAddr(oB.ip)); err != nil || reply.SenderMAC != mustMAC(oB.mac) {
 		w.t.Errorf("ARP: %+v, %v", reply, err)
 	}
@@ -222,7 +233,7 @@ func (w *overlayWorld) ten3() {
 
 // A VM's own worker answers for the gateway address.
 func (w *overlayWorld) net1() {
-	since, a, gateway := time.Now(), w.Host(oA.name), netip.MustParseAddr(oA.gateway)
+	a, gateway := w.Host(oA.name), netip.MustParseAddr(oA.gateway)
 	capture := w.capture(a)
 	if err := w.ping(w.within(soon), a.NS, gateway); err != nil {
 		w.t.Fatal(err)
@@ -231,24 +242,24 @@ func (w *overlayWorld) net1() {
 		w.t.Errorf("the gateway's address is at %+v, %v, want the router's MAC", reply, err)
 	}
 	for _, f := range capture.Matching(anyIPv4) {
-		if ip := f.Packet().Layer(layers.LayerTypeIPv4).(*layers.IPv4); ip.TTL != 255 {
+		if ip := f.Packet().Layer(layers.LayerTypeIPv4).(*layers.IPv4); ip.SrcIP.Equal(gateway.AsSlice()) && ip.TTL != 255 {
 			w.t.Errorf("echo reply with TTL %d", ip.TTL)
 		}
 	}
-	w.expectTunnels("w1", since)
+	w.expectTunnels("w1", oA.gateway)
 }
 
 // A router leads from one tunnel network to the other.
 func (w *overlayWorld) net3() {
-	since, capture := time.Now(), w.capture(w.Host(oC.name))
+	capture := w.capture(w.Host(oC.name))
 	w.expectTCP(oA, oC)
 	for _, f := range capture.Matching(anyIPv4) {
 		if ethernet := f.Packet().Layer(layers.LayerTypeEthernet).(*layers.Ethernet); ethernet.SrcMAC.String() != routerMACText {
 			w.t.Errorf("came from %s, want the router", ethernet.SrcMAC)
 		}
 	}
-	w.expectTunnels("w1", since, "10.0.0.3 1000")
-	w.expectTunnels(gw1, since, "10.0.0.12 2000", "10.0.0.11 1000")
+	w.expectTunnels("w1", oC.ip, "10.0.0.3 1000")
+	w.expectTunnels(gw1, oC.ip, "10.0.0.12 2000", "10.0.0.11 1000")
 }
 
 // A worker comes after its VM's port: both ways work without touching a port.
@@ -269,9 +280,9 @@ func (w *overlayWorld) ten4() {
 func (w *world) expectReached(from, to vm) time.Duration {
 	w.t.Helper()
 	began := time.Now()
-	harness.Eventually(w.t, soon, from.name+" reaches "+to.name, func() error {
-		return w.ping(w.within(100*time.Millisecond), w.Host(from.name).NS, netip.MustParseAddr(to.ip))
-	})
+	if err := w.ping(w.within(soon), w.Host(from.name).NS, netip.MustParseAddr(to.ip)); err != nil {
+		w.t.Fatal(err)
+	}
 	return time.Since(began)
 }
 
@@ -314,7 +325,7 @@ func (w *world) move(v vm, from, to string) {
 func (w *overlayWorld) net5() {
 	w.Must(w.ctx, http.MethodDelete, server.ObjectPath("network", "net2"), nil)
 	for _, node := range []string{gw1, "w1", "w2", "w3"} {
-		harness.Eventually(w.t, 15*time.Second, "no rule of net2 on "+node, func() error {
+		harness.Eventually(w.t, soon, "no rule of net2 on "+node, func() error {
 			rules, err := w.Node(node).Flows(w.ctx, lab.BrTun)
 			if err != nil {
 				return err
@@ -335,6 +346,7 @@ func (w *overlayWorld) net5() {
 // One router leads between networks of all kinds, with the source's address (NET-4 and
 // PHY-2 among others).
 func TestRouting(t *testing.T) {
+	t.Parallel()
 	second := "GENEVE"
 	if *inside == second {
 		second = "GRE"

@@ -34,6 +34,10 @@ type traffic struct{ ping, udp *probe.Stream }
 
 func (w *world) startTraffic(v vm) traffic {
 	w.t.Helper()
+	// Packets that are sent before the path works would count as lost.
+	if err := probe.Ping(w.within(soon), w.Host(v.name).NS, internet); err != nil {
+		w.t.Fatal(err)
+	}
 	ping, err := probe.StartPing(w.Host(v.name).NS, internet, pulse)
 	if err != nil {
 		w.t.Fatal(err)
@@ -42,13 +46,21 @@ func (w *world) startTraffic(v vm) traffic {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	harness.Eventually(w.t, soon, "traffic flows", func() error {
-		if ping.Answered() < 10 || udp.Answered() < 10 {
-			return fmt.Errorf("%d pings and %d datagrams are answered", ping.Answered(), udp.Answered())
+	x := traffic{ping, udp}
+	x.waitFlowing(w.t)
+	return x
+}
+
+// waitFlowing waits for ten more responses of each kind.
+func (x traffic) waitFlowing(t *testing.T) {
+	t.Helper()
+	pings, datagrams := x.ping.Answered(), x.udp.Answered()
+	harness.Eventually(t, soon, "traffic flows", func() error {
+		if p, d := x.ping.Answered()-pings, x.udp.Answered()-datagrams; p < 10 || d < 10 {
+			return fmt.Errorf("%d pings and %d datagrams are answered", p, d)
 		}
 		return nil
 	})
-	return traffic{ping, udp}
 }
 
 // expectNoLoss ends the traffic.
@@ -141,6 +153,7 @@ func (w *world) names() []string {
 // and stay so for a while.
 func (w *world) restart(t *testing.T, admit func(), rest time.Duration) {
 	t.Helper()
+	w.waitInstalled()
 	before, began, mark := w.rulesByBridge(), time.Now(), w.Relay.Mark()
 	traffic := w.startTraffic(vmA)
 	// The server must not live to see its switches go.
@@ -194,15 +207,19 @@ func (w *world) waitMaster(t *testing.T) {
 // lost, nothing is written, no rule is young again, also when the time is over
 // after which a new leader stops waiting for what is unknown (10 s).
 func TestKillWithSwitchesBackAtOnce(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	w := newRestartWorld(t)
 	w.restart(t, func() { w.letIn(w.names()...) }, 12*time.Second)
 }
 
 // The same with the switches let in one by one, 300 ms apart, in every order.
 func TestKillWithSwitchesBackInEveryOrder(t *testing.T) {
+	t.Parallel()
 	w := newRestartWorld(t)
-	for _, order := range permutations(w.names()) {
+	for n, order := range permutations(w.names()) {
 		t.Run(strings.NewReplacer("/", ".").Replace(strings.Join(order, " ")), func(t *testing.T) {
+			harness.LongUnless(t, n == 23) // the reverse order
 			w.restart(t, func() {
 				for i, name := range order {
 					if i > 0 {

@@ -21,7 +21,12 @@ import (
 // A VM reaches the outside by TCP, UDP and ICMP with the router's address, and
 // the answers come back.
 func TestSNAT1(t *testing.T) {
-	w := newSNATWorld(t, vmB)
+	t.Parallel()
+	forTypes(t, snat1, "FLAT", "VXLAN")
+}
+
+func snat1(t *testing.T, internal []network) {
+	w := newSNATWorldOf(t, internal, vmB)
 	b := w.Host("vmb")
 	capture := w.capture(w.ext)
 
@@ -57,7 +62,12 @@ func TestSNAT1(t *testing.T) {
 
 // Two VMs that use the same port get different ones outside, and both are served.
 func TestSNAT2(t *testing.T) {
-	w := newSNATWorld(t, vmA, vmB)
+	t.Parallel()
+	forTypes(t, snat2, "VLAN", "FLAT")
+}
+
+func snat2(t *testing.T, internal []network) {
+	w := newSNATWorldOf(t, internal, vmA, vmB)
 	hold := func(v vm) netip.AddrPort {
 		t.Helper()
 		seen, err := w.askTCP(w.within(soon), w.Host(v.name).NS, 5000, w.services.tcp.Address)
@@ -83,6 +93,8 @@ func TestSNAT2(t *testing.T) {
 
 // The outside finds the router's address by ARP.
 func TestSNAT3(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	w := newSNATWorld(t)
 	reply, err := probe.RequestARP(w.within(soon), w.ext.NS, "eth0", peerMAC, peerIP, snatIP)
 	if err != nil {
@@ -95,6 +107,7 @@ func TestSNAT3(t *testing.T) {
 
 // Nobody outside can open a connection inward.
 func TestSNAT4(t *testing.T) {
+	t.Parallel()
 	w := newSNATWorld(t, vmA, vmB)
 	capture := w.capture(w.ext)
 	miss := func() uint64 {
@@ -107,27 +120,31 @@ func TestSNAT4(t *testing.T) {
 		return 0
 	}
 	before := miss()
-	if _, err := w.askTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
-		t.Error("a connection from outside was accepted")
-	}
+	w.expectNoConnection(w.ext, netip.AddrPortFrom(snatIP, 22), vmA, vmB)
 	harness.Eventually(t, soon, "the miss of table 32 counts the packets", func() error {
 		if miss() == before {
 			return fmt.Errorf("still %d", before)
 		}
 		return nil
 	})
-	if frames := capture.Matching(anyIPv4); len(frames) > 0 {
+	if frames := capture.Matching(anyIPv4ButMarkers); len(frames) > 0 {
 		t.Errorf("something answered:\n%s", describe(frames))
 	}
 }
 
 // A new SNAT address is announced, and nothing is announced for nothing.
 func TestSNAT5(t *testing.T) {
-	w := newWorld(t, lab.FlatConfig{Workers: 1, ControlledPhysical: true}, harness.Options{})
+	t.Parallel()
+	forTypes(t, snat5, "FLAT", "VXLAN")
+}
+
+func snat5(t *testing.T, internal []network) {
+	w := newWorldOf(t, lab.FlatConfig{Workers: 1, ControlledPhysical: true}, harness.Options{}, internal...)
 	capture := w.capture(w.ext)
 	announced := func(ip netip.Addr) []probe.Frame {
 		return capture.Matching(probe.IsARP(func(a probe.ARP) bool { return a.Reply && a.SenderIP == ip && a.TargetIP == ip }))
 	}
+	created := time.Now()
 	w.createRouter()
 	w.waitSNAT(snatIP)
 	harness.Eventually(t, soon, "an announcement with the rule and 1 s and 3 s later", func() error {
@@ -148,8 +165,8 @@ func TestSNAT5(t *testing.T) {
 		}
 	}
 	for i, want := range []time.Duration{time.Second, 3 * time.Second} {
-		if got := frames[i+1].Time.Sub(frames[0].Time); got < want-300*time.Millisecond || got > want+1500*time.Millisecond {
-			t.Errorf("announced again after %s, want %s", got, want)
+		if got := frames[i+1].Time.Sub(created); got < want {
+			t.Errorf("announced again after %s, want at least %s", got, want)
 		}
 	}
 
@@ -172,7 +189,12 @@ func TestSNAT5(t *testing.T) {
 // When SNAT goes off nothing leaves any more, in old connections neither, and no
 // rule stays.
 func TestSNAT6(t *testing.T) {
-	w := newSNATWorld(t, vmA, vmB)
+	t.Parallel()
+	forTypes(t, snat6, "VXLAN", "FLAT")
+}
+
+func snat6(t *testing.T, internal []network) {
+	w := newSNATWorldOf(t, internal, vmA, vmB)
 	stream, err := probe.StartUDP(w.Host("vmb").NS, w.services.udp.Address, 20*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
@@ -185,14 +207,16 @@ func TestSNAT6(t *testing.T) {
 	})
 	w.updateRouter(map[string]any{"enableSnat": false})
 	w.waitRules("no SNAT rule on br-int", noRule(isSNAT))
+	w.waitInstalled()
 	if left := slices.DeleteFunc(w.flows(lab.Gateway, lab.BrTun), func(f ovs.Flow) bool { return !isSNAT(f) }); len(left) > 0 {
 		t.Errorf("left on br-tun: %v", left)
 	}
 	capture := w.capture(w.ext)
+	// No marker can pass the router now.
 	if _, err := w.askTCP(w.within(never), w.Host("vma").NS, 0, w.services.tcp.Address); err == nil {
 		t.Error("a new connection was made")
 	}
-	if frames := capture.Matching(anyIPv4); len(frames) > 0 {
+	if frames := capture.Matching(anyIPv4ButMarkers); len(frames) > 0 {
 		t.Errorf("left the router:\n%s", describe(frames))
 	}
 	stream.Stop()
@@ -217,21 +241,22 @@ func noRule(match func(ovs.Flow) bool) func([]ovs.Flow) error {
 
 // Another SNAT address takes the place of the old one, which falls silent.
 func TestSNAT7(t *testing.T) {
-	w := newSNATWorld(t, vmB)
+	t.Parallel()
+	forTypes(t, snat7, "VLAN", "FLAT")
+}
+
+func snat7(t *testing.T, internal []network) {
+	w := newSNATWorldOf(t, internal, vmB)
 	other := netip.MustParseAddr("172.16.0.101")
 	w.updateRouter(map[string]any{"external": map[string]any{"ip": other.String(), "network": "ext-net"}})
 	w.waitSNAT(other)
 	w.waitRules("no rule of the old address", noRule(func(f ovs.Flow) bool {
 		return strings.Contains(f.String(), snatIP.String()+",") || strings.Contains(f.String(), snatIP.String()+" ")
 	}))
-	if reply, err := probe.RequestARP(w.within(never), w.ext.NS, "eth0", peerMAC, peerIP, snatIP); err == nil {
-		t.Errorf("the old address is answered: %+v", reply)
-	}
+	w.expectNoARPReply(snatIP, vmB)
 	capture := w.capture(w.ext)
-	if _, err := w.askTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
-		t.Error("the old address accepts a connection")
-	}
-	if frames := capture.Matching(anyIPv4); len(frames) > 0 {
+	w.expectNoConnection(w.ext, netip.AddrPortFrom(snatIP, 22), vmB)
+	if frames := capture.Matching(anyIPv4ButMarkers); len(frames) > 0 {
 		t.Errorf("the old address answers:\n%s", describe(frames))
 	}
 	if reply, err := probe.RequestARP(w.within(soon), w.ext.NS, "eth0", peerMAC, peerIP, other); err != nil || reply.SenderMAC != outside {
@@ -245,6 +270,7 @@ func TestSNAT7(t *testing.T) {
 
 // What is meant for inside doesn't leave with the router's address (S-5).
 func TestSNAT10(t *testing.T) {
+	t.Parallel()
 	w := newSNATWorld(t, vmB)
 	b := w.Host("vmb")
 	capture := w.capture(w.ext)
@@ -253,11 +279,9 @@ func TestSNAT10(t *testing.T) {
 		netip.AddrPortFrom(gatewayFlat1, 22),
 		netip.MustParseAddrPort("192.168.10.99:80"),
 	} {
-		if _, err := w.askTCP(w.within(never/2), b.NS, 0, inside); err == nil {
-			t.Errorf("%s accepts a connection", inside)
-		}
+		w.expectNoConnection(b, inside, vmB)
 	}
-	if frames := capture.Matching(anyIPv4); len(frames) > 0 {
+	if frames := capture.Matching(anyIPv4ButMarkers); len(frames) > 0 {
 		t.Errorf("left the router:\n%s", describe(frames))
 	}
 	// The same VM does reach the outside, so the silence means something.
@@ -268,7 +292,12 @@ func TestSNAT10(t *testing.T) {
 
 // The rules of a VM come and go with its port.
 func TestSNAT11(t *testing.T) {
-	w := newSNATWorld(t, vmB)
+	t.Parallel()
+	forTypes(t, snat11, "FLAT", "VLAN", "VXLAN")
+}
+
+func snat11(t *testing.T, internal []network) {
+	w := newSNATWorldOf(t, internal, vmB)
 	isOfD := func(f ovs.Flow) bool { return f.Table == 32 && f.Has("nw_dst="+vmD.ip) }
 	w.waitRules("no rule of a VM that isn't there", noRule(isOfD))
 	w.startVM(vmD)

@@ -62,7 +62,7 @@ func (w *tlsWorld) startServers(dir string) {
 		s, err := server.New(server.Config{
 			Binary: binary, Dir: filepath.Join(dir, host), Name: fmt.Sprintf("s%d", i+1), NS: w.node.NS, Host: host,
 			Args: []string{
-				"--gossip-preset", "rack", "--bootstrap-expect", "3",
+				"--gossip-preset", "lan", "--bootstrap-expect", "3",
 				"--join", "127.0.0.1:7946,127.0.0.2:7946,127.0.0.3:7946",
 				"--openflow-listen", "-", "--openflow-tls-listen", host + ":6653",
 				"--openflow-tls-cert", files.Cert, "--openflow-tls-key", files.Key, "--openflow-tls-ca", files.CA,
@@ -116,7 +116,7 @@ func (w *tlsWorld) connect(shown tlstest.Pair) {
 // returns the one that is MASTER.
 func (w *tlsWorld) awaitMaster() (master *server.Server) {
 	w.t.Helper()
-	harness.Eventually(w.t, 40*time.Second, "one server is MASTER of all bridges, the others SLAVE", func() error {
+	harness.Eventually(w.t, soon, "one server is MASTER of all bridges, the others SLAVE", func() error {
 		master = nil
 		for _, s := range w.servers {
 			if !s.Running() {
@@ -188,11 +188,12 @@ func (w *tlsWorld) refusals(s *server.Server) (out []string) {
 }
 
 func TestSwitchesAreRuledOverTLS(t *testing.T) {
+	t.Parallel()
 	w := newTLSWorld(t)
 	// A stranger gets nothing.
 	w.connect(tlstest.NewCA(t).Issue("stranger"))
 	for _, s := range w.servers {
-		harness.Eventually(t, 30*time.Second, s.Name+" refuses both bridges", func() error {
+		harness.Eventually(t, soon, s.Name+" refuses both bridges", func() error {
 			n, _, err := s.Metric(w.ctx, "kvnet_openflow_tls_failures_total")
 			if err == nil && n < 2 {
 				err = fmt.Errorf("%v refusals", n)
@@ -223,6 +224,7 @@ func TestSwitchesAreRuledOverTLS(t *testing.T) {
 		}
 		return err
 	})
+	harness.Eventually(t, soon, "all rules are installed", func() error { return installed(w.ctx, master) })
 	before := w.rules()
 
 	// The next one takes over and changes nothing.

@@ -44,7 +44,7 @@ func (w *world) ping(ctx context.Context, ns *netns.NS, to netip.Addr) error {
 func (w *world) traced(ctx context.Context, ns *netns.NS, protocol string, to netip.AddrPort, send func(context.Context) (netip.AddrPort, error)) (netip.AddrPort, error) {
 	w.t.Helper()
 	seen, err := send(ctx)
-	for end := time.Now().Add(ovs.Patience(soon)); err == nil && w.Running(); seen, err = send(w.within(never)) {
+	for end := time.Now().Add(ovs.Patience(soon)); err == nil && w.Running(); seen, err = send(w.within(soon)) {
 		t, failure := w.trace(ns, protocol, to)
 		source, _ := netip.ParseAddrPort(t.Request.Source)
 		if failure == nil && t.Works && (!seen.IsValid() || source.Addr() == seen.Addr()) {

@@ -5,6 +5,9 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
@@ -14,6 +17,7 @@ import (
 // Packets of a VLAN that is no longer behind the router, or no longer exists, don't
 // leave: neither with their tag nor without it (S-19).
 func TestPacketsOfAVLANThatIsGoneStayInside(t *testing.T) {
+	t.Parallel()
 	flat := network{id: "flat2", subnet: "192.168.20"}
 	for name, c := range map[string]struct {
 		internal []network
@@ -27,6 +31,8 @@ func TestPacketsOfAVLANThatIsGoneStayInside(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "deleted of two")
+			t.Parallel()
 			w := newWorldOf(t, lab.FlatConfig{Workers: 2, ControlledPhysical: true}, harness.Options{}, c.internal...)
 			capture := w.capture(w.ext)
 			w.connect(append([]vm{vmVA}, c.others...)...)
@@ -34,11 +40,14 @@ func TestPacketsOfAVLANThatIsGoneStayInside(t *testing.T) {
 			c.take(w)
 			w.waitRules("no rule for the VLAN", noRule(func(f ovs.Flow) bool { return f.Has(fmt.Sprintf("dl_vlan=%d", vlan1.vlan)) }))
 
-			known := len(capture.Matching(anyIPv4))
-			if _, err := w.askTCP(w.within(never), w.Host(vmVA.name).NS, 0, w.services.tcp.Address); err == nil {
+			const port = 5000 // tells the probe from connections that are still closing
+			if _, err := w.askTCP(w.within(never), w.Host(vmVA.name).NS, port, w.services.tcp.Address); err == nil {
 				t.Error("a VM of the network is answered from outside")
 			}
-			if gone := capture.Matching(anyIPv4)[known:]; len(gone) != 0 {
+			if gone := capture.Matching(func(p gopacket.Packet) bool {
+				tcp, ok := p.Layer(layers.LayerTypeTCP).(*layers.TCP)
+				return ok && tcp.SrcPort == port
+			}); len(gone) != 0 {
 				t.Errorf("packets left:\n%s", describe(gone))
 			}
 			for _, v := range c.others {
@@ -55,6 +64,8 @@ func deleteVLAN1(w *world) {
 // A balancer on a tunnel network leads no connection to a member whose worker is
 // deleted (L-26).
 func TestLBPassesOverMembersWithoutAWorker(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
 	networks := overlay()[:2]
 	members := []vm{oA, oB}
 	plain := newWorldOf(t, lab.FlatConfig{Workers: 2}, harness.Options{}, networks...)

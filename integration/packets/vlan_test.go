@@ -49,6 +49,7 @@ func (w *world) expectOutside(v vm) {
 // is found by ARP, the SNAT address is announced and answered for, and VMs reach
 // the outside.
 func TestSNAT9(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		internal []network
 		vms      []vm
@@ -58,6 +59,8 @@ func TestSNAT9(t *testing.T) {
 		"both inside": {[]network{vlan1, {id: "flat2", subnet: "192.168.20"}}, []vm{vmVA, vmFlat}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "both inside")
+			t.Parallel()
 			w := newWorldOf(t, lab.FlatConfig{Workers: 2, ControlledPhysical: true, ExternalVLAN: externalVLAN}, harness.Options{}, c.internal...)
 			capture := w.capture(w.ext)
 			w.connect(c.vms...)
@@ -72,9 +75,7 @@ func TestSNAT9(t *testing.T) {
 			if reply, err := probe.RequestARP(w.within(soon), w.ext.NS, "eth0", peerMAC, peerIP, snatIP); err != nil || reply.SenderMAC != outside {
 				t.Errorf("the SNAT address: %+v, %v", reply, err)
 			}
-			if _, err := w.askTCP(w.within(never), w.ext.NS, 0, netip.AddrPortFrom(snatIP, 22)); err == nil {
-				t.Error("a connection from outside was accepted")
-			}
+			w.expectNoConnection(w.ext, netip.AddrPortFrom(snatIP, 22), c.vms...)
 		})
 	}
 }
@@ -83,6 +84,7 @@ func TestSNAT9(t *testing.T) {
 // VMs, in their VLANs, reach the outside, whose host takes untagged packets only, and
 // their gateway's address.
 func TestVLANNetworksInside(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		internal []network
 		vms      []vm
@@ -91,6 +93,8 @@ func TestVLANNetworksInside(t *testing.T) {
 		"beside FLAT":   {[]network{vlan1, {id: "flat2", subnet: "192.168.20"}}, []vm{vmVA, vmVB, vmFlat}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			harness.LongUnless(t, name == "beside FLAT")
+			t.Parallel()
 			w := newWorldOf(t, lab.FlatConfig{Workers: 2, ControlledPhysical: true}, harness.Options{}, c.internal...)
 			capture := w.capture(w.ext)
 			w.connect(c.vms...)
@@ -102,12 +106,10 @@ func TestVLANNetworksInside(t *testing.T) {
 			}
 			// What isn't behind the router stays inside, tagged or not (S-5).
 			for _, inside := range []string{"192.168.11.99:80", c.vms[len(c.vms)-1].gateway + ":22"} {
-				known := len(capture.Matching(anyIPv4))
-				if _, err := w.askTCP(w.within(never/2), w.Host(vmVA.name).NS, 0, netip.MustParseAddrPort(inside)); err == nil {
-					t.Errorf("%s accepts a connection", inside)
-				}
-				if n := len(capture.Matching(anyIPv4)); n != known {
-					t.Errorf("%d packets for %s left the router", n-known, inside)
+				service := netip.MustParseAddrPort(inside)
+				w.expectNoConnection(w.Host(vmVA.name), service, vmVA)
+				if left := capture.Matching(hasEndpoint(service)); len(left) > 0 {
+					t.Errorf("packets for %s left the router:\n%s", inside, describe(left))
 				}
 			}
 		})

@@ -17,6 +17,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -49,7 +50,7 @@ var (
 
 const (
 	// soon is how long the switches may take to follow a write.
-	soon = 5 * time.Second
+	soon = harness.Timeout
 	// never is how long a test watches for something that must not happen.
 	never = 1500 * time.Millisecond
 )
@@ -83,8 +84,11 @@ var (
 // each test.
 func newWorld(t *testing.T, c lab.FlatConfig, o harness.Options) *world {
 	t.Helper()
-	return newWorldOf(t, c, o, network{id: "flat1", subnet: "192.168.10"}, network{id: "flat2", subnet: "192.168.20"})
+	return newWorldOf(t, c, o, flatNetworks...)
 }
+
+// flatNetworks are the internal networks of the reference topology.
+var flatNetworks = []network{{id: "flat1", subnet: "192.168.10"}, {id: "flat2", subnet: "192.168.20"}}
 
 // network is a FLAT network or, with a VLAN id, a VLAN network. One with a type travels
 // in tunnels of that type.
@@ -99,16 +103,31 @@ type network struct {
 // inside lets all tests run with other networks where they have FLAT ones.
 var inside = flag.String("inside", "FLAT", "type of the internal networks without VLAN: FLAT, VLAN, VXLAN, GRE or GENEVE")
 
-// asAsked are networks of the type that the command line asks for.
-func asAsked(networks []network) []network {
+// forTypes runs a test in parallel subtests, with the reference networks as each of these types.
+// Under -short only the first type runs. With -inside only FLAT does, which that flag replaces.
+func forTypes(t *testing.T, test func(*testing.T, []network), types ...string) {
+	for i, kind := range types {
+		if *inside != "FLAT" && kind != "FLAT" {
+			continue
+		}
+		t.Run(kind, func(t *testing.T) {
+			harness.LongUnless(t, i == 0 || *inside != "FLAT")
+			t.Parallel()
+			test(t, ofType(kind, flatNetworks))
+		})
+	}
+}
+
+// ofType turns the FLAT ones among networks into another type.
+func ofType(kind string, networks []network) []network {
 	networks = slices.Clone(networks)
 	for i, n := range networks {
 		switch {
-		case *inside == "FLAT" || n.vlan != 0 || n.tunnel != "" || n.flat:
-		case *inside == "VLAN":
+		case kind == "FLAT" || n.vlan != 0 || n.tunnel != "" || n.flat:
+		case kind == "VLAN":
 			networks[i].vlan = uint16(201 + i)
 		default:
-			networks[i].tunnel, networks[i].segment = *inside, uint32(1000*(i+1))
+			networks[i].tunnel, networks[i].segment = kind, uint32(1000*(i+1))
 		}
 	}
 	return networks
@@ -118,7 +137,7 @@ func asAsked(networks []network) []network {
 func newWorldOf(t *testing.T, c lab.FlatConfig, o harness.Options, internal ...network) *world {
 	t.Helper()
 	given := internal
-	internal = asAsked(given)
+	internal = ofType(*inside, given)
 	o.ManageBridges = slices.ContainsFunc(internal, func(n network) bool { return n.tunnel != "" })
 	if *inside != "FLAT" && !o.ManageBridges && slices.Equal(internal, given) {
 		t.Skipf("it has no %s network", *inside)
@@ -162,7 +181,13 @@ func (w *world) createNetwork(n network) {
 // upstream router.
 func newSNATWorld(t *testing.T, vms ...vm) *world {
 	t.Helper()
-	w := newWorld(t, lab.FlatConfig{Workers: 2, ControlledPhysical: true}, harness.Options{})
+	return newSNATWorldOf(t, flatNetworks, vms...)
+}
+
+// newSNATWorldOf is newSNATWorld with other networks behind r1.
+func newSNATWorldOf(t *testing.T, internal []network, vms ...vm) *world {
+	t.Helper()
+	w := newWorldOf(t, lab.FlatConfig{Workers: 2, ControlledPhysical: true}, harness.Options{}, internal...)
 	w.connect(vms...)
 	return w
 }
@@ -176,6 +201,7 @@ func (w *world) connect(vms ...vm) {
 	w.serve()
 	w.createRouter()
 	w.waitSNAT(snatIP)
+	w.waitInstalled()
 }
 
 func (w *world) serve() {
@@ -277,6 +303,7 @@ func (w *world) waitRulesOn(gateway, what string, check func([]ovs.Flow) error) 
 		}
 		return check(rules)
 	})
+	w.waitFlowCache(gateway)
 }
 
 // flows reads the rules of a bridge.
@@ -292,7 +319,18 @@ func (w *world) flows(node, bridge string) []ovs.Flow {
 // capture collects what comes to a host, until the test ends.
 func (w *world) capture(h *lab.Host) *probe.Capture {
 	w.t.Helper()
-	c, err := probe.StartCapture(h.NS, "eth0")
+	return w.captureAt(h.NS, "eth0")
+}
+
+// captureSent collects what a VM sends, until the test ends.
+func (w *world) captureSent(v vm) *probe.Capture {
+	w.t.Helper()
+	return w.captureAt(w.Node(v.worker).NS, w.Host(v.name).Tap)
+}
+
+func (w *world) captureAt(ns *netns.NS, iface string) *probe.Capture {
+	w.t.Helper()
+	c, err := probe.StartCapture(ns, iface)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -328,6 +366,17 @@ func isIPv4(match func(*layers.Ethernet, *layers.IPv4) bool) func(gopacket.Packe
 
 // anyIPv4 accepts all IPv4 packets.
 var anyIPv4 = isIPv4(func(*layers.Ethernet, *layers.IPv4) bool { return true })
+
+// hasEndpoint accepts TCP segments from or to an address and port, and so none of other connections
+// that are still closing.
+func hasEndpoint(e netip.AddrPort) func(gopacket.Packet) bool {
+	return func(p gopacket.Packet) bool {
+		ip, isIP := p.Layer(layers.LayerTypeIPv4).(*layers.IPv4)
+		tcp, isTCP := p.Layer(layers.LayerTypeTCP).(*layers.TCP)
+		address, port := e.Addr().AsSlice(), layers.TCPPort(e.Port())
+		return isIP && isTCP && (ip.SrcIP.Equal(address) && tcp.SrcPort == port || ip.DstIP.Equal(address) && tcp.DstPort == port)
+	}
+}
 
 func describe(frames []probe.Frame) string {
 	var b strings.Builder
