@@ -1,11 +1,16 @@
-// Package all lists the handlers that kvnet runs.
+// Package all registers the features that kvnet runs. A feature is one entry of one table:
+// its rules, the objects that own them, and its packet receiver and loop on the leader.
 package all
 
 import (
+	"github.com/prometheus/client_golang/prometheus"
+
 	"kvnet/handlers"
+	"kvnet/handlers/asker"
 	"kvnet/handlers/dhcp"
 	"kvnet/handlers/floatingip"
 	"kvnet/handlers/guard"
+	"kvnet/handlers/health"
 	"kvnet/handlers/liveness"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/handlers/moving"
@@ -16,12 +21,138 @@ import (
 	"kvnet/handlers/securitygroup"
 	"kvnet/handlers/snat"
 	"kvnet/handlers/tenant"
+	"kvnet/model"
 )
+
+// feature is one function of the network.
+type feature struct {
+	rules  func() handlers.Handler
+	owners []owner
+	// service, if set, creates what the feature runs on the leader during one term.
+	service func(env) service
+	// metrics, if set, registers the counters of the service. They outlive terms.
+	metrics func(prometheus.Registerer) *prometheus.CounterVec
+}
+
+var features = []feature{
+	{
+		rules:  pipeline.New,
+		owners: []owner{{kind: model.KindNode, pattern: "="}},
+	},
+	{
+		rules: network.New,
+		owners: []owner{
+			{kind: model.KindRouter, pattern: "=", reported: true},
+			{kind: model.KindNetwork, pattern: "*/="},
+		},
+	},
+	{
+		rules:  routerarp.New,
+		owners: []owner{{kind: model.KindRouter, pattern: "=", reported: true}},
+		service: func(e env) service {
+			p := routerarp.NewProber(routerarp.ProberConfig{DB: e.DB, Sender: e.NextHopSender, Learner: e.Recorder, Logger: e.Logger})
+			return service{receive: p.HandlePacketIn, loop: Loop{"find MACs of upstream routers", p.Run}}
+		},
+	},
+	{
+		rules:  liveness.New,
+		owners: []owner{{kind: model.KindNode, pattern: "="}},
+		service: func(e env) service {
+			p := liveness.NewProber(liveness.Config{DB: e.DB, Sender: e.Sender, HeardElsewhere: e.HeardElsewhere, Logger: e.Logger})
+			e.out.Answers = p.Answers
+			return service{receive: p.HandlePacketIn, loop: Loop{"probe unresponsive gateways", p.Run}}
+		},
+	},
+	{
+		rules: snat.New,
+		owners: []owner{
+			{kind: model.KindRouter, pattern: "=", reported: true},
+			{kind: model.KindPort, pattern: "*/port/="},
+		},
+		metrics: asker.NewMetrics,
+		service: func(e env) service {
+			a := asker.New(asker.Config{DB: e.DB, Sender: e.Sender, Learner: e.Recorder, Logger: e.Logger, Metrics: e.metrics})
+			e.out.OtherPorts = a.OtherPorts
+			return service{receive: a.HandlePacketIn, alsoFrom: []string{loadbalancer.Name}, loop: Loop{"recover connections", a.Run}}
+		},
+	},
+	{
+		rules: loadbalancer.New,
+		owners: []owner{
+			{kind: model.KindFloatingIP, pattern: "*/fip/=", reported: true},
+			{kind: model.KindLoadBalancer, pattern: "=", reported: true},
+		},
+	},
+	{
+		rules:   loadbalancer.NewChecks,
+		owners:  []owner{{kind: model.KindLoadBalancer, pattern: "=", reported: true}},
+		metrics: health.NewMetrics,
+		service: func(e env) service {
+			c := health.New(health.Config{DB: e.DB, Sender: e.Sender, Recorder: e.Recorder, Logger: e.Logger, Metrics: e.metrics})
+			return service{receive: c.HandlePacketIn, loop: Loop{"check members of balancers", c.Run}}
+		},
+	},
+	{
+		rules:  floatingip.New,
+		owners: []owner{{kind: model.KindFloatingIP, pattern: "=", reported: true}},
+	},
+	{
+		rules: tenant.New,
+		owners: []owner{
+			{kind: model.KindNetwork, pattern: "network/="},
+			{kind: model.KindNode, pattern: "network/*/="},
+			{kind: model.KindPort, pattern: "port/="},
+		},
+	},
+	{
+		rules: routing.New,
+		owners: []owner{
+			{kind: model.KindRouter, pattern: "=", reported: true},
+			{kind: model.KindPort, pattern: "*/port/="},
+		},
+	},
+	{
+		rules:  moving.New,
+		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
+		service: func(e env) service {
+			l := moving.NewListener(e.Recorder, e.Logger)
+			return service{receive: l.HandlePacketIn, loop: Loop{"follow live migrations", l.Run}}
+		},
+	},
+	{
+		rules:  dhcp.New,
+		owners: []owner{{kind: model.KindNode, pattern: "="}},
+		service: func(e env) service {
+			r := dhcp.NewResponder(dhcp.ResponderConfig{DB: e.DB, Logger: e.Logger, Send: e.sendToPort})
+			return service{receive: r.HandlePacketIn, alsoFrom: []string{tenant.Name}}
+		},
+	},
+	{
+		rules: securitygroup.New,
+		owners: []owner{
+			{kind: model.KindSecurityGroup, pattern: "group/="},
+			{kind: model.KindLoadBalancer, pattern: "check/="},
+			{kind: model.KindNetwork, pattern: "network/="},
+			{kind: model.KindNode, pattern: "node/="},
+			{kind: model.KindPort, pattern: "port/="},
+			{kind: model.KindPort, pattern: "member/="},
+		},
+	},
+	{
+		rules: guard.New,
+		owners: []owner{
+			{kind: model.KindNetwork, pattern: "network/="},
+			{kind: model.KindNode, pattern: "node/="},
+			{kind: model.KindPort, pattern: "port/="},
+		},
+	},
+}
 
 // Handlers returns one of each handler.
 func Handlers() []handlers.Handler {
-	return []handlers.Handler{
-		pipeline.New(), network.New(), routerarp.New(), liveness.New(), snat.New(), loadbalancer.New(), loadbalancer.NewChecks(), floatingip.New(),
-		tenant.New(), routing.New(), moving.New(), dhcp.New(), securitygroup.New(), guard.New(),
+	out := make([]handlers.Handler, len(features))
+	for i, f := range features {
+		out[i] = f.rules()
 	}
+	return out
 }

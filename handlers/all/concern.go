@@ -3,30 +3,39 @@ package all
 import (
 	"net/url"
 	"strings"
+	"sync"
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
-// ownerPatterns are the beginnings of the owners that exist for an object, by its kind. "=" stands
-// for the object's key, "*" for any part.
-var ownerPatterns = map[model.Kind][]string{
-	model.KindRouter:        {"snat/=", "routing/=", "routerarp/=", "network/="},
-	model.KindLoadBalancer:  {"lb/=", "health/=", "securitygroup/check/="},
-	model.KindFloatingIP:    {"fip/=", "lb/*/fip/="},
-	model.KindSecurityGroup: {"securitygroup/group/="},
-	model.KindNetwork:       {"network/*/=", "tenant/network/=", "guard/network/=", "securitygroup/network/="},
-	model.KindNode:          {"pipeline/=", "dhcp/=", "liveness/=", "guard/node/=", "securitygroup/node/=", "tenant/network/*/="},
-	model.KindPort: {"snat/*/port/=", "routing/*/port/=", "tenant/port/=", "moving/port/=", "guard/port/=",
-		"securitygroup/port/=", "securitygroup/member/="},
+// owner describes the owners of a feature's rules that exist for objects of one kind.
+type owner struct {
+	kind model.Kind
+	// pattern is how their names continue after the handler's name. "=" stands for the
+	// object's key, "*" for any part.
+	pattern string
+	// reported makes ObjectOf return the object, so that its status shows what the owner
+	// waits for. The first such pattern that matches wins.
+	reported bool
 }
+
+// ownersByHandler indexes the owners of all features by the name of their handler.
+var ownersByHandler = sync.OnceValue(func() map[string][]owner {
+	out := map[string][]owner{}
+	for _, f := range features {
+		out[f.rules().Name] = f.owners
+	}
+	return out
+})
 
 // OwnersOf returns a function that reports whether an owner exists for an object, or for a part of it.
 func OwnersOf(kind model.Kind, key string) func(flow.Owner) bool {
 	key = url.PathEscape(key)
 	return func(o flow.Owner) bool {
-		for _, pattern := range ownerPatterns[kind] {
-			if begins(string(o), pattern, key) {
+		handler, name, _ := strings.Cut(string(o), "/")
+		for _, x := range ownersByHandler()[handler] {
+			if x.kind == kind && begins(name, x.pattern, key) {
 				return true
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
@@ -41,4 +42,43 @@ func TestOwnersTellTheirObject(t *testing.T) {
 			t.Errorf("no owner for all of %s", name)
 		}
 	}
+}
+
+func TestOwnerNamesMapToObjects(t *testing.T) {
+	for _, c := range []struct {
+		owner     flow.Owner
+		kind      model.Kind
+		key, part string
+	}{
+		{"snat/r1", model.KindRouter, "r1", ""},
+		{"snat/r1/port/m", model.KindRouter, "r1", "m"},
+		{"network/r1/net", model.KindRouter, "r1", ""},
+		{"lb/a%2Fb/member/10.0.0.1", model.KindLoadBalancer, "a/b", "10.0.0.1"},
+		{"lb/web/fip/f1", model.KindFloatingIP, "f1", ""},
+		{"lb/fip", model.KindLoadBalancer, "fip", ""},
+		{owner: "securitygroup/check/web/10.0.0.1"},
+		{owner: "pipeline/w1"},
+		{owner: "snat"},
+		{owner: "snat/%"},
+		{owner: "unknown/r1"},
+	} {
+		if kind, key, part := all.ObjectOf(c.owner); kind != c.kind || key != c.key || part != c.part {
+			t.Errorf("%+v: got %q, %q, %q", c, kind, key, part)
+		}
+	}
+}
+
+// Rules of an owner that its feature does not declare are missing from `kvnet describe`.
+func TestEveryOwnerIsDeclared(t *testing.T) {
+	db := handlertest.NewCloud(t, all.Handlers()...).DB.Snapshot()
+	handlers.Compute(db.View, func(o flow.Owner, _ flow.Set, _ []handlers.Waiting) {
+		for _, kind := range model.WantedKinds {
+			for s := range state.Objects(kind).In(db.View) {
+				if all.OwnersOf(kind, s.Key)(o) {
+					return
+				}
+			}
+		}
+		t.Errorf("owner %s belongs to no object", o)
+	}, all.Handlers()...)
 }

@@ -9,16 +9,8 @@ import (
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
 	"kvnet/handlers/all"
-	"kvnet/handlers/asker"
-	"kvnet/handlers/dhcp"
-	"kvnet/handlers/health"
-	"kvnet/handlers/liveness"
-	"kvnet/handlers/loadbalancer"
-	"kvnet/handlers/moving"
-	"kvnet/handlers/routerarp"
-	"kvnet/handlers/snat"
-	"kvnet/handlers/tenant"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
@@ -40,52 +32,40 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		DB: s.db, Handlers: all.Handlers(), Logger: s.log, Metrics: s.metrics,
 		AuditInterval: s.c.AuditInterval, FullAuditInterval: s.c.FullAuditInterval,
 	})
-	gatewayProber := liveness.NewProber(liveness.Config{DB: s.db, Sender: sender{s}, HeardElsewhere: s.heardElsewhere, Logger: s.log})
-	var vmAsker *asker.Asker
+	// The decider and the services call each other, but not before they run.
+	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
 		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(),
-		Answers: gatewayProber.Answers, Logger: s.log,
+		Logger:  s.log,
+		Answers: func() (map[string]map[string]decide.Answer, <-chan struct{}) { return services.Answers() },
 		OtherPorts: func(router string, stored []model.OtherPort) []model.OtherPort {
-			return vmAsker.OtherPorts(router, stored)
+			return services.OtherPorts(router, stored)
 		},
 	})
-	peerProber := routerarp.NewProber(routerarp.ProberConfig{DB: s.db, Sender: peerSender{sender{s}}, Learner: decider, Logger: s.log})
-	vmAsker = asker.New(asker.Config{DB: s.db, Sender: sender{s}, Learner: decider, Logger: s.log, Metrics: s.unknown})
-	memberChecker := health.New(health.Config{DB: s.db, Sender: sender{s}, Recorder: decider, Logger: s.log, Metrics: s.checks})
-	moves := moving.NewListener(decider, s.log)
-	addresses := dhcp.NewResponder(dhcp.ResponderConfig{DB: s.db, Logger: s.log, Send: func(d model.DPID, port uint32, frame []byte) error {
-		return sender{s}.send(ctx, d, flow.NumberedPort(port), frame)
-	}})
+	services = s.services.ForTerm(ctx, all.Leader{
+		DB: s.db, Logger: s.log, Recorder: decider, Sender: sender{s}, NextHopSender: peerSender{sender{s}}, HeardElsewhere: s.heardElsewhere,
+		Subscribe: func(r all.Receiver, handlers ...string) { engine.Subscribe(r, handlers...) },
+	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
-	// Packets that rules send to the controller, by the rules' handler.
-	engine.Receive(routerarp.Name, peerProber.HandlePacketIn)
-	engine.Receive(snat.Name, vmAsker.HandlePacketIn)
-	engine.Receive(loadbalancer.Name, vmAsker.HandlePacketIn)
-	engine.Receive(loadbalancer.ChecksName, memberChecker.HandlePacketIn)
-	engine.Receive(liveness.Name, gatewayProber.HandlePacketIn)
-	engine.Receive(moving.Name, moves.HandlePacketIn)
-	engine.Receive(dhcp.Name, addresses.HandlePacketIn)
-	engine.Receive(tenant.Name, addresses.HandlePacketIn)
 
 	s.leading.Store(&leading{t, engine, watcher})
 	defer s.leading.Store(nil)
 	s.askMaster(t)
 	defer s.askSlave(t, true)
 
-	return runAll(ctx, []part{
+	parts := []part{
 		{"keep rules on switches", engine.Run},
 		{"decide about objects", decider.Run},
 		{"make the bridges of nodes", func(ctx context.Context) error { return s.makeBridges(ctx, t) }},
-		{"find MACs of upstream routers", peerProber.Run},
-		{"ask silent gateways", gatewayProber.Run},
-		{"ask VMs whose unknown connections are", vmAsker.Run},
-		{"check members of balancers", memberChecker.Run},
-		{"follow VMs that move", moves.Run},
 		{"read counters of switches", counters.Run},
 		{"watch Kubernetes", watcher.Run},
 		{"watch for switches with a newer leader", func(ctx context.Context) error { return s.watchStale(ctx, t) }},
-	})
+	}
+	for _, l := range services.Loops {
+		parts = append(parts, part{l.Does, l.Run})
+	}
+	return runAll(ctx, parts)
 }
 
 // lacks lists what objects wait for.

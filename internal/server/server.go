@@ -17,8 +17,7 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/node"
-	"kvnet/handlers/asker"
-	"kvnet/handlers/health"
+	"kvnet/handlers/all"
 	"kvnet/model/state"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/openflow"
@@ -39,8 +38,7 @@ type server struct {
 	rest     *rest.Server
 	registry *prometheus.Registry
 	metrics  *reconcile.Metrics
-	unknown  *prometheus.CounterVec // connections, of asker.NewMetrics
-	checks   *prometheus.CounterVec // of health.NewMetrics
+	services *all.Services
 	gauges   *stats.Gauges
 	// controllers are where switches connect, ovsdbTLS are settings for their databases.
 	controllers *controllers
@@ -67,7 +65,7 @@ func Run(ctx context.Context, c *Config, log *slog.Logger) error {
 func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometheus.Registry) error {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s := &server{
-		c: c, log: log, db: state.New(), metrics: reconcile.NewMetrics(registry), unknown: asker.NewMetrics(registry), checks: health.NewMetrics(registry),
+		c: c, log: log, db: state.New(), metrics: reconcile.NewMetrics(registry), services: all.NewServices(registry),
 		stale: make(chan uint64, 1),
 	}
 
