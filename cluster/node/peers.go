@@ -118,12 +118,19 @@ func (n *Node) beMember(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { n.seekVote(ctx) })
+	pollMembers(ctx, g.Changes, func() { n.lookAtMembers(ctx, g) })
+	return nil
+}
+
+// pollMembers calls read after each change, and after statusInterval without one, until ctx
+// ends. It subscribes before it reads, so that a change during a read is not missed.
+func pollMembers(ctx context.Context, subscribe func() <-chan struct{}, read func()) {
 	for {
-		n.lookAtMembers(ctx, g)
-		changed := g.Changes()
+		changed := subscribe()
+		read()
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-changed:
 		case <-time.After(statusInterval):
 		}
