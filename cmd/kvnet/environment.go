@@ -18,11 +18,11 @@ func variable(fl *pflag.Flag) string {
 
 // notSettings are variables of clients, tests and tools, which a server may find in
 // its environment.
-var notSettings = []string{"KVNET_PASSWORD", "KVNET_URL", "KVNET_PROXY_URL"}
+var notSettings = []string{"KVNET_PASSWORD", "KVNET_URL", "KVNET_PROXY_URL", "KVNET_K8S", "KVNET_KERNEL"}
 
 // foreign are the variables of tests and tools that have a family of names, and those
 // that Kubernetes puts into every container when there is a Service "kvnet" or "kvnet-…".
-var foreign = regexp.MustCompile(`^KVNET_(TEST_.*|([A-Z0-9_]+_)?BINARY|([A-Z0-9_]+_)?(SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?))$`)
+var foreign = regexp.MustCompile(`^KVNET_((STORE_)?TEST_.*|([A-Z0-9_]+_)?BINARY|([A-Z0-9_]+_)?(SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?))$`)
 
 // checkEnvironment refuses variables that name no setting: a misspelt one would be
 // ignored, and the server do something else than what was wanted.
