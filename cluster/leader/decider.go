@@ -35,7 +35,7 @@ type DeciderConfig struct {
 	Store DecisionStore
 	Term  store.Term
 	// ZoneBase is the number below the first conntrack zone: zones are given out
-	// from ZoneBase+1 up to model.ZoneSNATMax.
+	// from ZoneBase+1 up to model.ZoneSNATMax. See FirstZone for a base above that range.
 	ZoneBase uint16
 	// SecurityGroups and Guard are what this server's settings say about the traffic of VMs;
 	// empty and nil: nothing.
@@ -111,7 +111,7 @@ func NewDecider(c DeciderConfig) *Decider {
 		c.Logger = slog.Default()
 	}
 	return &Decider{c: c, lost: map[string]loss{},
-		zones:  newNumbers(decide.NewAllocator(uint32(c.ZoneBase)+1, uint32(model.ZoneSNATMax))),
+		zones:  newNumbers(decide.NewAllocator(uint32(FirstZone(c.ZoneBase)), uint32(model.ZoneSNATMax))),
 		groups: newNumbers(decide.NewAllocator(flow.GroupIDMin, model.AskingGroup(flow.GroupIDMin)-1)),
 		macs:   newNumbers(decide.NewExternalMACs()),
 		tracks: newNumbers(decide.NewAllocator(uint32(model.ZoneNetworks), math.MaxUint16)),
@@ -200,6 +200,7 @@ func (d *Decider) begin(snap state.Snapshot) {
 	}
 	for st := range snap.RouterStatuses() {
 		d.zones.Use(uint32(model.ZoneNumber(st.Zone)))
+		d.tracks.Use(uint32(st.Zone)) // an earlier release may have chosen one in the range of networks
 		d.routers[st.Name] = struct{}{}
 	}
 	for l := range snap.LoadBalancers() {
@@ -273,6 +274,7 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		d.routers[c.Key] = struct{}{}
 	case model.KindRouterStatus:
 		follow(d.zones, c, func(s *model.RouterStatus) uint32 { return uint32(model.ZoneNumber(s.Zone)) }, snap.RouterStatus(c.Key) != nil)
+		follow(d.tracks, c, func(s *model.RouterStatus) uint32 { return uint32(s.Zone) }, false)
 		d.routers[c.Key] = struct{}{}
 	case model.KindNetwork:
 		d.networks[c.Key] = struct{}{}

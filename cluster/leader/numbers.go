@@ -60,3 +60,13 @@ func (o numberOf) Next() (uint32, bool) {
 	}
 	return x, ok
 }
+
+// FirstZone returns the lowest SNAT zone that is allocated with a DeciderConfig.ZoneBase.
+// A base that leaves no zone in the SNAT range selects the upper half of that range: the
+// purpose of a base is to leave the low zones to other users of conntrack.
+func FirstZone(base uint16) uint16 {
+	if base >= model.ZoneSNATMax {
+		return model.ZoneSNATMax/2 + 1
+	}
+	return base + 1
+}

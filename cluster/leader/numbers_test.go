@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -79,6 +80,43 @@ func waitFor(t *testing.T, what string, ok func() bool) {
 	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("not in time: %s", what)
+		}
+	}
+}
+
+// Earlier releases accepted bases up to 65534, and stored the zones above them.
+func TestZonesDoNotCollideWithABaseAboveTheRange(t *testing.T) {
+	for _, base := range []uint16{16383, 20000, 24575, 32767, 49151, 49152, 65534} {
+		l := &ledger{db: state.New()}
+		if err := l.db.Replace(1, nil); err != nil {
+			t.Fatal(err)
+		}
+		old := &model.Router{Name: "old"}
+		l.client(old)
+		l.client(&model.RouterStatus{Name: "old", Life: old.Created, Zone: base + 1})
+		added := []string{"a", "b", "c"}
+		for _, name := range added {
+			l.client(&model.Router{Name: name})
+			l.client(&model.Network{ID: name})
+		}
+		run(t, leader.DeciderConfig{DB: l.db, Store: l, ZoneBase: base})
+		eventually(t, l.db, "all zones", func(s state.Snapshot) bool {
+			return s.Len(model.KindRouterStatus) == len(added)+1 && s.Len(model.KindNetworkStatus) == len(added)
+		})
+		snap := l.db.Snapshot()
+		zones := model.RouterZones(snap.RouterStatus("old").Zone)
+		if zones[0] != base+1 {
+			t.Errorf("base %d: the stored zone became %d", base, zones[0])
+		}
+		for _, name := range added {
+			z := snap.RouterStatus(name).Zone
+			if z < 8192 || z > model.ZoneSNATMax {
+				t.Errorf("base %d: router %s has zone %d", base, name, z)
+			}
+			zones = append(append(zones, snap.NetworkStatus(name).Zone), model.RouterZones(z)...)
+		}
+		if len(slices.Compact(slices.Sorted(slices.Values(zones)))) != len(zones) {
+			t.Errorf("base %d: zones collide: %v", base, zones)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"math"
 	"net"
 	"os"
 	"slices"
@@ -162,7 +163,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 		return misused("--security-groups: %q is neither true, false nor onos", c.SecurityGroups)
 	case c.GossipPreset != "lan" && c.GossipPreset != "rack":
 		return misused("--gossip-preset: %q is neither lan nor rack", c.GossipPreset)
-	case c.SNATZoneBase >= model.ZoneSNATMax:
+	case c.SNATZoneBase == math.MaxUint16:
 		return misused("--snat-zone-base: no zone is left above %d; the last one for SNAT is %d", c.SNATZoneBase, model.ZoneSNATMax)
 	case (c.RESTTLSCert == "") != (c.RESTTLSKey == ""):
 		return misused("--rest-tls-cert and --rest-tls-key need each other")

@@ -84,7 +84,7 @@ func TestWrongSettingsAreNamed(t *testing.T) {
 	}{
 		{"an address needs a port", []string{"--rest-listen", "127.0.0.1"}, "--rest-listen"},
 		{"a preset is known", []string{"--gossip-preset", "wan"}, `"wan" is neither lan nor rack`},
-		{"zones are left", []string{"--snat-zone-base", "16383"}, "--snat-zone-base"},
+		{"zones are left", []string{"--snat-zone-base", "65535"}, "--snat-zone-base"},
 		{"a zone base is a number of 16 bits", []string{"--snat-zone-base", "65536"}, "snat-zone-base"},
 		{"an interval is no trifle", []string{"--audit-interval", "1ms"}, "--audit-interval"},
 		{"a key needs its certificate", []string{"--rest-tls-key", "k"}, "--rest-tls-cert"},

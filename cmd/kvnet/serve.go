@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"kvnet/cluster/leader"
 	"kvnet/internal/server"
+	"kvnet/model"
 	"kvnet/northbound/api"
 )
 
@@ -30,6 +32,10 @@ func serverCommand() *cobra.Command {
 			}
 			if c.dataDirHere {
 				log.Warn("the data in the working directory is used, because --data-dir is not given; started elsewhere, this server would not find it", "data", c.DataDir)
+			}
+			if first := leader.FirstZone(c.SNATZoneBase); first <= c.SNATZoneBase {
+				log.Warn("--snat-zone-base leaves no zone in the SNAT range; existing routers keep their zones, new routers get lower ones",
+					"base", c.SNATZoneBase, "first", first, "last", model.ZoneSNATMax)
 			}
 			c.Shown = settingsOf(cmd.Flags())
 			warnOfOpenKey(c.GossipKeyFile, log)
