@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 
 	"kvnet/cluster/gossip"
 	"kvnet/internal/hostport"
@@ -28,7 +27,10 @@ type Config struct {
 
 	StoreListen                              string
 	StorePeerCert, StorePeerKey, StorePeerCA string
-	StoreEndpoints                           []string
+
+	StoreEndpoints               []string
+	StoreCert, StoreKey, StoreCA string
+	StoreUser, StorePasswordFile string
 }
 
 // maxExpected is the largest number of servers that may found a cluster. More
@@ -48,10 +50,8 @@ func (c *Config) Check() error {
 	case (c.StorePeerCert == "") != (c.StorePeerKey == "") || (c.StorePeerCert == "") != (c.StorePeerCA == ""):
 		return errors.New("--store-peer-cert, --store-peer-key and --store-peer-ca need each other")
 	}
-	for _, e := range c.StoreEndpoints {
-		if u, err := url.Parse(e); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return fmt.Errorf("--store-endpoints: %q is not an address of the form http://HOST:PORT or https://HOST:PORT", e)
-		}
+	if _, err := c.externalStore(); err != nil {
+		return err
 	}
 	for _, a := range c.Join {
 		if _, _, err := net.SplitHostPort(a); err != nil {

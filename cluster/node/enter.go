@@ -202,11 +202,16 @@ func (n *Node) open(ctx context.Context, plan store.Cluster) error {
 	if g := n.gossip.Load(); g != nil {
 		host, _, _ = net.SplitHostPort(g.Address())
 	}
-	sc := store.Config{
-		Name: c.Name, Dir: c.DataDir, Listen: c.StoreListen, Endpoints: c.StoreEndpoints, Logger: n.log,
-		Observer: n.storeStats, Advertise: c.storeAdvertise(host), Cluster: plan,
-		PeerCertFile: c.StorePeerCert, PeerKeyFile: c.StorePeerKey, PeerCAFile: c.StorePeerCA,
+	sc, err := c.externalStore()
+	if err != nil {
+		return err
 	}
+	if sc.Password != "" && slices.ContainsFunc(sc.Endpoints, plaintext) {
+		n.log.Warn("the password of --store-user is sent unencrypted; use https:// in --store-endpoints")
+	}
+	sc.Name, sc.Dir, sc.Logger, sc.Observer = c.Name, c.DataDir, n.log, n.storeStats
+	sc.Listen, sc.Advertise, sc.Cluster = c.StoreListen, c.storeAdvertise(host), plan
+	sc.PeerCertFile, sc.PeerKeyFile, sc.PeerCAFile = c.StorePeerCert, c.StorePeerKey, c.StorePeerCA
 	if key, err := n.gossipKey(); err != nil {
 		return err
 	} else if len(key) > 0 && c.StorePeerCert == "" && len(c.StoreEndpoints) == 0 {

@@ -10,11 +10,22 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/etcd/server/v3/embed" //nolint:depguard // the test runs one that is no part of kvnet
+	clientv3 "go.etcd.io/etcd/client/v3"                //nolint:depguard // the test creates its accounts
+	"go.etcd.io/etcd/server/v3/embed"                   //nolint:depguard // the test runs one that is no part of kvnet
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client" //nolint:depguard // likewise
+	"golang.org/x/crypto/bcrypt"
+
+	"kvnet/internal/tlstest"
 )
 
 // externalEtcd runs an etcd that is no part of kvnet, and returns its URL.
 func externalEtcd(t *testing.T) string {
+	t.Helper()
+	return "http://" + startEtcd(t, func(*embed.Config) {}).Clients[0].Addr().String()
+}
+
+// startEtcd runs an etcd until the test ends.
+func startEtcd(t *testing.T, change func(*embed.Config)) *embed.Etcd {
 	t.Helper()
 	cfg := embed.NewConfig()
 	cfg.Dir = filepath.Join(t.TempDir(), "etcd")
@@ -23,6 +34,7 @@ func externalEtcd(t *testing.T) string {
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = free, free
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
 	cfg.LogLevel = "fatal"
+	change(cfg)
 	e, err := embed.StartEtcd(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +45,7 @@ func externalEtcd(t *testing.T) string {
 	case <-time.After(20 * time.Second):
 		t.Fatal("etcd is not ready")
 	}
-	return "http://" + e.Clients[0].Addr().String()
+	return e
 }
 
 // threeSharing starts three servers on an external store, and waits for them.
@@ -108,5 +120,91 @@ func TestServersThatDoNotKnowEachOtherDoNotFight(t *testing.T) {
 	}
 	if !strings.Contains(a.log.String(), "a server that this one doesn't know leads") {
 		t.Error("a doesn't say why it does not lead")
+	}
+}
+
+const etcdPassword = "open-sesame"
+
+// securedEtcd runs an etcd that requires a client certificate of ca, and returns its URL.
+// The user kvnet may read and write below /kvnet/.
+func securedEtcd(t *testing.T, ca *tlstest.CA) string {
+	t.Helper()
+	files := tlstest.NewFiles(t, ca.Issue("etcd"), ca)
+	endpoint := url.URL{Scheme: "https", Host: freePort(t)}
+	admin := v3client.New(startEtcd(t, func(c *embed.Config) {
+		c.ListenClientUrls, c.AdvertiseClientUrls = []url.URL{endpoint}, []url.URL{endpoint}
+		c.ClientTLSInfo.CertFile, c.ClientTLSInfo.KeyFile = files.Cert, files.Key
+		c.ClientTLSInfo.TrustedCAFile, c.ClientTLSInfo.ClientCertAuth = files.CA, true
+		c.BcryptCost = uint(bcrypt.MinCost)
+	}).Server)
+	defer admin.Close()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx := t.Context()
+	for _, name := range []string{"root", "kvnet"} {
+		must(admin.UserAdd(ctx, name, etcdPassword))
+		must(admin.RoleAdd(ctx, name))
+		must(admin.UserGrantRole(ctx, name, name))
+	}
+	must(admin.RoleGrantPermission(ctx, "kvnet", "/kvnet/", clientv3.GetPrefixRangeEnd("/kvnet/"), clientv3.PermissionType(clientv3.PermReadWrite)))
+	must(admin.AuthEnable(ctx))
+	return endpoint.String()
+}
+
+func TestAServerAuthenticatesToAnExternalStore(t *testing.T) {
+	ca := tlstest.NewCA(t)
+	endpoint, files := securedEtcd(t, ca), tlstest.NewFiles(t, ca.Issue("client"), ca)
+	args := func(password string) []string {
+		return []string{
+			"--store-endpoints", strings.Replace(endpoint, "://", "://ignored:"+etcdPassword+"@", 1), "--log-level", "debug",
+			"--store-cert", files.Cert, "--store-key", files.Key, "--store-ca", files.CA,
+			"--store-user", "kvnet", "--store-password-file", file(t, password),
+		}
+	}
+	c := start(t, t.TempDir(), args(etcdPassword+"\r\n")...)
+	p := &process{config: c, t: t}
+	agreed(t, []*process{p}, 1, "")
+	p.write("net")
+	p.sees("net")
+	if code, body := call(t, c, http.MethodPost, "/kvnet/v1/internals", ""); code != http.StatusOK || strings.Contains(body, etcdPassword) {
+		t.Errorf("the settings and the log must be shown without the password: %d %s", code, body)
+	}
+
+	log, err := kvnet(t, newConfig(t, "other", t.TempDir()).commandLine(args("not-"+etcdPassword)...)...)
+	if err == nil || !strings.Contains(err.Error(), "authentication failed") || strings.Contains(log+err.Error(), etcdPassword) {
+		t.Errorf("with a wrong password: %v\n%s", err, log)
+	}
+}
+
+func TestBadCredentialsForAnExternalStoreNameTheirFlag(t *testing.T) {
+	const secure = "--store-endpoints https://127.0.0.1:1"
+	const login = secure + " --store-user u --store-password-file "
+	text, missing := file(t, etcdPassword), filepath.Join(t.TempDir(), "missing")
+	for _, c := range []struct{ args, want string }{
+		{"--store-cert c --store-key k", "--store-cert needs --store-endpoints"},
+		{"--store-ca a", "--store-ca needs --store-endpoints"},
+		{"--store-user u --store-password-file p", "--store-user needs --store-endpoints"},
+		{"--store-endpoints u:" + etcdPassword + "@127.0.0.1:1", "--store-endpoints: "},
+		{secure + ",http://127.0.0.1:2 --store-ca a", "--store-ca needs https://"},
+		{secure + " --store-cert c", "--store-cert and --store-key"},
+		{secure + " --store-key k", "--store-cert and --store-key"},
+		{secure + " --store-user u", "--store-user and --store-password-file"},
+		{secure + " --store-password-file p", "--store-user and --store-password-file"},
+		{secure + " --store-cert " + text + " --store-key " + text, "--store-cert, --store-key: "},
+		{secure + " --store-ca " + text, "--store-ca: "},
+		{secure + " --store-ca " + missing, "--store-ca: "},
+		{login + missing, "--store-password-file: "},
+		{login + file(t, "\n"), "one line"},
+		{login + file(t, "u\n"+etcdPassword), "one line"},
+		{login + file(t, strings.Repeat(etcdPassword, 1000)), "larger than"},
+	} {
+		_, err := loaded(t, strings.Fields(c.args)...)
+		if exitCode(err) != 2 || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), etcdPassword) {
+			t.Errorf("%s: error %v, want %q and no password", c.args, err, c.want)
+		}
 	}
 }

@@ -30,7 +30,7 @@ func (s *server) checkSelf() selfCheck {
 	out := selfCheck{Shared: fmt.Sprintf("version %s with --security-groups=%s --guard=%t --manage-bridges=%t", c.Version, c.SecurityGroups, c.Guard, c.ManageBridges)}
 	out.Time = time.Now()
 	out.Findings = slices.Concat(check.Conntrack(subject, os.DirFS("/proc")),
-		check.Certificates(subject, out.Time, c.RESTTLSCert, c.OpenFlowTLSCert, c.OpenFlowTLSCA, c.OVSDBTLSCert, c.OVSDBTLSCA, c.StorePeerCert, c.StorePeerCA))
+		check.Certificates(subject, out.Time, c.RESTTLSCert, c.OpenFlowTLSCert, c.OpenFlowTLSCA, c.OVSDBTLSCert, c.OVSDBTLSCA, c.StorePeerCert, c.StorePeerCA, c.StoreCert, c.StoreCA))
 	if len(c.StoreEndpoints) == 0 {
 		out.Findings = append(out.Findings, check.Disk(subject, c.DataDir)...)
 	}

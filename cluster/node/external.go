@@ -1,0 +1,115 @@
+package node
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"kvnet/cluster/store"
+)
+
+// externalStore validates the settings for an external etcd and returns them in the store's
+// form, with the password read from its file. For the embedded store the result is empty.
+func (c *Config) externalStore() (store.Config, error) {
+	sc := store.Config{CertFile: c.StoreCert, KeyFile: c.StoreKey, CAFile: c.StoreCA, Username: c.StoreUser}
+	for _, e := range c.StoreEndpoints {
+		u, err := url.Parse(e)
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+			if at := strings.LastIndexByte(e, '@'); at >= 0 {
+				e = "..." + e[at:]
+			}
+			return sc, fmt.Errorf("--store-endpoints: %q is not an address of the form http://HOST:PORT or https://HOST:PORT", e)
+		}
+		u.User = nil // etcd ignores credentials in a URL, and endpoints appear in the log
+		sc.Endpoints = append(sc.Endpoints, u.String())
+	}
+	if err := c.checkCredentialFlags(sc.Endpoints); err != nil {
+		return sc, err
+	}
+	if err := c.checkClientTLS(); err != nil {
+		return sc, err
+	}
+	if c.StorePasswordFile != "" {
+		var err error
+		if sc.Password, err = readPassword(c.StorePasswordFile); err != nil {
+			return sc, fmt.Errorf("--store-password-file: %w", err)
+		}
+	}
+	return sc, nil
+}
+
+func plaintext(endpoint string) bool { return strings.HasPrefix(endpoint, "http://") }
+
+// checkCredentialFlags refuses credentials that are incomplete or would be ignored.
+func (c *Config) checkCredentialFlags(endpoints []string) error {
+	for _, f := range []struct {
+		name, value string
+		needsTLS    bool
+	}{
+		{"store-cert", c.StoreCert, true}, {"store-key", c.StoreKey, true}, {"store-ca", c.StoreCA, true},
+		{"store-user", c.StoreUser, false}, {"store-password-file", c.StorePasswordFile, false},
+	} {
+		switch {
+		case f.value == "":
+		case len(endpoints) == 0:
+			return fmt.Errorf("--%s needs --store-endpoints: it applies only to an external etcd", f.name)
+		case f.needsTLS && slices.ContainsFunc(endpoints, plaintext):
+			return fmt.Errorf("--%s needs https:// in every URL of --store-endpoints", f.name)
+		}
+	}
+	switch {
+	case (c.StoreCert == "") != (c.StoreKey == ""):
+		return errors.New("--store-cert and --store-key need each other")
+	case (c.StoreUser == "") != (c.StorePasswordFile == ""):
+		return errors.New("--store-user and --store-password-file need each other")
+	}
+	return nil
+}
+
+// checkClientTLS refuses unusable PEM files with the name of their flag.
+func (c *Config) checkClientTLS() error {
+	if c.StoreCert != "" {
+		if _, err := tls.LoadX509KeyPair(c.StoreCert, c.StoreKey); err != nil {
+			return fmt.Errorf("--store-cert, --store-key: %w", err)
+		}
+	}
+	if c.StoreCA == "" {
+		return nil
+	}
+	certs, err := os.ReadFile(c.StoreCA)
+	if err != nil {
+		return fmt.Errorf("--store-ca: %w", err)
+	}
+	if !x509.NewCertPool().AppendCertsFromPEM(certs) {
+		return fmt.Errorf("--store-ca: %s contains no PEM certificate", c.StoreCA)
+	}
+	return nil
+}
+
+const maxPasswordFile = 4096
+
+// readPassword returns the only line of a file. Its errors never contain the content.
+func readPassword(file string) (string, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, maxPasswordFile+1))
+	switch password := strings.TrimRight(string(b), "\r\n"); {
+	case err != nil:
+		return "", err
+	case len(b) > maxPasswordFile:
+		return "", fmt.Errorf("%s is larger than %d bytes", file, maxPasswordFile)
+	case password == "" || strings.Contains(password, "\n"):
+		return "", fmt.Errorf("%s must contain one line with the password", file)
+	default:
+		return password, nil
+	}
+}
