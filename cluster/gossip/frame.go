@@ -13,7 +13,7 @@ type frame struct {
 	id       uint64 // of the request that this is or answers
 	from     string
 	instance uint64 // of the process that sent it
-	to       uint64 // instance that a request is for; 0: any
+	to       uint64 // instance of the receiver
 	method   string // of a request
 	timeout  time.Duration
 	payload  []byte

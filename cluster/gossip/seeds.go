@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/google/renameio/v2"
 )
 
 // resolveAll turns host:port into addresses, all names at a time. Names are
@@ -114,19 +116,10 @@ func readSeeds(file string) ([]string, error) {
 // writeFile replaces a file at once: it holds the old or the new content
 // whatever happens meanwhile.
 func writeFile(file string, b []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(file), filepath.Base(file)+".*")
-	if err != nil {
+	if err := renameio.WriteFile(file, b, 0o600, renameio.WithTempDir(filepath.Dir(file))); err != nil {
 		return err
 	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(b)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), file)
-	}
-	if err != nil {
-		return err
-	}
+	// renameio does not sync the directory, and a bootstrap promise must survive a power loss.
 	dir, err := os.Open(filepath.Dir(file))
 	if err != nil {
 		return err
