@@ -51,7 +51,7 @@ func (c Client) Open(ctx context.Context, method, path string, body []byte) (*ht
 		req.Header.Set("Content-Type", "application/json")
 	}
 	req.SetBasicAuth(c.User, c.Password)
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := send(req)
 	if err != nil {
 		return nil, err
 	}
@@ -59,6 +59,9 @@ func (c Client) Open(ctx context.Context, method, path string, body []byte) (*ht
 		return resp, nil
 	}
 	defer func() { _ = resp.Body.Close() }()
+	if to, err := resp.Location(); err == nil && resp.StatusCode < http.StatusBadRequest {
+		return nil, &Refusal{resp.StatusCode, fmt.Sprintf("the redirect of %s to %s was not followed; use that server's URL", method, to.Redacted())}
+	}
 	var answer struct{ Message string }
 	_ = json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&answer) // the status says enough
 	return nil, &Refusal{resp.StatusCode, answer.Message}

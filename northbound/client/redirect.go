@@ -1,0 +1,28 @@
+package client
+
+import (
+	"fmt"
+	"net/http"
+)
+
+const maxRedirects = 10
+
+// send sends a request with the settings of http.DefaultClient, and follows only redirects that keep
+// its method. After 301, 302 or 303 net/http repeats a write as a GET, whose success would hide that
+// nothing was written.
+func send(req *http.Request) (*http.Response, error) {
+	c := *http.DefaultClient
+	policy := c.CheckRedirect
+	c.CheckRedirect = func(next *http.Request, via []*http.Request) error {
+		switch {
+		case next.Method != req.Method:
+			return http.ErrUseLastResponse
+		case policy != nil:
+			return policy(next, via)
+		case len(via) >= maxRedirects:
+			return fmt.Errorf("stopped after %d redirects", maxRedirects)
+		}
+		return nil
+	}
+	return c.Do(req)
+}
