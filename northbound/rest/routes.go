@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/model"
-
 	"github.com/gin-gonic/gin"
+
+	"kvnet/model"
 )
 
 // The context paths of ONOS's two apps, and of kvnet's own calls.
@@ -37,7 +37,7 @@ type route struct {
 	// long: the call may take long by nature, and takes no place among the
 	// requests that are worked on.
 	long bool
-	// changes: a GET that changes something, for the audit log.
+	// changes: a GET that changes something, for the audit log and the origin check.
 	changes bool
 	// costly: the call may read all rules of switches, so few run at a time.
 	costly bool
@@ -140,6 +140,11 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 	if !r.public {
 		if err := s.authenticate(c); err != nil {
 			return err
+		}
+	}
+	if r.writes() || r.changes {
+		if err := checkOrigin(c.Request); err != nil {
+			return refuse(http.StatusForbidden, "%s", err)
 		}
 	}
 	hasBody := c.Request.ContentLength != 0
