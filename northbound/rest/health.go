@@ -2,6 +2,8 @@ package rest
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -78,8 +80,8 @@ func (s *Server) notYet() *apiError {
 	return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, expected: true, message: s.waiting()}
 }
 
-// healthz says whether the Kubernetes API can be used: there is a configuration,
-// not all nodes wait for their bootstrap, and the API server takes a connection.
+// healthz says whether the Kubernetes API can be used: the leader's watcher reads it,
+// and not all nodes wait for their bootstrap.
 // ONOS also compares its workers with those of Kubernetes.
 //
 // @ID          nodeHealthz
@@ -91,10 +93,43 @@ func (s *Server) notYet() *apiError {
 func (s *Server) healthz(c *gin.Context) error {
 	result := "error"
 	db := s.db.Snapshot()
-	if config := db.APIConfig(); config != nil && !allInit(db) && s.reachable(c.Request.Context(), config) {
+	if !allInit(db) && s.kubernetesUsable(c, db.APIConfig()) {
 		result = "ok"
 	}
 	return s.answer(c, http.StatusOK, map[string]string{"apiConfig": result})
+}
+
+// kubernetesUsable returns the watcher's result. While there is none, as during an election, it
+// reports whether the API server of config, which may be nil, accepts a connection.
+func (s *Server) kubernetesUsable(c *gin.Context, config *model.APIConfig) bool {
+	if report, err := s.watcherReport(c); err == nil && (report.Connected || report.Reason != "") {
+		return report.Connected
+	}
+	return config != nil && s.reachable(c.Request.Context(), config)
+}
+
+// watcherReport returns the report of the leader's Kubernetes watcher. On a follower, concurrent
+// callers share one request, because the leader serves few forwarded requests at a time.
+func (s *Server) watcherReport(c *gin.Context) (KubernetesReport, error) {
+	if s.leader == nil || !s.leader.Elsewhere() {
+		return s.inspector.Kubernetes()
+	}
+	const path = ownPath + "/kubernetes"
+	shared, err, _ := s.reaching.Do(path, func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Request.Context()), reachTimeout)
+		defer cancel()
+		return s.askLeader(ctx, c, http.MethodGet, path)
+	})
+	var report KubernetesReport
+	if err != nil {
+		return report, err
+	}
+	response := shared.(passedAnswer)
+	if response.Status != http.StatusOK {
+		return report, fmt.Errorf("the leader responds with status %d", response.Status)
+	}
+	err = json.Unmarshal(response.Body, &report)
+	return report, err
 }
 
 // allInit reports whether there are nodes and all are in state INIT.
@@ -109,7 +144,7 @@ func allInit(db state.Snapshot) bool {
 	return any
 }
 
-// reachTimeout bounds how long /healthz waits for the API server.
+// reachTimeout bounds how long /healthz waits for the leader, and for the API server.
 const reachTimeout = 2 * time.Second
 
 // reachable reports whether the API server takes a connection. Calls at the same

@@ -78,19 +78,25 @@ func (s *Server) passOn(c *gin.Context, r *route) (passed bool, err error) {
 	}
 	ctx, cancel := context.WithTimeout(c.Request.Context(), passTimeout)
 	defer cancel()
+	answer, err := s.askLeader(ctx, c, r.method, c.Request.URL.RequestURI())
+	if err != nil {
+		return true, unavailable("the call was passed on to the leader, and no answer came back", err)
+	}
+	maps.Copy(c.Writer.Header(), answer.Headers)
+	return true, s.write(c, answer.Status, answer.Body)
+}
+
+// askLeader sends a request to the leader on behalf of c's client.
+func (s *Server) askLeader(ctx context.Context, c *gin.Context, method, uri string) (passedAnswer, error) {
 	var answer passedAnswer
-	message, err := pack(passedRequest{r.method, c.Request.URL.RequestURI(), c.Request.RemoteAddr, accountOf(c).name, accountOf(c).role, bodyOf(c)})
+	message, err := pack(passedRequest{method, uri, c.Request.RemoteAddr, accountOf(c).name, accountOf(c).role, bodyOf(c)})
 	if err == nil {
 		message, err = s.leader.Ask(ctx, message)
 	}
 	if err == nil {
 		err = unpack(message, &answer)
 	}
-	if err != nil {
-		return true, unavailable("the call was passed on to the leader, and no answer came back", err)
-	}
-	maps.Copy(c.Writer.Header(), answer.Headers)
-	return true, s.write(c, answer.Status, answer.Body)
+	return answer, err
 }
 
 // AnswerPassed answers a request that another server of the cluster has passed on.
