@@ -43,8 +43,8 @@ type leniently interface {
 }
 
 // strictly is implemented by types in which each field forbids something, so that one with a
-// wrong name would allow it.
-type strictly interface{ everyFieldCounts() }
+// wrong name would allow it. An unknown field is refused unless it is null or the type ignores it.
+type strictly interface{ Ignores(field string) bool }
 
 // Decode reads a body into a type for bodies and validates it. The error says
 // everything that is wrong with it.
@@ -123,13 +123,13 @@ func (d *decoder) object(raw json.RawMessage, v reflect.Value, path string) {
 		return
 	}
 	info := infoOf(v.Type())
-	_, strict := v.Addr().Interface().(strictly)
+	policy, strict := v.Addr().Interface().(strictly)
 	// Names are compared exactly; of equal ones the last counts.
 	given := make([]json.RawMessage, len(info.fields))
 	members(raw, func(name string, value json.RawMessage) {
 		if i, ok := info.named[name]; ok {
 			given[i] = value
-		} else if strict {
+		} else if strict && !isNull(value) && !policy.Ignores(name) {
 			d.Add("%s is unknown; there are %s", joinPath(path, model.Shown(name)), strings.Join(slices.Sorted(maps.Keys(info.named)), ", "))
 		}
 	})

@@ -32,9 +32,6 @@ type SecurityGroupRule struct {
 	RemoteGroupID *string `json:"remoteGroupId,omitempty" example:"sg-2"`
 } // @name KubevirtSecurityGroupRule
 
-// everyFieldCounts implements strictly: what no field of a rule restricts is allowed.
-func (*SecurityGroupRule) everyFieldCounts() {}
-
 // Entity implements Body.
 func (*SecurityGroup) Entity() string { return "KubevirtSecurityGroup" }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
@@ -89,10 +90,13 @@ func service(protocol *string, low, high *int32) string {
 
 var securityGroups = &Kind{
 	Singular: "security-group", Plural: "security-groups", aliases: []string{"sg", "sgs"}, wrapper: client.SecurityGroups.Wrapper,
-	store:   storeOf(client.SecurityGroups, "id name", decodeObject[api.SecurityGroup]),
+	store:   storeOf(client.SecurityGroups, "id name", decodeSecurityGroup),
 	columns: []string{"ID", "NAME", "RULES", "", "ALLOWS", "DESCRIPTION"},
 	list: listOf(client.SecurityGroups, func(g api.SecurityGroup) row {
 		allows := joined(g.Rules, func(r api.SecurityGroupRule) string {
+			if rule := (model.SecurityGroupRule{Protocol: r.Protocol, PortRangeMin: r.PortMin, PortRangeMax: r.PortMax}); rule.HasPortsWithoutProtocol() {
+				r.Protocol = new("TCP+UDP")
+			}
 			remote := cmp.Or(text(r.RemoteGroupID), text(r.RemoteIPPrefix))
 			return strings.TrimSuffix(text(r.Direction)+":"+service(r.Protocol, r.PortMin, r.PortMax)+":"+remote, ":")
 		})

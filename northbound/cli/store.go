@@ -27,6 +27,8 @@ type store interface {
 type object struct {
 	kind *Kind
 	key  string
+	// group is the object if it is a security group.
+	group *api.SecurityGroup
 	// apply creates or replaces it, and says which of the two.
 	apply func(context.Context, client.Client) (result string, warnings []string, err error)
 }
@@ -55,7 +57,8 @@ func (s typedStore[T]) read(fields map[string]any) (object, error) {
 		return object{}, err
 	}
 	o, key, err := s.decode(body)
-	return object{key: key, apply: func(ctx context.Context, c client.Client) (string, []string, error) { return s.apply(ctx, c, key, o) }}, err
+	group, _ := any(o).(*api.SecurityGroup)
+	return object{key: key, group: group, apply: func(ctx context.Context, c client.Client) (string, []string, error) { return s.apply(ctx, c, key, o) }}, err
 }
 
 func (s typedStore[T]) apply(ctx context.Context, c client.Client, key string, o *T) (result string, warnings []string, err error) {
@@ -109,6 +112,26 @@ func decodeObject[T any, E interface {
 	return o, o.Key(), nil
 }
 
+func decodeSecurityGroup(body []byte) (*api.SecurityGroup, string, error) {
+	g, err := api.DecodeSecurityGroupUpdate(body)
+	if err != nil {
+		return nil, "", err
+	}
+	return g, g.Key(), nil
+}
+
+// checkLegacyRules refuses a security group with a legacy rule that the server does not already have.
+func (o object) checkLegacyRules(ctx context.Context, c client.Client) error {
+	if g := o.group; g != nil && g.CheckUpdate(nil) != nil {
+		stored, err := client.SecurityGroups.Get(ctx, c, o.key)
+		if err != nil {
+			return err
+		}
+		return g.CheckUpdate(stored)
+	}
+	return nil
+}
+
 func decodeNode(body []byte) (*api.Node, string, error) {
 	list, err := api.Decode[api.Nodes](fmt.Appendf(nil, `{"nodes":[%s]}`, body))
 	if err != nil {
@@ -140,6 +163,9 @@ func unknownField(v any, t reflect.Type) string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if known[name] == nil {
+			if rule, ok := reflect.New(t).Interface().(*api.SecurityGroupRule); ok && (fields[name] == nil || rule.Ignores(name)) {
+				continue
+			}
 			return "." + name
 		}
 		if path := unknownField(fields[name], known[name]); path != "" {

@@ -10,6 +10,11 @@ import (
 // Apply creates or replaces the objects of a manifest. It stops at the first that the server refuses.
 func (s Session) Apply(ctx context.Context, m Manifest) error {
 	for _, o := range m.objects {
+		if err := o.checkLegacyRules(ctx, s.Client); err != nil {
+			return fmt.Errorf("apply %s %q: %w; nothing was changed", o.kind.Singular, o.key, err)
+		}
+	}
+	for _, o := range m.objects {
 		result, warnings, err := o.apply(ctx, s.Client)
 		if err != nil {
 			return fmt.Errorf("apply %s %q: %w", o.kind.Singular, o.key, err)

@@ -60,3 +60,13 @@ spec: {name: r, mac: "fe:00:00:00:00:01", gateway: gw1, peerRouter: {ip: 172.16.
 		t.Errorf("%+v: want the gateway of the spec as a new wish", r)
 	}
 }
+
+func TestSecurityRuleSpecMayHaveADescription(t *testing.T) {
+	const spec = `{"id":"r","securityGroupId":"g","direction":"ingress","description":"ssh"}`
+	if _, err := securityGroupRuleOf(nil, []byte(`{"spec":`+spec+`}`)); err != nil {
+		t.Errorf("SecurityGroupRule: %v", err)
+	}
+	if _, err := securityGroupOf(nil, []byte(`{"spec":{"id":"g","name":"g","rules":[`+spec+`]}}`)); err != nil {
+		t.Errorf("SecurityGroup: %v", err)
+	}
+}

@@ -31,7 +31,7 @@ type kind struct {
 var kinds = []*kind{
 	{name: Nodes, path: nodes, wrapper: "nodes", command: "kubevirt-nodes -j", parse: parseNode},
 	{name: "network", path: networking + "network", wrapper: "networks", parse: parser[api.Network](api.NetworkOf)},
-	{name: "security-group", path: networking + "security-group", wrapper: "security-groups", parse: parser[api.SecurityGroup](api.SecurityGroupOf)},
+	{name: "security-group", path: networking + "security-group", wrapper: "security-groups", parse: parseSecurityGroup},
 	{name: Ports, path: networking + "port", wrapper: "ports", command: "kubevirt-ports -j", parse: parser[api.Port](api.PortOf)},
 	{name: "router", path: networking + "router", wrapper: "routers", parse: parser[api.Router](routerOf)},
 	{name: "loadbalancer", path: networking + "loadbalancer", wrapper: "loadBalancers", parse: parser[api.LoadBalancer](api.LoadBalancerOf)},
@@ -45,6 +45,15 @@ func kindOf(name string) *kind {
 		}
 	}
 	return nil
+}
+
+// parseSecurityGroup accepts legacy rules, which kvnet may hold. NewPlan refuses new ones.
+func parseSecurityGroup(raw json.RawMessage) (string, any, error) {
+	g, err := api.DecodeSecurityGroupUpdate(raw)
+	if err != nil {
+		return "", nil, err
+	}
+	return g.Key(), api.SecurityGroupOf(g.Apply(nil).(*model.SecurityGroup)), nil
 }
 
 // parser returns the parse of a kind whose objects are bodies of REST.

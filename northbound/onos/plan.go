@@ -72,6 +72,10 @@ func NewPlan(ctx context.Context, s State, kvnet client.Client, o Options) (*Pla
 		for _, raw := range s[k.name] {
 			raw = withoutNulls(raw)
 			key, form, err := k.parse(raw)
+			if g, ok := form.(*api.SecurityGroup); ok {
+				stored, _ := present[key].(*api.SecurityGroup)
+				err = g.CheckUpdate(stored)
+			}
 			if err != nil {
 				p.Items = append(p.Items, &Item{Kind: k.name, Key: calledIn(raw), Action: Refuse, Reason: err.Error()})
 				continue

@@ -61,6 +61,21 @@ func decodeObject[T any, E interface {
 	return api.Decode[T, E](body)
 }
 
+// decodeUpdate reads the body of a PUT. check completes its validation against the stored object.
+func (r *resource) decodeUpdate(body []byte) (o api.Object, check func(stored model.Object) error, err error) {
+	if r.kind != model.KindSecurityGroup {
+		o, err = r.decode(body)
+		return o, func(model.Object) error { return nil }, err
+	}
+	g, err := api.DecodeSecurityGroupUpdate(body)
+	return g, func(stored model.Object) error {
+		if err := g.CheckUpdate(api.SecurityGroupOf(stored.(*model.SecurityGroup))); err != nil {
+			return asAPIError(err)
+		}
+		return nil
+	}, err
+}
+
 func (s *Server) addedRoutes() []route {
 	var out []route
 	for i := range added {
@@ -149,7 +164,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	if err != nil {
 		return err
 	}
-	o, err := r.decode(bodyOf(c))
+	o, check, err := r.decodeUpdate(bodyOf(c))
 	if err != nil {
 		return err
 	}
@@ -161,7 +176,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	var obj model.Object
 	rev, err := s.store.Update(ctx, r.kind, key, func(old model.Object) (model.Object, error) {
 		obj = o.Apply(old)
-		return obj, nil
+		return obj, check(old)
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return r.absent(key)
