@@ -1,6 +1,9 @@
 package rest
 
-import "kvnet/northbound/api"
+import (
+	"kvnet/northbound/api"
+	"kvnet/northbound/rest/gate"
+)
 
 // The response types are defined in package api, which clients import without the server.
 type (
@@ -32,3 +35,6 @@ type (
 
 // ParseCookie calls [api.ParseCookie].
 func ParseCookie(text string) (cookie, mask uint64, err error) { return api.ParseCookie(text) }
+
+// AccountsConfig is [gate.AccountsConfig].
+type AccountsConfig = gate.AccountsConfig

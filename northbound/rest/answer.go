@@ -56,7 +56,7 @@ func (s *Server) write(c *gin.Context, status int, parts ...[]byte) error {
 	for _, p := range parts {
 		length += len(p)
 	}
-	leave, ok := s.outbox.enter(c.Request.Context(), length)
+	leave, ok := s.outbox.Enter(c.Request.Context(), length)
 	if !ok {
 		return s.outboxFull()
 	}

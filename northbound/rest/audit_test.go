@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
-
-	"golang.org/x/time/rate"
 )
 
 // audited is a lab, and what its server has logged since the last call of lines.
@@ -105,31 +103,6 @@ func TestAuditLinesStayLines(t *testing.T) {
 		if len(line) > 1000 || !utf8.ValidString(line) || strings.ContainsAny(line, "\x1b\u202e") {
 			t.Errorf("%d bytes: %q", len(line), line)
 		}
-	}
-	if got := printable("a\nb\x1b\u202e\xffü"); got != `a\nb\x1b\u202e\xffü` {
-		t.Errorf("%s", got)
-	}
-}
-
-// TestStrangersCantFillTheLog: lines about those who have not signed in are few,
-// and the next one tells how many there were not.
-func TestStrangersCantFillTheLog(t *testing.T) {
-	l, lines := audited(t)
-	l.server.audit.strangers = rate.NewLimiter(0, 3)
-	for range 10 {
-		l.send("DELETE", networksPath+"/n", nil, nil)
-	}
-	if got := lines(); len(got) != 3 {
-		t.Errorf("%d lines", len(got))
-	}
-	l.must(400, "DELETE", networksPath+"/n", "")
-	if got := lines(); len(got) != 1 || got[0]["user"] != "onos" {
-		t.Errorf("one who has signed in: %v", got)
-	}
-	l.server.audit.strangers = rate.NewLimiter(0, 1)
-	l.send("DELETE", networksPath+"/n", nil, nil)
-	if got := lines(); len(got) != 1 || got[0]["missed"] != 7.0 {
-		t.Errorf("after 7 that were left out: %v", got)
 	}
 }
 

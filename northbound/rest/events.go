@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gin-gonic/gin"
+
 	"kvnet/model"
 	"kvnet/northbound/api"
-
-	"github.com/gin-gonic/gin"
 )
 
 const streamType = "text/event-stream"
@@ -163,7 +163,7 @@ func (s *Server) follow(st *stream, since int64, resume bool) error {
 	defer alive.Stop()
 	acc := accountOf(st.c)
 	for {
-		if !s.auth.holds(acc) {
+		if !s.auth.Holds(acc) {
 			return errRevoked
 		}
 		b, wake, lost := s.feed.at(place)
@@ -199,14 +199,14 @@ func (s *Server) follow(st *stream, since int64, resume bool) error {
 // cut says that a stream ended before its time. A client that goes is no news.
 func (s *Server) cut(c *gin.Context, err error) {
 	if errors.Is(err, errRevoked) {
-		s.log.Info("stream of events ended: the account may not sign in any more", "user", accountOf(c).name, "from", c.Request.RemoteAddr)
+		s.log.Info("stream of events ended: the account may not sign in any more", "user", accountOf(c).Name, "from", c.Request.RemoteAddr)
 		return
 	}
 	if !errors.Is(err, errSlow) && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return
 	}
 	s.metrics.cutStreams.Inc()
-	s.log.Warn("stream of events cut off: the client reads too slowly", "user", accountOf(c).name, "from", c.Request.RemoteAddr)
+	s.log.Warn("stream of events cut off: the client reads too slowly", "user", accountOf(c).Name, "from", c.Request.RemoteAddr)
 }
 
 // resync is the event that says that a client has to list everything again: events

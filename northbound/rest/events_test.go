@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"kvnet/model"
+	"kvnet/northbound/rest/internal/userstest"
 )
 
 const eventsPath = "/kvnet/v1/events"
@@ -385,8 +386,8 @@ func TestASlowClientIsCutOffAndHoldsNobodyUp(t *testing.T) {
 // no further event; another role of the same account is no reason to end.
 func TestStreamsEndWithTheirAccount(t *testing.T) {
 	users := filepath.Join(t.TempDir(), "users")
-	onos, gone, other := "onos:"+hashOf(t, "rocks")+":admin", "gone:"+hashOf(t, "g")+":viewer", "other:"+hashOf(t, "o")
-	writeUsers(t, users, onos, gone, other+":viewer")
+	onos, gone, other := "onos:"+userstest.Hash(t, "rocks")+":admin", "gone:"+userstest.Hash(t, "g")+":viewer", "other:"+userstest.Hash(t, "o")
+	userstest.Write(t, users, onos, gone, other+":viewer")
 	l := newLab(t, func(c *Config) {
 		c.Accounts.UsersFile, c.Limits.Events.KeepAlive = users, 20*time.Millisecond
 	})
@@ -394,7 +395,7 @@ func TestStreamsEndWithTheirAccount(t *testing.T) {
 		return l.listen("", "Authorization", basic(name, password)["Authorization"]).placed()
 	}
 	first, second := open("gone", "g"), open("other", "o")
-	writeUsers(t, users, onos, other+":admin")
+	userstest.Write(t, users, onos, other+":admin")
 	for {
 		if _, err := first.block(); err != nil {
 			break // the stream's own deadline is minutes away
@@ -404,7 +405,7 @@ func TestStreamsEndWithTheirAccount(t *testing.T) {
 	if e := second.next(); e.name != "KUBEVIRT_NETWORK_CREATED" {
 		t.Errorf("the account that stayed reads %+v", e)
 	}
-	writeUsers(t, users, onos, "other:"+hashOf(t, "changed")+":viewer")
+	userstest.Write(t, users, onos, "other:"+userstest.Hash(t, "changed")+":viewer")
 	for {
 		if _, err := second.block(); err != nil {
 			break

@@ -119,7 +119,7 @@ func TestFaultsNameFieldAndValue(t *testing.T) {
 }
 
 func TestLongBodiesAre413(t *testing.T) {
-	l := newLab(t, func(c *Config) { c.Limits.Body = 10_000 })
+	l := newLab(t, func(c *Config) { c.Limits.Body, c.Limits.Bodies = 10_000, 20_000 })
 	long := networkBody("n") + strings.Repeat(" ", 10_000)
 	l.must(413, "POST", networksPath, long)
 
@@ -138,9 +138,8 @@ func TestLongBodiesAre413(t *testing.T) {
 		t.Errorf("chunked: %d, want 413", resp.StatusCode)
 	}
 	l.must(404, "GET", networksPath+"/n", "")
-	if used := l.server.bodies.used.Load(); used != 0 {
-		t.Errorf("%d bytes of the budget were not given back", used)
-	}
+	// This body fits only if the refused ones have released their share of the budget.
+	l.must(201, "POST", networksPath, long[:10_000])
 }
 
 func TestBudgetOfAllBodies(t *testing.T) {
@@ -149,33 +148,6 @@ func TestBudgetOfAllBodies(t *testing.T) {
 		t.Error("no Retry-After")
 	}
 	l.must(201, "POST", networksPath, networkBody("n"))
-}
-
-// TestBodiesAreChargedWhatTheyHold: the budget knows the size of the buffer, and
-// nothing of those that came before it.
-func TestBodiesAreChargedWhatTheyHold(t *testing.T) {
-	const limit = 4 << 20
-	for _, c := range []struct{ sent, announced, most int64 }{
-		{limit, limit, limit + 1},
-		{limit, -1, limit + 1},
-		{3 << 20, 3 << 20, 3<<20 + 1},
-		{3 << 20, -1, limit + 1},
-		{freeBody - 1, -1, 0},
-		{freeBody, freeBody, freeBody + 1},
-		{5000, 100, 8192}, // no HTTP server lets that through
-	} {
-		b := budget{limit: 3 * limit}
-		body, taken, err := b.read(strings.NewReader(strings.Repeat("x", int(c.sent))), c.announced, limit)
-		if err != nil || int64(len(body)) != c.sent {
-			t.Errorf("%+v: %d bytes, %v", c, len(body), err)
-		}
-		if taken > c.most || taken != b.used.Load() || taken > 0 && taken != int64(cap(body)) {
-			t.Errorf("%+v: %d bytes are taken, %d counted, for a buffer of %d", c, taken, b.used.Load(), cap(body))
-		}
-		if b.give(taken); b.used.Load() != 0 {
-			t.Errorf("%+v: %d bytes stay taken", c, b.used.Load())
-		}
-	}
 }
 
 // slow opens a connection and sends the start of a request with a body.

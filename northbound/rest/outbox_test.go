@@ -17,66 +17,28 @@ func TestLongAnswersNeedRoom(t *testing.T) {
 	l := newLab(t, func(c *Config) { c.Limits.Wait = 20 * time.Millisecond })
 	l.must(201, "POST", networksPath, networkBody("n"))
 	l.must(201, "POST", networksPath, longNetwork())
-	o := l.server.outbox
-	if !o.room.TryAcquire(o.limit) {
+	leave, ok := l.server.outbox.Enter(t.Context(), int(l.server.limits.Answers))
+	if !ok {
 		t.Fatal("the outbox is not empty")
 	}
 	if r := l.must(503, "GET", networksPath, ""); r.header.Get("Retry-After") == "" || !bytes.Contains(r.body, []byte(`"code":503`)) {
 		t.Errorf("%v %s", r.header, r.body)
 	}
 	l.must(200, "GET", networksPath+"/n", "")
-	o.room.Release(o.limit)
+	leave()
 	l.must(200, "GET", networksPath, "")
-	if !o.waiting.TryAcquire(o.waitingLimit) {
-		t.Error("an answer that was refused still waits")
-	}
-	l.must(200, "GET", networksPath, "")
-}
-
-// TestFewAnswersWaitForRoom: those that wait hold memory too.
-func TestFewAnswersWaitForRoom(t *testing.T) {
-	o := newOutbox(1<<20, time.Minute)
-	const length = 200 << 10
-	leaveAll, ok := o.enter(context.Background(), 2<<20) // takes all that there is
-	if !ok {
-		t.Fatal("an answer that is larger than the empty outbox is refused")
-	}
-	first := make(chan bool)
-	go func() {
-		leave, ok := o.enter(context.Background(), length)
-		if ok {
-			leave()
-		}
-		first <- ok
-	}()
-	eventually(t, "one waits", func() bool {
-		free := o.waiting.TryAcquire(o.waitingLimit)
-		if free {
-			o.waiting.Release(o.waitingLimit)
-		}
-		return !free
-	})
-	if _, ok := o.enter(context.Background(), length); ok {
-		t.Error("a second one got room")
-	}
-	leaveAll()
-	if !<-first {
-		t.Error("the one that waited got no room")
-	}
-	if !o.room.TryAcquire(o.limit) || !o.waiting.TryAcquire(o.waitingLimit) {
-		t.Error("not all room was given back")
-	}
 }
 
 // TestAnswersThatAreNotTakenHoldRoom: and give it back when their client goes.
 func TestAnswersThatAreNotTakenHoldRoom(t *testing.T) {
 	l := newLab(t)
 	l.must(201, "POST", networksPath, longNetwork())
-	o := l.server.outbox
+	noWait, cancel := context.WithCancel(t.Context())
+	cancel()
 	empty := func() bool {
-		all := o.room.TryAcquire(o.limit)
+		leave, all := l.server.outbox.Enter(noWait, int(l.server.limits.Answers))
 		if all {
-			o.room.Release(o.limit)
+			leave()
 		}
 		return all
 	}

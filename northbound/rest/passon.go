@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/gin-gonic/gin"
+
+	"kvnet/northbound/rest/gate"
 )
 
 // Leader is the way to the leader, for calls that only it can answer.
@@ -41,7 +43,7 @@ const (
 // other, so the password stays there.
 type passedRequest struct {
 	Method, URI, From, User string
-	Role                    role
+	Role                    gate.Role
 	Body                    []byte
 }
 
@@ -62,8 +64,8 @@ func (a *passedAnswer) Write(b []byte) (int, error) {
 type passedKey struct{}
 
 // passedAccount returns the account of a request that another server has passed on, or nil.
-func passedAccount(c *gin.Context) *account {
-	a, _ := c.Request.Context().Value(passedKey{}).(*account)
+func passedAccount(c *gin.Context) *gate.Account {
+	a, _ := c.Request.Context().Value(passedKey{}).(*gate.Account)
 	return a
 }
 
@@ -89,7 +91,7 @@ func (s *Server) passOn(c *gin.Context, r *route) (passed bool, err error) {
 // askLeader sends a request to the leader on behalf of c's client.
 func (s *Server) askLeader(ctx context.Context, c *gin.Context, method, uri string) (passedAnswer, error) {
 	var answer passedAnswer
-	message, err := pack(passedRequest{method, uri, c.Request.RemoteAddr, accountOf(c).name, accountOf(c).role, bodyOf(c)})
+	message, err := pack(passedRequest{method, uri, c.Request.RemoteAddr, accountOf(c).Name, accountOf(c).Role, bodyOf(c)})
 	if err == nil {
 		message, err = s.leader.Ask(ctx, message)
 	}
@@ -105,7 +107,7 @@ func (s *Server) AnswerPassed(ctx context.Context, message []byte) ([]byte, erro
 	if err := unpack(message, &p); err != nil {
 		return nil, err
 	}
-	ctx = context.WithValue(ctx, passedKey{}, &account{name: p.User, role: p.Role})
+	ctx = context.WithValue(ctx, passedKey{}, &gate.Account{Name: p.User, Role: p.Role})
 	r, err := http.NewRequestWithContext(ctx, p.Method, p.URI, bytes.NewReader(p.Body))
 	if err != nil {
 		return nil, fmt.Errorf("read a request of another server: %w", err)

@@ -8,6 +8,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
+	"kvnet/northbound/rest/gate"
 )
 
 // The context paths of ONOS's two apps, and of kvnet's own calls.
@@ -123,7 +124,7 @@ func (s *Server) serve(r route) gin.HandlerFunc {
 			return
 		}
 		began, status := time.Now(), http.StatusInternalServerError // unless all goes well
-		defer func() { s.audit.write(c, began, status) }()
+		defer func() { s.audit.Write(c.Request, accountOf(c), objectOf(c), began, status) }()
 		s.respond(c, &r)
 		status = c.Writer.Status()
 	}
@@ -143,7 +144,7 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 		}
 	}
 	if r.writes() || r.changes {
-		if err := checkOrigin(c.Request); err != nil {
+		if err := gate.CheckOrigin(c.Request); err != nil {
 			return refuse(http.StatusForbidden, "%s", err)
 		}
 	}
@@ -156,7 +157,7 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 		return refuse(http.StatusNotAcceptable, "the answer is %s, which the Accept header %q excludes",
 			jsonType, model.Shown(c.Request.Header.Get("Accept")))
 	}
-	if r.writes() && accountOf(c).role < roleAdmin {
+	if r.writes() && accountOf(c).Role < gate.RoleAdmin {
 		return refuse(http.StatusForbidden, "User has insufficient privilege for this request")
 	}
 	if c.Request.ContentLength > s.limits.Body {
@@ -172,7 +173,7 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 	}
 	if r.input {
 		taken, err := s.readBody(c)
-		defer s.bodies.give(taken)
+		defer s.bodies.Release(taken)
 		if err != nil {
 			return err
 		}

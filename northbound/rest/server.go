@@ -15,6 +15,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/rest/gate"
 )
 
 // Server serves REST and the metrics.
@@ -35,12 +36,12 @@ type Server struct {
 	diagnoser      Diagnoser
 	leader         Leader
 	feed           *feed
-	auth           *authenticator
-	audit          *auditor
+	auth           authenticator
+	audit          *gate.Auditor
 	metrics        *metrics
 	limits         Limits
-	bodies         budget
-	outbox         *outbox
+	bodies         *gate.Budget
+	outbox         *gate.Outbox
 	forms          *forms
 	// readers and writers are the places of requests that are worked on.
 	readers, writers chan struct{}
@@ -57,6 +58,12 @@ type Server struct {
 	allowed []allowed // by path
 	rest    listener
 	stats   listener
+}
+
+// authenticator identifies clients. *gate.Authenticator implements it.
+type authenticator interface {
+	Request(r *http.Request) (*gate.Account, error)
+	Holds(acc *gate.Account) bool
 }
 
 // listener is an address that is listened on, and what is served there.
@@ -78,7 +85,7 @@ func New(c Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	auth, err := newAuthenticator(c.Accounts, c.Listen, c.Logger)
+	auth, err := gate.NewAuthenticator(c.Accounts, c.Listen, c.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -93,12 +100,12 @@ func New(c Config) (*Server, error) {
 	kept := newForms(c.DB)
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
-		auth: auth, audit: newAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, leader: c.Leader,
+		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, leader: c.Leader,
 		costly:  make(chan struct{}, maxCostly),
 		feed:    newFeed(c.DB, kept, c.Limits.Events, m, c.Logger),
 		forms:   kept,
-		bodies:  budget{limit: c.Limits.Bodies},
-		outbox:  newOutbox(c.Limits.Answers, c.Limits.Wait),
+		bodies:  gate.NewBudget(c.Limits.Bodies),
+		outbox:  gate.NewOutbox(c.Limits.Answers, c.Limits.Wait),
 		readers: make(chan struct{}, c.Limits.Concurrent),
 		writers: make(chan struct{}, c.Limits.Concurrent),
 		lookup:  lookupIPv4,
@@ -108,7 +115,7 @@ func New(c Config) (*Server, error) {
 	if s.rest, err = s.listen(c.Listen, s.handler); err != nil {
 		return nil, fmt.Errorf("listen for REST on %s: %w", c.Listen, err)
 	}
-	if s.rest.server.TLSConfig = secure; secure == nil && !isLoopback(c.Listen) {
+	if s.rest.server.TLSConfig = secure; secure == nil && !gate.IsLoopback(c.Listen) {
 		s.log.Warn("REST speaks HTTP on an address that others can reach: passwords pass in clear; "+
 			"give a certificate and its key (--rest-tls-cert, --rest-tls-key)", "listen", c.Listen)
 	}
@@ -263,18 +270,18 @@ func (s *Server) authenticate(c *gin.Context) error {
 	if callOf(c).account = passedAccount(c); accountOf(c) != nil {
 		return nil
 	}
-	acc, err := s.auth.request(c.Request)
+	acc, err := s.auth.Request(c.Request)
 	if err == nil {
 		callOf(c).account = acc
 		return nil
 	}
-	if errors.Is(err, errBusy) {
+	if errors.Is(err, gate.ErrBusy) {
 		s.metrics.refused.WithLabelValues("sign-ins").Inc()
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: err.Error()}
 	}
 	s.metrics.authFailures.Inc()
 	e := refuse(http.StatusUnauthorized, "%s", err.Error())
-	if errors.Is(err, errThrottled) {
+	if errors.Is(err, gate.ErrThrottled) {
 		e.retryAfter = 1
 	}
 	c.Header("WWW-Authenticate", `Basic realm="karaf"`)

@@ -1,4 +1,4 @@
-package rest
+package gate
 
 import (
 	"context"
@@ -86,7 +86,7 @@ func (g *guards) enter(ctx context.Context, from credentialKey) (leave func(), e
 		return func() { <-t.free; done() }, nil
 	case <-ctx.Done():
 		done()
-		return nil, errBusy
+		return nil, ErrBusy
 	}
 }
 

@@ -1,4 +1,4 @@
-package rest
+package gate
 
 import (
 	"context"
@@ -21,10 +21,10 @@ import (
 // and dies with this process.
 type credentialKey [sha256.Size]byte
 
-// authenticator says who a request comes from. bcrypt is slow on purpose, so
+// Authenticator says who a request comes from. bcrypt is slow on purpose, so
 // what it found out is remembered, few run at a time, and an address that guesses
 // is soon answered without it: guesses can't take the processor from the others.
-type authenticator struct {
+type Authenticator struct {
 	accounts *accounts
 	secret   []byte
 	bcrypt   func(hash, password []byte) error
@@ -35,32 +35,34 @@ type authenticator struct {
 
 	mu    sync.Mutex
 	set   *accountSet // the version of the accounts that right and wrong are about
-	right map[credentialKey]*account
-	wrong map[credentialKey]*account // nil for a name that there isn't
+	right map[credentialKey]*Account
+	wrong map[credentialKey]*Account // nil for a name that there isn't
 }
 
 // maxCredentials bounds what is remembered about credentials and addresses.
 const maxCredentials = 1024
 
+// The errors of Authenticator.Request.
 var (
 	errUnauthorized = errors.New("the name or the password is wrong")
-	errThrottled    = errors.New("too many wrong passwords from here; wait a second")
-	errBusy         = errors.New("too many sign-ins at a time; wait a second")
+	ErrThrottled    = errors.New("too many wrong passwords from here; wait a second")
+	ErrBusy         = errors.New("too many sign-ins at a time; wait a second")
 )
 
-func newAuthenticator(c AccountsConfig, listen string, log *slog.Logger) (*authenticator, error) {
+// NewAuthenticator reads the accounts for a server on the address listen.
+func NewAuthenticator(c AccountsConfig, listen string, log *slog.Logger) (*Authenticator, error) {
 	acc, err := newAccounts(c, listen, log)
 	if err != nil {
 		return nil, err
 	}
-	a := &authenticator{
+	a := &Authenticator{
 		accounts: acc,
 		secret:   make([]byte, 32),
 		bcrypt:   bcrypt.CompareHashAndPassword,
 		slots:    make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		wait:     3 * time.Second,
-		right:    map[credentialKey]*account{},
-		wrong:    map[credentialKey]*account{},
+		right:    map[credentialKey]*Account{},
+		wrong:    map[credentialKey]*Account{},
 		guards:   newGuards(),
 	}
 	if _, err := rand.Read(a.secret); err != nil {
@@ -69,8 +71,8 @@ func newAuthenticator(c AccountsConfig, listen string, log *slog.Logger) (*authe
 	return a, nil
 }
 
-// request says who the request comes from.
-func (a *authenticator) request(r *http.Request) (*account, error) {
+// Request says who the request comes from.
+func (a *Authenticator) Request(r *http.Request) (*Account, error) {
 	name, password, ok := r.BasicAuth()
 	if !ok {
 		return nil, errors.New("this needs a name and a password (HTTP Basic)")
@@ -80,7 +82,7 @@ func (a *authenticator) request(r *http.Request) (*account, error) {
 
 // check says whose name and password these are; from is the address and port that
 // they come from.
-func (a *authenticator) check(ctx context.Context, name, password, from string) (*account, error) {
+func (a *Authenticator) check(ctx context.Context, name, password, from string) (*Account, error) {
 	set := a.accounts.get()
 	acc := set.byName[name]
 	if acc != nil && acc.hash == nil {
@@ -109,7 +111,7 @@ func (a *authenticator) check(ctx context.Context, name, password, from string) 
 	from = sourceOf(from)
 	source := a.key(from, "")
 	if !a.guards.mayGuess(source, a.key(from, name), time.Now()) {
-		return nil, errThrottled
+		return nil, ErrThrottled
 	}
 	right, err := a.compare(ctx, source, hash, password)
 	if err != nil {
@@ -123,14 +125,14 @@ func (a *authenticator) check(ctx context.Context, name, password, from string) 
 	return acc, nil
 }
 
-// holds reports whether who has signed in may still do so: the account is there, with
+// Holds reports whether who has signed in may still do so: the account is there, with
 // the same password.
-func (a *authenticator) holds(acc *account) bool { return a.accounts.get().same(acc) != nil }
+func (a *Authenticator) Holds(acc *Account) bool { return a.accounts.get().same(acc) != nil }
 
 // decoy is the hash that the password of an unknown name is compared with: always
 // the same for a name, and one of those that accounts have, since hashes may
 // differ in their cost. It is nil if no account has a hash.
-func (a *authenticator) decoy(set *accountSet, name string) []byte {
+func (a *Authenticator) decoy(set *accountSet, name string) []byte {
 	if len(set.decoys) == 0 {
 		return nil
 	}
@@ -139,7 +141,7 @@ func (a *authenticator) decoy(set *accountSet, name string) []byte {
 }
 
 // key hashes two texts so that no other two give the same.
-func (a *authenticator) key(x, y string) credentialKey {
+func (a *Authenticator) key(x, y string) credentialKey {
 	h := hmac.New(sha256.New, a.secret)
 	var n [8]byte
 	binary.BigEndian.PutUint64(n[:], uint64(len(x)))
@@ -153,7 +155,7 @@ func (a *authenticator) key(x, y string) credentialKey {
 // accounts; the account is nil if it is wrong. With another version only what is
 // known about unchanged lines stays: a change of one account must not make all
 // others sign in again, perhaps amid a flood of guesses.
-func (a *authenticator) remembered(key credentialKey, set *accountSet) (acc *account, known bool) {
+func (a *Authenticator) remembered(key credentialKey, set *accountSet) (acc *Account, known bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.set != set {
@@ -170,7 +172,7 @@ func (a *authenticator) remembered(key credentialKey, set *accountSet) (acc *acc
 
 // carry takes verdicts over to another version of the accounts, and drops those
 // about names that are new or gone or have another hash.
-func carry(verdicts map[credentialKey]*account, set *accountSet) {
+func carry(verdicts map[credentialKey]*Account, set *accountSet) {
 	for k, acc := range verdicts {
 		if now := set.same(acc); now != nil {
 			verdicts[k] = now
@@ -182,7 +184,7 @@ func carry(verdicts map[credentialKey]*account, set *accountSet) {
 
 // remember keeps what was found out about a credential, unless its line has
 // changed meanwhile.
-func (a *authenticator) remember(key credentialKey, set *accountSet, acc *account, right bool) {
+func (a *Authenticator) remember(key credentialKey, set *accountSet, acc *Account, right bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.set != set {
@@ -211,7 +213,7 @@ func put[V any](m map[credentialKey]V, k credentialKey, v V) {
 
 // compare computes a bcrypt hash as soon as it is its turn: first among those of
 // the same address, then among all.
-func (a *authenticator) compare(ctx context.Context, source credentialKey, hash []byte, password string) (bool, error) {
+func (a *Authenticator) compare(ctx context.Context, source credentialKey, hash []byte, password string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.wait)
 	defer cancel()
 	leave, err := a.guards.enter(ctx, source)
@@ -223,7 +225,7 @@ func (a *authenticator) compare(ctx context.Context, source credentialKey, hash 
 	case a.slots <- struct{}{}:
 		defer func() { <-a.slots }()
 	case <-ctx.Done():
-		return false, errBusy
+		return false, ErrBusy
 	}
 	return a.bcrypt(hash, []byte(password)) == nil, nil
 }

@@ -1,8 +1,7 @@
-package rest
+package gate
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -11,10 +10,10 @@ import (
 // freeAnswer is the length below which an answer isn't counted.
 const freeAnswer = 64 << 10
 
-// outbox bounds the memory of answers that are written and not yet taken. Who reads
+// Outbox bounds the memory of answers that are written and not yet taken. Who reads
 // a long list slowly holds a copy of it, of which there must not be one for each
 // connection.
-type outbox struct {
+type Outbox struct {
 	limit, waitingLimit int64
 	room, waiting       *semaphore.Weighted // in bytes
 	wait                time.Duration
@@ -24,15 +23,16 @@ type outbox struct {
 // this part of the outbox.
 const waitingShare = 4
 
-func newOutbox(limit int64, wait time.Duration) *outbox {
-	o := &outbox{limit: limit, waitingLimit: max(1, limit/waitingShare), wait: wait}
+// NewOutbox returns an outbox of limit bytes, in which a response waits at most wait for room.
+func NewOutbox(limit int64, wait time.Duration) *Outbox {
+	o := &Outbox{limit: limit, waitingLimit: max(1, limit/waitingShare), wait: wait}
 	o.room, o.waiting = semaphore.NewWeighted(o.limit), semaphore.NewWeighted(o.waitingLimit)
 	return o
 }
 
-// enter takes room for an answer of a length, and waits for it if few others do. A single answer
+// Enter takes room for an answer of a length, and waits for it if few others do. A single answer
 // that is larger than the outbox takes all of it.
-func (o *outbox) enter(ctx context.Context, length int) (leave func(), ok bool) {
+func (o *Outbox) Enter(ctx context.Context, length int) (leave func(), ok bool) {
 	if length < freeAnswer {
 		return func() {}, true
 	}
@@ -49,11 +49,4 @@ func (o *outbox) enter(ctx context.Context, length int) (leave func(), ok bool) 
 	ctx, cancel := context.WithTimeout(ctx, o.wait)
 	defer cancel()
 	return leave, o.room.Acquire(ctx, held) == nil
-}
-
-// outboxFull is the refusal for want of room.
-func (s *Server) outboxFull() error {
-	s.metrics.refused.WithLabelValues("answers").Inc()
-	return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1,
-		message: "too many long answers have not been taken by their clients yet"}
 }

@@ -1,4 +1,4 @@
-package rest
+package gate
 
 import (
 	"bufio"
@@ -30,31 +30,32 @@ type AccountsConfig struct {
 	AllowDefaults bool
 }
 
-// role is what an account may do.
-type role uint8
+// Role is what an account may do.
+type Role uint8
 
+// The roles. Servers exchange these values in forwarded requests.
 const (
-	roleViewer role = iota + 1 // reads
-	roleAdmin                  // reads and writes
+	RoleViewer Role = iota + 1 // reads
+	RoleAdmin                  // reads and writes
 )
 
-// account is somebody who may sign in. It has either a bcrypt hash or, for the
+// Account is somebody who may sign in. It has either a bcrypt hash or, for the
 // accounts that everybody knows, a password.
-type account struct {
-	name     string
-	role     role
+type Account struct {
+	Name     string
+	Role     Role
 	hash     []byte
 	password string
 }
 
-var defaultAccounts = []account{
-	{name: "onos", role: roleAdmin, password: "rocks"},
-	{name: "guest", role: roleViewer, password: "guest"},
+var defaultAccounts = []Account{
+	{Name: "onos", Role: RoleAdmin, password: "rocks"},
+	{Name: "guest", Role: RoleViewer, password: "guest"},
 }
 
 // accountSet is one version of the accounts. It never changes.
 type accountSet struct {
-	byName map[string]*account
+	byName map[string]*Account
 	// decoys are the hashes that the passwords of unknown names are compared
 	// with, in the order of the names: those of the accounts.
 	decoys [][]byte
@@ -62,11 +63,11 @@ type accountSet struct {
 
 // same is the account of this version that has the name and the password of another
 // version's; nil if there is none. Its role may be another one.
-func (s *accountSet) same(acc *account) *account {
+func (s *accountSet) same(acc *Account) *Account {
 	if acc == nil {
 		return nil
 	}
-	now := s.byName[acc.name]
+	now := s.byName[acc.Name]
 	if now == nil || now.password != acc.password || !bytes.Equal(now.hash, acc.hash) {
 		return nil
 	}
@@ -84,7 +85,7 @@ type accounts struct {
 // on an address that others can reach, unless they are asked for.
 func newAccounts(c AccountsConfig, listen string, log *slog.Logger) (*accounts, error) {
 	a := &accounts{file: c.UsersFile, defaults: c.AllowDefaults || c.UsersFile == ""}
-	if a.file == "" && !c.AllowDefaults && !isLoopback(listen) {
+	if a.file == "" && !c.AllowDefaults && !IsLoopback(listen) {
 		return nil, fmt.Errorf("REST would listen on %s, which others can reach, with the accounts that everybody knows: "+
 			"give a users file (--users-file), or allow them (--allow-default-accounts)", listen)
 	}
@@ -96,14 +97,14 @@ func newAccounts(c AccountsConfig, listen string, log *slog.Logger) (*accounts, 
 	if a.current, err = reread.New("the users file", log, a.load, files...); err != nil {
 		return nil, err
 	}
-	if a.defaults && !isLoopback(listen) {
+	if a.defaults && !IsLoopback(listen) {
 		log.Warn("the accounts that everybody knows (onos, guest) are allowed on an address that others can reach", "listen", listen)
 	}
 	return a, nil
 }
 
-// isLoopback reports whether only this host can reach the listen address.
-func isLoopback(listen string) bool {
+// IsLoopback reports whether only this host can reach the listen address.
+func IsLoopback(listen string) bool {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
 		return false
@@ -117,7 +118,7 @@ func isLoopback(listen string) bool {
 
 // load makes the present version of the accounts.
 func (a *accounts) load() (*accountSet, error) {
-	set := &accountSet{byName: map[string]*account{}}
+	set := &accountSet{byName: map[string]*Account{}}
 	if a.file != "" {
 		b, err := os.ReadFile(a.file)
 		if err != nil {
@@ -132,8 +133,8 @@ func (a *accounts) load() (*accountSet, error) {
 	}
 	if a.defaults {
 		for i := range defaultAccounts {
-			if d := &defaultAccounts[i]; set.byName[d.name] == nil {
-				set.byName[d.name] = d
+			if d := &defaultAccounts[i]; set.byName[d.Name] == nil {
+				set.byName[d.Name] = d
 			}
 		}
 	}
@@ -142,8 +143,8 @@ func (a *accounts) load() (*accountSet, error) {
 
 // parseUsers reads the lines of a users file. Errors name the line, never what
 // stands in it.
-func parseUsers(b []byte) (map[string]*account, error) {
-	out := map[string]*account{}
+func parseUsers(b []byte) (map[string]*Account, error) {
+	out := map[string]*Account{}
 	sc := bufio.NewScanner(bytes.NewReader(b))
 	for n := 1; sc.Scan(); n++ {
 		line := strings.TrimSpace(sc.Text())
@@ -154,10 +155,10 @@ func parseUsers(b []byte) (map[string]*account, error) {
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
-		if out[acc.name] != nil {
+		if out[acc.Name] != nil {
 			return nil, fmt.Errorf("line %d: the name stands there a second time", n)
 		}
-		out[acc.name] = acc
+		out[acc.Name] = acc
 	}
 	if err := sc.Err(); err != nil {
 		return nil, err
@@ -168,12 +169,12 @@ func parseUsers(b []byte) (map[string]*account, error) {
 	return out, nil
 }
 
-func parseUser(line string) (*account, error) {
+func parseUser(line string) (*Account, error) {
 	parts := strings.Split(line, ":")
 	if len(parts) != 3 || parts[0] == "" {
 		return nil, errors.New("the form is name:bcrypt-hash:role[,role]")
 	}
-	acc := &account{name: parts[0], hash: []byte(parts[1])}
+	acc := &Account{Name: parts[0], hash: []byte(parts[1])}
 	cost, err := bcrypt.Cost(acc.hash)
 	if err != nil {
 		return nil, errors.New("the second part is not a bcrypt hash")
@@ -184,9 +185,9 @@ func parseUser(line string) (*account, error) {
 	for r := range strings.SplitSeq(parts[2], ",") {
 		switch strings.TrimSpace(r) {
 		case "viewer":
-			acc.role = max(acc.role, roleViewer)
+			acc.Role = max(acc.Role, RoleViewer)
 		case "admin":
-			acc.role = roleAdmin
+			acc.Role = RoleAdmin
 		default:
 			return nil, errors.New("the roles are viewer and admin")
 		}
