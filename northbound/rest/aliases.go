@@ -2,6 +2,7 @@ package rest
 
 import (
 	"kvnet/northbound/api"
+	"kvnet/northbound/rest/events"
 	"kvnet/northbound/rest/gate"
 )
 
@@ -38,3 +39,6 @@ func ParseCookie(text string) (cookie, mask uint64, err error) { return api.Pars
 
 // AccountsConfig is [gate.AccountsConfig].
 type AccountsConfig = gate.AccountsConfig
+
+// EventLimits is [events.Limits].
+type EventLimits = events.Limits

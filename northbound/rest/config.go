@@ -160,7 +160,7 @@ func (c Config) withDefaults() (Config, error) {
 	l.Store = cmp.Or(l.Store, 5*time.Second)
 	l.OwnWrite = cmp.Or(l.OwnWrite, 2*time.Second)
 	l.Sync = cmp.Or(l.Sync, 15*time.Second)
-	l.Events = l.Events.withDefaults()
+	l.Events = l.Events.WithDefaults()
 	l.Shutdown = cmp.Or(l.Shutdown, 5*time.Second)
 	return c, nil
 }

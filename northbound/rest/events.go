@@ -1,45 +1,19 @@
 package rest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"os"
 	"strconv"
-	"time"
 
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
-	"kvnet/northbound/api"
+	"kvnet/northbound/rest/events"
 )
 
-const streamType = "text/event-stream"
-
-// EventLimits bounds the streams of events. Zero values mean the defaults.
-type EventLimits struct {
-	// Streams is how many there may be at a time. Default 64.
-	Streams int
-	// Keep is how many bytes of past events are held, for clients that connect
-	// again. Default 16 MiB.
-	Keep int
-	// Write is the time in which a client must have taken what is sent. Default
-	// 10 s.
-	Write time.Duration
-	// KeepAlive is the time between two signs of life. Default 15 s.
-	KeepAlive time.Duration
-	// Life is how long a stream lasts: then the client connects again, and signs
-	// in again. Default 1 h.
-	Life time.Duration
-}
-
-func (l EventLimits) withDefaults() EventLimits {
-	return EventLimits{
-		Streams: cmp.Or(l.Streams, 64), Keep: cmp.Or(l.Keep, 16<<20), Write: cmp.Or(l.Write, 10*time.Second),
-		KeepAlive: cmp.Or(l.KeepAlive, 15*time.Second), Life: cmp.Or(l.Life, time.Hour),
-	}
-}
+const streamType = events.ContentType
 
 func (s *Server) eventRoutes() []route {
 	return []route{
@@ -65,7 +39,7 @@ func (s *Server) eventRoutes() []route {
 // @Produce     text/event-stream,application/json
 // @Param       since         query  integer false "send what changed after this revision first" minimum(0)
 // @Param       Last-Event-ID header string  false "the same; an EventSource sends it when it connects again"
-// @Success     200 {object} eventJSON "the events; this is the data of one"
+// @Success     200 {object} api.Event "the events; this is the data of one"
 // @Failure     400,406
 // @x-added     true
 // @Router      /kvnet/v1/events [get]
@@ -84,8 +58,8 @@ func (s *Server) events(c *gin.Context) error {
 		return nil
 	}
 	select {
-	case s.feed.places <- struct{}{}:
-		defer func() { <-s.feed.places }()
+	case s.streams <- struct{}{}:
+		defer func() { <-s.streams }()
 	default:
 		s.metrics.refused.WithLabelValues("streams").Inc()
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 5, message: "too many streams of events are open"}
@@ -95,11 +69,12 @@ func (s *Server) events(c *gin.Context) error {
 	}
 	s.metrics.streams.Inc()
 	defer s.metrics.streams.Dec()
-	st := &stream{c: c, control: http.NewResponseController(c.Writer), timeout: s.limits.Events.Write}
-	if err := st.open(); err != nil {
+	st, err := events.Open(c.Writer, s.limits.Events.Write)
+	if err != nil {
 		return err
 	}
-	s.cut(c, s.follow(st, since, resume))
+	authorized := func() bool { return s.auth.Holds(accountOf(c)) }
+	s.cut(c, s.feed.Follow(c.Request.Context(), st, since, resume, authorized))
 	return nil
 }
 
@@ -126,98 +101,41 @@ func sinceOf(c *gin.Context) (since int64, ok bool, err error) {
 func (s *Server) awaitFeed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.limits.Wait)
 	defer cancel()
-	select {
-	case <-s.feed.begun:
+	if s.feed.Await(ctx) {
 		return nil
-	case <-s.feed.done:
-	case <-ctx.Done():
 	}
 	return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "this server has no events yet"}
 }
 
-// Why a stream is cut off.
-var (
-	errSlow    = errors.New("the client reads too slowly: the next events are held no longer")
-	errRevoked = errors.New("the account may not sign in any more")
-)
-
-// follow sends events until the client goes, is too slow, may not read any more, or
-// the stream is to end. It looks at the account before whatever it sends.
-func (s *Server) follow(st *stream, since int64, resume bool) error {
-	place, revision := s.feed.end()
-	if resume {
-		var held bool
-		if place, revision, held = s.feed.join(since); !held {
-			if err := st.event(resync(revision, "events after revision "+strconv.FormatInt(since, 10)+" are not held"), revision); err != nil {
-				return err
-			}
-		}
-	}
-	// Without data this is not an event; the client keeps the id.
-	if err := st.write("id: " + strconv.FormatInt(revision, 10) + "\n\n"); err != nil {
-		return err
-	}
-	end := time.NewTimer(s.limits.Events.Life)
-	defer end.Stop()
-	alive := time.NewTicker(s.limits.Events.KeepAlive)
-	defer alive.Stop()
-	acc := accountOf(st.c)
-	for {
-		if !s.auth.Holds(acc) {
-			return errRevoked
-		}
-		b, wake, lost := s.feed.at(place)
-		switch {
-		case lost:
-			return errSlow
-		case b != nil:
-			if err := st.batch(b); err != nil {
-				return err
-			}
-			place++
-			continue
-		}
-		if err := st.flush(); err != nil {
-			return err
-		}
-		select {
-		case <-wake:
-		case <-alive.C:
-			if err := st.write(": kept alive\n\n"); err != nil {
-				return err
-			}
-		case <-end.C:
-			return nil
-		case <-s.feed.done:
-			return nil
-		case <-st.c.Request.Context().Done():
-			return nil
-		}
-	}
-}
-
 // cut says that a stream ended before its time. A client that goes is no news.
 func (s *Server) cut(c *gin.Context, err error) {
-	if errors.Is(err, errRevoked) {
+	if errors.Is(err, events.ErrRevoked) {
 		s.log.Info("stream of events ended: the account may not sign in any more", "user", accountOf(c).Name, "from", c.Request.RemoteAddr)
 		return
 	}
-	if !errors.Is(err, errSlow) && !errors.Is(err, os.ErrDeadlineExceeded) {
+	if !errors.Is(err, events.ErrSlow) && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return
 	}
 	s.metrics.cutStreams.Inc()
 	s.log.Warn("stream of events cut off: the client reads too slowly", "user", accountOf(c).Name, "from", c.Request.RemoteAddr)
 }
 
-// resync is the event that says that a client has to list everything again: events
-// before the revision are missing.
-func resync(revision int64, reason string) event {
-	data, err := api.Marshal(struct {
-		Revision int64  `json:"revision"`
-		Reason   string `json:"reason"`
-	}{revision, reason})
+const maxPastEvents = 1000
+
+// pastEvents is what `kvnet get events` calls.
+//
+// @ID          listEvents
+// @Summary     The latest events
+// @Description Up to 1000 of those that this server has seen since its start, the oldest first.
+// @Tags        inspection
+// @Produce     json
+// @Success     200 {object} object{events=[]api.PastEvent} "the events"
+// @x-added     true
+// @Router      /kvnet/v1/events/latest [get]
+func (s *Server) pastEvents(c *gin.Context) error {
+	list, err := s.feed.Latest("", "", maxPastEvents)
 	if err != nil {
-		data = []byte("{}") // two plain fields can't fail
+		return err
 	}
-	return event{name: "RESYNC", data: data}
+	return s.answer(c, http.StatusOK, map[string]any{"events": list})
 }

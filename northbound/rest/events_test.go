@@ -284,7 +284,7 @@ func TestWhoMayHaveEvents(t *testing.T) {
 		t.Errorf("a second stream: %d %v", r.status, r.header)
 	}
 	_ = first.body.Close()
-	eventually(t, "a place for another stream", func() bool { return len(l.server.feed.places) == 0 })
+	eventually(t, "a place for another stream", func() bool { return len(l.server.streams) == 0 })
 	l.listen("").placed()
 }
 
@@ -379,7 +379,7 @@ func TestASlowClientIsCutOffAndHoldsNobodyUp(t *testing.T) {
 	if !strings.Contains(text.String(), "user=guest") {
 		t.Errorf("log %s", text.String())
 	}
-	eventually(t, "only the quick client is left", func() bool { return len(l.server.feed.places) == 1 })
+	eventually(t, "only the quick client is left", func() bool { return len(l.server.streams) == 1 })
 }
 
 // TestStreamsEndWithTheirAccount: whoever is removed, or gets another password, reads
@@ -411,5 +411,5 @@ func TestStreamsEndWithTheirAccount(t *testing.T) {
 			break
 		}
 	}
-	eventually(t, "all places are free", func() bool { return len(l.server.feed.places) == 0 })
+	eventually(t, "all places are free", func() bool { return len(l.server.streams) == 0 })
 }

@@ -12,6 +12,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/rest/internal/view"
 )
 
 // fixtureCodec reads a file of an entity, and writes what it read.
@@ -82,7 +83,7 @@ func fixtureCodecs(t testing.TB) map[string]fixtureCodec {
 		out := []any{}
 		for i := range *n.Nodes {
 			m := (*n.Nodes)[i].Model()
-			out = append(out, encodeObject(stored(t, m), m))
+			out = append(out, view.Object(stored(t, m), m))
 		}
 		return map[string]any{"nodes": out}, nil
 	}
@@ -100,7 +101,7 @@ func fixtureCodecs(t testing.TB) map[string]fixtureCodec {
 				return nil, err
 			}
 			m := r.Apply(nil).(*model.Router)
-			return encodeObject(stored(t, m), m), nil
+			return view.Object(stored(t, m), m), nil
 		},
 		"floatingip": func(raw json.RawMessage) (any, error) {
 			i, err := api.Decode[api.FloatingIP](raw)
@@ -305,7 +306,7 @@ func TestKeyOrder(t *testing.T) {
 	n := &model.Node{Hostname: "h", Type: model.NodeGateway, ManagementIP: netip.MustParseAddr("10.0.0.1"), DataIP: netip.MustParseAddr("10.0.0.2"),
 		IntegrationBridge: "of:1", TunnelBridge: "of:2", PhysIntfs: []model.PhysicalIntf{{Network: "p", Intf: "e", PhysBridge: "of:3"}},
 		GatewayBridgeName: new("p")}
-	b, err := api.Marshal(encodeObject(stored(t, n), n))
+	b, err := api.Marshal(view.Object(stored(t, n), n))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/rest/internal/view"
 )
 
 // maxForms bounds the bytes of the forms that are kept.
@@ -59,7 +60,7 @@ type decided struct {
 func decidedAbout(db state.Snapshot, o model.Object) decided {
 	switch x := o.(type) {
 	case *model.Router:
-		return decided{status: db.RouterStatus(x.Name), gateway: shownGateway(db, x)}
+		return decided{status: db.RouterStatus(x.Name), gateway: view.Gateway(db, x)}
 	case *model.Node:
 		return decided{status: db.NodeStatus(x.Hostname)}
 	case *model.LoadBalancer:
@@ -81,7 +82,7 @@ func (f *forms) of(db state.Snapshot, o model.Object) ([]byte, error) {
 	if ok && had.object == o && had.decided == seen {
 		return had.text, nil
 	}
-	text, err := api.Marshal(encodeObject(db, o))
+	text, err := api.Marshal(view.Object(db, o))
 	if err != nil {
 		return nil, err
 	}
@@ -176,21 +177,4 @@ func (f *forms) drop(x subject, o model.Object) {
 func (f *forms) remove(x subject, had form) {
 	delete(f.kept, x)
 	f.size -= len(had.text)
-}
-
-// shownGateway is the gateway that clients see: a written one that can serve
-// counts at once, before the leader has stored it; else the decided one; else the
-// written text.
-func shownGateway(db state.Snapshot, r *model.Router) string {
-	st := db.RouterStatus(r.Name)
-	if st == nil || st.GatewayWrite != r.GatewayWrite {
-		n := db.Node(r.Gateway)
-		if n != nil && n.Type == model.NodeGateway && db.NodeState(n.Hostname) == model.NodeComplete {
-			return r.Gateway
-		}
-	}
-	if st != nil && st.Gateway != "" {
-		return st.Gateway
-	}
-	return r.Gateway
 }

@@ -16,6 +16,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/rest/internal/view"
 )
 
 // seeds adds the fixtures of an entity, and what breaks decoders.
@@ -71,7 +72,7 @@ func fuzzAdded(f *testing.F, kind model.Kind, entity string) {
 	for _, r := range added {
 		if r.kind == kind {
 			seeds(f, entity, "%s")
-			f.Fuzz(func(t *testing.T, body []byte) { roundTrip(t, body, r.decode, encodeObject) })
+			f.Fuzz(func(t *testing.T, body []byte) { roundTrip(t, body, r.decode, view.Object) })
 			return
 		}
 	}
@@ -114,7 +115,7 @@ func FuzzNodes(f *testing.F) {
 		}
 		for i := range *first.Nodes {
 			was := (*first.Nodes)[i].Model()
-			written, err := api.Marshal(map[string]any{"nodes": []any{encodeObject(state.New().Snapshot(), was)}})
+			written, err := api.Marshal(map[string]any{"nodes": []any{view.Object(state.New().Snapshot(), was)}})
 			if err != nil {
 				t.Fatalf("encode: %v", err)
 			}

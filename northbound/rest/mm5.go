@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/rest/internal/view"
 )
 
 // mm5Path is the resource of the MEC orchestrator's reference point Mm5.
@@ -88,7 +89,7 @@ func (s *Server) routerStatus(c *gin.Context) error {
 		TimeUpdated int64 `json:"timeUpdated" validate:"required" example:"1767225600000"`
 	} // @name Mm5RouterStatus
 	out := status{name, "none", "down", time.Now().UnixMilli()}
-	if gw := shownGateway(db, r); gw != "" {
+	if gw := view.Gateway(db, r); gw != "" {
 		out.MerName, out.Status = gw, "up"
 	}
 	return s.answer(c, http.StatusOK, out)

@@ -10,6 +10,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/rest/internal/view"
 )
 
 const routersPath = networkingPath + "/router"
@@ -115,7 +116,7 @@ func TestShownGatewayAndPeer(t *testing.T) {
 			if err := db.Replace(9, objects); err != nil {
 				t.Fatal(err)
 			}
-			out := encodeObject(db.Snapshot(), r).(*api.Router)
+			out := view.Object(db.Snapshot(), r).(*api.Router)
 			if out.Gateway == nil && c.shown != "" || out.Gateway != nil && *out.Gateway != c.shown {
 				t.Errorf("gateway %v, want %q", out.Gateway, c.shown)
 			}

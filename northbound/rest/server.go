@@ -9,12 +9,14 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync"
 
 	"github.com/gin-gonic/gin"
 	"golang.org/x/sync/singleflight"
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/rest/events"
 	"kvnet/northbound/rest/gate"
 )
 
@@ -35,7 +37,7 @@ type Server struct {
 	keeper         Cluster
 	diagnoser      Diagnoser
 	leader         Leader
-	feed           *feed
+	feed           *events.Feed
 	auth           authenticator
 	audit          *gate.Auditor
 	metrics        *metrics
@@ -47,6 +49,8 @@ type Server struct {
 	readers, writers chan struct{}
 	// costly are those of requests that read all rules of switches.
 	costly chan struct{}
+	// streams limits the open streams of events.
+	streams chan struct{}
 
 	// lookup resolves the name of an API server, reach connects to one, for all
 	// who ask at the same time.
@@ -102,7 +106,8 @@ func New(c Config) (*Server, error) {
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
 		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, leader: c.Leader,
 		costly:  make(chan struct{}, maxCostly),
-		feed:    newFeed(c.DB, kept, c.Limits.Events, m, c.Logger),
+		feed:    events.NewFeed(c.DB, kept.forget, c.Limits.Events, m.events, c.Logger),
+		streams: make(chan struct{}, c.Limits.Events.Streams),
 		forms:   kept,
 		bodies:  gate.NewBudget(c.Limits.Bodies),
 		outbox:  gate.NewOutbox(c.Limits.Answers, c.Limits.Wait),
@@ -188,7 +193,8 @@ func (s *Server) Serve(ctx context.Context) error {
 	// The streams of events end with the feed, before requests are waited for.
 	feeding, stopFeed := context.WithCancel(ctx)
 	defer stopFeed()
-	go s.feed.run(feeding)
+	var feed sync.WaitGroup
+	feed.Go(func() { s.feed.Run(feeding) })
 	ended := make(chan error, len(all))
 	for _, l := range all {
 		go func() { ended <- l.serve() }()
@@ -201,7 +207,7 @@ func (s *Server) Serve(ctx context.Context) error {
 		left--
 	}
 	stopFeed()
-	<-s.feed.done
+	feed.Wait()
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.limits.Shutdown)
 	defer cancel()
 	for _, l := range all {

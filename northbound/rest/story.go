@@ -45,7 +45,7 @@ func (s *Server) story(c *gin.Context) error {
 	if out.Object, err = s.forms.of(db, o); err != nil {
 		return err
 	}
-	if out.Events, err = s.feed.latest(subject{kind, key}, storyEvents); err != nil {
+	if out.Events, err = s.feed.Latest(kind, key, storyEvents); err != nil {
 		return err
 	}
 	rules, err := s.diagnoser.RulesOf(kind, key)

@@ -1,4 +1,4 @@
-package rest
+package events
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -15,15 +16,12 @@ import (
 )
 
 // newTestFeed runs a feed on a state of its own.
-func newTestFeed(t *testing.T, db *state.DB) *feed {
+func newTestFeed(t *testing.T, db *state.DB) *Feed {
 	t.Helper()
-	m, err := newMetrics(prometheus.NewRegistry(), "test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := newFeed(db, newForms(db), EventLimits{}.withDefaults(), m, slog.New(slog.DiscardHandler))
+	made := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "events"}, []string{"event"})
+	f := NewFeed(db, func([]model.Change) {}, Limits{}, made, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
-	go f.run(ctx)
+	go f.Run(ctx)
 	t.Cleanup(func() {
 		cancel()
 		<-f.done
@@ -33,9 +31,12 @@ func newTestFeed(t *testing.T, db *state.DB) *feed {
 
 // texts waits until the feed has reached the revision and returns the names of each
 // batch since place.
-func (f *feed) texts(t *testing.T, place uint64, revision int64) (out []string) {
+func (f *Feed) texts(t *testing.T, place uint64, revision int64) (out []string) {
 	t.Helper()
-	eventually(t, "the feed has reached the revision", func() bool { _, now := f.end(); return now == revision })
+	synctest.Wait()
+	if _, now := f.end(); now != revision {
+		t.Fatalf("the feed is at revision %d, want %d", now, revision)
+	}
 	for {
 		b, _, lost := f.at(place)
 		if lost {
@@ -75,31 +76,33 @@ func complete(t *testing.T, revision int64, objects ...model.Object) *state.DB {
 }
 
 func TestWhatIsDecidedIsPartOfItsObject(t *testing.T) {
-	db := complete(t, 1)
-	f := newTestFeed(t, db)
-	<-f.begun
-	place, _ := f.end()
-	meta := model.Meta{Created: 2}
-	peer := &model.PeerRouter{IP: netip.MustParseAddr("192.0.2.1")}
-	apply(t, db, 2, &model.Router{Meta: meta, Name: "r1", Peer: peer}, &model.Node{Meta: meta, Hostname: "gw1", Type: model.NodeGateway})
-	f.texts(t, place, 2)
-	status := model.RouterStatus{Name: "r1", Life: 2, Gateway: "gw1", Zone: 1, PeerIP: peer.IP}
-	apply(t, db, 3, &status)
-	f.texts(t, place, 3)
-	apply(t, db, 4, &model.NodeStatus{Hostname: "gw1", Life: 2, State: model.NodeComplete})
-	f.texts(t, place, 4)
-	hidden, learned := status, status
-	hidden.Zone = 2 // nothing that clients see
-	apply(t, db, 5, &hidden)
-	f.texts(t, place, 5)
-	learned.PeerMAC = model.MAC{2, 0, 0, 0, 0, 1}
-	apply(t, db, 6, &learned)
-	got := f.texts(t, place, 6)
-	want := []string{"ROUTER_CREATED NODE_CREATED", "GATEWAY_NODE_ATTACHED ROUTER_UPDATED", "NODE_UPDATED NODE_COMPLETE",
-		"PEER_ROUTER_MAC_RETRIEVED ROUTER_UPDATED"}
-	if !slices.Equal(got, want) {
-		t.Errorf("events %q, want %q", got, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		db := complete(t, 1)
+		f := newTestFeed(t, db)
+		<-f.begun
+		place, _ := f.end()
+		meta := model.Meta{Created: 2}
+		peer := &model.PeerRouter{IP: netip.MustParseAddr("192.0.2.1")}
+		apply(t, db, 2, &model.Router{Meta: meta, Name: "r1", Peer: peer}, &model.Node{Meta: meta, Hostname: "gw1", Type: model.NodeGateway})
+		f.texts(t, place, 2)
+		status := model.RouterStatus{Name: "r1", Life: 2, Gateway: "gw1", Zone: 1, PeerIP: peer.IP}
+		apply(t, db, 3, &status)
+		f.texts(t, place, 3)
+		apply(t, db, 4, &model.NodeStatus{Hostname: "gw1", Life: 2, State: model.NodeComplete})
+		f.texts(t, place, 4)
+		hidden, learned := status, status
+		hidden.Zone = 2 // nothing that clients see
+		apply(t, db, 5, &hidden)
+		f.texts(t, place, 5)
+		learned.PeerMAC = model.MAC{2, 0, 0, 0, 0, 1}
+		apply(t, db, 6, &learned)
+		got := f.texts(t, place, 6)
+		want := []string{"ROUTER_CREATED NODE_CREATED", "GATEWAY_NODE_ATTACHED ROUTER_UPDATED", "NODE_UPDATED NODE_COMPLETE",
+			"PEER_ROUTER_MAC_RETRIEVED ROUTER_UPDATED"}
+		if !slices.Equal(got, want) {
+			t.Errorf("events %q, want %q", got, want)
+		}
+	})
 }
 
 // A feed that comes late sees merged changes. They lead to the same state.
@@ -125,30 +128,32 @@ func TestMergedChangesMakeOneStep(t *testing.T) {
 }
 
 func TestAStoreThatGoesBackMakesReadersListAnew(t *testing.T) {
-	n := &model.Network{Meta: model.Meta{Created: 2, Modified: 2}, ID: "n"}
-	db := complete(t, 10, n)
-	f := newTestFeed(t, db)
-	<-f.begun
-	place, _ := f.end()
-	if err := db.Replace(5, []model.Object{n}); err != nil {
-		t.Fatal(err)
-	}
-	if got := f.texts(t, place, 5); !slices.Equal(got, []string{"RESYNC"}) {
-		t.Errorf("readers get %q", got)
-	}
-	apply(t, db, 12, &model.Network{ID: "m"})
-	f.texts(t, place, 12)
-	for since, want := range map[int64]bool{5: false, 9: false, 10: true, 12: true, 13: false} {
-		// 6 to 10 may be revisions of the time before.
-		if _, _, ok := f.join(since); ok != want {
-			t.Errorf("resume after %d: %t, want %t", since, ok, want)
+	synctest.Test(t, func(t *testing.T) {
+		n := &model.Network{Meta: model.Meta{Created: 2, Modified: 2}, ID: "n"}
+		db := complete(t, 10, n)
+		f := newTestFeed(t, db)
+		<-f.begun
+		place, _ := f.end()
+		if err := db.Replace(5, []model.Object{n}); err != nil {
+			t.Fatal(err)
 		}
-	}
+		if got := f.texts(t, place, 5); !slices.Equal(got, []string{"RESYNC"}) {
+			t.Errorf("readers get %q", got)
+		}
+		apply(t, db, 12, &model.Network{ID: "m"})
+		f.texts(t, place, 12)
+		for since, want := range map[int64]bool{5: false, 9: false, 10: true, 12: true, 13: false} {
+			// 6 to 10 may be revisions of the time before.
+			if _, _, ok := f.join(since); ok != want {
+				t.Errorf("resume after %d: %t, want %t", since, ok, want)
+			}
+		}
+	})
 }
 
 func TestEventsAreHeldUpToALimitButTheNewestAlways(t *testing.T) {
 	f := newTestFeed(t, state.New())
-	f.keep = 10
+	f.limits.Keep = 10
 	big := func(n int) []event {
 		return []event{{name: "e", data: make([]byte, n)}, {name: "e", data: make([]byte, n)}}
 	}

@@ -1,4 +1,4 @@
-package rest
+package events
 
 import (
 	"bytes"
@@ -11,15 +11,8 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/events"
+	"kvnet/northbound/rest/internal/view"
 )
-
-// eventJSON is the data of an event. A version that doesn't exist is null.
-type eventJSON struct {
-	Kind model.Kind      `json:"kind" swaggertype:"string" enums:"network,port,router,floating-ip,security-group,loadbalancer,node,api-config" example:"router"`
-	Key  string          `json:"key" example:"edge"`
-	Old  json.RawMessage `json:"old" swaggertype:"object"`
-	New  json.RawMessage `json:"new" swaggertype:"object"`
-} // @name Event
 
 // describe makes events of changes between two snapshots. What is decided about an
 // object is a part of it, as everywhere in REST; what the switches show has no
@@ -42,7 +35,7 @@ func describe(log *slog.Logger, prev, next state.Snapshot, changes []model.Chang
 		}
 		seen[x] = true
 		old, now := prev.Get(x.kind, x.key), next.Get(x.kind, x.key)
-		d := describer{log, prev, next, eventJSON{Kind: x.kind, Key: x.key}}
+		d := describer{log, prev, next, api.Event{Kind: x.kind, Key: x.key}}
 		if old != nil && now != nil && old.Revisions().Created != now.Revisions().Created {
 			// It was removed and made again.
 			out = d.events(out, old, nil)
@@ -58,7 +51,7 @@ func describe(log *slog.Logger, prev, next state.Snapshot, changes []model.Chang
 type describer struct {
 	log        *slog.Logger
 	prev, next state.Snapshot
-	data       eventJSON
+	data       api.Event
 }
 
 // events appends the events of the change from old to now.
@@ -91,7 +84,7 @@ func (d describer) events(out []event, old, now model.Object) []event {
 }
 
 func (d describer) encode(db state.Snapshot, o model.Object) (json.RawMessage, error) {
-	b, err := api.Marshal(encodeObject(db, o))
+	b, err := api.Marshal(view.Object(db, o))
 	if err != nil {
 		d.failed(err)
 	}
@@ -100,32 +93,6 @@ func (d describer) encode(db state.Snapshot, o model.Object) (json.RawMessage, e
 
 func (d describer) failed(err error) {
 	d.log.Error("an event can't be written", "kind", d.data.Kind, "key", d.data.Key, "error", err)
-}
-
-// encodeObject is the form of an object in which its resource is read, without
-// secrets; nil for none and for kinds that clients don't see.
-func encodeObject(db state.Snapshot, o model.Object) any {
-	switch x := o.(type) {
-	case *model.Network:
-		return api.NetworkOf(x)
-	case *model.Port:
-		return api.PortOf(x)
-	case *model.Router:
-		return api.RouterOf(x, shownGateway(db, x), decide.PeerMAC(x, db.RouterStatus(x.Name)))
-	case *model.FloatingIP:
-		return api.FloatingIPOf(x)
-	case *model.SecurityGroup:
-		return api.SecurityGroupOf(x)
-	case *model.LoadBalancer:
-		out := api.LoadBalancerOf(x)
-		out.MemberStates = api.MemberStatesOf(x, db.LoadBalancerStatus(x.Name))
-		return out
-	case *model.Node:
-		return api.NodeOf(x, db.NodeState(x.Hostname), db.NodeReason(x.Hostname))
-	case *model.APIConfig:
-		return api.APIConfigOf(x)
-	}
-	return nil
 }
 
 // names are the names of the change; none for kinds that clients don't see.
@@ -162,7 +129,7 @@ func seenRouter(db state.Snapshot, o model.Object) *events.Router {
 	if r == nil {
 		return nil
 	}
-	return &events.Router{Router: r, Gateway: shownGateway(db, r), PeerMAC: decide.PeerMAC(r, db.RouterStatus(r.Name))}
+	return &events.Router{Router: r, Gateway: view.Gateway(db, r), PeerMAC: decide.PeerMAC(r, db.RouterStatus(r.Name))}
 }
 
 func seenNode(db state.Snapshot, o model.Object) *events.Node {

@@ -1,4 +1,4 @@
-package rest
+package events
 
 import (
 	"context"
@@ -9,10 +9,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 )
 
-// feed holds the last events for the streams, all of which read from the same
+// Feed holds the last events for the streams, all of which read from the same
 // place: a stream that is slow costs no memory of its own and holds nobody up.
 //
 // Events of all objects that were changed together are one batch, whose revision
@@ -20,13 +22,12 @@ import (
 // If the feed itself is late, changes of one object are merged
 // (state.Subscription), and a batch spans several revisions: whoever applies it as
 // a whole has the state at its revision in any case.
-type feed struct {
-	db     *state.DB
-	forms  *forms
-	log    *slog.Logger
-	made   *prometheus.CounterVec // events by name
-	keep   int                    // bytes of events that are held
-	places chan struct{}          // of streams
+type Feed struct {
+	db      *state.DB
+	changed func([]model.Change)
+	log     *slog.Logger
+	made    *prometheus.CounterVec // events by name
+	limits  Limits
 
 	begun chan struct{} // closed when the feed knows what is stored
 	done  chan struct{} // closed when the feed has ended
@@ -56,15 +57,33 @@ type event struct {
 	about subject
 }
 
-func newFeed(db *state.DB, kept *forms, l EventLimits, m *metrics, log *slog.Logger) *feed {
-	return &feed{
-		db: db, forms: kept, log: log, made: m.events, keep: l.Keep, places: make(chan struct{}, l.Streams),
+// subject is the object that an event is about.
+type subject struct {
+	kind model.Kind
+	key  string
+}
+
+// NewFeed returns a feed of db. It passes all changes to changed, and counts events by name in made.
+func NewFeed(db *state.DB, changed func([]model.Change), l Limits, made *prometheus.CounterVec, log *slog.Logger) *Feed {
+	return &Feed{
+		db: db, changed: changed, log: log, made: made, limits: l.WithDefaults(),
 		begun: make(chan struct{}), done: make(chan struct{}), wake: make(chan struct{}),
 	}
 }
 
-// run fills the feed until ctx ends.
-func (f *feed) run(ctx context.Context) {
+// Await waits until the feed knows what is stored. It returns false if ctx or the feed ends first.
+func (f *Feed) Await(ctx context.Context) bool {
+	select {
+	case <-f.begun:
+		return true
+	case <-f.done:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// Run fills the feed until ctx ends.
+func (f *Feed) Run(ctx context.Context) {
 	defer close(f.done)
 	sub, prev := f.db.Subscribe()
 	defer sub.Close()
@@ -82,7 +101,7 @@ func (f *feed) run(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		f.forms.forget(changes)
+		f.changed(changes)
 		if events := describe(f.log, prev, next, changes); len(events) > 0 || next.Revision() != prev.Revision() {
 			f.add(next.Revision(), events)
 		}
@@ -91,7 +110,7 @@ func (f *feed) run(ctx context.Context) {
 }
 
 // add takes in the events up to a revision.
-func (f *feed) add(revision int64, events []event) {
+func (f *Feed) add(revision int64, events []event) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if revision < f.revision || revision == f.revision && len(events) > 0 {
@@ -116,7 +135,7 @@ func (f *feed) add(revision int64, events []event) {
 	f.batches, f.size = append(f.batches, b), f.size+b.size
 	// The newest stays, however large: nobody could have read it yet.
 	drop := 0
-	for size := f.size; drop < len(f.batches)-1 && (size > f.keep || len(f.batches)-drop > maxBatches); drop++ {
+	for size := f.size; drop < len(f.batches)-1 && (size > f.limits.Keep || len(f.batches)-drop > maxBatches); drop++ {
 		size -= f.batches[drop].size
 	}
 	f.drop(drop)
@@ -128,7 +147,7 @@ func (f *feed) add(revision int64, events []event) {
 const maxBatches = 16384
 
 // drop forgets the n oldest batches; called with f.mu held.
-func (f *feed) drop(n int) {
+func (f *Feed) drop(n int) {
 	for i, b := range f.batches[:n] {
 		f.size -= b.size
 		f.floor = max(f.floor, b.revision)
@@ -140,7 +159,7 @@ func (f *feed) drop(n int) {
 // join returns the place of the first batch after a revision and the revision of
 // the place. If not all batches since are held, ok is false and the place is that
 // of what comes next.
-func (f *feed) join(since int64) (place uint64, revision int64, ok bool) {
+func (f *Feed) join(since int64) (place uint64, revision int64, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if since < f.floor || since > f.revision {
@@ -151,7 +170,7 @@ func (f *feed) join(since int64) (place uint64, revision int64, ok bool) {
 }
 
 // end is the place of what comes next, and its revision.
-func (f *feed) end() (place uint64, revision int64) {
+func (f *Feed) end() (place uint64, revision int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.first + uint64(len(f.batches)), f.revision
@@ -159,7 +178,7 @@ func (f *feed) end() (place uint64, revision int64) {
 
 // at returns the batch at a place; nil if it is not there yet, which closes wake
 // then. It is lost if it was there and isn't held any more.
-func (f *feed) at(place uint64) (b *batch, wake <-chan struct{}, lost bool) {
+func (f *Feed) at(place uint64) (b *batch, wake <-chan struct{}, lost bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
@@ -169,4 +188,17 @@ func (f *feed) at(place uint64) (b *batch, wake <-chan struct{}, lost bool) {
 		return f.batches[place-f.first], nil, false
 	}
 	return nil, f.wake, false
+}
+
+// resync is the event that says that a client has to list everything again: events
+// before the revision are missing.
+func resync(revision int64, reason string) event {
+	data, err := api.Marshal(struct {
+		Revision int64  `json:"revision"`
+		Reason   string `json:"reason"`
+	}{revision, reason})
+	if err != nil {
+		data = []byte("{}") // two plain fields can't fail
+	}
+	return event{name: "RESYNC", data: data}
 }

@@ -1,0 +1,52 @@
+// Package view merges stored objects with their status, as responses and events show them.
+package view
+
+import (
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+)
+
+// Object is the form of an object in which its resource is read, without
+// secrets; nil for none and for kinds that clients don't see.
+func Object(db state.Snapshot, o model.Object) any {
+	switch x := o.(type) {
+	case *model.Network:
+		return api.NetworkOf(x)
+	case *model.Port:
+		return api.PortOf(x)
+	case *model.Router:
+		return api.RouterOf(x, Gateway(db, x), decide.PeerMAC(x, db.RouterStatus(x.Name)))
+	case *model.FloatingIP:
+		return api.FloatingIPOf(x)
+	case *model.SecurityGroup:
+		return api.SecurityGroupOf(x)
+	case *model.LoadBalancer:
+		out := api.LoadBalancerOf(x)
+		out.MemberStates = api.MemberStatesOf(x, db.LoadBalancerStatus(x.Name))
+		return out
+	case *model.Node:
+		return api.NodeOf(x, db.NodeState(x.Hostname), db.NodeReason(x.Hostname))
+	case *model.APIConfig:
+		return api.APIConfigOf(x)
+	}
+	return nil
+}
+
+// Gateway is the gateway that clients see: a written one that can serve
+// counts at once, before the leader has stored it; else the decided one; else the
+// written text.
+func Gateway(db state.Snapshot, r *model.Router) string {
+	st := db.RouterStatus(r.Name)
+	if st == nil || st.GatewayWrite != r.GatewayWrite {
+		n := db.Node(r.Gateway)
+		if n != nil && n.Type == model.NodeGateway && db.NodeState(n.Hostname) == model.NodeComplete {
+			return r.Gateway
+		}
+	}
+	if st != nil && st.Gateway != "" {
+		return st.Gateway
+	}
+	return r.Gateway
+}
