@@ -31,9 +31,13 @@ const packetsOfAState = 200
 // In each bridge on its way, a first packet meets the rules that ofproto/trace names, and leaves by the
 // same ports with the same headers.
 func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
+	count := *states
+	if testing.Short() {
+		count = min(count, 2)
+	}
 	o := newOracle(t)
 	ends, passes := map[trace.End]int{}, 0
-	for n := range *states {
+	for n := range count {
 		c := randomCloud(rand.New(rand.NewPCG(*seed, uint64(n))))
 		f := newFabric(t.Context(), c.sources(t))
 		entries := map[*trace.Bridge][]trace.Step{}
@@ -69,8 +73,8 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d packets passed a bridge %d times; %d arrive, %d are dropped, %d meet two rules", *states*packetsOfAState, passes, ends[trace.Arrived], ends[trace.Dropped], o.ties)
-	if least := *states * packetsOfAState / 5; ends[trace.Arrived] < least || ends[trace.Dropped] < least || o.ties > least/3 {
+	t.Logf("%d packets passed a bridge %d times; %d arrive, %d are dropped, %d meet two rules", count*packetsOfAState, passes, ends[trace.Arrived], ends[trace.Dropped], o.ties)
+	if least := count * packetsOfAState / 5; ends[trace.Arrived] < least || ends[trace.Dropped] < least || o.ties > least/3 {
 		t.Errorf("the random packets end too much alike: %v", ends)
 	}
 }

@@ -36,6 +36,8 @@ type Config struct {
 type Watcher struct {
 	c   Config
 	now atomic.Pointer[attempt]
+	// retry is the interval at which unusable settings are read again.
+	retry time.Duration
 }
 
 // attempt is what has become of the present settings.
@@ -51,7 +53,7 @@ func New(c Config) *Watcher {
 	if c.Lacks == nil {
 		c.Lacks = func() []Lack { return nil }
 	}
-	return &Watcher{c: c}
+	return &Watcher{c: c, retry: lookAgain}
 }
 
 // Report tells how the watch gets on.
@@ -131,7 +133,7 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 		if last := w.now.Swap(&attempt{problem: err}); last == nil || last.problem == nil || last.problem.Error() != err.Error() {
 			w.c.Logger.Error("Kubernetes is not watched", "error", err)
 		}
-		pause.For(ctx, lookAgain)
+		pause.For(ctx, w.retry)
 		return nil
 	}
 	w.c.Logger.Info("watching Kubernetes", "server", config.Host)

@@ -28,6 +28,7 @@ func watchingWith(t *testing.T, c Config) *Watcher {
 	newCluster(t) // empties the store
 	c.DB, c.Store, c.Term, c.Logger = engine.db, engine, engine.term, slog.New(slog.DiscardHandler)
 	w := New(c)
+	w.retry = 10 * time.Millisecond
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- w.Run(ctx) }()
@@ -105,7 +106,10 @@ func followsAVM(t *testing.T, old bool) {
 }
 
 func TestAThousandVMsCreatedAtOnceHaveAnAddressEach(t *testing.T) {
-	const n = 1000
+	n := 1000
+	if testing.Short() {
+		n = 200
+	}
 	s := newAPIServer(t)
 	w := watching(t, s.kubeconfig())
 	s.apply(`

@@ -32,6 +32,7 @@ func (r *reply) address(t *testing.T) string {
 }
 
 func TestAPortKeepsTheAddressThatItWasGiven(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.pooled("net-1", 20)
 	l.pooled("net-2", 20)
@@ -61,6 +62,7 @@ func TestAPortKeepsTheAddressThatItWasGiven(t *testing.T) {
 }
 
 func TestAFullPoolIsSaidSo(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.pooled("net-1", 2)
 	const auto = `,"ipAddress":"auto"`

@@ -20,6 +20,7 @@ func (a *adopter) Adopt(_ context.Context, r AdoptRequest) (AdoptReport, error) 
 }
 
 func TestAdoption(t *testing.T) {
+	t.Parallel()
 	a := &adopter{}
 	l := newLab(t, func(c *Config) { c.Adopter = a })
 	const path, cookie = "/kvnet/v1/adopt", `"cookie":"0x00b5000000000000/0xffff000000000000"`

@@ -28,6 +28,7 @@ func httpAPIConfig(address string, port int) string {
 // TestAPIConfigIsReadWithoutSecrets: no answer, no log line and no message holds
 // the token or the key; the store does.
 func TestAPIConfigIsReadWithoutSecrets(t *testing.T) {
+	t.Parallel()
 	var log syncBuffer
 	l := newLab(t, func(c *Config) {
 		c.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -71,6 +72,7 @@ func TestAPIConfigIsReadWithoutSecrets(t *testing.T) {
 // TestAPIConfigIsDeletedByItsEndpoint in all writings of the URL. Another
 // endpoint is not an error, as in ONOS, but the answer says that nothing was deleted.
 func TestAPIConfigIsDeletedByItsEndpoint(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	for _, c := range []struct{ address, endpoint string }{
 		{"192.0.2.7", "http://192.0.2.7:8080"},
@@ -96,6 +98,7 @@ func TestAPIConfigIsDeletedByItsEndpoint(t *testing.T) {
 }
 
 func TestAPIConfigMethods(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	for _, c := range []struct{ method, path, allow string }{
 		{"PUT", apiConfigPath, "GET, HEAD, OPTIONS, POST"},
@@ -116,6 +119,7 @@ func TestAPIConfigMethods(t *testing.T) {
 
 // TestAPIConfigFields: what HTTPS needs, and which values are none.
 func TestAPIConfigFields(t *testing.T) {
+	t.Parallel()
 	with := func(fields string) string {
 		return `{"scheme":"HTTPS","ipAddress":"192.0.2.7","port":6443,` + fields + `}`
 	}
@@ -148,6 +152,7 @@ func TestAPIConfigFields(t *testing.T) {
 
 // TestAPIServerNameIsResolved once, when the configuration is written.
 func TestAPIServerNameIsResolved(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.server.lookup = func(ctx context.Context, name string) ([]netip.Addr, error) {
 		if _, bounded := ctx.Deadline(); !bounded {
@@ -185,6 +190,7 @@ func TestAPIServerNameIsResolved(t *testing.T) {
 
 // TestOneAPIConfigOnly: of many that are posted at the same time one is stored.
 func TestOneAPIConfigOnly(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	var mu sync.Mutex
 	created := 0
@@ -213,6 +219,7 @@ func TestOneAPIConfigOnly(t *testing.T) {
 
 // TestAPIConfigWithoutStore: the store's faults are told as everywhere.
 func TestAPIConfigWithoutStore(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, onFaulty(&faultyStore{err: store.ErrUnavailable}))
 	l.must(503, "POST", apiConfigPath, wholeAPIConfig)
 	l.must(503, "DELETE", apiConfigPath+"/http://x:1", "")
@@ -220,6 +227,7 @@ func TestAPIConfigWithoutStore(t *testing.T) {
 
 // TestHealthzTellsWhetherTheAPICanBeUsed (row E20 of the quirks).
 func TestHealthzTellsWhetherTheAPICanBeUsed(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -34,6 +34,7 @@ func audited(t *testing.T, change ...func(*Config)) (l *lab, lines func() []map[
 // TestWritesAreAudited: one line for each call that changes something or would
 // have, and none for reads.
 func TestWritesAreAudited(t *testing.T) {
+	t.Parallel()
 	l, lines := audited(t)
 	l.must(200, "GET", networksPath, "")
 	l.must(404, "GET", networksPath+"/x", "")
@@ -91,6 +92,7 @@ func TestWritesAreAudited(t *testing.T) {
 
 // TestAuditLinesStayLines: what comes from clients is cut and can't break out.
 func TestAuditLinesStayLines(t *testing.T) {
+	t.Parallel()
 	var log syncBuffer
 	l := newLab(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	l.must(400, "DELETE", networksPath+"/a%0Auser=root%1B%5B2J%E2%80%AE%ff", "")
@@ -108,6 +110,7 @@ func TestAuditLinesStayLines(t *testing.T) {
 
 // TestPanicsAreAudited as what they become.
 func TestPanicsAreAudited(t *testing.T) {
+	t.Parallel()
 	l, lines := audited(t, func(c *Config) { c.Epochs = brokenEpochs{} })
 	l.must(500, "POST", ownPath+"/cluster/raise-epoch", "")
 	for _, line := range lines() {

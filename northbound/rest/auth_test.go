@@ -18,6 +18,7 @@ func basic(name, password string) map[string]string {
 }
 
 func TestRolesOfUsersFileAndItsChanges(t *testing.T) {
+	t.Parallel()
 	users := filepath.Join(t.TempDir(), "users")
 	userstest.Write(t, users, "reader:"+userstest.Hash(t, "r")+":viewer", "boss:"+userstest.Hash(t, "b")+":admin")
 	l := newLab(t, func(c *Config) { c.Accounts.UsersFile = users })
@@ -64,6 +65,7 @@ func TestRolesOfUsersFileAndItsChanges(t *testing.T) {
 // TestUnknownPathsAskForCredentials: what is not there is told only to those who
 // may know.
 func TestUnknownPathsAskForCredentials(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	for path, want := range map[string]int{
 		"/onos": 401, "/onos/": 401, "/onos/x": 401, "/onos/v1/cluster": 401, "/kvnet/v1/flows": 401, "/kvnet/x": 401,
@@ -102,6 +104,7 @@ func (b busyAuthenticator) Request(r *http.Request) (*gate.Account, error) {
 }
 
 func TestWaitingLoginHoldsNoSlotAndGets503(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Concurrent = 1 })
 	busy := busyAuthenticator{l.server.auth, make(chan struct{}), make(chan struct{})}
 	l.server.auth = busy

@@ -194,6 +194,7 @@ var allSwitches = []model.DPID{0x11, 0x12, 0x13, 0x14, 0x21, 0x22, 0x23, 0x31, 0
 // router moves when its gateway dies, and the upstream router's MAC is learned
 // again.
 func TestBackupIsPostedBackUnchanged(t *testing.T) {
+	t.Parallel()
 	a := newCloud(t)
 	a.connect(allSwitches...)
 	for i, o := range everything {
@@ -260,6 +261,7 @@ func TestBackupIsPostedBackUnchanged(t *testing.T) {
 
 // TestBackupOfAServerIsPostedBackToIt after everything was deleted.
 func TestBackupOfAServerIsPostedBackToIt(t *testing.T) {
+	t.Parallel()
 	c := newCloud(t)
 	c.connect(allSwitches...)
 	for i, o := range everything {

@@ -21,6 +21,7 @@ POST N/api-config; DELETE N/api-config/*endpoint
 
 // TestEveryCallOfONOSIsThere: no call of the original is missing.
 func TestEveryCallOfONOSIsThere(t *testing.T) {
+	t.Parallel()
 	here := map[string]bool{}
 	for _, r := range newBareServer(t, &faultyStore{}).table() {
 		here[r.method+" "+r.path] = true

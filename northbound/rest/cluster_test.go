@@ -32,6 +32,7 @@ func (k *keeper) Backup(_ context.Context, w io.Writer) error {
 }
 
 func TestAMemberIsRemovedByAnAdmin(t *testing.T) {
+	t.Parallel()
 	k := &keeper{}
 	l := newLab(t, func(c *Config) { c.Cluster = k })
 	const path = "/kvnet/v1/cluster/members/b%2F1"
@@ -53,6 +54,7 @@ func TestAMemberIsRemovedByAnAdmin(t *testing.T) {
 }
 
 func TestABackupIsForAdminsAndWholeOrBroken(t *testing.T) {
+	t.Parallel()
 	k := &keeper{backup: strings.Repeat("x", 1<<20)}
 	l := newLab(t, func(c *Config) { c.Cluster = k })
 	const path = "/kvnet/v1/cluster/backup"

@@ -76,6 +76,7 @@ var (
 // Each call of the server is described once, with the refusals that it gives, and
 // nothing else is described.
 func TestEachCallIsDescribedOnce(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, withAllCalls)
 	found := map[string]*operation{}
 	ids := map[string]bool{}
@@ -148,6 +149,7 @@ func count(op *operation, in string) (n int) {
 
 // The bodies that the page fills in for a newcomer are accepted.
 func TestDescribedExamplesAreAccepted(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	for _, d := range descriptions(l) {
 		for path, methods := range d.Paths {
@@ -201,6 +203,7 @@ func (d *described) example(s *schema) any {
 
 // What a tag of an edge type checks, its description says.
 func TestFormatsAreThoseThatAreChecked(t *testing.T) {
+	t.Parallel()
 	formats := map[string]string{
 		"address": "ip", "host": "ip", "prefix": "cidr", "network": "cidr", "mac48": "mac", "device": "device",
 	}
@@ -238,6 +241,7 @@ func TestFormatsAreThoseThatAreChecked(t *testing.T) {
 // The page is where ONOS has it, needs no credentials, and may load nothing from
 // elsewhere.
 func TestThePageIsServed(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	if r := l.send("GET", "/onos/v1/docs", nil, nil); r.status != http.StatusTemporaryRedirect || r.header.Get("Location") != "docs/" {
 		t.Errorf("without the slash: %d to %q, want 307 to docs/", r.status, r.header.Get("Location"))
@@ -278,6 +282,7 @@ func TestThePageIsServed(t *testing.T) {
 }
 
 func TestTheRootLeadsToThePage(t *testing.T) {
+	t.Parallel()
 	if r := newLab(t).send("GET", "/", nil, nil); r.status != http.StatusTemporaryRedirect || r.header.Get("Location") != "onos/v1/docs/" {
 		t.Errorf("%d to %q", r.status, r.header.Get("Location"))
 	}

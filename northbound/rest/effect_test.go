@@ -7,6 +7,7 @@ import (
 
 // Who writes something that does nothing is told so, at each write.
 func TestWhatIsStoredWithoutEffectIsSaidSo(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", networkingPath+"/loadbalancer", `{"name":"lb","networkId":"n","vip":"10.0.0.9"}`)
 	fip := func(rest string) string {
@@ -40,6 +41,7 @@ func TestWhatIsStoredWithoutEffectIsSaidSo(t *testing.T) {
 
 // What is stored but can't work beside the rest is said at the write that brings it about.
 func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	network := func(id, more string) string {
 		return `{"networkId":"` + id + `","name":"` + id + `","type":"FLAT","mtu":1500,"gatewayIp":"10.0.0.1","cidr":"10.0.0.0/24","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}` + more + `}`
@@ -87,6 +89,7 @@ func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
 }
 
 func TestDeletingANodeWithPluggedPortsIsSaidSo(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	node := func(n string) string {
 		return `{"nodes":[{"hostname":"w` + n + `","type":"WORKER","managementIp":"192.0.2.` + n + `","dataIp":"192.0.2.` + n + `","integrationBridge":"of:00000000000000a` + n + `"}]}`
@@ -103,6 +106,7 @@ func TestDeletingANodeWithPluggedPortsIsSaidSo(t *testing.T) {
 }
 
 func TestTwoNodesWithOneDataAddressAreSaidSo(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	node := func(n, data string) string {
 		return `{"nodes":[{"hostname":"w` + n + `","type":"WORKER","managementIp":"192.0.2.` + n + `","dataIp":"` + data + `"}]}`
@@ -117,6 +121,7 @@ func TestTwoNodesWithOneDataAddressAreSaidSo(t *testing.T) {
 
 // What a rule doesn't restrict is allowed, so a slip must not be passed over.
 func TestARuleThatWouldAllowMoreThanItSaysIsRefused(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	for rule, want := range map[string]string{
 		`"protocol":"TCP","port_range_min":22,"port_range_max":22`: "rules[0].port_range_min is unknown; there are direction, etherType, id, portRangeMax,",

@@ -14,6 +14,7 @@ type epochs struct{ n uint32 }
 func (e *epochs) RaiseEpoch(context.Context) (uint32, error) { e.n++; return e.n, nil }
 
 func TestOnlyAnAdminRaisesTheEpoch(t *testing.T) {
+	t.Parallel()
 	e := &epochs{}
 	l := newLab(t, func(c *Config) { c.Epochs = e })
 	const path = "/kvnet/v1/cluster/raise-epoch"
@@ -34,6 +35,7 @@ func (noLeader) RaiseEpoch(context.Context) (uint32, error) {
 
 // Right after a raise the leader takes its new term: a second one has to wait.
 func TestWithoutLeadingTheEpochIsRaisedLater(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Epochs = noLeader{} })
 	r := l.must(http.StatusServiceUnavailable, http.MethodPost, "/kvnet/v1/cluster/raise-epoch", "")
 	if r.header.Get("Retry-After") == "" {

@@ -156,6 +156,7 @@ func routerBody(name, more string) string {
 }
 
 func TestEventsTellWhatChangedInONOSsWords(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	r := l.listen("").placed()
 	l.must(201, "POST", routersPath, routerBody("r1", ""))
@@ -187,6 +188,7 @@ func TestEventsTellWhatChangedInONOSsWords(t *testing.T) {
 }
 
 func TestSecretsAreInNoEvent(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	r := l.listen("").placed()
 	l.must(201, "POST", nodePath+"/api-config", `{"scheme":"HTTP","ipAddress":"192.0.2.250","port":6443,"token":"s3cret","clientKeyData":"s3cret"}`)
@@ -196,6 +198,7 @@ func TestSecretsAreInNoEvent(t *testing.T) {
 }
 
 func TestAStreamGoesOnWhereTheClientWasWithoutAGap(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", routersPath, routerBody("r1", ""))
 	r := l.listen("").placed()
@@ -227,12 +230,13 @@ func TestAStreamGoesOnWhereTheClientWasWithoutAGap(t *testing.T) {
 }
 
 func TestAClientThatMissedEventsIsToldToListAnew(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Events.Keep = 1 })
 	before := l.db.Snapshot().Revision()
 	old := l.listen("").placed()
 	l.must(201, "POST", routersPath, routerBody("r1", ""))
-	l.must(201, "POST", routersPath, routerBody("r2", ""))
 	old.until("KUBEVIRT_ROUTER_CREATED")
+	l.must(201, "POST", routersPath, routerBody("r2", ""))
 	second := old.until("KUBEVIRT_ROUTER_CREATED")[0]
 	for _, since := range []int64{0, before, second.id(t) + 1000} {
 		r := l.listen("?since=" + strconv.FormatInt(since, 10))
@@ -253,6 +257,7 @@ func TestAClientThatMissedEventsIsToldToListAnew(t *testing.T) {
 }
 
 func TestWhoMayHaveEvents(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Events.Streams = 1 })
 	viewer := func(more ...string) map[string]string {
 		h := map[string]string{"Authorization": viewerAuth}
@@ -290,6 +295,7 @@ func TestWhoMayHaveEvents(t *testing.T) {
 
 // A stream is longer than any request may take, and shows that it is alive.
 func TestAQuietStreamStaysOpen(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) {
 		c.Limits.Request, c.Limits.Response, c.Limits.Events.KeepAlive = 20*time.Millisecond, 20*time.Millisecond, 10*time.Millisecond
 	})
@@ -309,6 +315,7 @@ func TestAQuietStreamStaysOpen(t *testing.T) {
 }
 
 func TestAStreamEndsSoThatItsClientSignsInAgain(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Events.Life = time.Millisecond })
 	if _, err := io.Copy(io.Discard, l.listen("").body); err != nil {
 		t.Errorf("the stream ends with %v", err)
@@ -316,6 +323,7 @@ func TestAStreamEndsSoThatItsClientSignsInAgain(t *testing.T) {
 }
 
 func TestStreamsEndWithTheServer(t *testing.T) {
+	t.Parallel()
 	st, db := realStore(t)
 	s, err := New(Config{Listen: "127.0.0.1:0", MetricsListen: "-", Store: st, DB: db, Inspector: quiet{},
 		Logger: slog.New(slog.DiscardHandler), Limits: Limits{Shutdown: time.Minute}})
@@ -343,6 +351,7 @@ func TestStreamsEndWithTheServer(t *testing.T) {
 }
 
 func TestASlowClientIsCutOffAndHoldsNobodyUp(t *testing.T) {
+	t.Parallel()
 	var text syncBuffer
 	l := newLab(t, func(c *Config) {
 		c.Limits.Events.Write, c.Limits.Events.Keep = 2*time.Second, 1
@@ -385,6 +394,7 @@ func TestASlowClientIsCutOffAndHoldsNobodyUp(t *testing.T) {
 // TestStreamsEndWithTheirAccount: whoever is removed, or gets another password, reads
 // no further event; another role of the same account is no reason to end.
 func TestStreamsEndWithTheirAccount(t *testing.T) {
+	t.Parallel()
 	users := filepath.Join(t.TempDir(), "users")
 	onos, gone, other := "onos:"+userstest.Hash(t, "rocks")+":admin", "gone:"+userstest.Hash(t, "g")+":viewer", "other:"+userstest.Hash(t, "o")
 	userstest.Write(t, users, onos, gone, other+":viewer")

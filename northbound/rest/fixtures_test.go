@@ -179,6 +179,7 @@ const fixtures = 141
 
 // TestFixtures decodes every file and encodes what is accepted.
 func TestFixtures(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/fixtures/*.json")
 	if err != nil || len(files) != fixtures {
 		t.Fatalf("%d fixtures, want %d: %v", len(files), fixtures, err)
@@ -275,6 +276,7 @@ func addBridges(node map[string]any) {
 
 // TestKeyOrder holds the order of keys against what ONOS wrote.
 func TestKeyOrder(t *testing.T) {
+	t.Parallel()
 	codecs := fixtureCodecs(t)
 	for name, want := range map[string]string{
 		"network-maximal-geneve": "networkId type name mtu gatewayIp defaultRoute cidr segmentId hostRoutes ipPool dnses",

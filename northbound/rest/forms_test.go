@@ -29,6 +29,7 @@ func applyNetwork(t *testing.T, db *state.DB, revision int64, id string, n *mode
 // TestFormsFollowTheirObjects: a form is made once for each version of an object,
 // and goes with it.
 func TestFormsFollowTheirObjects(t *testing.T) {
+	t.Parallel()
 	db := state.New()
 	f := newForms(db)
 	sub, _ := db.Subscribe()
@@ -69,6 +70,7 @@ func TestFormsFollowTheirObjects(t *testing.T) {
 
 // TestFormsShowWhatIsDecided: what the leader decides about an object is seen in it.
 func TestFormsShowWhatIsDecided(t *testing.T) {
+	t.Parallel()
 	db := state.New()
 	f := newForms(db)
 	r := &model.Router{Meta: model.Meta{Created: 1, Modified: 1}, Name: "r"}
@@ -102,6 +104,7 @@ func TestFormsShowWhatIsDecided(t *testing.T) {
 
 // TestFormsAreBounded: what doesn't fit is made for each answer.
 func TestFormsAreBounded(t *testing.T) {
+	t.Parallel()
 	db := state.New()
 	f := newForms(db)
 	var objects []model.Object
@@ -126,6 +129,7 @@ func TestFormsAreBounded(t *testing.T) {
 
 // TestFormsOfReadersAndWriters has readers list while networks change.
 func TestFormsOfReadersAndWriters(t *testing.T) {
+	t.Parallel()
 	db := state.New()
 	f := newForms(db)
 	sub, _ := db.Subscribe()

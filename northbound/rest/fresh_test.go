@@ -12,6 +12,7 @@ import (
 )
 
 func TestAnswersNameTheRevisionThatTheyAreAbout(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	read := func(header http.Header) int64 {
 		t.Helper()
@@ -30,6 +31,7 @@ func TestAnswersNameTheRevisionThatTheyAreAbout(t *testing.T) {
 }
 
 func TestConsistentReadsWaitForWhatIsInForce(t *testing.T) {
+	t.Parallel()
 	f := &faultyStore{revision: 2}
 	db := emptyState() // at revision 1
 	l := newLab(t, func(c *Config) { c.Store, c.DB, c.Trouble = f, db, func() string { return "s2 is missing" } })
@@ -67,6 +69,7 @@ func TestConsistentReadsWaitForWhatIsInForce(t *testing.T) {
 }
 
 func TestAServerSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) {
 		c.DB, c.Waiting = state.New(), func() string { return "waiting for 2 more servers" }
 	})

@@ -11,6 +11,7 @@ import (
 )
 
 func TestAGatewayIsDrainedIfAnotherOneCanServe(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	node := func(name, kind string) string {
 		return `{"nodes":[{"hostname":"` + name + `","type":"` + kind + `","managementIp":"192.0.2.1"}]}`

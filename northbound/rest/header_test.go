@@ -8,6 +8,7 @@ import (
 )
 
 func TestAcceptAndContentType(t *testing.T) {
+	t.Parallel()
 	for header, want := range map[string]bool{
 		"": true, "*/*": true, "application/json": true, "application/*": true, "Application/JSON ; q=0.5": true,
 		"text/html, application/json;q=0.1": true, "text/html,*/*;q=0.8": true, "text/plain": false, "application/xml": false,
@@ -31,6 +32,7 @@ func TestAcceptAndContentType(t *testing.T) {
 
 // TestWarningCantBreakTheHeader: what stands in a Warning may come from outside.
 func TestWarningCantBreakTheHeader(t *testing.T) {
+	t.Parallel()
 	w := &headerOnly{http.Header{}}
 	c := gin.CreateTestContextOnly(w, gin.New())
 	warn(c, "a\"b\r\nX: y ä")

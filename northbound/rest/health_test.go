@@ -18,6 +18,7 @@ type fixedWatcher struct {
 func (w fixedWatcher) Kubernetes() (KubernetesReport, error) { return w.report, w.err }
 
 func TestHealthzAsksTheWatcher(t *testing.T) {
+	t.Parallel()
 	apiServer := httptest.NewServer(http.NotFoundHandler())
 	defer apiServer.Close()
 	notLeading := fixedWatcher{err: errors.New("not the leader")}

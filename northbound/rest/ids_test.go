@@ -19,6 +19,7 @@ var hostileIDs = []string{
 // TestIDsOfAnyCharacterInEveryKind: Location leads to the object, and all calls
 // that name it find it.
 func TestIDsOfAnyCharacterInEveryKind(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	for _, k := range []struct {
 		path, key, rest string
@@ -111,6 +112,7 @@ func (l *lab) nodeCalls(host, what string) {
 
 // TestTrailingSlashesOfEveryCall: one slash more is the same call, two are none.
 func TestTrailingSlashesOfEveryCall(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	for _, r := range l.server.table() {
 		if strings.Contains(r.path, "*") || r.path == ownPath+"/events" || r.path == docsPath || r.path == "/" {
@@ -140,6 +142,7 @@ func TestTrailingSlashesOfEveryCall(t *testing.T) {
 
 // TestEveryOtherMethodIs405 with the right Allow, also below ids of any character.
 func TestEveryOtherMethodIs405(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	known := map[string][]string{}
 	for _, r := range l.server.table() {

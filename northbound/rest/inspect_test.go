@@ -45,6 +45,7 @@ func (elsewhere) Flows(string, string) (FlowsReport, error) {
 }
 
 func TestFlowsAreToldByTheLeaderOnly(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Inspector = elsewhere{} })
 	r := l.must(503, "GET", ownPath+"/flows", "")
 	if !strings.Contains(string(r.body), `server-2`) || r.header.Get("Retry-After") == "" {
@@ -55,6 +56,7 @@ func TestFlowsAreToldByTheLeaderOnly(t *testing.T) {
 }
 
 func TestInspection(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Inspector = watching{} })
 	const (
 		f1 = `{"switch":"of:0000000000000001","owner":"snat/r1","rule":"table=31,actions=drop","state":"installed","reason":""}`
@@ -86,6 +88,7 @@ func TestInspection(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(200, "GET", networksPath, "")
 	l.must(404, "GET", networksPath+"/x", "")

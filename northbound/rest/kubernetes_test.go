@@ -16,6 +16,7 @@ type kubernetesWatch struct {
 func (w *kubernetesWatch) Kubernetes() (KubernetesReport, error) { return w.report, w.err }
 
 func TestTheLeaderTellsHowItGetsOnWithKubernetes(t *testing.T) {
+	t.Parallel()
 	w := &kubernetesWatch{report: KubernetesReport{Server: "https://192.0.2.7:6443", Connected: true}}
 	l := newLab(t, func(c *Config) { c.Inspector = w })
 	if got := string(l.must(200, "GET", ownPath+"/kubernetes", "").body); got != `{"server":"https://192.0.2.7:6443","connected":true,"reason":"","refused":[]}` {

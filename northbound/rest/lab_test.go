@@ -2,6 +2,7 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -24,24 +25,28 @@ const (
 	viewerAuth = "Basic Z3Vlc3Q6Z3Vlc3Q=" // guest:guest
 )
 
-// engine is one real store for all tests; each test starts with it empty.
-var engine struct {
-	once  sync.Once
+// testStore is a real store. A test has one to itself, and later tests reuse it.
+type testStore struct {
 	dir   string
 	db    *state.DB
 	store *store.Store
-	err   error
+}
+
+// idleStores are the open stores that no test is using.
+var idleStores struct {
+	sync.Mutex
+	list []testStore
 }
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	if engine.store != nil {
+	for _, engine := range idleStores.list {
 		if err := engine.store.Close(); err != nil {
 			slog.Error("close the store", "error", err)
 			code = 1
 		}
+		_ = os.RemoveAll(engine.dir)
 	}
-	_ = os.RemoveAll(engine.dir)
 	http.DefaultClient.CloseIdleConnections()
 	if code == 0 {
 		if err := goleak.Find(); err != nil {
@@ -52,23 +57,45 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// realStore is the store, emptied.
+// takeStore returns an idle store, or opens a new one.
+func takeStore() (s testStore, err error) {
+	idleStores.Lock()
+	if len(idleStores.list) > 0 {
+		s, idleStores.list = idleStores.list[0], idleStores.list[1:]
+	}
+	idleStores.Unlock()
+	if s.store != nil {
+		return s, nil
+	}
+	if s.dir, err = os.MkdirTemp("", "kvnet-rest"); err != nil {
+		return s, err
+	}
+	s.db = state.New()
+	s.store, err = store.Open(context.Background(), store.Config{
+		Dir: s.dir, Listen: "127.0.0.1:0", MinFree: -1, Logger: slog.New(slog.DiscardHandler),
+	}, s.db)
+	return s, err
+}
+
+// realStore returns an empty store, which is the test's until it ends.
 func realStore(t testing.TB) (*store.Store, *state.DB) {
 	t.Helper()
-	engine.once.Do(func() {
-		if engine.dir, engine.err = os.MkdirTemp("", "kvnet-rest"); engine.err != nil {
-			return
-		}
-		engine.db = state.New()
-		engine.store, engine.err = store.Open(context.Background(), store.Config{
-			Dir: engine.dir, Listen: "127.0.0.1:0", MinFree: -1, Logger: slog.New(slog.DiscardHandler),
-		}, engine.db)
-	})
-	if engine.err != nil {
-		t.Fatalf("open the store: %v", engine.err)
+	engine, err := takeStore()
+	if err != nil {
+		t.Fatalf("open the store: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	t.Cleanup(func() {
+		idleStores.Lock()
+		defer idleStores.Unlock()
+		idleStores.list = append(idleStores.list, engine)
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+	// The previous test may have ended before its last write reached the snapshot.
+	last, err := engine.store.Linearizable(ctx)
+	if err = errors.Join(err, engine.db.WaitRevision(ctx, last)); err != nil {
+		t.Fatalf("read the store: %v", err)
+	}
 	for i := len(model.WantedKinds) - 1; i >= 0; i-- {
 		kind := model.WantedKinds[i]
 		for _, key := range engine.db.Snapshot().Keys(kind) {
@@ -108,6 +135,7 @@ func newLab(t testing.TB, change ...func(*Config)) *lab {
 	c := Config{
 		Listen: "127.0.0.1:0", MetricsListen: "127.0.0.1:0", Store: st, DB: db, Inspector: quiet{},
 		Logger: slog.New(slog.DiscardHandler), Version: "test",
+		Limits: Limits{OwnWrite: 20 * time.Second, Store: 20 * time.Second}, // for a busy machine
 	}
 	for _, f := range change {
 		f(&c)

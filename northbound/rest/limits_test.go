@@ -19,6 +19,7 @@ import (
 // TestHostileBodiesAreRefusedAndStoreNothing sends each of them to every call
 // that reads a body.
 func TestHostileBodiesAreRefusedAndStoreNothing(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	bodies := map[string]string{
 		"nothing":              " ",
@@ -68,6 +69,7 @@ func TestHostileBodiesAreRefusedAndStoreNothing(t *testing.T) {
 
 // TestFaultsNameFieldAndValue: the sentence of a refusal says what is wrong.
 func TestFaultsNameFieldAndValue(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	network := func(field, value string) string {
 		return strings.TrimSuffix(networkBody("n"), "}") + `,"` + field + `":` + value + "}" // the last one wins
@@ -119,6 +121,7 @@ func TestFaultsNameFieldAndValue(t *testing.T) {
 }
 
 func TestLongBodiesAre413(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Body, c.Limits.Bodies = 10_000, 20_000 })
 	long := networkBody("n") + strings.Repeat(" ", 10_000)
 	l.must(413, "POST", networksPath, long)
@@ -143,6 +146,7 @@ func TestLongBodiesAre413(t *testing.T) {
 }
 
 func TestBudgetOfAllBodies(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Bodies = 5000 })
 	if r := l.must(503, "POST", networksPath, networkBody("n")+strings.Repeat(" ", 20_000)); r.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
@@ -167,6 +171,7 @@ func (l *lab) slow(head string) net.Conn {
 // TestSlowClientsHoldNobodyUp: bodies that arrive slowly, and answers that are
 // not taken, hold no place.
 func TestSlowClientsHoldNobodyUp(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Concurrent = 2 })
 	l.must(201, "POST", networksPath, networkBody("n"))
 	for range 10 {
@@ -184,7 +189,8 @@ func TestSlowClientsHoldNobodyUp(t *testing.T) {
 }
 
 func TestHeaderMustArriveInTime(t *testing.T) {
-	l := newLab(t, func(c *Config) { c.Limits.Header, c.Limits.Request = 50*time.Millisecond, 100*time.Millisecond })
+	t.Parallel()
+	l := newLab(t, func(c *Config) { c.Limits.Header = 50 * time.Millisecond })
 	c := l.slow("GET " + networksPath + " HTTP/1.1\r\nHost: x\r\n")
 	if err := c.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		t.Fatal(err)
@@ -192,6 +198,7 @@ func TestHeaderMustArriveInTime(t *testing.T) {
 	if _, err := bufio.NewReader(c).ReadString('x'); !errors.Is(err, io.EOF) && !isReset(err) {
 		t.Errorf("a header that never ends: %v, want the end of the connection", err)
 	}
+	l = newLab(t, func(c *Config) { c.Limits.Request = 100 * time.Millisecond })
 	c = l.slow("POST " + networksPath + " HTTP/1.1\r\nHost: x\r\nAuthorization: " + adminAuth + "\r\nContent-Length: 500\r\n\r\n{")
 	if err := c.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		t.Fatal(err)
@@ -211,6 +218,7 @@ func isReset(err error) bool { return err != nil && strings.Contains(err.Error()
 // TestPlacesAreLimited: with all places taken by writes that wait for the store,
 // further writes are refused and reads go on.
 func TestPlacesAreLimited(t *testing.T) {
+	t.Parallel()
 	st := &faultyStore{block: make(chan struct{})}
 	l := newLab(t, onFaulty(st), func(c *Config) { c.Limits.Concurrent, c.Limits.Wait = 3, 20*time.Millisecond })
 	done := make(chan *reply, 3)
@@ -233,6 +241,7 @@ func TestPlacesAreLimited(t *testing.T) {
 
 // TestHeadersAreLimited: beyond that the HTTP server itself answers, in plain text.
 func TestHeadersAreLimited(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	get := "GET " + networksPath + " HTTP/1.1\r\nHost: x\r\nAuthorization: " + adminAuth + "\r\nX-Long: "
 	for length, want := range map[int]int{60 << 10: 200, 80 << 10: 431} {

@@ -9,6 +9,7 @@ import (
 )
 
 func TestRulesWithoutEffectAreStoredWithAWarning(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	body := func(rules string) string {
 		return fmt.Sprintf(`{"name":"web","vip":"10.0.0.9","networkId":"n","rules":[%s]}`, rules)
@@ -37,6 +38,7 @@ func TestRulesWithoutEffectAreStoredWithAWarning(t *testing.T) {
 }
 
 func TestMoreMembersThanAGroupHoldsAreRefused(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	body := func(n int) string {
 		members := []string{`"10.0.0.1"`} // twice: it counts once
@@ -57,6 +59,7 @@ func TestMoreMembersThanAGroupHoldsAreRefused(t *testing.T) {
 }
 
 func TestFieldsThatONOSLacksComeBackAndGoWithAPUT(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	path := networkingPath + "/loadbalancer"
 	const (
@@ -87,6 +90,7 @@ func TestFieldsThatONOSLacksComeBackAndGoWithAPUT(t *testing.T) {
 }
 
 func TestWhatCannotBeMeantOfABalancerIsRefusedWithItsField(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	path := networkingPath + "/loadbalancer"
 	const head = `{"name":"web","vip":"10.0.0.9","networkId":"n",`

@@ -10,6 +10,7 @@ type fixedMembers []Member
 func (m fixedMembers) Members() []Member { return m }
 
 func TestMembersAreListedWithAllFields(t *testing.T) {
+	t.Parallel()
 	term, lag, switches := uint32(3), int64(2), 0
 	l := newLab(t, func(c *Config) {
 		c.Members = fixedMembers{

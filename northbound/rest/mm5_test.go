@@ -13,6 +13,7 @@ import (
 // Warning and in the log that nothing was changed, and change nothing (row E16 of
 // docs/deviations.md).
 func TestWritesByMm5AreOnlyAcknowledged(t *testing.T) {
+	t.Parallel()
 	var log syncBuffer
 	l := newLab(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	l.must(201, "POST", networksPath, networkBody("n"))
@@ -52,6 +53,7 @@ func TestWritesByMm5AreOnlyAcknowledged(t *testing.T) {
 
 // TestStateOfAGateway by the original's PUT, which only reads, and by GET.
 func TestStateOfAGateway(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", nodesPath, nodeBody(worker1, strings.Replace(worker2, `"WORKER"`, `"GATEWAY"`, 1)))
 	want := func(host, state string) {

@@ -25,6 +25,7 @@ func (l *lab) node(host string) *model.Node {
 }
 
 func TestNodesAreStoredAllOrNone(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", nodesPath, nodeBody(worker1))
 	for what, body := range map[string]string{
@@ -46,6 +47,7 @@ func TestNodesAreStoredAllOrNone(t *testing.T) {
 }
 
 func TestPostOfPresentNodeChangesNothingAndWarns(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", nodesPath, nodeBody(worker1))
 	before := *l.node("w1")
@@ -60,6 +62,7 @@ func TestPostOfPresentNodeChangesNothingAndWarns(t *testing.T) {
 }
 
 func TestPutOfNode(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", nodesPath, nodeBody(worker1))
 	first := l.node("w1")
@@ -91,6 +94,7 @@ func TestPutOfNode(t *testing.T) {
 
 // TestNodesMaySwapBridges: the law of one owner for a bridge holds for the result.
 func TestNodesMaySwapBridges(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", nodesPath, nodeBody(worker1, worker2))
 	swap := strings.NewReplacer("a1", "a2", "a2", "a1")
@@ -104,6 +108,7 @@ func TestNodesMaySwapBridges(t *testing.T) {
 }
 
 func TestOneBridgeForBothPurposes(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	r := l.call("POST", nodesPath, nodeBody(`{"hostname":"w1","type":"OTHER","managementIp":"10.0.0.1","integrationBridge":"of:01","tunnelBridge":"of:01"}`))
 	if r.status >= 500 {
@@ -112,6 +117,7 @@ func TestOneBridgeForBothPurposes(t *testing.T) {
 }
 
 func TestNodeReads(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", nodesPath, nodeBody(`{"hostname":"w/1 ä","type":"WORKER","managementIp":"10.0.0.1"}`))
 	r := l.must(200, "GET", nodesPath+"/w%2F1%20%C3%A4", "")
@@ -134,6 +140,7 @@ func TestNodeReads(t *testing.T) {
 }
 
 func TestInitRequestsAreCounted(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", nodesPath, nodeBody(worker1, worker2))
 	l.setNodeState("w1", model.NodeComplete)
@@ -170,6 +177,7 @@ func TestInitRequestsAreCounted(t *testing.T) {
 // TestSyncRulesWaitsAndTellsFailures: nodes that become COMPLETE again are waited
 // for, those that don't are named.
 func TestSyncRulesWaitsAndTellsFailures(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Sync = 300e6 })
 	l.must(201, "POST", nodesPath, nodeBody(worker1, worker2))
 	l.setNodeState("w1", model.NodeComplete)
@@ -193,6 +201,7 @@ func TestSyncRulesWaitsAndTellsFailures(t *testing.T) {
 // TestBridgesThatNameNoSwitchAreStoredWithAWarning: as in ONOS any URI will do, but
 // no switch will ever have it.
 func TestBridgesThatNameNoSwitchAreStoredWithAWarning(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	warnings := func(r *reply) string { return strings.Join(r.header.Values("Warning"), "\n") }
 	odd := strings.ReplaceAll(worker1, "of:00000000000000a1", "br-int")

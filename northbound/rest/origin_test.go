@@ -6,6 +6,7 @@ import (
 )
 
 func TestEveryWriteRefusesOtherOrigins(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Epochs = brokenEpochs{} })
 	for _, r := range l.server.table() {
 		if !r.writes() && !r.changes {
@@ -21,6 +22,7 @@ func TestEveryWriteRefusesOtherOrigins(t *testing.T) {
 }
 
 func TestOriginCheckAdmitsToolsAndOwnPages(t *testing.T) {
+	t.Parallel()
 	leader := newLab(t, func(c *Config) { c.Diagnoser = namedServer("leader") })
 	l := newLab(t, func(c *Config) {
 		c.Diagnoser, c.Leader = namedServer("follower"), remoteLeader(leader.server.AnswerPassed)

@@ -14,6 +14,7 @@ func longNetwork() string {
 
 // TestLongAnswersNeedRoom: without room a long answer is refused, a short one isn't.
 func TestLongAnswersNeedRoom(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Wait = 20 * time.Millisecond })
 	l.must(201, "POST", networksPath, networkBody("n"))
 	l.must(201, "POST", networksPath, longNetwork())
@@ -31,6 +32,7 @@ func TestLongAnswersNeedRoom(t *testing.T) {
 
 // TestAnswersThatAreNotTakenHoldRoom: and give it back when their client goes.
 func TestAnswersThatAreNotTakenHoldRoom(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", networksPath, longNetwork())
 	noWait, cancel := context.WithCancel(t.Context())

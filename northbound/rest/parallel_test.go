@@ -16,7 +16,11 @@ import (
 // TestAThousandParallelPosts against the real store: of distinct ids each is
 // created, of equal ones exactly one, with its own content; nothing is lost.
 func TestAThousandParallelPosts(t *testing.T) {
-	const requests = 1000
+	t.Parallel()
+	requests := 1000
+	if testing.Short() {
+		requests = 300 // still more than Limits.Concurrent
+	}
 	port := func(id, writer int) string {
 		return fmt.Sprintf(`{"vmName":"w%d","networkId":"n","macAddress":"fa:00:00:00:%02x:%02x"}`, writer, id>>8, id&0xff)
 	}

@@ -27,6 +27,7 @@ func (remoteLeader) Elsewhere() bool                                     { retur
 func (e remoteLeader) Ask(ctx context.Context, b []byte) ([]byte, error) { return e(ctx, b) }
 
 func TestACallIsPassedOnOnceAndOnlyForWhoMayMakeIt(t *testing.T) {
+	t.Parallel()
 	second := newLab(t, func(c *Config) {
 		c.Diagnoser, c.Leader = namedServer("second"), remoteLeader(func(context.Context, []byte) ([]byte, error) { return nil, errors.New("no way") })
 	})

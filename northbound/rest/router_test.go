@@ -28,6 +28,7 @@ func (l *lab) router(name string) *model.Router {
 // TestWrittenGatewayAndPeerAreCounted: the leader can tell a new wish from one
 // that it has considered, and what a PUT leaves out stays.
 func TestWrittenGatewayAndPeerAreCounted(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	mac1, mac2 := parsedMAC(t, "00:00:5e:00:53:01"), parsedMAC(t, "00:00:5e:00:53:02")
 	type want struct {
@@ -72,6 +73,7 @@ func TestWrittenGatewayAndPeerAreCounted(t *testing.T) {
 // TestShownGatewayAndPeer: clients see what is decided, and a wish that is not
 // considered yet where it can be served.
 func TestShownGatewayAndPeer(t *testing.T) {
+	t.Parallel()
 	written, decided := parsedMAC(t, "00:00:5e:00:53:01"), parsedMAC(t, "00:00:5e:00:53:99")
 	ip := netip.MustParseAddr("10.0.0.1")
 	gateway := func(host string, st model.NodeState, typ model.NodeType) []model.Object {
@@ -129,6 +131,7 @@ func TestShownGatewayAndPeer(t *testing.T) {
 
 // TestRouterOutputCanBePosted: what GET writes is what POST reads.
 func TestRouterOutputCanBePosted(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", routersPath, `{"name":"r1","mac":"fe:00:00:00:00:01","enableSnat":true,"internal":["b","a","b"],`+
 		`"external":{"ip":"203.0.113.5","network":"up"},"peerRouter":{"ip":"203.0.113.1"},"description":"a<b&c>"}`)
@@ -148,6 +151,7 @@ func TestRouterOutputCanBePosted(t *testing.T) {
 
 // TestRouterInUse: a router that a floating IP uses stays.
 func TestRouterInUse(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", routersPath, `{"name":"r/1","mac":"fe:00:00:00:00:01"}`)
 	l.must(201, "POST", networkingPath+"/floating-ip", `{"id":"f","routerName":"r/1","networkName":"n","floatingIp":"10.0.0.1"}`)
@@ -159,6 +163,7 @@ func TestRouterInUse(t *testing.T) {
 
 // TestConcurrentUpdatesLoseNothing: each PUT that names a gateway is counted.
 func TestConcurrentUpdatesLoseNothing(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", routersPath, `{"name":"r1","mac":"fe:00:00:00:00:01"}`)
 	const writers, each = 8, 5
@@ -180,6 +185,7 @@ func TestConcurrentUpdatesLoseNothing(t *testing.T) {
 
 // TestParallelCreates: of equal ids exactly one is created, of distinct ids all.
 func TestParallelCreates(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	const ids, each = 20, 10
 	var mu sync.Mutex

@@ -9,6 +9,7 @@ import (
 // TestScalarsAreCoerced as in ONOS's codecs; where ONOS loses what was meant, the
 // value is refused. "" for the wanted value: refused, and the field is named.
 func TestScalarsAreCoerced(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	network := strings.TrimSuffix(networkBody("n"), "}")
 	port := `{"vmName":"v","networkId":"n","macAddress":"fa:00:00:00:00:01"`
@@ -113,6 +114,7 @@ func TestScalarsAreCoerced(t *testing.T) {
 // TestBodiesAreReadAsInONOS: names count letter by letter, the last of equal ones
 // counts, unknown ones don't, and text after the first value doesn't either.
 func TestBodiesAreReadAsInONOS(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	fields := strings.TrimPrefix(networkBody("n"), "{")
 	for what, body := range map[string]string{

@@ -11,6 +11,7 @@ import (
 const securityGroupsPath = networkingPath + "/security-group"
 
 func TestRuleMetadataIsAcceptedAndIgnored(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	group := func(more string) string {
 		return `{"id":"g","name":"g","rules":[{"id":"r","securityGroupId":"g","direction":"ingress"` + more + `}]}`
@@ -32,6 +33,7 @@ func TestRuleMetadataIsAcceptedAndIgnored(t *testing.T) {
 }
 
 func TestLegacyRuleCanOnlyBeWrittenBackUnchanged(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	const path = securityGroupsPath + "/g"
 	for _, rule := range []model.SecurityGroupRule{

@@ -37,6 +37,7 @@ func (s *syncBuffer) String() string {
 
 // TestStoreFaults: what goes wrong in the store becomes a status that says so.
 func TestStoreFaults(t *testing.T) {
+	t.Parallel()
 	st := &faultyStore{}
 	l := newLab(t, onFaulty(st))
 	for _, c := range []struct {
@@ -74,6 +75,7 @@ func TestStoreFaults(t *testing.T) {
 
 // TestNodesConflict: a plan that others keep overtaking ends, with 409.
 func TestNodesConflict(t *testing.T) {
+	t.Parallel()
 	st := &faultyStore{err: fmt.Errorf("write: %w", store.ErrConflict)}
 	l := newLab(t, onFaulty(st))
 	done := make(chan *reply, 1)
@@ -96,6 +98,7 @@ func TestNodesConflict(t *testing.T) {
 // TestLateOwnWriteIsASuccessWithWarning: the write has happened, so the answer
 // says so even if this server can't show it yet.
 func TestLateOwnWriteIsASuccessWithWarning(t *testing.T) {
+	t.Parallel()
 	st := &faultyStore{revision: 7}
 	l := newLab(t, onFaulty(st), func(c *Config) { c.Limits.OwnWrite = 10 * time.Millisecond })
 	r := l.must(201, "POST", networksPath, networkBody("n"))
@@ -112,6 +115,7 @@ func TestLateOwnWriteIsASuccessWithWarning(t *testing.T) {
 }
 
 func TestReadiness(t *testing.T) {
+	t.Parallel()
 	st := &faultyStore{}
 	db := state.New()
 	l := newLab(t, func(c *Config) { c.Store, c.DB = st, db })
@@ -139,6 +143,7 @@ func TestReadiness(t *testing.T) {
 
 // TestEveryCallAnswersHeadAndOptions goes through the whole table.
 func TestEveryCallAnswersHeadAndOptions(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	methods := map[string][]string{}
 	for _, r := range l.server.table() {
@@ -174,6 +179,7 @@ func TestEveryCallAnswersHeadAndOptions(t *testing.T) {
 
 // TestIDsOfAnyCharacter: whatever an id is made of, Location leads to its object.
 func TestIDsOfAnyCharacter(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	for _, id := range []string{"a/b", "../x", "..", ".", "http://x/y", "a b", "a%b", "a%2Fb", "a+b", "a?b=c", "a#b", "a;b,c", "ä漢😀", "exist", "a\nb",
 		"all", "a/", "/", "'\"<>&", `\`, "network", "%", strings.Repeat("x", 2000)} {
@@ -196,6 +202,7 @@ func TestIDsOfAnyCharacter(t *testing.T) {
 }
 
 func TestTrailingSlashAndNeedlessEscapes(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.must(201, "POST", networksPath+"/", networkBody("n"))
 	l.must(200, "GET", networksPath+"/n/", "")
@@ -206,6 +213,7 @@ func TestTrailingSlashAndNeedlessEscapes(t *testing.T) {
 }
 
 func TestPortsAreKnownByMACInAnyCase(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	ports := networkingPath + "/port"
 	l.must(201, "POST", ports, `{"vmName":"v","networkId":"n","macAddress":"FE:00:00:00:00:0a","securityGroups":["b","a","b"]}`)
@@ -229,6 +237,7 @@ func TestPortsAreKnownByMACInAnyCase(t *testing.T) {
 }
 
 func TestNetworkWarnings(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	if r := l.must(201, "POST", networksPath, networkBody("good")); r.header.Get("Warning") != "" {
 		t.Errorf("a good network: Warning %q", r.header.Get("Warning"))
@@ -241,6 +250,7 @@ func TestNetworkWarnings(t *testing.T) {
 
 // TestPanicIsAnAnswer: a fault of kvnet's own ends one request, not the server.
 func TestPanicIsAnAnswer(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Inspector = broken{} })
 	if r := l.must(500, "GET", ownPath+"/switches", ""); !bytes.HasPrefix(r.body, []byte(`{"code":500,`)) {
 		t.Errorf("body %s", r.body)
@@ -256,6 +266,7 @@ type broken struct{ quiet }
 func (broken) Switches() []SwitchView { panic("out of order") }
 
 func TestServeEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	st := &faultyStore{block: make(chan struct{})}
 	s := newBareServer(t, st)
 	s.limits.Shutdown = 50 * time.Millisecond
@@ -295,6 +306,7 @@ func TestServeEndsWithItsContext(t *testing.T) {
 }
 
 func TestNewRefusesWhatCantWork(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

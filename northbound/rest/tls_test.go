@@ -41,6 +41,7 @@ func shownName(t *testing.T, address string) string {
 }
 
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	files := tlsFiles(t)
 	ca, _ := writeCertificate(t, files, "first")
 	l := newLab(t, func(c *Config) { c.TLS = files })
@@ -85,6 +86,7 @@ func TestTLS(t *testing.T) {
 
 // TestHTTPToTheTLSPort is told what is wrong.
 func TestHTTPToTheTLSPort(t *testing.T) {
+	t.Parallel()
 	files := tlsFiles(t)
 	writeCertificate(t, files, "x")
 	l := newLab(t, func(c *Config) { c.TLS = files })
@@ -106,6 +108,7 @@ func TestHTTPToTheTLSPort(t *testing.T) {
 // TestCertificateIsReadAgain: a pair that fits counts for the next connection, one
 // that doesn't leaves the former one.
 func TestCertificateIsReadAgain(t *testing.T) {
+	t.Parallel()
 	files := tlsFiles(t)
 	writeCertificate(t, files, "first")
 	var log syncBuffer
@@ -143,6 +146,7 @@ func TestCertificateIsReadAgain(t *testing.T) {
 }
 
 func TestUnusablePairsAreRefused(t *testing.T) {
+	t.Parallel()
 	good, other := tlsFiles(t), tlsFiles(t)
 	writeCertificate(t, good, "a")
 	writeCertificate(t, other, "b")
@@ -171,6 +175,7 @@ func TestUnusablePairsAreRefused(t *testing.T) {
 
 // TestPasswordsInClearAreWarnedOf once, and only where others can listen.
 func TestPasswordsInClearAreWarnedOf(t *testing.T) {
+	t.Parallel()
 	files := tlsFiles(t)
 	writeCertificate(t, files, "x")
 	for _, c := range []struct {

@@ -40,6 +40,7 @@ func (d *damagedStore) Delete(_ context.Context, kind model.Kind, key string) (i
 }
 
 func TestObjectsThatCannotBeReadAreListedWithThePathThatDeletesThem(t *testing.T) {
+	t.Parallel()
 	d := &damagedStore{}
 	for _, kind := range slices.Concat(model.WantedKinds, model.DecidedKinds) {
 		name := "a/b"

@@ -10,6 +10,7 @@ import (
 )
 
 func TestAddressesAndKeysThatAreNoneAreRefused(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	const kn = "/onos/kubevirtnetworking"
 	router := func(mac, ext, peer string) string {
@@ -46,6 +47,7 @@ func TestAddressesAndKeysThatAreNoneAreRefused(t *testing.T) {
 
 // ONOS takes the MAC of a group for a router and its peer, and its clients send some.
 func TestMACsOfGroupsAreStoredWithAWarning(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	const path = networkingPath + "/router"
 	group, good := "11:22:33:44:55:66", "02:00:00:00:00:01"

@@ -76,6 +76,7 @@ func complete(t *testing.T, revision int64, objects ...model.Object) *state.DB {
 }
 
 func TestWhatIsDecidedIsPartOfItsObject(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		db := complete(t, 1)
 		f := newTestFeed(t, db)
@@ -107,6 +108,7 @@ func TestWhatIsDecidedIsPartOfItsObject(t *testing.T) {
 
 // A feed that comes late sees merged changes. They lead to the same state.
 func TestMergedChangesMakeOneStep(t *testing.T) {
+	t.Parallel()
 	gone := &model.Network{Meta: model.Meta{Created: 1, Modified: 1}, ID: "gone"}
 	again := &model.Network{Meta: model.Meta{Created: 1, Modified: 1}, ID: "again"}
 	prev := complete(t, 1, gone, again)
@@ -128,6 +130,7 @@ func TestMergedChangesMakeOneStep(t *testing.T) {
 }
 
 func TestAStoreThatGoesBackMakesReadersListAnew(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := &model.Network{Meta: model.Meta{Created: 2, Modified: 2}, ID: "n"}
 		db := complete(t, 10, n)
@@ -152,6 +155,7 @@ func TestAStoreThatGoesBackMakesReadersListAnew(t *testing.T) {
 }
 
 func TestEventsAreHeldUpToALimitButTheNewestAlways(t *testing.T) {
+	t.Parallel()
 	f := newTestFeed(t, state.New())
 	f.limits.Keep = 10
 	big := func(n int) []event {

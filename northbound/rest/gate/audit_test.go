@@ -12,6 +12,7 @@ import (
 )
 
 func TestControlCharactersAreEscaped(t *testing.T) {
+	t.Parallel()
 	if got := printable("a\nb\x1b\u202e\xffü"); got != `a\nb\x1b\u202e\xffü` {
 		t.Errorf("%s", got)
 	}
@@ -20,6 +21,7 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 // TestStrangersCantFillTheLog: lines about those who have not signed in are few,
 // and the next one tells how many there were not.
 func TestStrangersCantFillTheLog(t *testing.T) {
+	t.Parallel()
 	var log strings.Builder
 	a := NewAuditor(slog.New(slog.NewTextHandler(&log, nil)))
 	logged := func(acc *Account, requests int) string {

@@ -18,6 +18,7 @@ import (
 )
 
 func TestDefaultAccountsOnLoopbackOnly(t *testing.T) {
+	t.Parallel()
 	users := filepath.Join(t.TempDir(), "users")
 	userstest.Write(t, users, "a:"+userstest.Hash(t, "x")+":viewer")
 	for _, c := range []struct {
@@ -52,6 +53,7 @@ func TestDefaultAccountsOnLoopbackOnly(t *testing.T) {
 }
 
 func TestUsersFileLines(t *testing.T) {
+	t.Parallel()
 	h := userstest.Hash(t, "secret")
 	for _, c := range []struct {
 		text string
@@ -97,6 +99,7 @@ func newTestAuthenticator(t *testing.T) *Authenticator {
 // TestGuessesHoldNobodyUp: while a hundred wrong passwords wait or are refused,
 // the requests of those who have signed in pass.
 func TestGuessesHoldNobodyUp(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAuthenticator(t)
 		a.slots = make(chan struct{}, 1)
@@ -129,6 +132,7 @@ func TestGuessesHoldNobodyUp(t *testing.T) {
 // TestOneAddressComputesOneHash: however many guesses an address sends, others
 // get the next place.
 func TestOneAddressComputesOneHash(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAuthenticator(t)
 		a.slots = make(chan struct{}, 2)
@@ -160,6 +164,7 @@ func TestOneAddressComputesOneHash(t *testing.T) {
 // TestGuessesAreCounted by address, and by name there, and for names that don't
 // exist as for those that do.
 func TestGuessesAreCounted(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	burst := func(g *guards, from string, name func(i int) string) (n int) {
 		for i := range 100 {
@@ -190,6 +195,7 @@ func TestGuessesAreCounted(t *testing.T) {
 // TestUnknownNamesAreCompared: a password for a name that doesn't exist costs as
 // much as one for a name that does, and always the same.
 func TestUnknownNamesAreCompared(t *testing.T) {
+	t.Parallel()
 	a := newTestAuthenticator(t)
 	var hashes []string
 	a.bcrypt = func(hash, _ []byte) error {
@@ -216,6 +222,7 @@ func TestUnknownNamesAreCompared(t *testing.T) {
 }
 
 func TestSourcesOfAddresses(t *testing.T) {
+	t.Parallel()
 	for in, want := range map[string]string{
 		"10.0.0.1:5":                "10.0.0.1",
 		"[::ffff:10.0.0.1]:5":       "10.0.0.1",
@@ -232,6 +239,7 @@ func TestSourcesOfAddresses(t *testing.T) {
 }
 
 func TestWrongPasswordIsRememberedToo(t *testing.T) {
+	t.Parallel()
 	a := newTestAuthenticator(t)
 	for range 10 * guardBurst {
 		if _, err := a.check(context.Background(), "boss", "wrong", "10.0.0.1"); !errors.Is(err, errUnauthorized) {
@@ -250,6 +258,7 @@ func TestWrongPasswordIsRememberedToo(t *testing.T) {
 }
 
 func TestSignInWaitsOnlySoLong(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAuthenticator(t)
 		a.slots = make(chan struct{}, 1)
@@ -267,6 +276,7 @@ func TestSignInWaitsOnlySoLong(t *testing.T) {
 // TestUnchangedLinesStayKnown: a change of the users file makes nobody sign in again
 // whose line is the same, be it in another role, and forgets what it must.
 func TestUnchangedLinesStayKnown(t *testing.T) {
+	t.Parallel()
 	a := newTestAuthenticator(t)
 	users := a.accounts.file
 	hash := string(a.accounts.get().byName["boss"].hash)

@@ -8,6 +8,7 @@ import (
 // TestBodiesAreChargedWhatTheyHold: the budget knows the size of the buffer, and
 // nothing of those that came before it.
 func TestBodiesAreChargedWhatTheyHold(t *testing.T) {
+	t.Parallel()
 	const limit = 4 << 20
 	for _, c := range []struct{ sent, announced, most int64 }{
 		{limit, limit, limit + 1},

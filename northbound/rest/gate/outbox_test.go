@@ -9,6 +9,7 @@ import (
 
 // TestFewAnswersWaitForRoom: those that wait hold memory too.
 func TestFewAnswersWaitForRoom(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := NewOutbox(1<<20, time.Minute)
 		const length = 200 << 10
