@@ -11,15 +11,15 @@ var crossOrigin = http.NewCrossOriginProtection()
 // CheckOrigin returns an error if a browser sent r for a page of another origin. It checks every
 // method, because some of ONOS's routes change state by GET. Clients other than browsers pass.
 func CheckOrigin(r *http.Request) error {
-	Write := r.Clone(r.Context())
-	Write.Method = http.MethodPost
+	write := r.Clone(r.Context())
+	write.Method = http.MethodPost
 	// Over plain HTTP, a browser's GET has neither Sec-Fetch-Site nor Origin.
-	Write.Header.Set("Origin", cmp.Or(r.Header.Get("Origin"), r.Referer()))
-	err := crossOrigin.Check(Write)
+	write.Header.Set("Origin", cmp.Or(r.Header.Get("Origin"), r.Referer()))
+	err := crossOrigin.Check(write)
 	// A proxy may have replaced Host. Another origin cannot set this header: its preflight would fail.
 	if host, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ","); err != nil && host != "" {
-		Write.Host = strings.TrimSpace(host)
-		return crossOrigin.Check(Write)
+		write.Host = strings.TrimSpace(host)
+		return crossOrigin.Check(write)
 	}
 	return err
 }
