@@ -10,13 +10,13 @@ import (
 )
 
 func (c *serverFlags) bridgeFlags(f *pflag.FlagSet) {
-	f.BoolVar(&c.ManageBridges, "manage-bridges", true, "make the bridges of all nodes by OVSDB")
-	f.Uint16Var(&c.OVSDBPort, "ovsdb-port", 6650, "port where the database of each node's Open vSwitch listens")
-	f.StringVar(&c.OVSDBTLSCert, "ovsdb-tls-cert", "", "file of the certificate shown to the nodes' databases (PEM); with it they are asked over TLS")
-	f.StringVar(&c.OVSDBTLSKey, "ovsdb-tls-key", "", "file of that certificate's key (PEM)")
-	f.StringVar(&c.OVSDBTLSCA, "ovsdb-tls-ca", "", "file of the authority that signs the nodes' certificates (PEM)")
+	f.BoolVar(&c.ManageBridges, "manage-bridges", true, "create and maintain the bridges of all nodes through OVSDB")
+	f.Uint16Var(&c.OVSDBPort, "ovsdb-port", 6650, "OVSDB port at each node's managementIp")
+	f.StringVar(&c.OVSDBTLSCert, "ovsdb-tls-cert", "", "client certificate file for OVSDB (PEM); enables TLS")
+	f.StringVar(&c.OVSDBTLSKey, "ovsdb-tls-key", "", "key file of --ovsdb-tls-cert (PEM)")
+	f.StringVar(&c.OVSDBTLSCA, "ovsdb-tls-ca", "", "CA file that verifies OVSDB servers (PEM)")
 	f.StringVar(&c.DatapathType, "datapath-type", "", "type of new bridges: netdev, or system, which is the default of Open vSwitch")
-	f.StringVar(&c.OpenFlowAdvertise, "openflow-advertise", "", "host name or address by which switches reach this server; default: that of --advertise")
+	f.StringVar(&c.OpenFlowAdvertise, "openflow-advertise", "", "host name or address at which switches reach this server; default: --advertise, else the local address towards each node")
 }
 
 // datapathTypes are what can be the name of a type of datapath. Which there are depends on
