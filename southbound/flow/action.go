@@ -14,7 +14,7 @@ type Action interface {
 	String() string
 }
 
-// Field names a field that actions read or write.
+// Field names a field of a packet.
 type Field string
 
 // The fields, by the names that ovs-ofctl uses in set_field.
@@ -40,6 +40,23 @@ const (
 	// Of the first packet of the connection. They can't be written.
 	FieldCTIPSrc Field = "ct_nw_src"
 	FieldCTTPSrc Field = "ct_tp_src"
+
+	// Those that are only matched.
+	FieldEthType   Field = "eth_type"
+	FieldIPProto   Field = "nw_proto"
+	FieldFragment  Field = "nw_frag"
+	FieldSCTPSrc   Field = "sctp_src"
+	FieldSCTPDst   Field = "sctp_dst"
+	FieldTCPFlags  Field = "tcp_flags"
+	FieldICMPCode  Field = "icmp_code"
+	FieldConjID    Field = "conj_id"
+	FieldCTState   Field = "ct_state"
+	FieldCTIPProto Field = "ct_nw_proto"
+	FieldCTIPDst   Field = "ct_nw_dst"
+	FieldCTTPDst   Field = "ct_tp_dst"
+
+	// FieldCTZone is what CT.SameZone reads.
+	FieldCTZone Field = "ct_zone"
 
 	// Those that Load writes.
 	FieldIPTTL    Field = "nw_ttl"

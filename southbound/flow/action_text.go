@@ -32,14 +32,11 @@ func (a SetIP) String() string { return setField(a.Field, a.IP.String()) }
 
 // String implements Action.
 func (a SetUint) String() string {
-	v := a.Value
-	if a.Field == FieldVLANVID {
-		v |= vlanPresent
+	f := a.Field.info()
+	if f.format == hexFormat {
+		return setField(a.Field, hex(a.Value))
 	}
-	if fields[a.Field].hex {
-		return setField(a.Field, hex(v))
-	}
-	return setField(a.Field, strconv.FormatUint(v, 10))
+	return setField(a.Field, strconv.FormatUint(a.Value|f.setBits, 10))
 }
 
 // vlanPresent is OFPVID_PRESENT, which the wire's VLAN ids carry.
@@ -54,18 +51,18 @@ func (a Move) String() string {
 
 // bitsOf names n bits of a field from first on.
 func bitsOf(f Field, first, n uint8) string {
-	info := fields[f]
+	info := f.info()
 	switch {
 	case n == 0, first == 0 && int(n) == info.size():
-		return info.nxm + "[]"
+		return info.nxmName + "[]"
 	case n == 1:
-		return fmt.Sprintf("%s[%d]", info.nxm, first)
+		return fmt.Sprintf("%s[%d]", info.nxmName, first)
 	}
-	return fmt.Sprintf("%s[%d..%d]", info.nxm, first, int(first)+int(n)-1)
+	return fmt.Sprintf("%s[%d..%d]", info.nxmName, first, int(first)+int(n)-1)
 }
 
 // String implements Action.
-func (a Load) String() string { return "load:" + hex(a.Value) + "->" + fields[a.Field].nxm + "[]" }
+func (a Load) String() string { return "load:" + hex(a.Value) + "->" + a.Field.info().nxmName + "[]" }
 
 // String implements Action.
 func (PopVLAN) String() string { return "pop_vlan" }

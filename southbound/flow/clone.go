@@ -77,17 +77,17 @@ func parseClone(in string) (Action, error) {
 }
 
 // clone checks the actions of a copy, which leave the packet as it is.
-func (c *actionCheck) clone(a Clone) error {
+func (c actionCheck) clone(a Clone) error {
 	actions := a.Actions()
 	if again, _ := CloneOf(actions); again != a || len(actions) == 0 {
 		return fmt.Errorf("an action is missing")
 	}
-	copied := *c
+	c.begun = true
 	for _, a := range actions {
 		if _, ok := a.(Conjunction); ok {
 			return fmt.Errorf("a clone has no conjunction")
 		}
-		if err := copied.check(a); err != nil {
+		if err := c.check(a); err != nil {
 			return fmt.Errorf("%T: %w", a, err)
 		}
 	}

@@ -1,78 +1,153 @@
 package flow
 
 import (
+	"cmp"
 	"math/bits"
-	"strings"
+
+	"kvnet/southbound/internal/ofwire"
 )
 
-// fieldKind is the form of a field's value.
-type fieldKind uint8
+// fieldInfo is a row of fieldTable.
+type fieldInfo struct {
+	name   Field
+	oxm    ofwire.Field // the header in matches and set_field; at most 8 bytes
+	format *format
+	needs  property // the prerequisite
+	max    uint64   // default: all bits of the field
+
+	// In matches.
+	at         slot                // the member of Match; zero: the field can't be matched
+	rank       int                 // the position in the text, as in ovs-ofctl dump-flows
+	word       string              // the name in the text; default: name
+	synonym    string              // another name that the parser accepts
+	connection bool                // the field applies only with Match.Connection
+	when       func(selector) bool // when it applies, if other fields share its member
+
+	// In actions.
+	write       writer
+	setBits     uint64       // added to the value of set_field
+	nxmName     string       // the name in move and load; empty: the field is in neither
+	nxm         ofwire.Field // the header in move and load; default: oxm
+	actionNeeds property     // default: needs
+
+	index uint8 // in fieldTable
+}
+
+// writer is the action that writes a constant to a field.
+type writer uint8
 
 const (
-	kindMAC fieldKind = iota + 1
-	kindIPv4
-	kindUint
+	readOnly writer = iota
+	bySetField
+	byLoad
 )
 
-// fieldInfo is what the text and the checks need to know of a Field.
-type fieldInfo struct {
-	kind fieldKind
-	nxm  string // the name in move and load; empty: the field is in neither
-	hex  bool   // ovs-ofctl writes the value in hexadecimal
-	load bool   // Load writes it, and no set_field
-	read bool   // no action writes it
-	max  uint64 // of kindUint
-}
+// fieldSet has a bit for each row of fieldTable.
+type fieldSet uint64
 
-// size is the number of bits of a field that has a name in move.
-func (i fieldInfo) size() int {
-	switch i.kind {
-	case kindMAC:
-		return 48
-	case kindIPv4:
-		return 32
+// Indexes of fieldTable.
+var (
+	fields           = map[Field]*fieldInfo{}
+	fieldsByWord     = map[string]*fieldInfo{}
+	fieldsByOXM      = map[ofwire.Field]*fieldInfo{}
+	fieldsByNXM      = map[uint32]Field{}
+	connectionFields fieldSet
+	unknownField     fieldInfo
+)
+
+func init() {
+	for i, f := range fieldTable {
+		f.index = uint8(i)
+		f.max = cmp.Or(f.max, f.ones())
+		f.word = cmp.Or(f.word, string(f.name))
+		f.actionNeeds = cmp.Or(f.actionNeeds, f.needs)
+		fields[f.name], fieldsByOXM[f.oxm] = f, f
+		if f.nxmName != "" {
+			f.nxm = cmp.Or(f.nxm, f.oxm)
+			fieldsByNXM[f.nxm.Header()] = f.name
+		}
+		if f.at.kind != slotNone {
+			fieldsByWord[f.word], fieldsByWord[cmp.Or(f.synonym, f.word)] = f, f
+			f.at.markOwner(f.bit())
+		}
+		if f.connection {
+			connectionFields |= f.bit()
+		}
 	}
-	return bits.Len64(i.max)
 }
 
-// register is the fieldInfo of a register.
-func register(f Field) fieldInfo {
-	return fieldInfo{kind: kindUint, nxm: "NXM_NX_" + strings.ToUpper(string(f)), load: true, max: 1<<32 - 1}
+// info returns the row of f, or an empty one if f is unknown.
+func (f Field) info() *fieldInfo { return cmp.Or(fields[f], &unknownField) }
+
+// OXM returns the header of f in matches and set_field. It is zero if f is unknown.
+func (f Field) OXM() ofwire.Field { return f.info().oxm }
+
+func (f Field) nxm() (header ofwire.Field, ok bool) {
+	header = f.info().nxm
+	return header, header.Len != 0
 }
 
-var fields = map[Field]fieldInfo{
-	FieldEthSrc:   {kind: kindMAC, nxm: "NXM_OF_ETH_SRC"},
-	FieldEthDst:   {kind: kindMAC, nxm: "NXM_OF_ETH_DST"},
-	FieldARPSHA:   {kind: kindMAC, nxm: "NXM_NX_ARP_SHA"},
-	FieldARPTHA:   {kind: kindMAC, nxm: "NXM_NX_ARP_THA"},
-	FieldIPSrc:    {kind: kindIPv4, nxm: "NXM_OF_IP_SRC"},
-	FieldIPDst:    {kind: kindIPv4, nxm: "NXM_OF_IP_DST"},
-	FieldARPSPA:   {kind: kindIPv4, nxm: "NXM_OF_ARP_SPA"},
-	FieldARPTPA:   {kind: kindIPv4, nxm: "NXM_OF_ARP_TPA"},
-	FieldTunDst:   {kind: kindIPv4},
-	FieldARPOp:    {kind: kindUint, max: 0xff},
-	FieldTunID:    {kind: kindUint, hex: true, max: 1<<64 - 1},
-	FieldVLANVID:  {kind: kindUint, max: 0xfff},
-	FieldMetadata: {kind: kindUint, hex: true, max: 1<<64 - 1},
-	FieldTCPSrc:   {kind: kindUint, nxm: "NXM_OF_TCP_SRC", max: 0xffff},
-	FieldTCPDst:   {kind: kindUint, nxm: "NXM_OF_TCP_DST", max: 0xffff},
-	FieldUDPSrc:   {kind: kindUint, nxm: "NXM_OF_UDP_SRC", max: 0xffff},
-	FieldUDPDst:   {kind: kindUint, nxm: "NXM_OF_UDP_DST", max: 0xffff},
-	FieldCTIPSrc:  {kind: kindIPv4, nxm: "NXM_NX_CT_NW_SRC", read: true},
-	FieldCTTPSrc:  {kind: kindUint, nxm: "NXM_NX_CT_TP_SRC", max: 0xffff, read: true},
-	FieldIPTTL:    {kind: kindUint, nxm: "NXM_NX_IP_TTL", load: true, max: 0xff},
-	FieldICMPType: {kind: kindUint, nxm: "NXM_OF_ICMP_TYPE", load: true, max: 0xff},
-	FieldInPort:   {kind: kindUint, nxm: "NXM_OF_IN_PORT", load: true, max: 0xffff},
-	FieldReg0:     register(FieldReg0), FieldReg1: register(FieldReg1), FieldReg2: register(FieldReg2), FieldReg3: register(FieldReg3),
-	FieldReg4: register(FieldReg4), FieldReg5: register(FieldReg5), FieldReg6: register(FieldReg6), FieldReg7: register(FieldReg7),
+// NXMHeaders returns the fields that move and load can name, with their headers there.
+func NXMHeaders() map[Field]ofwire.Field {
+	headers := map[Field]ofwire.Field{}
+	for _, f := range fieldsByNXM {
+		headers[f] = f.info().nxm
+	}
+	return headers
+}
+
+// actionField finds a field by its header in move and load. An unknown one has length 0.
+func actionField(header uint32) (Field, ofwire.Field) {
+	f := fieldsByNXM[header]
+	return f, f.info().nxm
 }
 
 // fieldByNXM finds a field by its name in move and load.
 func fieldByNXM(name string) (Field, bool) {
-	for f, info := range fields {
-		if info.nxm != "" && info.nxm == name {
-			return f, true
+	for _, f := range fieldTable {
+		if f.nxmName != "" && f.nxmName == name {
+			return f.name, true
 		}
 	}
 	return "", false
+}
+
+// size is the number of bits of a field that has a name in move.
+func (f *fieldInfo) size() int { return 8 * int(f.nxm.Len) }
+
+// ones is the mask of an exact match.
+func (f *fieldInfo) ones() uint64 { return ^uint64(0) >> (64 - 8*f.oxm.Len) }
+
+func (f *fieldInfo) bit() fieldSet { return 1 << f.index }
+
+// get returns the value of f in m, and whether m matches on f.
+func (f *fieldInfo) get(m *Match) (Masked64, bool) {
+	if f.connection && !m.Connection || f.when != nil && !f.when(selector{m.Connection, m.IPProto}) {
+		return Masked64{}, false
+	}
+	return f.at.load(m)
+}
+
+// wireValue converts a result of get to what the switch compares.
+func (f *fieldInfo) wireValue(v Masked64) Masked64 {
+	if f.format.toWire != nil {
+		return f.format.toWire(v)
+	}
+	return v
+}
+
+// values iterates over the fields that m sets, in the order of fieldTable.
+func (m *Match) values(yield func(*fieldInfo, Masked64) bool) {
+	for rest := m.candidates(); rest != 0; rest &= rest - 1 {
+		f := fieldTable[bits.TrailingZeros64(uint64(rest))]
+		if v, ok := f.get(m); ok && !yield(f, v) {
+			return
+		}
+	}
+}
+
+// Fields iterates over the fields that m sets, with values and masks as on the wire.
+// A named port has the value 0.
+func (m *Match) Fields(yield func(Field, Masked64) bool) {
+	m.values(func(f *fieldInfo, v Masked64) bool { return yield(f.name, f.wireValue(v)) })
 }

@@ -75,9 +75,9 @@ func parseLearn(in string) (Action, error) {
 }
 
 // learn checks what the packets of the match have the switch learn.
-func (c *actionCheck) learn(a Learn) error {
+func (c actionCheck) learn(a Learn) error {
 	switch {
-	case c.match == nil || c.match.EthType != EthTypeIPv4:
+	case c.bucket || c.has&isIPv4 == 0:
 		return fmt.Errorf("learn needs ip")
 	case a.Table > 254:
 		return fmt.Errorf("table 255 does not exist")
@@ -88,8 +88,8 @@ func (c *actionCheck) learn(a Learn) error {
 	case !strings.HasPrefix(string(a.If.Field), "reg") || !strings.HasPrefix(string(a.Then.Field), "reg"):
 		return fmt.Errorf("a learned rule reads and writes registers")
 	}
-	if err := c.uint(a.If.Field, a.If.Value, true); err != nil {
+	if err := c.uint(a.If.Field, a.If.Value, byLoad); err != nil {
 		return err
 	}
-	return c.uint(a.Then.Field, a.Then.Value, true)
+	return c.uint(a.Then.Field, a.Then.Value, byLoad)
 }

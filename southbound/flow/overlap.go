@@ -1,28 +1,17 @@
 package flow
 
-import "net/netip"
-
 // Overlaps reports whether there may be a packet that both m and o match. Ports are
 // told apart by name or number as they stand, and packets without VLAN tag, of an
 // unknown protocol and so on count as possible.
 func (m Match) Overlaps(o Match) bool {
-	return same(m.InPort, o.InPort) && same(m.EthSrc, o.EthSrc) && same(m.EthDst, o.EthDst) &&
-		same(m.EthType, o.EthType) && same(m.VLAN, o.VLAN) && (m.Connection != o.Connection || m.overlapsIP(o)) &&
-		(m.Fragment == 0 || o.Fragment == 0 || m.Fragment&o.Fragment != 0) &&
-		meet(m.TCPFlags.Value, m.TCPFlags.Mask, o.TCPFlags.Value, o.TCPFlags.Mask) &&
-		same(m.ICMPType, o.ICMPType) && same(m.ICMPCode, o.ICMPCode) && same(m.ARPOp, o.ARPOp) &&
-		prefixes(m.ARPSPA, o.ARPSPA) && prefixes(m.ARPTPA, o.ARPTPA) && same(m.TunID, o.TunID) && same(m.ConjID, o.ConjID) &&
-		m.Registers.overlaps(o.Registers) &&
-		meet(m.CTState.Value, m.CTState.Mask, o.CTState.Value, o.CTState.Mask) &&
-		meet(m.Metadata.Value, m.Metadata.Mask, o.Metadata.Value, o.Metadata.Mask)
-}
-
-// overlapsIP is Overlaps for the fields that Connection is about. Nothing tells a packet by
-// its own fields from one by those of its connection.
-func (m Match) overlapsIP(o Match) bool {
-	return same(m.IPProto, o.IPProto) && prefixes(m.IPSrc, o.IPSrc) && prefixes(m.IPDst, o.IPDst) &&
-		meet(m.TPSrc.Value, m.TPSrc.Mask, o.TPSrc.Value, o.TPSrc.Mask) &&
-		meet(m.TPDst.Value, m.TPDst.Mask, o.TPDst.Value, o.TPDst.Mask)
+	for f, ours := range m.values {
+		if theirs, ok := f.get(&o); ok {
+			if a, b := f.wireValue(ours), f.wireValue(theirs); (a.Value^b.Value)&a.Mask&b.Mask != 0 {
+				return false
+			}
+		}
+	}
+	return same(m.InPort, o.InPort) // the name is not part of the field's value
 }
 
 // same reports whether two exact fields, either of which may match anything, allow
@@ -31,10 +20,6 @@ func same[T comparable](a, b T) bool {
 	var anything T
 	return a == b || a == anything || b == anything
 }
-
-func prefixes(a, b netip.Prefix) bool { return !a.IsValid() || !b.IsValid() || a.Overlaps(b) }
-
-func meet[T uint16 | uint32 | uint64](a, aMask, b, bMask T) bool { return (a^b)&aMask&bMask == 0 }
 
 // Ambiguous finds pairs of different rules with one table and priority that may match
 // the same packet and do different things with it: OpenFlow leaves open which of

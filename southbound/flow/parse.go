@@ -2,6 +2,8 @@ package flow
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -41,8 +43,8 @@ func parseRule(text string) (Rule, error) {
 		}
 	}
 	if r.Match.Connection {
-		for _, name := range packetFields {
-			if seen[name] {
+		for _, w := range words {
+			if name, _, _ := strings.Cut(w, "="); isPacketWord(name) {
 				return r, fmt.Errorf("%s and fields of the connection in one rule are not known", name)
 			}
 		}
@@ -51,9 +53,14 @@ func parseRule(text string) (Rule, error) {
 	return r, err
 }
 
-// packetFields are words that say of a packet what Match.Connection says of the first one
-// of its connection.
-var packetFields = []string{"nw_proto", "nw_src", "nw_dst", "tp_src", "tp_dst", "icmp", "tcp", "udp", "sctp"}
+// isPacketWord reports whether a word says of a packet what Match.Connection says of the
+// first one of its connection.
+func isPacketWord(name string) bool {
+	if f := fieldsByWord[name]; f != nil {
+		return !f.connection && slices.ContainsFunc(fieldTable, func(o *fieldInfo) bool { return o.connection && o.at == f.at })
+	}
+	return slices.Contains(slices.Collect(maps.Values(protoNames)), name)
+}
 
 // parseWord reads one word in front of the actions.
 func (r *Rule) parseWord(name, value string, has bool) (err error) {

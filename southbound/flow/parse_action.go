@@ -8,75 +8,6 @@ import (
 	"kvnet/model"
 )
 
-// parseAction reads one action as Action.String and ovs-ofctl write it.
-func parseAction(w string) (Action, error) {
-	switch w {
-	case "IN_PORT":
-		return Output{Port: InPort}, nil
-	case "NORMAL":
-		return Output{Port: Normal}, nil
-	case "FLOOD":
-		return Output{Port: Flood}, nil
-	case "LOCAL":
-		return Output{Port: Local}, nil
-	case "CONTROLLER":
-		return Output{Port: Controller, MaxLen: 0xffff}, nil
-	case "pop_vlan", "strip_vlan":
-		return PopVLAN{}, nil
-	case "push_vlan:0x8100":
-		return PushVLAN{}, nil
-	case "ct":
-		return CT{}, nil
-	}
-	if in, ok := strings.CutPrefix(w, "ct("); ok {
-		if in, ok = strings.CutSuffix(in, ")"); ok {
-			return parseCT(in)
-		}
-	}
-	if in, ok := strings.CutPrefix(w, "conjunction("); ok {
-		if in, ok = strings.CutSuffix(in, ")"); ok {
-			return parseConjunction(in)
-		}
-	}
-	if in, ok := strings.CutPrefix(w, "clone("); ok {
-		if in, ok = strings.CutSuffix(in, ")"); ok {
-			return parseClone(in)
-		}
-	}
-	if in, ok := strings.CutPrefix(w, "learn("); ok {
-		if in, ok = strings.CutSuffix(in, ")"); ok {
-			return parseLearn(in)
-		}
-	}
-	if in, ok := strings.CutPrefix(w, "resubmit(,"); ok {
-		if in, ok = strings.CutSuffix(in, ")"); ok {
-			table, err := number[uint8](in)
-			return Resubmit{table}, err
-		}
-	}
-	name, arg, _ := strings.Cut(w, ":")
-	switch name {
-	case "output":
-		return parseOutput(arg)
-	case "CONTROLLER":
-		n, err := number[uint16](arg)
-		return Output{Port: Controller, MaxLen: n}, err
-	case "group":
-		id, err := number[uint32](arg)
-		return ToGroup{id}, err
-	case "meter":
-		id, err := number[uint32](arg)
-		return Meter{id}, err
-	case "set_field":
-		return parseSetField(arg)
-	case "move":
-		return parseMove(arg)
-	case "load":
-		return parseLoad(arg)
-	}
-	return nil, fmt.Errorf("it is not an action that kvnet knows")
-}
-
 // parseConjunction reads what stands between the parentheses of conjunction.
 func parseConjunction(in string) (Action, error) {
 	id, rest, _ := strings.Cut(in, ",")
@@ -123,11 +54,11 @@ func parseSetField(arg string) (Action, error) {
 		return nil, err
 	}
 	f := Field(to)
-	info, ok := fields[f]
-	if !ok || info.load || info.read {
+	info := f.info()
+	if info.write != bySetField {
 		return nil, fmt.Errorf("%q is not a field that kvnet sets", to)
 	}
-	switch info.kind {
+	switch info.format.kind {
 	case kindMAC:
 		m, err := model.ParseMAC(value)
 		return SetMAC{f, m}, err
@@ -139,12 +70,10 @@ func parseSetField(arg string) (Action, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f == FieldVLANVID {
-		if n&vlanPresent == 0 {
-			return nil, fmt.Errorf("a VLAN id to set has the bit 0x1000")
-		}
-		n &^= vlanPresent
+	if n&info.setBits != info.setBits {
+		return nil, fmt.Errorf("a value of %s has the bit %#x", f, info.setBits)
 	}
+	n &^= info.setBits
 	if n > info.max {
 		return nil, fmt.Errorf("%s is too large", value)
 	}
@@ -167,7 +96,7 @@ func parseBits(s string) (f Field, first, n uint8, err error) {
 	if !known || !closed {
 		return "", 0, 0, fmt.Errorf("%q is not a field that kvnet moves or loads, with []", s)
 	}
-	size := fields[f].size()
+	size := f.info().size()
 	if in == "" {
 		return f, 0, uint8(size), nil
 	}
@@ -216,7 +145,7 @@ func parseLoad(arg string) (Action, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !fields[f].load || int(bits) != fields[f].size() {
+	if f.info().write != byLoad || int(bits) != f.info().size() {
 		return nil, fmt.Errorf("%q is not a field that kvnet loads", to)
 	}
 	n, err := number[uint64](value)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"kvnet/model"
 )
 
 // number reads an unsigned number that fits into T, decimal or with 0x.
@@ -26,21 +24,6 @@ func nonZero[T uint8 | uint16 | uint32](s string) (T, error) {
 		err = fmt.Errorf("kvnet doesn't use the value 0")
 	}
 	return n, err
-}
-
-// masked reads value/mask, or a value that counts in all its bits.
-func masked[T uint16 | uint32 | uint64](s string) (value, mask T, err error) {
-	v, m, has := strings.Cut(s, "/")
-	if value, err = number[T](v); err != nil {
-		return 0, 0, err
-	}
-	mask = ^T(0)
-	if has {
-		if mask, err = number[T](m); err != nil {
-			return 0, 0, err
-		}
-	}
-	return value & mask, mask, nil
 }
 
 // parseShorthand reads a word that stands for Ethernet type and IP protocol.
@@ -73,93 +56,45 @@ func (m *Match) parseShorthand(word string) error {
 
 // parseField reads one field of a match.
 func (m *Match) parseField(name, value string) (err error) {
-	switch name {
-	case "ct_nw_proto", "ct_nw_src", "ct_nw_dst", "ct_tp_src", "ct_tp_dst":
-		m.Connection = true
-		name = name[len("ct_"):]
-	}
-	switch name {
-	case "in_port":
-		m.InPort, err = parsePort(value)
-	case "dl_src":
-		m.EthSrc, err = parseMAC(value)
-	case "dl_dst":
-		m.EthDst, err = parseMAC(value)
-	case "dl_type":
-		if m.EthType != 0 {
-			return fmt.Errorf("the protocol is given twice")
-		}
-		m.EthType, err = nonZero[uint16](value)
-	case "dl_vlan":
-		m.VLAN, err = parseVLAN(value)
-	case "vlan_tci":
+	if name == "vlan_tci" {
 		if value != noVLANText && value != "0x0000" {
 			return fmt.Errorf("of vlan_tci only %s is known", noVLANText)
 		}
 		m.VLAN = NoVLAN
-	case "nw_proto":
-		if m.IPProto != 0 {
-			return fmt.Errorf("the protocol is given twice")
-		}
-		m.IPProto, err = nonZero[uint8](value)
-	case "nw_src":
-		m.IPSrc, err = parsePrefix(value)
-	case "nw_dst":
-		m.IPDst, err = parsePrefix(value)
-	case "arp_spa":
-		m.ARPSPA, err = parsePrefix(value)
-	case "arp_tpa":
-		m.ARPTPA, err = parsePrefix(value)
-	case "arp_op":
-		m.ARPOp, err = nonZero[uint16](value)
-	case "tp_src":
-		m.TPSrc.Value, m.TPSrc.Mask, err = masked[uint16](value)
-	case "tp_dst":
-		m.TPDst.Value, m.TPDst.Mask, err = masked[uint16](value)
-	case "icmp_type":
-		m.ICMPType.Set = true
-		m.ICMPType.Value, err = number[uint8](value)
-	case "icmp_code":
-		m.ICMPCode.Set = true
-		m.ICMPCode.Value, err = number[uint8](value)
-	case "tun_id":
-		m.TunID.Set = true
-		m.TunID.Value, err = number[uint64](value)
-	case "metadata":
-		m.Metadata.Value, m.Metadata.Mask, err = masked[uint64](value)
-	case "conj_id":
-		m.ConjID, err = nonZero[uint32](value)
-	case "ct_state":
-		m.CTState, err = parseFlags(ctStateNames, value)
-	case "nw_frag", "ip_frag":
-		m.Fragment, err = parseFragment(value)
-	case "tcp_flags":
-		var f Masked32
-		f, err = parseFlags(tcpFlagNames, value)
-		m.TCPFlags = Masked16{uint16(f.Value), uint16(f.Mask)}
-	default:
-		err = m.parseRegister(name, value)
+		return nil
 	}
-	return err
+	f := fieldsByWord[name]
+	switch {
+	case f == nil:
+		return fmt.Errorf("it is not a field that kvnet knows")
+	case f.name == FieldEthType && m.EthType != 0, f.at == FieldIPProto.info().at && m.IPProto != 0:
+		return fmt.Errorf("the protocol is given twice")
+	}
+	m.Connection = m.Connection || f.connection
+	return f.parse(m, value)
 }
 
-func (m *Match) parseRegister(name, value string) error {
-	for n := range m.Registers.All() {
-		if registerName(n) == name {
-			v, mask, err := masked[uint32](value)
-			m.Registers = m.Registers.And(n, v, mask)
-			return err
-		}
+// parse reads the value of f into m.
+func (f *fieldInfo) parse(m *Match, text string) (err error) {
+	switch {
+	case f.at.kind == slotPort:
+		*member[Port](m, f.at), err = parsePort(text)
+		return err
+	case f.at.kind == slotPrefix:
+		*member[netip.Prefix](m, f.at), err = parsePrefix(text)
+		return err
+	case !f.at.maskable() && strings.Contains(text, "/"):
+		return fmt.Errorf("the field takes no mask")
 	}
-	return fmt.Errorf("it is not a field that kvnet knows")
-}
-
-func parseMAC(s string) (model.MAC, error) {
-	mac, err := model.ParseMAC(s)
-	if err == nil && mac.IsZero() {
-		err = fmt.Errorf("the address of zeros can't be matched")
+	v, err := f.format.parse(text, f.ones())
+	if err != nil {
+		return err
 	}
-	return mac, err
+	f.at.store(m, v)
+	if _, set := f.at.load(m); !set && v.Mask != 0 {
+		return fmt.Errorf("the value 0 can't be matched")
+	}
+	return nil
 }
 
 func parseVLAN(s string) (VLAN, error) {

@@ -1,9 +1,6 @@
 package flow
 
-import (
-	"strconv"
-	"unique"
-)
+import "unique"
 
 // Registers says what registers of a packet hold. A packet has eight of them, reg0 to
 // reg7, with 32 bits each. They hold 0 until Load and Move write them. The zero value matches
@@ -34,39 +31,4 @@ func (r Registers) All() (all [8]Masked32) {
 }
 
 // String writes r as ovs-ofctl does.
-func (r Registers) String() string {
-	var w fieldWriter
-	w.registers(r)
-	return w.String()
-}
-
-func (w *fieldWriter) registers(r Registers) {
-	for n, m := range r.All() {
-		if m.Mask != 0 {
-			w.add(registerName(n), m.text())
-		}
-	}
-}
-
-func registerName(n int) string { return "reg" + strconv.Itoa(n) }
-
-// overlaps reports whether a packet may match both r and o.
-func (r Registers) overlaps(o Registers) bool {
-	theirs := o.All()
-	for n, m := range r.All() {
-		if !meet(m.Value, m.Mask, theirs[n].Value, theirs[n].Mask) {
-			return false
-		}
-	}
-	return true
-}
-
-// valid reports whether no value has bits outside of its mask.
-func (r Registers) valid() bool {
-	for _, m := range r.All() {
-		if m.Value&^m.Mask != 0 {
-			return false
-		}
-	}
-	return true
-}
+func (r Registers) String() string { return Match{Registers: r}.String() }

@@ -3,6 +3,7 @@ package flow
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -37,62 +38,44 @@ func instructions(actions []Action, table uint8) string {
 
 // String writes m as ovs-ofctl does; the match of any packet is empty.
 func (m Match) String() string {
-	var w fieldWriter
-	if m.ConjID != 0 {
-		w.add("conj_id", strconv.FormatUint(uint64(m.ConjID), 10))
+	type word struct {
+		rank int
+		text string
 	}
-	if m.CTState.Mask != 0 {
-		w.add("ct_state", flags(ctStateNames, m.CTState.Value, m.CTState.Mask))
-	}
-	if m.Connection {
-		w.connection(m)
-		m.IPProto, m.IPSrc, m.IPDst, m.TPSrc, m.TPDst = 0, netip.Prefix{}, netip.Prefix{}, PortMask{}, PortMask{}
-	}
+	words := make([]word, 0, 16)
 	shorthand := m.shorthand()
-	if shorthand != "" {
-		w.parts = append(w.parts, shorthand)
+	for f, v := range m.values {
+		switch {
+		case f.name == FieldEthType && shorthand != "":
+			words = append(words, word{shorthandRank, shorthand})
+		case f.name == FieldIPProto && shorthand != "" && shorthand == protoNames[m.IPProto]:
+		default:
+			words = append(words, word{f.rank, f.text(&m, v)})
+		}
 	}
-	w.registers(m.Registers)
-	if m.TunID.Set {
-		w.add("tun_id", hex(m.TunID.Value))
+	slices.SortStableFunc(words, func(a, b word) int { return a.rank - b.rank })
+	parts := make([]string, 0, 16)
+	for _, w := range words {
+		parts = append(parts, w.text)
 	}
-	if m.Metadata.Mask != 0 {
-		w.add("metadata", m.Metadata.text())
+	return strings.Join(parts, ",")
+}
+
+// text writes the value v that f has in m as name=value.
+func (f *fieldInfo) text(m *Match, v Masked64) string {
+	switch {
+	case f.at.kind == slotPort:
+		return f.word + "=" + member[Port](m, f.at).String()
+	case f.at.kind == slotPrefix:
+		p := *member[netip.Prefix](m, f.at)
+		if p.IsSingleIP() {
+			return f.word + "=" + p.Addr().String()
+		}
+		return f.word + "=" + p.String()
+	case f.format == vlanFormat && VLAN(v.Value) == NoVLAN:
+		return "vlan_tci=" + noVLANText
 	}
-	if !m.InPort.IsZero() {
-		w.add("in_port", m.InPort.String())
-	}
-	w.vlan(m.VLAN)
-	if !m.EthSrc.IsZero() {
-		w.add("dl_src", m.EthSrc.String())
-	}
-	if !m.EthDst.IsZero() {
-		w.add("dl_dst", m.EthDst.String())
-	}
-	if shorthand == "" && m.EthType != 0 {
-		w.add("dl_type", fmt.Sprintf("0x%04x", m.EthType))
-	}
-	w.prefix("nw_src", m.IPSrc)
-	w.prefix("nw_dst", m.IPDst)
-	w.prefix("arp_spa", m.ARPSPA)
-	w.prefix("arp_tpa", m.ARPTPA)
-	if m.ARPOp != 0 {
-		w.add("arp_op", strconv.Itoa(int(m.ARPOp)))
-	}
-	if m.IPProto != 0 && protoNames[m.IPProto] == "" {
-		w.add("nw_proto", strconv.Itoa(int(m.IPProto)))
-	}
-	if m.Fragment != 0 {
-		w.add("nw_frag", m.Fragment.String())
-	}
-	w.port("tp_src", m.TPSrc)
-	w.port("tp_dst", m.TPDst)
-	if m.TCPFlags.Mask != 0 {
-		w.add("tcp_flags", flags(tcpFlagNames, uint32(m.TCPFlags.Value), uint32(m.TCPFlags.Mask)))
-	}
-	w.optUint8("icmp_type", m.ICMPType)
-	w.optUint8("icmp_code", m.ICMPCode)
-	return w.String()
+	return f.word + "=" + f.format.text(v, f.ones())
 }
 
 // protoNames are the IP protocols that ovs-ofctl has a shorthand for.
@@ -103,7 +86,7 @@ var protoNames = map[uint8]string{ProtoICMP: "icmp", ProtoTCP: "tcp", ProtoUDP: 
 func (m Match) shorthand() string {
 	switch m.EthType {
 	case EthTypeIPv4:
-		if n := protoNames[m.IPProto]; n != "" {
+		if n := protoNames[m.IPProto]; n != "" && !m.Connection {
 			return n
 		}
 		return "ip"
@@ -125,53 +108,8 @@ func (w *fieldWriter) String() string { return strings.Join(w.parts, ",") }
 
 func (w *fieldWriter) add(name, value string) { w.parts = append(w.parts, name+"="+value) }
 
-// connection writes the fields that m has of the first packet of a connection.
-func (w *fieldWriter) connection(m Match) {
-	w.prefix("ct_nw_src", m.IPSrc)
-	w.prefix("ct_nw_dst", m.IPDst)
-	if m.IPProto != 0 {
-		w.add("ct_nw_proto", strconv.Itoa(int(m.IPProto)))
-	}
-	w.port("ct_tp_src", m.TPSrc)
-	w.port("ct_tp_dst", m.TPDst)
-}
-
-func (w *fieldWriter) vlan(v VLAN) {
-	if v == NoVLAN {
-		w.add("vlan_tci", noVLANText)
-	} else if id, ok := v.ID(); ok {
-		w.add("dl_vlan", strconv.Itoa(int(id)))
-	}
-}
-
 // noVLANText is how Open vSwitch writes the match of packets without a tag.
 const noVLANText = "0x0000/0x1fff"
-
-func (w *fieldWriter) prefix(name string, p netip.Prefix) {
-	switch {
-	case !p.IsValid():
-	case p.IsSingleIP():
-		w.add(name, p.Addr().String())
-	default:
-		w.add(name, p.String())
-	}
-}
-
-func (w *fieldWriter) port(name string, p PortMask) {
-	switch p.Mask {
-	case 0:
-	case 0xffff:
-		w.add(name, strconv.Itoa(int(p.Value)))
-	default:
-		w.add(name, fmt.Sprintf("0x%x/0x%x", p.Value, p.Mask))
-	}
-}
-
-func (w *fieldWriter) optUint8(name string, o OptUint8) {
-	if o.Set {
-		w.add(name, strconv.Itoa(int(o.Value)))
-	}
-}
 
 // hex writes x as C's %#x does: zero without prefix.
 func hex(x uint64) string {
@@ -179,18 +117,6 @@ func hex(x uint64) string {
 		return "0"
 	}
 	return "0x" + strconv.FormatUint(x, 16)
-}
-
-func (m Masked64) text() string { return maskedText(m.Value, m.Mask, 1<<64-1) }
-
-func (m Masked32) text() string { return maskedText(uint64(m.Value), uint64(m.Mask), 1<<32-1) }
-
-// maskedText leaves out a mask that has all bits.
-func maskedText(value, mask, all uint64) string {
-	if mask == all {
-		return hex(value)
-	}
-	return hex(value) + "/" + hex(mask)
 }
 
 var fragmentNames = map[Fragment]string{

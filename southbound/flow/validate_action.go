@@ -8,72 +8,53 @@ import (
 // actionCheck checks the actions of a rule in order. Without a match (a bucket,
 // whose packets come from any rule) it checks values only.
 type actionCheck struct {
-	match  *Match
-	tagged bool // the packet has a VLAN tag at this point
-	begun  bool // there was an action before
+	bucket bool
+	has    property // of the packet at this point
+	begun  bool     // there was an action before
 }
 
-func (c *actionCheck) check(a Action) error {
-	first := !c.begun
-	c.begun = true
-	switch a := a.(type) {
-	case Output:
-		return checkOutput(a)
-	case ToGroup:
-		if a.ID > maxPort {
-			return fmt.Errorf("group id %d is reserved", a.ID)
-		}
-		return nil
-	case SetMAC:
-		return c.field(a.Field, kindMAC, false)
-	case SetIP:
-		if !a.IP.Is4() {
-			return fmt.Errorf("%v is not an IPv4 address", a.IP)
-		}
-		return c.field(a.Field, kindIPv4, false)
-	case SetUint:
-		return c.uint(a.Field, a.Value, false)
-	case Load:
-		return c.uint(a.Field, a.Value, true)
-	case Move:
-		return c.move(a)
-	case PushVLAN:
-		c.tagged = true
-		return nil
-	case PopVLAN:
-		if c.match != nil && !c.tagged {
-			return fmt.Errorf("there is no tag to remove")
-		}
-		c.tagged = false
-		return nil
-	case CT:
-		return c.ct(a)
-	case Meter:
-		switch {
-		case c.match == nil || !first:
-			return fmt.Errorf("a meter is the first action of a rule")
-		case a.ID == 0 || a.ID > MaxMeter:
-			return fmt.Errorf("meter %d is reserved", a.ID)
-		}
-		return nil
-	case Resubmit:
-		if a.Table > 254 {
-			return fmt.Errorf("table 255 does not exist")
-		}
-		return nil
-	case Clone:
-		return c.clone(a)
-	case Learn:
-		return c.learn(a)
-	case Conjunction:
-		return c.conjunction(a)
-	case nil:
-		return fmt.Errorf("the action is missing")
+func (actionCheck) group(a ToGroup) error {
+	if a.ID > maxPort {
+		return fmt.Errorf("group id %d is reserved", a.ID)
 	}
-	return fmt.Errorf("the action is unknown")
+	return nil
 }
 
-func checkOutput(a Output) error {
+func (c actionCheck) setIP(a SetIP) error {
+	if !a.IP.Is4() {
+		return fmt.Errorf("%v is not an IPv4 address", a.IP)
+	}
+	return c.field(a.Field, kindIPv4, bySetField)
+}
+
+func (c actionCheck) popVLAN(PopVLAN) error {
+	if c.lacks(isTagged) {
+		return fmt.Errorf("there is no tag to remove")
+	}
+	return nil
+}
+
+func (c actionCheck) meter(a Meter) error {
+	switch {
+	case c.bucket || c.begun:
+		return fmt.Errorf("a meter is the first action of a rule")
+	case a.ID == 0 || a.ID > MaxMeter:
+		return fmt.Errorf("meter %d is reserved", a.ID)
+	}
+	return nil
+}
+
+func (actionCheck) resubmit(a Resubmit) error {
+	if a.Table > 254 {
+		return fmt.Errorf("table 255 does not exist")
+	}
+	return nil
+}
+
+// lacks reports whether the rule's match fails to guarantee p.
+func (c actionCheck) lacks(p property) bool { return !c.bucket && c.has&p != p }
+
+func (actionCheck) output(a Output) error {
 	if a.Port.IsZero() {
 		return fmt.Errorf("the port is missing")
 	}
@@ -85,58 +66,36 @@ func checkOutput(a Output) error {
 
 // field checks that f has a value of that kind, is written the right way and is
 // there in the packets of the match.
-func (c *actionCheck) field(f Field, kind fieldKind, load bool) error {
-	info, ok := fields[f]
-	if !ok || info.kind != kind || info.load != load || info.read {
+func (c actionCheck) field(f Field, kind fieldKind, by writer) error {
+	info := f.info()
+	if info.write != by || info.format.kind != kind {
 		return fmt.Errorf("field %q can't be written this way", f)
 	}
-	return c.present(f)
+	return c.present(info)
 }
 
-func (c *actionCheck) uint(f Field, v uint64, load bool) error {
-	if err := c.field(f, kindUint, load); err != nil {
+func (c actionCheck) uint(f Field, v uint64, by writer) error {
+	if err := c.field(f, kindUint, by); err != nil {
 		return err
 	}
-	if v > fields[f].max {
+	if v > f.info().max {
 		return fmt.Errorf("%d is too large for field %s", v, f)
 	}
 	return nil
 }
 
 // present checks that the packets of the match have field f.
-func (c *actionCheck) present(f Field) error {
-	if c.match == nil {
-		return nil
-	}
-	ok, what := true, ""
-	switch f {
-	case FieldIPSrc, FieldIPDst:
-		ok, what = c.match.EthType == EthTypeIPv4, "ip"
-	case FieldIPTTL:
-		ok, what = c.match.EthType == EthTypeIPv4 || c.match.EthType == EthTypeIPv6, "ip or ipv6"
-	case FieldICMPType:
-		ok, what = c.match.has(ProtoICMP), "icmp"
-	case FieldTCPSrc, FieldTCPDst:
-		ok, what = c.match.has(ProtoTCP), "tcp"
-	case FieldUDPSrc, FieldUDPDst:
-		ok, what = c.match.has(ProtoUDP), "udp"
-	case FieldCTIPSrc, FieldCTTPSrc:
-		ok, what = c.match.EthType == EthTypeIPv4 && c.match.CTState.known(), "ip and a ct_state that is not invalid"
-	case FieldARPOp, FieldARPSHA, FieldARPTHA, FieldARPSPA, FieldARPTPA:
-		ok, what = c.match.EthType == EthTypeARP, "arp"
-	case FieldVLANVID:
-		ok, what = c.tagged, "a VLAN tag"
-	}
-	if !ok {
-		return fmt.Errorf("field %s needs %s", f, what)
+func (c actionCheck) present(f *fieldInfo) error {
+	if c.lacks(f.actionNeeds) {
+		return fmt.Errorf("field %s needs %s", f.name, propertyNames[f.actionNeeds])
 	}
 	return nil
 }
 
-func (c *actionCheck) move(a Move) error {
-	from, to := fields[a.From], fields[a.To]
+func (c actionCheck) move(a Move) error {
+	from, to := a.From.info(), a.To.info()
 	switch {
-	case from.nxm == "" || to.nxm == "" || to.read:
+	case from.nxmName == "" || to.nxmName == "" || to.write == readOnly:
 		return fmt.Errorf("field %q can't be moved to %q", a.From, a.To)
 	case a.Bits == 0 && (from.size() != to.size() || a.FromBit != 0 || a.ToBit != 0):
 		return fmt.Errorf("fields %q and %q don't have the same size", a.From, a.To)
@@ -145,20 +104,20 @@ func (c *actionCheck) move(a Move) error {
 	case int(a.FromBit)+int(a.Bits) > from.size() || int(a.ToBit)+int(a.Bits) > to.size():
 		return fmt.Errorf("field %q or %q ends before bit %d", a.From, a.To, a.Bits)
 	}
-	if err := c.present(a.From); err != nil {
+	if err := c.present(from); err != nil {
 		return err
 	}
-	return c.present(a.To)
+	return c.present(to)
 }
 
 // whole reports whether Bits, which is not 0, is all of both fields.
 func (a Move) whole() bool {
-	return int(a.Bits) == fields[a.From].size() && int(a.Bits) == fields[a.To].size()
+	return int(a.Bits) == a.From.info().size() && int(a.Bits) == a.To.info().size()
 }
 
-func (c *actionCheck) conjunction(a Conjunction) error {
+func (c actionCheck) conjunction(a Conjunction) error {
 	switch {
-	case c.match == nil:
+	case c.bucket:
 		return fmt.Errorf("a bucket has no conjunction")
 	case a.ID == 0:
 		return fmt.Errorf("the id of a conjunction is not 0")
@@ -168,11 +127,11 @@ func (c *actionCheck) conjunction(a Conjunction) error {
 	return nil
 }
 
-func (c *actionCheck) ct(a CT) error {
-	if m := c.match; m != nil && m.EthType != EthTypeIPv4 && m.EthType != EthTypeIPv6 {
+func (c actionCheck) ct(a CT) error {
+	if c.lacks(isIP) {
 		return fmt.Errorf("ct needs ip or ipv6")
 	}
-	if m := c.match; m != nil && a.Commit && m.CTState.Value&CTInv != 0 {
+	if a.Commit && c.has&isInvalid != 0 {
 		return fmt.Errorf("an invalid packet can't be committed")
 	}
 	if a.Table > 254 {

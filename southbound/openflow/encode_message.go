@@ -44,14 +44,14 @@ func groupMod(command uint16, g flow.Group) (Message, error) {
 	for i, b := range g.Buckets {
 		bucket := ofp.NewBucket()
 		bucket.Weight = b.Weight
-		actions, n, err := encodeActions(b.Actions)
+		actions, err := flow.AppendActions(nil, b.Actions)
 		if err != nil {
 			return Message{}, fmt.Errorf("group 0x%08x, bucket %d: %w", g.ID, i, err)
 		}
-		if size += bucketFixedLen + n; size > maxMessage {
+		if size += bucketFixedLen + len(actions); size > maxMessage {
 			return Message{}, fmt.Errorf("group 0x%08x with %d buckets: %w", g.ID, len(g.Buckets), ErrTooLarge)
 		}
-		bucket.Actions = actions
+		bucket.Actions = []ofp.Action{encoded{actions}}
 		m.AddBucket(*bucket)
 	}
 	b, err := marshal("group-mod", m)
@@ -117,11 +117,9 @@ func PacketFrom(inPort uint32, actions []flow.Action, frame []byte) (Message, er
 	b := be.AppendUint32(be.AppendUint32(nil, noBuffer), inPort)
 	b = append(b, make([]byte, 8)...) // the length of the actions follows
 	head := len(b)
-	for _, a := range actions {
-		var err error
-		if b, err = appendAction(b, a); err != nil {
-			return Message{}, fmt.Errorf("packet-out: %w", err)
-		}
+	b, err := flow.AppendActions(b, actions)
+	if err != nil {
+		return Message{}, fmt.Errorf("packet-out: %w", err)
 	}
 	if n := wire.HeaderLen + len(b) + len(frame); n > maxMessage {
 		return Message{}, fmt.Errorf("packet-out of %d bytes: %w", n, ErrTooLarge)

@@ -145,10 +145,8 @@ func appendInstructions(b []byte, actions []flow.Action, table uint8) ([]byte, e
 		start := len(b)
 		b = append(b, 0, byte(wire.InstructionApply), 0, 0, 0, 0, 0, 0)
 		var err error
-		for _, a := range actions {
-			if b, err = appendAction(b, a); err != nil {
-				return nil, err
-			}
+		if b, err = flow.AppendActions(b, actions); err != nil {
+			return nil, err
 		}
 		be.PutUint16(b[start+2:], uint16(len(b)-start))
 	}

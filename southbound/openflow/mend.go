@@ -17,10 +17,8 @@ import (
 //   - All lengths are 16-bit numbers that overflow in silence: sizes are added up
 //     as int before anything is encoded, and every message's header is
 //     compared with its bytes (marshal).
-//   - A CT action takes the length of a nested NAT when that is added, and a NAT
-//     with a lowest port only is a nil pointer: a NAT is added when it is
-//     complete, always with both ends of its ranges.
-//   - The constructors of fields are not used (see field).
+//   - Its actions and fields lack masks, clone and learn: buckets get the bytes of
+//     flow.AppendActions, as rules do.
 //   - Hello claims OpenFlow 1.0, role requests don't exist, requests for
 //     statistics have the layout of 1.0 and NXActionResubmit has a wrong type: none
 //     of them is used (see request.go).

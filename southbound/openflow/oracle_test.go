@@ -199,3 +199,16 @@ func libraryBundleAdd(xid, id uint32, m Message) ([]byte, error) {
 	add.Header.Xid = xid
 	return marshal("message of a bundle", add)
 }
+
+// portFields are the fields of the ports of a protocol.
+func portFields(proto uint8) (src, dst wire.Field, ok bool) {
+	switch proto {
+	case flow.ProtoTCP:
+		return wire.FieldTCPSrc, wire.FieldTCPDst, true
+	case flow.ProtoUDP:
+		return wire.FieldUDPSrc, wire.FieldUDPDst, true
+	case flow.ProtoSCTP:
+		return wire.FieldSCTPSrc, wire.FieldSCTPDst, true
+	}
+	return wire.Field{}, wire.Field{}, false
+}

@@ -307,7 +307,7 @@ func (t *target) eachPort(c *cell, f func(string)) {
 	if w == nil {
 		return
 	}
-	if n := c.key.portName; n != "" {
+	if n := c.key.inPort().Name; n != "" {
 		f(n)
 	}
 	for a := range flow.Deep(w.actions) {

@@ -2,43 +2,62 @@ package trace
 
 import (
 	"encoding/binary"
+	"maps"
 	"net/netip"
-	"slices"
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/ofwire"
 )
 
-var registers = []flow.Field{flow.FieldReg0, flow.FieldReg1, flow.FieldReg2, flow.FieldReg3, flow.FieldReg4, flow.FieldReg5, flow.FieldReg6, flow.FieldReg7}
-
-// get reads a field that a move can copy.
-func (c *cursor) get(f flow.Field) uint64 {
+// Get implements flow.Headers. A field that was never written is 0.
+func (c *cursor) Get(f flow.Field) uint64 {
 	switch f {
 	case flow.FieldEthSrc:
-		return number(c.EthSrc[:])
+		return ofwire.Uint(c.EthSrc[:])
 	case flow.FieldEthDst:
-		return number(c.EthDst[:])
+		return ofwire.Uint(c.EthDst[:])
 	case flow.FieldIPSrc:
-		return number(c.Src.AsSlice())
+		return ofwire.Uint(c.Src.AsSlice())
 	case flow.FieldIPDst:
-		return number(c.Dst.AsSlice())
-	case flow.FieldTCPSrc, flow.FieldUDPSrc:
+		return ofwire.Uint(c.Dst.AsSlice())
+	case flow.FieldTCPSrc, flow.FieldUDPSrc, flow.FieldSCTPSrc:
 		return uint64(c.SrcPort)
-	case flow.FieldTCPDst, flow.FieldUDPDst:
+	case flow.FieldTCPDst, flow.FieldUDPDst, flow.FieldSCTPDst:
 		return uint64(c.DstPort)
 	case flow.FieldCTIPSrc:
-		return number(c.ct.original.src.Addr().AsSlice())
+		return ofwire.Uint(c.ct.original.src.Addr().AsSlice())
 	case flow.FieldCTTPSrc:
 		return uint64(c.ct.original.src.Port())
+	case flow.FieldCTIPDst:
+		return ofwire.Uint(c.ct.original.dst.Addr().AsSlice())
+	case flow.FieldCTTPDst:
+		return uint64(c.ct.original.dst.Port())
+	case flow.FieldCTIPProto:
+		return uint64(c.ct.original.protocol)
+	case flow.FieldCTState:
+		return uint64(c.ct.state)
+	case flow.FieldEthType:
+		return uint64(flow.EthTypeIPv4)
+	case flow.FieldVLANVID:
+		if c.VLAN == 0 {
+			return 0
+		}
+		return uint64(flow.VLANID(c.VLAN))
+	case flow.FieldIPProto:
+		return uint64(c.Protocol)
+	case flow.FieldTCPFlags:
+		return uint64(c.TCPFlags)
+	case flow.FieldICMPType:
+		return uint64(c.ICMPType)
+	case flow.FieldTunID:
+		return c.TunID
 	}
-	if i := slices.Index(registers, f); i >= 0 {
-		return uint64(c.registers[i])
-	}
-	return 0
+	return c.other[f]
 }
 
-// set writes a field. It passes over those that no rule matches in an IPv4 packet.
-func (c *cursor) set(f flow.Field, v uint64) {
+// Set implements flow.Headers.
+func (c *cursor) Set(f flow.Field, v uint64) {
 	b := binary.BigEndian.AppendUint64(nil, v)
 	mac, ip := model.MAC(b[2:]), netip.AddrFrom4([4]byte(b[4:]))
 	switch f {
@@ -47,14 +66,14 @@ func (c *cursor) set(f flow.Field, v uint64) {
 	case flow.FieldEthDst:
 		c.EthDst = mac
 	case flow.FieldVLANVID:
-		c.VLAN = uint16(v)
+		c.VLAN, _ = flow.VLAN(v).ID()
 	case flow.FieldIPSrc:
 		c.Src = ip
 	case flow.FieldIPDst:
 		c.Dst = ip
-	case flow.FieldTCPSrc, flow.FieldUDPSrc:
+	case flow.FieldTCPSrc, flow.FieldUDPSrc, flow.FieldSCTPSrc:
 		c.SrcPort = uint16(v)
-	case flow.FieldTCPDst, flow.FieldUDPDst:
+	case flow.FieldTCPDst, flow.FieldUDPDst, flow.FieldSCTPDst:
 		c.DstPort = uint16(v)
 	case flow.FieldICMPType:
 		c.ICMPType = uint8(v)
@@ -62,29 +81,12 @@ func (c *cursor) set(f flow.Field, v uint64) {
 		c.TunID = v
 	case flow.FieldTunDst:
 		c.TunDst = ip
-	case flow.FieldMetadata:
-		c.metadata = v
 	case flow.FieldInPort:
 		c.in, _ = c.bridge.Port(flow.NumberedPort(uint32(v)))
 	default:
-		if i := slices.Index(registers, f); i >= 0 {
-			c.registers[i] = uint32(v)
-		}
+		other := make(map[flow.Field]uint64, len(c.other)+1)
+		maps.Copy(other, c.other)
+		other[f] = v
+		c.other = other
 	}
-}
-
-func (c *cursor) move(m flow.Move) {
-	v := c.get(m.From)
-	if m.Bits != 0 {
-		mask := uint64(1)<<m.Bits - 1
-		v = c.get(m.To)&^(mask<<m.ToBit) | (v>>m.FromBit&mask)<<m.ToBit
-	}
-	c.set(m.To, v)
-}
-
-func number(b []byte) (v uint64) {
-	for _, x := range b {
-		v = v<<8 | uint64(x)
-	}
-	return v
 }

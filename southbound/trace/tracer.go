@@ -32,11 +32,10 @@ func New(n Network) *Tracer { return &Tracer{network: n, connections: map[entry]
 // cursor is a copy of a packet on its way through a bridge.
 type cursor struct {
 	Packet
-	bridge    *Bridge
-	in        Port
-	registers [8]uint32
-	metadata  uint64
-	ct        tracking
+	bridge *Bridge
+	in     Port
+	other  map[flow.Field]uint64 // fields that Packet lacks; shared by copies, so replaced on write
+	ct     tracking
 
 	steps []Step
 	// reported is how many of the steps are part of a path already.
@@ -89,18 +88,6 @@ func (t *Tracer) table(c *cursor, table uint8) {
 func (t *Tracer) apply(c *cursor, actions []flow.Action) {
 	for _, a := range actions {
 		switch a := a.(type) {
-		case flow.SetMAC:
-			c.set(a.Field, number(a.MAC[:]))
-		case flow.SetIP:
-			c.set(a.Field, number(a.IP.AsSlice()))
-		case flow.SetUint:
-			c.set(a.Field, a.Value)
-		case flow.Load:
-			c.set(a.Field, a.Value)
-		case flow.Move:
-			c.move(a)
-		case flow.PopVLAN:
-			c.VLAN = 0
 		case flow.Resubmit:
 			t.table(c, a.Table)
 		case flow.Clone:
@@ -114,6 +101,8 @@ func (t *Tracer) apply(c *cursor, actions []flow.Action) {
 			t.group(c, c.bridge.Groups[a.ID])
 		case flow.Output:
 			t.output(c, a.Port)
+		default:
+			flow.Rewrite(c, a)
 		}
 	}
 }

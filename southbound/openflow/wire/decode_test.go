@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/ofwire"
 )
 
 func unhex(s string) []byte {
@@ -22,7 +23,7 @@ func matchOf(fields string) []byte {
 	f := unhex(fields)
 	n := 4 + len(f)
 	b := append([]byte{0, 1, byte(n >> 8), byte(n)}, f...)
-	return append(b, make([]byte, pad8(n))...)
+	return append(b, make([]byte, ofwire.Pad8(n))...)
 }
 
 func TestRealMessagesAreDecoded(t *testing.T) {

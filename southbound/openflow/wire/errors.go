@@ -33,13 +33,13 @@ func DecodeError(b []byte) (Error, error) {
 	if err != nil {
 		return Error{}, fmt.Errorf("decode an error: %w", err)
 	}
-	e := Error{XID: h.XID, Type: r.u16(), Code: r.u16()}
+	e := Error{XID: h.XID, Type: r.U16(), Code: r.U16()}
 	if e.Type == ErrorExperimenter {
-		e.Experimenter = r.u32()
+		e.Experimenter = r.U32()
 	}
-	e.Data = slices.Clone(r.rest())
-	if r.err != nil {
-		return Error{}, fmt.Errorf("decode an error: %w", r.err)
+	e.Data = slices.Clone(r.Rest())
+	if r.Err != nil {
+		return Error{}, fmt.Errorf("decode an error: %w", r.Err)
 	}
 	return e, nil
 }

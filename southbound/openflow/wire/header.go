@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"kvnet/southbound/internal/ofwire"
 )
 
 // Version is the only version that is spoken: OpenFlow 1.3.
@@ -44,8 +46,8 @@ const (
 
 // Experimenters and the types of their messages.
 const (
-	ExperimenterONF    uint32 = 0x4f4e4600
-	ExperimenterNicira uint32 = 0x00002320
+	ExperimenterONF    = ofwire.ExperimenterONF
+	ExperimenterNicira = ofwire.ExperimenterNicira
 
 	ONFRoleStatus    uint32 = 1911
 	ONFBundleControl uint32 = 2300
@@ -63,7 +65,9 @@ type Header struct {
 
 // ErrLength is wrapped by all errors about a message that is too short, too long
 // or whose parts don't fit into it.
-var ErrLength = errors.New("length doesn't fit")
+var ErrLength = ofwire.ErrLength
+
+type reader = ofwire.Reader
 
 // ParseHeader decodes the header of a message.
 func ParseHeader(b []byte) (Header, error) {
@@ -132,5 +136,5 @@ func message(b []byte, t uint8) (*reader, Header, error) {
 	if h.Type != t {
 		return nil, h, fmt.Errorf("message of type %d where type %d is expected", h.Type, t)
 	}
-	return &reader{b: b[HeaderLen:]}, h, nil
+	return &reader{Data: b[HeaderLen:]}, h, nil
 }

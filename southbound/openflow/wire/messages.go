@@ -7,6 +7,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/ofwire"
 )
 
 // DecodeHello reports whether the sender of a HELLO speaks OpenFlow 1.3.
@@ -16,23 +17,23 @@ func DecodeHello(b []byte) (speaks13 bool, err error) {
 		return false, fmt.Errorf("decode a hello: %w", err)
 	}
 	speaks13 = h.Version >= Version
-	for r.more() {
-		typ, n := r.u16(), int(r.u16())
-		if r.err == nil && n < 4 {
-			r.fail("element of %d bytes: %w", n, ErrLength)
+	for r.More() {
+		typ, n := r.U16(), int(r.U16())
+		if r.Err == nil && n < 4 {
+			r.Fail("element of %d bytes: %w", n, ErrLength)
 		}
-		body := r.sub(n - 4)
+		body := r.Sub(n - 4)
 		// The padding of the last element may be missing.
-		r.skip(min(pad8(n), len(r.b)))
-		if r.err == nil && typ == 1 {
-			speaks13 = body.u32()&(1<<Version) != 0
-			if body.err != nil {
-				return false, fmt.Errorf("decode a hello: %w", body.err)
+		r.Skip(min(ofwire.Pad8(n), len(r.Data)))
+		if r.Err == nil && typ == 1 {
+			speaks13 = body.U32()&(1<<Version) != 0
+			if body.Err != nil {
+				return false, fmt.Errorf("decode a hello: %w", body.Err)
 			}
 		}
 	}
-	if r.err != nil {
-		return false, fmt.Errorf("decode a hello: %w", r.err)
+	if r.Err != nil {
+		return false, fmt.Errorf("decode a hello: %w", r.Err)
 	}
 	return speaks13, nil
 }
@@ -51,12 +52,12 @@ func DecodeFeatures(b []byte) (Features, error) {
 	if err != nil {
 		return Features{}, fmt.Errorf("decode a features reply: %w", err)
 	}
-	f := Features{DPID: model.DPID(r.u64())}
-	r.skip(4)
-	f.Tables, f.Auxiliary = r.u8(), r.u8()
-	r.skip(2 + 4 + 4)
-	if r.err != nil {
-		return Features{}, fmt.Errorf("decode a features reply: %w", r.err)
+	f := Features{DPID: model.DPID(r.U64())}
+	r.Skip(4)
+	f.Tables, f.Auxiliary = r.U8(), r.U8()
+	r.Skip(2 + 4 + 4)
+	if r.Err != nil {
+		return Features{}, fmt.Errorf("decode a features reply: %w", r.Err)
 	}
 	return f, nil
 }
@@ -67,36 +68,36 @@ func DecodePacketIn(b []byte) (PacketIn, error) {
 	if err != nil {
 		return PacketIn{}, fmt.Errorf("decode a packet-in: %w", err)
 	}
-	r.skip(4)
-	p := PacketIn{TotalLen: r.u16(), Reason: r.u8(), Table: r.u8(), Cookie: r.u64()}
-	p.InPort = r.inPort()
-	r.skip(2)
-	p.Data = slices.Clone(r.rest())
-	if r.err != nil {
-		return PacketIn{}, fmt.Errorf("decode a packet-in: %w", r.err)
+	r.Skip(4)
+	p := PacketIn{TotalLen: r.U16(), Reason: r.U8(), Table: r.U8(), Cookie: r.U64()}
+	p.InPort = readInPort(r)
+	r.Skip(2)
+	p.Data = slices.Clone(r.Rest())
+	if r.Err != nil {
+		return PacketIn{}, fmt.Errorf("decode a packet-in: %w", r.Err)
 	}
 	return p, nil
 }
 
-// inPort reads a match and returns the port in it. The match of a packet-in
+// readInPort reads a match and returns the port in it. The match of a packet-in
 // holds the packet's metadata, of which a switch may send more than flow can say.
-func (r *reader) inPort() uint32 {
-	typ, n := r.u16(), int(r.u16())
-	if r.err == nil && (typ != 1 || n < 4) {
-		r.fail("match of type %d with %d bytes: %w", typ, n, ErrLength)
+func readInPort(r *reader) uint32 {
+	typ, n := r.U16(), int(r.U16())
+	if r.Err == nil && (typ != 1 || n < 4) {
+		r.Fail("match of type %d with %d bytes: %w", typ, n, ErrLength)
 	}
-	fields := r.sub(n - 4)
-	r.skip(pad8(n))
+	fields := r.Sub(n - 4)
+	r.Skip(ofwire.Pad8(n))
 	var port uint32
-	for fields.more() {
-		class, num, n := fields.u16(), fields.u8(), fields.u8()
-		v := fields.take(int(n))
+	for fields.More() {
+		class, num, n := fields.U16(), fields.U8(), fields.U8()
+		v := fields.Take(int(n))
 		if class == ClassBasic && num == FieldInPort.Number<<1 && n == FieldInPort.Len && v != nil {
-			port = uint32(number(v))
+			port = uint32(ofwire.Uint(v))
 		}
 	}
-	if fields.err != nil {
-		r.fail("match: %w", fields.err)
+	if fields.Err != nil {
+		r.Fail("match: %w", fields.Err)
 	}
 	return port
 }
@@ -107,15 +108,15 @@ func DecodeFlowRemoved(b []byte) (FlowRemoved, error) {
 	if err != nil {
 		return FlowRemoved{}, fmt.Errorf("decode a flow-removed: %w", err)
 	}
-	f := FlowRemoved{Cookie: r.u64(), Priority: r.u16(), Reason: r.u8(), Table: r.u8()}
-	r.skip(4 + 4 + 2 + 2 + 8 + 8)
+	f := FlowRemoved{Cookie: r.U64(), Priority: r.U16(), Reason: r.U8(), Table: r.U8()}
+	r.Skip(4 + 4 + 2 + 2 + 8 + 8)
 	f.Rule = flow.Rule{Table: f.Table, Priority: f.Priority}
-	f.Rule.Match, f.DecodeErr = r.match()
-	if r.err == nil && len(r.b) > 0 {
-		r.fail("%d bytes after the match: %w", len(r.b), ErrLength)
+	f.Rule.Match, f.DecodeErr = readMatch(r)
+	if r.Err == nil && len(r.Data) > 0 {
+		r.Fail("%d bytes after the match: %w", len(r.Data), ErrLength)
 	}
-	if r.err != nil {
-		return FlowRemoved{}, fmt.Errorf("decode a flow-removed: %w", r.err)
+	if r.Err != nil {
+		return FlowRemoved{}, fmt.Errorf("decode a flow-removed: %w", r.Err)
 	}
 	return f, nil
 }
@@ -139,14 +140,14 @@ func DecodePortStatus(b []byte) (PortStatus, error) {
 	if err != nil {
 		return PortStatus{}, fmt.Errorf("decode a port-status: %w", err)
 	}
-	p := PortStatus{Reason: r.u8()}
-	r.skip(7)
-	p.Port = r.port()
-	if r.err == nil && p.Reason > PortModified {
-		r.fail("unknown reason %d", p.Reason)
+	p := PortStatus{Reason: r.U8()}
+	r.Skip(7)
+	p.Port = readPort(r)
+	if r.Err == nil && p.Reason > PortModified {
+		r.Fail("unknown reason %d", p.Reason)
 	}
-	if r.err != nil {
-		return PortStatus{}, fmt.Errorf("decode a port-status: %w", r.err)
+	if r.Err != nil {
+		return PortStatus{}, fmt.Errorf("decode a port-status: %w", r.Err)
 	}
 	return p, nil
 }
@@ -157,17 +158,17 @@ const (
 	linkDown = 1 << 0 // OFPPS_LINK_DOWN
 )
 
-// port reads a description of a port.
-func (r *reader) port() model.SwitchPort {
-	p := model.SwitchPort{Number: r.u32()}
-	r.skip(4)
-	copy(p.MAC[:], r.take(6))
-	r.skip(2)
-	name, _, _ := bytes.Cut(r.take(16), []byte{0})
+// readPort reads a description of a port.
+func readPort(r *reader) model.SwitchPort {
+	p := model.SwitchPort{Number: r.U32()}
+	r.Skip(4)
+	copy(p.MAC[:], r.Take(6))
+	r.Skip(2)
+	name, _, _ := bytes.Cut(r.Take(16), []byte{0})
 	p.Name = string(name)
-	config, state := r.u32(), r.u32()
+	config, state := r.U32(), r.U32()
 	p.Enabled = config&portDown == 0 && state&linkDown == 0
-	r.skip(6 * 4)
+	r.Skip(6 * 4)
 	return p
 }
 
@@ -202,19 +203,19 @@ func DecodeRoleReply(b []byte) (RoleReply, error) {
 	if err != nil {
 		return RoleReply{}, fmt.Errorf("decode a role reply: %w", err)
 	}
-	return r.role("role reply", 4)
+	return readRole(r, "role reply", 4)
 }
 
-// role reads a role, skips pad bytes and reads the generation.
-func (r *reader) role(what string, pad int) (RoleReply, error) {
-	out := RoleReply{Role: r.u32()}
-	r.skip(pad)
-	out.Generation = r.u64()
-	if r.err == nil && (out.Role < RoleEqual || out.Role > RoleSlave) {
-		r.fail("unknown role %d", out.Role)
+// readRole reads a role, skips pad bytes and reads the generation.
+func readRole(r *reader, what string, pad int) (RoleReply, error) {
+	out := RoleReply{Role: r.U32()}
+	r.Skip(pad)
+	out.Generation = r.U64()
+	if r.Err == nil && (out.Role < RoleEqual || out.Role > RoleSlave) {
+		r.Fail("unknown role %d", out.Role)
 	}
-	if r.err != nil {
-		return RoleReply{}, fmt.Errorf("decode a %s: %w", what, r.err)
+	if r.Err != nil {
+		return RoleReply{}, fmt.Errorf("decode a %s: %w", what, r.Err)
 	}
 	return out, nil
 }
@@ -254,21 +255,21 @@ func DecodeExperimenter(b []byte) (Experimenter, error) {
 	if err != nil {
 		return Experimenter{}, fmt.Errorf("decode an experimenter's message: %w", err)
 	}
-	e := Experimenter{Experimenter: r.u32(), Type: r.u32()}
-	if r.err != nil {
-		return Experimenter{}, fmt.Errorf("decode an experimenter's message: %w", r.err)
+	e := Experimenter{Experimenter: r.U32(), Type: r.U32()}
+	if r.Err != nil {
+		return Experimenter{}, fmt.Errorf("decode an experimenter's message: %w", r.Err)
 	}
 	if e.Experimenter != ExperimenterONF {
 		return e, nil
 	}
 	switch e.Type {
 	case ONFBundleControl:
-		e.Bundle = &BundleControl{ID: r.u32(), Type: r.u16(), Flags: r.u16()}
-		if r.err != nil {
-			return Experimenter{}, fmt.Errorf("decode a bundle control message: %w", r.err)
+		e.Bundle = &BundleControl{ID: r.U32(), Type: r.U16(), Flags: r.U16()}
+		if r.Err != nil {
+			return Experimenter{}, fmt.Errorf("decode a bundle control message: %w", r.Err)
 		}
 	case ONFRoleStatus:
-		st, err := r.role("role status", 4) // a reason and padding
+		st, err := readRole(r, "role status", 4) // a reason and padding
 		if err != nil {
 			return Experimenter{}, err
 		}

@@ -36,11 +36,11 @@ func DecodeMultipart(b []byte) (typ uint16, more bool, body []byte, err error) {
 	if err != nil {
 		return 0, false, nil, fmt.Errorf("decode a multipart reply: %w", err)
 	}
-	typ, more = r.u16(), r.u16()&1 != 0
-	r.skip(4)
-	body = r.rest()
-	if r.err != nil {
-		return 0, false, nil, fmt.Errorf("decode a multipart reply: %w", r.err)
+	typ, more = r.U16(), r.U16()&1 != 0
+	r.Skip(4)
+	body = r.Rest()
+	if r.Err != nil {
+		return 0, false, nil, fmt.Errorf("decode a multipart reply: %w", r.Err)
 	}
 	return typ, more, body, nil
 }
@@ -50,27 +50,27 @@ type Desc struct{ Manufacturer, Hardware, Software, Serial, Datapath string }
 
 // DecodeDesc decodes the body of a DESC reply.
 func DecodeDesc(b []byte) (Desc, error) {
-	r := &reader{b: b}
+	r := &reader{Data: b}
 	text := func(n int) string {
-		s, _, _ := bytes.Cut(r.take(n), []byte{0})
+		s, _, _ := bytes.Cut(r.Take(n), []byte{0})
 		return string(s)
 	}
 	d := Desc{text(256), text(256), text(256), text(32), text(256)}
-	if r.err != nil {
-		return Desc{}, fmt.Errorf("decode a description: %w", r.err)
+	if r.Err != nil {
+		return Desc{}, fmt.Errorf("decode a description: %w", r.Err)
 	}
 	return d, nil
 }
 
 // DecodePorts decodes the body of a PORT_DESC reply.
 func DecodePorts(b []byte) ([]model.SwitchPort, error) {
-	r := &reader{b: b}
+	r := &reader{Data: b}
 	var out []model.SwitchPort
-	for r.more() {
-		out = append(out, r.port())
+	for r.More() {
+		out = append(out, readPort(r))
 	}
-	if r.err != nil {
-		return nil, fmt.Errorf("decode descriptions of ports: %w", r.err)
+	if r.Err != nil {
+		return nil, fmt.Errorf("decode descriptions of ports: %w", r.Err)
 	}
 	return out, nil
 }
@@ -88,34 +88,34 @@ func DecodeFlows(b []byte) ([]FlowEntry, error) {
 // EachFlow calls f for each entry in the body of a FLOW reply. The entry and its bytes,
 // which alias b, are valid until f returns.
 func EachFlow(b []byte, f func(*FlowStats)) error {
-	r := reader{b: b}
+	r := reader{Data: b}
 	var x FlowStats
-	for r.more() {
-		n := int(r.u16())
-		e := reader{b: r.take(n - 2), err: r.err}
-		x = e.flowStats()
-		if e.err != nil {
-			r.fail("%w", e.err)
+	for r.More() {
+		n := int(r.U16())
+		e := reader{Data: r.Take(n - 2), Err: r.Err}
+		x = readFlowStats(&e)
+		if e.Err != nil {
+			r.Fail("%w", e.Err)
 			break
 		}
 		f(&x)
 	}
-	if r.err != nil {
-		return fmt.Errorf("decode flow entries: %w", r.err)
+	if r.Err != nil {
+		return fmt.Errorf("decode flow entries: %w", r.Err)
 	}
 	return nil
 }
 
-// flowStats reads what follows the length of an entry.
-func (r *reader) flowStats() FlowStats {
-	f := FlowStats{Table: r.u8()}
-	r.skip(1)
-	f.Duration = r.duration()
-	f.Priority, f.Idle, f.Hard, f.Flags = r.u16(), r.u16(), r.u16(), r.u16()
-	r.skip(4)
-	f.Cookie, f.Packets, f.Bytes = r.u64(), r.u64(), r.u64()
-	f.MatchBytes = r.matchBytes()
-	f.InstructionBytes = r.rest()
+// readFlowStats reads what follows the length of an entry.
+func readFlowStats(r *reader) FlowStats {
+	f := FlowStats{Table: r.U8()}
+	r.Skip(1)
+	f.Duration = readDuration(r)
+	f.Priority, f.Idle, f.Hard, f.Flags = r.U16(), r.U16(), r.U16(), r.U16()
+	r.Skip(4)
+	f.Cookie, f.Packets, f.Bytes = r.U64(), r.U64(), r.U64()
+	f.MatchBytes = readMatchBytes(r)
+	f.InstructionBytes = r.Rest()
 	return f
 }
 
@@ -151,22 +151,22 @@ func (f *FlowStats) rule() (flow.Rule, error) {
 	return rule, rule.Validate()
 }
 
-func (r *reader) duration() time.Duration {
-	return time.Duration(r.u32())*time.Second + time.Duration(r.u32())
+func readDuration(r *reader) time.Duration {
+	return time.Duration(r.U32())*time.Second + time.Duration(r.U32())
 }
 
 // DecodeGroups decodes the body of a GROUP_DESC reply.
 func DecodeGroups(b []byte) ([]GroupEntry, error) {
-	r := &reader{b: b}
+	r := &reader{Data: b}
 	var out []GroupEntry
-	for r.more() {
-		n := int(r.u16())
-		body := r.sub(n - 2)
-		typ := body.u8()
-		body.skip(1)
-		g := GroupEntry{Group: flow.Group{ID: body.u32()}}
-		if body.err != nil {
-			r.fail("%w", body.err)
+	for r.More() {
+		n := int(r.U16())
+		body := r.Sub(n - 2)
+		typ := body.U8()
+		body.Skip(1)
+		g := GroupEntry{Group: flow.Group{ID: body.U32()}}
+		if body.Err != nil {
+			r.Fail("%w", body.Err)
 			break
 		}
 		g.Group.Type = flow.GroupType(typ)
@@ -179,25 +179,25 @@ func DecodeGroups(b []byte) ([]GroupEntry, error) {
 		}
 		out = append(out, g)
 	}
-	if r.err != nil {
-		return nil, fmt.Errorf("decode descriptions of groups: %w", r.err)
+	if r.Err != nil {
+		return nil, fmt.Errorf("decode descriptions of groups: %w", r.Err)
 	}
 	return out, nil
 }
 
 // DecodeBuckets decodes a list of buckets.
-func DecodeBuckets(b []byte) ([]flow.Bucket, error) { return decodeBuckets(&reader{b: b}) }
+func DecodeBuckets(b []byte) ([]flow.Bucket, error) { return decodeBuckets(&reader{Data: b}) }
 
 func decodeBuckets(r *reader) ([]flow.Bucket, error) {
 	var out []flow.Bucket
-	for r.more() {
-		n := int(r.u16())
-		b := r.sub(n - 2)
-		bucket := flow.Bucket{Weight: b.u16()}
-		port, group := b.u32(), b.u32()
-		b.skip(4)
-		if b.err != nil {
-			return nil, b.err
+	for r.More() {
+		n := int(r.U16())
+		b := r.Sub(n - 2)
+		bucket := flow.Bucket{Weight: b.U16()}
+		port, group := b.U32(), b.U32()
+		b.Skip(4)
+		if b.Err != nil {
+			return nil, b.Err
 		}
 		if port != AnyPort || group != AnyGroup {
 			return nil, fmt.Errorf("bucket that watches port %d or group %d", port, group)
@@ -208,30 +208,30 @@ func decodeBuckets(r *reader) ([]flow.Bucket, error) {
 		}
 		out = append(out, bucket)
 	}
-	return out, r.err
+	return out, r.Err
 }
 
 // DecodeGroupStats decodes the body of a GROUP reply.
 func DecodeGroupStats(b []byte) ([]GroupStats, error) {
-	r := &reader{b: b}
+	r := &reader{Data: b}
 	var out []GroupStats
-	for r.more() {
-		n := int(r.u16())
-		body := r.sub(n - 2)
-		body.skip(2)
-		g := GroupStats{ID: body.u32()}
-		body.skip(4 + 4)
-		g.Packets, g.Bytes, g.Duration = body.u64(), body.u64(), body.duration()
-		for body.more() {
-			g.Buckets = append(g.Buckets, BucketStats{body.u64(), body.u64()})
+	for r.More() {
+		n := int(r.U16())
+		body := r.Sub(n - 2)
+		body.Skip(2)
+		g := GroupStats{ID: body.U32()}
+		body.Skip(4 + 4)
+		g.Packets, g.Bytes, g.Duration = body.U64(), body.U64(), readDuration(body)
+		for body.More() {
+			g.Buckets = append(g.Buckets, BucketStats{body.U64(), body.U64()})
 		}
-		if body.err != nil {
-			r.fail("%w", body.err)
+		if body.Err != nil {
+			r.Fail("%w", body.Err)
 		}
 		out = append(out, g)
 	}
-	if r.err != nil {
-		return nil, fmt.Errorf("decode statistics of groups: %w", r.err)
+	if r.Err != nil {
+		return nil, fmt.Errorf("decode statistics of groups: %w", r.Err)
 	}
 	return out, nil
 }
@@ -247,20 +247,20 @@ type PortStats struct {
 
 // DecodePortStats decodes the body of a PORT_STATS reply.
 func DecodePortStats(b []byte) ([]PortStats, error) {
-	r := &reader{b: b}
+	r := &reader{Data: b}
 	var out []PortStats
-	for r.more() {
-		p := PortStats{Number: r.u32()}
-		r.skip(4)
+	for r.More() {
+		p := PortStats{Number: r.U32()}
+		r.Skip(4)
 		for _, c := range []*uint64{&p.RxPackets, &p.TxPackets, &p.RxBytes, &p.TxBytes, &p.RxDropped, &p.TxDropped,
 			&p.RxErrors, &p.TxErrors, &p.RxFrameErrors, &p.RxOverErrors, &p.RxCRCErrs, &p.Collisions} {
-			*c = r.u64()
+			*c = r.U64()
 		}
-		p.Duration = r.duration()
+		p.Duration = readDuration(r)
 		out = append(out, p)
 	}
-	if r.err != nil {
-		return nil, fmt.Errorf("decode statistics of ports: %w", r.err)
+	if r.Err != nil {
+		return nil, fmt.Errorf("decode statistics of ports: %w", r.Err)
 	}
 	return out, nil
 }
@@ -274,28 +274,28 @@ type TableStats struct {
 
 // DecodeTableStats decodes the body of a TABLE reply.
 func DecodeTableStats(b []byte) ([]TableStats, error) {
-	r := &reader{b: b}
+	r := &reader{Data: b}
 	var out []TableStats
-	for r.more() {
-		t := TableStats{Table: r.u8()}
-		r.skip(3)
-		t.Active, t.Lookups, t.Matched = r.u32(), r.u64(), r.u64()
+	for r.More() {
+		t := TableStats{Table: r.U8()}
+		r.Skip(3)
+		t.Active, t.Lookups, t.Matched = r.U32(), r.U64(), r.U64()
 		out = append(out, t)
 	}
-	if r.err != nil {
-		return nil, fmt.Errorf("decode statistics of tables: %w", r.err)
+	if r.Err != nil {
+		return nil, fmt.Errorf("decode statistics of tables: %w", r.Err)
 	}
 	return out, nil
 }
 
 // DecodeAggregate decodes the body of an AGGREGATE reply: the number of rules.
 func DecodeAggregate(b []byte) (rules uint64, err error) {
-	r := &reader{b: b}
-	r.skip(8 + 8) // packets and bytes
-	rules = uint64(r.u32())
-	r.skip(4)
-	if r.err != nil {
-		return 0, fmt.Errorf("decode the number of rules: %w", r.err)
+	r := &reader{Data: b}
+	r.Skip(8 + 8) // packets and bytes
+	rules = uint64(r.U32())
+	r.Skip(4)
+	if r.Err != nil {
+		return 0, fmt.Errorf("decode the number of rules: %w", r.Err)
 	}
 	return rules, nil
 }

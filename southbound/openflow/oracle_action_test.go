@@ -1,7 +1,10 @@
 package openflow
 
 import (
+	"cmp"
+	"encoding/binary"
 	"fmt"
+	"net/netip"
 
 	ofp "github.com/contiv/libOpenflow/openflow13"
 
@@ -41,10 +44,8 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 	case flow.SetUint:
 		return encodeSetUint(a)
 	case flow.Move:
-		from, to, bits, err := moved(a)
-		if err != nil {
-			return nil, err
-		}
+		from, to := wire.ActionFields[a.From], wire.ActionFields[a.To]
+		bits := cmp.Or(uint16(a.Bits), 8*uint16(from.Len))
 		src, dst := field(from, nil, nil), field(to, nil, nil)
 		return ofp.NewNXActionRegMove(bits, uint16(a.FromBit), uint16(a.ToBit), &src, &dst), nil
 	case flow.Load:
@@ -60,11 +61,8 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 		return ofp.NewActionPushVlan(flow.EthTypeVLAN), nil
 	case flow.Resubmit:
 		return ofp.NewNXActionResubmitTableAction(wire.SamePort, a.Table), nil
-	case flow.Clone:
-		b, err := appendClone(nil, a)
-		return encoded{value: b}, err
-	case flow.Learn:
-		b, err := appendLearn(nil, a)
+	case flow.Clone, flow.Learn: // unknown to the library
+		b, err := flow.AppendActions(nil, []flow.Action{a})
 		return encoded{value: b}, err
 	case flow.Conjunction:
 		return ofp.NewNXActionConjunction(a.Dimension-1, a.Of, a.ID), nil
@@ -74,24 +72,9 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 	return nil, fmt.Errorf("action %T isn't known", a)
 }
 
-// encoded is an action that the library doesn't know, as bytes.
-type encoded struct{ value }
-
-// Header implements the library's Action.
-func (encoded) Header() *ofp.ActionHeader { return nil }
-
-// setFields are the fields that set_field writes. tun_dst has no number in
-// OpenFlow 1.3; Open vSwitch takes Nicira's.
-var setFields = map[flow.Field]wire.Field{
-	flow.FieldEthSrc: wire.FieldEthSrc, flow.FieldEthDst: wire.FieldEthDst, flow.FieldARPSHA: wire.FieldARPSHA, flow.FieldARPTHA: wire.FieldARPTHA,
-	flow.FieldIPSrc: wire.FieldIPv4Src, flow.FieldIPDst: wire.FieldIPv4Dst, flow.FieldARPSPA: wire.FieldARPSPA, flow.FieldARPTPA: wire.FieldARPTPA,
-	flow.FieldTunDst: wire.FieldTunIPv4Dst, flow.FieldARPOp: wire.FieldARPOp, flow.FieldTunID: wire.FieldTunnelID, flow.FieldVLANVID: wire.FieldVLANVID,
-	flow.FieldMetadata: wire.FieldMetadata, flow.FieldTCPSrc: wire.FieldTCPSrc, flow.FieldTCPDst: wire.FieldTCPDst, flow.FieldUDPSrc: wire.FieldUDPSrc, flow.FieldUDPDst: wire.FieldUDPDst,
-}
-
 func setField(name flow.Field, v value) (ofp.Action, error) {
-	f, ok := setFields[name]
-	if !ok || int(f.Len) != len(v) {
+	f := name.OXM()
+	if int(f.Len) != len(v) {
 		return nil, fmt.Errorf("set_field of %s with %d bytes isn't known", name, len(v))
 	}
 	return ofp.NewActionSetField(field(f, v, nil)), nil
@@ -120,7 +103,7 @@ func encodeCT(a flow.CT) ofp.Action {
 		ct.Table(a.Table)
 	}
 	if nat := encodeNAT(a.NAT); nat != nil {
-		// Added when complete: the length is taken here (see mend.go).
+		// Added when complete: the length is taken here by the library.
 		ct.AddAction(nat)
 	}
 	return ct
@@ -146,4 +129,20 @@ func encodeNAT(n flow.NAT) ofp.Action {
 		nat.SetRangeProtoMax(&n.PortMax)
 	}
 	return nat
+}
+
+func u8(n uint8) value   { return value{n} }
+func u64(n uint64) value { return binary.BigEndian.AppendUint64(nil, n) }
+
+func ip4(a netip.Addr) value { b := a.As4(); return b[:] }
+
+// field builds a field for a match (or, without mask, for set_field). The
+// library's own constructors know no mask for transport ports and ARP addresses,
+// no ICMP fields, and set OFPVID_PRESENT for "no tag" too.
+func field(f wire.Field, v, mask value) ofp.MatchField {
+	m := ofp.MatchField{Class: f.Class, Field: f.Number, Length: f.Len, Value: v}
+	if mask != nil {
+		m.HasMask, m.Mask, m.Length = true, mask, 2*f.Len
+	}
+	return m
 }

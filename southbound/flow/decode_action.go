@@ -1,0 +1,193 @@
+package flow
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"net/netip"
+
+	"kvnet/model"
+	"kvnet/southbound/internal/ofwire"
+)
+
+func decodeOutput(body *ofwire.Reader) Action {
+	o := Output{Port: NumberedPort(body.U32()), MaxLen: body.U16()}
+	body.Skip(6)
+	if o.Port != Controller {
+		o.MaxLen = 0
+	}
+	if o.Port.IsZero() {
+		body.Fail("output to port 0")
+	}
+	return o
+}
+
+func decodePushVLAN(body *ofwire.Reader) Action {
+	if t := body.U16(); t != EthTypeVLAN {
+		body.Fail("push_vlan with Ethernet type 0x%04x", t)
+	}
+	body.Skip(2)
+	return PushVLAN{}
+}
+
+func decodeSetField(body *ofwire.Reader) Action {
+	o := body.OXM()
+	if body.Err != nil {
+		return nil
+	}
+	if pad := body.Rest(); len(pad) >= 8 {
+		body.Fail("set_field with %x after its field: %w", pad, ofwire.ErrLength)
+	}
+	f := fieldsByOXM[o.Field]
+	if f == nil || f.write != bySetField || o.Mask != nil {
+		body.Fail("set_field of %v, mask %x", o.Field, o.Mask)
+		return nil
+	}
+	switch f.format.kind {
+	case kindMAC:
+		return SetMAC{f.name, model.MAC(o.Value)}
+	case kindIPv4:
+		return SetIP{f.name, netip.AddrFrom4([4]byte(o.Value))}
+	}
+	v := ofwire.Uint(o.Value)
+	if f.setBits != 0 && v&^f.max != f.setBits {
+		body.Fail("set_field of %s to 0x%04x", f.name, v)
+	}
+	return SetUint{f.name, v &^ f.setBits}
+}
+
+func decodeMove(body *ofwire.Reader) Action {
+	bits, fromBit, toBit := int(body.U16()), int(body.U16()), int(body.U16())
+	from, src := actionField(body.U32())
+	to, dst := actionField(body.U32())
+	if bits == 0 || fromBit+bits > 8*int(src.Len) || toBit+bits > 8*int(dst.Len) {
+		body.Fail("move of %d bits from %v, bit %d, to %v, bit %d", bits, src, fromBit, dst, toBit)
+	}
+	if bits == 8*int(src.Len) && bits == 8*int(dst.Len) {
+		bits = 0 // whole fields
+	}
+	return Move{From: from, To: to, Bits: uint8(bits), FromBit: uint8(fromBit), ToBit: uint8(toBit)}
+}
+
+func decodeLoad(body *ofwire.Reader) Action {
+	ofsBits := body.U16()
+	name, dst := actionField(body.U32())
+	value := body.U64()
+	if bits := 8 * uint16(dst.Len); bits == 0 || ofsBits != bits-1 || value>>bits != 0 {
+		body.Fail("load of 0x%x into %v, bits 0x%x", value, dst, ofsBits)
+	}
+	return Load{Field: name, Value: value}
+}
+
+func decodeClone(body *ofwire.Reader) Action {
+	body.Skip(6)
+	actions, err := DecodeActions(body.Rest())
+	c, tooMany := CloneOf(actions)
+	if err = errors.Join(err, tooMany); err != nil {
+		body.Fail("clone: %w", err)
+	}
+	return c
+}
+
+func decodeResubmit(body *ofwire.Reader) Action {
+	port, table := body.U16(), body.U8()
+	body.Skip(3)
+	if port != ofwire.SamePort || table > 254 {
+		body.Fail("resubmission as from port 0x%04x to table %d", port, table)
+	}
+	return Resubmit{Table: table}
+}
+
+// decodeConjunction reads a dimension that is counted from 0.
+func decodeConjunction(body *ofwire.Reader) Action {
+	dimension, of, id := body.U8(), body.U8(), body.U32()
+	if dimension >= of || of < 2 || of > 64 || id == 0 {
+		body.Fail("conjunction %d, dimension %d of %d", id, dimension, of)
+	}
+	return Conjunction{ID: id, Dimension: dimension + 1, Of: of}
+}
+
+func decodeCT(body *ofwire.Reader) Action {
+	flags, zoneSrc, zone, table := body.U16(), body.U32(), body.U16(), body.U8()
+	body.Skip(3)
+	alg := body.U16()
+	same := zoneSrc == FieldCTZone.OXM().Header() && zone == ofwire.WholeZone
+	if flags&^ofwire.CTCommit != 0 || zoneSrc != 0 && !same || alg != 0 || table == 0 {
+		body.Fail("ct with flags 0x%x, zone of field 0x%x, helper %d, table %d", flags, zoneSrc, alg, table)
+	}
+	ct := CT{Commit: flags&ofwire.CTCommit != 0, Zone: zone}
+	if same {
+		ct.Zone, ct.SameZone = 0, true
+	}
+	if table != ofwire.CTNoTable {
+		ct.Table = table
+	}
+	if !body.More() {
+		return ct
+	}
+	nested := &ofwire.Reader{Data: body.Rest(), Err: body.Err}
+	typ, n := nested.U16(), int(nested.U16())
+	nat := nested.Sub(n - 4)
+	vendor, sub := nat.U32(), nat.U16()
+	if nested.Err != nil || nested.More() || nat.Err != nil || typ != ofwire.ActionExperimenter || vendor != ofwire.ExperimenterNicira || sub != ofwire.NiciraNAT {
+		body.Fail("ct with something else in it than one nat")
+		return ct
+	}
+	ct.NAT = decodeNAT(nat)
+	if nat.Err != nil {
+		body.Fail("ct: %w", nat.Err)
+	}
+	return ct
+}
+
+func decodeNAT(r *ofwire.Reader) NAT {
+	r.Skip(2)
+	flags, present := r.U16(), r.U16()
+	var n NAT
+	switch flags {
+	case 0:
+		n.Kind = NATKnown
+	case ofwire.NATFlagSrc:
+		n.Kind = NATSource
+	case ofwire.NATFlagDst:
+		n.Kind = NATDestination
+	default:
+		r.Fail("nat with flags 0x%x", flags)
+	}
+	if present&^(ofwire.NATIPv4Min|ofwire.NATIPv4Max|ofwire.NATPortMin|ofwire.NATPortMax) != 0 {
+		r.Fail("nat with ranges 0x%x", present)
+	}
+	if present&ofwire.NATIPv4Min != 0 {
+		n.IPMin = addr4(r)
+	}
+	if present&ofwire.NATIPv4Max != 0 {
+		n.IPMax = addr4(r)
+	}
+	if present&ofwire.NATPortMin != 0 {
+		n.PortMin = r.U16()
+	}
+	if present&ofwire.NATPortMax != 0 {
+		n.PortMax = r.U16()
+	}
+	// A range that has a beginning only is one address or port (ovs-ofctl sends it
+	// so); what both ends say is the same rule.
+	if present&ofwire.NATIPv4Min != 0 && present&ofwire.NATIPv4Max == 0 {
+		n.IPMax = n.IPMin
+	}
+	if present&ofwire.NATPortMin != 0 && present&ofwire.NATPortMax == 0 {
+		n.PortMax = n.PortMin
+	}
+	if present&ofwire.NATPortMin != 0 && n.PortMin == 0 || present&ofwire.NATPortMax != 0 && n.PortMax == 0 {
+		r.Fail("nat with a range that starts or ends at port 0")
+	}
+	if pad := r.Rest(); len(pad) >= 8 || len(bytes.Trim(pad, "\x00")) > 0 {
+		r.Fail("nat with %x after its ranges", pad)
+	}
+	return n
+}
+
+func addr4(r *ofwire.Reader) netip.Addr {
+	var b [4]byte
+	binary.BigEndian.PutUint32(b[:], r.U32())
+	return netip.AddrFrom4(b)
+}

@@ -1,0 +1,75 @@
+package flow
+
+import (
+	"unique"
+
+	"kvnet/southbound/internal/ofwire"
+)
+
+// PackedMatch is a Match in a third of the memory. Equal matches pack to equal values.
+//
+// Each field that is set takes a byte for its row in fieldTable, its value and, unless the
+// match is exact, its mask. The format is for memory only.
+type PackedMatch struct {
+	portName   string
+	registers  Registers             // already interned, and slow to rebuild
+	overflow   unique.Handle[string] // replaces inline if the fields don't fit there
+	portNumber uint32
+	connection bool
+	used       uint8 // bytes of inline
+	inline     [50]byte
+}
+
+// packedMask marks the row of a field whose mask follows its value.
+const packedMask = 0x80
+
+// Pack packs m, which need not be valid. A prefix that is not IPv4 becomes an invalid one.
+func (m *Match) Pack() PackedMatch {
+	p := PackedMatch{portName: m.InPort.Name, portNumber: m.InPort.Number, registers: m.Registers, connection: m.Connection}
+	var buffer [maxPackedLen]byte
+	n := 0
+	for f, v := range m.values {
+		if f.at.kind != slotPort && f.at.kind != slotRegister {
+			n = len(f.appendPacked(buffer[:n], v))
+		}
+	}
+	if n > len(p.inline) {
+		p.overflow = unique.Make(string(buffer[:n]))
+	} else {
+		p.used = uint8(copy(p.inline[:], buffer[:n]))
+	}
+	return p
+}
+
+// maxPackedLen has room for all fields with their masks.
+const maxPackedLen = 256
+
+func (f *fieldInfo) appendPacked(b []byte, v Masked64) []byte {
+	if v.Mask == f.ones() {
+		return ofwire.AppendUint(append(b, f.index), v.Value, f.oxm.Len)
+	}
+	b = ofwire.AppendUint(append(b, f.index|packedMask), v.Value, f.oxm.Len)
+	return ofwire.AppendUint(b, v.Mask, f.oxm.Len)
+}
+
+// InPort returns Match.InPort without unpacking the rest.
+func (p *PackedMatch) InPort() Port { return Port{p.portName, p.portNumber} }
+
+// Unpack returns the match.
+func (p *PackedMatch) Unpack() (m Match) {
+	m.InPort, m.Registers, m.Connection = p.InPort(), p.registers, p.connection
+	b := p.inline[:p.used]
+	if p.overflow != (unique.Handle[string]{}) {
+		b = append(make([]byte, 0, maxPackedLen), p.overflow.Value()...)
+	}
+	for len(b) > 0 {
+		f, masked := fieldTable[b[0]&^packedMask], b[0]&packedMask != 0
+		size := f.oxm.Len
+		v := Masked64{ofwire.Uint(b[1 : 1+size]), f.ones()}
+		if b = b[1+size:]; masked {
+			v.Mask, b = ofwire.Uint(b[:size]), b[size:]
+		}
+		f.at.store(&m, v)
+	}
+	return m
+}
