@@ -73,6 +73,7 @@ var fieldTable = []*fieldInfo{
 		at: slotOf(&layout.ARPTPA), rank: 200,
 		write: bySetField, nxm: nxm0(17, 4), nxmName: "NXM_OF_ARP_TPA"},
 	{name: FieldARPSHA, oxm: basic(24, 6), format: macFormat, needs: isARP,
+		at: slotOf(&layout.ARPSHA), rank: 230,
 		write: bySetField, nxm: nxm1(17, 6), nxmName: "NXM_NX_ARP_SHA"},
 	{name: FieldARPTHA, oxm: basic(25, 6), format: macFormat, needs: isARP,
 		write: bySetField, nxm: nxm1(18, 6), nxmName: "NXM_NX_ARP_THA"},

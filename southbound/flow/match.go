@@ -69,6 +69,7 @@ type Match struct {
 	ICMPType  OptUint8
 	ICMPCode  OptUint8
 	ARPOp     uint16
+	ARPSHA    model.MAC
 	ARPSPA    netip.Prefix
 	ARPTPA    netip.Prefix
 	TunID     OptUint64

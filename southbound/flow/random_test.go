@@ -98,6 +98,9 @@ func drawMatch(t *rapid.T, named bool) Match {
 			m.ICMPType, m.ICMPCode = drawOptUint8(t, "icmp_type"), drawOptUint8(t, "icmp_code")
 		}
 	case EthTypeARP:
+		if rapid.Bool().Draw(t, "arp_sha") {
+			m.ARPSHA = drawMAC(t, "arp_sha")
+		}
 		m.ARPSPA, m.ARPTPA = drawPrefix(t, "arp_spa"), drawPrefix(t, "arp_tpa")
 		m.ARPOp = rapid.Uint16Range(0, 255).Draw(t, "arp_op")
 	}

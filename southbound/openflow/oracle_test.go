@@ -87,6 +87,7 @@ func encodeMatch(m flow.Match) *ofp.Match {
 	add(m.ARPOp != 0, wire.FieldARPOp, u16(m.ARPOp), nil)
 	addPrefix(out, wire.FieldARPSPA, m.ARPSPA)
 	addPrefix(out, wire.FieldARPTPA, m.ARPTPA)
+	add(!m.ARPSHA.IsZero(), wire.FieldARPSHA, m.ARPSHA[:], nil)
 	add(m.TunID.Set, wire.FieldTunnelID, u64(m.TunID.Value), nil)
 	for n, r := range m.Registers.All() {
 		add(r.Mask != 0, wire.FieldRegister(n), u32(r.Value), maskUnlessFull(u32(r.Mask)))

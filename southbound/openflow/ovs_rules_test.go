@@ -75,6 +75,7 @@ func ruleKinds() map[string]flow.Rule {
 		"icmp type code":     proto(flow.ProtoICMP, flow.Match{ICMPType: flow.Uint8(8), ICMPCode: flow.Uint8(0)}),
 		"icmp code":          proto(flow.ProtoICMP, flow.Match{ICMPCode: flow.Uint8(3)}),
 		"arp_op":             {EthType: flow.EthTypeARP, ARPOp: flow.ARPReply},
+		"arp_sha":            {EthType: flow.EthTypeARP, ARPSHA: m1},
 		"arp_spa":            {EthType: flow.EthTypeARP, ARPSPA: p32},
 		"arp_tpa":            {EthType: flow.EthTypeARP, ARPTPA: p32},
 		"arp prefixes":       {EthType: flow.EthTypeARP, ARPOp: flow.ARPRequest, ARPSPA: p24, ARPTPA: netip.MustParsePrefix("10.0.0.0/8")},
@@ -96,7 +97,7 @@ func ruleKinds() map[string]flow.Rule {
 		"metadata 0":      {Metadata: flow.Masked64{Value: 0, Mask: ^uint64(0)}},
 		"all of tcp": {InPort: flow.NumberedPort(2), EthSrc: m1, EthDst: m2, EthType: flow.EthTypeIPv4, VLAN: flow.VLANID(7), IPProto: flow.ProtoTCP, IPSrc: p24, IPDst: p32,
 			TPSrc: flow.ExactPort(5), TPDst: flow.PortMask{Value: 8, Mask: 0xfff8}, TunID: flow.Uint64(9), CTState: flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk}, Metadata: flow.Masked64{Value: 1, Mask: 0xf}},
-		"all of arp": {InPort: flow.NumberedPort(2), EthSrc: m1, EthDst: m2, EthType: flow.EthTypeARP, VLAN: flow.NoVLAN, ARPOp: flow.ARPRequest, ARPSPA: p24, ARPTPA: p32, TunID: flow.Uint64(9)},
+		"all of arp": {InPort: flow.NumberedPort(2), EthSrc: m1, EthDst: m2, EthType: flow.EthTypeARP, VLAN: flow.NoVLAN, ARPOp: flow.ARPRequest, ARPSPA: p24, ARPTPA: p32, ARPSHA: m2, TunID: flow.Uint64(9)},
 	}
 	type do struct {
 		match   flow.Match
