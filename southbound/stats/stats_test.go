@@ -328,3 +328,27 @@ func TestFloatingIPsOfVMsHaveGauges(t *testing.T) {
 	const labels = " fipAddress=172.16.0.50 fipId=f1 merName=gw2 networkName=ext vmName=vm1"
 	become(t, g, map[string]float64{"fip_tx_byte" + labels: 100, "fip_tx_pkts" + labels: 1, "fip_rx_byte" + labels: 200, "fip_rx_pkts" + labels: 2})
 }
+
+func TestRoutersHaveGaugesExactlyWhenHandlersCanServeThem(t *testing.T) {
+	w := newWorld(t)
+	g, _ := w.poll(only(gw1Switch, &fake{entries: []openflow.FlowEntry{entry(flow.PriorityStatefulSNAT, flow.Match{EthDst: routerMAC}, 5)}}))
+	router, status := *w.db.Snapshot().Router("r1"), *w.db.Snapshot().RouterStatus("r1")
+	for name, change := range map[string]func(*model.Router, *model.RouterStatus){
+		"no zone":             func(_ *model.Router, s *model.RouterStatus) { s.Zone = 0 },
+		"no external address": func(r *model.Router, _ *model.RouterStatus) { r.External = nil },
+		"no next hop":         func(r *model.Router, _ *model.RouterStatus) { r.Peer = nil },
+		"IPv6 next hop":       func(r *model.Router, _ *model.RouterStatus) { r.Peer.IP = netip.IPv6Loopback() },
+		"unresolved next hop": func(r *model.Router, s *model.RouterStatus) { r.Peer.MAC, s.PeerMAC = model.MAC{}, model.MAC{} },
+		"multicast next hop":  func(r *model.Router, s *model.RouterStatus) { r.Peer.MAC, s.PeerMAC = model.MAC{1}, model.MAC{1} },
+		"no gateway":          func(_ *model.Router, s *model.RouterStatus) { s.Gateway = "" },
+	} {
+		w.put(ptr(router), ptr(status))
+		eventually(t, "the router has gauges", func() bool { return len(values(t, g)) > 0 })
+		r, s := router, status
+		r.Peer = ptr(*r.Peer)
+		change(&r, &s)
+		w.put(&r, &s)
+		missing := handlers.SiteOf(w.db.Snapshot().View, "r1").Lacks(handlers.NeedSNATIP, handlers.NeedPeer, handlers.NeedGateway)
+		eventually(t, name, func() bool { return (len(values(t, g)) > 0) == (len(missing) == 0) })
+	}
+}
