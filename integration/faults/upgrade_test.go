@@ -1,16 +1,17 @@
 package faults
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"strings"
-	"testing"
-	"time"
+"context"
+"errors"
+"fmt"
+"path/filepath"
+"strings"
+"testing"
+"time"
 
-	"kvnet/integration/cluster"
-	"kvnet/integration/harness"
-	"kvnet/integration/server"
+"kvnet/integration/cluster"
+"kvnet/integration/harness"
+"kvnet/integration/server"
 )
 
 // tries is how often an upgrade is tried on a machine that loses packets by itself.
@@ -18,7 +19,7 @@ const tries = 3
 
 // TestUpgrade starts servers of an earlier version, and then the present ones in their
 // place, one after the other and with the same data, while packets flow. No packet may
-// be lost, and the rules may change at most once.
+// be lost (but see unexpectedLoss), and the rules may change at most once.
 func TestUpgrade(t *testing.T) {
 	earlier := server.EarlierBinary()
 	if earlier == "" {
@@ -64,11 +65,25 @@ func upgradeOf(t *testing.T, earlier string, n int) (lossy bool, err error) {
 	took := time.Since(began)
 	t.Logf("a cluster of %d in %s: %d of %d packets lost, longest time without an answer %s; %s",
 		n, took.Round(time.Second), loss.Lost, loss.Sent, loss.LongestGap.Round(time.Millisecond), strings.Join(u.steps, ", "))
-	if err == nil && loss.None() != nil {
+	lost := unexpectedLoss(earlier, loss)
+	if err == nil && lost != nil {
 		calm, calmErr := u.underTraffic(func() error { return pass(ctx, took) })
 		lossy = calmErr == nil && calm.None() != nil
 	}
-	return lossy, errors.Join(err, loss.None())
+	return lossy, errors.Join(err, lost)
+}
+
+// unexpectedLoss returns an error if an upgrade from the binary earlier has lost anything,
+// with one exception. The load balancers of b81d001 did not use conntrack, so when the rules
+// change, no entry translates the replies to the pings that the old rules have forwarded.
+func unexpectedLoss(earlier string, loss cluster.Loss) error {
+	const inFlight = int(200 * time.Millisecond / cluster.Pulse)
+	stateless := strings.HasPrefix(filepath.Base(earlier), "kvnet-b81d001")
+	balancerPingsOnly := len(loss.Details) == 1 && strings.HasPrefix(loss.Details[0], "ping in:")
+	if stateless && balancerPingsOnly && loss.Lost > 0 && loss.Lost <= inFlight {
+		return nil
+	}
+	return loss.None()
 }
 
 // upgrade is a cluster whose servers are replaced.
@@ -87,7 +102,7 @@ func (u *upgrade) underTraffic(do func() error) (cluster.Loss, error) {
 	return traffic.Stop(), err
 }
 
-// replaceAll replaces the servers as docs/cluster.md says: one after the other, waiting
+// replaceAll replaces the servers as docs/upgrading.md says: one after the other, waiting
 // until each is ready.
 func (u *upgrade) replaceAll() error {
 	binary, err := server.Binary()
