@@ -1,0 +1,134 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvnet/cluster/store"
+	"kvnet/integration/server"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// exchange is a successful GET that a release has served.
+type exchange struct {
+	Path string `json:"path"`
+	// Writable says that the release accepted Body in a PUT to Path.
+	Writable bool            `json:"writable,omitempty"`
+	Body     json.RawMessage `json:"body"`
+}
+
+func TestReleasesKeepWorking(t *testing.T) {
+	t.Parallel()
+	for _, r := range releases(t) {
+		t.Run(r.String(), func(t *testing.T) {
+			t.Parallel()
+			s := restore(t, currentBinary(t), r)
+			// Before the server runs: as the leader it rewrites statuses.
+			t.Run("stored objects", func(t *testing.T) { compareStored(t, r, s.DataDir()) })
+			start(t, s)
+			t.Run("REST", func(t *testing.T) { compareREST(t, r, s) })
+			t.Run("server surface", func(t *testing.T) {
+				requireSurface(t, r, routes(t, s), "route")
+				// Some metrics appear only once a background task has run.
+				report(t, eventually(t, func() []string { return compareSurface(t, r, scrapedMetrics(t, s), "scraped") }))
+			})
+		})
+	}
+}
+
+func compareStored(t *testing.T, r release, dir string) {
+	config := store.Config{Dir: dir, Listen: "127.0.0.1:0", MinFree: -1, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	db := state.New()
+	s, err := store.Open(bounded(t), config, db)
+	check(t, err)
+	defer func() { check(t, s.Close()) }()
+	for name, want := range decode[map[string]any](t, readFile(t, r.file("stored.json"))) {
+		kind, key, _ := strings.Cut(name, "/")
+		got, err := json.Marshal(db.Snapshot().Get(model.Kind(kind), key))
+		check(t, err)
+		report(t, differences(name, want, decode[any](t, got)))
+	}
+}
+
+// compareREST reads all objects, writes back what the release returned, and reads again.
+func compareREST(t *testing.T, r release, s *server.Server) {
+	exchanges := decode[[]exchange](t, readFile(t, r.file("rest.json")))
+	read := func(when string) {
+		for _, e := range exchanges {
+			var got any
+			check(t, s.Read(bounded(t), e.Path, &got))
+			report(t, differences(when+": GET "+e.Path+" ", decode[any](t, e.Body), got))
+		}
+	}
+	read("after the restore")
+	for _, e := range exchanges {
+		if !e.Writable {
+			continue
+		}
+		if err := s.Write(bounded(t), http.MethodPut, e.Path, e.Body); err != nil {
+			t.Error(err)
+		}
+	}
+	read("after writing back")
+}
+
+// differences lists what the JSON value got has lost or changed. New fields are allowed.
+func differences(path string, want, got any) (out []string) {
+	switch want := want.(type) {
+	case map[string]any:
+		if got, ok := got.(map[string]any); ok {
+			for _, key := range slices.Sorted(maps.Keys(want)) {
+				if value, ok := got[key]; ok {
+					out = append(out, differences(path+"."+key, want[key], value)...)
+				} else {
+					out = append(out, path+"."+key+" is gone")
+				}
+			}
+			return out
+		}
+	case []any:
+		if got, ok := got.([]any); ok && len(got) == len(want) {
+			for i := range want {
+				out = append(out, differences(fmt.Sprintf("%s[%d]", path, i), want[i], got[i])...)
+			}
+			return out
+		}
+	default:
+		if want == got {
+			return nil
+		}
+	}
+	return []string{fmt.Sprintf("%s is %#v, the release had %#v", path, got, want)}
+}
+
+func TestOnlyNewFieldsAreCompatible(t *testing.T) {
+	want := decode[any](t, []byte(`{"a":[{"b":1}],"c":null}`))
+	for got, compatible := range map[string]bool{
+		`{"a":[{"b":1,"new":2}],"c":null}`: true,
+		`{"a":[{"b":1}]}`:                  false,
+		`{"a":[{"b":2}],"c":null}`:         false,
+		`{"a":[{"b":"1"}],"c":null}`:       false,
+		`{"a":[{"b":[1]}],"c":null}`:       false,
+		`{"a":[{"b":1},{"b":1}],"c":null}`: false,
+		`{"a":[],"c":null}`:                false,
+		`null`:                             false,
+	} {
+		if d := differences("", want, decode[any](t, []byte(got))); (len(d) == 0) != compatible {
+			t.Errorf("%s: differences %q", got, d)
+		}
+	}
+}
+
+func report(t *testing.T, problems []string) {
+	t.Helper()
+	if len(problems) > 0 {
+		t.Error("\n" + strings.Join(problems, "\n"))
+	}
+}

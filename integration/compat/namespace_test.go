@@ -1,0 +1,5 @@
+package compat
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }
