@@ -159,6 +159,16 @@ func (s *Store) ClusterID(ctx context.Context) (id string, err error) {
 	return id, err
 }
 
+// Created is when the store was made.
+func (s *Store) Created(ctx context.Context) (created time.Time, err error) {
+	_, err = s.op(ctx, OpRead, "read when the store was made", func(ctx context.Context) (int64, error) {
+		m, _, err := s.readMeta(ctx)
+		created = time.Unix(m.Created, 0)
+		return 0, err
+	})
+	return created, err
+}
+
 // RaiseEpoch makes sure that the epoch is at least atLeast and returns it. The
 // leader has to take a new term for it to count.
 func (s *Store) RaiseEpoch(ctx context.Context, atLeast uint32) (epoch uint32, err error) {

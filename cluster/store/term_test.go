@@ -53,6 +53,9 @@ func TestANewStoreHasTheEpochOfItsTime(t *testing.T) {
 	if e := int64(term.Epoch); e < before || e > time.Now().Unix()+0xffff {
 		t.Fatalf("epoch %d, made at %d", e, before)
 	}
+	if at, err := f.Created(ctx(t)); err != nil || at.Unix() < before || at.After(time.Now()) {
+		t.Fatalf("created %s, %v; made at %d", at, err, before)
+	}
 	if term.Generation() != uint64(term.Epoch)<<32|uint64(term.Term) {
 		t.Fatalf("generation %x", term.Generation())
 	}
