@@ -50,7 +50,7 @@ func (w *watch) check(now time.Time) ([]byte, error) {
 	// A switch is given up as long after its last sign of life as any other.
 	limit := w.s.cfg.EchoInterval - w.quiet() + w.s.cfg.EchoTimeout
 	switch {
-	case !w.echo.IsZero() && read.After(w.echo):
+	case !w.echo.IsZero() && !read.Before(w.echo):
 		w.echo = time.Time{}
 	case !w.echo.IsZero() && now.Sub(w.echo) > limit:
 		return nil, fmt.Errorf("the switch gave no sign of life for %s", now.Sub(read).Round(time.Millisecond))
