@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -21,6 +22,9 @@ func sequences(t *testing.T) int {
 		}
 		return n
 	}
+	if testing.Short() {
+		return 200
+	}
 	return 1200
 }
 
@@ -29,7 +33,7 @@ func TestAnyOrderEndsInTheSameRules(t *testing.T) {
 	for i := range worlds {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
-			seed := uint64(i + 1)
+			seed := testseed.Get(t) + uint64(i)
 			w := newWorld(t, seed)
 			for n := range sequences(t) / worlds {
 				w.log = w.log[:0]

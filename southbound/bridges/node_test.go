@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/testseed"
 	"kvnet/model"
 )
 
@@ -91,8 +92,9 @@ br-tun of:000000001d868277 controllers=2 snooping=false: vxlan(vxlan) gre(gre) g
 			if text(got) != c.want[1:] {
 				t.Errorf("got\n%s\nwant%s", text(got), c.want)
 			}
+			r := rand.New(rand.NewPCG(testseed.Get(t), 0))
 			for range 10 {
-				rand.Shuffle(len(networks), func(i, j int) { networks[i], networks[j] = networks[j], networks[i] })
+				r.Shuffle(len(networks), func(i, j int) { networks[i], networks[j] = networks[j], networks[i] })
 				if again, _, _ := OfNode(c.node, networks, settings); !reflect.DeepEqual(got, again) {
 					t.Fatalf("in another order\n%s", text(again))
 				}

@@ -63,6 +63,7 @@ func canonicalOVS(s string) string {
 }
 
 func TestTextOfValidRulesIsAsOvsOfctlPrintsIt(t *testing.T) {
+	t.Parallel()
 	var want []string
 	gen := rapid.Custom(func(t *rapid.T) Rule { return drawRule(t, false) })
 	for i := range 1000 {
@@ -93,6 +94,7 @@ func compare(t *testing.T, got, want []string) {
 }
 
 func TestTextOfGroupsIsReadByOvsOfctl(t *testing.T) {
+	t.Parallel()
 	gen := rapid.Custom(func(t *rapid.T) Group { return drawGroup(t, false) })
 	for i := range 30 {
 		g := gen.Example(i)
@@ -153,6 +155,7 @@ var refused = []struct {
 }
 
 func TestValidateRefusesWhatASwitchRefuses(t *testing.T) {
+	t.Parallel()
 	for _, c := range refused {
 		r, err := ParseRule(c.text)
 		if err != nil {
@@ -171,6 +174,7 @@ func TestValidateRefusesWhatASwitchRefuses(t *testing.T) {
 }
 
 func TestValidateRefusesValuesThatNoTextCanHave(t *testing.T) {
+	t.Parallel()
 	ip := Match{EthType: EthTypeIPv4}
 	for name, r := range map[string]Rule{
 		"bits outside of a mask":   {Match: Match{Metadata: Masked64{5, 4}}},

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvnet/internal/testseed"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )
@@ -17,7 +18,7 @@ func TestMixedRulesAreEncodedAsByTheLibrary(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(kinds)) {
 		rules = append(rules, kinds[name])
 	}
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := rand.New(rand.NewPCG(testseed.Get(t), 2))
 	pick := func() flow.Rule { return rules[rnd.IntN(len(rules))] }
 	x, compared := &openflow.Encoder{}, 0
 	for range 20_000 {

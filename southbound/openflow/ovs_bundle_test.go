@@ -309,6 +309,7 @@ func checkGroups(t *testing.T, s *openflow.Session, want ...flow.Group) {
 }
 
 func TestManyRules(t *testing.T) {
+	t.Parallel()
 	ovs, _, s := real(t)
 	const n = 20000
 	var msgs []openflow.Message

@@ -35,6 +35,7 @@ func packetOut(t *testing.T, frame []byte) openflow.Message {
 }
 
 func TestFrameGoesOutAndComesInAsItIs(t *testing.T) {
+	t.Parallel()
 	_, c, s0, s1 := pair(t)
 	e := encode(t, flow.Rule{Table: 0, Priority: 1, Actions: []flow.Action{flow.Output{Port: flow.Controller, MaxLen: 0xffff}}})
 	if err := s1.Bundle(until(t), []openflow.Message{openflow.AddFlow(e, 0x6b00000000000077)}); err != nil {
@@ -65,6 +66,7 @@ func TestFrameGoesOutAndComesInAsItIs(t *testing.T) {
 }
 
 func TestRemovedRulesAreReported(t *testing.T) {
+	t.Parallel()
 	ovs, c, s := real(t)
 	g := flow.Group{ID: 0x6b000001, Type: flow.GroupSelect}
 	rules := []flow.Rule{rule(1, output(1)), rule(2, flow.ToGroup{ID: g.ID})}
@@ -89,6 +91,7 @@ func TestRemovedRulesAreReported(t *testing.T) {
 }
 
 func TestPortsFollowTheSwitch(t *testing.T) {
+	t.Parallel()
 	ovs, c, _ := real(t)
 	ports := func() map[string]model.SwitchPort {
 		out := map[string]model.SwitchPort{}
@@ -120,6 +123,7 @@ func TestPortsFollowTheSwitch(t *testing.T) {
 }
 
 func TestSwitchDescribesItself(t *testing.T) {
+	t.Parallel()
 	_, _, s := real(t)
 	d, err := s.Description(until(t))
 	if err != nil || d.Hardware != "Open vSwitch" || d.Manufacturer != "Nicira, Inc." {

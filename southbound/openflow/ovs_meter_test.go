@@ -10,6 +10,7 @@ import (
 )
 
 func TestMetersAreAddedAndDeletedWithTheirRules(t *testing.T) {
+	t.Parallel()
 	ovs, _, s := real(t)
 	const id = flow.MeterIDMin + 7
 	if err := s.SendAll(until(t), []openflow.Message{openflow.AddMeter(id, 50), openflow.ModifyMeter(id, 100)}); err != nil {
@@ -33,6 +34,7 @@ func TestMetersAreAddedAndDeletedWithTheirRules(t *testing.T) {
 }
 
 func TestRefusedMessagesAreNamedAndTheOthersCount(t *testing.T) {
+	t.Parallel()
 	ovs, _, s := real(t)
 	var refused *openflow.BundleError
 	err := s.SendAll(until(t), []openflow.Message{openflow.AddMeter(1, 100), openflow.AddMeter(1, 100), openflow.AddMeter(2, 100)})
@@ -46,6 +48,7 @@ func TestRefusedMessagesAreNamedAndTheOthersCount(t *testing.T) {
 
 // A rule may be sent ahead of its bundle before its meter is there.
 func TestMeterIsNeededWhenTheBundleIsCommitted(t *testing.T) {
+	t.Parallel()
 	_, _, s := real(t)
 	rules := []openflow.Message{add(t, 1, flow.Meter{ID: 3}, output(1)), add(t, 2, output(1))}
 	b := s.Start(len(rules))

@@ -9,6 +9,7 @@ import (
 
 // ovs-ofctl sends a range of one address without its end.
 func TestNATOfOneAddressIsTheSameHoweverItWasSent(t *testing.T) {
+	t.Parallel()
 	ovs, _, s := real(t)
 	for _, text := range []string{
 		"table=31,priority=1,ip,actions=ct(commit,nat(src=10.0.0.5:1025-65535)),output:1",

@@ -19,6 +19,7 @@ func (c *controller) waitStale(t *testing.T, n int, g uint64) {
 }
 
 func TestSwitchEnforcesTheNewestTerm(t *testing.T) {
+	t.Parallel()
 	t.Run("real", func(t *testing.T) {
 		ovs := ovstest.Start(t)
 		ovs.AddBridge("br0", 0x42, "p1")
@@ -106,6 +107,7 @@ func enforcesTheNewestTerm(t *testing.T, a, b *controller, connect func()) {
 }
 
 func TestWithoutARoleNothingIsWrittenAndNothingHeard(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br0", 0x42, "p1")
 	c := startOn(t, ovs.Listen(), nil)
@@ -133,6 +135,7 @@ func TestWithoutARoleNothingIsWrittenAndNothingHeard(t *testing.T) {
 }
 
 func TestClosedSwitchConnectsAgain(t *testing.T) {
+	t.Parallel()
 	_, c, s := real(t)
 	s.Close("test")
 	c.wait(t, "the session ends", func() bool { return c.downs[s] != nil })

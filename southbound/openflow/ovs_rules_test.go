@@ -187,6 +187,7 @@ func place(rules map[string]flow.Rule, d model.DPID) map[string]flow.Rule {
 }
 
 func TestEveryRuleIsReadBackAsItWasSent(t *testing.T) {
+	t.Parallel()
 	const d = 0x42
 	ovs, _, s := real(t)
 

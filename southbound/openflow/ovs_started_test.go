@@ -121,6 +121,7 @@ func overlapping(t *testing.T, s *openflow.Session, holds func() []string) {
 }
 
 func TestStartedBundleEndsWithItsConnection(t *testing.T) {
+	t.Parallel()
 	sw := oftest.New(0x42, "p1")
 	c := asMaster(start(t, nil))
 	sw.Connect(t, c.addr)
@@ -138,6 +139,7 @@ func TestStartedBundleEndsWithItsConnection(t *testing.T) {
 }
 
 func TestWhatFindsNoRoomInTheQueueIsSentAtTheEnd(t *testing.T) {
+	t.Parallel()
 	sw := oftest.New(0x42, "p1")
 	c := asMaster(start(t, func(c *openflow.Config) { c.QueueLen = 1 }))
 	sw.Connect(t, c.addr)

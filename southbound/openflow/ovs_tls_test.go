@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"kvnet/internal/tlstest"
 	"kvnet/model"
@@ -83,6 +84,7 @@ func startTLS(t *testing.T, ln net.Listener, f tlstest.Files, change func(*openf
 func (l *logged) refusals() []string { return l.lines("TLS refused") }
 
 func TestEverySwitchConnectsToAllServersOverTLS(t *testing.T) {
+	t.Parallel()
 	p := newPKI(t)
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br0", 0x42, "p1")
@@ -115,6 +117,7 @@ func TestEverySwitchConnectsToAllServersOverTLS(t *testing.T) {
 }
 
 func TestSwitchOfAnotherAuthorityGetsNothing(t *testing.T) {
+	t.Parallel()
 	p := newPKI(t)
 	stranger := tlstest.NewFiles(t, tlstest.NewCA(t).Issue("stranger"), p.controllers)
 	ovs := ovstest.Start(t)
@@ -147,6 +150,7 @@ func TestSwitchOfAnotherAuthorityGetsNothing(t *testing.T) {
 }
 
 func TestSwitchRefusesAServerOfAnotherAuthority(t *testing.T) {
+	t.Parallel()
 	p := newPKI(t)
 	impostor := tlstest.NewFiles(t, tlstest.NewCA(t).Issue("impostor"), p.switches)
 	ovs := ovstest.Start(t)
@@ -164,6 +168,7 @@ func TestSwitchRefusesAServerOfAnotherAuthority(t *testing.T) {
 // TestCertificatesAreReplacedWhileRunning: both sides get certificates of new
 // authorities; the present session stays, the next connection is held to them.
 func TestCertificatesAreReplacedWhileRunning(t *testing.T) {
+	t.Parallel()
 	p, next := newPKI(t), newPKI(t)
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br0", 0x42, "p1")
@@ -190,9 +195,10 @@ func TestCertificatesAreReplacedWhileRunning(t *testing.T) {
 
 // TestCertificatesOfOVSPKI takes the way that the documentation shows.
 func TestCertificatesOfOVSPKI(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for _, args := range [][]string{{"init"}, {"req+sign", "kvnet", "controller"}, {"req+sign", "node1", "switch"}} {
-		cmd := exec.CommandContext(until(t), "ovs-pki", append([]string{"--batch", "--dir=" + filepath.Join(dir, "pki"), "--log=" + filepath.Join(dir, "log")}, args...)...)
+		cmd := exec.CommandContext(contextFor(t, 3*time.Minute), "ovs-pki", append([]string{"--batch", "--dir=" + filepath.Join(dir, "pki"), "--log=" + filepath.Join(dir, "log")}, args...)...)
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("ovs-pki %s: %v\n%s", strings.Join(args, " "), err, out)

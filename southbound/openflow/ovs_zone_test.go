@@ -9,6 +9,7 @@ import (
 )
 
 func TestFlushedZoneForgetsItsConnectionsAndNoOthers(t *testing.T) {
+	t.Parallel()
 	ovs, _, s := real(t)
 	commit := func(zone uint16) {
 		t.Helper()

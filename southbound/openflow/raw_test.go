@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/wire"
 )
 
@@ -18,7 +19,14 @@ type raw struct {
 	r *wire.Reader
 }
 
-func dial(t testing.TB, c *controller) *raw { return dialFrom(t, c, "127.0.0.1") }
+func dial(t testing.TB, c *controller) *raw {
+	t.Helper()
+	conn, err := simtest.Dial(c.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rawOn(t, conn)
+}
 
 func dialFrom(t testing.TB, c *controller, ip string) *raw {
 	t.Helper()
@@ -27,6 +35,11 @@ func dialFrom(t testing.TB, c *controller, ip string) *raw {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return rawOn(t, conn)
+}
+
+func rawOn(t testing.TB, conn net.Conn) *raw {
+	t.Helper()
 	t.Cleanup(func() { conn.Close() })
 	if err := conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		t.Fatal(err)

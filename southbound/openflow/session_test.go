@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/model"
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 	"kvnet/southbound/openflow/wire"
@@ -214,47 +215,51 @@ func TestEchoOvertakesWhatWaits(t *testing.T) {
 }
 
 func TestSilentSwitchIsAskedAndThenGivenUp(t *testing.T) {
-	c := asMaster(start(t, func(c *openflow.Config) {
-		c.EchoInterval, c.EchoTimeout = 50*time.Millisecond, 300*time.Millisecond
-	}))
-	r := dial(t, c)
-	r.master()
-	s := c.master(t, 8)
-	for range 4 {
-		h, _ := r.expect(wire.TypeEchoRequest)
-		r.send(message(wire.TypeEchoReply, h.XID))
-	}
-	if s.Barrier(contextFor(t, 10*time.Millisecond)) == nil || c.Session(8) == nil {
-		t.Fatal("the session ended while the switch answered")
-	}
-	r.expect(wire.TypeEchoRequest)
-	c.wait(t, "the session ends", func() bool { return c.downs[s] != nil })
+	simtest.Run(t, func(t *testing.T) {
+		c := asMaster(startOn(t, simtest.Listen(), func(c *openflow.Config) {
+			c.EchoInterval, c.EchoTimeout = 50*time.Millisecond, 300*time.Millisecond
+		}))
+		r := dial(t, c)
+		r.master()
+		s := c.master(t, 8)
+		for range 4 {
+			h, _ := r.expect(wire.TypeEchoRequest)
+			r.send(message(wire.TypeEchoReply, h.XID))
+		}
+		if s.Barrier(contextFor(t, 10*time.Millisecond)) == nil || c.Session(8) == nil {
+			t.Fatal("the session ended while the switch answered")
+		}
+		r.expect(wire.TypeEchoRequest)
+		c.wait(t, "the session ends", func() bool { return c.downs[s] != nil })
+	})
 }
 
 // Only the silence of a switch that matters is told, long before it is given up.
 func TestSilenceIsToldOfWhoHasToBeHeard(t *testing.T) {
-	c := asMaster(start(t, func(c *openflow.Config) {
-		c.SilentAfter, c.Attend = 200*time.Millisecond, func(d model.DPID) bool { return d == 0x21 }
-	}))
-	attended, other := oftest.New(0x21), oftest.New(0x22)
-	silent := func(d model.DPID) bool { return c.db.Snapshot().Switch(d).Silent }
-	for _, sw := range []*oftest.Switch{attended, other} {
-		sw.Connect(t, c.addr)
-	}
-	s := c.master(t, 0x21)
-	c.master(t, 0x22)
-	attended.Freeze()
-	other.Freeze()
-	eventually(t, "the silence is told", func() bool { return silent(0x21) })
-	attended.Thaw()
-	other.Thaw()
-	eventually(t, "it speaks again", func() bool { return !silent(0x21) })
-	if silent(0x22) {
-		t.Error("silence of another switch is told")
-	}
-	if c.Session(0x21) != s {
-		t.Error("the session did not go on")
-	}
+	simtest.Run(t, func(t *testing.T) {
+		c := asMaster(startOn(t, simtest.Listen(), func(c *openflow.Config) {
+			c.SilentAfter, c.Attend = 200*time.Millisecond, func(d model.DPID) bool { return d == 0x21 }
+		}))
+		attended, other := oftest.New(0x21), oftest.New(0x22)
+		silent := func(d model.DPID) bool { return c.db.Snapshot().Switch(d).Silent }
+		for _, sw := range []*oftest.Switch{attended, other} {
+			sw.Connect(t, c.addr)
+		}
+		s := c.master(t, 0x21)
+		c.master(t, 0x22)
+		attended.Freeze()
+		other.Freeze()
+		eventually(t, "the silence is told", func() bool { return silent(0x21) })
+		attended.Thaw()
+		other.Thaw()
+		eventually(t, "it speaks again", func() bool { return !silent(0x21) })
+		if silent(0x22) {
+			t.Error("silence of another switch is told")
+		}
+		if c.Session(0x21) != s {
+			t.Error("the session did not go on")
+		}
+	})
 }
 
 func contextFor(t testing.TB, d time.Duration) context.Context {
@@ -264,15 +269,17 @@ func contextFor(t testing.TB, d time.Duration) context.Context {
 }
 
 func TestConnectionThatSaysNothingIsEnded(t *testing.T) {
-	c := asMaster(start(t, func(c *openflow.Config) { c.HandshakeTimeout = 100 * time.Millisecond }))
-	r := dial(t, c)
-	r.expectEnd()
-	r = dial(t, c)
-	r.send(hello())
-	r.expectEnd()
-	r = dial(t, c)
-	r.handshake() // and no answer to the role request
-	r.expectEnd()
+	simtest.Run(t, func(t *testing.T) {
+		c := asMaster(startOn(t, simtest.Listen(), func(c *openflow.Config) { c.HandshakeTimeout = 100 * time.Millisecond }))
+		r := dial(t, c)
+		r.expectEnd()
+		r = dial(t, c)
+		r.send(hello())
+		r.expectEnd()
+		r = dial(t, c)
+		r.handshake() // and no answer to the role request
+		r.expectEnd()
+	})
 }
 
 func TestSwitchThatDoesNotReadBlocksNobody(t *testing.T) {

@@ -82,6 +82,7 @@ func addBridge(root UUID, name string) []Operation {
 }
 
 func TestReplicaFollowsARealServer(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	s, replica := connect(t, ovs.Database(), Config{})
 	root := only(t, replica.Tables(), "Open_vSwitch")
@@ -145,6 +146,7 @@ func contents(t *Tables) map[UUID]map[string]Value {
 }
 
 func TestRefusedTransactionSaysWhyAndChangesNothing(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	s, replica := connect(t, ovs.Database(), Config{})
 	root := only(t, replica.Tables(), "Open_vSwitch").ID
@@ -193,6 +195,7 @@ func TestRefusedTransactionSaysWhyAndChangesNothing(t *testing.T) {
 }
 
 func TestSessionOverTCPAndTLS(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	t.Run("tcp", func(t *testing.T) {
 		s, replica := connect(t, ovs.Manage("tcp"), Config{})
@@ -235,6 +238,7 @@ func TestSessionOverTCPAndTLS(t *testing.T) {
 }
 
 func TestSessionEndsWithItsServer(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	remote := ovs.Manage("tcp")
 	s, _ := connect(t, remote, Config{})
@@ -260,6 +264,7 @@ func TestSessionEndsWithItsServer(t *testing.T) {
 }
 
 func TestCallEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	s, _ := connect(t, ovs.Database(), Config{})
 	ctx, cancel := context.WithCancel(t.Context())

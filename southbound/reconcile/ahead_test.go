@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/oftest"
 )
 
@@ -22,51 +23,57 @@ func rulesOf(t testing.TB, table, n int) []flow.Rule {
 }
 
 func TestAChangeThatIsSentWhileItIsEncodedIsOneBundle(t *testing.T) {
-	w := newWorld(t, nil)
-	s := w.connect(oftest.New(1))
-	w.want("z", rule(t, 1, drop1))
-	w.settled()
-	before := s.Counts().Bundles
-	w.want("a", rulesOf(t, 40, maxBundle)...)
-	w.settled()
-	if n := s.Counts().Bundles - before; n != 1 {
-		t.Errorf("%d bundles", n)
-	}
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		s := w.connect(oftest.New(1))
+		w.want("z", rule(t, 1, drop1))
+		w.settled()
+		before := s.Counts().Bundles
+		w.want("a", rulesOf(t, 40, maxBundle)...)
+		w.settled()
+		if n := s.Counts().Bundles - before; n != 1 {
+			t.Errorf("%d bundles", n)
+		}
+	})
 }
 
 func TestRefusalLateInALargeBundleLeavesNothingOfIt(t *testing.T) {
-	w, s := refusing(t)
-	w.want("z", rule(t, 1, drop1))
-	w.settled()
-	w.want("a", rulesOf(t, 40, 5*portion)...) // one of them has priority 666
-	w.refused("a")
-	holds(t, s, drop1)
+	simtest.Run(t, func(t *testing.T) {
+		w, s := refusing(t)
+		w.want("z", rule(t, 1, drop1))
+		w.settled()
+		w.want("a", rulesOf(t, 40, 5*portion)...) // one of them has priority 666
+		w.refused("a")
+		holds(t, s, drop1)
+	})
 }
 
 // A plan larger than a bundle: adds leave while it is under way, deletes don't.
 func TestALargePlanBeginsToSendBeforeItEnds(t *testing.T) {
-	w := newWorld(t, nil)
-	s := w.connect(oftest.New(1))
-	w.want("b", rule(t, 1, drop1))
-	w.settled()
-	g := newGate("w/c")
-	w.wishes.gate.Store(g)
-	w.wishes.mu.Lock()
-	w.wishes.sets["w/a"] = flow.Set{Rules: rulesOf(t, 40, maxBundle)}
-	delete(w.wishes.sets, "w/b")
-	w.wishes.sets["w/c"] = flow.Set{Rules: []flow.Rule{rule(t, 1, drop2)}}
-	w.wishes.mu.Unlock()
-	w.touch("a", "b", "c")
-	<-g.reached
-	until(t, "the adds so far", func() bool { return len(s.Rules()) == maxBundle+1 })
-	close(g.open)
-	w.settled()
-	until(t, "the deletion", func() bool { return len(s.Rules()) == maxBundle+1 })
-	for _, r := range s.Rules() {
-		if r.String() == drop1 {
-			t.Error("the rule that nobody wants is still there")
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		s := w.connect(oftest.New(1))
+		w.want("b", rule(t, 1, drop1))
+		w.settled()
+		g := newGate("w/c")
+		w.wishes.gate.Store(g)
+		w.wishes.mu.Lock()
+		w.wishes.sets["w/a"] = flow.Set{Rules: rulesOf(t, 40, maxBundle)}
+		delete(w.wishes.sets, "w/b")
+		w.wishes.sets["w/c"] = flow.Set{Rules: []flow.Rule{rule(t, 1, drop2)}}
+		w.wishes.mu.Unlock()
+		w.touch("a", "b", "c")
+		<-g.reached
+		until(t, "the adds so far", func() bool { return len(s.Rules()) == maxBundle+1 })
+		close(g.open)
+		w.settled()
+		until(t, "the deletion", func() bool { return len(s.Rules()) == maxBundle+1 })
+		for _, r := range s.Rules() {
+			if r.String() == drop1 {
+				t.Error("the rule that nobody wants is still there")
+			}
 		}
-	}
+	})
 }
 
 // early is a world in which the plan stands still after its first owner, many of
@@ -94,68 +101,77 @@ func early(t *testing.T) (w *world, s *oftest.Switch, goOn func()) {
 }
 
 func TestWhatLeavesDuringAPlanIsInForceWithTheWholePlan(t *testing.T) {
-	w, s, goOn := early(t)
-	defer goOn()
-	holds(t, s, drop1)
-	before := s.Counts().Bundles
-	goOn()
-	w.settled()
-	if n := s.Counts().Bundles - before; n != 1 {
-		t.Errorf("%d bundles", n)
-	}
+	simtest.Run(t, func(t *testing.T) {
+		w, s, goOn := early(t)
+		defer goOn()
+		holds(t, s, drop1)
+		before := s.Counts().Bundles
+		goOn()
+		w.settled()
+		if n := s.Counts().Bundles - before; n != 1 {
+			t.Errorf("%d bundles", n)
+		}
+	})
 }
 
 func TestConnectionLostDuringAPlanOfWhichAPartHasLeft(t *testing.T) {
-	w, s, goOn := early(t)
-	defer goOn()
-	connections := s.Counts().FlowQueries
-	s.Disconnect()
-	until(t, "the switch is read again", func() bool { return s.Counts().FlowQueries > connections })
-	goOn()
-	w.settled()
-	if n := len(s.Rules()); n != 3*portion+2 {
-		t.Errorf("%d rules", n)
-	}
+	simtest.Run(t, func(t *testing.T) {
+		w, s, goOn := early(t)
+		defer goOn()
+		connections := s.Counts().FlowQueries
+		s.Disconnect()
+		until(t, "the switch is read again", func() bool { return s.Counts().FlowQueries > connections })
+		goOn()
+		w.settled()
+		if n := len(s.Rules()); n != 3*portion+2 {
+			t.Errorf("%d rules", n)
+		}
+	})
 }
 
 func TestLeadLostDuringAPlanOfWhichAPartHasLeft(t *testing.T) {
-	w, s, goOn := early(t)
-	ended := make(chan struct{})
-	go func() { w.end(); close(ended) }()
-	goOn()
-	<-ended
-	w.takeOver()
-	w.settled()
-	if n := len(s.Rules()); n != 3*portion+2 {
-		t.Errorf("%d rules", n)
-	}
+	simtest.Run(t, func(t *testing.T) {
+		w, s, goOn := early(t)
+		ended := make(chan struct{})
+		go func() { w.end(); close(ended) }()
+		goOn()
+		<-ended
+		w.takeOver()
+		w.settled()
+		if n := len(s.Rules()); n != 3*portion+2 {
+			t.Errorf("%d rules", n)
+		}
+	})
 }
 
 // The switch refuses a bundle while the next one is on its way to it.
 func TestRefusedBundleLeavesNothingOfTheNextOneBehind(t *testing.T) {
-	w, s := refusing(t)
-	w.want("z", rule(t, 1, drop1))
-	w.settled()
-	bad := rulesOf(t, 40, maxBundle) // one of them has priority 666
-	good := rulesOf(t, 41, maxBundle/2)
-	for i := range good {
-		good[i].Priority += 1000
-	}
-	w.wishes.mu.Lock()
-	w.wishes.sets["w/a"], w.wishes.sets["w/b"] = flow.Set{Rules: bad}, flow.Set{Rules: good}
-	w.wishes.mu.Unlock()
-	w.touch("a", "b")
-	w.refused("a")
-	until(t, "the other owner's rules", func() bool { return len(s.Rules()) == len(good)+1 })
-	for _, r := range s.Rules() {
-		if r.Table == 40 {
-			t.Fatalf("of the refused owner there is %s", r)
+	simtest.Run(t, func(t *testing.T) {
+		w, s := refusing(t)
+		w.want("z", rule(t, 1, drop1))
+		w.settled()
+		bad := rulesOf(t, 40, maxBundle) // one of them has priority 666
+		good := rulesOf(t, 41, maxBundle/2)
+		for i := range good {
+			good[i].Priority += 1000
 		}
-	}
+		w.wishes.mu.Lock()
+		w.wishes.sets["w/a"], w.wishes.sets["w/b"] = flow.Set{Rules: bad}, flow.Set{Rules: good}
+		w.wishes.mu.Unlock()
+		w.touch("a", "b")
+		w.refused("a")
+		until(t, "the other owner's rules", func() bool { return len(s.Rules()) == len(good)+1 })
+		for _, r := range s.Rules() {
+			if r.Table == 40 {
+				t.Fatalf("of the refused owner there is %s", r)
+			}
+		}
+	})
 }
 
 // The port of a rule that has left already goes before the plan ends.
 func TestRuleThatHasLeftAndLosesItsPortIsDeleted(t *testing.T) {
+	t.Parallel()
 	e := New(Config{DeleteHold: time.Nanosecond})
 	e.complete.Store(true)
 	x := newTarget(e, 1)
@@ -184,6 +200,7 @@ func TestRuleThatHasLeftAndLosesItsPortIsDeleted(t *testing.T) {
 }
 
 func TestALargePlanKeepsBackRulesOfGroupsThatAreStillToCome(t *testing.T) {
+	t.Parallel()
 	e := New(Config{})
 	e.complete.Store(true)
 	x := newTarget(e, 1)
@@ -213,6 +230,7 @@ func TestALargePlanKeepsBackRulesOfGroupsThatAreStillToCome(t *testing.T) {
 }
 
 func TestDirtyCellsForgetThoseThatWereCleared(t *testing.T) {
+	t.Parallel()
 	var d dirtyCells
 	cells := make([]*cell, 5000)
 	for i := range cells {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestCookiesOfThePipelinePageAreThoseOfItsRules(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../docs/pipeline.md")
 	if err != nil {
 		t.Fatal(err)

@@ -6,17 +6,23 @@ import (
 	"time"
 
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/oftest"
 )
 
 // A switch refuses a rule that leads to no group, so such a rule must not make
 // its owner back off.
 func TestRulesWaitForThePortsOfTheirGroup(t *testing.T) {
+	t.Parallel()
 	t.Run("as actions", func(t *testing.T) {
-		testWaitForPorts(t, "%s", func(a flow.Action) flow.Action { return a })
+		simtest.Run(t, func(t *testing.T) {
+			testWaitForPorts(t, "%s", func(a flow.Action) flow.Action { return a })
+		})
 	})
 	t.Run("within a clone", func(t *testing.T) {
-		testWaitForPorts(t, "clone(%s)", func(a flow.Action) flow.Action { return flow.Clone{a} })
+		simtest.Run(t, func(t *testing.T) {
+			testWaitForPorts(t, "clone(%s)", func(a flow.Action) flow.Action { return flow.Clone{a} })
+		})
 	})
 }
 

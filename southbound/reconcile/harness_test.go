@@ -20,6 +20,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 )
@@ -62,7 +63,8 @@ func (w *wishes) handler() handlers.Handler {
 	})}}
 }
 
-// world is an engine with a real OpenFlow server and simulated switches.
+// world is an engine with a real OpenFlow server and simulated switches. Use it within
+// simtest.Run if the test depends on timers.
 type world struct {
 	t      *testing.T
 	db     *state.DB
@@ -108,10 +110,7 @@ func newWorld(t *testing.T, change func(*Config)) *world {
 	if err := w.db.Replace(1, nil); err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := simtest.Listen()
 	w.addr = ln.Addr()
 	w.server = openflow.NewServer(openflow.Config{Observer: w.db, Events: w, Logger: log})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -23,6 +23,7 @@ func fullMatch() flow.Match {
 }
 
 func TestKeyKeepsAllOfAMatch(t *testing.T) {
+	t.Parallel()
 	full := fullMatch()
 	for i := range reflect.TypeOf(full).NumField() {
 		field := reflect.TypeOf(full).Field(i).Name
@@ -50,6 +51,7 @@ func TestKeyKeepsAllOfAMatch(t *testing.T) {
 }
 
 func TestKeyOfABadPrefixStaysBad(t *testing.T) {
+	t.Parallel()
 	for _, p := range []netip.Prefix{
 		netip.PrefixFrom(netip.MustParseAddr("10.0.0.1"), 33), netip.MustParsePrefix("fe80::/64"), netip.MustParsePrefix("::ffff:10.0.0.1/128"),
 	} {
@@ -66,6 +68,7 @@ func TestKeyOfABadPrefixStaysBad(t *testing.T) {
 
 // There is a cell for each rule: what is added here is added some 100,000 times.
 func TestCellsAreSmall(t *testing.T) {
+	t.Parallel()
 	if n := unsafe.Sizeof(cell{}); n > 224 {
 		t.Errorf("a cell has %d bytes", n)
 	}

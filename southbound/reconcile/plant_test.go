@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"context"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 )
@@ -44,10 +44,7 @@ func plant(t *testing.T, s *oftest.Switch, cookie uint64, r flow.Rule) {
 // knows any generation.
 func plantMessages(t *testing.T, s *oftest.Switch, msgs []openflow.Message) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := simtest.Listen()
 	up := make(chan *openflow.Session, 1)
 	srv := openflow.NewServer(openflow.Config{Observer: state.New(), Events: planter{up}})
 	ctx, cancel := context.WithCancel(t.Context())

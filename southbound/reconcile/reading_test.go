@@ -57,6 +57,7 @@ func TestAuditsKeepNothingOfTheRulesThatTheyRead(t *testing.T) {
 
 // While the rules of a switch are read, the claims on them change.
 func TestRulesWhoseClaimsChangeDuringAnAuditAreNeitherLostNorStrange(t *testing.T) {
+	t.Parallel()
 	const rules = 1000
 	e, x, s := holding(t, rules)
 	units := map[flow.Owner]*unit{}

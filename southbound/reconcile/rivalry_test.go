@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/oftest"
 )
 
@@ -61,85 +62,88 @@ func isDefence(a arp.Packet) bool {
 // A gateway was cut off, and its address has moved. It may answer until its rules are
 // gone.
 func TestAnAddressIsDefendedUntilTheFormerGatewayIsClean(t *testing.T) {
-	shortRepeats(t)
-	w := newWorld(t, nil)
-	w.gateways()
-	s1, s2 := oftest.New(1, "p1"), w.connect(oftest.New(2, "p1"))
-	s1.Connect(t, w.addr)
-	w.want("base", rule(t, 1, drop1))
-	w.want("a", addressRule(t, 1))
-	w.settled()
-	s1.Disconnect()
-	until(t, "it is cut off", func() bool { return !w.db.Snapshot().Switch(1).Connected })
-	w.want("a", addressRule(t, 2))
-	until(t, "the address is asked for again and again", func() bool { return sent(s2, isQuestion) >= 2 })
-	if sent(s2, isDefence) != 0 {
-		t.Error("the address is defended against nobody")
-	}
-	// An answer about something else is not from a rival.
-	answer := arp.Packet{SenderMAC: formerMAC, SenderIP: peer, TargetMAC: ownMAC, TargetIP: netip.IPv4Unspecified()}
-	s2.PacketIn(1, 31, 0, arp.ReplyFrame(answer))
-	answer.SenderIP = address
-	s2.PacketIn(1, 31, 0, arp.ReplyFrame(answer))
-	until(t, "the address is defended", func() bool { return sent(s2, isDefence) == len(contested) })
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		w.gateways()
+		s1, s2 := oftest.New(1, "p1"), w.connect(oftest.New(2, "p1"))
+		s1.Connect(t, w.addr)
+		w.want("base", rule(t, 1, drop1))
+		w.want("a", addressRule(t, 1))
+		w.settled()
+		s1.Disconnect()
+		until(t, "it is cut off", func() bool { return !w.db.Snapshot().Switch(1).Connected })
+		w.want("a", addressRule(t, 2))
+		until(t, "the address is asked for again and again", func() bool { return sent(s2, isQuestion) >= 2 })
+		if sent(s2, isDefence) != 0 {
+			t.Error("the address is defended against nobody")
+		}
+		// An answer about something else is not from a rival.
+		answer := arp.Packet{SenderMAC: formerMAC, SenderIP: peer, TargetMAC: ownMAC, TargetIP: netip.IPv4Unspecified()}
+		s2.PacketIn(1, 31, 0, arp.ReplyFrame(answer))
+		answer.SenderIP = address
+		s2.PacketIn(1, 31, 0, arp.ReplyFrame(answer))
+		until(t, "the address is defended", func() bool { return sent(s2, isDefence) == len(contested) })
 
-	s1.Connect(t, w.addr)
-	holds(t, s1, drop1)
-	until(t, "it is defended once more when the former rules are gone", func() bool { return sent(s2, isDefence) >= 2*len(contested) })
-	before := sent(s2, isQuestion)
-	time.Sleep(2 * askRivals)
-	if n := sent(s2, isQuestion); n > before+1 {
-		t.Errorf("the address was asked for %d times more though no other gateway can have it", n-before)
-	}
+		s1.Connect(t, w.addr)
+		holds(t, s1, drop1)
+		until(t, "it is defended once more when the former rules are gone", func() bool { return sent(s2, isDefence) >= 2*len(contested) })
+		before := sent(s2, isQuestion)
+		time.Sleep(2 * askRivals)
+		if n := sent(s2, isQuestion); n > before+1 {
+			t.Errorf("the address was asked for %d times more though no other gateway can have it", n-before)
+		}
+	})
 }
 
 var peer = netip.MustParseAddr("172.16.0.1")
 
 func TestNobodyAsksWhileAllGatewaysAreClean(t *testing.T) {
-	shortRepeats(t)
-	w := newWorld(t, nil)
-	w.gateways()
-	s1, s2 := w.connect(oftest.New(1, "p1")), w.connect(oftest.New(2, "p1"))
-	w.want("base", rule(t, 1, drop1), rule(t, 2, drop1))
-	w.want("a", addressRule(t, 1))
-	w.settled()
-	until(t, "both are clean", func() bool {
-		for _, x := range w.engine.gateways() {
-			x.mu.Lock()
-			clean := x.rivalry.clean
-			x.mu.Unlock()
-			if !clean {
-				return false
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		w.gateways()
+		s1, s2 := w.connect(oftest.New(1, "p1")), w.connect(oftest.New(2, "p1"))
+		w.want("base", rule(t, 1, drop1), rule(t, 2, drop1))
+		w.want("a", addressRule(t, 1))
+		w.settled()
+		until(t, "both are clean", func() bool {
+			for _, x := range w.engine.gateways() {
+				x.mu.Lock()
+				clean := x.rivalry.clean
+				x.mu.Unlock()
+				if !clean {
+					return false
+				}
 			}
+			return len(w.engine.gateways()) == 2
+		})
+		before := sent(s1, isQuestion)
+		time.Sleep(2 * askRivals)
+		if n := sent(s1, isQuestion) + sent(s2, isQuestion); n > before+1 {
+			t.Errorf("%d questions", n)
 		}
-		return len(w.engine.gateways()) == 2
 	})
-	before := sent(s1, isQuestion)
-	time.Sleep(2 * askRivals)
-	if n := sent(s1, isQuestion) + sent(s2, isQuestion); n > before+1 {
-		t.Errorf("%d questions", n)
-	}
 }
 
 // A silent switch can't acknowledge anything, so nobody waits for it.
 func TestAnnouncementOfAMovedResponderDoesNotWaitForASilentSwitch(t *testing.T) {
-	shortRepeats(t)
-	w := newWorld(t, func(c *Config) { c.WaveTimeout = 50 * time.Millisecond })
-	s1, s2 := w.connect(oftest.New(1, "p1")), w.connect(oftest.New(2, "p1"))
-	w.want("a", responderRule(t, 1, "172.16.0.100"))
-	until(t, "announced from the first", func() bool { return s1.Counts().PacketOuts == 3 })
-	w.freeze(s1)
-	w.want("a", responderRule(t, 2, "172.16.0.100"))
-	until(t, "the responder is on the second", func() bool { return len(s2.Rules()) == 1 })
-	quiet(t, s2, 0)
-	w.db.SwitchChanged(1, func(sw *model.Switch) { sw.Silent = true })
-	until(t, "announced from the second", func() bool { return s2.Counts().PacketOuts == 3 })
-	waiting := w.engine.Waiting(Filter{})
-	if len(waiting) != 1 || waiting[0].For != "switch of:0000000000000001 to be heard again" {
-		t.Errorf("what waits is %v", waiting)
-	}
-	s1.Thaw()
-	w.db.SwitchChanged(1, func(sw *model.Switch) { sw.Silent = false })
-	holds(t, s1)
-	until(t, "nothing waits", func() bool { return len(w.engine.Waiting(Filter{})) == 0 })
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, func(c *Config) { c.WaveTimeout = 50 * time.Millisecond })
+		s1, s2 := w.connect(oftest.New(1, "p1")), w.connect(oftest.New(2, "p1"))
+		w.want("a", responderRule(t, 1, "172.16.0.100"))
+		until(t, "announced from the first", func() bool { return s1.Counts().PacketOuts == 3 })
+		w.freeze(s1)
+		w.want("a", responderRule(t, 2, "172.16.0.100"))
+		until(t, "the responder is on the second", func() bool { return len(s2.Rules()) == 1 })
+		quiet(t, s2, 0)
+		w.db.SwitchChanged(1, func(sw *model.Switch) { sw.Silent = true })
+		until(t, "announced from the second", func() bool { return s2.Counts().PacketOuts == 3 })
+		waiting := w.engine.Waiting(Filter{})
+		if len(waiting) != 1 || waiting[0].For != "switch of:0000000000000001 to be heard again" {
+			t.Errorf("what waits is %v", waiting)
+		}
+		s1.Thaw()
+		w.db.SwitchChanged(1, func(sw *model.Switch) { sw.Silent = false })
+		holds(t, s1)
+		until(t, "nothing waits", func() bool { return len(w.engine.Waiting(Filter{})) == 0 })
+	})
 }

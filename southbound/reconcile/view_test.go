@@ -52,6 +52,7 @@ func still(t testing.TB, sets map[flow.Owner]flow.Set) *Engine {
 }
 
 func TestTextsAreMadeWithoutALock(t *testing.T) {
+	t.Parallel()
 	p := &probe{Action: flow.Output{Port: flow.NamedPort("p1")}}
 	r := rule(t, 1, drop1)
 	r.Actions = []flow.Action{p}
@@ -71,6 +72,7 @@ func TestTextsAreMadeWithoutALock(t *testing.T) {
 }
 
 func TestReadersOfALargeMapLetOthersHaveTheLock(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	m := map[int]bool{}
 	for i := range 10*turn + 1 {
@@ -107,6 +109,7 @@ func TestReadersOfALargeMapLetOthersHaveTheLock(t *testing.T) {
 }
 
 func TestFiltersPickTheSameRulesAsAWalk(t *testing.T) {
+	t.Parallel()
 	sets := map[flow.Owner]flow.Set{}
 	for i, o := range []flow.Owner{"w/a", "w/a/1", "w/a/2", "w/ab", "w/b"} {
 		for d := range model.DPID(3) {
@@ -136,6 +139,7 @@ func TestFiltersPickTheSameRulesAsAWalk(t *testing.T) {
 }
 
 func TestOwnersThatWaitForAPortAreListed(t *testing.T) {
+	t.Parallel()
 	group := flow.Group{Switch: 1, ID: flow.GroupIDMin + 1, Type: flow.GroupSelect,
 		Buckets: []flow.Bucket{{Weight: 1, Actions: []flow.Action{flow.Output{Port: flow.NamedPort("p2")}}}}}
 	e := still(t, map[flow.Owner]flow.Set{

@@ -11,6 +11,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 )
@@ -26,151 +27,160 @@ func (w *world) planned(o flow.Owner, d model.DPID) {
 }
 
 func TestASwitchThatDoesNotAnswerDelaysNoOtherSwitchsChanges(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.WaveTimeout = time.Hour })
-	s1, s2, s3, s4 := w.connect(oftest.New(1)), w.connect(oftest.New(2)), w.connect(oftest.New(3)), w.connect(oftest.New(4))
-	w.moveTo(rule(t, 1, drop1))
-	w.want("b", rule(t, 3, drop2))
-	w.settled()
-	w.freeze(s2)
-	defer s2.Thaw()
-	w.moveTo(rule(t, 2, drop1))
-	w.planned("w/a", 2)
-	for range 3 {
-		w.want("b", rule(t, 4, drop2))
-		holds(t, s4, drop2)
-		holds(t, s3)
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, func(c *Config) { c.WaveTimeout = time.Hour })
+		s1, s2, s3, s4 := w.connect(oftest.New(1)), w.connect(oftest.New(2)), w.connect(oftest.New(3)), w.connect(oftest.New(4))
+		w.moveTo(rule(t, 1, drop1))
 		w.want("b", rule(t, 3, drop2))
-		holds(t, s3, drop2)
-		holds(t, s4)
-	}
-	// Where the rule came from, only its own deletion waits.
-	w.want("c", rule(t, 1, drop2))
-	holds(t, s1, drop1, drop2)
-	w.want("c")
-	holds(t, s1, drop1)
-	s2.Thaw()
-	holds(t, s2, drop1)
-	holds(t, s1)
+		w.settled()
+		w.freeze(s2)
+		defer s2.Thaw()
+		w.moveTo(rule(t, 2, drop1))
+		w.planned("w/a", 2)
+		for range 3 {
+			w.want("b", rule(t, 4, drop2))
+			holds(t, s4, drop2)
+			holds(t, s3)
+			w.want("b", rule(t, 3, drop2))
+			holds(t, s3, drop2)
+			holds(t, s4)
+		}
+		// Where the rule came from, only its own deletion waits.
+		w.want("c", rule(t, 1, drop2))
+		holds(t, s1, drop1, drop2)
+		w.want("c")
+		holds(t, s1, drop1)
+		s2.Thaw()
+		holds(t, s2, drop1)
+		holds(t, s1)
+	})
 }
 
 func TestWavesOfTheSameSwitchKeepTheirOrderAndStayFew(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.WaveTimeout = time.Hour })
-	s1, s2, s3 := w.connect(oftest.New(1)), w.connect(oftest.New(2)), w.connect(oftest.New(3))
-	w.moveTo(rule(t, 1, drop1))
-	all := make([]string, 50)
-	for i := range all {
-		all[i] = fmt.Sprintf("table=31,priority=100,ip,nw_dst=10.9.0.%d,actions=drop", i)
-		w.want(fmt.Sprint("b", i), rule(t, 1, all[i]))
-	}
-	w.settled()
-	w.freeze(s2)
-	defer s2.Thaw()
-	w.moveTo(rule(t, 2, drop1))
-	w.planned("w/a", 2)
-	for i, text := range all {
-		w.want(fmt.Sprint("b", i), rule(t, 3, text))
-		until(t, "the new rule is there", func() bool { return len(s3.Rules()) == i+1 })
-	}
-	time.Sleep(20 * time.Millisecond)
-	if n := len(s1.Rules()); n != 51 {
-		t.Errorf("%d rules are left while an earlier wave of the switch waits", n)
-	}
-	ws := &w.engine.waves
-	ws.mu.Lock()
-	pending := map[*wave]bool{}
-	for _, x := range []map[*target]*wave{ws.current, ws.next} {
-		for _, y := range x {
-			pending[y] = true
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, func(c *Config) { c.WaveTimeout = time.Hour })
+		s1, s2, s3 := w.connect(oftest.New(1)), w.connect(oftest.New(2)), w.connect(oftest.New(3))
+		w.moveTo(rule(t, 1, drop1))
+		all := make([]string, 50)
+		for i := range all {
+			all[i] = fmt.Sprintf("table=31,priority=100,ip,nw_dst=10.9.0.%d,actions=drop", i)
+			w.want(fmt.Sprint("b", i), rule(t, 1, all[i]))
 		}
-	}
-	ws.mu.Unlock()
-	if len(pending) != 2 {
-		t.Errorf("%d waves wait for one switch", len(pending))
-	}
-	s2.Thaw()
-	holds(t, s1)
-	holds(t, s3, all...)
+		w.settled()
+		w.freeze(s2)
+		defer s2.Thaw()
+		w.moveTo(rule(t, 2, drop1))
+		w.planned("w/a", 2)
+		for i, text := range all {
+			w.want(fmt.Sprint("b", i), rule(t, 3, text))
+			until(t, "the new rule is there", func() bool { return len(s3.Rules()) == i+1 })
+		}
+		time.Sleep(20 * time.Millisecond)
+		if n := len(s1.Rules()); n != 51 {
+			t.Errorf("%d rules are left while an earlier wave of the switch waits", n)
+		}
+		ws := &w.engine.waves
+		ws.mu.Lock()
+		pending := map[*wave]bool{}
+		for _, x := range []map[*target]*wave{ws.current, ws.next} {
+			for _, y := range x {
+				pending[y] = true
+			}
+		}
+		ws.mu.Unlock()
+		if len(pending) != 2 {
+			t.Errorf("%d waves wait for one switch", len(pending))
+		}
+		s2.Thaw()
+		holds(t, s1)
+		holds(t, s3, all...)
+	})
 }
 
 func TestAWaveIsAnsweredThoughChangesToItsSwitchNeverEnd(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.WaveTimeout = time.Hour })
-	s1, s2 := newFake(1), newFake(2)
-	var bundles atomic.Int32
-	s1.bundle = func(context.Context, []openflow.Message) error { bundles.Add(1); return nil }
-	w.moveTo(rule(t, 1, drop1))
-	w.engine.MasterUp(s1)
-	until(t, "the rule is on the first", func() bool { return bundles.Load() == 1 })
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, func(c *Config) { c.WaveTimeout = time.Hour })
+		s1, s2 := newFake(1), newFake(2)
+		var bundles atomic.Int32
+		s1.bundle = func(context.Context, []openflow.Message) error { bundles.Add(1); return nil }
+		w.moveTo(rule(t, 1, drop1))
+		w.engine.MasterUp(s1)
+		until(t, "the rule is on the first", func() bool { return bundles.Load() == 1 })
 
-	var over atomic.Bool
-	n := 0
-	s2.bundle = func(ctx context.Context, _ []openflow.Message) error {
-		if over.Load() {
+		var over atomic.Bool
+		n := 0
+		s2.bundle = func(ctx context.Context, _ []openflow.Message) error {
+			if over.Load() {
+				return nil
+			}
+			n++
+			w.want("b", rule(t, 2, fmt.Sprintf("table=31,priority=100,ip,nw_dst=10.9.0.%d,actions=drop", n%250)))
+			for x := w.engine.existing(2); ctx.Err() == nil; time.Sleep(time.Millisecond) {
+				x.mu.Lock()
+				more := x.dirty.n > 0 && !x.staged
+				x.mu.Unlock()
+				if more {
+					break
+				}
+			}
 			return nil
 		}
-		n++
-		w.want("b", rule(t, 2, fmt.Sprintf("table=31,priority=100,ip,nw_dst=10.9.0.%d,actions=drop", n%250)))
-		for x := w.engine.existing(2); ctx.Err() == nil; time.Sleep(time.Millisecond) {
-			x.mu.Lock()
-			more := x.dirty.n > 0 && !x.staged
-			x.mu.Unlock()
-			if more {
-				break
-			}
-		}
-		return nil
-	}
-	w.want("b", rule(t, 2, drop2))
-	w.engine.MasterUp(s2)
-	w.moveTo(rule(t, 2, drop1))
-	until(t, "it is gone from there", func() bool { return bundles.Load() == 2 })
-	over.Store(true)
+		w.want("b", rule(t, 2, drop2))
+		w.engine.MasterUp(s2)
+		w.moveTo(rule(t, 2, drop1))
+		until(t, "it is gone from there", func() bool { return bundles.Load() == 2 })
+		over.Store(true)
+	})
 }
 
 // The planner has begun with the next change before the switch got the rules of a wave.
 func TestAWaveWaitsForASwitchThatWaitsForThePlanner(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.WaveTimeout = 500 * time.Millisecond })
-	var mu sync.Mutex
-	var log []string
-	count := func() int { mu.Lock(); defer mu.Unlock(); return len(log) }
-	note := func(what string) { mu.Lock(); defer mu.Unlock(); log = append(log, what) }
-	s1, s2 := newFake(1), newFake(2)
-	busy := make(chan struct{})
-	s1.bundle = func(context.Context, []openflow.Message) error { note("s1"); return nil }
-	s2.bundle = func(context.Context, []openflow.Message) error { note("s2"); <-busy; return nil }
-	w.moveTo(rule(t, 1, drop1))
-	w.want("b", rule(t, 2, drop2))
-	w.engine.MasterUp(s1)
-	until(t, "the first has its rule", func() bool { return count() == 1 })
-	w.engine.MasterUp(s2)
-	until(t, "the second is busy", func() bool { return count() == 2 })
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, func(c *Config) { c.WaveTimeout = 500 * time.Millisecond })
+		var mu sync.Mutex
+		var log []string
+		count := func() int { mu.Lock(); defer mu.Unlock(); return len(log) }
+		note := func(what string) { mu.Lock(); defer mu.Unlock(); log = append(log, what) }
+		s1, s2 := newFake(1), newFake(2)
+		busy := make(chan struct{})
+		s1.bundle = func(context.Context, []openflow.Message) error { note("s1"); return nil }
+		s2.bundle = func(context.Context, []openflow.Message) error { note("s2"); <-busy; return nil }
+		w.moveTo(rule(t, 1, drop1))
+		w.want("b", rule(t, 2, drop2))
+		w.engine.MasterUp(s1)
+		until(t, "the first has its rule", func() bool { return count() == 1 })
+		w.engine.MasterUp(s2)
+		until(t, "the second is busy", func() bool { return count() == 2 })
 
-	first, second := newGate("w/z"), newGate("w/z")
-	w.wishes.gate.Store(first)
-	w.wishes.mu.Lock()
-	w.wishes.sets["w/a"] = flow.Set{Rules: []flow.Rule{rule(t, 2, drop1)}}
-	w.wishes.mu.Unlock()
-	w.touch("a", "z")
-	<-first.reached
-	w.wishes.gate.Store(second)
-	w.wishes.mu.Lock()
-	w.wishes.sets["w/b"] = flow.Set{Rules: []flow.Rule{rule(t, 2, strings.Replace(drop2, "drop", "output:1", 1))}}
-	w.wishes.mu.Unlock()
-	w.touch("b", "z")
-	close(first.open)
-	<-second.reached
-	close(busy)
-	time.Sleep(w.cfg.WaveTimeout * 3 / 2)
-	if n := count(); n != 2 {
-		t.Errorf("%d bundles were sent during the plan", n)
-	}
-	close(second.open)
-	until(t, "the move is over", func() bool { return count() == 4 })
-	if got := fmt.Sprint(log); got != "[s1 s2 s2 s1]" {
-		t.Errorf("order %s", got)
-	}
+		first, second := newGate("w/z"), newGate("w/z")
+		w.wishes.gate.Store(first)
+		w.wishes.mu.Lock()
+		w.wishes.sets["w/a"] = flow.Set{Rules: []flow.Rule{rule(t, 2, drop1)}}
+		w.wishes.mu.Unlock()
+		w.touch("a", "z")
+		<-first.reached
+		w.wishes.gate.Store(second)
+		w.wishes.mu.Lock()
+		w.wishes.sets["w/b"] = flow.Set{Rules: []flow.Rule{rule(t, 2, strings.Replace(drop2, "drop", "output:1", 1))}}
+		w.wishes.mu.Unlock()
+		w.touch("b", "z")
+		close(first.open)
+		<-second.reached
+		close(busy)
+		time.Sleep(w.cfg.WaveTimeout * 3 / 2)
+		if n := count(); n != 2 {
+			t.Errorf("%d bundles were sent during the plan", n)
+		}
+		close(second.open)
+		until(t, "the move is over", func() bool { return count() == 4 })
+		if got := fmt.Sprint(log); got != "[s1 s2 s2 s1]" {
+			t.Errorf("order %s", got)
+		}
+	})
 }
 
 func TestNumbersOfWavesBeginAnew(t *testing.T) {
+	t.Parallel()
 	x := &target{waves: 1, wavesOver: 1<<16 - 1}
 	for wave, want := range map[uint16]bool{1<<16 - 2: false, 1<<16 - 1: false, 0: true, 1: true, 2: false} {
 		if got := x.holds(wave); got != want {

@@ -62,6 +62,7 @@ func (c *controller) greet(conn net.Conn) {
 // Open vSwitch 3.1 waits up to 8 s between two attempts to connect, whatever max_backoff
 // says, unless its configuration changes after the first connection.
 func TestBridgeLooksForItsControllerEachSecond(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	ln := ovs.Listen()
 	c := &controller{sessions: make(chan net.Conn, 10), refused: make(chan struct{})}

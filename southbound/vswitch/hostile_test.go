@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/internal/testseed"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -114,13 +115,13 @@ func (h *hostile) tables() any {
 }
 
 func TestKeeperSurvivesAnyDatabase(t *testing.T) {
+	t.Parallel()
 	schema, err := os.ReadFile("/usr/share/openvswitch/vswitch.ovsschema")
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := want(t, worker(), vxlan("1000"))
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Get(t)
 	h := &hostile{schema: schema, r: rand.New(rand.NewPCG(seed, 0)), names: []string{"", `{"fail_mode":[{}]}`}}
 	for _, b := range all {
 		h.names = append(h.names, b.Name)

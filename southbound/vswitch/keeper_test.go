@@ -15,6 +15,7 @@ import (
 )
 
 func TestEmptyHostGetsAllBridges(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	k := keep(t, ovs, 7)
 	all := want(t, worker(), vxlan("1000"))
@@ -65,6 +66,7 @@ func withPhysical(ovs *ovstest.Switch) *model.Node {
 }
 
 func TestWhatIsRemovedByHandComesBack(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	all := want(t, withPhysical(ovs), vxlan("1000"))
 	k := keep(t, ovs, 7)
@@ -100,6 +102,7 @@ func hasProblem(h Host, text string) bool {
 }
 
 func TestWhatOthersMadeStays(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br-ext", 0xee, "p1")
 	ovs.Vsctl("set-controller", "br-ext", "tcp:127.0.0.1:16999", "--", "set", "bridge", "br-ext", "external_ids:kvnet=another")
@@ -138,6 +141,7 @@ func TestWhatOthersMadeStays(t *testing.T) {
 }
 
 func TestBridgesThatExistAreAdoptedAndGivenBack(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br-int", 0xa1, "int-to-lan", "mine")
 	ovs.Vsctl("clear", "bridge", "br-int", "fail_mode", "--", "set", "bridge", "br-int", "protocols=OpenFlow10", "external_ids:note=\"a b\"",
@@ -174,6 +178,7 @@ func TestBridgesThatExistAreAdoptedAndGivenBack(t *testing.T) {
 }
 
 func TestFormerLeaderWritesNothing(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	older, newer := want(t, worker(), vxlan("1")), want(t, worker(), vxlan("2"))
 	old := keep(t, ovs, 7)
@@ -203,6 +208,7 @@ func TestFormerLeaderWritesNothing(t *testing.T) {
 }
 
 func TestTransactionOfAFormerLeaderFails(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	keep(t, ovs, 7).settle(want(t, worker()))
 	before := contents(t, ovs)
@@ -221,6 +227,7 @@ func TestTransactionOfAFormerLeaderFails(t *testing.T) {
 }
 
 func TestOfManyLeadersTheNewestWins(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	var newest *keeper
 	for g := range uint64(8) {
@@ -237,6 +244,7 @@ func TestOfManyLeadersTheNewestWins(t *testing.T) {
 }
 
 func TestHostOfAnotherClusterIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	k := keep(t, ovs, 7)
 	k.settle(want(t, worker()))
@@ -254,6 +262,7 @@ func TestHostOfAnotherClusterIsLeftAlone(t *testing.T) {
 }
 
 func TestDatabaseIsRestartedInTheMiddle(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	k := keep(t, ovs, 7)
 	var networks []*model.Network
@@ -271,6 +280,7 @@ func TestDatabaseIsRestartedInTheMiddle(t *testing.T) {
 }
 
 func TestDeviceInABondIsLeftThere(t *testing.T) {
+	t.Parallel()
 	for _, intf := range []string{"eth9", "bond0"} {
 		t.Run(intf, func(t *testing.T) {
 			ovs := ovstest.Start(t)
@@ -290,6 +300,7 @@ func TestDeviceInABondIsLeftThere(t *testing.T) {
 }
 
 func TestMissingInterfaceIsNamed(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	n := worker()
 	n.PhysIntfs = []model.PhysicalIntf{{Network: "lan", Intf: "eth77"}}
@@ -301,6 +312,7 @@ func TestMissingInterfaceIsNamed(t *testing.T) {
 }
 
 func TestHangingSwitchDaemonIsNamed(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	k := keep(t, ovs, 7)
 	k.settle(want(t, worker()))
@@ -315,6 +327,7 @@ func TestHangingSwitchDaemonIsNamed(t *testing.T) {
 }
 
 func TestRefreshIsOneWrite(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	k := keep(t, ovs, 7)
 	k.settle(want(t, worker()))
@@ -335,6 +348,7 @@ func TestRefreshIsOneWrite(t *testing.T) {
 
 // One bridge that the database refuses doesn't stop the others.
 func TestRefusedBridgeIsNamedAndTheOthersAreMade(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	k := keep(t, ovs, 7)
 	all := want(t, worker(), vxlan("1"))

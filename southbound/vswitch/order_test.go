@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/openflow/ovstest"
@@ -45,6 +46,7 @@ func randomState(r *rand.Rand) []bridges.Bridge {
 // The host of this test has bridges of somebody else: one that can be adopted, one with
 // another datapath id, and one that holds a device that kvnet wants.
 func TestWhatAHostHasDoesNotDependOnWhatWasWantedBefore(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	ovs.AddDevice("eth8")
 	ovs.AddDevice("eth9")
@@ -53,7 +55,7 @@ func TestWhatAHostHasDoesNotDependOnWhatWasWantedBefore(t *testing.T) {
 	ovs.AddBridge("br-ext", 0xee)
 	ovs.Vsctl("add-port", "br-ext", "eth8")
 
-	seed := rand.Uint64()
+	seed := testseed.Get(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	states := [][]bridges.Bridge{nil}
 	for range 7 {
@@ -62,7 +64,11 @@ func TestWhatAHostHasDoesNotDependOnWhatWasWantedBefore(t *testing.T) {
 	has := make([]string, len(states))
 	k := keep(t, ovs, 7)
 	var path []int
-	for range 60 {
+	steps := 60
+	if testing.Short() {
+		steps = 20
+	}
+	for range steps {
 		i := r.IntN(len(states))
 		if r.IntN(3) == 0 {
 			k.Want(states[r.IntN(len(states))]) // in passing

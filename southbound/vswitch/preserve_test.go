@@ -22,6 +22,7 @@ func overTCP(t *testing.T, ovs *ovstest.Switch) func(*Config) {
 }
 
 func TestRulesOfAnAdoptedBridgeStay(t *testing.T) {
+	t.Parallel()
 	for _, over := range []string{"unix", "tcp"} {
 		t.Run(over, func(t *testing.T) {
 			ovs := ovstest.Start(t)
@@ -64,6 +65,7 @@ func TestRulesOfAnAdoptedBridgeStay(t *testing.T) {
 }
 
 func TestBridgeWhoseRulesCantBeReadGetsNoController(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br-int", 0xa1, "p1")
 	ovs.Ofctl("add-flow", "br-int", "table=3,actions=drop")

@@ -31,6 +31,7 @@ func dial(t *testing.T, ovs *ovstest.Switch, bridge string) *Conn {
 }
 
 func TestAnyRuleComesBackAsItWas(t *testing.T) {
+	t.Parallel()
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br0", 1, "a", "b")
 	ovs.Ofctl("add-group", "br0", "group_id=7,type=select,bucket=weight:3,actions=output:1,bucket=weight:1,actions=output:2")

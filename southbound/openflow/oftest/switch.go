@@ -14,6 +14,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/wire"
 )
 
@@ -109,7 +110,7 @@ func (s *Switch) DPID() model.DPID { return s.dpid }
 // A switch may have several controllers.
 func (s *Switch) Connect(t testing.TB, addr net.Addr) {
 	t.Helper()
-	c, err := net.DialTimeout(addr.Network(), addr.String(), 10*time.Second)
+	c, err := simtest.Dial(addr)
 	if err != nil {
 		t.Fatalf("connect switch %s: %v", s.dpid, err)
 	}
@@ -132,7 +133,7 @@ func (s *Switch) Keep(t testing.TB, addr net.Addr) {
 	go func() {
 		defer close(ended)
 		for {
-			if c, err := net.DialTimeout(addr.Network(), addr.String(), 10*time.Second); err == nil {
+			if c, err := simtest.Dial(addr); err == nil {
 				_ = s.Serve(c)
 			}
 			select {
