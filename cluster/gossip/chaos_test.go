@@ -19,7 +19,11 @@ var seeds = flag.Int("seeds", 15, "number of runs of TestFoundingUnderFaults")
 func TestFoundingUnderFaults(t *testing.T) {
 	const servers, expect = 5, 3
 	founded := 0
-	for seed := range uint64(*seeds) {
+	runs := *seeds
+	if testing.Short() {
+		runs = min(runs, 5)
+	}
+	for seed := range uint64(runs) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				r := rand.New(rand.NewPCG(seed, 0))

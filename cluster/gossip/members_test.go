@@ -107,7 +107,11 @@ func TestLongPartition(t *testing.T) {
 		n1.sees("n1 n2")
 		w.net.partition(true, addr(1), addr(2))
 		n1.sees("n1 n2x")
-		time.Sleep(time.Hour) // virtual
+		outage := time.Hour
+		if testing.Short() {
+			outage = 10 * time.Minute
+		}
+		time.Sleep(outage) // virtual
 		n1.sees("n1 n2x")
 		w.net.partition(false, addr(1), addr(2))
 		if d := n1.sees("n1 n2"); d > maxRejoin+2*time.Second {

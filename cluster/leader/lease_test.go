@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"kvnet/cluster/store"
@@ -22,22 +23,26 @@ func (s slowTerms) CurrentTerm(ctx context.Context) (store.Term, error) {
 }
 
 func TestALeaderStopsWhileTheStoreIsSilent(t *testing.T) {
-	s := slowTerms{newTerms(), func(ctx context.Context) { <-ctx.Done() }}
-	_, events := run(t, s, nil)
-	e := next(t, events, true)
-	next(t, events, false)
-	if err := context.Cause(e.ctx); !errors.Is(err, errLease) {
-		t.Fatalf("the term ended because of %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := slowTerms{newTerms(), func(ctx context.Context) { <-ctx.Done() }}
+		_, events := run(t, s, nil)
+		e := next(t, events, true)
+		next(t, events, false)
+		if err := context.Cause(e.ctx); !errors.Is(err, errLease) {
+			t.Fatalf("the term ended because of %v", err)
+		}
+	})
 }
 
 func TestALeaseCountsFromTheQuestion(t *testing.T) {
-	// Every answer confirms the term, as of so long ago that another server may
-	// lead since.
-	s := slowTerms{newTerms(), func(context.Context) { time.Sleep(60 * time.Millisecond) }}
-	_, events := run(t, s, nil) // with a patience of 50 ms
-	next(t, events, true)
-	next(t, events, false)
+	synctest.Test(t, func(t *testing.T) {
+		// Every answer confirms the term, as of so long ago that another server may
+		// lead since.
+		s := slowTerms{newTerms(), func(context.Context) { time.Sleep(60 * time.Millisecond) }}
+		_, events := run(t, s, nil) // with a patience of 50 ms
+		next(t, events, true)
+		next(t, events, false)
+	})
 }
 
 func TestNobodyLeadsAfterTheLease(t *testing.T) {
@@ -68,26 +73,28 @@ func (s lateTerms) Leader() (store.Term, <-chan struct{}) {
 }
 
 func TestACandidateThatIsLateStandsAgain(t *testing.T) {
-	s := newTerms()
-	b, err := s.TakeTerm(t.Context(), "b", "x")
-	if err != nil {
-		t.Fatal(err)
-	}
-	stands := make(chan struct{}, 100)
-	_, events := run(t, lateTerms{s}, func(c *LeadershipConfig) {
-		c.Stand = func(ctx context.Context) error {
-			select {
-			case stands <- struct{}{}:
-				return nil
-			case <-ctx.Done():
-				return context.Cause(ctx)
+	synctest.Test(t, func(t *testing.T) {
+		s := newTerms()
+		b, err := s.TakeTerm(t.Context(), "b", "x")
+		if err != nil {
+			t.Fatal(err)
+		}
+		stands := make(chan struct{}, 100)
+		_, events := run(t, lateTerms{s}, func(c *LeadershipConfig) {
+			c.Stand = func(ctx context.Context) error {
+				select {
+				case stands <- struct{}{}:
+					return nil
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
 			}
+		})
+		for range 3 {
+			<-stands
+		}
+		if now, err := s.CurrentTerm(t.Context()); err != nil || now != b || len(events) != 0 {
+			t.Fatalf("term %+v, %v; %d calls", now, err, len(events))
 		}
 	})
-	for range 3 {
-		<-stands
-	}
-	if now, err := s.CurrentTerm(t.Context()); err != nil || now != b || len(events) != 0 {
-		t.Fatalf("term %+v, %v; %d calls", now, err, len(events))
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -130,11 +131,13 @@ func next(t *testing.T, events <-chan event, elected bool) event {
 }
 
 func TestASingleServerLeads(t *testing.T) {
-	l, events := run(t, newTerms(), nil)
-	e := next(t, events, true)
-	if got, ok := l.Term(); !ok || got != e.term || got.Name != "a" || got.Instance != l.Instance() {
-		t.Fatalf("term %+v, %v; elected with %+v", got, ok, e.term)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l, events := run(t, newTerms(), nil)
+		e := next(t, events, true)
+		if got, ok := l.Term(); !ok || got != e.term || got.Name != "a" || got.Instance != l.Instance() {
+			t.Fatalf("term %+v, %v; elected with %+v", got, ok, e.term)
+		}
+	})
 }
 
 func TestEachLifeHasAnotherInstanceAndALaterTerm(t *testing.T) {
@@ -142,7 +145,7 @@ func TestEachLifeHasAnotherInstanceAndALaterTerm(t *testing.T) {
 	var seen []store.Term
 	for range 3 {
 		t.Run("life", func(t *testing.T) {
-			_, events := run(t, s, nil)
+			_, events := run(t, s, func(c *LeadershipConfig) { c.Patience = time.Minute })
 			seen = append(seen, next(t, events, true).term)
 		})
 	}
@@ -154,81 +157,91 @@ func TestEachLifeHasAnotherInstanceAndALaterTerm(t *testing.T) {
 }
 
 func TestAnotherLeadersTermEndsOurs(t *testing.T) {
-	s := newTerms()
-	_, events := run(t, s, func(c *LeadershipConfig) { c.CheckInterval = time.Hour })
-	first := next(t, events, true)
-	other, err := s.TakeTerm(context.Background(), "b", "x")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if lost := next(t, events, false); lost.term != first.term {
-		t.Fatalf("lost %+v, held %+v", lost.term, first.term)
-	}
-	if first.ctx.Err() == nil || !errors.Is(context.Cause(first.ctx), store.ErrNotLeader) {
-		t.Fatalf("the context of the lost term: %v", context.Cause(first.ctx))
-	}
-	if again := next(t, events, true); again.term.Generation() <= other.Generation() {
-		t.Fatalf("term %+v after %+v", again.term, other)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newTerms()
+		_, events := run(t, s, func(c *LeadershipConfig) { c.CheckInterval = time.Hour })
+		first := next(t, events, true)
+		other, err := s.TakeTerm(context.Background(), "b", "x")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if lost := next(t, events, false); lost.term != first.term {
+			t.Fatalf("lost %+v, held %+v", lost.term, first.term)
+		}
+		if first.ctx.Err() == nil || !errors.Is(context.Cause(first.ctx), store.ErrNotLeader) {
+			t.Fatalf("the context of the lost term: %v", context.Cause(first.ctx))
+		}
+		if again := next(t, events, true); again.term.Generation() <= other.Generation() {
+			t.Fatalf("term %+v after %+v", again.term, other)
+		}
+	})
 }
 
 func TestATermThatIsNotConfirmedIsLost(t *testing.T) {
-	s := newTerms()
-	_, events := run(t, s, nil)
-	next(t, events, true)
-	s.fail(store.ErrUnavailable)
-	next(t, events, false)
-	s.fail(nil)
-	next(t, events, true)
+	synctest.Test(t, func(t *testing.T) {
+		s := newTerms()
+		_, events := run(t, s, nil)
+		next(t, events, true)
+		s.fail(store.ErrUnavailable)
+		next(t, events, false)
+		s.fail(nil)
+		next(t, events, true)
+	})
 }
 
 func TestAShortSilenceOfTheStoreIsNoLoss(t *testing.T) {
-	s := newTerms()
-	_, events := run(t, s, func(c *LeadershipConfig) { c.Patience = time.Hour })
-	e := next(t, events, true)
-	s.fail(store.ErrUnavailable)
-	for end := time.Now().Add(10 * time.Second); s.refusals() < 3; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the term was not checked")
+	synctest.Test(t, func(t *testing.T) {
+		s := newTerms()
+		_, events := run(t, s, func(c *LeadershipConfig) { c.Patience = time.Hour })
+		e := next(t, events, true)
+		s.fail(store.ErrUnavailable)
+		for end := time.Now().Add(10 * time.Second); s.refusals() < 3; time.Sleep(time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("the term was not checked")
+			}
 		}
-	}
-	s.fail(nil)
-	other, err := s.TakeTerm(context.Background(), "b", "x")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if lost := next(t, events, false); lost.term != e.term || other.Term != e.term.Term+1 {
-		t.Fatalf("lost %+v, other %+v", lost.term, other)
-	}
+		s.fail(nil)
+		other, err := s.TakeTerm(context.Background(), "b", "x")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if lost := next(t, events, false); lost.term != e.term || other.Term != e.term.Term+1 {
+			t.Fatalf("lost %+v, other %+v", lost.term, other)
+		}
+	})
 }
 
 func TestRenewTakesALaterTermAtOnce(t *testing.T) {
-	l, events := run(t, newTerms(), func(c *LeadershipConfig) { c.CheckInterval = time.Hour })
-	first := next(t, events, true)
-	l.Renew()
-	next(t, events, false)
-	if second := next(t, events, true); second.term.Generation() <= first.term.Generation() {
-		t.Fatalf("term %+v after %+v", second.term, first.term)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l, events := run(t, newTerms(), func(c *LeadershipConfig) { c.CheckInterval = time.Hour })
+		first := next(t, events, true)
+		l.Renew()
+		next(t, events, false)
+		if second := next(t, events, true); second.term.Generation() <= first.term.Generation() {
+			t.Fatalf("term %+v after %+v", second.term, first.term)
+		}
+	})
 }
 
 func TestNobodyLeadsBeforeItStands(t *testing.T) {
-	stand := make(chan struct{})
-	l, events := run(t, newTerms(), func(c *LeadershipConfig) {
-		c.Stand = func(ctx context.Context) error {
-			select {
-			case <-stand:
-				return nil
-			case <-ctx.Done():
-				return context.Cause(ctx)
+	synctest.Test(t, func(t *testing.T) {
+		stand := make(chan struct{})
+		l, events := run(t, newTerms(), func(c *LeadershipConfig) {
+			c.Stand = func(ctx context.Context) error {
+				select {
+				case <-stand:
+					return nil
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
 			}
+		})
+		if _, ok := l.Term(); ok || len(events) != 0 {
+			t.Fatal("leads without standing")
 		}
+		close(stand)
+		next(t, events, true)
 	})
-	if _, ok := l.Term(); ok || len(events) != 0 {
-		t.Fatal("leads without standing")
-	}
-	close(stand)
-	next(t, events, true)
 }
 
 func TestLeadershipOnTheRealStore(t *testing.T) {
@@ -246,7 +259,7 @@ func TestLeadershipOnTheRealStore(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	_, events := run(t, s, nil)
+	_, events := run(t, s, func(c *LeadershipConfig) { c.Patience = time.Minute })
 	first := next(t, events, true)
 	other, err := s.TakeTerm(ctx, "b", "x")
 	if err != nil {

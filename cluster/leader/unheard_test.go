@@ -3,6 +3,7 @@ package leader_test
 import (
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"kvnet/cluster/leader"
@@ -44,47 +45,53 @@ func TestRouterOfAnUnheardGatewayFollowsWhatThatSaysOnTheWire(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWire()
-			l := beside(t, func(c *leader.DeciderConfig) {
-				c.Answers, c.CutGrace, c.AnswerGrace = w.answers, time.Millisecond, time.Hour
-			})
-			stays := func(when string) {
-				t.Helper()
-				// What is decided later shows that the router was decided.
-				l.client(&model.Router{Name: "after"})
-				eventually(t, l.db, "another decision", gatewayIs("after", "gw2"))
-				l.remove(model.KindRouter, "after")
-				eventually(t, l.db, "its end", func(s state.Snapshot) bool { return s.Get(model.KindRouterStatus, "after") == nil })
-				if !gatewayIs("r1", "gw1")(l.db.Snapshot()) {
-					t.Errorf("the router left %s", when)
+			synctest.Test(t, func(t *testing.T) {
+				w := newWire()
+				l := beside(t, func(c *leader.DeciderConfig) {
+					c.Answers, c.CutGrace, c.AnswerGrace = w.answers, time.Millisecond, time.Hour
+				})
+				stays := func(when string) {
+					t.Helper()
+					// What is decided later shows that the router was decided.
+					l.client(&model.Router{Name: "after"})
+					eventually(t, l.db, "another decision", gatewayIs("after", "gw2"))
+					l.remove(model.KindRouter, "after")
+					eventually(t, l.db, "its end", func(s state.Snapshot) bool { return s.Get(model.KindRouterStatus, "after") == nil })
+					if !gatewayIs("r1", "gw1")(l.db.Snapshot()) {
+						t.Errorf("the router left %s", when)
+					}
 				}
-			}
-			lose(l.db)
-			stays("before the gateway was asked")
-			w.say(decide.Serves)
-			stays("a gateway that serves")
-			w.say(decide.Fails)
-			eventually(t, l.db, "the other gateway", gatewayIs("r1", "gw2"))
+				lose(l.db)
+				stays("before the gateway was asked")
+				w.say(decide.Serves)
+				stays("a gateway that serves")
+				w.say(decide.Fails)
+				eventually(t, l.db, "the other gateway", gatewayIs("r1", "gw2"))
+			})
 		})
 	}
 }
 
 func TestAWrittenGatewayMovesARouterFromOneThatServesUnheard(t *testing.T) {
-	w := newWire()
-	l := beside(t, func(c *leader.DeciderConfig) { c.Answers = w.answers })
-	l.db.SwitchChanged(0xa1, func(sw *model.Switch) { sw.Silent = true })
-	w.say(decide.Serves)
-	l.client(&model.Router{Name: "r1", Gateway: "gw2", GatewayWrite: 1})
-	eventually(t, l.db, "the written gateway", gatewayIs("r1", "gw2"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire()
+		l := beside(t, func(c *leader.DeciderConfig) { c.Answers = w.answers })
+		l.db.SwitchChanged(0xa1, func(sw *model.Switch) { sw.Silent = true })
+		w.say(decide.Serves)
+		l.client(&model.Router{Name: "r1", Gateway: "gw2", GatewayWrite: 1})
+		eventually(t, l.db, "the written gateway", gatewayIs("r1", "gw2"))
+	})
 }
 
 func TestRouterThatCantBeAskedForLeavesASilentGateway(t *testing.T) {
-	w := newWire()
-	l := beside(t, func(c *leader.DeciderConfig) { c.Answers = w.answers })
-	l.db.SwitchChanged(0xa1, func(sw *model.Switch) { sw.Silent = true })
-	l.db.SwitchChanged(0xb1, func(sw *model.Switch) { sw.Silent = true })
-	w.say(decide.Mute)
-	eventually(t, l.db, "the other gateway", gatewayIs("r1", "gw2"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire()
+		l := beside(t, func(c *leader.DeciderConfig) { c.Answers = w.answers })
+		l.db.SwitchChanged(0xa1, func(sw *model.Switch) { sw.Silent = true })
+		l.db.SwitchChanged(0xb1, func(sw *model.Switch) { sw.Silent = true })
+		w.say(decide.Mute)
+		eventually(t, l.db, "the other gateway", gatewayIs("r1", "gw2"))
+	})
 }
 
 // After a take-over br-int of the router's gateway doesn't come, while br-tun does.
@@ -101,17 +108,19 @@ func TestABridgeThatIsLateIsWaitedForAsLongAsItsNodeMayLive(t *testing.T) {
 		"nobody can ask, time over": {decide.NotKnown, 50 * time.Millisecond, "gw2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := takenOver(t, model.NodeComplete)
-			connect(l.db, 0xb1)
-			w := newWire()
-			w.say(c.answer)
-			run(t, leader.DeciderConfig{DB: l.db, Store: l, Grace: time.Millisecond, PartGrace: c.part, CutGrace: time.Millisecond, AnswerGrace: time.Millisecond, Answers: w.answers})
-			if c.want == "gw1" {
-				time.Sleep(100 * time.Millisecond)
-			}
-			l.client(&model.Router{Name: "after"})
-			eventually(t, l.db, "another decision", gatewayIs("after", "gw2"))
-			eventually(t, l.db, "on "+c.want, gatewayIs("r1", c.want))
+			synctest.Test(t, func(t *testing.T) {
+				l := takenOver(t, model.NodeComplete)
+				connect(l.db, 0xb1)
+				w := newWire()
+				w.say(c.answer)
+				run(t, leader.DeciderConfig{DB: l.db, Store: l, Grace: time.Millisecond, PartGrace: c.part, CutGrace: time.Millisecond, AnswerGrace: time.Millisecond, Answers: w.answers})
+				if c.want == "gw1" {
+					time.Sleep(100 * time.Millisecond)
+				}
+				l.client(&model.Router{Name: "after"})
+				eventually(t, l.db, "another decision", gatewayIs("after", "gw2"))
+				eventually(t, l.db, "on "+c.want, gatewayIs("r1", c.want))
+			})
 		})
 	}
 }

@@ -402,6 +402,7 @@ func TestOneServerGrowsToThree(t *testing.T) {
 }
 
 func TestAServerThatOnlyJoinsFoundsNothing(t *testing.T) {
+	t.Parallel()
 	servers, _ := three(t)
 	agreed(t, servers, 3, "")
 	lonely, stranger := newProcess(t, "d"), newProcess(t, "e")

@@ -22,6 +22,7 @@ func (p *process) elsewhere(t *testing.T) {
 }
 
 func TestAServerComesBackWithAnotherAddress(t *testing.T) {
+	t.Parallel()
 	servers, args := three(t)
 	agreed(t, servers, 3, "")
 	servers[0].write("before")
@@ -48,6 +49,7 @@ func TestAServerComesBackWithAnotherAddress(t *testing.T) {
 // Servers that have all moved can't find each other. Each of them goes on reading
 // what it has, and says where it looks for the others.
 func TestServersThatHaveAllMovedReadWhatTheyHave(t *testing.T) {
+	t.Parallel()
 	servers, args := three(t)
 	agreed(t, servers, 3, "")
 	servers[0].write("before")

@@ -19,6 +19,7 @@ func ownCerts(t *testing.T, ca *tlstest.CA, name string) []string {
 }
 
 func TestServersUseCertificatesOfTheUsers(t *testing.T) {
+	t.Parallel()
 	servers := []*process{newProcess(t, "a"), newProcess(t, "b"), newProcess(t, "c")}
 	args := []string{"--gossip-key-file", keyFile(t, 7), "--bootstrap-expect", "3"}
 	for _, p := range servers {

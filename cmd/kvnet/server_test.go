@@ -112,7 +112,6 @@ func TestRaiseEpochSaysWhatIsWrong(t *testing.T) {
 func TestAZoneBaseAboveTheRangeStartsWithAWarning(t *testing.T) {
 	for base, want := range map[string]bool{"16382": false, "16383": true, "20000": true, "65534": true} {
 		t.Run(base, func(t *testing.T) {
-			t.Parallel()
 			c := start(t, t.TempDir(), "--snat-zone-base", base)
 			_, internals := call(t, c, http.MethodPost, "/kvnet/v1/internals", "")
 			if got := strings.Contains(internals, `level=WARN msg=\"--snat-zone-base`); got != want {

@@ -96,7 +96,11 @@ func (p *process) leadsStore(t *testing.T) bool {
 // On a machine that starves the servers no patience is enough. So there have to be
 // enough rounds in which no write failed, and not only such.
 func TestNoWriteFailsWhenAFollowerWithTheStoresLeaderDies(t *testing.T) {
-	const rounds, most = 5, 15
+	const most = 15
+	rounds := 5
+	if testing.Short() {
+		rounds = 1
+	}
 	servers, args := three(t)
 	var gaps []time.Duration
 	for round := 0; len(gaps) < rounds; round++ {

@@ -56,6 +56,7 @@ func TestAServerThatCannotReadAnObjectLeadsOnceItIsDeleted(t *testing.T) {
 
 // The first in line can't read what another one has read before the damage.
 func TestAServerThatCannotReadAnObjectIsPassedOver(t *testing.T) {
+	t.Parallel()
 	endpoint := externalEtcd(t)
 	servers, args := threeSharing(t, endpoint)
 	a := servers[0]
