@@ -27,6 +27,7 @@ func OnBareHosts(ctx context.Context, b *lab.Bare, c server.Config, n int) (memb
 	}
 	for i, name := range Names(n) {
 		own := c
+		own.HighPriority = true
 		if own.NS, err = b.AddServer(ctx, name, addresses[i]); err != nil {
 			return nil, err
 		}

@@ -37,6 +37,7 @@ func (w *World) StartBurst(ctx context.Context, prefix string) *Burst {
 			err := m.Write(try, http.MethodPost, server.NetworkingPath+"/network", body)
 			cancel()
 			b.count(id, err)
+			time.Sleep(w.BurstPause)
 		}
 	}()
 	return b

@@ -122,7 +122,7 @@ func (c *Cluster) Add(ctx context.Context, a Addition) (*Member, error) {
 		args = append(args, "--join", j)
 	}
 	s, err := server.New(server.Config{
-		Binary: c.Binary, Dir: a.Dir, Name: a.Name, NS: ns, Host: host, Args: args,
+		Binary: c.Binary, Dir: a.Dir, Name: a.Name, NS: ns, Host: host, Args: args, HighPriority: true,
 		AuditInterval: c.AuditInterval, FullAuditInterval: c.FullAuditInterval, SecurityGroups: c.SecurityGroups,
 	})
 	if err != nil {

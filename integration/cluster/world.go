@@ -22,7 +22,9 @@ var (
 // World is a cluster with a workload and the services that traffic needs.
 type World struct {
 	*Cluster
-	services []*probe.Service
+	// BurstPause is the time between two writes of a Burst.
+	BurstPause time.Duration
+	services   []*probe.Service
 }
 
 // LabConfig is the lab of a World: six switches with a controller.

@@ -27,7 +27,7 @@ var (
 const servers = 3
 
 // soon is what a cluster may take to get over a fault that has ended.
-const soon = 30 * time.Second
+const soon = harness.Timeout
 
 // fault is one case.
 type fault struct {
@@ -85,6 +85,9 @@ func startedWith(ctx context.Context, c cluster.Config, n int) (w *cluster.World
 	c.AuditInterval, c.FullAuditInterval = 2*time.Second, 5*time.Second
 	if w, err = cluster.NewWorld(ctx, c); err != nil {
 		return nil, err
+	}
+	if testing.Short() {
+		w.BurstPause = 100 * time.Millisecond // leaves CPU for the labs of other packages
 	}
 	if err = w.Found(ctx, n); err == nil {
 		err = w.Configure(ctx, w.Members[0])

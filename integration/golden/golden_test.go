@@ -40,7 +40,7 @@ func TestScenariosAreRead(t *testing.T) {
 		for _, id := range ids {
 			known[id] = true
 		}
-		rules := 0
+		rules, addresses := 0, s.addresses()
 		for step, state := range s.Expected {
 			for device, held := range state {
 				if !known[device] {
@@ -48,7 +48,7 @@ func TestScenariosAreRead(t *testing.T) {
 				}
 				rules += len(held)
 				for _, r := range held {
-					if owner(device, r, s.addresses()) == handlerUnknown {
+					if owner(device, r, addresses) == handlerUnknown {
 						t.Errorf("%s step %d: rule of nobody: %s", s.Folder, step, r)
 					}
 				}

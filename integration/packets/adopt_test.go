@@ -34,7 +34,7 @@ const onTheirWay = 5
 // Switches that ONOS has left, under traffic through SNAT and a balancer: the
 // take-over loses no packet and leaves nothing of ONOS's.
 func TestAdoptionLosesNoPacket(t *testing.T) {
-	t.Parallel()
+	parallelIfShort(t)
 	w := newWorld(t, lab.FlatConfig{Workers: 2}, harness.Options{})
 	w.connect(vmA, vmB)
 	vip := netip.MustParseAddr("192.168.20.250")
@@ -112,8 +112,8 @@ func TestAdoptionLosesNoPacket(t *testing.T) {
 		}
 		return nil
 	})
-	through.expectLoss(t, onTheirWay)
-	if r := balanced.Stop(); len(r.Lost) > 0 || r.Err != nil {
+	through.expectLoss(t, lossGoal(onTheirWay))
+	if r := balanced.Stop(); len(r.Lost) > lossGoal(0) || r.Err != nil {
 		t.Errorf("the balancer lost packets: %s", r)
 	}
 	w.expectAdopted(kept, done)

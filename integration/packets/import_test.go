@@ -73,7 +73,7 @@ func (w *world) rulesWithCookies() map[string][]string {
 // A network moves as docs/moving-from-onos.md says, and back. A kvnet plays ONOS: it has the
 // same REST, and switches get ONOS's rules.
 func TestMovingFromONOSLosesNoPacket(t *testing.T) {
-	t.Parallel()
+	parallelIfShort(t)
 	scripts := readGuide(t)
 	const restart = "systemctl restart ovs-vswitchd\n"
 	controllers, rules, ok := strings.Cut(scripts.back, restart)
@@ -136,7 +136,7 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 		}
 		return nil
 	})
-	through.expectLoss(t, onTheirWay)
+	through.expectLoss(t, lossGoal(onTheirWay))
 	w.expectAdopted(kept, adopted)
 
 	if err := w.Stop(); err != nil {

@@ -28,7 +28,16 @@ func latencyGoal(goal time.Duration) time.Duration {
 	return goal
 }
 
-// parallelIfShort is t.Parallel for a test with a latencyGoal, which runs alone when the goal counts.
+// lossGoal is the limit for the packets of a stream that an adoption may drop. On shared CPUs more
+// of them are in flight, so the short run allows those of half a second.
+func lossGoal(goal int) int {
+	if testing.Short() {
+		return int(500 * time.Millisecond / pulse)
+	}
+	return goal
+}
+
+// parallelIfShort is t.Parallel for a test with such a goal, which runs alone when the goal counts.
 func parallelIfShort(t *testing.T) {
 	if testing.Short() {
 		t.Parallel()

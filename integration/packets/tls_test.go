@@ -60,7 +60,7 @@ func (w *tlsWorld) startServers(dir string) {
 	for i := range 3 {
 		host := fmt.Sprintf("127.0.0.%d", i+1)
 		s, err := server.New(server.Config{
-			Binary: binary, Dir: filepath.Join(dir, host), Name: fmt.Sprintf("s%d", i+1), NS: w.node.NS, Host: host,
+			Binary: binary, Dir: filepath.Join(dir, host), Name: fmt.Sprintf("s%d", i+1), NS: w.node.NS, Host: host, HighPriority: true,
 			Args: []string{
 				"--gossip-preset", "lan", "--bootstrap-expect", "3",
 				"--join", "127.0.0.1:7946,127.0.0.2:7946,127.0.0.3:7946",
@@ -172,7 +172,8 @@ func (w *tlsWorld) rules() []string {
 	return out
 }
 
-// refusals are the lines of a server's log about refused connections.
+// refusals are the lines of a server's log about refused certificates. A switch may also give up
+// a slow handshake, which is logged with another reason.
 func (w *tlsWorld) refusals(s *server.Server) (out []string) {
 	w.t.Helper()
 	log, err := os.ReadFile(s.LogFile())
@@ -180,7 +181,7 @@ func (w *tlsWorld) refusals(s *server.Server) (out []string) {
 		w.t.Fatal(err)
 	}
 	for line := range strings.Lines(string(log)) {
-		if strings.Contains(line, "over TLS refused") {
+		if strings.Contains(line, "over TLS refused") && strings.Contains(line, "unknown authority") {
 			out = append(out, line)
 		}
 	}
@@ -195,12 +196,12 @@ func TestSwitchesAreRuledOverTLS(t *testing.T) {
 	for _, s := range w.servers {
 		harness.Eventually(t, soon, s.Name+" refuses both bridges", func() error {
 			n, _, err := s.Metric(w.ctx, "kvnet_openflow_tls_failures_total")
-			if err == nil && n < 2 {
+			if err == nil && (n < 2 || len(w.refusals(s)) == 0) {
 				err = fmt.Errorf("%v refusals", n)
 			}
 			return err
 		})
-		if said := w.refusals(s); len(said) != 1 || !strings.Contains(said[0], "unknown authority") || !strings.Contains(said[0], "CN=stranger") {
+		if said := w.refusals(s); len(said) != 1 || !strings.Contains(said[0], "CN=stranger") {
 			t.Errorf("the log of %s says %q", s.Name, said)
 		}
 		if code, answer, err := s.Do(w.ctx, http.MethodGet, "/kvnet/v1/switches", nil); err != nil || code != http.StatusOK || string(answer) != `{"switches":[]}` {

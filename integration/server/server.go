@@ -39,6 +39,9 @@ type Config struct {
 	// and free ports.
 	NS   *netns.NS
 	Host string
+	// HighPriority schedules the server ahead of the rest of the lab. Members of a cluster need
+	// it: their heartbeats time out after a few hundred milliseconds.
+	HighPriority bool
 }
 
 // Default is the value of a setting whose flag is not given.
@@ -121,10 +124,14 @@ func (s *Server) Launch() error {
 		return fmt.Errorf("open log of the server: %w", err)
 	}
 	defer func() { _ = log.Close() }()
-	cmd := exec.Command(s.Binary, s.Arguments()...)
+	name, args := s.Binary, s.Arguments()
+	if s.HighPriority {
+		name, args = "nice", append([]string{"-n", "-15", name}, args...)
+	}
+	cmd := exec.Command(name, args...)
 	if s.NS != nil {
 		// ip(8) becomes the server, so signals reach the server itself.
-		cmd = s.NS.Command(context.Background(), s.Binary, s.Arguments()...)
+		cmd = s.NS.Command(context.Background(), name, args...)
 	}
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := netns.Spawn(cmd); err != nil {
