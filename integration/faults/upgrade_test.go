@@ -1,17 +1,19 @@
 package faults
 
 import (
-"context"
-"errors"
-"fmt"
-"path/filepath"
-"strings"
-"testing"
-"time"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
 
-"kvnet/integration/cluster"
-"kvnet/integration/harness"
-"kvnet/integration/server"
+	"kvnet/integration/cluster"
+	"kvnet/integration/harness"
+	"kvnet/integration/server"
 )
 
 // tries is how often an upgrade is tried on a machine that loses packets by itself.
@@ -49,7 +51,9 @@ func TestUpgrade(t *testing.T) {
 // that also happens while nothing changes.
 func upgradeOf(t *testing.T, earlier string, n int) (lossy bool, err error) {
 	ctx := harness.Context(t, 10*time.Minute)
-	w, err := startedWith(ctx, cluster.Config{Binary: earlier, SecurityGroups: server.Default}, n)
+	w, err := cluster.NewWorld(ctx, cluster.Config{
+		Binary: earlier, SecurityGroups: server.Default, AuditInterval: 2 * time.Second, FullAuditInterval: 5 * time.Second,
+	})
 	if err != nil {
 		return false, err
 	}
@@ -60,6 +64,9 @@ func upgradeOf(t *testing.T, earlier string, n int) (lossy bool, err error) {
 		}
 		err = errors.Join(err, w.Close())
 	}()
+	if err := u.setUp(n); err != nil {
+		return false, err
+	}
 	began := time.Now()
 	loss, err := u.underTraffic(u.replaceAll)
 	took := time.Since(began)
@@ -73,14 +80,18 @@ func upgradeOf(t *testing.T, earlier string, n int) (lossy bool, err error) {
 	return lossy, errors.Join(err, lost)
 }
 
+// isFirstRelease recognizes b81d001 by the name that .ci/earlier gives its binary.
+func isFirstRelease(binary string) bool {
+	return strings.HasPrefix(filepath.Base(binary), "kvnet-b81d001")
+}
+
 // unexpectedLoss returns an error if an upgrade from the binary earlier has lost anything,
 // with one exception. The load balancers of b81d001 did not use conntrack, so when the rules
 // change, no entry translates the replies to the pings that the old rules have forwarded.
 func unexpectedLoss(earlier string, loss cluster.Loss) error {
 	const inFlight = int(200 * time.Millisecond / cluster.Pulse)
-	stateless := strings.HasPrefix(filepath.Base(earlier), "kvnet-b81d001")
 	balancerPingsOnly := len(loss.Details) == 1 && strings.HasPrefix(loss.Details[0], "ping in:")
-	if stateless && balancerPingsOnly && loss.Lost > 0 && loss.Lost <= inFlight {
+	if isFirstRelease(earlier) && balancerPingsOnly && loss.Lost > 0 && loss.Lost <= inFlight {
 		return nil
 	}
 	return loss.None()
@@ -91,6 +102,36 @@ type upgrade struct {
 	*cluster.World
 	ctx   context.Context
 	steps []string // what was written to the switches when a server was replaced
+}
+
+// setUp starts n earlier servers with the workload. The first release did not enforce security
+// groups: its ports get none, and must stay open. Later releases close such ports, so theirs
+// get a group that admits the traffic.
+func (u *upgrade) setUp(n int) error {
+	if err := u.Found(u.ctx, n); err != nil {
+		return err
+	}
+	m := u.Members[0]
+	if isFirstRelease(m.Binary) {
+		return u.Configure(u.ctx, m)
+	}
+	group := json.RawMessage(`{"id": "web", "name": "web", "rules": [
+		{"id": "out", "securityGroupId": "web", "direction": "egress"},
+		{"id": "ping", "securityGroupId": "web", "direction": "ingress", "protocol": "icmp"},
+		{"id": "http", "securityGroupId": "web", "direction": "ingress", "protocol": "tcp", "portRangeMin": 80, "portRangeMax": 80},
+		{"id": "peers", "securityGroupId": "web", "direction": "ingress", "protocol": "tcp", "remoteGroupId": "web"}]}`)
+	if err := m.Write(u.ctx, http.MethodPost, server.NetworkingPath+"/security-group", group); err != nil {
+		return err
+	}
+	for _, r := range u.Workload() {
+		if r.Path == server.NetworkingPath+"/port" {
+			r.Body.(map[string]any)["securityGroups"] = []string{"web"}
+		}
+		if err := m.Write(u.ctx, r.Method, r.Path, r.Body); err != nil {
+			return err
+		}
+	}
+	return u.WaitWorking(u.ctx)
 }
 
 func (u *upgrade) underTraffic(do func() error) (cluster.Loss, error) {
