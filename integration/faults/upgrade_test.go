@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,10 +89,11 @@ func isFirstRelease(binary string) bool {
 // unexpectedLoss returns an error if an upgrade from the binary earlier has lost anything,
 // with one exception. The load balancers of b81d001 did not use conntrack, so when the rules
 // change, no entry translates the replies to the pings that the old rules have forwarded.
+// That includes a member's own pings, which left with the balancer's address.
 func unexpectedLoss(earlier string, loss cluster.Loss) error {
 	const inFlight = int(200 * time.Millisecond / cluster.Pulse)
-	balancerPingsOnly := len(loss.Details) == 1 && strings.HasPrefix(loss.Details[0], "ping in:")
-	if isFirstRelease(earlier) && balancerPingsOnly && loss.Lost > 0 && loss.Lost <= inFlight {
+	pingsOnly := !slices.ContainsFunc(loss.Details, func(d string) bool { return !strings.HasPrefix(d, "ping ") })
+	if isFirstRelease(earlier) && pingsOnly && loss.Lost > 0 && loss.Lost <= inFlight {
 		return nil
 	}
 	return loss.None()
