@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers/arp"
 	"kvnet/model"
@@ -44,11 +45,22 @@ func FirstFloatingIP(db state.View, f *model.FloatingIP) *model.FloatingIP {
 
 // stands reports whether there is somebody for whom a floating IP stands.
 func stands(db state.View, f *model.FloatingIP) bool {
-	for range db.LoadBalancersByVIP(f.FixedIP) {
-		return true
+	for name := range db.LoadBalancersByVIP(f.FixedIP) {
+		// Another tenant may have the same VIP behind its own router.
+		if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, balancerNetworks.Of(db, name)) {
+			return true
+		}
 	}
 	return db.PortOfFloatingIP(f) != nil
 }
+
+// balancerNetworks is a fact, so that a change of members recomputes no floating IP.
+var balancerNetworks = state.NewFact(func(db state.View, name string) string {
+	if lb := db.LoadBalancer(name); lb != nil {
+		return lb.NetworkID
+	}
+	return ""
+})
 
 // outsider is an address that somebody else has in an external network.
 type outsider struct {

@@ -127,3 +127,12 @@ func TestATakenAddressStandsForNobodyElse(t *testing.T) {
 	l.Put(floating("f3", "172.16.0.152", "f", "192.168.10.31"))
 	l.Has("a floating IP for nobody is in nobody's way", "nw_src=192.168.10.31,actions=")
 }
+
+func TestAnotherTenantsVIPDoesNotDisableAFloatingIP(t *testing.T) {
+	l := newLab(t)
+	l.Put(floating("f0", "172.16.0.150", "deleted", "10.10.0.11"), floating("f1", "172.16.0.151", "a", "10.10.0.11"))
+	l.Has("without the balancer", "nw_dst=172.16.0.151")
+	before := strings.Join(l.Lines("fip/f1"), "\n")
+	l.Put(&model.LoadBalancer{Name: "blue", NetworkID: "net2", VIP: netip.MustParseAddr("10.10.0.11")})
+	l.Want("with a balancer behind another router", "fip/f1", before)
+}
