@@ -2,12 +2,14 @@ package dhcp
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"golang.org/x/time/rate"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -48,7 +50,7 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	}
 	db := r.config.DB.Snapshot()
 	l, ok := leaseOf(db.View, q.client())
-	if !ok || fromOtherBridge(db.View, sw, inPort) {
+	if !ok || q.from != q.client() || !carriesNetwork(db.View, sw, db.Port(q.from)) || fromOtherBridge(db.View, sw, inPort) {
 		return
 	}
 	if q.message.MessageType() == dhcpv4.MessageTypeDecline {
@@ -70,6 +72,16 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 			r.config.Logger.Warn("a DHCP request got no answer", "port", q.client(), "switch", sw, "error", err)
 		})
 	}
+}
+
+// carriesNetwork reports whether VMs of the port's network attach to a bridge. It may be on any worker,
+// because a VM can boot before its port is bound.
+func carriesNetwork(db state.View, sw model.DPID, p *model.Port) bool {
+	if handlers.TunnelOf(db, p.NetworkID) == (handlers.Tunnel{}) {
+		return db.NodeByBridge(sw) != nil // a node does not name its tenant bridges
+	}
+	return handlers.PlaceOf(db, p).Bridge == sw ||
+		slices.ContainsFunc(handlers.TenantBridges(db, p.NetworkID), func(b handlers.TenantBridge) bool { return b.DPID == sw })
 }
 
 // fromOtherBridge reports whether a port joins the switch to another one. The rules bring

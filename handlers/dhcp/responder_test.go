@@ -180,7 +180,7 @@ func TestOneVMThatFloodsGetsFewAnswersAndOthersAllTheirs(t *testing.T) {
 	for i := range asks {
 		l.responder.HandlePacketIn(0xc1, 7, flood)
 		if i%(asks/10) == 0 {
-			l.responder.HandlePacketIn(0xc1, 8, other)
+			l.responder.HandlePacketIn(model.TenantDPID("w1", 1000), 8, other)
 		}
 	}
 	n := map[uint32]int{}
@@ -244,4 +244,31 @@ func FuzzHandlePacketIn(f *testing.F) {
 			readReply(t, x.frame)
 		}
 	})
+}
+
+func TestAVMCannotReadAnotherPortsLease(t *testing.T) {
+	const inNet1 = "fa:16:3e:00:00:11"
+	for name, c := range map[string]struct {
+		bridge       model.DPID
+		chaddr       string
+		forgedSource bool
+		responses    int
+	}{
+		"on its bridge":                         {model.TenantDPID("w1", 1000), inNet1, false, 1},
+		"on its network's bridge elsewhere":     {model.TenantDPID("w2", 1000), inNet1, false, 1},
+		"from another source MAC":               {model.TenantDPID("w1", 1000), inNet1, true, 0},
+		"on another network's bridge":           {model.TenantDPID("w1", 2000), inNet1, false, 0},
+		"for a tunnel network on br-int":        {0xc1, inNet1, false, 0},
+		"for a FLAT network on a tenant bridge": {model.TenantDPID("w1", 1000), vmF, false, 0},
+	} {
+		l := newLab(t)
+		frame := query{kind: layers.DHCPMsgTypeDiscover, mac: c.chaddr}.frame(t)
+		if c.forgedSource {
+			frame[11]++ // the last byte of the source MAC
+		}
+		l.responder.HandlePacketIn(c.bridge, 7, frame)
+		if len(l.sent) != c.responses {
+			t.Errorf("a request %s got %d responses, want %d", name, len(l.sent), c.responses)
+		}
+	}
 }
