@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvnet/cluster/gossip"
+	"kvnet/handlers/dhcp"
 	"kvnet/internal/server"
 	"kvnet/model"
 )
@@ -61,6 +62,8 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.BoolVar(&c.AllowDefaultAccounts, "allow-default-accounts", false, "accept onos:rocks and guest:guest also where REST listens beyond loopback")
 	f.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig file; default: the pod's service account, else the API configuration in REST")
 	c.bridgeFlags(f)
+	f.DurationVar(&c.DHCP.Lease, "dhcp-lease-time", 30*24*time.Hour, "duration of a DHCP lease; 0: infinite, and never renewed")
+	f.DurationVar(&c.DHCP.Renew, "dhcp-renew-time", time.Hour, "time until a guest renews its lease; at most half the lease time is used")
 	f.DurationVar(&c.AuditInterval, "audit-interval", 30*time.Second, "interval between audits of each switch's cookies and groups")
 	f.DurationVar(&c.FullAuditInterval, "full-audit-interval", 5*time.Minute, "interval between audits of each switch's complete rules")
 	f.Uint16Var(&c.SNATZoneBase, "snat-zone-base", 0, "allocate SNAT conntrack zones above this number, up to 16383")
@@ -166,6 +169,10 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 		return misused("--full-audit-interval: %s is less than %s", c.FullAuditInterval, minAuditInterval)
 	case !slices.Contains([]model.SecurityGroupMode{"", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS}, model.SecurityGroupMode(c.SecurityGroups)):
 		return misused("--security-groups: %q is neither true, false nor onos", c.SecurityGroups)
+	case c.DHCP.Lease != 0 && (c.DHCP.Lease < time.Minute || c.DHCP.Lease >= dhcp.InfiniteLease):
+		return misused("--dhcp-lease-time: %s is not between 1m and 136 years; 0 means infinite", c.DHCP.Lease)
+	case c.DHCP.Renew < 10*time.Second:
+		return misused("--dhcp-renew-time: %s is less than 10s", c.DHCP.Renew)
 	case c.GossipPreset != "lan" && c.GossipPreset != "rack":
 		return misused("--gossip-preset: %q is neither lan nor rack", c.GossipPreset)
 	case c.SNATZoneBase == math.MaxUint16:

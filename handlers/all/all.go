@@ -123,7 +123,7 @@ var features = []feature{
 		rules:  dhcp.New,
 		owners: []owner{{kind: model.KindNode, pattern: "="}},
 		service: func(e env) service {
-			r := dhcp.NewResponder(dhcp.ResponderConfig{DB: e.DB, Logger: e.Logger, Send: e.sendToPort})
+			r := dhcp.NewResponder(dhcp.ResponderConfig{DB: e.DB, Logger: e.Logger, Send: e.sendToPort, Times: e.DHCP})
 			return service{receive: r.HandlePacketIn, alsoFrom: []string{tenant.Name}}
 		},
 	},

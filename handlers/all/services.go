@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/handlers/asker"
+	"kvnet/handlers/dhcp"
 	"kvnet/handlers/health"
 	"kvnet/handlers/liveness"
 	"kvnet/handlers/moving"
@@ -41,6 +42,7 @@ type Leader struct {
 	Logger   *slog.Logger
 	Recorder Recorder
 	Sender   Sender
+	DHCP     dhcp.LeaseTimes
 	// NextHopSender sends ARP requests to next hops. It skips switches of another cluster.
 	NextHopSender routerarp.Sender
 	// HeardElsewhere reports whether another server reaches a switch.

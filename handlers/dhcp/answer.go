@@ -1,16 +1,11 @@
 package dhcp
 
 import (
-	"math"
 	"net"
 	"net/netip"
-	"time"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 )
-
-// forever is the length of all leases: an address belongs to its port.
-const forever = math.MaxUint32 * time.Second
 
 // reply is an answer before it is encoded. Its options are not in the message, because that
 // would sort them, and clients have always seen them in ONOS's order.
@@ -21,7 +16,7 @@ type reply struct {
 }
 
 // answer is what the VM of a lease gets for a request; nil: nothing.
-func answer(q *dhcpv4.DHCPv4, l lease) *reply {
+func answer(q *dhcpv4.DHCPv4, l lease, times LeaseTimes) *reply {
 	kind := judge(q, l)
 	if kind == dhcpv4.MessageTypeNone {
 		return nil
@@ -34,6 +29,10 @@ func answer(q *dhcpv4.DHCPv4, l lease) *reply {
 		},
 		[]dhcpv4.Option{dhcpv4.OptMessageType(kind), dhcpv4.OptServerIdentifier(l.server.AsSlice())},
 	}
+	// RFC 6842. The limit leaves room for the other options in the smallest message.
+	if id := q.Options.Get(dhcpv4.OptionClientIdentifier); len(id) > 0 && len(id) <= maxClientID {
+		r.options = append(r.options, dhcpv4.OptClientIdentifier(id))
+	}
 	if kind == dhcpv4.MessageTypeNak {
 		return r
 	}
@@ -41,7 +40,7 @@ func answer(q *dhcpv4.DHCPv4, l lease) *reply {
 	r.message.ClientIPAddr = q.ClientIPAddr
 	if q.MessageType() != dhcpv4.MessageTypeInform { // who informs has its address from elsewhere
 		r.message.YourIPAddr = l.ip.AsSlice()
-		r.options = append(r.options, dhcpv4.OptIPAddressLeaseTime(forever))
+		r.options = append(r.options, times.options()...)
 	}
 	r.options = l.appendTo(r.options, room(q, l))
 	return r
@@ -78,6 +77,8 @@ const (
 	minLen     = 300 // of a whole message (RFC 951)
 	maxOption  = 255 // bytes of a value; longer ones are several options (RFC 3396)
 	optionHead = 2   // code and length
+
+	maxClientID = 135 // the longest of RFC 4361: type, IAID and DUID
 
 	everyClient = 576  // the datagram that each client takes (RFC 2131)
 	ethernetMTU = 1500 // that of a network that says no sensible one

@@ -30,9 +30,11 @@ type sent struct {
 	frame []byte
 }
 
-func newLab(t *testing.T) *lab {
+func newLab(t *testing.T) *lab { return newLabWith(t, dhcp.LeaseTimes{}) }
+
+func newLabWith(t *testing.T, times dhcp.LeaseTimes) *lab {
 	l := &lab{Lab: handlertest.NewCloud(t)}
-	l.responder = dhcp.NewResponder(dhcp.ResponderConfig{DB: l.DB, Logger: slog.New(slog.DiscardHandler), Send: func(sw model.DPID, port uint32, frame []byte) error {
+	l.responder = dhcp.NewResponder(dhcp.ResponderConfig{DB: l.DB, Times: times, Logger: slog.New(slog.DiscardHandler), Send: func(sw model.DPID, port uint32, frame []byte) error {
 		l.sent = append(l.sent, sent{sw, port, frame})
 		return nil
 	}})
@@ -54,6 +56,7 @@ type query struct {
 	ciaddr    string
 	server    string
 	requested string
+	clientID  string
 	maxSize   uint16
 	broadcast bool
 	tag       uint16
@@ -83,6 +86,9 @@ func (q query) frame(t testing.TB) []byte {
 	}
 	if q.server != "" {
 		d.Options = append(d.Options, layers.NewDHCPOption(layers.DHCPOptServerID, net.ParseIP(q.server).To4()))
+	}
+	if q.clientID != "" {
+		d.Options = append(d.Options, layers.NewDHCPOption(layers.DHCPOptClientID, []byte(q.clientID)))
 	}
 	if q.maxSize != 0 {
 		d.Options = append(d.Options, layers.NewDHCPOption(layers.DHCPOptMaxMessageSize, []byte{byte(q.maxSize >> 8), byte(q.maxSize)}))

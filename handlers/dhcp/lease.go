@@ -58,8 +58,11 @@ func (l lease) broadcast() net.IP {
 // message that has room for so many bytes of options. Name servers and routes that don't fit
 // are left out.
 func (l lease) appendTo(options []dhcpv4.Option, room int) []dhcpv4.Option {
-	const others = 40 // bytes of all options but the two that may be long
+	const others = 25 // bytes of the options that follow, but for the two that may be long
 	room -= others
+	for _, o := range options {
+		room -= optionHead + len(o.Value.ToBytes())
+	}
 	dnses := l.nameServers(valueRoom(room) / 4)
 	room -= optionHead*(len(dnses)*4/maxOption+1) + len(dnses)*4
 	options = append(options,
@@ -118,7 +121,9 @@ func (l lease) classless(room int) (routes []*dhcpv4.Route) {
 			})
 		}
 	}
-	own := slices.ContainsFunc(l.routes, func(r model.HostRoute) bool { return r.Destination.Bits() == 0 })
+	own := slices.ContainsFunc(l.routes, func(r model.HostRoute) bool {
+		return r.Destination.Bits() == 0 && r.Destination.Addr().Is4() && !r.Nexthop.Is6()
+	})
 	if len(l.routes) > 0 && l.defaultRoute && !own {
 		add(netip.PrefixFrom(netip.IPv4Unspecified(), 0), l.server)
 	}

@@ -20,6 +20,7 @@ type ResponderConfig struct {
 	// Send sends a frame out of a port of a switch. It must not block.
 	Send   func(sw model.DPID, port uint32, frame []byte) error
 	Logger *slog.Logger
+	Times  LeaseTimes
 }
 
 // Responder answers DHCP requests. It keeps nothing but how much each port has asked.
@@ -59,7 +60,7 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 		})
 		return
 	}
-	a := answer(q.message, l)
+	a := answer(q.message, l, r.config.Times)
 	if a == nil {
 		return
 	}

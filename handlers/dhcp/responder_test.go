@@ -162,7 +162,7 @@ func TestAnAnswerIsNoLongerThanTheClientTakes(t *testing.T) {
 	for _, change := range []func(*model.Network){func(*model.Network) {}, routes} {
 		l.network(change)
 		for asked, most := range map[uint16]int{0: 1500, 100: 576, 576: 576, 1000: 1000, 9000: 1500} {
-			r := l.ask(query{kind: layers.DHCPMsgTypeDiscover, maxSize: asked})
+			r := l.ask(query{kind: layers.DHCPMsgTypeDiscover, maxSize: asked, clientID: string(make([]byte, 135))})
 			if n := int(r.ip.Length); n > most || n < most-60 {
 				t.Errorf("who takes %d gets a datagram of %d bytes, want some less than %d", asked, n, most)
 			}

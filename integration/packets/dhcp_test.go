@@ -51,7 +51,7 @@ func TestDHCP1(t *testing.T) {
 	for _, v := range vms[:len(vms)-1] {
 		capture, sent := w.capture(w.Host(v.name)), w.captureSent(v)
 		lease := w.lease(v)
-		for name, want := range map[string]string{"ip": v.ip, "mask": "24", "router": v.gateway, "serverid": v.gateway, "dns": "8.8.8.8 8.8.4.4", "mtu": "1500", "lease": "4294967295"} {
+		for name, want := range map[string]string{"ip": v.ip, "mask": "24", "router": v.gateway, "serverid": v.gateway, "dns": "8.8.8.8 8.8.4.4", "mtu": "1500", "lease": "2592000"} {
 			if lease[name] != want {
 				t.Errorf("%s: %s is %q, want %q", v.name, name, lease[name], want)
 			}
@@ -69,7 +69,7 @@ func TestDHCP1(t *testing.T) {
 					codes = append(codes, o.Type)
 				}
 			}
-			if !slices.Equal(codes, []layers.DHCPOpt{53, 54, 51, 1, 28, 6, 26, 3}) {
+			if !slices.Equal(codes, []layers.DHCPOpt{53, 54, 61, 51, 58, 59, 1, 28, 6, 26, 3}) {
 				t.Errorf("%s: options %v", v.name, codes)
 			}
 			if from := p.Layer(layers.LayerTypeEthernet).(*layers.Ethernet).SrcMAC.String(); from != outside.String() {

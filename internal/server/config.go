@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvnet/cluster/node"
+	"kvnet/handlers/dhcp"
 	"kvnet/northbound/api"
 	"kvnet/southbound/ovsdb"
 )
@@ -36,6 +37,8 @@ type Config struct {
 	Guard          bool
 	// GuardGiven says that Guard was set explicitly.
 	GuardGiven bool
+	// DHCP holds --dhcp-lease-time and --dhcp-renew-time.
+	DHCP dhcp.LeaseTimes
 
 	// Shown are all settings, for support bundles.
 	Shown []api.Detail
