@@ -93,39 +93,37 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	give(handlers.OwnerOf(name, "port", p.Key()), set, nil)
 }
 
-// unset is the address of who has none yet: it asks by DHCP for one, and by ARP whether
-// somebody has it.
+// unset is the sender address of ARP probes.
 var unset = netip.MustParsePrefix("0.0.0.0/32")
-
-const (
-	dhcpClient = 68
-	dhcpServer = 67
-)
 
 // own are the rules for frames with the MAC of a VM.
 func own(p *model.Port, next uint8) (rules []flow.Rule) {
-	arp, ip := flow.Match{EthType: flow.EthTypeARP}, flow.Match{EthType: flow.EthTypeIPv4}
-	if p.IP.Is4() {
-		allow := func(m flow.Match) {
-			m.VLAN = flow.NoVLAN
-			if !slices.ContainsFunc(rules, func(r flow.Rule) bool { return r.Match == m }) {
-				rules = append(rules, flow.Rule{Priority: flow.PriorityGuardAddress, Match: m, Goto: next})
-			}
+	allow := func(m flow.Match) {
+		m.VLAN = flow.NoVLAN
+		if !slices.ContainsFunc(rules, func(r flow.Rule) bool { return r.Match == m }) {
+			rules = append(rules, flow.Rule{Priority: flow.PriorityGuardAddress, Match: m, Goto: next})
 		}
+	}
+	deny := func(ethType uint16) {
+		rules = append(rules, flow.Rule{Priority: flow.PriorityGuardOther, Match: flow.Match{EthType: ethType}})
+	}
+	arpFrom := func(a netip.Prefix) flow.Match { return flow.Match{EthType: flow.EthTypeARP, ARPSHA: p.MAC, ARPSPA: a} }
+	var anyAddress netip.Prefix
+	deny(flow.EthTypeARP)
+	if p.IP.IsValid() {
+		deny(flow.EthTypeIPv4)
 		for _, a := range p.Addresses() {
-			from, asks := ip, arp
-			if a.Bits() > 0 { // a match for every address leaves the field out
-				from.IPSrc, asks.ARPSPA = a, a
+			if a.Bits() == 0 {
+				a = anyAddress
 			}
-			allow(from)
-			allow(asks)
+			allow(flow.Match{EthType: flow.EthTypeIPv4, IPSrc: a})
+			allow(arpFrom(a))
 		}
-		asks, dhcp := arp, ip
-		asks.ARPSPA = unset
-		dhcp.IPSrc, dhcp.IPProto, dhcp.TPSrc, dhcp.TPDst = unset, flow.ProtoUDP, flow.ExactPort(dhcpClient), flow.ExactPort(dhcpServer)
-		allow(asks)
-		allow(dhcp)
-		rules = append(rules, flow.Rule{Priority: flow.PriorityGuardOther, Match: arp}, flow.Rule{Priority: flow.PriorityGuardOther, Match: ip})
+		allow(arpFrom(unset))
+		// From any address, so that the renewal of a former one gets a NAK. Only the controller receives these.
+		allow(handlers.DHCPRequests(0).Match)
+	} else {
+		allow(arpFrom(anyAddress))
 	}
 	return append(rules,
 		flow.Rule{Priority: flow.PriorityGuardMAC, Match: flow.Match{VLAN: flow.NoVLAN}, Goto: next},

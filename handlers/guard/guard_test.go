@@ -27,9 +27,9 @@ func TestAVMSpeaksWithItsOwnMACAndAddress(t *testing.T) {
 	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
 	l.Want("in a tunnel network", "guard/port/"+vmA, `
 		2b0e3cf6 table=0,priority=43400,ip,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,nw_src=10.10.0.11,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=10.10.0.11,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=0.0.0.0,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43400,udp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,nw_src=0.0.0.0,tp_src=68,tp_dst=67,actions=goto_table:5
+		2b0e3cf6 table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=10.10.0.11,arp_sha=fa:16:3e:00:00:11,actions=goto_table:5
+		2b0e3cf6 table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=0.0.0.0,arp_sha=fa:16:3e:00:00:11,actions=goto_table:5
+		2b0e3cf6 table=0,priority=43400,udp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,tp_src=68,tp_dst=67,actions=goto_table:5
 		2b0e3cf6 table=0,priority=43300,arp,dl_src=fa:16:3e:00:00:11,actions=drop
 		2b0e3cf6 table=0,priority=43300,ip,dl_src=fa:16:3e:00:00:11,actions=drop
 		2b0e3cf6 table=0,priority=43200,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,actions=goto_table:5
@@ -43,13 +43,15 @@ func TestAllowedAddressesPassToo(t *testing.T) {
 	p.AllowedAddresses = []netip.Prefix{netip.MustParsePrefix("10.10.0.200/32"), netip.MustParsePrefix("fd00::/8")}
 	l.Put(p)
 	l.Has("IPv4", w1Net1+" table=0,priority=43400,ip,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,nw_src=10.10.0.200,actions=goto_table:5")
-	l.Has("ARP", w1Net1+" table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=10.10.0.200,actions=goto_table:5")
+	l.Has("ARP", w1Net1+" table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=10.10.0.200,arp_sha=fa:16:3e:00:00:11,actions=goto_table:5")
 }
 
 func TestAPortWithoutAddressIsHeldToItsMAC(t *testing.T) {
 	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
 	l.Put(handlertest.Port(0x11, "net1", "", "c1"))
 	l.Want("no address", "guard/port/"+vmA, `
+		2b0e3cf6 table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_sha=fa:16:3e:00:00:11,actions=goto_table:5
+		2b0e3cf6 table=0,priority=43300,arp,dl_src=fa:16:3e:00:00:11,actions=drop
 		2b0e3cf6 table=0,priority=43200,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,actions=goto_table:5
 		2b0e3cf6 table=0,priority=43100,dl_src=fa:16:3e:00:00:11,actions=drop`)
 }

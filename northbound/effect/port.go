@@ -40,6 +40,9 @@ func accessWarnings(db state.Snapshot, p *model.Port) (out []string) {
 			out = append(out, fmt.Sprintf("securityGroups: there is no security group %s yet", model.Shown(id)))
 		}
 	}
+	if p.IP.Is6() && policy.Guarded() {
+		out = append(out, fmt.Sprintf("ipAddress %s is not IPv4: the VM gets no DHCP lease, and may send IPv4 only from allowedAddresses", p.IP))
+	}
 	if len(p.AllowedAddresses) > 0 && !policy.Guarded() {
 		out = append(out, "allowedAddresses have no effect: --guard is false, so the VM may send from any address")
 	}
