@@ -15,6 +15,7 @@ import (
 // Random groups, members and connections in two networks with equal addresses: Open vSwitch
 // lets pass what the oracle does. -rapid.checks=N plays N rounds.
 func TestOpenVSwitchDecidesAsTheRulesSay(t *testing.T) {
+	t.Parallel()
 	c := startTestbed(t)
 	verdicts := map[bool]int{}
 	rapid.Check(t, func(t *rapid.T) {

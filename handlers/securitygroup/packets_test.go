@@ -71,6 +71,7 @@ func tcp(port int32) model.SecurityGroupRule {
 }
 
 func TestPacketsPassAsTheGroupsSay(t *testing.T) {
+	t.Parallel()
 	w := startPair(t)
 	w.install()
 	w.reaches("SG-1: no group", w.a, 80, false)
@@ -103,6 +104,7 @@ func TestPacketsPassAsTheGroupsSay(t *testing.T) {
 }
 
 func TestARemovedRuleEndsTheConnectionsThatItAloneAllowed(t *testing.T) {
+	t.Parallel()
 	w := startPair(t)
 	w.Put(group("web", tcp(80), tcp(81)), group("out", model.SecurityGroupRule{Direction: "egress"}))
 	join(w.Lab, macB, "web")
