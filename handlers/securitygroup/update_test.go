@@ -12,6 +12,11 @@ var updates = flag.Int("updates", 30, "number of random updates of security grou
 // While some rules and members of random groups are replaced, what is open before and after
 // that stays open, and what is closed stays closed.
 func TestAnUpdateNeitherClosesNorOpensWhatItDoesNotChange(t *testing.T) {
+	t.Parallel()
+	rounds := *updates
+	if testing.Short() {
+		rounds /= 5
+	}
 	c := startTestbed(t)
 	before := []setup{{}, {}}
 	c.write(before)
@@ -23,7 +28,7 @@ func TestAnUpdateNeitherClosesNorOpensWhatItDoesNotChange(t *testing.T) {
 		return x
 	}
 	sent := map[bool]int{}
-	for seed := range *updates {
+	for seed := range rounds {
 		u := rapid.Custom(func(t *rapid.T) update { return drawUpdate(t, before) }).Example(seed)
 		var old, more []packet // of connections that exist when the update begins, and of others
 		for _, x := range u.connections {
