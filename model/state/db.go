@@ -14,7 +14,7 @@ import (
 // DB holds the tables. Its zero value is not usable; see New.
 type DB struct {
 	db *statedb.DB
-	t  *tables
+	t  opaqueTables
 
 	// mu orders writes, and the publication of a snapshot with the delivery of
 	// its changes. It is held over memory operations only.
@@ -76,7 +76,7 @@ func (d *DB) Replace(revision int64, objects []model.Object) error {
 	stored := slices.Concat(model.WantedKinds, model.DecidedKinds)
 	return d.write(stored, func(txn statedb.WriteTxn, ch *[]model.Change) error {
 		for _, k := range stored {
-			for _, key := range d.t.byKind[k].keys(txn) {
+			for _, key := range typed(d.t).byKind[k].keys(txn) {
 				if !want[k][key] {
 					if err := d.apply(txn, Event{Kind: k, Key: key}, ch); err != nil {
 						return err
@@ -85,7 +85,7 @@ func (d *DB) Replace(revision int64, objects []model.Object) error {
 			}
 		}
 		for _, o := range objects {
-			if old, ok := d.t.byKind[o.Kind()].find(txn, o.Key()); ok && *old.Revisions() == *o.Revisions() {
+			if old, ok := typed(d.t).byKind[o.Kind()].find(txn, o.Key()); ok && *old.Revisions() == *o.Revisions() {
 				continue
 			}
 			if err := d.apply(txn, Event{Kind: o.Kind(), Key: o.Key(), Object: o}, ch); err != nil {
@@ -97,7 +97,7 @@ func (d *DB) Replace(revision int64, objects []model.Object) error {
 }
 
 func (d *DB) apply(txn statedb.WriteTxn, e Event, ch *[]model.Change) error {
-	t, ok := d.t.byKind[e.Kind]
+	t, ok := typed(d.t).byKind[e.Kind]
 	if !ok {
 		return fmt.Errorf("state has no table for objects of kind %q", e.Kind)
 	}
@@ -124,7 +124,7 @@ func (d *DB) apply(txn statedb.WriteTxn, e Event, ch *[]model.Change) error {
 func (d *DB) write(kinds []model.Kind, f func(statedb.WriteTxn, *[]model.Change) error, publish func(*Snapshot)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	txn := d.db.WriteTxn(d.t.of(kinds)...)
+	txn := d.db.WriteTxn(typed(d.t).of(kinds)...)
 	var changes []model.Change
 	if err := f(txn, &changes); err != nil {
 		txn.Abort()

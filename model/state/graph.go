@@ -164,7 +164,7 @@ func (g *graph) update(v View, changes []model.Change) []runner {
 	g.view = v
 	g.sweep()
 	for _, c := range changes {
-		if t := v.t.byKind[c.Kind]; !t.sameToAll(c.Old, c.New) {
+		if t := typed(v.t).byKind[c.Kind]; !t.sameToAll(c.Old, c.New) {
 			t.touched(c.Old, c.New, g)
 		}
 	}

@@ -58,7 +58,7 @@ func (d *DB) SwitchConnected(sw model.Switch, ports []model.SwitchPort) {
 // SwitchChanged implements Observer.
 func (d *DB) SwitchChanged(id model.DPID, change func(*model.Switch)) {
 	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
-		old, ok := d.t.switches.get(txn, id.String())
+		old, ok := typed(d.t).switches.get(txn, id.String())
 		if !ok {
 			return nil
 		}
@@ -74,7 +74,7 @@ func (d *DB) SwitchChanged(id model.DPID, change func(*model.Switch)) {
 // SwitchPortChanged implements Observer.
 func (d *DB) SwitchPortChanged(p model.SwitchPort) {
 	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
-		if old, ok := d.t.switchPorts.get(txn, p.Key()); ok && *old == p {
+		if old, ok := typed(d.t).switchPorts.get(txn, p.Key()); ok && *old == p {
 			return nil
 		}
 		return d.apply(txn, Event{model.KindSwitchPort, p.Key(), &p}, ch)
@@ -86,7 +86,7 @@ func (d *DB) SwitchPortChanged(p model.SwitchPort) {
 func (d *DB) SwitchPortRemoved(id model.DPID, name string, number uint32) {
 	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
 		p := model.SwitchPort{DPID: id, Name: name}
-		if old, ok := d.t.switchPorts.get(txn, p.Key()); !ok || old.Number != number {
+		if old, ok := typed(d.t).switchPorts.get(txn, p.Key()); !ok || old.Number != number {
 			return nil
 		}
 		return d.apply(txn, Event{Kind: model.KindSwitchPort, Key: p.Key()}, ch)
@@ -96,7 +96,7 @@ func (d *DB) SwitchPortRemoved(id model.DPID, name string, number uint32) {
 // SwitchDisconnected implements Observer.
 func (d *DB) SwitchDisconnected(id model.DPID, reason string) {
 	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
-		old, ok := d.t.switches.get(txn, id.String())
+		old, ok := typed(d.t).switches.get(txn, id.String())
 		if !ok || !old.Connected {
 			return nil
 		}
@@ -113,7 +113,7 @@ func (d *DB) SwitchDisconnected(id model.DPID, reason string) {
 
 func (d *DB) dropPorts(txn statedb.WriteTxn, id model.DPID, ch *[]model.Change) error {
 	var names []string
-	for p := range d.t.switchPorts.List(txn, switchPortBySwitch.Query(id.String())) {
+	for p := range typed(d.t).switchPorts.List(txn, switchPortBySwitch.Query(id.String())) {
 		names = append(names, p.Key())
 	}
 	for _, k := range names {

@@ -35,7 +35,7 @@ func (d *DB) HostsObserved(all []Observation) {
 }
 
 func (d *DB) hostObserved(txn statedb.WriteTxn, o Observation, ch *[]model.Change) error {
-	old, known := d.t.hosts.get(txn, o.Hostname)
+	old, known := typed(d.t).hosts.get(txn, o.Hostname)
 	switch {
 	case o.Host == nil && known:
 		if err := d.apply(txn, Event{Kind: model.KindHost, Key: o.Hostname}, ch); err != nil {
@@ -47,7 +47,7 @@ func (d *DB) hostObserved(txn statedb.WriteTxn, o Observation, ch *[]model.Chang
 		}
 	}
 	left := map[string]*model.Interface{}
-	for i := range d.t.interfaces.List(txn, interfaceByHost.Query(o.Hostname)) {
+	for i := range typed(d.t).interfaces.List(txn, interfaceByHost.Query(o.Hostname)) {
 		left[i.Key()] = i
 	}
 	for _, i := range o.Interfaces {

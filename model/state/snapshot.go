@@ -20,7 +20,7 @@ func (s Snapshot) Complete() bool { return s.complete }
 // Version grows whenever an object of the kind changes, comes or goes. It is for
 // comparing snapshots of one DB.
 func (s Snapshot) Version(k model.Kind) uint64 {
-	t, ok := s.t.byKind[k]
+	t, ok := typed(s.t).byKind[k]
 	if !ok {
 		return 0
 	}
@@ -29,7 +29,7 @@ func (s Snapshot) Version(k model.Kind) uint64 {
 
 // Len is the number of objects of a kind.
 func (s Snapshot) Len(k model.Kind) int {
-	t, ok := s.t.byKind[k]
+	t, ok := typed(s.t).byKind[k]
 	if !ok {
 		return 0
 	}

@@ -18,7 +18,7 @@ import (
 // the function that it was made for, and to its goroutine.
 type View struct {
 	txn    statedb.ReadTxn
-	t      *tables
+	t      opaqueTables
 	record *record // nil: nothing is remembered
 }
 
@@ -53,7 +53,7 @@ func names[T model.Object](v View, t table[T], by nameIndex[T], key string) iter
 
 // Get returns the object of that kind and key, or nil.
 func (v View) Get(k model.Kind, key string) model.Object {
-	t, ok := v.t.byKind[k]
+	t, ok := typed(v.t).byKind[k]
 	if !ok {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (v View) Get(k model.Kind, key string) model.Object {
 
 // Keys lists the keys of all objects of a kind, ascending.
 func (v View) Keys(k model.Kind) []string {
-	t, ok := v.t.byKind[k]
+	t, ok := typed(v.t).byKind[k]
 	if !ok {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (v View) Keys(k model.Kind) []string {
 
 // Objects iterates over all objects of a kind by key.
 func (v View) Objects(k model.Kind) iter.Seq[model.Object] {
-	t, ok := v.t.byKind[k]
+	t, ok := typed(v.t).byKind[k]
 	if !ok {
 		return func(func(model.Object) bool) {}
 	}
@@ -84,15 +84,15 @@ func (v View) Objects(k model.Kind) iter.Seq[model.Object] {
 }
 
 // Network returns a network by its id, or nil.
-func (v View) Network(id string) *model.Network { return get(v, v.t.networks, id) }
+func (v View) Network(id string) *model.Network { return get(v, typed(v.t).networks, id) }
 
 // Networks iterates over all networks by id.
-func (v View) Networks() iter.Seq[*model.Network] { return all(v, v.t.networks) }
+func (v View) Networks() iter.Seq[*model.Network] { return all(v, typed(v.t).networks) }
 
 // NetworkBySegment returns the tunnel network that has a segment id. Of several networks with
 // it the oldest has it. nil: none has.
 func (v View) NetworkBySegment(segment uint32) (first *model.Network) {
-	for n := range list(v, v.t.networks, tunnelBySegment, segmentKey(segment)) {
+	for n := range list(v, typed(v.t).networks, tunnelBySegment, segmentKey(segment)) {
 		if first == nil || cmp.Or(cmp.Compare(n.Created, first.Created), cmp.Compare(n.ID, first.ID)) < 0 {
 			first = n
 		}
@@ -101,29 +101,29 @@ func (v View) NetworkBySegment(segment uint32) (first *model.Network) {
 }
 
 // Router returns a router by its name, or nil.
-func (v View) Router(name string) *model.Router { return get(v, v.t.routers, name) }
+func (v View) Router(name string) *model.Router { return get(v, typed(v.t).routers, name) }
 
 // Routers iterates over all routers by name.
-func (v View) Routers() iter.Seq[*model.Router] { return all(v, v.t.routers) }
+func (v View) Routers() iter.Seq[*model.Router] { return all(v, typed(v.t).routers) }
 
 // RoutersByInternal iterates over the routers that name the network as internal.
 func (v View) RoutersByInternal(networkID string) iter.Seq[*model.Router] {
-	return list(v, v.t.routers, routerByInternal, networkID)
+	return list(v, typed(v.t).routers, routerByInternal, networkID)
 }
 
 // RoutersByExternal iterates over the routers that name the network as external.
 func (v View) RoutersByExternal(networkID string) iter.Seq[*model.Router] {
-	return list(v, v.t.routers, routerByExternal, networkID)
+	return list(v, typed(v.t).routers, routerByExternal, networkID)
 }
 
 // RoutersByPeer iterates over the routers whose upstream router has the address.
 func (v View) RoutersByPeer(ip string) iter.Seq[*model.Router] {
-	return list(v, v.t.routers, routerByPeer, ip)
+	return list(v, typed(v.t).routers, routerByPeer, ip)
 }
 
 // RouterByMAC returns a router by its MAC inside, or nil.
 func (v View) RouterByMAC(mac model.MAC) *model.Router {
-	for r := range list(v, v.t.routers, routerByMAC, mac.String()) {
+	for r := range list(v, typed(v.t).routers, routerByMAC, mac.String()) {
 		return r
 	}
 	return nil
@@ -132,7 +132,7 @@ func (v View) RouterByMAC(mac model.MAC) *model.Router {
 // RouterStatus returns what is decided about a router, or nil. A status of an
 // earlier life of the router is nil too.
 func (v View) RouterStatus(name string) *model.RouterStatus {
-	st := get(v, v.t.routerStatuses, name)
+	st := get(v, typed(v.t).routerStatuses, name)
 	if r := v.Router(name); st == nil || r == nil || r.Created != st.Life {
 		return nil
 	}
@@ -141,99 +141,99 @@ func (v View) RouterStatus(name string) *model.RouterStatus {
 
 // RouterStatuses iterates over all stored statuses, of ended lives too.
 func (v View) RouterStatuses() iter.Seq[*model.RouterStatus] {
-	return all(v, v.t.routerStatuses)
+	return all(v, typed(v.t).routerStatuses)
 }
 
 // RoutersByGateway iterates over the names of routers whose stored gateway is
 // the node.
 func (v View) RoutersByGateway(hostname string) iter.Seq[string] {
-	return names(v, v.t.routerStatuses, routerStatusByGateway, hostname)
+	return names(v, typed(v.t).routerStatuses, routerStatusByGateway, hostname)
 }
 
 // Port returns a port by its MAC, or nil.
-func (v View) Port(mac model.MAC) *model.Port { return get(v, v.t.ports, mac.String()) }
+func (v View) Port(mac model.MAC) *model.Port { return get(v, typed(v.t).ports, mac.String()) }
 
 // PortStatus returns what is decided about the place of a port, or nil.
 func (v View) PortStatus(p *model.Port) *model.PortStatus {
-	if st := get(v, v.t.portStatuses, p.Key()); st != nil && st.Life == p.Created {
+	if st := get(v, typed(v.t).portStatuses, p.Key()); st != nil && st.Life == p.Created {
 		return st
 	}
 	return nil
 }
 
 // PortStatuses iterates over all stored statuses, of ended lives too.
-func (v View) PortStatuses() iter.Seq[*model.PortStatus] { return all(v, v.t.portStatuses) }
+func (v View) PortStatuses() iter.Seq[*model.PortStatus] { return all(v, typed(v.t).portStatuses) }
 
 // PortStatusesByDevice iterates over the keys of the ports whose VMs are decided to be on the
 // worker with that br-int, or may be moving there.
 func (v View) PortStatusesByDevice(d model.DPID) iter.Seq[string] {
-	return names(v, v.t.portStatuses, portStatusByDevice, d.String())
+	return names(v, typed(v.t).portStatuses, portStatusByDevice, d.String())
 }
 
 // PortStatusesByPlace iterates over the keys of those of them whose network is the given one.
 func (v View) PortStatusesByPlace(networkID string, d model.DPID) iter.Seq[string] {
-	return names(v, v.t.portStatuses, portStatusByPlace, placeKey(networkID, d))
+	return names(v, typed(v.t).portStatuses, portStatusByPlace, placeKey(networkID, d))
 }
 
 // PortByKey returns a port by its key (the MAC in lower case), or nil.
-func (v View) PortByKey(key string) *model.Port { return get(v, v.t.ports, key) }
+func (v View) PortByKey(key string) *model.Port { return get(v, typed(v.t).ports, key) }
 
 // Ports iterates over all ports by MAC.
-func (v View) Ports() iter.Seq[*model.Port] { return all(v, v.t.ports) }
+func (v View) Ports() iter.Seq[*model.Port] { return all(v, typed(v.t).ports) }
 
 // PortsByNetwork iterates over the ports of a network.
 func (v View) PortsByNetwork(id string) iter.Seq[*model.Port] {
-	return list(v, v.t.ports, portByNetwork, id)
+	return list(v, typed(v.t).ports, portByNetwork, id)
 }
 
 // PortsByDevice iterates over the ports whose worker's br-int is the switch.
 func (v View) PortsByDevice(d model.DPID) iter.Seq[*model.Port] {
-	return list(v, v.t.ports, portByDevice, d.String())
+	return list(v, typed(v.t).ports, portByDevice, d.String())
 }
 
 // PortsByPlace iterates over the keys of the ports of a network whose worker's br-int is
 // the switch.
 func (v View) PortsByPlace(networkID string, d model.DPID) iter.Seq[string] {
-	return names(v, v.t.ports, portByPlace, placeKey(networkID, d))
+	return names(v, typed(v.t).ports, portByPlace, placeKey(networkID, d))
 }
 
 // PortsByAddress iterates over the ports of a network that have the address, by
 // MAC.
 func (v View) PortsByAddress(networkID string, ip netip.Addr) iter.Seq[*model.Port] {
-	return list(v, v.t.ports, portByAddress, addressKey(networkID, ip))
+	return list(v, typed(v.t).ports, portByAddress, addressKey(networkID, ip))
 }
 
 // PortsByInterface iterates over the ports whose VM's interface has that ID.
 func (v View) PortsByInterface(id string) iter.Seq[*model.Port] {
-	return list(v, v.t.ports, portByInterface, id)
+	return list(v, typed(v.t).ports, portByInterface, id)
 }
 
 // PortsByVM iterates over the ports of a VM.
 func (v View) PortsByVM(name string) iter.Seq[*model.Port] {
-	return list(v, v.t.ports, portByVM, name)
+	return list(v, typed(v.t).ports, portByVM, name)
 }
 
 // FloatingIP returns a floating IP by its id, or nil.
 func (v View) FloatingIP(id string) *model.FloatingIP {
-	return get(v, v.t.floatingIPs, id)
+	return get(v, typed(v.t).floatingIPs, id)
 }
 
 // FloatingIPs iterates over all floating IPs by id.
-func (v View) FloatingIPs() iter.Seq[*model.FloatingIP] { return all(v, v.t.floatingIPs) }
+func (v View) FloatingIPs() iter.Seq[*model.FloatingIP] { return all(v, typed(v.t).floatingIPs) }
 
 // FloatingIPsByRouter iterates over the floating IPs of a router.
 func (v View) FloatingIPsByRouter(name string) iter.Seq[*model.FloatingIP] {
-	return list(v, v.t.floatingIPs, floatingIPByRouter, name)
+	return list(v, typed(v.t).floatingIPs, floatingIPByRouter, name)
 }
 
 // FloatingIPsByAddress iterates over the floating IPs that are an address.
 func (v View) FloatingIPsByAddress(ip netip.Addr) iter.Seq[*model.FloatingIP] {
-	return list(v, v.t.floatingIPs, floatingIPByAddress, ip.String())
+	return list(v, typed(v.t).floatingIPs, floatingIPByAddress, ip.String())
 }
 
 // FloatingIPsByFixed iterates over the floating IPs bound to an address.
 func (v View) FloatingIPsByFixed(ip string) iter.Seq[*model.FloatingIP] {
-	return list(v, v.t.floatingIPs, floatingIPByFixed, ip)
+	return list(v, typed(v.t).floatingIPs, floatingIPByFixed, ip)
 }
 
 // PortOfFloatingIP returns the port of the VM that a floating IP stands for: behind its
@@ -253,38 +253,38 @@ func (v View) PortOfFloatingIP(f *model.FloatingIP) *model.Port {
 
 // LoadBalancer returns a balancer by its name, or nil.
 func (v View) LoadBalancer(name string) *model.LoadBalancer {
-	return get(v, v.t.loadBalancers, name)
+	return get(v, typed(v.t).loadBalancers, name)
 }
 
 // LoadBalancers iterates over all balancers by name.
-func (v View) LoadBalancers() iter.Seq[*model.LoadBalancer] { return all(v, v.t.loadBalancers) }
+func (v View) LoadBalancers() iter.Seq[*model.LoadBalancer] { return all(v, typed(v.t).loadBalancers) }
 
 // LoadBalancersByNetwork iterates over the balancers of a network.
 func (v View) LoadBalancersByNetwork(id string) iter.Seq[*model.LoadBalancer] {
-	return list(v, v.t.loadBalancers, loadBalancerByNetwork, id)
+	return list(v, typed(v.t).loadBalancers, loadBalancerByNetwork, id)
 }
 
 // LoadBalancersByVIP iterates over the names of the balancers of a virtual address.
 func (v View) LoadBalancersByVIP(vip netip.Addr) iter.Seq[string] {
-	return names(v, v.t.loadBalancers, loadBalancerByVIP, vip.String())
+	return names(v, typed(v.t).loadBalancers, loadBalancerByVIP, vip.String())
 }
 
 // LoadBalancersByMember iterates over the names of the balancers of a network that
 // have the address as a member.
 func (v View) LoadBalancersByMember(networkID string, ip netip.Addr) iter.Seq[string] {
-	return names(v, v.t.loadBalancers, loadBalancerByMember, addressKey(networkID, ip))
+	return names(v, typed(v.t).loadBalancers, loadBalancerByMember, addressKey(networkID, ip))
 }
 
 // LoadBalancersByKnownMember iterates over the names of the balancers, of any network, that have or
 // had the address as a member.
 func (v View) LoadBalancersByKnownMember(ip netip.Addr) iter.Seq[string] {
-	return names(v, v.t.loadBalancerStatuses, loadBalancerStatusByMember, ip.String())
+	return names(v, typed(v.t).loadBalancerStatuses, loadBalancerStatusByMember, ip.String())
 }
 
 // LoadBalancerStatus returns what is decided about a balancer of this life, or
 // nil.
 func (v View) LoadBalancerStatus(name string) *model.LoadBalancerStatus {
-	st := get(v, v.t.loadBalancerStatuses, name)
+	st := get(v, typed(v.t).loadBalancerStatuses, name)
 	if l := v.LoadBalancer(name); st == nil || l == nil || l.Created != st.Life {
 		return nil
 	}
@@ -293,37 +293,37 @@ func (v View) LoadBalancerStatus(name string) *model.LoadBalancerStatus {
 
 // LoadBalancerStatuses iterates over all stored statuses, of ended lives too.
 func (v View) LoadBalancerStatuses() iter.Seq[*model.LoadBalancerStatus] {
-	return all(v, v.t.loadBalancerStatuses)
+	return all(v, typed(v.t).loadBalancerStatuses)
 }
 
 // SecurityGroup returns a security group by its id, or nil.
 func (v View) SecurityGroup(id string) *model.SecurityGroup {
-	return get(v, v.t.securityGroups, id)
+	return get(v, typed(v.t).securityGroups, id)
 }
 
 // SecurityGroups iterates over all security groups by id.
 func (v View) SecurityGroups() iter.Seq[*model.SecurityGroup] {
-	return all(v, v.t.securityGroups)
+	return all(v, typed(v.t).securityGroups)
 }
 
 // SecurityGroupsByRemote iterates over the groups with rules about the ports of a group.
 func (v View) SecurityGroupsByRemote(id string) iter.Seq[*model.SecurityGroup] {
-	return list(v, v.t.securityGroups, securityGroupByRemote, id)
+	return list(v, typed(v.t).securityGroups, securityGroupByRemote, id)
 }
 
 // SecurityGroupsByNumber iterates over the groups with a list that may have the number.
 func (v View) SecurityGroupsByNumber(n uint32) iter.Seq[*model.SecurityGroup] {
-	return list(v, v.t.securityGroups, securityGroupByNumber, numberKey(n))
+	return list(v, typed(v.t).securityGroups, securityGroupByNumber, numberKey(n))
 }
 
 // PortsByGroup iterates over the ports with a security group.
 func (v View) PortsByGroup(id string) iter.Seq[*model.Port] {
-	return list(v, v.t.ports, portByGroup, id)
+	return list(v, typed(v.t).ports, portByGroup, id)
 }
 
 // NetworkStatus returns what is decided about a network of this life, or nil.
 func (v View) NetworkStatus(id string) *model.NetworkStatus {
-	st := get(v, v.t.networkStatuses, id)
+	st := get(v, typed(v.t).networkStatuses, id)
 	if n := v.Network(id); st == nil || n == nil || n.Created != st.Life {
 		return nil
 	}
@@ -331,21 +331,21 @@ func (v View) NetworkStatus(id string) *model.NetworkStatus {
 }
 
 // NetworkStatuses iterates over all stored statuses, of ended lives too.
-func (v View) NetworkStatuses() iter.Seq[*model.NetworkStatus] { return all(v, v.t.networkStatuses) }
+func (v View) NetworkStatuses() iter.Seq[*model.NetworkStatus] { return all(v, typed(v.t).networkStatuses) }
 
 // Policy returns what holds for the traffic of VMs, or nil if that isn't decided yet.
-func (v View) Policy() *model.Policy { return get(v, v.t.policies, model.PolicyKey) }
+func (v View) Policy() *model.Policy { return get(v, typed(v.t).policies, model.PolicyKey) }
 
 // Node returns a node by its hostname, or nil.
-func (v View) Node(hostname string) *model.Node { return get(v, v.t.nodes, hostname) }
+func (v View) Node(hostname string) *model.Node { return get(v, typed(v.t).nodes, hostname) }
 
 // Nodes iterates over all nodes by hostname.
-func (v View) Nodes() iter.Seq[*model.Node] { return all(v, v.t.nodes) }
+func (v View) Nodes() iter.Seq[*model.Node] { return all(v, typed(v.t).nodes) }
 
 // NodeByBridge returns the node that names the switch as one of its bridges, or
 // nil. The store lets no two nodes name one br-int or br-tun.
 func (v View) NodeByBridge(d model.DPID) *model.Node {
-	for n := range list(v, v.t.nodes, nodeByBridge, d.String()) {
+	for n := range list(v, typed(v.t).nodes, nodeByBridge, d.String()) {
 		return n
 	}
 	return nil
@@ -354,7 +354,7 @@ func (v View) NodeByBridge(d model.DPID) *model.Node {
 // NodesByBridge iterates over the nodes that name the switch as one of their
 // bridges.
 func (v View) NodesByBridge(d model.DPID) iter.Seq[*model.Node] {
-	return list(v, v.t.nodes, nodeByBridge, d.String())
+	return list(v, typed(v.t).nodes, nodeByBridge, d.String())
 }
 
 // NodeByIntegration returns the node whose br-int the device is, or nil.
@@ -363,7 +363,7 @@ func (v View) NodeByIntegration(id model.DeviceID) *model.Node {
 	if !ok {
 		return nil
 	}
-	for n := range list(v, v.t.nodes, nodeByBridge, d.String()) {
+	for n := range list(v, typed(v.t).nodes, nodeByBridge, d.String()) {
 		if n.IntegrationDPID() == d {
 			return n
 		}
@@ -373,7 +373,7 @@ func (v View) NodeByIntegration(id model.DeviceID) *model.Node {
 
 // NodeStatus returns what is decided about a node of this life, or nil.
 func (v View) NodeStatus(hostname string) *model.NodeStatus {
-	st := get(v, v.t.nodeStatuses, hostname)
+	st := get(v, typed(v.t).nodeStatuses, hostname)
 	if n := v.Node(hostname); st == nil || n == nil || n.Created != st.Life {
 		return nil
 	}
@@ -381,7 +381,7 @@ func (v View) NodeStatus(hostname string) *model.NodeStatus {
 }
 
 // NodeStatuses iterates over all stored statuses, of ended lives too.
-func (v View) NodeStatuses() iter.Seq[*model.NodeStatus] { return all(v, v.t.nodeStatuses) }
+func (v View) NodeStatuses() iter.Seq[*model.NodeStatus] { return all(v, typed(v.t).nodeStatuses) }
 
 // NodeState is the state of a node: INIT until something is decided.
 func (v View) NodeState(hostname string) model.NodeState {
@@ -401,46 +401,46 @@ func (v View) NodeReason(hostname string) string {
 
 // APIConfig returns the configuration of the Kubernetes API, or nil.
 func (v View) APIConfig() *model.APIConfig {
-	return get(v, v.t.apiConfigs, model.APIConfigKey)
+	return get(v, typed(v.t).apiConfigs, model.APIConfigKey)
 }
 
 // Switch returns a switch that has been connected, or nil.
 func (v View) Switch(d model.DPID) *model.Switch {
-	return get(v, v.t.switches, d.String())
+	return get(v, typed(v.t).switches, d.String())
 }
 
 // Switches iterates over all switches that have been connected.
-func (v View) Switches() iter.Seq[*model.Switch] { return all(v, v.t.switches) }
+func (v View) Switches() iter.Seq[*model.Switch] { return all(v, typed(v.t).switches) }
 
 // SwitchPort returns a port of a connected switch by its name, or nil.
 func (v View) SwitchPort(d model.DPID, name string) *model.SwitchPort {
-	return get(v, v.t.switchPorts, d.String()+"/"+name)
+	return get(v, typed(v.t).switchPorts, d.String()+"/"+name)
 }
 
 // Host returns what the leader knows of the Open vSwitch of a node, or nil.
-func (v View) Host(hostname string) *model.Host { return get(v, v.t.hosts, hostname) }
+func (v View) Host(hostname string) *model.Host { return get(v, typed(v.t).hosts, hostname) }
 
 // InterfacesByHost iterates over the interfaces of a node's bridges.
 func (v View) InterfacesByHost(hostname string) iter.Seq[*model.Interface] {
-	return list(v, v.t.interfaces, interfaceByHost, hostname)
+	return list(v, typed(v.t).interfaces, interfaceByHost, hostname)
 }
 
 // InterfacesByBridge iterates over the interfaces of the bridges of a name, on all nodes.
 func (v View) InterfacesByBridge(name string) iter.Seq[*model.Interface] {
-	return list(v, v.t.interfaces, interfaceByBridge, name)
+	return list(v, typed(v.t).interfaces, interfaceByBridge, name)
 }
 
 // InterfacesByMAC iterates over the interfaces behind which there is the VM of an address.
 func (v View) InterfacesByMAC(mac model.MAC) iter.Seq[*model.Interface] {
-	return list(v, v.t.interfaces, interfaceByMAC, mac.String())
+	return list(v, typed(v.t).interfaces, interfaceByMAC, mac.String())
 }
 
 // InterfacesByID iterates over the interfaces of that ID, on all nodes.
 func (v View) InterfacesByID(id string) iter.Seq[*model.Interface] {
-	return list(v, v.t.interfaces, interfaceByID, id)
+	return list(v, typed(v.t).interfaces, interfaceByID, id)
 }
 
 // SwitchPorts iterates over the ports of a connected switch by name.
 func (v View) SwitchPorts(d model.DPID) iter.Seq[*model.SwitchPort] {
-	return list(v, v.t.switchPorts, switchPortBySwitch, d.String())
+	return list(v, typed(v.t).switchPorts, switchPortBySwitch, d.String())
 }
