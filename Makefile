@@ -79,9 +79,12 @@ test: root test-unit test-integration ## Run unit, wire, golden, packet and comp
 test-unit: deps ## Run the part of test that is outside integration/
 	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -v '/integration')
 
+# packets takes longest, so it starts first. The three servers of faults get the machine to themselves.
 .PHONY: test-integration
 test-integration: root build-race ## Run the part of test that is in integration/
-	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/...
+	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/packets \
+		$$($(GO) list ./integration/... | grep -vE '/(packets|faults)$$')
+	$(RACETEST) $(SHORT) -timeout 30m $(TESTFLAGS) ./integration/faults
 
 .PHONY: test-long
 test-long: SHORT :=
