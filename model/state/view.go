@@ -331,7 +331,9 @@ func (v View) NetworkStatus(id string) *model.NetworkStatus {
 }
 
 // NetworkStatuses iterates over all stored statuses, of ended lives too.
-func (v View) NetworkStatuses() iter.Seq[*model.NetworkStatus] { return all(v, typed(v.t).networkStatuses) }
+func (v View) NetworkStatuses() iter.Seq[*model.NetworkStatus] {
+	return all(v, typed(v.t).networkStatuses)
+}
 
 // Policy returns what holds for the traffic of VMs, or nil if that isn't decided yet.
 func (v View) Policy() *model.Policy { return get(v, typed(v.t).policies, model.PolicyKey) }

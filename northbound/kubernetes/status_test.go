@@ -89,13 +89,13 @@ func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
 
 func TestWhatWorksIsNotSaidToHaveNoEffect(t *testing.T) {
 	ip := netip.MustParseAddr
-	r := &model.Router{Name: "a", Gateway: "gone", External: &model.External{IPText: "172.16.0.2", NetworkID: "x"}}
+	r := &model.Router{Name: "a", Gateway: "gone", Internal: []string{"n"}, External: &model.External{IPText: "172.16.0.2", NetworkID: "x"}}
 	older := &model.FloatingIP{ID: "f", RouterName: "a", FloatingIP: ip("172.16.0.9"), FixedIP: ip("10.0.0.1")}
 	newer := &model.FloatingIP{ID: "g", RouterName: "a", FloatingIP: ip("172.16.0.9"), FixedIP: ip("10.0.0.2")}
 	older.Created, newer.Created = 1, 2
 	db := state.New()
 	if err := db.Replace(2, []model.Object{r, older, newer,
-		&model.LoadBalancer{Name: "one", VIP: older.FixedIP}, &model.LoadBalancer{Name: "two", VIP: newer.FixedIP}}); err != nil {
+		&model.LoadBalancer{Name: "one", NetworkID: "n", VIP: older.FixedIP}, &model.LoadBalancer{Name: "two", NetworkID: "n", VIP: newer.FixedIP}}); err != nil {
 		t.Fatal(err)
 	}
 	for f, want := range map[*model.FloatingIP]string{older: reasonReady, newer: reasonNoEffect} {
