@@ -71,13 +71,20 @@ clean: ## Remove what the targets built
 # Most tests wait more than they compute, so more of them run at once than there are processors.
 PARALLEL ?= -p 2 -parallel 4
 SHORT    := -short
+# The race detector slows these packages most, so only test-long runs them with it.
+HEAVY     := ^kvnet/(cluster/(store|gossip)|cmd/kvnet|handlers|northbound/(rest|explain)|southbound/trace)$$
+HEAVYTEST := $(GOTEST)
 
 .PHONY: test
 test: root test-unit test-integration ## Run unit, wire, golden, packet and compatibility tests
 
+# Fewer collections save time in the compiler, the linker and the tests.
+test-unit test-integration vet: export GOGC ?= 400
+
 .PHONY: test-unit
 test-unit: deps ## Run the part of test that is outside integration/
-	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -v '/integration')
+	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -vE '/integration|$(HEAVY)')
+	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(HEAVY)')
 
 # packets takes longest, so it starts first. The three servers of faults get the machine to themselves.
 .PHONY: test-integration
@@ -88,6 +95,8 @@ test-integration: root build-race ## Run the part of test that is in integration
 
 .PHONY: test-long
 test-long: SHORT :=
+test-long: HEAVYTEST := $(RACETEST)
+test-long: PARALLEL := -p 1 -parallel 3
 test-long: root vet test ## Run vet, and test with all cases and repetitions
 
 .PHONY: vet

@@ -29,6 +29,10 @@ func source(t *testing.T, root string) string {
 func TestDocumentsNameWhatExists(t *testing.T) {
 	const root = ".."
 	code := source(t, root)
+	functions := map[string]bool{}
+	for _, m := range regexp.MustCompile(`func (?:\([^)]*\) )?(\w+)\(`).FindAllStringSubmatch(code, -1) {
+		functions[m[1]] = true
+	}
 	for file, names := range map[string]*regexp.Regexp{
 		"docs/deviations.md": regexp.MustCompile("`(Test\\w+)`"),
 		"docs/port-map.md":   regexp.MustCompile("`(?:[a-zA-Z]+\\.|\\(\\*[a-zA-Z]+\\)\\.)([A-Za-z]+)`"),
@@ -45,7 +49,7 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 			if m[1] == "setRule" { // of ONOS
 				continue
 			}
-			if !regexp.MustCompile(`func (\([^)]*\) )?`+m[1]+`\(`).MatchString(code) && !strings.Contains(code, "\t"+m[1]+" ") {
+			if !functions[m[1]] && !strings.Contains(code, "\t"+m[1]+" ") {
 				t.Errorf("%s names %s, which is nowhere", file, m[0])
 			}
 		}

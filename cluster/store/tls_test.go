@@ -12,8 +12,8 @@ import (
 	"kvnet/model/state"
 )
 
+// It runs alone: the refused member redials without pause, which can starve heartbeats.
 func TestMembersSpeakTLSWithTheirOwnCA(t *testing.T) {
-	t.Parallel()
 	ca, stranger := tlstest.NewCA(t), tlstest.NewCA(t)
 	cs := planned(t, "a", "b", "c")
 	for n, c := range cs {
