@@ -78,7 +78,8 @@ func (s *server) checkServer(ctx context.Context, m rest.Member, own selfCheck) 
 	if err != nil {
 		return finding(api.SeveritySkipped, err.Error(), "try again")
 	}
-	out := append(other.Findings, check.Clock(subject, s.c.Name, other.Time, asked, time.Now())...)
+	out := other.Findings
+	out = append(out, check.Clock(subject, s.c.Name, other.Time, asked, time.Now())...)
 	if other.Shared != own.Shared {
 		out = append(out, finding(api.SeverityWarning, fmt.Sprintf("it runs %s, but %s runs %s", other.Shared, s.c.Name, own.Shared), "give all servers the same, or traffic changes with the leader")...)
 	}

@@ -16,7 +16,7 @@ func (a *adopter) Adopt(_ context.Context, r AdoptRequest) (AdoptReport, error) 
 	}
 	a.got = append(a.got, r)
 	return AdoptReport{Switches: []AdoptView{{ID: "of:0000000000000001", Matched: 3, Replaced: 1, Removed: 2, Groups: 1, Added: 4,
-		RemovedRules: []RemovedRule{{"table=40,priority=31000,ip,actions=drop", "an unknown purpose"}}}, {ID: "of:0000000000000002"}}}, nil
+		RemovedRules: []RemovedRule{{Rule: "table=40,priority=31000,ip,actions=drop", Unsupported: "an unknown purpose"}}}, {ID: "of:0000000000000002"}}}, nil
 }
 
 func TestAdoption(t *testing.T) {

@@ -38,7 +38,7 @@ func TestAGatewayIsDrainedIfAnotherOneCanServe(t *testing.T) {
 	if err := json.Unmarshal(l.must(http.StatusOK, http.MethodGet, ownPath+"/gateways", "").body, &list); err != nil {
 		t.Fatal(err)
 	}
-	if want := []GatewayView{{"gw1", "INIT", true, []string{}}, {"gw2", "COMPLETE", false, []string{}}}; !reflect.DeepEqual(list.Gateways, want) {
+	if want := []GatewayView{{Hostname: "gw1", State: "INIT", Drained: true, Routers: []string{}}, {Hostname: "gw2", State: "COMPLETE", Routers: []string{}}}; !reflect.DeepEqual(list.Gateways, want) {
 		t.Errorf("the gateways are %+v, want %+v", list.Gateways, want)
 	}
 	// Whoever writes the node again doesn't end it.

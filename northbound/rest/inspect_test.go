@@ -22,7 +22,7 @@ func (watching) Flows(string, string) (FlowsReport, error) {
 			{Switch: "of:0000000000000002", Owner: "snat/r1/port/a", Rule: "table=31,actions=drop", State: "refused", Reason: "a<b"},
 			{Switch: "of:0000000000000001", Owner: "snat/r10", Rule: "table=32,actions=drop", State: "pending"},
 		},
-		Waiting: []WaitingView{{"snat/r1", "network n"}, {"lb/web", "port"}},
+		Waiting: []WaitingView{{Owner: "snat/r1", For: "network n"}, {Owner: "lb/web", For: "port"}},
 	}, nil
 }
 

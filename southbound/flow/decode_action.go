@@ -63,7 +63,7 @@ func decodeMove(body *ofwire.Reader) Action {
 	if bits == 0 || fromBit+bits > 8*int(src.Len) || toBit+bits > 8*int(dst.Len) {
 		body.Fail("move of %d bits from %v, bit %d, to %v, bit %d", bits, src, fromBit, dst, toBit)
 	}
-	if bits == 8*int(src.Len) && bits == 8*int(dst.Len) {
+	if src.Len == dst.Len && bits == 8*int(src.Len) {
 		bits = 0 // whole fields
 	}
 	return Move{From: from, To: to, Bits: uint8(bits), FromBit: uint8(fromBit), ToBit: uint8(toBit)}
