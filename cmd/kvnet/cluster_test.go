@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -41,9 +42,27 @@ type process struct {
 	rules int // its version of rules; 0: the present one
 	args  []string
 	cmd   *exec.Cmd
-	log   *bytes.Buffer
+	log   *processLog
 	done  chan struct{} // closed when it has ended, with
 	exit  *error
+}
+
+// processLog is a server's output, which a test may read while the server runs.
+type processLog struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (l *processLog) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *processLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
 
 // newProcess chooses the addresses of a server. Its first start is run.
@@ -61,11 +80,14 @@ func (p *process) run(args ...string) {
 	if p.rules != 0 {
 		p.cmd.Env = append(p.cmd.Env, rulesEnv+"="+strconv.Itoa(p.rules))
 	}
-	p.log = &bytes.Buffer{}
+	p.log = &processLog{}
 	p.cmd.Stderr = p.log
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := p.cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
+	// Heartbeats must not wait for other tests. This needs root, and the tests also run without.
+	_ = syscall.Setpriority(syscall.PRIO_PGRP, p.cmd.Process.Pid, -15)
 	cmd, done, exit, log := p.cmd, make(chan struct{}), new(error), p.log
 	p.done, p.exit = done, exit
 	go func() {

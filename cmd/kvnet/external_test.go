@@ -108,6 +108,9 @@ func TestServersThatDoNotKnowEachOtherDoNotFight(t *testing.T) {
 		m := a.members()
 		return len(m) == 1 && !m[0].Leader && m[0].Term == 2
 	})
+	eventually(t, "a says why it does not lead", func() bool {
+		return strings.Contains(a.log.String(), "a server that this one doesn't know leads")
+	})
 	for i := range 30 {
 		a.write(fmt.Sprint("a", i))
 		b.write(fmt.Sprint("b", i))
@@ -117,9 +120,6 @@ func TestServersThatDoNotKnowEachOtherDoNotFight(t *testing.T) {
 	}
 	if err := a.end(syscall.SIGTERM); err != nil {
 		t.Error(err)
-	}
-	if !strings.Contains(a.log.String(), "a server that this one doesn't know leads") {
-		t.Error("a doesn't say why it does not lead")
 	}
 }
 
