@@ -14,6 +14,7 @@ func send(req *http.Request) (*http.Response, error) {
 	c := *http.DefaultClient
 	policy := c.CheckRedirect
 	c.CheckRedirect = func(next *http.Request, via []*http.Request) error {
+		next.Header.Del("Referer") // with it, the server takes a write for a browser's cross-origin request
 		switch {
 		case next.Method != req.Method:
 			return http.ErrUseLastResponse

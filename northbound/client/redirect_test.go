@@ -18,6 +18,9 @@ func TestRedirectNeverChangesTheMethod(t *testing.T) {
 			http.Redirect(w, r, "/"+rest, status)
 			return
 		}
+		if r.Referer() != "" {
+			t.Errorf("%s was redirected with a Referer, which fails the server's origin check", r.Method)
+		}
 		body, _ := io.ReadAll(r.Body)
 		user, _, _ := r.BasicAuth()
 		_ = json.NewEncoder(w).Encode(r.Method + " " + user + " " + string(body))
