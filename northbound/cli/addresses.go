@@ -66,7 +66,13 @@ func usersOfAddresses(ctx context.Context, c client.Client) (users, error) {
 	floating, floatingErr := client.FloatingIPs.List(ctx, c)
 	u, outside := users{}, map[string]*string{}
 	for _, p := range ports {
-		u.add(p.NetworkID, p.IP, "port/"+cmp.Or(text(p.VMName), text(p.MAC)))
+		user := "port/" + cmp.Or(text(p.VMName), text(p.MAC))
+		u.add(p.NetworkID, p.IP, user)
+		for _, allowed := range p.AllowedAddresses {
+			if a, err := netip.ParsePrefix(allowed); err == nil && a.IsSingleIP() && a.Addr().String() != text(p.IP) {
+				u.add(p.NetworkID, new(a.Addr().String()), user)
+			}
+		}
 	}
 	for _, l := range balancers {
 		u.add(l.NetworkID, l.VIP, "loadbalancer/"+text(l.Name))

@@ -53,10 +53,31 @@ func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) 
 	} else {
 		out = f.report(all, worst(all))
 	}
+	if why := f.wrongReceiver(q.To, all[0][0]); why != "" {
+		out.Works, out.Request.Arrives, out.Answer = false, false, nil
+		out.Request.End += ", " + why
+	}
 	if err := ctx.Err(); err != nil {
 		return api.Trace{}, fmt.Errorf("trace %s: %w", p, err)
 	}
 	return out, nil
+}
+
+// wrongReceiver explains that a request reaches a VM other than the destination that was named, as
+// happens when tenants use equal addresses. It returns "" otherwise.
+func (f *fabric) wrongReceiver(name string, request leg) string {
+	got := f.receiver(request.path).port
+	if !request.arrives() || got == nil {
+		return ""
+	}
+	if ports := portsNamed(f.DB, name); len(ports) > 0 {
+		if ports[0].MAC != got.MAC {
+			return fmt.Sprintf("not at %s in network %s", vmName(ports[0]), ports[0].NetworkID)
+		}
+	} else if lb := f.DB.LoadBalancer(name); lb != nil && lb.NetworkID != got.NetworkID {
+		return fmt.Sprintf("not at load balancer %s in network %s", lb.Name, lb.NetworkID)
+	}
+	return ""
 }
 
 // leg is the way of one packet.
