@@ -206,6 +206,15 @@ func (n *Node) open(ctx context.Context, plan store.Cluster) error {
 	if err != nil {
 		return err
 	}
+	if len(sc.Endpoints) > 0 {
+		n.log.Info("connecting to the external etcd", "endpoints", sc.Endpoints)
+	}
+	if slices.ContainsFunc(sc.Endpoints, func(e string) bool { return plaintext(e) != plaintext(sc.Endpoints[0]) }) {
+		n.log.Warn("--store-endpoints mixes http:// and https://; use one scheme for all")
+	}
+	if slices.ContainsFunc(c.StoreEndpoints, func(e string) bool { return strings.Contains(e, "@") }) {
+		n.log.Warn("credentials in --store-endpoints have no effect; use --store-user and --store-password-file")
+	}
 	if sc.Password != "" && slices.ContainsFunc(sc.Endpoints, plaintext) {
 		n.log.Warn("the password of --store-user is sent unencrypted; use https:// in --store-endpoints")
 	}
