@@ -141,7 +141,12 @@ func TestAFullStoreIsPutRightWhenItIsOpened(t *testing.T) {
 	f.overfill()
 	f.close()
 	f = open(t, c)
-	takeTerm(f, "a", "1")
+	if testing.Short() {
+		// On a busy machine the first write may still be refused, which starts another recovery.
+		f.eventually(func() error { _, err := f.TakeTerm(ctx(t), "a", "1"); return err })
+	} else {
+		takeTerm(f, "a", "1")
+	}
 	f.at(f.Create(ctx(t), network("m")))
 	if f.db.Snapshot().Network("n") == nil {
 		t.Fatal("an object was lost on the way")
