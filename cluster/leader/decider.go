@@ -250,6 +250,9 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 			if n := snap.NodeByBridge(sw.DPID); n != nil {
 				d.nodes[n.Hostname] = struct{}{}
 				d.stillLost(snap, n.Hostname)
+				if len(d.answers[n.Hostname]) > 0 { // the probe results may have come before this change
+					d.markRouters(snap, n.Hostname)
+				}
 				if n.Type == model.NodeGateway && decide.Heard(snap, n) {
 					d.allGateways = true
 				}

@@ -94,6 +94,17 @@ func TestRouterThatCantBeAskedForLeavesASilentGateway(t *testing.T) {
 	})
 }
 
+func TestAProbeResultThatPrecedesTheSilenceCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire()
+		l := beside(t, func(c *leader.DeciderConfig) { c.Answers = w.answers })
+		w.say(decide.Fails)
+		synctest.Wait()
+		l.db.SwitchChanged(0xa1, func(sw *model.Switch) { sw.Silent = true })
+		eventually(t, l.db, "the other gateway", gatewayIs("r1", "gw2"))
+	})
+}
+
 // After a take-over br-int of the router's gateway doesn't come, while br-tun does.
 func TestABridgeThatIsLateIsWaitedForAsLongAsItsNodeMayLive(t *testing.T) {
 	for name, c := range map[string]struct {
