@@ -42,6 +42,8 @@ type Interface struct {
 	// there.
 	AttachedMAC MAC
 	ID          string
+	// Tag is the VLAN id of an access port; 0: the port is a trunk.
+	Tag uint16
 }
 
 // Kind implements Object.

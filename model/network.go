@@ -43,7 +43,26 @@ type Network struct {
 	HostRoutes   []HostRoute  `json:"hostRoutes,omitempty"`
 	IPPool       IPPool       `json:"ipPool"`
 	DNSes        []netip.Addr `json:"dnses,omitempty"`
+	// PhysicalNetwork names the entry of the nodes' PhysIntfs that carries a FLAT or VLAN network.
+	// Empty: each node chooses, see Node.UplinksFor.
+	PhysicalNetwork string `json:"physicalNetwork,omitempty"`
+	// DedicatedBridge false gives a tunnel network no bridge of its own: its VMs attach to br-int.
+	DedicatedBridge *bool `json:"dedicatedBridge,omitempty"`
+	// DHCP false leaves DHCP requests to a server in the network.
+	DHCP *bool `json:"dhcp,omitempty"`
+	// Strict is set when a network is created, and never changes. Networks that earlier releases
+	// stored lack it, and keep working as they did: they use every uplink that may carry them, and
+	// share a VLAN id with an older network.
+	Strict bool `json:"strict,omitempty"`
 }
+
+// HasDedicatedBridge reports whether every worker has a bridge for the network alone.
+func (n *Network) HasDedicatedBridge() bool {
+	return n.Type.IsTunnel() && (n.DedicatedBridge == nil || *n.DedicatedBridge)
+}
+
+// ServesDHCP reports whether kvnet answers DHCP requests in the network.
+func (n *Network) ServesDHCP() bool { return n.DHCP == nil || *n.DHCP }
 
 // HostRoute is a route that DHCP hands to the VMs of a network. Nexthop is
 // invalid if there is none.
@@ -140,10 +159,17 @@ func (n *Network) Warnings() (out []string) {
 
 // Bridge returns the name of the bridge that the network's VMs are plugged into.
 func (n *Network) Bridge() string {
-	if segment, _ := n.Segment(); n.Type.IsTunnel() {
+	if segment, _ := n.Segment(); n.HasDedicatedBridge() {
 		return TenantBridge(segment)
 	}
 	return BridgeIntegration
+}
+
+// AttachesTo reports whether VMs of the network work on a bridge. Those of a tunnel network may use
+// both br-int and its own bridge.
+func (n *Network) AttachesTo(bridge string) bool {
+	segment, _ := n.Segment()
+	return bridge == BridgeIntegration || n.Type.IsTunnel() && bridge == TenantBridge(segment)
 }
 
 // TenantBridge is the name of a worker's bridge for the tunnel network with that
