@@ -54,6 +54,11 @@ const (
 	FieldCTIPProto Field = "ct_nw_proto"
 	FieldCTIPDst   Field = "ct_nw_dst"
 	FieldCTTPDst   Field = "ct_tp_dst"
+	FieldCTMark    Field = "ct_mark" // written by CT.MarkFrom
+	FieldTunSrc    Field = "tun_src"
+
+	// FieldVLANTCI is only a source of Move, for its low 12 bits: the VLAN id, or 0 without a tag.
+	FieldVLANTCI Field = "vlan_tci"
 
 	// FieldCTZone is what CT.SameZone reads.
 	FieldCTZone Field = "ct_zone"
@@ -62,6 +67,7 @@ const (
 	FieldIPTTL    Field = "nw_ttl"
 	FieldICMPType Field = "icmp_type"
 	FieldInPort   Field = "in_port"
+	FieldPktMark  Field = "pkt_mark"
 	FieldReg0     Field = "reg0"
 	FieldReg1     Field = "reg1"
 	FieldReg2     Field = "reg2"
@@ -109,7 +115,7 @@ type Move struct {
 	Bits, FromBit, ToBit uint8
 }
 
-// Load writes a number into nw_ttl, icmp_type, in_port or a register (NXAST_REG_LOAD).
+// Load writes a number into nw_ttl, icmp_type, in_port, pkt_mark or a register (NXAST_REG_LOAD).
 type Load struct {
 	Field Field
 	Value uint64
@@ -149,7 +155,13 @@ type CT struct {
 	SameZone bool
 	Table    uint8 // where a copy goes on with the tracked state; 0: nowhere
 	NAT      NAT
+	// MarkFrom is a register whose value becomes the ct_mark of the connection. It needs Commit.
+	// Empty: the mark is unchanged.
+	MarkFrom Field
 }
+
+// markMove is the nested action that MarkFrom stands for.
+func (a CT) markMove() Move { return Move{From: a.MarkFrom, To: FieldCTMark} }
 
 // NAT is the nat action nested in CT. Its zero value means "no nat".
 type NAT struct {

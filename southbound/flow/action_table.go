@@ -98,6 +98,13 @@ func actionTable() []*actionInfo {
 			check:  actionCheck.clone,
 			code:   nicira(ofwire.NiciraClone), encode: appendClone, decode: decodeClone,
 		}.info(),
+		actionRow[LearnPort]{ // before Learn, whose syntax matches every learn
+			syntax: syntax{"learn(*," + learnPortSpecs + ")": parseLearnPort},
+			check:  actionCheck.learnPort,
+			code:   nicira(ofwire.NiciraLearn2),
+			encode: func(b []byte, a LearnPort) ([]byte, error) { return appendLearnPort(b, a), nil },
+			decode: decodeLearnPort,
+		}.info(),
 		actionRow[Learn]{
 			syntax: syntax{"learn(*)": parseLearn},
 			check:  actionCheck.learn,

@@ -102,6 +102,9 @@ func (a CT) String() string {
 	if a.NAT.Kind != NATNone {
 		parts = append(parts, a.NAT.String())
 	}
+	if a.MarkFrom != "" {
+		parts = append(parts, "exec("+a.markMove().String()+")")
+	}
 	return "ct(" + strings.Join(parts, ",") + ")"
 }
 

@@ -65,7 +65,15 @@ func appendCT(b []byte, a CT) ([]byte, error) {
 		table = ofwire.CTNoTable
 	}
 	b = append(b, table, 0, 0, 0, 0, 0) // padding and no helper
-	return appendNAT(b, a.NAT), nil
+	if b = appendNAT(b, a.NAT); a.MarkFrom == "" {
+		return b, nil
+	}
+	start := len(b)
+	b, err := appendMove(beginAction(b, nicira(ofwire.NiciraMove)), a.markMove())
+	if err != nil {
+		return nil, err
+	}
+	return endAction(b, start), nil
 }
 
 func appendNAT(b []byte, n NAT) []byte {

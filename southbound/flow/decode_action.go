@@ -122,22 +122,32 @@ func decodeCT(body *ofwire.Reader) Action {
 	if table != ofwire.CTNoTable {
 		ct.Table = table
 	}
-	if !body.More() {
-		return ct
-	}
-	nested := &ofwire.Reader{Data: body.Rest(), Err: body.Err}
-	typ, n := nested.U16(), int(nested.U16())
-	nat := nested.Sub(n - 4)
-	vendor, sub := nat.U32(), nat.U16()
-	if nested.Err != nil || nested.More() || nat.Err != nil || typ != ofwire.ActionExperimenter || vendor != ofwire.ExperimenterNicira || sub != ofwire.NiciraNAT {
-		body.Fail("ct with something else in it than one nat")
-		return ct
-	}
-	ct.NAT = decodeNAT(nat)
-	if nat.Err != nil {
-		body.Fail("ct: %w", nat.Err)
+	for body.More() {
+		typ, n := body.U16(), int(body.U16())
+		nested := body.Sub(n - 4)
+		if err := ct.decodeNested(typ, nested); err != nil {
+			body.Fail("ct: %w", err)
+		}
 	}
 	return ct
+}
+
+// decodeNested reads an action inside ct: at most one nat, then at most one move to ct_mark.
+func (a *CT) decodeNested(typ uint16, r *ofwire.Reader) error {
+	vendor, sub := r.U32(), r.U16()
+	known := typ == ofwire.ActionExperimenter && vendor == ofwire.ExperimenterNicira && a.MarkFrom == ""
+	switch {
+	case known && sub == ofwire.NiciraNAT && a.NAT.Kind == NATNone:
+		a.NAT = decodeNAT(r)
+	case known && sub == ofwire.NiciraMove:
+		m, _ := decodeMove(r).(Move)
+		if a.MarkFrom = m.From; m != a.markMove() || !m.From.isRegister() || r.More() {
+			r.Fail("a move that is not from a register to ct_mark")
+		}
+	default:
+		r.Fail("something else in it than one nat and one move to ct_mark")
+	}
+	return r.Err
 }
 
 func decodeNAT(r *ofwire.Reader) NAT {

@@ -112,6 +112,9 @@ func fieldByNXM(name string) (Field, bool) {
 	return "", false
 }
 
+// isRegister reports whether f is one of reg0 to reg7.
+func (f Field) isRegister() bool { return f.info().at.kind == slotRegister }
+
 // size is the number of bits of a field that has a name in move.
 func (f *fieldInfo) size() int { return 8 * int(f.nxm.Len) }
 

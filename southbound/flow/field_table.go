@@ -106,6 +106,17 @@ var fieldTable = []*fieldInfo{
 		nxmName: "NXM_NX_CT_TP_SRC", actionNeeds: isTracked},
 	{name: FieldCTTPDst, oxm: nxm1(125, 2), format: decimalFormat, needs: hasTrackedPorts,
 		at: slotOf(&layout.TPDst), rank: 70, connection: true},
+
+	{name: FieldPktMark, oxm: nxm1(33, 4), format: hexFormat,
+		at: slotOf(&layout.PktMark), rank: 5,
+		write: byLoad, nxmName: "NXM_NX_PKT_MARK"},
+	{name: FieldTunSrc, oxm: nxm1(31, 4), format: ipv4Format,
+		at: slotOf(&layout.TunSrc), rank: 105},
+	{name: FieldCTMark, oxm: nxm1(107, 4), format: hexFormat,
+		at: slotOf(&layout.CTMark), rank: 25,
+		nxmName: "NXM_NX_CT_MARK"},
+	{name: FieldVLANTCI, oxm: nxm0(4, 2), format: hexFormat,
+		nxmName: "NXM_OF_VLAN_TCI"},
 }
 
 // shorthandRank is the rank of words such as "tcp" and "arp".

@@ -73,7 +73,10 @@ type Match struct {
 	ARPSPA    netip.Prefix
 	ARPTPA    netip.Prefix
 	TunID     OptUint64
+	TunSrc    netip.Prefix // IPv4, masked
+	PktMark   Masked32
 	CTState   Masked32
+	CTMark    Masked32
 	Metadata  Masked64
 	Registers Registers
 	ConjID    uint32 // the packet meets all dimensions of this Conjunction

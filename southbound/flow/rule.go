@@ -49,6 +49,9 @@ type Announcement struct {
 	Scope string
 	// Ports are where the frame leaves. Those that the switch lacks are left out.
 	Ports []Port
+	// Actions, if set, send the gratuitous ARP in place of Ports. They hold no named ports.
+	// Address conflict probes use only Ports.
+	Actions []Action
 	// Frame is the whole Ethernet frame.
 	Frame string
 	// Zones are the conntrack zones of whom the address belongs to. They are emptied when the
@@ -66,7 +69,8 @@ func (a *Announcement) Equal(o *Announcement) bool {
 	if a == nil || o == nil {
 		return a == o
 	}
-	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Roams == o.Roams && slices.Equal(a.Ports, o.Ports) && slices.Equal(a.Zones, o.Zones)
+	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Roams == o.Roams &&
+		slices.Equal(a.Ports, o.Ports) && slices.Equal(a.Actions, o.Actions) && slices.Equal(a.Zones, o.Zones)
 }
 
 // GroupType is the type of a group (OpenFlow 1.3.5, section 7.3.4.2).

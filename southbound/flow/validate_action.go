@@ -99,6 +99,8 @@ func (c actionCheck) move(a Move) error {
 		return fmt.Errorf("field %q can't be moved to %q", a.From, a.To)
 	case a.Bits == 0 && (from.size() != to.size() || a.FromBit != 0 || a.ToBit != 0):
 		return fmt.Errorf("fields %q and %q don't have the same size", a.From, a.To)
+	case a.From == FieldVLANTCI && (a.Bits == 0 || int(a.FromBit)+int(a.Bits) > 12):
+		return fmt.Errorf("only bits 0 to 11 of %s can be moved", a.From)
 	case a.whole():
 		return fmt.Errorf("whole fields are moved without a number of bits")
 	case int(a.FromBit)+int(a.Bits) > from.size() || int(a.ToBit)+int(a.Bits) > to.size():
@@ -139,6 +141,9 @@ func (c actionCheck) ct(a CT) error {
 	}
 	if a.SameZone && a.Zone != 0 {
 		return fmt.Errorf("there are two zones")
+	}
+	if a.MarkFrom != "" && (!a.Commit || !a.MarkFrom.isRegister()) {
+		return fmt.Errorf("setting ct_mark needs commit and a register")
 	}
 	n := a.NAT
 	ranged := n != NAT{Kind: n.Kind}

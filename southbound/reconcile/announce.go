@@ -226,10 +226,18 @@ func news(before, a *flow.Announcement) bool {
 	return a != nil && (before == nil || responderOf(before) != responderOf(a) || before.Frame != a.Frame)
 }
 
-// announcement are the packet-outs of a, one for each of its ports that the switch
-// has.
-func (t *target) announcement(a *flow.Announcement) (msgs []openflow.Message) {
-	return t.leave(a, []byte(a.Frame))
+// announcement are the packet-outs of a: one through its actions, or else one for each of
+// its ports that the switch has.
+func (t *target) announcement(a *flow.Announcement) []openflow.Message {
+	if len(a.Actions) == 0 {
+		return t.leave(a, []byte(a.Frame))
+	}
+	m, err := openflow.PacketThrough(a.Actions, []byte(a.Frame))
+	if err != nil {
+		t.e.log.Error("announcement can't be encoded", "switch", t.dpid, "address", a.Address, "error", err)
+		return nil
+	}
+	return []openflow.Message{m}
 }
 
 // leave are the packet-outs of a frame by the ports of a.

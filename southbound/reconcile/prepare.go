@@ -13,7 +13,7 @@ import (
 // needs is what has to be done on a switch before a bundle, and can't be part of it.
 type needs struct {
 	zones  []uint16 // conntrack zones to be emptied
-	meters []uint32 // that the rules of the bundle use
+	meters []uint32 // that the rules of the bundle use, with repetitions
 }
 
 // errMeterless says that a switch refuses meters. Its rules do without them from now on, and
@@ -26,8 +26,10 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 		return nil
 	}
 	var msgs []openflow.Message
-	for _, id := range n.meters {
-		msgs = append(msgs, openflow.AddMeter(id, flow.MeterRate), openflow.ModifyMeter(id, flow.MeterRate))
+	meters := slices.Compact(slices.Sorted(slices.Values(n.meters)))
+	for _, id := range meters {
+		rate := flow.RateOf(id)
+		msgs = append(msgs, openflow.AddMeter(id, rate), openflow.ModifyMeter(id, rate))
 	}
 	meterMods := len(msgs)
 	for _, z := range n.zones {
@@ -50,7 +52,7 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 			t.e.log.Warn("switch doesn't forget old connections", "switch", t.dpid, "zone", n.zones[r.Index-meterMods], "reason", r.Text)
 		}
 	}
-	for i := range n.meters {
+	for i := range meters {
 		if _, ok := reason[2*i+1]; ok { // neither added nor modified
 			t.e.log.Warn("switch refuses meters, so nothing limits the packets that it sends to the controller", "switch", t.dpid, "reason", reason[2*i])
 			t.withoutMeters()

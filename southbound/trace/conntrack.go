@@ -22,6 +22,7 @@ func (p Packet) tuple() tuple {
 type connection struct {
 	original, reply tuple
 	answered        bool
+	mark            uint32
 }
 
 // entry is the key of a connection. Each has two, one for each direction.
@@ -35,6 +36,7 @@ type entry struct {
 type tracking struct {
 	state    uint32
 	zone     uint16
+	mark     uint32
 	original tuple
 }
 
@@ -58,6 +60,10 @@ func (t *Tracer) track(c *cursor, a flow.CT) tracking {
 			t.connections[entry{c.bridge.Node, out.zone, seen}] = conn
 		}
 	}
+	if a.MarkFrom != "" {
+		conn.mark = uint32(c.Get(a.MarkFrom))
+	}
+	out.mark = conn.mark
 	next := conn.reply.reversed()
 	if seen != conn.original {
 		conn.answered, next = true, conn.original.reversed()

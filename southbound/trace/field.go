@@ -39,7 +39,7 @@ func (c *cursor) Get(f flow.Field) uint64 {
 		return uint64(c.ct.state)
 	case flow.FieldEthType:
 		return uint64(flow.EthTypeIPv4)
-	case flow.FieldVLANVID:
+	case flow.FieldVLANVID, flow.FieldVLANTCI:
 		if c.VLAN == 0 {
 			return 0
 		}
@@ -52,6 +52,12 @@ func (c *cursor) Get(f flow.Field) uint64 {
 		return uint64(c.ICMPType)
 	case flow.FieldTunID:
 		return c.TunID
+	case flow.FieldTunSrc:
+		return ofwire.Uint(c.TunSrc.AsSlice())
+	case flow.FieldPktMark:
+		return uint64(c.PktMark)
+	case flow.FieldCTMark:
+		return uint64(c.ct.mark)
 	}
 	return c.other[f]
 }
@@ -81,6 +87,8 @@ func (c *cursor) Set(f flow.Field, v uint64) {
 		c.TunID = v
 	case flow.FieldTunDst:
 		c.TunDst = ip
+	case flow.FieldPktMark:
+		c.PktMark = uint32(v)
 	case flow.FieldInPort:
 		c.in, _ = c.bridge.Port(flow.NumberedPort(uint32(v)))
 	default:

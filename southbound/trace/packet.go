@@ -26,6 +26,10 @@ type Packet struct {
 	// TunID and TunDst are those of the tunnel that the packet leaves by.
 	TunID  uint64
 	TunDst netip.Addr
+	// TunSrc is the remote end of the tunnel that the packet arrived by.
+	TunSrc netip.Addr
+	// PktMark survives patch ports. A Network clears it on tunnels and wires.
+	PktMark uint32
 }
 
 // Answer returns what the receiver of p sends if it accepts p. It has no Ethernet header yet.

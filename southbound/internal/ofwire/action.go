@@ -26,6 +26,7 @@ const (
 	NiciraCT       uint16 = 35
 	NiciraNAT      uint16 = 36
 	NiciraClone    uint16 = 42
+	NiciraLearn2   uint16 = 45 // with a limit
 
 	CTCommit   uint16 = 1
 	CTNoTable  uint8  = 0xff
@@ -50,8 +51,9 @@ const WholeZone uint16 = 15
 const (
 	LearnDelete uint16 = 2 // flag: the rule ends with the one that has learned it
 
-	LearnValue uint16 = 1 << 13 // the value follows; without it a field of the packet
-	LearnLoad  uint16 = 1 << 11 // the rule writes the value; without it it matches it
+	LearnValue  uint16 = 1 << 13 // the value follows; without it a field of the packet
+	LearnLoad   uint16 = 1 << 11 // the rule writes the value; without it it matches it
+	LearnOutput uint16 = 2 << 11 // the rule sends packets to the port with that number
 )
 
 // LearnEthType is the field eth_type by Nicira's number.
