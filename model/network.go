@@ -154,6 +154,12 @@ func (n *Network) Warnings() (out []string) {
 	if !p.Contains(n.IPPool.Start) || !p.Contains(n.IPPool.End) {
 		out = append(out, "ipPool is not in cidr")
 	}
+	if n.PhysicalNetwork != "" && n.Type.IsTunnel() {
+		out = append(out, fmt.Sprintf("physicalNetwork has no effect: a %s network uses tunnels, not an uplink", n.Type))
+	}
+	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
+		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))
+	}
 	return out
 }
 

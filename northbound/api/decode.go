@@ -90,6 +90,8 @@ type fieldInfo struct {
 	// addresses: the list holds addresses, so that a null in it is not an address
 	// rather than no element.
 	addresses bool
+	// exact: the field is not ONOS's, so values of other JSON types are not coerced.
+	exact bool
 }
 
 type typeInfo struct {
@@ -110,7 +112,7 @@ func infoOf(t reflect.Type) *typeInfo {
 			continue
 		}
 		info.named[name] = len(info.fields)
-		info.fields = append(info.fields, fieldInfo{name, i, strings.Contains(t.Field(i).Tag.Get("validate"), "dive,"+tagAddress)})
+		info.fields = append(info.fields, fieldInfo{name, i, strings.Contains(t.Field(i).Tag.Get("validate"), "dive,"+tagAddress), t.Field(i).Tag.Get("read") == "exact"})
 	}
 	x, _ := typeInfos.LoadOrStore(t, info)
 	return x.(*typeInfo)
@@ -134,10 +136,26 @@ func (d *decoder) object(raw json.RawMessage, v reflect.Value, path string) {
 		}
 	})
 	for i, f := range info.fields {
-		if x := given[i]; x != nil && !isNull(x) {
-			d.value(x, v.Field(f.index), joinPath(path, f.name), f.addresses)
+		x, field := given[i], v.Field(f.index)
+		if x == nil || isNull(x) {
+			continue
+		}
+		if name := joinPath(path, f.name); !f.exact || d.hasType(x, field, name) {
+			d.value(x, field, name, f.addresses)
 		}
 	}
+}
+
+// hasType reports whether a value has the JSON type of a text or boolean field, and adds a fault if not.
+func (d *decoder) hasType(raw json.RawMessage, field reflect.Value, path string) bool {
+	ok, needed := raw[0] == '"', "a text"
+	if field.Type().Elem().Kind() == reflect.Bool {
+		ok, needed = raw[0] == 't' || raw[0] == 'f', "true or false"
+	}
+	if !ok {
+		d.Add("%s is %s, %s is needed", path, jsonKind(raw), needed)
+	}
+	return ok
 }
 
 func joinPath(path, name string) string {

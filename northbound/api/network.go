@@ -21,6 +21,12 @@ type Network struct {
 	HostRoutes []HostRoute `json:"hostRoutes,omitempty" validate:"dive"`
 	IPPool     *IPPool     `json:"ipPool" validate:"required"`
 	DNSes      []string    `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip"`
+	// For FLAT and VLAN: the entry of the nodes' phyIntfs that carries the network. If absent, each node uses the entry with the network's id or name, else its only candidate. ONOS has no such field.
+	PhysicalNetwork *string `json:"physicalNetwork,omitempty" read:"exact" validate:"omitempty,key" example:"physnet1" maxLength:"4096"`
+	// For tunnel networks: false creates no bridge for the network, and its VMs attach to br-int. Absent means true. ONOS has no such field.
+	DedicatedBridge *bool `json:"dedicatedBridge,omitempty" read:"exact" example:"true"`
+	// With false, kvnet does not answer DHCP requests and forwards them to a server in the network. Absent means true. ONOS has no such field.
+	DHCP *bool `json:"dhcp,omitempty" read:"exact" example:"true"`
 } // @name KubevirtNetwork
 
 // IPPool is the range that a network's addresses are taken from, both ends
@@ -56,6 +62,10 @@ func (n *Network) convert() *model.Network {
 		DefaultRoute: *n.DefaultRoute,
 		CIDR:         *n.CIDR,
 		IPPool:       model.IPPool{Start: address(n.IPPool.Start), End: address(n.IPPool.End)},
+
+		PhysicalNetwork: text(n.PhysicalNetwork),
+		DedicatedBridge: n.DedicatedBridge,
+		DHCP:            n.DHCP,
 	}
 	if out.Type != model.NetworkFLAT { // as in ONOS
 		out.SegmentID = text(n.SegmentID)
@@ -69,9 +79,12 @@ func (n *Network) convert() *model.Network {
 	return out
 }
 
-// Apply implements Object. Of equal routes and name servers one is stored.
-func (n *Network) Apply(model.Object) model.Object {
+// Apply implements Object. Of equal routes and name servers one is stored. All writers of networks
+// come through here, so this is where a new network becomes strict and a stored one stays as it was.
+func (n *Network) Apply(old model.Object) model.Object {
 	out := n.convert()
+	stored, _ := old.(*model.Network)
+	out.Strict = stored == nil || stored.Strict
 	out.HostRoutes, out.DNSes = unique(out.HostRoutes), unique(out.DNSes)
 	return out
 }
@@ -88,6 +101,10 @@ func NetworkOf(n *model.Network) *Network {
 		CIDR:         &n.CIDR,
 		SegmentID:    textOrNil(n.SegmentID),
 		IPPool:       &IPPool{addressText(n.IPPool.Start), addressText(n.IPPool.End)},
+
+		PhysicalNetwork: textOrNil(n.PhysicalNetwork),
+		DedicatedBridge: n.DedicatedBridge,
+		DHCP:            n.DHCP,
 	}
 	for _, r := range n.HostRoutes {
 		out.HostRoutes = append(out.HostRoutes, HostRoute{new(r.Destination.String()), addressText(r.Nexthop)})

@@ -12,11 +12,12 @@ import (
 
 var networks = &Kind{
 	Singular: "network", Plural: "networks", aliases: []string{"net", "nets"}, wrapper: client.Networks.Wrapper, store: storeOf(client.Networks, "cidr", decodeObject[api.Network]),
-	columns: []string{"ID", "NAME", "TYPE", "SEGMENT", "CIDR", "GATEWAY", "", "MTU", "POOL", "DNS"},
+	columns: []string{"ID", "NAME", "TYPE", "SEGMENT", "CIDR", "GATEWAY", "", "MTU", "POOL", "DNS", "PHYSICAL-NETWORK", "DEDICATED-BRIDGE", "DHCP"},
 	list: listOf(client.Networks, func(n api.Network) row {
 		pool := cmp.Or(n.IPPool, &api.IPPool{})
 		return row{key: text(n.NetworkID), aliases: []string{text(n.Name)}, cells: []string{
-			text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), text(n.CIDR), text(n.GatewayIP), text(n.MTU), text(pool.Start) + "-" + text(pool.End), commas(n.DNSes)}}
+			text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), text(n.CIDR), text(n.GatewayIP), text(n.MTU), text(pool.Start) + "-" + text(pool.End), commas(n.DNSes),
+			text(n.PhysicalNetwork), text(n.DedicatedBridge), text(n.DHCP)}}
 	}, nil),
 }
 

@@ -39,19 +39,25 @@ func misfits(raw []byte, w wanted) (out []string) {
 	if c.Type != "ovs" {
 		return nil
 	}
-	bridge, vlan := model.BridgeIntegration, 0
-	n := w.Apply(nil).(*model.Network)
-	if segment, ok := n.Segment(); ok && n.Type.IsTunnel() {
-		bridge = model.TenantBridge(segment)
-	} else if ok && n.Type == model.NetworkVLAN {
+	n, vlan := w.Apply(nil).(*model.Network), 0
+	if segment, ok := n.Segment(); ok && n.Type == model.NetworkVLAN {
 		vlan = int(segment)
 	}
-	if c.Bridge != bridge {
-		out = append(out, fmt.Sprintf("spec.config names the bridge %q, and VMs of the network belong to %s", c.Bridge, bridge))
+	switch {
+	case !n.AttachesTo(c.Bridge):
+		bridges := n.Bridge()
+		if n.HasDedicatedBridge() {
+			bridges += " or " + model.BridgeIntegration
+		}
+		out = append(out, fmt.Sprintf("spec.config names the bridge %q, and VMs of the network belong to %s", c.Bridge, bridges))
+	case c.Bridge != model.BridgeIntegration && !n.HasDedicatedBridge():
+		out = append(out, fmt.Sprintf("spec.config names the bridge %q, which is not created because dedicatedBridge is false: use %s", c.Bridge, model.BridgeIntegration))
 	}
 	switch {
 	case c.VLAN == nil:
 		out = append(out, fmt.Sprintf("spec.config has no vlan: VMs reach all VLANs of the bridge; it has to be %d", vlan))
+	case *c.VLAN != 0 && n.Type.IsTunnel() && c.Bridge == model.BridgeIntegration:
+		out = append(out, fmt.Sprintf("spec.config has vlan %d, but VMs of a %s network get no traffic on %s with a VLAN tag: it has to be 0", *c.VLAN, n.Type, c.Bridge))
 	case *c.VLAN != vlan:
 		out = append(out, fmt.Sprintf("spec.config has vlan %d, and the network has %d", *c.VLAN, vlan))
 	}

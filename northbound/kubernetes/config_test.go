@@ -20,9 +20,15 @@ metadata:
     network-config: '{"type":"%s","segmentId":"100","mtu":1500,"gatewayIp":"10.0.0.1","cidr":"10.0.0.0/24","ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}}'
 spec: {config: '%s'}
 `
+	const shared = `GENEVE","dedicatedBridge":false,"name":"n` // goes between the quotes of type
 	for _, c := range []struct{ kind, config, want string }{
 		{"VXLAN", `{"type":"ovs","bridge":"br-int-000064","vlan":0}`, ""},
-		{"VXLAN", `{"type":"ovs","bridge":"br-int","vlan":0}`, `names the bridge "br-int", and VMs of the network belong to br-int-000064`},
+		{"VXLAN", `{"type":"ovs","bridge":"br-int","vlan":0}`, ""},
+		{"VXLAN", `{"type":"ovs","bridge":"br-int-000065","vlan":0}`, `names the bridge "br-int-000065", and VMs of the network belong to br-int-000064 or br-int`},
+		{"VXLAN", `{"type":"ovs","bridge":"br-int","vlan":100}`, "has vlan 100, but VMs of a VXLAN network get no traffic on br-int"},
+		{"VLAN", `{"type":"ovs","bridge":"br-int-000064","vlan":100}`, `names the bridge "br-int-000064", and VMs of the network belong to br-int`},
+		{shared, `{"type":"ovs","bridge":"br-int","vlan":0}`, ""},
+		{shared, `{"type":"ovs","bridge":"br-int-000064","vlan":0}`, "is not created because dedicatedBridge is false: use br-int"},
 		{"VLAN", `{"type":"ovs","bridge":"br-int","vlan":0}`, "has vlan 0, and the network has 100"},
 		{"FLAT", `{"type":"ovs","bridge":"br-int"}`, "has no vlan: VMs reach all VLANs of the bridge; it has to be 0"},
 		{"FLAT", `{"type":"ovs","bridge":"br-int","vlan":0,"ipam":{"type":"host-local"}}`, "has ipam"},

@@ -14,7 +14,8 @@ import (
 const networkAnnotation = "network-config"
 
 // networkFields are what is read of that JSON. They are called as in REST.
-var networkFields = []string{"type", "mtu", "gatewayIp", "defaultRoute", "segmentId", "cidr", "ipPool", "hostRoutes", "dnses"}
+var networkFields = []string{"type", "mtu", "gatewayIp", "defaultRoute", "segmentId", "cidr", "ipPool", "hostRoutes", "dnses",
+	"physicalNetwork", "dedicatedBridge", "dhcp"}
 
 // networkOf is the network that a NetworkAttachmentDefinition describes. One without the
 // annotation is not about kvnet.

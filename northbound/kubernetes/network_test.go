@@ -13,11 +13,11 @@ func TestNetworksAreReadFromTheirAnnotation(t *testing.T) {
 	for i, want := range []string{
 		`{"id":"tenant-a","type":"VXLAN","name":"tenant-a","mtu":1450,"segmentId":"1000","gatewayIp":"10.10.0.1","defaultRoute":true,` +
 			`"cidr":"10.10.0.0/24","hostRoutes":[{"destination":"192.168.50.0/24","nexthop":"10.10.0.5"}],` +
-			`"ipPool":{"start":"10.10.0.10","end":"10.10.0.99"},"dnses":["10.10.0.2"]}`,
+			`"ipPool":{"start":"10.10.0.10","end":"10.10.0.99"},"dnses":["10.10.0.2"],"strict":true}`,
 		`{"id":"office","type":"VLAN","name":"office","mtu":1500,"segmentId":"100","gatewayIp":"192.168.100.1","defaultRoute":false,` +
-			`"cidr":"192.168.100.0/24","ipPool":{"start":"192.168.100.10","end":"192.168.100.99"}}`,
+			`"cidr":"192.168.100.0/24","ipPool":{"start":"192.168.100.10","end":"192.168.100.99"},"strict":true}`,
 		`{"id":"external","type":"FLAT","name":"external","mtu":1500,"gatewayIp":"172.16.0.1","defaultRoute":true,` +
-			`"cidr":"172.16.0.0/24","ipPool":{"start":"172.16.0.10","end":"172.16.0.99"}}`,
+			`"cidr":"172.16.0.0/24","ipPool":{"start":"172.16.0.10","end":"172.16.0.99"},"strict":true}`,
 		"nothing", // SR-IOV
 	} {
 		if got := stored(t, list[i]); got != want {
@@ -59,6 +59,9 @@ func TestNetworksAreReadAsLenientlyAsByONOS(t *testing.T) {
 	if n := network(`,"hostRoutes":[{"destination":"","nexthop":"10.0.0.3"},{"destination":"10.1.0.0/16"},{"destination":"10.2.0.0/16","nexthop":"10.0.0.3"}],"dnses":["","10.0.0.4"]`); len(n.HostRoutes) != 1 || len(n.DNSes) != 1 {
 		t.Errorf("routes %v, name servers %v: want one of each, and the empty ones passed over", n.HostRoutes, n.DNSes)
 	}
+	if n := network(`,"type":"GRE","segmentId":7,"physicalNetwork":"lan","dedicatedBridge":false,"dhcp":false`); n.PhysicalNetwork != "lan" || n.HasDedicatedBridge() || n.ServesDHCP() {
+		t.Errorf("%+v: want physical network lan, no bridge and no DHCP", n)
+	}
 	if n := network(`,"networkId":"other","name":"other"`); n.ID != "n" || n.Name != "n" {
 		t.Errorf("%+v: want the name of the definition", n)
 	}
@@ -70,6 +73,7 @@ func TestANetworkThatCannotBeHadIsRefusedWithFieldAndReason(t *testing.T) {
 		`,"type":"VXLAN"`:         "segmentId is required",
 		`,"mtu":null`:             "mtu is required",
 		`,"gatewayIp":""`:         "gatewayIp is not an IP address",
+		`,"dhcp":"off"`:           "dhcp is a text, true or false is needed",
 		`,"cidr":null`:            "cidr is required",
 		`,"ipPool":{"start":"x"}`: "ipPool.start is not an IP address",
 		`,`:                       "not the JSON that is expected",

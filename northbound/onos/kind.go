@@ -97,6 +97,10 @@ func parseNode(raw json.RawMessage) (string, any, error) {
 // merged is ONOS's form of an object that kvnet has, too. What ONOS leaves open stays as it is.
 func merged(onos, present any) any {
 	switch o := onos.(type) {
+	case *api.Network:
+		p, out := present.(*api.Network), *o
+		out.PhysicalNetwork, out.DedicatedBridge, out.DHCP = p.PhysicalNetwork, p.DedicatedBridge, p.DHCP // ONOS has none of them
+		return &out
 	case *api.Router:
 		p, out := present.(*api.Router), *o
 		if o.Gateway == nil {

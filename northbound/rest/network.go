@@ -149,8 +149,10 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
+	var stored model.Object
 	rev, err := s.store.Update(ctx, model.KindNetwork, id, func(old model.Object) (model.Object, error) {
-		return n.Apply(old), nil
+		stored = n.Apply(old)
+		return stored, nil
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return badRequest("%s does not exist", model.Shown(id))
@@ -158,7 +160,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOf(c, n.Apply(nil))
+	s.warnOf(c, stored)
 	empty(c, http.StatusOK)
 	return nil
 }
