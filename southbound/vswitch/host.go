@@ -49,6 +49,8 @@ type Interface struct {
 	// keys attached-mac and iface-id of external_ids, or what ovs-cni writes to the port, as
 	// <UID of the pod>/<name of the interface in the pod>.
 	AttachedMAC, ID string
+	// Tag is the VLAN id of an access port; 0: the port is a trunk.
+	Tag uint16
 }
 
 // localPort is the number of a bridge's own port as the database has it, which is that
@@ -59,10 +61,11 @@ const localPort = 65534
 func (v *view) list() []Interface {
 	out := make([]Interface, 0, len(v.interfaces))
 	for _, i := range v.interfaces {
-		bridge := v.bridgeOf[v.portOf[i.ID].ID]
+		port := v.portOf[i.ID]
+		bridge := v.bridgeOf[port.ID]
 		x := Interface{
 			Name: name(i), Bridge: name(bridge), Switch: datapathID(bridge),
-			Up: ovsdb.Atom[string](i, "link_state") == "up",
+			Up: ovsdb.Atom[string](i, "link_state") == "up", Tag: accessTag(port),
 		}
 		switch n := ovsdb.Atom[int64](i, "ofport"); {
 		case n == localPort:
@@ -72,7 +75,7 @@ func (v *view) list() []Interface {
 		}
 		x.AttachedMAC, _ = i.Key("external_ids", "attached-mac")
 		x.ID, _ = i.Key("external_ids", "iface-id")
-		if port := v.portOf[i.ID]; x.ID == "" {
+		if x.ID == "" {
 			pod, _ := port.Key("external_ids", "contPodUid")
 			if inside, ok := port.Key("external_ids", "contIface"); ok && pod != "" {
 				x.ID = pod + "/" + inside
@@ -82,6 +85,15 @@ func (v *view) list() []Interface {
 	}
 	slices.SortFunc(out, func(a, b Interface) int { return strings.Compare(a.Name, b.Name) })
 	return out
+}
+
+// accessTag returns the VLAN id of a port, or 0 for a trunk.
+func accessTag(port *ovsdb.Record) uint16 {
+	tag := ovsdb.Atom[int64](port, "tag")
+	if tag < 0 || tag > 4095 || ovsdb.Atom[string](port, "vlan_mode") == "trunk" {
+		return 0
+	}
+	return uint16(tag)
 }
 
 // defects are the wanted ports that Open vSwitch can't make, in its own words.

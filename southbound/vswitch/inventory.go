@@ -54,7 +54,6 @@ func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventor
 	}
 	defer s.Close()
 	read := maps.Clone(columns)
-	read[tablePort] = append(slices.Clip(read[tablePort]), "tag", "vlan_mode")
 	read[tableController] = append(slices.Clip(read[tableController]), "status")
 	replica, err := s.Monitor(ctx, read)
 	if err != nil {
@@ -81,11 +80,7 @@ func (v *view) inventory() (out Inventory) {
 		out.Bridges = append(out.Bridges, b)
 	}
 	for _, i := range v.list() {
-		p := PortSettings{Interface: i}
-		if r := v.portOf[v.interfaces[i.Name].ID]; ovsdb.Atom[string](r, "vlan_mode") != "trunk" {
-			p.Tag = uint16(ovsdb.Atom[int64](r, "tag"))
-		}
-		out.Ports = append(out.Ports, p)
+		out.Ports = append(out.Ports, PortSettings{Interface: i, Tag: i.Tag})
 	}
 	return out
 }
