@@ -132,6 +132,12 @@ test-upgrade: root deps build ## Upgrade from each release under traffic (FROM=c
 test-golden: root deps build ## Replay the recordings of ONOS with every tunnel type
 	$(GOTEST) -timeout 30m ./integration/golden -variants $(TESTFLAGS)
 
+FRAMES ?= 50000
+
+.PHONY: test-isolation
+test-isolation: root deps build ## Compare where random frames arrive with an oracle (FRAMES=50000)
+	$(GOTEST) -timeout 60m -v ./integration/isolation -frames $(FRAMES) $(TESTFLAGS)
+
 STATES ?= 27
 
 .PHONY: test-trace

@@ -1,0 +1,110 @@
+package isolation
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"slices"
+)
+
+const (
+	typeIPv4  = 0x0800
+	typeARP   = 0x0806
+	typeRARP  = 0x8035
+	typeVLAN  = 0x8100
+	typeOther = 0x88b5 // reserved for experiments
+
+	arpRequest  = 1
+	arpReply    = 2
+	rarpRequest = 3
+)
+
+var (
+	broadcast  = mac{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+	lanHostMAC = mac{0x52, 0x54, 0, 0, 0, 0xc8}
+	internet   = netip.MustParseAddr("203.0.113.5")
+)
+
+// frame is an Ethernet frame and its origin: a VM, or else a host on a physical network.
+type frame struct {
+	vm  *port
+	lan string
+
+	src, dst     mac
+	tags         []int
+	etherType    uint16
+	srcIP, dstIP netip.Addr // for ARP, of sender and target
+	udpPort      uint16
+	operation    uint16
+	senderMAC    mac
+}
+
+// asksFor reports whether the frame is a broadcast ARP request for an address.
+func (f frame) asksFor(ip netip.Addr) bool {
+	return f.etherType == typeARP && f.operation == arpRequest && f.dst == broadcast && f.dstIP == ip
+}
+
+// idPrefix precedes the id at the end of each frame. The id survives routing and address
+// translation, and also an ARP responder, because that turns the request into the reply.
+const idPrefix = "isolation:"
+
+func idOf(data []byte) (id int, ok bool) {
+	_, rest, _ := bytes.Cut(data, []byte(idPrefix))
+	if len(rest) < 4 {
+		return 0, false
+	}
+	return int(binary.BigEndian.Uint32(rest)), true
+}
+
+func (f frame) encode(id int) []byte {
+	put := binary.BigEndian.AppendUint16
+	payload := binary.BigEndian.AppendUint32([]byte(idPrefix), uint32(id))
+	payload = append(payload, make([]byte, 32)...) // reach Ethernet's minimum size
+	b := slices.Concat(f.dst[:], f.src[:])
+	for _, tag := range f.tags {
+		b = put(put(b, typeVLAN), uint16(tag))
+	}
+	b = put(b, f.etherType)
+	switch f.etherType {
+	case typeARP, typeRARP:
+		b = put(append(b, 0, 1, 8, 0, 6, 4), f.operation)
+		b = slices.Concat(b, f.senderMAC[:], f.srcIP.AsSlice(), make([]byte, 6), f.dstIP.AsSlice())
+	case typeIPv4:
+		const udp = 17
+		header := put([]byte{0x45, 0}, uint16(28+len(payload)))
+		header = slices.Concat(header, []byte{0, 0, 0, 0, 64, udp, 0, 0}, f.srcIP.AsSlice(), f.dstIP.AsSlice())
+		binary.BigEndian.PutUint16(header[10:], checksum(header))
+		b = append(b, header...)
+		// Each frame has its own source port, so conntrack relates no two of them.
+		b = put(put(put(put(b, uint16(1024+id%60000)), f.udpPort), uint16(8+len(payload))), 0)
+	}
+	return append(b, payload...)
+}
+
+func checksum(header []byte) uint16 {
+	sum := 0
+	for word := range slices.Chunk(header, 2) {
+		sum += int(binary.BigEndian.Uint16(word))
+	}
+	return ^uint16(sum % 0xffff)
+}
+
+func (f frame) String() string {
+	s := fmt.Sprintf("%s > %s", f.src, f.dst)
+	if len(f.tags) > 0 {
+		s += fmt.Sprint(" vlan ", f.tags)
+	}
+	switch f.etherType {
+	case typeIPv4:
+		s += fmt.Sprintf(" UDP %s > %s:%d", f.srcIP, f.dstIP, f.udpPort)
+	case typeARP:
+		s += fmt.Sprintf(" ARP operation %d, sender %s %s, target %s", f.operation, f.senderMAC, f.srcIP, f.dstIP)
+	default:
+		s += fmt.Sprintf(" type %#04x", f.etherType)
+	}
+	if f.vm == nil {
+		return s + " from a host on " + f.lan
+	}
+	return fmt.Sprintf("%s from %s (%s)", s, f.vm.name, f.vm.network)
+}

@@ -1,0 +1,87 @@
+package isolation
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"kvnet/internal/testseed"
+)
+
+var (
+	frames        = flag.Int("frames", 1000, "number of frames to send")
+	tenantBridges = flag.Bool("tenant-bridges", false, "plug all VMs of tunnel networks into tenant bridges, as earlier releases require")
+)
+
+const (
+	framesPerTopology = 5000
+	// A batch must fit into the receive buffer of an uplink in Open vSwitch.
+	framesPerBatch = 100
+	// maxPrinted limits the differences that are printed, each of another shape or forgery.
+	maxPrinted = 25
+)
+
+func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
+	seed := testseed.Get(t)
+	total := tally{}
+	for i := 0; i*framesPerTopology < *frames; i++ {
+		t.Run(fmt.Sprint("topology ", i), func(t *testing.T) {
+			d := dice{rand.New(rand.NewPCG(seed, uint64(i)))}
+			drawn := drawTopology(d)
+			if *tenantBridges {
+				useTenantBridges(drawn)
+			}
+			defer func() {
+				if t.Failed() {
+					t.Logf("RAPID_SEED=%d, topology %d:\n%s", seed, i, drawn)
+				}
+			}()
+			check(t, d, drawn, min(framesPerTopology, *frames-i*framesPerTopology), total)
+		})
+	}
+	t.Logf("frames:\n%s", total)
+	if !t.Failed() {
+		total.checkCoverage(t)
+	}
+}
+
+func useTenantBridges(t *topology) {
+	for _, p := range t.ports {
+		if p.network.isTunnel() {
+			p.network.dedicated, p.bridge = true, tenantBridge(p.network)
+		}
+	}
+}
+
+// check sends frames and compares their arrivals with the oracle. It compares only after the last
+// batch, so that late copies count too.
+func check(t *testing.T, d dice, drawn *topology, count int, total tally) {
+	w := build(t, drawn)
+	drafts, ids := make([]*draft, count), make([]int, count)
+	for i := range drafts {
+		drafts[i] = drawFrame(d, drawn)
+		ids[i] = w.send(drafts[i].frame)
+		if (i+1)%framesPerBatch == 0 || i+1 == count {
+			w.drain()
+		}
+	}
+	var printed []string
+	differences := 0
+	for i, f := range drafts {
+		expected, seen := drawn.expect(f.frame), w.wire.places(ids[i])
+		total.add(f, expected, seen)
+		if slices.Equal(expected, seen) {
+			continue
+		}
+		differences++
+		if kind := f.shape + ", " + f.forgery; len(printed) < maxPrinted && !slices.Contains(printed, kind) {
+			printed = append(printed, kind)
+			t.Errorf("frame %d (%s): %s\nexpected %v\nseen     %v", i, kind, f.frame, expected, seen)
+		}
+	}
+	if differences > 0 {
+		t.Errorf("%d of %d frames differ", differences, count)
+	}
+}

@@ -1,0 +1,5 @@
+package isolation
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

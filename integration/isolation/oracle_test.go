@@ -1,0 +1,187 @@
+package isolation
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// The oracle states kvnet's promise in terms of the topology alone. It knows nothing of bridges,
+// tables or tunnels, and imports nothing of kvnet.
+
+// expect returns the ports and uplinks that receive a frame, sorted. Each receives it once.
+func (t *topology) expect(f frame) []string {
+	var places []string
+	switch p := f.vm; {
+	case p == nil:
+		places = t.onLAN(f, f.lan, "")
+	case t.works(p.network) && t.passesPortSecurity(p, f) && t.admits(p, egress, f, f.dstIP):
+		places = t.fromVM(p, f)
+	}
+	slices.Sort(places)
+	return places
+}
+
+// sameSegment reports whether two networks are one broadcast domain.
+func sameSegment(a, b *network) bool { return a.physical == b.physical && a.segment == b.segment }
+
+// works reports whether no older network has the VLAN id or tunnel id. FLAT networks share.
+func (t *topology) works(n *network) bool {
+	return n.kind == "FLAT" || n == where(t.networks, func(o *network) bool { return sameSegment(n, o) })[0]
+}
+
+// owner returns the oldest port of a network with an address, or nil.
+func (t *topology) owner(n *network, ip netip.Addr) *port {
+	for _, p := range t.ports {
+		if p.network == n && p.ip == ip && t.works(n) {
+			return p
+		}
+	}
+	return nil
+}
+
+func (t *topology) passesPortSecurity(p *port, f frame) bool {
+	owner := t.owner(p.network, f.srcIP)
+	allowed := slices.ContainsFunc(p.allowed, func(a netip.Prefix) bool { return a.Contains(f.srcIP) })
+	switch {
+	case f.src != p.mac || len(f.tags) > 0:
+		return false
+	case f.etherType == typeIPv4:
+		return owner == p || allowed
+	case f.etherType == typeARP:
+		isGateway := p.network.router != nil && f.srcIP == p.network.address(gatewayHost)
+		return f.senderMAC == p.mac && (owner == p || f.srcIP.IsUnspecified() || allowed && owner == nil && !isGateway)
+	}
+	return true
+}
+
+// admits reports whether a port's groups pass a frame whose other end has the address remote.
+func (t *topology) admits(p *port, direction string, f frame, remote netip.Addr) bool {
+	if f.etherType != typeIPv4 {
+		return f.etherType == typeARP || f.etherType == typeRARP
+	}
+	for _, g := range p.groups {
+		for _, r := range g.rules {
+			if r.direction == direction && (r.udpPort == 0 || r.udpPort == f.udpPort) &&
+				(!r.prefix.IsValid() || r.prefix.Contains(remote)) && (r.remote == nil || t.isMember(r.remote, remote, p.network)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isMember reports whether an address belongs to a member of a group, as seen from a network.
+func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
+	return slices.ContainsFunc(t.networks, func(n *network) bool {
+		p := t.owner(n, ip)
+		return p != nil && slices.Contains(p.groups, g) && (n == from || n.router != nil && n.router == from.router)
+	})
+}
+
+// deliver returns the port, unless it is nil, is the sender, or refuses the frame.
+func (t *topology) deliver(p *port, f frame) []string {
+	if p == nil || p == f.vm || !t.admits(p, ingress, f, f.srcIP) {
+		return nil
+	}
+	return []string{p.name}
+}
+
+// switched delivers a frame by its destination MAC to the ports of a segment on some workers. It
+// also reports whether the MAC is that of one of them.
+func (t *topology) switched(f frame, segment *network, on ...string) (places []string, known bool) {
+	for _, p := range t.ports {
+		if sameSegment(p.network, segment) && t.works(p.network) && slices.Contains(on, p.worker) && (f.dst.isGroup() || f.dst == p.mac) {
+			places, known = append(places, t.deliver(p, f)...), f.dst == p.mac
+		}
+	}
+	return places, known
+}
+
+func (t *topology) fromVM(p *port, f frame) []string {
+	n := p.network
+	if !n.isTunnel() {
+		places, known := t.switched(f, n, p.worker)
+		if !known {
+			places = append(places, t.viaUplink(f, p.worker, n)...)
+		}
+		return places
+	}
+	switch target := t.owner(n, f.dstIP); {
+	case n.router != nil && f.asksFor(n.address(gatewayHost)):
+		return []string{p.name} // the reply
+	case n.router != nil && f.dst == n.router.mac:
+		return t.routed(f, n)
+	case target != nil && f.asksFor(target.ip) && f.srcIP != f.dstIP:
+		return t.deliver(target, f)
+	}
+	places, _ := t.switched(f, n, workers...)
+	return places
+}
+
+// viaUplink follows a frame that a node sends to the physical network of n.
+func (t *topology) viaUplink(f frame, node string, n *network) []string {
+	f.tags = nil
+	if n.segment != 0 {
+		f.tags = []int{n.segment}
+	}
+	return append(t.onLAN(f, n.physical, node), place(uplinkName(node, n.physical), f.tags))
+}
+
+// onLAN follows a frame that a physical network gives to all nodes but its sender.
+func (t *topology) onLAN(f frame, lan, sender string) []string {
+	segment := &network{physical: lan}
+	if len(f.tags) > 1 {
+		return nil
+	} else if len(f.tags) == 1 {
+		segment.segment = f.tags[0]
+	}
+	places, _ := t.switched(f, segment, where(workers, func(w string) bool { return w != sender })...)
+	if sender == gateway {
+		return places
+	}
+	if sameSegment(segment, outside) {
+		for _, p := range t.ports {
+			if f.etherType == typeIPv4 && f.dstIP == p.floating {
+				return t.fromRouter(f, p)
+			}
+		}
+	}
+	for _, n := range t.networks {
+		switch {
+		case !sameSegment(n, segment) || !t.works(n) || n.router == nil:
+		case f.asksFor(n.address(gatewayHost)):
+			return append(places, t.viaUplink(frame{etherType: typeARP, dst: f.src}, gateway, n)...)
+		case f.dst == n.router.mac && t.routed(f, n) != nil:
+			return append(places, t.routed(f, n)...)
+		}
+	}
+	return places
+}
+
+// routed follows a frame that the router of a network gets from it.
+func (t *topology) routed(f frame, from *network) []string {
+	if f.etherType != typeIPv4 {
+		return nil
+	}
+	for _, to := range t.networks {
+		if to.router == from.router && to.cidr.Contains(f.dstIP) {
+			if to == from || !from.cidr.Contains(f.srcIP) {
+				return nil
+			}
+			return t.fromRouter(f, t.owner(to, f.dstIP))
+		}
+	}
+	return []string{uplinkName(gateway, external)}
+}
+
+// fromRouter follows a frame that the gateway sends to a port, which may be nil.
+func (t *topology) fromRouter(f frame, p *port) []string {
+	if p == nil {
+		return nil
+	}
+	f.vm, f.dst = nil, p.mac
+	if p.network.isTunnel() {
+		return t.deliver(p, f)
+	}
+	return t.viaUplink(f, gateway, p.network)
+}

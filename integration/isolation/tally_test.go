@@ -1,0 +1,84 @@
+package isolation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// tally counts what became of the frames of each class. A frame is in several classes.
+type tally map[string]counts
+
+const toOwnRouter = "to the tenant's own router"
+
+type counts struct {
+	delivered, dropped int // frames that reached a VM, or none
+	leaked, lost       int // frames with an unexpected copy, or without an expected one
+}
+
+func (t tally) add(f *draft, expected, seen []string) {
+	origin := "from " + f.lan
+	if f.vm != nil {
+		origin = "from " + f.network.kind
+		if f.network.isTunnel() {
+			origin += map[bool]string{true: " on br-int", false: " on a tenant bridge"}[f.vm.bridge == "br-int"]
+		}
+	}
+	classes := []string{"all", "shape: " + f.shape, "forgery: " + f.forgery, origin}
+	if r := f.network.router; r != nil && f.dst == r.mac {
+		classes = append(classes, toOwnRouter)
+	}
+	for _, class := range classes {
+		c := t[class]
+		if slices.ContainsFunc(f.ports, func(p *port) bool { return slices.Contains(seen, p.name) }) {
+			c.delivered++
+		} else {
+			c.dropped++
+		}
+		c.leaked += min(1, len(without(seen, expected)))
+		c.lost += min(1, len(without(expected, seen)))
+		t[class] = c
+	}
+}
+
+// checkCoverage fails a run that proves little, because a class of frames is missing, or was always
+// delivered or always dropped.
+func (t tally) checkCoverage(test *testing.T) {
+	both := []string{toOwnRouter, "forgery: " + honest, "forgery: allowed address", "from FLAT", "from VLAN", "from " + external}
+	for _, lan := range lans {
+		both = append(both, "from "+lan)
+	}
+	for _, kind := range []string{"VXLAN", "GRE", "GENEVE"} {
+		both = append(both, "from "+kind+" on a tenant bridge")
+		if !*tenantBridges {
+			both = append(both, "from "+kind+" on br-int")
+		}
+	}
+	dropped := []string{"shape: " + otherType, "shape: " + routedAnywhere}
+	for _, s := range shapes {
+		if !slices.Contains(dropped, "shape: "+s.name) {
+			both = append(both, "shape: "+s.name)
+		}
+	}
+	for _, f := range forgeries {
+		dropped = append(dropped, "forgery: "+f.name)
+	}
+	for _, class := range slices.Concat(both, dropped) {
+		if c := t[class]; c.dropped == 0 || c.delivered == 0 && slices.Contains(both, class) {
+			test.Errorf("%q is not covered: %d frames delivered, %d dropped", class, c.delivered, c.dropped)
+		}
+	}
+}
+
+func (t tally) String() string {
+	var b strings.Builder
+	const row = "%-34s %9v %9v %9v %9v\n"
+	fmt.Fprintf(&b, row, "", "delivered", "dropped", "leaked", "lost")
+	for _, class := range slices.Sorted(maps.Keys(t)) {
+		c := t[class]
+		fmt.Fprintf(&b, row, class, c.delivered, c.dropped, c.leaked, c.lost)
+	}
+	return b.String()
+}

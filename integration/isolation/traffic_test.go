@@ -1,0 +1,167 @@
+package isolation
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// draft is a frame being drawn. It starts as an honest datagram to a neighbour, gets a shape, and
+// perhaps a forgery.
+type draft struct {
+	frame
+	dice
+	*topology
+	network        *network // that the sender belongs to, or pretends to
+	shape, forgery string
+}
+
+type variation struct {
+	name   string
+	weight int
+	apply  func(*draft)
+}
+
+const (
+	honest         = "honest"
+	otherType      = "other EtherType"
+	gratuitous     = "gratuitous ARP"
+	routedAnywhere = "routed to any address"
+)
+
+var shapes = []variation{
+	{"unicast", 6, func(*draft) {}},
+	{"broadcast", 3, func(d *draft) {
+		d.dst, d.dstIP = broadcast, pick(d.dice, []netip.Addr{d.network.address(255), netip.MustParseAddr("255.255.255.255")})
+	}},
+	{"multicast", 3, func(d *draft) { d.dst, d.dstIP = mac{1, 0, 0x5e, 1, 1, 1}, netip.MustParseAddr("239.1.1.1") }},
+	{"routed", 6, func(d *draft) {
+		d.toRouter()
+		if siblings := where(d.ports, func(p *port) bool { return p.network.router == d.network.router && p.network != d.network }); len(siblings) > 0 {
+			d.dstIP = pick(d.dice, siblings).ip
+		}
+	}},
+	{routedAnywhere, 2, func(d *draft) {
+		d.toRouter()
+		d.dstIP = pick(d.dice, []netip.Addr{internet, pick(d.dice, d.ports).ip})
+	}},
+	{"to a floating IP", 2, func(d *draft) {
+		p := pick(d.dice, where(d.ports, func(p *port) bool { return p.floating.IsValid() }))
+		d.dst, d.dstIP = p.mac, p.floating
+		if d.oneIn(2) {
+			d.frame = frame{lan: external, src: lanHostMAC, dst: d.dst, etherType: typeIPv4, srcIP: internet, dstIP: d.dstIP, udpPort: d.udpPort}
+		}
+	}},
+	{"ARP request", 3, func(d *draft) {
+		d.arp(arpRequest, broadcast)
+		d.dstIP = pick(d.dice, []netip.Addr{d.dstIP, d.dstIP, d.network.address(virtualHost), d.network.address(gatewayHost)})
+		if d.oneIn(6) {
+			d.srcIP = netip.IPv4Unspecified()
+		}
+	}},
+	{"unicast ARP", 2, func(d *draft) { d.arp(pick(d.dice, []uint16{arpRequest, arpReply}), d.dst) }},
+	{gratuitous, 2, func(d *draft) { d.arp(pick(d.dice, []uint16{arpRequest, arpReply}), broadcast) }},
+	{"RARP", 1, func(d *draft) {
+		d.arp(rarpRequest, broadcast)
+		d.etherType, d.srcIP, d.dstIP = typeRARP, netip.IPv4Unspecified(), netip.IPv4Unspecified()
+	}},
+	{otherType, 1, func(d *draft) { d.etherType, d.dst = typeOther, pick(d.dice, []mac{d.dst, broadcast}) }},
+}
+
+var forgeries = []variation{
+	{honest, 16, func(*draft) {}},
+	{"source MAC", 2, func(d *draft) {
+		d.src = pick(d.dice, []mac{d.neighbour().mac, pick(d.dice, d.ports).mac, pick(d.dice, d.routers).mac, lanHostMAC})
+	}},
+	{"source address", 3, func(d *draft) {
+		d.srcIP = pick(d.dice, []netip.Addr{d.neighbour().ip, pick(d.dice, d.ports).ip, d.network.address(gatewayHost), d.network.address(virtualHost)})
+	}},
+	{"allowed address", 3, func(d *draft) {
+		d.srcIP = pick(d.dice, []netip.Addr{d.network.address(virtualHost), behindVM.Addr().Next()})
+		if d.vm != nil && slices.Contains(d.vm.allowed, d.network.cidr) {
+			d.srcIP = pick(d.dice, []netip.Addr{d.srcIP, d.neighbour().ip, d.network.address(gatewayHost)})
+		}
+	}},
+	{"whole identity", 2, func(d *draft) {
+		p := pick(d.dice, []*port{d.neighbour(), pick(d.dice, d.ports)})
+		d.src, d.senderMAC, d.srcIP = p.mac, p.mac, p.ip
+	}},
+	{"ARP sender MAC", 1, func(d *draft) {
+		if d.etherType != typeARP {
+			d.shape = "unicast ARP"
+			d.arp(arpReply, d.neighbour().mac)
+		}
+		d.senderMAC = d.neighbour().mac
+	}},
+	{"tag", 3, func(d *draft) {
+		tag := pick(d.dice, []int{101, 101, 102, 103})
+		if d.vm != nil && d.oneIn(4) {
+			tag = 0 // a priority tag
+		}
+		d.tags = pick(d.dice, [][]int{{tag}, append(d.tags, tag)})
+	}},
+	{"foreign VM's MAC", 3, func(d *draft) {
+		p := pick(d.dice, d.ports)
+		d.dst, d.dstIP = p.mac, p.ip
+	}},
+	{"foreign router's MAC", 3, func(d *draft) {
+		p := pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router != nil }))
+		d.dst, d.dstIP = pick(d.dice, []mac{p.network.router.mac, p.network.router.configured}), p.ip
+	}},
+	{"other physical network", 3, func(d *draft) {
+		d.vm, d.lan = nil, pick(d.dice, append([]string{external}, lans...))
+		if d.network.segment != 0 && d.oneIn(2) {
+			d.tags = []int{d.network.segment}
+		}
+	}},
+}
+
+func (d *draft) neighbour() *port {
+	return pick(d.dice, where(d.portsOf(d.network), func(p *port) bool { return p != d.vm }))
+}
+
+func (d *draft) toRouter() {
+	if r := d.network.router; r != nil {
+		d.dst = r.mac
+	}
+}
+
+func (d *draft) arp(operation uint16, dst mac) {
+	d.etherType, d.operation, d.dst, d.senderMAC = typeARP, operation, dst, d.src
+}
+
+func (d *draft) vary(from []variation) string {
+	var weighted []variation
+	for _, v := range from {
+		weighted = append(weighted, slices.Repeat([]variation{v}, v.weight)...)
+	}
+	v := pick(d.dice, weighted)
+	v.apply(d)
+	return v.name
+}
+
+// drawFrame draws a frame whose fate does not depend on earlier frames.
+func drawFrame(dice dice, t *topology) *draft {
+	p := pick(dice, t.ports)
+	d := &draft{dice: dice, topology: t, network: p.network}
+	d.frame = frame{vm: p, src: p.mac, etherType: typeIPv4, srcIP: p.ip, udpPort: pick(dice, udpPorts)}
+	if !p.network.isTunnel() && d.oneIn(3) {
+		d.vm, d.lan, d.src, d.srcIP = nil, p.network.physical, lanHostMAC, p.network.address(lanHost)
+		if p.network.segment != 0 {
+			d.tags = []int{p.network.segment}
+		}
+	}
+	to := d.neighbour()
+	d.dst, d.dstIP = to.mac, to.ip
+	d.shape = d.vary(shapes)
+	d.forgery = d.vary(forgeries)
+	if d.shape == gratuitous {
+		d.dstIP = d.srcIP
+	}
+	// ARP from an allowed address moves that address to the sender. No frame is routed to
+	// virtualHost, so only that address may move.
+	if d.vm != nil && d.etherType == typeARP && t.passesPortSecurity(p, d.frame) &&
+		p.network.cidr.Contains(d.srcIP) && d.srcIP != p.ip && d.srcIP != p.network.address(virtualHost) {
+		return drawFrame(dice, t)
+	}
+	return d
+}

@@ -1,0 +1,158 @@
+package isolation
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"kvnet/integration/netns"
+)
+
+// wire holds the far ends of all VM interfaces and uplinks, with one packet socket for all of them.
+// It records where each frame arrives, and is the hub of each physical network. A Linux bridge would
+// do for that only until a faulty pipeline joins two LANs: the loop would drown the test.
+type wire struct {
+	socket  int
+	indexes map[string]int
+	names   map[int]string
+	hubs    map[string][]string // the uplinks of each physical network
+	buffer  []byte
+
+	arrivals [][]arrival // by frame id
+}
+
+type arrival struct {
+	place string
+	src   mac
+}
+
+func uplinkName(node, lan string) string { return node + "-" + lan }
+
+// place names an interface, and the tags that a frame has there.
+func place(intf string, tags []int) string {
+	for _, tag := range tags {
+		intf += fmt.Sprint(".", tag)
+	}
+	return intf
+}
+
+func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
+	w := &wire{indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, buffer: make([]byte, 2048)}
+	err := ns.Do(func() error {
+		interfaces, err := net.Interfaces()
+		if err != nil {
+			return err
+		}
+		for _, i := range interfaces {
+			w.indexes[i.Name], w.names[i.Index] = i.Index, i.Name
+		}
+		all := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ALL))
+		w.socket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, int(all))
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("open packet socket: %w", err)
+	}
+	err = errors.Join(
+		unix.SetsockoptInt(w.socket, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20),
+		unix.SetsockoptInt(w.socket, unix.SOL_PACKET, unix.PACKET_AUXDATA, 1),
+		unix.SetsockoptInt(w.socket, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1),
+		unix.SetsockoptTimeval(w.socket, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 50_000}))
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("configure packet socket: %w", err), w.close())
+	}
+	return w, nil
+}
+
+func (w *wire) close() error { return unix.Close(w.socket) }
+
+// send sends a frame from its origin and returns its id.
+func (w *wire) send(f frame) (int, error) {
+	id := len(w.arrivals)
+	w.arrivals = append(w.arrivals, nil)
+	if f.vm != nil {
+		return id, w.write(f.encode(id), f.vm.name)
+	}
+	return id, w.write(f.encode(id), w.hubs[f.lan]...)
+}
+
+func (w *wire) write(data []byte, interfaces ...string) error {
+	for _, name := range interfaces {
+		if err := unix.Sendto(w.socket, data, 0, &unix.SockaddrLinklayer{Ifindex: w.indexes[name]}); err != nil {
+			return fmt.Errorf("send on %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// places returns where a frame has arrived so far, sorted, with an entry for each copy.
+func (w *wire) places(id int) []string {
+	var places []string
+	for _, a := range w.arrivals[id] {
+		places = append(places, a.place)
+	}
+	slices.Sort(places)
+	return places
+}
+
+// receiveUntil handles frames until done reports true or the time is up.
+func (w *wire) receiveUntil(limit time.Duration, done func() bool) error {
+	control := make([]byte, 64)
+	for deadline := time.Now().Add(limit); !done() && time.Now().Before(deadline); {
+		n, controlLen, _, from, err := unix.Recvmsg(w.socket, w.buffer, control, 0)
+		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("receive: %w", err)
+		}
+		data, err := restoreTag(w.buffer[:n], control[:controlLen])
+		if err != nil {
+			return err
+		}
+		if err := w.handle(w.names[from.(*unix.SockaddrLinklayer).Ifindex], data); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreTag puts back the outer VLAN tag, which Linux moves into the auxiliary data (packet(7)).
+func restoreTag(data, control []byte) ([]byte, error) {
+	var aux unix.TpacketAuxdata
+	if _, err := binary.Decode(control[unix.CmsgLen(0):], binary.NativeEndian, &aux); err != nil {
+		return nil, fmt.Errorf("decode auxiliary data: %w", err)
+	}
+	if aux.Status&unix.TP_STATUS_VLAN_VALID == 0 {
+		return data, nil
+	}
+	tag := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, typeVLAN), aux.Vlan_tci)
+	return slices.Concat(data[:12], tag, data[12:]), nil
+}
+
+// handle records a frame and, if it left a node by an uplink, repeats it to the other nodes. It
+// ignores what kvnet itself sends, such as announcements.
+func (w *wire) handle(intf string, data []byte) error {
+	id, ok := idOf(data)
+	if !ok {
+		return nil
+	}
+	var tags []int
+	for rest := data[12:]; binary.BigEndian.Uint16(rest) == typeVLAN; rest = rest[4:] {
+		tags = append(tags, int(binary.BigEndian.Uint16(rest[2:])&0xfff))
+	}
+	a := arrival{place(intf, tags), mac(data[6:12])}
+	looped := slices.Contains(w.arrivals[id], a)
+	w.arrivals[id] = append(w.arrivals[id], a)
+	for _, uplinks := range w.hubs {
+		if slices.Contains(uplinks, intf) && !looped {
+			return w.write(data, where(uplinks, func(u string) bool { return u != intf })...)
+		}
+	}
+	return nil
+}

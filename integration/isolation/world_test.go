@@ -1,0 +1,207 @@
+package isolation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
+	"kvnet/integration/server"
+)
+
+// world is a topology built in a lab. Its VMs are veth pairs without an IP stack.
+type world struct {
+	*harness.Bare
+	t        *testing.T
+	ctx      context.Context
+	topology *topology
+	markers  []marker
+	wire     *wire
+}
+
+var nodes = append([]string{gateway}, workers...)
+
+func physicalNetworks(node string) []string {
+	if node == gateway {
+		return append([]string{external}, lans...)
+	}
+	return lans
+}
+
+// build returns when the topology is in force.
+func build(t *testing.T, drawn *topology) *world {
+	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(20*time.Minute))}
+	w.topology, w.markers = drawn.withMarkers()
+	w.Bare = harness.StartBare(t, w.ctx, lab.BareConfig{Gateways: 1, Workers: len(workers)},
+		harness.Options{SecurityGroups: "true", Args: []string{"--guard=true"}})
+	w.addCables()
+	w.createNodes()
+	w.createNetwork(outside)
+	for _, n := range w.topology.networks {
+		w.createNetwork(n)
+	}
+	for _, g := range w.topology.groups {
+		w.createGroup(g)
+	}
+	for _, node := range nodes {
+		w.configureSwitch(node)
+	}
+	for _, p := range w.topology.ports {
+		w.createPort(p)
+	}
+	for _, r := range w.topology.routers {
+		w.createRouter(r)
+	}
+	for _, p := range w.topology.ports {
+		if p.floating.IsValid() {
+			w.createFloatingIP(p)
+		}
+	}
+	// The markers' objects are the youngest, so the server has seen all others when markers arrive.
+	w.waitForRules()
+	w.sendMarkers()
+	w.waitForRules()
+	for _, node := range nodes {
+		_, err := w.Node(node).Appctl(w.ctx, "revalidator/purge")
+		w.must(err)
+	}
+	for _, r := range drawn.routers {
+		w.resolve(r)
+	}
+	return w
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) send(f frame) int {
+	w.t.Helper()
+	id, err := w.wire.send(f)
+	w.must(err)
+	return id
+}
+
+func (w *world) portsOn(node string) []*port {
+	return where(w.topology.ports, func(p *port) bool { return p.worker == node })
+}
+
+// addCables creates the veth pairs of uplinks and VMs. Both ends have the same name.
+func (w *world) addCables() {
+	far, err := w.AddNamespace(w.ctx, "wire")
+	w.must(err)
+	hubs := map[string][]string{}
+	for _, node := range nodes {
+		var names []string
+		for _, lan := range physicalNetworks(node) {
+			names, hubs[lan] = append(names, uplinkName(node, lan)), append(hubs[lan], uplinkName(node, lan))
+		}
+		for _, p := range w.portsOn(node) {
+			names = append(names, p.name)
+		}
+		near := w.Node(node).NS
+		w.forEachLink(far, names, "link add NAME type veth peer name NAME netns "+near.Name)
+		for _, ns := range []*netns.NS{far, near} {
+			w.forEachLink(ns, names, "link set NAME addrgenmode none\nlink set NAME up")
+		}
+	}
+	w.wire, err = openWire(far, hubs)
+	w.must(err)
+	w.OnClose(w.wire.close)
+}
+
+// forEachLink runs commands of ip(8) for each name, in one process.
+func (w *world) forEachLink(ns *netns.NS, names []string, commands string) {
+	var script strings.Builder
+	for _, name := range names {
+		script.WriteString(strings.ReplaceAll(commands, "NAME", name) + "\n")
+	}
+	cmd := ns.Command(w.ctx, "ip", "-batch", "-")
+	cmd.Stdin = strings.NewReader(script.String())
+	if out, err := cmd.CombinedOutput(); err != nil {
+		w.t.Fatalf("%s: %v: %s", commands, err, out)
+	}
+}
+
+// configureSwitch plugs in the VMs of a node. It also turns off MAC learning on the physical
+// bridges, which would let a frame with a forged source change the path of later ones.
+func (w *world) configureSwitch(node string) {
+	var args, needed []string
+	for _, lan := range physicalNetworks(node) {
+		args = append(args, "--", "set", "bridge", "br-"+lan, "flood_vlans=0,101,102,103,104,105,106,200")
+	}
+	for _, p := range w.portsOn(node) {
+		needed = append(needed, p.bridge)
+		args = append(args, "--", "add-port", p.bridge, p.name)
+		if p.network.kind == "VLAN" {
+			args = append(args, fmt.Sprint("tag=", p.network.segment))
+		}
+		args = append(args, "--", "set", "interface", p.name, fmt.Sprintf("external_ids:attached-mac=%q", p.mac))
+	}
+	harness.Eventually(w.t, ovs.Patience(harness.Timeout), "bridges of "+node, func() error {
+		bridges, err := w.Node(node).Bridges(w.ctx)
+		if missing := where(needed, func(b string) bool { return !slices.Contains(bridges, b) }); err == nil && len(missing) > 0 {
+			err = fmt.Errorf("%v are missing", missing)
+		}
+		return err
+	})
+	w.must(w.Node(node).Vsctl(w.ctx, args...))
+}
+
+// waitForRules waits until no rule is pending, and the rules have stopped changing.
+func (w *world) waitForRules() {
+	var before []server.Flow
+	harness.Eventually(w.t, ovs.Patience(harness.Timeout), "rules installed", func() error {
+		flows, _, err := w.Flows(w.ctx, "", "")
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State == "pending" || f.State == "refused" }); i >= 0 {
+			return fmt.Errorf("%+v", flows[i])
+		}
+		if !slices.Equal(flows, before) {
+			before = flows
+			return fmt.Errorf("%d rules are still changing", len(flows))
+		}
+		return nil
+	})
+}
+
+// resolve learns a router's MAC as its VMs do, by ARP.
+func (w *world) resolve(r *router) {
+	asked := map[int]*port{}
+	for _, p := range w.topology.ports {
+		if p.network.router == r && w.topology.owner(p.network, p.ip) == p {
+			asked[w.send(frame{vm: p, src: p.mac, dst: broadcast, etherType: typeARP, operation: arpRequest,
+				senderMAC: p.mac, srcIP: p.ip, dstIP: p.network.address(gatewayHost)})] = p
+		}
+	}
+	w.drain()
+	answers := map[mac]bool{}
+	for id, p := range asked {
+		for _, a := range w.wire.arrivals[id] {
+			if a.place == p.name && a.src != p.mac {
+				r.mac, answers[a.src] = a.src, true
+			}
+		}
+	}
+	if len(answers) != 1 {
+		w.t.Errorf("the VMs of router %s resolve their gateway to %v, want one MAC", r.name, answers)
+		r.mac = r.configured
+	}
+	older := w.topology.routers[:slices.Index(w.topology.routers, r)]
+	taken := slices.ContainsFunc(older, func(o *router) bool { return o.configured == r.configured }) ||
+		slices.ContainsFunc(w.topology.ports, func(p *port) bool { return p.mac == r.configured })
+	if taken == (r.mac == r.configured) {
+		w.t.Errorf("router %s answers with %s; its configured MAC is %s, taken by an older object: %t", r.name, r.mac, r.configured, taken)
+	}
+}
