@@ -371,3 +371,33 @@ func TestTheAPIConfigurationOfONOSCanBePosted(t *testing.T) {
 		t.Errorf("%d %s", status, text)
 	}
 }
+
+func TestImportWarnsOfAmbiguousUplinksAndSharedVLANsUntilPhysicalNetworkIsSet(t *testing.T) {
+	c := startLeading(t)
+	network := func(id, vlan, more string) string {
+		return fmt.Sprintf(`{"networkId":%[1]q,"name":%[1]q,"type":"VLAN","segmentId":%q,"mtu":1500,"gatewayIp":"10.0.0.1","defaultRoute":true,
+			"cidr":"10.0.0.0/24","ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}%s}`, id, vlan, more)
+	}
+	from := formerONOS(t, map[string][]any{"network": {
+		parsed(t, network("red", "7", "")), parsed(t, network("blue", "7", "")),
+		parsed(t, network("lan1", "8", "")), parsed(t, network("lan2", "8", "")), // named after their uplinks
+	}})
+	nodes := printed(t, []any{parsed(t, `{"hostname":"w1","type":"WORKER","managementIp":"127.0.0.1","dataIp":"127.0.0.1",
+		"phyIntfs":[{"network":"lan1","intf":"eth1"},{"network":"lan2","intf":"eth2"}]}`)})
+	out, err := imports(t, c, "--from", from, "--nodes", nodes)
+	for _, want := range []string{
+		"network red has several possible uplinks on node w1 (lan1, lan2)", "network blue has several", "networks red and blue share VLAN id 7",
+	} {
+		if err != nil || !strings.Contains(out, want) || strings.Count(out, "Warning: ") != 3 {
+			t.Fatalf("error %v; want three warnings, one with %q:\n%s", err, want, out)
+		}
+	}
+	fixed := saveText(t, "["+network("red", "7", `,"physicalNetwork":"lan1"`)+","+network("blue", "7", `,"physicalNetwork":"lan2","dhcp":false`)+"]")
+	if out, err := command(t, "apply", "--url", "http://"+c.restListen, "-f", fixed); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	// The fields that ONOS lacks are no difference, so --replace keeps them.
+	if out, err = imports(t, c, "--from", from, "--nodes", nodes, "--replace"); err != nil || strings.Contains(out, "Warning: ") || strings.Contains(out, "To be replaced") {
+		t.Errorf("error %v; want no warning and nothing to replace:\n%s", err, out)
+	}
+}

@@ -54,7 +54,7 @@ func (s Session) Import(ctx context.Context, i Import) error {
 			err = fmt.Errorf("import: %w", err)
 		}
 	}
-	return errors.Join(i.show(s.Out, plan, kubernetes.Remarks(state)), err)
+	return errors.Join(i.show(s.Out, plan, append(kubernetes.Remarks(state), plan.Remarks...)), err)
 }
 
 // read returns what ONOS knows.

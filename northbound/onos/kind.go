@@ -16,6 +16,9 @@ const (
 	nodes      = "/onos/kubevirtnode/node"
 )
 
+// networks is the name of the kind of networks.
+const networks = "network"
+
 // kind is a kind of objects that are brought over.
 type kind struct {
 	name    string
@@ -30,7 +33,7 @@ type kind struct {
 // kinds are in an order in which what others refer to comes first.
 var kinds = []*kind{
 	{name: Nodes, path: nodes, wrapper: "nodes", command: "kubevirt-nodes -j", parse: parseNode},
-	{name: "network", path: networking + "network", wrapper: "networks", parse: parser[api.Network](api.NetworkOf)},
+	{name: networks, path: networking + "network", wrapper: "networks", parse: parser[api.Network](api.NetworkOf)},
 	{name: "security-group", path: networking + "security-group", wrapper: "security-groups", parse: parseSecurityGroup},
 	{name: Ports, path: networking + "port", wrapper: "ports", command: "kubevirt-ports -j", parse: parser[api.Port](api.PortOf)},
 	{name: "router", path: networking + "router", wrapper: "routers", parse: parser[api.Router](routerOf)},

@@ -47,6 +47,8 @@ type Item struct {
 // Plan is what has to be done so that kvnet knows what ONOS does.
 type Plan struct {
 	Items []*Item // in the order in which they are written
+	// Remarks name networks that may not work as they did with ONOS.
+	Remarks []string
 }
 
 // Options say how a plan is made.
@@ -86,6 +88,10 @@ func NewPlan(ctx context.Context, s State, kvnet client.Client, o Options) (*Pla
 			}
 			p.Items = append(p.Items, i)
 		}
+	}
+	var err error
+	if p.Remarks, err = uplinkRemarks(ctx, s, kvnet); err != nil {
+		return nil, err
 	}
 	return p, nil
 }
