@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -55,7 +56,17 @@ func networkOf(m *metav1.ObjectMeta, _ []byte) (wanted, error) {
 	if err != nil {
 		return nil, fault(err)
 	}
-	return n, nil
+	granted, errs := readPrefixes(grantKey, written[grantKey])
+	if len(errs) > 0 {
+		return nil, fault(errs[0])
+	}
+	return grantingNetwork{n, granted}, nil
+}
+
+// grantingNetwork is a network with the prefixes that its owner grants to VMs of other namespaces.
+type grantingNetwork struct {
+	*api.Network
+	granted []netip.Prefix
 }
 
 // decodeJSON reads the JSON text of an annotation. Numbers stay as they are written.

@@ -84,3 +84,22 @@ func TestANetworkThatCannotBeHadIsRefusedWithFieldAndReason(t *testing.T) {
 		}
 	}
 }
+
+func TestANetworkOfAnEarlierReleaseIsNotRewrittenAndNeverBecomesStrict(t *testing.T) {
+	c := newCluster(t)
+	c.refused(c.apply(networkWith(t, "")))
+	earlier := *c.db.Snapshot().Network("n")
+	if !earlier.Strict {
+		t.Error("a new network is not strict")
+	}
+	earlier.Strict = false
+	c.byREST(&earlier) // keeps the origin
+	writes := c.writes
+	if c.refused(c.settle()); c.writes != writes {
+		t.Error("the network was rewritten")
+	}
+	c.refused(c.apply(networkWith(t, `,"mtu":1400`)))
+	if n := c.db.Snapshot().Network("n"); n.Strict || n.MTU != 1400 {
+		t.Errorf("%+v: want MTU 1400 and not strict", n)
+	}
+}

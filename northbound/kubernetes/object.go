@@ -56,6 +56,9 @@ func (k *kind) read(raw []byte) (*object, error) {
 	} else {
 		o.vm, o.err = readVM(m, raw)
 	}
+	if o.vm != nil {
+		o.misfits = o.vm.ignored
+	}
 	if o.wanted != nil {
 		if w, ok := o.wanted.Apply(nil).(model.Warner); ok {
 			o.misfits = w.Warnings() // as REST says them

@@ -1,10 +1,12 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"kvnet/cluster/store"
@@ -19,20 +21,20 @@ func (m *mirror) lookAtPorts(ctx context.Context, name string) error {
 	if !m.objects[machines].synced() || !m.objects[instances].synced() || !m.objects[networkDefinitions].synced() {
 		return nil
 	}
+	errs := []error{m.revoke(ctx, name)}
 	var present []*model.Port // from Kubernetes
 	for p := range m.db.Snapshot().PortsByVM(name) {
 		if p.Origin != (model.Origin{}) {
 			present = append(present, p)
 		}
 	}
-	var errs []error
 	var writes []func()
 	for _, o := range m.owners(name) {
 		if o.err != nil { // what was there stays
 			present = slices.DeleteFunc(present, func(p *model.Port) bool { return p.Origin.UID == string(o.UID) })
 			continue
 		}
-		given := map[string]int{} // how many addresses of the annotation are given, by network
+		given := map[string]int{} // how many elements of the annotation are used, by network
 		for _, i := range o.vm.interfaces {
 			old, ours := m.presentPort(present, o, i.name), m.ours(i)
 			if !ours && (old == nil || old.NetworkID != i.network) {
@@ -42,9 +44,13 @@ func (m *mirror) lookAtPorts(ctx context.Context, name string) error {
 			if !ours {
 				continue // the network may come back
 			}
+			addresses, withheld := m.addressesOf(o, i, given[i.network], old)
+			given[i.network]++
 			writes = append(writes, func() {
-				if err := m.port(ctx, o, i, given, old); err != nil {
-					errs = append(errs, &refusal{o, fmt.Errorf("interface %q: %w", i.name, err)})
+				for _, err := range append(withheld, m.port(ctx, o, i, addresses, old)) {
+					if err != nil {
+						errs = append(errs, &refusal{o, fmt.Errorf("interface %q: %w", i.name, err)})
+					}
 				}
 			})
 		}
@@ -70,6 +76,7 @@ func (m *mirror) owners(name string) (out []*object) {
 			} else {
 				vm := *o.vm // the addresses and groups of the VirtualMachine are the later ones
 				vm.interfaces, vm.node = i.vm.interfaces, i.vm.node
+				vm.running, vm.started = true, i.vm.addresses
 				whole.vm = &vm
 			}
 		}
@@ -111,8 +118,26 @@ func (m *mirror) ours(i vmInterface) bool {
 	return m.db.Snapshot().Network(i.network) != nil && (first == nil || first.path() == i.namespace+"/"+i.network)
 }
 
+// addressesOf returns the addresses of a VM's n-th interface in a network, and an error for each that
+// the VM asks for and does not get now. old is the interface's stored port, or nil.
+func (m *mirror) addressesOf(o *object, i vmInterface, n int, old *model.Port) (out addressing, withheld []error) {
+	asked := nth(o.vm.addresses[i.network], n)
+	allowed, refused := m.granted(o, i, asked.allowed, old)
+	for _, p := range refused {
+		withheld = append(withheld, fmt.Errorf("allowedAddresses: %s is refused: it is not within the %s of network %s, which belongs to another namespace", p, grantKey, i.network))
+	}
+	out = addressing{asked.ip, allowed}
+	// A running guest keeps using its lease, and port security would drop its packets.
+	edited := o.vm.running && asked.ip != nth(o.vm.started[i.network], n).ip
+	if ip, err := netip.ParseAddr(asked.ip); err == nil && edited && old != nil && old.NetworkID == i.network && old.IP.IsValid() && old.IP != ip {
+		out.ip = old.IP.String()
+		withheld = append(withheld, fmt.Errorf("ipAddress %s takes effect at the VM's next start; the running instance keeps %s", ip, old.IP))
+	}
+	return out, withheld
+}
+
 // port writes the port of an interface in the place of old.
-func (m *mirror) port(ctx context.Context, o *object, i vmInterface, given map[string]int, old *model.Port) error {
+func (m *mirror) port(ctx context.Context, o *object, i vmInterface, addresses addressing, old *model.Port) error {
 	db := m.db.Snapshot()
 	if i.mac.IsZero() {
 		if old == nil {
@@ -120,10 +145,9 @@ func (m *mirror) port(ctx context.Context, o *object, i vmInterface, given map[s
 		}
 		i.mac = old.MAC
 	}
-	body := &api.Port{VMName: &o.Name, NetworkID: &i.network, MAC: new(i.mac.String()), IP: new("auto"), SecurityGroups: o.vm.groups}
-	if list := o.vm.addresses[i.network]; given[i.network] < len(list) {
-		body.IP = &list[given[i.network]]
-		given[i.network]++
+	body := &api.Port{VMName: &o.Name, NetworkID: &i.network, MAC: new(i.mac.String()), IP: new(cmp.Or(addresses.ip, "auto")), SecurityGroups: o.vm.groups}
+	for _, p := range addresses.allowed {
+		body.AllowedAddresses = append(body.AllowedAddresses, p.String())
 	}
 	if n := db.Node(o.vm.node); n != nil {
 		body.DeviceID = new(string(n.IntegrationBridge))

@@ -293,3 +293,28 @@ func TestAVMThatCannotBeReadIsRefusedWithFieldAndReason(t *testing.T) {
 		}
 	}
 }
+
+func TestAChangedAddressTakesEffectAtTheNextStart(t *testing.T) {
+	at := func(k *kind, ip string) *object {
+		if ip == "" {
+			return annotated(t, k, "default", "")
+		}
+		return annotated(t, k, "default", `[{"network":"n","ipAddress":"`+ip+`"}]`)
+	}
+	const port = "n " + annotatedMAC + " %s nowhere"
+	for _, first := range []string{"10.0.0.50", ""} {
+		c := newCluster(t)
+		c.refused(c.apply(networkWith(t, ""), at(machines, first), at(instances, first)))
+		old := c.db.Snapshot().PortByKey(annotatedMAC).IP
+		c.refused(c.apply(at(machines, "10.0.0.51")), "ipAddress 10.0.0.51 takes effect at the VM's next start; the running instance keeps "+old.String())
+		c.wantPorts("v", fmt.Sprintf(port, old))
+		c.refused(c.apply(at(instances, "10.0.0.51"))) // a restart whose stop the mirror did not see
+		c.wantPorts("v", fmt.Sprintf(port, "10.0.0.51"))
+		c.refused(c.apply(at(machines, "10.0.0.52")), "next start")
+		c.refused(c.delete(at(instances, "10.0.0.51")))
+		c.wantPorts("v", fmt.Sprintf(port, "10.0.0.52"))
+		// An earlier release applied the change at once; the address must not change back.
+		c.refused(c.apply(at(instances, "10.0.0.51")))
+		c.wantPorts("v", fmt.Sprintf(port, "10.0.0.52"))
+	}
+}

@@ -58,13 +58,17 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 	s := &session{
 		mirror: mirror{db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{}, definitions: server},
 		client: client, server: server, lacks: c.Lacks, reach: &reach{log: c.Logger, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{}, said: map[subject]error{}, notes: make(chan note, maxNotes),
-		queue: workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[subject](firstRetry, lastRetry)),
+		queue: newQueue(),
 	}
 	for _, k := range kinds {
 		i := s.informer(k)
 		s.informers[k], s.objects[k] = i, &objects{i.GetIndexer(), i.HasSynced}
 	}
 	return s
+}
+
+func newQueue() workqueue.TypedRateLimitingInterface[subject] {
+	return workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[subject](firstRetry, lastRetry))
 }
 
 // run works until ctx is done. An error says that the term is no longer in force.
@@ -153,6 +157,9 @@ func (s *session) changed(old, now any) {
 		if o != nil {
 			s.add(o.subjects()...)
 		}
+	}
+	if grantChanged(was, is) {
+		s.addAll(model.KindPort) // the stored network does not change with its grant
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -23,10 +24,30 @@ const (
 type vm struct {
 	interfaces []vmInterface
 	// addresses are those that the annotation asks for, by network, in their order.
-	addresses map[string][]string
-	groups    []string
+	addresses map[string][]addressing
+	// started are the addresses that the instance of a VirtualMachine was started with.
+	started map[string][]addressing
+	// running says that a VirtualMachine has an instance.
+	running bool
+	// ignored says which entries of allowedAddresses have no effect, and why.
+	ignored []string
+	groups  []string
 	// node runs the VM; empty: none, or it isn't known yet.
 	node string
+}
+
+// addressing is an element of the annotation: what it asks for on one interface.
+type addressing struct {
+	ip      string // empty: one from the pool
+	allowed []netip.Prefix
+}
+
+// nth returns the n-th element of a list, or an empty one.
+func nth(list []addressing, n int) addressing {
+	if n < len(list) {
+		return list[n]
+	}
+	return addressing{}
 }
 
 // vmInterface is an interface of a VM in a network of Multus'.
@@ -104,7 +125,7 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 	if out.interfaces, err = spec.interfaces(m.Namespace, &o.Status); err != nil {
 		return nil, err
 	}
-	if out.addresses, err = writtenAddresses(annotations[addressesAnnotation]); err != nil {
+	if err = out.readAddresses(annotations[addressesAnnotation]); err != nil {
 		return nil, fmt.Errorf("annotation %s: %w", addressesAnnotation, err)
 	}
 	if text, ok := annotations[securityGroupsAnnotation]; ok {
@@ -186,24 +207,36 @@ func (s *vmSpec) network(namespace, name string) (at, network string) {
 	return namespace, name
 }
 
-// writtenAddresses are the addresses of the annotation, by network.
-func writtenAddresses(text string) (map[string][]string, error) {
+// readAddresses reads the annotation with the addresses. A bad entry of allowedAddresses is left out, so
+// that it does not cost the VM its ports.
+func (v *vm) readAddresses(text string) error {
 	if text == "" {
-		return nil, nil
+		return nil
 	}
 	var list []struct {
 		Network string `json:"network"`
 		Address string `json:"ipAddress"`
+		Allowed any    `json:"allowedAddresses"`
 	}
 	if err := decodeJSON(text, &list); err != nil {
-		return nil, err
+		return err
 	}
-	out := map[string][]string{}
-	for _, x := range list {
-		if x.Network == "" || x.Address == "" {
-			return nil, errors.New("each element needs network and ipAddress")
+	v.addresses = map[string][]addressing{}
+	for i, x := range list {
+		if x.Network == "" || x.Address == "" && x.Allowed == nil {
+			return errors.New("each element needs network and ipAddress or allowedAddresses")
 		}
-		out[x.Network] = append(out[x.Network], x.Address)
+		field := fmt.Sprintf("annotation %s: [%d].allowedAddresses", addressesAnnotation, i)
+		allowed, errs := readPrefixes(field, x.Allowed)
+		for _, err := range errs {
+			v.ignored = append(v.ignored, err.Error())
+		}
+		for _, p := range allowed {
+			if !p.Addr().Is4() {
+				v.ignored = append(v.ignored, fmt.Sprintf("%s: %s has no effect, because it is not IPv4", field, p))
+			}
+		}
+		v.addresses[x.Network] = append(v.addresses[x.Network], addressing{x.Address, allowed})
 	}
-	return out, nil
+	return nil
 }
