@@ -30,6 +30,20 @@ func (d *Decider) tell(ds []store.Decision) {
 			case now.Inherited:
 				d.c.Logger.Warn("ports without a security group stay open, because this store had ports before security groups had an effect; --security-groups=true closes them")
 			}
+			d.warnOfGuard(now)
 		}
+	}
+}
+
+// warnOfGuard logs why port security is off, if it is, and how to turn it on.
+func (d *Decider) warnOfGuard(p *model.Policy) {
+	const off = "port security is off, so VMs can send from any MAC and IP address"
+	switch {
+	case p.Guard:
+	case d.c.Guard != nil:
+		d.c.Logger.Warn(off, "reason", "--guard is false", "fix", "start all servers with --guard=true")
+	default:
+		d.c.Logger.Warn(off, "reason", "this store had ports before port security existed, and --guard is not set",
+			"fix", "list the VMs' extra addresses in allowedAddresses, then start all servers with --guard=true")
 	}
 }

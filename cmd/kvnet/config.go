@@ -68,7 +68,8 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.DurationVar(&c.FullAuditInterval, "full-audit-interval", 5*time.Minute, "interval between audits of each switch's complete rules")
 	f.Uint16Var(&c.SNATZoneBase, "snat-zone-base", 0, "allocate SNAT conntrack zones above this number, up to 16383")
 	f.StringVar(&c.SecurityGroups, "security-groups", "", "enforce security groups: true, false or onos; default: true, but ports without a group stay open in a store that predates enforcement")
-	f.BoolVar(&c.Guard, "guard", true, "port security: check the source MAC and IPv4 address of packets from VMs")
+	f.BoolVar(&c.Guard, "guard", true, "port security: check the source MAC and IPv4 address of packets from VMs; default: true, but false in a store that had ports before port security existed")
+	f.Lookup("guard").DefValue = "" // the default depends on the store, so help must not print "true"
 	f.StringVar(&c.GossipPreset, "gossip-preset", "lan", "failure detection timers: lan or rack")
 	f.StringVar(&c.RESTTLSCert, "rest-tls-cert", "", "certificate chain file for REST (PEM); enables HTTPS")
 	f.StringVar(&c.RESTTLSKey, "rest-tls-key", "", "key file of --rest-tls-cert (PEM)")

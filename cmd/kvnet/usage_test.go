@@ -52,3 +52,12 @@ func TestMistakesInACallAreNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpDoesNotPromiseThatPortSecurityIsOn(t *testing.T) {
+	out, err := kvnet(t, "server", "--help")
+	_, rest, _ := strings.Cut(out, "--guard ")
+	line, _, _ := strings.Cut(rest, "\n")
+	if err != nil || !strings.Contains(line, "false in a store that had ports") || strings.Contains(line, "(default") {
+		t.Errorf("error %v, help %q", err, line)
+	}
+}

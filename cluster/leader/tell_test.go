@@ -1,0 +1,54 @@
+package leader_test
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"kvnet/cluster/leader"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// logOfTerm runs a decider until it has nothing left to do, and returns its log.
+func logOfTerm(t *testing.T, l *ledger, guard *bool) string {
+	var log bytes.Buffer
+	d := leader.NewDecider(leader.DeciderConfig{DB: l.db, Store: l, Guard: guard, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- d.Run(ctx) }()
+	synctest.Wait()
+	cancel()
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+	return log.String()
+}
+
+func TestALeaderWarnsOnceThatPortSecurityIsOff(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := &ledger{db: state.New()}
+		if err := l.db.Replace(1, nil); err != nil {
+			t.Fatal(err)
+		}
+		l.client(&model.Port{NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, 1}}) // stored before the upgrade
+		for i, term := range []struct {
+			guard  *bool
+			reason string
+		}{
+			{nil, "this store had ports before port security existed"},
+			{new(true), ""},
+			{new(false), "--guard is false"},
+		} {
+			log := logOfTerm(t, l, term.guard)
+			warnings := strings.Count(log, "port security is off")
+			if term.reason == "" && warnings != 0 || term.reason != "" && (warnings != 1 || !strings.Contains(log, term.reason) || !strings.Contains(log, "--guard=true")) {
+				t.Errorf("term %d: want the reason %q:\n%s", i, term.reason, log)
+			}
+		}
+	})
+}
