@@ -41,6 +41,11 @@ func drawPortMask(t *rapid.T, label string) PortMask {
 	return PortMask{rapid.Uint16().Draw(t, label) & mask, mask}
 }
 
+func drawMark(t *rapid.T, label string) Masked32 {
+	mask := rapid.SampledFrom([]uint32{0, 0, 1<<32 - 1, 0xffffff}).Draw(t, label+" mask")
+	return Masked32{rapid.Uint32().Draw(t, label) & mask, mask}
+}
+
 func drawOptUint8(t *rapid.T, label string) OptUint8 {
 	if rapid.Bool().Draw(t, label+" any") {
 		return OptUint8{}
@@ -63,6 +68,7 @@ func drawMatch(t *rapid.T, named bool) Match {
 	if rapid.Bool().Draw(t, "tun_id") {
 		m.TunID = Uint64(rapid.Uint64().Draw(t, "tun_id"))
 	}
+	m.TunSrc, m.PktMark, m.CTMark = drawPrefix(t, "tun_src"), drawMark(t, "pkt_mark"), drawMark(t, "ct_mark")
 	m.CTState.Mask = rapid.SampledFrom([]uint32{0, CTTrk, CTTrk | CTEst, 0xff}).Draw(t, "ct mask")
 	m.CTState.Value = rapid.SampledFrom([]uint32{0, CTTrk, CTTrk | CTEst, CTTrk | CTSNAT, 0xff}).Draw(t, "ct value") & m.CTState.Mask
 	m.Metadata.Mask = rapid.SampledFrom([]uint64{0, 1<<64 - 1, 0xff}).Draw(t, "metadata mask")
@@ -129,6 +135,9 @@ func drawCT(t *rapid.T) CT {
 		Zone:   rapid.Uint16().Draw(t, "zone"),
 		Table:  rapid.Uint8Range(0, 254).Draw(t, "ct table"),
 	}
+	if c.Commit {
+		c.MarkFrom = rapid.SampledFrom([]Field{"", FieldReg0, FieldReg7}).Draw(t, "mark from")
+	}
 	if c.Zone%4 == 0 {
 		c.Zone, c.SameZone = 0, true
 	}
@@ -175,6 +184,11 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 		SetUint{FieldTunID, rapid.Uint64().Draw(t, "set tun_id")}, SetUint{FieldMetadata, rapid.Uint64().Draw(t, "set metadata")},
 		Move{From: FieldEthSrc, To: FieldEthDst}, Load{FieldReg7, uint64(rapid.Uint32().Draw(t, "load register"))},
 		drawBits(t, FieldReg0, FieldReg1), drawBits(t, FieldEthSrc, FieldInPort),
+		Load{FieldPktMark, uint64(rapid.Uint32().Draw(t, "load pkt_mark"))}, drawBits(t, FieldPktMark, FieldReg2), drawBits(t, FieldReg2, FieldPktMark),
+		Move{From: FieldVLANTCI, To: FieldReg4, Bits: 12}, drawBits(t, FieldEthDst, FieldReg5),
+	}
+	if m != nil {
+		choices = append(choices, LearnPort{rapid.Uint8Max(254).Draw(t, "learn table"), rapid.Uint16().Draw(t, "hard"), rapid.Uint64Range(1, 1<<48-1).Draw(t, "learn cookie")})
 	}
 	switch {
 	case m == nil:

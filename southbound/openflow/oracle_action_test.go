@@ -61,7 +61,7 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 		return ofp.NewActionPushVlan(flow.EthTypeVLAN), nil
 	case flow.Resubmit:
 		return ofp.NewNXActionResubmitTableAction(wire.SamePort, a.Table), nil
-	case flow.Clone, flow.Learn: // unknown to the library
+	case flow.Clone, flow.Learn, flow.LearnPort: // unknown to the library
 		b, err := flow.AppendActions(nil, []flow.Action{a})
 		return encoded{value: b}, err
 	case flow.Conjunction:
@@ -105,6 +105,10 @@ func encodeCT(a flow.CT) ofp.Action {
 	if nat := encodeNAT(a.NAT); nat != nil {
 		// Added when complete: the length is taken here by the library.
 		ct.AddAction(nat)
+	}
+	if a.MarkFrom != "" {
+		src, dst := field(wire.ActionFields[a.MarkFrom], nil, nil), field(flow.FieldCTMark.OXM(), nil, nil)
+		ct.AddAction(ofp.NewNXActionRegMove(32, 0, 0, &src, &dst))
 	}
 	return ct
 }

@@ -104,6 +104,9 @@ func encodeMatch(m flow.Match) *ofp.Match {
 		add(whole.TPSrc.Mask != 0, wire.FieldCTTPSrc, u16(whole.TPSrc.Value), maskUnlessFull(u16(whole.TPSrc.Mask)))
 		add(whole.TPDst.Mask != 0, wire.FieldCTTPDst, u16(whole.TPDst.Value), maskUnlessFull(u16(whole.TPDst.Mask)))
 	}
+	add(m.PktMark.Mask != 0, flow.FieldPktMark.OXM(), u32(m.PktMark.Value), maskUnlessFull(u32(m.PktMark.Mask)))
+	addPrefix(out, flow.FieldTunSrc.OXM(), m.TunSrc)
+	add(m.CTMark.Mask != 0, flow.FieldCTMark.OXM(), u32(m.CTMark.Value), maskUnlessFull(u32(m.CTMark.Mask)))
 	return out
 }
 

@@ -107,3 +107,27 @@ func TestSwitchThatRefusesMetersGetsItsRulesWithoutThem(t *testing.T) {
 		}
 	})
 }
+
+func TestMeterOfManyRulesIsSentOnce(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		s := oftest.New(1)
+		var sent atomic.Int32
+		s.Refuse(func(m oftest.Mod) *oftest.Refusal {
+			if m.Type == wire.TypeMeterMod {
+				sent.Add(1)
+			}
+			return nil
+		})
+		w.connect(s)
+		var rules []flow.Rule
+		for i := range uint16(6) {
+			rules = append(rules, flow.Rule{Switch: 1, Priority: i, Actions: []flow.Action{flow.Meter{ID: uint32(7 + i%2)}}})
+		}
+		w.want("a", rules...)
+		w.settled()
+		if n := sent.Load() / 2; n != 4 { // the switch asks twice about each message
+			t.Errorf("%d meter messages, want an add and a modify for each of two meters", n)
+		}
+	})
+}

@@ -200,6 +200,23 @@ func TestAnnouncementLeavesByAllItsPortsThatTheSwitchHas(t *testing.T) {
 	})
 }
 
+func TestAnnouncementWithActionsIsSentOnlyThroughThem(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		s := w.connect(oftest.New(1, "p1", "p2"))
+		r := responderRule(t, 1, "172.16.0.100")
+		r.Announce.Actions = []flow.Action{flow.Output{Port: flow.NumberedPort(2)}}
+		w.want("a", r)
+		until(t, "three announcements", func() bool { return s.Counts().PacketOuts == 3 })
+		quiet(t, s, 3)
+		for _, p := range s.PacketOuts() {
+			if p.Port != 2 {
+				t.Errorf("announced by port %d", p.Port)
+			}
+		}
+	})
+}
+
 func TestMACThatMovesWithItsResponderIsAnnouncedOnceMore(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
 		w := newWorld(t, nil)

@@ -57,3 +57,29 @@ func TestOnlyTheAnswerOfACommittedConnectionIsTranslatedBack(t *testing.T) {
 		t.Errorf("an answer without a request ends with %d", back.End)
 	}
 }
+
+func TestConnectionKeepsTheMarkOfItsLastCommit(t *testing.T) {
+	b := bridgeOf(t, "table=0,priority=1,ip,in_port=1,actions=move:NXM_NX_PKT_MARK[]->NXM_NX_REG1[],ct(commit,exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[])),ct(commit),output:2",
+		"table=0,priority=1,ip,in_port=2,actions=ct(table=1)", "table=1,priority=1,ct_mark=0x5,actions=output:1", "table=1,priority=1,ct_mark=0,actions=CONTROLLER:128")
+	tracer := New(mirror{})
+	for mark, want := range map[uint32]End{5: Arrived, 6: Dropped, 0: Controller} {
+		request := syn
+		request.PktMark = mark
+		tracer.Trace(b, b.Ports[0], request)
+		if got := tracer.Trace(b, b.Ports[1], syn.Answer())[0].End; got != want {
+			t.Errorf("mark %d: end %d, want %d", mark, got, want)
+		}
+	}
+}
+
+func TestTunnelSourceVLANAndMulticastBitAreRead(t *testing.T) {
+	b := bridgeOf(t, "table=0,priority=1,tun_src=192.0.2.0/24,actions=move:NXM_OF_VLAN_TCI[0..11]->NXM_NX_PKT_MARK[0..11],move:NXM_OF_ETH_DST[40]->NXM_NX_PKT_MARK[16],output:2")
+	p := syn
+	if got := New(mirror{}).Trace(b, b.Ports[0], p)[0].End; got != Dropped {
+		t.Errorf("without a tunnel: end %d", got)
+	}
+	p.TunSrc, p.VLAN, p.EthDst[0] = netip.MustParseAddr("192.0.2.7"), 0x64, 1
+	if got := New(mirror{}).Trace(b, b.Ports[0], p)[0].Packet.PktMark; got != 0x10064 {
+		t.Errorf("pkt_mark is %#x", got)
+	}
+}

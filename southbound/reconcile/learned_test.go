@@ -1,0 +1,56 @@
+package reconcile
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"kvnet/southbound/flow"
+	"kvnet/southbound/openflow/ovstest"
+)
+
+func TestRulesThatOpenVSwitchLearnsAreLeftAlone(t *testing.T) {
+	ovs := ovstest.Start(t)
+	ovs.AddBridge("br0", 1, "p1", "p2")
+	w := newWorld(t, func(c *Config) { c.AuditInterval, c.FullAuditInterval = 20*time.Millisecond, 20*time.Millisecond })
+	ln := ovs.Listen()
+	ctx, cancel := context.WithCancel(t.Context())
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = w.server.Serve(ctx, ln) })
+	t.Cleanup(func() { cancel(); serving.Wait() })
+	ovs.SetController("br0", ln.Addr())
+
+	has := func(text string) bool {
+		return slices.ContainsFunc(ovs.Flows("br0"), func(line string) bool { return strings.Contains(line, text) })
+	}
+	w.want("learn", flow.Rule{Switch: 1, Priority: 1, Actions: []flow.Action{
+		flow.Move{From: flow.FieldVLANTCI, To: flow.FieldReg4, Bits: 12},
+		flow.LearnPort{Table: 9, HardTimeout: 300, Cookie: 1<<48 - 1},
+	}})
+	until(t, "the learning rule", func() bool { return has("learn(") })
+	ovs.Inject("br0", 1, append([]byte{2, 0, 0, 0, 0, 9, 2, 0, 0, 0, 0, 1, 0x88, 0xb5}, make([]byte, 46)...))
+	ovs.Inject("br0", 2, append([]byte{2, 0, 0, 0, 0, 9, 2, 0, 0, 0, 0, 2, 0x81, 0, 0xa0, 100, 0x88, 0xb5}, make([]byte, 46)...))
+	learned := func() bool {
+		return has("priority=1,reg4=0/0xfff,dl_dst=02:00:00:00:00:01 actions=output:1") &&
+			has("priority=1,reg4=0x64/0xfff,dl_dst=02:00:00:00:00:02 actions=output:2")
+	}
+	until(t, "the learned rules", learned)
+
+	// A new leader reads the switch and still writes to it. Only an audit finds the stray.
+	w.takeOver()
+	w.want("other", rule(t, 1, drop1))
+	until(t, "a rule of the new leader", func() bool { return has("nw_dst=10.0.0.1") })
+	ovs.Ofctl("add-flow", "br0", "cookie=0x6b00000000000001,table=9,priority=7,actions=drop")
+	until(t, "an audit", func() bool { return !has("priority=7") })
+	if repairs := testutil.ToFloat64(w.current().metrics.repairs); !learned() || repairs != 1 {
+		t.Errorf("after %v repairs the switch has %q", repairs, ovs.Flows("br0"))
+	}
+
+	w.want("learn")
+	until(t, "the learned rules go with the learning rule", func() bool { return len(ovs.Flows("br0")) == 1 })
+}
