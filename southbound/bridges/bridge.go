@@ -14,6 +14,8 @@ type Bridge struct {
 	Controllers []string
 	// Snooping makes the bridge send multicast only to where it was asked for.
 	Snooping bool
+	// Metered says that rules of the bridge may use meters.
+	Metered bool
 	// Ports are all ports but the local one, which every bridge has.
 	Ports []Port
 }
@@ -26,6 +28,9 @@ type Port struct {
 	Type string
 	// Peer is the other end of a patch port.
 	Peer string
+	// Protected keeps the bridge from forwarding between this port and any protected port,
+	// itself included, whatever its rules say. It applies to patch ports only.
+	Protected bool
 }
 
 // Options are the options of the port's interface. The rules choose the remote

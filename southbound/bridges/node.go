@@ -24,8 +24,8 @@ type Settings struct {
 type Problem string
 
 // OfNode returns the bridges that a node must have: br-int and br-tun, one for each
-// physical network and, on a worker, one for each tunnel network. Their order doesn't
-// depend on that of the networks.
+// physical network and, on a worker, one for each tunnel network with a dedicated bridge.
+// Their order doesn't depend on that of the networks.
 //
 // OfNode returns an error if the node names no usable br-int or br-tun. The caller must
 // then leave the host as it is. Call OfNode only for nodes that are Managed.
@@ -42,9 +42,10 @@ func OfNode(n *model.Node, networks []*model.Network, s Settings) ([]Bridge, []P
 	if b.tunnel == nil {
 		return nil, nil, fmt.Errorf("integrationBridge and tunnelBridge of node %s are both %s", n.Hostname, n.IntegrationBridge)
 	}
+	b.integration.Metered = true
 	tunnels := tunnelNetworks(networks)
 	b.tunnelPorts(tunnels)
-	if n.Type == model.NodeGateway {
+	if n.Type == model.NodeGateway || n.Type == model.NodeWorker {
 		patch(b.integration, flow.PortIntToTun, b.tunnel, flow.PortTunToInt)
 		b.claim(model.BridgeTunnel, flow.PortIntToTun, flow.PortTunToInt)
 	}
@@ -172,22 +173,31 @@ func (b *builder) physical(p model.PhysicalIntf) {
 	}
 	bridge.Snooping = true
 	patch(b.integration, inner, bridge, outer)
+	// A worker must never forward from one uplink to another.
+	b.integration.Ports[len(b.integration.Ports)-1].Protected = b.node.Type == model.NodeWorker
 	bridge.Ports = append(bridge.Ports, Port{Name: p.Intf})
 }
 
-// tenant adds the bridge of a tunnel network.
+// tenant adds the bridge of a tunnel network, if it has one.
 func (b *builder) tenant(n *model.Network) {
 	segment, ok := n.Segment()
+	name := model.TenantBridge(segment)
+	if !n.HasDedicatedBridge() {
+		if ok && b.claimed[name] == "" {
+			b.claimed[name] = "network " + n.ID // a younger network must not take the segment
+		}
+		return
+	}
 	if !ok {
 		b.problem("network %s has no segmentId", n.ID)
 		return
 	}
-	name := model.TenantBridge(segment)
 	if other, taken := b.claimed[name]; taken {
 		b.problem("network %s has segmentId %d, which %s has already", n.ID, segment, other)
 		return
 	}
 	if bridge := b.add(name, model.TenantDPID(b.node.Hostname, segment), "network "+n.ID, true); bridge != nil {
+		bridge.Metered = true
 		patch(bridge, model.TenantPatchPort(segment), b.tunnel, model.TunnelPatchPort(segment))
 	}
 }

@@ -29,6 +29,11 @@ func network(id string, t model.NetworkType, segment string, created int64) *mod
 	return &model.Network{Meta: model.Meta{Created: created}, ID: id, Type: t, SegmentID: segment}
 }
 
+func withoutBridge(n *model.Network) *model.Network {
+	n.DedicatedBridge = new(bool)
+	return n
+}
+
 // text writes bridges as lines: name, datapath id, number of controllers, ports.
 func text(all []Bridge) string {
 	var b strings.Builder
@@ -47,6 +52,9 @@ func text(all []Bridge) string {
 			default:
 				fmt.Fprintf(&b, " %s(%s)", p.Name, p.Type)
 			}
+			if p.Protected {
+				b.WriteString("(protected)")
+			}
 		}
 		b.WriteByte('\n')
 	}
@@ -59,6 +67,7 @@ func TestNodeHasTheBridgesOfItsType(t *testing.T) {
 	networks := []*model.Network{
 		network("b", model.NetworkGENEVE, "2000", 2), network("a", model.NetworkVXLAN, "1000", 1),
 		network("flat", model.NetworkFLAT, "", 3), network("vlan", model.NetworkVLAN, "100", 4),
+		withoutBridge(network("shared", model.NetworkVXLAN, "3000", 5)),
 	}
 	gateway := node(model.NodeGateway, "external=eth1")
 	gateway.GatewayBridgeName = &gateway.PhysIntfs[0].Network
@@ -68,8 +77,8 @@ func TestNodeHasTheBridgesOfItsType(t *testing.T) {
 		want string
 	}{
 		{"worker", node(model.NodeWorker, "averylongnetwork=eth2"), `
-br-int of:000000000a614955 controllers=2 snooping=false: int-to-averylon>averylongnetwor
-br-tun of:000000001d868277 controllers=2 snooping=false: vxlan(vxlan) gre(gre) geneve(geneve) t-to-i-0003e8>i-to-t-0003e8 t-to-i-0007d0>i-to-t-0007d0
+br-int of:000000000a614955 controllers=2 snooping=false: int-to-tun>tun-to-int int-to-averylon>averylongnetwor(protected)
+br-tun of:000000001d868277 controllers=2 snooping=false: vxlan(vxlan) gre(gre) geneve(geneve) tun-to-int>int-to-tun t-to-i-0003e8>i-to-t-0003e8 t-to-i-0007d0>i-to-t-0007d0
 br-averylongnetwork any controllers=0 snooping=true: averylongnetwor>int-to-averylon eth2
 br-int-0003e8 of:000000002b0e3cf6 controllers=2 snooping=false: i-to-t-0003e8>t-to-i-0003e8
 br-int-0007d0 of:0000000031cfe4f9 controllers=2 snooping=false: i-to-t-0007d0>t-to-i-0007d0
@@ -113,6 +122,8 @@ func TestWhatCantBeIsNamedAndTheRestStays(t *testing.T) {
 	}{
 		{"one segment for two networks", nil, []*model.Network{network("late", model.NetworkGRE, "7", 9), network("soon", model.NetworkVXLAN, "7", 8)},
 			"network late has segmentId 7, which network soon has already", []string{"br-int", "br-tun", "br-int-000007"}},
+		{"the segment of an older network without a bridge", nil, []*model.Network{network("late", model.NetworkGRE, "7", 9), withoutBridge(network("soon", model.NetworkVXLAN, "7", 8))},
+			"network late has segmentId 7, which network soon has already", []string{"br-int", "br-tun"}},
 		{"a tunnel network without a segment", nil, []*model.Network{network("a", model.NetworkGRE, "", 1)},
 			"network a has no segmentId", []string{"br-int", "br-tun"}},
 		{"no address for tunnels", func(n *model.Node) { n.DataIP = netip.Addr{} }, []*model.Network{network("a", model.NetworkGRE, "1", 1)},

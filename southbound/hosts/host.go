@@ -34,7 +34,8 @@ type host struct {
 	leaving  bool   // all that kvnet has made is to be taken away
 
 	report vswitch.Host
-	heard  bool // report is by the present Keeper
+	heard  bool            // report is by the present Keeper
+	inUse  map[string]bool // the tenant bridges that have VM interfaces, according to report
 }
 
 // Remote returns where the database of a host listens.

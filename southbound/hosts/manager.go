@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"time"
 
@@ -145,7 +146,7 @@ func (m *Manager) changed(snap state.Snapshot, c model.Change) {
 	case model.KindNetwork:
 		for _, n := range model.Versions[*model.Network](c) {
 			if n.Type.IsTunnel() {
-				m.all()
+				m.tunnelChanged(n)
 			}
 		}
 	case model.KindSwitch:
@@ -159,6 +160,21 @@ func (m *Manager) changed(snap state.Snapshot, c model.Change) {
 			}
 		}
 		m.setTimer()
+	}
+}
+
+// tunnelChanged notes which hosts depend on a version of a tunnel network.
+func (m *Manager) tunnelChanged(n *model.Network) {
+	bridge := tenantBridge(n)
+	if n.HasDedicatedBridge() || n.Type == model.NetworkSTT || m.tunnels.dedicated[bridge] {
+		m.all()
+		return
+	}
+	for a, h := range m.hosts {
+		// A node without a data address reports a problem while any tunnel network exists.
+		if node := m.nodes[h.node]; h.inUse[bridge] || node != nil && !node.DataIP.IsValid() {
+			m.changedHost(a)
+		}
 	}
 }
 
@@ -263,7 +279,7 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		return
 	}
 	m.tunnels.update(snap)
-	want, problems, err := bridges.OfNode(n, m.tunnels.networks, bridges.Settings{Controllers: controllers, DatapathType: m.c.DatapathType})
+	want, problems, err := bridges.OfNode(n, m.tunnels.forHost(h.inUse), bridges.Settings{Controllers: controllers, DatapathType: m.c.DatapathType})
 	if err != nil {
 		h.unmanaged = err.Error()
 		return
@@ -329,6 +345,10 @@ func (m *Manager) heard() {
 			}
 		}
 		h.report, h.heard = r, true
+		if inUse := tenantBridgesInUse(r.Interfaces); !maps.Equal(inUse, h.inUse) {
+			h.inUse = inUse
+			m.changedHost(h.address)
+		}
 		if h.leaving && h.left() {
 			m.c.Logger.Info("what kvnet has made on a host is gone", "host", h.address)
 			m.forget(h)

@@ -160,7 +160,7 @@ func contents(t testing.TB, ovs *ovstest.Switch) string {
 		ports := v.rows(bridge, "ports", tablePort)
 		slices.SortFunc(ports, func(a, b *ovsdb.Record) int { return strings.Compare(name(a), name(b)) })
 		for _, p := range ports {
-			write("  port ", name(p), p, "external_ids")
+			write("  port ", name(p), p, "protected", "external_ids")
 			for _, i := range v.rows(p, "interfaces", tableInterface) {
 				write("    ", name(i), i, "type", "options", "external_ids")
 			}

@@ -162,7 +162,7 @@ func TestBridgesThatExistAreAdoptedAndGivenBack(t *testing.T) {
 		t.Errorf("the bridge has the rules %q", rules)
 	}
 	got := contents(t, ovs)
-	for _, text := range []string{"  controller tcp:127.0.0.1:16999 ", "  port mine external_ids={}", "br-int fail_mode={secure} protocols={OpenFlow10,OpenFlow13}", "kvnet-adopted"} {
+	for _, text := range []string{"  controller tcp:127.0.0.1:16999 ", "  port mine protected={} external_ids={}", "br-int fail_mode={secure} protocols={OpenFlow10,OpenFlow13}", "kvnet-adopted"} {
 		if !strings.Contains(got, text) {
 			t.Errorf("%s is missing", text)
 		}

@@ -116,7 +116,7 @@ func (p *planner) bridge(b bridges.Bridge) {
 	ports := p.portsOf(b, row, &s)
 	controllers := p.controllersOf(b, row, &s)
 	if row == nil {
-		columns := p.new(bridgeSettings(b, nil)).row()
+		columns := p.new(p.bridgeSettings(b, nil)).row()
 		columns["name"], columns["datapath_type"] = ovsdb.Of(b.Name), ovsdb.Of(b.DatapathType)
 		columns["ports"], columns["controller"] = ports.come, controllers.come
 		id := p.name(&s)
@@ -127,7 +127,7 @@ func (p *planner) bridge(b bridges.Bridge) {
 		if !p.made(row) {
 			existing = row
 		}
-		c := p.claim(tableBridge, row, bridgeSettings(b, existing))
+		c := p.claim(tableBridge, row, p.bridgeSettings(b, existing))
 		c.refer("ports", "delete", ports.gone)
 		c.refer("ports", "insert", ports.come)
 		c.refer("controller", "delete", controllers.gone)
@@ -166,12 +166,15 @@ func (p *planner) unwanted(row *ovsdb.Record) {
 	c.refer("controller", "delete", controllers.gone)
 	s.operations = append(s.operations, c.operations()...)
 	p.flushed(&s, row, controllers)
+	if first := restoreProtocols(c); s.last != nil && first != nil {
+		s = step{bridge: s.bridge, operations: first} // the rest follows with the next comparison
+	}
 	p.add(s)
 }
 
 // bridgeSettings are what the row of a bridge must hold. existing is the row if kvnet
 // has not made it: then only what kvnet needs is changed.
-func bridgeSettings(b bridges.Bridge, existing *ovsdb.Record) settings {
+func (p *planner) bridgeSettings(b bridges.Bridge, existing *ovsdb.Record) settings {
 	s := settings{}
 	if existing == nil {
 		s = settings{
@@ -185,21 +188,7 @@ func bridgeSettings(b bridges.Bridge, existing *ovsdb.Record) settings {
 	if len(b.Controllers) > 0 {
 		s["fail_mode"] = ovsdb.Of("secure")
 		s["other_config:disable-in-band"] = ovsdb.Of("true")
-		s["protocols"] = protocols(existing)
+		s["protocols"] = p.protocols(b, existing)
 	}
 	return s
-}
-
-// protocols are the versions of OpenFlow that a bridge with controllers speaks. One that
-// exists goes on to speak what it does; without any it speaks all.
-func protocols(existing *ovsdb.Record) ovsdb.Set {
-	const needed = "OpenFlow13"
-	if existing == nil {
-		return ovsdb.Of(needed)
-	}
-	present := setting("protocols").of(existing)
-	if len(present) == 0 || slices.Contains(present, any(needed)) {
-		return present
-	}
-	return append(ovsdb.Of(needed), present...)
 }

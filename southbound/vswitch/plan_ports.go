@@ -14,7 +14,7 @@ func (p *planner) portsOf(b bridges.Bridge, row *ovsdb.Record, s *step) refs {
 	out := refs{come: ovsdb.Set{}}
 	if _, wanted := p.wanted[b.Name]; wanted {
 		if p.interfaces[b.Name] == nil {
-			out.come = append(out.come, p.newPort(b.Name, settings{"type": ovsdb.Of("internal")}, s))
+			out.come = append(out.come, p.newPort(b.Name, settings{"type": ovsdb.Of("internal")}, nil, s))
 		}
 		for _, port := range b.Ports {
 			if ref := p.port(b, port, s); ref != nil {
@@ -57,7 +57,7 @@ func (p *planner) port(b bridges.Bridge, port bridges.Port, s *step) any {
 	row, i := p.ports[port.Name], p.interfaces[port.Name]
 	switch {
 	case row == nil && i == nil:
-		return p.newPort(port.Name, want, s)
+		return p.newPort(port.Name, want, p.portSettings(port, nil), s)
 	case row == nil:
 		row = p.portOf[i.ID]
 	}
@@ -74,7 +74,7 @@ func (p *planner) port(b bridges.Bridge, port bridges.Port, s *step) any {
 		return nil
 	}
 	s.operations = append(s.operations, p.claim(tableInterface, i, want).operations()...)
-	s.operations = append(s.operations, p.claim(tablePort, row, nil).operations()...)
+	s.operations = append(s.operations, p.claim(tablePort, row, p.portSettings(port, row)).operations()...)
 	if home == b.Name {
 		return nil
 	}
@@ -83,13 +83,22 @@ func (p *planner) port(b bridges.Bridge, port bridges.Port, s *step) any {
 	return row.ID
 }
 
+// portSettings are what the Port row must hold. row is nil if the port is new. An adopted
+// port that need not be protected keeps its own setting.
+func (p *planner) portSettings(port bridges.Port, row *ovsdb.Record) settings {
+	if port.Protected || port.Type == "patch" && row != nil && p.made(row) {
+		return settings{"protected": ovsdb.Of(port.Protected)}
+	}
+	return nil
+}
+
 // newPort adds a port with its interface.
-func (p *planner) newPort(name string, want settings, s *step) any {
+func (p *planner) newPort(name string, ofInterface, ofPort settings, s *step) any {
 	i, port := p.name(s), p.name(s)
-	columns := p.new(want).row()
+	columns := p.new(ofInterface).row()
 	columns["name"] = ovsdb.Of(name)
 	s.operations = append(s.operations, ovsdb.Insert(tableInterface, string(i), columns))
-	columns = p.new(nil).row()
+	columns = p.new(ofPort).row()
 	columns["name"], columns["interfaces"] = ovsdb.Of(name), ovsdb.Of(i)
 	s.operations = append(s.operations, ovsdb.Insert(tablePort, string(port), columns))
 	return port

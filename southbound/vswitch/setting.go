@@ -23,7 +23,7 @@ type settings map[setting]ovsdb.Set
 
 // scalars are the columns that always have a value. The database leaves the value
 // below out of what it sends.
-var scalars = map[string]any{"type": "", "mcast_snooping_enable": false}
+var scalars = map[string]any{"type": "", "mcast_snooping_enable": false, "protected": false}
 
 // of returns what a row holds.
 func (s setting) of(r *ovsdb.Record) ovsdb.Set {

@@ -23,7 +23,7 @@ var columns = map[string][]string{
 	tableRoot: {"bridges", "external_ids", "next_cfg", "cur_cfg"},
 	tableBridge: {"name", "ports", "controller", "datapath_id", "fail_mode", "protocols", "mcast_snooping_enable",
 		"other_config", "external_ids"},
-	tablePort:       {"name", "interfaces", "tag", "vlan_mode", "external_ids"},
+	tablePort:       {"name", "interfaces", "tag", "vlan_mode", "protected", "external_ids"},
 	tableInterface:  {"name", "type", "options", "external_ids", "ofport", "link_state", "error"},
 	tableController: {"target", "connection_mode", "max_backoff", "inactivity_probe", "is_connected", "external_ids"},
 }
