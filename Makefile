@@ -29,7 +29,7 @@ root:
 	@[ "$$(id -u)" = 0 ] || { echo 'make $(MAKECMDGOALS) creates network namespaces and switches: run it as root.' >&2; exit 1; }
 
 deps:
-	@.ci/deps gcc ovs-vswitchd ip ping curl busybox unshare
+	@.ci/deps gcc ovs-vswitchd ip ping curl busybox unshare keepalived
 
 ##@ Build
 
@@ -155,6 +155,10 @@ test-overlay: root deps build ## Run the packet tests on tunnel networks (OVERLA
 	@set -e; for type in $(OVERLAYS); do echo "== $$type"; \
 		$(GOTEST) -timeout 30m ./integration/packets -run '^Test(Overlay|Routing|SNAT|LB|FIP|SecurityGroups)' -inside $$type $(TESTFLAGS); done
 
+.PHONY: test-tenants
+test-tenants: root deps build ## Run all cases of tenant networks, with keepalived
+	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants $(TESTFLAGS)
+
 FAULTS ?= all
 KILLS  ?= 5
 
@@ -210,7 +214,7 @@ test-ui: build ## Use Swagger UI in Chromium
 .PHONY: kernel
 kernel: root deps build
 	@.ci/deps nft qemu-system-x86_64
-	$(GO) test -vet=off -c -o bin/ ./integration/packets ./integration/faults ./integration/connections
+	$(GO) test -vet=off -c -o bin/ ./integration/packets ./integration/faults ./integration/connections ./integration/tenants
 
 ON_KERNEL ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
 
@@ -218,6 +222,10 @@ ON_KERNEL ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVM
 test-overlay-kernel: kernel ## Run a part of test-overlay (ON_KERNEL=regexp)
 	@set -e; cd integration/packets; for type in $(OVERLAYS); do echo "== $$type"; \
 		$(KERNEL) $(CURDIR)/bin/packets.test -test.v -test.parallel 1 -test.timeout 3h -test.run '$(ON_KERNEL)' -inside $$type; done
+
+.PHONY: test-tenants-kernel
+test-tenants-kernel: kernel ## Run the short cases of test-tenants
+	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.parallel 1 -test.timeout 3h $(TESTFLAGS)
 
 .PHONY: test-faults-kernel
 test-faults-kernel: kernel ## Run the gateway cases of test-faults

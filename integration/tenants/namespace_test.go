@@ -1,0 +1,5 @@
+package tenants
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

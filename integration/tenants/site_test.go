@@ -1,0 +1,256 @@
+package tenants
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+)
+
+// Nodes of a site.
+const (
+	gw1 = lab.Gateway
+	w1  = "w1"
+	w2  = "w2"
+)
+
+// Security groups of a site.
+const (
+	allowAll    = "all"
+	egressOnly  = "egress"
+	ingressOnly = "ingress"
+)
+
+// timeout bounds the wait for something that must happen.
+var timeout = ovs.Patience(harness.Timeout / 2)
+
+// object is a JSON object.
+type object = map[string]any
+
+// site is a gateway, two workers and a server, as one test sees them. Subtests share a site, one at
+// a time: the userspace datapath loses tunnel packets while an interface is being added. What a
+// subtest creates is deleted when it ends.
+type site struct {
+	*harness.Bare
+	*shared
+	t *testing.T
+}
+
+// shared is the part of a site that outlives a subtest.
+type shared struct {
+	ctx     context.Context
+	client  *http.Client
+	ext     *host // the upstream router
+	markers []markerPath
+	serial  int // makes names, MACs and segment ids unique
+	lastIP  int // in the external network
+}
+
+// markerPath is a client and an echo service on different nodes.
+type markerPath struct {
+	from *host
+	to   netip.AddrPort
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	ctx := harness.Context(t, ovs.Patience(20*time.Minute))
+	b := harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{SecurityGroups: server.Default})
+	s := &site{b, &shared{ctx: ctx}, t}
+	s.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, address string) (conn net.Conn, err error) {
+		err = b.ServerNS.Do(func() (err error) {
+			conn, err = new(net.Dialer).DialContext(ctx, network, address)
+			return err
+		})
+		return conn, err
+	}}}
+	t.Cleanup(s.client.CloseIdleConnections)
+	b.WriteNodes(ctx)
+	for _, node := range []string{gw1, w1, w2} {
+		s.must(s.Node(node).RevalidateOften(ctx))
+	}
+	s.ext = s.newHost(s.Lab.Host(lab.External), lab.PeerMAC, lab.PeerIP)
+	s.create("network", "external", object{
+		"networkId": "external", "name": "external", "type": "FLAT", "mtu": 1500, "cidr": "172.16.0.0/24", "gatewayIp": lab.PeerIP,
+		"defaultRoute": true, "ipPool": object{"start": "172.16.0.10", "end": "172.16.0.250"},
+	})
+	s.addGroup(allowAll, object{"direction": "ingress"}, object{"direction": "egress"})
+	s.addGroup(egressOnly, object{"direction": "egress"})
+	s.addGroup(ingressOnly, object{"direction": "ingress"})
+	s.addMarkers()
+	return s
+}
+
+// addMarkers adds a tenant whose VMs exchange packets over every link between the nodes.
+func (s *site) addMarkers() {
+	s.t.Helper()
+	echo := func(h *host) netip.AddrPort {
+		service, err := probe.ServeUDP(h.NS, netip.AddrPortFrom(h.ip, 7))
+		s.must(err)
+		s.t.Cleanup(func() { _ = service.Close() })
+		return service.Address
+	}
+	outside := echo(s.ext)
+	networks := []*network{s.addNetwork("marker", vxlan, "10.98.0"), s.addNetwork("marker", vlan, "10.99.0")}
+	s.addRouter("marker", s.newMAC(), networks...)
+	for _, n := range networks {
+		a, b := s.addVM("marker", n, w1, 11), s.addVM("marker", n, w2, 12)
+		s.markers = append(s.markers, markerPath{a, echo(b)}, markerPath{a, outside}, markerPath{b, outside})
+	}
+}
+
+// run runs a subtest. Under -short it runs only if short is set.
+func (s *site) run(name string, short bool, test func(*site)) {
+	s.t.Run(name, func(t *testing.T) {
+		harness.LongUnless(t, short)
+		test(&site{s.Bare, s.shared, t})
+	})
+}
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) eventually(what string, check func() error) {
+	s.t.Helper()
+	harness.Eventually(s.t, timeout, what, check)
+}
+
+func (s *site) within(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(s.ctx, d)
+	s.t.Cleanup(cancel)
+	return ctx
+}
+
+// sendMarkers returns when the packets that were sent before have arrived or been dropped. A switch
+// serves its interfaces in turn and each in order, so they cannot be behind two round trips over
+// every link.
+func (s *site) sendMarkers() {
+	s.t.Helper()
+	for range 2 {
+		for _, m := range s.markers {
+			if err := probe.AskUDP(s.within(timeout), m.from.NS, 0, m.to); err != nil {
+				s.t.Fatalf("marker from %s: %v", m.from.name, err)
+			}
+		}
+	}
+}
+
+// flushFlowCaches waits until packets follow the switches' rules, and not cached older ones.
+func (s *site) flushFlowCaches() {
+	s.t.Helper()
+	for _, node := range []string{gw1, w1, w2} {
+		s.must(s.Node(node).WaitRevalidated(s.ctx))
+	}
+}
+
+// settle waits until all rules are installed and have stopped changing.
+func (s *site) settle() {
+	s.t.Helper()
+	s.eventually("all rules are installed", func() error {
+		before, _, err := s.Flows(s.ctx, "", "")
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(before, func(f server.Flow) bool { return f.State == "pending" }); i >= 0 {
+			return fmt.Errorf("%+v", before[i])
+		}
+		s.flushFlowCaches()
+		s.sendMarkers()
+		after, _, err := s.Flows(s.ctx, "", "")
+		if err == nil && !slices.Equal(before, after) {
+			err = fmt.Errorf("they are changing: %d rules, then %d", len(before), len(after))
+		}
+		return err
+	})
+}
+
+// waitBridge waits until a node has a bridge, or no longer has it.
+func (s *site) waitBridge(node, bridge string, want bool) {
+	s.t.Helper()
+	s.eventually(fmt.Sprintf("%s has %s: %t", node, bridge, want), func() error {
+		bridges, err := s.Node(node).Bridges(s.ctx)
+		if err == nil && slices.Contains(bridges, bridge) != want {
+			err = fmt.Errorf("it has %v", bridges)
+		}
+		return err
+	})
+}
+
+// response is the response to a REST request.
+type response struct {
+	status   int
+	warnings []string
+	body     string
+}
+
+func (s *site) request(method, path string, body any) response {
+	s.t.Helper()
+	var encoded bytes.Buffer
+	if body != nil {
+		s.must(json.NewEncoder(&encoded).Encode(body))
+	}
+	request, err := http.NewRequestWithContext(s.within(timeout), method, "http://"+s.REST+path, &encoded)
+	s.must(err)
+	request.SetBasicAuth("onos", "rocks")
+	r, err := s.client.Do(request)
+	s.must(err)
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	s.must(err)
+	return response{r.StatusCode, r.Header.Values("Warning"), string(text)}
+}
+
+// write sends a request that must succeed, and returns its warnings.
+func (s *site) write(method, path string, body any) []string {
+	s.t.Helper()
+	r := s.request(method, path, body)
+	if r.status/100 != 2 {
+		s.t.Fatalf("%s %s: %d %s", method, path, r.status, r.body)
+	}
+	return r.warnings
+}
+
+// create creates an object that lasts until the test ends, and returns the warnings.
+func (s *site) create(kind, key string, body object) []string {
+	s.t.Helper()
+	warnings := s.write(http.MethodPost, server.NetworkingPath+"/"+kind, body)
+	s.t.Cleanup(func() {
+		if r := s.request(http.MethodDelete, server.ObjectPath(kind, key), nil); r.status/100 != 2 && r.status != http.StatusNotFound {
+			s.t.Errorf("delete %s %s: %d %s", kind, key, r.status, r.body)
+		}
+	})
+	return warnings
+}
+
+// expectWarning checks that one of the warnings contains a text.
+func (s *site) expectWarning(what string, warnings []string, text string) {
+	s.t.Helper()
+	if !slices.ContainsFunc(warnings, func(w string) bool { return strings.Contains(w, text) }) {
+		s.t.Errorf("%s: warnings %q, want one that names %s", what, warnings, text)
+	}
+}
+
+func (s *site) expectNoWarning(what string, warnings []string) {
+	s.t.Helper()
+	if len(warnings) > 0 {
+		s.t.Errorf("%s: warnings %q, want none", what, warnings)
+	}
+}

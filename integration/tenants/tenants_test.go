@@ -1,0 +1,55 @@
+package tenants
+
+import "testing"
+
+// TestTenants runs each case with each of its layouts. The short suite runs the first layout of
+// the cases that are marked short.
+func TestTenants(t *testing.T) {
+	t.Parallel()
+	const short, long = true, false
+	s := newSite(t)
+	for _, c := range []struct {
+		name    string
+		test    func(*site, layout)
+		short   bool
+		layouts []layout
+	}{
+		{"a copied router is separate from the original", copiedRouter, short, []layout{vxlan, vxlanOnBrInt, vlan}},
+		{"a router accepts packets only from its networks", routerMACFromOutside, short, []layout{vxlan, vlan}},
+		{"a duplicate segment id does not harm the older network", duplicateSegment, short, []layout{vlan, vxlan, vxlanOnBrInt}},
+		{"a duplicate address does not harm the older port", duplicateAddress, long, []layout{vxlan, vlan}},
+
+		{"a guest cannot pose as its neighbour", spoofedNeighbour, short, []layout{vlan, flat, vxlan, vxlanOnBrInt}},
+		{"a clone in another VLAN is cut off", cloneInAnotherVLAN, short, []layout{vlan}},
+		{"a port without a binding works", unboundPort, short, []layout{vlan, flat}},
+		{"an unbound VM cannot use or watch a bound port", unboundIntruder, long, []layout{flat, vlan}},
+
+		{"multicast and broadcast follow security groups", multicastAndGroups, short, []layout{vxlan, vlan, flat, vxlanOnBrInt, gre, geneveBrInt}},
+		{"multicast reaches 100 receivers on one worker", hundredReceivers, short, []layout{vxlanOnBrInt, vlan}},
+		{"keepalived has one master and fails over", keepalivedFailover, short, []layout{vxlan, vlan}},
+
+		{"a virtual address follows gratuitous ARP", virtualAddress, short, []layout{vlan, vxlan, vxlanOnBrInt}},
+		{"a VM routes an allowed prefix", vmAsRouter, short, []layout{vxlan, vxlanOnBrInt, vlan}},
+		{"neighbours learn the MAC of a reused address", reusedAddress, long, []layout{vxlan, vxlanOnBrInt, vlan}},
+
+		{"connections end with their port", connectionsOfDeletedPort, short, []layout{vxlan, vlan}},
+		{"a remote group ignores members of other tenants", remoteGroupOfTwoTenants, short, []layout{vxlan, vlan}},
+		{"a floating IP ignores the VIP of another tenant", floatingIPAndForeignVIP, long, []layout{vxlan, vlan}},
+
+		{"a port without an address gets its lease from the LAN", leaseFromLAN, short, []layout{flat}},
+		{"renewing a former address gets a NAK", renewalOfFormerAddress, long, []layout{vxlan, vlan}},
+		{"the switch limits DHCP requests", dhcpFlood, long, []layout{vxlan, vlan}},
+		{"a tenant runs its own DHCP server", tenantDHCPServer, short, []layout{vxlan, vlan, vxlanOnBrInt}},
+		{"a VM cannot answer DHCP in place of kvnet", rogueDHCPServer, long, []layout{vxlan, vlan}},
+
+		{"a tunnel network needs no bridge", networkWithoutBridge, long, []layout{vxlanOnBrInt, geneveBrInt}},
+		{"both bridge layouts share a network", mixedBridges, short, []layout{vxlan, gre}},
+		{"a migration target receives only after its RARP", migration, short, []layout{vxlan, vxlanOnBrInt, vlan, flat}},
+	} {
+		s.run(c.name, c.short, func(s *site) {
+			for i, l := range c.layouts {
+				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
+			}
+		})
+	}
+}
