@@ -101,6 +101,14 @@ func (n *Network) Segment() (id uint32, ok bool) {
 	return uint32(x), err == nil
 }
 
+// VLAN is the VLAN id of a VLAN network, and 0 for other types.
+func (n *Network) VLAN() uint16 {
+	if id, _ := n.Segment(); n.Type == NetworkVLAN && id <= 4094 {
+		return uint16(id)
+	}
+	return 0
+}
+
 // Validate implements Validator.
 func (n *Network) Validate(f *Faults) {
 	if n.ID == "" {

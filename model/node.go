@@ -138,7 +138,24 @@ type NodeStatus struct {
 	// ExternalMAC is the address with which a gateway speaks to the outside, from
 	// when the node is first a gateway to the end of its life.
 	ExternalMAC MAC `json:"externalMac,omitzero"`
+	// InterfacesKnown says that the node's OVSDB has been read: every interface for a VM is bound
+	// to a port or is among Unbound.
+	InterfacesKnown bool               `json:"interfacesKnown,omitempty"`
+	Unbound         []UnboundInterface `json:"unbound,omitempty"`
 }
+
+// UnboundInterface is an interface of a worker's br-int or tenant bridge that is bound to no port.
+type UnboundInterface struct {
+	Name   string `json:"name"`
+	Bridge string `json:"bridge"`
+	Tag    uint16 `json:"tag,omitempty"`
+	// HasMAC and HasID say whether it names a VM: by attached-mac, or by iface-id or a pod.
+	HasMAC bool `json:"hasMac,omitempty"`
+	HasID  bool `json:"hasId,omitempty"`
+}
+
+// Anonymous reports whether nothing says what is behind the interface.
+func (i UnboundInterface) Anonymous() bool { return !i.HasMAC && !i.HasID }
 
 // FirstExternalMAC is the address with which the first gateway speaks to the
 // outside (DEFAULT_GATEWAY_MAC of ONOS, where all gateways have it).

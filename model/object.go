@@ -52,6 +52,13 @@ type Meta struct {
 // Revisions implements Object.
 func (m *Meta) Revisions() *Meta { return m }
 
+// Older reports whether a was created before b. Of two objects that want the same MAC, segment or
+// address, the older one keeps it.
+func Older(a, b Object) bool {
+	x, y := a.Revisions().Created, b.Revisions().Created
+	return x < y || x == y && a.Key() < b.Key()
+}
+
 // Change is the step of one entity from one version to the next. Old is nil for
 // a new entity, New for one that is gone.
 type Change struct {

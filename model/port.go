@@ -38,8 +38,8 @@ func (p *Port) Key() string { return p.MAC.String() }
 // AwaitsIP reports whether the port is to get an address and has none yet.
 func (p *Port) AwaitsIP() bool { return p.IPGiven && !p.IP.IsValid() }
 
-// PortStatus says where the VM of a port is, as the databases of the hosts show it. A port
-// has none if it is where DeviceID of the port says, and nowhere else.
+// PortStatus says where the VM of a port is, as the databases of the hosts show it, and which
+// virtual addresses it holds. A port has none if there is no more to say than its DeviceID.
 type PortStatus struct {
 	Meta
 	MAC MAC `json:"mac"`
@@ -52,14 +52,32 @@ type PortStatus struct {
 	Named DeviceID `json:"named,omitempty"`
 	// DeviceID is the integration bridge of the worker that runs the VM.
 	DeviceID DeviceID `json:"deviceId"`
+	// Interface is the interface on that worker to which the port is bound, and Bridge is its
+	// bridge. Both are empty for an unbound port.
+	Interface string `json:"interface,omitempty"`
+	Bridge    string `json:"bridge,omitempty"`
 	// Targets are the places that the VM may be moving to.
 	Targets []Plug `json:"targets,omitempty"`
+	// VirtualIPs are the addresses within AllowedAddresses that this port announced last, the
+	// oldest first.
+	VirtualIPs []netip.Addr `json:"virtualIps,omitempty"`
+}
+
+// MaxVirtualIPs is how many virtual addresses a port holds. Another one replaces the oldest.
+const MaxVirtualIPs = 32
+
+// Plugs returns where the VM runs, followed by its migration targets.
+func (s *PortStatus) Plugs() []Plug {
+	return append([]Plug{{DeviceID: s.DeviceID, Interface: s.Interface, Bridge: s.Bridge}}, s.Targets...)
 }
 
 // Plug is an interface by which a VM is plugged in on a worker.
 type Plug struct {
 	DeviceID  DeviceID `json:"deviceId"` // the worker's br-int, for tunnel networks too
 	Interface string   `json:"interface"`
+	// Bridge is the name of the interface's bridge. Earlier releases stored none: it is the
+	// network's default then.
+	Bridge string `json:"bridge,omitempty"`
 }
 
 // Kind implements Object.
@@ -79,6 +97,11 @@ func (p *Port) Addresses() (out []netip.Prefix) {
 		}
 	}
 	return out
+}
+
+// Allows reports whether an address lies within AllowedAddresses.
+func (p *Port) Allows(ip netip.Addr) bool {
+	return slices.ContainsFunc(p.AllowedAddresses, func(a netip.Prefix) bool { return a.Contains(ip) })
 }
 
 // ReservedAddresses are the addresses that must not be allocated to another port: IP, and the single

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"net/netip"
 )
@@ -62,6 +63,13 @@ func (r *Router) Key() string { return r.Name }
 // SNATIP is the address that the router's VMs are seen with outside. It is
 // invalid if there is none.
 func (r *Router) SNATIP() netip.Addr { return r.External.IP() }
+
+// SubstituteMAC is the MAC that the router uses while an older object has its own. It depends on
+// the name alone, and is a locally administered unicast address.
+func (r *Router) SubstituteMAC() MAC {
+	sum := sha256.Sum256([]byte(r.Name))
+	return MAC{0x6a, sum[0], sum[1], sum[2], sum[3], sum[4]}
+}
 
 // RouterStatus holds what the leader has decided about a router.
 type RouterStatus struct {

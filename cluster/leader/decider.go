@@ -41,6 +41,9 @@ type DeciderConfig struct {
 	// empty and nil: nothing.
 	SecurityGroups model.SecurityGroupMode
 	Guard          *bool
+	// UnmanagedBridges says that this server reads no host's database. Bindings that an earlier
+	// leader stored are then dropped, because nobody would keep them current.
+	UnmanagedBridges bool
 	// Answers returns what gateways that this server doesn't hear say on the wire, by
 	// gateway and router, and a channel that is closed when that changes. Nil: they
 	// are not asked.
@@ -315,6 +318,10 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 				return nil
 			}
 			st := decide.Node(snap, n, d.late(snap, n), d.macs.of(h))
+			st.Unbound, st.InterfacesKnown = nil, false
+			if !d.c.UnmanagedBridges {
+				st.Unbound, st.InterfacesKnown = decide.UnboundInterfaces(snap, n)
+			}
 			if n.Type == model.NodeGateway && st.ExternalMAC.IsZero() {
 				d.c.Logger.Error("no external MAC is free", "node", h)
 			}

@@ -36,8 +36,9 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
 		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(),
-		Logger:  s.log,
-		Answers: func() (map[string]map[string]decide.Answer, <-chan struct{}) { return services.Answers() },
+		UnmanagedBridges: !s.c.ManageBridges,
+		Logger:           s.log,
+		Answers:          func() (map[string]map[string]decide.Answer, <-chan struct{}) { return services.Answers() },
 		OtherPorts: func(router string, stored []model.OtherPort) []model.OtherPort {
 			return services.OtherPorts(router, stored)
 		},

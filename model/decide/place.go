@@ -18,18 +18,23 @@ type plug struct {
 	works bool
 }
 
-// Place decides where the VM of a port is. While it moves it is plugged in on two workers.
-// It stays on the first until it speaks from the other one (see Moved), the client names
-// that, or the first doesn't work any more. Place returns nil if DeviceID of the port says
-// all there is to say.
+// Place decides where the VM of a port is, and to which interface the port is bound. While the VM
+// moves it is plugged in on two workers. It stays on the first until it speaks from the other one
+// (see Moved), the client names that, or the first doesn't work any more. Place returns nil if
+// DeviceID of the port says all there is to say.
 func Place(db state.Snapshot, p *model.Port) *model.PortStatus {
 	old := db.PortStatus(p)
-	st := &model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, Named: p.DeviceID, DeviceID: p.DeviceID}
+	st := namedPlace(db, p)
 	var known []model.Plug
 	if old != nil {
-		known = append(old.Targets[:len(old.Targets):len(old.Targets)], model.Plug{DeviceID: old.DeviceID})
+		known = old.Plugs()
 		if old.Named == p.DeviceID {
 			st.DeviceID = old.DeviceID
+		}
+		if old.NetworkID != p.NetworkID { // the interfaces were checked against another network
+			for i, x := range known {
+				known[i] = model.Plug{DeviceID: x.DeviceID}
+			}
 		}
 	}
 	known = append(known, model.Plug{DeviceID: p.DeviceID})
@@ -43,13 +48,16 @@ func Place(db state.Snapshot, p *model.Port) *model.PortStatus {
 		}
 	}
 	if len(plugs) == 0 {
-		return nil
+		return PlaceUnmanaged(db, p)
 	}
 	rank := func(x plug) (r int) {
 		if !x.works {
-			r = 2
+			r = 4
 		}
 		if x.DeviceID != st.DeviceID {
+			r += 2
+		}
+		if !slices.Contains(known, x.Plug) { // a second interface with the MAC doesn't take the binding
 			r++
 		}
 		return r
@@ -57,12 +65,39 @@ func Place(db state.Snapshot, p *model.Port) *model.PortStatus {
 	slices.SortFunc(plugs, func(a, b plug) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(string(a.DeviceID), string(b.DeviceID)), strings.Compare(a.Interface, b.Interface))
 	})
-	st.DeviceID = plugs[0].DeviceID
-	st.Targets = targets(plugs, st.DeviceID)
-	if st.DeviceID == p.DeviceID && len(st.Targets) == 0 {
+	bind(st, plugs[0].Plug, plugs)
+	return unlessEmpty(st)
+}
+
+// PlaceUnmanaged is Place for a leader that reads no host's database: a port is where its DeviceID
+// says, and is not bound.
+func PlaceUnmanaged(db state.Snapshot, p *model.Port) *model.PortStatus {
+	return unlessEmpty(namedPlace(db, p))
+}
+
+// namedPlace is the status of an unbound port, with the virtual addresses that it may keep.
+func namedPlace(db state.Snapshot, p *model.Port) *model.PortStatus {
+	st := &model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, Named: p.DeviceID, DeviceID: p.DeviceID}
+	if old := db.PortStatus(p); old != nil && old.NetworkID == p.NetworkID {
+		for _, ip := range old.VirtualIPs {
+			if mayHold(db, p, ip) {
+				st.VirtualIPs = append(st.VirtualIPs, ip)
+			}
+		}
+	}
+	return st
+}
+
+func unlessEmpty(st *model.PortStatus) *model.PortStatus {
+	if st.DeviceID == st.Named && st.Interface == "" && len(st.Targets) == 0 && len(st.VirtualIPs) == 0 {
 		return nil
 	}
 	return st
+}
+
+// bind makes one of the plugs the port's binding. Those on other workers become its targets.
+func bind(st *model.PortStatus, to model.Plug, plugs []plug) {
+	st.DeviceID, st.Interface, st.Bridge, st.Targets = to.DeviceID, to.Interface, to.Bridge, targets(plugs, to.DeviceID)
 }
 
 // Moved decides about a VM that has spoken from a port of a switch. It returns nil if that
@@ -82,7 +117,8 @@ func Moved(db state.Snapshot, mac model.MAC, d model.DPID, number uint32) *model
 		from := db.SwitchPort(d, x.Interface)
 		if x.bridge == d && from != nil && from.Number == number && slices.Contains(old.Targets, x.Plug) {
 			st := *old
-			st.Meta, st.DeviceID, st.Targets = model.Meta{}, x.DeviceID, targets(plugs, x.DeviceID)
+			st.Meta = model.Meta{}
+			bind(&st, x.Plug, plugs)
 			return &st
 		}
 	}
@@ -116,21 +152,20 @@ func InterfacesOf(db state.Snapshot, p *model.Port) (out []*model.Interface) {
 	return out
 }
 
-// plugsOf are the interfaces of hosts that name a port's VM, on the bridge that VMs of its
-// network are plugged into.
+// plugsOf are the interfaces of hosts that name a port's VM, on a bridge that carries its
+// network. On br-int they must have the network's VLAN tag: any other puts them into another network.
 func plugsOf(db state.Snapshot, p *model.Port) iter.Seq[plug] {
 	return func(yield func(plug) bool) {
 		network := db.Network(p.NetworkID)
 		if network == nil {
 			return
 		}
-		bridge := network.Bridge()
 		for _, i := range InterfacesOf(db, p) {
 			n := db.Node(i.Hostname)
-			if n == nil || n.IntegrationDPID() == 0 || i.Bridge != bridge {
+			if n == nil || n.IntegrationDPID() == 0 || !network.AttachesTo(i.Bridge) || i.Bridge == model.BridgeIntegration && i.Tag != network.VLAN() {
 				continue
 			}
-			if !yield(plug{model.Plug{DeviceID: n.IntegrationBridge, Interface: i.Name}, i.DPID, i.Up && there(db, n)}) {
+			if !yield(plug{model.Plug{DeviceID: n.IntegrationBridge, Interface: i.Name, Bridge: i.Bridge}, i.DPID, i.Up && there(db, n)}) {
 				return
 			}
 		}

@@ -155,6 +155,13 @@ var (
 		return nil
 	})
 
+	networkByVLAN = by("vlan", func(n *model.Network) []string {
+		if n.VLAN() == 0 {
+			return nil
+		}
+		return one(segmentKey(uint32(n.VLAN())))
+	})
+
 	routerByInternal = by("internal", func(r *model.Router) []string { return r.Internal })
 	routerByExternal = by("external", func(r *model.Router) []string {
 		if r.External == nil {
@@ -168,7 +175,14 @@ var (
 		}
 		return one(r.Peer.IP.String())
 	})
-	routerByMAC           = by("mac", func(r *model.Router) []string { return one(r.MAC.String()) })
+	routerByMAC        = by("mac", func(r *model.Router) []string { return one(r.MAC.String()) })
+	routerBySubstitute = by("substitute", func(r *model.Router) []string { return one(r.SubstituteMAC().String()) })
+	routerBySNAT       = by("snat", func(r *model.Router) []string {
+		if !r.SNATIP().IsValid() {
+			return nil
+		}
+		return one(addressKey(r.External.NetworkID, r.SNATIP()))
+	})
 	routerStatusByGateway = byNames("gateway", func(s *model.RouterStatus) []string { return one(s.Gateway) })
 
 	portByNetwork = by("network", func(p *model.Port) []string { return one(p.NetworkID) })
@@ -202,6 +216,24 @@ var (
 			out = append(out, placeKey(s.NetworkID, d))
 		}
 		return out
+	})
+	portStatusByVirtualIP = byNames("virtual", func(s *model.PortStatus) (out []string) {
+		for _, ip := range s.VirtualIPs {
+			out = append(out, addressKey(s.NetworkID, ip))
+		}
+		return out
+	})
+	portByUnchecked = by("unchecked", func(p *model.Port) []string {
+		if p.IP.IsValid() && len(p.AllowedAddresses) == 0 {
+			return nil
+		}
+		return one(p.NetworkID)
+	})
+	portByPlaceless = byNames("placeless", func(p *model.Port) []string {
+		if p.DeviceID != "" || p.Origin != (model.Origin{}) {
+			return nil
+		}
+		return one(p.NetworkID)
 	})
 	portByGroup = by("group", func(p *model.Port) []string { return p.SecurityGroups })
 	portByVM    = by("vm", func(p *model.Port) []string { return one(p.VMName) })
@@ -288,7 +320,7 @@ func segmentKey(s uint32) string { return strconv.FormatUint(uint64(s), 10) }
 
 // statusBridges are the br-ints of the workers where a VM is or may be moving to.
 func statusBridges(s *model.PortStatus) (out []model.DPID) {
-	for _, x := range append([]model.Plug{{DeviceID: s.DeviceID}}, s.Targets...) {
+	for _, x := range s.Plugs() {
 		if d, ok := x.DeviceID.DPID(); ok && !slices.Contains(out, d) {
 			out = append(out, d)
 		}
@@ -362,9 +394,9 @@ func row[T model.Object](o T) []string { return []string{o.Key()} }
 
 func newTables(db *statedb.DB) *tables {
 	t := &tables{
-		networks:             newTable[*model.Network](db, "networks", tunnelBySegment),
-		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC),
-		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByInterface, portByPlace.secondary),
+		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN),
+		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerBySNAT),
+		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
@@ -373,7 +405,7 @@ func newTables(db *statedb.DB) *tables {
 		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary),
 		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses", loadBalancerStatusByMember.secondary),
 		nodeStatuses:         newTable[*model.NodeStatus](db, "node-statuses"),
-		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary),
+		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary, portStatusByVirtualIP.secondary),
 		networkStatuses:      newTable[*model.NetworkStatus](db, "network-statuses"),
 		policies:             newTable[*model.Policy](db, "policies"),
 		switches:             newTable[*model.Switch](db, "switches"),

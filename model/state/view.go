@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"iter"
 	"net/netip"
-	"slices"
 
 	"github.com/cilium/statedb"
 
@@ -100,6 +99,11 @@ func (v View) NetworkBySegment(segment uint32) (first *model.Network) {
 	return first
 }
 
+// NetworksByVLAN iterates over the VLAN networks with an id.
+func (v View) NetworksByVLAN(id uint16) iter.Seq[*model.Network] {
+	return list(v, typed(v.t).networks, networkByVLAN, segmentKey(uint32(id)))
+}
+
 // Router returns a router by its name, or nil.
 func (v View) Router(name string) *model.Router { return get(v, typed(v.t).routers, name) }
 
@@ -119,14 +123,6 @@ func (v View) RoutersByExternal(networkID string) iter.Seq[*model.Router] {
 // RoutersByPeer iterates over the routers whose upstream router has the address.
 func (v View) RoutersByPeer(ip string) iter.Seq[*model.Router] {
 	return list(v, typed(v.t).routers, routerByPeer, ip)
-}
-
-// RouterByMAC returns a router by its MAC inside, or nil.
-func (v View) RouterByMAC(mac model.MAC) *model.Router {
-	for r := range list(v, typed(v.t).routers, routerByMAC, mac.String()) {
-		return r
-	}
-	return nil
 }
 
 // RouterStatus returns what is decided about a router, or nil. A status of an
@@ -203,6 +199,17 @@ func (v View) PortsByAddress(networkID string, ip netip.Addr) iter.Seq[*model.Po
 	return list(v, typed(v.t).ports, portByAddress, addressKey(networkID, ip))
 }
 
+// PortsWithOtherAddresses iterates over the ports of a network that may use other addresses than
+// their own: those with allowed addresses, and those without an address.
+func (v View) PortsWithOtherAddresses(networkID string) iter.Seq[*model.Port] {
+	return list(v, typed(v.t).ports, portByUnchecked, networkID)
+}
+
+// PortsWithoutDevice iterates over the keys of a network's ports that REST wrote without a DeviceID.
+func (v View) PortsWithoutDevice(networkID string) iter.Seq[string] {
+	return names(v, typed(v.t).ports, portByPlaceless, networkID)
+}
+
 // PortsByInterface iterates over the ports whose VM's interface has that ID.
 func (v View) PortsByInterface(id string) iter.Seq[*model.Port] {
 	return list(v, typed(v.t).ports, portByInterface, id)
@@ -234,21 +241,6 @@ func (v View) FloatingIPsByAddress(ip netip.Addr) iter.Seq[*model.FloatingIP] {
 // FloatingIPsByFixed iterates over the floating IPs bound to an address.
 func (v View) FloatingIPsByFixed(ip string) iter.Seq[*model.FloatingIP] {
 	return list(v, typed(v.t).floatingIPs, floatingIPByFixed, ip)
-}
-
-// PortOfFloatingIP returns the port of the VM that a floating IP stands for: behind its
-// router, with its fixed address. nil: there is none.
-func (v View) PortOfFloatingIP(f *model.FloatingIP) *model.Port {
-	r := v.Router(f.RouterName)
-	if r == nil || f.VMName == nil || *f.VMName == "" || !f.FixedIP.IsValid() {
-		return nil
-	}
-	for p := range v.PortsByVM(*f.VMName) {
-		if p.IP == f.FixedIP && slices.Contains(r.Internal, p.NetworkID) {
-			return p
-		}
-	}
-	return nil
 }
 
 // LoadBalancer returns a balancer by its name, or nil.
