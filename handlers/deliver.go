@@ -1,6 +1,8 @@
 package handlers
 
 import (
+	"cmp"
+
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -12,7 +14,7 @@ type Delivery struct {
 	gateway Gateway
 	tag     uint16
 	tunnel  Tunnel
-	port    flow.Port // of br-int towards the network; zero: NORMAL finds the way
+	ports   []flow.Port // of br-int towards the network; none: NORMAL finds the way
 }
 
 // DeliveryTo returns how a router sends packets to the VMs of a network. If it can't yet,
@@ -24,23 +26,40 @@ func (s Site) DeliveryTo(db state.View, network string) (d Delivery, missing Wai
 	}
 	d.tunnel = TunnelOf(db, network)
 	if d.tunnel == (Tunnel{}) {
-		d.port = s.portTo(db, NetworkOf(db, network))
-	} else {
-		d.port = flow.NamedPort(flow.PortIntToTun)
+		d.ports, missing = s.portsTo(db, network)
+		return d, missing
 	}
+	d.ports = []flow.Port{flow.NamedPort(flow.PortIntToTun)}
 	return d, d.tunnel.Missing
 }
 
 // Learns reports whether NORMAL chooses the port. It never sends a packet back to where it
 // came from.
-func (d Delivery) Learns() bool { return d.port.IsZero() }
+func (d Delivery) Learns() bool { return len(d.ports) == 0 }
 
 // Lacks says what is missing for To.
 func (d Delivery) Lacks(db state.View, p *model.Port) Waiting {
-	if missing := LacksOfPort(p); missing != "" || d.tunnel == (Tunnel{}) {
+	switch missing := cmp.Or(LacksOfPort(p), AddressConflict(db, p)); {
+	case missing != "":
 		return missing
+	case d.tunnel != Tunnel{}:
+		return d.gateway.LacksWayTo(db, d.tunnel, p)
+	case deviceOf(db, p) == "" && !MayBeAnywhere(db, p):
+		return Waitf("place of port %s", p.MAC)
 	}
-	return d.gateway.LacksWayTo(db, d.tunnel, p)
+	return ""
+}
+
+// ToAll are the rules of To for a port's own address and for the virtual addresses that it holds.
+func (d Delivery) ToAll(db state.View, p *model.Port) (rules []flow.Rule, missing Waiting) {
+	if !p.IP.Is6() {
+		rules, missing = d.To(db, p)
+	}
+	for _, ip := range VirtualAddresses(db, p) {
+		more, _ := d.To(db, WithAddress(p, ip))
+		rules = append(rules, more...)
+	}
+	return rules, missing
 }
 
 // To are Snat-P, by which a packet from the router gets the VM's MAC and the tag of its
@@ -48,7 +67,7 @@ func (d Delivery) Lacks(db state.View, p *model.Port) Waiting {
 // worker. Handlers that lead packets to VMs beside SNAT want the same two rules, so a VM has
 // them once.
 func (d Delivery) To(db state.View, p *model.Port) (rules []flow.Rule, missing Waiting) {
-	if missing := LacksOfPort(p); missing != "" {
+	if missing := d.Lacks(db, p); missing != "" {
 		return nil, missing
 	}
 	last := flow.Rule{
@@ -61,7 +80,10 @@ func (d Delivery) To(db state.View, p *model.Port) (rules []flow.Rule, missing W
 		return []flow.Rule{last}, ""
 	}
 	// The packet may come from where it goes to: all networks may be behind one port.
-	last.Actions = append(last.Actions, flow.FromNowhere, flow.Output{Port: d.port})
+	last.Actions = append(last.Actions, flow.FromNowhere)
+	for _, port := range d.ports {
+		last.Actions = append(last.Actions, flow.Output{Port: port})
+	}
 	if d.tunnel == (Tunnel{}) {
 		return []flow.Rule{last}, ""
 	}

@@ -5,6 +5,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/flow"
 )
 
 // ElectedGateway returns the node that is decided to be the gateway of a router.
@@ -44,4 +45,21 @@ func PeerIP(r *model.Router) netip.Addr {
 func VLANID(n *model.Network) (id uint16, ok bool) {
 	s, ok := n.Segment()
 	return uint16(s), ok && s >= 1 && s <= 4094
+}
+
+// DHCPRequests is a rule that sends all DHCP requests to the controller, without a meter.
+//
+// Deprecated: use ToController with DHCPRequest.
+func DHCPRequests(table uint8) flow.Rule {
+	return flow.Rule{Table: table, Priority: flow.PriorityDHCP, Match: DHCPRequest, Actions: []flow.Action{flow.Output{Port: flow.Controller, MaxLen: 0xffff}}}
+}
+
+// From matches what comes from a provider network on the gateway, by its first uplink.
+//
+// Deprecated: use Arrivals.
+func (g Gateway) From(db state.View, n *model.Network, tag uint16) flow.Match {
+	if all, _ := g.Arrivals(db, n.ID, tag); len(all) > 0 {
+		return all[0]
+	}
+	return flow.Match{VLAN: matchTag(tag)}
 }

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"net/netip"
 	"slices"
 
 	"kvnet/model"
@@ -18,7 +19,30 @@ var networks = state.NewFact(func(db state.View, id string) *model.Network {
 	if n == nil {
 		return nil
 	}
-	return &model.Network{ID: n.ID, Type: n.Type, Name: n.Name, SegmentID: n.SegmentID, GatewayIP: n.GatewayIP, CIDR: n.CIDR}
+	return &model.Network{ID: n.ID, Type: n.Type, Name: n.Name, SegmentID: n.SegmentID, GatewayIP: n.GatewayIP, CIDR: n.CIDR,
+		PhysicalNetwork: n.PhysicalNetwork, DHCP: n.DHCP, Strict: n.Strict}
+})
+
+// ZoneOf is the conntrack zone of a network's VMs; 0: none is decided.
+func ZoneOf(db state.View, network string) uint16 { return zones.Of(db, network) }
+
+var zones = state.NewFact(func(db state.View, network string) uint16 {
+	if st := db.NetworkStatus(network); st != nil {
+		return st.Zone
+	}
+	return 0
+})
+
+// VIPsOf returns the IPv4 addresses of a network's balancers.
+func VIPsOf(db state.View, network string) []netip.Addr { return vips.Of(db, network) }
+
+var vips = state.NewFact(func(db state.View, network string) (out []netip.Addr) {
+	for lb := range db.LoadBalancersByNetwork(network) {
+		if lb.VIP.Is4() && !slices.Contains(out, lb.VIP) {
+			out = append(out, lb.VIP)
+		}
+	}
+	return out
 })
 
 // Tag is the VLAN id that packets of a network carry on the physical network; 0:

@@ -62,6 +62,25 @@ var balancerNetworks = state.NewFact(func(db state.View, name string) string {
 	return ""
 })
 
+// SNATConflict says which older router or floating IP of the same external network has the external
+// address of a router, so that the router can't use it. It is empty if none has.
+func SNATConflict(db state.View, r *model.Router) Waiting {
+	ip := r.SNATIP()
+	if !ip.IsValid() {
+		return ""
+	}
+	if first := db.RouterBySNAT(r.External.NetworkID, ip); first != nil && first.Name != r.Name {
+		return Waitf("another external address for router %s, because the older router %s has %s", r.Name, first.Name, ip)
+	}
+	for f := range db.FloatingIPsByAddress(ip) {
+		other := db.Router(f.RouterName)
+		if other != nil && other.Name != r.Name && other.External != nil && other.External.NetworkID == r.External.NetworkID && model.Older(f, r) {
+			return Waitf("another external address for router %s, because the older floating IP %s has %s", r.Name, f.ID, ip)
+		}
+	}
+	return ""
+}
+
 // outsider is an address that somebody else has in an external network.
 type outsider struct {
 	ip    netip.Addr
@@ -71,7 +90,9 @@ type outsider struct {
 // outsiders are the routers of an external network, and their upstream routers.
 var outsiders = state.NewFact(func(db state.View, external string) (out []outsider) {
 	for r := range db.RoutersByExternal(external) {
-		out = append(out, outsider{r.SNATIP(), "router " + r.Name})
+		if SNATConflict(db, r) == "" {
+			out = append(out, outsider{r.SNATIP(), "router " + r.Name})
+		}
 		if r.Peer != nil {
 			out = append(out, outsider{r.Peer.IP, "the peer router of router " + r.Name})
 		}

@@ -14,28 +14,28 @@ type Place struct {
 	Bridge model.DPID // that the VM's port is on: br-int, or the network's tenant bridge
 }
 
-// PlaceOf returns the place of a port. Handlers get it here and from TenantBridgesInUse
-// only, so that all their rules agree.
-func PlaceOf(db state.View, p *model.Port) Place { return placeAt(db, deviceOf(db, p), p.NetworkID) }
+// PlaceOf returns the place of a port.
+func PlaceOf(db state.View, p *model.Port) Place { return PlacesOf(db, p)[0] }
 
 // PlacesOf returns the place of a port and then those that its VM may be moving to. What is for the
 // VM goes to all of them, so that none is lost when it moves.
 func PlacesOf(db state.View, p *model.Port) []Place {
-	out := []Place{PlaceOf(db, p)}
-	if st := db.PortStatus(p); st != nil {
-		for _, x := range st.Targets {
-			if to := placeAt(db, x.DeviceID, p.NetworkID); to != (Place{}) && !slices.Contains(out, to) {
-				out = append(out, to)
-			}
+	out := []Place{{}}
+	for i, x := range plugsOf(db, p) {
+		switch to := placeAt(db, x, p.NetworkID); {
+		case i == 0:
+			out[0] = to
+		case to != Place{} && !slices.Contains(out, to):
+			out = append(out, to)
 		}
 	}
 	return out
 }
 
-// BridgeOf returns the bridge that VMs of a network are plugged into on the worker with that
+// BridgeOf returns the bridge that unbound ports of a network are on at the worker with that
 // br-int, or 0.
 func BridgeOf(db state.View, device model.DeviceID, network string) model.DPID {
-	return placeAt(db, device, network).Bridge
+	return placeAt(db, model.Plug{DeviceID: device}, network).Bridge
 }
 
 // deviceOf is the br-int of the worker that runs a port's VM: where the VM was seen, else
@@ -47,19 +47,18 @@ func deviceOf(db state.View, p *model.Port) model.DeviceID {
 	return p.DeviceID
 }
 
-func placeAt(db state.View, device model.DeviceID, network string) Place {
-	h := hosts.Of(db, device)
+func placeAt(db state.View, x model.Plug, network string) Place {
+	h := hosts.Of(db, x.DeviceID)
 	if h == (host{}) {
 		return Place{}
 	}
-	t := TunnelOf(db, network)
-	switch {
-	case t == Tunnel{}:
-		return Place{h.name, h.integration}
-	case t.Missing != "" || !h.tenants:
+	switch tenant, ok := tenantOf(db, h, x, network); {
+	case !ok:
 		return Place{}
+	case tenant != 0:
+		return Place{h.name, model.TenantDPID(h.name, tenant)}
 	}
-	return Place{h.name, model.TenantDPID(h.name, t.Segment)}
+	return Place{h.name, h.integration}
 }
 
 // host is what the ways to the VMs of a node depend on.
@@ -67,8 +66,7 @@ type host struct {
 	name        string
 	integration model.DPID
 	data        netip.Addr
-	worker      bool // its br-int has tables for the packets of VMs
-	tenants     bool // VMs of tunnel networks may run on it
+	tenants     bool // VMs may run on it
 }
 
 // hosts are the nodes by br-int. There is one for each node, and not for each network on
@@ -78,7 +76,7 @@ var hosts = state.NewFact(func(db state.View, device model.DeviceID) host {
 	if n == nil {
 		return host{}
 	}
-	return host{n.Hostname, n.IntegrationDPID(), DataAddress(db, n.Hostname), n.Type == model.NodeWorker, hasTenantBridges(n)}
+	return host{n.Hostname, n.IntegrationDPID(), DataAddress(db, n.Hostname), hasTenantBridges(n)}
 })
 
 // LacksDataAddress says why it is not known at which address the worker of a port of a tunnel
@@ -90,6 +88,8 @@ func LacksDataAddress(db state.View, p *model.Port) Waiting {
 		return Waitf("place of port %s", p.MAC)
 	case !h.tenants:
 		return Waitf("worker with integration bridge %s", device)
+	case len(plugsOf(db, p)) == 0:
+		return Waitf("binding of port %s in its new network", p.MAC)
 	case !h.data.Is4():
 		return Waitf("IPv4 data address of node %s", h.name)
 	}
@@ -110,18 +110,9 @@ var dataAddresses = state.NewFact(func(db state.View, hostname string) netip.Add
 // plugged into, and those that it may be moving to, so that the rules are there before it. A
 // machine at the br-int of a gateway has none.
 func BridgesOf(db state.View, p *model.Port) (out []model.DPID) {
-	add := func(device model.DeviceID) {
-		b := BridgeOf(db, device, p.NetworkID)
-		h := hosts.Of(db, device)
-		if b != 0 && (b != h.integration || h.worker) && !slices.Contains(out, b) {
-			out = append(out, b)
-		}
-	}
-	add(deviceOf(db, p))
-	if st := db.PortStatus(p); st != nil {
-		for _, x := range st.Targets {
-			add(x.DeviceID)
-		}
+	attachments, _ := AttachmentsOf(db, p)
+	for _, a := range attachments {
+		out = append(out, a.DPID)
 	}
 	return out
 }

@@ -9,51 +9,61 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// physicalNetworks are the networks that the physical interfaces of a node name.
-var physicalNetworks = state.NewFact(func(db state.View, hostname string) (names []string) {
-	if n := db.Node(hostname); n != nil {
-		for _, p := range n.PhysIntfs {
-			names = append(names, p.Network)
-		}
+// portsTo are the ports of the gateway that lead to a provider network. There are none if the node names
+// no uplink that may: others make its bridges, and NORMAL has to find the network.
+func (g Gateway) portsTo(db state.View, network string) (ports []flow.Port, missing Waiting) {
+	u, n := UplinksOf(db, g.Hostname, network), NetworkOf(db, network)
+	named := PhysicalNetworksOf(db, g.Hostname)
+	switch {
+	case u.Missing != "" || n == nil || len(named) == 0:
+		return nil, u.Missing
+	case len(u.Names) == 0:
+		return nil, Waitf("physical network %s in phyIntfs of node %s", n.PhysicalNetwork, g.Hostname)
+	case !InterfacesKnown(db, g.Hostname) && externalByDefault.Of(db, networkOnNode{network, g.Hostname}):
+		return nil, ""
 	}
-	return names
+	for _, name := range u.Names {
+		ports = append(ports, flow.NamedPort(model.PatchPort(name)))
+	}
+	return ports, ""
+}
+
+// externalByDefault reports whether a gateway names only its external uplink, and a network doesn't ask
+// for that one.
+var externalByDefault = state.NewFact(func(db state.View, k networkOnNode) bool {
+	node, n, named := db.Node(k.hostname), NetworkOf(db, k.network), PhysicalNetworksOf(db, k.hostname)
+	return node != nil && n != nil && len(named) == 1 && model.PatchPort(named[0]) == node.ExternalPatchPort() &&
+		!slices.Contains([]string{n.PhysicalNetwork, n.ID, n.Name}, named[0])
 })
 
-// portTo is the port of the gateway for a provider network, if a physical
-// interface names the network by its id or name.
-func (g Gateway) portTo(db state.View, n *model.Network) flow.Port {
-	for _, name := range physicalNetworks.Of(db, g.Hostname) {
-		if name == n.ID || name == n.Name {
-			return flow.NamedPort(model.PatchPort(name))
-		}
+// Arrivals match what comes to the gateway from a provider network with a tag: one match for each of its
+// uplinks, or one for any port if they aren't known.
+func (g Gateway) Arrivals(db state.View, network string, tag uint16) (matches []flow.Match, missing Waiting) {
+	ports, missing := g.portsTo(db, network)
+	if missing != "" {
+		return nil, missing
 	}
-	return flow.Port{}
+	if len(ports) == 0 {
+		ports = []flow.Port{{}}
+	}
+	for _, port := range ports {
+		matches = append(matches, flow.Match{InPort: port, VLAN: matchTag(tag)})
+	}
+	return matches, ""
 }
 
-// From matches what comes from a provider network, whose tag is known, on the
-// gateway, so that two networks with equal addresses don't collide (row R-7 of
-// docs/deviations.md).
-func (g Gateway) From(db state.View, n *model.Network, tag uint16) flow.Match {
-	if tag != 0 {
-		return flow.Match{VLAN: flow.VLANID(tag)}
+func matchTag(tag uint16) flow.VLAN {
+	if tag == 0 {
+		return flow.NoVLAN
 	}
-	return flow.Match{VLAN: flow.NoVLAN, InPort: g.portTo(db, n)}
+	return flow.VLANID(tag)
 }
 
-// PortsTo are the ports of a router's gateway that lead to a provider network: that of the
-// physical interface for the network, or else all that may lead there, which are those of all
-// physical interfaces but the port to the outside. If the node names none, because others make
-// its bridges, they are the patch ports that its switch tells of. Rules don't get their ports
-// here: they must not depend on whether their switch is connected.
+// PortsTo are the ports of a router's gateway that lead to a provider network. If the node names
+// none, they are the patch ports that its switch tells of. Rules don't get their ports here: they
+// must not depend on whether their switch is connected.
 func (s Site) PortsTo(db state.View, n *model.Network) []flow.Port {
-	if port := s.portTo(db, n); !port.IsZero() {
-		return []flow.Port{port}
-	}
-	var names []string
-	for _, name := range physicalNetworks.Of(db, s.Hostname) {
-		names = append(names, model.PatchPort(name))
-	}
-	if ports := s.inside(names); len(ports) != 0 {
+	if ports, missing := s.portsTo(db, n.ID); len(ports) != 0 || missing != "" {
 		return ports
 	}
 	return s.inside(patchPorts.Of(db, s.Integration))

@@ -73,15 +73,8 @@ func EchoResponder(sw model.DPID, mac model.MAC, ip netip.Addr) flow.Rule {
 	}
 }
 
-// DHCPRequests is the rule that brings what DHCP clients send to the controller.
-// handlers/dhcp answers.
-func DHCPRequests(table uint8) flow.Rule {
-	const client, server, wholeFrame = 68, 67, 0xffff
-	return flow.Rule{
-		Table: table, Priority: flow.PriorityDHCP,
-		Match: flow.Match{
-			EthType: flow.EthTypeIPv4, IPProto: flow.ProtoUDP, TPSrc: flow.ExactPort(client), TPDst: flow.ExactPort(server),
-		},
-		Actions: []flow.Action{flow.Output{Port: flow.Controller, MaxLen: wholeFrame}},
-	}
+// InSegment returns a responder as a rule of a worker's bridge, for the VMs of one segment.
+func InSegment(s Segment, responder flow.Rule) flow.Rule {
+	responder.Table, responder.Priority, responder.Match.Registers = flow.TableServices, flow.PriorityException, s.Exactly()
+	return responder
 }

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"net/netip"
 
 	"kvnet/model"
@@ -26,7 +27,7 @@ type Site struct {
 	Patch       string    // the port of its br-int to the outside
 	ExternalMAC model.MAC // what it speaks to the outside with
 
-	noGateway, noTag Waiting
+	noGateway, noTag, noSNAT, noPatch Waiting
 }
 
 // Gateway is the gateway that a router is on.
@@ -43,7 +44,10 @@ var sites = state.NewFact(func(db state.View, router string) Site {
 	if r == nil {
 		return Site{}
 	}
-	s := Site{Router: r.Name, MAC: r.MAC, SNATIP: r.SNATIP()}
+	s := Site{Router: r.Name, MAC: db.RouterMAC(r), SNATIP: r.SNATIP()}
+	if s.noSNAT = SNATConflict(db, r); s.noSNAT != "" {
+		s.SNATIP = netip.Addr{}
+	}
 	if r.Peer != nil && r.Peer.IP.Is4() {
 		s.PeerIP = r.Peer.IP
 	}
@@ -70,7 +74,10 @@ var sites = state.NewFact(func(db state.View, router string) Site {
 		s.noGateway = Waitf("integration bridge of node %s", n.Hostname)
 	default:
 		s.Gateway = Gateway{n.Hostname, n.IntegrationDPID(), n.TunnelDPID()}
-		s.Patch, s.ExternalMAC = n.ExternalPatchPort(), ExternalMAC(db, n)
+		s.Patch, s.ExternalMAC = ExternalPatch(db, n, s.External), ExternalMAC(db, n)
+		if s.noPatch = unless(s.Patch != "", "gatewayBridgeName of node %s", n.Hostname); s.noPatch != "" && n.ExternalPatchPort() != "" {
+			s.noPatch = Waitf("the physical network of network %s in phyIntfs of node %s", s.External, n.Hostname)
+		}
 	}
 	return s
 })
@@ -108,9 +115,7 @@ func unless(ok bool, format string, args ...any) Waiting {
 func NeedGateway(s Site) Waiting { return s.noGateway }
 
 // NeedPatch is met if the gateway has a port to the outside.
-func NeedPatch(s Site) Waiting {
-	return unless(s.Hostname == "" || s.Patch != "", "gatewayBridgeName of node %s", s.Hostname)
-}
+func NeedPatch(s Site) Waiting { return s.noPatch }
 
 // NeedMAC is met if the router has a MAC, and not that of a group, which clients of ONOS give
 // too. A rule for one would take everybody's broadcasts.
@@ -123,7 +128,7 @@ func NeedMAC(s Site) Waiting {
 
 // NeedSNATIP is met if the router has an IPv4 address outside.
 func NeedSNATIP(s Site) Waiting {
-	return unless(s.SNATIP.IsValid(), "external IPv4 address of router %s", s.Router)
+	return cmp.Or(s.noSNAT, unless(s.SNATIP.IsValid(), "external IPv4 address of router %s", s.Router))
 }
 
 // NeedExternal is met if an external network is named.

@@ -1,6 +1,8 @@
 package handlers
 
 import (
+	"slices"
+
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -14,64 +16,58 @@ type TenantBridge struct {
 
 // TenantBridges returns the bridges that a tunnel network has, on all workers.
 func TenantBridges(db state.View, network string) []TenantBridge {
-	return tenantBridges.Of(db, tenants{network, false})
+	return tenantBridges.Of(db, network)
 }
 
-// TenantBridgesInUse returns those with a port of the network. Only they need to know
-// where its VMs and its gateway are.
-func TenantBridgesInUse(db state.View, network string) []TenantBridge {
-	return tenantBridges.Of(db, tenants{network, true})
-}
-
-type tenants struct {
-	network string
-	inUse   bool
-}
-
-var tenantBridges = state.NewFact(func(db state.View, x tenants) (out []TenantBridge) {
-	t := TunnelOf(db, x.network)
+var tenantBridges = state.NewFact(func(db state.View, network string) (out []TenantBridge) {
+	t := TunnelOf(db, network)
 	if t == (Tunnel{}) || t.Missing != "" {
 		return nil
 	}
 	for _, w := range workers.Of(db, struct{}{}) {
-		if !x.inUse || inUse.Of(db, bridgeAt{x.network, w.integration}) {
+		if t.dedicated || slices.Contains(bridgesInUse.Of(db, networkOnNode{network, w.hostname}), t.Segment) {
 			out = append(out, TenantBridge{w.hostname, model.TenantDPID(w.hostname, t.Segment), w.tunnel})
 		}
 	}
 	return out
 })
 
-type bridgeAt struct {
-	network     string
-	integration model.DPID
+// TenantBridgesInUse returns those with a port of the network.
+func TenantBridgesInUse(db state.View, network string) []TenantBridge {
+	return slices.DeleteFunc(slices.Clone(TenantBridges(db, network)), func(b TenantBridge) bool {
+		return !slices.ContainsFunc(SwitchesOf(db, network), func(s Switch) bool { return s.DPID == b.DPID })
+	})
 }
 
-// inUse reports whether a worker has a port of a network, or a VM may be moving there: what
-// the VM needs is there before it comes. It is a fact for each worker, so that a port that
-// moves has two of them computed again and not all.
-var inUse = state.NewFact(func(db state.View, x bridgeAt) bool {
-	for range db.PortsByPlace(x.network, x.integration) {
-		return true
+// Endpoint is the br-tun of a worker.
+type Endpoint struct {
+	Worker string
+	DPID   model.DPID
+}
+
+// EndpointsOf returns the br-tun of each worker with a port of a tunnel network. Only they need to know
+// where its VMs and its gateway are.
+func EndpointsOf(db state.View, network string) []Endpoint { return endpoints.Of(db, network) }
+
+var endpoints = state.NewFact(func(db state.View, network string) (out []Endpoint) {
+	for _, w := range workers.Of(db, struct{}{}) {
+		if w.tunnel != 0 && len(bridgesInUse.Of(db, networkOnNode{network, w.hostname})) > 0 {
+			out = append(out, Endpoint{w.hostname, w.tunnel})
+		}
 	}
-	for range db.PortStatusesByPlace(x.network, x.integration) {
-		return true
-	}
-	return false
+	return out
 })
 
 type worker struct {
-	hostname            string
-	integration, tunnel model.DPID
+	hostname string
+	tunnel   model.DPID
 }
 
-// workers are the nodes with tenant bridges, by hostname.
+// workers are the nodes that VMs may run on, by hostname.
 var workers = state.NewFact(func(db state.View, _ struct{}) (out []worker) {
-	taken := map[model.DPID]bool{0: true}
 	for n := range db.Nodes() {
-		// The store lets no two nodes name one br-tun.
-		if d := n.TunnelDPID(); hasTenantBridges(n) && !taken[d] {
-			taken[d] = true
-			out = append(out, worker{n.Hostname, n.IntegrationDPID(), d})
+		if hasTenantBridges(n) {
+			out = append(out, worker{n.Hostname, n.TunnelDPID()})
 		}
 	}
 	return out

@@ -16,6 +16,9 @@ type Tunnel struct {
 	Segment uint32  // tells its packets from those of others
 	Missing Waiting // why they can't travel yet; empty: they can
 	port    string  // of br-tun
+	// bridge is the name of the network's own bridge, and dedicated says that every worker has it.
+	bridge    string
+	dedicated bool
 	// These are the same in the rules of all VMs, so they are made once.
 	setID, output flow.Action
 }
@@ -31,7 +34,7 @@ var tunnels = state.NewFact(func(db state.View, id string) Tunnel {
 	}
 	segment, ok := n.Segment()
 	port := strings.ToLower(string(n.Type))
-	t := Tunnel{Network: id, Segment: segment, port: port,
+	t := Tunnel{Network: id, Segment: segment, port: port, bridge: model.TenantBridge(segment), dedicated: n.HasDedicatedBridge(),
 		setID:  flow.SetUint{Field: flow.FieldTunID, Value: uint64(segment)},
 		output: flow.Output{Port: flow.NamedPort(port)}}
 	if !ok {
@@ -48,6 +51,14 @@ var tunnels = state.NewFact(func(db state.View, id string) Tunnel {
 // tunnel have nothing to do with each other (row R-2 of docs/deviations.md).
 func (t Tunnel) Arrivals() flow.Match {
 	return flow.Match{InPort: flow.NamedPort(t.port), TunID: flow.Uint64(uint64(t.Segment))}
+}
+
+// Classify is the rule of a br-tun that puts what arrives through the tunnel into the network's segment.
+func (t Tunnel) Classify(sw model.DPID) flow.Rule {
+	return flow.Rule{
+		Switch: sw, Table: flow.TableClassify, Priority: flow.PrioritySpecific, Match: t.Arrivals(),
+		Actions: []flow.Action{TunnelSegment(t.Segment).Load()}, Goto: flow.TableTunnelSource,
+	}
 }
 
 // To are the actions of br-tun that send a packet to the node with that data address.
@@ -92,7 +103,7 @@ func (g Gateway) ToWorker(db state.View, t Tunnel, p *model.Port, priority uint1
 	}
 	return flow.Rule{
 		Switch: g.Tunnel, Table: flow.TableTunnelDefault, Priority: priority,
-		Match:   flow.Match{EthType: flow.EthTypeIPv4, EthDst: p.MAC, IPDst: flow.Host(p.IP)},
+		Match:   flow.Match{InPort: flow.NamedPort(flow.PortTunToInt), EthType: flow.EthTypeIPv4, EthDst: p.MAC, IPDst: flow.Host(p.IP)},
 		Actions: t.ToPlaces(db, "", PlacesOf(db, p)),
 	}, ""
 }

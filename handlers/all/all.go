@@ -11,6 +11,8 @@ import (
 	"kvnet/handlers/floatingip"
 	"kvnet/handlers/guard"
 	"kvnet/handlers/health"
+	"kvnet/handlers/internal/switching"
+	"kvnet/handlers/internal/virtualip"
 	"kvnet/handlers/liveness"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/handlers/moving"
@@ -101,7 +103,26 @@ var features = []feature{
 		owners: []owner{
 			{kind: model.KindNetwork, pattern: "network/="},
 			{kind: model.KindNode, pattern: "network/*/="},
+			{kind: model.KindNode, pattern: "node/="},
+			{kind: model.KindNode, pattern: "sources/="},
 			{kind: model.KindPort, pattern: "port/="},
+		},
+	},
+	{
+		rules: switching.New,
+		owners: []owner{
+			{kind: model.KindNetwork, pattern: "network/="},
+			{kind: model.KindNode, pattern: "network/*/="},
+			{kind: model.KindNode, pattern: "node/="},
+			{kind: model.KindPort, pattern: "port/="},
+		},
+	},
+	{
+		rules:  virtualip.New,
+		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
+		service: func(e env) service {
+			l := virtualip.NewListener(e.DB, e.Recorder, e.Logger)
+			return service{receive: l.HandlePacketIn, loop: Loop{"follow virtual addresses", l.Run}}
 		},
 	},
 	{
@@ -121,10 +142,10 @@ var features = []feature{
 	},
 	{
 		rules:  dhcp.New,
-		owners: []owner{{kind: model.KindNode, pattern: "="}},
+		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
 		service: func(e env) service {
 			r := dhcp.NewResponder(dhcp.ResponderConfig{DB: e.DB, Logger: e.Logger, Send: e.sendToPort, Times: e.DHCP})
-			return service{receive: r.HandlePacketIn, alsoFrom: []string{tenant.Name}}
+			return service{receive: r.HandlePacketIn}
 		},
 	},
 	{
@@ -132,7 +153,6 @@ var features = []feature{
 		owners: []owner{
 			{kind: model.KindSecurityGroup, pattern: "group/="},
 			{kind: model.KindLoadBalancer, pattern: "check/="},
-			{kind: model.KindNetwork, pattern: "network/="},
 			{kind: model.KindNode, pattern: "node/="},
 			{kind: model.KindPort, pattern: "port/="},
 			{kind: model.KindPort, pattern: "member/="},

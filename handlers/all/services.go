@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers/asker"
 	"kvnet/handlers/dhcp"
 	"kvnet/handlers/health"
+	"kvnet/handlers/internal/virtualip"
 	"kvnet/handlers/liveness"
 	"kvnet/handlers/moving"
 	"kvnet/handlers/routerarp"
@@ -31,6 +32,7 @@ type Recorder interface {
 	asker.Learner
 	health.Recorder
 	moving.Mover
+	virtualip.Recorder
 }
 
 // Receiver handles a packet that a rule has sent to the controller.

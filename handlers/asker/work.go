@@ -214,9 +214,7 @@ func (w *work) ask(db state.View, r *model.Router, q *question, now time.Time) {
 func (w *work) askClients(db state.View, r *model.Router, network string, p packet, now time.Time) {
 	var vms []netip.Addr
 	for port := range db.PortsByNetwork(network) {
-		if port.IP.Is4() {
-			vms = append(vms, port.IP)
-		}
+		vms = append(vms, addressesOf(db, port)...)
 	}
 	w.askAll(&question{packet: p, site: handlers.SiteOf(db, r.Name)}, vms, w.router(r.Name), now)
 }
@@ -249,12 +247,19 @@ func networkOfGateway(db state.View, r *model.Router, ip netip.Addr) string {
 func behind(db state.View, r *model.Router) (vms []netip.Addr) {
 	for _, network := range r.Internal {
 		for p := range db.PortsByNetwork(network) {
-			if p.IP.Is4() && !hasFloatingIP(db, r, p.IP) {
-				vms = append(vms, p.IP)
-			}
+			vms = append(vms, slices.DeleteFunc(addressesOf(db, p), func(ip netip.Addr) bool { return hasFloatingIP(db, r, ip) })...)
 		}
 	}
 	return vms
+}
+
+// addressesOf are the addresses at which a router reaches a port.
+func addressesOf(db state.View, p *model.Port) []netip.Addr {
+	addresses := handlers.VirtualAddresses(db, p)
+	if p.IP.Is4() {
+		addresses = append(addresses, p.IP)
+	}
+	return addresses
 }
 
 func hasFloatingIP(db state.View, r *model.Router, vm netip.Addr) bool {

@@ -10,28 +10,21 @@ import (
 // Name is the name of the handler.
 const Name = "dhcp"
 
-// New makes the handler. It has an owner for each worker. On tenant bridges Net-T5 of
-// handlers/tenant does the same.
+// New makes the handler. It has an owner for each port that kvnet serves.
 func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(worker)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(requests)}}
 }
 
-// worker computes Dhcp-1, and Dhcp-2 for each physical network: what machines there ask is
-// none of the controller's business (row D-4 of docs/deviations.md).
-func worker(_ state.View, n *model.Node, give handlers.Give) {
-	d := n.IntegrationDPID()
-	if n.Type != model.NodeWorker || d == 0 {
-		return // that the bridge is missing is told by the owner of its base rules
+// requests sends a port's DHCP requests to the controller, and nowhere else: no other server can answer them.
+func requests(db state.View, p *model.Port, give handlers.Give) {
+	if handlers.ForwardsDHCP(db, p) {
+		return
 	}
-	rules := []flow.Rule{handlers.DHCPRequests(flow.TableDHCP)} // Dhcp-1
-	for _, port := range n.PhysicalPorts() {
-		rules = append(rules, flow.Rule{ // Dhcp-2
-			Table: flow.TableDHCP, Priority: flow.PriorityDHCPOutside,
-			Match: flow.Match{InPort: flow.NamedPort(port)}, Goto: flow.TableARP,
+	var set flow.Set
+	for _, b := range handlers.BridgesOf(db, p) {
+		set.Rules = append(set.Rules, handlers.ToController(b, p.MAC, handlers.DHCPRequest), flow.Rule{
+			Switch: b, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(handlers.DHCPRequest), Goto: flow.TableMetered,
 		})
 	}
-	for i := range rules {
-		rules[i].Switch = d
-	}
-	give(handlers.OwnerOf(Name, n.Hostname), flow.Set{Rules: rules}, nil)
+	give(handlers.OwnerOf(Name, "port", p.Key()), set, nil)
 }

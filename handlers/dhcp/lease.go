@@ -8,6 +8,7 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -32,11 +33,11 @@ var publicDNSes = []netip.Addr{netip.AddrFrom4([4]byte{8, 8, 8, 8}), netip.AddrF
 // port isn't known, has no IPv4 address, or its network can't say what else a VM needs.
 func leaseOf(db state.View, mac model.MAC) (l lease, ok bool) {
 	p := db.Port(mac)
-	if p == nil || !p.IP.Is4() {
+	if p == nil || !handlers.OwnAddress(db, p).IsValid() {
 		return lease{}, false
 	}
 	n := db.Network(p.NetworkID)
-	if n == nil || !n.GatewayIP.Is4() || !n.Prefix().Addr().Is4() {
+	if n == nil || !n.ServesDHCP() || !n.GatewayIP.Is4() || !n.Prefix().Addr().Is4() {
 		return lease{}, false
 	}
 	return lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: n.DNSes, routes: n.HostRoutes, defaultRoute: n.DefaultRoute}, true

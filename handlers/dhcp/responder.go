@@ -2,7 +2,6 @@ package dhcp
 
 import (
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
@@ -10,8 +9,15 @@ import (
 	"golang.org/x/time/rate"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/portlimit"
 	"kvnet/model"
 	"kvnet/model/state"
+)
+
+// A VM sends some requests when it boots, and then none. More from one port are passed over.
+const (
+	perSecond = 5
+	atOnce    = 20
 )
 
 // ResponderConfig says what a Responder works with.
@@ -26,7 +32,7 @@ type ResponderConfig struct {
 // Responder answers DHCP requests. It keeps nothing but how much each port has asked.
 type Responder struct {
 	config   ResponderConfig
-	limits   limits
+	limits   *portlimit.Limits
 	declines rate.Sometimes // how often the log tells of them
 	failures rate.Sometimes // likewise
 }
@@ -34,7 +40,7 @@ type Responder struct {
 // NewResponder makes a Responder.
 func NewResponder(c ResponderConfig) *Responder {
 	return &Responder{
-		config: c, limits: limits{ports: map[port]*rate.Limiter{}},
+		config: c, limits: portlimit.New(perSecond, atOnce),
 		declines: rate.Sometimes{First: 3, Interval: 10 * time.Second}, failures: rate.Sometimes{First: 3, Interval: 10 * time.Second},
 	}
 }
@@ -42,7 +48,7 @@ func NewResponder(c ResponderConfig) *Responder {
 // HandlePacketIn answers a packet that a rule has sent, at once: there is no queue that one
 // VM could fill for the others. It never blocks, and frame is not used afterwards.
 func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
-	if !r.limits.allow(port{sw, inPort}, time.Now()) {
+	if !r.limits.Allow(sw, inPort, time.Now()) {
 		return
 	}
 	q, err := parse(frame)
@@ -51,7 +57,7 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	}
 	db := r.config.DB.Snapshot()
 	l, ok := leaseOf(db.View, q.client())
-	if !ok || q.from != q.client() || !carriesNetwork(db.View, sw, db.Port(q.from)) || fromOtherBridge(db.View, sw, inPort) {
+	if !ok || q.from != q.client() || !handlers.SentBy(db.View, db.Port(q.from), sw, inPort) || fromOtherBridge(db.View, sw, inPort) {
 		return
 	}
 	if q.message.MessageType() == dhcpv4.MessageTypeDecline {
@@ -73,16 +79,6 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 			r.config.Logger.Warn("a DHCP request got no answer", "port", q.client(), "switch", sw, "error", err)
 		})
 	}
-}
-
-// carriesNetwork reports whether VMs of the port's network attach to a bridge. It may be on any worker,
-// because a VM can boot before its port is bound.
-func carriesNetwork(db state.View, sw model.DPID, p *model.Port) bool {
-	if handlers.TunnelOf(db, p.NetworkID) == (handlers.Tunnel{}) {
-		return db.NodeByBridge(sw) != nil // a node does not name its tenant bridges
-	}
-	return handlers.PlaceOf(db, p).Bridge == sw ||
-		slices.ContainsFunc(handlers.TenantBridges(db, p.NetworkID), func(b handlers.TenantBridge) bool { return b.DPID == sw })
 }
 
 // fromOtherBridge reports whether a port joins the switch to another one. The rules bring

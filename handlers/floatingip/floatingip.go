@@ -21,7 +21,7 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	var set flow.Set
 	missing := lacks(db, f)
 	if len(missing) == 0 {
-		port := db.PortOfFloatingIP(f)
+		port := handlers.WithAddress(db.PortOfFloatingIP(f), f.FixedIP)
 		b, why := bindingOf(db, f, port)
 		if why == "" {
 			set.Rules, why = b.delivery.To(db, port)

@@ -1,7 +1,3 @@
-// Package guard computes rules that hold VMs to their own MAC and addresses, and keep frames
-// with a VLAN tag from them off the bridges: a VM's port may be a trunk port, by which it
-// would reach all VLANs.
-//
-// Which port of a bridge is a VM's is not looked at. So a VM can speak as another one on the
-// same bridge if it takes both its MAC and its address.
+// Package guard computes port security: a VM sends only with its port's MAC and addresses, and without a
+// VLAN tag. Classification has found the port by then, so a VM gains nothing by copying a neighbour.
 package guard

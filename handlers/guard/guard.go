@@ -12,120 +12,86 @@ import (
 
 const name = "guard"
 
-// New makes the handler. It has owners for the bridges of each worker, and for each port.
+// New makes the handler. It has owners for each worker, network and port.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(node), handlers.For(network), handlers.For(port)}}
 }
 
-// policy says whether VMs are guarded, and whether one without a port object may speak.
-type policy struct{ on, closed bool }
+// Priorities in flow.TablePortSecurity, from low to high.
+const (
+	priorityDrop      = flow.PriorityFallback
+	priorityOwnMAC    = flow.PriorityGeneral
+	priorityAddressed = flow.PriorityGeneral + 1 // IPv4 and ARP need more than the right MAC
+	priorityAllowed   = flow.PrioritySpecific
+	priorityOwn       = flow.PriorityException
+)
 
-var policies = state.NewFact(func(db state.View, _ struct{}) policy {
-	p := db.Policy()
-	return policy{p.Guarded(), p.Closed()}
-})
-
-// node computes what the br-int of a worker needs besides the rules for its VMs. Where the
-// node doesn't name its physical networks, nobody knows which port leads there, so what
-// comes from an unknown MAC passes.
+// node drops on a worker's bridges what no port may send.
 func node(db state.View, n *model.Node, give handlers.Give) {
-	p := policies.Of(db, struct{}{})
-	if !p.on || n.Type != model.NodeWorker || n.IntegrationDPID() == 0 || len(n.PhysIntfs) == 0 {
-		return
-	}
-	var uplinks []string
-	for _, i := range n.PhysIntfs {
-		uplinks = append(uplinks, model.PatchPort(i.Network))
-	}
-	give(handlers.OwnerOf(name, "node", n.Hostname), flow.Set{Rules: bridge(n.IntegrationDPID(), flow.TableVTapInbound, p, uplinks...)}, nil)
-}
-
-// network computes the same for the bridges of a tunnel network.
-func network(db state.View, n *model.Network, give handlers.Give) {
-	p := policies.Of(db, struct{}{})
-	t := handlers.TunnelOf(db, n.ID)
-	if !p.on || t == (handlers.Tunnel{}) || t.Missing != "" {
+	if !db.Policy().Guarded() {
 		return
 	}
 	var set flow.Set
-	for _, b := range handlers.TenantBridges(db, n.ID) {
-		set.Rules = append(set.Rules, bridge(b.DPID, flow.TableTenantDHCP, p, model.TenantPatchPort(t.Segment))...)
+	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
+		set.Rules = append(set.Rules, handlers.On(s.DPID,
+			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityDrop},
+			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityAddressed, Match: flow.Match{EthType: flow.EthTypeIPv4}},
+			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityAddressed, Match: flow.Match{EthType: flow.EthTypeARP}})...)
 	}
-	give(handlers.OwnerOf(name, "network", n.ID), set, nil)
+	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
 }
 
-// bridge lets pass what comes from uplinks, and drops what comes from elsewhere and from no
-// known MAC. next is the bridge's second table.
-func bridge(b model.DPID, next uint8, p policy, uplinks ...string) (rules []flow.Rule) {
-	for _, u := range uplinks {
-		rules = append(rules, flow.Rule{Priority: flow.PriorityGuardUplink, Match: flow.Match{InPort: flow.NamedPort(u)}, Goto: next})
-	}
-	if !p.closed {
-		rules = append(rules, flow.Rule{Priority: flow.PriorityUnknownPass, Match: flow.Match{VLAN: flow.NoVLAN}, Goto: next})
-	}
-	rules = append(rules, flow.Rule{Priority: flow.PriorityUnknown})
-	for i := range rules {
-		rules[i].Switch, rules[i].Table = b, flow.TableStatInbound
-	}
-	return rules
-}
-
-// port computes what the VM of a port may send.
+// port computes what the VM of a port may send, and keeps others from claiming its address.
 func port(db state.View, p *model.Port, give handlers.Give) {
-	if !policies.Of(db, struct{}{}).on || p.MAC.IsMulticast() {
+	if !db.Policy().Guarded() {
 		return
 	}
-	if w := handlers.LacksMAC(db, p); w != "" {
-		give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{}, []handlers.Waiting{w})
-		return
-	}
-	next := flow.TableVTapInbound
-	if handlers.TunnelOf(db, p.NetworkID) != (handlers.Tunnel{}) {
-		next = flow.TableTenantDHCP
-	}
-	var set flow.Set
+	own := handlers.OwnAddress(db, p)
+	set := flow.Set{Rules: reserve(db, p.NetworkID, own)}
+	rules := allowed(p, own, handlers.ForwardsDHCP(db, p))
 	for _, b := range handlers.BridgesOf(db, p) {
-		for _, r := range own(p, next) {
-			r.Switch, r.Table, r.Match.EthSrc = b, flow.TableStatInbound, p.MAC
-			set.Rules = append(set.Rules, r)
-		}
+		set.Rules = append(set.Rules, handlers.On(b, rules...)...)
 	}
-	give(handlers.OwnerOf(name, "port", p.Key()), set, nil)
+	give(handlers.OwnerOf(name, "port", p.Key()), set, handlers.Waits(handlers.AddressConflict(db, p)))
 }
 
-// unset is the sender address of ARP probes.
+// unset is the source address of DHCP discovery and ARP probes.
 var unset = netip.MustParsePrefix("0.0.0.0/32")
 
-// own are the rules for frames with the MAC of a VM.
-func own(p *model.Port, next uint8) (rules []flow.Rule) {
-	allow := func(m flow.Match) {
-		m.VLAN = flow.NoVLAN
-		if !slices.ContainsFunc(rules, func(r flow.Rule) bool { return r.Match == m }) {
-			rules = append(rules, flow.Rule{Priority: flow.PriorityGuardAddress, Match: m, Goto: next})
+// allowed are the rules for what a port may send. own is invalid if it has no address that it can use.
+func allowed(p *model.Port, own netip.Addr, forwardsDHCP bool) (rules []flow.Rule) {
+	allow := func(priority uint16, m flow.Match, next uint8) {
+		m.VLAN, m.EthSrc = flow.NoVLAN, p.MAC
+		r := flow.Rule{Table: flow.TablePortSecurity, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: next}
+		if !slices.ContainsFunc(rules, func(o flow.Rule) bool { return o.Key() == r.Key() }) {
+			rules = append(rules, r)
 		}
 	}
-	deny := func(ethType uint16) {
-		rules = append(rules, flow.Rule{Priority: flow.PriorityGuardOther, Match: flow.Match{EthType: ethType}})
+	ip := func(from netip.Prefix) flow.Match { return flow.Match{EthType: flow.EthTypeIPv4, IPSrc: from} }
+	arp := func(from netip.Prefix) flow.Match {
+		return flow.Match{EthType: flow.EthTypeARP, ARPSHA: p.MAC, ARPSPA: from}
 	}
-	arpFrom := func(a netip.Prefix) flow.Match { return flow.Match{EthType: flow.EthTypeARP, ARPSHA: p.MAC, ARPSPA: a} }
-	var anyAddress netip.Prefix
-	deny(flow.EthTypeARP)
-	if p.IP.IsValid() {
-		deny(flow.EthTypeIPv4)
-		for _, a := range p.Addresses() {
-			if a.Bits() == 0 {
-				a = anyAddress
-			}
-			allow(flow.Match{EthType: flow.EthTypeIPv4, IPSrc: a})
-			allow(arpFrom(a))
-		}
-		allow(arpFrom(unset))
-		// From any address, so that the renewal of a former one gets a NAK. Only the controller receives these.
-		allow(handlers.DHCPRequests(0).Match)
-	} else {
-		allow(arpFrom(anyAddress))
+
+	allow(priorityOwnMAC, flow.Match{}, flow.TableServices)
+	allow(priorityOwn, arp(unset), flow.TableServices)
+	if own.IsValid() {
+		allow(priorityOwn, ip(flow.Host(own)), flow.TableServices)
+		allow(priorityOwn, arp(flow.Host(own)), flow.TableServices)
 	}
-	return append(rules,
-		flow.Rule{Priority: flow.PriorityGuardMAC, Match: flow.Match{VLAN: flow.NoVLAN}, Goto: next},
-		flow.Rule{Priority: flow.PriorityGuardTag})
+	others := handlers.AllowedPrefixes(p)
+	if !p.IP.IsValid() && !p.IPGiven { // kvnet doesn't know the VM's address
+		others = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
+	}
+	for _, a := range others {
+		allow(priorityAllowed, ip(handlers.MatchPrefix(a)), flow.TableServices)
+		allow(priorityAllowed, arp(handlers.MatchPrefix(a)), flow.TableClaims)
+	}
+	// Only the controller gets the requests that kvnet serves. They may come from any address, so that the
+	// renewal of a former one gets a NAK.
+	dhcp := handlers.DHCPRequest
+	if forwardsDHCP {
+		dhcp.IPSrc = unset
+	}
+	allow(priorityOwn, dhcp, flow.TableServices)
+	return rules
 }

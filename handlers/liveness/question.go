@@ -14,22 +14,23 @@ import (
 
 // voice is an address for which a gateway answers ARP on behalf of a router.
 type voice struct {
-	network *model.Network // inside; nil: the address is outside
-	ip      netip.Addr
-	mac     model.MAC // with which it answers
-	tag     uint16    // of the VLAN; 0: none
+	network  *model.Network // inside; nil: the address is outside
+	external string         // the network of an address outside
+	ip       netip.Addr
+	mac      model.MAC // with which it answers
+	tag      uint16    // of the VLAN; 0: none
 }
 
 // voicesOf lists the addresses of a router on its gateway gw.
 func voicesOf(db state.View, r *model.Router, gw *model.Node) (out []voice) {
 	if ip, tag, ok := snat.Answers(db, r); ok {
-		out = append(out, voice{ip: ip, mac: handlers.ExternalMAC(db, gw), tag: tag})
+		out = append(out, voice{external: r.External.NetworkID, ip: ip, mac: handlers.ExternalMAC(db, gw), tag: tag})
 	}
 	site := handlers.SiteOf(db, r.Name)
 	for _, id := range r.Internal {
 		n := db.Network(id)
 		if tag, ok := network.Answers(db, site, n); ok {
-			out = append(out, voice{network: n, ip: n.GatewayIP, mac: r.MAC, tag: tag})
+			out = append(out, voice{network: n, ip: n.GatewayIP, mac: site.MAC, tag: tag})
 		}
 	}
 	return out
@@ -53,7 +54,7 @@ type question struct {
 // questionFor is the question for v that the gateway asker can ask; ok is false if it
 // has no way to the network.
 func questionFor(db state.View, asker *model.Node, v voice) (q question, ok bool) {
-	ports := []flow.Port{flow.NamedPort(asker.ExternalPatchPort())}
+	ports := []flow.Port{flow.NamedPort(handlers.ExternalPatch(db, asker, v.external))}
 	if v.network != nil {
 		ports = handlers.Site{
 			Gateway: handlers.Gateway{Hostname: asker.Hostname, Integration: asker.IntegrationDPID()}, Patch: asker.ExternalPatchPort(),

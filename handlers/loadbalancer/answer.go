@@ -44,7 +44,7 @@ func (f front) returning() []flow.Rule {
 	})
 	return []flow.Rule{
 		f.rule(flow.TableGwDrop, flow.PriorityLBHairpin, flow.Match{Registers: handlers.BeforeHairpin, EthSrc: f.mac, IPSrc: f.prefix, IPDst: f.prefix}, out),
-		f.rule(flow.TableStatInbound, flow.PriorityLB, flow.Match{EthDst: f.mac, IPSrc: f.prefix, IPDst: flow.Host(f.gateIP)},
+		f.rule(flow.TableGwHairpin, flow.PriorityLB, flow.Match{EthDst: f.mac, IPSrc: f.prefix, IPDst: flow.Host(f.gateIP)},
 			flow.CT{Zone: f.hairpin, Table: flow.TableGwMembers, NAT: flow.NAT{Kind: flow.NATKnown}}),
 	}
 }

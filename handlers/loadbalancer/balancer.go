@@ -68,20 +68,17 @@ func (f front) reaches(db state.View, ip netip.Addr) bool {
 	return p != nil && f.undelivered == "" && f.delivery.Lacks(db, p) == ""
 }
 
-// portOf is the port of a member: of those of the network with its address, the
-// first by MAC. It is nil if there is none yet. A port with the MAC of a group doesn't
-// count: what is sent there reaches everybody.
+// portOf is the port of a member: the one that holds its address, which may be a virtual one. It is
+// nil if there is none yet. A port with the MAC of a group doesn't count: what is sent there reaches
+// everybody.
 func portOf(db state.View, network string, ip netip.Addr) *model.Port {
 	if !ip.Is4() {
 		return nil
 	}
-	var first *model.Port
-	for p := range db.PortsByAddress(network, ip) {
-		if !p.MAC.IsMulticast() && (first == nil || p.Key() < first.Key()) {
-			first = p
-		}
+	if p := db.HolderOfAddress(network, ip); p != nil && !p.MAC.IsMulticast() {
+		return handlers.WithAddress(p, ip)
 	}
-	return first
+	return nil
 }
 
 // toMembers are Lb-D, Lb-Q and Lb-E for an address that the balancer is reached by: its VIP or a
@@ -120,14 +117,16 @@ func (c choice) toMembers(address netip.Addr, served []service) (rules []flow.Ru
 // vipResponders answer for the VIP with the router's MAC in the balancer's network (row
 // L-2 of docs/deviations.md): the gateway, or in a tunnel network the workers with its VMs.
 func (f front) vipResponders(db state.View) (rules []flow.Rule) {
-	if handlers.TunnelOf(db, f.network) == (handlers.Tunnel{}) {
-		from := f.gateway.From(db, handlers.NetworkOf(db, f.network), f.tag)
-		return []flow.Rule{handlers.ARPResponder{Switch: f.gateway.Integration, From: from, IP: f.vip, MAC: f.mac}.Rule()}
+	t := handlers.TunnelOf(db, f.network)
+	if t == (handlers.Tunnel{}) {
+		arrivals, _ := f.gateway.Arrivals(db, f.network, f.tag) // the members say what is missing
+		for _, from := range arrivals {
+			rules = append(rules, handlers.ARPResponder{Switch: f.gateway.Integration, From: from, IP: f.vip, MAC: f.mac}.Rule())
+		}
+		return rules
 	}
-	for _, b := range handlers.TenantBridgesInUse(db, f.network) {
-		r := handlers.ARPResponder{Switch: b.DPID, IP: f.vip, MAC: f.mac}.Rule()
-		r.Table = flow.TableTenantARP
-		rules = append(rules, r)
+	for _, s := range handlers.SwitchesOf(db, f.network) {
+		rules = append(rules, handlers.InSegment(handlers.TunnelSegment(t.Segment), handlers.ARPResponder{Switch: s.DPID, IP: f.vip, MAC: f.mac}.Rule()))
 	}
 	return rules
 }

@@ -15,49 +15,41 @@ func New() handlers.Handler {
 	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(place)}}
 }
 
-// place computes the rules for the interfaces that the VM of a port doesn't speak from yet.
+// place computes the rules for the migration targets of a port.
 func place(db state.View, st *model.PortStatus, give handlers.Give) {
-	if p := db.PortByKey(st.Key()); p == nil || p.Created != st.Life {
+	if len(st.Targets) == 0 {
+		return
+	}
+	p := db.PortByKey(st.Key())
+	if p == nil || p.Created != st.Life {
 		return
 	}
 	var set flow.Set
-	for _, x := range st.Targets {
-		if bridge := handlers.BridgeOf(db, x.DeviceID, st.NetworkID); bridge != 0 {
-			set.Rules = append(set.Rules, closed(bridge, x.Interface, st.MAC)...)
-			if handlers.TunnelOf(db, st.NetworkID) != (handlers.Tunnel{}) {
-				set.Rules = append(set.Rules, early(bridge, x.Interface, st.MAC))
-			}
+	attachments, _ := handlers.AttachmentsOf(db, p)
+	for _, a := range attachments {
+		if a.Target {
+			set.Rules = append(set.Rules, target(a, p.MAC)...)
 		}
 	}
 	give(handlers.OwnerOf(Name, "port", st.Key()), set, nil)
 }
 
-// rarpLen is how much of a RARP packet the controller gets: all of it.
-const rarpLen = 0xffff
-
-// closed are Mov-R and Mov-D. The kernel of the pod that the VM moves to speaks with the VM's MAC
-// long before the VM does, to find neighbours by IPv6. If that came in, all switches would send
-// there.
+// target are the rules for an interface that a VM may migrate to. The kernel of the new pod sends IPv6
+// neighbour discovery with the VM's MAC long before the VM runs, and physical switches would learn from it.
 //
-// The hypervisor sends RARP when the VM runs. Switches outside learn from it where the VM is, and
-// the controller ends the move.
-func closed(bridge model.DPID, intf string, mac model.MAC) []flow.Rule {
-	in := flow.NamedPort(intf)
+// The hypervisor sends RARP when the VM runs. The switch starts to deliver to the interface at once, without
+// the controller, which then stores the new binding. What was learned goes with these rules.
+func target(a handlers.Attachment, mac model.MAC) []flow.Rule {
+	in, subject := flow.NamedPort(a.Interface), handlers.SubjectOf(mac)
+	rarp := flow.Match{InPort: in, EthType: flow.EthTypeRARP, EthSrc: mac}
 	return []flow.Rule{
+		{Switch: a.DPID, Table: flow.TableClassify, Priority: flow.PriorityMovingDrop, Match: flow.Match{InPort: in, EthType: flow.EthTypeIPv6}},
 		{
-			Switch: bridge, Table: flow.TableStatInbound, Priority: flow.PriorityMovingRARP,
-			Match:   flow.Match{InPort: in, EthType: flow.EthTypeRARP, EthSrc: mac},
-			Actions: []flow.Action{flow.Output{Port: flow.Controller, MaxLen: rarpLen}, flow.Output{Port: flow.Normal}},
+			Switch: a.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: subject.Match(rarp),
+			// The frame leaves first: a meter that refuses it ends what follows.
+			Actions: []flow.Action{flow.LearnPort{Table: flow.TableMigrated, Cookie: max(uint64(subject), 1)}, flow.Clone{flow.Resubmit{Table: flow.TableEgress}}},
+			Goto:    flow.TableMetered,
 		},
-		{Switch: bridge, Table: flow.TableStatInbound, Priority: flow.PriorityMovingDrop, Match: flow.Match{InPort: in, EthType: flow.EthTypeIPv6}},
-	}
-}
-
-// early is Mov-T, for tunnel networks: what is for the VM goes to both of its places. NORMAL
-// doesn't know this one yet, and would send it back through the tunnel, too.
-func early(bridge model.DPID, intf string, mac model.MAC) flow.Rule {
-	return flow.Rule{
-		Switch: bridge, Table: flow.TableTenantForwarding, Priority: flow.PriorityMovingArrival,
-		Match: flow.Match{EthDst: mac}, Actions: []flow.Action{flow.Output{Port: flow.NamedPort(intf)}},
+		handlers.ToController(a.DPID, mac, rarp),
 	}
 }

@@ -13,5 +13,8 @@ func Answers(db state.View, site handlers.Site, n *model.Network) (tag uint16, o
 		return 0, false
 	}
 	tag, missing := handlers.Tag(db, n.ID)
+	if missing == "" {
+		_, missing = site.Arrivals(db, n.ID, tag)
+	}
 	return tag, missing == ""
 }

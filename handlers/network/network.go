@@ -9,10 +9,10 @@ import (
 
 const name = "network"
 
-// New makes the handler of the responders for gateway addresses, for each router and
-// each of its internal networks.
+// New makes the handler that attaches routers to their internal networks. It has an owner for each
+// router, and for each of its networks.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForEach(internal, gateway)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router), handlers.ForEach(internal, gateway)}}
 }
 
 func owner(router, network string) flow.Owner { return handlers.OwnerOf(name, router, network) }
@@ -28,7 +28,7 @@ func gateway(db state.View, router, network string, give handlers.Give) {
 		return
 	}
 	tunnel := n.Type.IsTunnel()
-	if !tunnel && (n.Type != model.NetworkFLAT && n.Type != model.NetworkVLAN || !n.GatewayIP.Is4()) {
+	if !tunnel && n.Type != model.NetworkFLAT && n.Type != model.NetworkVLAN {
 		return
 	}
 	site := handlers.SiteOf(db, router)
@@ -54,7 +54,20 @@ func provider(db state.View, site handlers.Site, n *model.Network) (rules []flow
 	if missing != "" {
 		return nil, missing
 	}
-	responder := handlers.ARPResponder{Switch: site.Integration, From: site.From(db, n, tag), IP: n.GatewayIP, MAC: site.MAC, SourceLast: true}.Rule()
-	responder.Announce = announcement(db, site, n, tag)
-	return []flow.Rule{responder, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)}, ""
+	arrivals, missing := site.Arrivals(db, n.ID, tag)
+	if missing != "" {
+		return nil, missing
+	}
+	rules = admitProvider(site, n, tag, arrivals)
+	if !n.GatewayIP.Is4() {
+		return rules, ""
+	}
+	for i, from := range arrivals {
+		responder := handlers.ARPResponder{Switch: site.Integration, From: from, IP: n.GatewayIP, MAC: site.MAC, SourceLast: true}.Rule()
+		if i == 0 { // it leaves by all uplinks
+			responder.Announce = announcement(db, site, n, tag)
+		}
+		rules = append(rules, responder)
+	}
+	return append(rules, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)), ""
 }

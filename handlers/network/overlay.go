@@ -21,33 +21,31 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 	case !data.Is4():
 		return nil, handlers.Waitf("IPv4 data address of node %s", site.Hostname)
 	}
-	rules = append(rules, flow.Rule{ // Net-G
-		Switch: site.Tunnel, Table: flow.TableTunnelDefault, Priority: flow.PriorityTunnel, Match: t.Arrivals(),
-		Actions: []flow.Action{flow.Output{Port: flow.NamedPort(flow.PortTunToInt)}},
-	})
-	for _, b := range handlers.TenantBridgesInUse(db, n.ID) {
-		rules = append(rules, flow.Rule{ // Net-W
-			Switch: b.Tunnel, Table: flow.TableTunnelDefault, Priority: flow.PriorityForwarding,
-			Match:   flow.Match{EthType: flow.EthTypeIPv4, InPort: flow.NamedPort(model.TunnelPatchPort(t.Segment)), EthDst: site.MAC},
-			Actions: t.To(data),
+	rules = admitTunnel(site, t)
+	segment := handlers.TunnelSegment(t.Segment)
+	for _, e := range handlers.EndpointsOf(db, n.ID) {
+		rules = append(rules, flow.Rule{
+			Switch: e.DPID, Table: flow.TableForward, Priority: flow.PrioritySpecific,
+			Match: flow.Match{Registers: segment.Exactly(), EthDst: site.MAC}, Actions: t.To(data),
 		})
-		if n.GatewayIP.Is4() {
-			rules = append(rules, onTenantBridge(b, site.MAC, n)...)
+	}
+	if n.GatewayIP.Is4() {
+		for _, s := range handlers.SwitchesOf(db, n.ID) {
+			rules = append(rules, responders(s, segment, site.MAC, n)...)
 		}
 	}
 	return rules, ""
 }
 
-// onTenantBridge are Net-TA and Net-TI. VMs are told when the address comes to another
-// router, whose MAC is another one. All that comes to a tenant bridge is of its
-// network, so that neither port nor MAC tells more.
-func onTenantBridge(b handlers.TenantBridge, mac model.MAC, n *model.Network) []flow.Rule {
-	responder := handlers.ARPResponder{Switch: b.DPID, IP: n.GatewayIP, MAC: mac, SourceLast: true}.Rule()
-	responder.Table = flow.TableTenantARP
-	responder.Announce = &flow.Announcement{ // each worker answers by itself, so each has a scope
-		Address: n.GatewayIP, Scope: n.ID + " on " + b.Worker, Ports: []flow.Port{flow.Flood}, Frame: string(arp.GratuitousFrame(mac, n.GatewayIP)),
+// responders answer ARP and pings for the gateway address on a worker. A gratuitous ARP tells the VMs
+// there when the address comes to a router with another MAC.
+func responders(s handlers.Switch, segment handlers.Segment, mac model.MAC, n *model.Network) []flow.Rule {
+	responder := handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: n.GatewayIP, MAC: mac, SourceLast: true}.Rule())
+	responder.Announce = &flow.Announcement{ // each bridge answers by itself, so each has a scope
+		Address: n.GatewayIP, Scope: n.ID + " on " + s.Name + " of " + s.Worker, Frame: string(arp.GratuitousFrame(mac, n.GatewayIP)),
+		Actions: []flow.Action{segment.Load(), flow.Resubmit{Table: flow.TableForward}},
 	}
-	echo := handlers.EchoResponder(b.DPID, mac, n.GatewayIP)
-	echo.Table, echo.Match.EthDst = flow.TableTenantICMP, model.MAC{}
+	echo := handlers.InSegment(segment, handlers.EchoResponder(s.DPID, mac, n.GatewayIP))
+	echo.Match.EthDst = model.MAC{}
 	return []flow.Rule{responder, echo}
 }

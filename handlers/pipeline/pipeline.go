@@ -9,14 +9,14 @@ import (
 
 const name = "pipeline"
 
-// New makes the handler of the base rules of the bridges of each node. They depend on
-// nothing but the node's existence and type, so they stay when a node becomes
-// INCOMPLETE and when a server starts (row P-1 of docs/deviations.md).
+// New makes the handler of the base rules of the bridges of each node. They don't depend on the
+// node's state, so they stay when it becomes INCOMPLETE and when a server starts (row P-1 of
+// docs/deviations.md).
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(node)}}
 }
 
-func node(_ state.View, n *model.Node, give handlers.Give) {
+func node(db state.View, n *model.Node, give handlers.Give) {
 	var set flow.Set
 	var waiting []handlers.Waiting
 	switch n.Type {
@@ -24,7 +24,10 @@ func node(_ state.View, n *model.Node, give handlers.Give) {
 		set, waiting = onIntegrationBridge(n, gatewayRules)
 		set.Rules = append(set.Rules, physicalBridges(n)...)
 	case model.NodeWorker:
-		set, waiting = onIntegrationBridge(n, append(fromPhysicalNetworks(n), workerRules...))
+		set, waiting = onIntegrationBridge(n, nil)
+	}
+	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
+		set.Rules = append(set.Rules, handlers.On(s.DPID, stages(s, db.Policy(), handlers.PhysicalNetworksOf(db, n.Hostname))...)...)
 	}
 	give(handlers.OwnerOf(name, n.Hostname), set, waiting)
 }
@@ -33,6 +36,7 @@ func node(_ state.View, n *model.Node, give handlers.Give) {
 // tables of balancers don't take goes on as if they weren't there.
 var gatewayRules = append([]flow.Rule{
 	{Table: flow.TableStatInbound, Goto: flow.TableGwMembers},
+	{Table: flow.TableGwHairpin, Goto: flow.TableGwMembers},
 	{Table: flow.TableGwMembers, Goto: flow.TableGwEntry},
 	{Table: flow.TableGwEntry, Goto: flow.TableGwDrop},
 	// Flow-GW-10. The next table trusts a router's MAC as the source. A packet that arrives with it
@@ -42,29 +46,6 @@ var gatewayRules = append([]flow.Rule{
 	{Table: flow.TableGwResumed, Actions: []flow.Action{flow.Resubmit{Table: flow.TableGwEntry}}},
 	{Table: flow.TableForwarding, Priority: flow.PriorityLow, Actions: []flow.Action{flow.Output{Port: flow.Normal}}},
 }, otherPortRules()...)
-
-// workerRules are Flow-W-1 to Flow-W-6, and the misses of the access lists, which
-// let traffic pass as long as there is no handler of security groups.
-var workerRules = []flow.Rule{
-	{Table: flow.TableStatInbound, Goto: flow.TableVTapInbound},
-	{Table: flow.TableVTapInbound, Goto: flow.TableDHCP},
-	{Table: flow.TableDHCP, Goto: flow.TableARP},
-	{Table: flow.TableARP, Goto: flow.TableACLEgress},
-	{Table: flow.TableARP, Priority: flow.PriorityARPDefault, Match: flow.Match{EthType: flow.EthTypeARP}, Goto: flow.TableForwarding},
-	{Table: flow.TableForwarding, Priority: flow.PriorityLow, Actions: []flow.Action{flow.Output{Port: flow.Normal}}},
-	{Table: flow.TableACLEgress, Goto: flow.TableForwarding},
-	{Table: flow.TableACLIngress, Goto: flow.TableForwarding},
-}
-
-// fromPhysicalNetworks are Phy-1: what comes from a physical network passes the access
-// lists for arrivals, and not those for what VMs send.
-func fromPhysicalNetworks(n *model.Node) (rules []flow.Rule) {
-	for _, port := range n.PhysicalPorts() {
-		rules = append(rules, flow.Rule{Table: flow.TableARP, Priority: flow.PriorityForwarding,
-			Match: flow.Match{InPort: flow.NamedPort(port)}, Goto: flow.TableACLIngress})
-	}
-	return rules
-}
 
 // onIntegrationBridge places rules on n's br-int.
 func onIntegrationBridge(n *model.Node, rules []flow.Rule) (set flow.Set, waiting []handlers.Waiting) {

@@ -120,7 +120,7 @@ var balanced = state.NewFact(func(db state.View, network string) bool {
 
 // port computes the rules that lead to a VM from the other networks of its routers.
 func port(db state.View, p *model.Port, give handlers.Give) {
-	if p.IP.IsValid() && !p.IP.Is4() {
+	if p.IP.Is6() && len(p.AllowedAddresses) == 0 {
 		return
 	}
 	for _, w := range ways.Of(db, p.NetworkID) {
@@ -135,7 +135,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 // toVM are Net-R2 and for a tunnel network Net-R3: Snat-P and Snat-T with priorities of their
 // own, so that a switch shows whether SNAT is on.
 func (w way) toVM(db state.View, p *model.Port) (rules []flow.Rule, missing handlers.Waiting) {
-	rules, missing = w.delivery.To(db, p)
+	rules, missing = w.delivery.ToAll(db, p)
 	for i := range rules {
 		rules[i].Priority = flow.PriorityRouted
 		if rules[i].Table == flow.TableTunnelDefault {

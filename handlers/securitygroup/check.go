@@ -28,15 +28,15 @@ func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 		service.TPSrc = flow.ExactPort(icmpEchoRequest) // the tracker has the type there
 	}
 	var set flow.Set
-	for p := range db.PortsByAddress(source.Network, ip) {
+	if p := db.HolderOfAddress(source.Network, ip); p != nil {
 		var rules []flow.Rule
 		for _, side := range sides(p.MAC, false) {
 			m := service
-			m.EthSrc, m.EthDst, m.Metadata, m.CTState = side.EthSrc, side.EthDst, side.Metadata, side.CTState
-			rules = append(rules, flow.Rule{Table: flow.TableACLRules, Priority: flow.PriorityACLAllowed, Match: m, Goto: flow.TableACLRecirc})
+			m.Registers, m.Metadata, m.CTState = side.Registers, side.Metadata, side.CTState
+			rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PriorityException, Match: m, Goto: flow.TableGroupAllowed})
 		}
 		for _, b := range handlers.BridgesOf(db, p) {
-			set.Rules = append(set.Rules, at(b, rules)...)
+			set.Rules = append(set.Rules, handlers.On(b, rules...)...)
 		}
 	}
 	give(handlers.OwnerOf(name, "check", lb, ip.String()), set, nil)

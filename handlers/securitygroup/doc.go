@@ -6,10 +6,11 @@
 // the rules of that VM and direction for which the connection began. So a connection lives
 // exactly as long as a rule allows it, and nothing depends on what was committed when.
 //
-//	from a VM   40 ct ─▸ 41 ─▸ 43 ─▸ away, or 44 if the receiver is on the same bridge
-//	to a VM     44 ct ─▸ 41 ─▸ 43 ─▸ 80
+//	egress    20 ct ─▸ 71 rules ─▸ 72 allowed ─▸ 73 commit ─▸ 60 forward
+//	ingress   70 ct ─▸ 71 rules ─▸ 72 allowed ─▸ 81 output
+//	flood     62 ct, once ─▸ for each receiver: 70 ─▸ 71 ─▸ 72 ─▸ 81
 //
-// Table 41 has conjunctive matches. A group has one conjunction for each direction and other
-// end (model.AccessList), whose dimensions are the VMs that have the group, protocols with
+// Table 71 has conjunctive matches. A group has one conjunction for each direction and other
+// end (model.AccessList), whose dimensions are the ports that have the group, protocols with
 // ports, and the addresses at the other end.
 package securitygroup

@@ -1,6 +1,7 @@
 package securitygroup
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -84,18 +85,30 @@ var remotes = state.NewFact(func(db state.View, group string) (out []string) {
 	return out
 })
 
-// bridgesOf are the bridges with a VM that has a group.
-var bridgesOf = state.NewFact(func(db state.View, group string) (out []model.DPID) {
-	seen := map[model.DPID]bool{}
+// use is a network on a bridge in which a port has a group.
+type use struct {
+	bridge  model.DPID
+	network string
+	zone    uint16
+	unbound bool // floods reach such a port together with others
+}
+
+// usesOf are all uses of a group, by bridge.
+var usesOf = state.NewFact(func(db state.View, group string) (out []use) {
+	unbound := map[use]bool{}
 	for p := range db.PortsByGroup(group) {
-		for _, b := range handlers.BridgesOf(db, p) {
-			if !seen[b] {
-				seen[b] = true
-				out = append(out, b)
-			}
+		attachments, _ := handlers.AttachmentsOf(db, p)
+		for _, a := range attachments {
+			u := use{bridge: a.DPID, network: p.NetworkID, zone: handlers.ZoneOf(db, p.NetworkID)}
+			unbound[u] = unbound[u] || floodedAsUnbound(a)
 		}
 	}
-	slices.Sort(out)
+	for u, is := range unbound {
+		if u.unbound = is; u.zone != 0 {
+			out = append(out, u)
+		}
+	}
+	slices.SortFunc(out, func(a, b use) int { return cmp.Or(cmp.Compare(a.bridge, b.bridge), cmp.Compare(a.network, b.network)) })
 	return out
 })
 
@@ -107,7 +120,8 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 	}
 	var parts clauses
 	var accept []flow.Rule
-	for _, l := range listsOf.Of(db, g.ID) {
+	lists := listsOf.Of(db, g.ID)
+	for _, l := range lists {
 		for i := range g.Rules {
 			if of, why := g.Rules[i].List(); why == "" && of == l.AccessList {
 				parts.add(l, services, service(&g.Rules[i], p.mode)...)
@@ -117,12 +131,22 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 			parts.add(l, endRemote, l.remote(l.Prefix))
 		}
 		accept = append(accept, flow.Rule{
-			Table: flow.TableACLRules, Priority: flow.PriorityACL, Match: flow.Match{ConjID: l.ID}, Goto: flow.TableACLRecirc,
+			Table: flow.TableGroupRules, Priority: flow.PrioritySpecific, Match: flow.Match{ConjID: l.ID}, Goto: flow.TableGroupAllowed,
 		})
 	}
 	var set flow.Set
-	for _, b := range bridgesOf.Of(db, g.ID) {
-		set.Rules = append(append(set.Rules, at(b, accept)...), at(b, parts.rules)...)
+	uses := usesOf.Of(db, g.ID)
+	for i, u := range uses {
+		if i == 0 || uses[i-1].bridge != u.bridge {
+			set.Rules = append(append(set.Rules, handlers.On(u.bridge, accept...)...), handlers.On(u.bridge, parts.rules...)...)
+		}
+		var floods clauses
+		for _, l := range lists {
+			if u.unbound && !l.Egress {
+				floods.add(l, endOfVM, unboundPorts(u.zone, flow.Match{EthType: flow.EthTypeIPv4, CTState: original}))
+			}
+		}
+		set.Rules = append(set.Rules, handlers.On(u.bridge, floods.rules...)...)
 	}
 	give(handlers.OwnerOf(name, "group", g.ID), set, nil)
 }
@@ -143,7 +167,7 @@ func (c *clauses) add(l list, dimension uint8, matches ...flow.Match) {
 		if !ok {
 			i = len(c.rules)
 			c.index[m] = i
-			c.rules = append(c.rules, flow.Rule{Table: flow.TableACLRules, Priority: flow.PriorityACL, Match: m})
+			c.rules = append(c.rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PrioritySpecific, Match: m})
 		}
 		if r := &c.rules[i]; !slices.Contains(r.Actions, flow.Action(part)) {
 			r.Actions = append(r.Actions, part)

@@ -1,9 +1,7 @@
 package securitygroup
 
 import (
-	"maps"
 	"net/netip"
-	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -14,122 +12,129 @@ import (
 // port computes what the VM of a port and its address need.
 func port(db state.View, p *model.Port, give handlers.Give) {
 	rules, on := policyOf(db)
-	if !on || p.MAC.IsMulticast() {
-		return
-	}
-	if w := handlers.LacksMAC(db, p); w != "" {
-		give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{}, []handlers.Waiting{w})
+	if !on {
 		return
 	}
 	set, waiting := ofVM(db, p, rules.closed || len(p.SecurityGroups) > 0)
 	give(handlers.OwnerOf(name, "port", p.Key()), set, waiting)
-	if len(p.SecurityGroups) > 0 {
+	if len(p.SecurityGroups) > 0 && !p.MAC.IsMulticast() && handlers.LacksMAC(db, p) == "" {
 		give(handlers.OwnerOf(name, "member", p.Key()), asRemote(db, p), nil)
 	}
 }
 
 // ofVM are the rules on the bridges that a VM is, or may be moving to.
 func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []handlers.Waiting) {
-	bridges := handlers.BridgesOf(db, p)
-	if len(bridges) == 0 {
+	attachments, _ := handlers.AttachmentsOf(db, p)
+	if len(attachments) == 0 {
 		return set, nil // the VM doesn't run
 	}
-	var rules []flow.Rule
-	if handlers.TunnelOf(db, p.NetworkID) == (handlers.Tunnel{}) { // tenant bridges have it already
-		rules = append(rules, flow.Rule{
-			Table: flow.TableACLRecirc, Priority: flow.PriorityACL, Match: flow.Match{EthDst: p.MAC}, Goto: flow.TableACLIngress,
-		})
-	}
+	zone := handlers.ZoneOf(db, p.NetworkID)
+	// own is for every bridge, and unbound for those where floods reach the port together with others.
+	own, unbound := []flow.Rule(nil), []flow.Rule{bypassIngress(unboundPorts(zone, flow.Match{}))}
 	if judged {
-		zone := zones.Of(db, p.NetworkID)
 		if zone == 0 {
 			waiting = append(waiting, handlers.Waitf("conntrack zone of network %s", p.NetworkID))
 		}
-		rules = append(rules, tracked(p.MAC, zone)...)
-		var own clauses
+		own, unbound = tracked(p.MAC, zone), nil
+		if ip := handlers.OwnAddress(db, p); ip.IsValid() {
+			own = append(own, ownConnections(p.MAC, ip)...)
+		}
+		if len(attachments) == 1 && !handlers.MayBeAnywhere(db, p) {
+			own = append(own, commitAtIngress(p.MAC, zone))
+		}
+		if handlers.ForwardsDHCP(db, p) {
+			requests, responses := forwardedDHCP(p, handlers.NetworkOf(db, p.NetworkID).Prefix())
+			for _, m := range requests {
+				own = append(own, bypassEgress(handlers.SubjectOf(p.MAC).Match(m)))
+			}
+			own, unbound = append(own, bypassIngress(handlers.SubjectOf(p.MAC).Match(responses))), []flow.Rule{bypassIngress(unboundPorts(zone, responses))}
+		}
+		var ends clauses
 		for _, id := range p.SecurityGroups {
 			if db.SecurityGroup(id) == nil {
 				waiting = append(waiting, handlers.Waitf("security group %s", id))
 			}
 			for _, l := range listsOf.Of(db, id) {
-				own.add(l, endOfVM, sides(p.MAC, l.Egress)...)
+				ends.add(l, endOfVM, sides(p.MAC, l.Egress)...)
 			}
 		}
-		rules = append(rules, own.rules...)
+		own = append(own, ends.rules...)
 	}
-	for _, b := range bridges {
-		set.Rules = append(set.Rules, at(b, rules)...)
+	for _, a := range attachments {
+		set.Rules = append(set.Rules, handlers.On(a.DPID, own...)...)
+		if floodedAsUnbound(a) {
+			set.Rules = append(set.Rules, handlers.On(a.DPID, unbound...)...)
+		}
 	}
 	return set, waiting
 }
 
-// zones are the conntrack zones of networks; 0: none is decided.
-var zones = state.NewFact(func(db state.View, network string) uint16 {
-	if st := db.NetworkStatus(network); st != nil {
-		return st.Zone
-	}
-	return 0
-})
+func floodedAsUnbound(a handlers.Attachment) bool { return a.Interface == "" || a.Learning }
 
-// tracked leads the packets of a VM through the connection tracker to the lists. Without a
-// zone, and with IPv6, of which the lists know nothing, they are dropped.
-func tracked(mac model.MAC, zone uint16) []flow.Rule {
-	from, to := flow.Match{EthType: flow.EthTypeIPv4, EthSrc: mac}, flow.Match{EthType: flow.EthTypeIPv4, EthDst: mac}
-	from6, to6 := flow.Match{EthType: flow.EthTypeIPv6, EthSrc: mac}, flow.Match{EthType: flow.EthTypeIPv6, EthDst: mac}
-	judge := func(end uint64) []flow.Action {
-		if zone == 0 {
-			return nil
-		}
-		return []flow.Action{flow.SetUint{Field: flow.FieldMetadata, Value: end}, flow.CT{Table: flow.TableACLRules, Zone: zone}}
-	}
-	return []flow.Rule{
-		{Table: flow.TableACLEgress, Priority: flow.PriorityACL, Match: from, Actions: judge(leaving)},
-		{Table: flow.TableACLIngress, Priority: flow.PriorityACL, Match: to, Actions: judge(arriving)},
-		{Table: flow.TableARP, Priority: flow.PriorityACL, Match: from6},
-		{Table: flow.TableARP, Priority: flow.PriorityACL, Match: to6},
-	}
+// unboundPorts returns m for floods to the unbound ports of the network with a zone.
+func unboundPorts(zone uint16, m flow.Match) flow.Match {
+	m.Registers = m.Registers.And(handlers.RegZone, uint32(zone), allBits)
+	return handlers.UnboundPorts.Match(m)
 }
+
+// forwardedDHCP matches what passes a port's groups so that it gets a lease from a server in its network.
+// The server of a port without an address may be anywhere behind a relay.
+func forwardedDHCP(p *model.Port, network netip.Prefix) (requests []flow.Match, responses flow.Match) {
+	everybody, responses := handlers.DHCPRequest, handlers.DHCPResponse
+	everybody.IPDst = netip.MustParsePrefix("255.255.255.255/32")
+	requests = []flow.Match{everybody}
+	if network.Addr().Is4() && network.Bits() > 0 && network != everybody.IPDst {
+		server := handlers.DHCPRequest
+		server.IPDst = network
+		if requests = append(requests, server); p.IP.IsValid() {
+			responses.IPSrc = network
+		}
+	}
+	return requests, responses
+}
+
+// tracked leads the IPv4 packets of a VM through the connection tracker to the lists. Other protocols, of
+// which the lists know nothing, are dropped, and so is everything while the network has no zone.
+func tracked(mac model.MAC, zone uint16) []flow.Rule {
+	port := handlers.SubjectOf(mac)
+	rules := []flow.Rule{
+		{Table: flow.TableEgress, Priority: priorityOther, Match: port.Match(flow.Match{})},
+		{Table: flow.TableIngress, Priority: priorityOther, Match: port.Match(flow.Match{})},
+	}
+	if zone == 0 {
+		return rules
+	}
+	network, track := handlers.Load(handlers.RegZone, uint32(zone)), flow.CT{Table: flow.TableGroupRules, Zone: zone}
+	return append(rules,
+		flow.Rule{Table: flow.TableEgress, Priority: priorityTrack, Match: port.Match(ipv4), Actions: []flow.Action{network, track}},
+		flow.Rule{
+			Table: flow.TableIngress, Priority: priorityTrack, Match: port.Match(ipv4),
+			Actions: []flow.Action{network, handlers.Load(handlers.RegDirection, handlers.DirectionIngress), track},
+		},
+		flow.Rule{
+			Table: flow.TableIngress, Priority: priorityStateless, Match: port.Match(flow.Match{EthType: flow.EthTypeIPv4, Registers: stateless}),
+			Actions: []flow.Action{network}, Goto: flow.TableGroupRules,
+		})
+}
+
+// The states of packets that go the way of their connection's first one, and of the others.
+var (
+	original = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv | flow.CTRpl}
+	reverse  = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTInv | flow.CTRpl}
+)
 
 // sides match the packets of a VM that rules of one direction are about: those of the first
 // sender of a connection when the VM sends (egress) or gets them (ingress), and the answers
 // the other way.
-func sides(mac model.MAC, egress bool) []flow.Match {
-	first, answer := flow.Match{EthSrc: mac, Metadata: metadata(leaving)}, flow.Match{EthDst: mac, Metadata: metadata(arriving)}
-	if !egress {
+func sides(mac model.MAC, outbound bool) []flow.Match {
+	const bit = handlers.DirectionIngress // it is set for stateless ingress too
+	first, answer := flow.Registers{}.And(handlers.RegDirection, 0, bit), flow.Registers{}.And(handlers.RegDirection, bit, bit)
+	if !outbound {
 		first, answer = answer, first
 	}
-	first.CTState = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv | flow.CTRpl}
-	answer.CTState = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTInv | flow.CTRpl}
-	first.EthType, answer.EthType = flow.EthTypeIPv4, flow.EthTypeIPv4
-	return []flow.Match{first, answer}
-}
-
-// asRemote adds the addresses of a port to the lists about the groups that it has.
-func asRemote(db state.View, p *model.Port) (set flow.Set) {
-	addresses := slices.DeleteFunc(p.Addresses(), func(a netip.Prefix) bool {
-		return a.Bits() == 0 // a VM that may send from anywhere: its group is not everybody
-	})
-	// Groups that share a bridge share the match for an address, so clauses are collected by bridge.
-	byBridge := map[model.DPID]*clauses{}
-	for _, id := range p.SecurityGroups {
-		for _, user := range remotes.Of(db, id) {
-			for _, l := range listsOf.Of(db, user) {
-				if l.Group != id {
-					continue
-				}
-				for _, b := range bridgesOf.Of(db, user) {
-					if byBridge[b] == nil {
-						byBridge[b] = &clauses{}
-					}
-					for _, a := range addresses {
-						byBridge[b].add(l, endRemote, l.remote(a))
-					}
-				}
-			}
-		}
+	port := handlers.SubjectOf(mac)
+	return []flow.Match{
+		port.Match(flow.Match{EthType: flow.EthTypeIPv4, Registers: first, CTState: original}),
+		port.Match(flow.Match{EthType: flow.EthTypeIPv4, Registers: answer, CTState: reverse}),
 	}
-	for _, b := range slices.Sorted(maps.Keys(byBridge)) {
-		set.Rules = append(set.Rules, at(b, byBridge[b].rules)...)
-	}
-	return set
 }

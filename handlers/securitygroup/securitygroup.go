@@ -4,7 +4,6 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/southbound/flow"
 )
 
 const name = "securitygroup"
@@ -14,7 +13,7 @@ const name = "securitygroup"
 // for each member of a balancer that is checked.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.For(node), handlers.For(network), handlers.For(group), handlers.For(port), handlers.ForEach(members, check),
+		handlers.For(node), handlers.For(group), handlers.For(port), handlers.ForEach(members, check),
 	}}
 }
 
@@ -36,22 +35,4 @@ var policies = state.NewFact(func(db state.View, _ struct{}) policy {
 func policyOf(db state.View) (p policy, on bool) {
 	p = policies.Of(db, struct{}{})
 	return p, p.mode != model.SecurityGroupsOff
-}
-
-// The metadata of a packet says which of its two ends is judged.
-const (
-	leaving  = 1 // the VM that sends it
-	arriving = 2 // the VM that gets it
-)
-
-func metadata(v uint64) flow.Masked64 { return flow.Masked64{Value: v, Mask: ^uint64(0)} }
-
-// at places rules on a bridge.
-func at(bridge model.DPID, rules []flow.Rule) []flow.Rule {
-	out := make([]flow.Rule, len(rules))
-	for i, r := range rules {
-		r.Switch = bridge
-		out[i] = r
-	}
-	return out
 }

@@ -41,13 +41,13 @@ func Delivers(db state.View, r *model.Router) bool {
 
 // port computes the rules that lead answers to a VM, for each router of its network.
 func port(db state.View, p *model.Port, give handlers.Give) {
-	if p.IP.IsValid() && !p.IP.Is4() {
+	if p.IP.Is6() && len(p.AllowedAddresses) == 0 {
 		return
 	}
 	for _, x := range exits.Of(db, p.NetworkID) {
 		set, missing := flow.Set{}, x.missing
 		if missing == "" {
-			set.Rules, missing = x.delivery.To(db, p)
+			set.Rules, missing = x.delivery.ToAll(db, p)
 		}
 		give(handlers.OwnerOf(Name, x.router, "port", p.Key()), set, handlers.Waits(missing))
 	}

@@ -75,10 +75,10 @@ func (s shared) leave() []flow.Action {
 	}, s.Leave()...)
 }
 
-// downstream is Snat-D: what comes for the SNAT address gets its VM's address
+// downstream is Snat-D: what comes from the external network for the SNAT address gets its VM's address
 // back and goes on in the next table, without the tag of the external network.
 func (s shared) downstream() flow.Rule {
-	m := flow.Match{EthType: flow.EthTypeIPv4, IPDst: flow.Host(s.SNATIP)}
+	m := flow.Match{InPort: flow.NamedPort(s.Patch), EthType: flow.EthTypeIPv4, IPDst: flow.Host(s.SNATIP)}
 	var actions []flow.Action
 	if s.ExternalTag != 0 {
 		m.VLAN = flow.VLANID(s.ExternalTag)
@@ -118,7 +118,7 @@ func (s shared) internalDrops(db state.View, internal []string) (rules []flow.Ru
 		}
 	}
 	for _, id := range internal {
-		for _, vip := range vips.Of(db, id) {
+		for _, vip := range handlers.VIPsOf(db, id) {
 			if !within(inside, vip) {
 				drop(flow.Host(vip))
 			}
@@ -126,16 +126,6 @@ func (s shared) internalDrops(db state.View, internal []string) (rules []flow.Ru
 	}
 	return rules, waiting
 }
-
-// vips are the virtual addresses of a network's balancers.
-var vips = state.NewFact(func(db state.View, network string) (out []netip.Addr) {
-	for lb := range db.LoadBalancersByNetwork(network) {
-		if lb.VIP.Is4() {
-			out = append(out, lb.VIP)
-		}
-	}
-	return out
-})
 
 func within(prefixes []netip.Prefix, a netip.Addr) bool {
 	for _, p := range prefixes {

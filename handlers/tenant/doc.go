@@ -1,3 +1,3 @@
-// Package tenant computes how VMs of one tunnel network reach each other: by the tenant
-// bridge of their worker, and through tunnels to other workers.
+// Package tenant computes the rules of br-tun, which carries the frames of tunnel networks between a
+// worker's bridges and other nodes.
 package tenant

@@ -3,27 +3,22 @@ package tenant
 import (
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
 // Name is the name of the handler.
 const Name = "tenant"
 
-// New makes the handler. For each tunnel network it has an owner on each worker, and one
-// for each port.
+// New makes the handler. It has an owner for each node, for each tunnel network on a worker, and for each
+// port.
 func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.ForEach(tunnels, network), handlers.For(port)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(network), handlers.For(sources), handlers.For(worker), handlers.For(port)}}
 }
 
-// tunnels are the tunnels of a network: one or none.
-func tunnels(n *model.Network) []struct{} {
-	if n.Type.IsTunnel() {
-		return make([]struct{}, 1)
+// network reports what a tunnel network is missing, once for all its ports.
+func network(db state.View, n *model.Network, give handlers.Give) {
+	if t := handlers.TunnelOf(db, n.ID); t.Missing != "" {
+		give(handlers.OwnerOf(Name, "network", n.ID), flow.Set{}, []handlers.Waiting{t.Missing})
 	}
-	return nil
-}
-
-// patchToTunnel is the port of a tenant bridge that leads to br-tun.
-func patchToTunnel(t handlers.Tunnel) flow.Port {
-	return flow.NamedPort(model.TenantPatchPort(t.Segment))
 }

@@ -6,6 +6,7 @@ const (
 	TableStatInbound  uint8 = 0  // STAT_INBOUND_TABLE
 	TableVTapInbound  uint8 = 1  // VTAP_INBOUND_TABLE
 	TableDHCP         uint8 = 5  // DHCP_TABLE
+	TableGwHairpin    uint8 = 10 // kvnet's own: replies to clients in a balancer's own network
 	TableGwMembers    uint8 = 30 // kvnet's own
 	TableGwEntry      uint8 = 31 // GW_ENTRY_TABLE (the SNAT seed: PRE_FLAT_TABLE)
 	TableGwDrop       uint8 = 32 // GW_DROP_TABLE (the SNAT seed: FLAT_TABLE)

@@ -1,0 +1,97 @@
+package handlers
+
+import (
+	"net/netip"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// GatewayAddress returns the address at which a router answers in a network. It is invalid if no router
+// has the network: then a VM may be the gateway.
+func GatewayAddress(db state.View, network string) netip.Addr {
+	return gatewayAddresses.Of(db, network)
+}
+
+var gatewayAddresses = state.NewFact(func(db state.View, network string) netip.Addr {
+	if n := NetworkOf(db, network); n != nil {
+		for range db.RoutersByInternal(network) {
+			return n.GatewayIP
+		}
+	}
+	return netip.Addr{}
+})
+
+// AddressConflict says who else has a port's address, so that the port can't use it. It is empty if the
+// port can.
+func AddressConflict(db state.View, p *model.Port) Waiting {
+	if !p.IP.IsValid() {
+		return ""
+	}
+	if holder := db.HolderOfAddress(p.NetworkID, p.IP); holder != nil && holder.MAC != p.MAC {
+		return Waitf("another address for port %s, because the older port %s has %s", p.MAC, holder.MAC, p.IP)
+	}
+	return ""
+}
+
+// OwnAddress returns the IPv4 address of a port. It is invalid if the port has none that it can use.
+func OwnAddress(db state.View, p *model.Port) netip.Addr {
+	if !p.IP.Is4() || AddressConflict(db, p) != "" {
+		return netip.Addr{}
+	}
+	return p.IP
+}
+
+// AllowedPrefixes returns the IPv4 prefixes that a port may use besides its own address.
+func AllowedPrefixes(p *model.Port) (out []netip.Prefix) {
+	for _, a := range p.AllowedAddresses {
+		if a.Addr().Is4() && !slices.Contains(out, a.Masked()) {
+			out = append(out, a.Masked())
+		}
+	}
+	return out
+}
+
+// MatchPrefix returns a prefix as a match wants it: one that holds all addresses is absent.
+func MatchPrefix(p netip.Prefix) netip.Prefix {
+	if p.Bits() == 0 {
+		return netip.Prefix{}
+	}
+	return p
+}
+
+// WithAddress returns p as if ip were its own address. Rules for a virtual address are those of such a port.
+func WithAddress(p *model.Port, ip netip.Addr) *model.Port {
+	if p == nil || p.IP == ip {
+		return p
+	}
+	virtual := *p
+	virtual.IP = ip
+	return &virtual
+}
+
+// VirtualAddresses returns the virtual addresses that a port holds.
+func VirtualAddresses(db state.View, p *model.Port) (out []netip.Addr) {
+	if st := db.PortStatus(p); st != nil {
+		for _, ip := range st.VirtualIPs {
+			if holder := db.HolderOfAddress(p.NetworkID, ip); holder != nil && holder.MAC == p.MAC && ip != p.IP {
+				out = append(out, ip)
+			}
+		}
+	}
+	return out
+}
+
+// ForwardsDHCP reports whether a port's DHCP requests go to a server in its network instead of kvnet.
+func ForwardsDHCP(db state.View, p *model.Port) bool {
+	n := NetworkOf(db, p.NetworkID)
+	return n != nil && !n.ServesDHCP() || !p.IP.IsValid() && !p.IPGiven
+}
+
+// DHCPRequest and DHCPResponse match what DHCP clients and servers send.
+var (
+	DHCPRequest  = flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoUDP, TPSrc: flow.ExactPort(68), TPDst: flow.ExactPort(67)}
+	DHCPResponse = flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoUDP, TPSrc: flow.ExactPort(67), TPDst: flow.ExactPort(68)}
+)

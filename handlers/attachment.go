@@ -1,0 +1,124 @@
+package handlers
+
+import (
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// Attachment is a bridge with rules for a port.
+type Attachment struct {
+	Switch
+	Segment Segment
+	// Interface is the interface that the port is bound to. Empty: the port is recognised by its MAC on
+	// unbound interfaces.
+	Interface string
+	// Target says that the VM may be migrating there.
+	Target bool
+}
+
+// AttachmentsOf returns the bridges with rules for a port: where its VM runs, then its migration targets.
+// missing says why a bridge has none.
+func AttachmentsOf(db state.View, p *model.Port) (out []Attachment, missing Waiting) {
+	if p.MAC.IsMulticast() {
+		return nil, Waitf("unicast MAC of port %s", p.MAC)
+	}
+	if missing = LacksMAC(db, p); missing != "" {
+		return nil, missing
+	}
+	add := func(s Switch, intf string, target bool) {
+		segment, why := SegmentOf(db, s.Worker, p.NetworkID)
+		if why == "" && segment.IsTunnel() && s.Tenant == 0 && s.Learning {
+			why = Waitf("OVSDB of node %s, without which br-int carries no tunnel network", s.Worker)
+		}
+		if why != "" {
+			missing = why
+			return
+		}
+		out = append(out, Attachment{s, segment, intf, target})
+	}
+	if MayBeAnywhere(db, p) {
+		for _, s := range FallbackSwitches(db) {
+			add(s, "", false)
+		}
+	}
+	for _, l := range locationsOf(db, p) {
+		add(switches.Of(db, tenantOnNode{l.worker, l.tenant}), l.intf, l.target)
+	}
+	return out, missing
+}
+
+// MayBeAnywhere reports whether a port of a FLAT or VLAN network has no known worker, and so is looked
+// for on all. A port from Kubernetes is not: without a worker its VM is stopped.
+func MayBeAnywhere(db state.View, p *model.Port) bool {
+	return p.Origin == model.Origin{} && deviceOf(db, p) == "" && TunnelOf(db, p.NetworkID) == Tunnel{}
+}
+
+// SentBy reports whether a frame that came to a switch by a port may be from the VM of p.
+func SentBy(db state.View, p *model.Port, sw model.DPID, inPort uint32) bool {
+	attachments, _ := AttachmentsOf(db, p)
+	return slices.ContainsFunc(attachments, func(a Attachment) bool {
+		if a.DPID != sw || a.Interface == "" {
+			return a.DPID == sw
+		}
+		port := db.SwitchPort(sw, a.Interface)
+		return port != nil && port.Number == inPort
+	})
+}
+
+// location is a bridge of a worker where a port is.
+type location struct {
+	worker string
+	tenant uint32 // Switch.Tenant
+	intf   string
+	target bool
+}
+
+// locationsOf returns where a port's VM runs and then its migration targets, each bridge once.
+func locationsOf(db state.View, p *model.Port) (out []location) {
+	for i, x := range plugsOf(db, p) {
+		h := hosts.Of(db, x.DeviceID)
+		if !h.tenants {
+			continue
+		}
+		tenant, ok := tenantOf(db, h, x, p.NetworkID)
+		if ok && !slices.ContainsFunc(out, func(l location) bool { return l.worker == h.name && l.tenant == tenant }) {
+			out = append(out, location{h.name, tenant, x.Interface, i > 0})
+		}
+	}
+	return out
+}
+
+// plugsOf returns where a port's VM runs, followed by its migration targets. A binding that was decided
+// for another network counts no more.
+func plugsOf(db state.View, p *model.Port) []model.Plug {
+	st := db.PortStatus(p)
+	if st == nil {
+		return []model.Plug{{DeviceID: p.DeviceID}}
+	}
+	if st.NetworkID != p.NetworkID {
+		return nil
+	}
+	return st.Plugs()
+}
+
+// tenantOf returns Switch.Tenant of the bridge that a plug is on. An unbound port is on the network's own
+// bridge if there is one, or if one is kept for unbound interfaces.
+func tenantOf(db state.View, h host, x model.Plug, network string) (tenant uint32, ok bool) {
+	t := TunnelOf(db, network)
+	if t == (Tunnel{}) {
+		return 0, x.Bridge == "" || x.Bridge == model.BridgeIntegration
+	}
+	switch {
+	case t.Missing != "" || !h.tenants:
+		return 0, false
+	case x.Bridge == model.BridgeIntegration:
+		return 0, true
+	case x.Bridge != "":
+		return t.Segment, x.Bridge == t.bridge
+	case t.dedicated || hasUnbound.Of(db, bridgeOnNode{h.name, t.bridge}):
+		return t.Segment, true
+	}
+	return 0, true
+}

@@ -1,0 +1,97 @@
+package handlers
+
+import (
+	"encoding/binary"
+	"hash/fnv"
+
+	"kvnet/model"
+	"kvnet/southbound/flow"
+)
+
+// Registers that carry a frame's identity through the stages of a worker's bridge. None depends on the
+// address family.
+const (
+	RegOrigin    = 0 // OriginVM, or 0 for a frame from an uplink, a tunnel or the controller
+	RegDirection = 1 // which end security groups evaluate
+	RegUnbound   = 2 // 1: unbound interfaces get the frame
+	RegMark      = 3 // the conntrack mark that is still to be committed
+	RegSegment   = 4 // the Segment
+	RegMulticast = 5 // 1: the destination MAC is multicast
+	RegZone      = 6 // the conntrack zone of the network of the evaluated port
+)
+
+// Values of these registers.
+const (
+	OriginVM = 1
+
+	DirectionEgress  = 0
+	DirectionIngress = 2
+	// DirectionStateless is ingress for a packet that counts as the first of its connection.
+	DirectionStateless = 3
+)
+
+var registerFields = [...]flow.Field{flow.FieldReg0, flow.FieldReg1, flow.FieldReg2, flow.FieldReg3, flow.FieldReg4, flow.FieldReg5, flow.FieldReg6}
+
+// Load is the action that writes a register.
+func Load(register int, value uint32) flow.Action {
+	return flow.Load{Field: registerFields[register], Value: uint64(value)}
+}
+
+// LoadMulticast sets RegMulticast from the destination MAC.
+var LoadMulticast flow.Action = flow.Move{From: flow.FieldEthDst, FromBit: 40, Bits: 1, To: registerFields[RegMulticast]}
+
+// LearnInterface has the switch remember the interface of an unbound sender, for as long as a hardware
+// switch would.
+var LearnInterface flow.Action = flow.LearnPort{Table: flow.TableLearned, HardTimeout: 300, Cookie: 1}
+
+// Subject is the port that the present stage is about: the source until the forward stage, and the
+// destination from then on. A frame carries it in its metadata.
+type Subject uint64
+
+const (
+	// NoPort is the subject of a frame from or to a MAC that no port has.
+	NoPort Subject = 0
+	// UnboundPorts stands for all unbound ports of the network in RegZone. A flood reaches either all
+	// of their interfaces or none.
+	UnboundPorts Subject = 1 << 48
+)
+
+// SubjectOf returns the subject of a port, which is its MAC.
+func SubjectOf(mac model.MAC) Subject {
+	return Subject(binary.BigEndian.Uint64(append([]byte{0, 0}, mac[:]...)))
+}
+
+// Load is the action that makes s the subject.
+func (s Subject) Load() flow.Action { return flow.SetUint{Field: flow.FieldMetadata, Value: uint64(s)} }
+
+// Match returns m for frames whose subject is s.
+func (s Subject) Match(m flow.Match) flow.Match {
+	m.Metadata = flow.Masked64{Value: uint64(s), Mask: ^uint64(0)}
+	return m
+}
+
+// portMeters bounds the meters of a bridge, which are never deleted.
+const portMeters = 1 << 12
+
+// ToController is the rule that sends frames of a port that match m to the controller. All such rules
+// of a port share a meter.
+func ToController(sw model.DPID, mac model.MAC, m flow.Match) flow.Rule {
+	const wholeFrame = 0xffff
+	h := fnv.New32a()
+	h.Write(mac[:])
+	m.EthSrc = mac
+	return flow.Rule{
+		Switch: sw, Table: flow.TableMetered, Priority: flow.PrioritySpecific, Match: SubjectOf(mac).Match(m),
+		Actions: []flow.Action{flow.Meter{ID: flow.MeterIDPorts + h.Sum32()%portMeters}, flow.Output{Port: flow.Controller, MaxLen: wholeFrame}},
+	}
+}
+
+// On returns copies of rules for a switch.
+func On(sw model.DPID, rules ...flow.Rule) []flow.Rule {
+	out := make([]flow.Rule, len(rules))
+	for i, r := range rules {
+		r.Switch = sw
+		out[i] = r
+	}
+	return out
+}

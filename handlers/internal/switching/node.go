@@ -1,0 +1,95 @@
+package switching
+
+import (
+	"maps"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// members are the ports of one network on one bridge.
+type members struct {
+	handlers.LocalPorts
+	network string
+	segment handlers.Segment
+	zone    uint16
+}
+
+// bridge is a bridge with all that is attached to it.
+type bridge struct {
+	handlers.Switch
+	uplinks  []string
+	unbound  []model.UnboundInterface
+	networks []members
+	// open says that VMs need no port, so unbound interfaces get all floods of their segment.
+	open bool
+}
+
+// node computes the flood lists, the uplinks and the unbound interfaces of a worker's bridges.
+func node(db state.View, n *model.Node, give handlers.Give) {
+	switches := handlers.SwitchesOn(db, n.Hostname)
+	if len(switches) == 0 {
+		return
+	}
+	networks := map[uint32][]members{}
+	for _, id := range handlers.NetworksOn(db, n.Hostname) {
+		segment, _ := handlers.SegmentOf(db, n.Hostname, id)
+		for _, ports := range handlers.LocalPortsOf(db, n.Hostname, id) {
+			networks[ports.Tenant] = append(networks[ports.Tenant], members{ports, id, segment, handlers.ZoneOf(db, id)})
+		}
+	}
+	var shared []flow.Rule
+	byNetwork := map[string][]flow.Rule{}
+	for _, s := range switches {
+		b := bridge{s, handlers.PhysicalNetworksOf(db, n.Hostname), handlers.UnboundInterfacesOf(db, s), networks[s.Tenant], !db.Policy().Closed()}
+		for _, m := range b.networks {
+			if m.segment.IsTunnel() && (s.Tenant != 0 || !s.Learning) {
+				byNetwork[m.network] = append(byNetwork[m.network], handlers.On(s.DPID, b.flood(m.segment, m.segment.Exactly(), []members{m}))...)
+			}
+		}
+		shared = append(shared, handlers.On(s.DPID, slices.Concat(b.providers(), b.tunnels(), b.unboundInterfaces())...)...)
+	}
+	give(handlers.OwnerOf(name, "node", n.Hostname), flow.Set{Rules: shared}, nil)
+	for _, id := range slices.Sorted(maps.Keys(byNetwork)) {
+		give(handlers.OwnerOf(name, "network", id, n.Hostname), flow.Set{Rules: byNetwork[id]}, nil)
+	}
+}
+
+// flood is the flood list of a segment. Each receiver's security groups decide for themselves, and each has
+// a rule of its own for the output, so that an interface that disappears takes nothing else along.
+func (b bridge) flood(segment handlers.Segment, m flow.Registers, networks []members) flow.Rule {
+	ingress := flow.Resubmit{Table: flow.TableIngress}
+	r := flow.Rule{Table: flow.TableFlood, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: m}}
+	for _, x := range networks {
+		if !b.Learning {
+			for _, mac := range x.Bound {
+				r.Actions = append(r.Actions, handlers.SubjectOf(mac).Load(), ingress)
+			}
+		}
+		if x.Unbound || b.Learning {
+			r.Actions, r.Goto = append(r.Actions, handlers.UnboundPorts.Load(), handlers.Load(handlers.RegZone, uint32(x.zone)), ingress), flow.TableUnbound
+		}
+	}
+	if b.open && (b.Tenant != 0 || !segment.IsTunnel()) {
+		r.Actions, r.Goto = append(r.Actions, handlers.UnboundPorts.Load(), handlers.Load(handlers.RegUnbound, 1)), flow.TableUnbound
+	}
+	return r
+}
+
+// tunnels connect br-int to br-tun, if a tunnel network has a port there.
+func (b bridge) tunnels() []flow.Rule {
+	if b.Tenant != 0 || b.Learning || !slices.ContainsFunc(b.networks, func(m members) bool { return m.segment.IsTunnel() }) {
+		return nil
+	}
+	return []flow.Rule{handlers.SegmentFromAcross(b.DPID, flow.PortIntToTun), {
+		Table: flow.TableUplink, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: fromVM(handlers.InTunnelNetwork)},
+		Actions: []flow.Action{handlers.SegmentAcross(flow.PortIntToTun)},
+	}}
+}
+
+func fromVM(r flow.Registers) flow.Registers {
+	return r.And(handlers.RegOrigin, handlers.OriginVM, 1<<32-1)
+}

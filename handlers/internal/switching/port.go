@@ -1,0 +1,160 @@
+package switching
+
+import (
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+var broadcast = model.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+
+// port computes how frames from and for a port are recognised and delivered.
+func port(db state.View, p *model.Port, give handlers.Give) {
+	attachments, missing := handlers.AttachmentsOf(db, p)
+	anywhere := handlers.MayBeAnywhere(db, p)
+	var rules []flow.Rule
+	for _, a := range attachments {
+		rules = append(rules, handlers.On(a.DPID, slices.Concat(
+			classify(a, p.MAC, anywhere), forward(a, p.MAC, anywhere || len(attachments) > 1), output(a, p.MAC))...)...)
+	}
+	if len(attachments) > 0 {
+		rules = slices.Concat(rules, reserveMAC(db, p, attachments), directARP(db, p, attachments))
+	}
+	give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, handlers.Waits(missing))
+}
+
+// classify recognises the port by its interface, or by its MAC on unbound interfaces with the right tag.
+func classify(a handlers.Attachment, mac model.MAC, anywhere bool) []flow.Rule {
+	r := flow.Rule{Priority: flow.PrioritySpecific, Actions: []flow.Action{handlers.SubjectOf(mac).Load(), a.Segment.Load()}, Goto: flow.TablePortSecurity}
+	if a.Interface != "" {
+		r.Table, r.Match.InPort = flow.TableClassify, flow.NamedPort(a.Interface)
+		r.Actions = append(r.Actions, handlers.Load(handlers.RegOrigin, handlers.OriginVM))
+		return []flow.Rule{r}
+	}
+	r.Table, r.Match.EthSrc = flow.TableClassifyMAC, mac
+	switch {
+	case a.UnnamedUplinks && anywhere && a.Segment.Tag() != 0: // with its tag, the frame is from the VM on another worker
+		return []flow.Rule{r, {
+			Table: flow.TableClassifyMAC, Priority: flow.PriorityException, Match: flow.Match{EthSrc: mac, VLAN: flow.VLANID(a.Segment.Tag())},
+			Actions: []flow.Action{handlers.Load(handlers.RegOrigin, 0)}, Goto: flow.TableForward,
+		}}
+	case a.Learning:
+		return []flow.Rule{r}
+	case a.Tenant != 0:
+	case a.Segment.IsTunnel():
+		r.Match.Registers = handlers.FromAnonymousTrunk
+	default:
+		r.Match.Registers = handlers.InVLAN(a.Segment.Tag())
+	}
+	r.Actions = append(r.Actions, handlers.LearnInterface)
+	return []flow.Rule{r}
+}
+
+// reserveMAC keeps other interfaces from using the port's MAC, on the bridges that accept unknown MACs.
+func reserveMAC(db state.View, p *model.Port, attachments []handlers.Attachment) (rules []flow.Rule) {
+	policy := db.Policy()
+	if !policy.Guarded() {
+		return nil
+	}
+	done := map[model.DPID]bool{}
+	reserve := func(s handlers.Switch) {
+		if !done[s.DPID] {
+			done[s.DPID] = true
+			rules = append(rules, flow.Rule{Switch: s.DPID, Table: flow.TableClassifyMAC, Priority: flow.PriorityGeneral, Match: flow.Match{EthSrc: p.MAC}})
+		}
+	}
+	for _, a := range attachments {
+		if a.Learning && a.Interface != "" && (a.UnnamedUplinks || !policy.Closed()) {
+			reserve(a.Switch)
+		}
+	}
+	if !policy.Closed() {
+		for _, s := range openSwitches.Of(db, p.NetworkID) {
+			reserve(s)
+		}
+	}
+	return rules
+}
+
+// openSwitches are the bridges on which an unbound interface can send into a network.
+var openSwitches = state.NewFact(func(db state.View, network string) (out []handlers.Switch) {
+	all := handlers.FallbackSwitches(db)
+	if handlers.TunnelOf(db, network) != (handlers.Tunnel{}) {
+		all = handlers.SwitchesOf(db, network)
+	}
+	for _, s := range all {
+		if !s.Learning && handlers.HasUnboundInterfaces(db, s) {
+			out = append(out, s)
+		}
+	}
+	return out
+})
+
+// forward makes the port the destination of frames for its MAC. If the VM may be elsewhere, what local VMs
+// send goes there too.
+func forward(a handlers.Attachment, mac model.MAC, elsewhere bool) (rules []flow.Rule) {
+	r := flow.Rule{
+		Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: flow.Match{EthDst: mac},
+		Actions: []flow.Action{handlers.SubjectOf(mac).Load()}, Goto: flow.TableIngress,
+	}
+	if a.Learning && a.Tenant == 0 {
+		return []flow.Rule{r} // NORMAL keeps VLANs apart, and finds the uplink
+	}
+	if elsewhere {
+		r.Actions = append([]flow.Action{flow.Resubmit{Table: flow.TableUplink}}, r.Actions...)
+	}
+	for _, segment := range a.Segment.Overlapping() {
+		r.Match.Registers = segment
+		rules = append(rules, r)
+	}
+	return rules
+}
+
+// output delivers to the port. A migration target gets nothing until the switch has seen the VM run there:
+// the waiting hypervisor would queue the frames, and replay them to the guest.
+func output(a handlers.Attachment, mac model.MAC) []flow.Rule {
+	if a.Learning {
+		return nil
+	}
+	r := flow.Rule{Table: flow.TableOutput, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(mac).Match(flow.Match{}), Actions: untag(a.Segment.Tag())}
+	switch {
+	case a.Interface == "":
+		r.Goto = flow.TableLearned
+	case a.Target:
+		r.Goto = flow.TableMigrated
+	default:
+		r.Actions = append(r.Actions, flow.Output{Port: flow.NamedPort(a.Interface)})
+	}
+	return []flow.Rule{r}
+}
+
+// untag removes a VLAN tag if the frame has it: one from an uplink does, one from a local VM doesn't.
+func untag(tag uint16) []flow.Action {
+	if tag == 0 {
+		return nil
+	}
+	return []flow.Action{flow.Resubmit{Table: flow.TableUntag}}
+}
+
+// directARP turns a broadcast request for the address of a port of a tunnel network into a unicast, so that
+// it isn't flooded. The port's own probes and gratuitous ARP are.
+func directARP(db state.View, p *model.Port, attachments []handlers.Attachment) (rules []flow.Rule) {
+	ip, segment := handlers.OwnAddress(db, p), attachments[0].Segment
+	if !segment.IsTunnel() || !ip.IsValid() {
+		return nil
+	}
+	request := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeARP, EthDst: broadcast, ARPOp: flow.ARPRequest, ARPTPA: flow.Host(ip)}
+	toPort := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}}
+	for _, s := range handlers.SwitchesOf(db, p.NetworkID) {
+		rules = append(rules, flow.Rule{Switch: s.DPID, Table: flow.TableServices, Priority: flow.PriorityGeneral, Match: request, Actions: toPort, Goto: flow.TableEgress})
+	}
+	for _, a := range attachments {
+		rules = append(rules, flow.Rule{
+			Switch: a.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(request), Goto: flow.TableEgress,
+		})
+	}
+	return rules
+}

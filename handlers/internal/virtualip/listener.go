@@ -1,0 +1,91 @@
+package virtualip
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"kvnet/handlers"
+	"kvnet/handlers/internal/portlimit"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+	"kvnet/southbound/packet"
+)
+
+// Recorder stores who holds a virtual address.
+type Recorder interface {
+	// Announced says that the VM of a port has sent ARP from an address.
+	Announced(ctx context.Context, mac model.MAC, ip netip.Addr) error
+}
+
+const (
+	queueLen     = 1024
+	storeTimeout = 5 * time.Second
+	// Each change of holder is a write to the store. A port may take over all its addresses at once, but
+	// two VMs that fight over one must not keep the store busy.
+	changesPerSecond = 2
+	changesAtOnce    = 2 * model.MaxVirtualIPs
+)
+
+// Listener records the announcements that change the holder of a virtual address. One that is lost does
+// little harm: the next ARP packet from the address repeats it.
+type Listener struct {
+	db       *state.DB
+	recorder Recorder
+	log      *slog.Logger
+	limits   *portlimit.Limits
+	queue    chan announcement
+}
+
+type announcement struct {
+	mac model.MAC
+	ip  netip.Addr
+}
+
+// NewListener makes a Listener. It records while Run runs.
+func NewListener(db *state.DB, r Recorder, log *slog.Logger) *Listener {
+	return &Listener{db: db, recorder: r, log: log, limits: portlimit.New(changesPerSecond, changesAtOnce), queue: make(chan announcement, queueLen)}
+}
+
+// HandlePacketIn takes a packet that the handler's rules have sent. It never blocks, and frame is not used
+// afterwards.
+func (l *Listener) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
+	arp, err := packet.ParseARP(frame)
+	if err != nil {
+		return // a guest may send anything
+	}
+	db := l.db.Snapshot()
+	p := db.Port(arp.SenderMAC)
+	if p == nil || model.MAC(frame[6:12]) != p.MAC || len(decide.Announced(db, p.MAC, arp.SenderIP)) == 0 {
+		return
+	}
+	if !handlers.SentBy(db.View, p, sw, inPort) || !l.limits.Allow(sw, inPort, time.Now()) {
+		return
+	}
+	select {
+	case l.queue <- announcement{p.MAC, arp.SenderIP}:
+	default:
+	}
+}
+
+// Run records announcements until ctx ends.
+func (l *Listener) Run(ctx context.Context) error {
+	for {
+		select {
+		case a := <-l.queue:
+			l.record(ctx, a)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (l *Listener) record(ctx context.Context, a announcement) {
+	store, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	if err := l.recorder.Announced(store, a.mac, a.ip); err != nil && ctx.Err() == nil {
+		l.log.Error("the holder of a virtual address is not stored", "port", a.mac, "address", a.ip, "error", err)
+	}
+}

@@ -1,0 +1,135 @@
+package handlers
+
+import (
+	"maps"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// NetworksOn returns the ids of the networks with a port on a worker, ascending.
+func NetworksOn(db state.View, hostname string) []string { return networksOn.Of(db, hostname) }
+
+var networksOn = state.NewFact(func(db state.View, hostname string) []string {
+	n := db.Node(hostname)
+	if n == nil {
+		return nil
+	}
+	ids := map[string]bool{}
+	for p := range db.PortsByDevice(n.IntegrationDPID()) {
+		ids[p.NetworkID] = true
+	}
+	for key := range db.PortStatusesByDevice(n.IntegrationDPID()) {
+		if p := db.PortByKey(key); p != nil {
+			ids[p.NetworkID] = true
+		}
+	}
+	if takesUnbound(db, hostname) {
+		for _, id := range networksAnywhere.Of(db, struct{}{}) {
+			ids[id] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(ids))
+})
+
+// networksAnywhere are the networks with a port that may be on any worker.
+var networksAnywhere = state.NewFact(func(db state.View, _ struct{}) (ids []string) {
+	for n := range db.Networks() {
+		if !n.Type.IsTunnel() && hasPortAnywhere.Of(db, n.ID) {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+})
+
+var hasPortAnywhere = state.NewFact(func(db state.View, network string) bool {
+	for key := range db.PortsWithoutDevice(network) {
+		if MayBeAnywhere(db, db.PortByKey(key)) {
+			return true
+		}
+	}
+	return false
+})
+
+// LocalPorts are the ports of one network on one bridge.
+type LocalPorts struct {
+	// Tenant is Switch.Tenant of the bridge.
+	Tenant uint32
+	// Bound are the bound ports whose VMs run there, without migration targets.
+	Bound []model.MAC
+	// Unbound says that there are unbound ports.
+	Unbound bool
+}
+
+// LocalPortsOf returns the ports of a network on a worker, for each bridge that has some.
+func LocalPortsOf(db state.View, hostname, network string) []LocalPorts {
+	return localPorts.Of(db, networkOnNode{network, hostname})
+}
+
+var localPorts = state.NewFact(func(db state.View, k networkOnNode) (out []LocalPorts) {
+	if _, missing := SegmentOf(db, k.hostname, k.network); missing != "" {
+		return nil
+	}
+	at := func(tenant uint32) *LocalPorts {
+		i := slices.IndexFunc(out, func(l LocalPorts) bool { return l.Tenant == tenant })
+		if i < 0 {
+			i, out = len(out), append(out, LocalPorts{Tenant: tenant})
+		}
+		return &out[i]
+	}
+	for _, key := range localKeys(db, k) {
+		p := db.PortByKey(key)
+		if p == nil || p.NetworkID != k.network {
+			continue
+		}
+		for _, l := range locationsOf(db, p) {
+			if l.worker != k.hostname {
+				continue
+			}
+			switch ports := at(l.tenant); {
+			case l.intf == "":
+				ports.Unbound = true
+			case !l.target:
+				ports.Bound = append(ports.Bound, p.MAC)
+			}
+		}
+	}
+	if anywhereOn(db, k) {
+		at(0).Unbound = true
+	}
+	slices.SortFunc(out, func(a, b LocalPorts) int { return int(a.Tenant) - int(b.Tenant) })
+	return out
+})
+
+// localKeys are the keys of a network's ports that name a worker or were seen there, ascending.
+func localKeys(db state.View, k networkOnNode) []string {
+	n := db.Node(k.hostname)
+	if n == nil {
+		return nil
+	}
+	keys := slices.Collect(db.PortsByPlace(k.network, n.IntegrationDPID()))
+	keys = slices.AppendSeq(keys, db.PortStatusesByPlace(k.network, n.IntegrationDPID()))
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func anywhereOn(db state.View, k networkOnNode) bool {
+	return TunnelOf(db, k.network) == Tunnel{} && hasPortAnywhere.Of(db, k.network) && takesUnbound(db, k.hostname)
+}
+
+// BridgesInUse returns Switch.Tenant of a worker's bridges with a port of a network, ascending. That changes
+// far less often than the ports do.
+func BridgesInUse(db state.View, hostname, network string) []uint32 {
+	return bridgesInUse.Of(db, networkOnNode{network, hostname})
+}
+
+var bridgesInUse = state.NewFact(func(db state.View, k networkOnNode) (tenants []uint32) {
+	if len(localKeys(db, k)) == 0 && !anywhereOn(db, k) {
+		return nil // the usual case needs no second fact
+	}
+	for _, l := range localPorts.Of(db, k) {
+		tenants = append(tenants, l.Tenant)
+	}
+	return tenants
+})

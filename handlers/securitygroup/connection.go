@@ -1,0 +1,95 @@
+package securitygroup
+
+import (
+	"hash/fnv"
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/southbound/flow"
+)
+
+// A connection is committed when its first packet has passed both ends, or leaves the bridge: one that the
+// other end refused must not count as known.
+//
+// A connection that a port opens from its own address carries the port's mark, and only that port gets the
+// replies. So the next VM with the address doesn't inherit it. Other connections have no mark: those from
+// elsewhere, those that a VM forwards, those of virtual addresses, and those from before an upgrade.
+
+// Priorities in flow.TableGroupAllowed, from low to high.
+const (
+	priorityDefault   = flow.PriorityGeneral
+	priorityKnown     = flow.PriorityGeneral + 1
+	priorityNew       = flow.PriorityGeneral + 2
+	priorityOtherMark = flow.PrioritySpecific
+	priorityOwnMark   = flow.PriorityException
+)
+
+const allBits = 1<<32 - 1
+
+var (
+	egress    = flow.Register(handlers.RegDirection, handlers.DirectionEgress)
+	ingress   = flow.Register(handlers.RegDirection, handlers.DirectionIngress)
+	stateless = flow.Register(handlers.RegDirection, handlers.DirectionStateless)
+	noMark    = flow.Register(handlers.RegMark, 0)
+
+	began   = flow.Masked32{Value: flow.CTTrk | flow.CTNew, Mask: flow.CTTrk | flow.CTNew}
+	reply   = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl}
+	request = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
+
+	forward      = flow.Resubmit{Table: flow.TableForward}
+	commit       = flow.CT{Commit: true, SameZone: true}
+	commitMarked = flow.CT{Commit: true, SameZone: true, MarkFrom: flow.FieldReg3}
+)
+
+func allowed(priority uint16, m flow.Match, next uint8, actions ...flow.Action) flow.Rule {
+	m.EthType = flow.EthTypeIPv4
+	return flow.Rule{Table: flow.TableGroupAllowed, Priority: priority, Match: m, Actions: actions, Goto: next}
+}
+
+// connections are the rules of a bridge for packets that a group has allowed.
+func connections() []flow.Rule {
+	arriving := ingress.And(handlers.RegMark, 0, allBits)
+	return []flow.Rule{
+		allowed(priorityDefault, flow.Match{Registers: egress}, 0, forward),
+		allowed(priorityNew, flow.Match{Registers: egress, CTState: began}, flow.TableGroupCommit),
+		{Table: flow.TableGroupCommit, Priority: flow.PriorityGeneral, Match: flow.Match{EthType: flow.EthTypeIPv4, Registers: noMark}, Actions: []flow.Action{commit, forward}},
+		{Table: flow.TableGroupCommit, Priority: flow.PriorityFallback, Match: ipv4, Actions: []flow.Action{commitMarked, handlers.Load(handlers.RegMark, 0), forward}},
+
+		allowed(priorityDefault, flow.Match{Registers: ingress}, flow.TableOutput, commitMarked),
+		allowed(priorityKnown, flow.Match{Registers: arriving}, flow.TableOutput),
+		allowed(priorityNew, flow.Match{Registers: arriving, CTState: began}, flow.TableOutput, commit),
+		allowed(priorityOwnMark, flow.Match{Registers: ingress, CTState: reply, CTMark: flow.Masked32{Mask: allBits}}, flow.TableOutput),
+
+		allowed(priorityDefault, flow.Match{Registers: stateless}, flow.TableOutput),
+	}
+}
+
+// markOf is the conntrack mark of a port. It is never 0.
+func markOf(mac model.MAC) uint32 {
+	h := fnv.New32a()
+	h.Write(mac[:])
+	return max(h.Sum32(), 1)
+}
+
+// ownConnections mark the connections that a port opens from its address. A reply with another port's mark
+// is evaluated again as the first packet of a connection.
+func ownConnections(mac model.MAC, ip netip.Addr) []flow.Rule {
+	port, mark := handlers.SubjectOf(mac), flow.Masked32{Value: markOf(mac), Mask: allBits}
+	return []flow.Rule{
+		allowed(priorityOwnMark, port.Match(flow.Match{Registers: egress, CTMark: mark}), 0, forward),
+		allowed(priorityOtherMark, port.Match(flow.Match{Registers: egress, CTState: request, IPSrc: flow.Host(ip)}), flow.TableGroupCommit,
+			handlers.Load(handlers.RegMark, mark.Value)),
+		allowed(priorityOwnMark, port.Match(flow.Match{Registers: ingress, CTState: reply, CTMark: mark}), flow.TableOutput),
+		allowed(priorityOtherMark, port.Match(flow.Match{Registers: ingress, CTState: reply, IPDst: flow.Host(ip)}), 0,
+			handlers.Load(handlers.RegDirection, handlers.DirectionStateless), flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGroupRules}),
+	}
+}
+
+// commitAtIngress leaves the commit to the ingress stage of a port, for what its neighbours send to it.
+func commitAtIngress(mac model.MAC, zone uint16) flow.Rule {
+	return flow.Rule{
+		Table: flow.TableGroupCommit, Priority: flow.PrioritySpecific,
+		Match: flow.Match{Registers: flow.Register(handlers.RegZone, uint32(zone)), EthDst: mac}, Actions: []flow.Action{forward},
+	}
+}

@@ -1,0 +1,109 @@
+package securitygroup
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// asRemote adds the addresses of a port to the lists about the groups that it has, for the networks in which
+// these addresses can be the port's.
+func asRemote(db state.View, p *model.Port) (set flow.Set) {
+	addresses := slices.DeleteFunc(handlers.AllowedPrefixes(p), func(a netip.Prefix) bool {
+		return a.Bits() == 0 // a VM that may send from anywhere: its group is not everybody
+	})
+	if ip := handlers.OwnAddress(db, p); ip.IsValid() {
+		addresses = append(addresses, flow.Host(ip))
+	}
+	// Groups that share a bridge share the match for an address, so clauses are collected by bridge.
+	byBridge := map[model.DPID]*clauses{}
+	add := func(l list, u use) {
+		from := reach.Of(db, path{p.NetworkID, u.network})
+		for _, a := range addresses {
+			if !from.carries(a) {
+				continue
+			}
+			if byBridge[u.bridge] == nil {
+				byBridge[u.bridge] = &clauses{}
+			}
+			m := l.remote(a)
+			m.Registers = flow.Register(handlers.RegZone, uint32(u.zone))
+			byBridge[u.bridge].add(l, endRemote, m)
+		}
+	}
+	for _, id := range p.SecurityGroups {
+		for _, user := range remotes.Of(db, id) {
+			for _, l := range listsOf.Of(db, user) {
+				if l.Group == id {
+					for _, u := range usesOf.Of(db, user) {
+						add(l, u)
+					}
+				}
+			}
+		}
+	}
+	for _, b := range slices.Sorted(maps.Keys(byBridge)) {
+		set.Rules = append(set.Rules, handlers.On(b, byBridge[b].rules...)...)
+	}
+	return set
+}
+
+// path is a pair of networks: that of a remote group's member, and that of a port with a rule about it.
+type path struct{ member, port string }
+
+// reachability says which addresses of a member arrive untranslated at a port.
+type reachability struct {
+	connected bool
+	// shadowed are prefixes whose addresses belong to somebody closer to the port.
+	shadowed []netip.Prefix
+}
+
+func (r reachability) carries(a netip.Prefix) bool {
+	return r.connected && !slices.ContainsFunc(r.shadowed, a.Overlaps)
+}
+
+// reach connects networks that are one, that share a wire or a router, or where the member's is a provider
+// network that routers outside kvnet serve.
+var reach = state.NewFact(func(db state.View, x path) reachability {
+	member, port := handlers.NetworkOf(db, x.member), handlers.NetworkOf(db, x.port)
+	if member == nil || port == nil {
+		return reachability{}
+	}
+	if x.member == x.port || shareWire(db, member, port) {
+		return reachability{connected: true}
+	}
+	r := reachability{connected: !member.Type.IsTunnel(), shadowed: []netip.Prefix{port.Prefix()}}
+	for range db.RoutersByInternal(x.member) {
+		r.connected = false
+	}
+	for router := range db.RoutersByInternal(x.port) {
+		for _, id := range router.Internal {
+			if n := handlers.NetworkOf(db, id); id == x.member {
+				r.connected = true
+			} else if n != nil {
+				r.shadowed = append(r.shadowed, n.Prefix())
+			}
+		}
+	}
+	return r
+})
+
+// shareWire reports whether two provider networks are one broadcast domain on some node.
+func shareWire(db state.View, a, b *model.Network) bool {
+	if a.Type.IsTunnel() || b.Type.IsTunnel() || a.VLAN() != b.VLAN() {
+		return false
+	}
+	for n := range db.Nodes() {
+		x, missingA := handlers.SegmentOf(db, n.Hostname, a.ID)
+		y, missingB := handlers.SegmentOf(db, n.Hostname, b.ID)
+		if n.Type == model.NodeWorker && missingA == "" && missingB == "" && x.Overlaps(y) {
+			return true
+		}
+	}
+	return false
+}
