@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -43,6 +44,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	switch x := o.(type) {
 	case *model.Network:
 		d.add("bridge of its VMs", x.Bridge())
+		d.uplinks(db, x)
 		d.add("free addresses", fmt.Sprint(decide.AddressPoolOf(db.View, x).Free()))
 		d.add("VMs", shownNames(db.PortsByNetwork(x.ID))...)
 		d.add("behind router", shownNames(db.RoutersByInternal(x.ID))...)
@@ -52,6 +54,9 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.port(db, x)
 	case *model.Router:
 		d.site(db, x.Name)
+		if mac := db.RouterMAC(x); mac != x.MAC && !mac.IsZero() {
+			d.add("substitute MAC", fmt.Sprintf("%s, because an older router or port has %s", mac, x.MAC))
+		}
 		d.add("floating IPs", shownNames(db.FloatingIPsByRouter(x.Name))...)
 	case *model.FloatingIP:
 		d.site(db, x.RouterName)
@@ -69,6 +74,25 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.node(db, x)
 	}
 	return d
+}
+
+// uplinks adds the nodes of a FLAT or VLAN network, grouped by the uplink that carries it there.
+func (d *details) uplinks(db state.Snapshot, n *model.Network) {
+	if n.Type.IsTunnel() {
+		return
+	}
+	nodes := map[string][]string{}
+	for node := range db.Nodes() {
+		u, name := handlers.UplinksOf(db.View, node.Hostname, n.ID), "no uplink"
+		if len(u.Names) > 0 {
+			name = "uplink " + strings.Join(u.Names, " and ")
+		}
+		nodes[name] = append(nodes[name], node.Hostname)
+	}
+	for _, name := range slices.Sorted(maps.Keys(nodes)) {
+		slices.Sort(nodes[name])
+		d.add(name+" on", nodes[name]...)
+	}
 }
 
 func (d *details) site(db state.Snapshot, router string) {
@@ -98,10 +122,41 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 			floating = append(floating, f.FloatingIP.String())
 		}
 	}
+	d.add("binding", bindingOf(db, p))
 	d.add("interfaces seen", plugs...)
+	if len(p.AllowedAddresses) > 0 {
+		d.add("virtual addresses", virtualAddressesOf(db, p)...)
+	}
 	d.add("router", shownNames(db.RoutersByInternal(p.NetworkID))...)
 	d.add("floating IP", floating...)
 	d.add("member of", slices.Collect(db.LoadBalancersByMember(p.NetworkID, p.IP))...)
+}
+
+func bindingOf(db state.Snapshot, p *model.Port) string {
+	st := db.PortStatus(p)
+	switch {
+	case st != nil && st.Interface != "":
+		worker := string(st.DeviceID)
+		if n := db.NodeByIntegration(st.DeviceID); n != nil {
+			worker = n.Hostname
+		}
+		return fmt.Sprintf("%s on %s of %s", st.Interface, st.Bridge, worker)
+	case db.Policy().Guarded():
+		return "unbound: recognised only by its source MAC, which is weaker protection"
+	}
+	return "unbound, and port security is off"
+}
+
+// virtualAddressesOf returns the announced addresses whose packets go to a port.
+func virtualAddressesOf(db state.Snapshot, p *model.Port) (out []string) {
+	if st := db.PortStatus(p); st != nil {
+		for _, ip := range st.VirtualIPs {
+			if holder := db.HolderOfAddress(p.NetworkID, ip); holder != nil && holder.MAC == p.MAC {
+				out = append(out, ip.String())
+			}
+		}
+	}
+	return out
 }
 
 func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {
