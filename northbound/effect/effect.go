@@ -2,6 +2,7 @@ package effect
 
 import (
 	"fmt"
+	"slices"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -19,11 +20,13 @@ func Warnings(db state.Snapshot, o model.Object) []string {
 	}
 	switch x := o.(type) {
 	case *model.Network:
-		out = append(out, segmentWarnings(db, x)...)
+		out = slices.Concat(out, segmentWarnings(db, x), uplinkWarnings(db, withAge(db, x)))
+	case *model.Node:
+		out = slices.Concat(out, unusedUplinks(db, x), networksOnNode(db, x))
 	case *model.Router:
-		out = append(out, routerWarnings(db, x)...)
+		out = append(out, routerWarnings(db, withAge(db, x))...)
 	case *model.Port:
-		out = append(out, portWarnings(db, x)...)
+		out = append(out, portWarnings(db, withAge(db, x))...)
 	case *model.SecurityGroup:
 		out = append(out, groupWarnings(db, x)...)
 	case *model.LoadBalancer:
@@ -31,7 +34,7 @@ func Warnings(db state.Snapshot, o model.Object) []string {
 			out = append(out, fmt.Sprintf("vip %s is the gateway of network %s: only one of the two can answer", x.VIP, model.Shown(n.ID)))
 		}
 	case *model.FloatingIP:
-		out = append(out, floatingIPWarnings(db, x)...)
+		out = append(out, floatingIPWarnings(db, withAge(db, x))...)
 	}
 	if more := len(out) - maxWarnings; more > 1 {
 		out = append(out[:maxWarnings], fmt.Sprintf("%d more warnings", more))
@@ -42,6 +45,9 @@ func Warnings(db state.Snapshot, o model.Object) []string {
 // Standing is like Warnings for an object that was written some time ago. The gateway that a router
 // names counts only at the write.
 func Standing(db state.Snapshot, o model.Object) []string {
+	if n, ok := o.(*model.Node); ok { // its networks have their own warnings
+		return append(n.Warnings(), unusedUplinks(db, n)...)
+	}
 	if r, ok := o.(*model.Router); ok {
 		later := *r
 		later.Gateway, o = "", &later

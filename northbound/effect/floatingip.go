@@ -38,7 +38,7 @@ func Unused(db state.Snapshot, f *model.FloatingIP) string {
 	case !f.FixedIP.IsValid():
 		return "the floating IP has no effect without fixedIp, the address of the VM"
 	case db.PortOfFloatingIP(f) == nil:
-		return fmt.Sprintf("the floating IP has no effect before VM %s has a port with address %s behind router %s", model.Shown(*f.VMName), f.FixedIP, model.Shown(f.RouterName))
+		return fmt.Sprintf("the floating IP has no effect before VM %s has a port with address %s behind router %s, as ipAddress or in allowedAddresses", model.Shown(*f.VMName), f.FixedIP, model.Shown(f.RouterName))
 	}
 	return ""
 }
@@ -52,15 +52,15 @@ func holderWarning(db state.Snapshot, f *model.FloatingIP) string {
 	}
 	for r := range db.RoutersByExternal(own.External.NetworkID) {
 		switch {
-		case r.SNATIP() == f.FloatingIP:
+		case r.SNATIP() == f.FloatingIP && handlers.SNATConflict(db.View, r) == "":
 			return fmt.Sprintf("the floating IP has no effect: %s is the address of router %s", f.FloatingIP, model.Shown(r.Name))
 		case r.Peer != nil && r.Peer.IP == f.FloatingIP:
 			return fmt.Sprintf("the floating IP has no effect: %s is the address of the peer router of router %s", f.FloatingIP, model.Shown(r.Name))
 		}
 	}
 	for o := range db.FloatingIPsByAddress(f.FloatingIP) {
-		if o.ID != f.ID {
-			return fmt.Sprintf("floatingIp %s is that of floating IP %s, too: the older one keeps it, and the other has no effect", f.FloatingIP, model.Shown(o.ID))
+		if o.ID != f.ID && o.Before(f) && handlers.SiteOf(db.View, o.RouterName).External == own.External.NetworkID {
+			return fmt.Sprintf("floatingIp %s is that of the older floating IP %s: this one has no effect while that one is in use", f.FloatingIP, model.Shown(o.ID))
 		}
 	}
 	return ""

@@ -3,6 +3,7 @@ package effect
 import (
 	"fmt"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -44,7 +45,7 @@ func accessWarnings(db state.Snapshot, p *model.Port) (out []string) {
 		out = append(out, fmt.Sprintf("ipAddress %s is not IPv4: the VM gets no DHCP lease, and may send IPv4 only from allowedAddresses", p.IP))
 	}
 	if len(p.AllowedAddresses) > 0 && !policy.Guarded() {
-		out = append(out, "allowedAddresses have no effect: --guard is false, so the VM may send from any address")
+		out = append(out, "allowedAddresses only name virtual addresses and restrict nothing: --guard is false, so the VM may send from any address")
 	}
 	return out
 }
@@ -52,38 +53,55 @@ func accessWarnings(db state.Snapshot, p *model.Port) (out []string) {
 // portWarnings says why a written port can't work as it is written.
 func portWarnings(db state.Snapshot, p *model.Port) []string {
 	out := accessWarnings(db, p)
-	if db.Network(p.NetworkID) == nil {
+	n := db.Network(p.NetworkID)
+	if n == nil {
 		out = append(out, fmt.Sprintf("networkId: there is no network %s yet", model.Shown(p.NetworkID)))
 	}
 	if r := db.RouterByMAC(p.MAC); r != nil {
-		out = append(out, fmt.Sprintf("macAddress %s is that of router %s: the port has no effect", p.MAC, model.Shown(r.Name)))
+		out = append(out, fmt.Sprintf("macAddress %s is that of the older router %s: the port has no effect", p.MAC, model.Shown(r.Name)))
 	}
-	if !p.IP.IsValid() {
-		if !p.IPGiven {
-			out = append(out, `the port has no ipAddress, so its VM gets none by DHCP; "auto" gives one`)
-		}
-		return out
+	if !p.IP.IsValid() && !p.IPGiven {
+		out = append(out, `the port has no ipAddress, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
 	}
-	for other := range db.PortsByAddress(p.NetworkID, p.IP) {
-		if other.MAC != p.MAC {
-			out = append(out, fmt.Sprintf("ipAddress %s is that of port %s, too", p.IP, other.MAC))
-			break
+	if p.IP.IsValid() {
+		if first := db.PortByAddress(p.NetworkID, p.IP); first != nil && first.MAC != p.MAC && model.Older(first, p) {
+			out = append(out, fmt.Sprintf("ipAddress %s is that of the older port %s: this port cannot use the address", p.IP, first.MAC))
 		}
 	}
-	n := db.Network(p.NetworkID)
-	if n == nil {
-		return out
+	if n != nil {
+		out = append(append(out, addressWarnings(db, p, n)...), workerWarnings(db, p, n)...)
 	}
-	if p.IP == n.GatewayIP {
-		out = append(out, fmt.Sprintf("ipAddress %s is the gateway of network %s", p.IP, model.Shown(n.ID)))
+	return out
+}
+
+// addressWarnings compares the addresses of a port with those of its network. Without a router, a VM may
+// be the gateway.
+func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []string) {
+	gateway := handlers.GatewayAddress(db.View, n.ID)
+	if p.IP.IsValid() && p.IP == gateway {
+		out = append(out, fmt.Sprintf("ipAddress %s is the gateway of network %s, where its router answers", p.IP, model.Shown(n.ID)))
 	}
 	for _, a := range p.AllowedAddresses {
-		if a.Contains(n.GatewayIP) {
-			out = append(out, fmt.Sprintf("allowedAddresses: %s has the gateway of network %s in it, whose place the VM can take", a, model.Shown(n.ID)))
+		if a.IsSingleIP() && a.Addr() == gateway && db.Policy().Guarded() {
+			out = append(out, fmt.Sprintf("allowedAddresses: %s is the gateway of network %s, which its router keeps: ARP from the VM for it is dropped", gateway, model.Shown(n.ID)))
 		}
 	}
-	if prefix := n.Prefix(); prefix.IsValid() && !prefix.Contains(p.IP) {
+	if prefix := n.Prefix(); p.IP.IsValid() && prefix.IsValid() && !prefix.Contains(p.IP) {
 		out = append(out, fmt.Sprintf("ipAddress %s is outside of network %s, %s", p.IP, model.Shown(n.ID), prefix))
 	}
 	return out
+}
+
+// workerWarnings says that the worker of a FLAT or VLAN port is not known, or lacks the network's uplink.
+func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []string {
+	// At the write, an interface that names the port is not bound to it yet.
+	if handlers.MayBeAnywhere(db.View, p) && !exists(db.InterfacesByMAC(p.MAC)) {
+		return []string{"the port has no deviceId and no interface has its MAC as attached-mac, so it is recognised by its MAC on all workers: " +
+			"a VM on any unbound interface of the network can pose as it"}
+	}
+	if node := db.Node(handlers.PlaceOf(db.View, p).Worker); node != nil && lacksUplink(node, n) {
+		return []string{fmt.Sprintf("worker %s does not have physicalNetwork %s of network %s in its phyIntfs: the VM reaches only VMs on that worker",
+			model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID))}
+	}
+	return nil
 }

@@ -23,7 +23,7 @@ func TestWhatSecurityGroupsMeanForAPortIsSaidSo(t *testing.T) {
 		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true}, model.Port{}, "stays open until --security-groups=true is given"},
 		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{SecurityGroups: []string{"g"}}, "securityGroups have no effect: --security-groups is false"},
 		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{}, ""},
-		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{AllowedAddresses: allowed}, "allowedAddresses have no effect: --guard is false"},
+		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{AllowedAddresses: allowed}, "restrict nothing: --guard is false"},
 	} {
 		db := state.New()
 		var events []state.Event
@@ -33,7 +33,7 @@ func TestWhatSecurityGroupsMeanForAPortIsSaidSo(t *testing.T) {
 		if err := db.Apply(1, events); err != nil {
 			t.Fatal(err)
 		}
-		c.port.IP, c.port.NetworkID = netip.MustParseAddr("10.0.0.5"), "n"
+		c.port.IP, c.port.NetworkID, c.port.DeviceID = netip.MustParseAddr("10.0.0.5"), "n", "of:00000000000000a1"
 		got := strings.Join(Warnings(db.Snapshot(), &c.port), "\n")
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v with %+v: %q, want %q", c.port, c.policy, got, c.want)

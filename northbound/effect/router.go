@@ -2,7 +2,9 @@ package effect
 
 import (
 	"fmt"
+	"slices"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -15,13 +17,14 @@ func segmentWarnings(db state.Snapshot, n *model.Network) []string {
 		return nil
 	}
 	if first := db.NetworkBySegment(segment); first != nil && first.ID != n.ID {
-		return []string{fmt.Sprintf("the network has no effect as long as network %s has segmentId %d, too", model.Shown(first.ID), segment)}
+		return []string{fmt.Sprintf("the network has no effect as long as the older network %s has segmentId %d, too", model.Shown(first.ID), segment)}
 	}
 	return nil
 }
 
 // routerWarnings says what of a written router can't be as it is written.
 func routerWarnings(db state.Snapshot, r *model.Router) (out []string) {
+	out = slices.Concat(macWarnings(db, r), externalAddressWarnings(db, r), gatewayUplinkWarnings(db, r))
 	if w := deafGateway(db, r.Name); w != "" {
 		out = append(out, w)
 	}
@@ -39,6 +42,29 @@ func routerWarnings(db state.Snapshot, r *model.Router) (out []string) {
 		}
 	}
 	return out
+}
+
+// macWarnings says that an older router or port has a router's MAC.
+func macWarnings(db state.Snapshot, r *model.Router) []string {
+	used := db.RouterMAC(r)
+	if used == r.MAC {
+		return nil
+	}
+	holder := db.HolderOfMAC(r.MAC)
+	result := fmt.Sprintf("this router works with the MAC %s instead", used)
+	if used.IsZero() {
+		result = fmt.Sprintf("this router has no effect, because its substitute %s is taken too", r.SubstituteMAC())
+	}
+	return []string{fmt.Sprintf("mac %s is that of the older %s %s: %s", r.MAC, holder.Kind(), model.Shown(holder.Key()), result)}
+}
+
+// externalAddressWarnings says that an older router or floating IP has a router's external address.
+func externalAddressWarnings(db state.Snapshot, r *model.Router) []string {
+	conflict := handlers.SNATConflict(db.View, r)
+	if conflict == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("external.ip %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict)}
 }
 
 // unfit says why a node can't be the gateway of a router; empty if it can.

@@ -1,0 +1,174 @@
+package effect
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// uplinkWarnings says where a FLAT or VLAN network has no uplink, an ambiguous one, or a taken VLAN id.
+func uplinkWarnings(db state.Snapshot, n *model.Network) (out []string) {
+	if n.Type.IsTunnel() {
+		return nil
+	}
+	var nodes []*model.Node
+	named := false
+	for node := range db.Nodes() {
+		named = named || len(node.UplinksFor(n)) > 0
+		if carries(db, node, n) {
+			nodes = append(nodes, node)
+		}
+	}
+	if n.PhysicalNetwork != "" && !named {
+		out = append(out, fmt.Sprintf("physicalNetwork: no node has %s in its phyIntfs, so the network has no uplink", model.Shown(n.PhysicalNetwork)))
+	}
+	if len(nodes) > 0 {
+		return append(out, uplinkConflicts(db, n, nodes)...)
+	}
+	for other := range db.NetworksByVLAN(n.VLAN()) {
+		if n.VLAN() != 0 && other.ID != n.ID && other.PhysicalNetwork == n.PhysicalNetwork && model.Older(other, n) {
+			return append(out, sharedVLAN(n, other.ID, ""))
+		}
+	}
+	return out
+}
+
+// carries reports whether a node may forward frames of a FLAT or VLAN network by its uplinks. An external
+// network without ports is on no worker, and a gateway has another rule for choosing its uplink.
+func carries(db state.Snapshot, node *model.Node, n *model.Network) bool {
+	if node.Type == model.NodeGateway {
+		return exists(db.RoutersByInternal(n.ID))
+	}
+	return node.Type == model.NodeWorker && (!exists(db.RoutersByExternal(n.ID)) || exists(db.PortsByNetwork(n.ID)))
+}
+
+func exists[T any](all iter.Seq[T]) bool {
+	for range all {
+		return true
+	}
+	return false
+}
+
+// uplinkConflicts returns at most one warning of each kind, about the first node that it applies to.
+func uplinkConflicts(db state.Snapshot, n *model.Network, nodes []*model.Node) (out []string) {
+	var ambiguous, shared []string
+	var choice handlers.Uplinks
+	var older string
+	for _, node := range nodes {
+		u := handlers.UplinksOf(db.View, node.Hostname, n.ID)
+		if u.SharedWith != "" && (older == "" || older == u.SharedWith) {
+			older, shared = u.SharedWith, append(shared, node.Hostname)
+		}
+		if len(u.Candidates) > 1 && u.Missing == "" {
+			if len(ambiguous) == 0 {
+				choice = u
+			}
+			ambiguous = append(ambiguous, node.Hostname)
+		}
+	}
+	if len(shared) > 0 {
+		out = append(out, sharedVLAN(n, older, " of "+someNodes(shared)))
+	}
+	if len(ambiguous) > 0 {
+		out = append(out, fmt.Sprintf("physicalNetwork is not set, and several uplinks fit on %s: of %s, %s uses %s for the network; set physicalNetwork to choose",
+			someNodes(ambiguous), list(choice.Candidates), model.Shown(ambiguous[0]), list(choice.Names)))
+	}
+	return out
+}
+
+func sharedVLAN(n *model.Network, older, where string) string {
+	result := "the two are one broadcast domain there"
+	if n.Strict {
+		result = "this network has no effect there"
+	}
+	return fmt.Sprintf("segmentId %d is the VLAN id of the older network %s on the same physical network%s: %s; change segmentId or physicalNetwork",
+		n.VLAN(), model.Shown(older), where, result)
+}
+
+func someNodes(hostnames []string) string {
+	if len(hostnames) == 1 {
+		return "node " + model.Shown(hostnames[0])
+	}
+	return fmt.Sprintf("node %s and %d more", model.Shown(hostnames[0]), len(hostnames)-1)
+}
+
+// list joins the first few names.
+func list(names []string) string {
+	const most = 4
+	var shown []string
+	for _, name := range names[:min(len(names), most)] {
+		shown = append(shown, model.Shown(name))
+	}
+	if more := len(names) - most; more > 0 {
+		shown = append(shown, fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(shown, " and ")
+}
+
+// unusedUplinks says which of a worker's physical networks are beyond the limit.
+func unusedUplinks(db state.Snapshot, node *model.Node) []string {
+	used := handlers.PhysicalNetworksOf(db.View, node.Hostname)
+	if node.Type != model.NodeWorker || len(used) < handlers.MaxUplinks {
+		return nil
+	}
+	var unused []string
+	for _, p := range node.PhysIntfs {
+		if !slices.Contains(used, p.Network) && !slices.Contains(unused, p.Network) {
+			unused = append(unused, p.Network)
+		}
+	}
+	if len(unused) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("phyIntfs of node %s: a worker uses only its first %d physical networks, so nothing is forwarded on %s",
+		model.Shown(node.Hostname), handlers.MaxUplinks, list(unused))}
+}
+
+// networksOnNode returns the warnings that a node's uplinks cause for networks.
+func networksOnNode(db state.Snapshot, node *model.Node) (out []string) {
+	for n := range db.Networks() {
+		if n.Type.IsTunnel() || !carries(db, node, n) {
+			continue
+		}
+		for _, w := range uplinkConflicts(db, n, []*model.Node{node}) {
+			out = append(out, fmt.Sprintf("network %s: %s", model.Shown(n.ID), w))
+		}
+	}
+	return out
+}
+
+// lacksUplink reports whether a node names uplinks, but not the one that a network asks for.
+func lacksUplink(node *model.Node, n *model.Network) bool {
+	return n != nil && !n.Type.IsTunnel() && n.PhysicalNetwork != "" && len(node.PhysIntfs) > 0 && len(node.UplinksFor(n)) == 0
+}
+
+// gatewayUplinkWarnings names the networks that a router's gateway has no uplink to. Before a gateway is
+// elected, it names those that no gateway has one to.
+func gatewayUplinkWarnings(db state.Snapshot, r *model.Router) (out []string) {
+	var gateways []*model.Node
+	who := "no gateway has"
+	if node := db.Node(handlers.SiteOf(db.View, r.Name).Hostname); node != nil {
+		gateways, who = []*model.Node{node}, fmt.Sprintf("gateway %s does not have", model.Shown(node.Hostname))
+	} else {
+		gateways = slices.DeleteFunc(slices.Collect(db.Nodes()), func(n *model.Node) bool { return n.Type != model.NodeGateway })
+	}
+	check := func(field, id string) {
+		n := db.Network(id)
+		if len(gateways) > 0 && !slices.ContainsFunc(gateways, func(g *model.Node) bool { return !lacksUplink(g, n) }) {
+			out = append(out, fmt.Sprintf("%s: the router does not reach network %s, because %s its physicalNetwork %s in phyIntfs",
+				field, model.Shown(id), who, model.Shown(n.PhysicalNetwork)))
+		}
+	}
+	for _, id := range r.Internal {
+		check("internal", id)
+	}
+	if r.External != nil {
+		check("external", r.External.NetworkID)
+	}
+	return out
+}
