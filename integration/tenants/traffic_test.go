@@ -77,9 +77,11 @@ func (s *site) watchUplink(node, segment string) *host {
 	return s.watch("uplink "+intf, ns, intf)
 }
 
-// received returns the frames that contain a token.
+// received returns the frames that contain a token, except for ICMP errors that quote it.
 func (h *host) received(token []byte) []probe.Frame {
-	return slices.DeleteFunc(h.capture.Frames(), func(f probe.Frame) bool { return !bytes.Contains(f.Data, token) })
+	return slices.DeleteFunc(h.capture.Frames(), func(f probe.Frame) bool {
+		return !bytes.Contains(f.Data, token) || f.Packet().Layer(layers.LayerTypeICMPv4) != nil
+	})
 }
 
 // sender sends one packet that carries the payload.
