@@ -224,6 +224,7 @@ func (d *Decider) begin(snap state.Snapshot) {
 		d.networks[st.ID] = struct{}{}
 	}
 	d.policy = true
+	d.tellStoredPolicy(snap)
 }
 
 // changed marks what a change concerns.

@@ -3,6 +3,8 @@ package leader
 import (
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
 )
 
 // tell logs what operators look for: nodes that come and go, routers that move, members of balancers
@@ -32,6 +34,14 @@ func (d *Decider) tell(ds []store.Decision) {
 			}
 			d.warnOfGuard(now)
 		}
+	}
+}
+
+// tellStoredPolicy repeats the warning about port security at the start of a term that keeps the stored
+// policy. A term that changes the policy warns when it has written it.
+func (d *Decider) tellStoredPolicy(snap state.Snapshot) {
+	if p := snap.Policy(); p != nil && same(p, decide.Policy(snap, d.c.SecurityGroups, d.c.Guard)) {
+		d.warnOfGuard(p)
 	}
 }
 

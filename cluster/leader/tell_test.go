@@ -28,7 +28,7 @@ func logOfTerm(t *testing.T, l *ledger, guard *bool) string {
 	return log.String()
 }
 
-func TestALeaderWarnsOnceThatPortSecurityIsOff(t *testing.T) {
+func TestALeaderWarnsOncePerTermThatPortSecurityIsOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := &ledger{db: state.New()}
@@ -41,7 +41,10 @@ func TestALeaderWarnsOnceThatPortSecurityIsOff(t *testing.T) {
 			reason string
 		}{
 			{nil, "this store had ports before port security existed"},
+			{nil, "this store had ports before port security existed"}, // the policy is stored already
 			{new(true), ""},
+			{new(true), ""},
+			{new(false), "--guard is false"},
 			{new(false), "--guard is false"},
 		} {
 			log := logOfTerm(t, l, term.guard)
