@@ -56,7 +56,7 @@ var hasPortAnywhere = state.NewFact(func(db state.View, network string) bool {
 type LocalPorts struct {
 	// Tenant is Switch.Tenant of the bridge.
 	Tenant uint32
-	// Bound are the bound ports whose VMs run there, without migration targets.
+	// Bound are the ports with an interface there, migration targets included.
 	Bound []model.MAC
 	// Unbound says that there are unbound ports.
 	Unbound bool
@@ -87,10 +87,9 @@ var localPorts = state.NewFact(func(db state.View, k networkOnNode) (out []Local
 			if l.worker != k.hostname {
 				continue
 			}
-			switch ports := at(l.tenant); {
-			case l.intf == "":
+			if ports := at(l.tenant); l.intf == "" {
 				ports.Unbound = true
-			case !l.target:
+			} else {
 				ports.Bound = append(ports.Bound, p.MAC)
 			}
 		}

@@ -101,7 +101,10 @@ func TestAProbeResultThatPrecedesTheSilenceCounts(t *testing.T) {
 		w.say(decide.Fails)
 		synctest.Wait()
 		l.db.SwitchChanged(0xa1, func(sw *model.Switch) { sw.Silent = true })
-		eventually(t, l.db, "the other gateway", gatewayIs("r1", "gw2"))
+		synctest.Wait() // no timer may help
+		if !gatewayIs("r1", "gw2")(l.db.Snapshot()) {
+			t.Error("the router is still on the gateway that fails")
+		}
 	})
 }
 

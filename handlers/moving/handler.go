@@ -47,7 +47,7 @@ func target(a handlers.Attachment, mac model.MAC) []flow.Rule {
 		{
 			Switch: a.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: subject.Match(rarp),
 			// The frame leaves first: a meter that refuses it ends what follows.
-			Actions: []flow.Action{flow.LearnPort{Table: flow.TableMigrated, Cookie: max(uint64(subject), 1)}, flow.Clone{flow.Resubmit{Table: flow.TableEgress}}},
+			Actions: []flow.Action{flow.LearnPort{Table: flow.TableMigrated, Cookie: max(uint64(subject), 1), ByMetadata: true}, flow.Clone{flow.Resubmit{Table: flow.TableEgress}}},
 			Goto:    flow.TableMetered,
 		},
 		handlers.ToController(a.DPID, mac, rarp),

@@ -1,8 +1,10 @@
 package securitygroup
 
 import (
+	"encoding/binary"
 	"hash/fnv"
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -65,17 +67,17 @@ func connections() []flow.Rule {
 	}
 }
 
-// markOf is the conntrack mark of a port. It is never 0.
-func markOf(mac model.MAC) uint32 {
+// markOf is the conntrack mark of a port. It is never 0, and another one for a later port with the MAC.
+func markOf(p *model.Port) uint32 {
 	h := fnv.New32a()
-	h.Write(mac[:])
+	h.Write(binary.BigEndian.AppendUint64(slices.Clone(p.MAC[:]), uint64(p.Created)))
 	return max(h.Sum32(), 1)
 }
 
 // ownConnections mark the connections that a port opens from its address. A reply with another port's mark
 // is evaluated again as the first packet of a connection.
-func ownConnections(mac model.MAC, ip netip.Addr) []flow.Rule {
-	port, mark := handlers.SubjectOf(mac), flow.Masked32{Value: markOf(mac), Mask: allBits}
+func ownConnections(p *model.Port, ip netip.Addr) []flow.Rule {
+	port, mark := handlers.SubjectOf(p.MAC), flow.Masked32{Value: markOf(p), Mask: allBits}
 	return []flow.Rule{
 		allowed(priorityOwnMark, port.Match(flow.Match{Registers: egress, CTMark: mark}), 0, forward),
 		allowed(priorityOtherMark, port.Match(flow.Match{Registers: egress, CTState: request, IPSrc: flow.Host(ip)}), flow.TableGroupCommit,

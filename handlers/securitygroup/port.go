@@ -37,7 +37,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []ha
 		}
 		own, unbound = tracked(p.MAC, zone), nil
 		if ip := handlers.OwnAddress(db, p); ip.IsValid() {
-			own = append(own, ownConnections(p.MAC, ip)...)
+			own = append(own, ownConnections(p, ip)...)
 		}
 		if len(attachments) == 1 && !handlers.MayBeAnywhere(db, p) {
 			own = append(own, commitAtIngress(p.MAC, zone))

@@ -98,7 +98,7 @@ func TestAVMIsWhereItIsPluggedIn(t *testing.T) {
 	l := newPlaces(t)
 	l.decide("nobody has plugged it in", "where the client says")
 	l.host("w1", true, tap("tap1"))
-	l.decide("where the client says", "where the client says")
+	l.decide("where the client says", "at c1")
 	l.host("w1", true)
 	l.host("w2", true, tap("tap2"))
 	l.decide("elsewhere", "at c2")
@@ -150,7 +150,7 @@ func TestAVMThatMovesStaysUntilItSpeaksFromItsNewPlace(t *testing.T) {
 	l.host("w1", true)
 	l.decide("its old interface goes", "at c2")
 	apply(t, l.db, &model.Port{MAC: vmMAC, NetworkID: "flat", DeviceID: brInt2})
-	l.decide("the client says so, too", "where the client says")
+	l.decide("the client says so, too", "at c2")
 }
 
 func TestAMoveThatFailsChangesNothing(t *testing.T) {
@@ -159,7 +159,7 @@ func TestAMoveThatFailsChangesNothing(t *testing.T) {
 	l.host("w2", true, tap("tap2"))
 	l.decide("plugged in on w2 too", "at c1, may go to c2 tap2")
 	l.host("w2", true)
-	l.decide("and not any more", "where the client says")
+	l.decide("and not any more", "at c1")
 }
 
 func TestWithoutASignOfTheVMTheClientDecidesOfTwoPlaces(t *testing.T) {
@@ -202,7 +202,7 @@ func TestAPlaceThatCannotBeAskedCounts(t *testing.T) {
 	l.host("w2", false)
 	l.decide("the other one answers by OpenFlow only", "at c2, may go to c1 tap1")
 	l.db.SwitchDisconnected(0xc2, "test")
-	l.decide("and not by OpenFlow either", "where the client says")
+	l.decide("and not by OpenFlow either", "at c1, may go to c2 tap2")
 	l.host("w1", false)
-	l.decide("nobody answers", "where the client says")
+	l.decide("nobody answers", "at c1, may go to c2 tap2")
 }

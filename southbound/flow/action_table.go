@@ -99,7 +99,10 @@ func actionTable() []*actionInfo {
 			code:   nicira(ofwire.NiciraClone), encode: appendClone, decode: decodeClone,
 		}.info(),
 		actionRow[LearnPort]{ // before Learn, whose syntax matches every learn
-			syntax: syntax{"learn(*," + learnPortSpecs + ")": parseLearnPort},
+			syntax: syntax{
+				"learn(*," + learnPortSpecs + ")":     LearnPort{}.parse,
+				"learn(*," + learnMetadataSpecs + ")": LearnPort{ByMetadata: true}.parse,
+			},
 			check:  actionCheck.learnPort,
 			code:   nicira(ofwire.NiciraLearn2),
 			encode: func(b []byte, a LearnPort) ([]byte, error) { return appendLearnPort(b, a), nil },

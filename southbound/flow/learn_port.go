@@ -17,13 +17,16 @@ type LearnPort struct {
 	Table       uint8
 	HardTimeout uint16 // in seconds since the MAC was last seen; 0: none
 	Cookie      uint64 // from 1 to 1<<48 - 1, so neither kvnet's nor ONOS's
+	// ByMetadata makes the rule one for all packets with this packet's metadata, whatever their MAC.
+	ByMetadata bool
 }
 
 const (
-	learnPortPriority = 1
-	learnPortLimit    = 8192
-	learnPortKeyBits  = 12
-	learnPortSpecs    = "NXM_NX_REG4[0..11],NXM_OF_ETH_DST[]=NXM_OF_ETH_SRC[],output:NXM_OF_IN_PORT[]"
+	learnPortPriority  = 1
+	learnPortLimit     = 8192
+	learnPortKeyBits   = 12
+	learnPortSpecs     = "NXM_NX_REG4[0..11],NXM_OF_ETH_DST[]=NXM_OF_ETH_SRC[],output:NXM_OF_IN_PORT[]"
+	learnMetadataSpecs = "OXM_OF_METADATA[],output:NXM_OF_IN_PORT[]"
 )
 
 func (LearnPort) action() {}
@@ -34,13 +37,16 @@ func (a LearnPort) String() string {
 	if a.HardTimeout != 0 {
 		timeout = fmt.Sprintf("hard_timeout=%d,", a.HardTimeout)
 	}
+	specs := learnPortSpecs
+	if a.ByMetadata {
+		specs = learnMetadataSpecs
+	}
 	return fmt.Sprintf("learn(table=%d,%spriority=%d,delete_learned,cookie=%s,limit=%d,%s)",
-		a.Table, timeout, learnPortPriority, hex(a.Cookie), learnPortLimit, learnPortSpecs)
+		a.Table, timeout, learnPortPriority, hex(a.Cookie), learnPortLimit, specs)
 }
 
-// parseLearnPort reads the arguments of learn that precede learnPortSpecs.
-func parseLearnPort(in string) (Action, error) {
-	var a LearnPort
+// parse reads the arguments of learn that precede the specs into a.
+func (a LearnPort) parse(in string) (Action, error) {
 	var err error
 	fixed := map[string]bool{}
 	for word := range strings.SplitSeq(in, ",") {
@@ -86,12 +92,16 @@ func appendLearnPort(b []byte, a LearnPort) []byte {
 	b = append(be.AppendUint32(b, learnPortLimit), 0, 0, 0, 0) // no result field
 
 	key, src, dst, in := FieldReg4.info().nxm, FieldEthSrc.info().nxm, FieldEthDst.info().nxm, FieldInPort.info().nxm
-	b = appendLearnField(appendLearnField(be.AppendUint16(b, learnPortKeyBits), key), key)
-	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, src), src), dst)
+	if metadata := FieldMetadata.info().oxm; a.ByMetadata {
+		b = appendLearnField(appendLearnField(appendLearnHead(b, 0, metadata), metadata), metadata)
+	} else {
+		b = appendLearnField(appendLearnField(be.AppendUint16(b, learnPortKeyBits), key), key)
+		b = appendLearnField(appendLearnField(appendLearnHead(b, 0, src), src), dst)
+	}
 	return appendLearnField(appendLearnHead(b, ofwire.LearnOutput, in), in)
 }
 
-// decodeLearnPort reads the three variable parts, and compares the rest with their encoding.
+// decodeLearnPort reads the variable parts, and compares the rest with their encoding.
 func decodeLearnPort(body *ofwire.Reader) Action {
 	all := body.Data
 	var a LearnPort
@@ -103,6 +113,10 @@ func decodeLearnPort(body *ofwire.Reader) Action {
 	a.Table = body.U8()
 	body.Rest()
 	pad, ok := bytes.CutPrefix(all, appendLearnPort(nil, a))
+	if !ok {
+		a.ByMetadata = true
+		pad, ok = bytes.CutPrefix(all, appendLearnPort(nil, a))
+	}
 	if !ok || len(pad) >= 8 || ofwire.Uint(pad) != 0 {
 		body.Fail("unsupported learn with a limit: %x", all)
 	}

@@ -188,7 +188,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 		Move{From: FieldVLANTCI, To: FieldReg4, Bits: 12}, drawBits(t, FieldEthDst, FieldReg5),
 	}
 	if m != nil {
-		choices = append(choices, LearnPort{rapid.Uint8Max(254).Draw(t, "learn table"), rapid.Uint16().Draw(t, "hard"), rapid.Uint64Range(1, 1<<48-1).Draw(t, "learn cookie")})
+		choices = append(choices, LearnPort{rapid.Uint8Max(254).Draw(t, "learn table"), rapid.Uint16().Draw(t, "hard"), rapid.Uint64Range(1, 1<<48-1).Draw(t, "learn cookie"), rapid.Bool().Draw(t, "by metadata")})
 	}
 	switch {
 	case m == nil:

@@ -164,7 +164,7 @@ func ruleKinds() map[string]flow.Rule {
 		"ct nat dst one":   {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, NAT: one(flow.NATDestination)}}},
 		"conjunctions":     {ip(flow.Match{}), []flow.Action{flow.Conjunction{ID: 1, Dimension: 1, Of: 2}, flow.Conjunction{ID: 1<<32 - 1, Dimension: 64, Of: 64}}},
 		"learn":            {ip(flow.Match{}), []flow.Action{flow.Learn{Table: 39, Priority: 5, IdleTimeout: 60, Cookie: 7, If: flow.Load{Field: flow.FieldReg1, Value: 1<<32 - 1}, Then: flow.Load{Field: flow.FieldReg2}}, output(1)}},
-		"learn port":       {flow.Match{}, []flow.Action{flow.LearnPort{Table: 99, HardTimeout: 300, Cookie: 1<<48 - 1}, flow.LearnPort{Table: 98, Cookie: 1}, output(1)}},
+		"learn port":       {flow.Match{}, []flow.Action{flow.LearnPort{Table: 99, HardTimeout: 300, Cookie: 1<<48 - 1}, flow.LearnPort{Table: 98, Cookie: 1, ByMetadata: true}, output(1)}},
 		"ct mark":          {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, SameZone: true, MarkFrom: flow.FieldReg3}}},
 		"ct nat mark":      {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, Table: 200, NAT: ranged(flow.NATSource), MarkFrom: flow.FieldReg0}}},
 		"write pkt_mark":   {flow.Match{}, []flow.Action{flow.Load{Field: flow.FieldPktMark, Value: 7}, flow.Move{From: flow.FieldPktMark, To: flow.FieldReg1}, flow.Move{From: flow.FieldReg1, To: flow.FieldPktMark, Bits: 24}}},
