@@ -39,17 +39,20 @@ func (t *topology) owner(n *network, ip netip.Addr) *port {
 	return nil
 }
 
+func (p *port) allows(ip netip.Addr) bool {
+	return slices.ContainsFunc(p.allowed, func(a netip.Prefix) bool { return a.Contains(ip) })
+}
+
 func (t *topology) passesPortSecurity(p *port, f frame) bool {
 	owner := t.owner(p.network, f.srcIP)
-	allowed := slices.ContainsFunc(p.allowed, func(a netip.Prefix) bool { return a.Contains(f.srcIP) })
 	switch {
 	case f.src != p.mac || len(f.tags) > 0:
 		return false
 	case f.etherType == typeIPv4:
-		return owner == p || allowed
+		return owner == p || p.allows(f.srcIP)
 	case f.etherType == typeARP:
 		isGateway := p.network.router != nil && f.srcIP == p.network.address(gatewayHost)
-		return f.senderMAC == p.mac && (owner == p || f.srcIP.IsUnspecified() || allowed && owner == nil && !isGateway)
+		return f.senderMAC == p.mac && (owner == p || f.srcIP.IsUnspecified() || p.allows(f.srcIP) && owner == nil && !isGateway)
 	}
 	return true
 }
@@ -70,11 +73,15 @@ func (t *topology) admits(p *port, direction string, f frame, remote netip.Addr)
 	return false
 }
 
-// isMember reports whether an address belongs to a member of a group, as seen from a network.
+// isMember reports whether an address, as seen from a network, can be that of a member of a group.
+// The allowed addresses of a member count as its own.
 func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
-	return slices.ContainsFunc(t.networks, func(n *network) bool {
-		p := t.owner(n, ip)
-		return p != nil && slices.Contains(p.groups, g) && (n == from || n.router != nil && n.router == from.router)
+	near := func(n *network) bool { return n == from || n.router != nil && n.router == from.router }
+	isNear := slices.ContainsFunc(t.networks, func(n *network) bool { return near(n) && n.cidr.Contains(ip) })
+	return slices.ContainsFunc(t.ports, func(p *port) bool {
+		n := p.network
+		// FLAT networks share a wire, but an address of the tenant's own networks is not a stranger's.
+		return slices.Contains(p.groups, g) && t.works(n) && (t.owner(n, ip) == p || p.allows(ip)) && (near(n) || sameSegment(n, from) && !isNear)
 	})
 }
 
@@ -111,7 +118,7 @@ func (t *topology) fromVM(p *port, f frame) []string {
 		return []string{p.name} // the reply
 	case n.router != nil && f.dst == n.router.mac:
 		return t.routed(f, n)
-	case target != nil && f.asksFor(target.ip) && f.srcIP != f.dstIP:
+	case target != nil && target != p && f.asksFor(target.ip):
 		return t.deliver(target, f)
 	}
 	places, _ := t.switched(f, n, workers...)

@@ -53,7 +53,7 @@ var shapes = []variation{
 	}},
 	{"ARP request", 3, func(d *draft) {
 		d.arp(arpRequest, broadcast)
-		d.dstIP = pick(d.dice, []netip.Addr{d.dstIP, d.dstIP, d.network.address(virtualHost), d.network.address(gatewayHost)})
+		d.dstIP = pick(d.dice, []netip.Addr{d.dstIP, d.dstIP, d.srcIP, d.network.address(virtualHost), d.network.address(gatewayHost)})
 		if d.oneIn(6) {
 			d.srcIP = netip.IPv4Unspecified()
 		}

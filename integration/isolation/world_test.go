@@ -2,6 +2,8 @@ package isolation
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,6 +65,7 @@ func build(t *testing.T, drawn *topology) *world {
 			w.createFloatingIP(p)
 		}
 	}
+	w.waitForBindings()
 	// The markers' objects are the youngest, so the server has seen all others when markers arrive.
 	w.waitForRules()
 	w.sendMarkers()
@@ -155,6 +158,24 @@ func (w *world) configureSwitch(node string) {
 		return err
 	})
 	w.must(w.Node(node).Vsctl(w.ctx, args...))
+}
+
+// waitForBindings waits until each port of a working network is bound to its interface.
+func (w *world) waitForBindings() {
+	for _, p := range where(w.topology.ports, func(p *port) bool { return w.topology.works(p.network) }) {
+		harness.Eventually(w.t, ovs.Patience(harness.Timeout), "binding of "+p.name, func() error {
+			var description json.RawMessage
+			if err := w.Read(w.ctx, "/kvnet/v1/describe/port/"+p.mac.String(), &description); err != nil {
+				return err
+			}
+			// Earlier releases have no bindings to wait for.
+			text := string(description)
+			if strings.Contains(text, `"binding"`) && !strings.Contains(text, fmt.Sprintf("%s on %s of %s", p.name, p.bridge, p.worker)) {
+				return errors.New(text)
+			}
+			return nil
+		})
+	}
 }
 
 // waitForRules waits until no rule is pending, and the rules have stopped changing.
