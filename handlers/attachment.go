@@ -36,7 +36,9 @@ func AttachmentsOf(db state.View, p *model.Port) (out []Attachment, missing Wait
 			missing = why
 			return
 		}
-		out = append(out, Attachment{s, segment, intf, target})
+		if !slices.ContainsFunc(out, func(a Attachment) bool { return a.DPID == s.DPID }) { // two nodes may name one bridge
+			out = append(out, Attachment{s, segment, intf, target})
+		}
 	}
 	if MayBeAnywhere(db, p) {
 		for _, s := range FallbackSwitches(db) {

@@ -15,7 +15,7 @@ type Port struct {
 	MAC       MAC        `json:"mac"`
 	IP        netip.Addr `json:"ip"` // invalid: none
 	// IPGiven says that kvnet chooses the address, from the network's ipPool.
-	IPGiven bool `json:"ipGiven,omitempty" rules:"-"`
+	IPGiven bool `json:"ipGiven,omitempty"`
 	// DeviceID is the integration bridge of the worker that runs the VM, for
 	// tunnel networks too; empty: not placed yet.
 	DeviceID DeviceID `json:"deviceId,omitempty"`
