@@ -23,9 +23,11 @@ func (g Gateway) portsTo(db state.View, network string) (ports []flow.Port, miss
 		return nil, ""
 	}
 	for _, name := range u.Names {
-		ports = append(ports, flow.NamedPort(model.PatchPort(name)))
+		if slices.Contains(named, name) { // else the patch port of that name leads to another physical network
+			ports = append(ports, flow.NamedPort(model.PatchPort(name)))
+		}
 	}
-	return ports, ""
+	return ports, unless(len(ports) > 0, "a patch port of its own for physical network %s on node %s", u.Names[0], g.Hostname)
 }
 
 // externalByDefault reports whether a gateway names only its external uplink, and a network doesn't ask
