@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"kvnet/model"
+	"kvnet/southbound/flow"
 )
 
 // Uncontrolled says why the leader's rules don't reach a switch; empty: they do. A nil switch has
@@ -18,4 +19,9 @@ func Uncontrolled(sw *model.Switch) string {
 		return cmp.Or(sw.LastError, "the switch has another master")
 	}
 	return ""
+}
+
+// Learned reports whether a switch writes rules into a table by itself.
+func Learned(table uint8) bool {
+	return table == flow.TableGwAffinity || table == flow.TableLearned || table == flow.TableMigrated
 }

@@ -20,6 +20,9 @@ func (f *fabric) end(l leg, request trace.Packet) string {
 	}
 	last, p := l.path.Last(), l.path.Packet
 	at := fmt.Sprintf("on %s, table %d: ", last.Bridge.Node, last.Table)
+	if stage := f.stageOf(l.path.Steps); stage != "" {
+		at = fmt.Sprintf("on %s, table %d (%s): ", last.Bridge.Node, last.Table, stage)
+	}
 	switch l.path.End {
 	case trace.Arrived:
 		if l.astray {
@@ -45,54 +48,25 @@ func (f *fabric) end(l leg, request trace.Packet) string {
 
 // whyDropped says what a drop means for who wrote the objects; empty: that is not known.
 func (f *fabric) whyDropped(l leg) string {
-	last, p := l.path.Last(), l.path.Packet
-	switch {
+	switch last := l.path.Last(); {
 	case last.Rule != nil && last.Rule.Owner == foreign:
 		return "a rule that kvnet doesn't want takes it: " + last.Rule.String()
 	case last.Bridge.Name == model.BridgeTunnel:
-		if vm := f.DB.Port(p.EthDst); vm != nil && handlers.PlaceOf(f.DB.View, vm).Worker == "" {
-			return unplaced(vm)
-		}
-		return fmt.Sprintf("br-tun has no way to %s", p.Dst)
-	case last.Table == flow.TableACLRules:
-		return f.whyRefused(l)
-	case last.Table == flow.TableStatInbound && last.Rule != nil:
-		return fmt.Sprintf("the guard lets no VM send with MAC %s and address %s here", p.EthSrc, p.Src)
-	case last.Table == flow.TableACLIngress:
-		return fmt.Sprintf("no port with MAC %s is known on this node", p.EthDst)
+		return f.whyNotTunneled(l)
+	case !f.routes(last.Bridge):
+		return f.whyNotSwitched(l)
+	case last.Table == flow.TableClassify:
+		return f.whyNotAdmitted(l)
 	case last.Table == flow.TableForwarding:
-		return fmt.Sprintf("no port of %s leads to MAC %s", last.Bridge.Name, p.EthDst)
-	case f.DB.Node(last.Bridge.Node).Type == model.NodeGateway:
-		return f.whyNotRouted(l)
+		return fmt.Sprintf("no port of %s leads to MAC %s", last.Bridge.Name, l.path.Packet.EthDst)
 	}
-	return ""
-}
-
-// whyRefused says which security groups have refused a packet.
-func (f *fabric) whyRefused(l leg) string {
-	p := l.path.Packet
-	vm, way, far := f.DB.Port(p.EthDst), "in", "from "+p.Src.String()
-	if l.path.Steps[len(l.path.Steps)-2].Table == flow.TableACLEgress {
-		vm, way, far = f.DB.Port(p.EthSrc), "out", "to "+p.Dst.String()
-	}
-	switch {
-	case vm == nil:
-		return ""
-	case len(vm.SecurityGroups) == 0:
-		return fmt.Sprintf("%s has no security group, so nothing goes %s", vmName(vm), way)
-	}
-	return fmt.Sprintf("no rule of security group %s lets %s %s (%s, %s)", strings.Join(vm.SecurityGroups, " or "), p.Service(), way, vmName(vm), far)
+	return f.whyNotRouted(l)
 }
 
 // whyNotRouted says why a gateway has no way for a packet.
 func (f *fabric) whyNotRouted(l leg) string {
 	p := l.path.Packet
 	asked := f.DB.RouterByMAC(p.EthDst)
-	if n := l.sender.network; n != nil && asked != nil && p.EthSrc != asked.MAC {
-		if tag, _ := handlers.Tag(f.DB.View, n.ID); tag != p.VLAN {
-			return fmt.Sprintf("the packet has %s, but network %s has %s", tagName(p.VLAN), n.ID, tagName(tag))
-		}
-	}
 	if lb := f.balancer(p); lb != nil {
 		if r := l.path.Last().Rule; r != nil && r.Priority == flow.PriorityLB {
 			return fmt.Sprintf("load balancer %s has no member that can be reached", lb.Name)
@@ -121,13 +95,17 @@ func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
 		if n == nil || !n.Prefix().Contains(p.Dst) {
 			continue
 		}
-		for vm := range f.DB.PortsByAddress(id, p.Dst) {
-			return fmt.Sprintf("router %s has no way to %s", r.Name, vmName(vm))
+		if vm := f.DB.HolderOfAddress(id, p.Dst); vm != nil {
+			why := f.plugTrouble(vm.MAC)
+			if _, missing := handlers.SiteOf(f.DB.View, r.Name).DeliveryTo(f.DB.View, id); missing != "" {
+				why = fmt.Sprintf("it waits for %s", missing)
+			}
+			return strings.TrimSuffix(fmt.Sprintf("router %s has no way to %s: %s", r.Name, vmName(vm), why), ": ")
 		}
 		if p.Dst == n.GatewayIP {
 			return fmt.Sprintf("router %s answers nothing but pings", r.Name)
 		}
-		return fmt.Sprintf("no port of network %s has address %s", id, p.Dst)
+		return f.unowned(id, p.Dst)
 	}
 	if !r.EnableSNAT {
 		return fmt.Sprintf("router %s has no way to the outside: enableSnat is false", r.Name)

@@ -23,7 +23,7 @@ import (
 type Sources struct {
 	DB     state.Snapshot
 	Engine *reconcile.Engine
-	// Inventory reads the database of a host. It is called for hosts that kvnet manages.
+	// Inventory is never called: DB has the interfaces of the hosts.
 	Inventory func(context.Context, *model.Node) (vswitch.Inventory, error)
 	// Session and Taps are for live traces. Session returns nil for a switch that is not connected.
 	Session func(model.DPID) *openflow.Session
@@ -105,6 +105,7 @@ func worst(all []exchange) exchange {
 
 // exchanges traces a packet once for each member that a balancer may choose.
 func (f *fabric) exchanges(from machine, p trace.Packet) (all []exchange) {
+	f.sender = from.port
 	for bucket, buckets := 0, 1; bucket < min(buckets, maxMembers); bucket++ {
 		t := trace.New(f)
 		t.Bucket = bucket
@@ -132,19 +133,23 @@ func (f *fabric) send(t *trace.Tracer, from machine, p trace.Packet) leg {
 		return l
 	}
 	l.path = slices.MaxFunc(t.Trace(first.Bridge, first.In, first.Packet), func(a, b trace.Path) int {
-		return cmp.Or(cmp.Compare(nearness(a), nearness(b)), cmp.Compare(len(a.Steps), len(b.Steps)))
+		return cmp.Or(cmp.Compare(f.nearness(a), f.nearness(b)), cmp.Compare(len(a.Steps), len(b.Steps)))
 	})
 	return l
 }
 
-func nearness(p trace.Path) int {
+func (f *fabric) nearness(p trace.Path) int {
 	switch last := p.Last(); {
 	case p.End == trace.Arrived:
 		return 3
 	case last.Hop != nil && strings.HasPrefix(last.Hop.Text, stray):
 		return 1
-	case p.End == trace.Dropped && last.In.Name == flow.PortTunToInt: // a gateway floods there, too
+	case p.End == trace.OtherVLAN && p.Port.MAC.IsZero() && f.behind(last.Bridge, p.Port, p.Packet.EthDst) == nil:
+		return 1
+	case p.End == trace.Dropped && last.In.Name == flow.PortTunToInt && last.Table == flow.TableClassify: // NORMAL floods there, too
 		return 0
+	case p.End == trace.Dropped && f.atTarget(last.Bridge, p.Packet.EthDst):
+		return 1
 	}
 	return 2
 }

@@ -10,7 +10,6 @@ import (
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
-	"kvnet/southbound/vswitch"
 )
 
 // fabric is the bridges of all nodes, and what joins them. It makes a bridge when a packet comes
@@ -20,12 +19,15 @@ type fabric struct {
 	ctx     context.Context
 	rules   func(*trace.Bridge) // gives a bridge its rules and groups
 	bridges map[model.DPID]*trace.Bridge
-	hosts   map[string]vswitch.Inventory
 	notes   []string
+	// sender is the port that begins the exchange being traced, or nil.
+	sender *model.Port
+	// readsSwitches says that the rules are those that the switches hold, with what they have learned.
+	readsSwitches bool
 }
 
 func newFabric(ctx context.Context, s Sources) *fabric {
-	f := &fabric{Sources: s, ctx: ctx, bridges: map[model.DPID]*trace.Bridge{}, hosts: map[string]vswitch.Inventory{}}
+	f := &fabric{Sources: s, ctx: ctx, bridges: map[model.DPID]*trace.Bridge{}}
 	f.rules = func(b *trace.Bridge) {
 		b.Groups = s.Engine.Wanted(b.DPID, func(r flow.Rule, o flow.Owner) { b.Rules = append(b.Rules, trace.Rule{Rule: r, Owner: o}) })
 	}
@@ -51,8 +53,9 @@ func (f *fabric) integration(n *model.Node) *trace.Bridge {
 	if !slices.ContainsFunc(links, func(l string) bool { return l != n.ExternalPatchPort() }) {
 		links = append(links, model.PatchPortPrefix+"(unknown)")
 	}
+	links = append(links, flow.PortIntToTun)
 	if n.Type == model.NodeGateway {
-		links = append(links, flow.PortIntToTun, n.ExternalPatchPort())
+		links = append(links, n.ExternalPatchPort())
 	}
 	for p := range f.DB.SwitchPorts(n.IntegrationDPID()) {
 		if strings.HasPrefix(p.Name, model.PatchPortPrefix) {
@@ -76,6 +79,18 @@ func (f *fabric) tenant(n *model.Node, segment uint32) *trace.Bridge {
 	return f.bridge(n, model.TenantBridge(segment), model.TenantDPID(n.Hostname, segment), []string{model.TenantPatchPort(segment)})
 }
 
+func (f *fabric) bridgeOf(s handlers.Switch) *trace.Bridge {
+	if s.Tenant != 0 {
+		return f.tenant(f.DB.Node(s.Worker), s.Tenant)
+	}
+	return f.integration(f.DB.Node(s.Worker))
+}
+
+// isLink reports whether a port leads to another bridge.
+func isLink(p trace.Port) bool {
+	return p.MAC.IsZero() && (strings.HasPrefix(p.Name, model.PatchPortPrefix) || strings.HasPrefix(p.Name, model.TenantPatchPrefix))
+}
+
 // bridge returns a bridge with its VMs and its links to other bridges. A switch that is not connected
 // is taken to have all links.
 func (f *fabric) bridge(n *model.Node, name string, d model.DPID, links []string) *trace.Bridge {
@@ -92,62 +107,50 @@ func (f *fabric) bridge(n *model.Node, name string, d model.DPID, links []string
 			b.Ports = append(b.Ports, trace.Port{Name: link})
 		}
 	}
-	ports := slices.Collect(f.DB.PortsByDevice(n.IntegrationDPID()))
-	for key := range f.DB.PortStatusesByDevice(n.IntegrationDPID()) {
-		if p := f.DB.PortByKey(key); p != nil && !slices.Contains(ports, p) {
-			ports = append(ports, p)
-		}
-	}
-	for _, p := range ports {
-		if handlers.PlaceOf(f.DB.View, p).Bridge == d && !f.offWorkers(p) {
-			port, _ := f.plug(b, p)
-			b.Ports = append(b.Ports, port)
-		}
+	if name != model.BridgeTunnel {
+		f.addInterfaces(b)
 	}
 	f.rules(b)
 	f.bridges[d] = b
 	return b
 }
 
-// offWorkers reports whether the port of a provider network counts as a machine somewhere in the physical
-// network: it is on no worker that is known, and packets may reach it all the same.
-func (f *fabric) offWorkers(p *model.Port) bool {
-	n := f.DB.Network(p.NetworkID)
-	if n == nil || n.Type.IsTunnel() || len(handlers.BridgesOf(f.DB.View, p)) > 0 {
-		return false
-	}
-	return handlers.PlaceOf(f.DB.View, p).Worker != "" || !f.DB.Policy().Closed()
-}
-
-// plug returns the port of a VM on its bridge. trouble says why no packet passes it. If no interface
-// is marked as the VM's, the port has no name, and the tag of its network.
-func (f *fabric) plug(b *trace.Bridge, p *model.Port) (port trace.Port, trouble string) {
-	port.MAC = p.MAC
-	port.Tag, _ = handlers.Tag(f.DB.View, p.NetworkID)
-	for _, i := range f.inventory(b.Node).Ports {
-		switch {
-		case !i.Names(p):
-		case i.Bridge != b.Name:
-			trouble = fmt.Sprintf("interface %s of %s is plugged into %s, but network %s is on %s", i.Name, vmName(p), i.Bridge, p.NetworkID, b.Name)
-		case !i.Up:
-			trouble = fmt.Sprintf("interface %s of %s is down", i.Name, vmName(p))
-		default:
-			return trace.Port{Name: i.Name, Number: i.Number, Tag: i.Tag, MAC: p.MAC}, ""
+// addInterfaces gives a bridge the interfaces of VMs. A bound one has the MAC of its port, and an unbound one
+// has none. If kvnet doesn't know the interfaces, each port gets one without a name.
+func (f *fabric) addInterfaces(b *trace.Bridge) {
+	add := func(port trace.Port) {
+		if p := f.DB.SwitchPort(b.DPID, port.Name); p != nil {
+			port.Number = p.Number
+		}
+		if _, has := b.Port(flow.NamedPort(port.Name)); port.Name == "" || !has {
+			b.Ports = append(b.Ports, port)
 		}
 	}
-	return port, trouble
+	for _, id := range handlers.NetworksOn(f.DB.View, b.Node) {
+		for p := range f.DB.PortsByNetwork(id) {
+			if !f.mayBeOn(p, b.Node) {
+				continue
+			}
+			attachments, _ := handlers.AttachmentsOf(f.DB.View, p)
+			blind, _ := f.blind(attachments)
+			for _, a := range attachments {
+				if a.DPID == b.DPID && (a.Interface != "" || a == blind) {
+					add(trace.Port{Name: a.Interface, Tag: a.Segment.Tag(), MAC: p.MAC})
+				}
+			}
+		}
+	}
+	if st := f.DB.NodeStatus(b.Node); st != nil {
+		for _, i := range st.Unbound {
+			if i.Bridge == b.Name {
+				add(trace.Port{Name: i.Name, Tag: i.Tag})
+			}
+		}
+	}
 }
 
-func (f *fabric) inventory(hostname string) vswitch.Inventory {
-	inventory, read := f.hosts[hostname]
-	if h := f.DB.Host(hostname); !read && h != nil && h.Managed {
-		var err error
-		if inventory, err = f.Inventory(f.ctx, f.DB.Node(hostname)); err != nil {
-			f.note("The interfaces of %s are not known: %v.", hostname, err)
-		}
-		f.hosts[hostname] = inventory
-	}
-	return inventory
+func (f *fabric) mayBeOn(p *model.Port, worker string) bool {
+	return handlers.MayBeAnywhere(f.DB.View, p) || slices.ContainsFunc(handlers.PlacesOf(f.DB.View, p), func(x handlers.Place) bool { return x.Worker == worker })
 }
 
 func bridgeName(b *trace.Bridge) string { return b.Name + " of " + b.Node }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/tap"
@@ -24,7 +25,7 @@ const readTimeout = 5 * time.Second
 // the wanted ones.
 func (f *fabric) held() *fabric {
 	h := newFabric(f.ctx, f.Sources)
-	h.hosts = f.hosts
+	h.readsSwitches = true
 	h.rules = func(b *trace.Bridge) {
 		f.rules(b)
 		if err := h.read(b); err != nil {
@@ -66,7 +67,7 @@ func (f *fabric) read(b *trace.Bridge) error {
 			continue
 		case ok && w.SameEffect(e.Rule):
 			r.Owner = w.Owner
-		case e.Table == flow.TableGwAffinity:
+		case effect.Learned(e.Table):
 			r.Owner = learned
 		}
 		b.Rules = append(b.Rules, r)
@@ -86,13 +87,21 @@ func numbered(b *trace.Bridge, r flow.Rule) flow.Rule {
 		return x
 	}
 	r.Match.InPort, r.Actions = number(r.Match.InPort), slices.Clone(r.Actions)
-	for i, a := range r.Actions {
-		if o, ok := a.(flow.Output); ok {
-			o.Port = number(o.Port)
-			r.Actions[i] = o
+	numberOutputs(r.Actions, number)
+	return r
+}
+
+func numberOutputs(actions []flow.Action, number func(flow.Port) flow.Port) {
+	for i, a := range actions {
+		switch a := a.(type) {
+		case flow.Output:
+			a.Port = number(a.Port)
+			actions[i] = a
+		case flow.Clone:
+			numberOutputs(a[:], number)
+			actions[i] = a
 		}
 	}
-	return r
 }
 
 // differences names the rules on the ways of a packet that only the switches have, or only kvnet wants.

@@ -13,7 +13,7 @@ import (
 	"kvnet/southbound/trace"
 )
 
-// stray begins the text of a hop into a physical network where the receiver is not.
+// stray begins the text of a hop to a physical network or an interface where the receiver is not.
 const stray = "nobody has MAC "
 
 func lost(format string, args ...any) trace.Hop {
@@ -28,7 +28,7 @@ func enter(b *trace.Bridge, port string, p trace.Packet, by string) trace.Hop {
 	}
 	p.TunDst = netip.Addr{}
 	if !slices.Contains(tunnelPorts, port) {
-		p.TunID = 0
+		p.TunID, p.TunSrc = 0, netip.Addr{}
 	}
 	return trace.Hop{Bridge: b, In: in, Packet: p, Text: fmt.Sprintf("goes by %s to %s", by, bridgeName(b))}
 }
@@ -39,7 +39,7 @@ func (f *fabric) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 	number, _ := strconv.ParseUint(out.Name[strings.LastIndex(out.Name, "-")+1:], 16, 32)
 	switch segment := uint32(number); {
 	case !out.MAC.IsZero():
-		return f.deliver(b, f.DB.Port(out.MAC), p)
+		return f.deliver(b, out, p)
 	case out.Name == flow.PortIntToTun:
 		return enter(f.tunnel(n), flow.PortTunToInt, p, patch)
 	case out.Name == flow.PortTunToInt:
@@ -51,83 +51,142 @@ func (f *fabric) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 	case slices.Contains(tunnelPorts, out.Name):
 		for to := range f.DB.Nodes() {
 			if to.DataIP == p.TunDst {
+				p.TunSrc, p.PktMark = n.DataIP, 0
 				return enter(f.tunnel(to), out.Name, p, fmt.Sprintf("%s tunnel %d (%s)", strings.ToUpper(out.Name), p.TunID, p.TunDst))
 			}
 		}
 		return lost("no node has the dataIp %s", p.TunDst)
+	case !isLink(out):
+		return f.deliver(b, out, p)
 	}
 	if down := f.uplinkDown(n, out.Name); down != "" {
 		return lost("%s", down)
 	}
-	return f.cross(out.Name, out.Name == n.ExternalPatchPort(), p)
+	external := n.Type == model.NodeGateway && (out.Name == n.ExternalPatchPort() || p.EthSrc == handlers.ExternalMAC(f.DB.View, n))
+	return f.cross(wire{from: n, patch: out.Name, external: external}, p)
 }
 
-func (f *fabric) deliver(b *trace.Bridge, to *model.Port, p trace.Packet) trace.Hop {
-	switch port, trouble := f.plug(b, to); {
+// behind returns the port with a MAC if its VM is behind an interface, or nil.
+func (f *fabric) behind(b *trace.Bridge, out trace.Port, mac model.MAC) *model.Port {
+	if vm := f.DB.Port(mac); vm != nil && f.plugOf(vm).at(b, out) {
+		return vm
+	}
+	return nil
+}
+
+// atTarget reports whether a bridge is on a worker that the VM with a MAC may be migrating to.
+func (f *fabric) atTarget(b *trace.Bridge, mac model.MAC) bool {
+	vm := f.DB.Port(mac)
+	return vm != nil && slices.ContainsFunc(handlers.PlacesOf(f.DB.View, vm)[1:], func(x handlers.Place) bool { return x.Worker == b.Node })
+}
+
+// deliver follows a packet through the interface of a VM.
+func (f *fabric) deliver(b *trace.Bridge, out trace.Port, p trace.Packet) trace.Hop {
+	to := f.behind(b, out, p.EthDst)
+	if to == nil {
+		return lost("%s%s behind interface %s", stray, p.EthDst, portName(out))
+	}
+	switch trouble := f.plugOf(to).trouble; {
 	case trouble != "":
 		return lost("%s", trouble)
 	case p.VLAN != 0:
-		return lost("%s gets the packet with VLAN tag %d and ignores it: its port has %s", vmName(to), p.VLAN, tagName(port.Tag))
+		return lost("%s gets the packet with VLAN tag %d and ignores it: its port has %s", vmName(to), p.VLAN, tagName(out.Tag))
 	}
 	return trace.Hop{Text: fmt.Sprintf("arrives at %s on %s", vmName(to), b.Node)}
 }
 
-// cross follows a packet through the physical network behind a patch port. That is taken to be an
-// ordinary switch that knows all MACs and carries all VLANs.
-func (f *fabric) cross(patch string, external bool, p trace.Packet) trace.Hop {
-	wire := strings.TrimSpace("physical network " + strings.TrimPrefix(patch, model.PatchPortPrefix))
+// wire is a physical network, as its sender knows it.
+type wire struct {
+	from     *model.Node // nil: the sender is a machine in the physical network
+	patch    string
+	external bool
+	network  *model.Network // of a sender that is no node
+}
+
+// cross follows a packet through a physical network. That is taken to be an ordinary switch that knows all
+// MACs and carries all VLANs.
+func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
+	name := physicalName(w.patch)
 	if p.VLAN != 0 {
-		wire += fmt.Sprintf(", VLAN %d,", p.VLAN)
+		name += fmt.Sprintf(", VLAN %d,", p.VLAN)
 	}
+	p.PktMark = 0
 	var host string
 	switch r, vm := f.DB.RouterByMAC(p.EthDst), f.DB.Port(p.EthDst); {
 	case r != nil:
 		host = handlers.SiteOf(f.DB.View, r.Name).Hostname
 	case vm == nil:
-		return f.leave(wire, external, p)
-	case !f.offWorkers(vm):
-		if host = handlers.PlaceOf(f.DB.View, vm).Worker; host == "" {
-			return lost("%s", unplaced(vm))
-		}
-	case !external:
-		return trace.Hop{Text: fmt.Sprintf("leaves by %s for %s", wire, vmName(vm))}
-	}
-	if n := f.DB.Node(host); n != nil {
-		if in := f.uplink(n, patch, external); in != "" {
-			if down := f.uplinkDown(n, in); down != "" {
-				return lost("%s", down)
-			}
-			return enter(f.integration(n), in, p, wire)
+		return f.leave(name, w.external, p)
+	default:
+		switch x := f.plugOf(vm); {
+		case x.bridge != nil:
+			host = x.bridge.Node
+		case x.trouble != "":
+			return lost("%s", x.trouble)
+		case !w.external:
+			return trace.Hop{Text: fmt.Sprintf("leaves by %s for %s", name, vmName(vm))}
 		}
 	}
-	return lost("%s%s in %s", stray, p.EthDst, strings.TrimSuffix(wire, ","))
+	nobody := fmt.Sprintf("%s%s in %s", stray, p.EthDst, strings.TrimSuffix(name, ","))
+	n := f.DB.Node(host)
+	if n == nil || n == w.from {
+		return lost("%s", nobody)
+	}
+	in := f.uplink(n, w, p)
+	if in == "" {
+		return lost("%s: %s has no uplink to it", nobody, host)
+	}
+	if down := f.uplinkDown(n, in); down != "" {
+		return lost("%s", down)
+	}
+	return enter(f.integration(n), in, p, name)
 }
 
 // leave follows a packet to a machine that has no port.
-func (f *fabric) leave(wire string, external bool, p trace.Packet) trace.Hop {
+func (f *fabric) leave(name string, external bool, p trace.Packet) trace.Hop {
 	switch {
 	case external && routerOutside(f.DB, p.Dst) != nil:
 		f.note("The upstream router has to send the packet back into the network that it came from.")
 		return f.fromOutside(p)
 	case p.EthDst == strangerMAC:
-		return trace.Hop{Text: fmt.Sprintf("leaves by %s for a machine that kvnet doesn't know", wire)}
+		return trace.Hop{Text: fmt.Sprintf("leaves by %s for a machine that kvnet doesn't know", name)}
 	}
-	return trace.Hop{Text: fmt.Sprintf("leaves by %s for the upstream router %s", wire, p.EthDst)}
+	return trace.Hop{Text: fmt.Sprintf("leaves by %s for the upstream router %s", name, p.EthDst)}
 }
 
-// uplink returns the port of a node's br-int in the same physical network as another node's patch port.
-// Nodes may have different names for a network inside.
-func (f *fabric) uplink(n *model.Node, patch string, external bool) (port string) {
-	for _, p := range slices.Backward(f.integration(n).Ports) {
-		switch {
-		case !p.MAC.IsZero() || p.Name == flow.PortIntToTun:
-		case p.Name == patch:
-			return patch
-		case !external && p.Name != n.ExternalPatchPort():
-			port = p.Name
+// uplink returns the port of a node's br-int that is in a physical network, or "". Nodes may have different
+// names for one, unless a network names it as its physicalNetwork. Two uplinks of the sender are never one.
+func (f *fabric) uplink(n *model.Node, w wire, p trace.Packet) string {
+	b := f.integration(n)
+	if _, ok := b.Port(flow.NamedPort(w.patch)); ok {
+		return w.patch
+	}
+	network := w.network
+	for _, mac := range []model.MAC{p.EthSrc, p.EthDst} {
+		if vm := f.DB.Port(mac); vm != nil {
+			network = f.DB.Network(vm.NetworkID)
 		}
 	}
-	return port
+	if w.external || network != nil && network.PhysicalNetwork != "" && len(n.PhysIntfs) > 0 {
+		return ""
+	}
+	var patches []string
+	if network != nil {
+		for _, name := range handlers.UplinksOf(f.DB.View, n.Hostname, network.ID).Names {
+			patches = append(patches, model.PatchPort(name))
+		}
+	}
+	for _, port := range b.Ports {
+		if isLink(port) && port.Name != flow.PortIntToTun && port.Name != n.ExternalPatchPort() {
+			patches = append(patches, port.Name)
+		}
+	}
+	for _, patch := range patches {
+		if w.from == nil || !slices.Contains(w.from.PhysicalPorts(), patch) {
+			return patch
+		}
+	}
+	return ""
 }
 
 // uplinkDown says that the interface behind a patch port is down, if it is.

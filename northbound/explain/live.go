@@ -51,20 +51,30 @@ type watch struct {
 
 // post is the entry of a packet into a bridge.
 type post struct {
-	tap    int
+	taps   []int // one of them has to see the packet
 	answer bool
 	bridge *trace.Bridge
 	hop    string // by which the packet comes; empty: from its sender
 }
 
+// frame returns a frame that a post has seen, or nil.
+func (p post) frame(seen tap.Seen) []byte {
+	for _, i := range p.taps {
+		if len(seen[i]) > 0 {
+			return seen[i][0]
+		}
+	}
+	return nil
+}
+
 // missed returns the index of the first post that has not seen its packet, or -1.
 func (w watch) missed(seen tap.Seen) int {
-	return slices.IndexFunc(w.posts, func(p post) bool { return len(seen[p.tap]) == 0 })
+	return slices.IndexFunc(w.posts, func(p post) bool { return p.frame(seen) == nil })
 }
 
 // try sends the packet, and returns the exchange that it has followed farthest.
 func (f *fabric) try(all []exchange) (watch, tap.Seen, error) {
-	probe, err := probeOf(all[0][0])
+	probe, err := f.probeOf(all[0][0])
 	if err != nil {
 		return watch{}, nil, err
 	}
@@ -95,7 +105,7 @@ func (f *fabric) try(all []exchange) (watch, tap.Seen, error) {
 }
 
 // probeOf returns the probe that puts a packet into its first bridge, as if its sender had sent it.
-func probeOf(l leg) (tap.Probe, error) {
+func (f *fabric) probeOf(l leg) (tap.Probe, error) {
 	if l.stuck != "" {
 		return tap.Probe{}, errors.New("it comes to no bridge")
 	}
@@ -105,6 +115,8 @@ func probeOf(l leg) (tap.Probe, error) {
 		return tap.Probe{}, errors.New("kvnet doesn't know the MAC of the machine in the physical network")
 	case first.In.Number == 0 && first.In.Tag != 0:
 		return tap.Probe{}, fmt.Errorf("only the interface of %s gives the packet its VLAN tag, and kvnet doesn't see which that is", l.sender)
+	case l.sender.port != nil && f.plugOf(l.sender.port).guessed:
+		return tap.Probe{}, fmt.Errorf("kvnet doesn't know the interface of %s, and the switches would learn a wrong one from the packet", l.sender)
 	}
 	frame, err := tap.Frame(first.Packet, nil)
 	return tap.Probe{Switch: first.Bridge.DPID, InPort: first.In.Number, Actions: []flow.Action{flow.Output{Port: flow.Table}}, Frame: frame}, err
@@ -126,9 +138,19 @@ func (f *fabric) watch(e exchange, x *tap.Experiment) (watch, error) {
 			if why := effect.Uncontrolled(f.DB.Switch(s.Bridge.DPID)); why != "" {
 				return w, fmt.Errorf("%s: %s", bridgeName(s.Bridge), why)
 			}
-			t := tapOf(s)
-			if p.tap = slices.IndexFunc(x.Taps, func(o flow.Rule) bool { return o.Switch == t.Switch && o.Match == t.Match }); p.tap < 0 {
-				p.tap, x.Taps = len(x.Taps), append(x.Taps, t)
+			taps := []flow.Rule{tapOf(s)}
+			if j == 0 && l.sender.port != nil {
+				for _, other := range f.plugOf(l.sender.port).others {
+					s.In, s.Rule = other, s.Bridge.First(other, s.Packet)
+					taps = append(taps, tapOf(s))
+				}
+			}
+			for _, t := range taps {
+				at := slices.IndexFunc(x.Taps, func(o flow.Rule) bool { return o.Switch == t.Switch && o.Match == t.Match })
+				if at < 0 {
+					at, x.Taps = len(x.Taps), append(x.Taps, t)
+				}
+				p.taps = append(p.taps, at)
 			}
 			w.posts = append(w.posts, p)
 		}
@@ -169,15 +191,15 @@ func (w watch) verdict(seen tap.Seen) (text []string, works bool) {
 			what = "answer"
 		}
 		switch first := p.answer && p.hop == ""; {
-		case len(seen[p.tap]) == 0 && first:
+		case p.frame(seen) == nil && first:
 			return append(text, w.silence()), false
-		case len(seen[p.tap]) == 0 && i == 0:
+		case p.frame(seen) == nil && i == 0:
 			return []string{fmt.Sprintf("The real packet was NOT seen at %s, where it was put in.", bridgeName(p.bridge))}, false
-		case len(seen[p.tap]) == 0 && p.bridge == w.posts[i-1].bridge:
+		case p.frame(seen) == nil && p.bridge == w.posts[i-1].bridge:
 			return append(text, fmt.Sprintf("The real %s has left %s, and the upstream router has NOT sent it back.", what, bridgeName(p.bridge))), false
-		case len(seen[p.tap]) == 0:
+		case p.frame(seen) == nil:
 			return append(text, fmt.Sprintf("The real %s was NOT seen at %s. It is lost after %s, where it %s.", what, bridgeName(p.bridge), bridgeName(w.posts[i-1].bridge), p.hop)), false
-		case first && isReset(seen[p.tap][0]):
+		case first && isReset(p.frame(seen)):
 			text, works = append(text, fmt.Sprintf("The real answer is a reset: nothing listens at %s (%s).", w.exchange[1].packet.Source(), w.exchange[1].sender)), false
 		}
 		text = append(text, fmt.Sprintf("The real %s was seen at %s.", what, bridgeName(p.bridge)))

@@ -26,9 +26,12 @@ func (f *fabric) noteTrouble(x exchange) {
 			}
 			for _, mac := range []model.MAC{s.Packet.EthSrc, s.Packet.EthDst} {
 				if p := f.DB.Port(mac); p != nil {
-					f.notePlug(s.Bridge, p)
+					f.notePlug(p)
 					owners = append(owners, all.OwnersOf(model.KindPort, p.Key()), all.OwnersOf(model.KindNetwork, p.NetworkID))
 				}
+			}
+			if r := f.DB.RouterByMAC(s.Packet.EthDst); r != nil && r.MAC != s.Packet.EthDst {
+				f.note("Router %s uses the MAC %s, because an older router or port has its own.", r.Name, s.Packet.EthDst)
 			}
 			for fip := range f.DB.FloatingIPsByAddress(s.Packet.Dst) {
 				owners = append(owners, all.OwnersOf(model.KindFloatingIP, fip.ID))
@@ -61,22 +64,23 @@ func (f *fabric) noteSwitches(bridges []*trace.Bridge) {
 	}
 }
 
-// notePlug notes what is wrong with the interface of a VM, if the VM is on a bridge.
-func (f *fabric) notePlug(b *trace.Bridge, p *model.Port) {
-	if f.offWorkers(p) {
+// notePlug notes what the trace assumes about the interface of a VM.
+func (f *fabric) notePlug(p *model.Port) {
+	switch x := f.plugOf(p); {
+	case x.trouble != "": // the end says it
+	case x.offWorkers():
 		f.note("%s is on no known worker. The trace assumes that it is somewhere in the physical network.", vmName(p))
-		return
+	case x.unbound != "":
+		f.note("On %s, %s.", x.bridge.Node, x.unbound)
+	case x.port.Name == "" && x.guessed:
+		f.note("Kvnet knows neither the worker nor the interface of %s. The trace assumes that it is on %s and has %s.", vmName(p), x.bridge.Node, tagName(x.port.Tag))
+	case x.port.Name == "":
+		f.note("Kvnet sees no interface of %s on %s. The trace assumes that it is up and has %s.", vmName(p), x.bridge.Node, tagName(x.port.Tag))
+	case x.port.MAC.IsZero():
+		f.note("No interface is bound to %s, so it is recognised by its MAC. The trace assumes that it is behind %s on %s.", vmName(p), x.port.Name, x.bridge.Node)
 	}
-	if handlers.PlaceOf(f.DB.View, p).Bridge != b.DPID {
-		return
-	}
-	want, _ := handlers.Tag(f.DB.View, p.NetworkID)
-	switch port, trouble := f.plug(b, p); {
-	case trouble != "": // the end says it
-	case port.Name == "":
-		f.note("Kvnet sees no interface of %s on %s. The trace assumes that it is up and has %s.", vmName(p), b.Node, tagName(want))
-	case port.Tag != want:
-		f.note("Port %s of %s on %s has %s, but network %s has %s.", port.Name, vmName(p), b.Node, tagName(port.Tag), p.NetworkID, tagName(want))
+	for _, target := range handlers.PlacesOf(f.DB.View, p)[1:] {
+		f.note("%s may be migrating to %s, which gets its packets too and delivers them once the VM runs there.", vmName(p), target.Worker)
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	states = flag.Int("states", 5, "how many random states are compared with Open vSwitch")
+	states = flag.Int("states", 8, "how many random states are compared with Open vSwitch")
 	seed   = flag.Uint64("seed", 1, "of the random states")
 )
 
@@ -33,7 +33,7 @@ const packetsOfAState = 200
 func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 	count := *states
 	if testing.Short() {
-		count = min(count, 2)
+		count = min(count, 3)
 	}
 	o := newOracle(t)
 	ends, passes := map[trace.End]int{}, 0
@@ -91,7 +91,7 @@ type oracle struct {
 }
 
 const (
-	oraclePorts = 8
+	oraclePorts = 16
 	sinkTable   = "199"
 )
 
@@ -134,6 +134,11 @@ func (o *oracle) load(b *trace.Bridge) {
 		text = fmt.Appendf(text, "group add %s\n", g)
 	}
 	for i, r := range b.Rules {
+		// The ports' meters aren't there, and no traced packet meets one.
+		r.Actions = slices.DeleteFunc(slices.Clone(r.Actions), func(a flow.Action) bool {
+			m, ok := a.(flow.Meter)
+			return ok && m.ID >= flow.MeterIDPorts
+		})
 		text = fmt.Appendf(text, "flow add cookie=%d,%s\n", i+1, numbered(b, r.Rule))
 	}
 	file := filepath.Join(filepath.Dir(o.Management("br")), "rules")
@@ -165,7 +170,7 @@ func (x *outcome) leaves(f fields, from trace.Port) {
 	n, _ := strconv.Atoi(f["in_port"])
 	own := slices.IndexFunc(x.bridge.Ports, func(p trace.Port) bool { return p.MAC.String() == f["dl_dst"] && (p != from || int(p.Number) == n) })
 	if n == own+1 || own < 0 && n <= len(x.bridge.Ports) && x.bridge.Ports[n-1].MAC.IsZero() {
-		x.facts[fmt.Sprint([]string{f["in_port"], f["dl_vlan"], f["dl_src"], f["dl_dst"], f["nw_src"], f["nw_dst"], f["tp_src"], f["tp_dst"], f["icmp_type"]})] = true
+		x.facts[fmt.Sprint([]string{f["in_port"], f["dl_vlan"], f["dl_src"], f["dl_dst"], f["nw_src"], f["nw_dst"], f["tp_src"], f["tp_dst"], f["icmp_type"], f["pkt_mark"]})] = true
 	}
 }
 
@@ -260,6 +265,12 @@ var protocolNames = map[string]string{"1": "icmp", "6": "tcp", "17": "udp"}
 
 func fieldsOf(p trace.Packet, in trace.Port) fields {
 	text := fmt.Sprintf("dp_hash=%d,tun_id=%d,in_port=%d,dl_src=%s,dl_dst=%s,nw_src=%s,nw_dst=%s,nw_ttl=64,", p.SrcPort+1, p.TunID, in.Number, p.EthSrc, p.EthDst, p.Src, p.Dst)
+	if p.TunSrc.IsValid() {
+		text += fmt.Sprintf("tun_src=%s,tun_dst=192.0.2.200,", p.TunSrc)
+	}
+	if p.PktMark != 0 {
+		text += fmt.Sprintf("pkt_mark=%#x,", p.PktMark)
+	}
 	if p.VLAN != 0 {
 		text += fmt.Sprintf("dl_vlan=%d,", p.VLAN)
 	}

@@ -25,6 +25,7 @@ type cloud struct {
 	*rand.Rand
 	objects           []model.Object
 	senders, services []string
+	workers           [2]*model.NodeStatus
 }
 
 func pick[T any](c *cloud, from ...T) T { return from[c.IntN(len(from))] }
@@ -51,6 +52,13 @@ func randomCloud(r *rand.Rand) *cloud {
 		n := &model.Node{Hostname: name, Type: model.NodeWorker, DataIP: ip(192, 0, 2, i+1), IntegrationBridge: device(0xa0 + i), TunnelBridge: device(0xb0 + i), PhysIntfs: []model.PhysicalIntf{{Network: "lan"}}}
 		if i == 0 {
 			n.Type, n.GatewayBridgeName = model.NodeGateway, new("wan")
+		}
+		if i > 0 {
+			c.workers[i-1] = &model.NodeStatus{Hostname: name, Life: 1, InterfacesKnown: c.usually()}
+			c.add(c.workers[i-1])
+			if !c.usually() {
+				n.PhysIntfs = append(n.PhysIntfs, model.PhysicalIntf{Network: "storage"})
+			}
 		}
 		c.add(n)
 	}
@@ -89,10 +97,12 @@ func (c *cloud) addGroup(n int) {
 
 func (c *cloud) addNetwork(n int) {
 	id := fmt.Sprint("n", n)
-	c.add(&model.Network{ID: id, Name: pick(c, id, "lan"), Type: pick(c, model.NetworkFLAT, model.NetworkVLAN, model.NetworkVXLAN, model.NetworkGRE),
-		SegmentID: fmt.Sprint(100 + n), CIDR: fmt.Sprintf("10.0.%d.0/24", n), GatewayIP: ip(10, 0, n, 1)}, &model.NetworkStatus{ID: id, Life: 1, Zone: uint16(50000 + n)})
+	network := &model.Network{ID: id, Strict: c.usually(), DedicatedBridge: new(c.IntN(2) == 0), Name: pick(c, id, "lan"), Type: pick(c, model.NetworkFLAT, model.NetworkVLAN, model.NetworkVXLAN, model.NetworkGRE),
+		SegmentID: fmt.Sprint(100 + n), CIDR: fmt.Sprintf("10.0.%d.0/24", n), GatewayIP: ip(10, 0, n, 1)}
+	c.add(network, &model.NetworkStatus{ID: id, Life: 1, Zone: uint16(50000 + n)})
 	for i := 11; i <= 13; i++ {
-		p := &model.Port{VMName: fmt.Sprint(id, "-", i), NetworkID: id, MAC: model.MAC{2, 0, 0, 0, byte(n), byte(i)}, IP: ip(10, 0, n, i), DeviceID: device(0xa1 + c.IntN(2))}
+		p := &model.Port{VMName: fmt.Sprint(id, "-", i), NetworkID: id, MAC: model.MAC{2, 0, 0, 0, byte(n), byte(i)}, IP: ip(10, 0, n, i)}
+		c.plugIn(p, network)
 		if c.usually() {
 			p.SecurityGroups = pick(c, []string{"g1"}, []string{"g2"}, []string{"g1", "g2"})
 		}
@@ -101,6 +111,26 @@ func (c *cloud) addNetwork(n int) {
 	}
 	c.add(&model.FloatingIP{ID: "f" + id, RouterName: "r", FloatingIP: ip(172, 16, 0, 10+n), VMName: new(id + "-11"), FixedIP: ip(10, 0, n, 11)})
 	c.services = append(c.services, "f"+id, ip(10, 0, n, 1).String())
+}
+
+// plugIn puts a port on a worker. Mostly it is bound there; some are unbound, migrate, or have no known worker.
+func (c *cloud) plugIn(p *model.Port, n *model.Network) {
+	w := c.IntN(2)
+	p.DeviceID = device(0xa1 + w)
+	switch name := "tap-" + p.VMName; {
+	case !c.workers[w].InterfacesKnown:
+	case c.IntN(3) > 0:
+		st := &model.PortStatus{MAC: p.MAC, Life: 1, NetworkID: n.ID, Named: p.DeviceID, DeviceID: p.DeviceID, Interface: name, Bridge: n.Bridge()}
+		if !c.usually() && c.workers[1-w].InterfacesKnown {
+			st.Targets = []model.Plug{{DeviceID: device(0xa2 - w), Interface: name, Bridge: n.Bridge()}}
+		}
+		c.add(st)
+	default:
+		c.workers[w].Unbound = append(c.workers[w].Unbound, model.UnboundInterface{Name: name, Bridge: n.Bridge(), Tag: n.VLAN()})
+		if !n.Type.IsTunnel() && c.IntN(2) == 0 {
+			p.DeviceID = ""
+		}
+	}
 }
 
 func (c *cloud) addBalancer(n int) {

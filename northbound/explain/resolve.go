@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -78,7 +79,9 @@ func sender(db state.Snapshot, name string) (machine, netip.Addr, error) {
 	ports := portsNamed(db, name)
 	if ip.Is4() {
 		for n := range db.Networks() {
-			ports = slices.AppendSeq(ports, db.PortsByAddress(n.ID, ip))
+			if p := db.HolderOfAddress(n.ID, ip); p != nil {
+				ports = append(ports, handlers.WithAddress(p, ip))
+			}
 		}
 	}
 	switch {
@@ -87,7 +90,7 @@ func sender(db state.Snapshot, name string) (machine, netip.Addr, error) {
 		if err != nil {
 			return machine{}, ip, err
 		}
-		return machine{p, db.Network(p.NetworkID)}, p.IP, nil
+		return machine{db.Port(p.MAC), db.Network(p.NetworkID)}, p.IP, nil
 	case !ip.IsGlobalUnicast() || !ip.Is4():
 		return machine{}, ip, invalid("from: %q is not a VM, the MAC of a port, a unicast IPv4 address or the word %s", model.Shown(name), outside)
 	}
@@ -162,7 +165,7 @@ func providerNetwork(db state.Snapshot, ip netip.Addr) *model.Network {
 // routerOutside returns the router that has an address as a floating IP or for SNAT, or nil.
 func routerOutside(db state.Snapshot, ip netip.Addr) *model.Router {
 	for r := range db.Routers() {
-		if r.SNATIP() == ip {
+		if r.SNATIP() == ip && handlers.SNATConflict(db.View, r) == "" {
 			return r
 		}
 	}

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 
@@ -27,32 +28,22 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	if p.EthSrc = strangerMAC; from.port != nil {
 		p.EthSrc = from.port.MAC
 	}
-	if from.port == nil || f.offWorkers(from.port) {
-		p.VLAN, _ = handlers.Tag(f.DB.View, from.network.ID)
-		if hop := f.cross(model.PatchPort(from.network.ID), false, p); hop.Bridge != nil || hop.Lost {
-			return hop
-		}
-		return lost("neither %s nor %s is on a known worker, so the packet passes no rules of kvnet", p.Src, p.Dst)
+	var x plug
+	if from.port != nil {
+		x = f.plugOf(from.port)
 	}
-	n := f.DB.Node(handlers.PlaceOf(f.DB.View, from.port).Worker)
-	if n == nil {
-		return lost("%s", unplaced(from.port))
+	switch {
+	case x.trouble != "":
+		return lost("%s", x.trouble)
+	case x.bridge != nil:
+		return trace.Hop{Bridge: x.bridge, In: x.port, Packet: p}
 	}
-	var b *trace.Bridge
-	if segment, _ := from.network.Segment(); from.network.Type.IsTunnel() {
-		b = f.tenant(n, segment)
-	} else {
-		b = f.integration(n)
+	p.VLAN, _ = handlers.Tag(f.DB.View, from.network.ID)
+	w := wire{patch: model.PatchPort(cmp.Or(from.network.PhysicalNetwork, from.network.ID)), network: from.network}
+	if hop := f.cross(w, p); hop.Bridge != nil || hop.Lost {
+		return hop
 	}
-	in, trouble := f.plug(b, from.port)
-	if trouble != "" {
-		return lost("%s", trouble)
-	}
-	return trace.Hop{Bridge: b, In: in, Packet: p}
-}
-
-func unplaced(p *model.Port) string {
-	return fmt.Sprintf("kvnet doesn't know where %s runs: no interface is marked with its MAC %s, and its deviceId names no worker", vmName(p), p.MAC)
+	return lost("neither %s nor %s is on a known worker, so the packet passes no rules of kvnet", p.Src, p.Dst)
 }
 
 // nextHop returns whom a machine sends a packet to, by the routes that DHCP gives.
@@ -79,12 +70,12 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 		if handlers.SiteOf(f.DB.View, r.Name).Hostname == "" {
 			return mac, fmt.Sprintf("nobody answers ARP for %s: router %s has no gateway", ip, r.Name)
 		}
-		return r.MAC, ""
+		return f.DB.RouterMAC(r), ""
 	}
-	for p := range f.DB.PortsByAddress(n.ID, ip) {
+	if p := f.DB.HolderOfAddress(n.ID, ip); p != nil {
 		return p.MAC, ""
 	}
-	trouble = fmt.Sprintf("no port of network %s has address %s", n.ID, ip)
+	trouble = f.unowned(n.ID, ip)
 	if balanced || ip == n.GatewayIP {
 		trouble = fmt.Sprintf("no router has network %s among its internal networks", n.ID)
 	}
@@ -93,6 +84,17 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 	}
 	f.note("A machine in the physical network has to answer for %s, because %s.", ip, trouble)
 	return strangerMAC, ""
+}
+
+// unowned says that no port holds an address of a network.
+func (f *fabric) unowned(network string, ip netip.Addr) string {
+	text := fmt.Sprintf("no port of network %s has address %s", network, ip)
+	for p := range f.DB.PortsWithOtherAddresses(network) {
+		if p.Allows(ip) {
+			return fmt.Sprintf("%s: %s is allowed it, but has not announced it by ARP", text, vmName(p))
+		}
+	}
+	return text
 }
 
 // fromOutside returns the hop from the upstream router to the gateway that has the destination.

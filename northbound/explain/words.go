@@ -25,18 +25,22 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		case s.Hop != nil:
 			step.Does = s.Hop.Text
 		case s.Rule == nil:
-			step.Table, step.Does = new(s.Table), "no rule matches"
+			step.Table, step.Does, step.Minor = new(s.Table), "no rule matches", i+1 < len(l.path.Steps)
 		default:
 			step.Table, step.Owner, step.Rule = new(s.Table), string(s.Rule.Owner), s.Rule.String()
-			step.Does, step.Minor = f.does(s, after)
+			step.Does, step.Minor = f.does(s, after, i+1 < len(l.path.Steps) && l.path.Steps[i+1].Hop == nil)
+		}
+		if stage := f.stageOf(l.path.Steps[:i+1]); s.Hop == nil && stage != "" {
+			step.Does = stage + ": " + step.Does
 		}
 		w.Steps = append(w.Steps, step)
 	}
 	return w
 }
 
-// does says what the rule of a step does. after is the packet as the rule leaves it.
-func (f *fabric) does(s trace.Step, after trace.Packet) (text string, minor bool) {
+// does says what the rule of a step does. after is the packet as the rule leaves it. stays says that
+// the traced packet goes on in the bridge, so that what the rule sends is a copy.
+func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string, minor bool) {
 	r := s.Rule
 	if parts, ok := handlers.OwnerParts("securitygroup/group", r.Owner); ok {
 		return "security group " + parts[0] + " allows it", false
@@ -54,18 +58,23 @@ func (f *fabric) does(s trace.Step, after trace.Packet) (text string, minor bool
 		case flow.ToGroup:
 			sending = append(sending, "chooses a member")
 		case flow.Output:
-			sending = appendNew(sending, "%s", sends(s.Bridge, a.Port))
+			text := sends(s.Bridge, a.Port)
+			if stays {
+				text = strings.Replace(text, " it ", " a copy ", 1)
+			}
+			sending = appendNew(sending, "%s", text)
 		case flow.Resubmit:
 			next = a.Table
 		}
 	}
 	switch all := append(append(tracking, f.changes(s.Packet, after)...), sending...); {
 	case len(all) > 0:
-		return strings.Join(all, ", "), false
+		return strings.Join(all, ", "), stays && s.Table == flow.TableInterface
 	case next == 0:
 		return "drops it", false
-	case s.Table == flow.TableStatInbound && r.Priority == flow.PriorityGuardAddress:
-		return "accepts the MAC and the address of the sender", false
+	}
+	if purpose := f.purpose(s); purpose != "" {
+		return purpose, false
 	}
 	return fmt.Sprintf("goes on in table %d", next), r.Owner != foreign
 }

@@ -27,7 +27,7 @@ type Port struct {
 	Name   string
 	Number uint32    // 0: not known
 	Tag    uint16    // the VLAN of an access port; 0: the port is a trunk
-	MAC    model.MAC // of the only machine behind the port; zero: it leads to other switches
+	MAC    model.MAC // of the only machine behind the port; zero: it leads to other switches, or to unknown machines
 }
 
 // is reports whether a rule means p by x.
@@ -44,6 +44,12 @@ func (b *Bridge) Port(x flow.Port) (Port, bool) {
 		return b.Ports[i], true
 	}
 	return Port{Name: x.Name, Number: x.Number}, false
+}
+
+// First returns the rule of the first table that takes a packet from a port, or nil.
+func (b *Bridge) First(in Port, p Packet) *Rule {
+	r, _ := b.lookup(0, &cursor{Packet: p, bridge: b, in: in})
+	return r
 }
 
 // lookup returns the rule of a table that takes a packet, or nil, and another one that may take it

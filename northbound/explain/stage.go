@@ -1,0 +1,101 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/trace"
+)
+
+// The stages of a worker's bridges, as docs/pipeline.md names them.
+const (
+	stageClassify     = "classify"
+	stagePortSecurity = "port security"
+	stageServices     = "services"
+	stageEgress       = "egress groups"
+	stageForward      = "forward"
+	stageIngress      = "ingress groups"
+	stageOutput       = "output"
+)
+
+// stages has the stage of each table. Those of security group rules serve two stages, and are absent.
+var stages = map[uint8]string{
+	flow.TableClassify: stageClassify, flow.TableClassifyMAC: stageClassify, flow.TableTunnelSource: stageClassify,
+	flow.TablePortSecurity: stagePortSecurity, flow.TableClaims: stagePortSecurity,
+	flow.TableServices: stageServices, flow.TableMetered: stageServices,
+	flow.TableEgress:  stageEgress,
+	flow.TableForward: stageForward, flow.TableNotLocal: stageForward, flow.TableFloodTrack: stageForward, flow.TableFlood: stageForward,
+	flow.TableIngress: stageIngress,
+	flow.TableOutput:  stageOutput, flow.TableLearned: stageOutput, flow.TableUnbound: stageOutput, flow.TableUplink: stageOutput,
+	flow.TableInterface: stageOutput, flow.TableUntag: stageOutput, flow.TableMigrated: stageOutput,
+}
+
+// routes reports whether a bridge is the br-int of a gateway, whose tables have other purposes.
+func (f *fabric) routes(b *trace.Bridge) bool {
+	return b.Name == model.BridgeIntegration && f.DB.Node(b.Node).Type == model.NodeGateway
+}
+
+// stageOf returns the stage of the last of some steps, or "" for the routing tables of a gateway.
+func (f *fabric) stageOf(steps []trace.Step) string {
+	last := steps[len(steps)-1]
+	switch {
+	case f.routes(last.Bridge) && last.Table != flow.TableClassify:
+		return ""
+	case last.Table == flow.TableTunnelDefault && last.In.Name == flow.PortTunToInt && f.DB.Node(last.Bridge.Node).Type == model.NodeGateway:
+		return stageForward
+	}
+	for _, s := range slices.Backward(steps) {
+		if stage := stages[s.Table]; stage != "" {
+			return stage
+		}
+	}
+	return ""
+}
+
+// purpose says what a rule decides that neither changes nor sends the packet; empty: nothing worth a line.
+func (f *fabric) purpose(s trace.Step) string {
+	r, from, to := s.Rule, f.DB.Port(s.Packet.EthSrc), f.DB.Port(s.Packet.EthDst)
+	if r.Priority == 0 || r.Owner == foreign {
+		return ""
+	}
+	if f.routes(s.Bridge) {
+		if router := f.DB.RouterByMAC(s.Packet.EthDst); router != nil && s.Table == flow.TableClassify {
+			return "it comes from a network of router " + router.Name
+		}
+		return ""
+	}
+	switch s.Table {
+	case flow.TableClassify:
+		if vm := f.DB.Port(s.In.MAC); vm != nil {
+			return fmt.Sprintf("interface %s is bound to %s", portName(s.In), vmName(vm))
+		}
+		if r.Goto == flow.TableClassifyMAC {
+			return fmt.Sprintf("interface %s is bound to no port", portName(s.In))
+		}
+	case flow.TableClassifyMAC:
+		if from != nil && r.Goto == flow.TablePortSecurity {
+			return fmt.Sprintf("recognises %s by its MAC", vmName(from))
+		}
+	case flow.TableTunnelSource:
+		return fmt.Sprintf("the tunnel's source %s is a node", s.Packet.TunSrc)
+	case flow.TablePortSecurity:
+		return "accepts the MAC and the address of the sender"
+	case flow.TableForward:
+		if to != nil && s.Bridge.Name != model.BridgeTunnel {
+			return "the destination is " + vmName(to)
+		}
+	case flow.TableUnbound:
+		if to != nil && r.Goto == 0 {
+			return fmt.Sprintf("%s is unbound: the switch learns its interface, and until then tries all that fit", vmName(to))
+		}
+	}
+	return ""
+}
+
+// physicalName returns the name of the physical network behind a patch port.
+func physicalName(patch string) string {
+	return strings.TrimSpace("physical network " + strings.TrimPrefix(patch, model.PatchPortPrefix))
+}
