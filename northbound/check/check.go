@@ -54,6 +54,9 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	c.nodes()
 	c.switches()
 	c.objects()
+	c.policy()
+	c.bindings()
+	c.learningBridges()
 	_ = g.Wait() // what fails is a finding
 	return c.list
 }

@@ -90,16 +90,19 @@ func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
 	sw.AddBridge("br-int", 0xc1, "tap1", "tap2")
 	sw.Vsctl("set-fail-mode", "br-int", "standalone", "--", "set-controller", "br-int", "tcp:127.0.0.1:1",
 		"--", "set", "interface", "tap1", "external_ids:attached-mac=02:00:00:00:00:01", "--", "set", "interface", "tap2", "external_ids:attached-mac=02:00:00:00:00:02")
+	sw.AddBridge("br-int-000002", 0xc2, "tap3")
+	sw.Vsctl("set", "interface", "tap3", "external_ids:attached-mac=02:00:00:00:00:03")
 	remote, err := ovsdb.ParseRemote(sw.Database())
 	must(t, err)
 	db, n := state.New(), &model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000c1"}
-	must(t, db.Replace(1, []model.Object{n, &model.Network{ID: "n", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.Port{NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, 1}}}))
+	must(t, db.Replace(1, []model.Object{n, &model.Network{ID: "n", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.Port{NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, 1}},
+		&model.Port{NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, 3}}}))
 	c := &checker{bridges: handlers.Bridges(db.Snapshot().View), Sources: Sources{DB: db.Snapshot(), Inventory: func(context.Context, *model.Node) (vswitch.Inventory, error) {
 		return vswitch.Inspect(t.Context(), remote, ovsdb.Config{})
 	}}}
 	c.host(t.Context(), n)
 	expect(t, c.list, "problem fail-mode: standalone", "problem controller: doesn't reach the controller tcp:127.0.0.1:1",
-		"problem plug: network n is on br-int-000001", "warning plug: no port has that MAC")
+		"warning plug: no port has that MAC", "problem plug: plugged into br-int-000002, but network n is on br-int-000001")
 }
 
 func TestAGatewayWithoutControlIsFoundWithItsRouters(t *testing.T) {

@@ -56,7 +56,7 @@ func (c *checker) dhcp(ctx context.Context) error {
 		}
 		segments = append(segments, s)
 		x.Probes = append(x.Probes, tap.Probe{Switch: uplink.DPID, Actions: []flow.Action{flow.Output{Port: offers.InPort}}, Frame: frame})
-		x.Taps = append(x.Taps, flow.Rule{Switch: uplink.DPID, Match: offers, Goto: flow.TableVTapInbound})
+		x.Taps = append(x.Taps, c.passingTap(uplink, offers, s.tag))
 	}
 	seen, err := c.run(ctx, x)
 	for i, frames := range seen {
@@ -71,14 +71,33 @@ func (c *checker) dhcp(ctx context.Context) error {
 	return err
 }
 
+// passingTap returns a tap on an uplink that classifies frames as the wanted rules do, so that VMs still get
+// the offers that are for them.
+func (c *checker) passingTap(uplink *model.SwitchPort, m flow.Match, tag uint16) flow.Rule {
+	var b trace.Bridge
+	c.Engine.Wanted(uplink.DPID, func(r flow.Rule, _ flow.Owner) {
+		if r.Table == flow.TableClassify {
+			b.Rules = append(b.Rules, trace.Rule{Rule: r})
+		}
+	})
+	t := flow.Rule{Switch: uplink.DPID, Match: m}
+	if r := b.First(trace.Port{Name: uplink.Name, Number: uplink.Number}, trace.Packet{VLAN: tag, Protocol: flow.ProtoUDP}); r != nil {
+		t.Actions, t.Goto = r.Actions, r.Goto
+	}
+	return t
+}
+
 // segments returns for each segment that VMs may be in a port of a worker that leads there.
 func (c *checker) segments() map[segment]*model.SwitchPort {
 	out := map[segment]*model.SwitchPort{}
 	for n := range c.DB.Networks() {
+		if !n.ServesDHCP() {
+			continue // it is meant to have another server
+		}
 		tag, _ := handlers.Tag(c.DB.View, n.ID)
 		nodes := c.nodesOf(n)
 		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.Type == model.NodeWorker }); i >= 0 {
-			for _, port := range c.uplinks(nodes[i]) {
+			for _, port := range c.uplinks(nodes[i], n) {
 				out[segment{port.Name, tag}] = port
 			}
 		}

@@ -84,17 +84,22 @@ func (c *checker) plugInto(n *model.Network, host, subject string, i vswitch.Por
 	bridge := n.Bridge()
 	tag, _ := handlers.Tag(c.DB.View, n.ID)
 	retag := on(host, `ovs-vsctl set port %s tag=%d vlan_mode=access; with ovs-cni, put "vlan": %d into the network's definition`, i.Name, tag, tag)
+	known, result := handlers.InterfacesKnown(c.DB.View, host), ""
+	if known {
+		result = ", so the VM's port is not bound to the interface"
+	}
 	switch {
-	case i.Bridge != bridge:
+	case !n.AttachesTo(i.Bridge):
 		c.add(problem, "plug", subject, fmt.Sprintf("it is plugged into %s, but network %s is on %s", i.Bridge, n.ID, bridge), "plug the VM into "+bridge+", or correct networkId of its port")
 	case !i.Up:
 		c.add(problem, "plug", subject, "its link is down", "look whether the VM runs, and "+on(host, "ip link show %s", i.Name))
+	case known && i.Bridge != model.BridgeIntegration: // only NORMAL reads the tag there
 	case i.Tag == 0 && tag != 0:
-		c.add(problem, "vlan", subject, fmt.Sprintf("the port is in trunk mode, but network %s is VLAN %d", n.ID, tag), retag)
+		c.add(problem, "vlan", subject, fmt.Sprintf("the port is in trunk mode, but network %s is VLAN %d%s", n.ID, tag, result), retag)
 	case i.Tag != 0 && tag == 0:
-		c.add(problem, "vlan", subject, fmt.Sprintf("the port has VLAN tag %d, but network %s has none", i.Tag, n.ID), on(host, "ovs-vsctl clear port %s tag", i.Name))
+		c.add(problem, "vlan", subject, fmt.Sprintf("the port has VLAN tag %d, but network %s has none%s", i.Tag, n.ID, result), on(host, "ovs-vsctl clear port %s tag", i.Name))
 	case i.Tag != tag:
-		c.add(problem, "vlan", subject, fmt.Sprintf("the port has VLAN tag %d, but network %s is VLAN %d", i.Tag, n.ID, tag), retag)
+		c.add(problem, "vlan", subject, fmt.Sprintf("the port has VLAN tag %d, but network %s is VLAN %d%s", i.Tag, n.ID, tag, result), retag)
 	case n.Type == model.NetworkFLAT && !c.DB.Policy().Guarded():
 		c.add(warning, "vlan", "network "+n.ID, "its VMs have ports in trunk mode and the guard is off, so they can send into every VLAN", "start the servers with --guard=true")
 	}

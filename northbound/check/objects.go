@@ -21,7 +21,9 @@ func (c *checker) objects() {
 				subject += " (VM " + p.VMName + ")"
 			}
 			for _, w := range effect.Standing(c.DB, o) {
-				c.add(warning, "object", subject, w, cure)
+				if w != effect.PortOnAnyWorker && w != effect.PortStaysOpen { // these are summarised
+					c.add(warning, "object", subject, w, cure)
+				}
 			}
 		}
 	}
@@ -71,8 +73,8 @@ func (c *checker) flooding(r *model.Router) {
 	site := handlers.SiteOf(c.DB.View, r.Name)
 	for _, id := range r.Internal {
 		if d, missing := site.DeliveryTo(c.DB.View, id); site.Hostname != "" && missing == "" && d.Learns() {
-			c.add(warning, "flooding", "network "+id, fmt.Sprintf("gateway %s sends packets for its VMs into all its physical networks, because none has the network's id or name", site.Hostname),
-				"set the network's name to that of its physical network in the gateway's phyIntfs")
+			c.add(warning, "flooding", "network "+id, fmt.Sprintf("gateway %s sends packets for its VMs into all its physical networks, because its phyIntfs name no uplink for it", site.Hostname),
+				"add the physical network to the gateway's phyIntfs, and name it in the network's physicalNetwork")
 		}
 	}
 }

@@ -39,10 +39,14 @@ func (c *checker) physical(ctx context.Context) error {
 				return err
 			}
 			probe := tap.Probe{Switch: from.IntegrationDPID(), Frame: frame}
-			for _, port := range c.uplinks(from) {
+			for _, port := range c.uplinks(from, n) {
 				probe.Actions = append(probe.Actions, flow.Output{Port: flow.NumberedPort(port.Number)})
 			}
-			x.Probes, x.Taps = append(x.Probes, probe), append(x.Taps, flow.Rule{Switch: to.IntegrationDPID(), Match: flow.Match{EthDst: p.EthDst, VLAN: vlan}})
+			arrival := flow.Match{EthDst: p.EthDst, VLAN: vlan}
+			if ports := c.uplinks(to, n); len(ports) == 1 {
+				arrival.InPort = flow.NumberedPort(ports[0].Number)
+			}
+			x.Probes, x.Taps = append(x.Probes, probe), append(x.Taps, flow.Rule{Switch: to.IntegrationDPID(), Match: arrival})
 			ways, networks = append(ways, crossing{from: from, to: to}), append(networks, n)
 		}
 	}
@@ -65,6 +69,7 @@ func (c *checker) physical(ctx context.Context) error {
 }
 
 // nodesOf returns the nodes under control that have a VM or the router of a provider network, by name.
+// A node that the network has no uplink on is left out: the objects' warnings say so.
 func (c *checker) nodesOf(n *model.Network) (nodes []*model.Node) {
 	if n.Type.IsTunnel() {
 		return nil
@@ -77,16 +82,30 @@ func (c *checker) nodesOf(n *model.Network) (nodes []*model.Node) {
 		names[handlers.SiteOf(c.DB.View, r.Name).Hostname] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if node := c.DB.Node(name); node != nil && c.controls(node.IntegrationDPID()) {
+		if node := c.DB.Node(name); node != nil && c.controls(node.IntegrationDPID()) &&
+			(len(node.PhysIntfs) == 0 || len(handlers.UplinksOf(c.DB.View, name, n.ID).Names) > 0) {
 			nodes = append(nodes, node)
 		}
 	}
 	return nodes
 }
 
-// uplinks returns the ports of a node's br-int that lead to physical networks.
-func (c *checker) uplinks(n *model.Node) []*model.SwitchPort {
-	return slices.DeleteFunc(slices.Collect(c.DB.SwitchPorts(n.IntegrationDPID())), func(p *model.SwitchPort) bool {
+// uplinks returns the ports of a node's br-int that carry a network. If the node's phyIntfs don't say which,
+// they are all that lead to physical networks.
+func (c *checker) uplinks(node *model.Node, n *model.Network) []*model.SwitchPort {
+	var named []flow.Port
+	if node.Type == model.NodeGateway {
+		site := handlers.Site{Gateway: handlers.Gateway{Hostname: node.Hostname, Integration: node.IntegrationDPID()}, Patch: node.ExternalPatchPort()}
+		named = site.PortsTo(c.DB.View, n)
+	} else {
+		for _, name := range handlers.UplinksOf(c.DB.View, node.Hostname, n.ID).Names {
+			named = append(named, flow.NamedPort(model.PatchPort(name)))
+		}
+	}
+	return slices.DeleteFunc(slices.Collect(c.DB.SwitchPorts(node.IntegrationDPID())), func(p *model.SwitchPort) bool {
+		if len(named) > 0 {
+			return !slices.Contains(named, flow.NamedPort(p.Name))
+		}
 		return !strings.HasPrefix(p.Name, model.PatchPortPrefix) || p.Name == flow.PortIntToTun
 	})
 }

@@ -90,7 +90,7 @@ func (c *checker) foreignRules(ctx context.Context, d model.DPID) {
 	count, first := 0, openflow.FlowQuery{Mask: ^uint64(0)}
 	err := s.EachFlow(ctx, openflow.FlowQuery{Table: 0xff}, func(rules iter.Seq[*openflow.FlowStats]) {
 		for r := range rules {
-			if r.Cookie&flow.CookieMask != flow.CookieMark && !tap.Owns(r.Cookie) && r.Table != flow.TableGwAffinity {
+			if r.Cookie&flow.CookieMask != flow.CookieMark && !tap.Owns(r.Cookie) && !effect.Learned(r.Table) {
 				if count++; count == 1 {
 					first.Table, first.Cookie = r.Table, r.Cookie
 				}

@@ -43,22 +43,18 @@ type crossing struct {
 func (c *checker) tunnels(ctx context.Context) error {
 	crossings := c.crossings()
 	x := tap.Experiment{Wait: crossingWait, Enough: allSeen}
-	nobody := netip.IPv4Unspecified()
 	for i, way := range crossings {
-		frame, err := tap.Frame(trace.Packet{EthSrc: probeMAC(0), EthDst: probeMAC(i + 1), Protocol: flow.ProtoUDP, Src: nobody, Dst: nobody}, make([]byte, way.length-headersLen))
+		probe, arrival, err := c.tunnelProbe(way, probeMAC(i+1))
 		if err != nil {
 			return err
 		}
-		// No network has the segment id 0, so no VM gets the packet.
-		x.Probes = append(x.Probes, tap.Probe{Switch: way.from.TunnelDPID(), Frame: frame, Actions: []flow.Action{
-			flow.SetIP{Field: flow.FieldTunDst, IP: way.to.DataIP}, flow.Output{Port: flow.NumberedPort(c.tunnelPort(way.from, way.kind).Number)},
-		}})
-		x.Taps = append(x.Taps, flow.Rule{Switch: way.to.TunnelDPID(), Match: flow.Match{EthDst: probeMAC(i + 1), TunID: flow.Uint64(0)}})
+		x.Probes, x.Taps = append(x.Probes, probe), append(x.Taps, arrival)
 	}
 	seen, err := c.run(ctx, x)
 	if err != nil {
 		return err
 	}
+	var working []crossing
 	tooLong, open := map[crossing][]string{}, false
 	for i, way := range crossings { // the shortest packet of each way comes first
 		switch arrived := len(seen[i]) > 0; {
@@ -66,6 +62,8 @@ func (c *checker) tunnels(ctx context.Context) error {
 			if open = arrived; !open {
 				c.add(problem, "tunnel", way.String(), fmt.Sprintf("no %s packet arrives at %s", way.kind, way.to.DataIP),
 					"look at dataIp of both nodes, at the route between them, and whether firewalls allow "+tunnelKinds[way.kind].outer)
+			} else {
+				working = append(working, way)
 			}
 		case open && !arrived:
 			size := crossing{kind: way.kind, length: way.length}
@@ -82,6 +80,57 @@ func (c *checker) tunnels(ctx context.Context) error {
 			}
 			c.add(problem, "mtu", "network "+n.ID, fmt.Sprintf("packets of its mtu %d don't fit through the tunnel %s; %d bytes do", n.MTU, some(ways), fits),
 				fmt.Sprintf("give the interfaces with the nodes' dataIp, and all between them, an MTU of %d; or make the network's mtu %d less than theirs", int(n.MTU)+overhead, overhead))
+		}
+	}
+	return c.tunnelSources(ctx, working)
+}
+
+// tunnelProbe returns a test packet for a MAC, and the tap that sees it arrive.
+func (c *checker) tunnelProbe(way crossing, mac model.MAC) (tap.Probe, flow.Rule, error) {
+	nobody := netip.IPv4Unspecified()
+	frame, err := tap.Frame(trace.Packet{EthSrc: probeMAC(0), EthDst: mac, Protocol: flow.ProtoUDP, Src: nobody, Dst: nobody}, make([]byte, way.length-headersLen))
+	// No network has the segment id 0, so no VM gets the packet.
+	probe := tap.Probe{Switch: way.from.TunnelDPID(), Frame: frame, Actions: []flow.Action{
+		flow.SetIP{Field: flow.FieldTunDst, IP: way.to.DataIP}, flow.Output{Port: flow.NumberedPort(c.tunnelPort(way.from, way.kind).Number)},
+	}}
+	return probe, flow.Rule{Switch: way.to.TunnelDPID(), Match: flow.Match{EthDst: mac, TunID: flow.Uint64(0)}}, err
+}
+
+// tunnelSources tries working tunnels again, with taps for only the addresses that the sender's packets are
+// accepted from.
+func (c *checker) tunnelSources(ctx context.Context, ways []crossing) error {
+	x := tap.Experiment{Wait: crossingWait}
+	var wayOfTap []int
+	for i, way := range ways {
+		probe, arrival, err := c.tunnelProbe(way, probeMAC(i+1))
+		if err != nil {
+			return err
+		}
+		x.Probes = append(x.Probes, probe)
+		for _, ip := range slices.Compact([]netip.Addr{way.from.DataIP, way.from.ManagementIP}) {
+			if ip.Is4() {
+				arrival.Match.TunSrc = flow.Host(ip)
+				x.Taps, wayOfTap = append(x.Taps, arrival), append(wayOfTap, i)
+			}
+		}
+	}
+	accepted := func(seen tap.Seen) []bool {
+		out := make([]bool, len(ways))
+		for i, frames := range seen {
+			out[wayOfTap[i]] = out[wayOfTap[i]] || len(frames) > 0
+		}
+		return out
+	}
+	x.Enough = func(seen tap.Seen) bool { return !slices.Contains(accepted(seen), false) }
+	seen, err := c.run(ctx, x)
+	if err != nil {
+		return err
+	}
+	for i, ok := range accepted(seen) {
+		if way := ways[i]; !ok {
+			c.add(problem, "tunnel", way.String(),
+				fmt.Sprintf("%s packets arrive from neither the dataIp %s nor the managementIp of %s, so they are dropped", way.kind, way.from.DataIP, way.from.Hostname),
+				on(way.from.Hostname, "ip route get %s; make its source address the node's dataIp, and let no NAT change it", way.to.DataIP))
 		}
 	}
 	return nil

@@ -5,7 +5,15 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
+)
+
+// Warnings that many ports may have, for callers that summarise them.
+const (
+	PortStaysOpen   = "the port has no security group and stays open until --security-groups=true is given"
+	PortOnAnyWorker = "the port has no deviceId and no interface has its MAC as attached-mac, so it is recognised by its MAC on all workers: " +
+		"a VM on any unbound interface of the network can pose as it"
 )
 
 // groupWarnings says why a written security group doesn't hold, or not as it is written.
@@ -34,7 +42,7 @@ func accessWarnings(db state.Snapshot, p *model.Port) (out []string) {
 	case policy.Closed():
 		out = append(out, "the port has no security group, so its VM has no traffic but DHCP and ARP")
 	default:
-		out = append(out, "the port has no security group and stays open until --security-groups=true is given")
+		out = append(out, PortStaysOpen)
 	}
 	for _, id := range p.SecurityGroups {
 		if db.SecurityGroup(id) == nil {
@@ -95,9 +103,8 @@ func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []
 // workerWarnings says that the worker of a FLAT or VLAN port is not known, or lacks the network's uplink.
 func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []string {
 	// At the write, an interface that names the port is not bound to it yet.
-	if handlers.MayBeAnywhere(db.View, p) && !exists(db.InterfacesByMAC(p.MAC)) {
-		return []string{"the port has no deviceId and no interface has its MAC as attached-mac, so it is recognised by its MAC on all workers: " +
-			"a VM on any unbound interface of the network can pose as it"}
+	if handlers.MayBeAnywhere(db.View, p) && len(decide.InterfacesOf(db, p)) == 0 {
+		return []string{PortOnAnyWorker}
 	}
 	if node := db.Node(handlers.PlaceOf(db.View, p).Worker); node != nil && lacksUplink(node, n) {
 		return []string{fmt.Sprintf("worker %s does not have physicalNetwork %s of network %s in its phyIntfs: the VM reaches only VMs on that worker",

@@ -1,0 +1,115 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/northbound/effect"
+)
+
+// policy reports that port security or security groups don't apply to all ports.
+func (c *checker) policy() {
+	policy := c.DB.Policy()
+	if policy == nil {
+		return
+	}
+	const off = "port security is off, so VMs can send from any MAC and IP address: "
+	const turnOn = "list the VMs' extra addresses in allowedAddresses, then start all servers with --guard=true"
+	switch {
+	case policy.Guarded():
+	case policy.Inherited:
+		c.add(warning, "port-security", "all ports", off+"the store is from an earlier release, and --guard=true was not given", turnOn)
+	default:
+		c.add(warning, "port-security", "all ports", off+"--guard is false", turnOn)
+	}
+	const closePorts = "give each port a security group, then start all servers with --security-groups=true"
+	if !policy.Enforced() {
+		c.add(warning, "open-ports", "all ports", "security groups are off, so all ports are open: --security-groups is false", closePorts)
+		return
+	}
+	var open []string
+	for p := range c.DB.Ports() {
+		if !policy.Closed() && len(p.SecurityGroups) == 0 {
+			open = append(open, vmOf(p))
+		}
+	}
+	if len(open) > 0 {
+		c.add(warning, "open-ports", ports(len(open)), "without a security group a port is open, because the store is from an earlier release: "+some(open), closePorts)
+	}
+}
+
+func vmOf(p *model.Port) string { return fmt.Sprintf("%s (VM %s)", p.MAC, p.VMName) }
+
+func ports(n int) string {
+	if n == 1 {
+		return "1 port"
+	}
+	return fmt.Sprintf("%d ports", n)
+}
+
+// bindings reports the ports that are bound to no interface. Those that an interface names have a finding of
+// their own, if anything is wrong with it.
+func (c *checker) bindings() {
+	var anywhere, unbound, unreachable []string
+	for p := range c.DB.Ports() {
+		attachments, missing := handlers.AttachmentsOf(c.DB.View, p)
+		switch {
+		case len(decide.InterfacesOf(c.DB, p)) > 0 || len(attachments) == 0 && missing != "":
+		case len(attachments) > 0 && attachments[0].Interface != "":
+		case handlers.MayBeAnywhere(c.DB.View, p) && slices.ContainsFunc(attachments, c.hasInterface):
+			anywhere = append(anywhere, vmOf(p))
+		case handlers.MayBeAnywhere(c.DB.View, p):
+			unreachable = append(unreachable, vmOf(p)+" on any worker")
+		case len(attachments) == 0: // its VM doesn't run
+		case c.hasInterface(attachments[0]):
+			unbound = append(unbound, vmOf(p))
+		default:
+			unreachable = append(unreachable, vmOf(p)+" on "+attachments[0].Worker)
+		}
+	}
+	report := func(list []string, found, cure string) {
+		if len(list) > 0 {
+			c.add(warning, "binding", ports(len(list)), found+": "+some(list), cure)
+		}
+	}
+	const bind = "on the VM's worker: ovs-vsctl set interface NAME external_ids:attached-mac=MAC; kvnet sees that unless --manage-bridges is false"
+	report(unbound, "recognised only by MAC, which a VM on another unbound interface of the worker can forge", bind)
+	report(anywhere, "recognised only by MAC on all workers, which a VM on any unbound interface can forge", "give the port a deviceId, or "+bind)
+	report(unreachable, "unreachable, because no interface names the port and no unbound one has its network's VLAN tag",
+		"nothing, if the VM is stopped; else correct the port's deviceId, or plug the VM in with its network's tag and external_ids:attached-mac")
+}
+
+// hasInterface reports whether a bridge may have the interface of an unbound port.
+func (c *checker) hasInterface(a handlers.Attachment) bool {
+	return !handlers.InterfacesKnown(c.DB.View, a.Worker) ||
+		slices.ContainsFunc(handlers.UnboundInterfacesOf(c.DB.View, a.Switch), func(i model.UnboundInterface) bool { return effect.Fits(a, i) })
+}
+
+// learningBridges reports the bridges on which NORMAL delivers frames, by the reason.
+func (c *checker) learningBridges() {
+	var unknown, unguarded, handMade []string
+	for n := range c.DB.Nodes() {
+		for _, s := range handlers.SwitchesOn(c.DB.View, n.Hostname) {
+			switch name := (handlers.Bridge{Node: s.Worker, Name: s.Name}).String(); {
+			case !s.Learning:
+			case !handlers.InterfacesKnown(c.DB.View, s.Worker):
+				unknown = append(unknown, name)
+			case !c.DB.Policy().Guarded():
+				unguarded = append(unguarded, name)
+			default:
+				handMade = append(handMade, name)
+			}
+		}
+	}
+	report := func(list []string, why, cure string) {
+		if len(list) > 0 {
+			c.add(warning, "learning", some(list), "a learning bridge delivers by learned MACs and floods, which isolates VMs less than explicit output; it is one because "+why, cure)
+		}
+	}
+	report(unknown, "kvnet doesn't know its interfaces", "start the servers with --manage-bridges, and let them reach the OVSDB of the hosts")
+	report(unguarded, "port security is off", "start all servers with --guard=true")
+	report(handMade, "its node has no phyIntfs, so an interface that names no VM may be an uplink", "name the uplinks in the node's phyIntfs")
+}
