@@ -79,7 +79,7 @@ func (c *checker) bindings() {
 	report(unbound, "recognised only by MAC, which a VM on another unbound interface of the worker can forge", bind)
 	report(anywhere, "recognised only by MAC on all workers, which a VM on any unbound interface can forge", "give the port a deviceId, or "+bind)
 	report(unreachable, "unreachable, because no interface names the port and no unbound one has its network's VLAN tag",
-		"nothing, if the VM is stopped; else correct the port's deviceId, or plug the VM in with its network's tag and external_ids:attached-mac")
+		"nothing, if the VM is stopped or on no worker; else correct the port's deviceId, or plug the VM in with its network's tag and external_ids:attached-mac")
 }
 
 // hasInterface reports whether a bridge may have the interface of an unbound port.

@@ -69,7 +69,7 @@ func (f *fabric) notePlug(p *model.Port) {
 	switch x := f.plugOf(p); {
 	case x.trouble != "": // the end says it
 	case x.offWorkers():
-		f.note("%s is on no known worker. The trace assumes that it is somewhere in the physical network.", vmName(p))
+		f.note("%s is on no known worker, and no unbound interface is left for it. The trace assumes that it is somewhere in the physical network.", vmName(p))
 	case x.unbound != "":
 		f.note("On %s, %s.", x.bridge.Node, x.unbound)
 	case x.port.Name == "" && x.guessed:

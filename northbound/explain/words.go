@@ -16,8 +16,12 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 	w := api.Way{Sender: l.sender.String(), Packet: l.packet.String(), Arrives: l.arrives(), End: f.end(l, request), Source: last.Source(), Destination: last.Destination()}
 	for i, s := range l.path.Steps {
 		step, after := api.Step{Node: s.Bridge.Node, Bridge: s.Bridge.Name}, last
-		if i+1 < len(l.path.Steps) {
-			after = l.path.Steps[i+1].Packet
+		rest := l.path.Steps[i+1:]
+		if len(rest) > 0 && rest[0].Hop == nil && rest[0].Table == flow.TableUntag { // it reads as a part of this step
+			rest = rest[1:]
+		}
+		if len(rest) > 0 {
+			after = rest[0].Packet
 		}
 		switch {
 		case s.Hop != nil && s.Hop.Bridge == nil:
@@ -25,10 +29,11 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		case s.Hop != nil:
 			step.Does = s.Hop.Text
 		case s.Rule == nil:
-			step.Table, step.Does, step.Minor = new(s.Table), "no rule matches", i+1 < len(l.path.Steps)
+			step.Table, step.Does, step.Minor = new(s.Table), "no rule matches", len(rest) > 0
 		default:
 			step.Table, step.Owner, step.Rule = new(s.Table), string(s.Rule.Owner), s.Rule.String()
-			step.Does, step.Minor = f.does(s, after, i+1 < len(l.path.Steps) && l.path.Steps[i+1].Hop == nil)
+			step.Does, step.Minor = f.does(s, after, len(rest) > 0 && rest[0].Hop == nil)
+			step.Minor = step.Minor || s.Table == flow.TableUntag
 		}
 		if stage := f.stageOf(l.path.Steps[:i+1]); s.Hop == nil && stage != "" {
 			step.Does = stage + ": " + step.Does
