@@ -1,6 +1,9 @@
 package network
 
 import (
+	"net/netip"
+	"slices"
+
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -8,15 +11,48 @@ import (
 )
 
 // A router's rules on its gateway recognise frames from inside by the router's MAC, which no other router
-// uses. So the first table lets a frame for that MAC pass only if it entered from one of the router's
-// networks. The rules for its external addresses match the external uplink themselves.
+// uses, and their network by the source address. So a frame for that MAC passes classification only if it
+// entered from one of the router's networks, and not with an address of another one. The rules for the
+// router's external addresses match the external uplink themselves.
 
-// router drops what comes for a router's MAC from anywhere else.
+// Priorities of classification, from low to high.
+const (
+	priorityForeign   = flow.PriorityGeneral
+	priorityAnySource = flow.PrioritySpecific
+	prioritySpoofed   = flow.PrioritySpecific + 1
+	priorityOwnSource = flow.PrioritySpecific + 2
+	priorityExternal  = flow.PriorityException
+)
+
+// router drops what comes for a router's MAC and no network admits.
 func router(db state.View, r *model.Router, give handlers.Give) {
 	site := handlers.SiteOf(db, r.Name)
-	if len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC)) == 0 {
-		give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: []flow.Rule{classify(site, flow.PriorityGeneral, flow.Match{}, 0)}}, nil)
+	if len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC)) != 0 {
+		return
 	}
+	rules := []flow.Rule{classify(site, priorityForeign, flow.Match{}, 0)}
+	tunnels := site.Tunnel != 0 && slices.ContainsFunc(r.Internal, func(id string) bool { return handlers.TunnelOf(db, id) != handlers.Tunnel{} })
+	done := map[netip.Prefix]bool{}
+	for _, id := range r.Internal {
+		source, ok := withSourceIn(handlers.NetworkOf(db, id), flow.Match{})
+		if !ok || done[source.IPSrc] {
+			continue
+		}
+		done[source.IPSrc] = true
+		if rules = append(rules, classify(site, prioritySpoofed, source, 0)); tunnels {
+			rules = append(rules, fromTunnel(site, prioritySpoofed, source))
+		}
+	}
+	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: rules}, nil)
+}
+
+// withSourceIn narrows m to packets from the prefix of a network. ok is false if it has none.
+func withSourceIn(n *model.Network, m flow.Match) (_ flow.Match, ok bool) {
+	if n == nil {
+		return m, false
+	}
+	m.EthType, m.IPSrc = flow.EthTypeIPv4, n.Prefix()
+	return m, m.IPSrc.Addr().Is4() && m.IPSrc.Bits() > 0
 }
 
 func classify(site handlers.Site, priority uint16, from flow.Match, next uint8) flow.Rule {
@@ -24,32 +60,38 @@ func classify(site handlers.Site, priority uint16, from flow.Match, next uint8) 
 	return flow.Rule{Switch: site.Integration, Table: flow.TableClassify, Priority: priority, Match: from, Goto: next}
 }
 
-func admit(site handlers.Site, from flow.Match) flow.Rule {
-	return classify(site, flow.PrioritySpecific, from, flow.TableGwHairpin)
+func fromTunnel(site handlers.Site, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
+	m.EthDst = site.MAC
+	return flow.Rule{Switch: site.Tunnel, Table: flow.TableOutput, Priority: priority, Match: m, Actions: actions}
 }
 
 // admitProvider admits frames from the uplinks of a FLAT or VLAN network. If those aren't known, any port
 // may be one, but the external network must not pass for a new network.
 func admitProvider(site handlers.Site, n *model.Network, tag uint16, arrivals []flow.Match) (rules []flow.Rule) {
 	for _, from := range arrivals {
-		rules = append(rules, admit(site, from))
+		rules = append(rules, classify(site, priorityAnySource, from, flow.TableGwHairpin))
+		if own, ok := withSourceIn(n, from); ok {
+			rules = append(rules, classify(site, priorityOwnSource, own, flow.TableGwHairpin))
+		}
 		if from.InPort.IsZero() && n.Strict && site.Patch != "" && tag == site.ExternalTag {
 			from.InPort = flow.NamedPort(site.Patch)
-			rules = append(rules, classify(site, flow.PriorityException, from, 0))
+			rules = append(rules, classify(site, priorityExternal, from, 0))
 		}
 	}
 	return rules
 }
 
-// admitTunnel admits frames of a tunnel network. Only br-tun knows their network, so it checks the MAC.
-func admitTunnel(site handlers.Site, t handlers.Tunnel) []flow.Rule {
-	return []flow.Rule{
+// admitTunnel admits frames of a tunnel network. Only br-tun knows their network, so it does the checks.
+func admitTunnel(site handlers.Site, n *model.Network, t handlers.Tunnel) []flow.Rule {
+	from := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), VLAN: flow.NoVLAN}
+	toRouter := flow.Output{Port: flow.NamedPort(flow.PortTunToInt)}
+	rules := []flow.Rule{
 		t.Classify(site.Tunnel),
-		{
-			Switch: site.Tunnel, Table: flow.TableOutput, Priority: flow.PrioritySpecific,
-			Match:   flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), VLAN: flow.NoVLAN, EthDst: site.MAC},
-			Actions: []flow.Action{flow.Output{Port: flow.NamedPort(flow.PortTunToInt)}},
-		},
-		admit(site, flow.Match{InPort: flow.NamedPort(flow.PortIntToTun)}),
+		fromTunnel(site, priorityAnySource, from, toRouter),
+		classify(site, priorityOwnSource, flow.Match{InPort: flow.NamedPort(flow.PortIntToTun)}, flow.TableGwHairpin),
 	}
+	if own, ok := withSourceIn(n, from); ok {
+		rules = append(rules, fromTunnel(site, priorityOwnSource, own, toRouter))
+	}
+	return rules
 }

@@ -21,7 +21,7 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 	case !data.Is4():
 		return nil, handlers.Waitf("IPv4 data address of node %s", site.Hostname)
 	}
-	rules = admitTunnel(site, t)
+	rules = admitTunnel(site, n, t)
 	segment := handlers.TunnelSegment(t.Segment)
 	for _, e := range handlers.EndpointsOf(db, n.ID) {
 		rules = append(rules, flow.Rule{

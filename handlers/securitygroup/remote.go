@@ -74,13 +74,14 @@ var reach = state.NewFact(func(db state.View, x path) reachability {
 	if member == nil || port == nil {
 		return reachability{}
 	}
-	if x.member == x.port || shareWire(db, member, port) {
+	if x.member == x.port {
 		return reachability{connected: true}
 	}
 	r := reachability{connected: !member.Type.IsTunnel(), shadowed: []netip.Prefix{port.Prefix()}}
 	for range db.RoutersByInternal(x.member) {
 		r.connected = false
 	}
+	r.connected = r.connected || shareWire(db, member, port)
 	for router := range db.RoutersByInternal(x.port) {
 		for _, id := range router.Internal {
 			if n := handlers.NetworkOf(db, id); id == x.member {

@@ -80,8 +80,10 @@ func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
 	isNear := slices.ContainsFunc(t.networks, func(n *network) bool { return near(n) && n.cidr.Contains(ip) })
 	return slices.ContainsFunc(t.ports, func(p *port) bool {
 		n := p.network
-		// FLAT networks share a wire, but an address of the tenant's own networks is not a stranger's.
-		return slices.Contains(p.groups, g) && t.works(n) && (t.owner(n, ip) == p || p.allows(ip)) && (near(n) || sameSegment(n, from) && !isNear)
+		// FLAT networks share a wire, and physical routers may serve a provider network without a router of
+		// its own. But an address of the tenant's own networks is not a stranger's.
+		far := sameSegment(n, from) || !n.isTunnel() && n.router == nil
+		return slices.Contains(p.groups, g) && (t.owner(n, ip) == p || p.allows(ip)) && (near(n) || far && !isNear)
 	})
 }
 

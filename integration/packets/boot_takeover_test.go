@@ -12,6 +12,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/southbound/flow"
 )
 
 // A host whose bridges somebody else has made, with a controller of theirs, becomes a node
@@ -54,7 +55,7 @@ func TestBridgesAreTakenOverWithoutAPacketLost(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(rules, func(f ovs.Flow) bool { return f.Table == 80 }) {
+		if !slices.ContainsFunc(rules, func(f ovs.Flow) bool { return f.Table == int(flow.TableOutput) }) {
 			return errors.New("there are none")
 		}
 		return nil

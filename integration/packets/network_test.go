@@ -2,6 +2,7 @@ package packets
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,7 +77,7 @@ func TestPIPE1(t *testing.T) {
 		t.Errorf("lost packets: %s", r)
 	}
 	for _, f := range w.flows("w1", lab.BrInt) {
-		if f.Table == 0 && f.Actions != "goto_table:1" && f.Actions != "drop" { // the guard drops
+		if f.Table == 0 && strings.Contains(f.Actions, "CONTROLLER") {
 			t.Errorf("table 0 of a worker has %s", f)
 		}
 	}
