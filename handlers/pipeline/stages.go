@@ -118,7 +118,9 @@ func learning(s handlers.Switch, policy *model.Policy) []flow.Rule {
 		Actions: []flow.Action{stateless}, Goto: flow.TableFloodTrack,
 	}
 	output := flow.Rule{Table: flow.TableOutput, Actions: normal}
-	unbound := flow.Rule{Table: flow.TableUnbound, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: toUnbound}, Actions: normal}
+	// When a bridge changes to explicit output, this rule outlasts the new ones for a moment. They must win,
+	// because NORMAL drops a frame from an uplink whose tag they have removed.
+	unbound := flow.Rule{Table: flow.TableUnbound, Priority: flow.PriorityGeneral, Match: flow.Match{Registers: toUnbound}, Actions: normal}
 	switch {
 	case s.Tenant != 0:
 		// NORMAL learns from what VMs send, but nothing from br-tun: that would be wrong after a migration.
