@@ -22,7 +22,7 @@ const tries = 3
 
 // TestUpgrade starts servers of an earlier version, and then the present ones in their
 // place, one after the other and with the same data, while packets flow. No packet may
-// be lost (but see unexpectedLoss), and the rules may change at most once.
+// be lost (but see unexpectedLoss), and without managed bridges the rules may change at most once.
 func TestUpgrade(t *testing.T) {
 	earlier := server.EarlierBinary()
 	if earlier == "" {
@@ -31,11 +31,20 @@ func TestUpgrade(t *testing.T) {
 	harness.NeedRoot(t)
 	for _, c := range []struct {
 		name string
-		n    int
-	}{{"one server", 1}, {"three servers", servers}} {
+		run  func(t *testing.T, earlier string) (lossy bool, err error)
+	}{
+		{"one server", func(t *testing.T, earlier string) (bool, error) { return upgradeOf(t, earlier, 1) }},
+		{"three servers", func(t *testing.T, earlier string) (bool, error) { return upgradeOf(t, earlier, servers) }},
+		{"tenant networks", func(t *testing.T, earlier string) (bool, error) {
+			return upgradeTenants(t, earlier, (*tenantLab).upgrade)
+		}},
+		{"tenant networks with late bindings", func(t *testing.T, earlier string) (bool, error) {
+			return upgradeTenants(t, earlier, (*tenantLab).upgradeWithLateBindings)
+		}},
+	} {
 		t.Run(c.name, func(t *testing.T) {
 			for try := 1; ; try++ {
-				lossy, err := upgradeOf(t, earlier, c.n)
+				lossy, err := c.run(t, earlier)
 				switch {
 				case err == nil:
 					return
