@@ -126,5 +126,11 @@ func (m *Mod) decodePacketOut(b []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("packet-out with other actions than one output: not simulated")
+	if len(actions) > 0 {
+		if _, ok := actions[len(actions)-1].(flow.Resubmit); ok { // the tables choose the ports
+			m.Packet = PacketOut{0, b[24+n:]}
+			return nil
+		}
+	}
+	return fmt.Errorf("packet-out with other actions than one output or a final resubmit: not simulated")
 }

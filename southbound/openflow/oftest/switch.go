@@ -42,7 +42,7 @@ type Counts struct{ FlowMods, GroupMods, PacketOuts, Bundles, FlowQueries, Group
 
 // PacketOut is a frame that the switch sent out.
 type PacketOut struct {
-	Port  uint32
+	Port  uint32 // 0: it was sent through the tables
 	Frame []byte
 }
 
