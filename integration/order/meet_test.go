@@ -1,7 +1,6 @@
 package order
 
 import (
-	"slices"
 	"strings"
 
 	"kvnet/handlers/all"
@@ -14,12 +13,7 @@ import (
 func (w *world) expectOrder(seed uint64) {
 	w.t.Helper()
 	unknown, _ := meet.Find(w.db.Snapshot().View, all.Handlers()...)
-	unknown = slices.DeleteFunc(unknown, sharesSNATAddress)
 	if len(unknown) > 0 {
 		w.t.Fatalf("seed %d: %s\nsteps:\n  %s", seed, unknown[0], strings.Join(w.log, "\n  "))
 	}
 }
-
-// sharesSNATAddress accepts the Snat-D of two routers with one SNAT address, a fault of
-// the configuration that only this test makes. With equal tags it shows as conflict.
-func sharesSNATAddress(p meet.Pair) bool { return p.Kinds == [2]string{"Snat-D", "Snat-D"} }

@@ -117,6 +117,8 @@ func (w *world) bridge() *simulated {
 
 var nodes = []host{{"gw1", model.NodeGateway, 0xa1, 0xb1}, {"gw2", model.NodeGateway, 0xa2, 0xb2}, {"w1", model.NodeWorker, 0xc1, 0xd1}, {"w2", model.NodeWorker, 0xc2, 0xd2}}
 
+var physicalNetworks = []string{"ext", "other", "lan"}
+
 func (w *world) node() {
 	n := pick(w, nodes...)
 	ext := pick(w, "ext", "other")
@@ -128,18 +130,28 @@ func (w *world) node() {
 	if n.kind == model.NodeGateway {
 		o.GatewayBridgeName = &ext
 	}
+	for _, name := range physicalNetworks {
+		if w.rnd.IntN(2) == 0 {
+			o.PhysIntfs = append(o.PhysIntfs, model.PhysicalIntf{Network: name, Intf: "eth-" + name})
+		}
+	}
 	w.put(o)
 }
 
 func (w *world) network() {
 	i := w.rnd.IntN(4)
-	w.put(&model.Network{ID: fmt.Sprintf("n%d", i), Name: "net", Type: pick(w, model.NetworkFLAT, model.NetworkVLAN, model.NetworkVXLAN, model.NetworkGRE),
-		SegmentID: fmt.Sprint(firstSegment + w.rnd.IntN(segments)), GatewayIP: netip.AddrFrom4([4]byte{10, 10, byte(i), 1}), CIDR: fmt.Sprintf("10.10.%d.0/24", i)})
+	w.put(&model.Network{
+		ID: fmt.Sprintf("n%d", i), Name: "net", Type: pick(w, model.NetworkFLAT, model.NetworkVLAN, model.NetworkVXLAN, model.NetworkGRE),
+		SegmentID: fmt.Sprint(firstSegment + w.rnd.IntN(segments)), GatewayIP: netip.AddrFrom4([4]byte{10, 10, byte(i), 1}), CIDR: fmt.Sprintf("10.10.%d.0/24", i),
+		PhysicalNetwork: pick(w, "", pick(w, physicalNetworks...)), DedicatedBridge: w.optional(), DHCP: w.optional(), Strict: w.rnd.IntN(2) == 0,
+	})
 }
+
+func (w *world) optional() *bool { return pick(w, nil, new(true), new(false)) }
 
 func (w *world) router() {
 	i := w.rnd.IntN(3)
-	r := &model.Router{Name: fmt.Sprintf("r%d", i), EnableSNAT: w.rnd.IntN(5) > 0, MAC: model.MAC{0xfa, 0, 0, 0, 0, byte(i + 1)}}
+	r := &model.Router{Name: fmt.Sprintf("r%d", i), EnableSNAT: w.rnd.IntN(5) > 0, MAC: model.MAC{0xfa, 0, 0, 0, 0, pick(w, byte(i+1), byte(i+1), 1)}}
 	for n := range 3 {
 		if w.rnd.IntN(2) == 0 {
 			r.Internal = append(r.Internal, fmt.Sprintf("n%d", n))
@@ -174,6 +186,9 @@ func (w *world) port() {
 	}
 	if w.rnd.IntN(6) > 0 {
 		p.DeviceID = model.DeviceID(pick(w, model.DPID(0xc1), 0xc2, 0xc3).String())
+	}
+	for range w.rnd.IntN(3) {
+		p.AllowedAddresses = append(p.AllowedAddresses, netip.PrefixFrom(pick(w, w.addr4(n), w.vip()), pick(w, 32, 32, 24, 0)).Masked())
 	}
 	w.put(p)
 }
@@ -227,7 +242,7 @@ func (w *world) cable() {
 func (w *world) plug() {
 	s := w.bridge()
 	segment := uint32(firstSegment + w.rnd.IntN(segments))
-	name := pick(w, "int-to-ext", "int-to-other", flow.PortIntToTun, flow.PortTunToInt, "vxlan", "gre",
+	name := pick(w, "int-to-ext", "int-to-other", "int-to-lan", flow.PortIntToTun, flow.PortTunToInt, "vxlan", "gre",
 		model.TunnelPatchPort(segment), model.TenantPatchPort(segment))
 	if old, ok := s.ports[name]; ok {
 		w.note("unplug %s of %s", name, s.DPID())

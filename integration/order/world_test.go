@@ -217,11 +217,19 @@ func (s *simulated) numberGroup(g flow.Group) (_ flow.Group, ok bool) {
 func (s *simulated) numberActions(actions []flow.Action) (_ []flow.Action, ok bool) {
 	actions = slices.Clone(actions)
 	for i, a := range actions {
-		if o, is := a.(flow.Output); is {
-			if o.Port, ok = s.look(o.Port); !ok {
+		switch a := a.(type) {
+		case flow.Output:
+			if a.Port, ok = s.look(a.Port); !ok {
 				return actions, false
 			}
-			actions[i] = o
+			actions[i] = a
+		case flow.Clone:
+			inner, found := s.numberActions(a[:])
+			if !found {
+				return actions, false
+			}
+			copy(a[:], inner)
+			actions[i] = a
 		}
 	}
 	return actions, true
