@@ -96,11 +96,7 @@ func (r *replay) adopt(ctx context.Context, last int) {
 			r.t.Errorf("the dry run has changed %s: %v, before %v", id, after[id], before[id])
 		}
 	}
-	args := []string{"--yes", "--without-vms"} // some scenarios have none
-	if r.compares(handlerNetwork) {
-		args = append(args, "--remove-unsupported") // security groups, floating IPs of VMs
-	}
-	out, err := r.kvnetAdopt(ctx, args...)
+	out, err := r.kvnetAdopt(ctx, "--yes", "--without-vms") // some scenarios have none
 	if err != nil {
 		r.t.Errorf("adopt: %v\n%s", err, out)
 	}

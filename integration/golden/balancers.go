@@ -106,7 +106,7 @@ func (w *wanted) purpose(r ovs.Flow, targets map[string]string, members map[stri
 		return newSource.FindStringSubmatch(r.Actions)[1] + " leaves to " + peer[1], true
 	case r.Table == 31 && r.Priority == 41700 && peer != nil:
 		return source + " leaves to " + peer[1], true
-	case r.Table == 0 && (r.Priority == 33000 || r.Priority == 41500), r.Table == 30 && r.Priority != 0, r.Table == 33 && r.Priority != 0, r.Table == 51, r.Table == 52,
+	case r.Table == 0 && r.Priority == 33000, r.Table == 10 && r.Priority == 41500, r.Table == 30 && r.Priority != 0, r.Table == 33 && r.Priority != 0, r.Table == 51, r.Table == 52,
 		r.Table == 31 && r.Priority >= 41400 && r.Priority < 42000, r.Table == 32 && (r.Priority > 41000 || r.Priority == 40640 || r.Priority == 40650):
 		return "", true
 	}
@@ -120,7 +120,7 @@ func (w *wanted) waysToMembers(onos, want State) error {
 		for _, r := range rules {
 			if r.Table == 0 && r.Priority == 33000 {
 				r.Priority = 30000
-				if err := addFlow(want, device, r); err != nil {
+				if err := add(want, device, "%s", w.fromIntegration(r)); err != nil {
 					return err
 				}
 			}
@@ -135,7 +135,7 @@ func (w *wanted) waysToMembers(onos, want State) error {
 				out = fmt.Sprintf("%soutput:%d", fromNowhere, intToTun)
 			}
 			for _, m := range regexp.MustCompile(`set_field:([0-9a-f:]+)->eth_dst,set_field:([0-9.]+)->ip_dst`).FindAllStringSubmatch(r.Actions, -1) {
-				err := add(want, device.String(), "table=32, priority=40500,ip,dl_src=%s,nw_dst=%s actions=set_field:%s->eth_dst,%s", text(w.routerOf(lb), "mac"), m[2], m[1], out)
+				err := add(want, device, "table=32, priority=40500,ip,dl_src=%s,nw_dst=%s actions=set_field:%s->eth_dst,%s", text(w.routerOf(lb), "mac"), m[2], m[1], out)
 				if err != nil {
 					return err
 				}
@@ -145,6 +145,15 @@ func (w *wanted) waysToMembers(onos, want State) error {
 	return nil
 }
 
-func addFlow(want State, device model.DPID, r ovs.Flow) error {
-	return add(want, device.String(), "%s", r)
+// add adds a rule to a device, unless it is there.
+func add(want State, device model.DPID, format string, args ...any) error {
+	r, err := ovs.ParseFlow(fmt.Sprintf(format, args...))
+	if err != nil {
+		return err
+	}
+	slices.Sort(r.Match)
+	if !slices.ContainsFunc(want[device], func(o ovs.Flow) bool { return o.String() == r.String() }) {
+		want[device] = append(want[device], r)
+	}
+	return nil
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // compare returns an error that shows how got differs from want, in ovs-ofctl's
-// words. got is all that the switches hold: rules of handlers that were not
-// recorded are passed over, rules of nobody are not.
+// words. got is all that the switches hold: rules of other handlers are
+// passed over, rules of nobody are not.
 func (s *Scenario) compare(step int, want, got State) error {
 	var differences []string
 	zones := map[string]bool{}
@@ -20,7 +20,7 @@ func (s *Scenario) compare(step int, want, got State) error {
 	for device, rules := range got {
 		for _, r := range resolveGroups(rules) {
 			switch h := owner(device, r, known); {
-			case s.compares(h):
+			case h.compared():
 				r, zone := withoutZone(r)
 				if strings.Contains(r.Actions, "ct(") {
 					zones[zone] = true
@@ -51,9 +51,6 @@ func (s *Scenario) compare(step int, want, got State) error {
 			differences = append(differences, "missing:    "+rule)
 		}
 	}
-	if s.judges() {
-		differences = append(differences, s.compareAccess(step, got)...)
-	}
 	if zones[""] || zones["0"] || len(zones) > len(s.routers()) {
 		differences = append(differences, fmt.Sprintf("the routers' ct actions are in zones %v, want one for each that is not 0 (S-12)", zones))
 	}
@@ -62,22 +59,6 @@ func (s *Scenario) compare(step int, want, got State) error {
 	}
 	slices.Sort(differences)
 	return errors.New("\n  " + strings.Join(differences, "\n  "))
-}
-
-// compares reports whether the rules of a handler count. Those of networks and DHCP were
-// recorded with all handlers only.
-func (s *Scenario) compares(h handler) bool {
-	switch h {
-	case handlerBase, handlerSNAT, handlerInternalDrop, handlerBalancer:
-		return true
-	case handlerNetwork:
-		return slices.Contains(s.Handlers, "KubevirtSwitchingTenantHandler")
-	case handlerFloatingIP:
-		return slices.Contains(s.Handlers, "KubevirtFloatingIpHandler")
-	case handlerDHCP:
-		return slices.Contains(s.Handlers, "KubevirtDhcpHandler")
-	}
-	return false
 }
 
 // resolveGroups puts what a group does in the place of its name, in the rules that

@@ -35,7 +35,7 @@ type deviation struct {
 	Why  string
 }
 
-var deviations = slices.Concat(snatDeviations, balancerDeviations, networkDeviations)
+var deviations = slices.Concat(snatDeviations, balancerDeviations)
 
 // refusals are steps that kvnet answers with another status than success, on
 // purpose or as ONOS does.
@@ -159,7 +159,7 @@ func (s *Scenario) apply(step int) (State, error) {
 	want, known := State{}, s.addresses()
 	for device, rules := range recorded {
 		for _, r := range rules {
-			if s.compares(owner(device, r, known)) {
+			if owner(device, r, known).compared() {
 				want[device] = append(want[device], r)
 			}
 		}

@@ -88,7 +88,7 @@ func TestEveryDeviationHasARowInTheDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	quirks := map[string]bool{"S-5": true, "S-12": true} // the declared addition and rewrite
+	quirks := map[string]bool{"S-5": true, "S-12": true, "S-f": true} // the declared addition and rewrites
 	for _, d := range deviations {
 		quirks[d.Quirk] = true
 	}
@@ -171,20 +171,20 @@ func TestCompareFindsEveryDifference(t *testing.T) {
 		}
 		return r
 	}
-	miss := rule("table=31, priority=0 actions=goto_table:32")
+	drop := rule("table=31, priority=40900,ip,nw_dst=10.10.1.0/24 actions=drop")
 	down := rule("table=31, priority=40500,ip,nw_dst=10.20.0.5 actions=set_field:fe:00:00:00:01:01->eth_src,ct(table=32,nat)")
 	zoned := rule("table=31, priority=40500,ip,nw_dst=10.20.0.5 actions=set_field:fe:00:00:00:01:01->eth_src,ct(table=32,zone=1,nat)")
 	for name, c := range map[string]struct {
 		want, got []ovs.Flow
 		say       string
 	}{
-		"equal":          {[]ovs.Flow{miss, down}, []ovs.Flow{zoned, miss}, ""},
-		"missing":        {[]ovs.Flow{miss, down}, []ovs.Flow{miss}, "missing"},
-		"too much":       {[]ovs.Flow{miss}, []ovs.Flow{miss, zoned}, "too much"},
-		"zone 0":         {[]ovs.Flow{miss, down}, []ovs.Flow{miss, down}, "S-12"},
-		"other actions":  {[]ovs.Flow{miss}, []ovs.Flow{rule("table=31, priority=0 actions=drop")}, "too much"},
-		"passed over":    {[]ovs.Flow{miss}, []ovs.Flow{miss, rule("table=31, priority=43000,icmp actions=IN_PORT")}, ""},
-		"rule of nobody": {[]ovs.Flow{miss}, []ovs.Flow{miss, rule("table=31, priority=7 actions=drop")}, "nobody"},
+		"equal":          {[]ovs.Flow{drop, down}, []ovs.Flow{zoned, drop}, ""},
+		"missing":        {[]ovs.Flow{drop, down}, []ovs.Flow{drop}, "missing"},
+		"too much":       {[]ovs.Flow{drop}, []ovs.Flow{drop, zoned}, "too much"},
+		"zone 0":         {[]ovs.Flow{drop, down}, []ovs.Flow{drop, down}, "S-12"},
+		"other actions":  {[]ovs.Flow{drop}, []ovs.Flow{rule("table=31, priority=40900,ip,nw_dst=10.10.1.0/24 actions=NORMAL")}, "too much"},
+		"passed over":    {[]ovs.Flow{drop}, []ovs.Flow{drop, rule("table=31, priority=43000,icmp actions=IN_PORT")}, ""},
+		"rule of nobody": {[]ovs.Flow{drop}, []ovs.Flow{drop, rule("table=31, priority=7 actions=drop")}, "nobody"},
 	} {
 		err := s.compare(1, State{0xa1: c.want}, State{0xa1: c.got})
 		if (err == nil) != (c.say == "") || err != nil && !strings.Contains(err.Error(), c.say) {

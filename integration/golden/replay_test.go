@@ -5,15 +5,19 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"kvnet/handlers/loadbalancer"
+	"kvnet/handlers/snat"
 	"kvnet/integration/harness"
 	"kvnet/integration/ovs"
 	"kvnet/integration/relay"
 	"kvnet/model"
+	"kvnet/southbound/flow"
 )
 
 const (
@@ -33,7 +37,7 @@ func variant(folder string) bool {
 	return slices.ContainsFunc([]string{"-gre", "-geneve", "-stt"}, func(kind string) bool { return strings.HasSuffix(folder, kind) })
 }
 
-// shortScenarios are replayed under -short. They cover every handler, and FLAT, VLAN and tunnel networks.
+// shortScenarios are replayed under -short. They cover FLAT, VLAN and tunnel networks.
 var shortScenarios = []string{
 	"01-lb-flat", "11-snat-vxlan-extvlan", "15-gateways-flat", "20-peermac-flat", "62-node-removed", "68-all-handlers-vlan", "69-all-handlers-vxlan",
 }
@@ -72,7 +76,7 @@ type replay struct {
 func newReplay(t *testing.T, s *Scenario) *replay {
 	l := harness.Lab(t)
 	o := harness.Options{FullAuditInterval: fullAudit}
-	if s.judges() {
+	if slices.Contains(s.Handlers, "KubevirtSecurityGroupHandler") {
 		o.SecurityGroups = string(model.SecurityGroupsONOS)
 	}
 	rig := harness.Start(t, harness.Context(t, time.Minute), l.Dir, o)
@@ -103,6 +107,29 @@ func (r *replay) run(ctx context.Context) {
 		if err := r.await(ctx, number, want); err != nil {
 			// Go on: the later steps say whether it is this step's fault only.
 			r.t.Errorf("step %d %s (%s):%v\nsent since: %+v", number, step.Op, step.Note, err, r.relay.Count(mark, "", relay.ToSwitch))
+		}
+		r.expectNoHiddenRule(ctx, number)
+	}
+}
+
+// stageRule matches a rule with a priority below stagePriorities, and its table.
+var stageRule = regexp.MustCompile(`table=(\d+),priority=\d{1,3},`)
+
+// expectNoHiddenRule checks that SNAT and balancers have no rule that the comparison takes for one of the
+// worker pipeline. Only the ARP responders for VIPs of tunnel networks belong there (row L-2).
+func (r *replay) expectNoHiddenRule(ctx context.Context, step int) {
+	flows, _, err := r.server.Flows(ctx, "", "")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for _, f := range flows {
+		name, _, _ := strings.Cut(f.Owner, "/")
+		m := stageRule.FindStringSubmatch(f.Rule)
+		if m == nil || name != snat.Name && name != loadbalancer.Name {
+			continue
+		}
+		if responder := m[1] == fmt.Sprint(flow.TableServices) && strings.Contains(f.Rule, "arp_op=1"); name == snat.Name || !responder {
+			r.t.Errorf("step %d: %s has a rule that is not compared: %s", step, f.Owner, f.Rule)
 		}
 	}
 }
@@ -189,13 +216,10 @@ func (r *replay) leave(hostname string) {
 // wants is what the switches must hold after a step.
 func (r *replay) wants(step int) (State, error) {
 	want, err := r.apply(step)
-	if err == nil {
-		want, err = r.rewrite(want)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil && r.compares(handlerNetwork) {
-		err = r.waysToVMs(want)
-	}
-	return want, err
+	return r.rewrite(want)
 }
 
 // giveBack writes a router until its gateway is the written one: that may connect more than

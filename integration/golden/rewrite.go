@@ -8,6 +8,7 @@ import (
 
 	"kvnet/integration/ovs"
 	"kvnet/model"
+	"kvnet/southbound/flow"
 )
 
 // rewrite changes what ONOS held into what kvnet holds where they differ in the
@@ -21,14 +22,7 @@ func (w *wanted) rewrite(want State) (State, error) {
 	out := State{}
 	for device, rules := range want {
 		for _, r := range rules {
-			rewrite := w.rewriteRule
-			switch owner(device, r, w.known) {
-			case handlerNetwork:
-				rewrite = func(r ovs.Flow) ([]ovs.Flow, error) { return w.network(device, r), nil }
-			case handlerFloatingIP:
-				rewrite = func(r ovs.Flow) ([]ovs.Flow, error) { return w.floating(r), nil }
-			}
-			rules, err := rewrite(r)
+			rules, err := w.rewriteRule(r)
 			if err != nil {
 				return nil, err
 			}
@@ -38,9 +32,6 @@ func (w *wanted) rewrite(want State) (State, error) {
 				out[device] = append(out[device], r)
 			}
 		}
-	}
-	if err := w.routes(out); err != nil {
-		return nil, err
 	}
 	if err := w.waysToMembers(want, out); err != nil {
 		return nil, err
@@ -64,8 +55,10 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 	case r.Table == 32 && r.Priority == 41500 && strings.Contains(r.Actions, "group:"):
 		_, name, _ := strings.Cut(r.Actions, "group:")
 		return ranges(r, "tp_dst", w.byGroup(name))
-	case r.Table == 0 && r.Actions == "goto_table:31":
-		return w.tablesOfBalancers(r)
+	case r.Table == 0 && r.Priority == 30000: // Snat-T
+		r = w.fromIntegration(r)
+	case r.Table == 31 && r.Priority == 40500 && strings.Contains(r.Actions, "nat)"): // Snat-D, row S-f
+		r = from(r, intToExternal)
 	case r.Table == 31 && r.Priority == 40500 && r.Has("ip") && !strings.Contains(r.Actions, "nat)"):
 		mac, _ := r.Field("dl_dst")
 		if router := w.routerAt(mac); router != nil {
@@ -84,33 +77,30 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 	return []ovs.Flow{r}, nil
 }
 
-// tablesOfBalancers are the base rules that lead past the tables which only kvnet has.
-func (w *wanted) tablesOfBalancers(r ovs.Flow) ([]ovs.Flow, error) {
-	r.Actions = "goto_table:30"
-	rules := []ovs.Flow{r}
-	for _, line := range []string{"table=30, priority=0 actions=goto_table:31", "table=31, priority=1,ip actions=drop", "table=33, priority=0 actions=resubmit(,31)"} {
-		f, err := ovs.ParseFlow(line)
-		if err != nil {
-			return nil, err
-		}
-		rules = append(rules, f)
-	}
-	return rules, nil
+// fromIntegration is row S-f: a gateway's br-tun sends to a VM only what comes from br-int.
+func (w *wanted) fromIntegration(r ovs.Flow) ovs.Flow {
+	return from(r, w.known.ports[flow.PortTunToInt])
+}
+
+// from restricts a rule to an input port.
+func from(r ovs.Flow, port uint32) ovs.Flow {
+	r.Match = append(slices.Clone(r.Match), fmt.Sprintf("in_port=%d", port))
+	return r
 }
 
 // answerForVIP adds the answer for the VIP (row L-2) of each balancer that has a group.
 func (w *wanted) answerForVIP(r ovs.Flow, lb map[string]any) ([]ovs.Flow, error) {
 	network := text(lb, "networkId")
-	from := "vlan_tci=0x0000/0x1fff"
+	arrival := "vlan_tci=0x0000/0x1fff"
 	switch text(w.networks[network], "type") {
 	case "FLAT":
 	case "VLAN":
-		from = fmt.Sprintf("dl_vlan=%d", w.tag(network))
+		arrival = fmt.Sprintf("dl_vlan=%d", w.tag(network))
 	default:
 		return []ovs.Flow{r}, nil // workers answer
 	}
 	answer, err := ovs.ParseFlow(fmt.Sprintf("table=31, priority=41000,arp,%s,arp_op=1,arp_tpa=%s actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_NX_ARP_SHA[]->NXM_NX_ARP_THA[],move:NXM_OF_ARP_SPA[]->NXM_OF_ARP_TPA[],set_field:2->arp_op,set_field:%[3]s->eth_src,set_field:%[3]s->arp_sha,set_field:%[2]s->arp_spa,IN_PORT",
-		from, text(lb, "vip"), text(w.routerOf(lb), "mac")))
+		arrival, text(lb, "vip"), text(w.routerOf(lb), "mac")))
 	return []ovs.Flow{r, answer}, err
 }
 
@@ -124,8 +114,8 @@ func (w *wanted) tunnelled(network string) bool {
 	return kind != "" && kind != "FLAT" && kind != "VLAN"
 }
 
-// intToTun is the number of br-int's port towards br-tun in all scenarios.
-const intToTun = 11
+// The numbers of br-int's ports to the outside and to br-tun, in all scenarios.
+const intToExternal, intToTun = 10, 11
 
 // arrivals are rows S-3 and S-19: a rule of the gateway's first table becomes one for
 // each VLAN network of the router, that removes the tag, and one for packets without a

@@ -32,7 +32,6 @@ type Step struct {
 
 	ID    string            `json:"id"`
 	Ports map[string]uint32 `json:"ports"`
-	Host  string            `json:"host"` // of a tenant bridge
 
 	Hostname string `json:"hostname"`
 	State    string `json:"state"`
@@ -176,16 +175,14 @@ func parseExpected(text string, parse func(string) (ovs.Flow, error)) (map[int]S
 // tenant bridges from others.
 type addresses struct {
 	snat, vips, floating map[string]bool
-	tenant               map[model.DPID]tenantBridge
+	tenant               map[model.DPID]bool
 	ports                map[string]uint32 // numbers by name
 }
-
-type tenantBridge struct{ host, network string }
 
 // addresses are those that any router, floating IP, balancer and bridge of the scenario
 // ever has.
 func (s *Scenario) addresses() addresses {
-	a := addresses{map[string]bool{}, map[string]bool{}, map[string]bool{}, map[model.DPID]tenantBridge{}, map[string]uint32{}}
+	a := addresses{map[string]bool{}, map[string]bool{}, map[string]bool{}, map[model.DPID]bool{}, map[string]uint32{}}
 	a.add(s.Steps)
 	return a
 }
@@ -203,7 +200,7 @@ func (a addresses) add(steps []Step) {
 		}
 		maps.Copy(a.ports, step.Ports)
 		if id, err := model.ParseDPID(step.ID); err == nil && step.Op == "addTenantBridge" {
-			a.tenant[id] = tenantBridge{step.Host, text(step.Network, "networkId")}
+			a.tenant[id] = true
 		}
 		a.add(step.Steps)
 	}

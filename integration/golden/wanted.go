@@ -18,7 +18,6 @@ type wanted struct {
 	routers  map[string]map[string]any
 	nodes    map[string]map[string]any
 	lbs      map[string]map[string]any
-	ports    map[string]map[string]any
 	groups   map[string]map[string]any
 	known    addresses
 }
@@ -26,7 +25,7 @@ type wanted struct {
 func newWanted(s *server.Server, known addresses) *wanted {
 	return &wanted{
 		server: s, networks: map[string]map[string]any{}, routers: map[string]map[string]any{},
-		nodes: map[string]map[string]any{}, lbs: map[string]map[string]any{}, ports: map[string]map[string]any{},
+		nodes: map[string]map[string]any{}, lbs: map[string]map[string]any{},
 		groups: map[string]map[string]any{}, known: known,
 	}
 }
@@ -50,13 +49,10 @@ func (w *wanted) do(ctx context.Context, step Step, status int) (done bool, err 
 		kept, key = w.networks, step.ID
 	case "createPort":
 		path, body = path+"/port", step.Port
-		kept, key = w.ports, text(body, "macAddress")
 	case "updatePort":
 		method, path, body = http.MethodPut, server.ObjectPath("port", text(step.Port, "macAddress")), step.Port
-		kept, key = w.ports, text(body, "macAddress")
 	case "removePort":
 		method, path = http.MethodDelete, server.ObjectPath("port", step.MAC)
-		kept, key = w.ports, step.MAC
 	case "createRouter":
 		path, body = path+"/router", step.Router
 		kept, key = w.routers, text(body, "name")
