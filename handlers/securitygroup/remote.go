@@ -40,7 +40,7 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 		for _, user := range remotes.Of(db, id) {
 			for _, l := range listsOf.Of(db, user) {
 				if l.Group == id {
-					for _, u := range usesOf.Of(db, user) {
+					for _, u := range networksOf.Of(db, user) {
 						add(l, u)
 					}
 				}
@@ -52,6 +52,15 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 	}
 	return set
 }
+
+// networksOf is usesOf without what changes whenever a port is bound, which would recompute every member.
+var networksOf = state.NewFact(func(db state.View, group string) (out []use) {
+	for _, u := range usesOf.Of(db, group) {
+		u.unbound = false
+		out = append(out, u)
+	}
+	return out
+})
 
 // path is a pair of networks: that of a remote group's member, and that of a port with a rule about it.
 type path struct{ member, port string }
