@@ -1,8 +1,10 @@
 package handlers_test
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"kvnet/handlers/internal/handlertest"
@@ -28,17 +30,14 @@ func TestChangesThatConcernNobodyComputeNoOwner(t *testing.T) {
 		"the description of a balancer": func(l *handlertest.Lab) {
 			put(l, l.DB.Snapshot().LoadBalancer("lb-net1"), func(b *model.LoadBalancer) { b.Description = &text })
 		},
-		"the origin of a port": func(l *handlertest.Lab) {
-			put(l, l.DB.Snapshot().PortByKey("fa:16:3e:00:00:11"), func(p *model.Port) { p.Origin.Kind = "VirtualMachine" })
-		},
+		"the origin of a router": func(l *handlertest.Lab) { l.Edit("r1", func(r *model.Router) { r.Origin.Kind = "VirtualRouter" }) },
 		"the DNS servers of a network": func(l *handlertest.Lab) {
 			put(l, l.DB.Snapshot().Network("net1"), func(n *model.Network) { n.DNSes = []netip.Addr{netip.MustParseAddr("9.9.9.9")} })
 		},
 		"a network without a router": func(l *handlertest.Lab) {
 			l.Put(handlertest.Network(model.NetworkFLAT, "new", "", "10.9.0.0/24"))
 		},
-		"a port without a router": func(l *handlertest.Lab) { l.Put(handlertest.Port(0x99, "nowhere", "10.9.0.9", "c1")) },
-		"a security group":        func(l *handlertest.Lab) { l.Put(&model.SecurityGroup{ID: "g"}) },
+		"a security group": func(l *handlertest.Lab) { l.Put(&model.SecurityGroup{ID: "g"}) },
 		"the state of a gateway": func(l *handlertest.Lab) {
 			l.Put(&model.NodeStatus{Hostname: "gw1", Life: l.DB.Snapshot().Node("gw1").Created, State: model.NodeIncomplete})
 		},
@@ -76,15 +75,48 @@ func TestAChangeComputesWhatDependsOnItOnly(t *testing.T) {
 				b.Members[200] = netip.MustParseAddr("10.10.1.250")
 			})
 		}, []flow.Owner{"lb/large", "lb/large/member/10.10.1.250"}},
-		{"the place of a port", func() { l.Put(handlertest.Port(0x21, "net2", "10.20.0.21", "c1")) },
-			[]flow.Owner{"lb/lb-net2", "lb/lb-net2/member/10.20.0.21", "network/r2/net2",
-				"snat/r2/port/fa:16:3e:00:00:21", "tenant/port/fa:16:3e:00:00:21"}},
 		{"the MAC of an upstream router", func() {
 			l.Decide("r2", func(s *model.RouterStatus) { s.PeerMAC[5]++ })
-		}, []flow.Owner{"lb/lb-net2/fip/fip-net2", "network/r2/net2", "network/r2/vlan2", "routerarp/r2", "routing/r2", "snat/r2"}},
+		}, []flow.Owner{"lb/lb-net2/fip/fip-net2", "network/r2", "network/r2/net2", "network/r2/vlan2", "routerarp/r2", "routing/r2", "snat/r2"}},
 	} {
 		if got := l.Computes(c.change); !slices.Equal(got, c.want) {
 			t.Errorf("%s computes %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+// A VM that starts beside others of its network changes its own rules and its worker's flood lists.
+func TestANewPortComputesNoOwnerOfAnotherPortOrWorker(t *testing.T) {
+	const mac = "fa:16:3e:00:00:f0"
+	computes := func(others int) []flow.Owner {
+		l := wholeState(t)
+		l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true},
+			&model.NetworkStatus{ID: "net1", Life: l.DB.Snapshot().Network("net1").Created, Zone: model.ZoneNetworks},
+			&model.SecurityGroup{ID: "g", Rules: []model.SecurityGroupRule{{Direction: "ingress", RemoteGroupID: new("g")}}})
+		l.KnowInterfaces("w1")
+		l.KnowInterfaces("w2")
+		start := func(n byte, worker string) {
+			p := handlertest.Port(n, "net1", fmt.Sprint("10.10.0.", n), worker)
+			p.SecurityGroups = []string{"g"}
+			l.Put(p)
+			l.Bind(p.Key(), fmt.Sprint("tap", n), model.TenantBridge(1000))
+		}
+		for i := range others {
+			start(byte(0x50+i), []string{"c1", "c2"}[i%2])
+		}
+		return l.Computes(func() { start(0xf0, "c1") })
+	}
+	few, many := computes(2), computes(40)
+	if !slices.Equal(few, many) {
+		t.Errorf("beside 2 ports it computes\n\t%q\nand beside 40\n\t%q", few, many)
+	}
+	for _, o := range many {
+		own, floods := strings.HasSuffix(string(o), mac), strings.HasSuffix(string(o), "/w1")
+		if !own && !floods && o != "securitygroup/group/g" {
+			t.Errorf("it computes %s", o)
+		}
+	}
+	if !slices.Contains(many, "switching/network/net1/w1") {
+		t.Errorf("it computes no flood list: %q", many)
 	}
 }

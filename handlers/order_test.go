@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -45,6 +46,7 @@ var (
 	peer      = netip.MustParseAddr("172.16.0.1")
 	addresses = []netip.Addr{{}, netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.1.1"), peer, netip.MustParseAddr("fd00::1")}
 	vips      = []netip.Addr{netip.MustParseAddr("10.0.0.200"), netip.MustParseAddr("10.0.1.200")}
+	segments  = []string{"100", "101", "102"}
 	cidrs     = []string{"10.0.0.0/24", "10.0.1.0/24", "fd00::/64", "0.0.0.0/0"}
 )
 
@@ -76,7 +78,8 @@ func drawNode(t *rapid.T, hostname string) *model.Node {
 	}
 	n := &model.Node{
 		Hostname: hostname, Type: usually(t, "type", kind, model.NodeTypes...),
-		DataIP:            usually(t, "data", netip.MustParseAddr("10.1.0.1"), addresses...),
+		DataIP:            usually(t, "data", netip.AddrFrom4([4]byte{10, 1, 0, byte(1 + slices.Index(hostnames, hostname))}), addresses...),
+		ManagementIP:      pick(t, "management", addresses),
 		IntegrationBridge: usually(t, "br-int", bridges[hostname][0], devices...),
 		TunnelBridge:      usually(t, "br-tun", bridges[hostname][1], devices...),
 	}
@@ -90,15 +93,18 @@ func drawNode(t *rapid.T, hostname string) *model.Node {
 }
 
 func drawNetwork(t *rapid.T, id string) *model.Network {
+	maybe := []*bool{nil, new(true), new(false)}
 	return &model.Network{
 		ID: id, Type: pick(t, "type", model.NetworkTypes), Name: pick(t, "name", networks),
-		SegmentID: usually(t, "segment", "100", "", "5000", "x"), CIDR: pick(t, "cidr", cidrs), GatewayIP: pick(t, "gateway", addresses),
+		SegmentID: usually(t, "segment", pick(t, "segment", segments), "", "5000", "x"), CIDR: pick(t, "cidr", cidrs), GatewayIP: pick(t, "gateway", addresses),
+		PhysicalNetwork: pick(t, "physical network", []string{"", "", "ext", "net-1", "absent"}),
+		DedicatedBridge: pick(t, "dedicated bridge", maybe), DHCP: pick(t, "dhcp", maybe), Strict: rapid.Bool().Draw(t, "strict"),
 	}
 }
 
 func drawRouter(t *rapid.T, name string) *model.Router {
 	r := &model.Router{
-		Name: name, EnableSNAT: usually(t, "snat", true, false), MAC: usually(t, "mac", mac(t, "router mac"), model.MAC{}),
+		Name: name, EnableSNAT: usually(t, "snat", true, false), MAC: usually(t, "mac", model.MAC{2, 0, 0, 0, 1, rapid.Uint8Range(1, 3).Draw(t, "router mac")}, model.MAC{}, mac(t, "a port's mac")),
 		Internal: some(t, "internal", networks),
 		External: &model.External{IPText: usually(t, "ip", "172.16.0.100", "", "172.16.0.101", "x"), NetworkID: usually(t, "ext net", "ext", "", "net-1")},
 		Peer:     &model.PeerRouter{IP: usually(t, "peer ip", peer, addresses...), MAC: usually(t, "peer mac", model.MAC{}, mac(t, "peer mac")), Write: usually[uint64](t, "peer write", 0, 1)},
@@ -124,20 +130,14 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 	return &model.Port{
 		MAC: mac, NetworkID: pick(t, "network", networks),
 		IP:       usually(t, "ip", pick(t, "ip", addresses[1:3]), addresses...),
-		DeviceID: usually(t, "device", bridges[pick(t, "worker", hostnames[2:])][0], devices...),
+		IPGiven:  rapid.Bool().Draw(t, "address is allocated"),
+		DeviceID: usually(t, "device", pick(t, "worker", []model.DeviceID{bridges["w1"][0], bridges["w2"][0], ""}), devices...),
+		Written:  model.Written{Origin: pick(t, "origin", []model.Origin{{}, {Kind: "VirtualMachine", UID: "1"}})},
+		VMName:   pick(t, "vm", vmNames),
 
 		SecurityGroups:   some(t, "groups", securityGroups),
-		AllowedAddresses: usually(t, "allowed addresses", nil, []netip.Prefix{netip.MustParsePrefix(pick(t, "prefix", prefixes))}),
+		AllowedAddresses: drawPrefixes(t),
 	}
-}
-
-func drawPlace(t *rapid.T, mac model.MAC) *model.PortStatus {
-	device := func() model.DeviceID { return bridges[pick(t, "worker", hostnames[2:])][0] }
-	st := &model.PortStatus{MAC: mac, NetworkID: pick(t, "network", networks), DeviceID: device()}
-	if rapid.Bool().Draw(t, "moving") {
-		st.Targets = []model.Plug{{DeviceID: device(), Interface: "tap1"}}
-	}
-	return st
 }
 
 func drawObject(t *rapid.T) model.Object {
@@ -163,13 +163,14 @@ func drawObject(t *rapid.T) model.Object {
 	case 10:
 		return drawBalancerStatus(t, pick(t, "balancer", balancers))
 	case 12:
-		return drawPlace(t, mac(t, "port"))
+		port := mac(t, "port")
+		return drawPortStatus(t, port, &model.Network{ID: pick(t, "network", networks), Type: pick(t, "type", model.NetworkTypes), SegmentID: pick(t, "segment", segments)})
 	case 11:
-		return &model.NodeStatus{Hostname: pick(t, "hostname", hostnames), ExternalMAC: pick(t, "outside", []model.MAC{{}, {0xfe, 0, 0, 0, 0, 2}, {0xfe, 0, 0, 0, 0, 3}})}
+		return drawNodeStatus(t, pick(t, "hostname", hostnames))
 	}
 	return &model.FloatingIP{
-		ID: pick(t, "fip", []string{"f1", "f2"}), RouterName: pick(t, "router", routers),
-		FloatingIP: usually(t, "ip", netip.MustParseAddr("172.16.0.150"), addresses...), FixedIP: usually(t, "fixed", pick(t, "vip", vips), addresses...),
+		ID: pick(t, "fip", []string{"f1", "f2"}), RouterName: pick(t, "router", routers), VMName: new(pick(t, "vm", vmNames)),
+		FloatingIP: usually(t, "ip", netip.MustParseAddr("172.16.0.150"), addresses...), FixedIP: pick(t, "fixed", slices.Concat(vips, addresses)),
 	}
 }
 
@@ -206,6 +207,7 @@ func drawBalancerStatus(t *rapid.T, name string) *model.LoadBalancerStatus {
 func (w *world) populate() {
 	for _, h := range hostnames {
 		w.write(drawNode(w.t, h))
+		w.write(drawNodeStatus(w.t, h))
 	}
 	for _, id := range networks {
 		w.write(drawNetwork(w.t, id))
@@ -224,7 +226,11 @@ func (w *world) populate() {
 		w.write(drawBalancerStatus(w.t, name))
 	}
 	for i := range 4 {
-		w.write(drawPort(w.t, model.MAC{2, 0, 0, 0, 0, byte(i + 1)}))
+		p := drawPort(w.t, model.MAC{2, 0, 0, 0, 0, byte(i + 1)})
+		w.write(p)
+		if usually(w.t, "has a status", true, false) {
+			w.write(drawPortStatus(w.t, p.MAC, w.db.Snapshot().Network(p.NetworkID)))
+		}
 	}
 }
 
@@ -255,13 +261,31 @@ func (w *world) step() {
 		return
 	}
 	o := drawObject(w.t)
+	if st, ok := o.(*model.PortStatus); ok && usually(w.t, "is about the port's network", true, false) {
+		if p := w.db.Snapshot().Port(st.MAC); p != nil && w.db.Snapshot().Network(p.NetworkID) != nil {
+			o = drawPortStatus(w.t, p.MAC, w.db.Snapshot().Network(p.NetworkID))
+		}
+	}
 	fate := rapid.IntRange(0, 7).Draw(w.t, "fate")
+	if old := w.db.Snapshot().Get(o.Kind(), o.Key()); old != nil && fate >= 5 {
+		o = withOneField(w.t, old, o)
+	}
 	if fate <= 1 {
 		w.apply(state.Event{Kind: o.Kind(), Key: o.Key()})
 	}
 	if fate != 0 {
 		w.write(o) // after a deletion it is another life of the object
 	}
+}
+
+// withOneField returns a copy of old with one field of next. A change of several fields would hide that
+// changes of one of them are not tracked.
+func withOneField(t *rapid.T, old, next model.Object) model.Object {
+	from, o := reflect.ValueOf(next).Elem(), reflect.New(reflect.TypeOf(old).Elem())
+	o.Elem().Set(reflect.ValueOf(old).Elem())
+	i := rapid.IntRange(0, from.NumField()-1).Draw(t, "field")
+	o.Elem().Field(i).Set(from.Field(i))
+	return o.Interface().(model.Object)
 }
 
 // write stores o under its next revision.

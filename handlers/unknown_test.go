@@ -62,6 +62,14 @@ func sending(t *testing.T, db state.Snapshot) map[string]bool {
 			}
 		}
 		set.Groups = nil
+		for i, r := range set.Rules {
+			if r.Table == flow.TableFlood { // a list with fewer receivers sends less
+				set.Rules[i].Actions = nil
+				for _, a := range r.Actions {
+					out[fmt.Sprintf("%x %s floods by %s", uint64(r.Switch), r.Match, a)] = true
+				}
+			}
+		}
 		set.Rules = slices.DeleteFunc(set.Rules, sendsNothing)
 		for line := range strings.Lines(handlertest.Text(set, nil)) {
 			out[strings.TrimSpace(asSNAT.Replace(line))] = true
@@ -73,10 +81,10 @@ func sending(t *testing.T, db state.Snapshot) map[string]bool {
 	return out
 }
 
-// sendsNothing reports whether a rule drops packets, has kvnet refuse them, or only chooses which rule
-// for a member of a balancer sends them.
+// sendsNothing reports whether a rule drops packets, has kvnet refuse them, only chooses which rule
+// for a member of a balancer sends them, or narrows an ARP broadcast to one receiver.
 func sendsNothing(r flow.Rule) bool {
-	return len(r.Actions) == 0 && r.Goto == 0 || r.Table == flow.TableGwSlots ||
+	return len(r.Actions) == 0 && r.Goto == 0 || r.Table == flow.TableGwSlots || r.Table == flow.TableServices && r.Goto == flow.TableEgress && r.Match.ARPTPA.IsValid() ||
 		r.Goto == flow.TableGwMetered && slices.Contains(r.Actions, flow.Action(flow.Load{Field: flow.FieldReg1, Value: 1}))
 }
 

@@ -39,7 +39,7 @@ func TestEachReceiverGetsAPacketWithAnUnknownCookieOnce(t *testing.T) {
 			t.Errorf("%s got the packet %d times", name, n)
 		}
 	}
-	for _, handler := range []string{"dhcp", "health", "lb", "liveness", "moving", "routerarp", "snat", "tenant"} {
+	for _, handler := range []string{"dhcp", "health", "lb", "liveness", "moving", "routerarp", "snat", "virtualip"} {
 		if !slices.Contains(sources, handler) {
 			t.Errorf("packets of %s have no receiver", handler)
 		}

@@ -8,23 +8,25 @@ import (
 	"kvnet/model"
 )
 
-const dhcp1 = "c1 table=5,priority=42000,udp,tp_src=68,tp_dst=67,actions=CONTROLLER:65535"
-
+// A frame from an uplink has no source port, so no rule here takes it.
 func TestD4RequestsOfVMsComeToTheControllerAndThoseOfTheProviderLANDoNot(t *testing.T) {
-	l := handlertest.New(t, dhcp.New())
-	w := handlertest.Node(model.NodeWorker, "w1", 1)
-	l.Put(w, handlertest.Node(model.NodeGateway, "gw1", 1), handlertest.Node(model.NodeOther, "o1", 2))
-	l.Want("a worker without physical networks", "", dhcp1)
+	l := handlertest.NewCloud(t, dhcp.New())
+	l.Has("by port", "c1 table=15,priority=200,udp,metadata=0xfa163e000031,tp_src=68,tp_dst=67,actions=goto_table:250")
+	l.Has("through a meter", "c1 table=250,priority=200,udp,metadata=0xfa163e000031,dl_src="+vmF+",tp_src=68,tp_dst=67,actions=meter:")
+	l.HasNot("and for nobody else", "udp,tp_src=68")
+}
 
-	changed := *w
-	changed.PhysIntfs = []model.PhysicalIntf{{Network: "flat1"}, {Network: "flat1"}, {Network: "vlans"}}
-	l.Put(&changed)
-	l.Want("with physical networks", "dhcp/w1", dhcp1+`
-		c1 table=5,priority=42001,in_port="int-to-flat1",actions=goto_table:35
-		c1 table=5,priority=42001,in_port="int-to-vlans",actions=goto_table:35`)
+func TestRequestsThatKvnetDoesNotServeAreForwarded(t *testing.T) {
+	l := handlertest.NewCloud(t, dhcp.New())
+	l.Put(handlertest.Port(0x31, "flat1", "", "c1"))
+	l.Want("a port without an address", "dhcp/port/"+vmF, "")
+	waiting := handlertest.Port(0x31, "flat1", "", "c1")
+	waiting.IPGiven = true
+	l.Put(waiting)
+	l.Has("but not one that is about to get one", "metadata=0xfa163e000031")
 
-	noSwitch := *w
-	noSwitch.IntegrationBridge = "ovsdb:10.0.0.1"
-	l.Put(&noSwitch)
-	l.Want("no OpenFlow device", "", "")
+	n := handlertest.Network(model.NetworkVXLAN, "net1", "1000", "10.10.0.0/24")
+	n.DHCP = new(false)
+	l.Put(n)
+	l.Want("a network with its own server", "dhcp/port/fa:16:3e:00:00:11", "")
 }

@@ -255,7 +255,7 @@ func TestAVMCannotReadAnotherPortsLease(t *testing.T) {
 		responses    int
 	}{
 		"on its bridge":                         {model.TenantDPID("w1", 1000), inNet1, false, 1},
-		"on its network's bridge elsewhere":     {model.TenantDPID("w2", 1000), inNet1, false, 1},
+		"on its network's bridge elsewhere":     {model.TenantDPID("w2", 1000), inNet1, false, 0},
 		"from another source MAC":               {model.TenantDPID("w1", 1000), inNet1, true, 0},
 		"on another network's bridge":           {model.TenantDPID("w1", 2000), inNet1, false, 0},
 		"for a tunnel network on br-int":        {0xc1, inNet1, false, 0},

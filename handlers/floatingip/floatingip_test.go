@@ -58,7 +58,7 @@ a1 table=32,priority=40500,ip,dl_src=fa:00:00:00:00:0a,nw_dst=192.168.10.31,acti
 	l.Put(floating("f1", "172.16.0.151", "a", "10.10.0.11"))
 	l.Want("it moves to a VM of a VXLAN network", "fip/f1", fip(vmA, "10.10.0.11", untagged, "")+`
 a1 table=32,priority=40500,ip,dl_src=fa:00:00:00:00:0a,nw_dst=10.10.0.11,actions=set_field:fa:16:3e:00:00:11->eth_dst,load:0xffff->NXM_OF_IN_PORT[],output:"int-to-tun"
-b1 table=0,priority=30000,ip,dl_dst=fa:16:3e:00:00:11,nw_dst=10.10.0.11,actions=set_field:0x3e8->tun_id,set_field:10.0.0.1->tun_dst,output:"vxlan"`)
+b1 table=0,priority=30000,ip,in_port="tun-to-int",dl_dst=fa:16:3e:00:00:11,nw_dst=10.10.0.11,actions=set_field:0x3e8->tun_id,set_field:10.0.0.1->tun_dst,output:"vxlan"`)
 
 	l.Put(handlertest.Network(model.NetworkVLAN, "flat1", "101", "192.168.10.0/24"), floating("f1", "172.16.0.151", "f", "192.168.10.31"))
 	l.Has("a VM of a VLAN network", "dl_vlan=101,dl_src=fa:16:3e:00:00:31,dl_dst=fa:00:00:00:00:0a,nw_src=192.168.10.31,actions=pop_vlan,")

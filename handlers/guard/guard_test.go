@@ -2,6 +2,7 @@ package guard_test
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"kvnet/handlers/guard"
@@ -23,18 +24,20 @@ func cloud(t *testing.T, p model.Policy) *handlertest.Lab {
 	return l
 }
 
+// fromA matches untagged frames that the port vmA sends with its own MAC.
+const fromA = "metadata=0xfa163e000011,vlan_tci=0x0000/0x1fff,dl_src=" + vmA
+
 func TestAVMSpeaksWithItsOwnMACAndAddress(t *testing.T) {
 	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
-	l.Want("in a tunnel network", "guard/port/"+vmA, `
-		2b0e3cf6 table=0,priority=43400,ip,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,nw_src=10.10.0.11,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=10.10.0.11,arp_sha=fa:16:3e:00:00:11,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=0.0.0.0,arp_sha=fa:16:3e:00:00:11,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43400,udp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,tp_src=68,tp_dst=67,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43300,arp,dl_src=fa:16:3e:00:00:11,actions=drop
-		2b0e3cf6 table=0,priority=43300,ip,dl_src=fa:16:3e:00:00:11,actions=drop
-		2b0e3cf6 table=0,priority=43200,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43100,dl_src=fa:16:3e:00:00:11,actions=drop`)
-	l.Has("in a FLAT network", "c1 table=0,priority=43400,ip,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:31,nw_src=192.168.10.31,actions=goto_table:1")
+	l.Want("what it may send", "guard/port/"+vmA, strings.NewReplacer("BRIDGE", w1Net1, "FROM", fromA).Replace(`
+		BRIDGE table=10,priority=300,ip,FROM,nw_src=10.10.0.11,actions=goto_table:15
+		BRIDGE table=10,priority=300,arp,FROM,arp_spa=10.10.0.11,arp_sha=fa:16:3e:00:00:11,actions=goto_table:15
+		BRIDGE table=10,priority=300,arp,FROM,arp_spa=0.0.0.0,arp_sha=fa:16:3e:00:00:11,actions=goto_table:15
+		BRIDGE table=10,priority=300,udp,FROM,tp_src=68,tp_dst=67,actions=goto_table:15
+		BRIDGE table=10,priority=100,FROM,actions=goto_table:15`))
+	for _, rest := range []string{"priority=101,ip", "priority=101,arp", "priority=10"} {
+		l.Has("the rest", w1Net1+" table=10,"+rest+",actions=drop")
+	}
 }
 
 func TestAllowedAddressesPassToo(t *testing.T) {
@@ -42,35 +45,41 @@ func TestAllowedAddressesPassToo(t *testing.T) {
 	p := handlertest.Port(0x11, "net1", "10.10.0.11", "c1")
 	p.AllowedAddresses = []netip.Prefix{netip.MustParsePrefix("10.10.0.200/32"), netip.MustParsePrefix("fd00::/8")}
 	l.Put(p)
-	l.Has("IPv4", w1Net1+" table=0,priority=43400,ip,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,nw_src=10.10.0.200,actions=goto_table:5")
-	l.Has("ARP", w1Net1+" table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_spa=10.10.0.200,arp_sha=fa:16:3e:00:00:11,actions=goto_table:5")
+	l.Has("IPv4", "ip,"+fromA+",nw_src=10.10.0.200,actions=goto_table:15")
+	l.Has("ARP", "arp,"+fromA+",arp_spa=10.10.0.200,arp_sha="+vmA+",actions=goto_table:11")
 }
 
 func TestAPortWithoutAddressIsHeldToItsMAC(t *testing.T) {
 	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
 	l.Put(handlertest.Port(0x11, "net1", "", "c1"))
-	l.Want("no address", "guard/port/"+vmA, `
-		2b0e3cf6 table=0,priority=43400,arp,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,arp_sha=fa:16:3e:00:00:11,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43300,arp,dl_src=fa:16:3e:00:00:11,actions=drop
-		2b0e3cf6 table=0,priority=43200,vlan_tci=0x0000/0x1fff,dl_src=fa:16:3e:00:00:11,actions=goto_table:5
-		2b0e3cf6 table=0,priority=43100,dl_src=fa:16:3e:00:00:11,actions=drop`)
+	l.Has("IPv4 from any address", "ip,"+fromA+",actions=goto_table:15")
+	l.Has("ARP from any that is not reserved", "arp,"+fromA+",arp_sha="+vmA+",actions=goto_table:11")
+	waiting := handlertest.Port(0x11, "net1", "", "c1")
+	waiting.IPGiven = true
+	l.Put(waiting)
+	l.HasNot("from none while it waits for one", "ip,"+fromA+",actions")
 }
 
-func TestUnknownMACsComeFromUplinksOnly(t *testing.T) {
+func TestAnAllowedPrefixDoesNotCoverTheAddressesOfOthers(t *testing.T) {
 	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
-	l.Want("the uplink is known", "guard/node", `
-		c1 table=0,priority=43500,in_port="int-to-flt",actions=goto_table:1
-		c1 table=0,priority=1,actions=drop`)
-	l.Want("tenant bridges", "guard/network/net1", `
-		2b0e3cf6 table=0,priority=43500,in_port="i-to-t-0003e8",actions=goto_table:5
-		2b0e3cf6 table=0,priority=1,actions=drop
-		2b0e3cf7 table=0,priority=43500,in_port="i-to-t-0003e8",actions=goto_table:5
-		2b0e3cf7 table=0,priority=1,actions=drop`)
-	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true, Guard: true})
-	l.Want("VMs without a port object stay open", "guard/node", `
-		c1 table=0,priority=43500,in_port="int-to-flt",actions=goto_table:1
-		c1 table=0,priority=2,vlan_tci=0x0000/0x1fff,actions=goto_table:1
-		c1 table=0,priority=1,actions=drop`)
+	l.Put(&model.LoadBalancer{Name: "lb", NetworkID: "net1", VIP: netip.MustParseAddr("10.10.0.200")})
+	l.HasNot("no port could claim one", " table=11,")
+	p := handlertest.Port(0x11, "net1", "10.10.0.11", "c1")
+	p.AllowedAddresses = []netip.Prefix{netip.MustParsePrefix("10.10.0.0/24")}
+	l.Put(p)
+	for whose, ip := range map[string]string{"the router's": "10.10.0.1", "a VIP": "10.10.0.200", "a port's on another worker": "10.10.0.12"} {
+		l.Has(whose, w1Net1+" table=11,priority=300,arp,reg4=0x400003e8,arp_spa="+ip+",actions=drop")
+	}
+}
+
+func TestAYoungerPortCannotSendFromATakenAddress(t *testing.T) {
+	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+	l.Put(handlertest.Port(0x01, "net1", "10.10.0.11", "c1"))
+	l.HasNot("the younger", "dl_src=fa:16:3e:00:00:01,nw_src=10.10.0.11")
+	l.Has("the younger", "waits for another address for port fa:16:3e:00:00:01")
+	l.Has("the older", fromA+",nw_src=10.10.0.11")
+	l.Delete(model.KindPort, vmA)
+	l.Has("the older is gone", "dl_src=fa:16:3e:00:00:01,nw_src=10.10.0.11")
 }
 
 func TestTheGuardCanBeSwitchedOff(t *testing.T) {
@@ -85,8 +94,8 @@ func TestAVMIsGuardedWhereItMovesTo(t *testing.T) {
 	p := l.DB.Snapshot().PortByKey(vmF)
 	l.Put(&model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, Named: p.DeviceID, DeviceID: p.DeviceID,
 		Targets: []model.Plug{{DeviceID: "of:00000000000000c2", Interface: "tap0"}}})
-	l.Has("at the target", "c2 table=0,priority=43100,dl_src="+vmF+",actions=drop")
-	l.Has("and where it is", "c1 table=0,priority=43100,dl_src="+vmF+",actions=drop")
+	l.Has("at the target", "c2 table=10,priority=100,metadata=0xfa163e000031,")
+	l.Has("and where it is", "c1 table=10,priority=100,metadata=0xfa163e000031,")
 }
 
 // A gateway's br-int has no tables for the packets of VMs.
@@ -99,8 +108,8 @@ func TestAMachineAtAGatewayIsNotGuarded(t *testing.T) {
 // Rules for the MAC of a router would hold the router to the VM's address.
 func TestAPortWithTheMACOfARouterHasNoRules(t *testing.T) {
 	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
-	p := handlertest.Port(0x11, "net1", "10.10.0.11", "c1")
+	p := handlertest.Port(0x13, "net1", "10.10.0.13", "c1")
 	p.MAC = l.DB.Snapshot().Router("r1").MAC
 	l.Put(p)
-	l.Want("it waits", "guard/port/"+p.Key(), "waits for another MAC for port "+p.Key()+", which is that of router r1")
+	l.Want("the router is older", "guard/port/"+p.Key(), "")
 }

@@ -115,7 +115,7 @@ func ways(n int, vip string, group uint32) string {
 A table=30,priority=41600,ip,dl_dst=R,nw_dst=VIP,actions=goto_table:31
 A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=VIP,`+fromRouter+`load:0x1->NXM_NX_REG0[],goto_table:32
 A table=32,priority=40650,ip,reg0=0,dl_src=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.0/24,actions=clone(load:0x1->NXM_NX_REG0[],ct(commit,table=32,zone=32769,nat(src=10.10.0.1)))
-A table=0,priority=41500,ip,dl_dst=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.1,actions=ct(table=30,zone=32769,nat)
+A table=10,priority=41500,ip,dl_dst=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.1,actions=ct(table=30,zone=32769,nat)
 A table=33,priority=41500,tcp,reg1=GROUP,tcp_flags=+syn-ack,actions=ct(commit,table=31,zone=16385)
 A table=33,priority=41700,tcp,reg1=GROUP,nw_dst=10.10.0.1,tcp_flags=-syn-rst,actions=set_field:`+routerMAC+`->eth_src,set_field:VIP->ip_src,goto_table:250
 A table=250,priority=41700,ip,dl_src=R,nw_dst=10.10.0.1,actions=meter:1795162113,CONTROLLER:128
@@ -137,7 +137,7 @@ func vipA(n int, from, vip string) string {
 // vipT is the answer for a VIP on the tenant bridges of workers.
 func vipT(segment uint32, vip string, workers ...string) (rules string) {
 	for _, w := range workers {
-		rules += fmt.Sprintf("\n%x table=30,priority=41000,arp,arp_tpa=%s,arp_op=1,", uint64(model.TenantDPID(w, segment)), vip) + fmt.Sprintf(answer, routerMAC, vip)
+		rules += fmt.Sprintf("\n%x table=15,priority=300,arp,reg4=%#x,arp_tpa=%s,arp_op=1,", uint64(model.TenantDPID(w, segment)), 1<<30|segment, vip) + fmt.Sprintf(answer, routerMAC, vip)
 	}
 	return rules
 }
@@ -161,7 +161,7 @@ func lbT(n int, mac, ip, segment, data, port string) string {
 	out := fmt.Sprintf(`set_field:%s->eth_dst,load:0xffff->NXM_OF_IN_PORT[],output:"int-to-tun"`, mac)
 	return fmt.Sprintf("\na%d table=32,priority=40500,ip,dl_src=%s,nw_dst=%s,actions=%s", n, routerMAC, ip, out) +
 		fmt.Sprintf("\na%d table=32,priority=40640,ct_state=-dnat,tcp,reg0=0,dl_src=%s,nw_dst=%s,tcp_flags=+syn-ack,actions=ct(commit,zone=16385),%s", n, routerMAC, ip, out) +
-		fmt.Sprintf("\nb%d table=0,priority=30000,ip,dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:%q", n, mac, ip, segment, data, port)
+		fmt.Sprintf("\nb%d table=0,priority=30000,ip,in_port=\"tun-to-int\",dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:%q", n, mac, ip, segment, data, port)
 }
 
 // lbF are the rules of a floating IP of lb1 with the announcement.

@@ -39,7 +39,7 @@ func TestL2TheVIPIsAnsweredInItsNetwork(t *testing.T) {
 	l.Put(gw)
 	l.Has("from the network's port", strings.TrimSpace(vipA(1, `in_port="int-to-flat1",vlan_tci=0x0000/0x1fff,arp_tpa=%s`, "192.168.10.200")))
 	l.Put(handlertest.Network(model.NetworkVLAN, "flat1", "77", "192.168.10.0/24"))
-	l.Has("with the network's tag", strings.TrimSpace(vipA(1, `dl_vlan=77,arp_tpa=%s`, "192.168.10.200")))
+	l.Has("with the network's tag", strings.TrimSpace(vipA(1, `in_port="int-to-flat1",dl_vlan=77,arp_tpa=%s`, "192.168.10.200")))
 }
 
 func TestL3OtherProtocolsGiveNoRulesAndAReason(t *testing.T) {
@@ -209,7 +209,7 @@ func TestL15EqualVIPsOfTwoRoutersOnOneGatewayAreKeptApart(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
 	r2 := handlertest.Router("r2", "net2")
-	r2.MAC[5] = 0x0b
+	r2.MAC[5], r2.External.IPText = 0x0b, "172.16.0.101"
 	l.Put(r2)
 	l.Complete("r2", "gw1", 2)
 	put(l, balancer("lb0", "net2", vip, []string{"10.20.0.21"}, tcp(80, 80)), groupID+1)
@@ -309,7 +309,7 @@ func TestL23TwoFloatingIPsOfAVIPWork(t *testing.T) {
 	l.Want("alone again", "lb/lb1/fip", second)
 }
 
-// Rules of one table and priority don't meet, but for the answers for equal VIPs and those of SNAT.
+// Rules of one table and priority don't meet, but for those of SNAT.
 func TestL22RulesDoNotMeet(t *testing.T) {
 	l := newLab(t)
 	l.Put(handlertest.Port(0x32, "flat1", "192.168.10.32", "c1"))
@@ -338,7 +338,7 @@ func TestL22RulesDoNotMeet(t *testing.T) {
 	for _, p := range accepted {
 		got[p.Kinds] = true
 	}
-	if want := map[[2]string]bool{{"L-2", "L-2"}: true, {"Snat-U", "Snat-D"}: true}; !maps.Equal(got, want) {
+	if want := map[[2]string]bool{{"Snat-U", "Snat-D"}: true}; !maps.Equal(got, want) {
 		t.Errorf("%v meet, want %v", got, want)
 	}
 }

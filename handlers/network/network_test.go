@@ -3,7 +3,6 @@ package network_test
 import (
 	"fmt"
 	"net/netip"
-	"strconv"
 	"testing"
 
 	"kvnet/handlers/internal/handlertest"
@@ -16,20 +15,27 @@ const (
 	echo    = `table=31,priority=43000,icmp,dl_dst=fa:00:00:00:00:0a,nw_dst=%[1]s,icmp_type=8,icmp_code=0,actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_OF_IP_SRC[]->NXM_OF_IP_DST[],load:0xff->NXM_NX_IP_TTL[],load:0->NXM_OF_ICMP_TYPE[],set_field:%[1]s->ip_src,set_field:fa:00:00:00:00:0a->eth_src,IN_PORT`
 )
 
-// responders are Net-PA and Net-PI of a gateway address on a switch. from is the
-// match of the network.
-func responders(sw, ip, from string) string {
-	return fmt.Sprintf(sw+" table=31,priority=41000,arp,"+from+",arp_tpa=%[1]s,arp_op=1,"+respond+"\n"+sw+" "+echo, ip)
+// responders are the rules of a gateway address on a switch: for each match of the network's frames one that
+// admits them to the router and one that answers ARP, and one that answers pings.
+func responders(sw, ip string, from ...string) string {
+	rules := fmt.Sprintf(sw+" "+echo, ip)
+	for _, m := range from {
+		rules += fmt.Sprintf("\n%s table=0,priority=200,%s,dl_dst=fa:00:00:00:00:0a,actions=goto_table:10", sw, m) +
+			fmt.Sprintf("\n"+sw+" table=31,priority=41000,arp,"+m+",arp_tpa=%[1]s,arp_op=1,"+respond, ip)
+	}
+	return rules
+}
+
+// onBothUplinks match a VLAN of a network that names no physical network of gw1.
+func onBothUplinks(id string) []string {
+	return []string{`in_port="int-to-flat1",dl_vlan=` + id, `in_port="int-to-a-long-p",dl_vlan=` + id}
 }
 
 // announced is the announcement of a network's gateway address on some ports.
 func announced(sw, network, ip, tag string, ports ...string) (lines string) {
 	for _, p := range ports {
-		if p != "FLOOD" {
-			p = strconv.Quote(p)
-		}
 		a := netip.MustParseAddr(ip).As4()
-		lines += fmt.Sprintf("\n%[1]s announces %[2]s of %[3]s on %[4]s: fffffffffffffa000000000a%[5]s08060001080006040002fa000000000a%[6]xffffffffffff%[6]x", sw, ip, network, p, tag, a)
+		lines += fmt.Sprintf("\n%[1]s announces %[2]s of %[3]s on %[4]q: fffffffffffffa000000000a%[5]s08060001080006040002fa000000000a%[6]xffffffffffff%[6]x", sw, ip, network, p, tag, a)
 	}
 	return lines
 }
@@ -51,7 +57,7 @@ func TestTheElectedGatewayAnswersForProviderNetworks(t *testing.T) {
 	l.Complete("r1", "gw1", 1)
 	l.Want("Net-PA and Net-PI of a FLAT network", "network/r1/flat1", responders("a1", "192.168.10.1", `in_port="int-to-flat1",vlan_tci=0x0000/0x1fff`)+
 		announced("a1", "flat1", "192.168.10.1", "", "int-to-flat1"))
-	l.Want("of a VLAN network", "network/r1/vlan1", responders("a1", "192.168.11.1", "dl_vlan=101")+
+	l.Want("of a VLAN network", "network/r1/vlan1", responders("a1", "192.168.11.1", onBothUplinks("101")...)+
 		announced("a1", "vlan1", "192.168.11.1", "81000065", "int-to-flat1", "int-to-a-long-p"))
 	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "gw2" })
 	l.Want("the gateway changes", "network/r1/flat1", responders("a2", "192.168.10.1", "vlan_tci=0x0000/0x1fff"))
@@ -70,7 +76,7 @@ func TestR7EqualGatewayAddressesAreKeptApart(t *testing.T) {
 	l.Complete("r1", "gw1", 1)
 	l.Complete("r2", "gw1", 2)
 	l.Has("by port and missing tag", `arp,in_port="int-to-flat1",vlan_tci=0x0000/0x1fff,arp_tpa=192.168.10.1,arp_op=1`)
-	l.Has("by tag", "arp,dl_vlan=102,arp_tpa=192.168.10.1,arp_op=1")
+	l.Has("by tag", `arp,in_port="int-to-flat1",dl_vlan=102,arp_tpa=192.168.10.1,arp_op=1`)
 	l.Has("pings by the router's MAC", "icmp,dl_dst=fa:00:00:00:00:0a,nw_dst=192.168.10.1")
 	l.Has("pings by the router's MAC", "icmp,dl_dst=fa:00:00:00:00:0b,nw_dst=192.168.10.1")
 }
@@ -91,7 +97,7 @@ func TestN13AChangedNetworkChangesItsResponders(t *testing.T) {
 	n := handlertest.Network(model.NetworkVLAN, "vlan1", "105", "192.168.11.0/24")
 	n.GatewayIP = netip.MustParseAddr("192.168.11.254")
 	l.Put(n)
-	l.Want("new address and tag, nothing of the old", "", responders("a1", "192.168.11.254", "dl_vlan=105")+
+	l.Want("new address and tag, nothing of the old", "network/r1/", responders("a1", "192.168.11.254", onBothUplinks("105")...)+
 		announced("a1", "vlan1", "192.168.11.254", "81000069", "int-to-flat1", "int-to-a-long-p"))
 }
 
@@ -136,7 +142,7 @@ func TestS18GatewayAddressesAreAnnouncedWhereTheirNetworkIs(t *testing.T) {
 	gw := handlertest.Node(model.NodeGateway, "gw2", 2)
 	gw.PhysIntfs = []model.PhysicalIntf{{Network: "external"}, {Network: "a-long-phys-net"}, {Network: "a-long-phys-net2"}}
 	l.Put(gw)
-	l.Want("those of physical interfaces, where there are any", "network/r1/flat1", responders("a2", "192.168.10.1", "vlan_tci=0x0000/0x1fff")+
+	l.Want("those of physical interfaces, where there are any", "network/r1/flat1", responders("a2", "192.168.10.1", `in_port="int-to-a-long-p",vlan_tci=0x0000/0x1fff`)+
 		announced("a2", "flat1", "192.168.10.1", "", "int-to-a-long-p"))
 }
 
@@ -146,5 +152,32 @@ func TestIPv6GatewaysAreIgnored(t *testing.T) {
 	n.GatewayIP = netip.MustParseAddr("fd00::1")
 	l.Put(n, handlertest.Router("r1", "flat6"))
 	l.Complete("r1", "gw1", 1)
-	l.Want("no rules", "", "")
+	l.HasNot("no responders", "table=31")
+}
+
+func TestARouterAcceptsFramesOnlyFromItsOwnNetworks(t *testing.T) {
+	l := newLab(t)
+	l.Put(handlertest.Router("r1"))
+	l.Complete("r1", "gw1", 1)
+	l.Want("it has none", "", "a1 table=0,priority=100,dl_dst=fa:00:00:00:00:0a,actions=drop")
+
+	n := handlertest.Network(model.NetworkFLAT, "new", "", "192.168.12.0/24")
+	n.Strict = true
+	l.Put(n, handlertest.Router("r1", "new"))
+	l.Has("a new network uses one uplink", `a1 table=0,priority=200,in_port="int-to-flat1",`)
+	l.HasNot("a new network uses one uplink", "int-to-a-long-p")
+	l.Complete("r1", "gw2", 1)
+	l.Has("where no uplink is named, any but the external one",
+		`a2 table=0,priority=300,in_port="int-to-external",vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=drop`)
+}
+
+func TestANetworkDoesNotUseThePatchPortOfAnotherPhysicalNetwork(t *testing.T) {
+	l := newLab(t)
+	gw := handlertest.Node(model.NodeGateway, "gw1", 1)
+	gw.PhysIntfs = []model.PhysicalIntf{{Network: "provider-1"}, {Network: "provider-2"}} // both cut to int-to-provider
+	n := handlertest.Network(model.NetworkFLAT, "flat1", "", "192.168.10.0/24")
+	n.PhysicalNetwork = "provider-2"
+	l.Put(gw, n, handlertest.Router("r1", "flat1"))
+	l.Complete("r1", "gw1", 1)
+	l.Want("the second name", "network/r1/flat1", "waits for a patch port of its own for physical network provider-2 on node gw1")
 }

@@ -2,6 +2,7 @@ package pipeline_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"kvnet/handlers/internal/handlertest"
@@ -21,9 +22,9 @@ var gatewayLines = func() string {
 	return lines
 }()
 
-const (
-	gatewayWays = `
+const gatewayWays = `
 		a1 table=0,priority=0,actions=goto_table:30
+		a1 table=10,priority=0,actions=goto_table:30
 		a1 table=30,priority=0,actions=goto_table:31
 		a1 table=31,priority=0,actions=goto_table:32
 		a1 table=31,priority=1,ip,actions=drop
@@ -32,23 +33,13 @@ const (
 		a1 table=36,priority=40500,ct_state=-inv+trk,tcp,actions=move:NXM_NX_CT_TP_SRC[0..7]->NXM_NX_REG7[0..7],goto_table:37
 		a1 table=37,priority=0,actions=resubmit(,34)
 		a1 table=80,priority=10000,actions=NORMAL`
-	workerLines = `
-		c1 table=0,priority=0,actions=goto_table:1
-		c1 table=1,priority=0,actions=goto_table:5
-		c1 table=5,priority=0,actions=goto_table:35
-		c1 table=35,priority=0,actions=goto_table:40
-		c1 table=35,priority=40000,arp,actions=goto_table:80
-		c1 table=40,priority=0,actions=goto_table:80
-		c1 table=44,priority=0,actions=goto_table:80
-		c1 table=80,priority=10000,actions=NORMAL`
-)
 
 func TestBaseRulesFollowTheTypeOfTheNode(t *testing.T) {
 	l := handlertest.New(t, pipeline.New())
 	gw, worker := handlertest.Node(model.NodeGateway, "gw1", 1), handlertest.Node(model.NodeWorker, "w1", 1)
 	l.Put(gw, worker, handlertest.Node(model.NodeMaster, "m1", 2), handlertest.Node(model.NodeOther, "o1", 3))
 	l.Want("Flow-GW-1 to 10", "pipeline/gw1", gatewayLines)
-	l.Want("Flow-W-1 to 6 and the access lists off", "pipeline/w1", workerLines)
+	l.Has("a worker has the stages", "c1 table=20,priority=0,actions=goto_table:60")
 	l.Want("a master has none", "pipeline/m1", "")
 	l.Want("a node of another type has none", "pipeline/o1", "")
 
@@ -64,9 +55,10 @@ func TestP1AWorkerKeepsItsPipelineInEveryState(t *testing.T) {
 	l := handlertest.New(t, pipeline.New())
 	worker := handlertest.Node(model.NodeWorker, "w1", 1)
 	l.Put(worker)
+	before := strings.Join(l.Lines("pipeline/w1"), "\n")
 	for _, s := range []model.NodeState{model.NodeInit, model.NodeComplete, model.NodeIncomplete} {
 		l.Put(&model.NodeStatus{Hostname: "w1", Life: worker.Created, State: s})
-		l.Want(string(s), "pipeline/w1", workerLines)
+		l.Want(string(s), "pipeline/w1", before)
 	}
 }
 
@@ -85,8 +77,7 @@ func TestPhysicalBridgesOfAGatewayForwardNormally(t *testing.T) {
 	l.Want("Flow-P", "pipeline/gw1", gatewayLines+`
 		e1 table=0,priority=10000,actions=NORMAL
 		e2 table=0,priority=10000,actions=NORMAL`)
-	l.Want("a worker's physical bridge has no controller, and br-int has Phy-1", "pipeline/w1", workerLines+`
-		c1 table=35,priority=30000,in_port="int-to-flat1",actions=goto_table:44`)
+	l.HasNot("a worker's physical bridge has no controller", "e3 table=")
 }
 
 func TestANodeWhoseBridgeIsNoSwitchWaits(t *testing.T) {
@@ -95,4 +86,32 @@ func TestANodeWhoseBridgeIsNoSwitchWaits(t *testing.T) {
 	worker.IntegrationBridge = "ovsdb:10.0.0.1"
 	l.Put(worker)
 	l.Want("no OpenFlow device", "", "waits for integration bridge of node w1")
+}
+
+// uplinked is the worker w1 with an uplink.
+func uplinked(t *testing.T, p model.Policy) *handlertest.Lab {
+	l := handlertest.New(t, pipeline.New())
+	worker := handlertest.Node(model.NodeWorker, "w1", 1)
+	worker.PhysIntfs = []model.PhysicalIntf{{Network: "flt"}}
+	l.Put(worker, &p)
+	return l
+}
+
+func TestOnlyALearningBridgeUsesNORMAL(t *testing.T) {
+	l := uplinked(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+	l.Has("its interfaces are not known", "NORMAL")
+	l.KnowInterfaces("w1")
+	l.HasNot("they are", "NORMAL")
+	l.Has("and another one is not heard", "c1 table=0,priority=0,actions=drop")
+	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn})
+	l.Has("port security is off", "NORMAL")
+}
+
+func TestAMACWithoutAPortIsHeardOnlyWhereVMsNeedNone(t *testing.T) {
+	l := uplinked(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+	l.KnowInterfaces("w1")
+	l.Has("a new store", "c1 table=2,priority=0,actions=drop")
+	l.HasNot("a new store", "c1 table=2,priority=10,")
+	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, Inherited: true})
+	l.Has("an inherited store, but without a tag", "c1 table=2,priority=10,vlan_tci=0x0000/0x1fff,actions=learn(")
 }

@@ -59,7 +59,7 @@ func netR2(mac, ip, out string) string {
 }
 
 func netR3(mac, ip, segment, data, port string) string {
-	return fmt.Sprintf("\nb1 table=0,priority=29999,ip,dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:%q", mac, ip, segment, data, port)
+	return fmt.Sprintf("\nb1 table=0,priority=29999,ip,in_port=\"tun-to-int\",dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:%q", mac, ip, segment, data, port)
 }
 
 // the original has no way from tunnel networks to provider networks, to

@@ -21,8 +21,8 @@ func TestHealthChecksReachMembersWhateverTheirGroupsSay(t *testing.T) {
 	l.Want("no health check", "securitygroup/check", "")
 	write(&model.HealthCheck{Type: model.CheckTCP, Port: new(int32(8080))})
 	const rules = `
-		2b0e3cf6 table=41,priority=31500,metadata=0x2,ct_state=-rpl-inv+trk,CHECK,ip,dl_dst=fa:16:3e:00:00:11,actions=goto_table:43
-		2b0e3cf6 table=41,priority=31500,metadata=0x1,ct_state=+rpl-inv+trk,CHECK,ip,dl_src=fa:16:3e:00:00:11,actions=goto_table:43`
+		2b0e3cf6 table=71,priority=300,metadata=0xfa163e000011,reg1=0x2/0x2,ct_state=-rpl-inv+trk,CHECK,ip,actions=goto_table:72
+		2b0e3cf6 table=71,priority=300,metadata=0xfa163e000011,reg1=0/0x2,ct_state=+rpl-inv+trk,CHECK,ip,actions=goto_table:72`
 	expect := func(when, check string) {
 		t.Helper()
 		want(t, l, when, "securitygroup/check/lb1/10.10.0.11", strings.ReplaceAll(rules, "CHECK", check))

@@ -16,7 +16,11 @@ import (
 // lets pass what the oracle does. -rapid.checks=N plays N rounds.
 func TestOpenVSwitchDecidesAsTheRulesSay(t *testing.T) {
 	t.Parallel()
-	c := startTestbed(t)
+	onBothKindsOfBridge(t, decidesAsTheRulesSay)
+}
+
+func decidesAsTheRulesSay(t *testing.T, w1 *worker) {
+	c := newTestbed(w1)
 	verdicts := map[bool]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		var setups []setup

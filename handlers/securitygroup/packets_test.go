@@ -31,8 +31,7 @@ const (
 	macB = "fa:16:3e:00:00:32"
 )
 
-func startPair(t *testing.T) *pair {
-	w := startWorker(t)
+func newPair(t *testing.T, w *worker) *pair {
 	w.Put(handlertest.Port(0x32, "flat1", addrB.String(), "c1"))
 	p := &pair{
 		worker: w,
@@ -72,7 +71,11 @@ func tcp(port int32) model.SecurityGroupRule {
 
 func TestPacketsPassAsTheGroupsSay(t *testing.T) {
 	t.Parallel()
-	w := startPair(t)
+	onBothKindsOfBridge(t, packetsPass)
+}
+
+func packetsPass(t *testing.T, w1 *worker) {
+	w := newPair(t, w1)
 	w.install()
 	w.reaches("SG-1: no group", w.a, 80, false)
 	w.reaches("PHY-1: no group", w.c, 80, false)
@@ -105,7 +108,11 @@ func TestPacketsPassAsTheGroupsSay(t *testing.T) {
 
 func TestARemovedRuleEndsTheConnectionsThatItAloneAllowed(t *testing.T) {
 	t.Parallel()
-	w := startPair(t)
+	onBothKindsOfBridge(t, removedRuleEndsConnections)
+}
+
+func removedRuleEndsConnections(t *testing.T, w1 *worker) {
+	w := newPair(t, w1)
 	w.Put(group("web", tcp(80), tcp(81)), group("out", model.SecurityGroupRule{Direction: "egress"}))
 	join(w.Lab, macB, "web")
 	join(w.Lab, macA, "out")

@@ -17,7 +17,11 @@ import (
 
 func TestPortSecurityChecksSourceAddressAndARPSender(t *testing.T) {
 	t.Parallel()
-	c := startTestbed(t)
+	onBothKindsOfBridge(t, checksSources)
+}
+
+func checksSources(t *testing.T, w1 *worker) {
+	c := newTestbed(w1)
 	c.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOff, Guard: true})
 	c.write(make([]setup, len(bridges)))
 	own, peer, foreign := vms[0], vms[1], netip.MustParseAddr("192.168.10.99")

@@ -14,11 +14,9 @@ import (
 )
 
 const (
-	w1Net1 = "2b0e3cf6" // the tenant bridges of net1 (segment 1000)
-	w2Net1 = "2b0e3cf7"
+	w1Net1 = "2b0e3cf6"          // the tenant bridge of net1 (segment 1000) on w1
 	vmA    = "fa:16:3e:00:00:11" // in net1 on w1
 	vmB    = "fa:16:3e:00:00:12" // in net1 on w2
-	vmF    = "fa:16:3e:00:00:31" // in flat1 on w1
 )
 
 // cloud has conntrack zones 49152 for net1, 49153 for net2 and 49154 for flat1.
@@ -47,46 +45,36 @@ func join(l *handlertest.Lab, key string, groups ...string) {
 
 func number(g string, l model.AccessList) uint32 { return l.Numbers(g)[0] }
 
-// tracked are the rules that lead the packets of a VM to the lists.
-func tracked(bridge, mac string, zone int) string {
-	return fmt.Sprintf(`
-		%[1]s table=40,priority=31000,ip,dl_src=%[2]s,actions=set_field:0x1->metadata,ct(table=41,zone=%[3]d)
-		%[1]s table=44,priority=31000,ip,dl_dst=%[2]s,actions=set_field:0x2->metadata,ct(table=41,zone=%[3]d)
-		%[1]s table=35,priority=31000,ipv6,dl_src=%[2]s,actions=drop
-		%[1]s table=35,priority=31000,ipv6,dl_dst=%[2]s,actions=drop`, bridge, mac, zone)
+// tracked are the rules that lead the IPv4 packets of vmA to the lists, and drop its other frames.
+const tracked = `
+	2b0e3cf6 table=20,priority=200,ip,metadata=0xfa163e000011,actions=load:0xc000->NXM_NX_REG6[],ct(table=71,zone=49152)
+	2b0e3cf6 table=70,priority=200,ip,metadata=0xfa163e000011,actions=load:0xc000->NXM_NX_REG6[],load:0x2->NXM_NX_REG1[],ct(table=71,zone=49152)
+	2b0e3cf6 table=20,priority=100,metadata=0xfa163e000011,actions=drop
+	2b0e3cf6 table=70,priority=100,metadata=0xfa163e000011,actions=drop`
+
+// has looks for rules whose text may have the fields of a match in another order.
+func has(t *testing.T, l *handlertest.Lab, step, text string) {
+	t.Helper()
+	for _, line := range canonical(t, text) {
+		l.Has(step, line)
+	}
 }
 
 func TestAVMWithoutGroupIsClosed(t *testing.T) {
 	l := cloud(t, on)
-	l.Want("no part of a list: table 41 drops", "securitygroup/port/"+vmA, tracked(w1Net1, vmA, 49152))
-	l.Want("on br-int the way to its neighbours is missing", "securitygroup/port/"+vmF, tracked("c1", vmF, 49154)+`
-		c1 table=43,priority=31000,dl_dst=fa:16:3e:00:00:31,actions=goto_table:44`)
-}
-
-func TestBridgesLetPassWhatTheListsAllow(t *testing.T) {
-	l := cloud(t, on)
-	const allowed = `
-		%[1]s table=43,priority=32000,metadata=0x2,ct_state=+new+trk,ip,actions=ct(commit,zone=NXM_NX_CT_ZONE[]),goto_table:80
-		%[1]s table=43,priority=31500,metadata=0x2,actions=goto_table:80
-		%[1]s table=44,priority=2,rarp,actions=goto_table:80
-		%[1]s table=44,priority=1,actions=drop
-		%[1]s table=40,priority=2,rarp,actions=goto_table:80
-		%[1]s table=40,priority=1,actions=drop`
-	want(t, l, "a worker that names its physical networks", "securitygroup/node/w1", fmt.Sprintf(allowed+`
-		%[1]s table=43,priority=30500,ct_state=+new+trk,ip,actions=ct(commit,zone=NXM_NX_CT_ZONE[]),goto_table:80
-		%[1]s table=43,priority=0,actions=goto_table:80`, "c1"))
-	tenant := allowed + `
-		%[1]s table=43,priority=30500,ct_state=+new+trk,ip,actions=ct(commit,zone=NXM_NX_CT_ZONE[]),output:"i-to-t-0003e8"
-		%[1]s table=35,priority=2,rarp,actions=goto_table:80
-		%[1]s table=35,priority=1,actions=drop`
-	want(t, l, "tenant bridges", "securitygroup/network/net1", fmt.Sprintf(tenant, w1Net1)+fmt.Sprintf(tenant, w2Net1))
-	l.Has("w2 doesn't name them: packets from there are judged by their receiver alone", "c2 table=40,priority=1,actions=goto_table:43")
+	has(t, l, "its packets meet the lists", tracked)
+	l.HasNot("none of which is about it", "conjunction(")
+	l.Has("so they are dropped", w1Net1+" table=71,priority=0,actions=drop")
 }
 
 // want compares rules whose text may have the fields of a match in another order.
 func want(t *testing.T, l *handlertest.Lab, step, owner, text string) {
 	t.Helper()
-	var out []string
+	l.Want(step, owner, strings.Join(canonical(t, text), "\n"))
+}
+
+func canonical(t *testing.T, text string) (out []string) {
+	t.Helper()
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
@@ -98,7 +86,7 @@ func want(t *testing.T, l *handlertest.Lab, step, owner, text string) {
 		}
 		out = append(out, bridge+" "+r.String())
 	}
-	l.Want(step, owner, strings.Join(out, "\n"))
+	return out
 }
 
 func TestAGroupIsAConjunctionForEachOtherEnd(t *testing.T) {
@@ -107,19 +95,21 @@ func TestAGroupIsAConjunctionForEachOtherEnd(t *testing.T) {
 		model.SecurityGroupRule{Direction: "ingress", Protocol: new("TCP"), PortRangeMin: new(int32(8000)), PortRangeMax: new(int32(8004)), RemoteIPPrefix: netip.MustParsePrefix("203.0.113.0/24")},
 		model.SecurityGroupRule{Direction: "egress"}))
 	join(l, vmA, "web")
+	l.KnowInterfaces("w1")
+	l.Bind(vmA, "tap11", model.TenantBridge(1000))
 	in, out := number("web", model.AccessList{Prefix: netip.MustParsePrefix("203.0.113.0/24")}), number("web", model.AccessList{Egress: true})
 	want(t, l, "the group", "securitygroup/group/web", fmt.Sprintf(`
-		2b0e3cf6 table=41,priority=31000,conj_id=%[1]d,actions=goto_table:43
-		2b0e3cf6 table=41,priority=31000,conj_id=%[2]d,actions=goto_table:43
-		2b0e3cf6 table=41,priority=31000,ct_state=-inv+trk,ct_nw_proto=6,ct_tp_dst=0x1f40/0xfffc,ip,actions=conjunction(%[1]d,2/3)
-		2b0e3cf6 table=41,priority=31000,ct_state=-inv+trk,ct_nw_proto=6,ct_tp_dst=8004,ip,actions=conjunction(%[1]d,2/3)
-		2b0e3cf6 table=41,priority=31000,ct_state=-inv+trk,ct_nw_src=203.0.113.0/24,ip,actions=conjunction(%[1]d,3/3)
-		2b0e3cf6 table=41,priority=31000,ct_state=-inv+trk,ip,actions=conjunction(%[2]d,2/2)`, in, out))
-	want(t, l, "a VM that has it", "securitygroup/port/"+vmA, tracked(w1Net1, vmA, 49152)+fmt.Sprintf(`
-		2b0e3cf6 table=41,priority=31000,metadata=0x2,ct_state=-rpl-inv+trk,ip,dl_dst=fa:16:3e:00:00:11,actions=conjunction(%[1]d,1/3)
-		2b0e3cf6 table=41,priority=31000,metadata=0x1,ct_state=+rpl-inv+trk,ip,dl_src=fa:16:3e:00:00:11,actions=conjunction(%[1]d,1/3)
-		2b0e3cf6 table=41,priority=31000,metadata=0x1,ct_state=-rpl-inv+trk,ip,dl_src=fa:16:3e:00:00:11,actions=conjunction(%[2]d,1/2)
-		2b0e3cf6 table=41,priority=31000,metadata=0x2,ct_state=+rpl-inv+trk,ip,dl_dst=fa:16:3e:00:00:11,actions=conjunction(%[2]d,1/2)`, in, out))
+		2b0e3cf6 table=71,priority=200,conj_id=%[1]d,actions=goto_table:72
+		2b0e3cf6 table=71,priority=200,conj_id=%[2]d,actions=goto_table:72
+		2b0e3cf6 table=71,priority=200,ct_state=-inv+trk,ct_nw_proto=6,ct_tp_dst=0x1f40/0xfffc,ip,actions=conjunction(%[1]d,2/3)
+		2b0e3cf6 table=71,priority=200,ct_state=-inv+trk,ct_nw_proto=6,ct_tp_dst=8004,ip,actions=conjunction(%[1]d,2/3)
+		2b0e3cf6 table=71,priority=200,ct_state=-inv+trk,ct_nw_src=203.0.113.0/24,ip,actions=conjunction(%[1]d,3/3)
+		2b0e3cf6 table=71,priority=200,ct_state=-inv+trk,ip,actions=conjunction(%[2]d,2/2)`, in, out))
+	has(t, l, "a VM that has it", tracked+fmt.Sprintf(`
+		2b0e3cf6 table=71,priority=200,metadata=0xfa163e000011,reg1=0x2/0x2,ct_state=-rpl-inv+trk,ip,actions=conjunction(%[1]d,1/3)
+		2b0e3cf6 table=71,priority=200,metadata=0xfa163e000011,reg1=0/0x2,ct_state=+rpl-inv+trk,ip,actions=conjunction(%[1]d,1/3)
+		2b0e3cf6 table=71,priority=200,metadata=0xfa163e000011,reg1=0/0x2,ct_state=-rpl-inv+trk,ip,actions=conjunction(%[2]d,1/2)
+		2b0e3cf6 table=71,priority=200,metadata=0xfa163e000011,reg1=0x2/0x2,ct_state=+rpl-inv+trk,ip,actions=conjunction(%[2]d,1/2)`, in, out))
 }
 
 // Row G-6: ONOS opens both directions on both sides.
@@ -128,7 +118,7 @@ func TestG6ARemoteGroupIsAboutTheAddressesOfItsPorts(t *testing.T) {
 	l.Put(group("clients"), group("db", model.SecurityGroupRule{Direction: "ingress", RemoteGroupID: new("clients")}))
 	join(l, vmA, "db")
 	id := number("db", model.AccessList{Group: "clients"})
-	member := fmt.Sprintf("2b0e3cf6 table=41,priority=31000,ct_state=-inv+trk,ct_nw_src=10.10.0.12,ip,actions=conjunction(%d,3/3)", id)
+	member := fmt.Sprintf("2b0e3cf6 table=71,priority=200,ct_state=-inv+trk,ct_nw_src=10.10.0.12,ip,reg6=0xc000,actions=conjunction(%d,3/3)", id)
 	l.Want("nobody has it", "securitygroup/member", "")
 	join(l, vmB, "clients")
 	want(t, l, "somebody has it", "securitygroup/member/"+vmB, member)
@@ -158,8 +148,9 @@ func TestRulesOfARemoteGroupGrowWithMembersAndPorts(t *testing.T) {
 		return len(l.Lines("")) - before
 	}
 	const members, ports = 10, 7
+	const ofGroup = 3 // its conjunction, its one service, and floods to its unbound ports
 	one, more := count(1, 1), count(members, ports)
-	if want := one + (members-1)*(one-2) + ports - 1; more != want {
+	if want := one + (members-1)*(one-ofGroup) + ports - 1; more != want {
 		t.Errorf("%d rules for %d members and %d ports, want %d", more, members, ports, want)
 	}
 }
@@ -194,11 +185,10 @@ func TestG4AllPortsNeedOneRule(t *testing.T) {
 
 func TestVMsWithoutGroupStayOpenInAnOldStore(t *testing.T) {
 	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true})
-	l.Want("in a tunnel network", "securitygroup/port/"+vmA, "")
-	l.HasNot("nothing is closed", "priority=1,actions=drop")
+	l.HasNot("no rule takes its packets", "metadata=0xfa163e000011")
 	join(l, vmA, "missing")
-	l.Want("one with a group is judged", "securitygroup/port/"+vmA, tracked(w1Net1, vmA, 49152)+"\nwaits for security group missing")
-	l.Has("connections to open VMs on the same bridge are known", w1Net1+" table=44,priority=30500,ct_state=+new+trk,ip,actions=ct(commit,zone=NXM_NX_CT_ZONE[]),goto_table:80")
+	has(t, l, "one with a group is checked", tracked)
+	l.Has("even if the group is missing", "waits for security group missing")
 }
 
 func TestAllTrafficPassesWithoutSecurityGroups(t *testing.T) {
@@ -213,6 +203,7 @@ func TestAllTrafficPassesWithoutSecurityGroups(t *testing.T) {
 func TestG9WithoutAZoneNothingPasses(t *testing.T) {
 	l := cloud(t, on)
 	l.Delete(model.KindNetworkStatus, "net1")
-	l.Has("dropped", w1Net1+" table=40,priority=31000,ip,dl_src="+vmA+",actions=drop")
+	l.Has("dropped", w1Net1+" table=20,priority=100,metadata=0xfa163e000011,actions=drop")
+	l.HasNot("IPv4 too", "table=20,priority=200,ip,metadata=0xfa163e000011")
 	l.Has("and told", "waits for conntrack zone of network net1")
 }

@@ -44,8 +44,8 @@ type nic struct {
 	seen    int // frames
 }
 
-func startTestbed(t *testing.T) *testbed {
-	c := &testbed{worker: startWorker(t)}
+func newTestbed(w *worker) *testbed {
+	c := &testbed{worker: w}
 	c.Put(handlertest.Network(model.NetworkVXLAN, "net1", "1000", "192.168.10.0/24"))
 	for network, b := range bridges {
 		for _, a := range vms {

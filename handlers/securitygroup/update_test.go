@@ -13,11 +13,15 @@ var updates = flag.Int("updates", 30, "number of random updates of security grou
 // that stays open, and what is closed stays closed.
 func TestAnUpdateNeitherClosesNorOpensWhatItDoesNotChange(t *testing.T) {
 	t.Parallel()
+	onBothKindsOfBridge(t, updatesChangeNothingElse)
+}
+
+func updatesChangeNothingElse(t *testing.T, w1 *worker) {
 	rounds := *updates
 	if testing.Short() {
 		rounds /= 5
 	}
-	c := startTestbed(t)
+	c := newTestbed(w1)
 	before := []setup{{}, {}}
 	c.write(before)
 	c.install()
@@ -55,6 +59,7 @@ func TestAnUpdateNeitherClosesNorOpensWhatItDoesNotChange(t *testing.T) {
 		play(asks, old)
 		play(answers, old)
 		c.write(u.after)
+		c.bind()
 		done := make(chan error, 1)
 		go func() { done <- c.replaceRules() }()
 		for updating := true; updating; {

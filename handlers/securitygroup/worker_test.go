@@ -12,9 +12,9 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/guard"
 	"kvnet/handlers/internal/handlertest"
+	"kvnet/handlers/internal/switching"
 	"kvnet/handlers/pipeline"
 	"kvnet/handlers/securitygroup"
-	"kvnet/handlers/tenant"
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
@@ -28,6 +28,25 @@ type worker struct {
 	*handlertest.Lab
 	lab  *lab.Lab
 	node *lab.Node
+	// bound says that ports are bound to their interfaces. Else kvnet knows no interface, and the bridges learn.
+	bound bool
+	taps  map[string]tap // by MAC
+}
+
+// tap is the interface of a VM.
+type tap struct {
+	name, bridge string
+	number       uint32
+}
+
+// onBothKindsOfBridge runs a test with bound ports and explicit output, and with unbound ports on learning bridges.
+func onBothKindsOfBridge(t *testing.T, test func(*testing.T, *worker)) {
+	for name, bound := range map[string]bool{"bound": true, "learning": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, startWorker(t, bound))
+		})
+	}
 }
 
 // bridges are those where VMs of a network plug in. Behind their port patch is the bridge
@@ -44,13 +63,16 @@ var bridges = []struct {
 // patchNumber is the number of each bridge's patch port.
 const patchNumber = 1
 
-func startWorker(t *testing.T) *worker {
+func startWorker(t *testing.T, bound bool) *worker {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root for network namespaces")
 	}
 	ctx, l := t.Context(), harness.Lab(t)
 	var err error
-	w := &worker{Lab: cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}), lab: l}
+	w := &worker{Lab: cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}), lab: l, bound: bound, taps: map[string]tap{}}
+	if bound {
+		w.KnowInterfaces("w1")
+	}
 	if w.node, err = l.AddNode(ctx, "w1"); err != nil {
 		t.Fatal(err)
 	}
@@ -80,12 +102,41 @@ func (w *worker) plug(bridge string, c lab.HostConfig) *lab.Host {
 	if err != nil {
 		w.T.Fatal(err)
 	}
+	number, err := w.node.PortNumber(w.T.Context(), h.Tap)
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	w.taps[c.MAC] = tap{h.Tap, bridge, number}
 	return h
+}
+
+// bind binds the worker's ports to their interfaces, if the test wants that.
+func (w *worker) bind() {
+	w.T.Helper()
+	for mac, x := range w.taps {
+		if p := w.DB.Snapshot().PortByKey(mac); w.bound && p != nil && strings.HasPrefix(x.bridge, model.BridgeIntegration) {
+			w.Bind(mac, x.name, x.bridge)
+		}
+	}
+}
+
+// numbered replaces the names of ports with their numbers. With names, ovs-ofctl asks for those of all
+// tables, too, which takes longer than the rest.
+func (w *worker) numbered() *strings.Replacer {
+	var pairs []string
+	for _, b := range bridges {
+		pairs = append(pairs, strconv.Quote(b.patch), strconv.Itoa(patchNumber))
+	}
+	for _, x := range w.taps {
+		pairs = append(pairs, strconv.Quote(x.name), fmt.Sprint(x.number))
+	}
+	return strings.NewReplacer(pairs...)
 }
 
 // install makes the rules of each bridge those that the handlers want, in one bundle.
 func (w *worker) install() {
 	w.T.Helper()
+	w.bind()
 	if err := w.replaceRules(); err != nil {
 		w.T.Fatal(err)
 	}
@@ -115,12 +166,12 @@ func (w *worker) replaceRules() error {
 			}
 			rules[r.Key()] = &r
 		}
-	}, pipeline.New(), tenant.New(), guard.New(), securitygroup.New())
+	}, pipeline.New(), switching.New(), guard.New(), securitygroup.New())
+	numbered := w.numbered()
 	for _, b := range bridges {
 		var text strings.Builder
 		for _, r := range want[b.id] {
-			// With names, ovs-ofctl asks for those of all tables, too, which takes longer than the rest.
-			text.WriteString(strings.ReplaceAll(r.String(), strconv.Quote(b.patch), strconv.Itoa(patchNumber)) + "\n")
+			text.WriteString(numbered.Replace(r.String()) + "\n")
 		}
 		file := filepath.Join(w.node.Dir, b.name+".rules")
 		if err := os.WriteFile(file, []byte(text.String()), 0o600); err != nil {

@@ -53,7 +53,7 @@ func snatB(n int, ip string, zone int) string {
 
 func snatD(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%d table=31,priority=40500,ip,nw_dst=%s,actions=set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=%d,nat)`, n, ip, zone)
+		a%d table=31,priority=40500,ip,in_port="int-to-external",nw_dst=%s,actions=set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=%d,nat)`, n, ip, zone)
 }
 
 func drops(n int, prefixes ...string) string {
@@ -78,7 +78,7 @@ func toVM(n int, ip, mac, way string) string {
 
 func snatT(n int, ip, mac, segment, data, port string) string {
 	return fmt.Sprintf(`
-		b%d table=0,priority=30000,ip,dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:"%s"`, n, mac, ip, segment, data, port)
+		b%d table=0,priority=30000,ip,in_port="tun-to-int",dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:"%s"`, n, mac, ip, segment, data, port)
 }
 
 const (

@@ -27,7 +27,7 @@ func TestS2ReplacedExternalAddressLeavesNothing(t *testing.T) {
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-vlan", "100", "172.16.0.0/24"))
 	l.Edit("r1", func(r *model.Router) { r.External = &model.External{IPText: "172.16.0.101", NetworkID: "ext-vlan"} })
 	l.HasNot("network", "ip,nw_dst=172.16.0.101")
-	l.Has("network", "ip,dl_vlan=100,nw_dst=172.16.0.101")
+	l.Has("network", "ip,in_port=\"int-to-external\",dl_vlan=100,nw_dst=172.16.0.101")
 }
 
 func TestS3TagsArePoppedAndPushed(t *testing.T) {
@@ -92,7 +92,7 @@ func TestF5EachGatewayHasAMACOfItsOwn(t *testing.T) {
 func TestS4DownstreamOfAVLANMatchesIPAndPopsTheTag(t *testing.T) {
 	l := newLab(t)
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "100", "172.16.0.0/24"))
-	l.Has("HEAD's form", "a1 table=31,priority=40500,ip,dl_vlan=100,nw_dst=172.16.0.100,actions=pop_vlan,set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=1,nat)")
+	l.Has("HEAD's form", "a1 table=31,priority=40500,ip,in_port=\"int-to-external\",dl_vlan=100,nw_dst=172.16.0.100,actions=pop_vlan,set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=1,nat)")
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "x", "172.16.0.0/24"))
 	l.HasNot("no VLAN id", "nw_dst=172.16.0.100")
 	l.Has("no VLAN id", "waits for VLAN id of network ext-net")
@@ -222,11 +222,11 @@ func TestS16ADetachedNetworkLeavesNothingWhateverElseChanged(t *testing.T) {
 func TestS17APortIsItsMAC(t *testing.T) {
 	l := newLab(t)
 	r2 := handlertest.Router("r2", "net2")
-	r2.MAC[5] = 0x0b
+	r2.MAC[5], r2.External.IPText = 0x0b, "172.16.0.101"
 	l.Put(r2, handlertest.Port(0x21, "net2", "10.10.0.11", "c2"))
 	l.Complete("r2", "gw1", 2)
-	l.Has("equal addresses behind two routers", "b1 table=0,priority=30000,ip,dl_dst="+vmA+",nw_dst=10.10.0.11")
-	l.Has("equal addresses behind two routers", "b1 table=0,priority=30000,ip,dl_dst=fa:16:3e:00:00:21,nw_dst=10.10.0.11")
+	l.Has("equal addresses behind two routers", "b1 table=0,priority=30000,ip,in_port=\"tun-to-int\",dl_dst="+vmA+",nw_dst=10.10.0.11")
+	l.Has("equal addresses behind two routers", "b1 table=0,priority=30000,ip,in_port=\"tun-to-int\",dl_dst=fa:16:3e:00:00:21,nw_dst=10.10.0.11")
 }
 
 func TestN3TheOuterPortIsCutTo15Characters(t *testing.T) {

@@ -2,6 +2,7 @@ package tenant_test
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -10,71 +11,76 @@ import (
 	"kvnet/model"
 )
 
-// The tenant bridges of net1 (segment 1000) on w1 and w2.
 const (
-	w1Net1 = "2b0e3cf6"
-	w2Net1 = "2b0e3cf7"
-
 	vmA = "fa:16:3e:00:00:11" // on w1
 	vmB = "fa:16:3e:00:00:12" // on w2
+	vmC = "fa:16:3e:00:00:13"
 )
 
-// bridge are the rules of net1's bridge on a worker, and Ten-I.
-func bridge(dpid, tunnel string) string {
-	rules := `table=0,priority=0,actions=goto_table:5
-		table=5,priority=0,actions=goto_table:30
-		table=5,priority=42000,udp,tp_src=68,tp_dst=67,actions=CONTROLLER:65535
-		table=30,priority=0,actions=goto_table:35
-		table=30,priority=40000,arp,actions=goto_table:80
-		table=35,priority=0,actions=goto_table:80
-		table=35,priority=19000,ip,in_port="i-to-t-0003e8",actions=goto_table:44
-		table=35,priority=18000,ip,actions=goto_table:40
-		table=40,priority=0,actions=goto_table:43
-		table=43,priority=30000,ip,actions=output:"i-to-t-0003e8"
-		table=43,priority=31000,ip,nw_dst=224.0.0.0/4,actions=goto_table:44
-		table=43,priority=31000,ip,dl_dst=ff:ff:ff:ff:ff:ff,actions=goto_table:44
-		table=44,priority=0,actions=goto_table:80
-		table=80,priority=30000,actions=NORMAL
-		table=80,priority=30001,in_port="i-to-t-0003e8",actions=FLOOD`
-	var b strings.Builder
-	for line := range strings.Lines(rules) {
-		fmt.Fprintf(&b, "%s %s\n", dpid, strings.TrimSpace(line))
+// forward is the rule of a br-tun for the MAC of a VM in net1. Each destination is a data address, or here.
+func forward(tunnel, mac string, to ...string) string {
+	var actions []string
+	id := "set_field:0x3e8->tun_id,"
+	for _, data := range to {
+		if data == here {
+			actions = append(actions, "resubmit(,81)")
+			continue
+		}
+		actions, id = append(actions, id+"set_field:"+data+`->tun_dst,output:"vxlan"`), ""
 	}
-	fmt.Fprintf(&b, "%s table=0,priority=31000,tun_id=0x3e8,in_port=\"vxlan\",actions=output:\"t-to-i-0003e8\"\n", tunnel)
-	return b.String()
+	return fmt.Sprintf("\n%s table=60,priority=200,reg4=0x400003e8,dl_dst=%s,actions=%s", tunnel, mac, strings.Join(actions, ","))
 }
 
-// local are the rules for a VM on the bridge that it is on.
-func local(dpid, mac string) string {
-	return fmt.Sprintf(`
-		%[1]s table=43,priority=31000,ip,dl_dst=%[2]s,actions=goto_table:44
-		%[1]s table=35,priority=19001,ip,in_port="i-to-t-0003e8",dl_dst=%[2]s,actions=load:0xffff->NXM_OF_IN_PORT[],goto_table:44`, dpid, mac)
-}
+const here = "here"
 
-// remote are Ten-E4 and Ten-EA on a br-tun.
-func remote(tunnel, ip, data string) string {
-	return fmt.Sprintf(`
-		%[1]s table=0,priority=31000,ip,in_port="t-to-i-0003e8",nw_dst=%[2]s,actions=set_field:0x3e8->tun_id,set_field:%[3]s->tun_dst,output:"vxlan"
-		%[1]s table=0,priority=31000,arp,in_port="t-to-i-0003e8",arp_tpa=%[2]s,actions=set_field:0x3e8->tun_id,set_field:%[3]s->tun_dst,output:"vxlan"`, tunnel, ip, data)
-}
-
-func TestEachWorkerHasABridgeForEachTunnelNetwork(t *testing.T) {
+func TestATunnelNetworkEntersOnlyWorkersWithAPortOfIt(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
-	l.Want("net1", "tenant/network/net1", bridge(w1Net1, "d1")+bridge(w2Net1, "d2"))
+	const enters = ` table=0,priority=200,tun_id=0x3e8,in_port="vxlan",`
+	l.Put(handlertest.Node(model.NodeWorker, "w3", 3))
+	l.Has("a worker with a port", "d1"+enters)
+	l.HasNot("one without", "d3 ")
 	l.Want("not for a FLAT network", "tenant/network/flat1", "")
-	l.Put(handlertest.Node(model.NodeWorker, "w3", 3), handlertest.Node(model.NodeMaster, "m1", 4))
-	l.Has("another worker", "d3 table=0,priority=31000,tun_id=0x3e8,")
-	l.HasNot("a master", "d4 ")
-	l.Put(handlertest.Node(model.NodeOther, "w3", 3))
-	l.Has("a worker that is being drained still runs VMs", "d3 table=0,priority=31000,tun_id=0x3e8,")
+	l.Put(handlertest.Node(model.NodeOther, "w1", 1))
+	l.Has("a worker that is being drained still runs VMs", "d1"+enters)
 	l.Delete(model.KindNetwork, "net1")
 	l.Want("a network that is gone", "tenant/network/net1", "")
 }
 
+func TestBroadcastGoesToTheWorkersWithAPortOfTheNetwork(t *testing.T) {
+	l := handlertest.NewCloud(t, tenant.New())
+	l.Put(handlertest.Node(model.NodeWorker, "w3", 3))
+	const flood = `d1 table=63,priority=200,reg4=0x400003e8,reg5=0x1,actions=resubmit(,81),set_field:0x3e8->tun_id,set_field:10.0.0.2->tun_dst,output:"vxlan"`
+	l.Has("w2", flood)
+	l.HasNot("not w3", "10.0.0.3->tun_dst")
+	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c3"))
+	l.Has("until it has a port", flood+`,set_field:10.0.0.3->tun_dst,output:"vxlan"`)
+}
+
+func TestTunnelPacketsAreAcceptedOnlyFromOtherNodesAndGoIntoNoTunnel(t *testing.T) {
+	l := handlertest.NewCloud(t, tenant.New())
+	w3 := handlertest.Node(model.NodeWorker, "w3", 3)
+	w3.ManagementIP = netip.MustParseAddr("10.9.0.3")
+	l.Put(w3, handlertest.Node(model.NodeMaster, "m1", 4))
+	l.Want("w1", "tenant/sources/w1", `
+		d1 table=3,priority=0,actions=drop
+		d1 table=3,priority=200,tun_src=10.0.0.2,actions=goto_table:81
+		d1 table=3,priority=200,tun_src=10.0.0.3,actions=goto_table:81
+		d1 table=3,priority=200,tun_src=10.9.0.3,actions=goto_table:81`)
+}
+
+func TestANetworkMayHavePortsOnBothBridgesOfAWorker(t *testing.T) {
+	l := handlertest.NewCloud(t, tenant.New())
+	l.HasNot("only on its own", "tun-to-int")
+	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c1"))
+	l.Bind(vmC, "tap13", model.BridgeIntegration)
+	l.Has("to both", `output:"tun-to-int"),output:"t-to-i-0003e8"`)
+	l.Has("from br-int", `d1 table=0,priority=200,in_port="tun-to-int",`)
+}
+
 func TestVMsReachEachOtherWhereverTheyRun(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
-	l.Want("on w1", "tenant/port/"+vmA, local(w1Net1, vmA)+remote("d2", "10.10.0.11", "10.0.0.1"))
-	l.Want("on w2", "tenant/port/"+vmB, local(w2Net1, vmB)+remote("d1", "10.10.0.12", "10.0.0.2"))
+	l.Want("on w1", "tenant/port/"+vmA, forward("d1", vmA, here)+forward("d2", vmA, "10.0.0.1"))
+	l.Want("on w2", "tenant/port/"+vmB, forward("d2", vmB, here)+forward("d1", vmB, "10.0.0.2"))
 	l.Want("FLAT networks need nothing", "tenant/port/fa:16:3e:00:00:31", "")
 }
 
@@ -82,20 +88,20 @@ func TestVMsReachEachOtherWhereverTheyRun(t *testing.T) {
 func TestOnlyWorkersWithAPortOfTheNetworkKnowWhereItsVMsAre(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
 	l.Put(handlertest.Node(model.NodeWorker, "w3", 3))
-	l.HasNot("no port on w3", `d3 table=0,priority=31000,ip`)
+	l.HasNot("no port on w3", "d3 table=60,")
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c3"))
-	l.Want("the first port comes", "tenant/port/"+vmA, local(w1Net1, vmA)+remote("d2", "10.10.0.11", "10.0.0.1")+remote("d3", "10.10.0.11", "10.0.0.1"))
-	l.Delete(model.KindPort, "fa:16:3e:00:00:13")
-	l.HasNot("the last port goes", `d3 table=0,priority=31000,ip`)
+	l.Want("the first port comes", "tenant/port/"+vmA, forward("d1", vmA, here)+forward("d2", vmA, "10.0.0.1")+forward("d3", vmA, "10.0.0.1"))
+	l.Delete(model.KindPort, vmC)
+	l.HasNot("the last port goes", "d3 table=60,")
 }
 
 func TestT2AWorkerThatComesLateReachesAllVMs(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c3"))
-	l.Want("its worker isn't written yet", "tenant/port/fa:16:3e:00:00:13", "waits for worker with integration bridge of:00000000000000c3")
+	l.Want("its worker isn't written yet", "tenant/port/"+vmC, "waits for worker with integration bridge of:00000000000000c3")
 	l.Put(handlertest.Node(model.NodeWorker, "w3", 3))
 	for _, rules := range []string{
-		remote("d3", "10.10.0.11", "10.0.0.1"), remote("d3", "10.10.0.12", "10.0.0.2"), remote("d1", "10.10.0.13", "10.0.0.3"), remote("d2", "10.10.0.13", "10.0.0.3"),
+		forward("d3", vmA, "10.0.0.1"), forward("d3", vmB, "10.0.0.2"), forward("d1", vmC, "10.0.0.3"), forward("d2", vmC, "10.0.0.3"),
 	} {
 		for line := range strings.Lines(strings.TrimSpace(rules)) {
 			l.Has("both ways", strings.TrimSpace(line))
@@ -107,9 +113,9 @@ func TestT3RulesFollowAVMThatMoves(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c2"))
 	l.Put(handlertest.Port(0x12, "net1", "10.10.0.12", "c1"))
-	l.Want("to w1", "tenant/port/"+vmB, local(w1Net1, vmB)+remote("d2", "10.10.0.12", "10.0.0.1"))
+	l.Want("to w1", "tenant/port/"+vmB, forward("d1", vmB, here)+forward("d2", vmB, "10.0.0.1"))
 	l.Put(handlertest.Port(0x12, "net1", "10.10.0.12", "c2"))
-	l.Want("and back", "tenant/port/"+vmB, local(w2Net1, vmB)+remote("d1", "10.10.0.12", "10.0.0.2"))
+	l.Want("and back", "tenant/port/"+vmB, forward("d2", vmB, here)+forward("d1", vmB, "10.0.0.2"))
 }
 
 func TestAVMThatMovesIsReachedInBothPlaces(t *testing.T) {
@@ -117,9 +123,8 @@ func TestAVMThatMovesIsReachedInBothPlaces(t *testing.T) {
 	l.Put(handlertest.Node(model.NodeWorker, "w3", 3), handlertest.Port(0x13, "net1", "10.10.0.13", "c3"))
 	p := l.DB.Snapshot().PortByKey(vmA)
 	l.Put(&model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, DeviceID: p.DeviceID, Targets: []model.Plug{{DeviceID: "of:00000000000000c2", Interface: "tap2"}}})
-	both := strings.ReplaceAll(remote("d3", "10.10.0.11", "10.0.0.1"), `output:"vxlan"`, `output:"vxlan",set_field:10.0.0.2->tun_dst,output:"vxlan"`)
-	neighbours := strings.NewReplacer("actions=goto_table:44", `actions=output:"i-to-t-0003e8",goto_table:44`).Replace(local(w1Net1, vmA) + local(w2Net1, vmA))
-	l.Want("from each worker to the other places", "tenant/port/"+vmA, neighbours+both+remote("d1", "10.10.0.11", "10.0.0.2")+remote("d2", "10.10.0.11", "10.0.0.1"))
+	l.Want("from each worker to both places", "tenant/port/"+vmA,
+		forward("d1", vmA, here, "10.0.0.2")+forward("d2", vmA, here, "10.0.0.1")+forward("d3", vmA, "10.0.0.1", "10.0.0.2"))
 }
 
 func TestT4AWorkerWithoutDataAddressKeepsNobodyElseBack(t *testing.T) {
@@ -127,8 +132,9 @@ func TestT4AWorkerWithoutDataAddressKeepsNobodyElseBack(t *testing.T) {
 	w1 := handlertest.Node(model.NodeWorker, "w1", 1)
 	w1.DataIP = w1.ManagementIP
 	l.Put(w1)
-	l.Want("its VMs", "tenant/port/"+vmA, local(w1Net1, vmA)+"\nwaits for IPv4 data address of node w1")
-	l.Want("those of others", "tenant/port/"+vmB, local(w2Net1, vmB)+remote("d1", "10.10.0.12", "10.0.0.2"))
+	l.Has("its VMs", "waits for IPv4 data address of node w1")
+	l.HasNot("its VMs", "dl_dst="+vmA+",actions=set_field")
+	l.Want("those of others", "tenant/port/"+vmB, forward("d2", vmB, here)+forward("d1", vmB, "10.0.0.2"))
 }
 
 // A bridge is named after its segment id, so two networks can't share one.
@@ -142,17 +148,15 @@ func TestOfTwoNetworksWithOneSegmentIDTheOlderHasIt(t *testing.T) {
 		t.Errorf("%d lines, want %d and the waiting one", len(after), len(before))
 	}
 	l.Delete(model.KindNetwork, "net1")
-	l.Has("the older one goes", `d1 table=0,priority=31000,tun_id=0x3e8,in_port="geneve"`)
+	l.Has("the older one goes", `d1 table=0,priority=200,tun_id=0x3e8,in_port="geneve"`)
 }
 
 func TestWhatIsMissingIsWaitedFor(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
 	l.Put(handlertest.Port(0x13, "net1", "", "c1"))
-	l.Want("an address", "tenant/port/fa:16:3e:00:00:13", local(w1Net1, "fa:16:3e:00:00:13")+"\nwaits for address of port fa:16:3e:00:00:13")
-	l.Put(handlertest.Port(0x13, "net1", "fd00::1", "c1"))
-	l.Want("IPv6 doesn't cross tunnels (row T-5)", "tenant/port/fa:16:3e:00:00:13", local(w1Net1, "fa:16:3e:00:00:13"))
+	l.Want("no address is needed", "tenant/port/"+vmC, forward("d1", vmC, here)+forward("d2", vmC, "10.0.0.1"))
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", ""))
-	l.Want("a place", "tenant/port/fa:16:3e:00:00:13", "waits for place of port fa:16:3e:00:00:13")
+	l.Want("a place", "tenant/port/"+vmC, "waits for place of port fa:16:3e:00:00:13")
 	l.Put(handlertest.Network(model.NetworkGRE, "net3", "", "10.30.0.0/24"))
 	l.Want("a segment id", "tenant/network/net3", "waits for segment id of network net3")
 }

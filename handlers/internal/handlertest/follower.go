@@ -81,6 +81,9 @@ func Text(set flow.Set, waiting []handlers.Waiting) string {
 			for _, p := range a.Ports {
 				lines = append(lines, fmt.Sprintf("%x announces %s of %s on %s: %x", uint64(r.Switch), a.Address, a.Scope, p, a.Frame))
 			}
+			if len(a.Actions) > 0 {
+				lines = append(lines, fmt.Sprintf("%x announces %s of %s by %s: %x", uint64(r.Switch), a.Address, a.Scope, a.Actions, a.Frame))
+			}
 			if len(a.Zones) > 0 {
 				lines = append(lines, fmt.Sprintf("%x empties zones %d with %s of %s", uint64(r.Switch), a.Zones, a.Address, a.Scope))
 			}

@@ -120,6 +120,9 @@ func (l *Lab) Set(owner flow.Owner, h handlers.Handler) (out flow.Set) {
 	return out
 }
 
+// Sets is what each owner has by now, in text.
+func (l *Lab) Sets() map[flow.Owner]string { return l.follower.Sets }
+
 // Lines are all rules and what is waited for, of owners whose name begins with
 // owner, in order.
 func (l *Lab) Lines(owner string) (lines []string) {

@@ -1,0 +1,188 @@
+package handlers_test
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"kvnet/handlers"
+	"kvnet/handlers/all"
+	"kvnet/handlers/internal/handlertest"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+var vmNames = []string{"", "vm1", "vm2"}
+
+func drawPrefixes(t *rapid.T) (out []netip.Prefix) {
+	for _, p := range rapid.SliceOfN(rapid.SampledFrom(prefixes), 0, 2).Draw(t, "allowed addresses") {
+		out = append(out, netip.MustParsePrefix(p))
+	}
+	return out
+}
+
+// drawPortStatus draws where a port of a network is. As in a real store, no two ports are bound to one interface.
+func drawPortStatus(t *rapid.T, mac model.MAC, n *model.Network) *model.PortStatus {
+	plug := func() model.Plug {
+		bridge := model.BridgeIntegration
+		if segment, _ := n.Segment(); n.Type.IsTunnel() && rapid.Bool().Draw(t, "on the tenant bridge") {
+			bridge = model.TenantBridge(segment)
+		}
+		return model.Plug{
+			DeviceID: bridges[pick(t, "worker", hostnames[2:])][0], Interface: fmt.Sprint("tap", mac[5]),
+			Bridge: usually(t, "bridge", bridge, "", model.TenantBridge(100)),
+		}
+	}
+	at := plug()
+	if !usually(t, "bound", true, false) {
+		at = model.Plug{DeviceID: usually(t, "device", at.DeviceID, "")}
+	}
+	st := &model.PortStatus{MAC: mac, NetworkID: n.ID, DeviceID: at.DeviceID, Interface: at.Interface, Bridge: at.Bridge}
+	if rapid.Bool().Draw(t, "migrating") {
+		st.Targets = []model.Plug{plug()}
+	}
+	st.VirtualIPs = rapid.SliceOfNDistinct(rapid.SampledFrom(slices.Concat(vips, addresses[1:3])), 0, 2, rapid.ID[netip.Addr]).Draw(t, "virtual addresses")
+	return st
+}
+
+func drawNodeStatus(t *rapid.T, hostname string) *model.NodeStatus {
+	st := &model.NodeStatus{
+		Hostname: hostname, ExternalMAC: pick(t, "external MAC", []model.MAC{{}, {0xfe, 0, 0, 0, 0, 2}, {0xfe, 0, 0, 0, 0, 3}}),
+		InterfacesKnown: usually(t, "interfaces known", true, false),
+	}
+	// An interface stays listed until its binding is stored, so tap1 may be both.
+	for _, name := range some(t, "unbound", []string{"tap1", "veth1", "veth2"}) {
+		st.Unbound = append(st.Unbound, model.UnboundInterface{
+			Name: name, Bridge: pick(t, "bridge", []string{model.BridgeIntegration, model.TenantBridge(100), model.TenantBridge(101)}),
+			Tag: pick(t, "tag", []uint16{0, 100, 101}), HasMAC: usually(t, "has a MAC", false, true), HasID: usually(t, "has an id", false, true),
+		})
+	}
+	return st
+}
+
+// workerBridges are the bridges of all workers, but those that nodes name for two purposes.
+func workerBridges(db state.View) map[model.DPID]bool {
+	dpids := map[model.DPID]bool{}
+	named := map[model.DPID]int{}
+	for n := range db.Nodes() {
+		named[n.IntegrationDPID()]++
+		named[n.TunnelDPID()]++
+		for _, p := range n.PhysIntfs {
+			if d, _ := p.PhysBridge.DPID(); n.Type == model.NodeGateway {
+				named[d]++
+			}
+		}
+		for _, s := range handlers.SwitchesOn(db, n.Hostname) {
+			dpids[s.DPID], dpids[n.TunnelDPID()] = true, true
+		}
+	}
+	for r := range db.Routers() { // a worker that is still elected has a gateway's rules too
+		site := handlers.SiteOf(db, r.Name)
+		named[site.Integration]++
+		named[site.Tunnel]++
+	}
+	for d := range dpids {
+		if d == 0 || named[d] > 1 {
+			delete(dpids, d)
+		}
+	}
+	return dpids
+}
+
+// OpenFlow leaves open which of two overlapping rules of one priority takes a frame, and of two owners that
+// want one match only the first gets it.
+func TestNoTwoRulesOfAWorkerDisagreeAboutAFrame(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		defer w.follower.Close()
+		w.populate()
+		for range 10 {
+			w.step()
+		}
+		db := w.db.Snapshot().View
+		onWorker := workerBridges(db)
+		type place struct {
+			sw  model.DPID
+			key flow.Key
+		}
+		owners, first := map[place]flow.Owner{}, map[place]flow.Rule{}
+		var rules []flow.Rule
+		handlers.Compute(db, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+			for _, r := range set.Rules {
+				at := place{r.Switch, r.Key()}
+				switch other, taken := first[at]; {
+				case !onWorker[r.Switch]:
+				case !taken:
+					owners[at], first[at], rules = o, r, append(rules, r)
+				case !r.SameEffect(other) && !isClause(r) && !isForRouter(r):
+					t.Fatalf("on %s, %s wants\n\t%s\nand %s\n\t%s", r.Switch, owners[at], other, o, r)
+				}
+			}
+		}, all.Handlers()...)
+		for _, pair := range flow.Ambiguous(rules) {
+			a, b := pair[0], pair[1]
+			t.Fatalf("on %s, a frame may match %s's\n\t%s\nand %s's\n\t%s", a.Switch, owners[place{a.Switch, a.Key()}], a, owners[place{b.Switch, b.Key()}], b)
+		}
+	})
+}
+
+// isClause reports whether a rule is part of conjunctions. Those of several owners add up.
+func isClause(r flow.Rule) bool {
+	return slices.ContainsFunc(r.Actions, func(a flow.Action) bool { _, ok := a.(flow.Conjunction); return ok })
+}
+
+// isForRouter reports whether a rule answers for a router. Two routers of one network both want to, and the
+// reconciler reports the conflict.
+func isForRouter(r flow.Rule) bool {
+	return r.Table == flow.TableServices && slices.Contains(r.Actions, flow.Action(flow.Output{Port: flow.InPort}))
+}
+
+// The property tests say nothing about rules that their states never have.
+func TestRandomStatesReachEveryTableOfAWorker(t *testing.T) {
+	reached := map[uint8]bool{}
+	for seed := range 100 {
+		rapid.Custom(func(t *rapid.T) bool {
+			w := newWorld(t)
+			defer w.follower.Close()
+			w.populate()
+			db := w.db.Snapshot().View
+			onWorker := workerBridges(db)
+			handlers.Compute(db, func(_ flow.Owner, set flow.Set, _ []handlers.Waiting) {
+				for _, r := range set.Rules {
+					if onWorker[r.Switch] {
+						reached[r.Table], reached[r.Goto] = true, true
+					}
+				}
+			}, all.Handlers()...)
+			return true
+		}).Example(seed)
+	}
+	for name, table := range tablesOf(t, "stages.go") {
+		if !reached[table] {
+			t.Errorf("no random state has a rule in %s", name)
+		}
+	}
+}
+
+// Fields that the state takes for irrelevant to rules compute nothing when they change, so no handler may
+// read one.
+func TestRulesFollowEachFieldOfAPort(t *testing.T) {
+	for name, change := range map[string]func(*model.Port){
+		"origin":        func(p *model.Port) { p.Origin.Kind = "VirtualMachine" },
+		"IPGiven":       func(p *model.Port) { p.IPGiven = true },
+		"interface ids": func(p *model.Port) { p.InterfaceIDs = []string{"id"} },
+		"port number":   func(p *model.Port) { p.PortNumber = new(uint32(7)) },
+	} {
+		l := handlertest.NewCloud(t, all.Handlers()...)
+		p := handlertest.Port(0x32, "flat1", "", "")
+		l.Put(p, &model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+		put(l, p, change)
+		if diff := difference(l.Sets(), handlertest.FromScratch(l.DB.Snapshot().View, all.Handlers()...)); diff != "" {
+			t.Errorf("after a change of %s:\n%s", name, diff)
+		}
+	}
+}
