@@ -5,39 +5,21 @@ import (
 	"net/netip"
 	"testing"
 
-	"kvnet/handlers"
-	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
-// pageSwitch is a bridge of the page's example.
-type pageSwitch struct {
-	node, bridge string
-	dpid         model.DPID
-	ports        map[string]uint32 // numbers as in the page's dumps
-}
-
-var pageSwitches = []pageSwitch{
-	{"gw1", "br-int", 0xa1, map[string]uint32{"int-to-flt": 1, "int-to-tun": 2, "int-to-external": 3}},
-	{"gw2", "br-int", 0xa2, map[string]uint32{"int-to-tun": 1, "int-to-flt": 2, "int-to-external": 3}},
-	{"gw2", "br-tun", 0xb2, map[string]uint32{"tun-to-int": 1, "gre": 2, "geneve": 3, "vxlan": 4}},
-	{"gw1", "br-external", 0xe1, nil},
-	{"w1", "br-int", 0xcb, map[string]uint32{"int-to-flt": 1}},
-	{"w1", "br-int-001389", model.TenantDPID("w1", 5001), map[string]uint32{"i-to-t-001389": 1}},
-	{"w1", "br-tun", 0xdb, map[string]uint32{"gre": 1, "geneve": 2, "vxlan": 3, "t-to-i-001389": 4}},
-}
-
-// pageState is the configuration that the page's dumps were taken with.
+// pageState is the example of docs/pipeline.md without a policy, and with learning bridges.
 func pageState(t *testing.T) *handlertest.Lab {
 	l := handlertest.New(t)
 	gw1 := handlertest.Node(model.NodeGateway, "gw1", 1)
-	gw1.PhysIntfs = []model.PhysicalIntf{{Network: "external", PhysBridge: model.DeviceID(model.DPID(0xe1).String())}}
+	gw1.PhysIntfs = []model.PhysicalIntf{{Network: "external", PhysBridge: model.DeviceID(model.DPID(0xe1).String())}, {Network: "flt"}}
 	w1 := handlertest.Node(model.NodeWorker, "w1", 11)
 	w1.PhysIntfs = []model.PhysicalIntf{{Network: "flt"}}
-	l.Put(gw1, handlertest.Node(model.NodeGateway, "gw2", 2), w1,
-		handlertest.Node(model.NodeWorker, "w2", 12))
+	w2 := handlertest.Node(model.NodeWorker, "w2", 12)
+	w2.PhysIntfs = w1.PhysIntfs
+	l.Put(gw1, handlertest.Node(model.NodeGateway, "gw2", 2), w1, w2)
 	l.Put(&model.NodeStatus{Hostname: "gw2", ExternalMAC: model.MAC{0xfe, 0, 0, 0, 0, 3}, Life: 1})
 	l.Put(
 		handlertest.Network(model.NetworkFLAT, "ext", "", "172.16.0.0/24"),
@@ -103,75 +85,40 @@ func pageRule(protocol string, min, max int32) model.LoadBalancerRule {
 	return model.LoadBalancerRule{Protocol: protocol, PortRangeMin: &min, PortRangeMax: &max}
 }
 
-// numbered fills in the numbers of a switch's ports.
-func (s pageSwitch) numbered(p flow.Port) flow.Port {
-	if n, ok := s.ports[p.Name]; ok {
-		return flow.NumberedPort(n)
-	}
-	return p
-}
-
-func (s pageSwitch) actions(list []flow.Action) (out []flow.Action) {
-	for _, a := range list {
-		if o, ok := a.(flow.Output); ok {
-			o.Port = s.numbered(o.Port)
-			a = o
-		}
-		out = append(out, a)
-	}
-	return out
-}
-
-// pageWants are the rules and groups that the handlers compute for the page's
-// example, by "node bridge", as text.
-func pageWants(t *testing.T) (texts map[string][]string, rules map[string][]flow.Rule) {
-	texts, rules = map[string][]string{}, map[string][]flow.Rule{}
-	for _, l := range []*handlertest.Lab{pageState(t), guardedPageState(t)} {
-		handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
-			if len(waiting) != 0 {
-				t.Errorf("%s waits for %v: the example is not whole", o, waiting)
-			}
-			for _, s := range pageSwitches {
-				name := s.node + " " + s.bridge
-				for _, r := range set.Rules {
-					if r.Switch == s.dpid {
-						r.Match.InPort, r.Actions = s.numbered(r.Match.InPort), s.actions(r.Actions)
-						texts[name], rules[name] = append(texts[name], r.String()), append(rules[name], r)
-					}
-				}
-				for _, g := range set.Groups {
-					if g.Switch == s.dpid {
-						for i := range g.Buckets {
-							g.Buckets[i].Actions = s.actions(g.Buckets[i].Actions)
-						}
-						texts[name] = append(texts[name], g.String())
-					}
-				}
-			}
-		}, all.Handlers()...)
-	}
-	return texts, rules
-}
-
-// guardedPageState is the example with security groups and the guard.
+// guardedPageState is the whole example: with security groups, port security, bound ports on w1, a virtual
+// address, a health check and a live migration.
 func guardedPageState(t *testing.T) *handlertest.Lab {
 	l := pageState(t)
 	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
-	snap := l.DB.Snapshot()
+	snap, virtual := l.DB.Snapshot(), netip.MustParseAddr("192.168.10.100")
 	for i, id := range []string{"flat1", "flat2", "vlan1", "vlan2", "vx1"} {
 		l.Put(&model.NetworkStatus{ID: id, Life: snap.Network(id).Created, Zone: model.ZoneNetworks + uint16(i)})
 	}
 	l.Put(&model.SecurityGroup{ID: "web", Name: "web", Rules: []model.SecurityGroupRule{
 		{Direction: "ingress", Protocol: new("TCP"), PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))},
 		{Direction: "ingress", Protocol: new("TCP"), PortRangeMin: new(int32(22)), PortRangeMax: new(int32(22)), RemoteIPPrefix: netip.MustParsePrefix("203.0.113.0/24")},
+		{Direction: "ingress", Protocol: new("112"), RemoteGroupID: new("web")},
 		{Direction: "egress"},
 	}})
 	for p := range snap.Ports() {
 		with := *p
 		if with.IP == netip.MustParseAddr("192.168.10.31") {
-			with.SecurityGroups = []string{"web"}
+			with.SecurityGroups, with.AllowedAddresses = []string{"web"}, []netip.Prefix{flow.Host(virtual)}
 		}
 		l.Put(&with)
 	}
+	put(l, snap.LoadBalancer("web"), func(lb *model.LoadBalancer) {
+		lb.HealthCheck = &model.HealthCheck{Type: model.CheckTCP, Port: new(int32(80))}
+	})
+
+	l.Put(handlertest.Port(0x52, "vx1", "192.168.12.52", "cb"))
+	l.KnowInterfaces("w1", model.UnboundInterface{Name: "veth61", Bridge: model.BridgeIntegration})
+	for n, bridge := range map[string]string{"31": model.BridgeIntegration, "41": model.BridgeIntegration, "51": model.TenantBridge(5001), "52": model.BridgeIntegration} {
+		l.Bind("fa:16:3e:00:00:"+n, "tap"+n, bridge)
+	}
+	l.EditStatus("fa:16:3e:00:00:31", func(st *model.PortStatus) { st.VirtualIPs = []netip.Addr{virtual} })
+	l.EditStatus("fa:16:3e:00:00:53", func(st *model.PortStatus) {
+		st.Targets = []model.Plug{{DeviceID: snap.Node("w1").IntegrationBridge, Interface: "tap53", Bridge: model.TenantBridge(5001)}}
+	})
 	return l
 }

@@ -4,25 +4,26 @@ import (
 	"slices"
 	"testing"
 
+	"kvnet/handlers"
+	"kvnet/handlers/all"
 	"kvnet/southbound/flow"
 )
 
 // Open vSwitch forgets its meters when it is restarted. What puts its rules back by ovs-ofctl goes
 // through the tables in order, and ends at the first rule that is refused.
 func TestRulesWithAMeterAreInTheLastTable(t *testing.T) {
-	_, rules := pageWants(t)
 	metered := 0
-	for where, list := range rules {
-		for _, r := range list {
+	handlers.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+		for _, r := range set.Rules {
 			meter := slices.ContainsFunc(r.Actions, func(a flow.Action) bool { _, ok := a.(flow.Meter); return ok })
 			if meter {
 				metered++
 			}
 			if meter != (r.Table == flow.TableGwMetered) || r.Table > flow.TableGwMetered {
-				t.Errorf("%s: %s", where, r)
+				t.Errorf("%s: %s", o, r)
 			}
 		}
-	}
+	}, all.Handlers()...)
 	if metered == 0 {
 		t.Error("no rule of the example has a meter")
 	}

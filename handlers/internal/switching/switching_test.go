@@ -121,9 +121,9 @@ func TestAMigrationTargetGetsNothingUntilTheSwitchHasSeenTheVM(t *testing.T) {
 		st.Targets = []model.Plug{{DeviceID: st.DeviceID, Interface: st.Interface, Bridge: st.Bridge}}
 		st.DeviceID = "of:00000000000000c2"
 	})
-	l.Has("unicast", "c1 table=81,priority=200,metadata=0xfa163e000011,actions=goto_table:87")
-	if got := flooded(l, handlers.TunnelSegment(1000)); !slices.Equal(got, []string{"13"}) {
-		t.Errorf("floods reach %q", got)
+	l.Has("only a learned rule delivers", "c1 table=81,priority=200,metadata=0xfa163e000011,actions=goto_table:87")
+	if got := flooded(l, handlers.TunnelSegment(1000)); !slices.Equal(got, []string{"11", "13"}) {
+		t.Errorf("floods must take the same path, but go to %q", got)
 	}
 }
 
