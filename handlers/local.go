@@ -68,7 +68,8 @@ func LocalPortsOf(db state.View, hostname, network string) []LocalPorts {
 }
 
 var localPorts = state.NewFact(func(db state.View, k networkOnNode) (out []LocalPorts) {
-	if _, missing := SegmentOf(db, k.hostname, k.network); missing != "" {
+	segment, missing := SegmentOf(db, k.hostname, k.network)
+	if missing != "" {
 		return nil
 	}
 	at := func(tenant uint32) *LocalPorts {
@@ -84,7 +85,8 @@ var localPorts = state.NewFact(func(db state.View, k networkOnNode) (out []Local
 			continue
 		}
 		for _, l := range locationsOf(db, p) {
-			if l.worker != k.hostname {
+			// A learning br-int would take what br-tun sends for a VM's, and flood it into provider networks.
+			if l.worker != k.hostname || l.tenant == 0 && segment.IsTunnel() && !InterfacesKnown(db, k.hostname) {
 				continue
 			}
 			if ports := at(l.tenant); l.intf == "" {

@@ -73,6 +73,8 @@ func TestANetworkMayHavePortsOnBothBridgesOfAWorker(t *testing.T) {
 	l.HasNot("only on its own", "tun-to-int")
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c1"))
 	l.Bind(vmC, "tap13", model.BridgeIntegration)
+	l.HasNot("a learning br-int would flood its frames into provider networks", "tun-to-int")
+	l.KnowInterfaces("w1")
 	l.Has("to both", `output:"tun-to-int"),output:"t-to-i-0003e8"`)
 	l.Has("from br-int", `d1 table=0,priority=200,in_port="tun-to-int",`)
 }
