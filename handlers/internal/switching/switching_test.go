@@ -129,9 +129,9 @@ func TestAMigrationTargetGetsNothingUntilTheSwitchHasSeenTheVM(t *testing.T) {
 
 func TestAnARPRequestForAPortOfATunnelNetworkIsNotFlooded(t *testing.T) {
 	l := cloud(t)
-	const request = "reg4=0x400003e8,dl_dst=ff:ff:ff:ff:ff:ff,arp_tpa=10.10.0.11,arp_op=1,"
-	l.Has("on another worker", "2b0e3cf7 table=15,priority=100,arp,"+request+"actions=set_field:"+vmA+"->eth_dst,")
-	l.Has("but its own is", "c1 table=15,priority=200,arp,metadata=0xfa163e000011,"+request+"actions=goto_table:20")
+	const request = "dl_dst=ff:ff:ff:ff:ff:ff,arp_tpa=10.10.0.11,arp_op=1,"
+	l.Has("on another worker", "2b0e3cf7 table=15,priority=100,arp,reg4=0x400003e8,"+request+"actions=set_field:"+vmA+"->eth_dst,")
+	l.Has("but its own is", "c1 table=15,priority=200,arp,reg4=0x400003e8,metadata=0xfa163e000011,"+request+"actions=goto_table:20")
 	l.HasNot("and so is one in a provider network", "arp_tpa=10.10.0.41")
 }
 
