@@ -32,6 +32,7 @@ type Step struct {
 
 	ID    string            `json:"id"`
 	Ports map[string]uint32 `json:"ports"`
+	Host  string            `json:"host"` // of a tenant bridge
 
 	Hostname string `json:"hostname"`
 	State    string `json:"state"`
