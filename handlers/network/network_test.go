@@ -15,11 +15,13 @@ const (
 	echo    = `table=31,priority=43000,icmp,dl_dst=fa:00:00:00:00:0a,nw_dst=%[1]s,icmp_type=8,icmp_code=0,actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_OF_IP_SRC[]->NXM_OF_IP_DST[],load:0xff->NXM_NX_IP_TTL[],load:0->NXM_OF_ICMP_TYPE[],set_field:%[1]s->ip_src,set_field:fa:00:00:00:00:0a->eth_src,IN_PORT`
 )
 
-// responders are the rules of a gateway address on a switch: for each match of the network's frames one that
-// admits them to the router and one that answers ARP, and one that answers pings.
+// responders are the rules of a gateway address on a switch: for each match of the network's frames two that
+// admit them to the router and one that answers ARP, and one that answers pings.
 func responders(sw, ip string, from ...string) string {
 	rules := fmt.Sprintf(sw+" "+echo, ip)
+	prefix := netip.MustParsePrefix(ip + "/24").Masked()
 	for _, m := range from {
+		rules += fmt.Sprintf("\n%s table=0,priority=202,ip,%s,dl_dst=fa:00:00:00:00:0a,nw_src=%s,actions=goto_table:10", sw, m, prefix)
 		rules += fmt.Sprintf("\n%s table=0,priority=200,%s,dl_dst=fa:00:00:00:00:0a,actions=goto_table:10", sw, m) +
 			fmt.Sprintf("\n"+sw+" table=31,priority=41000,arp,"+m+",arp_tpa=%[1]s,arp_op=1,"+respond, ip)
 	}
@@ -180,4 +182,12 @@ func TestANetworkDoesNotUseThePatchPortOfAnotherPhysicalNetwork(t *testing.T) {
 	l.Put(gw, n, handlertest.Router("r1", "flat1"))
 	l.Complete("r1", "gw1", 1)
 	l.Want("the second name", "network/r1/flat1", "waits for a patch port of its own for physical network provider-2 on node gw1")
+}
+
+func TestOneNetworkOfARouterCannotUseTheAddressesOfAnother(t *testing.T) {
+	l := newLab(t)
+	l.Put(handlertest.Router("r1", "flat1", "net1"))
+	l.Complete("r1", "gw1", 1)
+	l.Has("from a LAN", "a1 table=0,priority=201,ip,dl_dst=fa:00:00:00:00:0a,nw_src=10.10.0.0/24,actions=drop")
+	l.Has("from a tunnel", "b1 table=81,priority=201,ip,dl_dst=fa:00:00:00:00:0a,nw_src=192.168.10.0/24,actions=drop")
 }

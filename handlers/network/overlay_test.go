@@ -18,7 +18,8 @@ func atGateway(n int) string {
 	return fmt.Sprintf(`
 		b%[1]d table=0,priority=200,tun_id=0x3e8,in_port="vxlan",actions=load:0x400003e8->NXM_NX_REG4[],goto_table:3
 		b%[1]d table=81,priority=200,reg4=0x400003e8,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=output:"tun-to-int"
-		a%[1]d table=0,priority=200,in_port="int-to-tun",dl_dst=fa:00:00:00:00:0a,actions=goto_table:10`, n)
+		b%[1]d table=81,priority=202,ip,reg4=0x400003e8,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,nw_src=10.10.0.0/24,actions=output:"tun-to-int"
+		a%[1]d table=0,priority=202,in_port="int-to-tun",dl_dst=fa:00:00:00:00:0a,actions=goto_table:10`, n)
 }
 
 // onWorker are the rules of net1 on a worker: its tenant bridge answers for the
