@@ -180,6 +180,11 @@ func (t *topology) routed(f frame, from *network) []string {
 			return t.fromRouter(f, t.owner(to, f.dstIP))
 		}
 	}
+	for _, n := range t.networks {
+		if n.router == from.router && n.cidr.Contains(f.srcIP) && !from.cidr.Contains(f.srcIP) {
+			return nil // the source belongs to another network of the router
+		}
+	}
 	return []string{uplinkName(gateway, external)}
 }
 
