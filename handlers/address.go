@@ -33,8 +33,30 @@ func AddressConflict(db state.View, p *model.Port) Waiting {
 	if holder := db.HolderOfAddress(p.NetworkID, p.IP); holder != nil && holder.MAC != p.MAC {
 		return Waitf("another address for port %s, because the older port %s has %s", p.MAC, holder.MAC, p.IP)
 	}
+	for _, s := range services.Of(db, p.NetworkID) {
+		if s.ip == p.IP && s.created < p.Created {
+			return Waitf("another address for port %s, because the older %s has %s", p.MAC, s.holder, p.IP)
+		}
+	}
 	return ""
 }
+
+// service is an address of a network at which a router answers.
+type service struct {
+	ip      netip.Addr
+	holder  string
+	created int64
+}
+
+var services = state.NewFact(func(db state.View, network string) (out []service) {
+	for r := range db.RoutersByInternal(network) {
+		out = append(out, service{GatewayAddress(db, network), "router " + r.Name, r.Created})
+	}
+	for lb := range db.LoadBalancersByNetwork(network) {
+		out = append(out, service{lb.VIP, "load balancer " + lb.Name, lb.Created})
+	}
+	return out
+})
 
 // OwnAddress returns the IPv4 address of a port. It is invalid if the port has none that it can use.
 func OwnAddress(db state.View, p *model.Port) netip.Addr {

@@ -41,8 +41,10 @@ func Load(register int, value uint32) flow.Action {
 var LoadMulticast flow.Action = flow.Move{From: flow.FieldEthDst, FromBit: 40, Bits: 1, To: registerFields[RegMulticast]}
 
 // LearnInterface has the switch remember the interface of an unbound sender, for as long as a hardware
-// switch would.
-var LearnInterface flow.Action = flow.LearnPort{Table: flow.TableLearned, HardTimeout: 300, Cookie: 1}
+// switch would. The switch forgets it when no rule has the action with this cookie any more.
+func LearnInterface(cookie uint64) flow.Action {
+	return flow.LearnPort{Table: flow.TableLearned, HardTimeout: 300, Cookie: cookie}
+}
 
 // Subject is the port that the present stage is about: the source until the forward stage, and the
 // destination from then on. A frame carries it in its metadata.

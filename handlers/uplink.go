@@ -87,7 +87,7 @@ func ExternalPatch(db state.View, gateway *model.Node, network string) string {
 	switch {
 	case n == nil || n.PhysicalNetwork == "" || len(gateway.PhysIntfs) == 0:
 		return gateway.ExternalPatchPort()
-	case len(gateway.UplinksFor(n)) == 0:
+	case !slices.Contains(PhysicalNetworksOf(db, gateway.Hostname), n.PhysicalNetwork):
 		return ""
 	}
 	return model.PatchPort(n.PhysicalNetwork)

@@ -77,7 +77,7 @@ func classify(s handlers.Switch, policy *model.Policy, uplinks []string) (rules 
 		unknownMAC.Match.VLAN = flow.NoVLAN
 	}
 	if !s.Learning {
-		unknownMAC.Actions = []flow.Action{handlers.LearnInterface}
+		unknownMAC.Actions = []flow.Action{handlers.LearnInterface(1)}
 	}
 	return append(rules, unknownMAC)
 }
@@ -100,12 +100,13 @@ func explicit(s handlers.Switch, policy *model.Policy) []flow.Rule {
 		Table: flow.TableNotLocal, Priority: flow.PriorityGeneral,
 		Actions: []flow.Action{handlers.NoPort.Load(), flow.Resubmit{Table: flow.TableUntag}}, Goto: flow.TableLearned,
 	}
-	if s.Tenant == 0 {
-		withoutPort.Match.Registers = handlers.InProviderNetwork
-	}
 	// Learned rules have priority 1, so a MAC that is neither learned nor a port's is told apart one table later.
-	return append(rules, withoutPort,
-		flow.Rule{Table: flow.TableUnbound, Priority: flow.PriorityException, Match: handlers.NoPort.Match(flow.Match{}), Goto: flow.TableUplink})
+	// Frames of local VMs for it leave the bridge. Those from an uplink go to all unbound interfaces, as on Ethernet.
+	unknown := flow.Rule{Table: flow.TableUnbound, Priority: flow.PriorityException, Match: handlers.NoPort.Match(flow.Match{}), Goto: flow.TableUplink}
+	if s.Tenant == 0 {
+		withoutPort.Match.Registers, unknown.Match.Registers = handlers.InProviderNetwork, fromVM
+	}
+	return append(rules, withoutPort, unknown)
 }
 
 // learning leaves the last step to NORMAL, which applies the VLAN tags of access ports.

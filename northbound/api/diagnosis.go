@@ -38,7 +38,7 @@ type Way struct {
 	// Whether the packet comes to its receiver, or leaves kvnet's switches towards it.
 	Arrives bool `json:"arrives" validate:"required"`
 	// Where the way ends, and why.
-	End string `json:"end" validate:"required" example:"dropped on w1, table 41: no rule of security group web lets TCP 81 in"`
+	End string `json:"end" validate:"required" example:"dropped on w1, table 71 (ingress groups): no rule of security group web lets TCP 81 in"`
 	// The source and the destination that the packet has at the end.
 	Source      string `json:"source" validate:"required" example:"172.16.0.100:40000"`
 	Destination string `json:"destination" validate:"required" example:"203.0.113.5:443"`

@@ -2,6 +2,7 @@ package effect
 
 import (
 	"fmt"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -89,6 +90,9 @@ func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []
 	if p.IP.IsValid() && p.IP == gateway {
 		out = append(out, fmt.Sprintf("ipAddress %s is the gateway of network %s, where its router answers", p.IP, model.Shown(n.ID)))
 	}
+	if p.IP.IsValid() && slices.Contains(handlers.VIPsOf(db.View, n.ID), p.IP) {
+		out = append(out, fmt.Sprintf("ipAddress %s is the VIP of a load balancer in network %s, where its router answers", p.IP, model.Shown(n.ID)))
+	}
 	for _, a := range p.AllowedAddresses {
 		if a.IsSingleIP() && a.Addr() == gateway && db.Policy().Guarded() {
 			out = append(out, fmt.Sprintf("allowedAddresses: %s is the gateway of network %s, which its router keeps: ARP from the VM for it is dropped", gateway, model.Shown(n.ID)))
@@ -105,6 +109,9 @@ func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []string
 	// At the write, an interface that names the port is not bound to it yet.
 	if handlers.MayBeAnywhere(db.View, p) && len(decide.InterfacesOf(db, p)) == 0 {
 		return []string{PortOnAnyWorker}
+	}
+	if _, isSwitch := p.DeviceID.DPID(); isSwitch && db.Policy().Closed() && handlers.PlaceOf(db.View, p).Worker == "" && len(decide.InterfacesOf(db, p)) == 0 {
+		return []string{fmt.Sprintf("deviceId %s is no node's integrationBridge, so the VM has no traffic: correct it, or leave it out", p.DeviceID)}
 	}
 	if node := db.Node(handlers.PlaceOf(db.View, p).Worker); node != nil && lacksUplink(node, n) {
 		return []string{fmt.Sprintf("worker %s does not have physicalNetwork %s of network %s in its phyIntfs: the VM reaches only VMs on that worker",

@@ -49,6 +49,8 @@ func (f *fabric) plugOf(p *model.Port) plug {
 		return x
 	case len(named) > 0 && f.DB.Node(named[0].Hostname) != nil && f.DB.Network(p.NetworkID) != nil:
 		return f.misplugged(p, named[0])
+	case len(attachments) == 0 && !f.DB.Policy().Closed() && handlers.TunnelOf(f.DB.View, p.NetworkID) == handlers.Tunnel{}:
+		return plug{} // the VM needs no rules of its own
 	case len(attachments) == 0 && !handlers.MayBeAnywhere(f.DB.View, p):
 		return plug{trouble: unplaced(p)}
 	}

@@ -25,7 +25,7 @@ func (s *Server) warnOfNodes(c *gin.Context, nodes []*model.Node) {
 	var all []string
 	db := s.db.Snapshot()
 	for _, n := range nodes {
-		all = append(all, n.Warnings()...)
+		all = append(all, effect.Warnings(db, n)...)
 		for o := range db.Nodes() {
 			if o.Hostname != n.Hostname && o.DataIP == n.DataIP && n.DataIP.IsValid() {
 				all = append(all, fmt.Sprintf("dataIp %s of node %s is that of node %s, too: tunnels lead to one of the two", n.DataIP, model.Shown(n.Hostname), model.Shown(o.Hostname)))

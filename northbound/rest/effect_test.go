@@ -47,7 +47,7 @@ func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
 		return `{"networkId":"` + id + `","name":"` + id + `","type":"FLAT","mtu":1500,"gatewayIp":"10.0.0.1","cidr":"10.0.0.0/24","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}` + more + `}`
 	}
 	port := func(mac, ip string) string {
-		return `{"vmName":"v","networkId":"n","macAddress":"` + mac + `","ipAddress":"` + ip + `","securityGroups":["g"]}`
+		return `{"vmName":"v","networkId":"n","macAddress":"` + mac + `","ipAddress":"` + ip + `","deviceId":"of:00000000000000a1","securityGroups":["g"]}`
 	}
 	router := func(name, more string) string {
 		return `{"name":"` + name + `","mac":"fa:00:00:00:00:0` + name[1:] + `","internal":["n"]` + more + `}`
@@ -60,18 +60,18 @@ func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
 	for _, c := range []struct{ path, body, want string }{
 		{"/network", tunnel("red", "VXLAN", "1000"), ""},
 		{"/network", tunnel("blue", "VXLAN", "1001"), ""},
-		{"/network", tunnel("again", "GENEVE", "1000"), "the network has no effect as long as network red has segmentId 1000, too"},
+		{"/network", tunnel("again", "GENEVE", "1000"), "the network has no effect as long as the older network red has segmentId 1000, too"},
 		{"/network", tunnel("tagged", "VLAN", "1000"), ""},
 		{"/port", port("02:00:00:00:00:01", "10.0.0.5"), ""},
-		{"/port", port("02:00:00:00:00:02", "10.0.0.5"), "is that of port 02:00:00:00:00:01, too"},
-		{"/port", port("02:00:00:00:00:03", "10.0.0.1"), "is the gateway of network n"},
+		{"/port", port("02:00:00:00:00:02", "10.0.0.5"), "is that of the older port 02:00:00:00:00:01"},
 		{"/port", port("02:00:00:00:00:04", "10.0.9.5"), "is outside of network n, 10.0.0.0/24"},
 		{"/router", router("r1", ""), ""},
+		{"/port", port("02:00:00:00:00:03", "10.0.0.1"), "is the gateway of network n"},
 		{"/router", router("r2", ""), "network n is behind router r1, too"},
 		{"/router", router("r3", `,"gateway":"nowhere"`), "gateway nowhere has no effect: there is no such node"},
 		{"/router", router("r4", `,"enableSnat":true,"external":[{"ip":"172.16.0.9","network":"x"}]`), "peerRouter.ip is missing"},
-		{"/port", port("fa:00:00:00:00:01", "10.0.0.6"), "macAddress fa:00:00:00:00:01 is that of router r1: the port has no effect"},
-		{"/port", strings.Replace(port("02:00:00:00:00:07", "10.0.0.7"), "}", `,"allowedAddresses":["10.0.0.0/28"]}`, 1), "10.0.0.0/28 has the gateway of network n in it"},
+		{"/port", port("fa:00:00:00:00:01", "10.0.0.6"), "macAddress fa:00:00:00:00:01 is that of the older router r1: the port has no effect"},
+		{"/port", strings.Replace(port("02:00:00:00:00:07", "10.0.0.7"), "}", `,"allowedAddresses":["10.0.0.1/32"]}`, 1), "which its router keeps"},
 		{"/loadbalancer", `{"name":"a","networkId":"n","vip":"10.0.0.1"}`, "vip 10.0.0.1 is the gateway of network n"},
 		{"/loadbalancer", `{"name":"b","networkId":"n","vip":"10.0.0.8"}`, ""},
 	} {

@@ -10,15 +10,15 @@ import (
 	"kvnet/southbound/openflow"
 )
 
-func TestCookiesOfThePipelinePageAreThoseOfItsRules(t *testing.T) {
+func TestCookiesOfRecordedRulesStayTheSame(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../docs/pipeline.md")
+	text, err := os.ReadFile("testdata/cookies.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
 	lines := regexp.MustCompile(`(?m)^cookie=(0x[0-9a-f]+), .*actions=.*$`).FindAllStringSubmatch(string(text), -1)
 	if len(lines) < 50 {
-		t.Fatalf("the page shows %d rules", len(lines))
+		t.Fatalf("the file has %d rules", len(lines))
 	}
 	for _, line := range lines {
 		rule, err := flow.ParseRule(line[0])
@@ -32,7 +32,7 @@ func TestCookiesOfThePipelinePageAreThoseOfItsRules(t *testing.T) {
 			continue
 		}
 		if cookie := fmt.Sprintf("%#x", cookieOf(encoded)); cookie != line[1] {
-			t.Errorf("%s\n\thas the cookie %s, the page says %s", rule, cookie, line[1])
+			t.Errorf("%s\n\thas the cookie %s, the file says %s", rule, cookie, line[1])
 		}
 	}
 }

@@ -18,7 +18,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	var rules []flow.Rule
 	for _, a := range attachments {
 		rules = append(rules, handlers.On(a.DPID, slices.Concat(
-			classify(a, p.MAC, anywhere), forward(a, p.MAC, anywhere || len(attachments) > 1), output(a, p.MAC))...)...)
+			classify(db, a, p.MAC, anywhere), forward(a, p.MAC, anywhere || len(attachments) > 1), output(a, p.MAC))...)...)
 	}
 	if len(attachments) > 0 {
 		rules = slices.Concat(rules, reserveMAC(db, p, attachments), directARP(db, p, attachments))
@@ -27,7 +27,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 }
 
 // classify recognises the port by its interface, or by its MAC on unbound interfaces with the right tag.
-func classify(a handlers.Attachment, mac model.MAC, anywhere bool) []flow.Rule {
+func classify(db state.View, a handlers.Attachment, mac model.MAC, anywhere bool) []flow.Rule {
 	r := flow.Rule{Priority: flow.PrioritySpecific, Actions: []flow.Action{handlers.SubjectOf(mac).Load(), a.Segment.Load()}, Goto: flow.TablePortSecurity}
 	if a.Interface != "" {
 		r.Table, r.Match.InPort = flow.TableClassify, flow.NamedPort(a.Interface)
@@ -49,7 +49,7 @@ func classify(a handlers.Attachment, mac model.MAC, anywhere bool) []flow.Rule {
 	default:
 		r.Match.Registers = handlers.InVLAN(a.Segment.Tag())
 	}
-	r.Actions = append(r.Actions, handlers.LearnInterface)
+	r.Actions = append(r.Actions, handlers.LearnInterface(learnCookies.Of(db, a.Switch)))
 	return []flow.Rule{r}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
@@ -60,3 +61,13 @@ func subjectOfInterface(name string) handlers.Subject {
 	h.Write([]byte(name))
 	return handlers.Subject(h.Sum64())
 }
+
+// learnCookies change with the unbound interfaces of a bridge. So the switch forgets where its unbound ports
+// are when one may have moved to another interface without a word.
+var learnCookies = state.NewFact(func(db state.View, s handlers.Switch) uint64 {
+	h := fnv.New32a()
+	for _, i := range handlers.UnboundInterfacesOf(db, s) {
+		h.Write([]byte(i.Name + "/"))
+	}
+	return 1<<32 | uint64(h.Sum32())
+})
