@@ -49,12 +49,18 @@ func (f *fabric) plugOf(p *model.Port) plug {
 		return x
 	case len(named) > 0 && f.DB.Node(named[0].Hostname) != nil && f.DB.Network(p.NetworkID) != nil:
 		return f.misplugged(p, named[0])
-	case len(attachments) == 0 && !f.DB.Policy().Closed() && handlers.TunnelOf(f.DB.View, p.NetworkID) == handlers.Tunnel{}:
-		return plug{} // the VM needs no rules of its own
+	case len(attachments) == 0 && f.needsNoRules(p):
+		return plug{}
 	case len(attachments) == 0 && !handlers.MayBeAnywhere(f.DB.View, p):
 		return plug{trouble: unplaced(p)}
 	}
 	return f.assumed(p, attachments)
+}
+
+// needsNoRules reports whether a port of a provider network works without rules on a worker: ports are open,
+// or its machine is behind a gateway.
+func (f *fabric) needsNoRules(p *model.Port) bool {
+	return handlers.TunnelOf(f.DB.View, p.NetworkID) == handlers.Tunnel{} && (!f.DB.Policy().Closed() || handlers.PlaceOf(f.DB.View, p).Worker != "")
 }
 
 func unplaced(p *model.Port) string {
