@@ -115,8 +115,9 @@ func InVLAN(tag uint16) flow.Registers {
 }
 
 var (
-	// InTunnelNetwork matches the frames of all tunnel networks, and InProviderNetwork all others.
-	InTunnelNetwork   = flow.Registers{}.And(RegSegment, uint32(segmentTunnel), uint32(segmentTunnel))
+	// InTunnelNetwork matches the frames of all tunnel networks.
+	InTunnelNetwork = flow.Registers{}.And(RegSegment, uint32(segmentTunnel), uint32(segmentTunnel))
+	// InProviderNetwork matches the frames of all other networks.
 	InProviderNetwork = flow.Registers{}.And(RegSegment, 0, uint32(segmentTunnel))
 	// FromAnonymousTrunk matches frames from unbound interfaces of br-int that have no tag and name nobody.
 	FromAnonymousTrunk = flow.Registers{}.And(RegSegment, 0, uint32(segmentTunnel|segmentNamed|tagMask))

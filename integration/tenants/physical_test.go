@@ -43,7 +43,7 @@ func (s *site) addSecondUplink(worker string) {
 		uplink := n.PhysIntfs[0]
 		uplink.Network, uplink.Intf = secondLAN, secondLANIntf
 		uplink.PhysBridge = lab.BridgeDPID(worker, model.PhysicalBridge(secondLAN)).String()
-		body.Nodes[i].PhysIntfs = append(n.PhysIntfs, uplink)
+		body.Nodes[i].PhysIntfs = append(body.Nodes[i].PhysIntfs, uplink)
 		s.write(http.MethodPut, server.NodePath, lab.NodeBody{Nodes: body.Nodes[i : i+1]})
 	}
 	s.waitBridge(worker, model.PhysicalBridge(secondLAN), true)
