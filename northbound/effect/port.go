@@ -110,7 +110,7 @@ func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []string
 	if handlers.MayBeAnywhere(db.View, p) && len(decide.InterfacesOf(db, p)) == 0 {
 		return []string{PortOnAnyWorker}
 	}
-	if _, isSwitch := p.DeviceID.DPID(); isSwitch && db.Policy().Closed() && handlers.PlaceOf(db.View, p).Worker == "" && len(decide.InterfacesOf(db, p)) == 0 {
+	if namesNoNode(db, p) {
 		return []string{fmt.Sprintf("deviceId %s is no node's integrationBridge, so the VM has no traffic: correct it, or leave it out", p.DeviceID)}
 	}
 	if node := db.Node(handlers.PlaceOf(db.View, p).Worker); node != nil && lacksUplink(node, n) {
@@ -118,4 +118,16 @@ func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []string
 			model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID))}
 	}
 	return nil
+}
+
+// namesNoNode reports whether a port's deviceId is wrong. Before the first node is written, none can be right.
+func namesNoNode(db state.Snapshot, p *model.Port) bool {
+	_, isSwitch := p.DeviceID.DPID()
+	if !isSwitch || !db.Policy().Closed() || handlers.PlaceOf(db.View, p).Worker != "" || len(decide.InterfacesOf(db, p)) > 0 {
+		return false
+	}
+	for range db.Nodes() {
+		return true
+	}
+	return false
 }

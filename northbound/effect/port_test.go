@@ -40,3 +40,19 @@ func TestWhatSecurityGroupsMeanForAPortIsSaidSo(t *testing.T) {
 		}
 	}
 }
+
+func TestWarnsOfADeviceIDThatNamesNoNode(t *testing.T) {
+	db := state.New()
+	if err := db.Replace(1, []model.Object{
+		&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}, &model.Network{ID: "n"},
+		&model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000a1"},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for device, want := range map[model.DeviceID]bool{"of:00000000000000a1": false, "of:00000000000000a2": true} {
+		got := strings.Join(Warnings(db.Snapshot(), &model.Port{NetworkID: "n", DeviceID: device}), "\n")
+		if strings.Contains(got, "is no node's integrationBridge") != want {
+			t.Errorf("deviceId %s: warnings %q, want one about it: %t", device, got, want)
+		}
+	}
+}
