@@ -113,13 +113,13 @@ func TestEveryStoredKindHasAKeyAndAType(t *testing.T) {
 // full are objects in which every field is set, zero in which none is.
 func full() []model.Object {
 	origin := model.Origin{Kind: "VirtualMachine", UID: "c0ffee", Part: "net1"}
-	text, num, port := "text", int32(-7), uint32(9)
+	text, num, port, yes := "text", int32(-7), uint32(9), true
 	mac := model.MAC{1, 2, 3, 4, 5, 6}
 	ip, ip6 := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fe80::1%eth0")
 	objects := []model.Object{
 		&model.Network{ID: "n", Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true,
 			CIDR: "10.0.0.0/24", HostRoutes: []model.HostRoute{{Destination: netip.MustParsePrefix("10.0.0.0/8"), Nexthop: ip}, {}},
-			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}},
+			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, Strict: true},
 		&model.Router{Name: "r", Description: &text, EnableSNAT: true, MAC: mac, Internal: []string{"a"},
 			External: &model.External{IPText: "x", NetworkID: "n"}, Peer: &model.PeerRouter{IP: ip, MAC: mac, Write: 1 << 63},
 			Gateway: "g", GatewayWrite: 1<<64 - 1},
@@ -139,8 +139,10 @@ func full() []model.Object {
 		&model.RouterStatus{Name: "r", Life: 1 << 62, Gateway: "g", GatewayWrite: 2, PeerIP: ip, PeerMAC: mac, PeerWrite: 3, Zone: 65535, Moves: 4,
 			OtherPorts: []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8}}},
 		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r"}}},
-		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC},
-		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap"}}},
+		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC,
+			InterfacesKnown: true, Unbound: []model.UnboundInterface{{Name: "tap", Bridge: "br-int", Tag: 5, HasMAC: true, HasID: true}}},
+		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Interface: "tap", Bridge: "br-int",
+			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int"}}, VirtualIPs: []netip.Addr{ip}},
 		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535},
 		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true},
 	}

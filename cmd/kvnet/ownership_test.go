@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -10,9 +11,6 @@ import (
 )
 
 const workerOfSwitch = `{"nodes":[{"hostname":"w1","type":"WORKER","managementIp":"192.0.2.1","integrationBridge":"of:00000000000000a1","tunnelBridge":"of:00000000000000b1"}]}`
-
-// baseRules is the number of rules that a worker has without any network.
-const baseRules = 16
 
 func address(t *testing.T, text string) net.Addr {
 	t.Helper()
@@ -65,13 +63,17 @@ func controlled(t *testing.T) (right *config, s *oftest.Switch) {
 	right, s = start(t, t.TempDir()), oftest.New(0xa1, "p1")
 	move(t, s, right)
 	writeNode(t, right)
-	eventually(t, "base rules", func() bool { return len(s.Rules()) == baseRules })
+	eventually(t, "base rules", func() bool {
+		_, switches := call(t, right, http.MethodGet, "/kvnet/v1/switches", "")
+		installed := len(s.Rules())
+		return installed > 0 && strings.Contains(switches, fmt.Sprintf(`"flows":%d,`, installed))
+	})
 	return right, s
 }
 
 func TestServerWithTheWrongDataLeavesSwitchesToTheRightOne(t *testing.T) {
 	right, s := controlled(t)
-	before := s.Counts()
+	before, baseRules := s.Counts(), len(s.Rules())
 	unchanged := func(when string) {
 		t.Helper()
 		if now := s.Counts(); now.FlowMods != before.FlowMods || now.GroupMods != before.GroupMods || len(s.Rules()) != baseRules {
@@ -98,7 +100,7 @@ func TestServerWithTheWrongDataLeavesSwitchesToTheRightOne(t *testing.T) {
 	move(t, s, wrong)
 	refuses(t, wrong)
 	url := "http://" + wrong.restListen
-	if out, err := adopt(t, "--url", url); err != nil || !strings.Contains(out, "of:00000000000000a1  16       16        0        0               0") || !strings.Contains(out, "dry run") {
+	if out, err := adopt(t, "--url", url); err != nil || !strings.Contains(out, fmt.Sprintf("of:00000000000000a1  %-8d %-9d 0        0               0", baseRules, baseRules)) || !strings.Contains(out, "dry run") {
 		t.Errorf("dry run: %v\n%s", err, out)
 	}
 	refuses(t, wrong)

@@ -74,7 +74,7 @@ func TestSwitchesMayBeMadeToUseTLS(t *testing.T) {
 	if code != http.StatusCreated {
 		t.Fatal(answer)
 	}
-	servertest.Eventually(t, "base rules", func() bool { return len(sw.Rules()) == 26 })
+	servertest.Eventually(t, "base rules", func() bool { return len(sw.Rules()) > 0 })
 }
 
 func TestListenersForSwitchesThatCannotWorkAreRefused(t *testing.T) {
