@@ -10,6 +10,8 @@ type Policy struct {
 	Inherited bool `json:"inherited,omitempty"`
 	// Guard says that a VM may speak with its own MAC and addresses only, without a VLAN tag.
 	Guard bool `json:"guard,omitempty"`
+	// NoHelpers says that conntrack does not follow FTP and TFTP to their data connections.
+	NoHelpers bool `json:"noHelpers,omitempty"`
 }
 
 // PolicyKey is the key of the one Policy.
@@ -42,3 +44,6 @@ func (p *Policy) Closed() bool { return p.Enforced() && !p.Inherited }
 
 // Guarded reports whether a VM is held to its own MAC and addresses.
 func (p *Policy) Guarded() bool { return p != nil && p.Guard }
+
+// UsesHelpers reports whether conntrack follows FTP and TFTP to their data connections.
+func (p *Policy) UsesHelpers() bool { return p != nil && !p.NoHelpers }

@@ -18,11 +18,18 @@ type Router struct {
 	Internal    []string    `json:"internal,omitempty"` // network ids, sorted, without duplicates
 	External    *External   `json:"external,omitempty"`
 	Peer        *PeerRouter `json:"peerRouter,omitempty"`
+	Routes      []Route     `json:"routes,omitempty"`
 	// Gateway is the hostname that a client wrote. GatewayWrite grows with each write
 	// that names one. The leader acts if it differs from RouterStatus.GatewayWrite, as
 	// controllers in Kubernetes compare generation and observedGeneration.
 	Gateway      string `json:"gateway,omitempty"`
 	GatewayWrite uint64 `json:"gatewayWrite,omitempty"`
+}
+
+// Route is a static route of a router. Its next hop lies in one of the router's networks.
+type Route struct {
+	Destination netip.Prefix `json:"destination"` // IPv4, without host bits
+	Nexthop     netip.Addr   `json:"nexthop"`
 }
 
 // External is a router's attachment to an external network.
