@@ -97,6 +97,9 @@ func numberOutputs(actions []flow.Action, number func(flow.Port) flow.Port) {
 		case flow.Output:
 			a.Port = number(a.Port)
 			actions[i] = a
+		case flow.ResubmitFrom:
+			a.Port = number(a.Port)
+			actions[i] = a
 		case flow.Clone:
 			numberOutputs(a[:], number)
 			actions[i] = a

@@ -158,6 +158,8 @@ type CT struct {
 	// MarkFrom is a register whose value becomes the ct_mark of the connection. It needs Commit.
 	// Empty: the mark is unchanged.
 	MarkFrom Field
+	// Helper is attached to the connection. It needs Commit and a match on its protocol. Empty: none.
+	Helper Helper
 }
 
 // markMove is the nested action that MarkFrom stands for.

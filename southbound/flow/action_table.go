@@ -79,6 +79,24 @@ func actionTable() []*actionInfo {
 			},
 			decode: decodeResubmit,
 		}.info(),
+		actionRow[ResubmitFrom]{ // after Resubmit, whose text has this syntax too
+			syntax: syntax{"resubmit(*)": parseResubmitFrom},
+			check:  actionCheck.resubmitFrom,
+			code:   nicira(ofwire.NiciraResubmit), encode: appendResubmitFrom, decode: decodeResubmit,
+		}.info(),
+		actionRow[DecTTL]{
+			syntax:  syntax{"dec_ttl": literal(DecTTL{})},
+			check:   actionCheck.decTTL,
+			code:    standard(ofwire.ActionDecTTL),
+			encode:  func(b []byte, _ DecTTL) ([]byte, error) { return b, nil },
+			decode:  func(r *ofwire.Reader) Action { r.Skip(4); return DecTTL{} },
+			rewrite: func(h Headers, _ DecTTL) { h.Set(FieldIPTTL, max(h.Get(FieldIPTTL), 1)-1) },
+		}.info(),
+		actionRow[CheckLength]{
+			syntax: syntax{"check_pkt_larger(*": parseCheckLength},
+			check:  actionCheck.checkLength,
+			code:   nicira(ofwire.NiciraCheckLength), encode: appendCheckLength, decode: decodeCheckLength,
+		}.info(),
 		actionRow[Conjunction]{
 			syntax: syntax{"conjunction(*)": parseConjunction},
 			check:  actionCheck.conjunction,
@@ -106,7 +124,17 @@ func actionTable() []*actionInfo {
 			check:  actionCheck.learnPort,
 			code:   nicira(ofwire.NiciraLearn2),
 			encode: func(b []byte, a LearnPort) ([]byte, error) { return appendLearnPort(b, a), nil },
-			decode: decodeLearnPort,
+			decode: decodeLimitedLearn,
+		}.info(),
+		actionRow[LearnNeighbour]{
+			syntax: syntax{
+				"learn(*," + LearnNeighbour{}.specs() + ")":              LearnNeighbour{}.parse,
+				"learn(*," + LearnNeighbour{FromARP: true}.specs() + ")": LearnNeighbour{FromARP: true}.parse,
+			},
+			check:  actionCheck.learnNeighbour,
+			code:   nicira(ofwire.NiciraLearn2),
+			encode: func(b []byte, a LearnNeighbour) ([]byte, error) { return appendLearnNeighbour(b, a), nil },
+			decode: decodeLimitedLearn,
 		}.info(),
 		actionRow[Learn]{
 			syntax: syntax{"learn(*)": parseLearn},

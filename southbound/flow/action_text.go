@@ -105,6 +105,9 @@ func (a CT) String() string {
 	if a.MarkFrom != "" {
 		parts = append(parts, "exec("+a.markMove().String()+")")
 	}
+	if a.Helper != "" {
+		parts = append(parts, "alg="+string(a.Helper))
+	}
 	return "ct(" + strings.Join(parts, ",") + ")"
 }
 

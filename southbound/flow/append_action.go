@@ -64,7 +64,7 @@ func appendCT(b []byte, a CT) ([]byte, error) {
 	if table == 0 {
 		table = ofwire.CTNoTable
 	}
-	b = append(b, table, 0, 0, 0, 0, 0) // padding and no helper
+	b = be.AppendUint16(append(b, table, 0, 0, 0), helpers[a.Helper].port)
 	if b = appendNAT(b, a.NAT); a.MarkFrom == "" {
 		return b, nil
 	}

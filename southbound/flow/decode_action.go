@@ -92,10 +92,14 @@ func decodeClone(body *ofwire.Reader) Action {
 func decodeResubmit(body *ofwire.Reader) Action {
 	port, table := body.U16(), body.U8()
 	body.Skip(3)
-	if port != ofwire.SamePort || table > 254 {
+	from := shortPort(port)
+	if port != ofwire.SamePort && !isShortInput(from) || table > 254 {
 		body.Fail("resubmission as from port 0x%04x to table %d", port, table)
 	}
-	return Resubmit{Table: table}
+	if port == ofwire.SamePort {
+		return Resubmit{Table: table}
+	}
+	return ResubmitFrom{Port: from, Table: table}
 }
 
 // decodeConjunction reads a dimension that is counted from 0.
@@ -111,11 +115,12 @@ func decodeCT(body *ofwire.Reader) Action {
 	flags, zoneSrc, zone, table := body.U16(), body.U32(), body.U16(), body.U8()
 	body.Skip(3)
 	alg := body.U16()
+	helper := helperByPort(alg)
 	same := zoneSrc == FieldCTZone.OXM().Header() && zone == ofwire.WholeZone
-	if flags&^ofwire.CTCommit != 0 || zoneSrc != 0 && !same || alg != 0 || table == 0 {
+	if flags&^ofwire.CTCommit != 0 || zoneSrc != 0 && !same || alg != 0 && helper == "" || table == 0 {
 		body.Fail("ct with flags 0x%x, zone of field 0x%x, helper %d, table %d", flags, zoneSrc, alg, table)
 	}
-	ct := CT{Commit: flags&ofwire.CTCommit != 0, Zone: zone}
+	ct := CT{Commit: flags&ofwire.CTCommit != 0, Zone: zone, Helper: helper}
 	if same {
 		ct.Zone, ct.SameZone = 0, true
 	}

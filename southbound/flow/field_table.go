@@ -38,8 +38,9 @@ var fieldTable = []*fieldInfo{
 	{name: FieldIPDst, oxm: basic(12, 4), format: ipv4Format, needs: isIPv4,
 		at: slotOf(&layout.IPDst), rank: 180, word: "nw_dst", when: ofPacket,
 		write: bySetField, nxm: nxm0(8, 4), nxmName: "NXM_OF_IP_DST"},
-	{name: FieldIPTTL, oxm: nxm1(29, 1), format: decimalFormat, needs: isIP,
-		write: byLoad, nxmName: "NXM_NX_IP_TTL"},
+	{name: FieldIPTTL, oxm: nxm1(29, 1), format: decimalFormat, needs: isIPv4,
+		at: slotOf(&layout.IPTTL), rank: 235,
+		write: byLoad, nxmName: "NXM_NX_IP_TTL", actionNeeds: isIP},
 
 	{name: FieldTCPSrc, oxm: basic(13, 2), format: decimalFormat, needs: hasPorts,
 		at: slotOf(&layout.TPSrc), rank: 250, word: "tp_src", when: ofTCP,

@@ -1,13 +1,6 @@
 package flow
 
-import (
-	"bytes"
-	"errors"
-	"fmt"
-	"strings"
-
-	"kvnet/southbound/internal/ofwire"
-)
+import "kvnet/southbound/internal/ofwire"
 
 // LearnPort has the switch learn the packet's source MAC (NXAST_LEARN2). It adds a rule that
 // sends packets for that MAC, with the same low 12 bits of reg4, to this packet's input port.
@@ -22,8 +15,6 @@ type LearnPort struct {
 }
 
 const (
-	learnPortPriority  = 1
-	learnPortLimit     = 8192
 	learnPortKeyBits   = 12
 	learnPortSpecs     = "NXM_NX_REG4[0..11],NXM_OF_ETH_DST[]=NXM_OF_ETH_SRC[],output:NXM_OF_IN_PORT[]"
 	learnMetadataSpecs = "OXM_OF_METADATA[],output:NXM_OF_IN_PORT[]"
@@ -31,66 +22,30 @@ const (
 
 func (LearnPort) action() {}
 
+func (a LearnPort) header() learnHeader { return learnHeader{a.Table, a.HardTimeout, a.Cookie} }
+
+func (a LearnPort) with(h learnHeader) LearnPort {
+	return LearnPort{h.table, h.hardTimeout, h.cookie, a.ByMetadata}
+}
+
 // String implements Action.
 func (a LearnPort) String() string {
-	timeout := ""
-	if a.HardTimeout != 0 {
-		timeout = fmt.Sprintf("hard_timeout=%d,", a.HardTimeout)
-	}
-	specs := learnPortSpecs
 	if a.ByMetadata {
-		specs = learnMetadataSpecs
+		return a.header().text(learnMetadataSpecs)
 	}
-	return fmt.Sprintf("learn(table=%d,%spriority=%d,delete_learned,cookie=%s,limit=%d,%s)",
-		a.Table, timeout, learnPortPriority, hex(a.Cookie), learnPortLimit, specs)
+	return a.header().text(learnPortSpecs)
 }
 
 // parse reads the arguments of learn that precede the specs into a.
 func (a LearnPort) parse(in string) (Action, error) {
-	var err error
-	fixed := map[string]bool{}
-	for word := range strings.SplitSeq(in, ",") {
-		switch name, value, _ := strings.Cut(word, "="); {
-		case word == "delete_learned", word == fmt.Sprint("priority=", learnPortPriority), word == fmt.Sprint("limit=", learnPortLimit):
-			fixed[name] = true
-		case name == "table":
-			a.Table, err = number[uint8](value)
-		case name == "hard_timeout":
-			a.HardTimeout, err = number[uint16](value)
-		case name == "cookie":
-			a.Cookie, err = number[uint64](value)
-		default:
-			err = errors.New("unsupported argument of learn")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", word, err)
-		}
-	}
-	if len(fixed) != 3 {
-		return nil, fmt.Errorf("learning a port needs priority=%d, delete_learned and limit=%d", learnPortPriority, learnPortLimit)
-	}
-	return a, nil
+	h, err := parseLearnHeader(in)
+	return a.with(h), err
 }
 
-func (c actionCheck) learnPort(a LearnPort) error {
-	switch {
-	case c.bucket:
-		return errors.New("a bucket cannot learn")
-	case a.Table > 254:
-		return errors.New("table 255 does not exist")
-	case a.Cookie == 0 || a.Cookie>>48 != 0:
-		return errors.New("the cookie of a learned rule must be from 1 to 2^48-1")
-	}
-	return nil
-}
+func (c actionCheck) learnPort(a LearnPort) error { return c.learnHeader(a.header()) }
 
 func appendLearnPort(b []byte, a LearnPort) []byte {
-	b = be.AppendUint16(b, 0) // no idle timeout
-	b = be.AppendUint16(be.AppendUint16(b, a.HardTimeout), learnPortPriority)
-	b = be.AppendUint16(be.AppendUint64(b, a.Cookie), ofwire.LearnDelete)
-	b = append(b, a.Table, 0, 0, 0, 0, 0)                      // no FIN timeouts
-	b = append(be.AppendUint32(b, learnPortLimit), 0, 0, 0, 0) // no result field
-
+	b = a.header().append(b)
 	key, src, dst, in := FieldReg4.info().nxm, FieldEthSrc.info().nxm, FieldEthDst.info().nxm, FieldInPort.info().nxm
 	if metadata := FieldMetadata.info().oxm; a.ByMetadata {
 		b = appendLearnField(appendLearnField(appendLearnHead(b, 0, metadata), metadata), metadata)
@@ -99,26 +54,4 @@ func appendLearnPort(b []byte, a LearnPort) []byte {
 		b = appendLearnField(appendLearnField(appendLearnHead(b, 0, src), src), dst)
 	}
 	return appendLearnField(appendLearnHead(b, ofwire.LearnOutput, in), in)
-}
-
-// decodeLearnPort reads the variable parts, and compares the rest with their encoding.
-func decodeLearnPort(body *ofwire.Reader) Action {
-	all := body.Data
-	var a LearnPort
-	body.Skip(2)
-	a.HardTimeout = body.U16()
-	body.Skip(2)
-	a.Cookie = body.U64()
-	body.Skip(2)
-	a.Table = body.U8()
-	body.Rest()
-	pad, ok := bytes.CutPrefix(all, appendLearnPort(nil, a))
-	if !ok {
-		a.ByMetadata = true
-		pad, ok = bytes.CutPrefix(all, appendLearnPort(nil, a))
-	}
-	if !ok || len(pad) >= 8 || ofwire.Uint(pad) != 0 {
-		body.Fail("unsupported learn with a limit: %x", all)
-	}
-	return a
 }

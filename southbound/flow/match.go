@@ -68,6 +68,7 @@ type Match struct {
 	TPDst     PortMask
 	ICMPType  OptUint8
 	ICMPCode  OptUint8
+	IPTTL     OptUint8 // always of the packet, whatever Connection says
 	ARPOp     uint16
 	ARPSHA    model.MAC
 	ARPSPA    netip.Prefix

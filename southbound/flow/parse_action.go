@@ -173,6 +173,8 @@ func parseCT(in string) (Action, error) {
 			if err == nil && c.Table == 0 {
 				err = fmt.Errorf("a packet can't go on in table 0")
 			}
+		case name == "alg":
+			c.Helper, err = parseHelper(value)
 		case w == "nat":
 			c.NAT.Kind = NATKnown
 		case strings.HasPrefix(w, "nat(") && strings.HasSuffix(w, ")"):

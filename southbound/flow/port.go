@@ -25,6 +25,17 @@ func NamedPort(name string) Port { return Port{Name: name} }
 // NumberedPort is the port of that number.
 func NumberedPort(n uint32) Port { return Port{Number: n} }
 
+// PortOf returns the port that a refers to, or the zero Port. It does not look into a Clone.
+func PortOf(a Action) Port {
+	switch a := a.(type) {
+	case Output:
+		return a.Port
+	case ResubmitFrom:
+		return a.Port
+	}
+	return Port{}
+}
+
 // IsZero reports whether p is not a port.
 func (p Port) IsZero() bool { return p == Port{} }
 

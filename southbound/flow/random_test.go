@@ -88,6 +88,7 @@ func drawMatch(t *rapid.T, named bool) Match {
 	switch m.EthType {
 	case EthTypeIPv4:
 		m.IPSrc, m.IPDst = drawPrefix(t, "nw_src"), drawPrefix(t, "nw_dst")
+		m.IPTTL = drawOptUint8(t, "nw_ttl")
 		m.IPProto = rapid.SampledFrom([]uint8{0, ProtoICMP, ProtoTCP, ProtoUDP, ProtoSCTP, 47}).Draw(t, "nw_proto")
 		if m.CTState.known() && (m.IPProto != 0 || m.IPSrc.IsValid() || m.IPDst.IsValid()) {
 			m.Connection = rapid.Bool().Draw(t, "fields of the connection")
@@ -172,12 +173,18 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 	if m != nil && m.CTState.Value&CTInv != 0 {
 		tracked = CT{}
 	}
+	for proto, helper := range map[uint8]Helper{ProtoTCP: HelperFTP, ProtoUDP: HelperTFTP} {
+		if m != nil && m.has(proto) && tracked.Commit && rapid.Bool().Draw(t, "helper") {
+			tracked.Helper = helper
+		}
+	}
 	choices := []Action{
 		Output{Port: drawPort(t, named)},
 		Load{FieldInPort, uint64(rapid.Uint16().Draw(t, "load port"))},
 		Output{Port: rapid.SampledFrom([]Port{InPort, Normal, Flood, Local}).Draw(t, "reserved port")},
 		Output{Port: Controller, MaxLen: rapid.Uint16().Draw(t, "max_len")},
 		Resubmit{rapid.Uint8Range(0, 254).Draw(t, "resubmit")},
+		ResubmitFrom{rapid.SampledFrom([]Port{drawPort(t, named), Local, Controller}).Draw(t, "from"), rapid.Uint8Max(254).Draw(t, "resubmit from")},
 		ToGroup{rapid.Uint32Range(0, maxPort).Draw(t, "group")},
 		SetMAC{FieldEthSrc, mac.Draw(t, "eth")}, SetMAC{FieldEthDst, mac.Draw(t, "eth")},
 		SetIP{FieldTunDst, ip.Draw(t, "tun_dst")},
@@ -188,11 +195,18 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 		Move{From: FieldVLANTCI, To: FieldReg4, Bits: 12}, drawBits(t, FieldEthDst, FieldReg5),
 	}
 	if m != nil {
+		// ovs-ofctl cannot parse check_pkt_larger in a bucket.
+		choices = append(choices, CheckLength{rapid.Uint16().Draw(t, "length"), rapid.SampledFrom([]Field{FieldReg0, FieldReg7}).Draw(t, "length into")})
 		choices = append(choices, LearnPort{rapid.Uint8Max(254).Draw(t, "learn table"), rapid.Uint16().Draw(t, "hard"), rapid.Uint64Range(1, 1<<48-1).Draw(t, "learn cookie"), rapid.Bool().Draw(t, "by metadata")})
+	}
+	if m != nil && (m.EthType == EthTypeIPv4 || m.EthType == EthTypeARP) {
+		choices = append(choices, LearnNeighbour{rapid.Uint8Max(254).Draw(t, "neighbour table"), rapid.Uint16().Draw(t, "neighbour timeout"),
+			rapid.Uint64Range(1, 1<<48-1).Draw(t, "neighbour cookie"), m.EthType == EthTypeARP})
 	}
 	switch {
 	case m == nil:
 	case m.EthType == EthTypeIPv4:
+		choices = append(choices, DecTTL{})
 		choices = append(choices, SetIP{FieldIPSrc, ip.Draw(t, "ip_src")}, SetIP{FieldIPDst, ip.Draw(t, "ip_dst")},
 			Move{From: FieldIPSrc, To: FieldIPDst}, Move{From: FieldIPSrc, To: FieldReg3}, drawBits(t, FieldIPSrc, FieldReg4), Load{FieldIPTTL, uint64(rapid.Byte().Draw(t, "ttl"))}, tracked)
 		choices = append(choices, Learn{Table: 39, Priority: 41500, IdleTimeout: rapid.Uint16Min(1).Draw(t, "idle"), Cookie: rapid.Uint64Range(1, 1<<40).Draw(t, "learned"),

@@ -145,6 +145,9 @@ func (c actionCheck) ct(a CT) error {
 	if a.MarkFrom != "" && (!a.Commit || !a.MarkFrom.isRegister()) {
 		return fmt.Errorf("setting ct_mark needs commit and a register")
 	}
+	if err := c.helper(a); err != nil {
+		return err
+	}
 	n := a.NAT
 	ranged := n != NAT{Kind: n.Kind}
 	switch n.Kind {

@@ -61,7 +61,11 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 		return ofp.NewActionPushVlan(flow.EthTypeVLAN), nil
 	case flow.Resubmit:
 		return ofp.NewNXActionResubmitTableAction(wire.SamePort, a.Table), nil
-	case flow.Clone, flow.Learn, flow.LearnPort: // unknown to the library
+	case flow.ResubmitFrom:
+		return ofp.NewNXActionResubmitTableAction(uint16(a.Port.Number), a.Table), nil
+	case flow.DecTTL:
+		return ofp.NewActionDecNwTtl(), nil
+	case flow.Clone, flow.Learn, flow.LearnPort, flow.LearnNeighbour, flow.CheckLength: // unknown to the library
 		b, err := flow.AppendActions(nil, []flow.Action{a})
 		return encoded{value: b}, err
 	case flow.Conjunction:
@@ -99,6 +103,7 @@ func encodeCT(a flow.CT) ofp.Action {
 	if a.Commit {
 		ct.Commit()
 	}
+	ct.Alg = map[flow.Helper]uint16{flow.HelperFTP: 21, flow.HelperTFTP: 69}[a.Helper]
 	if a.Table != 0 {
 		ct.Table(a.Table)
 	}

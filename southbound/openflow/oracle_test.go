@@ -78,6 +78,7 @@ func encodeMatch(m flow.Match) *ofp.Match {
 	add(m.IPProto != 0, wire.FieldIPProto, u8(m.IPProto), nil)
 	addPrefix(out, wire.FieldIPv4Src, m.IPSrc)
 	addPrefix(out, wire.FieldIPv4Dst, m.IPDst)
+	add(m.IPTTL.Set, flow.FieldIPTTL.OXM(), u8(m.IPTTL.Value), nil)
 	if src, dst, ok := portFields(m.IPProto); ok {
 		add(m.TPSrc.Mask != 0, src, u16(m.TPSrc.Value), maskUnlessFull(u16(m.TPSrc.Mask)))
 		add(m.TPDst.Mask != 0, dst, u16(m.TPDst.Value), maskUnlessFull(u16(m.TPDst.Mask)))

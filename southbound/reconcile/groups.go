@@ -86,8 +86,8 @@ func eachGroupPort(gc *groupCell, f func(string)) {
 	}
 	for _, b := range w.group.Buckets {
 		for a := range flow.Deep(b.Actions) {
-			if o, ok := a.(flow.Output); ok && o.Port.Name != "" {
-				f(o.Port.Name)
+			if name := flow.PortOf(a).Name; name != "" {
+				f(name)
 			}
 		}
 	}

@@ -15,7 +15,7 @@ func fullMatch() flow.Match {
 	return flow.Match{
 		InPort: flow.Port{Name: "p", Number: 1}, EthSrc: model.MAC{1}, EthDst: model.MAC{2}, EthType: 3, VLAN: flow.VLANID(4), IPProto: 5,
 		IPSrc: netip.MustParsePrefix("10.0.0.6/32"), IPDst: netip.MustParsePrefix("10.0.7.1/24"),
-		TPSrc: flow.PortMask{Value: 8, Mask: 9}, TPDst: flow.ExactPort(10), ICMPType: flow.Uint8(11), ICMPCode: flow.Uint8(0), ARPOp: 12, ARPSHA: model.MAC{22},
+		TPSrc: flow.PortMask{Value: 8, Mask: 9}, TPDst: flow.ExactPort(10), ICMPType: flow.Uint8(11), ICMPCode: flow.Uint8(0), IPTTL: flow.Uint8(27), ARPOp: 12, ARPSHA: model.MAC{22},
 		ARPSPA: netip.MustParsePrefix("13.0.0.0/8"), ARPTPA: netip.MustParsePrefix("0.0.0.0/0"), TunID: flow.Uint64(0),
 		CTState: flow.Masked32{Value: 14, Mask: 15}, Metadata: flow.Masked64{Value: 16, Mask: 17}, ConjID: 18,
 		Connection: true, TCPFlags: flow.Masked16{Value: 19, Mask: 20}, Fragment: 21, Registers: flow.Register(0, 0),

@@ -31,13 +31,19 @@ func TestRulesThatOpenVSwitchLearnsAreLeftAlone(t *testing.T) {
 	w.want("learn", flow.Rule{Switch: 1, Priority: 1, Actions: []flow.Action{
 		flow.Move{From: flow.FieldVLANTCI, To: flow.FieldReg4, Bits: 12},
 		flow.LearnPort{Table: 9, HardTimeout: 300, Cookie: 1<<48 - 1},
+		flow.ResubmitFrom{Port: flow.NamedPort("p2"), Table: 1},
+	}}, flow.Rule{Switch: 1, Table: 1, Priority: 1, Match: flow.Match{InPort: flow.NamedPort("p2"), EthType: flow.EthTypeARP}, Actions: []flow.Action{
+		flow.Load{Field: flow.FieldReg6, Value: 5},
+		flow.LearnNeighbour{Table: 10, HardTimeout: 300, Cookie: 2, FromARP: true},
 	}})
-	until(t, "the learning rule", func() bool { return has("learn(") })
+	until(t, "the learning rule", func() bool { return has("learn(table=9") && has("learn(table=10") })
+	ovs.Inject("br0", 1, append([]byte{2, 0, 0, 0, 0, 9, 2, 0, 0, 0, 0, 3, 8, 6, 0, 1, 8, 0, 6, 4, 0, 2, 2, 0, 0, 0, 0, 3, 10, 0, 0, 3}, make([]byte, 28)...))
 	ovs.Inject("br0", 1, append([]byte{2, 0, 0, 0, 0, 9, 2, 0, 0, 0, 0, 1, 0x88, 0xb5}, make([]byte, 46)...))
 	ovs.Inject("br0", 2, append([]byte{2, 0, 0, 0, 0, 9, 2, 0, 0, 0, 0, 2, 0x81, 0, 0xa0, 100, 0x88, 0xb5}, make([]byte, 46)...))
 	learned := func() bool {
 		return has("priority=1,reg4=0/0xfff,dl_dst=02:00:00:00:00:01 actions=output:1") &&
-			has("priority=1,reg4=0x64/0xfff,dl_dst=02:00:00:00:00:02 actions=output:2")
+			has("priority=1,reg4=0x64/0xfff,dl_dst=02:00:00:00:00:02 actions=output:2") &&
+			has("priority=1,reg6=0x5,reg7=0xa000003 actions=load:0x20000000003->NXM_OF_ETH_DST[],load:0x1->NXM_NX_REG3[]")
 	}
 	until(t, "the learned rules", learned)
 

@@ -46,6 +46,11 @@ func (p ports) action(a flow.Action) (out flow.Action, missing string) {
 			a.Port, missing = p.resolve(a.Port)
 			return a, missing
 		}
+	case flow.ResubmitFrom:
+		if a.Port.Name != "" {
+			a.Port, missing = p.resolve(a.Port)
+			return a, missing
+		}
 	case flow.Clone:
 		actions, missing := p.actions(a.Actions())
 		copy(a[:], actions)

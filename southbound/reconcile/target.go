@@ -311,8 +311,8 @@ func (t *target) eachPort(c *cell, f func(string)) {
 		f(n)
 	}
 	for a := range flow.Deep(w.actions) {
-		if o, ok := a.(flow.Output); ok && o.Port.Name != "" {
-			f(o.Port.Name)
+		if name := flow.PortOf(a).Name; name != "" {
+			f(name)
 		}
 	}
 }
@@ -335,10 +335,8 @@ func (t *target) missingOf(c *cell, w *claim) string {
 		return missing
 	}
 	for a := range flow.Deep(w.actions) {
-		if o, ok := a.(flow.Output); ok {
-			if _, missing := t.ports.resolve(o.Port); missing != "" {
-				return missing
-			}
+		if _, missing := t.ports.resolve(flow.PortOf(a)); missing != "" {
+			return missing
 		}
 	}
 	missing := ""

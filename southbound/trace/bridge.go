@@ -48,7 +48,7 @@ func (b *Bridge) Port(x flow.Port) (Port, bool) {
 
 // First returns the rule of the first table that takes a packet from a port, or nil.
 func (b *Bridge) First(in Port, p Packet) *Rule {
-	r, _ := b.lookup(0, &cursor{Packet: p, bridge: b, in: in})
+	r, _ := b.lookup(0, &cursor{Packet: p.withTTL(), bridge: b, in: in})
 	return r
 }
 

@@ -46,6 +46,8 @@ func (c *cursor) Get(f flow.Field) uint64 {
 		return uint64(flow.VLANID(c.VLAN))
 	case flow.FieldIPProto:
 		return uint64(c.Protocol)
+	case flow.FieldIPTTL:
+		return uint64(c.TTL)
 	case flow.FieldTCPFlags:
 		return uint64(c.TCPFlags)
 	case flow.FieldICMPType:
@@ -81,6 +83,8 @@ func (c *cursor) Set(f flow.Field, v uint64) {
 		c.SrcPort = uint16(v)
 	case flow.FieldTCPDst, flow.FieldUDPDst, flow.FieldSCTPDst:
 		c.DstPort = uint16(v)
+	case flow.FieldIPTTL:
+		c.TTL = uint8(v)
 	case flow.FieldICMPType:
 		c.ICMPType = uint8(v)
 	case flow.FieldTunID:

@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 
@@ -23,6 +24,10 @@ type Packet struct {
 	SrcPort, DstPort uint16 // 0 for ICMP
 	TCPFlags         uint16
 	ICMPType         uint8
+	// TTL counts as 64 if it is 0 when a trace begins.
+	TTL uint8
+	// Length is the length of the frame. Adding or removing a VLAN tag does not change it.
+	Length uint16
 	// TunID and TunDst are those of the tunnel that the packet leaves by.
 	TunID  uint64
 	TunDst netip.Addr
@@ -30,6 +35,15 @@ type Packet struct {
 	TunSrc netip.Addr
 	// PktMark survives patch ports. A Network clears it on tunnels and wires.
 	PktMark uint32
+}
+
+// defaultTTL is the TTL that Linux sends with.
+const defaultTTL = 64
+
+// withTTL returns p with the default TTL if it has none.
+func (p Packet) withTTL() Packet {
+	p.TTL = cmp.Or(p.TTL, defaultTTL)
+	return p
 }
 
 // Answer returns what the receiver of p sends if it accepts p. It has no Ethernet header yet.

@@ -45,7 +45,7 @@ type cursor struct {
 // Trace returns the ways of all copies of a packet that comes to a bridge by a port.
 func (t *Tracer) Trace(b *Bridge, in Port, p Packet) []Path {
 	t.paths, t.lookups = nil, 0
-	t.enter(nil, b, in, p)
+	t.enter(nil, b, in, p.withTTL())
 	return t.paths
 }
 
@@ -68,28 +68,47 @@ func (t *Tracer) end(c *cursor, e End, p Port) {
 	t.paths = append(t.paths, Path{Steps: c.steps, End: e, Port: p, Packet: c.Packet})
 }
 
-func (t *Tracer) table(c *cursor, table uint8) {
+func (t *Tracer) table(c *cursor, table uint8) { t.tableFrom(c, c.in, table) }
+
+// tableFrom looks the packet up as if it had arrived on in, and applies the rule that it finds.
+func (t *Tracer) tableFrom(c *cursor, in Port, table uint8) {
 	if t.lookups++; t.lookups > maxLookups || len(c.steps) > maxSteps {
 		t.end(c, Loop, Port{})
 		return
 	}
-	r, tied := c.bridge.lookup(table, c)
+	key := *c
+	key.in = in
+	r, tied := c.bridge.lookup(table, &key)
 	c.steps = append(slices.Clip(c.steps), Step{Bridge: c.bridge, In: c.in, Packet: c.Packet, Table: table, Rule: r, Tied: tied})
 	if r == nil {
 		return
 	}
-	t.apply(c, r.Actions)
-	if r.Goto != 0 {
+	if t.apply(c, r.Actions) && r.Goto != 0 {
 		t.table(c, r.Goto)
 	}
 }
 
-// apply does actions. Meters let the packet pass, and nothing is learned.
-func (t *Tracer) apply(c *cursor, actions []flow.Action) {
+// apply does actions. Meters let the packet pass, and nothing is learned. It returns false if an
+// expired TTL has stopped it.
+func (t *Tracer) apply(c *cursor, actions []flow.Action) bool {
 	for _, a := range actions {
 		switch a := a.(type) {
 		case flow.Resubmit:
 			t.table(c, a.Table)
+		case flow.ResubmitFrom:
+			in, _ := c.bridge.Port(a.Port)
+			t.tableFrom(c, in, a.Table)
+		case flow.DecTTL:
+			if c.TTL <= 1 {
+				return false
+			}
+			flow.Rewrite(c, a)
+		case flow.CheckLength:
+			result := c.Get(a.Into) &^ 1
+			if c.Length > a.Max {
+				result |= 1
+			}
+			c.Set(a.Into, result)
 		case flow.Clone:
 			t.fork(c, func(c *cursor) { t.apply(c, a.Actions()) })
 		case flow.CT:
@@ -105,6 +124,7 @@ func (t *Tracer) apply(c *cursor, actions []flow.Action) {
 			flow.Rewrite(c, a)
 		}
 	}
+	return true
 }
 
 func (t *Tracer) group(c *cursor, g flow.Group) {

@@ -50,7 +50,7 @@ func TestOnlyTheAnswerOfACommittedConnectionIsTranslatedBack(t *testing.T) {
 		"table=0,priority=1,ip,in_port=2,actions=ct(table=1,zone=7,nat)", "table=1,priority=1,ct_state=+est+rpl+trk,ip,actions=output:1")
 	tracer := New(mirror{})
 	out := tracer.Trace(b, b.Ports[0], syn)[0].Packet
-	if back := tracer.Trace(b, b.Ports[1], out.Answer())[0]; out.Source() != "192.0.2.1:1024" || back.End != Arrived || back.Packet != syn.Answer() {
+	if back := tracer.Trace(b, b.Ports[1], out.Answer())[0]; out.Source() != "192.0.2.1:1024" || back.End != Arrived || back.Packet != syn.Answer().withTTL() {
 		t.Errorf("%s leaves, and %s ends with %d", out, back.Packet, back.End)
 	}
 	if back := New(mirror{}).Trace(b, b.Ports[1], out.Answer())[0]; back.End != Dropped {
@@ -81,5 +81,38 @@ func TestTunnelSourceVLANAndMulticastBitAreRead(t *testing.T) {
 	p.TunSrc, p.VLAN, p.EthDst[0] = netip.MustParseAddr("192.0.2.7"), 0x64, 1
 	if got := New(mirror{}).Trace(b, b.Ports[0], p)[0].Packet.PktMark; got != 0x10064 {
 		t.Errorf("pkt_mark is %#x", got)
+	}
+}
+
+func TestTTLIsMatchedAndDecrementedUntilItExpires(t *testing.T) {
+	b := bridgeOf(t, "table=0,priority=2,ip,nw_ttl=9,actions=CONTROLLER:128", "table=0,priority=1,ip,actions=dec_ttl,goto_table:1", "table=1,priority=0,actions=output:2")
+	for _, c := range []struct {
+		sent, left uint8
+		end        End
+	}{{0, 63, Arrived}, {2, 1, Arrived}, {1, 1, Dropped}, {9, 9, Controller}} {
+		p := syn
+		p.TTL = c.sent
+		if got := New(mirror{}).Trace(b, b.Ports[0], p)[0]; got.End != c.end || got.Packet.TTL != c.left {
+			t.Errorf("TTL %d: end %d with TTL %d", c.sent, got.End, got.Packet.TTL)
+		}
+	}
+}
+
+func TestLengthCheckWritesOnlyBitZero(t *testing.T) {
+	b := bridgeOf(t, "table=0,priority=0,actions=load:0x3->NXM_NX_REG1[],check_pkt_larger(1514)->NXM_NX_REG1[0],goto_table:1",
+		"table=1,priority=0,reg1=0x2,actions=output:2", "table=1,priority=0,reg1=0x3,actions=CONTROLLER:128")
+	for length, want := range map[uint16]End{1514: Arrived, 1515: Controller} {
+		p := syn
+		p.Length = length
+		if got := New(mirror{}).Trace(b, b.Ports[0], p)[0].End; got != want {
+			t.Errorf("%d bytes: end %d, want %d", length, got, want)
+		}
+	}
+}
+
+func TestPortOfAResubmitCountsOnlyForItsLookup(t *testing.T) {
+	b := bridgeOf(t, "table=0,priority=0,actions=resubmit(2,1)", "table=1,priority=0,in_port=2,actions=goto_table:2", "table=2,priority=0,in_port=1,actions=output:2")
+	if got := New(mirror{}).Trace(b, b.Ports[0], syn)[0]; got.End != Arrived || got.Port.Number != 2 {
+		t.Errorf("end %d at port %d", got.End, got.Port.Number)
 	}
 }

@@ -11,6 +11,7 @@ const (
 	ActionOutput       uint16 = 0
 	ActionPushVLAN     uint16 = 17
 	ActionPopVLAN      uint16 = 18
+	ActionDecTTL       uint16 = 24
 	ActionGroup        uint16 = 22
 	ActionSetField     uint16 = 25
 	ActionExperimenter uint16 = 0xffff
@@ -27,6 +28,8 @@ const (
 	NiciraNAT      uint16 = 36
 	NiciraClone    uint16 = 42
 	NiciraLearn2   uint16 = 45 // with a limit
+
+	NiciraCheckLength uint16 = 49
 
 	CTCommit   uint16 = 1
 	CTNoTable  uint8  = 0xff

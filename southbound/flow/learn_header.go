@@ -1,0 +1,104 @@
+package flow
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+
+	"kvnet/southbound/internal/ofwire"
+)
+
+// learnHeader is what precedes the specs in LearnPort and LearnNeighbour.
+type learnHeader struct {
+	table       uint8
+	hardTimeout uint16
+	cookie      uint64
+}
+
+const (
+	learnPriority = 1
+	learnLimit    = 8192
+)
+
+// text writes the whole action.
+func (h learnHeader) text(specs string) string {
+	timeout := ""
+	if h.hardTimeout != 0 {
+		timeout = fmt.Sprintf("hard_timeout=%d,", h.hardTimeout)
+	}
+	return fmt.Sprintf("learn(table=%d,%spriority=%d,delete_learned,cookie=%s,limit=%d,%s)",
+		h.table, timeout, learnPriority, hex(h.cookie), learnLimit, specs)
+}
+
+func parseLearnHeader(in string) (h learnHeader, err error) {
+	fixed := map[string]bool{}
+	for word := range strings.SplitSeq(in, ",") {
+		switch name, value, _ := strings.Cut(word, "="); {
+		case word == "delete_learned", word == fmt.Sprint("priority=", learnPriority), word == fmt.Sprint("limit=", learnLimit):
+			fixed[name] = true
+		case name == "table":
+			h.table, err = number[uint8](value)
+		case name == "hard_timeout":
+			h.hardTimeout, err = number[uint16](value)
+		case name == "cookie":
+			h.cookie, err = number[uint64](value)
+		default:
+			err = errors.New("unsupported argument of learn")
+		}
+		if err != nil {
+			return h, fmt.Errorf("%s: %w", word, err)
+		}
+	}
+	if len(fixed) != 3 {
+		return h, fmt.Errorf("learning needs priority=%d, delete_learned and limit=%d", learnPriority, learnLimit)
+	}
+	return h, nil
+}
+
+func (c actionCheck) learnHeader(h learnHeader) error {
+	switch {
+	case c.bucket:
+		return errors.New("a bucket cannot learn")
+	case h.table > 254:
+		return errors.New("table 255 does not exist")
+	case h.cookie == 0 || h.cookie>>48 != 0:
+		return errors.New("the cookie of a learned rule must be from 1 to 2^48-1")
+	}
+	return nil
+}
+
+func (h learnHeader) append(b []byte) []byte {
+	b = be.AppendUint16(b, 0) // no idle timeout
+	b = be.AppendUint16(be.AppendUint16(b, h.hardTimeout), learnPriority)
+	b = be.AppendUint16(be.AppendUint64(b, h.cookie), ofwire.LearnDelete)
+	b = append(b, h.table, 0, 0, 0, 0, 0)                     // no FIN timeouts
+	return append(be.AppendUint32(b, learnLimit), 0, 0, 0, 0) // no result field
+}
+
+// decodeLimitedLearn reads the header, and finds the action whose encoding equals the body.
+func decodeLimitedLearn(body *ofwire.Reader) Action {
+	all := body.Data
+	var h learnHeader
+	body.Skip(2)
+	h.hardTimeout = body.U16()
+	body.Skip(2)
+	h.cookie = body.U64()
+	body.Skip(2)
+	h.table = body.U8()
+	body.Rest()
+	equals := func(encoded []byte) bool {
+		pad, ok := bytes.CutPrefix(all, encoded)
+		return ok && len(pad) < 8 && ofwire.Uint(pad) == 0
+	}
+	for _, variant := range [...]bool{false, true} {
+		if a := (LearnPort{ByMetadata: variant}).with(h); equals(appendLearnPort(nil, a)) {
+			return a
+		}
+		if a := (LearnNeighbour{FromARP: variant}).with(h); equals(appendLearnNeighbour(nil, a)) {
+			return a
+		}
+	}
+	body.Fail("unsupported learn with a limit: %x", all)
+	return nil
+}

@@ -1,0 +1,65 @@
+package flow
+
+import "kvnet/southbound/internal/ofwire"
+
+// LearnNeighbour has the switch learn the MAC of the packet's sender (NXAST_LEARN2). It adds a
+// rule for packets with this packet's reg6, and with the sender's IPv4 address in reg7. That rule
+// sets their destination MAC to this packet's source MAC, and reg3 to 1. Lifetime and limit are
+// as for LearnPort.
+type LearnNeighbour struct {
+	Table       uint8
+	HardTimeout uint16 // in seconds since the sender was last seen; 0: none
+	Cookie      uint64 // from 1 to 1<<48 - 1
+	// FromARP takes the sender's address from arp_spa instead of ip_src.
+	FromARP bool
+}
+
+func (LearnNeighbour) action() {}
+
+func (a LearnNeighbour) header() learnHeader { return learnHeader{a.Table, a.HardTimeout, a.Cookie} }
+
+func (a LearnNeighbour) with(h learnHeader) LearnNeighbour {
+	return LearnNeighbour{h.table, h.hardTimeout, h.cookie, a.FromARP}
+}
+
+// sender is the field with the address to learn.
+func (a LearnNeighbour) sender() *fieldInfo {
+	if a.FromARP {
+		return FieldARPSPA.info()
+	}
+	return FieldIPSrc.info()
+}
+
+func (a LearnNeighbour) specs() string {
+	sender := "NXM_OF_IP_SRC[]"
+	if a.FromARP {
+		sender = "NXM_OF_ARP_SPA[]"
+	}
+	return "NXM_NX_REG6[],NXM_NX_REG7[]=" + sender + ",load:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],load:0x1->NXM_NX_REG3[]"
+}
+
+// String implements Action.
+func (a LearnNeighbour) String() string { return a.header().text(a.specs()) }
+
+// parse reads the arguments of learn that precede the specs into a.
+func (a LearnNeighbour) parse(in string) (Action, error) {
+	h, err := parseLearnHeader(in)
+	return a.with(h), err
+}
+
+func (c actionCheck) learnNeighbour(a LearnNeighbour) error {
+	if err := c.learnHeader(a.header()); err != nil {
+		return err
+	}
+	return c.present(a.sender())
+}
+
+func appendLearnNeighbour(b []byte, a LearnNeighbour) []byte {
+	scope, address, found := FieldReg6.info().nxm, FieldReg7.info().nxm, FieldReg3.info().nxm
+	src, dst := FieldEthSrc.info().nxm, FieldEthDst.info().nxm
+	b = a.header().append(b)
+	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, scope), scope), scope)
+	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, address), a.sender().nxm), address)
+	b = appendLearnField(appendLearnField(appendLearnHead(b, ofwire.LearnLoad, dst), src), dst)
+	return appendLearnField(be.AppendUint32(appendLearnHead(b, ofwire.LearnValue|ofwire.LearnLoad, found), 1), found)
+}
