@@ -157,7 +157,11 @@ test-overlay: root deps build ## Run the packet tests on tunnel networks (OVERLA
 
 .PHONY: test-tenants
 test-tenants: root deps build ## Run all cases of tenant networks, with keepalived
-	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants $(TESTFLAGS)
+	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants -skip '^TestRouter' $(TESTFLAGS)
+
+.PHONY: test-router
+test-router: root deps build ## Run all cases of routers: TTL, MTU, static routes, FTP
+	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants -run '^TestRouter' $(TESTFLAGS)
 
 FAULTS ?= all
 KILLS  ?= 5
@@ -225,7 +229,11 @@ test-overlay-kernel: kernel ## Run a part of test-overlay (ON_KERNEL=regexp)
 
 .PHONY: test-tenants-kernel
 test-tenants-kernel: kernel ## Run the short cases of test-tenants
-	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.parallel 1 -test.timeout 3h $(TESTFLAGS)
+	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.parallel 1 -test.timeout 3h -test.skip '^TestRouter' $(TESTFLAGS)
+
+.PHONY: test-router-kernel
+test-router-kernel: kernel ## Run the short cases of test-router
+	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.timeout 3h -test.run '^TestRouter' $(TESTFLAGS)
 
 .PHONY: test-faults-kernel
 test-faults-kernel: kernel ## Run the gateway cases of test-faults

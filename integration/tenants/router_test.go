@@ -1,0 +1,142 @@
+package tenants
+
+import (
+	"net/http"
+	"net/netip"
+	"os"
+	"testing"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/integration/server"
+)
+
+// layoutPair is the layouts of a tenant's two networks.
+type layoutPair struct{ first, second layout }
+
+func (p layoutPair) String() string {
+	if p.first == p.second {
+		return p.first.String()
+	}
+	return p.first.String() + " and " + p.second.String()
+}
+
+// TestRouter runs each case with each of its layouts. The short suite runs the first layout of the
+// cases that are marked short.
+func TestRouter(t *testing.T) {
+	t.Parallel()
+	const short, long = true, false
+	var (
+		dedicated  = layoutPair{vxlan, vxlan}
+		onBrInt    = layoutPair{vxlanOnBrInt, vxlanOnBrInt}
+		mixed      = layoutPair{vxlan, geneveBrInt}
+		vlans      = layoutPair{vlan, vlan}
+		fromTunnel = layoutPair{vxlanOnBrInt, vlan}
+		tunnels    = []layoutPair{mixed, dedicated, onBrInt, {geneveBrInt, gre}}
+		common     = []layoutPair{dedicated, onBrInt, vlans}
+		all        = []layoutPair{mixed, dedicated, onBrInt, vlans, fromTunnel, {flat, vxlan}}
+	)
+	s := newRouterSite(t)
+	for _, c := range []struct {
+		name    string
+		test    func(*site, layoutPair)
+		short   bool
+		layouts []layoutPair
+	}{
+		{"workers route between tunnel networks", distributedRouting, short, tunnels},
+		{"a member is reached through its VIP and directly", memberAndVIP, short, all},
+		{"ten members get equal shares", evenShares, short, []layoutPair{onBrInt}},
+
+		{"TTL is decremented and expires", timeExceeded, short, all},
+		{"a packet with DF that is too large is refused", fragmentationNeeded, short, all},
+		{"large datagrams without DF arrive", largeDatagrams, short, common},
+		{"every gateway address answers pings", gatewayPings, long, all},
+		{"ICMP errors are limited for each router", icmpMeter, long, []layoutPair{dedicated, vlans}},
+		{"NAT translates ICMP errors", icmpErrorsThroughNAT, short, common},
+
+		{"external addresses need no upstream router", externalOnLink, short, common},
+
+		{"static routes lead through VMs", routesThroughVMs, short, all},
+		{"a static route follows a virtual next hop", virtualNextHop, long, common},
+		{"a static route leads to an external host", externalNextHop, long, common},
+
+		{"FTP opens the announced connection", ftpHelper, short, common},
+		{"TFTP opens the announced connection", tftpHelper, short, common},
+
+		// Last, so that the short suite need not wait for the gateway's return.
+		{"workers route without the gateway", routingWithoutGateway, short, tunnels[:3]},
+	} {
+		s.run(c.name, c.short, func(s *site) {
+			for i, l := range c.layouts {
+				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
+			}
+		})
+	}
+}
+
+// newRouterSite returns a site whose upstream router forwards nothing.
+func newRouterSite(t *testing.T) *site {
+	t.Helper()
+	s := newSite(t)
+	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
+	s.setIPv4Option(s.ext.NS, "icmp_ratemask", "0")
+	return s
+}
+
+func TestRouterOnAnotherGateway(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	externalAcrossGateways(newRouterSite(t))
+}
+
+func TestRouterWithoutHelpers(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	helpersOff(newRouterSite(t))
+}
+
+// setIPv4Option sets a sysctl of net.ipv4 in a namespace.
+func (s *site) setIPv4Option(ns *netns.NS, name, value string) {
+	s.t.Helper()
+	s.must(ns.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/"+name, []byte(value), 0o600) }))
+}
+
+// addMixedTenant is addTenant with a layout for each network.
+func (s *site) addMixedTenant(prefix string, l layoutPair) *tenant {
+	s.t.Helper()
+	first, second := s.addNetwork(prefix, l.first, firstSubnet), s.addNetwork(prefix, l.second, secondSubnet)
+	return &tenant{s.addRouter(prefix, s.newMAC(), first, second), first, second}
+}
+
+// floatingIPOf creates a floating IP for a VM.
+func (s *site) floatingIPOf(t *tenant, vm *host) netip.Addr {
+	s.t.Helper()
+	address, warnings := s.addFloatingIP("fip", t.router, vm.name, vm.ip)
+	s.expectNoWarning("the floating IP of "+vm.name, warnings)
+	return address
+}
+
+// balancerOf creates a load balancer for tcpPort and udpPort, and returns its VIP.
+func (s *site) balancerOf(n *network, members ...*host) netip.Addr {
+	s.t.Helper()
+	var addresses []netip.Addr
+	for _, m := range members {
+		addresses = append(addresses, m.ip)
+	}
+	name, vip := s.newName("lb"), n.address(200)
+	s.create("loadbalancer", name, object{"name": name, "vip": vip, "networkId": n.id, "members": addresses, "rules": []object{
+		{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
+		{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
+	}})
+	return vip
+}
+
+// putRoutes replaces the static routes of a tenant's router.
+func (s *site) putRoutes(t *tenant, routes ...object) response {
+	s.t.Helper()
+	return s.request(http.MethodPut, server.ObjectPath("router", t.name), object{
+		"name": t.name, "mac": t.mac.String(), "enableSnat": true, "internal": []string{t.first.id, t.second.id},
+		"external": object{"ip": t.snat, "network": "external"}, "peerRouter": object{"ip": lab.PeerIP}, "routes": append([]object{}, routes...),
+	})
+}
