@@ -266,3 +266,8 @@ demo-kubevirt: root kubernetes build ## Apply deploy/examples and migrate a VM (
 bench: build ## Run the benchmarks
 	@$(GO) run ./integration/cmd/bench -binary bin/kvnet
 	$(GO) test -run '^$$' -bench . -benchmem $(TESTFLAGS) $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -rn1 dirname | sort -u)
+
+.PHONY: bench-ovn
+bench-ovn: root deps build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths')
+	@.ci/deps ovn-northd ovn-controller
+	@$(GO) run ./integration/cmd/benchovn -binary bin/kvnet $(BENCHFLAGS)

@@ -1,0 +1,139 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"kvnet/integration/lab"
+)
+
+// Tables of the northbound database.
+const (
+	switches    = "Logical_Switch"
+	switchPorts = "Logical_Switch_Port"
+	routers     = "Logical_Router"
+	portGroups  = "Port_Group"
+	balancers   = "Load_Balancer"
+	dhcpOptions = "DHCP_Options"
+)
+
+type ovn struct{ north, south database }
+
+func (o *ovn) createExternalNetwork(ctx context.Context) error {
+	var t transaction
+	t.insert(switches, "external", object{"name": "external", "ports": t.insert(switchPorts, "uplink", object{
+		"name": "uplink", "type": "localnet", "addresses": "unknown", "options": stringMap("network_name", "external"),
+	})})
+	return o.north.commit(ctx, t)
+}
+
+func (o *ovn) Create(ctx context.Context, objects Objects) error {
+	var north, south transaction
+	for _, n := range objects.Networks {
+		if n.first() {
+			north.addRouter(n.tenant())
+			north.addGroup(n.tenant().group())
+		}
+		north.addNetwork(n)
+	}
+	for _, p := range objects.Ports {
+		north.addPort(p)
+		if p.Worker == Absent {
+			// This does the work of the absent ovn-controller. ovn-northd creates all bindings at once.
+			if south == nil {
+				south.waitRow("Port_Binding", where("logical_port", p.Name()))
+			}
+			south.update("Port_Binding", where("logical_port", p.Name()), object{"chassis": ref("Chassis", Absent), "up": true})
+		}
+	}
+	if p := objects.Floating; p != nil {
+		north.addNAT(p.Network.tenant(), "dnat_and_snat", FloatingIP.String(), p.IP().String())
+	}
+	if objects.Member != nil {
+		north.addBalancer(*objects.Member)
+	}
+	if err := o.north.commit(ctx, north); err != nil || south == nil {
+		return err
+	}
+	return o.south.commit(ctx, south)
+}
+
+func (o *ovn) SetMember(ctx context.Context, member Port) error {
+	var t transaction
+	t.update(balancers, where("name", "web"), object{"vips": vips(member)})
+	return o.north.commit(ctx, t)
+}
+
+func (t *transaction) addRouter(owner tenant) {
+	name, uplink := owner.router(), owner.router()+"-external"
+	t.insert(routers, name, object{
+		"name": name,
+		// Without these options, every router has rules for every other router on the external network.
+		"options":       stringMap("dynamic_neigh_routers", "true", "always_learn_from_arp_request", "false"),
+		"static_routes": t.insert("Logical_Router_Static_Route", name, object{"ip_prefix": "0.0.0.0/0", "nexthop": lab.PeerIP}),
+	})
+	t.connect(name, "external", object{
+		"mac": owner.mac(), "networks": owner.snatIP() + "/24",
+		"gateway_chassis": t.insert("Gateway_Chassis", name, object{"name": uplink, "chassis_name": Gateway, "priority": 1}),
+	})
+	t.insert("Static_MAC_Binding", name, object{"logical_port": uplink, "ip": lab.PeerIP, "mac": lab.PeerMAC})
+}
+
+// connect adds a router port and its peer on a switch.
+func (t *transaction) connect(router, network string, port object) {
+	name, peer := router+"-"+network, network+"-"+router
+	port["name"] = name
+	t.add(routers, router, "ports", t.insert("Logical_Router_Port", name, port))
+	t.add(switches, network, "ports", t.insert(switchPorts, peer, object{
+		"name": peer, "type": "router", "addresses": "router", "options": stringMap("router-port", name),
+	}))
+}
+
+func (t *transaction) addGroup(name string) {
+	var acls []any
+	acl := func(direction string, priority int, action, match string) {
+		acls = append(acls, t.insert("ACL", match, object{"direction": direction, "priority": priority, "action": action, "match": match}))
+	}
+	from, to := "inport == @"+name, "outport == @"+name
+	acl("from-lport", 1001, "drop", from+" && ip")
+	acl("to-lport", 1001, "drop", to+" && ip")
+	acl("from-lport", 1002, "allow-related", from+" && ip4")
+	acl("to-lport", 1002, "allow-related", fmt.Sprintf("%s && ip4.src == $%s_ip4", to, name))
+	acl("to-lport", 1002, "allow-related", fmt.Sprintf("%s && ip4 && tcp.dst == %d", to, ServicePort))
+	t.insert(portGroups, name, object{"name": name, "acls": set(acls...)})
+}
+
+func (t *transaction) addNetwork(n Network) {
+	gatewayMAC := mac(3, int(n), 0)
+	t.insert(switches, n.name(), object{"name": n.name()})
+	t.insert(dhcpOptions, n.name(), object{"cidr": n.cidr(), "options": stringMap(
+		"server_id", n.gatewayIP(), "server_mac", gatewayMAC, "router", n.gatewayIP(), "lease_time", "3600", "mtu", strconv.Itoa(MTU),
+	)})
+	t.connect(n.tenant().router(), n.name(), object{"mac": gatewayMAC, "networks": n.withPrefix(n.address(1))})
+	t.addNAT(n.tenant(), "snat", n.tenant().snatIP(), n.cidr())
+}
+
+func (t *transaction) addNAT(owner tenant, kind, outside, inside string) {
+	t.add(routers, owner.router(), "nat", t.insert("NAT", inside, object{"type": kind, "external_ip": outside, "logical_ip": inside}))
+}
+
+func (t *transaction) addPort(p Port) {
+	addresses := p.MAC() + " " + p.IP().String()
+	port := t.insert(switchPorts, p.Name(), object{
+		"name": p.Name(), "addresses": addresses, "port_security": addresses, "dhcpv4_options": ref(dhcpOptions, p.Network.name()),
+	})
+	t.add(switches, p.Network.name(), "ports", port)
+	t.add(portGroups, p.Network.tenant().group(), "ports", port)
+}
+
+// addBalancer attaches the load balancer to the router, and to the network of its clients.
+func (t *transaction) addBalancer(member Port) {
+	balancer := t.insert(balancers, "web", object{"name": "web", "protocol": "tcp", "vips": vips(member)})
+	t.add(routers, vipNetwork.tenant().router(), "load_balancer", balancer)
+	t.add(switches, Network(0).name(), "load_balancer", balancer)
+}
+
+func vips(member Port) []any {
+	return stringMap(fmt.Sprintf("%s:%d", VIP, ServicePort), fmt.Sprintf("%s:%d", member.IP(), ServicePort))
+}

@@ -1,0 +1,194 @@
+package measure
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"kvnet/integration/cmd/benchovn/internal/backend"
+	"kvnet/integration/cmd/benchovn/internal/report"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+)
+
+// path is a client and the address at which it reaches a server.
+type path struct {
+	name               string
+	from               backend.Port
+	to                 netip.Addr
+	server             string
+	tunnels, megaflows *report.Goal
+}
+
+var (
+	switchedPath = path{name: "one network, two workers", from: client, to: remote.IP(), server: remote.Name()}
+
+	allPaths = []path{
+		{name: "one network, one worker", from: client, to: local.IP(), server: local.Name()},
+		switchedPath,
+		{name: "routed, one worker", from: client, to: routedLocal.IP(), server: routedLocal.Name(), tunnels: report.AtMost(0)},
+		{name: "routed, two workers", from: client, to: routedRemote.IP(), server: routedRemote.Name(), tunnels: report.AtMost(1)},
+		{name: "SNAT", from: client, to: internet, server: lab.External, megaflows: report.AtMost(24)},
+		{name: "floating IP", from: floating, to: internet, server: lab.External},
+		{name: "load balancer", from: client, to: backend.VIP, server: routedRemote.Name()},
+	}
+)
+
+func (c Config) selectedPaths() []path {
+	return slices.DeleteFunc(slices.Clone(allPaths), func(p path) bool { return !strings.Contains(p.name, c.Path) })
+}
+
+const switchCPU = "switch CPU, ms/MB"
+
+// paths measures the cost of forwarding on each path, and then which paths need the gateway.
+func (c *comparison) paths(ctx context.Context) error {
+	c.table = "Paths"
+	for _, p := range c.selectedPaths() {
+		c.column = p.name
+		if err := c.sample(ctx, c.Samples, c.transfer(p), row{name: switchCPU, goal: report.WithinSpread()}, row{name: "Mbit/s"}); err != nil {
+			return err
+		}
+		if err := c.sample(ctx, 1, countHops(p), row{name: "tunnels crossed", goal: p.tunnels}, row{name: "datapath passes"}); err != nil {
+			return err
+		}
+		if err := c.sample(ctx, 1, c.countMegaflows(p), row{name: "megaflows", goal: p.megaflows}); err != nil {
+			return err
+		}
+	}
+	return c.withoutGateway(ctx)
+}
+
+// transfer samples the CPU time of all switches for a megabyte, and the throughput.
+func (c *comparison) transfer(p path) sampler {
+	return func(ctx context.Context, s *site, _ int) ([]float64, error) {
+		elapsed, cpu, err := cost(s.allSwitches(), func() error { return s.request(ctx, p.from, p.to, p.server, bulk(c.Megabytes*1e6)) })
+		return []float64{milliseconds(cpu) / float64(c.Megabytes), 8 * float64(c.Megabytes) / elapsed.Seconds()}, err
+	}
+}
+
+// countHops samples the tunnels and datapath passes for each packet of a transfer, in both directions.
+func countHops(p path) sampler {
+	return func(ctx context.Context, s *site, _ int) ([]float64, error) {
+		before, err := s.readCounters(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.request(ctx, p.from, p.to, p.server, paced); err != nil {
+			return nil, err
+		}
+		after, err := s.readCounters(ctx, p)
+		// Rounding hides ARP and other stray packets.
+		perPacket := func(n float64) float64 { return math.Round(10*n/(after.sent-before.sent)) / 10 }
+		return []float64{perPacket(after.tunneled - before.tunneled), perPacket(after.passes - before.passes)}, err
+	}
+}
+
+// counters counts the packets that both ends of a path sent, those that the nodes sent to each
+// other, and the lookups in their datapaths.
+type counters struct{ sent, tunneled, passes float64 }
+
+func (s *site) readCounters(ctx context.Context, p path) (c counters, err error) {
+	add := func(sum *float64) func(float64, error) {
+		return func(v float64, failure error) { *sum, err = *sum+v, errors.Join(err, failure) }
+	}
+	add(&c.sent)(packetsSent(s.guest(p.from)))
+	add(&c.sent)(packetsSent(s.Host(p.server).NS))
+	for _, n := range s.nodes {
+		add(&c.tunneled)(packetsSent(n.NS))
+		stats, failure := n.Appctl(ctx, "dpif-netdev/pmd-stats-show")
+		if failure != nil {
+			return c, failure
+		}
+		add(&c.passes)(numberAfter(stats, "packets received:"))
+		add(&c.passes)(numberAfter(stats, "packet recirculations:"))
+	}
+	return c, err
+}
+
+// packetsSent reads the counter of eth0, which on a node leads to the other nodes.
+func packetsSent(ns *netns.NS) (float64, error) {
+	var text []byte
+	if err := ns.Do(func() (err error) {
+		text, err = os.ReadFile("/proc/thread-self/net/dev")
+		return err
+	}); err != nil {
+		return 0, err
+	}
+	_, line, _ := strings.Cut(string(text), " eth0:")
+	fields := strings.Fields(line)
+	const txPackets = 9
+	if len(fields) <= txPackets {
+		return 0, fmt.Errorf("%s has no eth0", ns.Name)
+	}
+	return numberAfter(fields[txPackets], "")
+}
+
+// countMegaflows samples the IPv4 megaflows on all nodes after 100 short connections.
+func (c *comparison) countMegaflows(p path) sampler {
+	return func(ctx context.Context, s *site, _ int) ([]float64, error) {
+		for _, n := range s.nodes {
+			if _, err := n.Appctl(ctx, "revalidator/purge"); err != nil {
+				return nil, err
+			}
+		}
+		for range 100 {
+			if err := s.request(ctx, p.from, p.to, p.server, bulk(1)); err != nil {
+				return nil, err
+			}
+		}
+		var dump strings.Builder
+		for _, n := range s.nodes {
+			flows, err := n.Appctl(ctx, "dpctl/dump-flows", "--names")
+			if err != nil {
+				return nil, err
+			}
+			fmt.Fprintf(&dump, "# %s\n%s", n.Name, flows)
+		}
+		if c.DumpDir != "" {
+			name := strings.NewReplacer(", ", "-", " ", "-").Replace(p.name) + "." + s.name + ".txt"
+			if err := os.WriteFile(filepath.Join(c.DumpDir, name), []byte(dump.String()), 0o644); err != nil {
+				return nil, err
+			}
+		}
+		return []float64{float64(strings.Count(dump.String(), "eth_type(0x0800)"))}, nil
+	}
+}
+
+// withoutGateway disconnects the gateways, and tries each path that stays inside the cluster.
+func (c *comparison) withoutGateway(ctx context.Context) error {
+	for _, s := range c.sites {
+		if err := s.Node(backend.Gateway).Unplug(ctx); err != nil {
+			return err
+		}
+	}
+	// What counts is the state after the controller has noticed.
+	const patience = 5 * time.Second
+	if err := sleep(ctx, patience); err != nil {
+		return err
+	}
+	for _, p := range c.selectedPaths() {
+		if p.server == lab.External {
+			continue
+		}
+		c.column = p.name
+		if err := c.sample(ctx, 1, func(ctx context.Context, s *site, _ int) ([]float64, error) {
+			attempt, cancel := context.WithTimeout(ctx, patience)
+			defer cancel()
+			works := 0.0
+			if s.waitServer(attempt, p.from, p.to, p.server) == nil {
+				works = 1
+			}
+			return []float64{works}, ctx.Err()
+		}, row{name: "works without the gateway", yesNo: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

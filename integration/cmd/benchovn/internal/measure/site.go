@@ -1,0 +1,128 @@
+package measure
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"kvnet/integration/cmd/benchovn/internal/backend"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+)
+
+// timeout bounds one sample.
+const timeout = 5 * time.Minute
+
+// The VMs of every lab. They belong to the first tenant.
+var (
+	client       = backend.Port{Network: 0, Index: 0, Worker: backend.Worker1}
+	floating     = backend.Port{Network: 0, Index: 1, Worker: backend.Worker1}
+	local        = backend.Port{Network: 0, Index: 2, Worker: backend.Worker1}
+	remote       = backend.Port{Network: 0, Index: 3, Worker: backend.Worker2}
+	routedLocal  = backend.Port{Network: 1, Index: 0, Worker: backend.Worker1}
+	routedRemote = backend.Port{Network: 1, Index: 1, Worker: backend.Worker2}
+
+	basePortCounts = []int{4, 2, 0, 0, 0}
+	internet       = netip.MustParseAddr(lab.InternetIP)
+)
+
+// site is a lab with a gateway, two workers and one of the controllers.
+type site struct {
+	*lab.Bare
+	backend.Backend
+	name         string
+	startBackend func(context.Context, *lab.Bare) (backend.Backend, error)
+
+	nodes       []*lab.Node
+	switches    map[string]process // by node
+	controllers []process
+	member      backend.Port // of the load balancer
+	background  sync.WaitGroup
+}
+
+func (s *site) start(ctx context.Context) (err error) {
+	if s.Bare, err = lab.NewBare(ctx, lab.BareConfig{Gateways: 1, Workers: 2}); err != nil {
+		return err
+	}
+	s.nodes = []*lab.Node{s.Node(backend.Gateway), s.Node(backend.Worker1), s.Node(backend.Worker2)}
+	if s.Backend, err = s.startBackend(ctx, s.Bare); err != nil {
+		return err
+	}
+	if err := s.findProcesses(ctx); err != nil {
+		return err
+	}
+	vms := []backend.Port{client, floating, local, remote, routedLocal, routedRemote}
+	for _, p := range vms {
+		if err := s.addGuest(ctx, p); err != nil {
+			return err
+		}
+	}
+	for _, name := range []string{local.Name(), remote.Name(), routedLocal.Name(), routedRemote.Name(), lab.External} {
+		if err := s.serve(s.Host(name)); err != nil {
+			return err
+		}
+	}
+	s.member = routedRemote
+	base := backend.Objects{Networks: []backend.Network{0, 1, 2, 3, 4}, Ports: vms, Floating: &floating, Member: &s.member}
+	if err := s.Create(ctx, base); err != nil {
+		return err
+	}
+	for _, p := range allPaths {
+		if err := s.waitServer(ctx, p.from, p.to, p.server); err != nil {
+			return fmt.Errorf("path %q: %w", p.name, err)
+		}
+	}
+	return s.waitIdle(ctx)
+}
+
+func (s *site) close() error {
+	if s.Bare == nil {
+		return nil
+	}
+	defer s.background.Wait()
+	return s.Close()
+}
+
+func (s *site) guest(p backend.Port) *netns.NS { return s.Host(p.Name()).NS }
+
+// addGuest plugs in the VM of a port.
+func (s *site) addGuest(ctx context.Context, p backend.Port) error {
+	h, err := s.AddHost(ctx, s.Node(p.Worker), lab.BrInt, p.Guest())
+	if err != nil {
+		return err
+	}
+	// By default, an ARP request that comes before the rules delays the first ping by a second.
+	return h.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/retrans_time_ms", []byte("10"), 0) })
+}
+
+// addInterfaces plugs in an interface without a VM for each port on a running worker.
+func (s *site) addInterfaces(ctx context.Context, ports []backend.Port) error {
+	for _, n := range s.nodes {
+		var links strings.Builder
+		var args []string
+		for _, p := range ports {
+			if p.Worker != n.Name {
+				continue
+			}
+			fmt.Fprintf(&links, "link add %[1]s type veth peer name %[1]s-vm\nlink set %[1]s addrgenmode none\nlink set %[1]s up\n", p.Name())
+			args = append(args, "--", "add-port", lab.BrInt, p.Name(), "--", "set", "interface", p.Name(),
+				"external_ids:iface-id="+p.Name(), fmt.Sprintf("external_ids:attached-mac=%q", p.MAC()))
+		}
+		if args == nil {
+			continue
+		}
+		ip := n.NS.Command(ctx, "ip", "-batch", "-")
+		ip.Stdin = strings.NewReader(links.String())
+		if out, err := ip.CombinedOutput(); err != nil {
+			return fmt.Errorf("add interfaces to %s: %w: %s", n.Name, err, out)
+		}
+		if err := n.Vsctl(ctx, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

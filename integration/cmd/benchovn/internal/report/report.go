@@ -1,0 +1,156 @@
+// Package report judges measurements of kvnet and OVN against goals, and prints them as Markdown.
+package report
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Samples are repeated measurements of one quantity. There is at least one.
+type Samples []float64
+
+func (s Samples) median() float64 {
+	sorted := slices.Sorted(slices.Values(s))
+	return (sorted[(len(s)-1)/2] + sorted[len(s)/2]) / 2
+}
+
+// withRange formats the median and, of several samples, the lowest and the highest.
+func (s Samples) withRange() string {
+	if len(s) == 1 {
+		return number(s[0])
+	}
+	return fmt.Sprintf("%s (%s–%s)", number(s.median()), number(slices.Min(s)), number(slices.Max(s)))
+}
+
+// Goal is a condition on kvnet's samples.
+type Goal struct {
+	text string
+	met  func(kvnet, ovn Samples) bool
+}
+
+// AtMost limits kvnet's median.
+func AtMost(limit float64) *Goal {
+	return &Goal{"≤ " + number(limit), func(kvnet, _ Samples) bool { return kvnet.median() <= limit }}
+}
+
+// RatioAtMost limits the ratio of kvnet's median to OVN's.
+func RatioAtMost(limit float64) *Goal {
+	return &Goal{fmt.Sprintf("ratio ≤ %.2g", limit), func(kvnet, ovn Samples) bool { return kvnet.median() <= limit*ovn.median() }}
+}
+
+// WithinSpread limits kvnet's median to OVN's highest sample.
+func WithinSpread() *Goal {
+	return &Goal{"≤ OVN's highest", func(kvnet, ovn Samples) bool { return kvnet.median() <= slices.Max(ovn) }}
+}
+
+// Figure is one quantity in one case, such as a path or a size.
+type Figure struct {
+	Table, Case, Measure string
+	Kvnet, OVN           Samples
+	// YesNo says that the value is 1 for yes and 0 for no.
+	YesNo bool
+	Goal  *Goal // nil: none
+}
+
+func (f Figure) cell() string {
+	if f.Goal != nil {
+		return "above"
+	}
+	if f.YesNo {
+		words := map[float64]string{0: "no", 1: "yes"}
+		return words[f.Kvnet.median()] + " / " + words[f.OVN.median()]
+	}
+	return number(f.Kvnet.median()) + " / " + number(f.OVN.median())
+}
+
+// Report collects the figures of a run.
+type Report struct {
+	Figures []Figure
+	// Load holds samples of the machine's load average.
+	Load Samples
+}
+
+// Markdown formats the figures with a goal as one table, and the others by their Table.
+func (r *Report) Markdown() string {
+	var b strings.Builder
+	r.writeGoals(&b)
+	for _, table := range distinct(r.Figures, func(f Figure) string { return f.Table }) {
+		writeTable(&b, table, slices.DeleteFunc(slices.Clone(r.Figures), func(f Figure) bool { return f.Table != table }))
+	}
+	if len(r.Load) > 0 {
+		fmt.Fprintf(&b, "Load average: %s.\n", r.Load.withRange())
+	}
+	return b.String()
+}
+
+func (r *Report) writeGoals(b *strings.Builder) {
+	figures := slices.DeleteFunc(slices.Clone(r.Figures), func(f Figure) bool { return f.Goal == nil })
+	if len(figures) == 0 {
+		return
+	}
+	writeHeader(b, "Measure", "Case", "kvnet", "OVN", "Ratio", "Goal", "Met")
+	for _, measure := range distinct(figures, func(f Figure) string { return f.Measure }) {
+		for _, f := range figures {
+			if f.Measure != measure {
+				continue
+			}
+			ratio, met := "", "**no**"
+			if f.OVN.median() != 0 {
+				ratio = fmt.Sprintf("%.2f", f.Kvnet.median()/f.OVN.median())
+			}
+			if f.Goal.met(f.Kvnet, f.OVN) {
+				met = "yes"
+			}
+			writeRow(b, f.Measure, f.Case, f.Kvnet.withRange(), f.OVN.withRange(), ratio, f.Goal.text, met)
+		}
+	}
+	b.WriteString("\n")
+}
+
+// writeTable writes a column for each case, and a row for each measure that the goals do not cover.
+func writeTable(b *strings.Builder, title string, figures []Figure) {
+	cases := distinct(figures, func(f Figure) string { return f.Case })
+	writeHeader(b, append([]string{title + ": kvnet / OVN"}, cases...)...)
+	withoutGoal := slices.DeleteFunc(slices.Clone(figures), func(f Figure) bool { return f.Goal != nil })
+	for _, measure := range distinct(withoutGoal, func(f Figure) string { return f.Measure }) {
+		cells := make([]string, len(cases))
+		for _, f := range figures {
+			if f.Measure == measure {
+				cells[slices.Index(cases, f.Case)] = f.cell()
+			}
+		}
+		writeRow(b, append([]string{measure}, cells...)...)
+	}
+	b.WriteString("\n")
+}
+
+func writeHeader(b *strings.Builder, cells ...string) {
+	writeRow(b, cells...)
+	b.WriteString(strings.Repeat("|---", len(cells)) + "|\n")
+}
+
+func writeRow(b *strings.Builder, cells ...string) {
+	b.WriteString("| " + strings.Join(cells, " | ") + " |\n")
+}
+
+// distinct returns the keys in the order of their first appearance.
+func distinct(figures []Figure, key func(Figure) string) []string {
+	var keys []string
+	for _, f := range figures {
+		if !slices.Contains(keys, key(f)) {
+			keys = append(keys, key(f))
+		}
+	}
+	return keys
+}
+
+// number rounds to an integer from 10 upwards, and to two digits below.
+func number(v float64) string {
+	if v >= 10 {
+		return strconv.FormatFloat(math.Round(v), 'f', 0, 64)
+	}
+	return strconv.FormatFloat(v, 'g', 2, 64)
+}

@@ -1,0 +1,85 @@
+// Command benchovn measures kvnet and OVN on the same topology, and prints the comparison of
+// docs/benchmarks.md.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"kvnet/integration/cmd/benchovn/internal/measure"
+	"kvnet/integration/cmd/benchovn/internal/report"
+	"kvnet/internal/testns"
+)
+
+// sizes is a flag with comma-separated numbers.
+type sizes []int
+
+func (s *sizes) String() string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint([]int(*s)), "[]"), " ", ",")
+}
+
+func (s *sizes) Set(text string) error {
+	*s = nil
+	for field := range strings.SplitSeq(text, ",") {
+		n, err := strconv.Atoi(field)
+		if err != nil {
+			return fmt.Errorf("%q is not a number", field)
+		}
+		*s = append(*s, n)
+	}
+	return nil
+}
+
+func main() {
+	testns.Enter()
+	c := measure.Config{Networks: []int{10, measure.GoalNetworks}, Ports: []int{measure.GoalPorts}, Progress: os.Stderr}
+	flag.StringVar(&c.Binary, "binary", "bin/kvnet", "the kvnet binary to measure")
+	flag.Var((*sizes)(&c.Networks), "networks", "numbers of networks, ascending")
+	flag.Var((*sizes)(&c.Ports), "ports", "numbers of ports in one security group, ascending")
+	flag.StringVar(&c.Path, "path", "", "measure only the paths with this text in their name")
+	flag.IntVar(&c.Samples, "samples", 5, "samples of each change and transfer")
+	flag.IntVar(&c.Megabytes, "mb", 10, "size of a transfer in MB")
+	flag.StringVar(&c.DumpDir, "dump", "", "a directory for the megaflows of each path")
+	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure")
+	timeout := flag.Duration("timeout", time.Hour, "give up after this time")
+	flag.Parse()
+	c.Parts = strings.Split(*only, ",")
+	if err := run(c, *timeout); err != nil {
+		fmt.Fprintf(os.Stderr, "The benchmark failed: %v\n", err)
+		os.Exit(1)
+	}
+}
+
+func run(c measure.Config, timeout time.Duration) (err error) {
+	if flag.NArg() > 0 {
+		return errors.New("it takes only flags: see -help")
+	}
+	if err := c.Validate(); err != nil {
+		return err
+	}
+	if c.Binary, err = filepath.Abs(c.Binary); err != nil {
+		return fmt.Errorf("find the binary: %w", err)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	began := time.Now()
+	var r report.Report
+	// A failed run still prints what it has measured.
+	err = measure.Run(ctx, c, &r)
+	fmt.Print(r.Markdown())
+	fmt.Printf("The run took %s on %d processors.\n", time.Since(began).Round(time.Second), runtime.NumCPU())
+	return err
+}
