@@ -114,7 +114,7 @@ func load(batch backend.Objects) sampler {
 }
 
 // checkRules checks that ports count even if their worker does not run: the gateway has a rule for
-// each, and a worker for each of the first tenant.
+// each, and the client's worker for each in its network.
 func (s *site) checkRules(ctx context.Context, ports []backend.Port) error {
 	for _, node := range []string{backend.Gateway, backend.Worker1} {
 		bridges, err := s.Node(node).Bridges(ctx)
@@ -132,7 +132,7 @@ func (s *site) checkRules(ctx context.Context, ports []backend.Port) error {
 			}
 		}
 		for _, p := range ports {
-			if (node == backend.Gateway || p.Network < backend.NetworksPerTenant) && !macs[p.MAC()] {
+			if (node == backend.Gateway || p.Network == client.Network) && !macs[p.MAC()] {
 				return fmt.Errorf("%s has no rule for port %s", node, p.Name())
 			}
 		}
