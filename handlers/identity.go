@@ -30,7 +30,7 @@ const (
 	DirectionStateless = 3
 )
 
-var registerFields = [...]flow.Field{flow.FieldReg0, flow.FieldReg1, flow.FieldReg2, flow.FieldReg3, flow.FieldReg4, flow.FieldReg5, flow.FieldReg6}
+var registerFields = [...]flow.Field{flow.FieldReg0, flow.FieldReg1, flow.FieldReg2, flow.FieldReg3, flow.FieldReg4, flow.FieldReg5, flow.FieldReg6, flow.FieldReg7}
 
 // Load is the action that writes a register.
 func Load(register int, value uint32) flow.Action {

@@ -23,9 +23,10 @@ func (s Site) AnswerOutside(ip netip.Addr, mac model.MAC) flow.Rule {
 	return r
 }
 
-// Leave are the last actions for a packet to the outside.
+// Leave are the last actions for an untagged packet to the outside. It has the upstream router's MAC, which
+// stays unless the next hop is another host of the external network.
 func (s Site) Leave() []flow.Action {
-	return append(PushTag(s.ExternalTag), flow.Output{Port: flow.NamedPort(s.Patch)})
+	return []flow.Action{SubjectOf(s.MAC).Load(), flow.Resubmit{Table: flow.TableGwLeave}}
 }
 
 // FirstFloatingIP returns the floating IP of the same router and fixed address that comes
@@ -36,15 +37,15 @@ func FirstFloatingIP(db state.View, f *model.FloatingIP) *model.FloatingIP {
 		if o.ID >= f.ID {
 			break
 		}
-		if o.RouterName == f.RouterName && o.FloatingIP.Is4() && o.FloatingIP != f.FloatingIP && stands(db, o) {
+		if o.RouterName == f.RouterName && o.FloatingIP.Is4() && o.FloatingIP != f.FloatingIP && FloatingIPStands(db, o) {
 			return o
 		}
 	}
 	return nil
 }
 
-// stands reports whether there is somebody for whom a floating IP stands.
-func stands(db state.View, f *model.FloatingIP) bool {
+// FloatingIPStands reports whether there is somebody for whom a floating IP stands.
+func FloatingIPStands(db state.View, f *model.FloatingIP) bool {
 	for name := range db.LoadBalancersByVIP(f.FixedIP) {
 		// Another tenant may have the same VIP behind its own router.
 		if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, balancerNetworks.Of(db, name)) {
@@ -114,7 +115,7 @@ func LacksAddress(db state.View, f *model.FloatingIP) Waiting {
 	}
 	for o := range db.FloatingIPsByAddress(f.FloatingIP) {
 		same := o.RouterName == f.RouterName && o.FixedIP == f.FixedIP // they have the same rules
-		if o.Before(f) && !same && SiteOf(db, o.RouterName).External == external && stands(db, o) {
+		if o.Before(f) && !same && SiteOf(db, o.RouterName).External == external && FloatingIPStands(db, o) {
 			return Waitf("address %s, which is that of floating IP %s", f.FloatingIP, o.ID)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"kvnet/handlers/floatingip"
 	"kvnet/handlers/guard"
 	"kvnet/handlers/health"
+	"kvnet/handlers/internal/external"
+	"kvnet/handlers/internal/icmp"
 	"kvnet/handlers/internal/switching"
 	"kvnet/handlers/internal/virtualip"
 	"kvnet/handlers/liveness"
@@ -79,6 +81,25 @@ var features = []feature{
 		},
 	},
 	{
+		rules:  snat.NewHelpers,
+		owners: []owner{{kind: model.KindRouter, pattern: "="}},
+	},
+	{
+		rules: external.New,
+		owners: []owner{
+			{kind: model.KindRouter, pattern: "router/="},
+			{kind: model.KindFloatingIP, pattern: "fip/="},
+		},
+	},
+	{
+		rules:  icmp.New,
+		owners: []owner{{kind: model.KindRouter, pattern: "="}},
+		service: func(e env) service {
+			s := icmp.NewService(e.DB, e.Sender, e.Logger)
+			return service{receive: s.HandlePacketIn, loop: Loop{"send ICMP errors and fragments", s.Run}}
+		},
+	},
+	{
 		rules: loadbalancer.New,
 		owners: []owner{
 			{kind: model.KindFloatingIP, pattern: "*/fip/=", reported: true},
@@ -129,6 +150,7 @@ var features = []feature{
 		rules: routing.New,
 		owners: []owner{
 			{kind: model.KindRouter, pattern: "=", reported: true},
+			{kind: model.KindPort, pattern: "*/workers/="},
 			{kind: model.KindPort, pattern: "*/port/="},
 		},
 	},

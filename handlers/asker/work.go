@@ -227,7 +227,7 @@ func (w *work) askAll(q *question, vms []netip.Addr, r *router, now time.Time) {
 	for some := range slices.Chunk(vms, vmsInOnePacket) {
 		actions := make([]flow.Action, 0, len(some))
 		for _, vm := range some {
-			actions = append(actions, flow.Clone{handlers.PastHairpin, flow.SetIP{Field: flow.FieldIPDst, IP: vm}, flow.Resubmit{Table: flow.TableGwDrop}})
+			actions = append(actions, flow.Clone{handlers.PastHairpin, handlers.SkipLengthCheck, flow.SetIP{Field: flow.FieldIPDst, IP: vm}, flow.Resubmit{Table: flow.TableGwDrop}})
 		}
 		w.send(q.packet, q.site, segment.keepalive, actions)
 	}

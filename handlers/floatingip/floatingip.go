@@ -29,6 +29,7 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 		if why == "" {
 			// The first one is Fip-A.
 			set.Rules = append(set.Rules, b.AnswerOutside(f.FloatingIP, port.MAC), b.upstream(), b.downstream())
+			set.Rules = append(append(set.Rules, b.icmpErrors()...), b.fragments()...)
 		}
 		missing = handlers.Waits(why)
 	}

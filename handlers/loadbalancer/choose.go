@@ -71,7 +71,24 @@ func (c choice) selecting() flow.Group {
 	for _, ip := range c.members {
 		g.Buckets = append(g.Buckets, flow.Bucket{Weight: 1, Actions: []flow.Action{toMember(ip), flow.Resubmit{Table: flow.TableGwMember}}})
 	}
+	g.Buckets = evenly(g.Buckets)
 	return g
+}
+
+// evenly weights buckets so that their shares differ by less than a tenth. Open vSwitch deals them a power of
+// two of hash values: at least 16, and enough for the lightest bucket to get one. So ten equal buckets get one
+// or two. Splitting a twelfth off one bucket gives each twelve values or more. Beyond 256 values Open vSwitch
+// hashes each connection by itself, which is even too.
+func evenly(buckets []flow.Bucket) []flow.Bucket {
+	const weight = 12
+	if bits.OnesCount(uint(len(buckets))) <= 1 {
+		return buckets
+	}
+	for i := range buckets {
+		buckets[i].Weight = weight
+	}
+	buckets[0].Weight--
+	return append(buckets, flow.Bucket{Weight: 1, Actions: buckets[0].Actions})
 }
 
 // toMember writes which member a new connection gets.

@@ -18,7 +18,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []han
 	if p == nil {
 		return flow.Set{}, []handlers.Waiting{handlers.Waitf("port with address %s in network %s", ip, f.network)}
 	}
-	set.Rules = append(f.resuming(db, p), f.upstream(p))
+	set.Rules = append(append(f.resuming(db, p), f.upstream(p)), f.onWorkers(db, p)...)
 	way, missing := []flow.Rule(nil), f.undelivered
 	if missing == "" {
 		way, missing = f.delivery.To(db, p)

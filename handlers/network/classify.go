@@ -69,9 +69,9 @@ func fromTunnel(site handlers.Site, priority uint16, m flow.Match, actions ...fl
 // may be one, but the external network must not pass for a new network.
 func admitProvider(site handlers.Site, n *model.Network, tag uint16, arrivals []flow.Match) (rules []flow.Rule) {
 	for _, from := range arrivals {
-		rules = append(rules, classify(site, priorityAnySource, from, flow.TableGwHairpin))
+		rules = append(rules, classify(site, priorityAnySource, from, flow.TableGwTTL))
 		if own, ok := withSourceIn(n, from); ok {
-			rules = append(rules, classify(site, priorityOwnSource, own, flow.TableGwHairpin))
+			rules = append(rules, classify(site, priorityOwnSource, own, flow.TableGwTTL))
 		}
 		if from.InPort.IsZero() && n.Strict && site.Patch != "" && tag == site.ExternalTag {
 			from.InPort = flow.NamedPort(site.Patch)
@@ -88,7 +88,7 @@ func admitTunnel(site handlers.Site, n *model.Network, t handlers.Tunnel) []flow
 	rules := []flow.Rule{
 		t.Classify(site.Tunnel),
 		fromTunnel(site, priorityAnySource, from, toRouter),
-		classify(site, priorityOwnSource, flow.Match{InPort: flow.NamedPort(flow.PortIntToTun)}, flow.TableGwHairpin),
+		classify(site, priorityOwnSource, flow.Match{InPort: flow.NamedPort(flow.PortIntToTun)}, flow.TableGwTTL),
 	}
 	if own, ok := withSourceIn(n, from); ok {
 		rules = append(rules, fromTunnel(site, priorityOwnSource, own, toRouter))

@@ -1,6 +1,8 @@
 package network
 
 import (
+	"cmp"
+
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -32,20 +34,22 @@ func gateway(db state.View, router, network string, give handlers.Give) {
 		return
 	}
 	site := handlers.SiteOf(db, router)
-	if missing := site.Lacks(handlers.NeedGateway, handlers.NeedMAC); len(missing) != 0 {
-		wait(missing[0])
+	if missing := handlers.NeedMAC(site); missing != "" {
+		wait(cmp.Or(handlers.NeedGateway(site), missing))
 		return
 	}
+	var rules []flow.Rule
 	compute := provider
 	if tunnel {
-		compute = overlay
+		rules, compute = onWorkers(db, site.MAC, n), overlay
 	}
-	rules, missing := compute(db, site, n)
-	if missing != "" {
-		wait(missing)
-		return
+	missing := handlers.NeedGateway(site)
+	if missing == "" {
+		var more []flow.Rule
+		more, missing = compute(db, site, n)
+		rules = append(rules, more...)
 	}
-	give(owner(router, network), flow.Set{Rules: rules}, nil)
+	give(owner(router, network), flow.Set{Rules: rules}, handlers.Waits(missing))
 }
 
 // provider are Net-PA and Net-PI: the gateway itself answers in a FLAT or VLAN network.

@@ -8,8 +8,7 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// overlay are the rules for the gateway of a tunnel network: the workers where it has
-// ports answer for its address themselves and lead all else to the gateway.
+// overlay connects a tunnel network to the gateway of its router.
 func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.Rule, missing handlers.Waiting) {
 	t := handlers.TunnelOf(db, n.ID)
 	data := handlers.DataAddress(db, site.Hostname)
@@ -30,11 +29,19 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 		})
 	}
 	if n.GatewayIP.Is4() {
-		for _, s := range handlers.SwitchesOf(db, n.ID) {
-			rules = append(rules, responders(s, segment, site.MAC, n)...)
-		}
+		rules = append(rules, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)) // for the router's other networks
 	}
 	return rules, ""
+}
+
+// onWorkers are the responders of a tunnel network. They need no gateway, as routing on workers needs none.
+func onWorkers(db state.View, mac model.MAC, n *model.Network) (rules []flow.Rule) {
+	if t := handlers.TunnelOf(db, n.ID); t.Missing == "" && n.GatewayIP.Is4() {
+		for _, s := range handlers.SwitchesOf(db, n.ID) {
+			rules = append(rules, responders(s, handlers.TunnelSegment(t.Segment), mac, n)...)
+		}
+	}
+	return rules
 }
 
 // responders answer ARP and pings for the gateway address on a worker. A gratuitous ARP tells the VMs

@@ -36,6 +36,11 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 // tables of balancers don't take goes on as if they weren't there.
 var gatewayRules = append([]flow.Rule{
 	{Table: flow.TableStatInbound, Goto: flow.TableGwMembers},
+	{Table: flow.TableGwTTL, Goto: flow.TableGwHairpin},
+	{Table: flow.TableGwTTL, Priority: flow.PriorityFallback, Match: flow.Match{EthType: flow.EthTypeIPv4}, Actions: []flow.Action{flow.DecTTL{}}, Goto: flow.TableGwRoutes},
+	{Table: flow.TableGwTTL, Priority: flow.PriorityGeneral, Match: handlers.Expired(flow.Match{})[0]},
+	{Table: flow.TableGwTTL, Priority: flow.PriorityGeneral, Match: handlers.Expired(flow.Match{})[1]},
+	{Table: flow.TableGwRoutes, Goto: flow.TableGwHairpin},
 	{Table: flow.TableGwHairpin, Goto: flow.TableGwMembers},
 	{Table: flow.TableGwMembers, Goto: flow.TableGwEntry},
 	{Table: flow.TableGwEntry, Goto: flow.TableGwDrop},

@@ -1,2 +1,3 @@
-// Package routing computes the ways between the networks of a router, of any two kinds.
+// Package routing computes the paths between the networks of a router, and its static routes. Workers route
+// between tunnel networks; the gateway routes everything else.
 package routing

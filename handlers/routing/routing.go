@@ -13,67 +13,63 @@ import (
 
 const name = "routing"
 
-// New makes the handler. It has an owner for each router with several networks, and one
-// for each port that a router leads to without SNAT.
+// New makes the handler. It has owners for each router with several networks or static routes, and for
+// each port that a router leads to without SNAT or on workers.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router), handlers.For(port)}}
-}
-
-// network is one of a router's networks, as routes need it.
-type network struct {
-	id     string
-	prefix netip.Prefix
-	tag    uint16
-}
-
-// networksOf are the networks of a router between which packets can travel. What the
-// others lack is told by other owners.
-func networksOf(db state.View, r *model.Router) (out []network) {
-	for _, id := range r.Internal {
-		n := handlers.NetworkOf(db, id)
-		if n == nil {
-			continue
-		}
-		tag, missing := handlers.Tag(db, id)
-		if p := n.Prefix(); missing == "" && handlers.TunnelOf(db, id).Missing == "" && p.IsValid() && p.Addr().Is4() && p.Bits() > 0 {
-			out = append(out, network{id, p, tag})
-		}
-	}
-	return out
+	return handlers.Handler{Name: name, Each: []handlers.Each{
+		handlers.For(router), handlers.For(port), handlers.For(static), handlers.For(distributed), handlers.For(distributedPort),
+	}}
 }
 
 // router computes Net-R1: what VMs of one network send to another goes on to where the
 // router has a rule for each VM.
 func router(db state.View, r *model.Router, give handlers.Give) {
-	networks := networksOf(db, r)
-	if len(networks) < 2 {
+	table := handlers.RoutingTableOf(db, r.Name)
+	if len(table.Internal) < 2 {
 		return
 	}
 	site := handlers.SiteOf(db, r.Name)
 	set, missing := flow.Set{}, site.Lacks(handlers.NeedGateway, handlers.NeedMAC)
 	if len(missing) == 0 {
-		for _, to := range networks {
-			d, _ := site.DeliveryTo(db, to.id)
-			for _, from := range networks {
-				route := between(site, from, to, d.Learns())
-				// Two networks with one prefix may look the same.
-				if from.id != to.id && !slices.ContainsFunc(set.Rules, func(o flow.Rule) bool { return o.Key() == route.Key() }) {
-					set.Rules = append(set.Rules, route)
+		for _, to := range table.Internal {
+			d, _ := site.DeliveryTo(db, to.ID)
+			for _, from := range table.Internal {
+				if from.ID == to.ID {
+					continue
+				}
+				for _, source := range table.Behind(from) {
+					set.Rules = append(set.Rules, between(site, from.Tag, source, to.Prefix, d.Learns()))
 				}
 			}
 		}
 	}
+	set.Rules = distinct(set.Rules)
 	give(handlers.OwnerOf(name, r.Name), set, missing)
 }
 
-func between(site handlers.Site, from, to network, learns bool) flow.Rule {
+// distinct keeps the first of the rules with one match. Two networks with one prefix may look the same.
+func distinct(rules []flow.Rule) []flow.Rule {
+	type key struct {
+		sw model.DPID
+		flow.Key
+	}
+	seen := make(map[key]bool, len(rules))
+	return slices.DeleteFunc(rules, func(r flow.Rule) bool {
+		k := key{r.Switch, r.Key()}
+		duplicate := seen[k]
+		seen[k] = true
+		return duplicate
+	})
+}
+
+func between(site handlers.Site, tag uint16, from, to netip.Prefix, learns bool) flow.Rule {
 	rule := flow.Rule{
 		Switch: site.Integration, Table: flow.TableGwEntry, Priority: flow.PriorityInternalRouting,
-		Match: flow.Match{EthType: flow.EthTypeIPv4, VLAN: flow.NoVLAN, EthDst: site.MAC, IPSrc: from.prefix, IPDst: to.prefix},
+		Match: flow.Match{EthType: flow.EthTypeIPv4, VLAN: flow.NoVLAN, EthDst: site.MAC, IPSrc: handlers.MatchPrefix(from), IPDst: to},
 		Goto:  flow.TableGwDrop,
 	}
-	if from.tag != 0 {
-		rule.Match.VLAN = flow.VLANID(from.tag)
+	if tag != 0 {
+		rule.Match.VLAN = flow.VLANID(tag)
 		rule.Actions = append(rule.Actions, flow.PopVLAN{})
 	}
 	rule.Actions = append(rule.Actions, flow.SetMAC{Field: flow.FieldEthSrc, MAC: site.MAC})
@@ -94,8 +90,9 @@ type way struct {
 // in it, unless SNAT has them. All ports of the network read them.
 var ways = state.NewFact(func(db state.View, id string) (out []way) {
 	for r := range db.RoutersByInternal(id) {
-		networks := networksOf(db, r)
-		if len(networks) < 2 && !balanced.Of(db, id) || snat.Delivers(db, r) || !slices.ContainsFunc(networks, func(n network) bool { return n.id == id }) {
+		table := handlers.RoutingTableOf(db, r.Name)
+		used := len(table.Internal) > 1 || len(table.Routes) > 0 || balanced.Of(db, id)
+		if !used || snat.Delivers(db, r) || !slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.ID == id }) {
 			continue
 		}
 		w := way{router: r.Name}

@@ -24,7 +24,7 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 	}
 	var set flow.Set
 	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
-		set.Rules = append(set.Rules, handlers.On(s.DPID, slices.Concat(stages(), connections(), resumed(s))...)...)
+		set.Rules = append(set.Rules, handlers.On(s.DPID, slices.Concat(stages(), connections(), records(db.Policy().UsesHelpers()), resumed(s))...)...)
 	}
 	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
 }

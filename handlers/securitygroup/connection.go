@@ -35,13 +35,13 @@ var (
 	stateless = flow.Register(handlers.RegDirection, handlers.DirectionStateless)
 	noMark    = flow.Register(handlers.RegMark, 0)
 
-	began   = flow.Masked32{Value: flow.CTTrk | flow.CTNew, Mask: flow.CTTrk | flow.CTNew}
-	reply   = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl}
-	request = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
+	began      = flow.Masked32{Value: flow.CTTrk | flow.CTNew, Mask: flow.CTTrk | flow.CTNew}
+	reply      = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl}
+	plainReply = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
+	request    = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
 
-	forward      = flow.Resubmit{Table: flow.TableForward}
-	commit       = flow.CT{Commit: true, SameZone: true}
-	commitMarked = flow.CT{Commit: true, SameZone: true, MarkFrom: flow.FieldReg3}
+	forward = flow.Resubmit{Table: flow.TableForward}
+	commit  = flow.Resubmit{Table: flow.TableGroupRecord}
 )
 
 func allowed(priority uint16, m flow.Match, next uint8, actions ...flow.Action) flow.Rule {
@@ -55,16 +55,46 @@ func connections() []flow.Rule {
 	return []flow.Rule{
 		allowed(priorityDefault, flow.Match{Registers: egress}, 0, forward),
 		allowed(priorityNew, flow.Match{Registers: egress, CTState: began}, flow.TableGroupCommit),
-		{Table: flow.TableGroupCommit, Priority: flow.PriorityGeneral, Match: flow.Match{EthType: flow.EthTypeIPv4, Registers: noMark}, Actions: []flow.Action{commit, forward}},
-		{Table: flow.TableGroupCommit, Priority: flow.PriorityFallback, Match: ipv4, Actions: []flow.Action{commitMarked, handlers.Load(handlers.RegMark, 0), forward}},
+		{Table: flow.TableGroupCommit, Actions: []flow.Action{commit, handlers.Load(handlers.RegMark, 0), forward}},
 
-		allowed(priorityDefault, flow.Match{Registers: ingress}, flow.TableOutput, commitMarked),
+		allowed(priorityDefault, flow.Match{Registers: ingress}, flow.TableOutput, commit),
 		allowed(priorityKnown, flow.Match{Registers: arriving}, flow.TableOutput),
 		allowed(priorityNew, flow.Match{Registers: arriving, CTState: began}, flow.TableOutput, commit),
 		allowed(priorityOwnMark, flow.Match{Registers: ingress, CTState: reply, CTMark: flow.Masked32{Mask: allBits}}, flow.TableOutput),
 
 		allowed(priorityDefault, flow.Match{Registers: stateless}, flow.TableOutput),
 	}
+}
+
+// records commit a connection: with the pending mark if there is one, and with a helper for FTP and TFTP.
+func records(helpers bool) (rules []flow.Rule) {
+	add := func(priority uint16, h handlers.ConntrackHelper) {
+		ct := flow.CT{Commit: true, SameZone: true, Helper: h.Helper}
+		marked := ct
+		marked.MarkFrom = flow.FieldReg3
+		rules = append(rules, flow.Rule{Table: flow.TableGroupRecord, Priority: priority, Match: h.Match, Actions: []flow.Action{marked}})
+		h.Match.Registers = noMark
+		rules = append(rules, flow.Rule{Table: flow.TableGroupRecord, Priority: priority + 1, Match: h.Match, Actions: []flow.Action{ct}})
+	}
+	add(flow.PriorityGeneral, handlers.ConntrackHelper{Match: ipv4})
+	for _, h := range handlers.ConntrackHelpers {
+		if helpers {
+			add(flow.PrioritySpecific, h)
+		}
+	}
+	return rules
+}
+
+// related matches the connections that a helper expects for one of a port, in both directions. Conntrack shows
+// them with the addresses and ports of the control connection, so they live as long as a rule allows that one.
+func related(mac model.MAC, ip netip.Addr, outbound bool) flow.Match {
+	m := flow.Match{EthType: flow.EthTypeIPv4, Connection: true, CTState: flow.Masked32{Value: flow.CTTrk | flow.CTRel, Mask: flow.CTTrk | flow.CTRel | flow.CTInv}}
+	if outbound {
+		m.IPSrc = flow.Host(ip)
+	} else {
+		m.IPDst = flow.Host(ip)
+	}
+	return handlers.SubjectOf(mac).Match(m)
 }
 
 // markOf is the conntrack mark of a port. It is never 0, and another one for a later port with the MAC.
@@ -83,7 +113,7 @@ func ownConnections(p *model.Port, ip netip.Addr) []flow.Rule {
 		allowed(priorityOtherMark, port.Match(flow.Match{Registers: egress, CTState: request, IPSrc: flow.Host(ip)}), flow.TableGroupCommit,
 			handlers.Load(handlers.RegMark, mark.Value)),
 		allowed(priorityOwnMark, port.Match(flow.Match{Registers: ingress, CTState: reply, CTMark: mark}), flow.TableOutput),
-		allowed(priorityOtherMark, port.Match(flow.Match{Registers: ingress, CTState: reply, IPDst: flow.Host(ip)}), 0,
+		allowed(priorityOtherMark, port.Match(flow.Match{Registers: ingress, CTState: plainReply, IPDst: flow.Host(ip)}), 0,
 			handlers.Load(handlers.RegDirection, handlers.DirectionStateless), flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGroupRules}),
 	}
 }

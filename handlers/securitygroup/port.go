@@ -36,7 +36,8 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []ha
 			waiting = append(waiting, handlers.Waitf("conntrack zone of network %s", p.NetworkID))
 		}
 		own, unbound = tracked(p.MAC, zone), nil
-		if ip := handlers.OwnAddress(db, p); ip.IsValid() {
+		ip := handlers.OwnAddress(db, p)
+		if ip.IsValid() {
 			own = append(own, ownConnections(p, ip)...)
 		}
 		if len(attachments) == 1 && !handlers.MayBeAnywhere(db, p) {
@@ -56,6 +57,9 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []ha
 			}
 			for _, l := range listsOf.Of(db, id) {
 				ends.add(l, endOfVM, sides(p.MAC, l.Egress)...)
+				if ip.IsValid() && db.Policy().UsesHelpers() {
+					ends.add(l, endOfVM, related(p.MAC, ip, l.Egress))
+				}
 			}
 		}
 		own = append(own, ends.rules...)

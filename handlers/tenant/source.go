@@ -16,12 +16,20 @@ func sources(db state.View, n *model.Node, give handlers.Give) {
 		return
 	}
 	rules := []flow.Rule{{Switch: n.TunnelDPID(), Table: flow.TableTunnelSource}}
-	for _, ip := range nodeAddresses.Of(db, struct{}{}) {
-		if ip != n.DataIP && ip != n.ManagementIP {
-			rules = append(rules, flow.Rule{
-				Switch: n.TunnelDPID(), Table: flow.TableTunnelSource, Priority: flow.PrioritySpecific, Match: flow.Match{TunSrc: flow.Host(ip)}, Goto: flow.TableOutput,
-			})
+	next := flow.TableOutput
+	if n.Type != model.NodeGateway {
+		next = flow.TableArrival
+		rules = append(rules, flow.Rule{Switch: n.TunnelDPID(), Table: flow.TableArrival, Goto: flow.TableOutput})
+	}
+	for _, from := range nodeAddresses.Of(db, struct{}{}) {
+		if from.ip == n.DataIP || from.ip == n.ManagementIP {
+			continue
 		}
+		r := flow.Rule{Switch: n.TunnelDPID(), Table: flow.TableTunnelSource, Priority: flow.PrioritySpecific, Match: flow.Match{TunSrc: flow.Host(from.ip)}, Goto: next}
+		if !from.gateway {
+			r.Actions = direct
+		}
+		rules = append(rules, r)
 	}
 	give(handlers.OwnerOf(Name, "sources", n.Hostname), flow.Set{Rules: rules}, nil)
 }
@@ -41,15 +49,22 @@ var usesTunnels = state.NewFact(func(db state.View, hostname string) bool {
 
 // nodeAddresses are the addresses that tunnel packets may come from. A host's routes choose the source, so
 // one with two addresses may send from either.
-var nodeAddresses = state.NewFact(func(db state.View, _ struct{}) (out []netip.Addr) {
+var nodeAddresses = state.NewFact(func(db state.View, _ struct{}) (out []source) {
 	for n := range db.Nodes() {
 		if n.DataIP.Is4() && n.Type != model.NodeMaster {
-			out = append(out, n.DataIP)
+			out = append(out, source{n.DataIP, n.Type == model.NodeGateway})
 			if n.ManagementIP.Is4() {
-				out = append(out, n.ManagementIP)
+				out = append(out, source{n.ManagementIP, n.Type == model.NodeGateway})
 			}
 		}
 	}
-	slices.SortFunc(out, netip.Addr.Compare)
-	return slices.Compact(out)
+	slices.SortStableFunc(out, func(a, b source) int { return a.ip.Compare(b.ip) })
+	return slices.CompactFunc(out, func(a, b source) bool { return a.ip == b.ip })
 })
+
+type source struct {
+	ip      netip.Addr
+	gateway bool
+}
+
+var direct = []flow.Action{handlers.Load(handlers.RegDirect, 1)}

@@ -66,13 +66,16 @@ const (
 	PriorityARPGateway         uint16 = 41000 // PRIORITY_ARP_GATEWAY_RULE
 	PriorityInternalRouting    uint16 = 41000 // PRIORITY_INTERNAL_ROUTING_RULE
 	PriorityInternalDrop       uint16 = 40900 // kvnet's own: row S-5 of docs/deviations.md
+	PriorityStaticRoute        uint16 = 40850 // kvnet's own
 	PriorityFloatingUpstream   uint16 = 40800 // PRIORITY_FLOATING_IP_UPSTREAM_RULE
 	PriorityFloatingDownstream uint16 = 40700 // PRIORITY_FLOATING_IP_DOWNSTREAM_RULE
+	PriorityRelated            uint16 = 40660 // kvnet's own: data connections of FTP and TFTP
 	PriorityLBHairpinPort      uint16 = 40651 // kvnet's own: row L-h of docs/deviations.md
 	PriorityLBHairpin          uint16 = 40650 // kvnet's own: row L-2 of docs/deviations.md
 	PriorityLBDirect           uint16 = 40640 // kvnet's own: row L-11 of docs/deviations.md
 	PriorityReset              uint16 = 40600 // kvnet's own: row S-20 of docs/deviations.md
 	PriorityBeginningEnd       uint16 = 40590 // kvnet's own: row S-22 of docs/deviations.md
+	PriorityMTU                uint16 = 40510 // kvnet's own, plus the length of the prefix
 	PriorityStatefulSNAT       uint16 = 40500 // PRIORITY_STATEFUL_SNAT_RULE
 	PriorityRouted             uint16 = 40499 // kvnet's own: row R-8 of docs/deviations.md
 	PriorityUnknownConnection  uint16 = 40450 // kvnet's own: row S-21 of docs/deviations.md

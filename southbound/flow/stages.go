@@ -18,6 +18,7 @@ const (
 	TableGroupRules   uint8 = 71 // the rules of security groups, for both directions
 	TableGroupAllowed uint8 = 72 // what follows when a rule allows a packet
 	TableGroupCommit  uint8 = 73 // records a connection that the source port opens
+	TableGroupRecord  uint8 = 74 // commits a connection, with its mark and helper
 	TableOutput       uint8 = 81 // to the destination port
 	TableLearned      uint8 = 82 // the switch learns here where unbound ports are
 	TableUnbound      uint8 = 83 // to all unbound interfaces of a segment
@@ -29,6 +30,33 @@ const (
 	// TableGwMetered.
 	TableMetered = TableGwMetered
 )
+
+// Tables of a worker's br-tun that route between tunnel networks.
+const (
+	TableRouteDestination uint8 = 64 // may the packet be routed here?
+	TableRouteMember      uint8 = 65 // is it a reply of a balancer's member?
+	TableRouteTracked     uint8 = 66 // how did that connection arrive?
+	TableRoute            uint8 = 67 // to the next port
+	TableArrival          uint8 = 79 // records how connections to members arrive
+)
+
+// Tables of a gateway's br-int for what a router owes besides translation.
+const (
+	TableGwTTL       uint8 = 5  // decrements the TTL
+	TableGwRoutes    uint8 = 6  // static routes
+	TableGwLength    uint8 = 38 // after the MTU of an internal network was checked
+	TableGwFragments uint8 = 39 // fragments through floating IPs, after conntrack
+	TableGwLeave     uint8 = 88 // checks the MTU of the external network
+	TableGwNextHop   uint8 = 90 // chooses the next hop there
+	TableGwNeighbour uint8 = 91 // finds its MAC
+	TableGwResolved  uint8 = 92 // asks for it if that failed
+	TableGwReenter   uint8 = 93 // the next hop is on this gateway
+	TableGwExternal  uint8 = 94 // to the external uplink
+	TableGwLearned   uint8 = 95 // the switch learns the hosts of external networks here
+)
+
+// PriorityRoute is the priority of a route to a prefix of that length, so that the longest one wins.
+func PriorityRoute(bits int) uint16 { return 1000 + uint16(bits) }
 
 // Priorities in these tables. Each table has a default rule with priority 0.
 const (

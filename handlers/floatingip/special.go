@@ -1,0 +1,56 @@
+package floatingip
+
+import (
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/southbound/flow"
+)
+
+// A floating IP is translated without state, so its connections survive a gateway's death whatever they are
+// doing. Two kinds of packets need more.
+
+// errorTypes are the ICMP errors that quote a packet: unreachable, time exceeded and parameter problem.
+var errorTypes = []uint8{3, 11, 12}
+
+// icmpErrors send ICMP errors to the controller, which translates the quoted packet too (RFC 5508).
+func (b binding) icmpErrors() (rules []flow.Rule) {
+	punt := func(r flow.Rule, p handlers.Punt) {
+		r.Priority++
+		r.Actions, r.Goto, r.Match.IPProto = p.Actions(), flow.TableGwMetered, flow.ProtoICMP
+		for _, t := range errorTypes {
+			r.Match.ICMPType = flow.Uint8(t)
+			rules = append(rules, r)
+		}
+	}
+	punt(b.upstream(), handlers.PuntAddress(b.MAC, handlers.PuntErrorOutbound, b.floating.FloatingIP))
+	punt(b.downstream(), handlers.PuntAddress(b.MAC, handlers.PuntErrorInbound, b.port.IP))
+	return rules
+}
+
+// fragments are translated by conntrack first. The userspace datapath corrupts later fragments when a rule
+// changes their address. The usual actions follow, and change only what conntrack has left.
+func (b binding) fragments() (rules []flow.Rule) {
+	const regFloatingIP = 2
+	_, zone := model.ZonesOfBalancers(b.Zone)
+	id := handlers.AddressBits(b.floating.FloatingIP)
+	add := func(r flow.Rule, tag uint16, after flow.Match, nat flow.NAT) {
+		actions := r.Actions
+		if tag != 0 {
+			actions = actions[1:] // the tag is gone by then
+		}
+		if r.Goto != 0 {
+			actions = append(actions[:len(actions):len(actions)], flow.Resubmit{Table: r.Goto})
+		}
+		after.EthType, after.Registers = flow.EthTypeIPv4, flow.Register(regFloatingIP, id)
+		r.Match.Fragment = flow.FragmentYes
+		rules = append(rules,
+			b.entry(r.Priority+2, r.Match, tag, []flow.Action{
+				handlers.Load(regFloatingIP, id), flow.SetMAC{Field: flow.FieldEthSrc, MAC: after.EthSrc},
+				flow.CT{Commit: true, Zone: zone, Table: flow.TableGwFragments, NAT: nat},
+			}),
+			flow.Rule{Switch: b.Integration, Table: flow.TableGwFragments, Priority: flow.PrioritySpecific, Match: after, Actions: actions})
+	}
+	add(b.upstream(), b.tag, flow.Match{EthSrc: b.port.MAC}, flow.NAT{Kind: flow.NATSource, IPMin: b.floating.FloatingIP, IPMax: b.floating.FloatingIP})
+	add(b.downstream(), b.ExternalTag, flow.Match{EthSrc: b.MAC}, flow.NAT{Kind: flow.NATDestination, IPMin: b.port.IP, IPMax: b.port.IP})
+	return rules
+}

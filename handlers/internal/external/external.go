@@ -1,0 +1,112 @@
+// Package external connects routers to their external network, which is on-link: packets go to its hosts
+// and to other routers directly, and only the rest to the upstream router.
+package external
+
+import (
+	"hash/fnv"
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+const name = "external"
+
+// New makes the handler. It has an owner for each router and each floating IP.
+func New() handlers.Handler {
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router), handlers.For(floatingIP)}}
+}
+
+// Registers that flow.LearnNeighbour reads and writes.
+const (
+	regResolved = 3
+	regNetwork  = 6
+	regNextHop  = 7
+)
+
+const allBits = 1<<32 - 1
+
+// link is a router on its external network.
+type link struct {
+	handlers.Site
+	// key identifies the network in regNetwork. Routers on one network share what is learned.
+	key uint32
+}
+
+// linkOf returns the link of a router. ok is false if nothing can leave by it; others say why.
+func linkOf(db state.View, router string) (l link, ok bool) {
+	site := handlers.SiteOf(db, router)
+	h := fnv.New32a()
+	h.Write([]byte(site.External))
+	return link{site, h.Sum32()}, site.Router != "" && len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC, handlers.NeedPatch, handlers.NeedExternalTag)) == 0
+}
+
+func router(db state.View, r *model.Router, give handlers.Give) {
+	l, ok := linkOf(db, r.Name)
+	if !ok || l.External == "" && !l.PeerIP.IsValid() {
+		return
+	}
+	table := handlers.RoutingTableOf(db, r.Name)
+	rules := handlers.On(l.Integration, slices.Concat(l.arrivals(table.External.Prefix), l.length(table), l.nextHops(table.External.Prefix), l.outputs())...)
+	if r.EnableSNAT && l.SNATIP.IsValid() {
+		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC)...)
+	}
+	give(handlers.OwnerOf(name, "router", r.Name), flow.Set{Rules: rules}, nil)
+}
+
+func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
+	l, ok := linkOf(db, f.RouterName)
+	if !ok || !f.FixedIP.IsValid() || handlers.LacksAddress(db, f) != "" || !handlers.FloatingIPStands(db, f) {
+		return
+	}
+	mac := l.ExternalMAC
+	if p := db.PortOfFloatingIP(f); p != nil {
+		mac = p.MAC
+	}
+	give(handlers.OwnerOf(name, "fip", f.ID), flow.Set{Rules: l.address(db, f.FloatingIP, mac)}, nil)
+}
+
+// gatewaysOf are br-int of the gateways with a router on an external network.
+var gatewaysOf = state.NewFact(func(db state.View, network string) (out []model.DPID) {
+	for r := range db.RoutersByExternal(network) {
+		if l, ok := linkOf(db, r.Name); ok {
+			out = append(out, l.Integration)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+})
+
+// address makes an external address of the router a known neighbour on all gateways of its network, so that
+// it needs no ARP, also right after a failover. mac is what ARP would answer.
+func (l link) address(db state.View, ip netip.Addr, mac model.MAC) (rules []flow.Rule) {
+	for _, gateway := range gatewaysOf.Of(db, l.External) {
+		r := flow.Rule{
+			Switch: gateway, Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific,
+			Match:   flow.Match{EthType: flow.EthTypeIPv4, Registers: l.network().And(regNextHop, handlers.AddressBits(ip), allBits)},
+			Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: mac}}, Goto: flow.TableGwExternal,
+		}
+		if gateway == l.Integration { // only a pass through conntrack shows the rules the translated source
+			r.Actions, r.Goto = []flow.Action{flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwReenter}}, 0
+		}
+		rules = append(rules, r)
+	}
+	for _, m := range handlers.Expired(flow.Match{Registers: l.network(), IPDst: flow.Host(ip)}) {
+		rules = append(rules, flow.Rule{
+			Switch: l.Integration, Table: flow.TableGwTTL, Priority: flow.PrioritySpecific + 1, Match: m,
+			Actions: handlers.Punt{Router: l.MAC, Reason: handlers.PuntExpiredOutside}.Actions(), Goto: flow.TableGwMetered,
+		})
+	}
+	return rules
+}
+
+func (l link) network() flow.Registers { return flow.Register(regNetwork, l.key) }
+
+// own returns m for the IPv4 packets that the router sends outside.
+func (l link) own(m flow.Match) flow.Match {
+	m.EthType = flow.EthTypeIPv4
+	return handlers.SubjectOf(l.MAC).Match(m)
+}

@@ -1,0 +1,101 @@
+package external
+
+import (
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/southbound/flow"
+)
+
+// neighbourTimeout is for how many seconds the switch remembers the MAC of a host that is silent.
+const neighbourTimeout = 300
+
+// arrivals lead packets from the external network to the TTL check, and learn the MACs of its hosts. Frames
+// for a router's own MAC are classified with a higher priority.
+func (l link) arrivals(prefix netip.Prefix) []flow.Rule {
+	ip := flow.Match{InPort: flow.NamedPort(l.Patch), VLAN: flow.NoVLAN, EthType: flow.EthTypeIPv4}
+	if l.ExternalTag != 0 {
+		ip.VLAN = flow.VLANID(l.ExternalTag)
+	}
+	network := handlers.Load(regNetwork, l.key)
+	rules := []flow.Rule{{Table: flow.TableClassify, Priority: flow.PriorityFallback, Match: ip, Actions: []flow.Action{network}, Goto: flow.TableGwTTL}}
+	if !prefix.IsValid() {
+		return rules
+	}
+	arp := ip
+	ip.IPSrc, arp.EthType, arp.ARPSPA = prefix, flow.EthTypeARP, prefix
+	for _, m := range []flow.Match{ip, arp} {
+		learn := flow.LearnNeighbour{Table: flow.TableGwLearned, HardTimeout: neighbourTimeout, Cookie: 1<<32 | uint64(l.key), FromARP: m == arp}
+		rules = append(rules, flow.Rule{Table: flow.TableClassify, Priority: flow.PriorityFallback + 1, Match: m, Actions: []flow.Action{network, learn}, Goto: flow.TableGwTTL})
+	}
+	return rules
+}
+
+// length sends packets that exceed the MTU of the external network to the controller.
+func (l link) length(table handlers.RoutingTable) []flow.Rule {
+	rules := []flow.Rule{{Table: flow.TableGwLeave, Goto: flow.TableGwNextHop}}
+	if !table.Narrows(table.External) {
+		return rules
+	}
+	return append(rules,
+		flow.Rule{
+			Table: flow.TableGwLeave, Priority: flow.PrioritySpecific, Match: l.own(flow.Match{Registers: handlers.RouterFlag(handlers.FlagLengthChecked, false)}),
+			Actions: []flow.Action{table.External.CheckLength(handlers.RegRouterFlags)}, Goto: flow.TableGwNextHop,
+		},
+		flow.Rule{
+			Table: flow.TableGwNextHop, Priority: flow.PriorityException, Match: l.own(flow.Match{Registers: handlers.RouterFlag(handlers.FlagTooLarge, true)}),
+			Actions: handlers.PuntMTU(l.MAC, handlers.PuntTooLargeOutside, table.External.MTU, 0).Actions(), Goto: flow.TableGwMetered,
+		})
+}
+
+// nextHops choose the next hop and find its MAC. While that is unknown the packet goes to the upstream router,
+// which may forward it, and the controller sends an ARP request.
+func (l link) nextHops(prefix netip.Prefix) []flow.Rule {
+	network, unrouted := handlers.Load(regNetwork, l.key), flow.Register(handlers.RegNextHop, 0)
+	rules := []flow.Rule{
+		{Table: flow.TableGwNextHop, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{Registers: unrouted}), Goto: flow.TableGwExternal},
+		{
+			Table: flow.TableGwNextHop, Priority: flow.PriorityFallback, Match: l.own(flow.Match{}),
+			Actions: []flow.Action{network, flow.Move{From: flow.FieldReg5, To: flow.FieldReg7}}, Goto: flow.TableGwNeighbour,
+		},
+		{Table: flow.TableGwNeighbour, Actions: []flow.Action{handlers.Load(regResolved, 0), flow.Resubmit{Table: flow.TableGwLearned}}, Goto: flow.TableGwResolved},
+		{Table: flow.TableGwResolved, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: flow.Register(regResolved, 1)}, Goto: flow.TableGwExternal},
+		{
+			Table: flow.TableGwResolved, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{}), Goto: flow.TableGwMetered,
+			Actions: append(append([]flow.Action{flow.Clone{flow.Resubmit{Table: flow.TableGwExternal}}},
+				handlers.Punt{Router: l.MAC, Reason: handlers.PuntUnresolved}.Actions()...), flow.Move{From: flow.FieldReg7, To: flow.FieldEthDst, Bits: 32}),
+		},
+	}
+	if prefix.IsValid() {
+		rules = append(rules, flow.Rule{
+			Table: flow.TableGwNextHop, Priority: flow.PrioritySpecific, Match: l.own(flow.Match{IPDst: prefix}),
+			Actions: []flow.Action{network, flow.Move{From: flow.FieldIPDst, To: flow.FieldReg7}}, Goto: flow.TableGwNeighbour,
+		})
+	}
+	if l.PeerIP.IsValid() { // its MAC is the packet's already, and is not learned from just any frame
+		rules = append(rules, flow.Rule{
+			Table: flow.TableGwNeighbour, Priority: flow.PriorityException,
+			Match: l.own(flow.Match{Registers: flow.Register(regNextHop, handlers.AddressBits(l.PeerIP))}), Goto: flow.TableGwExternal,
+		})
+	}
+	return rules
+}
+
+// outputs send a packet to the uplink, or back into the gateway as if it had come from there.
+func (l link) outputs() []flow.Rule {
+	patch := flow.NamedPort(l.Patch)
+	var again []flow.Action
+	for register := range regNetwork {
+		again = append(again, handlers.Load(register, 0))
+	}
+	return []flow.Rule{
+		{
+			Table: flow.TableGwExternal, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(l.MAC).Match(flow.Match{}),
+			Actions: append(handlers.PushTag(l.ExternalTag), flow.FromNowhere, flow.Output{Port: patch}), // one uplink may carry both sides
+		},
+		{
+			Table: flow.TableGwReenter, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: l.network()},
+			Actions: append(append(again, handlers.PushTag(l.ExternalTag)...), flow.ResubmitFrom{Port: patch, Table: flow.TableGwEntry}),
+		},
+	}
+}

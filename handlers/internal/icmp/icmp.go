@@ -1,0 +1,106 @@
+// Package icmp does what a router owes beyond forwarding (RFC 1812, RFC 5508). Its rules find the packets on
+// the gateway, and a service on the leader answers them with ICMP errors, fragments them, translates errors
+// for floating IPs, and resolves next hops.
+package icmp
+
+import (
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+const name = "icmp"
+
+// New makes the handler. It has an owner for each router.
+func New() handlers.Handler {
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router)}}
+}
+
+func router(db state.View, r *model.Router, give handlers.Give) {
+	site := handlers.SiteOf(db, r.Name)
+	if len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC)) != 0 {
+		return
+	}
+	table := handlers.RoutingTableOf(db, r.Name)
+	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, slices.Concat(meters(site), expiry(table), lengths(table))...)}, nil)
+}
+
+// meters bound what the controller gets for the router.
+func meters(site handlers.Site) (rules []flow.Rule) {
+	const aboveOthers, wholeFrame = 50000, 0xffff
+	number := uint32(model.ZoneNumber(site.Zone))
+	for _, m := range []struct{ flag, meter uint32 }{{handlers.FlagPunt, flow.MeterIDErrors}, {handlers.FlagPuntBulk, flow.MeterIDFragments}} {
+		rules = append(rules, flow.Rule{
+			Table: flow.TableGwMetered, Priority: aboveOthers, Match: flow.Match{Registers: flow.Register(handlers.RegRouterFlags, m.flag), EthSrc: site.MAC},
+			Actions: []flow.Action{flow.Meter{ID: m.meter + number}, flow.Output{Port: flow.Controller, MaxLen: wholeFrame}},
+		})
+	}
+	return rules
+}
+
+// expiry finds the packets from inside whose TTL runs out. Those for the router itself are not forwarded.
+func expiry(table handlers.RoutingTable) (rules []flow.Rule) {
+	for _, m := range handlers.Expired(flow.Match{EthDst: table.MAC}) {
+		rules = append(rules, flow.Rule{
+			Table: flow.TableGwTTL, Priority: flow.PrioritySpecific, Match: m,
+			Actions: handlers.Punt{Router: table.MAC, Reason: handlers.PuntExpiredInside}.Actions(), Goto: flow.TableGwMetered,
+		})
+	}
+	done := map[netip.Addr]bool{}
+	for _, s := range table.Internal {
+		if s.Gateway.Is4() && !done[s.Gateway] {
+			done[s.Gateway] = true
+			rules = append(rules, flow.Rule{
+				Table: flow.TableGwTTL, Priority: flow.PriorityException,
+				Match: flow.Match{EthType: flow.EthTypeIPv4, EthDst: table.MAC, IPDst: flow.Host(s.Gateway)}, Goto: flow.TableGwHairpin,
+			})
+		}
+	}
+	return rules
+}
+
+// lengths check packets against the MTU of the internal network that they are about to enter, where another
+// network has a larger one.
+func lengths(table handlers.RoutingTable) (rules []flow.Rule) {
+	if !slices.ContainsFunc(table.Internal, table.Narrows) {
+		return nil
+	}
+	deliver := flow.Resubmit{Table: flow.TableGwDrop}
+	rules = []flow.Rule{{Table: flow.TableGwLength, Actions: []flow.Action{deliver}}}
+	done := map[netip.Prefix]bool{}
+	for _, s := range table.Internal {
+		for _, prefix := range table.Behind(s) {
+			// A wider route must not check the packets of a network that needs no check.
+			if done[prefix] || !table.Narrows(s) && len(table.Routes) == 0 {
+				continue
+			}
+			done[prefix] = true
+			rules = append(rules, length(table, s, prefix, deliver)...)
+		}
+	}
+	return rules
+}
+
+func length(table handlers.RoutingTable, s handlers.Subnet, prefix netip.Prefix, deliver flow.Action) []flow.Rule {
+	rule := func(in uint8, priority uint16, flag flow.Registers, next uint8, actions ...flow.Action) flow.Rule {
+		m := flow.Match{Registers: flag, EthType: flow.EthTypeIPv4, EthSrc: table.MAC, IPDst: handlers.MatchPrefix(prefix)}
+		return flow.Rule{Table: in, Priority: priority + uint16(prefix.Bits()), Match: m, Actions: actions, Goto: next}
+	}
+	unchecked := handlers.RouterFlag(handlers.FlagLengthChecked, false)
+	if !table.Narrows(s) {
+		return []flow.Rule{rule(flow.TableGwDrop, flow.PriorityMTU, unchecked, 0, handlers.SkipLengthCheck, deliver)}
+	}
+	punt := handlers.PuntMTU(table.MAC, handlers.PuntTooLargeInside, s.MTU, s.Tag).Actions()
+	// The controller needs a datagram's last fragment to cut it anew, and that one usually fits. So it gets a copy.
+	later := rule(flow.TableGwLength, flow.PriorityGeneral, flow.Registers{}, flow.TableGwMetered, append([]flow.Action{flow.Clone{deliver}}, punt...)...)
+	later.Match.Fragment = flow.FragmentLater
+	return []flow.Rule{
+		rule(flow.TableGwDrop, flow.PriorityMTU, unchecked, flow.TableGwLength, handlers.SkipLengthCheck, s.CheckLength(handlers.RegRouterFlags)),
+		rule(flow.TableGwLength, flow.PrioritySpecific, handlers.RouterFlag(handlers.FlagTooLarge, true), flow.TableGwMetered, punt...),
+		later,
+	}
+}

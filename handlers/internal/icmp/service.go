@@ -1,0 +1,198 @@
+package icmp
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
+)
+
+// Sender does actions with a frame on a switch. It must not block.
+type Sender interface {
+	PacketThrough(ctx context.Context, sw model.DPID, actions []flow.Action, frame []byte) error
+}
+
+// queueLen bounds the packets that wait. The switches meter each router's share.
+const queueLen = 512
+
+// Service handles the packets that routers hand to the controller, while Run runs.
+type Service struct {
+	db       *state.DB
+	sender   Sender
+	log      *slog.Logger
+	queue    chan punted
+	failures rate.Sometimes
+	partial  reassembly // of Run
+}
+
+type punted struct {
+	handlers.Punt
+	sw model.DPID
+	ip header.IPv4
+}
+
+// NewService makes a Service.
+func NewService(db *state.DB, s Sender, log *slog.Logger) *Service {
+	return &Service{db: db, sender: s, log: log, queue: make(chan punted, queueLen), failures: rate.Sometimes{Interval: 10 * time.Second}}
+}
+
+// HandlePacketIn takes a packet that a rule has sent. It never blocks, and frame is not used afterwards.
+func (s *Service) HandlePacketIn(sw model.DPID, _ uint32, frame []byte) {
+	punt, ok := handlers.ParsePunt(frame)
+	ip, valid := datagramIn(frame)
+	if !ok || !valid {
+		return // anybody may send anything
+	}
+	select {
+	case s.queue <- punted{punt, sw, slices.Clone(ip)}:
+	default:
+	}
+}
+
+// Run works until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	for {
+		select {
+		case p := <-s.queue:
+			for _, out := range s.handle(s.db.Snapshot().View, p, time.Now()) {
+				if err := s.sender.PacketThrough(ctx, p.sw, out.actions, out.frame); err != nil {
+					s.failures.Do(func() { s.log.Warn("a router's packet was not sent", "switch", p.sw, "error", err) })
+				}
+			}
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// output is a frame, and what the gateway does with it.
+type output struct {
+	actions []flow.Action
+	frame   []byte
+}
+
+// handle returns what a router sends because of a packet.
+func (s *Service) handle(db state.View, p punted, now time.Time) []output {
+	r := db.RouterByMAC(p.Router)
+	if r == nil {
+		return nil
+	}
+	site := handlers.SiteOf(db, r.Name)
+	if site.Integration != p.sw {
+		return nil // the router has moved on
+	}
+	src, dst := address(p.ip.SourceAddressSlice()), address(p.ip.DestinationAddressSlice())
+	switch p.Reason {
+	case handlers.PuntExpiredInside:
+		return inward(site, timeExceeded(p.ip, gatewayTowards(handlers.RoutingTableOf(db, r.Name), src)))
+	case handlers.PuntExpiredOutside:
+		return outward(site, externalMAC(db, site, dst), timeExceeded(p.ip, dst))
+	case handlers.PuntErrorInbound:
+		return inward(site, translateInbound(p.ip, p.Address()))
+	case handlers.PuntErrorOutbound:
+		return outward(site, externalMAC(db, site, p.Address()), translateOutbound(p.ip, p.Address()))
+	case handlers.PuntUnresolved:
+		return resolve(site, src, p.Address())
+	case handlers.PuntTooLargeInside, handlers.PuntTooLargeOutside:
+		return s.tooLarge(db, site, p, now)
+	}
+	return nil
+}
+
+// tooLarge fragments a packet, or tells its sender the MTU if it must not be.
+func (s *Service) tooLarge(db state.View, site handlers.Site, p punted, now time.Time) []output {
+	mtu, _ := p.MTU()
+	if p.ip.Flags()&header.IPv4FlagDontFragment != 0 {
+		if len(p.ip) <= int(mtu) {
+			return nil
+		}
+		return asReceiver(db, site, p, fragmentationNeeded(p.ip, mtu))
+	}
+	if p.Reason == handlers.PuntTooLargeOutside {
+		return outward(site, externalMAC(db, site, address(p.ip.SourceAddressSlice())), fragment(p.ip, mtu)...)
+	}
+	return inward(site, fragment(s.partial.add(p.Router, p.ip, mtu, now), mtu)...)
+}
+
+// asReceiver sends an error about a packet as if its receiver had. The router has translated the packet
+// already, and so translates the error back, whether that was SNAT, a floating IP or a balancer.
+func asReceiver(db state.View, site handlers.Site, p punted, ip header.IPv4) []output {
+	if p.Reason == handlers.PuntTooLargeOutside {
+		link := packet.Ethernet{Src: site.PeerMAC, Dst: site.ExternalMAC, VLAN: site.ExternalTag}
+		port := db.SwitchPort(site.Integration, site.Patch)
+		if port == nil {
+			return nil
+		}
+		return frames(link, []flow.Action{flow.ResubmitFrom{Port: flow.NumberedPort(port.Number), Table: flow.TableGwEntry}}, ip)
+	}
+	_, tag := p.MTU()
+	link, receiver := packet.Ethernet{Src: site.ExternalMAC, Dst: site.MAC, VLAN: tag}, address(p.ip.DestinationAddressSlice())
+	if subnet, ok := handlers.RoutingTableOf(db, site.Router).SubnetWith(receiver); ok {
+		if port := db.HolderOfAddress(subnet.ID, receiver); port != nil {
+			link.Src = port.MAC
+		}
+	}
+	return frames(link, []flow.Action{flow.Resubmit{Table: flow.TableGwRoutes}}, ip)
+}
+
+// gatewayTowards returns the router's address in the network that a source lies in or behind.
+func gatewayTowards(table handlers.RoutingTable, source netip.Addr) netip.Addr {
+	best, gateway := -1, netip.Addr{}
+	for _, s := range table.Internal {
+		for _, prefix := range table.Behind(s) {
+			if prefix.Contains(source) && prefix.Bits() > best {
+				best, gateway = prefix.Bits(), s.Gateway
+			}
+		}
+	}
+	return gateway
+}
+
+// externalMAC returns the MAC that ARP gives for an external address of the router.
+func externalMAC(db state.View, site handlers.Site, ip netip.Addr) model.MAC {
+	for f := range db.FloatingIPsByAddress(ip) {
+		if p := db.PortOfFloatingIP(f); p != nil && f.RouterName == site.Router {
+			return p.MAC
+		}
+	}
+	return site.ExternalMAC
+}
+
+// inward delivers datagrams into the router's internal networks.
+func inward(site handlers.Site, datagrams ...header.IPv4) []output {
+	return frames(packet.Ethernet{Src: site.MAC}, []flow.Action{handlers.PastHairpin, handlers.SkipLengthCheck, flow.Resubmit{Table: flow.TableGwDrop}}, datagrams...)
+}
+
+// outward sends datagrams into the external network.
+func outward(site handlers.Site, from model.MAC, datagrams ...header.IPv4) []output {
+	return frames(packet.Ethernet{Src: from, Dst: site.PeerMAC}, append([]flow.Action{handlers.SkipLengthCheck}, site.Leave()...), datagrams...)
+}
+
+// frames wraps the datagrams that aren't nil.
+func frames(link packet.Ethernet, actions []flow.Action, datagrams ...header.IPv4) (out []output) {
+	for _, ip := range datagrams {
+		if frame, err := link.WrapIPv4(ip); ip != nil && err == nil {
+			out = append(out, output{actions, frame})
+		}
+	}
+	return out
+}
+
+// resolve asks the external network for a next hop. The switch learns from the reply.
+func resolve(site handlers.Site, source, nextHop netip.Addr) []output {
+	if site.SNATIP.IsValid() {
+		source = site.SNATIP
+	}
+	request := packet.RequestFrame(site.ExternalMAC, source, nextHop)
+	return []output{{[]flow.Action{handlers.SubjectOf(site.MAC).Load(), flow.Resubmit{Table: flow.TableGwExternal}}, request}}
+}

@@ -1,0 +1,114 @@
+package handlers
+
+import (
+	"encoding/binary"
+	"net/netip"
+
+	"kvnet/model"
+	"kvnet/southbound/flow"
+)
+
+// Registers of a gateway's br-int, besides those of balancers.
+const (
+	RegRouterFlags = 4 // the flags below
+	RegNextHop     = 5 // the next hop of a static route into the external network; 0: none
+)
+
+// Flags in RegRouterFlags.
+const (
+	FlagTooLarge      = 1 << iota // where flow.CheckLength writes
+	FlagLengthChecked             // the packet fits the next network
+	FlagStaticRoute               // a static route leads into an internal network
+	FlagPunt                      // the packet goes to the controller, by the router's slow meter
+	FlagPuntBulk                  // likewise, by its meter for packets that are to be fragmented
+)
+
+// RouterFlag matches packets on a gateway by one flag.
+func RouterFlag(flag uint32, set bool) flow.Registers {
+	if set {
+		return flow.Registers{}.And(RegRouterFlags, flag, flag)
+	}
+	return flow.Registers{}.And(RegRouterFlags, 0, flag)
+}
+
+// SkipLengthCheck marks a packet that the controller has made to fit. Open vSwitch ends a list of actions
+// at a length check, so packets that are sent to several VMs need it too.
+var SkipLengthCheck = Load(RegRouterFlags, FlagLengthChecked)
+
+// PuntReason says why a router hands a packet to the controller.
+type PuntReason uint8
+
+// The reasons, and what Punt.Argument holds for each.
+const (
+	PuntExpiredInside   PuntReason = iota + 1 // its TTL has run out
+	PuntExpiredOutside                        // likewise, and it is from the external network
+	PuntTooLargeInside                        // the MTU and the VLAN id of the internal network that it is for
+	PuntTooLargeOutside                       // the MTU of the external network
+	PuntErrorInbound                          // an ICMP error for a floating IP: the fixed address
+	PuntErrorOutbound                         // an ICMP error from the VM of a floating IP: that address
+	PuntUnresolved                            // the address of a next hop whose MAC is unknown
+)
+
+// Punt is what the rules tell the controller about a packet. It replaces the packet's MAC addresses, which
+// the router has no more use for.
+type Punt struct {
+	Router   model.MAC
+	Reason   PuntReason
+	Argument [4]byte
+}
+
+// puntMarker is the first byte of the destination MAC of a punted packet.
+const puntMarker = 0x06
+
+// PuntAddress returns a Punt whose argument is an IPv4 address.
+func PuntAddress(router model.MAC, reason PuntReason, ip netip.Addr) Punt {
+	return Punt{router, reason, ip.As4()}
+}
+
+// PuntMTU returns a Punt whose argument is an MTU and a VLAN id.
+func PuntMTU(router model.MAC, reason PuntReason, mtu, tag uint16) Punt {
+	p := Punt{Router: router, Reason: reason}
+	binary.BigEndian.PutUint32(p.Argument[:], uint32(mtu)<<16|uint32(tag))
+	return p
+}
+
+// ParsePunt reads the Punt in the MAC addresses of a frame.
+func ParsePunt(frame []byte) (p Punt, ok bool) {
+	if len(frame) < 12 || frame[0] != puntMarker {
+		return p, false
+	}
+	return Punt{model.MAC(frame[6:12]), PuntReason(frame[1]), [4]byte(frame[2:6])}, true
+}
+
+// Address returns the argument of PuntAddress.
+func (p Punt) Address() netip.Addr { return netip.AddrFrom4(p.Argument) }
+
+// MTU returns the arguments of PuntMTU.
+func (p Punt) MTU() (mtu, tag uint16) {
+	return binary.BigEndian.Uint16(p.Argument[:]), binary.BigEndian.Uint16(p.Argument[2:])
+}
+
+// Actions write p into a packet, which then goes on in flow.TableGwMetered.
+func (p Punt) Actions() []flow.Action {
+	flag := uint32(FlagPunt)
+	if p.Reason == PuntTooLargeInside || p.Reason == PuntTooLargeOutside {
+		flag = FlagPuntBulk
+	}
+	a := p.Argument
+	return []flow.Action{
+		flow.SetMAC{Field: flow.FieldEthSrc, MAC: p.Router},
+		flow.SetMAC{Field: flow.FieldEthDst, MAC: model.MAC{puntMarker, byte(p.Reason), a[0], a[1], a[2], a[3]}},
+		Load(RegRouterFlags, flag),
+	}
+}
+
+// AddressBits returns an IPv4 address as a register holds it.
+func AddressBits(ip netip.Addr) uint32 { return binary.BigEndian.Uint32(ip.AsSlice()) }
+
+// Expired returns m for packets that a router must not forward, one match for each TTL.
+func Expired(m flow.Match) []flow.Match {
+	m.EthType = flow.EthTypeIPv4
+	zero, one := m, m
+	zero.IPTTL, one.IPTTL = flow.Uint8(0), flow.Uint8(1)
+	return []flow.Match{zero, one}
+}

@@ -1,0 +1,152 @@
+package handlers
+
+import (
+	"net/netip"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// Subnet is a network of a router, as routing needs it.
+type Subnet struct {
+	ID      string
+	Prefix  netip.Prefix
+	Gateway netip.Addr
+	Tag     uint16
+	MTU     uint16 // 0: the network states none that IPv4 can use
+	Tunnel  bool
+}
+
+// Route is a static route with the network of its next hop.
+type Route struct {
+	model.Route
+	// Via is the id of that network; empty: the router has none with the address.
+	Via string
+	// External says that it is the external network.
+	External bool
+}
+
+// RoutingTable is what a router is connected to, and its static routes.
+type RoutingTable struct {
+	MAC model.MAC
+	// Internal are the internal networks between which packets can travel. What the others lack is told
+	// by other owners.
+	Internal []Subnet
+	External Subnet // its ID is empty if there is none
+	Routes   []Route
+}
+
+// RoutingTableOf returns the routing table of a router.
+func RoutingTableOf(db state.View, router string) RoutingTable { return routingTables.Of(db, router) }
+
+var routingTables = state.NewFact(func(db state.View, router string) (t RoutingTable) {
+	r := db.Router(router)
+	if r == nil {
+		return t
+	}
+	t.MAC = db.RouterMAC(r)
+	for _, id := range r.Internal {
+		if s, ok := subnetOf(db, id); ok {
+			t.Internal = append(t.Internal, s)
+		}
+	}
+	if r.External != nil {
+		t.External, _ = subnetOf(db, r.External.NetworkID)
+	}
+	for _, route := range r.Routes {
+		x := Route{Route: route}
+		if s, ok := t.SubnetWith(route.Nexthop); ok {
+			x.Via = s.ID
+		} else if t.External.Prefix.Contains(route.Nexthop) {
+			x.Via, x.External = t.External.ID, true
+		}
+		if route.Destination.Addr().Is4() && !t.connects(route.Destination) {
+			t.Routes = append(t.Routes, x)
+		}
+	}
+	return t
+})
+
+// The MTUs that IPv4 and a length check can express.
+const minMTU, maxMTU = 68, 65000
+
+func subnetOf(db state.View, id string) (s Subnet, ok bool) {
+	n := db.Network(id)
+	tag, missing := Tag(db, id)
+	if n == nil || missing != "" || TunnelOf(db, id).Missing != "" || !n.Prefix().Addr().Is4() || n.Prefix().Bits() == 0 {
+		return s, false
+	}
+	s = Subnet{ID: id, Prefix: n.Prefix(), Gateway: n.GatewayIP, Tag: tag, Tunnel: n.Type.IsTunnel()}
+	if n.MTU >= minMTU && n.MTU <= maxMTU {
+		s.MTU = uint16(n.MTU)
+	}
+	return s, true
+}
+
+// Connected returns the internal networks and the external one.
+func (t RoutingTable) Connected() []Subnet {
+	if t.External.ID == "" {
+		return t.Internal
+	}
+	return append(slices.Clip(t.Internal), t.External)
+}
+
+// connects reports whether a prefix lies within a connected network, where no static route applies.
+func (t RoutingTable) connects(p netip.Prefix) bool {
+	return slices.ContainsFunc(t.Connected(), func(s Subnet) bool { return s.Prefix.Bits() <= p.Bits() && s.Prefix.Contains(p.Addr()) })
+}
+
+// SubnetWith returns the internal network with an address.
+func (t RoutingTable) SubnetWith(ip netip.Addr) (s Subnet, ok bool) {
+	if i := slices.IndexFunc(t.Internal, func(s Subnet) bool { return s.Prefix.Contains(ip) }); i >= 0 {
+		return t.Internal[i], true
+	}
+	return s, false
+}
+
+// Behind returns the prefixes that lie in or behind an internal network: its own, and the destinations
+// of the routes through it.
+func (t RoutingTable) Behind(s Subnet) []netip.Prefix {
+	prefixes := []netip.Prefix{s.Prefix}
+	for _, r := range t.Routes {
+		if r.Via == s.ID && !r.External {
+			prefixes = append(prefixes, r.Destination)
+		}
+	}
+	return prefixes
+}
+
+// Narrows reports whether another network of the router has a larger MTU than s.
+func (t RoutingTable) Narrows(s Subnet) bool {
+	return s.MTU != 0 && slices.ContainsFunc(t.Connected(), func(o Subnet) bool { return o.MTU > s.MTU })
+}
+
+// Tunnels returns the internal tunnel networks if there are several: workers route between them.
+func (t RoutingTable) Tunnels() []Subnet {
+	tunnels := slices.DeleteFunc(slices.Clone(t.Internal), func(s Subnet) bool { return !s.Tunnel })
+	if len(tunnels) < 2 || t.MAC.IsZero() || t.MAC.IsMulticast() {
+		return nil
+	}
+	return tunnels
+}
+
+// CheckLength is the action that sets FlagTooLarge's bit of a register if an untagged frame exceeds the
+// network's MTU.
+func (s Subnet) CheckLength(register int) flow.Action {
+	const ethernetHeader = 14
+	return flow.CheckLength{Max: s.MTU + ethernetHeader, Into: registerFields[register]}
+}
+
+// Registers of a worker's br-tun, besides RegSegment and RegMulticast.
+const (
+	RegCentral  = 1 // 1: the gateway routes the packet
+	RegTooLarge = 2
+	// RegDirect is 1 for a packet that has not passed a gateway. It becomes the conntrack mark of a
+	// connection to a balancer's member.
+	RegDirect = 3
+)
+
+// ToGateway are the actions of br-tun that leave a packet to the router's gateway.
+var ToGateway = []flow.Action{Load(RegCentral, 1), flow.Resubmit{Table: flow.TableForward}}

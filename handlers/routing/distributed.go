@@ -1,0 +1,225 @@
+package routing
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// The sender's br-tun routes between the tunnel networks of a router. Both bridge layouts pass it, and one
+// rule for each port serves all networks. Whatever needs more goes on to the gateway: other destinations, an
+// expiring TTL, a packet that exceeds the next MTU, and replies that a balancer has to translate.
+
+// priorityHost is that of the route to one address, which wins over every static route.
+var priorityHost = flow.PriorityRoute(33)
+
+// workersOf are the br-tuns of all workers with a port in a router's tunnel networks, if it has several.
+var workersOf = state.NewFact(func(db state.View, router string) (out []handlers.Endpoint) {
+	for _, s := range handlers.RoutingTableOf(db, router).Tunnels() {
+		out = append(out, handlers.EndpointsOf(db, s.ID)...)
+	}
+	slices.SortFunc(out, func(a, b handlers.Endpoint) int { return cmp.Compare(a.Worker, b.Worker) })
+	return slices.Compact(out)
+})
+
+// distributed computes which packets the workers of a router route, and its static routes there.
+func distributed(db state.View, r *model.Router, give handlers.Give) {
+	workers := workersOf.Of(db, r.Name)
+	if len(workers) == 0 {
+		return
+	}
+	table := handlers.RoutingTableOf(db, r.Name)
+	shared := slices.Concat(defaults(), destinations(db, table))
+	var rules []flow.Rule
+	for _, w := range workers {
+		rules = append(append(rules, handlers.On(w.DPID, shared...)...), handlers.On(w.DPID, staticOn(db, table, w.Worker)...)...)
+	}
+	for _, s := range table.Tunnels() {
+		entry := sources(table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment))
+		for _, w := range handlers.EndpointsOf(db, s.ID) {
+			rules = append(rules, handlers.On(w.DPID, entry...)...)
+		}
+	}
+	give(handlers.OwnerOf(name, r.Name, "workers"), flow.Set{Rules: distinct(rules)}, nil)
+}
+
+// defaults are the rules that all routers on a worker share.
+func defaults() []flow.Rule {
+	rules := []flow.Rule{
+		{Table: flow.TableRouteDestination, Actions: handlers.ToGateway},
+		{Table: flow.TableRouteMember, Goto: flow.TableRoute},
+		{Table: flow.TableRouteMember, Priority: priorityHost, Match: flow.Match{Registers: flow.Register(handlers.RegTooLarge, 1)}, Actions: handlers.ToGateway},
+		{Table: flow.TableRouteTracked, Actions: handlers.ToGateway},
+		{Table: flow.TableRouteTracked, Priority: flow.PrioritySpecific, Match: flow.Match{CTMark: flow.Masked32{Value: 1, Mask: 1<<32 - 1}}, Goto: flow.TableRoute},
+		{Table: flow.TableRoute, Actions: handlers.ToGateway},
+	}
+	for _, m := range handlers.Expired(flow.Match{}) {
+		rules = append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 3, Match: m, Actions: handlers.ToGateway})
+	}
+	return rules
+}
+
+// sources take the packets for the router from one network, if their source lies in or behind it.
+func sources(table handlers.RoutingTable, from handlers.Subnet, segment handlers.Segment) (rules []flow.Rule) {
+	m := flow.Match{Registers: segment.Exactly().And(handlers.RegCentral, 0, 1), EthType: flow.EthTypeIPv4, VLAN: flow.NoVLAN, EthDst: table.MAC}
+	for _, prefix := range table.Behind(from) {
+		// The gateway tells a source behind a wide route from one in the router's other networks.
+		if prefix == from.Prefix || !slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.Prefix.Overlaps(prefix) }) {
+			m.IPSrc = prefix
+			rules = append(rules, flow.Rule{Table: flow.TableForward, Priority: flow.PriorityException, Match: m, Goto: flow.TableRouteDestination})
+		}
+	}
+	to := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeIPv4, EthDst: table.MAC, IPDst: from.Prefix}
+	rules = append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 2, Match: to, Actions: handlers.ToGateway})
+	for _, s := range table.Tunnels() {
+		if s.MTU == 0 || s.MTU >= from.MTU {
+			continue
+		}
+		to.IPDst = s.Prefix
+		fragments := to
+		fragments.Fragment = flow.FragmentYes // the gateway needs all of them to cut them anew
+		rules = append(rules,
+			flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 1, Match: fragments, Actions: handlers.ToGateway},
+			flow.Rule{
+				Table: flow.TableRouteDestination, Priority: priorityHost, Match: to,
+				Actions: []flow.Action{s.CheckLength(handlers.RegTooLarge)}, Goto: flow.TableRouteMember,
+			})
+	}
+	return rules
+}
+
+// destinations let a packet go on if the longest prefix that matches it leads into a tunnel network.
+func destinations(db state.View, table handlers.RoutingTable) (rules []flow.Rule) {
+	add := func(to netip.Prefix, here bool) {
+		r := toPrefix(flow.TableRouteDestination, table.MAC, to)
+		if r.Actions = handlers.ToGateway; here {
+			r.Actions, r.Goto = nil, flow.TableRouteMember
+		}
+		rules = append(rules, r)
+	}
+	for _, s := range table.Tunnels() {
+		add(s.Prefix, true)
+	}
+	if len(table.Routes) == 0 {
+		return rules
+	}
+	for _, s := range table.Connected() {
+		add(s.Prefix, s.Tunnel)
+		for _, vip := range handlers.VIPsOf(db, s.ID) {
+			add(flow.Host(vip), false)
+		}
+	}
+	for _, route := range table.Routes {
+		add(route.Destination, onWorkers(table, route))
+	}
+	return rules
+}
+
+// onWorkers reports whether workers follow a static route. They check no length for one.
+func onWorkers(table handlers.RoutingTable, route handlers.Route) bool {
+	via, _ := table.SubnetWith(route.Nexthop)
+	return via.Tunnel && !slices.ContainsFunc(table.Tunnels(), func(s handlers.Subnet) bool { return s.MTU > via.MTU })
+}
+
+func toPrefix(table uint8, router model.MAC, to netip.Prefix) flow.Rule {
+	return flow.Rule{
+		Table: table, Priority: flow.PriorityRoute(to.Bits()),
+		Match: flow.Match{EthType: flow.EthTypeIPv4, EthDst: router, IPDst: handlers.MatchPrefix(to)},
+	}
+}
+
+// staticOn are the static routes of a router on one worker.
+func staticOn(db state.View, table handlers.RoutingTable, worker string) (rules []flow.Rule) {
+	if len(table.Routes) == 0 {
+		return nil
+	}
+	add := func(to netip.Prefix, actions []flow.Action) {
+		r := toPrefix(flow.TableRoute, table.MAC, to)
+		r.Actions = actions
+		rules = append(rules, r)
+	}
+	for _, s := range table.Tunnels() { // an address that no port has there
+		add(s.Prefix, handlers.ToGateway)
+	}
+	for _, route := range table.Routes {
+		if !onWorkers(table, route) {
+			continue
+		}
+		if p := nextHop(db, route); p != nil && reachable(db, p) {
+			add(route.Destination, toPort(db, table.MAC, p, handlers.PlacesOf(db, p), worker))
+		} else {
+			add(route.Destination, handlers.ToGateway)
+		}
+	}
+	return rules
+}
+
+func reachable(db state.View, p *model.Port) bool {
+	return !p.MAC.IsMulticast() && handlers.LacksMAC(db, p) == "" && handlers.LacksDataAddress(db, p) == ""
+}
+
+// toPort are the actions of a worker's br-tun that route a packet to a port.
+func toPort(db state.View, router model.MAC, p *model.Port, places []handlers.Place, worker string) []flow.Action {
+	t := handlers.TunnelOf(db, p.NetworkID)
+	actions := []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: router}, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, flow.DecTTL{}}
+	actions = append(actions, t.ToPlaces(db, worker, places)...)
+	if isOn(places, worker) { // the packet may return to the bridge that it came from
+		actions = append(actions, handlers.TunnelSegment(t.Segment).Load(), handlers.Load(handlers.RegDirect, 1), flow.FromNowhere, flow.Resubmit{Table: flow.TableArrival})
+	}
+	return actions
+}
+
+func isOn(places []handlers.Place, worker string) bool {
+	return slices.ContainsFunc(places, func(x handlers.Place) bool { return x.Worker == worker })
+}
+
+// routerOnWorkers is a router that workers route for.
+type routerOnWorkers struct {
+	name    string
+	mac     model.MAC
+	workers []handlers.Endpoint
+}
+
+// routersOf are those of a tunnel network. All its ports read them.
+var routersOf = state.NewFact(func(db state.View, network string) (out []routerOnWorkers) {
+	for r := range db.RoutersByInternal(network) {
+		table := handlers.RoutingTableOf(db, r.Name)
+		if slices.ContainsFunc(table.Tunnels(), func(s handlers.Subnet) bool { return s.ID == network }) {
+			out = append(out, routerOnWorkers{r.Name, table.MAC, workersOf.Of(db, r.Name)})
+		}
+	}
+	return out
+})
+
+// distributedPort computes the routes to a port's addresses, on every worker of its routers.
+func distributedPort(db state.View, p *model.Port, give handlers.Give) {
+	routers := routersOf.Of(db, p.NetworkID)
+	if len(routers) == 0 || !reachable(db, p) {
+		return
+	}
+	addresses, places := handlers.VirtualAddresses(db, p), handlers.PlacesOf(db, p)
+	if ip := handlers.OwnAddress(db, p); ip.IsValid() && !slices.Contains(handlers.VIPsOf(db, p.NetworkID), ip) {
+		addresses = append(addresses, ip)
+	}
+	for _, router := range routers {
+		var set flow.Set
+		remote := toPort(db, router.mac, p, places, "")
+		for _, w := range router.workers {
+			actions := remote
+			if isOn(places, w.Worker) {
+				actions = toPort(db, router.mac, p, places, w.Worker)
+			}
+			for _, ip := range addresses {
+				r := toPrefix(flow.TableRoute, router.mac, flow.Host(ip))
+				r.Switch, r.Priority, r.Actions = w.DPID, priorityHost, actions
+				set.Rules = append(set.Rules, r)
+			}
+		}
+		give(handlers.OwnerOf(name, router.name, "workers", p.Key()), set, nil)
+	}
+}

@@ -1,0 +1,90 @@
+package routing
+
+import (
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// static computes the static routes of a router on its gateway. They are looked up twice: before translation,
+// to see whether a packet from inside stays inside, and where the router delivers, which replies from outside
+// reach too.
+func static(db state.View, r *model.Router, give handlers.Give) {
+	table := handlers.RoutingTableOf(db, r.Name)
+	if len(table.Routes) == 0 {
+		return
+	}
+	site := handlers.SiteOf(db, r.Name)
+	missing := site.Lacks(handlers.NeedGateway, handlers.NeedMAC)
+	var rules []flow.Rule
+	if len(missing) == 0 {
+		rules, missing = staticRules(db, site, table)
+	}
+	give(handlers.OwnerOf(name, r.Name, "routes"), flow.Set{Rules: distinct(rules)}, missing)
+}
+
+func staticRules(db state.View, site handlers.Site, table handlers.RoutingTable) (rules []flow.Rule, waiting []handlers.Waiting) {
+	lookup := func(to netip.Prefix, actions ...flow.Action) flow.Rule {
+		return flow.Rule{
+			Switch: site.Integration, Table: flow.TableGwRoutes, Priority: flow.PriorityRoute(to.Bits()),
+			Match: flow.Match{EthType: flow.EthTypeIPv4, EthDst: site.MAC, IPDst: handlers.MatchPrefix(to)}, Actions: actions, Goto: flow.TableGwHairpin,
+		}
+	}
+	undelivered := func(to netip.Prefix) flow.Rule {
+		return flow.Rule{
+			Switch: site.Integration, Table: flow.TableGwDrop, Priority: flow.PriorityRoute(to.Bits()),
+			Match: flow.Match{EthType: flow.EthTypeIPv4, EthSrc: site.MAC, IPDst: handlers.MatchPrefix(to)},
+		}
+	}
+	for _, s := range table.Connected() {
+		rules = append(rules, lookup(s.Prefix), undelivered(s.Prefix))
+	}
+	for _, s := range table.Internal {
+		inside := between(site, s.Tag, netip.Prefix{}, netip.Prefix{}, true)
+		inside.Priority, inside.Match.Registers = flow.PriorityStaticRoute, handlers.RouterFlag(handlers.FlagStaticRoute, true)
+		rules = append(rules, inside)
+	}
+	for _, route := range table.Routes {
+		last := undelivered(route.Destination)
+		if route.External {
+			rules = append(rules, lookup(route.Destination, handlers.Load(handlers.RegNextHop, handlers.AddressBits(route.Nexthop))), last)
+			continue
+		}
+		// Without its next hop a route drops: its packets must not leave by SNAT.
+		toHop, missing := toNextHop(db, site, route)
+		if missing != "" {
+			waiting = append(waiting, missing)
+		} else {
+			last.Actions, last.Goto = toHop[0].Actions, toHop[0].Goto
+			for _, tunnel := range toHop[1:] {
+				tunnel.Priority, tunnel.Match.IPDst = flow.PriorityRoutedTunnel-1, netip.Prefix{}
+				rules = append(rules, tunnel)
+			}
+		}
+		rules = append(rules, lookup(route.Destination, handlers.Load(handlers.RegRouterFlags, handlers.FlagStaticRoute)), last)
+	}
+	return rules, waiting
+}
+
+// toNextHop returns the rules that deliver to the next hop of a route into an internal network.
+func toNextHop(db state.View, site handlers.Site, route handlers.Route) ([]flow.Rule, handlers.Waiting) {
+	if route.Via == "" {
+		return nil, handlers.Waitf("a network of router %s with next hop %s", site.Router, route.Nexthop)
+	}
+	p := nextHop(db, route)
+	if p == nil {
+		return nil, handlers.Waitf("port with address %s in network %s, the next hop to %s", route.Nexthop, route.Via, route.Destination)
+	}
+	d, missing := site.DeliveryTo(db, route.Via)
+	if missing != "" {
+		return nil, missing
+	}
+	return d.To(db, p)
+}
+
+func nextHop(db state.View, route handlers.Route) *model.Port {
+	return handlers.WithAddress(db.HolderOfAddress(route.Via, route.Nexthop), route.Nexthop)
+}
