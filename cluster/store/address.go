@@ -75,15 +75,13 @@ func (s *Store) freeAddress(p *model.Port) (netip.Addr, error) {
 	if n == nil {
 		return netip.Addr{}, &NoAddressError{Network: p.NetworkID, Reason: "there is no such network"}
 	}
-	pool := decide.AddressPoolOf(db.View, n)
-	pool.Reserve(p)
-	if pool.Size() == 0 {
-		return netip.Addr{}, &NoAddressError{Network: n.ID, Reason: "its ipPool has no IPv4 address inside of its cidr"}
-	}
 	place := fnv.New64a()
 	_, _ = place.Write(p.MAC[:])
-	ip, ok := pool.Next(place.Sum64())
-	if !ok {
+	ip, size := decide.FreeAddress(db.View, n, p, place.Sum64())
+	if size == 0 {
+		return netip.Addr{}, &NoAddressError{Network: n.ID, Reason: "its ipPool has no IPv4 address inside of its cidr"}
+	}
+	if !ip.IsValid() {
 		return netip.Addr{}, &NoAddressError{Network: n.ID, Full: true, Reason: fmt.Sprintf("all addresses of its ipPool, %s to %s, are taken", n.IPPool.Start, n.IPPool.End)}
 	}
 	return ip, nil

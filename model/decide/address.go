@@ -8,6 +8,9 @@ import (
 	"kvnet/model/state"
 )
 
+// pointToPoint is the length from which a prefix has no network or broadcast address (RFC 3021).
+const pointToPoint = 31
+
 // AddressPool tells which addresses of a network's ipPool may be given to a port. They are
 // IPv4 addresses inside of the network's prefix.
 type AddressPool struct {
@@ -39,6 +42,48 @@ func AddressPoolOf(db state.View, n *model.Network) AddressPool {
 	return p
 }
 
+// FreeAddress returns what Next(from) of the network's pool returns after Reserve(port). It looks up
+// each candidate instead of reading the whole network. size is the Size of the pool.
+func FreeAddress(db state.View, n *model.Network, port *model.Port, from uint64) (ip netip.Addr, size uint64) {
+	p := emptyPool(n)
+	p.Use(n.GatewayIP)
+	p.Reserve(port)
+	for i := range p.size {
+		candidate := p.first + uint32((from%p.size+i)%p.size)
+		if !p.used[candidate] && !taken(db, n.ID, address(candidate)) {
+			return address(candidate), p.size
+		}
+	}
+	return netip.Addr{}, p.size
+}
+
+// taken reports whether AddressPoolOf finds an object with that address in a network.
+func taken(db state.View, networkID string, ip netip.Addr) bool {
+	for range db.PortsByAddress(networkID, ip) {
+		return true
+	}
+	for range db.PortsByAllowedAddress(networkID, ip) {
+		return true
+	}
+	for name := range db.LoadBalancersByVIP(ip) {
+		if db.LoadBalancer(name).NetworkID == networkID {
+			return true
+		}
+	}
+	attached := func(r *model.Router) bool { return r != nil && r.External != nil && r.External.NetworkID == networkID }
+	for r := range db.RoutersByPeer(ip.String()) {
+		if attached(r) {
+			return true
+		}
+	}
+	for f := range db.FloatingIPsByAddress(ip) {
+		if attached(db.Router(f.RouterName)) {
+			return true
+		}
+	}
+	return db.RouterBySNAT(networkID, ip) != nil
+}
+
 // emptyPool is the pool of a network in which nobody has an address.
 func emptyPool(n *model.Network) AddressPool {
 	p := AddressPool{used: map[uint32]bool{}}
@@ -54,7 +99,6 @@ func emptyPool(n *model.Network) AddressPool {
 		return p
 	}
 	p.first, p.size = first, uint64(last-first)+1
-	const pointToPoint = 31 // such a network has neither of the two (RFC 3021)
 	if prefix.Bits() < pointToPoint {
 		p.use(network)
 		p.use(broadcast)

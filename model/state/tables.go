@@ -205,6 +205,15 @@ var (
 		}
 		return one(addressKey(p.NetworkID, p.IP))
 	})
+	portByAllowedAddress = byNames("allowed", func(p *model.Port) (out []string) {
+		for _, a := range p.AllowedAddresses {
+			if a.IsSingleIP() {
+				out = append(out, addressKey(p.NetworkID, a.Addr()))
+			}
+		}
+		slices.Sort(out)
+		return slices.Compact(out)
+	})
 	portStatusByDevice = byNames("device", func(s *model.PortStatus) (out []string) {
 		for _, d := range statusBridges(s) {
 			out = append(out, d.String())
@@ -396,7 +405,7 @@ func newTables(db *statedb.DB) *tables {
 	t := &tables{
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerBySNAT),
-		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary),
+		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),

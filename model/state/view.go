@@ -199,6 +199,11 @@ func (v View) PortsByAddress(networkID string, ip netip.Addr) iter.Seq[*model.Po
 	return list(v, typed(v.t).ports, portByAddress, addressKey(networkID, ip))
 }
 
+// PortsByAllowedAddress iterates over the keys of a network's ports that list ip as a single allowed address.
+func (v View) PortsByAllowedAddress(networkID string, ip netip.Addr) iter.Seq[string] {
+	return names(v, typed(v.t).ports, portByAllowedAddress, addressKey(networkID, ip))
+}
+
 // PortsWithOtherAddresses iterates over the ports of a network that may use other addresses than
 // their own: those with allowed addresses, and those without an address.
 func (v View) PortsWithOtherAddresses(networkID string) iter.Seq[*model.Port] {
