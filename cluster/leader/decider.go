@@ -41,6 +41,8 @@ type DeciderConfig struct {
 	// empty and nil: nothing.
 	SecurityGroups model.SecurityGroupMode
 	Guard          *bool
+	// NoHelpers turns the conntrack helpers for FTP and TFTP off.
+	NoHelpers bool
 	// UnmanagedBridges says that this server reads no host's database. Bindings that an earlier
 	// leader stored are then dropped, because nobody would keep them current.
 	UnmanagedBridges bool
@@ -405,7 +407,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 	}
 	if d.policy {
 		ds = d.add(ds, snap, model.KindPolicy, model.PolicyKey, func() model.Object {
-			return decide.Policy(snap, d.c.SecurityGroups, d.c.Guard)
+			return d.wantedPolicy(snap)
 		})
 		d.policy = false
 	}
@@ -550,4 +552,11 @@ func (d *Decider) learn(ctx context.Context, router string, change func(*model.R
 			return err
 		}
 	}
+}
+
+// wantedPolicy is the policy that follows from this server's settings.
+func (d *Decider) wantedPolicy(snap state.Snapshot) *model.Policy {
+	p := decide.Policy(snap, d.c.SecurityGroups, d.c.Guard)
+	p.NoHelpers = d.c.NoHelpers
+	return p
 }

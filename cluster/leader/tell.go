@@ -3,7 +3,6 @@ package leader
 import (
 	"kvnet/cluster/store"
 	"kvnet/model"
-	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -25,7 +24,7 @@ func (d *Decider) tell(ds []store.Decision) {
 			old, _ := x.Old.(*model.LoadBalancerStatus)
 			d.tellMembers(old, now)
 		case *model.Policy:
-			d.c.Logger.Info("the policy for VMs has changed", "security_groups", now.SecurityGroups, "guard", now.Guard)
+			d.c.Logger.Info("the policy for VMs has changed", "security_groups", now.SecurityGroups, "guard", now.Guard, "conntrack_helpers", now.UsesHelpers())
 			switch {
 			case !now.Enforced():
 				d.c.Logger.Warn("all traffic of VMs passes, because --security-groups is false")
@@ -40,7 +39,7 @@ func (d *Decider) tell(ds []store.Decision) {
 // tellStoredPolicy repeats the warning about port security at the start of a term that keeps the stored
 // policy. A term that changes the policy warns when it has written it.
 func (d *Decider) tellStoredPolicy(snap state.Snapshot) {
-	if p := snap.Policy(); p != nil && same(p, decide.Policy(snap, d.c.SecurityGroups, d.c.Guard)) {
+	if p := snap.Policy(); p != nil && same(p, d.wantedPolicy(snap)) {
 		d.warnOfGuard(p)
 	}
 }

@@ -14,9 +14,10 @@ import (
 )
 
 // logOfTerm runs a decider until it has nothing left to do, and returns its log.
-func logOfTerm(t *testing.T, l *ledger, guard *bool) string {
+func logOfTerm(t *testing.T, l *ledger, c leader.DeciderConfig) string {
 	var log bytes.Buffer
-	d := leader.NewDecider(leader.DeciderConfig{DB: l.db, Store: l, Guard: guard, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	c.DB, c.Store, c.Logger = l.db, l, slog.New(slog.NewTextHandler(&log, nil))
+	d := leader.NewDecider(c)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- d.Run(ctx) }()
@@ -47,10 +48,26 @@ func TestALeaderWarnsOncePerTermThatPortSecurityIsOff(t *testing.T) {
 			{new(false), "--guard is false"},
 			{new(false), "--guard is false"},
 		} {
-			log := logOfTerm(t, l, term.guard)
+			log := logOfTerm(t, l, leader.DeciderConfig{Guard: term.guard})
 			warnings := strings.Count(log, "port security is off")
 			if term.reason == "" && warnings != 0 || term.reason != "" && (warnings != 1 || !strings.Contains(log, term.reason) || !strings.Contains(log, "--guard=true")) {
 				t.Errorf("term %d: want the reason %q:\n%s", i, term.reason, log)
+			}
+		}
+	})
+}
+
+func TestEachLeaderStoresItsHelperSetting(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := &ledger{db: state.New()}
+		if err := l.db.Replace(1, nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, off := range []bool{false, true, false} {
+			logOfTerm(t, l, leader.DeciderConfig{NoHelpers: off})
+			if p := l.db.Snapshot().Policy(); p.UsesHelpers() == off {
+				t.Errorf("with NoHelpers=%t the policy is %+v", off, p)
 			}
 		}
 	})

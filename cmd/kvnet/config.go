@@ -29,6 +29,7 @@ type serverFlags struct {
 	// dataDirHere says that the data was found in the working directory.
 	dataDirHere bool
 	logLevel    string
+	helpers     bool
 }
 
 func (c *serverFlags) flags(f *pflag.FlagSet) {
@@ -70,6 +71,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.SecurityGroups, "security-groups", "", "enforce security groups: true, false or onos; default: true, but ports without a group stay open in a store that predates enforcement")
 	f.BoolVar(&c.Guard, "guard", true, "port security: check the source MAC and IPv4 address of packets from VMs; default: true, but false in a store that had ports before port security existed")
 	f.Lookup("guard").DefValue = "" // the default depends on the store, so help must not print "true"
+	f.BoolVar(&c.helpers, "conntrack-helpers", true, "let FTP and TFTP data connections pass SNAT and security groups")
 	f.StringVar(&c.GossipPreset, "gossip-preset", "lan", "failure detection timers: lan or rack")
 	f.StringVar(&c.RESTTLSCert, "rest-tls-cert", "", "certificate chain file for REST (PEM); enables HTTPS")
 	f.StringVar(&c.RESTTLSKey, "rest-tls-key", "", "key file of --rest-tls-cert (PEM)")
@@ -181,7 +183,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	case (c.RESTTLSCert == "") != (c.RESTTLSKey == ""):
 		return misused("--rest-tls-cert and --rest-tls-key need each other")
 	}
-	c.GuardGiven = f.Changed("guard")
+	c.GuardGiven, c.NoHelpers = f.Changed("guard"), !c.helpers
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}

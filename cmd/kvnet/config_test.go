@@ -116,3 +116,11 @@ func TestWrongSettingsAreNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestConntrackHelpersAreOnUnlessTurnedOff(t *testing.T) {
+	for flag, off := range map[string]bool{"--name=a": false, "--conntrack-helpers": false, "--conntrack-helpers=false": true} {
+		if c, err := loaded(t, flag); err != nil || c.NoHelpers != off {
+			t.Errorf("%s: NoHelpers is %t, %v", flag, c.NoHelpers, err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -37,6 +38,7 @@ func serverCommand() *cobra.Command {
 				log.Warn("--snat-zone-base leaves no zone in the SNAT range; existing routers keep their zones, new routers get lower ones",
 					"base", c.SNATZoneBase, "first", first, "last", model.ZoneSNATMax)
 			}
+			limitMemory(memlimit.FromCgroup, log)
 			c.Shown = settingsOf(cmd.Flags())
 			warnOfOpenKey(c.GossipKeyFile, log)
 			return server.Run(cmd.Context(), &c.Config, log)

@@ -37,6 +37,8 @@ type Config struct {
 	Guard          bool
 	// GuardGiven says that Guard was set explicitly.
 	GuardGiven bool
+	// NoHelpers is --conntrack-helpers=false.
+	NoHelpers bool
 	// DHCP holds --dhcp-lease-time and --dhcp-renew-time.
 	DHCP dhcp.LeaseTimes
 

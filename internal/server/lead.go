@@ -35,7 +35,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	// The decider and the services call each other, but not before they run.
 	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
-		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(),
+		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(), NoHelpers: s.c.NoHelpers,
 		UnmanagedBridges: !s.c.ManageBridges,
 		Logger:           s.log,
 		Answers:          func() (map[string]map[string]decide.Answer, <-chan struct{}) { return services.Answers() },

@@ -28,6 +28,9 @@ type selfCheck struct {
 func (s *server) checkSelf() selfCheck {
 	c, subject := s.c, "server "+s.c.Name
 	out := selfCheck{Shared: fmt.Sprintf("version %s with --security-groups=%s --guard=%t --manage-bridges=%t", c.Version, c.SecurityGroups, c.Guard, c.ManageBridges)}
+	if c.NoHelpers {
+		out.Shared += " --conntrack-helpers=false"
+	}
 	out.Time = time.Now()
 	out.Findings = slices.Concat(check.Conntrack(subject, os.DirFS("/proc")),
 		check.Certificates(subject, out.Time, c.RESTTLSCert, c.OpenFlowTLSCert, c.OpenFlowTLSCA, c.OVSDBTLSCert, c.OVSDBTLSCA, c.StorePeerCert, c.StorePeerCA, c.StoreCert, c.StoreCA))

@@ -1,0 +1,26 @@
+package main
+
+import (
+	"errors"
+	"log/slog"
+	"math"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+)
+
+// memoryShare is the part of the cgroup's limit that the Go runtime gets. The rest is for the
+// store's mapped file and for socket buffers, which the runtime does not count.
+const memoryShare = 0.85
+
+// limitMemory makes the garbage collector work harder before the cgroup's limit is reached, unless
+// GOMEMLIMIT is set. A server without a readable limit runs without one.
+func limitMemory(cgroup memlimit.Provider, log *slog.Logger) {
+	limit, err := memlimit.Set(memlimit.WithProvider(cgroup), memlimit.WithRatio(memoryShare))
+	switch {
+	case errors.Is(err, memlimit.ErrNoCgroup), errors.Is(err, memlimit.ErrCgroupsNotSupported):
+	case err != nil:
+		log.Info("the Go memory limit is not derived from the cgroup; GOMEMLIMIT sets one", "error", err)
+	case limit != math.MaxInt64:
+		log.Info("the Go memory limit is set", "mib", limit>>20)
+	}
+}
