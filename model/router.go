@@ -123,6 +123,38 @@ func (r *Router) Validate(f *Faults) {
 	if r.Name == "" {
 		f.Add("name is empty: Kubevirt router name cannot be null")
 	}
+	r.validateRoutes(f)
+}
+
+// MaxRoutes is the number of static routes that a router may have.
+const MaxRoutes = 256
+
+// validateRoutes checks what does not depend on the router's networks.
+func (r *Router) validateRoutes(f *Faults) {
+	if len(r.Routes) > MaxRoutes {
+		f.Add("routes has %d entries, of at most %d", len(r.Routes), MaxRoutes)
+		return
+	}
+	first := map[netip.Prefix]int{}
+	for i, route := range r.Routes {
+		to, hop := route.Destination, route.Nexthop
+		switch j, twice := first[to]; {
+		case !to.IsValid() || !to.Addr().Is4():
+			f.Add("routes[%d].destination %s is not an IPv4 prefix", i, to)
+		case to != to.Masked():
+			f.Add("routes[%d].destination %s has host bits: write %s or %s/32", i, to, to.Masked(), to.Addr())
+		case twice:
+			f.Add("routes[%d].destination %s is also that of routes[%d]", i, to, j)
+		default:
+			first[to] = i
+		}
+		switch {
+		case !hop.Is4():
+			f.Add("routes[%d].nexthop %s is not an IPv4 address", i, hop)
+		case hop == r.SNATIP():
+			f.Add("routes[%d].nexthop %s is the router's own external address", i, hop)
+		}
+	}
 }
 
 // Warnings implements Warner. ONOS accepts the MAC of a group, and its clients send some,

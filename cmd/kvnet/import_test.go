@@ -260,7 +260,8 @@ func TestWhatKvnetHasStaysUnlessItIsToBeReplaced(t *testing.T) {
 	c := startLeading(t)
 	const path = "/onos/kubevirtnetworking/"
 	for _, o := range []struct{ kind, body string }{
-		{"router", `{"name":"r","enableSnat":true,"mac":"02:00:00:00:00:01","description":"kvnet's","peerRouter":{"ip":"192.0.2.1"}}`},
+		{"router", `{"name":"r","enableSnat":true,"mac":"02:00:00:00:00:01","description":"kvnet's","peerRouter":{"ip":"192.0.2.1"},` +
+			`"internal":["n"],"routes":[{"destination":"198.51.100.0/24","nexthop":"192.0.2.9"}]}`},
 		{"port", `{"vmName":"kvnet's","networkId":"n","macAddress":"02:00:00:00:00:02","ipAddress":"192.0.2.9","allowedAddresses":["192.0.2.8/32"]}`},
 		{"loadbalancer", `{"name":"b","vip":"192.0.2.3","networkId":"n","description":"kvnet's","sessionAffinity":9,"healthCheck":{"type":"PING"},` +
 			`"rules":[{"protocol":"TCP","portRangeMin":80,"portRangeMax":80,"targetPort":8080}]}`},
@@ -271,7 +272,7 @@ func TestWhatKvnetHasStaysUnlessItIsToBeReplaced(t *testing.T) {
 	}
 	onos := formerONOS(t, map[string][]any{
 		"router": {parsed(t,
-			`{"name":"r","enableSnat":true,"mac":"02:00:00:00:00:01","description":"ONOS's","peerRouter":{"ip":"192.0.2.1","mac":"02:00:00:00:00:FE"}}`)},
+			`{"name":"r","enableSnat":true,"mac":"02:00:00:00:00:01","description":"ONOS's","internal":["n"],"peerRouter":{"ip":"192.0.2.1","mac":"02:00:00:00:00:FE"}}`)},
 		"loadbalancer": {parsed(t,
 			`{"name":"b","vip":"192.0.2.3","networkId":"n","description":"ONOS's","rules":[{"protocol":"TCP","portRangeMax":80,"portRangeMin":80}]}`)},
 	})
@@ -292,7 +293,7 @@ func TestWhatKvnetHasStaysUnlessItIsToBeReplaced(t *testing.T) {
 		}
 		_, router := call(t, c, http.MethodGet, path+"router/r", "")
 		_, port := call(t, c, http.MethodGet, path+"port/02:00:00:00:00:02", "")
-		if !strings.Contains(router, step.whose) || !strings.Contains(router, `"02:00:00:00:00:FE"`) ||
+		if !strings.Contains(router, step.whose) || !strings.Contains(router, `"02:00:00:00:00:FE"`) || !strings.Contains(router, `"198.51.100.0/24"`) ||
 			!strings.Contains(port, step.whose) || !strings.Contains(port, `"192.0.2.10"`) || !strings.Contains(port, `"192.0.2.8/32"`) {
 			t.Errorf("%v: %s\n%s\nwant them to be %s, with the MAC of the upstream router and the address of ONOS", step.args, router, port, step.whose)
 		}

@@ -96,6 +96,26 @@ spec:
                       x-kubernetes-int-or-string: true
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
+                routes:
+                  description: Static routes, each destination once. The longest prefix wins. ONOS has no such field.
+                  items:
+                    properties:
+                      destination:
+                        description: 'An IPv4 prefix without host bits, outside the router''s own networks. Example: 198.51.100.0/24'
+                        format: cidr
+                        x-kubernetes-int-or-string: true
+                      nexthop:
+                        anyOf:
+                          - format: ipv4
+                          - format: ipv6
+                        description: 'The IPv4 address of a host in an internal or the external network of the router. Example: 203.0.113.2'
+                        x-kubernetes-int-or-string: true
+                    required:
+                      - destination
+                      - nexthop
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  type: array
               required:
                 - mac
                 - name

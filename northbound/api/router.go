@@ -25,6 +25,8 @@ type Router struct {
 	External RouterExternals `json:"external,omitempty" validate:"dive" extensions:"x-or-object"`
 	// The next router outside.
 	Peer *PeerRouter `json:"peerRouter,omitempty"`
+	// Static routes, each destination once. The longest prefix wins. ONOS has no such field.
+	Routes []Route `json:"routes,omitempty" validate:"dive" maxItems:"256"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
 	Gateway *string `json:"gateway,omitempty" example:"gateway-1"`
 } // @name KubevirtRouter
@@ -84,6 +86,7 @@ func (r *Router) Apply(before model.Object) model.Object {
 		Gateway:      old.Gateway,
 		GatewayWrite: old.GatewayWrite,
 		Peer:         r.peer(old.Peer),
+		Routes:       modelRoutes(r.Routes),
 	}
 	if len(r.External) == 1 {
 		out.External = &model.External{IPText: *r.External[0].IP, NetworkID: *r.External[0].Network}
@@ -121,6 +124,7 @@ func RouterOf(r *model.Router, gateway string, peerMAC model.MAC) *Router {
 		MAC:         upperMAC(r.MAC),
 		Description: r.Description,
 		Internal:    r.Internal,
+		Routes:      routesOf(r.Routes),
 		Gateway:     textOrNil(gateway),
 	}
 	if r.External != nil {

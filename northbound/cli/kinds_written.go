@@ -34,12 +34,21 @@ var ports = &Kind{
 
 var routers = &Kind{
 	Singular: "router", Plural: "routers", wrapper: client.Routers.Wrapper, store: storeOf(client.Routers, "mac", decodeObject[api.Router]),
-	columns: []string{"NAME", "SNAT", "INTERNAL", "EXTERNAL", "EXTERNAL-IP", "GATEWAY", "", "MAC", "PEER-IP", "PEER-MAC"},
+	columns: []string{"NAME", "SNAT", "INTERNAL", "EXTERNAL", "EXTERNAL-IP", "GATEWAY", "", "MAC", "PEER-IP", "PEER-MAC", "ROUTES"},
 	list: listOf(client.Routers, func(r api.Router) row {
 		external, peer := externalOf(r), cmp.Or(r.Peer, &api.PeerRouter{})
 		return row{key: text(r.Name), cells: []string{text(r.Name), text(r.EnableSNAT), commas(r.Internal), text(external.Network), text(external.IP), text(r.Gateway),
-			strings.ToLower(text(r.MAC)), text(peer.IP), strings.ToLower(text(peer.MAC))}}
+			strings.ToLower(text(r.MAC)), text(peer.IP), strings.ToLower(text(peer.MAC)), routesText(r.Routes)}}
 	}, nil),
+}
+
+// routesText writes each route as destination=nexthop.
+func routesText(routes []api.Route) string {
+	var out []string
+	for _, r := range routes {
+		out = append(out, text(r.Destination)+"="+text(r.Nexthop))
+	}
+	return commas(out)
 }
 
 func externalOf(r api.Router) api.RouterExternal {

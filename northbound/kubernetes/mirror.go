@@ -10,6 +10,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -115,6 +116,11 @@ func (m *mirror) wantedOf(ctx context.Context, k *kind, key string, old model.Ob
 		next := first.wanted.Apply(old)
 		setOrigin(next, first.origin())
 		var errs []error
+		if r, ok := next.(*model.Router); ok {
+			if err := decide.RouteFaults(m.db.Snapshot().View, r, nil).Err(); err != nil {
+				next, errs = old, []error{&refusal{first, fmt.Errorf("spec: %w", err)}}
+			}
+		}
 		for _, o := range others {
 			errs = append(errs, &refusal{o, fmt.Errorf("%s %q is that of %s, which is older", k.makes, key, first)})
 		}

@@ -210,6 +210,9 @@ func (s *session) stateChanged(c model.Change) {
 	switch c.Kind {
 	case model.KindNetwork, model.KindNode:
 		s.addAll(model.KindPort) // whose ports name them
+		if c.Kind == model.KindNetwork {
+			s.addRoutersWithRoutes()
+		}
 	case model.KindFloatingIP:
 		for _, f := range model.Versions[*model.FloatingIP](c) {
 			s.add(subject{model.KindRouter, f.RouterName}) // which may wait for its deletion
@@ -220,6 +223,16 @@ func (s *session) stateChanged(c model.Change) {
 	}
 	for _, o := range model.Versions[model.Object](c) {
 		s.add(subjectOf(o))
+	}
+}
+
+// addRoutersWithRoutes queues the routers whose validity depends on the prefixes of networks.
+func (s *session) addRoutersWithRoutes() {
+	for _, x := range s.objects[routers].List() {
+		o := x.(*object)
+		if r, ok := o.wanted.(router); ok && len(r.Routes) > 0 {
+			s.add(o.subjects()...)
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"
 )
@@ -99,7 +100,7 @@ func ready(db state.Snapshot, o model.Object, lacks []Lack) (reason, message str
 	if len(whole) > 0 {
 		return reasonWaiting, "waits for " + some(whole)
 	}
-	warnings := effect.Standing(db, o)
+	warnings := append(effect.Standing(db, o), decide.RouteWarnings(db.View, o)...)
 	switch x := o.(type) {
 	case *model.LoadBalancer:
 		for _, ip := range x.Members {

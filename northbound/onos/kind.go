@@ -106,6 +106,7 @@ func merged(onos, present any) any {
 		return &out
 	case *api.Router:
 		p, out := present.(*api.Router), *o
+		out.Routes = p.Routes // ONOS has none
 		if o.Gateway == nil {
 			out.Gateway = p.Gateway
 		}

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 
@@ -8,6 +9,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/northbound/api"
 )
 
@@ -137,6 +139,9 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	obj := o.Apply(nil)
+	if err := s.checkRoutes(obj, nil); err != nil {
+		return err
+	}
 	rev, err := s.store.Create(ctx, obj)
 	if errors.Is(err, store.ErrExists) {
 		return refuse(http.StatusConflict, "%s already exists", model.Shown(o.Key()))
@@ -147,6 +152,19 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 	s.warnOf(c, obj)
 	c.Header("Location", location(c.Request, r.path, o.Key()))
 	return s.answerWrite(c, http.StatusCreated, obj)
+}
+
+// checkRoutes refuses a router whose static routes do not fit its networks. stored may be nil.
+func (s *Server) checkRoutes(o, stored model.Object) error {
+	r, ok := o.(*model.Router)
+	if !ok {
+		return nil
+	}
+	old, _ := stored.(*model.Router)
+	if err := decide.RouteFaults(s.db.Snapshot().View, r, old).Err(); err != nil {
+		return asAPIError(err)
+	}
+	return nil
 }
 
 // answerWrite answers the write of an object. Kvnet may have chosen the address of a port, so
@@ -176,7 +194,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	var obj model.Object
 	rev, err := s.store.Update(ctx, r.kind, key, func(old model.Object) (model.Object, error) {
 		obj = o.Apply(old)
-		return obj, check(old)
+		return obj, cmp.Or(check(old), s.checkRoutes(obj, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return r.absent(key)

@@ -12,7 +12,7 @@ package rest
 
 // @ID          createRouter
 // @Summary     Create a router
-// @Description What the router refers to (networks, a gateway node) need not exist yet. A gateway that is written counts at once if its node is COMPLETE; without one, kvnet elects one.
+// @Description What the router refers to (networks, a gateway node) need not exist yet. A gateway that is written counts at once if its node is COMPLETE; without one, kvnet elects one. A static route whose next hop is outside the router's networks gets 400, or a Warning while one of them does not exist.
 // @Tags        router
 // @Accept      json
 // @Produce     json

@@ -7,6 +7,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/northbound/effect"
 )
 
@@ -15,7 +16,8 @@ const maxWarnings = 8
 
 // warnOf adds Warning headers that say what of a stored object has no effect.
 func (s *Server) warnOf(c *gin.Context, o model.Object) {
-	for _, message := range effect.Warnings(s.db.Snapshot(), o) {
+	db := s.db.Snapshot()
+	for _, message := range append(effect.Warnings(db, o), decide.RouteWarnings(db.View, o)...) {
 		warn(c, message)
 	}
 }

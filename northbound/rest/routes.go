@@ -78,6 +78,7 @@ func (s *Server) table() []route {
 		s.gatewayRoutes(),
 		s.eventRoutes(),
 		s.diagnoseRoutes(),
+		s.profileRoutes(),
 	)
 }
 

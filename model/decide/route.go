@@ -1,0 +1,117 @@
+package decide
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// RouteFaults checks the static routes of a router against its networks. A route that was already
+// invalid in stored, which may be nil, is accepted: a changed network must not block other updates.
+func RouteFaults(db state.View, r, stored *model.Router) (faults model.Faults) {
+	if len(r.Routes) == 0 {
+		return nil
+	}
+	now := linksOf(db, r)
+	var before links
+	if stored != nil {
+		before = linksOf(db, stored)
+	}
+	for i, route := range r.Routes {
+		fault := now.fault(route)
+		if fault == "" || stored != nil && slices.Contains(stored.Routes, route) && before.fault(route) != "" {
+			continue
+		}
+		faults.Add("routes[%d].%s", i, fault)
+	}
+	return faults
+}
+
+// maxRouteWarnings bounds the warnings about one router's routes.
+const maxRouteWarnings = 4
+
+// RouteWarnings names the routes of a stored router that are invalid or wait for a network. It
+// returns nothing for other objects.
+func RouteWarnings(db state.View, o model.Object) (out []string) {
+	r, ok := o.(*model.Router)
+	if !ok || len(r.Routes) == 0 {
+		return nil
+	}
+	l := linksOf(db, r)
+	for i, route := range r.Routes {
+		if fault := l.fault(route); fault != "" {
+			out = append(out, fmt.Sprintf("routes[%d].%s", i, fault))
+		} else if l.networkOf(route.Nexthop) == nil {
+			out = append(out, fmt.Sprintf("routes[%d] has no effect yet: nexthop %s is in no existing network of the router, and network %s does not exist",
+				i, route.Nexthop, model.Shown(l.missing[0])))
+		}
+	}
+	if more := len(out) - maxRouteWarnings; more > 0 {
+		out = append(out[:maxRouteWarnings], fmt.Sprintf("%d more routes have warnings", more))
+	}
+	return out
+}
+
+// links are the internal and external networks of a router.
+type links struct {
+	networks []link
+	missing  []string // ids of the networks that do not exist
+}
+
+type link struct {
+	id     string
+	prefix netip.Prefix
+	own    netip.Addr // the router's address there
+}
+
+func linksOf(db state.View, r *model.Router) (l links) {
+	for _, id := range r.Internal {
+		if n := db.Network(id); n != nil {
+			l.networks = append(l.networks, link{id, n.Prefix(), n.GatewayIP})
+		} else {
+			l.missing = append(l.missing, id)
+		}
+	}
+	if r.External == nil {
+		return l
+	}
+	if n := db.Network(r.External.NetworkID); n != nil {
+		l.networks = append(l.networks, link{n.ID, n.Prefix(), r.SNATIP()})
+	} else {
+		l.missing = append(l.missing, r.External.NetworkID)
+	}
+	return l
+}
+
+// networkOf returns a network that contains ip, or nil.
+func (l links) networkOf(ip netip.Addr) *link {
+	for i := range l.networks {
+		if l.networks[i].prefix.Contains(ip) {
+			return &l.networks[i]
+		}
+	}
+	return nil
+}
+
+// fault returns the field of a route that is invalid and the reason, or "".
+func (l links) fault(route model.Route) string {
+	to, hop := route.Destination, route.Nexthop
+	for _, n := range l.networks {
+		switch {
+		case n.prefix.Contains(to.Addr()) && to.Bits() >= n.prefix.Bits():
+			return fmt.Sprintf("destination %s is inside network %s (%s), which the router reaches directly", to, model.Shown(n.id), n.prefix)
+		case hop == n.own:
+			return fmt.Sprintf("nexthop %s is the router's own address in network %s", hop, model.Shown(n.id))
+		}
+	}
+	switch n := l.networkOf(hop); {
+	case n == nil && len(l.missing) == 0:
+		return fmt.Sprintf("nexthop %s is in none of the router's networks", hop)
+	case n != nil && n.prefix.Bits() < pointToPoint && (hop == n.prefix.Addr() || !n.prefix.Contains(hop.Next())):
+		return fmt.Sprintf("nexthop %s is the network or broadcast address of network %s (%s)", hop, model.Shown(n.id), n.prefix)
+	}
+	return ""
+}

@@ -1,0 +1,42 @@
+package kubernetes
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"kvnet/model/state"
+)
+
+func TestAStaticRouteOutsideTheRoutersNetworksGetsAnEventInEitherOrder(t *testing.T) {
+	s := newAPIServer(t)
+	watching(t, s.kubeconfig())
+	apply := func(name, nexthop string) {
+		s.apply("kind: VirtualRouter\nmetadata: {name: " + name + "}\nspec: {name: " + name +
+			", mac: 'fe:00:00:00:00:01', internal: [tenant-a], routes: [{destination: 192.168.0.0/16, nexthop: " + nexthop + "}]}")
+	}
+	told := func(name string) {
+		t.Helper()
+		const want = "spec: routes[0].nexthop 10.9.0.7 is in none of the router's networks"
+		for deadline := time.Now().Add(time.Minute); !slices.Contains(s.told(name), want); time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("events of %s: %q, want %q", name, s.told(name), want)
+			}
+		}
+	}
+	apply("early", "10.9.0.7")
+	until(t, "a router may precede its network", hasRouter("early", true))
+	s.apply(file(t, "networks.yaml"))
+	told("early")
+
+	apply("late", "10.9.0.7")
+	told("late")
+	if engine.db.Snapshot().Router("late") != nil {
+		t.Error("the refused router is stored")
+	}
+	apply("late", "10.10.0.7")
+	until(t, "the corrected route is stored", func(s state.Snapshot) bool {
+		r := s.Router("late")
+		return r != nil && len(r.Routes) == 1 && r.Routes[0].Nexthop.String() == "10.10.0.7"
+	})
+}
