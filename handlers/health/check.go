@@ -40,8 +40,11 @@ func (c *Checker) check(ctx context.Context, from loadbalancer.Source, port uint
 }
 
 func (c *Checker) over(w *wire, at end, how model.HealthCheck) error {
-	if how.Type == model.CheckPing {
+	switch how.Type {
+	case model.CheckPing:
 		return c.ping(w, at)
+	case model.CheckTCP:
+		return c.handshake(w, at, uint16(*how.Port))
 	}
 	m, err := newMachine(w)
 	if err != nil {
@@ -52,13 +55,6 @@ func (c *Checker) over(w *wire, at end, how model.HealthCheck) error {
 	defer done()
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return m.dial(ctx, port, netip.AddrPortFrom(at.member, uint16(*how.Port)))
-	}
-	if how.Type == model.CheckTCP {
-		conn, err := dial(w.ctx, "", "")
-		if err != nil {
-			return err
-		}
-		return conn.Close()
 	}
 	return get(w.ctx, dial, at.member, how)
 }
