@@ -97,7 +97,7 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 routes:
-                  description: Static routes, each destination once. The longest prefix wins. ONOS has no such field.
+                  description: Up to 256 static routes, each destination once. The longest prefix wins. ONOS has no such field.
                   items:
                     properties:
                       destination:

@@ -25,8 +25,8 @@ type Router struct {
 	External RouterExternals `json:"external,omitempty" validate:"dive" extensions:"x-or-object"`
 	// The next router outside.
 	Peer *PeerRouter `json:"peerRouter,omitempty"`
-	// Static routes, each destination once. The longest prefix wins. ONOS has no such field.
-	Routes []Route `json:"routes,omitempty" validate:"dive" maxItems:"256"`
+	// Up to 256 static routes, each destination once. The longest prefix wins. ONOS has no such field.
+	Routes []Route `json:"routes,omitempty" validate:"dive"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
 	Gateway *string `json:"gateway,omitempty" example:"gateway-1"`
 } // @name KubevirtRouter
