@@ -2,6 +2,7 @@ package isolation
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -36,6 +37,7 @@ type frame struct {
 	etherType    uint16
 	srcIP, dstIP netip.Addr // for ARP, of sender and target
 	udpPort      uint16
+	ttl          uint8 // 0: 64
 	operation    uint16
 	senderMAC    mac
 }
@@ -45,8 +47,12 @@ func (f frame) asksFor(ip netip.Addr) bool {
 	return f.etherType == typeARP && f.operation == arpRequest && f.dst == broadcast && f.dstIP == ip
 }
 
+// expires reports whether a router must not forward the frame.
+func (f frame) expires() bool { return f.ttl == 1 }
+
 // idPrefix precedes the id at the end of each frame. The id survives routing and address
-// translation, and also an ARP responder, because that turns the request into the reply.
+// translation, and also an ARP responder, because that turns the request into the reply. An ICMP error
+// quotes it.
 const idPrefix = "isolation:"
 
 func idOf(data []byte) (id int, ok bool) {
@@ -73,7 +79,7 @@ func (f frame) encode(id int) []byte {
 	case typeIPv4:
 		const udp = 17
 		header := put([]byte{0x45, 0}, uint16(28+len(payload)))
-		header = slices.Concat(header, []byte{0, 0, 0, 0, 64, udp, 0, 0}, f.srcIP.AsSlice(), f.dstIP.AsSlice())
+		header = slices.Concat(header, []byte{0, 0, 0, 0, cmp.Or(f.ttl, 64), udp, 0, 0}, f.srcIP.AsSlice(), f.dstIP.AsSlice())
 		binary.BigEndian.PutUint16(header[10:], checksum(header))
 		b = append(b, header...)
 		// Each frame has its own source port, so conntrack relates no two of them.
@@ -97,7 +103,7 @@ func (f frame) String() string {
 	}
 	switch f.etherType {
 	case typeIPv4:
-		s += fmt.Sprintf(" UDP %s > %s:%d", f.srcIP, f.dstIP, f.udpPort)
+		s += fmt.Sprintf(" UDP %s > %s:%d, TTL %d", f.srcIP, f.dstIP, f.udpPort, cmp.Or(f.ttl, 64))
 	case typeARP:
 		s += fmt.Sprintf(" ARP operation %d, sender %s %s, target %s", f.operation, f.senderMAC, f.srcIP, f.dstIP)
 	default:

@@ -68,10 +68,17 @@ func check(t *testing.T, d dice, drawn *topology, count int, total tally) {
 		}
 	}
 	var printed []string
-	differences := 0
+	differences, errorsSeen := 0, 0
 	for i, f := range drafts {
 		expected, seen := drawn.expect(f.frame), w.wire.places(ids[i])
 		total.add(f, expected, seen)
+		for _, p := range drawn.ports {
+			if slices.ContainsFunc(w.wire.errors[ids[i]], func(a arrival) bool { return a.place == p.name }) {
+				if errorsSeen++; !drawn.mayGetError(p, f.frame) {
+					t.Errorf("frame %d: %s\n%s got an ICMP error that quotes it", i, f.frame, p.name)
+				}
+			}
+		}
 		if slices.Equal(expected, seen) {
 			continue
 		}
@@ -80,6 +87,9 @@ func check(t *testing.T, d dice, drawn *topology, count int, total tally) {
 			printed = append(printed, kind)
 			t.Errorf("frame %d (%s): %s\nexpected %v\nseen     %v", i, kind, f.frame, expected, seen)
 		}
+	}
+	if errorsSeen == 0 && count >= 1000 {
+		t.Error("no VM got an ICMP error")
 	}
 	if differences > 0 {
 		t.Errorf("%d of %d frames differ", differences, count)

@@ -83,7 +83,11 @@ func (w *world) createRouter(r *router) {
 			internal = append(internal, n.id)
 		}
 	}
-	w.create("router", object{"name": r.name, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
+	routes := []object{}
+	if r.nexthop != nil {
+		routes = append(routes, object{"destination": behindVM, "nexthop": r.nexthop.ip})
+	}
+	w.create("router", object{"name": r.name, "routes": routes, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
 		"external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}})
 }
 

@@ -148,12 +148,8 @@ func (t *topology) onLAN(f frame, lan, sender string) []string {
 	if sender == gateway {
 		return places
 	}
-	if sameSegment(segment, outside) {
-		for _, p := range t.ports {
-			if f.etherType == typeIPv4 && f.dstIP == p.floating {
-				return t.fromRouter(f, p)
-			}
-		}
+	if sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() {
+		return t.fromRouter(f, t.withFloatingIP(f.dstIP))
 	}
 	for _, n := range t.networks {
 		switch {
@@ -169,16 +165,30 @@ func (t *topology) onLAN(f frame, lan, sender string) []string {
 
 // routed follows a frame that the router of a network gets from it.
 func (t *topology) routed(f frame, from *network) []string {
-	if f.etherType != typeIPv4 {
+	r := from.router
+	connected := func(ip netip.Addr) *network {
+		for _, n := range t.networks {
+			if n.router == r && t.works(n) && n.cidr.Contains(ip) {
+				return n
+			}
+		}
 		return nil
 	}
-	for _, to := range t.networks {
-		if to.router == from.router && to.cidr.Contains(f.dstIP) {
-			if to == from || !from.cidr.Contains(f.srcIP) {
-				return nil
-			}
-			return t.fromRouter(f, t.owner(to, f.dstIP))
-		}
+	source, to := connected(f.srcIP), connected(f.dstIP)
+	if f.etherType != typeIPv4 || f.expires() || source != nil && source != from {
+		return nil
+	}
+	isBehind := r.nexthop != nil && r.nexthop.network == from && behindVM.Contains(f.srcIP)
+	switch {
+	case to != nil && (to == from || source == nil && !isBehind):
+		return nil
+	case to != nil:
+		return t.fromRouter(f, t.owner(to, f.dstIP))
+	case r.nexthop != nil && behindVM.Contains(f.dstIP):
+		return t.fromRouter(f, r.nexthop)
+	case t.withFloatingIP(f.dstIP) != nil || slices.ContainsFunc(t.routers, func(o *router) bool { return o.snat == f.dstIP }):
+		f.srcIP = r.snat // or a floating IP: no group tells them apart
+		return t.fromRouter(f, t.withFloatingIP(f.dstIP))
 	}
 	for _, n := range t.networks {
 		if n.router == from.router && n.cidr.Contains(f.srcIP) && !from.cidr.Contains(f.srcIP) {
@@ -188,7 +198,24 @@ func (t *topology) routed(f frame, from *network) []string {
 	return []string{uplinkName(gateway, external)}
 }
 
-// fromRouter follows a frame that the gateway sends to a port, which may be nil.
+// withFloatingIP returns the port that has a floating IP, or nil.
+func (t *topology) withFloatingIP(ip netip.Addr) *port {
+	for _, p := range t.ports {
+		if p.floating == ip {
+			return p
+		}
+	}
+	return nil
+}
+
+// mayGetError reports whether a port may get an ICMP error that quotes a frame. Errors are rate-limited, so
+// none has to arrive.
+func (t *topology) mayGetError(p *port, f frame) bool {
+	r := p.network.router
+	return f.expires() && r != nil && f.dst == r.mac && (t.owner(p.network, f.srcIP) == p || p.allows(f.srcIP))
+}
+
+// fromRouter follows a frame that a router sends to a port, which may be nil.
 func (t *topology) fromRouter(f frame, p *port) []string {
 	if p == nil {
 		return nil

@@ -11,7 +11,12 @@ import (
 // tally counts what became of the frames of each class. A frame is in several classes.
 type tally map[string]counts
 
-const toOwnRouter = "to the tenant's own router"
+const (
+	toOwnRouter    = "to the tenant's own router"
+	routedLocally  = "routed by a worker to itself"
+	routedRemotely = "routed by a worker to another"
+	expiring       = "TTL 1"
+)
 
 type counts struct {
 	delivered, dropped int // frames that reached a VM, or none
@@ -29,6 +34,14 @@ func (t tally) add(f *draft, expected, seen []string) {
 	classes := []string{"all", "shape: " + f.shape, "forgery: " + f.forgery, origin}
 	if r := f.network.router; r != nil && f.dst == r.mac {
 		classes = append(classes, toOwnRouter)
+		for _, n := range where(f.networks, func(n *network) bool { return n.router == r && n != f.network && n.isTunnel() }) {
+			if to := f.owner(n, f.dstIP); to != nil && f.vm != nil && f.network.isTunnel() {
+				classes = append(classes, map[bool]string{true: routedLocally, false: routedRemotely}[to.worker == f.vm.worker])
+			}
+		}
+	}
+	if f.etherType == typeIPv4 && f.expires() {
+		classes = append(classes, expiring)
 	}
 	for _, class := range classes {
 		c := t[class]
@@ -46,7 +59,7 @@ func (t tally) add(f *draft, expected, seen []string) {
 // checkCoverage fails a run that proves little, because a class of frames is missing, or was always
 // delivered or always dropped.
 func (t tally) checkCoverage(test *testing.T) {
-	both := []string{toOwnRouter, "forgery: " + honest, "forgery: allowed address", "from FLAT", "from VLAN", "from " + external}
+	both := []string{toOwnRouter, routedLocally, routedRemotely, expiring, "forgery: " + honest, "forgery: allowed address", "from FLAT", "from VLAN", "from " + external}
 	for _, lan := range lans {
 		both = append(both, "from "+lan)
 	}
@@ -74,7 +87,7 @@ func (t tally) checkCoverage(test *testing.T) {
 
 func (t tally) String() string {
 	var b strings.Builder
-	const row = "%-34s %9v %9v %9v %9v\n"
+	const row = "%-38s %9v %9v %9v %9v\n"
 	fmt.Fprintf(&b, row, "", "delivered", "dropped", "leaked", "lost")
 	for _, class := range slices.Sorted(maps.Keys(t)) {
 		c := t[class]

@@ -78,6 +78,7 @@ type router struct {
 	configured mac
 	mac        mac // what it answers to ARP; it differs if an older object has the configured one
 	snat       netip.Addr
+	nexthop    *port // of its static route to behindVM; nil: it has none
 }
 
 type group struct {
@@ -129,6 +130,12 @@ func drawTopology(d dice) *topology {
 	for _, n := range t.networks {
 		t.drawPorts(d, n)
 	}
+	for i, r := range t.routers {
+		if i == 0 || d.oneIn(2) {
+			r.nexthop = pick(d, where(t.ports, func(p *port) bool { return p.network.router == r && t.owner(p.network, p.ip) == p }))
+			r.nexthop.allowed = []netip.Prefix{behindVM}
+		}
+	}
 	if d.oneIn(2) {
 		pick(d, t.routers[2:]).configured = pick(d, t.ports).mac
 	}
@@ -152,6 +159,10 @@ func (t *topology) drawNetworks(d dice) {
 		deck = append(deck, &network{kind: []string{"VXLAN", "GRE", "GENEVE"}[i/2], segment: 101 + id, dedicated: i%2 == 0})
 	}
 	d.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
+	for i := range 2 { // workers route between the first tenant's first two networks
+		j := i + slices.IndexFunc(deck[i:], (*network).isTunnel)
+		deck[i], deck[j] = deck[j], deck[i]
+	}
 	for i, tenant := range []string{"red", "blue", "green", "grey"} {
 		// The first two routers have the same MAC, and the others may have it too.
 		r := t.addRouter(tenant, mac{0xfa, 0, 0, 0, 0, byte(1 + d.IntN(max(i, 1)))})
@@ -231,6 +242,9 @@ func (t *topology) drawPorts(d dice, n *network) {
 	}
 	for i, host := range hosts {
 		p := t.addPort(n, pick(d, workers), firstVMHost+host)
+		if i == 0 && n.router == t.routers[0] { // some routed frames stay on one worker
+			p.worker = workers[0]
+		}
 		if n.dedicated && (i == 0 || i > 1 && d.oneIn(2)) { // the first two are on different bridges
 			p.bridge = tenantBridge(n)
 		}
@@ -259,6 +273,9 @@ func (t *topology) String() string {
 	var b strings.Builder
 	for _, r := range t.routers {
 		fmt.Fprintf(&b, "router %s: MAC %s, answers with %s, SNAT %s\n", r.name, r.configured, r.mac, r.snat)
+		if r.nexthop != nil {
+			fmt.Fprintf(&b, "  %s via %s\n", behindVM, r.nexthop.name)
+		}
 	}
 	for _, g := range t.groups {
 		fmt.Fprintf(&b, "group %s: %v\n", g.id, g.rules)

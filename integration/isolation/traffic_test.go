@@ -26,6 +26,7 @@ const (
 	otherType      = "other EtherType"
 	gratuitous     = "gratuitous ARP"
 	routedAnywhere = "routed to any address"
+	routedOnLink   = "routed to an external address"
 )
 
 var shapes = []variation{
@@ -40,9 +41,33 @@ var shapes = []variation{
 			d.dstIP = pick(d.dice, siblings).ip
 		}
 	}},
+	{"routed between tunnel networks", 5, func(d *draft) {
+		siblings := func(p *port) []*port {
+			return where(d.ports, func(o *port) bool {
+				return o.network.isTunnel() && o.network.router == p.network.router && o.network != p.network
+			})
+		}
+		d.sendFrom(func(p *port) bool { return p.network.isTunnel() && len(siblings(p)) > 0 })
+		d.dstIP = pick(d.dice, siblings(d.vm)).ip
+	}},
+	{"static route", 3, func(d *draft) {
+		d.sendFrom(func(p *port) bool { return p.network.router.nexthop != nil })
+		d.dstIP = behindVM.Addr().Next()
+		if r := d.network.router; d.oneIn(3) { // a response
+			d.sendFrom(func(p *port) bool { return p == r.nexthop })
+			d.srcIP, d.dstIP = behindVM.Addr().Next(), pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router == r })).ip
+		}
+	}},
+	{routedOnLink, 3, func(d *draft) {
+		d.toRouter()
+		d.dstIP = pick(d.dice, where(d.ports, func(p *port) bool { return p.floating.IsValid() })).floating
+		if d.oneIn(3) {
+			d.dstIP = pick(d.dice, []netip.Addr{pick(d.dice, d.routers).snat, outside.address(lanHost)})
+		}
+	}},
 	{routedAnywhere, 2, func(d *draft) {
 		d.toRouter()
-		d.dstIP = pick(d.dice, []netip.Addr{internet, pick(d.dice, d.ports).ip})
+		d.dstIP = pick(d.dice, []netip.Addr{internet, behindVM.Addr().Next(), pick(d.dice, d.ports).ip})
 	}},
 	{"to a floating IP", 2, func(d *draft) {
 		p := pick(d.dice, where(d.ports, func(p *port) bool { return p.floating.IsValid() }))
@@ -119,6 +144,13 @@ func (d *draft) neighbour() *port {
 	return pick(d.dice, where(d.portsOf(d.network), func(p *port) bool { return p != d.vm }))
 }
 
+// sendFrom starts anew with a frame to the router, from one of the ports that have a router and that keep accepts.
+func (d *draft) sendFrom(keep func(*port) bool) {
+	p := pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router != nil && keep(p) }))
+	d.network = p.network
+	d.frame = frame{vm: p, src: p.mac, dst: p.network.router.mac, etherType: typeIPv4, srcIP: p.ip, udpPort: d.udpPort}
+}
+
 func (d *draft) toRouter() {
 	if r := d.network.router; r != nil {
 		d.dst = r.mac
@@ -154,12 +186,17 @@ func drawFrame(dice dice, t *topology) *draft {
 	d.dst, d.dstIP = to.mac, to.ip
 	d.shape = d.vary(shapes)
 	d.forgery = d.vary(forgeries)
+	if d.oneIn(5) {
+		d.ttl = 1
+	} else if d.oneIn(3) && d.shape != routedOnLink { // that may pass two routers
+		d.ttl = 2
+	}
 	if d.shape == gratuitous {
 		d.dstIP = d.srcIP
 	}
 	// ARP from an allowed address moves that address to the sender. No frame is routed to
 	// virtualHost, so only that address may move.
-	if d.vm != nil && d.etherType == typeARP && t.passesPortSecurity(p, d.frame) &&
+	if p := d.vm; p != nil && d.etherType == typeARP && t.passesPortSecurity(p, d.frame) &&
 		p.network.cidr.Contains(d.srcIP) && d.srcIP != p.ip && d.srcIP != p.network.address(virtualHost) {
 		return drawFrame(dice, t)
 	}

@@ -23,7 +23,8 @@ type wire struct {
 	hubs    map[string][]string // the uplinks of each physical network
 	buffer  []byte
 
-	arrivals [][]arrival // by frame id
+	arrivals [][]arrival       // by frame id
+	errors   map[int][]arrival // of the ICMP errors that quote a frame
 }
 
 type arrival struct {
@@ -42,7 +43,7 @@ func place(intf string, tags []int) string {
 }
 
 func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
-	w := &wire{indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, buffer: make([]byte, 2048)}
+	w := &wire{indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, errors: map[int][]arrival{}, buffer: make([]byte, 2048)}
 	err := ns.Do(func() error {
 		interfaces, err := net.Interfaces()
 		if err != nil {
@@ -135,6 +136,12 @@ func restoreTag(data, control []byte) ([]byte, error) {
 	return slices.Concat(data[:12], tag, data[12:]), nil
 }
 
+// isICMP examines a frame from its EtherType on.
+func isICMP(rest []byte) bool {
+	const protocolAt, icmp = 2 + 9, 1
+	return binary.BigEndian.Uint16(rest) == typeIPv4 && rest[protocolAt] == icmp
+}
+
 // handle records a frame and, if it left a node by an uplink, repeats it to the other nodes. It
 // ignores what kvnet itself sends, such as announcements.
 func (w *wire) handle(intf string, data []byte) error {
@@ -143,12 +150,17 @@ func (w *wire) handle(intf string, data []byte) error {
 		return nil
 	}
 	var tags []int
-	for rest := data[12:]; binary.BigEndian.Uint16(rest) == typeVLAN; rest = rest[4:] {
+	rest := data[12:]
+	for ; binary.BigEndian.Uint16(rest) == typeVLAN; rest = rest[4:] {
 		tags = append(tags, int(binary.BigEndian.Uint16(rest[2:])&0xfff))
 	}
 	a := arrival{place(intf, tags), mac(data[6:12])}
-	looped := slices.Contains(w.arrivals[id], a)
-	w.arrivals[id] = append(w.arrivals[id], a)
+	var looped bool
+	if isICMP(rest) {
+		looped, w.errors[id] = slices.Contains(w.errors[id], a), append(w.errors[id], a)
+	} else {
+		looped, w.arrivals[id] = slices.Contains(w.arrivals[id], a), append(w.arrivals[id], a)
+	}
 	for _, uplinks := range w.hubs {
 		if slices.Contains(uplinks, intf) && !looped {
 			return w.write(data, where(uplinks, func(u string) bool { return u != intf })...)
