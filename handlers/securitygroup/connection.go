@@ -25,6 +25,7 @@ const (
 	priorityNew       = flow.PriorityGeneral + 2
 	priorityOtherMark = flow.PrioritySpecific
 	priorityOwnMark   = flow.PriorityException
+	priorityExpected  = flow.PriorityException + 1
 )
 
 const allBits = 1<<32 - 1
@@ -36,6 +37,7 @@ var (
 	noMark    = flow.Register(handlers.RegMark, 0)
 
 	began      = flow.Masked32{Value: flow.CTTrk | flow.CTNew, Mask: flow.CTTrk | flow.CTNew}
+	expected   = flow.Masked32{Value: flow.CTTrk | flow.CTNew | flow.CTRel, Mask: flow.CTTrk | flow.CTNew | flow.CTRel}
 	reply      = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl}
 	plainReply = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
 	request    = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
@@ -55,6 +57,8 @@ func connections() []flow.Rule {
 	return []flow.Rule{
 		allowed(priorityDefault, flow.Match{Registers: egress}, 0, forward),
 		allowed(priorityNew, flow.Match{Registers: egress, CTState: began}, flow.TableGroupCommit),
+		// A connection that a helper expects has the mark of its control connection before it is committed.
+		allowed(priorityExpected, flow.Match{Registers: egress, CTState: expected}, flow.TableGroupCommit),
 		{Table: flow.TableGroupCommit, Actions: []flow.Action{commit, handlers.Load(handlers.RegMark, 0), forward}},
 
 		allowed(priorityDefault, flow.Match{Registers: ingress}, flow.TableOutput, commit),
