@@ -42,12 +42,15 @@ func (s *site) addNarrowTenant(l layoutPair) narrowTenant {
 
 func fragmentationNeeded(s *site, l layoutPair) {
 	red := s.addNarrowTenant(l)
-	vip := s.balancerOf(red.second, red.far)
+	member := s.addVM("member", red.second, w2, 23)
+	vip, wideVIP := s.balancerOf(red.second, member), s.balancerOf(red.first, red.public)
 	floatingVIP, _ := s.addFloatingIP("fip", red.router, "", vip)
-	s.discardUDP(red.public, red.near, red.far, s.ext)
+	s.discardUDP(red.public, red.near, red.far, member, s.ext)
 	s.settle()
 
 	via := func(address netip.Addr) datagram { return s.newDatagram(red.private, endpoint{red.mac, address}) }
+	fromMember := s.expectArrival("a request to a VIP", s.newDatagram(red.near, endpoint{red.mac, wideVIP}), red.public).response(red.public)
+	// After NAT an error has the source that the packet was for, so that NAT can translate it back.
 	gateway := red.first.address(1)
 	for _, p := range []struct {
 		routedPath
@@ -57,8 +60,9 @@ func fragmentationNeeded(s *site, l layoutPair) {
 		{routedPath{"through SNAT", s.responseThroughSNAT(red.tenant, red.private), red.private, red.snat}, firstMTU, 1500},
 		{routedPath{"on one worker", via(red.near.ip), red.near, gateway}, secondMTU, firstMTU},
 		{routedPath{"to another worker", via(red.far.ip), red.far, gateway}, secondMTU, firstMTU},
-		{routedPath{"to a VIP", via(vip), red.far, gateway}, secondMTU, firstMTU},
-		{routedPath{"through the floating IP of a VIP", s.fromOutside(floatingVIP), red.far, floatingVIP}, secondMTU, 1500},
+		{routedPath{"to a VIP", via(vip), member, vip}, secondMTU, firstMTU},
+		{routedPath{"from a VIP", fromMember, red.near, red.near.ip}, secondMTU, firstMTU},
+		{routedPath{"through the floating IP of a VIP", s.fromOutside(floatingVIP), member, floatingVIP}, secondMTU, 1500},
 	} {
 		s.expectArrival(fmt.Sprintf("%d bytes %s", p.mtu, p.name), p.datagram.withDF(p.mtu), p.to)
 		for _, length := range []int{p.mtu + 1, p.largest} {

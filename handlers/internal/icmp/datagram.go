@@ -61,8 +61,8 @@ func timeExceeded(about header.IPv4, from netip.Addr) header.IPv4 {
 	return errorAbout(about, from, header.ICMPv4TimeExceeded, header.ICMPv4TTLExceeded, 0)
 }
 
-func fragmentationNeeded(about header.IPv4, mtu uint16) header.IPv4 {
-	return errorAbout(about, address(about.DestinationAddressSlice()), header.ICMPv4DstUnreachable, header.ICMPv4FragmentationNeeded, mtu)
+func fragmentationNeeded(about header.IPv4, from netip.Addr, mtu uint16) header.IPv4 {
+	return errorAbout(about, from, header.ICMPv4DstUnreachable, header.ICMPv4FragmentationNeeded, mtu)
 }
 
 // errorAbout makes an ICMP error. There is none about an error, a later fragment, or a packet that is not

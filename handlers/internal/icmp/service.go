@@ -116,12 +116,32 @@ func (s *Service) tooLarge(db state.View, site handlers.Site, p punted, now time
 		if len(p.ip) <= int(mtu) {
 			return nil
 		}
-		return asReceiver(db, site, p, fragmentationNeeded(p.ip, mtu))
+		src, dst := address(p.ip.SourceAddressSlice()), address(p.ip.DestinationAddressSlice())
+		if gateway, ok := untranslated(db, handlers.RoutingTableOf(db, site.Router), src, dst); ok {
+			return inward(site, fragmentationNeeded(p.ip, gateway, mtu))
+		}
+		return asReceiver(db, site, p, fragmentationNeeded(p.ip, dst, mtu))
 	}
 	if p.Reason == handlers.PuntTooLargeOutside {
 		return outward(site, externalMAC(db, site, address(p.ip.SourceAddressSlice())), fragment(p.ip, mtu)...)
 	}
 	return inward(site, fragment(s.partial.add(p.Router, p.ip, mtu, now), mtu)...)
+}
+
+// untranslated returns the gateway address of the sender, if a packet is between two internal networks and no
+// balancer can have translated it.
+func untranslated(db state.View, table handlers.RoutingTable, src, dst netip.Addr) (gateway netip.Addr, ok bool) {
+	from, inside := table.SubnetWith(src)
+	to, staysInside := table.SubnetWith(dst)
+	if !inside || !staysInside || src == from.Gateway || slices.Contains(handlers.VIPsOf(db, from.ID), src) {
+		return gateway, false
+	}
+	for lb := range db.LoadBalancersByNetwork(to.ID) {
+		if slices.Contains(lb.Members, dst) {
+			return gateway, false
+		}
+	}
+	return from.Gateway, from.Gateway.Is4()
 }
 
 // asReceiver sends an error about a packet as if its receiver had. The router has translated the packet
