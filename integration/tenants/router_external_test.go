@@ -30,10 +30,10 @@ func (s *site) expectExternalReach(from publicTenant, address netip.Addr, to *ho
 	s.expectConnection(from.public, address, to, from.floating)
 }
 
-// addExternalMachine adds a host of the external network, with an address below its pool.
+// addExternalMachine adds a host of the external network.
 func (s *site) addExternalMachine() *host {
 	s.t.Helper()
-	return s.addMachine("lan", lab.SegmentExternal, netip.MustParseAddr("172.16.0.5"))
+	return s.addMachine("lan", lab.SegmentExternal, s.newExternalIP())
 }
 
 func externalOnLink(s *site, l layoutPair) {
@@ -47,11 +47,11 @@ func externalOnLink(s *site, l layoutPair) {
 	s.expectConnection(member, red.floating, red.public, red.snat)
 	s.expectExternalReach(blue, red.floating, red.public)
 	s.expectExternalReach(blue, floatingVIP, member)
-	s.must(probe.Ping(s.within(timeout), blue.private.NS, red.snat))
+	s.must(probe.Ping(s.within(timeout), blue.private.NS, red.floating))
 
 	s.expectConnection(machine, red.floating, red.public, machine.ip)
 	s.expectConnection(machine, floatingVIP, member, machine.ip)
-	s.must(probe.Ping(s.within(timeout), machine.NS, red.snat))
+	s.must(probe.Ping(s.within(timeout), machine.NS, red.floating))
 	s.expectExternalReach(blue, machine.ip, machine)
 	s.expectArrival("to a known host of the external network", s.newDatagram(blue.private, endpoint{blue.mac, machine.ip}), machine, s.ext)
 	s.expectSNAT(red.private, red.router)
