@@ -168,7 +168,7 @@ func (t *topology) routed(f frame, from *network) []string {
 	r := from.router
 	connected := func(ip netip.Addr) *network {
 		for _, n := range t.networks {
-			if n.router == r && t.works(n) && n.cidr.Contains(ip) {
+			if n.router == r && n.cidr.Contains(ip) {
 				return n
 			}
 		}
