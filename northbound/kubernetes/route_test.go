@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,7 +26,11 @@ func TestAStaticRouteOutsideTheRoutersNetworksGetsAnEventInEitherOrder(t *testin
 		}
 	}
 	apply("early", "10.9.0.7")
-	until(t, "a router may precede its network", hasRouter("early", true))
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(s.ready(routers, "early"), "routes[0] has no effect yet"); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("before its network the router has the condition %q", s.ready(routers, "early"))
+		}
+	}
 	s.apply(file(t, "networks.yaml"))
 	told("early")
 
