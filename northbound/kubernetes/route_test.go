@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/model"
 	"kvnet/model/state"
 )
 
@@ -44,4 +45,27 @@ func TestAStaticRouteOutsideTheRoutersNetworksGetsAnEventInEitherOrder(t *testin
 		r := s.Router("late")
 		return r != nil && len(r.Routes) == 1 && r.Routes[0].Nexthop.String() == "10.10.0.7"
 	})
+}
+
+func TestAChangedNetworkQueuesOnlyRoutersWithRoutes(t *testing.T) {
+	c := newCluster(t)
+	for name, routes := range map[string]string{"plain": "", "routed": `{"destination":"192.168.0.0/16","nexthop":"10.9.0.7"}`} {
+		o, err := routers.read([]byte(`{"metadata":{"name":"` + name + `"},"spec":{"name":"` + name + `","mac":"fe:00:00:00:00:01","internal":["n"],"routes":[` + routes + `]}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.apply(o)
+	}
+	s := &session{mirror: *c.mirror, queue: newQueue()}
+	s.stateChanged(model.Change{Kind: model.KindNetwork, Key: "n", New: &model.Network{ID: "n"}})
+	s.queue.ShutDown()
+	var queued []string
+	for x, over := s.queue.Get(); !over; x, over = s.queue.Get() {
+		if x.kind == model.KindRouter {
+			queued = append(queued, x.key)
+		}
+	}
+	if !slices.Equal(queued, []string{"routed"}) {
+		t.Errorf("queued routers: %v", queued)
+	}
 }
