@@ -25,6 +25,7 @@ type fileTransfer struct {
 	client, server *host
 	source         netip.Addr // of the client, as the server sees it
 	bystander      *host      // it can send to the same addresses as the server
+	neighbour      *host      // of the client; it accepts no connections
 }
 
 // addFileTransfers returns transfers through SNAT, inside a network, and between two networks.
@@ -42,10 +43,10 @@ func (s *site) addFileTransfers(l layoutPair) []fileTransfer {
 	s.settle()
 	s.expectConnection(inside, outside.ip, outside, red.snat)
 	return []fileTransfer{
-		{s, "through SNAT with any egress", plain, s.ext, red.snat, outside},
-		{s, "through SNAT", client, s.ext, red.snat, outside},
-		{s, "on one worker", client, near, client.ip, inside},
-		{s, "through the router", client, far, client.ip, inside},
+		{s, "through SNAT with any egress", plain, s.ext, red.snat, outside, client},
+		{s, "through SNAT", client, s.ext, red.snat, outside, plain},
+		{s, "on one worker", client, near, client.ip, inside, plain},
+		{s, "through the router", client, far, client.ip, inside, plain},
 	}
 }
 
@@ -106,17 +107,25 @@ const (
 	ftpPassive = "227 Entering Passive Mode (%d,%d,%d,%d,%d,%d)"
 )
 
-// announce lets a host listen on two new ports and announce the first. It returns what the other end is told.
-func (f fileTransfer) announce(h *host, from, to ftpEnd, format string) (told netip.AddrPort) {
+// listen lets a host listen on two new ports, and returns the line that announces the first.
+func (f fileTransfer) listen(h *host, format string) (port uint16, line string) {
 	f.t.Helper()
-	port := uint16(30000 + 2*f.next())
+	port = uint16(30000 + 2*f.next())
 	for _, p := range []uint16{port, port + 1} {
 		service, err := probe.ServeTCP(h.NS, netip.AddrPortFrom(h.ip, p))
 		f.must(err)
 		f.t.Cleanup(func() { _ = service.Close() })
 	}
 	a := h.ip.As4()
-	line := f.say(from, to, fmt.Sprintf(format, a[0], a[1], a[2], a[3], port>>8, port&0xff))
+	return port, fmt.Sprintf(format, a[0], a[1], a[2], a[3], port>>8, port&0xff)
+}
+
+// announce announces a new port of a host, and returns what the other end is told.
+func (f fileTransfer) announce(h *host, from, to ftpEnd, format string) (told netip.AddrPort) {
+	f.t.Helper()
+	_, line := f.listen(h, format)
+	line = f.say(from, to, line)
+	var a [4]byte
 	var high, low uint16
 	if _, err := fmt.Sscanf(line, format, &a[0], &a[1], &a[2], &a[3], &high, &low); err != nil {
 		f.t.Fatalf("FTP %s: %q: %v", f.name, line, err)
@@ -173,7 +182,17 @@ func ftpHelper(s *site, l layoutPair) {
 			f.expectClosed(f.bystander, told)
 		}
 		f.expectData("passive", f.client, told)
-		f.say(client, server, "QUIT")
+
+		// Announcing another host opens nothing. This comes last, because a helper may drop the line.
+		port, line := f.listen(f.neighbour, ftpActive)
+		_, err := io.WriteString(client, line+"\r\n")
+		s.must(err)
+		s.sendMarkers()
+		target := f.neighbour.ip
+		if f.server == s.ext {
+			target = f.source
+		}
+		f.expectClosed(f.server, netip.AddrPortFrom(target, port))
 	}
 }
 
