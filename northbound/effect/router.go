@@ -24,7 +24,7 @@ func segmentWarnings(db state.Snapshot, n *model.Network) []string {
 
 // routerWarnings says what of a written router can't be as it is written.
 func routerWarnings(db state.Snapshot, r *model.Router) (out []string) {
-	out = slices.Concat(macWarnings(db, r), externalAddressWarnings(db, r), gatewayUplinkWarnings(db, r))
+	out = slices.Concat(macWarnings(db, r), externalAddressWarnings(db, r), gatewayUplinkWarnings(db, r), decide.RouteWarnings(db.View, r))
 	if w := deafGateway(db, r.Name); w != "" {
 		out = append(out, w)
 	}

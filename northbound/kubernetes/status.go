@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
-	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"
 )
@@ -100,7 +99,7 @@ func ready(db state.Snapshot, o model.Object, lacks []Lack) (reason, message str
 	if len(whole) > 0 {
 		return reasonWaiting, "waits for " + some(whole)
 	}
-	warnings := append(effect.Standing(db, o), decide.RouteWarnings(db.View, o)...)
+	warnings := effect.Standing(db, o)
 	switch x := o.(type) {
 	case *model.LoadBalancer:
 		for _, ip := range x.Members {

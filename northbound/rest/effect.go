@@ -7,7 +7,6 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
-	"kvnet/model/decide"
 	"kvnet/northbound/effect"
 )
 
@@ -16,8 +15,7 @@ const maxWarnings = 8
 
 // warnOf adds Warning headers that say what of a stored object has no effect.
 func (s *Server) warnOf(c *gin.Context, o model.Object) {
-	db := s.db.Snapshot()
-	for _, message := range append(effect.Warnings(db, o), decide.RouteWarnings(db.View, o)...) {
+	for _, message := range effect.Warnings(s.db.Snapshot(), o) {
 		warn(c, message)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
-	"kvnet/model/decide"
 	"kvnet/northbound/effect"
 )
 
@@ -42,7 +41,7 @@ func (s *Server) story(c *gin.Context) error {
 	if o == nil {
 		return refuse(http.StatusNotFound, "there is no %s %q", kind, model.Shown(key))
 	}
-	out := Story{Origin: originOf(o), Decided: detailsOf(db, o), Warnings: append(effect.Standing(db, o), decide.RouteWarnings(db.View, o)...)}
+	out := Story{Origin: originOf(o), Decided: detailsOf(db, o), Warnings: effect.Standing(db, o)}
 	if out.Object, err = s.forms.of(db, o); err != nil {
 		return err
 	}
