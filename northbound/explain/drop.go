@@ -126,6 +126,8 @@ func (f *fabric) whyNotTunneled(l leg) string {
 		return fmt.Sprintf("router %s accepts frames only from its own networks, and segment %d is none of them on %s", r.Name, p.TunID, last.Bridge.Node)
 	case arriving:
 		return fmt.Sprintf("%s has no port in a %s network with segment id %d", last.Bridge.Node, strings.ToUpper(last.In.Name), p.TunID)
+	case r != nil && handlers.SiteOf(f.DB.View, r.Name).Hostname == "":
+		return fmt.Sprintf("router %s has no gateway, and workers route only between the ports of its tunnel networks", r.Name)
 	}
 	return cmp.Or(f.plugTrouble(p.EthDst), fmt.Sprintf("br-tun has no way to %s", p.Dst))
 }

@@ -84,6 +84,9 @@ func (f *fabric) whyNotRouted(l leg) string {
 		return fmt.Sprintf("%s is the SNAT address of router %s, which lets only answers in", p.Dst, r.Name)
 	}
 	if r := cmp.Or(asked, f.DB.RouterByMAC(p.EthSrc)); r != nil {
+		if route, ok := f.staticRoute(r, l.path.Last()); ok {
+			return f.whyNoNextHop(r, route)
+		}
 		return f.whyNoRoute(r, p)
 	}
 	return ""

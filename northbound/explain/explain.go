@@ -169,6 +169,7 @@ func (f *fabric) report(all []exchange, x exchange) api.Trace {
 			f.note("By member %s: %s.", member, f.end(o[len(o)-1], o[0].packet))
 		}
 	}
+	f.noteNextHop(x[0])
 	f.noteTrouble(x)
 	out.Notes = f.notes
 	return out

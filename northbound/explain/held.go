@@ -119,7 +119,7 @@ func (f *fabric) differences(wanted, held []exchange) (out []string) {
 	for _, l := range slices.Concat(wanted...) {
 		for _, s := range l.path.Steps {
 			b := f.bridges[s.Bridge.DPID]
-			if s.Rule == nil || b == nil {
+			if s.Rule == nil || s.Rule.Owner == learned || b == nil {
 				continue
 			}
 			key := numbered(b, s.Rule.Rule).Key()

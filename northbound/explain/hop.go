@@ -111,6 +111,9 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 		name += fmt.Sprintf(", VLAN %d,", p.VLAN)
 	}
 	p.PktMark = 0
+	if r := routerOutside(f.DB, p.Dst); w.external && r != nil && p.EthDst != strangerMAC && !f.isUpstream(p.EthDst) {
+		return f.toGateway(r, p, name) // a floating IP has the MAC of its VM
+	}
 	var host string
 	switch r, vm := f.DB.RouterByMAC(p.EthDst), f.DB.Port(p.EthDst); {
 	case r != nil:
@@ -145,6 +148,8 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 // leave follows a packet to a machine that has no port.
 func (f *fabric) leave(name string, external bool, p trace.Packet) trace.Hop {
 	switch {
+	case external && !f.isUpstream(p.EthDst):
+		return trace.Hop{Text: fmt.Sprintf("leaves by %s for a host of the external network", name)}
 	case external && routerOutside(f.DB, p.Dst) != nil:
 		f.note("The upstream router has to send the packet back into the network that it came from.")
 		return f.fromOutside(p)

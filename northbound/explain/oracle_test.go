@@ -170,7 +170,7 @@ func (x *outcome) leaves(f fields, from trace.Port) {
 	n, _ := strconv.Atoi(f["in_port"])
 	own := slices.IndexFunc(x.bridge.Ports, func(p trace.Port) bool { return p.MAC.String() == f["dl_dst"] && (p != from || int(p.Number) == n) })
 	if n == own+1 || own < 0 && n <= len(x.bridge.Ports) && x.bridge.Ports[n-1].MAC.IsZero() {
-		x.facts[fmt.Sprint([]string{f["in_port"], f["dl_vlan"], f["dl_src"], f["dl_dst"], f["nw_src"], f["nw_dst"], f["tp_src"], f["tp_dst"], f["icmp_type"], f["pkt_mark"]})] = true
+		x.facts[fmt.Sprint([]string{f["in_port"], f["dl_vlan"], f["dl_src"], f["dl_dst"], f["nw_src"], f["nw_dst"], f["tp_src"], f["tp_dst"], f["icmp_type"], f["nw_ttl"], f["pkt_mark"]})] = true
 	}
 }
 
@@ -186,6 +186,9 @@ func (o *oracle) compare(b *trace.Bridge, in trace.Port, p trace.Packet) {
 			if s.Tied != nil { // OpenFlow leaves it open
 				o.ties++
 				return
+			}
+			if q := s.Packet; q.Protocol != flow.ProtoICMP && q.Source() == q.Destination() {
+				return // SNAT has made it its own reply, and ofproto/trace knows no connections
 			}
 			if s.Rule != nil {
 				got.meets(s.Rule)
@@ -264,7 +267,7 @@ type fields map[string]string
 var protocolNames = map[string]string{"1": "icmp", "6": "tcp", "17": "udp"}
 
 func fieldsOf(p trace.Packet, in trace.Port) fields {
-	text := fmt.Sprintf("dp_hash=%d,tun_id=%d,in_port=%d,dl_src=%s,dl_dst=%s,nw_src=%s,nw_dst=%s,nw_ttl=64,", p.SrcPort+1, p.TunID, in.Number, p.EthSrc, p.EthDst, p.Src, p.Dst)
+	text := fmt.Sprintf("dp_hash=%d,tun_id=%d,in_port=%d,dl_src=%s,dl_dst=%s,nw_src=%s,nw_dst=%s,nw_ttl=%d,", p.SrcPort+1, p.TunID, in.Number, p.EthSrc, p.EthDst, p.Src, p.Dst, p.TTL)
 	if p.TunSrc.IsValid() {
 		text += fmt.Sprintf("tun_src=%s,tun_dst=192.0.2.200,", p.TunSrc)
 	}

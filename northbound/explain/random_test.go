@@ -43,10 +43,14 @@ func ip(a, b, c, d int) netip.Addr {
 	return netip.AddrFrom4([4]byte{byte(a), byte(b), byte(c), byte(d)})
 }
 
+func route(to string, via netip.Addr) model.Route {
+	return model.Route{Destination: netip.MustParsePrefix(to), Nexthop: via}
+}
+
 func device(n int) model.DeviceID { return model.DeviceID(model.DPID(n).String()) }
 
 func randomCloud(r *rand.Rand) *cloud {
-	c := &cloud{Rand: r, senders: []string{outside, "203.0.113.5", "10.0.1.99"}, services: []string{"203.0.113.5", "198.51.100.1", "172.16.0.100", "10.0.2.99"}}
+	c := &cloud{Rand: r, senders: []string{outside, "203.0.113.5", "10.0.1.99", "172.16.0.50", "192.168.1.5"}, services: []string{"203.0.113.5", "198.51.100.1", "172.16.0.100", "10.0.2.99", "172.16.0.50", "192.168.1.5", "192.168.2.5"}}
 	c.add(&model.Policy{SecurityGroups: pick(c, model.SecurityGroupsOn, model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS), Inherited: !c.usually(), Guard: c.usually()})
 	for i, name := range []string{"gw", "w1", "w2"} {
 		n := &model.Node{Hostname: name, Type: model.NodeWorker, DataIP: ip(192, 0, 2, i+1), IntegrationBridge: device(0xa0 + i), TunnelBridge: device(0xb0 + i), PhysIntfs: []model.PhysicalIntf{{Network: "lan"}}}
@@ -65,7 +69,8 @@ func randomCloud(r *rand.Rand) *cloud {
 	peer := ip(172, 16, 0, 1)
 	c.add(&model.Network{ID: "ext", Type: pick(c, model.NetworkFLAT, model.NetworkVLAN), SegmentID: "100", CIDR: "172.16.0.0/24", GatewayIP: peer},
 		&model.Router{Name: "r", EnableSNAT: c.usually(), MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}, Internal: []string{"n1", "n2"},
-			External: &model.External{IPText: "172.16.0.100", NetworkID: "ext"}, Peer: &model.PeerRouter{IP: peer}},
+			External: &model.External{IPText: "172.16.0.100", NetworkID: "ext"}, Peer: &model.PeerRouter{IP: peer},
+			Routes: pick(c, nil, []model.Route{route("192.168.1.0/24", ip(10, 0, 2, pick(c, 12, 12, 99))), route("192.168.0.0/16", ip(172, 16, 0, 50))})},
 		&model.RouterStatus{Name: "r", Life: 1, Gateway: "gw", Zone: 1, PeerIP: peer, PeerMAC: model.MAC{0x52, 0x54, 0, 0, 0, 1}})
 	for n := 1; n <= 2; n++ {
 		c.addGroup(n)

@@ -16,6 +16,8 @@ import (
 type site struct {
 	cloud
 	network *model.Network
+	router  *model.Router
+	status  *model.RouterStatus
 	nodes   map[string]*model.Node
 	a, b    *model.Port
 	bound   [2]*model.PortStatus // of a and b
@@ -31,9 +33,10 @@ func newSite(kind model.NetworkType) *site {
 	}
 	s.nodes["gw"].Type = model.NodeGateway
 	s.network = &model.Network{ID: "n", Type: kind, SegmentID: "101", Strict: true, DedicatedBridge: new(false), CIDR: "10.0.1.0/24", GatewayIP: ip(10, 0, 1, 1)}
+	s.router, s.status = &model.Router{Name: "r", MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}, Internal: []string{"n"}}, &model.RouterStatus{Name: "r", Life: 1, Gateway: "gw", Zone: 1}
 	s.add(s.network, &model.NetworkStatus{ID: "n", Life: 1, Zone: 50001}, &model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true},
 		&model.SecurityGroup{ID: "all", Rules: []model.SecurityGroupRule{{Direction: "egress"}, {Direction: "ingress"}}}, &model.SecurityGroup{ID: "none"},
-		&model.Router{Name: "r", MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}, Internal: []string{"n"}}, &model.RouterStatus{Name: "r", Life: 1, Gateway: "gw", Zone: 1})
+		s.router, s.status)
 	for i, p := range []**model.Port{&s.a, &s.b} {
 		name := "ab"[i : i+1]
 		*p = &model.Port{VMName: name, NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 1, byte(i + 1)}, IP: ip(10, 0, 1, 11+i), SecurityGroups: []string{"all"}}

@@ -56,8 +56,16 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 	if from, p.Src, err = sender(db, q.From); err != nil {
 		return from, p, err
 	}
-	if p.Dst, err = destination(db, from, q.To); err != nil {
+	var network string
+	if p.Dst, network, err = destination(db, q.To); err != nil {
 		return from, p, err
+	}
+	if from == (machine{}) {
+		if vm := forwarder(db, p.Src, p.Dst); vm != nil {
+			from = machine{vm, db.Network(vm.NetworkID)}
+		} else {
+			p.Dst = publicAddress(db, network, p.Dst)
+		}
 	}
 	if !p.Src.IsValid() {
 		p.Src = anybody
@@ -102,15 +110,13 @@ func sender(db state.Snapshot, name string) (machine, netip.Addr, error) {
 	return machine{network: providerNetwork(db, ip)}, ip, nil
 }
 
-// destination returns the address that a name stands for. From outside that is the floating IP of a
-// VM or a balancer, if it has one.
-func destination(db state.Snapshot, from machine, name string) (netip.Addr, error) {
-	ip, _ := netip.ParseAddr(name)
-	var network string
+// destination returns the address that a name stands for, and the network of a VM or a balancer.
+func destination(db state.Snapshot, name string) (ip netip.Addr, network string, err error) {
+	ip, _ = netip.ParseAddr(name)
 	if ports := portsNamed(db, name); len(ports) > 0 {
 		p, err := onePort("to", name, ports)
 		if err != nil {
-			return ip, err
+			return ip, "", err
 		}
 		ip, network = p.IP, p.NetworkID
 	} else if lb := db.LoadBalancer(name); lb != nil {
@@ -119,16 +125,19 @@ func destination(db state.Snapshot, from machine, name string) (netip.Addr, erro
 		ip = f.FloatingIP
 	}
 	if !ip.Is4() || !ip.IsGlobalUnicast() && !ip.IsLinkLocalUnicast() {
-		return ip, invalid("to: %q is not a VM, a load balancer, a floating IP or a unicast IPv4 address", model.Shown(name))
+		return ip, "", invalid("to: %q is not a VM, a load balancer, a floating IP or a unicast IPv4 address", model.Shown(name))
 	}
-	if from == (machine{}) {
-		for f := range db.FloatingIPsByFixed(ip.String()) {
-			if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, network) && f.FloatingIP.Is4() {
-				return f.FloatingIP, nil
-			}
+	return ip, network, nil
+}
+
+// publicAddress returns the floating IP of an address in a network, or the address if it has none.
+func publicAddress(db state.Snapshot, network string, ip netip.Addr) netip.Addr {
+	for f := range db.FloatingIPsByFixed(ip.String()) {
+		if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, network) && f.FloatingIP.Is4() {
+			return f.FloatingIP
 		}
 	}
-	return ip, nil
+	return ip
 }
 
 func portsNamed(db state.Snapshot, name string) []*model.Port {

@@ -17,6 +17,7 @@ const (
 	stageServices     = "services"
 	stageEgress       = "egress groups"
 	stageForward      = "forward"
+	stageRoute        = "route"
 	stageIngress      = "ingress groups"
 	stageOutput       = "output"
 )
@@ -28,7 +29,9 @@ var stages = map[uint8]string{
 	flow.TableServices: stageServices, flow.TableMetered: stageServices,
 	flow.TableEgress:  stageEgress,
 	flow.TableForward: stageForward, flow.TableNotLocal: stageForward, flow.TableFloodTrack: stageForward, flow.TableFlood: stageForward,
+	flow.TableRouteDestination: stageRoute, flow.TableRouteMember: stageRoute, flow.TableRouteTracked: stageRoute, flow.TableRoute: stageRoute,
 	flow.TableIngress: stageIngress,
+	flow.TableArrival: stageOutput,
 	flow.TableOutput:  stageOutput, flow.TableLearned: stageOutput, flow.TableUnbound: stageOutput, flow.TableUplink: stageOutput,
 	flow.TableInterface: stageOutput, flow.TableUntag: stageOutput, flow.TableMigrated: stageOutput,
 }

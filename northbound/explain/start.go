@@ -67,7 +67,7 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 		balanced = balanced || lb.VIP == ip
 	}
 	if r != nil && (balanced || ip == n.GatewayIP) {
-		if handlers.SiteOf(f.DB.View, r.Name).Hostname == "" {
+		if onWorkers := n.Type.IsTunnel() && !balanced; !onWorkers && handlers.SiteOf(f.DB.View, r.Name).Hostname == "" {
 			return mac, fmt.Sprintf("nobody answers ARP for %s: router %s has no gateway", ip, r.Name)
 		}
 		return f.DB.RouterMAC(r), ""
@@ -97,12 +97,23 @@ func (f *fabric) unowned(network string, ip netip.Addr) string {
 	return text
 }
 
-// fromOutside returns the hop from the upstream router to the gateway that has the destination.
+// fromOutside returns the hop to the gateway that has the destination. The packet comes from the upstream
+// router, unless its source is another host of the external network.
 func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 	r := routerOutside(f.DB, p.Dst)
 	if r == nil {
 		return lost("%s is neither a floating IP of a router nor a SNAT address, so no gateway takes it from outside", p.Dst)
 	}
+	site, by := handlers.SiteOf(f.DB.View, r.Name), "the upstream router"
+	p.EthSrc, p.EthDst, p.VLAN = site.PeerMAC, site.ExternalMAC, site.ExternalTag
+	if p.Src != site.PeerIP && handlers.RoutingTableOf(f.DB.View, r.Name).External.Prefix.Contains(p.Src) && routerOutside(f.DB, p.Src) == nil {
+		p.EthSrc, by = strangerMAC, "the external network"
+	}
+	return f.toGateway(r, p, by)
+}
+
+// toGateway returns the hop from the external network to the gateway of a router.
+func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop {
 	site := handlers.SiteOf(f.DB.View, r.Name)
 	if missing := site.Lacks(handlers.NeedGateway, handlers.NeedPatch, handlers.NeedPeer); len(missing) > 0 {
 		return lost("nobody answers ARP for %s: router %s waits for %s", p.Dst, r.Name, missing[0])
@@ -111,8 +122,7 @@ func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 	if down := f.uplinkDown(n, site.Patch); down != "" {
 		return lost("%s", down)
 	}
-	p.EthSrc, p.EthDst, p.VLAN = site.PeerMAC, site.ExternalMAC, site.ExternalTag
-	return enter(f.integration(n), site.Patch, p, "the upstream router")
+	return enter(f.integration(n), site.Patch, p, by)
 }
 
 // receiver returns the machine at the end of a path.
@@ -120,7 +130,7 @@ func (f *fabric) receiver(p trace.Path) machine {
 	if vm := f.DB.Port(p.Packet.EthDst); vm != nil {
 		return machine{vm, f.DB.Network(vm.NetworkID)}
 	}
-	if from := f.DB.Port(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC {
+	if from := f.DB.Port(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC && !f.routes(p.Last().Bridge) {
 		return machine{network: f.DB.Network(from.NetworkID)}
 	}
 	return machine{}

@@ -72,6 +72,12 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 			next = a.Table
 		}
 	}
+	if text := f.routeStep(s, after); text != "" {
+		return strings.Join(append([]string{text}, sending...), ", "), false
+	}
+	if text := checksLength(r); text != "" {
+		return text, false
+	}
 	switch all := append(append(tracking, f.changes(s.Packet, after)...), sending...); {
 	case len(all) > 0:
 		return strings.Join(all, ", "), stays && s.Table == flow.TableInterface

@@ -10,12 +10,16 @@ import (
 type tuple struct {
 	protocol uint8
 	src, dst netip.AddrPort
+	// echoReply tells the directions of a ping apart where both ends have one address.
+	echoReply bool
 }
 
-func (t tuple) reversed() tuple { return tuple{t.protocol, t.dst, t.src} }
+func (t tuple) reversed() tuple {
+	return tuple{t.protocol, t.dst, t.src, t.protocol == flow.ProtoICMP && !t.echoReply}
+}
 
 func (p Packet) tuple() tuple {
-	return tuple{p.Protocol, netip.AddrPortFrom(p.Src, p.SrcPort), netip.AddrPortFrom(p.Dst, p.DstPort)}
+	return tuple{p.Protocol, netip.AddrPortFrom(p.Src, p.SrcPort), netip.AddrPortFrom(p.Dst, p.DstPort), p.Protocol == flow.ProtoICMP && p.ICMPType == EchoReply}
 }
 
 // connection is an entry of conntrack.

@@ -17,7 +17,8 @@ const (
 type Tracer struct {
 	// Bucket says which bucket select groups take, modulo their number.
 	Bucket int
-	// Buckets is the largest number of buckets that a select group had to choose from.
+	// Buckets is the largest number of buckets that a select group had to choose from. Buckets with the
+	// same actions count as one.
 	Buckets int
 
 	network     Network
@@ -133,10 +134,21 @@ func (t *Tracer) group(c *cursor, g flow.Group) {
 		return
 	}
 	buckets := g.Buckets
-	if n := len(buckets); g.Type == flow.GroupSelect && n > 0 {
-		t.Buckets, buckets = max(t.Buckets, n), buckets[t.Bucket%n:][:1]
+	if g.Type == flow.GroupSelect && len(buckets) > 0 {
+		buckets = distinct(buckets)
+		t.Buckets, buckets = max(t.Buckets, len(buckets)), buckets[t.Bucket%len(buckets):][:1]
 	}
 	for _, b := range buckets {
 		t.fork(c, func(c *cursor) { t.apply(c, b.Actions) })
 	}
+}
+
+// distinct returns the first of the buckets with the same actions.
+func distinct(buckets []flow.Bucket) (out []flow.Bucket) {
+	for _, b := range buckets {
+		if !slices.ContainsFunc(out, func(o flow.Bucket) bool { return slices.Equal(o.Actions, b.Actions) }) {
+			out = append(out, b)
+		}
+	}
+	return out
 }

@@ -1,0 +1,196 @@
+package explain
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/trace"
+)
+
+// anyNeighbour stands for what a gateway learns about the hosts of its external networks: the trace assumes
+// that each answers ARP. It writes the registers as a rule of flow.LearnNeighbour does.
+var anyNeighbour = trace.Rule{Owner: learned, Rule: flow.Rule{
+	Table:   flow.TableGwLearned,
+	Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: strangerMAC}, flow.Load{Field: flow.FieldReg3, Value: 1}},
+}}
+
+// routeStep says what a step does if it is one of a router's own decisions; empty: it is not.
+func (f *fabric) routeStep(s trace.Step, after trace.Packet) string {
+	switch {
+	case s.Rule.Owner == foreign:
+		return ""
+	case f.routes(s.Bridge):
+		return f.gatewayStep(s, after)
+	case s.Bridge.Name == model.BridgeTunnel:
+		return f.workerStep(s, after)
+	}
+	return ""
+}
+
+// workerStep is routeStep for a worker's br-tun.
+func (f *fabric) workerStep(s trace.Step, after trace.Packet) string {
+	r := f.DB.RouterByMAC(s.Packet.EthDst)
+	switch {
+	case s.Table == flow.TableArrival && len(s.Rule.Actions) > 0:
+		return "records whether this connection to a balancer's member came through a gateway"
+	case r == nil:
+		return ""
+	case slices.Equal(s.Rule.Actions, handlers.ToGateway) && s.Table == flow.TableRouteTracked:
+		return "the connection did not arrive directly, so the reply returns through the gateway of router " + r.Name
+	case slices.Equal(s.Rule.Actions, handlers.ToGateway):
+		return "leaves it to the gateway of router " + r.Name
+	case s.Table == flow.TableRouteTracked:
+		return "the connection arrived directly, so the reply needs no gateway"
+	case s.Table != flow.TableRoute:
+		return ""
+	}
+	text := fmt.Sprintf("routes it for router %s to %s", r.Name, after.EthDst)
+	if vm := f.DB.Port(after.EthDst); vm != nil {
+		text = fmt.Sprintf("routes it for router %s to %s", r.Name, vmName(vm))
+	}
+	if route, ok := f.staticRoute(r, s); ok {
+		text += " by " + routeName(route)
+	}
+	return text + ", decrements the TTL"
+}
+
+// gatewayStep is routeStep for a gateway's br-int.
+func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
+	switch s.Table {
+	case flow.TableGwTTL:
+		if after.TTL < s.Packet.TTL {
+			return "decrements the TTL"
+		}
+	case flow.TableGwRoutes:
+		if route, ok := f.staticRoute(f.DB.RouterByMAC(s.Packet.EthDst), s); ok {
+			return "follows " + routeName(route)
+		}
+	case flow.TableGwNextHop:
+		switch {
+		case s.Rule.Goto == flow.TableGwExternal:
+			return "the next hop is the upstream router"
+		case s.Rule.Match.IPDst.IsValid():
+			return fmt.Sprintf("%s is in the external network, so it is its own next hop", s.Packet.Dst)
+		case s.Rule.Goto == flow.TableGwNeighbour:
+			return "the next hop is that of the static route"
+		}
+	case flow.TableGwNeighbour:
+		switch {
+		case s.Rule.Priority != flow.PrioritySpecific:
+		case s.Rule.Goto == 0:
+			return "the next hop is an external address on this gateway"
+		default:
+			return "the next hop is an external address on another gateway"
+		}
+	case flow.TableGwLearned:
+		if after.EthDst == strangerMAC {
+			f.note("The trace assumes that the next hop in the external network answers ARP. Until it has, packets go to the upstream router.")
+			return "addresses it to the MAC that the gateway learns from the next hop"
+		}
+		return fmt.Sprintf("addresses it to %s, which the gateway has learned from the next hop", after.EthDst)
+	case flow.TableGwResolved:
+		if s.Rule.Goto == flow.TableGwMetered {
+			return "the next hop's MAC is not known yet: kvnet asks for it, and this packet goes to the upstream router"
+		}
+	case flow.TableGwReenter:
+		return "takes it in again as if it came from the external network"
+	}
+	return ""
+}
+
+// checksLength says which MTU a rule checks; empty: none.
+func checksLength(r *trace.Rule) string {
+	const ethernetHeader = 14
+	for _, a := range r.Actions {
+		if check, ok := a.(flow.CheckLength); ok {
+			return fmt.Sprintf("checks that it fits the next network's MTU of %d", check.Max-ethernetHeader)
+		}
+	}
+	return ""
+}
+
+// staticRoute returns the route of a router that the rule of a step was made from. r may be nil.
+func (f *fabric) staticRoute(r *model.Router, s trace.Step) (handlers.Route, bool) {
+	if r != nil && s.Rule != nil {
+		for _, route := range handlers.RoutingTableOf(f.DB.View, r.Name).Routes {
+			if s.Rule.Priority == flow.PriorityRoute(route.Destination.Bits()) && s.Rule.Match.IPDst == handlers.MatchPrefix(route.Destination) {
+				return route, true
+			}
+		}
+	}
+	return handlers.Route{}, false
+}
+
+func routeName(r handlers.Route) string {
+	return fmt.Sprintf("the static route to %s via %s", r.Destination, r.Nexthop)
+}
+
+// whyNoNextHop says why a static route of a router drops a packet.
+func (f *fabric) whyNoNextHop(r *model.Router, route handlers.Route) string {
+	why := fmt.Sprintf("router %s has %s, but ", r.Name, routeName(route))
+	switch vm := f.DB.HolderOfAddress(route.Via, route.Nexthop); {
+	case route.Via == "":
+		return why + "none of its networks has that address"
+	case route.External:
+		return why + "only packets from inside follow it"
+	case vm == nil:
+		return why + f.unowned(route.Via, route.Nexthop)
+	default:
+		return why + "no path to " + vmName(vm)
+	}
+}
+
+// noteNextHop notes that a request ends at a VM that is only the next hop of a static route.
+func (f *fabric) noteNextHop(request leg) {
+	vm, dst := f.receiver(request.path).port, request.path.Packet.Dst
+	if !request.arrives() || vm == nil || vm.IP == dst {
+		return
+	}
+	if n := f.DB.Network(vm.NetworkID); n != nil && !n.Prefix().Contains(dst) {
+		f.note("%s is the next hop to %s. The trace assumes that it forwards the packet, and that the answer returns through it.", vmName(vm), dst)
+	}
+}
+
+// forwarder returns the VM that forwards packets from src to dst, because a static route leads through it
+// to src. It returns nil if there is none, or if routers disagree.
+func forwarder(db state.Snapshot, src, dst netip.Addr) *model.Port {
+	var others []*model.Port
+	for r := range db.Routers() {
+		table := handlers.RoutingTableOf(db.View, r.Name)
+		var best *handlers.Route
+		for i, route := range table.Routes {
+			if route.Destination.Contains(src) && (best == nil || route.Destination.Bits() > best.Destination.Bits()) {
+				best = &table.Routes[i]
+			}
+		}
+		if best == nil || best.External || table.External.Prefix.Contains(src) {
+			continue
+		}
+		vm := db.HolderOfAddress(best.Via, best.Nexthop)
+		if _, inside := table.SubnetWith(dst); vm != nil && inside {
+			return vm
+		}
+		if vm != nil && vm.Allows(src) && best.Destination.Bits() > 0 { // a default route would claim every sender outside
+			others = append(others, vm)
+		}
+	}
+	if len(others) != 1 || routerOutside(db, dst) != nil {
+		return nil
+	}
+	return others[0]
+}
+
+// isUpstream reports whether a MAC is that of the upstream router of some router.
+func (f *fabric) isUpstream(mac model.MAC) bool {
+	for r := range f.DB.Routers() {
+		if handlers.SiteOf(f.DB.View, r.Name).PeerMAC == mac {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,92 @@
+package explain
+
+import (
+	"cmp"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// routedSite is a site whose VM b is in a second tunnel network m, and whose router has SNAT.
+func routedSite() *site {
+	s := newSite(model.NetworkVXLAN)
+	s.b.NetworkID, s.bound[1].NetworkID, s.b.IP = "m", "m", ip(10, 0, 2, 12)
+	s.router.Internal = []string{"n", "m"}
+	s.add(&model.Network{ID: "m", Type: model.NetworkVXLAN, SegmentID: "102", Strict: true, DedicatedBridge: new(false), CIDR: "10.0.2.0/24", GatewayIP: ip(10, 0, 2, 1)},
+		&model.NetworkStatus{ID: "m", Life: 1, Zone: 50002}, &model.Network{ID: "ext", Type: model.NetworkFLAT, CIDR: "172.16.0.0/24", GatewayIP: ip(172, 16, 0, 1)})
+	s.nodes["gw"].GatewayBridgeName = new("wan")
+	connect(s.router, s.status, "172.16.0.100")
+	return s
+}
+
+func connect(r *model.Router, st *model.RouterStatus, snat string) {
+	st.PeerIP, st.PeerMAC = ip(172, 16, 0, 1), model.MAC{0x52, 0x54, 0, 0, 0, 1}
+	r.EnableSNAT, r.External, r.Peer = true, &model.External{IPText: snat, NetworkID: "ext"}, &model.PeerRouter{IP: st.PeerIP}
+}
+
+func TestTraceFollowsARouter(t *testing.T) {
+	floating := func(s *site, router string) {
+		s.add(&model.FloatingIP{ID: "f", RouterName: router, FloatingIP: ip(172, 16, 0, 12), VMName: new("b"), FixedIP: s.b.IP})
+	}
+	via := func(hop netip.Addr) func(*site) {
+		return func(s *site) {
+			s.router.Routes = []model.Route{route("192.168.1.0/24", hop)}
+			s.b.AllowedAddresses = []netip.Prefix{s.router.Routes[0].Destination}
+		}
+	}
+	noGateway := func(s *site) { s.status.Gateway = "" }
+	for _, c := range []struct {
+		name     string
+		change   func(*site)
+		from, to string
+		works    bool
+		want     string
+	}{
+		{"without a gateway", noGateway, "a", "b", true, "route: routes it for router r to VM b, decrements the TTL"},
+		{"outside without a gateway", noGateway, "a", "203.0.113.5", false, "router r has no gateway"},
+		{"outside", func(*site) {}, "a", "203.0.113.5", true, "the next hop is the upstream router"},
+		{"smaller MTU", func(s *site) { s.network.MTU = 1400; s.setMTU("m", 9000) }, "b", "a", true, "fits the next network's MTU of 1400"},
+		{"external host", func(s *site) { floating(s, "r") }, "b", "172.16.0.50", true, "for a host of the external network"},
+		{"from an external host", func(s *site) { floating(s, "r") }, "172.16.0.50", "b", true, "arrives at VM b"},
+		{"floating IP of the same gateway", func(s *site) { floating(s, "r") }, "a", "f", true, "takes it in again"},
+		{"floating IP of another gateway", func(s *site) {
+			s.router.Internal = []string{"n"}
+			r, st := &model.Router{Name: "s", MAC: model.MAC{0xfa, 0, 0, 0, 0, 2}, Internal: []string{"m"}}, &model.RouterStatus{Name: "s", Life: 1, Gateway: "gw2", Zone: 2}
+			connect(r, st, "172.16.0.101")
+			s.add(r, st, &model.Node{Hostname: "gw2", Type: model.NodeGateway, DataIP: ip(192, 0, 2, 9), IntegrationBridge: device(0xa9), TunnelBridge: device(0xb9), GatewayBridgeName: new("wan")})
+			floating(s, "s")
+		}, "a", "f", true, "goes by physical network wan to br-int of gw2"},
+		{"route through a VM", via(ip(10, 0, 2, 12)), "a", "192.168.1.5", true, "to VM b by the static route to 192.168.1.0/24 via 10.0.2.12"},
+		{"from behind a VM", via(ip(10, 0, 2, 12)), "192.168.1.5", "a", true, "interface tap-b is bound to VM b"},
+		{"from behind a VM to the outside", via(ip(10, 0, 2, 12)), "192.168.1.5", "203.0.113.5", true, "changes the source to 172.16.0.100"},
+		{"route through an external host", via(ip(172, 16, 0, 50)), "a", "192.168.1.5", true, "follows the static route to 192.168.1.0/24 via 172.16.0.50"},
+		{"route without its next hop", via(ip(10, 0, 2, 99)), "a", "192.168.1.5", false, "via 10.0.2.99, but no port of network m has address 10.0.2.99"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := routedSite()
+			c.change(s)
+			got, err := Trace(t.Context(), s.sources(t), api.TraceQuery{From: c.from, To: c.to, Protocol: model.ProtocolTCP, Port: 80})
+			var text []string
+			for _, step := range got.Request.Steps {
+				if !step.Minor {
+					text = append(text, step.Does)
+				}
+			}
+			all := strings.Join(append(text, got.Request.End), "\n")
+			if err != nil || got.Works != c.works || !strings.Contains(all, c.want) {
+				t.Errorf("works %t, error %v, want %t and %q in\n%s\nthe answer: %s", got.Works, err, c.works, c.want, all, cmp.Or(got.Answer, &api.Way{}).End)
+			}
+		})
+	}
+}
+
+func (s *site) setMTU(network string, mtu int32) {
+	for _, o := range s.objects {
+		if n, ok := o.(*model.Network); ok && n.ID == network {
+			n.MTU = mtu
+		}
+	}
+}
