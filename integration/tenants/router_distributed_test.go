@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"testing"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
+	"kvnet/integration/server"
 )
 
 // watchTunnels captures what the nodes send into tunnels.
@@ -126,6 +128,7 @@ func routingWithoutGateway(s *site, l layoutPair) {
 	defer func() {
 		s.must(s.Node(gw1).Plug(s.ctx))
 		if !testing.Short() {
+			s.write(http.MethodPost, server.NodePath, lab.NodeBody{Nodes: s.NodeBody().Nodes[:1]})
 			s.WaitNode(s.ctx, gw1, "COMPLETE", "")
 		}
 	}()
@@ -134,10 +137,11 @@ func routingWithoutGateway(s *site, l layoutPair) {
 		return
 	}
 
-	s.eventually("the server misses the gateway", func() error {
-		state, err := s.NodeState(s.ctx, gw1)
-		if err == nil && state == "COMPLETE" {
-			err = errors.New("it is COMPLETE")
+	s.write(http.MethodDelete, server.NodePath+"/"+gw1, nil)
+	s.eventually("the router loses its gateway", func() error {
+		r, err := s.Router(s.ctx, red.name)
+		if err == nil && r.Gateway != "" {
+			err = errors.New("it is on " + r.Gateway)
 		}
 		return err
 	})

@@ -39,7 +39,7 @@ var (
 )
 
 func routesThroughVMs(s *site, l layoutPair) {
-	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
+	red, blue := s.addMixedTenant("red", l), s.addTenant("blue", l.second) // two FLAT networks would share the gateway address
 	wide, narrow := s.addVM("wide", red.second, w1, 21, allowed(widePrefix)), s.addVM("narrow", red.second, w2, 22, allowed(widePrefix))
 	client, public := s.addVM("client", red.first, w1, 11), s.addVM("public", red.first, w2, 12)
 	neighbour, stranger := s.addVM("peer", red.second, w1, 23), s.addVM("blue", blue.first, w1, 11)
