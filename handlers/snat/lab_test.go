@@ -48,7 +48,7 @@ func snatB(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
 		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+syn-ack,actions=ct(commit,table=36,zone=%[3]d,nat(src=%[2]s))
 		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+fin,actions=ct(commit,table=36,zone=%[3]d,nat(src=%[2]s))
-		a%[1]d table=250,priority=40500,ct_state=-inv+trk,tcp,dl_dst=fa:00:00:00:00:0a,actions=meter:%[4]d,move:NXM_NX_CT_NW_SRC[]->NXM_OF_ETH_SRC[16..47],move:NXM_NX_CT_TP_SRC[]->NXM_OF_ETH_SRC[0..15],CONTROLLER:128`, n, ip, zone, 0x6b000000+zone)
+		a%[1]d table=250,priority=40500,ct_state=-rel-inv+trk,tcp,dl_dst=fa:00:00:00:00:0a,actions=meter:%[4]d,move:NXM_NX_CT_NW_SRC[]->NXM_OF_ETH_SRC[16..47],move:NXM_NX_CT_TP_SRC[]->NXM_OF_ETH_SRC[0..15],CONTROLLER:128`, n, ip, zone, 0x6b000000+zone)
 }
 
 func snatD(n int, ip string, zone int) string {

@@ -27,9 +27,10 @@ func (s shared) otherPorts(db state.View, internal []string) []flow.Rule {
 	rules = append(rules, s.fromVMs(db, internal, flow.PriorityBeginningEnd, end, translate)...)
 
 	// Snat-N: the leader gets the packet as it leaves, with the address and the port of the VM
-	// in the place of its source MAC.
+	// in the place of its source MAC. A connection that a helper expected shows the port of its control
+	// connection, which would always pass for another one.
 	changed := tcp
-	changed.EthDst, changed.CTState = s.MAC, flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}
+	changed.EthDst, changed.CTState = s.MAC, flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv | flow.CTRel}
 	rules = append(rules, flow.Rule{
 		Switch: s.Integration, Table: flow.TableGwMetered, Priority: flow.PriorityStatefulSNAT, Match: changed,
 		Actions: []flow.Action{
