@@ -31,6 +31,7 @@ type datagramKey struct {
 type partial struct {
 	began     time.Time
 	fragments []header.IPv4 // by offset
+	payload   int           // their bytes; only overlapping ones can exceed a datagram's
 }
 
 // reassembly holds the fragments of incomplete datagrams. Its zero value is empty.
@@ -55,9 +56,10 @@ func (r *reassembly) add(router model.MAC, ip header.IPv4, mtu uint16, now time.
 		datagrams[k] = p
 	}
 	at, duplicate := slices.BinarySearchFunc(p.fragments, ip, func(a, b header.IPv4) int { return cmp.Compare(a.FragmentOffset(), b.FragmentOffset()) })
-	if duplicate || len(p.fragments) >= fragmentsOfOne {
+	if duplicate || len(p.fragments) >= fragmentsOfOne || p.payload+len(ip.Payload()) > maxPayload {
 		return nil
 	}
+	p.payload += len(ip.Payload())
 	p.fragments = slices.Insert(p.fragments, at, ip)
 	whole := join(p.fragments)
 	if whole == nil {
