@@ -182,15 +182,19 @@ func isOn(places []handlers.Place, worker string) bool {
 type routerOnWorkers struct {
 	name    string
 	mac     model.MAC
+	prefix  netip.Prefix // of the network
 	workers []handlers.Endpoint
 }
 
-// routersOf are those of a tunnel network. All its ports read them.
+// routersOf are those of a tunnel network. All its ports read them. Where two networks of a router overlap, two
+// ports may have one address, and only the gateway chooses between them.
 var routersOf = state.NewFact(func(db state.View, network string) (out []routerOnWorkers) {
 	for r := range db.RoutersByInternal(network) {
 		table := handlers.RoutingTableOf(db, r.Name)
-		if slices.ContainsFunc(table.Tunnels(), func(s handlers.Subnet) bool { return s.ID == network }) {
-			out = append(out, routerOnWorkers{r.Name, table.MAC, workersOf.Of(db, r.Name)})
+		for _, s := range table.Tunnels() {
+			if s.ID == network && !slices.ContainsFunc(table.Internal, func(o handlers.Subnet) bool { return o.ID != s.ID && o.Prefix.Overlaps(s.Prefix) }) {
+				out = append(out, routerOnWorkers{r.Name, table.MAC, s.Prefix, workersOf.Of(db, r.Name)})
+			}
 		}
 	}
 	return out
@@ -215,6 +219,9 @@ func distributedPort(db state.View, p *model.Port, give handlers.Give) {
 				actions = toPort(db, router.mac, p, places, w.Worker)
 			}
 			for _, ip := range addresses {
+				if !router.prefix.Contains(ip) {
+					continue
+				}
 				r := toPrefix(flow.TableRoute, router.mac, flow.Host(ip))
 				r.Switch, r.Priority, r.Actions = w.DPID, priorityHost, actions
 				set.Rules = append(set.Rules, r)
