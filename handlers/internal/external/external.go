@@ -3,7 +3,6 @@
 package external
 
 import (
-	"hash/fnv"
 	"net/netip"
 	"slices"
 
@@ -32,16 +31,15 @@ const allBits = 1<<32 - 1
 // link is a router on its external network.
 type link struct {
 	handlers.Site
-	// key identifies the network in regNetwork. Routers on one network share what is learned.
+	// key identifies the network in regNetwork, by its tag: a gateway has one external uplink, where networks with
+	// one tag cannot be told apart. Their routers share what is learned.
 	key uint32
 }
 
 // linkOf returns the link of a router. ok is false if nothing can leave by it; others say why.
 func linkOf(db state.View, router string) (l link, ok bool) {
 	site := handlers.SiteOf(db, router)
-	h := fnv.New32a()
-	h.Write([]byte(site.External))
-	return link{site, h.Sum32()}, site.Router != "" && len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC, handlers.NeedPatch, handlers.NeedExternalTag)) == 0
+	return link{site, 1<<12 | uint32(site.ExternalTag)}, site.Router != "" && len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC, handlers.NeedPatch, handlers.NeedExternalTag)) == 0
 }
 
 func router(db state.View, r *model.Router, give handlers.Give) {
