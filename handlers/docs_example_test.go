@@ -10,6 +10,24 @@ import (
 	"kvnet/southbound/flow"
 )
 
+// withRouting adds what a router does besides translation: a second tunnel network with a smaller MTU, static
+// routes through a VM and through a host of the external network, and an external network with a smaller MTU.
+func withRouting(l *handlertest.Lab) {
+	vx2 := handlertest.Network(model.NetworkGENEVE, "vx2", "5002", "192.168.22.0/24")
+	vx2.MTU = 1400
+	l.Put(vx2, handlertest.Port(0x71, "vx2", "192.168.22.71", "cc"))
+	for id, mtu := range map[string]int32{"vx1": 1450, "ext": 1500, "vlan1": 9000, "ext-vlan": 1500} {
+		put(l, l.DB.Snapshot().Network(id), func(n *model.Network) { n.MTU = mtu })
+	}
+	l.Edit("r3", func(r *model.Router) {
+		r.Internal = []string{"vx1", "vx2"}
+		r.Routes = []model.Route{
+			{Destination: netip.MustParsePrefix("10.8.0.0/16"), Nexthop: netip.MustParseAddr("192.168.12.53")},
+			{Destination: netip.MustParsePrefix("198.51.100.0/24"), Nexthop: netip.MustParseAddr("172.16.0.2")},
+		}
+	})
+}
+
 // pageState is the example of docs/pipeline.md without a policy, and with learning bridges.
 func pageState(t *testing.T) *handlertest.Lab {
 	l := handlertest.New(t)
@@ -86,12 +104,13 @@ func pageRule(protocol string, min, max int32) model.LoadBalancerRule {
 }
 
 // guardedPageState is the whole example: with security groups, port security, bound ports on w1, a virtual
-// address, a health check and a live migration.
+// address, a health check, a live migration, routing on workers and static routes.
 func guardedPageState(t *testing.T) *handlertest.Lab {
 	l := pageState(t)
+	withRouting(l)
 	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
 	snap, virtual := l.DB.Snapshot(), netip.MustParseAddr("192.168.10.100")
-	for i, id := range []string{"flat1", "flat2", "vlan1", "vlan2", "vx1"} {
+	for i, id := range []string{"flat1", "flat2", "vlan1", "vlan2", "vx1", "vx2"} {
 		l.Put(&model.NetworkStatus{ID: id, Life: snap.Network(id).Created, Zone: model.ZoneNetworks + uint16(i)})
 	}
 	l.Put(&model.SecurityGroup{ID: "web", Name: "web", Rules: []model.SecurityGroupRule{

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -142,8 +143,12 @@ func isForRouter(r flow.Rule) bool {
 }
 
 // The property tests say nothing about rules that their states never have.
-func TestRandomStatesReachEveryTableOfAWorker(t *testing.T) {
-	reached := map[uint8]bool{}
+func TestRandomStatesReachEveryTable(t *testing.T) {
+	type place struct {
+		worker bool
+		table  uint8
+	}
+	reached := map[place]bool{}
 	for seed := range 100 {
 		rapid.Custom(func(t *rapid.T) bool {
 			w := newWorld(t)
@@ -153,16 +158,14 @@ func TestRandomStatesReachEveryTableOfAWorker(t *testing.T) {
 			onWorker := workerBridges(db)
 			handlers.Compute(db, func(_ flow.Owner, set flow.Set, _ []handlers.Waiting) {
 				for _, r := range set.Rules {
-					if onWorker[r.Switch] {
-						reached[r.Table], reached[r.Goto] = true, true
-					}
+					reached[place{onWorker[r.Switch], r.Table}], reached[place{onWorker[r.Switch], r.Goto}] = true, true
 				}
 			}, all.Handlers()...)
 			return true
 		}).Example(seed)
 	}
 	for name, table := range tablesOf(t, "stages.go") {
-		if !reached[table] {
+		if name != "TableGwLearned" && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] { // the switch fills that one
 			t.Errorf("no random state has a rule in %s", name)
 		}
 	}

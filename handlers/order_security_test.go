@@ -20,6 +20,7 @@ func drawPolicy(t *rapid.T) *model.Policy {
 		SecurityGroups: usually(t, "mode", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS),
 		Guard:          usually(t, "port security", true, false),
 		Inherited:      usually(t, "inherited", false, true),
+		NoHelpers:      usually(t, "no helpers", false, true),
 	}
 }
 

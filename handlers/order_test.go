@@ -48,6 +48,9 @@ var (
 	vips      = []netip.Addr{netip.MustParseAddr("10.0.0.200"), netip.MustParseAddr("10.0.1.200")}
 	segments  = []string{"100", "101", "102"}
 	cidrs     = []string{"10.0.0.0/24", "10.0.1.0/24", "fd00::/64", "0.0.0.0/0"}
+
+	// Of static routes: around the networks, equal to one, a VIP, and two that are nested elsewhere.
+	destinations = []string{"0.0.0.0/0", "10.0.0.0/16", "10.0.1.0/24", "10.0.0.200/32", "192.0.2.0/24", "192.0.2.128/25"}
 )
 
 func pick[T any](t *rapid.T, label string, from []T) T { return rapid.SampledFrom(from).Draw(t, label) }
@@ -94,12 +97,17 @@ func drawNode(t *rapid.T, hostname string) *model.Node {
 
 func drawNetwork(t *rapid.T, id string) *model.Network {
 	maybe := []*bool{nil, new(true), new(false)}
-	return &model.Network{
+	n := &model.Network{
 		ID: id, Type: pick(t, "type", model.NetworkTypes), Name: pick(t, "name", networks),
 		SegmentID: usually(t, "segment", pick(t, "segment", segments), "", "5000", "x"), CIDR: pick(t, "cidr", cidrs), GatewayIP: pick(t, "gateway", addresses),
 		PhysicalNetwork: pick(t, "physical network", []string{"", "", "ext", "net-1", "absent"}),
 		DedicatedBridge: pick(t, "dedicated bridge", maybe), DHCP: pick(t, "dhcp", maybe), Strict: rapid.Bool().Draw(t, "strict"),
+		MTU: usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
 	}
+	if id == "ext" && rapid.Bool().Draw(t, "has the upstream router") {
+		n.CIDR = "172.16.0.0/24"
+	}
+	return n
 }
 
 func drawRouter(t *rapid.T, name string) *model.Router {
@@ -108,6 +116,9 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 		Internal: some(t, "internal", networks),
 		External: &model.External{IPText: usually(t, "ip", "172.16.0.100", "", "172.16.0.101", "x"), NetworkID: usually(t, "ext net", "ext", "", "net-1")},
 		Peer:     &model.PeerRouter{IP: usually(t, "peer ip", peer, addresses...), MAC: usually(t, "peer mac", model.MAC{}, mac(t, "peer mac")), Write: usually[uint64](t, "peer write", 0, 1)},
+	}
+	for _, destination := range some(t, "routes", destinations) {
+		r.Routes = append(r.Routes, model.Route{Destination: netip.MustParsePrefix(destination), Nexthop: pick(t, "next hop", addresses[1:4])})
 	}
 	r.External = usually(t, "external", r.External, nil)
 	r.Peer = usually(t, "peer", r.Peer, nil)

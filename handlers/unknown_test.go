@@ -120,8 +120,9 @@ func marks(db state.Snapshot, o model.Object) (texts []string) {
 		toVM(o)
 	case *model.Router:
 		texts = []string{o.MAC.String()}
-	case *model.RouterStatus:
-		texts = []string{db.Router(o.Name).MAC.String()}
+	case *model.RouterStatus: // workers answer for the router without a gateway
+		mac := db.Router(o.Name).MAC.String()
+		texts = []string{"dl_dst=" + mac, "dl_src=" + mac}
 	case *model.LoadBalancer:
 		texts = []string{o.VIP.String()}
 	case *model.LoadBalancerStatus:

@@ -22,9 +22,11 @@ func TestOwnersTellTheirObject(t *testing.T) {
 		&model.FloatingIP{ID: "f2", RouterName: "r1", FloatingIP: netip.MustParseAddr("172.16.0.8"), VMName: new("vm")})
 	db := l.DB.Snapshot()
 	whole := map[string]bool{}
-	handlers.Compute(db.View, func(o flow.Owner, _ flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(db.View, func(o flow.Owner, _ flow.Set, waiting []handlers.Waiting) {
 		kind, key, part := all.ObjectOf(o)
 		switch {
+		case kind == "" && len(waiting) == 0 && (strings.HasPrefix(string(o), "icmp/") || strings.HasPrefix(string(o), "external/")):
+			// They never wait: other owners say what the router lacks.
 		case kind == "":
 			for _, name := range []string{"r1", "a%2Fb", "f1", "f2"} {
 				if strings.Contains(string(o)+"/", "/"+name+"/") {

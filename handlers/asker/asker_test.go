@@ -75,7 +75,7 @@ func (g *gateway) PacketThrough(_ context.Context, sw model.DPID, actions []flow
 	}
 	var asked []string
 	for _, a := range actions {
-		vm := a.(flow.Clone).Actions()[1].(flow.SetIP).IP.String()
+		vm := a.(flow.Clone).Actions()[2].(flow.SetIP).IP.String()
 		asked = append(asked, vm)
 		g.known = g.known || vm == g.owner && (g.port == 0 || g.port == s.to.Port())
 	}

@@ -1,6 +1,7 @@
 package floatingip_test
 
 import (
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -39,10 +40,22 @@ func floating(id, ip, vm, fixed string) *model.FloatingIP {
 // fip are the rules of floating IP 172.16.0.151 on the gateway's br-int: tag is the match of
 // the VM's tag, pop what takes it off.
 func fip(mac, fixed, tag, pop string) string {
-	return strings.NewReplacer("MAC", mac, "HEX", strings.ReplaceAll(mac, ":", ""), "FIXED", fixed, "TAG", tag, "POP", pop).Replace(`
+	var errors string
+	for _, kind := range []string{"3", "11", "12"} {
+		errors += `
+a1 table=31,priority=40701,icmp,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,icmp_type=` + kind + `,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:06:05:BYTES->eth_dst,load:0x8->NXM_NX_REG4[],goto_table:250
+a1 table=31,priority=40801,icmp,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,icmp_type=` + kind + `,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:06:06:ac:10:00:97->eth_dst,load:0x8->NXM_NX_REG4[],goto_table:250`
+	}
+	const fragments = `
+a1 table=31,priority=40702,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,nw_frag=yes,actions=load:0xac100097->NXM_NX_REG2[],set_field:fa:00:00:00:00:0a->eth_src,ct(commit,table=39,zone=32769,nat(dst=FIXED))
+a1 table=31,priority=40802,ip,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,nw_frag=yes,actions=POPload:0xac100097->NXM_NX_REG2[],set_field:MAC->eth_src,ct(commit,table=39,zone=32769,nat(src=172.16.0.151))
+a1 table=39,priority=200,ip,reg2=0xac100097,dl_src=fa:00:00:00:00:0a,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:FIXED->ip_dst,resubmit(,32)
+a1 table=39,priority=200,ip,reg2=0xac100097,dl_src=MAC,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:MAC->eth_src,set_field:172.16.0.151->ip_src,set_field:0xfa000000000a->metadata,resubmit(,88)`
+	bytes := net.HardwareAddr(netip.MustParseAddr(fixed).AsSlice()).String()
+	return strings.NewReplacer("BYTES", bytes, "MAC", mac, "HEX", strings.ReplaceAll(mac, ":", ""), "FIXED", fixed, "TAG", tag, "POP", pop).Replace(errors + fragments + `
 a1 announces 172.16.0.151 of ext-net on "int-to-external": ffffffffffffHEX08060001080006040002HEXac100097ffffffffffffac100097
 a1 table=31,priority=40700,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:FIXED->ip_dst,goto_table:32
-a1 table=31,priority=40800,ip,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,actions=POPset_field:52:54:00:aa:bb:01->eth_dst,set_field:MAC->eth_src,set_field:172.16.0.151->ip_src,output:"int-to-external"
+a1 table=31,priority=40800,ip,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,actions=POPset_field:52:54:00:aa:bb:01->eth_dst,set_field:MAC->eth_src,set_field:172.16.0.151->ip_src,set_field:0xfa000000000a->metadata,resubmit(,88)
 a1 table=31,priority=41000,arp,in_port="int-to-external",arp_tpa=172.16.0.151,arp_op=1,actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_NX_ARP_SHA[]->NXM_NX_ARP_THA[],move:NXM_OF_ARP_SPA[]->NXM_OF_ARP_TPA[],set_field:2->arp_op,set_field:MAC->eth_src,set_field:MAC->arp_sha,set_field:172.16.0.151->arp_spa,IN_PORT`)
 }
 
@@ -70,7 +83,7 @@ func TestTagsOfTheExternalNetwork(t *testing.T) {
 	l := newLab(t)
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "100", "172.16.0.0/24"), floating("f1", "172.16.0.151", "f", "192.168.10.31"))
 	l.Has("in", `in_port="int-to-external",dl_vlan=100,nw_dst=172.16.0.151,actions=pop_vlan,`)
-	l.Has("out", `set_field:172.16.0.151->ip_src,push_vlan:0x8100,set_field:4196->vlan_vid,output:"int-to-external"`)
+	l.Has("out: the tag is pushed later", `set_field:172.16.0.151->ip_src,set_field:0xfa000000000a->metadata,resubmit(,88)`)
 }
 
 func TestAFloatingIPHasAllRulesOrNone(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"kvnet/southbound/flow"
 )
 
 // Each member has as many slots as the others, but for one. When one comes, it takes its share, and
@@ -41,4 +43,50 @@ func TestSlotsAreEvenAndStay(t *testing.T) {
 			r.Fatalf("%d of %d slots changed hands between members that stay, with %d members", moved, slots, n)
 		}
 	})
+}
+
+// dealt returns how many hash values Open vSwitch gives each bucket (group_setup_dp_hash_table), or nil where it
+// needs more than 256 and hashes each connection by itself.
+func dealt(buckets []flow.Bucket) []int {
+	total, lightest := 0, 1<<16
+	weight := func(i int) int { return max(1, int(buckets[i].Weight)) }
+	for i := range buckets {
+		total, lightest = total+weight(i), min(lightest, weight(i))
+	}
+	values := 16
+	for values*lightest < total {
+		values *= 2
+	}
+	if values > 256 {
+		return nil
+	}
+	got := make([]int, len(buckets))
+	for range values { // Webster's method
+		best := 0
+		for i := range buckets {
+			if weight(i)*(2*got[best]+1) > weight(best)*(2*got[i]+1) {
+				best = i
+			}
+		}
+		got[best]++
+	}
+	return got
+}
+
+func TestEveryMemberGetsItsShareWithinATenth(t *testing.T) {
+	for n := 1; n <= 256; n++ {
+		var buckets []flow.Bucket
+		for i := range n {
+			buckets = append(buckets, flow.Bucket{Weight: 1, Actions: []flow.Action{flow.Load{Field: flow.FieldReg2, Value: uint64(i)}}})
+		}
+		buckets = evenly(buckets)
+		shares, total := make([]int, n), 0
+		for i, values := range dealt(buckets) {
+			shares[buckets[i].Actions[0].(flow.Load).Value] += values
+			total += values
+		}
+		if 10*n*slices.Max(shares) > 11*total || 10*n*slices.Min(shares) < 9*total {
+			t.Errorf("%d members get %v hash values", n, shares)
+		}
+	}
 }

@@ -501,7 +501,7 @@ func TestS3TagsOfVLANNetworks(t *testing.T) {
 		"what comes from outside loses its":   "table=31,priority=41500,ip,in_port=\"int-to-external\",dl_vlan=100,nw_dst=172.16.0.150,actions=pop_vlan,",
 		"also from a tagged internal network": "table=31,priority=41500,ip,dl_vlan=7,dl_dst=fa:00:00:00:00:0a,nw_dst=10.10.0.200,actions=pop_vlan,",
 		"and without a tag from the others":   "table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,nw_dst=10.10.0.200,actions=set_field",
-		"what leaves gets the outside's":      "set_field:fe:00:00:00:00:02->eth_src,push_vlan:0x8100,set_field:4196->vlan_vid,output:\"int-to-external\"",
+		"what leaves gets its tag later":      "set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)",
 		"the announcement too":                "announces 172.16.0.150 of ext-net on \"int-to-external\": fffffffffffffe000000000281000064080600010800",
 	} {
 		l.Has(step, want)
@@ -559,7 +559,7 @@ func TestTheLargestGroupFitsIntoAMessage(t *testing.T) {
 		t.Fatalf("%d groups", len(set.Groups))
 	}
 	for _, g := range set.Groups {
-		if len(g.Buckets) != model.MaxMembers {
+		if len(g.Buckets) < model.MaxMembers { // a select group splits one bucket
 			t.Errorf("group %d has %d buckets", g.ID, len(g.Buckets))
 		}
 		if _, err := openflow.AddGroup(g); err != nil {

@@ -24,6 +24,11 @@ var gatewayLines = func() string {
 
 const gatewayWays = `
 		a1 table=0,priority=0,actions=goto_table:30
+		a1 table=5,priority=0,actions=goto_table:10
+		a1 table=5,priority=10,ip,actions=dec_ttl,goto_table:6
+		a1 table=5,priority=100,ip,nw_ttl=0,actions=drop
+		a1 table=5,priority=100,ip,nw_ttl=1,actions=drop
+		a1 table=6,priority=0,actions=goto_table:10
 		a1 table=10,priority=0,actions=goto_table:30
 		a1 table=30,priority=0,actions=goto_table:31
 		a1 table=31,priority=0,actions=goto_table:32

@@ -25,14 +25,14 @@ func snatA(n int, ip string, hexIP string) string {
 
 func snatU(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%d table=31,priority=40500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=ct(commit,zone=%d,nat(src=%s)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,output:"int-to-external"`, n, zone, ip)
+		a%d table=31,priority=40500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=ct(commit,zone=%d,nat(src=%s)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone, ip)
 }
 
 // snatR are the two rules of Snat-R.
 func snatR(n int, zone int) string {
 	return fmt.Sprintf(`
 		a%[1]d table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=ct(table=36,zone=%[2]d,nat)
-		a%[1]d table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,output:"int-to-external"`, n, zone)
+		a%[1]d table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone)
 }
 
 // snatQ are Snat-Q and Snat-O.

@@ -36,13 +36,12 @@ func TestS3TagsArePoppedAndPushed(t *testing.T) {
 		return handlertest.Network(model.NetworkVLAN, id, segment, "192.168.11.0/24")
 	}
 	const (
-		out  = "actions=ct(commit,zone=1,nat(src=172.16.0.100)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,"
-		push = "push_vlan:0x8100,set_field:4196->vlan_vid,"
+		out = "actions=ct(commit,zone=1,nat(src=172.16.0.100)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,"
 	)
 	snatU := func(match, actions string) string { return "table=31,priority=40500,ip," + match + actions }
 
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "100", "172.16.0.0/24"))
-	l.Has("the outer tag is pushed", snatU("vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,", out+push+`output:"int-to-external"`))
+	l.Has("the outer tag is pushed later", snatU("vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,", out+`set_field:0xfa000000000a->metadata,resubmit(,88)`))
 	l.Has("the announcement is tagged", "ffffffffffff"+"fe0000000002"+"81000064"+"0806")
 	l.Has("an answer keeps the question's tag", `table=31,priority=41000,arp,in_port="int-to-external",arp_tpa=172.16.0.100,arp_op=1`)
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "x", "172.16.0.0/24"))
@@ -51,8 +50,8 @@ func TestS3TagsArePoppedAndPushed(t *testing.T) {
 
 	l.Put(vlan("vlan1", "101"), vlan("vlan2", "102"), handlertest.Port(0x41, "vlan1", "192.168.11.41", "c1"))
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "vlan1", "vlan2"} })
-	untagged := snatU("vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,", out+`output:"int-to-external"`)
-	tagged := snatU("dl_vlan=101,dl_dst=fa:00:00:00:00:0a,", strings.Replace(out, "actions=", "actions=pop_vlan,", 1)+`output:"int-to-external"`)
+	untagged := snatU("vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,", out+`set_field:0xfa000000000a->metadata,resubmit(,88)`)
+	tagged := snatU("dl_vlan=101,dl_dst=fa:00:00:00:00:0a,", strings.Replace(out, "actions=", "actions=pop_vlan,", 1)+`set_field:0xfa000000000a->metadata,resubmit(,88)`)
 	l.Has("the inner tag is popped", tagged)
 	l.Has("of each VLAN network", "dl_vlan=102,dl_dst=fa:00:00:00:00:0a")
 	l.Has("other networks have no tag", untagged)
@@ -81,7 +80,7 @@ func TestF5EachGatewayHasAMACOfItsOwn(t *testing.T) {
 	l := newLab(t)
 	life := l.DB.Snapshot().Node("gw1").Created
 	l.Put(&model.NodeStatus{Hostname: "gw1", Life: life, State: model.NodeComplete, ExternalMAC: model.MAC{0xfe, 0, 0, 0, 0, 3}})
-	for _, part := range []string{"set_field:fe:00:00:00:00:03->eth_src,set_field:fe:00:00:00:00:03->arp_sha", `set_field:fe:00:00:00:00:03->eth_src,output:"int-to-external"`, "fffffffffffffe00000000030806"} {
+	for _, part := range []string{"set_field:fe:00:00:00:00:03->eth_src,set_field:fe:00:00:00:00:03->arp_sha", `set_field:fe:00:00:00:00:03->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, "fffffffffffffe00000000030806"} {
 		l.Has("Snat-A, Snat-U and the announcement", part)
 	}
 	l.HasNot("nothing has the other one", "fe:00:00:00:00:02")
@@ -253,7 +252,7 @@ func TestS20ResetsLeaveOnlyIfTheirConnectionIsKnown(t *testing.T) {
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "vlan1"} })
 	l.Has("untagged", "table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=ct(table=36,zone=1,nat)")
 	l.Has("of a VLAN network", "table=31,priority=40600,tcp,dl_vlan=101,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=pop_vlan,ct(table=36,zone=1,nat)")
-	l.Has("with the tag outside", `table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,push_vlan:0x8100,set_field:4196->vlan_vid,output:"int-to-external"`)
+	l.Has("the outer tag is pushed later", `table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`)
 }
 
 func TestS22ConnectionsWithAnotherPortAreMadeKnownOnTheNextGateway(t *testing.T) {

@@ -63,9 +63,10 @@ func TestTunnelPacketsAreAcceptedOnlyFromOtherNodesAndGoIntoNoTunnel(t *testing.
 	l.Put(w3, handlertest.Node(model.NodeMaster, "m1", 4))
 	l.Want("w1", "tenant/sources/w1", `
 		d1 table=3,priority=0,actions=drop
-		d1 table=3,priority=200,tun_src=10.0.0.2,actions=goto_table:81
-		d1 table=3,priority=200,tun_src=10.0.0.3,actions=goto_table:81
-		d1 table=3,priority=200,tun_src=10.9.0.3,actions=goto_table:81`)
+		d1 table=3,priority=200,tun_src=10.0.0.2,actions=goto_table:79
+		d1 table=3,priority=200,tun_src=10.0.0.3,actions=load:0x1->NXM_NX_REG3[],goto_table:79
+		d1 table=3,priority=200,tun_src=10.9.0.3,actions=load:0x1->NXM_NX_REG3[],goto_table:79
+		d1 table=79,priority=0,actions=goto_table:81`)
 }
 
 func TestANetworkMayHavePortsOnBothBridgesOfAWorker(t *testing.T) {

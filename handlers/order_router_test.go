@@ -1,0 +1,72 @@
+package handlers_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"kvnet/handlers"
+	"kvnet/handlers/all"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// beyondTranslation reports whether an owner has a gateway's rules for the TTL, MTUs, static routes, helpers or
+// the external link.
+func beyondTranslation(o flow.Owner) bool {
+	handler, _, _ := strings.Cut(string(o), "/")
+	return slices.Contains([]string{"icmp", "external", "helper"}, handler) || handler == "routing" && strings.HasSuffix(string(o), "/routes")
+}
+
+func TestNoRuleOfAGatewayDisagreesWithWhatARouterDoesBeyondTranslation(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		defer w.follower.Close()
+		w.populate()
+		for range 10 {
+			w.step()
+		}
+		db := w.db.Snapshot().View
+		type place struct {
+			sw  model.DPID
+			key flow.Key
+		}
+		owners, first := map[place]flow.Owner{}, map[place]flow.Rule{}
+		var rules []flow.Rule
+		handlers.Compute(db, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+			for _, r := range set.Rules {
+				at := place{r.Switch, r.Key()}
+				switch other, taken := first[at]; {
+				case !isPlainGateway(db, r.Switch):
+				case !taken:
+					owners[at], first[at], rules = o, r, append(rules, r)
+				case !r.SameEffect(other) && (beyondTranslation(o) || beyondTranslation(owners[at])):
+					t.Fatalf("on %s, %s wants\n\t%s\nand %s\n\t%s", r.Switch, owners[at], other, o, r)
+				}
+			}
+		}, all.Handlers()...)
+		for _, pair := range flow.Ambiguous(rules) {
+			a, b := owners[place{pair[0].Switch, pair[0].Key()}], owners[place{pair[1].Switch, pair[1].Key()}]
+			if beyondTranslation(a) || beyondTranslation(b) {
+				t.Fatalf("on %s, a packet may match %s's\n\t%s\nand %s's\n\t%s", pair[0].Switch, a, pair[0], b, pair[1])
+			}
+		}
+	})
+}
+
+// isPlainGateway reports whether a switch is a gateway's br-int, and nothing else.
+func isPlainGateway(db state.View, sw model.DPID) bool {
+	gateways, others := 0, 0
+	for n := range db.Nodes() {
+		switch {
+		case n.IntegrationDPID() == sw && n.Type == model.NodeGateway && n.TunnelDPID() != sw:
+			gateways++
+		case n.IntegrationDPID() == sw || n.TunnelDPID() == sw:
+			others++
+		}
+	}
+	return gateways == 1 && others == 0
+}
