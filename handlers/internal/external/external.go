@@ -3,6 +3,8 @@
 package external
 
 import (
+	"cmp"
+	"hash/crc32"
 	"net/netip"
 	"slices"
 
@@ -31,15 +33,15 @@ const allBits = 1<<32 - 1
 // link is a router on its external network.
 type link struct {
 	handlers.Site
-	// key identifies the network in regNetwork, by its tag: a gateway has one external uplink, where networks with
-	// one tag cannot be told apart. Their routers share what is learned.
+	// key identifies the network in regNetwork, by its uplink and tag. The gateway cannot tell networks apart
+	// that have both in common. Their routers share what is learned.
 	key uint32
 }
 
 // linkOf returns the link of a router. ok is false if nothing can leave by it; others say why.
 func linkOf(db state.View, router string) (l link, ok bool) {
 	site := handlers.SiteOf(db, router)
-	return link{site, 1<<12 | uint32(site.ExternalTag)}, site.Router != "" && len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC, handlers.NeedPatch, handlers.NeedExternalTag)) == 0
+	return link{site, crc32.Update(uint32(site.ExternalTag), crc32.IEEETable, []byte(site.Patch))}, site.Router != "" && len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC, handlers.NeedPatch, handlers.NeedExternalTag)) == 0
 }
 
 func router(db state.View, r *model.Router, give handlers.Give) {
@@ -67,27 +69,33 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	give(handlers.OwnerOf(name, "fip", f.ID), flow.Set{Rules: l.address(db, f.FloatingIP, mac)}, nil)
 }
 
-// gatewaysOf are br-int of the gateways with a router on an external network.
-var gatewaysOf = state.NewFact(func(db state.View, network string) (out []model.DPID) {
+// gateway is a gateway's br-int, and the key that an external network has there.
+type gateway struct {
+	sw  model.DPID
+	key uint32
+}
+
+// gatewaysOf are the gateways with a router on an external network.
+var gatewaysOf = state.NewFact(func(db state.View, network string) (out []gateway) {
 	for r := range db.RoutersByExternal(network) {
 		if l, ok := linkOf(db, r.Name); ok {
-			out = append(out, l.Integration)
+			out = append(out, gateway{l.Integration, l.key})
 		}
 	}
-	slices.Sort(out)
+	slices.SortFunc(out, func(a, b gateway) int { return cmp.Or(cmp.Compare(a.sw, b.sw), cmp.Compare(a.key, b.key)) })
 	return slices.Compact(out)
 })
 
 // address makes an external address of the router a known neighbour on all gateways of its network, so that
 // it needs no ARP, also right after a failover. mac is what ARP would answer.
 func (l link) address(db state.View, ip netip.Addr, mac model.MAC) (rules []flow.Rule) {
-	for _, gateway := range gatewaysOf.Of(db, l.External) {
+	for _, g := range gatewaysOf.Of(db, l.External) {
 		r := flow.Rule{
-			Switch: gateway, Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific,
-			Match:   flow.Match{EthType: flow.EthTypeIPv4, Registers: l.network().And(regNextHop, handlers.AddressBits(ip), allBits)},
+			Switch: g.sw, Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific,
+			Match:   flow.Match{EthType: flow.EthTypeIPv4, Registers: flow.Register(regNetwork, g.key).And(regNextHop, handlers.AddressBits(ip), allBits)},
 			Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: mac}}, Goto: flow.TableGwExternal,
 		}
-		if gateway == l.Integration { // only a pass through conntrack shows the rules the translated source
+		if g.sw == l.Integration { // only a pass through conntrack shows the rules the translated source
 			r.Actions, r.Goto = []flow.Action{flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwReenter}}, 0
 		}
 		rules = append(rules, r)

@@ -92,17 +92,28 @@ func TestTheLengthIsCheckedOnlyWhereAnInternalNetworkHasALargerMTU(t *testing.T)
 	want(l, "a1 table=88,", ofR1, "check_pkt_larger(1514)")
 }
 
-// A gateway has one external uplink, so it cannot tell their frames apart.
-func TestTwoFLATExternalNetworksOnOneGatewayAgreeAboutWhatArrives(t *testing.T) {
-	l := handlertest.NewCloud(t, external.New())
-	l.Put(handlertest.Network(model.NetworkFLAT, "ext-2", "", "172.16.0.0/24"))
-	secondRouter(l, "gw1", "ext-2")
-	actions := map[string]string{}
-	for _, line := range l.Lines("") {
-		match, does, _ := strings.Cut(line, ",actions=")
-		if other, ok := actions[match]; ok && other != does {
-			t.Errorf("%s does %s and %s", match, other, does)
+// Two owners that want different actions for one match conflict, and one of them loses its rule.
+func TestTwoFLATExternalNetworksOnOneGatewayShareRulesOnlyOnOneUplink(t *testing.T) {
+	for physical, links := range map[string]int{"external": 1, "second": 2} {
+		l := handlertest.NewCloud(t, external.New())
+		gw, n := handlertest.Node(model.NodeGateway, "gw1", 1), handlertest.Network(model.NetworkFLAT, "ext-2", "", "172.16.0.0/24")
+		gw.PhysIntfs, n.PhysicalNetwork = []model.PhysicalIntf{{Network: "external"}, {Network: "second"}}, physical
+		l.Put(gw, n)
+		secondRouter(l, "gw1", "ext-2")
+		actions, reentries := map[string]string{}, 0
+		for _, line := range l.Lines("") {
+			match, does, _ := strings.Cut(line, ",actions=")
+			other, taken := actions[match]
+			if taken && other != does {
+				t.Errorf("%s: %s does %s and %s", physical, match, other, does)
+			}
+			if !taken && strings.HasPrefix(match, "a1 table=93,") {
+				reentries++
+			}
+			actions[match] = does
 		}
-		actions[match] = does
+		if reentries != links {
+			t.Errorf("%s: the gateway has %d links, want %d", physical, reentries, links)
+		}
 	}
 }
