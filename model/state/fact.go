@@ -22,7 +22,7 @@ func NewFact[K comparable, V any](compute func(db View, key K) V) *Fact[K, V] {
 // Of returns the fact for a key. Its value must not be modified.
 func (f *Fact[K, V]) Of(db View, key K) V {
 	if db.record == nil {
-		return f.compute(db, key)
+		return f.unrecorded(db, key)
 	}
 	g := db.record.graph
 	values, ok := g.values[f].(map[K]*value[K, V])
@@ -39,6 +39,33 @@ func (f *Fact[K, V]) Of(db View, key K) V {
 	g.settle(x)
 	db.record.add(factRead | read(x.id))
 	return x.value
+}
+
+// factCache holds a map from keys to values for each fact.
+type factCache map[any]any
+
+// CacheFacts returns a view of the same state that computes each fact at most once, independently
+// of any Follower. It is not safe for concurrent use.
+func (v View) CacheFacts() View {
+	v.cache = &factCache{}
+	return v
+}
+
+func (f *Fact[K, V]) unrecorded(db View, key K) V {
+	if db.cache == nil {
+		return f.compute(db, key)
+	}
+	values, ok := (*db.cache)[f].(map[K]V)
+	if !ok {
+		values = map[K]V{}
+		(*db.cache)[f] = values
+	}
+	v, ok := values[key]
+	if !ok {
+		v = f.compute(db, key)
+		values[key] = v
+	}
+	return v
 }
 
 // value is a fact for one key.

@@ -18,7 +18,8 @@ import (
 type View struct {
 	txn    statedb.ReadTxn
 	t      opaqueTables
-	record *record // nil: nothing is remembered
+	record *record    // nil: nothing is remembered
+	cache  *factCache // nil: without a record, every read of a fact computes it
 }
 
 // Every read must be recorded in v.record. get, all, list and names do so.

@@ -88,6 +88,8 @@ type Engine struct {
 	round uint32 // of replace
 	snap  state.Snapshot
 	queue []*unit // of the full recompute that is under way
+	// cached is snap with the facts that the full recompute has computed from it; nil: none yet.
+	cached *state.View
 }
 
 // New makes an Engine. It does nothing before Run.
@@ -190,7 +192,7 @@ func (e *Engine) first(snap state.Snapshot) {
 
 // plan takes in changes of the state.
 func (e *Engine) plan(ctx context.Context, snap state.Snapshot, changes []model.Change) {
-	e.snap = snap
+	e.snap, e.cached = snap, nil
 	b := newBatch()
 	for _, c := range changes {
 		if c.Kind == model.KindSwitchPort {

@@ -108,17 +108,24 @@ func (e *Engine) beginFull() {
 // someOfFull computes a part of the full recompute, so that changes are never kept
 // waiting for long. It uses nothing of what is remembered.
 func (e *Engine) someOfFull(ctx context.Context) {
+	if e.cached == nil {
+		// Otherwise each port would compute the facts of its whole network again.
+		e.cached = new(e.snap.CacheFacts())
+	}
 	b := newBatch()
 	until := time.Now().Add(2 * time.Millisecond)
 	for len(e.queue) > 0 && time.Now().Before(until) {
 		u := e.queue[0]
 		e.queue[0] = nil
 		e.queue = e.queue[1:]
-		if e.claim(u, b, func(give desired.Give) { e.units.Recompute(e.snap.View, u, give) }) {
+		if e.claim(u, b, func(give desired.Give) { e.units.Recompute(*e.cached, u, give) }) {
 			e.metrics.differences.Inc()
 			e.log.Error("full recompute differs from the incremental one", "object", u.Key)
 			e.compute(u, b) // and remember what it depends on
 		}
+	}
+	if len(e.queue) == 0 {
+		e.cached = nil
 	}
 	e.send(ctx, b)
 }
