@@ -24,6 +24,9 @@ func (h handler) compared() bool { return h == handlerSNAT || h == handlerBalanc
 // with: each gateway has one of its own (row F-5), the first that of the original.
 const floatingMAC = "fe:00:00:00:00:0"
 
+// externalTable has a router's rule that tags packets and sends them outside (row S-24).
+const externalTable = 94
+
 // stagePriorities is above the priorities of kvnet's worker pipeline and of all default rules, and
 // below those of SNAT and balancers.
 const stagePriorities = 1000
@@ -54,6 +57,8 @@ func owner(device model.DPID, r ovs.Flow, known addresses) handler {
 	case 5, 35, 40, 41, 42, 43, 44, 45, 80: // ONOS's workers
 		return handlerOther
 	case 34, 36, 37, 250: // unknown connections (rows S-20 to S-22)
+		return handlerOther
+	case 64, 65, 67: // routing on workers (row R-9)
 		return handlerOther
 	}
 	return handlerUnknown
@@ -89,6 +94,15 @@ func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 		40450, 40590, 40600, // unknown connections
 		40700, 40800, // floating IPs of VMs
 		43000, 40499: // networks
+		return handlerOther
+	case 40701, 40702, 40801, 40802: // ICMP errors and fragments of floating IPs (row F-9)
+		return handlerOther
+	case 40501, 40591, 40660: // FTP and TFTP (row S-23)
+		if r.Table == 32 && r.Has("ct_state=+new+rel+trk") || strings.Contains(r.Actions, "alg=") {
+			return handlerOther
+		}
+	}
+	if r.Table == 32 && strings.HasSuffix(r.Actions, "goto_table:38") { // a length check (row R-10)
 		return handlerOther
 	}
 	return handlerUnknown

@@ -20,6 +20,10 @@ func (s *Scenario) compare(step int, want, got State) error {
 	for device, rules := range got {
 		for _, r := range resolveGroups(rules) {
 			switch h := owner(device, r, known); {
+			case r.Table == externalTable: // routers without SNAT have one too
+				if line := withDevice(device, r); !s.over(step, line) && slices.ContainsFunc(want[device], func(o ovs.Flow) bool { return o.Key() == r.Key() }) {
+					held[line]++
+				}
 			case h.compared():
 				r, zone := withoutZone(r)
 				if strings.Contains(r.Actions, "ct(") {

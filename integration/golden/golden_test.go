@@ -88,7 +88,7 @@ func TestEveryDeviationHasARowInTheDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	quirks := map[string]bool{"S-5": true, "S-12": true, "S-f": true} // the declared addition and rewrites
+	quirks := map[string]bool{"S-5": true, "S-12": true, "S-f": true, "S-24": true, "L-28": true} // the declared addition and rewrites
 	for _, d := range deviations {
 		quirks[d.Quirk] = true
 	}
@@ -173,6 +173,7 @@ func TestCompareFindsEveryDifference(t *testing.T) {
 	}
 	drop := rule("table=31, priority=40900,ip,nw_dst=10.10.1.0/24 actions=drop")
 	down := rule("table=31, priority=40500,ip,nw_dst=10.20.0.5 actions=set_field:fe:00:00:00:01:01->eth_src,ct(table=32,nat)")
+	leave := rule("table=94, priority=200,metadata=0x1 actions=output:10")
 	zoned := rule("table=31, priority=40500,ip,nw_dst=10.20.0.5 actions=set_field:fe:00:00:00:01:01->eth_src,ct(table=32,zone=1,nat)")
 	for name, c := range map[string]struct {
 		want, got []ovs.Flow
@@ -184,6 +185,8 @@ func TestCompareFindsEveryDifference(t *testing.T) {
 		"zone 0":         {[]ovs.Flow{drop, down}, []ovs.Flow{drop, down}, "S-12"},
 		"other actions":  {[]ovs.Flow{drop}, []ovs.Flow{rule("table=31, priority=40900,ip,nw_dst=10.10.1.0/24 actions=NORMAL")}, "too much"},
 		"passed over":    {[]ovs.Flow{drop}, []ovs.Flow{drop, rule("table=31, priority=43000,icmp actions=IN_PORT")}, ""},
+		"other uplink":   {[]ovs.Flow{leave}, []ovs.Flow{rule("table=94, priority=200,metadata=0x1 actions=output:11")}, "missing"},
+		"no SNAT":        {nil, []ovs.Flow{leave}, ""},
 		"rule of nobody": {[]ovs.Flow{drop}, []ovs.Flow{drop, rule("table=31, priority=7 actions=drop")}, "nobody"},
 	} {
 		err := s.compare(1, State{0xa1: c.want}, State{0xa1: c.got})

@@ -2,6 +2,7 @@ package golden
 
 import (
 	"fmt"
+	"math/bits"
 	"net/netip"
 	"slices"
 	"strings"
@@ -51,7 +52,7 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 	group, _ := r.Field("group")
 	switch {
 	case r.Table == groupTable:
-		return w.answerForVIP(r, w.byGroup(group))
+		return w.answerForVIP(firstMemberTwice(r), w.byGroup(group))
 	case r.Table == 32 && r.Priority == 41500 && strings.Contains(r.Actions, "group:"):
 		_, name, _ := strings.Cut(r.Actions, "group:")
 		return ranges(r, "tp_dst", w.byGroup(name))
@@ -64,8 +65,7 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 		if router := w.routerAt(mac); router != nil {
 			external, _ := router["external"].(map[string]any)
 			r.Actions = strings.Replace(r.Actions, ":1025-65535)", ")", 1) // row S-15
-			r.Actions = strings.Replace(r.Actions, "output:", push(w.tag(text(external, "network")))+"output:", 1)
-			return w.arrivals(r, router), nil
+			return w.viaNextHop(r, router, w.tag(text(external, "network")))
 		}
 	case r.Table == 32 && r.Priority == 40500:
 		ip, _ := r.Field("nw_dst")
@@ -75,6 +75,27 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 		}
 	}
 	return []ovs.Flow{r}, nil
+}
+
+// viaNextHop is row S-24: Snat-U names its router and goes on to the choice of a next hop. A rule of the router
+// then tags the packet and sends it by the port that ONOS names.
+func (w *wanted) viaNextHop(r ovs.Flow, router map[string]any, tag int) ([]ovs.Flow, error) {
+	id := "0x" + strings.TrimLeft(strings.ReplaceAll(text(router, "mac"), ":", ""), "0")
+	translate, port, _ := strings.Cut(r.Actions, "output:")
+	r.Actions = translate + "set_field:" + id + "->metadata,resubmit(,88)"
+	rules := w.arrivals(r, router)
+	out, err := ovs.ParseFlow(fmt.Sprintf("table=%d, priority=200,metadata=%s actions=%s%soutput:%s", externalTable, id, push(tag), fromNowhere, port))
+	return append(rules, out), err
+}
+
+// firstMemberTwice is row L-28: unless the number of members is a power of two, the lowest address has a
+// second bucket.
+func firstMemberTwice(group ovs.Flow) ovs.Flow {
+	if members := ovs.TargetsOf(group.Actions); bits.OnesCount(uint(len(members))) > 1 {
+		first := slices.MinFunc(members, func(a, b string) int { return netip.MustParseAddr(a).Compare(netip.MustParseAddr(b)) })
+		group.Actions += " | set_field:" + first + "->ip_dst"
+	}
+	return group
 }
 
 // fromIntegration is row S-f: a gateway's br-tun sends to a VM only what comes from br-int.
