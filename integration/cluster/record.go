@@ -12,6 +12,7 @@ import (
 
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
+	"kvnet/southbound/flow"
 )
 
 // lists are the paths whose answers tell all objects.
@@ -47,6 +48,7 @@ func (w *World) Record(ctx context.Context, m *Member) (Record, error) {
 		if r.Rules[b.Name()], err = w.Node(b.Node).Flows(ctx, b.Bridge); err != nil {
 			return r, err
 		}
+		r.Rules[b.Name()] = slices.DeleteFunc(r.Rules[b.Name()], IsNeighbour)
 		if r.Groups[b.Name()], err = w.Node(b.Node).Groups(ctx, b.Bridge); err != nil {
 			return r, err
 		}
@@ -54,6 +56,10 @@ func (w *World) Record(ctx context.Context, m *Member) (Record, error) {
 	r.Done = time.Now()
 	return r, nil
 }
+
+// IsNeighbour reports whether a rule is one that a gateway has learned about an external host. Those come and
+// go with the traffic.
+func IsNeighbour(f ovs.Flow) bool { return f.Table == int(flow.TableGwLearned) }
 
 // objects is a list as text that doesn't depend on the order of its items.
 func objects(ctx context.Context, m *Member, path string) (string, error) {

@@ -174,7 +174,7 @@ func (w *World) WaitBalancer(ctx context.Context, members ...string) error {
 		if err != nil {
 			return err
 		}
-		if len(groups) != 1 || !slices.Equal(groups[0].Targets(), want) {
+		if len(groups) != 1 || !slices.Equal(slices.Compact(groups[0].Targets()), want) {
 			return fmt.Errorf("the groups are %v", groups)
 		}
 		return nil
@@ -187,7 +187,7 @@ func (w *World) WaitTargets(ctx context.Context, there bool, members ...string) 
 	want := slices.Sorted(slices.Values(members))
 	return Await(ctx, setUpTime, "a balancer's group", func() error {
 		groups, err := w.Node(lab.Gateway).Selecting(ctx, lab.BrInt)
-		if err == nil && slices.ContainsFunc(groups, func(g ovs.Group) bool { return slices.Equal(g.Targets(), want) }) != there {
+		if err == nil && slices.ContainsFunc(groups, func(g ovs.Group) bool { return slices.Equal(slices.Compact(g.Targets()), want) }) != there {
 			err = fmt.Errorf("the groups are %v", groups)
 		}
 		return err

@@ -195,7 +195,7 @@ func (w *world) rules() string {
 			if err != nil {
 				return err
 			}
-			for _, f := range flows {
+			for _, f := range slices.DeleteFunc(flows, cluster.IsNeighbour) {
 				lines = append(lines, g+" "+f.String())
 			}
 			groups, err := w.Node(g).Groups(w.ctx, lab.BrInt)

@@ -223,6 +223,11 @@ func (s *simulated) numberActions(actions []flow.Action) (_ []flow.Action, ok bo
 				return actions, false
 			}
 			actions[i] = a
+		case flow.ResubmitFrom:
+			if a.Port, ok = s.look(a.Port); !ok {
+				return actions, false
+			}
+			actions[i] = a
 		case flow.Clone:
 			inner, found := s.numberActions(a[:])
 			if !found {

@@ -179,6 +179,9 @@ func (w *world) becomeONOS() map[string]int {
 			ids[g.ID] = fmt.Sprint(onosGroup + i)
 			text += "group_id=" + ids[g.ID] + ",type=" + g.Type
 			for _, actions := range g.Buckets {
+				if weight, rest, _ := strings.Cut(actions, ","); strings.HasPrefix(weight, "weight:") { // ONOS has equal ones
+					actions = rest
+				}
 				text += ",bucket=actions=" + actions
 			}
 			text += "\n"

@@ -118,7 +118,7 @@ func (w *balancerWorld) networksUnderTraffic() {
 func (w *balancerWorld) leadsTo(address netip.Addr, b balancer) func([]ovs.Flow) error {
 	w.t.Helper()
 	groups := w.groups(gw1)
-	i := slices.IndexFunc(groups, func(g ovs.Group) bool { return slices.Equal(g.Targets(), b.members) })
+	i := slices.IndexFunc(groups, func(g ovs.Group) bool { return slices.Equal(slices.Compact(g.Targets()), b.members) })
 	if i < 0 {
 		w.t.Fatalf("no group of %s among %v", b.name, groups)
 	}

@@ -202,7 +202,7 @@ func (w *balancerWorld) waitGroups(gateway string, want ...[]string) {
 	harness.Eventually(w.t, soon, "groups of "+gateway, func() error {
 		var got []string
 		for _, g := range w.groups(gateway) {
-			got = append(got, strings.Join(g.Targets(), " "))
+			got = append(got, strings.Join(slices.Compact(g.Targets()), " "))
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, texts) {

@@ -249,7 +249,7 @@ func (w *overlayWorld) net1() {
 	w.expectTunnels("w1", oA.gateway)
 }
 
-// A router leads from one tunnel network to the other.
+// The sender's worker routes from one tunnel network to the other, without the gateway.
 func (w *overlayWorld) net3() {
 	capture := w.capture(w.Host(oC.name))
 	w.expectTCP(oA, oC)
@@ -258,8 +258,8 @@ func (w *overlayWorld) net3() {
 			w.t.Errorf("came from %s, want the router", ethernet.SrcMAC)
 		}
 	}
-	w.expectTunnels("w1", oC.ip, "10.0.0.3 1000")
-	w.expectTunnels(gw1, oC.ip, "10.0.0.12 2000", "10.0.0.11 1000")
+	w.expectTunnels("w1", oC.ip, "10.0.0.12 2000")
+	w.expectTunnels(gw1, oC.ip)
 }
 
 // A worker comes after its VM's port: both ways work without touching a port.

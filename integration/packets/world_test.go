@@ -22,6 +22,7 @@ import (
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/model"
+	"kvnet/southbound/flow"
 )
 
 // The addresses of the reference topology.
@@ -306,14 +307,14 @@ func (w *world) waitRulesOn(gateway, what string, check func([]ovs.Flow) error) 
 	w.waitFlowCache(gateway)
 }
 
-// flows reads the rules of a bridge.
+// flows reads the rules of a bridge, without the external hosts that a gateway learns at any time.
 func (w *world) flows(node, bridge string) []ovs.Flow {
 	w.t.Helper()
 	rules, err := w.Node(node).Flows(w.ctx, bridge)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return rules
+	return slices.DeleteFunc(rules, func(f ovs.Flow) bool { return f.Table == int(flow.TableGwLearned) })
 }
 
 // capture collects what comes to a host, until the test ends.

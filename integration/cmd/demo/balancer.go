@@ -78,7 +78,7 @@ func (d *demo) awaitGroup(ctx context.Context, gateway string, b balancerBody) e
 		if err != nil {
 			return err
 		}
-		if len(groups) != 1 || !slices.Equal(groups[0].Targets(), want) {
+		if len(groups) != 1 || !slices.Equal(slices.Compact(groups[0].Targets()), want) {
 			return fmt.Errorf("the groups are %v", groups)
 		}
 		return nil
