@@ -148,7 +148,8 @@ func (t *topology) onLAN(f frame, lan, sender string) []string {
 	if sender == gateway {
 		return places
 	}
-	if sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() {
+	toRouter := slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst }) // valid only inside
+	if sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() && !toRouter {
 		return t.fromRouter(f, t.withFloatingIP(f.dstIP))
 	}
 	for _, n := range t.networks {

@@ -200,5 +200,11 @@ func drawFrame(dice dice, t *topology) *draft {
 		p.network.cidr.Contains(d.srcIP) && d.srcIP != p.ip && d.srcIP != p.network.address(virtualHost) {
 		return drawFrame(dice, t)
 	}
+	// A router promises nothing for a source behind a static route that arrives from another of its networks.
+	for _, r := range t.routers {
+		if r.nexthop != nil && d.dst == r.mac && behindVM.Contains(d.srcIP) && d.network.router == r && d.network != r.nexthop.network {
+			return drawFrame(dice, t)
+		}
+	}
 	return d
 }
