@@ -43,6 +43,7 @@ func TestNoRuleOfAGatewayDisagreesWithWhatARouterDoesBeyondTranslation(t *testin
 				case !isPlainGateway(db, r.Switch):
 				case !taken:
 					owners[at], first[at], rules = o, r, append(rules, r)
+				case (r.Table == flow.TableGwTTL || r.Table == flow.TableGwNeighbour) && sharesAWire(db):
 				case !r.SameEffect(other) && (beyondTranslation(o) || beyondTranslation(owners[at])):
 					t.Fatalf("on %s, %s wants\n\t%s\nand %s\n\t%s", r.Switch, owners[at], other, o, r)
 				}
@@ -69,4 +70,18 @@ func isPlainGateway(db state.View, sw model.DPID) bool {
 		}
 	}
 	return gateways == 1 && others == 0
+}
+
+// sharesAWire reports whether two external networks have one uplink and tag. An address may then be in use twice, and
+// the reconciler reports the conflict, as it does for the ARP responders.
+func sharesAWire(db state.View) bool {
+	for a := range db.Routers() {
+		for b := range db.Routers() {
+			x, y := handlers.SiteOf(db, a.Name), handlers.SiteOf(db, b.Name)
+			if x.External != y.External && x.Integration == y.Integration && x.Patch == y.Patch && x.ExternalTag == y.ExternalTag {
+				return true
+			}
+		}
+	}
+	return false
 }

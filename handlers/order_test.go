@@ -242,6 +242,12 @@ func (w *world) populate() {
 		if usually(w.t, "has a status", true, false) {
 			w.write(drawPortStatus(w.t, p.MAC, w.db.Snapshot().Network(p.NetworkID)))
 		}
+		if i < 2 {
+			w.write(&model.FloatingIP{
+				ID: fmt.Sprint("f", i+1), RouterName: pick(w.t, "router", routers), VMName: new(p.VMName),
+				FloatingIP: netip.AddrFrom4([4]byte{172, 16, 0, byte(150 + i)}), FixedIP: p.IP,
+			})
+		}
 	}
 }
 
