@@ -86,6 +86,8 @@ func (d *details) uplinks(db state.Snapshot, n *model.Network) {
 		u, name := handlers.UplinksOf(db.View, node.Hostname, n.ID), "no uplink"
 		if len(u.Names) > 0 {
 			name = "uplink " + strings.Join(u.Names, " and ")
+		} else if u.Missing != "" {
+			name = "VLAN id in use by network " + model.Shown(u.SharedWith)
 		}
 		nodes[name] = append(nodes[name], node.Hostname)
 	}
@@ -111,21 +113,24 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	places := handlers.PlacesOf(db.View, p)
 	d.add("node", places[0].Worker)
 	for _, to := range places[1:] {
-		d.add("may be moving to", to.Worker)
+		d.add("also attached, as during a migration, on", to.Worker)
 	}
 	var plugs, floating []string
 	for _, i := range decide.InterfacesOf(db, p) {
 		plugs = append(plugs, fmt.Sprintf("%s on %s of %s (%s)", i.Name, i.Bridge, i.Hostname, map[bool]string{true: "up", false: "down"}[i.Up]))
 	}
-	for f := range db.FloatingIPsByFixed(p.IP.String()) {
-		if db.PortOfFloatingIP(f) == p {
-			floating = append(floating, f.FloatingIP.String())
+	virtual := virtualAddressesOf(db, p)
+	for _, ip := range append([]string{p.IP.String()}, virtual...) {
+		for f := range db.FloatingIPsByFixed(ip) {
+			if db.PortOfFloatingIP(f) == p {
+				floating = append(floating, f.FloatingIP.String())
+			}
 		}
 	}
 	d.add("binding", bindingOf(db, p))
 	d.add("interfaces seen", plugs...)
-	if len(p.AllowedAddresses) > 0 {
-		d.add("virtual addresses", virtualAddressesOf(db, p)...)
+	if len(p.AllowedAddresses) > 0 || p.Addressless() {
+		d.add("virtual addresses", virtual...)
 	}
 	d.add("router", shownNames(db.RoutersByInternal(p.NetworkID))...)
 	d.add("floating IP", floating...)
@@ -142,9 +147,31 @@ func bindingOf(db state.Snapshot, p *model.Port) string {
 		}
 		return fmt.Sprintf("%s on %s of %s", st.Interface, st.Bridge, worker)
 	case db.Policy().Guarded():
-		return "unbound: recognised only by its source MAC, which is weaker protection"
+		return "unbound" + misplaced(db, p) + ": recognised only by its source MAC, which is weaker protection"
 	}
 	return "unbound, and port security is off"
+}
+
+// misplaced says why an interface that names a port cannot be bound to it, as a clause that follows "unbound".
+func misplaced(db state.Snapshot, p *model.Port) string {
+	n := db.Network(p.NetworkID)
+	for _, i := range decide.InterfacesOf(db, p) {
+		switch {
+		case n == nil:
+		case !n.AttachesTo(i.Bridge):
+			return fmt.Sprintf(", because %s is on %s, which does not carry the network", i.Name, i.Bridge)
+		case i.Bridge == model.BridgeIntegration && i.Tag != n.VLAN():
+			return fmt.Sprintf(", because %s has %s and the network needs %s", i.Name, tagText(i.Tag), tagText(n.VLAN()))
+		}
+	}
+	return ""
+}
+
+func tagText(tag uint16) string {
+	if tag == 0 {
+		return "no tag"
+	}
+	return fmt.Sprintf("tag %d", tag)
 }
 
 // virtualAddressesOf returns the announced addresses whose packets go to a port.

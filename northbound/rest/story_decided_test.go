@@ -19,10 +19,11 @@ func TestDescribeShowsBindingsVirtualAddressesSubstituteMACsAndUplinks(t *testin
 		tunnel  = &model.Network{ID: "tunnel", Type: model.NetworkVXLAN, SegmentID: "7"}
 		bound   = &model.Port{NetworkID: "named", MAC: model.MAC{2, 0, 0, 0, 0, 1}, AllowedAddresses: allowed}
 		unbound = &model.Port{NetworkID: "named", MAC: model.MAC{2, 0, 0, 0, 0, 2}, AllowedAddresses: allowed}
+		tagged  = &model.Port{NetworkID: "named", MAC: model.MAC{2, 0, 0, 0, 0, 4}}
 		older   = &model.Router{Name: "older", MAC: model.MAC{2, 0, 0, 0, 0, 3}}
 		younger = &model.Router{Name: "younger", MAC: older.MAC}
 	)
-	objects := []model.Object{named, earlier, tunnel, bound, unbound, older, younger, &model.Policy{Guard: true},
+	objects := []model.Object{named, earlier, tunnel, bound, unbound, tagged, older, younger, &model.Policy{Guard: true},
 		&model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: device, PhysIntfs: two},
 		&model.Node{Hostname: "w2", Type: model.NodeWorker, PhysIntfs: two[:1]},
 		&model.Node{Hostname: "w3", Type: model.NodeWorker, PhysIntfs: two[1:]}}
@@ -34,6 +35,8 @@ func TestDescribeShowsBindingsVirtualAddressesSubstituteMACsAndUplinks(t *testin
 		Interface: "tap1", Bridge: "br-int", VirtualIPs: []netip.Addr{netip.MustParseAddr("10.0.0.100"), netip.MustParseAddr("10.0.0.200")}})); err != nil {
 		t.Fatal(err)
 	}
+	db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1"},
+		Interfaces: []model.Interface{{Hostname: "w1", Name: "tap4", Bridge: "br-int", AttachedMAC: tagged.MAC, Tag: 7}}}})
 	for _, c := range []struct {
 		object     model.Object
 		name, want string
@@ -41,6 +44,7 @@ func TestDescribeShowsBindingsVirtualAddressesSubstituteMACsAndUplinks(t *testin
 		{bound, "binding", "tap1 on br-int of w1"},
 		{bound, "virtual addresses", "10.0.0.100"}, // the other is no longer allowed
 		{unbound, "binding", "unbound: recognised only by its source MAC, which is weaker protection"},
+		{tagged, "binding", "unbound, because tap4 has tag 7 and the network needs no tag: recognised only by its source MAC, which is weaker protection"},
 		{unbound, "virtual addresses", "none"},
 		{older, "substitute MAC", ""},
 		{younger, "substitute MAC", younger.SubstituteMAC().String() + ", because an older router or port has 02:00:00:00:00:03"},
