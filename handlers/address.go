@@ -68,6 +68,9 @@ func OwnAddress(db state.View, p *model.Port) netip.Addr {
 
 // AllowedPrefixes returns the IPv4 prefixes that a port may use besides its own address.
 func AllowedPrefixes(p *model.Port) (out []netip.Prefix) {
+	if p.Addressless() {
+		return []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
+	}
 	for _, a := range p.AllowedAddresses {
 		if a.Addr().Is4() && !slices.Contains(out, a.Masked()) {
 			out = append(out, a.Masked())
@@ -109,7 +112,7 @@ func VirtualAddresses(db state.View, p *model.Port) (out []netip.Addr) {
 // ForwardsDHCP reports whether a port's DHCP requests go to a server in its network instead of kvnet.
 func ForwardsDHCP(db state.View, p *model.Port) bool {
 	n := NetworkOf(db, p.NetworkID)
-	return n != nil && !n.ServesDHCP() || !p.IP.IsValid() && !p.IPGiven
+	return n != nil && !n.ServesDHCP() || p.Addressless()
 }
 
 // DHCPRequest and DHCPResponse match what DHCP clients and servers send.

@@ -52,10 +52,11 @@ func (d Delivery) Lacks(db state.View, p *model.Port) Waiting {
 
 // ToAll are the rules of To for a port's own address and for the virtual addresses that it holds.
 func (d Delivery) ToAll(db state.View, p *model.Port) (rules []flow.Rule, missing Waiting) {
-	if !p.IP.Is6() {
+	virtual := VirtualAddresses(db, p)
+	if !p.IP.Is6() && (p.IP.IsValid() || len(virtual) == 0) {
 		rules, missing = d.To(db, p)
 	}
-	for _, ip := range VirtualAddresses(db, p) {
+	for _, ip := range virtual {
 		more, _ := d.To(db, WithAddress(p, ip))
 		rules = append(rules, more...)
 	}

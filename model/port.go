@@ -58,8 +58,7 @@ type PortStatus struct {
 	Bridge    string `json:"bridge,omitempty"`
 	// Targets are the places that the VM may be moving to.
 	Targets []Plug `json:"targets,omitempty"`
-	// VirtualIPs are the addresses within AllowedAddresses that this port announced last, the
-	// oldest first.
+	// VirtualIPs are the allowed addresses that this port announced last, the oldest first.
 	VirtualIPs []netip.Addr `json:"virtualIps,omitempty"`
 }
 
@@ -99,9 +98,13 @@ func (p *Port) Addresses() (out []netip.Prefix) {
 	return out
 }
 
-// Allows reports whether an address lies within AllowedAddresses.
+// Addressless reports whether kvnet neither knows nor chooses the VM's address.
+func (p *Port) Addressless() bool { return !p.IP.IsValid() && !p.IPGiven }
+
+// Allows reports whether an address lies within AllowedAddresses. An addressless port is allowed any
+// IPv4 address.
 func (p *Port) Allows(ip netip.Addr) bool {
-	return slices.ContainsFunc(p.AllowedAddresses, func(a netip.Prefix) bool { return a.Contains(ip) })
+	return p.Addressless() && ip.Is4() || slices.ContainsFunc(p.AllowedAddresses, func(a netip.Prefix) bool { return a.Contains(ip) })
 }
 
 // ReservedAddresses are the addresses that must not be allocated to another port: IP, and the single

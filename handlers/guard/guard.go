@@ -78,11 +78,7 @@ func allowed(p *model.Port, own netip.Addr, forwardsDHCP bool) (rules []flow.Rul
 		allow(priorityOwn, ip(flow.Host(own)), flow.TableServices)
 		allow(priorityOwn, arp(flow.Host(own)), flow.TableServices)
 	}
-	others := handlers.AllowedPrefixes(p)
-	if !p.IP.IsValid() && !p.IPGiven { // kvnet doesn't know the VM's address
-		others = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
-	}
-	for _, a := range others {
+	for _, a := range handlers.AllowedPrefixes(p) {
 		allow(priorityAllowed, ip(handlers.MatchPrefix(a)), flow.TableServices)
 		allow(priorityAllowed, arp(handlers.MatchPrefix(a)), flow.TableClaims)
 	}

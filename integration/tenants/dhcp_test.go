@@ -78,8 +78,8 @@ func (s *site) expectLease(vm *host, domain string) {
 // startUdhcpd runs a DHCP server that gives each client the address that the test expects it to have.
 func (s *site) startUdhcpd(h *host, n *network, clients ...*host) {
 	s.t.Helper()
-	config := fmt.Sprintf("interface eth0\nstart %s\nend %s\nlease_file %s\npidfile %s\noption subnet 255.255.255.0\noption domain %s\n",
-		n.address(220), n.address(230), s.writeFile(h.name+".leases", ""), s.writeFile(h.name+".pid", ""), foreignDomain)
+	config := fmt.Sprintf("interface eth0\nstart %s\nend %s\nlease_file %s\npidfile %s\noption subnet 255.255.255.0\noption domain %s\noption router %s\n",
+		n.address(220), n.address(230), s.writeFile(h.name+".leases", ""), s.writeFile(h.name+".pid", ""), foreignDomain, n.address(1))
 	for _, c := range clients {
 		config += fmt.Sprintf("static_lease %s %s\n", c.mac, c.ip)
 	}
@@ -113,11 +113,13 @@ func tenantDHCPServer(s *site, l layout) {
 		s.addVM("noip", n, w2, 13, unconfigured, withoutIPAddress),
 	}
 	stranger := s.addVM("blue", s.addNetwork("blue", l, firstSubnet, object{"dhcp": false}), w1, 2)
+	r := s.addRouter("red", s.newMAC(), n)
 	s.startUdhcpd(dhcpServer, n, clients...)
 	s.settle()
 	for _, c := range clients {
 		s.expectLease(c, foreignDomain)
 		s.expectReach(c, dhcpServer)
+		s.expectSNAT(c, r)
 		if frames := stranger.received(c.mac); len(frames) > 0 {
 			s.t.Errorf("another tenant got %s", frames[0])
 		}

@@ -69,7 +69,7 @@ func portWarnings(db state.Snapshot, p *model.Port) []string {
 	if r := db.RouterByMAC(p.MAC); r != nil {
 		out = append(out, fmt.Sprintf("macAddress %s is that of the older router %s: the port has no effect", p.MAC, model.Shown(r.Name)))
 	}
-	if !p.IP.IsValid() && !p.IPGiven {
+	if p.Addressless() && (n == nil || n.ServesDHCP()) {
 		out = append(out, `the port has no ipAddress, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
 	}
 	if p.IP.IsValid() {

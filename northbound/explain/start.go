@@ -90,7 +90,7 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 func (f *fabric) unowned(network string, ip netip.Addr) string {
 	text := fmt.Sprintf("no port of network %s has address %s", network, ip)
 	for p := range f.DB.PortsWithOtherAddresses(network) {
-		if p.Allows(ip) {
+		if p.Allows(ip) && !p.Addressless() {
 			return fmt.Sprintf("%s: %s is allowed it, but has not announced it by ARP", text, vmName(p))
 		}
 	}
