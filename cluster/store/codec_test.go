@@ -122,7 +122,7 @@ func full() []model.Object {
 			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, Strict: true},
 		&model.Router{Name: "r", Description: &text, EnableSNAT: true, MAC: mac, Internal: []string{"a"},
 			External: &model.External{IPText: "x", NetworkID: "n"}, Peer: &model.PeerRouter{IP: ip, MAC: mac, Write: 1 << 63},
-			Gateway: "g", GatewayWrite: 1<<64 - 1},
+			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip}}},
 		&model.Port{VMName: "v", NetworkID: "n", MAC: mac, IP: ip, IPGiven: true, DeviceID: "of:1", PortNumber: &port, SecurityGroups: []string{"s"},
 			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}},
 		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip},
@@ -144,7 +144,7 @@ func full() []model.Object {
 		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Interface: "tap", Bridge: "br-int",
 			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int"}}, VirtualIPs: []netip.Addr{ip}},
 		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535},
-		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true},
+		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true},
 	}
 	for _, o := range objects {
 		if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok {
