@@ -23,10 +23,12 @@ type Bench struct {
 	// Child makes a command that runs this program again and has it print what it
 	// measures as JSON, by RunChild with these arguments.
 	Child func(ctx context.Context, args ...string) *exec.Cmd
+	// Workers and Ports are the size of case q. 0: DefaultWorkers and DefaultPorts.
+	Workers, Ports int
 }
 
 // Parts names the figures, in the order in which they are measured.
-const Parts = "abcdefghijklmnop"
+const Parts = "abcdefghijklmnopq"
 
 // Run measures the parts of which the letters are in parts.
 func (b *Bench) Run(ctx context.Context, parts string) error {
@@ -53,6 +55,7 @@ func (b *Bench) Run(ctx context.Context, parts string) error {
 		{wants("n"), func(ctx context.Context) ([]figure, error) { return one(b.measureFleet(ctx)) }},
 		{wants("o"), func(ctx context.Context) ([]figure, error) { return one(b.measureDHCP(ctx)) }},
 		{wants("p"), func(ctx context.Context) ([]figure, error) { return one(b.measureGroup(ctx)) }},
+		{wants("q"), func(ctx context.Context) ([]figure, error) { return one(b.measureSizing(ctx)) }},
 	} {
 		if !s.wanted {
 			continue
@@ -192,6 +195,13 @@ func RunChild(ctx context.Context, out io.Writer, args []string) error {
 		return serveSwitch(args[1])
 	case len(args) == 2 && args[0] == "fleet":
 		return serveFleet(args[1])
+	case len(args) == 3 && args[0] == "workers":
+		var workers int
+		if _, err := fmt.Sscan(args[2], &workers); err != nil {
+			return fmt.Errorf("number of workers %q: %w", args[2], err)
+		}
+		serveWorkers(ctx, args[1], workers)
+		return nil
 	case len(args) == 2 && args[0] == "port-change":
 		var ports int
 		if _, err := fmt.Sscan(args[1], &ports); err != nil {

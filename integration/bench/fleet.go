@@ -79,7 +79,7 @@ func (b *Bench) measureFleet(ctx context.Context) (f figure, err error) {
 		_ = fleet.Process.Kill()
 		_ = fleet.Wait() // it was ended
 	}()
-	rules, at, err := settledRules(ctx, s)
+	rules, at, err := settledRules(ctx, s, fleetWorkers*(fleetNetworks+2), 0)
 	if err != nil {
 		return f, err
 	}
@@ -94,13 +94,7 @@ func (b *Bench) measureFleet(ctx context.Context) (f figure, err error) {
 
 // writeFleet writes all objects of the fleet.
 func writeFleet(ctx context.Context, s *server.Server) error {
-	var nodes []map[string]any
-	for w := range fleetWorkers {
-		nodes = append(nodes, map[string]any{"hostname": worker(w), "type": model.NodeWorker,
-			"managementIp": fleetAddress(w), "dataIp": fleetAddress(w),
-			"integrationBridge": lab.BridgeDPID(worker(w), lab.BrInt).String(), "tunnelBridge": lab.BridgeDPID(worker(w), lab.BrTun).String()})
-	}
-	if err := s.Write(ctx, http.MethodPost, server.NodePath, map[string]any{"nodes": nodes}); err != nil {
+	if err := writeWorkers(ctx, s, fleetWorkers); err != nil {
 		return err
 	}
 	for n := range fleetNetworks {
@@ -110,14 +104,19 @@ func writeFleet(ctx context.Context, s *server.Server) error {
 			return err
 		}
 	}
+	return writePorts(ctx, s, fleetPorts, fleetPort)
+}
+
+// writePorts has several clients create n ports.
+func writePorts(ctx context.Context, s *server.Server, n int, body func(i int) map[string]any) error {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}, Timeout: 15 * time.Second}
 	defer client.CloseIdleConnections()
 	var wg sync.WaitGroup
 	errs := make([]error, clients)
 	for c := range clients {
 		wg.Go(func() {
-			for i := c; i < fleetPorts && errs[c] == nil; i += clients {
-				errs[c] = create(ctx, client, s.REST, "port", fleetPort(i))
+			for i := c; i < n && errs[c] == nil; i += clients {
+				errs[c] = create(ctx, client, s.REST, "port", body(i))
 			}
 		})
 	}
@@ -133,9 +132,9 @@ func fleetPort(i int) map[string]any {
 		"ipAddress": address(10<<24, (n+1)<<16+10+i/fleetNetworks).String(), "deviceId": lab.BridgeDPID(worker(w), lab.BrInt).String()}
 }
 
-// settledRules waits until all switches of the fleet are connected and get no more rules.
+// settledRules waits until so many switches are connected, have atLeast rules and get no more.
 // It returns how many they have, and since when.
-func settledRules(ctx context.Context, s *server.Server) (rules int, since time.Time, err error) {
+func settledRules(ctx context.Context, s *server.Server, switches, atLeast int) (rules int, since time.Time, err error) {
 	const quietTime = 5 * time.Second
 	for {
 		var answer struct {
@@ -144,7 +143,8 @@ func settledRules(ctx context.Context, s *server.Server) (rules int, since time.
 				Connected bool `json:"connected"`
 			} `json:"switches"`
 		}
-		if err := s.Read(ctx, "/kvnet/v1/switches", &answer); err != nil {
+		asked := time.Now()
+		if err := whileBusy(ctx, func() error { return s.Read(ctx, "/kvnet/v1/switches", &answer) }); err != nil {
 			return 0, since, err
 		}
 		n, connected := 0, 0
@@ -155,13 +155,23 @@ func settledRules(ctx context.Context, s *server.Server) (rules int, since time.
 			}
 		}
 		switch now := time.Now(); {
-		case n != rules || connected < fleetWorkers*(fleetNetworks+2):
+		case n != rules || n < atLeast || connected < switches:
 			rules, since = n, now
 		case now.Sub(since) > quietTime:
 			return rules, since, nil
 		}
-		if err := pause(ctx, 200*time.Millisecond); err != nil {
+		// The requests must not become a large part of the server's work.
+		if err := pause(ctx, min(max(200*time.Millisecond, 10*time.Since(asked)), 2*time.Second)); err != nil {
 			return 0, since, err
+		}
+	}
+}
+
+// whileBusy repeats a request for as long as it times out, as it may on an overloaded machine.
+func whileBusy(ctx context.Context, request func() error) error {
+	for {
+		if err := request(); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return err
 		}
 	}
 }

@@ -27,14 +27,16 @@ func main() {
 	binary := flag.String("binary", "bin/kvnet", "the kvnet binary to measure")
 	only := flag.String("only", bench.Parts, "letters of the figures to measure")
 	child := flag.Bool("child", false, "measure what the arguments say in this process and print it as JSON (used by this program)")
+	workers := flag.Int("workers", bench.DefaultWorkers, "simulated workers of case q")
+	ports := flag.Int("ports", bench.DefaultPorts, "ports of case q")
 	flag.Parse()
-	if err := run(*binary, *only, *child, flag.Args()); err != nil {
+	if err := run(*binary, *only, *workers, *ports, *child, flag.Args()); err != nil {
 		fmt.Fprintf(os.Stderr, "The benchmark failed: %v\n", err)
 		os.Exit(1)
 	}
 }
 
-func run(binary, only string, child bool, args []string) error {
+func run(binary, only string, workers, ports int, child bool, args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -43,7 +45,7 @@ func run(binary, only string, child bool, args []string) error {
 		return bench.RunChild(ctx, os.Stdout, args)
 	}
 	if unknown := strings.Trim(only, bench.Parts); unknown != "" || len(args) > 0 {
-		return fmt.Errorf("usage: bench [-binary file] [-only letters of %s]", bench.Parts)
+		return fmt.Errorf("usage: bench [-binary file] [-only letters of %s] [-workers n] [-ports n]", bench.Parts)
 	}
 	binary, err := filepath.Abs(binary)
 	if err != nil {
@@ -53,7 +55,7 @@ func run(binary, only string, child bool, args []string) error {
 	if err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	b := bench.Bench{Out: os.Stdout, Binary: binary, Child: func(ctx context.Context, args ...string) *exec.Cmd {
+	b := bench.Bench{Out: os.Stdout, Binary: binary, Workers: workers, Ports: ports, Child: func(ctx context.Context, args ...string) *exec.Cmd {
 		return exec.CommandContext(ctx, self, append([]string{"-child"}, args...)...)
 	}}
 	began, before := time.Now(), load()
