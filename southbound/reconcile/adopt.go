@@ -213,7 +213,7 @@ func (t *target) carryOut(ctx context.Context, s Session, a Adoption) (AdoptView
 		failed.Err = errIncomplete
 		return failed, nil
 	}
-	read := t.begin(flows, groups, now)
+	read := t.begin(undecoded(flows), groups, now)
 	var unused []uint32
 	v, unused = t.survey(flows, groups, a)
 	out := &outgoing{} // without a session: its order is not yet the one to be sent
@@ -240,10 +240,10 @@ func (t *target) carryOut(ctx context.Context, s Session, a Adoption) (AdoptView
 	if v.Err, err = t.sendTakeover(ctx, s, ops, msgs); v.Err != nil || err != nil {
 		return v, err
 	}
-	rest := make([]openflow.FlowEntry, 0, len(flows)-v.Matched)
+	rest := make([]openflow.FlowStats, 0, len(flows)-v.Matched)
 	for _, f := range flows {
 		if !a.matches(f.Cookie) {
-			rest = append(rest, f)
+			rest = append(rest, f.Stats())
 		}
 	}
 	t.mu.Lock()

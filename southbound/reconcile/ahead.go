@@ -124,7 +124,7 @@ func (t *target) ahead(now time.Time, out *outgoing) {
 // groups are claimed after its rules.
 func (c *cell) mayLeaveEarly() bool {
 	w := c.winner()
-	if w == nil || w.announce != nil || c.missing != "" || c.have || c.inflight {
+	if w == nil || w.announce != nil || c.missing || c.have || c.inflight {
 		return false
 	}
 	for a := range flow.Deep(w.actions) {

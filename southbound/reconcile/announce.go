@@ -203,17 +203,17 @@ func (a *announcer) left(k responderKey, d model.DPID) (out []placed) {
 // that are nowhere else. Called with t.mu held.
 func (t *target) buildAnnouncements(ops *[]op, msgs *[]openflow.Message) {
 	for _, o := range *ops {
-		if o.kind != opFlowAdd || o.ann == nil {
+		if o.kind != opFlowAdd || o.spec.announce == nil {
 			continue
 		}
-		if o.c.have && o.c.haveInPort == o.inPort && !news(o.c.haveAnn, o.ann) {
+		if o.c.have && o.c.haveInPort == o.inPort && !news(o.c.haveAnn(), o.spec.announce) {
 			continue // only its actions change
 		}
-		answered := o.c.have && o.c.haveAnn != nil && responderOf(o.c.haveAnn) == responderOf(o.ann)
-		if !answered && t.e.announcer.elsewhere(responderOf(o.ann), t.dpid) {
+		answered := o.c.have && o.c.haveAnn() != nil && responderOf(o.c.haveAnn()) == responderOf(o.spec.announce)
+		if !answered && t.e.announcer.elsewhere(responderOf(o.spec.announce), t.dpid) {
 			continue
 		}
-		for _, m := range t.announcement(o.ann) {
+		for _, m := range t.announcement(o.spec.announce) {
 			*ops = append(*ops, op{kind: opAnnounce, owner: o.owner, c: o.c})
 			*msgs = append(*msgs, m)
 		}

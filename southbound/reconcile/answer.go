@@ -15,20 +15,20 @@ func (t *target) done(ops []op) (came, went []responder) {
 		o := &ops[i]
 		switch o.kind {
 		case opFlowAdd:
-			fresh := !o.c.have || o.c.haveInPort != o.inPort || news(o.c.haveAnn, o.ann)
+			fresh := !o.c.have || o.c.haveInPort != o.inPort || news(o.c.haveAnn(), o.spec.announce)
 			t.hold(o.c, o.cookie)
-			o.c.haveInPort, o.c.haveOwner = o.inPort, o.owner
-			if o.c.haveAnn != nil && (o.ann == nil || responderOf(o.c.haveAnn) != responderOf(o.ann)) {
-				went = append(went, responder{key: responderOf(o.c.haveAnn), c: o.c})
+			o.c.haveInPort = o.inPort
+			if o.c.haveAnn() != nil && (o.spec.announce == nil || responderOf(o.c.haveAnn()) != responderOf(o.spec.announce)) {
+				went = append(went, responder{key: responderOf(o.c.haveAnn()), c: o.c})
 			}
-			o.c.haveAnn = o.ann
-			if o.ann != nil && fresh {
-				came = append(came, responder{key: responderOf(o.ann), c: o.c})
+			o.c.setHaveSpec(o.spec)
+			if o.spec.announce != nil && fresh {
+				came = append(came, responder{key: responderOf(o.spec.announce), c: o.c})
 			}
 			t.settle(o.c)
 		case opFlowDelete:
-			if o.c.haveAnn != nil {
-				t.e.announcer.leaves(responderOf(o.c.haveAnn), t.dpid)
+			if o.c.haveAnn() != nil {
+				t.e.announcer.leaves(responderOf(o.c.haveAnn()), t.dpid)
 			}
 			t.absent(o.c)
 			t.settle(o.c)
@@ -64,7 +64,7 @@ func (t *target) settle(c *cell) {
 	if c.dirty {
 		return
 	}
-	if len(c.claims) == 0 {
+	if !c.claimed {
 		if c.have {
 			t.dirty.mark(c)
 		} else {

@@ -21,8 +21,8 @@ type op struct {
 	cookie uint64
 	owner  flow.Owner // who backs off if the switch refuses it
 
-	c   *cell
-	ann *flow.Announcement
+	c    *cell
+	spec *ruleSpec // of the rule that it adds
 
 	g     *groupCell
 	group *flow.Group
@@ -57,7 +57,7 @@ func (t *target) build(now time.Time, out *outgoing) {
 	for _, c := range t.dirty.all() {
 		w := c.winner()
 		switch {
-		case w == nil || c.missing != "":
+		case w == nil || c.missing:
 			switch {
 			case c.have:
 				gone = append(gone, c)
@@ -144,7 +144,7 @@ func (t *target) buildGroup(g *groupCell, now time.Time, out *outgoing) {
 
 func (t *target) buildOrphans(out *outgoing) {
 	for o := range t.orphans {
-		if c := t.cookie[o.cookie]; c != nil && c.key.table == o.table && len(c.claims) > 0 {
+		if c := t.cookies.wanting(o.cookie); c != nil && c.spec.key.table == o.table && c.claimed {
 			continue // wanted again since it was seen
 		}
 		out.add(op{kind: opOrphan, table: o.table, cookie: o.cookie}, openflow.DeleteFlows(o.table, o.cookie, ^uint64(0)))
@@ -172,7 +172,7 @@ func (t *target) buildStrays(out *outgoing) {
 func (t *target) wanted() map[flow.Key]*cell {
 	out := map[flow.Key]*cell{}
 	t.all(func(c *cell) {
-		if c.winner() != nil && c.missing == "" {
+		if c.winner() != nil && !c.missing {
 			out[t.keyThere(c)] = c
 		}
 	})
@@ -181,8 +181,8 @@ func (t *target) wanted() map[flow.Key]*cell {
 
 // keyThere is the key of a cell with the number of its port.
 func (t *target) keyThere(c *cell) flow.Key {
-	m, _ := t.ports.match(c.key.match())
-	return flow.Key{Table: c.key.table, Priority: c.key.priority, Match: m}
+	m, _ := t.ports.match(c.spec.key.match())
+	return flow.Key{Table: c.spec.key.table, Priority: c.spec.key.priority, Match: m}
 }
 
 // holdDeletes reports whether nothing may be deleted on the switch yet: until the

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )
 
@@ -21,7 +20,7 @@ type flowBuilder struct {
 // inOrder compares by table, priority and cookie. Any order would do; a stable one
 // makes traces readable.
 func inOrder(a, b *cell) int {
-	return cmp.Or(cmp.Compare(a.key.table, b.key.table), cmp.Compare(b.key.priority, a.key.priority), cmp.Compare(a.want, b.want))
+	return cmp.Or(cmp.Compare(a.spec.key.table, b.spec.key.table), cmp.Compare(b.spec.key.priority, a.spec.key.priority), cmp.Compare(a.want, b.want))
 }
 
 // portions makes the messages that install the rules of cells. If they are many,
@@ -58,8 +57,7 @@ func (b *flowBuilder) adds(cells []*cell) {
 			t.inherit(c)
 		}
 		if c.have && c.haveCookie == c.want && c.haveInPort == t.inPort(c) {
-			c.haveOwner = w.owner
-			t.respond(c, w.announce)
+			t.respond(c, w)
 			t.clean(c)
 			continue
 		}
@@ -70,9 +68,9 @@ func (b *flowBuilder) adds(cells []*cell) {
 	slices.SortFunc(todo, func(x, y encoded) int { return inOrder(x.c, y.c) })
 	for _, x := range todo {
 		c, w := x.c, x.c.winner()
-		o := op{kind: opFlowAdd, owner: w.owner, c: c, cookie: c.want, inPort: t.inPort(c), ann: w.announce}
-		if c.have && c.haveInPort != o.inPort && t.held[c.haveCookie] == c {
-			b.cleans = append(b.cleans, op{kind: opFlowClean, owner: w.owner, c: c, table: c.key.table, cookie: c.haveCookie})
+		o := op{kind: opFlowAdd, owner: w.owner, c: c, cookie: c.want, inPort: t.inPort(c), spec: w}
+		if c.have && c.haveInPort != o.inPort && t.cookies.holder(c.haveCookie) == c {
+			b.cleans = append(b.cleans, op{kind: opFlowClean, owner: w.owner, c: c, table: c.spec.key.table, cookie: c.haveCookie})
 		}
 		if id, ok := meterOf(w.actions); ok && !t.meterless {
 			b.out.needs.meters = append(b.out.needs.meters, id)
@@ -88,19 +86,19 @@ func (b *flowBuilder) deletes(gone []*cell) {
 	t := b.t
 	slices.SortFunc(gone, inOrder)
 	for _, c := range gone {
-		if t.held[c.haveCookie] != c {
+		if t.cookies.holder(c.haveCookie) != c {
 			// The rule is another cell's by now: its port got the number of the one
 			// that is gone.
 			t.absent(c)
 			t.clean(c)
 			continue
 		}
-		if t.holds(c.wave) || t.backsOff(c.haveOwner, b.now) {
+		if t.holds(c.wave) || t.backsOff(c.haveOwner(), b.now) {
 			continue
 		}
-		o := op{kind: opFlowDelete, owner: c.haveOwner, c: c, table: c.key.table, cookie: c.haveCookie}
+		o := op{kind: opFlowDelete, owner: c.haveOwner(), c: c, table: c.spec.key.table, cookie: c.haveCookie}
 		t.take(c)
-		b.out.add(o, openflow.DeleteFlows(c.key.table, c.haveCookie, ^uint64(0)))
+		b.out.add(o, openflow.DeleteFlows(c.spec.key.table, c.haveCookie, ^uint64(0)))
 	}
 }
 
@@ -110,10 +108,10 @@ func (b *flowBuilder) deletes(gone []*cell) {
 // number of its port has passed to another. Equal cookies mean equal rules. Were
 // it not taken over, deleting it by its cookie would delete the new one too.
 func (t *target) inherit(c *cell) {
-	o := orphan{c.key.table, c.want}
+	o := orphan{c.spec.key.table, c.want}
 	_, there := t.orphans[o]
 	delete(t.orphans, o)
-	if x := t.held[c.want]; x != nil && x.key.table == c.key.table {
+	if x := t.cookies.holder(c.want); x != nil && x.spec.key.table == c.spec.key.table {
 		if x.winner() != nil && x.want == c.want {
 			return // it is wanted there as well
 		}
@@ -127,21 +125,22 @@ func (t *target) inherit(c *cell) {
 	}
 }
 
-// respond records which responder the rule of a cell is that the switch has.
-func (t *target) respond(c *cell, a *flow.Announcement) {
-	if c.haveAnn != nil && (a == nil || responderOf(a) != responderOf(c.haveAnn)) {
-		t.freed = append(t.freed, t.e.announcer.went(responderOf(c.haveAnn), c)...)
-		c.haveAnn = nil
+// respond records which claim, and so which responder, the rule of a cell is that the switch has.
+func (t *target) respond(c *cell, s *ruleSpec) {
+	a, had := s.announce, c.haveAnn()
+	if had != nil && (a == nil || responderOf(a) != responderOf(had)) {
+		t.freed = append(t.freed, t.e.announcer.went(responderOf(had), c)...)
+		had = nil
 	}
-	if a != nil && c.haveAnn == nil {
+	if a != nil && had == nil {
 		t.e.announcer.came(responderOf(a), t, c)
 	}
-	c.haveAnn = a
+	c.setHaveSpec(s)
 }
 
 // inPort is the number of the port that a cell's rule matches; 0: none.
 func (t *target) inPort(c *cell) uint32 {
-	p, _ := t.ports.resolve(c.key.inPort())
+	p, _ := t.ports.resolve(c.spec.key.inPort())
 	return p.Number
 }
 

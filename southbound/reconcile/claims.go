@@ -81,7 +81,9 @@ func (e *Engine) replace(x *owned, set flow.Set, waiting []desired.Waiting, b *b
 	e.round++
 	c := claimer{e: e, b: b, owner: x.owner, changed: &changed}
 	old := *x
+	e.specs = internerFor(set.Rules)
 	x.cells, x.groups = c.rules(set.Rules), nil
+	e.specs = nil
 	if groups := c.groups(set.Groups); len(groups) > 0 {
 		some := groups // only this one needs a place of its own
 		x.groups = &some
@@ -135,6 +137,7 @@ func (c *claimer) change() {
 	c.b.touch(c.at)
 }
 
+// rules claims rules, of which no two have the same switch and key.
 func (c *claimer) rules(rules []flow.Rule) []*cell {
 	if len(rules) == 0 {
 		return nil
@@ -146,11 +149,9 @@ func (c *claimer) rules(rules []flow.Rule) []*cell {
 			c.unlock() // before Engine.mu
 			c.enter(c.e.target(r.Switch))
 		}
-		x, changed, conflict := c.at.setClaim(packKey(r.Table, r.Priority, &r.Match), claim{c.owner, r.Actions, r.Goto, r.Announce})
-		if x.round != c.e.round {
-			x.round = c.e.round
-			out = append(out, x)
-		}
+		x, changed, conflict := c.at.setClaim(packKey(r.Table, r.Priority, &r.Match),
+			claim{owner: c.owner, actions: r.Actions, gotoTo: r.Goto, announce: r.Announce, round: c.e.round})
+		out = append(out, x)
 		if changed {
 			c.change()
 			c.at.grown()
@@ -191,7 +192,8 @@ func (c *claimer) groups(groups []flow.Group) (out []*groupCell) {
 // drop ends the claims that the owner has no longer.
 func (c *claimer) drop(old *owned) {
 	for _, x := range old.cells {
-		if x.round != c.e.round {
+		// Only this goroutine writes claims, so it reads them without a lock.
+		if i, ok := x.find(c.owner); !ok || x.claim(i).round != c.e.round {
 			c.enter(x.t)
 			x.t.dropClaim(x, c.owner)
 			c.change()

@@ -7,6 +7,10 @@
 // switches. A target stands for one switch: it knows what is claimed and what the
 // switch holds, and its own goroutine is the only one that writes to the switch.
 //
-// Lock order: Engine.mu or pendingWaves.mu, then target.mu, then announcer.mu. No lock is
-// held over I/O.
+// A target has a small cell for each rule. Match, actions and encoding are in a ruleSpec, which
+// all switches share on which an owner wants the same rule.
+//
+// Lock order: Engine.mu or pendingWaves.mu, then target.mu, then one of announcer.mu,
+// Engine.targetsMu and target.lookupMu. Packet-ins take only the last two. No lock is held
+// over I/O.
 package reconcile

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
@@ -76,7 +78,13 @@ type Engine struct {
 	planned  atomic.Bool // the first plan is made
 	since    time.Time   // of the take-over; set before the first target runs
 
+	budget *semaphore.Weighted // of large transfers
+
 	wg sync.WaitGroup
+
+	// targetsMu lets packet-ins find a target without mu. targets is written with both locks
+	// held, and may be read with either.
+	targetsMu sync.RWMutex
 
 	mu      sync.Mutex // guards the fields below
 	ctx     context.Context
@@ -85,7 +93,8 @@ type Engine struct {
 
 	// The fields below belong to the goroutine of Run.
 	units *desired.Follower[*owned]
-	round uint32 // of replace
+	round uint32   // of replace
+	specs interner // of that round
 	snap  state.Snapshot
 	queue []*unit // of the full recompute that is under way
 	// cached is snap with the facts that the full recompute has computed from it; nil: none yet.
@@ -95,7 +104,7 @@ type Engine struct {
 // New makes an Engine. It does nothing before Run.
 func New(c Config) *Engine {
 	c.defaults()
-	e := &Engine{cfg: c, db: c.DB, log: c.Logger, metrics: c.Metrics, announcer: newAnnouncer(),
+	e := &Engine{cfg: c, db: c.DB, log: c.Logger, metrics: c.Metrics, announcer: newAnnouncer(), budget: newBudget(),
 		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]desired.Waiting{},
 		units: desired.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
 	e.Receive(desired.ProbeHandler, e.hearRival)
@@ -237,6 +246,9 @@ func (e *Engine) wakeNode(hostname string) {
 
 // target returns the switch's target, which it makes if there is none.
 func (e *Engine) target(d model.DPID) *target {
+	if t := e.existing(d); t != nil {
+		return t
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.targetLocked(d)
@@ -246,7 +258,9 @@ func (e *Engine) targetLocked(d model.DPID) *target {
 	t := e.targets[d]
 	if t == nil {
 		t = newTarget(e, d)
+		e.targetsMu.Lock()
 		e.targets[d] = t
+		e.targetsMu.Unlock()
 		e.start(t)
 	}
 	return t
@@ -266,8 +280,8 @@ func (e *Engine) start(t *target) {
 }
 
 func (e *Engine) existing(d model.DPID) *target {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+	e.targetsMu.RLock()
+	defer e.targetsMu.RUnlock()
 	return e.targets[d]
 }
 
@@ -355,8 +369,8 @@ func (e *Engine) FlowRemoved(s Session, cookie uint64, groupGone bool) {
 	defer t.mu.Unlock()
 	// The report of a rule that was just added may overtake the worker that
 	// learns that it was.
-	c := t.cookie[cookie]
-	if t.session != s || t.held[cookie] == nil && (c == nil || !c.inflight) {
+	c := t.cookies.wanting(cookie)
+	if t.session != s || t.cookies.holder(cookie) == nil && (c == nil || !c.inflight) {
 		return
 	}
 	t.suspects[cookie] = struct{}{}

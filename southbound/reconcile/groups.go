@@ -101,7 +101,7 @@ func (t *target) renewGroup(gc *groupCell) {
 		if gc.missing == waited {
 			return
 		}
-		for c := range t.byGroup[gc.id] {
+		for c := range t.byGroup[gc.id].All() {
 			c.wave = t.wavesOver
 			t.renew(c)
 		}

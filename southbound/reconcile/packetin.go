@@ -50,14 +50,14 @@ func (e *Engine) receiversOf(d model.DPID, cookie uint64) []Receiver {
 	out := make([]Receiver, 0, len(e.receivers))
 	var c *cell
 	if t := e.existing(d); t != nil {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if c = t.held[cookie]; c == nil {
-			c = t.cookie[cookie] // it was just added, and the answer to that is under way
+		t.lookupMu.Lock()
+		defer t.lookupMu.Unlock()
+		if c = t.cookies.holder(cookie); c == nil {
+			c = t.cookies.wanting(cookie) // it was just added, and the answer to that is under way
 		}
 	}
 	for _, r := range e.receivers {
-		if c == nil || len(c.claims) == 0 || slices.ContainsFunc(r.owners, c.claimedBelow) {
+		if c == nil || !c.claimed || slices.ContainsFunc(r.owners, c.claimedBelow) {
 			out = append(out, r.to)
 		}
 	}
@@ -68,5 +68,5 @@ func (e *Engine) receiversOf(d model.DPID, cookie uint64) []Receiver {
 // looks at few of the claims, since they are in order.
 func (c *cell) claimedBelow(prefix string) bool {
 	i, _ := c.find(flow.Owner(prefix))
-	return i < len(c.claims) && strings.HasPrefix(string(c.claims[i].owner), prefix)
+	return i < c.claimCount() && strings.HasPrefix(string(c.claim(i).owner), prefix)
 }

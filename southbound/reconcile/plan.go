@@ -143,7 +143,9 @@ func (e *Engine) forget(d model.DPID) {
 	empty := t.session == nil && t.claims == 0
 	t.mu.Unlock()
 	if empty {
+		e.targetsMu.Lock()
 		delete(e.targets, d)
+		e.targetsMu.Unlock()
 		if t.stop != nil {
 			t.stop()
 		}

@@ -89,10 +89,10 @@ func meterOf(actions []flow.Action) (id uint32, ok bool) {
 // elsewhere. A zone of which another responder is here already is in use. Called with t.mu held.
 func (t *target) staleZones(ops []op) (zones []uint16) {
 	for _, o := range ops {
-		if o.kind != opFlowAdd || o.ann == nil || o.c.have || t.e.announcer.isHome(responderOf(o.ann), t.dpid) {
+		if o.kind != opFlowAdd || o.spec.announce == nil || o.c.have || t.e.announcer.isHome(responderOf(o.spec.announce), t.dpid) {
 			continue
 		}
-		for _, z := range o.ann.Zones {
+		for _, z := range o.spec.announce.Zones {
 			if !slices.Contains(zones, z) {
 				zones = append(zones, z)
 			}
@@ -103,8 +103,8 @@ func (t *target) staleZones(ops []op) (zones []uint16) {
 	}
 	used := map[uint16]bool{}
 	for _, c := range t.e.announcer.responders(t.dpid) {
-		if c.haveAnn != nil {
-			for _, z := range c.haveAnn.Zones {
+		if c.haveAnn() != nil {
+			for _, z := range c.haveAnn().Zones {
 				used[z] = true
 			}
 		}

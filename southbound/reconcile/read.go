@@ -21,7 +21,18 @@ var (
 // sync reads everything that a switch holds when its session begins, so that only
 // the difference is sent.
 func (t *target) sync(ctx context.Context, s Session) error {
-	flows, groups, err := t.read(ctx, s)
+	t.mu.Lock()
+	expected := t.cells.Len()
+	t.mu.Unlock()
+	var room reservation
+	defer room.release()
+	err := t.reserve(ctx, &room, expected, readCost)
+	if err != nil {
+		return err
+	}
+	var flows []openflow.FlowStats
+	var groups []openflow.GroupEntry
+	room.during(func() { flows, groups, err = readSwitch(ctx, s, dumpFlows) })
 	if err != nil {
 		return err
 	}
@@ -37,22 +48,27 @@ func (t *target) sync(ctx context.Context, s Session) error {
 	return nil
 }
 
-// read reads all rules and groups of a switch, those of others too.
+// read reads and decodes all rules and groups of a switch, those of others too.
 func (t *target) read(ctx context.Context, s Session) ([]openflow.FlowEntry, []openflow.GroupEntry, error) {
-	flows, err := readFlows(ctx, s, allFlows)
+	return readSwitch(ctx, s, func(ctx context.Context, s Session) ([]openflow.FlowEntry, error) { return readFlows(ctx, s, allFlows) })
+}
+
+// readSwitch reads the rules of a switch with a function, and then its groups.
+func readSwitch[F any](ctx context.Context, s Session, rules func(context.Context, Session) ([]F, error)) ([]F, []openflow.GroupEntry, error) {
+	flows, err := rules(ctx, s)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the rules of switch %s: %w", t.dpid, err)
+		return nil, nil, fmt.Errorf("read the rules of switch %s: %w", s.DPID(), err)
 	}
 	groups, err := readGroups(ctx, s)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the groups of switch %s: %w", t.dpid, err)
+		return nil, nil, fmt.Errorf("read the groups of switch %s: %w", s.DPID(), err)
 	}
 	return flows, groups, nil
 }
 
 // begin starts again from what was read; called with t.mu held and no message in
 // flight.
-func (t *target) begin(flows []openflow.FlowEntry, groups []openflow.GroupEntry, now time.Time) *reading {
+func (t *target) begin(flows []openflow.FlowStats, groups []openflow.GroupEntry, now time.Time) *reading {
 	t.checkOriginal(flows)
 	t.loadPorts()
 	clear(t.backoffs)
@@ -61,27 +77,22 @@ func (t *target) begin(flows []openflow.FlowEntry, groups []openflow.GroupEntry,
 	for _, g := range t.groups {
 		g.inflight, g.wave = false, t.wavesOver
 	}
-	var cells []*cell
 	t.all(func(c *cell) {
 		// What was known of the rules is compared with what was read, so that a
 		// rule which nobody claims any more keeps its owner: if that is refused
 		// again, the rule stays.
 		c.inflight, c.wave = false, t.wavesOver
-		cells = append(cells, c)
-	})
-	for _, c := range cells {
 		t.renew(c)
 		if _, err := t.encode(c); err != nil {
 			t.refuse(c.winner().owner, "the rule can't be written to a switch: "+err.Error(), now)
 		}
-	}
+	})
 	for _, g := range t.groups {
 		t.renewGroup(g)
 	}
 	r := t.beginReading(true)
 	for i := range flows {
-		f := flows[i].Stats()
-		r.rule(&f)
+		r.rule(&flows[i])
 	}
 	t.all(r.rest)
 	r.repairs += t.takeInGroups(groups)
@@ -186,7 +197,7 @@ func (t *target) heal(ctx context.Context, s Session) error {
 	t.mu.Lock()
 	var ask []*cell
 	for k := range t.suspects {
-		if c := t.held[k]; c != nil {
+		if c := t.cookies.holder(k); c != nil {
 			ask = append(ask, c)
 		}
 	}
@@ -201,7 +212,7 @@ func (t *target) heal(ctx context.Context, s Session) error {
 	for _, c := range ask {
 		// The report may be about an earlier installation of the same rule.
 		t.mu.Lock()
-		q := openflow.FlowQuery{Table: c.key.table, Cookie: c.haveCookie, Mask: ^uint64(0)}
+		q := openflow.FlowQuery{Table: c.spec.key.table, Cookie: c.haveCookie, Mask: ^uint64(0)}
 		t.mu.Unlock()
 		found, err := readFlows(ctx, s, q)
 		if err != nil {
@@ -209,10 +220,10 @@ func (t *target) heal(ctx context.Context, s Session) error {
 		}
 		t.mu.Lock()
 		if len(found) == 0 && t.session == s && c.have && c.haveCookie == q.Cookie {
+			t.e.log.Warn("rule was removed by others and is put back", "switch", t.dpid, "owner", c.haveOwner())
 			t.absent(c)
 			t.dirty.mark(c)
 			t.e.metrics.repairs.Inc()
-			t.e.log.Warn("rule was removed by others and is put back", "switch", t.dpid, "owner", c.haveOwner)
 		}
 		t.mu.Unlock()
 	}
@@ -266,7 +277,7 @@ func (t *target) takeInGroups(groups []openflow.GroupEntry) (repairs int) {
 
 // checkOriginal blocks a switch that still holds rules of the original: nothing
 // is written there before they are taken over.
-func (t *target) checkOriginal(flows []openflow.FlowEntry) {
+func (t *target) checkOriginal(flows []openflow.FlowStats) {
 	n, apps := 0, map[uint64]bool{}
 	for i := range flows {
 		if c := flows[i].Cookie; fromOriginal(c) {
@@ -290,40 +301,54 @@ func (t *target) checkOriginal(flows []openflow.FlowEntry) {
 
 // findHomes finds the addresses that the switch answers for with other rules than those that
 // are about to replace them.
-func (t *target) findHomes(flows []openflow.FlowEntry) {
+func (t *target) findHomes(flows []openflow.FlowStats) {
 	keys := map[flow.Key]*flow.Announcement{}
 	for _, c := range t.dirty.all() {
-		if w := c.winner(); w != nil && w.announce != nil && c.missing == "" {
+		if w := c.winner(); w != nil && w.announce != nil && !c.missing {
 			keys[t.keyThere(c)] = w.announce
 		}
 	}
+	if len(keys) == 0 {
+		return
+	}
 	for i := range flows {
-		f := &flows[i]
-		if !own(f.Cookie) || f.DecodeErr != nil || f.Rule.Match.ARPOp == 0 {
+		if !own(flows[i].Cookie) {
 			continue
 		}
-		if a := keys[f.Rule.Key()]; a != nil {
+		r, ok := decodeRule(&flows[i])
+		if !ok || r.Match.ARPOp == 0 {
+			continue
+		}
+		if a := keys[r.Key()]; a != nil {
 			t.e.announcer.atHome(responderOf(a), t.dpid)
 		}
 	}
 }
 
 // warnForeign logs rules of others that kvnet's are about to replace.
-func (t *target) warnForeign(flows []openflow.FlowEntry) {
+func (t *target) warnForeign(flows []openflow.FlowStats) {
+	var foreign []flow.Rule
+	for i := range flows {
+		if own(flows[i].Cookie) {
+			continue
+		}
+		if r, ok := decodeRule(&flows[i]); ok {
+			foreign = append(foreign, r)
+		}
+	}
+	if len(foreign) == 0 {
+		return
+	}
 	keys := map[flow.Key]*cell{}
 	for _, c := range t.dirty.all() {
-		if c.winner() == nil || c.missing != "" {
+		if c.winner() == nil || c.missing {
 			continue
 		}
 		keys[t.keyThere(c)] = c
 	}
-	for i := range flows {
-		f := &flows[i]
-		if own(f.Cookie) || f.DecodeErr != nil {
-			continue
-		}
-		if c := keys[f.Rule.Key()]; c != nil {
-			t.e.log.Warn("rule of somebody else is replaced", "switch", t.dpid, "owner", c.winner().owner, "rule", f.Rule.String())
+	for _, r := range foreign {
+		if c := keys[r.Key()]; c != nil {
+			t.e.log.Warn("rule of somebody else is replaced", "switch", t.dpid, "owner", c.winner().owner, "rule", r.String())
 		}
 	}
 }

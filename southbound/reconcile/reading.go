@@ -40,11 +40,11 @@ func (r *reading) rule(f *openflow.FlowStats) {
 	if !own(f.Cookie) {
 		return
 	}
-	c := t.cookie[f.Cookie]
+	c := t.cookies.wanting(f.Cookie)
 	if c == nil {
 		// A change that is still to be sent may have taken the cookie from the cell
 		// whose rule this is.
-		if h := t.held[f.Cookie]; h != nil {
+		if h := t.cookies.holder(f.Cookie); h != nil {
 			h.seen = r.number
 		} else {
 			t.orphans[orphan{f.Table, f.Cookie}] = struct{}{}
@@ -76,8 +76,7 @@ func (r *reading) rule(f *openflow.FlowStats) {
 	t.hold(c, f.Cookie)
 	c.haveInPort = t.inPort(c)
 	if w := c.winner(); w != nil {
-		c.haveOwner = w.owner
-		t.respond(c, w.announce)
+		t.respond(c, w)
 		if w.announce != nil {
 			r.responders = append(r.responders, readResponder{responderOf(w.announce), c, f.Duration < recent})
 		}
@@ -91,17 +90,17 @@ func (r *reading) rest(c *cell) {
 		r.repairs++
 		r.t.absent(c)
 		r.t.dirty.mark(c)
-	case c.have && c.dirty && c.want == c.haveCookie && c.missing == "" && len(c.claims) > 0:
+	case c.have && c.dirty && c.want == c.haveCookie && !c.missing && c.claimed:
 		r.t.dirty.clear(c)
 	}
 }
 
 // sameKey reports whether a rule that was read has the key of the cell.
 func (t *target) sameKey(c *cell, f *openflow.FlowStats, m *flow.Match) bool {
-	if f.Table != c.key.table || f.Priority != c.key.priority {
+	if f.Table != c.spec.key.table || f.Priority != c.spec.key.priority {
 		return false
 	}
-	want, missing := t.ports.match(c.key.match())
+	want, missing := t.ports.match(c.spec.key.match())
 	return missing == "" && want == *m
 }
 

@@ -10,6 +10,7 @@ import (
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
+	"kvnet/southbound/reconcile/internal/table"
 )
 
 // Session is a connection to a switch on which this server is MASTER.
@@ -37,18 +38,25 @@ type target struct {
 
 	signal chan struct{} // wakes the worker
 
-	mu     sync.Mutex
-	cells  map[uint64]*cell // by hash of the key
-	groups map[uint32]*groupCell
-	cookie map[uint64]*cell // by want
-	held   map[uint64]*cell // by haveCookie, those with have
-	claims int              // of all owners, groups included
+	// lookupMu lets packet-ins find the claims for a cookie without mu, which is held while
+	// thousands of rules are encoded. The cookie index and the claims of cells are written with
+	// both locks held, and may be read with either.
+	lookupMu sync.Mutex
+
+	mu      sync.Mutex
+	cells   *table.Index[cell] // by key
+	groups  map[uint32]*groupCell
+	cookies cookieIndex
+	claims  int // of all owners, groups included
+
+	otherClaims map[*cell][]*ruleSpec // of cells with several claims: all but the first
+	outdated    map[*cell]*ruleSpec   // what the switch has acknowledged, where it is not cell.spec
 
 	dirty       dirtyCells
 	dirtyGroups map[*groupCell]struct{}
-	byPort      map[string]map[*cell]struct{} // cells that name a port
+	byPort      map[string]*table.Index[cell] // cells that name a port
 	groupByPort map[string]map[*groupCell]struct{}
-	byGroup     map[uint32]map[*cell]struct{} // cells that lead to a group
+	byGroup     map[uint32]*table.Index[cell] // cells that lead to a group
 	unresolved  int                           // cells and groups that wait for a port
 
 	ports     ports
@@ -127,10 +135,10 @@ const (
 func newTarget(e *Engine, d model.DPID) *target {
 	return &target{
 		e: e, dpid: d, signal: make(chan struct{}, 1),
-		cells: map[uint64]*cell{}, groups: map[uint32]*groupCell{}, cookie: map[uint64]*cell{}, held: map[uint64]*cell{},
-		dirtyGroups: map[*groupCell]struct{}{},
-		byPort:      map[string]map[*cell]struct{}{}, groupByPort: map[string]map[*groupCell]struct{}{},
-		byGroup: map[uint32]map[*cell]struct{}{},
+		cells: table.NewIndex(keyHash), groups: map[uint32]*groupCell{}, cookies: newCookieIndex(),
+		otherClaims: map[*cell][]*ruleSpec{}, dirtyGroups: map[*groupCell]struct{}{},
+		byPort: map[string]*table.Index[cell]{}, groupByPort: map[string]map[*groupCell]struct{}{},
+		byGroup: map[uint32]*table.Index[cell]{},
 		ports:   ports{}, orphans: map[orphan]struct{}{}, orphanGrp: map[uint32]flow.Group{},
 		suspects: map[uint64]struct{}{}, backoffs: map[flow.Owner]*backoff{},
 	}
@@ -143,51 +151,35 @@ func (t *target) wake() {
 	}
 }
 
-func (t *target) cellFor(k key) *cell {
-	h := maphash.Comparable(hashSeed, k)
-	for c := t.cells[h]; c != nil; c = c.next {
-		if c.key == k {
-			return c
-		}
+// cellFor returns the cell with the key of s, which it makes if there is none.
+func (t *target) cellFor(s *ruleSpec) *cell {
+	c := t.cells.Find(s.hash, func(c *cell) bool { return c.spec.key == s.key })
+	if c == nil {
+		c = &cell{t: t, spec: s}
+		t.cells.Add(c)
 	}
-	c := &cell{t: t, key: k, next: t.cells[h]}
-	t.cells[h] = c
 	return c
 }
 
 // drop forgets a cell that nobody claims and the switch does not hold.
 func (t *target) drop(c *cell) {
-	if len(c.claims) > 0 || c.have || c.inflight {
+	if c.claimed || c.have || c.inflight {
 		return
 	}
 	t.dirty.clear(c)
-	h := maphash.Comparable(hashSeed, c.key)
-	for p, x := (*cell)(nil), t.cells[h]; x != nil; p, x = x, x.next {
-		if x != c {
-			continue
-		}
-		switch {
-		case p != nil:
-			p.next = x.next
-		case x.next != nil:
-			t.cells[h] = x.next
-		default:
-			delete(t.cells, h)
-		}
-		return
-	}
+	t.cells.Remove(c)
 }
 
 // hold says that the switch has a cell's rule with this cookie.
 func (t *target) hold(c *cell, cookie uint64) {
-	if c.have {
-		t.unhold(c)
-	} else {
+	if !c.have {
+		c.have = true
 		t.installed++
-		t.byTable[c.key.table]++
+		t.byTable[c.spec.key.table]++
 	}
-	c.have, c.haveCookie = true, cookie
-	t.held[cookie] = c
+	t.lookupMu.Lock()
+	t.cookies.hold(c, cookie)
+	t.lookupMu.Unlock()
 }
 
 // absent says that the switch has no rule of a cell's. A responder that went so
@@ -197,52 +189,60 @@ func (t *target) absent(c *cell) {
 		return
 	}
 	t.installed--
-	t.byTable[c.key.table]--
-	t.unhold(c)
+	t.byTable[c.spec.key.table]--
+	t.lookupMu.Lock()
+	t.cookies.release(c)
+	t.lookupMu.Unlock()
+	if a := c.haveAnn(); a != nil {
+		t.freed = append(t.freed, t.e.announcer.went(responderOf(a), c)...)
+	}
 	c.have = false
-	if c.haveAnn != nil {
-		t.freed = append(t.freed, t.e.announcer.went(responderOf(c.haveAnn), c)...)
-		c.haveAnn = nil
+	c.setHaveSpec(nil)
+}
+
+// setWant sets the cookie of the rule to install; 0: it is to be computed again.
+func (t *target) setWant(c *cell, cookie uint64) {
+	if c.want != cookie {
+		t.lookupMu.Lock()
+		t.cookies.setWant(c, cookie)
+		t.lookupMu.Unlock()
 	}
 }
 
-func (t *target) unhold(c *cell) {
-	if t.held[c.haveCookie] == c {
-		delete(t.held, c.haveCookie)
-	}
-}
-
-// all calls f for each cell. f must not add or drop cells.
+// all calls f for each cell.
 func (t *target) all(f func(*cell)) {
-	for _, c := range t.cells {
-		for ; c != nil; c = c.next {
-			f(c)
-		}
+	for c := range t.cells.All() {
+		f(c)
 	}
 }
 
 // setClaim records what an owner wants at a key and returns its cell, and whether
 // anything changed. It is called by the engine with t.mu held.
 func (t *target) setClaim(k key, x claim) (c *cell, changed, conflict bool) {
-	c = t.cellFor(k)
+	s := t.e.specs.spec(k, x)
+	c = t.cellFor(s)
 	i, ok := c.find(x.owner)
-	switch {
-	case ok && c.claims[i].equal(x):
+	if ok && c.claim(i).equal(x) {
+		// The new spec replaces the equal one: it marks the claim as made in this round, and
+		// switches that get the rule only now share it with those that have it.
+		t.lookupMu.Lock()
+		c.replaceClaim(i, s)
+		t.lookupMu.Unlock()
 		return c, false, false
-	case ok:
-		t.unindex(c)
-		c.claims[i] = x
-	default:
-		t.claims++
-		t.unindex(c)
-		c.claims = append(c.claims, claim{})
-		copy(c.claims[i+1:], c.claims[i:])
-		c.claims[i] = x
 	}
+	t.unindex(c)
+	t.lookupMu.Lock()
+	if ok {
+		c.replaceClaim(i, s)
+	} else {
+		t.claims++
+		c.insertClaim(i, s)
+	}
+	t.lookupMu.Unlock()
 	t.index(c)
 	t.reconsider(c, x.owner)
 	t.renew(c)
-	return c, true, i > 0 && c.conflict(i) || i == 0 && len(c.claims) > 1 && c.conflict(1)
+	return c, true, i > 0 && c.conflict(i) || i == 0 && c.claimCount() > 1 && c.conflict(1)
 }
 
 // dropClaim removes an owner's claim.
@@ -253,7 +253,9 @@ func (t *target) dropClaim(c *cell, o flow.Owner) {
 	}
 	t.claims--
 	t.unindex(c)
-	c.claims = append(c.claims[:i], c.claims[i+1:]...)
+	t.lookupMu.Lock()
+	c.removeClaim(i)
+	t.lookupMu.Unlock()
 	t.index(c)
 	t.reconsider(c, o)
 	t.renew(c)
@@ -272,34 +274,29 @@ func (t *target) reconsider(c *cell, o flow.Owner) {
 // the number of losing claims.
 func (t *target) index(c *cell) {
 	t.conflicts += c.conflicts()
-	t.eachPort(c, func(name string) {
-		if t.byPort[name] == nil {
-			t.byPort[name] = map[*cell]struct{}{}
-		}
-		t.byPort[name][c] = struct{}{}
-	})
-	eachGroup(c, func(id uint32) {
-		if t.byGroup[id] == nil {
-			t.byGroup[id] = map[*cell]struct{}{}
-		}
-		t.byGroup[id][c] = struct{}{}
-	})
+	t.eachPort(c, func(name string) { addCell(t.byPort, name, c) })
+	eachGroup(c, func(id uint32) { addCell(t.byGroup, id, c) })
 }
 
 func (t *target) unindex(c *cell) {
 	t.conflicts -= c.conflicts()
-	t.eachPort(c, func(name string) {
-		delete(t.byPort[name], c)
-		if len(t.byPort[name]) == 0 {
-			delete(t.byPort, name)
-		}
-	})
-	eachGroup(c, func(id uint32) {
-		delete(t.byGroup[id], c)
-		if len(t.byGroup[id]) == 0 {
-			delete(t.byGroup, id)
-		}
-	})
+	t.eachPort(c, func(name string) { removeCell(t.byPort, name, c) })
+	eachGroup(c, func(id uint32) { removeCell(t.byGroup, id, c) })
+}
+
+func addCell[K comparable](sets map[K]*table.Index[cell], k K, c *cell) {
+	set := sets[k]
+	if set == nil {
+		set = table.NewIndex(keyHash)
+		sets[k] = set
+	}
+	set.Add(c)
+}
+
+func removeCell[K comparable](sets map[K]*table.Index[cell], k K, c *cell) {
+	if set := sets[k]; set != nil && set.Remove(c) && set.Len() == 0 {
+		delete(sets, k)
+	}
 }
 
 func (t *target) eachPort(c *cell, f func(string)) {
@@ -307,7 +304,7 @@ func (t *target) eachPort(c *cell, f func(string)) {
 	if w == nil {
 		return
 	}
-	if n := c.key.inPort().Name; n != "" {
+	if n := c.spec.key.inPort().Name; n != "" {
 		f(n)
 	}
 	for a := range flow.Deep(w.actions) {
@@ -330,8 +327,12 @@ func eachGroup(c *cell, f func(uint32)) {
 
 // missingOf is the port that the rule of a cell waits for, or that a group waits
 // for to which it leads: a switch refuses a rule that leads to no group.
-func (t *target) missingOf(c *cell, w *claim) string {
-	if _, missing := t.ports.resolve(c.key.inPort()); missing != "" {
+func (t *target) missingOf(c *cell) string {
+	w := c.winner()
+	if w == nil {
+		return ""
+	}
+	if _, missing := t.ports.resolve(c.spec.key.inPort()); missing != "" {
 		return missing
 	}
 	for a := range flow.Deep(w.actions) {
@@ -351,35 +352,38 @@ func (t *target) missingOf(c *cell, w *claim) string {
 // renew says that the rule of a cell may have changed: the cookie is computed
 // again when it is needed.
 func (t *target) renew(c *cell) {
-	if c.want != 0 {
-		if t.cookie[c.want] == c {
-			delete(t.cookie, c.want)
-		}
-		c.want = 0
-	}
-	if c.missing != "" {
-		c.missing = ""
+	t.setWant(c, 0)
+	if c.missing {
 		t.unresolved--
 	}
-	if len(c.claims) == 0 && !c.have && !c.inflight {
+	if c.missing = t.missingOf(c) != ""; c.missing {
+		t.unresolved++
+	}
+	if !c.claimed && !c.have && !c.inflight {
 		t.drop(c)
 		return
-	}
-	if w := c.winner(); w != nil {
-		if c.missing = t.missingOf(c, w); c.missing != "" {
-			t.unresolved++
-		}
 	}
 	t.dirty.mark(c)
 }
 
 // encode computes the rule of a cell for this switch. It is empty if there is
 // nothing to install: no claim, or a port is missing. It is valid until the next
-// call.
+// call, and must not be changed: other switches may use the same bytes.
 func (t *target) encode(c *cell) (e openflow.EncodedRule, err error) {
 	w := c.winner()
-	if w == nil || c.missing != "" {
+	if w == nil || c.missing {
 		return e, nil
+	}
+	// The rule is the same on other switches, unless further owners add conjunctions to it
+	// or it has to do without its meter.
+	shared := w.shared.Load() && (!c.multiple || !w.shares()) && !t.meterless
+	numbers := make([]uint32, 0, 8) // on the stack
+	if shared {
+		t.eachPort(c, func(name string) { numbers = append(numbers, t.ports[name]) })
+		if known := w.encoded(numbers); known != nil {
+			t.setWant(c, known.cookie)
+			return known.rule, nil
+		}
 	}
 	r := c.stands()
 	r.Match.InPort, _ = t.ports.resolve(r.Match.InPort)
@@ -388,8 +392,10 @@ func (t *target) encode(c *cell) (e openflow.EncodedRule, err error) {
 		return e, err
 	}
 	if c.want == 0 {
-		c.want = cookieOf(e)
-		t.cookie[c.want] = c
+		t.setWant(c, cookieOf(e))
+	}
+	if shared {
+		w.keep(numbers, e, cookieOf(e))
 	}
 	return e, nil
 }
@@ -406,7 +412,7 @@ func (t *target) setPort(name string, number uint32, present bool) (touched bool
 	} else {
 		delete(t.ports, name)
 	}
-	for c := range t.byPort[name] {
+	for c := range t.byPort[name].All() {
 		// A rule whose port is gone or has another number is wrong as it is.
 		c.wave = t.wavesOver
 		t.renew(c)
@@ -415,7 +421,7 @@ func (t *target) setPort(name string, number uint32, present bool) (touched bool
 		g.wave = t.wavesOver
 		t.renewGroup(g)
 	}
-	return len(t.byPort[name])+len(t.groupByPort[name]) > 0
+	return t.byPort[name].Len()+len(t.groupByPort[name]) > 0
 }
 
 // request asks the worker to send what differs and returns a channel that is

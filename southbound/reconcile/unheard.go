@@ -25,10 +25,10 @@ func (t *target) waitingToBeHeard(f Filter) (out []WaitingView) {
 	inTurns(&t.mu, cellsIn(t.cells), func(_ uint64, c *cell) {
 		switch w := c.winner(); {
 		case !c.dirty && !c.inflight:
-		case w != nil && c.missing == "" && (!c.have || c.want != c.haveCookie):
+		case w != nil && !c.missing && (!c.have || c.want != c.haveCookie):
 			add(w.owner)
 		case w == nil && c.have:
-			add(c.haveOwner)
+			add(c.haveOwner())
 		}
 	}, nil)
 	inTurns(&t.mu, maps.All(t.groups), func(_ uint32, g *groupCell) {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"kvnet/southbound/flow"
+	"kvnet/southbound/reconcile/internal/table"
 )
 
 // turn is how many entries a reader looks at before it lets others have the lock.
@@ -34,14 +35,13 @@ func inTurns[K, V any](mu *sync.Mutex, entries iter.Seq2[K, V], visit func(K, V)
 	without()
 }
 
-// cellsIn lists the cells of a target with their hashes.
-func cellsIn(m map[uint64]*cell) iter.Seq2[uint64, *cell] {
+// cellsIn lists the cells of a target with their hashes. Those that are dropped meanwhile are
+// met all the same, without claims and without a rule on the switch.
+func cellsIn(cells *table.Index[cell]) iter.Seq2[uint64, *cell] {
 	return func(yield func(uint64, *cell) bool) {
-		for h, c := range m {
-			for ; c != nil; c = c.next {
-				if !yield(h, c) {
-					return
-				}
+		for c := range cells.All() {
+			if !yield(keyHash(c), c) {
+				return
 			}
 		}
 	}
@@ -54,8 +54,7 @@ type seenClaim struct {
 	// reason is a format for of, if that is set.
 	reason, of string
 
-	rule *cell // of a rule: its key never changes
-	does claim
+	rule *ruleSpec // of a rule
 
 	group *flow.Group // of a group, with ports by name
 	got   *flow.Group // what the switch has acknowledged
@@ -78,9 +77,9 @@ func (t *target) view(f Filter, out *[]RuleView) {
 		seen = seen[:0]
 	}
 	inTurns(&t.mu, cellsIn(t.cells), func(_ uint64, c *cell) {
-		for i := range c.claims {
-			if w := c.claims[i]; f.owner(w.owner) {
-				s := seenClaim{owner: w.owner, rule: c, does: w}
+		for i := range c.claimCount() {
+			if w := c.claim(i); f.owner(w.owner) {
+				s := seenClaim{owner: w.owner, rule: w}
 				s.state, s.reason, s.of = t.ruleState(c, i)
 				seen = append(seen, s)
 			}
@@ -107,7 +106,7 @@ func (s *seenClaim) view(t *target, p ports) RuleView {
 		v.Reason = fmt.Sprintf(s.reason, s.of)
 	}
 	if s.group == nil {
-		v.Rule = p.rule(s.rule.rule(&s.does)).String()
+		v.Rule = p.rule(s.rule.rule()).String()
 		return v
 	}
 	shown := *s.group
@@ -124,17 +123,17 @@ func (s *seenClaim) view(t *target, p ports) RuleView {
 // ruleState says how far a claim has come; called with t.mu held. The reason is a
 // format for of, if that is set.
 func (t *target) ruleState(c *cell, i int) (s RuleState, reason, of string) {
-	owner := c.claims[i].owner
+	owner := c.claim(i).owner
 	if c.joins(i) {
-		owner = c.claims[0].owner
+		owner = c.claim(0).owner
 	}
 	switch a := t.backoffs[owner]; {
 	case c.conflict(i):
-		return StateConflict, "the rule of %s stands", string(c.claims[0].owner)
+		return StateConflict, "the rule of %s stands", string(c.claim(0).owner)
 	case a != nil && (!c.have || c.want != c.haveCookie):
 		return StateRefused, a.reason, ""
-	case c.missing != "":
-		return StatePending, "the switch has no port %s", c.missing
+	case c.missing:
+		return StatePending, "the switch has no port %s", t.missingOf(c)
 	case c.have && c.want != 0 && c.haveCookie == c.want && t.synced:
 		return StateInstalled, "", ""
 	}
@@ -195,9 +194,9 @@ func (t *target) waitingForPorts(f Filter) (out []WaitingView) {
 // come twice, or with no port.
 func (t *target) unresolvedClaims() iter.Seq2[flow.Owner, string] {
 	return func(yield func(flow.Owner, string) bool) {
-		rules := func(cells map[*cell]struct{}) bool {
-			for c := range cells {
-				if w := c.winner(); w != nil && !yield(w.owner, c.missing) {
+		rules := func(cells *table.Index[cell]) bool {
+			for c := range cells.All() {
+				if w := c.winner(); w != nil && !yield(w.owner, t.missingOf(c)) {
 					return false
 				}
 			}

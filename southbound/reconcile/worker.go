@@ -60,7 +60,13 @@ func (t *target) run(ctx context.Context) {
 			wantFull = true
 			full.Reset(jitter(t.e.cfg.FullAuditInterval))
 		}
-		next := t.work(ctx, wantAudit, wantFull)
+		next, postponed := t.work(ctx, wantAudit, wantFull)
+		switch {
+		case postponed && wantFull:
+			full.Reset(jitter(auditRetry))
+		case postponed:
+			audit.Reset(jitter(auditRetry))
+		}
 		if next.IsZero() {
 			next = time.Now().Add(time.Hour)
 		}
@@ -73,8 +79,9 @@ func jitter(d time.Duration) time.Duration {
 	return d - d/10 + time.Duration(rand.Int64N(int64(d/5)+1))
 }
 
-// work does what is to be done now and returns when to look again.
-func (t *target) work(ctx context.Context, wantAudit, wantFull bool) (next time.Time) {
+// work does what is to be done now and returns when to look again, and whether the audit
+// that was due has to be tried again.
+func (t *target) work(ctx context.Context, wantAudit, wantFull bool) (next time.Time, postponed bool) {
 	t.mu.Lock()
 	s, synced := t.session, t.synced
 	t.mu.Unlock()
@@ -83,18 +90,18 @@ func (t *target) work(ctx context.Context, wantAudit, wantFull bool) (next time.
 		t.answered(t.gen)
 		t.refuseTakeovers(errNotConnected)
 		t.mu.Unlock()
-		return time.Time{}
+		return time.Time{}, false
 	}
 	if !t.e.planned.Load() {
 		// Nothing is known of what is wanted before the first plan.
-		return time.Time{}
+		return time.Time{}, false
 	}
 	var err error
 	switch {
 	case !synced:
 		err = t.sync(ctx, s)
 	case wantFull || wantAudit:
-		err = t.audit(ctx, s, wantFull)
+		postponed, err = t.auditIfRoom(ctx, s, wantFull)
 	default:
 		err = t.heal(ctx, s)
 	}
@@ -109,9 +116,9 @@ func (t *target) work(ctx context.Context, wantAudit, wantFull bool) (next time.
 	}
 	if err != nil {
 		t.lost(s, err)
-		return time.Time{}
+		return time.Time{}, false
 	}
-	return t.announceDue(ctx, s)
+	return t.announceDue(ctx, s), postponed
 }
 
 // lost gives up a session after an error: what the switch holds is not known any
@@ -132,7 +139,15 @@ func (t *target) lost(s Session, err error) {
 // flush sends what differs until nothing is left that may be sent.
 func (t *target) flush(ctx context.Context, s Session) error {
 	out := &outgoing{s: s}
+	var room reservation
+	defer room.release()
 	for {
+		// A bundle that has begun doesn't wait: the switch would drop it after a while.
+		if len(out.ops) == 0 {
+			if err := t.reserve(ctx, &room, t.backlog(), sendCost); err != nil {
+				return err
+			}
+		}
 		requested := uint64(0) // the last request that the next bundles fulfil; 0: none
 		now := time.Now()
 		t.mu.Lock()
@@ -171,9 +186,15 @@ func (t *target) flush(ctx context.Context, s Session) error {
 			}
 			t.mu.Unlock()
 		}
-		whole, err := t.send(ctx, out)
+		var whole bool
+		var err error
+		room.during(func() { whole, err = t.send(ctx, out) })
 		if err != nil {
 			return err
+		}
+		if len(out.ops) == 0 {
+			*out = outgoing{s: s} // its slices keep the messages alive
+			room.release()
 		}
 		if whole {
 			// Nobody waits for later changes, of which there may always be some.

@@ -1,0 +1,116 @@
+package reconcile
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"kvnet/model"
+)
+
+// A rule takes several times more memory while it is sent or read than while it is stored. So
+// large transfers share a budget, and hundreds of switches that connect at once take turns.
+// Transfers of less than a portion of rules, and those of gateways, never wait.
+const (
+	transferBudget = 32 << 20 // bytes
+	sendCost       = 400      // bytes of a rule on its way to a switch
+	readCost       = 500      // bytes of a rule that was read
+	auditCost      = 300      // bytes of a rule that was received and is not compared yet
+
+	// maxReservation keeps one large switch from using up the budget.
+	maxReservation = transferBudget / 4
+	// slowTransfer is how long an exchange with a switch counts against the budget. After that
+	// the switch is too slow for others to wait for it.
+	slowTransfer = 5 * time.Second
+	// auditRetry is how long an audit is postponed if there is no room for it.
+	auditRetry = time.Second
+)
+
+// reservation is a worker's part of the budget. The zero value holds nothing.
+type reservation struct {
+	giveBack func() // may be called more than once
+}
+
+// costOf is the part of the budget that a transfer of so many rules takes; 0: it is exempt.
+func (t *target) costOf(rules, each int) int64 {
+	if rules < portion {
+		return 0
+	}
+	if n := t.e.db.Snapshot().NodeByBridge(t.dpid); n != nil && n.Type == model.NodeGateway {
+		return 0 // it may be taking over routers
+	}
+	return min(int64(rules)*int64(each), maxReservation)
+}
+
+// reserve waits until there is room for a transfer of so many rules, unless r has been granted
+// before. Called without t.mu.
+func (t *target) reserve(ctx context.Context, r *reservation, rules, each int) error {
+	if r.giveBack != nil {
+		return nil
+	}
+	size := t.costOf(rules, each)
+	if size == 0 {
+		return nil
+	}
+	if err := t.e.budget.Acquire(ctx, size); err != nil {
+		return fmt.Errorf("wait for other switches: %w", err)
+	}
+	r.grant(t.e.budget, size)
+	return nil
+}
+
+// auditIfRoom does a periodic audit unless the budget is used up. It does not wait for room,
+// which would keep the worker from sending changes.
+func (t *target) auditIfRoom(ctx context.Context, s Session, full bool) (postponed bool, err error) {
+	t.mu.Lock()
+	rules := t.installed
+	if t.blocked != "" {
+		rules = 0 // it is read as at the start of a session, which makes its own reservation
+	}
+	t.mu.Unlock()
+	var room reservation
+	defer room.release()
+	if size := t.costOf(rules, auditCost); size > 0 {
+		if !t.e.budget.TryAcquire(size) {
+			return true, nil
+		}
+		room.grant(t.e.budget, size)
+	}
+	room.during(func() { err = t.audit(ctx, s, full) })
+	return false, err
+}
+
+func (r *reservation) grant(budget *semaphore.Weighted, size int64) {
+	r.giveBack = sync.OnceFunc(func() { budget.Release(size) })
+}
+
+// release ends the reservation.
+func (r *reservation) release() {
+	if r.giveBack != nil {
+		r.giveBack()
+		r.giveBack = nil
+	}
+}
+
+// during runs an exchange with the switch, and lets others go on if it is slow.
+func (r *reservation) during(exchange func()) {
+	if r.giveBack != nil {
+		defer time.AfterFunc(slowTransfer, r.giveBack).Stop()
+	}
+	exchange()
+}
+
+func newBudget() *semaphore.Weighted { return semaphore.NewWeighted(transferBudget) }
+
+// backlog estimates how many rules are about to be sent.
+func (t *target) backlog() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.staged && t.dirty.n >= portion {
+		return max(t.dirty.n, maxBundle) // the plan is still adding to it
+	}
+	return t.dirty.n
+}

@@ -1,0 +1,90 @@
+package reconcile
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvnet/model"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/simtest"
+	"kvnet/southbound/openflow"
+	"kvnet/southbound/openflow/oftest"
+)
+
+func TestLargeTransfersTakeTurnsButSlowSwitchesStopNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = transferBudget / (portion * sendCost)
+		const large, small = room + 2, room + 3
+		rules := []flow.Rule{rule(t, small, drop1)}
+		for _, r := range rulesOf(t, 40, portion) {
+			for r.Switch = 1; r.Switch <= large; r.Switch++ {
+				rules = append(rules, r)
+			}
+		}
+		e := still(t, map[flow.Owner]flow.Set{"w/a": {Rules: rules}})
+		var sending atomic.Int32
+		answer := make(chan struct{})
+		flush := func(d model.DPID) {
+			x, s := e.target(d), newFake(d)
+			s.bundle = func(context.Context, []openflow.Message) error {
+				sending.Add(1)
+				<-answer
+				return nil
+			}
+			x.session = s
+			go func() {
+				if err := x.flush(t.Context(), s); err != nil {
+					t.Error(err)
+				}
+			}()
+		}
+		expect := func(what string, want int32) {
+			synctest.Wait()
+			if n := sending.Load(); n != want {
+				t.Errorf("%s: %d switches are sent to, want %d", what, n, want)
+			}
+		}
+		for d := range model.DPID(large) {
+			flush(d + 1)
+		}
+		expect("large changes", room)
+		flush(small)
+		expect("and a small one", room+1)
+		answer <- struct{}{}
+		expect("after one answer", room+2)
+		time.Sleep(slowTransfer)
+		expect("without further answers", small)
+		close(answer)
+		synctest.Wait()
+		if !e.budget.TryAcquire(transferBudget) {
+			t.Error("a part of the budget was not given back")
+		}
+	})
+}
+
+func TestAuditWithoutRoomIsPostponedAndChangesGoOn(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, func(c *Config) { c.AuditInterval = time.Minute })
+		s := w.connect(oftest.New(1))
+		w.want("a", rulesOf(t, 40, portion)...)
+		w.settled()
+		if err := w.engine.budget.Acquire(t.Context(), transferBudget); err != nil {
+			t.Fatal(err)
+		}
+		queries := s.Counts().FlowQueries
+		time.Sleep(70 * time.Second)
+		w.want("b", rule(t, 1, drop1))
+		w.settled()
+		if n := s.Counts().FlowQueries - queries; n != 0 {
+			t.Errorf("%d audits without room", n)
+		}
+		w.engine.budget.Release(transferBudget)
+		time.Sleep(2 * auditRetry)
+		if n := s.Counts().FlowQueries - queries; n != 1 {
+			t.Errorf("%d audits once there is room, want 1", n)
+		}
+	})
+}
