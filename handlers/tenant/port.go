@@ -21,7 +21,9 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	if places[0] != (handlers.Place{}) {
 		m := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), EthDst: p.MAC}
 		remote := t.ToPlaces(db, "", places)
-		for _, e := range handlers.EndpointsOf(db, p.NetworkID) {
+		endpoints := handlers.EndpointsOf(db, p.NetworkID)
+		set.Rules = make([]flow.Rule, 0, len(endpoints))
+		for _, e := range endpoints {
 			actions := remote
 			if slices.ContainsFunc(places, func(x handlers.Place) bool { return x.Worker == e.Worker }) {
 				actions = append([]flow.Action{toLocalBridges}, t.ToPlaces(db, e.Worker, places)...)

@@ -148,7 +148,9 @@ func directARP(db state.View, p *model.Port, attachments []handlers.Attachment) 
 	}
 	request := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeARP, EthDst: broadcast, ARPOp: flow.ARPRequest, ARPTPA: flow.Host(ip)}
 	toPort := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}}
-	for _, s := range handlers.SwitchesOf(db, p.NetworkID) {
+	switches := handlers.SwitchesOf(db, p.NetworkID)
+	rules = make([]flow.Rule, 0, len(switches)+len(attachments))
+	for _, s := range switches {
 		rules = append(rules, flow.Rule{Switch: s.DPID, Table: flow.TableServices, Priority: flow.PriorityGeneral, Match: request, Actions: toPort, Goto: flow.TableEgress})
 	}
 	for _, a := range attachments {
