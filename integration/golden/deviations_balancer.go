@@ -153,7 +153,7 @@ var balancerDeviations = []deviation{
 	},
 	{
 		Quirk: "S-13", Scenarios: `^45-`, From: 12, To: 16,
-		Over: `priority=(40500|40900),|nw_dst=10\.20\.0\.50[ ,]`,
+		Over: `priority=(40500|40900),|nw_dst=10\.20\.0\.50[ ,]|10\.20\.0\.50 leaves to`,
 		Why:  "ONOS has no rules at all without the port to the outside; kvnet has those that don't name it",
 	},
 }
