@@ -51,7 +51,7 @@ func TestPacketsLeaveAndArriveWithTheTagOfTheExternalNetwork(t *testing.T) {
 func TestOnlyHostsOfTheExternalPrefixAreLearnedAndAskedFor(t *testing.T) {
 	l := handlertest.NewCloud(t, external.New())
 	for _, line := range l.Lines("") {
-		if strings.Contains(line, "learn(") && !(strings.Contains(line, `in_port="int-to-external"`) && strings.Contains(line, "=172.16.0.0/24,")) {
+		if strings.Contains(line, "learn(") && (!strings.Contains(line, `in_port="int-to-external"`) || !strings.Contains(line, "=172.16.0.0/24,")) {
 			t.Errorf("it learns from others: %s", line)
 		}
 	}
