@@ -69,7 +69,7 @@ func OwnAddress(db state.View, p *model.Port) netip.Addr {
 // AllowedPrefixes returns the IPv4 prefixes that a port may use besides its own address.
 func AllowedPrefixes(p *model.Port) (out []netip.Prefix) {
 	if p.Addressless() {
-		return []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
+		out = append(out, netip.PrefixFrom(netip.IPv4Unspecified(), 0))
 	}
 	for _, a := range p.AllowedAddresses {
 		if a.Addr().Is4() && !slices.Contains(out, a.Masked()) {
