@@ -76,6 +76,9 @@ func decodeLoad(body *ofwire.Reader) Action {
 	if bits := 8 * uint16(dst.Len); bits == 0 || ofsBits != bits-1 || value>>bits != 0 {
 		body.Fail("load of 0x%x into %v, bits 0x%x", value, dst, ofsBits)
 	}
+	if name == FieldEthDst { // as in the rules that LearnNeighbour adds
+		return SetMAC{name, model.MAC(be.AppendUint64(nil, value)[2:])}
+	}
 	return Load{Field: name, Value: value}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/internal/ofwire"
 )
@@ -293,5 +294,13 @@ func TestPacketInMayCarryAnyMetadata(t *testing.T) {
 	p, err := DecodePacketIn(m)
 	if err != nil || p.InPort != 7 || p.Cookie != 0x6b00000000000001 || p.Table != 31 || p.Reason != 1 || p.TotalLen != 5 || string(p.Data) != "frame" {
 		t.Errorf("%+v, %v", p, err)
+	}
+}
+
+func TestTheLoadOfALearnedNeighbourIsDecoded(t *testing.T) {
+	got, err := DecodeActions(unhex("ffff0018 00002320 0007 002f 00000206 0000ea63ffd9bf55"))
+	want := flow.SetMAC{Field: flow.FieldEthDst, MAC: model.MAC{0xea, 0x63, 0xff, 0xd9, 0xbf, 0x55}}
+	if err != nil || len(got) != 1 || got[0] != want {
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
