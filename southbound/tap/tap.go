@@ -30,6 +30,9 @@ const (
 	lifetime = 20
 	// ioTimeout bounds how long switches may take to add or remove taps.
 	ioTimeout = 5 * time.Second
+	// revalidation is the time that switches get to apply the taps to their cached flows. A TCP probe
+	// that passes unseen may leave a reset connection behind, whose state drops the probe's copies.
+	revalidation = 200 * time.Millisecond
 	// repeatEvery is the time between two copies of a probe. A tunnel loses the first packet while
 	// its host asks for the MAC of the other end.
 	repeatEvery = 500 * time.Millisecond
@@ -128,7 +131,7 @@ func (r *Runner) watch(ctx context.Context, x Experiment, cookie uint64, probes 
 	r.inbox.Store(&inbox)
 	defer r.inbox.Store(nil)
 	seen := make(Seen, len(x.Taps))
-	next := time.NewTimer(0)
+	next := time.NewTimer(revalidation)
 	defer next.Stop()
 	for left := x.Wait; ; {
 		select {
