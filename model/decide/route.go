@@ -47,12 +47,30 @@ func RouteWarnings(db state.View, o model.Object) (out []string) {
 		} else if l.networkOf(route.Nexthop) == nil {
 			out = append(out, fmt.Sprintf("routes[%d] has no effect yet: nexthop %s is in no existing network of the router, and network %s does not exist",
 				i, route.Nexthop, model.Shown(l.missing[0])))
+		} else if owner := externalOwner(db, r, route.Nexthop); owner != "" {
+			out = append(out, fmt.Sprintf("routes[%d] has no effect: nexthop %s belongs to %s, which forwards nothing", i, route.Nexthop, owner))
 		}
 	}
 	if more := len(out) - maxRouteWarnings; more > 0 {
 		out = append(out[:maxRouteWarnings], fmt.Sprintf("%d more routes have warnings", more))
 	}
 	return out
+}
+
+// externalOwner names the router or floating IP that has an address in a router's external network.
+func externalOwner(db state.View, r *model.Router, ip netip.Addr) string {
+	if r.External == nil {
+		return ""
+	}
+	if other := db.RouterBySNAT(r.External.NetworkID, ip); other != nil {
+		return "router " + model.Shown(other.Name)
+	}
+	for f := range db.FloatingIPsByAddress(ip) {
+		if other := db.Router(f.RouterName); other != nil && other.External != nil && other.External.NetworkID == r.External.NetworkID {
+			return "floating IP " + model.Shown(f.ID)
+		}
+	}
+	return ""
 }
 
 // links are the internal and external networks of a router.

@@ -96,5 +96,5 @@ func deafGateway(db state.Snapshot, router string) string {
 	if n == nil || db.Switch(n.IntegrationDPID()) == nil || decide.Heard(db, n) {
 		return ""
 	}
-	return fmt.Sprintf("this waits for gateway %q, which is not heard; writing another gateway moves the router", model.Shown(n.Hostname))
+	return fmt.Sprintf("the change waits for gateway %q, which is not connected; writing another gateway moves the router", model.Shown(n.Hostname))
 }

@@ -17,7 +17,7 @@ func TestDescribeShowsBindingsVirtualAddressesSubstituteMACsAndUplinks(t *testin
 		named   = &model.Network{ID: "named", Type: model.NetworkFLAT, PhysicalNetwork: "b", Strict: true}
 		earlier = &model.Network{ID: "earlier", Type: model.NetworkFLAT}
 		tunnel  = &model.Network{ID: "tunnel", Type: model.NetworkVXLAN, SegmentID: "7"}
-		bound   = &model.Port{NetworkID: "named", MAC: model.MAC{2, 0, 0, 0, 0, 1}, AllowedAddresses: allowed}
+		bound   = &model.Port{NetworkID: "named", MAC: model.MAC{2, 0, 0, 0, 0, 1}, IP: netip.MustParseAddr("10.0.0.5"), AllowedAddresses: allowed}
 		unbound = &model.Port{NetworkID: "named", MAC: model.MAC{2, 0, 0, 0, 0, 2}, AllowedAddresses: allowed}
 		tagged  = &model.Port{NetworkID: "named", MAC: model.MAC{2, 0, 0, 0, 0, 4}}
 		older   = &model.Router{Name: "older", MAC: model.MAC{2, 0, 0, 0, 0, 3}}
