@@ -58,6 +58,9 @@ func (f *fabric) read(b *trace.Bridge) error {
 	}
 	b.Rules, b.Groups = nil, map[uint32]flow.Group{}
 	for _, e := range rules {
+		if effect.Learned(e.Table) {
+			e = e.WithoutTimeouts()
+		}
 		r := trace.Rule{Rule: e.Rule, Owner: foreign}
 		switch w, ok := wanted[e.Rule.Key()]; {
 		case tap.Owns(e.Cookie):

@@ -304,3 +304,15 @@ func TestTheLoadOfALearnedNeighbourIsDecoded(t *testing.T) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
+
+func TestALearnedRuleIsDecodedWithoutItsTimeouts(t *testing.T) {
+	stats := FlowStats{Table: 95, Priority: 1, Hard: 300, MatchBytes: unhex("00010004 00000000"),
+		InstructionBytes: unhex("00040020 00000000 ffff0018 00002320 0007 002f 00000206 0000ea63ffd9bf55")}
+	e := stats.decode()
+	if e.DecodeErr == nil {
+		t.Error("a rule with a timeout is decoded as one without")
+	}
+	if e = e.WithoutTimeouts(); e.DecodeErr != nil || e.Rule.Table != 95 || len(e.Rule.Actions) != 1 {
+		t.Errorf("got %v, %v, want a rule of table 95 with one action", e.Rule, e.DecodeErr)
+	}
+}

@@ -135,6 +135,13 @@ func (f *FlowStats) decode() FlowEntry {
 	return e
 }
 
+// WithoutTimeouts decodes the entry as if it had no timeouts, which a rule that the switch has learned has.
+func (e FlowEntry) WithoutTimeouts() FlowEntry {
+	f := FlowStats{Table: e.Table, Priority: e.Priority, Cookie: e.Cookie, Flags: e.Flags, Duration: e.Duration,
+		Packets: e.Packets, Bytes: e.Bytes, MatchBytes: e.MatchBytes, InstructionBytes: e.InstructionBytes}
+	return f.decode()
+}
+
 func (f *FlowStats) rule() (flow.Rule, error) {
 	m, err := DecodeMatch(f.MatchBytes)
 	if err != nil {
