@@ -101,6 +101,24 @@ func related(mac model.MAC, ip netip.Addr, outbound bool) flow.Match {
 	return handlers.SubjectOf(mac).Match(m)
 }
 
+// errorsAboutReplies admit the ICMP errors that a port's replies cause, such as "fragmentation needed". No list
+// can: on the kernel datapath, Open vSwitch hides the connection's addresses and ports from a packet that is
+// related, but neither new nor a reply. ip is invalid if the port has no address that it can use.
+func errorsAboutReplies(p *model.Port, ip netip.Addr) (rules []flow.Rule) {
+	addresses := handlers.AllowedPrefixes(p)
+	if ip.IsValid() && !slices.Contains(addresses, flow.Host(ip)) {
+		addresses = append(addresses, flow.Host(ip))
+	}
+	state := flow.Masked32{Value: flow.CTTrk | flow.CTRel, Mask: flow.CTTrk | flow.CTRel | flow.CTNew | flow.CTRpl | flow.CTInv}
+	for _, a := range addresses {
+		m := flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, IPDst: handlers.MatchPrefix(a), Registers: ingress, CTState: state}
+		rules = append(rules, flow.Rule{
+			Table: flow.TableGroupRules, Priority: flow.PriorityGeneral, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: flow.TableGroupAllowed,
+		})
+	}
+	return rules
+}
+
 // markOf is the conntrack mark of a port. It is never 0, and another one for a later port with the MAC.
 func markOf(p *model.Port) uint32 {
 	h := fnv.New32a()

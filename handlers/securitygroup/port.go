@@ -51,11 +51,13 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []ha
 			own, unbound = append(own, bypassIngress(handlers.SubjectOf(p.MAC).Match(responses))), []flow.Rule{bypassIngress(unboundPorts(zone, responses))}
 		}
 		var ends clauses
+		serves := false
 		for _, id := range p.SecurityGroups {
 			if db.SecurityGroup(id) == nil {
 				waiting = append(waiting, handlers.Waitf("security group %s", id))
 			}
 			for _, l := range listsOf.Of(db, id) {
+				serves = serves || !l.Egress
 				ends.add(l, endOfVM, sides(p.MAC, l.Egress)...)
 				if ip.IsValid() && db.Policy().UsesHelpers() {
 					ends.add(l, endOfVM, related(p.MAC, ip, l.Egress))
@@ -63,6 +65,9 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []ha
 			}
 		}
 		own = append(own, ends.rules...)
+		if serves {
+			own = append(own, errorsAboutReplies(p, ip)...)
+		}
 	}
 	for _, a := range attachments {
 		set.Rules = append(set.Rules, handlers.On(a.DPID, own...)...)
