@@ -83,7 +83,8 @@ func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
 		// FLAT networks share a wire, and physical routers may serve a provider network without a router of
 		// its own. But an address of the tenant's own networks is not a stranger's.
 		far := sameSegment(n, from) || !n.isTunnel() && n.router == nil
-		return slices.Contains(p.groups, g) && (t.owner(n, ip) == p || p.allows(ip)) && (near(n) || far && !isNear)
+		first := where(t.ports, func(o *port) bool { return o.network == n && o.ip == p.ip })[0] // even if n does not work
+		return slices.Contains(p.groups, g) && (p.ip == ip && p == first || p.allows(ip)) && (near(n) || far && !isNear)
 	})
 }
 

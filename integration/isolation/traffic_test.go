@@ -202,9 +202,22 @@ func drawFrame(dice dice, t *topology) *draft {
 	}
 	// A router promises nothing for a source behind a static route that arrives from another of its networks.
 	for _, r := range t.routers {
-		if r.nexthop != nil && d.dst == r.mac && behindVM.Contains(d.srcIP) && d.network.router == r && d.network != r.nexthop.network {
+		if r.nexthop != nil && d.dst == r.mac && behindVM.Contains(d.srcIP) &&
+			slices.ContainsFunc(t.networks, func(n *network) bool { return n.router == r && n != r.nexthop.network && d.arrivesIn(n) }) {
 			return drawFrame(dice, t)
 		}
 	}
 	return d
+}
+
+// arrivesIn reports whether a frame is sent in the broadcast domain of a network.
+func (f frame) arrivesIn(n *network) bool {
+	if f.vm != nil {
+		return sameSegment(f.vm.network, n)
+	}
+	segment := &network{physical: f.lan}
+	if len(f.tags) > 0 {
+		segment.segment = f.tags[0]
+	}
+	return sameSegment(segment, n)
 }
