@@ -53,7 +53,7 @@ func snatB(n int, ip string, zone int) string {
 
 func snatD(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%d table=31,priority=40500,ip,in_port="int-to-external",nw_dst=%s,actions=set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=%d,nat)`, n, ip, zone)
+		a%d table=31,priority=40500,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=%s,actions=set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=%d,nat)`, n, ip, zone)
 }
 
 func drops(n int, prefixes ...string) string {

@@ -78,7 +78,7 @@ func (s shared) leave() []flow.Action {
 // downstream is Snat-D: what comes from the external network for the SNAT address gets its VM's address
 // back and goes on in the next table, without the tag of the external network.
 func (s shared) downstream() flow.Rule {
-	m := flow.Match{InPort: flow.NamedPort(s.Patch), EthType: flow.EthTypeIPv4, IPDst: flow.Host(s.SNATIP)}
+	m := flow.Match{InPort: flow.NamedPort(s.Patch), VLAN: flow.NoVLAN, EthType: flow.EthTypeIPv4, IPDst: flow.Host(s.SNATIP)}
 	var actions []flow.Action
 	if s.ExternalTag != 0 {
 		m.VLAN = flow.VLANID(s.ExternalTag)

@@ -60,6 +60,9 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 		r = w.fromIntegration(r)
 	case r.Table == 31 && r.Priority == 40500 && strings.Contains(r.Actions, "nat)"): // Snat-D, row S-f
 		r = from(r, intToExternal)
+		if _, tagged := r.Field("dl_vlan"); !tagged {
+			r.Match = append(r.Match, "vlan_tci=0x0000/0x1fff")
+		}
 	case r.Table == 31 && r.Priority == 40500 && r.Has("ip") && !strings.Contains(r.Actions, "nat)"):
 		mac, _ := r.Field("dl_dst")
 		if router := w.routerAt(mac); router != nil {
