@@ -11,6 +11,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/integration/server"
 )
 
 var (
@@ -90,6 +91,11 @@ func (w *World) Configure(ctx context.Context, m *Member) error {
 	for _, r := range w.Workload() {
 		if err := m.Write(ctx, r.Method, r.Path, r.Body); err != nil {
 			return err
+		}
+		if r.Path == server.NodePath { // a router gets the gateway that it names only if that is COMPLETE
+			if err := w.WaitNodes(ctx, m); err != nil {
+				return err
+			}
 		}
 	}
 	return w.WaitWorking(ctx)
