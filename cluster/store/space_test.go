@@ -74,8 +74,9 @@ func TestAFullStoreRefusesClientsOnly(t *testing.T) {
 	}
 	takeTerm(f, "a", "2")
 
-	// Old revisions don't keep it full: deleting makes room.
-	for i := range n / 2 {
+	// Old revisions don't keep it full: deleting makes room. The engine updates its size every
+	// 100 ms, so a fast disk has taken several times the quota, and only a fixed rest is sure to fit.
+	for i := range n - 5 {
 		if _, err := f.Delete(ctx(t), model.KindNetwork, fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
