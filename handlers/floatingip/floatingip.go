@@ -46,6 +46,9 @@ func lacks(db state.View, f *model.FloatingIP) (missing []handlers.Waiting) {
 	if !f.FixedIP.IsValid() {
 		return append(missing, handlers.Waitf("fixedIp of floating IP %s: the address of VM %s", f.ID, *f.VMName))
 	}
+	if !f.FixedIP.Is4() {
+		return append(missing, handlers.Waitf("IPv4 address as fixedIp of floating IP %s", f.ID))
+	}
 	port := db.PortOfFloatingIP(f)
 	if port == nil {
 		return append(missing, handlers.Waitf("port of VM %s with address %s behind router %s", *f.VMName, f.FixedIP, f.RouterName))

@@ -91,6 +91,8 @@ func TestAFloatingIPHasAllRulesOrNone(t *testing.T) {
 	const of = "fip/f1"
 	l.Put(floating("f1", "172.16.0.151", "f", "192.168.10.99"))
 	l.Want("another address", of, "waits for port of VM f with address 192.168.10.99 behind router r1")
+	l.Put(floating("f1", "172.16.0.151", "f", "fd00::31"))
+	l.Want("an IPv6 address", of, "waits for IPv4 address as fixedIp of floating IP f1")
 	l.Put(floating("f1", "172.16.0.151", "f", "192.168.10.31"))
 	l.Decide("r1", func(s *model.RouterStatus) { s.PeerMAC = model.MAC{} })
 	l.Want("no upstream router", of, "waits for MAC of peer router 172.16.0.1")
