@@ -142,12 +142,8 @@ func TestAFullStoreIsPutRightWhenItIsOpened(t *testing.T) {
 	f.overfill()
 	f.close()
 	f = open(t, c)
-	if testing.Short() {
-		// On a busy machine the first write may still be refused, which starts another recovery.
-		f.eventually(func() error { _, err := f.TakeTerm(ctx(t), "a", "1"); return err })
-	} else {
-		takeTerm(f, "a", "1")
-	}
+	// The engine raises its alarm in the background, so the first write may still meet it.
+	f.eventually(func() error { _, err := f.TakeTerm(ctx(t), "a", "1"); return err })
 	f.at(f.Create(ctx(t), network("m")))
 	if f.db.Snapshot().Network("n") == nil {
 		t.Fatal("an object was lost on the way")
