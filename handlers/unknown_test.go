@@ -63,6 +63,12 @@ func sending(t *testing.T, db state.Snapshot) map[string]bool {
 		}
 		set.Groups = nil
 		for i, r := range set.Rules {
+			if p := r.Match.TunSrc; p.IsValid() { // adjacent nodes share a rule
+				set.Rules[i].Actions, set.Rules[i].Goto = nil, 0
+				for ip := p.Addr(); p.Contains(ip); ip = ip.Next() {
+					out[fmt.Sprintf("%x accepts tunnel packets from %s by %v", uint64(r.Switch), ip, r.Actions)] = true
+				}
+			}
 			if r.Table == flow.TableFlood { // a list with fewer receivers sends less
 				set.Rules[i].Actions = nil
 				for _, a := range r.Actions {

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"go4.org/netipx"
+
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -21,16 +23,17 @@ func sources(db state.View, n *model.Node, give handlers.Give) {
 		next = flow.TableArrival
 		rules = append(rules, flow.Rule{Switch: n.TunnelDPID(), Table: flow.TableArrival, Goto: flow.TableOutput})
 	}
-	for _, from := range nodeAddresses.Of(db, struct{}{}) {
-		if from.ip == n.DataIP || from.ip == n.ManagementIP {
-			continue
+	accept := func(from []netip.Prefix, actions []flow.Action) {
+		for _, prefix := range without(from, n.DataIP, n.ManagementIP) {
+			rules = append(rules, flow.Rule{
+				Switch: n.TunnelDPID(), Table: flow.TableTunnelSource, Priority: flow.PrioritySpecific,
+				Match: flow.Match{TunSrc: prefix}, Actions: actions, Goto: next,
+			})
 		}
-		r := flow.Rule{Switch: n.TunnelDPID(), Table: flow.TableTunnelSource, Priority: flow.PrioritySpecific, Match: flow.Match{TunSrc: flow.Host(from.ip)}, Goto: next}
-		if !from.gateway {
-			r.Actions = direct
-		}
-		rules = append(rules, r)
 	}
+	nodes := nodeAddresses.Of(db, struct{}{})
+	accept(nodes.gateways, nil)
+	accept(nodes.workers, direct)
 	give(handlers.OwnerOf(Name, "sources", n.Hostname), flow.Set{Rules: rules}, nil)
 }
 
@@ -49,22 +52,50 @@ var usesTunnels = state.NewFact(func(db state.View, hostname string) bool {
 
 // nodeAddresses are the addresses that tunnel packets may come from. A host's routes choose the source, so
 // one with two addresses may send from either.
-var nodeAddresses = state.NewFact(func(db state.View, _ struct{}) (out []source) {
+var nodeAddresses = state.NewFact(func(db state.View, _ struct{}) addresses {
+	var gateways, workers netipx.IPSetBuilder
+	seen := map[netip.Addr]bool{} // the first node with an address keeps it
 	for n := range db.Nodes() {
-		if n.DataIP.Is4() && n.Type != model.NodeMaster {
-			out = append(out, source{n.DataIP, n.Type == model.NodeGateway})
-			if n.ManagementIP.Is4() {
-				out = append(out, source{n.ManagementIP, n.Type == model.NodeGateway})
+		if !n.DataIP.Is4() || n.Type == model.NodeMaster {
+			continue
+		}
+		set := &workers
+		if n.Type == model.NodeGateway {
+			set = &gateways
+		}
+		for _, ip := range []netip.Addr{n.DataIP, n.ManagementIP} {
+			if ip.Is4() && !seen[ip] {
+				seen[ip] = true
+				set.Add(ip)
 			}
 		}
 	}
-	slices.SortStableFunc(out, func(a, b source) int { return a.ip.Compare(b.ip) })
-	return slices.CompactFunc(out, func(a, b source) bool { return a.ip == b.ip })
+	return addresses{gateways: prefixes(&gateways), workers: prefixes(&workers)}
 })
 
-type source struct {
-	ip      netip.Addr
-	gateway bool
+// addresses are the fewest prefixes that cover the nodes' addresses and no other. A rule for each node
+// on each node would grow with the square of the fleet.
+type addresses struct {
+	gateways, workers []netip.Prefix
+}
+
+// without returns the prefixes that cover all addresses of from but some.
+func without(from []netip.Prefix, removed ...netip.Addr) []netip.Prefix {
+	var set netipx.IPSetBuilder
+	for _, p := range from {
+		set.AddPrefix(p)
+	}
+	for _, ip := range removed {
+		if ip.IsValid() {
+			set.Remove(ip)
+		}
+	}
+	return prefixes(&set)
+}
+
+func prefixes(b *netipx.IPSetBuilder) []netip.Prefix {
+	set, _ := b.IPSet() // fails only for invalid addresses, which the callers leave out
+	return set.Prefixes()
 }
 
 var direct = []flow.Action{handlers.Load(handlers.RegDirect, 1)}

@@ -69,6 +69,22 @@ func TestTunnelPacketsAreAcceptedOnlyFromOtherNodesAndGoIntoNoTunnel(t *testing.
 		d1 table=79,priority=0,actions=goto_table:81`)
 }
 
+func TestAdjacentNodesShareARuleThatCoversNoOtherAddress(t *testing.T) {
+	l := handlertest.NewCloud(t, tenant.New())
+	for _, host := range []byte{3, 4, 5, 6, 7, 8, 9, 10} {
+		l.Put(handlertest.Node(model.NodeWorker, fmt.Sprint("w", host), host))
+	}
+	const accept = ",actions=load:0x1->NXM_NX_REG3[],goto_table:79"
+	l.Want("w1", "tenant/sources/w1", `
+		d1 table=3,priority=0,actions=drop
+		d1 table=3,priority=200,tun_src=10.0.0.2,actions=goto_table:79
+		d1 table=3,priority=200,tun_src=10.0.0.3`+accept+`
+		d1 table=3,priority=200,tun_src=10.0.0.4/30`+accept+`
+		d1 table=3,priority=200,tun_src=10.0.0.8/31`+accept+`
+		d1 table=3,priority=200,tun_src=10.0.0.10`+accept+`
+		d1 table=79,priority=0,actions=goto_table:81`)
+}
+
 func TestANetworkMayHavePortsOnBothBridgesOfAWorker(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
 	l.HasNot("only on its own", "tun-to-int")
