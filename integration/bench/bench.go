@@ -28,7 +28,7 @@ type Bench struct {
 }
 
 // Parts names the figures, in the order in which they are measured.
-const Parts = "abcdefghijklmnopq"
+const Parts = "abcdefghijklmnopqr"
 
 // Run measures the parts of which the letters are in parts.
 func (b *Bench) Run(ctx context.Context, parts string) error {
@@ -56,6 +56,7 @@ func (b *Bench) Run(ctx context.Context, parts string) error {
 		{wants("o"), func(ctx context.Context) ([]figure, error) { return one(b.measureDHCP(ctx)) }},
 		{wants("p"), func(ctx context.Context) ([]figure, error) { return one(b.measureGroup(ctx)) }},
 		{wants("q"), func(ctx context.Context) ([]figure, error) { return one(b.measureSizing(ctx)) }},
+		{wants("r"), func(ctx context.Context) ([]figure, error) { return one(b.measureGrowth(ctx)) }},
 	} {
 		if !s.wanted {
 			continue
@@ -195,12 +196,12 @@ func RunChild(ctx context.Context, out io.Writer, args []string) error {
 		return serveSwitch(args[1])
 	case len(args) == 2 && args[0] == "fleet":
 		return serveFleet(args[1])
-	case len(args) == 3 && args[0] == "workers":
+	case len(args) == 3 && simulatedBridges[args[0]] != nil:
 		var workers int
 		if _, err := fmt.Sscan(args[2], &workers); err != nil {
 			return fmt.Errorf("number of workers %q: %w", args[2], err)
 		}
-		serveWorkers(ctx, args[1], workers)
+		serveWorkers(ctx, args[1], workers, simulatedBridges[args[0]])
 		return nil
 	case len(args) == 2 && args[0] == "port-change":
 		var ports int

@@ -3,13 +3,8 @@ package bench
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
-	"os"
-	"strconv"
-	"time"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
@@ -29,79 +24,24 @@ const bridgesOfWorker = 3
 // rulesOfPort are the rules that each port has on each worker: for ARP, the tunnel and the group.
 const rulesOfPort = 3
 
-// auditPeriod is long enough for a server with default settings to audit each switch.
-const auditPeriod = 35 * time.Second
-
-// measureSizing measures the memory and CPU time that a server needs for one tunnel network with
-// ports on all workers and a security group that admits itself: to program empty switches, to audit
-// them, and to take them over after a restart.
-func (b *Bench) measureSizing(ctx context.Context) (f figure, err error) {
+// measureSizing measures one tunnel network with ports on all workers and a security group that admits itself.
+func (b *Bench) measureSizing(ctx context.Context) (figure, error) {
 	workers, ports := cmp.Or(b.Workers, DefaultWorkers), cmp.Or(b.Ports, DefaultPorts)
 	if workers < 1 || ports < workers || ports > 65000 {
-		return f, fmt.Errorf("%d ports on %d workers: each worker needs a port, and the network has room for 65000", ports, workers)
+		return figure{}, fmt.Errorf("%d ports on %d workers: each worker needs a port, and the network has room for 65000", ports, workers)
 	}
-	s, _, stop, err := b.startServer(ctx, server.Default)
+	c, err := b.measureCost(ctx, simulation{
+		write:    func(ctx context.Context, s *server.Server) error { return writeOneNetwork(ctx, s, workers, ports) },
+		child:    "workers",
+		workers:  workers,
+		switches: bridgesOfWorker * workers,
+		minRules: rulesOfPort * workers * ports,
+	})
 	if err != nil {
-		return f, err
+		return figure{}, err
 	}
-	defer func() { err = errors.Join(err, stop()) }()
-	if err := writeOneNetwork(ctx, s, workers, ports); err != nil {
-		return f, err
-	}
-
-	switches := b.Child(ctx, "workers", s.OpenFlow, strconv.Itoa(workers))
-	switches.Stderr = os.Stderr
-	switches.Env = append(os.Environ(), "GOMEMLIMIT=off") // a limit is meant for the server
-	began := time.Now()
-	if err := switches.Start(); err != nil {
-		return f, fmt.Errorf("start the switches: %w", err)
-	}
-	defer func() {
-		_ = switches.Process.Kill()
-		_ = switches.Wait() // it was ended
-	}()
-	rules, at, err := settledRules(ctx, s, bridgesOfWorker*workers, rulesOfPort*workers*ports)
-	if err != nil {
-		return f, err
-	}
-	programmed, err := usageOf(ctx, s)
-	if err != nil {
-		return f, err
-	}
-	if err := pause(ctx, auditPeriod); err != nil {
-		return f, err
-	}
-	audited, err := usageOf(ctx, s)
-	if err != nil {
-		return f, err
-	}
-
-	if err := s.Stop(); err != nil {
-		return f, err
-	}
-	restarted := time.Now()
-	if err := s.Start(ctx); err != nil {
-		return f, err
-	}
-	_, back, err := settledRules(ctx, s, bridgesOfWorker*workers, rules)
-	if err != nil {
-		return f, err
-	}
-	takenOver, err := usageOf(ctx, s)
-	if err != nil {
-		return f, err
-	}
-	bundles, err := metricOf(ctx, s, "kvnet_bundle_seconds_count")
-	if err != nil {
-		return f, err
-	}
-	return figure{part: "q", ratio: fmt.Sprintf("one network with %d ports on %d workers: %d rules, %d MiB resident at peak",
-		ports, workers, rules, max(audited.peak, takenOver.peak)>>20),
-		details: []string{
-			fmt.Sprintf("objects written and empty switches programmed: %s; %s after the first switch connects", programmed, short(at.Sub(began))),
-			fmt.Sprintf("%s of audits: %.1f s of CPU, %d MiB at peak", auditPeriod, audited.cpu-programmed.cpu, audited.peak>>20),
-			fmt.Sprintf("take-over after a restart: %s; %s, %.0f bundles sent", takenOver, short(back.Sub(restarted)), bundles),
-		}}, nil
+	return figure{part: "q", details: c.details(),
+		ratio: fmt.Sprintf("one network with %d ports on %d workers: %d rules, %d MiB resident at peak", ports, workers, c.rules, c.peak()>>20)}, nil
 }
 
 // writeOneNetwork writes the objects of case q.
@@ -126,25 +66,13 @@ func writeOneNetwork(ctx context.Context, s *server.Server, workers, ports int) 
 	})
 }
 
-// serveWorkers plays the bridges of some workers until ctx ends. Like real switches they keep
-// their rules and connect again when the server restarts.
-func serveWorkers(ctx context.Context, address string, workers int) {
-	keep := func(s *oftest.Switch) {
-		for {
-			if c, err := net.Dial("tcp", address); err == nil {
-				_ = s.Serve(c) // until the server stops
-			}
-			if pause(ctx, time.Second) != nil {
-				return
-			}
-		}
+// bridgesOfOneNetwork are the switches of a worker in case q.
+func bridgesOfOneNetwork(worker string) []*oftest.Switch {
+	return []*oftest.Switch{
+		oftest.New(lab.BridgeDPID(worker, lab.BrInt)),
+		oftest.New(model.TenantDPID(worker, firstSegment), model.TenantPatchPort(firstSegment)),
+		oftest.New(lab.BridgeDPID(worker, lab.BrTun), tunnelName, model.TunnelPatchPort(firstSegment)),
 	}
-	for w := range workers {
-		go keep(oftest.New(lab.BridgeDPID(worker(w), lab.BrInt)))
-		go keep(oftest.New(model.TenantDPID(worker(w), firstSegment), model.TenantPatchPort(firstSegment)))
-		go keep(oftest.New(lab.BridgeDPID(worker(w), lab.BrTun), tunnelName, model.TunnelPatchPort(firstSegment)))
-	}
-	<-ctx.Done()
 }
 
 // writeWorkers writes the nodes of some workers.

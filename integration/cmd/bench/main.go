@@ -20,12 +20,12 @@ import (
 )
 
 // limit is the time after which the measurement gives up.
-const limit = 15 * time.Minute
+const limit = 30 * time.Minute
 
 func main() {
 	testns.Enter()
 	binary := flag.String("binary", "bin/kvnet", "the kvnet binary to measure")
-	only := flag.String("only", bench.Parts, "letters of the figures to measure")
+	only := flag.String("only", strings.TrimSuffix(bench.Parts, "r"), "letters of the figures to measure; r is the slowest")
 	child := flag.Bool("child", false, "measure what the arguments say in this process and print it as JSON (used by this program)")
 	workers := flag.Int("workers", bench.DefaultWorkers, "simulated workers of case q")
 	ports := flag.Int("ports", bench.DefaultPorts, "ports of case q")
