@@ -40,7 +40,8 @@ var switches = state.NewFact(func(db state.View, k tenantOnNode) Switch {
 	}
 	s := Switch{DPID: n.IntegrationDPID(), Worker: k.hostname, Name: model.BridgeIntegration, Learning: !known}
 	handMade := len(n.PhysIntfs) == 0 && slices.ContainsFunc(UnboundInterfacesOf(db, s), model.UnboundInterface.Anonymous)
-	if known && (handMade || !db.Policy().Guarded()) {
+	// Interfaces of the CNI plugin have no tag by which NORMAL could tell their network.
+	if known && (handMade || !db.Policy().Guarded()) && !pluginInterfaces.Of(db, k.hostname) {
 		// NORMAL would flood provider networks to the VMs of tunnel networks.
 		s.Learning = !slices.ContainsFunc(NetworksOn(db, k.hostname), func(id string) bool {
 			return TunnelOf(db, id) != Tunnel{} && slices.Contains(bridgesInUse.Of(db, networkOnNode{id, k.hostname}), 0)
@@ -56,6 +57,11 @@ func InterfacesKnown(db state.View, hostname string) bool { return interfacesKno
 var interfacesKnown = state.NewFact(func(db state.View, hostname string) bool {
 	st := db.NodeStatus(hostname)
 	return st != nil && st.InterfacesKnown
+})
+
+var pluginInterfaces = state.NewFact(func(db state.View, hostname string) bool {
+	st := db.NodeStatus(hostname)
+	return st != nil && st.PluginInterfaces
 })
 
 // UnboundInterfacesOf returns the interfaces of a bridge on which ports are recognised by their MAC.

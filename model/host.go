@@ -11,6 +11,8 @@ type Host struct {
 	// not, Reason says why.
 	Managed bool
 	Reason  string `rules:"-"`
+	// Unsupported says that kvnet cannot serve the host and has written nothing to it.
+	Unsupported bool `rules:"-"`
 	// Settled reports whether the host is configured as wanted, apart from what Faults and
 	// OtherFaults list.
 	Settled bool
@@ -44,6 +46,16 @@ type Interface struct {
 	ID          string
 	// Tag is the VLAN id of an access port; 0: the port is a trunk.
 	Tag uint16
+	// Plugin says that kvnet's CNI plugin has created the interface. It needs no tag, and passes nothing
+	// unless it is bound. That of a pod has the ID that ovs-cni would give it and no AttachedMAC, because
+	// the pod's author chooses its MAC.
+	Plugin bool
+}
+
+// HasTagOf reports whether the interface's VLAN tag fits a network. On br-int any other tag puts it into
+// another network.
+func (i *Interface) HasTagOf(n *Network) bool {
+	return i.Plugin || i.Bridge != BridgeIntegration || i.Tag == n.VLAN()
 }
 
 // Kind implements Object.

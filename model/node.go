@@ -135,6 +135,8 @@ type NodeStatus struct {
 	InitRequest uint64 `json:"initRequest,omitempty"`
 	// Reason says why the node isn't COMPLETE, or what is wrong with one that is.
 	Reason string `json:"reason,omitempty" rules:"-"`
+	// Unsupported says that kvnet cannot serve the host and has written nothing to it. Reason says why.
+	Unsupported bool `json:"unsupported,omitempty" rules:"-"`
 	// ExternalMAC is the address with which a gateway speaks to the outside, from
 	// when the node is first a gateway to the end of its life.
 	ExternalMAC MAC `json:"externalMac,omitzero"`
@@ -142,6 +144,8 @@ type NodeStatus struct {
 	// to a port or is among Unbound.
 	InterfacesKnown bool               `json:"interfacesKnown,omitempty"`
 	Unbound         []UnboundInterface `json:"unbound,omitempty"`
+	// PluginInterfaces says that br-int has interfaces of kvnet's CNI plugin. They are never among Unbound.
+	PluginInterfaces bool `json:"pluginInterfaces,omitempty"`
 }
 
 // UnboundInterface is an interface of a worker's br-int or tenant bridge that is bound to no port.

@@ -325,6 +325,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			if !d.c.UnmanagedBridges {
 				st.Unbound, st.InterfacesKnown = decide.UnboundInterfaces(snap, n)
 			}
+			st.PluginInterfaces = !d.c.UnmanagedBridges && decide.HasPluginInterfaces(snap, n)
 			if n.Type == model.NodeGateway && st.ExternalMAC.IsZero() {
 				d.c.Logger.Error("no external MAC is free", "node", h)
 			}

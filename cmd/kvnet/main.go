@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvnet/handlers"
+	"kvnet/internal/cni"
 )
 
 // version is set by the linker (-X main.version=…).
@@ -24,6 +25,9 @@ func main() { os.Exit(execute()) }
 
 // execute runs the command line and returns the exit code.
 func execute() int {
+	if cni.Invoked() {
+		return cni.Main()
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	err := root().ExecuteContext(ctx)

@@ -131,3 +131,26 @@ func TestAVirtualAddressBelongsToThePortThatAnnouncedItLast(t *testing.T) {
 		t.Errorf("a port without allowed addresses holds %v", st.VirtualIPs)
 	}
 }
+
+func TestPluginInterfaceIsBoundByItsPodAndNeverListed(t *testing.T) {
+	l := newPlaces(t)
+	ofPod := func(uid string) model.Interface {
+		return model.Interface{Name: "kv-" + uid, Bridge: model.BridgeIntegration, Up: true, ID: uid + "/net1", Plugin: true}
+	}
+	apply(t, l.db, &model.Network{ID: "vlan", Type: model.NetworkVLAN, SegmentID: "100"},
+		&model.Port{MAC: vmMAC, NetworkID: "vlan", DeviceID: brInt1, InterfaceIDs: []string{"source/net1", "target/net1"}})
+	l.host("w1", true, ofPod("other"))
+	l.bound("another pod", "")
+	l.unbound("another pod", "[]")
+	l.host("w1", true, ofPod("other"), ofPod("source"))
+	l.bound("its pod, without a tag", "kv-source")
+	l.host("w2", true, ofPod("target"))
+	l.bound("a migration", "kv-source")
+	db := l.db.Snapshot()
+	if targets := db.PortStatus(db.Port(vmMAC)).Targets; len(targets) != 1 || targets[0].Interface != "kv-target" {
+		t.Errorf("the targets are %v", targets)
+	}
+	if !decide.HasPluginInterfaces(db, db.Node("w1")) {
+		t.Error("w1 is said to have no interface of the plugin")
+	}
+}

@@ -80,6 +80,7 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	b := look(db, n, graceOver)
 	next.State = b.next(next.State)
 	next.Reason = b.reason(next.State)
+	next.Unsupported = b.host != nil && b.host.Unsupported
 	if n.Type == model.NodeGateway && next.ExternalMAC.IsZero() {
 		if i, ok := macs.Next(); ok {
 			next.ExternalMAC = externalMAC(i)

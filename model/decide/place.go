@@ -153,7 +153,7 @@ func InterfacesOf(db state.Snapshot, p *model.Port) (out []*model.Interface) {
 }
 
 // plugsOf are the interfaces of hosts that name a port's VM, on a bridge that carries its
-// network. On br-int they must have the network's VLAN tag: any other puts them into another network.
+// network, with a tag that fits it.
 func plugsOf(db state.Snapshot, p *model.Port) iter.Seq[plug] {
 	return func(yield func(plug) bool) {
 		network := db.Network(p.NetworkID)
@@ -162,7 +162,7 @@ func plugsOf(db state.Snapshot, p *model.Port) iter.Seq[plug] {
 		}
 		for _, i := range InterfacesOf(db, p) {
 			n := db.Node(i.Hostname)
-			if n == nil || n.IntegrationDPID() == 0 || !network.AttachesTo(i.Bridge) || i.Bridge == model.BridgeIntegration && i.Tag != network.VLAN() {
+			if n == nil || n.IntegrationDPID() == 0 || !network.AttachesTo(i.Bridge) || !i.HasTagOf(network) {
 				continue
 			}
 			if !yield(plug{model.Plug{DeviceID: n.IntegrationBridge, Interface: i.Name, Bridge: i.Bridge}, i.DPID, i.Up && there(db, n)}) {

@@ -35,7 +35,10 @@ func newPlaces(t *testing.T) *places {
 // host says what a host's database shows: interfaces with the VM's MAC.
 func (l *places) host(name string, managed bool, interfaces ...model.Interface) {
 	for i := range interfaces {
-		interfaces[i].Hostname, interfaces[i].AttachedMAC = name, vmMAC
+		interfaces[i].Hostname = name
+		if !interfaces[i].Plugin {
+			interfaces[i].AttachedMAC = vmMAC
+		}
 		interfaces[i].DPID, _ = l.db.Snapshot().Node(name).IntegrationBridge.DPID()
 	}
 	l.db.HostsObserved([]state.Observation{{Hostname: name, Host: &model.Host{Hostname: name, Managed: managed}, Interfaces: interfaces}})

@@ -30,7 +30,7 @@ func UnboundInterfaces(db state.Snapshot, n *model.Node) (unbound []model.Unboun
 			return nil, false
 		}
 		listed := slices.ContainsFunc(old.Unbound, func(u model.UnboundInterface) bool { return u.Name == i.Name })
-		if !stored && (!pending || listed) {
+		if !stored && (!pending || listed) && !i.Plugin {
 			unbound = append(unbound, model.UnboundInterface{Name: i.Name, Bridge: i.Bridge, Tag: i.Tag, HasMAC: !i.AttachedMAC.IsZero(), HasID: i.ID != ""})
 		}
 	}
@@ -39,6 +39,20 @@ func UnboundInterfaces(db state.Snapshot, n *model.Node) (unbound []model.Unboun
 	}
 	slices.SortFunc(unbound, func(a, b model.UnboundInterface) int { return strings.Compare(a.Name, b.Name) })
 	return unbound, true
+}
+
+// HasPluginInterfaces decides NodeStatus.PluginInterfaces. While the node's database is not heard, what is
+// stored stays.
+func HasPluginInterfaces(db state.Snapshot, n *model.Node) bool {
+	heard := false
+	for i := range db.InterfacesByHost(n.Hostname) {
+		if i.Plugin {
+			return true
+		}
+		heard = true
+	}
+	old := db.NodeStatus(n.Hostname)
+	return !heard && old != nil && old.PluginInterfaces
 }
 
 // forVMs reports whether a VM may be behind an interface.

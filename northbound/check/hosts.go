@@ -93,7 +93,7 @@ func (c *checker) plugInto(n *model.Network, host, subject string, i vswitch.Por
 		c.add(problem, "plug", subject, fmt.Sprintf("it is plugged into %s, but network %s is on %s", i.Bridge, n.ID, bridge), "plug the VM into "+bridge+", or correct networkId of its port")
 	case !i.Up:
 		c.add(problem, "plug", subject, "its link is down", "look whether the VM runs, and "+on(host, "ip link show %s", i.Name))
-	case known && i.Bridge != model.BridgeIntegration: // only NORMAL reads the tag there
+	case i.Plugin, known && i.Bridge != model.BridgeIntegration: // only NORMAL reads the tag there
 	case i.Tag == 0 && tag != 0:
 		c.add(problem, "vlan", subject, fmt.Sprintf("the port is in trunk mode, but network %s is VLAN %d%s", n.ID, tag, result), retag)
 	case i.Tag != 0 && tag == 0:

@@ -76,7 +76,7 @@ func (f *fabric) misplugged(p *model.Port, i *model.Interface) plug {
 	x := plug{bridge: f.integration(node), unbound: fmt.Sprintf("interface %s is not bound to %s yet", i.Name, vmName(p))}
 	if segment, _ := n.Segment(); i.Bridge != model.BridgeIntegration {
 		x.bridge = f.tenant(node, segment)
-	} else if i.Tag != n.VLAN() {
+	} else if !i.HasTagOf(n) {
 		x.unbound = fmt.Sprintf("interface %s of %s has %s, but network %s has %s, so the port is not bound to it", i.Name, vmName(p), tagName(i.Tag), n.ID, tagName(n.VLAN()))
 	}
 	var listed bool

@@ -160,7 +160,7 @@ func misplaced(db state.Snapshot, p *model.Port) string {
 		case n == nil:
 		case !n.AttachesTo(i.Bridge):
 			return fmt.Sprintf(", because %s is on %s, which does not carry the network", i.Name, i.Bridge)
-		case i.Bridge == model.BridgeIntegration && i.Tag != n.VLAN():
+		case !i.HasTagOf(n):
 			return fmt.Sprintf(", because %s has %s and the network needs %s", i.Name, tagText(i.Tag), tagText(n.VLAN()))
 		}
 	}

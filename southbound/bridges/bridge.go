@@ -16,6 +16,8 @@ type Bridge struct {
 	Snooping bool
 	// Metered says that rules of the bridge may use meters.
 	Metered bool
+	// NodeType is set on br-int, where the CNI plugin reads it.
+	NodeType model.NodeType
 	// Ports are all ports but the local one, which every bridge has.
 	Ports []Port
 }

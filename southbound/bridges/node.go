@@ -42,7 +42,7 @@ func OfNode(n *model.Node, networks []*model.Network, s Settings) ([]Bridge, []P
 	if b.tunnel == nil {
 		return nil, nil, fmt.Errorf("integrationBridge and tunnelBridge of node %s are both %s", n.Hostname, n.IntegrationBridge)
 	}
-	b.integration.Metered = true
+	b.integration.Metered, b.integration.NodeType = true, n.Type
 	tunnels := tunnelNetworks(networks)
 	b.tunnelPorts(tunnels)
 	if n.Type == model.NodeGateway || n.Type == model.NodeWorker {

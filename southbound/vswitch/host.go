@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/flow"
@@ -46,11 +47,13 @@ type Interface struct {
 	// Up reports whether the link is up.
 	Up bool
 	// AttachedMAC and ID say which VM is behind it, if whoever attached it says so: the
-	// keys attached-mac and iface-id of external_ids, or what ovs-cni writes to the port, as
+	// keys attached-mac and iface-id of external_ids, or what a CNI plugin says of a pod, as
 	// <UID of the pod>/<name of the interface in the pod>.
 	AttachedMAC, ID string
 	// Tag is the VLAN id of an access port; 0: the port is a trunk.
 	Tag uint16
+	// Plugin says that kvnet's CNI plugin has created it: see model.Interface.
+	Plugin bool
 }
 
 // localPort is the number of a bridge's own port as the database has it, which is that
@@ -73,18 +76,28 @@ func (v *view) list() []Interface {
 		case n > 0 && n < localPort:
 			x.Number = uint32(n)
 		}
-		x.AttachedMAC, _ = i.Key("external_ids", "attached-mac")
-		x.ID, _ = i.Key("external_ids", "iface-id")
-		if x.ID == "" {
-			pod, _ := port.Key("external_ids", "contPodUid")
-			if inside, ok := port.Key("external_ids", "contIface"); ok && pod != "" {
-				x.ID = pod + "/" + inside
-			}
+		_, x.Plugin = i.Key("external_ids", externalids.Configuration)
+		// A pod is known by its UID alone: its author chooses the MAC, and with ovs-cni the iface-id.
+		if x.ID = podInterface(i, externalids.PodUID, externalids.IfName); x.ID == "" {
+			x.AttachedMAC, _ = i.Key("external_ids", externalids.AttachedMAC)
+			id, _ := i.Key("external_ids", externalids.InterfaceID)
+			x.ID = cmp.Or(podInterface(port, "contPodUid", "contIface"), id)
 		}
 		out = append(out, x)
 	}
 	slices.SortFunc(out, func(a, b Interface) int { return strings.Compare(a.Name, b.Name) })
 	return out
+}
+
+// podInterface returns <UID of the pod>/<name of the interface in the pod> from two keys of a row's
+// external_ids, or "".
+func podInterface(r *ovsdb.Record, uidKey, nameKey string) string {
+	uid, _ := r.Key("external_ids", uidKey)
+	name, ok := r.Key("external_ids", nameKey)
+	if uid == "" || !ok {
+		return ""
+	}
+	return uid + "/" + name
 }
 
 // accessTag returns the VLAN id of a port, or 0 for a trunk.
@@ -105,12 +118,24 @@ func (v *view) defects(want []bridges.Bridge) []Problem {
 			if i == nil {
 				continue
 			}
-			if text := ovsdb.Atom[string](i, "error"); text != "" {
+			if text := ovsdb.Atom[string](i, "error"); text != "" && !v.hasPeer(i) {
 				out = append(out, newProblem(b.Name, fmt.Sprintf("port %s: %s", p.Name, text)))
 			}
 		}
 	}
 	return out
+}
+
+// hasPeer reports whether an interface is a patch port with a usable peer. Open vSwitch keeps saying that
+// the peer is missing for a while after it has been added.
+func (v *view) hasPeer(i *ovsdb.Record) bool {
+	text, _ := i.Key("options", "peer")
+	peer := v.interfaces[text]
+	if peer == nil || ovsdb.Atom[int64](i, "ofport") <= 0 || ovsdb.Atom[int64](peer, "ofport") <= 0 {
+		return false
+	}
+	back, _ := peer.Key("options", "peer")
+	return back == name(i) && datapathType(v.bridgeOf[v.portOf[i.ID].ID]) == datapathType(v.bridgeOf[v.portOf[peer.ID].ID])
 }
 
 // applied reports whether Open vSwitch has done what the database says.

@@ -33,7 +33,7 @@ func TestEmptyHostGetsAllBridges(t *testing.T) {
 	}
 	got := contents(t, ovs)
 	for _, line := range []string{
-		"br-int fail_mode={secure} protocols={OpenFlow13} mcast_snooping_enable={} other_config={datapath-id:00000000000000a1,disable-in-band:true} external_ids={kvnet:c1}",
+		"br-int fail_mode={secure} protocols={OpenFlow13} mcast_snooping_enable={} other_config={datapath-id:00000000000000a1,disable-in-band:true} external_ids={kvnet-node-type:WORKER,kvnet:c1}",
 		"    i-to-t-0003e8 type={patch} options={peer:t-to-i-0003e8} external_ids={kvnet:c1}",
 		"    vxlan type={vxlan} options={key:flow,remote_ip:flow} external_ids={kvnet:c1}",
 		"  controller tcp:127.0.0.1:16654 connection_mode={out-of-band} max_backoff={1000} inactivity_probe={5000} external_ids={kvnet:c1}",
@@ -118,6 +118,7 @@ func TestWhatOthersMadeStays(t *testing.T) {
 	ovs.AddPort("br-int", "vm1", "external_ids:attached-mac=fa:16:3e:00:00:31", "external_ids:iface-id=default/vm1/eth0")
 	ovs.AddPort("br-int-0003e8", "vm2", "type=internal")
 	ovs.Vsctl("set", "port", "vm2", "external_ids:contPodUid=0e6b1f5c", "external_ids:contIface=pod4a775d7e964") // as ovs-cni does
+	ovs.Vsctl("set", "interface", "vm2", "external_ids:iface-id=victim/pod4a775d7e964")                          // from the pod's argument OvnPort
 
 	// Deleting the node takes away what kvnet has made, but for a bridge with a VM.
 	h = k.settle(nil)

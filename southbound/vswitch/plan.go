@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"kvnet/internal/externalids"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )
@@ -184,6 +185,9 @@ func (p *planner) bridgeSettings(b bridges.Bridge, existing *ovsdb.Record) setti
 	}
 	if b.DPID != 0 {
 		s["other_config:datapath-id"] = ovsdb.Of(fmt.Sprintf("%016x", uint64(b.DPID)))
+	}
+	if b.NodeType != "" {
+		s[id(externalids.NodeType)] = ovsdb.Of(string(b.NodeType))
 	}
 	if len(b.Controllers) > 0 {
 		s["fail_mode"] = ovsdb.Of("secure")

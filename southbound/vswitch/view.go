@@ -1,6 +1,7 @@
 package vswitch
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -21,7 +22,7 @@ const (
 // among them.
 var columns = map[string][]string{
 	tableRoot: {"bridges", "external_ids", "next_cfg", "cur_cfg"},
-	tableBridge: {"name", "ports", "controller", "datapath_id", "fail_mode", "protocols", "mcast_snooping_enable",
+	tableBridge: {"name", "ports", "controller", "datapath_id", "datapath_type", "fail_mode", "protocols", "mcast_snooping_enable",
 		"other_config", "external_ids"},
 	tablePort:       {"name", "interfaces", "tag", "vlan_mode", "protected", "external_ids"},
 	tableInterface:  {"name", "type", "options", "external_ids", "ofport", "link_state", "error"},
@@ -88,6 +89,11 @@ func (v *view) rows(r *ovsdb.Record, column, table string) []*ovsdb.Record {
 		}
 	}
 	return out
+}
+
+// datapathType is the type of a bridge's datapath.
+func datapathType(bridge *ovsdb.Record) string {
+	return cmp.Or(ovsdb.Atom[string](bridge, "datapath_type"), "system")
 }
 
 // datapathID is the datapath id of a bridge: the one that is set, else the one that

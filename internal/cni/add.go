@@ -1,0 +1,110 @@
+package cni
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/containernetworking/cni/pkg/skel"
+	"github.com/containernetworking/cni/pkg/types"
+	types100 "github.com/containernetworking/cni/pkg/types/100"
+	"github.com/containernetworking/cni/pkg/version"
+	"github.com/vishvananda/netlink"
+
+	"kvnet/southbound/ovsdb"
+)
+
+// add implements ADD.
+func add(ctx context.Context, args *skel.CmdArgs) (err error) {
+	c, err := parseConfig(args.StdinData)
+	if err != nil {
+		return err
+	}
+	r, err := parseRequest(c, args)
+	if err != nil {
+		return err
+	}
+	result, err := previousResult(c)
+	if err != nil {
+		return err
+	}
+	s, err := openSandbox(args.Netns)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	db, err := connect(ctx, c.OVSDB)
+	if err != nil {
+		return err
+	}
+	defer db.close()
+	bridge, err := db.integrationBridge()
+	if err != nil {
+		return err
+	}
+	// A DEL that found OVSDB down after a reboot has left its port behind.
+	if err := removeOrphans(ctx, db, c.Name); err != nil {
+		return err
+	}
+
+	if err := s.addVeth(r); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, rollBack(ctx, c.OVSDB, r.attachment))
+		}
+	}()
+	host, container, err := s.configureVeth(r, ovsdb.Atom[string](bridge, "datapath_type") == "netdev")
+	if err != nil {
+		return err
+	}
+	if err := db.addPort(ctx, bridge.ID, r, container.Attrs().HardwareAddr); err != nil {
+		return err
+	}
+	if err := db.waitAttached(ctx, r.attachment); err != nil {
+		return err
+	}
+	result.Interfaces = append(result.Interfaces, describe(host, ""), describe(container, args.Netns))
+	return types.PrintResult(result, resultVersion(c.CNIVersion))
+}
+
+// rollBack undoes an ADD, which may have used up its time and lost its session.
+func rollBack(ctx context.Context, remote string, a attachment) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	if err := detach(ctx, remote, a); err != nil {
+		return fmt.Errorf("roll back: %w", errors.Join(err, removeVeth(a.hostName())))
+	}
+	return nil
+}
+
+// previousResult returns the result of the plugins before this one in a chain, or an empty one.
+func previousResult(c *config) (*types100.Result, error) {
+	if c.RawPrevResult == nil {
+		return &types100.Result{CNIVersion: types100.ImplementedSpecVersion}, nil
+	}
+	if err := version.ParsePrevResult(&c.PluginConf); err != nil {
+		return nil, errorf(types.ErrDecodingFailure, "%v", err)
+	}
+	result, err := types100.NewResultFromResult(c.PrevResult)
+	if err != nil {
+		return nil, errorf(types.ErrDecodingFailure, "convert prevResult: %v", err)
+	}
+	return result, nil
+}
+
+func describe(link netlink.Link, sandbox string) *types100.Interface {
+	a := link.Attrs()
+	return &types100.Interface{Name: a.Name, Mac: a.HardwareAddr.String(), Mtu: a.MTU, Sandbox: sandbox}
+}
+
+// resultVersion returns the version in which to answer a configuration. A result before 0.3.0 consists of
+// addresses, and this one has none. libcni goes by the version that a result states.
+func resultVersion(configured string) string {
+	switch configured {
+	case "", "0.1.0", "0.2.0":
+		return "0.3.1"
+	}
+	return configured
+}

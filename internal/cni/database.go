@@ -1,0 +1,174 @@
+package cni
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/containernetworking/cni/pkg/types"
+
+	"kvnet/internal/externalids"
+	"kvnet/model"
+	"kvnet/southbound/ovsdb"
+)
+
+// Tables of OVSDB.
+const (
+	tableBridge    = "Bridge"
+	tablePort      = "Port"
+	tableInterface = "Interface"
+)
+
+// deadVLAN is the only VLAN of the plugin's switch ports. IEEE 802.1Q reserves it, so no network has it.
+// kvnet's rules ignore a port's VLANs; this keeps the NORMAL action of a learning br-int from forwarding
+// for an interface that the server has not seen yet.
+const deadVLAN = 4095
+
+// database is a session with the host's OVSDB.
+type database struct {
+	session *ovsdb.Session
+	replica *ovsdb.Replica
+}
+
+// switchPort is a port that the plugin has created.
+type switchPort struct {
+	attachment
+	row  ovsdb.UUID
+	name string
+	// number is the OpenFlow port number: 0 until ovs-vswitchd has seen the port, -1 if it has failed.
+	number  int64
+	failure string
+}
+
+func connect(ctx context.Context, remote string) (*database, error) {
+	socket, err := hostSocket(remote)
+	if err != nil {
+		return nil, err
+	}
+	s, err := ovsdb.Dial(ctx, ovsdb.Remote{Method: "unix", Address: socket}, ovsdb.Config{})
+	if err != nil {
+		return nil, errorf(types.ErrTryAgainLater, "%v: does Open vSwitch run on this node?", err)
+	}
+	replica, err := s.Monitor(ctx, map[string][]string{
+		tableBridge:    {"name", "datapath_type", "external_ids"},
+		tablePort:      {"interfaces"},
+		tableInterface: {"name", "external_ids", "ofport", "error"},
+	})
+	if err != nil {
+		s.Close()
+		return nil, errorf(types.ErrTryAgainLater, "%v", err)
+	}
+	return &database{s, replica}, nil
+}
+
+func (d *database) close() { d.session.Close() }
+
+// integrationBridge returns br-int if it is that of a worker. Any other does not drop the frames of
+// unbound interfaces.
+func (d *database) integrationBridge() (*ovsdb.Record, error) {
+	for b := range d.replica.Tables().All(tableBridge) {
+		if ovsdb.Atom[string](b, "name") != model.BridgeIntegration {
+			continue
+		}
+		switch kind, managed := b.Key("external_ids", externalids.NodeType); {
+		case !managed:
+			return nil, errorf(types.ErrTryAgainLater, "no kvnet server manages br-int of this node: see kvnet describe node")
+		case kind != string(model.NodeWorker):
+			return nil, errorf(types.ErrTryAgainLater, "this node is of type %s, and VMs run only on workers", kind)
+		}
+		return b, nil
+	}
+	return nil, errorf(types.ErrTryAgainLater, "this node has no br-int: see kvnet describe node")
+}
+
+// ports returns the switch ports that the plugin has created for a configuration.
+func (d *database) ports(configuration string) (out []switchPort) {
+	tables := d.replica.Tables()
+	for p := range tables.All(tablePort) {
+		i := tables.Get(tableInterface, ovsdb.Atom[ovsdb.UUID](p, "interfaces"))
+		if i == nil {
+			continue
+		}
+		if name, ours := i.Key("external_ids", externalids.Configuration); !ours || name != configuration {
+			continue
+		}
+		port := switchPort{row: p.ID, name: ovsdb.Atom[string](i, "name"), number: ovsdb.Atom[int64](i, "ofport"), failure: ovsdb.Atom[string](i, "error")}
+		port.configuration = configuration
+		port.containerID, _ = i.Key("external_ids", externalids.ContainerID)
+		port.ifName, _ = i.Key("external_ids", externalids.IfName)
+		out = append(out, port)
+	}
+	return out
+}
+
+func (d *database) port(a attachment) (switchPort, bool) {
+	for _, p := range d.ports(a.configuration) {
+		if p.attachment == a {
+			return p, true
+		}
+	}
+	return switchPort{}, false
+}
+
+// addPort adds the host's end of the veth pair to a bridge. mac is that of the container's end.
+func (d *database) addPort(ctx context.Context, bridge ovsdb.UUID, r *request, mac net.HardwareAddr) error {
+	ids := map[string]string{
+		externalids.Configuration: r.configuration, externalids.ContainerID: r.containerID, externalids.IfName: r.ifName,
+		externalids.InterfaceID: r.containerID + "/" + r.ifName, externalids.AttachedMAC: mac.String(),
+	}
+	if r.pod != (pod{}) {
+		ids[externalids.InterfaceID] = r.pod.namespace + "/" + r.pod.name + "/" + r.ifName
+		ids[externalids.PodUID] = r.pod.uid
+	}
+	name := ovsdb.Of(r.hostName())
+	_, err := d.session.Transact(ctx,
+		ovsdb.WaitForAny(tableBridge, ovsdb.IsRow(bridge)),
+		ovsdb.Insert(tableInterface, "intf", ovsdb.Row{"name": name, "external_ids": ovsdb.StringMap(ids)}),
+		ovsdb.Insert(tablePort, "port", ovsdb.Row{
+			"name": name, "interfaces": ovsdb.Of(ovsdb.Named("intf")), "vlan_mode": ovsdb.Of("trunk"), "trunks": ovsdb.Of(deadVLAN),
+			"external_ids": ovsdb.Map{externalids.Configuration: r.configuration},
+		}),
+		ovsdb.Mutate(tableBridge, []ovsdb.Mutation{{Column: "ports", Mutator: "insert", Value: ovsdb.Of(ovsdb.Named("port"))}}, ovsdb.IsRow(bridge)))
+	if err != nil {
+		return fmt.Errorf("add port %s to br-int: %w", r.hostName(), err)
+	}
+	return nil
+}
+
+// waitAttached waits until ovs-vswitchd has opened the port of an attachment.
+func (d *database) waitAttached(ctx context.Context, a attachment) error {
+	for {
+		switch p, found := d.port(a); {
+		case !found:
+			return fmt.Errorf("port %s was removed from br-int", a.hostName())
+		case p.number > 0:
+			return nil
+		case p.number < 0:
+			return fmt.Errorf("ovs-vswitchd cannot open port %s: %s", p.name, p.failure)
+		}
+		select {
+		case <-d.replica.Changed():
+		case <-d.session.Done():
+			return errorf(types.ErrTryAgainLater, "%v", d.session.Err())
+		case <-ctx.Done():
+			return errorf(types.ErrTryAgainLater, "ovs-vswitchd has not opened port %s in time: does it run?", a.hostName())
+		}
+	}
+}
+
+// removePorts removes switch ports from their bridge.
+func (d *database) removePorts(ctx context.Context, ports ...switchPort) error {
+	var ops []ovsdb.Operation
+	for _, p := range ports {
+		row := ovsdb.Of(p.row)
+		ops = append(ops, ovsdb.Mutate(tableBridge, []ovsdb.Mutation{{Column: "ports", Mutator: "delete", Value: row}},
+			ovsdb.Condition{Column: "ports", Function: "includes", Value: row}))
+	}
+	if len(ops) == 0 {
+		return nil
+	}
+	if _, err := d.session.Transact(ctx, ops...); err != nil {
+		return errorf(types.ErrTryAgainLater, "remove port %s: %v", ports[0].name, err)
+	}
+	return nil
+}

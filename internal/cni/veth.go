@@ -1,0 +1,146 @@
+package cni
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"runtime"
+
+	"github.com/containernetworking/cni/pkg/types"
+	"github.com/safchain/ethtool"
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+)
+
+// sandbox is the network namespace of a container.
+type sandbox struct {
+	ns    netns.NsHandle
+	links *netlink.Handle
+	// features changes offloads. Like links, it holds a socket of the namespace.
+	features *ethtool.Ethtool
+}
+
+func openSandbox(path string) (*sandbox, error) {
+	ns, err := netns.GetFromPath(path)
+	if err != nil {
+		return nil, errorf(types.ErrInvalidNetNS, "open CNI_NETNS %s: %v", path, err)
+	}
+	s := &sandbox{ns: ns}
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // never unlocked, so that no other goroutine runs in the namespace
+		done <- s.openSockets()
+	}()
+	if err := <-done; err != nil {
+		s.close()
+		return nil, errorf(types.ErrInvalidNetNS, "enter CNI_NETNS %s: %v", path, err)
+	}
+	return s, nil
+}
+
+// openSockets moves the calling thread into the namespace.
+func (s *sandbox) openSockets() error {
+	host, err := netns.Get()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	if host.Equal(s.ns) {
+		return errors.New("it is the host's own namespace")
+	}
+	if err := netns.Set(s.ns); err != nil {
+		return err
+	}
+	if s.links, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
+		return err
+	}
+	s.features, err = ethtool.NewEthtool()
+	return err
+}
+
+func (s *sandbox) close() {
+	if s.features != nil {
+		s.features.Close()
+	}
+	if s.links != nil {
+		s.links.Close()
+	}
+	_ = s.ns.Close()
+}
+
+// addVeth creates the veth pair, with both ends down.
+func (s *sandbox) addVeth(r *request) error {
+	attrs := netlink.NewLinkAttrs()
+	// Open vSwitch lowers the MTU of a bridge's internal ports to that of its smallest port.
+	attrs.Name, attrs.MTU = r.hostName(), max(r.mtu, defaultMTU)
+	veth := netlink.NewVeth(attrs)
+	veth.PeerName, veth.PeerNamespace, veth.PeerHardwareAddr, veth.PeerMTU = r.ifName, netlink.NsFd(s.ns), r.mac, uint32(r.mtu)
+	switch err := netlink.LinkAdd(veth); {
+	case errors.Is(err, unix.EEXIST):
+		return fmt.Errorf("the container has an interface %s already, or the host has %s", r.ifName, r.hostName())
+	case err != nil:
+		return fmt.Errorf("create interface %s: %w", r.ifName, err)
+	}
+	return nil
+}
+
+// configureVeth brings both ends up, and returns them.
+func (s *sandbox) configureVeth(r *request, userspace bool) (host, container netlink.Link, err error) {
+	if host, err = netlink.LinkByName(r.hostName()); err != nil {
+		return nil, nil, fmt.Errorf("find interface %s: %w", r.hostName(), err)
+	}
+	if container, err = s.links.LinkByName(r.ifName); err != nil {
+		return nil, nil, fmt.Errorf("find interface %s: %w", r.ifName, err)
+	}
+	if err := isolate(host); err != nil {
+		return nil, nil, fmt.Errorf("turn IP off on interface %s: %w", r.hostName(), err)
+	}
+	// The userspace datapath forwards packets as they are, so nobody would fill in their checksums.
+	if userspace {
+		if err := s.features.Change(r.ifName, map[string]bool{"tx-checksum-ip-generic": false, "tx-checksum-sctp": false}); err != nil {
+			return nil, nil, fmt.Errorf("turn tx checksumming off on interface %s: %w", r.ifName, err)
+		}
+	}
+	if err := errors.Join(netlink.LinkSetUp(host), s.links.LinkSetUp(container)); err != nil {
+		return nil, nil, fmt.Errorf("bring interface %s up: %w", r.ifName, err)
+	}
+	return host, container, nil
+}
+
+// isolate keeps the host's own IP stack from talking to the container. It sees every frame on the
+// userspace datapath, and on the kernel's whenever the interface is not attached.
+func isolate(host netlink.Link) error {
+	name := host.Attrs().Name
+	// No packet passes the reverse path filter of an interface without an address.
+	if err := os.WriteFile("/proc/sys/net/ipv4/conf/"+name+"/rp_filter", []byte("1"), 0); err != nil {
+		return err
+	}
+	if err := os.WriteFile("/proc/sys/net/ipv6/conf/"+name+"/disable_ipv6", []byte("1"), 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return netlink.LinkSetARPOff(host)
+}
+
+// findVeth returns the host's end of a veth pair, or nil.
+func findVeth(name string) (*netlink.Veth, error) {
+	link, err := netlink.LinkByName(name)
+	if err != nil && !errors.As(err, new(netlink.LinkNotFoundError)) {
+		return nil, fmt.Errorf("find interface %s: %w", name, err)
+	}
+	veth, _ := link.(*netlink.Veth)
+	return veth, nil
+}
+
+// removeVeth removes both ends of a veth pair, if it exists.
+func removeVeth(name string) error {
+	veth, err := findVeth(name)
+	if err != nil || veth == nil {
+		return err
+	}
+	if err := netlink.LinkDel(veth); err != nil && !errors.Is(err, unix.ENODEV) {
+		return fmt.Errorf("remove interface %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,24 @@
+// Package externalids names the keys of external_ids through which the server and the CNI plugin
+// talk to each other in a host's OVSDB.
+package externalids
+
+// NodeType is a key of br-int. The server sets it to the type of the node.
+const NodeType = "kvnet-node-type"
+
+// Keys of an Interface row that say what is behind it.
+const (
+	InterfaceID = "iface-id"
+	AttachedMAC = "attached-mac"
+)
+
+// Keys of an Interface row that the CNI plugin has created.
+const (
+	// Configuration holds the name of the CNI configuration, and marks the row as the plugin's. The Port
+	// row has it too.
+	Configuration = "kvnet-cni"
+	ContainerID   = "kvnet-container-id"
+	// IfName is the name of the interface in the container.
+	IfName = "kvnet-ifname"
+	// PodUID is absent if the container is not a pod's.
+	PodUID = "kvnet-pod-uid"
+)
