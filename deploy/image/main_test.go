@@ -3,30 +3,105 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"fmt"
 	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/registry"
+	"github.com/google/go-containerregistry/pkg/v1/compare"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
+
+	"kvnet/internal/testns"
 )
+
+func TestMain(m *testing.M) { testns.Main(m) }
+
+// testOptions describe the image of a small binary.
+func testOptions(t *testing.T, name string, push bool) options {
+	t.Helper()
+	dir := t.TempDir()
+	o := options{binary: filepath.Join(dir, "kvnet"), arch: "arm64", version: "v1.0.0", name: name, out: filepath.Join(dir, "image.tar"), push: push}
+	if err := os.WriteFile(o.binary, []byte("\x7fELF"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
 
 // made is the archive of the image of a binary.
 func made(t *testing.T) string {
 	t.Helper()
-	dir := t.TempDir()
-	binary, out := filepath.Join(dir, "kvnet"), filepath.Join(dir, "image.tar")
-	err := os.WriteFile(binary, []byte("\x7fELF"), 0o600)
-	if err == nil {
-		err = write(binary, "arm64", "v1.0.0", out)
+	o := testOptions(t, "localhost/kvnet:latest", false)
+	if err := run(t.Context(), o); err != nil {
+		t.Fatal(err)
 	}
+	return o.out
+}
+
+func TestPushUploadsTheImageWithDockersCredentials(t *testing.T) {
+	backend := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if user, password, _ := r.BasicAuth(); user != "alice" || password != "secret" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		backend.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	host, config := server.Listener.Addr().String(), t.TempDir()
+	t.Setenv("HOME", config)
+	t.Setenv("DOCKER_CONFIG", config)
+	login := func(password string) {
+		text := fmt.Appendf(nil, `{"auths":{%q:{"username":"alice","password":%q}}}`, host, password)
+		if err := os.WriteFile(filepath.Join(config, "config.json"), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o := testOptions(t, host+"/team/kvnet:v1", true)
+
+	login("wrong")
+	if err := run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "401") {
+		t.Errorf("push with a wrong password: %v", err)
+	}
+	login("secret")
+	if err := run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	tag, err := name.NewTag(o.name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return out
+	pulled, err := remote.Image(tag, remote.WithAuth(&authn.Basic{Username: "alice", Password: "secret"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	archived, err := tarball.ImageFromPath(o.out, &tag)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := compare.Images(pulled, archived); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestPushNeedsARegistry(t *testing.T) {
+	for _, name := range []string{"kvnet", "team/kvnet:v1", "localhost/kvnet:latest"} {
+		if err := run(t.Context(), testOptions(t, name, true)); err == nil || !strings.Contains(err.Error(), "no registry") {
+			t.Errorf("push of %s: %v", name, err)
+		}
+	}
 }
 
 func TestTheSameBinaryGivesTheSameImage(t *testing.T) {
@@ -46,7 +121,7 @@ func TestTheImageHasTheBinaryAndNothingElse(t *testing.T) {
 		t.Error(err)
 	}
 	c, err := img.ConfigFile()
-	if err != nil || c.OS != "linux" || c.Architecture != "arm64" || !slices.Equal(c.Config.Entrypoint, []string{"/kvnet"}) {
+	if err != nil || c.OS != "linux" || c.Architecture != "arm64" || !slices.Equal(c.Config.Entrypoint, []string{"/kvnet"}) || !slices.Equal(c.Config.Env, []string{"PATH=/"}) {
 		t.Errorf("configuration %+v, %v", c, err)
 	}
 	files := tar.NewReader(mutate.Extract(img))
