@@ -1,0 +1,8 @@
+apiVersion: v2
+name: kvnet
+description: Networks, routers, floating IPs, load balancers and security groups for KubeVirt VMs on Open vSwitch
+type: application
+version: 0.1.0
+# Agents authenticate with the node name in their tokens, and the chart has a ValidatingAdmissionPolicy.
+kubeVersion: ">=1.30.0-0"
+keywords: [kubevirt, networking, openvswitch]

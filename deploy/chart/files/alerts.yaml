@@ -1,0 +1,80 @@
+# Prometheus alerting rules. They expect the jobs kvnet (servers) and kvnet-agent.
+groups:
+- name: kvnet
+  rules:
+  - alert: KvnetNoLeader
+    expr: absent(kvnet_leading == 1)
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: No kvnet server is the leader.
+      description: Running VMs keep their traffic, but changes, DHCP and failover wait. Run `kvnet cluster members`.
+  - alert: KvnetTargetDown
+    expr: up{job=~"kvnet|kvnet-agent"} == 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.job }} on {{ $labels.instance }} cannot be scraped."
+      description: Check the pod and its node.
+  - alert: KvnetStoreNoQuorum
+    expr: kvnet_store_quorum == 0
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: The server on {{ $labels.instance }} sees no quorum.
+      description: It refuses writes. Restart the missing servers, or fix the network between them.
+  - alert: KvnetStoreAlmostFull
+    expr: kvnet_store_used_bytes / kvnet_store_quota_bytes > 0.8
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The store on {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota.
+      description: Writes fail at the quota. Delete unused objects.
+  - alert: KvnetDiskAlmostFull
+    expr: kvnet_store_disk_free_bytes < 512 * 1024 * 1024
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The server on {{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space.
+      description: Writes fail below 128 MiB. Free some space.
+  - alert: KvnetNodeNotComplete
+    expr: kvnet_nodes{state!="COMPLETE"} > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $value }} {{ $labels.type }} nodes are {{ $labels.state }}."
+      description: Run `kvnet get nodes` and `kvnet describe node NAME`.
+  - alert: KvnetRulesRejected
+    expr: increase(kvnet_refusals_total[15m]) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: A switch rejected rules.
+      description: Run `kvnet check`.
+  - alert: KvnetRecomputeDiffers
+    expr: kvnet_recompute_differences > 0
+    labels: {severity: warning}
+    annotations:
+      summary: A full recomputation of the rules differed from the incremental one.
+      description: This is a bug in kvnet. Report it with the output of `kvnet support-bundle`.
+  - alert: KvnetCertificateNotRenewed
+    # Agents renew after half of the lifetime, which is 15 days by default.
+    expr: (kvnet_agent_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: The certificate of {{ $labels.instance }} expires within a week.
+      description: Its switches cannot reconnect after that. Read the agent's log.
+  - alert: KvnetAgentTaskFailing
+    expr: kvnet_agent_task_failing > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The agent on {{ $labels.instance }} fails at its task {{ $labels.task }}.
+      description: Run `kvnet describe node NAME`, or read the agent's log.
+  - alert: KvnetConntrackZoneAlmostFull
+    expr: kvnet_agent_conntrack_entries / (kvnet_agent_conntrack_limit > 0) > 0.9
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Conntrack zone {{ $labels.zone }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full.
+      description: New connections of its network or router fail at the limit. Raise conntrack-zone-limit if the load is legitimate.

@@ -1,0 +1,89 @@
+{{- $agents := .Values.agents }}
+{{- $settings := dict
+  "server" (printf "kvnet-servers.%s.svc:%v" .Release.Namespace .Values.ports.enrollment)
+  "service-account-token-file" "/etc/kvnet-agent/token"
+  "state-dir" $agents.stateDir
+  "ovs-run-dir" "/host/ovs"
+  "cni-bin-dir" "/host/cni"
+  "metrics-listen" (printf "%s:%v" (include "kvnet.metricsHost" .) .Values.ports.agentMetrics) }}
+{{- range $flag, $_ := $agents.settings }}
+{{- if hasKey $settings $flag }}
+{{- fail (printf "agents.settings.%s: the chart sets this flag from other values" $flag) }}
+{{- end }}
+{{- end -}}
+
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: kvnet-agent
+  namespace: {{ .Release.Namespace }}
+  labels:
+    app.kubernetes.io/name: kvnet-agent
+    {{- include "kvnet.labels" . | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: kvnet-agent}
+  # Traffic does not depend on a running agent.
+  updateStrategy:
+    rollingUpdate: {maxUnavailable: 50%}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: kvnet-agent, app.kubernetes.io/part-of: kvnet}
+    spec:
+      {{- include "kvnet.pod" . | nindent 6 }}
+      serviceAccountName: kvnet-agent
+      priorityClassName: system-node-critical
+      nodeSelector: {{- toYaml $agents.nodeSelector | nindent 8 }}
+      tolerations: {{- toYaml $agents.tolerations | nindent 6 }}
+      containers:
+      - name: agent
+        {{- include "kvnet.image" . | nindent 8 }}
+        args: [agent]
+        env:
+        {{- include "kvnet.env" $settings | trim | nindent 8 }}
+        {{- include "kvnet.env" $agents.settings | trim | nindent 8 }}
+        {{- if .Values.metrics.expose }}
+        ports:
+        - {name: metrics, containerPort: {{ .Values.ports.agentMetrics }}}
+        {{- end }}
+        livenessProbe:
+          httpGet: {host: 127.0.0.1, port: {{ .Values.ports.agentMetrics }}, path: /livez}
+          timeoutSeconds: 5
+          failureThreshold: 6
+        readinessProbe:
+          httpGet: {host: 127.0.0.1, port: {{ .Values.ports.agentMetrics }}, path: /readyz}
+          periodSeconds: 5
+          timeoutSeconds: 3
+        resources: {{- toYaml $agents.resources | nindent 10 }}
+        securityContext:
+          runAsUser: 0
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          # NET_ADMIN is for nftables; the others are for an Open vSwitch that runs as another user.
+          capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN, DAC_OVERRIDE]}
+          seccompProfile: {type: RuntimeDefault}
+        volumeMounts:
+        # Open vSwitch reads these files, so the path is the host's.
+        - {name: state, mountPath: {{ quote $agents.stateDir }}}
+        - {name: ovs, mountPath: /host/ovs}
+        - {name: cni, mountPath: /host/cni}
+        - {name: token, mountPath: /etc/kvnet-agent, readOnly: true}
+      volumes:
+      - name: state
+        hostPath: {path: {{ quote $agents.stateDir }}, type: DirectoryOrCreate}
+      - name: ovs
+        hostPath: {path: {{ quote $agents.ovsRunDir }}, type: DirectoryOrCreate}
+      - name: cni
+        hostPath: {path: {{ quote $agents.cniBinDir }}, type: DirectoryOrCreate}
+      - name: token
+        projected:
+          sources:
+          - serviceAccountToken: {path: token, audience: kvnet, expirationSeconds: 3600}
+---
+# The servers write their CA here for the agents. The chart sets no data, so upgrades leave it alone.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kvnet-ca
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "kvnet.labels" . | nindent 4 }}

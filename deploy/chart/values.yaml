@@ -1,0 +1,95 @@
+image:
+  # `make image` builds this name; `make image IMAGE=REGISTRY/kvnet:TAG PUSH=1` pushes another.
+  repository: localhost/kvnet
+  tag: latest
+  pullPolicy: IfNotPresent
+  # Names of Secrets in the release's namespace.
+  pullSecrets: []
+
+# Nodes that run routers instead of VMs, selected by `nodes`, `nodeSelector` or both. kvnet moves
+# `interface` into a bridge, so it must have no IP address. `network` names the physical network.
+gateways: []
+# - {nodes: [gw1, gw2], network: outside, interface: eth1}
+
+# Interfaces to physical networks, for VMs in FLAT and VLAN networks. An entry without `nodes`
+# and `nodeSelector` applies to all nodes.
+uplinks: []
+# - {nodeSelector: {rack: a}, network: lan, interface: eth2}
+
+# Namespaces, besides the release's, whose NetworkAttachmentDefinitions may define ONOS-style
+# networks. Their authors can choose any segment or VLAN. "*" is all namespaces.
+legacyNamespaces: []
+
+# Also use OpenFlow and OVSDB without TLS. Only for the move from deploy/base, or for nodes without an agent.
+plaintext: false
+
+# A Secret of your own with the keys gossip-key and users, and optionally username and password for
+# `kubectl exec`. Required with `helm template` and Argo CD, which would generate new keys each time.
+existingSecret: ""
+
+rest:
+  # Serve REST over HTTPS.
+  tls: true
+  # A kubernetes.io/tls Secret of your own, valid for kvnet.NAMESPACE.svc. By default one is generated.
+  existingSecret: ""
+  # More DNS names for the generated certificate.
+  dnsNames: []
+
+servers:
+  # A server runs on each node that has this label. One or three are usual.
+  nodeLabel: node-role.kubernetes.io/control-plane
+  # Node names to use instead of nodeLabel.
+  nodes: []
+  # The directory of the store on those nodes.
+  dataDir: /var/lib/kvnet
+  # Flags of `kvnet server`, such as {log-level: debug}.
+  settings: {}
+  tolerations:
+  - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
+  - {key: CriticalAddonsOnly, operator: Exists}
+  - {key: kvnet.io/gateway, operator: Exists, effect: NoSchedule}
+  resources:
+    requests: {cpu: 200m, memory: 256Mi}
+    limits: {memory: 2Gi}
+
+agents:
+  # Host directories: Open vSwitch's sockets, the node's key and certificate, and the CNI plugins.
+  ovsRunDir: /var/run/openvswitch
+  stateDir: /var/lib/openvswitch/kvnet
+  cniBinDir: /opt/cni/bin
+  # Flags of `kvnet agent`, such as {conntrack-zone-limit: "10%"}.
+  settings: {}
+  # Pods on a node without an agent can send packets to the tunnel endpoints.
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations:
+  - {operator: Exists}
+  resources:
+    requests: {cpu: 10m, memory: 48Mi}
+    limits: {memory: 256Mi}
+
+# Ports on the nodes. Gossip and store avoid those of MetalLB and of Kubernetes' etcd.
+ports:
+  rest: 8181
+  gossip: 8182
+  store: 8183
+  enrollment: 8184
+  ovsdb: 6651
+  openflow: 6654
+  serverMetrics: 9300
+  agentMetrics: 9301
+
+crds:
+  # Install and upgrade the CustomResourceDefinitions. `helm uninstall` keeps them.
+  enabled: true
+
+admissionPolicy:
+  # Refuse NetworkAttachmentDefinitions outside the legacy namespaces that attach other plugins to kvnet's bridges.
+  enabled: true
+
+metrics:
+  # Serve metrics on the nodes' addresses, without authentication. If false, only on loopback.
+  expose: true
+  # A PodMonitor and a PrometheusRule for the Prometheus Operator, and a ConfigMap for Grafana's dashboard sidecar.
+  podMonitor: {enabled: false, labels: {}}
+  alerts: {enabled: false, labels: {}}
+  dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}

@@ -1,0 +1,5 @@
+apiVersion: v2
+name: kvnet-cleanup
+description: Removes what kvnet made on the nodes, which stops all traffic of its VMs
+type: application
+version: 0.1.0
