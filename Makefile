@@ -41,12 +41,14 @@ help: ## List the targets
 build: ## Build the static binary bin/kvnet
 	$(GOBUILD) -o bin/kvnet ./cmd/kvnet
 
-ARCH ?= $(shell $(GO) env GOARCH)
+ARCH  ?= $(shell $(GO) env GOARCH)
+IMAGE ?= localhost/kvnet:latest
 
 .PHONY: image
-image: ## Build a reproducible container image in bin/ (ARCH=arm64)
+image: ## Build a reproducible container image in bin/ (ARCH=arm64, IMAGE=name:tag, PUSH=1)
 	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/kvnet ./cmd/kvnet
-	$(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -arch $(ARCH) -version '$(VERSION)' -out bin/kvnet-image-$(ARCH).tar
+	$(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -arch $(ARCH) -version '$(VERSION)' -out bin/kvnet-image-$(ARCH).tar \
+		-name '$(IMAGE)' -push=$(or $(PUSH),false)
 
 .PHONY: build-race
 build-race: deps
@@ -194,8 +196,26 @@ kubernetes: deps
 	@integration/kubernetes/build
 
 .PHONY: test-kubernetes
-test-kubernetes: root kubernetes build ## Test against a real kube-apiserver (needs micromamba)
+test-kubernetes: test-apiserver test-kubelets ## Run test-apiserver and test-kubelets (needs micromamba)
+
+.PHONY: test-apiserver
+test-apiserver: root kubernetes build ## Test against a real kube-apiserver
 	$(GOTEST) -timeout 30m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
+
+.PHONY: kubelets
+kubelets: root deps image
+	@.ci/deps openssl iptables nft qemu-system-x86_64
+	@integration/kubernetes/build nodes
+
+# The last release without the chart. A test moves its deploy/base to the chart.
+BEFORE_CHART := 5e669ac
+
+.PHONY: test-kubelets
+test-kubelets: kubelets ## Test the Helm chart under real kubelets
+	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
+		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
+	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin
+	$(GOTEST) -timeout 90m -v ./integration/kubernetes/kubelets -kubelets $(TESTFLAGS)
 
 # Runs a command beside an empty server, both in a network namespace of their own.
 LIVE := $(GO) run ./integration/api/live -binary bin/kvnet

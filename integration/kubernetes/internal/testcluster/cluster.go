@@ -1,0 +1,199 @@
+// Package testcluster drives the cluster script from tests: a Kubernetes cluster with real kubelets
+// and Open vSwitch, confined to namespaces. KubeVirt and Multus do not run there; VM makes their
+// API writes and CNI calls.
+package testcluster
+
+import (
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"kvnet/integration/netns"
+)
+
+var (
+	enabled  = flag.Bool("kubelets", false, "run the tests that need real kubelets")
+	existing = flag.String("cluster", "", "folder (RUN) of a running cluster to use and keep, instead of starting one")
+)
+
+// ExternalIP is the address of Cluster.External, in 203.0.113.0/24. Every node's eth1 leads there.
+var ExternalIP = netip.MustParseAddr("203.0.113.1")
+
+// Cluster is a running cluster. Its Shell runs on the hub, as the cluster's administrator.
+type Cluster struct {
+	Shell
+	// Dir holds the files and logs of the cluster.
+	Dir string
+	// Nodes are the node names. Those that start with cp have a control plane's label and taint.
+	Nodes []string
+	// External is the hub's network namespace, which acts as a host outside the cluster.
+	External *netns.NS
+}
+
+// Start starts a cluster that ends with the test, and imports the image of `make image`. With
+// -cluster it uses that cluster instead, and skips the test if its nodes differ.
+func Start(t testing.TB, nodes ...string) *Cluster {
+	t.Helper()
+	if !*enabled && *existing == "" {
+		t.Skip("make test-kubernetes runs this")
+	}
+	c := &Cluster{Dir: *existing, Nodes: nodes}
+	if c.Dir == "" {
+		var err error
+		// t.TempDir can be too long for the sockets in it.
+		if c.Dir, err = os.MkdirTemp("", "kvnet-k8s."); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Shell = Shell{root: repository(t), dir: c.Dir, prefix: []string{"in"}}
+	if *existing == "" {
+		c.do(t, append([]string{"up"}, nodes...)...)
+		t.Cleanup(func() { c.do(t, "down") })
+	} else if has := strings.Fields(readFile(t, c.Dir+"/nodes")); !slices.Equal(has, nodes) {
+		t.Skipf("this test needs the nodes %v, and the cluster has %v", nodes, has)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			c.LogState(t)
+		}
+	})
+	c.External = link(t, "/proc/"+readFile(t, c.Dir+"/pid")+"/ns/net")
+	c.Import(t, "bin/kvnet-image-"+runtime.GOARCH+".tar")
+	return c
+}
+
+// repository finds the root of the repository above the test's directory.
+func repository(t testing.TB) string {
+	t.Helper()
+	dir, err := os.Getwd()
+	for ; err == nil && dir != "/"; dir = filepath.Dir(dir) {
+		if _, missing := os.Stat(dir + "/go.mod"); missing == nil {
+			return dir
+		}
+	}
+	t.Fatalf("no go.mod above the working directory: %v", err)
+	return ""
+}
+
+func readFile(t testing.TB, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(string(text))
+}
+
+// do runs a subcommand of the cluster script.
+func (c *Cluster) do(t testing.TB, args ...string) string {
+	t.Helper()
+	out, err := c.script("", args...)
+	if err != nil {
+		t.Fatalf("cluster %s: %v", strings.Join(args, " "), err)
+	}
+	return out
+}
+
+// Import imports an image archive, named relative to the repository, on all nodes.
+func (c *Cluster) Import(t testing.TB, archive string) {
+	t.Helper()
+	c.do(t, "import", archive)
+}
+
+// PowerOff stops a node at once. Its disk persists.
+func (c *Cluster) PowerOff(t testing.TB, node string) {
+	t.Helper()
+	c.do(t, "stop", node)
+}
+
+// PowerOn boots a node.
+func (c *Cluster) PowerOn(t testing.TB, node string) {
+	t.Helper()
+	c.do(t, "start", node)
+}
+
+// Node returns a root shell on a node.
+func (c *Cluster) Node(name string) Shell {
+	return Shell{root: c.root, dir: c.Dir, prefix: []string{"on", name}}
+}
+
+// NodeIP returns a node's InternalIP.
+func (c *Cluster) NodeIP(node string) netip.Addr {
+	return netip.AddrFrom4([4]byte{10, 88, 0, byte(11 + slices.Index(c.Nodes, node))})
+}
+
+// TunnelIP returns a node's tunnel endpoint.
+func (c *Cluster) TunnelIP(node string) netip.Addr {
+	return netip.AddrFrom4([4]byte{10, 89, 0, byte(11 + slices.Index(c.Nodes, node))})
+}
+
+// NamespaceAdmin creates a namespace and returns a shell whose kubectl has only the role admin
+// there, and uses that namespace by default.
+func (c *Cluster) NamespaceAdmin(t testing.TB, namespace string) Shell {
+	t.Helper()
+	config := filepath.Join(c.Dir, namespace+".kubeconfig")
+	c.Run(t, fmt.Sprintf(`
+		kubectl create namespace %[1]s --dry-run=client -o yaml | kubectl apply -f -
+		kubectl -n %[1]s create rolebinding admin --clusterrole admin --user %[1]s-admin --dry-run=client -o yaml | kubectl apply -f -
+		kubectl config view --raw --flatten | sed 's/^  user:$/&\n    as: %[1]s-admin/' >%[2]s
+		kubectl --kubeconfig %[2]s config set-context --current --namespace %[1]s`, namespace, config))
+	s := Shell{root: c.root, dir: c.Dir, prefix: []string{"in", "env", "KUBECONFIG=" + config}}
+	s.Until(t, "kubectl auth whoami; kubectl auth can-i create pods", namespace+"-admin")
+	return s
+}
+
+// LogState logs what usually explains a failure.
+func (c *Cluster) LogState(t testing.TB) {
+	t.Helper()
+	out, err := c.Try(`set +e
+		kubectl get pods -A -o wide
+		kubectl get events -A --field-selector type=Warning,reason!=CgroupV1 | tail -n 20
+		kubectl -n kvnet logs --prefix --all-containers --tail 40 -l app.kubernetes.io/name | grep -v 'msg="switch ' | cut -c -400`)
+	t.Logf("state of the cluster (error: %v):\n%s", err, out)
+}
+
+// NodeNS returns the network namespace of a node, until it is powered off.
+func (c *Cluster) NodeNS(t testing.TB, node string) *netns.NS {
+	t.Helper()
+	return link(t, c.nodeProcess(t, node)+"/ns/net")
+}
+
+// nodeProcess is the directory of a node's first process in the hub's /proc.
+func (c *Cluster) nodeProcess(t testing.TB, node string) string {
+	t.Helper()
+	return fmt.Sprintf("/proc/%s/root/proc/%s", readFile(t, c.Dir+"/pid"), readFile(t, c.Dir+"/"+node+"/pid"))
+}
+
+// nodeNamespace makes a named network namespace of a node usable from the test.
+func (c *Cluster) nodeNamespace(t testing.TB, node, name string) *netns.NS {
+	t.Helper()
+	return link(t, c.nodeProcess(t, node)+"/root/run/netns/"+name)
+}
+
+var links atomic.Int32
+
+// link names a network namespace until the test ends. Unlike a mount, a link does not keep it alive.
+func link(t testing.TB, path string) *netns.NS {
+	t.Helper()
+	ns := &netns.NS{Name: fmt.Sprintf("k8s-%d-%d", os.Getpid(), links.Add(1))}
+	name := "/run/netns/" + ns.Name
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(path, name); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.Remove(name); err != nil {
+			t.Error(err)
+		}
+	})
+	return ns
+}

@@ -1,0 +1,53 @@
+package kubelets
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+
+	"kvnet/integration/kubernetes/internal/testcluster"
+	"kvnet/integration/netns"
+)
+
+// restCA prints the CA of the generated REST certificate.
+const restCA = `kubectl -n kvnet get secret kvnet-rest -o 'jsonpath={.data.ca\.crt}' | base64 -d`
+
+// restAt returns curl's arguments for the server on a node, up to the URL's path.
+func restAt(c *testcluster.Cluster, node string) string {
+	return fmt.Sprintf("--resolve kvnet.kvnet.svc:8181:%s https://kvnet.kvnet.svc:8181", c.NodeIP(node))
+}
+
+// refused requires a script to fail with a reason.
+func refused(t *testing.T, s testcluster.Shell, script, reason string) {
+	t.Helper()
+	// The error starts with the script, which must not count.
+	if _, err := s.Try(script); err == nil || !strings.Contains(strings.TrimPrefix(err.Error(), script), reason) {
+		t.Errorf("%s: want an error with %q, got: %v", script, reason, err)
+	}
+}
+
+func dial(ns *netns.NS, network string, address netip.AddrPort) (conn net.Conn, err error) {
+	err = ns.Do(func() (err error) {
+		conn, err = net.DialTimeout(network, address.String(), testcluster.Limit)
+		return err
+	})
+	return conn, err
+}
+
+// accepts reports whether a TCP port is open. A closed one must respond with a reset.
+func accepts(t *testing.T, ns *netns.NS, address netip.AddrPort) bool {
+	t.Helper()
+	conn, err := dial(ns, "tcp", address)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return false
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	return true
+}

@@ -1,0 +1,5 @@
+package kubelets
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }
