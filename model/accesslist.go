@@ -45,6 +45,9 @@ func (l AccessList) Numbers(group string) []uint32 {
 	return out
 }
 
+// NumbersOf returns the numbers that one of the group's lists may have.
+func (g *SecurityGroup) NumbersOf(l AccessList) []uint32 { return l.Numbers(g.Salt + g.ID) }
+
 // Lists are the lists of the group's rules that have an effect, in order of their names.
 func (g *SecurityGroup) Lists() (out []AccessList) {
 	for i := range g.Rules {

@@ -72,3 +72,11 @@ func TestPortsOfARuleAreInOrderExceptForICMP(t *testing.T) {
 		}
 	}
 }
+
+func TestASaltGivesAListOtherNumbers(t *testing.T) {
+	var l model.AccessList
+	plain, salted := &model.SecurityGroup{ID: "g"}, &model.SecurityGroup{ID: "g", Salt: "s"}
+	if plain.NumbersOf(l)[0] != l.Numbers("g")[0] || salted.NumbersOf(l)[0] == l.Numbers("g")[0] {
+		t.Errorf("without a salt %v, with one %v", plain.NumbersOf(l), salted.NumbersOf(l))
+	}
+}

@@ -16,6 +16,9 @@ type FloatingIP struct {
 	PodName     *string    `json:"podName,omitempty"`
 	VMName      *string    `json:"vmName,omitempty"`
 	FixedIP     netip.Addr `json:"fixedIp"` // invalid: not bound
+	// UseGatewayMAC keeps the VM's MAC out of the external network. A tenant chooses that MAC, and
+	// could choose another host's.
+	UseGatewayMAC bool `json:"useGatewayMac,omitempty"`
 }
 
 // Kind implements Object.
@@ -23,6 +26,15 @@ func (*FloatingIP) Kind() Kind { return KindFloatingIP }
 
 // Key implements Object.
 func (f *FloatingIP) Key() string { return f.ID }
+
+// ExternalMAC returns the MAC of the address in the external network. p is the port that it leads
+// to, or nil.
+func (f *FloatingIP) ExternalMAC(p *Port, gateway MAC) MAC {
+	if p == nil || f.UseGatewayMAC {
+		return gateway
+	}
+	return p.MAC
+}
 
 // Before reports whether f was there before o, and so keeps what both want.
 func (f *FloatingIP) Before(o *FloatingIP) bool {

@@ -20,6 +20,8 @@ type LoadBalancer struct {
 	// each connection gets one of its own.
 	SessionAffinity int32        `json:"sessionAffinity,omitempty"`
 	HealthCheck     *HealthCheck `json:"healthCheck,omitempty"` // nil: members are not checked
+	// SourceRanges are the clients that may connect. Empty: all.
+	SourceRanges []netip.Prefix `json:"sourceRanges,omitempty"`
 }
 
 // The protocols that can be balanced, in upper case.
@@ -32,6 +34,9 @@ const (
 // MaxMembers is how many members a balancer may have: about as many as one OpenFlow
 // message holds buckets, which is at most 64 KiB long and names all of a group.
 const MaxMembers = 1023
+
+// MaxSourceRanges is how many source ranges a balancer may have. Each multiplies its rules.
+const MaxSourceRanges = 64
 
 // LoadBalancerRule is one protocol and port range that a balancer serves.
 type LoadBalancerRule struct {
@@ -80,6 +85,14 @@ func (l *LoadBalancer) Validate(f *Faults) {
 	}
 	if n := len(l.Members); n > MaxMembers {
 		f.Add("members: %d different addresses, a load balancer can have at most %d", n, MaxMembers)
+	}
+	if n := len(l.SourceRanges); n > MaxSourceRanges {
+		f.Add("sourceRanges has %d entries, of at most %d", n, MaxSourceRanges)
+	}
+	for i, p := range l.SourceRanges {
+		if !p.Addr().Is4() || p != p.Masked() {
+			f.Add("sourceRanges[%d] %s is not an IPv4 prefix without host bits", i, p)
+		}
 	}
 	before := len(*f)
 	targets := map[string]int32{}

@@ -14,6 +14,9 @@ type SecurityGroup struct {
 	Name        string              `json:"name"`
 	Description *string             `json:"description,omitempty" rules:"-"`
 	Rules       []SecurityGroupRule `json:"rules,omitempty"`
+	// Salt goes into the numbers of the group's lists. A tenant that does not know it cannot craft a
+	// group whose lists take those numbers.
+	Salt string `json:"salt,omitempty"`
 }
 
 // SecurityGroupRule allows traffic of one direction.

@@ -124,6 +124,12 @@ spec:
                 sessionAffinity:
                   description: 'For how many seconds after its last packet a client keeps its member. Absent or 0: each connection gets a member of its own. ONOS has no such field. Example: 600'
                   x-kubernetes-int-or-string: true
+                sourceRanges:
+                  description: 'The IPv4 prefixes of the clients that may connect, at most 64. Absent: all. ONOS has no such field. Example: ["198.51.100.0/24"]'
+                  items:
+                    format: cidr
+                    x-kubernetes-int-or-string: true
+                  type: array
                 vip:
                   anyOf:
                     - format: ipv4

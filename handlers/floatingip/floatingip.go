@@ -28,7 +28,7 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 		}
 		if why == "" {
 			// The first one is Fip-A.
-			set.Rules = append(set.Rules, b.AnswerOutside(f.FloatingIP, port.MAC), b.upstream(), b.downstream())
+			set.Rules = append(set.Rules, b.AnswerOutside(f.FloatingIP, b.sourceMAC()), b.upstream(), b.downstream())
 			set.Rules = append(append(set.Rules, b.icmpErrors()...), b.fragments()...)
 		}
 		missing = handlers.Waits(why)
@@ -81,12 +81,15 @@ func bindingOf(db state.View, f *model.FloatingIP, port *model.Port) (b binding,
 	return b, missing
 }
 
+// sourceMAC is the MAC of the floating IP in the external network.
+func (b binding) sourceMAC() model.MAC { return b.floating.ExternalMAC(b.port, b.ExternalMAC) }
+
 // upstream is Fip-U: what the VM sends to the router leaves with the floating IP.
 func (b binding) upstream() flow.Rule {
 	m := flow.Match{EthType: flow.EthTypeIPv4, EthSrc: b.port.MAC, EthDst: b.MAC, IPSrc: flow.Host(b.port.IP)}
 	return b.entry(flow.PriorityFloatingUpstream, m, b.tag, append([]flow.Action{
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: b.PeerMAC},
-		flow.SetMAC{Field: flow.FieldEthSrc, MAC: b.port.MAC},
+		flow.SetMAC{Field: flow.FieldEthSrc, MAC: b.sourceMAC()},
 		flow.SetIP{Field: flow.FieldIPSrc, IP: b.floating.FloatingIP},
 	}, b.Leave()...))
 }

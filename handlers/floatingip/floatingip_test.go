@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/handlers"
 	"kvnet/handlers/floatingip"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
@@ -150,4 +151,16 @@ func TestAnotherTenantsVIPDoesNotDisableAFloatingIP(t *testing.T) {
 	before := strings.Join(l.Lines("fip/f1"), "\n")
 	l.Put(&model.LoadBalancer{Name: "blue", NetworkID: "net2", VIP: netip.MustParseAddr("10.10.0.11")})
 	l.Want("with a balancer behind another router", "fip/f1", before)
+}
+
+func TestAFloatingIPWithTheGatewaysMACNeverShowsTheVMs(t *testing.T) {
+	l := newLab(t)
+	f := floating("f1", "172.16.0.151", "a", "10.10.0.11")
+	f.UseGatewayMAC = true
+	l.Put(f)
+	gateway := handlers.SiteOf(l.DB.Snapshot().View, "r1").ExternalMAC.String()
+	l.Has("packets", "set_field:"+gateway+"->eth_src,set_field:172.16.0.151->ip_src")
+	l.Has("ARP", "set_field:"+gateway+"->arp_sha")
+	l.HasNot("packets", "set_field:"+vmA+"->eth_src,set_field:172.16.0.151")
+	l.HasNot("gratuitous ARP", strings.ReplaceAll(vmA, ":", ""))
 }

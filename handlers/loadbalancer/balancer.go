@@ -90,6 +90,11 @@ func (c choice) toMembers(address netip.Addr, served []service) (rules []flow.Ru
 		rules = append(rules, c.rule(flow.TableGwDrop, priority, m, way...))
 		return &rules[len(rules)-1]
 	}
+	fromClients := func(m flow.Match, next uint8, actions ...flow.Action) {
+		for _, m.IPSrc = range c.clients {
+			to(flow.PriorityLB, m, actions...).Goto = next
+		}
+	}
 	for _, x := range served {
 		m := flow.Match{CTState: unknownConnection, IPProto: x.protocol, TPDst: x.ports}
 		switch x.protocol {
@@ -101,11 +106,11 @@ func (c choice) toMembers(address netip.Addr, served []service) (rules []flow.Ru
 			if x.target != 0 {
 				way = append(way, flow.SetUint{Field: flow.FieldTCPDst, Value: uint64(x.target)})
 			}
-			to(flow.PriorityLB, m, way...).Goto = flow.TableGwMetered
+			fromClients(m, flow.TableGwMetered, way...)
 			m.TCPFlags = opening
 		}
 		way, table := c.choose(x.protocol)
-		to(flow.PriorityLB, m, way...).Goto = table
+		fromClients(m, table, way...)
 	}
 	// Linux translates an error that comes from the client's side only when it is committed. Register
 	// 1 keeps it from coming here again. Register 0 stays 0: the error may have to meet Lb-H1.

@@ -18,6 +18,8 @@ type front struct {
 	served []service
 	others []string // protocols that can't be balanced
 	group  uint32
+	// clients are the sources that may connect. The zero prefix stands for all.
+	clients []netip.Prefix
 	// affinity is for how many seconds a client keeps its member; 0: it doesn't.
 	affinity uint16
 	missing  []handlers.Waiting
@@ -48,6 +50,9 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 	}
 	f := front{name: name, vip: lb.VIP, network: lb.NetworkID, router: routers.Of(db, name), affinity: uint16(lb.SessionAffinity)}
 	f.served, f.others = services(lb)
+	if f.clients = lb.SourceRanges; len(f.clients) == 0 || slices.ContainsFunc(f.clients, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
+		f.clients = []netip.Prefix{{}}
+	}
 	need := func(ok bool, format string, args ...any) {
 		if !ok {
 			f.missing = append(f.missing, handlers.Waitf(format, args...))

@@ -55,7 +55,7 @@ var listsOf = state.NewFact(func(db state.View, group string) (out []list) {
 		return nil
 	}
 	for _, l := range g.Lists() {
-		for _, n := range l.Numbers(group) {
+		for _, n := range g.NumbersOf(l) {
 			if !taken(db, n, group, l) {
 				out = append(out, list{l, n})
 				break
@@ -69,7 +69,7 @@ var listsOf = state.NewFact(func(db state.View, group string) (out []list) {
 func taken(db state.View, n uint32, group string, l model.AccessList) bool {
 	for g := range db.SecurityGroupsByNumber(n) {
 		for _, other := range g.Lists() {
-			if (g.ID < group || g.ID == group && other.String() < l.String()) && slices.Contains(other.Numbers(g.ID), n) {
+			if (g.ID < group || g.ID == group && other.String() < l.String()) && slices.Contains(g.NumbersOf(other), n) {
 				return true
 			}
 		}

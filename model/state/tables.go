@@ -271,7 +271,7 @@ var (
 	})
 	securityGroupByNumber = by("number", func(g *model.SecurityGroup) (out []string) {
 		for _, l := range g.Lists() {
-			for _, n := range l.Numbers(g.ID) {
+			for _, n := range g.NumbersOf(l) {
 				out = append(out, numberKey(n))
 			}
 		}

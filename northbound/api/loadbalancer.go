@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 
 	"kvnet/model"
 )
@@ -21,6 +22,8 @@ type LoadBalancer struct {
 	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535"`
 	// How the members are checked. Absent: they are not. ONOS has no such field.
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty"`
+	// The IPv4 prefixes of the clients that may connect, at most 64. Absent: all. ONOS has no such field.
+	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24" format:"cidr"`
 	// What the checks say of each member, if there is a healthCheck. It is not read in requests.
 	MemberStates []MemberState `json:"memberStates,omitempty" read:"-" readonly:"true"`
 } // @name KubevirtLoadBalancer
@@ -88,6 +91,11 @@ func (l *LoadBalancer) convert() *model.LoadBalancer {
 	if l.SessionAffinity != nil {
 		out.SessionAffinity = *l.SessionAffinity
 	}
+	for i := range l.SourceRanges {
+		if p := prefix(&l.SourceRanges[i]); !slices.Contains(out.SourceRanges, p) {
+			out.SourceRanges = append(out.SourceRanges, p)
+		}
+	}
 	for _, r := range l.Rules {
 		rule := model.LoadBalancerRule{Protocol: text(r.Protocol), TargetPort: r.TargetPort}
 		if model.HasPorts(rule.Protocol) {
@@ -137,6 +145,9 @@ func LoadBalancerOf(l *model.LoadBalancer) *LoadBalancer {
 	}
 	for _, r := range l.Rules {
 		out.Rules = append(out.Rules, LoadBalancerRule{&r.Protocol, r.PortRangeMax, r.PortRangeMin, r.TargetPort})
+	}
+	for _, p := range l.SourceRanges {
+		out.SourceRanges = append(out.SourceRanges, p.String())
 	}
 	if l.SessionAffinity != 0 {
 		out.SessionAffinity = &l.SessionAffinity

@@ -129,7 +129,7 @@ func merged(onos, present any) any {
 		return &out
 	case *api.LoadBalancer:
 		p, out := present.(*api.LoadBalancer), *o
-		out.SessionAffinity, out.HealthCheck = p.SessionAffinity, p.HealthCheck // likewise
+		out.SessionAffinity, out.HealthCheck, out.SourceRanges = p.SessionAffinity, p.HealthCheck, p.SourceRanges // likewise
 		out.Rules = slices.Clone(o.Rules)
 		for _, r := range p.Rules {
 			if j := slices.IndexFunc(out.Rules, func(x api.LoadBalancerRule) bool { return reflect.DeepEqual(x, withoutTarget(r)) }); j >= 0 {

@@ -62,10 +62,7 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	if !ok || !f.FixedIP.IsValid() || handlers.LacksAddress(db, f) != "" || !handlers.FloatingIPStands(db, f) {
 		return
 	}
-	mac := l.ExternalMAC
-	if p := db.PortOfFloatingIP(f); p != nil {
-		mac = p.MAC
-	}
+	mac := f.ExternalMAC(db.PortOfFloatingIP(f), l.ExternalMAC)
 	give(handlers.OwnerOf(name, "fip", f.ID), flow.Set{Rules: l.address(db, f.FloatingIP, mac)}, nil)
 }
 
