@@ -8,6 +8,9 @@
 //	/kvnet/v1/status/<kind>/<id>             what the leader has decided about it
 //	/kvnet/v1/ref/router/<name>/fip/<id>     floating IP <id> uses router <name>
 //	/kvnet/v1/ref/bridge/<device id>         the host that owns the bridge
+//	/kvnet/v1/ref/address/<net>/<ip>/<who>   an object has that address in that network
+//	/kvnet/v1/ref/segment/<id>/<who>         a tunnel network has that segment id
+//	/kvnet/v1/ref/mac/<mac>/<who>            a router has that MAC
 //	/kvnet/v1/fence/<server>                 written to end its unanswered writes
 //	/kvnet/v1/leader                         the term that is in force
 //	/kvnet/v1/meta                           cluster id, time of creation, epoch

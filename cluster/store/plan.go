@@ -141,7 +141,7 @@ func (p *plan) refs(writes []Write) error {
 				return fmt.Errorf("port %s has no address yet: only Create, Update and PutUnder give it one", port.MAC)
 			}
 			if !left[addressRefs(port.NetworkID, port.IP)] {
-				p.requireFree(port.NetworkID, port.IP)
+				p.requireUnclaimed(addressClaim(port.NetworkID, port.IP))
 			}
 		}
 	}
@@ -182,10 +182,13 @@ type ref struct {
 
 func refsOf(obj model.Object) []ref {
 	switch o := obj.(type) {
+	case *model.Network, *model.Router, *model.LoadBalancer:
+		return claimRefs(o)
 	case *model.FloatingIP:
 		if o.RouterName != "" {
-			return []ref{{key: routerRef(o.RouterName, o.ID), value: o.ID}}
+			return append(claimRefs(o), ref{key: routerRef(o.RouterName, o.ID), value: o.ID})
 		}
+		return claimRefs(o)
 	case *model.Port:
 		return addressRefsOf(o)
 	case *model.Node:

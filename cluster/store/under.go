@@ -37,7 +37,7 @@ func (s *Store) PutUnder(ctx context.Context, t Term, changes []Write) (int64, e
 			}
 			p.requireValue(leaderKey, string(mine), notLeader)
 			rev, err := s.commit(ctx, p, clientWrite)
-			var taken *addressTakenError
+			var taken *claimedError
 			if waits == nil || !errors.As(err, &taken) {
 				return rev, err
 			}

@@ -124,30 +124,25 @@ func (s *Store) planDeleteUnreadable(ctx context.Context, kind model.Kind, name 
 		return fmt.Errorf("%s %q: %w", kind, name, ErrConflict)
 	})
 	p.delete(key)
-	var under string // where its keys are
-	var held func(*mvccpb.KeyValue) bool
-	switch kind {
-	case model.KindRouter:
+	if kind == model.KindRouter {
 		p.requireUnused(name)
-	case model.KindFloatingIP:
-		under = refPrefix + "router/"
-		held = func(kv *mvccpb.KeyValue) bool { return strings.HasSuffix(string(kv.Key), "/fip/"+escape(name)) }
-	case model.KindPort:
-		under = refPrefix + "address/"
-		held = func(kv *mvccpb.KeyValue) bool { return string(kv.Value) == name }
-	case model.KindNode:
-		under = refPrefix + "bridge/"
-		held = func(kv *mvccpb.KeyValue) bool { return string(kv.Value) == name }
 	}
-	if held != nil {
-		resp, err := s.client.Get(ctx, under, clientv3.WithPrefix())
-		if err != nil {
-			return nil, fmt.Errorf("look for what %s %q holds: %w", kind, name, etcd.Classify(err))
+	resp, err := s.client.Get(ctx, refPrefix, clientv3.WithPrefix())
+	if err != nil {
+		return nil, fmt.Errorf("look for what %s %q holds: %w", kind, name, etcd.Classify(err))
+	}
+	for _, kv := range resp.Kvs {
+		key, held := string(kv.Key), false
+		switch {
+		case strings.HasPrefix(key, refPrefix+"router/"):
+			held = kind == model.KindFloatingIP && strings.HasSuffix(key, "/fip/"+escape(name))
+		case strings.HasPrefix(key, refPrefix+"bridge/"):
+			held = kind == model.KindNode && string(kv.Value) == name
+		default:
+			held = string(kv.Value) == claimant(kind, name)
 		}
-		for _, kv := range resp.Kvs {
-			if held(kv) {
-				p.delete(string(kv.Key))
-			}
+		if held {
+			p.delete(key)
 		}
 	}
 	return p, p.check(s.c.tuning.maxOps)

@@ -36,7 +36,7 @@ func (s *Store) Create(ctx context.Context, obj model.Object) (int64, error) {
 				return 0, err
 			}
 			rev, err := s.commit(ctx, p, clientWrite)
-			var taken *addressTakenError
+			var taken *claimedError
 			if !waits || !errors.As(err, &taken) {
 				return rev, err
 			}

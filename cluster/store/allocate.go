@@ -1,0 +1,221 @@
+package store
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+)
+
+// The segment ids that are allocated: the upper half of 24 bits, away from those that people pick.
+const (
+	firstSegment = 1 << 23
+	segmentCount = 1 << 23
+)
+
+// AllocationError says why an object did not get an address or a segment id. Nothing was stored.
+type AllocationError struct {
+	// Network is the network whose pool was used. It is empty for a segment id.
+	Network string
+	// Exhausted says that the pool is empty. Otherwise a requested address is not available.
+	Exhausted bool
+	Reason    string
+}
+
+// Error implements error.
+func (e *AllocationError) Error() string { return e.Reason }
+
+// Allocate is PutUnder for one object, and fills in what the object lacks: the segment id of a tunnel
+// network, the MAC and the external address of a router, the address of a floating IP, or the VIP of a
+// balancer. An address that w.New has and w.Old had not must be a free one of its network's pool. The
+// transaction requires all new values to be unused. w.New is not modified.
+func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
+	doing := fmt.Sprintf("write %s %q under term %d", w.New.Kind(), w.New.Key(), t.Term)
+	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
+		mine, err := encodeValue(t)
+		if err != nil {
+			return 0, err
+		}
+		for attempt := 0; ; attempt++ {
+			next, err := complete(s.db.Snapshot().View, w)
+			if err != nil { // the tables may not know yet what was freed
+				if err := s.catchUp(ctx); err != nil {
+					return 0, err
+				}
+				if next, err = complete(s.db.Snapshot().View, w); err != nil {
+					return 0, err
+				}
+			}
+			p, err := s.planWrites([]Write{{Old: w.Old, New: next}})
+			if err != nil {
+				return 0, err
+			}
+			p.requireValue(leaderKey, string(mine), notLeader)
+			p.requireExclusive(w.Old, next)
+			rev, err := s.commit(ctx, p, clientWrite)
+			var taken *claimedError
+			if !errors.As(err, &taken) {
+				return rev, err
+			}
+			if !s.retry(ctx, err, attempt) {
+				return 0, fmt.Errorf("%w, again and again until the deadline", err)
+			}
+		}
+	})
+}
+
+// requireExclusive demands that no object has a value that next has and old had not.
+func (p *plan) requireExclusive(old, next model.Object) {
+	held := claimsOf(old)
+	for _, c := range claimsOf(next) {
+		if !slices.Contains(held, c) {
+			p.requireUnclaimed(c)
+		}
+	}
+	before, _ := old.(*model.Router)
+	if r, ok := next.(*model.Router); ok && (before == nil || before.MAC != r.MAC) {
+		key, _ := objectKey(model.KindPort, r.MAC.String())
+		p.requireAbsent(key, func(*mvccpb.KeyValue) error {
+			return fmt.Errorf("a port has MAC %s: %w", r.MAC, ErrConflict)
+		})
+	}
+}
+
+// complete returns a copy of w.New with the values that it lacks. The search for each starts at a place
+// that follows from the object's key: concurrent writers seldom want the same value, and an object that
+// is created again gets its former one if that is free.
+func complete(db state.View, w Write) (model.Object, error) {
+	sum := sha256.Sum256([]byte(claimant(w.New.Kind(), w.New.Key())))
+	from := binary.BigEndian.Uint64(sum[:])
+	address := func(network string, ip netip.Addr) (netip.Addr, error) {
+		if ip.IsValid() && slices.Contains(claimsOf(w.Old), addressClaim(network, ip)) {
+			return ip, nil
+		}
+		return poolAddress(db, network, ip, from)
+	}
+	var err error
+	switch o := w.New.(type) {
+	case *model.Network:
+		n := *o
+		if n.Type.IsTunnel() && n.SegmentID == "" {
+			n.SegmentID, err = freeSegment(db, from)
+		}
+		return &n, err
+	case *model.Router:
+		r := *o
+		if r.MAC.IsZero() {
+			r.MAC = freeMAC(db, from)
+		}
+		if r.External != nil {
+			var ip netip.Addr
+			ip, err = address(r.External.NetworkID, r.SNATIP())
+			r.External = &model.External{IPText: ip.String(), NetworkID: r.External.NetworkID}
+		}
+		return &r, err
+	case *model.FloatingIP:
+		f := *o
+		f.FloatingIP, err = address(f.NetworkName, f.FloatingIP)
+		return &f, err
+	case *model.LoadBalancer:
+		l := *o
+		l.VIP, err = address(l.NetworkID, l.VIP)
+		return &l, err
+	}
+	return w.New, nil
+}
+
+func freeSegment(db state.View, from uint64) (string, error) {
+	for i := range uint64(segmentCount) {
+		if id := firstSegment + (from+i)%segmentCount; db.NetworkBySegment(uint32(id)) == nil {
+			return strconv.FormatUint(id, 10), nil
+		}
+	}
+	return "", &AllocationError{Exhausted: true, Reason: "all segment ids are in use"}
+}
+
+// freeMAC returns a locally administered unicast address that no port or router has.
+func freeMAC(db state.View, from uint64) model.MAC {
+	for ; ; from++ {
+		mac := model.MAC(binary.BigEndian.AppendUint64(nil, from)[2:])
+		if mac[0] = 0x6e; db.HolderOfMAC(mac) == nil {
+			return mac
+		}
+	}
+}
+
+// poolAddress returns a free address of a network's pool: the requested one, if that is valid.
+func poolAddress(db state.View, network string, requested netip.Addr, from uint64) (netip.Addr, error) {
+	refuse := func(exhausted bool, format string, args ...any) (netip.Addr, error) {
+		return netip.Addr{}, &AllocationError{network, exhausted, fmt.Sprintf(format, args...)}
+	}
+	n := db.Network(network)
+	if n == nil {
+		return refuse(false, "network %s does not exist", network)
+	}
+	first, last := decide.PoolRange(n)
+	pool := *n
+	if requested.IsValid() {
+		if !first.IsValid() || requested.Less(first) || last.Less(requested) {
+			return refuse(false, "address %s is outside the pool of network %s, %s to %s", requested, network, n.IPPool.Start, n.IPPool.End)
+		}
+		pool.IPPool = model.IPPool{Start: requested, End: requested}
+	}
+	switch ip, _ := unclaimedAddress(db, &pool, model.Port{}, from, sameSubnet(db, n)...); {
+	case ip.IsValid():
+		return ip, nil
+	case requested.IsValid():
+		return refuse(false, "address %s of network %s is in use", requested, network)
+	}
+	return refuse(true, "all addresses in the pool of network %s, %s to %s, are in use", network, n.IPPool.Start, n.IPPool.End)
+}
+
+// sameSubnet returns the other FLAT or VLAN networks that may describe the same physical subnet as n.
+func sameSubnet(db state.View, n *model.Network) (out []*model.Network) {
+	if n.Type.IsTunnel() {
+		return nil
+	}
+	for other := range db.Networks() {
+		if !other.Type.IsTunnel() && other.ID != n.ID && other.VLAN() == n.VLAN() && other.Prefix().Overlaps(n.Prefix()) {
+			out = append(out, other)
+		}
+	}
+	return out
+}
+
+// unclaimedAddress is decide.FreeAddress. It also skips floating IPs of the network that have no router
+// there, and addresses that are in use in other networks.
+func unclaimedAddress(db state.View, n *model.Network, port model.Port, from uint64, others ...*model.Network) (ip netip.Addr, size uint64) {
+	usedIn := func(other *model.Network) bool {
+		single := *other
+		single.IPPool = model.IPPool{Start: ip, End: ip}
+		free, size := unclaimedAddress(db, &single, model.Port{}, 0)
+		return size > 0 && !free.IsValid()
+	}
+	port.AllowedAddresses = slices.Clip(port.AllowedAddresses)
+	for {
+		ip, size = decide.FreeAddress(db, n, &port, from)
+		if !ip.IsValid() || !hasFloatingIP(db, n.ID, ip) && !slices.ContainsFunc(others, usedIn) {
+			return ip, size
+		}
+		port.AllowedAddresses = append(port.AllowedAddresses, netip.PrefixFrom(ip, ip.BitLen()))
+	}
+}
+
+func hasFloatingIP(db state.View, network string, ip netip.Addr) bool {
+	for f := range db.FloatingIPsByAddress(ip) {
+		if f.NetworkName == network {
+			return true
+		}
+	}
+	return false
+}

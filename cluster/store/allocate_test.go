@@ -1,0 +1,178 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"testing"
+
+	"kvnet/model"
+)
+
+// allocating opens a store with a term, and with the network "net" whose pool has n addresses.
+func allocating(t *testing.T, n int) (*fixture, Term) {
+	f := open(t, config(t))
+	term, err := f.TakeTerm(ctx(t), "test", "1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.at(f.Create(ctx(t), pool("net", n)))
+	return f, term
+}
+
+// addressUser returns a router, a floating IP or a balancer with an address in "net", or without one.
+func addressUser(i int, ip netip.Addr) model.Object {
+	name := fmt.Sprint("team/", i)
+	switch i % 3 {
+	case 0:
+		return &model.Router{Name: name, External: &model.External{NetworkID: "net", IPText: ip.String()}}
+	case 1:
+		return &model.FloatingIP{ID: name, NetworkName: "net", FloatingIP: ip}
+	}
+	return &model.LoadBalancer{Name: name, NetworkID: "net", VIP: ip}
+}
+
+func TestConcurrentAllocationsShareNothing(t *testing.T) {
+	t.Parallel()
+	const n = 24
+	f, term := allocating(t, n)
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() {
+			if i%4 == 0 {
+				f.created(waiting("net", i))
+				return
+			}
+			for _, o := range []model.Object{addressUser(i, netip.Addr{}), &model.Network{ID: fmt.Sprint(i), Type: model.NetworkVXLAN}} {
+				_, err := f.Allocate(ctx(t), term, Write{New: o})
+				for errors.Is(err, ErrUnavailable) {
+					_, err = f.Allocate(ctx(t), term, Write{New: o})
+				}
+				if err != nil && !errors.Is(err, ErrExists) {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	all.Wait()
+	db := f.at(f.revision(ctx(t)))
+	claims := map[claim]int{}
+	for _, kind := range model.WantedKinds {
+		for o := range db.Objects(kind) {
+			for _, c := range claimsOf(o) {
+				claims[c]++
+			}
+		}
+	}
+	for p := range db.Ports() {
+		claims[addressClaim("net", p.IP)]++
+	}
+	const networks, routers = 18, 6
+	if len(claims) != n+networks+routers {
+		t.Errorf("%d different values, want %d: %v", len(claims), n+networks+routers, claims)
+	}
+	f.wantRefs()
+}
+
+func TestAnEmptyPoolStoresNothingAndRecovers(t *testing.T) {
+	t.Parallel()
+	only := netip.MustParseAddr("10.0.0.2")
+	f, term := allocating(t, 1)
+	for i := range 3 {
+		holder, next := addressUser(i, only), addressUser(i+1, netip.Addr{})
+		f.at(f.Create(ctx(t), holder)) // as REST does
+		var refused *AllocationError
+		if _, err := f.Allocate(ctx(t), term, Write{New: next}); !errors.As(err, &refused) || !refused.Exhausted {
+			t.Fatalf("beside a %s: %v", holder.Kind(), err)
+		}
+		var full *NoAddressError
+		if _, err := f.Create(ctx(t), waiting("net", i)); !errors.As(err, &full) {
+			t.Fatalf("a port beside a %s: %v", holder.Kind(), err)
+		}
+		f.at(f.Delete(ctx(t), holder.Kind(), holder.Key()))
+		stored := f.at(f.Allocate(ctx(t), term, Write{New: next})).Get(next.Kind(), next.Key())
+		if claims := claimsOf(stored); claims[len(claims)-1] != addressClaim("net", only) {
+			t.Errorf("the %s has %v", next.Kind(), claims)
+		}
+		f.at(f.Allocate(ctx(t), term, Write{Old: stored, New: stored})) // it keeps what it has
+		f.at(f.Delete(ctx(t), next.Kind(), next.Key()))
+		f.wantRefs()
+	}
+}
+
+func TestARequestedAddressMustBeFreeAndInThePool(t *testing.T) {
+	t.Parallel()
+	f, term := allocating(t, 3)
+	f.at(f.Allocate(ctx(t), term, Write{New: addressUser(0, netip.MustParseAddr("10.0.0.3"))}))
+	for _, ip := range []string{"10.0.0.1", "10.0.0.3", "10.0.0.5", "192.0.2.1"} {
+		var refused *AllocationError
+		if _, err := f.Allocate(ctx(t), term, Write{New: addressUser(1, netip.MustParseAddr(ip))}); !errors.As(err, &refused) || refused.Exhausted {
+			t.Errorf("%s: %v", ip, err)
+		}
+	}
+}
+
+func TestAllocationAvoidsAddressesOfAnotherNetworkOnTheSameSubnet(t *testing.T) {
+	t.Parallel()
+	f, term := allocating(t, 1)
+	f.at(f.Create(ctx(t), pool("twin", 1)))
+	f.at(f.Create(ctx(t), &model.Router{Name: "rest", External: &model.External{NetworkID: "twin", IPText: "10.0.0.2"}}))
+	var refused *AllocationError
+	if _, err := f.Allocate(ctx(t), term, Write{New: addressUser(1, netip.Addr{})}); !errors.As(err, &refused) {
+		t.Errorf("got %v, want an empty pool", err)
+	}
+}
+
+func TestAllocationAvoidsTheSegmentsAndMACsOfOthers(t *testing.T) {
+	t.Parallel()
+	f, term := allocating(t, 1)
+	n, r := &model.Network{ID: "a", Type: model.NetworkVXLAN}, router("a")
+	segment := f.at(f.Allocate(ctx(t), term, Write{New: n})).Network("a").SegmentID
+	mac := f.at(f.Allocate(ctx(t), term, Write{New: r})).Router("a").MAC
+	f.at(f.Delete(ctx(t), model.KindNetwork, "a"))
+	f.at(f.Delete(ctx(t), model.KindRouter, "a"))
+
+	f.at(f.Create(ctx(t), &model.Network{ID: "rest", Type: model.NetworkGRE, SegmentID: segment}))
+	f.at(f.Create(ctx(t), &model.Port{MAC: mac, NetworkID: "net"}))
+	if got := f.at(f.Allocate(ctx(t), term, Write{New: n})).Network("a").SegmentID; got == segment || got == "" {
+		t.Errorf("segment id %q beside %s", got, segment)
+	}
+	if got := f.at(f.Allocate(ctx(t), term, Write{New: r})).Router("a").MAC; got == mac || got.IsZero() || got.IsMulticast() {
+		t.Errorf("MAC %s beside %s", got, mac)
+	}
+}
+
+// The tables of a server may lag behind another server's write. The transaction must not.
+func TestTheTransactionRefusesAValueThatIsClaimed(t *testing.T) {
+	t.Parallel()
+	f, _ := allocating(t, 1)
+	ip, mac := netip.MustParseAddr("10.0.0.2"), model.MAC{2, 0, 0, 0, 0, 1}
+	for _, pair := range [][2]model.Object{
+		{addressUser(0, ip), addressUser(1, ip)},
+		{addressUser(1, ip), addressUser(2, ip)},
+		{&model.Port{MAC: mac, NetworkID: "net", IP: ip}, addressUser(0, ip)},
+		{&model.Port{MAC: mac, NetworkID: "net"}, &model.Router{Name: "b", MAC: mac}},
+		{&model.Router{Name: "a", MAC: mac}, &model.Router{Name: "b", MAC: mac}},
+		{&model.Network{ID: "a", Type: model.NetworkGRE, SegmentID: "07"}, &model.Network{ID: "b", Type: model.NetworkVXLAN, SegmentID: "7"}},
+	} {
+		f.at(f.Create(ctx(t), pair[0]))
+		p, err := f.planWrites([]Write{{New: pair[1]}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.requireExclusive(nil, pair[1])
+		if _, err := f.commit(ctx(t), p, clientWrite); !errors.Is(err, ErrConflict) {
+			t.Errorf("a %s beside a %s: %v", pair[1].Kind(), pair[0].Kind(), err)
+		}
+		f.at(f.Delete(ctx(t), pair[0].Kind(), pair[0].Key()))
+	}
+}
+
+func TestAllocationNeedsTheTerm(t *testing.T) {
+	t.Parallel()
+	f, term := allocating(t, 1)
+	term.Term++
+	_, err := f.Allocate(ctx(t), term, Write{New: router("a")})
+	wantErr(t, err, ErrNotLeader)
+}

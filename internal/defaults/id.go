@@ -1,0 +1,33 @@
+package defaults
+
+import "strings"
+
+// ProviderScope takes the place of the namespace in the id of a provider network. No namespace has a dot
+// in its name.
+const ProviderScope = "kvnet.io"
+
+// ID returns the id of a named object. Neither part may contain a slash or a colon.
+func ID(namespace, name string) string { return namespace + "/" + name }
+
+// The roles of objects that are derived from a named one. Their ids end in a colon and the role.
+const (
+	RoleIngress = "ingress"
+	RoleEgress  = "egress"
+	RoleService = "service"
+)
+
+// IngressGroupID returns the id of a network's default group for ingress.
+func IngressGroupID(network string) string { return network + ":" + RoleIngress }
+
+// EgressGroupID returns the id of a network's default group for egress.
+func EgressGroupID(network string) string { return network + ":" + RoleEgress }
+
+// ServiceAddressID returns the id of a load balancer's floating IP.
+func ServiceAddressID(balancer string) string { return balancer + ":" + RoleService }
+
+// SplitID reverses the functions that return ids. ok is false for an id without a namespace.
+func SplitID(id string) (namespace, name, role string, ok bool) {
+	namespace, name, ok = strings.Cut(id, "/")
+	name, role, _ = strings.Cut(name, ":")
+	return namespace, name, role, ok
+}
