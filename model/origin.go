@@ -7,9 +7,20 @@ type Origin struct {
 	Kind string `json:"kind,omitempty"`
 	// UID is its unique id. An object that is deleted and created again has another one.
 	UID string `json:"uid,omitempty"`
+	// Namespace and Name are those of the object. Earlier releases stored neither.
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name,omitempty"`
 	// Part says which of the objects that come from that one it is: the name of the VM's
 	// interface for a port. Empty: there is one only.
 	Part string `json:"part,omitempty"`
+}
+
+// Path returns namespace/name, or the name alone for an object without a namespace.
+func (o Origin) Path() string {
+	if o.Namespace == "" {
+		return o.Name
+	}
+	return o.Namespace + "/" + o.Name
 }
 
 // Written is embedded in every wanted object and records who wrote it.

@@ -35,6 +35,11 @@ func (*Port) Kind() Kind { return KindPort }
 // Key implements Object.
 func (p *Port) Key() string { return p.MAC.String() }
 
+// QualifiedVMName returns namespace/name for the port of a VM in Kubernetes, and VMName otherwise.
+func (p *Port) QualifiedVMName() string {
+	return Origin{Namespace: p.Origin.Namespace, Name: p.VMName}.Path()
+}
+
 // AwaitsIP reports whether the port is to get an address and has none yet.
 func (p *Port) AwaitsIP() bool { return p.IPGiven && !p.IP.IsValid() }
 

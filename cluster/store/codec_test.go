@@ -112,7 +112,7 @@ func TestEveryStoredKindHasAKeyAndAType(t *testing.T) {
 
 // full are objects in which every field is set, zero in which none is.
 func full() []model.Object {
-	origin := model.Origin{Kind: "VirtualMachine", UID: "c0ffee", Part: "net1"}
+	origin := model.Origin{Kind: "VirtualMachine", UID: "c0ffee", Namespace: "team", Name: "vm", Part: "net1"}
 	text, num, port, yes := "text", int32(-7), uint32(9), true
 	mac := model.MAC{1, 2, 3, 4, 5, 6}
 	ip, ip6 := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fe80::1%eth0")

@@ -30,6 +30,7 @@ type serverFlags struct {
 	dataDirHere bool
 	logLevel    string
 	helpers     bool
+	nodeRoles   string
 }
 
 func (c *serverFlags) flags(f *pflag.FlagSet) {
@@ -62,6 +63,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.UsersFile, "users-file", "", "file of accounts: name:bcrypt-hash:role[,role] per line")
 	f.BoolVar(&c.AllowDefaultAccounts, "allow-default-accounts", false, "accept onos:rocks and guest:guest also where REST listens beyond loopback")
 	f.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig file; default: the pod's service account, else the API configuration in REST")
+	c.kubernetesFlags(f)
 	c.bridgeFlags(f)
 	f.DurationVar(&c.DHCP.Lease, "dhcp-lease-time", 30*24*time.Hour, "duration of a DHCP lease, at least 1m; 0: infinite, and never renewed")
 	f.DurationVar(&c.DHCP.Renew, "dhcp-renew-time", time.Hour, "time until a guest renews its lease, at least 10s; at most half the lease time is used")
@@ -187,7 +189,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}
-	if err := errors.Join(c.Check(), c.checkOpenFlow(), c.checkBridges()); err != nil {
+	if err := errors.Join(c.Check(), c.checkOpenFlow(), c.checkBridges(), c.checkKubernetes()); err != nil {
 		return usageError{err}
 	}
 	var err error

@@ -9,6 +9,7 @@ import (
 	"kvnet/cluster/node"
 	"kvnet/handlers/dhcp"
 	"kvnet/northbound/api"
+	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -22,6 +23,8 @@ type Config struct {
 	UsersFile                 string
 	AllowDefaultAccounts      bool
 	Kubeconfig                string
+	LegacyNamespaces          []string
+	NodeRoles                 kubernetes.NodeRoles
 
 	OpenFlowListen, OpenFlowTLSListen, OpenFlowAdvertise string
 	OpenFlowTLSCert, OpenFlowTLSKey, OpenFlowTLSCA       string

@@ -49,7 +49,8 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		Subscribe: func(r all.Receiver, handlers ...string) { engine.Subscribe(r, handlers...) },
 	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
-	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
+	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
+		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
 
 	s.leading.Store(&leading{t, engine, watcher})
 	defer s.leading.Store(nil)

@@ -3,12 +3,26 @@ package effect
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
 )
+
+// SegmentConflicts says which older network has the tunnel key or the VLAN of a stored network.
+func SegmentConflicts(db state.Snapshot, n *model.Network) []string {
+	if n.VLAN() == 0 {
+		return segmentWarnings(db, n)
+	}
+	for other := range db.NetworksByVLAN(n.VLAN()) {
+		if model.Older(other, n) { // spares the usual network a pass over all nodes
+			return slices.DeleteFunc(uplinkWarnings(db, n), func(w string) bool { return !strings.HasPrefix(w, "segmentId ") })
+		}
+	}
+	return nil
+}
 
 // segmentWarnings says that a tunnel network waits for its segment id.
 func segmentWarnings(db state.Snapshot, n *model.Network) []string {

@@ -10,9 +10,52 @@ import (
 	"kvnet/model"
 )
 
-// grantKey is the key of the network annotation that lists what VMs of other namespaces may have in
-// allowedAddresses.
-const grantKey = "grantedAddresses"
+// The keys of the network annotation that say what VMs of other namespaces may do.
+const (
+	sharedKey     = "sharedWith"
+	grantKey      = "grantedAddresses"
+	groupGrantKey = "grantedSecurityGroups"
+)
+
+// terms are what the owner of a network grants to other namespaces.
+type terms struct {
+	// sharedWith may use the network; nil: the definition does not say.
+	sharedWith namespaces
+	// granted may be in allowedAddresses.
+	granted []netip.Prefix
+	// grantedGroups may be joined by VMs outside of the legacy namespaces.
+	grantedGroups []string
+}
+
+func readTerms(annotation map[string]any) (t terms, err error) {
+	var errs []error
+	if t.granted, errs = readPrefixes(grantKey, annotation[grantKey]); len(errs) > 0 {
+		return t, errs[0]
+	}
+	if t.sharedWith, err = readNames(sharedKey, annotation[sharedKey]); err != nil {
+		return t, err
+	}
+	t.grantedGroups, err = readNames(groupGrantKey, annotation[groupGrantKey])
+	return t, err
+}
+
+// readNames reads a JSON list of strings. Only an absent one is nil.
+func readNames(field string, value any) ([]string, error) {
+	if value == nil {
+		return nil, nil
+	}
+	list, ok := value.([]any)
+	if !ok {
+		return nil, fmt.Errorf("%s is not a list of names", field)
+	}
+	out := make([]string, len(list))
+	for i, entry := range list {
+		if out[i], _ = entry.(string); out[i] == "" {
+			return nil, fmt.Errorf("%s[%d] is not a name", field, i)
+		}
+	}
+	return out, nil
+}
 
 // readPrefixes reads a JSON list of addresses and prefixes. It returns the valid entries, and an error
 // for each of the others.
@@ -47,45 +90,27 @@ func readPrefix(entry any) (netip.Prefix, error) {
 	return p, nil
 }
 
-// grant returns the prefixes that a network's definition grants; nil for no definition.
-func (o *object) grant() []netip.Prefix {
+// terms returns what a definition grants; nothing for a nil or invalid one.
+func (o *object) terms() terms {
 	if o == nil {
-		return nil
+		return terms{}
 	}
 	n, _ := o.wanted.(grantingNetwork)
-	return n.granted
+	return n.terms
 }
 
-// grantChanged reports whether a change of a definition may change the allowed addresses of ports.
-func grantChanged(was, is *object) bool {
-	repaired := was != nil && is != nil && was.kind == networkDefinitions && was.err != nil && is.err == nil
-	return repaired || !slices.Equal(was.grant(), is.grant())
-}
-
-// definitionOf returns the NetworkAttachmentDefinition that owns a network, or nil.
-func (m *mirror) definitionOf(network string) *object {
-	all := m.objects[networkDefinitions]
-	if first, _ := all.first(network); first != nil {
-		return first
-	}
-	if n := m.db.Snapshot().Network(network); n != nil {
-		return all.uid(n.Origin.UID) // one that has become invalid
-	}
-	return nil
-}
+// sharesWith reports whether a definition lets the VMs of a namespace use its network.
+func (o *object) sharesWith(namespace string) bool { return o.terms().sharedWith.has(namespace) }
 
 // granted splits the prefixes that a VM asks for on an interface into those it gets and those it does
-// not. old is the interface's stored port, or nil.
-func (m *mirror) granted(vm *object, i vmInterface, asked []netip.Prefix, old *model.Port) (allowed, refused []netip.Prefix) {
-	owner, definition := i.namespace, m.definitionOf(i.network)
-	if definition != nil {
-		owner = definition.Namespace
-	}
-	if vm.Namespace == owner {
+// not. old is the interface's stored port in that network, or nil.
+func (m *mirror) granted(vm *object, a attachment, asked []netip.Prefix, old *model.Port) (allowed, refused []netip.Prefix) {
+	if vm.Namespace == a.owner {
 		return asked, nil
 	}
-	grant := definition.grant()
-	if definition != nil && definition.err != nil && old != nil && old.NetworkID == i.network {
+	definition := m.definitionOf(a.network)
+	grant := definition.terms().granted
+	if definition != nil && definition.err != nil && old != nil {
 		grant = old.AllowedAddresses // a typo in the definition revokes nothing, and grants nothing new
 	}
 	for _, p := range asked {
@@ -103,21 +128,17 @@ func (m *mirror) granted(vm *object, i vmInterface, asked []netip.Prefix, old *m
 func (m *mirror) revoke(ctx context.Context, name string) error {
 	var errs []error
 	for p := range m.db.Snapshot().PortsByVM(name) {
-		if len(p.AllowedAddresses) == 0 || p.Origin == (model.Origin{}) {
+		if len(p.AllowedAddresses)+len(p.SecurityGroups) == 0 || p.Origin == (model.Origin{}) {
 			continue
 		}
-		vm := m.objects[machines].uid(p.Origin.UID)
-		if vm == nil {
-			vm = m.objects[instances].uid(p.Origin.UID)
-		}
-		if vm == nil {
+		vm, definition := m.vmOf(p), m.definitionOf(p.NetworkID)
+		if vm == nil || definition == nil { // without a definition nothing was granted
 			continue
 		}
-		// The port does not record which namespace its interface named. That matters only for a network
-		// without a definition, where nothing can be granted.
-		i := vmInterface{namespace: vm.Namespace, network: p.NetworkID}
+		a := m.legacyAttachment(vm, p.NetworkID, definition.Namespace)
 		next := *p
-		next.AllowedAddresses, _ = m.granted(vm, i, p.AllowedAddresses, p)
+		next.AllowedAddresses, _ = m.granted(vm, a, p.AllowedAddresses, p)
+		next.SecurityGroups = slices.DeleteFunc(slices.Clone(p.SecurityGroups), func(id string) bool { return m.mayJoin(vm, a, id, p) != nil })
 		errs = append(errs, m.write(ctx, p, &next))
 	}
 	return errors.Join(errs...)

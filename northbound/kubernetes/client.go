@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"k8s.io/client-go/rest"
@@ -36,6 +37,7 @@ func clientConfig(kubeconfig string, c *model.APIConfig) (*rest.Config, error) {
 	}
 	config.QPS = -1 // there are a few watches, and a question before something is deleted
 	config.UserAgent = "kvnet"
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return observingTransport{next} })
 	return config, nil
 }
 

@@ -47,11 +47,14 @@ type note struct {
 // maxNotes bounds how many notes wait. More are in the log and in the report only.
 const maxNotes = 1000
 
-// note has an event written about an object, which `kubectl describe` shows.
-func (s *session) note(o *object, reason, text string) {
+// note has an event written about an object, which `kubectl describe` shows. It returns false if
+// too many events are waiting.
+func (s *session) note(o *object, reason, text string) bool {
 	select {
 	case s.notes <- note{o, reason, text}:
+		return true
 	default:
+		return false
 	}
 }
 

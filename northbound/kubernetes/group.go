@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -18,6 +19,12 @@ func (m *mirror) lookAtGroup(ctx context.Context, id string) error {
 		return errors.Join(err, m.write(ctx, old, nil))
 	}
 	group := wanted.(*model.SecurityGroup)
+	if isTeams(group) {
+		for _, o := range m.objects[securityGroupRules].by(byKey, id) {
+			err = errors.Join(err, &refusal{o, fmt.Errorf("spec: securityGroupId: security group %s belongs to namespace %s", id, group.Origin.Namespace)})
+		}
+		return err
+	}
 	var present []model.SecurityGroupRule
 	if old != nil {
 		present = old.(*model.SecurityGroup).Rules

@@ -1,8 +1,11 @@
 package kubernetes
 
 import (
+	"cmp"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/tools/cache"
 
 	"kvnet/model"
 )
@@ -18,6 +21,19 @@ type kind struct {
 	want func(m *metav1.ObjectMeta, raw []byte) (wanted, error)
 	// reports says that kvnet writes into the status of the objects how they fare.
 	reports bool
+	// parse sets the spec of an object. Only the kinds of extensions have it, in place of makes and want.
+	parse func(o *object, raw []byte) error
+	// indexers are added to those that all kinds have.
+	indexers cache.Indexers
+}
+
+// originKind is the kind in the origin of stored objects. Those of extensions have their API group,
+// because some share their name with a kind of ONOS.
+func (k *kind) originKind() string {
+	if k.parse == nil {
+		return k.name
+	}
+	return k.name + "." + cmp.Or(k.resource.Group, "core")
 }
 
 // kubevirt is KubeVirt's API group. ONOS's kinds are in it, too.
@@ -29,15 +45,15 @@ func resource(group, plural string) schema.GroupVersionResource {
 
 // The kinds that are watched.
 var (
-	networkDefinitions = &kind{"NetworkAttachmentDefinition", resource("k8s.cni.cncf.io", "network-attachment-definitions"), model.KindNetwork, networkOf, false}
-	nodes              = &kind{"Node", resource("", "nodes"), model.KindNode, nodeOf, false}
-	routers            = &kind{"VirtualRouter", resource(kubevirt, "virtualrouters"), model.KindRouter, routerOf, true}
-	floatingIPs        = &kind{"FloatingIP", resource(kubevirt, "floatingips"), model.KindFloatingIP, floatingIPOf, true}
-	loadBalancers      = &kind{"LoadBalancer", resource(kubevirt, "loadbalancers"), model.KindLoadBalancer, loadBalancerOf, true}
-	securityGroups     = &kind{"SecurityGroup", resource(kubevirt, "securitygroups"), model.KindSecurityGroup, securityGroupOf, true}
-	securityGroupRules = &kind{"SecurityGroupRule", resource(kubevirt, "securitygrouprules"), model.KindSecurityGroup, securityGroupRuleOf, true}
-	machines           = &kind{"VirtualMachine", resource(kubevirt, "virtualmachines"), model.KindPort, nil, false}
-	instances          = &kind{"VirtualMachineInstance", resource(kubevirt, "virtualmachineinstances"), model.KindPort, nil, false}
+	networkDefinitions = &kind{name: "NetworkAttachmentDefinition", resource: resource("k8s.cni.cncf.io", "network-attachment-definitions"), makes: model.KindNetwork, want: networkOf}
+	nodes              = &kind{name: "Node", resource: resource("", "nodes"), makes: model.KindNode, want: nodeOf}
+	routers            = &kind{name: "VirtualRouter", resource: resource(kubevirt, "virtualrouters"), makes: model.KindRouter, want: routerOf, reports: true}
+	floatingIPs        = &kind{name: "FloatingIP", resource: resource(kubevirt, "floatingips"), makes: model.KindFloatingIP, want: floatingIPOf, reports: true}
+	loadBalancers      = &kind{name: "LoadBalancer", resource: resource(kubevirt, "loadbalancers"), makes: model.KindLoadBalancer, want: loadBalancerOf, reports: true}
+	securityGroups     = &kind{name: "SecurityGroup", resource: resource(kubevirt, "securitygroups"), makes: model.KindSecurityGroup, want: securityGroupOf, reports: true}
+	securityGroupRules = &kind{name: "SecurityGroupRule", resource: resource(kubevirt, "securitygrouprules"), makes: model.KindSecurityGroup, want: securityGroupRuleOf, reports: true}
+	machines           = &kind{name: "VirtualMachine", resource: resource(kubevirt, "virtualmachines"), makes: model.KindPort}
+	instances          = &kind{name: "VirtualMachineInstance", resource: resource(kubevirt, "virtualmachineinstances"), makes: model.KindPort}
 )
 
 var kinds = []*kind{networkDefinitions, nodes, routers, floatingIPs, loadBalancers, securityGroups, securityGroupRules, machines, instances}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"log/slog"
 
+	"k8s.io/client-go/dynamic"
+
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -34,6 +36,10 @@ type mirror struct {
 	log         *slog.Logger
 	objects     map[*kind]*objects
 	definitions definitions
+	client      dynamic.Interface
+	legacy      legacyNamespaces
+	extensions  []extension
+	extensionOf map[*kind]extension
 }
 
 // subject is what is looked at in one go: an object of kvnet's by its kind and key, or the ports
@@ -82,8 +88,23 @@ func (m *mirror) look(ctx context.Context, s subject) error {
 		if k.makes == s.kind {
 			old := m.db.Snapshot().Get(s.kind, s.key)
 			next, err := m.wantedOf(ctx, k, s.key, old)
-			return errors.Join(err, m.write(ctx, old, next))
+			return errors.Join(err, m.write(ctx, old, next), m.conflicts(s))
 		}
+	}
+	var errs []error
+	for _, e := range m.extensions {
+		errs = append(errs, e.look(ctx, s))
+	}
+	return errors.Join(errs...)
+}
+
+// conflicts tells the definition of a network that is stored why it does not work.
+func (m *mirror) conflicts(s subject) error {
+	if s.kind != model.KindNetwork {
+		return nil
+	}
+	if o, err := m.definitionOf(s.key), m.networkConflicts(s.key); o != nil && err != nil {
+		return &refusal{o, err}
 	}
 	return nil
 }
@@ -99,42 +120,40 @@ func (m *mirror) wantedOf(ctx context.Context, k *kind, key string, old model.Ob
 	if !all.synced() {
 		return old, nil
 	}
-	first, others := all.first(key)
-	var origin model.Origin
-	if old != nil {
-		origin = originOf(old)
-	}
-	switch {
-	case old != nil && origin == model.Origin{}:
-		if first != nil {
-			return old, &refusal{first, errByREST}
+	if old != nil && originOf(old).Kind != k.name {
+		why := errByREST
+		if origin := originOf(old); origin != (model.Origin{}) {
+			why = fmt.Errorf("%s %q is that of %s %s", k.makes, key, origin.Kind, origin.Path())
 		}
-		return old, nil
-	case old != nil && origin.Kind != k.name:
-		return old, nil
-	case first != nil:
-		next := first.wanted.Apply(old)
-		setOrigin(next, first.origin())
 		var errs []error
+		for _, o := range all.by(byKey, key) {
+			errs = append(errs, &refusal{o, why})
+		}
+		return old, errors.Join(errs...)
+	}
+	winner, valid, errs := m.claim(k, key, old)
+	switch {
+	case valid:
+		next := winner.wanted.Apply(old)
+		setOrigin(next, winner.origin())
 		if r, ok := next.(*model.Router); ok {
 			if err := decide.RouteFaults(m.db.Snapshot().View, r, nil).Err(); err != nil {
-				next, errs = old, []error{&refusal{first, fmt.Errorf("spec: %w", err)}}
+				next, errs = old, append(errs, &refusal{winner, fmt.Errorf("spec: %w", err)})
 			}
 		}
-		for _, o := range others {
-			errs = append(errs, &refusal{o, fmt.Errorf("%s %q is that of %s, which is older", k.makes, key, first)})
-		}
 		return next, errors.Join(errs...)
-	case old == nil:
-		return nil, nil
+	case winner != nil || old == nil || errors.Is(errors.Join(errs...), errUnsynced):
+		return old, errors.Join(errs...) // what it was stays
 	}
-	if o := all.uid(origin.UID); o != nil && o.err != nil {
-		return old, nil // it can't be read any more; what it was stays
+	if k == nodes {
+		if err := m.keepForVMs(key); err != nil {
+			return old, err
+		}
 	}
 	if err := m.definitions.defined(ctx, k); err != nil {
-		return old, fmt.Errorf("is kept: %w", err)
+		return old, errors.Join(append(errs, fmt.Errorf("is kept: %w", err))...)
 	}
-	return nil, nil
+	return nil, errors.Join(errs...)
 }
 
 // write stores next in the place of old, if they differ.

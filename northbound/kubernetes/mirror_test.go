@@ -85,17 +85,18 @@ func newCluster(t testing.TB) *cluster {
 		}
 	}
 	c := &cluster{t: t, gone: map[*kind]error{}, clock: time.Date(2026, 1, 15, 10, 0, 0, 0, time.UTC)}
-	c.mirror = &mirror{db: engine.db, store: c, term: engine.term, objects: map[*kind]*objects{}, definitions: c}
+	c.mirror = &mirror{db: engine.db, store: c, term: engine.term, objects: map[*kind]*objects{}, definitions: c, log: slog.New(slog.DiscardHandler)}
 	for _, k := range kinds {
 		c.unsynced(k)
 		c.objects[k].synced = func() bool { return true }
 	}
+	c.extend()
 	return c
 }
 
 // unsynced is the cluster before the first list of a kind.
 func (c *cluster) unsynced(k *kind) {
-	c.objects[k] = &objects{Indexer: cache.NewIndexer(cache.DeletionHandlingMetaNamespaceKeyFunc, indexers), synced: func() bool { return false }}
+	c.objects[k] = &objects{Indexer: cache.NewIndexer(cache.DeletionHandlingMetaNamespaceKeyFunc, k.allIndexers()), synced: func() bool { return false }, absent: func() bool { return false }}
 }
 
 // PutUnder implements Store.
@@ -146,7 +147,11 @@ func (c *cluster) settle() string {
 		all := map[subject]bool{}
 		for _, k := range kinds {
 			for _, o := range c.objects[k].List() {
-				for _, s := range o.(*object).subjects() {
+				subjects := o.(*object).subjects()
+				for _, e := range c.extensions {
+					subjects = append(subjects, e.changed(nil, o.(*object))...)
+				}
+				for _, s := range subjects {
 					all[s] = true
 				}
 			}
@@ -154,6 +159,11 @@ func (c *cluster) settle() string {
 		for _, k := range model.WantedKinds {
 			for o := range c.db.Snapshot().Objects(k) {
 				all[subjectOf(o)] = true
+				for _, e := range c.extensions {
+					for _, s := range e.stored(model.Change{Kind: k, New: o}) {
+						all[s] = true
+					}
+				}
 			}
 		}
 		before, errs := c.writes, []string{}

@@ -3,11 +3,11 @@ package kubernetes
 import (
 	"encoding/json"
 	"fmt"
-	"net/netip"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"kvnet/model"
 	"kvnet/northbound/api"
 )
 
@@ -20,7 +20,7 @@ var networkFields = []string{"type", "mtu", "gatewayIp", "defaultRoute", "segmen
 
 // networkOf is the network that a NetworkAttachmentDefinition describes. One without the
 // annotation is not about kvnet.
-func networkOf(m *metav1.ObjectMeta, _ []byte) (wanted, error) {
+func networkOf(m *metav1.ObjectMeta, definition []byte) (wanted, error) {
 	text, ok := m.Annotations[networkAnnotation]
 	if !ok {
 		return nil, nil
@@ -56,17 +56,38 @@ func networkOf(m *metav1.ObjectMeta, _ []byte) (wanted, error) {
 	if err != nil {
 		return nil, fault(err)
 	}
-	granted, errs := readPrefixes(grantKey, written[grantKey])
-	if len(errs) > 0 {
-		return nil, fault(errs[0])
+	// kvnet's plugin attaches to br-int. An unreadable spec.config is reported apart.
+	if plugin, _ := readPlugin(definition); plugin.Type == pluginKvnet && n.DedicatedBridge == nil && model.NetworkType(*n.Type).IsTunnel() {
+		n.DedicatedBridge = new(false)
 	}
-	return grantingNetwork{n, granted}, nil
+	terms, err := readTerms(written)
+	if err != nil {
+		return nil, fault(err)
+	}
+	return grantingNetwork{n, terms}, nil
 }
 
-// grantingNetwork is a network with the prefixes that its owner grants to VMs of other namespaces.
+// grantingNetwork is a network with the terms on which other namespaces may use it.
 type grantingNetwork struct {
 	*api.Network
-	granted []netip.Prefix
+	terms terms
+}
+
+// forKvnet reports whether a definition is meant for a network of kvnet's.
+func (o *object) forKvnet() bool {
+	return o.wanted != nil || o.err != nil || o.plugin.usesKvnetBridge()
+}
+
+// copies reports whether a definition describes the same network as another one, or none of its own.
+func (o *object) copies(original *object) bool {
+	if o.wanted == nil {
+		return o.err == nil
+	}
+	if original.wanted == nil {
+		return false
+	}
+	a, b := o.wanted.Apply(nil).(*model.Network), original.wanted.Apply(nil).(*model.Network)
+	return sameSegment(a, b) && a.Prefix() == b.Prefix()
 }
 
 // decodeJSON reads the JSON text of an annotation. Numbers stay as they are written.

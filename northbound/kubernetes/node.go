@@ -23,6 +23,9 @@ const (
 // rolePrefix begins the labels and the taints that say what a node is for.
 const rolePrefix = "node-role.kubernetes.io/"
 
+// criticalAddonsTaint reserves the control plane nodes of RKE2 and k3s.
+const criticalAddonsTaint = "CriticalAddonsOnly"
+
 // node is a node whose object is applied again and again.
 type node struct{ *api.Node }
 
@@ -64,7 +67,8 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (wanted, error) {
 		return nil, nil
 	}
 	for _, a := range o.Status.Addresses {
-		if a.Type == "InternalIP" { // of several, ONOS takes the last
+		// Of several, ONOS takes the last. Tunnels need IPv4, so a dual-stack node keeps that.
+		if a.Type == "InternalIP" && (n.ManagementIP == nil || isIPv4(a.Address) || !isIPv4(*n.ManagementIP)) {
 			n.ManagementIP = new(a.Address)
 		}
 	}
@@ -88,6 +92,31 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (wanted, error) {
 		}
 	}
 	return node{n}, nil
+}
+
+func isIPv4(text string) bool {
+	a, err := netip.ParseAddr(text)
+	return err == nil && a.Is4()
+}
+
+// keepForVMs says why a node stays although it is now reserved for the control plane: a taint evicts
+// nothing that is there, and can be tolerated.
+func (m *mirror) keepForVMs(hostname string) error {
+	o := m.objects[nodes].at(hostname)
+	if o == nil {
+		return nil
+	}
+	if all := m.objects[instances]; !all.synced() && !all.absent() {
+		return errUnsynced
+	}
+	for _, i := range m.objects[instances].by(byNode, hostname) {
+		for p := range m.db.Snapshot().PortsByVM(i.Name) {
+			if p.Origin.Namespace == i.Namespace || p.Origin.Namespace == "" {
+				return &refusal{o, errors.New("the node is reserved for the control plane, but kvnet keeps its bridges while VMs run on it")}
+			}
+		}
+	}
+	return nil
 }
 
 func gatewayBridge(text string) (*string, error) {
@@ -132,7 +161,7 @@ func forControlPlane(labels map[string]string, taints []taint) bool {
 			continue
 		}
 		for _, t := range taints {
-			if t.Key == label && (t.Effect == "NoSchedule" || t.Effect == "NoExecute") {
+			if (t.Key == label || t.Key == criticalAddonsTaint) && (t.Effect == "NoSchedule" || t.Effect == "NoExecute") {
 				return true
 			}
 		}

@@ -34,6 +34,11 @@ type object struct {
 	vm *vm
 	// status is what the object says of itself, if kvnet writes that.
 	status status
+	// plugin is what a NetworkAttachmentDefinition says in spec.config.
+	plugin cniConfig
+	// spec and rawStatus are set for the kinds of extensions.
+	spec      any
+	rawStatus json.RawMessage
 }
 
 // read makes an object of its JSON. If something about it can't be had, its err says so.
@@ -48,6 +53,11 @@ func (k *kind) read(raw []byte) (*object, error) {
 	m := &head.Metadata
 	o := &object{kind: k, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, UID: m.UID,
 		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp}}
+	if k.parse != nil {
+		o.Labels, o.OwnerReferences, o.DeletionTimestamp, o.rawStatus = m.Labels, m.OwnerReferences, m.DeletionTimestamp, head.Status
+		o.err = k.parse(o, raw)
+		return o, nil
+	}
 	if k.reports && len(head.Status) > 0 {
 		_ = json.Unmarshal(head.Status, &o.status) // what can't be read is written anew
 	}
@@ -59,12 +69,19 @@ func (k *kind) read(raw []byte) (*object, error) {
 	if o.vm != nil {
 		o.misfits = o.vm.ignored
 	}
+	var configErr error
+	if k == networkDefinitions {
+		o.Labels, o.OwnerReferences, o.DeletionTimestamp = m.Labels, m.OwnerReferences, m.DeletionTimestamp
+		o.plugin, configErr = readPlugin(raw)
+	}
 	if o.wanted != nil {
 		if w, ok := o.wanted.Apply(nil).(model.Warner); ok {
 			o.misfits = w.Warnings() // as REST says them
 		}
-		if k == networkDefinitions {
-			o.misfits = append(o.misfits, misfits(raw, o.wanted)...)
+		if configErr != nil {
+			o.misfits = append(o.misfits, configErr.Error())
+		} else if k == networkDefinitions {
+			o.misfits = append(o.misfits, o.plugin.misfits(o.wanted.Apply(nil).(*model.Network))...)
 		}
 	}
 	return o, nil
@@ -79,7 +96,9 @@ func (o *object) complaint() string {
 }
 
 // origin is the origin of the objects that o wants.
-func (o *object) origin() model.Origin { return model.Origin{Kind: o.kind.name, UID: string(o.UID)} }
+func (o *object) origin() model.Origin {
+	return model.Origin{Kind: o.kind.originKind(), UID: string(o.UID), Namespace: o.Namespace, Name: o.Name}
+}
 
 // path is the name of the object within its kind.
 func (o *object) path() string {

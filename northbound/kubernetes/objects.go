@@ -1,7 +1,7 @@
 package kubernetes
 
 import (
-	"slices"
+	"maps"
 
 	"k8s.io/client-go/tools/cache"
 )
@@ -11,6 +11,8 @@ type objects struct {
 	cache.Indexer
 	// synced reports whether the first list has arrived.
 	synced func() bool
+	// absent reports whether the cluster lacks the kind, or does not let kvnet read a kind of an extension.
+	absent func() bool
 }
 
 // The indexes of objects.
@@ -18,6 +20,12 @@ const (
 	byUID  = "uid"
 	byKey  = "key"  // of what they want of kvnet
 	byName = "name" // in all namespaces
+
+	byNamespace = "namespace"
+	// These three hold VMs: by the names of their networks, their nodes, and the UID of their receiver.
+	byNetwork  = "network"
+	byNode     = "node"
+	byReceiver = "receiver"
 )
 
 var indexers = cache.Indexers{
@@ -29,6 +37,37 @@ var indexers = cache.Indexers{
 		return nil, nil
 	},
 	byName: func(x any) ([]string, error) { return []string{x.(*object).Name}, nil },
+
+	byNamespace: func(x any) ([]string, error) { return []string{x.(*object).Namespace}, nil },
+	byNetwork: vmIndex(func(v *vm) (out []string) {
+		for _, i := range v.interfaces {
+			out = append(out, i.network)
+		}
+		return out
+	}),
+	byNode: vmIndex((*vm).hosts),
+	byReceiver: vmIndex(func(v *vm) []string {
+		if v.handover.target == "" {
+			return nil
+		}
+		return []string{v.handover.target}
+	}),
+}
+
+func vmIndex(keys func(*vm) []string) cache.IndexFunc {
+	return func(x any) ([]string, error) {
+		if v := x.(*object).vm; v != nil {
+			return keys(v), nil
+		}
+		return nil, nil
+	}
+}
+
+// allIndexers returns the indexes of a kind.
+func (k *kind) allIndexers() cache.Indexers {
+	all := maps.Clone(indexers)
+	maps.Copy(all, k.indexers)
+	return all
 }
 
 func (s *objects) by(index, value string) (out []*object) {
@@ -48,17 +87,6 @@ func (s *objects) uid(uid string) *object {
 		return list[0]
 	}
 	return nil
-}
-
-// first is the object that has the right to kvnet's object of that key, and others are those that
-// want it, too.
-func (s *objects) first(key string) (first *object, others []*object) {
-	list := s.by(byKey, key)
-	if len(list) == 0 {
-		return nil, nil
-	}
-	slices.SortFunc(list, compare)
-	return list[0], list[1:]
 }
 
 // at is the object of that path, or nil.

@@ -6,13 +6,37 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
+
+// portRequest is an interface of a VM that is to have a port.
+type portRequest struct {
+	vm *object
+	vmInterface
+	attachment attachment
+	// index counts the VM's earlier interfaces in the same network.
+	index int
+	// old is the stored port of the interface, or nil.
+	old *model.Port
+	// notes say what the VM asks for and does not get, although it has a port.
+	notes []error
+}
+
+// current returns the stored port if it is in the requested network, or nil.
+func (r *portRequest) current() *model.Port {
+	if r.old != nil && r.old.NetworkID == r.attachment.network {
+		return r.old
+	}
+	return nil
+}
+
+func (r *portRequest) note(format string, args ...any) {
+	r.notes = append(r.notes, fmt.Errorf(format, args...))
+}
 
 // lookAtPorts is look for the ports of all VMs of a name. A port belongs to an interface of a
 // VM and keeps its address for as long as the VM exists: while the VM is stopped, and when it
@@ -28,61 +52,87 @@ func (m *mirror) lookAtPorts(ctx context.Context, name string) error {
 			present = append(present, p)
 		}
 	}
-	var writes []func()
+	report := func(o *object, i vmInterface, list ...error) {
+		for _, err := range list {
+			if err != nil && !errors.Is(err, errForeign) {
+				errs = append(errs, &refusal{o, fmt.Errorf("interface %q: %w", i.name, err)})
+			}
+		}
+	}
+	var requests []*portRequest
 	for _, o := range m.owners(name) {
 		if o.err != nil { // what was there stays
-			present = slices.DeleteFunc(present, func(p *model.Port) bool { return p.Origin.UID == string(o.UID) })
+			present = slices.DeleteFunc(present, func(p *model.Port) bool { return p.Origin.UID == string(o.UID) && !m.denied(o, p) })
 			continue
 		}
 		given := map[string]int{} // how many elements of the annotation are used, by network
 		for _, i := range o.vm.interfaces {
-			old, ours := m.presentPort(present, o, i.name), m.ours(i)
-			if !ours && (old == nil || old.NetworkID != i.network) {
+			r, err := m.request(o, i, m.presentPort(present, o, i.name))
+			if err == nil || r.keepsPort(err) {
+				present = slices.DeleteFunc(present, func(p *model.Port) bool { return p == r.old })
+			}
+			if err != nil {
+				report(o, i, err)
 				continue
 			}
-			present = slices.DeleteFunc(present, func(p *model.Port) bool { return p == old })
-			if !ours {
-				continue // the network may come back
-			}
-			addresses, withheld := m.addressesOf(o, i, given[i.network], old)
-			given[i.network]++
-			writes = append(writes, func() {
-				for _, err := range append(withheld, m.port(ctx, o, i, addresses, old)) {
-					if err != nil {
-						errs = append(errs, &refusal{o, fmt.Errorf("interface %q: %w", i.name, err)})
-					}
-				}
-			})
+			r.index = given[r.network]
+			given[r.network]++
+			requests = append(requests, r)
 		}
 	}
 	for _, p := range present { // first, because another interface may have the MAC now
 		errs = append(errs, m.unplugged(ctx, p))
 	}
-	for _, write := range writes {
-		write()
+	for _, r := range requests {
+		err := m.port(ctx, r)
+		report(r.vm, r.vmInterface, append(r.notes, err)...)
 	}
 	return errors.Join(errs...)
 }
 
-// owners are the VMs of a name: VirtualMachines, each with what its instance says, and instances
-// without one.
-func (m *mirror) owners(name string) (out []*object) {
-	running := m.objects[instances].by(byName, name)
-	for _, o := range m.objects[machines].by(byName, name) {
-		whole := *o
-		if i := m.objects[instances].at(o.path()); i != nil && o.err == nil {
-			if i.err != nil {
-				whole.err = i.err
-			} else {
-				vm := *o.vm // the addresses and groups of the VirtualMachine are the later ones
-				vm.interfaces, vm.node = i.vm.interfaces, i.vm.node
-				vm.running, vm.started = true, i.vm.addresses
-				whole.vm = &vm
-			}
-		}
-		out = append(out, &whole)
+// request resolves an interface of a VM. old is its stored port, or nil.
+func (m *mirror) request(o *object, i vmInterface, old *model.Port) (*portRequest, error) {
+	a, err := m.attach(o, i, old)
+	r := &portRequest{vm: o, vmInterface: i, attachment: a, old: old}
+	if old == nil || a.network == "" || old.NetworkID == a.network || !o.vm.runsIn(old.InterfaceIDs) {
+		return r, err
 	}
-	for _, o := range running {
+	// KubeVirt changes networkName in the spec first, and then migrates the VM to a pod in the new network.
+	former := m.formerInterface(o, old)
+	if a, formerErr := m.attach(o, former, old); formerErr == nil && a.network == old.NetworkID {
+		r.vmInterface, r.attachment = former, a
+		r.notes = []error{err, transient{fmt.Errorf("networkName %s takes effect when the VM migrates or restarts; until then it stays in network %s", i.definition(), a.network)}}
+		return r, nil
+	}
+	return r, err
+}
+
+// keepsPort reports whether the stored port stays although the interface cannot be resolved: its network
+// may come back.
+func (r *portRequest) keepsPort(err error) bool {
+	return !errors.Is(err, errDenied) && (r.attachment.network == "" || r.current() != nil)
+}
+
+// denied reports whether an invalid VM has lost access to the network of a port.
+func (m *mirror) denied(o *object, p *model.Port) bool {
+	readable := *o
+	readable.vm = cmp.Or(o.vm, &vm{})
+	_, err := m.attach(&readable, m.formerInterface(o, p), p)
+	return errors.Is(err, errDenied)
+}
+
+// owners are the VMs of a name, the oldest first.
+func (m *mirror) owners(name string) []*object { return m.vmsBy(byName, name) }
+
+// vmsIn returns the VMs of a namespace, the oldest first.
+func (m *mirror) vmsIn(namespace string) []*object { return m.vmsBy(byNamespace, namespace) }
+
+// vmsBy returns VirtualMachines, each with what its instance says, and instances without one.
+func (m *mirror) vmsBy(index, value string) (out []*object) {
+	for _, o := range m.objects[machines].by(index, value) {
+		out = append(out, m.withInstance(o))
+	}
+	for _, o := range m.objects[instances].by(index, value) {
 		if m.objects[machines].at(o.path()) == nil {
 			out = append(out, o)
 		}
@@ -91,15 +141,50 @@ func (m *mirror) owners(name string) (out []*object) {
 	return out
 }
 
+// withInstance returns a copy of a VirtualMachine with what its instance says.
+func (m *mirror) withInstance(o *object) *object {
+	whole := *o
+	switch i := m.objects[instances].at(o.path()); {
+	case i == nil || o.err != nil:
+	case i.err != nil:
+		whole.err = i.err
+	default:
+		vm := *i.vm // the addresses and groups of the VirtualMachine are the later ones
+		vm.addresses, vm.groups, vm.ignored = o.vm.addresses, o.vm.groups, o.vm.ignored
+		vm.running, vm.started = true, i.vm.addresses
+		whole.vm = &vm
+	}
+	return &whole
+}
+
+// vmOf returns the VM that a port came from, or nil.
+func (m *mirror) vmOf(p *model.Port) *object {
+	if o := m.objects[machines].uid(p.Origin.UID); o != nil {
+		return m.withInstance(o)
+	}
+	return m.objects[instances].uid(p.Origin.UID)
+}
+
+// portsOf returns the stored ports of a VM.
+func (m *mirror) portsOf(vm *object) (out []*model.Port) {
+	for p := range m.db.Snapshot().PortsByVM(vm.Name) {
+		if p.Origin.UID == string(vm.UID) {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
 // presentPort is the port that a VM's interface has already. A VM that was deleted and created
-// again has that of the former one.
+// again in the same namespace has that of the former one.
 func (m *mirror) presentPort(present []*model.Port, o *object, name string) (former *model.Port) {
 	for _, p := range present {
 		switch {
 		case p.Origin.Part != name:
 		case p.Origin.UID == string(o.UID):
 			return p
-		case former == nil && !m.alive(p.Origin):
+		case former != nil || m.alive(p.Origin):
+		case p.Origin.Namespace == o.Namespace, p.Origin.Namespace == "" && m.legacy.has(o.Namespace): // earlier releases stored none
 			former = p
 		}
 	}
@@ -111,87 +196,98 @@ func (m *mirror) alive(o model.Origin) bool {
 	return m.objects[machines].uid(o.UID) != nil || m.objects[instances].uid(o.UID) != nil
 }
 
-// ours reports whether an interface is in a network of kvnet's. Of two definitions of one name
-// the older has the network.
-func (m *mirror) ours(i vmInterface) bool {
-	first, _ := m.objects[networkDefinitions].first(i.network)
-	return m.db.Snapshot().Network(i.network) != nil && (first == nil || first.path() == i.namespace+"/"+i.network)
-}
-
-// addressesOf returns the addresses of a VM's n-th interface in a network, and an error for each that
-// the VM asks for and does not get now. old is the interface's stored port, or nil.
-func (m *mirror) addressesOf(o *object, i vmInterface, n int, old *model.Port) (out addressing, withheld []error) {
-	asked := nth(o.vm.addresses[i.network], n)
-	allowed, refused := m.granted(o, i, asked.allowed, old)
-	for _, p := range refused {
-		withheld = append(withheld, fmt.Errorf("allowedAddresses: %s is refused: it is not within the %s of network %s, which belongs to another namespace", p, grantKey, i.network))
-	}
-	out = addressing{asked.ip, allowed}
-	// A running guest keeps using its lease, and port security would drop its packets.
-	edited := o.vm.running && asked.ip != nth(o.vm.started[i.network], n).ip
-	if ip, err := netip.ParseAddr(asked.ip); err == nil && edited && old != nil && old.NetworkID == i.network && old.IP.IsValid() && old.IP != ip {
-		out.ip = old.IP.String()
-		withheld = append(withheld, fmt.Errorf("ipAddress %s takes effect at the VM's next start; the running instance keeps %s", ip, old.IP))
-	}
-	return out, withheld
-}
-
-// port writes the port of an interface in the place of old.
-func (m *mirror) port(ctx context.Context, o *object, i vmInterface, addresses addressing, old *model.Port) error {
-	db := m.db.Snapshot()
-	if i.mac.IsZero() {
-		if old == nil {
+// port writes the port of an interface.
+func (m *mirror) port(ctx context.Context, r *portRequest) error {
+	if r.mac.IsZero() {
+		if r.old == nil {
 			return nil // KubeVirt is about to choose one
 		}
-		i.mac = old.MAC
+		r.mac = r.old.MAC
 	}
-	body := &api.Port{VMName: &o.Name, NetworkID: &i.network, MAC: new(i.mac.String()), IP: new(cmp.Or(addresses.ip, "auto")), SecurityGroups: o.vm.groups}
-	for _, p := range addresses.allowed {
-		body.AllowedAddresses = append(body.AllowedAddresses, p.String())
+	if ok, err := m.claimMAC(ctx, r); !ok {
+		return err
 	}
-	if n := db.Node(o.vm.node); n != nil {
-		body.DeviceID = new(string(n.IntegrationBridge))
-	} else if old != nil && old.DeviceID != "" {
-		body.DeviceID = new(string(old.DeviceID)) // a VM that is stopped has no other place
-	}
-	next, err := portOf(body, old)
+	next, err := m.wantedPort(r)
 	if err != nil {
 		return err
 	}
-	next.Origin = o.origin()
-	next.Origin.Part = i.name
-	next.InterfaceIDs = i.ids
-	if p := db.Port(next.MAC); p != nil && (old == nil || p.MAC != old.MAC) {
-		if p.Origin == (model.Origin{}) {
-			return fmt.Errorf("port %s: %w", p.MAC, errByREST)
+	if err := m.checkAddress(r, next); err != nil {
+		current := r.current()
+		if current == nil || !current.IP.IsValid() || current.IP == next.IP || !r.vm.vm.running {
+			return errors.Join(fmt.Errorf("%w, so the interface has no port", err), m.deletePort(ctx, r.old))
 		}
-		return fmt.Errorf("its MAC %s is that of VM %q", p.MAC, p.VMName)
+		r.note("%w; the running instance keeps %s", err, current.IP)
+		next.IP, next.IPGiven = current.IP, current.IPGiven
 	}
-	err = m.putPort(ctx, old, next)
+	m.noteObstacles(r, next)
+	return m.storePort(ctx, r, next)
+}
+
+// wantedPort returns the port that a request describes.
+func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
+	addresses := m.addressesOf(r)
+	body := &api.Port{VMName: &r.vm.Name, NetworkID: &r.attachment.network, MAC: new(r.mac.String()), IP: new(cmp.Or(addresses.ip, "auto")), SecurityGroups: m.groupsOf(r)}
+	for _, p := range addresses.allowed {
+		body.AllowedAddresses = append(body.AllowedAddresses, p.String())
+	}
+	if n := m.db.Snapshot().Node(r.vm.vm.node); n != nil {
+		body.DeviceID = new(string(n.IntegrationBridge))
+	} else if r.old != nil && r.old.DeviceID != "" {
+		body.DeviceID = new(string(r.old.DeviceID)) // a VM that is stopped has no other place
+	}
+	next, err := portOf(body, r.old)
+	if err != nil {
+		return nil, err
+	}
+	next.Origin = r.vm.origin()
+	next.Origin.Part = r.name
+	next.InterfaceIDs = slices.Concat(r.ids, m.receiverIDs(r))
+	return next, nil
+}
+
+// storePort writes a port, and gives it an address if it needs one.
+func (m *mirror) storePort(ctx context.Context, r *portRequest, next *model.Port) error {
+	if m.needsReservation(r, next) {
+		// The store keeps only the addresses that it gives unique. Claiming a requested one as given
+		// closes the race with other VMs; the second write records that it was requested.
+		claim := *next
+		claim.IPGiven = true
+		if err := m.putPort(ctx, r.old, &claim); err != nil {
+			return err
+		}
+		if stored := m.db.Snapshot().Port(next.MAC); stored != nil {
+			return m.write(ctx, stored, next)
+		}
+		return store.ErrConflict
+	}
+	err := m.putPort(ctx, r.old, next)
 	var none *store.NoAddressError
-	if errors.As(err, &none) { // better a port without address than none
+	// A port without an address may use any free one, which a guest or a team's VM must not.
+	if errors.As(err, &none) && r.attachment.legacy && !r.attachment.confined {
 		next.IPGiven = false
-		err = errors.Join(err, m.putPort(ctx, old, next))
-	}
-	if err == nil {
-		err = m.shared(next.MAC)
+		err = errors.Join(err, m.putPort(ctx, r.old, next))
 	}
 	return err
 }
 
-// shared says who else has the address of a port. Two VMs may ask for one.
-func (m *mirror) shared(mac model.MAC) error {
+// noteObstacles notes what keeps a port from working.
+func (m *mirror) noteObstacles(r *portRequest, p *model.Port) {
 	db := m.db.Snapshot()
-	p := db.Port(mac)
-	if p == nil || !p.IP.IsValid() {
-		return nil
+	if err := m.networkConflicts(p.NetworkID); err != nil {
+		r.note("network %s: %w", p.NetworkID, err)
 	}
-	for other := range db.PortsByAddress(p.NetworkID, p.IP) {
-		if other.MAC != mac {
-			return fmt.Errorf("its address %s is that of VM %q, too", p.IP, other.VMName)
+	for _, id := range missingGroups(db, p) {
+		r.notes = append(r.notes, transient{fmt.Errorf("security group %s does not exist, so what it would allow is dropped", model.Shown(id))})
+	}
+	for _, host := range r.vm.vm.hosts() {
+		n, o := db.Node(host), m.objects[nodes].at(host)
+		switch {
+		case n != nil && n.Type == model.NodeGateway:
+			r.note("node %s is a gateway, where VMs get no DHCP, port security or security groups: taint the node and move the VM", host)
+		case n == nil && o != nil && o.wanted == nil && o.err == nil:
+			r.note("node %s is reserved for the control plane, and kvnet does not serve it: move the VM", host)
 		}
 	}
-	return nil
 }
 
 // portOf is the port that a body of REST means, with what old has got from kvnet.
@@ -218,6 +314,14 @@ func (m *mirror) putPort(ctx context.Context, old, next *model.Port) error {
 		return m.put(ctx, store.Write{Old: old}, store.Write{New: next})
 	}
 	return m.write(ctx, old, next)
+}
+
+// deletePort deletes a port, which may be nil.
+func (m *mirror) deletePort(ctx context.Context, p *model.Port) error {
+	if p == nil {
+		return nil
+	}
+	return m.write(ctx, p, nil)
 }
 
 // unplugged deletes a port whose interface is gone, with its VM or alone.

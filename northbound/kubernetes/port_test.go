@@ -13,6 +13,7 @@ import (
 func withNetworks(t *testing.T) *cluster {
 	c := newCluster(t)
 	c.refused(c.apply(append(recorded(t, "networks.yaml"), recorded(t, "nodes.yaml")...)...))
+	c.refused(c.apply(one(t, "kind: SecurityGroup\nmetadata: {name: sg-web}\nspec: {id: sg-web, name: sg-web}")))
 	return c
 }
 
@@ -208,28 +209,32 @@ func TestAMACBelongsToTheVMThatHadItFirst(t *testing.T) {
 	}
 }
 
-func TestTwoVMsWithOneAddressAreTold(t *testing.T) {
+func TestTheSecondVMWithAnAddressGetsItOnlyAfterTheFirst(t *testing.T) {
 	c := withNetworks(t)
 	c.refused(c.apply(recorded(t, "vm.yaml")...))
 	second := strings.NewReplacer("vm1", "vm2", "fa:16:3e:00:00:31", "fa:16:3e:00:00:32")
-	c.refused(c.apply(one(t, second.Replace(file(t, "vm.yaml")))), `VirtualMachine default/vm2: interface "tenant-a-net": its address 10.10.0.31 is that of VM "vm1", too`)
+	c.refused(c.apply(one(t, second.Replace(file(t, "vm.yaml")))), `VirtualMachine default/vm2: interface "tenant-a-net": its address 10.10.0.31 is that of VM "vm1", so the interface has no port`)
+	c.wantPorts("vm2", "")
+	c.refused(c.delete(recorded(t, "vm.yaml")...))
 	c.wantPorts("vm2", "tenant-a fa:16:3e:00:00:32 10.10.0.31 nowhere")
 }
 
 func TestInterfacesInOtherNetworksHaveNoPort(t *testing.T) {
 	c := withNetworks(t)
-	c.refused(c.apply(instance(t, "default", "v", "sriov 02:00:00:00:00:01", "absent 02:00:00:00:00:02", "other/office 02:00:00:00:00:03")))
+	c.refused(c.apply(instance(t, "default", "v", "sriov 02:00:00:00:00:01")))
+	c.refused(c.apply(instance(t, "default", "w", "absent 02:00:00:00:00:02", "other/office 02:00:00:00:00:03")),
+		"NetworkAttachmentDefinition default/absent does not exist", "NetworkAttachmentDefinition other/office does not exist")
 	c.has(model.KindPort)
 }
 
 func TestPortsWaitForTheirNetworkAndOutliveIt(t *testing.T) {
 	c := newCluster(t)
 	networks := recorded(t, "networks.yaml")
-	c.refused(c.apply(instance(t, "default", "v", "office 02:00:00:00:00:01")))
+	c.refused(c.apply(instance(t, "default", "v", "office 02:00:00:00:00:01")), "default/office does not exist")
 	c.has(model.KindPort)
 	c.refused(c.apply(networks...))
 	c.has(model.KindPort, "02:00:00:00:00:01")
-	c.refused(c.delete(networks...))
+	c.refused(c.delete(networks...), "default/office was deleted, so the VM has no network")
 	c.has(model.KindPort, "02:00:00:00:00:01")
 }
 

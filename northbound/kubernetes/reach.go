@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"sync"
 
@@ -27,9 +28,10 @@ func (r *reach) answered(k *kind, err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if apierrors.IsNotFound(err) {
+	// An installation need not grant the rights that extensions use.
+	if apierrors.IsNotFound(err) || k.parse != nil && apierrors.IsForbidden(err) {
 		if r.fault[k] != notDefined {
-			r.log.Info("Kubernetes has no such kind; kvnet waits for it", "kind", k.name)
+			r.log.Info("Kubernetes has no such kind, or does not let kvnet read it; kvnet waits for it", "kind", k.originKind())
 		}
 		r.fault[k], r.asked = notDefined, true
 		return
@@ -52,6 +54,32 @@ func (r *reach) answered(k *kind, err error) {
 		r.log.Info("Kubernetes can be read again")
 	}
 }
+
+// absent reports whether the last answer said that there is no such kind.
+func (r *reach) absent(k *kind) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.fault[k] == notDefined
+}
+
+// observerKey is the context key of a function that is told whether a request reached the server.
+type observerKey struct{}
+
+// observingTransport reports successful responses and transport errors. client-go hides the latter for
+// watches: after EOF or a timeout it returns an empty watch and no error.
+type observingTransport struct{ next http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t observingTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := t.next.RoundTrip(request)
+	if observe, ok := request.Context().Value(observerKey{}).(func(error)); ok && (err != nil || response.StatusCode == http.StatusOK) {
+		observe(err)
+	}
+	return response, err
+}
+
+// WrappedRoundTripper lets client-go close idle connections.
+func (t observingTransport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
 // askedAnew reports whether client-go asks in another way, or in a moment, after such an answer.
 func askedAnew(err error) bool {

@@ -41,7 +41,7 @@ func manifest(t testing.TB, text string) (out []*object) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o, err := kindNamed(t, v["kind"].(string)).read(raw)
+		o, err := kindOf(t, v).read(raw)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,9 +49,12 @@ func manifest(t testing.TB, text string) (out []*object) {
 	}
 }
 
-func kindNamed(t testing.TB, name string) *kind {
+// kindOf returns the kind of an object. Its apiVersion may be left out, except for a kind of kvnet.io that
+// shares its name with one of ONOS.
+func kindOf(t testing.TB, o map[string]any) *kind {
+	name := o["kind"]
 	for _, k := range kinds {
-		if k.name == name {
+		if k.name == name && (o["apiVersion"] == nil || o["apiVersion"] == k.resource.GroupVersion().String()) {
 			return k
 		}
 	}

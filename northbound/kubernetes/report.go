@@ -3,8 +3,11 @@ package kubernetes
 import (
 	"context"
 	"encoding/json"
+	"slices"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -27,15 +30,15 @@ const silence = 10 * time.Second
 type reporter struct {
 	*session
 	// silent are the kinds whose statuses can't be written, each with the time of the next attempt.
-	silent map[*kind]time.Time
-	last   map[types.UID]told
+	silent   map[*kind]time.Time
+	silentMu sync.Mutex
+	last     map[types.UID]told
 }
 
 // told is what was last said about an object.
 type told struct {
-	// status was written to this version of the object.
+	// version is that of the object whose status was last written.
 	version string
-	status  status
 	// waiting is what the object has been waiting for since then.
 	waiting  string
 	since    time.Time
@@ -57,8 +60,56 @@ func (s *session) report(ctx context.Context) {
 	}
 }
 
+// statusWriters is how many statuses are written at the same time.
+const statusWriters = 8
+
+// update is a status that is to be written.
+type update struct {
+	object *object
+	patch  any
+}
+
 // round writes the statuses that are no longer true.
 func (r *reporter) round(ctx context.Context) {
+	next := make(map[types.UID]told, len(r.last))
+	r.reportNodes(next)
+	updates := r.updates(next)
+	r.last = next
+	written := make([]bool, len(updates))
+	var writers errgroup.Group
+	writers.SetLimit(statusWriters)
+	for i, u := range updates {
+		writers.Go(func() error {
+			written[i] = r.write(ctx, u.object, u.patch)
+			return nil
+		})
+	}
+	_ = writers.Wait() // no writer returns an error
+	for i, u := range updates {
+		if written[i] {
+			t := next[u.object.UID]
+			t.version = u.object.ResourceVersion
+			next[u.object.UID] = t
+		}
+	}
+}
+
+// reportNodes writes events about the nodes that kvnet cannot serve, or not fully.
+func (r *reporter) reportNodes(next map[types.UID]told) {
+	for s := range r.db.Snapshot().NodeStatuses() {
+		if s.Reason == "" {
+			continue
+		}
+		if o := r.objects[nodes].at(s.Hostname); o != nil {
+			t := r.last[o.UID]
+			r.remind(o, reasonNodeFault, s.Reason, &t)
+			next[o.UID] = t
+		}
+	}
+}
+
+// updates returns the statuses that differ, and records in next what was said about each object.
+func (r *reporter) updates(next map[types.UID]told) (out []update) {
 	var all []*object
 	for _, k := range kinds {
 		if k.reports && r.objects[k].synced() {
@@ -68,80 +119,98 @@ func (r *reporter) round(ctx context.Context) {
 		}
 	}
 	if len(all) == 0 {
-		return // who has none of these kinds doesn't pay for them
+		return nil // who has none of these kinds doesn't pay for them
 	}
-	lacks := map[subject][]Lack{}
+	in := statusInput{db: r.db.Snapshot(), lacks: map[subject][]Lack{}}
 	for _, l := range r.lacks() {
 		x := subject{l.Kind, l.Key}
-		lacks[x] = append(lacks[x], l)
+		in.lacks[x] = append(in.lacks[x], l)
 	}
-	refusals, db := r.refusals(), r.db.Snapshot()
-	next := make(map[types.UID]told, len(all))
+	refusals := r.refusals()
 	for _, o := range all {
 		t := r.last[o.UID]
-		refusal := refusals[o.UID]
-		if o.err != nil {
-			refusal = o.err.Error()
+		if in.refusal = refusals[o.UID]; o.err != nil {
+			in.refusal = o.err.Error()
 		}
-		present := o.status
-		if t.version == o.ResourceVersion {
-			present = t.status // which is on its way here
-		}
-		var of []Lack
-		if o.wanted != nil {
-			of = lacks[subject{o.kind.makes, o.wanted.Key()}]
-		}
-		if s, ok := statusOf(db, o, present, refusal, of); ok {
-			r.remind(o, s, &t)
-			if !equality.Semantic.DeepEqual(s, present) && r.write(ctx, o, s) {
-				t.version, t.status = o.ResourceVersion, s
+		patch, ready := r.statusPatch(o, in)
+		if ready != nil {
+			waiting := ""
+			if ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect {
+				waiting = ready.Message
 			}
+			r.remind(o, reasonWaiting, waiting, &t)
+		}
+		if patch != nil && t.version != o.ResourceVersion { // else the last patch is on its way here
+			out = append(out, update{o, patch})
 		}
 		next[o.UID] = t
 	}
-	r.last = next
+	return out
+}
+
+// statusPatch is the status method of an extension for objects of all kinds.
+func (r *reporter) statusPatch(o *object, in statusInput) (patch any, ready *metav1.Condition) {
+	if e := r.extensionOf[o.kind]; e != nil {
+		return e.status(o, in)
+	}
+	var lacks []Lack
+	if o.wanted != nil {
+		lacks = slices.Concat(r.deletedDependencies(in.db, o), in.lacks[subject{o.kind.makes, o.wanted.Key()}])
+	}
+	s, ok := statusOf(in.db, o, o.status, in.refusal, lacks)
+	if !ok {
+		return nil, nil
+	}
+	ready = meta.FindStatusCondition(s.Conditions, conditionReady)
+	if equality.Semantic.DeepEqual(s, o.status) {
+		return nil, ready
+	}
+	fields := map[string]any{"conditions": s.Conditions}
+	if o.kind == routers {
+		fields["gateway"], fields["peerMAC"] = s.Gateway, s.PeerMAC
+	}
+	return fields, ready
 }
 
 // remind has an event written about what an object goes on waiting for.
-func (r *reporter) remind(o *object, s status, t *told) {
-	waiting := ""
-	if c := meta.FindStatusCondition(s.Conditions, conditionReady); c.Reason == reasonWaiting || c.Reason == reasonNoEffect {
-		waiting = c.Message
-	}
+func (r *reporter) remind(o *object, reason, waiting string, t *told) {
 	switch {
 	case waiting != t.waiting:
 		t.waiting, t.since, t.reminded = waiting, time.Now(), false
-	case waiting != "" && !t.reminded && time.Since(t.since) > patience:
-		r.note(o, reasonWaiting, waiting)
-		t.reminded = true
+	case waiting != "" && !t.reminded && time.Since(t.since) > r.patience:
+		t.reminded = r.note(o, reason, waiting)
 	}
 }
 
 // write writes the status of an object, if its kind has one. Definitions of a cluster's own make
 // may lack it.
-func (r *reporter) write(ctx context.Context, o *object, s status) bool {
-	if time.Now().Before(r.silent[o.kind]) {
+func (r *reporter) write(ctx context.Context, o *object, fields any) bool {
+	if r.isSilent(o.kind) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, eventTimeout)
 	defer cancel()
-	fields := map[string]any{"conditions": s.Conditions}
-	if o.kind == routers {
-		fields["gateway"], fields["peerMAC"] = s.Gateway, s.PeerMAC
-	}
 	// With the version, nothing that somebody else has written meanwhile is overwritten.
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": o.UID, "resourceVersion": o.ResourceVersion}, "status": fields})
 	if err == nil {
-		_, err = r.client.Resource(o.kind.resource).Patch(ctx, o.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: "kvnet"}, "status")
+		_, err = r.client.Resource(o.kind.resource).Namespace(o.Namespace).Patch(ctx, o.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: "kvnet"}, "status")
 	}
 	switch {
 	case err == nil:
 		return true
 	case apierrors.IsConflict(err): // the newer version is on its way here
-	case apierrors.IsNotFound(err) && r.server.hasStatus(ctx, o.kind): // the object is gone
+	case apierrors.IsNotFound(err) && (o.kind.parse != nil || r.server.hasStatus(ctx, o.kind)): // the object is gone
 	default:
 		r.log.Debug("no status written", "object", o.String(), "error", err)
+		r.silentMu.Lock()
+		defer r.silentMu.Unlock()
 		r.silent[o.kind] = time.Now().Add(silence)
 	}
 	return false
+}
+
+func (r *reporter) isSilent(k *kind) bool {
+	r.silentMu.Lock()
+	defer r.silentMu.Unlock()
+	return time.Now().Before(r.silent[k])
 }

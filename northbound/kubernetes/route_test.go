@@ -27,7 +27,7 @@ func TestAStaticRouteOutsideTheRoutersNetworksGetsAnEventInEitherOrder(t *testin
 		}
 	}
 	apply("early", "10.9.0.7")
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(s.ready(routers, "early"), "routes[0] has no effect yet"); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(s.ready(routers, "early"), "False Waiting waits for network tenant-a"); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("before its network the router has the condition %q", s.ready(routers, "early"))
 		}

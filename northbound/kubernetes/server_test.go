@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -65,7 +66,7 @@ func folder(k *kind) string {
 	if k.resource.Group == "" {
 		return "/api/v1/" + k.resource.Resource
 	}
-	return "/apis/" + k.resource.Group + "/v1/" + k.resource.Resource
+	return "/apis/" + k.resource.GroupVersion().String() + "/" + k.resource.Resource
 }
 
 const definitionFolder = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -107,10 +108,32 @@ func (s *apiServer) apply(text string) {
 			return
 		}
 		m := v["metadata"].(map[string]any)
-		v["apiVersion"] = "v1"
-		m["uid"], m["creationTimestamp"] = fmt.Sprint("uid of ", m["name"]), "2026-01-01T00:00:00Z"
-		s.put("ADDED", folder(kindNamed(s.t, v["kind"].(string)))+"/"+m["name"].(string), v)
+		k := kindOf(s.t, v)
+		namespace, _ := m["namespace"].(string)
+		name := storedName(namespace, m["name"].(string))
+		v["apiVersion"] = k.resource.GroupVersion().String()
+		m["uid"], m["creationTimestamp"] = fmt.Sprint("uid of ", k.originKind(), " ", name), "2026-01-01T00:00:00Z"
+		s.put("ADDED", folder(k)+"/"+name, v)
 	}
+}
+
+// storedName is the name under which the server's methods know an object: NAMESPACE:NAME outside of the
+// default namespace.
+func storedName(namespace, name string) string {
+	if namespace == "" || namespace == "default" {
+		return name
+	}
+	return namespace + ":" + name
+}
+
+var namespacedPath = regexp.MustCompile(`^(.*)/namespaces/([^/]+)/([^/]+)/([^/]+)(/status)?$`)
+
+// storedPath returns the key in apiServer.objects for the URL path of an object.
+func storedPath(url string) string {
+	if m := namespacedPath.FindStringSubmatch(url); m != nil {
+		return m[1] + "/" + m[3] + "/" + storedName(m[2], m[4]) + m[5]
+	}
+	return url
 }
 
 func (s *apiServer) delete(k *kind, name string) { s.put("DELETED", folder(k)+"/"+name, nil) }
@@ -228,7 +251,7 @@ func (s *apiServer) create(w http.ResponseWriter, r *http.Request) {
 // patchStatus merges the body of a request into the status of an object, if the kind has one. It
 // is called with s.mu held.
 func (s *apiServer) patchStatus(w http.ResponseWriter, r *http.Request) {
-	at, ok := strings.CutSuffix(r.URL.Path, "/status")
+	at, ok := strings.CutSuffix(storedPath(r.URL.Path), "/status")
 	old := s.objects[at]
 	if !ok || old == nil || s.plain {
 		s.status(w, http.StatusNotFound, "NotFound")

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -40,15 +42,17 @@ const (
 // and workers look at it.
 type session struct {
 	mirror
-	client    dynamic.Interface
+	roles     NodeRoles
+	patience  time.Duration
 	server    serverDefinitions
 	lacks     func() []Lack
 	reach     *reach
 	informers map[*kind]cache.SharedIndexInformer
 	queue     workqueue.TypedRateLimitingInterface[subject]
 
-	mu   sync.Mutex
-	said map[subject]error // what was last logged about a subject
+	mu    sync.Mutex
+	said  map[subject]error            // what was last logged about a subject
+	noted map[subject]map[noteKey]bool // the events that were written about it
 
 	notes chan note
 }
@@ -56,14 +60,15 @@ type session struct {
 func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *session {
 	server := newDefinitions(client, meta)
 	s := &session{
-		mirror: mirror{db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{}, definitions: server},
-		client: client, server: server, lacks: c.Lacks, reach: &reach{log: c.Logger, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{}, said: map[subject]error{}, notes: make(chan note, maxNotes),
+		mirror: mirror{db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{}, definitions: server, client: client, legacy: c.LegacyNamespaces},
+		roles:  c.NodeRoles, patience: cmp.Or(c.patience, patience), server: server, lacks: c.Lacks, reach: &reach{log: c.Logger, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{}, said: map[subject]error{}, noted: map[subject]map[noteKey]bool{}, notes: make(chan note, maxNotes),
 		queue: newQueue(),
 	}
 	for _, k := range kinds {
 		i := s.informer(k)
-		s.informers[k], s.objects[k] = i, &objects{i.GetIndexer(), i.HasSynced}
+		s.informers[k], s.objects[k] = i, &objects{i.GetIndexer(), i.HasSynced, func() bool { return s.reach.absent(k) }}
 	}
+	s.extend()
 	return s
 }
 
@@ -108,23 +113,36 @@ func (s *session) run(ctx context.Context) error {
 // informer keeps the objects of a kind in memory, each as far as it is of interest.
 func (s *session) informer(k *kind) cache.SharedIndexInformer {
 	resource := s.client.Resource(k.resource)
+	answered := func(err error) {
+		was := s.reach.absent(k)
+		if s.reach.answered(k, err); !was && s.reach.absent(k) {
+			s.listed(k)
+		}
+	}
 	i := cache.NewSharedIndexInformerWithOptions(cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 			list, err := resource.List(ctx, o)
-			s.reach.answered(k, err)
+			answered(err)
 			return list, err
 		},
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-			w, err := resource.Watch(ctx, o)
-			s.reach.answered(k, err)
+			w, err := resource.Watch(context.WithValue(ctx, observerKey{}, answered), o)
+			if err != nil { // only the transport knows whether a watch succeeded
+				answered(err)
+			}
 			return w, err
 		},
-	}, s.client), &unstructured.Unstructured{}, cache.SharedIndexInformerOptions{Indexers: indexers, ObjectDescription: k.name})
+	}, s.client), &unstructured.Unstructured{}, cache.SharedIndexInformerOptions{Indexers: k.allIndexers(), ObjectDescription: k.name})
 	// None of these fails before the informer runs.
 	_ = i.SetTransform(func(x any) (any, error) {
 		u, ok := x.(*unstructured.Unstructured)
 		if !ok {
 			return x, nil
+		}
+		if k == nodes && len(s.roles) > 0 {
+			if err := s.roles.annotate(u); err != nil {
+				return nil, err
+			}
 		}
 		raw, err := u.MarshalJSON()
 		if err != nil {
@@ -154,12 +172,52 @@ func (s *session) changed(old, now any) {
 		s.note(is, reasonNotAsWanted, is.complaint())
 	}
 	for _, o := range []*object{was, is} {
-		if o != nil {
+		if o == nil {
+			continue
+		}
+		if s.add(o.subjects()...); was != is { // a resync changes nothing
+			s.addDependents(o)
+		}
+	}
+	for _, e := range s.extensions {
+		s.add(e.changed(was, is)...)
+	}
+}
+
+// addDependents queues what depends on an object in ways that the store does not show.
+func (s *session) addDependents(o *object) {
+	switch o.kind {
+	case networkDefinitions:
+		s.add(subject{model.KindNetwork, o.Name})
+		s.addVMs(byNetwork, o.Name)
+		s.addPorts(s.db.Snapshot().PortsByNetwork(o.Name)) // also those of invalid VMs
+	case instances:
+		s.add(s.migrationPeers(o)...)
+		if o.vm == nil {
+			return
+		}
+		for _, host := range o.vm.hosts() {
+			if n := s.objects[nodes].at(host); n != nil && n.wanted == nil {
+				s.add(subject{model.KindNode, host}) // which may be kept for its VMs
+			}
+		}
+	case nodes:
+		s.add(subject{model.KindNode, o.Name})
+	}
+}
+
+// addVMs queues the ports of the VMs that an index has under a key.
+func (s *session) addVMs(index, key string) {
+	for _, k := range []*kind{machines, instances} {
+		for _, o := range s.objects[k].by(index, key) {
 			s.add(o.subjects()...)
 		}
 	}
-	if grantChanged(was, is) {
-		s.addAll(model.KindPort) // the stored network does not change with its grant
+}
+
+func (s *session) addPorts(ports iter.Seq[*model.Port]) {
+	for p := range ports {
+		s.add(subjectOf(p))
 	}
 }
 
@@ -172,12 +230,20 @@ func (s *session) add(list ...subject) {
 // listed has everything looked at that depends on the list of a kind, which has arrived: what
 // came before was not acted on, of other kinds that make the same objects neither.
 func (s *session) listed(k *kind) {
+	for _, e := range s.extensions {
+		s.add(e.listed(k)...)
+	}
+	if k.parse != nil {
+		s.addAll(model.KindPort)
+		return
+	}
 	s.addAll(k.makes)
 	for o := range s.db.Snapshot().Objects(k.makes) {
 		s.add(subjectOf(o))
 	}
 	if k == networkDefinitions {
 		s.addAll(model.KindPort)
+		s.addPorts(s.db.Snapshot().Ports())
 	}
 }
 
@@ -207,17 +273,32 @@ func (s *session) followState(ctx context.Context, sub *state.Subscription) {
 }
 
 func (s *session) stateChanged(c model.Change) {
+	for _, e := range s.extensions {
+		s.add(e.stored(c)...)
+	}
 	switch c.Kind {
-	case model.KindNetwork, model.KindNode:
-		s.addAll(model.KindPort) // whose ports name them
-		if c.Kind == model.KindNetwork {
-			s.addRoutersWithRoutes()
+	case model.KindNetwork:
+		for _, n := range model.Versions[*model.Network](c) {
+			s.addVMs(byNetwork, path.Base(n.ID))
+		}
+		s.addRoutersWithRoutes()
+	case model.KindNode:
+		for _, n := range model.Versions[*model.Node](c) {
+			s.addVMs(byNode, n.Hostname)
+		}
+	case model.KindSecurityGroup:
+		if groups := model.Versions[*model.SecurityGroup](c); len(groups) == 1 { // created or deleted
+			s.addPorts(s.db.Snapshot().PortsByGroup(groups[0].ID))
+		}
+	case model.KindPort:
+		if ports := model.Versions[*model.Port](c); len(ports) == 1 && len(s.objects[networkDefinitions].by(byKey, ports[0].NetworkID)) > 0 && s.db.Snapshot().Network(ports[0].NetworkID) == nil {
+			s.add(subject{model.KindNetwork, ports[0].NetworkID}) // whose name may be free now
 		}
 	case model.KindFloatingIP:
 		for _, f := range model.Versions[*model.FloatingIP](c) {
 			s.add(subject{model.KindRouter, f.RouterName}) // which may wait for its deletion
 		}
-	case model.KindRouter, model.KindLoadBalancer, model.KindSecurityGroup, model.KindPort:
+	case model.KindRouter, model.KindLoadBalancer:
 	default:
 		return
 	}
@@ -295,20 +376,42 @@ func (s *session) refusals() map[types.UID]string {
 	return out
 }
 
-// say logs why something isn't as it is wanted, once.
+// patientRetries is how many retries a transient reason must outlast to become an event: 3 seconds.
+const patientRetries = 4
+
+// noteKey identifies an event.
+type noteKey struct {
+	uid  types.UID
+	text string
+}
+
+// say logs why something isn't as it is wanted and writes events about it, each once.
 func (s *session) say(x subject, err error) {
-	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnavailable) {
+	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, errUnsynced) {
 		return // the next attempt will tell
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
 		delete(s.said, x)
-	} else if last, why := s.said[x], sentence(err); last == nil || sentence(last) != why {
+		delete(s.noted, x)
+		return
+	}
+	noted, early := map[noteKey]bool{}, false
+	for _, r := range refusals(err) {
+		key := noteKey{r.object.UID, sentence(r.err)}
+		switch {
+		case s.noted[x][key]:
+			noted[key] = true
+		case errors.As(r.err, new(transient)) && s.queue.NumRequeues(x) <= patientRetries:
+			early = true
+		default:
+			noted[key] = s.note(r.object, reasonNotAsWanted, key.text)
+		}
+	}
+	s.noted[x] = noted
+	if last, why := s.said[x], sentence(err); !early && (last == nil || sentence(last) != why) {
 		s.said[x] = err
 		s.log.Warn("what Kubernetes wants can't be had; trying again", "what", x.String(), "error", why)
-		for _, r := range refusals(err) {
-			s.note(r.object, reasonNotAsWanted, r.err.Error())
-		}
 	}
 }

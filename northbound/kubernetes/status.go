@@ -22,6 +22,7 @@ const (
 	reasonNotAsWanted = "NotAsWanted"
 	reasonWaiting     = "Waiting"
 	reasonNoEffect    = "NoEffect"
+	reasonNodeFault   = "NetworkNotReady"
 )
 
 // status is what kvnet writes into the status of an object.
@@ -51,8 +52,8 @@ func statusOf(db state.Snapshot, o *object, present status, refusal string, lack
 		stored := db.Get(o.kind.makes, o.wanted.Key())
 		switch {
 		case o.kind == securityGroupRules:
-			c.Reason, c.Message = readyRule(stored, o)
-		case stored == nil || originOf(stored) != o.origin():
+			c.Reason, c.Message = readyRule(db, stored, o)
+		case stored == nil || originOf(stored).UID != string(o.UID):
 			return next, false
 		default:
 			c.Reason, c.Message = ready(db, stored, lacks)
@@ -75,11 +76,21 @@ func statusOf(db state.Snapshot, o *object, present status, refusal string, lack
 }
 
 // readyRule says whether a security group has a rule that is an object of its own.
-func readyRule(group model.Object, o *object) (reason, message string) {
+func readyRule(db state.Snapshot, group model.Object, o *object) (reason, message string) {
 	if group == nil {
 		return reasonWaiting, fmt.Sprintf("waits for security group %s", o.wanted.Key())
 	}
-	return reasonReady, ""
+	want := o.wanted.(rule)
+	for _, r := range group.(*model.SecurityGroup).Rules {
+		switch {
+		case r.ID != want.ID:
+		case r.Origin.UID != string(o.UID):
+			return reasonNoEffect, fmt.Sprintf("security group %s has another rule with the id %s", group.Key(), model.Shown(r.ID))
+		default:
+			return ready(db, &model.SecurityGroup{ID: group.Key(), Name: group.Key(), Rules: []model.SecurityGroupRule{r}}, nil)
+		}
+	}
+	return reasonWaiting, fmt.Sprintf("waits to be added to security group %s", group.Key())
 }
 
 // maxLacks is how many things a message names.
@@ -96,6 +107,9 @@ func ready(db state.Snapshot, o model.Object, lacks []Lack) (reason, message str
 			parts = append(parts, fmt.Sprintf("member %s waits for %s", l.Part, l.For))
 		}
 	}
+	if f, ok := o.(*model.FloatingIP); len(whole) == 0 && (!ok || effect.Unused(db, f) == "") {
+		whole = missingDependencies(db, o)
+	}
 	if len(whole) > 0 {
 		return reasonWaiting, "waits for " + some(whole)
 	}
@@ -107,9 +121,18 @@ func ready(db state.Snapshot, o model.Object, lacks []Lack) (reason, message str
 				parts = append(parts, fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason))
 			}
 		}
+		if len(x.Members) == 0 {
+			return reasonNoEffect, "the load balancer has no members"
+		}
+		if !hasWorkingMember(db, x, lacks) {
+			return reasonWaiting, some(append([]string{"waits for a member that can serve"}, parts...))
+		}
 	case *model.FloatingIP:
 		if why := effect.Unused(db, x); why != "" {
 			return reasonNoEffect, why
+		}
+		if !x.FixedIP.IsValid() {
+			return reasonNoEffect, "the floating IP is only reserved: it has no fixedIp"
 		}
 	case *model.SecurityGroup:
 		if len(warnings) > 0 {

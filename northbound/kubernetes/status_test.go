@@ -32,9 +32,12 @@ func TestObjectsSayHowTheyFare(t *testing.T) {
 		{Kind: model.KindLoadBalancer, Key: "web", Part: "10.10.0.31", For: "its worker"},
 	})
 	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), Lacks: func() []Lack { return *lacks.Load() }})
+	s.apply(file(t, "networks.yaml"))
+	s.apply(file(t, "vm.yaml"))
+	s.apply(strings.NewReplacer("vm1", "vm2", ":31", ":32", ".31", ".32").Replace(file(t, "vm.yaml")))
 	s.apply(router1("a"))
 	s.apply("kind: VirtualRouter\nmetadata: {name: b}\nspec: {name: b}")
-	s.apply("kind: LoadBalancer\nmetadata: {name: web}\nspec: {name: web, networkId: n, vip: 10.10.0.200, members: [10.10.0.31]}")
+	s.apply("kind: LoadBalancer\nmetadata: {name: web}\nspec: {name: web, networkId: tenant-a, vip: 10.10.0.200, members: [10.10.0.31, 10.10.0.32]}")
 	s.apply("kind: FloatingIP\nmetadata: {name: f}\nspec: {id: f, routerName: a, networkName: x, floatingIp: 172.16.0.9, fixedIp: 10.10.0.200}")
 	s.apply("kind: FloatingIP\nmetadata: {name: g}\nspec: {id: g, routerName: a, networkName: x, floatingIp: 172.16.0.8, fixedIp: 10.10.0.7}")
 	s.apply("kind: SecurityGroupRule\nmetadata: {name: r}\nspec: {id: r, securityGroupId: sg, direction: ingress}")
@@ -94,8 +97,8 @@ func TestWhatWorksIsNotSaidToHaveNoEffect(t *testing.T) {
 	newer := &model.FloatingIP{ID: "g", RouterName: "a", FloatingIP: ip("172.16.0.9"), FixedIP: ip("10.0.0.2")}
 	older.Created, newer.Created = 1, 2
 	db := state.New()
-	if err := db.Replace(2, []model.Object{r, older, newer,
-		&model.LoadBalancer{Name: "one", NetworkID: "n", VIP: older.FixedIP}, &model.LoadBalancer{Name: "two", NetworkID: "n", VIP: newer.FixedIP}}); err != nil {
+	if err := db.Replace(2, []model.Object{r, older, newer, &model.Network{ID: "n"}, &model.Port{NetworkID: "n", MAC: model.MAC{2}, IP: ip("10.0.0.9")},
+		&model.LoadBalancer{Name: "one", NetworkID: "n", VIP: older.FixedIP, Members: []netip.Addr{ip("10.0.0.9")}}, &model.LoadBalancer{Name: "two", NetworkID: "n", VIP: newer.FixedIP}}); err != nil {
 		t.Fatal(err)
 	}
 	for f, want := range map[*model.FloatingIP]string{older: reasonReady, newer: reasonNoEffect} {

@@ -1,9 +1,11 @@
 package kubernetes
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -34,6 +36,38 @@ type vm struct {
 	groups  []string
 	// node runs the VM; empty: none, or it isn't known yet.
 	node string
+	// pods are the nodes of the instance's pods, by UID.
+	pods map[string]string
+	// labels are those of the instance, or of the template.
+	labels map[string]string
+	// ready is the Ready condition of the instance.
+	ready    bool
+	handover handover
+}
+
+// handover is what an instance says about a migration between two VMs.
+type handover struct {
+	// target is the UID of the receiving instance, unless the migration has failed.
+	target string
+	// arrived says that the guest runs on the target.
+	arrived bool
+	// received says that this instance is the receiver of a completed migration.
+	received bool
+}
+
+// hosts returns the nodes on which the VM runs or is about to, sorted.
+func (v *vm) hosts() []string {
+	all := append(slices.Collect(maps.Values(v.pods)), v.node)
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(node string) bool { return node == "" })
+}
+
+// runsIn reports whether the VM runs in a pod that one of these interface ids names.
+func (v *vm) runsIn(ids []string) bool {
+	return v.node != "" && slices.ContainsFunc(ids, func(id string) bool {
+		pod, _, _ := strings.Cut(id, "/")
+		return v.pods[pod] == v.node
+	})
 }
 
 // addressing is an element of the annotation: what it asks for on one interface.
@@ -59,6 +93,15 @@ type vmInterface struct {
 	ids []string
 	// namespace and network name the NetworkAttachmentDefinition.
 	namespace, network string
+}
+
+// definition returns namespace/name of the interface's NetworkAttachmentDefinition.
+func (i vmInterface) definition() string { return i.namespace + "/" + i.network }
+
+// hashedInterfaceName returns the name that KubeVirt gives the pod interface of a secondary network.
+func hashedInterfaceName(name string) string {
+	const length = len("pod") + 11
+	return fmt.Sprintf("pod%x", sha256.Sum256([]byte(name)))[:length]
 }
 
 // vmSpec is the part that the spec of an instance and the template of a VirtualMachine share.
@@ -89,7 +132,15 @@ type vmStatus struct {
 		TargetNode  string `json:"targetNode"`
 		TargetReady string `json:"targetNodeDomainReadyTimestamp"`
 		Completed   bool   `json:"completed"`
+		Failed      bool   `json:"failed"`
+		TargetState struct {
+			UID string `json:"virtualMachineInstanceUID"`
+		} `json:"targetState"`
 	} `json:"migrationState"`
+	Conditions []struct {
+		Type   string `json:"type"`
+		Status string `json:"status"`
+	} `json:"conditions"`
 }
 
 type vmInterfaceStatus struct {
@@ -107,6 +158,7 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 			Template *struct {
 				Metadata struct {
 					Annotations map[string]string `json:"annotations"`
+					Labels      map[string]string `json:"labels"`
 				} `json:"metadata"`
 				Spec vmSpec `json:"spec"`
 			} `json:"template"`
@@ -117,10 +169,11 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 		return nil, err
 	}
 	spec, annotations := o.Spec.vmSpec, m.Annotations
+	out := &vm{node: o.Status.node(), pods: o.Status.ActivePods, labels: m.Labels, ready: o.Status.ready(), handover: o.Status.handover(string(m.UID))}
 	if t := o.Spec.Template; t != nil {
 		spec, annotations = t.Spec, t.Metadata.Annotations
+		out.labels, out.ready = t.Metadata.Labels, false
 	}
-	out := &vm{node: o.Status.node()}
 	var err error
 	if out.interfaces, err = spec.interfaces(m.Namespace, &o.Status); err != nil {
 		return nil, err
@@ -145,6 +198,27 @@ func (s *vmStatus) node() string {
 	return s.NodeName
 }
 
+func (s *vmStatus) ready() bool {
+	for _, c := range s.Conditions {
+		if c.Type == conditionReady {
+			return c.Status == string(metav1.ConditionTrue)
+		}
+	}
+	return false
+}
+
+// handover reads the state of a migration between two VMs. self is the UID of the instance.
+func (s *vmStatus) handover(self string) handover {
+	m := s.MigrationState
+	if m == nil || m.Failed || m.TargetState.UID == "" {
+		return handover{}
+	}
+	if m.TargetState.UID == self {
+		return handover{arrived: m.TargetReady != "" || m.Completed, received: m.Completed}
+	}
+	return handover{target: m.TargetState.UID, arrived: m.TargetReady != "" || m.Completed}
+}
+
 // interfaces are the VM's interfaces in networks of Multus'. One that is being unplugged counts
 // until the status doesn't show it any more.
 func (s *vmSpec) interfaces(namespace string, status *vmStatus) (out []vmInterface, err error) {
@@ -162,7 +236,10 @@ func (s *vmSpec) interfaces(namespace string, status *vmStatus) (out []vmInterfa
 		}
 		x := vmInterface{name: i.Name, namespace: at, network: network}
 		for pod := range status.ActivePods {
-			if shown.PodInterfaceName != "" {
+			// The status lacks the name before KubeVirt 1.5, and a migration may rename net1 to the hashed name.
+			hashed := hashedInterfaceName(i.Name)
+			x.ids = append(x.ids, pod+"/"+hashed)
+			if shown.PodInterfaceName != "" && shown.PodInterfaceName != hashed {
 				x.ids = append(x.ids, pod+"/"+shown.PodInterfaceName)
 			}
 		}

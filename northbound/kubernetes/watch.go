@@ -27,9 +27,16 @@ type Config struct {
 	// Kubeconfig is a file that says where the API server is. Empty: the pod's service account
 	// does, or REST's API configuration.
 	Kubeconfig string
+	// LegacyNamespaces are the namespaces in which ONOS-style definitions count; nil or *: all.
+	LegacyNamespaces []string
+	// NodeRoles apply to the nodes that lack ONOS's annotations.
+	NodeRoles NodeRoles
 	// Lacks lists what objects wait for; nil: nobody knows.
 	Lacks  func() []Lack
 	Logger *slog.Logger
+
+	// patience replaces the constant of that name in tests.
+	patience time.Duration
 }
 
 // Watcher watches Kubernetes for a leader.

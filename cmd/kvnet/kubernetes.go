@@ -1,0 +1,29 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"kvnet/northbound/kubernetes"
+)
+
+func (c *serverFlags) kubernetesFlags(f *pflag.FlagSet) {
+	f.StringSliceVar(&c.LegacyNamespaces, "legacy-namespaces", []string{"*"}, "namespaces in which ONOS-style network definitions count; * means all; stored networks stay")
+	f.StringVar(&c.nodeRoles, "node-roles", "", "gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, uplinks}")
+}
+
+// checkKubernetes validates the flags of kubernetesFlags, and parses the node roles.
+func (c *serverFlags) checkKubernetes() (err error) {
+	for _, namespace := range c.LegacyNamespaces {
+		if faults := validation.IsDNS1123Label(namespace); namespace != "*" && len(faults) > 0 {
+			return fmt.Errorf("--legacy-namespaces: %q is not a namespace: %s", namespace, strings.Join(faults, "; "))
+		}
+	}
+	if c.NodeRoles, err = kubernetes.ParseNodeRoles(c.nodeRoles); err != nil {
+		return fmt.Errorf("--node-roles: %w", err)
+	}
+	return nil
+}
