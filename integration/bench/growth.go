@@ -2,13 +2,18 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strconv"
+	"time"
 
+	"kvnet/cluster/store"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow/oftest"
 )
@@ -66,18 +71,68 @@ func writeManyNetworks(ctx context.Context, s *server.Server, workers int) error
 			return err
 		}
 	}
-	return writePorts(ctx, s, networks*portsPerNetwork, func(i int) map[string]any {
+	err := writePorts(ctx, s, networks*portsPerNetwork, func(i int) map[string]any {
 		id := networkID(i / portsPerNetwork)
 		return map[string]any{"vmName": fmt.Sprintf("vm-%d", i), "networkId": id, "macAddress": mac(0x02, i).String(),
 			"ipAddress": fmt.Sprintf("10.1.0.%d", 10+i%portsPerNetwork), "deviceId": lab.BridgeDPID(worker(i%workers), lab.BrInt).String(),
 			"securityGroups": []string{id}}
 	})
+	if err != nil {
+		return err
+	}
+	if err := s.Stop(); err != nil {
+		return err
+	}
+	if err := storeBindings(ctx, s); err != nil {
+		return fmt.Errorf("store the port bindings: %w", err)
+	}
+	s.ManageBridges = true
+	return s.Start(ctx)
 }
+
+// storeBindings writes into the store of a stopped server what a leader learns from the workers' OVSDB,
+// which is not simulated. A leader keeps these bindings for as long as it cannot reach the workers.
+func storeBindings(ctx context.Context, s *server.Server) (err error) {
+	db := state.New()
+	st, err := store.Open(ctx, store.Config{Dir: s.DataDir(), Name: s.Name, Listen: s.Store, OpTimeout: time.Minute, Logger: slog.New(slog.DiscardHandler)}, db)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, st.Close()) }()
+	term, err := st.TakeTerm(ctx, s.Name, "bindings")
+	if err != nil {
+		return err
+	}
+	var decisions []store.Decision
+	snapshot := db.Snapshot()
+	for n := range snapshot.Nodes() {
+		decisions = append(decisions, store.Decision{
+			Old: snapshot.Get(model.KindNodeStatus, n.Hostname),
+			New: &model.NodeStatus{Hostname: n.Hostname, Life: n.Created, State: model.NodeInit, InterfacesKnown: true},
+		})
+		i := 0
+		for p := range snapshot.PortsByDevice(n.IntegrationDPID()) {
+			decisions = append(decisions, store.Decision{New: &model.PortStatus{
+				MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, Named: p.DeviceID, DeviceID: p.DeviceID,
+				Interface: tapName(i), Bridge: lab.BrInt,
+			}})
+			i++
+		}
+	}
+	_, err = st.Decide(ctx, term, decisions)
+	return err
+}
+
+func tapName(i int) string { return "tap" + strconv.Itoa(i) }
 
 // bridgesOfManyNetworks are the switches of a worker in case r.
 func bridgesOfManyNetworks(worker string) []*oftest.Switch {
+	ports := []string{flow.PortIntToTun}
+	for i := range networksPerWorker * portsPerNetwork {
+		ports = append(ports, tapName(i))
+	}
 	return []*oftest.Switch{
-		oftest.New(lab.BridgeDPID(worker, lab.BrInt), flow.PortIntToTun),
+		oftest.New(lab.BridgeDPID(worker, lab.BrInt), ports...),
 		oftest.New(lab.BridgeDPID(worker, lab.BrTun), tunnelName, flow.PortTunToInt),
 	}
 }
