@@ -135,7 +135,7 @@ var switchesOn = state.NewFact(func(db state.View, hostname string) (out []Switc
 func SwitchesOf(db state.View, network string) []Switch { return switchesOf.Of(db, network) }
 
 var switchesOf = state.NewFact(func(db state.View, network string) (out []Switch) {
-	for _, w := range workers.Of(db, struct{}{}) {
+	for _, w := range possibleWorkers.Of(db, network) {
 		for _, segment := range bridgesInUse.Of(db, networkOnNode{network, w.hostname}) {
 			out = append(out, switches.Of(db, tenantOnNode{w.hostname, segment}))
 		}

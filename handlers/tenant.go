@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"slices"
+	"strings"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -24,7 +25,11 @@ var tenantBridges = state.NewFact(func(db state.View, network string) (out []Ten
 	if t == (Tunnel{}) || t.Missing != "" {
 		return nil
 	}
-	for _, w := range workers.Of(db, struct{}{}) {
+	on := workers.Of(db, struct{}{})
+	if !t.dedicated {
+		on = possibleWorkers.Of(db, network)
+	}
+	for _, w := range on {
 		if t.dedicated || slices.Contains(bridgesInUse.Of(db, networkOnNode{network, w.hostname}), t.Segment) {
 			out = append(out, TenantBridge{w.hostname, model.TenantDPID(w.hostname, t.Segment), w.tunnel})
 		}
@@ -50,7 +55,7 @@ type Endpoint struct {
 func EndpointsOf(db state.View, network string) []Endpoint { return endpoints.Of(db, network) }
 
 var endpoints = state.NewFact(func(db state.View, network string) (out []Endpoint) {
-	for _, w := range workers.Of(db, struct{}{}) {
+	for _, w := range possibleWorkers.Of(db, network) {
 		if w.tunnel != 0 && len(bridgesInUse.Of(db, networkOnNode{network, w.hostname})) > 0 {
 			out = append(out, Endpoint{w.hostname, w.tunnel})
 		}
@@ -71,6 +76,35 @@ var workers = state.NewFact(func(db state.View, _ struct{}) (out []worker) {
 		}
 	}
 	return out
+})
+
+// smallNetwork is the number of ports up to which a network's workers are found from its ports. Asking
+// every worker about every network would grow with their product, and reading every port of a large
+// network after each change with its size.
+const smallNetwork = 64
+
+// possibleWorkers include all workers with a port of a network, by hostname.
+var possibleWorkers = state.NewFact(func(db state.View, network string) (out []worker) {
+	if isLarge.Of(db, network) || TunnelOf(db, network) == (Tunnel{}) && hasPortAnywhere.Of(db, network) {
+		return workers.Of(db, struct{}{})
+	}
+	for p := range db.PortsByNetwork(network) {
+		for _, l := range locationsOf(db, p) {
+			out = append(out, worker{l.worker, db.Node(l.worker).TunnelDPID()})
+		}
+	}
+	slices.SortFunc(out, func(a, b worker) int { return strings.Compare(a.hostname, b.hostname) })
+	return slices.Compact(out)
+})
+
+var isLarge = state.NewFact(func(db state.View, network string) bool {
+	ports := 0
+	for range db.PortsByNetwork(network) {
+		if ports++; ports > smallNetwork {
+			return true
+		}
+	}
+	return false
 })
 
 // hasTenantBridges reports whether VMs of tunnel networks may run on a node. One that is

@@ -70,17 +70,26 @@ func (t Tunnel) To(data netip.Addr) []flow.Action {
 // from, as far as their data addresses are known. There are none if that is nowhere.
 func (t Tunnel) ToPlaces(db state.View, from string, places []Place) (out []flow.Action) {
 	for _, x := range places {
-		data := DataAddress(db, x.Worker)
+		to := tunnelDestinations.Of(db, x.Worker)
 		switch {
-		case x.Worker == from || !data.Is4():
+		case x.Worker == from || to == nil:
 		case out == nil:
-			out = t.To(data)
+			out = []flow.Action{t.setID, to, t.output}
 		default:
-			out = append(out, flow.SetIP{Field: flow.FieldTunDst, IP: data}, t.output)
+			out = append(out, to, t.output)
 		}
 	}
 	return out
 }
+
+// tunnelDestinations are the actions that address a tunnel packet to a node; nil without an IPv4 data
+// address. All flood lists share them.
+var tunnelDestinations = state.NewFact(func(db state.View, hostname string) flow.Action {
+	if data := DataAddress(db, hostname); data.Is4() {
+		return flow.SetIP{Field: flow.FieldTunDst, IP: data}
+	}
+	return nil
+})
 
 // LacksWayTo says what is missing for ToWorker.
 func (g Gateway) LacksWayTo(db state.View, t Tunnel, p *model.Port) Waiting {

@@ -179,3 +179,16 @@ func TestWhatIsMissingIsWaitedFor(t *testing.T) {
 	l.Put(handlertest.Network(model.NetworkGRE, "net3", "", "10.30.0.0/24"))
 	l.Want("a segment id", "tenant/network/net3", "waits for segment id of network net3")
 }
+
+// The workers of a small network are found in another way than those of a large one.
+func TestBroadcastFollowsThePortsOfANetworkOfAnySize(t *testing.T) {
+	l := handlertest.NewCloud(t, tenant.New())
+	l.Put(handlertest.Node(model.NodeWorker, "w3", 3))
+	for i := range byte(100) {
+		l.Put(handlertest.Port(0x80+i, "net1", fmt.Sprint("10.10.0.", 100+i), "c1"))
+		l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c3"))
+		l.Has(fmt.Sprint(i, " more ports"), "10.0.0.3->tun_dst")
+		l.Delete(model.KindPort, vmC)
+		l.HasNot(fmt.Sprint(i, " more ports"), "10.0.0.3->tun_dst")
+	}
+}
