@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"kvnet/southbound/internal/ofwire"
 )
@@ -87,17 +88,25 @@ type Reader struct {
 	// is waited for.
 	Check func(Header) error
 
-	r   *bufio.Reader
-	buf []byte // grows to the longest message seen
+	r    *bufio.Reader
+	buf  []byte
+	long *[MaxLen]byte // holds the last message if buf was too short for it
 }
+
+// longBuffers are shared, because few of thousands of switches send a long message at the same time.
+var longBuffers = sync.Pool{New: func() any { return new([MaxLen]byte) }}
 
 // NewReader reads from r.
 func NewReader(r io.Reader) *Reader {
-	return &Reader{r: bufio.NewReaderSize(r, 16<<10), buf: make([]byte, 512)}
+	return &Reader{r: bufio.NewReaderSize(r, 16<<10), buf: make([]byte, 2<<10)}
 }
 
 // Next reads one whole message, which is valid until the next call.
 func (r *Reader) Next() (Header, []byte, error) {
+	if r.long != nil {
+		longBuffers.Put(r.long)
+		r.long = nil
+	}
 	if _, err := io.ReadFull(r.r, r.buf[:HeaderLen]); err != nil {
 		return Header{}, nil, err
 	}
@@ -108,12 +117,13 @@ func (r *Reader) Next() (Header, []byte, error) {
 	if err != nil {
 		return h, nil, err
 	}
-	if n := int(h.Length); n > len(r.buf) {
-		grown := make([]byte, min(max(n, 2*len(r.buf)), MaxLen))
-		copy(grown, r.buf[:HeaderLen])
-		r.buf = grown
+	m := r.buf
+	if int(h.Length) > len(m) {
+		r.long = longBuffers.Get().(*[MaxLen]byte)
+		m = r.long[:]
+		copy(m, r.buf[:HeaderLen])
 	}
-	m := r.buf[:h.Length]
+	m = m[:h.Length]
 	if _, err := io.ReadFull(r.r, m[HeaderLen:]); err != nil {
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
