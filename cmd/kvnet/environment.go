@@ -18,7 +18,7 @@ func variable(fl *pflag.Flag) string {
 
 // notSettings are variables of clients, tests and tools, which a server may find in
 // its environment.
-var notSettings = []string{"KVNET_PASSWORD", "KVNET_URL", "KVNET_PROXY_URL", "KVNET_K8S", "KVNET_KERNEL"}
+var notSettings = []string{"KVNET_PASSWORD", "KVNET_USER", "KVNET_URL", "KVNET_PROXY_URL", "KVNET_K8S", "KVNET_KERNEL"}
 
 // foreign are the variables of tests and tools that have a family of names, and those
 // that Kubernetes puts into every container when there is a Service "kvnet" or "kvnet-…".

@@ -33,7 +33,7 @@ const callTimeout = 80 * time.Second
 func newSessionCommand(cmd *cobra.Command, formats ...cli.Format) *sessionCommand {
 	c := &sessionCommand{Command: cmd, client: client.Client{Password: os.Getenv("KVNET_PASSWORD"), Timeout: callTimeout}}
 	cmd.Flags().StringVar(&c.client.URL, "url", cmp.Or(os.Getenv("KVNET_URL"), "http://127.0.0.1:8181"), "address of a server's REST; KVNET_URL changes the default")
-	cmd.Flags().StringVar(&c.client.User, "user", "onos", "account; its password is taken from KVNET_PASSWORD")
+	cmd.Flags().StringVar(&c.client.User, "user", cmp.Or(os.Getenv("KVNET_USER"), "onos"), "account; KVNET_USER changes the default, and its password is taken from KVNET_PASSWORD")
 	for _, f := range formats {
 		c.formats = append(c.formats, string(f))
 	}
@@ -51,17 +51,20 @@ func (c *sessionCommand) runs(run func(ctx context.Context, s cli.Session, args 
 		if err != nil {
 			return err
 		}
-		return hinted(run(cmd.Context(), s, args))
+		return hinted(run(cmd.Context(), s, args), c.client.User)
 	}
 	return c.Command
 }
 
-// hinted adds to a refusal that a forgotten password explains.
-func hinted(err error) error {
-	if client.Refused(err, http.StatusUnauthorized) && os.Getenv("KVNET_PASSWORD") == "" {
-		return fmt.Errorf("%w; KVNET_PASSWORD, which has the password, is empty", err)
+// hinted says which credentials the server has refused.
+func hinted(err error, user string) error {
+	if !client.Refused(err, http.StatusUnauthorized) {
+		return err
 	}
-	return err
+	if os.Getenv("KVNET_PASSWORD") == "" {
+		return fmt.Errorf("%w; the user is %q, and KVNET_PASSWORD, which has the password, is empty", err, user)
+	}
+	return fmt.Errorf("%w; the user is %q (--user or KVNET_USER)", err, user)
 }
 
 func (c *sessionCommand) session() (cli.Session, error) {
