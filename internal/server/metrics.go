@@ -24,6 +24,7 @@ var (
 	storeLeads   = prometheus.NewDesc("kvnet_store_leads", "1 if the embedded store's own leader runs here.", nil, nil)
 	votersDesc   = prometheus.NewDesc("kvnet_store_voters", "Members of the embedded store that have a vote.", nil, nil)
 	membersDesc  = prometheus.NewDesc("kvnet_members", "Members of load balancers with a health check, by what the checks say.", []string{"state"}, nil)
+	nodesDesc    = prometheus.NewDesc("kvnet_nodes", "Workers and gateways, by state.", []string{"type", "state"}, nil)
 	termDesc     = prometheus.NewDesc("kvnet_term", "Term under which this server leads.", nil, nil)
 )
 
@@ -32,7 +33,7 @@ type collector struct{ s *server }
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{revisionDesc, usedDesc, quotaDesc, freeDesc, watchesDesc, badDesc, leadingDesc, termDesc, storedDesc, quorumDesc, storeLeads, votersDesc, lagDesc, delayDesc, switchesDesc, tlsDesc, membersDesc} {
+	for _, d := range []*prometheus.Desc{revisionDesc, usedDesc, quotaDesc, freeDesc, watchesDesc, badDesc, leadingDesc, termDesc, storedDesc, quorumDesc, storeLeads, votersDesc, lagDesc, delayDesc, switchesDesc, tlsDesc, membersDesc, nodesDesc} {
 		ch <- d
 	}
 	(*reconcile.Engine)(nil).Describe(ch)
@@ -73,6 +74,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	gauge(termDesc, float64(l.term.Term))
+	c.nodes(ch)
 	l.engine.Collect(ch)
 }
 
@@ -94,6 +96,22 @@ func (c collector) switches(ch chan<- prometheus.Metric) {
 	}
 	for role, n := range roles {
 		ch <- prometheus.MustNewConstMetric(switchesDesc, prometheus.GaugeValue, float64(n), string(role))
+	}
+}
+
+// nodes counts workers and gateways by state.
+func (c collector) nodes(ch chan<- prometheus.Metric) {
+	db := c.s.db.Snapshot()
+	for _, role := range []model.NodeType{model.NodeWorker, model.NodeGateway} {
+		states := map[model.NodeState]int{model.NodeInit: 0, model.NodeDeviceCreated: 0, model.NodeComplete: 0, model.NodeIncomplete: 0}
+		for n := range db.Nodes() {
+			if n.Type == role {
+				states[db.NodeState(n.Hostname)]++
+			}
+		}
+		for state, n := range states {
+			ch <- prometheus.MustNewConstMetric(nodesDesc, prometheus.GaugeValue, float64(n), string(role), string(state))
+		}
 	}
 }
 
