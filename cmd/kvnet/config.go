@@ -31,6 +31,9 @@ type serverFlags struct {
 	logLevel    string
 	helpers     bool
 	nodeRoles   string
+	plaintext   bool
+	// agentAccount is --agent-service-account.
+	agentAccount string
 }
 
 func (c *serverFlags) flags(f *pflag.FlagSet) {
@@ -65,6 +68,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig file; default: the pod's service account, else the API configuration in REST")
 	c.kubernetesFlags(f)
 	c.bridgeFlags(f)
+	c.agentFlags(f)
 	f.DurationVar(&c.DHCP.Lease, "dhcp-lease-time", 30*24*time.Hour, "duration of a DHCP lease, at least 1m; 0: infinite, and never renewed")
 	f.DurationVar(&c.DHCP.Renew, "dhcp-renew-time", time.Hour, "time until a guest renews its lease, at least 10s; at most half the lease time is used")
 	f.DurationVar(&c.AuditInterval, "audit-interval", 30*time.Second, "interval between audits of each switch's cookies and groups")
@@ -87,7 +91,15 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 // load fills in what the environment and the file say, for flags that the caller
 // has not set.
 func (c *serverFlags) load(cmd *cobra.Command) error {
-	f := cmd.Flags()
+	if err := loadSettings(cmd.Flags(), &c.file); err != nil {
+		return err
+	}
+	return c.check(cmd.Flags())
+}
+
+// loadSettings sets the flags that were not given from the environment, and then from the
+// YAML file. file is the value of --config, which the environment may set too.
+func loadSettings(f *pflag.FlagSet, file *string) error {
 	set := func(fl *pflag.Flag, value, where string) error {
 		if err := f.Set(fl.Name, value); err != nil {
 			return misused("%s: %s: %s", where, fl.Name, wrongValue(fl, value))
@@ -107,38 +119,35 @@ func (c *serverFlags) load(cmd *cobra.Command) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if c.file == "" {
-		return c.check(f)
+	if *file == "" {
+		return nil
 	}
-	b, err := os.ReadFile(c.file)
+	b, err := os.ReadFile(*file)
 	if err != nil {
 		return misused("read the settings: %w", err)
 	}
 	values, err := parseSettings(b)
 	if err != nil {
-		return misused("read the settings of %s: %w", c.file, err)
+		return misused("read the settings of %s: %w", *file, err)
 	}
 	for _, v := range values {
 		fl := f.Lookup(v.name)
 		if fl == nil || v.name == "config" || v.name == "help" {
-			errs = append(errs, misused("%s: there is no setting %q", c.file, v.name))
+			errs = append(errs, misused("%s: there is no setting %q", *file, v.name))
 			continue
 		}
 		if given[v.name] {
 			continue
 		}
 		if _, several := fl.Value.(pflag.SliceValue); !several && len(v.texts) != 1 {
-			errs = append(errs, misused("%s: %s takes one value, not %d", c.file, v.name, len(v.texts)))
+			errs = append(errs, misused("%s: %s takes one value, not %d", *file, v.name, len(v.texts)))
 			continue
 		}
 		for _, text := range v.texts {
-			errs = append(errs, set(fl, text, c.file))
+			errs = append(errs, set(fl, text, *file))
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	return c.check(f)
+	return errors.Join(errs...)
 }
 
 // minAuditInterval keeps a slip of the pen from making servers do nothing but audits.
@@ -189,7 +198,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}
-	if err := errors.Join(c.Check(), c.checkOpenFlow(), c.checkBridges(), c.checkKubernetes()); err != nil {
+	if err := errors.Join(c.Check(), c.checkAgents(f), c.checkOpenFlow(), c.checkBridges(), c.checkKubernetes()); err != nil {
 		return usageError{err}
 	}
 	var err error
@@ -213,8 +222,8 @@ func (c *serverFlags) checkOpenFlow() error {
 		return errors.New("--openflow-tls-listen needs --openflow-tls-cert, --openflow-tls-key and --openflow-tls-ca")
 	case c.OpenFlowTLSListen == "" && files > 0:
 		return errors.New("--openflow-tls-cert, --openflow-tls-key and --openflow-tls-ca are for --openflow-tls-listen, which is missing")
-	case c.OpenFlowTLSListen == "" && c.OpenFlowListen == "-":
-		return errors.New("--openflow-listen -: switches can't connect without --openflow-tls-listen")
+	case c.OpenFlowTLSListen == "" && c.OpenFlowListen == "-" && c.Agents.Listen == "" && c.plaintext:
+		return errors.New("--openflow-listen -: switches can't connect without --openflow-tls-listen or --agent-listen")
 	}
 	return nil
 }

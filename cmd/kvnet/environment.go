@@ -40,5 +40,5 @@ func checkEnvironment(f *pflag.FlagSet, environ []string) error {
 		return nil
 	}
 	slices.Sort(unknown)
-	return fmt.Errorf("the environment has %s, and there is no such setting; kvnet server --help lists them", strings.Join(unknown, ", "))
+	return fmt.Errorf("the environment has %s, and there is no such setting; --help lists them", strings.Join(unknown, ", "))
 }

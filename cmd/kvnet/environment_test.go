@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 )
 
 // A variable that is exported for the client, a script or a test also reaches the servers
@@ -14,6 +16,11 @@ import (
 func TestEveryVariableOfTheProjectIsAccepted(t *testing.T) {
 	const misspelt = "KVNET_BOOTSTRAP_EXPEKT" // on purpose, in another test
 	flags, names := serverCommand().Flags(), regexp.MustCompile(`KVNET_[A-Z0-9_]+`)
+	agentCommand().Flags().VisitAll(func(f *pflag.Flag) {
+		if flags.Lookup(f.Name) == nil {
+			flags.AddFlag(f)
+		}
+	})
 	project, found := os.DirFS("../.."), 0
 	err := fs.WalkDir(project, ".", func(path string, d fs.DirEntry, err error) error {
 		switch {

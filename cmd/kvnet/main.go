@@ -46,7 +46,7 @@ func root() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	cmd.AddCommand(serverCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand(),
+	cmd.AddCommand(serverCommand(), agentCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand(),
 		getCommand(), describeCommand(), applyCommand(), deleteCommand(), traceCommand(), checkCommand(), supportBundleCommand())
 	cmd.InitDefaultCompletionCmd() // a group, too
 	refuseMistakes(cmd)

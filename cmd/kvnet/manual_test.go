@@ -8,11 +8,20 @@ import (
 	"kvnet/internal/doctest"
 )
 
-//go:generate go test -run TestManualListsAllServerFlags -update
+//go:generate go test -run TestManualListsAll -update
 
 func TestManualListsAllServerFlags(t *testing.T) {
+	checkFlagTable(t, "../../docs/server.md", serverCommand().Flags())
+}
+
+func TestManualListsAllAgentFlags(t *testing.T) {
+	checkFlagTable(t, "../../docs/agent.md", agentCommand().Flags())
+}
+
+func checkFlagTable(t *testing.T, page string, flags *pflag.FlagSet) {
+	t.Helper()
 	var rows [][]string
-	serverCommand().Flags().VisitAll(func(f *pflag.Flag) {
+	flags.VisitAll(func(f *pflag.Flag) {
 		value := "`" + f.DefValue + "`"
 		switch {
 		case f.Name == "name": // The default depends on the machine.
@@ -22,5 +31,5 @@ func TestManualListsAllServerFlags(t *testing.T) {
 		}
 		rows = append(rows, []string{"`--" + f.Name + "`", value, f.Usage})
 	})
-	doctest.Table(t, "../../docs/server.md", "flags", []string{"Flag", "Default", "Meaning"}, rows)
+	doctest.Table(t, page, "flags", []string{"Flag", "Default", "Meaning"}, rows)
 }

@@ -80,6 +80,7 @@ func (i *Instance) StartDatabase(ctx context.Context) error {
 	var err error
 	if i.database, err = i.spawn("ovsdb-server", i.path("conf.db"),
 		"--remote=punix:"+i.path("db.sock"), "--remote=db:Open_vSwitch,Open_vSwitch,manager_options",
+		"--private-key=db:Open_vSwitch,SSL,private_key", "--certificate=db:Open_vSwitch,SSL,certificate", "--ca-cert=db:Open_vSwitch,SSL,ca_cert",
 		"--unixctl="+i.path("ovsdb.ctl"), "--log-file="+i.path("ovsdb.log")); err != nil {
 		return err
 	}
@@ -92,7 +93,7 @@ func (i *Instance) KillDatabase() error { return i.database.kill() }
 // StartSwitch runs ovs-vswitchd on the instance's database, again after
 // KillSwitch.
 func (i *Instance) StartSwitch(ctx context.Context) error {
-	args := []string{"unix:" + i.path("db.sock"), "--unixctl=" + i.path("vswitchd.ctl"), "--log-file=" + i.path("vswitchd.log")}
+	args := []string{"unix:" + i.path("db.sock"), "--unixctl=" + i.path("vswitchd.ctl"), "--log-file=" + i.path("vswitchd.log"), "--pidfile=" + i.path("ovs-vswitchd.pid")}
 	if !InKernel() {
 		args = append(args, "--disable-system")
 	}
@@ -100,7 +101,15 @@ func (i *Instance) StartSwitch(ctx context.Context) error {
 	if i.vswitchd, err = i.spawn("ovs-vswitchd", args...); err != nil {
 		return err
 	}
-	return i.waitFor(ctx, i.vswitchd, "vswitchd.ctl")
+	if err := i.waitFor(ctx, i.vswitchd, "vswitchd.ctl"); err != nil {
+		return err
+	}
+	// The agent finds the control socket as ovs-appctl does by default.
+	pid, err := os.ReadFile(i.path("ovs-vswitchd.pid"))
+	if err != nil {
+		return err
+	}
+	return os.Symlink("vswitchd.ctl", i.path("ovs-vswitchd."+strings.TrimSpace(string(pid))+".ctl"))
 }
 
 // KillSwitch ends ovs-vswitchd at once. Its rules are gone with it.

@@ -35,6 +35,8 @@ type Config struct {
 	OVSDBTLSCert, OVSDBTLSKey, OVSDBTLSCA string
 	DatapathType                          string
 
+	Agents AgentConfig
+
 	SNATZoneBase   uint16
 	SecurityGroups string
 	Guard          bool

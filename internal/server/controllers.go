@@ -20,19 +20,23 @@ import (
 type controllers struct {
 	method string // tcp or ssl
 	port   string // of this server
+	// agentPort is where every server listens for nodes with an agent.
+	agentPort string
 
 	mu sync.Mutex
 	// own is the host of this server. It is empty if only the way to a node tells it.
-	own     string
-	others  []string // host:port
-	known   bool
-	changed chan struct{}
+	own    string
+	others []string // host:port
+	known  bool
+	// transports has the hosts whose database was reached while agents are enabled.
+	transports map[netip.Addr]transport
+	changed    chan struct{}
 }
 
 // newControllers takes in where this server listens for switches.
 func newControllers(listen net.Addr, c *Config) *controllers {
 	host, port, _ := net.SplitHostPort(listen.String())
-	out := &controllers{method: "tcp", port: port, changed: make(chan struct{})}
+	out := &controllers{method: "tcp", port: port, changed: make(chan struct{}), transports: map[netip.Addr]transport{}}
 	if c.OpenFlowListen == "-" {
 		out.method = "ssl"
 	}
@@ -53,9 +57,15 @@ func (c *controllers) Controllers(host netip.Addr) []string {
 	if own == "" {
 		return nil
 	}
-	all := []string{c.method + ":" + net.JoinHostPort(own, c.port)}
-	for _, a := range c.others {
-		all = append(all, c.method+":"+a)
+	var all []string
+	phase := c.transports[host].phase
+	for _, a := range append([]string{net.JoinHostPort(own, c.port)}, c.others...) {
+		if phase != withAgent {
+			all = append(all, c.method+":"+a)
+		}
+		if server, _, err := net.SplitHostPort(a); phase != withoutAgent && err == nil {
+			all = append(all, "ssl:"+net.JoinHostPort(server, c.agentPort))
+		}
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
@@ -107,6 +117,11 @@ func (c *controllers) set(others []string) {
 		return
 	}
 	c.others, c.known = others, true
+	c.notify()
+}
+
+// notify wakes the readers of ControllersChanged. The caller holds mu.
+func (c *controllers) notify() {
 	close(c.changed)
 	c.changed = make(chan struct{})
 }

@@ -43,6 +43,7 @@ type server struct {
 	// controllers are where switches connect, ovsdbTLS are settings for their databases.
 	controllers *controllers
 	ovsdbTLS    func() *tls.Config
+	agents      *agents                 // nil without --agent-listen
 	leading     atomic.Pointer[leading] // nil: not leading
 	stale       chan uint64             // generations of switches that refused ours
 	newest      atomic.Uint64           // generation that a switch has refused ours for
@@ -79,6 +80,12 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 	s.controllers = newControllers(switches.addr(), c)
 	if s.ovsdbTLS, err = c.tls(log); err != nil {
 		return err
+	}
+	if c.Agents.Listen != "" {
+		if s.agents, err = s.newAgents(ctx, switches.agents, registry); err != nil {
+			return err
+		}
+		defer s.agents.listener.Close()
 	}
 	s.node = node.New(c.Config, node.Host{
 		DB: s.db, Logger: log, Registry: registry, Controllers: s.controllers,
@@ -130,7 +137,12 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 	defer stop()
 	g, life := errgroup.WithContext(life)
 	for _, ln := range switches.all() {
-		g.Go(func() error { return s.of.Serve(life, ln) })
+		if ln != switches.agents {
+			g.Go(func() error { return s.of.Serve(life, ln) })
+		}
+	}
+	if s.agents != nil {
+		g.Go(func() error { return s.serveAgents(life) })
 	}
 	g.Go(func() error { return s.followTerm(life) })
 	g.Go(func() error { return s.watchOwnership(life) })

@@ -11,8 +11,11 @@ import (
 	"kvnet/southbound/openflow"
 )
 
-// switchListeners are where switches connect. One of them may be nil.
-type switchListeners struct{ plain, secure net.Listener }
+// switchListeners are where switches connect. At least one is not nil.
+type switchListeners struct {
+	plain, secure net.Listener
+	agents        net.Listener // of nodes with an agent; the TLS handshake is left to its user
+}
 
 // listenForSwitches opens the listeners of the settings.
 func listenForSwitches(ctx context.Context, c *Config, log *slog.Logger) (l switchListeners, err error) {
@@ -41,6 +44,14 @@ func listenForSwitches(ctx context.Context, c *Config, log *slog.Logger) (l swit
 		}
 		l.secure = tls.NewListener(ln, settings)
 	}
+	if c.Agents.Listen != "" {
+		if l.agents, err = lc.Listen(ctx, "tcp", c.Agents.OpenFlowListen); err != nil {
+			return l, fmt.Errorf("listen for switches on --agent-openflow-listen %s: %w", c.Agents.OpenFlowListen, err)
+		}
+		if l.plain != nil && !hostport.OnLoopback(c.OpenFlowListen) {
+			log.Warn("switches are also accepted without TLS; set --plaintext=false when every node has an agent", "listen", c.OpenFlowListen)
+		}
+	}
 	if l.secure != nil && l.plain != nil && !hostport.OnLoopback(c.OpenFlowListen) {
 		log.Warn("switches are accepted without TLS, too, on an address that others can reach; --openflow-listen - ends that", "listen", c.OpenFlowListen)
 	}
@@ -49,7 +60,7 @@ func listenForSwitches(ctx context.Context, c *Config, log *slog.Logger) (l swit
 
 // all are the listeners that are open.
 func (l switchListeners) all() (out []net.Listener) {
-	for _, ln := range []net.Listener{l.plain, l.secure} {
+	for _, ln := range []net.Listener{l.plain, l.secure, l.agents} {
 		if ln != nil {
 			out = append(out, ln)
 		}
@@ -73,6 +84,9 @@ func (l switchListeners) logged() (out []any) {
 	}
 	if l.secure != nil {
 		out = append(out, "openflow-tls", l.secure.Addr().String())
+	}
+	if l.agents != nil {
+		out = append(out, "agent-openflow", l.agents.Addr().String())
 	}
 	return out
 }

@@ -12,6 +12,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/bridges"
+	"kvnet/southbound/ovsdb"
 )
 
 // Controllers knows where the servers of the cluster take the connections of switches.
@@ -33,6 +34,8 @@ type Config struct {
 	Port        uint16
 	TLS         func() *tls.Config
 	Controllers Controllers
+	// Dial returns the ovsdb.Config.Dial for a node. It may be nil.
+	Dial func(node string) func(context.Context, ovsdb.Remote, ovsdb.Config) (*ovsdb.Session, error)
 	// DatapathType is the type of new bridges: "" for the kernel's.
 	DatapathType string
 	// RefreshAfter is how long after a bridge has connected Open vSwitch reads its
@@ -256,6 +259,9 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		fallthrough
 	case h.request != n.InitRequest || h.node != n.Hostname || h.leaving:
 		h.node, h.request, h.leaving = n.Hostname, n.InitRequest, false
+		if m.c.Dial != nil {
+			h.config.OVSDB.Dial = m.c.Dial(n.Hostname)
+		}
 		h.start(ctx)
 	}
 	h.problems, h.unmanaged = nil, ""

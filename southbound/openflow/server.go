@@ -3,6 +3,7 @@ package openflow
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -59,6 +60,20 @@ func orElse[T comparable](v *T, def T) {
 // came from it. It may be called for several listeners at once; it closes ln. With
 // a listener of crypto/tls (see NewTLS) a session begins after the TLS handshake.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
+	return s.accept(ctx, ln, nil)
+}
+
+// Authorizer returns an error unless the holder of a verified certificate may use a datapath id.
+type Authorizer func(*x509.Certificate, model.DPID) error
+
+// ServeAuthorized is Serve over TLS, for switches that authorize accepts. config must
+// require client certificates. An authorized session replaces any other session of its switch,
+// and only another authorized one replaces it.
+func (s *Server) ServeAuthorized(ctx context.Context, ln net.Listener, config *tls.Config, authorize Authorizer) error {
+	return s.accept(ctx, tls.NewListener(ln, config), authorize)
+}
+
+func (s *Server) accept(ctx context.Context, ln net.Listener, authorize Authorizer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { ln.Close() })
@@ -75,7 +90,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 			}
 			return nil
 		case err == nil:
-			sessions.Go(func() { s.serve(ctx, conn) })
+			sessions.Go(func() { s.serve(ctx, conn, authorize) })
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("accept connections of switches on %s: %w", ln.Addr(), err)
 		default:
@@ -90,11 +105,12 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 }
 
 // serve runs one connection to its end.
-func (s *Server) serve(ctx context.Context, conn net.Conn) {
+func (s *Server) serve(ctx context.Context, conn net.Conn, authorize Authorizer) {
 	if t, ok := conn.(*tls.Conn); ok && !s.secure(ctx, t) {
 		return
 	}
 	ses := newSession(s, conn)
+	ses.authorize = authorize
 	stop := context.AfterFunc(ctx, func() { ses.close(errors.New("this server stops")) })
 	defer stop()
 	ses.run()
@@ -142,12 +158,26 @@ func (s *Server) all() []*Session {
 // register makes ses the session of its datapath id. A living session of the
 // same datapath id from another address stays, and ses is refused; one from the
 // same address is a connection that the switch has given up, and is replaced. It
-// is returned: ses has to wait until it is gone.
+// is returned: ses has to wait until it is gone. See ServeAuthorized for the exceptions.
 func (s *Server) register(ses *Session) (replaced *Session, err error) {
+	if ses.Authorized() {
+		if err := ses.authorize(ses.conn.(*tls.Conn).ConnectionState().PeerCertificates[0], ses.dpid); err != nil {
+			return nil, err
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.sessions[ses.dpid]
-	if old != nil && !old.ended() && host(old.conn) != host(ses.conn) {
+	switch {
+	case old == nil || old.ended():
+	case ses.Authorized():
+		// A move to TLS must not look like a failure of the node.
+		if !old.Authorized() {
+			old.successor.Store(ses)
+		}
+	case old.Authorized():
+		return nil, fmt.Errorf("switch %s is connected with its node's certificate already", ses.dpid)
+	case host(old.conn) != host(ses.conn):
 		return nil, fmt.Errorf("switch %s is connected from %s already", ses.dpid, old.RemoteAddr())
 	}
 	s.sessions[ses.dpid] = ses

@@ -24,6 +24,12 @@ type Session struct {
 	log  *slog.Logger
 	dpid model.DPID // set before the session is registered
 
+	authorize Authorizer // nil: the session may have any datapath id
+	// successor takes the switch over without Observer being told of a disconnection.
+	successor atomic.Pointer[Session]
+	// inherited says that Observer knows the switch as connected from the predecessor.
+	inherited atomic.Bool
+
 	out      outbox
 	calls    calls
 	lastRead atomic.Int64 // Unix nanoseconds
@@ -63,6 +69,9 @@ func (s *Session) RemoteAddr() string { return s.conn.RemoteAddr().String() }
 
 // LastHeard is when the switch last sent something.
 func (s *Session) LastHeard() time.Time { return time.Unix(0, s.lastRead.Load()) }
+
+// Authorized reports whether the session came through ServeAuthorized.
+func (s *Session) Authorized() bool { return s.authorize != nil }
 
 // overTLS reports whether the connection is over TLS.
 func (s *Session) overTLS() bool {
@@ -148,12 +157,20 @@ func (s *Session) finish() {
 		return
 	}
 	if s.stage == stageRefused {
-		s.log.Warn("switch refused", "switch", s.dpid.String(), "error", s.endErr)
+		level := slog.LevelDebug
+		if s.srv.refused.add(host(s.conn)+" "+s.dpid.String(), s.endErr.Error()) {
+			level = slog.LevelWarn // once, though the switch retries every second
+		}
+		s.log.Log(context.Background(), level, "switch refused", "switch", s.dpid.String(), "error", s.endErr)
 		return
 	}
 	s.log.Info("switch disconnected", "reason", s.endErr)
-	if s.roles.announced {
-		s.cfg.Observer.SwitchDisconnected(s.dpid, s.endErr.Error())
+	if s.roles.announced || s.inherited.Load() {
+		if next := s.successor.Load(); next != nil && !next.ended() {
+			next.inherited.Store(true)
+		} else {
+			s.cfg.Observer.SwitchDisconnected(s.dpid, s.endErr.Error())
+		}
 	}
 	s.cfg.Events.SessionDown(s, s.endErr)
 	// Only now: a new session of the switch waits for one that is registered, so

@@ -25,6 +25,9 @@ type Config struct {
 	// MaxMessage bounds the size of a message of the server (16 MiB), MaxReplica
 	// that of a replica in memory (64 MiB).
 	MaxMessage, MaxReplica int
+	// Dial, if not nil, is called in place of the function Dial, with this field cleared. It
+	// may connect to another remote of the same host, or with other TLS settings.
+	Dial func(context.Context, Remote, Config) (*Session, error)
 }
 
 func (c *Config) complete() {
@@ -84,6 +87,10 @@ type call struct {
 
 // Dial connects to a database server and reads its schema. Errors are of type *Error.
 func Dial(ctx context.Context, r Remote, cfg Config) (*Session, error) {
+	if dial := cfg.Dial; dial != nil {
+		cfg.Dial = nil
+		return dial(ctx, r, cfg)
+	}
 	cfg.complete()
 	conn, err := r.Connect(ctx, server, cfg)
 	if err != nil {
@@ -109,10 +116,16 @@ func Dial(ctx context.Context, r Remote, cfg Config) (*Session, error) {
 }
 
 // Close ends the session and waits for its goroutines.
-func (s *Session) Close() {
-	s.fail(ErrClosed)
+func (s *Session) Close() { s.CloseFor(ErrClosed) }
+
+// CloseFor is Close with a reason, which Err returns.
+func (s *Session) CloseFor(reason error) {
+	s.fail(reason)
 	s.ended.Wait()
 }
+
+// Peer returns the remote and the settings with which the session was connected.
+func (s *Session) Peer() (Remote, Config) { return s.remote, s.cfg }
 
 // Done is closed when the session has ended.
 func (s *Session) Done() <-chan struct{} { return s.done }

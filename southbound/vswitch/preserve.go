@@ -86,10 +86,10 @@ func (k *Keeper) addController(ctx context.Context, s *ovsdb.Session, bridge *ov
 
 // dialBridge connects to a bridge by OpenFlow.
 func (k *Keeper) dialBridge(ctx context.Context, s *ovsdb.Session, replica *ovsdb.Replica, bridge *ovsdb.Record) (net.Conn, error) {
-	r := k.cfg.Remote
+	r, cfg := s.Peer()
 	if r.Method == "unix" {
 		socket := filepath.Join(filepath.Dir(r.Address), name(bridge)+".mgmt")
-		return ovsdb.Remote{Method: "unix", Address: socket}.Connect(ctx, "the bridge", k.cfg.OVSDB)
+		return ovsdb.Remote{Method: "unix", Address: socket}.Connect(ctx, "the bridge", cfg)
 	}
 	database, err := netip.ParseAddrPort(r.Address)
 	if err != nil {
@@ -107,7 +107,7 @@ func (k *Keeper) dialBridge(ctx context.Context, s *ovsdb.Session, replica *ovsd
 	if err := k.awaitApplied(ctx, s, replica); err != nil {
 		return nil, err
 	}
-	conn, err := ovsdb.Remote{Method: r.Method, Address: at.String()}.Connect(ctx, "the bridge", k.cfg.OVSDB)
+	conn, err := ovsdb.Remote{Method: r.Method, Address: at.String()}.Connect(ctx, "the bridge", cfg)
 	if err != nil {
 		// It doesn't go on listening for nothing.
 		return nil, errors.Join(err, k.removeController(ctx, s, replica, bridge, target))

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"kvnet/cluster/gossip"
+	"kvnet/internal/agent"
+	"kvnet/internal/agent/conntrack"
+	"kvnet/internal/agent/protocol"
+	"kvnet/internal/pki"
+)
+
+// agentFlags are the settings of `kvnet agent`. Like the server's, they may also come from the
+// environment and from a YAML file.
+type agentFlags struct {
+	agent.Config
+	file, logLevel string
+}
+
+func agentCommand() *cobra.Command {
+	c := &agentFlags{}
+	cmd := &cobra.Command{
+		Use:   "agent",
+		Short: "Prepare this host: TLS for Open vSwitch, CNI plugin, tunnel filter and conntrack limits",
+		Args:  arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := loadSettings(cmd.Flags(), &c.file); err != nil {
+				return err
+			}
+			if err := c.check(cmd.Flags()); err != nil {
+				return err
+			}
+			log, err := newLogger(cmd.ErrOrStderr(), c.logLevel)
+			if err != nil {
+				return usageError{err}
+			}
+			return agent.Run(cmd.Context(), c.Config, log)
+		},
+	}
+	c.flags(cmd.Flags())
+	cmd.AddCommand(agentTokenCommand(), agentCleanupCommand())
+	return cmd
+}
+
+func pathFlags(f *pflag.FlagSet, p *agent.Paths) {
+	f.StringVar(&p.StateDir, "state-dir", "/var/lib/openvswitch/kvnet", "directory of the node's key and certificate; Open vSwitch must see it at the same path")
+	f.StringVar(&p.OVSRunDir, "ovs-run-dir", "/var/run/openvswitch", "directory of the sockets and pid files of Open vSwitch")
+	f.StringVar(&p.CNIBinDir, "cni-bin-dir", "", "directory of CNI plugins, such as /opt/cni/bin; default: no plugin")
+}
+
+func (c *agentFlags) flags(f *pflag.FlagSet) {
+	c.Version, c.ZoneLimit = version, conntrack.Limit{Value: 20, Percent: true}
+	pathFlags(f, &c.Paths)
+	f.StringVar(&c.file, "config", "", "YAML file with any of these settings")
+	f.StringSliceVar(&c.Servers, "server", nil, "HOST[:PORT] of a server's --agent-listen; may be repeated, and a name may have several addresses")
+	f.StringVar(&c.JoinTokenFile, "join-token-file", "", "file with the output of 'kvnet agent token'; needed only until the node has enrolled")
+	f.StringVar(&c.ServiceAccountTokenFile, "service-account-token-file", "", "file with a pod-bound service account token for the audience "+protocol.Audience)
+	f.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig file for reading --ca-configmap; default: the pod's service account")
+	f.StringVar(&c.CAConfigMap, "ca-configmap", defaultCAConfigMap, "ConfigMap with the server CA, in the pod's namespace")
+	f.Var(&c.ZoneLimit, "conntrack-zone-limit", "entries in each of kvnet's conntrack zones: a number, or a percentage of the table; 0: no limit")
+	f.BoolVar(&c.TunnelFilter, "tunnel-filter", true, "drop tunnel packets that pods send to nodes")
+	f.StringVar(&c.MetricsListen, "metrics-listen", "127.0.0.1:9301", "listen address for /metrics, /livez and /readyz; - disables it")
+	f.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
+}
+
+func (c *agentFlags) check(f *pflag.FlagSet) error {
+	if err := checkEnvironment(f, os.Environ()); err != nil {
+		return usageError{err}
+	}
+	for i, server := range c.Servers {
+		host, port, err := net.SplitHostPort(server)
+		if err != nil {
+			host, port = strings.Trim(server, "[]"), protocol.DefaultPort
+		}
+		if number, err := net.LookupPort("tcp", port); err != nil || number == 0 || host == "" || strings.Contains(server, "/") {
+			return misused("--server: %q is not an address of the form HOST or HOST:PORT", server)
+		}
+		c.Servers[i] = net.JoinHostPort(host, port)
+	}
+	if _, _, err := net.SplitHostPort(c.MetricsListen); err != nil && c.MetricsListen != "-" {
+		return misused("--metrics-listen: %q is not an address of the form HOST:PORT", c.MetricsListen)
+	}
+	switch {
+	case len(c.Servers) == 0:
+		return misused("--server is needed; see kvnet agent --help")
+	case (c.JoinTokenFile == "") == (c.ServiceAccountTokenFile == ""):
+		return misused("either --join-token-file or --service-account-token-file is needed, and not both")
+	case c.JoinTokenFile != "" && (c.Kubeconfig != "" || c.CAConfigMap != defaultCAConfigMap):
+		return misused("--kubeconfig and --ca-configmap have no effect with --join-token-file")
+	case !filepath.IsAbs(c.StateDir):
+		return misused("--state-dir: %q is not an absolute path, which Open vSwitch needs", c.StateDir)
+	}
+	return nil
+}
+
+func agentTokenCommand() *cobra.Command {
+	var keyFile string
+	var ttl time.Duration
+	cmd := &cobra.Command{
+		Use:   "token NODE --gossip-key-file FILE",
+		Short: "Print a join token for one node",
+		Long: `Run it on any server's host. With the token, the agent of the node with that hostname
+gets its first certificate and verifies the servers. Keep the token secret until it expires.`,
+		Args: arguments("NODE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case keyFile == "":
+				return misused("--gossip-key-file is needed; see %s --help", cmd.CommandPath())
+			case ttl < time.Second:
+				return misused("--ttl: %s is less than 1s", ttl)
+			case args[0] == "" || len(args[0]) > pki.MaxNodeName:
+				return misused("NODE must have 1 to %d characters", pki.MaxNodeName)
+			}
+			key, err := gossip.ReadKey(keyFile)
+			if err != nil {
+				return err
+			}
+			authority, err := pki.NewAuthority(key)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), authority.NewJoinToken(args[0], time.Now().Add(ttl)))
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&keyFile, "gossip-key-file", os.Getenv("KVNET_GOSSIP_KEY_FILE"), "the servers' gossip key; KVNET_GOSSIP_KEY_FILE changes the default")
+	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
+	return cmd
+}
+
+func agentCleanupCommand() *cobra.Command {
+	var paths agent.Paths
+	var serverDataDir string
+	var wait bool
+	cmd := &cobra.Command{
+		Use:   "cleanup",
+		Short: "Remove what kvnet has made on this host",
+		Long: `This disconnects the host's VMs. It removes kvnet's bridges and ports, which frees the
+uplinks, and the agent's OVSDB listener, TLS settings, conntrack limits, tunnel filter, CNI
+plugin and state. Stop the agent first. It needs no server, and may be repeated.`,
+		Args: arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := agent.Cleanup(cmd.Context(), paths, cmd.OutOrStdout()); err != nil {
+				return err
+			}
+			if serverDataDir != "" {
+				if err := removeServerData(serverDataDir, cmd.OutOrStdout()); err != nil {
+					return fmt.Errorf("--server-data-dir: %w", err)
+				}
+			}
+			if wait {
+				<-cmd.Context().Done()
+			}
+			return nil
+		},
+	}
+	pathFlags(cmd.Flags(), &paths)
+	cmd.Flags().StringVar(&serverDataDir, "server-data-dir", "", "also delete the store of a stopped server in this directory")
+	cmd.Flags().BoolVar(&wait, "wait", false, "keep running after success until terminated, as a DaemonSet's container must")
+	return cmd
+}

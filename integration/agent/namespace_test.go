@@ -1,0 +1,5 @@
+package agent
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

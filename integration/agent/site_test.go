@@ -1,0 +1,249 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/cluster"
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+	"kvnet/model"
+)
+
+const (
+	gw1 = lab.Gateway
+	w1  = "w1"
+	w2  = "w2"
+
+	agentListen = "--agent-listen=0.0.0.0:8184"
+	tlsOnly     = "--plaintext=false"
+	shortLived  = "--agent-cert-lifetime=10s"
+)
+
+var timeout = ovs.Patience(harness.Timeout)
+
+type object = map[string]any
+
+// site is a lab of bare hosts with its servers. The first server takes the test's requests.
+type site struct {
+	*lab.Bare
+	*server.Server
+	t       *testing.T
+	ctx     context.Context
+	binary  string
+	members []*cluster.Member
+	agents  map[string]*agentProcess
+}
+
+// newSite starts servers with further flags, and creates the nodes. It starts no agent.
+func newSite(t *testing.T, c lab.BareConfig, servers int, flags ...string) *site {
+	t.Helper()
+	harness.NeedRoot(t)
+	s := &site{t: t, ctx: harness.Context(t, ovs.Patience(10*time.Minute)), agents: map[string]*agentProcess{}}
+	var err error
+	s.binary, err = server.Binary()
+	s.must(err)
+	s.Bare, err = lab.NewBare(s.ctx, c)
+	s.must(err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			for _, m := range s.members {
+				t.Logf("log of server %s:\n%s", m.Name, m.LogTail())
+			}
+		}
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	s.members, err = cluster.OnBareHosts(s.ctx, s.Bare, server.Config{Binary: s.binary, SecurityGroups: server.Default, Args: flags}, servers)
+	s.must(err)
+	s.Server = s.members[0].Server
+	s.must(s.Write(s.ctx, http.MethodPost, server.NodePath, s.NodeBody()))
+	return s
+}
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) eventually(what string, check func() error) {
+	s.t.Helper()
+	harness.Eventually(s.t, timeout, what, check)
+}
+
+func (s *site) within(d time.Duration) context.Context { return harness.Context(s.t, d) }
+
+func (s *site) nodes() []string { return slices.Concat(s.Gateways, s.Workers) }
+
+// shell runs a script in a node's namespace, with the tools of Open vSwitch set to that node.
+func (s *site) shell(node, script string) string {
+	s.t.Helper()
+	n := s.Node(node)
+	out, err := n.Shell(s.ctx, "ip netns exec "+n.NS.Name+" sh -es <<'END'\n"+script+"\nEND")
+	s.must(err)
+	return strings.TrimSpace(out)
+}
+
+// waitOutput waits until a script's output contains a text.
+func (s *site) waitOutput(node, script, want string) {
+	s.t.Helper()
+	s.eventually(script+" on "+node, func() error { return contains(s.shell(node, script), want) })
+}
+
+func contains(text, want string) error {
+	if !strings.Contains(text, want) {
+		return fmt.Errorf("%q is not in %q", want, text)
+	}
+	return nil
+}
+
+func (s *site) waitComplete(nodes ...string) {
+	s.t.Helper()
+	for _, node := range nodes {
+		s.eventually(node+" is COMPLETE", func() error {
+			n, err := s.ReadNode(s.ctx, node)
+			if err == nil && (n.State != "COMPLETE" || strings.Contains(n.Reason, "ovsdb")) {
+				err = fmt.Errorf("it is %s: %s", n.State, n.Reason)
+			}
+			return err
+		})
+	}
+}
+
+func (s *site) waitReason(node, want string) {
+	s.t.Helper()
+	s.eventually("the reason of "+node, func() error {
+		n, err := s.ReadNode(s.ctx, node)
+		return errors.Join(err, contains(n.Reason, want))
+	})
+}
+
+// waitTLSOnly waits until a node has neither a plaintext manager nor a plaintext controller.
+func (s *site) waitTLSOnly(node string) {
+	s.t.Helper()
+	s.eventually(node+" uses only TLS", func() error {
+		targets := s.shell(node, "ovs-vsctl --bare --columns=target list manager; ovs-vsctl --bare --columns=target list controller")
+		if strings.Contains(targets, "tcp:") {
+			return errors.New(targets)
+		}
+		return errors.Join(contains(targets, "pssl:6651:"), contains(targets, ":6654"))
+	})
+}
+
+func (s *site) waitLog(path, want string) {
+	s.t.Helper()
+	s.eventually(filepath.Base(path), func() error {
+		text, err := os.ReadFile(path)
+		if err == nil && !strings.Contains(string(text), want) {
+			err = fmt.Errorf("it does not have %q", want)
+		}
+		return err
+	})
+}
+
+func (s *site) create(kind string, body object) {
+	s.t.Helper()
+	s.must(s.Write(s.ctx, http.MethodPost, server.NetworkingPath+"/"+kind, body))
+}
+
+// tenant is a VXLAN network with a VM on w1 and one on w2.
+type tenant struct {
+	segment  int
+	vm1, vm2 *lab.Host
+}
+
+// Every tenant has these addresses.
+var (
+	vm1IP = netip.MustParseAddr("10.10.0.11")
+	vm2IP = netip.MustParseAddr("10.10.0.12")
+)
+
+func (t tenant) mac(vm int) string { return fmt.Sprintf("fa:16:3e:00:%02x:%02x", t.segment, vm) }
+
+func (s *site) addTenant(segment int) tenant {
+	s.t.Helper()
+	t, id := tenant{segment: segment}, fmt.Sprint("net", segment)
+	s.create("network", object{
+		"networkId": id, "name": id, "type": "VXLAN", "segmentId": fmt.Sprint(segment), "mtu": 1400, "cidr": "10.10.0.0/24",
+		"gatewayIp": "10.10.0.1", "defaultRoute": true, "ipPool": object{"start": "10.10.0.10", "end": "10.10.0.250"},
+	})
+	s.create("security-group", object{"id": id, "name": id, "rules": []object{
+		{"id": id + "-in", "securityGroupId": id, "direction": "ingress"}, {"id": id + "-out", "securityGroupId": id, "direction": "egress"},
+	}})
+	addVM := func(number int, worker string, ip netip.Addr) *lab.Host {
+		name, bridge := fmt.Sprintf("vm%d-%d", segment, number), model.TenantBridge(uint32(segment))
+		s.waitOutput(worker, "ovs-vsctl list-br", bridge)
+		vm, err := s.AddHost(s.ctx, s.Node(worker), bridge, lab.HostConfig{
+			Name: name, MAC: t.mac(number), Address: ip.String() + "/24", Gateway: "10.10.0.1", MTU: 1400, InterfaceID: name,
+		})
+		s.must(err)
+		s.create("port", object{"vmName": name, "networkId": id, "macAddress": t.mac(number), "ipAddress": ip, "securityGroups": []string{id}})
+		return vm
+	}
+	t.vm1, t.vm2 = addVM(1, w1, vm1IP), addVM(2, w2, vm2IP)
+	s.must(probe.Ping(s.within(timeout), t.vm1.NS, vm2IP))
+	return t
+}
+
+var internet = netip.MustParseAddr(lab.InternetIP)
+
+// addRouter connects a tenant to the outside by SNAT.
+func (s *site) addRouter(t tenant) {
+	s.t.Helper()
+	s.create("network", object{
+		"networkId": "external", "name": "external", "type": "FLAT", "mtu": 1500, "cidr": "172.16.0.0/24", "gatewayIp": lab.PeerIP,
+		"defaultRoute": true, "ipPool": object{"start": "172.16.0.10", "end": "172.16.0.250"},
+	})
+	s.create("router", object{
+		"name": "router", "mac": "fa:16:3e:01:00:01", "enableSnat": true, "internal": []string{fmt.Sprint("net", t.segment)},
+		"external": object{"ip": "172.16.0.10", "network": "external"}, "peerRouter": object{"ip": lab.PeerIP},
+	})
+	s.must(probe.Ping(s.within(timeout), t.vm1.NS, internet))
+}
+
+// startTraffic pings across the tunnel and through the router. The result checks that nothing was lost.
+func (s *site) startTraffic(t tenant) (requireNoLoss func()) {
+	s.t.Helper()
+	var streams []*probe.Stream
+	for _, target := range []netip.Addr{vm2IP, internet} {
+		stream, err := probe.StartPing(t.vm1.NS, target, 20*time.Millisecond)
+		s.must(err)
+		streams = append(streams, stream)
+	}
+	return func() {
+		s.t.Helper()
+		for _, stream := range streams {
+			if result := stream.Stop(); result.Sent == 0 || len(result.Lost) > 0 || result.Err != nil {
+				s.t.Errorf("pings: %s", result)
+			} else {
+				s.t.Logf("pings: %s", result)
+			}
+		}
+	}
+}
+
+// dial connects from a namespace.
+func dial(ctx context.Context, ns *netns.NS, network, address string) (conn net.Conn, err error) {
+	err = ns.Do(func() (err error) {
+		conn, err = new(net.Dialer).DialContext(ctx, network, address)
+		return err
+	})
+	return conn, err
+}

@@ -1,0 +1,184 @@
+// Package agent prepares a host for kvnet: it gets the node's certificate, opens OVSDB over
+// TLS, installs the CNI plugin and the tunnel filter, limits conntrack zones, and reports facts
+// about the host. It is in neither the data path nor the control path, and undoes nothing when
+// it stops; Cleanup does that.
+//
+// One goroutine talks to the servers (client.go, enrol.go). Another compares the host with
+// what the first has learned, and is the only one that changes the host.
+package agent
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvnet/internal/agent/conntrack"
+	"kvnet/internal/agent/filter"
+	"kvnet/internal/agent/protocol"
+)
+
+// checkInterval is how often the host is checked when nothing is known to have changed.
+const checkInterval = 3 * time.Second
+
+// Paths are the directories of the host.
+type Paths struct {
+	// StateDir must have the same path for Open vSwitch, which reads the key there.
+	StateDir  string
+	OVSRunDir string
+	// CNIBinDir is empty if no plugin is to be installed.
+	CNIBinDir string
+}
+
+// Config holds the validated flags of `kvnet agent`.
+type Config struct {
+	Paths
+	// Servers are of the form HOST:PORT.
+	Servers []string
+	// Exactly one of the token files is set.
+	JoinTokenFile, ServiceAccountTokenFile string
+	Kubeconfig, CAConfigMap                string
+	ZoneLimit                              conntrack.Limit
+	TunnelFilter                           bool
+	MetricsListen                          string
+	Version                                string
+}
+
+type agent struct {
+	c       Config
+	log     *slog.Logger
+	state   stateDir
+	status  *status
+	metrics *metrics
+
+	// The goroutine that talks to the servers writes these, and then signals changed.
+	credentials atomic.Pointer[credentials]
+	settings    atomic.Pointer[protocol.Settings]
+	changed     chan struct{}
+
+	// The remaining fields belong to the goroutine that changes the host.
+	database  database
+	filter    *filter.Rules // as installed; nil: not yet
+	dropped   uint64        // the filter's counter when it was last read
+	plugin    os.FileInfo   // as installed; nil: not yet
+	conntrack conntrackReport
+	links     map[string]string // the last result of reportLinks
+
+	kernelDatapath bool
+	kernelProbed   time.Time
+}
+
+// Run runs the agent until ctx ends.
+func Run(ctx context.Context, c Config, log *slog.Logger) error {
+	a := &agent{
+		c: c, log: log, state: stateDir(c.StateDir), metrics: newMetrics(),
+		changed: make(chan struct{}, 1), database: database{runDir: c.OVSRunDir},
+	}
+	a.status = newStatus(log, a.metrics.failing)
+	source, err := newTokenSource(c)
+	if err != nil {
+		return err
+	}
+	unlock, err := a.state.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	a.loadState()
+
+	g, ctx := errgroup.WithContext(ctx)
+	if c.MetricsListen != "-" {
+		g.Go(func() error { return a.serveHTTP(ctx) })
+	}
+	g.Go(func() error {
+		a.followServers(ctx, source)
+		return nil
+	})
+	g.Go(func() error {
+		a.maintainHost(ctx)
+		return nil
+	})
+	log.Info("agent started", "version", c.Version, "servers", c.Servers)
+	return g.Wait()
+}
+
+// loadState restores what the last run knew, so that a rebooted host is protected before a
+// server answers. A damaged file is replaced in due course.
+func (a *agent) loadState() {
+	creds, err := a.state.readCredentials()
+	if err != nil {
+		a.log.Warn("the stored certificate is unusable; enrolling again", "error", err)
+	}
+	a.credentials.Store(creds)
+	var settings *protocol.Settings
+	if err := a.state.readJSON(settingsFile, &settings); err != nil {
+		a.log.Warn("the stored settings are unusable", "error", err)
+		return
+	}
+	a.settings.Store(settings)
+}
+
+func (a *agent) signalChange() {
+	select {
+	case a.changed <- struct{}{}:
+	default:
+	}
+}
+
+// maintainHost keeps the host as the settings say until ctx ends.
+func (a *agent) maintainHost(ctx context.Context) {
+	defer a.database.close()
+	for {
+		a.checkHost(ctx)
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.changed:
+		case <-time.After(checkInterval):
+		}
+	}
+}
+
+// checkHost runs each task once. A failed task does not stop the others.
+func (a *agent) checkHost(ctx context.Context) {
+	record := func(t task, err error) {
+		if ctx.Err() == nil {
+			a.status.record(t, err)
+		}
+	}
+	record(taskPlugin, a.installPlugin())
+	creds, settings := a.credentials.Load(), a.settings.Load()
+	if creds == nil {
+		return
+	}
+	a.metrics.expiry.Set(float64(creds.Leaf.NotAfter.Unix()))
+	stateErr := a.saveState(creds, settings)
+	record(taskState, stateErr)
+	if settings == nil {
+		return
+	}
+	record(taskFilter, a.installFilter(settings))
+	var conntrackErr, databaseErr error
+	if settings.ManagementIP.IsValid() {
+		conntrackErr = a.limitZones(ctx, settings.Zones)
+		if stateErr == nil { // Open vSwitch needs the files
+			databaseErr = a.database.configure(ctx, a.state, settings, a.report(creds, settings), a.log)
+		}
+	}
+	record(taskConntrack, conntrackErr)
+	record(taskOVSDB, databaseErr)
+}
+
+func (a *agent) saveState(creds *credentials, settings *protocol.Settings) error {
+	if err := a.state.writeCredentials(creds, a.database.owner()); err != nil {
+		return fmt.Errorf("store the certificate: %w", err)
+	}
+	if settings == nil {
+		return nil
+	}
+	return a.state.writeJSON(settingsFile, settings)
+}

@@ -1,0 +1,73 @@
+package conntrack
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	callTimeout = 10 * time.Second
+	// maxResponse has room for the limits of all 65,536 zones.
+	maxResponse = 8 << 20
+)
+
+// Switch is the control socket of an ovs-vswitchd, the one that ovs-appctl uses.
+type Switch struct {
+	// RunDir has the pid file and the socket.
+	RunDir string
+}
+
+// call runs a command and returns its output.
+func (s Switch) call(ctx context.Context, command string, args ...string) (string, error) {
+	output, err := s.exchange(ctx, command, args)
+	if err != nil {
+		return "", fmt.Errorf("ovs-vswitchd: %s: %w", command, err)
+	}
+	return output, nil
+}
+
+func (s Switch) exchange(ctx context.Context, command string, args []string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(s.RunDir, "ovs-vswitchd.pid"))
+	if err != nil {
+		return "", err
+	}
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return "", errors.New("the pid file has no pid")
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", filepath.Join(s.RunDir, fmt.Sprintf("ovs-vswitchd.%d.ctl", pid)))
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	request := struct {
+		ID     int      `json:"id"`
+		Method string   `json:"method"`
+		Params []string `json:"params"`
+	}{Method: command, Params: append([]string{}, args...)} // never null
+	var response struct{ Result, Error string }
+	if err = json.NewEncoder(conn).Encode(request); err == nil {
+		err = json.NewDecoder(io.LimitReader(conn, maxResponse)).Decode(&response)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return "", ctx.Err()
+	case err != nil:
+		return "", err
+	case response.Error != "":
+		return "", errors.New(strings.Join(strings.Fields(response.Error), " "))
+	}
+	return response.Result, nil
+}

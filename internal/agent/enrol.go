@@ -1,0 +1,152 @@
+package agent
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"kvnet/internal/agent/protocol"
+	"kvnet/internal/pause"
+	"kvnet/internal/pki"
+)
+
+const (
+	minRetryDelay = 500 * time.Millisecond
+	maxRetryDelay = 5 * time.Second
+)
+
+// followServers keeps the certificate and the settings current until ctx ends.
+func (a *agent) followServers(ctx context.Context, source tokenSource) {
+	c := &client{servers: a.c.Servers}
+	var etag string
+	var refused bool // the certificate, at the last request for settings
+	var renewAt time.Time
+	if creds := a.credentials.Load(); creds != nil {
+		renewAt = pki.RenewalTime(creds.Leaf)
+	}
+	for delay := minRetryDelay; ; {
+		var enrolErr, settingsErr error
+		if refused || !time.Now().Before(renewAt) {
+			var creds *credentials
+			if creds, enrolErr = a.enrol(ctx, c, source); enrolErr == nil {
+				// The lower bound holds back a host whose clock is far ahead.
+				renewAt = time.Now().Add(max(time.Until(pki.RenewalTime(creds.Leaf)), time.Second))
+				a.credentials.Store(creds)
+				a.metrics.renewals.Inc()
+				a.log.Info("certificate received", "node", pki.IdentityOf(creds.Leaf).Node, "expires", creds.Leaf.NotAfter)
+				a.signalChange()
+			}
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		a.status.record(taskCertificate, enrolErr)
+		if creds := a.credentials.Load(); creds != nil {
+			wait := time.Until(renewAt)
+			if enrolErr != nil {
+				etag, wait = "", requestTimeout // an immediate answer, so that the next attempt is soon
+			}
+			etag, settingsErr = a.fetchSettings(ctx, c, creds, etag, wait)
+			if ctx.Err() != nil {
+				return
+			}
+			refused = errors.Is(settingsErr, errRefused)
+			a.status.record(taskSettings, settingsErr)
+		}
+		if enrolErr == nil && settingsErr == nil {
+			delay = minRetryDelay
+			continue
+		}
+		if !pause.For(ctx, delay) {
+			return
+		}
+		delay = min(2*delay, maxRetryDelay)
+	}
+}
+
+// enrol gets a certificate for a new key: with the present certificate if that renews itself,
+// and otherwise with a token.
+func (a *agent) enrol(ctx context.Context, c *client, source tokenSource) (*credentials, error) {
+	var renewErr error
+	if old := a.credentials.Load(); old != nil && pki.IdentityOf(old.Leaf).Created != 0 {
+		var creds *credentials
+		creds, renewErr = requestCertificate(ctx, c, request{header: http.Header{}, serverCA: pki.PinOf(old.serverCA), certificate: &old.Certificate})
+		if !errors.Is(renewErr, errRefused) {
+			return creds, renewErr
+		}
+	}
+	token, serverCA, err := source(ctx)
+	var creds *credentials
+	if err == nil {
+		creds, err = requestCertificate(ctx, c, request{header: http.Header{"Authorization": {"Bearer " + token}}, serverCA: serverCA})
+	}
+	if err != nil && renewErr != nil {
+		err = fmt.Errorf("%w; with a token: %w", renewErr, err)
+	}
+	return creds, err
+}
+
+// requestCertificate completes and sends a request that has its credentials set.
+func requestCertificate(ctx context.Context, c *client, r request) (*credentials, error) {
+	key, err := pki.NewKey()
+	if err != nil {
+		return nil, err
+	}
+	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
+	if err != nil {
+		return nil, err
+	}
+	r.method, r.path = http.MethodPost, protocol.CertificatePath
+	if r.body, err = json.Marshal(protocol.CertificateRequest{CSR: csr}); err != nil {
+		return nil, err
+	}
+	resp, err := c.do(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	var issued protocol.CertificateResponse
+	if err := json.Unmarshal(resp.body, &issued); err != nil {
+		return nil, fmt.Errorf("the server's response: %w", err)
+	}
+	leaf, err := x509.ParseCertificate(issued.Certificate)
+	if err != nil {
+		return nil, fmt.Errorf("the server's response: %w", err)
+	}
+	return &credentials{tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}, resp.serverCA}, nil
+}
+
+// fetchSettings waits for settings that differ from etag, and returns the tag of the current
+// ones. After an error that is empty, so that the next request is answered at once.
+func (a *agent) fetchSettings(ctx context.Context, c *client, creds *credentials, etag string, wait time.Duration) (string, error) {
+	if etag == "" {
+		wait = max(wait, requestTimeout) // the answer is immediate, and must not be cut off
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	resp, err := c.do(ctx, request{
+		method: http.MethodGet, path: protocol.SettingsPath, header: http.Header{"If-None-Match": {etag}},
+		serverCA: pki.PinOf(creds.serverCA), certificate: &creds.Certificate,
+	})
+	if etag != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return etag, nil // time to renew
+	}
+	if err != nil {
+		return "", err
+	}
+	if resp.status == http.StatusNotModified {
+		return etag, nil
+	}
+	var settings protocol.Settings
+	if err := json.Unmarshal(resp.body, &settings); err != nil {
+		return "", fmt.Errorf("the server's response: %w", err)
+	}
+	a.settings.Store(&settings)
+	a.signalChange()
+	return resp.etag, nil
+}

@@ -1,0 +1,195 @@
+// Package filter keeps pods from injecting packets into kvnet's tunnels, with an nftables table.
+//
+// Switches accept tunnel packets only from the addresses of nodes. A pod gets such an address
+// by masquerading or by spoofing, so the table drops tunnel packets that are
+//   - forwarded to a node, unless they come from a node through the right interface;
+//   - delivered locally with a node's source address, if they come through the wrong interface,
+//     are addressed to no node's address (a virtual IP, say), or were redirected by DNAT.
+//
+// Tunnels that the host itself originates, kvnet's and the pod network's, pass neither rule.
+// Packets of VMs stay inside Open vSwitch and never reach these hooks.
+package filter
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// Rules say which packets are tunnel packets, besides GRE, and which addresses are nodes.
+type Rules struct {
+	Nodes              []netip.Addr
+	UDPPorts, TCPPorts []uint16
+	// DropDNAT is for hosts where users can create DNAT rules, as with Services. It enables
+	// connection tracking for all traffic of the host.
+	DropDNAT bool
+}
+
+var (
+	table   = &nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet"}
+	dropped = &nftables.CounterObj{Table: table, Name: "dropped"}
+)
+
+// family describes the IPv4 or the IPv6 header.
+type family struct {
+	set                 string
+	protocol            byte
+	key                 nftables.SetDatatype
+	source, destination uint32 // offsets
+}
+
+var families = []family{
+	{"nodes4", unix.NFPROTO_IPV4, nftables.TypeIPAddr, 12, 16},
+	{"nodes6", unix.NFPROTO_IPV6, nftables.TypeIP6Addr, 8, 24},
+}
+
+const (
+	ctStatusDNAT = 1 << 5 // IPS_DST_NAT
+	// elementsPerMessage keeps a netlink attribute below its limit of 64 KiB.
+	elementsPerMessage = 1000
+)
+
+// Apply replaces the table in one transaction.
+func Apply(r Rules) error {
+	c := &nftables.Conn{}
+	c.AddTable(table) // so that the deletion succeeds
+	c.DelTable(table)
+	c.AddTable(table)
+	c.AddObj(dropped)
+	forward := c.AddChain(&nftables.Chain{Table: table, Name: "forward-tunnel"})
+	input := c.AddChain(&nftables.Chain{Table: table, Name: "input-tunnel"})
+	add := func(chain *nftables.Chain, parts ...[]expr.Any) {
+		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(parts...)})
+	}
+	drop := []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: dropped.Name}, &expr.Verdict{Kind: expr.VerdictDrop}}
+	for _, f := range families {
+		nodes, err := addNodes(c, f, r.Nodes)
+		if err != nil {
+			return err
+		}
+		fromNode, toNode, toOther := f.address(f.source, nodes, true), f.address(f.destination, nodes, true), f.address(f.destination, nodes, false)
+		add(forward, fromNode, wrongInterface(), drop)
+		add(forward, toNode, f.address(f.source, nodes, false), drop)
+		add(input, fromNode, wrongInterface(), drop)
+		add(input, fromNode, toOther, drop)
+		if r.DropDNAT {
+			add(input, fromNode, wasDNAT(), drop)
+		}
+	}
+	for _, hook := range []struct {
+		name   string
+		number *nftables.ChainHook
+		target *nftables.Chain
+	}{{"forward", nftables.ChainHookForward, forward}, {"input", nftables.ChainHookInput, input}} {
+		chain := c.AddChain(&nftables.Chain{
+			Table: table, Name: hook.name, Type: nftables.ChainTypeFilter, Hooknum: hook.number, Priority: nftables.ChainPriorityRef(-10),
+		})
+		jump := []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: hook.target.Name}}
+		add(chain, protocol(unix.IPPROTO_GRE), jump)
+		for _, port := range r.UDPPorts {
+			add(chain, protocol(unix.IPPROTO_UDP), destinationPort(port), jump)
+		}
+		for _, port := range r.TCPPorts {
+			add(chain, protocol(unix.IPPROTO_TCP), destinationPort(port), jump)
+		}
+	}
+	if err := c.Flush(); err != nil {
+		return fmt.Errorf("write the nftables table %s: %w", table.Name, err)
+	}
+	return nil
+}
+
+func addNodes(c *nftables.Conn, f family, nodes []netip.Addr) (*nftables.Set, error) {
+	set := &nftables.Set{Table: table, Name: f.set, KeyType: f.key}
+	var elements []nftables.SetElement
+	for _, a := range nodes {
+		if key := a.AsSlice(); len(key) == int(f.key.Bytes) {
+			elements = append(elements, nftables.SetElement{Key: key})
+		}
+	}
+	err := c.AddSet(set, nil)
+	for chunk := range slices.Chunk(elements, elementsPerMessage) {
+		err = errors.Join(err, c.SetAddElements(set, chunk))
+	}
+	return set, err
+}
+
+func equals(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
+
+// address matches if the address at an offset of the header is in a set, or if it is not.
+func (f family) address(offset uint32, set *nftables.Set, in bool) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(f.protocol),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: f.key.Bytes},
+		&expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID, Invert: !in},
+	}
+}
+
+func protocol(number byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals(number)}
+}
+
+func destinationPort(port uint16) []expr.Any {
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+		equals(binaryutil.BigEndian.PutUint16(port)...),
+	}
+}
+
+// wrongInterface matches if no route to the source leads through the input interface.
+func wrongInterface() []expr.Any {
+	return []expr.Any{&expr.Fib{Register: 1, ResultOIF: true, FlagSADDR: true, FlagIIF: true}, equals(0, 0, 0, 0)}
+}
+
+func wasDNAT() []expr.Any {
+	zero := make([]byte, 4)
+	return []expr.Any{
+		&expr.Ct{Register: 1, Key: expr.CtKeySTATUS},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binaryutil.NativeEndian.PutUint32(ctStatusDNAT), Xor: zero},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: zero},
+	}
+}
+
+// Status reports whether the table is installed, and how many packets it has dropped since Apply.
+func Status() (installed bool, packets uint64, err error) {
+	c := &nftables.Conn{}
+	if exists, err := tableExists(c); !exists {
+		return false, 0, err
+	}
+	rules, err := c.GetRules(table, &nftables.Chain{Name: "forward"})
+	if err != nil || len(rules) == 0 {
+		return false, 0, err
+	}
+	object, err := c.GetObject(dropped)
+	if counter, ok := object.(*nftables.CounterObj); ok {
+		packets = counter.Packets
+	}
+	return err == nil, packets, err
+}
+
+func tableExists(c *nftables.Conn) (bool, error) {
+	tables, err := c.ListTablesOfFamily(table.Family)
+	if err != nil {
+		return false, fmt.Errorf("list the nftables tables: %w", err)
+	}
+	return slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == table.Name }), nil
+}
+
+// Remove deletes the table, and reports whether it existed.
+func Remove() (bool, error) {
+	c := &nftables.Conn{}
+	if exists, err := tableExists(c); !exists {
+		return false, err
+	}
+	c.DelTable(table)
+	if err := c.Flush(); err != nil {
+		return false, fmt.Errorf("delete the nftables table %s: %w", table.Name, err)
+	}
+	return true, nil
+}

@@ -1,0 +1,86 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+)
+
+type metrics struct {
+	registry                *prometheus.Registry
+	expiry                  prometheus.Gauge
+	renewals, dropped       prometheus.Counter
+	failing, entries, limit *prometheus.GaugeVec
+}
+
+func newMetrics() *metrics {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	with := promauto.With(registry)
+	return &metrics{
+		registry: registry,
+		expiry: with.NewGauge(prometheus.GaugeOpts{
+			Name: "kvnet_agent_certificate_expiry_timestamp_seconds", Help: "When the node's certificate expires; 0 before the first one.",
+		}),
+		renewals: with.NewCounter(prometheus.CounterOpts{
+			Name: "kvnet_agent_certificate_renewals_total", Help: "Certificates received.",
+		}),
+		dropped: with.NewCounter(prometheus.CounterOpts{
+			Name: "kvnet_agent_tunnel_packets_dropped_total", Help: "Packets dropped by the tunnel filter.",
+		}),
+		failing: with.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "kvnet_agent_task_failing", Help: "1 if the last attempt of a task failed.",
+		}, []string{"task"}),
+		entries: with.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "kvnet_agent_conntrack_entries", Help: `Entries in a limited zone that is in use, or with zone="all" in the whole table.`,
+		}, []string{"datapath", "zone"}),
+		limit: with.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "kvnet_agent_conntrack_limit", Help: "The limit of these entries.",
+		}, []string{"datapath", "zone"}),
+	}
+}
+
+// serveHTTP serves metrics and probes until ctx ends.
+func (a *agent) serveHTTP(ctx context.Context) error {
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", a.c.MetricsListen)
+	if err != nil {
+		return fmt.Errorf("--metrics-listen: %w", err)
+	}
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(a.metrics.registry, promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /livez", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if err := a.ready(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+	server := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}
+	defer context.AfterFunc(ctx, func() { server.Close() })()
+	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve metrics: %w", err)
+	}
+	return nil
+}
+
+// ready returns nil if the host is prepared. Unreachable servers do not change that, and neither
+// does a missing Open vSwitch: one such host would block every rolling update of the agents.
+func (a *agent) ready() error {
+	if creds := a.credentials.Load(); creds == nil || time.Now().After(creds.Leaf.NotAfter) {
+		if err := a.status.check(taskCertificate); err != nil {
+			return err
+		}
+		return errors.New("the certificate has expired")
+	}
+	if err := a.status.check(taskState, taskPlugin, taskFilter, taskOVSDB); !errors.Is(err, errNoOVS) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+// Package protocol defines the HTTPS requests of agents to servers. Errors are plain text.
+package protocol
+
+import (
+	"net/netip"
+	"time"
+)
+
+const (
+	// DefaultPort is where agents look for a server whose address has no port.
+	DefaultPort = "8184"
+	// Audience is the audience of the agents' service account tokens.
+	Audience = "kvnet"
+
+	// CertificatePath takes a POST of a CertificateRequest and returns a CertificateResponse.
+	// The agent authenticates with a bearer token, or else with its certificate, even an expired one.
+	CertificatePath = "/v1/certificate"
+	// SettingsPath returns the Settings of the node that the client's certificate names. With
+	// If-None-Match it waits up to MaxWait for a change, and then answers 304.
+	SettingsPath = "/v1/settings"
+	// MaxWait bounds the wait for changed settings.
+	MaxWait = 25 * time.Second
+)
+
+// CertificateRequest asks for a certificate. The credentials decide for which node.
+type CertificateRequest struct {
+	// CSR is a PKCS #10 request in DER.
+	CSR []byte `json:"csr"`
+}
+
+// CertificateResponse carries a node's certificate.
+type CertificateResponse struct {
+	// Certificate is in DER.
+	Certificate []byte `json:"certificate"`
+}
+
+// Settings tell an agent how to prepare its host.
+type Settings struct {
+	// ManagementIP is invalid if the host is not a node of kvnet. OVSDB then stays closed.
+	ManagementIP netip.Addr `json:"managementIp,omitzero"`
+	DataIP       netip.Addr `json:"dataIp,omitzero"`
+	Uplinks      []string   `json:"uplinks,omitempty"`
+
+	// OVSDBPort is the port to open with TLS.
+	OVSDBPort uint16 `json:"ovsdbPort"`
+	// PlaintextOVSDBPort is the port to close once the bridges use TLS.
+	PlaintextOVSDBPort uint16 `json:"plaintextOvsdbPort"`
+	// TLSOnly says that the servers never use the plaintext port.
+	TLSOnly bool `json:"tlsOnly,omitempty"`
+
+	// NodeAddresses are the management and data addresses of all nodes.
+	NodeAddresses []netip.Addr `json:"nodeAddresses,omitempty"`
+	// TunnelUDPPorts and TunnelTCPPorts are the destination ports of kvnet's tunnels.
+	TunnelUDPPorts []uint16 `json:"tunnelUdpPorts,omitempty"`
+	TunnelTCPPorts []uint16 `json:"tunnelTcpPorts,omitempty"`
+	// Zones are the conntrack zones of all networks and routers.
+	Zones []uint16 `json:"zones,omitempty"`
+}

@@ -1,0 +1,104 @@
+package agent
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"kvnet/internal/agent/protocol"
+)
+
+// Keys of the host report, in the external_ids of the table Open_vSwitch. keyAgent is the prefix
+// of all others, and also marks the agent's rows in the tables Manager and SSL.
+const (
+	keyAgent          = "kvnet-agent"
+	keyProblems       = keyAgent + "-problems"
+	keyCertExpiry     = keyAgent + "-cert-expiry"
+	keyKernelDatapath = keyAgent + "-kernel-datapath"
+	keyUDPPorts       = keyAgent + "-udp-ports"
+	keyMTU            = keyAgent + "-mtu"
+	keyDataInterface  = keyAgent + "-data-interface"
+	keyConntrack      = keyAgent + "-conntrack"
+)
+
+const maxProblems = 8
+
+// report returns what only the host knows. Values are coarse, because each change is a write
+// to the database and wakes the leader.
+func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]string {
+	if !a.kernelDatapath && time.Since(a.kernelProbed) > time.Minute {
+		_, err := netlink.GenlFamilyGet("ovs_datapath") // runs modprobe, hence the interval
+		a.kernelDatapath, a.kernelProbed = err == nil, time.Now()
+	}
+	report := map[string]string{
+		keyAgent:          a.c.Version,
+		keyCertExpiry:     creds.Leaf.NotAfter.UTC().Format(time.RFC3339),
+		keyKernelDatapath: strconv.FormatBool(a.kernelDatapath),
+		keyConntrack:      strconv.FormatUint(a.conntrack.percent/10*10, 10),
+	}
+	links, err := reportLinks(s)
+	a.status.record(taskReport, err)
+	if err == nil {
+		a.links = links
+	}
+	maps.Copy(report, a.links)
+	problems := append(a.status.problems(), a.conntrack.problems...)
+	report[keyProblems] = strings.Join(problems[:min(len(problems), maxProblems)], "\n")
+	maps.DeleteFunc(report, func(_, value string) bool { return value == "" })
+	return report
+}
+
+// reportLinks returns the keys of the report that describe network interfaces.
+func reportLinks(s *protocol.Settings) (map[string]string, error) {
+	links, err := netlink.LinkList()
+	if err != nil {
+		return nil, fmt.Errorf("list the interfaces: %w", err)
+	}
+	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	if err != nil {
+		return nil, fmt.Errorf("list the addresses: %w", err)
+	}
+	dataIndex := 0
+	for _, address := range addresses {
+		if ip, _ := netip.AddrFromSlice(address.IP); ip.Unmap() == s.DataIP {
+			dataIndex = address.LinkIndex
+		}
+	}
+	var dataInterface string
+	var mtus, ports []string
+	for _, link := range links {
+		attrs := link.Attrs()
+		if attrs.Index == dataIndex {
+			dataInterface = attrs.Name
+		}
+		if attrs.Index == dataIndex || slices.Contains(s.Uplinks, attrs.Name) {
+			mtus = append(mtus, fmt.Sprintf("%s=%d", attrs.Name, attrs.MTU))
+		}
+		if port := foreignTunnelPort(link); port != 0 {
+			ports = append(ports, fmt.Sprintf("%d=%s", port, attrs.Name))
+		}
+	}
+	slices.Sort(mtus)
+	slices.Sort(ports)
+	return map[string]string{keyDataInterface: dataInterface, keyMTU: strings.Join(mtus, ","), keyUDPPorts: strings.Join(ports, ",")}, nil
+}
+
+// foreignTunnelPort returns the UDP port of a tunnel device that Open vSwitch did not create, or 0.
+func foreignTunnelPort(link netlink.Link) int {
+	if name := link.Attrs().Name; strings.HasPrefix(name, "vxlan_sys_") || strings.HasPrefix(name, "genev_sys_") {
+		return 0
+	}
+	switch tunnel := link.(type) {
+	case *netlink.Vxlan:
+		return tunnel.Port
+	case *netlink.Geneve:
+		return int(tunnel.Dport)
+	}
+	return 0
+}

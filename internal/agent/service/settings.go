@@ -1,0 +1,147 @@
+package service
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"kvnet/internal/agent/protocol"
+	"kvnet/internal/pause"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// batchDelay combines a burst of changes into one update of all agents.
+const batchDelay = 250 * time.Millisecond
+
+// sharedSettings are the settings that all nodes have in common.
+type sharedSettings struct {
+	protocol.Settings
+	// replaced is closed when the settings of any node may have changed.
+	replaced chan struct{}
+}
+
+// watchState keeps the shared settings up to date until ctx ends.
+func (s *Service) watchState(ctx context.Context) {
+	sub, snap := s.c.DB.Subscribe()
+	defer sub.Close()
+	var changes []model.Change
+	for {
+		if old := s.shared.Load(); snap.Complete() && (old == nil || slices.ContainsFunc(changes, affectsSettings)) {
+			s.shared.Store(&sharedSettings{s.sharedOf(snap), make(chan struct{})})
+			if old != nil {
+				close(old.replaced)
+			}
+		}
+		if !pause.For(ctx, batchDelay) {
+			return
+		}
+		if s.shared.Load() == nil {
+			snap, changes = sub.Take() // an empty store completes without a change
+			continue
+		}
+		var err error
+		if snap, changes, err = sub.Next(ctx); err != nil {
+			return
+		}
+	}
+}
+
+func affectsSettings(c model.Change) bool {
+	switch c.Kind {
+	case model.KindRouterStatus:
+		old, now := model.OldNew[*model.RouterStatus](c)
+		return old == nil || now == nil || old.Zone != now.Zone
+	case model.KindNode, model.KindNetworkStatus:
+		return true
+	default:
+		return false
+	}
+}
+
+func (s *Service) sharedOf(snap state.Snapshot) protocol.Settings {
+	var addresses []netip.Addr
+	for n := range snap.Nodes() {
+		for _, a := range []netip.Addr{n.ManagementIP, n.DataIP} {
+			if a.IsValid() {
+				addresses = append(addresses, a.Unmap())
+			}
+		}
+	}
+	var zones []uint16
+	for n := range snap.NetworkStatuses() {
+		if n.Zone != 0 {
+			zones = append(zones, n.Zone)
+		}
+	}
+	for r := range snap.RouterStatuses() {
+		if r.Zone != 0 {
+			zones = append(zones, model.RouterZones(r.Zone)...)
+		}
+	}
+	slices.SortFunc(addresses, netip.Addr.Compare)
+	slices.Sort(zones)
+	settings := s.c.Settings
+	settings.NodeAddresses, settings.Zones = slices.Compact(addresses), slices.Compact(zones)
+	return settings
+}
+
+func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
+	if len(r.TLS.PeerCertificates) == 0 {
+		forbidden(errors.New("the request has no certificate")).write(w)
+		return
+	}
+	id, err := s.c.Authority.VerifyNode(r.TLS.PeerCertificates[0], time.Now())
+	if err != nil {
+		forbidden(err).write(w)
+		return
+	}
+	timeout := time.After(protocol.MaxWait)
+	for {
+		shared, snap := s.shared.Load(), s.c.DB.Snapshot()
+		if shared == nil {
+			errNotLoaded.write(w)
+			return
+		}
+		if refusal := checkNodeObject(snap, id); refusal != nil {
+			refusal.write(w)
+			return
+		}
+		body, err := json.Marshal(withNode(shared.Settings, snap.Node(id.Node)))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		if etag := fmt.Sprintf(`"%x"`, sha256.Sum256(body)); etag != r.Header.Get("If-None-Match") {
+			w.Header().Set("ETag", etag)
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write(body) // the agent retries
+			return
+		}
+		select {
+		case <-shared.replaced:
+			continue
+		case <-timeout:
+		case <-r.Context().Done():
+		}
+		w.WriteHeader(http.StatusNotModified)
+		return
+	}
+}
+
+// withNode adds the settings of one node, which may be nil.
+func withNode(settings protocol.Settings, n *model.Node) protocol.Settings {
+	if n != nil {
+		settings.ManagementIP, settings.DataIP = n.ManagementIP, n.DataIP
+		for _, p := range n.PhysIntfs {
+			settings.Uplinks = append(settings.Uplinks, p.Intf)
+		}
+	}
+	return settings
+}

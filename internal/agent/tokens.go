@@ -1,0 +1,52 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"kvnet/internal/agent/kube"
+	"kvnet/internal/pki"
+)
+
+// tokenSource returns a bearer token, and the CA of the servers to which it may be shown. It
+// reads its file at each call, because tokens get replaced.
+type tokenSource func(context.Context) (token string, serverCA pki.Pin, err error)
+
+func newTokenSource(c Config) (tokenSource, error) {
+	if c.JoinTokenFile != "" {
+		return func(context.Context) (string, pki.Pin, error) {
+			text, err := readToken("--join-token-file", c.JoinTokenFile)
+			if err != nil {
+				return "", pki.Pin{}, err
+			}
+			token, err := pki.ParseJoinToken(text)
+			return text, token.CA, err
+		}, nil
+	}
+	api, err := kube.NewClient(c.Kubeconfig)
+	if err != nil {
+		return nil, fmt.Errorf("--service-account-token-file: %w", err)
+	}
+	return func(ctx context.Context) (string, pki.Pin, error) {
+		ca, err := api.ReadCA(ctx, api.Namespace, c.CAConfigMap)
+		if err != nil {
+			return "", pki.Pin{}, err
+		}
+		text, err := readToken("--service-account-token-file", c.ServiceAccountTokenFile)
+		return text, pki.PinOf(ca), err
+	}, nil
+}
+
+func readToken(flag, path string) (string, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", flag, err)
+	}
+	words := strings.Fields(string(content))
+	if len(words) != 1 {
+		return "", fmt.Errorf("%s: %s must contain one token and nothing else", flag, path)
+	}
+	return words[0], nil
+}

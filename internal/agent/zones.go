@@ -1,0 +1,108 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"kvnet/internal/agent/conntrack"
+)
+
+// nearlyFull is the percentage from which a zone or a table is reported.
+const nearlyFull = 90
+
+// conntrackReport is what the last check of the limits found.
+type conntrackReport struct {
+	percent  uint64 // of the fullest table
+	problems []string
+	series   [][2]string // label values of the metrics
+}
+
+// limitZones gives kvnet's zones their limit in every datapath. It compares with the switch each
+// time, because a restarted ovs-vswitchd has lost its limits.
+func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
+	var report conntrackReport
+	defer func() { a.replaceConntrackReport(report) }()
+	var limited []uint16
+	if err := a.state.readJSON(zonesFile, &limited); err != nil {
+		a.log.Warn("limits of former conntrack zones may remain", "error", err)
+		limited = nil
+	}
+	if a.c.ZoneLimit.Value == 0 {
+		zones = nil
+	}
+	former := slices.DeleteFunc(limited, func(zone uint16) bool {
+		_, current := slices.BinarySearch(zones, zone)
+		return current
+	})
+	// A zone is recorded before it gets a limit, so that Cleanup finds it after a crash.
+	if err := a.state.writeJSON(zonesFile, slices.Concat(zones, former)); err != nil {
+		return err
+	}
+	vswitchd := conntrack.Switch{RunDir: a.c.OVSRunDir}
+	datapaths, err := vswitchd.Datapaths(ctx)
+	if err != nil {
+		return err
+	}
+	for _, datapath := range datapaths {
+		if err := vswitchd.DeleteLimits(ctx, datapath, former); err != nil {
+			return err
+		}
+		if err := a.limitDatapath(ctx, vswitchd, datapath, zones, &report); err != nil {
+			return err
+		}
+	}
+	return a.state.writeJSON(zonesFile, slices.Concat(zones))
+}
+
+func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, datapath string, zones []uint16, report *conntrackReport) error {
+	observe := func(zone, subject string, u conntrack.Usage) (percent uint64) {
+		a.metrics.entries.WithLabelValues(datapath, zone).Set(float64(u.Entries))
+		a.metrics.limit.WithLabelValues(datapath, zone).Set(float64(u.Limit))
+		report.series = append(report.series, [2]string{datapath, zone})
+		if u.Limit > 0 {
+			percent = 100 * uint64(u.Entries) / uint64(u.Limit)
+		}
+		if percent >= nearlyFull {
+			report.problems = append(report.problems, fmt.Sprintf("%s is at or near its limit of %d entries, beyond which new connections fail", subject, u.Limit))
+		}
+		return percent
+	}
+	table, err := vswitchd.Table(ctx, datapath)
+	if err != nil {
+		return err
+	}
+	report.percent = max(report.percent, observe("all", "the conntrack table of "+datapath, table))
+	usage, err := vswitchd.Zones(ctx, datapath, zones)
+	if err != nil {
+		return err
+	}
+	limit := a.c.ZoneLimit.Of(table.Limit)
+	var wrong []uint16
+	for _, zone := range zones {
+		u := usage[zone]
+		if u.Limit != limit {
+			wrong = append(wrong, zone)
+		} else if u.Entries > 0 {
+			number := strconv.Itoa(int(zone))
+			observe(number, "conntrack zone "+number, u)
+		}
+	}
+	return vswitchd.SetLimits(ctx, datapath, wrong, limit)
+}
+
+// replaceConntrackReport also drops the metrics of zones that are no longer in use.
+func (a *agent) replaceConntrackReport(report conntrackReport) {
+	current := make(map[[2]string]bool, len(report.series))
+	for _, labels := range report.series {
+		current[labels] = true
+	}
+	for _, labels := range a.conntrack.series {
+		if !current[labels] {
+			a.metrics.entries.DeleteLabelValues(labels[:]...)
+			a.metrics.limit.DeleteLabelValues(labels[:]...)
+		}
+	}
+	a.conntrack = report
+}
