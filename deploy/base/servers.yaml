@@ -5,6 +5,9 @@
 #
 # A node that comes back without its disk gets the data from the others. One that is gone for good
 # has to be removed: `kvnet cluster remove NAME`.
+#
+# Reboot one of these nodes at a time: two of three servers must run. A PodDisruptionBudget cannot
+# enforce that, because a drain skips the pods of a DaemonSet.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -33,6 +36,8 @@ spec:
             - matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
       tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
+      # The dedicated control planes of RKE2 and k3s.
+      - {key: CriticalAddonsOnly, operator: Exists}
       containers:
       - name: kvnet
         image: localhost/kvnet:latest
@@ -48,6 +53,7 @@ spec:
         ports:
         - {name: rest, containerPort: 8181}
         - {name: openflow, containerPort: 6653}
+        - {name: metrics, containerPort: 9300}
         - {name: gossip, containerPort: 8182}
         - {name: gossip-udp, containerPort: 8182, protocol: UDP}
         - {name: store, containerPort: 8183}
@@ -78,13 +84,3 @@ spec:
         hostPath: {path: /var/lib/kvnet, type: DirectoryOrCreate}
       - name: secret
         secret: {secretName: kvnet, defaultMode: 0400}
----
-# A majority of the servers has to stay.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: kvnet
-spec:
-  minAvailable: 2
-  selector:
-    matchLabels: {app.kubernetes.io/name: kvnet}
