@@ -10,8 +10,10 @@ import (
 
 // Port is ONOS's form of a port.
 type Port struct {
-	VMName    *string `json:"vmName" validate:"required" example:"vm1"`
-	NetworkID *string `json:"networkId" validate:"required" example:"net-1" minLength:"1"`
+	VMName *string `json:"vmName" validate:"required" example:"vm1"`
+	// The namespace of the VM, if the port comes from Kubernetes. Written, never read. ONOS has no such field.
+	VMNamespace *string `json:"vmNamespace,omitempty" read:"-" readonly:"true" example:"default"`
+	NetworkID   *string `json:"networkId" validate:"required" example:"net-1" minLength:"1"`
 	// A unicast address.
 	MAC *string `json:"macAddress" validate:"required,mac48" example:"02:00:00:00:00:11" format:"mac"`
 	// An IP address, or "auto" for a free one of the network's ipPool.
@@ -25,6 +27,11 @@ type Port struct {
 	// Prefixes from which the VM may send besides ipAddress, for example for an address that it shares with others. ONOS has no such field.
 	AllowedAddresses []string `json:"allowedAddresses,omitempty" validate:"dive,prefix" example:"192.0.2.100/32" format:"cidr"`
 } // @name KubevirtPort
+
+// QualifiedVMName returns namespace/name for the port of a VM in Kubernetes, and vmName otherwise.
+func (p *Port) QualifiedVMName() string {
+	return model.Origin{Namespace: text(p.VMNamespace), Name: text(p.VMName)}.Path()
+}
 
 // Entity implements Body.
 func (*Port) Entity() string { return "KubevirtPort" }
@@ -104,6 +111,7 @@ func (p *Port) Apply(old model.Object) model.Object {
 func PortOf(p *model.Port) *Port {
 	out := &Port{
 		VMName:         &p.VMName,
+		VMNamespace:    textOrNil(p.Origin.Namespace),
 		NetworkID:      &p.NetworkID,
 		MAC:            upperMAC(p.MAC),
 		IP:             addressText(p.IP),

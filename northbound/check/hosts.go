@@ -75,7 +75,7 @@ func (c *checker) plug(host string, i vswitch.PortSettings) {
 	}
 	for _, p := range ports {
 		if n := c.DB.Network(p.NetworkID); n != nil {
-			c.plugInto(n, host, fmt.Sprintf("%s (VM %s)", subject, p.VMName), i)
+			c.plugInto(n, host, fmt.Sprintf("%s (VM %s)", subject, p.QualifiedVMName()), i)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func (c *checker) objects() {
 			subject := fmt.Sprintf("%s %s", kind, o.Key())
 			cure := "correct the object; kvnet describe " + subject + " shows it"
 			if p, ok := o.(*model.Port); ok {
-				subject += " (VM " + p.VMName + ")"
+				subject += " (VM " + p.QualifiedVMName() + ")"
 			}
 			for _, w := range effect.Standing(c.DB, o) {
 				if w != effect.PortOnAnyWorker && w != effect.PortStaysOpen { // these are summarised

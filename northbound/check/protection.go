@@ -41,7 +41,7 @@ func (c *checker) policy() {
 	}
 }
 
-func vmOf(p *model.Port) string { return fmt.Sprintf("%s (VM %s)", p.MAC, p.VMName) }
+func vmOf(p *model.Port) string { return fmt.Sprintf("%s (VM %s)", p.MAC, p.QualifiedVMName()) }
 
 func ports(n int) string {
 	if n == 1 {

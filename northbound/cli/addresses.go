@@ -66,7 +66,7 @@ func usersOfAddresses(ctx context.Context, c client.Client) (users, error) {
 	floating, floatingErr := client.FloatingIPs.List(ctx, c)
 	u, outside := users{}, map[string]*string{}
 	for _, p := range ports {
-		user := "port/" + cmp.Or(text(p.VMName), text(p.MAC))
+		user := "port/" + cmp.Or(p.QualifiedVMName(), text(p.MAC))
 		u.add(p.NetworkID, p.IP, user)
 		for _, allowed := range p.AllowedAddresses {
 			if a, err := netip.ParsePrefix(allowed); err == nil && a.IsSingleIP() && a.Addr().String() != text(p.IP) {

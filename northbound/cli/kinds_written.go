@@ -27,8 +27,8 @@ var ports = &Kind{
 	columns: []string{"VM", "NETWORK", "MAC", "IP", "SECURITY-GROUPS", "", "DEVICE", "ALLOWED-ADDRESSES"},
 	list: listOf(client.Ports, func(p api.Port) row {
 		mac := strings.ToLower(text(p.MAC))
-		return row{key: mac, aliases: []string{text(p.VMName), text(p.IP), strings.ToUpper(mac)}, cells: []string{
-			text(p.VMName), text(p.NetworkID), mac, text(p.IP), commas(p.SecurityGroups), text(p.DeviceID), commas(p.AllowedAddresses)}}
+		return row{key: mac, aliases: []string{p.QualifiedVMName(), text(p.VMName), text(p.IP), strings.ToUpper(mac)}, cells: []string{
+			p.QualifiedVMName(), text(p.NetworkID), mac, text(p.IP), commas(p.SecurityGroups), text(p.DeviceID), commas(p.AllowedAddresses)}}
 	}, func(p api.Port, f Filter) bool { return picks(f.Network, text(p.NetworkID)) }),
 }
 

@@ -19,7 +19,7 @@ func OfAdoption(db state.Snapshot) (out []string) {
 	var closed []string
 	for p := range db.Ports() {
 		if db.Policy().Closed() && len(p.SecurityGroups) == 0 {
-			closed = append(closed, p.VMName)
+			closed = append(closed, p.QualifiedVMName())
 		}
 	}
 	if len(closed) > 0 {

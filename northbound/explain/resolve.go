@@ -38,7 +38,7 @@ const outside = "outside"
 // anybody is its address if there is no upstream router (RFC 5737).
 var anybody = netip.MustParseAddr("198.51.100.99")
 
-func vmName(p *model.Port) string { return "VM " + cmp.Or(p.VMName, p.Key()) }
+func vmName(p *model.Port) string { return "VM " + cmp.Or(p.QualifiedVMName(), p.Key()) }
 
 func invalid(format string, args ...any) error {
 	return &model.InvalidError{Message: fmt.Sprintf(format, args...)}
@@ -144,14 +144,26 @@ func portsNamed(db state.Snapshot, name string) []*model.Port {
 	if mac, err := model.ParseMAC(name); err == nil && db.Port(mac) != nil {
 		return []*model.Port{db.Port(mac)}
 	}
-	return slices.Collect(db.PortsByVM(name))
+	ports := slices.Collect(db.PortsByVM(name))
+	if namespace, vm, ok := strings.Cut(name, "/"); ok && namespace != "" {
+		for p := range db.PortsByVM(vm) {
+			if p.Origin.Namespace == namespace {
+				ports = append(ports, p)
+			}
+		}
+	}
+	return ports
 }
 
 func onePort(field, name string, ports []*model.Port) (*model.Port, error) {
 	if len(ports) > 1 {
 		var choices []string
 		for _, p := range ports[:min(len(ports), 8)] {
-			choices = append(choices, fmt.Sprintf("%s in network %s", p.MAC, p.NetworkID))
+			choice := fmt.Sprintf("%s in network %s", p.MAC, p.NetworkID)
+			if p.Origin.Namespace != "" {
+				choice += " (" + vmName(p) + ")"
+			}
+			choices = append(choices, choice)
 		}
 		return nil, invalid("%s: %q means %d ports; name one by its MAC: %s", field, model.Shown(name), len(ports), strings.Join(choices, ", "))
 	}

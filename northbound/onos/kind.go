@@ -116,6 +116,7 @@ func merged(onos, present any) any {
 		return &out
 	case *api.Port:
 		p, out := present.(*api.Port), *o
+		out.VMNamespace = p.VMNamespace // ONOS does not know it
 		if o.IP == nil {
 			out.IP = p.IP
 		}

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 
@@ -58,7 +59,8 @@ func (s *Server) story(c *gin.Context) error {
 
 func originOf(o model.Object) string {
 	if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok && w.WrittenBy().Kind != "" {
-		return "Kubernetes, " + w.WrittenBy().Kind + " " + w.WrittenBy().UID
+		origin := w.WrittenBy()
+		return "Kubernetes, " + origin.Kind + " " + cmp.Or(origin.Path(), origin.UID) // earlier releases stored no name
 	}
 	return "REST"
 }

@@ -31,7 +31,7 @@ func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {
 	for o := range objects {
 		name := o.Key()
 		if p, ok := any(o).(*model.Port); ok {
-			name = cmp.Or(p.VMName, name)
+			name = cmp.Or(p.QualifiedVMName(), name)
 		}
 		names = append(names, name)
 	}

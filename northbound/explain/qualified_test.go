@@ -1,0 +1,25 @@
+package explain
+
+import (
+	"strings"
+	"testing"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+func TestTraceTakesAndShowsNamespaceAndName(t *testing.T) {
+	s := newSite(model.NetworkVXLAN)
+	s.a.VMName, s.a.Origin = "web", model.Origin{Kind: "VirtualMachine", Namespace: "blue"}
+	s.b.VMName, s.b.Origin = "web", model.Origin{Kind: "VirtualMachine", Namespace: "green"}
+	sources := s.sources(t)
+	got, err := Trace(t.Context(), sources, api.TraceQuery{From: "blue/web", To: "green/web", Protocol: model.ProtocolICMP})
+	if err != nil || !got.Works || got.Request.Sender != "VM blue/web" || !strings.Contains(got.Request.End, "arrives at VM green/web") {
+		t.Errorf("%+v, %v", got, err)
+	}
+	for from, want := range map[string]string{"web": "(VM green/web)", "red/web": "is not a VM"} {
+		if _, err := Trace(t.Context(), sources, api.TraceQuery{From: from, To: "green/web"}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("from %s: error %v, want %q", from, err, want)
+		}
+	}
+}
