@@ -135,6 +135,9 @@ func TestReadKey(t *testing.T) {
 		"not base64":   {"secret stuff!\n", "is not base64"},
 		"short":        {base64.StdEncoding.EncodeToString(testKey[:16]) + "\n", "16 bytes instead of 32"},
 		"large":        {strings.Repeat("A", 5000), "5000 bytes"},
+		"BOM":          {"\uFEFF" + good + "\r\n", ""},
+		"UTF-16":       {"\xff\xfe" + strings.Join(strings.Split(good+"\r\n", ""), "\x00") + "\x00", ""},
+		"pasted":       {"\n " + good + "\u00a0\n\n", ""},
 		"doesn't show": {good + "?", "is not base64"},
 	}
 	for name, tt := range tests {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"strings"
+
+	"kvnet/internal/textfile"
 )
 
 // keySize is the size of the gossip key in bytes: AES-256.
@@ -16,23 +16,9 @@ const keySize = 32
 // ReadKey reads the gossip key from a file with one line: base64 of 32 bytes.
 // Its errors never show what the file holds.
 func ReadKey(file string) ([]byte, error) {
-	st, err := os.Stat(file)
+	line, err := textfile.ReadToken(file)
 	if err != nil {
-		return nil, fmt.Errorf("read the gossip key: %w", err)
-	}
-	if st.Size() > 4096 {
-		return nil, fmt.Errorf("gossip key file %s: it has %d bytes; one line with base64 of %d bytes is wanted", file, st.Size(), keySize)
-	}
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("read the gossip key: %w", err)
-	}
-	line := strings.TrimSpace(string(b))
-	switch {
-	case line == "":
-		return nil, fmt.Errorf("gossip key file %s: it is empty; one line with base64 of %d bytes is wanted", file, keySize)
-	case strings.ContainsAny(line, "\r\n"):
-		return nil, fmt.Errorf("gossip key file %s: it has more than one line", file)
+		return nil, fmt.Errorf("read the gossip key (one line with base64 of %d bytes): %w", keySize, err)
 	}
 	key, err := base64.StdEncoding.DecodeString(line)
 	if err != nil {

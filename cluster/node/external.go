@@ -1,17 +1,15 @@
 package node
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/pemfiles"
+	"kvnet/internal/textfile"
 )
 
 // externalStore validates the settings for an external etcd and returns them in the store's
@@ -37,7 +35,7 @@ func (c *Config) externalStore() (store.Config, error) {
 	}
 	if c.StorePasswordFile != "" {
 		var err error
-		if sc.Password, err = readPassword(c.StorePasswordFile); err != nil {
+		if sc.Password, err = textfile.ReadSecret(c.StorePasswordFile); err != nil {
 			return sc, fmt.Errorf("--store-password-file: %w", err)
 		}
 	}
@@ -75,41 +73,15 @@ func (c *Config) checkCredentialFlags(endpoints []string) error {
 // checkClientTLS refuses unusable PEM files with the name of their flag.
 func (c *Config) checkClientTLS() error {
 	if c.StoreCert != "" {
-		if _, err := tls.LoadX509KeyPair(c.StoreCert, c.StoreKey); err != nil {
+		if _, err := pemfiles.KeyPair(c.StoreCert, c.StoreKey); err != nil {
 			return fmt.Errorf("--store-cert, --store-key: %w", err)
 		}
 	}
 	if c.StoreCA == "" {
 		return nil
 	}
-	certs, err := os.ReadFile(c.StoreCA)
-	if err != nil {
+	if _, err := pemfiles.CertPool(c.StoreCA); err != nil {
 		return fmt.Errorf("--store-ca: %w", err)
 	}
-	if !x509.NewCertPool().AppendCertsFromPEM(certs) {
-		return fmt.Errorf("--store-ca: %s contains no PEM certificate", c.StoreCA)
-	}
 	return nil
-}
-
-const maxPasswordFile = 4096
-
-// readPassword returns the only line of a file. Its errors never contain the content.
-func readPassword(file string) (string, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxPasswordFile+1))
-	switch password := strings.TrimRight(string(b), "\r\n"); {
-	case err != nil:
-		return "", err
-	case len(b) > maxPasswordFile:
-		return "", fmt.Errorf("%s is larger than %d bytes", file, maxPasswordFile)
-	case password == "" || strings.Contains(password, "\n"):
-		return "", fmt.Errorf("%s must contain one line with the password", file)
-	default:
-		return password, nil
-	}
 }

@@ -3,10 +3,8 @@ package store
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"kvnet/cluster/etcd"
+	"kvnet/internal/pemfiles"
 )
 
 // maxMessage bounds a request to an external cluster. The server's own limit is
@@ -78,18 +77,14 @@ func dial(life context.Context, c Config) (*clientv3.Client, error) {
 func clientTLS(c Config) (*tls.Config, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
-		pem, err := os.ReadFile(c.CAFile)
-		if err != nil {
+		var err error
+		if t.RootCAs, err = pemfiles.CertPool(c.CAFile); err != nil {
 			return nil, fmt.Errorf("read the store's CA certificates: %w", err)
-		}
-		t.RootCAs = x509.NewCertPool()
-		if !t.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("read the store's CA certificates: there are none in %q", c.CAFile)
 		}
 	}
 	if c.CertFile != "" || c.KeyFile != "" {
 		load := func() (*tls.Certificate, error) {
-			cert, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
+			cert, err := pemfiles.KeyPair(c.CertFile, c.KeyFile)
 			if err != nil {
 				return nil, fmt.Errorf("read the certificate for the store: %w", err)
 			}

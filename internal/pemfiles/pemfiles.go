@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 
 	"kvnet/internal/reread"
+	"kvnet/internal/textfile"
 )
 
 // Files names the files: a certificate with its key, and the authority that signs the
@@ -22,19 +22,41 @@ func (f Files) Follow(what string, log *slog.Logger, settings func(tls.Certifica
 		return nil, errors.New("TLS for " + what + " needs a certificate, its key and an authority")
 	}
 	load := func() (*tls.Config, error) {
-		pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+		pair, err := KeyPair(f.Cert, f.Key)
 		if err != nil {
 			return nil, fmt.Errorf("%s with the key %s: %w", f.Cert, f.Key, err)
 		}
-		authority, err := os.ReadFile(f.CA)
+		pool, err := CertPool(f.CA)
 		if err != nil {
 			return nil, err
-		}
-		pool := x509.NewCertPool()
-		if !pool.AppendCertsFromPEM(authority) {
-			return nil, fmt.Errorf("%s: there is no certificate of an authority in it", f.CA)
 		}
 		return settings(pair, pool), nil
 	}
 	return reread.New("the certificate for "+what, log, load, f.Cert, f.Key, f.CA)
+}
+
+// KeyPair is tls.LoadX509KeyPair for files in any encoding that package textfile reads.
+func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := textfile.Read(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.Read(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
+// CertPool reads the certificates of a CA file.
+func CertPool(file string) (*x509.CertPool, error) {
+	text, err := textfile.Read(file)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s: there is no certificate of an authority in it (PEM)", file)
+	}
+	return pool, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"kvnet/internal/pemfiles"
 	"kvnet/internal/reread"
 )
 
@@ -24,7 +25,7 @@ func newTLS(c TLSConfig, log *slog.Logger) (*tls.Config, error) {
 		return nil, errors.New("TLS needs both a certificate (--rest-tls-cert) and its key (--rest-tls-key)")
 	}
 	load := func() (*tls.Certificate, error) {
-		pair, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
+		pair, err := pemfiles.KeyPair(c.CertFile, c.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("%s with the key %s: %w", c.CertFile, c.KeyFile, err)
 		}

@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -9,13 +8,15 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os"
+	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/crypto/bcrypt"
 
+	"kvnet/internal/quote"
 	"kvnet/internal/reread"
+	"kvnet/internal/textfile"
 )
 
 // AccountsConfig says who may use REST.
@@ -120,7 +121,7 @@ func IsLoopback(listen string) bool {
 func (a *accounts) load() (*accountSet, error) {
 	set := &accountSet{byName: map[string]*Account{}}
 	if a.file != "" {
-		b, err := os.ReadFile(a.file)
+		b, err := textfile.Read(a.file)
 		if err != nil {
 			return nil, err
 		}
@@ -145,9 +146,10 @@ func (a *accounts) load() (*accountSet, error) {
 // stands in it.
 func parseUsers(b []byte) (map[string]*Account, error) {
 	out := map[string]*Account{}
-	sc := bufio.NewScanner(bytes.NewReader(b))
-	for n := 1; sc.Scan(); n++ {
-		line := strings.TrimSpace(sc.Text())
+	n := 0
+	for raw := range bytes.Lines(b) {
+		n++
+		line := strings.TrimSpace(string(raw))
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
@@ -160,17 +162,20 @@ func parseUsers(b []byte) (map[string]*Account, error) {
 		}
 		out[acc.Name] = acc
 	}
-	if err := sc.Err(); err != nil {
-		return nil, err
-	}
 	if len(out) == 0 {
 		return nil, errors.New("there is no account in it")
 	}
 	return out, nil
 }
 
+// bcryptHash matches a complete hash. The library also accepts a shorter one, which no password fits.
+var bcryptHash = regexp.MustCompile(`^\$2[a-z]?\$\d\d\$[./A-Za-z0-9]{53}`)
+
 func parseUser(line string) (*Account, error) {
 	parts := strings.Split(line, ":")
+	for i := range parts {
+		parts[i] = strings.TrimSpace(parts[i])
+	}
 	if len(parts) != 3 || parts[0] == "" {
 		return nil, errors.New("the form is name:bcrypt-hash:role[,role]")
 	}
@@ -179,11 +184,17 @@ func parseUser(line string) (*Account, error) {
 	if err != nil {
 		return nil, errors.New("the second part is not a bcrypt hash")
 	}
+	if !bcryptHash.Match(acc.hash) {
+		return nil, errors.New("the bcrypt hash is cut short or damaged: it needs 53 characters after its last $")
+	}
+	if strings.ContainsFunc(acc.Name, func(r rune) bool { return r == '\u200b' || r == '\ufeff' || quote.IsControl(r) }) {
+		return nil, errors.New("the name has an invisible character")
+	}
 	if cost > 15 {
 		return nil, errors.New("the bcrypt cost is over 15: each first request of the account would take seconds")
 	}
 	for r := range strings.SplitSeq(parts[2], ",") {
-		switch strings.TrimSpace(r) {
+		switch strings.ToLower(strings.TrimSpace(r)) {
 		case "viewer":
 			acc.Role = max(acc.Role, RoleViewer)
 		case "admin":

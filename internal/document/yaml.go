@@ -1,0 +1,269 @@
+package document
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"gopkg.in/yaml.v3"
+
+	"kvnet/model"
+)
+
+// version matches the directive of YAML 1.2, which the parser refuses although it reads such files.
+var version = regexp.MustCompile(`\A((?:#.*\n|\n)*%YAML[ \t]+1\.)2`)
+
+func parseYAML(text []byte) (documents []*Node, err error) {
+	if err := scan(text); err != nil {
+		return nil, err
+	}
+	var in io.Reader = bytes.NewReader(text)
+	if m := version.FindSubmatch(text); m != nil {
+		in = io.MultiReader(bytes.NewReader(m[1]), strings.NewReader("1"), bytes.NewReader(text[len(m[0]):]))
+	}
+	c := converter{anchors: map[*yaml.Node]anchor{}}
+	for d := yaml.NewDecoder(in); ; {
+		var tree yaml.Node
+		if err := d.Decode(&tree); errors.Is(err, io.EOF) {
+			return documents, nil
+		} else if err != nil {
+			return nil, &syntaxError{error: explain(text, err)}
+		}
+		n, err := c.convert(tree.Content[0], 0)
+		if err != nil {
+			return nil, err
+		}
+		if !n.Absent() {
+			documents = append(documents, n)
+		}
+	}
+}
+
+// scan refuses characters that YAML forbids, for which the parser names no line. It also counts the
+// indicators that can start a value or a comment, because the parser builds a whole tree without a limit.
+func scan(text []byte) error {
+	line, values := 1, 0
+	for i := 0; i < len(text); {
+		r, size := utf8.DecodeRune(text[i:])
+		i += size
+		switch r {
+		case '\n':
+			line++
+		case '\t', '\r', '\u0085':
+		case ',', '[', '{', '#', '?':
+			values++
+		case ':', '-':
+			if i == len(text) || text[i] <= ' ' || text[i] >= utf8.RuneSelf {
+				values++
+			}
+		default:
+			if unicode.IsControl(r) || r == 0xfffe || r == 0xffff {
+				return &syntaxError{error: Errorf(line, "YAML does not allow the control character %U: remove it, or escape it in double quotes", r)}
+			}
+		}
+		if values > MaxValues {
+			return tooManyValues(line)
+		}
+	}
+	return nil
+}
+
+var (
+	parserMessage = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)`)
+	// structural matches the messages whose line counts from zero, and is that of the enclosing value.
+	structural = regexp.MustCompile(`^did not find expected (key|node content|'-' indicator|',' or|<document start>)`)
+	undefined  = regexp.MustCompile(`^unknown anchor '(.*)' referenced`)
+)
+
+// explain adds the likely cause to an error of the parser.
+func explain(text []byte, err error) error {
+	m := parserMessage.FindStringSubmatch(err.Error())
+	line, _ := strconv.Atoi(m[1]) // absent for the first line
+	message := model.Shown(m[2])
+	if name := undefined.FindStringSubmatch(m[2]); name != nil {
+		line = lineAt(text, max(bytes.Index(text, []byte("*"+name[1])), 0))
+		return Errorf(line, "*%s is an alias without an anchor: quote a text that starts with *", model.Shown(name[1]))
+	}
+	if structural.MatchString(message) {
+		line++
+		message += " in the value that starts here: check its indentation, brackets and quotes"
+	}
+	line = max(line, 1)
+	at := 0
+	for l := range bytes.Lines(text) {
+		if at++; at < line {
+			continue
+		}
+		indent := l[:len(l)-len(bytes.TrimLeft(l, " \t\u00a0-"))]
+		switch {
+		case bytes.ContainsRune(indent, '\u00a0'):
+			return Errorf(at, "the indentation has a no-break space: use plain spaces")
+		case bytes.ContainsRune(indent, '\t') && (at == line && strings.Contains(message, "any token") || strings.Contains(message, "a tab")):
+			return Errorf(at, "the indentation has a tab: YAML needs spaces")
+		}
+	}
+	if strings.Contains(message, "mapping values are not allowed") {
+		message += `: check the indentation, and quote a text that contains ": "`
+	}
+	return Errorf(line, "invalid YAML: %s", message)
+}
+
+// size is the extent of a value with its aliases expanded.
+type size struct{ values, text int }
+
+type anchor struct {
+	node *Node // nil while the anchor's own value is converted
+	size size
+}
+
+// converter turns the parser's trees into Nodes, and enforces the limits.
+type converter struct {
+	total   size
+	anchors map[*yaml.Node]anchor
+}
+
+func (c *converter) count(line int, s size) error {
+	c.total.values += s.values
+	c.total.text += s.text
+	switch {
+	case c.total.values > MaxValues:
+		return Errorf(line, "with its aliases expanded, the file exceeds the limit of %d values", MaxValues)
+	case c.total.text > MaxText:
+		return Errorf(line, "with its aliases expanded, the file exceeds the limit of %d bytes", MaxText)
+	}
+	return nil
+}
+
+func (c *converter) convert(y *yaml.Node, depth int) (*Node, error) {
+	if y.Kind == yaml.AliasNode {
+		a, ok := c.anchors[y.Alias]
+		switch {
+		case !ok: // the anchor is on a key
+			return c.convert(y.Alias, depth)
+		case a.node == nil:
+			return nil, Errorf(y.Line, "the alias *%s is inside its own anchor", model.Shown(y.Value))
+		}
+		if err := c.count(y.Line, a.size); err != nil {
+			return nil, err
+		}
+		if depth+height(a.node) > MaxDepth {
+			return nil, tooDeep(y.Line)
+		}
+		return a.node, nil
+	}
+	if y.Anchor == "" {
+		return c.value(y, depth)
+	}
+	before := c.total
+	c.anchors[y] = anchor{}
+	n, err := c.value(y, depth)
+	c.anchors[y] = anchor{n, size{c.total.values - before.values, c.total.text - before.text}}
+	return n, err
+}
+
+// height returns how many lists and objects are nested in n, itself included.
+func height(n *Node) (h int) {
+	if n.Kind != List && n.Kind != Object {
+		return 0
+	}
+	for _, item := range n.Items {
+		h = max(h, height(item))
+	}
+	for _, f := range n.Fields {
+		h = max(h, height(f.Value))
+	}
+	return h + 1
+}
+
+func (c *converter) value(y *yaml.Node, depth int) (*Node, error) {
+	if err := c.count(y.Line, size{1, len(y.Value)}); err != nil {
+		return nil, err
+	}
+	if err := checkEdges(y); err != nil {
+		return nil, err
+	}
+	n, tag := &Node{Line: y.Line}, y.ShortTag()
+	switch {
+	case !strings.HasPrefix(tag, "!!"):
+		return nil, Errorf(y.Line, "the tag %q is not supported: quote a text that starts with !", model.Shown(tag))
+	case y.Kind != yaml.ScalarNode && depth == MaxDepth:
+		return nil, tooDeep(y.Line)
+	case y.Kind == yaml.MappingNode:
+		n.Kind = Object
+		return n, c.fields(n, y, depth+1)
+	case y.Kind == yaml.SequenceNode:
+		n.Kind, n.Items = List, make([]*Node, len(y.Content))
+		for i, item := range y.Content {
+			var err error
+			if n.Items[i], err = c.convert(item, depth+1); err != nil {
+				return nil, err
+			}
+		}
+	case tag == "!!binary":
+		n.Kind = Scalar
+		if y.Decode(&n.Text) != nil || !utf8.ValidString(n.Text) {
+			return nil, Errorf(y.Line, "the !!binary value is not base64 of UTF-8 text")
+		}
+	case tag != "!!null":
+		n.Kind, n.Text = Scalar, y.Value
+	case y.Value != "":
+		n.Kind = Null
+	}
+	return n, nil
+}
+
+// checkEdges refuses an unquoted text that starts or ends with an invisible character, as text that was
+// pasted from a web page does. YAML does not take those for white space.
+func checkEdges(y *yaml.Node) error {
+	if y.Style == 0 && strings.Trim(y.Value, "\u00a0\u200b\u202f\ufeff") != y.Value {
+		return Errorf(y.Line, "%+q starts or ends with a no-break space or an invisible character: use plain spaces, or quote it", model.Shown(y.Value))
+	}
+	return nil
+}
+
+// fields converts the members of a mapping. Its own win over those that "<<" merges into it.
+func (c *converter) fields(n *Node, y *yaml.Node, depth int) error {
+	seen := fieldLines{}
+	var merged []*Node
+	for pair := range slices.Chunk(y.Content, 2) {
+		key, line := pair[0], pair[0].Line
+		if key.Kind == yaml.AliasNode {
+			key = key.Alias
+		}
+		if key.Kind != yaml.ScalarNode {
+			return Errorf(line, "a field's name must be a text; is a {{ template }} left unfilled?")
+		}
+		if err := cmp.Or(checkEdges(key), seen.add(key.Value, line), c.count(line, size{text: len(key.Value)})); err != nil {
+			return err
+		}
+		value, err := c.convert(pair[1], depth)
+		switch {
+		case err != nil:
+			return err
+		case key.Tag != "!!merge":
+			n.Fields = append(n.Fields, Field{key.Value, line, value})
+		case value.Kind == List:
+			merged = value.Items
+		default:
+			merged = []*Node{value}
+		}
+	}
+	for _, m := range merged {
+		if m.Kind != Object {
+			return Errorf(m.Line, "<< needs an object or a list of objects, not %s", m)
+		}
+		for _, f := range m.Fields {
+			if _, ok := seen[f.Name]; !ok {
+				seen[f.Name], n.Fields = f.Line, append(n.Fields, f)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+// Package quote makes names safe to print. A name may hold any character.
+package quote
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// IsControl reports whether a character can control a terminal, break a line or reorder its text.
+func IsControl(r rune) bool {
+	return unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+// Text returns s, as a Go string literal if it has control characters.
+func Text(s string) string {
+	if strings.ContainsFunc(s, IsControl) {
+		return strconv.Quote(s)
+	}
+	return s
+}
+
+// Message escapes the control characters of a sentence, and leaves the rest as it is.
+func Message(s string) string {
+	if !strings.ContainsFunc(s, IsControl) {
+		return s
+	}
+	var b strings.Builder
+	for _, r := range s {
+		if IsControl(r) {
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+:,./-]+$`)
+
+// Shell returns s as one word of a shell command.
+func Shell(s string) string {
+	switch {
+	case plainWord.MatchString(s):
+		return s
+	case !strings.ContainsFunc(s, IsControl):
+		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	}
+	var b strings.Builder
+	for _, c := range []byte(s) {
+		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
+			fmt.Fprintf(&b, `\%03o`, c)
+		} else {
+			b.WriteByte(c)
+		}
+	}
+	return "$'" + b.String() + "'"
+}
+
+// Operand is Shell for the last argument of a command, which must not be taken for a flag.
+func Operand(s string) string {
+	if strings.HasPrefix(s, "-") {
+		return "-- " + Shell(s)
+	}
+	return Shell(s)
+}

@@ -1,0 +1,137 @@
+// Package textfile reads text files as editors and shells write them. Manifests, settings, accounts
+// and keys are all read through it. Its errors never contain a file's content.
+package textfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
+)
+
+// Size limits in bytes.
+const (
+	// MaxSize limits files that have no smaller limit.
+	MaxSize = 64 << 20
+	// MaxSecretSize limits files that hold one key, token or password.
+	MaxSecretSize = 4 << 10
+)
+
+// Read returns the text of a file, without a byte order mark and with "\n" as its line break. UTF-16
+// and UTF-32 are converted to UTF-8. Its errors name the file.
+func Read(name string) ([]byte, error) { return read(name, MaxSize) }
+
+// ReadSecret returns the only line of a small file, without its line break.
+func ReadSecret(name string) (string, error) {
+	text, err := read(name, MaxSecretSize)
+	if err != nil {
+		return "", err
+	}
+	return oneLine(name, strings.Trim(string(text), "\n"))
+}
+
+// ReadToken is ReadSecret for a key or token, of which surrounding white space is no part.
+func ReadToken(name string) (string, error) {
+	text, err := read(name, MaxSecretSize)
+	if err != nil {
+		return "", err
+	}
+	return oneLine(name, strings.TrimSpace(string(text)))
+}
+
+func oneLine(name, text string) (string, error) {
+	switch {
+	case text == "":
+		return "", fmt.Errorf("%s: it is empty and must contain one line", name)
+	case strings.Contains(text, "\n"):
+		return "", fmt.Errorf("%s: it has more than one line", name)
+	}
+	return text, nil
+}
+
+func read(name string, limit int64) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := readAll(f, limit)
+	if _, named := errors.AsType[*os.PathError](err); err != nil && !named {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return text, err
+}
+
+// ReadAll is Read for a stream.
+func ReadAll(r io.Reader) ([]byte, error) { return readAll(r, MaxSize) }
+
+func readAll(r io.Reader, limit int64) ([]byte, error) {
+	if f, ok := r.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > limit {
+			return nil, fmt.Errorf("it has %d bytes, and is larger than %d bytes, the limit", info.Size(), limit)
+		}
+	}
+	raw, err := io.ReadAll(io.LimitReader(r, limit+1))
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(raw)) > limit {
+		return nil, fmt.Errorf("it is larger than %d bytes, the limit", limit)
+	}
+	return decode(raw)
+}
+
+const byteOrderMark = "\uFEFF"
+
+func decode(text []byte) ([]byte, error) {
+	if e := wideEncoding(text); e != nil {
+		converted, err := e.NewDecoder().Bytes(text)
+		if err == nil && bytes.ContainsRune(converted, utf8.RuneError) { // the decoder hides errors behind it
+			var back []byte
+			if back, err = e.NewEncoder().Bytes(converted); err == nil && !bytes.Equal(back, text) {
+				err = errors.New("it is truncated, or mixes encodings")
+			}
+		}
+		if err != nil {
+			return nil, fmt.Errorf("it is not valid %s: %w", e, err)
+		}
+		text = converted
+	}
+	if bytes.IndexByte(text, 0) >= 0 {
+		return nil, errors.New("it has NUL bytes: it is not a text file, or it mixes encodings")
+	}
+	text = bytes.TrimSuffix(bytes.TrimLeft(text, byteOrderMark), []byte("\x1a")) // DOS's end of file
+	// Files that were concatenated have a byte order mark at the start of each.
+	for _, old := range []string{"\r\n", "\r", "\n" + byteOrderMark} {
+		if bytes.Contains(text, []byte(old)) {
+			text = bytes.ReplaceAll(text, []byte(old), []byte("\n"))
+		}
+	}
+	return text, nil
+}
+
+// wideEncoding detects UTF-16 and UTF-32 as YAML 1.2 does: by a byte order mark, or by the zero bytes
+// of a first character that is ASCII.
+func wideEncoding(b []byte) encoding.Encoding {
+	has := func(at int, s string) bool { return len(b) >= at && bytes.HasPrefix(b[at:], []byte(s)) }
+	switch {
+	case has(0, "\x00\x00\x00\x00"):
+		return nil
+	case has(0, "\x00\x00\xfe\xff"), has(0, "\x00\x00\x00"):
+		return utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
+	case has(0, "\xff\xfe\x00\x00"), has(1, "\x00\x00\x00"):
+		return utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)
+	case has(0, "\xfe\xff"), has(0, "\x00"):
+		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
+	case has(0, "\xff\xfe"), has(1, "\x00"):
+		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
+	}
+	return nil
+}
