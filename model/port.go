@@ -22,6 +22,9 @@ type Port struct {
 	// InterfaceIDs are how the databases of hosts may name the VM's interface, beside its MAC:
 	// see Interface. There are several while the VM moves.
 	InterfaceIDs []string `json:"interfaceIds,omitempty" rules:"-"`
+	// NetworkNamespace is the namespace of the NetworkAttachmentDefinition that defined the network when
+	// the port joined it; empty: none did, or an earlier release stored the port.
+	NetworkNamespace string `json:"networkNamespace,omitempty" rules:"-"`
 	// PortNumber is informative; nil: none.
 	PortNumber     *uint32  `json:"portNumber,omitempty" rules:"-"`
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates

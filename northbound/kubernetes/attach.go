@@ -131,7 +131,7 @@ func unlessForeign(named *object, err error) error {
 func (m *mirror) formerInterface(vm *object, p *model.Port) vmInterface {
 	i := vmInterface{name: p.Origin.Part, mac: p.MAC, ids: p.InterfaceIDs, namespace: vm.Namespace, network: path.Base(p.NetworkID)}
 	if n := m.db.Snapshot().Network(p.NetworkID); n != nil {
-		i.namespace = cmp.Or(n.Origin.Namespace, vm.Namespace)
+		i.namespace = cmp.Or(p.NetworkNamespace, n.Origin.Namespace, vm.Namespace)
 	}
 	return i
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"kvnet/model"
 )
 
 func TestAConfigurationThatDoesNotFitItsNetworkIsSaidSo(t *testing.T) {
@@ -33,6 +35,13 @@ spec: {config: '%s'}
 		{"FLAT", `{"type":"ovs","bridge":"br-int"}`, "has no vlan: VMs reach all VLANs of the bridge; it has to be 0"},
 		{"FLAT", `{"type":"ovs","bridge":"br-int","vlan":0,"ipam":{"type":"host-local"}}`, "has ipam"},
 		{"FLAT", `{"plugins":[{"type":"ovs","bridge":"br-int","vlan":1},{"type":"tuning"}]}`, "has vlan 1"},
+		{"VLAN", `{"type":"ovs","bridge":"br-int","vlan":100,"trunk":[{"id":7}]}`, "has trunk, so ovs-cni ignores vlan"},
+		{"FLAT", `{"type":"ovs","bridge":"br-int","vlan":0,"mtu":1400}`, "gives pods the mtu 1400, so larger packets are lost: set mtu to 1500"},
+		{"FLAT", `{"type":"ovs","bridge":"br-int","vlan":0,"mtu":9000}`, ""},
+		{"VXLAN", `{"type":"kvnet"}`, ""},
+		{"VLAN", `{"plugins":[{"type":"kvnet","mtu":1500},{"type":"tuning"}]}`, ""},
+		{"VXLAN", `{"type":"kvnet","mtu":9000}`, "has mtu 9000, and the network has 1500"},
+		{"VXLAN", `{"type":"kvnet","bridge":"br-int"}`, "which the plugin kvnet refuses"},
 		{"FLAT", `{"type":"bridge"}`, ""},
 		{"FLAT", `br-int`, "is not the JSON"},
 	} {
@@ -40,6 +49,18 @@ spec: {config: '%s'}
 		got := o.complaint()
 		if o.wanted == nil || (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s %s: %q, want %q", c.kind, c.config, got, c.want)
+		}
+	}
+}
+
+func TestADefinitionForKvnetsPluginGetsNoDedicatedBridge(t *testing.T) {
+	for _, c := range []struct {
+		fields, plugin string
+		dedicated      bool
+	}{{"", "kvnet", false}, {"", "ovs", true}, {`,"dedicatedBridge":true`, "kvnet", true}} {
+		o := one(t, definitionText("default", "n", 100, c.fields, c.plugin))
+		if n := o.wanted.Apply(nil).(*model.Network); n.HasDedicatedBridge() != c.dedicated {
+			t.Errorf("%+v: %+v", c, n)
 		}
 	}
 }

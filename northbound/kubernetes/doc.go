@@ -15,6 +15,13 @@
 // because Kubernetes, a client of REST or the leader has changed. So a new leader does what
 // the old one did, and writes nothing where nothing differs.
 //
+// Kinds whose objects depend on each other are translated by an extension (extension.go).
+//
+// # Who owns what
+//
+// ONOS-style names are global. owner.go decides which object has a name, attach.go which VMs may use a
+// network, and identity.go what they may choose for their ports.
+//
 // Every object that is written names the one of Kubernetes that wants it, its origin. What
 // has another origin is left alone. Something is deleted only if the list of its kind has
 // arrived, the kind is still defined, and nobody wants it any more.

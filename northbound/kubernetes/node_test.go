@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/model"
+	"kvnet/model/state"
 )
 
 func TestNodesAreReadFromTheirAnnotations(t *testing.T) {
@@ -42,6 +44,8 @@ func TestWhichNodesHaveANetwork(t *testing.T) {
 		"a plain one, in both networks by its InternalIP": {named + "}", model.NodeWorker},
 		"a master that VMs are kept away from":            {named + `labels: {node-role.kubernetes.io/master: ""}` + fmt.Sprintf(noVMs, "master"), ""},
 		"one of today's control planes":                   {named + `labels: {node-role.kubernetes.io/control-plane: ""}` + fmt.Sprintf(noVMs, "control-plane"), ""},
+		"a dedicated control plane of RKE2":               {named + `labels: {node-role.kubernetes.io/control-plane: "true"}}` + "\nspec: {taints: [{key: CriticalAddonsOnly, effect: NoExecute}]}", ""},
+		"a worker for critical add-ons":                   {named + "}\nspec: {taints: [{key: CriticalAddonsOnly, effect: NoExecute}]}", model.NodeWorker},
 		"a control plane that runs VMs, too":              {named + `labels: {node-role.kubernetes.io/control-plane: ""}}`, model.NodeWorker},
 		"a label without a slash":                         {named + `labels: {node-role.kubernetes.io: master}}`, model.NodeWorker},
 		"a gateway of the control plane": {named + `labels: {node-role.kubernetes.io/master: ""}, annotations: {sonaproject.github.io/gateway-config: '{"gatewayBridgeName":"external"}'}` +
@@ -88,5 +92,67 @@ func TestANodeThatCannotBeHadIsRefusedWithFieldAndReason(t *testing.T) {
 	}
 	if o := one(t, "kind: Node\nmetadata: {name: w}"); o.err == nil || !strings.Contains(o.err.Error(), "InternalIP") {
 		t.Errorf("error %v, want that there is no address", o.err)
+	}
+}
+
+func TestADualStackNodeIsReachedOverIPv4(t *testing.T) {
+	for list, want := range map[string]string{"192.0.2.1 2001:db8::1": "192.0.2.1", "2001:db8::1 192.0.2.1": "192.0.2.1", "2001:db8::1": "2001:db8::1"} {
+		text := "kind: Node\nmetadata: {name: w}\nstatus:\n  addresses:"
+		for address := range strings.FieldsSeq(list) {
+			text += fmt.Sprintf("\n  - {type: InternalIP, address: %q}", address)
+		}
+		if n := one(t, text).wanted.Apply(nil).(*model.Node); n.ManagementIP.String() != want || n.DataIP != n.ManagementIP {
+			t.Errorf("%s: %+v, want %s", list, n, want)
+		}
+	}
+}
+
+func TestATaintedControlPlaneStaysWhileVMsRunOnIt(t *testing.T) {
+	const head = `metadata: {name: w1, labels: {node-role.kubernetes.io/control-plane: ""}}`
+	c := newCluster(t)
+	vm := instance(t, "default", "v", "n 02:00:00:00:00:01")
+	c.refused(c.apply(nodeWith(t, head), networkWith(t, ""), vm))
+	tainted := nodeWith(t, head+"\nspec: {taints: [{key: node-role.kubernetes.io/control-plane, effect: NoSchedule}]}")
+	c.refused(c.apply(tainted), "Node w1: the node is reserved for the control plane, but kvnet keeps its bridges while VMs run on it")
+	listed := c.objects[instances]
+	c.unsynced(instances) // a new leader
+	c.settle()
+	c.has(model.KindNode, "w1")
+	c.objects[instances] = listed
+	c.refused(c.delete(vm))
+	c.has(model.KindNode)
+	c.refused(c.apply(vm), "node w1 is reserved for the control plane, and kvnet does not serve it")
+}
+
+func TestAVMOnAGatewayIsTold(t *testing.T) {
+	c := withNetworks(t)
+	vm := instance(t, "default", "v", "office 02:00:00:00:00:01")
+	vm.vm.node, vm.vm.pods = "", map[string]string{"pod": "gw1"} // its pod may never start there
+	c.refused(c.apply(vm), "node gw1 is a gateway")
+}
+
+func TestANodeEventSaysWhyAHostIsNotServed(t *testing.T) {
+	c := newCluster(t)
+	node := nodeWith(t, "metadata: {name: w1}")
+	if err := c.objects[nodes].Add(node); err != nil {
+		t.Fatal(err)
+	}
+	stored := node.wanted.Apply(nil).(*model.Node)
+	stored.Created = 1
+	const why = "br-int belongs to OVN"
+	s := &session{mirror: *c.mirror, notes: make(chan note, maxNotes), patience: -time.Second}
+	s.db = state.New()
+	if err := s.db.Replace(1, []model.Object{stored, &model.NodeStatus{Hostname: "w1", Life: 1, Reason: why, Unsupported: true}}); err != nil {
+		t.Fatal(err)
+	}
+	r := &reporter{session: s}
+	for range 3 {
+		r.round(t.Context())
+	}
+	if len(s.notes) != 1 {
+		t.Fatalf("%d events, want 1", len(s.notes))
+	}
+	if got := <-s.notes; got != (note{node, reasonUnsupported, why}) {
+		t.Errorf("event %+v", got)
 	}
 }

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -136,31 +137,37 @@ func (m *mirror) nameIsFree(definition *object) error {
 		if p.Origin == (model.Origin{}) {
 			continue
 		}
-		if !m.objects[machines].synced() || !m.objects[instances].synced() {
-			return errUnsynced
+		owner := p.NetworkNamespace
+		if owner == "" {
+			if !m.objects[machines].synced() || !m.objects[instances].synced() {
+				return errUnsynced
+			}
+			owner = m.presumedOwner(p, definition)
 		}
-		vmNamespace, named := m.definitionNamedBy(p)
-		if named != definition.Namespace && !definition.sharesWith(vmNamespace) {
-			return fmt.Errorf("the name %s is still in use by VMs of an earlier definition in namespace %s: delete them, restore that definition, or choose another name", definition.Name, named)
+		if owner != definition.Namespace {
+			return fmt.Errorf("the name %s is still in use by VMs of an earlier definition in namespace %s: delete them, restore that definition, or choose another name", definition.Name, owner)
 		}
 	}
 	return nil
 }
 
-// definitionNamedBy returns the namespace of a port's VM, and that of the definition that its interface names.
-func (m *mirror) definitionNamedBy(p *model.Port) (vmNamespace, named string) {
-	vm := m.vmOf(p)
-	if vm == nil {
-		return p.Origin.Namespace, p.Origin.Namespace
+// presumedOwner stands in for the NetworkNamespace of a port that has none. It is the namespace of the
+// definition that the interface names, unless that is a copy which the candidate permits.
+func (m *mirror) presumedOwner(p *model.Port, candidate *object) string {
+	o := m.vmOf(p)
+	if o == nil {
+		return cmp.Or(p.Origin.Namespace, candidate.Namespace) // the port is about to be deleted
 	}
-	if vm.vm != nil {
-		for _, i := range vm.vm.interfaces {
-			if i.name == p.Origin.Part && i.network == p.NetworkID {
-				return vm.Namespace, i.namespace
-			}
+	for _, i := range cmp.Or(o.vm, &vm{}).interfaces {
+		if i.name != p.Origin.Part || i.network != p.NetworkID {
+			continue
 		}
+		if named := m.objects[networkDefinitions].at(i.definition()); named != nil && named.copies(candidate) && candidate.sharesWith(o.Namespace) {
+			return candidate.Namespace
+		}
+		return i.namespace
 	}
-	return vm.Namespace, vm.Namespace
+	return o.Namespace
 }
 
 // definitionOf returns the NetworkAttachmentDefinition that owns a stored network, or nil. For a network

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 
 	"kvnet/cluster/store"
@@ -68,7 +69,7 @@ func (m *mirror) lookAtPorts(ctx context.Context, name string) error {
 		given := map[string]int{} // how many elements of the annotation are used, by network
 		for _, i := range o.vm.interfaces {
 			r, err := m.request(o, i, m.presentPort(present, o, i.name))
-			if err == nil || r.keepsPort(err) {
+			if err == nil || m.keepsPort(r, err) {
 				present = slices.DeleteFunc(present, func(p *model.Port) bool { return p == r.old })
 			}
 			if err != nil {
@@ -109,8 +110,15 @@ func (m *mirror) request(o *object, i vmInterface, old *model.Port) (*portReques
 
 // keepsPort reports whether the stored port stays although the interface cannot be resolved: its network
 // may come back.
-func (r *portRequest) keepsPort(err error) bool {
-	return !errors.Is(err, errDenied) && (r.attachment.network == "" || r.current() != nil)
+func (m *mirror) keepsPort(r *portRequest, err error) bool {
+	switch {
+	case r.old == nil || errors.Is(err, errDenied):
+		return false
+	case r.attachment.network == "" || r.current() != nil:
+		return true
+	}
+	// A team's network is kept while its kind cannot be read, and then no extension claims the interface.
+	return r.attachment.legacy && path.Base(r.old.NetworkID) == r.network && m.db.Snapshot().Network(r.old.NetworkID) != nil
 }
 
 // denied reports whether an invalid VM has lost access to the network of a port.
@@ -241,6 +249,9 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	}
 	next.Origin = r.vm.origin()
 	next.Origin.Part = r.name
+	if n := m.db.Snapshot().Network(next.NetworkID); n != nil && n.Origin.Kind == networkDefinitions.name {
+		next.NetworkNamespace = r.attachment.owner
+	}
 	next.InterfaceIDs = slices.Concat(r.ids, m.receiverIDs(r))
 	return next, nil
 }

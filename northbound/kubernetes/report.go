@@ -39,10 +39,9 @@ type reporter struct {
 type told struct {
 	// version is that of the object whose status was last written.
 	version string
-	// waiting is what the object has been waiting for since then.
-	waiting  string
-	since    time.Time
-	reminded bool
+	// waiting is what the object waits for, and due is when an event is to say so.
+	waiting string
+	due     time.Time
 }
 
 // report keeps the statuses true until ctx is done.
@@ -102,7 +101,11 @@ func (r *reporter) reportNodes(next map[types.UID]told) {
 		}
 		if o := r.objects[nodes].at(s.Hostname); o != nil {
 			t := r.last[o.UID]
-			r.remind(o, reasonNodeFault, s.Reason, &t)
+			reason := reasonNodeFault
+			if s.Unsupported {
+				reason = reasonUnsupported
+			}
+			r.remind(o, reason, s.Reason, &t)
 			next[o.UID] = t
 		}
 	}
@@ -176,9 +179,9 @@ func (r *reporter) statusPatch(o *object, in statusInput) (patch any, ready *met
 func (r *reporter) remind(o *object, reason, waiting string, t *told) {
 	switch {
 	case waiting != t.waiting:
-		t.waiting, t.since, t.reminded = waiting, time.Now(), false
-	case waiting != "" && !t.reminded && time.Since(t.since) > r.patience:
-		t.reminded = r.note(o, reason, waiting)
+		t.waiting, t.due = waiting, time.Now().Add(r.patience)
+	case waiting != "" && time.Now().After(t.due) && r.note(o, reason, waiting):
+		t.due = time.Now().Add(repetition)
 	}
 }
 

@@ -51,8 +51,8 @@ type session struct {
 	queue     workqueue.TypedRateLimitingInterface[subject]
 
 	mu    sync.Mutex
-	said  map[subject]error            // what was last logged about a subject
-	noted map[subject]map[noteKey]bool // the events that were written about it
+	said  map[subject]error                 // what was last logged about a subject
+	noted map[subject]map[noteKey]time.Time // when each event about it is due
 
 	notes chan note
 }
@@ -61,7 +61,7 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 	server := newDefinitions(client, meta)
 	s := &session{
 		mirror: mirror{db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{}, definitions: server, client: client, legacy: c.LegacyNamespaces},
-		roles:  c.NodeRoles, patience: cmp.Or(c.patience, patience), server: server, lacks: c.Lacks, reach: &reach{log: c.Logger, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{}, said: map[subject]error{}, noted: map[subject]map[noteKey]bool{}, notes: make(chan note, maxNotes),
+		roles:  c.NodeRoles, patience: cmp.Or(c.patience, patience), server: server, lacks: c.Lacks, reach: &reach{log: c.Logger, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{}, said: map[subject]error{}, noted: map[subject]map[noteKey]time.Time{}, notes: make(chan note, maxNotes),
 		queue: newQueue(),
 	}
 	for _, k := range kinds {
@@ -376,8 +376,12 @@ func (s *session) refusals() map[types.UID]string {
 	return out
 }
 
-// patientRetries is how many retries a transient reason must outlast to become an event: 3 seconds.
-const patientRetries = 4
+// settling is how long a transient reason must last to become an event.
+const settling = 3 * time.Second
+
+// repetition is how often an event is written again while its reason lasts. The API server ignores the
+// repeats until the event has expired.
+const repetition = 10 * time.Minute
 
 // noteKey identifies an event.
 type noteKey struct {
@@ -397,17 +401,22 @@ func (s *session) say(x subject, err error) {
 		delete(s.noted, x)
 		return
 	}
-	noted, early := map[noteKey]bool{}, false
+	noted, early, now := map[noteKey]time.Time{}, false, time.Now()
 	for _, r := range refusals(err) {
 		key := noteKey{r.object.UID, sentence(r.err)}
-		switch {
-		case s.noted[x][key]:
-			noted[key] = true
-		case errors.As(r.err, new(transient)) && s.queue.NumRequeues(x) <= patientRetries:
-			early = true
-		default:
-			noted[key] = s.note(r.object, reasonNotAsWanted, key.text)
+		due, known := s.noted[x][key]
+		if !known && errors.As(r.err, new(transient)) {
+			due = now.Add(min(settling, s.patience))
 		}
+		if wait := due.Sub(now); wait > 0 {
+			if wait <= settling {
+				early = true
+				s.queue.AddAfter(x, wait)
+			}
+		} else if s.note(r.object, reasonNotAsWanted, key.text) {
+			due = now.Add(repetition)
+		}
+		noted[key] = due
 	}
 	s.noted[x] = noted
 	if last, why := s.said[x], sentence(err); !early && (last == nil || sentence(last) != why) {

@@ -23,6 +23,7 @@ const (
 	reasonWaiting     = "Waiting"
 	reasonNoEffect    = "NoEffect"
 	reasonNodeFault   = "NetworkNotReady"
+	reasonUnsupported = "HostNotSupported"
 )
 
 // status is what kvnet writes into the status of an object.
