@@ -1,0 +1,124 @@
+package kubelets
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvnet/integration/kubernetes/internal/testcluster"
+	"kvnet/integration/netns"
+	"kvnet/integration/probe"
+)
+
+const (
+	providerFile = "deploy/examples/provider-network.yaml"
+	teamFile     = "deploy/examples/team.yaml"
+	// webPort is the port that teamFile opens, and servicePort that of its Service.
+	webPort     = 8080
+	servicePort = 80
+)
+
+// team is a namespace whose admin has applied teamFile, with three running VMs.
+type team struct {
+	name           string
+	admin          testcluster.Shell
+	web1, web2, db *testcluster.VM
+	servers        []*probe.Service // of web1 and web2
+
+	floatingIP, serviceIP, snatIP netip.Addr
+	routerMAC                     string
+}
+
+func startTeam(t *testing.T, c *testcluster.Cluster, name string) *team {
+	t.Helper()
+	x := &team{name: name, admin: c.NamespaceAdmin(t, name)}
+	x.admin.Run(t, "kubectl apply -f "+teamFile)
+	const web = "{labels: {app: web}}"
+	// KubeVirt's operator would give namespace admins the right to create these.
+	if _, err := c.Feed(testcluster.Manifest("web-1", "app", web)+testcluster.Manifest("web-2", "app", web)+testcluster.Manifest("db-1", "db", "{}"),
+		"kubectl apply -f - -n "+name); err != nil {
+		t.Fatal(err)
+	}
+	x.web1, x.web2, x.db = c.StartVM(t, name, "web-1", "w1"), c.StartVM(t, name, "web-2", "w2"), c.StartVM(t, name, "db-1", "w2")
+	for _, vm := range []*testcluster.VM{x.web1, x.web2} {
+		x.servers = append(x.servers, serve(t, vm.NS, netip.AddrPortFrom(vm.IP, webPort)))
+	}
+	x.admin.Run(t, "kubectl wait kvnet --all --for condition=Ready --timeout 3m")
+	address := func(object, path string) netip.Addr {
+		return netip.MustParseAddr(x.admin.Until(t, fmt.Sprintf("kubectl get %s -o 'jsonpath={.status.%s}'", object, path), "203.0.113."))
+	}
+	x.floatingIP, x.snatIP = address("kfip web-1", "externalAddress"), address("krouter edge", "externalAddress")
+	x.serviceIP = address("service web", "loadBalancer.ingress[0].ip")
+	x.routerMAC = x.admin.Until(t, "kubectl get krouter edge -o 'jsonpath={.status.mac}'", ":")
+	return x
+}
+
+func (x *team) service() netip.AddrPort { return netip.AddrPortFrom(x.serviceIP, servicePort) }
+
+// connections counts what the team's web servers have accepted.
+func (x *team) connections() int { return len(x.servers[0].Peers()) + len(x.servers[1].Peers()) }
+
+func serve(t *testing.T, ns *netns.NS, address netip.AddrPort) *probe.Service {
+	t.Helper()
+	s, err := probe.ServeTCP(ns, address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+// connect returns the client's address as the server saw it.
+func connect(t *testing.T, ns *netns.NS, service netip.AddrPort) netip.Addr {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), testcluster.Limit)
+	defer cancel()
+	seen, err := probe.AskTCP(ctx, ns, 0, service)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return seen.Addr()
+}
+
+// storedKinds are the kinds to which teams' objects are translated.
+var storedKinds = []string{"networks", "routers", "floating-ips", "load-balancers", "security-groups", "ports"}
+
+// stored returns the JSON of kvnet's objects of a kind that mention a text, sorted.
+func stored(c *testcluster.Cluster, kind, text string) ([]string, error) {
+	out, err := c.Try(testcluster.Kvnet + "get -o json " + kind)
+	if err != nil {
+		return nil, err
+	}
+	var lists map[string][]json.RawMessage
+	if err := json.Unmarshal([]byte(out), &lists); err != nil {
+		return nil, fmt.Errorf("decode the %s: %w", kind, err)
+	}
+	var objects []string
+	for _, list := range lists {
+		for _, o := range list {
+			if strings.Contains(string(o), text) {
+				objects = append(objects, string(o))
+			}
+		}
+	}
+	slices.Sort(objects)
+	return objects, nil
+}
+
+// waitGone waits until no stored object mentions a text.
+func waitGone(t *testing.T, c *testcluster.Cluster, text string) {
+	t.Helper()
+	for _, kind := range storedKinds {
+		testcluster.Eventually(t, "no "+kind+" with "+text, func() error {
+			left, err := stored(c, kind, text)
+			if len(left) > 0 {
+				return fmt.Errorf("%d are left, such as %s", len(left), left[0])
+			}
+			return err
+		})
+	}
+}
