@@ -76,7 +76,7 @@ type Config struct {
 // tuning holds what only tests and Recover change.
 type tuning struct {
 	headroom    int64         // of the engine's hard quota over Quota
-	listLimit   int64         // keys in one page of a listing
+	listLimit   int64         // keys in the first page of a listing
 	backoff     time.Duration // first pause after a lost watch
 	upkeep      time.Duration // between two looks at the space
 	maxOps      int           // operations in one transaction

@@ -218,10 +218,11 @@ func (s *Store) list(ctx context.Context, strict bool) (objects []model.Object, 
 	// Once the watch runs, what this member has is what there is to follow. It
 	// can be read without a quorum.
 	consistency := s.engine.ReadOptions(strict)
+	limit := s.c.tuning.listLimit
 	for from := prefix; from != ""; {
 		opts := []clientv3.OpOption{
 			clientv3.WithRange(prefixEnd(prefix)),
-			clientv3.WithLimit(s.c.tuning.listLimit),
+			clientv3.WithLimit(limit),
 		}
 		if revision > 0 {
 			opts = append(opts, clientv3.WithRev(revision))
@@ -234,6 +235,7 @@ func (s *Store) list(ctx context.Context, strict bool) (objects []model.Object, 
 		if revision == 0 {
 			revision = resp.Header.Revision
 		}
+		limit = nextPageSize(resp.Kvs, s.c.tuning.listLimit)
 		for _, kv := range resp.Kvs {
 			c, kind, id, err := parseKey(string(kv.Key))
 			switch {
