@@ -1,6 +1,8 @@
 package kubernetes
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -8,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -369,4 +372,34 @@ func TestALoadBalancerIsReadyOnlyWithAMemberThatCanServe(t *testing.T) {
 			t.Errorf("%s: %s %s, want %s", name, reason, message, x.want)
 		}
 	}
+}
+
+// overtaken is a Store in which another write comes just before the first one.
+type overtaken struct {
+	Store
+	first func()
+}
+
+// PutUnder implements Store.
+func (s *overtaken) PutUnder(ctx context.Context, t store.Term, changes []store.Write) (int64, error) {
+	if first := s.first; first != nil {
+		s.first = nil
+		first()
+	}
+	return s.Store.PutUnder(ctx, t, changes)
+}
+
+func TestARequestedAddressThatIsTakenMeanwhileIsNotStored(t *testing.T) {
+	c := newCluster(t)
+	c.refused(c.apply(appIn(t, "blue", 1, "")))
+	c.store = &overtaken{c, func() {
+		c.byREST(&model.Port{VMName: "quick", NetworkID: "app", MAC: model.MAC{2, 0, 0, 0, 0, 2}, IP: netip.MustParseAddr("10.1.0.11")})
+	}}
+	if err := c.objects[instances].Add(webIn(t, "blue", "app", 1, askingFor("10.1.0.11"))); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.look(t.Context(), subject{model.KindPort, "web"}); !errors.Is(err, store.ErrConflict) {
+		t.Errorf("error %v, want %v", err, store.ErrConflict)
+	}
+	c.has(model.KindPort, macOf(2))
 }
