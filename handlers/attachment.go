@@ -81,7 +81,7 @@ type location struct {
 func locationsOf(db state.View, p *model.Port) (out []location) {
 	for i, x := range plugsOf(db, p) {
 		h := hosts.Of(db, x.DeviceID)
-		if !h.tenants {
+		if !h.tenants || x.Interface == "" && p.Origin != (model.Origin{}) && isTeams.Of(db, p.NetworkID) { // see Port.BindsOnlyByPod
 			continue
 		}
 		tenant, ok := tenantOf(db, h, x, p.NetworkID)
@@ -91,6 +91,11 @@ func locationsOf(db state.View, p *model.Port) (out []location) {
 	}
 	return out
 }
+
+var isTeams = state.NewFact(func(db state.View, network string) bool {
+	n := db.Network(network)
+	return n != nil && n.IsTeams()
+})
 
 // plugsOf returns where a port's VM runs, followed by its migration targets. A binding that was decided
 // for another network counts no more.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strconv"
+	"strings"
 )
 
 // NetworkType is the way in which a network's frames travel between nodes.
@@ -60,6 +61,9 @@ type Network struct {
 func (n *Network) HasDedicatedBridge() bool {
 	return n.Type.IsTunnel() && (n.DedicatedBridge == nil || *n.DedicatedBridge)
 }
+
+// IsTeams reports whether the network comes from the API group kvnet.io.
+func (n *Network) IsTeams() bool { return strings.HasSuffix(n.Origin.Kind, ".kvnet.io") }
 
 // ServesDHCP reports whether kvnet answers DHCP requests in the network.
 func (n *Network) ServesDHCP() bool { return n.DHCP == nil || *n.DHCP }

@@ -43,6 +43,12 @@ func (p *Port) QualifiedVMName() string {
 	return Origin{Namespace: p.Origin.Namespace, Name: p.VMName}.Path()
 }
 
+// BindsOnlyByPod reports whether the port, which is in network n, is recognised by nothing but its VM's pod.
+// That holds for VMs in the networks of the API group kvnet.io, where tenants do not trust each other.
+func (p *Port) BindsOnlyByPod(n *Network) bool {
+	return p.Origin != (Origin{}) && n != nil && n.IsTeams()
+}
+
 // AwaitsIP reports whether the port is to get an address and has none yet.
 func (p *Port) AwaitsIP() bool { return p.IPGiven && !p.IP.IsValid() }
 

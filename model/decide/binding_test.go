@@ -154,3 +154,12 @@ func TestPluginInterfaceIsBoundByItsPodAndNeverListed(t *testing.T) {
 		t.Error("w1 is said to have no interface of the plugin")
 	}
 }
+
+func TestVMOfATeamIsNotBoundByItsMAC(t *testing.T) {
+	l := newPlaces(t)
+	from := func(kind string) model.Written { return model.Written{Origin: model.Origin{Kind: kind, UID: "1"}} }
+	apply(t, l.db, &model.Network{Written: from("Network.kvnet.io"), ID: "red/app", Type: model.NetworkVXLAN, SegmentID: "7"},
+		&model.Port{Written: from("VirtualMachine"), MAC: vmMAC, NetworkID: "red/app", DeviceID: brInt1})
+	l.host("w1", true, tap("a"))
+	l.bound("an interface with its MAC", "")
+}

@@ -141,7 +141,9 @@ func targets(plugs []plug, at model.DeviceID) (out []model.Plug) {
 
 // InterfacesOf are the interfaces of hosts that name a port's VM: by its MAC, or by an ID.
 func InterfacesOf(db state.Snapshot, p *model.Port) (out []*model.Interface) {
-	out = slices.AppendSeq(out, db.InterfacesByMAC(p.MAC))
+	if !p.BindsOnlyByPod(db.Network(p.NetworkID)) {
+		out = slices.AppendSeq(out, db.InterfacesByMAC(p.MAC))
+	}
 	for _, id := range p.InterfaceIDs {
 		for i := range db.InterfacesByID(id) {
 			if i.AttachedMAC.IsZero() {

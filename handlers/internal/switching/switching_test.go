@@ -142,3 +142,20 @@ func TestAPortWithTheMACOfAnOlderRouterHasNoRules(t *testing.T) {
 	l.Put(p)
 	l.Want("it waits", "switching/port/"+p.Key(), "waits for another MAC for port "+p.Key()+", which is that of router r1")
 }
+
+func TestVMOfATeamIsNotRecognisedByItsMAC(t *testing.T) {
+	l := cloud(t)
+	l.KnowInterfaces("w1", model.UnboundInterface{Name: "other", Bridge: model.BridgeIntegration, Tag: 102, HasID: true})
+	n, p := handlertest.Network(model.NetworkVLAN, "team", "102", "10.10.0.0/24"), handlertest.Port(0x51, "team", "10.10.0.51", "c1")
+	n.PhysicalNetwork, n.Origin.Kind, p.Origin.Kind = "lan1", "ProviderNetwork.kvnet.io", "VirtualMachine"
+	l.Put(n, p)
+	hasRules := func() bool {
+		return slices.ContainsFunc(l.Lines(""), func(line string) bool { return strings.Contains(line, p.Key()) })
+	}
+	if hasRules() {
+		t.Error("the unbound port has rules")
+	}
+	if l.Bind(p.Key(), "tap51", model.BridgeIntegration); !hasRules() {
+		t.Error("the bound port has no rules")
+	}
+}
