@@ -11,8 +11,11 @@ type Host struct {
 	// not, Reason says why.
 	Managed bool
 	Reason  string `rules:"-"`
-	// Unsupported says that kvnet cannot serve the host and has written nothing to it.
+	// Unsupported says that kvnet cannot serve the host: it is another controller's, or has no datapath.
 	Unsupported bool `rules:"-"`
+	// Datapath is the datapath type of its bridges.
+	Datapath string      `rules:"-"`
+	Agent    AgentReport `rules:"-"`
 	// Settled reports whether the host is configured as wanted, apart from what Faults and
 	// OtherFaults list.
 	Settled bool

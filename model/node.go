@@ -135,7 +135,7 @@ type NodeStatus struct {
 	InitRequest uint64 `json:"initRequest,omitempty"`
 	// Reason says why the node isn't COMPLETE, or what is wrong with one that is.
 	Reason string `json:"reason,omitempty" rules:"-"`
-	// Unsupported says that kvnet cannot serve the host and has written nothing to it. Reason says why.
+	// Unsupported says that kvnet cannot serve the host. Reason says why.
 	Unsupported bool `json:"unsupported,omitempty" rules:"-"`
 	// ExternalMAC is the address with which a gateway speaks to the outside, from
 	// when the node is first a gateway to the end of its life.

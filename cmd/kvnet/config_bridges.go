@@ -7,6 +7,8 @@ import (
 	"regexp"
 
 	"github.com/spf13/pflag"
+
+	"kvnet/southbound/bridges"
 )
 
 func (c *serverFlags) bridgeFlags(f *pflag.FlagSet) {
@@ -15,7 +17,9 @@ func (c *serverFlags) bridgeFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.OVSDBTLSCert, "ovsdb-tls-cert", "", "client certificate file for OVSDB (PEM); enables TLS")
 	f.StringVar(&c.OVSDBTLSKey, "ovsdb-tls-key", "", "key file of --ovsdb-tls-cert (PEM)")
 	f.StringVar(&c.OVSDBTLSCA, "ovsdb-tls-ca", "", "CA file that verifies OVSDB servers (PEM)")
-	f.StringVar(&c.DatapathType, "datapath-type", "", "type of new bridges: netdev, or system, which is the default of Open vSwitch")
+	f.StringVar(&c.DatapathType, "datapath-type", "", "datapath of new bridges: system or netdev; default: for each node system if it works there, else netdev")
+	f.Uint16Var(&c.TunnelPorts.VXLAN, "vxlan-port", bridges.UDPPorts{}.Of("vxlan"), "UDP port of VXLAN tunnels; must differ from the pod network's")
+	f.Uint16Var(&c.TunnelPorts.Geneve, "geneve-port", bridges.UDPPorts{}.Of("geneve"), "UDP port of Geneve tunnels; must differ from the pod network's")
 	f.StringVar(&c.OpenFlowAdvertise, "openflow-advertise", "", "host name or address at which switches reach this server; default: --advertise, else the local address towards each node")
 }
 
@@ -27,6 +31,9 @@ var datapathTypes = regexp.MustCompile(`^[a-z0-9_-]*$`)
 func (c *serverFlags) checkBridges() error {
 	if c.OVSDBPort == 0 {
 		return errors.New("--ovsdb-port: databases can't listen at port 0")
+	}
+	if p := c.TunnelPorts; p.VXLAN == 0 || p.Geneve == 0 || p.VXLAN == p.Geneve {
+		return fmt.Errorf("--vxlan-port %d and --geneve-port %d must differ from 0 and from each other", p.VXLAN, p.Geneve)
 	}
 	if !datapathTypes.MatchString(c.DatapathType) {
 		return fmt.Errorf("--datapath-type: %q is not the name of a type, such as system or netdev", c.DatapathType)

@@ -104,6 +104,7 @@ func TestWrongSettingsAreNamed(t *testing.T) {
 		{"the file's values fit", []string{"--config", file(t, "audit-interval: soon\n")}, "audit-interval"},
 		{"databases have a port", []string{"--ovsdb-port", "0"}, "--ovsdb-port"},
 		{"certificates for databases come together", []string{"--ovsdb-tls-cert", "c"}, "need each other"},
+		{"each type of tunnel has its own UDP port", []string{"--vxlan-port", "6081"}, "--geneve-port"},
 		{"a type of datapath has a name", []string{"--datapath-type", "net dev"}, "--datapath-type"},
 		{"switches know the port", []string{"--openflow-advertise", "a:6653"}, "only the host"},
 		{"the file is YAML", []string{"--config", file(t, ":\n\t-")}, "read the settings"},

@@ -29,7 +29,7 @@ func TestTheFirstNetworkOfTheREADMEWorks(t *testing.T) {
 	n, err := l.AddNode(ctx, "w1")
 	must(err)
 	s, err := server.New(server.Config{Binary: binary, Dir: filepath.Join(l.Dir, "server"), Name: "n1", NS: n.NS, Host: "127.0.0.1",
-		ManageBridges: true, SecurityGroups: server.Default, Args: []string{"--datapath-type=netdev"}})
+		ManageBridges: true, SecurityGroups: server.Default})
 	must(err)
 	t.Cleanup(func() { must(s.Stop()) })
 	must(s.Start(ctx))

@@ -44,12 +44,11 @@ func wantPatch(t *testing.T, ctx context.Context, n *lab.Node, port, peer string
 	}
 }
 
-func wantTunnels(t *testing.T, ctx context.Context, n *lab.Node) {
+// wantNoTunnels checks that a node without tunnel networks leaves the UDP ports to others.
+func wantNoTunnels(t *testing.T, ctx context.Context, n *lab.Node) {
 	t.Helper()
-	for _, tunnel := range []string{"vxlan", "gre", "geneve"} {
-		wantColumn(t, ctx, n, "interface", tunnel, "type", tunnel)
-		wantColumn(t, ctx, n, "interface", tunnel, "options", "{key=flow, remote_ip=flow}")
-		wantColumn(t, ctx, n, "interface", tunnel, "link_state", "up")
+	if ports, err := n.Shell(ctx, "ovs-vsctl list-ports br-tun"); err != nil || strings.TrimSpace(ports) != "tun-to-int" {
+		t.Errorf("%s: br-tun has the ports %q (%v)", n.Name, ports, err)
 	}
 }
 
@@ -62,7 +61,7 @@ func TestBOOT1AWorkerGetsItsBridges(t *testing.T) {
 	w := b.Node("w1")
 	wantControlled(t, ctx, w, lab.BrInt)
 	wantControlled(t, ctx, w, lab.BrTun)
-	wantTunnels(t, ctx, w)
+	wantNoTunnels(t, ctx, w)
 	wantColumn(t, ctx, w, "bridge", lab.BrFlt, "controller", "[]")
 	wantColumn(t, ctx, w, "bridge", lab.BrFlt, "fail_mode", "[]")
 	wantColumn(t, ctx, w, "interface", lab.IntfFlat, "link_state", "up")
@@ -78,7 +77,7 @@ func TestBOOT2AGatewayGetsItsBridgesAndNeedsItsInterfaces(t *testing.T) {
 	for _, bridge := range []string{lab.BrInt, lab.BrTun, lab.BrFlt, lab.BrExternal} {
 		wantControlled(t, ctx, gw, bridge)
 	}
-	wantTunnels(t, ctx, gw)
+	wantNoTunnels(t, ctx, gw)
 	wantPatch(t, ctx, gw, "int-to-tun", "tun-to-int")
 	wantPatch(t, ctx, gw, "int-to-external", "external-to-int")
 
@@ -155,7 +154,7 @@ func TestABootstrapSurvivesTheDeathOfTheLeader(t *testing.T) {
 		node := b.Node(n.Hostname)
 		wantControlled(t, ctx, node, lab.BrInt)
 		wantControlled(t, ctx, node, lab.BrTun)
-		wantTunnels(t, ctx, node)
+		wantNoTunnels(t, ctx, node)
 		for _, bridge := range []string{lab.BrInt, lab.BrTun} {
 			if c, err := node.Get(ctx, "bridge", bridge, "controller"); err != nil || strings.Contains(c, ",") {
 				t.Errorf("%s: %s has the controllers %s, %v", node.Name, bridge, c, err)

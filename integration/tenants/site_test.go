@@ -66,10 +66,11 @@ type markerPath struct {
 	to   netip.AddrPort
 }
 
-func newSite(t *testing.T) *site {
+// newSite builds a site, whose server gets args.
+func newSite(t *testing.T, args ...string) *site {
 	t.Helper()
 	ctx := harness.Context(t, ovs.Patience(20*time.Minute))
-	b := harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{SecurityGroups: server.Default})
+	b := harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{SecurityGroups: server.Default, Args: args})
 	s := &site{b, &shared{ctx: ctx}, t}
 	s.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, address string) (conn net.Conn, err error) {
 		err = b.ServerNS.Do(func() (err error) {

@@ -31,12 +31,8 @@ type AgentConfig struct {
 	TLSOnly bool
 }
 
-// Standard destination ports of tunnels.
-const (
-	vxlanPort  = 4789
-	genevePort = 6081
-	sttPort    = 7471
-)
+// sttPort is the destination port of STT tunnels.
+const sttPort = 7471
 
 // agents is the service for agents with its listeners.
 type agents struct {
@@ -54,7 +50,7 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 		DB: s.db, CertLifetime: c.CertLifetime, Logger: s.log, Registry: registry,
 		Settings: protocol.Settings{
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
-			TunnelUDPPorts: []uint16{vxlanPort, genevePort}, TunnelTCPPorts: []uint16{sttPort},
+			TunnelUDPPorts: []uint16{s.c.TunnelPorts.Of("vxlan"), s.c.TunnelPorts.Of("geneve")}, TunnelTCPPorts: []uint16{sttPort},
 		},
 	}
 	if config.Authority, err = pki.NewAuthority(key); err != nil {

@@ -10,6 +10,7 @@ import (
 	"kvnet/handlers/dhcp"
 	"kvnet/northbound/api"
 	"kvnet/northbound/kubernetes"
+	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -34,6 +35,7 @@ type Config struct {
 	OVSDBPort                             uint16
 	OVSDBTLSCert, OVSDBTLSKey, OVSDBTLSCA string
 	DatapathType                          string
+	TunnelPorts                           bridges.UDPPorts
 
 	Agents AgentConfig
 

@@ -13,6 +13,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
+	"kvnet/southbound/bridges"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/tap"
@@ -29,6 +30,8 @@ type Sources struct {
 	Session func(model.DPID) *openflow.Session
 	// Taps sends test packets; nil: none are sent.
 	Taps *tap.Runner
+	// TunnelPorts are named in what a finding asks of firewalls.
+	TunnelPorts bridges.UDPPorts
 }
 
 const (
@@ -46,7 +49,10 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	do := func(f func()) { g.Go(func() error { f(); return nil }) }
 	do(func() { c.probe(ctx) })
 	for n := range s.DB.Nodes() {
-		do(func() { c.host(ctx, n) })
+		if !c.unsupported(n.Hostname) {
+			do(func() { c.host(ctx, n) })
+			c.agentReport(n, time.Now())
+		}
 	}
 	for d := range c.bridges {
 		do(func() { c.foreignRules(ctx, d) })

@@ -94,7 +94,7 @@ func (c *checker) learningBridges() {
 	for n := range c.DB.Nodes() {
 		for _, s := range handlers.SwitchesOn(c.DB.View, n.Hostname) {
 			switch name := (handlers.Bridge{Node: s.Worker, Name: s.Name}).String(); {
-			case !s.Learning:
+			case !s.Learning, c.unsupported(n.Hostname):
 			case !handlers.InterfacesKnown(c.DB.View, s.Worker):
 				unknown = append(unknown, name)
 			case !c.DB.Policy().Guarded():

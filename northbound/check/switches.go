@@ -23,6 +23,8 @@ func (c *checker) nodes() {
 		subject, st, reason := "node "+n.Hostname, c.DB.NodeState(n.Hostname), c.DB.NodeReason(n.Hostname)
 		switch cure := "mend on the host what is named; kvnet goes on by itself"; {
 		case n.Type != model.NodeWorker && n.Type != model.NodeGateway:
+		case c.unsupported(n.Hostname):
+			c.add(problem, "node", subject, "kvnet cannot serve it: "+reason, "see docs/troubleshooting.md, \"Unsupported hosts\"")
 		case st != model.NodeComplete:
 			c.add(problem, "node", subject, fmt.Sprintf("it is %s: %s", st, cmp.Or(reason, "its bridges are not connected")), cure)
 		case reason != "":
@@ -48,7 +50,7 @@ func (c *checker) switches() {
 	for d, b := range c.bridges {
 		sw, stopOther := c.DB.Switch(d), on(b.Node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", b.Name)
 		switch why := effect.Uncontrolled(sw); {
-		case why == "":
+		case why == "", c.unsupported(b.Node):
 		case sw == nil || !sw.Connected || sw.Silent:
 			c.add(problem, "switch", b.String(), why, on(b.Node, "ovs-vsctl show; ovs-vswitchd has to run, and to reach the OpenFlow port of all servers"))
 		case sw.Foreign:

@@ -13,12 +13,15 @@ import (
 	"kvnet/southbound/trace"
 )
 
-// tunnelKinds are the bytes that a tunnel adds to a VM's packet, and what firewalls see of it.
-var tunnelKinds = map[model.NetworkType]struct {
-	overhead int
-	outer    string
-}{
-	model.NetworkVXLAN: {50, "UDP port 4789"}, model.NetworkGENEVE: {50, "UDP port 6081"}, model.NetworkGRE: {42, "IP protocol 47"},
+// tunnelKinds are the bytes that a tunnel adds to a VM's packet.
+var tunnelKinds = map[model.NetworkType]struct{ overhead int }{model.NetworkVXLAN: {50}, model.NetworkGENEVE: {50}, model.NetworkGRE: {42}}
+
+// outer says what firewalls see of a tunnel.
+func (c *checker) outer(kind model.NetworkType) string {
+	if kind == model.NetworkGRE {
+		return "IP protocol 47"
+	}
+	return fmt.Sprint("UDP port ", c.TunnelPorts.Of(strings.ToLower(string(kind))))
 }
 
 // Lengths of test packets, from their IP header on.
@@ -61,7 +64,7 @@ func (c *checker) tunnels(ctx context.Context) error {
 		case way.length == shortest:
 			if open = arrived; !open {
 				c.add(problem, "tunnel", way.String(), fmt.Sprintf("no %s packet arrives at %s", way.kind, way.to.DataIP),
-					"look at dataIp of both nodes, at the route between them, and whether firewalls allow "+tunnelKinds[way.kind].outer)
+					"look at dataIp of both nodes, at the route between them, and whether firewalls allow "+c.outer(way.kind))
 			} else {
 				working = append(working, way)
 			}

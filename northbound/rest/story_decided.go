@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -211,6 +212,9 @@ func (d *details) node(db state.Snapshot, n *model.Node) {
 		d.add("routers", slices.Sorted(db.RoutersByGateway(n.Hostname))...)
 		d.add("MAC outside", handlers.ExternalMAC(db.View, n).String())
 	}
+	if h := db.Host(n.Hostname); h != nil {
+		d.host(h)
+	}
 	var bridges details
 	for id, b := range handlers.Bridges(db.View) {
 		if b.Node != n.Hostname {
@@ -227,4 +231,30 @@ func (d *details) node(db state.Snapshot, n *model.Node) {
 	}
 	slices.SortFunc(bridges, func(a, b api.Detail) int { return strings.Compare(a.Name, b.Name) })
 	*d = append(*d, bridges...)
+}
+
+// host adds what the node's OVSDB and its agent say.
+func (d *details) host(h *model.Host) {
+	if h.Datapath != "" {
+		d.add("datapath", h.Datapath)
+	}
+	r := &h.Agent
+	if r.Version == "" {
+		return
+	}
+	d.add("agent", r.Version)
+	d.add("agent's problems", r.Problems...)
+	if !r.CertificateExpiry.IsZero() {
+		d.add("certificate valid until", r.CertificateExpiry.Format(time.RFC3339))
+	}
+	d.add("conntrack table", fmt.Sprintf("%d%% full", r.ConntrackPercent))
+	var mtus, devices []string
+	for _, i := range r.MTUs {
+		mtus = append(mtus, fmt.Sprintf("%s (%d)", i.Name, i.MTU))
+	}
+	for _, t := range r.TunnelDevices {
+		devices = append(devices, fmt.Sprintf("%s (UDP port %d)", t.Name, t.UDPPort))
+	}
+	d.add("MTUs", mtus...)
+	d.add("other tunnel devices", devices...)
 }

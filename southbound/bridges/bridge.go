@@ -1,13 +1,17 @@
 package bridges
 
-import "kvnet/model"
+import (
+	"cmp"
+
+	"kvnet/model"
+)
 
 // Bridge is a bridge that must exist.
 type Bridge struct {
 	Name string
 	// DPID is the datapath id. If it is 0, Open vSwitch chooses one.
 	DPID model.DPID
-	// DatapathType is the type that a new bridge gets. One that exists keeps its own.
+	// DatapathType is the type that is asked for; empty: any that the host has. A bridge that works keeps its own.
 	DatapathType string
 	// Controllers are the addresses of all servers of the cluster, as tcp:192.0.2.1:6653.
 	// A bridge without any is an ordinary learning switch.
@@ -33,6 +37,25 @@ type Port struct {
 	// Protected keeps the bridge from forwarding between this port and any protected port,
 	// itself included, whatever its rules say. It applies to patch ports only.
 	Protected bool
+	// UDPPort is the UDP port of a tunnel; 0: the standard one.
+	UDPPort uint16
+}
+
+// IsTunnel reports whether the port leads to other nodes.
+func (p Port) IsTunnel() bool { return p.Type != "" && p.Type != "patch" }
+
+// UDPPorts are the UDP ports of tunnels. 0 means the standard one.
+type UDPPorts struct{ VXLAN, Geneve uint16 }
+
+// Of returns the UDP port for a type of port, or 0 if that type has none.
+func (u UDPPorts) Of(portType string) uint16 {
+	switch portType {
+	case "vxlan":
+		return cmp.Or(u.VXLAN, 4789)
+	case "geneve":
+		return cmp.Or(u.Geneve, 6081)
+	}
+	return 0
 }
 
 // Options are the options of the port's interface. The rules choose the remote

@@ -14,9 +14,10 @@ import (
 type Settings struct {
 	// Controllers are the addresses of all servers, as tcp:192.0.2.1:6653.
 	Controllers []string
-	// DatapathType is the type of new bridges: "" for the kernel's, "netdev" for that in
-	// userspace.
+	// DatapathType is the type of new bridges: "system" for the kernel's, "netdev" for that in
+	// userspace, "" for any that the host has.
 	DatapathType string
+	TunnelPorts  UDPPorts
 }
 
 // Problem describes a part of the configuration that can't be applied. The rest still
@@ -132,8 +133,8 @@ func (b *builder) add(name string, d model.DPID, who string, controlled bool) *B
 	return bridge
 }
 
-// tunnelPorts gives br-tun a port for each type of tunnel. STT, which few datapaths
-// have, is there only if a network asks for it.
+// tunnelPorts gives br-tun a port for each type of tunnel that a network uses. Another one could take its UDP
+// port from the pod network.
 func (b *builder) tunnelPorts(networks []*model.Network) {
 	if !b.node.DataIP.IsValid() {
 		if len(networks) > 0 {
@@ -141,13 +142,17 @@ func (b *builder) tunnelPorts(networks []*model.Network) {
 		}
 		return
 	}
-	types := []string{"vxlan", "gre", "geneve"}
-	if slices.ContainsFunc(networks, func(n *model.Network) bool { return n.Type == model.NetworkSTT }) {
-		types = append(types, "stt")
-	}
-	for _, t := range types {
-		b.tunnel.Ports = append(b.tunnel.Ports, Port{Name: t, Type: t})
-		b.claim(model.BridgeTunnel, t)
+	for _, t := range []model.NetworkType{model.NetworkVXLAN, model.NetworkGRE, model.NetworkGENEVE, model.NetworkSTT} {
+		name := strings.ToLower(string(t))
+		b.claim(model.BridgeTunnel, name)
+		if !slices.ContainsFunc(networks, func(n *model.Network) bool { return n.Type == t }) {
+			continue
+		}
+		port := Port{Name: name, Type: name}
+		if number := b.settings.TunnelPorts.Of(name); number != (UDPPorts{}).Of(name) {
+			port.UDPPort = number
+		}
+		b.tunnel.Ports = append(b.tunnel.Ports, port)
 	}
 }
 

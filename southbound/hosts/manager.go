@@ -36,8 +36,9 @@ type Config struct {
 	Controllers Controllers
 	// Dial returns the ovsdb.Config.Dial for a node. It may be nil.
 	Dial func(node string) func(context.Context, ovsdb.Remote, ovsdb.Config) (*ovsdb.Session, error)
-	// DatapathType is the type of new bridges: "" for the kernel's.
+	// DatapathType is the type of new bridges: "" for any that a host has.
 	DatapathType string
+	TunnelPorts  bridges.UDPPorts
 	// RefreshAfter is how long after a bridge has connected Open vSwitch reads its
 	// configuration again (3 s): see vswitch.Keeper.Refresh.
 	RefreshAfter time.Duration
@@ -55,10 +56,11 @@ type Manager struct {
 	at       map[netip.Addr]map[string]struct{} // their names by managementIp
 	ids      datapathIDs
 	tunnels  tunnels
-	pending  map[netip.Addr]struct{}  // hosts to be looked at
-	outdated map[string]struct{}      // nodes that other things are known of than the state has
-	refresh  map[netip.Addr]time.Time // see Config.RefreshAfter
-	timer    *time.Timer              // for refresh
+	byType   map[model.NetworkType]int // how many networks there are
+	pending  map[netip.Addr]struct{}   // hosts to be looked at
+	outdated map[string]struct{}       // nodes that other things are known of than the state has
+	refresh  map[netip.Addr]time.Time  // see Config.RefreshAfter
+	timer    *time.Timer               // for refresh
 }
 
 // New makes a Manager. It works while Run runs.
@@ -72,7 +74,7 @@ func New(c Config) *Manager {
 	return &Manager{
 		c: c, reports: newReports(), hosts: map[netip.Addr]*host{}, nodes: map[string]*model.Node{},
 		at: map[netip.Addr]map[string]struct{}{}, ids: newDatapathIDs(), pending: map[netip.Addr]struct{}{},
-		outdated: map[string]struct{}{}, refresh: map[netip.Addr]time.Time{},
+		outdated: map[string]struct{}{}, refresh: map[netip.Addr]time.Time{}, byType: map[model.NetworkType]int{},
 	}
 }
 
@@ -91,6 +93,9 @@ func (m *Manager) Run(ctx context.Context) error {
 				begun = true
 				for n := range snap.Nodes() {
 					m.nodeChanged(snap, n.Hostname)
+				}
+				for n := range snap.Networks() {
+					m.byType[n.Type]++
 				}
 			}
 			m.work(ctx, snap)
@@ -147,6 +152,7 @@ func (m *Manager) changed(snap state.Snapshot, c model.Change) {
 	case model.KindNode:
 		m.nodeChanged(snap, c.Key)
 	case model.KindNetwork:
+		m.countTypes(model.OldNew[*model.Network](c))
 		for _, n := range model.Versions[*model.Network](c) {
 			if n.Type.IsTunnel() {
 				m.tunnelChanged(n)
@@ -166,10 +172,24 @@ func (m *Manager) changed(snap state.Snapshot, c model.Change) {
 	}
 }
 
+// countTypes has all hosts looked at when a type of tunnel gets its first network or loses its last.
+func (m *Manager) countTypes(old, now *model.Network) {
+	if now != nil {
+		if m.byType[now.Type]++; m.byType[now.Type] == 1 && now.Type.IsTunnel() {
+			m.all()
+		}
+	}
+	if old != nil {
+		if m.byType[old.Type]--; m.byType[old.Type] == 0 && old.Type.IsTunnel() {
+			m.all()
+		}
+	}
+}
+
 // tunnelChanged notes which hosts depend on a version of a tunnel network.
 func (m *Manager) tunnelChanged(n *model.Network) {
 	bridge := tenantBridge(n)
-	if n.HasDedicatedBridge() || n.Type == model.NetworkSTT || m.tunnels.dedicated[bridge] {
+	if n.HasDedicatedBridge() || m.tunnels.dedicated[bridge] {
 		m.all()
 		return
 	}
@@ -285,7 +305,7 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		return
 	}
 	m.tunnels.update(snap)
-	want, problems, err := bridges.OfNode(n, m.tunnels.forHost(h.inUse), bridges.Settings{Controllers: controllers, DatapathType: m.c.DatapathType})
+	want, problems, err := bridges.OfNode(n, m.tunnels.forHost(h.inUse), bridges.Settings{Controllers: controllers, DatapathType: m.c.DatapathType, TunnelPorts: m.c.TunnelPorts})
 	if err != nil {
 		h.unmanaged = err.Error()
 		return

@@ -33,15 +33,16 @@ func (m *Manager) observation(name string) (o state.Observation, known bool) {
 		o.Host.Reason = h.unmanaged
 	}
 	o.Host.Managed = r.Connected && o.Host.Reason == ""
+	o.Host.Unsupported, o.Host.Datapath, o.Host.Agent = r.Connected && r.Unsupported, r.Datapath, r.Agent
 	o.Host.Settled = r.Settled && r.Revision == h.revision
 	for _, p := range r.Problems {
-		if tenant(n, p) {
+		if p.Minor || tenant(n, p) {
 			o.Host.OtherFaults = append(o.Host.OtherFaults, p.String())
 		} else {
 			o.Host.Faults = append(o.Host.Faults, p.String())
 		}
 	}
-	o.Host.OtherFaults = append(o.Host.OtherFaults, h.problems...)
+	o.Host.OtherFaults = slices.Concat(o.Host.OtherFaults, h.problems, r.Agent.Problems)
 	for _, i := range r.Interfaces {
 		mac, _ := model.ParseMAC(i.AttachedMAC) // a text that is no address says of no VM
 		o.Interfaces = append(o.Interfaces, model.Interface{

@@ -108,8 +108,6 @@ func TestNetworkWithoutABridgeConcernsOnlyHostsThatDependOnIt(t *testing.T) {
 		m.at[a], m.hosts[a] = map[string]struct{}{name: {}}, &host{node: name, inUse: map[string]bool{"br-int-000002": name == "used"}}
 	}
 	m.nodes["no-data-ip"].DataIP = netip.Addr{}
-	stt := tunnelNetwork("1", false)
-	stt.Type = model.NetworkSTT
 	for name, c := range map[string]struct {
 		network *model.Network
 		hosts   int
@@ -118,7 +116,6 @@ func TestNetworkWithoutABridgeConcernsOnlyHostsThatDependOnIt(t *testing.T) {
 		"a bridge in use":                {tunnelNetwork("2", false), 2},
 		"the segment of another network": {tunnelNetwork("3", false), 3},
 		"a dedicated bridge":             {tunnelNetwork("1", true), 3},
-		"a new tunnel port":              {stt, 3},
 	} {
 		clear(m.pending)
 		if m.tunnelChanged(c.network); len(m.pending) != c.hosts {

@@ -22,6 +22,9 @@
 // datapath id than the wanted one is somebody else's. So what a host has depends on what
 // is wanted now, and not on what was wanted before.
 //
+// Nothing at all is written to a host whose br-int is somebody else's (foreign.go), or that has
+// no datapath for the bridges (datapath.go).
+//
 // # The fence
 //
 // The root row holds the generation of the leader that may write

@@ -24,6 +24,12 @@ type Host struct {
 	// Reason is a sentence for people that says why nothing is written to the host, such
 	// as "ovsdb at 192.0.2.1:6650 refused the connection". It is empty if all is well.
 	Reason string
+	// Unsupported says that Reason is the host itself: it is another controller's, or has no datapath.
+	Unsupported bool
+	// Datapath is the datapath type of the wanted bridges.
+	Datapath string
+	// Agent is what the host's agent reports.
+	Agent model.AgentReport
 	// Revision is the value that Want returned for the bridges that Settled and Problems
 	// refer to.
 	Revision uint64
@@ -118,8 +124,14 @@ func (v *view) defects(want []bridges.Bridge) []Problem {
 			if i == nil {
 				continue
 			}
-			if text := ovsdb.Atom[string](i, "error"); text != "" && !v.hasPeer(i) {
-				out = append(out, newProblem(b.Name, fmt.Sprintf("port %s: %s", p.Name, text)))
+			text := ovsdb.Atom[string](i, "error")
+			if p.IsTunnel() {
+				text = v.tunnelDefect(p, i)
+			}
+			if text != "" && !v.hasPeer(i) {
+				problem := newProblem(b.Name, fmt.Sprintf("port %s: %s", p.Name, text))
+				problem.Minor = p.IsTunnel()
+				out = append(out, problem)
 			}
 		}
 	}

@@ -50,6 +50,8 @@ type Keeper struct {
 	refused map[string]*refusal // by bridge
 	pace    pace
 	behind  time.Time // since when ovs-vswitchd hasn't done what the database says
+	// firstApplied is cur_cfg at the beginning of the session; nil before it is read.
+	firstApplied *int64
 }
 
 // wanted is what Want said last; its revision is 0 before.
@@ -155,6 +157,7 @@ func (k *Keeper) session(ctx context.Context) (lasted bool, err error) {
 		return false, err
 	}
 	k.log.Debug("the database of a host is connected")
+	k.firstApplied = nil
 	for {
 		again, err := k.reconcile(ctx, s, replica)
 		if err != nil {

@@ -77,7 +77,7 @@ func TestWhatIsRemovedByHandComesBack(t *testing.T) {
 		{"del-br", "br-int-0003e8"},
 		{"del-br", "br-lan"},
 		{"del-port", "i-to-t-0003e8"},
-		{"del-port", "br-tun", "geneve"},
+		{"del-port", "br-tun", "vxlan"},
 		{"del-port", "eth9"},
 		{"del-controller", "br-tun"},
 		{"set-fail-mode", "br-int", "standalone"},

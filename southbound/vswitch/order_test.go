@@ -19,7 +19,7 @@ func randomState(r *rand.Rand) []bridges.Bridge {
 	n := worker()
 	n.Type = []model.NodeType{model.NodeWorker, model.NodeGateway, model.NodeMaster}[r.IntN(3)]
 	if r.IntN(3) == 0 {
-		n.IntegrationBridge = "of:00000000000000a2" // not the one that exists
+		n.TunnelBridge = "of:00000000000000b2"
 	}
 	for _, i := range []model.PhysicalIntf{
 		{Network: "lan", Intf: []string{"eth8", "eth9"}[r.IntN(2)], PhysBridge: "of:00000000000000d1"},

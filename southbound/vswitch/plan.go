@@ -16,12 +16,14 @@ type Problem struct {
 	Bridge string
 	// Text is a sentence for people.
 	Text string
+	// Minor says that the bridge works in spite of it, at least for networks of other types.
+	Minor bool
 }
 
 // newProblem shortens what a host may have made as long as it likes.
 func newProblem(bridge, text string) Problem {
 	const limit = 500
-	return Problem{bridge[:min(len(bridge), limit)], text[:min(len(text), limit)]}
+	return Problem{Bridge: bridge[:min(len(bridge), limit)], Text: text[:min(len(text), limit)]}
 }
 
 // String implements fmt.Stringer.

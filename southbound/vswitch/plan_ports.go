@@ -55,6 +55,7 @@ func (p *planner) port(b bridges.Bridge, port bridges.Port, s *step) any {
 		want[setting("options:"+key)] = ovsdb.Of(value)
 	}
 	row, i := p.ports[port.Name], p.interfaces[port.Name]
+	udpPortSettings(want, port, i)
 	switch {
 	case row == nil && i == nil:
 		return p.newPort(port.Name, want, p.portSettings(port, nil), s)

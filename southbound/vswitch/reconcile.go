@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -21,14 +22,24 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 		k.publish(Host{Connected: true, Reason: "the database is empty: it is not initialized yet"})
 		return 0, nil
 	}
+	applied := ovsdb.Atom[int64](v.root, "cur_cfg")
+	if k.firstApplied == nil {
+		k.firstApplied = &applied
+	}
 	standing, reason := k.fence.standing(v.root)
-	h := Host{Connected: true, Database: string(v.root.ID), Reason: reason, Revision: wanted.revision, Interfaces: v.list()}
+	h := Host{Connected: true, Database: string(v.root.ID), Reason: reason, Revision: wanted.revision, Interfaces: v.list(), Agent: v.agent()}
 	if wanted.revision == 0 || standing == fenceLost || standing == fenceForeign {
 		k.publish(h)
 		return 0, nil
 	}
 	want := wanted.bridges
-	steps, problems := plan(v, k.cfg.Cluster, want)
+	d := datapaths{marker(k.cfg.Cluster), v, applied != *k.firstApplied}
+	steps, problems, ok := planHost(&h, d, want)
+	if !ok {
+		k.publish(h)
+		return 0, nil
+	}
+	refresh = refresh || d.inDoubt(want)
 	steps, refusals, again := k.withoutRefused(steps)
 	h.Problems = sortProblems(append(append(problems, refusals...), v.defects(want)...))
 	if late, left := k.late(v); late {
@@ -37,7 +48,7 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 		again = left
 	}
 	owned := standing == fenceHeld
-	h.Settled = len(steps) == 0 && v.applied() && owned == (len(want) > 0)
+	h.Settled = len(steps) == 0 && v.applied() && !d.inDoubt(want) && owned == (len(want) > 0)
 	k.publish(h)
 
 	if len(steps) == 0 && owned == (len(want) > 0) && (!owned || !refresh) {
@@ -63,6 +74,32 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 		return again, nil // the replica shows by whom
 	}
 	return again, err
+}
+
+// planHost is plan for a host that kvnet can serve, and notes in h what it finds. If ok is false nothing may
+// be written to the host.
+func planHost(h *Host, d datapaths, want []bridges.Bridge) (steps []step, problems []Problem, ok bool) {
+	if len(want) == 0 {
+		steps, problems = plan(d.view, string(d.marker), nil)
+		return steps, problems, true
+	}
+	err := d.foreignOwner(d.marker, want[0])
+	if err == nil {
+		h.Datapath, err = d.choose(want)
+	}
+	if err != nil {
+		h.Reason, h.Unsupported, h.Interfaces = err.Error(), true, nil // none of them is a VM's
+		return nil, nil, false
+	}
+	if text := d.failure(want[0].Name, h.Datapath); text != "" {
+		h.Reason, h.Unsupported = newProblem(want[0].Name, text).String(), true
+	}
+	typed, corrections := d.apply(want, h.Datapath)
+	steps, problems = plan(d.view, string(d.marker), typed)
+	if len(corrections) > 0 {
+		steps = corrections // a bridge has one step at a time; the rest follows with the next comparison
+	}
+	return steps, append(problems, d.problems(want, h.Datapath)...), true
 }
 
 // lateAfter is how long ovs-vswitchd may take before the host counts as stuck.

@@ -21,7 +21,7 @@ const (
 // columns are those that kvnet follows. Counters, which change all the time, are not
 // among them.
 var columns = map[string][]string{
-	tableRoot: {"bridges", "external_ids", "next_cfg", "cur_cfg"},
+	tableRoot: {"bridges", "datapath_types", "external_ids", "next_cfg", "cur_cfg"},
 	tableBridge: {"name", "ports", "controller", "datapath_id", "datapath_type", "fail_mode", "protocols", "mcast_snooping_enable",
 		"other_config", "external_ids"},
 	tablePort:       {"name", "interfaces", "tag", "vlan_mode", "protected", "external_ids"},
@@ -93,7 +93,7 @@ func (v *view) rows(r *ovsdb.Record, column, table string) []*ovsdb.Record {
 
 // datapathType is the type of a bridge's datapath.
 func datapathType(bridge *ovsdb.Record) string {
-	return cmp.Or(ovsdb.Atom[string](bridge, "datapath_type"), "system")
+	return cmp.Or(ovsdb.Atom[string](bridge, "datapath_type"), kernelDatapath)
 }
 
 // datapathID is the datapath id of a bridge: the one that is set, else the one that

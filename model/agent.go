@@ -1,0 +1,42 @@
+package model
+
+import "time"
+
+// AgentReport is what only the agent on a host knows. It is zero for a host without one.
+type AgentReport struct {
+	Version string
+	// Problems are sentences for people.
+	Problems          []string
+	CertificateExpiry time.Time
+	// NoKernelDatapath says that the kernel cannot load the module openvswitch.
+	NoKernelDatapath bool
+	// TunnelDevices are those that do not belong to Open vSwitch.
+	TunnelDevices []TunnelDevice
+	// MTUs are those of the uplinks and of DataInterface, which has the node's dataIp.
+	MTUs          []InterfaceMTU
+	DataInterface string
+	// ConntrackPercent says how full the fullest conntrack table is.
+	ConntrackPercent int
+}
+
+// TunnelDevice is a VXLAN or Geneve device of the kernel.
+type TunnelDevice struct {
+	Name    string
+	UDPPort uint16
+}
+
+// InterfaceMTU is the MTU of a host's interface.
+type InterfaceMTU struct {
+	Name string
+	MTU  int
+}
+
+// MTU returns the MTU of an interface, or 0 if the report does not have it.
+func (r *AgentReport) MTU(name string) int {
+	for _, i := range r.MTUs {
+		if i.Name == name {
+			return i.MTU
+		}
+	}
+	return 0
+}

@@ -1,0 +1,53 @@
+package vswitch
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"kvnet/model"
+)
+
+// Bounds of what is read of an agent's report. A host may write anything there.
+const (
+	maxReportEntries = 16
+	maxReportText    = 500
+)
+
+// agent reads what the host's agent has written into the root row. An entry that is malformed is left out.
+func (v *view) agent() model.AgentReport {
+	key := func(name string) string {
+		text, _ := v.root.Key("external_ids", "kvnet-agent"+name)
+		return text
+	}
+	r := model.AgentReport{
+		Version: clip(key("")), DataInterface: clip(key("-data-interface")), NoKernelDatapath: key("-kernel-datapath") == "false",
+		Problems: entries(key("-problems"), "\n"),
+	}
+	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key("-cert-expiry"))
+	r.ConntrackPercent, _ = strconv.Atoi(key("-conntrack"))
+	for _, entry := range entries(key("-udp-ports"), ",") {
+		text, device, _ := strings.Cut(entry, "=")
+		if port, err := strconv.ParseUint(text, 10, 16); err == nil {
+			r.TunnelDevices = append(r.TunnelDevices, model.TunnelDevice{Name: device, UDPPort: uint16(port)})
+		}
+	}
+	for _, entry := range entries(key("-mtu"), ",") {
+		name, text, _ := strings.Cut(entry, "=")
+		if mtu, err := strconv.Atoi(text); err == nil {
+			r.MTUs = append(r.MTUs, model.InterfaceMTU{Name: name, MTU: mtu})
+		}
+	}
+	return r
+}
+
+func entries(list, separator string) (out []string) {
+	for entry := range strings.SplitSeq(list, separator) {
+		if entry != "" && len(out) < maxReportEntries {
+			out = append(out, clip(entry))
+		}
+	}
+	return out
+}
+
+func clip(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxReportText)], "") }
