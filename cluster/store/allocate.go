@@ -46,32 +46,48 @@ func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		for attempt := 0; ; attempt++ {
-			next, err := complete(s.db.Snapshot().View, w)
-			if err != nil { // the tables may not know yet what was freed
-				if err := s.catchUp(ctx); err != nil {
-					return 0, err
-				}
-				if next, err = complete(s.db.Snapshot().View, w); err != nil {
-					return 0, err
-				}
+		_, rev, err := s.allocate(ctx, w, w.Old, func(p *plan) { p.requireValue(leaderKey, string(mine), notLeader) })
+		return rev, err
+	})
+}
+
+// PutAllocating is Allocate for a client of any server, and also returns the stored object. The values
+// that w.New already has are stored as Put stores them: they need not be free or in a pool.
+func (s *Store) PutAllocating(ctx context.Context, w Write) (stored model.Object, revision int64, err error) {
+	revision, err = s.op(ctx, OpPut, fmt.Sprintf("write %s %q", w.New.Kind(), w.New.Key()), func(ctx context.Context) (rev int64, err error) {
+		stored, rev, err = s.allocate(ctx, w, w.New, func(*plan) {})
+		return rev, err
+	})
+	return stored, revision, err
+}
+
+// allocate completes and stores w.New. The values that trusted has are not checked. guard adds conditions.
+func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, guard func(*plan)) (model.Object, int64, error) {
+	for attempt := 0; ; attempt++ {
+		next, err := complete(s.db.Snapshot().View, Write{Old: trusted, New: w.New})
+		if err != nil { // the tables may not know yet what was freed
+			if err := s.catchUp(ctx); err != nil {
+				return nil, 0, err
 			}
-			p, err := s.planWrites([]Write{{Old: w.Old, New: next}})
-			if err != nil {
-				return 0, err
-			}
-			p.requireValue(leaderKey, string(mine), notLeader)
-			p.requireExclusive(w.Old, next)
-			rev, err := s.commit(ctx, p, clientWrite)
-			var taken *claimedError
-			if !errors.As(err, &taken) {
-				return rev, err
-			}
-			if !s.retry(ctx, err, attempt) {
-				return 0, fmt.Errorf("%w, again and again until the deadline", err)
+			if next, err = complete(s.db.Snapshot().View, Write{Old: trusted, New: w.New}); err != nil {
+				return nil, 0, err
 			}
 		}
-	})
+		p, err := s.planWrites([]Write{{Old: w.Old, New: next}})
+		if err != nil {
+			return nil, 0, err
+		}
+		guard(p)
+		p.requireExclusive(trusted, next)
+		rev, err := s.commit(ctx, p, clientWrite)
+		var taken *claimedError
+		if !errors.As(err, &taken) {
+			return next, rev, err
+		}
+		if !s.retry(ctx, err, attempt) {
+			return nil, 0, fmt.Errorf("%w, again and again until the deadline", err)
+		}
+	}
 }
 
 // requireExclusive demands that no object has a value that next has and old had not.

@@ -82,3 +82,11 @@ func (l lateStore) Linearizable(ctx context.Context) (int64, error) {
 	}
 	return st.Linearizable(ctx)
 }
+
+func (l lateStore) PutAllocating(ctx context.Context, w store.Write) (model.Object, int64, error) {
+	st, err := l.now()
+	if err != nil {
+		return nil, 0, err
+	}
+	return st.PutAllocating(ctx, w)
+}

@@ -35,7 +35,11 @@ func (d *decoder) text(raw json.RawMessage, path string) (string, bool) {
 		d.Add("%s is %s, a text is needed", path, jsonKind(raw))
 		return "", false
 	}
-	return numberText(string(raw)), true
+	s := numberText(string(raw))
+	if s != string(raw) {
+		d.warnings.coerced(path, raw, strconv.Quote(model.Shown(s)))
+	}
+	return s, true
 }
 
 // hasLoneSurrogate reports whether decoding had to replace an escape that is no
@@ -88,8 +92,10 @@ func (d *decoder) integer(raw json.RawMessage, path string) (int32, bool) {
 		}
 		written = strings.TrimSpace(s)
 	case 't':
+		d.warnings.coerced(path, raw, 1)
 		return 1, true
 	case 'f':
+		d.warnings.coerced(path, raw, 0)
 		return 0, true
 	case '{', '[':
 		d.Add("%s is %s, a number is needed", path, jsonKind(raw))
@@ -100,7 +106,7 @@ func (d *decoder) integer(raw json.RawMessage, path string) (int32, bool) {
 		return 0, false
 	}
 	f, err := strconv.ParseFloat(written, 64)
-	f = math.Trunc(f)
+	f, fraction := math.Modf(f)
 	if errors.Is(err, strconv.ErrSyntax) || math.IsNaN(f) {
 		d.Add("%s %q is not a number", path, model.Shown(written))
 		return 0, false
@@ -108,6 +114,9 @@ func (d *decoder) integer(raw json.RawMessage, path string) (int32, bool) {
 	if f < math.MinInt32 || f > math.MaxInt32 {
 		d.Add("%s %s is out of range: it must fit in 32 bits", path, model.Shown(written))
 		return 0, false
+	}
+	if fraction != 0 {
+		d.warnings.coerced(path, raw, int32(f))
 	}
 	return int32(f), true
 }
@@ -136,5 +145,8 @@ func (d *decoder) boolean(raw json.RawMessage, path string) (value, ok bool) {
 		return false, false
 	}
 	f, err := strconv.ParseFloat(string(raw), 64)
+	if f != 0 && f != 1 {
+		d.warnings.coerced(path, raw, true)
+	}
 	return f != 0 || err != nil, true // a number beyond the range of doubles is not zero
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -16,6 +17,7 @@ import (
 // are pointers (nil: absent) or lists, with json tags in ONOS's order.
 type decoder struct {
 	model.Faults
+	warnings warnings
 }
 
 // Body is implemented by the types that a request's body is read into.
@@ -52,35 +54,63 @@ func Decode[T any, E interface {
 	*T
 	Body
 }](body []byte) (E, error) {
-	raw, err := firstValue(body)
-	if err != nil {
-		return nil, err
-	}
-	return decodeRaw[T, E](raw)
+	e, _, err := Read[T, E](body, Options{})
+	return e, err
 }
 
-func decodeRaw[T any, E interface {
+// Options say how Read reads a body.
+type Options struct {
+	// Allocate lets the body leave out the fields that the store can allocate. See Unallocated.
+	Allocate bool
+}
+
+// Read is Decode that also warns of what it ignores or reads as another value. There may be warnings
+// beside an error.
+func Read[T any, E interface {
 	*T
 	Body
-}](raw json.RawMessage) (E, error) {
+}](body []byte, o Options) (_ E, warnings []string, _ error) {
+	raw, err := firstValue(body)
+	if err != nil {
+		return nil, nil, err
+	}
 	var v T
 	e := E(&v)
 	if raw[0] != '{' {
-		return nil, invalid("the body is %s, an object is needed (%s)", jsonKind(raw), e.Entity())
+		return nil, nil, invalid("the body is %s, an object is needed (%s)", jsonKind(raw), e.Entity())
 	}
 	var d decoder
+	if rest := len(bytes.TrimSpace(bytes.TrimPrefix(body, byteOrderMark))) - len(raw); rest > 0 {
+		d.warnings.add("%d bytes after the first JSON object are ignored: send one object in each request", rest)
+	}
 	d.object(raw, reflect.ValueOf(e).Elem(), "")
+	if len(d.Faults) == 0 {
+		d.validate(e, o)
+	}
 	if err := d.Err(); err != nil {
-		return nil, err
+		return nil, d.warnings.all(), err
+	}
+	if w, ok := any(e).(warner); ok {
+		w.warn(&d.warnings)
+	}
+	return e, d.warnings.all(), nil
+}
+
+func (d *decoder) validate(e Body, o Options) {
+	var absent []allocatable
+	if o.Allocate {
+		absent = unallocated(e)
+	}
+	for _, f := range absent {
+		*f.value = &f.placeholder
 	}
 	validateTags(e, &d.Faults)
 	if len(d.Faults) == 0 {
 		e.Check(&d.Faults)
 	}
-	if err := d.Err(); err != nil {
-		return nil, err
+	for _, f := range absent {
+		*f.value = nil
 	}
-	return e, nil
 }
 
 // fieldInfo describes a field of a type for bodies.
@@ -97,6 +127,8 @@ type fieldInfo struct {
 type typeInfo struct {
 	fields []fieldInfo
 	named  map[string]int // name → index of fields
+	// readOnly are the fields of responses that are not read in requests.
+	readOnly []string
 }
 
 var typeInfos sync.Map // reflect.Type → *typeInfo
@@ -109,6 +141,7 @@ func infoOf(t reflect.Type) *typeInfo {
 	for i := range t.NumField() {
 		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
 		if name == "" || name == "-" || t.Field(i).Tag.Get("read") == "-" {
+			info.readOnly = append(info.readOnly, name)
 			continue
 		}
 		info.named[name] = len(info.fields)
@@ -129,10 +162,17 @@ func (d *decoder) object(raw json.RawMessage, v reflect.Value, path string) {
 	// Names are compared exactly; of equal ones the last counts.
 	given := make([]json.RawMessage, len(info.fields))
 	members(raw, func(name string, value json.RawMessage) {
-		if i, ok := info.named[name]; ok {
+		switch i, known := info.named[name]; {
+		case known:
+			if given[i] != nil {
+				d.warnings.add("%s is given twice, and only the last counts", joinPath(path, name))
+			}
 			given[i] = value
-		} else if strict && !isNull(value) && !policy.Ignores(name) {
+		case isNull(value) || slices.Contains(info.readOnly, name):
+		case strict && !policy.Ignores(name):
 			d.Add("%s is unknown; there are %s", joinPath(path, model.Shown(name)), strings.Join(slices.Sorted(maps.Keys(info.named)), ", "))
+		default:
+			d.warnings.unknownField(path, name, info)
 		}
 	})
 	for i, f := range info.fields {

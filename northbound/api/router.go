@@ -89,7 +89,7 @@ func (r *Router) Apply(before model.Object) model.Object {
 		Routes:       modelRoutes(r.Routes),
 	}
 	if len(r.External) == 1 {
-		out.External = &model.External{IPText: *r.External[0].IP, NetworkID: *r.External[0].Network}
+		out.External = &model.External{IPText: text(r.External[0].IP), NetworkID: *r.External[0].Network}
 	}
 	if text(r.Gateway) != "" {
 		out.Gateway = *r.Gateway

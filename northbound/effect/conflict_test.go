@@ -79,7 +79,7 @@ func TestOnlyTheYoungerOfTwoObjectsGetsAWarning(t *testing.T) {
 		"VLAN id":                  {vlanNetwork("z", "7", ""), vlanNetwork("a", "7", ""), "older network z"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			base := []model.Object{vlanNetwork("n", "100", ""), routerAt("base", 99, "172.16.0.99"), c.older}
+			base := []model.Object{vlanNetwork("n", "100", ""), vlanNetwork("ext", "101", ""), routerAt("base", 99, "172.16.0.99"), c.older}
 			expect(t, snapshotOf(t, base...), c.younger, c.want) // the snapshot lags behind the write
 			for _, db := range []state.Snapshot{
 				snapshotOf(t, append(base, c.younger)...),

@@ -14,13 +14,17 @@ const maxWarnings = 8
 // Warnings returns a sentence for each part of an object that has no effect, or that can't be
 // right beside what is stored.
 func Warnings(db state.Snapshot, o model.Object) []string {
+	return bounded(append(warnings(db, o), missingReferences(db, o)...))
+}
+
+func warnings(db state.Snapshot, o model.Object) []string {
 	var out []string
 	if w, ok := o.(model.Warner); ok {
 		out = w.Warnings()
 	}
 	switch x := o.(type) {
 	case *model.Network:
-		out = slices.Concat(out, segmentWarnings(db, x), uplinkWarnings(db, withAge(db, x)))
+		out = slices.Concat(out, mtuWarnings(x), segmentWarnings(db, x), uplinkWarnings(db, withAge(db, x)))
 	case *model.Node:
 		out = slices.Concat(out, unusedUplinks(db, x), networksOnNode(db, x))
 	case *model.Router:
@@ -36,6 +40,10 @@ func Warnings(db state.Snapshot, o model.Object) []string {
 	case *model.FloatingIP:
 		out = append(out, floatingIPWarnings(db, withAge(db, x))...)
 	}
+	return append(out, unusableAddresses(db, o)...)
+}
+
+func bounded(out []string) []string {
 	if more := len(out) - maxWarnings; more > 1 {
 		out = append(out[:maxWarnings], fmt.Sprintf("%d more warnings", more))
 	}
@@ -43,7 +51,7 @@ func Warnings(db state.Snapshot, o model.Object) []string {
 }
 
 // Standing is like Warnings for an object that was written some time ago. The gateway that a router
-// names counts only at the write.
+// names counts only at the write, and what it lacks is reported by the rules that wait for it.
 func Standing(db state.Snapshot, o model.Object) []string {
 	if n, ok := o.(*model.Node); ok { // its networks have their own warnings
 		return append(n.Warnings(), unusedUplinks(db, n)...)
@@ -52,5 +60,5 @@ func Standing(db state.Snapshot, o model.Object) []string {
 		later := *r
 		later.Gateway, o = "", &later
 	}
-	return Warnings(db, o)
+	return bounded(warnings(db, o))
 }

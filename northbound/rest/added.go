@@ -22,7 +22,7 @@ type resource struct {
 	wrapper string // ONOS's key of the list
 	name    string // in sentences
 	keyName string // the field that is the key
-	decode  func(body []byte) (api.Object, error)
+	read    func(body []byte, o api.Options) (api.Object, []string, error)
 	// parseKey makes the store's key from the path's; ok is false if there
 	// can't be such an object. nil: they are equal.
 	parseKey func(string) (key string, ok bool)
@@ -32,23 +32,23 @@ type resource struct {
 var added = []resource{
 	{
 		kind: model.KindRouter, path: networkingPath + "/router", wrapper: "routers", name: "Router", keyName: "name",
-		decode: decodeObject[api.Router],
+		read: readObject[api.Router],
 	},
 	{
 		kind: model.KindFloatingIP, path: networkingPath + "/floating-ip", wrapper: "floating-ips", name: "Floating IP", keyName: "id",
-		decode: decodeObject[api.FloatingIP],
+		read: readObject[api.FloatingIP],
 	},
 	{
 		kind: model.KindLoadBalancer, path: networkingPath + "/loadbalancer", wrapper: "loadBalancers", name: "Load balancer", keyName: "name",
-		decode: decodeObject[api.LoadBalancer],
+		read: readObject[api.LoadBalancer],
 	},
 	{
 		kind: model.KindSecurityGroup, path: networkingPath + "/security-group", wrapper: "security-groups", name: "Security group", keyName: "id",
-		decode: decodeObject[api.SecurityGroup],
+		read: readObject[api.SecurityGroup],
 	},
 	{
 		kind: model.KindPort, path: networkingPath + "/port", wrapper: "ports", name: "Port", keyName: "macAddress",
-		decode: decodeObject[api.Port],
+		read: readObject[api.Port],
 		parseKey: func(s string) (string, bool) {
 			m, err := model.ParseMAC(s)
 			return m.String(), err == nil
@@ -56,20 +56,21 @@ var added = []resource{
 	},
 }
 
-func decodeObject[T any, E interface {
+func readObject[T any, E interface {
 	*T
 	api.Object
-}](body []byte) (api.Object, error) {
-	return api.Decode[T, E](body)
+}](body []byte, o api.Options) (api.Object, []string, error) {
+	return api.Read[T, E](body, o)
 }
 
 // decodeUpdate reads the body of a PUT. check completes its validation against the stored object.
-func (r *resource) decodeUpdate(body []byte) (o api.Object, check func(stored model.Object) error, err error) {
+func (r *resource) decodeUpdate(c *gin.Context) (o api.Object, check func(stored model.Object) error, err error) {
 	if r.kind != model.KindSecurityGroup {
-		o, err = r.decode(body)
+		o, err = decodeWith(c, r.read)
 		return o, func(model.Object) error { return nil }, err
 	}
-	g, err := api.DecodeSecurityGroupUpdate(body)
+	g, warnings, err := api.ReadSecurityGroupUpdate(bodyOf(c))
+	warnAll(c, warnings)
 	return g, func(stored model.Object) error {
 		if err := g.CheckUpdate(api.SecurityGroupOf(stored.(*model.SecurityGroup))); err != nil {
 			return asAPIError(err)
@@ -131,7 +132,7 @@ func (s *Server) getAdded(c *gin.Context, r *resource) error {
 }
 
 func (s *Server) createAdded(c *gin.Context, r *resource) error {
-	o, err := r.decode(bodyOf(c))
+	o, err := decodeWith(c, r.read)
 	if err != nil {
 		return err
 	}
@@ -142,7 +143,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 	if err := s.checkRoutes(obj, nil); err != nil {
 		return err
 	}
-	rev, err := s.store.Create(ctx, obj)
+	obj, rev, err := s.create(ctx, o, obj)
 	if errors.Is(err, store.ErrExists) {
 		return refuse(http.StatusConflict, "%s already exists", model.Shown(o.Key()))
 	} else if err != nil {
@@ -182,7 +183,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	if err != nil {
 		return err
 	}
-	o, check, err := r.decodeUpdate(bodyOf(c))
+	o, check, err := r.decodeUpdate(c)
 	if err != nil {
 		return err
 	}
@@ -191,10 +192,12 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	var obj model.Object
-	rev, err := s.store.Update(ctx, r.kind, key, func(old model.Object) (model.Object, error) {
-		obj = o.Apply(old)
-		return obj, cmp.Or(check(old), s.checkRoutes(obj, old))
+	var takeover string
+	obj, rev, err := s.update(ctx, r.kind, o, func(next, old model.Object) error {
+		if p, ok := o.(*api.Port); ok {
+			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
+		}
+		return cmp.Or(check(old), s.checkRoutes(next, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return r.absent(key)
@@ -202,7 +205,14 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOf(c, o.Apply(nil))
+	if takeover != "" {
+		warn(c, takeover)
+	}
+	if api.Unallocated(o) != nil {
+		s.warnOf(c, obj)
+	} else {
+		s.warnOf(c, o.Apply(nil))
+	}
 	return s.answerWrite(c, http.StatusOK, obj)
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
-	"kvnet/northbound/api"
 )
 
 // Adopter takes over what a former controller has left on the switches.
@@ -96,7 +95,7 @@ func (a *adoptJSON) request(f *model.Faults) (r AdoptRequest) {
 // @x-added     true
 // @Router      /kvnet/v1/adopt [post]
 func (s *Server) adopt(c *gin.Context) error {
-	a, err := api.Decode[adoptJSON](bodyOf(c))
+	a, err := decodeBody[adoptJSON](c)
 	if err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ var errAPIConfigUnique = badRequest("KubeVirt API config should be unique: there
 // @Failure     409,507
 // @Router      /onos/kubevirtnode/api-config [post]
 func (s *Server) createAPIConfig(c *gin.Context) error {
-	body, err := api.Decode[api.APIConfig](bodyOf(c))
+	body, err := decodeBody[api.APIConfig](c)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ package rest
 // @Accept      json
 // @Produce     json
 // @Param       router body api.Router true "the router"
+// @Param       allocate query bool false "with true, the server allocates mac or external.ip if the body leaves it out"
 // @Success     201 "the router is stored"
 // @Failure     409 "there is a router of this name, or others kept changing the same objects"
 // @Failure     507
@@ -41,6 +42,7 @@ package rest
 // @Produce     json
 // @Param       key path string true "name of the router" extensions(x-example=edge)
 // @Param       router body api.Router true "the router"
+// @Param       allocate query bool false "with true, the server allocates mac or external.ip if the body leaves it out"
 // @Success     200 "the router is replaced"
 // @Failure     404,409,507
 // @x-added     true
@@ -70,6 +72,7 @@ package rest
 // @Accept      json
 // @Produce     json
 // @Param       floatingIp body api.FloatingIP true "the floating IP"
+// @Param       allocate query bool false "with true, the server allocates floatingIp if the body leaves it out"
 // @Success     201 "the floating IP is stored"
 // @Failure     409 "there is a floating IP of this id, or others kept changing the same objects"
 // @Failure     507
@@ -94,6 +97,7 @@ package rest
 // @Produce     json
 // @Param       key path string true "id of the floating IP" extensions(x-example=fip-1)
 // @Param       floatingIp body api.FloatingIP true "the floating IP"
+// @Param       allocate query bool false "with true, the server allocates floatingIp if the body leaves it out"
 // @Success     200 "the floating IP is replaced"
 // @Failure     404,409,507
 // @x-added     true
@@ -122,6 +126,7 @@ package rest
 // @Accept      json
 // @Produce     json
 // @Param       loadbalancer body api.LoadBalancer true "the load balancer"
+// @Param       allocate query bool false "with true, the server allocates vip if the body leaves it out"
 // @Success     201 "the load balancer is stored"
 // @Failure     409 "there is a load balancer of this name, or others kept changing the same objects"
 // @Failure     507
@@ -146,6 +151,7 @@ package rest
 // @Produce     json
 // @Param       key path string true "name of the load balancer" extensions(x-example=web)
 // @Param       loadbalancer body api.LoadBalancer true "the load balancer"
+// @Param       allocate query bool false "with true, the server allocates vip if the body leaves it out"
 // @Success     200 "the load balancer is replaced"
 // @Failure     404,409,507
 // @x-added     true

@@ -41,9 +41,9 @@ func seeds(f *testing.F, entity, format string) {
 
 // roundTrip checks the law of all codecs: any bytes are read or refused, and what
 // is read, written and read again is the same.
-func roundTrip(t *testing.T, body []byte, decode func([]byte) (api.Object, error), encode func(state.Snapshot, model.Object) any) {
+func roundTrip(t *testing.T, body []byte, read func([]byte, api.Options) (api.Object, []string, error), encode func(state.Snapshot, model.Object) any) {
 	t.Helper()
-	first, err := decode(body)
+	first, _, err := read(body, api.Options{})
 	if err != nil {
 		if e := asAPIError(err); e.code != 400 || e.message == "" {
 			t.Fatalf("refused with %d %q", e.code, e.message)
@@ -59,7 +59,7 @@ func roundTrip(t *testing.T, body []byte, decode func([]byte) (api.Object, error
 	if err != nil {
 		t.Fatalf("encode: %v", err)
 	}
-	second, err := decode(written)
+	second, _, err := read(written, api.Options{})
 	if err != nil {
 		t.Fatalf("own output %s is refused: %v", written, err)
 	}
@@ -72,7 +72,9 @@ func fuzzAdded(f *testing.F, kind model.Kind, entity string) {
 	for _, r := range added {
 		if r.kind == kind {
 			seeds(f, entity, "%s")
-			f.Fuzz(func(t *testing.T, body []byte) { roundTrip(t, body, r.decode, view.Object) })
+			f.Fuzz(func(t *testing.T, body []byte) {
+				roundTrip(t, body, r.read, view.Object)
+			})
 			return
 		}
 	}
@@ -88,7 +90,7 @@ func FuzzPort(f *testing.F)          { fuzzAdded(f, model.KindPort, "port") }
 func FuzzNetwork(f *testing.F) {
 	seeds(f, "network", "%s")
 	f.Fuzz(func(t *testing.T, body []byte) {
-		roundTrip(t, body, decodeObject[api.Network], func(_ state.Snapshot, o model.Object) any {
+		roundTrip(t, body, readObject[api.Network], func(_ state.Snapshot, o model.Object) any {
 			return api.NetworkOf(o.(*model.Network))
 		})
 	})
@@ -97,7 +99,7 @@ func FuzzNetwork(f *testing.F) {
 func FuzzAPIConfig(f *testing.F) {
 	seeds(f, "apiconfig", "%s")
 	f.Fuzz(func(t *testing.T, body []byte) {
-		roundTrip(t, body, decodeObject[api.APIConfig], func(_ state.Snapshot, o model.Object) any {
+		roundTrip(t, body, readObject[api.APIConfig], func(_ state.Snapshot, o model.Object) any {
 			return withSecrets(o.(*model.APIConfig))
 		})
 	})

@@ -11,6 +11,7 @@ import (
 func TestRulesWithoutEffectAreStoredWithAWarning(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
+	l.must(201, "POST", networksPath, networkBody("n"))
 	body := func(rules string) string {
 		return fmt.Sprintf(`{"name":"web","vip":"10.0.0.9","networkId":"n","rules":[%s]}`, rules)
 	}

@@ -98,25 +98,26 @@ func (s *Server) networkExists(c *gin.Context) error {
 // @Accept      json
 // @Produce     json
 // @Param       network body api.Network true "the network"
+// @Param       allocate query bool false "with true, the server allocates segmentId of a tunnel network if the body leaves it out"
 // @Success     201 "the network is stored"
 // @Failure     409,507
 // @Router      /onos/kubevirtnetworking/network [post]
 func (s *Server) createNetwork(c *gin.Context) error {
-	n, err := api.Decode[api.Network](bodyOf(c))
+	n, err := decodeBody[api.Network](c)
 	if err != nil {
 		return err
 	}
 	about(c, n.Key())
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	rev, err := s.store.Create(ctx, n.Apply(nil))
+	stored, rev, err := s.create(ctx, n, n.Apply(nil))
 	if errors.Is(err, store.ErrExists) {
 		return badRequest("%s already exists", model.Shown(n.Key()))
 	} else if err != nil {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOf(c, n.Apply(nil))
+	s.warnOf(c, stored)
 	c.Header("Location", location(c.Request, networksPath, n.Key()))
 	empty(c, http.StatusCreated)
 	return nil
@@ -132,6 +133,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 // @Produce     json
 // @Param       id      path string      true "networkId of the network" extensions(x-example=net-1)
 // @Param       network body api.Network true "the network"
+// @Param       allocate query bool false "with true, the server allocates segmentId of a tunnel network if the body leaves it out"
 // @Success     200 "the network is replaced"
 // @Failure     409,507
 // @Router      /onos/kubevirtnetworking/network/{id} [put]
@@ -140,7 +142,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	if err != nil {
 		return err
 	}
-	n, err := api.Decode[api.Network](bodyOf(c))
+	n, err := decodeBody[api.Network](c)
 	if err != nil {
 		return err
 	}
@@ -149,11 +151,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	var stored model.Object
-	rev, err := s.store.Update(ctx, model.KindNetwork, id, func(old model.Object) (model.Object, error) {
-		stored = n.Apply(old)
-		return stored, nil
-	})
+	stored, rev, err := s.update(ctx, model.KindNetwork, n, func(_, _ model.Object) error { return nil })
 	if errors.Is(err, store.ErrNotFound) {
 		return badRequest("%s does not exist", model.Shown(id))
 	} else if err != nil {

@@ -103,7 +103,7 @@ func (s *Server) nodeState(c *gin.Context) error {
 // @Failure     409,507
 // @Router      /onos/kubevirtnode/node [post]
 func (s *Server) createNodes(c *gin.Context) error {
-	body, err := api.Decode[api.Nodes](bodyOf(c))
+	body, err := decodeBody[api.Nodes](c)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ var errNodeAbsent = errors.New("a node does not exist")
 // @Failure     409,507
 // @Router      /onos/kubevirtnode/node [put]
 func (s *Server) updateNodes(c *gin.Context) error {
-	body, err := api.Decode[api.Nodes](bodyOf(c))
+	body, err := decodeBody[api.Nodes](c)
 	if err != nil {
 		return err
 	}

@@ -43,6 +43,7 @@ func storeFault(err error) error {
 	var taken *store.BridgeTakenError
 	var none *store.NoAddressError
 	var known *apiError
+	var allocation *store.AllocationError
 	var unreadable *store.UnreadableError
 	switch {
 	case err == nil:
@@ -54,6 +55,10 @@ func storeFault(err error) error {
 		return known
 	case errors.As(err, &taken):
 		return badRequest("%s", taken.Error())
+	case errors.As(err, &allocation) && allocation.Exhausted:
+		return refuse(http.StatusConflict, "%s", allocation.Reason)
+	case errors.As(err, &allocation):
+		return badRequest("nothing can be allocated: %s", allocation.Reason)
 	case errors.As(err, &none) && none.Full:
 		return refuse(http.StatusConflict, "ipAddress: %s", none.Error())
 	case errors.As(err, &none):

@@ -1,0 +1,114 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+
+	"kvnet/internal/spelling"
+	"kvnet/model"
+)
+
+// maxWarnings bounds the warnings about one body.
+const maxWarnings = 16
+
+// warnings say what of a body is dropped or read as another value.
+type warnings struct {
+	list    []string
+	omitted int
+}
+
+func (w *warnings) add(format string, args ...any) {
+	if len(w.list) == maxWarnings {
+		w.omitted++
+		return
+	}
+	w.list = append(w.list, fmt.Sprintf(format, args...))
+}
+
+func (w *warnings) all() []string {
+	if w.omitted > 0 {
+		return append(w.list, fmt.Sprintf("%d more warnings about the body", w.omitted))
+	}
+	return w.list
+}
+
+func (w *warnings) unknownField(path, name string, info *typeInfo) {
+	hint := ""
+	if len(w.list) < maxWarnings {
+		hint = spelling.Hint(name, maps.Keys(info.named))
+	}
+	w.add("%s is not a field and is ignored%s", joinPath(path, model.Shown(name)), hint)
+}
+
+func (w *warnings) coerced(path string, raw json.RawMessage, value any) {
+	w.add("%s %s is read as %v", path, model.Shown(string(raw)), value)
+}
+
+// hostBits warns of a prefix that is wider than the address in it suggests.
+func (w *warnings) hostBits(path, text string) {
+	if p, err := netip.ParsePrefix(text); err == nil && p != p.Masked() {
+		w.add("%s %s has host bits and is read as %s; a single address is %s/%d", path, p, p.Masked(), p.Addr(), p.Addr().BitLen())
+	}
+}
+
+// warner is a valid Body of which not everything is stored as it was sent.
+type warner interface{ warn(w *warnings) }
+
+func (n *Network) warn(w *warnings) {
+	if model.NetworkType(*n.Type) == model.NetworkFLAT && text(n.SegmentID) != "" {
+		w.add("segmentId %s is ignored: a FLAT network has none; a tagged network has type VLAN", model.Shown(*n.SegmentID))
+	}
+	for i, r := range n.HostRoutes {
+		w.hostBits(fmt.Sprintf("hostRoutes[%d].destination", i), text(r.Destination))
+	}
+}
+
+func (r *Router) warn(w *warnings) {
+	if r.Peer != nil && r.Peer.IP == nil && r.Peer.MAC != nil {
+		w.add("peerRouter.mac %s is ignored without peerRouter.ip", *r.Peer.MAC)
+	}
+}
+
+func (g *SecurityGroup) warn(w *warnings) {
+	for i, r := range g.Rules {
+		w.hostBits(fmt.Sprintf("rules[%d].remoteIpPrefix", i), text(r.RemoteIPPrefix))
+	}
+}
+
+func (u *securityGroupUpdate) warn(w *warnings) { (*SecurityGroup)(u).warn(w) }
+
+func (l *LoadBalancer) warn(w *warnings) {
+	for i, prefix := range l.SourceRanges {
+		w.hostBits(fmt.Sprintf("sourceRanges[%d]", i), prefix)
+	}
+	type service struct {
+		protocol string
+		min, max int32
+	}
+	first := map[service]int{}
+	for i, r := range l.Rules {
+		if !model.HasPorts(text(r.Protocol)) {
+			if r.PortMin != nil && *r.PortMin != 0 || r.PortMax != nil && *r.PortMax != 0 {
+				w.add("rules[%d].portRangeMin and portRangeMax are ignored: protocol %q has no ports", i, model.Shown(text(r.Protocol)))
+			}
+		} else if r.PortMin != nil && r.PortMax != nil {
+			s := service{*r.Protocol, *r.PortMin, *r.PortMax}
+			if j, again := first[s]; again {
+				w.add("rules[%d] is ignored: rules[%d] has the same protocol and ports", i, j)
+			} else {
+				first[s] = i
+			}
+		}
+	}
+}
+
+// TakeoverWarning says that writing p takes its MAC from the port of another VM. It is empty otherwise.
+func (p *Port) TakeoverWarning(stored *Port) string {
+	if stored == nil || text(stored.VMName) == text(p.VMName) {
+		return ""
+	}
+	return fmt.Sprintf("macAddress %s belongs to VM %q in network %q: that port is replaced, and the VM loses it; give VM %q another MAC unless this is a rename",
+		p.Key(), model.Shown(stored.QualifiedVMName()), model.Shown(text(stored.NetworkID)), model.Shown(text(p.VMName)))
+}
