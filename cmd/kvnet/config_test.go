@@ -107,6 +107,12 @@ func TestWrongSettingsAreNamed(t *testing.T) {
 		{"each type of tunnel has its own UDP port", []string{"--vxlan-port", "6081"}, "--geneve-port"},
 		{"a type of datapath has a name", []string{"--datapath-type", "net dev"}, "--datapath-type"},
 		{"switches know the port", []string{"--openflow-advertise", "a:6653"}, "only the host"},
+		{"the CAs need a key", []string{"--agent-listen", ":8184"}, "--gossip-key-file"},
+		{"agent flags need agents", []string{"--agent-cert-lifetime", "1h"}, "no effect without --agent-listen"},
+		{"a certificate lasts", []string{"--agent-listen", ":8184", "--gossip-key-file", "k", "--agent-cert-lifetime", "1s"}, "--agent-cert-lifetime"},
+		{"an account has a namespace", []string{"--agent-listen", ":8184", "--gossip-key-file", "k", "--agent-service-account", "a"}, "NAMESPACE/NAME"},
+		{"both OVSDB ports can be open", []string{"--agent-listen", ":8184", "--gossip-key-file", "k", "--agent-ovsdb-port", "6650"}, "--agent-ovsdb-port"},
+		{"TLS replaces plaintext", []string{"--plaintext=false"}, "needs --agent-listen"},
 		{"the file is YAML", []string{"--config", file(t, ":\n\t-")}, "read the settings"},
 	}
 	for _, c := range cases {

@@ -81,6 +81,7 @@ func wrongValue(fl *pflag.Flag, value string) string {
 	kinds := map[string]string{
 		"bool":     "neither true nor false",
 		"duration": "not a duration such as 30s or 5m",
+		"limit":    "neither a number nor a percentage such as 20%",
 		"int":      "not a whole number",
 		"uint16":   "not a whole number from 0 to 65535",
 	}

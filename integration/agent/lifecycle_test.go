@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
@@ -210,6 +211,7 @@ func TestCredentialsAreValidForOneNodeOnly(t *testing.T) {
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
 
 	expired := s.token(w1, "--ttl=1s")
+	time.Sleep(time.Second)
 	otherKey := filepath.Join(t.TempDir(), "key")
 	s.must(os.WriteFile(otherKey, []byte(strings.Repeat("A", 43)+"="), 0o600))
 	a := s.startAgent(w1, s.token(w1, "--gossip-key-file", otherKey))

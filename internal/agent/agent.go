@@ -3,8 +3,8 @@
 // about the host. It is in neither the data path nor the control path, and undoes nothing when
 // it stops; Cleanup does that.
 //
-// One goroutine talks to the servers (client.go, enrol.go). Another compares the host with
-// what the first has learned, and is the only one that changes the host.
+// One goroutine gets the certificate and the settings from the servers (enrol.go). Another
+// compares the host with them, and is the only one that changes the host.
 package agent
 
 import (
@@ -99,6 +99,10 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 		return nil
 	})
 	g.Go(func() error {
+		a.sendFailures(ctx)
+		return nil
+	})
+	g.Go(func() error {
 		a.maintainHost(ctx)
 		return nil
 	})
@@ -164,8 +168,11 @@ func (a *agent) checkHost(ctx context.Context) {
 	record(taskFilter, a.installFilter(settings))
 	var conntrackErr, databaseErr error
 	if settings.ManagementIP.IsValid() {
-		conntrackErr = a.limitZones(ctx, settings.Zones)
-		if stateErr == nil { // Open vSwitch needs the files
+		if databaseErr = a.database.checkOwner(ctx); databaseErr == nil {
+			conntrackErr = a.limitZones(ctx, settings.Zones)
+			databaseErr = stateErr // Open vSwitch needs the files
+		}
+		if databaseErr == nil {
 			databaseErr = a.database.configure(ctx, a.state, settings, a.report(creds, settings), a.log)
 		}
 	}

@@ -20,6 +20,7 @@ const (
 	tableManager    = "Manager"
 	tableSSL        = "SSL"
 	tableController = "Controller"
+	tableInterface  = "Interface"
 	externalIDs     = "external_ids"
 
 	// keyCluster marks the rows that the servers manage.
@@ -31,9 +32,14 @@ var monitored = map[string][]string{
 	tableManager:    {"target", externalIDs},
 	tableSSL:        {"private_key", "certificate", "ca_cert", externalIDs},
 	tableController: {"target", "is_connected", externalIDs},
+	tableInterface:  {"name"},
 }
 
-var errNoOVS = errors.New("it is not running")
+// Errors about a host that kvnet cannot serve.
+var (
+	errNoOVS    = errors.New("it is not running")
+	errOtherCNI = errors.New("it belongs to another CNI and is left alone")
+)
 
 // database is the connection to the host's OVSDB.
 type database struct {
@@ -83,6 +89,24 @@ func (d *database) close() {
 		d.session.Close()
 		d.session = nil
 	}
+}
+
+// checkOwner returns an error if another CNI uses Open vSwitch. That would pick up the agent's
+// TLS settings, and has conntrack zones with the same numbers.
+func (d *database) checkOwner(ctx context.Context) error {
+	tables, root, err := d.read(ctx)
+	if err != nil || hasKey(root, keyCluster) {
+		return err
+	}
+	if hasKey(root, "ovn-remote") {
+		return fmt.Errorf("%w: OVN has set external_ids:ovn-remote", errOtherCNI)
+	}
+	for i := range tables.All(tableInterface) {
+		if ovsdb.Atom[string](i, "name") == "antrea-gw0" {
+			return fmt.Errorf("%w: Antrea has the port antrea-gw0", errOtherCNI)
+		}
+	}
+	return nil
 }
 
 // configure points Open vSwitch at the certificate, opens OVSDB over TLS, closes the plaintext

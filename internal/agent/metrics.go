@@ -71,7 +71,8 @@ func (a *agent) serveHTTP(ctx context.Context) error {
 }
 
 // ready returns nil if the host is prepared. Unreachable servers do not change that, and neither
-// does a missing Open vSwitch: one such host would block every rolling update of the agents.
+// does an Open vSwitch that is missing or another CNI's: one such host would
+// block every rolling update of the agents.
 func (a *agent) ready() error {
 	if creds := a.credentials.Load(); creds == nil || time.Now().After(creds.Leaf.NotAfter) {
 		if err := a.status.check(taskCertificate); err != nil {
@@ -79,7 +80,7 @@ func (a *agent) ready() error {
 		}
 		return errors.New("the certificate has expired")
 	}
-	if err := a.status.check(taskState, taskPlugin, taskFilter, taskOVSDB); !errors.Is(err, errNoOVS) {
+	if err := a.status.check(taskState, taskPlugin, taskFilter, taskOVSDB); !errors.Is(err, errNoOVS) && !errors.Is(err, errOtherCNI) {
 		return err
 	}
 	return nil

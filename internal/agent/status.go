@@ -98,6 +98,16 @@ func (s *status) problems() (sentences []string) {
 	return sentences
 }
 
+// failure returns the error of a task's last attempt.
+func (s *status) failure(t task) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.results[t].err; err != nil {
+		return describe(t, err)
+	}
+	return nil
+}
+
 // check returns the first failure among tasks. A task that has not run yet counts as failed.
 func (s *status) check(tasks ...task) error {
 	s.mu.Lock()

@@ -31,9 +31,6 @@ type AgentConfig struct {
 	TLSOnly bool
 }
 
-// sttPort is the destination port of STT tunnels.
-const sttPort = 7471
-
 // agents is the service for agents with its listeners.
 type agents struct {
 	*service.Service
@@ -50,7 +47,7 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 		DB: s.db, CertLifetime: c.CertLifetime, Logger: s.log, Registry: registry,
 		Settings: protocol.Settings{
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
-			TunnelUDPPorts: []uint16{s.c.TunnelPorts.Of("vxlan"), s.c.TunnelPorts.Of("geneve")}, TunnelTCPPorts: []uint16{sttPort},
+			TunnelUDPPorts: []uint16{s.c.TunnelPorts.Of("vxlan"), s.c.TunnelPorts.Of("geneve")},
 		},
 	}
 	if config.Authority, err = pki.NewAuthority(key); err != nil {
@@ -103,8 +100,20 @@ func (s *server) hasUnauthorizedSwitch(node string) bool {
 	return false
 }
 
-// ovsdbDialer returns the ovsdb.Config.Dial for a node; nil if agents are not enabled. The
-// node's bridges get the controllers that fit the way in which its database was reached.
+// inspectionDialer returns the ovsdb.Config.Dial for reading a node's database; nil if agents
+// are not enabled.
+func (s *server) inspectionDialer(node string) func(context.Context, ovsdb.Remote, ovsdb.Config) (*ovsdb.Session, error) {
+	if s.agents == nil {
+		return nil
+	}
+	return func(ctx context.Context, remote ovsdb.Remote, cfg ovsdb.Config) (*ovsdb.Session, error) {
+		session, _, err := s.agents.DialOVSDB(ctx, node, remote, cfg)
+		return session, err
+	}
+}
+
+// ovsdbDialer is inspectionDialer for managing a node. Its bridges get the controllers that fit
+// the way in which its database was reached.
 func (s *server) ovsdbDialer(node string) func(context.Context, ovsdb.Remote, ovsdb.Config) (*ovsdb.Session, error) {
 	if s.agents == nil {
 		return nil

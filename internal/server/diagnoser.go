@@ -74,5 +74,5 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 
 func (d diagnoser) inventory(ctx context.Context, n *model.Node) (vswitch.Inventory, error) {
 	remote := hosts.Remote(n.ManagementIP, d.s.c.OVSDBPort, d.s.ovsdbTLS != nil)
-	return vswitch.Inspect(ctx, remote, ovsdb.Config{TLS: d.s.ovsdbTLS, Dial: d.s.ovsdbDialer(n.Hostname), CallTimeout: 3 * time.Second})
+	return vswitch.Inspect(ctx, remote, ovsdb.Config{TLS: d.s.ovsdbTLS, Dial: d.s.inspectionDialer(n.Hostname), CallTimeout: 3 * time.Second})
 }

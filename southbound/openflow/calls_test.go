@@ -29,7 +29,7 @@ func TestNothingIsKeptOfRequestsWithoutAnAnswer(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{}, 2)
 	sw := oftest.New(1, "p1")
-	go func() { srv.serve(ctx, ours); done <- struct{}{} }()
+	go func() { srv.serve(ctx, ours, nil); done <- struct{}{} }()
 	go func() { _ = sw.Serve(theirs); done <- struct{}{} }()
 	s := <-up
 

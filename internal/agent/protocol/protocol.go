@@ -20,6 +20,13 @@ const (
 	SettingsPath = "/v1/settings"
 	// MaxWait bounds the wait for changed settings.
 	MaxWait = 25 * time.Second
+
+	// FailurePath takes a PUT of a sentence that says why the agent has not opened OVSDB, where
+	// it would report anything else. The agent sends it to all servers every FailureInterval,
+	// because it does not know the leader.
+	FailurePath = "/v1/failure"
+	// FailureInterval is the time between two such requests.
+	FailureInterval = 10 * time.Second
 )
 
 // CertificateRequest asks for a certificate. The credentials decide for which node.

@@ -25,6 +25,14 @@ const (
 // plaintext is off. A session with fallback is closed when an agent appears, so that the caller
 // dials again.
 func (s *Service) DialOVSDB(ctx context.Context, node string, fallback ovsdb.Remote, cfg ovsdb.Config) (session *ovsdb.Session, hasAgent bool, err error) {
+	session, hasAgent, err = s.dialOVSDB(ctx, node, fallback, cfg)
+	if cause := s.failures.of(node); err != nil && cause != "" {
+		err = errors.New(cause)
+	}
+	return session, hasAgent, err
+}
+
+func (s *Service) dialOVSDB(ctx context.Context, node string, fallback ovsdb.Remote, cfg ovsdb.Config) (session *ovsdb.Session, hasAgent bool, err error) {
 	host, _, err := net.SplitHostPort(fallback.Address)
 	if err != nil {
 		return nil, false, err

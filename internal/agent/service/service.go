@@ -32,7 +32,7 @@ type Config struct {
 	DB           *state.DB
 	Authority    *pki.Authority
 	CertLifetime time.Duration
-	// Settings holds the ports. The service adds what comes from DB.
+	// Settings holds the ports that flags set. The service adds what comes from DB.
 	Settings protocol.Settings
 	// Kubernetes is nil if only join tokens are accepted.
 	Kubernetes *Kubernetes
@@ -59,6 +59,7 @@ type Service struct {
 	reviewing sync.Map
 	shared    atomic.Pointer[sharedSettings] // nil until the state is loaded
 	tenants   tenantBridges
+	failures  failures
 }
 
 // New returns a Service with a new server certificate.
@@ -85,6 +86,7 @@ func (s *Service) Serve(ctx context.Context, ln net.Listener) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+protocol.CertificatePath, s.serveCertificate)
 	mux.HandleFunc("GET "+protocol.SettingsPath, s.serveSettings)
+	mux.HandleFunc("PUT "+protocol.FailurePath, s.serveFailure)
 	server := &http.Server{
 		Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 2 * protocol.MaxWait, WriteTimeout: 2 * protocol.MaxWait,
@@ -144,6 +146,18 @@ func (e *statusError) write(w http.ResponseWriter) { http.Error(w, e.Error(), e.
 func forbidden(err error) *statusError { return &statusError{http.StatusForbidden, err} }
 
 var errNotLoaded = &statusError{http.StatusServiceUnavailable, errors.New("the server has not loaded its state yet")}
+
+// verifyClient returns the identity in a request's certificate, which must not have expired.
+func (s *Service) verifyClient(r *http.Request) (pki.Identity, *statusError) {
+	if len(r.TLS.PeerCertificates) == 0 {
+		return pki.Identity{}, forbidden(errors.New("the request has no certificate"))
+	}
+	id, err := s.c.Authority.VerifyNode(r.TLS.PeerCertificates[0], time.Now())
+	if err != nil {
+		return id, forbidden(err)
+	}
+	return id, nil
+}
 
 // checkNodeObject refuses a certificate from a join token after its node was deleted.
 func checkNodeObject(snap state.Snapshot, id pki.Identity) *statusError {

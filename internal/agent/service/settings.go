@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -19,6 +18,8 @@ import (
 
 // batchDelay combines a burst of changes into one update of all agents.
 const batchDelay = 250 * time.Millisecond
+
+const sttPort = 7471
 
 // sharedSettings are the settings that all nodes have in common.
 type sharedSettings struct {
@@ -58,7 +59,7 @@ func affectsSettings(c model.Change) bool {
 	case model.KindRouterStatus:
 		old, now := model.OldNew[*model.RouterStatus](c)
 		return old == nil || now == nil || old.Zone != now.Zone
-	case model.KindNode, model.KindNetworkStatus:
+	case model.KindNode, model.KindNetwork, model.KindNetworkStatus:
 		return true
 	default:
 		return false
@@ -89,17 +90,19 @@ func (s *Service) sharedOf(snap state.Snapshot) protocol.Settings {
 	slices.Sort(zones)
 	settings := s.c.Settings
 	settings.NodeAddresses, settings.Zones = slices.Compact(addresses), slices.Compact(zones)
+	// Masquerading may choose STT's port for an ordinary connection, so it is filtered only when in use.
+	for n := range snap.Networks() {
+		if n.Type == model.NetworkSTT {
+			settings.TunnelTCPPorts = []uint16{sttPort}
+		}
+	}
 	return settings
 }
 
 func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
-	if len(r.TLS.PeerCertificates) == 0 {
-		forbidden(errors.New("the request has no certificate")).write(w)
-		return
-	}
-	id, err := s.c.Authority.VerifyNode(r.TLS.PeerCertificates[0], time.Now())
-	if err != nil {
-		forbidden(err).write(w)
+	id, refusal := s.verifyClient(r)
+	if refusal != nil {
+		refusal.write(w)
 		return
 	}
 	timeout := time.After(protocol.MaxWait)

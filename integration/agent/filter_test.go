@@ -1,0 +1,175 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/internal/agent/filter"
+)
+
+// network is a pod behind node a, which has a link to node b. Addresses end in the node's number.
+type network struct {
+	t         *testing.T
+	ctx       context.Context
+	pod, a, b *netns.NS
+}
+
+func (n network) must(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n network) shell(ns *netns.NS, script string) {
+	n.t.Helper()
+	if out, err := ns.Command(n.ctx, "sh", "-ec", script).CombinedOutput(); err != nil {
+		n.t.Fatalf("%s: %v: %s", script, err, out)
+	}
+}
+
+func newNetwork(t *testing.T) network {
+	harness.NeedRoot(t)
+	l, n := harness.Lab(t), network{t: t, ctx: harness.Context(t, 5*time.Minute)}
+	for name, ns := range map[string]**netns.NS{"pod": &n.pod, "a": &n.a, "b": &n.b} {
+		var err error
+		*ns, err = l.AddNamespace(n.ctx, name)
+		n.must(err)
+	}
+	n.must(lab.Veth(n.ctx, n.pod, "eth0", n.a, "pod0"))
+	n.must(lab.Veth(n.ctx, n.a, "eth0", n.b, "eth0"))
+	const noChecks = "for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$f; done\n"
+	n.shell(n.pod, `ip address add 10.244.0.2/24 dev eth0; ip address add 10.0.0.3/32 dev lo; ip route add default via 10.244.0.1`)
+	n.shell(n.a, noChecks+`ip address add 10.244.0.1/24 dev pod0; ip address add 10.0.0.1/24 dev eth0
+		echo 1 >/proc/sys/net/ipv4/ip_forward
+		nft add table ip pods
+		nft add chain ip pods out '{ type nat hook postrouting priority srcnat; }'
+		nft add rule ip pods out ip saddr 10.244.0.0/24 masquerade`)
+	n.shell(n.b, noChecks+`ip address add 10.0.0.2/24 dev eth0; ip address add 10.0.0.4/24 dev eth0; ip address add 10.0.0.200/32 dev eth0
+		nft add table ip services
+		nft add chain ip services in '{ type nat hook prerouting priority dstnat; }'
+		nft add rule ip services in udp dport 30000 dnat to 10.0.0.2:4790`)
+	return n
+}
+
+// path is a packet's way. An empty source is chosen by the kernel.
+type path struct {
+	from, to                      *netns.NS
+	protocol, source, destination string
+	listen                        string // the port at which it arrives
+}
+
+// arrives sends a packet, and then a marker to a port that is no tunnel's, on the same way.
+func (n network) arrives(p path) bool {
+	n.t.Helper()
+	host, _, _ := strings.Cut(p.destination, ":")
+	listen := func(protocol, address string) (conn net.PacketConn) {
+		n.must(p.to.Do(func() (err error) {
+			conn, err = net.ListenPacket(protocol, address)
+			return err
+		}))
+		return conn
+	}
+	send := func(protocol, address string) {
+		n.must(p.from.Do(func() error {
+			var dialer net.Dialer
+			if p.source != "" {
+				dialer.LocalAddr = &net.UDPAddr{IP: net.ParseIP(p.source)}
+			}
+			conn, err := dialer.Dial(protocol, address)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			_, err = conn.Write(make([]byte, 16))
+			return err
+		}))
+	}
+	received := func(conn net.PacketConn, wait time.Duration) bool {
+		n.must(conn.SetReadDeadline(time.Now().Add(wait)))
+		_, _, err := conn.ReadFrom(make([]byte, 100))
+		return err == nil
+	}
+	target, marker := listen(p.protocol, p.listen), listen("udp4", ":7")
+	defer target.Close()
+	defer marker.Close()
+	for range 3 {
+		send(p.protocol, p.destination)
+		send("udp4", host+":7")
+		if !received(marker, harness.Timeout) {
+			n.t.Fatalf("the marker to %s did not arrive", host)
+		}
+	}
+	return received(target, 100*time.Millisecond)
+}
+
+func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
+	harness.Long(t)
+	n := newNetwork(t)
+	cases := []struct {
+		name string
+		path
+		dropped bool
+	}{
+		{"a masqueraded pod to a node", path{n.pod, n.b, "udp4", "", "10.0.0.2:4790", ":4790"}, true},
+		{"the same with GRE", path{n.pod, n.b, "ip4:47", "", "10.0.0.2", ""}, true},
+		{"the same to a virtual IP of the node", path{n.pod, n.b, "udp4", "", "10.0.0.200:4790", ":4790"}, true},
+		{"the same through a node port", path{n.pod, n.b, "udp4", "", "10.0.0.2:30000", ":4790"}, true},
+		{"a pod with a node's address to another node", path{n.pod, n.b, "udp4", "10.0.0.3", "10.0.0.2:4790", ":4790"}, true},
+		{"a pod with a node's address to its own node", path{n.pod, n.a, "udp4", "10.0.0.3", "10.0.0.1:4790", ":4790"}, true},
+		{"a pod to another port", path{n.pod, n.b, "udp4", "", "10.0.0.2:4789", ":4789"}, false},
+		{"a node to a node", path{n.a, n.b, "udp4", "", "10.0.0.2:4790", ":4790"}, false},
+		{"the same with GRE", path{n.a, n.b, "ip4:47", "", "10.0.0.4", ""}, false}, // the pod's NAT entry has 10.0.0.2
+	}
+	for _, c := range cases {
+		if !n.arrives(c.path) {
+			t.Fatalf("%s does not arrive even without the filter", c.name)
+		}
+	}
+	rules := filter.Rules{UDPPorts: []uint16{4790}, TCPPorts: []uint16{7471}, DropDNAT: true, Nodes: []netip.Addr{netip.MustParseAddr("2001:db8::1")}}
+	for i := range 5000 { // a large cluster
+		rules.Nodes = append(rules.Nodes, netip.MustParseAddr(fmt.Sprintf("10.0.%d.%d", i/100, 1+i%100)))
+	}
+	for _, node := range []*netns.NS{n.a, n.b} {
+		n.must(node.Do(func() error { return filter.Apply(rules) }))
+	}
+	for _, c := range cases {
+		if arrives := n.arrives(c.path); arrives == c.dropped {
+			t.Errorf("%s: arrives is %t", c.name, arrives)
+		}
+	}
+
+	// STT looks like TCP.
+	ctx, cancel := context.WithCancel(n.ctx)
+	defer cancel()
+	dropped := func() (packets uint64) {
+		n.must(n.a.Do(func() (err error) {
+			_, packets, err = filter.Status()
+			return err
+		}))
+		return packets
+	}
+	before, done := dropped(), make(chan error, 1)
+	go func() {
+		done <- n.pod.Do(func() error {
+			_, err := new(net.Dialer).DialContext(ctx, "tcp4", "10.0.0.2:7471")
+			return err
+		})
+	}()
+	harness.Eventually(t, harness.Timeout, "the SYN is dropped", func() error {
+		if dropped() == before {
+			return fmt.Errorf("the counter is still %d", before)
+		}
+		return nil
+	})
+	cancel()
+	<-done
+}
