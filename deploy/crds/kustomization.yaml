@@ -1,5 +1,6 @@
 # The definitions of ONOS's kinds. Leave them out if your cluster has some of its own make:
 # kvnet works with those, too, and reports by events alone if they have no status.
+# The files kvnet.io_* are installed by the chart, which also has the plugin and the rights that they need.
 resources:
 - floatingips.yaml
 - loadbalancers.yaml
