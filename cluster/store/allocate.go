@@ -1,7 +1,9 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -36,9 +38,9 @@ type AllocationError struct {
 func (e *AllocationError) Error() string { return e.Reason }
 
 // Allocate is PutUnder for one object, and fills in what the object lacks: the segment id of a tunnel
-// network, the MAC and the external address of a router, the address of a floating IP, or the VIP of a
-// balancer. An address that w.New has and w.Old had not must be a free one of its network's pool. The
-// transaction requires all new values to be unused. w.New is not modified.
+// network, the MAC and the external address of a router, the address of a floating IP, the VIP of a
+// balancer, or the salt of a security group. An address that w.New has and w.Old had not must be a free one
+// of its network's pool. The transaction requires all new values to be unused. w.New is not modified.
 func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
 	doing := fmt.Sprintf("write %s %q under term %d", w.New.Kind(), w.New.Key(), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
@@ -146,6 +148,10 @@ func complete(db state.View, w Write) (model.Object, error) {
 		l := *o
 		l.VIP, err = address(l.NetworkID, l.VIP)
 		return &l, err
+	case *model.SecurityGroup:
+		g := *o
+		g.Salt = cmp.Or(g.Salt, rand.Text())
+		return &g, nil
 	}
 	return w.New, nil
 }

@@ -8,6 +8,7 @@ spec:
   names:
     categories:
       - kvnet
+      - kvnet-team
     kind: FloatingIP
     plural: floatingips
     shortNames:

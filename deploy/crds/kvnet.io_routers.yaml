@@ -8,6 +8,7 @@ spec:
   names:
     categories:
       - kvnet
+      - kvnet-team
     kind: Router
     plural: routers
     shortNames:

@@ -8,6 +8,7 @@ spec:
   names:
     categories:
       - kvnet
+      - kvnet-team
     kind: SecurityGroup
     plural: securitygroups
     shortNames:

@@ -1,4 +1,6 @@
-# All examples work together. Addresses and segment ids are examples, too: change them to yours.
+# New clusters start with provider-network.yaml, team.yaml and team-vms.yaml (docs/teams.md).
+#
+# This file lists the ONOS-style examples, which work together. Change addresses and segment ids to yours.
 # They need a gateway and its interfaces (docs/kubernetes.md).
 resources:
 - outside.yaml

@@ -6,4 +6,6 @@
 // fractions in the place of texts and whole numbers. Unknown fields are kept everywhere:
 // a misspelt field of a security group's rule has to reach kvnet, which refuses it. Without
 // the field, the rule would allow more.
+//
+// teams.yaml has the kinds of kvnet.io, with their schemas.
 package crd

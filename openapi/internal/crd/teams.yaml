@@ -1,6 +1,7 @@
 # The kinds of kvnet.io. `make generate` expands the anchors into deploy/crds.
 shared:
-  names: &names {categories: [kvnet]}
+  # A team cannot list the cluster-scoped kinds of the category kvnet.
+  names: &names {categories: [kvnet, kvnet-team]}
   version: &version {name: v1alpha1, served: true, storage: true, subresources: {status: {}}}
   columns:
   - &ready {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
@@ -130,7 +131,7 @@ shared:
         message: set at most one of cidr, network and securityGroup
 
 kinds:
-- names: {<<: *names, kind: ProviderNetwork, plural: providernetworks, singular: providernetwork, shortNames: [kpnet]}
+- names: {categories: [kvnet], kind: ProviderNetwork, plural: providernetworks, singular: providernetwork, shortNames: [kpnet]}
   scope: Cluster
   versions:
   - <<: *version

@@ -1,0 +1,114 @@
+package team
+
+import (
+	"slices"
+
+	"kvnet/model"
+)
+
+// This file says which translations read an object, so that a change repeats only those. What changes
+// often, a VM or a port, affects only the objects that name or select it.
+
+func (t Translator) refs(namespace string, kinds ...Kind) (out []Ref) {
+	for _, kind := range kinds {
+		for _, o := range t.Cluster.List(kind, namespace) {
+			out = append(out, o.Ref)
+		}
+	}
+	return out
+}
+
+// UsersOfExternal returns the objects of a namespace that may have an external address. The empty namespace
+// stands for all.
+func (t Translator) UsersOfExternal(namespace string) []Ref {
+	return t.refs(namespace, KindRouter, KindFloatingIP, KindService)
+}
+
+// AffectedByObject returns the objects to translate again after the spec of one has changed.
+func (t Translator) AffectedByObject(ref Ref) []Ref {
+	if ref.Kind == KindProviderNetwork || ref.Kind == KindRouter {
+		return append(t.UsersOfExternal(ref.Namespace), ref)
+	}
+	return []Ref{ref}
+}
+
+// AffectedByVM returns the Services that select a VM with these labels.
+func (t Translator) AffectedByVM(namespace string, labels map[string]string) (out []Ref) {
+	for _, o := range t.Cluster.List(KindService, namespace) {
+		if spec := specOf[*ServiceSpec](o); spec != nil && spec.Selects(labels) {
+			out = append(out, o.Ref)
+		}
+	}
+	return out
+}
+
+// AffectedByPort returns the objects that lead to a port. labels are those of its VM.
+func (t Translator) AffectedByPort(p *model.Port, labels map[string]string) []Ref {
+	network, ok := RefOf(Key{model.KindNetwork, p.NetworkID})
+	if !ok || network.Kind != KindNetwork {
+		return nil
+	}
+	out := t.AffectedByVM(network.Namespace, labels)
+	for name := range t.DB.LoadBalancersByMember(p.NetworkID, p.IP) {
+		if ref, ok := RefOf(Key{model.KindLoadBalancer, name}); ok {
+			out = append(out, ref)
+		}
+	}
+	for _, o := range t.Cluster.List(KindFloatingIP, network.Namespace) {
+		if spec := specOf[*FloatingIPSpec](o); spec != nil && (spec.VM == p.VMName || spec.Address == p.IP || p.Allows(spec.Address)) {
+			out = append(out, o.Ref)
+		}
+	}
+	return out
+}
+
+// AffectedByStored returns the objects to translate again after a change of a stored object other than a port.
+func (t Translator) AffectedByStored(c model.Change) []Ref {
+	ref, ok := RefOf(Key{c.Kind, c.Key})
+	if !ok {
+		return nil
+	}
+	out := []Ref{ref}
+	switch c.Kind {
+	case model.KindNetwork, model.KindRouter:
+		if out = append(out, t.UsersOfExternal(ref.Namespace)...); ref.Kind == KindNetwork {
+			out = append(out, t.groupsNaming(ref.Namespace, func(r Rule) bool { return r.Network == ref.Name })...)
+		}
+	case model.KindSecurityGroup:
+		if ref.Kind == KindSecurityGroup {
+			out = append(out, t.groupsNaming(ref.Namespace, func(r Rule) bool { return r.SecurityGroup == ref.Name })...)
+		}
+	case model.KindLoadBalancer:
+		for _, o := range t.Cluster.List(KindFloatingIP, ref.Namespace) {
+			spec := specOf[*FloatingIPSpec](o)
+			if spec != nil && slices.ContainsFunc(model.Versions[*model.LoadBalancer](c), func(lb *model.LoadBalancer) bool { return lb.VIP == spec.Address }) {
+				out = append(out, o.Ref)
+			}
+		}
+	}
+	return out
+}
+
+func (t Translator) groupsNaming(namespace string, names func(Rule) bool) (out []Ref) {
+	for _, o := range t.Cluster.List(KindSecurityGroup, namespace) {
+		if spec := specOf[*SecurityGroupSpec](o); spec != nil && (slices.ContainsFunc(spec.Ingress, names) || slices.ContainsFunc(spec.Egress, names)) {
+			out = append(out, o.Ref)
+		}
+	}
+	return out
+}
+
+// PoolOf returns the network in which a stored object has an address, or "".
+func PoolOf(o model.Object) string {
+	switch o := o.(type) {
+	case *model.Port:
+		return o.NetworkID
+	case *model.Router:
+		return externalOf(o)
+	case *model.FloatingIP:
+		return o.NetworkName
+	case *model.LoadBalancer:
+		return o.NetworkID
+	}
+	return ""
+}

@@ -1,0 +1,136 @@
+package team
+
+import (
+	"net/netip"
+
+	"kvnet/internal/defaults"
+	"kvnet/model"
+)
+
+// target is what a floating IP leads to.
+type target struct {
+	network string
+	address netip.Addr
+	vm      *string // nil for a VIP
+}
+
+func (t Translator) translateFloatingIP(r *Result, o *Object, spec *FloatingIPSpec) {
+	targets, missing := t.targets(o.Namespace, spec)
+	if len(targets) == 0 {
+		r.Problems = append(r.Problems, missing)
+	}
+	t.floatingIP(r, o.Namespace, o.ID(), spec.ExternalAddress, targets)
+}
+
+// targets returns what a FloatingIP may lead to, and what it waits for if there is nothing.
+func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []target, missing *Problem) {
+	network := defaults.ID(namespace, spec.Network)
+	if spec.VM != "" {
+		for _, p := range t.portsOf(namespace, spec.VM) {
+			if spec.Network == "" || p.NetworkID == network {
+				out = append(out, target{p.NetworkID, p.IP, &p.VMName})
+			}
+		}
+		if spec.Network != "" {
+			return out, problem(ReasonWaiting, "waits for VM %s to have an address in Network %s", spec.VM, network)
+		}
+		return out, problem(ReasonWaiting, "waits for VM %s to have an address in a Network of the namespace", spec.VM)
+	}
+	missing = problem(ReasonWaiting, "waits for a VM or Service of the namespace with address %s in Network %s", spec.Address, network)
+	if p := t.DB.PortByAddress(network, spec.Address); p != nil {
+		if p.Origin.Namespace == namespace {
+			out = append(out, target{network, spec.Address, &p.VMName})
+		}
+		return out, missing
+	}
+	for name := range t.DB.LoadBalancersByVIP(spec.Address) {
+		if lb := stored[*model.LoadBalancer](t.DB, name); lb != nil && lb.NetworkID == network {
+			return []target{{network, spec.Address, nil}}, missing
+		}
+	}
+	for p := range t.DB.PortsWithOtherAddresses(network) {
+		if p.Origin.Namespace == namespace && p.Allows(spec.Address) {
+			return []target{{network, spec.Address, &p.VMName}}, missing
+		}
+	}
+	return nil, missing
+}
+
+// portsOf returns the ports of a VM that have an address in a Network of its own namespace.
+func (t Translator) portsOf(namespace, vm string) (out []*model.Port) {
+	for p := range t.DB.PortsByVM(vm) {
+		if p.Origin.Namespace != namespace || !p.IP.IsValid() {
+			continue
+		}
+		if n := stored[*model.Network](t.DB, p.NetworkID); n != nil && n.Origin.Namespace == namespace {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// floatingIP stores a floating IP for one of the targets that is behind a router with an external network.
+// Without one the floating IP leads nowhere, but has its address.
+func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.Addr, targets []target) {
+	old := stored[*model.FloatingIP](t.DB, id)
+	if old == nil {
+		old = &model.FloatingIP{}
+	}
+	next := &model.FloatingIP{ID: id, UseGatewayMAC: true}
+	for _, x := range targets {
+		router := t.routerOf(namespace, x.network, old.RouterName)
+		current := router != nil && router.Name == old.RouterName && x.address == old.FixedIP
+		if t.mayKeep(namespace, externalOf(router)) && (next.RouterName == "" || current) {
+			next.RouterName, next.NetworkName, next.FixedIP, next.VMName = router.Name, externalOf(router), x.address, x.vm
+		}
+	}
+	mayKeep := t.mayKeep(namespace, old.NetworkName)
+	if next.RouterName == "" {
+		if len(targets) > 0 {
+			r.fail(ReasonWaiting, "waits for a Router with an external address to attach Network %s", targets[0].network)
+		}
+		if next.NetworkName = old.NetworkName; !mayKeep {
+			next.NetworkName = t.onlyExternalNetwork(namespace)
+		}
+	}
+	if next.NetworkName == "" {
+		return
+	}
+	if next.NetworkName == old.NetworkName && t.DB.Network(old.NetworkName).Prefix().Contains(old.FloatingIP) {
+		next.FloatingIP = old.FloatingIP
+		r.fallBackTo(new(*next))
+	} else if mayKeep {
+		r.fallBackTo(Detached(old))
+	}
+	if requested.IsValid() {
+		next.FloatingIP = requested
+	}
+	r.store(next)
+}
+
+// Detached returns a copy of a floating IP that keeps its address and leads nowhere.
+func Detached(f *model.FloatingIP) *model.FloatingIP {
+	out := *f
+	out.RouterName, out.VMName, out.FixedIP = "", nil, netip.Addr{}
+	return &out
+}
+
+// mayKeep reports whether a namespace may keep an address that it has in an external network.
+func (t Translator) mayKeep(namespace, network string) bool {
+	provider, _ := RefOf(Key{model.KindNetwork, network})
+	return stored[*model.Network](t.DB, network) != nil && t.access(provider, namespace, forRouters, true) == nil
+}
+
+// onlyExternalNetwork returns the external network of a namespace's routers, if they have exactly one.
+func (t Translator) onlyExternalNetwork(namespace string) (only string) {
+	for _, o := range t.Cluster.List(KindRouter, namespace) {
+		switch id := externalOf(stored[*model.Router](t.DB, o.ID())); {
+		case id == "" || !t.mayKeep(namespace, id):
+		case only != "" && only != id:
+			return ""
+		default:
+			only = id
+		}
+	}
+	return only
+}

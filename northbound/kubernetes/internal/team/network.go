@@ -1,0 +1,90 @@
+package team
+
+import (
+	"kvnet/internal/defaults"
+	"kvnet/model"
+)
+
+// subnet returns the description of the network. It keeps the MTU of old, which may be nil.
+func (s *SubnetSpec) subnet(old *model.Network) defaults.Subnet {
+	out := defaults.Subnet{
+		CIDR: s.CIDR, Gateway: s.Gateway, Pool: s.Pool, MTU: s.MTU, DNSServers: s.DNSServers,
+		DefaultRoute: s.DefaultRoute == nil || *s.DefaultRoute,
+	}
+	if old != nil && out.MTU == 0 {
+		out.MTU = old.MTU
+	}
+	return out
+}
+
+func (t Translator) translateNetwork(r *Result, o *Object) {
+	var n *model.Network
+	var err error
+	old, hasVMs := stored[*model.Network](t.DB, o.ID()), true
+	switch spec := o.Spec.(type) {
+	case *ProviderNetworkSpec:
+		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(old))
+		hasVMs = !spec.External
+	case *NetworkSpec:
+		if n, err = defaults.TunnelNetwork(o.ID(), spec.subnet(old)); err == nil && old != nil {
+			n.SegmentID = old.SegmentID
+		}
+	}
+	if err != nil {
+		r.Keep = true
+		r.fail(ReasonInvalid, "%v", err)
+		return
+	}
+	r.store(n)
+	if hasVMs {
+		ingress, egress := defaults.Groups(n)
+		r.store(ingress)
+		r.store(egress)
+	}
+}
+
+// use is what a namespace wants a network for.
+type use int
+
+const (
+	forVMs use = iota
+	forRouters
+)
+
+// access says why a namespace may not use a network; nil: it may. inUse says that it does so already,
+// which is what counts while the network's object or the namespace is unknown.
+func (t Translator) access(network Ref, namespace string, u use, inUse bool) *Problem {
+	if network.Namespace == namespace {
+		return nil
+	}
+	var selector Selector
+	o := t.Cluster.Get(network)
+	if spec := specOf[*NetworkSpec](o); spec != nil {
+		selector = spec.NamespaceSelector
+	} else if spec := specOf[*ProviderNetworkSpec](o); spec != nil {
+		switch selector = spec.NamespaceSelector; {
+		case spec.External && u == forVMs:
+			return problem(ReasonNotAllowed, "%s is external: it is for routers, not for VMs", network)
+		case !spec.External && u == forRouters:
+			return problem(ReasonNotAllowed, "%s is not external", network)
+		}
+	}
+	labels, known := t.Cluster.NamespaceLabels(namespace)
+	switch unknown := o == nil || o.Err != nil || !known; {
+	case unknown && inUse:
+		return nil
+	case unknown:
+		return problem(ReasonWaiting, "waits for %s", network)
+	case !selector.Matches(labels):
+		return problem(ReasonNotAllowed, "the namespaceSelector of %s does not select namespace %s", network, namespace)
+	}
+	return nil
+}
+
+// String names the object in messages.
+func (r Ref) String() string {
+	if r.Namespace == "" {
+		return string(r.Kind) + " " + r.Name
+	}
+	return string(r.Kind) + " " + r.ID()
+}

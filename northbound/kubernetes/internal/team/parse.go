@@ -1,0 +1,170 @@
+package team
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"kvnet/internal/defaults"
+)
+
+// LoadBalancerClass marks the Services that kvnet serves.
+const LoadBalancerClass = "kvnet.io/lb"
+
+// The annotations of a Service.
+const (
+	networkAnnotation      = "kvnet.io/network"
+	internalAnnotation     = "kvnet.io/internal"
+	sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
+)
+
+// Parse reads the JSON of an object. It returns nil for a Service of another class.
+func Parse(kind Kind, raw []byte) (*Object, error) {
+	var head struct {
+		Metadata metav1.ObjectMeta `json:"metadata"`
+		Spec     json.RawMessage   `json:"spec"`
+	}
+	if err := json.Unmarshal(raw, &head); err != nil {
+		return nil, fmt.Errorf("read a %s: %w", kind, err)
+	}
+	m, spec := &head.Metadata, newSpec(kind)
+	err := json.Unmarshal(head.Spec, spec)
+	if s, ok := spec.(*ServiceSpec); ok {
+		if s.Type != "LoadBalancer" || s.LoadBalancerClass != LoadBalancerClass {
+			return nil, nil
+		}
+		err = cmp.Or(err, s.readAnnotations(m.Annotations))
+	}
+	o := &Object{Ref: Ref{kind, m.Namespace, m.Name}, UID: m.UID, Generation: m.Generation, Created: m.CreationTimestamp}
+	if o.Err = err; err == nil {
+		o.Err = spec.validate()
+	}
+	if o.Err == nil {
+		o.Spec = spec
+	}
+	return o, nil
+}
+
+func newSpec(kind Kind) Spec {
+	switch kind {
+	case KindProviderNetwork:
+		return &ProviderNetworkSpec{}
+	case KindNetwork:
+		return &NetworkSpec{}
+	case KindRouter:
+		return &RouterSpec{}
+	case KindFloatingIP:
+		return &FloatingIPSpec{}
+	case KindSecurityGroup:
+		return &SecurityGroupSpec{}
+	}
+	return &ServiceSpec{}
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (s *Selector) UnmarshalJSON(raw []byte) error {
+	var written *metav1.LabelSelector
+	err := json.Unmarshal(raw, &written)
+	if err == nil {
+		s.compiled, err = metav1.LabelSelectorAsSelector(written)
+	}
+	if err != nil {
+		return fmt.Errorf("label selector: %w", err)
+	}
+	return nil
+}
+
+// Matches reports whether the selector selects an object with these labels.
+func (s Selector) Matches(set map[string]string) bool {
+	return s.compiled != nil && s.compiled.Matches(labels.Set(set))
+}
+
+// The API server checks all of this too, unless a cluster has definitions of its own.
+
+func (s *NetworkSpec) validate() error {
+	_, err := defaults.TunnelNetwork("-", s.subnet(nil))
+	return err
+}
+
+func (s *ProviderNetworkSpec) validate() error {
+	if s.PhysicalNetwork == "" {
+		return errors.New("physicalNetwork is required")
+	}
+	_, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(nil))
+	return err
+}
+
+func (s *RouterSpec) validate() error {
+	r := defaults.Router("-", nil, nil)
+	r.Routes = s.Routes
+	return cmp.Or(localNames("networks", s.Networks...), localNames("external", s.External), faultsOf(r))
+}
+
+func (s *FloatingIPSpec) validate() error {
+	switch {
+	case (s.VM != "") == s.Address.IsValid(), s.Address.IsValid() && s.Network == "":
+		return errors.New("set either vm, or network and address")
+	case s.Address.Is6() || s.ExternalAddress.Is6():
+		return errors.New("address and externalAddress must be IPv4 addresses")
+	}
+	return cmp.Or(localNames("vm", s.VM), localNames("network", s.Network))
+}
+
+func (s *SecurityGroupSpec) validate() error {
+	for direction, rules := range s.directions() {
+		for i, r := range rules {
+			if err := r.validate(); err != nil {
+				return fmt.Errorf("%s[%d]: %w", direction, i, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (r Rule) validate() error {
+	hasPorts := r.Protocol == "TCP" || r.Protocol == "UDP" || r.Protocol == "SCTP"
+	switch {
+	case !hasPorts && r.Protocol != "" && r.Protocol != "ICMP":
+		return errors.New("protocol must be TCP, UDP, SCTP or ICMP")
+	case r.Port != 0 && !hasPorts:
+		return errors.New("port needs the protocol TCP, UDP or SCTP")
+	case r.Port < 0 || max(r.Port, r.EndPort) > 65535 || r.EndPort != 0 && (r.Port == 0 || r.EndPort < r.Port):
+		return errors.New("port and endPort must be a range within 1 to 65535")
+	case r.CIDR.IsValid() && (r.Network != "" || r.SecurityGroup != ""), r.Network != "" && r.SecurityGroup != "":
+		return errors.New("set at most one of cidr, network and securityGroup")
+	case r.CIDR.IsValid() && (!r.CIDR.Addr().Is4() || r.CIDR != r.CIDR.Masked()):
+		return errors.New("cidr must be an IPv4 prefix without host bits")
+	}
+	return cmp.Or(localNames("network", r.Network), localNames("securityGroup", r.SecurityGroup))
+}
+
+func (s *ServiceSpec) validate() error { return localNames("annotation "+networkAnnotation, s.Network) }
+
+func (s *ServiceSpec) readAnnotations(annotations map[string]string) (err error) {
+	s.Network = annotations[networkAnnotation]
+	if text := annotations[sourceRangesAnnotation]; text != "" && len(s.LoadBalancerSourceRanges) == 0 {
+		s.LoadBalancerSourceRanges = strings.Split(text, ",")
+	}
+	if text, ok := annotations[internalAnnotation]; ok {
+		if s.Internal, err = strconv.ParseBool(text); err != nil {
+			return fmt.Errorf("annotation %s must be true or false", internalAnnotation)
+		}
+	}
+	return nil
+}
+
+// localNames refuses names that would form the id of something other than an object of the namespace.
+func localNames(field string, names ...string) error {
+	for _, name := range names {
+		if strings.ContainsAny(name, "/:") {
+			return fmt.Errorf("%s: %q is not a plain name; references stay inside the namespace", field, name)
+		}
+	}
+	return nil
+}

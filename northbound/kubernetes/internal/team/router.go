@@ -1,0 +1,130 @@
+package team
+
+import (
+	"slices"
+	"strings"
+
+	"kvnet/internal/defaults"
+	"kvnet/model"
+	"kvnet/model/decide"
+)
+
+func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {
+	old := stored[*model.Router](t.DB, o.ID())
+	if old == nil {
+		old = &model.Router{}
+	}
+	external := t.externalNetwork(r, o, spec, old)
+	internal := t.internalNetworks(r, o, spec, old, external)
+	build := func(external *model.Network) *model.Router {
+		next := defaults.Router(o.ID(), internal, external)
+		next.MAC, next.Gateway, next.GatewayWrite = old.MAC, old.Gateway, old.GatewayWrite
+		if external != nil && externalOf(old) == external.ID {
+			next.External = old.External
+			if old.Peer != nil && old.Peer.IP == next.Peer.IP {
+				next.Peer = old.Peer
+			}
+		}
+		return next
+	}
+	next := build(external)
+	next.Routes = t.routes(r, spec, next)
+	r.store(next)
+	if external != nil { // its networks reach each other while the pool is empty
+		inside := build(nil)
+		inside.Routes = next.Routes
+		r.fallBackTo(inside)
+	}
+}
+
+// externalOf returns the id of a router's external network. It is empty for a nil router.
+func externalOf(r *model.Router) string {
+	if r == nil || r.External == nil {
+		return ""
+	}
+	return r.External.NetworkID
+}
+
+func (t Translator) externalNetwork(r *Result, o *Object, spec *RouterSpec, old *model.Router) *model.Network {
+	if spec.External == "" {
+		return nil
+	}
+	provider := Ref{Kind: KindProviderNetwork, Name: spec.External}
+	n := stored[*model.Network](t.DB, provider.ID())
+	if n == nil {
+		r.fail(ReasonWaiting, "waits for %s", provider)
+		return nil
+	}
+	if p := t.access(provider, o.Namespace, forRouters, externalOf(old) == n.ID); p != nil {
+		r.Problems = append(r.Problems, p)
+		return nil
+	}
+	return n
+}
+
+// internalNetworks returns the ids of the networks that can be attached. Of two that overlap, the one that
+// is attached already stays.
+func (t Translator) internalNetworks(r *Result, o *Object, spec *RouterSpec, old *model.Router, external *model.Network) (ids []string) {
+	olderRouter := map[string]string{} // by network
+	for _, other := range t.byAge(KindRouter, o.Namespace) {
+		if other.Name == o.Name {
+			break
+		}
+		if s := specOf[*RouterSpec](other); s != nil {
+			for _, name := range s.Networks {
+				olderRouter[name] = other.Name
+			}
+		}
+	}
+	var attached []*model.Network
+	if external != nil {
+		attached = append(attached, external)
+	}
+	for _, present := range []bool{true, false} {
+		for _, name := range spec.Networks {
+			network := Ref{KindNetwork, o.Namespace, name}
+			if slices.Contains(old.Internal, network.ID()) != present || slices.Contains(ids, network.ID()) {
+				continue
+			}
+			n := stored[*model.Network](t.DB, network.ID())
+			if n == nil {
+				r.fail(ReasonWaiting, "waits for %s", network)
+			} else if other := olderRouter[name]; other != "" {
+				r.fail(ReasonConflict, "%s is not attached: it belongs to the older Router %s", network, other)
+			} else if i := slices.IndexFunc(attached, func(a *model.Network) bool { return a.Prefix().Overlaps(n.Prefix()) }); i >= 0 {
+				r.fail(ReasonConflict, "%s is not attached: %s overlaps %s of network %s", network, n.CIDR, attached[i].CIDR, attached[i].ID)
+			} else {
+				attached, ids = append(attached, n), append(ids, n.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// routes returns the static routes that are valid. A next hop must be in one of the router's own networks.
+func (t Translator) routes(r *Result, spec *RouterSpec, router *model.Router) (out []model.Route) {
+	for i, route := range spec.Routes {
+		trial := *router
+		trial.Routes = []model.Route{route}
+		if !slices.ContainsFunc(router.Internal, func(id string) bool { return t.DB.Network(id).Prefix().Contains(route.Nexthop) }) {
+			r.fail(ReasonInvalid, "routes[%d].nexthop %s is in none of the attached networks", i, route.Nexthop)
+		} else if faults := decide.RouteFaults(t.DB, &trial, nil); len(faults) > 0 {
+			r.fail(ReasonInvalid, "routes[%d]%s", i, strings.TrimPrefix(faults[0], "routes[0]"))
+		} else {
+			out = append(out, route)
+		}
+	}
+	return out
+}
+
+// routerOf returns the router of a network in a namespace, or nil. A router whose object is gone counts only
+// if it is the one named current, so that nothing new holds up its deletion.
+func (t Translator) routerOf(namespace, network, current string) *model.Router {
+	for router := range t.DB.RoutersByInternal(network) {
+		ref, _ := RefOf(Key{model.KindRouter, router.Name})
+		if ref.Namespace == namespace && ref.Owns(router) && (router.Name == current || t.Cluster.Get(ref) != nil) {
+			return router
+		}
+	}
+	return nil
+}

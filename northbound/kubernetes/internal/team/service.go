@@ -1,0 +1,224 @@
+package team
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"kvnet/internal/defaults"
+	"kvnet/model"
+)
+
+// maxServicePorts bounds the rules of one Service on its gateway.
+const maxServicePorts = 64
+
+// defaultAffinity is Kubernetes' default for ClientIP affinity, in seconds.
+const defaultAffinity = 3 * 60 * 60
+
+// Selects reports whether the Service selects a VM with these labels.
+func (s *ServiceSpec) Selects(set map[string]string) bool {
+	return len(s.Selector) > 0 && labels.ValidatedSetSelector(s.Selector).Matches(labels.Set(set))
+}
+
+// backend is a port of a VM that a Service selects.
+type backend struct {
+	*model.Port
+	ready bool
+}
+
+func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
+	old := stored[*model.LoadBalancer](t.DB, o.ID())
+	if old == nil {
+		old = &model.LoadBalancer{}
+	}
+	backends := map[string][]backend{} // by network
+	for _, vm := range t.Cluster.VMs(o.Namespace) {
+		if spec.Selects(vm.Labels) {
+			for _, p := range t.portsOf(o.Namespace, vm.Name) {
+				backends[p.NetworkID] = append(backends[p.NetworkID], backend{p, vm.Ready || spec.PublishNotReadyAddresses})
+			}
+		}
+	}
+	network := t.serviceNetwork(r, o, spec, old.NetworkID, backends)
+	r.Internal = spec.Internal || network != nil && t.staysInside(o.Namespace, network.ID)
+	requested := spec.requestedAddress(r)
+	var targets []target
+	if network != nil {
+		lb := spec.balancer(r, o.ID())
+		if lb.NetworkID = network.ID; old.NetworkID == network.ID && network.Prefix().Contains(old.VIP) {
+			lb.VIP = old.VIP
+			targets = []target{{network: network.ID, address: lb.VIP}}
+		}
+		addMembers(r, lb, backends)
+		if r.Internal && requested.IsValid() {
+			if lb.VIP.IsValid() {
+				r.fallBackTo(new(*lb))
+			}
+			lb.VIP = requested
+		}
+		r.store(lb)
+	}
+	if !r.Internal {
+		t.floatingIP(r, o.Namespace, defaults.ServiceAddressID(o.ID()), requested, targets)
+	}
+}
+
+// serviceNetwork returns the network of a Service's VIP, or nil. The current one stays unless the selected
+// VMs are all elsewhere.
+func (t Translator) serviceNetwork(r *Result, o *Object, spec *ServiceSpec, current string, backends map[string][]backend) *model.Network {
+	if spec.Network != "" {
+		ref := Ref{KindNetwork, o.Namespace, spec.Network}
+		n := stored[*model.Network](t.DB, ref.ID())
+		if n == nil {
+			r.fail(ReasonWaiting, "waits for %s", ref)
+		}
+		return n
+	}
+	routed := func(id string) bool { return t.routerOf(o.Namespace, id, "") != nil }
+	var candidates []string
+	if len(backends[current]) > 0 && routed(current) {
+		candidates = append(candidates, current)
+	}
+	withVMs := slices.Sorted(maps.Keys(backends))
+	candidates = append(candidates, slices.DeleteFunc(slices.Clone(withVMs), func(id string) bool { return !routed(id) })...)
+	candidates = append(append(candidates, current), withVMs...)
+	for _, router := range t.byAge(KindRouter, o.Namespace) {
+		if s := specOf[*RouterSpec](router); s != nil {
+			for _, name := range s.Networks {
+				candidates = append(candidates, defaults.ID(o.Namespace, name))
+			}
+		}
+	}
+	for _, id := range candidates {
+		if n := stored[*model.Network](t.DB, id); n != nil && n.Origin.Namespace == o.Namespace {
+			return n
+		}
+	}
+	r.fail(ReasonWaiting, "waits for a Router with a Network")
+	return nil
+}
+
+// staysInside reports whether a network's router asks for no external network.
+func (t Translator) staysInside(namespace, network string) bool {
+	router := t.routerOf(namespace, network, "")
+	if router == nil {
+		return false
+	}
+	ref, _ := RefOf(Key{model.KindRouter, router.Name})
+	spec := specOf[*RouterSpec](t.Cluster.Get(ref))
+	return spec != nil && spec.External == ""
+}
+
+func (s *ServiceSpec) requestedAddress(r *Result) netip.Addr {
+	ip, err := netip.ParseAddr(s.LoadBalancerIP)
+	if s.LoadBalancerIP != "" && (err != nil || !ip.Is4()) {
+		r.warn("loadBalancerIP %q has no effect: it is not an IPv4 address", model.Shown(s.LoadBalancerIP))
+		return netip.Addr{}
+	}
+	return ip
+}
+
+// balancer returns the load balancer of a Service, without network, VIP and members.
+func (s *ServiceSpec) balancer(r *Result, id string) *model.LoadBalancer {
+	lb := &model.LoadBalancer{Name: id, Rules: s.rules(r), SourceRanges: s.sourceRanges(r)}
+	if len(s.LoadBalancerSourceRanges) > 0 && len(lb.SourceRanges) == 0 {
+		lb.Rules = nil // no ranges would admit everybody
+	}
+	if len(lb.Rules) == 0 {
+		r.fail(ReasonInvalid, "no port can be served")
+	}
+	if s.SessionAffinity == "ClientIP" {
+		seconds := cmp.Or(s.SessionAffinityConfig.ClientIP.TimeoutSeconds, defaultAffinity)
+		if lb.SessionAffinity = min(seconds, math.MaxUint16); lb.SessionAffinity != seconds {
+			r.warn("session affinity lasts %d seconds, which is the maximum, instead of %d", lb.SessionAffinity, seconds)
+		}
+	}
+	if len(s.Selector) == 0 {
+		r.warn("a Service without a selector has no members: EndpointSlices are not read")
+	}
+	if slices.Contains(s.IPFamilies, "IPv6") {
+		r.warn("IPv6 is not supported: the Service gets an IPv4 address")
+	}
+	if len(s.ExternalIPs) > 0 {
+		r.warn("kvnet does not serve externalIPs: request an address with loadBalancerIP")
+	}
+	return lb
+}
+
+func (s *ServiceSpec) rules(r *Result) (out []model.LoadBalancerRule) {
+	for i, p := range s.Ports {
+		rule := model.LoadBalancerRule{Protocol: cmp.Or(p.Protocol, model.ProtocolTCP), PortRangeMin: &p.Port, PortRangeMax: &p.Port}
+		switch {
+		case len(out) == maxServicePorts:
+			r.warn("ports[%d] and later ones are not served: a Service may have %d ports", i, maxServicePorts)
+			return out
+		case !model.HasPorts(rule.Protocol):
+			r.warn("port %d is not served: its protocol %s is neither TCP nor UDP", p.Port, rule.Protocol)
+			continue
+		case p.TargetPort.Type == intstr.String:
+			r.warn("port %d is not served: targetPort %q must be a number, because VMs have no named ports", p.Port, p.TargetPort.StrVal)
+			continue
+		case p.TargetPort.IntVal != 0 && p.TargetPort.IntVal != p.Port:
+			rule.TargetPort = &p.TargetPort.IntVal
+		}
+		out = append(out, rule)
+	}
+	return out
+}
+
+func (s *ServiceSpec) sourceRanges(r *Result) (out []netip.Prefix) {
+	for _, text := range s.LoadBalancerSourceRanges {
+		switch p, err := netip.ParsePrefix(strings.TrimSpace(text)); {
+		case len(out) == model.MaxSourceRanges:
+			r.warn("source range %s and later ones admit nobody: a Service may have %d", model.Shown(text), model.MaxSourceRanges)
+			return out
+		case err != nil || !p.Addr().Is4():
+			r.warn("source range %s admits nobody: it is not an IPv4 prefix", model.Shown(text))
+		case !slices.Contains(out, p.Masked()):
+			out = append(out, p.Masked())
+		}
+	}
+	return out
+}
+
+// addMembers adds the ready VMs in the balancer's network, and warns of VMs that will get no connections.
+func addMembers(r *Result, lb *model.LoadBalancer, backends map[string][]backend) {
+	inNetwork := map[string]bool{}
+	var closed, elsewhere []string
+	for _, b := range backends[lb.NetworkID] {
+		if b.ready && !inNetwork[b.VMName] {
+			lb.Members = append(lb.Members, b.IP)
+			if !r.Internal && slices.Contains(b.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
+				closed = append(closed, b.VMName)
+			}
+		}
+		inNetwork[b.VMName] = true
+	}
+	for _, list := range backends {
+		for _, b := range list {
+			if !inNetwork[b.VMName] {
+				elsewhere = append(elsewhere, b.VMName)
+			}
+		}
+	}
+	slices.SortFunc(lb.Members, netip.Addr.Compare)
+	if len(lb.Members) > model.MaxMembers {
+		lb.Members = lb.Members[:model.MaxMembers]
+		r.warn("only %d of the selected VMs are members, which is the maximum", model.MaxMembers)
+	}
+	if len(lb.Members) == 0 {
+		r.fail(ReasonWaiting, "waits for a ready VM that the selector selects in Network %s", lb.NetworkID)
+	}
+	if len(elsewhere) > 0 {
+		r.warn("VM %s is selected, but is not in Network %s; the annotation %s chooses the network", slices.Min(elsewhere), lb.NetworkID, networkAnnotation)
+	}
+	if len(closed) > 0 {
+		r.warn("VM %s accepts connections only from its own network: a SecurityGroup must allow the target ports", slices.Min(closed))
+	}
+}

@@ -1,0 +1,135 @@
+package team
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// Translator translates against one state of the cluster and the store.
+type Translator struct {
+	Cluster Cluster
+	DB      state.View
+}
+
+// The reasons why an object is not ready.
+const (
+	ReasonInvalid            = "Invalid"
+	ReasonConflict           = "Conflict"
+	ReasonNotAllowed         = "NotAllowed"
+	ReasonWaiting            = "Waiting"
+	ReasonPoolExhausted      = "PoolExhausted"
+	ReasonAddressUnavailable = "AddressUnavailable"
+)
+
+// Problem says why an object, or a part of it, does not work.
+type Problem struct{ Reason, Message string }
+
+// Error implements error.
+func (p *Problem) Error() string { return p.Message }
+
+func problem(reason, format string, args ...any) *Problem {
+	return &Problem{reason, fmt.Sprintf(format, args...)}
+}
+
+// Result is the translation of an object.
+type Result struct {
+	// Keep says that what is stored stays as it is.
+	Keep bool
+	// Objects are to be stored. Stored objects with one of the other keys are deleted.
+	Objects map[Key]model.Object
+	// Fallbacks are stored instead while an object cannot get its address.
+	Fallbacks map[Key]model.Object
+	// Problems make the object not ready.
+	Problems []*Problem
+	// Warnings name what has no effect.
+	Warnings []string
+	// Internal says that a Service is published with its VIP.
+	Internal bool
+}
+
+func (r *Result) store(o model.Object) { r.Objects[Key{o.Kind(), o.Key()}] = o }
+
+func (r *Result) fallBackTo(o model.Object) { r.Fallbacks[Key{o.Kind(), o.Key()}] = o }
+
+func (r *Result) fail(reason, format string, args ...any) {
+	r.Problems = append(r.Problems, problem(reason, format, args...))
+}
+
+func (r *Result) warn(format string, args ...any) {
+	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
+}
+
+// Translate returns what must be stored for an object.
+func (t Translator) Translate(o *Object) Result {
+	r := Result{Objects: map[Key]model.Object{}, Fallbacks: map[Key]model.Object{}}
+	for _, key := range o.Keys() {
+		if stored := t.DB.Get(key.Kind, key.ID); stored != nil && !o.Owns(stored) {
+			r.fail(ReasonConflict, "%s %s exists already, and was written through REST or for one of ONOS's kinds", key.Kind, key.ID)
+		}
+	}
+	if o.Err != nil {
+		r.fail(ReasonInvalid, "%v", o.Err)
+	}
+	if r.Keep = len(r.Problems) > 0; r.Keep {
+		return r
+	}
+	switch spec := o.Spec.(type) {
+	case *NetworkSpec, *ProviderNetworkSpec:
+		t.translateNetwork(&r, o)
+	case *RouterSpec:
+		t.translateRouter(&r, o, spec)
+	case *FloatingIPSpec:
+		t.translateFloatingIP(&r, o, spec)
+	case *SecurityGroupSpec:
+		t.translateGroup(&r, o, spec)
+	case *ServiceSpec:
+		t.translateService(&r, o, spec)
+	}
+	for _, objects := range []map[Key]model.Object{r.Objects, r.Fallbacks} {
+		for _, x := range objects {
+			*origin(x) = model.Origin{Kind: o.Kind.Origin(), UID: string(o.UID), Namespace: o.Namespace, Name: o.Name}
+			if g, ok := x.(*model.SecurityGroup); ok {
+				if old := stored[*model.SecurityGroup](t.DB, g.ID); old != nil {
+					g.Salt = old.Salt
+				}
+			}
+		}
+	}
+	return r
+}
+
+// stored returns the object of type T with an id, if it belongs to a translated object.
+func stored[T model.Object](db state.View, id string) (none T) {
+	key := Key{none.Kind(), id}
+	if owner, ok := RefOf(key); ok {
+		if o := db.Get(key.Kind, id); owner.Owns(o) {
+			return o.(T)
+		}
+	}
+	return none
+}
+
+// specOf returns the spec of a valid object, or nil.
+func specOf[T Spec](o *Object) (spec T) {
+	if o != nil {
+		spec, _ = o.Spec.(T)
+	}
+	return spec
+}
+
+// byAge returns the objects of a kind in a namespace, the oldest first.
+func (t Translator) byAge(kind Kind, namespace string) []*Object {
+	return slices.SortedFunc(slices.Values(t.Cluster.List(kind, namespace)), func(a, b *Object) int {
+		return cmp.Or(a.Created.Compare(b.Created.Time), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+func faultsOf(o model.Validator) error {
+	var faults model.Faults
+	o.Validate(&faults)
+	return faults.Err()
+}

@@ -1,0 +1,140 @@
+package team
+
+import (
+	"net/netip"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"kvnet/model"
+)
+
+// The API group and version of the kinds. deploy/crds has their schemas, and describes every field.
+const (
+	Group   = "kvnet.io"
+	Version = "v1alpha1"
+)
+
+// Object is an object of one of the kinds that are translated.
+type Object struct {
+	Ref
+	UID        types.UID
+	Generation int64
+	Created    metav1.Time
+	// Spec is a pointer to the kind's spec type. It is nil if Err is set.
+	Spec Spec
+	// Err says why the object is invalid.
+	Err error
+}
+
+// Spec is the spec of one of the kinds.
+type Spec interface{ validate() error }
+
+// Selector is a label selector. One that is absent matches nothing, and an empty one everything.
+type Selector struct{ compiled labels.Selector }
+
+// SubnetSpec has the fields that both kinds of networks share.
+type SubnetSpec struct {
+	CIDR              netip.Prefix `json:"cidr"`
+	Gateway           netip.Addr   `json:"gateway"`
+	Pool              model.IPPool `json:"pool"`
+	MTU               int32        `json:"mtu"`
+	DNSServers        []netip.Addr `json:"dnsServers"`
+	DefaultRoute      *bool        `json:"defaultRoute"`
+	NamespaceSelector Selector     `json:"namespaceSelector"`
+}
+
+// NetworkSpec is the spec of a Network.
+type NetworkSpec struct{ SubnetSpec }
+
+// ProviderNetworkSpec is the spec of a ProviderNetwork.
+type ProviderNetworkSpec struct {
+	SubnetSpec
+	PhysicalNetwork string `json:"physicalNetwork"`
+	VLAN            uint16 `json:"vlan"`
+	External        bool   `json:"external"`
+}
+
+// RouterSpec is the spec of a Router.
+type RouterSpec struct {
+	Networks []string      `json:"networks"`
+	External string        `json:"external"`
+	Routes   []model.Route `json:"routes"`
+}
+
+// FloatingIPSpec is the spec of a FloatingIP.
+type FloatingIPSpec struct {
+	VM              string     `json:"vm"`
+	Network         string     `json:"network"`
+	Address         netip.Addr `json:"address"`
+	ExternalAddress netip.Addr `json:"externalAddress"`
+}
+
+// SecurityGroupSpec is the spec of a SecurityGroup. A direction that is nil keeps its default, and one
+// that is empty allows nothing.
+type SecurityGroupSpec struct {
+	VMSelector Selector `json:"vmSelector"`
+	Ingress    []Rule   `json:"ingress"`
+	Egress     []Rule   `json:"egress"`
+}
+
+// Rule allows traffic to or from a peer: CIDR, Network or SecurityGroup, or else everybody.
+type Rule struct {
+	Protocol      string       `json:"protocol"`
+	Port          int32        `json:"port"`
+	EndPort       int32        `json:"endPort"`
+	CIDR          netip.Prefix `json:"cidr"`
+	Network       string       `json:"network"`
+	SecurityGroup string       `json:"securityGroup"`
+}
+
+// ServiceSpec is what is read of a Service.
+type ServiceSpec struct {
+	Type                     string            `json:"type"`
+	LoadBalancerClass        string            `json:"loadBalancerClass"`
+	Selector                 map[string]string `json:"selector"`
+	Ports                    []ServicePort     `json:"ports"`
+	LoadBalancerIP           string            `json:"loadBalancerIP"`
+	LoadBalancerSourceRanges []string          `json:"loadBalancerSourceRanges"`
+	PublishNotReadyAddresses bool              `json:"publishNotReadyAddresses"`
+	IPFamilies               []string          `json:"ipFamilies"`
+	ExternalIPs              []string          `json:"externalIPs"`
+	SessionAffinity          string            `json:"sessionAffinity"`
+	SessionAffinityConfig    struct {
+		ClientIP struct {
+			TimeoutSeconds int32 `json:"timeoutSeconds"`
+		} `json:"clientIP"`
+	} `json:"sessionAffinityConfig"`
+
+	// Network and Internal come from annotations.
+	Network  string `json:"-"`
+	Internal bool   `json:"-"`
+}
+
+// ServicePort is a port of a Service.
+type ServicePort struct {
+	Protocol   string             `json:"protocol"`
+	Port       int32              `json:"port"`
+	TargetPort intstr.IntOrString `json:"targetPort"`
+}
+
+// VM is a virtual machine with the labels of its instance, or of its template while it is stopped.
+type VM struct {
+	Name   string
+	Labels map[string]string
+	Ready  bool
+}
+
+// Cluster gives access to the objects of Kubernetes.
+type Cluster interface {
+	// Get returns an object, or nil.
+	Get(Ref) *Object
+	// List returns the objects of a kind in a namespace, or in all for the empty one.
+	List(kind Kind, namespace string) []*Object
+	// NamespaceLabels returns the labels of a namespace. ok is false if it is not known.
+	NamespaceLabels(name string) (labels map[string]string, ok bool)
+	// VMs returns the VMs of a namespace.
+	VMs(namespace string) []VM
+}

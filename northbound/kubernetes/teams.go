@@ -1,0 +1,298 @@
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"kvnet/cluster/store"
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// The kinds of teams. Package team translates them.
+var (
+	teamKinds = map[team.Kind]*kind{
+		team.KindProviderNetwork: teamKind(team.KindProviderNetwork, teamResource("providernetworks")),
+		team.KindNetwork:         teamKind(team.KindNetwork, teamResource("networks")),
+		team.KindRouter:          teamKind(team.KindRouter, teamResource("routers")),
+		team.KindFloatingIP:      teamKind(team.KindFloatingIP, teamResource("floatingips")),
+		team.KindSecurityGroup:   teamKind(team.KindSecurityGroup, teamResource("securitygroups")),
+		team.KindService:         teamKind(team.KindService, resource("", "services")),
+	}
+	namespaceKind = &kind{name: "Namespace", resource: resource("", "namespaces"), parse: func(*object, []byte) error { return nil }}
+
+	_ = register(newTeams, teamKinds[team.KindProviderNetwork], teamKinds[team.KindNetwork], teamKinds[team.KindRouter],
+		teamKinds[team.KindFloatingIP], teamKinds[team.KindSecurityGroup], teamKinds[team.KindService], namespaceKind)
+)
+
+func teamResource(plural string) schema.GroupVersionResource {
+	return schema.GroupVersionResource{Group: team.Group, Version: team.Version, Resource: plural}
+}
+
+func teamKind(k team.Kind, resource schema.GroupVersionResource) *kind {
+	return &kind{name: string(k), resource: resource, reports: true, parse: func(o *object, raw []byte) error {
+		parsed, err := team.Parse(k, raw)
+		if parsed == nil {
+			o.Labels, o.rawStatus = nil, nil // a Service of another class
+			return err
+		}
+		o.spec = parsed
+		return parsed.Err
+	}}
+}
+
+// teamObject returns what package team has parsed of an object. It is nil for nil and for other objects.
+func teamObject(o *object) *team.Object {
+	if o == nil {
+		return nil
+	}
+	parsed, _ := o.spec.(*team.Object)
+	return parsed
+}
+
+// allocator stores an object with the segment id, MAC or address that it lacks. *store.Store implements it.
+type allocator interface {
+	Allocate(ctx context.Context, t store.Term, w store.Write) (int64, error)
+}
+
+// teams is the extension for the kinds of kvnet.io and for Services.
+type teams struct {
+	*mirror
+
+	mu       sync.Mutex
+	outcomes map[team.Ref]*outcome
+	// starved holds the objects that wait for an address, with the network of the pool.
+	starved map[team.Ref]string
+}
+
+func newTeams(m *mirror) extension {
+	return &teams{mirror: m, outcomes: map[team.Ref]*outcome{}, starved: map[team.Ref]string{}}
+}
+
+func (t *teams) translator() team.Translator {
+	return team.Translator{Cluster: teamCluster{t.mirror}, DB: t.db.Snapshot().View}
+}
+
+// teamCluster implements team.Cluster with the informers' caches.
+type teamCluster struct{ *mirror }
+
+func (c teamCluster) object(ref team.Ref) *object {
+	return c.objects[teamKinds[ref.Kind]].at(teamSubject(ref).key)
+}
+
+func (c teamCluster) Get(ref team.Ref) *team.Object { return teamObject(c.object(ref)) }
+
+func (c teamCluster) List(k team.Kind, namespace string) (out []*team.Object) {
+	for _, o := range c.objects[teamKinds[k]].in(namespace) {
+		if parsed := teamObject(o); parsed != nil {
+			out = append(out, parsed)
+		}
+	}
+	return out
+}
+
+func (c teamCluster) NamespaceLabels(name string) (map[string]string, bool) {
+	if o := c.objects[namespaceKind].at(name); o != nil {
+		return o.Labels, true
+	}
+	return nil, false
+}
+
+func (c teamCluster) VMs(namespace string) (out []team.VM) {
+	for _, o := range c.vmsIn(namespace) {
+		if o.vm != nil {
+			out = append(out, teamVM(o))
+		}
+	}
+	return out
+}
+
+func teamVM(o *object) team.VM { return team.VM{Name: o.Name, Labels: o.vm.labels, Ready: o.vm.ready} }
+
+// in returns the objects of a namespace, or all for the empty one.
+func (s *objects) in(namespace string) (out []*object) {
+	if namespace != "" {
+		return s.by(byNamespace, namespace)
+	}
+	for _, x := range s.List() {
+		out = append(out, x.(*object))
+	}
+	return out
+}
+
+func teamSubject(ref team.Ref) subject {
+	if ref.Namespace == "" {
+		return subject{model.Kind(ref.Kind), ref.Name}
+	}
+	return subject{model.Kind(ref.Kind), ref.ID()}
+}
+
+// known reports whether each of the kinds has been listed, or is absent.
+func (t *teams) known(list ...*kind) bool {
+	return !slices.ContainsFunc(list, func(k *kind) bool { return !t.objects[k].synced() && !t.objects[k].absent() })
+}
+
+// canTranslate reports whether everything has been listed that the translation of a kind reads.
+func (t *teams) canTranslate(k team.Kind) bool {
+	return t.objects[teamKinds[k]].synced() && t.known(namespaceKind, teamKinds[team.KindProviderNetwork], teamKinds[team.KindRouter]) &&
+		(k != team.KindService || t.known(machines, instances))
+}
+
+// look implements extension.
+func (t *teams) look(ctx context.Context, s subject) error {
+	ref := team.Ref{Kind: team.Kind(s.kind), Name: s.key}
+	if namespace, name, ok := strings.Cut(s.key, "/"); ok {
+		ref.Namespace, ref.Name = namespace, name
+	}
+	if s.kind == definitionKind {
+		return t.lookAtDefinition(ctx, ref.Namespace, ref.Name)
+	}
+	if teamKinds[ref.Kind] == nil || !t.canTranslate(ref.Kind) {
+		return nil // listed queues it again
+	}
+	o := teamCluster{t.mirror}.object(ref)
+	source := teamObject(o)
+	if source == nil {
+		t.record(ref, nil, "")
+		return t.remove(ctx, ref)
+	}
+	translator := t.translator()
+	result := translator.Translate(source)
+	starved, err := t.apply(ctx, translator, ref, &result)
+	if err != nil {
+		return &refusal{o, err}
+	}
+	t.record(ref, &outcome{source.UID, source.Generation, result.Problems, result.Warnings, result.Internal}, starved)
+	var errs []error
+	for _, p := range result.Problems {
+		if p.Reason != team.ReasonWaiting && source.Err == nil { // those get their events elsewhere
+			errs = append(errs, &refusal{o, p})
+		}
+	}
+	for _, w := range result.Warnings {
+		errs = append(errs, &refusal{o, transient{errors.New(w)}})
+	}
+	return errors.Join(errs...)
+}
+
+// apply writes a translation, and adds to its problems what could not be allocated. starved is the network
+// whose pool that was.
+func (t *teams) apply(ctx context.Context, from team.Translator, ref team.Ref, r *team.Result) (starved string, err error) {
+	if r.Keep {
+		return "", nil
+	}
+	for _, key := range ref.Keys() {
+		// The version that the translation saw: a write fails if there is a later one.
+		old, next := from.DB.Get(key.Kind, key.ID), r.Objects[key]
+		err := t.allocate(ctx, old, next)
+		if refused := (*store.AllocationError)(nil); errors.As(err, &refused) {
+			reason := team.ReasonAddressUnavailable
+			if refused.Exhausted {
+				reason = team.ReasonPoolExhausted
+			}
+			r.Problems = slices.Insert(r.Problems, 0, &team.Problem{Reason: reason, Message: refused.Reason})
+			if starved, err = refused.Network, nil; r.Fallbacks[key] != nil {
+				err = t.allocate(ctx, old, r.Fallbacks[key])
+			}
+		}
+		if err != nil {
+			return starved, err
+		}
+	}
+	return starved, nil
+}
+
+// allocate is write for an object that may lack what the store allocates.
+func (t *teams) allocate(ctx context.Context, old, next model.Object) error {
+	if next == nil || same(old, next) {
+		return t.write(ctx, old, next)
+	}
+	a, ok := t.store.(allocator)
+	if !ok {
+		return fmt.Errorf("the store %T cannot allocate", t.store)
+	}
+	revision, err := a.Allocate(ctx, t.term, store.Write{Old: old, New: next})
+	if err != nil {
+		return err
+	}
+	return t.db.WaitRevision(ctx, revision)
+}
+
+// remove deletes what is stored for an object that is gone.
+func (t *teams) remove(ctx context.Context, ref team.Ref) error {
+	db := t.db.Snapshot()
+	var writes []store.Write
+	for _, key := range ref.Keys() {
+		if o := db.Get(key.Kind, key.ID); ref.Owns(o) {
+			writes = append(writes, store.Write{Old: o})
+		}
+	}
+	if len(writes) == 0 {
+		return nil
+	}
+	if err := t.definitions.defined(ctx, teamKinds[ref.Kind]); err != nil {
+		return fmt.Errorf("is kept: %w", err)
+	}
+	if ref.Kind == team.KindRouter { // the store deletes no router that is in use
+		for f := range db.FloatingIPsByRouter(ref.ID()) {
+			if isTeams(f) {
+				if err := t.write(ctx, f, team.Detached(f)); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return t.put(ctx, writes...)
+}
+
+// attach implements extension.
+func (t *teams) attach(vm *object, i vmInterface) (attachment, bool, error) {
+	definition := t.objects[networkDefinitions].at(i.definition())
+	if definition != nil && !isGenerated(definition) {
+		return attachment{}, false, nil
+	}
+	translator := t.translator()
+	ref, n := translator.Resolve(i.namespace, i.network)
+	if n == nil && ref.Kind == team.KindProviderNetwork && definition == nil {
+		return attachment{}, false, nil
+	}
+	if !t.known(namespaceKind, teamKinds[team.KindNetwork], teamKinds[team.KindProviderNetwork]) || !t.objects[teamKinds[team.KindSecurityGroup]].synced() {
+		return attachment{}, true, errUnsynced
+	}
+	if n == nil {
+		return attachment{}, true, transient{fmt.Errorf("%w: Network %s does not exist or is not ready", errDenied, i.definition())}
+	}
+	a := attachment{network: n.ID, owner: ref.Namespace}
+	var problem *team.Problem
+	switch a.groups, problem = translator.Attach(vm.Namespace, teamVM(vm), ref, t.portIn(n.ID, vm, i)); {
+	case problem == nil && ref.Kind == team.KindProviderNetwork && i.namespace != vm.Namespace:
+		// The other namespace could redirect the VM with a Network of that name.
+		return a, true, fmt.Errorf("%w: write networkName %s, without a namespace, for %s", errDenied, i.network, ref)
+	case problem == nil:
+		return a, true, nil
+	case ref.Kind == team.KindProviderNetwork && definition == nil && translator.DB.Network(i.network) != nil:
+		return attachment{}, false, nil // the name is that of an ONOS-style network too
+	case problem.Reason == team.ReasonWaiting:
+		return a, true, transient{problem}
+	}
+	return a, true, fmt.Errorf("%w: %w", errDenied, problem)
+}
+
+// portIn returns a stored port of a VM in a network, or nil.
+func (t *teams) portIn(network string, vm *object, i vmInterface) *model.Port {
+	if p := t.db.Snapshot().Port(i.mac); p != nil && p.NetworkID == network && p.Origin.UID == string(vm.UID) {
+		return p // without reading the ports of all VMs of that name
+	}
+	for _, p := range t.portsOf(vm) {
+		if p.NetworkID == network {
+			return p
+		}
+	}
+	return nil
+}

@@ -1,0 +1,273 @@
+package kubernetes
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/dynamic"
+
+	"kvnet/cluster/store"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// Allocate implements allocator.
+func (c *cluster) Allocate(ctx context.Context, t store.Term, w store.Write) (int64, error) {
+	revision, err := engine.Allocate(ctx, t, w)
+	if err == nil {
+		c.writes++
+	}
+	return revision, err
+}
+
+// teamLab runs a session's queue in the test's goroutine. Unlike cluster.settle it reconciles only what
+// changes have queued, and retries nothing, so a missing dependency fails the test.
+type teamLab struct {
+	*cluster
+	session *session
+	changes *state.Subscription
+	version int
+	looks   int
+	errs    map[subject]error
+}
+
+// newTeamLab returns a cluster with the example's ProviderNetwork and the namespaces blue and red.
+func newTeamLab(t testing.TB) *teamLab {
+	l := &teamLab{cluster: newCluster(t), errs: map[subject]error{}}
+	l.client = definitionClient{lab: l}
+	l.session = &session{mirror: *l.mirror, queue: newQueue(), notes: make(chan note)}
+	l.changes, _ = l.db.Subscribe()
+	t.Cleanup(l.close)
+	l.apply("", example(t, "provider-network.yaml"), namespaceYAML("blue", "{team: blue}"), namespaceYAML("red", "{team: red}"))
+	return l
+}
+
+func (l *teamLab) close() {
+	l.changes.Close()
+	l.session.queue.ShutDown()
+}
+
+func example(t testing.TB, file string) string {
+	text, err := os.ReadFile("../../deploy/examples/" + file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func namespaceYAML(name, labels string) string {
+	return fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: %s, labels: %s}}", name, labels)
+}
+
+func teamYAML(kind team.Kind, name, spec string) string {
+	return fmt.Sprintf("{apiVersion: kvnet.io/v1alpha1, kind: %s, metadata: {name: %q}, spec: %s}", kind, name, spec)
+}
+
+func serviceYAML(name, annotations, spec string) string {
+	return fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: %s, annotations: {%s}}, spec: {type: LoadBalancer, loadBalancerClass: kvnet.io/lb, %s}}", name, annotations, spec)
+}
+
+// instanceYAML is a running VM on w1. meta has further fields of its metadata.
+func instanceYAML(name, network, mac string, ready bool, meta string) string {
+	return fmt.Sprintf(`{kind: VirtualMachineInstance, metadata: {name: %s, %s},
+  spec: {domain: {devices: {interfaces: [{name: net, macAddress: %q}]}}, networks: [{name: net, multus: {networkName: %q}}]},
+  status: {nodeName: w1, conditions: [{type: Ready, status: %q}]}}`, name, meta, mac, network, map[bool]string{true: "True", false: "False"}[ready])
+}
+
+const webLabel = "labels: {app: web}"
+
+// populate applies the example and three VMs. n makes their MACs unique.
+func (l *teamLab) populate(namespace string, n int) {
+	mac := func(i int) string { return fmt.Sprintf("02:00:00:00:%02x:%02x", n, i) }
+	l.apply(namespace, example(l.t, "team.yaml"),
+		instanceYAML("web-1", "app", mac(1), true, webLabel), instanceYAML("web-2", "app", mac(2), true, webLabel), instanceYAML("db-1", "db", mac(3), true, "labels: {}"))
+}
+
+// apply creates or replaces the objects of manifests in a namespace, and reconciles.
+func (l *teamLab) apply(namespace string, manifests ...string) {
+	l.t.Helper()
+	for _, text := range manifests {
+		for _, o := range manifestIn(l.t, namespace, text) {
+			l.set(o)
+		}
+	}
+	l.drain()
+}
+
+// manifestIn reads the objects of a manifest as if they were created in a namespace.
+func manifestIn(t testing.TB, namespace, text string) []*object {
+	if namespace != "" {
+		text = strings.ReplaceAll(text, "metadata: {name:", "metadata: {namespace: "+namespace+", name:")
+	}
+	return manifest(t, text)
+}
+
+// set does what the API server and an informer do with a written object.
+func (l *teamLab) set(o *object) {
+	old := l.objects[o.kind].at(o.path())
+	l.version++
+	o.ResourceVersion, o.Generation = fmt.Sprint(l.version), int64(l.version)
+	o.UID, o.CreationTimestamp = types.UID(fmt.Sprint("uid-", l.version)), metav1.NewTime(l.clock.Add(time.Duration(l.version)*time.Second))
+	if old != nil {
+		o.UID, o.CreationTimestamp = old.UID, old.CreationTimestamp
+	}
+	if parsed := teamObject(o); parsed != nil {
+		parsed.UID, parsed.Generation, parsed.Created = o.UID, o.Generation, o.CreationTimestamp
+	}
+	if err := l.objects[o.kind].Update(o); err != nil {
+		l.t.Fatal(err)
+	}
+	l.session.changed(old, o)
+}
+
+func (l *teamLab) unset(o *object) {
+	if o == nil {
+		return
+	}
+	if err := l.objects[o.kind].Delete(o); err != nil {
+		l.t.Fatal(err)
+	}
+	l.session.changed(o, nil)
+}
+
+func (l *teamLab) delete(k *kind, path string) {
+	l.t.Helper()
+	l.unset(l.objects[k].at(path))
+	l.drain()
+}
+
+// empty deletes everything in a namespace.
+func (l *teamLab) empty(namespace string) {
+	for _, k := range kinds {
+		for _, o := range l.objects[k].in(namespace) {
+			l.unset(o)
+		}
+	}
+	l.drain()
+}
+
+func (l *teamLab) drain() {
+	l.t.Helper()
+	for range 5000 {
+		_, changes := l.changes.Take()
+		for _, c := range changes {
+			l.session.stateChanged(c)
+		}
+		if l.session.queue.Len() == 0 {
+			return
+		}
+		s, _ := l.session.queue.Get()
+		l.looks++
+		if l.errs[s] = l.look(l.t.Context(), s); errors.Is(l.errs[s], store.ErrConflict) {
+			l.t.Fatalf("%s: %v", s, l.errs[s])
+		}
+		l.session.queue.Done(s)
+	}
+	l.t.Fatal("the queue does not get empty")
+}
+
+// restart does what a new leader does, and returns how often it wrote.
+func (l *teamLab) restart() int {
+	before := l.writes
+	l.extensions = nil
+	l.extend()
+	l.session.mirror = *l.mirror
+	for _, k := range kinds {
+		l.session.listed(k)
+	}
+	l.drain()
+	return l.writes - before
+}
+
+// dump returns the stored objects of a namespace, with their revisions.
+func (l *teamLab) dump(namespace string) map[string]string {
+	out := map[string]string{}
+	for _, kind := range model.WantedKinds {
+		for o := range l.db.Snapshot().Objects(kind) {
+			if originOf(o).Namespace == namespace {
+				raw, _ := json.Marshal(o)
+				out[fmt.Sprint(kind, " ", o.Key())] = fmt.Sprint(*o.Revisions(), string(raw))
+			}
+		}
+	}
+	return out
+}
+
+// status returns the status that kvnet would write, as JSON.
+func (l *teamLab) status(k team.Kind, path string) string {
+	o := l.objects[teamKinds[k]].at(path)
+	patch, _ := l.extensionOf[o.kind].status(o, statusInput{db: l.db.Snapshot()})
+	raw, _ := json.Marshal(patch)
+	return string(raw)
+}
+
+func (l *teamLab) wantStatus(k team.Kind, path string, texts ...string) {
+	l.t.Helper()
+	l.refused(l.status(k, path), texts...)
+}
+
+// events returns the errors of the last reconciliation of every subject.
+func (l *teamLab) events() string {
+	return fmt.Sprint(errors.Join(slices.Collect(maps.Values(l.errs))...))
+}
+
+func (l *teamLab) port(namespace, vm string) *model.Port {
+	for p := range l.db.Snapshot().PortsByVM(vm) {
+		if p.Origin.Namespace == namespace {
+			return p
+		}
+	}
+	return nil
+}
+
+// definitionClient writes NetworkAttachmentDefinitions straight into the lab's cache.
+type definitionClient struct {
+	dynamic.NamespaceableResourceInterface
+	lab       *teamLab
+	namespace string
+}
+
+func (c definitionClient) Resource(schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
+	return c
+}
+
+func (c definitionClient) Namespace(name string) dynamic.ResourceInterface {
+	c.namespace = name
+	return c
+}
+
+func (c definitionClient) Create(ctx context.Context, u *unstructured.Unstructured, _ metav1.CreateOptions, _ ...string) (*unstructured.Unstructured, error) {
+	return c.Update(ctx, u, metav1.UpdateOptions{})
+}
+
+func (c definitionClient) Update(_ context.Context, u *unstructured.Unstructured, _ metav1.UpdateOptions, _ ...string) (*unstructured.Unstructured, error) {
+	raw, err := u.MarshalJSON()
+	if err != nil {
+		return nil, err
+	}
+	o, err := networkDefinitions.read(raw)
+	if err == nil {
+		c.lab.writes++
+		c.lab.set(o)
+	}
+	return u, err
+}
+
+func (c definitionClient) Delete(_ context.Context, name string, _ metav1.DeleteOptions, _ ...string) error {
+	c.lab.writes++
+	c.lab.unset(c.lab.objects[networkDefinitions].at(c.namespace + "/" + name))
+	return nil
+}

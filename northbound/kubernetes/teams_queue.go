@@ -1,0 +1,172 @@
+package kubernetes
+
+import (
+	"maps"
+
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// This file turns changes into the subjects of teams.
+
+func teamSubjects(refs []team.Ref) (out []subject) {
+	for _, ref := range refs {
+		out = append(out, teamSubject(ref))
+	}
+	return out
+}
+
+// changed implements extension.
+func (t *teams) changed(was, is *object) (out []subject) {
+	if was != nil && is != nil && was.UID == is.UID && sameForTeams(was, is) {
+		return nil
+	}
+	translator := t.translator()
+	for _, o := range []*object{was, is} {
+		switch parsed := teamObject(o); {
+		case o == nil:
+		case parsed != nil:
+			out = append(append(out, teamSubjects(translator.AffectedByObject(parsed.Ref))...), t.usersOf(parsed)...)
+		case o.kind == namespaceKind:
+			out = append(append(out, teamSubjects(translator.UsersOfExternal(o.Name))...), t.portsWhere(byNamespace, o.Name, nil)...)
+			for _, provider := range translator.Cluster.List(team.KindProviderNetwork, "") {
+				out = append(out, definitionSubject(o.Name, provider.Name))
+			}
+		case o.kind == networkDefinitions:
+			out = append(out, definitionSubject(o.Namespace, o.Name))
+		case o.vm != nil:
+			out = append(out, teamSubjects(translator.AffectedByVM(o.Namespace, o.vm.labels))...)
+			if template := t.objects[machines].at(o.path()); template != nil && template.vm != nil {
+				out = append(out, teamSubjects(translator.AffectedByVM(o.Namespace, template.vm.labels))...)
+			}
+		}
+	}
+	return out
+}
+
+// sameForTeams reports whether two versions of an object differ in nothing that teams read, as after the
+// write of a status.
+func sameForTeams(a, b *object) bool {
+	switch {
+	case a.kind == namespaceKind:
+		return maps.Equal(a.Labels, b.Labels)
+	case a.vm != nil && b.vm != nil:
+		return a.vm.ready == b.vm.ready && maps.Equal(a.vm.labels, b.vm.labels)
+	case a.kind.resource.Group == team.Group:
+		return a.Generation == b.Generation
+	}
+	return false
+}
+
+// usersOf returns the ports and NetworkAttachmentDefinitions that depend on an object's spec.
+func (t *teams) usersOf(o *team.Object) []subject {
+	switch o.Kind {
+	case team.KindNetwork, team.KindProviderNetwork:
+		return t.usersOfNetwork(o.Ref)
+	case team.KindSecurityGroup:
+		out := t.portsOfGroup(o.ID())
+		if spec, ok := o.Spec.(*team.SecurityGroupSpec); ok {
+			out = append(out, t.portsWhere(byNamespace, o.Namespace, func(v *vm) bool { return spec.VMSelector.Matches(v.labels) })...)
+		}
+		return out
+	}
+	return nil
+}
+
+func (t *teams) usersOfNetwork(ref team.Ref) []subject {
+	out := t.portsWhere(byNetwork, ref.Name, func(v *vm) bool {
+		return ref.Kind == team.KindProviderNetwork || v.attachesIn(ref.Namespace)
+	})
+	for p := range t.db.Snapshot().PortsByNetwork(ref.ID()) { // also those of invalid VMs
+		out = append(out, subjectOf(p))
+	}
+	if ref.Kind == team.KindNetwork {
+		return append(out, definitionSubject(ref.Namespace, ref.Name))
+	}
+	for _, namespace := range t.objects[namespaceKind].ListKeys() {
+		out = append(out, definitionSubject(namespace, ref.Name))
+	}
+	return out
+}
+
+// attachesIn reports whether the VM names a definition of a namespace.
+func (v *vm) attachesIn(namespace string) bool {
+	for _, i := range v.interfaces {
+		if i.namespace == namespace {
+			return true
+		}
+	}
+	return false
+}
+
+// portsWhere returns the subjects of the VMs that an index has under a key, and that pass a filter if there is one.
+func (t *teams) portsWhere(index, key string, filter func(*vm) bool) (out []subject) {
+	for _, k := range []*kind{machines, instances} {
+		for _, o := range t.objects[k].by(index, key) {
+			if filter == nil || o.vm != nil && filter(o.vm) {
+				out = append(out, o.subjects()...)
+			}
+		}
+	}
+	return out
+}
+
+func (t *teams) portsOfGroup(id string) (out []subject) {
+	for p := range t.db.Snapshot().PortsByGroup(id) {
+		out = append(out, subjectOf(p))
+	}
+	return out
+}
+
+// stored implements extension.
+func (t *teams) stored(c model.Change) []subject {
+	translator := t.translator()
+	refs := append(translator.AffectedByStored(c), t.starvedIn(team.PoolOf(c.Old))...)
+	for _, p := range model.Versions[*model.Port](c) {
+		var labels map[string]string
+		if o := t.vmOf(p); o != nil && o.vm != nil {
+			labels = o.vm.labels
+		}
+		refs = append(refs, translator.AffectedByPort(p, labels)...)
+	}
+	out := teamSubjects(refs)
+	switch ref, ok := team.RefOf(team.Key{Kind: c.Kind, ID: c.Key}); {
+	case !ok:
+	case c.Kind == model.KindNetwork:
+		out = append(out, t.usersOfNetwork(ref)...)
+	case ref.Kind == team.KindSecurityGroup && (c.Old == nil || c.New == nil):
+		out = append(out, t.portsOfGroup(c.Key)...)
+		if o := translator.Cluster.Get(ref); o != nil {
+			out = append(out, t.usersOf(o)...)
+		}
+	}
+	return out
+}
+
+// listed implements extension.
+func (t *teams) listed(k *kind) (out []subject) {
+	if k.parse == nil && k != networkDefinitions && k.makes != model.KindPort {
+		return nil
+	}
+	translator := t.translator()
+	for name := range teamKinds {
+		for _, o := range translator.Cluster.List(name, "") {
+			if out = append(out, teamSubject(o.Ref)); name == team.KindNetwork || name == team.KindProviderNetwork {
+				out = append(out, t.usersOfNetwork(o.Ref)...)
+			}
+		}
+	}
+	for _, kind := range model.WantedKinds {
+		for _, id := range translator.DB.Keys(kind) {
+			if ref, ok := team.RefOf(team.Key{Kind: kind, ID: id}); ok {
+				out = append(out, teamSubject(ref))
+			}
+		}
+	}
+	for _, o := range t.objects[networkDefinitions].in("") {
+		if isGenerated(o) {
+			out = append(out, definitionSubject(o.Namespace, o.Name))
+		}
+	}
+	return out
+}

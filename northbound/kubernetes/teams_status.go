@@ -1,0 +1,184 @@
+package kubernetes
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// outcome is the result of the last translation of an object that was written. It is not modified.
+type outcome struct {
+	uid        types.UID
+	generation int64
+	problems   []*team.Problem
+	warnings   []string
+	internal   bool
+}
+
+// record keeps the outcome of an object, or forgets it for nil. starved is the network from whose pool it
+// could not get an address, or empty.
+func (t *teams) record(ref team.Ref, o *outcome, starved string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.outcomes, ref)
+	delete(t.starved, ref)
+	if o != nil {
+		t.outcomes[ref] = o
+	}
+	if starved != "" {
+		t.starved[ref] = starved
+	}
+}
+
+// starvedIn returns the objects that wait for an address of a network.
+func (t *teams) starvedIn(network string) (out []team.Ref) {
+	if network == "" {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for ref, pool := range t.starved {
+		if pool == network {
+			out = append(out, ref)
+		}
+	}
+	return out
+}
+
+// outcomeOf returns the outcome of this version of an object, or nil.
+func (t *teams) outcomeOf(o *team.Object) *outcome {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if last := t.outcomes[o.Ref]; last != nil && last.uid == o.UID && last.generation == o.Generation {
+		return last
+	}
+	return nil
+}
+
+// status implements extension.
+func (t *teams) status(o *object, in statusInput) (any, *metav1.Condition) {
+	source := teamObject(o)
+	if source == nil {
+		return nil, nil
+	}
+	c := metav1.Condition{Type: conditionReady, Status: metav1.ConditionFalse, ObservedGeneration: o.Generation}
+	last := t.outcomeOf(source)
+	switch {
+	case last != nil:
+		c.Reason, c.Message = t.readiness(source.Ref, last, in)
+	case in.refusal != "":
+		last, c.Reason, c.Message = &outcome{}, reasonNotAsWanted, in.refusal
+	}
+	if c.Reason == "" {
+		return nil, nil
+	}
+	if c.Reason == reasonReady {
+		c.Status = metav1.ConditionTrue
+	}
+	var present struct {
+		Conditions []metav1.Condition `json:"conditions"`
+	}
+	_ = json.Unmarshal(o.rawStatus, &present) // what cannot be read is overwritten
+	meta.SetStatusCondition(&present.Conditions, c)
+	next := team.Status(in.db.View, source.Ref, last.internal, present.Conditions)
+	if !patchChanges(o.rawStatus, next) {
+		return nil, &c
+	}
+	return next, &c
+}
+
+// readiness returns the reason and the message of the Ready condition. The reason is empty while the
+// snapshot is older than the outcome.
+func (t *teams) readiness(ref team.Ref, last *outcome, in statusInput) (reason, message string) {
+	if len(last.problems) > 0 {
+		var messages []string
+		for _, p := range last.problems {
+			messages = append(messages, p.Message)
+		}
+		return last.problems[0].Reason, some(append(messages, last.warnings...))
+	}
+	if ref.Kind == team.KindNetwork {
+		switch definition := t.objects[networkDefinitions].at(ref.ID()); {
+		case definition == nil && in.refusal != "":
+			return reasonNotAsWanted, in.refusal
+		case definition == nil:
+			return reasonWaiting, "waits for its NetworkAttachmentDefinition, which needs Multus"
+		case !isGenerated(definition):
+			return team.ReasonConflict, fmt.Sprintf("%s exists and was not created by kvnet: delete it, or use another name", definition)
+		}
+	}
+	var notes []string
+	for _, key := range ref.Keys() {
+		o := in.db.Get(key.Kind, key.ID)
+		if o == nil && (key.Kind == model.KindSecurityGroup && ref.Kind == team.KindProviderNetwork || key.Kind == model.KindFloatingIP && last.internal) {
+			continue
+		}
+		if o == nil || originOf(o).UID != string(last.uid) {
+			return "", ""
+		}
+		reason, message := ready(in.db, o, in.lacks[subject{key.Kind, key.ID}])
+		if reason != reasonReady {
+			return reason, message
+		}
+		if missing := missingUplink(in.db, o); missing != "" {
+			return reasonWaiting, "waits for " + missing
+		}
+		if message != "" {
+			notes = append(notes, message)
+		}
+	}
+	return reasonReady, some(slices.Concat(notes, last.warnings))
+}
+
+// missingUplink says what the router of an object lacks to reach its external network. The handlers report
+// the same, but only a moment after the object was stored.
+func missingUplink(db state.Snapshot, o model.Object) string {
+	r, _ := o.(*model.Router)
+	if f, ok := o.(*model.FloatingIP); ok {
+		r = db.Router(f.RouterName)
+	}
+	if r == nil || r.Peer == nil {
+		return ""
+	}
+	switch st := db.RouterStatus(r.Name); {
+	case st == nil || st.Gateway == "":
+		return "gateway for router " + r.Name
+	case decide.PeerMAC(r, st).IsZero():
+		return "MAC of peer router " + r.Peer.IP.String()
+	}
+	return ""
+}
+
+// patchChanges reports whether a merge patch would change a JSON document.
+func patchChanges(document json.RawMessage, patch any) bool {
+	var present, wanted any
+	raw, err := json.Marshal(patch)
+	if err != nil || json.Unmarshal(raw, &wanted) != nil || json.Unmarshal(document, &present) != nil {
+		return true
+	}
+	return differs(present, wanted)
+}
+
+func differs(present, patch any) bool {
+	fields, ok := patch.(map[string]any)
+	if !ok {
+		return !reflect.DeepEqual(present, patch)
+	}
+	old, _ := present.(map[string]any)
+	for name, value := range fields {
+		if differs(old[name], value) {
+			return true
+		}
+	}
+	return false
+}
