@@ -127,13 +127,14 @@ func (t *teams) readiness(ref team.Ref, last *outcome, in statusInput) (reason, 
 			return "", ""
 		}
 		reason, message := ready(in.db, o, in.lacks[subject{key.Kind, key.ID}])
-		if reason != reasonReady {
+		// A network works without its default groups, as it does with --security-groups=false.
+		if reason != reasonReady && (key.Kind != model.KindSecurityGroup || ref.Kind == team.KindSecurityGroup) {
 			return reason, message
 		}
 		if missing := missingUplink(in.db, o); missing != "" {
 			return reasonWaiting, "waits for " + missing
 		}
-		if message != "" {
+		if message != "" && !slices.Contains(notes, message) {
 			notes = append(notes, message)
 		}
 	}
