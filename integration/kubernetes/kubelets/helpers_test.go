@@ -3,11 +3,13 @@ package kubelets
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"kvnet/integration/kubernetes/internal/testcluster"
 	"kvnet/integration/netns"
@@ -50,4 +52,25 @@ func accepts(t *testing.T, ns *netns.NS, address netip.AddrPort) bool {
 	}
 	defer conn.Close()
 	return true
+}
+
+// echo requires a connection to return what is sent.
+func echo(t *testing.T, conn net.Conn, text string) {
+	t.Helper()
+	got := make([]byte, len(text))
+	err := conn.SetDeadline(time.Now().Add(testcluster.Limit))
+	if err == nil {
+		_, err = io.WriteString(conn, text)
+	}
+	if err == nil {
+		_, err = io.ReadFull(conn, got)
+	}
+	if err != nil || string(got) != text {
+		t.Fatalf("echo of %q: %q, %v", text, got, err)
+	}
+}
+
+// agentOn is kubectl's selection of a node's agent.
+func agentOn(node string) string {
+	return "-n kvnet -l app.kubernetes.io/name=kvnet-agent --field-selector spec.nodeName=" + node
 }

@@ -27,7 +27,7 @@ func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 		t.Fatal("the plaintext OVSDB port is closed before the move")
 	}
 
-	const adopt = "--take-ownership --force-conflicts"
+	const adopt = "--take-ownership --server-side=false"
 	refused(t, c.Shell, "helm install kvnet deploy/chart -n kvnet "+adopt, "set plaintext=true")
 	streams := []*testcluster.Traffic{
 		testcluster.StartTraffic(t, c.External, netip.MustParseAddr("203.0.113.11")),
@@ -49,7 +49,11 @@ func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 	}
 	c.Run(t, earlierREST+"http://10.88.0.11:8181/onos/kubevirtnetworking/network")
 
-	c.Install(t)
+	// The image is a field that kubectl has applied, and its next change must not conflict.
+	for _, node := range c.Nodes {
+		c.Node(node).Run(t, "ctr -n k8s.io images tag localhost/kvnet:latest localhost/kvnet:next")
+	}
+	c.Install(t, "--set image.tag=next")
 	for _, s := range streams {
 		s.RequireNoLoss(t)
 	}

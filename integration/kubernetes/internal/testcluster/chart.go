@@ -11,7 +11,7 @@ import (
 // "outside". flags are further arguments for Helm.
 func (c *Cluster) Install(t testing.TB, flags ...string) {
 	t.Helper()
-	c.Run(t, fmt.Sprintf(`helm upgrade --install kvnet deploy/chart -n kvnet --create-namespace --wait --timeout 8m \
+	c.Run(t, fmt.Sprintf(`helm upgrade --install kvnet deploy/chart -n kvnet --create-namespace --wait --timeout 5m \
 		-f integration/kubernetes/values.yaml %s`, strings.Join(flags, " ")))
 	c.WaitComplete(t)
 }

@@ -41,9 +41,7 @@ type Cluster struct {
 // -cluster it uses that cluster instead, and skips the test if its nodes differ.
 func Start(t testing.TB, nodes ...string) *Cluster {
 	t.Helper()
-	if !*enabled && *existing == "" {
-		t.Skip("make test-kubernetes runs this")
-	}
+	skipUnlessEnabled(t)
 	c := &Cluster{Dir: *existing, Nodes: nodes}
 	if c.Dir == "" {
 		var err error
@@ -67,6 +65,20 @@ func Start(t testing.TB, nodes ...string) *Cluster {
 	c.External = link(t, "/proc/"+readFile(t, c.Dir+"/pid")+"/ns/net")
 	c.Import(t, "bin/kvnet-image-"+runtime.GOARCH+".tar")
 	return c
+}
+
+func skipUnlessEnabled(t testing.TB) {
+	t.Helper()
+	if !*enabled && *existing == "" {
+		t.Skip("make test-kubelets runs this")
+	}
+}
+
+// Tools returns a shell that has Helm and promtool, and no cluster.
+func Tools(t testing.TB) Shell {
+	t.Helper()
+	skipUnlessEnabled(t)
+	return Shell{root: repository(t), dir: t.TempDir(), prefix: []string{"tool"}}
 }
 
 // repository finds the root of the repository above the test's directory.
@@ -156,7 +168,10 @@ func (c *Cluster) LogState(t testing.TB) {
 		kubectl get pods -A -o wide
 		kubectl get events -A --field-selector type=Warning,reason!=CgroupV1 | tail -n 20
 		kubectl -n kvnet logs --prefix --all-containers --tail 40 -l app.kubernetes.io/name | grep -v 'msg="switch ' | cut -c -400`)
-	t.Logf("state of the cluster (error: %v):\n%s", err, out)
+	if err != nil {
+		out = err.Error() // includes the output
+	}
+	t.Log("state of the cluster:\n" + out)
 }
 
 // NodeNS returns the network namespace of a node, until it is powered off.

@@ -1,0 +1,52 @@
+package kubelets
+
+import (
+	"strings"
+	"testing"
+
+	"kvnet/integration/kubernetes/internal/testcluster"
+)
+
+const render = "helm template kvnet deploy/chart -n kvnet "
+
+func TestBadValuesAreRefused(t *testing.T) {
+	tools := testcluster.Tools(t)
+	tools.Run(t, "helm lint --strict deploy/chart deploy/cleanup")
+	for flags, reason := range map[string]string{
+		"--set gateway=gw1":    "gateway",
+		"--set ports.rest=0":   "/ports/rest",
+		"--set plaintext=nope": "/plaintext",
+		`--set-json 'gateways=[{"network":"outside","interface":"eth1"}]'`: "nodes",
+		`--set-json 'uplinks=[{"network":"lan"}]'`:                         "interface",
+		"--set servers.dataDir=/var":                                       "/servers/dataDir",
+		"--set servers.settings.plaintext=true":                            "servers.settings.plaintext",
+		"--set agents.settings.state-dir=/tmp":                             "agents.settings.state-dir",
+		"--set metrics.podMonitor.enabled=true,metrics.expose=false":       "needs metrics.expose",
+	} {
+		refused(t, tools, render+flags, reason)
+	}
+}
+
+func TestValuesReachTheManifests(t *testing.T) {
+	tools := testcluster.Tools(t)
+	for _, c := range []struct{ flags, want, absent string }{
+		{"", `KVNET_BOOTSTRAP_EXPECT value: "3"`, "PodDisruptionBudget"},
+		{"--set 'servers.nodes={a}'", `KVNET_BOOTSTRAP_EXPECT value: "1"`, "KVNET_JOIN"},
+		{"--set 'legacyNamespaces={a,kvnet}'", `KVNET_LEGACY_NAMESPACES value: "kvnet,a"`, ""},
+		{"--set 'legacyNamespaces={a,*}'", `KVNET_LEGACY_NAMESPACES value: "*"`, ""},
+		{`--set-json 'agents.settings={"conntrack-zone-limit":2000000}'`, `KVNET_CONNTRACK_ZONE_LIMIT value: "2000000"`, ""},
+		{`--set-json 'uplinks=[{"network":"lan","interface":"eth2"}]'`, `[{\"uplinks\":{\"lan\":\"eth2\"}}]`, ""},
+		{"--set existingSecret=mine,rest.existingSecret=tls", `secretName: "mine"`, "kind: Secret "},
+		{"--set rest.tls=false", "value: http://127.0.0.1:8181", "kvnet-rest"},
+		{"--set metrics.expose=false", `"127.0.0.1:9300"`, "name: metrics"},
+		{"--set crds.enabled=false", "kind: DaemonSet", "kind: CustomResourceDefinition"},
+	} {
+		got := strings.Join(strings.Fields(tools.Run(t, render+c.flags)), " ")
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: no %s", c.flags, c.want)
+		}
+		if c.absent != "" && strings.Contains(got, c.absent) {
+			t.Errorf("%s: there is %s", c.flags, c.absent)
+		}
+	}
+}
