@@ -15,6 +15,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 )
 
@@ -108,16 +109,21 @@ func TestNoTunnelPacketOfAPodReachesAVM(t *testing.T) {
 func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
-	s.startAgents(s.nodes())
+	// The size of the kernel's table can't be set for one namespace. In userspace the default of
+	// 20% applies: to the small table, and after a restart to the standard one.
+	const tableSize = 1000
+	flags, limitAfterRestart := []string{}, 600000
+	if ovs.InKernel() {
+		flags, limitAfterRestart = []string{"--conntrack-zone-limit=200"}, 200
+	}
+	s.startAgents(s.nodes(), flags...)
 	s.waitComplete(s.nodes()...)
 	greedy, other := s.addTenant(1), s.addTenant(2)
 	const limits = "ovs-appctl dpctl/ct-get-limits"
-	tableSize := 1000
 	for _, node := range s.nodes() {
-		if out := s.shell(node, "ovs-appctl dpctl/dump-dps"); !strings.Contains(out, "netdev") {
-			t.Skip("the size of the kernel's table can't be set for one namespace")
+		if !ovs.InKernel() {
+			s.shell(node, fmt.Sprint("ovs-appctl dpctl/ct-set-maxconns ", tableSize))
 		}
-		s.shell(node, fmt.Sprint("ovs-appctl dpctl/ct-set-maxconns ", tableSize))
 		s.waitOutput(node, limits+" | grep limit=200, | wc -l", "2")
 	}
 	service, err := probe.ServeTCP(other.vm2.NS, netip.AddrPortFrom(vm2IP, 80))
@@ -141,21 +147,18 @@ func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 		flood()
 		return contains(s.shell(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems"), "limit of 200 entries")
 	})
-	var entries int
-	_, err = fmt.Sscan(s.shell(w1, "ovs-appctl dpctl/ct-get-nconns"), &entries)
-	s.must(err)
-	if entries >= tableSize/2 {
-		t.Errorf("the table has %d entries of %d", entries, tableSize)
+	if entries := strings.Count(s.shell(w1, "ovs-appctl dpctl/dump-conntrack"), "udp,"); entries == 0 || entries >= tableSize/2 {
+		t.Errorf("the tenant has %d entries", entries)
 	}
-	s.agents[w1].waitPage("/metrics", `kvnet_agent_conntrack_limit{datapath="netdev@ovs-netdev",zone="49`)
+	s.agents[w1].waitPage("/metrics", `,zone="49`)
 	if lines := strings.Fields(s.shell(w1, limits)); !slices.Contains(lines, "limit=0") || slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, "zone=0,") }) {
 		t.Errorf("the default or zone 0 has a limit: %q", lines)
 	}
 
-	// The limits return after a restart of the switch, and go with their network.
+	// The limits return after a restart of the switch, and go when they are turned off.
 	s.must(s.Node(w1).KillSwitch())
 	s.must(s.Node(w1).StartSwitch(s.ctx))
-	s.waitOutput(w1, limits+" | grep limit=600000, | wc -l", "2")
+	s.waitOutput(w1, fmt.Sprintf("%s | grep limit=%d, | wc -l", limits, limitAfterRestart), "2")
 	a := s.agents[w1]
 	a.kill()
 	a.flags = []string{"--conntrack-zone-limit=0"}

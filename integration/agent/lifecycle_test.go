@@ -16,6 +16,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 )
@@ -25,7 +26,7 @@ const hostState = `ovs-vsctl show | sed 1d
 ovs-vsctl get open_vswitch . external_ids
 ovs-vsctl list ssl
 nft list ruleset
-ovs-appctl dpctl/ct-get-limits || true
+ovs-appctl dpctl/ct-get-limits
 ip -o link show eth1 | grep -o 'master [^ ]*' || true`
 
 func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
@@ -33,6 +34,7 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 	s := newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen, tlsOnly)
 	bin := t.TempDir()
 	s.must(os.WriteFile(filepath.Join(bin, "other"), nil, 0o755))
+	s.must(s.Node(w1).AddBridge(s.ctx, ovs.Bridge{Name: "br-other"}))
 	s.shell(w1, `ovs-vsctl del-manager -- set-manager punix:$OVS_RUNDIR/other.sock -- set open_vswitch . external_ids:other=1
 		nft add table inet other
 		ovs-appctl dpctl/ct-set-limits zone=7,limit=77
