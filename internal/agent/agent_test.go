@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"errors"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/google/renameio/v2"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -61,5 +63,21 @@ func TestKeyIsReadableOnlyByTheUserOfOpenVSwitch(t *testing.T) {
 		if got, err := ownerOf(dir.path(keyPairFile)); err != nil || got != want || info.Mode().Perm() != 0o600 {
 			t.Errorf("owner %v, mode %s, %v; want %v and mode 600", got, info.Mode(), err, want)
 		}
+	}
+}
+
+func TestWriteRemovesTheLeftoversOfAKilledAgent(t *testing.T) {
+	dir := stateDir(t.TempDir())
+	interrupted, err := renameio.NewPendingFile(dir.path(keyPairFile), renameio.WithTempDir(string(dir)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer interrupted.Close()
+	other := "." + keyPairFile + ".swp"
+	if err := errors.Join(os.WriteFile(dir.path(other), nil, 0o600), dir.write(keyPairFile, []byte("key"), self())); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir(string(dir)); err != nil || len(left) != 2 || left[0].Name() != other {
+		t.Errorf("left: %v, %v; want %s and %s", left, err, other, keyPairFile)
 	}
 }

@@ -68,6 +68,7 @@ type cleanup struct {
 func (c cleanup) removed(what string) { _, _ = fmt.Fprintln(c.out, "removed", what) }
 
 func (c cleanup) removeFile(path string) error {
+	removeTempFiles(path)
 	err := os.Remove(path)
 	if err == nil {
 		c.removed(path)

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/google/renameio/v2"
@@ -135,6 +136,7 @@ func (d stateDir) write(name string, content []byte, o owner) error {
 			return nil
 		}
 	}
+	removeTempFiles(path)
 	file, err := renameio.NewPendingFile(path, renameio.WithTempDir(string(d)), renameio.WithStaticPermissions(0o600))
 	if err != nil {
 		return writeError(path, err)
@@ -147,6 +149,17 @@ func (d stateDir) write(name string, content []byte, o owner) error {
 		err = file.CloseAtomicallyReplace()
 	}
 	return writeError(path, err)
+}
+
+// removeTempFiles removes what a killed agent has left of its attempts to replace a file.
+func removeTempFiles(path string) {
+	dir, name := filepath.Split(path)
+	entries, _ := os.ReadDir(dir) // leftovers only waste space
+	for _, entry := range entries {
+		if number, ok := strings.CutPrefix(entry.Name(), "."+name); ok && number != "" && strings.Trim(number, "0123456789") == "" {
+			_ = os.Remove(filepath.Join(dir, entry.Name()))
+		}
+	}
 }
 
 // writeError names path in place of the temporary file, whose name differs with each attempt.
