@@ -50,6 +50,22 @@ image: ## Build a reproducible container image in bin/ (ARCH=arm64, IMAGE=name:t
 	$(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -arch $(ARCH) -version '$(VERSION)' -out bin/kvnet-image-$(ARCH).tar \
 		-name '$(IMAGE)' -push=$(or $(PUSH),false)
 
+PREFIX     ?= /usr/local
+SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/etc
+FILES       = DESTDIR='$(DESTDIR)' PREFIX='$(PREFIX)' SYSCONFDIR='$(SYSCONFDIR)' deploy/package/files
+
+.PHONY: install uninstall
+install: build ## Install kvnet, its systemd units and shell completion (PREFIX=/usr/local, DESTDIR)
+	$(FILES) install bin/kvnet
+
+uninstall: ## Remove what install has installed, except for the settings
+	$(FILES) uninstall
+
+.PHONY: package
+package: build ## Build a .deb and an .rpm in bin/ (ARCH=arm64)
+	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/kvnet ./cmd/kvnet
+	GO='$(GO)' deploy/package/build $(ARCH)
+
 .PHONY: build-race
 build-race: deps
 	CGO_ENABLED=1 $(GO) build -race -ldflags '-s -w' -o bin/kvnet-race ./cmd/kvnet
@@ -216,6 +232,11 @@ test-kubelets: kubelets ## Test the Helm chart under real kubelets
 		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
 	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin
 	$(GOTEST) -timeout 90m -v ./integration/kubernetes/kubelets -kubelets $(TESTFLAGS)
+
+.PHONY: test-install
+test-install: root deps package ## Run the first network from the packages and from make install
+	@.ci/deps git rpm systemd-analyze
+	$(GOTEST) -timeout 30m -v ./integration/install -install $(TESTFLAGS)
 
 # Runs a command beside an empty server, both in a network namespace of their own.
 LIVE := $(GO) run ./integration/api/live -binary bin/kvnet

@@ -1,0 +1,7 @@
+# Settings of kvnet-agent.service. The keys are the flags of "kvnet agent --help".
+
+# The addresses of all servers.
+server: [127.0.0.1]
+
+# Holds the output of "kvnet agent token NODE" until the node has enrolled.
+join-token-file: @SYSCONFDIR@/kvnet/join-token

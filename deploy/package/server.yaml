@@ -1,0 +1,17 @@
+# Settings of kvnet-server.service. The keys are the flags of "kvnet server --help".
+
+# The unit may write nowhere else.
+data-dir: /var/lib/kvnet
+
+# Nodes enrol through their agents, and use OVSDB and OpenFlow over mutual TLS only.
+gossip-key-file: @SYSCONFDIR@/kvnet/gossip-key
+agent-listen: 0.0.0.0:8184
+plaintext: false
+
+# For a cluster of three, copy the gossip key to each server before its first start, and add:
+# name: a
+# advertise: 192.0.2.1
+# gossip-listen: 0.0.0.0:7946
+# store-listen: 0.0.0.0:2380
+# join: ["192.0.2.1:7946", "192.0.2.2:7946", "192.0.2.3:7946"]
+# bootstrap-expect: 3

@@ -1,0 +1,5 @@
+package install
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }
