@@ -115,8 +115,8 @@ func TestTrailingSlashesOfEveryCall(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for _, r := range l.server.table() {
-		if strings.Contains(r.path, "*") || r.path == ownPath+"/events" || r.path == docsPath || r.path == "/" {
-			continue // an id with slashes; a stream that doesn't end; a page that ONOS has at docs/ only; nothing but a slash
+		if strings.Contains(r.path, "*") || r.path == ownPath+"/events" || r.path == docsPath || r.path == "/ui" || r.path == "/" {
+			continue // an id with slashes; a stream that doesn't end; pages that need the slash; nothing but a slash
 		}
 		path := r.path
 		for _, p := range []string{":id", ":key", ":hostname", ":name"} {

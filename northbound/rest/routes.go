@@ -78,6 +78,8 @@ func (s *Server) table() []route {
 		s.gatewayRoutes(),
 		s.eventRoutes(),
 		s.diagnoseRoutes(),
+		s.inventoryRoutes(),
+		statusPageRoutes(),
 		s.profileRoutes(),
 	)
 }

@@ -1,0 +1,74 @@
+package api
+
+import "kvnet/model"
+
+// ObjectSummary is one line about an object, for people.
+type ObjectSummary struct {
+	Kind model.Kind `json:"kind" validate:"required" swaggertype:"string" enums:"router,network,port,floating-ip,security-group,loadbalancer,node" example:"port"`
+	// What describe takes: the name or id; of a port the MAC.
+	Key string `json:"key" validate:"required" example:"fa:16:3e:00:00:01"`
+	// The key; of a port the name of its VM.
+	Name      string   `json:"name" validate:"required" example:"blue/web-1"`
+	Addresses []string `json:"addresses,omitempty" example:"10.1.0.10"`
+	Details   []string `json:"details,omitempty" example:"on worker-1"`
+	// It is absent if nothing is known to be wrong.
+	Severity string `json:"severity,omitempty" enums:"problem,warning"`
+	// What is wrong.
+	Reason string `json:"reason,omitempty"`
+} // @name ObjectSummary
+
+// SearchResult is one page of the objects that match a query.
+type SearchResult struct {
+	// The number of matches on all pages.
+	Total   int             `json:"total" validate:"required"`
+	Objects []ObjectSummary `json:"objects" validate:"required"`
+} // @name SearchResult
+
+// Inventory says how much is stored.
+type Inventory struct {
+	// The number of objects by kind.
+	Counts map[string]int `json:"counts" validate:"required"`
+	// The namespaces that have objects, sorted.
+	Namespaces []string `json:"namespaces" validate:"required" example:"blue"`
+} // @name Inventory
+
+// Topology is a graph of objects. Its edges lead from the outside towards the VMs.
+type Topology struct {
+	Vertices []Vertex `json:"vertices" validate:"required"`
+	Edges    []Edge   `json:"edges" validate:"required"`
+} // @name Topology
+
+// Vertex has either an object or a count of objects that were left out.
+type Vertex struct {
+	Object *ObjectSummary `json:"object,omitempty"`
+	// The object is the external network of a router in the graph.
+	External bool `json:"external,omitempty"`
+	// The floating IPs that lead to the object.
+	FloatingIPs []string `json:"floatingIps,omitempty" example:"203.0.113.20"`
+	Omitted     *Omitted `json:"omitted,omitempty"`
+} // @name Vertex
+
+// Omitted stands for objects that a topology has no room for.
+type Omitted struct {
+	Kind  model.Kind `json:"kind" validate:"required" swaggertype:"string" example:"port"`
+	Count int        `json:"count" validate:"required" example:"240"`
+	// The worst severity among them.
+	Severity string `json:"severity,omitempty" enums:"problem,warning"`
+	// A search for the kind in this scope lists them.
+	Scope Scope `json:"scope" validate:"required"`
+} // @name Omitted
+
+// Scope selects the objects that belong to a router, a network or a namespace. Empty fields select all.
+type Scope struct {
+	Router    string `json:"router,omitempty"`
+	Network   string `json:"network,omitempty" example:"blue/app"`
+	Namespace string `json:"namespace,omitempty"`
+} // @name Scope
+
+// Edge joins two vertices by their indexes.
+type Edge struct {
+	From int `json:"from" validate:"required"`
+	To   int `json:"to" validate:"required"`
+	// It is set on an edge from a load balancer to a member.
+	Member model.MemberState `json:"member,omitempty" swaggertype:"string" enums:"UP,DOWN,UNKNOWN"`
+} // @name Edge

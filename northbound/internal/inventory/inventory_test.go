@@ -1,0 +1,176 @@
+package inventory
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+)
+
+var ip = netip.MustParseAddr
+
+func network(id string, segment int, cidr string) *model.Network {
+	first := netip.MustParsePrefix(cidr).Addr().Next()
+	return &model.Network{ID: id, Name: id, Type: model.NetworkVXLAN, SegmentID: fmt.Sprint(segment), MTU: 1400, CIDR: cidr, GatewayIP: first}
+}
+
+func port(number int, namespace, vm, network, address string) *model.Port {
+	p := &model.Port{
+		MAC: model.MAC{0xfa, 0x16, 0x3e, 0, byte(number >> 8), byte(number)}, VMName: vm, NetworkID: network, IP: ip(address), SecurityGroups: []string{"open"},
+	}
+	p.Origin.Namespace = namespace
+	return p
+}
+
+// example has two namespaces that share a provider network, and any further objects.
+func example(t testing.TB, more ...model.Object) state.Snapshot {
+	t.Helper()
+	external := &model.External{NetworkID: "kvnet.io/outside", IPText: "203.0.113.10"}
+	db := state.New()
+	if err := db.Replace(1, append(more,
+		&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}, &model.SecurityGroup{ID: "open"},
+		network("kvnet.io/outside", 1, "203.0.113.0/24"), network("kvnet.io/lan", 2, "10.9.0.0/24"),
+		network("blue/app", 3, "10.1.0.0/24"), network("green/app", 4, "10.2.0.0/24"),
+		&model.Router{Name: "blue/edge", MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}, Internal: []string{"blue/app"}, External: external},
+		port(1, "blue", "web", "blue/app", "10.1.0.11"), port(2, "", "web-old", "blue/app", "10.1.0.110"), port(3, "green", "web", "green/app", "10.2.0.11"),
+		port(4, "blue", "nas", "kvnet.io/lan", "10.9.0.11"), port(5, "green", "nas", "kvnet.io/lan", "10.9.0.12"),
+		&model.LoadBalancer{Name: "blue/www", NetworkID: "blue/app", VIP: ip("10.1.0.5"), Members: []netip.Addr{ip("10.1.0.11"), ip("10.1.0.99")}},
+		&model.FloatingIP{ID: "blue/public", RouterName: "blue/edge", NetworkName: external.NetworkID, FloatingIP: ip("203.0.113.20"), FixedIP: ip("10.1.0.5")},
+		&model.FloatingIP{ID: "blue/spare", RouterName: "blue/edge", NetworkName: external.NetworkID, FloatingIP: ip("203.0.113.21")},
+	)); err != nil {
+		t.Fatal(err)
+	}
+	return db.Snapshot()
+}
+
+// bulk is a router with 40 networks of 250 ports. The last port names a group that does not exist.
+func bulk() []model.Object {
+	r := &model.Router{Name: "bulk/edge", MAC: model.MAC{0xfa, 0, 0, 0, 0, 2}}
+	objects := []model.Object{r}
+	for n := range 40 {
+		id := fmt.Sprintf("bulk/net-%d", n)
+		r.Internal = append(r.Internal, id)
+		objects = append(objects, network(id, 100+n, fmt.Sprintf("10.100.%d.0/24", n)))
+		for host := 2; host < 252; host++ {
+			objects = append(objects, port(256*(n+1)+host, "bulk", fmt.Sprintf("vm-%d-%d", n, host), id, fmt.Sprintf("10.100.%d.%d", n, host)))
+		}
+	}
+	slices.Sort(r.Internal)
+	objects[len(objects)-1].(*model.Port).SecurityGroups = []string{"absent"}
+	return objects
+}
+
+func TestCountListsNamespacesButNotAPIGroups(t *testing.T) {
+	got := Count(example(t))
+	if !slices.Equal(got.Namespaces, []string{"blue", "green"}) || got.Counts["port"] != 5 || got.Counts["node"] != 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestSearchReturnsTheBestMatchesFirst(t *testing.T) {
+	db := example(t)
+	for _, c := range []struct {
+		query Query
+		total int
+		want  string
+	}{
+		{Query{Text: " WEB "}, 3, "blue/web green/web web-old"},
+		{Query{Text: "green/web"}, 1, "green/web"},
+		{Query{Text: "FA:16:3E:00:00:03"}, 1, "green/web"},
+		{Query{Text: "10.1.0.11"}, 4, "blue/web blue/app blue/www web-old"},
+		{Query{Text: "203.0.113.20", Kind: model.KindFloatingIP}, 1, "blue/public"},
+		{Query{Text: "nothing"}, 0, ""},
+		{Query{Kind: model.KindPort, Scope: api.Scope{Namespace: "blue"}}, 3, "blue/nas blue/web web-old"},
+		{Query{Kind: model.KindPort, Scope: api.Scope{Router: "blue/edge"}}, 2, "blue/web web-old"},
+		{Query{Kind: model.KindPort, Scope: api.Scope{Network: "kvnet.io/lan"}, Offset: 1}, 2, "green/nas"},
+		{Query{Scope: api.Scope{Router: "absent"}}, 0, ""},
+	} {
+		c.query.Limit = 10
+		got := Search(db, c.query)
+		var names []string
+		for _, o := range got.Objects {
+			names = append(names, o.Name)
+		}
+		if strings.Join(names, " ") != c.want || got.Total != c.total {
+			t.Errorf("%+v: %v of %d, want %s of %d", c.query, names, got.Total, c.want, c.total)
+		}
+	}
+}
+
+func edgesOf(g api.Topology) (edges []string) {
+	name := func(v api.Vertex) string {
+		if v.Omitted != nil {
+			return fmt.Sprintf("%d more of kind %s", v.Omitted.Count, v.Omitted.Kind)
+		}
+		return strings.Join(append([]string{v.Object.Name}, v.FloatingIPs...), "@")
+	}
+	for _, e := range g.Edges {
+		edges = append(edges, strings.TrimSpace(fmt.Sprint(name(g.Vertices[e.From]), " > ", name(g.Vertices[e.To]), " ", e.Member)))
+	}
+	slices.Sort(edges)
+	return edges
+}
+
+func TestATopologyHasWhatBelongsToItsScope(t *testing.T) {
+	db := example(t)
+	router := []string{
+		"blue/app > blue/web", "blue/app > blue/www@203.0.113.20", "blue/app > web-old", "blue/edge > blue/app", "blue/edge > blue/spare",
+		"blue/www@203.0.113.20 > blue/web UNKNOWN", "kvnet.io/outside > blue/edge",
+	}
+	for scope, want := range map[api.Scope][]string{
+		{Router: "blue/edge"}:     router,
+		{Namespace: "blue"}:       append(slices.Clone(router), "kvnet.io/lan > blue/nas"),
+		{Namespace: "green"}:      {"green/app > green/web", "kvnet.io/lan > green/nas"},
+		{Network: "kvnet.io/lan"}: {"kvnet.io/lan > blue/nas", "kvnet.io/lan > green/nas"},
+		{Namespace: "absent"}:     nil,
+	} {
+		slices.Sort(want)
+		if got := edgesOf(Topology(db, scope)); !slices.Equal(got, want) {
+			t.Errorf("%+v:\n got %q\nwant %q", scope, got, want)
+		}
+	}
+}
+
+func TestWhatIsWrongIsShownAmongTenThousandPorts(t *testing.T) {
+	db := example(t, bulk()...)
+	const faulty = "bulk/vm-39-251"
+	if got := Search(db, Query{Text: "vm-", Limit: 1}); got.Total != 10000 || got.Objects[0].Name != faulty || got.Objects[0].Severity != api.SeverityWarning {
+		t.Errorf("search: %+v", got)
+	}
+	for scope, wants := range map[api.Scope][]string{
+		{Network: "bulk/net-39"}: {"bulk/net-39 > " + faulty, "bulk/net-39 > 240 more of kind port"},
+		{Router: "bulk/edge"}:    {"bulk/net-39 > " + faulty, "bulk/edge > 28 more of kind network"},
+		{Namespace: "bulk"}:      {"bulk/net-39 > " + faulty},
+	} {
+		g := Topology(db, scope)
+		if len(g.Vertices) > 60 {
+			t.Errorf("%+v has %d vertices", scope, len(g.Vertices))
+		}
+		for _, want := range wants {
+			if edges := edgesOf(g); !slices.Contains(edges, want) {
+				t.Errorf("%+v lacks %q: %q", scope, want, edges)
+			}
+		}
+	}
+}
+
+func BenchmarkTenThousandPorts(b *testing.B) {
+	db := example(b, bulk()...)
+	for name, request := range map[string]func(){
+		"count":    func() { Count(db) },
+		"list":     func() { Search(db, Query{Limit: 50}) },
+		"search":   func() { Search(db, Query{Text: "vm-39-25", Limit: 50}) },
+		"topology": func() { Topology(db, api.Scope{Namespace: "bulk"}) },
+	} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				request()
+			}
+		})
+	}
+}

@@ -1,0 +1,121 @@
+package inventory
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+)
+
+// Query selects objects. Empty fields match all.
+type Query struct {
+	// Text is a part of a name, an address or a MAC. Case is ignored.
+	Text  string
+	Kind  model.Kind
+	Scope api.Scope
+	// Offset and Limit select a page of the matches. Neither may be negative.
+	Offset, Limit int
+}
+
+// How well an object matches the text of a query.
+const (
+	matchExact = iota
+	matchAddressUse
+	matchPrefix
+	matchPart
+	matchNone
+)
+
+// Search returns the best matches first, and among equal ones those with something wrong.
+func Search(db state.Snapshot, q Query) api.SearchResult {
+	text := strings.ToLower(strings.TrimSpace(q.Text))
+	if mac, err := model.ParseMAC(text); err == nil {
+		text = mac.String()
+	}
+	ip, _ := netip.ParseAddr(text) // most texts are no address
+	var found []entry
+	for _, k := range kinds {
+		if q.Kind != "" && q.Kind != k {
+			continue
+		}
+		for o := range db.Objects(k) {
+			if !inScope(db, o, q.Scope) {
+				continue
+			}
+			if rank := match(db, o, text, ip); rank != matchNone {
+				e := entryOf(db, o)
+				e.rank = rank
+				found = append(found, e)
+			}
+		}
+	}
+	slices.SortFunc(found, func(a, b entry) int {
+		if c := cmp.Or(cmp.Compare(a.rank, b.rank), worstFirst(a, b),
+			cmp.Compare(slices.Index(kinds, a.object.Kind()), slices.Index(kinds, b.object.Kind()))); c != 0 {
+			return c
+		}
+		return byName(a, b)
+	})
+	out := api.SearchResult{Total: len(found), Objects: []api.ObjectSummary{}}
+	found = found[min(q.Offset, len(found)):]
+	for _, e := range found[:min(q.Limit, len(found))] {
+		out.Objects = append(out.Objects, e.summary(db))
+	}
+	return out
+}
+
+// match compares an object with a text in lower case. ip is valid if the text is an address.
+func match(db state.Snapshot, o model.Object, text string, ip netip.Addr) int {
+	if text == "" {
+		return matchExact
+	}
+	best := matchNone
+	if ip.IsValid() && usesAddress(db, o, ip) {
+		best = matchAddressUse
+	}
+	for _, term := range termsOf(o) {
+		switch term = strings.ToLower(term); {
+		case term == text:
+			return matchExact
+		case strings.HasPrefix(term, text):
+			best = min(best, matchPrefix)
+		case strings.Contains(term, text):
+			best = min(best, matchPart)
+		}
+	}
+	return best
+}
+
+// termsOf returns the texts by which an object is found.
+func termsOf(o model.Object) []string {
+	terms := append(addressesOf(o), o.Key())
+	switch x := o.(type) {
+	case *model.Network:
+		return append(terms, x.Name)
+	case *model.Port:
+		return append(terms, x.VMName, x.QualifiedVMName())
+	case *model.Router:
+		return append(terms, x.MAC.String())
+	case *model.SecurityGroup:
+		return append(terms, x.Name)
+	}
+	return terms
+}
+
+// usesAddress reports whether an address concerns an object without being its own.
+func usesAddress(db state.Snapshot, o model.Object, ip netip.Addr) bool {
+	switch x := o.(type) {
+	case *model.Network:
+		return x.Prefix().Contains(ip)
+	case *model.LoadBalancer:
+		return slices.Contains(x.Members, ip)
+	case *model.Port:
+		st := db.PortStatus(x)
+		return st != nil && slices.Contains(st.VirtualIPs, ip)
+	}
+	return false
+}

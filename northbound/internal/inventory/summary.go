@@ -1,0 +1,166 @@
+// Package inventory searches the stored objects and arranges them as graphs, for the status page.
+// A search returns one page and a graph has a bounded size, however much is stored.
+package inventory
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
+)
+
+// entry is an object with what lists of objects are sorted by.
+type entry struct {
+	object           model.Object
+	name             string
+	severity, reason string
+	// rank orders entries before (in a search) or after (in a graph) their severity. Lower is earlier.
+	rank int
+}
+
+func entryOf(db state.Snapshot, o model.Object) entry {
+	e := entry{object: o, name: nameOf(o)}
+	if e.reason = problemOf(db, o); e.reason != "" {
+		e.severity = api.SeverityProblem
+	} else if e.reason = warningOf(db, o); e.reason != "" {
+		e.severity = api.SeverityWarning
+	}
+	return e
+}
+
+func severityRank(severity string) int {
+	return slices.Index([]string{api.SeverityProblem, api.SeverityWarning, ""}, severity)
+}
+
+func worstFirst(a, b entry) int {
+	return cmp.Compare(severityRank(a.severity), severityRank(b.severity))
+}
+
+func byName(a, b entry) int {
+	if c := strings.Compare(a.name, b.name); c != 0 {
+		return c
+	}
+	return strings.Compare(a.object.Key(), b.object.Key())
+}
+
+func (e entry) summary(db state.Snapshot) api.ObjectSummary {
+	return api.ObjectSummary{
+		Kind: e.object.Kind(), Key: e.object.Key(), Name: e.name, Severity: e.severity, Reason: e.reason,
+		Addresses: addressesOf(e.object), Details: slices.DeleteFunc(detailsOf(db, e.object), func(d string) bool { return d == "" }),
+	}
+}
+
+func nameOf(o model.Object) string {
+	if p, ok := o.(*model.Port); ok && p.VMName != "" {
+		return p.QualifiedVMName()
+	}
+	return o.Key()
+}
+
+// addressesOf returns the addresses of an object, the one by which it is best known first.
+func addressesOf(o model.Object) (out []string) {
+	var addresses []netip.Addr
+	switch x := o.(type) {
+	case *model.Network:
+		return []string{x.CIDR}
+	case *model.Port:
+		addresses = []netip.Addr{x.IP}
+	case *model.Router:
+		addresses = []netip.Addr{x.SNATIP()}
+	case *model.FloatingIP:
+		addresses = []netip.Addr{x.FloatingIP, x.FixedIP}
+	case *model.LoadBalancer:
+		addresses = []netip.Addr{x.VIP}
+	case *model.Node:
+		addresses = []netip.Addr{x.ManagementIP, x.DataIP}
+	}
+	for _, ip := range slices.Compact(addresses) {
+		if ip.IsValid() {
+			out = append(out, ip.String())
+		}
+	}
+	return out
+}
+
+// detailsOf returns short facts about an object, the most important first. Some may be empty.
+func detailsOf(db state.Snapshot, o model.Object) []string {
+	switch x := o.(type) {
+	case *model.Network:
+		return []string{strings.TrimSpace(string(x.Type) + " " + x.SegmentID), fmt.Sprint("MTU ", x.MTU)}
+	case *model.Port:
+		return []string{labeled("on", handlers.PlaceOf(db.View, x).Worker), labeled("network", x.NetworkID), x.Key()}
+	case *model.Router:
+		return []string{labeled("on", handlers.SiteOf(db.View, x.Name).Hostname), counted(len(x.Internal), "network")}
+	case *model.FloatingIP:
+		return []string{labeled("router", x.RouterName)}
+	case *model.LoadBalancer:
+		return []string{counted(len(x.Members), "member"), labeled("network", x.NetworkID)}
+	case *model.SecurityGroup:
+		return []string{counted(len(x.Rules), "rule")}
+	case *model.Node:
+		return []string{string(x.Type), string(db.NodeState(x.Hostname))}
+	}
+	return nil
+}
+
+func labeled(label, value string) string {
+	if value == "" {
+		return ""
+	}
+	return label + " " + value
+}
+
+func counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// problemOf says what keeps an object from carrying traffic, as far as the stored state shows it.
+func problemOf(db state.Snapshot, o model.Object) string {
+	switch x := o.(type) {
+	case *model.Node:
+		if st := db.NodeState(x.Hostname); st != model.NodeComplete && (x.Type == model.NodeWorker || x.Type == model.NodeGateway) {
+			return strings.TrimSuffix(fmt.Sprintf("it is %s: %s", st, db.NodeReason(x.Hostname)), ": ")
+		}
+	case *model.Port:
+		return nodeProblem(db, handlers.PlaceOf(db.View, x).Worker)
+	case *model.Router:
+		if gateway := handlers.SiteOf(db.View, x.Name).Hostname; gateway != "" {
+			return nodeProblem(db, gateway)
+		}
+		return "it has no gateway"
+	case *model.LoadBalancer:
+		for _, ip := range x.Members {
+			if h := db.LoadBalancerStatus(x.Name).HealthOf(ip); h.State == model.MemberDown {
+				return fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason)
+			}
+		}
+	}
+	return ""
+}
+
+func nodeProblem(db state.Snapshot, hostname string) string {
+	if st := db.NodeState(hostname); hostname != "" && st != model.NodeComplete {
+		return fmt.Sprintf("node %s is %s", hostname, st)
+	}
+	return ""
+}
+
+// warningOf returns the first warning that kvnet check lists for an object.
+func warningOf(db state.Snapshot, o model.Object) string {
+	for _, w := range effect.Standing(db, o) {
+		if w != effect.PortOnAnyWorker && w != effect.PortStaysOpen {
+			return w
+		}
+	}
+	return ""
+}

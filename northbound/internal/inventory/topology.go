@@ -1,0 +1,220 @@
+package inventory
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+)
+
+// The limits of a graph keep it readable. Objects with something wrong are the last to be left out.
+const (
+	maxRouters     = 12
+	maxNetworks    = 12
+	maxFloatingIPs = 3 // of a router, that lead nowhere
+
+	// The networks of a graph share these equally, up to their own limit.
+	maxPorts, maxPortsPerNetwork         = 24, 10
+	maxBalancers, maxBalancersPerNetwork = 12, 4
+)
+
+// Topology returns the graph of the router, the network or the namespace that a scope names. It has
+// no vertices if there is no such thing.
+func Topology(db state.Snapshot, scope api.Scope) api.Topology {
+	g := &graph{db: db, scope: scope, index: map[model.Object]int{}, Topology: api.Topology{Vertices: []api.Vertex{}, Edges: []api.Edge{}}}
+	networks := g.add(g.networksInScope(), maxNetworks, noParent, scope)
+	omittedNetworks := slices.IndexFunc(g.Vertices, func(v api.Vertex) bool { return v.Omitted != nil })
+	routers := g.add(g.routersInScope(networks), maxRouters, noParent, scope)
+	for _, r := range routers {
+		g.connectRouter(r.(*model.Router), omittedNetworks)
+	}
+	for _, n := range networks {
+		g.fillNetwork(n.(*model.Network), len(networks))
+	}
+	for _, r := range routers {
+		g.addFloatingIPs(r.(*model.Router))
+	}
+	return g.Topology
+}
+
+type graph struct {
+	api.Topology
+	db    state.Snapshot
+	scope api.Scope
+	index map[model.Object]int // of each object's vertex
+}
+
+const noParent = -1
+
+// entries returns the objects that keep accepts.
+func entries[T model.Object](db state.Snapshot, objects iter.Seq[T], keep func(T) bool) (out []entry) {
+	for o := range objects {
+		if keep(o) {
+			out = append(out, entryOf(db, o))
+		}
+	}
+	return out
+}
+
+// networksInScope includes the networks of others in which a namespace has VMs or load balancers.
+func (g *graph) networksInScope() []entry {
+	used := map[string]bool{}
+	if g.scope.Namespace != "" {
+		for _, k := range []model.Kind{model.KindPort, model.KindLoadBalancer} {
+			for o := range g.db.Objects(k) {
+				if inScope(g.db, o, g.scope) {
+					used[networkOf(o)] = true
+				}
+			}
+		}
+	}
+	list := entries(g.db, g.db.Networks(), func(n *model.Network) bool { return used[n.ID] || inScope(g.db, n, g.scope) })
+	if len(list) > maxNetworks {
+		for i, e := range list {
+			list[i].rank = severityRank(g.worstIn(e.object.Key()))
+		}
+	}
+	return list
+}
+
+// worstIn returns the worst severity of the ports and load balancers of a network.
+func (g *graph) worstIn(network string) string {
+	contents := slices.Concat([]entry{{}},
+		entries(g.db, g.db.PortsByNetwork(network), func(*model.Port) bool { return true }),
+		entries(g.db, g.db.LoadBalancersByNetwork(network), func(*model.LoadBalancer) bool { return true }))
+	return slices.MinFunc(contents, worstFirst).severity
+}
+
+// routersInScope includes the routers of the networks, unless the scope is one router.
+func (g *graph) routersInScope(networks []model.Object) []entry {
+	return entries(g.db, g.db.Routers(), func(r *model.Router) bool {
+		return inScope(g.db, r, g.scope) ||
+			g.scope.Router == "" && slices.ContainsFunc(networks, func(n model.Object) bool { return slices.Contains(r.Internal, n.Key()) })
+	})
+}
+
+// add adds up to limit entries below a parent, and one vertex for the rest. It returns those it added.
+func (g *graph) add(list []entry, limit, parent int, scope api.Scope) (added []model.Object) {
+	slices.SortFunc(list, func(a, b entry) int {
+		if c := cmp.Or(worstFirst(a, b), cmp.Compare(a.rank, b.rank)); c != 0 {
+			return c
+		}
+		return byName(a, b)
+	})
+	if len(list) <= limit+1 { // a vertex for one omitted object would save nothing
+		limit = len(list)
+	}
+	shown, rest := list[:limit], list[limit:]
+	slices.SortFunc(shown, byName) // so that vertices keep their places when a severity changes
+	for _, e := range shown {
+		g.connect(parent, g.vertex(e))
+		added = append(added, e.object)
+	}
+	if len(rest) > 0 {
+		g.Vertices = append(g.Vertices, api.Vertex{Omitted: &api.Omitted{Kind: rest[0].object.Kind(), Count: len(rest), Severity: rest[0].severity, Scope: scope}})
+		g.connect(parent, len(g.Vertices)-1)
+	}
+	return added
+}
+
+// vertex returns the index of an object's vertex, which it adds if there is none.
+func (g *graph) vertex(e entry) int {
+	i, ok := g.index[e.object]
+	if !ok {
+		i = len(g.Vertices)
+		g.index[e.object] = i
+		g.Vertices = append(g.Vertices, api.Vertex{Object: new(e.summary(g.db))})
+	}
+	return i
+}
+
+func (g *graph) connect(from, to int) {
+	if e := (api.Edge{From: from, To: to}); from != noParent && !slices.Contains(g.Edges, e) {
+		g.Edges = append(g.Edges, e)
+	}
+}
+
+// connectRouter adds the edges of a router. omitted is the vertex of the networks without their own, or -1.
+func (g *graph) connectRouter(r *model.Router, omitted int) {
+	for _, id := range r.Internal {
+		n := g.db.Network(id)
+		if i, ok := g.index[n]; ok {
+			g.connect(g.index[r], i)
+		} else if n != nil && omitted >= 0 && inScope(g.db, n, g.scope) {
+			g.connect(g.index[r], omitted)
+		}
+	}
+	if r.External == nil {
+		return
+	}
+	if n := g.db.Network(r.External.NetworkID); n != nil {
+		i := g.vertex(entryOf(g.db, n))
+		g.Vertices[i].External = true
+		g.connect(i, g.index[r])
+	}
+}
+
+// fillNetwork adds the load balancers and ports of a network that is one of so many.
+func (g *graph) fillNetwork(n *model.Network, networks int) {
+	scope := api.Scope{Network: n.ID}
+	if namespaceOf(g.db, n) != g.scope.Namespace { // other namespaces use it too
+		scope.Namespace = g.scope.Namespace
+	}
+	balancers := g.add(entries(g.db, g.db.LoadBalancersByNetwork(n.ID), func(lb *model.LoadBalancer) bool { return inScope(g.db, lb, scope) }),
+		min(maxBalancersPerNetwork, maxBalancers/networks), g.index[n], scope)
+
+	ports := entries(g.db, g.db.PortsByNetwork(n.ID), func(p *model.Port) bool { return inScope(g.db, p, scope) })
+	for i, e := range ports { // those with more to show go first
+		ip := e.object.(*model.Port).IP
+		if isEmpty(g.db.LoadBalancersByMember(n.ID, ip)) && isEmpty(g.db.FloatingIPsByFixed(ip.String())) {
+			ports[i].rank = 1
+		}
+	}
+	g.add(ports, min(maxPortsPerNetwork, maxPorts/networks), g.index[n], scope)
+
+	for _, o := range balancers {
+		lb := o.(*model.LoadBalancer)
+		for _, ip := range lb.Members {
+			if i, ok := g.index[g.db.HolderOfAddress(n.ID, ip)]; ok {
+				g.Edges = append(g.Edges, api.Edge{From: g.index[lb], To: i, Member: g.db.LoadBalancerStatus(lb.Name).HealthOf(ip).State})
+			}
+		}
+	}
+}
+
+func isEmpty[T any](s iter.Seq[T]) bool {
+	for range s {
+		return false
+	}
+	return true
+}
+
+// addFloatingIPs notes floating IPs at their targets. Those without a target get vertices.
+func (g *graph) addFloatingIPs(r *model.Router) {
+	var unused []entry
+	for f := range g.db.FloatingIPsByRouter(r.Name) {
+		target := g.targetOf(r, f)
+		if i, ok := g.index[target]; ok {
+			g.Vertices[i].FloatingIPs = append(g.Vertices[i].FloatingIPs, f.FloatingIP.String())
+		} else if target == nil && inScope(g.db, f, g.scope) {
+			unused = append(unused, entryOf(g.db, f))
+		}
+	}
+	g.add(unused, maxFloatingIPs, g.index[r], api.Scope{Router: r.Name})
+}
+
+// targetOf returns the port or the load balancer that a floating IP leads to, or nil.
+func (g *graph) targetOf(r *model.Router, f *model.FloatingIP) model.Object {
+	if p := g.db.PortOfFloatingIP(f); p != nil {
+		return p
+	}
+	for name := range g.db.LoadBalancersByVIP(f.FixedIP) {
+		if lb := g.db.LoadBalancer(name); slices.Contains(r.Internal, lb.NetworkID) {
+			return lb
+		}
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+// The frame of the page: sign-in, navigation, the search field, the theme and the connection state.
+import { session, signedIn, signIn, signOut } from './api.js';
+import { badge, clock, h, present } from './dom.js';
+import { kinds, viewURL } from './kinds.js';
+import { followEvents } from './live.js';
+import { objectView } from './object.js';
+import { overviewView } from './overview.js';
+import { searchView } from './search.js';
+import { topologyView } from './topology.js';
+import { traceView } from './trace.js';
+
+const $ = (selector) => document.querySelector(selector);
+const main = $('main');
+const searchField = $('#search input');
+
+/** A view takes a route and a signal that ends it, and returns {title, content}. */
+const views = new Map([
+  ['', overviewView], ['topology', topologyView], ['search', searchView], ['trace', traceView],
+  ...[...kinds.keys()].map((kind) => [kind, objectView]),
+]);
+
+const unknownView = () => ({
+  title: 'Not found',
+  content: [h('h1', {}, 'There is no such page'), h('p', {}, h('a', { href: '#/' }, 'Go to the overview'))],
+});
+
+/** Reads #/view/key?parameters. The key may contain slashes. */
+function currentRoute() {
+  const [, view, key, parameters] = /^#?\/?([^/?]*)\/?([^?]*)\??(.*)$/s.exec(location.hash);
+  try {
+    return { view, key: decodeURIComponent(key), parameters: Object.fromEntries(new URLSearchParams(parameters)) };
+  } catch {
+    return { parameters: {} }; // an invalid escape
+  }
+}
+
+let viewLifetime = new AbortController();
+let sessionLifetime = new AbortController();
+
+function showView() {
+  viewLifetime.abort();
+  if (!signedIn()) return;
+  viewLifetime = new AbortController();
+  const route = currentRoute();
+  const { title, content } = (views.get(route.view) ?? unknownView)(route, viewLifetime.signal);
+  document.title = `${title} · kvnet`;
+  main.replaceChildren(...present(content));
+  for (const link of document.querySelectorAll('header nav a')) {
+    link.ariaCurrent = link.hash === viewURL(kinds.has(route.view) ? 'search' : route.view) ? 'page' : null;
+  }
+  if (document.activeElement !== searchField) {
+    searchField.value = route.parameters.q ?? '';
+    main.focus({ preventScroll: true });
+  }
+  scrollTo(0, 0);
+}
+
+function showConnection(connected) {
+  const banner = $('#disconnected');
+  if (!connected && !banner.hidden) return;
+  $('#connection').replaceChildren(connected ? badge('ok', 'Live') : badge('problem', 'Disconnected'));
+  banner.textContent = connected ? '' : `Disconnected from the server since ${clock(Date.now())}. What you see may be out of date. Reconnecting…`;
+  banner.hidden = connected;
+  main.classList.toggle('stale', !connected);
+}
+
+function showApp() {
+  $('#sign-in').hidden = true;
+  $('#app').hidden = false;
+  $('#connection').replaceChildren(badge('neutral', 'Connecting'));
+  $('#disconnected').hidden = true;
+  sessionLifetime = new AbortController();
+  followEvents(sessionLifetime.signal, showConnection);
+  showView();
+}
+
+function showSignIn(message = '') {
+  signOut();
+  sessionLifetime.abort();
+  viewLifetime.abort();
+  main.replaceChildren();
+  document.title = 'Sign in · kvnet';
+  $('#app').hidden = true;
+  $('#sign-in').hidden = false;
+  $('#sign-in-error').textContent = message;
+  $('#sign-in-error').hidden = !message;
+  const { user, password } = $('#sign-in').elements;
+  (message && user.value ? password : user).focus();
+}
+
+$('#sign-in').addEventListener('submit', async (event) => {
+  event.preventDefault();
+  const { user, password, remember } = event.target.elements;
+  const button = $('#sign-in button');
+  button.disabled = true;
+  try {
+    await signIn(user.value, password.value, remember.checked);
+    showApp();
+  } catch (error) {
+    showSignIn(`Not signed in: ${error.message}`);
+  }
+  password.value = '';
+  button.disabled = false;
+});
+$('#sign-out').addEventListener('click', () => showSignIn());
+session.addEventListener('rejected', () => showSignIn('The server no longer accepts this account.'));
+
+const typingPause = 200;
+let typing;
+
+function search() {
+  clearTimeout(typing);
+  const { view, parameters } = currentRoute();
+  if (view === 'search') { // one history entry for a whole word
+    location.replace(viewURL('search', { ...parameters, q: searchField.value, offset: 0 }));
+  } else {
+    location.assign(viewURL('search', { q: searchField.value }));
+  }
+}
+
+searchField.addEventListener('input', () => {
+  clearTimeout(typing);
+  typing = setTimeout(search, typingPause);
+});
+$('#search').addEventListener('submit', (event) => {
+  event.preventDefault();
+  search();
+});
+
+document.addEventListener('keydown', (event) => {
+  if (event.ctrlKey || event.metaKey || event.altKey || !signedIn()) return;
+  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+  const stops = [searchField, ...main.querySelectorAll('a.result')];
+  if (event.key === '/' && !event.target.matches('input, select')) {
+    searchField.focus();
+    searchField.select();
+  } else if (step && stops.includes(event.target)) {
+    stops[stops.indexOf(event.target) + step]?.focus();
+  } else {
+    return;
+  }
+  event.preventDefault();
+});
+$('#skip').addEventListener('click', () => main.focus());
+
+const themes = ['auto', 'light', 'dark'];
+
+function showTheme(theme) {
+  document.documentElement.dataset.theme = theme;
+  $('#theme').textContent = `Theme: ${theme}`;
+}
+
+$('#theme').addEventListener('click', () => {
+  const next = themes[(themes.indexOf(document.documentElement.dataset.theme) + 1) % themes.length];
+  showTheme(next);
+  localStorage.setItem('kvnet-theme', next);
+});
+
+showTheme(localStorage.getItem('kvnet-theme') ?? 'auto');
+addEventListener('hashchange', showView);
+if (signedIn()) showApp();
+else showSignIn();

@@ -1,0 +1,47 @@
+package statuspage
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestEveryFileHasATypeAndLoadsOnlyFilesBesideIt(t *testing.T) {
+	reference := regexp.MustCompile(`(?m)^import .* from '(?:\./)?([^']*)';$|(?:src|href)="([^"#][^"]*)"`)
+	names, err := fs.Glob(files, "*/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	references := 0
+	for _, name := range names {
+		f, ok := Lookup(path.Base(name))
+		if !ok || f.ContentType == "" || len(f.Content) == 0 {
+			t.Errorf("%s: found %t, type %q, %d bytes", name, ok, f.ContentType, len(f.Content))
+		}
+		for _, m := range reference.FindAllStringSubmatch(string(f.Content), -1) {
+			references++
+			if _, ok := Lookup(m[1] + m[2]); !ok {
+				t.Errorf("%s loads %s, which is not a file of the page", name, m[1]+m[2])
+			}
+		}
+	}
+	if references < len(names) {
+		t.Errorf("only %d references were found in %d files", references, len(names))
+	}
+}
+
+func TestDagreIsTheUnmodifiedRelease(t *testing.T) {
+	version, err := os.ReadFile("dagre/VERSION")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, _ := Lookup("dagre.esm.js")
+	if sum := fmt.Sprintf("%x", sha256.Sum256(f.Content)); !strings.Contains(string(version), sum) {
+		t.Errorf("dagre.esm.js has the checksum %s, which dagre/VERSION does not list: run update-dagre", sum)
+	}
+}
