@@ -1,13 +1,17 @@
 // Command demo shows kvnet at work on one machine: it builds a small data centre
 // of namespaces and real switches, starts a server, configures it with curl as a
 // user would, and sends packets. It checks everything that it shows and removes
-// all of it in the end.
+// all of it in the end. With -keep it waits for an interrupt first, so that one can open
+// the status page.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
+	"net"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -19,10 +23,21 @@ import (
 )
 
 func main() {
+	keep := flag.Bool("keep", false, "keep the lab running, and forward a loopback port of this machine to its server")
+	port := flag.Uint("port", 8181, "the `port` for -keep")
+	flag.Parse()
+	var listener net.Listener
+	if *keep {
+		var err error
+		if listener, err = listenOnMachine(*port); err != nil {
+			fmt.Fprintf(os.Stderr, "The demo cannot open its port: %v\nChoose another one: make demo KEEP=1 PORT=8282\n", err)
+			os.Exit(1)
+		}
+	}
 	testns.Enter()
 	d := &demo{}
 	d.Main(func(binary string) []func(context.Context) error {
-		return []func(context.Context) error{
+		steps := []func(context.Context) error{
 			d.buildLab,
 			func(ctx context.Context) error { return d.startServer(ctx, binary) },
 			d.showNodes,
@@ -43,6 +58,10 @@ func main() {
 			d.showHealing,
 			d.showFailOver,
 		}
+		if *keep {
+			steps = append(steps, func(ctx context.Context) error { return d.keepRunning(ctx, listener) })
+		}
+		return steps
 	}, d.close)
 }
 

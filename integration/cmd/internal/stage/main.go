@@ -14,10 +14,11 @@ import (
 // limit is the time after which a demo gives up.
 const limit = 110 * time.Second
 
+var binary = flag.String("binary", "bin/kvnet", "the kvnet binary to show")
+
 // Main is the main function of a demo: its steps with the binary to show, in order,
 // and close, which takes away whatever they have made.
 func (s *Stage) Main(steps func(binary string) []func(context.Context) error, closeAll func() error) {
-	binary := flag.String("binary", "bin/kvnet", "the kvnet binary to show")
 	flag.Parse()
 	if os.Geteuid() != 0 {
 		fmt.Fprintln(os.Stderr, "The demo makes network namespaces and switches, which needs root: run it as root.")
