@@ -248,11 +248,22 @@ test-api: build ## Check REST against its OpenAPI descriptions
 	integration/api/.venv/bin/pip install --quiet --requirement integration/api/requirements.txt
 	$(LIVE) integration/api/run
 
-.PHONY: test-ui
-test-ui: build ## Use Swagger UI in Chromium
+# Runs a command beside three servers and real switches.
+UILAB := $(GO) run ./integration/ui/lab -binary bin/kvnet
+
+.PHONY: browser
+browser: root deps build
 	@.ci/deps chromium node npm
 	cd integration/ui && npm ci --no-audit --no-fund
+
+.PHONY: test-ui
+test-ui: browser ## Use Swagger UI and the status page in Chromium (PICTURES=dir)
 	$(LIVE) node --test integration/ui/page.test.mjs
+	$(UILAB) node --test integration/ui/status.test.mjs
+
+.PHONY: picture
+picture: browser ## Retake the README's picture of the status page
+	$(UILAB) node integration/ui/picture.mjs docs/images/status-page.png
 
 ##@ On the kernel datapath (QEMU without KVM, slow)
 
@@ -290,9 +301,9 @@ test-connections-kernel: kernel ## Run test-connections
 ##@ Demos and benchmarks
 
 .PHONY: demo
-demo: root build ## Build a lab, show real traffic, clean up
+demo: root build ## Build a lab, show real traffic, clean up (KEEP=1: wait, and serve the status page)
 	@.ci/deps ovs-vswitchd ip curl unshare
-	@$(GO) run ./integration/cmd/demo -binary bin/kvnet
+	@$(GO) run ./integration/cmd/demo -binary bin/kvnet $(if $(filter-out 0,$(KEEP)),-keep -port $(or $(PORT),8181))
 
 .PHONY: demo-cluster
 demo-cluster: root build ## Kill the leader of three servers under traffic

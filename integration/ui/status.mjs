@@ -1,0 +1,61 @@
+// Opens the status page in Chromium, and records what no user should meet.
+import { chromium } from 'playwright-core';
+import { patience } from './lab.mjs';
+
+export const launch = () => chromium.launch({
+  executablePath: process.env.CHROMIUM || '/usr/bin/chromium',
+  args: process.getuid() === 0 ? ['--no-sandbox'] : [],
+});
+
+export class StatusPage {
+  /** Script errors, violations of the content security policy, dialogs, writes and requests to other hosts. */
+  faults = [];
+  /** How often the document was loaded. */
+  loads = 0;
+
+  static async open(browser, base, options = {}) {
+    const status = new StatusPage();
+    const page = await browser.newPage({ viewport: { width: 1366, height: 768 }, ...options });
+    status.page = page;
+    page.setDefaultTimeout(patience);
+    page.on('load', () => status.loads++);
+    page.on('pageerror', (error) => status.faults.push(error.message));
+    page.on('dialog', (dialog) => status.faults.push(`dialog: ${dialog.message()}`));
+    page.on('console', (message) => {
+      if (message.type() === 'error' && !message.text().startsWith('Failed to load resource')) status.faults.push(message.text());
+    });
+    page.on('request', (request) => {
+      if (request.method() !== 'GET' || !request.url().startsWith(`${base}/`)) status.faults.push(`${request.method()} ${request.url()}`);
+    });
+    await page.goto(`${base}/ui`);
+    return status;
+  }
+
+  async signIn(password = 'guest') {
+    await this.page.getByLabel('User').fill('guest');
+    await this.page.getByLabel('Password', { exact: true }).fill(password);
+    await this.page.keyboard.press('Enter');
+  }
+
+  /** Goes to a view without loading the document again. */
+  async go(hash) {
+    await this.page.evaluate((target) => location.hash === target || new Promise((resolve) => {
+      addEventListener('hashchange', () => resolve(), { once: true });
+      location.hash = target;
+    }), hash);
+  }
+
+  region(name) {
+    return this.page.getByRole('region', { name, exact: true });
+  }
+
+  /** Waits until a text is visible in the view. */
+  sees(text, within = this.page.locator('main')) {
+    return within.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  /** Waits until every part of the view has loaded. */
+  loaded() {
+    return this.page.locator('[aria-busy]').first().waitFor({ state: 'detached' });
+  }
+}

@@ -1,0 +1,262 @@
+// Uses the status page in Chromium, as a viewer, against three servers and real switches. The tests
+// build on each other. They save a picture of every view, light and dark, in PICTURES.
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, afterEach, before, test } from 'node:test';
+import { act, create, createBulk, createShop, eventually, group, labURL, network, nodesComplete, read, remove, replace, router } from './lab.mjs';
+import { launch, StatusPage } from './status.mjs';
+
+const pictures = process.env.PICTURES || mkdtempSync(join(tmpdir(), 'kvnet-ui-'));
+let browser, status, page;
+
+before(async () => {
+  mkdirSync(pictures, { recursive: true });
+  browser = await launch();
+  status = await StatusPage.open(browser, labURL);
+  page = status.page;
+});
+
+afterEach(() => assert.deepEqual(status.faults.splice(0), []));
+
+after(async () => {
+  await browser?.close();
+  console.log(`Pictures of the status page are in ${pictures}`);
+});
+
+async function picture(name, of = status) {
+  await of.loaded();
+  for (const colorScheme of ['dark', 'light']) {
+    await of.page.emulateMedia({ colorScheme });
+    await of.page.screenshot({ path: join(pictures, `${name}-${colorScheme}.png`), fullPage: true });
+  }
+  assert.ok(await of.page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`);
+}
+
+const row = (card, name) => status.region(card).getByRole('row').filter({ has: page.getByRole('cell', { name, exact: true }) });
+const vertex = (name) => page.locator('.vertex').filter({ has: page.getByText(name, { exact: true }) });
+const heading = (name) => page.getByRole('heading', { name, exact: true }).waitFor();
+const showsTexts = (locator, want) => eventually(async () => assert.deepEqual(await locator.allTextContents(), want));
+
+test('a wrong password is refused, and a viewer gets in', async () => {
+  await status.signIn('wrong');
+  await status.sees('the name or the password is wrong', page.getByRole('alert'));
+  await picture('sign-in');
+  await status.signIn();
+  await status.sees('Live', page.locator('header'));
+  assert.equal(await page.evaluate(() => sessionStorage.length + localStorage.length + document.cookie.length), 0, 'the password was stored');
+});
+
+test('every view says that nothing is stored', async () => {
+  for (const [name, hash, text] of [
+    ['overview', '#/', 'There are no nodes'], ['topology', '#/topology', 'no networks to draw'], ['search', '#/search', 'Nothing is stored yet'],
+    ['trace', '#/trace', 'Choose two ends'], ['object', '#/router/r1', 'there is no router "r1"'], ['unknown', '#/%', 'no such page'],
+  ]) {
+    await status.go(hash);
+    await status.sees(text);
+    await picture(`empty-${name}`);
+  }
+});
+
+test('the overview follows the cluster as it is set up', async () => {
+  await status.go('#/');
+  await createShop();
+  await status.sees('4 of 4 ready', status.region('Nodes'));
+  await status.sees('3 of 3 ready', status.region('Servers'));
+  await status.sees('shop/edge', status.region('Gateways'));
+  await page.getByRole('link', { name: 'Floating IPs 2' }).waitFor();
+  await status.sees('No problems', status.region('Findings'));
+  await picture('overview');
+});
+
+test('the topology leads from the external network to the VMs', async () => {
+  for (const hash of ['#/topology?namespace=shop', '#/topology?router=shop/edge']) {
+    await status.go(hash);
+    await status.sees('172.16.0.150', vertex('shop/www'));
+    await status.sees('on w2', vertex('admin'));
+    await eventually(async () => {
+      const boxes = await Promise.all(['outside', 'shop/edge', 'shop/front', 'shop/www', 'web-1'].map((name) => vertex(name).boundingBox()));
+      boxes.slice(1).forEach((box, i) => assert.ok(box.x > boxes[i].x + boxes[i].width, `box ${i + 1} is not right of box ${i}`));
+    });
+  }
+  await page.locator('path.member.UP').nth(2).waitFor({ state: 'attached' });
+  await picture('topology');
+  await vertex('shop/back').click();
+  await heading('shop/back');
+});
+
+test('search finds a VM by name, address and MAC, with the keyboard alone', async () => {
+  for (const text of ['WEB-2', '10.1.0.12', 'FA:16:3E:00:01:12']) {
+    await page.keyboard.press('/');
+    await page.keyboard.type(text);
+    await page.keyboard.press('Enter');
+    await heading(`Results for “${text}”`);
+    await status.sees('web-2');
+    if (text === '10.1.0.12') await picture('search');
+    await page.keyboard.press('ArrowDown');
+    await page.keyboard.press('Enter');
+    await heading('web-2');
+    assert.equal(new URL(page.url()).hash, '#/port/fa:16:3e:00:01:12');
+  }
+  await status.go('#/search');
+  await picture('objects');
+});
+
+test('the page of an object says what describe says', async () => {
+  for (const [kind, key] of [['port', 'fa:16:3e:00:01:12'], ['network', 'shop/front'], ['router', 'shop/edge'], ['loadbalancer', 'shop/www'],
+    ['floating-ip', 'shop/admin'], ['security-group', 'shop/web'], ['node', 'gw1']]) {
+    await status.go(`#/${kind}/${key}`);
+    await eventually(async () => {
+      const story = await read(`/kvnet/v1/describe/${kind}/${encodeURIComponent(key)}`);
+      assert.deepEqual(await status.region('Decided and seen').locator('dt, dd').allTextContents(), story.decided.flatMap((d) => [d.name, d.value]));
+      assert.deepEqual(await status.region('Written by REST').locator(':scope > dl > dt').allTextContents(), Object.keys(story.object));
+    });
+    if (kind === 'port') await status.region('Rules').locator('summary').nth(1).click();
+    await picture(`object-${kind}`);
+  }
+});
+
+test('a trace finds a missing rule, and passes once it is added', async () => {
+  await page.getByRole('link', { name: 'Trace', exact: true }).click();
+  await page.getByLabel('From').fill('web');
+  await page.locator('#from-suggestions option[value="web-1"]').waitFor({ state: 'attached' });
+  await page.getByLabel('From').fill('web-1');
+  await page.getByRole('combobox', { name: 'To', exact: true }).fill('db-1');
+  await page.getByLabel('Port', { exact: true }).fill('5432');
+  await page.keyboard.press('Enter');
+  await status.sees('no rule of security group shop/db lets TCP 5432 in', page.locator('.hop.problem'));
+  await showsTexts(page.locator('.hop strong'), ['VM web-1', 'w1', 'w2']);
+  await showsTexts(page.locator('.hop.problem strong'), ['w2']);
+  await picture('trace-dropped');
+
+  await replace('security-group', 'shop/db', group('shop/db', 22, 5432));
+  await heading('The rules let the packet and its reply pass');
+  await showsTexts(page.locator('.hop.ok strong'), ['VM db-1', 'VM web-1']);
+
+  await status.go('#/trace?from=outside&to=shop/www&tcp=80');
+  await status.sees('VXLAN tunnel 100', page.locator('.arrow'));
+  await picture('trace');
+  await status.go('#/trace?from=nobody&to=db-1');
+  await status.sees('"nobody" is not a VM');
+});
+
+test('a gateway dies, and the page shows it without a reload', async () => {
+  await status.go('#/');
+  const { gateway } = await read('/onos/kubevirtnetworking/router/shop%2Fedge');
+  const other = gateway === 'gw1' ? 'gw2' : 'gw1';
+  await status.sees('No problems');
+  await act(`${gateway}/kill`);
+  await status.sees('INCOMPLETE', row('Gateways', gateway));
+  await status.sees('INCOMPLETE', row('Nodes', gateway));
+  await status.sees('shop/edge', row('Gateways', other));
+  await eventually(async () => {
+    const { findings: [first] } = await read('/kvnet/v1/check');
+    assert.equal(first.severity, 'problem');
+    assert.equal(await page.locator('.finding').first().textContent(), `problem${first.subject}: ${first.found}What to do: ${first.cure}`);
+  });
+  await status.region('Findings').getByRole('link', { name: `node ${gateway}` }).first().waitFor();
+  await picture('overview-gateway-dead');
+  await page.setViewportSize({ width: 420, height: 800 });
+  await picture('overview-narrow');
+  await page.setViewportSize({ width: 1366, height: 768 });
+
+  await act(`${gateway}/start`);
+  await nodesComplete();
+  await status.sees('No problems');
+  assert.equal(status.loads, 1);
+});
+
+test('a name with HTML in it stays text in every view', async () => {
+  const name = `<img src=x onerror=alert(1)>"'&amp; <b>%41?#`;
+  const [id, mac] = [encodeURIComponent(name), 'fa:16:3e:00:09:01'];
+  await create('network', network(name, 900, '10.9.0'));
+  await create('router', router(name, 12, [name]));
+  await create('port', { vmName: name, networkId: name, macAddress: mac, ipAddress: '10.9.0.10', securityGroups: [name] });
+  for (const [view, hash] of [['overview', '#/'], ['search', `#/search?q=${id}`], ['network', `#/network/${id}`], ['port', `#/port/${mac}`],
+    ['trace', `#/trace?from=${id}&to=10.1.0.11`], ['topology', `#/topology?router=${id}`]]) {
+    await status.go(hash);
+    await status.sees(name, page.locator('.live .card'));
+    await picture(`html-${view}`);
+    assert.equal(await page.locator('main :is(img, b)').count(), 0, `${view} has parsed the name`);
+  }
+  await page.locator('.vertex.router').click();
+  await heading(name);
+  await status.region('Decided and seen').waitFor();
+  await assert.rejects(page.evaluate(() => { document.createElement('p').innerHTML = 'text'; }), /TrustedHTML/);
+  await eventually(() => assert.match(status.faults.join(), /TrustedHTML/));
+  status.faults.length = 0;
+
+  for (const [kind, key] of [['port', mac], ['router', name], ['network', name]]) await remove(kind, key);
+  await status.sees('there is no router');
+});
+
+test('an update keeps the keyboard focus, and the theme can be chosen', async () => {
+  await status.go('#/topology?namespace=shop');
+  await vertex('db-2').focus();
+  await create('port', { vmName: 'db-3', networkId: 'shop/back', macAddress: 'fa:16:3e:00:02:13', ipAddress: '10.2.0.13' });
+  await status.sees('the port has no security group', vertex('db-3'));
+  await picture('topology-warning');
+  await page.keyboard.press('Enter');
+  await heading('db-2');
+  await remove('port', 'fa:16:3e:00:02:13');
+
+  const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  const light = await background();
+  for (const theme of ['auto', 'light']) await page.getByRole('button', { name: `Theme: ${theme}` }).press('Enter');
+  assert.notEqual(await background(), light);
+  await page.getByRole('button', { name: 'Theme: dark' }).press('Enter');
+});
+
+test('a follower behind a proxy serves the page, which says when it is disconnected', async (t) => {
+  const { members } = await read('/kvnet/v1/members');
+  const { name } = members.findLast((m) => !m.leader); // the tests write to the first
+  const follower = await StatusPage.open(browser, `${labURL}/servers/${name}`);
+  t.after(() => follower.page.close());
+  await follower.page.getByLabel('Keep the password').check();
+  await follower.signIn();
+  await follower.sees('Live', follower.page.locator('header'));
+  await follower.go('#/network/shop%2Ffront');
+  await follower.page.reload();
+  await follower.sees('installed', follower.region('Rules'));
+  await follower.go('#/topology?router=shop/edge');
+  await follower.sees('web-3');
+
+  await status.go('#/');
+  await act(`${name}/kill`);
+  await follower.sees('Disconnected from the server', follower.page.getByRole('alert'));
+  await picture('disconnected', follower);
+  await status.sees('failed', row('Servers', name));
+  await create('floating-ip', { id: 'shop/spare', routerName: 'shop/edge', networkName: 'outside', floatingIp: '172.16.0.152' });
+  await act(`${name}/start`);
+  await follower.sees('Live', follower.page.locator('header'));
+  await follower.sees('shop/spare');
+
+  await follower.page.getByRole('button', { name: 'Sign out' }).click();
+  await follower.page.reload();
+  await follower.page.getByLabel('User').waitFor();
+  assert.deepEqual(follower.faults, []);
+});
+
+test('with 10,000 ports every view stays small', { skip: Boolean(process.env.SHORT) }, async (t) => {
+  await status.go('#/trace');
+  await createBulk();
+  for (const [name, hash, text] of [
+    ['objects', '#/search?kind=port', '1–50 of 10,006'], ['search', '#/search?q=10.100.39.25', 'vm-39-25'],
+    ['topology-router', '#/topology?router=bulk/edge', '28 more networks'], ['topology-network', '#/topology?network=bulk/net-7', '240 more VM ports'],
+    ['network', '#/network/bulk/net-7', 'and 230 more'], ['router', '#/router/bulk/edge', 'conntrack zone'],
+    ['trace', '#/trace?from=vm-0-10&to=vm-1-20&tcp=22', 'VM vm-0-10'], ['overview', '#/', 'These are the findings'],
+  ]) {
+    const began = Date.now();
+    await status.go(hash);
+    await status.sees(text);
+    const elements = await page.locator('main *').count();
+    t.diagnostic(`${name}: ${Date.now() - began} ms, ${elements} elements`);
+    assert.ok(elements < 2000, `${name} has ${elements} elements`);
+    await picture(`large-${name}`);
+  }
+  await status.go('#/topology?network=bulk/net-7');
+  await page.getByRole('link', { name: '240 more VM ports' }).click();
+  await page.getByRole('link', { name: 'Next' }).click();
+  await status.sees('51–100 of 250');
+});
