@@ -12,19 +12,20 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"kvnet/internal/agent/protocol"
+	"kvnet/internal/externalids"
 )
 
 // Keys of the host report, in the external_ids of the table Open_vSwitch. keyAgent is the prefix
 // of all others, and also marks the agent's rows in the tables Manager and SSL.
 const (
-	keyAgent          = "kvnet-agent"
-	keyProblems       = keyAgent + "-problems"
-	keyCertExpiry     = keyAgent + "-cert-expiry"
-	keyKernelDatapath = keyAgent + "-kernel-datapath"
-	keyUDPPorts       = keyAgent + "-udp-ports"
-	keyMTU            = keyAgent + "-mtu"
-	keyDataInterface  = keyAgent + "-data-interface"
-	keyConntrack      = keyAgent + "-conntrack"
+	keyAgent          = externalids.Agent
+	keyProblems       = externalids.AgentProblems
+	keyCertExpiry     = externalids.AgentCertExpiry
+	keyKernelDatapath = externalids.AgentKernelDatapath
+	keyUDPPorts       = externalids.AgentUDPPorts
+	keyMTU            = externalids.AgentMTU
+	keyDataInterface  = externalids.AgentDataInterface
+	keyConntrack      = externalids.AgentConntrack
 )
 
 const maxProblems = 8

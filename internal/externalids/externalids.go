@@ -1,5 +1,5 @@
-// Package externalids names the keys of external_ids through which the server and the CNI plugin
-// talk to each other in a host's OVSDB.
+// Package externalids names the keys of external_ids through which the server, the agent and the CNI
+// plugin talk to each other in a host's OVSDB.
 package externalids
 
 // NodeType is a key of br-int. The server sets it to the type of the node.
@@ -21,4 +21,16 @@ const (
 	IfName = "kvnet-ifname"
 	// PodUID is absent if the container is not a pod's.
 	PodUID = "kvnet-pod-uid"
+)
+
+// Keys of the table Open_vSwitch that hold the agent's report. docs/agent.md describes their values.
+const (
+	Agent               = "kvnet-agent"
+	AgentProblems       = Agent + "-problems"
+	AgentCertExpiry     = Agent + "-cert-expiry"
+	AgentKernelDatapath = Agent + "-kernel-datapath"
+	AgentUDPPorts       = Agent + "-udp-ports"
+	AgentMTU            = Agent + "-mtu"
+	AgentDataInterface  = Agent + "-data-interface"
+	AgentConntrack      = Agent + "-conntrack"
 )

@@ -3,6 +3,7 @@ package vswitch
 import (
 	"context"
 	"log/slog"
+	"net"
 	"reflect"
 	"sync"
 	"time"
@@ -77,8 +78,13 @@ func New(cfg Config) *Keeper {
 	if cfg.RetryMax == 0 {
 		cfg.RetryMax = 8 * time.Second
 	}
+	// The host of a node with an agent is dialled at another port, and over TLS.
+	host := cfg.Remote.Address
+	if ip, _, err := net.SplitHostPort(host); err == nil {
+		host = ip
+	}
 	return &Keeper{
-		cfg: cfg, fence: fence{cfg.Cluster, cfg.Generation}, log: cfg.Logger.With("ovsdb", cfg.Remote.String()),
+		cfg: cfg, fence: fence{cfg.Cluster, cfg.Generation}, log: cfg.Logger.With("ovsdb", host),
 		woken: make(chan struct{}, 1), refused: map[string]*refusal{},
 	}
 }

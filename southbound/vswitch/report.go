@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"kvnet/internal/externalids"
 	"kvnet/model"
 )
 
@@ -17,22 +18,22 @@ const (
 // agent reads what the host's agent has written into the root row. An entry that is malformed is left out.
 func (v *view) agent() model.AgentReport {
 	key := func(name string) string {
-		text, _ := v.root.Key("external_ids", "kvnet-agent"+name)
+		text, _ := v.root.Key("external_ids", name)
 		return text
 	}
 	r := model.AgentReport{
-		Version: clip(key("")), DataInterface: clip(key("-data-interface")), NoKernelDatapath: key("-kernel-datapath") == "false",
-		Problems: entries(key("-problems"), "\n"),
+		Version: clip(key(externalids.Agent)), DataInterface: clip(key(externalids.AgentDataInterface)),
+		NoKernelDatapath: key(externalids.AgentKernelDatapath) == "false", Problems: entries(key(externalids.AgentProblems), "\n"),
 	}
-	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key("-cert-expiry"))
-	r.ConntrackPercent, _ = strconv.Atoi(key("-conntrack"))
-	for _, entry := range entries(key("-udp-ports"), ",") {
+	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key(externalids.AgentCertExpiry))
+	r.ConntrackPercent, _ = strconv.Atoi(key(externalids.AgentConntrack))
+	for _, entry := range entries(key(externalids.AgentUDPPorts), ",") {
 		text, device, _ := strings.Cut(entry, "=")
 		if port, err := strconv.ParseUint(text, 10, 16); err == nil {
 			r.TunnelDevices = append(r.TunnelDevices, model.TunnelDevice{Name: device, UDPPort: uint16(port)})
 		}
 	}
-	for _, entry := range entries(key("-mtu"), ",") {
+	for _, entry := range entries(key(externalids.AgentMTU), ",") {
 		name, text, _ := strings.Cut(entry, "=")
 		if mtu, err := strconv.Atoi(text); err == nil {
 			r.MTUs = append(r.MTUs, model.InterfaceMTU{Name: name, MTU: mtu})
