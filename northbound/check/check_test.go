@@ -92,6 +92,7 @@ func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
 		"--", "set", "interface", "tap1", "external_ids:attached-mac=02:00:00:00:00:01", "--", "set", "interface", "tap2", "external_ids:attached-mac=02:00:00:00:00:02")
 	sw.AddBridge("br-int-000002", 0xc2, "tap3")
 	sw.Vsctl("set", "interface", "tap3", "external_ids:attached-mac=02:00:00:00:00:03")
+	sw.AddPort("br-int", "tap4", "external_ids:attached-mac=02:00:00:00:00:01", "external_ids:kvnet-cni=app", "external_ids:kvnet-pod-uid=1234", "external_ids:kvnet-ifname=net1")
 	remote, err := ovsdb.ParseRemote(sw.Database())
 	must(t, err)
 	db, n := state.New(), &model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000c1"}
@@ -102,7 +103,8 @@ func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
 	}}}
 	c.host(t.Context(), n)
 	expect(t, c.list, "problem fail-mode: standalone", "problem controller: doesn't reach the controller tcp:127.0.0.1:1",
-		"warning plug: no port has that MAC", "problem plug: plugged into br-int-000002, but network n is on br-int-000001")
+		"warning plug: no port has that MAC", "problem plug: plugged into br-int-000002, but network n is on br-int-000001",
+		"warning plug: no VM's port names it (pod UID and interface 1234/net1)")
 }
 
 func TestAGatewayWithoutControlIsFoundWithItsRouters(t *testing.T) {

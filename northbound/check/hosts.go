@@ -67,7 +67,10 @@ func (c *checker) plug(host string, i vswitch.PortSettings) {
 	subject := fmt.Sprintf("interface %s of %s", i.Name, host)
 	var ports []*model.Port
 	if mac, err := model.ParseMAC(i.AttachedMAC); err != nil {
-		ports = slices.Collect(c.DB.PortsByInterface(i.ID))
+		if ports = slices.Collect(c.DB.PortsByInterface(i.ID)); len(ports) == 0 && i.Plugin {
+			c.add(warning, "plug", subject, fmt.Sprintf("it passes nothing, because no VM's port names it (pod UID and interface %s)", i.ID),
+				"nothing, if the VM is starting; else see the VM's events. A pod without a VM gets no port")
+		}
 	} else if p := c.DB.Port(mac); p != nil {
 		ports = append(ports, p)
 	} else if _, ours := c.bridges[i.Switch]; ours {

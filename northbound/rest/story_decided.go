@@ -147,6 +147,8 @@ func bindingOf(db state.Snapshot, p *model.Port) string {
 			worker = n.Hostname
 		}
 		return fmt.Sprintf("%s on %s of %s", st.Interface, st.Bridge, worker)
+	case p.BindsOnlyByPod(db.Network(p.NetworkID)):
+		return "unbound" + misplaced(db, p) + ": it has no traffic until its VM's pod is attached"
 	case db.Policy().Guarded():
 		return "unbound" + misplaced(db, p) + ": recognised only by its source MAC, which is weaker protection"
 	}
