@@ -83,7 +83,7 @@ spec:
                     - message: is immutable
                       rule: self == oldSelf
                 mtu:
-                  description: The MTU of VMs. It must be 50 less than that between the nodes. Defaults to 1450.
+                  description: The MTU of VMs. It must be 50 less than that between the nodes. Defaults to 1450 or to what fits the nodes if that is less.
                   format: int32
                   maximum: 9166
                   minimum: 576

@@ -12,13 +12,28 @@ import (
 	"strconv"
 
 	"kvnet/model"
+	"kvnet/model/state"
 )
 
-// The default MTUs. VXLAN adds 50 bytes.
+// The default MTUs.
 const (
 	PhysicalMTU = 1500
-	TunnelMTU   = PhysicalMTU - 50
+	TunnelMTU   = PhysicalMTU - vxlanOverhead
 )
+
+const vxlanOverhead = 50
+
+// FittingTunnelMTU returns TunnelMTU, or less if an agent reports a smaller MTU between the nodes. It is
+// never more, because a node that joins later may not have jumbo frames.
+func FittingTunnelMTU(db state.View) int32 {
+	mtu := PhysicalMTU
+	for n := range db.Nodes() {
+		if h := db.Host(n.Hostname); h != nil {
+			mtu = min(mtu, cmp.Or(h.Agent.MTU(h.Agent.DataInterface), mtu))
+		}
+	}
+	return int32(mtu - vxlanOverhead)
+}
 
 // Subnet describes the addresses of a network. Only CIDR is required.
 type Subnet struct {

@@ -38,19 +38,24 @@ func TestNothingThatOneTeamDoesAffectsAnother(t *testing.T) {
 	if len(rules) < 100 {
 		t.Fatalf("blue has only %d rules", len(rules))
 	}
+	const steps = 16
 	rapid.Check(t, func(r *rapid.T) {
 		if rapid.IntRange(0, 3).Draw(r, "start from the example") == 3 {
 			l.populate("red", 2)
 		}
 		defer l.empty("red")
-		for range rapid.IntRange(1, 8).Draw(r, "steps") {
+		for range steps {
 			step(r)
 			if got := l.dump("blue"); !maps.Equal(got, objects) || !maps.Equal(l.dump(""), shared) {
 				r.Fatalf("blue or the cluster has changed:\n got %v\nwant %v", got, objects)
 			}
 		}
-		if writes := l.restart(); writes > 0 {
-			r.Fatalf("a change was missed: a new leader writes %d times", writes)
+		l.retryPorts()
+		before := l.dump("red")
+		if l.restart() > 0 {
+			after := l.dump("red")
+			maps.DeleteFunc(after, func(key, object string) bool { return before[key] == object })
+			r.Fatalf("a change was missed: a new leader writes %v", after)
 		}
 		for key, object := range l.dump("red") {
 			if strings.Contains(object, `"blue/`) {
@@ -95,6 +100,7 @@ func (l *teamLab) hostileStep() func(*rapid.T) {
 		serviceYAML("$NAME", `kvnet.io/internal: "true"`, "selector: {app: web}, ports: [{port: 80}], loadBalancerIP: $ADDRESS"),
 		instanceYAML("$NAME", "$NETWORK", "$MAC", true, forged),
 		instanceYAML("web-1", "app", "$MAC", true, forged),
+		instanceYAML("guest", "blue/app", "02:00:00:00:02:09", true, forged),
 		instanceYAML("printer", "$NETWORK", "$MAC", true, forged+`, annotations: {securityGroups: '["$GROUP"]',
 		  interfaces: '[{"network":"$NAME","ipAddress":"$ADDRESS"},{"network":"lan","ipAddress":"$ADDRESS","allowedAddresses":["$CIDR"]}]'}`),
 		`{kind: NetworkAttachmentDefinition, metadata: {name: $NAME, ` + forged + `}, spec: {config: '{"type":"kvnet","name":"$NETWORK"}'}}`,

@@ -179,6 +179,19 @@ func (l *teamLab) drain() {
 	l.t.Fatal("the queue does not get empty")
 }
 
+// retryPorts reconciles the refused ports again until nothing changes. A VM whose MAC or address is another's
+// relies on the queue's retries.
+func (l *teamLab) retryPorts() {
+	for before := -1; before != l.writes; l.drain() {
+		before = l.writes
+		for s, err := range l.errs {
+			if err != nil && s.kind == model.KindPort {
+				l.session.add(s)
+			}
+		}
+	}
+}
+
 // restart does what a new leader does, and returns how often it wrote.
 func (l *teamLab) restart() int {
 	before := l.writes

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -258,4 +259,21 @@ func TestTheWorkForAChangeDoesNotGrowWithOtherObjects(t *testing.T) {
 	if crowded := cost(); crowded > alone {
 		t.Errorf("%d reconciliations, and %d without the other objects", crowded, alone)
 	}
+}
+
+func TestANetworksMTUFitsTheNodesAndIsKept(t *testing.T) {
+	l := newTeamLab(t)
+	l.byREST(&model.Node{Hostname: "w1"})
+	report := func(mtu int) {
+		agent := model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: mtu}}}
+		l.db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: agent}}})
+	}
+	defer l.db.HostsObserved([]state.Observation{{Hostname: "w1"}})
+	report(1400)
+	l.apply("blue", teamYAML(team.KindNetwork, "a", "{cidr: 10.1.0.0/24}"))
+	report(9000)
+	l.apply("blue", teamYAML(team.KindNetwork, "b", "{cidr: 10.2.0.0/24}"))
+	l.restart()
+	l.wantStatus(team.KindNetwork, "blue/a", `"mtu":1350`)
+	l.wantStatus(team.KindNetwork, "blue/b", `"mtu":1450`)
 }

@@ -208,7 +208,7 @@ kinds:
             required: [cidr]
             properties:
               <<: *subnet
-              mtu: {type: integer, format: int32, minimum: 576, maximum: 9166, description: The MTU of VMs. It must be 50 less than that between the nodes. Defaults to 1450.}
+              mtu: {type: integer, format: int32, minimum: 576, maximum: 9166, description: The MTU of VMs. It must be 50 less than that between the nodes. Defaults to 1450 or to what fits the nodes if that is less.}
               namespaceSelector: {<<: *selector, description: 'Other namespaces whose VMs may attach. {} selects all. Defaults to none.'}
             x-kubernetes-validations: [*gatewayStays, *gatewayInside, *poolInside]
           status: *subnetStatus

@@ -26,7 +26,11 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(old))
 		hasVMs = !spec.External
 	case *NetworkSpec:
-		if n, err = defaults.TunnelNetwork(o.ID(), spec.subnet(old)); err == nil && old != nil {
+		subnet := spec.subnet(old)
+		if subnet.MTU == 0 {
+			subnet.MTU = defaults.FittingTunnelMTU(t.DB)
+		}
+		if n, err = defaults.TunnelNetwork(o.ID(), subnet); err == nil && old != nil {
 			n.SegmentID = old.SegmentID
 		}
 	}
