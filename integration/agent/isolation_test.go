@@ -147,8 +147,18 @@ func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 		flood()
 		return contains(s.shell(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems"), "limit of 200 entries")
 	})
-	if entries := strings.Count(s.shell(w1, "ovs-appctl dpctl/dump-conntrack"), "udp,"); entries == 0 || entries >= tableSize/2 {
-		t.Errorf("the tenant has %d entries", entries)
+	// Entries without a zone are the host's, such as those of the tunnel packets.
+	var entries, hostEntries int
+	for line := range strings.Lines(s.shell(w1, "ovs-appctl dpctl/dump-conntrack")) {
+		if !strings.Contains(line, "zone=") {
+			hostEntries++
+		} else if strings.HasPrefix(line, "udp,") {
+			entries++
+		}
+	}
+	t.Logf("the tenant has %d entries, and the host %d", entries, hostEntries)
+	if entries == 0 || entries >= tableSize/2 {
+		t.Errorf("the tenant has %d entries with a limit of 200", entries)
 	}
 	s.agents[w1].waitPage("/metrics", `,zone="49`)
 	if lines := strings.Fields(s.shell(w1, limits)); !slices.Contains(lines, "limit=0") || slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, "zone=0,") }) {
