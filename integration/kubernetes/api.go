@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
@@ -77,4 +78,24 @@ func (a *API) Account(ctx context.Context, file string) error {
 		kubectl config unset users.admin
 		mv `+file+`.part `+file)
 	return err
+}
+
+// InstallTeamKinds applies the chart's definitions, roles and admission policy. It follows Account, whose
+// rights it extends.
+func (a *API) InstallTeamKinds(ctx context.Context) error {
+	_, err := a.Sh(ctx, `set -o pipefail
+		helm template kvnet ../../deploy/chart -n kvnet -f values.yaml --kube-version 1.34.0 --set existingSecret=x --set 'servers.nodes={cp1}' \
+			-s templates/crds.yaml -s templates/rbac.yaml -s templates/team-roles.yaml -s templates/admission-policy.yaml |
+			kubectl apply --server-side --force-conflicts -f -
+		until kubectl get knet,kpnet,krouter,kfip,ksg; do sleep 0.2; done`)
+	return err
+}
+
+// Address returns the address that a JSONPath finds in an object, such as "-n blue kfip/web-1".
+func (a *API) Address(ctx context.Context, object, path string) (netip.Addr, error) {
+	out, err := a.Sh(ctx, "kubectl get "+object+" -o jsonpath='{"+path+"}'")
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	return netip.ParseAddr(out)
 }

@@ -38,6 +38,8 @@ type Config struct {
 	Binary  string
 	Servers int
 	Lab     lab.BareConfig
+	// Teams installs the kinds of kvnet.io.
+	Teams bool
 }
 
 // outside is the network of deploy/examples that the gateways lead to.
@@ -72,6 +74,11 @@ func StartCluster(ctx context.Context, c Config) (k *Cluster, err error) {
 	account := filepath.Join(k.Dir, "kubeconfig")
 	if err = k.Account(ctx, account); err != nil {
 		return k, err
+	}
+	if c.Teams {
+		if err = k.InstallTeamKinds(ctx); err != nil {
+			return k, err
+		}
 	}
 	k.Servers, err = cluster.OnBareHosts(ctx, k.Bare, server.Config{Binary: c.Binary, SecurityGroups: server.Default, Args: []string{"--kubeconfig", account}}, c.Servers)
 	return k, err

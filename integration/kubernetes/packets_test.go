@@ -21,6 +21,10 @@ import (
 const soon = 10 * time.Second
 
 func startCluster(t *testing.T, ctx context.Context, servers int) *Cluster {
+	return startClusterWith(t, ctx, Config{Servers: servers})
+}
+
+func startClusterWith(t *testing.T, ctx context.Context, c Config) *Cluster {
 	if !*apiserver {
 		t.Skip("make test-kubernetes runs this")
 	}
@@ -29,9 +33,8 @@ func startCluster(t *testing.T, ctx context.Context, servers int) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k, err := StartCluster(ctx, Config{
-		Folder: ".", Binary: binary, Servers: servers, Lab: lab.BareConfig{Gateways: 1, Workers: 2},
-	})
+	c.Folder, c.Binary, c.Lab = ".", binary, lab.BareConfig{Gateways: 1, Workers: 2}
+	k, err := StartCluster(ctx, c)
 	if err != nil {
 		t.Fatal(err)
 	}

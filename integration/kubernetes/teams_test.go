@@ -12,13 +12,10 @@ import (
 // installTeamKinds gives a world the chart's definitions, roles and admission policy, and the controllers that
 // aggregate roles and count quotas. The user "dev" is the admin of the namespace blue.
 func (w *world) installTeamKinds() {
-	w.sh(`
-		helm template kvnet ../../deploy/chart -n kvnet -f values.yaml --kube-version 1.34.0 --set existingSecret=x --set 'servers.nodes={cp1}' \
-			-s templates/crds.yaml -s templates/rbac.yaml -s templates/team-roles.yaml -s templates/admission-policy.yaml |
-			kubectl apply --server-side --force-conflicts -f -
-		kubectl create namespace blue
-		kubectl -n blue create rolebinding dev --clusterrole=admin --user=dev`)
-	w.prints("kubectl get knet,kpnet,krouter,kfip,ksg && echo served", "served")
+	if err := w.api.InstallTeamKinds(w.ctx); err != nil {
+		w.t.Fatal(err)
+	}
+	w.sh("kubectl create namespace blue; kubectl -n blue create rolebinding dev --clusterrole=admin --user=dev")
 	ctx, stop := context.WithCancel(w.ctx)
 	done := make(chan struct{})
 	go func() {

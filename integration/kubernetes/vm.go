@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -20,8 +21,10 @@ type VM struct {
 	*lab.Mobile // nil: it isn't running
 	Name        string
 
-	k *Cluster
-	// annotations and spec are those of its template.
+	k         *Cluster
+	namespace string
+	// labels, annotations and spec are those of its template.
+	labels      map[string]any
 	annotations map[string]any
 	spec        map[string]any
 	intf        string // its name in the VM
@@ -32,21 +35,26 @@ type VM struct {
 	status      map[string]any       // of the instance
 }
 
-// VM returns the VM of a VirtualMachine. It isn't running yet.
+// VM returns the VM of a VirtualMachine in the namespace default. It isn't running yet.
 func (k *Cluster) VM(ctx context.Context, name string) (*VM, error) {
-	v := &VM{Name: name, k: k, pods: map[*lab.Node]string{}}
+	return k.VMIn(ctx, "default", name)
+}
+
+// VMIn is VM for any namespace. Running VMs of one name need namespaces with different initials.
+func (k *Cluster) VMIn(ctx context.Context, namespace, name string) (*VM, error) {
+	v := &VM{Name: name, k: k, namespace: namespace, pods: map[*lab.Node]string{}}
 	var o struct {
 		Spec struct {
 			Template struct {
-				Metadata struct{ Annotations map[string]any }
+				Metadata struct{ Labels, Annotations map[string]any }
 				Spec     map[string]any
 			}
 		}
 	}
-	if err := k.get(ctx, "virtualmachines.kubevirt.io/"+name, &o); err != nil {
+	if err := k.get(ctx, namespace, "virtualmachines.kubevirt.io/"+name, &o); err != nil {
 		return nil, err
 	}
-	v.annotations, v.spec = o.Spec.Template.Metadata.Annotations, o.Spec.Template.Spec
+	v.labels, v.annotations, v.spec = o.Spec.Template.Metadata.Labels, o.Spec.Template.Metadata.Annotations, o.Spec.Template.Spec
 	var networks []struct {
 		Name   string
 		Multus struct{ NetworkName string }
@@ -56,19 +64,19 @@ func (k *Cluster) VM(ctx context.Context, name string) (*VM, error) {
 	}
 	v.intf = networks[0].Name
 	var definition struct{ Spec struct{ Config string } }
-	if err := k.get(ctx, "network-attachment-definitions.k8s.cni.cncf.io/"+networks[0].Multus.NetworkName, &definition); err != nil {
+	if err := k.get(ctx, namespace, "network-attachment-definitions.k8s.cni.cncf.io/"+networks[0].Multus.NetworkName, &definition); err != nil {
 		return nil, err
 	}
 	var config struct{ Bridge string }
 	if err := json.Unmarshal([]byte(definition.Spec.Config), &config); err != nil {
 		return nil, fmt.Errorf("read spec.config of %s: %w", networks[0].Multus.NetworkName, err)
 	}
-	v.bridge = config.Bridge
+	v.bridge = cmp.Or(config.Bridge, "br-int") // kvnet's own plugin names none
 	return v, nil
 }
 
-func (k *Cluster) get(ctx context.Context, name string, to any) error {
-	text, err := k.Sh(ctx, "kubectl get -o json "+name)
+func (k *Cluster) get(ctx context.Context, namespace, name string, to any) error {
+	text, err := k.Sh(ctx, "kubectl get -o json -n "+namespace+" "+name)
 	if err != nil {
 		return err
 	}
@@ -94,7 +102,7 @@ func (v *VM) Start(ctx context.Context, worker string) (lease map[string]string,
 	suffix := make([]byte, 3)
 	_, _ = rand.Read(suffix) // never fails
 	v.mac = fmt.Sprintf("02:00:00:%02x:%02x:%02x", suffix[0], suffix[1], suffix[2])
-	if v.Mobile, err = v.k.AddMobile(ctx, lab.HostConfig{Name: fmt.Sprintf("%s-%d", v.Name, v.starts), MAC: v.mac}); err != nil {
+	if v.Mobile, err = v.k.AddMobile(ctx, lab.HostConfig{Name: fmt.Sprintf("%s-%.1s%d", v.Name, v.namespace, v.starts), MAC: v.mac}); err != nil {
 		return nil, err
 	}
 	n := v.k.Node(worker)
@@ -106,6 +114,7 @@ func (v *VM) Start(ctx context.Context, worker string) (lease map[string]string,
 		return nil, err
 	}
 	v.status["phase"] = "Running"
+	v.status["conditions"] = []any{map[string]any{"type": "Ready", "status": "True"}}
 	v.status["interfaces"] = []any{map[string]any{"name": v.intf, "mac": v.mac, "podInterfaceName": podInterface(v.intf)}}
 	if err := v.write(ctx); err != nil {
 		return nil, err
@@ -144,7 +153,7 @@ func (v *VM) write(ctx context.Context) error {
 	v.status["activePods"] = pods
 	b, err := json.Marshal(map[string]any{
 		"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance",
-		"metadata": map[string]any{"name": v.Name, "namespace": "default", "annotations": v.annotations},
+		"metadata": map[string]any{"name": v.Name, "namespace": v.namespace, "labels": v.labels, "annotations": v.annotations},
 		"spec":     v.spec, "status": v.status,
 	})
 	if err != nil {
@@ -162,7 +171,7 @@ func (v *VM) Stop(ctx context.Context) error {
 		}
 	}
 	v.Mobile = nil
-	_, err := v.k.Sh(ctx, "kubectl delete --ignore-not-found virtualmachineinstances.kubevirt.io/"+v.Name)
+	_, err := v.k.Sh(ctx, "kubectl delete --ignore-not-found -n "+v.namespace+" virtualmachineinstances.kubevirt.io/"+v.Name)
 	return err
 }
 

@@ -6,6 +6,7 @@ package main
 
 import (
 	"context"
+	"net/netip"
 
 	"kvnet/integration/cmd/internal/stage"
 	"kvnet/integration/kubernetes"
@@ -23,6 +24,7 @@ func main() {
 			d.applyNetwork,
 			d.startVM,
 			d.reachVM,
+			d.reachService,
 			d.migrateVM,
 			d.explainMistake,
 		}
@@ -36,6 +38,8 @@ type demo struct {
 	cluster *kubernetes.Cluster
 	vm      *kubernetes.VM
 	page    *probe.Service // that the VM serves
+	// address and floatingIP are those that kvnet has chosen for the VM.
+	address, floatingIP netip.Addr
 }
 
 func (d *demo) close() error {

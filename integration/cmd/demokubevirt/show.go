@@ -21,7 +21,7 @@ const limit = 30 * time.Second
 func (d *demo) buildCluster(ctx context.Context) error {
 	d.Say("A cluster with a real API server", `
 Each host is a network namespace with an Open vSwitch whose database listens, and no bridges
-for VMs yet. Kvnet has the rights that deploy/base gives it.
+for VMs yet. Kvnet has the rights that the chart gives it.
 
    w1 ─┐            ┌─ gw1 ── outside ── a client, 203.0.113.1
    w2 ─┴─ tunnels ──┘
@@ -35,7 +35,7 @@ for VMs yet. Kvnet has the rights that deploy/base gives it.
 		return err
 	}
 	d.cluster, err = kubernetes.StartCluster(ctx, kubernetes.Config{
-		Folder: folder, Binary: binary, Servers: 1, Lab: lab.BareConfig{Gateways: 1, Workers: 2},
+		Folder: folder, Binary: binary, Servers: 1, Lab: lab.BareConfig{Gateways: 1, Workers: 2}, Teams: true,
 	})
 	if err != nil {
 		return err
@@ -57,11 +57,13 @@ func (d *demo) kubectl(ctx context.Context, args string) error {
 }
 
 func (d *demo) applyNetwork(ctx context.Context) error {
-	d.Say("A network, a router, an address outside and security groups", "")
+	d.Say("A team creates two networks, a router, a security group, a floating IP and a Service", "The administrator offers the network outside first.")
 	for _, args := range []string{
-		"apply -f deploy/examples/outside.yaml -f deploy/examples/security-groups.yaml -f deploy/examples/vxlan.yaml -f deploy/examples/floating-ip.yaml",
-		"wait --for=condition=Ready virtualrouter/edge securitygroup/usual securitygroup/web",
-		"get virtualrouters,securitygroups",
+		"apply -f deploy/examples/provider-network.yaml",
+		"create namespace blue",
+		"-n blue apply -f deploy/examples/team.yaml -f deploy/examples/team-vms.yaml",
+		"-n blue wait --for=condition=Ready knet/app krouter/edge ksg/web",
+		"-n blue get knet,krouter",
 	} {
 		if err := d.kubectl(ctx, args); err != nil {
 			return err
@@ -71,16 +73,16 @@ func (d *demo) applyNetwork(ctx context.Context) error {
 }
 
 func (d *demo) startVM(ctx context.Context) (err error) {
-	d.Say("The VM web-1 starts on w1", "KubeVirt, Multus and ovs-cni are played by the demo: the VM is a namespace, its DHCP client is real.")
-	if d.vm, err = d.cluster.VM(ctx, "web-1"); err != nil {
+	d.Say("The VM web-1 starts on w1", "KubeVirt, Multus and the CNI plugin are played by the demo: the VM is a namespace, its DHCP client is real.")
+	if d.vm, err = d.cluster.VMIn(ctx, "blue", "web-1"); err != nil {
 		return err
 	}
 	lease, err := d.vm.Start(ctx, "w1")
 	if err != nil {
 		return err
 	}
-	if lease["ip"] != kubernetes.WebIP.String() {
-		return fmt.Errorf("the VM is given the address %s, want %s", lease["ip"], kubernetes.WebIP)
+	if d.address, err = netip.ParseAddr(lease["ip"]); err != nil {
+		return fmt.Errorf("read the VM's lease: %w", err)
 	}
 	d.OK("by DHCP it is told: address %s/%s, router %s, MTU %s", lease["ip"], lease["mask"], lease["router"], lease["mtu"])
 	if err := cluster.Await(ctx, limit, "the way outside", func() error {
@@ -96,48 +98,69 @@ func (d *demo) startVM(ctx context.Context) (err error) {
 
 func (d *demo) reachVM(ctx context.Context) (err error) {
 	d.Say("A client outside reaches the VM", "")
-	if err := d.kubectl(ctx, "wait --for=condition=Ready floatingip/web-1"); err != nil {
+	if err := d.kubectl(ctx, "-n blue wait --for=condition=Ready kfip/web-1"); err != nil {
 		return err
 	}
-	if err := d.kubectl(ctx, "get floatingips"); err != nil {
+	if err := d.kubectl(ctx, "-n blue get kfip"); err != nil {
 		return err
 	}
-	if d.page, err = probe.ServeTCP(d.vm.NS, netip.AddrPortFrom(kubernetes.WebIP, 80)); err != nil {
+	if d.floatingIP, err = d.cluster.Address(ctx, "-n blue kfip/web-1", ".status.externalAddress"); err != nil {
 		return err
 	}
-	if err := cluster.Await(ctx, limit, "an answer of port 80", func() error { return d.ask(ctx, 80) }); err != nil {
+	if d.page, err = probe.ServeTCP(d.vm.NS, netip.AddrPortFrom(d.address, 8080)); err != nil {
 		return err
 	}
-	d.OK("port 80 answers at %s", kubernetes.FloatingIP)
-	closed, err := probe.ServeTCP(d.vm.NS, netip.AddrPortFrom(kubernetes.WebIP, 22))
+	if err := cluster.Await(ctx, limit, "an answer of port 8080", func() error { return d.ask(ctx, d.floatingIP, 8080) }); err != nil {
+		return err
+	}
+	d.OK("port 8080 answers at %s", d.floatingIP)
+	closed, err := probe.ServeTCP(d.vm.NS, netip.AddrPortFrom(d.address, 22))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = closed.Close() }()
-	if d.ask(ctx, 22) == nil {
+	if d.ask(ctx, d.floatingIP, 22) == nil {
 		return errors.New("port 22 answers, though no security group allows it")
 	}
 	d.OK("port 22, which no security group allows, doesn't")
 	return nil
 }
 
-// ask connects to a port of the VM from outside.
-func (d *demo) ask(ctx context.Context, port uint16) error {
+func (d *demo) reachService(ctx context.Context) error {
+	d.Say("The Service balances over the ready VMs with its label", "")
+	for _, args := range []string{"-n blue wait --for=condition=Ready service/web", "-n blue get services"} {
+		if err := d.kubectl(ctx, args); err != nil {
+			return err
+		}
+	}
+	ip, err := d.cluster.Address(ctx, "-n blue service/web", ".status.loadBalancer.ingress[0].ip")
+	if err != nil {
+		return err
+	}
+	if err := cluster.Await(ctx, limit, "a response of the Service", func() error { return d.ask(ctx, ip, 80) }); err != nil {
+		return err
+	}
+	d.OK("port 80 answers at %s", ip)
+	return nil
+}
+
+// ask connects to an address from outside.
+func (d *demo) ask(ctx context.Context, ip netip.Addr, port uint16) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	_, err := probe.AskTCP(ctx, d.cluster.Host(lab.External).NS, 0, netip.AddrPortFrom(kubernetes.FloatingIP, port))
+	_, err := probe.AskTCP(ctx, d.cluster.Host(lab.External).NS, 0, netip.AddrPortFrom(ip, port))
 	return err
 }
 
 func (d *demo) migrateVM(ctx context.Context) error {
 	d.Say("The VM migrates to w2 while it is pinged and has a connection", "")
 	client := d.cluster.Host(lab.External).NS
-	connection, err := probe.OpenTCP(ctx, client, netip.AddrPortFrom(kubernetes.FloatingIP, 80))
+	connection, err := probe.OpenTCP(ctx, client, netip.AddrPortFrom(d.floatingIP, 8080))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = connection.Close() }()
-	pings, err := probe.StartPing(client, kubernetes.FloatingIP, 20*time.Millisecond)
+	pings, err := probe.StartPing(client, d.floatingIP, 20*time.Millisecond)
 	if err != nil {
 		return err
 	}
@@ -146,7 +169,7 @@ func (d *demo) migrateVM(ctx context.Context) error {
 		pings.Stop()
 		return err
 	}
-	err = errors.Join(m.Switch(ctx), m.Complete(ctx), d.kubectl(ctx, "get virtualmachineinstances -o custom-columns=NAME:.metadata.name,NODE:.status.nodeName"), connection.Echo("still there", limit))
+	err = errors.Join(m.Switch(ctx), m.Complete(ctx), d.kubectl(ctx, "-n blue get virtualmachineinstances -o custom-columns=NAME:.metadata.name,NODE:.status.nodeName"), connection.Echo("still there", limit))
 	r := pings.Stop()
 	if err != nil {
 		return err
@@ -160,20 +183,19 @@ func (d *demo) migrateVM(ctx context.Context) error {
 }
 
 func (d *demo) explainMistake(ctx context.Context) error {
-	d.Say("What can't be had says why", "A floating IP names a router that isn't there:")
-	const mistaken = `{"apiVersion":"kubevirt.io/v1","kind":"FloatingIP","metadata":{"name":"web-2"},"spec":{"id":"web-2",
-		"routerName":"egde","networkName":"outside","floatingIp":"203.0.113.12","vmName":"web-1","fixedIp":"10.10.0.11"}}`
-	if _, err := d.cluster.Feed(ctx, mistaken, "kubectl apply -f -"); err != nil {
+	d.Say("What is not ready says why", "A floating IP names a VM that does not exist:")
+	const mistaken = `{"apiVersion":"kvnet.io/v1alpha1","kind":"FloatingIP","metadata":{"name":"web-2"},"spec":{"vm":"wbe-2"}}`
+	if _, err := d.cluster.Feed(ctx, mistaken, "kubectl -n blue apply -f -"); err != nil {
 		return err
 	}
 	if err := cluster.Await(ctx, limit, "a reason", func() error {
-		out, err := d.cluster.Sh(ctx, "kubectl get floatingip web-2 -o jsonpath='{.status.conditions[0].message}'")
-		if err == nil && !strings.Contains(out, "router egde") {
+		out, err := d.cluster.Sh(ctx, "kubectl -n blue get kfip web-2 -o jsonpath='{.status.conditions[0].message}'")
+		if err == nil && !strings.Contains(out, "VM wbe-2") {
 			err = fmt.Errorf("the message is %q", out)
 		}
 		return err
 	}); err != nil {
 		return err
 	}
-	return d.kubectl(ctx, "get floatingips -o wide")
+	return d.kubectl(ctx, "-n blue get kfip -o wide")
 }
