@@ -129,7 +129,7 @@ func full() []model.Object {
 		&model.LoadBalancer{Name: "l", Description: &text, VIP: ip, NetworkID: "n", Members: []netip.Addr{ip},
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: &num, PortRangeMax: &num, TargetPort: &num}, {}}, SessionAffinity: 9,
 			SourceRanges: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
-			HealthCheck: &model.HealthCheck{Type: "HTTP", Port: &num, Path: &text, Interval: &num, Timeout: &num, UnhealthyAfter: &num, HealthyAfter: &num}},
+			HealthCheck:  &model.HealthCheck{Type: "HTTP", Port: &num, Path: &text, Interval: &num, Timeout: &num, UnhealthyAfter: &num, HealthyAfter: &num}},
 		&model.SecurityGroup{ID: "s", Name: "s", Salt: "x", Description: &text, Rules: []model.SecurityGroupRule{
 			{Origin: origin, ID: "1", SecurityGroupID: "s", Direction: "INGRESS", EtherType: &text, PortRangeMax: &num, PortRangeMin: &num,
 				Protocol: &text, RemoteIPPrefix: netip.MustParsePrefix("10.0.0.0/8"), RemoteGroupID: &text}, {}}},
