@@ -33,7 +33,7 @@ linters:
             - pkg: github.com/gin-gonic/gin
               desc: only northbound/rest knows the web framework
         client-go:
-          files: ["!**/northbound/kubernetes/**", "!**/internal/agent/kube/**", "!**/integration/**"]
+          files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/internal/agent/kube/**", "!**/integration/**"]
           deny:
             - pkg: k8s.io/client-go
               desc: only northbound/kubernetes and internal/agent/kube talk to Kubernetes

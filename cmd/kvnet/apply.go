@@ -8,18 +8,19 @@ import (
 	"kvnet/northbound/cli"
 )
 
-const filesHelp = "file of YAML or JSON, or - for standard input; may be repeated"
+const filesHelp = "file of YAML or JSON, a directory of such files, or - for standard input; may be repeated"
 
 func applyCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "apply [KIND] -f FILE",
 		Short: "Create or replace objects",
 		Long: `Create the objects of a file, or replace those that exist. The file has objects with the
-fields of REST, as "kvnet get -o yaml" prints them. All are checked before the first
-is written.`,
+fields of REST, as "kvnet get -o yaml" prints them; docs/files.md lists those that may
+be left out. All objects are checked before the first is written.`,
 		Example: "  kvnet get router edge -o yaml > edge.yaml\n  kvnet apply -f edge.yaml",
 	}, allFormats...)
 	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
+	c.dryRunFlag("write nothing; server: compare the files with the server's objects; client: only check them")
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
 		m, err := c.manifest(*files, args)
 		if err != nil {
@@ -36,6 +37,8 @@ func deleteCommand() *cobra.Command {
 		Example: "  kvnet delete floating-ip web\n  kvnet delete -f blue.yaml",
 	}, allFormats...)
 	c.ValidArgsFunction = c.kindThenNames(true)
+	c.dryRunFlag("only show what would be deleted")
+	c.Flags().BoolVar(&c.ignoreNotFound, "ignore-not-found", false, "skip objects that do not exist")
 	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
 		if len(*files) > 0 {

@@ -101,7 +101,7 @@ func (c *serverFlags) load(cmd *cobra.Command) error {
 // YAML file. file is the value of --config, which the environment may set too.
 func loadSettings(f *pflag.FlagSet, file *string) error {
 	set := func(fl *pflag.Flag, value, where string) error {
-		if err := f.Set(fl.Name, value); err != nil {
+		if err := f.Set(fl.Name, settingText(fl, value)); err != nil {
 			return misused("%s: %s: %s", where, fl.Name, wrongValue(fl, value))
 		}
 		return nil
@@ -122,32 +122,7 @@ func loadSettings(f *pflag.FlagSet, file *string) error {
 	if *file == "" {
 		return nil
 	}
-	b, err := os.ReadFile(*file)
-	if err != nil {
-		return misused("read the settings: %w", err)
-	}
-	values, err := parseSettings(b)
-	if err != nil {
-		return misused("read the settings of %s: %w", *file, err)
-	}
-	for _, v := range values {
-		fl := f.Lookup(v.name)
-		if fl == nil || v.name == "config" || v.name == "help" {
-			errs = append(errs, misused("%s: there is no setting %q", *file, v.name))
-			continue
-		}
-		if given[v.name] {
-			continue
-		}
-		if _, several := fl.Value.(pflag.SliceValue); !several && len(v.texts) != 1 {
-			errs = append(errs, misused("%s: %s takes one value, not %d", *file, v.name, len(v.texts)))
-			continue
-		}
-		for _, text := range v.texts {
-			errs = append(errs, set(fl, text, *file))
-		}
-	}
-	return errors.Join(errs...)
+	return applySettingsFile(f, *file, given)
 }
 
 // minAuditInterval keeps a slip of the pen from making servers do nothing but audits.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +18,7 @@ func getCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "get KIND [NAME...]",
 		Short: "List what is there",
-		Long:  "List what is there.\n\n" + kindsHelp,
+		Long:  "List what is there. KIND may be a list such as nodes,ports, or all: the kinds that apply writes.\n\n" + kindsHelp,
 		Example: `  kvnet get ports --network blue
   kvnet get router edge -o yaml
   kvnet get flows --switch gw1/br-int --owner snat/edge
@@ -26,6 +27,8 @@ func getCommand() *cobra.Command {
 	c.ValidArgsFunction = c.kindThenNames(false)
 	f := c.Flags()
 	watch := f.BoolP("watch", "w", false, "go on and print what changes")
+	f.BoolVar(&c.noHeaders, "no-headers", false, "print tables without headings")
+	f.BoolVar(&c.ignoreNotFound, "ignore-not-found", false, "skip names that mean nothing")
 	f.StringVar(&c.filter.Network, "network", "", "only the ports, addresses or balancers of this network")
 	f.StringVar(&c.filter.Node, "node", "", "only the switches or flows of this node")
 	f.StringVar(&c.filter.Switch, "switch", "", "only the flows of this switch")
@@ -34,6 +37,14 @@ func getCommand() *cobra.Command {
 		c.completes(kind, c.namesOf(kind))
 	}
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
+		if kinds, err := severalKinds(args); err != nil {
+			return err
+		} else if kinds != nil {
+			if len(args) > 1 || *watch || s.Filter != (cli.Filter{}) {
+				return misused("names, filters and --watch need a single kind")
+			}
+			return s.GetKinds(ctx, kinds)
+		}
 		k, names, err := c.kindAndNames(args)
 		if err != nil {
 			return err
@@ -51,6 +62,25 @@ func getCommand() *cobra.Command {
 		}
 		return s.Get(ctx, k, names)
 	})
+}
+
+// severalKinds returns the kinds that "all" or a list in the first argument names, or nil.
+func severalKinds(args []string) (kinds []*cli.Kind, err error) {
+	if len(args) == 0 || args[0] != "all" && (!strings.Contains(args[0], ",") || strings.Contains(args[0], "/")) {
+		return nil, nil
+	}
+	for word := range strings.SplitSeq(args[0], ",") {
+		if word == "all" {
+			kinds = append(kinds, cli.WritableKinds()...)
+			continue
+		}
+		k, err := cli.KindNamed(word)
+		if err != nil {
+			return nil, usageError{err}
+		}
+		kinds = append(kinds, k)
+	}
+	return kinds, nil
 }
 
 func describeCommand() *cobra.Command {

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -34,7 +35,9 @@ func execute() int {
 	if err == nil {
 		return 0
 	}
-	fmt.Fprintln(os.Stderr, "kvnet: "+err.Error())
+	if !errors.Is(err, errReported) {
+		fmt.Fprintln(os.Stderr, "kvnet: "+errorText(err))
+	}
 	return exitCode(err)
 }
 
@@ -47,7 +50,7 @@ func root() *cobra.Command {
 		SilenceErrors: true,
 	}
 	cmd.AddCommand(serverCommand(), agentCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand(),
-		getCommand(), describeCommand(), applyCommand(), deleteCommand(), traceCommand(), checkCommand(), supportBundleCommand())
+		getCommand(), describeCommand(), applyCommand(), diffCommand(), deleteCommand(), waitCommand(), versionCommand(), traceCommand(), checkCommand(), supportBundleCommand())
 	cmd.InitDefaultCompletionCmd() // a group, too
 	refuseMistakes(cmd)
 	return cmd

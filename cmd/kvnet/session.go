@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
+	"kvnet/internal/jsonpath"
 	"kvnet/northbound/cli"
 	"kvnet/northbound/client"
 )
@@ -23,22 +25,25 @@ type sessionCommand struct {
 	format  string
 	formats []string
 	filter  cli.Filter
+	dryRun  string
+
+	noHeaders, ignoreNotFound bool
 }
 
-var allFormats = []cli.Format{cli.Table, cli.Wide, cli.JSON, cli.YAML, cli.Name}
+var allFormats = []cli.Format{cli.Table, cli.Wide, cli.JSON, cli.YAML, cli.Name, cli.JSONPath}
 
 // callTimeout bounds each call of a server.
 const callTimeout = 80 * time.Second
 
 func newSessionCommand(cmd *cobra.Command, formats ...cli.Format) *sessionCommand {
-	c := &sessionCommand{Command: cmd, client: client.Client{Password: os.Getenv("KVNET_PASSWORD"), Timeout: callTimeout}}
-	cmd.Flags().StringVar(&c.client.URL, "url", cmp.Or(os.Getenv("KVNET_URL"), "http://127.0.0.1:8181"), "address of a server's REST; KVNET_URL changes the default")
+	c := &sessionCommand{Command: cmd, dryRun: "none", client: client.Client{Password: os.Getenv("KVNET_PASSWORD"), Timeout: callTimeout}}
+	cmd.Flags().StringVar(&c.client.URL, "url", cmp.Or(os.Getenv("KVNET_URL"), "http://127.0.0.1:8181"), "address of a server's REST, or several separated by commas for fail-over; KVNET_URL changes the default")
 	cmd.Flags().StringVar(&c.client.User, "user", cmp.Or(os.Getenv("KVNET_USER"), "onos"), "account; KVNET_USER changes the default, and its password is taken from KVNET_PASSWORD")
 	for _, f := range formats {
 		c.formats = append(c.formats, string(f))
 	}
 	if len(formats) > 0 {
-		cmd.Flags().StringVarP(&c.format, "output", "o", c.formats[0], "format: "+strings.Join(c.formats, ", "))
+		cmd.Flags().StringVarP(&c.format, "output", "o", c.formats[0], "format: "+strings.Replace(strings.Join(c.formats, ", "), "jsonpath", "jsonpath=TEMPLATE", 1))
 		c.completes("output", cobra.FixedCompletions(c.formats, cobra.ShellCompDirectiveNoFileComp))
 	}
 	return c
@@ -67,14 +72,43 @@ func hinted(err error, user string) error {
 	return fmt.Errorf("%w; the user is %q (--user or KVNET_USER)", err, user)
 }
 
-func (c *sessionCommand) session() (cli.Session, error) {
-	if len(c.formats) > 0 && !slices.Contains(c.formats, c.format) {
-		return cli.Session{}, misused("--output: %q is none of %s", c.format, strings.Join(c.formats, ", "))
+func (c *sessionCommand) session() (s cli.Session, err error) {
+	format, template, _ := strings.Cut(c.format, "=")
+	s = cli.Session{Out: c.OutOrStdout(), Err: c.ErrOrStderr(), Format: cli.Format(format), Filter: c.filter, NoHeaders: c.noHeaders, IgnoreNotFound: c.ignoreNotFound}
+	if len(c.formats) > 0 && (!slices.Contains(c.formats, format) || format != c.format && s.Format != cli.JSONPath) {
+		return s, misused("--output: %q is none of %s", c.format, strings.Join(c.formats, ", "))
 	}
-	if err := checkURL(c.client.URL); err != nil {
-		return cli.Session{}, misused("--url: %w", err)
+	if s.Format == cli.JSONPath {
+		if s.Template, err = jsonpath.Parse(template); err != nil {
+			return s, misused("--output jsonpath=TEMPLATE: %w", err)
+		}
 	}
-	return cli.Session{Client: c.client, Out: c.OutOrStdout(), Err: c.ErrOrStderr(), Format: cli.Format(c.format), Filter: c.filter}, nil
+	switch c.dryRun {
+	case "none", "false":
+	case string(cli.DryRunServer), "true":
+		s.DryRun = cli.DryRunServer
+	case string(cli.DryRunClient):
+		s.DryRun = cli.DryRunClient
+	default:
+		return s, misused("--dry-run: %q is none of server, client and none", c.dryRun)
+	}
+	urls := strings.Split(c.client.URL, ",")
+	for i := range urls {
+		urls[i] = strings.TrimSpace(urls[i])
+		if err := checkURL(urls[i]); err != nil {
+			return s, misused("--url: %w", err)
+		}
+	}
+	s.Client = c.client.WithServers(urls...)
+	if f, ok := s.Err.(*os.File); ok && term.IsTerminal(int(f.Fd())) && os.Getenv("TERM") != "dumb" {
+		s.Terminal = f
+	}
+	return s, nil
+}
+
+func (c *sessionCommand) dryRunFlag(usage string) {
+	c.Flags().StringVar(&c.dryRun, "dry-run", "none", usage)
+	c.Flags().Lookup("dry-run").NoOptDefVal = string(cli.DryRunServer)
 }
 
 func (c *sessionCommand) completes(flag string, f cobra.CompletionFunc) {

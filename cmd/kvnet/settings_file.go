@@ -2,60 +2,152 @@ package main
 
 import (
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
-	"gopkg.in/yaml.v3"
+	"github.com/spf13/pflag"
+
+	"kvnet/internal/document"
+	"kvnet/internal/spelling"
+	"kvnet/internal/textfile"
+	"kvnet/model"
 )
 
 // fileSetting is a setting of the YAML file.
 type fileSetting struct {
 	name  string
+	line  int
 	texts []string // one for each time that the flag would be given
 }
 
-// parseSettings reads the settings of a YAML file, sorted by name. Each value keeps
-// the text that stands in the file, because YAML's own types would change it: 0123
-// would become 83, and nothing at all the word <nil>.
-func parseSettings(file []byte) ([]fileSetting, error) {
-	var nodes map[string]yaml.Node
-	if err := yaml.Unmarshal(file, &nodes); err != nil {
+// maxSettingErrors bounds how many mistakes of a file are reported.
+const maxSettingErrors = 8
+
+// applySettingsFile sets the flags that a YAML file names, except for those in given.
+func applySettingsFile(f *pflag.FlagSet, file string, given map[string]bool) error {
+	text, err := textfile.Read(file)
+	if err != nil {
+		return misused("read the settings: %w", err)
+	}
+	settings, err := parseSettings(text)
+	if err != nil {
+		return misused("read the settings of %s: %w", file, err)
+	}
+	var errs []error
+	for _, s := range settings {
+		if err := s.apply(f, given); err != nil && len(errs) < maxSettingErrors {
+			errs = append(errs, misused("%s: %w", file, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s fileSetting) apply(f *pflag.FlagSet, given map[string]bool) error {
+	fl := f.Lookup(s.name)
+	if fl == nil || s.name == "config" || s.name == "help" {
+		var names []string
+		f.VisitAll(func(fl *pflag.Flag) { names = append(names, fl.Name) })
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "config" || name == "help" })
+		return document.Errorf(s.line, "there is no setting %q%s", model.Shown(s.name), spelling.Hint(s.name, slices.Values(names)))
+	}
+	switch _, several := fl.Value.(pflag.SliceValue); {
+	case given[s.name]:
+		return nil
+	case !several && len(s.texts) != 1:
+		return document.Errorf(s.line, "%s takes one value, not %d", s.name, len(s.texts))
+	case len(s.texts) == 0: // an empty list replaces the default
+		s.texts = []string{""}
+	}
+	for _, text := range s.texts {
+		if f.Set(s.name, settingText(fl, text)) != nil {
+			return document.Errorf(s.line, "%s: %s", s.name, wrongValue(fl, model.Shown(text)))
+		}
+	}
+	return nil
+}
+
+// parseSettings reads the settings in all documents of a YAML file. Each value keeps its text.
+func parseSettings(file []byte) (settings []fileSetting, err error) {
+	documents, err := document.Parse(file)
+	if err != nil {
 		return nil, err
 	}
-	var settings []fileSetting
-	var errs []error
-	for _, name := range slices.Sorted(maps.Keys(nodes)) {
-		node := nodes[name]
-		texts, err := settingTexts(&node)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("line %d: %s %w", node.Line, name, err))
+	lines := map[string]int{}
+	for _, d := range documents {
+		if d.Kind != document.Object {
+			return nil, document.Errorf(d.Line, `settings are lines of "name: value", not %s`, d)
 		}
-		settings = append(settings, fileSetting{name, texts})
+		for _, f := range d.Fields {
+			if first, twice := lines[f.Name]; twice {
+				return nil, document.Errorf(f.Line, "%q is already defined at line %d", model.Shown(f.Name), first)
+			}
+			texts, err := settingTexts(f)
+			if err != nil {
+				return nil, err
+			}
+			lines[f.Name], settings = f.Line, append(settings, fileSetting{f.Name, f.Line, texts})
+		}
 	}
-	return settings, errors.Join(errs...)
+	return settings, nil
 }
 
 // settingTexts returns the text of a scalar, or the texts of a list of scalars.
-func settingTexts(node *yaml.Node) (texts []string, err error) {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
-	}
-	values := []*yaml.Node{node}
-	if node.Kind == yaml.SequenceNode {
-		values = node.Content
+func settingTexts(f document.Field) (texts []string, err error) {
+	values := []*document.Node{f.Value}
+	if f.Value.Kind == document.List {
+		values = f.Value.Items
 	}
 	for _, v := range values {
-		if v.Kind == yaml.AliasNode {
-			v = v.Alias
-		}
 		switch {
-		case v.Kind != yaml.ScalarNode:
-			return nil, errors.New("must be a text, a number or a list of them")
-		case v.ShortTag() == "!!null":
-			return nil, errors.New(`has no value: remove the line to get the default, or write "" for an empty text`)
+		case v.Absent():
+			return nil, document.Errorf(f.Line, `%s has no value: remove the line to get the default, or write "" for an empty text`, model.Shown(f.Name))
+		case v.Kind != document.Scalar:
+			return nil, document.Errorf(f.Line, "%s must be a text, a number or a list of them", model.Shown(f.Name))
 		}
-		texts = append(texts, v.Value)
+		texts = append(texts, v.Text)
 	}
 	return texts, nil
+}
+
+// keywordSettings take one of a few words, in any case.
+var keywordSettings = []string{"security-groups", "log-level", "gossip-preset"}
+
+// settingText returns a value of a file or a variable as its flag needs it.
+func settingText(fl *pflag.Flag, text string) string {
+	if b, ok := document.Bool(text); ok && (fl.Value.Type() == "bool" || fl.Name == "security-groups") {
+		return strconv.FormatBool(b)
+	}
+	switch {
+	case isInteger(fl):
+		return decimalText(text)
+	case slices.Contains(keywordSettings, fl.Name):
+		return strings.ToLower(text)
+	}
+	return text
+}
+
+func isInteger(fl *pflag.Flag) bool {
+	return slices.Contains([]string{"int", "uint"}, strings.TrimRight(fl.Value.Type(), "0123456789"))
+}
+
+// decimalText removes the leading zeros for which pflag would read a number as octal.
+func decimalText(text string) string {
+	if n, ok := document.Int(text); ok {
+		return strconv.FormatInt(n, 10)
+	}
+	return text
+}
+
+type decimalValue struct{ pflag.Value }
+
+func (v decimalValue) Set(text string) error { return v.Value.Set(decimalText(text)) }
+
+// readDecimal makes the integer flags of a command line read 06640 as 6640, as files do.
+func readDecimal(f *pflag.FlagSet) {
+	f.VisitAll(func(fl *pflag.Flag) {
+		if isInteger(fl) {
+			fl.Value = decimalValue{fl.Value}
+		}
+	})
 }

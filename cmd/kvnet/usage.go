@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"kvnet/internal/quote"
 )
 
 // usageError is a mistake in the call rather than a failure.
@@ -16,6 +18,25 @@ type usageError struct{ error }
 func (u usageError) Unwrap() error { return u.error }
 
 func misused(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
+// errReported gives exit code 1 without a message: the output says why.
+var errReported = errors.New("the output says why")
+
+// maxErrorText bounds the bytes of the message with which the program ends.
+const maxErrorText = 3800
+
+// errorText returns the message of an error, bounded and without control characters but line breaks.
+func errorText(err error) string {
+	lines := strings.Split(err.Error(), "\n")
+	for i, line := range lines {
+		lines[i] = quote.Message(line)
+	}
+	text := strings.Join(lines, "\n")
+	if len(text) > maxErrorText {
+		return strings.ToValidUTF8(text[:maxErrorText], "") + "…"
+	}
+	return text
+}
 
 // exitCode is 2 for a mistake in the call, 1 for a failure.
 func exitCode(err error) int {
@@ -40,6 +61,7 @@ func refuseMistakes(cmd *cobra.Command) {
 		}
 		return misused("%w; see %s --help", err, cmd.CommandPath())
 	})
+	readDecimal(cmd.Flags())
 	if !cmd.Runnable() {
 		cmd.Args = cobra.ArbitraryArgs // which RunE refuses
 		cmd.RunE = refuseSubcommand

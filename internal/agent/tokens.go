@@ -3,11 +3,11 @@ package agent
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 
 	"kvnet/internal/agent/kube"
 	"kvnet/internal/pki"
+	"kvnet/internal/textfile"
 )
 
 // tokenSource returns a bearer token, and the CA of the servers to which it may be shown. It
@@ -40,11 +40,11 @@ func newTokenSource(c Config) (tokenSource, error) {
 }
 
 func readToken(flag, path string) (string, error) {
-	content, err := os.ReadFile(path)
+	content, err := textfile.ReadToken(path)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", flag, err)
 	}
-	words := strings.Fields(string(content))
+	words := strings.Fields(content)
 	if len(words) != 1 {
 		return "", fmt.Errorf("%s: %s must contain one token and nothing else", flag, path)
 	}

@@ -40,7 +40,7 @@ func parseJSON(text []byte) (documents []*Node, err error) {
 			p.offset += len("---")
 		}
 		if c := text[p.offset]; c != '{' && c != '[' {
-			return nil, &syntaxError{error: Errorf(p.line, "invalid JSON: text follows the last value")}
+			return nil, &syntaxError{error: Errorf(p.line, "invalid JSON: an object or a list must start here")}
 		}
 		p.start, p.decoder = p.offset, json.NewDecoder(bytes.NewReader(text[p.offset:]))
 		p.decoder.UseNumber()

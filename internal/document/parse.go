@@ -19,12 +19,8 @@ const (
 // Parse returns the documents of a text from package textfile: JSON values in a row, or a YAML stream.
 // Empty documents are left out.
 func Parse(text []byte) ([]*Node, error) {
-	if !utf8.Valid(text) {
-		at := 0
-		for r, size := utf8.DecodeRune(text); r != utf8.RuneError || size > 1; r, size = utf8.DecodeRune(text[at:]) {
-			at += size
-		}
-		return nil, Errorf(lineAt(text, at), "byte %#x is not UTF-8: save the file as UTF-8", text[at])
+	if err := checkUTF8(text); err != nil {
+		return nil, err
 	}
 	if start := bytes.TrimLeft(text, separators); len(start) == 0 || start[0] != '{' && start[0] != '[' {
 		return parseYAML(text)
@@ -40,6 +36,25 @@ func Parse(text []byte) ([]*Node, error) {
 		return nil, syntax
 	}
 	return documents, err
+}
+
+// ParseJSON is Parse for a text that must be JSON objects or lists.
+func ParseJSON(text []byte) ([]*Node, error) {
+	if err := checkUTF8(text); err != nil {
+		return nil, err
+	}
+	return parseJSON(text)
+}
+
+func checkUTF8(text []byte) error {
+	if utf8.Valid(text) {
+		return nil
+	}
+	at := 0
+	for r, size := utf8.DecodeRune(text); r != utf8.RuneError || size > 1; r, size = utf8.DecodeRune(text[at:]) {
+		at += size
+	}
+	return Errorf(lineAt(text, at), "byte %#x is not UTF-8: save the file as UTF-8", text[at])
 }
 
 // syntaxError is an Error of the JSON or YAML parser.

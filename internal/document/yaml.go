@@ -95,7 +95,7 @@ func explain(text []byte, err error) error {
 		line++
 		message += " in the value that starts here: check its indentation, brackets and quotes"
 	}
-	line = max(line, 1)
+	line = min(max(line, 1), lineAt(text, len(bytes.TrimRight(text, "\n"))))
 	at := 0
 	for l := range bytes.Lines(text) {
 		if at++; at < line {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/cluster/gossip"
+	"kvnet/internal/quote"
 	"kvnet/northbound/api"
 	"kvnet/northbound/check"
 	"kvnet/northbound/rest"
@@ -68,7 +69,7 @@ func (s *server) checkServer(ctx context.Context, m rest.Member, own selfCheck) 
 		return []api.Finding{{Severity: severity, Check: "cluster", Subject: subject, Found: found, Cure: cure}}
 	}
 	if m.State != gossip.Alive.String() {
-		return finding(api.SeverityProblem, "it has "+m.State, "start it again; if it is gone for good: kvnet cluster remove "+m.Name)
+		return finding(api.SeverityProblem, "it has "+m.State, "start it again; if it is gone for good: kvnet cluster remove "+quote.Operand(m.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()

@@ -65,6 +65,9 @@ type RefusedView struct {
 	Reason string `json:"reason" validate:"required" example:"spec: mac is required in KubevirtRouter"`
 } // @name Refused
 
+// RulesUnknown starts the warning of a Story whose rules could not be read.
+const RulesUnknown = "its rules are not known: "
+
 // Story is all that kvnet knows of one object.
 type Story struct {
 	// The object as GET shows it.

@@ -3,12 +3,14 @@ package check
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/handlers"
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -93,7 +95,13 @@ const (
 	skipped = api.SeveritySkipped
 )
 
-// on returns the cure that is a command on a host.
+// on returns the cure that is a command on a host. Strings in args are names, and are quoted for the shell.
 func on(host, format string, args ...any) string {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if name, ok := arg.(string); ok {
+			args[i] = quote.Shell(name)
+		}
+	}
 	return "on " + host + ": " + fmt.Sprintf(format, args...)
 }

@@ -6,6 +6,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/effect"
 	"kvnet/southbound/reconcile"
@@ -16,7 +17,7 @@ func (c *checker) objects() {
 	for _, kind := range model.WantedKinds {
 		for o := range c.DB.Objects(kind) {
 			subject := fmt.Sprintf("%s %s", kind, o.Key())
-			cure := "correct the object; kvnet describe " + subject + " shows it"
+			cure := fmt.Sprintf("correct the object; kvnet describe %s %s shows it", kind, quote.Operand(o.Key()))
 			if p, ok := o.(*model.Port); ok {
 				subject += " (VM " + p.QualifiedVMName() + ")"
 			}

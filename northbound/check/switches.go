@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
@@ -31,13 +32,13 @@ func (c *checker) nodes() {
 			c.add(warning, "node", subject, reason, cure)
 		}
 		if n.Drained {
-			c.add(warning, "gateway", subject, "the gateway is drained", "when its maintenance is over: kvnet gateway undrain "+n.Hostname)
+			c.add(warning, "gateway", subject, "the gateway is drained", "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
 		} else if n.Type == model.NodeGateway && st == model.NodeComplete {
 			serving++
 		}
 		if routers := slices.Sorted(c.DB.RoutersByGateway(n.Hostname)); len(routers) > 0 && !c.controls(n.IntegrationDPID()) {
 			c.add(problem, "gateway", subject, "kvnet doesn't control this gateway, so changes don't reach its routers: "+strings.Join(routers, ", "),
-				"mend the connection of its br-int, or move the routers: kvnet gateway drain "+n.Hostname)
+				"mend the connection of its br-int, or move the routers: kvnet gateway drain "+quote.Operand(n.Hostname))
 		}
 	}
 	if serving == 1 && c.DB.Len(model.KindRouter) > 0 {
@@ -70,7 +71,7 @@ func (c *checker) switches() {
 		}
 	}
 	for _, r := range c.Engine.Rules(reconcile.Filter{Failed: true}) {
-		c.add(problem, "rules", c.name(r.Switch), fmt.Sprintf("a rule of %s is not in force (%s): %s", r.Owner, r.State, r.Reason), "kvnet get flows --owner "+string(r.Owner))
+		c.add(problem, "rules", c.name(r.Switch), fmt.Sprintf("a rule of %s is not in force (%s): %s", r.Owner, r.State, r.Reason), "kvnet get flows --owner "+quote.Shell(string(r.Owner)))
 	}
 }
 

@@ -23,7 +23,7 @@ func (s Session) SupportBundle(ctx context.Context, w io.Writer) error {
 	for _, k := range Kinds {
 		if k != flows {
 			rows, err := s.rows(ctx, k)
-			b.addJSON(k.Plural+".json", k.wrapped(rows), err)
+			b.addJSON(k.Plural+".json", map[string]any{k.wrapper: values(rows)}, err)
 		}
 	}
 	rules, err := s.Client.Flows(ctx, "", "")

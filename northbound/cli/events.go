@@ -28,13 +28,13 @@ func eventRows(list []api.PastEvent) (rows []row) {
 	for _, e := range list {
 		object := string(e.Kind) + "/" + e.Key
 		rows = append(rows, row{key: fmt.Sprint(e.Revision, " ", e.Event, " ", object), aliases: []string{object, e.Key}, value: e,
-			cells: []string{e.Time.UTC().Format(time.RFC3339), e.Event, object, change(e), fmt.Sprint(e.Revision)}})
+			cells: []string{e.Time.UTC().Format(time.RFC3339), e.Event, object, changeText(e), fmt.Sprint(e.Revision)}})
 	}
 	return rows
 }
 
-// change names the fields that an event has changed, with their values if these are short.
-func change(e api.PastEvent) string {
+// changeText names the fields that an event has changed, with their values if these are short.
+func changeText(e api.PastEvent) string {
 	var before, after map[string]json.RawMessage
 	if json.Unmarshal(e.Old, &before) != nil || json.Unmarshal(e.New, &after) != nil {
 		return "" // the object is new or gone, as the event's name says

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -9,15 +10,16 @@ import (
 	"path/filepath"
 
 	"github.com/google/renameio/v2"
+
+	"kvnet/internal/textfile"
 )
 
 func readFile(name string, read func(io.Reader) error) error {
-	f, err := os.Open(name)
+	text, err := textfile.Read(name)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }()
-	if err := read(f); err != nil {
+	if err := read(bytes.NewReader(text)); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil

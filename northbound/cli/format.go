@@ -1,18 +1,15 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
+	"io"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
-	"gopkg.in/yaml.v3"
+	"kvnet/internal/document"
+	"kvnet/internal/quote"
 )
 
 // Format says how results are printed.
@@ -25,44 +22,30 @@ const (
 	JSON  Format = "json"
 	YAML  Format = "yaml"
 	Name  Format = "name"
+	// JSONPath prints what Session.Template selects.
+	JSONPath Format = "jsonpath"
 )
 
-func (f Format) structured() bool { return f == JSON || f == YAML }
+// Template prints parts of the JSON form of a value.
+type Template interface {
+	Execute(w io.Writer, v any) error
+}
+
+func (f Format) structured() bool { return f == JSON || f == YAML || f == JSONPath }
 
 // encode returns v as YAML if that is the format, else as JSON.
 func (f Format) encode(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetIndent("", "  ")
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil || f != YAML {
-		return b.Bytes(), err
+	if f == YAML {
+		return document.EncodeYAML(v)
 	}
-	var tree yaml.Node // it keeps the order of the fields
-	if err := yaml.Unmarshal(b.Bytes(), &tree); err != nil {
-		return nil, err
-	}
-	unstyle(&tree)
-	return encodeYAML(&tree)
-}
-
-func encodeYAML(tree *yaml.Node) ([]byte, error) {
-	var b bytes.Buffer
-	e := yaml.NewEncoder(&b)
-	e.SetIndent(2)
-	err := errors.Join(e.Encode(tree), e.Close())
-	return b.Bytes(), err
-}
-
-func unstyle(n *yaml.Node) {
-	n.Style = 0
-	for _, child := range n.Content {
-		unstyle(child)
-	}
+	return document.EncodeJSON(v)
 }
 
 // printValue prints v in a structured format.
 func (s Session) printValue(v any) error {
+	if s.Format == JSONPath {
+		return s.Template.Execute(s.Out, v)
+	}
 	text, err := s.Format.encode(v)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", s.Format, err)
@@ -78,12 +61,7 @@ func (s Session) print(text string) error {
 }
 
 // printable quotes a text that could control a terminal. Names may hold any character.
-func printable(text string) string {
-	if strings.ContainsFunc(text, unicode.IsControl) {
-		return strconv.Quote(text)
-	}
-	return text
-}
+func printable(text string) string { return quote.Text(text) }
 
 const none = "<none>"
 

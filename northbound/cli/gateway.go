@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/quote"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
@@ -24,7 +25,7 @@ func (s Session) Drain(ctx context.Context, node string, force bool) error {
 	if err := drain(ctx, s.clientWithin(shortTimeout), node, force); err != nil {
 		return fmt.Errorf("drain gateway %q: %w", node, err)
 	}
-	return s.print(fmt.Sprintf("%s serves nothing, until \"kvnet gateway undrain %s\" lets routers come to it again.\n", node, node))
+	return s.print(fmt.Sprintf("%s serves nothing, until \"kvnet gateway undrain %s\" lets routers come to it again.\n", printable(node), quote.Operand(node)))
 }
 
 func drain(ctx context.Context, c client.Client, node string, force bool) error {
@@ -49,10 +50,10 @@ func drain(ctx context.Context, c client.Client, node string, force bool) error 
 			return nil
 		}
 		if !slices.ContainsFunc(all, api.GatewayView.Serves) {
-			return fmt.Errorf("it goes on serving %s until another gateway can", strings.Join(g.Routers, ", "))
+			return fmt.Errorf("it goes on serving %s until another gateway can", quote.Message(strings.Join(g.Routers, ", ")))
 		}
 	}
-	return fmt.Errorf("it still serves %s; they go on leaving it", strings.Join(g.Routers, ", "))
+	return fmt.Errorf("it still serves %s; they go on leaving it", quote.Message(strings.Join(g.Routers, ", ")))
 }
 
 // Undrain lets a drained gateway serve routers again.
@@ -60,5 +61,5 @@ func (s Session) Undrain(ctx context.Context, node string) error {
 	if err := s.clientWithin(shortTimeout).Undrain(ctx, node); err != nil {
 		return fmt.Errorf("undrain gateway %q: %w", node, err)
 	}
-	return s.print(fmt.Sprintf("Routers may come to %s again.\n", node))
+	return s.print(fmt.Sprintf("Routers may come to %s again.\n", printable(node)))
 }

@@ -49,30 +49,77 @@ func (s Session) Get(ctx context.Context, k *Kind, names []string) error {
 		return err
 	case s.Format.structured() && len(names) == 1 && len(rows) == 1:
 		return s.printValue(rows[0].value)
+	case len(rows) == 0 && len(names) > 0: // they are ignored
+		return nil
+	case s.Format == JSONPath:
+		return s.printValue(map[string]any{k.wrapper: values(rows), "items": values(rows)})
 	case s.Format.structured():
-		return s.printValue(k.wrapped(rows))
+		return s.printValue(map[string]any{k.wrapper: values(rows)})
 	case s.Format == Name:
 		return s.print(k.names(rows))
 	case len(rows) == 0:
 		fmt.Fprintf(s.Err, "No %s found.\n", k.Plural)
 		return nil
 	}
-	return s.print(new(table).format(k.lines(s.Format, rows)))
+	return s.print(s.table(k, rows))
 }
 
-// wrapped returns rows as REST has a list.
-func (k *Kind) wrapped(rows []row) any {
-	values := []any{}
-	for _, r := range rows {
-		values = append(values, r.value)
+func (s Session) table(k *Kind, rows []row) string {
+	lines := k.lines(s.Format, rows)
+	if s.NoHeaders {
+		lines = lines[1:]
 	}
-	return map[string]any{k.wrapper: values}
+	return new(table).format(lines)
+}
+
+// GetKinds prints all things of several kinds. A structured format has one list for each kind, as a
+// manifest does.
+func (s Session) GetKinds(ctx context.Context, kinds []*Kind) error {
+	lists, items := map[string]any{}, []any{}
+	var parts []string
+	for _, k := range kinds {
+		rows, err := s.rows(ctx, k)
+		switch {
+		case err != nil:
+			return err
+		case s.Format.structured():
+			lists[k.wrapper], items = values(rows), append(items, values(rows)...)
+		case len(rows) == 0:
+		case s.Format == Name:
+			parts = append(parts, k.names(rows))
+		default: // the first column names the kind, as in kubectl
+			for i := range rows {
+				rows[i].cells[0] = k.Singular + "/" + rows[i].cells[0]
+			}
+			parts = append(parts, s.table(k, rows))
+		}
+	}
+	switch {
+	case s.Format == JSONPath:
+		lists["items"] = items
+		return s.printValue(lists)
+	case s.Format.structured():
+		return s.printValue(lists)
+	case s.Format == Name || s.NoHeaders:
+		return s.print(strings.Join(parts, ""))
+	case len(parts) == 0:
+		fmt.Fprintln(s.Err, "No objects found.")
+	}
+	return s.print(strings.Join(parts, "\n"))
+}
+
+func values(rows []row) []any {
+	out := make([]any, len(rows))
+	for i, r := range rows {
+		out[i] = r.value
+	}
+	return out
 }
 
 func (k *Kind) names(rows []row) string {
 	var p page
 	for _, r := range rows {
-		p.line("%s/%s", k.Singular, r.key)
+		p.line("%s", objectID{k, r.key}.name())
 	}
 	return p.String()
 }

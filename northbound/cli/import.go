@@ -10,6 +10,7 @@ import (
 	"os"
 	"text/tabwriter"
 
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/client"
 	"kvnet/northbound/onos"
@@ -50,9 +51,12 @@ func (s Session) Import(ctx context.Context, i Import) error {
 		return fmt.Errorf("import: %w", err)
 	}
 	if i.Write {
+		progress := s.startProgress("Imported")
+		plan.Progress = progress.show
 		if err = plan.Do(ctx, s.Client); err != nil {
 			err = fmt.Errorf("import: %w", err)
 		}
+		progress.clear()
 	}
 	return errors.Join(i.show(s.Out, plan, append(kubernetes.Remarks(state), plan.Remarks...)), err)
 }
@@ -111,7 +115,7 @@ var sections = []struct {
 func (i Import) show(out io.Writer, plan *onos.Plan, remarks []string) error {
 	var b bytes.Buffer
 	for _, r := range remarks {
-		fmt.Fprintln(&b, r)
+		fmt.Fprintln(&b, quote.Message(r))
 	}
 	i.showTable(&b, plan)
 	for _, s := range sections {
@@ -181,13 +185,13 @@ func showItems(out io.Writer, heading string, plan *onos.Plan, about func(*onos.
 			fmt.Fprintf(out, "\n%s:\n", heading)
 			heading = ""
 		}
-		fmt.Fprintf(out, "  %s %s", x.Kind, model.Shown(x.Key))
+		fmt.Fprintf(out, "  %s %s", x.Kind, printable(model.Shown(x.Key)))
 		if x.Reason != "" {
-			fmt.Fprintf(out, ": %s", x.Reason)
+			fmt.Fprintf(out, ": %s", quote.Message(x.Reason))
 		}
 		fmt.Fprintln(out)
 		for _, w := range x.Warnings {
-			fmt.Fprintf(out, "    %s\n", w)
+			fmt.Fprintf(out, "    %s\n", quote.Message(w))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/model"
 	"kvnet/northbound/client"
 )
 
@@ -17,6 +18,15 @@ type Session struct {
 	Out, Err io.Writer
 	Format   Format
 	Filter   Filter
+	// Template is that of the format JSONPath.
+	Template Template
+	// NoHeaders leaves out the headings of tables.
+	NoHeaders bool
+	// IgnoreNotFound makes get and delete skip names that mean nothing.
+	IgnoreNotFound bool
+	DryRun         DryRun
+	// Terminal shows the progress of long commands. It may be nil.
+	Terminal io.Writer
 }
 
 // Filter narrows lists. Empty fields match all.
@@ -54,17 +64,34 @@ func (k *Kind) Writable() bool { return k.store != nil }
 // Kinds are all kinds. Among the writable ones, what others refer to comes first.
 var Kinds = []*Kind{nodes, networks, securityGroups, routers, ports, loadBalancers, floatingIPs, gateways, addresses, switches, flows, members, events, apiConfigs}
 
-// KindNamed returns the kind that a word means. Case and hyphens don't count.
+// WritableKinds returns the kinds that clients write, in the order of Kinds.
+func WritableKinds() []*Kind {
+	return slices.DeleteFunc(slices.Clone(Kinds), func(k *Kind) bool { return !k.Writable() })
+}
+
+// KindNamed returns the kind that a word means. Case, hyphens and underscores don't count.
 func KindNamed(word string) (*Kind, error) {
-	plain := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, "-", "")) }
+	if k := kindNamed(word); k != nil {
+		return k, nil
+	}
 	var known []string
 	for _, k := range Kinds {
-		if slices.ContainsFunc(append([]string{k.Singular, k.Plural}, k.aliases...), func(name string) bool { return plain(name) == plain(word) }) {
-			return k, nil
-		}
 		known = append(known, k.Plural)
 	}
 	return nil, fmt.Errorf("there is no kind %q; there are: %s", word, strings.Join(known, ", "))
+}
+
+var withoutSeparators = strings.NewReplacer("-", "", "_", "")
+
+func kindNamed(word string) *Kind {
+	word = withoutSeparators.Replace(word)
+	is := func(name string) bool { return strings.EqualFold(withoutSeparators.Replace(name), word) }
+	for _, k := range Kinds {
+		if is(k.Singular) || is(k.Plural) || slices.ContainsFunc(k.aliases, is) {
+			return k
+		}
+	}
+	return nil
 }
 
 // rows lists a kind.
@@ -97,8 +124,8 @@ func (s Session) find(ctx context.Context, k *Kind, names []string) (out []row, 
 	}
 	for _, name := range names {
 		found := named(rows, name)
-		if len(found) == 0 {
-			return nil, fmt.Errorf("there is no %s %q", k.Singular, name)
+		if len(found) == 0 && !s.IgnoreNotFound {
+			return nil, notFound(k, name)
 		}
 		out = append(out, found...)
 	}
@@ -107,11 +134,19 @@ func (s Session) find(ctx context.Context, k *Kind, names []string) (out []row, 
 
 // findEach is like find, but each name has to mean one row.
 func (s Session) findEach(ctx context.Context, k *Kind, names []string) ([]row, error) {
+	s.IgnoreNotFound = false
 	rows, err := s.find(ctx, k, names)
 	if len(rows) > len(names) {
-		return nil, fmt.Errorf("%s means %d %s; name them one by one: %s", strings.Join(names, ", "), len(rows), k.Plural, joined(rows, func(r row) string { return r.key }))
+		return nil, ambiguous(k, strings.Join(names, ", "), rows)
 	}
 	return rows, err
+}
+
+func notFound(k *Kind, name string) error { return fmt.Errorf("there is no %s", objectID{k, name}) }
+
+func ambiguous(k *Kind, name string, rows []row) error {
+	keys := joined(rows, func(r row) string { return printable(model.Shown(r.key)) })
+	return fmt.Errorf("%s means %d %s; name them one by one: %s", printable(name), len(rows), k.Plural, keys)
 }
 
 // Names returns the names that a shell may offer for a kind: keys, and the first alias of each row.

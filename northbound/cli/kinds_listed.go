@@ -41,6 +41,7 @@ var flows = &Kind{
 	list: func(ctx context.Context, s Session) ([]row, error) {
 		id := s.Filter.Switch
 		if id != "" && !strings.HasPrefix(id, "of:") {
+			s.IgnoreNotFound = false
 			found, err := s.find(ctx, switches, []string{id})
 			if err != nil {
 				return nil, err

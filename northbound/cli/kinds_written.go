@@ -2,7 +2,9 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"kvnet/model"
@@ -11,7 +13,8 @@ import (
 )
 
 var networks = &Kind{
-	Singular: "network", Plural: "networks", aliases: []string{"net", "nets"}, wrapper: client.Networks.Wrapper, store: storeOf(client.Networks, "cidr", decodeObject[api.Network]),
+	Singular: "network", Plural: "networks", aliases: []string{"net", "nets"}, wrapper: client.Networks.Wrapper,
+	store:   typedStore[api.Network]{client.Networks, []string{"cidr"}, fillNetwork, api.Read[api.Network], previewNetwork},
 	columns: []string{"ID", "NAME", "TYPE", "SEGMENT", "CIDR", "GATEWAY", "", "MTU", "POOL", "DNS", "PHYSICAL-NETWORK", "DEDICATED-BRIDGE", "DHCP"},
 	list: listOf(client.Networks, func(n api.Network) row {
 		pool := cmp.Or(n.IPPool, &api.IPPool{})
@@ -22,18 +25,42 @@ var networks = &Kind{
 }
 
 var ports = &Kind{
-	Singular: "port", Plural: "ports", aliases: []string{"vm", "vms"}, wrapper: client.Ports.Wrapper, store: storeOf(client.Ports, "macAddress", decodeObject[api.Port]),
+	Singular: "port", Plural: "ports", aliases: []string{"vm", "vms"}, wrapper: client.Ports.Wrapper,
+	store:   typedStore[api.Port]{client.Ports, []string{"macAddress"}, noDefaults[api.Port], api.Read[api.Port], previewPort},
 	Filters: []string{"network"},
-	columns: []string{"VM", "NETWORK", "MAC", "IP", "SECURITY-GROUPS", "", "DEVICE", "ALLOWED-ADDRESSES"},
-	list: listOf(client.Ports, func(p api.Port) row {
+	columns: []string{"VM", "NETWORK", "MAC", "IP", "SECURITY-GROUPS", "", "DEVICE", "ALLOWED-ADDRESSES", "NODE", "STATE"},
+	list: withBindings(listOf(client.Ports, func(p api.Port) row {
 		mac := strings.ToLower(text(p.MAC))
 		return row{key: mac, aliases: []string{p.QualifiedVMName(), text(p.VMName), text(p.IP), strings.ToUpper(mac)}, cells: []string{
 			p.QualifiedVMName(), text(p.NetworkID), mac, text(p.IP), commas(p.SecurityGroups), text(p.DeviceID), commas(p.AllowedAddresses)}}
-	}, func(p api.Port, f Filter) bool { return picks(f.Network, text(p.NetworkID)) }),
+	}, func(p api.Port, f Filter) bool { return picks(f.Network, text(p.NetworkID)) })),
+}
+
+// withBindings adds each port's node and state in the format wide.
+func withBindings(list func(context.Context, Session) ([]row, error)) func(context.Context, Session) ([]row, error) {
+	return func(ctx context.Context, s Session) ([]row, error) {
+		rows, err := list(ctx, s)
+		if err != nil || s.Format != Wide {
+			return rows, err
+		}
+		bindings, err := client.PortBindings.List(ctx, s.Client)
+		if err != nil && !client.Refused(err, http.StatusNotFound) { // an older server has none
+			return nil, err
+		}
+		byMAC := make(map[string]api.PortBinding, len(bindings))
+		for _, b := range bindings {
+			byMAC[b.MAC] = b
+		}
+		for i, r := range rows {
+			rows[i].cells = append(rows[i].cells, byMAC[r.key].Node, byMAC[r.key].State)
+		}
+		return rows, nil
+	}
 }
 
 var routers = &Kind{
-	Singular: "router", Plural: "routers", wrapper: client.Routers.Wrapper, store: storeOf(client.Routers, "mac", decodeObject[api.Router]),
+	Singular: "router", Plural: "routers", wrapper: client.Routers.Wrapper,
+	store:   typedStore[api.Router]{client.Routers, []string{"mac", "internal", "external"}, fillRouter, api.Read[api.Router], previewRouter},
 	columns: []string{"NAME", "SNAT", "INTERNAL", "EXTERNAL", "EXTERNAL-IP", "GATEWAY", "", "MAC", "PEER-IP", "PEER-MAC", "ROUTES"},
 	list: listOf(client.Routers, func(r api.Router) row {
 		external, peer := externalOf(r), cmp.Or(r.Peer, &api.PeerRouter{})
@@ -60,7 +87,7 @@ func externalOf(r api.Router) api.RouterExternal {
 
 var floatingIPs = &Kind{
 	Singular: "floating-ip", Plural: "floating-ips", aliases: []string{"fip", "fips"}, wrapper: client.FloatingIPs.Wrapper,
-	store:   storeOf(client.FloatingIPs, "floatingIp", decodeObject[api.FloatingIP]),
+	store:   typedStore[api.FloatingIP]{client.FloatingIPs, []string{"floatingIp", "routerName"}, fillFloatingIP, api.Read[api.FloatingIP], previewFloatingIP},
 	columns: []string{"ID", "NETWORK", "FLOATING-IP", "FIXED-IP", "VM", "ROUTER", "", "POD"},
 	list: listOf(client.FloatingIPs, func(f api.FloatingIP) row {
 		return row{key: text(f.ID), aliases: []string{text(f.FloatingIP)}, cells: []string{
@@ -70,7 +97,7 @@ var floatingIPs = &Kind{
 
 var loadBalancers = &Kind{
 	Singular: "loadbalancer", Plural: "loadbalancers", aliases: []string{"lb", "lbs", "balancer", "balancers"}, wrapper: client.LoadBalancers.Wrapper,
-	store:   storeOf(client.LoadBalancers, "vip", decodeObject[api.LoadBalancer]),
+	store:   typedStore[api.LoadBalancer]{client.LoadBalancers, []string{"vip", "members"}, fillLoadBalancer, api.Read[api.LoadBalancer], previewLoadBalancer},
 	Filters: []string{"network"},
 	columns: []string{"NAME", "NETWORK", "VIP", "PORTS", "MEMBERS", "", "HEALTH-CHECK", "AFFINITY"},
 	list: listOf(client.LoadBalancers, func(l api.LoadBalancer) row {
@@ -100,7 +127,7 @@ func service(protocol *string, low, high *int32) string {
 
 var securityGroups = &Kind{
 	Singular: "security-group", Plural: "security-groups", aliases: []string{"sg", "sgs"}, wrapper: client.SecurityGroups.Wrapper,
-	store:   storeOf(client.SecurityGroups, "id name", decodeSecurityGroup),
+	store:   typedStore[api.SecurityGroup]{client.SecurityGroups, []string{"id name"}, fillSecurityGroup, decodeSecurityGroup, previewSecurityGroup},
 	columns: []string{"ID", "NAME", "RULES", "", "ALLOWS", "DESCRIPTION"},
 	list: listOf(client.SecurityGroups, func(g api.SecurityGroup) row {
 		allows := joined(g.Rules, func(r api.SecurityGroupRule) string {
@@ -115,7 +142,8 @@ var securityGroups = &Kind{
 }
 
 var nodes = &Kind{
-	Singular: "node", Plural: "nodes", wrapper: client.Nodes.Wrapper, store: storeOf(client.Nodes, "hostname", decodeNode),
+	Singular: "node", Plural: "nodes", wrapper: client.Nodes.Wrapper,
+	store:   typedStore[api.Node]{client.Nodes, []string{"hostname"}, fillNode, decodeNode, previewNode},
 	columns: []string{"HOSTNAME", "TYPE", "MANAGEMENT-IP", "DATA-IP", "STATE", "", "BR-INT", "BR-TUN", "PHYSICAL", "REASON"},
 	list: listOf(client.Nodes, func(n api.Node) row {
 		physical := joined(n.PhysIntfs, func(p api.PhysicalInterface) string { return text(p.Network) + ":" + text(p.Intf) })

@@ -1,144 +1,277 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
-	"gopkg.in/yaml.v3"
+	"kvnet/internal/document"
+	"kvnet/internal/quote"
+	"kvnet/internal/spelling"
+	"kvnet/internal/textfile"
+	"kvnet/model"
 )
 
 // Manifest holds the objects of some files. What others refer to comes first.
-type Manifest struct{ objects []object }
+type Manifest struct {
+	objects []object
+	byID    map[objectID]object
+}
 
-// ReadManifest reads files, of which "-" is stdin. See Manifest.Read for kind.
+type objectID struct {
+	kind *Kind
+	key  string
+}
+
+// String names the object in an error.
+func (id objectID) String() string {
+	return fmt.Sprintf("%s %q", id.kind.Singular, model.Shown(id.key))
+}
+
+// name is the object's name in results.
+func (id objectID) name() string { return id.kind.Singular + "/" + printable(id.key) }
+
+// object is an object of a file.
+type object struct {
+	objectID
+	file     string
+	node     *document.Node
+	warnings []string
+}
+
+var errNoObjects = errors.New("it has no objects")
+
+// ReadManifest reads files, of which "-" is stdin. A directory stands for the .yaml, .yml and .json
+// files in it. See Manifest.Read for kind.
 func ReadManifest(files []string, stdin io.Reader, kind *Kind) (m Manifest, err error) {
-	for _, file := range files {
-		var content []byte
-		if file == "-" {
-			content, err = io.ReadAll(stdin)
-		} else {
-			content, err = os.ReadFile(file)
-		}
-		if err == nil {
-			err = m.Read(bytes.NewReader(content), kind)
-		}
-		if err != nil {
-			return m, fmt.Errorf("read %s: %w; nothing was changed", file, err)
+	for _, name := range files {
+		if err := m.readPath(name, stdin, kind); err != nil {
+			return m, nothingChanged(fmt.Errorf("read %w", err))
 		}
 	}
 	return m, nil
 }
 
-// Read adds the objects in documents of YAML or JSON. A document is an object as REST takes it, a list
-// of such, or lists by kind. kind is that of objects that name none; nil: their fields tell it.
-func (m *Manifest) Read(r io.Reader, kind *Kind) error {
-	before := len(m.objects)
-	for d := yaml.NewDecoder(r); ; {
-		var tree yaml.Node
-		if err := d.Decode(&tree); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return err
+func nothingChanged(err error) error {
+	if strings.HasSuffix(err.Error(), "?") {
+		return fmt.Errorf("%w (nothing was changed)", err)
+	}
+	return fmt.Errorf("%w; nothing was changed", err)
+}
+
+func (m *Manifest) readPath(path string, stdin io.Reader, kind *Kind) error {
+	if path == "-" {
+		return inFile("standard input", m.read("standard input", stdin, kind))
+	}
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return m.readFile(path, kind)
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return inFile(path, err)
+	}
+	found := false
+	for _, e := range entries {
+		extension := strings.ToLower(filepath.Ext(e.Name()))
+		if e.IsDir() || strings.HasPrefix(e.Name(), ".") || !slices.Contains([]string{".yaml", ".yml", ".json"}, extension) {
+			continue
 		}
-		keepTexts(&tree)
-		var document any
-		if err := tree.Decode(&document); err != nil {
+		if err := m.readFile(filepath.Join(path, e.Name()), kind); err == nil {
+			found = true
+		} else if !errors.Is(err, errNoObjects) {
 			return err
-		}
-		if err := m.add(document, kind); err != nil {
-			return fmt.Errorf("document at line %d: %w", tree.Content[0].Line, err)
 		}
 	}
-	if len(m.objects) == before {
-		return errors.New("it has no objects")
+	if !found {
+		return inFile(path, errors.New("the directory has no .yaml, .yml or .json file with objects"))
+	}
+	return nil
+}
+
+func (m *Manifest) readFile(name string, kind *Kind) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return inFile(name, err)
+	}
+	defer f.Close()
+	return inFile(name, m.read(name, f, kind))
+}
+
+// inFile puts the name of a file before an error.
+func inFile(name string, err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		err = e.Err
+	}
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", printable(model.Shown(name)), err)
+}
+
+// Read adds the objects in documents of YAML or JSON. A document is an object as REST takes it, a list
+// of such, or lists by kind. kind is that of objects that name none; nil: their fields tell it.
+func (m *Manifest) Read(r io.Reader, kind *Kind) error { return m.read("the manifest", r, kind) }
+
+func (m *Manifest) read(file string, r io.Reader, kind *Kind) error {
+	text, err := textfile.ReadAll(r)
+	if err != nil {
+		return err
+	}
+	documents, err := document.Parse(text)
+	if err != nil {
+		return err
+	}
+	// An empty list is what `get` prints for no objects. No text at all is what a failed command prints.
+	if len(documents) == 0 {
+		return errNoObjects
+	}
+	for _, d := range documents {
+		if err := m.add(file, d, kind); err != nil {
+			return err
+		}
 	}
 	slices.SortStableFunc(m.objects, func(a, b object) int { return cmp.Compare(slices.Index(Kinds, a.kind), slices.Index(Kinds, b.kind)) })
 	return nil
 }
 
-// keepTexts keeps YAML from reading a name such as 0123, 1.10 or 2026-01-01 as something else.
-func keepTexts(n *yaml.Node) {
-	if n.Tag == "!!timestamp" || n.Tag == "!!float" || n.Tag == "!!int" && !json.Valid([]byte(n.Value)) {
-		n.Tag = "!!str"
+func (m *Manifest) add(file string, n *document.Node, kind *Kind) error {
+	switch {
+	case n.Kind == document.Scalar:
+		return document.Errorf(n.Line, `%s is neither an object nor a list; a field is written as "name: value"`, n)
+	case n.Kind == document.Object && holdsLists(n):
+		return m.addLists(file, n)
+	case n.Kind == document.Object:
+		return m.addObject(file, n, kind)
 	}
-	for _, child := range n.Content {
-		keepTexts(child)
-	}
-}
-
-func (m *Manifest) add(v any, kind *Kind) error {
-	switch v := v.(type) {
-	case nil:
-	case []any:
-		for i, item := range v {
-			if err := m.add(item, kind); err != nil {
-				return fmt.Errorf("item %d: %w", i+1, err)
-			}
-		}
-	case map[string]any:
-		if !holdsLists(v) {
-			return m.addObject(v, kind)
-		}
-		for _, name := range slices.Sorted(maps.Keys(v)) {
-			k, err := KindNamed(name)
-			if err != nil {
-				return err
-			}
-			if err := m.add(v[name], k); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-		}
-	default:
-		return errors.New("it is neither an object nor a list")
-	}
-	return nil
-}
-
-func holdsLists(fields map[string]any) bool {
-	for _, v := range fields {
-		if _, ok := v.([]any); !ok && v != nil {
-			return false
-		}
-	}
-	return len(fields) > 0
-}
-
-func (m *Manifest) addObject(fields map[string]any, kind *Kind) (err error) {
-	if fields["apiVersion"] != nil {
-		return errors.New("it is an object of Kubernetes: apply it with kubectl")
-	}
-	if name, ok := fields["kind"].(string); ok {
-		if kind, err = KindNamed(name); err != nil {
+	for _, item := range n.Items {
+		if err := m.add(file, item, kind); err != nil {
 			return err
 		}
-		delete(fields, "kind")
 	}
-	for _, k := range slices.Backward(Kinds) {
-		if kind == nil && k.Writable() && k.store.recognizes(fields) {
-			kind = k
+	return nil
+}
+
+// holdsLists reports whether an object is meant as lists by kind, even if it is not valid as that.
+func holdsLists(n *document.Node) bool {
+	onlyLists := len(n.Fields) > 0
+	for _, f := range n.Fields {
+		onlyLists = onlyLists && (f.Value.Kind == document.List || f.Value.Absent())
+		hasObjects := f.Value.Kind == document.Object || len(f.Value.Items) > 0 && f.Value.Items[0].Kind == document.Object
+		if hasObjects || len(n.Fields) == 1 {
+			if k := kindNamed(f.Name); k != nil && k.Writable() {
+				return n.Get("kind") == nil
+			}
 		}
 	}
-	switch {
-	case kind == nil:
-		return errors.New(`its fields don't tell its kind; add one, such as "kind: router"`)
-	case !kind.Writable():
-		return fmt.Errorf("%s can't be written", kind.Plural)
+	return onlyLists
+}
+
+func (m *Manifest) addLists(file string, n *document.Node) error {
+	for _, f := range n.Fields {
+		if strings.HasPrefix(f.Name, "x-") { // a place for anchors
+			continue
+		}
+		k, err := writableKind(f.Name, f.Line)
+		if err != nil {
+			return err
+		}
+		if f.Value.Kind != document.List && !f.Value.Absent() {
+			return document.Errorf(f.Line, "%s needs %s, not %s", f.Name, aList, f.Value)
+		}
+		if err := m.add(file, f.Value, k); err != nil {
+			return err
+		}
 	}
-	o, err := kind.store.read(fields)
-	if err != nil {
-		return fmt.Errorf("%s: %w", kind.Singular, err)
-	}
-	if slices.ContainsFunc(m.objects, func(x object) bool { return x.kind == kind && x.key == o.key }) {
-		return fmt.Errorf("%s %q is there twice", kind.Singular, o.key)
-	}
-	o.kind = kind
-	m.objects = append(m.objects, o)
 	return nil
+}
+
+func writableKind(word string, line int) (*Kind, error) {
+	k := kindNamed(word)
+	if k == nil {
+		var known []string
+		for _, k := range WritableKinds() {
+			known = append(known, k.Plural)
+		}
+		hint := cmp.Or(spelling.Hint(word, slices.Values(known)), "; there are: "+strings.Join(known, ", "))
+		return nil, document.Errorf(line, "there is no kind %q%s", model.Shown(word), hint)
+	}
+	if !k.Writable() {
+		return nil, document.Errorf(line, "%s can't be written", k.Plural)
+	}
+	return k, nil
+}
+
+// kindOf returns the kind of an object. given is that of its list or of the command, or nil.
+func kindOf(n *document.Node, given *Kind) (*Kind, error) {
+	switch name := n.Get("kind"); {
+	case !n.Get("apiVersion").Absent():
+		return nil, document.Errorf(n.Line, "it is an object of Kubernetes: apply it with kubectl")
+	case name != nil:
+		return writableKind(name.Text, name.Line)
+	case given != nil:
+		return writableKind(given.Plural, n.Line)
+	}
+	for _, k := range slices.Backward(Kinds) {
+		if k.Writable() && k.store.recognizes(n) {
+			return k, nil
+		}
+	}
+	// The fields that would tell may be the misspelt ones.
+	var best *Kind
+	most, tie := 1, false
+	for _, k := range WritableKinds() {
+		if count := k.store.knownFields(n); count >= most {
+			best, most, tie = k, count, count == most
+		}
+	}
+	if best == nil || tie {
+		return nil, document.Errorf(n.Line, `its fields don't tell its kind; add one, such as "kind: router"`)
+	}
+	return best, nil
+}
+
+func (m *Manifest) addObject(file string, n *document.Node, kind *Kind) error {
+	kind, err := kindOf(n, kind)
+	if err != nil {
+		return err
+	}
+	o := object{objectID: objectID{kind: kind}, file: file, node: n}
+	if o.key, o.warnings, err = kind.store.read(n); err != nil {
+		return locate(n, kind.Singular, err)
+	}
+	if first, twice := m.byID[o.objectID]; twice {
+		return document.Errorf(n.Line, "%s is there twice: the first is at line %d of %s", o, first.node.Line, printable(model.Shown(first.file)))
+	}
+	if m.byID == nil {
+		m.byID = map[objectID]object{}
+	}
+	m.objects, m.byID[o.objectID] = append(m.objects, o), o
+	return nil
+}
+
+// maxMessage bounds the bytes of an error about one object.
+const maxMessage = 2000
+
+// locate gives an error about an object its line. An error of validation starts with the path of a field.
+func locate(n *document.Node, subject string, err error) error {
+	e, ok := errors.AsType[*document.Error](err)
+	if !ok {
+		e = &document.Error{Line: lineOf(n, err.Error()), Message: err.Error()}
+	}
+	message := quote.Message(e.Message)
+	if len(message) > maxMessage {
+		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
+	}
+	return document.Errorf(e.Line, "%s: %s", subject, strings.TrimSuffix(message, "."))
+}
+
+func lineOf(n *document.Node, message string) int {
+	path, _, _ := strings.Cut(message, " ")
+	return n.LineOf(strings.TrimSuffix(path, ":"))
 }

@@ -1,176 +1,158 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
+	"kvnet/internal/document"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
 
-// store writes the objects of one kind.
+// store reads the objects of one kind from files, and writes them to a server.
 type store interface {
-	// recognizes reports whether an object has the fields that only this kind has.
-	recognizes(fields map[string]any) bool
-	// read checks an object as the server would.
-	read(fields map[string]any) (object, error)
+	// recognizes reports whether an object has fields that only this kind has.
+	recognizes(n *document.Node) bool
+	// knownFields counts the fields of an object that this kind has.
+	knownFields(n *document.Node) int
+	// read checks an object as far as that is possible without a server.
+	read(n *document.Node) (key string, warnings []string, err error)
+	// list returns the stored objects by key, and get one of them or nil.
+	list(ctx context.Context, c client.Client) (map[string]any, error)
+	get(ctx context.Context, c client.Client, key string) (any, error)
+	// plan compares an object with the stored one, which may be nil.
+	plan(o object, stored any, refs references) (change, error)
 	Delete(ctx context.Context, c client.Client, key string) (warnings []string, err error)
-}
-
-// object is an object of a file.
-type object struct {
-	kind *Kind
-	key  string
-	// group is the object if it is a security group.
-	group *api.SecurityGroup
-	// apply creates or replaces it, and says which of the two.
-	apply func(context.Context, client.Client) (result string, warnings []string, err error)
 }
 
 type typedStore[T any] struct {
 	client.Collection[T]
+	// telling are sets of field names, separated by spaces. An object with all of one set is of this kind.
 	telling []string
-	decode  func([]byte) (o *T, key string, err error)
+	// fill adds the defaults. stored may be nil.
+	fill func(o, stored *T, refs references) error
+	// decode validates a body as the server would.
+	decode func(body []byte, o api.Options) (*T, []string, error)
+	// preview returns an object as the server would show it after a write. stored may be nil.
+	preview func(o, stored *T) *T
 }
 
-// storeOf makes a store. telling are the fields by which its objects are recognized.
-func storeOf[T any](c client.Collection[T], telling string, decode func([]byte) (*T, string, error)) store {
-	return typedStore[T]{c, strings.Fields(telling), decode}
-}
-
-func (s typedStore[T]) recognizes(fields map[string]any) bool {
-	return !slices.ContainsFunc(s.telling, func(name string) bool { return fields[name] == nil })
-}
-
-func (s typedStore[T]) read(fields map[string]any) (object, error) {
-	if path := unknownField(fields, reflect.TypeFor[T]()); path != "" {
-		return object{}, fmt.Errorf("there is no field %s", path[1:])
+func keyOf(o any) string {
+	if n, ok := o.(*api.Node); ok {
+		return text(n.Hostname)
 	}
-	body, err := json.Marshal(fields)
-	if err != nil {
-		return object{}, err
-	}
-	o, key, err := s.decode(body)
-	group, _ := any(o).(*api.SecurityGroup)
-	return object{key: key, group: group, apply: func(ctx context.Context, c client.Client) (string, []string, error) { return s.apply(ctx, c, key, o) }}, err
+	return o.(api.Object).Key()
 }
 
-func (s typedStore[T]) apply(ctx context.Context, c client.Client, key string, o *T) (result string, warnings []string, err error) {
-	before, err := s.Get(ctx, c, key)
+func (s typedStore[T]) recognizes(n *document.Node) bool {
+	return slices.ContainsFunc(s.telling, func(names string) bool {
+		return !slices.ContainsFunc(strings.Fields(names), func(name string) bool { return n.Get(name).Absent() })
+	})
+}
+
+func (typedStore[T]) knownFields(n *document.Node) (count int) {
+	for name := range fieldsOf(reflect.TypeFor[T]()) {
+		if n.Get(name) != nil {
+			count++
+		}
+	}
+	return count
+}
+
+func (s typedStore[T]) read(n *document.Node) (key string, warnings []string, err error) {
+	o, r, err := s.body(n, nil, nil)
 	if err != nil {
 		return "", nil, err
 	}
-	if before == nil {
-		warnings, err = s.Create(ctx, c, o)
-		return "created", warnings, err
-	}
-	if sameAsStored(o, before) {
-		return "unchanged", nil, nil
-	}
-	warnings, err = s.Update(ctx, c, key, o)
-	return "configured", warnings, err
+	return keyOf(o), r.warnings, nil
 }
 
-// sameAsStored reports whether a write of o would change nothing. Such a write is left out: it would
-// take an object from Kubernetes, and begin the bootstrap of a node again.
-func sameAsStored(o, stored any) bool {
-	switch x := o.(type) {
-	case *api.Node:
-		old := stored.(*api.Node).Model()
-		return reflect.DeepEqual(api.NodeOf(x.Update(old), "", ""), api.NodeOf(old, "", ""))
-	case *api.Router: // what the leader decides stays if it is left out
-		wanted, old := *x, stored.(*api.Router)
-		wanted.Gateway = cmp.Or(x.Gateway, old.Gateway)
-		if x.Peer != nil && old.Peer != nil {
-			wanted.Peer = &api.PeerRouter{IP: x.Peer.IP, MAC: cmp.Or(x.Peer.MAC, old.Peer.MAC)}
+// body returns the valid request body for an object of a file.
+func (s typedStore[T]) body(n *document.Node, stored *T, refs references) (o *T, r fieldReader, err error) {
+	o = new(T)
+	if err := r.object(n, reflect.ValueOf(o).Elem(), ""); err != nil {
+		return nil, r, err
+	}
+	if err := s.fill(o, stored, refs); err != nil {
+		return nil, r, err
+	}
+	for _, path := range api.Unallocated(o) {
+		if v := n.Get(path); v != nil {
+			return nil, r, document.Errorf(v.Line, "%s has no value", path)
 		}
-		o = &wanted
+	}
+	encoded, err := json.Marshal(o)
+	if err != nil {
+		return nil, r, err
+	}
+	o, warnings, err := s.decode(encoded, api.Options{Allocate: true})
+	r.warnings = append(r.warnings, warnings...)
+	return o, r, err
+}
+
+func (s typedStore[T]) list(ctx context.Context, c client.Client) (map[string]any, error) {
+	list, err := s.List(ctx, c)
+	byKey := make(map[string]any, len(list))
+	for i := range list {
+		byKey[keyOf(&list[i])] = &list[i]
+	}
+	return byKey, err
+}
+
+func (s typedStore[T]) get(ctx context.Context, c client.Client, key string) (any, error) {
+	o, err := s.Get(ctx, c, key)
+	if o == nil {
+		return nil, err
+	}
+	return o, err
+}
+
+func (s typedStore[T]) plan(from object, current any, refs references) (change, error) {
+	stored, _ := current.(*T)
+	o, r, err := s.body(from.node, stored, refs)
+	if err != nil {
+		return change{}, err
+	}
+	c := change{object: from, result: created, after: s.preview(o, stored)}
+	c.write = func(ctx context.Context, to client.Client) ([]string, error) { return s.Create(ctx, to, o) }
+	if stored != nil {
+		if c.before = s.preview(stored, stored); reflect.DeepEqual(c.before, c.after) {
+			// A write would take the object from Kubernetes, or bootstrap a node again.
+			c.result, c.write = unchanged, nil
+			return c, nil
+		}
+		c.result = configured
+		c.write = func(ctx context.Context, to client.Client) ([]string, error) { return s.Update(ctx, to, c.key, o) }
+	}
+	c.addresses = addressUseOf(c.after)
+	switch x := any(o).(type) {
+	case *api.SecurityGroup:
+		old, _ := current.(*api.SecurityGroup)
+		if err := x.CheckUpdate(old); err != nil {
+			return c, err
+		}
 	case *api.Port:
-		if wanted, old := *x, stored.(*api.Port); text(x.IP) == "auto" && old.IP != nil {
-			wanted.IP, o = old.IP, &wanted
+		old, _ := current.(*api.Port)
+		if w := x.TakeoverWarning(old); w != "" {
+			c.warnings = append(slices.Clip(c.warnings), w)
 		}
 	}
-	a, errA := json.Marshal(o.(api.Object).Apply(nil))
-	b, errB := json.Marshal(stored.(api.Object).Apply(nil))
-	return errA == nil && errB == nil && slices.Equal(a, b)
+	return c, r.doubt
 }
 
-func decodeObject[T any, E interface {
-	*T
-	api.Object
-}](body []byte) (*T, string, error) {
-	o, err := api.Decode[T, E](body)
+func decodeSecurityGroup(body []byte, _ api.Options) (*api.SecurityGroup, []string, error) {
+	return api.ReadSecurityGroupUpdate(body)
+}
+
+func decodeNode(body []byte, o api.Options) (*api.Node, []string, error) {
+	list, warnings, err := api.Read[api.Nodes](fmt.Appendf(nil, `{"nodes":[%s]}`, body), o)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, errors.New(strings.ReplaceAll(err.Error(), "nodes[0].", ""))
 	}
-	return o, o.Key(), nil
-}
-
-func decodeSecurityGroup(body []byte) (*api.SecurityGroup, string, error) {
-	g, err := api.DecodeSecurityGroupUpdate(body)
-	if err != nil {
-		return nil, "", err
-	}
-	return g, g.Key(), nil
-}
-
-// checkLegacyRules refuses a security group with a legacy rule that the server does not already have.
-func (o object) checkLegacyRules(ctx context.Context, c client.Client) error {
-	if g := o.group; g != nil && g.CheckUpdate(nil) != nil {
-		stored, err := client.SecurityGroups.Get(ctx, c, o.key)
-		if err != nil {
-			return err
-		}
-		return g.CheckUpdate(stored)
-	}
-	return nil
-}
-
-func decodeNode(body []byte) (*api.Node, string, error) {
-	list, err := api.Decode[api.Nodes](fmt.Appendf(nil, `{"nodes":[%s]}`, body))
-	if err != nil {
-		return nil, "", err
-	}
-	return &(*list.Nodes)[0], list.Hostnames()[0], nil
-}
-
-// unknownField returns the path of a field that v has and t doesn't. REST passes over such fields, as
-// ONOS does. In a file they are slips.
-func unknownField(v any, t reflect.Type) string {
-	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
-		t = t.Elem()
-	}
-	list, _ := v.([]any)
-	for i, item := range list {
-		if path := unknownField(item, t); path != "" {
-			return fmt.Sprintf("[%d]%s", i, path)
-		}
-	}
-	fields, ok := v.(map[string]any)
-	if !ok || t.Kind() != reflect.Struct {
-		return ""
-	}
-	known := map[string]reflect.Type{}
-	for f := range t.Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		known[name] = f.Type
-	}
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if known[name] == nil {
-			if rule, ok := reflect.New(t).Interface().(*api.SecurityGroupRule); ok && (fields[name] == nil || rule.Ignores(name)) {
-				continue
-			}
-			return "." + name
-		}
-		if path := unknownField(fields[name], known[name]); path != "" {
-			return "." + name + path
-		}
-	}
-	return ""
+	return &(*list.Nodes)[0], warnings, nil
 }

@@ -124,7 +124,11 @@ func (w *watcher) show(rows []row, happened []string) error {
 	}
 	if w.Format.structured() {
 		for i, r := range rows {
-			if err := w.printDocument(map[string]any{"type": happened[i], "object": r.value}); err != nil {
+			v := r.value
+			if w.Format != JSONPath {
+				v = map[string]any{"type": happened[i], "object": v}
+			}
+			if err := w.printDocument(v); err != nil {
 				return err
 			}
 		}
@@ -142,7 +146,7 @@ func (w *watcher) show(rows []row, happened []string) error {
 		}
 		return nil
 	}
-	if w.table.widths != nil {
+	if w.table.widths != nil || w.NoHeaders {
 		lines = lines[1:]
 	}
 	return w.print(w.table.format(lines))

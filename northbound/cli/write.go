@@ -5,80 +5,150 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"kvnet/model"
+	"kvnet/northbound/client"
+)
+
+// DryRun says how far apply and delete go. With either kind of dry run they write nothing.
+type DryRun string
+
+// The values of DryRun. The zero value writes.
+const (
+	// DryRunClient checks files without a server.
+	DryRunClient DryRun = "client"
+	// DryRunServer also compares them with the server's objects.
+	DryRunServer DryRun = "server"
 )
 
 // Apply creates or replaces the objects of a manifest. It stops at the first that the server refuses.
 func (s Session) Apply(ctx context.Context, m Manifest) error {
-	for _, o := range m.objects {
-		if err := o.checkLegacyRules(ctx, s.Client); err != nil {
-			return fmt.Errorf("apply %s %q: %w; nothing was changed", o.kind.Singular, o.key, err)
-		}
+	if len(m.objects) == 0 {
+		fmt.Fprintln(s.Err, "The manifest lists no objects.")
 	}
-	for _, o := range m.objects {
-		result, warnings, err := o.apply(ctx, s.Client)
-		if err != nil {
-			return fmt.Errorf("apply %s %q: %w", o.kind.Singular, o.key, err)
+	if s.DryRun == DryRunClient {
+		for _, o := range m.objects {
+			if err := s.report(o, "valid", nil); err != nil {
+				return err
+			}
 		}
-		if err := s.report(o, result, warnings); err != nil {
+		return nil
+	}
+	changes, err := s.plan(ctx, m)
+	if err != nil {
+		return err
+	}
+	progress := s.startProgress("Applied")
+	defer progress.clear()
+	for i, c := range changes {
+		var warnings []string
+		if c.write != nil && s.DryRun == "" {
+			if warnings, err = c.write(ctx, s.Client); err != nil {
+				return fmt.Errorf("apply %s (line %d of %s): %w", c.objectID, c.node.Line, printable(c.file), err)
+			}
+		}
+		progress.clear()
+		if err := s.report(c.object, c.result, warnings); err != nil {
 			return err
 		}
+		progress.show(i+1, len(changes))
 	}
 	return nil
 }
 
 // Delete deletes the objects that some names mean. It deletes none unless each name means exactly one.
 func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
-	rows, err := s.findEach(ctx, k, names)
+	all, err := s.rows(ctx, k)
 	if err != nil {
 		return err
 	}
-	for _, r := range rows {
-		if err := s.delete(ctx, object{kind: k, key: r.key}); err != nil {
+	var keys []string
+	for _, name := range names {
+		switch rows := named(all, name); {
+		case len(rows) > 1:
+			return ambiguous(k, name, rows)
+		case len(rows) == 0 && !s.IgnoreNotFound:
+			return notFound(k, name)
+		case len(rows) == 1 && !slices.Contains(keys, rows[0].key):
+			keys = append(keys, rows[0].key)
+		}
+	}
+	for _, key := range keys {
+		if err := s.delete(ctx, objectID{k, key}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// maxAbsent bounds how many absent objects an error names.
+const maxAbsent = 8
+
 // DeleteAll deletes the objects of a manifest. Those that don't exist are an error in the end.
 func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 	var absent []error
 	var listed *Kind
-	var rows []row
+	var stored map[string]any
 	for _, o := range slices.Backward(m.objects) {
 		if o.kind != listed {
-			if rows, err = s.rows(ctx, o.kind); err != nil {
-				return err
+			if stored, err = s.stored(ctx, m, o.kind); err != nil {
+				return fmt.Errorf("list %s: %w", o.kind.Plural, err)
 			}
 			listed = o.kind
 		}
-		if !slices.ContainsFunc(rows, func(r row) bool { return r.key == o.key }) {
-			absent = append(absent, fmt.Errorf("there is no %s %q", o.kind.Singular, o.key))
-		} else if err := s.delete(ctx, o); err != nil {
-			return err
+		if stored[o.key] != nil {
+			if err := s.delete(ctx, o.objectID); err != nil {
+				return err
+			}
+		} else if !s.IgnoreNotFound {
+			absent = append(absent, notFound(o.kind, o.key))
 		}
+	}
+	if more := len(absent) - maxAbsent; more > 1 {
+		absent = append(absent[:maxAbsent], fmt.Errorf("%d more objects do not exist", more))
 	}
 	return errors.Join(absent...)
 }
 
-func (s Session) delete(ctx context.Context, o object) error {
-	warnings, err := o.kind.store.Delete(ctx, s.Client, o.key)
-	if err != nil {
-		return fmt.Errorf("delete %s %q: %w", o.kind.Singular, o.key, err)
+func (s Session) delete(ctx context.Context, id objectID) (err error) {
+	var warnings []string
+	if s.DryRun == "" {
+		warnings, err = id.kind.store.Delete(ctx, s.Client, id.key)
 	}
-	return s.report(o, "deleted", warnings)
+	if s.IgnoreNotFound && client.Gone(err) { // somebody else was faster
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("delete %s: %w", id, err)
+	}
+	return s.report(object{objectID: id}, deleted, warnings)
+}
+
+// warn prints the warnings about an object's file, and then the other ones of the server.
+func (s Session) warn(o object, ofServer []string) {
+	for _, w := range o.warnings {
+		fmt.Fprintf(s.Err, "Warning: %s: %s (line %d of %s)\n", o.name(), printable(w), lineOf(o.node, w), printable(model.Shown(o.file)))
+	}
+	for _, w := range ofServer {
+		if !slices.Contains(o.warnings, w) {
+			fmt.Fprintf(s.Err, "Warning: %s: %s\n", o.name(), printable(w))
+		}
+	}
 }
 
 func (s Session) report(o object, result string, warnings []string) error {
-	name := o.kind.Singular + "/" + printable(o.key)
-	for _, w := range warnings {
-		fmt.Fprintf(s.Err, "Warning: %s: %s\n", name, printable(w))
-	}
+	s.warn(o, warnings)
 	switch {
 	case s.Format == Name:
-		return s.print(name + "\n")
+		return s.print(o.name() + "\n")
 	case s.Format.structured():
-		return s.printDocument(map[string]string{"kind": o.kind.Singular, "key": o.key, "result": result})
+		return s.printDocument(struct {
+			DryRun DryRun `json:"dryRun,omitempty"`
+			Key    string `json:"key"`
+			Kind   string `json:"kind"`
+			Result string `json:"result"`
+		}{s.DryRun, o.key, o.kind.Singular, result})
+	case s.DryRun != "":
+		result += " (dry run)"
 	}
-	return s.print(name + " " + result + "\n")
+	return s.print(o.name() + " " + result + "\n")
 }

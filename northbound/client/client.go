@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"kvnet/internal/quote"
 )
 
 // Client calls one server with one account.
@@ -18,6 +20,8 @@ type Client struct {
 	URL, User, Password string
 	// Timeout bounds each call of Get, Ask and Write; 0: only the context does.
 	Timeout time.Duration
+
+	servers *servers // nil: URL is the only one
 }
 
 // Refusal is an answer that isn't a success.
@@ -31,7 +35,7 @@ type Refusal struct {
 func (r *Refusal) Error() string {
 	text := fmt.Sprintf("the server answers %d %s", r.Status, http.StatusText(r.Status))
 	if r.Message != "" {
-		text += ": " + r.Message
+		text += ": " + quote.Message(r.Message)
 	}
 	return text
 }
@@ -39,6 +43,13 @@ func (r *Refusal) Error() string {
 // Open sends a request and returns the answer, whose body the caller closes. body is JSON, or
 // nil. If the answer is no success, the error is a *Refusal.
 func (c Client) Open(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
+	if c.servers != nil {
+		return c.failOver(ctx, method, path, body)
+	}
+	return c.open(ctx, method, path, body)
+}
+
+func (c Client) open(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
 	var reader io.Reader
 	if body != nil {
 		reader = bytes.NewReader(body)

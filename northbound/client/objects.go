@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"kvnet/northbound/api"
 )
@@ -37,10 +38,11 @@ var (
 
 // The collections that can only be listed.
 var (
-	Gateways = Collection[api.GatewayView]{ownPath + "/gateways", "gateways"}
-	Switches = Collection[api.SwitchView]{ownPath + "/switches?leader=true", "switches"}
-	Members  = Collection[api.Member]{ownPath + "/members", "members"}
-	Events   = Collection[api.PastEvent]{ownPath + "/events/latest", "events"}
+	Gateways     = Collection[api.GatewayView]{ownPath + "/gateways", "gateways"}
+	Switches     = Collection[api.SwitchView]{ownPath + "/switches?leader=true", "switches"}
+	PortBindings = Collection[api.PortBinding]{ownPath + "/bindings", "bindings"}
+	Members      = Collection[api.Member]{ownPath + "/members", "members"}
+	Events       = Collection[api.PastEvent]{ownPath + "/events/latest", "events"}
 )
 
 // List returns all objects.
@@ -57,7 +59,8 @@ func (x Collection[T]) Get(ctx context.Context, c Client, key string) (*T, error
 	return find[T](ctx, c, x.item(key))
 }
 
-// Create writes a new object, and returns what the server warns of.
+// Create writes a new object, and returns what the server warns of. The server fills in what
+// api.Unallocated lists.
 func (x Collection[T]) Create(ctx context.Context, c Client, o *T) ([]string, error) {
 	return x.write(ctx, c, http.MethodPost, x.Path, o)
 }
@@ -70,6 +73,9 @@ func (x Collection[T]) Update(ctx context.Context, c Client, key string, o *T) (
 func (x Collection[T]) write(ctx context.Context, c Client, method, path string, o any) ([]string, error) {
 	if n, ok := o.(*api.Node); ok { // ONOS takes nodes in lists only
 		path, o = x.Path, api.Nodes{Nodes: &[]api.Node{*n}}
+	}
+	if api.Unallocated(o) != nil {
+		path += "?allocate=true"
 	}
 	body, err := json.Marshal(o)
 	if err != nil {
@@ -99,4 +105,12 @@ func find[T any](ctx context.Context, c Client, path string) (o *T, err error) {
 func Refused(err error, status int) bool {
 	r, ok := errors.AsType[*Refusal](err)
 	return ok && r.Status == status
+}
+
+// Gone reports whether a delete was refused because there is no such object. As in ONOS, that is 304
+// for a node and 400 for a network.
+func Gone(err error) bool {
+	r, ok := errors.AsType[*Refusal](err)
+	return ok && (r.Status == http.StatusNotFound || r.Status == http.StatusNotModified ||
+		r.Status == http.StatusBadRequest && strings.HasSuffix(r.Message, " does not exist"))
 }

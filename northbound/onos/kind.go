@@ -28,17 +28,19 @@ type kind struct {
 	// parse reads an object as kvnet's REST does. It returns the object's key and how kvnet
 	// would show it.
 	parse func(raw json.RawMessage) (key string, form any, err error)
+	// warnings says what parse ignores of an object or reads as another value.
+	warnings func(raw json.RawMessage) []string
 }
 
 // kinds are in an order in which what others refer to comes first.
 var kinds = []*kind{
-	{name: Nodes, path: nodes, wrapper: "nodes", command: "kubevirt-nodes -j", parse: parseNode},
-	{name: networks, path: networking + "network", wrapper: "networks", parse: parser[api.Network](api.NetworkOf)},
-	{name: "security-group", path: networking + "security-group", wrapper: "security-groups", parse: parseSecurityGroup},
-	{name: Ports, path: networking + "port", wrapper: "ports", command: "kubevirt-ports -j", parse: parser[api.Port](api.PortOf)},
-	{name: "router", path: networking + "router", wrapper: "routers", parse: parser[api.Router](routerOf)},
-	{name: "loadbalancer", path: networking + "loadbalancer", wrapper: "loadBalancers", parse: parser[api.LoadBalancer](api.LoadBalancerOf)},
-	{name: "floating-ip", path: networking + "floating-ip", wrapper: "floating-ips", parse: parser[api.FloatingIP](api.FloatingIPOf)},
+	{name: Nodes, path: nodes, wrapper: "nodes", command: "kubevirt-nodes -j", parse: parseNode, warnings: nodeWarnings},
+	{name: networks, path: networking + "network", wrapper: "networks", parse: parser[api.Network](api.NetworkOf), warnings: warningsOf[api.Network]},
+	{name: "security-group", path: networking + "security-group", wrapper: "security-groups", parse: parseSecurityGroup, warnings: warningsOf[api.SecurityGroup]},
+	{name: Ports, path: networking + "port", wrapper: "ports", command: "kubevirt-ports -j", parse: parser[api.Port](api.PortOf), warnings: warningsOf[api.Port]},
+	{name: "router", path: networking + "router", wrapper: "routers", parse: parser[api.Router](routerOf), warnings: warningsOf[api.Router]},
+	{name: "loadbalancer", path: networking + "loadbalancer", wrapper: "loadBalancers", parse: parser[api.LoadBalancer](api.LoadBalancerOf), warnings: warningsOf[api.LoadBalancer]},
+	{name: "floating-ip", path: networking + "floating-ip", wrapper: "floating-ips", parse: parser[api.FloatingIP](api.FloatingIPOf), warnings: warningsOf[api.FloatingIP]},
 }
 
 func kindOf(name string) *kind {
@@ -71,6 +73,22 @@ func parser[T any, M model.Object, E interface {
 		}
 		return o.Key(), show(o.Apply(nil).(M)), nil
 	}
+}
+
+func warningsOf[T any, E interface {
+	*T
+	api.Body
+}](raw json.RawMessage) []string {
+	_, warnings, _ := api.Read[T, E](raw, api.Options{}) // parse reports the error
+	return warnings
+}
+
+func nodeWarnings(raw json.RawMessage) []string {
+	warnings := warningsOf[api.Nodes](slices.Concat([]byte(`{"nodes":[`), raw, []byte(`]}`)))
+	for i, w := range warnings {
+		warnings[i] = strings.TrimPrefix(w, "nodes[0].")
+	}
+	return warnings
 }
 
 func routerOf(r *model.Router) *api.Router {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
@@ -49,6 +50,8 @@ type Plan struct {
 	Items []*Item // in the order in which they are written
 	// Remarks name networks that may not work as they did with ONOS.
 	Remarks []string
+	// Progress is called by Do before each item. It may be nil.
+	Progress func(done, total int)
 }
 
 // Options say how a plan is made.
@@ -82,9 +85,9 @@ func NewPlan(ctx context.Context, s State, kvnet client.Client, o Options) (*Pla
 				p.Items = append(p.Items, &Item{Kind: k.name, Key: calledIn(raw), Action: Refuse, Reason: err.Error()})
 				continue
 			}
-			i := &Item{Kind: k.name, Key: key, kind: k}
+			i := &Item{Kind: k.name, Key: key, Warnings: k.warnings(raw), kind: k}
 			if err := i.decide(form, present[key], o); err != nil {
-				return nil, fmt.Errorf("compare %s %s: %w", k.name, model.Shown(key), err)
+				return nil, fmt.Errorf("compare %s %s: %w", k.name, quote.Text(model.Shown(key)), err)
 			}
 			p.Items = append(p.Items, i)
 		}

@@ -2,12 +2,16 @@ package onos
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 
+	"kvnet/internal/document"
+	"kvnet/internal/textfile"
+	"kvnet/model"
 	"kvnet/northbound/client"
 )
 
@@ -52,15 +56,51 @@ const (
 // AddPrinted adds the nodes or the ports, as ONOS's shell prints them with the option -j.
 func (s State) AddPrinted(name string, text io.Reader) error {
 	k := kindOf(name)
-	b, err := io.ReadAll(text)
+	b, documents, err := readJSON(text)
 	if err != nil {
-		return err
-	}
-	var list []json.RawMessage
-	if err := json.Unmarshal(b, &list); err != nil {
 		return fmt.Errorf("it isn't the list that `%s` prints: %w", k.command, err)
 	}
-	s[name] = list
+	var all []json.RawMessage
+	d := json.NewDecoder(bytes.NewReader(b))
+	for _, n := range documents { // jq '.[]' prints the objects in a row
+		list := make([]json.RawMessage, 1)
+		switch wrapped := n.Get(k.wrapper); {
+		case n.Kind == document.List:
+			err = d.Decode(&list)
+		case n.Get("macAddress") != nil || n.Get("hostname") != nil:
+			err = d.Decode(&list[0])
+		case wrapped != nil && wrapped.Kind == document.List:
+			var lists map[string]json.RawMessage
+			err = cmp.Or(d.Decode(&lists), json.Unmarshal(lists[k.wrapper], &list))
+		default:
+			err = document.Errorf(n.Line, "it isn't the list that `%s` prints", k.command)
+		}
+		if err != nil {
+			return err
+		}
+		all = append(all, list...)
+	}
+	s[name] = all
+	return nil
+}
+
+// readJSON returns a text that holds at least one JSON object or list, and its values.
+func readJSON(in io.Reader) ([]byte, []*document.Node, error) {
+	text, err := textfile.ReadAll(in)
+	if err != nil {
+		return nil, nil, err
+	}
+	documents, err := document.ParseJSON(text)
+	if err == nil && len(documents) == 0 {
+		err = errors.New("it is empty")
+	}
+	return text, documents, err
+}
+
+func needList(name string, n *document.Node) error {
+	if n.Kind != document.List && !n.Absent() {
+		return document.Errorf(n.Line, "%s needs a list, not %s", name, n)
+	}
 	return nil
 }
 
@@ -76,23 +116,24 @@ func (s State) Write(out io.Writer) error {
 
 // Load reads a state that was written with Write.
 func Load(in io.Reader) (State, error) {
-	b, err := io.ReadAll(in)
+	b, documents, err := readJSON(in)
 	if err != nil {
 		return nil, err
 	}
-	var s State
-	if err := json.Unmarshal(b, &s); err != nil {
-		return nil, err
+	if last := documents[len(documents)-1]; len(documents) > 1 || last.Kind != document.Object {
+		return nil, document.Errorf(last.Line, "one object is needed, as --save writes it")
 	}
-	for name := range s {
-		if kindOf(name) == nil {
-			return nil, fmt.Errorf("%q is no kind of object", name)
+	for _, f := range documents[0].Fields {
+		if kindOf(f.Name) == nil {
+			return nil, document.Errorf(f.Line, "%q is no kind of object", model.Shown(f.Name))
+		}
+		if err := needList(f.Name, f.Value); err != nil {
+			return nil, err
 		}
 	}
-	if s == nil {
-		return nil, errors.New("it is empty")
-	}
-	return s, nil
+	var s State
+	err = json.Unmarshal(b, &s)
+	return s, err
 }
 
 // nullText is what ONOS has stored where a client has sent null.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
@@ -28,14 +29,17 @@ var aboutTheObject = []int{http.StatusBadRequest, http.StatusConflict, http.Stat
 func (p *Plan) Do(ctx context.Context, kvnet client.Client) error {
 	waiting, cancel := context.WithTimeout(ctx, gatewayPatience)
 	defer cancel()
-	for _, i := range p.Items {
+	for done, i := range p.Items {
+		if p.Progress != nil {
+			p.Progress(done, len(p.Items))
+		}
 		if !i.Action.Writes() {
 			continue
 		}
 		if r, ok := i.body.(*api.Router); ok && r.Gateway != nil {
 			// Kvnet takes a gateway that is COMPLETE, and chooses another one otherwise.
 			if err := awaitNode(waiting, kvnet, *r.Gateway); err != nil && ctx.Err() == nil && waiting.Err() == nil {
-				return fmt.Errorf("look at gateway %s: %w", model.Shown(*r.Gateway), err)
+				return fmt.Errorf("look at gateway %s: %w", quote.Text(model.Shown(*r.Gateway)), err)
 			}
 		}
 		err := i.write(ctx, kvnet)
@@ -44,7 +48,7 @@ func (p *Plan) Do(ctx context.Context, kvnet client.Client) error {
 		case errors.As(err, &refusal) && slices.Contains(aboutTheObject, refusal.Status):
 			i.Action, i.Reason = Refuse, cmp.Or(refusal.Message, refusal.Error())
 		case err != nil:
-			return fmt.Errorf("write %s %s: %w", i.Kind, model.Shown(i.Key), err)
+			return fmt.Errorf("write %s %s: %w", i.Kind, quote.Text(model.Shown(i.Key)), err)
 		default:
 			i.Done = true
 		}
@@ -68,7 +72,8 @@ func (i *Item) write(ctx context.Context, kvnet client.Client) error {
 	if err != nil {
 		return err
 	}
-	i.Warnings, err = kvnet.Write(ctx, method, path, text)
+	warnings, err := kvnet.Write(ctx, method, path, text)
+	i.Warnings = append(i.Warnings, warnings...)
 	return err
 }
 

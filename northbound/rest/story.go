@@ -8,6 +8,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 )
 
@@ -51,7 +52,7 @@ func (s *Server) story(c *gin.Context) error {
 	}
 	rules, err := s.diagnoser.RulesOf(kind, key)
 	if err != nil {
-		out.Warnings = append(out.Warnings, "its rules are not known: "+err.Error())
+		out.Warnings = append(out.Warnings, api.RulesUnknown+err.Error())
 	}
 	out.Flows, out.Waiting = rules.Flows, rules.Waiting
 	return s.answer(c, http.StatusOK, out)

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"kvnet/northbound/cli"
+)
+
+func diffCommand() *cobra.Command {
+	c := newSessionCommand(&cobra.Command{
+		Use:   "diff [KIND] -f FILE",
+		Short: "Show what apply would change",
+		Long: `Show what "kvnet apply" would change, as a unified diff. The exit code is 0 without
+differences, 1 with differences, and 2 after any error.`,
+		Example: "  kvnet diff -f blue.yaml",
+	})
+	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
+	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
+		m, err := c.manifest(*files, args)
+		differs := false
+		if err == nil {
+			differs, err = s.Diff(ctx, m)
+		}
+		switch {
+		case err != nil:
+			return usageError{err} // as with diff(1), exit code 1 is taken
+		case differs:
+			return errReported
+		}
+		return nil
+	})
+}

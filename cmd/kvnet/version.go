@@ -1,0 +1,21 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"kvnet/northbound/cli"
+)
+
+func versionCommand() *cobra.Command {
+	c := newSessionCommand(&cobra.Command{
+		Use:   "version",
+		Short: "Print the versions of this program and of the servers",
+		Args:  arguments(),
+	}, cli.Table, cli.JSON, cli.YAML)
+	clientOnly := c.Flags().Bool("client", false, "do not ask the servers")
+	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error {
+		return s.Version(ctx, version, *clientOnly)
+	})
+}

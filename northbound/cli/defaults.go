@@ -1,0 +1,181 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"kvnet/internal/defaults"
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// The functions of this file fill in the fields that REST requires and a file leaves out. A stored value
+// goes before a default, so applying a file again changes nothing that was chosen.
+
+// references finds the networks and routers that an object names, as they will be after the apply. A
+// result is nil if there is none. The interface is nil while a file is checked without a server.
+type references interface {
+	network(id string) (*api.Network, error)
+	router(name string) (*api.Router, error)
+}
+
+func fillNetwork(n, stored *api.Network, _ references) error {
+	n.NetworkID = cmp.Or(n.NetworkID, n.Name)
+	stored = cmp.Or(stored, &api.Network{})
+	n.Name = cmp.Or(n.Name, stored.Name, n.NetworkID)
+	n.DefaultRoute = cmp.Or(n.DefaultRoute, stored.DefaultRoute, new(true))
+	switch {
+	case n.Type != nil:
+	case n.PhysicalNetwork != nil && n.SegmentID != nil:
+		n.Type = new(string(model.NetworkVLAN))
+	case n.PhysicalNetwork != nil:
+		n.Type = new(string(model.NetworkFLAT))
+	case stored.Type != nil && stored.PhysicalNetwork == nil:
+		n.Type = stored.Type
+	default:
+		n.Type = new(string(model.NetworkVXLAN))
+	}
+	tunnel := model.NetworkType(*n.Type).IsTunnel()
+	if stored.Type != nil && model.NetworkType(*stored.Type).IsTunnel() == tunnel {
+		n.MTU = cmp.Or(n.MTU, stored.MTU)
+		if tunnel {
+			n.SegmentID = cmp.Or(n.SegmentID, stored.SegmentID)
+		}
+	}
+	if tunnel {
+		n.MTU = cmp.Or(n.MTU, new(int32(defaults.TunnelMTU)))
+	}
+	n.MTU, n.IPPool = cmp.Or(n.MTU, new(int32(defaults.PhysicalMTU))), cmp.Or(n.IPPool, &api.IPPool{})
+	if stored.IPPool != nil && text(stored.CIDR) == text(n.CIDR) {
+		fillAddresses(n, stored)
+	}
+	if n.GatewayIP != nil && n.IPPool.Start != nil && n.IPPool.End != nil {
+		return nil
+	}
+	cidr, err := netip.ParsePrefix(text(n.CIDR))
+	if n.CIDR == nil {
+		return errors.New("cidr is required")
+	} else if err != nil {
+		return fmt.Errorf("cidr %q is not an IP prefix of the form address/length", model.Shown(*n.CIDR))
+	}
+	gateway, _ := netip.ParseAddr(text(n.GatewayIP)) // validation refuses what is no address
+	complete, err := defaults.TunnelNetwork("", defaults.Subnet{CIDR: cidr, Gateway: gateway})
+	if err != nil {
+		return fmt.Errorf("%w, so gatewayIp and ipPool have no defaults", err)
+	}
+	fillAddresses(n, api.NetworkOf(complete))
+	return nil
+}
+
+func fillAddresses(n, from *api.Network) {
+	n.GatewayIP = cmp.Or(n.GatewayIP, from.GatewayIP)
+	n.IPPool.Start, n.IPPool.End = cmp.Or(n.IPPool.Start, from.IPPool.Start), cmp.Or(n.IPPool.End, from.IPPool.End)
+}
+
+// fillRouter gives a next hop only to a router without external.ip. With one, no peerRouter is valid
+// and means none.
+func fillRouter(r, stored *api.Router, refs references) error {
+	stored = cmp.Or(stored, &api.Router{})
+	r.MAC = cmp.Or(r.MAC, stored.MAC)
+	if len(r.External) != 1 || r.External[0].IP != nil || r.External[0].Network == nil || refs == nil {
+		return nil
+	}
+	external, peer := &r.External[0], cmp.Or(r.Peer, &api.PeerRouter{})
+	if old := externalOf(*stored); text(old.Network) == *external.Network {
+		external.IP, peer.IP = old.IP, cmp.Or(peer.IP, cmp.Or(stored.Peer, &api.PeerRouter{}).IP)
+	}
+	if r.Peer = peer; external.IP != nil && peer.IP != nil {
+		return nil
+	}
+	n, err := poolNetwork(refs, "external", *external.Network)
+	if err == nil {
+		peer.IP = cmp.Or(peer.IP, new(defaults.Router("", nil, n.Apply(nil).(*model.Network)).Peer.IP.String()))
+	}
+	return err
+}
+
+// poolNetwork returns the network from which an address is to be allocated.
+func poolNetwork(refs references, path, id string) (*api.Network, error) {
+	n, err := refs.network(id)
+	if n == nil && err == nil {
+		err = fmt.Errorf("%s: there is no network %q to take an address from", path, model.Shown(id))
+	}
+	return n, err
+}
+
+func fillLoadBalancer(l, stored *api.LoadBalancer, refs references) (err error) {
+	if stored != nil && text(stored.NetworkID) == text(l.NetworkID) {
+		l.VIP = cmp.Or(l.VIP, stored.VIP)
+	}
+	if l.VIP == nil && refs != nil {
+		_, err = poolNetwork(refs, "networkId", text(l.NetworkID))
+	}
+	return err
+}
+
+func fillFloatingIP(f, stored *api.FloatingIP, refs references) (err error) {
+	f.ID = cmp.Or(f.ID, f.VMName, f.FloatingIP)
+	if refs == nil {
+		f.NetworkName = cmp.Or(f.NetworkName, new(""))
+		return nil
+	}
+	if f.NetworkName == nil {
+		r, err := refs.router(text(f.RouterName))
+		if err != nil {
+			return err
+		}
+		if f.NetworkName = externalOf(*cmp.Or(r, &api.Router{})).Network; f.NetworkName == nil {
+			return fmt.Errorf("routerName: there is no router %q with an external network, so networkName has no default", model.Shown(text(f.RouterName)))
+		}
+	}
+	if stored != nil && text(stored.NetworkName) == *f.NetworkName {
+		f.FloatingIP = cmp.Or(f.FloatingIP, stored.FloatingIP)
+	}
+	if f.FloatingIP == nil {
+		_, err = poolNetwork(refs, "networkName", *f.NetworkName)
+	}
+	return err
+}
+
+func fillSecurityGroup(g, stored *api.SecurityGroup, _ references) error {
+	g.ID = cmp.Or(g.ID, g.Name)
+	g.Name = cmp.Or(g.Name, cmp.Or(stored, g).Name, g.ID)
+	given, directions := map[string]bool{}, make([]model.SecurityGroupRule, len(g.Rules))
+	for i, r := range g.Rules {
+		given[text(r.ID)], directions[i].Direction = true, text(r.Direction)
+	}
+	for i, numbered := range defaults.Group(text(g.ID), directions...).Rules {
+		id := numbered.ID
+		for n := 2; g.Rules[i].ID == nil && given[id]; n++ {
+			id = fmt.Sprintf("%s-%d", numbered.ID, n)
+		}
+		r := &g.Rules[i]
+		r.ID, r.SecurityGroupID = cmp.Or(r.ID, &id), cmp.Or(r.SecurityGroupID, g.ID)
+	}
+	return nil
+}
+
+// fillNode gives a dataIp only to a node without type. With one, no dataIp is valid and means none.
+func fillNode(n, stored *api.Node, _ references) error {
+	if n.Type != nil {
+		return nil
+	}
+	stored = cmp.Or(stored, &api.Node{})
+	switch gateway := text(n.GatewayBridgeName) != ""; {
+	case stored.Type != nil && gateway == (text(stored.GatewayBridgeName) != ""):
+		n.Type = stored.Type
+	case gateway:
+		n.Type = new(string(model.NodeGateway))
+	default:
+		n.Type = new(string(model.NodeWorker))
+	}
+	if text(stored.ManagementIP) == text(n.ManagementIP) {
+		n.DataIP = cmp.Or(n.DataIP, stored.DataIP)
+	}
+	n.DataIP = cmp.Or(n.DataIP, n.ManagementIP)
+	return nil
+}
+
+func noDefaults[T any](_, _ *T, _ references) error { return nil }

@@ -1,0 +1,206 @@
+package cli
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"net"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"kvnet/internal/document"
+	"kvnet/internal/spelling"
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// field describes a field of a REST body.
+type field struct {
+	index    int
+	format   string
+	keywords []string
+	required bool
+	readOnly bool
+	// restricts says that more traffic is allowed without the field.
+	restricts bool
+}
+
+var restricting = map[reflect.Type][]string{
+	reflect.TypeFor[api.SecurityGroupRule](): {"etherType", "protocol", "portRangeMin", "portRangeMax", "remoteIpPrefix", "remoteGroupId"},
+	reflect.TypeFor[api.LoadBalancer]():      {"sourceRanges"},
+	reflect.TypeFor[api.Port]():              {"ipAddress"},
+}
+
+var fieldsByType sync.Map // reflect.Type → map[string]field
+
+func fieldsOf(t reflect.Type) map[string]field {
+	if fields, ok := fieldsByType.Load(t); ok {
+		return fields.(map[string]field)
+	}
+	fields := map[string]field{}
+	for f := range t.Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		rules := f.Tag.Get("validate")
+		_, keywords, _ := strings.Cut(rules, "oneof=")
+		fields[name] = field{
+			index: f.Index[0], format: f.Tag.Get("format"), keywords: strings.Fields(keywords), required: strings.HasPrefix(rules, "required"),
+			readOnly: f.Tag.Get("read") == "-", restricts: slices.Contains(restricting[t], name),
+		}
+	}
+	fieldsByType.Store(t, fields)
+	return fields
+}
+
+// maxFileWarnings bounds what a fieldReader says about one object.
+const maxFileWarnings = 16
+
+// fieldReader fills a REST body from an object of a file. Unlike REST, it refuses unknown fields, and
+// values that it would have to guess.
+type fieldReader struct {
+	warnings []string
+	// doubt is about a restricting field that holds "". That is refused, unless the server already has it.
+	doubt error
+}
+
+func (r *fieldReader) warn(format string, args ...any) {
+	if len(r.warnings) < maxFileWarnings {
+		r.warnings = append(r.warnings, fmt.Sprintf(format, args...))
+	}
+}
+
+func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) error {
+	fields := fieldsOf(v.Type())
+	for _, member := range n.Fields {
+		f, known := fields[member.Name]
+		path, value := prefix+model.Shown(member.Name), member.Value
+		rule, isRule := v.Addr().Interface().(*api.SecurityGroupRule)
+		hint := ""
+		if !known {
+			hint = spelling.Hint(member.Name, maps.Keys(fields))
+		}
+		switch {
+		case f.readOnly, path == "kind":
+		case !known && isRule && (rule.Ignores(member.Name) || value.Kind == document.Null):
+		case !known:
+			return document.Errorf(member.Line, "there is no field %s%s", path, hint)
+		case value.Absent():
+			if err := r.absent(member, f, v.Field(f.index).Kind() == reflect.Slice, path); err != nil {
+				return err
+			}
+		default:
+			if f.restricts && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" && r.doubt == nil {
+				r.doubt = emptyRestriction(member.Line, path)
+			} else if f.restricts && value.Kind == document.List && len(value.Items) == 0 {
+				r.warn("%s is an empty list, which restricts nothing", path)
+			}
+			if err := r.value(value, v.Field(f.index), f, path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func emptyRestriction(line int, path string) error {
+	return document.Errorf(line, "%s is empty, which would allow everything: give it a value, or remove the field", path)
+}
+
+// absent handles a field that is named and has no value.
+func (r *fieldReader) absent(member document.Field, f field, list bool, path string) error {
+	blank := member.Value.Kind == document.Blank
+	switch {
+	case f.restricts && blank:
+		return emptyRestriction(member.Line, path)
+	case f.restricts:
+		r.warn("%s is null, which restricts nothing", path)
+	case f.required: // an unset variable must not turn into a default
+		return document.Errorf(member.Line, "%s has no value", path)
+	case blank && !list && member.Name != "description":
+		r.warn("%s has no value and is ignored", path)
+	}
+	return nil
+}
+
+func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path string) error {
+	mismatch := func(needed string) error { return document.Errorf(n.Line, "%s needs %s, not %s", path, needed, n) }
+	if v.Type() == reflect.TypeFor[api.RouterExternals]() {
+		n = externalList(n)
+	}
+	switch v.Kind() {
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		return r.value(n, v.Elem(), f, path)
+	case reflect.Struct:
+		if n.Kind != document.Object {
+			return mismatch("an object")
+		}
+		return r.object(n, v, path+".")
+	case reflect.Slice:
+		if n.Kind != document.List {
+			return mismatch(aList)
+		}
+		for i, item := range n.Items {
+			v.Set(reflect.Append(v, reflect.Zero(v.Type().Elem())))
+			if err := r.value(item, v.Index(i), f, fmt.Sprintf("%s[%d]", path, i)); err != nil {
+				return err
+			}
+		}
+	case reflect.Bool:
+		b, ok := document.Bool(n.Text)
+		if !ok {
+			return mismatch("true or false")
+		}
+		v.SetBool(b)
+	case reflect.Int32:
+		i, ok := document.Int(n.Text)
+		if !ok {
+			return mismatch("a whole number")
+		} else if i < math.MinInt32 || i > math.MaxInt32 {
+			return mismatch("a whole number that fits in 32 bits")
+		}
+		v.SetInt(i)
+	default:
+		if n.Kind != document.Scalar {
+			return mismatch("a text")
+		}
+		v.SetString(f.normalize(n.Text))
+	}
+	return nil
+}
+
+const aList = `a list (each item after "- ", or all in [ ])`
+
+// externalList expands the short forms of a router's external: one object, or the name of a network.
+func externalList(n *document.Node) *document.Node {
+	switch n.Kind {
+	case document.Scalar:
+		return externalList(&document.Node{Kind: document.Object, Line: n.Line, Fields: []document.Field{{Name: "network", Line: n.Line, Value: n}}})
+	case document.Object:
+		return &document.Node{Kind: document.List, Line: n.Line, Items: []*document.Node{n}}
+	}
+	return n
+}
+
+// normalize returns a keyword or an address as REST spells it. Other text stays as it was typed.
+func (f field) normalize(text string) string {
+	trimmed := strings.TrimSpace(text)
+	if i := slices.IndexFunc(f.keywords, func(k string) bool { return strings.EqualFold(k, trimmed) }); i >= 0 {
+		return f.keywords[i]
+	}
+	switch f.format {
+	case "mac":
+		if mac, err := net.ParseMAC(trimmed); err == nil {
+			return mac.String()
+		}
+	case "ip", "cidr", "number":
+		if strings.EqualFold(trimmed, autoAddress) {
+			return autoAddress
+		}
+		return trimmed
+	}
+	return text
+}
+
+const autoAddress = "auto"

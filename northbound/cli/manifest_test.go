@@ -1,0 +1,238 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"kvnet/internal/document"
+	"kvnet/internal/textfile/textfiletest"
+	"kvnet/northbound/api"
+)
+
+const (
+	networkText  = "networkId: n\nname: n\ntype: VXLAN\nsegmentId: 7\nmtu: 1450\ncidr: 10.10.0.0/24\ngatewayIp: 10.10.0.1\ndefaultRoute: false\nipPool: {start: 10.10.0.10, end: 10.10.0.99}\n"
+	portText     = "vmName: vm\nnetworkId: n\nmacAddress: fa:16:3e:00:00:01\nipAddress: auto\n"
+	groupText    = "id: g\nname: g\nrules:\n- id: r\n  securityGroupId: g\n  direction: ingress\n  protocol: TCP\n"
+	balancerText = "name: l\nnetworkId: n\nvip: 10.10.0.5\nhealthCheck: {type: TCP, port: 80}\n"
+)
+
+func changed(text, from, to string) string {
+	if !strings.Contains(text, from) {
+		panic(from)
+	}
+	return strings.Replace(text, from, to, 1)
+}
+
+// planned returns the objects of files as an empty server would store them, and their warnings.
+func planned(stdin string, files ...string) (objects, warnings string, err error) {
+	if files == nil {
+		files = []string{"-"}
+	}
+	m, err := ReadManifest(files, strings.NewReader(stdin), nil)
+	if err != nil {
+		return "", "", err
+	}
+	p := &planner{objects: map[*Kind]map[string]any{networks: {"n": api.NetworkOf(knownNetwork)}, routers: {}}}
+	var out, errOut strings.Builder
+	for _, o := range m.objects {
+		c, err := o.kind.store.plan(o, nil, p)
+		if err != nil {
+			return "", "", locate(o.node, o.String(), err)
+		}
+		Session{Err: &errOut}.warn(c.object, nil)
+		if err := json.NewEncoder(&out).Encode(c.after); err != nil {
+			return "", "", err
+		}
+	}
+	return out.String(), errOut.String(), nil
+}
+
+var ordinaryForms = [][2]string{
+	{networkText, `{"networkId":"n","name":"n","type":"VXLAN","segmentId":"7","mtu":1450,"cidr":"10.10.0.0\/24","gatewayIp":"10.10.0.1","defaultRoute":false,"ipPool":{"start":"10.10.0.10","end":"10.10.0.99"}}`},
+	{networkText, changed(networkText, "VXLAN", "vxlan")},
+	{networkText, changed(networkText, "false", "no")},
+	{networkText, changed(networkText, "false", `"OFF"`)},
+	{networkText, changed(networkText, "1450", `"01450"`)},
+	{networkText, changed(networkText, "1450", "1450.0")},
+	{networkText, changed(networkText, "10.10.0.1\n", "' 10.10.0.1 '\n")},
+	{networkText, "kind: Network\n" + networkText},
+	{networkText + "dhcp: true", networkText + "dhcp: yes"},
+	{changed(networkText, "name: n", `name: "True"`), changed(networkText, "name: n", "name: True")},
+	{portText, changed(portText, "fa:16:3e:00:00:01", "FA-16-3E-00-00-01")},
+	{portText, changed(portText, "fa:16:3e:00:00:01", "fa16.3e00.0001")},
+	{portText, changed(portText, "auto", "Auto")},
+	{portText, portText + "securityGroups:\n"},
+	{portText, "x-common: &c {networkId: n, ipAddress: auto}\nports: [{<<: *c, vmName: vm, macAddress: fa:16:3e:00:00:01}]\nrouters:\n"},
+	{groupText, groupText + "  description: web\n  tenant_id: null\ndescription:\n"},
+	{balancerText, changed(balancerText, "TCP", "tcp")},
+	{"{id: a, name: a}\n---\n{id: b, name: b}", "{\n  \"id\": \"a\",\n  \"name\": \"a\"\n}\n{\"id\": \"b\", \"name\": \"b\"}\n"},
+	{"[]", "networks: []"},
+}
+
+func TestOrdinaryFormsGiveTheSameObjects(t *testing.T) {
+	for _, pair := range ordinaryForms {
+		want, _, err := planned(pair[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, warnings, err := planned(pair[1]); err != nil || got != want || warnings != "" {
+			t.Errorf("%s\ngives %s%s%v\nwant  %s", pair[1], got, warnings, err, want)
+		}
+	}
+	want, _, _ := planned(networkText)
+	for form, file := range textfiletest.Files(t, networkText) {
+		if got, _, err := planned("", file); err != nil || got != want {
+			t.Errorf("%s: %s, %v", form, got, err)
+		}
+	}
+}
+
+var mistakes = map[string]string{
+	groupText + "  remoteIpPrefix:\n":                          "line 8: security-group: rules[0].remoteIpPrefix is empty",
+	groupText + "  remoteGroupId: ''\n":                        `line 8: security-group "g": rules[0].remoteGroupId is empty`,
+	groupText + "  portRangeMin:\n  portRangeMax:\n":           "line 8: security-group: rules[0].portRangeMin is empty",
+	changed(groupText, "TCP", ""):                              "line 7: security-group: rules[0].protocol is empty",
+	changed(groupText, "TCP", `""`):                            `line 7: security-group "g": rules[0].protocol is empty`,
+	groupText + "  remoteIpPrefx:\n":                           "line 8: security-group: there is no field rules[0].remoteIpPrefx; did you mean remoteIpPrefix?",
+	groupText + "  remoteIpPrefix: 10.0.0/8\n":                 "line 8: security-group: rules[0].remoteIpPrefix is not an IP prefix",
+	groupText + "-\n":                                          "line 8: security-group: rules[1] needs an object, not nothing",
+	balancerText + "sourceRanges:\n":                           "line 5: loadbalancer: sourceRanges is empty",
+	changed(portText, "auto", ""):                              "line 4: port: ipAddress is empty",
+	balancerText + "sessionAffinity: true":                     `line 5: loadbalancer: sessionAffinity needs a whole number, not "true"`,
+	changed(networkText, "1450", "1.450"):                      `line 5: network: mtu needs a whole number, not "1.450"`,
+	changed(networkText, "1450", "9.000"):                      `line 5: network: mtu needs a whole number, not "9.000"`,
+	changed(networkText, "1450", "4294968746"):                 "line 5: network: mtu needs a whole number that fits",
+	changed(networkText, "1450", ""):                           "line 5: network: mtu has no value",
+	changed(networkText, "segmentId: 7", "segmentId:"):         "line 4: network: segmentId has no value",
+	changed(networkText, "false", "2"):                         `line 8: network: defaultRoute needs true or false, not "2"`,
+	changed(networkText, "gatewayIp", "gatewayIP"):             "line 7: network: there is no field gatewayIP; did you mean gatewayIp?",
+	changed(networkText, "cidr", "CIDR"):                       "line 6: network: there is no field CIDR; did you mean cidr?",
+	changed(networkText, "10.10.0.99", "x"):                    "line 9: network: ipPool.end is not an IP address",
+	networkText + "dnses: 10.0.0.53":                           "line 10: network: dnses needs a list",
+	"networks:\n" + manyNetworks(40) + "- {mtu: big}":          `line 42: network: mtu needs a whole number, not "big"`,
+	"networks:\n  name: n\n  cidr: 10.0.0.0/24":                "line 1: networks needs a list",
+	"netwroks:\n- name: n":                                     `line 1: there is no kind "netwroks"; did you mean networks?`,
+	"networks:\n\t- name: n":                                   "line 2: the indentation has a tab",
+	"nodes:\n- hostname: w\n  type: WORKER\n  managementIp: x": "line 4: node: managementIp is not an IP address",
+	portText + "---\n" + portText:                              `line 6: port "fa:16:3e:00:00:01" is there twice: the first is at line 1`,
+	strings.Repeat(portText, 1000):                             `line 5: "vmName" is already defined at line 1`,
+	"{name: n, cidr: 'fd00::/64'}":                             "so gatewayIp and ipPool have no defaults",
+	"{name: n, cidr: 10.0.0.0/24, type: VLAN}":                 "segmentId is required",
+	"name: r\nexternal: outsdie":                               `line 2: router "r": external: there is no network "outsdie"`,
+	"{vmName: vm, routerName: r}":                              "networkName has no default",
+	"apiVersion: v1\nkind: Pod":                                "apply it with kubectl",
+	"name: x":                                                  "its fields don't tell its kind",
+	"name=x":                                                   `line 1: "name=x" is neither an object nor a list`,
+	"# nothing\n":                                              "it has no objects",
+}
+
+func manyNetworks(n int) (text string) {
+	for i := range n {
+		text += fmt.Sprintf("- {name: n%d, cidr: 10.0.0.0/24}\n", i)
+	}
+	return text
+}
+
+func TestAMistakeIsNamedWithLineFieldAndCause(t *testing.T) {
+	for text, want := range mistakes {
+		if got, _, err := planned(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.300s\ngives %s%v\nwant  %s", text, got, err, want)
+		}
+	}
+}
+
+func TestWhatIsDroppedOrWidenedGetsAWarning(t *testing.T) {
+	for text, want := range map[string]string{
+		groupText + "  remoteIpPrefix: 10.1.2.3/0": "rules[0].remoteIpPrefix 10.1.2.3/0 has host bits and is read as 0.0.0.0/0; a single address is 10.1.2.3/32 (line 8 of standard input)",
+		groupText + "  remoteIpPrefix: null":       "rules[0].remoteIpPrefix is null, which restricts nothing",
+		balancerText + "sourceRanges: []":          "sourceRanges is an empty list",
+		changed(networkText, "VXLAN", "FLAT"):      "segmentId 7 is ignored",
+		networkText + "dhcp:":                      "dhcp has no value and is ignored",
+	} {
+		if _, got, err := planned(text); err != nil || !strings.Contains(got, want) {
+			t.Errorf("%s\nwarns %s%v\nwant  %s", text, got, err, want)
+		}
+	}
+}
+
+// A new field of a body is covered without a new row.
+func TestNoFieldTakesAValueOfAnotherType(t *testing.T) {
+	var check func(typ reflect.Type)
+	check = func(typ reflect.Type) {
+		for name, f := range fieldsOf(typ) {
+			wrong, inner := []string{"[[]]", "{x: 1}"}, typ.Field(f.index).Type.Elem()
+			switch {
+			case f.readOnly:
+				continue
+			case inner.Kind() == reflect.Struct:
+				check(inner)
+			case inner.Kind() == reflect.Int32:
+				wrong = append(wrong, "true", "1.5", "0x10", "big")
+			case inner.Kind() == reflect.Bool:
+				wrong = append(wrong, "2", "maybe")
+			}
+			for _, value := range wrong {
+				documents, err := document.Parse([]byte(name + ": " + value))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := new(fieldReader).object(documents[0], reflect.New(typ).Elem(), ""); err == nil || !strings.Contains(err.Error(), name) {
+					t.Errorf("%s.%s: %s: %v", typ, name, value, err)
+				}
+			}
+		}
+	}
+	for _, body := range []any{api.Network{}, api.Port{}, api.Router{}, api.FloatingIP{}, api.LoadBalancer{}, api.SecurityGroup{}, api.Node{}} {
+		check(reflect.TypeOf(body))
+	}
+}
+
+func TestADirectoryIsOneManifest(t *testing.T) {
+	dir := t.TempDir()
+	if _, _, err := planned("", dir); err == nil || !strings.Contains(err.Error(), "has no .yaml") {
+		t.Errorf("empty directory: %v", err)
+	}
+	for name, text := range map[string]string{
+		"a.yaml": portText, "b.YML": networkText, "c.json": `{"id":"g","name":"g"}`, "empty.yaml": "# later", "README.md": "no: [", ".#a.yaml": "no: [",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, _, _ := planned(networkText + "---\n{id: g, name: g}\n---\n" + portText)
+	if got, _, err := planned("", dir); err != nil || got != want {
+		t.Errorf("%s%v\nwant %s", got, err, want)
+	}
+}
+
+func FuzzManifest(f *testing.F) {
+	for _, pair := range ordinaryForms {
+		f.Add(pair[1])
+	}
+	for text := range mistakes {
+		f.Add(text[:min(len(text), 500)])
+	}
+	for short := range shortForms {
+		f.Add(short)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		objects, _, err := planned(text)
+		if err != nil {
+			if message := err.Error(); len(message) > 4000 || strings.ContainsAny(message, "\n\x1b") || strings.Contains(message, "unmarshal") && !strings.Contains(text, "unmarshal") {
+				t.Fatalf("%q", message)
+			}
+			return
+		}
+		if objects == "" || strings.Contains(objects, `"auto"`) || strings.Contains(objects, `""`) || strings.Contains(objects, `" `) {
+			return // values that only a server fills in or accepts
+		}
+		if again, _, err := planned(objects); err != nil || again != objects {
+			t.Fatalf("%s reads back as %s, %v", objects, again, err)
+		}
+	})
+}

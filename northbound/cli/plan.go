@@ -1,0 +1,144 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"kvnet/northbound/api"
+	"kvnet/northbound/client"
+)
+
+// The results of apply and delete.
+const (
+	created    = "created"
+	configured = "configured"
+	unchanged  = "unchanged"
+	deleted    = "deleted"
+)
+
+// change is what applying one object does.
+type change struct {
+	object
+	result string
+	// before and after are the object as the server shows it. before is nil for a new one.
+	before, after any
+	addresses     addressUse
+	// write is nil if the object is unchanged.
+	write func(context.Context, client.Client) (warnings []string, err error)
+}
+
+// addressUse says whether an object names an address of a network, or has one allocated from it.
+type addressUse struct {
+	network   string
+	allocated bool
+}
+
+func addressUseOf(preview any) addressUse {
+	var network, ip *string
+	switch o := preview.(type) {
+	case *api.Port:
+		network, ip = o.NetworkID, o.IP
+	case *api.Router:
+		network, ip = externalOf(*o).Network, externalOf(*o).IP
+	case *api.LoadBalancer:
+		network, ip = o.NetworkID, o.VIP
+	case *api.FloatingIP:
+		network, ip = o.NetworkName, o.FloatingIP
+	}
+	if ip == nil {
+		return addressUse{}
+	}
+	return addressUse{text(network), *ip == autoAddress}
+}
+
+// fewPorts is the number of ports up to which each is fetched alone. A list of all may be long.
+const fewPorts = 20
+
+// planner knows the server's objects, with the changes that are planned so far.
+type planner struct {
+	list    func(*Kind) (map[string]any, error)
+	objects map[*Kind]map[string]any
+}
+
+func (p *planner) of(k *Kind) (map[string]any, error) {
+	if p.objects[k] == nil {
+		objects, err := p.list(k)
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", k.Plural, err)
+		}
+		p.objects[k] = objects
+	}
+	return p.objects[k], nil
+}
+
+func (p *planner) network(id string) (*api.Network, error) {
+	objects, err := p.of(networks)
+	n, _ := objects[id].(*api.Network)
+	return n, err
+}
+
+func (p *planner) router(name string) (*api.Router, error) {
+	objects, err := p.of(routers)
+	r, _ := objects[name].(*api.Router)
+	return r, err
+}
+
+// stored returns the server's objects of a kind by key: at least those that the manifest has too.
+func (s Session) stored(ctx context.Context, m Manifest, k *Kind) (map[string]any, error) {
+	var keys []string
+	for _, o := range m.objects {
+		if o.kind == k {
+			keys = append(keys, o.key)
+		}
+	}
+	if k != ports || len(keys) > fewPorts {
+		return k.store.list(ctx, s.Client)
+	}
+	objects := map[string]any{}
+	for _, key := range keys {
+		o, err := k.store.get(ctx, s.Client, key)
+		if err != nil {
+			return nil, err
+		}
+		objects[key] = o
+	}
+	return objects, nil
+}
+
+// plan compares a manifest with the server, and returns the changes in the order of writing.
+func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
+	p := &planner{objects: map[*Kind]map[string]any{}, list: func(k *Kind) (map[string]any, error) { return s.stored(ctx, m, k) }}
+	changes := make([]change, len(m.objects))
+	for i, o := range m.objects {
+		objects, err := p.of(o.kind)
+		if err != nil {
+			return nil, err
+		}
+		if changes[i], err = o.kind.store.plan(o, objects[o.key], p); err != nil {
+			return nil, nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+		}
+		objects[o.key] = changes[i].after
+	}
+	return allocationsLast(changes), nil
+}
+
+// allocationsLast moves an allocation behind the changes that name addresses of its network, so that
+// it cannot take one of those.
+func allocationsLast(changes []change) []change {
+	var first, last []change
+	named := map[string]bool{}
+	for _, c := range slices.Backward(changes) {
+		if c.addresses.allocated && named[c.addresses.network] {
+			last = append(last, c)
+			continue
+		}
+		first = append(first, c)
+		if !c.addresses.allocated {
+			named[c.addresses.network] = true
+		}
+	}
+	out := append(last, first...)
+	slices.Reverse(out)
+	return out
+}

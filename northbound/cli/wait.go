@@ -1,0 +1,174 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"kvnet/internal/pause"
+	"kvnet/model"
+	"kvnet/northbound/api"
+	"kvnet/northbound/client"
+)
+
+// State is what Wait waits for.
+type State string
+
+// The states.
+const (
+	Ready   State = "ready"
+	Created State = "create"
+	Deleted State = "delete"
+	// Matches means that Condition.Path gives Condition.Value.
+	Matches State = "jsonpath"
+)
+
+// Condition says what Wait waits for, and how long.
+type Condition struct {
+	State State
+	// Path and Value are for Matches. An empty Value stands for any.
+	Path  Template
+	Value string
+	// Timeout covers all objects. With 0 they are checked once.
+	Timeout time.Duration
+}
+
+const waitInterval = 250 * time.Millisecond
+
+// target names some objects of a kind. Without names it means all that exist at the start.
+type target struct {
+	kind  *Kind
+	names []string
+}
+
+// Wait waits until the objects that some names mean, or all of the kind, meet a condition. It also waits
+// for a named object to appear, and for a server that is away.
+func (s Session) Wait(ctx context.Context, k *Kind, names []string, c Condition) error {
+	return s.wait(ctx, []target{{k, names}}, c)
+}
+
+// WaitAll is Wait for the objects of a manifest.
+func (s Session) WaitAll(ctx context.Context, m Manifest, c Condition) error {
+	var targets []target
+	for _, o := range m.objects {
+		if len(targets) == 0 || targets[len(targets)-1].kind != o.kind {
+			targets = append(targets, target{kind: o.kind})
+		}
+		last := &targets[len(targets)-1]
+		last.names = append(last.names, o.key)
+	}
+	return s.wait(ctx, targets, c)
+}
+
+func (s Session) wait(ctx context.Context, targets []target, c Condition) error {
+	if c.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+	}
+	// The leader computes rules a moment after a write. Until then the former ones look installed.
+	if c.State == Ready && c.Timeout > 2*waitInterval {
+		pause.For(ctx, waitInterval)
+	}
+	for _, t := range targets {
+		var last error
+		for {
+			unmet, err := s.look(ctx, &t, c)
+			if err == nil && unmet == nil {
+				break
+			}
+			if r, ok := errors.AsType[*client.Refusal](err); ok && r.Status < http.StatusInternalServerError && r.Status != http.StatusNotFound {
+				return err
+			}
+			if ctx.Err() == nil || last == nil {
+				last = errors.Join(unmet, err)
+			}
+			if c.Timeout == 0 || !pause.For(ctx, waitInterval) {
+				return fmt.Errorf("timed out: %w", last)
+			}
+		}
+	}
+	return nil
+}
+
+// look prints the objects that meet the condition and takes them out of t, up to the first that does not.
+func (s Session) look(ctx context.Context, t *target, c Condition) (unmet, err error) {
+	rows, err := s.rows(ctx, t.kind)
+	if err != nil {
+		return nil, err
+	}
+	byKey := map[string][]row{}
+	for i, r := range rows {
+		byKey[r.key] = rows[i : i+1]
+	}
+	if len(t.names) == 0 {
+		if len(rows) == 0 && c.State != Deleted {
+			return fmt.Errorf("there are no %s", t.kind.Plural), nil
+		}
+		for _, r := range rows {
+			t.names = append(t.names, r.key)
+		}
+	}
+	for ; len(t.names) > 0; t.names = t.names[1:] {
+		id, found := objectID{t.kind, t.names[0]}, byKey[t.names[0]]
+		if found == nil {
+			found = named(rows, id.key)
+		}
+		if len(found) == 0 && c.State != Deleted {
+			return notFound(id.kind, id.key), nil
+		}
+		for _, r := range found {
+			if why, err := s.unmet(ctx, id.kind, r, c); err != nil {
+				return nil, fmt.Errorf("%s: %w", id, err)
+			} else if why != "" {
+				return fmt.Errorf("%s: %s", id, printable(why)), nil
+			}
+		}
+		if err := s.print(id.name() + " condition met\n"); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// unmet says why an object that exists does not meet a condition, or returns "".
+func (s Session) unmet(ctx context.Context, k *Kind, r row, c Condition) (string, error) {
+	switch c.State {
+	case Deleted:
+		return "it still exists", nil
+	case Matches:
+		var got strings.Builder
+		if err := c.Path.Execute(&got, r.value); err != nil || got.String() == c.Value && c.Value != "" || c.Value == "" && got.Len() > 0 {
+			return "", err
+		}
+		return fmt.Sprintf("the path gives %q", model.Shown(got.String())), nil
+	case Ready:
+		if n, ok := r.value.(api.Node); ok && text(n.State) != string(model.NodeComplete) {
+			return strings.TrimSuffix("it is "+text(n.State)+": "+text(n.Reason), ": "), nil
+		}
+		story, err := s.story(ctx, k, r)
+		return notReady(k, story), err
+	}
+	return "", nil
+}
+
+func notReady(k *Kind, story api.Story) string {
+	pending := slices.IndexFunc(story.Flows, func(f api.FlowView) bool { return f.State != "installed" })
+	unknown := slices.IndexFunc(story.Warnings, func(w string) bool { return strings.HasPrefix(w, api.RulesUnknown) })
+	switch {
+	case unknown >= 0:
+		return story.Warnings[unknown]
+	case len(story.Waiting) > 0:
+		return "it waits for " + story.Waiting[0].For
+	case pending >= 0:
+		f := story.Flows[pending]
+		return strings.TrimSuffix(fmt.Sprintf("a rule on %s is %s: %s", f.Switch, f.State, f.Reason), ": ")
+	case len(story.Flows) == 0 && slices.Contains([]*Kind{ports, loadBalancers, floatingIPs}, k):
+		return "it has no rules yet"
+	}
+	return ""
+}

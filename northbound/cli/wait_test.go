@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvnet/northbound/client"
+)
+
+func TestWaitOutlastsAnAbsentServerAnAbsentObjectAndPendingRules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
+			switch minute := int(time.Since(start).Minutes()); {
+			case minute == 0:
+				w.WriteHeader(http.StatusServiceUnavailable)
+			case minute == 1:
+				fmt.Fprint(w, `{"routers":[]}`)
+			case r.URL.Path == client.Routers.Path:
+				fmt.Fprint(w, `{"routers":[{"name":"r"}]}`)
+			case minute == 2:
+				fmt.Fprint(w, `{"waiting":[{"for":"a gateway"}]}`)
+			case minute == 3:
+				fmt.Fprint(w, `{"flows":[{"state":"installed"},{"switch":"of:1","state":"pending"}]}`)
+			default:
+				fmt.Fprint(w, `{"flows":[{"state":"installed"}]}`)
+			}
+		})
+		for _, want := range []string{"503", `there is no router "r"`, "it waits for a gateway", "a rule on of:1 is pending"} {
+			if err := s.Wait(t.Context(), routers, []string{"r"}, Condition{State: Ready, Timeout: 59 * time.Second}); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%v, want %s", err, want)
+			}
+			time.Sleep(time.Second)
+		}
+		start = time.Now()
+		err := s.Wait(t.Context(), routers, []string{"r"}, Condition{State: Ready, Timeout: time.Hour})
+		if err != nil || time.Since(start).Truncate(time.Minute) != 4*time.Minute || out.String() != "router/r condition met\n" {
+			t.Errorf("%v after %s: %s", err, time.Since(start), out)
+		}
+	})
+}
+
+func TestOnlyALongApplyShowsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				time.Sleep(progressDelay * 3 / 4)
+			}
+			fmt.Fprint(w, `{}`)
+		})
+		s.Terminal = out
+		err := applyText(t, s, "security-groups: [{id: a}, {id: b}, {id: c}]")
+		const want = "security-group/a created\nsecurity-group/b created\n\rApplied 2 of 3 objects\r\x1b[Ksecurity-group/c created\n\rApplied 3 of 3 objects\r\x1b[K"
+		if err != nil || out.String() != want {
+			t.Errorf("%q, %v", out, err)
+		}
+	})
+}
