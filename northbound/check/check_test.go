@@ -21,6 +21,7 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/southbound/openflow/ovstest"
 	"kvnet/southbound/ovsdb"
+	"kvnet/southbound/reconcile"
 	"kvnet/southbound/vswitch"
 )
 
@@ -116,4 +117,13 @@ func TestAGatewayWithoutControlIsFoundWithItsRouters(t *testing.T) {
 	c := &checker{Sources: Sources{DB: db.Snapshot()}}
 	c.nodes()
 	expect(t, c.list, "problem node: not connected", "problem gateway: its routers: edge")
+}
+
+func TestOwnersThatWaitForALostSwitchAreOneFinding(t *testing.T) {
+	const lost = "switch of:00000000000000a1 to be heard again"
+	c := &checker{bridges: map[model.DPID]handlers.Bridge{0xa1: {Node: "gw1", Name: "br-int"}}}
+	c.allWaiting([]reconcile.WaitingView{{Owner: "fip/web", For: lost}, {Owner: "external/fip/web", For: lost}})
+	if expect(t, c.list, "warning waiting: (owners: 2)"); c.list[0].Subject != "br-int of gw1" {
+		t.Errorf("the subject is %q", c.list[0].Subject)
+	}
 }

@@ -42,8 +42,23 @@ func (c *checker) objects() {
 	for r := range c.DB.Routers() {
 		c.flooding(r)
 	}
-	for _, w := range c.Engine.Waiting(reconcile.Filter{}) {
-		c.waiting(w)
+	c.allWaiting(c.Engine.Waiting(reconcile.Filter{}))
+}
+
+// allWaiting reports what owners lack. Those that wait for a lost switch are summarised: nothing is wrong
+// with their objects, which may have moved to another gateway.
+func (c *checker) allWaiting(list []reconcile.WaitingView) {
+	bySwitch := map[string]int{}
+	for _, w := range list {
+		if id, lost := strings.CutSuffix(w.For, " to be heard again"); lost {
+			bySwitch[strings.TrimPrefix(id, "switch ")]++
+		} else {
+			c.waiting(w)
+		}
+	}
+	for id, owners := range bySwitch {
+		d, _ := model.DeviceID(id).DPID()
+		c.add(warning, "waiting", c.name(d), fmt.Sprintf("changes to its rules wait until it is connected again (owners: %d)", owners), "reconnect the switch; kvnet then updates it by itself")
 	}
 }
 
