@@ -14,6 +14,7 @@ func (b Bridge) String() string { return b.Name + " of " + b.Node }
 // Bridges returns all bridges for which handlers compute rules, by datapath id. It reads all nodes and
 // networks, so it is for reports and not for handlers.
 func Bridges(db state.View) map[model.DPID]Bridge {
+	db = db.CacheFacts()
 	out := map[model.DPID]Bridge{}
 	for n := range db.Nodes() {
 		if n.Type != model.NodeWorker && n.Type != model.NodeGateway {

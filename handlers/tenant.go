@@ -25,8 +25,10 @@ var tenantBridges = state.NewFact(func(db state.View, network string) (out []Ten
 	if t == (Tunnel{}) || t.Missing != "" {
 		return nil
 	}
-	on := workers.Of(db, struct{}{})
-	if !t.dedicated {
+	var on []worker
+	if t.dedicated {
+		on = workers.Of(db, struct{}{})
+	} else {
 		on = possibleWorkers.Of(db, network)
 	}
 	for _, w := range on {

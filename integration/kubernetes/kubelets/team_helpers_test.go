@@ -47,7 +47,7 @@ func startTeam(t *testing.T, c *testcluster.Cluster, name string) *team {
 	for _, vm := range []*testcluster.VM{x.web1, x.web2} {
 		x.servers = append(x.servers, serve(t, vm.NS, netip.AddrPortFrom(vm.IP, webPort)))
 	}
-	x.admin.Run(t, "kubectl wait kvnet --all --for condition=Ready --timeout 3m")
+	x.admin.Run(t, "kubectl wait kvnet-team --all --for condition=Ready --timeout 3m")
 	address := func(object, path string) netip.Addr {
 		return netip.MustParseAddr(x.admin.Until(t, fmt.Sprintf("kubectl get %s -o 'jsonpath={.status.%s}'", object, path), "203.0.113."))
 	}

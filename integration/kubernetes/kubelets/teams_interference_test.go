@@ -48,7 +48,7 @@ func testInterference(t *testing.T, c *testcluster.Cluster, blue, red *team) {
 		text := strings.Join(balancers, "")
 		return errors.Join(err, expect(strings.Contains(text, `"`+blue.web1.IP.String()+`"`) && strings.Contains(text, `"`+blue.web2.IP.String()+`"`), text))
 	})
-	blue.admin.Run(t, "kubectl wait kvnet --all --for condition=Ready --timeout 3m")
+	blue.admin.Run(t, "kubectl wait kvnet-team --all --for condition=Ready --timeout 3m")
 	before := blue.snapshot(t, c)
 	streams := []*testcluster.Traffic{
 		testcluster.StartTraffic(t, c.External, blue.floatingIP),
@@ -86,7 +86,7 @@ func testInterference(t *testing.T, c *testcluster.Cluster, blue, red *team) {
 	}
 
 	// Running VMs with blue's MAC and address, and in blue's network.
-	red.admin.Run(t, "kubectl delete kvnet,service --all; kubectl apply -f "+teamFile)
+	red.admin.Run(t, "kubectl delete kvnet-team,service --all; kubectl apply -f "+teamFile)
 	copied := strings.Replace(testcluster.Manifest("copy", "app", addressAnnotation("app", blue.web1.IP)), "bridge: {}", "bridge: {}, macAddress: '"+blue.web1.MAC+"'", 1)
 	if _, err := c.Feed(copied+testcluster.Manifest("guest", "blue/app", "{labels: {app: web}}"), "kubectl -n red apply -f -"); err != nil {
 		t.Fatal(err)
