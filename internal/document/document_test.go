@@ -75,6 +75,9 @@ var refused = map[string]string{
 	"{\"a\":1,\n\"b\":2\n\"c\":3}": "line 3: invalid JSON",
 	"{\"a\":[1,\n2":                "line 2: invalid JSON: it ends too early",
 	`{"a":"\ud800"}`:               "line 1: a text has half of a surrogate pair",
+	"```yaml\na: 1\n```":           "line 1: the line is a Markdown code fence",
+	"a:\u00a01\nb: 2":              "line 1: the line has a no-break space",
+	"{\n // why\n \"a\": 1\n}":     "line 2: JSON has no comments",
 	"<<: 1":                        "line 1: << needs an object",
 }
 
@@ -102,6 +105,7 @@ func TestLimits(t *testing.T) {
 		"nesting by aliases":    {chain, "nesting"},
 		"nested JSON":           {strings.Repeat("[", 100_000), "nesting"},
 		"nested YAML":           {strings.Repeat("- ", 100) + "a", "nesting"},
+		"too many fields":       {"{" + strings.Repeat("a,", 20_000) + "}", "limit of 10000 fields"},
 		"too many values":       {"a: [" + strings.Repeat("a,", document.MaxValues) + "]", "limit of 1000000 values"},
 		"a long unknown anchor": {"a: *" + strings.Repeat("x", 1<<16), "without an anchor"},
 	} {

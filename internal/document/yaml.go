@@ -17,6 +17,9 @@ import (
 	"kvnet/model"
 )
 
+// maxFields bounds a mapping, in which each comma may stand for both a key and a value.
+const maxFields = 10_000
+
 // version matches the directive of YAML 1.2, which the parser refuses although it reads such files.
 var version = regexp.MustCompile(`\A((?:#.*\n|\n)*%YAML[ \t]+1\.)2`)
 
@@ -98,14 +101,18 @@ func explain(text []byte, err error) error {
 	line = min(max(line, 1), lineAt(text, len(bytes.TrimRight(text, "\n"))))
 	at := 0
 	for l := range bytes.Lines(text) {
-		if at++; at < line {
+		if at++; at < line-1 { // the parser may notice a mistake one line later
 			continue
 		}
 		indent := l[:len(l)-len(bytes.TrimLeft(l, " \t\u00a0-"))]
 		switch {
-		case bytes.ContainsRune(indent, '\u00a0'):
-			return Errorf(at, "the indentation has a no-break space: use plain spaces")
-		case bytes.ContainsRune(indent, '\t') && (at == line && strings.Contains(message, "any token") || strings.Contains(message, "a tab")):
+		case bytes.ContainsRune(indent, '\u00a0') || at <= line && bytes.Contains(l, []byte(":\u00a0")):
+			return Errorf(at, "the line has a no-break space: use plain spaces")
+		case at == line && bytes.HasPrefix(l, []byte("```")):
+			return Errorf(at, "the line is a Markdown code fence: remove it")
+		case at <= line && (bytes.HasPrefix(l[len(indent):], []byte("//")) || bytes.HasPrefix(l[len(indent):], []byte("/*"))):
+			return Errorf(at, "JSON has no comments, and those of YAML start with #")
+		case bytes.ContainsRune(indent, '\t') && (at == line && strings.Contains(message, "any token") || at >= line && strings.Contains(message, "a tab")):
 			return Errorf(at, "the indentation has a tab: YAML needs spaces")
 		}
 	}
@@ -230,6 +237,9 @@ func checkEdges(y *yaml.Node) error {
 
 // fields converts the members of a mapping. Its own win over those that "<<" merges into it.
 func (c *converter) fields(n *Node, y *yaml.Node, depth int) error {
+	if len(y.Content) > 2*maxFields {
+		return Errorf(y.Line, "the object exceeds the limit of %d fields", maxFields)
+	}
 	seen := fieldLines{}
 	var merged []*Node
 	for pair := range slices.Chunk(y.Content, 2) {

@@ -56,12 +56,17 @@ func fieldsOf(t reflect.Type) map[string]field {
 // maxFileWarnings bounds what a fieldReader says about one object.
 const maxFileWarnings = 16
 
+// maxObjectSize bounds the memory for one object, which aliases can make large. No server stores as much.
+const maxObjectSize = 8 << 20
+
 // fieldReader fills a REST body from an object of a file. Unlike REST, it refuses unknown fields, and
 // values that it would have to guess.
 type fieldReader struct {
 	warnings []string
 	// doubt is about a restricting field that holds "". That is refused, unless the server already has it.
 	doubt error
+	// size estimates the bytes of the body so far.
+	size int
 }
 
 func (r *fieldReader) warn(format string, args ...any) {
@@ -125,6 +130,9 @@ func (r *fieldReader) absent(member document.Field, f field, list bool, path str
 
 func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path string) error {
 	mismatch := func(needed string) error { return document.Errorf(n.Line, "%s needs %s, not %s", path, needed, n) }
+	if r.size += len(n.Text) + len(`{},`); r.size > maxObjectSize {
+		return document.Errorf(n.Line, "the object exceeds the limit of %d bytes", maxObjectSize)
+	}
 	if v.Type() == reflect.TypeFor[api.RouterExternals]() {
 		n = externalList(n)
 	}

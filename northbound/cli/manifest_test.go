@@ -131,6 +131,13 @@ var mistakes = map[string]string{
 	"# nothing\n":                                              "it has no objects",
 }
 
+func TestAliasesCannotMakeAnObjectHuge(t *testing.T) {
+	text := "id: g\nname: &n " + strings.Repeat("x", 1<<20) + "\nrules: [" + strings.Repeat("{direction: *n},", 30) + "]"
+	if _, _, err := planned(text); err == nil || !strings.Contains(err.Error(), "the object exceeds the limit") {
+		t.Errorf("%.200v", err)
+	}
+}
+
 func manyNetworks(n int) (text string) {
 	for i := range n {
 		text += fmt.Sprintf("- {name: n%d, cidr: 10.0.0.0/24}\n", i)
