@@ -208,6 +208,20 @@ test('an update keeps the keyboard focus, and the theme can be chosen', async ()
   await page.getByRole('button', { name: 'Theme: dark' }).press('Enter');
 });
 
+test('an event updates the page without polling', async (t) => {
+  const unpolled = await StatusPage.open(browser, labURL);
+  t.after(() => unpolled.page.close());
+  await unpolled.page.evaluate(() => {
+    const real = setTimeout;
+    window.setTimeout = (callback, delay) => (delay === 10_000 ? 0 : real(callback, delay)); // the period of the counts
+  });
+  await unpolled.signIn();
+  for (const count of [3, 4, 5]) { // connecting causes one more load by itself
+    await create('security-group', group(`spare-${count}`));
+    await unpolled.page.getByRole('link', { name: `Security groups ${count}` }).waitFor();
+  }
+});
+
 test('a follower behind a proxy serves the page, which says when it is disconnected', async (t) => {
   const { members } = await read('/kvnet/v1/members');
   const { name } = members.findLast((m) => !m.leader); // the tests write to the first

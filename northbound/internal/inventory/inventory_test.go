@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -16,7 +17,10 @@ var ip = netip.MustParseAddr
 
 func network(id string, segment int, cidr string) *model.Network {
 	first := netip.MustParsePrefix(cidr).Addr().Next()
-	return &model.Network{ID: id, Name: id, Type: model.NetworkVXLAN, SegmentID: fmt.Sprint(segment), MTU: 1400, CIDR: cidr, GatewayIP: first}
+	return &model.Network{
+		ID: id, Name: id, Type: model.NetworkVXLAN, SegmentID: fmt.Sprint(segment), MTU: 1400, CIDR: cidr,
+		GatewayIP: first, IPPool: model.IPPool{Start: first.Next(), End: first.Next()},
+	}
 }
 
 func port(number int, namespace, vm, network, address string) *model.Port {
@@ -98,6 +102,17 @@ func TestSearchReturnsTheBestMatchesFirst(t *testing.T) {
 		}
 		if strings.Join(names, " ") != c.want || got.Total != c.total {
 			t.Errorf("%+v: %v of %d, want %s of %d", c.query, names, got.Total, c.want, c.total)
+		}
+	}
+}
+
+func TestNamesAreSortedWithNumbersByValue(t *testing.T) {
+	sorted := []string{"", "1", "a", "vm", "vm-2", "vm-2-9", "vm-2-10", "vm-10", "vm-a"}
+	for i, a := range sorted {
+		for j, b := range sorted {
+			if got := compareNames(a, b); got != cmp.Compare(i, j) {
+				t.Errorf("compareNames(%q, %q) = %d", a, b, got)
+			}
 		}
 	}
 }

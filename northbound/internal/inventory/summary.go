@@ -44,10 +44,32 @@ func worstFirst(a, b entry) int {
 }
 
 func byName(a, b entry) int {
-	if c := strings.Compare(a.name, b.name); c != 0 {
+	if c := compareNames(a.name, b.name); c != 0 {
 		return c
 	}
 	return strings.Compare(a.object.Key(), b.object.Key())
+}
+
+// compareNames compares runs of digits by their length first, so that vm-2 comes before vm-10.
+func compareNames(a, b string) int {
+	for a != "" && b != "" {
+		m, n := leadingDigits(a), leadingDigits(b)
+		if m == 0 || n == 0 {
+			m, n = 1, 1
+		}
+		if c := cmp.Or(cmp.Compare(m, n), strings.Compare(a[:m], b[:n])); c != 0 {
+			return c
+		}
+		a, b = a[m:], b[n:]
+	}
+	return cmp.Compare(len(a), len(b))
+}
+
+func leadingDigits(s string) (n int) {
+	for n < len(s) && '0' <= s[n] && s[n] <= '9' {
+		n++
+	}
+	return n
 }
 
 func (e entry) summary(db state.Snapshot) api.ObjectSummary {

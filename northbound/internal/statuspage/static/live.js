@@ -9,6 +9,8 @@ const retryDelay = 2_000;
 const restFactor = 4;
 const shortestRest = 500;
 const longestRest = 60_000;
+/** Changes come in bursts, and the leader may learn of one a moment after this server. */
+const settleTime = 150;
 
 const changes = new EventTarget();
 let version = 0;
@@ -119,6 +121,7 @@ export function live(signal, load, render, { period = 10_000, loading = 'Loading
       content.removeAttribute('aria-busy');
       await wait(signal, Math.min(rest, longestRest));
       if (version === loadedVersion) await wait(signal, next, changes, 'change');
+      await wait(signal, settleTime);
       await untilVisible(signal);
     }
   })();

@@ -7,6 +7,8 @@ import { live } from './live.js';
 
 /** In pixels. page.css sets the same line height. */
 const box = { width: 204, padding: 14, line: 18 };
+const turnHeight = 24;
+const fewVertices = 16;
 const mostRouters = 1000;
 
 export function topologyView({ parameters }, signal) {
@@ -92,17 +94,22 @@ function curve(from, to, bends) {
   points.push({ x: to.x - to.width / 2, y: to.y });
   return points.map(({ x, y }, i) => {
     if (i === 0) return `M${x},${y}`;
-    const middle = (points[i - 1].x + x) / 2;
-    return `C${middle},${points[i - 1].y} ${middle},${y} ${x},${y}`;
+    const start = points[i - 1];
+    const middle = (start.x + x) / 2;
+    // The turns have a limited height, so the long lines of one box share a vertical trunk.
+    const turn = Math.sign(y - start.y) * Math.min(turnHeight, Math.abs(y - start.y) / 2);
+    return `Q${middle},${start.y} ${middle},${start.y + turn}V${y - turn}Q${middle},${y} ${x},${y}`;
   }).join('');
 }
 
 function draw({ vertices, edges: allEdges }) {
   // A member is in the network of its load balancer, so a line from the network would add only clutter.
   const members = new Set(allEdges.filter((e) => e.member).map((e) => e.to));
-  const edges = allEdges.filter((e) => e.member || !members.has(e.to));
+  const edges = allEdges.filter((e) => e.member || !members.has(e.to)).sort((a, b) => a.to - b.to);
   const boxes = vertices.map((v) => (v.object ? objectBox(v) : omittedBox(v.omitted)));
-  const graph = new Graph().setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 48, marginx: 20, marginy: 20 });
+  // In a tall graph, a router centred on its networks would be below the first screen.
+  const align = vertices.length > fewVertices ? 'UL' : undefined;
+  const graph = new Graph().setGraph({ rankdir: 'LR', align, nodesep: 10, edgesep: 8, ranksep: 48, marginx: 20, marginy: 20 });
   boxes.forEach((element, i) => graph.setNode(String(i), { width: box.width, height: box.padding + box.line * element.children.length }));
   for (const { from, to } of edges) graph.setEdge(String(from), String(to), {});
   // The graph is nearly a tree. Reordering would save few crossings, and lose the order by name.
