@@ -248,7 +248,7 @@ test-api: build ## Check REST against its OpenAPI descriptions
 	integration/api/.venv/bin/pip install --quiet --requirement integration/api/requirements.txt
 	$(LIVE) integration/api/run
 
-# Runs a command beside three servers and real switches.
+# Runs a command beside servers and real switches.
 UILAB := $(GO) run ./integration/ui/lab -binary bin/kvnet
 
 .PHONY: browser
@@ -260,6 +260,7 @@ browser: root deps build
 test-ui: browser ## Use Swagger UI and the status page in Chromium (PICTURES=dir)
 	$(LIVE) node --test integration/ui/page.test.mjs
 	$(UILAB) node --test integration/ui/status.test.mjs
+	$(UILAB) -servers 1 node --test integration/ui/large.test.mjs
 
 .PHONY: picture
 picture: browser ## Retake the README's picture of the status page

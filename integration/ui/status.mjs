@@ -1,6 +1,11 @@
 // Opens the status page in Chromium, and records what no user should meet.
+import assert from 'node:assert/strict';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { chromium } from 'playwright-core';
 import { patience } from './lab.mjs';
+
+export const pictures = process.env.PICTURES || join(tmpdir(), `kvnet-ui-${crypto.randomUUID()}`);
 
 export const launch = () => chromium.launch({
   executablePath: process.env.CHROMIUM || '/usr/bin/chromium',
@@ -52,6 +57,16 @@ export class StatusPage {
   /** Waits until a text is visible in the view. */
   sees(text, within = this.page.locator('main')) {
     return within.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  /** Saves pictures of the view, dark and light. */
+  async picture(name) {
+    await this.loaded();
+    for (const colorScheme of ['dark', 'light']) {
+      await this.page.emulateMedia({ colorScheme });
+      await this.page.screenshot({ path: join(pictures, `${name}-${colorScheme}.png`), fullPage: true });
+    }
+    assert.ok(await this.page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`);
   }
 
   /** Waits until every part of the view has loaded. */

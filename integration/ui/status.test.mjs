@@ -1,18 +1,13 @@
 // Uses the status page in Chromium, as a viewer, against three servers and real switches. The tests
 // build on each other. They save a picture of every view, light and dark, in PICTURES.
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { act, create, createBulk, createShop, eventually, group, labURL, network, nodesComplete, read, remove, replace, router } from './lab.mjs';
-import { launch, StatusPage } from './status.mjs';
+import { act, create, createShop, eventually, group, labURL, network, nodesComplete, read, remove, replace, router } from './lab.mjs';
+import { launch, pictures, StatusPage } from './status.mjs';
 
-const pictures = process.env.PICTURES || mkdtempSync(join(tmpdir(), 'kvnet-ui-'));
 let browser, status, page;
 
 before(async () => {
-  mkdirSync(pictures, { recursive: true });
   browser = await launch();
   status = await StatusPage.open(browser, labURL);
   page = status.page;
@@ -25,15 +20,6 @@ after(async () => {
   console.log(`Pictures of the status page are in ${pictures}`);
 });
 
-async function picture(name, of = status) {
-  await of.loaded();
-  for (const colorScheme of ['dark', 'light']) {
-    await of.page.emulateMedia({ colorScheme });
-    await of.page.screenshot({ path: join(pictures, `${name}-${colorScheme}.png`), fullPage: true });
-  }
-  assert.ok(await of.page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`);
-}
-
 const row = (card, name) => status.region(card).getByRole('row').filter({ has: page.getByRole('cell', { name, exact: true }) });
 const vertex = (name) => page.locator('.vertex').filter({ has: page.getByText(name, { exact: true }) });
 const heading = (name) => page.getByRole('heading', { name, exact: true }).waitFor();
@@ -42,7 +28,7 @@ const showsTexts = (locator, want) => eventually(async () => assert.deepEqual(aw
 test('a wrong password is refused, and a viewer gets in', async () => {
   await status.signIn('wrong');
   await status.sees('the name or the password is wrong', page.getByRole('alert'));
-  await picture('sign-in');
+  await status.picture('sign-in');
   await status.signIn();
   await status.sees('Live', page.locator('header'));
   assert.equal(await page.evaluate(() => sessionStorage.length + localStorage.length + document.cookie.length), 0, 'the password was stored');
@@ -55,7 +41,7 @@ test('every view says that nothing is stored', async () => {
   ]) {
     await status.go(hash);
     await status.sees(text);
-    await picture(`empty-${name}`);
+    await status.picture(`empty-${name}`);
   }
 });
 
@@ -67,7 +53,7 @@ test('the overview follows the cluster as it is set up', async () => {
   await status.sees('shop/edge', status.region('Gateways'));
   await page.getByRole('link', { name: 'Floating IPs 2' }).waitFor();
   await status.sees('No problems', status.region('Findings'));
-  await picture('overview');
+  await status.picture('overview');
 });
 
 test('the topology leads from the external network to the VMs', async () => {
@@ -81,7 +67,7 @@ test('the topology leads from the external network to the VMs', async () => {
     });
   }
   await page.locator('path.member.UP').nth(2).waitFor({ state: 'attached' });
-  await picture('topology');
+  await status.picture('topology');
   await vertex('shop/back').click();
   await heading('shop/back');
 });
@@ -93,14 +79,14 @@ test('search finds a VM by name, address and MAC, with the keyboard alone', asyn
     await page.keyboard.press('Enter');
     await heading(`Results for “${text}”`);
     await status.sees('web-2');
-    if (text === '10.1.0.12') await picture('search');
+    if (text === '10.1.0.12') await status.picture('search');
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
     await heading('web-2');
     assert.equal(new URL(page.url()).hash, '#/port/fa:16:3e:00:01:12');
   }
   await status.go('#/search');
-  await picture('objects');
+  await status.picture('objects');
 });
 
 test('the page of an object says what describe says', async () => {
@@ -113,7 +99,7 @@ test('the page of an object says what describe says', async () => {
       assert.deepEqual(await status.region('Written by REST').locator(':scope > dl > dt').allTextContents(), Object.keys(story.object));
     });
     if (kind === 'port') await status.region('Rules').locator('summary').nth(1).click();
-    await picture(`object-${kind}`);
+    await status.picture(`object-${kind}`);
   }
 });
 
@@ -128,7 +114,7 @@ test('a trace finds a missing rule, and passes once it is added', async () => {
   await status.sees('no rule of security group shop/db lets TCP 5432 in', page.locator('.hop.problem'));
   await showsTexts(page.locator('.hop strong'), ['VM web-1', 'w1', 'w2']);
   await showsTexts(page.locator('.hop.problem strong'), ['w2']);
-  await picture('trace-dropped');
+  await status.picture('trace-dropped');
 
   await replace('security-group', 'shop/db', group('shop/db', 22, 5432));
   await heading('The rules let the packet and its reply pass');
@@ -136,7 +122,7 @@ test('a trace finds a missing rule, and passes once it is added', async () => {
 
   await status.go('#/trace?from=outside&to=shop/www&tcp=80');
   await status.sees('VXLAN tunnel 100', page.locator('.arrow'));
-  await picture('trace');
+  await status.picture('trace');
   await status.go('#/trace?from=nobody&to=db-1');
   await status.sees('"nobody" is not a VM');
 });
@@ -156,9 +142,9 @@ test('a gateway dies, and the page shows it without a reload', async () => {
     assert.equal(await page.locator('.finding').first().textContent(), `problem${first.subject}: ${first.found}What to do: ${first.cure}`);
   });
   await status.region('Findings').getByRole('link', { name: `node ${gateway}` }).first().waitFor();
-  await picture('overview-gateway-dead');
+  await status.picture('overview-gateway-dead');
   await page.setViewportSize({ width: 420, height: 800 });
-  await picture('overview-narrow');
+  await status.picture('overview-narrow');
   await page.setViewportSize({ width: 1366, height: 768 });
 
   await act(`${gateway}/start`);
@@ -177,7 +163,7 @@ test('a name with HTML in it stays text in every view', async () => {
     ['trace', `#/trace?from=${id}&to=10.1.0.11`], ['topology', `#/topology?router=${id}`]]) {
     await status.go(hash);
     await status.sees(name, page.locator('.live .card'));
-    await picture(`html-${view}`);
+    await status.picture(`html-${view}`);
     assert.equal(await page.locator('main :is(img, b)').count(), 0, `${view} has parsed the name`);
   }
   await page.locator('.vertex.router').click();
@@ -196,7 +182,7 @@ test('an update keeps the keyboard focus, and the theme can be chosen', async ()
   await vertex('db-2').focus();
   await create('port', { vmName: 'db-3', networkId: 'shop/back', macAddress: 'fa:16:3e:00:02:13', ipAddress: '10.2.0.13' });
   await status.sees('the port has no security group', vertex('db-3'));
-  await picture('topology-warning');
+  await status.picture('topology-warning');
   await page.keyboard.press('Enter');
   await heading('db-2');
   await remove('port', 'fa:16:3e:00:02:13');
@@ -239,7 +225,7 @@ test('a follower behind a proxy serves the page, which says when it is disconnec
   await status.go('#/');
   await act(`${name}/kill`);
   await follower.sees('Disconnected from the server', follower.page.getByRole('alert'));
-  await picture('disconnected', follower);
+  await follower.picture('disconnected');
   await status.sees('failed', row('Servers', name));
   await create('floating-ip', { id: 'shop/spare', routerName: 'shop/edge', networkName: 'outside', floatingIp: '172.16.0.152' });
   await act(`${name}/start`);
@@ -250,27 +236,4 @@ test('a follower behind a proxy serves the page, which says when it is disconnec
   await follower.page.reload();
   await follower.page.getByLabel('User').waitFor();
   assert.deepEqual(follower.faults, []);
-});
-
-test('with 10,000 ports every view stays small', { skip: Boolean(process.env.SHORT) }, async (t) => {
-  await status.go('#/trace');
-  await createBulk();
-  for (const [name, hash, text] of [
-    ['objects', '#/search?kind=port', '1–50 of 10,006'], ['search', '#/search?q=10.100.39.25', 'vm-39-25'],
-    ['topology-router', '#/topology?router=bulk/edge', '28 more networks'], ['topology-network', '#/topology?network=bulk/net-7', '240 more VM ports'],
-    ['network', '#/network/bulk/net-7', 'and 230 more'], ['router', '#/router/bulk/edge', 'conntrack zone'],
-    ['trace', '#/trace?from=vm-0-10&to=vm-1-20&tcp=22', 'VM vm-0-10'], ['overview', '#/', 'These are the findings'],
-  ]) {
-    const began = Date.now();
-    await status.go(hash);
-    await status.sees(text);
-    const elements = await page.locator('main *').count();
-    t.diagnostic(`${name}: ${Date.now() - began} ms, ${elements} elements`);
-    assert.ok(elements < 2000, `${name} has ${elements} elements`);
-    await picture(`large-${name}`);
-  }
-  await status.go('#/topology?network=bulk/net-7');
-  await page.getByRole('link', { name: '240 more VM ports' }).click();
-  await page.getByRole('link', { name: 'Next' }).click();
-  await status.sees('51–100 of 250');
 });

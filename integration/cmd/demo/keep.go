@@ -51,7 +51,7 @@ func (d *demo) keepRunning(ctx context.Context, listener net.Listener) error {
 	defer stop()
 	d.Say("The lab keeps running until you press Ctrl-C", fmt.Sprintf(`
    Status page:  http://%[1]s/ui/   (user guest, password guest)
-   Commands:     KVNET_URL=http://%[1]s bin/kvnet get ports
+   Commands:     KVNET_URL=http://%[1]s KVNET_PASSWORD=rocks bin/kvnet get ports
 
 The switch of gw1 is still dead, so the overview has problems to show.
 `, listener.Addr()))

@@ -1,4 +1,4 @@
-// Command lab runs a command beside three kvnet servers with an empty store, and hosts with real
+// Command lab runs a command beside kvnet servers with an empty store, and hosts with real
 // switches, all in network namespaces of their own. KVNET_LAB_URL is the address of the routes in
 // routes.go, through which the command reaches the servers and changes the lab.
 package main
@@ -22,24 +22,22 @@ import (
 	"kvnet/internal/testns"
 )
 
-const (
-	serverCount = 3
-	timeLimit   = 30 * time.Minute
-)
+const timeLimit = 30 * time.Minute
 
 func main() {
 	testns.Enter()
 	binary := flag.String("binary", "bin/kvnet", "the kvnet `program`")
+	serverCount := flag.Int("servers", 3, "the number of servers")
 	flag.Parse()
-	if err := run(*binary, flag.Args()); err != nil {
+	if err := run(*binary, *serverCount, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(binary string, command []string) (err error) {
-	if len(command) == 0 {
-		return errors.New("usage: lab [-binary FILE] COMMAND [ARGUMENT]…")
+func run(binary string, serverCount int, command []string) (err error) {
+	if len(command) == 0 || serverCount < 1 {
+		return errors.New("usage: lab [-binary FILE] [-servers N] COMMAND [ARGUMENT]…")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
