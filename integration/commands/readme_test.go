@@ -34,8 +34,9 @@ func TestTheFirstNetworkOfTheREADMEWorks(t *testing.T) {
 	t.Cleanup(func() { must(s.Stop()) })
 	must(s.Start(ctx))
 
-	// The script has names of namespaces of its own, and repeats what a person would.
-	script := fmt.Sprintf(`mount -t tmpfs none /run/netns
+	// The script has a /run of its own, with the lab's switch, and repeats what a person would.
+	script := fmt.Sprintf(`mount -t tmpfs none /run
+ln -s "$OVS_RUNDIR" /run/openvswitch
 again() { for try in $(seq 30); do "$@" && return; sleep 1; done; false; }
 kvnet() { GORACE=atexit_sleep_ms=0 again %q "$@"; }
 ip() { again command ip "$@"; }
@@ -46,7 +47,7 @@ ip() { again command ip "$@"; }
 	cmd := n.NS.Command(ctx, "bash", "-euc", script)
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "OVS_RUNDIR="+n.Dir)
 	out, err := cmd.CombinedOutput()
-	if shown := regexp.MustCompile("=> dropped .*").Find(readme); err != nil || shown == nil || !strings.Contains(string(out), string(shown)) {
-		t.Errorf("%v, want %q in\n%s", err, shown, out)
+	if shown := regexp.MustCompile("=> dropped .*").Find(readme); err != nil || shown == nil || !strings.Contains(string(out), string(shown)) || !strings.Contains(string(out), "hello from vm2") {
+		t.Errorf("%v, want vm2's greeting and %q in\n%s", err, shown, out)
 	}
 }
