@@ -4,5 +4,5 @@ description: Networks, routers, floating IPs, load balancers and security groups
 type: application
 version: 0.1.0
 # Agents authenticate with the node name in their tokens, and the chart has a ValidatingAdmissionPolicy.
-kubeVersion: ">=1.30.0-0"
+kubeVersion: ">=1.31.0-0"
 keywords: [kubevirt, networking, openvswitch]

@@ -21,10 +21,10 @@ import (
 const soon = 10 * time.Second
 
 func startCluster(t *testing.T, ctx context.Context, servers int) *Cluster {
-	return startClusterWith(t, ctx, Config{Servers: servers})
+	return startClusterWith(ctx, t, Config{Servers: servers})
 }
 
-func startClusterWith(t *testing.T, ctx context.Context, c Config) *Cluster {
+func startClusterWith(ctx context.Context, t *testing.T, c Config) *Cluster {
 	if !*apiserver {
 		t.Skip("make test-kubernetes runs this")
 	}

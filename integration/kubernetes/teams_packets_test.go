@@ -21,7 +21,7 @@ type runningTeam struct {
 	snat, floating, service netip.Addr
 }
 
-func (k *Cluster) startTeam(t *testing.T, ctx context.Context, namespace string) (r runningTeam) {
+func (k *Cluster) startTeam(ctx context.Context, t *testing.T, namespace string) (r runningTeam) {
 	k.must(t, ctx, fmt.Sprintf("kubectl create namespace %s; cd ../../deploy/examples; kubectl -n %[1]s apply -f team.yaml -f team-vms.yaml\n"+
 		"kubectl -n %[1]s wait --timeout=2m --for=condition=Ready knet/app knet/db krouter/edge", namespace))
 	start := func(name, worker string) (*netns.NS, netip.Addr) {
@@ -58,9 +58,9 @@ func (k *Cluster) startTeam(t *testing.T, ctx context.Context, namespace string)
 
 func TestTheKindsOfTeamsCarryPackets(t *testing.T) {
 	ctx := harness.Context(t, 10*time.Minute)
-	k := startClusterWith(t, ctx, Config{Servers: 1, Teams: true})
+	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
 	k.must(t, ctx, "kubectl apply -f ../../deploy/examples/provider-network.yaml")
-	blue, red, outside := k.startTeam(t, ctx, "blue"), k.startTeam(t, ctx, "red"), k.Host(lab.External).NS
+	blue, red, outside := k.startTeam(ctx, t, "blue"), k.startTeam(ctx, t, "red"), k.Host(lab.External).NS
 	ask := func(from *netns.NS, to netip.Addr, port uint16) (netip.Addr, error) {
 		once, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()

@@ -96,7 +96,7 @@ func TestTheNextLeaderGoesOnWithTheBootstrapOfTenNodes(t *testing.T) {
 			return err
 		})
 		node := b.Node(name)
-		wantNoTunnels(t, ctx, node)
+		wantNoTunnels(ctx, t, node)
 		for _, bridge := range []string{lab.BrInt, lab.BrTun} {
 			if c, err := node.Get(ctx, "bridge", bridge, "controller"); err != nil || strings.Count(c, ",") != 2 {
 				t.Errorf("%s: %s has the controllers %s (%v), want one for each of three servers", name, bridge, c, err)

@@ -45,7 +45,7 @@ func wantPatch(t *testing.T, ctx context.Context, n *lab.Node, port, peer string
 }
 
 // wantNoTunnels checks that a node without tunnel networks leaves the UDP ports to others.
-func wantNoTunnels(t *testing.T, ctx context.Context, n *lab.Node) {
+func wantNoTunnels(ctx context.Context, t *testing.T, n *lab.Node) {
 	t.Helper()
 	if ports, err := n.Shell(ctx, "ovs-vsctl list-ports br-tun"); err != nil || strings.TrimSpace(ports) != "tun-to-int" {
 		t.Errorf("%s: br-tun has the ports %q (%v)", n.Name, ports, err)
@@ -61,7 +61,7 @@ func TestBOOT1AWorkerGetsItsBridges(t *testing.T) {
 	w := b.Node("w1")
 	wantControlled(t, ctx, w, lab.BrInt)
 	wantControlled(t, ctx, w, lab.BrTun)
-	wantNoTunnels(t, ctx, w)
+	wantNoTunnels(ctx, t, w)
 	wantColumn(t, ctx, w, "bridge", lab.BrFlt, "controller", "[]")
 	wantColumn(t, ctx, w, "bridge", lab.BrFlt, "fail_mode", "[]")
 	wantColumn(t, ctx, w, "interface", lab.IntfFlat, "link_state", "up")
@@ -77,7 +77,7 @@ func TestBOOT2AGatewayGetsItsBridgesAndNeedsItsInterfaces(t *testing.T) {
 	for _, bridge := range []string{lab.BrInt, lab.BrTun, lab.BrFlt, lab.BrExternal} {
 		wantControlled(t, ctx, gw, bridge)
 	}
-	wantNoTunnels(t, ctx, gw)
+	wantNoTunnels(ctx, t, gw)
 	wantPatch(t, ctx, gw, "int-to-tun", "tun-to-int")
 	wantPatch(t, ctx, gw, "int-to-external", "external-to-int")
 
@@ -154,7 +154,7 @@ func TestABootstrapSurvivesTheDeathOfTheLeader(t *testing.T) {
 		node := b.Node(n.Hostname)
 		wantControlled(t, ctx, node, lab.BrInt)
 		wantControlled(t, ctx, node, lab.BrTun)
-		wantNoTunnels(t, ctx, node)
+		wantNoTunnels(ctx, t, node)
 		for _, bridge := range []string{lab.BrInt, lab.BrTun} {
 			if c, err := node.Get(ctx, "bridge", bridge, "controller"); err != nil || strings.Contains(c, ",") {
 				t.Errorf("%s: %s has the controllers %s, %v", node.Name, bridge, c, err)

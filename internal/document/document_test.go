@@ -117,7 +117,7 @@ func TestLimits(t *testing.T) {
 
 func TestNumbersAreWholeAndDecimal(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]int64{"1450": 1450, "06640": 6640, "+5": 5, "-1": -1, "1450.0": 1450, "1e3": 1000, " 7 ": 7} {
+	for text, want := range map[string]int64{"1450": 1450, "06640": 6640, "+5": 5, "-1": -1, "1450.0": 1450, "1e3": 1000, "  7\t": 7} {
 		if got, ok := document.Int(text); !ok || got != want {
 			t.Errorf("%q: %d, %t", text, got, ok)
 		}

@@ -11,7 +11,7 @@ func TestOnlyACloseNameIsSuggested(t *testing.T) {
 	t.Parallel()
 	known := slices.Values([]string{"gatewayIp", "id", "mtu", "name", "protocol", "rest-listen"})
 	for word, want := range map[string]string{
-		"gatewayIP": "gatewayIp", "gateway_ip": "gatewayIp", "gateway": "gatewayIp", "protocoll": "protocol", "nmae": "name",
+		"gatewayIP": "gatewayIp", "gateway_ip": "gatewayIp", "gateway": "gatewayIp", "protocoll": "protocol", "naem": "name",
 		"rest_listen": "rest-listen", "ID": "id", "ip": "", "colour": "", "": "",
 	} {
 		if want != "" {

@@ -138,7 +138,7 @@ func allocationsLast(changes []change) []change {
 			named[c.addresses.network] = true
 		}
 	}
-	out := append(last, first...)
+	out := slices.Concat(last, first)
 	slices.Reverse(out)
 	return out
 }
