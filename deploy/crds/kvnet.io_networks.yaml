@@ -67,7 +67,7 @@ spec:
                   description: Whether DHCP announces the gateway as the default route. Defaults to true.
                   type: boolean
                 dnsServers:
-                  description: The DNS servers that DHCP announces. At most 8.
+                  description: The DNS servers that DHCP announces. At most 8. The default is 8.8.8.8 and 8.8.4.4.
                   items:
                     format: ipv4
                     maxLength: 15

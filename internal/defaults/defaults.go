@@ -26,13 +26,24 @@ const vxlanOverhead = 50
 // FittingTunnelMTU returns TunnelMTU, or less if an agent reports a smaller MTU between the nodes. It is
 // never more, because a node that joins later may not have jumbo frames.
 func FittingTunnelMTU(db state.View) int32 {
-	mtu := PhysicalMTU
+	if limit, known := MaxTunnelMTU(db); known {
+		return min(limit, TunnelMTU)
+	}
+	return TunnelMTU
+}
+
+// MaxTunnelMTU returns the largest MTU that fits between all nodes whose agent reports theirs.
+func MaxTunnelMTU(db state.View) (limit int32, known bool) {
 	for n := range db.Nodes() {
-		if h := db.Host(n.Hostname); h != nil {
-			mtu = min(mtu, cmp.Or(h.Agent.MTU(h.Agent.DataInterface), mtu))
+		h := db.Host(n.Hostname)
+		if h == nil {
+			continue
+		}
+		if mtu := int32(h.Agent.MTU(h.Agent.DataInterface)); mtu > 0 && (!known || mtu-vxlanOverhead < limit) {
+			limit, known = mtu-vxlanOverhead, true
 		}
 	}
-	return int32(mtu - vxlanOverhead)
+	return limit, known
 }
 
 // Subnet describes the addresses of a network. Only CIDR is required.

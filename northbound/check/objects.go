@@ -29,7 +29,8 @@ func (c *checker) objects() {
 		}
 	}
 	for lb := range c.DB.LoadBalancers() {
-		if lb.HealthCheck == nil && len(lb.Members) > 0 {
+		// A Service has no health check: its members follow the readiness of their VMs.
+		if lb.HealthCheck == nil && len(lb.Members) > 0 && !strings.HasPrefix(lb.Origin.Kind, "Service") {
 			c.add(skipped, "member", "loadbalancer "+lb.Name, "it has no healthCheck, so a dead member goes unnoticed and still gets connections",
 				"give it a healthCheck, or try each member with kvnet trace --live")
 		}

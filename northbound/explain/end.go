@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -70,6 +71,9 @@ func (f *fabric) whyNotRouted(l leg) string {
 	if lb := f.balancer(p); lb != nil {
 		if r := l.path.Last().Rule; r != nil && r.Priority == flow.PriorityLB {
 			return fmt.Sprintf("load balancer %s has no member that can be reached", lb.Name)
+		}
+		if len(lb.SourceRanges) > 0 && !slices.ContainsFunc(lb.SourceRanges, func(r netip.Prefix) bool { return r.Contains(p.Src) }) {
+			return fmt.Sprintf("%s is in none of the sourceRanges of load balancer %s", p.Src, lb.Name)
 		}
 		if l.path.Last().Table == flow.TableGwDrop {
 			return fmt.Sprintf("load balancer %s has no rule for %s", lb.Name, p.Service())

@@ -165,7 +165,7 @@ func onePort(field, name string, ports []*model.Port) (*model.Port, error) {
 			}
 			choices = append(choices, choice)
 		}
-		return nil, invalid("%s: %q means %d ports; name one by its MAC: %s", field, model.Shown(name), len(ports), strings.Join(choices, ", "))
+		return nil, invalid("%s: %q means %d ports; name one by its MAC or as namespace/name: %s", field, model.Shown(name), len(ports), strings.Join(choices, ", "))
 	}
 	if !ports[0].IP.Is4() {
 		return nil, invalid("%s: port %s of %s has no IPv4 address", field, ports[0].MAC, vmName(ports[0]))

@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/southbound/flow"
 )
 
 // routedSite is a site whose VM b is in a second tunnel network m, and whose router has SNAT.
@@ -59,6 +60,12 @@ func TestTraceFollowsARouter(t *testing.T) {
 			s.add(r, st, &model.Node{Hostname: "gw2", Type: model.NodeGateway, DataIP: ip(192, 0, 2, 9), IntegrationBridge: device(0xa9), TunnelBridge: device(0xb9), GatewayBridgeName: new("wan")})
 			floating(s, "s")
 		}, "a", "f", true, "goes by physical network wan to br-int of gw2"},
+		{"outside the source ranges", func(s *site) {
+			s.add(&model.LoadBalancer{Name: "lb", NetworkID: "m", VIP: ip(10, 0, 2, 100), Members: []netip.Addr{s.b.IP},
+				Rules:        []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))}},
+				SourceRanges: []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")}},
+				&model.LoadBalancerStatus{Name: "lb", Life: 1, GroupID: flow.GroupIDMin})
+		}, "a", "10.0.2.100", false, "10.0.1.11 is in none of the sourceRanges of load balancer lb"},
 		{"route through a VM", via(ip(10, 0, 2, 12)), "a", "192.168.1.5", true, "to VM b by the static route to 192.168.1.0/24 via 10.0.2.12"},
 		{"from behind a VM", via(ip(10, 0, 2, 12)), "192.168.1.5", "a", true, "interface tap-b is bound to VM b"},
 		{"from behind a VM to the outside", via(ip(10, 0, 2, 12)), "192.168.1.5", "203.0.113.5", true, "changes the source to 172.16.0.100"},

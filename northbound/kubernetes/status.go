@@ -103,7 +103,9 @@ func ready(db state.Snapshot, o model.Object, lacks []Lack) (reason, message str
 	for _, l := range lacks {
 		switch {
 		case l.Part == "":
-			whole = append(whole, l.For)
+			if !slices.Contains(whole, l.For) { // several handlers may wait for one thing
+				whole = append(whole, l.For)
+			}
 		case l.Kind == model.KindLoadBalancer: // a VM that isn't running is no fault of its router
 			parts = append(parts, fmt.Sprintf("member %s waits for %s", l.Part, l.For))
 		}

@@ -72,6 +72,18 @@ func TestAFloatingIPKeepsItsAddressWithoutVMAndRouter(t *testing.T) {
 	}
 }
 
+func TestASecondFloatingIPWaitsForTheFirstWhateverItsName(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	vm, vip := l.port("blue", "web-1").IP, l.db.Snapshot().LoadBalancer("blue/web").VIP
+	l.apply("blue", teamYAML(team.KindFloatingIP, "a", "{vm: web-1}"), teamYAML(team.KindFloatingIP, "b", fmt.Sprintf("{network: app, address: %s}", vip)))
+	l.wantStatus(team.KindFloatingIP, "blue/a", "Conflict", "blue/web-1", `"address":null`)
+	l.wantStatus(team.KindFloatingIP, "blue/b", "Conflict", "blue/web:service", `"address":null`)
+	wantEqual(t, "the first", l.db.Snapshot().FloatingIP("blue/web-1").FixedIP, vm.String())
+	l.delete(teamKinds[team.KindFloatingIP], "blue/web-1")
+	wantEqual(t, "the second, without the first", l.db.Snapshot().FloatingIP("blue/a").FixedIP, vm.String())
+}
+
 func TestAnEmptyPoolIsAConditionAndRecovers(t *testing.T) {
 	l := newTeamLab(t)
 	l.apply("", strings.Replace(example(t, "provider-network.yaml"), "113.199", "113.102", 1))
@@ -276,4 +288,6 @@ func TestANetworksMTUFitsTheNodesAndIsKept(t *testing.T) {
 	l.restart()
 	l.wantStatus(team.KindNetwork, "blue/a", `"mtu":1350`)
 	l.wantStatus(team.KindNetwork, "blue/b", `"mtu":1450`)
+	l.apply("blue", teamYAML(team.KindNetwork, "b", "{cidr: 10.2.0.0/24, mtu: 9000}"))
+	l.refused(l.events(), "mtu 9000 is more than the 8950")
 }

@@ -83,7 +83,7 @@ shared:
       <<: *pool
       description: The addresses that kvnet allocates. Defaults to all host addresses. A change takes no address away.
     dnsServers:
-      description: The DNS servers that DHCP announces. At most 8.
+      description: The DNS servers that DHCP announces. At most 8. The default is 8.8.8.8 and 8.8.4.4.
       type: array
       maxItems: 8
       items: *address

@@ -78,12 +78,34 @@ func (t Translator) AffectedByStored(c model.Change) []Ref {
 		if ref.Kind == KindSecurityGroup {
 			out = append(out, t.groupsNaming(ref.Namespace, func(r Rule) bool { return r.SecurityGroup == ref.Name })...)
 		}
+	case model.KindFloatingIP:
+		// Another one may wait for the address that this one has left.
+		if old, _ := c.Old.(*model.FloatingIP); old != nil && old.FixedIP.IsValid() {
+			if next, _ := c.New.(*model.FloatingIP); next == nil || next.FixedIP != old.FixedIP || next.RouterName != old.RouterName {
+				out = append(out, t.wantingTargetOf(ref.Namespace, old)...)
+			}
+		}
 	case model.KindLoadBalancer:
 		for _, o := range t.Cluster.List(KindFloatingIP, ref.Namespace) {
 			spec := specOf[*FloatingIPSpec](o)
 			if spec != nil && slices.ContainsFunc(model.Versions[*model.LoadBalancer](c), func(lb *model.LoadBalancer) bool { return lb.VIP == spec.Address }) {
 				out = append(out, o.Ref)
 			}
+		}
+	}
+	return out
+}
+
+// wantingTargetOf returns the objects of a namespace whose floating IP may lead where f does.
+func (t Translator) wantingTargetOf(namespace string, f *model.FloatingIP) (out []Ref) {
+	for _, o := range t.Cluster.List(KindFloatingIP, namespace) {
+		if spec := specOf[*FloatingIPSpec](o); spec != nil && (spec.Address == f.FixedIP || f.VMName != nil && spec.VM == *f.VMName) {
+			out = append(out, o.Ref)
+		}
+	}
+	for name := range t.DB.LoadBalancersByVIP(f.FixedIP) {
+		if ref, ok := RefOf(Key{model.KindLoadBalancer, name}); ok && ref.Namespace == namespace {
+			out = append(out, ref)
 		}
 	}
 	return out

@@ -77,8 +77,13 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 		old = &model.FloatingIP{}
 	}
 	next := &model.FloatingIP{ID: id, UseGatewayMAC: true}
+	var holder *model.FloatingIP
 	for _, x := range targets {
 		router := t.routerOf(namespace, x.network, old.RouterName)
+		if other := t.otherFloatingIP(id, router, x.address); other != nil {
+			holder = other
+			continue
+		}
 		current := router != nil && router.Name == old.RouterName && x.address == old.FixedIP
 		if t.mayKeep(namespace, externalOf(router)) && (next.RouterName == "" || current) {
 			next.RouterName, next.NetworkName, next.FixedIP, next.VMName = router.Name, externalOf(router), x.address, x.vm
@@ -86,7 +91,9 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 	}
 	mayKeep := t.mayKeep(namespace, old.NetworkName)
 	if next.RouterName == "" {
-		if len(targets) > 0 {
+		if holder != nil {
+			r.fail(ReasonConflict, "%s has the floating IP %s (%s) already, and can have only one", holder.FixedIP, holder.ID, holder.FloatingIP)
+		} else if len(targets) > 0 {
 			r.fail(ReasonWaiting, "waits for a Router with an external address to attach Network %s", targets[0].network)
 		}
 		if next.NetworkName = old.NetworkName; !mayKeep {
@@ -106,6 +113,19 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 		next.FloatingIP = requested
 	}
 	r.store(next)
+}
+
+// otherFloatingIP returns the floating IP other than id that leads to an address behind a router, or nil.
+func (t Translator) otherFloatingIP(id string, router *model.Router, address netip.Addr) *model.FloatingIP {
+	if router == nil {
+		return nil
+	}
+	for f := range t.DB.FloatingIPsByRouter(router.Name) {
+		if f.ID != id && f.FixedIP == address {
+			return f
+		}
+	}
+	return nil
 }
 
 // Detached returns a copy of a floating IP that keeps its address and leads nowhere.

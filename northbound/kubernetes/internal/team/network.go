@@ -29,6 +29,8 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		subnet := spec.subnet(old)
 		if subnet.MTU == 0 {
 			subnet.MTU = defaults.FittingTunnelMTU(t.DB)
+		} else if limit, known := defaults.MaxTunnelMTU(t.DB); known && subnet.MTU > limit {
+			r.warn("mtu %d is more than the %d that the network between the nodes carries: longer packets are lost", subnet.MTU, limit)
 		}
 		if n, err = defaults.TunnelNetwork(o.ID(), subnet); err == nil && old != nil {
 			n.SegmentID = old.SegmentID

@@ -131,7 +131,8 @@ func (s *ServiceSpec) balancer(r *Result, id string) *model.LoadBalancer {
 		lb.Rules = nil // no ranges would admit everybody
 	}
 	if len(lb.Rules) == 0 {
-		r.fail(ReasonInvalid, "no port can be served")
+		r.fail(ReasonInvalid, "%s", strings.Join(append([]string{"no port can be served"}, r.Warnings...), "; "))
+		r.Warnings = nil
 	}
 	if s.SessionAffinity == "ClientIP" {
 		seconds := cmp.Or(s.SessionAffinityConfig.ClientIP.TimeoutSeconds, defaultAffinity)
