@@ -178,7 +178,7 @@ func testCleanup(t *testing.T, c *testcluster.Cluster) {
 		ovs-vsctl get-manager
 		ovs-vsctl get-ssl
 		ovs-vsctl get Open_vSwitch . external_ids | grep kvnet || true
-		ovs-vsctl --bare --columns name find interface name=eth1
+		ovs-vsctl --bare --columns=name find interface name=eth1
 		nft list tables | grep kvnet || true
 		find /var/lib/kvnet /var/lib/openvswitch /opt/cni/bin -name '*kvnet*' 2>/dev/null || true`
 	if c.Node("cp1").Run(t, remains) == "" {

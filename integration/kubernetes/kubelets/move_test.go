@@ -40,7 +40,7 @@ func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 	c.Run(t, "kubectl -n kvnet get configmaps -o name | grep -vE '/(kvnet-ca|kube-root-ca.crt)$' | xargs kubectl -n kvnet delete")
 	for _, node := range c.Nodes {
 		testcluster.Eventually(t, node+" uses only TLS", func() error {
-			targets := c.Node(node).Run(t, "ovs-vsctl --bare --columns target list controller -- --bare --columns target list manager")
+			targets := c.Node(node).Run(t, "ovs-vsctl --bare --columns=target list controller; ovs-vsctl get-manager")
 			if strings.Contains(targets, "tcp:") || !strings.Contains(targets, "pssl:") {
 				return fmt.Errorf("its targets are:\n%s", targets)
 			}
