@@ -11,10 +11,15 @@
 {{- if lookup "apps/v1" "DaemonSet" .Release.Namespace "kvnet-cleanup" }}
 {{- fail "the DaemonSet kvnet-cleanup would remove what kvnet makes: uninstall it first" }}
 {{- end }}
-{{- if and .Release.IsInstall .Values.servers.nodes (lookup "v1" "Namespace" "" "kube-system") }}
-{{- range .Values.servers.nodes }}
+{{- /* A misspelt name would take the role, and with it the bridges, from the node that was meant. */}}
+{{- if lookup "v1" "Namespace" "" "kube-system" }}
+{{- range $value, $entries := dict "servers" (list .Values.servers) "gateways" .Values.gateways "uplinks" .Values.uplinks }}
+{{- range $entries }}
+{{- range .nodes }}
 {{- if not (lookup "v1" "Node" "" .) }}
-{{- fail (printf "servers.nodes: there is no node %s" .) }}
+{{- fail (printf "%s: there is no node %s" $value .) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -24,6 +24,10 @@ func TestOneServerGrowsToThree(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	for _, value := range []string{"gateways", "uplinks"} {
+		refused(t, c.Shell, helm+"--set-json '"+value+`=[{"nodes":["cp4"],"network":"outside","interface":"eth1"}]'`, value+": there is no node cp4")
+	}
+
 	c.Run(t, helm)
 	pods := strings.Fields(c.Run(t, "kubectl -n kvnet get pods -l app.kubernetes.io/name=kvnet -o name"))
 	if len(pods) != 3 {

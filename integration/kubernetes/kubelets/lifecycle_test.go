@@ -197,4 +197,8 @@ func testCleanup(t *testing.T, c *testcluster.Cluster) {
 	}
 	refused(t, c.Shell, "helm install kvnet deploy/chart -n kvnet", "kvnet-cleanup")
 	c.Run(t, "helm -n kvnet uninstall kvnet-cleanup --cascade foreground --wait --timeout 8m")
+	c.Run(t, "kubectl delete crd -l app.kubernetes.io/part-of=kvnet")
+	if left := c.Run(t, "kubectl get crd -o name | grep -vE '/(virtualmachine|network-attachment)' || true"); left != "" {
+		t.Errorf("CRDs are left:\n%s", left)
+	}
 }

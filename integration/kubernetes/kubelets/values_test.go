@@ -18,6 +18,8 @@ func TestBadValuesAreRefused(t *testing.T) {
 		"--set plaintext=nope": "/plaintext",
 		`--set-json 'gateways=[{"network":"outside","interface":"eth1"}]'`: "nodes",
 		`--set-json 'uplinks=[{"network":"lan"}]'`:                         "interface",
+		"--set servers.settings.log-levl=debug":                            "log-levl",
+		"--set agents.settings.guard=true":                                 "guard",
 		"--set servers.dataDir=/var":                                       "/servers/dataDir",
 		"--set servers.settings.plaintext=true":                            "servers.settings.plaintext",
 		"--set agents.settings.state-dir=/tmp":                             "agents.settings.state-dir",
