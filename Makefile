@@ -271,7 +271,7 @@ picture: browser ## Retake the README's picture of the status page
 .PHONY: kernel
 kernel: root deps build
 	@.ci/deps nft qemu-system-x86_64
-	$(GO) test -vet=off -c -o bin/ ./integration/packets ./integration/faults ./integration/connections ./integration/tenants
+	$(GO) test -vet=off -c -o bin/ ./integration/packets ./integration/faults ./integration/connections ./integration/tenants ./integration/agent
 
 ON_KERNEL ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
 
@@ -287,6 +287,10 @@ test-tenants-kernel: kernel ## Run the short cases of test-tenants
 .PHONY: test-router-kernel
 test-router-kernel: kernel ## Run the short cases of test-router
 	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.timeout 3h -test.run '^TestRouter' $(TESTFLAGS)
+
+.PHONY: test-agent-kernel
+test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack limits and cleanup
+	cd integration/agent && $(KERNEL) $(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup' $(TESTFLAGS)
 
 .PHONY: test-faults-kernel
 test-faults-kernel: kernel ## Run the gateway cases of test-faults

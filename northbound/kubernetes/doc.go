@@ -1,6 +1,6 @@
 // Package kubernetes watches Kubernetes and makes kvnet's objects from what it finds:
 // networks from NetworkAttachmentDefinitions, ports from virtual machines, nodes, and the
-// five kinds that ONOS has added to KubeVirt's.
+// five kinds that ONOS has added to KubeVirt's. internal/team translates the kinds of kvnet.io and Services.
 //
 // # What is wanted
 //
