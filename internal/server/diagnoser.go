@@ -37,7 +37,7 @@ func (d diagnoser) RulesOf(kind model.Kind, key string) (rest.FlowsReport, error
 	if err != nil {
 		return rest.FlowsReport{}, err
 	}
-	return flowsReport(l.engine, reconcile.Filter{Picks: all.OwnersOf(kind, key)}), nil
+	return flowsReport(l.engine, reconcile.Filter{Picks: all.OwnersOf(kind, key), WithoutRemovals: true}), nil
 }
 
 func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error) {

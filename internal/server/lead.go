@@ -71,9 +71,9 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	return runAll(ctx, parts)
 }
 
-// lacks lists what objects wait for.
+// lacks lists what objects wait for. Old rules on a lost switch do not keep an object from working.
 func lacks(e *reconcile.Engine) (out []kubernetes.Lack) {
-	for _, w := range e.Waiting(reconcile.Filter{}) {
+	for _, w := range e.Waiting(reconcile.Filter{WithoutRemovals: true}) {
 		if kind, key, part := all.ObjectOf(w.Owner); kind != "" {
 			out = append(out, kubernetes.Lack{Kind: kind, Key: key, Part: part, For: w.For})
 		}

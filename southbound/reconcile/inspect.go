@@ -55,6 +55,8 @@ type Filter struct {
 	Picks func(flow.Owner) bool
 	// Failed leaves out rules that are installed or pending.
 	Failed bool
+	// WithoutRemovals leaves out owners that wait for a lost switch only to remove rules from it.
+	WithoutRemovals bool
 }
 
 func (f Filter) state(s RuleState) bool { return !f.Failed || s == StateRefused || s == StateConflict }

@@ -141,6 +141,12 @@ func TestAnnouncementOfAMovedResponderDoesNotWaitForASilentSwitch(t *testing.T) 
 		if len(waiting) != 1 || waiting[0].For != "switch of:0000000000000001 to be heard again" {
 			t.Errorf("what waits is %v", waiting)
 		}
+		w.want("b", rule(t, 1, drop1))
+		until(t, "the new rule waits", func() bool { return len(w.engine.Waiting(Filter{})) == 2 })
+		if got := w.engine.Waiting(Filter{WithoutRemovals: true}); len(got) != 1 || got[0].Owner != "w/b" {
+			t.Errorf("without removals, what waits is %v", got)
+		}
+		w.want("b")
 		s1.Thaw()
 		w.db.SwitchChanged(1, func(sw *model.Switch) { sw.Silent = false })
 		holds(t, s1)

@@ -27,7 +27,7 @@ func (t *target) waitingToBeHeard(f Filter) (out []WaitingView) {
 		case !c.dirty && !c.inflight:
 		case w != nil && !c.missing && (!c.have || c.want != c.haveCookie):
 			add(w.owner)
-		case w == nil && c.have:
+		case w == nil && c.have && !f.WithoutRemovals:
 			add(c.haveOwner())
 		}
 	}, nil)
