@@ -193,10 +193,12 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	var takeover string
+	var oldRouter *model.Router
 	obj, rev, err := s.update(ctx, r.kind, o, func(next, old model.Object) error {
 		if p, ok := o.(*api.Port); ok {
 			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
 		}
+		oldRouter, _ = old.(*model.Router)
 		return cmp.Or(check(old), s.checkRoutes(next, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
@@ -205,6 +207,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
+	s.warnOfBalancers(c, oldRouter)
 	if takeover != "" {
 		warn(c, takeover)
 	}
@@ -223,6 +226,7 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
+	oldRouter, _ := s.db.Snapshot().Get(r.kind, key).(*model.Router)
 	rev, err := s.store.Delete(ctx, r.kind, key)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
@@ -233,6 +237,7 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
+	s.warnOfBalancers(c, oldRouter)
 	if r.kind == model.KindSecurityGroup {
 		s.warnOfMembers(c, key)
 	}

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/gin-gonic/gin"
@@ -67,6 +68,57 @@ func (s *Server) warnOfUsers(c *gin.Context, id string) {
 	if len(users) > 0 {
 		warn(c, fmt.Sprintf("still in the network, and without it now: %s", strings.Join(users, ", ")))
 	}
+}
+
+// warnOfOutsiders adds a Warning header if a written network's prefix lacks addresses that are in use in it.
+func (s *Server) warnOfOutsiders(c *gin.Context, n *model.Network) {
+	db, prefix := s.db.Snapshot(), n.Prefix()
+	if !prefix.IsValid() {
+		return
+	}
+	var users []string
+	for b := range db.LoadBalancersByNetwork(n.ID) {
+		if b.VIP.IsValid() && !prefix.Contains(b.VIP) {
+			users = append(users, fmt.Sprintf("load balancer %s (%s)", model.Shown(b.Name), b.VIP))
+		}
+	}
+	for p := range db.PortsByNetwork(n.ID) {
+		if p.IP.Is4() && !prefix.Contains(p.IP) {
+			users = append(users, fmt.Sprintf("VM %s (%s)", model.Shown(p.QualifiedVMName()), p.IP))
+		}
+	}
+	if len(users) > 0 {
+		warn(c, fmt.Sprintf("still in the network, but outside of its cidr %s: %s", prefix, firstOf(users)))
+	}
+}
+
+// warnOfBalancers adds a Warning header if a router was deleted or changed, and load balancers in its former
+// networks are left without one. old may be nil.
+func (s *Server) warnOfBalancers(c *gin.Context, old *model.Router) {
+	if old == nil {
+		return
+	}
+	db := s.db.Snapshot()
+	var names []string
+	for _, id := range old.Internal {
+		if len(slices.Collect(db.RoutersByInternal(id))) == 0 {
+			for b := range db.LoadBalancersByNetwork(id) {
+				names = append(names, model.Shown(b.Name))
+			}
+		}
+	}
+	if len(names) > 0 {
+		warn(c, "these load balancers do not work until a router has their network again: "+firstOf(names))
+	}
+}
+
+// firstOf joins the first names in sorted order, and counts the rest.
+func firstOf(names []string) string {
+	slices.Sort(names)
+	if more := len(names) - maxWarnings; more > 0 {
+		names = append(names[:maxWarnings], fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(names, ", ")
 }
 
 // warnOfMembers adds a Warning header if ports go on naming a deleted security group.

@@ -88,6 +88,36 @@ func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
 	}
 }
 
+func TestAWriteThatBreaksOtherObjectsNamesThem(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	const network = `{"networkId":"n","name":"n","type":"FLAT","mtu":1500,"gatewayIp":"10.0.0.1","cidr":"10.0.0.0/24","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}}`
+	router := func(n, internal string) string {
+		return `{"name":"r` + n + `","mac":"fa:00:00:00:00:0` + n + `","internal":[` + internal + `]}`
+	}
+	l.must(201, "POST", networkingPath+"/network", network)
+	l.must(201, "POST", networkingPath+"/port", `{"vmName":"v","networkId":"n","macAddress":"02:00:00:00:00:01","ipAddress":"10.0.0.5"}`)
+	l.must(201, "POST", networkingPath+"/loadbalancer", `{"name":"lb","networkId":"n","vip":"10.0.0.8"}`)
+	l.must(201, "POST", networkingPath+"/router", router("1", `"n"`))
+	l.must(201, "POST", networkingPath+"/router", router("2", `"n"`))
+	for _, c := range []struct {
+		status                   int
+		method, path, body, want string
+	}{
+		{200, "PUT", "/network/n", strings.ReplaceAll(network, "10.0.0.", "10.9.0."), "outside of its cidr 10.9.0.0/24: VM v (10.0.0.5), load balancer lb (10.0.0.8)"},
+		{200, "PUT", "/network/n", network, ""},
+		{204, "DELETE", "/router/r2", "", ""},
+		{200, "PUT", "/router/r1", router("1", ""), "until a router has their network again: lb"},
+		{200, "PUT", "/router/r1", router("1", `"n"`), ""},
+		{204, "DELETE", "/router/r1", "", "until a router has their network again: lb"},
+	} {
+		got := strings.Join(l.must(c.status, c.method, networkingPath+c.path, c.body).header.Values("Warning"), "\n")
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s %s %s: Warning %q, want %q", c.method, c.path, c.body, got, c.want)
+		}
+	}
+}
+
 func TestDeletingANodeWithPluggedPortsIsSaidSo(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

@@ -118,6 +118,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 	}
 	s.settle(c, rev)
 	s.warnOf(c, stored)
+	s.warnOfOutsiders(c, stored.(*model.Network))
 	c.Header("Location", location(c.Request, networksPath, n.Key()))
 	empty(c, http.StatusCreated)
 	return nil
@@ -159,6 +160,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	}
 	s.settle(c, rev)
 	s.warnOf(c, stored)
+	s.warnOfOutsiders(c, stored.(*model.Network))
 	empty(c, http.StatusOK)
 	return nil
 }
