@@ -127,3 +127,26 @@ func TestOwnersThatWaitForALostSwitchAreOneFinding(t *testing.T) {
 		t.Errorf("the subject is %q", c.list[0].Subject)
 	}
 }
+
+func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
+	var objects []model.Object
+	var list []reconcile.WaitingView
+	for i := range 9 {
+		p := &model.Port{VMName: fmt.Sprint("vm", i), NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, byte(i)}}
+		cause := "place of port " + p.Key()
+		if i > 6 {
+			cause = "network n"
+		}
+		objects = append(objects, p)
+		for _, handler := range []string{"tenant", "switching"} {
+			list = append(list, reconcile.WaitingView{Owner: handlers.OwnerOf(handler, "port", p.Key()), For: cause})
+		}
+	}
+	c := checkerOf(t, objects...)
+	c.allWaiting(append(list, reconcile.WaitingView{Owner: "lb/web/member/10.0.0.1", For: "place of port 02:00:00:00:00:01"}))
+	expect(t, c.list, "warning waiting: 10.0.0.1 waits for a worker to run port 02:00:00:00:00:01 (VM vm1)",
+		"warning waiting: waiting for network n: 02:00:00:00:00:07 (VM vm7), 02:00:00:00:00:08 (VM vm8)", "warning waiting: (VM vm3) and 3 more")
+	if last := c.list[len(c.list)-1]; last.Subject != "7 ports" || !strings.Contains(last.Found, "worker") {
+		t.Errorf("%+v", last)
+	}
+}

@@ -2,6 +2,8 @@ package check
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"kvnet/handlers"
@@ -9,6 +11,7 @@ import (
 	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/effect"
+	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
 )
 
@@ -47,41 +50,88 @@ func (c *checker) objects() {
 }
 
 // allWaiting reports what owners lack. Those that wait for a lost switch are summarised: nothing is wrong
-// with their objects, which may have moved to another gateway.
+// with their objects, which may have moved to another gateway. So are ports that wait for the same thing.
 func (c *checker) allWaiting(list []reconcile.WaitingView) {
 	bySwitch := map[string]int{}
+	byCause := map[string][]string{} // of ports
 	for _, w := range list {
-		if id, lost := strings.CutSuffix(w.For, " to be heard again"); lost {
+		id, lost := strings.CutSuffix(w.For, " to be heard again")
+		switch p := c.portOf(w.Owner); {
+		case lost:
 			bySwitch[strings.TrimPrefix(id, "switch ")]++
-		} else {
+		case p == nil:
 			c.waiting(w)
+		case c.withoutWorker(w.For) == p:
+			byCause[noWorker] = append(byCause[noWorker], vmOf(p))
+		default:
+			byCause[w.For] = append(byCause[w.For], vmOf(p))
 		}
 	}
 	for id, owners := range bySwitch {
 		d, _ := model.DeviceID(id).DPID()
 		c.add(warning, "waiting", c.name(d), fmt.Sprintf("changes to its rules wait until it is connected again (owners: %d)", owners), "reconnect the switch; kvnet then updates it by itself")
 	}
+	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
+		vms := slices.Compact(slices.Sorted(slices.Values(byCause[cause])))
+		found := "waiting for " + cause
+		if cause == noWorker {
+			found = "no traffic until kvnet knows the VM's worker"
+		}
+		c.add(warning, "waiting", ports(len(vms)), found+": "+some(vms), cureOfWaiting(cause))
+	}
+}
+
+// noWorker is what handlers wait for, followed by a MAC, while the worker of a port is unknown.
+const noWorker = "place of port "
+
+// withoutWorker returns the port whose worker is waited for, or nil.
+func (c *checker) withoutWorker(cause string) *model.Port {
+	text, ok := strings.CutPrefix(cause, noWorker)
+	if mac, err := model.ParseMAC(text); ok && err == nil {
+		return c.DB.Port(mac)
+	}
+	return nil
+}
+
+// portOf returns the port for which an owner exists, or nil if there is none or it belongs to another object.
+func (c *checker) portOf(o flow.Owner) *model.Port {
+	if kind, _, _ := all.ObjectOf(o); kind != "" {
+		return nil
+	}
+	for part := range strings.SplitSeq(string(o), "/") {
+		if mac, err := model.ParseMAC(part); err == nil && all.OwnersOf(model.KindPort, part)(o) {
+			return c.DB.Port(mac)
+		}
+	}
+	return nil
+}
+
+func cureOfWaiting(cause string) string {
+	switch {
+	case strings.HasPrefix(cause, "MAC of peer router"):
+		return "the upstream router doesn't answer ARP: look at peerRouter.ip, at the VLAN of the external network, and at the gateway's cable"
+	case strings.HasPrefix(cause, "gateway for"):
+		return "a node of type GATEWAY has to be COMPLETE: kvnet get gateways"
+	case strings.HasPrefix(cause, noWorker):
+		return "nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac"
+	}
+	return "write what is missing, or correct the object that names it"
 }
 
 // waiting reports what an owner lacks.
 func (c *checker) waiting(w reconcile.WaitingView) {
 	kind, key, part := all.ObjectOf(w.Owner)
-	subject, cure := fmt.Sprintf("%s %s", kind, key), "write what is missing, or correct the object that names it"
-	switch {
-	case strings.HasPrefix(w.For, "MAC of peer router"):
-		cure = "the upstream router doesn't answer ARP: look at peerRouter.ip, at the VLAN of the external network, and at the gateway's cable"
-	case strings.HasPrefix(w.For, "gateway for"):
-		cure = "a node of type GATEWAY has to be COMPLETE: kvnet get gateways"
-	case strings.HasPrefix(w.For, "place of port"):
-		cure = "nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac"
+	subject, cause, cure := fmt.Sprintf("%s %s", kind, key), w.For, cureOfWaiting(w.For)
+	if p := c.withoutWorker(cause); p != nil {
+		cause = "a worker to run port " + vmOf(p)
 	}
 	switch {
 	case kind == "":
-		c.add(warning, "waiting", string(w.Owner), "it waits for "+w.For, cure)
+		c.add(warning, "waiting", string(w.Owner), "it waits for "+cause, cure)
 	case part == "":
-		c.add(problem, "waiting", subject, "it waits for "+w.For, cure)
+		c.add(problem, "waiting", subject, "it waits for "+cause, cure)
 	case kind != model.KindRouter: // a router's ways to a VM wait for the router or the port, which say so
-		c.add(warning, "waiting", subject, part+" waits for "+w.For, cure)
+		c.add(warning, "waiting", subject, part+" waits for "+cause, cure)
 	}
 }
 
