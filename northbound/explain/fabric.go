@@ -29,7 +29,9 @@ type fabric struct {
 func newFabric(ctx context.Context, s Sources) *fabric {
 	f := &fabric{Sources: s, ctx: ctx, bridges: map[model.DPID]*trace.Bridge{}}
 	f.rules = func(b *trace.Bridge) {
-		b.Groups = s.Engine.Wanted(b.DPID, func(r flow.Rule, o flow.Owner) { b.Rules = append(b.Rules, trace.Rule{Rule: r, Owner: o}) })
+		b.Groups = s.Engine.WantedShared(b.DPID, func(r flow.Rule, o flow.Owner, others []flow.Owner) {
+			b.Rules = append(b.Rules, trace.Rule{Rule: r, Owner: o, SharedWith: others})
+		})
 		if f.routes(b) {
 			b.Rules = append(b.Rules, anyNeighbour)
 		}

@@ -69,7 +69,7 @@ func (f *fabric) read(b *trace.Bridge) error {
 			f.note("%s has a rule in table %d with priority %d that kvnet can't read. The trace leaves it out.", bridgeName(b), e.Table, e.Priority)
 			continue
 		case ok && w.SameEffect(e.Rule):
-			r.Owner = w.Owner
+			r.Owner, r.SharedWith = w.Owner, w.SharedWith
 		case effect.Learned(e.Table):
 			r.Owner = learned
 		}

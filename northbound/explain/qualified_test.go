@@ -23,3 +23,10 @@ func TestTraceTakesAndShowsNamespaceAndName(t *testing.T) {
 		}
 	}
 }
+
+func TestTraceTakesAMACInAnyForm(t *testing.T) {
+	got, err := Trace(t.Context(), newSite(model.NetworkVXLAN).sources(t), api.TraceQuery{From: "02-00-00-00-01-01", To: "0200.0000.0102", Protocol: model.ProtocolICMP})
+	if err != nil || !got.Works {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -141,8 +142,10 @@ func publicAddress(db state.Snapshot, network string, ip netip.Addr) netip.Addr 
 }
 
 func portsNamed(db state.Snapshot, name string) []*model.Port {
-	if mac, err := model.ParseMAC(name); err == nil && db.Port(mac) != nil {
-		return []*model.Port{db.Port(mac)}
+	if mac, err := net.ParseMAC(name); err == nil && len(mac) == len(model.MAC{}) {
+		if p := db.Port(model.MAC(mac)); p != nil {
+			return []*model.Port{p}
+		}
 	}
 	ports := slices.Collect(db.PortsByVM(name))
 	if namespace, vm, ok := strings.Cut(name, "/"); ok && namespace != "" {

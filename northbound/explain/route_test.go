@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,5 +96,21 @@ func (s *site) setMTU(network string, mtu int32) {
 		if n, ok := o.(*model.Network); ok && n.ID == network {
 			n.MTU = mtu
 		}
+	}
+}
+
+func TestASharedRuleIsShownWithThePacketsOwnRouter(t *testing.T) {
+	s := routedSite()
+	s.add(&model.Router{Name: "other", MAC: model.MAC{0xfa, 0, 0, 0, 0, 2}, Internal: []string{"x", "y"}}, &model.RouterStatus{Name: "other", Life: 1, Gateway: "gw", Zone: 2})
+	for i, id := range []string{"x", "y"} {
+		mac := model.MAC{2, 0, 0, 0, 2, byte(i)}
+		s.add(&model.Network{ID: id, Type: model.NetworkVXLAN, SegmentID: []string{"201", "202"}[i], DedicatedBridge: new(false), CIDR: ip(10, 1, i, 0).String() + "/24", GatewayIP: ip(10, 1, i, 1)},
+			&model.NetworkStatus{ID: id, Life: 1, Zone: uint16(50010 + i)}, &model.Port{VMName: id, NetworkID: id, MAC: mac, IP: ip(10, 1, i, 5)},
+			&model.PortStatus{MAC: mac, Life: 1, NetworkID: id, DeviceID: device(0xa1 + i), Interface: "tap-" + id, Bridge: model.BridgeIntegration})
+	}
+	got, err := Trace(t.Context(), s.sources(t), api.TraceQuery{From: "a", To: "b", Protocol: model.ProtocolICMP})
+	i := slices.IndexFunc(got.Request.Steps, func(s api.Step) bool { return s.Table != nil && *s.Table == flow.TableRouteMember })
+	if err != nil || i < 0 || got.Request.Steps[i].Owner != "routing/r/workers" {
+		t.Errorf("%+v, %v", got.Request, err)
 	}
 }

@@ -2,9 +2,12 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/handlers/all"
+	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
@@ -31,7 +34,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		case s.Rule == nil:
 			step.Table, step.Does, step.Minor = new(s.Table), "no rule matches", len(rest) > 0
 		default:
-			step.Table, step.Owner, step.Rule = new(s.Table), string(s.Rule.Owner), s.Rule.String()
+			step.Table, step.Owner, step.Rule = new(s.Table), string(f.ownerOf(s)), s.Rule.String()
 			step.Does, step.Minor = f.does(s, after, len(rest) > 0 && rest[0].Hop == nil)
 			step.Minor = step.Minor || s.Table == flow.TableUntag
 		}
@@ -41,6 +44,36 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		w.Steps = append(w.Steps, step)
 	}
 	return w
+}
+
+// ownerOf returns the owner of a step's rule. Of several, it is the one that belongs to a router, port or
+// network of the packet, or none: the first may be another tenant's.
+func (f *fabric) ownerOf(s trace.Step) flow.Owner {
+	if len(s.Rule.SharedWith) == 0 {
+		return s.Rule.Owner
+	}
+	var related []func(flow.Owner) bool
+	macs := []model.MAC{s.Packet.EthDst, s.Packet.EthSrc}
+	for _, mac := range macs {
+		if r := f.DB.RouterByMAC(mac); r != nil {
+			related = append(related, all.OwnersOf(model.KindRouter, r.Name))
+		}
+	}
+	for _, mac := range macs {
+		if p := f.DB.Port(mac); p != nil {
+			related = append(related, all.OwnersOf(model.KindPort, p.Key()), all.OwnersOf(model.KindNetwork, p.NetworkID))
+			for _, id := range p.SecurityGroups {
+				related = append(related, all.OwnersOf(model.KindSecurityGroup, id))
+			}
+		}
+	}
+	owners := append([]flow.Owner{s.Rule.Owner}, s.Rule.SharedWith...)
+	for _, belongs := range related {
+		if i := slices.IndexFunc(owners, belongs); i >= 0 {
+			return owners[i]
+		}
+	}
+	return ""
 }
 
 // does says what the rule of a step does. after is the packet as the rule leaves it. stays says that

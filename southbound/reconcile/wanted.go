@@ -10,6 +10,11 @@ import (
 // Wanted calls rule for each rule that stands for a switch, with ports by name, and returns the
 // switch's groups. While something changes it may show a part of the change.
 func (e *Engine) Wanted(d model.DPID, rule func(flow.Rule, flow.Owner)) map[uint32]flow.Group {
+	return e.WantedShared(d, func(r flow.Rule, first flow.Owner, _ []flow.Owner) { rule(r, first) })
+}
+
+// WantedShared is Wanted that also names the other owners that want the same rule, or a part of it.
+func (e *Engine) WantedShared(d model.DPID, rule func(r flow.Rule, first flow.Owner, others []flow.Owner)) map[uint32]flow.Group {
 	groups := map[uint32]flow.Group{}
 	t := e.existing(d)
 	if t == nil {
@@ -17,15 +22,22 @@ func (e *Engine) Wanted(d model.DPID, rule func(flow.Rule, flow.Owner)) map[uint
 	}
 	var rules []flow.Rule
 	var owners []flow.Owner
+	var others [][]flow.Owner
 	inTurns(&t.mu, cellsIn(t.cells), func(_ uint64, c *cell) {
 		if w := c.winner(); w != nil {
-			rules, owners = append(rules, c.stands()), append(owners, w.owner)
+			var sharing []flow.Owner
+			for _, x := range c.others() {
+				if !c.loses(x) {
+					sharing = append(sharing, x.owner)
+				}
+			}
+			rules, owners, others = append(rules, c.stands()), append(owners, w.owner), append(others, sharing)
 		}
 	}, func() {
 		for i, r := range rules {
-			rule(r, owners[i])
+			rule(r, owners[i], others[i])
 		}
-		rules, owners = rules[:0], owners[:0]
+		rules, owners, others = rules[:0], owners[:0], others[:0]
 	})
 	inTurns(&t.mu, maps.All(t.groups), func(id uint32, g *groupCell) {
 		if w := g.winner(); w != nil {

@@ -20,6 +20,8 @@ type Bridge struct {
 type Rule struct {
 	flow.Rule
 	Owner flow.Owner
+	// SharedWith are the other owners that want the same rule.
+	SharedWith []flow.Owner
 }
 
 // Port is a port of a bridge.
