@@ -2,6 +2,9 @@ package main
 
 import (
 	"context"
+	"os"
+	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -67,6 +70,8 @@ func (c *sessionCommand) manifest(files, args []string) (m cli.Manifest, err err
 	switch {
 	case len(files) == 0:
 		return m, arguments("-f FILE")(c.Command, nil)
+	case slices.ContainsFunc(args, isFile):
+		return m, misused("each file needs its own -f: -f %s -f %s", files[len(files)-1], args[slices.IndexFunc(args, isFile)])
 	case len(args) > 1:
 		return m, arguments("KIND")(c.Command, args)
 	case len(args) == 1:
@@ -74,5 +79,16 @@ func (c *sessionCommand) manifest(files, args []string) (m cli.Manifest, err err
 			return m, usageError{err}
 		}
 	}
-	return cli.ReadManifest(files, c.InOrStdin(), kind)
+	m, err = cli.ReadManifest(files, c.InOrStdin(), kind)
+	m.Warn(c.ErrOrStderr())
+	return m, err
+}
+
+// isFile reports whether an argument is meant as a file or directory, not as a kind.
+func isFile(arg string) bool {
+	if _, err := cli.KindNamed(arg); err == nil {
+		return false
+	}
+	_, err := os.Stat(arg)
+	return err == nil || slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(arg))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/go-playground/validator/v10"
@@ -83,7 +84,9 @@ func sentence(entity, path string, fe validator.FieldError) string {
 	case "required":
 		return path + " is required in " + entity
 	case "oneof":
-		return path + " " + quoted(value) + " is none of " + strings.Join(strings.Fields(fe.Param()), ", ")
+		// STT is accepted as in ONOS, but does not work, so it is not offered.
+		offered := slices.DeleteFunc(strings.Fields(fe.Param()), func(v string) bool { return v == string(model.NetworkSTT) })
+		return path + " " + quoted(value) + " is none of " + strings.Join(offered, ", ")
 	case tagKey:
 		return fmt.Sprintf("%s has %d bytes, of at most %d", path, valueLen(fe), MaxKey)
 	case tagHost, tagAuto:

@@ -11,12 +11,13 @@ import (
 
 // Diff prints what Apply would change, as a unified diff of YAML, and reports whether that is anything.
 func (s Session) Diff(ctx context.Context, m Manifest) (differs bool, err error) {
+	s.DryRun = DryRunServer
 	changes, err := s.plan(ctx, m)
 	if err != nil {
 		return false, err
 	}
 	for _, c := range changes {
-		if s.warn(c.object, nil); c.result == unchanged {
+		if s.warn(c.object, c.expected); c.result == unchanged {
 			continue
 		}
 		differs = true

@@ -108,7 +108,13 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 	return nil
 }
 
+// noAddress is the meaning of a port without ipAddress.
+const noAddress = "the VM gets no address from kvnet and may use any free one"
+
 func emptyRestriction(line int, path string) error {
+	if path == "ipAddress" {
+		return document.Errorf(line, `ipAddress is empty: give it an address or "auto", or remove the field, so that %s`, noAddress)
+	}
 	return document.Errorf(line, "%s is empty, which would allow everything: give it a value, or remove the field", path)
 }
 
@@ -118,6 +124,8 @@ func (r *fieldReader) absent(member document.Field, f field, list bool, path str
 	switch {
 	case f.restricts && blank:
 		return emptyRestriction(member.Line, path)
+	case f.restricts && path == "ipAddress":
+		r.warn("ipAddress is null, so %s", noAddress)
 	case f.restricts:
 		r.warn("%s is null, which restricts nothing", path)
 	case f.required: // an unset variable must not turn into a default

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 
@@ -103,7 +104,8 @@ func (s Session) rows(ctx context.Context, k *Kind) ([]row, error) {
 	return rows, nil
 }
 
-// named returns the rows that a name means. A key goes before all aliases.
+// named returns the rows that a name means. A key goes before all aliases. A MAC may have any form that
+// files accept.
 func named(rows []row, name string) (out []row) {
 	for _, r := range rows {
 		if r.key == name {
@@ -112,6 +114,9 @@ func named(rows []row, name string) (out []row) {
 		if slices.Contains(r.aliases, name) {
 			out = append(out, r)
 		}
+	}
+	if mac, err := net.ParseMAC(name); out == nil && err == nil && mac.String() != name {
+		return named(rows, mac.String())
 	}
 	return out
 }

@@ -22,6 +22,14 @@ import (
 type Manifest struct {
 	objects []object
 	byID    map[objectID]object
+	skipped []string // subdirectories
+}
+
+// Warn prints a warning for each subdirectory that was not read.
+func (m Manifest) Warn(to io.Writer) {
+	for _, dir := range m.skipped {
+		fmt.Fprintf(to, "Warning: subdirectory %s is not read; give it its own -f\n", printable(dir))
+	}
 }
 
 type objectID struct {
@@ -79,7 +87,11 @@ func (m *Manifest) readPath(path string, stdin io.Reader, kind *Kind) error {
 	found := false
 	for _, e := range entries {
 		extension := strings.ToLower(filepath.Ext(e.Name()))
-		if e.IsDir() || strings.HasPrefix(e.Name(), ".") || !slices.Contains([]string{".yaml", ".yml", ".json"}, extension) {
+		hidden := strings.HasPrefix(e.Name(), ".")
+		if e.IsDir() && !hidden {
+			m.skipped = append(m.skipped, filepath.Join(path, e.Name()))
+		}
+		if e.IsDir() || hidden || !slices.Contains([]string{".yaml", ".yml", ".json"}, extension) {
 			continue
 		}
 		if err := m.readFile(filepath.Join(path, e.Name()), kind); err == nil {

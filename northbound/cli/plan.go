@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
+	"kvnet/northbound/internal/lint"
 )
 
 // The results of apply and delete.
@@ -23,7 +25,11 @@ type change struct {
 	result string
 	// before and after are the object as the server shows it. before is nil for a new one.
 	before, after any
-	addresses     addressUse
+	// body is what a write sends.
+	body any
+	// expected are warnings that a write would give. Only a dry run looks for them.
+	expected  []string
+	addresses addressUse
 	// write is nil if the object is unchanged.
 	write func(context.Context, client.Client) (warnings []string, err error)
 }
@@ -120,7 +126,38 @@ func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
 		}
 		objects[o.key] = changes[i].after
 	}
+	if s.DryRun != "" {
+		if err := p.expectWarnings(changes); err != nil {
+			return nil, err
+		}
+	}
 	return allocationsLast(changes), nil
+}
+
+// expectWarnings finds the warnings of the writes, given the objects as they will be after all of them.
+func (p *planner) expectWarnings(changes []change) (err error) {
+	find := func(k *Kind, key string) any {
+		if err != nil {
+			return nil
+		}
+		var objects map[string]any
+		objects, err = p.of(k)
+		return objects[key]
+	}
+	network := func(id string) *model.Network {
+		if n := find(networks, id); n != nil {
+			return modelOf(n).(*model.Network)
+		}
+		return nil
+	}
+	kinds := map[model.Kind]*Kind{model.KindNetwork: networks, model.KindRouter: routers, model.KindSecurityGroup: securityGroups}
+	exists := func(kind model.Kind, key string) bool { return find(kinds[kind], key) != nil }
+	for i, c := range changes {
+		if c.write != nil {
+			changes[i].expected = lint.Object(modelOf(c.body), network, exists)
+		}
+	}
+	return err
 }
 
 // allocationsLast moves an allocation behind the changes that name addresses of its network, so that

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"kvnet/internal/document"
+	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
@@ -22,6 +23,8 @@ type store interface {
 	knownFields(n *document.Node) int
 	// read checks an object as far as that is possible without a server.
 	read(n *document.Node) (key string, warnings []string, err error)
+	// model returns an object with the defaults that need no server.
+	model(n *document.Node) (model.Object, error)
 	// list returns the stored objects by key, and get one of them or nil.
 	list(ctx context.Context, c client.Client) (map[string]any, error)
 	get(ctx context.Context, c client.Client, key string) (any, error)
@@ -72,6 +75,21 @@ func (s typedStore[T]) read(n *document.Node) (key string, warnings []string, er
 	return keyOf(o), r.warnings, nil
 }
 
+func (s typedStore[T]) model(n *document.Node) (model.Object, error) {
+	o, _, err := s.body(n, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	return modelOf(o), nil
+}
+
+func modelOf(body any) model.Object {
+	if n, ok := body.(*api.Node); ok {
+		return n.Model()
+	}
+	return body.(api.Object).Apply(nil)
+}
+
 // body returns the valid request body for an object of a file.
 func (s typedStore[T]) body(n *document.Node, stored *T, refs references) (o *T, r fieldReader, err error) {
 	o = new(T)
@@ -118,7 +136,7 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 	if err != nil {
 		return change{}, err
 	}
-	c := change{object: from, result: created, after: s.preview(o, stored)}
+	c := change{object: from, result: created, body: o, after: s.preview(o, stored)}
 	c.write = func(ctx context.Context, to client.Client) ([]string, error) { return s.Create(ctx, to, o) }
 	if stored != nil {
 		if c.before = s.preview(stored, stored); reflect.DeepEqual(c.before, c.after) {

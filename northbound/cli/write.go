@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/client"
+	"kvnet/northbound/internal/lint"
 )
 
 // DryRun says how far apply and delete go. With either kind of dry run they write nothing.
@@ -28,7 +29,11 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 	}
 	if s.DryRun == DryRunClient {
 		for _, o := range m.objects {
-			if err := s.report(o, "valid", nil); err != nil {
+			alone, err := o.kind.store.model(o.node)
+			if err != nil {
+				return fmt.Errorf("check %s: %w", o.objectID, err)
+			}
+			if err := s.report(o, "valid", lint.Object(alone, func(string) *model.Network { return nil }, nil)); err != nil {
 				return err
 			}
 		}
@@ -41,7 +46,7 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 	progress := s.startProgress("Applied")
 	defer progress.clear()
 	for i, c := range changes {
-		var warnings []string
+		warnings := c.expected
 		if c.write != nil && s.DryRun == "" {
 			if warnings, err = c.write(ctx, s.Client); err != nil {
 				return fmt.Errorf("apply %s (line %d of %s): %w", c.objectID, c.node.Line, printable(c.file), err)

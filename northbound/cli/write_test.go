@@ -105,3 +105,58 @@ func TestImportKeepsALegacyRuleAndRefusesANewOne(t *testing.T) {
 		t.Errorf("stored group: %+v; new group: %+v", stored, other)
 	}
 }
+
+func TestADryRunWarnsAsAWriteWould(t *testing.T) {
+	const manifest = `
+networks: [{name: n, cidr: 10.0.0.0/24, mtu: 20}]
+security-groups: [{id: a, rules: [{direction: ingress, protocol: tpc}, {direction: ingress, remoteGroupId: b}, {direction: ingress, remoteGroupId: c}]}, {id: b}]
+routers: [{name: r, internal: [n, typo]}]
+nodes: [{hostname: w1, managementIp: 192.0.2.1}]
+loadbalancers: [{name: l, networkId: n}]
+floating-ips: [{id: f, routerName: r, networkName: n}]
+ports:
+- {vmName: a, networkId: n, macAddress: "02:00:00:00:00:01", ipAddress: 10.0.9.1, securityGroups: [a, g, h]}
+- {vmName: b, networkId: m, macAddress: "02:00:00:00:00:02", ipAddress: auto}
+`
+	own := []string{"network/n: mtu 20 cannot work", "security-group/a: rules[0] has no effect"}
+	all := append([]string{"no security group c yet", "no network typo yet", "no security group h yet", "10.0.9.1 is outside of network n", "no network m yet"}, own...)
+	m, err := ReadManifest([]string{"-"}, strings.NewReader(manifest), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for mode, want := range map[DryRun][]string{DryRunClient: own, DryRunServer: all, "": all} {
+		var writes string
+		s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method != http.MethodGet || strings.HasPrefix(r.URL.Path, client.SecurityGroups.Path) || strings.HasPrefix(r.URL.Path, client.Ports.Path) {
+				legacyServer(&writes)(w, r)
+				return
+			}
+			_, _ = io.WriteString(w, `{}`)
+		})
+		if s.DryRun = mode; mode == "" {
+			_, err = s.Diff(t.Context(), m)
+		} else {
+			err = s.Apply(t.Context(), m)
+		}
+		if err != nil || writes != "" || strings.Count(out.String(), "Warning:") != len(want) {
+			t.Errorf("dry run %q: %v, writes %q, want %d warnings:\n%s", mode, err, writes, len(want), out)
+		}
+		for _, w := range want {
+			if !strings.Contains(out.String(), w) {
+				t.Errorf("dry run %q does not warn %q", mode, w)
+			}
+		}
+	}
+}
+
+func TestAPortIsFoundByAnyFormOfItsMAC(t *testing.T) {
+	for _, name := range []string{"02-00-00-00-0A-01", "0200.0000.0a01", "02:00:00:00:0A:01"} {
+		s, out := sessionWith(t, func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, `{"ports":[{"vmName":"v","macAddress":"02:00:00:00:0a:01"},{"vmName":"w","macAddress":"02:00:00:00:0a:02"}]}`)
+		})
+		s.Format = Name
+		if err := s.Get(t.Context(), ports, []string{name}); err != nil || out.String() != "port/02:00:00:00:0a:01\n" {
+			t.Errorf("%s: %q, %v", name, out, err)
+		}
+	}
+}

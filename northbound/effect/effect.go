@@ -6,6 +6,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
 )
 
 // maxWarnings is how many sentences there are about one object.
@@ -14,7 +15,11 @@ const maxWarnings = 8
 // Warnings returns a sentence for each part of an object that has no effect, or that can't be
 // right beside what is stored.
 func Warnings(db state.Snapshot, o model.Object) []string {
-	return bounded(append(warnings(db, o), missingReferences(db, o)...))
+	return bounded(append(warnings(db, o), lint.MissingReferences(o, existsIn(db))...))
+}
+
+func existsIn(db state.Snapshot) func(model.Kind, string) bool {
+	return func(kind model.Kind, key string) bool { return db.Get(kind, key) != nil }
 }
 
 func warnings(db state.Snapshot, o model.Object) []string {
@@ -24,7 +29,7 @@ func warnings(db state.Snapshot, o model.Object) []string {
 	}
 	switch x := o.(type) {
 	case *model.Network:
-		out = slices.Concat(out, mtuWarnings(x), segmentWarnings(db, x), uplinkWarnings(db, withAge(db, x)))
+		out = slices.Concat(out, lint.MTU(x), segmentWarnings(db, x), uplinkWarnings(db, withAge(db, x)))
 	case *model.Node:
 		out = slices.Concat(out, unusedUplinks(db, x), networksOnNode(db, x))
 	case *model.Router:
@@ -40,7 +45,7 @@ func warnings(db state.Snapshot, o model.Object) []string {
 	case *model.FloatingIP:
 		out = append(out, floatingIPWarnings(db, withAge(db, x))...)
 	}
-	return append(out, unusableAddresses(db, o)...)
+	return append(out, lint.UnusableAddresses(o, db.Network)...)
 }
 
 func bounded(out []string) []string {

@@ -8,6 +8,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
 )
 
 // Warnings that many ports may have, for callers that summarise them.
@@ -22,12 +23,7 @@ func groupWarnings(db state.Snapshot, g *model.SecurityGroup) (out []string) {
 	if !db.Policy().Enforced() {
 		out = append(out, "the security group has no effect: --security-groups is false")
 	}
-	for _, l := range g.Lists() {
-		if l.Group != "" && l.Group != g.ID && db.SecurityGroup(l.Group) == nil {
-			out = append(out, fmt.Sprintf("remoteGroupId: there is no security group %s yet", model.Shown(l.Group)))
-		}
-	}
-	return out
+	return append(out, lint.MissingRemoteGroups(g, existsIn(db))...)
 }
 
 // accessWarnings says what the security groups of a port mean for its VM, where that may
@@ -45,11 +41,7 @@ func accessWarnings(db state.Snapshot, p *model.Port) (out []string) {
 	default:
 		out = append(out, PortStaysOpen)
 	}
-	for _, id := range p.SecurityGroups {
-		if db.SecurityGroup(id) == nil {
-			out = append(out, fmt.Sprintf("securityGroups: there is no security group %s yet", model.Shown(id)))
-		}
-	}
+	out = append(out, lint.MissingGroups(p, existsIn(db))...)
 	if p.IP.Is6() && policy.Guarded() {
 		out = append(out, fmt.Sprintf("ipAddress %s is not IPv4: the VM gets no DHCP lease, and may send IPv4 only from allowedAddresses", p.IP))
 	}
@@ -64,7 +56,7 @@ func portWarnings(db state.Snapshot, p *model.Port) []string {
 	out := accessWarnings(db, p)
 	n := db.Network(p.NetworkID)
 	if n == nil {
-		out = append(out, fmt.Sprintf("networkId: there is no network %s yet", model.Shown(p.NetworkID)))
+		out = append(out, lint.MissingNetwork(p))
 	}
 	if r := db.RouterByMAC(p.MAC); r != nil {
 		out = append(out, fmt.Sprintf("macAddress %s is that of the older router %s: the port has no effect", p.MAC, model.Shown(r.Name)))
@@ -98,10 +90,7 @@ func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []
 			out = append(out, fmt.Sprintf("allowedAddresses: %s is the gateway of network %s, which its router keeps: ARP from the VM for it is dropped", gateway, model.Shown(n.ID)))
 		}
 	}
-	if prefix := n.Prefix(); p.IP.IsValid() && prefix.IsValid() && !prefix.Contains(p.IP) {
-		out = append(out, fmt.Sprintf("ipAddress %s is outside of network %s, %s", p.IP, model.Shown(n.ID), prefix))
-	}
-	return out
+	return append(out, lint.OutsideNetwork(p, n)...)
 }
 
 // workerWarnings says that the worker of a FLAT or VLAN port is not known, or lacks the network's uplink.

@@ -86,6 +86,8 @@ func TestSearchReturnsTheBestMatchesFirst(t *testing.T) {
 		{Query{Text: " WEB "}, 3, "blue/web green/web web-old"},
 		{Query{Text: "green/web"}, 1, "green/web"},
 		{Query{Text: "FA:16:3E:00:00:03"}, 1, "green/web"},
+		{Query{Text: "FA-16-3E-00-00-03"}, 1, "green/web"},
+		{Query{Text: "fa16.3e00.0003"}, 1, "green/web"},
 		{Query{Text: "10.1.0.11"}, 4, "blue/web blue/app blue/www web-old"},
 		{Query{Text: "203.0.113.20", Kind: model.KindFloatingIP}, 1, "blue/public"},
 		{Query{Text: "nothing"}, 0, ""},

@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"cmp"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -33,9 +34,7 @@ const (
 // Search returns the best matches first, and among equal ones those with something wrong.
 func Search(db state.Snapshot, q Query) api.SearchResult {
 	text := strings.ToLower(strings.TrimSpace(q.Text))
-	if mac, err := model.ParseMAC(text); err == nil {
-		text = mac.String()
-	}
+	mac, _ := net.ParseMAC(text)   // with dashes or dots, too; most texts are no MAC
 	ip, _ := netip.ParseAddr(text) // most texts are no address
 	var found []entry
 	for _, k := range kinds {
@@ -46,7 +45,11 @@ func Search(db state.Snapshot, q Query) api.SearchResult {
 			if !inScope(db, o, q.Scope) {
 				continue
 			}
-			if rank := match(db, o, text, ip); rank != matchNone {
+			rank := match(db, o, text, ip)
+			if mac != nil {
+				rank = min(rank, match(db, o, mac.String(), ip))
+			}
+			if rank != matchNone {
 				e := entryOf(db, o)
 				e.rank = rank
 				found = append(found, e)

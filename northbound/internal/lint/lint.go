@@ -1,4 +1,6 @@
-package effect
+// Package lint finds the warnings about an object that need no running server, so that a write and a dry
+// run give the same ones.
+package lint
 
 import (
 	"fmt"
@@ -7,14 +9,72 @@ import (
 	"go4.org/netipx"
 
 	"kvnet/model"
-	"kvnet/model/state"
 )
+
+// Object returns all warnings of this package about an object, and the object's own. With a nil exists,
+// references are not checked.
+func Object(o model.Object, network func(id string) *model.Network, exists func(model.Kind, string) bool) (out []string) {
+	if w, ok := o.(model.Warner); ok {
+		out = w.Warnings()
+	}
+	if n, ok := o.(*model.Network); ok {
+		out = append(out, MTU(n)...)
+	}
+	out = append(out, UnusableAddresses(o, network)...)
+	if exists == nil {
+		return out
+	}
+	switch x := o.(type) {
+	case *model.Port:
+		out = append(out, MissingGroups(x, exists)...)
+		if n := network(x.NetworkID); n != nil {
+			return append(out, OutsideNetwork(x, n)...)
+		}
+		return append(out, MissingNetwork(x))
+	case *model.SecurityGroup:
+		return append(out, MissingRemoteGroups(x, exists)...)
+	}
+	return append(out, MissingReferences(o, exists)...)
+}
+
+// MissingNetwork is the warning for a port whose network does not exist.
+func MissingNetwork(p *model.Port) string {
+	return fmt.Sprintf("networkId: there is no network %s yet", model.Shown(p.NetworkID))
+}
+
+// MissingGroups warns of the security groups of a port that do not exist.
+func MissingGroups(p *model.Port, exists func(model.Kind, string) bool) (out []string) {
+	for _, id := range p.SecurityGroups {
+		if !exists(model.KindSecurityGroup, id) {
+			out = append(out, fmt.Sprintf("securityGroups: there is no security group %s yet", model.Shown(id)))
+		}
+	}
+	return out
+}
+
+// MissingRemoteGroups warns of the security groups that a group's rules name and that do not exist.
+func MissingRemoteGroups(g *model.SecurityGroup, exists func(model.Kind, string) bool) (out []string) {
+	for _, l := range g.Lists() {
+		if l.Group != "" && l.Group != g.ID && !exists(model.KindSecurityGroup, l.Group) {
+			out = append(out, fmt.Sprintf("remoteGroupId: there is no security group %s yet", model.Shown(l.Group)))
+		}
+	}
+	return out
+}
+
+// OutsideNetwork warns if a port's address is not in the prefix of its network.
+func OutsideNetwork(p *model.Port, n *model.Network) []string {
+	if prefix := n.Prefix(); p.IP.IsValid() && prefix.IsValid() && !prefix.Contains(p.IP) {
+		return []string{fmt.Sprintf("ipAddress %s is outside of network %s, %s", p.IP, model.Shown(n.ID), prefix)}
+	}
+	return nil
+}
 
 // pointToPoint is the length from which a prefix has no network or broadcast address (RFC 3021).
 const pointToPoint = 31
 
-// unusableAddresses warns of each address of an object that no host of its network can have.
-func unusableAddresses(db state.Snapshot, o model.Object) (out []string) {
+// UnusableAddresses warns of each address of an object that no host of its network can have.
+func UnusableAddresses(o model.Object, network func(id string) *model.Network) (out []string) {
 	check := func(field string, ip netip.Addr, n *model.Network) {
 		if n == nil || !ip.Is4() {
 			return
@@ -37,19 +97,19 @@ func unusableAddresses(db state.Snapshot, o model.Object) (out []string) {
 			out = append(out, fmt.Sprintf("ipPool.start %s is after ipPool.end %s: the pool is read the other way round", x.IPPool.Start, x.IPPool.End))
 		}
 	case *model.Port:
-		check("ipAddress", x.IP, db.Network(x.NetworkID))
+		check("ipAddress", x.IP, network(x.NetworkID))
 	case *model.Router:
 		if x.External != nil {
-			n := db.Network(x.External.NetworkID)
+			n := network(x.External.NetworkID)
 			check("external.ip", x.SNATIP(), n)
 			if x.Peer != nil {
 				check("peerRouter.ip", x.Peer.IP, n)
 			}
 		}
 	case *model.FloatingIP:
-		check("floatingIp", x.FloatingIP, db.Network(x.NetworkName))
+		check("floatingIp", x.FloatingIP, network(x.NetworkName))
 	case *model.LoadBalancer:
-		n := db.Network(x.NetworkID)
+		n := network(x.NetworkID)
 		check("vip", x.VIP, n)
 		for _, ip := range x.Members {
 			check("members:", ip, n)
@@ -61,17 +121,18 @@ func unusableAddresses(db state.Snapshot, o model.Object) (out []string) {
 // The MTUs that carry IPv4 (RFC 791).
 const minMTU, maxMTU = 68, 65535
 
-func mtuWarnings(n *model.Network) []string {
+// MTU warns of an MTU that cannot carry IPv4.
+func MTU(n *model.Network) []string {
 	if n.MTU > 0 && n.MTU < minMTU || n.MTU > maxMTU {
 		return []string{fmt.Sprintf("mtu %d cannot work: IPv4 needs %d to %d", n.MTU, minMTU, maxMTU)}
 	}
 	return nil
 }
 
-// missingReferences warns of the networks and routers that an object names and that do not exist.
-func missingReferences(db state.Snapshot, o model.Object) (out []string) {
+// MissingReferences warns of the networks and routers that an object names and that do not exist.
+func MissingReferences(o model.Object, exists func(model.Kind, string) bool) (out []string) {
 	check := func(field string, kind model.Kind, key string) {
-		if db.Get(kind, key) == nil {
+		if !exists(kind, key) {
 			out = append(out, fmt.Sprintf("%s: there is no %s %s yet", field, kind, model.Shown(key)))
 		}
 	}
