@@ -29,7 +29,7 @@ root:
 	@[ "$$(id -u)" = 0 ] || { echo 'make $(MAKECMDGOALS) creates network namespaces and switches: run it as root.' >&2; exit 1; }
 
 deps:
-	@.ci/deps gcc ovs-vswitchd ip ping curl busybox unshare keepalived
+	@.ci/deps gcc ovs-vswitchd ip ping curl busybox unshare keepalived nft
 
 ##@ Build
 
@@ -186,7 +186,6 @@ KILLS  ?= 5
 
 .PHONY: test-faults
 test-faults: root deps build build-nogeneration build-together ## Kill, pause and partition servers and switches (FAULTS=regexp)
-	@.ci/deps nft
 	KVNET_NOGENERATION_BINARY=$(CURDIR)/bin/kvnet-nogeneration KVNET_TOGETHER_BINARY=$(CURDIR)/bin/kvnet-together \
 		$(GOTEST) -timeout 60m -v ./integration/faults -faults '$(FAULTS)' -kills $(KILLS) $(TESTFLAGS)
 
@@ -203,7 +202,6 @@ DURATION ?= 10m
 
 .PHONY: test-linear
 test-linear: root deps build ## Check linearizability while servers fail (DURATION=10m)
-	@.ci/deps nft
 	$(GOTEST) -timeout 0 -v ./integration/linear -run '^TestLinearizable$$' -linear $(DURATION) $(TESTFLAGS)
 
 .PHONY: kubernetes
@@ -220,7 +218,7 @@ test-apiserver: root kubernetes build ## Test against a real kube-apiserver
 
 .PHONY: kubelets
 kubelets: root deps image
-	@.ci/deps openssl iptables nft qemu-system-x86_64
+	@.ci/deps openssl iptables qemu-system-x86_64
 	@integration/kubernetes/build nodes
 
 # The last release without the chart. A test moves its deploy/base to the chart.
@@ -270,7 +268,7 @@ picture: browser ## Retake the README's picture of the status page
 
 .PHONY: kernel
 kernel: root deps build
-	@.ci/deps nft qemu-system-x86_64
+	@.ci/deps qemu-system-x86_64
 	$(GO) test -vet=off -c -o bin/ ./integration/packets ./integration/faults ./integration/connections ./integration/tenants ./integration/agent
 
 ON_KERNEL ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
