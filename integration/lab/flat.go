@@ -22,10 +22,19 @@ type FlatConfig struct {
 	// too, as bridges that kvnet makes will be. Otherwise they are learning
 	// switches by themselves, as those of workers always are.
 	ControlledPhysical bool
+	// SideNetwork gives each gateway one more physical network, with the bridge BrSide and no
+	// wire. It is one of the gateway's phyIntfs only with ControlledPhysical.
+	SideNetwork bool
 	// WithoutExternalPatch leaves the patch between br-int and br-external for
 	// later (PlugExternal).
 	WithoutExternalPatch bool
 }
+
+// The physical network of FlatConfig.SideNetwork, and its bridge.
+const (
+	SideNetwork = "side"
+	BrSide      = "br-" + SideNetwork
+)
 
 // Names of the reference lab.
 const (
@@ -192,13 +201,18 @@ func (f *Flat) buildGateway(ctx context.Context, lan, wan *Node, name string) er
 		outer = append(outer, ovs.Port{Name: end})
 	}
 	tunnel := append(tunnelPorts(), ovs.Port{Name: "tun-to-int", Kind: ovs.Patch, Peer: "int-to-tun"})
-	for _, b := range []ovs.Bridge{
+	var side []ovs.Bridge
+	if f.config.SideNetwork {
+		interior = append(interior, ovs.Port{Name: "int-to-side", Kind: ovs.Patch, Peer: "side-to-int"})
+		side = []ovs.Bridge{{Name: BrSide, Controlled: f.config.ControlledPhysical, Ports: []ovs.Port{{Name: "side-to-int", Kind: ovs.Patch, Peer: "int-to-side"}}}}
+	}
+	for _, b := range append([]ovs.Bridge{
 		{Name: BrInt, Controlled: true, Ports: interior},
 		{Name: BrTun, Controlled: true, Ports: tunnel},
 		{Name: BrExternal, Controlled: f.config.ControlledPhysical, Ports: outer},
 		{Name: BrFlt, Controlled: f.config.ControlledPhysical, Ports: []ovs.Port{
 			{Name: "flt-to-int", Kind: ovs.Patch, Peer: "int-to-flt"}, {Name: wire}}},
-	} {
+	}, side...) {
 		if err := f.addBridge(ctx, gw, b); err != nil {
 			return err
 		}

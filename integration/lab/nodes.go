@@ -38,6 +38,9 @@ func (f *Flat) NodeBody() NodeBody {
 				{"external", "eth1", BridgeDPID(g, BrExternal).String()},
 				{"flt", "eth2", BridgeDPID(g, BrFlt).String()},
 			}
+			if f.config.SideNetwork {
+				gateway.PhysIntfs = append(gateway.PhysIntfs, physIntfJSON{SideNetwork, "eth3", BridgeDPID(g, BrSide).String()})
+			}
 		}
 		body.Nodes = append(body.Nodes, gateway)
 	}

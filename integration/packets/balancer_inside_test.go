@@ -26,15 +26,20 @@ func TestLB18(t *testing.T) {
 		clients  []vm
 	}{
 		"FLAT": {
-			lab.FlatConfig{Workers: 2, ControlledPhysical: true},
-			[]network{{id: "flat1", subnet: "192.168.10"}, {id: "flat2", subnet: "192.168.20"}, {id: "flat3", subnet: "192.168.30"}}, flatMembers, vmC,
+			lab.FlatConfig{Workers: 2, ControlledPhysical: true, SideNetwork: true},
+			[]network{
+				{id: "flat1", subnet: "192.168.10", physical: "flt"}, {id: "flat2", subnet: "192.168.20", physical: "flt"},
+				{id: "flat3", subnet: "192.168.30", physical: lab.SideNetwork}, {id: "flat4", subnet: "192.168.40", physical: lab.SideNetwork},
+			},
+			flatMembers, vmC,
 			[]vm{
-				{"client1", "flat1", gw1, "fa:16:3e:00:00:77", "192.168.10.77", "192.168.10.1"},
-				{"client3", "flat3", gw1, "fa:16:3e:00:00:78", "192.168.30.77", "192.168.30.1"},
+				{"client3", "flat3", gw1, "fa:16:3e:00:00:77", "192.168.30.77", "192.168.30.1"},
+				{"client4", "flat4", gw1, "fa:16:3e:00:00:78", "192.168.40.77", "192.168.40.1"},
 			},
 		},
 		"VLAN": {
-			lab.FlatConfig{Workers: 2, ExternalVLAN: externalVLAN}, []network{vlan1, vlan2, {id: "vlan3", subnet: "192.168.13", vlan: 103}}, vlanMembers, vmVC,
+			lab.FlatConfig{Workers: 2, ExternalVLAN: externalVLAN, SideNetwork: true},
+			[]network{vlan1, vlan2, {id: "vlan3", subnet: "192.168.13", vlan: 103}}, vlanMembers, vmVC,
 			[]vm{
 				{"client2", "vlan2", gw1, "fa:16:3e:00:00:77", "192.168.12.77", "192.168.12.1"},
 				{"client3", "vlan3", gw1, "fa:16:3e:00:00:78", "192.168.13.77", "192.168.13.1"},
@@ -53,7 +58,6 @@ func TestLB18(t *testing.T) {
 			plain := newWorldOf(t, c.config, harness.Options{}, c.internal...)
 			plain.connect(append(c.members[:len(c.members):len(c.members)], c.other)...)
 			w := newBalancerWorld(plain, c.members, c.other)
-			w.addSideBridge()
 			w.lb18(w.sideClients(c.clients...))
 		})
 	}
@@ -153,21 +157,6 @@ func (w *balancerWorld) expectServedInside(when string, clients map[netip.Addr]*
 	}
 }
 
-const sideBridge = "br-side"
-
-// addSideBridge gives the gateway another bridge, that a patch port of its own joins
-// to br-int.
-func (w *balancerWorld) addSideBridge() {
-	w.t.Helper()
-	gateway := w.Node(gw1)
-	if err := gateway.AddBridge(w.ctx, ovs.Bridge{Name: sideBridge, Ports: []ovs.Port{{Name: "side-to-int", Kind: ovs.Patch, Peer: "int-to-side"}}}); err != nil {
-		w.t.Fatal(err)
-	}
-	if err := gateway.AddPort(w.ctx, lab.BrInt, ovs.Port{Name: "int-to-side", Kind: ovs.Patch, Peer: "side-to-int"}); err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 // sideClients are machines on the side bridge, by address. Those of tunnel networks are VMs
 // as all others.
 func (w *balancerWorld) sideClients(vms ...vm) map[netip.Addr]*lab.Host {
@@ -180,7 +169,7 @@ func (w *balancerWorld) sideClients(vms ...vm) map[netip.Addr]*lab.Host {
 			clients[netip.MustParseAddr(v.ip)] = w.Host(v.name)
 			continue
 		}
-		client, err := w.AddHost(w.ctx, w.Node(gw1), sideBridge, lab.HostConfig{Name: v.name, MAC: v.mac, Address: v.ip + "/24", Gateway: v.gateway, VLAN: w.vlans[v.network]})
+		client, err := w.AddHost(w.ctx, w.Node(gw1), lab.BrSide, lab.HostConfig{Name: v.name, MAC: v.mac, Address: v.ip + "/24", Gateway: v.gateway, VLAN: w.vlans[v.network]})
 		if err != nil {
 			w.t.Fatal(err)
 		}

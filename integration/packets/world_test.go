@@ -98,7 +98,8 @@ type network struct {
 	vlan       uint16
 	tunnel     string
 	segment    uint32
-	flat       bool // whatever the command line asks for
+	flat       bool   // whatever the command line asks for
+	physical   string // its physicalNetwork, unless it is a tunnel network
 }
 
 // inside lets all tests run with other networks where they have FLAT ones.
@@ -174,6 +175,8 @@ func (w *world) createNetwork(n network) {
 	if n.tunnel != "" {
 		body["type"], body["segmentId"] = n.tunnel, fmt.Sprint(n.segment)
 		w.bridges[n.id] = model.TenantBridge(n.segment)
+	} else if n.physical != "" {
+		body["physicalNetwork"] = n.physical
 	}
 	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/network", body)
 }
