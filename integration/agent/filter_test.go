@@ -173,3 +173,31 @@ func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
 	cancel()
 	<-done
 }
+
+func TestTunnelPacketsBetweenNodesLeaveNoConntrackEntries(t *testing.T) {
+	t.Parallel()
+	n := newNetwork(t)
+	rules := filter.Rules{UDPPorts: []uint16{4790}, Nodes: []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")}}
+	nodes := map[string]*netns.NS{"sender": n.a, "receiver": n.b}
+	for _, node := range nodes {
+		n.must(node.Do(func() error { return filter.Apply(rules) }))
+		n.shell(node, `nft add table ip watch
+			nft add set ip watch tracked '{ type inet_service; flags dynamic; }'
+			for hook in input output; do
+				nft add chain ip watch $hook "{ type filter hook $hook priority 0; }"
+				nft add rule ip watch $hook ct state != untracked add @tracked '{ udp dport }'
+			done`)
+	}
+	for _, port := range []string{":4790", ":4789"} {
+		if !n.arrives(path{n.a, n.b, "udp4", "", "10.0.0.2" + port, port}) {
+			t.Fatalf("the packet to %s did not arrive", port)
+		}
+	}
+	for name, node := range nodes {
+		out, err := node.Command(n.ctx, "nft", "list", "set", "ip", "watch", "tracked").CombinedOutput()
+		n.must(err)
+		if tracked := string(out); strings.Contains(tracked, "4790") || !strings.Contains(tracked, "4789") {
+			t.Errorf("the %s must track port 4789 and not the tunnel port 4790:\n%s", name, out)
+		}
+	}
+}

@@ -147,16 +147,19 @@ func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 		flood()
 		return contains(s.shell(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems"), "limit of 200 entries")
 	})
-	// Entries without a zone are the host's, such as those of the tunnel packets.
-	var entries, hostEntries int
+	var entries, tunnelEntries int
 	for line := range strings.Lines(s.shell(w1, "ovs-appctl dpctl/dump-conntrack")) {
-		if !strings.Contains(line, "zone=") {
-			hostEntries++
-		} else if strings.HasPrefix(line, "udp,") {
+		switch {
+		case !strings.HasPrefix(line, "udp,"):
+		case strings.Contains(line, "zone="):
 			entries++
+		case strings.Contains(line, "dport=4789"):
+			tunnelEntries++
 		}
 	}
-	t.Logf("the tenant has %d entries, and the host %d", entries, hostEntries)
+	if tunnelEntries > 0 {
+		t.Errorf("the tenant's tunnel packets have left %d entries in the host's zone", tunnelEntries)
+	}
 	if entries == 0 || entries >= tableSize/2 {
 		t.Errorf("the tenant has %d entries with a limit of 200", entries)
 	}

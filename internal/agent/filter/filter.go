@@ -8,6 +8,9 @@
 //
 // Tunnels that the host itself originates, kvnet's and the pod network's, pass neither rule.
 // Packets of VMs stay inside Open vSwitch and never reach these hooks.
+//
+// The table also exempts UDP tunnels between nodes from connection tracking. Their source port is
+// a hash of the inner flow, so one VM could otherwise fill the host's conntrack zone, which has no limit.
 package filter
 
 import (
@@ -64,9 +67,15 @@ func Apply(r Rules) error {
 	c.AddObj(dropped)
 	forward := c.AddChain(&nftables.Chain{Table: table, Name: "forward-tunnel"})
 	input := c.AddChain(&nftables.Chain{Table: table, Name: "input-tunnel"})
+	hook := func(name string, number *nftables.ChainHook, priority *nftables.ChainPriority) *nftables.Chain {
+		return c.AddChain(&nftables.Chain{Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: number, Priority: priority})
+	}
+	rawIn := hook("prerouting", nftables.ChainHookPrerouting, nftables.ChainPriorityRaw)
+	rawOut := hook("output", nftables.ChainHookOutput, nftables.ChainPriorityRaw)
 	add := func(chain *nftables.Chain, parts ...[]expr.Any) {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(parts...)})
 	}
+	notrack := []expr.Any{&expr.Notrack{}}
 	drop := []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: dropped.Name}, &expr.Verdict{Kind: expr.VerdictDrop}}
 	for _, f := range families {
 		nodes, err := addNodes(c, f, r.Nodes)
@@ -81,16 +90,19 @@ func Apply(r Rules) error {
 		if r.DropDNAT {
 			add(input, fromNode, wasDNAT(), drop)
 		}
+		for _, port := range r.UDPPorts {
+			tunnel := slices.Concat(protocol(unix.IPPROTO_UDP), destinationPort(port), fromNode, toNode)
+			add(rawIn, tunnel, notrack)
+			add(rawOut, tunnel, notrack)
+		}
 	}
-	for _, hook := range []struct {
+	for _, h := range []struct {
 		name   string
 		number *nftables.ChainHook
 		target *nftables.Chain
 	}{{"forward", nftables.ChainHookForward, forward}, {"input", nftables.ChainHookInput, input}} {
-		chain := c.AddChain(&nftables.Chain{
-			Table: table, Name: hook.name, Type: nftables.ChainTypeFilter, Hooknum: hook.number, Priority: nftables.ChainPriorityRef(-10),
-		})
-		jump := []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: hook.target.Name}}
+		chain := hook(h.name, h.number, nftables.ChainPriorityRef(-10))
+		jump := []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: h.target.Name}}
 		add(chain, protocol(unix.IPPROTO_GRE), jump)
 		for _, port := range r.UDPPorts {
 			add(chain, protocol(unix.IPPROTO_UDP), destinationPort(port), jump)
