@@ -132,6 +132,25 @@ func (t RoutingTable) Tunnels() []Subnet {
 	return tunnels
 }
 
+// WorksWithoutGateway reports whether a router has no gateway and needs none, because workers forward
+// all its traffic. Its load balancers still need one.
+func WorksWithoutGateway(db state.View, router string) bool { return gatewayless.Of(db, router) }
+
+var gatewayless = state.NewFact(func(db state.View, router string) bool {
+	r, site := db.Router(router), SiteOf(db, router)
+	return r != nil && r.External == nil && site.Hostname == "" && NeedMAC(site) == "" && RoutingTableOf(db, router).workersSuffice()
+})
+
+// workersSuffice reports whether no packet between the internal networks has to pass a gateway.
+func (t RoutingTable) workersSuffice() bool {
+	for i, s := range t.Internal {
+		if !s.Tunnel || t.Narrows(s) || slices.ContainsFunc(t.Internal[:i], func(o Subnet) bool { return o.Prefix.Overlaps(s.Prefix) }) {
+			return false
+		}
+	}
+	return len(t.Routes) == 0 || len(t.Tunnels()) > 0
+}
+
 // CheckLength is the action that sets FlagTooLarge's bit of a register if an untagged frame exceeds the
 // network's MTU.
 func (s Subnet) CheckLength(register int) flow.Action {

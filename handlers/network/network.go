@@ -44,10 +44,13 @@ func gateway(db state.View, router, network string, give handlers.Give) {
 		rules, compute = onWorkers(db, site.MAC, n), overlay
 	}
 	missing := handlers.NeedGateway(site)
-	if missing == "" {
+	switch {
+	case missing == "":
 		var more []flow.Rule
 		more, missing = compute(db, site, n)
 		rules = append(rules, more...)
+	case tunnel && handlers.WorksWithoutGateway(db, router):
+		missing = handlers.TunnelOf(db, network).Missing
 	}
 	give(owner(router, network), flow.Set{Rules: rules}, handlers.Waits(missing))
 }

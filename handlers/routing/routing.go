@@ -25,7 +25,7 @@ func New() handlers.Handler {
 // router has a rule for each VM.
 func router(db state.View, r *model.Router, give handlers.Give) {
 	table := handlers.RoutingTableOf(db, r.Name)
-	if len(table.Internal) < 2 {
+	if len(table.Internal) < 2 || handlers.WorksWithoutGateway(db, r.Name) {
 		return
 	}
 	site := handlers.SiteOf(db, r.Name)
@@ -92,7 +92,8 @@ var ways = state.NewFact(func(db state.View, id string) (out []way) {
 	for r := range db.RoutersByInternal(id) {
 		table := handlers.RoutingTableOf(db, r.Name)
 		used := len(table.Internal) > 1 || len(table.Routes) > 0 || balanced.Of(db, id)
-		if !used || snat.Delivers(db, r) || !slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.ID == id }) {
+		connected := slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.ID == id })
+		if !used || !connected || snat.Delivers(db, r) || handlers.WorksWithoutGateway(db, r.Name) {
 			continue
 		}
 		w := way{router: r.Name}

@@ -20,8 +20,14 @@ func static(db state.View, r *model.Router, give handlers.Give) {
 	site := handlers.SiteOf(db, r.Name)
 	missing := site.Lacks(handlers.NeedGateway, handlers.NeedMAC)
 	var rules []flow.Rule
-	if len(missing) == 0 {
+	switch {
+	case len(missing) == 0:
 		rules, missing = staticRules(db, site, table)
+	case handlers.WorksWithoutGateway(db, r.Name):
+		missing = nil
+		for _, route := range table.Routes {
+			missing = append(missing, handlers.Waits(missingNextHop(db, r.Name, route))...)
+		}
 	}
 	give(handlers.OwnerOf(name, r.Name, "routes"), flow.Set{Rules: distinct(rules)}, missing)
 }
@@ -71,18 +77,25 @@ func staticRules(db state.View, site handlers.Site, table handlers.RoutingTable)
 
 // toNextHop returns the rules that deliver to the next hop of a route into an internal network.
 func toNextHop(db state.View, site handlers.Site, route handlers.Route) ([]flow.Rule, handlers.Waiting) {
-	if route.Via == "" {
-		return nil, handlers.Waitf("a network of router %s with next hop %s", site.Router, route.Nexthop)
-	}
-	p := nextHop(db, route)
-	if p == nil {
-		return nil, handlers.Waitf("port with address %s in network %s, the next hop to %s", route.Nexthop, route.Via, route.Destination)
+	if missing := missingNextHop(db, site.Router, route); missing != "" {
+		return nil, missing
 	}
 	d, missing := site.DeliveryTo(db, route.Via)
 	if missing != "" {
 		return nil, missing
 	}
-	return d.To(db, p)
+	return d.To(db, nextHop(db, route))
+}
+
+// missingNextHop says what a route into an internal network lacks to have a port as its next hop.
+func missingNextHop(db state.View, router string, route handlers.Route) handlers.Waiting {
+	switch {
+	case route.Via == "":
+		return handlers.Waitf("a network of router %s with next hop %s", router, route.Nexthop)
+	case nextHop(db, route) == nil:
+		return handlers.Waitf("port with address %s in network %s, the next hop to %s", route.Nexthop, route.Via, route.Destination)
+	}
+	return ""
 }
 
 func nextHop(db state.View, route handlers.Route) *model.Port {

@@ -88,7 +88,7 @@ func TestSearchReturnsTheBestMatchesFirst(t *testing.T) {
 		{Query{Text: "FA:16:3E:00:00:03"}, 1, "green/web"},
 		{Query{Text: "FA-16-3E-00-00-03"}, 1, "green/web"},
 		{Query{Text: "fa16.3e00.0003"}, 1, "green/web"},
-		{Query{Text: "10.1.0.11"}, 4, "blue/web blue/app blue/www web-old"},
+		{Query{Text: "10.1.0.11"}, 4, "blue/web blue/www blue/app web-old"},
 		{Query{Text: "203.0.113.20", Kind: model.KindFloatingIP}, 1, "blue/public"},
 		{Query{Text: "nothing"}, 0, ""},
 		{Query{Kind: model.KindPort, Scope: api.Scope{Namespace: "blue"}}, 3, "blue/nas blue/web web-old"},
@@ -104,6 +104,26 @@ func TestSearchReturnsTheBestMatchesFirst(t *testing.T) {
 		}
 		if strings.Join(names, " ") != c.want || got.Total != c.total {
 			t.Errorf("%+v: %v of %d, want %s of %d", c.query, names, got.Total, c.want, c.total)
+		}
+	}
+}
+
+func TestWhatNeedsAGatewayIsMarkedWithoutOne(t *testing.T) {
+	db := example(t,
+		&model.Router{Name: "green/inner", MAC: model.MAC{0xfa, 0, 0, 0, 0, 3}, Internal: []string{"green/app"}},
+		&model.LoadBalancer{Name: "green/www", NetworkID: "green/app", VIP: ip("10.2.0.5")},
+		&model.LoadBalancer{Name: "green/nas-lb", NetworkID: "kvnet.io/lan", VIP: ip("10.9.0.5")})
+	for key, want := range map[string]string{
+		"blue/edge":    "it has no gateway",
+		"blue/public":  "router blue/edge has no gateway",
+		"blue/spare":   "",
+		"green/inner":  "",
+		"green/www":    "router green/inner has no gateway",
+		"green/nas-lb": "no router has network kvnet.io/lan",
+	} {
+		got := Search(db, Query{Text: key, Limit: 1}).Objects[0]
+		if isProblem := got.Severity == api.SeverityProblem; got.Key != key || isProblem != (want != "") || isProblem && got.Reason != want {
+			t.Errorf("%s: got %+v, want the problem %q", key, got, want)
 		}
 	}
 }

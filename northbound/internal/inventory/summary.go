@@ -156,11 +156,17 @@ func problemOf(db state.Snapshot, o model.Object) string {
 	case *model.Port:
 		return nodeProblem(db, handlers.PlaceOf(db.View, x).Worker)
 	case *model.Router:
-		if gateway := handlers.SiteOf(db.View, x.Name).Hostname; gateway != "" {
-			return nodeProblem(db, gateway)
+		if !handlers.WorksWithoutGateway(db.View, x.Name) {
+			return gatewayProblem(db, x.Name, "it")
 		}
-		return "it has no gateway"
+	case *model.FloatingIP:
+		if x.FixedIP.IsValid() {
+			return gatewayProblem(db, x.RouterName, "router "+x.RouterName)
+		}
 	case *model.LoadBalancer:
+		if problem := routerProblem(db, x.NetworkID); problem != "" {
+			return problem
+		}
 		for _, ip := range x.Members {
 			if h := db.LoadBalancerStatus(x.Name).HealthOf(ip); h.State == model.MemberDown {
 				return fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason)
@@ -168,6 +174,25 @@ func problemOf(db state.Snapshot, o model.Object) string {
 		}
 	}
 	return ""
+}
+
+// routerProblem says why no gateway serves a network.
+func routerProblem(db state.Snapshot, network string) string {
+	problem := "no router has network " + network
+	for r := range db.RoutersByInternal(network) {
+		if problem = gatewayProblem(db, r.Name, "router "+r.Name); problem == "" {
+			break
+		}
+	}
+	return problem
+}
+
+// gatewayProblem says why a router has no working gateway. subject names the router in the text.
+func gatewayProblem(db state.Snapshot, router, subject string) string {
+	if gateway := handlers.SiteOf(db.View, router).Hostname; gateway != "" {
+		return nodeProblem(db, gateway)
+	}
+	return subject + " has no gateway"
 }
 
 func nodeProblem(db state.Snapshot, hostname string) string {
