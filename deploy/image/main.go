@@ -2,7 +2,7 @@
 // a base image. It writes the archive that ctr, docker and podman import, and can push the
 // image to a registry.
 //
-// The image has the binary and nothing else. All certificates that kvnet needs are files that its
+// The image has the binary, its licence files and nothing else. All certificates that kvnet needs are files that its
 // settings name, and it writes to its data directory only.
 //
 // The same binary gives the same image: nothing in it depends on time or place.
@@ -12,10 +12,12 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -31,8 +33,12 @@ import (
 type options struct {
 	binary, arch, version string
 	name, out             string
+	licenses              string // the directory with licenseFiles
 	push                  bool
 }
+
+// licenseFiles must accompany the binary (Apache-2.0, section 4).
+var licenseFiles = []string{"LICENSE", "NOTICE"}
 
 func main() {
 	var o options
@@ -41,6 +47,7 @@ func main() {
 	flag.StringVar(&o.version, "version", "", "the binary's version, for the image's label")
 	flag.StringVar(&o.name, "name", "localhost/kvnet:latest", "the image's repository and tag")
 	flag.StringVar(&o.out, "out", "", "the archive to write")
+	flag.StringVar(&o.licenses, "licenses", ".", "the directory with LICENSE and NOTICE")
 	flag.BoolVar(&o.push, "push", false, "also push the image, with the credentials of docker login or podman login")
 	flag.Parse()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
@@ -60,7 +67,7 @@ func run(ctx context.Context, o options) error {
 	if registry := tag.RegistryStr(); o.push && (registry == "" || registry == "localhost") {
 		return fmt.Errorf("name %q has no registry to push to: use the form registry.example.net/kvnet:TAG", o.name)
 	}
-	img, err := build(o.binary, o.arch, o.version)
+	img, err := build(o)
 	if err != nil {
 		return err
 	}
@@ -76,19 +83,20 @@ func run(ctx context.Context, o options) error {
 	return nil
 }
 
-func build(binary, arch, version string) (v1.Image, error) {
-	content, err := os.ReadFile(binary)
+func build(o options) (v1.Image, error) {
+	files, err := archive(o)
 	if err != nil {
 		return nil, err
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return archive(content) })
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil })
 	if err != nil {
-		return nil, fmt.Errorf("pack %s: %w", binary, err)
+		return nil, fmt.Errorf("pack %s: %w", o.binary, err)
 	}
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
-		OS: "linux", Architecture: arch, RootFS: v1.RootFS{Type: "layers"},
+		OS: "linux", Architecture: o.arch, RootFS: v1.RootFS{Type: "layers"},
 		Config: v1.Config{Entrypoint: []string{"/kvnet"}, Env: []string{"PATH=/"}, Labels: map[string]string{
-			"org.opencontainers.image.title": "kvnet", "org.opencontainers.image.version": version,
+			"org.opencontainers.image.title": "kvnet", "org.opencontainers.image.version": o.version,
+			"org.opencontainers.image.licenses": "Apache-2.0",
 		}},
 	})
 	if err == nil {
@@ -100,15 +108,25 @@ func build(binary, arch, version string) (v1.Image, error) {
 	return img, nil
 }
 
-// archive returns the files of the image: the binary.
-func archive(binary []byte) (io.ReadCloser, error) {
+// archive returns the files of the image as a tar archive.
+func archive(o options) ([]byte, error) {
 	var files bytes.Buffer
 	w := tar.NewWriter(&files)
-	if err := w.WriteHeader(&tar.Header{Name: "kvnet", Mode: 0o755, Size: int64(len(binary))}); err != nil {
-		return nil, err
+	add := func(name, source string, mode int64) error {
+		content, err := os.ReadFile(source)
+		if err != nil {
+			return err
+		}
+		if err := w.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: int64(len(content))}); err != nil {
+			return err
+		}
+		_, err = w.Write(content)
+		return err
 	}
-	if _, err := w.Write(binary); err != nil {
-		return nil, err
+	err := add("kvnet", o.binary, 0o755)
+	for _, name := range licenseFiles {
+		err = errors.Join(err, add(name, filepath.Join(o.licenses, name), 0o644))
 	}
-	return io.NopCloser(&files), w.Close()
+	err = errors.Join(err, w.Close())
+	return files.Bytes(), err
 }

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) { testns.Main(m) }
 func testOptions(t *testing.T, name string, push bool) options {
 	t.Helper()
 	dir := t.TempDir()
-	o := options{binary: filepath.Join(dir, "kvnet"), arch: "arm64", version: "v1.0.0", name: name, out: filepath.Join(dir, "image.tar"), push: push}
+	o := options{binary: filepath.Join(dir, "kvnet"), arch: "arm64", version: "v1.0.0", name: name, out: filepath.Join(dir, "image.tar"), licenses: "../..", push: push}
 	if err := os.WriteFile(o.binary, []byte("\x7fELF"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestTheSameBinaryGivesTheSameImage(t *testing.T) {
 	}
 }
 
-func TestTheImageHasTheBinaryAndNothingElse(t *testing.T) {
+func TestTheImageHasOnlyTheBinaryAndItsLicenses(t *testing.T) {
 	img, err := tarball.ImageFromPath(made(t), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -127,6 +127,11 @@ func TestTheImageHasTheBinaryAndNothingElse(t *testing.T) {
 	files := tar.NewReader(mutate.Extract(img))
 	if f, err := files.Next(); err != nil || f.Name != "kvnet" || f.Mode != 0o755 {
 		t.Errorf("first file %+v, %v", f, err)
+	}
+	for _, name := range []string{"LICENSE", "NOTICE"} {
+		if f, err := files.Next(); err != nil || f.Name != name || f.Size == 0 {
+			t.Errorf("want %s, got %+v, %v", name, f, err)
+		}
 	}
 	if f, err := files.Next(); err != io.EOF {
 		t.Errorf("and another one: %+v, %v", f, err)
