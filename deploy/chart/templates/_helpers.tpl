@@ -71,3 +71,16 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 {{- toJson $names }}
 {{- end }}
+
+{{/* Takes an entry of gateways or uplinks and a list of Nodes. It is empty unless the entry selects one. */}}
+{{- define "kvnet.selectsANode" -}}
+{{- $entry := first . }}
+{{- range $node := last . }}
+{{- $selected := or (not $entry.nodes) (has $node.metadata.name $entry.nodes) }}
+{{- range $label, $value := $entry.nodeSelector }}
+{{- $labels := $node.metadata.labels | default dict }}
+{{- $selected = and $selected (hasKey $labels $label) (eq (get $labels $label) $value) }}
+{{- end }}
+{{- if $selected }}true{{ end }}
+{{- end }}
+{{- end }}

@@ -28,6 +28,13 @@ func TestOneServerGrowsToThree(t *testing.T) {
 		refused(t, c.Shell, helm+"--set-json '"+value+`=[{"nodes":["cp4"],"network":"outside","interface":"eth1"}]'`, value+": there is no node cp4")
 	}
 
+	const selecting = helm + `--dry-run=server --set-json 'uplinks=[{"nodeSelector":{"kubernetes.io/os":"%s"},"network":"lan","interface":"eth2"}]'`
+	for system, warns := range map[string]bool{"linux": false, "typo": true} {
+		if notes := c.Run(t, fmt.Sprintf(selecting, system)); strings.Contains(notes, "selects no node") != warns {
+			t.Errorf("a selector for %s: want a warning: %t", system, warns)
+		}
+	}
+
 	c.Run(t, helm)
 	pods := strings.Fields(c.Run(t, "kubectl -n kvnet get pods -l app.kubernetes.io/name=kvnet -o name"))
 	if len(pods) != 3 {
