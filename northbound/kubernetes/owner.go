@@ -9,6 +9,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/lint"
 )
 
 // namespaces is a list of namespaces in which * stands for all.
@@ -207,23 +208,10 @@ func isTeams(o model.Object) bool { return strings.Contains(originOf(o).Kind, ".
 // could not see why its addresses are taken, or why its router cannot be deleted.
 func (m *mirror) teamReference(o model.Object) error {
 	var errs []error
-	check := func(field string, k model.Kind, key string) {
-		if target := m.db.Snapshot().Get(k, key); target != nil && isTeams(target) && originOf(target).Namespace != "" {
-			errs = append(errs, fmt.Errorf("spec: %s: %s %s belongs to namespace %s, and only objects of kvnet.io can refer to it", field, k, key, originOf(target).Namespace))
+	for _, r := range lint.References(o) {
+		if target := m.db.Snapshot().Get(r.Kind, r.Key); target != nil && isTeams(target) && originOf(target).Namespace != "" {
+			errs = append(errs, fmt.Errorf("spec: %s: %s %s belongs to namespace %s, and only objects of kvnet.io can refer to it", r.Field, r.Kind, r.Key, originOf(target).Namespace))
 		}
-	}
-	switch x := o.(type) {
-	case *model.Router:
-		for _, id := range x.Internal {
-			check("internal", model.KindNetwork, id)
-		}
-		if x.External != nil {
-			check("external.network", model.KindNetwork, x.External.NetworkID)
-		}
-	case *model.FloatingIP:
-		check("routerName", model.KindRouter, x.RouterName)
-	case *model.LoadBalancer:
-		check("networkId", model.KindNetwork, x.NetworkID)
 	}
 	return errors.Join(errs...)
 }

@@ -129,25 +129,37 @@ func MTU(n *model.Network) []string {
 	return nil
 }
 
-// MissingReferences warns of the networks and routers that an object names and that do not exist.
-func MissingReferences(o model.Object, exists func(model.Kind, string) bool) (out []string) {
-	check := func(field string, kind model.Kind, key string) {
-		if !exists(kind, key) {
-			out = append(out, fmt.Sprintf("%s: there is no %s %s yet", field, kind, model.Shown(key)))
-		}
-	}
+// Reference is a field of one object that names another.
+type Reference struct {
+	Field string // as in REST
+	Kind  model.Kind
+	Key   string
+}
+
+// References returns the networks and routers that a router, floating IP or load balancer names.
+func References(o model.Object) (out []Reference) {
 	switch x := o.(type) {
 	case *model.Router:
 		for _, id := range x.Internal {
-			check("internal", model.KindNetwork, id)
+			out = append(out, Reference{"internal", model.KindNetwork, id})
 		}
 		if x.External != nil {
-			check("external.network", model.KindNetwork, x.External.NetworkID)
+			out = append(out, Reference{"external.network", model.KindNetwork, x.External.NetworkID})
 		}
 	case *model.FloatingIP:
-		check("routerName", model.KindRouter, x.RouterName)
+		out = append(out, Reference{"routerName", model.KindRouter, x.RouterName})
 	case *model.LoadBalancer:
-		check("networkId", model.KindNetwork, x.NetworkID)
+		out = append(out, Reference{"networkId", model.KindNetwork, x.NetworkID})
+	}
+	return out
+}
+
+// MissingReferences warns of the References of an object that do not exist.
+func MissingReferences(o model.Object, exists func(model.Kind, string) bool) (out []string) {
+	for _, r := range References(o) {
+		if !exists(r.Kind, r.Key) {
+			out = append(out, fmt.Sprintf("%s: there is no %s %s yet", r.Field, r.Kind, model.Shown(r.Key)))
+		}
 	}
 	return out
 }
