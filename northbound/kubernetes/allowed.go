@@ -123,12 +123,12 @@ func (m *mirror) granted(vm *object, a attachment, asked []netip.Prefix, old *mo
 	return allowed, refused
 }
 
-// revoke removes what is no longer granted from the stored ports of all VMs of a name. It is a step of
+// revoke removes what is no longer granted from stored ports of VMs. It is a step of
 // its own because an invalid VM keeps its ports as they are, and must not keep a grant that way.
-func (m *mirror) revoke(ctx context.Context, name string) error {
+func (m *mirror) revoke(ctx context.Context, ports []*model.Port) error {
 	var errs []error
-	for p := range m.db.Snapshot().PortsByVM(name) {
-		if len(p.AllowedAddresses)+len(p.SecurityGroups) == 0 || p.Origin == (model.Origin{}) {
+	for _, p := range ports {
+		if len(p.AllowedAddresses)+len(p.SecurityGroups) == 0 {
 			continue
 		}
 		vm, definition := m.vmOf(p), m.definitionOf(p.NetworkID)

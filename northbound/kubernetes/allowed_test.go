@@ -77,7 +77,7 @@ func TestAVMOfAnotherNamespaceGetsOnlyGrantedAddresses(t *testing.T) {
 	} {
 		c.apply(networkWith(t, `,"grantedAddresses":`+x.grant), vm)
 		c.wantAllowed(x.allowed)
-		events := refusals(c.look(t.Context(), subject{model.KindPort, "v"}))
+		events := refusals(c.look(t.Context(), subject{model.KindPort, "guest/v"}))
 		if len(events) != x.refused {
 			t.Errorf("grant %s: refusals %v, want %d", x.grant, events, x.refused)
 		}
@@ -113,7 +113,7 @@ func TestAChangedGrantQueuesThePortsOfAllVMs(t *testing.T) {
 		s.queue.ShutDown()
 		queued := false
 		for next, over := s.queue.Get(); !over; next, over = s.queue.Get() {
-			queued = queued || next == subject{model.KindPort, "v"}
+			queued = queued || next == subject{model.KindPort, "guest/v"}
 		}
 		if queued != x.queued {
 			t.Errorf("case %d: queued %t, want %t", i, queued, x.queued)

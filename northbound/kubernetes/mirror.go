@@ -43,7 +43,7 @@ type mirror struct {
 }
 
 // subject is what is looked at in one go: an object of kvnet's by its kind and key, or the ports
-// of all VMs of a name, whose key is that name.
+// of a VM, whose key is its namespace/name. A port that does not record its VM's namespace has the name alone.
 type subject struct {
 	kind model.Kind
 	key  string
@@ -59,7 +59,7 @@ func (s subject) String() string {
 // subjectOf is where an object of kvnet's is looked at.
 func subjectOf(o model.Object) subject {
 	if p, ok := o.(*model.Port); ok {
-		return subject{model.KindPort, p.VMName}
+		return subject{model.KindPort, model.Origin{Namespace: p.Origin.Namespace, Name: p.VMName}.Path()}
 	}
 	return subject{o.Kind(), o.Key()}
 }
@@ -68,7 +68,7 @@ func subjectOf(o model.Object) subject {
 func (o *object) subjects() []subject {
 	switch {
 	case o.kind.makes == model.KindPort:
-		return []subject{{model.KindPort, o.Name}}
+		return []subject{{model.KindPort, o.path()}}
 	case o.wanted != nil:
 		return []subject{{o.kind.makes, o.wanted.Key()}}
 	}

@@ -398,7 +398,7 @@ func TestARequestedAddressThatIsTakenMeanwhileIsNotStored(t *testing.T) {
 	if err := c.objects[instances].Add(webIn(t, "blue", "app", 1, askingFor("10.1.0.11"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.look(t.Context(), subject{model.KindPort, "web"}); !errors.Is(err, store.ErrConflict) {
+	if err := c.look(t.Context(), subject{model.KindPort, "blue/web"}); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("error %v, want %v", err, store.ErrConflict)
 	}
 	c.has(model.KindPort, macOf(2))

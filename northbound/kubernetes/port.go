@@ -39,20 +39,16 @@ func (r *portRequest) note(format string, args ...any) {
 	r.notes = append(r.notes, fmt.Errorf(format, args...))
 }
 
-// lookAtPorts is look for the ports of all VMs of a name. A port belongs to an interface of a
+// lookAtPorts is look for the ports of a VM. A port belongs to an interface of a
 // VM and keeps its address for as long as the VM exists: while the VM is stopped, and when it
 // starts with another MAC.
-func (m *mirror) lookAtPorts(ctx context.Context, name string) error {
+func (m *mirror) lookAtPorts(ctx context.Context, key string) error {
 	if !m.objects[machines].synced() || !m.objects[instances].synced() || !m.objects[networkDefinitions].synced() {
 		return nil
 	}
-	errs := []error{m.revoke(ctx, name)}
-	var present []*model.Port // from Kubernetes
-	for p := range m.db.Snapshot().PortsByVM(name) {
-		if p.Origin != (model.Origin{}) {
-			present = append(present, p)
-		}
-	}
+	_, present := m.portScope(key)
+	errs := []error{m.revoke(ctx, present)}
+	vms, present := m.portScope(key) // as revoke has left them
 	report := func(o *object, i vmInterface, list ...error) {
 		for _, err := range list {
 			if err != nil && !errors.Is(err, errForeign) {
@@ -61,7 +57,7 @@ func (m *mirror) lookAtPorts(ctx context.Context, name string) error {
 		}
 	}
 	var requests []*portRequest
-	for _, o := range m.owners(name) {
+	for _, o := range vms {
 		if o.err != nil { // what was there stays
 			present = slices.DeleteFunc(present, func(p *model.Port) bool { return p.Origin.UID == string(o.UID) && !m.denied(o, p) })
 			continue
@@ -129,8 +125,28 @@ func (m *mirror) denied(o *object, p *model.Port) bool {
 	return errors.Is(err, errDenied)
 }
 
-// owners are the VMs of a name, the oldest first.
-func (m *mirror) owners(name string) []*object { return m.vmsBy(byName, name) }
+// portScope returns the VMs that the key of a subject covers, the oldest first, and their stored ports.
+// A port of an earlier release records no namespace. While one exists, the key covers all VMs of its name.
+func (m *mirror) portScope(key string) (vms []*object, ports []*model.Port) {
+	namespace, name := path.Split(key)
+	anyNamespace := false
+	for p := range m.db.Snapshot().PortsByVM(name) {
+		if p.Origin != (model.Origin{}) {
+			ports, anyNamespace = append(ports, p), anyNamespace || p.Origin.Namespace == ""
+		}
+	}
+	if anyNamespace {
+		return m.vmsBy(byName, name), ports
+	}
+	ports = slices.DeleteFunc(ports, func(p *model.Port) bool { return p.Origin.Namespace+"/" != namespace })
+	if o := m.objects[machines].at(key); o != nil {
+		return []*object{m.withInstance(o)}, ports
+	}
+	if o := m.objects[instances].at(key); o != nil {
+		return []*object{o}, ports
+	}
+	return nil, ports
+}
 
 // vmsIn returns the VMs of a namespace, the oldest first.
 func (m *mirror) vmsIn(namespace string) []*object { return m.vmsBy(byNamespace, namespace) }

@@ -173,7 +173,7 @@ func TestAMACMayGoFromOneInterfaceOfAVMToAnother(t *testing.T) {
 	if err := c.objects[instances].Update(i); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.look(t.Context(), subject{model.KindPort, "v"}); err != nil {
+	if err := c.look(t.Context(), subject{model.KindPort, "default/v"}); err != nil {
 		t.Error(err)
 	}
 	c.has(model.KindPort, "02:00:00:00:00:01")

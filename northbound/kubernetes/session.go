@@ -169,7 +169,7 @@ func (s *session) changed(old, now any) {
 	is, _ := now.(*object)
 	if is != nil && is.complaint() != "" && (was == nil || was.complaint() != is.complaint()) {
 		s.log.Warn("an object of Kubernetes isn't as it should be", "object", is.String(), "error", is.complaint())
-		s.note(is, reasonNotAsWanted, is.complaint())
+		s.note(is, complaintReason(is), is.complaint())
 	}
 	for _, o := range []*object{was, is} {
 		if o == nil {
@@ -413,7 +413,7 @@ func (s *session) say(x subject, err error) {
 				early = true
 				s.queue.AddAfter(x, wait)
 			}
-		} else if s.note(r.object, reasonNotAsWanted, key.text) {
+		} else if s.note(r.object, refusalReason(r), key.text) {
 			due = now.Add(repetition)
 		}
 		noted[key] = due

@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -139,6 +140,22 @@ func (t *teams) readiness(ref team.Ref, last *outcome, in statusInput) (reason, 
 		}
 	}
 	return reasonReady, some(slices.Concat(notes, last.warnings))
+}
+
+// complaintReason returns the reason of the event about an invalid object. It is that of its Ready condition.
+func complaintReason(o *object) string {
+	if teamObject(o) != nil {
+		return team.ReasonInvalid
+	}
+	return reasonNotAsWanted
+}
+
+// refusalReason is complaintReason for a refusal.
+func refusalReason(r *refusal) string {
+	if p, ok := errors.AsType[*team.Problem](r.err); ok {
+		return p.Reason
+	}
+	return reasonNotAsWanted
 }
 
 // missingUplink says what the router of an object lacks to reach its external network. The handlers report

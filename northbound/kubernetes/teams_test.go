@@ -97,6 +97,34 @@ func TestAnEmptyPoolIsAConditionAndRecovers(t *testing.T) {
 	wantEqual(t, "events", l.events(), "<nil>")
 }
 
+func TestAnEventHasTheReasonOfTheCondition(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("", strings.Replace(example(t, "provider-network.yaml"), "113.199", "113.102", 1))
+	l.populate("blue", 1)
+	l.populate("red", 2)
+	var reasons []string
+	for _, r := range refusals(l.errs[teamSubject(team.Ref{Kind: team.KindRouter, Namespace: "red", Name: "edge"})]) {
+		reasons = append(reasons, refusalReason(r))
+	}
+	wantEqual(t, "reasons", reasons, "[PoolExhausted]")
+	l.apply("red", teamYAML(team.KindNetwork, "bad", "{cidr: nonsense}"))
+	wantEqual(t, "reason of an invalid object", complaintReason(l.objects[teamKinds[team.KindNetwork]].at("red/bad")), "Invalid")
+}
+
+func TestAVMIsReconciledWithoutItsNamesakes(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	l.populate("red", 2)
+	vms, ports := l.portScope("red/web-1")
+	if len(vms) != 1 || vms[0].Namespace != "red" || len(ports) != 1 || ports[0] != l.port("red", "web-1") {
+		t.Errorf("the scope of red/web-1 is %v with the ports %v", vms, ports)
+	}
+	l.delete(instances, "red/web-1")
+	if l.port("red", "web-1") != nil || l.port("blue", "web-1") == nil {
+		t.Error("deleting red/web-1 must delete its port, and no other")
+	}
+}
+
 func TestARouterLeavesOutNetworksThatOverlapOrAreTaken(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
