@@ -68,6 +68,9 @@ test('the topology leads from the external network to the VMs', async () => {
   }
   await page.locator('path.member.UP').nth(2).waitFor({ state: 'attached' });
   await status.picture('topology');
+  await page.setViewportSize({ width: 1280 - 15, height: 768 }); // less a scroll bar
+  assert.ok(await page.locator('.canvas').evaluate((canvas) => canvas.scrollWidth <= canvas.clientWidth), 'five columns do not fit a small laptop');
+  await page.setViewportSize({ width: 1366, height: 768 });
   await vertex('shop/back').click();
   await heading('shop/back');
 });

@@ -6,7 +6,7 @@ import { icon, kinds, objectURL, viewURL } from './kinds.js';
 import { live } from './live.js';
 
 /** In pixels. page.css sets the same line height. */
-const box = { width: 204, padding: 14, line: 18 };
+const box = { width: 200, padding: 14, line: 18 };
 const turnHeight = 24;
 const fewVertices = 16;
 const mostRouters = 1000;
@@ -109,7 +109,7 @@ function draw({ vertices, edges: allEdges }) {
   const boxes = vertices.map((v) => (v.object ? objectBox(v) : omittedBox(v.omitted)));
   // In a tall graph, a router centred on its networks would be below the first screen.
   const align = vertices.length > fewVertices ? 'UL' : undefined;
-  const graph = new Graph().setGraph({ rankdir: 'LR', align, nodesep: 10, edgesep: 8, ranksep: 48, marginx: 20, marginy: 20 });
+  const graph = new Graph().setGraph({ rankdir: 'LR', align, nodesep: 10, edgesep: 8, ranksep: 44, marginx: 16, marginy: 20 });
   boxes.forEach((element, i) => graph.setNode(String(i), { width: box.width, height: box.padding + box.line * element.children.length }));
   for (const { from, to } of edges) graph.setEdge(String(from), String(to), {});
   // The graph is nearly a tree. Reordering would save few crossings, and lose the order by name.
