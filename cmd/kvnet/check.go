@@ -11,8 +11,8 @@ import (
 func checkCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "check",
-		Short: "Look at what usually goes wrong, and say what to do",
-		Long: `Check servers, nodes, switches, ports and objects. Test packets show ways between
+		Short: "Find common faults and suggest remedies",
+		Long: `Check servers, nodes, switches, ports and objects. Test packets find paths between
 nodes that are blocked or too narrow, and other DHCP servers; that takes some
 seconds. The exit code is 1 if there is a problem. Warnings don't count.`,
 		Args: arguments(),
@@ -25,7 +25,7 @@ seconds. The exit code is 1 if there is a problem. Warnings don't count.`,
 func supportBundleCommand() *cobra.Command {
 	return newSessionCommand(&cobra.Command{
 		Use:   "support-bundle FILE",
-		Short: "Pack what a maintainer would ask for",
+		Short: "Collect objects, rules, logs and metrics for a bug report",
 		Long: `Write a new .tar.gz file with all objects, rules and events, the result of "kvnet check",
 and the settings, log and metrics of this server and of the leader. It holds no
 passwords, keys or tokens. It does hold names and addresses.`,

@@ -15,7 +15,7 @@ import (
 )
 
 func clusterCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Look after the cluster"}
+	cmd := &cobra.Command{Use: "cluster", Short: "Manage the servers: members, backup and recovery"}
 	cmd.AddCommand(raiseEpochCommand(), membersCommand(), removeCommand(), backupCommand(), restoreCommand(), recoverCommand())
 	return cmd
 }
@@ -44,7 +44,7 @@ func membersCommand() *cobra.Command {
 func removeCommand() *cobra.Command {
 	return newSessionCommand(&cobra.Command{
 		Use:   "remove NAME",
-		Short: "Take a server out of the cluster for good",
+		Short: "Remove a server from the cluster permanently",
 		Long: `The cluster counts a server that has failed or was stopped among its members until
 it comes back or is removed. A removed server ends; its data directory has to be
 emptied before it can join again. A removal that would cost the quorum is refused.
@@ -56,7 +56,7 @@ A server that lost its data and joins again under its name needs no removal.`,
 func backupCommand() *cobra.Command {
 	return newSessionCommand(&cobra.Command{
 		Use:   "backup FILE",
-		Short: "Write everything that is stored to a file",
+		Short: "Back up the store to a file",
 		Long: `The file contains every write that was acknowledged before the call, secrets among
 them; only its owner can read it. A file that exists is not overwritten. For - it goes
 to the standard output.`,
@@ -100,7 +100,7 @@ func restoreCommand() *cobra.Command {
 	var o offline
 	cmd := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR",
-		Short: "Make the store of a new cluster of a backup",
+		Short: "Create the store of a new cluster from a backup",
 		Long: `It is a cluster of one server, with another id and a later epoch, so that switches
 obey it and servers of the old cluster don't mix with it. Start the server on the
 directory; others join it with empty directories (--join).`,
@@ -127,7 +127,7 @@ func recoverCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "recover --force-new --data-dir DIR",
-		Short: "Make a cluster of one out of one server's data",
+		Short: "Start a one-server cluster from a surviving server's data",
 		Long: `The last resort when most servers are gone for good. Writes that this server had not
 heard of are lost. The other servers can't come back: they have to be emptied and
 join again. Take the server that had the least lag. The old data stays in the directory

@@ -10,7 +10,7 @@ import (
 )
 
 func gatewayCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "gateway", Short: "Take gateways out of service and back"}
+	cmd := &cobra.Command{Use: "gateway", Short: "Drain and undrain gateways"}
 	cmd.AddCommand(drainCommand(), undrainCommand())
 	return cmd
 }
@@ -18,7 +18,7 @@ func gatewayCommand() *cobra.Command {
 func drainCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "drain NODE",
-		Short: "Empty a gateway, for example before its host is restarted",
+		Short: "Move all routers off a gateway, for example before a reboot",
 		Long: `The gateway's routers move to other gateways one after the other, and none comes to it
 before "kvnet gateway undrain", also if kvnet is started again. The command ends when the
 gateway serves nothing any more. A router whose "gateway" names this one moves, too: that

@@ -17,8 +17,8 @@ A port may be named by its VM, its MAC or its address, and a switch as NODE/BRID
 func getCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "get KIND [NAME...]",
-		Short: "List what is there",
-		Long:  "List what is there. KIND may be a list such as nodes,ports, or all: the kinds that apply writes.\n\n" + kindsHelp,
+		Short: "List objects",
+		Long:  "List objects. KIND may be a list such as nodes,ports, or all: the kinds that apply writes.\n\n" + kindsHelp,
 		Example: `  kvnet get ports --network blue
   kvnet get router edge -o yaml
   kvnet get flows --switch gw1/br-int --owner snat/edge
@@ -26,9 +26,9 @@ func getCommand() *cobra.Command {
 	}, allFormats...)
 	c.ValidArgsFunction = c.kindThenNames(false)
 	f := c.Flags()
-	watch := f.BoolP("watch", "w", false, "go on and print what changes")
+	watch := f.BoolP("watch", "w", false, "keep running and print changes")
 	f.BoolVar(&c.noHeaders, "no-headers", false, "print tables without headings")
-	f.BoolVar(&c.ignoreNotFound, "ignore-not-found", false, "skip names that mean nothing")
+	f.BoolVar(&c.ignoreNotFound, "ignore-not-found", false, "skip objects that do not exist")
 	f.StringVar(&c.filter.Network, "network", "", "only the ports, addresses or balancers of this network")
 	f.StringVar(&c.filter.Node, "node", "", "only the switches or flows of this node")
 	f.StringVar(&c.filter.Switch, "switch", "", "only the flows of this switch")
@@ -86,8 +86,8 @@ func severalKinds(args []string) (kinds []*cli.Kind, err error) {
 func describeCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:     "describe KIND [NAME...]",
-		Short:   "Tell the whole story of an object",
-		Long:    "Show what is written, what is decided, what the object waits for, its rules and its\nlatest events.\n\n" + kindsHelp,
+		Short:   "Show an object with its status, rules and events",
+		Long:    "Show an object's fields and status, what it waits for, its rules and its latest events.\n\n" + kindsHelp,
 		Example: "  kvnet describe port vm1\n  kvnet describe router edge -o wide",
 	}, allFormats...)
 	c.ValidArgsFunction = c.kindThenNames(false)

@@ -15,7 +15,7 @@ import (
 func importCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "import --from URL",
-		Short: "Bring over what an ONOS knows",
+		Short: "Import the objects of a running ONOS",
 		Long: `This compares the networks, security groups, routers, load balancers and floating IPs
 of a running ONOS with those of kvnet, and shows what would be written. With --yes it is
 done. ONOS isn't changed.

@@ -13,7 +13,7 @@ import (
 func traceCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "trace --from X --to Y [--tcp PORT | --udp PORT | --icmp]",
-		Short: "Show the way of a packet, and why it ends",
+		Short: "Show the path of a packet, and where it is dropped",
 		Long: `Follow the first packet of a connection, and its answer, through the rules that kvnet
 wants on all switches. Nothing is sent. -o wide shows every rule.
 
