@@ -45,7 +45,7 @@ func (d Delivery) Lacks(db state.View, p *model.Port) Waiting {
 	case d.tunnel != Tunnel{}:
 		return d.gateway.LacksWayTo(db, d.tunnel, p)
 	case deviceOf(db, p) == "" && !MayBeAnywhere(db, p):
-		return Waitf("place of port %s", p.MAC)
+		return WaitingForWorker + Waiting(p.MAC.String())
 	}
 	return ""
 }

@@ -8,6 +8,9 @@ import (
 	"kvnet/model/state"
 )
 
+// WaitingForWorker, followed by a MAC, is what rules wait for while the worker of a port is unknown.
+const WaitingForWorker Waiting = "the worker of port "
+
 // Place is where a VM is plugged in. Its zero value says that nobody knows.
 type Place struct {
 	Worker string     // the node that runs the VM
@@ -85,7 +88,7 @@ func LacksDataAddress(db state.View, p *model.Port) Waiting {
 	device := deviceOf(db, p)
 	switch h := hosts.Of(db, device); {
 	case device == "":
-		return Waitf("place of port %s", p.MAC)
+		return WaitingForWorker + Waiting(p.MAC.String())
 	case !h.tenants:
 		return Waitf("worker with integration bridge %s", device)
 	case len(plugsOf(db, p)) == 0:

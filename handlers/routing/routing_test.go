@@ -144,5 +144,5 @@ func TestWhatIsMissingIsWaitedFor(t *testing.T) {
 	l.Want("a gateway", "routing/r1/port/"+vmF, "waits for router r1")
 	l.Complete("r1", "gw1", 1)
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", ""))
-	l.Want("a place", "routing/r1/port/"+vmA, "waits for place of port "+vmA)
+	l.Want("a place", "routing/r1/port/"+vmA, "waits for the worker of port "+vmA)
 }

@@ -136,7 +136,7 @@ func TestWhatIsNotKnownGetsNoPackets(t *testing.T) {
 	l.Put(w)
 	l.Want("its data address", "snat/r1/port/"+vmA, "waits for IPv4 data address of node w1")
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", ""))
-	l.Want("the port's place", "snat/r1/port/"+vmA, "waits for place of port "+vmA)
+	l.Want("the port's place", "snat/r1/port/"+vmA, "waits for the worker of port "+vmA)
 
 	l = newLab(t)
 	l.Put(handlertest.Network(model.NetworkVXLAN, "net1", "", "10.10.0.0/24"))

@@ -175,7 +175,7 @@ func TestWhatIsMissingIsWaitedFor(t *testing.T) {
 	l.Put(handlertest.Port(0x13, "net1", "", "c1"))
 	l.Want("no address is needed", "tenant/port/"+vmC, forward("d1", vmC, here)+forward("d2", vmC, "10.0.0.1"))
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", ""))
-	l.Want("a place", "tenant/port/"+vmC, "waits for place of port fa:16:3e:00:00:13")
+	l.Want("a place", "tenant/port/"+vmC, "waits for the worker of port fa:16:3e:00:00:13")
 	l.Put(handlertest.Network(model.NetworkGRE, "net3", "", "10.30.0.0/24"))
 	l.Want("a segment id", "tenant/network/net3", "waits for segment id of network net3")
 }

@@ -22,6 +22,9 @@ func IngressGroupID(network string) string { return network + ":" + RoleIngress 
 // EgressGroupID returns the id of a network's default group for egress.
 func EgressGroupID(network string) string { return network + ":" + RoleEgress }
 
+// ServiceOrigin is the kind in the origin of what is stored for a Service.
+const ServiceOrigin = "Service." + ProviderScope
+
 // ServiceAddressID returns the id of a load balancer's floating IP.
 func ServiceAddressID(balancer string) string { return balancer + ":" + RoleService }
 

@@ -95,7 +95,7 @@ const (
 	skipped = api.SeveritySkipped
 )
 
-// on returns the cure that is a command on a host. Strings in args are names, and are quoted for the shell.
+// on returns the remedy that is a command on a host. Strings in args are names, and are quoted for the shell.
 func on(host, format string, args ...any) string {
 	args = slices.Clone(args)
 	for i, arg := range args {

@@ -133,7 +133,7 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 	var list []reconcile.WaitingView
 	for i := range 9 {
 		p := &model.Port{VMName: fmt.Sprint("vm", i), NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, byte(i)}}
-		cause := "place of port " + p.Key()
+		cause := "the worker of port " + p.Key()
 		if i > 6 {
 			cause = "network n"
 		}
@@ -143,7 +143,7 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 		}
 	}
 	c := checkerOf(t, objects...)
-	c.allWaiting(append(list, reconcile.WaitingView{Owner: "lb/web/member/10.0.0.1", For: "place of port 02:00:00:00:00:01"}))
+	c.allWaiting(append(list, reconcile.WaitingView{Owner: "lb/web/member/10.0.0.1", For: "the worker of port 02:00:00:00:00:01"}))
 	expect(t, c.list, "warning waiting: 10.0.0.1 waits for a worker to run port 02:00:00:00:00:01 (VM vm1)",
 		"warning waiting: waiting for network n: 02:00:00:00:00:07 (VM vm7), 02:00:00:00:00:08 (VM vm8)", "warning waiting: (VM vm3) and 3 more")
 	if last := c.list[len(c.list)-1]; last.Subject != "7 ports" || !strings.Contains(last.Found, "worker") {

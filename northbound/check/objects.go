@@ -8,6 +8,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/internal/defaults"
 	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/effect"
@@ -20,20 +21,20 @@ func (c *checker) objects() {
 	for _, kind := range model.WantedKinds {
 		for o := range c.DB.Objects(kind) {
 			subject := fmt.Sprintf("%s %s", kind, o.Key())
-			cure := fmt.Sprintf("correct the object; kvnet describe %s %s shows it", kind, quote.Operand(o.Key()))
+			remedy := fmt.Sprintf("correct the object; kvnet describe %s %s shows it", kind, quote.Operand(o.Key()))
 			if p, ok := o.(*model.Port); ok {
 				subject += " (VM " + p.QualifiedVMName() + ")"
 			}
 			for _, w := range effect.Standing(c.DB, o) {
 				if w != effect.PortOnAnyWorker && w != effect.PortStaysOpen { // these are summarised
-					c.add(warning, "object", subject, w, cure)
+					c.add(warning, "object", subject, w, remedy)
 				}
 			}
 		}
 	}
 	for lb := range c.DB.LoadBalancers() {
 		// A Service has no health check: its members follow the readiness of their VMs.
-		if lb.HealthCheck == nil && len(lb.Members) > 0 && !strings.HasPrefix(lb.Origin.Kind, "Service") {
+		if lb.HealthCheck == nil && len(lb.Members) > 0 && lb.Origin.Kind != defaults.ServiceOrigin {
 			c.add(skipped, "member", "loadbalancer "+lb.Name, "it has no healthCheck, so a dead member goes unnoticed and still gets connections",
 				"give it a healthCheck, or try each member with kvnet trace --live")
 		}
@@ -77,12 +78,11 @@ func (c *checker) allWaiting(list []reconcile.WaitingView) {
 		if cause == noWorker {
 			found = "no traffic until kvnet knows the VM's worker"
 		}
-		c.add(warning, "waiting", ports(len(vms)), found+": "+some(vms), cureOfWaiting(cause))
+		c.add(warning, "waiting", ports(len(vms)), found+": "+some(vms), remedyOfWaiting(cause))
 	}
 }
 
-// noWorker is what handlers wait for, followed by a MAC, while the worker of a port is unknown.
-const noWorker = "place of port "
+const noWorker = string(handlers.WaitingForWorker)
 
 // withoutWorker returns the port whose worker is waited for, or nil.
 func (c *checker) withoutWorker(cause string) *model.Port {
@@ -106,7 +106,7 @@ func (c *checker) portOf(o flow.Owner) *model.Port {
 	return nil
 }
 
-func cureOfWaiting(cause string) string {
+func remedyOfWaiting(cause string) string {
 	switch {
 	case strings.HasPrefix(cause, "MAC of peer router"):
 		return "the upstream router doesn't answer ARP: look at peerRouter.ip, at the VLAN of the external network, and at the gateway's cable"
@@ -121,17 +121,17 @@ func cureOfWaiting(cause string) string {
 // waiting reports what an owner lacks.
 func (c *checker) waiting(w reconcile.WaitingView) {
 	kind, key, part := all.ObjectOf(w.Owner)
-	subject, cause, cure := fmt.Sprintf("%s %s", kind, key), w.For, cureOfWaiting(w.For)
+	subject, cause, remedy := fmt.Sprintf("%s %s", kind, key), w.For, remedyOfWaiting(w.For)
 	if p := c.withoutWorker(cause); p != nil {
 		cause = "a worker to run port " + vmOf(p)
 	}
 	switch {
 	case kind == "":
-		c.add(warning, "waiting", string(w.Owner), "it waits for "+cause, cure)
+		c.add(warning, "waiting", string(w.Owner), "it waits for "+cause, remedy)
 	case part == "":
-		c.add(problem, "waiting", subject, "it waits for "+cause, cure)
+		c.add(problem, "waiting", subject, "it waits for "+cause, remedy)
 	case kind != model.KindRouter: // a router's ways to a VM wait for the router or the port, which say so
-		c.add(warning, "waiting", subject, part+" waits for "+cause, cure)
+		c.add(warning, "waiting", subject, part+" waits for "+cause, remedy)
 	}
 }
 

@@ -70,9 +70,9 @@ func (c *checker) bindings() {
 			unreachable = append(unreachable, vmOf(p)+" on "+attachments[0].Worker)
 		}
 	}
-	report := func(list []string, found, cure string) {
+	report := func(list []string, found, remedy string) {
 		if len(list) > 0 {
-			c.add(warning, "binding", ports(len(list)), found+": "+some(list), cure)
+			c.add(warning, "binding", ports(len(list)), found+": "+some(list), remedy)
 		}
 	}
 	const bind = "on the VM's worker: ovs-vsctl set interface NAME external_ids:attached-mac=MAC; kvnet sees that unless --manage-bridges is false"
@@ -104,9 +104,9 @@ func (c *checker) learningBridges() {
 			}
 		}
 	}
-	report := func(list []string, why, cure string) {
+	report := func(list []string, why, remedy string) {
 		if len(list) > 0 {
-			c.add(warning, "learning", some(list), "a learning bridge delivers by learned MACs and floods, which isolates VMs less than explicit output; it is one because "+why, cure)
+			c.add(warning, "learning", some(list), "a learning bridge delivers by learned MACs and floods, which isolates VMs less than explicit output; it is one because "+why, remedy)
 		}
 	}
 	report(unknown, "kvnet doesn't know its interfaces", "start the servers with --manage-bridges, and let them reach the OVSDB of the hosts")

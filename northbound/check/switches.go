@@ -22,7 +22,7 @@ func (c *checker) nodes() {
 	serving := 0
 	for n := range c.DB.Nodes() {
 		subject, st, reason := "node "+n.Hostname, c.DB.NodeState(n.Hostname), c.DB.NodeReason(n.Hostname)
-		switch cure := "mend on the host what is named; kvnet goes on by itself"; {
+		switch cure := "fix that on the host; kvnet then continues by itself"; {
 		case n.Type != model.NodeWorker && n.Type != model.NodeGateway:
 		case c.unsupported(n.Hostname):
 			c.add(problem, "node", subject, "kvnet cannot serve it: "+reason, "see docs/troubleshooting.md, \"Unsupported hosts\"")
@@ -38,11 +38,11 @@ func (c *checker) nodes() {
 		}
 		if routers := slices.Sorted(c.DB.RoutersByGateway(n.Hostname)); len(routers) > 0 && !c.controls(n.IntegrationDPID()) {
 			c.add(problem, "gateway", subject, "kvnet doesn't control this gateway, so changes don't reach its routers: "+strings.Join(routers, ", "),
-				"mend the connection of its br-int, or move the routers: kvnet gateway drain "+quote.Operand(n.Hostname))
+				"fix the connection of its br-int, or move the routers: kvnet gateway drain "+quote.Operand(n.Hostname))
 		}
 	}
 	if serving == 1 && c.DB.Len(model.KindRouter) > 0 {
-		c.add(warning, "gateway", "all routers", "only one gateway can serve, so none takes over if it fails", "add a second node of type GATEWAY, or mend the others")
+		c.add(warning, "gateway", "all routers", "only one gateway can serve, so none takes over if it fails", "add a second node of type GATEWAY, or fix the others")
 	}
 }
 

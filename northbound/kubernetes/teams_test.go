@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -109,6 +110,12 @@ func TestAnEventHasTheReasonOfTheCondition(t *testing.T) {
 	wantEqual(t, "reasons", reasons, "[PoolExhausted]")
 	l.apply("red", teamYAML(team.KindNetwork, "bad", "{cidr: nonsense}"))
 	wantEqual(t, "reason of an invalid object", complaintReason(l.objects[teamKinds[team.KindNetwork]].at("red/bad")), "Invalid")
+}
+
+func TestTheLoadBalancerOfAServiceHasTheSharedOrigin(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	wantEqual(t, "origin", l.db.Snapshot().LoadBalancer("blue/web").Origin.Kind, defaults.ServiceOrigin)
 }
 
 func TestAVMIsReconciledWithoutItsNamesakes(t *testing.T) {
