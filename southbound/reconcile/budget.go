@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"kvnet/model"
 )
 
@@ -25,6 +23,10 @@ const (
 	// slowTransfer is how long an exchange with a switch counts against the budget. After that
 	// the switch is too slow for others to wait for it.
 	slowTransfer = 5 * time.Second
+
+	// Periodic audits have a budget of their own, which they hold to their end. They are slow when the
+	// server is overloaded too, and to admit more of them then would add to the overload.
+	auditBudget = 16 << 20 // bytes
 	// auditRetry is how long an audit is postponed if there is no room for it.
 	auditRetry = time.Second
 )
@@ -58,11 +60,11 @@ func (t *target) reserve(ctx context.Context, r *reservation, rules, each int) e
 	if err := t.e.budget.Acquire(ctx, size); err != nil {
 		return fmt.Errorf("wait for other switches: %w", err)
 	}
-	r.grant(t.e.budget, size)
+	r.giveBack = sync.OnceFunc(func() { t.e.budget.Release(size) })
 	return nil
 }
 
-// auditIfRoom does a periodic audit unless the budget is used up. It does not wait for room,
+// auditIfRoom does a periodic audit unless auditBudget is used up. It does not wait for room,
 // which would keep the worker from sending changes.
 func (t *target) auditIfRoom(ctx context.Context, s Session, full bool) (postponed bool, err error) {
 	t.mu.Lock()
@@ -71,20 +73,13 @@ func (t *target) auditIfRoom(ctx context.Context, s Session, full bool) (postpon
 		rules = 0 // it is read as at the start of a session, which makes its own reservation
 	}
 	t.mu.Unlock()
-	var room reservation
-	defer room.release()
-	if size := t.costOf(rules, auditCost); size > 0 {
-		if !t.e.budget.TryAcquire(size) {
+	if size := min(t.costOf(rules, auditCost), auditBudget/4); size > 0 {
+		if !t.e.audits.TryAcquire(size) {
 			return true, nil
 		}
-		room.grant(t.e.budget, size)
+		defer t.e.audits.Release(size)
 	}
-	room.during(func() { err = t.audit(ctx, s, full) })
-	return false, err
-}
-
-func (r *reservation) grant(budget *semaphore.Weighted, size int64) {
-	r.giveBack = sync.OnceFunc(func() { budget.Release(size) })
+	return false, t.audit(ctx, s, full)
 }
 
 // release ends the reservation.
@@ -102,8 +97,6 @@ func (r *reservation) during(exchange func()) {
 	}
 	exchange()
 }
-
-func newBudget() *semaphore.Weighted { return semaphore.NewWeighted(transferBudget) }
 
 // backlog estimates how many rules are about to be sent.
 func (t *target) backlog() int {

@@ -65,13 +65,48 @@ func TestLargeTransfersTakeTurnsButSlowSwitchesStopNobody(t *testing.T) {
 	})
 }
 
+func TestSlowAuditsStayWithinTheirBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = auditBudget / (portion * auditCost)
+		e := still(t, nil)
+		var running atomic.Int32
+		answer := make(chan struct{})
+		for d := range model.DPID(2 * room) {
+			x, s := e.target(d+1), newFake(d+1)
+			s.flows = func(context.Context, openflow.FlowQuery) ([]openflow.FlowEntry, error) {
+				running.Add(1)
+				<-answer
+				return nil, nil
+			}
+			x.session, x.installed = s, portion
+			go func() {
+				if _, err := x.auditIfRoom(t.Context(), s, false); err != nil {
+					t.Error(err)
+				}
+			}()
+			time.Sleep(slowTransfer / 10)
+		}
+		if n := running.Load(); n != room {
+			t.Errorf("%d audits run, want %d", n, room)
+		}
+		if !e.budget.TryAcquire(transferBudget) {
+			t.Error("audits take the room of changes")
+		}
+		close(answer)
+		synctest.Wait()
+		if !e.audits.TryAcquire(auditBudget) {
+			t.Error("a part of the budget was not given back")
+		}
+	})
+}
+
 func TestAuditWithoutRoomIsPostponedAndChangesGoOn(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
 		w := newWorld(t, func(c *Config) { c.AuditInterval = time.Minute })
 		s := w.connect(oftest.New(1))
 		w.want("a", rulesOf(t, 40, portion)...)
 		w.settled()
-		if err := w.engine.budget.Acquire(t.Context(), transferBudget); err != nil {
+		if err := w.engine.audits.Acquire(t.Context(), auditBudget); err != nil {
 			t.Fatal(err)
 		}
 		queries := s.Counts().FlowQueries
@@ -81,7 +116,7 @@ func TestAuditWithoutRoomIsPostponedAndChangesGoOn(t *testing.T) {
 		if n := s.Counts().FlowQueries - queries; n != 0 {
 			t.Errorf("%d audits without room", n)
 		}
-		w.engine.budget.Release(transferBudget)
+		w.engine.audits.Release(auditBudget)
 		time.Sleep(2 * auditRetry)
 		if n := s.Counts().FlowQueries - queries; n != 1 {
 			t.Errorf("%d audits once there is room, want 1", n)

@@ -79,6 +79,7 @@ type Engine struct {
 	since    time.Time   // of the take-over; set before the first target runs
 
 	budget *semaphore.Weighted // of large transfers
+	audits *semaphore.Weighted // of large periodic audits
 
 	wg sync.WaitGroup
 
@@ -104,7 +105,8 @@ type Engine struct {
 // New makes an Engine. It does nothing before Run.
 func New(c Config) *Engine {
 	c.defaults()
-	e := &Engine{cfg: c, db: c.DB, log: c.Logger, metrics: c.Metrics, announcer: newAnnouncer(), budget: newBudget(),
+	e := &Engine{cfg: c, db: c.DB, log: c.Logger, metrics: c.Metrics, announcer: newAnnouncer(),
+		budget: semaphore.NewWeighted(transferBudget), audits: semaphore.NewWeighted(auditBudget),
 		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]desired.Waiting{},
 		units: desired.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
 	e.Receive(desired.ProbeHandler, e.hearRival)
