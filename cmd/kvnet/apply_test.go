@@ -129,6 +129,11 @@ ports:
 		}
 	}
 
+	const namesake = "{vmName: cache, networkId: other, macAddress: 02:00:00:00:00:01}"
+	u.expect(0, namesake, "apply -f - --dry-run", `Warning: .* belongs to VM "cache" in network "n": .* meant to move to network "other"`)
+	u.expect(1, namesake, "delete -f -", `line 1: .* belongs to VM "cache" in network "n"; .*kvnet delete port 02:00:00:00:00:01; nothing was changed`)
+	u.expect(0, "", "get port cache", "02:00:00:00:00:01")
+
 	u.expect(1, "{id: first, name: first}\n---\n{name: r, external: nowhere}", "apply -f -", `standard input: line 3: router "r": external: .*; nothing was changed`)
 	u.expect(1, "", "get sg first", "there is no")
 

@@ -104,11 +104,21 @@ func (l *LoadBalancer) warn(w *warnings) {
 	}
 }
 
-// TakeoverWarning says that writing p takes its MAC from the port of another VM. It is empty otherwise.
+// TakeoverWarning says that writing p takes its MAC from the port of another VM. Tenants use the same VM
+// names, so one of that name in another network may be another VM too. It is empty otherwise.
 func (p *Port) TakeoverWarning(stored *Port) string {
-	if stored == nil || text(stored.VMName) == text(p.VMName) {
+	if stored == nil || p.SameVM(stored) {
 		return ""
 	}
-	return fmt.Sprintf("macAddress %s belongs to VM %q in network %q: that port is replaced, and the VM loses it; give VM %q another MAC unless this is a rename",
-		p.Key(), model.Shown(stored.QualifiedVMName()), model.Shown(text(stored.NetworkID)), model.Shown(text(p.VMName)))
+	intent := "this is a rename"
+	if text(stored.VMName) == text(p.VMName) {
+		intent = fmt.Sprintf("that VM is meant to move to network %q", model.Shown(text(p.NetworkID)))
+	}
+	return fmt.Sprintf("macAddress %s belongs to VM %q in network %q: that port is replaced, and the VM loses it; give VM %q another MAC unless %s",
+		p.Key(), model.Shown(stored.QualifiedVMName()), model.Shown(text(stored.NetworkID)), model.Shown(text(p.VMName)), intent)
+}
+
+// SameVM reports whether two ports name the same VM in the same network.
+func (p *Port) SameVM(other *Port) bool {
+	return text(p.VMName) == text(other.VMName) && text(p.NetworkID) == text(other.NetworkID)
 }

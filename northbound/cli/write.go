@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 	"kvnet/northbound/internal/lint"
 )
@@ -91,6 +92,9 @@ const maxAbsent = 8
 
 // DeleteAll deletes the objects of a manifest. Those that don't exist are an error in the end.
 func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
+	if err := s.checkPortOwners(ctx, m); err != nil {
+		return err
+	}
 	var absent []error
 	var listed *Kind
 	var stored map[string]any
@@ -113,6 +117,29 @@ func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 		absent = append(absent[:maxAbsent], fmt.Errorf("%d more objects do not exist", more))
 	}
 	return errors.Join(absent...)
+}
+
+// checkPortOwners refuses a manifest with a port whose MAC is that of another VM's stored port.
+func (s Session) checkPortOwners(ctx context.Context, m Manifest) error {
+	stored, err := s.stored(ctx, m, ports)
+	if err != nil {
+		return fmt.Errorf("list %s: %w", ports.Plural, err)
+	}
+	for _, o := range m.objects {
+		current, _ := stored[o.key].(*api.Port)
+		if o.kind != ports || current == nil {
+			continue
+		}
+		written, err := ports.store.model(o.node)
+		if err == nil && !api.PortOf(written.(*model.Port)).SameVM(current) {
+			err = fmt.Errorf("macAddress %s belongs to VM %q in network %q; if that port is meant, run: kvnet delete port %[1]s",
+				o.key, model.Shown(current.QualifiedVMName()), model.Shown(text(current.NetworkID)))
+		}
+		if err != nil {
+			return nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+		}
+	}
+	return nil
 }
 
 func (s Session) delete(ctx context.Context, id objectID) (err error) {
