@@ -1,6 +1,9 @@
 package defaults
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // ProviderScope takes the place of the namespace in the id of a provider network. No namespace has a dot
 // in its name.
@@ -33,4 +36,21 @@ func SplitID(id string) (namespace, name, role string, ok bool) {
 	namespace, name, ok = strings.Cut(id, "/")
 	name, role, _ = strings.Cut(name, ":")
 	return namespace, name, role, ok
+}
+
+// Namespace returns the namespace in an id, or "". A provider network is in none.
+func Namespace(id string) string {
+	if namespace, _, _, ok := SplitID(id); ok && !strings.Contains(namespace, ".") {
+		return namespace
+	}
+	return ""
+}
+
+// VMPath returns namespace/name for the VM of a port, or the name alone. A VM without a namespace of its own,
+// as in a file, is in that of its network.
+func VMPath(namespace, name, network string) string {
+	if namespace = cmp.Or(namespace, Namespace(network)); namespace == "" {
+		return name
+	}
+	return ID(namespace, name)
 }

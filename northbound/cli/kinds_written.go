@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
@@ -31,7 +32,8 @@ var ports = &Kind{
 	columns: []string{"VM", "NETWORK", "MAC", "IP", "SECURITY-GROUPS", "", "DEVICE", "ALLOWED-ADDRESSES", "NODE", "STATE"},
 	list: withBindings(listOf(client.Ports, func(p api.Port) row {
 		mac := strings.ToLower(text(p.MAC))
-		return row{key: mac, aliases: []string{p.QualifiedVMName(), text(p.VMName), text(p.IP), strings.ToUpper(mac)}, cells: []string{
+		path := defaults.VMPath(text(p.VMNamespace), text(p.VMName), text(p.NetworkID))
+		return row{key: mac, aliases: []string{path, text(p.VMName), text(p.IP), strings.ToUpper(mac)}, cells: []string{
 			p.QualifiedVMName(), text(p.NetworkID), mac, text(p.IP), commas(p.SecurityGroups), text(p.DeviceID), commas(p.AllowedAddresses)}}
 	}, func(p api.Port, f Filter) bool { return picks(f.Network, text(p.NetworkID)) })),
 }

@@ -40,3 +40,14 @@ func TestVMsAndIDsAreShownAndFoundByNamespaceAndName(t *testing.T) {
 		t.Errorf("describe: %v\n%s", err, out)
 	}
 }
+
+func TestAVMFromAFileIsFoundInTheNamespaceOfItsNetwork(t *testing.T) {
+	const port = `{"vmName":"db","networkId":"%s/app","macAddress":"02:00:00:00:00:0%d"}`
+	s, out := sessionWith(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprintf(w, `{"ports":[`+port+","+port+`]}`, "blue", 1, "green", 2)
+	})
+	s.Format = Name
+	if err := s.Get(t.Context(), ports, []string{"green/db"}); err != nil || out.String() != "port/02:00:00:00:00:02\n" {
+		t.Errorf("%q, %v", out, err)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
 )
 
@@ -21,6 +22,23 @@ func TestTraceTakesAndShowsNamespaceAndName(t *testing.T) {
 		if _, err := Trace(t.Context(), sources, api.TraceQuery{From: from, To: "green/web"}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("from %s: error %v, want %q", from, err, want)
 		}
+	}
+}
+
+func TestAVMFromAFileIsInTheNamespaceOfItsNetwork(t *testing.T) {
+	db := state.New()
+	var ports []model.Object
+	for i, network := range []string{"blue/front", "red/front", "plain"} {
+		ports = append(ports, &model.Port{MAC: model.MAC{2, 0, 0, 0, 0, byte(i)}, VMName: "web", NetworkID: network})
+	}
+	if err := db.Replace(1, ports); err != nil {
+		t.Fatal(err)
+	}
+	if got := portsNamed(db.Snapshot(), "red/web"); len(got) != 1 || got[0].NetworkID != "red/front" {
+		t.Errorf("red/web means %v", got)
+	}
+	if _, err := onePort("from", "web", portsNamed(db.Snapshot(), "web")); err == nil || !strings.Contains(err.Error(), "(VM blue/web)") {
+		t.Errorf("the ambiguous name gives %v", err)
 	}
 }
 

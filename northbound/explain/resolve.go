@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -150,7 +151,7 @@ func portsNamed(db state.Snapshot, name string) []*model.Port {
 	ports := slices.Collect(db.PortsByVM(name))
 	if namespace, vm, ok := strings.Cut(name, "/"); ok && namespace != "" {
 		for p := range db.PortsByVM(vm) {
-			if p.Origin.Namespace == namespace {
+			if defaults.VMPath(p.Origin.Namespace, vm, p.NetworkID) == name {
 				ports = append(ports, p)
 			}
 		}
@@ -161,14 +162,15 @@ func portsNamed(db state.Snapshot, name string) []*model.Port {
 func onePort(field, name string, ports []*model.Port) (*model.Port, error) {
 	if len(ports) > 1 {
 		var choices []string
+		ways := "by its MAC"
 		for _, p := range ports[:min(len(ports), 8)] {
 			choice := fmt.Sprintf("%s in network %s", p.MAC, p.NetworkID)
-			if p.Origin.Namespace != "" {
-				choice += " (" + vmName(p) + ")"
+			if path := defaults.VMPath(p.Origin.Namespace, p.VMName, p.NetworkID); path != p.VMName && path != name {
+				choice, ways = choice+" (VM "+path+")", "by its MAC or as namespace/name"
 			}
 			choices = append(choices, choice)
 		}
-		return nil, invalid("%s: %q means %d ports; name one by its MAC or as namespace/name: %s", field, model.Shown(name), len(ports), strings.Join(choices, ", "))
+		return nil, invalid("%s: %q means %d ports; name one %s: %s", field, model.Shown(name), len(ports), ways, strings.Join(choices, ", "))
 	}
 	if !ports[0].IP.Is4() {
 		return nil, invalid("%s: port %s of %s has no IPv4 address", field, ports[0].MAC, vmName(ports[0]))

@@ -84,6 +84,7 @@ func TestSearchReturnsTheBestMatchesFirst(t *testing.T) {
 		want  string
 	}{
 		{Query{Text: " WEB "}, 3, "blue/web green/web web-old"},
+		{Query{Text: "blue/web-old"}, 1, "web-old"},
 		{Query{Text: "green/web"}, 1, "green/web"},
 		{Query{Text: "FA:16:3E:00:00:03"}, 1, "green/web"},
 		{Query{Text: "FA-16-3E-00-00-03"}, 1, "green/web"},

@@ -3,7 +3,6 @@ package inventory
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"kvnet/internal/defaults"
 	"kvnet/model"
@@ -38,9 +37,8 @@ func namespaceOf(db state.Snapshot, o model.Object) string {
 	if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok && w.WrittenBy().Namespace != "" {
 		return w.WrittenBy().Namespace
 	}
-	// No namespace has a dot. The ids of provider networks begin with an API group.
-	if prefix, _, _, ok := defaults.SplitID(o.Key()); ok && !strings.Contains(prefix, ".") {
-		return prefix
+	if namespace := defaults.Namespace(o.Key()); namespace != "" {
+		return namespace
 	}
 	if id := networkOf(o); id != "" {
 		if n := db.Network(id); n != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -100,7 +101,7 @@ func termsOf(o model.Object) []string {
 	case *model.Network:
 		return append(terms, x.Name)
 	case *model.Port:
-		return append(terms, x.VMName, x.QualifiedVMName())
+		return append(terms, x.VMName, defaults.VMPath(x.Origin.Namespace, x.VMName, x.NetworkID))
 	case *model.Router:
 		return append(terms, x.MAC.String())
 	case *model.SecurityGroup:
