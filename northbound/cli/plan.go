@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"kvnet/model"
@@ -157,7 +158,28 @@ func (p *planner) expectWarnings(changes []change) (err error) {
 			changes[i].expected = lint.Object(modelOf(c.body), network, exists)
 		}
 	}
+	p.expectSharedNetworks(changes)
 	return err
+}
+
+// expectSharedNetworks warns of each network that a written router shares with another one.
+func (p *planner) expectSharedNetworks(changes []change) {
+	byNetwork := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(p.objects[routers])) {
+		for _, id := range modelOf(p.objects[routers][name]).(*model.Router).Internal {
+			byNetwork[id] = append(byNetwork[id], name)
+		}
+	}
+	for i, c := range changes {
+		if c.kind != routers || c.write == nil {
+			continue
+		}
+		for _, id := range modelOf(c.body).(*model.Router).Internal {
+			if other := slices.IndexFunc(byNetwork[id], func(name string) bool { return name != c.key }); other >= 0 {
+				changes[i].expected = append(changes[i].expected, lint.SharedNetwork(id, byNetwork[id][other]))
+			}
+		}
+	}
 }
 
 // allocationsLast moves an allocation behind the changes that name addresses of its network, so that

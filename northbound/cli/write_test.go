@@ -110,7 +110,7 @@ func TestADryRunWarnsAsAWriteWould(t *testing.T) {
 	const manifest = `
 networks: [{name: n, cidr: 10.0.0.0/24, mtu: 20}]
 security-groups: [{id: a, rules: [{direction: ingress, protocol: tpc}, {direction: ingress, remoteGroupId: b}, {direction: ingress, remoteGroupId: c}]}, {id: b}]
-routers: [{name: r, internal: [n, typo]}]
+routers: [{name: r, internal: [n, typo]}, {name: /edge, internal: [n]}, {name: "${T}/edge", internal: []}]
 nodes: [{hostname: w1, managementIp: 192.0.2.1}]
 loadbalancers: [{name: l, networkId: n}]
 floating-ips: [{id: f, routerName: r, networkName: n}]
@@ -118,8 +118,9 @@ ports:
 - {vmName: a, networkId: n, macAddress: "02:00:00:00:00:01", ipAddress: 10.0.9.1, securityGroups: [a, g, h]}
 - {vmName: b, networkId: m, macAddress: "02:00:00:00:00:02", ipAddress: auto}
 `
-	own := []string{"network/n: mtu 20 cannot work", "security-group/a: rules[0] has no effect"}
-	all := append([]string{"no security group c yet", "no network typo yet", "no security group h yet", "10.0.9.1 is outside of network n", "no network m yet"}, own...)
+	own := []string{"network/n: mtu 20 cannot work", "security-group/a: rules[0] has no effect", "variable not set", "variable not expanded"}
+	all := append([]string{"no security group c yet", "no network typo yet", "no security group h yet", "10.0.9.1 is outside of network n", "no network m yet",
+		"network n is behind router r, too", "network n is behind router /edge, too"}, own...)
 	m, err := ReadManifest([]string{"-"}, strings.NewReader(manifest), nil)
 	if err != nil {
 		t.Fatal(err)

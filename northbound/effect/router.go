@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
 )
 
 // SegmentConflicts says which older network has the tunnel key or the VLAN of a stored network.
@@ -50,7 +51,7 @@ func routerWarnings(db state.Snapshot, r *model.Router) (out []string) {
 	for _, id := range r.Internal {
 		for other := range db.RoutersByInternal(id) {
 			if other.Name != r.Name {
-				out = append(out, fmt.Sprintf("network %s is behind router %s, too: both answer for its gateway, and VMs use either", model.Shown(id), model.Shown(other.Name)))
+				out = append(out, lint.SharedNetwork(id, other.Name))
 				break
 			}
 		}

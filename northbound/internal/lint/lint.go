@@ -5,6 +5,8 @@ package lint
 import (
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"go4.org/netipx"
 
@@ -20,7 +22,7 @@ func Object(o model.Object, network func(id string) *model.Network, exists func(
 	if n, ok := o.(*model.Network); ok {
 		out = append(out, MTU(n)...)
 	}
-	out = append(out, UnusableAddresses(o, network)...)
+	out = slices.Concat(out, TemplateSlips(o), UnusableAddresses(o, network))
 	if exists == nil {
 		return out
 	}
@@ -35,6 +37,27 @@ func Object(o model.Object, network func(id string) *model.Network, exists func(
 		return append(out, MissingRemoteGroups(x, exists)...)
 	}
 	return append(out, MissingReferences(o, exists)...)
+}
+
+// TemplateSlips warns of a name that looks like the output of a template with an unset or unexpanded variable.
+func TemplateSlips(o model.Object) []string {
+	name := o.Key()
+	if p, ok := o.(*model.Port); ok {
+		name = p.VMName
+	}
+	switch {
+	case strings.Contains(name, "${") || strings.Contains(name, "{{"):
+		return []string{fmt.Sprintf("the name %q is stored as it is: was a template variable not expanded?", model.Shown(name))}
+	case strings.HasPrefix(name, "/") || strings.HasSuffix(name, "/"):
+		return []string{fmt.Sprintf("the name %q has an empty part: was a template variable not set?", model.Shown(name))}
+	}
+	return nil
+}
+
+// SharedNetwork is the warning for a router that lists a network of another router.
+func SharedNetwork(network, other string) string {
+	return fmt.Sprintf("network %s is behind router %s, too: both answer for its gateway, VMs use either, and each connects it to its other networks",
+		model.Shown(network), model.Shown(other))
 }
 
 // MissingNetwork is the warning for a port whose network does not exist.
