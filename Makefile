@@ -306,7 +306,8 @@ test-connections-kernel: kernel ## Run test-connections
 .PHONY: demo
 demo: root build ## Build a lab, show real traffic, clean up (KEEP=1: wait, and serve the status page)
 	@.ci/deps ovs-vswitchd ip curl unshare
-	@$(GO) run ./integration/cmd/demo -binary bin/kvnet $(if $(filter-out 0,$(KEEP)),-keep -port $(or $(PORT),8181))
+	@$(GO) build -o bin/demo ./integration/cmd/demo # go run would turn Ctrl-C into an error
+	@bin/demo -binary bin/kvnet $(if $(filter-out 0,$(KEEP)),-keep -port $(or $(PORT),8181))
 
 .PHONY: demo-cluster
 demo-cluster: root build ## Kill the leader of three servers under traffic

@@ -33,7 +33,7 @@ func TestADuplicateChangesNoRuleOfTheOlderObject(t *testing.T) {
 			func(l *handlertest.Lab) {
 				l.Put(handlertest.Network(model.NetworkGRE, "a-copy", "1000", "10.10.0.0/24"))
 			},
-			"which network a-copy has too",
+			"another segment id for network a-copy",
 		},
 		"a port's address": {
 			func(l *handlertest.Lab) { l.Put(handlertest.Port(0x01, "net1", "10.10.0.11", "c1")) },

@@ -42,7 +42,7 @@ var tunnels = state.NewFact(func(db state.View, id string) Tunnel {
 		return t
 	}
 	if first := db.NetworkBySegment(segment); first != n {
-		t.Missing = Waitf("network %s to lose segment id %d, which network %s has too", first.ID, segment, id)
+		t.Missing = Waitf("another segment id for network %s, because the older network %s has %d", id, first.ID, segment)
 	}
 	return t
 })

@@ -72,6 +72,8 @@ func (c *sessionCommand) manifest(files, args []string) (m cli.Manifest, err err
 		return m, arguments("-f FILE")(c.Command, nil)
 	case slices.ContainsFunc(args, isFile):
 		return m, misused("each file needs its own -f: -f %s -f %s", files[len(files)-1], args[slices.IndexFunc(args, isFile)])
+	case c.Flags().Changed("dry-run") && len(args) == 1 && slices.Contains([]string{"client", "server", "none"}, args[0]):
+		return m, misused("the value of --dry-run needs an equals sign: --dry-run=%s", args[0])
 	case len(args) > 1:
 		return m, arguments("KIND")(c.Command, args)
 	case len(args) == 1:

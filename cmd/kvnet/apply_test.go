@@ -129,6 +129,8 @@ ports:
 		}
 	}
 
+	u.expect(2, thief, "apply -f - --dry-run client", "--dry-run=client")
+
 	const namesake = "{vmName: cache, networkId: other, macAddress: 02:00:00:00:00:01}"
 	u.expect(0, namesake, "apply -f - --dry-run", `Warning: .* belongs to VM "cache" in network "n": .* meant to move to network "other"`)
 	u.expect(1, namesake, "delete -f -", `line 1: .* belongs to VM "cache" in network "n"; .*kvnet delete port 02:00:00:00:00:01; nothing was changed`)

@@ -162,7 +162,7 @@ func TestOfTwoNetworksWithOneSegmentIDTheOlderHasIt(t *testing.T) {
 	before := l.Lines("")
 	l.Put(handlertest.Network(model.NetworkGENEVE, "a-later-one", "1000", "10.30.0.0/24"))
 	l.Put(handlertest.Port(0x41, "a-later-one", "10.30.0.41", "c1"))
-	l.Want("the later one", "tenant/network/a-later-one", "waits for network net1 to lose segment id 1000, which network a-later-one has too")
+	l.Want("the later one", "tenant/network/a-later-one", "waits for another segment id for network a-later-one, because the older network net1 has 1000")
 	if after := l.Lines(""); len(after) != len(before)+1 {
 		t.Errorf("%d lines, want %d and the waiting one", len(after), len(before))
 	}

@@ -22,7 +22,7 @@ func (c *checker) nodes() {
 	serving := 0
 	for n := range c.DB.Nodes() {
 		subject, st, reason := "node "+n.Hostname, c.DB.NodeState(n.Hostname), c.DB.NodeReason(n.Hostname)
-		switch cure := "fix that on the host; kvnet then continues by itself"; {
+		switch cure := "fix that on the host, or in the object that is named; kvnet then continues by itself"; {
 		case n.Type != model.NodeWorker && n.Type != model.NodeGateway:
 		case c.unsupported(n.Hostname):
 			c.add(problem, "node", subject, "kvnet cannot serve it: "+reason, "see docs/troubleshooting.md, \"Unsupported hosts\"")

@@ -166,7 +166,7 @@ func notReady(k *Kind, story api.Story) string {
 		return "it waits for " + story.Waiting[0].For
 	case pending >= 0:
 		f := story.Flows[pending]
-		return strings.TrimSuffix(fmt.Sprintf("a rule on %s is %s: %s", f.Switch, f.State, f.Reason), ": ")
+		return strings.TrimSuffix(fmt.Sprintf("a rule on %s has the state %s: %s", f.Switch, f.State, f.Reason), ": ")
 	case len(story.Flows) == 0 && slices.Contains([]*Kind{ports, loadBalancers, floatingIPs}, k):
 		return "it has no rules yet"
 	}

@@ -30,7 +30,7 @@ func TestWaitOutlastsAnAbsentServerAnAbsentObjectAndPendingRules(t *testing.T) {
 				fmt.Fprint(w, `{"flows":[{"state":"installed"}]}`)
 			}
 		})
-		for _, want := range []string{"503", `there is no router "r"`, "it waits for a gateway", "a rule on of:1 is pending"} {
+		for _, want := range []string{"503", `there is no router "r"`, "it waits for a gateway", "a rule on of:1 has the state pending"} {
 			if err := s.Wait(t.Context(), routers, []string{"r"}, Condition{State: Ready, Timeout: 59 * time.Second}); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %s", err, want)
 			}

@@ -127,6 +127,10 @@ func (f *fabric) whyNotTunneled(l leg) string {
 	case arriving:
 		return fmt.Sprintf("%s has no port in a %s network with segment id %d", last.Bridge.Node, strings.ToUpper(last.In.Name), p.TunID)
 	case r != nil && handlers.SiteOf(f.DB.View, r.Name).Hostname == "":
+		if to, ok := handlers.RoutingTableOf(f.DB.View, r.Name).SubnetWith(p.Dst); ok && to.Tunnel && p.Dst != to.Gateway &&
+			f.DB.HolderOfAddress(to.ID, p.Dst) == nil && !slices.Contains(handlers.VIPsOf(f.DB.View, to.ID), p.Dst) {
+			return f.unowned(to.ID, p.Dst)
+		}
 		return fmt.Sprintf("router %s has no gateway, and workers route only between the ports of its tunnel networks", r.Name)
 	}
 	return cmp.Or(f.plugTrouble(p.EthDst), fmt.Sprintf("br-tun has no way to %s", p.Dst))

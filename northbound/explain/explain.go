@@ -72,10 +72,10 @@ func (f *fabric) wrongReceiver(name string, request leg) string {
 	}
 	if ports := portsNamed(f.DB, name); len(ports) > 0 {
 		if ports[0].MAC != got.MAC {
-			return fmt.Sprintf("not at %s in network %s", vmName(ports[0]), ports[0].NetworkID)
+			return fmt.Sprintf("in network %s, not at %s in network %s", got.NetworkID, vmName(ports[0]), ports[0].NetworkID)
 		}
 	} else if lb := f.DB.LoadBalancer(name); lb != nil && lb.NetworkID != got.NetworkID {
-		return fmt.Sprintf("not at load balancer %s in network %s", lb.Name, lb.NetworkID)
+		return fmt.Sprintf("in network %s, not at load balancer %s in network %s", got.NetworkID, lb.Name, lb.NetworkID)
 	}
 	return ""
 }

@@ -48,6 +48,7 @@ func TestTraceFollowsARouter(t *testing.T) {
 		want     string
 	}{
 		{"without a gateway", noGateway, "a", "b", true, "route: routes it for router r to VM b, decrements the TTL"},
+		{"an unused address without a gateway", noGateway, "a", "10.0.2.99", false, "no port of network m has address 10.0.2.99"},
 		{"outside without a gateway", noGateway, "a", "203.0.113.5", false, "router r has no gateway"},
 		{"outside", func(*site) {}, "a", "203.0.113.5", true, "the next hop is the upstream router"},
 		{"smaller MTU", func(s *site) { s.network.MTU = 1400; s.setMTU("m", 9000) }, "b", "a", true, "fits the next network's MTU of 1400"},

@@ -60,7 +60,7 @@ func (s *Server) warnOfUsers(c *gin.Context, id string) {
 		ports++
 	}
 	if ports > 0 {
-		users = append(users, fmt.Sprintf("%d ports", ports))
+		users = append(users, countOfPorts(ports))
 	}
 	if more := len(users) - maxWarnings; more > 0 {
 		users = append(users[:maxWarnings], fmt.Sprintf("%d more", more))
@@ -128,7 +128,7 @@ func (s *Server) warnOfMembers(c *gin.Context, id string) {
 		ports++
 	}
 	if ports > 0 {
-		warn(c, fmt.Sprintf("%d ports still name the security group: what only its rules allowed is closed now", ports))
+		warn(c, fmt.Sprintf("the security group is still named by %s: what only its rules allowed is closed now", countOfPorts(ports)))
 	}
 }
 
@@ -142,6 +142,13 @@ func (s *Server) warnOfPlugged(c *gin.Context, n *model.Node) {
 		ports++
 	}
 	if ports > 0 {
-		warn(c, fmt.Sprintf("%d ports are still plugged into the node: their VMs have no traffic until the node is there again", ports))
+		warn(c, fmt.Sprintf("the node still has %s: its VMs have no traffic until the node is there again", countOfPorts(ports)))
 	}
+}
+
+func countOfPorts(n int) string {
+	if n == 1 {
+		return "1 port"
+	}
+	return fmt.Sprintf("%d ports", n)
 }

@@ -99,7 +99,7 @@ const gatewaysCard = ({ gateways }) =>
         g.routers.length > firstRouters && muted(` and ${number(g.routers.length - firstRouters)} more`),
       ],
     ],
-  })), 'There is no gateway. Routers need a node of type GATEWAY.');
+  })), 'There is no gateway. Outside access and load balancers need a node of type GATEWAY.');
 
 const nodesCard = ({ nodes }) =>
   healthCard('Nodes', ['Name', 'State', 'Type', 'Address'], nodes.map((n) => {
