@@ -8,7 +8,7 @@ import (
 	"kvnet/model/state"
 )
 
-// WaitingForWorker, followed by a MAC, is what rules wait for while the worker of a port is unknown.
+// WaitingForWorker is what rules wait for while the worker of a port is unknown. The MAC follows it.
 const WaitingForWorker Waiting = "the worker of port "
 
 // Place is where a VM is plugged in. Its zero value says that nobody knows.
