@@ -100,7 +100,10 @@ func (b *Bench) rules(ctx context.Context) (fs []figure, err error) {
 		return nil, err
 	}
 	integration, err := measureRules(ctx, gatewayInt, "rules of "+lab.BrInt)
-	return []figure{tun, integration}, err
+	if err != nil {
+		return []figure{tun}, err
+	}
+	return []figure{tun, integration}, nil
 }
 
 func (b *Bench) inWorld(ctx context.Context, balancer, failOver bool) (fs []figure, err error) {

@@ -76,8 +76,8 @@ func (b *Bench) measureDHCP(ctx context.Context) (f figure, err error) {
 
 // playedWorker is the br-int of a worker with VMs at its ports 1, 2, ….
 type playedWorker struct {
-	sw     *oftest.Switch
-	cookie uint64 // of the rule that brings requests to the server
+	sw      *oftest.Switch
+	cookies map[model.MAC]uint64 // of the rule that brings each VM's requests to the server
 }
 
 func newPlayedWorker(ctx context.Context, s *server.Server, groups ...string) (*playedWorker, error) {
@@ -108,12 +108,14 @@ func newPlayedWorker(ctx context.Context, s *server.Server, groups ...string) (*
 	}
 	go func() { _ = d.sw.Serve(c) }() // until it is disconnected
 	return d, eventually(ctx, "requests come to the server", func() (bool, error) {
-		rules, cookies := d.sw.Rules(), d.sw.Cookies()
-		i := slices.IndexFunc(rules, func(r flow.Rule) bool { return r.Table == flow.TableDHCP && r.Priority == flow.PriorityDHCP })
-		if i >= 0 && i < len(cookies) {
-			d.cookie = cookies[i]
+		cookies, rules := d.sw.Cookies(), d.sw.Rules()
+		d.cookies = map[model.MAC]uint64{}
+		for i, r := range rules {
+			if r.Table == flow.TableGwMetered && r.Match.IPProto == flow.ProtoUDP && len(rules) == len(cookies) {
+				d.cookies[r.Match.EthSrc] = cookies[i]
+			}
 		}
-		return i >= 0, nil
+		return len(d.cookies) == boots && slices.Equal(cookies, d.sw.Cookies()), nil
 	})
 }
 
@@ -130,7 +132,7 @@ func (d *playedWorker) ask(i int, kind layers.DHCPMsgType) error {
 	if err != nil {
 		return fmt.Errorf("make a DHCP request: %w", err)
 	}
-	d.sw.PacketIn(uint32(i+1), flow.TableDHCP, d.cookie, b.Bytes())
+	d.sw.PacketIn(uint32(i+1), flow.TableGwMetered, d.cookies[m], b.Bytes())
 	return nil
 }
 

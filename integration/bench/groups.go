@@ -39,7 +39,7 @@ func (b *Bench) measureGroup(ctx context.Context) (f figure, err error) {
 	before := 0
 	if err := eventually(ctx, "rules of all VMs", func() (bool, error) {
 		before = len(d.sw.Rules())
-		return before > boots && d.count(flow.TableACLRecirc, flow.PriorityACL) == boots, nil
+		return before > boots && d.count(flow.TableEgress, flow.PrioritySpecific) == boots, nil
 	}); err != nil {
 		return f, err
 	}
@@ -49,15 +49,17 @@ func (b *Bench) measureGroup(ctx context.Context) (f figure, err error) {
 	if err := s.Write(ctx, http.MethodPut, server.ObjectPath("security-group", "all"), group); err != nil {
 		return f, err
 	}
-	// Each member is one question as a VM, one for its answers, and one as the other end.
+	// Each member has a rule for its connections, its replies, its errors and as the remote end. A fifth, of
+	// a lower priority, admits errors about its replies.
+	const perMember = 5
 	if err := eventually(ctx, "rules of the group", func() (bool, error) {
-		return d.count(flow.TableACLRules, flow.PriorityACL) > 3*boots, nil
+		return d.count(flow.TableGroupRules, flow.PrioritySpecific)+d.count(flow.TableGroupRules, flow.PriorityGeneral) > perMember*boots, nil
 	}); err != nil {
 		return f, err
 	}
 	took := time.Since(began)
 	added := len(d.sw.Rules()) - before
-	masks := added - 3*boots - 1
+	masks := added - perMember*boots - 1
 	return figure{part: "p", ratio: fmt.Sprintf("a group of %d VMs that opens %d ranges of ports to itself has %.1f rules a VM", boots, portRanges, float64(added)/boots),
 		details: []string{fmt.Sprintf("%d rules on one worker, %d of them for the ports; one for each VM, range and other VM would be %d", added, masks, boots*(boots-1)*masks),
 			"from the write to the last rule: " + short(took)}}, nil

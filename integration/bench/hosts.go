@@ -117,36 +117,45 @@ func (h *hosts) addNode(ctx context.Context, i int, taken *times) error {
 }
 
 // measureNetworks posts tunnel networks, one after another, and waits for their rules on the
-// bridges that they get on all workers.
+// bridges that they get on all workers. Only a worker with a port gets rules, so the ports come first.
 func (h *hosts) measureNetworks(ctx context.Context) (f figure, err error) {
 	var taken times
-	var rules int
 	for i := range hostSamples {
-		body := tunnelNetwork(i)
-		owner := fmt.Sprintf("tenant/network/%s", body["networkId"])
+		if err := h.writePorts(ctx, i); err != nil {
+			return f, err
+		}
 		began := time.Now()
-		if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/network", body); err != nil {
+		if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/network", tunnelNetwork(i)); err != nil {
 			return f, err
 		}
-		if err := eventually(ctx, "network is on all workers", func() (bool, error) {
-			flows, _, err := h.server.Flows(ctx, "", owner)
-			rules = len(flows)
-			workers := map[string]bool{}
-			for _, x := range flows {
-				workers[x.Owner] = true
-			}
-			return len(workers) == tenantWorkers && installed(flows), err
-		}); err != nil {
-			return f, err
-		}
-		taken = append(taken, time.Since(began))
-		if i > 0 { // the first one stays, for measureMoves
-			if err := h.deleteNetwork(ctx, i); err != nil {
+		for _, handler := range []string{"switching", "tenant"} {
+			if err := eventually(ctx, "network is on all workers", func() (bool, error) {
+				flows, _, err := h.server.Flows(ctx, "", handler+"/network/"+networkID(i))
+				workers := map[string]bool{}
+				for _, x := range flows {
+					workers[x.Owner] = true
+				}
+				return len(workers) == tenantWorkers && installed(flows), err
+			}); err != nil {
 				return f, err
 			}
 		}
+		taken = append(taken, time.Since(began))
+		if err := h.deleteNetwork(ctx, i); err != nil {
+			return f, err
+		}
 	}
-	return goalOf100ms("l", fmt.Sprintf("tunnel network posted to its %d rules on %d new bridges of %d workers", rules, tenantWorkers, tenantWorkers), taken), nil
+	return goalOf100ms("l", fmt.Sprintf("tunnel network posted to its rules on new bridges of %d workers", tenantWorkers), taken), nil
+}
+
+// writePorts gives the n-th network a port on each worker.
+func (h *hosts) writePorts(ctx context.Context, n int) error {
+	for i, node := range h.NodeBody().Nodes[:tenantWorkers] {
+		if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/port", tunnelPort(n, i, node.IntegrationBridge)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // deleteNetwork deletes the i-th network and waits until its bridges are gone. With more of
@@ -170,12 +179,14 @@ func (h *hosts) deleteNetwork(ctx context.Context, i int) error {
 // network.
 func (h *hosts) measureMoves(ctx context.Context) (f figure, err error) {
 	nodes := h.NodeBody().Nodes[:tenantWorkers]
-	for i := range nodes {
-		if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/port", tunnelPort(i, nodes[i].IntegrationBridge)); err != nil {
-			return f, err
-		}
+	const network = hostSamples // measureNetworks has used those before it
+	if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/network", tunnelNetwork(network)); err != nil {
+		return f, err
 	}
-	moved := tunnelPort(tenantWorkers, nodes[0].IntegrationBridge)
+	if err := h.writePorts(ctx, network); err != nil {
+		return f, err
+	}
+	moved := tunnelPort(network, tenantWorkers, nodes[0].IntegrationBridge)
 	if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/port", moved); err != nil {
 		return f, err
 	}
@@ -190,7 +201,7 @@ func (h *hosts) measureMoves(ctx context.Context) (f figure, err error) {
 		}
 		if err := eventually(ctx, "all workers send to "+to.Hostname, func() (bool, error) {
 			flows, _, err := h.server.Flows(ctx, "", owner)
-			return leadTo(flows, to.Hostname, to.DataIP, firstSegment, tenantWorkers), err
+			return leadTo(flows, to.TunnelBridge, to.DataIP), err
 		}); err != nil {
 			return f, err
 		}
@@ -198,7 +209,7 @@ func (h *hosts) measureMoves(ctx context.Context) (f figure, err error) {
 			taken = append(taken, time.Since(began))
 		}
 	}
-	return goalOf100ms("m", fmt.Sprintf("moved port written to its %d rules on %d workers", 2*tenantWorkers, tenantWorkers), taken), nil
+	return goalOf100ms("m", fmt.Sprintf("moved port written to its tunnel rules on %d workers", tenantWorkers), taken), nil
 }
 
 func goalOf100ms(part, what string, taken times) figure {
@@ -218,14 +229,13 @@ func installed(flows []server.Flow) bool {
 
 // leadTo reports whether the rules of a port are installed on all workers of its network, and
 // lead to the one where it is.
-func leadTo(flows []server.Flow, worker, data string, segment uint32, workers int) bool {
-	bridge := model.TenantDPID(worker, segment).String()
+func leadTo(flows []server.Flow, tunnelBridge, data string) bool {
 	for _, f := range flows {
-		if f.Switch != bridge && !strings.Contains(f.Rule, "set_field:"+data+"->tun_dst") {
+		if tunnelled := strings.Contains(f.Rule, "set_field:"+data+"->tun_dst"); tunnelled == (f.Switch == tunnelBridge) {
 			return false
 		}
 	}
-	return len(flows) == 2*workers && installed(flows)
+	return len(flows) == tenantWorkers && installed(flows)
 }
 
 // tunnelNetwork is the body of the i-th VXLAN network.
@@ -235,8 +245,8 @@ func tunnelNetwork(i int) map[string]any {
 	return body
 }
 
-// tunnelPort is the body of the i-th port of the first VXLAN network.
-func tunnelPort(i int, device string) map[string]any {
-	return map[string]any{"vmName": fmt.Sprintf("vm-%d", i), "networkId": networkID(0),
-		"macAddress": mac(0x02, i).String(), "ipAddress": fmt.Sprintf("10.1.0.%d", 10+i), "deviceId": device}
+// tunnelPort is the body of the i-th port of the n-th VXLAN network.
+func tunnelPort(n, i int, device string) map[string]any {
+	return map[string]any{"vmName": fmt.Sprintf("vm-%d-%d", n, i), "networkId": networkID(n),
+		"macAddress": mac(0x02, n<<8|i).String(), "ipAddress": fmt.Sprintf("10.%d.0.%d", n+1, 10+i), "deviceId": device}
 }

@@ -32,7 +32,7 @@ const (
 
 // kvnetRules are the first n rules that kvnet's own handlers want on a switch of
 // a cloud, by owner. Rules that several owners share count once. Announcements are
-// left out: they are packets, not rules.
+// left out: they are packets, not rules. So are metered rules, whose meters ovs-ofctl would not add.
 func kvnetRules(d model.DPID, n int) (sets, error) {
 	// A port has at least one rule on each bridge of the gateway.
 	db, err := newState(n)
@@ -40,9 +40,9 @@ func kvnetRules(d model.DPID, n int) (sets, error) {
 		return nil, err
 	}
 	out, seen := sets{}, map[flow.Key]bool{}
-	handlers.Compute(db.Snapshot().View, func(o flow.Owner, wanted flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(db.Snapshot().CacheFacts(), func(o flow.Owner, wanted flow.Set, _ []handlers.Waiting) {
 		for _, r := range wanted.Rules {
-			if r.Switch != d || n == 0 || seen[r.Key()] {
+			if r.Switch != d || n == 0 || r.Table == flow.TableGwMetered || seen[r.Key()] {
 				continue
 			}
 			seen[r.Key()] = true
