@@ -1,7 +1,6 @@
 package handlers
 
 import (
-	"maps"
 	"slices"
 
 	"kvnet/model"
@@ -16,21 +15,12 @@ var networksOn = state.NewFact(func(db state.View, hostname string) []string {
 	if n == nil {
 		return nil
 	}
-	ids := map[string]bool{}
-	for p := range db.PortsByDevice(n.IntegrationDPID()) {
-		ids[p.NetworkID] = true
-	}
-	for key := range db.PortStatusesByDevice(n.IntegrationDPID()) {
-		if p := db.PortByKey(key); p != nil {
-			ids[p.NetworkID] = true
-		}
-	}
+	ids := db.NetworksByDevice(n.IntegrationDPID())
 	if takesUnbound(db, hostname) {
-		for _, id := range networksAnywhere.Of(db, struct{}{}) {
-			ids[id] = true
-		}
+		ids = append(ids, networksAnywhere.Of(db, struct{}{})...)
+		slices.Sort(ids)
 	}
-	return slices.Sorted(maps.Keys(ids))
+	return slices.Compact(ids)
 })
 
 // networksAnywhere are the networks with a port that may be on any worker.

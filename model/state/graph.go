@@ -15,7 +15,8 @@ import (
 // a View, which records. So a function whose recorded reads all give the same as
 // before does the same as before.
 type graph struct {
-	view View // of the present state; it records nothing
+	view     View // of the present state; it records nothing
+	previous View // of the state before, while an update takes in its changes
 
 	// readers holds a pair (read, reader) for each read, as one number. Of the
 	// readers of one read, facts come before units.
@@ -161,13 +162,14 @@ func (g *graph) drop(u runner) {
 // update moves the graph on to a state and returns the units to run again. Each of
 // the changes that lead there must be among those given.
 func (g *graph) update(v View, changes []model.Change) []runner {
-	g.view = v
+	g.previous, g.view = g.view, v
 	g.sweep()
 	for _, c := range changes {
 		if t := typed(v.t).byKind[c.Kind]; !t.sameToAll(c.Old, c.New) {
 			t.touched(c.Old, c.New, g)
 		}
 	}
+	g.previous = View{}
 	// No unit runs before all facts are settled, so none sees a mixture.
 	for i := 0; i < len(g.suspects); i++ {
 		g.settle(g.suspects[i])

@@ -55,6 +55,7 @@ func (t table[T]) touched(old, new model.Object, g *graph) {
 	g.changed(t.reads, present.Key())
 	g.changed(t.whole, "")
 	for _, by := range t.secondary {
+		t.touchedGroups(by, old, new, g)
 		if !g.reads(by.reads) {
 			continue
 		}

@@ -28,6 +28,9 @@ type secondary[T model.Object] struct {
 	keys  func(T) []string
 	reads source
 	names bool // see nameIndex
+	// group and groups are set by grouped.
+	group  func(key string) string
+	groups source
 }
 
 // nameIndex is an index of which nobody reads more than the keys of objects, so that
@@ -198,7 +201,7 @@ var (
 			return one(placeKey(p.NetworkID, d))
 		}
 		return nil
-	})
+	}).grouped(deviceOfPlace)
 	portByAddress = by("address", func(p *model.Port) []string {
 		if !p.IP.IsValid() {
 			return nil
@@ -225,7 +228,7 @@ var (
 			out = append(out, placeKey(s.NetworkID, d))
 		}
 		return out
-	})
+	}).grouped(deviceOfPlace)
 	portStatusByVirtualIP = byNames("virtual", func(s *model.PortStatus) (out []string) {
 		for _, ip := range s.VirtualIPs {
 			out = append(out, addressKey(s.NetworkID, ip))
