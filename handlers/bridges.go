@@ -27,8 +27,12 @@ func Bridges(db state.View) map[model.DPID]Bridge {
 		}
 		out[n.TunnelDPID()], out[n.IntegrationDPID()] = Bridge{n.Hostname, model.BridgeTunnel}, Bridge{n.Hostname, model.BridgeIntegration}
 	}
+	occupied := occupiedBridges(db)
 	for n := range db.Networks() {
 		segment, _ := n.Segment()
+		if !n.HasDedicatedBridge() && !occupied[model.TenantBridge(segment)] {
+			continue // TenantBridges would locate each of its ports to find none
+		}
 		for _, b := range TenantBridges(db, n.ID) {
 			if db.Node(b.Worker).Type == model.NodeWorker {
 				out[b.DPID] = Bridge{b.Worker, model.TenantBridge(segment)}
@@ -37,4 +41,20 @@ func Bridges(db state.View) map[model.DPID]Bridge {
 	}
 	delete(out, 0)
 	return out
+}
+
+// occupiedBridges returns the names of the bridges that have an interface of a VM on any node.
+func occupiedBridges(db state.View) map[string]bool {
+	names := map[string]bool{}
+	for s := range db.PortStatuses() {
+		for _, x := range s.Plugs() {
+			names[x.Bridge] = true
+		}
+	}
+	for s := range db.NodeStatuses() {
+		for _, i := range s.Unbound {
+			names[i.Bridge] = true
+		}
+	}
+	return names
 }

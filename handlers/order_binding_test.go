@@ -94,6 +94,26 @@ func workerBridges(db state.View) map[model.DPID]bool {
 	return dpids
 }
 
+func TestBridgesNamesEveryTenantBridgeWithRules(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		defer w.follower.Close()
+		w.populate()
+		for range 10 {
+			w.step()
+		}
+		db := w.db.Snapshot().View
+		named := handlers.Bridges(db)
+		for n := range db.Networks() {
+			for _, b := range handlers.TenantBridges(db, n.ID) {
+				if _, ok := named[b.DPID]; !ok && db.Node(b.Worker).Type == model.NodeWorker {
+					t.Fatalf("the bridge of network %s on %s is missing", n.ID, b.Worker)
+				}
+			}
+		}
+	})
+}
+
 // OpenFlow leaves open which of two overlapping rules of one priority takes a frame, and of two owners that
 // want one match only the first gets it.
 func TestNoTwoRulesOfAWorkerDisagreeAboutAFrame(t *testing.T) {
