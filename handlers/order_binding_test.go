@@ -94,15 +94,20 @@ func workerBridges(db state.View) map[model.DPID]bool {
 	return dpids
 }
 
+// drawState returns a populated state after some random changes.
+func drawState(t *rapid.T) state.View {
+	w := newWorld(t)
+	defer w.follower.Close()
+	w.populate()
+	for range 10 {
+		w.step()
+	}
+	return w.db.Snapshot().View
+}
+
 func TestBridgesNamesEveryTenantBridgeWithRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t)
-		defer w.follower.Close()
-		w.populate()
-		for range 10 {
-			w.step()
-		}
-		db := w.db.Snapshot().View
+		db := drawState(t)
 		named := handlers.Bridges(db)
 		for n := range db.Networks() {
 			for _, b := range handlers.TenantBridges(db, n.ID) {
@@ -118,13 +123,7 @@ func TestBridgesNamesEveryTenantBridgeWithRules(t *testing.T) {
 // want one match only the first gets it.
 func TestNoTwoRulesOfAWorkerDisagreeAboutAFrame(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t)
-		defer w.follower.Close()
-		w.populate()
-		for range 10 {
-			w.step()
-		}
-		db := w.db.Snapshot().View
+		db := drawState(t)
 		onWorker := workerBridges(db)
 		type place struct {
 			sw  model.DPID

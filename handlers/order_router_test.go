@@ -23,13 +23,7 @@ func beyondTranslation(o flow.Owner) bool {
 
 func TestNoRuleOfAGatewayDisagreesWithWhatARouterDoesBeyondTranslation(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t)
-		defer w.follower.Close()
-		w.populate()
-		for range 10 {
-			w.step()
-		}
-		db := w.db.Snapshot().View
+		db := drawState(t)
 		type place struct {
 			sw  model.DPID
 			key flow.Key
