@@ -33,10 +33,10 @@ linters:
             - pkg: github.com/gin-gonic/gin
               desc: only northbound/rest knows the web framework
         client-go:
-          files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/internal/agent/kube/**", "!**/integration/**"]
+          files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/cmd/internal/agent/kube/**", "!**/integration/**"]
           deny:
             - pkg: k8s.io/client-go
-              desc: only northbound/kubernetes and internal/agent/kube talk to Kubernetes
+              desc: only northbound/kubernetes and cmd/internal/agent/kube talk to Kubernetes
         southbound:
           files: ["**/southbound/**", "!$test"]
           deny:
@@ -63,10 +63,23 @@ linters:
             - pkg: kvnet/cluster
               desc: the client does not import the server
         server:
-          files: ["!**/cmd/kvnet/**", "!**/internal/server/**", "!$test"]
+          files: ["!**/cmd/kvnet/**", "!**/cmd/internal/server/**", "!$test"]
           deny:
-            - pkg: kvnet/internal/server
-              desc: internal/server wires the other packages, and only main imports it
+            - pkg: kvnet/cmd/internal/server
+              desc: cmd/internal/server wires the other packages, and only main imports it
+        utilities:
+          files: ["${base-path}/internal/**", "!$test"]
+          deny:
+            - pkg: kvnet/cluster
+              desc: internal is the bottom layer
+            - pkg: kvnet/handlers
+              desc: internal is the bottom layer
+            - pkg: kvnet/model
+              desc: internal is the bottom layer
+            - pkg: kvnet/northbound
+              desc: internal is the bottom layer
+            - pkg: kvnet/southbound
+              desc: internal is the bottom layer
         model:
           files: ["**/model/**", "!$test"]
           deny:

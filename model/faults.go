@@ -3,6 +3,8 @@ package model
 import (
 	"fmt"
 	"strings"
+
+	"kvnet/internal/quote"
 )
 
 // maxFaults bounds the number of sentences in one error.
@@ -40,14 +42,4 @@ func (e *InvalidError) Error() string { return e.Message }
 
 // Shown returns a value from outside as it appears in a sentence: never longer than what
 // helps.
-func Shown(s string) string {
-	const limit = 200
-	if len(s) <= limit {
-		return s
-	}
-	cut := limit
-	for cut > 0 && s[cut]&0xc0 == 0x80 { // not within a character
-		cut--
-	}
-	return s[:cut] + "…"
-}
+func Shown(s string) string { return quote.Short(s) }

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvnet/cluster/gossip"
-	"kvnet/internal/agent"
-	"kvnet/internal/agent/conntrack"
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent"
+	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/pki"
 )
 

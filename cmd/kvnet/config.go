@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvnet/cluster/gossip"
+	"kvnet/cmd/internal/server"
 	"kvnet/handlers/dhcp"
-	"kvnet/internal/server"
 	"kvnet/model"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"kvnet/internal/agent/kube"
+	"kvnet/cmd/internal/agent/kube"
 )
 
 const (

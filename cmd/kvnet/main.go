@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/cni"
 	"kvnet/handlers"
-	"kvnet/internal/cni"
 )
 
 // version is set by the linker (-X main.version=…).

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvnet/cluster/leader"
-	"kvnet/internal/server"
+	"kvnet/cmd/internal/server"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )

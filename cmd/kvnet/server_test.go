@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/server/servertest"
+	"kvnet/cmd/internal/server/servertest"
 	"kvnet/southbound/openflow/oftest"
 )
 

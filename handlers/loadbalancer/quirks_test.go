@@ -9,8 +9,8 @@ import (
 
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/loadbalancer"
+	"kvnet/handlers/meet"
 	"kvnet/handlers/snat"
-	"kvnet/internal/meet"
 	"kvnet/model"
 	"kvnet/southbound/openflow"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"kvnet/handlers/all"
-	"kvnet/internal/meet"
+	"kvnet/handlers/meet"
 )
 
 // expectOrder checks that no two rules of one table and priority may match the same

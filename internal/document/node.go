@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvnet/model"
+	"kvnet/internal/quote"
 )
 
 // Kind is the kind of a Node.
@@ -89,7 +89,7 @@ func (n *Node) LineOf(path string) int {
 // String describes the value for a message.
 func (n *Node) String() string {
 	if n.Kind == Scalar {
-		return strconv.Quote(model.Shown(n.Text))
+		return strconv.Quote(quote.Short(n.Text))
 	}
 	return [...]string{Blank: "nothing", Null: "null", List: "a list", Object: "an object"}[n.Kind]
 }

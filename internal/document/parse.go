@@ -5,8 +5,8 @@ import (
 	"errors"
 	"unicode/utf8"
 
+	"kvnet/internal/quote"
 	"kvnet/internal/textfile"
-	"kvnet/model"
 )
 
 // The limits of one file. Aliases count with all that they stand for.
@@ -82,7 +82,7 @@ type fieldLines map[string]int
 // add refuses a name that the object already has.
 func (seen fieldLines) add(name string, line int) error {
 	if first, ok := seen[name]; ok {
-		return Errorf(line, "%q is already defined at line %d; to start another object, use --- or a list item", model.Shown(name), first)
+		return Errorf(line, "%q is already defined at line %d; to start another object, use --- or a list item", quote.Short(name), first)
 	}
 	seen[name] = line
 	return nil

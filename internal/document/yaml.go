@@ -14,7 +14,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"kvnet/model"
+	"kvnet/internal/quote"
 )
 
 // maxFields bounds a mapping, in which each comma may stand for both a key and a value.
@@ -89,10 +89,10 @@ var (
 func explain(text []byte, err error) error {
 	m := parserMessage.FindStringSubmatch(err.Error())
 	line, _ := strconv.Atoi(m[1]) // absent for the first line
-	message := model.Shown(m[2])
+	message := quote.Short(m[2])
 	if name := undefined.FindStringSubmatch(m[2]); name != nil {
 		line = lineAt(text, max(bytes.Index(text, []byte("*"+name[1])), 0))
-		return Errorf(line, "*%s is an alias without an anchor: quote a text that starts with *", model.Shown(name[1]))
+		return Errorf(line, "*%s is an alias without an anchor: quote a text that starts with *", quote.Short(name[1]))
 	}
 	if structural.MatchString(message) {
 		line++
@@ -155,7 +155,7 @@ func (c *converter) convert(y *yaml.Node, depth int) (*Node, error) {
 		case !ok: // the anchor is on a key
 			return c.convert(y.Alias, depth)
 		case a.node == nil:
-			return nil, Errorf(y.Line, "the alias *%s is inside its own anchor", model.Shown(y.Value))
+			return nil, Errorf(y.Line, "the alias *%s is inside its own anchor", quote.Short(y.Value))
 		}
 		if err := c.count(y.Line, a.size); err != nil {
 			return nil, err
@@ -199,7 +199,7 @@ func (c *converter) value(y *yaml.Node, depth int) (*Node, error) {
 	n, tag := &Node{Line: y.Line}, y.ShortTag()
 	switch {
 	case !strings.HasPrefix(tag, "!!"):
-		return nil, Errorf(y.Line, "the tag %q is not supported: quote a text that starts with !", model.Shown(tag))
+		return nil, Errorf(y.Line, "the tag %q is not supported: quote a text that starts with !", quote.Short(tag))
 	case y.Kind != yaml.ScalarNode && depth == MaxDepth:
 		return nil, tooDeep(y.Line)
 	case y.Kind == yaml.MappingNode:
@@ -230,7 +230,7 @@ func (c *converter) value(y *yaml.Node, depth int) (*Node, error) {
 // pasted from a web page does. YAML does not take those for white space.
 func checkEdges(y *yaml.Node) error {
 	if y.Style == 0 && strings.Trim(y.Value, "\u00a0\u200b\u202f\ufeff") != y.Value {
-		return Errorf(y.Line, "%+q starts or ends with a no-break space or an invisible character: use plain spaces, or quote it", model.Shown(y.Value))
+		return Errorf(y.Line, "%+q starts or ends with a no-break space or an invisible character: use plain spaces, or quote it", quote.Short(y.Value))
 	}
 	return nil
 }

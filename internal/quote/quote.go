@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // IsControl reports whether a character can control a terminal, break a line or reorder its text.
@@ -36,6 +37,23 @@ func Message(s string) string {
 		}
 	}
 	return b.String()
+}
+
+// maxValue is how many bytes of a value from outside a message shows.
+const maxValue = 200
+
+// Short cuts a value from outside to what a message shows of it.
+func Short(s string) string { return Truncate(s, maxValue) }
+
+// Truncate cuts s to at most limit bytes, between characters, and appends "…" if it was longer.
+func Truncate(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	for limit > 0 && !utf8.RuneStart(s[limit]) {
+		limit--
+	}
+	return s[:limit] + "…"
 }
 
 var plainWord = regexp.MustCompile(`^[\w@%+:,./-]+$`)

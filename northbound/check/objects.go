@@ -8,10 +8,10 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
-	"kvnet/internal/defaults"
 	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
 )

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net/netip"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/defaults"
 )
 
 // The functions of this file fill in the fields that REST requires and a file leaves out. A stored value

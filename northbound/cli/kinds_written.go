@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"strings"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
+	"kvnet/northbound/internal/defaults"
 )
 
 var networks = &Kind{

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"kvnet/handlers"
-	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 

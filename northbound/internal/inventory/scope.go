@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/defaults"
 )
 
 // kinds are the kinds that are searched, in the order of results that match equally well.

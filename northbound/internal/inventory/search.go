@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/defaults"
 )
 
 // Query selects objects. Empty fields match all.

@@ -3,8 +3,8 @@ package team
 import (
 	"net/netip"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 )
 
 // target is what a floating IP leads to.

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"slices"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 )
 
 func (s *SecurityGroupSpec) directions() iter.Seq2[string, []Rule] {

@@ -1,8 +1,8 @@
 package team
 
 import (
-	"kvnet/internal/defaults"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 )
 
 // subnet returns the description of the network. It keeps the MTU of old, which may be nil.

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"kvnet/internal/defaults"
+	"kvnet/northbound/internal/defaults"
 )
 
 // LoadBalancerClass marks the Services that kvnet serves.

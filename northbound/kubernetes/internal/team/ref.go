@@ -1,8 +1,8 @@
 package team
 
 import (
-	"kvnet/internal/defaults"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 )
 
 // Kind is a kind of Kubernetes object that is translated.

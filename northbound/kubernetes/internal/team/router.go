@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/internal/defaults"
 )
 
 func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {

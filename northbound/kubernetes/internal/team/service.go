@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 )
 
 // maxServicePorts bounds the rules of one Service on its gateway.

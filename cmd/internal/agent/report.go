@@ -11,7 +11,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/externalids"
 )
 

@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"time"
 
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 )

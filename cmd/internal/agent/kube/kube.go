@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/protocol"
 )
 
 const (

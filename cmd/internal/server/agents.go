@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/cluster/gossip"
-	"kvnet/internal/agent/kube"
-	"kvnet/internal/agent/protocol"
-	"kvnet/internal/agent/service"
+	"kvnet/cmd/internal/agent/kube"
+	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/service"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 	"kvnet/southbound/ovsdb"

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/pki"
 )
 

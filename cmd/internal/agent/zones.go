@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kvnet/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/conntrack"
 )
 
 // nearlyFull is the percentage from which a zone or a table is reported.

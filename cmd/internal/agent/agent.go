@@ -17,9 +17,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"kvnet/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/agent/filter"
-	"kvnet/internal/agent/protocol"
 )
 
 // checkInterval is how often the host is checked when nothing is known to have changed.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"kvnet/internal/agent/kube"
+	"kvnet/cmd/internal/agent/kube"
 	"kvnet/internal/pki"
 	"kvnet/internal/textfile"
 )

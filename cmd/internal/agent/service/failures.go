@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/protocol"
 )
 
 const (

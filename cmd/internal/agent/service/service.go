@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
-	"kvnet/internal/agent/kube"
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/kube"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 	"kvnet/model/state"

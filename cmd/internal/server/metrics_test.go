@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
-	"kvnet/internal/server/servertest"
+	"kvnet/cmd/internal/server/servertest"
 )
 
 func TestThePageOfMetricsNamesThemAll(t *testing.T) {
@@ -37,7 +37,7 @@ func TestThePageOfMetricsNamesThemAll(t *testing.T) {
 			published[m[1]] = true
 		}
 	}
-	text, err := os.ReadFile("../../docs/metrics.md")
+	text, err := os.ReadFile("../../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

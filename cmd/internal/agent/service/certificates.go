@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/internal/agent/kube"
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/kube"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/pki"
 )
 

@@ -12,7 +12,7 @@ import (
 )
 
 func TestManualNamesAllMetricsAndTasks(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/agent.md")
+	manual, err := os.ReadFile("../../../docs/agent.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"

@@ -3,8 +3,8 @@ package agent
 import (
 	"reflect"
 
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/agent/filter"
-	"kvnet/internal/agent/protocol"
 )
 
 // installFilter writes the tunnel filter if its rules have changed or a firewall tool has flushed it.

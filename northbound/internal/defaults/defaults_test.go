@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"kvnet/internal/defaults"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 )
 
 func TestASubnetIsCompletedOrRefused(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kvnet/internal/server/servertest"
+	"kvnet/cmd/internal/server/servertest"
 	"kvnet/internal/tlstest"
 	"kvnet/southbound/openflow/oftest"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"kvnet/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/conntrack"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/externalids"
 	"kvnet/southbound/ovsdb"
