@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/cli"
@@ -32,7 +33,7 @@ ONOS's cookies have the application's id in the upper 16 bits:
 Rules of a purpose that kvnet doesn't know are removed only with
 --remove-unsupported; without it such a switch is left as it is.
 The password is taken from KVNET_PASSWORD.`,
-		Args: arguments(),
+		Args: usage.Arguments(),
 	})
 	var a client.Adoption
 	f := c.Flags()
@@ -43,10 +44,10 @@ The password is taken from KVNET_PASSWORD.`,
 	f.BoolVar(&a.WithoutVMs, "without-vms", false, "take over rules of ONOS although kvnet knows no port of a VM")
 	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error {
 		if _, _, err := api.ParseCookie(a.Cookie); a.Cookie != "" && err != nil {
-			return misused("--cookie: %w", err)
+			return usage.Errorf("--cookie: %w", err)
 		}
 		if _, err := model.ParseDPID(a.Switch); a.Switch != "" && err != nil {
-			return misused("--switch: %w", err)
+			return usage.Errorf("--switch: %w", err)
 		}
 		a.DryRun = !*yes
 		return s.Adopt(ctx, a)

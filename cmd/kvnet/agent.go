@@ -15,6 +15,9 @@ import (
 	"kvnet/cmd/internal/agent"
 	"kvnet/cmd/internal/agent/conntrack"
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/datadir"
+	"kvnet/cmd/internal/settings"
+	"kvnet/cmd/internal/usage"
 	"kvnet/internal/pki"
 )
 
@@ -30,9 +33,9 @@ func agentCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agent",
 		Short: "Prepare this host: TLS for Open vSwitch, CNI plugin, tunnel filter and conntrack limits",
-		Args:  arguments(),
+		Args:  usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := loadSettings(cmd.Flags(), &c.file); err != nil {
+			if err := settings.Load(cmd.Flags(), &c.file); err != nil {
 				return err
 			}
 			if err := c.check(cmd.Flags()); err != nil {
@@ -40,7 +43,7 @@ func agentCommand() *cobra.Command {
 			}
 			log, err := newLogger(cmd.ErrOrStderr(), c.logLevel)
 			if err != nil {
-				return usageError{err}
+				return usage.Wrap(err)
 			}
 			return agent.Run(cmd.Context(), c.Config, log)
 		},
@@ -72,8 +75,8 @@ func (c *agentFlags) flags(f *pflag.FlagSet) {
 }
 
 func (c *agentFlags) check(f *pflag.FlagSet) error {
-	if err := checkEnvironment(f, os.Environ()); err != nil {
-		return usageError{err}
+	if err := settings.CheckEnvironment(f, os.Environ()); err != nil {
+		return usage.Wrap(err)
 	}
 	for i, server := range c.Servers {
 		host, port, err := net.SplitHostPort(server)
@@ -81,22 +84,22 @@ func (c *agentFlags) check(f *pflag.FlagSet) error {
 			host, port = strings.Trim(server, "[]"), protocol.DefaultPort
 		}
 		if number, err := net.LookupPort("tcp", port); err != nil || number == 0 || host == "" || strings.Contains(server, "/") {
-			return misused("--server: %q is not an address of the form HOST or HOST:PORT", server)
+			return usage.Errorf("--server: %q is not an address of the form HOST or HOST:PORT", server)
 		}
 		c.Servers[i] = net.JoinHostPort(host, port)
 	}
 	if _, _, err := net.SplitHostPort(c.MetricsListen); err != nil && c.MetricsListen != "-" {
-		return misused("--metrics-listen: %q is not an address of the form HOST:PORT", c.MetricsListen)
+		return usage.Errorf("--metrics-listen: %q is not an address of the form HOST:PORT", c.MetricsListen)
 	}
 	switch {
 	case len(c.Servers) == 0:
-		return misused("--server is needed; see kvnet agent --help")
+		return usage.Errorf("--server is needed; see kvnet agent --help")
 	case (c.JoinTokenFile == "") == (c.ServiceAccountTokenFile == ""):
-		return misused("either --join-token-file or --service-account-token-file is needed, and not both")
+		return usage.Errorf("either --join-token-file or --service-account-token-file is needed, and not both")
 	case c.JoinTokenFile != "" && (c.Kubeconfig != "" || c.CAConfigMap != defaultCAConfigMap):
-		return misused("--kubeconfig and --ca-configmap have no effect with --join-token-file")
+		return usage.Errorf("--kubeconfig and --ca-configmap have no effect with --join-token-file")
 	case !filepath.IsAbs(c.StateDir):
-		return misused("--state-dir: %q is not an absolute path, which Open vSwitch needs", c.StateDir)
+		return usage.Errorf("--state-dir: %q is not an absolute path, which Open vSwitch needs", c.StateDir)
 	}
 	return nil
 }
@@ -109,15 +112,15 @@ func agentTokenCommand() *cobra.Command {
 		Short: "Print a join token for one node",
 		Long: `Run it on any server's host. With the token, the agent of the node with that hostname
 gets its first certificate and verifies the servers. Keep the token secret until it expires.`,
-		Args: arguments("NODE"),
+		Args: usage.Arguments("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case keyFile == "":
-				return misused("--gossip-key-file is needed; see %s --help", cmd.CommandPath())
+				return usage.Errorf("--gossip-key-file is needed; see %s --help", cmd.CommandPath())
 			case ttl < time.Second:
-				return misused("--ttl: %s is less than 1s", ttl)
+				return usage.Errorf("--ttl: %s is less than 1s", ttl)
 			case args[0] == "" || len(args[0]) > pki.MaxNodeName:
-				return misused("NODE must have 1 to %d characters", pki.MaxNodeName)
+				return usage.Errorf("NODE must have 1 to %d characters", pki.MaxNodeName)
 			}
 			key, err := gossip.ReadKey(keyFile)
 			if err != nil {
@@ -146,13 +149,13 @@ func agentCleanupCommand() *cobra.Command {
 		Long: `This disconnects the host's VMs. It removes kvnet's bridges and ports, which frees the
 uplinks, and the agent's OVSDB listener, TLS settings, conntrack limits, tunnel filter, CNI
 plugin and state. Stop the agent first. It needs no server, and may be repeated.`,
-		Args: arguments(),
+		Args: usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := agent.Cleanup(cmd.Context(), paths, cmd.OutOrStdout()); err != nil {
 				return err
 			}
 			if serverDataDir != "" {
-				if err := removeServerData(serverDataDir, cmd.OutOrStdout()); err != nil {
+				if err := datadir.Remove(serverDataDir, cmd.OutOrStdout()); err != nil {
 					return fmt.Errorf("--server-data-dir: %w", err)
 				}
 			}

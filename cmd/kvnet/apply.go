@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/northbound/cli"
 )
 
@@ -55,9 +56,9 @@ func deleteCommand() *cobra.Command {
 		case err != nil:
 			return err
 		case !k.Writable():
-			return misused("%s can't be deleted with this command", k.Plural)
+			return usage.Errorf("%s can't be deleted with this command", k.Plural)
 		case len(names) == 0:
-			return arguments("KIND", "NAME")(c.Command, args)
+			return usage.Arguments("KIND", "NAME")(c.Command, args)
 		default:
 			return s.Delete(ctx, k, names)
 		}
@@ -69,16 +70,16 @@ func (c *sessionCommand) manifest(files, args []string) (m cli.Manifest, err err
 	var kind *cli.Kind
 	switch {
 	case len(files) == 0:
-		return m, arguments("-f FILE")(c.Command, nil)
+		return m, usage.Arguments("-f FILE")(c.Command, nil)
 	case slices.ContainsFunc(args, isFile):
-		return m, misused("each file needs its own -f: -f %s -f %s", files[len(files)-1], args[slices.IndexFunc(args, isFile)])
+		return m, usage.Errorf("each file needs its own -f: -f %s -f %s", files[len(files)-1], args[slices.IndexFunc(args, isFile)])
 	case c.Flags().Changed("dry-run") && len(args) == 1 && slices.Contains([]string{"client", "server", "none"}, args[0]):
-		return m, misused("the value of --dry-run needs an equals sign: --dry-run=%s", args[0])
+		return m, usage.Errorf("the value of --dry-run needs an equals sign: --dry-run=%s", args[0])
 	case len(args) > 1:
-		return m, arguments("KIND")(c.Command, args)
+		return m, usage.Arguments("KIND")(c.Command, args)
 	case len(args) == 1:
 		if kind, err = cli.KindNamed(args[0]); err != nil {
-			return m, usageError{err}
+			return m, usage.Wrap(err)
 		}
 	}
 	m, err = cli.ReadManifest(files, c.InOrStdin(), kind)

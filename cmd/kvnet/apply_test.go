@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/internal/textfile/textfiletest"
 )
 
@@ -37,9 +38,9 @@ func (u user) run(stdin string, args ...string) (string, int) {
 	cmd.SetErr(&out)
 	err := cmd.ExecuteContext(u.Context())
 	if err != nil {
-		out.WriteString(errorText(err))
+		out.WriteString(usage.ErrorText(err))
 	}
-	return out.String(), exitCode(err)
+	return out.String(), usage.ExitCode(err)
 }
 
 // expect runs a command line whose words have no spaces, and checks its exit code and output.

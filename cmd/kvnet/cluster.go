@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvnet/cluster/store"
+	"kvnet/cmd/internal/usage"
 	"kvnet/northbound/cli"
 )
 
@@ -29,7 +30,7 @@ started again, and refuses older ones. After a store was lost and made again, it
 generations may be older than what switches remember. This raises the epoch above
 the present time, so that the switches accept the leader again. Do it only when no
 other kvnet cluster is to control these switches. The leader has to be asked.`,
-		Args: arguments(),
+		Args: usage.Arguments(),
 	}).runs(func(ctx context.Context, s cli.Session, _ []string) error { return s.RaiseEpoch(ctx) })
 }
 
@@ -37,7 +38,7 @@ func membersCommand() *cobra.Command {
 	return newSessionCommand(&cobra.Command{
 		Use:   "members",
 		Short: "List the servers of the cluster",
-		Args:  arguments(),
+		Args:  usage.Arguments(),
 	}).runs(func(ctx context.Context, s cli.Session, _ []string) error { return s.Members(ctx) })
 }
 
@@ -49,7 +50,7 @@ func removeCommand() *cobra.Command {
 it comes back or is removed. A removed server ends; its data directory has to be
 emptied before it can join again. A removal that would cost the quorum is refused.
 A server that lost its data and joins again under its name needs no removal.`,
-		Args: arguments("NAME"),
+		Args: usage.Arguments("NAME"),
 	}).runs(func(ctx context.Context, s cli.Session, args []string) error { return s.RemoveMember(ctx, args[0]) })
 }
 
@@ -60,7 +61,7 @@ func backupCommand() *cobra.Command {
 		Long: `The file contains every write that was acknowledged before the call, secrets among
 them; only its owner can read it. A file that exists is not overwritten. For - it goes
 to the standard output.`,
-		Args: arguments("FILE"),
+		Args: usage.Arguments("FILE"),
 	}).runs(func(ctx context.Context, s cli.Session, args []string) error { return s.Backup(ctx, args[0]) })
 }
 
@@ -74,7 +75,7 @@ func (o *offline) flags(cmd *cobra.Command) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.dataDir == "" {
-			return misused("--data-dir is needed; see %s --help", cmd.CommandPath())
+			return usage.Errorf("--data-dir is needed; see %s --help", cmd.CommandPath())
 		}
 		return run(cmd, args)
 	}
@@ -104,7 +105,7 @@ func restoreCommand() *cobra.Command {
 		Long: `It is a cluster of one server, with another id and a later epoch, so that switches
 obey it and servers of the old cluster don't mix with it. Start the server on the
 directory; others join it with empty directories (--join).`,
-		Args: arguments("FILE"),
+		Args: usage.Arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])
 			if err != nil {
@@ -132,10 +133,10 @@ func recoverCommand() *cobra.Command {
 heard of are lost. The other servers can't come back: they have to be emptied and
 join again. Take the server that had the least lag. The old data stays in the directory
 as etcd.replaced-….`,
-		Args: arguments(),
+		Args: usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !force {
-				return misused("the other servers' data is given up by this; say so with --force-new")
+				return usage.Errorf("the other servers' data is given up by this; say so with --force-new")
 			}
 			r, err := store.Recover(cmd.Context(), store.Config{Dir: o.dataDir, Name: o.server(), Logger: quiet()})
 			if err != nil {

@@ -13,7 +13,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvnet/cluster/gossip"
+	"kvnet/cmd/internal/datadir"
 	"kvnet/cmd/internal/server"
+	"kvnet/cmd/internal/settings"
+	"kvnet/cmd/internal/usage"
 	"kvnet/handlers/dhcp"
 	"kvnet/model"
 )
@@ -91,38 +94,10 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 // load fills in what the environment and the file say, for flags that the caller
 // has not set.
 func (c *serverFlags) load(cmd *cobra.Command) error {
-	if err := loadSettings(cmd.Flags(), &c.file); err != nil {
+	if err := settings.Load(cmd.Flags(), &c.file); err != nil {
 		return err
 	}
 	return c.check(cmd.Flags())
-}
-
-// loadSettings sets the flags that were not given from the environment, and then from the
-// YAML file. file is the value of --config, which the environment may set too.
-func loadSettings(f *pflag.FlagSet, file *string) error {
-	set := func(fl *pflag.Flag, value, where string) error {
-		if err := f.Set(fl.Name, settingText(fl, value)); err != nil {
-			return misused("%s: %s: %s", where, fl.Name, wrongValue(fl, value))
-		}
-		return nil
-	}
-	given := map[string]bool{}
-	f.Visit(func(fl *pflag.Flag) { given[fl.Name] = true })
-	var errs []error
-	f.VisitAll(func(fl *pflag.Flag) {
-		env := variable(fl)
-		if v, ok := os.LookupEnv(env); ok && !given[fl.Name] && fl.Name != "help" {
-			given[fl.Name] = true
-			errs = append(errs, set(fl, v, env))
-		}
-	})
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	if *file == "" {
-		return nil
-	}
-	return applySettingsFile(f, *file, given)
 }
 
 // minAuditInterval keeps a slip of the pen from making servers do nothing but audits.
@@ -140,45 +115,45 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(a.addr); err != nil {
-			return misused("--%s: %q is not an address of the form HOST:PORT: %w", a.flag, a.addr, err)
+			return usage.Errorf("--%s: %q is not an address of the form HOST:PORT: %w", a.flag, a.addr, err)
 		}
 	}
 	if err := gossip.CheckName(c.Name); err != nil {
-		return misused("--name: %w", err)
+		return usage.Errorf("--name: %w", err)
 	}
-	if err := checkEnvironment(f, os.Environ()); err != nil {
-		return usageError{err}
+	if err := settings.CheckEnvironment(f, os.Environ()); err != nil {
+		return usage.Wrap(err)
 	}
 	switch {
 	case strings.HasPrefix(c.DataDir, "~"):
-		return misused("--data-dir: %q is not a path: only a shell knows home directories by ~; a directory of that name is ./%s", c.DataDir, c.DataDir)
+		return usage.Errorf("--data-dir: %q is not a path: only a shell knows home directories by ~; a directory of that name is ./%s", c.DataDir, c.DataDir)
 	case c.AuditInterval < minAuditInterval:
-		return misused("--audit-interval: %s is less than %s", c.AuditInterval, minAuditInterval)
+		return usage.Errorf("--audit-interval: %s is less than %s", c.AuditInterval, minAuditInterval)
 	case c.FullAuditInterval < minAuditInterval:
-		return misused("--full-audit-interval: %s is less than %s", c.FullAuditInterval, minAuditInterval)
+		return usage.Errorf("--full-audit-interval: %s is less than %s", c.FullAuditInterval, minAuditInterval)
 	case !slices.Contains([]model.SecurityGroupMode{"", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS}, model.SecurityGroupMode(c.SecurityGroups)):
-		return misused("--security-groups: %q is neither true, false nor onos", c.SecurityGroups)
+		return usage.Errorf("--security-groups: %q is neither true, false nor onos", c.SecurityGroups)
 	case c.DHCP.Lease != 0 && (c.DHCP.Lease < time.Minute || c.DHCP.Lease >= dhcp.InfiniteLease):
-		return misused("--dhcp-lease-time: %s is not between 1m and 136 years; 0 means infinite", c.DHCP.Lease)
+		return usage.Errorf("--dhcp-lease-time: %s is not between 1m and 136 years; 0 means infinite", c.DHCP.Lease)
 	case c.DHCP.Renew < 10*time.Second:
-		return misused("--dhcp-renew-time: %s is less than 10s", c.DHCP.Renew)
+		return usage.Errorf("--dhcp-renew-time: %s is less than 10s", c.DHCP.Renew)
 	case c.GossipPreset != "lan" && c.GossipPreset != "rack":
-		return misused("--gossip-preset: %q is neither lan nor rack", c.GossipPreset)
+		return usage.Errorf("--gossip-preset: %q is neither lan nor rack", c.GossipPreset)
 	case c.SNATZoneBase == math.MaxUint16:
-		return misused("--snat-zone-base: no zone is left above %d; the last one for SNAT is %d", c.SNATZoneBase, model.ZoneSNATMax)
+		return usage.Errorf("--snat-zone-base: no zone is left above %d; the last one for SNAT is %d", c.SNATZoneBase, model.ZoneSNATMax)
 	case (c.RESTTLSCert == "") != (c.RESTTLSKey == ""):
-		return misused("--rest-tls-cert and --rest-tls-key need each other")
+		return usage.Errorf("--rest-tls-cert and --rest-tls-key need each other")
 	}
 	c.GuardGiven, c.NoHelpers = f.Changed("guard"), !c.helpers
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}
 	if err := errors.Join(c.Check(), c.checkAgents(f), c.checkOpenFlow(), c.checkBridges(), c.checkKubernetes()); err != nil {
-		return usageError{err}
+		return usage.Wrap(err)
 	}
 	var err error
-	if c.DataDir, c.dataDirHere, err = findDataDir(c.DataDir, os.Geteuid()); err != nil {
-		return misused("--data-dir: %w", err)
+	if c.DataDir, c.dataDirHere, err = datadir.Find(c.DataDir, os.Geteuid()); err != nil {
+		return usage.Errorf("--data-dir: %w", err)
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"kvnet/cmd/internal/usage"
 )
 
 // loaded parses settings as `kvnet server` does.
@@ -57,7 +59,7 @@ func TestAVariableThatNamesNoSettingIsRefused(t *testing.T) {
 	}
 	t.Setenv("KVNET_BOOTSTRAP_EXPEKT", "3")
 	_, err := loaded(t)
-	if exitCode(err) != 2 || !strings.Contains(err.Error(), "KVNET_BOOTSTRAP_EXPEKT") || strings.Contains(err.Error(), "KVNET_PORT") {
+	if usage.ExitCode(err) != 2 || !strings.Contains(err.Error(), "KVNET_BOOTSTRAP_EXPEKT") || strings.Contains(err.Error(), "KVNET_PORT") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/northbound/cli"
 )
 
@@ -25,9 +26,9 @@ differences, 1 with differences, and 2 after any error.`,
 		}
 		switch {
 		case err != nil:
-			return usageError{err} // as with diff(1), exit code 1 is taken
+			return usage.Wrap(err) // as with diff(1), exit code 1 is taken
 		case differs:
-			return errReported
+			return usage.ErrReported
 		}
 		return nil
 	})

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"kvnet/cmd/internal/settings"
 )
 
 // A variable that is exported for the client, a script or a test also reaches the servers
@@ -40,8 +42,8 @@ func TestEveryVariableOfTheProjectIsAccepted(t *testing.T) {
 				continue
 			}
 			found++
-			if checkEnvironment(flags, []string{name + "=x"}) != nil {
-				t.Errorf("%s uses %s, with which a server does not start; add it to notSettings", path, name)
+			if settings.CheckEnvironment(flags, []string{name + "=x"}) != nil {
+				t.Errorf("%s uses %s, with which a server does not start; add it to notSettings in cmd/internal/settings", path, name)
 			}
 		}
 		return nil

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client" //nolint:depguard // likewise
 	"golang.org/x/crypto/bcrypt"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/internal/tlstest"
 )
 
@@ -203,7 +204,7 @@ func TestBadCredentialsForAnExternalStoreNameTheirFlag(t *testing.T) {
 		{login + file(t, strings.Repeat(etcdPassword, 1000)), "larger than"},
 	} {
 		_, err := loaded(t, strings.Fields(c.args)...)
-		if exitCode(err) != 2 || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), etcdPassword) {
+		if usage.ExitCode(err) != 2 || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), etcdPassword) {
 			t.Errorf("%s: error %v, want %q and no password", c.args, err, c.want)
 		}
 	}

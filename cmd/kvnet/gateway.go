@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/northbound/cli"
 )
 
@@ -26,7 +27,7 @@ counts only at the moment in which it is written.
 
 It is refused if no other gateway can serve. With --force the wish is stored all the same,
 and the routers leave as soon as there is another gateway.`,
-		Args: arguments("NODE"),
+		Args: usage.Arguments("NODE"),
 	})
 	force := c.Flags().Bool("force", false, "do it although no other gateway can serve")
 	timeout := c.Flags().Duration("timeout", 10*time.Minute, "how long to wait until the gateway serves nothing")
@@ -42,6 +43,6 @@ func undrainCommand() *cobra.Command {
 		Use:   "undrain NODE",
 		Short: "Let a drained gateway serve again",
 		Long:  `Routers may come to the gateway again. None moves back by itself.`,
-		Args:  arguments("NODE"),
+		Args:  usage.Arguments("NODE"),
 	}).runs(func(ctx context.Context, s cli.Session, args []string) error { return s.Undrain(ctx, args[0]) })
 }

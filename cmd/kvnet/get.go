@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/northbound/cli"
 )
 
@@ -41,7 +42,7 @@ func getCommand() *cobra.Command {
 			return err
 		} else if kinds != nil {
 			if len(args) > 1 || *watch || s.Filter != (cli.Filter{}) {
-				return misused("names, filters and --watch need a single kind")
+				return usage.Errorf("names, filters and --watch need a single kind")
 			}
 			return s.GetKinds(ctx, kinds)
 		}
@@ -51,7 +52,7 @@ func getCommand() *cobra.Command {
 		}
 		for _, filter := range []string{"network", "node", "switch", "owner"} {
 			if f.Changed(filter) && !slices.Contains(k.Filters, filter) {
-				return misused("--%s is not a filter of %s", filter, k.Plural)
+				return usage.Errorf("--%s is not a filter of %s", filter, k.Plural)
 			}
 		}
 		if err := s.Resolve(ctx, k, names); err != nil {
@@ -76,7 +77,7 @@ func severalKinds(args []string) (kinds []*cli.Kind, err error) {
 		}
 		k, err := cli.KindNamed(word)
 		if err != nil {
-			return nil, usageError{err}
+			return nil, usage.Wrap(err)
 		}
 		kinds = append(kinds, k)
 	}

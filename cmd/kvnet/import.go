@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/northbound/cli"
 	"kvnet/northbound/client"
 )
@@ -35,7 +36,7 @@ when ONOS is stopped. docs/moving-from-onos.md says when to do what.
 
 Kvnet's password is taken from KVNET_PASSWORD, that of ONOS from ONOS_PASSWORD; it is
 "rocks" if there is none.`,
-		Args: arguments(),
+		Args: usage.Arguments(),
 	})
 	i := cli.Import{ONOS: client.Client{Password: cmp.Or(os.Getenv("ONOS_PASSWORD"), "rocks"), Timeout: callTimeout}}
 	f := c.Flags()
@@ -47,13 +48,13 @@ Kvnet's password is taken from KVNET_PASSWORD, that of ONOS from ONOS_PASSWORD; 
 	f.BoolVar(&i.Replace, "replace", false, "also replace what is otherwise in kvnet than in ONOS")
 	f.BoolVar(&i.Write, "yes", false, "do it, rather than only show what would be done")
 	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error {
-		switch err := checkURL(*from); {
+		switch err := usage.CheckURL(*from); {
 		case *from == "":
-			return misused("--from is needed: the address of ONOS's REST, such as http://onos:8181")
+			return usage.Errorf("--from is needed: the address of ONOS's REST, such as http://onos:8181")
 		case err == nil:
 			i.ONOS.URL = *from
 		case strings.Contains(*from, "://"):
-			return misused("--from: %w", err)
+			return usage.Errorf("--from: %w", err)
 		default:
 			i.File = *from
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvnet/cmd/internal/cni"
+	"kvnet/cmd/internal/settings"
+	"kvnet/cmd/internal/usage"
 	"kvnet/handlers"
 )
 
@@ -35,10 +37,10 @@ func execute() int {
 	if err == nil {
 		return 0
 	}
-	if !errors.Is(err, errReported) {
-		fmt.Fprintln(os.Stderr, "kvnet: "+errorText(err))
+	if !errors.Is(err, usage.ErrReported) {
+		fmt.Fprintln(os.Stderr, "kvnet: "+usage.ErrorText(err))
 	}
-	return exitCode(err)
+	return usage.ExitCode(err)
 }
 
 func root() *cobra.Command {
@@ -52,6 +54,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(serverCommand(), agentCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand(),
 		getCommand(), describeCommand(), applyCommand(), diffCommand(), deleteCommand(), waitCommand(), versionCommand(), traceCommand(), checkCommand(), supportBundleCommand())
 	cmd.InitDefaultCompletionCmd() // a group, too
-	refuseMistakes(cmd)
+	usage.RefuseMistakes(cmd)
+	settings.ReadDecimal(cmd)
 	return cmd
 }

@@ -12,6 +12,7 @@ import (
 
 	"kvnet/cluster/leader"
 	"kvnet/cmd/internal/server"
+	"kvnet/cmd/internal/usage"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
@@ -21,7 +22,7 @@ func serverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server",
 		Short: "Run the server: REST, store and the southbound to the switches",
-		Args:  arguments(),
+		Args:  usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := c.load(cmd); err != nil {
 				return err
@@ -29,7 +30,7 @@ func serverCommand() *cobra.Command {
 			c.RecentLog = &server.LogTail{}
 			log, err := newLogger(io.MultiWriter(c.RecentLog, cmd.ErrOrStderr()), c.logLevel)
 			if err != nil {
-				return usageError{err}
+				return usage.Wrap(err)
 			}
 			if c.dataDirHere {
 				log.Warn("the data in the working directory is used, because --data-dir is not given; started elsewhere, this server would not find it", "data", c.DataDir)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/internal/jsonpath"
 	"kvnet/northbound/cli"
 	"kvnet/northbound/client"
@@ -76,11 +77,11 @@ func (c *sessionCommand) session() (s cli.Session, err error) {
 	format, template, _ := strings.Cut(c.format, "=")
 	s = cli.Session{Out: c.OutOrStdout(), Err: c.ErrOrStderr(), Format: cli.Format(format), Filter: c.filter, NoHeaders: c.noHeaders, IgnoreNotFound: c.ignoreNotFound}
 	if len(c.formats) > 0 && (!slices.Contains(c.formats, format) || format != c.format && s.Format != cli.JSONPath) {
-		return s, misused("--output: %q is none of %s", c.format, strings.Join(c.formats, ", "))
+		return s, usage.Errorf("--output: %q is none of %s", c.format, strings.Join(c.formats, ", "))
 	}
 	if s.Format == cli.JSONPath {
 		if s.Template, err = jsonpath.Parse(template); err != nil {
-			return s, misused("--output jsonpath=TEMPLATE: %w", err)
+			return s, usage.Errorf("--output jsonpath=TEMPLATE: %w", err)
 		}
 	}
 	switch c.dryRun {
@@ -90,13 +91,13 @@ func (c *sessionCommand) session() (s cli.Session, err error) {
 	case string(cli.DryRunClient):
 		s.DryRun = cli.DryRunClient
 	default:
-		return s, misused("--dry-run: %q is none of server, client and none", c.dryRun)
+		return s, usage.Errorf("--dry-run: %q is none of server, client and none", c.dryRun)
 	}
 	urls := strings.Split(c.client.URL, ",")
 	for i := range urls {
 		urls[i] = strings.TrimSpace(urls[i])
-		if err := checkURL(urls[i]); err != nil {
-			return s, misused("--url: %w", err)
+		if err := usage.CheckURL(urls[i]); err != nil {
+			return s, usage.Errorf("--url: %w", err)
 		}
 	}
 	s.Client = c.client.WithServers(urls...)
@@ -106,8 +107,8 @@ func (c *sessionCommand) session() (s cli.Session, err error) {
 	return s, nil
 }
 
-func (c *sessionCommand) dryRunFlag(usage string) {
-	c.Flags().StringVar(&c.dryRun, "dry-run", "none", usage)
+func (c *sessionCommand) dryRunFlag(help string) {
+	c.Flags().StringVar(&c.dryRun, "dry-run", "none", help)
 	c.Flags().Lookup("dry-run").NoOptDefVal = string(cli.DryRunServer)
 }
 
@@ -156,12 +157,12 @@ func beginningWith(words []string, prefix string) []string {
 // kindAndNames reads the arguments KIND [NAME...], or KIND/NAME... as -o name prints them.
 func (c *sessionCommand) kindAndNames(args []string) (*cli.Kind, []string, error) {
 	if len(args) == 0 {
-		return nil, nil, arguments("KIND")(c.Command, args)
+		return nil, nil, usage.Arguments("KIND")(c.Command, args)
 	}
 	word, _, joined := strings.Cut(args[0], "/")
 	k, err := cli.KindNamed(word)
 	if err != nil {
-		return nil, nil, usageError{err}
+		return nil, nil, usage.Wrap(err)
 	}
 	if !joined {
 		return k, args[1:], nil
@@ -170,7 +171,7 @@ func (c *sessionCommand) kindAndNames(args []string) (*cli.Kind, []string, error
 	for _, arg := range args {
 		name, ok := strings.CutPrefix(arg, word+"/")
 		if !ok {
-			return nil, nil, misused("%q is not of the form %s/NAME; a call is about one kind", arg, word)
+			return nil, nil, usage.Errorf("%q is not of the form %s/NAME; a call is about one kind", arg, word)
 		}
 		names = append(names, name)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/cli"
@@ -21,7 +22,7 @@ With --live the trace uses the rules that the switches really hold. Then it send
 packet in the name of the sender, and says how far that and its answer come.`,
 		Example: `  kvnet trace --from vm1 --to 203.0.113.5 --tcp 443
   kvnet trace --from outside --to 172.16.0.150 --tcp 80 --live`,
-		Args: arguments(),
+		Args: usage.Arguments(),
 	}, cli.Table, cli.Wide, cli.JSON, cli.YAML)
 	q := api.TraceQuery{Protocol: model.ProtocolICMP}
 	f := c.Flags()
@@ -43,13 +44,13 @@ packet in the name of the sender, and says how far that and its answer come.`,
 		}
 		switch {
 		case q.From == "" || q.To == "":
-			return arguments("--from", "--to")(c.Command, nil)
+			return usage.Arguments("--from", "--to")(c.Command, nil)
 		case given > 1:
-			return misused("--tcp, --udp and --icmp exclude each other")
+			return usage.Errorf("--tcp, --udp and --icmp exclude each other")
 		case model.HasPorts(q.Protocol) && q.Port == 0:
-			return misused("0 is not a port from 1 to 65535")
+			return usage.Errorf("0 is not a port from 1 to 65535")
 		case !model.HasPorts(q.Protocol) && q.SourcePort != 0:
-			return misused("--source-port needs --tcp or --udp")
+			return usage.Errorf("--source-port needs --tcp or --udp")
 		}
 		return s.Trace(ctx, q)
 	})

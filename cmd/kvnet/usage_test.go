@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"kvnet/cmd/internal/usage"
 )
 
 func TestMistakesInACallAreNamed(t *testing.T) {
@@ -40,8 +42,8 @@ func TestMistakesInACallAreNamed(t *testing.T) {
 	} {
 		t.Run(c.call, func(t *testing.T) {
 			out, err := kvnet(t, strings.Fields(c.call)...)
-			if exitCode(err) != 2 {
-				t.Fatalf("exit code %d: %v\n%s", exitCode(err), err, out)
+			if usage.ExitCode(err) != 2 {
+				t.Fatalf("exit code %d: %v\n%s", usage.ExitCode(err), err, out)
 			}
 			for _, want := range c.want {
 				if !strings.Contains(err.Error(), want) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/northbound/cli"
 )
 
@@ -12,7 +13,7 @@ func versionCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "version",
 		Short: "Print the versions of this program and of the servers",
-		Args:  arguments(),
+		Args:  usage.Arguments(),
 	}, cli.Table, cli.JSON, cli.YAML)
 	clientOnly := c.Flags().Bool("client", false, "do not ask the servers")
 	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/internal/jsonpath"
 	"kvnet/northbound/cli"
 )
@@ -33,7 +34,7 @@ all its rules are installed; a node must also be COMPLETE.`,
 			return err
 		}
 		if condition.Timeout = *timeout; *timeout < 0 {
-			return misused("--timeout: %s is negative", *timeout)
+			return usage.Errorf("--timeout: %s is negative", *timeout)
 		}
 		if len(*files) > 0 {
 			m, err := c.manifest(*files, args)
@@ -46,9 +47,9 @@ all its rules are installed; a node must also be COMPLETE.`,
 		case err != nil:
 			return err
 		case *all == (len(names) > 0):
-			return misused("%s needs either names or --all", c.CommandPath())
+			return usage.Errorf("%s needs either names or --all", c.CommandPath())
 		case condition.State == cli.Ready && !k.Writable():
-			return misused("%s have no condition ready; use --for jsonpath", k.Plural)
+			return usage.Errorf("%s have no condition ready; use --for jsonpath", k.Plural)
 		default:
 			return s.Wait(ctx, k, names, condition)
 		}
@@ -64,7 +65,7 @@ func parseCondition(text string) (cli.Condition, error) {
 	}
 	expression, ok := strings.CutPrefix(text, "jsonpath=")
 	if !ok {
-		return cli.Condition{}, misused("--for: %q is none of ready, create, delete and jsonpath={PATH}[=VALUE]", text)
+		return cli.Condition{}, usage.Errorf("--for: %q is none of ready, create, delete and jsonpath={PATH}[=VALUE]", text)
 	}
 	path, value, ok := strings.Cut(expression, "}=")
 	if ok {
@@ -74,7 +75,7 @@ func parseCondition(text string) (cli.Condition, error) {
 	}
 	template, err := jsonpath.Parse(path)
 	if err != nil {
-		return cli.Condition{}, misused("--for: %w", err)
+		return cli.Condition{}, usage.Errorf("--for: %w", err)
 	}
 	return cli.Condition{State: cli.Matches, Path: template, Value: value}, nil
 }

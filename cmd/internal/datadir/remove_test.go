@@ -1,4 +1,4 @@
-package main
+package datadir
 
 import (
 	"io"
@@ -23,7 +23,7 @@ func TestOnlyAStoppedServersOwnFilesAreRemoved(t *testing.T) {
 	for _, name := range []string{"etcd/member", "etcd.replaced-1", "other"} {
 		must(os.MkdirAll(filepath.Join(dir, name), 0o700))
 	}
-	must(removeServerData(dir, io.Discard))
+	must(Remove(dir, io.Discard))
 	if !exists("etcd/member") {
 		t.Fatal("an etcd directory was removed although no kvnet server made it")
 	}
@@ -33,11 +33,11 @@ func TestOnlyAStoppedServersOwnFilesAreRemoved(t *testing.T) {
 	must(err)
 	defer lock.Close()
 	must(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
-	if removeServerData(dir, io.Discard) == nil || !exists("etcd/member") {
+	if Remove(dir, io.Discard) == nil || !exists("etcd/member") {
 		t.Fatal("the store of a running server was removed")
 	}
 	must(syscall.Flock(int(lock.Fd()), syscall.LOCK_UN))
-	must(removeServerData(dir, io.Discard))
+	must(Remove(dir, io.Discard))
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 || !exists("other") {
 		t.Errorf("left: %v, %v; want only other", left, err)
 	}

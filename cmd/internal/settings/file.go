@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"errors"
@@ -6,8 +6,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"kvnet/cmd/internal/usage"
 	"kvnet/internal/document"
 	"kvnet/internal/spelling"
 	"kvnet/internal/textfile"
@@ -28,16 +30,16 @@ const maxSettingErrors = 8
 func applySettingsFile(f *pflag.FlagSet, file string, given map[string]bool) error {
 	text, err := textfile.Read(file)
 	if err != nil {
-		return misused("read the settings: %w", err)
+		return usage.Errorf("read the settings: %w", err)
 	}
 	settings, err := parseSettings(text)
 	if err != nil {
-		return misused("read the settings of %s: %w", file, err)
+		return usage.Errorf("read the settings of %s: %w", file, err)
 	}
 	var errs []error
 	for _, s := range settings {
 		if err := s.apply(f, given); err != nil && len(errs) < maxSettingErrors {
-			errs = append(errs, misused("%s: %w", file, err))
+			errs = append(errs, usage.Errorf("%s: %w", file, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -61,7 +63,7 @@ func (s fileSetting) apply(f *pflag.FlagSet, given map[string]bool) error {
 	}
 	for _, text := range s.texts {
 		if f.Set(s.name, settingText(fl, text)) != nil {
-			return document.Errorf(s.line, "%s: %s", s.name, wrongValue(fl, model.Shown(text)))
+			return document.Errorf(s.line, "%s: %s", s.name, usage.WrongValue(fl, model.Shown(text)))
 		}
 	}
 	return nil
@@ -143,9 +145,12 @@ type decimalValue struct{ pflag.Value }
 
 func (v decimalValue) Set(text string) error { return v.Value.Set(decimalText(text)) }
 
-// readDecimal makes the integer flags of a command line read 06640 as 6640, as files do.
-func readDecimal(f *pflag.FlagSet) {
-	f.VisitAll(func(fl *pflag.Flag) {
+// ReadDecimal makes the integer flags of cmd and its subcommands read 06640 as 6640, as files do.
+func ReadDecimal(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		ReadDecimal(sub)
+	}
+	cmd.Flags().VisitAll(func(fl *pflag.Flag) {
 		if isInteger(fl) {
 			fl.Value = decimalValue{fl.Value}
 		}

@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"fmt"
@@ -24,9 +24,9 @@ var notSettings = []string{"KVNET_PASSWORD", "KVNET_USER", "KVNET_URL", "KVNET_P
 // that Kubernetes puts into every container when there is a Service "kvnet" or "kvnet-…".
 var foreign = regexp.MustCompile(`^KVNET_((STORE_)?TEST_.*|([A-Z0-9_]+_)?BINARY|([A-Z0-9_]+_)?(SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?))$`)
 
-// checkEnvironment refuses variables that name no setting: a misspelt one would be
+// CheckEnvironment refuses variables that name no setting: a misspelt one would be
 // ignored, and the server do something else than what was wanted.
-func checkEnvironment(f *pflag.FlagSet, environ []string) error {
+func CheckEnvironment(f *pflag.FlagSet, environ []string) error {
 	known := map[string]bool{}
 	f.VisitAll(func(fl *pflag.Flag) { known[variable(fl)] = true })
 	var unknown []string

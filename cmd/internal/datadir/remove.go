@@ -1,4 +1,4 @@
-package main
+package datadir
 
 import (
 	"errors"
@@ -18,9 +18,9 @@ import (
 // identity is last, so that an interrupted removal can be repeated.
 var serverFiles = []string{"etcd", "restoring", "peer-tls", "founding.json", "gossip-seeds.json", "lock", "cluster.json"}
 
-// removeServerData deletes a stopped server's store. It deletes nothing in a directory without
+// Remove deletes a stopped server's store. It deletes nothing in a directory without
 // a server's identity, where "etcd" may be somebody else's.
-func removeServerData(dir string, out io.Writer) error {
+func Remove(dir string, out io.Writer) error {
 	if _, err := store.ReadIdentity(dir); errors.Is(err, fs.ErrNotExist) {
 		_, err = fmt.Fprintf(out, "skipped %s: it has no store\n", dir)
 		return err

@@ -1,4 +1,5 @@
-package main
+// Package usage tells mistakes in a command line from failures, and gives both their message and exit code.
+package usage
 
 import (
 	"errors"
@@ -17,16 +18,20 @@ type usageError struct{ error }
 
 func (u usageError) Unwrap() error { return u.error }
 
-func misused(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+// Wrap marks err as a mistake in the call.
+func Wrap(err error) error { return usageError{err} }
 
-// errReported gives exit code 1 without a message: the output says why.
-var errReported = errors.New("the output says why")
+// Errorf returns a mistake in the call.
+func Errorf(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
+// ErrReported gives exit code 1 without a message: the output says why.
+var ErrReported = errors.New("the output says why")
 
 // maxErrorText bounds the bytes of the message with which the program ends.
 const maxErrorText = 3800
 
-// errorText returns the message of an error, bounded and without control characters but line breaks.
-func errorText(err error) string {
+// ErrorText returns the message of an error, bounded and without control characters but line breaks.
+func ErrorText(err error) string {
 	lines := strings.Split(err.Error(), "\n")
 	for i, line := range lines {
 		lines[i] = quote.Message(line)
@@ -38,8 +43,8 @@ func errorText(err error) string {
 	return text
 }
 
-// exitCode is 2 for a mistake in the call, 1 for a failure.
-func exitCode(err error) int {
+// ExitCode is 2 for a mistake in the call, 1 for a failure.
+func ExitCode(err error) int {
 	var u usageError
 	switch {
 	case err == nil:
@@ -50,24 +55,23 @@ func exitCode(err error) int {
 	return 1
 }
 
-// refuseMistakes makes every mistake in a call of cmd or of a command below it a usageError.
+// RefuseMistakes makes every mistake in a call of cmd or of a command below it a usageError.
 // Of itself cobra answers a wrong subcommand of a group with the group's help, as a
 // success.
-func refuseMistakes(cmd *cobra.Command) {
+func RefuseMistakes(cmd *cobra.Command) {
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		var wrong *pflag.InvalidValueError
 		if errors.As(err, &wrong) {
-			return misused("--%s: %s", wrong.GetFlag().Name, wrongValue(wrong.GetFlag(), wrong.GetValue()))
+			return Errorf("--%s: %s", wrong.GetFlag().Name, WrongValue(wrong.GetFlag(), wrong.GetValue()))
 		}
-		return misused("%w; see %s --help", err, cmd.CommandPath())
+		return Errorf("%w; see %s --help", err, cmd.CommandPath())
 	})
-	readDecimal(cmd.Flags())
 	if !cmd.Runnable() {
 		cmd.Args = cobra.ArbitraryArgs // which RunE refuses
 		cmd.RunE = refuseSubcommand
 	}
 	for _, sub := range cmd.Commands() {
-		refuseMistakes(sub)
+		RefuseMistakes(sub)
 	}
 }
 
@@ -80,26 +84,26 @@ func refuseSubcommand(cmd *cobra.Command, args []string) error {
 		}
 	}
 	if len(args) == 0 {
-		return misused("%s needs a subcommand: %s", cmd.CommandPath(), strings.Join(known, ", "))
+		return Errorf("%s needs a subcommand: %s", cmd.CommandPath(), strings.Join(known, ", "))
 	}
-	return misused("%s has no subcommand %q; there are: %s", cmd.CommandPath(), args[0], strings.Join(known, ", "))
+	return Errorf("%s has no subcommand %q; there are: %s", cmd.CommandPath(), args[0], strings.Join(known, ", "))
 }
 
-// arguments wants one argument for each of the names.
-func arguments(names ...string) cobra.PositionalArgs {
+// Arguments wants one argument for each of the names.
+func Arguments(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) < len(names):
-			return misused("%s needs %s; see %s --help", cmd.CommandPath(), strings.Join(names[len(args):], " and "), cmd.CommandPath())
+			return Errorf("%s needs %s; see %s --help", cmd.CommandPath(), strings.Join(names[len(args):], " and "), cmd.CommandPath())
 		case len(args) > len(names):
-			return misused("%s: %q is one argument too many", cmd.CommandPath(), args[len(names)])
+			return Errorf("%s: %q is one argument too many", cmd.CommandPath(), args[len(names)])
 		}
 		return nil
 	}
 }
 
-// wrongValue says in words why a value can't be that of a flag.
-func wrongValue(fl *pflag.Flag, value string) string {
+// WrongValue says in words why a value can't be that of a flag.
+func WrongValue(fl *pflag.Flag, value string) string {
 	kinds := map[string]string{
 		"bool":     "neither true nor false",
 		"duration": "not a duration such as 30s or 5m",
@@ -113,8 +117,8 @@ func wrongValue(fl *pflag.Flag, value string) string {
 	return fmt.Sprintf("%q can't be its value", value)
 }
 
-// checkURL refuses what is not an address of a server of HTTP.
-func checkURL(text string) error {
+// CheckURL refuses what is not an address of a server of HTTP.
+func CheckURL(text string) error {
 	if u, err := url.Parse(text); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return fmt.Errorf("%q is not an address of the form http://HOST:PORT or https://HOST:PORT", text)
 	}

@@ -1,4 +1,4 @@
-package main
+package datadir
 
 import (
 	"os"
@@ -16,7 +16,7 @@ func TestTheDataIsWhereItWasAndNotWhereTheServerIsStarted(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", "")
 	check := func(given string, uid int, want string, wantHere bool) {
 		t.Helper()
-		dir, found, err := findDataDir(given, uid)
+		dir, found, err := Find(given, uid)
 		if err != nil || dir != want || found != wantHere {
 			t.Errorf("%q for user %d: %q, %v, %v; want %q", given, uid, dir, found, err, want)
 		}
@@ -29,7 +29,7 @@ func TestTheDataIsWhereItWasAndNotWhereTheServerIsStarted(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", "relative") // the specification has it ignored
 	check("", 1000, "/home/someone/.local/state/kvnet", false)
 	t.Setenv("HOME", "")
-	if _, _, err := findDataDir("", 1000); err == nil {
+	if _, _, err := Find("", 1000); err == nil {
 		t.Error("a user without a home gets a directory")
 	}
 

@@ -1,4 +1,5 @@
-package main
+// Package datadir finds and removes the data directory of a server.
+package datadir
 
 import (
 	"errors"
@@ -14,10 +15,10 @@ const (
 	rootDataDir = "/var/lib/kvnet"
 )
 
-// findDataDir returns the directory of the store as an absolute path: the one that was
+// Find returns the directory of the store as an absolute path: the one that was
 // given, or a place that doesn't depend on where the server is started. here says that
 // it is in the working directory although none was given.
-func findDataDir(given string, uid int) (dir string, here bool, err error) {
+func Find(given string, uid int) (dir string, here bool, err error) {
 	switch info, statErr := os.Stat(hereDataDir); {
 	case given != "":
 		dir = given
