@@ -179,6 +179,9 @@ func (p *plan) object(w Write) error {
 		p.delete(key)
 		return nil
 	}
+	if err := model.CheckLimits(w.Old, w.New); err != nil {
+		return err
+	}
 	value, err := encodeObject(w.New, p.maxValue)
 	if err != nil {
 		return err
