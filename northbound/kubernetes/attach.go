@@ -25,16 +25,20 @@ type attachment struct {
 	confined bool
 }
 
-// errForeign says that an interface is in a network of another CNI plugin.
-var errForeign = errors.New("the network is not kvnet's")
+var (
+	// errForeign says that an interface is in a network of another CNI plugin.
+	errForeign = errors.New("the network is not kvnet's")
+	// errDenied marks the errors of a VM that must not have a port in a network.
+	errDenied = errors.New("access denied")
+	// errUnsynced says that a decision waits for the first list of a kind. It is retried and not reported.
+	errUnsynced = errors.New("the first list has not arrived")
+)
 
 // attach resolves an interface of a VM. old is its stored port, or nil.
 func (m *mirror) attach(vm *object, i vmInterface, old *model.Port) (attachment, error) {
-	for _, e := range m.extensions {
-		if a, mine, err := e.attach(vm, i); mine || err != nil {
-			a.confined = a.owner != vm.Namespace
-			return a, err
-		}
+	if a, mine, err := m.teams.attach(vm, i); mine || err != nil {
+		a.confined = a.owner != vm.Namespace
+		return a, err
 	}
 	hasPort := old != nil && old.NetworkID == i.network
 	owner, err := m.legacyOwner(vm, i, hasPort)

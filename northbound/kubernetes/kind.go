@@ -5,9 +5,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/client-go/tools/cache"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // kind is a kind of Kubernetes' objects.
@@ -21,13 +21,11 @@ type kind struct {
 	want func(m *metav1.ObjectMeta, raw []byte) (wanted, error)
 	// reports says that kvnet writes into the status of the objects how they fare.
 	reports bool
-	// parse sets the spec of an object. Only the kinds of extensions have it, in place of makes and want.
+	// parse sets the spec of an object. Only the kinds of teams have it, in place of makes and want.
 	parse func(o *object, raw []byte) error
-	// indexers are added to those that all kinds have.
-	indexers cache.Indexers
 }
 
-// originKind is the kind in the origin of stored objects. Those of extensions have their API group,
+// originKind is the kind in the origin of stored objects. Those of teams have their API group,
 // because some share their name with a kind of ONOS.
 func (k *kind) originKind() string {
 	if k.parse == nil {
@@ -56,4 +54,8 @@ var (
 	instances          = &kind{name: "VirtualMachineInstance", resource: resource(kubevirt, "virtualmachineinstances"), makes: model.KindPort}
 )
 
-var kinds = []*kind{networkDefinitions, nodes, routers, floatingIPs, loadBalancers, securityGroups, securityGroupRules, machines, instances}
+var kinds = []*kind{
+	networkDefinitions, nodes, routers, floatingIPs, loadBalancers, securityGroups, securityGroupRules, machines, instances,
+	teamKinds[team.KindProviderNetwork], teamKinds[team.KindNetwork], teamKinds[team.KindRouter], teamKinds[team.KindFloatingIP],
+	teamKinds[team.KindSecurityGroup], teamKinds[team.KindService], namespaceKind,
+}

@@ -38,8 +38,7 @@ type mirror struct {
 	definitions definitions
 	client      dynamic.Interface
 	legacy      legacyNamespaces
-	extensions  []extension
-	extensionOf map[*kind]extension
+	teams       *teams
 }
 
 // subject is what is looked at in one go: an object of kvnet's by its kind and key, or the ports
@@ -91,11 +90,7 @@ func (m *mirror) look(ctx context.Context, s subject) error {
 			return errors.Join(err, m.write(ctx, old, next), m.conflicts(s))
 		}
 	}
-	var errs []error
-	for _, e := range m.extensions {
-		errs = append(errs, e.look(ctx, s))
-	}
-	return errors.Join(errs...)
+	return m.teams.look(ctx, s)
 }
 
 // conflicts tells the definition of a network that is stored why it does not work.

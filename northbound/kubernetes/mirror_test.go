@@ -90,13 +90,13 @@ func newCluster(t testing.TB) *cluster {
 		c.unsynced(k)
 		c.objects[k].synced = func() bool { return true }
 	}
-	c.extend()
+	c.teams = newTeams(c.mirror)
 	return c
 }
 
 // unsynced is the cluster before the first list of a kind.
 func (c *cluster) unsynced(k *kind) {
-	c.objects[k] = &objects{Indexer: cache.NewIndexer(cache.DeletionHandlingMetaNamespaceKeyFunc, k.allIndexers()), synced: func() bool { return false }, absent: func() bool { return false }}
+	c.objects[k] = &objects{Indexer: cache.NewIndexer(cache.DeletionHandlingMetaNamespaceKeyFunc, indexers), synced: func() bool { return false }, absent: func() bool { return false }}
 }
 
 // PutUnder implements Store.
@@ -147,11 +147,7 @@ func (c *cluster) settle() string {
 		all := map[subject]bool{}
 		for _, k := range kinds {
 			for _, o := range c.objects[k].List() {
-				subjects := o.(*object).subjects()
-				for _, e := range c.extensions {
-					subjects = append(subjects, e.changed(nil, o.(*object))...)
-				}
-				for _, s := range subjects {
+				for _, s := range append(o.(*object).subjects(), c.teams.changed(nil, o.(*object))...) {
 					all[s] = true
 				}
 			}
@@ -159,10 +155,8 @@ func (c *cluster) settle() string {
 		for _, k := range model.WantedKinds {
 			for o := range c.db.Snapshot().Objects(k) {
 				all[subjectOf(o)] = true
-				for _, e := range c.extensions {
-					for _, s := range e.stored(model.Change{Kind: k, New: o}) {
-						all[s] = true
-					}
+				for _, s := range c.teams.stored(model.Change{Kind: k, New: o}) {
+					all[s] = true
 				}
 			}
 		}

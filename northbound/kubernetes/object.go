@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // wanted is what an object of Kubernetes wants one of kvnet's to be. The types for bodies of
@@ -36,8 +37,8 @@ type object struct {
 	status status
 	// plugin is what a NetworkAttachmentDefinition says in spec.config.
 	plugin cniConfig
-	// spec and rawStatus are set for the kinds of extensions.
-	spec      any
+	// spec and rawStatus are set for the kinds of teams.
+	spec      *team.Object
 	rawStatus json.RawMessage
 }
 

@@ -1,17 +1,13 @@
 package kubernetes
 
-import (
-	"maps"
-
-	"k8s.io/client-go/tools/cache"
-)
+import "k8s.io/client-go/tools/cache"
 
 // objects are the objects of a kind, as the informer knows them.
 type objects struct {
 	cache.Indexer
 	// synced reports whether the first list has arrived.
 	synced func() bool
-	// absent reports whether the cluster lacks the kind, or does not let kvnet read a kind of an extension.
+	// absent reports whether the cluster lacks the kind, or does not let kvnet read a kind of teams.
 	absent func() bool
 }
 
@@ -61,13 +57,6 @@ func vmIndex(keys func(*vm) []string) cache.IndexFunc {
 		}
 		return nil, nil
 	}
-}
-
-// allIndexers returns the indexes of a kind.
-func (k *kind) allIndexers() cache.Indexers {
-	all := maps.Clone(indexers)
-	maps.Copy(all, k.indexers)
-	return all
 }
 
 func (s *objects) by(index, value string) (out []*object) {

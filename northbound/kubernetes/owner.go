@@ -201,7 +201,7 @@ func (m *mirror) networkConflicts(id string) error {
 	return nil
 }
 
-// isTeams reports whether a stored object came from a kind of an extension.
+// isTeams reports whether a stored object came from a kind of teams.
 func isTeams(o model.Object) bool { return strings.Contains(originOf(o).Kind, ".") }
 
 // teamReference refuses an ONOS-style object that refers to an object in a team's namespace. The team

@@ -247,7 +247,9 @@ func TestAGuestInANetworkCannotChooseWhatOthersDependOn(t *testing.T) {
 
 func TestONOSStyleObjectsDoNotReachIntoTeams(t *testing.T) {
 	c := newCluster(t)
-	c.extensions = nil // they would delete objects without a source
+	for _, k := range teamKinds {
+		c.unsynced(k) // or objects without a source would be deleted
+	}
 	team := func(kind string) model.Written {
 		return model.Written{Origin: model.Origin{Kind: kind + ".kvnet.io", UID: kind, Namespace: "blue", Name: "x"}}
 	}

@@ -28,7 +28,7 @@ func (r *reach) answered(k *kind, err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// An installation need not grant the rights that extensions use.
+	// An installation need not grant the rights that the kinds of teams need.
 	if apierrors.IsNotFound(err) || k.parse != nil && apierrors.IsForbidden(err) {
 		if r.fault[k] != notDefined {
 			r.log.Info("Kubernetes has no such kind, or does not let kvnet read it; kvnet waits for it", "kind", k.originKind())

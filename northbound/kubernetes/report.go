@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"kvnet/model/state"
 )
 
 // reportInterval is how often the statuses of all objects are compared with how they fare. What an
@@ -151,10 +153,18 @@ func (r *reporter) updates(next map[types.UID]told) (out []update) {
 	return out
 }
 
-// statusPatch is the status method of an extension for objects of all kinds.
+// statusInput is what the status of an object is computed from.
+type statusInput struct {
+	db state.Snapshot
+	// refusal is why the object is invalid or was refused; empty: it was not.
+	refusal string
+	lacks   map[subject][]Lack
+}
+
+// statusPatch returns a merge patch for the status of an object, or nil, and its Ready condition, or nil.
 func (r *reporter) statusPatch(o *object, in statusInput) (patch any, ready *metav1.Condition) {
-	if e := r.extensionOf[o.kind]; e != nil {
-		return e.status(o, in)
+	if o.kind.parse != nil {
+		return r.teams.status(o, in)
 	}
 	var lacks []Lack
 	if o.wanted != nil {

@@ -68,7 +68,7 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 		i := s.informer(k)
 		s.informers[k], s.objects[k] = i, &objects{i.GetIndexer(), i.HasSynced, func() bool { return s.reach.absent(k) }}
 	}
-	s.extend()
+	s.teams = newTeams(&s.mirror)
 	return s
 }
 
@@ -132,7 +132,7 @@ func (s *session) informer(k *kind) cache.SharedIndexInformer {
 			}
 			return w, err
 		},
-	}, s.client), &unstructured.Unstructured{}, cache.SharedIndexInformerOptions{Indexers: k.allIndexers(), ObjectDescription: k.name})
+	}, s.client), &unstructured.Unstructured{}, cache.SharedIndexInformerOptions{Indexers: indexers, ObjectDescription: k.name})
 	// None of these fails before the informer runs.
 	_ = i.SetTransform(func(x any) (any, error) {
 		u, ok := x.(*unstructured.Unstructured)
@@ -179,9 +179,7 @@ func (s *session) changed(old, now any) {
 			s.addDependents(o)
 		}
 	}
-	for _, e := range s.extensions {
-		s.add(e.changed(was, is)...)
-	}
+	s.add(s.teams.changed(was, is)...)
 }
 
 // addDependents queues what depends on an object in ways that the store does not show.
@@ -230,9 +228,7 @@ func (s *session) add(list ...subject) {
 // listed has everything looked at that depends on the list of a kind, which has arrived: what
 // came before was not acted on, of other kinds that make the same objects neither.
 func (s *session) listed(k *kind) {
-	for _, e := range s.extensions {
-		s.add(e.listed(k)...)
-	}
+	s.add(s.teams.listed(k)...)
 	if k.parse != nil {
 		s.addAll(model.KindPort)
 		return
@@ -273,9 +269,7 @@ func (s *session) followState(ctx context.Context, sub *state.Subscription) {
 }
 
 func (s *session) stateChanged(c model.Change) {
-	for _, e := range s.extensions {
-		s.add(e.stored(c)...)
-	}
+	s.add(s.teams.stored(c)...)
 	switch c.Kind {
 	case model.KindNetwork:
 		for _, n := range model.Versions[*model.Network](c) {

@@ -26,9 +26,6 @@ var (
 		team.KindService:         teamKind(team.KindService, resource("", "services")),
 	}
 	namespaceKind = &kind{name: "Namespace", resource: resource("", "namespaces"), parse: func(*object, []byte) error { return nil }}
-
-	_ = register(newTeams, teamKinds[team.KindProviderNetwork], teamKinds[team.KindNetwork], teamKinds[team.KindRouter],
-		teamKinds[team.KindFloatingIP], teamKinds[team.KindSecurityGroup], teamKinds[team.KindService], namespaceKind)
 )
 
 func teamResource(plural string) schema.GroupVersionResource {
@@ -52,8 +49,7 @@ func teamObject(o *object) *team.Object {
 	if o == nil {
 		return nil
 	}
-	parsed, _ := o.spec.(*team.Object)
-	return parsed
+	return o.spec
 }
 
 // allocator stores an object with the segment id, MAC or address that it lacks. *store.Store implements it.
@@ -61,7 +57,8 @@ type allocator interface {
 	Allocate(ctx context.Context, t store.Term, w store.Write) (int64, error)
 }
 
-// teams is the extension for the kinds of kvnet.io and for Services.
+// teams reconciles the kinds of kvnet.io and Services. Their objects depend on each other, so no pure function of one
+// object can translate them.
 type teams struct {
 	*mirror
 
@@ -71,7 +68,7 @@ type teams struct {
 	starved map[team.Ref]string
 }
 
-func newTeams(m *mirror) extension {
+func newTeams(m *mirror) *teams {
 	return &teams{mirror: m, outcomes: map[team.Ref]*outcome{}, starved: map[team.Ref]string{}}
 }
 
@@ -144,7 +141,7 @@ func (t *teams) canTranslate(k team.Kind) bool {
 		(k != team.KindService || t.known(machines, instances))
 }
 
-// look implements extension.
+// look reconciles a subject whose kind is not one of the model. An error is retried.
 func (t *teams) look(ctx context.Context, s subject) error {
 	ref := team.Ref{Kind: team.Kind(s.kind), Name: s.key}
 	if namespace, name, ok := strings.Cut(s.key, "/"); ok {
@@ -251,7 +248,8 @@ func (t *teams) remove(ctx context.Context, ref team.Ref) error {
 	return t.put(ctx, writes...)
 }
 
-// attach implements extension.
+// attach resolves an interface of a VM, and reports whether a team defines its network. After an error the
+// interface gets no new port, and loses its port if the error wraps errDenied.
 func (t *teams) attach(vm *object, i vmInterface) (attachment, bool, error) {
 	definition := t.objects[networkDefinitions].at(i.definition())
 	if definition != nil && !isGenerated(definition) {

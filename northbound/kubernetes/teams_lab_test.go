@@ -195,8 +195,7 @@ func (l *teamLab) retryPorts() {
 // restart does what a new leader does, and returns how often it wrote.
 func (l *teamLab) restart() int {
 	before := l.writes
-	l.extensions = nil
-	l.extend()
+	l.teams = newTeams(l.mirror)
 	l.session.mirror = *l.mirror
 	for _, k := range kinds {
 		l.session.listed(k)
@@ -222,7 +221,7 @@ func (l *teamLab) dump(namespace string) map[string]string {
 // status returns the status that kvnet would write, as JSON.
 func (l *teamLab) status(k team.Kind, path string) string {
 	o := l.objects[teamKinds[k]].at(path)
-	patch, _ := l.extensionOf[o.kind].status(o, statusInput{db: l.db.Snapshot()})
+	patch, _ := l.teams.status(o, statusInput{db: l.db.Snapshot()})
 	raw, _ := json.Marshal(patch)
 	return string(raw)
 }

@@ -66,7 +66,7 @@ func (t *teams) outcomeOf(o *team.Object) *outcome {
 	return nil
 }
 
-// status implements extension.
+// status returns a merge patch for the status of an object, or nil, and its Ready condition, or nil.
 func (t *teams) status(o *object, in statusInput) (any, *metav1.Condition) {
 	source := teamObject(o)
 	if source == nil {
