@@ -8,6 +8,7 @@ import (
 
 	"github.com/cilium/statedb"
 
+	"kvnet/internal/ipam"
 	"kvnet/model"
 )
 
@@ -30,7 +31,7 @@ type DB struct {
 func New() *DB {
 	db := statedb.New()
 	d := &DB{db: db, t: newTables(db), subs: map[*Subscription]struct{}{}, waiting: map[*revisionWaiter]struct{}{}}
-	d.current.Store(&Snapshot{View: View{txn: db.ReadTxn(), t: d.t}})
+	d.current.Store(&Snapshot{View: View{txn: db.ReadTxn(), t: d.t, addresses: ipam.NewIndex()}})
 	return d
 }
 
@@ -132,6 +133,7 @@ func (d *DB) write(kinds []model.Kind, f func(statedb.WriteTxn, *[]model.Change)
 	}
 	next := d.Snapshot()
 	next.txn = txn.Commit()
+	next.addresses = reindexAddresses(d.Snapshot().View, next.View, changes)
 	if publish != nil {
 		publish(&next)
 	}

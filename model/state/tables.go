@@ -165,6 +165,13 @@ var (
 		return one(segmentKey(uint32(n.VLAN())))
 	})
 
+	networkByTag = by("tag", func(n *model.Network) []string {
+		if !isPhysical(n) {
+			return nil
+		}
+		return one(segmentKey(uint32(n.VLAN())))
+	})
+
 	routerByInternal = by("internal", func(r *model.Router) []string { return r.Internal })
 	routerByExternal = by("external", func(r *model.Router) []string {
 		if r.External == nil {
@@ -406,7 +413,7 @@ func row[T model.Object](o T) []string { return []string{o.Key()} }
 
 func newTables(db *statedb.DB) *tables {
 	t := &tables{
-		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN),
+		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN, networkByTag),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerBySNAT),
 		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cilium/statedb"
 
+	"kvnet/internal/ipam"
 	"kvnet/model"
 )
 
@@ -16,10 +17,11 @@ import (
 // A View that a Follower hands out remembers what is read through it. It belongs to
 // the function that it was made for, and to its goroutine.
 type View struct {
-	txn    statedb.ReadTxn
-	t      opaqueTables
-	record *record    // nil: nothing is remembered
-	cache  *factCache // nil: without a record, every read of a fact computes it
+	txn       statedb.ReadTxn
+	t         opaqueTables
+	addresses *ipam.Index
+	record    *record    // nil: nothing is remembered
+	cache     *factCache // nil: without a record, every read of a fact computes it
 }
 
 // Every read must be recorded in v.record. get, all, list and names do so.

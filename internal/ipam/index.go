@@ -1,0 +1,83 @@
+package ipam
+
+import (
+	"iter"
+	"net/netip"
+
+	"github.com/google/btree"
+	"go4.org/netipx"
+)
+
+// degree is low because each update copies the nodes on its path.
+const degree = 6
+
+// Index maps a network and an address to their holders. It never changes, and any number of goroutines
+// may read it. An address space is a list of networks, so that nothing is reindexed when a network moves.
+type Index struct {
+	holders *btree.BTreeG[Holder]
+	blocks  *btree.BTreeG[block]
+}
+
+// NewIndex returns an empty Index.
+func NewIndex() *Index {
+	return &Index{btree.NewG(degree, Holder.less), btree.NewG(degree, block.less)}
+}
+
+// Update returns an Index without the released holders and with the added ones. Only one goroutine at a
+// time may call it.
+func (x *Index) Update(released, added []Holder) *Index {
+	if len(released)+len(added) == 0 {
+		return x
+	}
+	next := &Index{x.holders.Clone(), x.blocks.Clone()}
+	for _, h := range released {
+		next.holders.Delete(h)
+	}
+	for _, h := range added {
+		next.holders.ReplaceOrInsert(h)
+		next.mark(h, true)
+	}
+	for _, h := range released {
+		next.mark(h, next.Uses(h.Network, netipx.IPRangeFrom(h.Addr, h.Addr)))
+	}
+	return next
+}
+
+func (x *Index) mark(h Holder, used bool) {
+	base, bit := split(h.Addr)
+	old, _ := x.blocks.Get(block{network: h.Network, base: base})
+	b := block{h.Network, base, old.used &^ bit}
+	if used {
+		b.used |= bit
+	}
+	if b.used == 0 {
+		x.blocks.Delete(b)
+	} else if b.used != old.used {
+		x.blocks.ReplaceOrInsert(b)
+	}
+}
+
+// Holders iterates over the holders of an address in the networks of a space, by network and then by role.
+func (x *Index) Holders(space []string, ip netip.Addr) iter.Seq[Holder] {
+	return func(yield func(Holder) bool) {
+		more := true
+		for i := 0; more && i < len(space); i++ {
+			x.holders.AscendGreaterOrEqual(Holder{Network: space[i], Addr: ip}, func(h Holder) bool {
+				if h.Network != space[i] || h.Addr != ip {
+					return false
+				}
+				more = yield(h)
+				return more
+			})
+		}
+	}
+}
+
+// Uses reports whether any address of a range has a holder in a network.
+func (x *Index) Uses(network string, r netipx.IPRange) (found bool) {
+	x.holders.AscendGreaterOrEqual(Holder{Network: network, Addr: r.From()}, func(h Holder) bool {
+		found = h.Network == network && r.Contains(h.Addr)
+		return false
+	})
+	return found
+}

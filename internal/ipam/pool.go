@@ -1,0 +1,150 @@
+package ipam
+
+import (
+	"maps"
+	"math"
+	"math/bits"
+	"net/netip"
+
+	"go4.org/netipx"
+)
+
+// Hosts returns the addresses of a prefix that a host can have: all but the first, which is the network
+// or subnet-router anycast address, and IPv4's broadcast address. A point-to-point prefix has neither
+// (RFC 3021, RFC 6164).
+func Hosts(p netip.Prefix) netipx.IPRange {
+	all := netipx.RangeOfPrefix(p)
+	switch {
+	case !all.IsValid() || p.Addr().BitLen()-p.Bits() <= 1:
+		return all
+	case p.Addr().Is4():
+		return netipx.IPRangeFrom(all.From().Next(), all.To().Prev())
+	}
+	return netipx.IPRangeFrom(all.From().Next(), all.To())
+}
+
+// Pool is a range of addresses to allocate from. The zero Pool is empty.
+type Pool struct {
+	span  netipx.IPRange // as configured, within the prefix; it decides where a search starts
+	hosts netipx.IPRange // the part of span that can be allocated
+	index *Index
+	space []string
+	// excluded has the bitmaps of further addresses that are not free, by the base of their block.
+	excluded map[netip.Addr]uint64
+}
+
+// NewPool returns the pool of a prefix's host addresses between two ends, in either order. All are free.
+func NewPool(prefix netip.Prefix, start, end netip.Addr) Pool {
+	if end.Less(start) {
+		start, end = end, start
+	}
+	span := intersect(netipx.IPRangeFrom(start, end), netipx.RangeOfPrefix(prefix))
+	return Pool{span: span, hosts: intersect(span, Hosts(prefix)), excluded: map[netip.Addr]uint64{}}
+}
+
+func intersect(a, b netipx.IPRange) netipx.IPRange {
+	if !a.Overlaps(b) {
+		return netipx.IPRange{}
+	}
+	from, to := a.From(), a.To()
+	if from.Less(b.From()) {
+		from = b.From()
+	}
+	if b.To().Less(to) {
+		to = b.To()
+	}
+	return netipx.IPRangeFrom(from, to)
+}
+
+// In returns a copy of the pool in which no address is free that has a holder in the networks of a space.
+func (p Pool) In(x *Index, space []string) Pool {
+	p.index, p.space, p.excluded = x, space, maps.Clone(p.excluded)
+	return p
+}
+
+// Range returns the addresses that the pool can allocate, free or not. It is invalid if there are none.
+func (p Pool) Range() netipx.IPRange { return p.hosts }
+
+// Size returns the length of the configured range within the prefix, or math.MaxUint64 if it is longer.
+func (p Pool) Size() uint64 {
+	if !p.span.IsValid() {
+		return 0
+	}
+	return count(p.span.From(), p.span.To())
+}
+
+// Exclude marks an address as not free, in this pool alone.
+func (p Pool) Exclude(ip netip.Addr) {
+	if p.hosts.Contains(ip) {
+		base, bit := split(ip)
+		p.excluded[base] |= bit
+	}
+}
+
+// Free returns the number of free addresses. It counts down from math.MaxUint64 in a larger pool.
+func (p Pool) Free() uint64 {
+	if !p.hosts.IsValid() {
+		return 0
+	}
+	used := maps.Clone(p.excluded)
+	first, _ := split(p.hosts.From())
+	for _, network := range p.space {
+		p.index.blocks.AscendGreaterOrEqual(block{network: network, base: first}, func(b block) bool {
+			if b.network != network || p.hosts.To().Less(b.base) {
+				return false
+			}
+			used[b.base] |= b.used & mask(b.base, p.hosts)
+			return true
+		})
+	}
+	free := count(p.hosts.From(), p.hosts.To())
+	for _, bitmap := range used {
+		free -= uint64(bits.OnesCount64(bitmap))
+	}
+	return free
+}
+
+// Next returns the first free address at or after an offset, which wraps around at the end of the pool.
+// It reads only the blocks up to that address, however large the pool is.
+func (p Pool) Next(offset uint64) (ip netip.Addr, ok bool) {
+	if !p.hosts.IsValid() {
+		return ip, false
+	}
+	start := add(p.span.From(), offset%p.Size())
+	if ip, ok = p.firstFree(netipx.IPRangeFrom(start, p.span.To())); ok {
+		return ip, true
+	}
+	return p.firstFree(netipx.IPRangeFrom(p.span.From(), start))
+}
+
+func (p Pool) firstFree(r netipx.IPRange) (netip.Addr, bool) {
+	if r = intersect(r, p.hosts); !r.IsValid() {
+		return netip.Addr{}, false
+	}
+	last, _ := split(r.To())
+	for base, _ := split(r.From()); ; base = add(base, blockSize) {
+		free := mask(base, r) &^ p.excluded[base]
+		for _, network := range p.space {
+			b, _ := p.index.blocks.Get(block{network: network, base: base})
+			free &^= b.used
+		}
+		if free != 0 {
+			return add(base, uint64(bits.TrailingZeros64(free))), true
+		}
+		if base == last {
+			return netip.Addr{}, false
+		}
+	}
+}
+
+// mask returns the bits of a block's addresses in a range that overlaps the block.
+func mask(base netip.Addr, r netipx.IPRange) uint64 {
+	m := uint64(math.MaxUint64)
+	if first, bit := split(r.From()); first == base {
+		m &^= bit - 1
+	}
+	if last, bit := split(r.To()); last == base {
+		m &= bit | (bit - 1)
+	}
+	return m
+}

@@ -1,0 +1,148 @@
+package state
+
+import (
+	"iter"
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+
+	"kvnet/internal/ipam"
+	"kvnet/model"
+)
+
+// This file feeds the address index, and answers from it who holds an address.
+
+// addressKinds are the kinds of the objects that hold addresses, by role.
+var addressKinds = [...]model.Kind{
+	ipam.Port: model.KindPort, ipam.Allowed: model.KindPort, ipam.SNAT: model.KindRouter, ipam.NextHop: model.KindRouter,
+	ipam.VIP: model.KindLoadBalancer, ipam.Floating: model.KindFloatingIP, ipam.Gateway: model.KindNetwork,
+}
+
+// AddressesOf returns the addresses that an object holds if it is stored. o may be nil.
+func (v View) AddressesOf(o model.Object) (out []ipam.Holder) {
+	if o == nil {
+		return nil
+	}
+	key := o.Key()
+	add := func(network string, ip netip.Addr, role ipam.Role) {
+		if network != "" && ip.IsValid() && ip.Zone() == "" {
+			out = append(out, ipam.Holder{Network: network, Addr: ip, Role: role, Key: key})
+		}
+	}
+	switch o := o.(type) {
+	case *model.Network:
+		add(o.ID, o.GatewayIP, ipam.Gateway)
+	case *model.Port:
+		add(o.NetworkID, o.IP, ipam.Port)
+		for _, a := range o.AllowedAddresses {
+			if a.IsSingleIP() { // a VM that routes may be allowed a whole network, which reserves nothing
+				add(o.NetworkID, a.Addr(), ipam.Allowed)
+			}
+		}
+	case *model.LoadBalancer:
+		add(o.NetworkID, o.VIP, ipam.VIP)
+	case *model.Router:
+		add(externalOf(o), o.SNATIP(), ipam.SNAT)
+		if o.External != nil && o.Peer != nil {
+			add(externalOf(o), o.Peer.IP, ipam.NextHop)
+		}
+	case *model.FloatingIP:
+		add(o.NetworkName, o.FloatingIP, ipam.Floating)
+		// ONOS ignores networkName, so the address may be in use in another network.
+		if external := externalOf(v.Router(o.RouterName)); external != "" && external != o.NetworkName {
+			add(external, o.FloatingIP, ipam.Floating)
+		}
+	}
+	return out
+}
+
+// AddressesGained returns the addresses that next holds and old does not. Either may be nil.
+func (v View) AddressesGained(old, next model.Object) []ipam.Holder {
+	had := map[ipam.Holder]bool{}
+	for _, h := range v.AddressesOf(old) {
+		had[h] = true
+	}
+	return slices.DeleteFunc(v.AddressesOf(next), func(h ipam.Holder) bool { return had[h] })
+}
+
+func externalOf(r *model.Router) string {
+	if r == nil || r.External == nil {
+		return ""
+	}
+	return r.External.NetworkID
+}
+
+// reindexAddresses returns the address index of after, whose tables differ from those of before by changes.
+func reindexAddresses(before, after View, changes []model.Change) *ipam.Index {
+	var released, added []ipam.Holder
+	compare := func(kind model.Kind, key string) {
+		was, is := Changed(before.AddressesOf(before.Get(kind, key)), after.AddressesOf(after.Get(kind, key)))
+		released, added = append(released, was...), append(added, is...)
+	}
+	for _, c := range changes {
+		if !slices.Contains(addressKinds[:], c.Kind) {
+			continue
+		}
+		compare(c.Kind, c.Key)
+		if old, next := model.OldNew[*model.Router](c); externalOf(old) != externalOf(next) {
+			for f := range after.FloatingIPsByRouter(c.Key) {
+				compare(f.Kind(), f.ID)
+			}
+		}
+	}
+	return before.addresses.Update(released, added)
+}
+
+// readAddresses returns the index. It records a read of all objects that may hold an address, which is why
+// handlers use the indexes of the tables instead.
+func (v View) readAddresses() *ipam.Index {
+	if v.record != nil {
+		for _, kind := range addressKinds {
+			v.record.read(typed(v.t).byKind[kind].every(), "")
+		}
+	}
+	return v.addresses
+}
+
+// spaceUsing returns a network, and the others of its address space that use any address of a range.
+func (v View) spaceUsing(n *model.Network, r netipx.IPRange) []string {
+	return v.AddressSpace(n, func(other *model.Network) bool { return v.readAddresses().Uses(other.ID, r) })
+}
+
+// spaceAt is spaceUsing for one address of a network that need not exist.
+func (v View) spaceAt(networkID string, ip netip.Addr) []string {
+	if n := v.Network(networkID); n != nil {
+		return v.spaceUsing(n, netipx.IPRangeFrom(ip, ip))
+	}
+	return []string{networkID}
+}
+
+// AddressHolders iterates over the holders of an address in the address space of a network, beginning
+// with those in the network itself, which need not exist.
+func (v View) AddressHolders(networkID string, ip netip.Addr) iter.Seq[ipam.Holder] {
+	return v.readAddresses().Holders(v.spaceAt(networkID, ip), ip)
+}
+
+// AddressConflicts iterates over the holders that exclude h, which need not be stored.
+func (v View) AddressConflicts(h ipam.Holder) iter.Seq[ipam.Holder] {
+	return func(yield func(ipam.Holder) bool) {
+		space := v.spaceAt(h.Network, h.Addr)
+		if h.Role == ipam.Allowed {
+			space = space[1:] // any number of ports of its own network may share it
+		}
+		for other := range v.readAddresses().Holders(space, h.Addr) {
+			if h.Conflicts(other) && !yield(other) {
+				return
+			}
+		}
+	}
+}
+
+// HolderObject returns the object of a holder, or nil if it is not stored.
+func (v View) HolderObject(h ipam.Holder) model.Object { return v.Get(addressKinds[h.Role], h.Key) }
+
+// FreeIn returns a pool of a network without the addresses that have a holder in its address space.
+func (v View) FreeIn(n *model.Network, pool ipam.Pool) ipam.Pool {
+	return pool.In(v.readAddresses(), v.spaceUsing(n, pool.Range()))
+}

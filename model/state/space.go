@@ -1,0 +1,59 @@
+package state
+
+import (
+	"slices"
+
+	"kvnet/model"
+)
+
+// AddressSpace returns the ids of the networks in which an address of n must be unique: n first, then the
+// FLAT or VLAN networks that have its VLAN on one of its physical networks. Of those it considers only the
+// ones that pass a filter, because finding the physical network may take a pass over the nodes.
+func (v View) AddressSpace(n *model.Network, filter func(*model.Network) bool) []string {
+	space := []string{n.ID}
+	if !isPhysical(n) {
+		return space
+	}
+	for other := range list(v, typed(v.t).networks, networkByTag, segmentKey(uint32(n.VLAN()))) {
+		if other.ID != n.ID && filter(other) && v.shareUplink(n, other) {
+			space = append(space, other.ID)
+		}
+	}
+	return space
+}
+
+func isPhysical(n *model.Network) bool {
+	return n.Type == model.NetworkFLAT || n.Type == model.NetworkVLAN
+}
+
+// shareUplink reports whether two networks may be on one physical network. One that no node has an uplink
+// for may turn out to be on any.
+func (v View) shareUplink(a, b *model.Network) bool {
+	ours, theirs := v.physicalNetworksOf(a), v.physicalNetworksOf(b)
+	return len(ours) == 0 || len(theirs) == 0 || slices.ContainsFunc(ours, func(name string) bool { return slices.Contains(theirs, name) })
+}
+
+// physicalNetworksOf returns the physical network that n names, else the one that has its id or name on
+// any node, else all that the nodes may choose for it.
+func (v View) physicalNetworksOf(n *model.Network) (names []string) {
+	if n.PhysicalNetwork != "" {
+		return []string{n.PhysicalNetwork}
+	}
+	for node := range v.Nodes() {
+		chosen := node.UplinksFor(n)
+		if len(chosen) == 1 && (chosen[0] == n.ID || chosen[0] == n.Name) {
+			return chosen
+		}
+		if n.Strict {
+			chosen = chosen[:min(len(chosen), 1)]
+		}
+		for _, p := range node.PhysIntfs {
+			// Any router may come to use the network as its external one.
+			external := node.Type == model.NodeGateway && model.PatchPort(p.Network) == node.ExternalPatchPort()
+			if (external || slices.Contains(chosen, p.Network)) && !slices.Contains(names, p.Network) {
+				names = append(names, p.Network)
+			}
+		}
+	}
+	return names
+}
