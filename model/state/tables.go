@@ -9,6 +9,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/cilium/statedb/index"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 )
 
@@ -273,11 +274,11 @@ var (
 
 	securityGroupByRemote = by("remote", func(g *model.SecurityGroup) (out []string) {
 		for _, l := range g.Lists() {
-			if l.Group != "" && !slices.Contains(out, l.Group) {
+			if l.Group != "" {
 				out = append(out, l.Group)
 			}
 		}
-		return out
+		return dedup.List(out)
 	})
 	securityGroupByNumber = by("number", func(g *model.SecurityGroup) (out []string) {
 		for _, l := range g.Lists() {
@@ -415,7 +416,7 @@ func newTables(db *statedb.DB) *tables {
 	t := &tables{
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN, networkByTag),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerBySNAT),
-		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary),
+		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
@@ -424,7 +425,7 @@ func newTables(db *statedb.DB) *tables {
 		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary),
 		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses", loadBalancerStatusByMember.secondary),
 		nodeStatuses:         newTable[*model.NodeStatus](db, "node-statuses"),
-		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary, portStatusByVirtualIP.secondary),
+		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary, portStatusByVirtualIP.secondary, portStatusByList),
 		networkStatuses:      newTable[*model.NetworkStatus](db, "network-statuses"),
 		policies:             newTable[*model.Policy](db, "policies"),
 		switches:             newTable[*model.Switch](db, "switches"),
