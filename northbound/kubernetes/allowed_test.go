@@ -108,7 +108,7 @@ func TestAChangedGrantQueuesThePortsOfAllVMs(t *testing.T) {
 	}{{none, some, true}, {some, none, true}, {invalid, none, true}, {some, some, false}} {
 		c := newCluster(t)
 		c.apply(allowing(t, "guest", `["10.0.0.100"]`))
-		s := &session{mirror: *c.mirror, queue: newQueue()}
+		s := c.newSession()
 		s.changed(x.was, x.is)
 		s.queue.ShutDown()
 		queued := false

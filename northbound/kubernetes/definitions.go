@@ -48,6 +48,8 @@ func (d serverDefinitions) defined(ctx context.Context, k *kind) error {
 
 func (d serverDefinitions) ask(ctx context.Context, k *kind) error {
 	name := k.resource.GroupResource().String()
+	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
+	defer cancel()
 	crd, err := d.metadata.Resource(definitionResource).Get(ctx, name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"k8s.io/client-go/dynamic"
 
@@ -53,6 +54,13 @@ func (s subject) String() string {
 		return fmt.Sprintf("ports of VM %q", s.key)
 	}
 	return fmt.Sprintf("%s %q", s.kind, s.key)
+}
+
+func (s subject) tenant() string {
+	if namespace, _, ok := strings.Cut(s.key, "/"); ok {
+		return namespace
+	}
+	return "kind " + string(s.kind)
 }
 
 // subjectOf is where an object of kvnet's is looked at.

@@ -94,6 +94,19 @@ func newCluster(t testing.TB) *cluster {
 	return c
 }
 
+// newSession returns a session whose queues the test serves.
+func (c *cluster) newSession() *session {
+	s := sessionFor(*c.mirror)
+	c.t.Cleanup(s.shutDown)
+	return s
+}
+
+func (s *session) shutDown() {
+	s.queue.ShutDown()
+	s.definitionQueue.ShutDown()
+	s.events.queue.ShutDown()
+}
+
 // unsynced is the cluster before the first list of a kind.
 func (c *cluster) unsynced(k *kind) {
 	c.objects[k] = &objects{Indexer: cache.NewIndexer(cache.DeletionHandlingMetaNamespaceKeyFunc, indexers), synced: func() bool { return false }, absent: func() bool { return false }}

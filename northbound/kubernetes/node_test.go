@@ -140,19 +140,16 @@ func TestANodeEventSaysWhyAHostIsNotServed(t *testing.T) {
 	stored := node.wanted.Apply(nil).(*model.Node)
 	stored.Created = 1
 	const why = "br-int belongs to OVN"
-	s := &session{mirror: *c.mirror, notes: make(chan note, maxNotes), patience: -time.Second}
-	s.db = state.New()
+	s := c.newSession()
+	s.patience, s.db = -time.Second, state.New()
 	if err := s.db.Replace(1, []model.Object{stored, &model.NodeStatus{Hostname: "w1", Life: 1, Reason: why, Unsupported: true}}); err != nil {
 		t.Fatal(err)
 	}
 	r := &reporter{session: s}
 	for range 3 {
-		r.round(t.Context())
+		r.round()
 	}
-	if len(s.notes) != 1 {
-		t.Fatalf("%d events, want 1", len(s.notes))
-	}
-	if got := <-s.notes; got != (note{node, reasonUnsupported, why}) {
-		t.Errorf("event %+v", got)
+	if got := s.events.tenants[node.tenant()].waiting; len(got) != 1 || got[0] != (note{node, reasonUnsupported, why}) {
+		t.Errorf("events %+v", got)
 	}
 }

@@ -91,9 +91,17 @@ func (k *kind) read(raw []byte) (*object, error) {
 // complaint is what is to be said about the object itself; empty: nothing.
 func (o *object) complaint() string {
 	if o.err != nil {
-		return o.err.Error()
+		return truncate(o.err.Error(), maxMessage)
 	}
-	return strings.Join(o.misfits, "; ")
+	return truncate(strings.Join(o.misfits, "; "), maxMessage)
+}
+
+// tenant is the namespace of the object, or its kind if it has none.
+func (o *object) tenant() string {
+	if o.Namespace == "" {
+		return "kind " + o.kind.name
+	}
+	return o.Namespace
 }
 
 // origin is the origin of the objects that o wants.

@@ -18,10 +18,12 @@ const (
 	byName = "name" // in all namespaces
 
 	byNamespace = "namespace"
-	// These three hold VMs: by the names of their networks, their nodes, and the UID of their receiver.
-	byNetwork  = "network"
-	byNode     = "node"
-	byReceiver = "receiver"
+	// These hold VMs: by the names of their networks, namespace/name of their definitions, their nodes, and the UID
+	// of their receiver.
+	byNetwork    = "network"
+	byDefinition = "definition"
+	byNode       = "node"
+	byReceiver   = "receiver"
 )
 
 var indexers = cache.Indexers{
@@ -38,6 +40,12 @@ var indexers = cache.Indexers{
 	byNetwork: vmIndex(func(v *vm) (out []string) {
 		for _, i := range v.interfaces {
 			out = append(out, i.network)
+		}
+		return out
+	}),
+	byDefinition: vmIndex(func(v *vm) (out []string) {
+		for _, i := range v.interfaces {
+			out = append(out, i.definition())
 		}
 		return out
 	}),

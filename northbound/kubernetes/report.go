@@ -2,12 +2,13 @@ package kubernetes
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -25,30 +26,64 @@ const reportInterval = time.Second
 // moment only, for what is created together with them.
 const patience = 10 * time.Second
 
-// silence is how long statuses of a kind are not written after one couldn't be.
-const silence = 10 * time.Second
+// maxMessage is the size in bytes of the message of a condition, and of a reason in the log and in the report.
+const maxMessage = 4096
 
-// reporter writes into the status of objects how they fare.
+// How many statuses are written at the same time: in all, and of one namespace.
+const (
+	statusWriters          = 64
+	namespaceStatusWriters = 4
+)
+
+// maxStatusBackoff is the longest pause before a failed write of a status is retried.
+const maxStatusBackoff = time.Minute
+
+// reporter writes the statuses of objects. A round only queues them, and waits for none.
 type reporter struct {
 	*session
-	// silent are the kinds whose statuses can't be written, each with the time of the next attempt.
-	silent   map[*kind]time.Time
-	silentMu sync.Mutex
-	last     map[types.UID]told
+	statuses *fairQueue[*reported]
+	// last has the objects of the last round. Only rounds use it.
+	last map[types.UID]*reported
+	// computing keeps the writers to one core together, so that they do not slow down the computation of rules.
+	computing sync.Mutex
+	// withoutStatus has a time.Time for each *kind whose CRD has no status: that of the next attempt.
+	withoutStatus sync.Map
 }
 
-// told is what was last said about an object.
-type told struct {
-	// version is that of the object whose status was last written.
-	version string
+// reported is what the reporter knows of an object.
+type reported struct {
+	owner string
+	// job is what the last round has found. The rest belongs to the worker that has the object.
+	job atomic.Pointer[statusJob]
+
 	// waiting is what the object waits for, and due is when an event is to say so.
 	waiting string
 	due     time.Time
+	// written is a hash of the last patch that was accepted.
+	written [sha256.Size]byte
+	// After a failed write, the version failed of the object is not written before retry.
+	failed  string
+	retry   time.Time
+	backoff time.Duration
+}
+
+func (r *reported) tenant() string { return r.owner }
+
+type statusJob struct {
+	object *object
+	in     statusInput
+}
+
+func newReporter(s *session) *reporter {
+	return &reporter{session: s, statuses: newFairQueue[*reported](namespaceStatusWriters)}
 }
 
 // report keeps the statuses true until ctx is done.
 func (s *session) report(ctx context.Context) {
-	r := &reporter{session: s, silent: map[*kind]time.Time{}}
+	r := newReporter(s)
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	writers.Go(func() { serve(ctx, r.statuses, statusWriters, func(t *reported) { r.update(ctx, t) }) })
 	t := time.NewTicker(reportInterval)
 	defer t.Stop()
 	for {
@@ -56,75 +91,55 @@ func (s *session) report(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-t.C:
-			r.round(ctx)
+			r.round()
 		}
 	}
 }
 
-// statusWriters is how many statuses are written at the same time.
-const statusWriters = 8
-
-// update is a status that is to be written.
-type update struct {
-	object *object
-	patch  any
-}
-
-// round writes the statuses that are no longer true.
-func (r *reporter) round(ctx context.Context) {
-	next := make(map[types.UID]told, len(r.last))
-	r.reportNodes(next)
-	updates := r.updates(next)
+// round queues all objects that have a status.
+func (r *reporter) round() {
+	next := make(map[types.UID]*reported, len(r.last))
+	track := func(o *object) *reported {
+		if next[o.UID] = r.last[o.UID]; next[o.UID] == nil {
+			next[o.UID] = &reported{owner: o.tenant()}
+		}
+		return next[o.UID]
+	}
+	r.reportNodes(track)
+	r.queueStatuses(track)
+	for uid, t := range r.last {
+		if next[uid] == nil {
+			t.job.Store(nil) // it may still be queued
+		}
+	}
 	r.last = next
-	written := make([]bool, len(updates))
-	var writers errgroup.Group
-	writers.SetLimit(statusWriters)
-	for i, u := range updates {
-		writers.Go(func() error {
-			written[i] = r.write(ctx, u.object, u.patch)
-			return nil
-		})
-	}
-	_ = writers.Wait() // no writer returns an error
-	for i, u := range updates {
-		if written[i] {
-			t := next[u.object.UID]
-			t.version = u.object.ResourceVersion
-			next[u.object.UID] = t
-		}
-	}
 }
 
 // reportNodes writes events about the nodes that kvnet cannot serve, or not fully.
-func (r *reporter) reportNodes(next map[types.UID]told) {
+func (r *reporter) reportNodes(track func(*object) *reported) {
 	for s := range r.db.Snapshot().NodeStatuses() {
 		if s.Reason == "" {
 			continue
 		}
 		if o := r.objects[nodes].at(s.Hostname); o != nil {
-			t := r.last[o.UID]
 			reason := reasonNodeFault
 			if s.Unsupported {
 				reason = reasonUnsupported
 			}
-			r.remind(o, reason, s.Reason, &t)
-			next[o.UID] = t
+			r.remind(o, reason, s.Reason, track(o))
 		}
 	}
 }
 
-// updates returns the statuses that differ, and records in next what was said about each object.
-func (r *reporter) updates(next map[types.UID]told) (out []update) {
+func (r *reporter) queueStatuses(track func(*object) *reported) {
 	var all []*object
 	for _, k := range kinds {
 		if k.reports && r.objects[k].synced() {
-			for _, x := range r.objects[k].List() {
-				all = append(all, x.(*object))
-			}
+			all = append(all, r.objects[k].in("")...)
 		}
 	}
 	if len(all) == 0 {
-		return nil // who has none of these kinds doesn't pay for them
+		return // who has none of these kinds doesn't pay for them
 	}
 	in := statusInput{db: r.db.Snapshot(), lacks: map[subject][]Lack{}}
 	for _, l := range r.lacks() {
@@ -133,24 +148,51 @@ func (r *reporter) updates(next map[types.UID]told) (out []update) {
 	}
 	refusals := r.refusals()
 	for _, o := range all {
-		t := r.last[o.UID]
 		if in.refusal = refusals[o.UID]; o.err != nil {
-			in.refusal = o.err.Error()
+			in.refusal = o.complaint()
 		}
-		patch, ready := r.statusPatch(o, in)
-		if ready != nil {
-			waiting := ""
-			if ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect {
-				waiting = ready.Message
-			}
-			r.remind(o, reasonWaiting, waiting, &t)
-		}
-		if patch != nil && t.version != o.ResourceVersion { // else the last patch is on its way here
-			out = append(out, update{o, patch})
-		}
-		next[o.UID] = t
+		t := track(o)
+		t.job.Store(&statusJob{o, in})
+		r.statuses.Add(t)
 	}
-	return out
+}
+
+// update writes the status of an object if it is no longer true.
+func (r *reporter) update(ctx context.Context, t *reported) {
+	job := t.job.Swap(nil)
+	if job == nil {
+		return
+	}
+	o := job.object
+	r.computing.Lock()
+	patch, ready := r.statusPatch(o, job.in)
+	r.computing.Unlock()
+	if ready != nil {
+		waiting := ""
+		if ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect {
+			waiting = ready.Message
+		}
+		r.remind(o, reasonWaiting, waiting, t)
+	}
+	if patch == nil || t.failed == o.ResourceVersion && time.Now().Before(t.retry) {
+		return
+	}
+	err := r.write(ctx, o, patch, t)
+	if err == nil || ctx.Err() != nil {
+		t.backoff = 0
+		return
+	}
+	if t.backoff == 0 {
+		r.log.Warn("the status of an object was not written; trying again", "object", o.String(), "error", sentence(err))
+	}
+	t.backoff = min(max(2*t.backoff, reportInterval), maxStatusBackoff)
+	t.failed, t.retry = o.ResourceVersion, time.Now().Add(t.backoff)
+}
+
+// setCondition sets a condition of a status. The API server rejects a status with too long a message.
+func setCondition(conditions *[]metav1.Condition, c metav1.Condition) {
+	c.Message = truncate(c.Message, maxMessage)
+	meta.SetStatusCondition(conditions, c)
 }
 
 // statusInput is what the status of an object is computed from.
@@ -186,44 +228,45 @@ func (r *reporter) statusPatch(o *object, in statusInput) (patch any, ready *met
 }
 
 // remind has an event written about what an object goes on waiting for.
-func (r *reporter) remind(o *object, reason, waiting string, t *told) {
+func (r *reporter) remind(o *object, reason, waiting string, t *reported) {
 	switch {
 	case waiting != t.waiting:
 		t.waiting, t.due = waiting, time.Now().Add(r.patience)
-	case waiting != "" && time.Now().After(t.due) && r.note(o, reason, waiting):
+	case waiting != "" && time.Now().After(t.due) && r.events.add(o, reason, waiting):
 		t.due = time.Now().Add(repetition)
 	}
 }
 
-// write writes the status of an object, if its kind has one. Definitions of a cluster's own make
-// may lack it.
-func (r *reporter) write(ctx context.Context, o *object, fields any) bool {
-	if r.isSilent(o.kind) {
-		return false
+// write writes the status of an object, if its kind has one. CRDs of a cluster's own may lack it.
+func (r *reporter) write(ctx context.Context, o *object, fields any, t *reported) error {
+	retry, warned := r.withoutStatus.Load(o.kind)
+	if warned && time.Now().Before(retry.(time.Time)) {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, eventTimeout)
-	defer cancel()
 	// With the version, nothing that somebody else has written meanwhile is overwritten.
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": o.UID, "resourceVersion": o.ResourceVersion}, "status": fields})
-	if err == nil {
-		_, err = r.client.Resource(o.kind.resource).Namespace(o.Namespace).Patch(ctx, o.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: "kvnet"}, "status")
+	patch, err := json.Marshal(map[string]any{
+		"metadata": map[string]any{"uid": o.UID, "resourceVersion": o.ResourceVersion}, "status": fields,
+	})
+	sum := sha256.Sum256(patch)
+	if err != nil || sum == t.written { // its result is on its way here, or the API server drops what differs
+		return err
 	}
-	switch {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	client := r.client.Resource(o.kind.resource).Namespace(o.Namespace)
+	switch _, err = client.Patch(ctx, o.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: "kvnet"}, "status"); {
 	case err == nil:
-		return true
+		t.written = sum
 	case apierrors.IsConflict(err): // the newer version is on its way here
-	case apierrors.IsNotFound(err) && (o.kind.parse != nil || r.server.hasStatus(ctx, o.kind)): // the object is gone
-	default:
-		r.log.Debug("no status written", "object", o.String(), "error", err)
-		r.silentMu.Lock()
-		defer r.silentMu.Unlock()
-		r.silent[o.kind] = time.Now().Add(silence)
+	case !apierrors.IsNotFound(err):
+		return err
+	case o.kind.parse == nil && !r.server.hasStatus(ctx, o.kind): // or else the object is gone
+		if _, warned := r.withoutStatus.Swap(o.kind, time.Now().Add(statusProbeInterval)); !warned {
+			r.log.Warn("no statuses are written for a kind, because its CRD has no status subresource", "kind", o.kind.name)
+		}
 	}
-	return false
+	return nil
 }
 
-func (r *reporter) isSilent(k *kind) bool {
-	r.silentMu.Lock()
-	defer r.silentMu.Unlock()
-	return time.Now().Before(r.silent[k])
-}
+// statusProbeInterval is how often a CRD without a status is tried again.
+const statusProbeInterval = 10 * time.Second

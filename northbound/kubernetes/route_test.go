@@ -56,7 +56,7 @@ func TestAChangedNetworkQueuesOnlyRoutersWithRoutes(t *testing.T) {
 		}
 		c.apply(o)
 	}
-	s := &session{mirror: *c.mirror, queue: newQueue()}
+	s := c.newSession()
 	s.stateChanged(model.Change{Kind: model.KindNetwork, Key: "n", New: &model.Network{ID: "n"}})
 	s.queue.ShutDown()
 	var queued []string

@@ -21,6 +21,8 @@ import (
 type apiServer struct {
 	t    testing.TB
 	http *httptest.Server
+	// intercept sees each request first, and reports whether it has handled it.
+	intercept func(http.ResponseWriter, *http.Request) bool
 
 	mu      sync.Mutex
 	objects map[string]map[string]any // by URL path
@@ -187,6 +189,9 @@ func (s *apiServer) status(w http.ResponseWriter, code int, reason string) {
 
 func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
+	if s.intercept != nil && s.intercept(w, r) {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := r.URL.Query()

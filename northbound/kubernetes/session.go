@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"path"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -20,7 +20,6 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
 
 	"kvnet/cluster/store"
@@ -28,14 +27,18 @@ import (
 	"kvnet/model/state"
 )
 
-// workers is how many subjects are looked at at the same time. The store takes writes that come
-// together in one go.
-const workers = 16
-
-// The pauses before a subject is looked at again that isn't as it is wanted.
+// How many subjects are reconciled at the same time: in all, and of one namespace. The store batches
+// concurrent writes.
 const (
-	firstRetry = 200 * time.Millisecond
-	lastRetry  = 30 * time.Second
+	workers          = 48
+	namespaceWorkers = 16
+)
+
+// The same for generated NetworkAttachmentDefinitions. They have workers of their own, because a write to the
+// API server can hang.
+const (
+	definitionWorkers          = 32
+	namespaceDefinitionWorkers = 2
 )
 
 // session is the work for one API server: informers and the state say what is to be looked at,
@@ -48,22 +51,29 @@ type session struct {
 	lacks     func() []Lack
 	reach     *reach
 	informers map[*kind]cache.SharedIndexInformer
-	queue     workqueue.TypedRateLimitingInterface[subject]
+	events    *eventWriter
+
+	queue, definitionQueue *fairQueue[subject]
 
 	mu    sync.Mutex
-	said  map[subject]error                 // what was last logged about a subject
+	said  map[subject]failure               // what was last logged about a subject
 	noted map[subject]map[noteKey]time.Time // when each event about it is due
+}
 
-	notes chan note
+// failure is why a subject is not as it is wanted.
+type failure struct {
+	text string
+	// refusals has the reason of each object.
+	refusals map[types.UID]string
 }
 
 func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *session {
 	server := newDefinitions(client, meta)
-	s := &session{
-		mirror: mirror{db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{}, definitions: server, client: client, legacy: c.LegacyNamespaces},
-		roles:  c.NodeRoles, patience: cmp.Or(c.patience, patience), server: server, lacks: c.Lacks, reach: &reach{log: c.Logger, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{}, said: map[subject]error{}, noted: map[subject]map[noteKey]time.Time{}, notes: make(chan note, maxNotes),
-		queue: newQueue(),
-	}
+	s := sessionFor(mirror{
+		db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{},
+		definitions: server, client: client, legacy: c.LegacyNamespaces,
+	})
+	s.roles, s.patience, s.server, s.lacks = c.NodeRoles, cmp.Or(c.patience, patience), server, c.Lacks
 	for _, k := range kinds {
 		i := s.informer(k)
 		s.informers[k], s.objects[k] = i, &objects{i.GetIndexer(), i.HasSynced, func() bool { return s.reach.absent(k) }}
@@ -72,8 +82,21 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 	return s
 }
 
-func newQueue() workqueue.TypedRateLimitingInterface[subject] {
-	return workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[subject](firstRetry, lastRetry))
+// sessionFor returns a session without informers.
+func sessionFor(m mirror) *session {
+	return &session{
+		mirror: m, reach: &reach{log: m.log, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{},
+		events: newEventWriter(m.client, m.term.Name, m.log),
+		queue:  newFairQueue[subject](namespaceWorkers), definitionQueue: newFairQueue[subject](namespaceDefinitionWorkers),
+		said: map[subject]failure{}, noted: map[subject]map[noteKey]time.Time{},
+	}
+}
+
+func (s *session) queueOf(x subject) *fairQueue[subject] {
+	if x.kind == definitionKind {
+		return s.definitionQueue
+	}
+	return s.queue
 }
 
 // run works until ctx is done. An error says that the term is no longer in force.
@@ -92,17 +115,13 @@ func (s *session) run(ctx context.Context) error {
 			}
 		})
 	}
-	all.Go(func() { s.writeNotes(ctx) })
+	all.Go(func() { s.events.run(ctx) })
 	all.Go(func() { s.report(ctx) })
-	for range workers {
-		all.Go(func() {
-			for s.next(ctx, stop) {
-			}
-		})
-	}
+	reconcile := func(x subject) { s.reconcile(ctx, x, stop) }
+	all.Go(func() { serve(ctx, s.queue, workers, reconcile) })
+	all.Go(func() { serve(ctx, s.definitionQueue, definitionWorkers, reconcile) })
 	s.followState(ctx, changes)
 	stop(nil)
-	s.queue.ShutDown()
 	all.Wait()
 	if err := context.Cause(ctx); errors.Is(err, store.ErrNotLeader) {
 		return err
@@ -169,7 +188,7 @@ func (s *session) changed(old, now any) {
 	is, _ := now.(*object)
 	if is != nil && is.complaint() != "" && (was == nil || was.complaint() != is.complaint()) {
 		s.log.Warn("an object of Kubernetes isn't as it should be", "object", is.String(), "error", is.complaint())
-		s.note(is, complaintReason(is), is.complaint())
+		s.events.add(is, complaintReason(is), is.complaint())
 	}
 	for _, o := range []*object{was, is} {
 		if o == nil {
@@ -187,7 +206,11 @@ func (s *session) addDependents(o *object) {
 	switch o.kind {
 	case networkDefinitions:
 		s.add(subject{model.KindNetwork, o.Name})
-		s.addVMs(byNetwork, o.Name)
+		if o.wanted != nil || o.err != nil {
+			s.addVMs(byNetwork, o.Name)
+		} else { // it defines no network, so it matters only to the VMs that name it
+			s.addVMs(byDefinition, o.path())
+		}
 		s.addPorts(s.db.Snapshot().PortsByNetwork(o.Name)) // also those of invalid VMs
 	case instances:
 		s.add(s.migrationPeers(o)...)
@@ -221,7 +244,7 @@ func (s *session) addPorts(ports iter.Seq[*model.Port]) {
 
 func (s *session) add(list ...subject) {
 	for _, x := range list {
-		s.queue.Add(x)
+		s.queueOf(x).Add(x)
 	}
 }
 
@@ -273,7 +296,7 @@ func (s *session) stateChanged(c model.Change) {
 	switch c.Kind {
 	case model.KindNetwork:
 		for _, n := range model.Versions[*model.Network](c) {
-			s.addVMs(byNetwork, path.Base(n.ID))
+			s.addVMs(byNetwork, n.ID) // teams.stored has queued those of a team's network
 		}
 		s.addRoutersWithRoutes()
 	case model.KindNode:
@@ -311,27 +334,21 @@ func (s *session) addRoutersWithRoutes() {
 	}
 }
 
-// next looks at the next subject. It returns false if the work is over.
-func (s *session) next(ctx context.Context, stop context.CancelCauseFunc) bool {
-	x, over := s.queue.Get()
-	if over {
-		return false
-	}
-	defer s.queue.Done(x)
+// reconcile looks at a subject, and queues it again if that fails.
+func (s *session) reconcile(ctx context.Context, x subject, stop context.CancelCauseFunc) {
 	err := s.look(ctx, x)
 	switch {
 	case ctx.Err() != nil:
-		return false
+		return
 	case errors.Is(err, store.ErrNotLeader):
 		stop(err)
-		return false
+		return
 	case err != nil:
-		s.queue.AddRateLimited(x)
+		s.queueOf(x).AddRateLimited(x)
 	default:
-		s.queue.Forget(x)
+		s.queueOf(x).Forget(x)
 	}
 	s.say(x, err)
-	return true
 }
 
 // refused is what can't be had: objects that can't be used, and what others want.
@@ -346,7 +363,7 @@ func (s *session) refused() (out []Refused) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for x, why := range s.said {
-		out = append(out, Refused{x.String(), sentence(why)})
+		out = append(out, Refused{x.String(), why.text})
 	}
 	slices.SortFunc(out, func(a, b Refused) int {
 		return cmp.Or(cmp.Compare(a.Object, b.Object), cmp.Compare(a.Reason, b.Reason))
@@ -355,17 +372,17 @@ func (s *session) refused() (out []Refused) {
 }
 
 // sentence is the text of an error, which may be several of errors.Join.
-func sentence(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
+func sentence(err error) string {
+	return truncate(strings.ReplaceAll(err.Error(), "\n", "; "), maxMessage)
+}
 
 // refusals are the reasons why objects can't have what they want, by UID.
 func (s *session) refusals() map[types.UID]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := map[types.UID]string{}
-	for _, err := range s.said {
-		for _, r := range refusals(err) {
-			out[r.object.UID] = sentence(r.err)
-		}
+	for _, f := range s.said {
+		maps.Copy(out, f.refusals)
 	}
 	return out
 }
@@ -388,33 +405,46 @@ func (s *session) say(x subject, err error) {
 	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, errUnsynced) {
 		return // the next attempt will tell
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		delete(s.said, x)
 		delete(s.noted, x)
 		return
 	}
-	noted, early, now := map[noteKey]time.Time{}, false, time.Now()
+	s.mu.Lock()
+	before := s.noted[x] // only this worker has the subject
+	s.mu.Unlock()
+	f := failure{sentence(err), map[types.UID]string{}}
+	noted, reasons, early, now := map[noteKey]time.Time{}, map[types.UID]int{}, false, time.Now()
 	for _, r := range refusals(err) {
+		if reasons[r.object.UID]++; reasons[r.object.UID] > maxReasons {
+			continue
+		}
 		key := noteKey{r.object.UID, sentence(r.err)}
-		due, known := s.noted[x][key]
+		f.refusals[key.uid] = key.text
+		due, known := before[key]
 		if !known && errors.As(r.err, new(transient)) {
 			due = now.Add(min(settling, s.patience))
 		}
 		if wait := due.Sub(now); wait > 0 {
 			if wait <= settling {
 				early = true
-				s.queue.AddAfter(x, wait)
+				s.queueOf(x).AddAfter(x, wait)
 			}
-		} else if s.note(r.object, refusalReason(r), key.text) {
+		} else if s.events.add(r.object, refusalReason(r), key.text) {
 			due = now.Add(repetition)
 		}
 		noted[key] = due
 	}
+	s.mu.Lock()
 	s.noted[x] = noted
-	if last, why := s.said[x], sentence(err); !early && (last == nil || sentence(last) != why) {
-		s.said[x] = err
-		s.log.Warn("what Kubernetes wants can't be had; trying again", "what", x.String(), "error", why)
+	news := !early && s.said[x].text != f.text
+	if !early {
+		s.said[x] = f
+	}
+	s.mu.Unlock()
+	if news {
+		s.log.Warn("what Kubernetes wants can't be had; trying again", "what", x.String(), "error", f.text)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
@@ -63,7 +62,7 @@ func statusOf(db state.Snapshot, o *object, present status, refusal string, lack
 			c.Status = metav1.ConditionTrue
 		}
 	}
-	meta.SetStatusCondition(&next.Conditions, c)
+	setCondition(&next.Conditions, c)
 	if o.kind == routers && o.wanted != nil {
 		next.Gateway, next.PeerMAC = "", ""
 		if r := db.RouterStatus(o.wanted.Key()); r != nil {

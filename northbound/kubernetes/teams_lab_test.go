@@ -48,7 +48,7 @@ type teamLab struct {
 func newTeamLab(t testing.TB) *teamLab {
 	l := &teamLab{cluster: newCluster(t), errs: map[subject]error{}}
 	l.client = definitionClient{lab: l}
-	l.session = &session{mirror: *l.mirror, queue: newQueue(), notes: make(chan note)}
+	l.session = l.newSession()
 	l.changes, _ = l.db.Subscribe()
 	t.Cleanup(l.close)
 	l.apply("", example(t, "provider-network.yaml"), namespaceYAML("blue", "{team: blue}"), namespaceYAML("red", "{team: red}"))
@@ -57,7 +57,7 @@ func newTeamLab(t testing.TB) *teamLab {
 
 func (l *teamLab) close() {
 	l.changes.Close()
-	l.session.queue.ShutDown()
+	l.session.shutDown()
 }
 
 func example(t testing.TB, file string) string {
@@ -166,15 +166,19 @@ func (l *teamLab) drain() {
 		for _, c := range changes {
 			l.session.stateChanged(c)
 		}
-		if l.session.queue.Len() == 0 {
+		queue := l.session.queue
+		if queue.Len() == 0 {
+			queue = l.session.definitionQueue
+		}
+		if queue.Len() == 0 {
 			return
 		}
-		s, _ := l.session.queue.Get()
+		s, _ := queue.Get()
 		l.looks++
 		if l.errs[s] = l.look(l.t.Context(), s); errors.Is(l.errs[s], store.ErrConflict) {
 			l.t.Fatalf("%s: %v", s, l.errs[s])
 		}
-		l.session.queue.Done(s)
+		queue.Done(s)
 	}
 	l.t.Fatal("the queue does not get empty")
 }

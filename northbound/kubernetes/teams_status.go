@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -90,7 +89,7 @@ func (t *teams) status(o *object, in statusInput) (any, *metav1.Condition) {
 		Conditions []metav1.Condition `json:"conditions"`
 	}
 	_ = json.Unmarshal(o.rawStatus, &present) // what cannot be read is overwritten
-	meta.SetStatusCondition(&present.Conditions, c)
+	setCondition(&present.Conditions, c)
 	next := team.Status(in.db.View, source.Ref, last.internal, present.Conditions)
 	if !patchChanges(o.rawStatus, next) {
 		return nil, &c

@@ -1,0 +1,80 @@
+package kubernetes
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"path"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+func (s *apiServer) applyIn(namespace, text string) {
+	s.apply(strings.ReplaceAll(text, "metadata: {name:", "metadata: {namespace: "+namespace+", name:"))
+}
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("not in time: %s", what)
+		}
+	}
+}
+
+const badSelector = `{vmSelector: {matchLabels: {"not a key": x}}}`
+
+func TestANamespaceWhoseRequestsHangDelaysNoOther(t *testing.T) {
+	s := newAPIServer(t)
+	var hung sync.Map // by resource
+	s.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
+		if !strings.Contains(r.URL.Path, "/namespaces/red/") {
+			return false
+		}
+		hung.Store(path.Base(r.URL.Path), true)
+		_, _ = io.Copy(io.Discard, r.Body) // or the end of the request goes unnoticed
+		<-r.Context().Done()
+		return true
+	}
+	s.apply(namespaceYAML("red", "{}"))
+	s.apply(namespaceYAML("blue", "{}"))
+	for i := range 3 * workers {
+		s.applyIn("red", teamYAML(team.KindNetwork, fmt.Sprint("n", i), "{cidr: 10.0.0.0/24}"))
+	}
+	for i := range maxNotes + 100 {
+		s.applyIn("red", teamYAML(team.KindSecurityGroup, fmt.Sprint("g", i), badSelector))
+	}
+	watching(t, s.kubeconfig())
+	for _, resource := range []string{"status", "events", networkDefinitions.resource.Resource} {
+		eventually(t, "red's write of "+resource, func() bool { _, ok := hung.Load(resource); return ok })
+	}
+	s.applyIn("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.0.0.0/24}"))
+	s.applyIn("blue", teamYAML(team.KindSecurityGroup, "good", "{vmSelector: {}}"))
+	s.applyIn("blue", teamYAML(team.KindSecurityGroup, "bad", badSelector))
+	s.untilReady(teamKinds[team.KindSecurityGroup], "blue:good", "True Ready")
+	s.untilTold("bad", "label selector")
+	eventually(t, "blue's definition", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.objects["/apis/k8s.cni.cncf.io/v1/namespaces/blue/network-attachment-definitions/app"] != nil
+	})
+}
+
+func TestALongMessageIsTruncatedAndKeepsItsCause(t *testing.T) {
+	s := newAPIServer(t)
+	watching(t, s.kubeconfig())
+	s.applyIn("blue", teamYAML(team.KindSecurityGroup, "long", `{vmSelector: {matchLabels: {? "`+strings.Repeat("ä", 20000)+`": x}}}`))
+	groups := teamKinds[team.KindSecurityGroup]
+	eventually(t, "a status and an event", func() bool { return s.ready(groups, "blue:long") != "" && len(s.told("long")) > 0 })
+	for message, limit := range map[string]int{
+		strings.TrimPrefix(s.ready(groups, "blue:long"), "False Invalid "): maxMessage, s.told("long")[0]: maxEventMessage,
+	} {
+		if len(message) > limit || !strings.Contains(message, "label selector") || !strings.Contains(message, "name part must") {
+			t.Errorf("%d bytes, of at most %d: %.2000s", len(message), limit, message)
+		}
+	}
+}

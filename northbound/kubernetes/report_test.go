@@ -1,0 +1,164 @@
+package kubernetes
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/client-go/dynamic"
+
+	"kvnet/model/state"
+)
+
+// recordingClient counts patches by name and events by namespace. It rejects the patches of the object "rejected".
+type recordingClient struct {
+	dynamic.NamespaceableResourceInterface
+
+	mu    sync.Mutex
+	count map[string]int
+}
+
+func (c *recordingClient) Resource(schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
+	return c
+}
+
+func (c *recordingClient) Namespace(string) dynamic.ResourceInterface { return c }
+
+func (c *recordingClient) record(key string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.count[key]++
+}
+
+func (c *recordingClient) counted(key string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.count[key]
+}
+
+func (c *recordingClient) Patch(_ context.Context, name string, _ types.PatchType, _ []byte, _ metav1.PatchOptions,
+	_ ...string) (*unstructured.Unstructured, error) {
+	if c.record(name); name == "rejected" {
+		return nil, errors.New("a webhook says no")
+	}
+	return nil, nil
+}
+
+func (c *recordingClient) Create(_ context.Context, u *unstructured.Unstructured, _ metav1.CreateOptions,
+	_ ...string) (*unstructured.Unstructured, error) {
+	c.record(u.GetNamespace())
+	return u, nil
+}
+
+// inBackground runs f until the test ends.
+func inBackground(t *testing.T, f func(context.Context)) {
+	var running sync.WaitGroup
+	running.Go(func() { f(t.Context()) })
+	t.Cleanup(running.Wait)
+}
+
+func TestARejectedStatusBacksOffAloneAndIsLogged(t *testing.T) {
+	c := newCluster(t)
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		client := &recordingClient{count: map[string]int{}}
+		s := sessionFor(mirror{db: state.New(), objects: c.objects, client: client, log: slog.New(slog.NewTextHandler(&log, nil))})
+		t.Cleanup(s.shutDown)
+		s.lacks = func() []Lack { return nil }
+		add := func(name string) {
+			if err := s.objects[routers].Add(one(t, fmt.Sprintf("{kind: VirtualRouter, metadata: {name: %s, uid: %[1]s}}", name))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		add("rejected")
+		inBackground(t, s.report)
+		time.Sleep(reportInterval / 2)
+		for i := range 20 {
+			name := fmt.Sprint("r", i)
+			add(name)
+			if time.Sleep(reportInterval); client.counted(name) != 1 {
+				t.Fatalf("the status of %s was not written in the next round", name)
+			}
+		}
+		time.Sleep(10 * maxStatusBackoff)
+		synctest.Wait()
+		if n := client.counted("rejected"); n < 10 || n > 20 {
+			t.Errorf("%d attempts in ten minutes", n)
+		}
+		if text := log.String(); strings.Count(text, "WARN") != 1 || !strings.Contains(text, `rejected" error="a webhook says no"`) {
+			t.Errorf("log: %s", text)
+		}
+	})
+}
+
+func TestEventsAreLimitedForEachObjectAndNamespace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := &recordingClient{count: map[string]int{}}
+		w := newEventWriter(client, "test", slog.New(slog.DiscardHandler))
+		add := func(namespace string, n int) bool {
+			return w.add(&object{kind: machines, ObjectMeta: metav1.ObjectMeta{Namespace: namespace, UID: types.UID(fmt.Sprint(namespace, n))}}, "r", "x")
+		}
+		for i := range 10 * maxNotes {
+			add("many", i)
+			add("one", 0)
+		}
+		if !add("quiet", 0) {
+			t.Error("the event of another namespace is refused")
+		}
+		inBackground(t, w.run)
+		synctest.Wait()
+		wantEqual(t, "events at once", client.count, fmt.Sprint(map[string]int{"many": namespaceBurst, "one": objectBurst, "quiet": 1}))
+		time.Sleep(objectInterval)
+		if n := client.counted("many") - namespaceBurst; n > 60*namespaceRate || n < 50*namespaceRate {
+			t.Errorf("%d events in a minute", n)
+		}
+		if first, second := add("one", 0), add("one", 0); !first || second {
+			t.Errorf("after a minute the object's events are accepted: %t, %t", first, second)
+		}
+		time.Sleep(time.Hour)
+		synctest.Wait()
+		if add("quiet", 0); client.counted("many") != maxNotes || len(w.objects) != 1 || len(w.tenants) != 1 {
+			t.Errorf("%d events, and budgets of %d objects and %d namespaces", client.counted("many"), len(w.objects), len(w.tenants))
+		}
+	})
+}
+
+func TestAnObjectWithTheLongestNameGetsEvents(t *testing.T) {
+	for _, name := range []string{strings.Repeat("a", 253), strings.Repeat("a-", 126) + "a", strings.Repeat("a.", 126) + "a"} {
+		if faults := validation.IsDNS1123Subdomain(eventName(&object{ObjectMeta: metav1.ObjectMeta{Name: name}}, "x")); len(faults) > 0 {
+			t.Errorf("%s: %v", name, faults)
+		}
+	}
+}
+
+func TestAFairQueueServesNamespacesInTurnAndWithinTheirShare(t *testing.T) {
+	q := newFairQueue[subject](2)
+	defer q.ShutDown()
+	for _, key := range []string{"red/1", "red/2", "red/3", "red/4", "blue/1", "green/1"} {
+		q.Add(subject{key: key})
+	}
+	available := func() (keys []string) {
+		for q.Len() > 0 {
+			x, _ := q.Get()
+			keys = append(keys, x.key)
+		}
+		return keys
+	}
+	wantEqual(t, "at first", available(), "[red/1 blue/1 green/1 red/2]")
+	q.Done(subject{key: "blue/1"})
+	wantEqual(t, "after blue's", available(), "[]")
+	q.Done(subject{key: "red/1"})
+	wantEqual(t, "after red's", available(), "[red/3]")
+}
