@@ -28,8 +28,11 @@ RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$1}' integration/compat/releases.tx
 root:
 	@[ "$$(id -u)" = 0 ] || { echo 'make $(MAKECMDGOALS) creates network namespaces and switches: run it as root.' >&2; exit 1; }
 
+# What every lab runs.
+LAB := ovs-vswitchd ip sysctl mount ping busybox curl
+
 deps:
-	@.ci/deps gcc ovs-vswitchd ip ping curl busybox unshare keepalived nft
+	@.ci/deps $(LAB) gcc keepalived nft openssl
 
 ##@ Build
 
@@ -101,15 +104,22 @@ test-unit test-integration vet: export GOGC ?= 400
 
 .PHONY: test-unit
 test-unit: deps ## Run the part of test that is outside integration/
-	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -vE '/integration|$(HEAVY)')
-	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(HEAVY)')
+	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -vE '/integration|$(HEAVY)'); first=$$?; \
+	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(HEAVY)') && exit $$first
 
 # packets takes longest, so it starts first. The three servers of faults get the machine to themselves.
 .PHONY: test-integration
 test-integration: root build-race ## Run the part of test that is in integration/
 	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/packets \
-		$$($(GO) list ./integration/... | grep -vE '/(packets|faults)$$')
-	$(RACETEST) $(SHORT) -timeout 30m $(TESTFLAGS) ./integration/faults
+		$$($(GO) list ./integration/... | grep -vE '/(packets|faults)$$'); first=$$?; \
+	$(RACETEST) $(SHORT) -timeout 30m $(TESTFLAGS) ./integration/faults && exit $$first
+
+TARGETS ?= demo test
+
+# .ci/bare describes SUITE, MIRROR, COLD and KEEP_ROOT. Other variables reach the make in the root.
+.PHONY: test-bare
+test-bare: root ## Run demo and test in a new minimal Debian (SUITE=trixie, TARGETS=demo)
+	@GO='$(GO)' .ci/bare make --keep-going GO=go $(TARGETS)
 
 .PHONY: test-long
 test-long: SHORT :=
@@ -305,13 +315,13 @@ test-connections-kernel: kernel ## Run test-connections
 
 .PHONY: demo
 demo: root build ## Build a lab, show real traffic, clean up (KEEP=1: wait, and serve the status page)
-	@.ci/deps ovs-vswitchd ip curl unshare
+	@.ci/deps $(LAB)
 	@$(GO) build -o bin/demo ./integration/cmd/demo # go run would turn Ctrl-C into an error
 	@bin/demo -binary bin/kvnet $(if $(filter-out 0,$(KEEP)),-keep -port $(or $(PORT),8181))
 
 .PHONY: demo-cluster
 demo-cluster: root build ## Kill the leader of three servers under traffic
-	@.ci/deps ovs-vswitchd ip curl unshare
+	@.ci/deps $(LAB)
 	@$(GO) run ./integration/cmd/democluster -binary bin/kvnet
 
 .PHONY: demo-kubevirt
