@@ -314,10 +314,10 @@ test-connections-kernel: kernel ## Run test-connections
 ##@ Demos and benchmarks
 
 .PHONY: demo
-demo: root build ## Build a lab, show real traffic, clean up (KEEP=1: wait, and serve the status page)
+demo: root build ## Show real traffic in a lab (VERBOSE=1: every step; KEEP=1: wait, and serve the status page)
 	@.ci/deps $(LAB)
 	@$(GO) build -o bin/demo ./integration/cmd/demo # go run would turn Ctrl-C into an error
-	@bin/demo -binary bin/kvnet $(if $(filter-out 0,$(KEEP)),-keep -port $(or $(PORT),8181))
+	@bin/demo -binary bin/kvnet $(if $(filter-out 0,$(VERBOSE)),-verbose) $(if $(filter-out 0,$(KEEP)),-keep -port $(or $(PORT),8181))
 
 .PHONY: demo-cluster
 demo-cluster: root build ## Kill the leader of three servers under traffic

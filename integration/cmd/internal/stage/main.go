@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// limit is the time after which a demo gives up.
-const limit = 110 * time.Second
+// limit is the time after which a demo gives up. It is generous for the sake of busy machines.
+const limit = 5 * time.Minute
 
 var binary = flag.String("binary", "bin/kvnet", "the kvnet binary to show")
 
@@ -38,10 +38,9 @@ func (s *Stage) run(steps []func(context.Context) error, closeAll func() error) 
 
 	began := time.Now()
 	defer func() {
-		s.Say("Clean up", "")
 		err = errors.Join(err, closeAll())
 		if err == nil {
-			fmt.Printf("\nAll of it was right. It took %s.\n", time.Since(began).Round(time.Second))
+			fmt.Printf("\nEvery check passed, and the lab is removed. It took %s.\n", time.Since(began).Round(time.Second))
 		}
 	}()
 	for _, step := range steps {
