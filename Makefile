@@ -28,11 +28,11 @@ RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$1}' integration/compat/releases.tx
 root:
 	@[ "$$(id -u)" = 0 ] || { echo 'make $(MAKECMDGOALS) creates network namespaces and switches: run it as root.' >&2; exit 1; }
 
-# What every lab runs.
-LAB := ovs-vswitchd ip sysctl mount ping busybox curl
+# The programs that labs and demos run. Check a new target with: make test-bare TARGETS=name
+LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) gcc keepalived nft openssl
+	@.ci/deps $(LAB) gcc git keepalived mount openssl
 
 ##@ Build
 
@@ -216,7 +216,6 @@ test-linear: root deps build ## Check linearizability while servers fail (DURATI
 
 .PHONY: kubernetes
 kubernetes: deps
-	@.ci/deps openssl
 	@integration/kubernetes/build
 
 .PHONY: test-kubernetes
@@ -228,7 +227,7 @@ test-apiserver: root kubernetes build ## Test against a real kube-apiserver
 
 .PHONY: kubelets
 kubelets: root deps image
-	@.ci/deps openssl iptables qemu-system-x86_64
+	@.ci/deps iptables qemu-system-x86_64
 	@integration/kubernetes/build nodes
 
 # The last release without the chart. A test moves its deploy/base to the chart.
@@ -243,7 +242,7 @@ test-kubelets: kubelets ## Test the Helm chart under real kubelets
 
 .PHONY: test-install
 test-install: root deps package ## Run the first network from the packages and from make install
-	@.ci/deps git rpm systemd-analyze
+	@.ci/deps rpm systemd-analyze
 	$(GOTEST) -timeout 30m -v ./integration/install -install $(TESTFLAGS)
 
 # Runs a command beside an empty server, both in a network namespace of their own.
@@ -251,7 +250,7 @@ LIVE := $(GO) run ./integration/api/live -binary bin/kvnet
 
 .PHONY: test-api
 test-api: build ## Check REST against its OpenAPI descriptions
-	@.ci/deps python3
+	@.ci/deps venv
 	python3 -m venv integration/api/.venv
 	integration/api/.venv/bin/pip install --quiet --requirement integration/api/requirements.txt
 	$(LIVE) integration/api/run
@@ -278,7 +277,7 @@ picture: browser ## Retake the README's picture of the status page
 
 .PHONY: kernel
 kernel: root deps build
-	@.ci/deps qemu-system-x86_64
+	@.ci/deps qemu-system-x86_64 modprobe
 	$(GO) test -vet=off -c -o bin/ ./integration/packets ./integration/faults ./integration/connections ./integration/tenants ./integration/agent
 
 ON_KERNEL ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
@@ -330,6 +329,7 @@ demo-kubevirt: root kubernetes build ## Apply deploy/examples and migrate a VM (
 
 .PHONY: bench
 bench: build ## Run the benchmarks
+	@[ "$$(id -u)" != 0 ] || .ci/deps $(LAB) # only root runs those with switches
 	@$(GO) run ./integration/cmd/bench -binary bin/kvnet
 	$(GO) test -run '^$$' -bench . -benchmem $(TESTFLAGS) $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -rn1 dirname | sort -u)
 
