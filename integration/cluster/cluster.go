@@ -3,15 +3,13 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/relay"
 	"kvnet/integration/server"
@@ -57,16 +55,7 @@ func New(ctx context.Context, l *lab.Flat, c Config) (*Cluster, error) {
 }
 
 // WriteKey makes a file with a random key for the gossip.
-func WriteKey(file string) error {
-	var key [32]byte
-	if _, err := rand.Read(key[:]); err != nil {
-		return fmt.Errorf("make a key: %w", err)
-	}
-	if err := os.WriteFile(file, []byte(base64.StdEncoding.EncodeToString(key[:])+"\n"), 0o600); err != nil {
-		return fmt.Errorf("keep a key: %w", err)
-	}
-	return nil
-}
+func WriteKey(file string) error { return testbed.WriteKey(file) }
 
 // Addition says how a further server is to be run.
 type Addition struct {

@@ -6,26 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"kvnet/integration/ovs"
+	"kvnet/integration/internal/testbed"
 )
 
 // Await calls check until it returns nil or limit is over.
 func Await(ctx context.Context, limit time.Duration, what string, check func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, ovs.Patience(limit))
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := check()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait for %s: %w (%w)", what, err, ctx.Err())
-		case <-tick.C:
-		}
-	}
+	return testbed.Await(ctx, limit, what, check)
 }
 
 // Leader is the one member that says of itself that it leads.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"net/http"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 )
@@ -56,27 +57,19 @@ func (w *World) Workload() []Write {
 
 // NetworkBody is a FLAT network of 256 addresses.
 func NetworkBody(id, net string) map[string]any {
-	return map[string]any{
-		"networkId": id, "type": "FLAT", "name": id, "mtu": 1500, "gatewayIp": net + ".1", "defaultRoute": true,
-		"cidr": net + ".0/24", "ipPool": map[string]any{"start": net + ".10", "end": net + ".200"},
-	}
+	return testbed.Network{ID: id, CIDR: net + ".0/24"}.Body()
 }
 
 // RouterBody is the router, which leaves through gw1.
 func RouterBody() map[string]any {
-	return map[string]any{
-		"name": Router, "mac": "fa:00:00:00:00:0a", "enableSnat": true, "internal": []string{Network}, "gateway": lab.Gateway,
-		"external":   map[string]any{"ip": RouterIP, "network": "ext"},
-		"peerRouter": map[string]any{"ip": lab.PeerIP},
-	}
+	body := testbed.RouterBody(Router, "fa:00:00:00:00:0a", "ext", RouterIP, Network)
+	body["gateway"] = lab.Gateway
+	return body
 }
 
 // PortBody is a VM's port.
 func PortBody(v VM) map[string]any {
-	return map[string]any{
-		"vmName": v.Name, "networkId": Network, "macAddress": v.MAC, "ipAddress": v.IP,
-		"deviceId": lab.BridgeDPID(lab.Worker(1), lab.BrInt).String(),
-	}
+	return testbed.PortBody(v.Name, Network, v.MAC, v.IP, lab.Worker(1))
 }
 
 // BalancerBody is the balancer with these members.

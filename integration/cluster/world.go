@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -25,7 +26,6 @@ type World struct {
 	*Cluster
 	// BurstPause is the time between two writes of a Burst.
 	BurstPause time.Duration
-	services   []*probe.Service
 }
 
 // LabConfig is the lab of a World: six switches with a controller.
@@ -41,7 +41,7 @@ func NewWorld(ctx context.Context, c Config) (w *World, err error) {
 	w = &World{}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, w.close(), l.Close())
+			err = errors.Join(err, l.Close())
 			w = nil
 		}
 	}()
@@ -66,25 +66,13 @@ func (w *World) serve(host string, at netip.AddrPort, udp bool) error {
 	}
 	s, err := start(w.Host(host).NS, at)
 	if err == nil {
-		w.services = append(w.services, s)
+		w.OnClose(s.Close)
 	}
 	return err
 }
 
-// close ends services and servers.
-func (w *World) close() error {
-	var errs []error
-	if w.Cluster != nil {
-		errs = append(errs, w.Cluster.Close())
-	}
-	for _, s := range w.services {
-		errs = append(errs, s.Close())
-	}
-	return errors.Join(errs...)
-}
-
 // Close stops and removes everything.
-func (w *World) Close() error { return errors.Join(w.close(), w.Flat.Close()) }
+func (w *World) Close() error { return errors.Join(w.Cluster.Close(), w.Flat.Close()) }
 
 // Configure makes the workload by requests to m and waits until packets pass.
 func (w *World) Configure(ctx context.Context, m *Member) error {
@@ -140,18 +128,7 @@ func (w *World) WaitWorking(ctx context.Context) error {
 
 // WaitNodes waits until m says that all nodes are COMPLETE.
 func (w *World) WaitNodes(ctx context.Context, m *Member) error {
-	for _, node := range slices.Concat(w.Gateways, w.Workers) {
-		if err := Await(ctx, setUpTime, "node "+node, func() error {
-			state, err := m.NodeState(ctx, node)
-			if err == nil && state != "COMPLETE" {
-				err = fmt.Errorf("it is %s", state)
-			}
-			return err
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
+	return testbed.WaitComplete(ctx, m.Server, slices.Concat(w.Gateways, w.Workers)...)
 }
 
 // quiet is how long no server writes until the switches count as finished.

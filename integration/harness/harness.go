@@ -3,14 +3,11 @@ package harness
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"net/http"
 	"os"
-	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/relay"
 	"kvnet/integration/server"
@@ -18,7 +15,7 @@ import (
 
 // Timeout bounds the wait for something that must happen. It is generous for the sake of busy
 // machines: a passing test never waits that long.
-const Timeout = time.Minute
+const Timeout = testbed.Timeout
 
 // Long skips a test under -short.
 func Long(t testing.TB) {
@@ -54,9 +51,7 @@ func Context(t testing.TB, limit time.Duration) context.Context {
 func Lab(t testing.TB) *lab.Lab {
 	t.Helper()
 	l, err := lab.New()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	t.Cleanup(func() {
 		if err := l.Close(); err != nil {
 			t.Error(err)
@@ -79,7 +74,8 @@ func Eventually(t testing.TB, limit time.Duration, what string, check func() err
 			t.Fatalf("%s: not within %s: %v", what, limit, err)
 		}
 		// Many checks start a process, so a long wait polls less often.
-		time.Sleep(min(20*time.Millisecond+time.Since(began)/4, 250*time.Millisecond))
+		waited := time.Since(began)
+		time.Sleep(min(20*time.Millisecond+waited/4, max(250*time.Millisecond, waited/10), 2*time.Second))
 	}
 }
 
@@ -93,14 +89,19 @@ type Options struct {
 	// ManageBridges has kvnet make all bridges, on hosts that have nothing but Open vSwitch.
 	// Only then are there tunnels.
 	ManageBridges bool
+	// Members is the size of a cluster on bare hosts, each server on a machine of its own. 0: one server in the lab's ServerNS.
+	Members int
 }
 
-// binary is the path of the server's binary.
-func (o Options) binary() (string, error) {
+func (o Options) config(t testing.TB) server.Config {
+	t.Helper()
+	c := server.Config{AuditInterval: o.AuditInterval, FullAuditInterval: o.FullAuditInterval, SecurityGroups: o.SecurityGroups, Args: o.Args}
 	if o.Binary != nil {
-		return o.Binary()
+		var err error
+		c.Binary, err = o.Binary()
+		check(t, err)
 	}
-	return server.Binary()
+	return c
 }
 
 // withAudits are options with short intervals where none are given.
@@ -122,107 +123,65 @@ type Rig struct {
 // failed the log is shown.
 func Start(t testing.TB, ctx context.Context, dir string, o Options) *Rig {
 	t.Helper()
-	binary, err := o.binary()
-	if err != nil {
-		t.Fatal(err)
-	}
-	o = o.withAudits()
-	s, err := server.New(server.Config{
-		Binary: binary, Dir: filepath.Join(dir, "server"), Name: "n1",
-		AuditInterval: o.AuditInterval, FullAuditInterval: o.FullAuditInterval, SecurityGroups: o.SecurityGroups, Args: o.Args,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &Rig{Server: s, Relay: relay.New(s.OpenFlow), t: t}
-	t.Cleanup(r.end)
-	if err := s.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
-	return r
-}
-
-func (r *Rig) end() {
-	r.checkRecompute()
-	if err := r.Stop(); err != nil {
-		r.t.Error(err)
-	}
-	r.Relay.Close()
-	if err := r.CheckLog(); err != nil {
-		r.t.Error(err)
-	}
-	if r.t.Failed() {
-		r.t.Logf("end of the server's log:\n%s", r.LogTail())
-	}
+	b := &testbed.Testbed{}
+	newSite(t, b, b.StartRelayed(ctx, dir, o.withAudits().config(t)))
+	return &Rig{b.Servers[0], b.Relay, t}
 }
 
 // RecomputeMetric counts what a full recompute found different from the
 // incremental result. It has to be 0.
 const RecomputeMetric = "kvnet_recompute_differences"
 
-func (r *Rig) checkRecompute() {
-	if !r.Running() {
+// checkRecompute checks a server that recomputes often enough to have done so.
+func checkRecompute(t testing.TB, s *server.Server) {
+	if !s.Running() || s.FullAuditInterval == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
-	value, ok, err := r.Metric(ctx, RecomputeMetric)
+	value, ok, err := s.Metric(ctx, RecomputeMetric)
 	if err != nil || !ok || value != 0 {
-		r.t.Errorf("metric %s: %v, exists: %v, %v; want 0", RecomputeMetric, value, ok, err)
+		t.Errorf("metric %s: %v, exists: %v, %v; want 0", RecomputeMetric, value, ok, err)
 	}
 }
 
 // Must writes by REST.
 func (r *Rig) Must(ctx context.Context, method, path string, body any) {
 	r.t.Helper()
-	if err := r.Write(ctx, method, path, body); err != nil {
-		r.t.Fatal(err)
-	}
+	check(r.t, r.Write(ctx, method, path, body))
 }
 
 // Flat is the reference lab with a server.
 type Flat struct {
 	*lab.Flat
 	*Rig
+	*Site
 }
 
 // StartFlat builds the reference lab, starts a server, connects the switches and
 // creates the nodes. It returns when all nodes are COMPLETE.
 func StartFlat(t testing.TB, ctx context.Context, c lab.FlatConfig, o Options) *Flat {
 	t.Helper()
+	o = o.withAudits()
 	if o.ManageBridges {
-		return startFlatOnBareHosts(t, ctx, c, o)
+		b := StartBare(t, ctx, lab.BareConfig{Gateways: max(1, c.Gateways), Workers: c.Workers, ExternalVLAN: c.ExternalVLAN}, o)
+		b.WriteNodes(ctx)
+		return &Flat{b.Flat(), &Rig{b.Server, relay.New(b.OpenFlow), t}, b.Site} // no switch uses this relay
 	}
 	NeedRoot(t)
-	empty := Lab(t)
-	rig := Start(t, ctx, empty.Dir, o)
-	l, err := empty.BuildFlat(ctx, c, rig.Relay)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &Flat{Flat: l, Rig: rig}
-	f.Must(ctx, http.MethodPost, server.NodePath, l.NodeBody())
-	f.WaitComplete(ctx)
-	return f
+	b, err := testbed.NewFlat(ctx, c, o.config(t))
+	site := newSite(t, b, err)
+	check(t, b.Register(ctx, b.NodeBody()))
+	return &Flat{b.Flat, &Rig{b.Servers[0], b.Relay, t}, site}
 }
 
 // In is the same lab for a subtest, whose faults are then its own.
 func (f *Flat) In(t testing.TB) *Flat {
-	rig := *f.Rig
-	rig.t = t
-	return &Flat{Flat: f.Flat, Rig: &rig}
+	return &Flat{f.Flat, &Rig{f.Server, f.Relay, t}, &Site{f.Servers, f.bed, t}}
 }
 
 // WaitComplete waits until all nodes are COMPLETE.
 func (f *Flat) WaitComplete(ctx context.Context) {
-	f.t.Helper()
-	for _, node := range slices.Concat(f.Gateways, f.Workers) {
-		Eventually(f.t, Timeout, node+" COMPLETE", func() error {
-			state, err := f.NodeState(ctx, node)
-			if err == nil && state != "COMPLETE" {
-				err = fmt.Errorf("it is %s", state)
-			}
-			return err
-		})
-	}
+	f.Rig.t.Helper()
+	check(f.Rig.t, testbed.WaitComplete(ctx, f.Server, f.Nodes()...))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -92,6 +93,15 @@ func (n *NS) Do(f func() error) error {
 		result <- err
 	}()
 	return <-result
+}
+
+// Dial connects from the namespace.
+func (n *NS) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	err = n.Do(func() (err error) {
+		conn, err = new(net.Dialer).DialContext(ctx, network, address)
+		return err
+	})
+	return conn, err
 }
 
 // Names lists the named namespaces of this machine that begin with prefix.

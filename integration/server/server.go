@@ -68,7 +68,7 @@ func New(c Config) (*Server, error) {
 	if c.NS != nil {
 		s.REST, s.OpenFlow, s.Metrics = c.Host+":8181", c.Host+":6653", c.Host+":9300"
 		s.Store, s.Gossip = c.Host+":2380", c.Host+":7946"
-		s.client.Transport = &http.Transport{DialContext: s.dialThere}
+		s.client.Transport = &http.Transport{DialContext: c.NS.Dial}
 		return s, nil
 	}
 	for _, at := range []*string{&s.REST, &s.OpenFlow, &s.Metrics, &s.Store, &s.Gossip} {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvnet/integration/harness"
 )
 
 // commandLimit bounds one script. A rollout on a busy machine takes longest.
@@ -85,18 +87,7 @@ const Limit = 3 * time.Minute
 // Eventually repeats check until it returns nil, and fails the test after Limit.
 func Eventually(t testing.TB, what string, check func() error) {
 	t.Helper()
-	began := time.Now()
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Since(began) > Limit {
-			t.Fatalf("%s: not within %s: %v", what, Limit, err)
-		}
-		// Most checks start kubectl, which competes with the cluster for the processors.
-		time.Sleep(min(100*time.Millisecond+time.Since(began)/4, 2*time.Second))
-	}
+	harness.Eventually(t, Limit, what, check)
 }
 
 // Until repeats a script until it succeeds and its output contains all of want, and returns that output.
