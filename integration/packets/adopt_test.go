@@ -39,11 +39,7 @@ func TestAdoptionLosesNoPacket(t *testing.T) {
 	w.connect(vmA, vmB)
 	vip := netip.MustParseAddr("192.168.20.250")
 	for _, v := range []vm{vmA, vmB} {
-		s, err := probe.ServeUDP(w.Host(v.name).NS, netip.AddrPortFrom(netip.MustParseAddr(v.ip), 53))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = s.Close() })
+		harness.ServeUDP(t, w.Host(v.name).NS, netip.AddrPortFrom(netip.MustParseAddr(v.ip), 53))
 	}
 	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/loadbalancer", map[string]any{
 		"name": "lb1", "vip": vip.String(), "networkId": vmA.network, "members": []string{vmA.ip, vmB.ip}, "rules": []map[string]any{portRuleOf("UDP", 53)},

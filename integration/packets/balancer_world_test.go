@@ -50,20 +50,10 @@ func newBalancerWorld(w *world, members []vm, other vm) *balancerWorld {
 
 func (w *balancerWorld) serveBalanced(v vm) {
 	w.t.Helper()
-	var s memberServices
-	var err error
 	ns, ip := w.Host(v.name).NS, netip.MustParseAddr(v.ip)
-	if s.tcp, err = probe.ServeTCP(ns, netip.AddrPortFrom(ip, 80)); err != nil {
-		w.t.Fatal(err)
+	w.inside[v.name] = memberServices{
+		harness.ServeTCP(w.t, ns, netip.AddrPortFrom(ip, 80)), harness.ServeUDP(w.t, ns, netip.AddrPortFrom(ip, 53)),
 	}
-	if s.udp, err = probe.ServeUDP(ns, netip.AddrPortFrom(ip, 53)); err != nil {
-		w.t.Fatal(err)
-	}
-	w.inside[v.name] = s
-	w.t.Cleanup(func() {
-		_ = s.tcp.Close()
-		_ = s.udp.Close()
-	})
 }
 
 // run runs a case in the world, after which nothing of balancers may be left on

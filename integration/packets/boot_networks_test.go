@@ -1,15 +1,14 @@
 package packets
 
 import (
-	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
@@ -26,14 +25,11 @@ func TestBridgesOfATunnelNetworkComeAndGoWithIt(t *testing.T) {
 	const segment = 1000
 	tenant := model.TenantBridge(segment)
 	network := func(id string) map[string]any {
-		return map[string]any{
-			"networkId": id, "type": "VXLAN", "name": id, "mtu": 1400, "segmentId": fmt.Sprint(segment), "gatewayIp": "10.10.0.1",
-			"defaultRoute": true, "cidr": "10.10.0.0/24", "ipPool": map[string]any{"start": "10.10.0.10", "end": "10.10.0.200"},
-		}
+		return testbed.Network{ID: id, CIDR: "10.10.0.0/24", Type: model.NetworkVXLAN, Segment: segment, MTU: 1400}.Body()
 	}
 	b.Must(ctx, http.MethodPost, server.NetworkingPath+"/network", network("net1"))
 	for _, w := range b.Workers {
-		waitBridge(t, ctx, b.Node(w), tenant, true)
+		b.WaitBridge(ctx, w, tenant, true)
 		wantPatch(t, ctx, b.Node(w), model.TenantPatchPort(segment), model.TunnelPatchPort(segment))
 	}
 
@@ -43,10 +39,9 @@ func TestBridgesOfATunnelNetworkComeAndGoWithIt(t *testing.T) {
 	b.Must(ctx, http.MethodDelete, server.NetworkingPath+"/network/net2", nil)
 	b.WaitNode(ctx, "w1", "COMPLETE", "")
 
-	vm, err := b.AddHost(ctx, b.Node("w1"), tenant, lab.HostConfig{Name: "vma", MAC: vmAMAC, Address: "10.10.0.11/24", MTU: 1400, InterfaceID: "default/vma/eth0"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	vm := b.PlugVM(ctx, "w1", tenant, lab.HostConfig{
+		Name: "vma", MAC: vmAMAC, Address: "10.10.0.11/24", MTU: 1400, InterfaceID: "default/vma/eth0",
+	})
 	// The leader hears of the port a moment after it was plugged in.
 	harness.Eventually(t, ovs.Patience(soon), "a warning that the bridge stays", func() error {
 		warnings, err := b.Warnings(ctx, http.MethodDelete, server.NetworkingPath+"/network/net1")
@@ -57,19 +52,9 @@ func TestBridgesOfATunnelNetworkComeAndGoWithIt(t *testing.T) {
 		}
 		return nil
 	})
-	waitBridge(t, ctx, b.Node("w2"), tenant, false)
+	b.WaitBridge(ctx, "w2", tenant, false)
 	b.WaitNode(ctx, "w1", "COMPLETE", fmt.Sprintf("bridge %s: it isn't wanted any more and stays because of port %s, which kvnet has not made", tenant, vm.Tap))
 	vsctl(t, ctx, b.Node("w1"), "del-port", vm.Tap)
-	waitBridge(t, ctx, b.Node("w1"), tenant, false)
+	b.WaitBridge(ctx, "w1", tenant, false)
 	b.WaitNode(ctx, "w1", "COMPLETE", "")
-}
-
-func waitBridge(t *testing.T, ctx context.Context, n *lab.Node, bridge string, there bool) {
-	t.Helper()
-	harness.Eventually(t, ovs.Patience(soon), fmt.Sprintf("bridge %s on %s: %t", bridge, n.Name, there), func() error {
-		if all := bridgesOf(t, ctx, n); slices.Contains(all, bridge) != there {
-			return fmt.Errorf("there are %v", all)
-		}
-		return nil
-	})
 }

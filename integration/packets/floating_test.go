@@ -36,11 +36,7 @@ func TestFIP(t *testing.T) {
 			w := newGatewaysWorld(t, c.config, c.vms[:], c.internal...)
 			first, second := c.vms[0], c.vms[1]
 			for _, v := range c.vms {
-				service, err := probe.ServeTCP(w.Host(v.name).NS, netip.AddrPortFrom(netip.MustParseAddr(v.ip), 80))
-				if err != nil {
-					t.Fatal(err)
-				}
-				t.Cleanup(func() { _ = service.Close() })
+				harness.ServeTCP(t, w.Host(v.name).NS, netip.AddrPortFrom(netip.MustParseAddr(v.ip), 80))
 			}
 			w.giveFloatingIP(http.MethodPost, server.NetworkingPath+"/floating-ip", first)
 			w.expectFloating("it has a floating IP", first)

@@ -126,11 +126,7 @@ func TestSNAT8(t *testing.T) {
 				return x
 			}
 			connection, idle := open(w.services.tcp), open(w.services.tcp)
-			downloads, err := probe.ServeTCP(w.ext.NS, netip.AddrPortFrom(internet, 8080))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer func() { _ = downloads.Close() }()
+			downloads := harness.ServeTCP(t, w.ext.NS, netip.AddrPortFrom(internet, 8080))
 			download := startDownload(downloads, open(downloads))
 			watch(never / 3)
 

@@ -106,11 +106,7 @@ func newGroupsWorld(t *testing.T, n network) *groupsWorld {
 	}
 	for _, v := range []vm{w.web, w.near} {
 		for _, port := range groupPorts {
-			s, err := probe.ServeUDP(w.Host(v.name).NS, netip.AddrPortFrom(netip.MustParseAddr(v.ip), port))
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { _ = s.Close() })
+			harness.ServeUDP(t, w.Host(v.name).NS, netip.AddrPortFrom(netip.MustParseAddr(v.ip), port))
 		}
 	}
 	return w

@@ -96,6 +96,7 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	nodes, ports := w.printed(server.NodePath, "nodes"), w.printed(server.NetworkingPath+"/port", "ports")
 
 	w.Flat.Rig = harness.Start(t, w.ctx, filepath.Join(w.Dir, "new"), harness.Options{})
+	w.Servers[0] = w.Server
 	saved := filepath.Join(w.Dir, "onos.json")
 	plan := w.kvnet("import", "--from", "http://"+onos.REST, "--nodes", nodes, "--ports", ports, "--save", saved)
 

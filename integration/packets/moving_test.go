@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,10 +11,10 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 	"kvnet/model"
 )
 
@@ -23,35 +22,25 @@ import (
 // the pod that it moves to speaks with its MAC long before it runs there.
 func TestAVMThatMovesKeepsItsConnections(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ kind, segment, bridge string }{
-		{"FLAT", "", lab.BrInt}, {"VXLAN", "1000", model.TenantBridge(1000)},
-	} {
-		t.Run(c.kind, func(t *testing.T) {
+	for _, n := range []testbed.Network{{Type: model.NetworkFLAT}, {Type: model.NetworkVXLAN, Segment: 1000}} {
+		t.Run(string(n.Type), func(t *testing.T) {
 			t.Parallel()
-			moveAVM(t, c.kind, c.segment, c.bridge)
+			n.ID, n.CIDR = "flt", "192.168.10.0/24"
+			moveAVM(t, n)
 		})
 	}
 }
 
-// moveAVM moves a VM whose workers plug it into bridge. Its peer is outside, or in a tunnel
+// moveAVM moves a VM in a network. Its peer is outside, or in a tunnel
 // network on w2.
-func moveAVM(t *testing.T, kind, segment, bridge string) {
+func moveAVM(t *testing.T, network testbed.Network) {
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 2}, harness.Options{})
 	b.WriteNodes(ctx)
-	b.Must(ctx, http.MethodPost, server.NetworkingPath+"/network", map[string]any{
-		"networkId": "flt", "type": kind, "segmentId": segment, "name": "flt", "mtu": 1500, "gatewayIp": "192.168.10.1", "defaultRoute": true,
-		"cidr": "192.168.10.0/24", "ipPool": map[string]any{"start": "192.168.10.10", "end": "192.168.10.200"},
-	})
-	w1, w2 := b.Node("w1"), b.Node("w2")
-	harness.Eventually(t, ovs.Patience(soon), "bridge "+bridge, func() error {
-		for _, w := range []*lab.Node{w1, w2} {
-			if !slices.Contains(bridgesOf(t, ctx, w), bridge) {
-				return fmt.Errorf("%s has none", w.Name)
-			}
-		}
-		return nil
-	})
+	b.Create(ctx, "network", network.Body())
+	w1, w2, bridge := b.Node("w1"), b.Node("w2"), network.Bridge()
+	b.WaitBridge(ctx, "w1", bridge, true)
+	b.WaitBridge(ctx, "w2", bridge, true)
 	machine := lab.HostConfig{Name: "peer", MAC: vmCMAC, Address: "192.168.10.9/24"}
 	var peer *lab.Host
 	var err error
@@ -59,20 +48,13 @@ func moveAVM(t *testing.T, kind, segment, bridge string) {
 		peer, err = b.AddLANHost(ctx, machine)
 	} else {
 		peer, err = b.AddHost(ctx, w2, bridge, machine)
-		b.Must(ctx, http.MethodPost, server.NetworkingPath+"/port", map[string]any{
-			"vmName": "peer", "networkId": "flt", "macAddress": vmCMAC, "ipAddress": "192.168.10.9",
-			"deviceId": lab.BridgeDPID("w2", lab.BrInt).String(),
-		})
+		b.Create(ctx, "port", testbed.PortBody("peer", "flt", vmCMAC, "192.168.10.9", "w2"))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	service := netip.MustParseAddrPort("192.168.10.9:443")
-	served, err := probe.ServeTCP(peer.NS, service)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = served.Close() }()
+	harness.ServeTCP(t, peer.NS, service)
 
 	vm, err := b.AddMobile(ctx, lab.HostConfig{Name: "vm1", MAC: vmFMAC, Address: "192.168.10.31/24"})
 	if err != nil {
@@ -82,10 +64,7 @@ func moveAVM(t *testing.T, kind, segment, bridge string) {
 	if err := vm.Run(ctx, w1); err != nil {
 		t.Fatal(err)
 	}
-	b.Must(ctx, http.MethodPost, server.NetworkingPath+"/port", map[string]any{
-		"vmName": "vm1", "networkId": "flt", "macAddress": vmFMAC, "ipAddress": "192.168.10.31",
-		"deviceId": lab.BridgeDPID("w1", lab.BrInt).String(),
-	})
+	b.Create(ctx, "port", testbed.PortBody("vm1", "flt", vmFMAC, "192.168.10.31", "w1"))
 	address := netip.MustParseAddr("192.168.10.31")
 	harness.Eventually(t, ovs.Patience(soon), "ping the VM", func() error {
 		once, cancel := context.WithTimeout(ctx, time.Second)

@@ -42,11 +42,7 @@ func TestConnectionsWithOnePortOutliveTheirGateway(t *testing.T) {
 				}
 				return both
 			}
-			farSpeaks, err := probe.ServeTCP(w.ext.NS, netip.AddrPortFrom(internet, 8080))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer func() { _ = farSpeaks.Close() }()
+			farSpeaks := harness.ServeTCP(t, w.ext.NS, netip.AddrPortFrom(internet, 8080))
 			echoes, idle := open(w.services.tcp), open(farSpeaks)
 
 			if err := w.Node(gw1).KillSwitch(); err != nil {

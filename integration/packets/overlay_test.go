@@ -265,7 +265,7 @@ func (w *overlayWorld) net3() {
 // A worker comes after its VM's port: both ways work without touching a port.
 func (w *overlayWorld) ten4() {
 	w.Must(w.ctx, http.MethodDelete, server.NodePath+"/w3", nil)
-	waitBridge(w.t, w.ctx, w.Node("w3"), lab.BrInt, false)
+	w.WaitBridge(w.ctx, "w3", lab.BrInt, false)
 	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/port", oLate.port())
 	body := w.NodeBody()
 	body.Nodes = body.Nodes[len(body.Nodes)-1:]
@@ -334,11 +334,11 @@ func (w *overlayWorld) net5() {
 		})
 	}
 	bridge := w.bridgeOf(oC)
-	waitBridge(w.t, w.ctx, w.Node("w1"), bridge, false)
+	w.WaitBridge(w.ctx, "w1", bridge, false)
 	if err := w.Node(oC.worker).RemovePort(w.ctx, w.Host(oC.name).Tap); err != nil {
 		w.t.Fatal(err)
 	}
-	waitBridge(w.t, w.ctx, w.Node(oC.worker), bridge, false)
+	w.WaitBridge(w.ctx, oC.worker, bridge, false)
 	w.expectTCP(oA, oLate)
 	w.expectOutside(oA)
 }

@@ -1,20 +1,15 @@
 package packets
 
 import (
-	"context"
-	"fmt"
 	"net/netip"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
-	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 )
 
 // This file keeps the tests independent of the machine's speed.
@@ -55,16 +50,7 @@ func (w *world) waitFlowCache(node string) {
 // waitInstalled waits until all switches have the rules that the server has computed so far.
 func (w *world) waitInstalled() {
 	w.t.Helper()
-	harness.Eventually(w.t, soon, "all rules are installed", func() error { return installed(w.ctx, w.Server) })
-}
-
-// installed returns an error while a rule is pending.
-func installed(ctx context.Context, s *server.Server) error {
-	flows, _, err := s.Flows(ctx, "", "")
-	if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State == "pending" }); i >= 0 {
-		return fmt.Errorf("%+v", flows[i])
-	}
-	return err
+	w.WaitInstalled(w.ctx)
 }
 
 // sendMarkers pings the external host from each VM. Switches forward in order, so earlier packets

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
@@ -52,15 +53,12 @@ func newTLSWorld(t *testing.T) *tlsWorld {
 
 func (w *tlsWorld) startServers(dir string) {
 	w.t.Helper()
-	binary, err := server.Binary()
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	var configs []server.Config
 	files := tlstest.NewFiles(w.t, w.controllers.Issue("kvnet"), w.switches)
 	for i := range 3 {
 		host := fmt.Sprintf("127.0.0.%d", i+1)
-		s, err := server.New(server.Config{
-			Binary: binary, Dir: filepath.Join(dir, host), Name: fmt.Sprintf("s%d", i+1), NS: w.node.NS, Host: host, HighPriority: true,
+		configs = append(configs, server.Config{
+			Dir: filepath.Join(dir, host), Name: fmt.Sprintf("s%d", i+1), NS: w.node.NS, Host: host, HighPriority: true,
 			Args: []string{
 				"--gossip-preset", "lan", "--bootstrap-expect", "3",
 				"--join", "127.0.0.1:7946,127.0.0.2:7946,127.0.0.3:7946",
@@ -68,27 +66,8 @@ func (w *tlsWorld) startServers(dir string) {
 				"--openflow-tls-cert", files.Cert, "--openflow-tls-key", files.Key, "--openflow-tls-ca", files.CA,
 			},
 		})
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		w.servers = append(w.servers, s)
-		if err := s.Launch(); err != nil {
-			w.t.Fatal(err)
-		}
-		w.t.Cleanup(func() {
-			if err := errors.Join(s.Stop(), s.CheckLog()); err != nil {
-				w.t.Error(err)
-			}
-			if w.t.Failed() {
-				w.t.Logf("end of the log of %s:\n%s", s.Name, s.LogTail())
-			}
-		})
 	}
-	for _, s := range w.servers {
-		if err := s.WaitReady(w.ctx); err != nil {
-			w.t.Fatal(err)
-		}
-	}
+	w.servers = harness.StartServers(w.ctx, w.t, configs...)
 }
 
 func (w *tlsWorld) vsctl(args ...string) {
@@ -225,7 +204,10 @@ func TestSwitchesAreRuledOverTLS(t *testing.T) {
 		}
 		return err
 	})
-	harness.Eventually(t, soon, "all rules are installed", func() error { return installed(w.ctx, master) })
+	harness.Eventually(t, soon, "all rules are installed", func() error {
+		_, err := testbed.Installed(w.ctx, master)
+		return err
+	})
 	before := w.rules()
 
 	// The next one takes over and changes nothing.

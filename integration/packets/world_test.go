@@ -16,6 +16,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
@@ -153,32 +154,25 @@ func newWorldOf(t *testing.T, c lab.FlatConfig, o harness.Options, internal ...n
 		ids = append(ids, n.id)
 	}
 	w.createNetwork(network{id: "ext-net", subnet: "172.16.0", vlan: c.ExternalVLAN})
-	w.router = map[string]any{
-		"name": "r1", "mac": routerMACText, "enableSnat": true, "internal": ids,
-		"external":   map[string]any{"ip": snatIP.String(), "network": "ext-net"},
-		"peerRouter": map[string]any{"ip": lab.PeerIP},
-	}
+	w.router = testbed.RouterBody("r1", routerMACText, "ext-net", snatIP.String(), ids...)
 	return w
 }
 
 func (w *world) createNetwork(n network) {
 	w.t.Helper()
-	body := map[string]any{
-		"networkId": n.id, "type": "FLAT", "name": n.id, "mtu": 1500, "gatewayIp": n.subnet + ".1",
-		"defaultRoute": true, "cidr": n.subnet + ".0/24",
-		"ipPool": map[string]any{"start": n.subnet + ".10", "end": n.subnet + ".200"},
-	}
+	d := testbed.Network{ID: n.id, CIDR: n.subnet + ".0/24"}
 	if n.vlan != 0 {
-		body["type"], body["segmentId"] = "VLAN", fmt.Sprint(n.vlan)
-		w.vlans[n.id] = n.vlan
+		d.Type, d.Segment, w.vlans[n.id] = model.NetworkVLAN, uint32(n.vlan), n.vlan
 	}
 	if n.tunnel != "" {
-		body["type"], body["segmentId"] = n.tunnel, fmt.Sprint(n.segment)
-		w.bridges[n.id] = model.TenantBridge(n.segment)
-	} else if n.physical != "" {
+		d.Type, d.Segment = model.NetworkType(n.tunnel), n.segment
+		w.bridges[n.id] = d.Bridge()
+	}
+	body := d.Body()
+	if n.tunnel == "" && n.physical != "" {
 		body["physicalNetwork"] = n.physical
 	}
-	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/network", body)
+	w.Create(w.ctx, "network", body)
 }
 
 // newSNATWorld is a world in which r1 works, with VMs and with services behind the
@@ -210,25 +204,15 @@ func (w *world) connect(vms ...vm) {
 
 func (w *world) serve() {
 	w.t.Helper()
-	var err error
 	port := netip.AddrPortFrom(internet, 443)
-	if w.services.tcp, err = probe.ServeTCP(w.ext.NS, port); err != nil {
-		w.t.Fatal(err)
-	}
-	if w.services.udp, err = probe.ServeUDP(w.ext.NS, port); err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(func() {
-		_ = w.services.tcp.Close()
-		_ = w.services.udp.Close()
-	})
+	w.services.tcp, w.services.udp = harness.ServeTCP(w.t, w.ext.NS, port), harness.ServeUDP(w.t, w.ext.NS, port)
 }
 
 // startVM plugs a VM in and writes its port.
 func (w *world) startVM(v vm) {
 	w.t.Helper()
 	w.plug(v)
-	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/port", v.port())
+	w.Create(w.ctx, "port", v.port())
 }
 
 // plug makes a VM and plugs it into the bridge of its network.
@@ -239,28 +223,20 @@ func (w *world) plug(v vm) {
 		c.Address = v.ip + "/24"
 	}
 	if w.bridges[v.network] != "" {
-		c.MTU = 1400 // there is room for the headers of a tunnel
-		waitBridge(w.t, w.ctx, w.Node(v.worker), w.bridgeOf(v), true)
+		c.MTU = testbed.TunnelMTU
 	}
-	if _, err := w.AddHost(w.ctx, w.Node(v.worker), w.bridgeOf(v), c); err != nil {
-		w.t.Fatal(err)
-	}
+	w.PlugVM(w.ctx, v.worker, w.bridgeOf(v), c)
 }
 
 // bridgeOf is the bridge where a VM plugs in.
 func (w *world) bridgeOf(v vm) string { return cmp.Or(w.bridges[v.network], lab.BrInt) }
 
 // port is the body that writes a VM's port.
-func (v vm) port() map[string]any {
-	return map[string]any{
-		"vmName": v.name, "networkId": v.network, "macAddress": v.mac, "ipAddress": v.ip,
-		"deviceId": lab.BridgeDPID(v.worker, lab.BrInt).String(),
-	}
-}
+func (v vm) port() map[string]any { return testbed.PortBody(v.name, v.network, v.mac, v.ip, v.worker) }
 
 func (w *world) createRouter() {
 	w.t.Helper()
-	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/router", w.router)
+	w.Create(w.ctx, "router", w.router)
 }
 
 // updateRouter writes r1 with some fields changed.
