@@ -53,7 +53,7 @@ func (s *site) vxlanToVM2(t tenant, text string) []byte {
 
 func (s *site) sendUDP(from *netns.NS, to string, payload []byte) {
 	s.t.Helper()
-	conn, err := dial(s.ctx, from, "udp", to)
+	conn, err := from.Dial(s.ctx, "udp", to)
 	s.must(err)
 	defer conn.Close()
 	_, err = conn.Write(payload)

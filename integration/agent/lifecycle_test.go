@@ -45,10 +45,7 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 	s.waitComplete(w1)
 	s.waitTLSOnly(w1)
 	a.waitPage("/readyz", "")
-	s.create("network", object{
-		"networkId": "n", "name": "n", "type": "VXLAN", "segmentId": "1", "mtu": 1400, "cidr": "10.10.0.0/24",
-		"gatewayIp": "10.10.0.1", "defaultRoute": true, "ipPool": object{"start": "10.10.0.10", "end": "10.10.0.250"},
-	})
+	s.Create(s.ctx, "network", tenantNetwork("n", 1).Body())
 	s.waitOutput(w1, "ovs-vsctl --bare --columns=is_connected list controller | grep true | wc -l", "3")
 	s.waitOutput(w1, "ovs-appctl dpctl/ct-get-limits", "limit=1234")
 	s.waitOutput(w1, "nft list table inet kvnet", "10.0.0.11")
@@ -56,12 +53,12 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 	s.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-mtu", "eth1=1500")
 	plugin, err := os.ReadFile(filepath.Join(bin, "kvnet"))
 	s.must(err)
-	binary, err := os.ReadFile(s.binary)
+	binary, err := os.ReadFile(s.Binary)
 	s.must(err)
 	if !bytes.Equal(plugin, binary) {
 		t.Error("the installed plugin differs from the agent's binary")
 	}
-	if _, err := dial(s.ctx, s.Node(w1).NS, "tcp", s.Server.Host+":6653"); !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, err := s.Node(w1).NS.Dial(s.ctx, "tcp", s.Server.Host+":6653"); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("connecting to the plaintext OpenFlow port: %v, want a refusal", err)
 	}
 
@@ -105,11 +102,11 @@ func TestMoveFromPlaintextLosesNoPacket(t *testing.T) {
 	s.addRouter(tenant)
 	requireNoLoss := s.startTraffic(tenant)
 	restartServers := func(flag string) {
-		for _, m := range s.members {
+		for _, m := range s.Servers {
 			s.must(m.Stop())
 			m.Args = append(m.Args, flag)
 			s.must(m.Start(s.ctx))
-			s.eventually("all switches connect to "+m.Name, func() error { return s.allSwitchesConnected(m.Server) })
+			s.eventually("all switches connect to "+m.Name, func() error { return s.allSwitchesConnected(m) })
 		}
 	}
 	restartServers(agentListen)
@@ -134,7 +131,7 @@ func TestMoveFromPlaintextLosesNoPacket(t *testing.T) {
 	requireNoLoss()
 
 	for _, address := range []string{"192.0.2.11:6650", s.Server.Host + ":6653"} {
-		if _, err := dial(s.ctx, s.Node(w2).NS, "tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
+		if _, err := s.Node(w2).NS.Dial(s.ctx, "tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("connecting to %s: %v, want a refusal", address, err)
 		}
 	}
@@ -162,7 +159,7 @@ func (s *site) allSwitchesConnected(m *server.Server) error {
 
 func (s *site) countInLogs(text string) (n int) {
 	s.t.Helper()
-	for _, m := range s.members {
+	for _, m := range s.Servers {
 		log, err := os.ReadFile(m.LogFile())
 		s.must(err)
 		n += strings.Count(string(log), text)

@@ -28,8 +28,8 @@ type agentProcess struct {
 // token returns a join token from `kvnet agent token`.
 func (s *site) token(node string, flags ...string) string {
 	s.t.Helper()
-	args := append([]string{"agent", "token", node, "--gossip-key-file", filepath.Join(s.Bare.Dir, "gossip.key")}, flags...)
-	out, err := exec.CommandContext(s.ctx, s.binary, args...).Output()
+	args := append([]string{"agent", "token", node, "--gossip-key-file", filepath.Join(s.Lab.Dir, "gossip.key")}, flags...)
+	out, err := exec.CommandContext(s.ctx, s.Binary, args...).Output()
 	s.must(err)
 	return string(out)
 }
@@ -67,13 +67,13 @@ func (a *agentProcess) setToken(token string) {
 
 func (a *agentProcess) command(args ...string) *exec.Cmd {
 	args = append(args, "--state-dir", a.path("agent"), "--ovs-run-dir", a.path(""))
-	return a.s.Node(a.node).NS.Command(a.s.ctx, a.s.binary, args...)
+	return a.s.Node(a.node).NS.Command(a.s.ctx, a.s.Binary, args...)
 }
 
 func (a *agentProcess) start() {
 	a.s.t.Helper()
 	args := append([]string{"agent", "--join-token-file", a.path("token")}, a.flags...)
-	for _, m := range a.s.members {
+	for _, m := range a.s.Servers {
 		args = append(args, "--server", m.Host)
 	}
 	log, err := os.OpenFile(a.path("agent.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -96,7 +96,7 @@ func (a *agentProcess) kill() {
 // get returns the body of a page at --metrics-listen, and an error unless its status is 200.
 func (a *agentProcess) get(path string) (string, error) {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-		return dial(ctx, a.s.Node(a.node).NS, network, address)
+		return a.s.Node(a.node).NS.Dial(ctx, network, address)
 	}}
 	response, err := (&http.Client{Transport: transport, Timeout: timeout}).Get("http://127.0.0.1:9301" + path)
 	if err != nil {

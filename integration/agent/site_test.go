@@ -4,20 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"kvnet/integration/cluster"
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
-	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -36,43 +33,20 @@ const (
 
 var timeout = ovs.Patience(harness.Timeout)
 
-type object = map[string]any
-
 // site is a lab of bare hosts with its servers. The first server takes the test's requests.
 type site struct {
-	*lab.Bare
-	*server.Server
-	t       *testing.T
-	ctx     context.Context
-	binary  string
-	members []*cluster.Member
-	agents  map[string]*agentProcess
+	*harness.Bare
+	t      *testing.T
+	ctx    context.Context
+	agents map[string]*agentProcess
 }
 
 // newSite starts servers with further flags, and creates the nodes. It starts no agent.
 func newSite(t *testing.T, c lab.BareConfig, servers int, flags ...string) *site {
 	t.Helper()
-	harness.NeedRoot(t)
 	s := &site{t: t, ctx: harness.Context(t, ovs.Patience(10*time.Minute)), agents: map[string]*agentProcess{}}
-	var err error
-	s.binary, err = server.Binary()
-	s.must(err)
-	s.Bare, err = lab.NewBare(s.ctx, c)
-	s.must(err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, m := range s.members {
-				t.Logf("log of server %s:\n%s", m.Name, m.LogTail())
-			}
-		}
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	s.members, err = cluster.OnBareHosts(s.ctx, s.Bare, server.Config{Binary: s.binary, SecurityGroups: server.Default, Args: flags}, servers)
-	s.must(err)
-	s.Server = s.members[0].Server
-	s.must(s.Write(s.ctx, http.MethodPost, server.NodePath, s.NodeBody()))
+	s.Bare = harness.StartBare(t, s.ctx, c, harness.Options{Members: servers, SecurityGroups: server.Default, Args: flags})
+	s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
 	return s
 }
 
@@ -88,9 +62,9 @@ func (s *site) eventually(what string, check func() error) {
 	harness.Eventually(s.t, timeout, what, check)
 }
 
-func (s *site) within(d time.Duration) context.Context { return harness.Context(s.t, d) }
+func (s *site) nodes() []string { return s.Nodes() }
 
-func (s *site) nodes() []string { return slices.Concat(s.Gateways, s.Workers) }
+func (s *site) within(d time.Duration) context.Context { return harness.Context(s.t, d) }
 
 // shell runs a script in a node's namespace, with the tools of Open vSwitch set to that node.
 func (s *site) shell(node, script string) string {
@@ -158,11 +132,6 @@ func (s *site) waitLog(path, want string) {
 	})
 }
 
-func (s *site) create(kind string, body object) {
-	s.t.Helper()
-	s.must(s.Write(s.ctx, http.MethodPost, server.NetworkingPath+"/"+kind, body))
-}
-
 // tenant is a VXLAN network with a VM on w1 and one on w2.
 type tenant struct {
 	segment  int
@@ -177,24 +146,20 @@ var (
 
 func (t tenant) mac(vm int) string { return fmt.Sprintf("fa:16:3e:00:%02x:%02x", t.segment, vm) }
 
+func tenantNetwork(id string, segment int) testbed.Network {
+	return testbed.Network{ID: id, CIDR: "10.10.0.0/24", Type: model.NetworkVXLAN, Segment: uint32(segment), MTU: 1400, PoolEnd: 250}
+}
+
 func (s *site) addTenant(segment int) tenant {
 	s.t.Helper()
-	t, id := tenant{segment: segment}, fmt.Sprint("net", segment)
-	s.create("network", object{
-		"networkId": id, "name": id, "type": "VXLAN", "segmentId": fmt.Sprint(segment), "mtu": 1400, "cidr": "10.10.0.0/24",
-		"gatewayIp": "10.10.0.1", "defaultRoute": true, "ipPool": object{"start": "10.10.0.10", "end": "10.10.0.250"},
-	})
-	s.create("security-group", object{"id": id, "name": id, "rules": []object{
-		{"id": id + "-in", "securityGroupId": id, "direction": "ingress"}, {"id": id + "-out", "securityGroupId": id, "direction": "egress"},
-	}})
+	t, n := tenant{segment: segment}, tenantNetwork(fmt.Sprint("net", segment), segment)
+	s.Create(s.ctx, "network", n.Body())
+	s.Create(s.ctx, "security-group", testbed.GroupBody(n.ID, testbed.Object{"direction": "ingress"}, testbed.Object{"direction": "egress"}))
 	addVM := func(number int, worker string, ip netip.Addr) *lab.Host {
-		name, bridge := fmt.Sprintf("vm%d-%d", segment, number), model.TenantBridge(uint32(segment))
-		s.waitOutput(worker, "ovs-vsctl list-br", bridge)
-		vm, err := s.AddHost(s.ctx, s.Node(worker), bridge, lab.HostConfig{
-			Name: name, MAC: t.mac(number), Address: ip.String() + "/24", Gateway: "10.10.0.1", MTU: 1400, InterfaceID: name,
-		})
-		s.must(err)
-		s.create("port", object{"vmName": name, "networkId": id, "macAddress": t.mac(number), "ipAddress": ip, "securityGroups": []string{id}})
+		c := n.Guest(fmt.Sprintf("vm%d-%d", segment, number), t.mac(number), ip.String())
+		c.InterfaceID = c.Name
+		vm := s.PlugVM(s.ctx, worker, n.Bridge(), c)
+		s.Create(s.ctx, "port", testbed.PortBody(c.Name, n.ID, c.MAC, ip.String(), "", n.ID))
 		return vm
 	}
 	t.vm1, t.vm2 = addVM(1, w1, vm1IP), addVM(2, w2, vm2IP)
@@ -207,14 +172,8 @@ var internet = netip.MustParseAddr(lab.InternetIP)
 // addRouter connects a tenant to the outside by SNAT.
 func (s *site) addRouter(t tenant) {
 	s.t.Helper()
-	s.create("network", object{
-		"networkId": "external", "name": "external", "type": "FLAT", "mtu": 1500, "cidr": "172.16.0.0/24", "gatewayIp": lab.PeerIP,
-		"defaultRoute": true, "ipPool": object{"start": "172.16.0.10", "end": "172.16.0.250"},
-	})
-	s.create("router", object{
-		"name": "router", "mac": "fa:16:3e:01:00:01", "enableSnat": true, "internal": []string{fmt.Sprint("net", t.segment)},
-		"external": object{"ip": "172.16.0.10", "network": "external"}, "peerRouter": object{"ip": lab.PeerIP},
-	})
+	s.Create(s.ctx, "network", testbed.External.Body())
+	s.Create(s.ctx, "router", testbed.RouterBody("router", "fa:16:3e:01:00:01", "external", "172.16.0.10", fmt.Sprint("net", t.segment)))
 	s.must(probe.Ping(s.within(timeout), t.vm1.NS, internet))
 }
 
@@ -237,13 +196,4 @@ func (s *site) startTraffic(t tenant) (requireNoLoss func()) {
 			}
 		}
 	}
-}
-
-// dial connects from a namespace.
-func dial(ctx context.Context, ns *netns.NS, network, address string) (conn net.Conn, err error) {
-	err = ns.Do(func() (err error) {
-		conn, err = new(net.Dialer).DialContext(ctx, network, address)
-		return err
-	})
-	return conn, err
 }
