@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
@@ -66,33 +66,13 @@ func (l *tenantLab) must(err error) {
 	}
 }
 
-func (l *tenantLab) eventually(what string, check func() error) {
-	l.t.Helper()
-	harness.Eventually(l.t, ovs.Patience(harness.Timeout), what, check)
-}
-
-func (l *tenantLab) create(kind string, body object) {
-	l.t.Helper()
-	l.Must(l.ctx, http.MethodPost, server.NetworkingPath+"/"+kind, body)
-}
-
-func networkBody(id, kind, subnet string) object {
-	return object{
-		"networkId": id, "name": id, "type": kind, "mtu": 1400, "cidr": subnet + ".0/24", "gatewayIp": subnet + ".1",
-		"defaultRoute": true, "ipPool": object{"start": subnet + ".10", "end": subnet + ".200"},
-	}
-}
-
 func (l *tenantLab) setUp() {
 	l.WriteNodes(l.ctx)
-	l.create("network", networkBody("external", "FLAT", "172.16.0"))
+	l.Create(l.ctx, "network", testbed.Network{ID: "external", CIDR: testbed.External.CIDR, MTU: 1400}.Body())
 	l.addGroup()
-	tunnel := l.addNetwork(1, "VXLAN", model.TenantBridge(101), 0)
-	tagged := l.addNetwork(2, "VLAN", lab.BrInt, 102)
-	l.create("router", object{
-		"name": "r1", "mac": "fa:00:00:00:00:0a", "enableSnat": true, "internal": []string{"VXLAN", "VLAN"},
-		"external": object{"ip": "172.16.0.100", "network": "external"}, "peerRouter": object{"ip": lab.PeerIP},
-	})
+	tunnel := l.addNetwork(1, "VXLAN")
+	tagged := l.addNetwork(2, "VLAN")
+	l.Create(l.ctx, "router", testbed.RouterBody("r1", "fa:00:00:00:00:0a", "external", "172.16.0.100", "VXLAN", "VLAN"))
 	l.addPaths(1, "VXLAN", tunnel, tagged)
 	l.addPaths(2, "VLAN", tagged, tunnel)
 }
@@ -109,11 +89,10 @@ func (l *tenantLab) addGroup() {
 	} {
 		for _, rule := range []object{{"protocol": "icmp"}, tcpPorts()} {
 			maps.Copy(rule, peer)
-			rule["id"], rule["securityGroupId"] = fmt.Sprint("web-", len(rules)), "web"
 			rules = append(rules, rule)
 		}
 	}
-	l.create("security-group", object{"id": "web", "name": "web", "rules": rules})
+	l.Create(l.ctx, "security-group", testbed.GroupBody("web", rules...))
 }
 
 func tcpPorts() object {
@@ -124,29 +103,20 @@ func tcpPorts() object {
 type networkVMs struct{ bound1, other1, unbound1, bound2, unbound2 *tenantVM }
 
 // addNetwork creates the network 10.number.0.0/24 with its VMs.
-func (l *tenantLab) addNetwork(number int, kind, bridge string, tag uint16) networkVMs {
-	subnet := fmt.Sprintf("10.%d.0", number)
-	body := networkBody(kind, kind, subnet)
-	body["segmentId"] = fmt.Sprint(100 + number)
-	l.create("network", body)
+func (l *tenantLab) addNetwork(number int, kind string) networkVMs {
+	cidr := fmt.Sprintf("10.%d.0.0/24", number)
+	n := testbed.Network{ID: kind, CIDR: cidr, Type: model.NetworkType(kind), Segment: uint32(100 + number), MTU: 1400}
+	l.Create(l.ctx, "network", n.Body())
 	add := func(role, worker string, bound bool) *tenantVM {
 		last := 11 + len(l.vms)
-		vm := &tenantVM{ip: netip.MustParseAddr(fmt.Sprintf("%s.%d", subnet, last)), worker: worker, bridge: bridge, bound: bound}
-		c := lab.HostConfig{
-			Name: strings.ToLower(kind[:2]) + "-" + role, MAC: fmt.Sprintf("fa:16:3e:00:00:%02d", last),
-			Address: vm.ip.String() + "/24", Gateway: subnet + ".1", VLAN: tag, MTU: 1400,
-		}
-		port := object{"vmName": c.Name, "networkId": kind, "macAddress": c.MAC, "ipAddress": vm.ip, "securityGroups": []string{"web"}}
+		vm := &tenantVM{ip: n.Address(last), worker: worker, bridge: n.Bridge(), bound: bound}
+		c := n.Guest(strings.ToLower(kind[:2])+"-"+role, fmt.Sprintf("fa:16:3e:00:00:%02d", last), vm.ip.String())
+		device := worker
 		if bound {
-			c.InterfaceID = "default/" + c.Name + "/eth0"
-		} else {
-			port["deviceId"] = lab.BridgeDPID(worker, lab.BrInt).String()
+			c.InterfaceID, device = "default/"+c.Name+"/eth0", ""
 		}
-		l.eventually(worker+" has "+bridge, func() error { return l.Node(worker).Vsctl(l.ctx, "br-exists", bridge) })
-		var err error
-		vm.Host, err = l.AddHost(l.ctx, l.Node(worker), bridge, c)
-		l.must(err)
-		l.create("port", port)
+		vm.Host = l.PlugVM(l.ctx, worker, vm.bridge, c)
+		l.Create(l.ctx, "port", testbed.PortBody(c.Name, kind, c.MAC, vm.ip.String(), device, "web"))
 		l.vms = append(l.vms, vm)
 		return vm
 	}
@@ -162,11 +132,11 @@ func (l *tenantLab) addPaths(number int, network string, n, routed networkVMs) {
 		if vmName != "" {
 			body["vmName"] = vmName
 		}
-		l.create("floating-ip", body)
+		l.Create(l.ctx, "floating-ip", body)
 		return ip
 	}
 	vip := netip.AddrFrom4([4]byte{10, byte(number), 0, 250})
-	l.create("loadbalancer", object{
+	l.Create(l.ctx, "loadbalancer", object{
 		"name": network, "vip": vip, "networkId": network, "members": []netip.Addr{n.other1.ip, n.unbound2.ip},
 		"rules": []object{tcpPorts(), {"protocol": "ICMP"}},
 	})
@@ -206,7 +176,7 @@ func (l *tenantLab) upgradeWithLateBindings() {
 	}
 	l.startCurrent()
 	for _, worker := range l.Workers {
-		l.eventually(worker+" has the new pipeline", func() error {
+		l.Eventually(worker+" has the new pipeline", func() error {
 			rules, err := l.Node(worker).Flows(l.ctx, lab.BrInt)
 			if err == nil && slices.ContainsFunc(rules, func(r ovs.Flow) bool { return r.Table == int(flow.TableACLIngress) }) {
 				err = errors.New("br-int has rules of the earlier one")
@@ -228,7 +198,7 @@ func (l *tenantLab) startCurrent() {
 }
 
 func (l *tenantLab) waitUpgraded() {
-	l.eventually("the ports are bound", l.checkBindings)
+	l.Eventually("the ports are bound", l.checkBindings)
 	l.waitInstalled()
 }
 
@@ -261,11 +231,8 @@ func (l *tenantLab) checkBindings() error {
 
 // waitInstalled waits until the nodes are COMPLETE, and packets follow all rules that the server wants.
 func (l *tenantLab) waitInstalled() {
-	nodes := slices.Concat(l.Gateways, l.Workers)
-	for _, node := range nodes {
-		l.WaitNode(l.ctx, node, "COMPLETE", "")
-	}
-	l.eventually("all rules are installed", func() error {
+	l.WaitHealthy(l.ctx)
+	l.Eventually("all rules are installed", func() error {
 		flows, waiting, err := l.Flows(l.ctx, "", "")
 		if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State != "installed" }); i >= 0 {
 			return fmt.Errorf("%+v", flows[i])
@@ -275,7 +242,5 @@ func (l *tenantLab) waitInstalled() {
 		}
 		return err
 	})
-	for _, node := range nodes {
-		l.must(l.Node(node).WaitRevalidated(l.ctx))
-	}
+	l.FlushFlowCaches(l.ctx)
 }

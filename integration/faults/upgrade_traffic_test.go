@@ -137,7 +137,7 @@ func (l *tenantLab) connect(p path) *pathTraffic {
 func (l *tenantLab) waitPings(all []*pathTraffic) {
 	last := all[len(all)-1].ping // it started last
 	want := last.Position() + 100
-	l.eventually("pings are sent", func() error {
+	l.Eventually("pings are sent", func() error {
 		if n := last.Position(); n < want {
 			return fmt.Errorf("%d of %d", n, want)
 		}

@@ -1,20 +1,15 @@
 package isolation
 
 import (
-	"fmt"
 	"net/http"
-	"strconv"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
+	"kvnet/model"
 )
 
 type object = map[string]any
-
-func (w *world) create(kind string, body object) {
-	w.t.Helper()
-	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/"+kind, body)
-}
 
 // createNodes gives the nodes the test's uplinks instead of the lab's.
 func (w *world) createNodes() {
@@ -30,29 +25,24 @@ func (w *world) createNodes() {
 		}
 	}
 	w.Must(w.ctx, http.MethodPost, server.NodePath, body)
-	for _, n := range body.Nodes {
-		w.WaitNode(w.ctx, n.Hostname, "COMPLETE", "")
-	}
+	w.WaitHealthy(w.ctx)
 }
 
 func (w *world) createNetwork(n *network) {
-	body := object{"networkId": n.id, "name": n.id, "type": n.kind, "mtu": 1400, "cidr": n.cidr, "gatewayIp": n.address(gatewayHost),
-		"defaultRoute": true, "ipPool": object{"start": n.address(firstVMHost), "end": n.address(virtualHost - 1)}}
-	if n.segment != 0 {
-		body["segmentId"] = strconv.Itoa(n.segment)
-	}
+	body := testbed.Network{ID: n.id, CIDR: n.cidr.String(), Type: model.NetworkType(n.kind), Segment: uint32(n.segment), MTU: 1400}.Body()
+	body["ipPool"] = object{"start": n.address(firstVMHost), "end": n.address(virtualHost - 1)}
 	if n.isTunnel() {
 		body["dedicatedBridge"] = n.dedicated
 	} else {
 		body["physicalNetwork"] = n.physical
 	}
-	w.create("network", body)
+	w.Create(w.ctx, "network", body)
 }
 
 func (w *world) createGroup(g *group) {
-	rules := []object{}
-	for i, r := range g.rules {
-		body := object{"id": fmt.Sprint(g.id, i), "securityGroupId": g.id, "direction": r.direction}
+	var rules []object
+	for _, r := range g.rules {
+		body := object{"direction": r.direction}
 		if r.udpPort != 0 {
 			body["protocol"], body["portRangeMin"], body["portRangeMax"] = "UDP", r.udpPort, r.udpPort
 		}
@@ -64,7 +54,7 @@ func (w *world) createGroup(g *group) {
 		}
 		rules = append(rules, body)
 	}
-	w.create("security-group", object{"id": g.id, "name": g.id, "rules": rules})
+	w.Create(w.ctx, "security-group", testbed.GroupBody(g.id, rules...))
 }
 
 func (w *world) createPort(p *port) {
@@ -72,7 +62,7 @@ func (w *world) createPort(p *port) {
 	for _, g := range p.groups {
 		groups = append(groups, g.id)
 	}
-	w.create("port", object{"vmName": p.name, "networkId": p.network.id, "macAddress": p.mac.String(), "ipAddress": p.ip,
+	w.Create(w.ctx, "port", object{"vmName": p.name, "networkId": p.network.id, "macAddress": p.mac.String(), "ipAddress": p.ip,
 		"securityGroups": groups, "allowedAddresses": p.allowed})
 }
 
@@ -87,11 +77,11 @@ func (w *world) createRouter(r *router) {
 	if r.nexthop != nil {
 		routes = append(routes, object{"destination": behindVM, "nexthop": r.nexthop.ip})
 	}
-	w.create("router", object{"name": r.name, "routes": routes, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
+	w.Create(w.ctx, "router", object{"name": r.name, "routes": routes, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
 		"external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}})
 }
 
 func (w *world) createFloatingIP(p *port) {
-	w.create("floating-ip", object{"id": p.name, "routerName": p.network.router.name, "networkName": outside.id,
+	w.Create(w.ctx, "floating-ip", object{"id": p.name, "routerName": p.network.router.name, "networkName": outside.id,
 		"floatingIp": p.floating, "vmName": p.name, "fixedIp": p.ip})
 }

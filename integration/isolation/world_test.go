@@ -138,32 +138,27 @@ func (w *world) forEachLink(ns *netns.NS, names []string, commands string) {
 // configureSwitch plugs in the VMs of a node. It also turns off MAC learning on the physical
 // bridges, which would let a frame with a forged source change the path of later ones.
 func (w *world) configureSwitch(node string) {
-	var args, needed []string
+	var args []string
 	for _, lan := range physicalNetworks(node) {
 		args = append(args, "--", "set", "bridge", "br-"+lan, "flood_vlans=0,101,102,103,104,105,106,200")
 	}
 	for _, p := range w.portsOn(node) {
-		needed = append(needed, p.bridge)
+		if !slices.Contains(args, p.bridge) {
+			w.WaitBridge(w.ctx, node, p.bridge, true)
+		}
 		args = append(args, "--", "add-port", p.bridge, p.name)
 		if p.network.kind == "VLAN" {
 			args = append(args, fmt.Sprint("tag=", p.network.segment))
 		}
 		args = append(args, "--", "set", "interface", p.name, fmt.Sprintf("external_ids:attached-mac=%q", p.mac))
 	}
-	harness.Eventually(w.t, ovs.Patience(harness.Timeout), "bridges of "+node, func() error {
-		bridges, err := w.Node(node).Bridges(w.ctx)
-		if missing := where(needed, func(b string) bool { return !slices.Contains(bridges, b) }); err == nil && len(missing) > 0 {
-			err = fmt.Errorf("%v are missing", missing)
-		}
-		return err
-	})
 	w.must(w.Node(node).Vsctl(w.ctx, args...))
 }
 
 // waitForBindings waits until each port of a working network is bound to its interface.
 func (w *world) waitForBindings() {
 	for _, p := range where(w.topology.ports, func(p *port) bool { return w.topology.works(p.network) }) {
-		harness.Eventually(w.t, ovs.Patience(harness.Timeout), "binding of "+p.name, func() error {
+		w.Eventually("binding of "+p.name, func() error {
 			var description json.RawMessage
 			if err := w.Read(w.ctx, "/kvnet/v1/describe/port/"+p.mac.String(), &description); err != nil {
 				return err
@@ -178,21 +173,13 @@ func (w *world) waitForBindings() {
 	}
 }
 
-// waitForRules waits until no rule is pending, and the rules have stopped changing.
+// waitForRules waits until no rule is pending or refused, and the rules have stopped changing.
 func (w *world) waitForRules() {
-	var before []server.Flow
-	harness.Eventually(w.t, ovs.Patience(harness.Timeout), "rules installed", func() error {
-		flows, _, err := w.Flows(w.ctx, "", "")
-		if err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State == "pending" || f.State == "refused" }); i >= 0 {
+	w.WaitSettled(w.ctx, func(flows []server.Flow) error {
+		if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State == "refused" }); i >= 0 {
 			return fmt.Errorf("%+v", flows[i])
 		}
-		if !slices.Equal(flows, before) {
-			before = flows
-			return fmt.Errorf("%d rules are still changing", len(flows))
-		}
+		time.Sleep(20 * time.Millisecond) // for changes that are on their way
 		return nil
 	})
 }

@@ -76,7 +76,7 @@ func mixedBridges(s *site, l layout) {
 
 	first.body["dedicatedBridge"] = false
 	s.write(http.MethodPut, server.ObjectPath("network", first.id), first.body)
-	s.waitBridge(w2, first.bridge, false)
+	s.WaitBridge(s.ctx, w2, first.bridge, false)
 	s.settle()
 	s.expectBridge(w1, first.bridge, true)
 	s.expectReach(old, near)
@@ -84,6 +84,6 @@ func mixedBridges(s *site, l layout) {
 	s.expectOffer(old)
 
 	s.deleteVM(old)
-	s.waitBridge(w1, first.bridge, false)
+	s.WaitBridge(s.ctx, w1, first.bridge, false)
 	s.expectReach(near, far)
 }

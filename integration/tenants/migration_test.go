@@ -18,7 +18,7 @@ func migration(s *site, l layout) {
 	mobile, err := s.AddMobile(s.ctx, lab.HostConfig{Name: name, MAC: vm.mac.String(), Address: vm.ip.String() + "/24"})
 	s.must(err)
 	plug := func(worker string) *host {
-		s.waitBridge(worker, red.first.bridge, true)
+		s.WaitBridge(s.ctx, worker, red.first.bridge, true)
 		tap, err := mobile.Plug(s.ctx, s.Node(worker), red.first.bridge)
 		s.must(err)
 		s.t.Cleanup(func() { s.must(mobile.Unplug(s.ctx, s.Node(worker))) })
@@ -53,9 +53,9 @@ func migration(s *site, l layout) {
 	defer resume()
 	s.must(mobile.Run(s.ctx, s.Node(w2)))
 	s.sendMarkers()
-	s.flushFlowCaches()
+	s.FlushFlowCaches(s.ctx)
 	s.expectNoLoss(paths, target, func() {
-		s.flushFlowCaches()
+		s.FlushFlowCaches(s.ctx)
 		resume()
 		s.eventually("the source's interface gets nothing more", func() error {
 			token := s.newToken()

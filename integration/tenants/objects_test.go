@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strconv"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/model"
@@ -92,15 +93,12 @@ func (s *site) newExternalIP() netip.Addr {
 func (s *site) addNetwork(prefix string, l layout, subnet string, fields ...object) *network {
 	s.t.Helper()
 	n := &network{id: s.newName(prefix), subnet: subnet, bridge: lab.BrInt}
-	body := object{
-		"networkId": n.id, "name": "flt", "type": l.kind, "mtu": 1400, "cidr": subnet + ".0/24", "gatewayIp": subnet + ".1",
-		"defaultRoute": true, "ipPool": object{"start": subnet + ".10", "end": subnet + ".250"},
-	}
+	body := testbed.Network{ID: n.id, CIDR: subnet + ".0/24", Type: model.NetworkType(l.kind), MTU: 1400, PoolEnd: 250}.Body()
 	if l != flat {
 		body["segmentId"] = strconv.Itoa(100 + s.serial)
 	}
-	if l.isTunnel() {
-		body["name"] = n.id
+	if !l.isTunnel() {
+		body["name"] = "flt"
 	}
 	if l.onBrInt {
 		body["dedicatedBridge"] = false
@@ -130,10 +128,7 @@ func (s *site) addRouter(prefix string, mac net.HardwareAddr, networks ...*netwo
 	for _, n := range networks {
 		ids = append(ids, n.id)
 	}
-	r.warnings = s.create("router", r.name, object{
-		"name": r.name, "mac": mac.String(), "enableSnat": true, "internal": ids,
-		"external": object{"ip": r.snat, "network": "external"}, "peerRouter": object{"ip": lab.PeerIP},
-	})
+	r.warnings = s.create("router", r.name, testbed.RouterBody(r.name, mac.String(), "external", r.snat.String(), ids...))
 	return r
 }
 
@@ -154,10 +149,7 @@ func (s *site) addFloatingIP(prefix string, r *router, vmName string, fixed neti
 
 func (s *site) addGroup(id string, rules ...object) string {
 	s.t.Helper()
-	for i, r := range rules {
-		r["id"], r["securityGroupId"] = fmt.Sprintf("%s-%d", id, i), id
-	}
-	s.create("security-group", id, object{"id": id, "name": id, "rules": append([]object{}, rules...)})
+	s.create("security-group", id, testbed.GroupBody(id, rules...))
 	return id
 }
 
@@ -194,7 +186,7 @@ func withoutPort(v *vmSpec) { v.port = nil }
 
 // portBody is the body of a port that allows all traffic. It has no deviceId.
 func portBody(vmName string, n *network, mac net.HardwareAddr, ip netip.Addr) object {
-	return object{"vmName": vmName, "networkId": n.id, "macAddress": mac.String(), "ipAddress": ip, "securityGroups": []string{allowAll}}
+	return testbed.PortBody(vmName, n.id, mac.String(), ip.String(), "", allowAll)
 }
 
 // addVM plugs in a VM whose address ends in last, binds it by attached-mac, and creates its port.
@@ -212,10 +204,7 @@ func (s *site) addVM(role string, n *network, worker string, last int, options .
 	for _, option := range options {
 		option(&v)
 	}
-	s.waitBridge(worker, v.bridge, true)
-	guest, err := s.AddHost(s.ctx, s.Node(worker), v.bridge, v.guest)
-	s.must(err)
-	h := s.newHost(guest, v.guest.MAC, ip.String())
+	h := s.newHost(s.PlugVM(s.ctx, worker, v.bridge, v.guest), v.guest.MAC, ip.String())
 	h.worker, h.port = worker, v.port
 	s.t.Cleanup(func() { s.unplug(h) })
 	if v.port != nil {

@@ -46,7 +46,7 @@ func (s *site) addSecondUplink(worker string) {
 		body.Nodes[i].PhysIntfs = append(body.Nodes[i].PhysIntfs, uplink)
 		s.write(http.MethodPut, server.NodePath, lab.NodeBody{Nodes: body.Nodes[i : i+1]})
 	}
-	s.waitBridge(worker, model.PhysicalBridge(secondLAN), true)
+	s.WaitBridge(s.ctx, worker, model.PhysicalBridge(secondLAN), true)
 	s.WaitNode(s.ctx, worker, "COMPLETE", "")
 }
 

@@ -88,7 +88,7 @@ func unboundPort(s *site, l layout) {
 	s.expectReach(closed, vm)
 	s.expectNoConnection(vm, closed.ip)
 	s.expectNoConnection(peer, closed.ip)
-	s.flushFlowCaches()
+	s.FlushFlowCaches(s.ctx)
 	s.expectDelivery("unicast to a VM that has sent", peer.udpTo(vm.endpoint()), hosts{vm}, hosts{closed, bound})
 	s.expectDelivery("broadcast", peer.udpTo(broadcast), hosts{vm, bound}, hosts{peer})
 	s.expectDrop("with another address", vm.udpAs(endpoint{vm.mac, red.first.address(99)}, peer.endpoint()), peer)
@@ -110,7 +110,7 @@ func unboundIntruder(s *site, l layout) {
 		for _, peer := range (hosts{near, far}) {
 			s.expectDrop(intruder.name+" as the victim", intruder.udpAs(victim.endpoint(), peer.endpoint()), peer)
 			s.expectDrop(intruder.name+" broadcasts as the victim", intruder.udpAs(victim.endpoint(), broadcast), near, far)
-			s.flushFlowCaches()
+			s.FlushFlowCaches(s.ctx)
 			s.expectDelivery("to the victim", peer.udpTo(victim.endpoint()), hosts{victim}, intruders)
 			s.expectDelivery("from the victim", victim.udpTo(peer.endpoint()), hosts{peer}, intruders)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/probe"
 )
 
@@ -112,9 +113,7 @@ func (f fileTransfer) listen(h *host, format string) (port uint16, line string) 
 	f.t.Helper()
 	port = uint16(30000 + 2*f.next())
 	for _, p := range []uint16{port, port + 1} {
-		service, err := probe.ServeTCP(h.NS, netip.AddrPortFrom(h.ip, p))
-		f.must(err)
-		f.t.Cleanup(func() { _ = service.Close() })
+		harness.ServeTCP(f.t, h.NS, netip.AddrPortFrom(h.ip, p))
 	}
 	a := h.ip.As4()
 	return port, fmt.Sprintf(format, a[0], a[1], a[2], a[3], port>>8, port&0xff)
@@ -232,9 +231,7 @@ func helpersOff(s *site) {
 	s.must(s.Stop())
 	s.Args = append(s.Args, "--conntrack-helpers=false")
 	s.must(s.Start(s.ctx))
-	for _, node := range []string{gw1, w1, w2} {
-		s.WaitNode(s.ctx, node, "COMPLETE", "")
-	}
+	s.WaitHealthy(s.ctx)
 	for i, f := range s.addFileTransfers(layoutPair{vxlan, vxlanOnBrInt}) {
 		client, server := f.openFTP()
 		told := f.announce(f.client, client, server, ftpActive)

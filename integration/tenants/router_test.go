@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvnet/integration/harness"
-	"kvnet/integration/lab"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/netns"
 	"kvnet/integration/server"
 )
@@ -135,8 +135,7 @@ func (s *site) balancerOf(n *network, members ...*host) netip.Addr {
 // putRoutes replaces the static routes of a tenant's router.
 func (s *site) putRoutes(t *tenant, routes ...object) response {
 	s.t.Helper()
-	return s.request(http.MethodPut, server.ObjectPath("router", t.name), object{
-		"name": t.name, "mac": t.mac.String(), "enableSnat": true, "internal": []string{t.first.id, t.second.id},
-		"external": object{"ip": t.snat, "network": "external"}, "peerRouter": object{"ip": lab.PeerIP}, "routes": append([]object{}, routes...),
-	})
+	body := testbed.RouterBody(t.name, t.mac.String(), "external", t.snat.String(), t.first.id, t.second.id)
+	body["routes"] = append([]object{}, routes...)
+	return s.request(http.MethodPut, server.ObjectPath("router", t.name), body)
 }

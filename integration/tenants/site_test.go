@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -15,6 +13,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -72,23 +71,14 @@ func newSite(t *testing.T, args ...string) *site {
 	ctx := harness.Context(t, ovs.Patience(20*time.Minute))
 	b := harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{SecurityGroups: server.Default, Args: args})
 	s := &site{b, &shared{ctx: ctx}, t}
-	s.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, address string) (conn net.Conn, err error) {
-		err = b.ServerNS.Do(func() (err error) {
-			conn, err = new(net.Dialer).DialContext(ctx, network, address)
-			return err
-		})
-		return conn, err
-	}}}
+	s.client = &http.Client{Transport: &http.Transport{DialContext: b.ServerNS.Dial}}
 	t.Cleanup(s.client.CloseIdleConnections)
 	b.WriteNodes(ctx)
-	for _, node := range []string{gw1, w1, w2} {
+	for _, node := range s.Nodes() {
 		s.must(s.Node(node).RevalidateOften(ctx))
 	}
 	s.ext = s.newHost(s.Lab.Host(lab.External), lab.PeerMAC, lab.PeerIP)
-	s.create("network", "external", object{
-		"networkId": "external", "name": "external", "type": "FLAT", "mtu": 1500, "cidr": "172.16.0.0/24", "gatewayIp": lab.PeerIP,
-		"defaultRoute": true, "ipPool": object{"start": "172.16.0.10", "end": "172.16.0.250"},
-	})
+	s.create("network", "external", testbed.External.Body())
 	s.addGroup(allowAll, object{"direction": "ingress"}, object{"direction": "egress"})
 	s.addGroup(egressOnly, object{"direction": "egress"})
 	s.addGroup(ingressOnly, object{"direction": "ingress"})
@@ -99,12 +89,7 @@ func newSite(t *testing.T, args ...string) *site {
 // addMarkers adds a tenant whose VMs exchange packets over every link between the nodes.
 func (s *site) addMarkers() {
 	s.t.Helper()
-	echo := func(h *host) netip.AddrPort {
-		service, err := probe.ServeUDP(h.NS, netip.AddrPortFrom(h.ip, 7))
-		s.must(err)
-		s.t.Cleanup(func() { _ = service.Close() })
-		return service.Address
-	}
+	echo := func(h *host) netip.AddrPort { return harness.ServeUDP(s.t, h.NS, netip.AddrPortFrom(h.ip, 7)).Address }
 	outside := echo(s.ext)
 	networks := []*network{s.addNetwork("marker", vxlan, "10.98.0"), s.addNetwork("marker", vlan, "10.99.0")}
 	s.addRouter("marker", s.newMAC(), networks...)
@@ -118,7 +103,7 @@ func (s *site) addMarkers() {
 func (s *site) run(name string, short bool, test func(*site)) {
 	s.t.Run(name, func(t *testing.T) {
 		harness.LongUnless(t, short)
-		test(&site{s.Bare, s.shared, t})
+		test(&site{s.In(t), s.shared, t})
 	})
 }
 
@@ -154,44 +139,13 @@ func (s *site) sendMarkers() {
 	}
 }
 
-// flushFlowCaches waits until packets follow the switches' rules, and not cached older ones.
-func (s *site) flushFlowCaches() {
-	s.t.Helper()
-	for _, node := range []string{gw1, w1, w2} {
-		s.must(s.Node(node).WaitRevalidated(s.ctx))
-	}
-}
-
 // settle waits until all rules are installed and have stopped changing.
 func (s *site) settle() {
 	s.t.Helper()
-	s.eventually("all rules are installed", func() error {
-		before, _, err := s.Flows(s.ctx, "", "")
-		if err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(before, func(f server.Flow) bool { return f.State == "pending" }); i >= 0 {
-			return fmt.Errorf("%+v", before[i])
-		}
-		s.flushFlowCaches()
+	s.WaitSettled(s.ctx, func([]server.Flow) error {
+		s.FlushFlowCaches(s.ctx)
 		s.sendMarkers()
-		after, _, err := s.Flows(s.ctx, "", "")
-		if err == nil && !slices.Equal(before, after) {
-			err = fmt.Errorf("they are changing: %d rules, then %d", len(before), len(after))
-		}
-		return err
-	})
-}
-
-// waitBridge waits until a node has a bridge, or no longer has it.
-func (s *site) waitBridge(node, bridge string, want bool) {
-	s.t.Helper()
-	s.eventually(fmt.Sprintf("%s has %s: %t", node, bridge, want), func() error {
-		bridges, err := s.Node(node).Bridges(s.ctx)
-		if err == nil && slices.Contains(bridges, bridge) != want {
-			err = fmt.Errorf("it has %v", bridges)
-		}
-		return err
+		return nil
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
@@ -55,9 +56,7 @@ func (s *site) newHost(machine *lab.Host, mac, ip string) *host {
 	var err error
 	h.mac, err = net.ParseMAC(mac)
 	s.must(err)
-	h.service, err = probe.ServeTCP(h.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), tcpPort))
-	s.must(err)
-	s.t.Cleanup(func() { _ = h.service.Close() })
+	h.service = harness.ServeTCP(s.t, h.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), tcpPort))
 	return h
 }
 
