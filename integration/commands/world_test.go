@@ -17,9 +17,9 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
-	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/model"
 )
@@ -62,26 +62,19 @@ func newWorld(t *testing.T) *world {
 			return nil
 		})
 	}
-	serve := func(h *lab.Host, address string) {
-		s, err := probe.ServeTCP(h.NS, netip.MustParseAddrPort(address))
-		must(err)
-		t.Cleanup(func() { _ = s.Close() })
-	}
 	prints("", "apply", "-f", w.manifest)
-	for i, name := range []string{"web1", "web2", "db1", "db2"} {
-		network, worker := 1+i/2, lab.Worker(1+i%2)
-		address := fmt.Sprintf("10.10.%d.%d", network, 11+i%2)
-		c := lab.HostConfig{Name: name, InterfaceID: name, MAC: fmt.Sprintf("fa:16:3e:00:00:0%d", i+1), Address: address + "/24", Gateway: fmt.Sprintf("10.10.%d.1", network), VLAN: 102}
-		bridge := lab.BrInt
-		if network == 1 {
-			bridge, c.VLAN, c.MTU = model.TenantBridge(1000), 0, 1400
-		}
-		prints("MASTER", "get", "switch", worker+"/"+bridge)
-		h, err := w.AddHost(w.ctx, w.Node(worker), bridge, c)
-		must(err)
-		serve(h, address+":80")
+	networks := []testbed.Network{
+		{CIDR: "10.10.1.0/24", Type: model.NetworkVXLAN, Segment: 1000}, {CIDR: "10.10.2.0/24", Type: model.NetworkVLAN, Segment: 102},
 	}
-	serve(w.Lab.Host(lab.External), lab.InternetIP+":443")
+	for i, name := range []string{"web1", "web2", "db1", "db2"} {
+		n, worker := networks[i/2], lab.Worker(1+i%2)
+		address := n.Address(11 + i%2)
+		c := n.Guest(name, fmt.Sprintf("fa:16:3e:00:00:0%d", i+1), address.String())
+		c.InterfaceID = name
+		prints("MASTER", "get", "switch", worker+"/"+n.Bridge())
+		harness.ServeTCP(t, w.PlugVM(w.ctx, worker, n.Bridge(), c).NS, netip.AddrPortFrom(address, 80))
+	}
+	harness.ServeTCP(t, w.Lab.Host(lab.External).NS, netip.MustParseAddrPort(lab.InternetIP+":443"))
 	_, err = w.AddLANHost(w.ctx, lab.HostConfig{Name: "printer", MAC: "02:00:00:00:00:99", Address: "10.10.2.99/24", VLAN: 102})
 	must(err)
 	prints("(UP),10.10.1.12(UP)", "get", "lb")

@@ -12,6 +12,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/cluster"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -55,13 +56,14 @@ func TestFloods(t *testing.T) {
 // addTenant makes another router with a VM, and adds the way from there to the outside.
 func (w *world) addTenant() {
 	w.t.Helper()
-	w.post("/network", cluster.NetworkBody(tenant.network, "192.168.30"))
-	w.start(tenant, model.NetworkFLAT, 0)
+	n := testbed.Network{ID: tenant.network, CIDR: "192.168.30.0/24"}
+	w.Create(w.ctx, "network", n.Body())
+	w.start(tenant, n)
 	before := w.rules()
 	router := cluster.RouterBody()
 	router["name"], router["mac"], router["internal"] = "r2", "fa:00:00:00:00:0b", []string{tenant.network}
 	router["external"] = map[string]any{"ip": "172.16.0.102", "network": "ext"}
-	w.post("/router", router)
+	w.Create(w.ctx, "router", router)
 	w.settled(before, time.Second)
 	way := w.ways[0]
 	way.name, way.clients = "another tenant", []place{w.Host(tenant.Name).Do}

@@ -13,6 +13,7 @@ import (
 
 	"kvnet/integration/cluster"
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
@@ -61,70 +62,39 @@ func newWorld(t *testing.T, networkType model.NetworkType, binary func() (string
 	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(time.Hour)), services: newServices()}
 	t.Cleanup(w.services.close)
 	c := lab.FlatConfig{Workers: 2, Gateways: 2}
-	external := cluster.NetworkBody("ext", "172.16.0")
+	external := testbed.Network{ID: "ext", CIDR: testbed.External.CIDR}
 	if networkType == model.NetworkVLAN {
-		c.ExternalVLAN = externalVLAN
-		setType(external, networkType, externalVLAN)
+		c.ExternalVLAN, external.Type, external.Segment = externalVLAN, networkType, externalVLAN
 	}
 	w.Flat = harness.StartFlat(t, w.ctx, c, harness.Options{ManageBridges: true, Binary: binary})
-	w.post("/network", external)
-	for i, body := range []map[string]any{cluster.NetworkBody(cluster.Network, "192.168.10"), cluster.NetworkBody(otherNetwork, "192.168.20")} {
-		segment := uint32(externalVLAN + 1 + i)
+	w.Create(w.ctx, "network", external.Body())
+	for i, n := range []testbed.Network{{ID: cluster.Network, CIDR: "192.168.10.0/24"}, {ID: otherNetwork, CIDR: "192.168.20.0/24"}} {
 		if networkType != model.NetworkFLAT {
-			setType(body, networkType, segment)
+			n.Type, n.Segment = networkType, uint32(externalVLAN+1+i)
 		}
-		w.post("/network", body)
+		w.Create(w.ctx, "network", n.Body())
 		for _, v := range vms {
-			if v.network == body["networkId"] {
-				w.start(v, networkType, segment)
+			if v.network == n.ID {
+				w.start(v, n)
 			}
 		}
 	}
 	before := w.rules()
 	router := cluster.RouterBody()
 	router["internal"] = []string{cluster.Network, otherNetwork}
-	w.post("/router", router)
-	w.post("/loadbalancer", cluster.BalancerBody(vms[0].IP, vms[1].IP, vms[2].IP))
-	w.post("/floating-ip", cluster.FloatingIPBody("web-fip", cluster.BalancerIP, cluster.VIP))
+	w.Create(w.ctx, "router", router)
+	w.Create(w.ctx, "loadbalancer", cluster.BalancerBody(vms[0].IP, vms[1].IP, vms[2].IP))
+	w.Create(w.ctx, "floating-ip", cluster.FloatingIPBody("web-fip", cluster.BalancerIP, cluster.VIP))
 	w.settled(before, time.Second)
 	w.findWays()
 	return w
 }
 
-func setType(network map[string]any, t model.NetworkType, segment uint32) {
-	network["type"], network["segmentId"] = t, fmt.Sprint(segment)
-}
-
-func (w *world) post(path string, body any) {
-	w.t.Helper()
-	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+path, body)
-}
-
 // start plugs a VM in, writes its port, and has it serve what the balancer does.
-func (w *world) start(v vm, networkType model.NetworkType, segment uint32) {
+func (w *world) start(v vm, n testbed.Network) {
 	w.t.Helper()
-	subnet, _, _ := strings.Cut(v.IP, v.IP[strings.LastIndex(v.IP, "."):])
-	c, bridge := lab.HostConfig{Name: v.Name, MAC: v.MAC, Address: v.IP + "/24", Gateway: subnet + ".1"}, lab.BrInt
-	switch networkType {
-	case model.NetworkFLAT:
-	case model.NetworkVLAN:
-		c.VLAN = uint16(segment)
-	default:
-		c.MTU, bridge = 1400, model.TenantBridge(segment)
-		harness.Eventually(w.t, ovs.Patience(settleTime), bridge+" on "+v.worker, func() error {
-			bridges, err := w.Node(v.worker).Bridges(w.ctx)
-			if err == nil && !slices.Contains(bridges, bridge) {
-				err = fmt.Errorf("there are %v", bridges)
-			}
-			return err
-		})
-	}
-	if _, err := w.AddHost(w.ctx, w.Node(v.worker), bridge, c); err != nil {
-		w.t.Fatal(err)
-	}
-	port := cluster.PortBody(v.VM)
-	port["networkId"], port["deviceId"] = v.network, lab.BridgeDPID(v.worker, lab.BrInt).String()
-	w.post("/port", port)
+	w.PlugVM(w.ctx, v.worker, n.Bridge(), n.Guest(v.Name, v.MAC, v.IP))
+	w.Create(w.ctx, "port", testbed.PortBody(v.Name, n.ID, v.MAC, v.IP, v.worker))
 	w.serve(v.Name, netip.MustParseAddrPort(v.IP+":80"))
 }
 
