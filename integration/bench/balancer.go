@@ -47,7 +47,7 @@ func commitReplyOf(switchName string) func(relay.Frame) bool {
 // the time of the REST answer with that at which the commit reply of the gateway
 // comes by.
 func (w *world) measureBalancer(ctx context.Context) (f figure, err error) {
-	first := w.relay.Mark()
+	first := w.Relay.Mark()
 	if err := w.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/loadbalancer", balancer(1)); err != nil {
 		return f, err
 	}
@@ -60,7 +60,7 @@ func (w *world) measureBalancer(ctx context.Context) (f figure, err error) {
 		if err := w.settled(ctx); err != nil {
 			return f, err
 		}
-		mark, asked := w.relay.Mark(), time.Now()
+		mark, asked := w.Relay.Mark(), time.Now()
 		if err := w.server.Write(ctx, http.MethodPut, server.ObjectPath("loadbalancer", "lb1"), balancer(2+n%(members-1))); err != nil {
 			return f, err
 		}
@@ -86,7 +86,7 @@ func (w *world) measureBalancer(ctx context.Context) (f figure, err error) {
 func (w *world) commitReply(ctx context.Context, m relay.Mark) (time.Time, error) {
 	deadline := time.Now().Add(10 * time.Second)
 	for time.Now().Before(deadline) {
-		if replies := w.relay.Since(m, commitReplyOf(lab.Gateway+"/"+lab.BrInt)); len(replies) > 0 {
+		if replies := w.Relay.Since(m, commitReplyOf(lab.Gateway+"/"+lab.BrInt)); len(replies) > 0 {
 			return replies[0].Time, nil
 		}
 		if err := pause(ctx, 200*time.Microsecond); err != nil {
@@ -99,11 +99,11 @@ func (w *world) commitReply(ctx context.Context, m relay.Mark) (time.Time, error
 // settled waits until no bundle has come by for a moment.
 func (w *world) settled(ctx context.Context) error {
 	for {
-		m := w.relay.Mark()
+		m := w.Relay.Mark()
 		if err := pause(ctx, 3*time.Millisecond); err != nil {
 			return err
 		}
-		if len(w.relay.Since(m, nil)) == 0 {
+		if len(w.Relay.Since(m, nil)) == 0 {
 			return nil
 		}
 	}

@@ -83,7 +83,7 @@ func (w *world) failOver(ctx context.Context, traffic *probe.Stream) (r probe.Re
 		return r, 0, err
 	}
 	second := lab.GatewayName(2)
-	mark, dead := w.relay.Mark(), time.Now()
+	mark, dead := w.Relay.Mark(), time.Now()
 	if err := w.Node(lab.Gateway).KillSwitch(); err != nil {
 		return r, 0, err
 	}
@@ -96,7 +96,7 @@ func (w *world) failOver(ctx context.Context, traffic *probe.Stream) (r probe.Re
 	if err := answered(ctx, traffic, traffic.Answered()+100); err != nil {
 		return r, 0, err
 	}
-	replies := w.relay.Since(mark, commitReplyOf(second+"/"+lab.BrInt))
+	replies := w.Relay.Since(mark, commitReplyOf(second+"/"+lab.BrInt))
 	if len(replies) == 0 {
 		return r, 0, errors.New("the other gateway got no rules")
 	}

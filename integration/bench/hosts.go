@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/model"
 )
@@ -27,47 +26,19 @@ const (
 // hosts is a lab of hosts that have nothing but Open vSwitch, with a server that makes their
 // bridges.
 type hosts struct {
-	*lab.Bare
+	*testbed.Testbed
 	server *server.Server
-}
-
-func (b *Bench) newHosts(ctx context.Context) (h *hosts, err error) {
-	h = &hosts{}
-	if h.Bare, err = lab.NewBare(ctx, lab.BareConfig{Workers: hostSamples}); err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, h.close())
-		}
-	}()
-	c := server.Config{Binary: b.Binary, Dir: filepath.Join(h.Dir, "server"), Name: "bench", ManageBridges: true, NS: h.ServerNS, Host: "127.0.0.1"}
-	if !ovs.InKernel() {
-		c.Args = []string{"--datapath-type=netdev"}
-	}
-	if h.server, err = server.New(c); err != nil {
-		return nil, err
-	}
-	h.server.OpenFlow = "0.0.0.0:6653" // switches come from the management network
-	return h, h.server.Start(ctx)
-}
-
-func (h *hosts) close() error {
-	var err error
-	if h.server != nil {
-		err = errors.Join(h.server.Stop(), h.server.CheckLog())
-	}
-	return errors.Join(err, h.Close())
 }
 
 // measureHosts measures how soon new nodes (k), tunnel networks (l) and moved ports (m) are
 // in force.
 func (b *Bench) measureHosts(ctx context.Context, networks, moves bool) (fs []figure, err error) {
-	h, err := b.newHosts(ctx)
+	bed, err := testbed.NewBare(ctx, lab.BareConfig{Workers: hostSamples}, server.Config{Binary: b.Binary, Name: "bench"}, 0)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, h.close()) }()
+	h := &hosts{bed, bed.Servers[0]}
+	defer func() { err = errors.Join(err, h.Close()) }()
 
 	var nodes times
 	for i := range hostSamples {
@@ -125,7 +96,7 @@ func (h *hosts) measureNetworks(ctx context.Context) (f figure, err error) {
 			return f, err
 		}
 		began := time.Now()
-		if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/network", tunnelNetwork(i)); err != nil {
+		if err := h.Create(ctx, "network", tunnelNetwork(i)); err != nil {
 			return f, err
 		}
 		for _, handler := range []string{"switching", "tenant"} {
@@ -151,7 +122,7 @@ func (h *hosts) measureNetworks(ctx context.Context) (f figure, err error) {
 // writePorts gives the n-th network a port on each worker.
 func (h *hosts) writePorts(ctx context.Context, n int) error {
 	for i, node := range h.NodeBody().Nodes[:tenantWorkers] {
-		if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/port", tunnelPort(n, i, node.IntegrationBridge)); err != nil {
+		if err := h.Create(ctx, "port", tunnelPort(n, i, node.IntegrationBridge)); err != nil {
 			return err
 		}
 	}
@@ -180,14 +151,14 @@ func (h *hosts) deleteNetwork(ctx context.Context, i int) error {
 func (h *hosts) measureMoves(ctx context.Context) (f figure, err error) {
 	nodes := h.NodeBody().Nodes[:tenantWorkers]
 	const network = hostSamples // measureNetworks has used those before it
-	if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/network", tunnelNetwork(network)); err != nil {
+	if err := h.Create(ctx, "network", tunnelNetwork(network)); err != nil {
 		return f, err
 	}
 	if err := h.writePorts(ctx, network); err != nil {
 		return f, err
 	}
 	moved := tunnelPort(network, tenantWorkers, nodes[0].IntegrationBridge)
-	if err := h.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/port", moved); err != nil {
+	if err := h.Create(ctx, "port", moved); err != nil {
 		return f, err
 	}
 	owner := fmt.Sprintf("tenant/port/%s", moved["macAddress"])

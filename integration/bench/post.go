@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/server"
 )
 
@@ -23,11 +24,7 @@ const (
 
 // network is a body that creates a FLAT network.
 func network(id, subnet string) map[string]any {
-	return map[string]any{
-		"networkId": id, "type": "FLAT", "name": id, "mtu": 1500, "gatewayIp": subnet + ".1",
-		"defaultRoute": true, "cidr": subnet + ".0/24",
-		"ipPool": map[string]any{"start": subnet + ".10", "end": subnet + ".200"},
-	}
+	return testbed.Network{ID: id, CIDR: subnet + ".0/24"}.Body()
 }
 
 // together runs work by all clients at the same time and collects their times.

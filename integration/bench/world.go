@@ -5,20 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"time"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
-	"kvnet/integration/relay"
 	"kvnet/integration/server"
 )
 
 // world is a lab of real switches with a real server: one network behind router
 // r1, which leaves through gw1; gw2 stands by.
 type world struct {
-	*lab.Flat
+	*testbed.Testbed
 	server *server.Server
-	relay  *relay.Relay
 }
 
 // members are the VMs of the network flat1; the first has a machine.
@@ -30,87 +28,40 @@ func memberIP(i int) string  { return fmt.Sprintf("192.168.10.%d", 11+i) }
 func memberMAC(i int) string { return fmt.Sprintf("fa:16:3e:00:00:%02x", 0x11+i) }
 
 // newWorld builds the lab, starts the server and configures everything.
-func (b *Bench) newWorld(ctx context.Context) (w *world, err error) {
-	w = &world{}
-	if w.Flat, err = lab.NewFlat(ctx, lab.FlatConfig{Workers: 1, Gateways: 2}); err != nil {
+func (b *Bench) newWorld(ctx context.Context) (*world, error) {
+	bed, err := testbed.NewFlat(ctx, lab.FlatConfig{Workers: 1, Gateways: 2}, server.Config{Binary: b.Binary, Name: "bench"})
+	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, w.close())
-		}
-	}()
-	if w.server, err = server.New(server.Config{Binary: b.Binary, Dir: filepath.Join(w.Dir, "server"), Name: "bench"}); err != nil {
-		return nil, err
+	w := &world{bed, bed.Servers[0]}
+	if err := w.configure(ctx); err != nil {
+		return nil, errors.Join(err, w.Close())
 	}
-	if err := w.server.Start(ctx); err != nil {
-		return nil, err
-	}
-	w.relay = relay.New(w.server.OpenFlow)
-	for _, c := range w.Controlled {
-		if _, err := w.relay.Listen(c.Name(), "unix", c.Socket); err != nil {
-			return nil, err
-		}
-		if err := w.Node(c.Node).Reconnect(ctx, c.Bridge); err != nil {
-			return nil, err
-		}
-	}
-	if err := w.relay.WaitConnected(ctx); err != nil {
-		return nil, err
-	}
-	if _, err := w.AddVM(ctx, lab.Worker(1), lab.HostConfig{Name: memberMachine, MAC: memberMAC(0), Address: memberIP(0) + "/24", Gateway: "192.168.10.1"}); err != nil {
-		return nil, err
-	}
-	return w, w.configure(ctx)
+	return w, nil
 }
 
 func (w *world) configure(ctx context.Context) error {
-	if err := w.server.Write(ctx, http.MethodPost, server.NodePath, w.NodeBody()); err != nil {
+	flat1 := testbed.Network{ID: "flat1", CIDR: "192.168.10.0/24"}
+	_, err := w.AddVM(ctx, lab.Worker(1), flat1.Guest(memberMachine, memberMAC(0), memberIP(0)))
+	err = errors.Join(err, w.Register(ctx, w.NodeBody()),
+		w.Create(ctx, "network", flat1.Body()), w.Create(ctx, "network", network("ext-net", "172.16.0")))
+	for i := 0; i < members && err == nil; i++ {
+		err = w.Create(ctx, "port", testbed.PortBody(fmt.Sprintf("vm%d", i+1), flat1.ID, memberMAC(i), memberIP(i), lab.Worker(1)))
+	}
+	if err != nil {
 		return err
-	}
-	for _, n := range []map[string]any{network("flat1", "192.168.10"), network("ext-net", "172.16.0")} {
-		if err := w.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/network", n); err != nil {
-			return err
-		}
-	}
-	for i := range members {
-		if err := w.server.Write(ctx, http.MethodPost, server.NetworkingPath+"/port", map[string]any{
-			"vmName": fmt.Sprintf("vm%d", i+1), "networkId": "flat1", "macAddress": memberMAC(i), "ipAddress": memberIP(i),
-			"deviceId": lab.BridgeDPID(lab.Worker(1), lab.BrInt).String(),
-		}); err != nil {
-			return err
-		}
-	}
-	for _, node := range append(w.Gateways, w.Workers...) {
-		if err := eventually(ctx, node+" is COMPLETE", func() (bool, error) {
-			state, err := w.server.NodeState(ctx, node)
-			return state == "COMPLETE", err
-		}); err != nil {
-			return err
-		}
 	}
 	return w.route(ctx, http.MethodPost, server.NetworkingPath+"/router", lab.Gateway)
 }
 
 // route writes router r1 with the wish for a gateway.
 func (w *world) route(ctx context.Context, method, path, gateway string) error {
-	return w.server.Write(ctx, method, path, map[string]any{
-		"name": "r1", "mac": "fa:00:00:00:00:0a", "enableSnat": true, "internal": []string{"flat1"}, "gateway": gateway,
-		"external":   map[string]any{"ip": "172.16.0.100", "network": "ext-net"},
-		"peerRouter": map[string]any{"ip": lab.PeerIP},
-	})
+	body := testbed.RouterBody("r1", "fa:00:00:00:00:0a", "ext-net", "172.16.0.100", "flat1")
+	body["gateway"] = gateway
+	return w.server.Write(ctx, method, path, body)
 }
 
-func (w *world) close() error {
-	var errs []error
-	if w.server != nil {
-		errs = append(errs, w.server.Stop(), w.server.CheckLog())
-	}
-	if w.relay != nil {
-		w.relay.Close()
-	}
-	return errors.Join(append(errs, w.Close())...)
-}
+func (w *world) close() error { return w.Close() }
 
 // eventually waits until check says yes.
 func eventually(ctx context.Context, what string, check func() (bool, error)) error {

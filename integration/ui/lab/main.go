@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"kvnet/integration/cluster"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/internal/testns"
@@ -47,16 +47,13 @@ func run(binary string, serverCount int, command []string) (err error) {
 	if binary, err = filepath.Abs(binary); err != nil {
 		return fmt.Errorf("find the binary: %w", err)
 	}
-	hosts, err := lab.NewBare(ctx, lab.BareConfig{Gateways: 2, Workers: 2})
+	hosts := lab.BareConfig{Gateways: 2, Workers: 2}
+	bed, err := testbed.NewBare(ctx, hosts, server.Config{Binary: binary, SecurityGroups: server.Default}, serverCount)
 	if err != nil {
 		return fmt.Errorf("build the lab: %w", err)
 	}
-	defer func() { err = errors.Join(err, hosts.Close()) }()
-	servers, err := cluster.OnBareHosts(ctx, hosts, server.Config{Binary: binary, SecurityGroups: server.Default}, serverCount)
-	if err != nil {
-		return fmt.Errorf("start the servers: %w", err)
-	}
-	front := httptest.NewServer(routes(hosts, servers))
+	defer func() { err = errors.Join(err, bed.Close()) }()
+	front := httptest.NewServer(routes(bed.Bare, bed.Servers))
 	defer front.Close()
 	defer front.CloseClientConnections() // event streams do not end by themselves
 

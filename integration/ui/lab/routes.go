@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"sync"
 
-	"kvnet/integration/cluster"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -24,7 +23,7 @@ type vm struct {
 
 // routes serves the first server at the root, each server below /servers/NAME/, and the actions
 // on the lab below /lab/.
-func routes(hosts *lab.Bare, servers []*cluster.Member) http.Handler {
+func routes(hosts *lab.Bare, servers []*server.Server) http.Handler {
 	mux := http.NewServeMux()
 	var oneAction sync.Mutex
 	action := func(path string, do func(context.Context, *http.Request) error) {

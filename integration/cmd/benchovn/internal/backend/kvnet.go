@@ -3,17 +3,13 @@ package backend
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
-	"time"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
-	"kvnet/model"
 )
 
 // writers is the number of concurrent requests in a batch. The REST API has no batch request.
@@ -29,29 +25,18 @@ type kvnet struct {
 
 // StartKvnet starts a server, which stops with the lab, and registers the nodes.
 func StartKvnet(ctx context.Context, l *lab.Bare, binary string) (Backend, error) {
-	s, err := server.New(server.Config{
-		Binary: binary, Dir: filepath.Join(l.Dir, "server"), Name: "bench", ManageBridges: true, SecurityGroups: server.Default,
-		Args: []string{"--datapath-type=netdev"}, NS: l.ServerNS, Host: "127.0.0.1",
-	})
+	bed, err := testbed.OnBare(ctx, l, server.Config{Binary: binary, Name: "bench", SecurityGroups: server.Default}, 0)
 	if err != nil {
 		return nil, err
 	}
-	s.OpenFlow = "0.0.0.0:6653" // switches connect from the management network
-	l.OnClose(func() error { return errors.Join(s.Stop(), s.CheckLog()) })
-	if err := s.Start(ctx); err != nil {
+	if err := bed.Register(ctx, nodeBody(l)); err != nil {
 		return nil, err
 	}
-	k := &kvnet{s, map[tenant][]string{}}
-	if err := k.addNodes(ctx, l); err != nil {
-		return nil, err
-	}
-	return k, k.post(ctx, "network", object{
-		"networkId": "external", "name": "external", "type": "FLAT", "mtu": 1500, "cidr": "172.16.0.0/24", "gatewayIp": lab.PeerIP,
-		"defaultRoute": true, "ipPool": object{"start": "172.16.0.10", "end": "172.16.0.250"},
-	})
+	k := &kvnet{bed.Servers[0], map[tenant][]string{}}
+	return k, k.post(ctx, "network", testbed.External.Body())
 }
 
-func (k *kvnet) addNodes(ctx context.Context, l *lab.Bare) error {
+func nodeBody(l *lab.Bare) lab.NodeBody {
 	body := l.NodeBody()
 	for i := range body.Nodes {
 		// The only physical network is the gateway's external one, as for OVN.
@@ -61,22 +46,7 @@ func (k *kvnet) addNodes(ctx context.Context, l *lab.Bare) error {
 	absent.Hostname, absent.ManagementIP, absent.DataIP = Absent, "192.0.2.13", absentDataIP
 	absent.IntegrationBridge, absent.TunnelBridge = lab.BridgeDPID(Absent, lab.BrInt).String(), lab.BridgeDPID(Absent, lab.BrTun).String()
 	body.Nodes = append(body.Nodes, absent)
-	if err := k.server.Write(ctx, http.MethodPost, server.NodePath, body); err != nil {
-		return err
-	}
-	for _, name := range slices.Concat(l.Gateways, l.Workers) {
-		for {
-			node, err := k.server.ReadNode(ctx, name)
-			if err != nil {
-				return fmt.Errorf("wait until %s is COMPLETE: %w", name, err)
-			}
-			if node.State == string(model.NodeComplete) {
-				break
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
-	}
-	return nil
+	return body
 }
 
 // post creates objects of one kind concurrently.
@@ -100,10 +70,7 @@ func (k *kvnet) Create(ctx context.Context, o Objects) error {
 	}
 	var ports []object
 	for _, p := range o.Ports {
-		ports = append(ports, object{
-			"vmName": p.Name(), "networkId": p.Network.name(), "macAddress": p.MAC(), "ipAddress": p.IP(),
-			"securityGroups": []string{p.Network.tenant().group()}, "deviceId": lab.BridgeDPID(p.Worker, lab.BrInt).String(),
-		})
+		ports = append(ports, testbed.PortBody(p.Name(), p.Network.name(), p.MAC(), p.IP().String(), p.Worker, p.Network.tenant().group()))
 	}
 	if err := k.post(ctx, "port", ports...); err != nil {
 		return err
@@ -160,15 +127,10 @@ func (k *kvnet) SetMember(ctx context.Context, member Port) error {
 }
 
 func groupBody(id string) object {
-	rules := []object{
-		{"direction": "egress"},
-		{"direction": "ingress", "remoteGroupId": id},
-		{"direction": "ingress", "protocol": "TCP", "portRangeMin": ServicePort, "portRangeMax": ServicePort},
-	}
-	for i, r := range rules {
-		r["id"], r["securityGroupId"] = fmt.Sprintf("%s-%d", id, i), id
-	}
-	return object{"id": id, "name": id, "rules": rules}
+	return testbed.GroupBody(id,
+		object{"direction": "egress"},
+		object{"direction": "ingress", "remoteGroupId": id},
+		object{"direction": "ingress", "protocol": "TCP", "portRangeMin": ServicePort, "portRangeMax": ServicePort})
 }
 
 func balancerBody(member Port) object {
