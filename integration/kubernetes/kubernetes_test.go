@@ -33,11 +33,8 @@ func newWorld(t *testing.T) *world {
 	if !*apiserver {
 		t.Skip("make test-kubernetes runs this")
 	}
-	binary, err := server.Binary()
-	if err != nil {
-		t.Fatal(err)
-	}
 	w := &world{t: t, ctx: harness.Context(t, 10*time.Minute)}
+	var err error
 	w.api, err = StartAPI(w.ctx, ".", t.TempDir(), nil, "127.0.0.1")
 	if w.api != nil { // it may run although something failed later
 		t.Cleanup(func() {
@@ -53,21 +50,7 @@ func newWorld(t *testing.T) *world {
 	if err := w.api.Account(w.ctx, config); err != nil {
 		t.Fatal(err)
 	}
-	w.kvnet, err = server.New(server.Config{Binary: binary, Dir: t.TempDir(), Name: "kvnet", Args: []string{"--kubeconfig", config}})
-	if err == nil {
-		err = w.kvnet.Start(w.ctx)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.kvnet.Stop(); err != nil {
-			t.Error(err)
-		}
-		if t.Failed() {
-			t.Log(w.kvnet.LogTail())
-		}
-	})
+	w.kvnet = harness.StartServers(w.ctx, t, server.Config{Dir: t.TempDir(), Name: "kvnet", Args: []string{"--kubeconfig", config}})[0]
 	return w
 }
 

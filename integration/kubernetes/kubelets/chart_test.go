@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/kubernetes/internal/testcluster"
-	"kvnet/integration/probe"
 )
 
 // shortCertificates makes agents renew several times during the test.
@@ -162,11 +162,5 @@ func testGuest(t *testing.T, c *testcluster.Cluster) {
 
 // serveTCP runs a service on the external host that tells its clients their addresses.
 func serveTCP(t *testing.T, c *testcluster.Cluster) netip.AddrPort {
-	t.Helper()
-	service, err := probe.ServeTCP(c.External, netip.AddrPortFrom(testcluster.ExternalIP, 7000))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = service.Close() })
-	return service.Address
+	return harness.ServeTCP(t, c.External, netip.AddrPortFrom(testcluster.ExternalIP, 7000)).Address
 }

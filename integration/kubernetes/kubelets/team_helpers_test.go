@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/kubernetes/internal/testcluster"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
@@ -45,7 +46,7 @@ func startTeam(t *testing.T, c *testcluster.Cluster, name string) *team {
 	}
 	x.web1, x.web2, x.db = c.StartVM(t, name, "web-1", "w1"), c.StartVM(t, name, "web-2", "w2"), c.StartVM(t, name, "db-1", "w2")
 	for _, vm := range []*testcluster.VM{x.web1, x.web2} {
-		x.servers = append(x.servers, serve(t, vm.NS, netip.AddrPortFrom(vm.IP, webPort)))
+		x.servers = append(x.servers, harness.ServeTCP(t, vm.NS, netip.AddrPortFrom(vm.IP, webPort)))
 	}
 	x.admin.Run(t, "kubectl wait kvnet-team --all --for condition=Ready --timeout 3m")
 	address := func(object, path string) netip.Addr {
@@ -61,16 +62,6 @@ func (x *team) service() netip.AddrPort { return netip.AddrPortFrom(x.serviceIP,
 
 // connections counts what the team's web servers have accepted.
 func (x *team) connections() int { return len(x.servers[0].Peers()) + len(x.servers[1].Peers()) }
-
-func serve(t *testing.T, ns *netns.NS, address netip.AddrPort) *probe.Service {
-	t.Helper()
-	s, err := probe.ServeTCP(ns, address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = s.Close() })
-	return s
-}
 
 // connect returns the client's address as the server saw it.
 func connect(t *testing.T, ns *netns.NS, service netip.AddrPort) netip.Addr {

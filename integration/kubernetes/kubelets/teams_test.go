@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/kubernetes/internal/testcluster"
 	"kvnet/integration/probe"
 )
@@ -18,7 +19,7 @@ func TestTeams(t *testing.T) {
 	}
 	blue, red := startTeam(t, c, "blue"), startTeam(t, c, "red")
 	outside := netip.AddrPortFrom(testcluster.ExternalIP, 7000)
-	serve(t, c.External, outside)
+	harness.ServeTCP(t, c.External, outside)
 
 	t.Run("the same file works for both", func(t *testing.T) {
 		for x, other := range map[*team]*team{blue: red, red: blue} {
@@ -41,7 +42,7 @@ func TestTeams(t *testing.T) {
 
 	t.Run("a VM that no group selects accepts nothing from another network", func(t *testing.T) {
 		database := netip.AddrPortFrom(blue.db.IP, 5432)
-		serve(t, blue.db.NS, database)
+		harness.ServeTCP(t, blue.db.NS, database)
 		connected, err := probe.ConnectsBefore(blue.web2.NS, database, func() { connect(t, blue.db.NS, netip.AddrPortFrom(blue.web2.IP, webPort)) })
 		if connected || err != nil {
 			t.Errorf("connected: %t, error: %v", connected, err)
