@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -46,6 +47,7 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 	s.waitTLSOnly(w1)
 	a.waitPage("/readyz", "")
 	s.Create(s.ctx, "network", tenantNetwork("n", 1).Body())
+	s.Create(s.ctx, "port", testbed.PortBody("vm", "n", "02:00:00:00:00:01", "10.10.0.10", w1)) // only zones in use get a limit
 	s.waitOutput(w1, "ovs-vsctl --bare --columns=is_connected list controller | grep true | wc -l", "3")
 	s.waitOutput(w1, "ovs-appctl dpctl/ct-get-limits", "limit=1234")
 	s.waitOutput(w1, "nft list table inet kvnet", "10.0.0.11")
