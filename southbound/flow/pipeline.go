@@ -4,7 +4,6 @@ package flow
 // by the names that ONOS gives them.
 const (
 	TableStatInbound  uint8 = 0  // STAT_INBOUND_TABLE
-	TableVTapInbound  uint8 = 1  // VTAP_INBOUND_TABLE
 	TableDHCP         uint8 = 5  // DHCP_TABLE
 	TableGwHairpin    uint8 = 10 // kvnet's own: replies to clients in a balancer's own network
 	TableGwMembers    uint8 = 30 // kvnet's own
@@ -35,8 +34,6 @@ const (
 // Tables of the tenant bridges. Those of access lists have the numbers that they have on
 // br-int.
 const (
-	TableTenantInbound    uint8 = 0  // TENANT_INBOUND_TABLE
-	TableTenantDHCP       uint8 = 5  // TENANT_DHCP_TABLE
 	TableTenantARP        uint8 = 30 // TENANT_ARP_TABLE
 	TableTenantICMP       uint8 = 35 // TENANT_ICMP_TABLE
 	TableTenantForwarding uint8 = 80 // TENANT_FORWARDING_TABLE
@@ -44,15 +41,8 @@ const (
 
 // Priorities of rules, by the names that ONOS gives them.
 const (
-	PriorityMovingRARP         uint16 = 45000 // kvnet's own: row M-1 of docs/deviations.md
-	PriorityMovingDrop         uint16 = 44000 // likewise
-	PriorityGuardUplink        uint16 = 43500 // kvnet's own
-	PriorityGuardAddress       uint16 = 43400 // kvnet's own
-	PriorityGuardOther         uint16 = 43300 // kvnet's own
-	PriorityGuardMAC           uint16 = 43200 // kvnet's own
-	PriorityGuardTag           uint16 = 43100 // kvnet's own
+	PriorityMovingDrop         uint16 = 44000 // kvnet's own: row M-1 of docs/deviations.md
 	PriorityICMP               uint16 = 43000 // PRIORITY_ICMP_RULE
-	PriorityDHCPOutside        uint16 = 42001 // kvnet's own: row D-4 of docs/deviations.md
 	PriorityDHCP               uint16 = 42000 // PRIORITY_DHCP_RULE
 	PriorityLBToSNAT           uint16 = 41701 // kvnet's own: row L-11 of docs/deviations.md
 	PriorityLBAnswer           uint16 = 41700 // likewise
@@ -81,23 +71,13 @@ const (
 	PriorityUnknownConnection  uint16 = 40450 // kvnet's own: row S-21 of docs/deviations.md
 	PriorityARPDefault         uint16 = 40000 // PRIORITY_ARP_DEFAULT_RULE
 	PriorityLBTunnel           uint16 = 33000 // PRIORITY_LB_GATEWAY_TUN_BRIDGE_RULE
-	PriorityACLCommit          uint16 = 32000 // PRIORITY_CT_RULE
-	PriorityACLAllowed         uint16 = 31500 // kvnet's own
 	PriorityTunnel             uint16 = 31000 // PRIORITY_TUNNEL_RULE
-	PriorityACL                uint16 = 31000 // PRIORITY_ACL_RULE
-	PriorityACLLeave           uint16 = 30500 // PRIORITY_CT_HOOK_RULE
-	PriorityArrival            uint16 = 30001 // kvnet's own: row T-a of docs/deviations.md
-	PriorityMovingArrival      uint16 = 30002 // kvnet's own: row M-3 of docs/deviations.md
 	PriorityForwarding         uint16 = 30000 // PRIORITY_FORWARDING_RULE
 	PriorityRoutedTunnel       uint16 = 29999 // kvnet's own: row R-8 of docs/deviations.md
-	PriorityACLIngress         uint16 = 30000 // PRIORITY_ACL_INGRESS_RULE
-	PriorityIPToVM             uint16 = 19001 // kvnet's own: row T-a of docs/deviations.md
 	PriorityIPIngress          uint16 = 19000 // PRIORITY_IP_INGRESS_RULE
 	PriorityIPEgress           uint16 = 18000 // PRIORITY_IP_EGRESS_RULE
 	PriorityLow                uint16 = 10000 // LOW
-	PriorityUnknownPass        uint16 = 2     // kvnet's own
 	PriorityUnknown            uint16 = 1     // kvnet's own
-	PriorityDrop               uint16 = 0     // DROP
 )
 
 // Cookies and the ids of groups and meters of kvnet's own. The low 56 bits of a cookie are a hash of
