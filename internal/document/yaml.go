@@ -23,16 +23,20 @@ const maxFields = 10_000
 // version matches the directive of YAML 1.2, which the parser refuses although it reads such files.
 var version = regexp.MustCompile(`\A((?:#.*\n|\n)*%YAML[ \t]+1\.)2`)
 
-func parseYAML(text []byte) (documents []*Node, err error) {
-	if err := scan(text); err != nil {
-		return nil, err
-	}
+func newDecoder(text []byte) *yaml.Decoder {
 	var in io.Reader = bytes.NewReader(text)
 	if m := version.FindSubmatch(text); m != nil {
 		in = io.MultiReader(bytes.NewReader(m[1]), strings.NewReader("1"), bytes.NewReader(text[len(m[0]):]))
 	}
+	return yaml.NewDecoder(in)
+}
+
+func parseYAML(text []byte) (documents []*Node, err error) {
+	if err := scan(text); err != nil {
+		return nil, err
+	}
 	c := converter{anchors: map[*yaml.Node]anchor{}}
-	for d := yaml.NewDecoder(in); ; {
+	for d := newDecoder(text); ; {
 		var tree yaml.Node
 		if err := d.Decode(&tree); errors.Is(err, io.EOF) {
 			return documents, nil
@@ -116,8 +120,14 @@ func explain(text []byte, err error) error {
 			return Errorf(at, "the indentation has a tab: YAML needs spaces")
 		}
 	}
-	if strings.Contains(message, "mapping values are not allowed") {
+	if err := unquoted(text, line-1, err); err != nil {
+		return err
+	}
+	switch {
+	case strings.Contains(message, "mapping values are not allowed"):
 		message += `: check the indentation, and quote a text that contains ": "`
+	case strings.Contains(message, "found unexpected end of stream"):
+		message += ": a quote is not closed"
 	}
 	return Errorf(line, "invalid YAML: %s", message)
 }

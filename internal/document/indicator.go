@@ -1,0 +1,61 @@
+package document
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"regexp"
+
+	"gopkg.in/yaml.v3"
+)
+
+// indicator matches the start of a value that YAML takes for syntax, though it was probably meant as text.
+// The group that matches starts with the character.
+var indicator = regexp.MustCompile(`(?:^|[-:][ \t]|[\[{,])[ \t]*(` +
+	`[*&](?:[\s,\]}]|$|[\w-]*[^\w\s,\]}-])` + // not an alias or anchor
+	`|[|>][-+1-9]*[ \t]*[^-+1-9\s#]` + // not the header of a block
+	"|[@`%!])" +
+	`|(?:^[ \t]*-|:)[ \t]+([,\]}]` +
+	`|(?:\[[^\]]*\]+|\{[^}]*\}+|"[^"]*"|'[^']*')[ \t]*[^\s#,\]}])` + // text follows, as in [::1]:80
+	`|:[ \t]+([-?:](?:\s|$))`)
+
+// maxSuspects bounds how many lines unquoted tries, because each costs two runs of the parser.
+const maxSuspects = 4
+
+// unquoted returns an error if the parser failed with cause because a text, at line from or later, starts with an indicator.
+// The parser's own message names neither the character nor, often, its line. So a suspect is confirmed by experiment:
+// the file fails in the same way if it ends with that line, but not with a letter in place of the character.
+func unquoted(text []byte, from int, cause error) error {
+	at, end, suspects := 0, 0, 0
+	for line := range bytes.Lines(text) {
+		at, end = at+1, end+len(line)
+		if at < from {
+			continue
+		}
+		m := indicator.FindSubmatchIndex(line)
+		if m == nil {
+			continue
+		}
+		start := end - len(line) + max(m[2], m[4], m[6])
+		character := text[start : start+1]
+		letters := append(text[:start:start], bytes.ReplaceAll(text[start:end], character, []byte("x"))...)
+		if failsWith(text[:end], cause) && !failsWith(letters, cause) {
+			if character[0] == '"' || character[0] == '\'' {
+				return Errorf(at, "text follows the closing %s: put quotes around the whole value", character)
+			}
+			return Errorf(at, "a text that starts with %s needs quotes, because YAML takes that character for syntax", character)
+		}
+		if suspects++; suspects == maxSuspects {
+			break
+		}
+	}
+	return nil
+}
+
+func failsWith(text []byte, cause error) bool {
+	for d := newDecoder(text); ; {
+		if err := d.Decode(&yaml.Node{}); err != nil {
+			return !errors.Is(err, io.EOF) && err.Error() == cause.Error()
+		}
+	}
+}
