@@ -7,12 +7,14 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"kvnet/cmd/internal/settings"
 	"kvnet/northbound/kubernetes"
 )
 
 func (c *serverFlags) kubernetesFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.LegacyNamespaces, "legacy-namespaces", []string{"*"}, "namespaces in which ONOS-style network definitions count; * means all; stored networks stay")
-	f.StringVar(&c.nodeRoles, "node-roles", "", "gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, uplinks}")
+	settings.StructureVar(f, &c.nodeRoles, "node-roles",
+		"gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, uplinks}")
 }
 
 // checkKubernetes validates the flags of kubernetesFlags, and parses the node roles.

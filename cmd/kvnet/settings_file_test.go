@@ -1,11 +1,17 @@
 package main
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"kvnet/cmd/internal/settings"
 	"kvnet/internal/textfile/textfiletest"
+	"kvnet/northbound/kubernetes"
 )
 
 func TestTheFilesNameReachesTheServer(t *testing.T) {
@@ -57,11 +63,49 @@ func TestAMistakeInTheSettingsIsNamedWithItsLine(t *testing.T) {
 		"name: a\novsdb-port: 6.640":                    `line 2: ovsdb-port: "6.640" is not a whole number`,
 		"name: a\novsdb-port: true":                     `line 2: ovsdb-port: "true" is not a whole number`,
 		"join:\n\t- a":                                  "line 2: the indentation has a tab",
+		"name: a\nlegacy-namespaces: *":                 "line 2: a text that starts with * needs quotes",
+		"name: a\nmetrics-listen: -":                    "line 2: a text that starts with - needs quotes",
+		"name: a\nrest-listen: [::1]:8181":              "line 2: a text that starts with [ needs quotes",
+		"name: &a":                                      "starts with #, & or ! needs quotes",
+		"node-roles:\n- gateway: x\n  nodes:":           "line 3: nodes has no value",
 		"guard=false":                                   `line 1: settings are lines of "name: value"`,
 		"name: a\nguard: " + strings.Repeat("x", 1<<16): "line 2: guard:",
 	} {
 		if _, err := loaded(t, "--config", file(t, text)); err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 1024 {
 			t.Errorf("%.40q: %.300v, want %s", text, err, want)
 		}
+	}
+}
+
+func TestNodeRolesAreAListOrItsText(t *testing.T) {
+	const text = `[{nodes: ["010"], gateway: outside, uplinks: {outside: eth1}}, {nodeSelector: {ssd: "no"}}]`
+	want := kubernetes.NodeRoles{
+		{Nodes: []string{"010"}, Gateway: "outside", Uplinks: map[string]string{"outside": "eth1"}},
+		{NodeSelector: map[string]string{"ssd": "no"}},
+	}
+	for _, value := range []string{
+		"\n- nodes: [010]\n  gateway: outside\n  uplinks:\n    outside: eth1\n- nodeSelector: {ssd: no}",
+		text, "'" + text + "'", "|\n  " + text, "['" + text + "']",
+	} {
+		if c, err := loaded(t, "--config", file(t, "node-roles: "+value)); err != nil || !reflect.DeepEqual(c.NodeRoles, want) {
+			t.Errorf("%s: %+v, %v", value, c.NodeRoles, err)
+		}
+	}
+	if c, err := loaded(t, "--config", file(t, "node-roles: []")); err != nil || len(c.NodeRoles) > 0 {
+		t.Errorf("an empty list: %+v, %v", c.NodeRoles, err)
+	}
+}
+
+func TestEverySettingThatTakesYAMLTakesItInAFile(t *testing.T) {
+	for _, cmd := range []*cobra.Command{serverCommand(), agentCommand()} {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Name == "config" || !strings.Contains(f.Usage, "JSON") && !strings.Contains(f.Usage, "YAML") {
+				return
+			}
+			name := file(t, f.Name+":\n- a: [1]")
+			if err := settings.Load(cmd.Flags(), &name); err != nil || f.Value.String() != `[{"a":["1"]}]` {
+				t.Errorf("--%s is %s, %v; define it with settings.StructureVar", f.Name, f.Value, err)
+			}
+		})
 	}
 }

@@ -16,13 +16,6 @@ import (
 	"kvnet/model"
 )
 
-// fileSetting is a setting of the YAML file.
-type fileSetting struct {
-	name  string
-	line  int
-	texts []string // one for each time that the flag would be given
-}
-
 // maxSettingErrors bounds how many mistakes of a file are reported.
 const maxSettingErrors = 8
 
@@ -38,39 +31,43 @@ func applySettingsFile(f *pflag.FlagSet, file string, given map[string]bool) err
 	}
 	var errs []error
 	for _, s := range settings {
-		if err := s.apply(f, given); err != nil && len(errs) < maxSettingErrors {
+		if err := apply(f, s, given); err != nil && len(errs) < maxSettingErrors {
 			errs = append(errs, usage.Errorf("%s: %w", file, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (s fileSetting) apply(f *pflag.FlagSet, given map[string]bool) error {
-	fl := f.Lookup(s.name)
-	if fl == nil || s.name == "config" || s.name == "help" {
+func apply(f *pflag.FlagSet, s document.Field, given map[string]bool) error {
+	fl := f.Lookup(s.Name)
+	if fl == nil || s.Name == "config" || s.Name == "help" {
 		var names []string
 		f.VisitAll(func(fl *pflag.Flag) { names = append(names, fl.Name) })
 		names = slices.DeleteFunc(names, func(name string) bool { return name == "config" || name == "help" })
-		return document.Errorf(s.line, "there is no setting %q%s", model.Shown(s.name), spelling.Hint(s.name, slices.Values(names)))
+		return document.Errorf(s.Line, "there is no setting %q%s", model.Shown(s.Name), spelling.Hint(s.Name, slices.Values(names)))
+	}
+	texts, err := settingTexts(fl, s)
+	if err != nil {
+		return err
 	}
 	switch _, several := fl.Value.(pflag.SliceValue); {
-	case given[s.name]:
+	case given[s.Name]:
 		return nil
-	case !several && len(s.texts) != 1:
-		return document.Errorf(s.line, "%s takes one value, not %d", s.name, len(s.texts))
-	case len(s.texts) == 0: // an empty list replaces the default
-		s.texts = []string{""}
+	case !several && len(texts) != 1:
+		return document.Errorf(s.Line, "%s takes one value, not %d", s.Name, len(texts))
+	case len(texts) == 0: // an empty list replaces the default
+		texts = []string{""}
 	}
-	for _, text := range s.texts {
-		if f.Set(s.name, settingText(fl, text)) != nil {
-			return document.Errorf(s.line, "%s: %s", s.name, usage.WrongValue(fl, model.Shown(text)))
+	for _, text := range texts {
+		if f.Set(s.Name, settingText(fl, text)) != nil {
+			return document.Errorf(s.Line, "%s: %s", s.Name, usage.WrongValue(fl, model.Shown(text)))
 		}
 	}
 	return nil
 }
 
 // parseSettings reads the settings in all documents of a YAML file. Each value keeps its text.
-func parseSettings(file []byte) (settings []fileSetting, err error) {
+func parseSettings(file []byte) (settings []document.Field, err error) {
 	documents, err := document.Parse(file)
 	if err != nil {
 		return nil, err
@@ -84,18 +81,18 @@ func parseSettings(file []byte) (settings []fileSetting, err error) {
 			if first, twice := lines[f.Name]; twice {
 				return nil, document.Errorf(f.Line, "%q is already defined at line %d", model.Shown(f.Name), first)
 			}
-			texts, err := settingTexts(f)
-			if err != nil {
-				return nil, err
-			}
-			lines[f.Name], settings = f.Line, append(settings, fileSetting{f.Name, f.Line, texts})
+			lines[f.Name], settings = f.Line, append(settings, f)
 		}
 	}
 	return settings, nil
 }
 
-// settingTexts returns the text of a scalar, or the texts of a list of scalars.
-func settingTexts(f document.Field) (texts []string, err error) {
+// settingTexts returns a text for each time that the flag would be given.
+func settingTexts(fl *pflag.Flag, f document.Field) (texts []string, err error) {
+	if isStructure(fl, f.Value) {
+		text, err := structureText(f)
+		return []string{text}, err
+	}
 	values := []*document.Node{f.Value}
 	if f.Value.Kind == document.List {
 		values = f.Value.Items
@@ -103,7 +100,8 @@ func settingTexts(f document.Field) (texts []string, err error) {
 	for _, v := range values {
 		switch {
 		case v.Absent():
-			return nil, document.Errorf(f.Line, `%s has no value: remove the line to get the default, or write "" for an empty text`, model.Shown(f.Name))
+			return nil, document.Errorf(f.Line, `%s has no value: remove the line to get the default, or write "" for an empty text; `+
+				"a text that starts with #, & or ! needs quotes", model.Shown(f.Name))
 		case v.Kind != document.Scalar:
 			return nil, document.Errorf(f.Line, "%s must be a text, a number or a list of them", model.Shown(f.Name))
 		}

@@ -4,7 +4,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 )
+
+// firstTexts returns the texts of a file's first setting.
+func firstTexts(text string) ([]string, error) {
+	settings, err := parseSettings([]byte(text))
+	if err != nil {
+		return nil, err
+	}
+	return settingTexts(&pflag.Flag{}, settings[0])
+}
 
 func TestASettingOfTheFileIsTakenAsItIsWritten(t *testing.T) {
 	for text, want := range map[string][]string{
@@ -24,9 +35,8 @@ func TestASettingOfTheFileIsTakenAsItIsWritten(t *testing.T) {
 		"name: |-\n  a b":                     {"a b"},
 		"# only a comment\nname: plain # end": {"plain"},
 	} {
-		settings, err := parseSettings([]byte(text))
-		if err != nil || len(settings) == 0 || !slices.Equal(settings[0].texts, want) {
-			t.Errorf("%q: got %+v, %v, want %q", text, settings, err, want)
+		if got, err := firstTexts(text); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
 		}
 	}
 }
@@ -42,7 +52,7 @@ func TestASettingOfTheFileWithoutAValueIsRefused(t *testing.T) {
 		"join: [[a]]":          "join must be a text",
 		"- a":                  "not a list",
 	} {
-		if settings, err := parseSettings([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if settings, err := firstTexts(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %+v, %v, want an error with %q", text, settings, err, want)
 		}
 	}
