@@ -64,12 +64,13 @@ func readPrefixes(field string, value any) (out []netip.Prefix, errs []error) {
 	if !ok && value != nil {
 		return nil, []error{fmt.Errorf("%s is not a list of addresses or prefixes", field)}
 	}
+	seen := map[netip.Prefix]bool{}
 	for i, entry := range list {
 		p, err := readPrefix(entry)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s[%d] %w", field, i, err))
-		} else if !slices.Contains(out, p) {
-			out = append(out, p)
+		} else if !seen[p] {
+			out, seen[p] = append(out, p), true
 		}
 	}
 	return out, errs
@@ -105,7 +106,7 @@ func (o *object) sharesWith(namespace string) bool { return o.terms().sharedWith
 // granted splits the prefixes that a VM asks for on an interface into those it gets and those it does
 // not. old is the interface's stored port in that network, or nil.
 func (m *mirror) granted(vm *object, a attachment, asked []netip.Prefix, old *model.Port) (allowed, refused []netip.Prefix) {
-	if vm.Namespace == a.owner {
+	if vm.Namespace == a.owner || len(asked) == 0 {
 		return asked, nil
 	}
 	definition := m.definitionOf(a.network)
@@ -113,14 +114,28 @@ func (m *mirror) granted(vm *object, a attachment, asked []netip.Prefix, old *mo
 	if definition != nil && definition.err != nil && old != nil {
 		grant = old.AllowedAddresses // a typo in the definition revokes nothing, and grants nothing new
 	}
+	grants := make(map[netip.Prefix]bool, len(grant))
+	for _, g := range grant {
+		grants[g.Masked()] = true
+	}
 	for _, p := range asked {
-		if slices.ContainsFunc(grant, func(g netip.Prefix) bool { return g.Bits() <= p.Bits() && g.Contains(p.Addr()) }) {
+		if within(p, grants) {
 			allowed = append(allowed, p)
 		} else {
 			refused = append(refused, p)
 		}
 	}
 	return allowed, refused
+}
+
+// within reports whether a set has a prefix, or one that contains it.
+func within(p netip.Prefix, set map[netip.Prefix]bool) bool {
+	for bits := p.Bits(); bits >= 0; bits-- {
+		if set[netip.PrefixFrom(p.Addr(), bits).Masked()] {
+			return true
+		}
+	}
+	return false
 }
 
 // revoke removes what is no longer granted from stored ports of VMs. It is a step of

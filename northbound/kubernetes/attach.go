@@ -18,6 +18,8 @@ type attachment struct {
 	owner string
 	// groups are the ids of the port's security groups.
 	groups []string
+	// notes say which groups select the VM and are not among them.
+	notes []error
 
 	// legacy says that the network is ONOS-style or was created through REST.
 	legacy bool

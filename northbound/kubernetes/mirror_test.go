@@ -316,7 +316,7 @@ func TestAnObjectThatBecomesInvalidChangesNothing(t *testing.T) {
 	c.apply(one(t, "kind: VirtualRouter\nmetadata: {name: router-1}\nspec: {name: router-1}"),
 		one(t, "kind: SecurityGroupRule\nmetadata: {name: sgr-web-80}\nspec: {}"),
 		one(t, "kind: NetworkAttachmentDefinition\nmetadata: {name: tenant-a, namespace: default, annotations: {network-config: x}}"),
-		one(t, "kind: VirtualMachine\nmetadata: {name: vm1, namespace: default}\nspec: {template: {metadata: {annotations: {interfaces: x}}}}"))
+		one(t, "kind: VirtualMachine\nmetadata: {name: vm1, namespace: default}\nspec: {template: {metadata: {annotations: {interfaces: x, securityGroups: x}}}}"))
 	if c.writes != before {
 		t.Errorf("%d writes", c.writes-before)
 	}

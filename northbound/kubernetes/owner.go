@@ -83,13 +83,19 @@ func (m *mirror) admit(o *object, stored model.Object, holds bool) error {
 		n, _ := stored.(*model.Network)
 		return m.admitNetwork(o, n, holds)
 	}
-	return m.teamReference(o.wanted.Apply(stored))
+	next := o.wanted.Apply(stored)
+	if err := model.CheckLimits(stored, next); err != nil {
+		return fmt.Errorf("spec: %w", err)
+	}
+	return m.teamReference(next)
 }
 
 // admitNetwork is admit for a definition. stored may be nil.
 func (m *mirror) admitNetwork(o *object, stored *model.Network, holds bool) error {
 	next := o.wanted.Apply(nil).(*model.Network)
-	switch {
+	switch tooLarge := model.CheckLimits(stored, next); {
+	case tooLarge != nil:
+		return fmt.Errorf("annotation %s: %w", networkAnnotation, tooLarge)
 	case !holds && !m.legacy.has(o.Namespace):
 		return fmt.Errorf("annotation %s has no effect, because namespace %s is not in --legacy-namespaces: create a Network of kvnet.io instead", networkAnnotation, o.Namespace)
 	case !holds:

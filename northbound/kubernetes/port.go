@@ -113,7 +113,7 @@ func (m *mirror) keepsPort(r *portRequest, err error) bool {
 	case r.attachment.network == "" || r.current() != nil:
 		return true
 	}
-	// A team's network is kept while its kind cannot be read, and then no extension claims the interface.
+	// A team's network is kept while its kind cannot be read, and then no team claims the interface.
 	return r.attachment.legacy && path.Base(r.old.NetworkID) == r.network && m.db.Snapshot().Network(r.old.NetworkID) != nil
 }
 
@@ -174,7 +174,7 @@ func (m *mirror) withInstance(o *object) *object {
 		whole.err = i.err
 	default:
 		vm := *i.vm // the addresses and groups of the VirtualMachine are the later ones
-		vm.addresses, vm.groups, vm.ignored = o.vm.addresses, o.vm.groups, o.vm.ignored
+		vm.vmAnnotations = o.vm.vmAnnotations
 		vm.running, vm.started = true, i.vm.addresses
 		whole.vm = &vm
 	}
@@ -231,6 +231,9 @@ func (m *mirror) port(ctx context.Context, r *portRequest) error {
 	if ok, err := m.claimMAC(ctx, r); !ok {
 		return err
 	}
+	if ok, err := m.applyLimits(ctx, r); !ok {
+		return err
+	}
 	next, err := m.wantedPort(r)
 	if err != nil {
 		return err
@@ -268,7 +271,7 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	if n := m.db.Snapshot().Network(next.NetworkID); n != nil && n.Origin.Kind == networkDefinitions.name {
 		next.NetworkNamespace = r.attachment.owner
 	}
-	next.InterfaceIDs = slices.Concat(r.ids, m.receiverIDs(r))
+	next.InterfaceIDs = r.usableIDs(slices.Concat(r.ids, m.receiverIDs(r)))
 	return next, nil
 }
 

@@ -287,14 +287,14 @@ spec:
 
 func TestAVMThatCannotBeReadIsRefusedWithFieldAndReason(t *testing.T) {
 	for text, want := range map[string]string{
-		`metadata: {annotations: {interfaces: '[{"network":"n"}]'}}`:                            "annotation interfaces: each element needs network and ipAddress",
+		`metadata: {annotations: {interfaces: '[{"network":"n"}]'}}`:                            "annotation interfaces: [0]: each element needs network and ipAddress",
 		`metadata: {annotations: {securityGroups: 'sg-1'}}`:                                     "annotation securityGroups: not the JSON",
 		`spec: {domain: {devices: {interfaces: [{name: a, macAddress: "02:00"}]}}}`:             `interface "a": macAddress "02:00" is not a MAC address`,
 		`spec: {domain: {devices: {interfaces: [{name: a, macAddress: "02-00-00-00-00-01"}]}}}`: "",
 	} {
 		o := one(t, "kind: VirtualMachine\nmetadata: {name: v, namespace: d}\nspec: {template: {"+text+"}}")
-		if (o.err == nil) != (want == "") || o.err != nil && !strings.Contains(o.err.Error(), want) {
-			t.Errorf("%s:\nerror %v, want %q", text, o.err, want)
+		if got := o.complaint(); (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%s:\nerror %v, want %q", text, got, want)
 		}
 	}
 }

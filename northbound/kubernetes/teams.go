@@ -267,8 +267,9 @@ func (t *teams) attach(vm *object, i vmInterface) (attachment, bool, error) {
 		return attachment{}, true, transient{fmt.Errorf("%w: Network %s does not exist or is not ready", errDenied, i.definition())}
 	}
 	a := attachment{network: n.ID, owner: ref.Namespace}
-	var problem *team.Problem
-	switch a.groups, problem = translator.Attach(vm.Namespace, teamVM(vm), ref, t.portIn(n.ID, vm, i)); {
+	groups, problem := translator.Attach(vm.Namespace, teamVM(vm), ref, t.portIn(n.ID, vm, i))
+	a.groups, a.notes = groups.IDs, groups.Refused
+	switch {
 	case problem == nil && ref.Kind == team.KindProviderNetwork && i.namespace != vm.Namespace:
 		// The other namespace could redirect the VM with a Network of that name.
 		return a, true, fmt.Errorf("%w: write networkName %s, without a namespace, for %s", errDenied, i.network, ref)

@@ -16,7 +16,7 @@ func teamSubjects(refs []team.Ref) (out []subject) {
 	return out
 }
 
-// changed implements extension.
+// changed returns what to reconcile after any watched object has changed. was or is may be nil.
 func (t *teams) changed(was, is *object) (out []subject) {
 	if was != nil && is != nil && was.UID == is.UID && sameForTeams(was, is) {
 		return nil
@@ -118,7 +118,7 @@ func (t *teams) portsOfGroup(id string) (out []subject) {
 	return out
 }
 
-// stored implements extension.
+// stored returns what to reconcile after a change in the store.
 func (t *teams) stored(c model.Change) []subject {
 	translator := t.translator()
 	refs := append(translator.AffectedByStored(c), t.starvedIn(team.PoolOf(c.Old))...)
@@ -143,7 +143,7 @@ func (t *teams) stored(c model.Change) []subject {
 	return out
 }
 
-// listed implements extension.
+// listed returns what to reconcile after the first list of a kind, or when it turns out to be absent.
 func (t *teams) listed(k *kind) (out []subject) {
 	if k.parse == nil && k != networkDefinitions && k.makes != model.KindPort {
 		return nil

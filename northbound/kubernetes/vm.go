@@ -1,13 +1,12 @@
 package kubernetes
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -16,26 +15,20 @@ import (
 	"kvnet/model"
 )
 
-// The annotations of a VM's template, as ONOS reads them.
-const (
-	addressesAnnotation      = "interfaces"
-	securityGroupsAnnotation = "securityGroups"
-)
-
 // vm is what is read of a VirtualMachine or of a VirtualMachineInstance, which is one that runs.
 type vm struct {
 	interfaces []vmInterface
-	// addresses are those that the annotation asks for, by network, in their order.
-	addresses map[string][]addressing
+	vmAnnotations
 	// started are the addresses that the instance of a VirtualMachine was started with.
 	started map[string][]addressing
 	// running says that a VirtualMachine has an instance.
 	running bool
-	// ignored says which entries of allowedAddresses have no effect, and why.
+	// ignored says which parts of the VM have no effect, and why.
 	ignored []string
-	groups  []string
 	// node runs the VM; empty: none, or it isn't known yet.
 	node string
+	// target is the node to which the VM migrates, or last migrated.
+	target string
 	// pods are the nodes of the instance's pods, by UID.
 	pods map[string]string
 	// labels are those of the instance, or of the template.
@@ -70,18 +63,19 @@ func (v *vm) runsIn(ids []string) bool {
 	})
 }
 
-// addressing is an element of the annotation: what it asks for on one interface.
-type addressing struct {
-	ip      string // empty: one from the pool
-	allowed []netip.Prefix
-}
-
-// nth returns the n-th element of a list, or an empty one.
-func nth(list []addressing, n int) addressing {
-	if n < len(list) {
-		return list[n]
+// likeliest returns n of a VM's pods or interface ids. It drops first those of pods that the VM has left, which stay in its
+// status until they are deleted.
+func (v *vm) likeliest(ids []string, n int) []string {
+	var likely, left []string
+	for _, id := range ids {
+		pod, _, _ := strings.Cut(id, "/")
+		if node, own := v.pods[pod]; !own || node == v.node || node == v.target {
+			likely = append(likely, id)
+		} else {
+			left = append(left, id)
+		}
 	}
-	return addressing{}
+	return append(likely, left...)[:n]
 }
 
 // vmInterface is an interface of a VM in a network of Multus'.
@@ -174,17 +168,13 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 		spec, annotations = t.Spec, t.Metadata.Annotations
 		out.labels, out.ready = t.Metadata.Labels, false
 	}
-	var err error
-	if out.interfaces, err = spec.interfaces(m.Namespace, &o.Status); err != nil {
-		return nil, err
+	if m := o.Status.MigrationState; m != nil {
+		out.target = m.TargetNode
 	}
-	if err = out.readAddresses(annotations[addressesAnnotation]); err != nil {
-		return nil, fmt.Errorf("annotation %s: %w", addressesAnnotation, err)
-	}
+	out.readInterfaces(&spec, m.Namespace, &o.Status)
+	out.readAddresses(annotations[addressesAnnotation])
 	if text, ok := annotations[securityGroupsAnnotation]; ok {
-		if err := decodeJSON(text, &out.groups); err != nil {
-			return nil, fmt.Errorf("annotation %s: %w", securityGroupsAnnotation, err)
-		}
+		out.readGroups(text)
 	}
 	return out, nil
 }
@@ -219,61 +209,64 @@ func (s *vmStatus) handover(self string) handover {
 	return handover{target: m.TargetState.UID, arrived: m.TargetReady != "" || m.Completed}
 }
 
-// interfaces are the VM's interfaces in networks of Multus'. One that is being unplugged counts
+// readInterfaces reads the VM's interfaces in networks of Multus'. One that is being unplugged counts
 // until the status doesn't show it any more.
-func (s *vmSpec) interfaces(namespace string, status *vmStatus) (out []vmInterface, err error) {
+func (v *vm) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 	seen := map[string]vmInterfaceStatus{}
 	for _, i := range status.Interfaces {
 		if i.Name != "" { // those without were found by the agent in the guest
 			seen[i.Name] = i
 		}
 	}
+	pods := v.likeliest(slices.Sorted(maps.Keys(v.pods)), min(len(v.pods), maxPods))
+	definitions := map[string]string{} // by interface; empty: it is in the network of the pods
+	for _, n := range slices.Backward(s.Networks) {
+		if definitions[n.Name] = ""; n.Multus != nil {
+			definitions[n.Name] = n.Multus.NetworkName
+		}
+	}
 	for _, i := range s.Domain.Devices.Interfaces {
-		at, network := s.network(namespace, i.Name)
+		at, network := networkOfInterface(definitions, namespace, i.Name)
 		shown, present := seen[i.Name]
 		if network == "" || i.State == "absent" && !present {
 			continue
 		}
 		x := vmInterface{name: i.Name, namespace: at, network: network}
-		for pod := range status.ActivePods {
+		hashed := hashedInterfaceName(i.Name)
+		for _, pod := range pods {
 			// The status lacks the name before KubeVirt 1.5, and a migration may rename net1 to the hashed name.
-			hashed := hashedInterfaceName(i.Name)
 			x.ids = append(x.ids, pod+"/"+hashed)
 			if shown.PodInterfaceName != "" && shown.PodInterfaceName != hashed {
 				x.ids = append(x.ids, pod+"/"+shown.PodInterfaceName)
 			}
 		}
 		slices.Sort(x.ids)
-		text := i.MACAddress
-		if text == "" {
-			text = shown.MAC
-		}
-		if text != "" {
-			m, err := net.ParseMAC(text) // as KubeVirt does, so dashes are fine
-			if err != nil || len(m) != len(x.mac) {
-				return nil, fmt.Errorf("interface %q: macAddress %q is not a MAC address", i.Name, model.Shown(text))
+		if text := cmp.Or(i.MACAddress, shown.MAC); text != "" {
+			// As KubeVirt does, so dashes are fine. Without a MAC, a stored port keeps its own.
+			if m, err := net.ParseMAC(text); err == nil && len(m) == len(x.mac) && !model.MAC(m).IsMulticast() {
+				x.mac = model.MAC(m)
+			} else {
+				v.ignore("interface %q: macAddress %q is not a MAC address of an interface", model.Shown(i.Name), model.Shown(text))
 			}
-			x.mac = model.MAC(m)
 		}
-		out = append(out, x)
+		if len(i.Name) > maxVMInterfaceName {
+			v.ignore("interface %q gets no new port: its name has %d bytes, of at most %d", model.Shown(i.Name), len(i.Name), maxVMInterfaceName)
+		}
+		v.interfaces = append(v.interfaces, x)
 	}
-	return out, nil
+	if err := overLimit("spec.domain.devices.interfaces", len(v.interfaces), maxInterfaces); err != nil {
+		v.ignored = slices.Insert(v.ignored, 0, fmt.Sprintf("%v in networks of Multus, so the VM gets no new port", err))
+	}
 }
 
-// network is the NetworkAttachmentDefinition of an interface. If the spec doesn't tell, the
+// networkOfInterface is the NetworkAttachmentDefinition of an interface. If the spec doesn't tell, the
 // interface is called after it, as ONOS wants it. The network of the pods is none.
-func (s *vmSpec) network(namespace, name string) (at, network string) {
-	for _, n := range s.Networks {
-		if n.Name != name {
-			continue
-		}
-		if n.Multus == nil {
-			return "", ""
-		}
-		if at, network, ok := strings.Cut(n.Multus.NetworkName, "/"); ok {
+func networkOfInterface(definitions map[string]string, namespace, name string) (at, network string) {
+	if definition, ok := definitions[name]; ok {
+		if at, network, ok := strings.Cut(definition, "/"); ok {
 			return at, network
 		}
-		return namespace, n.Multus.NetworkName
+		return namespace, definition
 	}
 	if name == "default" || name == "cni0" {
 		return "", ""
@@ -282,38 +275,4 @@ func (s *vmSpec) network(namespace, name string) (at, network string) {
 		name = name[:i]
 	}
 	return namespace, name
-}
-
-// readAddresses reads the annotation with the addresses. A bad entry of allowedAddresses is left out, so
-// that it does not cost the VM its ports.
-func (v *vm) readAddresses(text string) error {
-	if text == "" {
-		return nil
-	}
-	var list []struct {
-		Network string `json:"network"`
-		Address string `json:"ipAddress"`
-		Allowed any    `json:"allowedAddresses"`
-	}
-	if err := decodeJSON(text, &list); err != nil {
-		return err
-	}
-	v.addresses = map[string][]addressing{}
-	for i, x := range list {
-		if x.Network == "" || x.Address == "" && x.Allowed == nil {
-			return errors.New("each element needs network and ipAddress or allowedAddresses")
-		}
-		field := fmt.Sprintf("annotation %s: [%d].allowedAddresses", addressesAnnotation, i)
-		allowed, errs := readPrefixes(field, x.Allowed)
-		for _, err := range errs {
-			v.ignored = append(v.ignored, err.Error())
-		}
-		for _, p := range allowed {
-			if !p.Addr().Is4() {
-				v.ignored = append(v.ignored, fmt.Sprintf("%s: %s has no effect, because it is not IPv4", field, p))
-			}
-		}
-		v.addresses[x.Network] = append(v.addresses[x.Network], addressing{x.Address, allowed})
-	}
-	return nil
 }

@@ -15,9 +15,9 @@ func (t Translator) Resolve(namespace, name string) (Ref, *model.Network) {
 
 // Attach returns the security groups for a VM's port in a stored network, or why the VM may not attach.
 // current is the port that it has there, or nil.
-func (t Translator) Attach(namespace string, vm VM, network Ref, current *model.Port) ([]string, *Problem) {
+func (t Translator) Attach(namespace string, vm VM, network Ref, current *model.Port) (Groups, *Problem) {
 	if p := t.access(network, namespace, forVMs, current != nil); p != nil {
-		return nil, p
+		return Groups{}, p
 	}
 	var groups []string
 	if current != nil {

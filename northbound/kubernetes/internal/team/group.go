@@ -2,6 +2,7 @@ package team
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -15,17 +16,34 @@ func (s *SecurityGroupSpec) directions() iter.Seq2[string, []Rule] {
 	}
 }
 
+// withoutPeer translates all of a rule but Network and SecurityGroup.
+func (r Rule) withoutPeer(direction string) model.SecurityGroupRule {
+	rule := model.SecurityGroupRule{Direction: direction, RemoteIPPrefix: r.CIDR}
+	if r.Protocol != "" {
+		rule.Protocol = &r.Protocol
+	}
+	if r.Port != 0 {
+		rule.PortRangeMin, rule.PortRangeMax = &r.Port, new(cmp.Or(r.EndPort, r.Port))
+	}
+	return rule
+}
+
+// withoutPeers returns a group with as many rules and port masks as the translation has at most.
+func (s *SecurityGroupSpec) withoutPeers() *model.SecurityGroup {
+	g := &model.SecurityGroup{}
+	for direction, rules := range s.directions() {
+		for _, r := range rules {
+			g.Rules = append(g.Rules, r.withoutPeer(direction))
+		}
+	}
+	return g
+}
+
 func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec) {
 	var rules []model.SecurityGroupRule
 	for direction, written := range spec.directions() {
 		for i, w := range written {
-			rule := model.SecurityGroupRule{Direction: direction, RemoteIPPrefix: w.CIDR}
-			if w.Protocol != "" {
-				rule.Protocol = &w.Protocol
-			}
-			if w.Port != 0 {
-				rule.PortRangeMin, rule.PortRangeMax = &w.Port, new(cmp.Or(w.EndPort, w.Port))
-			}
+			rule := w.withoutPeer(direction)
 			var peer Ref
 			found := true
 			switch {
@@ -50,33 +68,103 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 	r.store(defaults.Group(o.ID(), rules...))
 }
 
-// groupsOf returns the ids of the groups for a VM's port in a network. current are those that it has.
-func (t Translator) groupsOf(namespace string, vm VM, network string, current []string) (ids []string) {
+// MaxGroups is how many SecurityGroups can select a VM. It leaves room for the two default groups of a port.
+const MaxGroups = model.MaxPortSecurityGroups - 2
+
+// Groups are the security groups of a port.
+type Groups struct {
+	IDs []string
+	// Refused says what the port does not get, because it would have too many groups.
+	Refused []error
+}
+
+// groupsOf returns the groups for a VM's port in a network. current are those that it has.
+//
+// A group that is invalid, or went with its CustomResourceDefinition, keeps its VMs and gets no others. In its
+// directions a port that lacks the default group, as a new one does, does not get it.
+func (t Translator) groupsOf(namespace string, vm VM, network string, current []string) (out Groups) {
+	defaultID := map[string]string{defaults.Ingress: defaults.IngressGroupID(network), defaults.Egress: defaults.EgressGroupID(network)}
+	has, replaced := map[string]bool{}, map[string]bool{} // by id; by direction
 	for _, id := range current {
-		// A stored group whose object is invalid, or went with its CustomResourceDefinition, keeps its VMs.
-		ref, _ := RefOf(Key{model.KindSecurityGroup, id})
-		if ref.Kind == KindSecurityGroup && ref.Namespace == namespace && stored[*model.SecurityGroup](t.DB, id) != nil &&
-			specOf[*SecurityGroupSpec](t.Cluster.Get(ref)) == nil {
-			return current
+		has[id] = true
+	}
+	hold := func(ref Ref) {
+		for _, direction := range t.heldDirections(ref) {
+			replaced[direction] = replaced[direction] || !has[defaultID[direction]]
 		}
 	}
-	var ingress, egress bool
-	for _, o := range t.Cluster.List(KindSecurityGroup, namespace) {
-		spec := specOf[*SecurityGroupSpec](o)
-		if spec == nil || !spec.VMSelector.Matches(vm.Labels) {
+	kept := map[string]bool{}
+	for _, id := range current {
+		ref, _ := RefOf(Key{model.KindSecurityGroup, id})
+		if ref.Kind != KindSecurityGroup || ref.Namespace != namespace || stored[*model.SecurityGroup](t.DB, id) == nil {
 			continue
 		}
-		ingress, egress = ingress || spec.Ingress != nil, egress || spec.Egress != nil
-		if g := t.DB.Get(model.KindSecurityGroup, o.ID()); g == nil || o.Owns(g) {
-			ids = append(ids, o.ID())
+		if o := t.Cluster.Get(ref); o == nil || t.fault(o) != nil {
+			out.IDs, kept[id] = append(out.IDs, id), true
+			hold(ref)
 		}
 	}
-	if !ingress {
-		ids = append(ids, defaults.IngressGroupID(network))
+	var joining []*Object
+	for _, o := range t.Cluster.List(KindSecurityGroup, namespace) {
+		spec := specOf[*SecurityGroupSpec](o)
+		if spec == nil || kept[o.ID()] || !spec.VMSelector.Matches(vm.Labels) {
+			continue
+		}
+		if t.fault(o) != nil {
+			hold(o.Ref)
+			continue
+		}
+		for direction, rules := range spec.directions() {
+			replaced[direction] = replaced[direction] || rules != nil
+		}
+		switch g := t.DB.Get(model.KindSecurityGroup, o.ID()); {
+		case g != nil && !o.Owns(g):
+		case has[o.ID()]:
+			out.IDs = append(out.IDs, o.ID())
+		default:
+			joining = append(joining, o)
+		}
 	}
-	if !egress {
-		ids = append(ids, defaults.EgressGroupID(network))
+	out.join(joining)
+	for _, direction := range []string{defaults.Ingress, defaults.Egress} {
+		switch {
+		case replaced[direction]:
+		case len(out.IDs) < max(model.MaxPortSecurityGroups, len(current)):
+			out.IDs = append(out.IDs, defaultID[direction])
+		default:
+			out.Refused = append(out.Refused, fmt.Errorf("%d SecurityGroups select the VM, of at most %d, so it does not get the default for %s",
+				len(out.IDs), MaxGroups, direction))
+		}
 	}
-	slices.Sort(ids)
-	return ids
+	slices.Sort(out.IDs)
+	return out
+}
+
+// join adds as many groups as fit, the oldest first.
+func (g *Groups) join(groups []*Object) {
+	slices.SortFunc(groups, compareAge)
+	if room := max(MaxGroups-len(g.IDs), 0); len(groups) > room {
+		g.Refused = append(g.Refused, fmt.Errorf("%d SecurityGroups select the VM, of at most %d: it does not join %s or a younger one",
+			len(g.IDs)+len(groups), MaxGroups, groups[room].Ref))
+		groups = groups[:room]
+	}
+	for _, o := range groups {
+		g.IDs = append(g.IDs, o.ID())
+	}
+}
+
+// heldDirections returns the directions of a group that is invalid or gone: those that its spec lists, and those of
+// its stored rules. Without a spec they are both.
+func (t Translator) heldDirections(ref Ref) (out []string) {
+	spec := specOf[*SecurityGroupSpec](t.Cluster.Get(ref))
+	if spec == nil {
+		return []string{defaults.Ingress, defaults.Egress}
+	}
+	g := cmp.Or(stored[*model.SecurityGroup](t.DB, ref.ID()), &model.SecurityGroup{})
+	for direction, rules := range spec.directions() {
+		if rules != nil || slices.ContainsFunc(g.Rules, func(r model.SecurityGroupRule) bool { return r.Direction == direction }) {
+			out = append(out, direction)
+		}
+	}
+	return out
 }

@@ -58,7 +58,7 @@ const (
 )
 
 // access says why a namespace may not use a network; nil: it may. inUse says that it does so already,
-// which is what counts while the network's object or the namespace is unknown.
+// which is what counts while the network's selector or the namespace is unknown.
 func (t Translator) access(network Ref, namespace string, u use, inUse bool) *Problem {
 	if network.Namespace == namespace {
 		return nil
@@ -76,7 +76,7 @@ func (t Translator) access(network Ref, namespace string, u use, inUse bool) *Pr
 		}
 	}
 	labels, known := t.Cluster.NamespaceLabels(namespace)
-	switch unknown := o == nil || o.Err != nil || !known; {
+	switch unknown := o == nil || o.Spec == nil || !known; {
 	case unknown && inUse:
 		return nil
 	case unknown:

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
 )
 
@@ -35,6 +36,7 @@ func Parse(kind Kind, raw []byte) (*Object, error) {
 	}
 	m, spec := &head.Metadata, newSpec(kind)
 	err := json.Unmarshal(head.Spec, spec)
+	decoded := err == nil
 	if s, ok := spec.(*ServiceSpec); ok {
 		if s.Type != "LoadBalancer" || s.LoadBalancerClass != LoadBalancerClass {
 			return nil, nil
@@ -45,8 +47,11 @@ func Parse(kind Kind, raw []byte) (*Object, error) {
 	if o.Err = err; err == nil {
 		o.Err = spec.validate()
 	}
-	if o.Err == nil {
-		o.Spec = spec
+	if o.Spec = spec; o.Err != nil && (kind != KindService || !decoded) { // of a Service only annotations can be invalid then
+		o.Spec = readableSpec(kind, head.Spec)
+	}
+	if g, ok := o.Spec.(*SecurityGroupSpec); ok {
+		g.large = model.CheckLimits(nil, g.withoutPeers()) != nil
 	}
 	return o, nil
 }

@@ -50,12 +50,12 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	requested := spec.requestedAddress(r)
 	var targets []target
 	if network != nil {
-		lb := spec.balancer(r, o.ID())
+		lb := spec.balancer(r, o.ID(), old)
 		if lb.NetworkID = network.ID; old.NetworkID == network.ID && network.Prefix().Contains(old.VIP) {
 			lb.VIP = old.VIP
 			targets = []target{{network: network.ID, address: lb.VIP}}
 		}
-		addMembers(r, lb, backends)
+		addMembers(r, lb, old, backends)
 		if r.Internal && requested.IsValid() {
 			if lb.VIP.IsValid() {
 				r.fallBackTo(new(*lb))
@@ -111,7 +111,7 @@ func (t Translator) staysInside(namespace, network string) bool {
 		return false
 	}
 	ref, _ := RefOf(Key{model.KindRouter, router.Name})
-	spec := specOf[*RouterSpec](t.Cluster.Get(ref))
+	spec := specOf[*RouterSpec](t.inEffect(t.Cluster.Get(ref)))
 	return spec != nil && spec.External == ""
 }
 
@@ -125,8 +125,9 @@ func (s *ServiceSpec) requestedAddress(r *Result) netip.Addr {
 }
 
 // balancer returns the load balancer of a Service, without network, VIP and members.
-func (s *ServiceSpec) balancer(r *Result, id string) *model.LoadBalancer {
-	lb := &model.LoadBalancer{Name: id, Rules: s.rules(r), SourceRanges: s.sourceRanges(r)}
+func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer) *model.LoadBalancer {
+	lb := &model.LoadBalancer{Name: id, Rules: s.rules(r)}
+	lb.SourceRanges = s.sourceRanges(r, room(lb, model.MaxSourceRanges, model.MaxSourceRangePortMasks, len(old.SourceRanges)*len(old.Rules)))
 	if len(s.LoadBalancerSourceRanges) > 0 && len(lb.SourceRanges) == 0 {
 		lb.Rules = nil // no ranges would admit everybody
 	}
@@ -173,11 +174,11 @@ func (s *ServiceSpec) rules(r *Result) (out []model.LoadBalancerRule) {
 	return out
 }
 
-func (s *ServiceSpec) sourceRanges(r *Result) (out []netip.Prefix) {
+func (s *ServiceSpec) sourceRanges(r *Result, limit int) (out []netip.Prefix) {
 	for _, text := range s.LoadBalancerSourceRanges {
 		switch p, err := netip.ParsePrefix(strings.TrimSpace(text)); {
-		case len(out) == model.MaxSourceRanges:
-			r.warn("source range %s and later ones admit nobody: a Service may have %d", model.Shown(text), model.MaxSourceRanges)
+		case len(out) == limit:
+			r.warn("source range %s and later ones admit nobody: a Service with these ports may have %d", model.Shown(text), limit)
 			return out
 		case err != nil || !p.Addr().Is4():
 			r.warn("source range %s admits nobody: it is not an IPv4 prefix", model.Shown(text))
@@ -188,8 +189,27 @@ func (s *ServiceSpec) sourceRanges(r *Result) (out []netip.Prefix) {
 	return out
 }
 
+// room returns how many entries a list of a balancer may have. Each has OpenFlow rules for each port, so entries × ports
+// is limited too, unless it is no more than what is stored.
+func room(lb *model.LoadBalancer, entries, product, stored int) int {
+	return min(entries, max(product, stored)/max(len(lb.Rules), 1))
+}
+
+// presentFirst puts the addresses that are in a sorted list before the others.
+func presentFirst(addresses, present []netip.Addr) []netip.Addr {
+	var first, others []netip.Addr
+	for _, ip := range addresses {
+		if _, ok := slices.BinarySearchFunc(present, ip, netip.Addr.Compare); ok {
+			first = append(first, ip)
+		} else {
+			others = append(others, ip)
+		}
+	}
+	return append(first, others...)
+}
+
 // addMembers adds the ready VMs in the balancer's network, and warns of VMs that will get no connections.
-func addMembers(r *Result, lb *model.LoadBalancer, backends map[string][]backend) {
+func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]backend) {
 	inNetwork := map[string]bool{}
 	var closed, elsewhere []string
 	for _, b := range backends[lb.NetworkID] {
@@ -209,9 +229,10 @@ func addMembers(r *Result, lb *model.LoadBalancer, backends map[string][]backend
 		}
 	}
 	slices.SortFunc(lb.Members, netip.Addr.Compare)
-	if len(lb.Members) > model.MaxMembers {
-		lb.Members = lb.Members[:model.MaxMembers]
-		r.warn("only %d of the selected VMs are members, which is the maximum", model.MaxMembers)
+	if limit := room(lb, model.MaxMembers, model.MaxMemberPortMasks, len(old.Members)*len(old.Rules)); len(lb.Members) > limit {
+		r.warn("only %d of the selected VMs are members, which is the maximum for a Service with these ports", limit)
+		lb.Members = presentFirst(lb.Members, old.Members)[:limit]
+		slices.SortFunc(lb.Members, netip.Addr.Compare)
 	}
 	if len(lb.Members) == 0 {
 		r.fail(ReasonWaiting, "waits for a ready VM that the selector selects in Network %s", lb.NetworkID)

@@ -71,11 +71,15 @@ func (t Translator) Translate(o *Object) Result {
 			r.fail(ReasonConflict, "%s %s exists already, and was written through REST or for one of ONOS's kinds", key.Kind, key.ID)
 		}
 	}
-	if o.Err != nil {
-		r.fail(ReasonInvalid, "%v", o.Err)
-	}
 	if r.Keep = len(r.Problems) > 0; r.Keep {
 		return r
+	}
+	if err := t.fault(o); err != nil {
+		r.fail(ReasonInvalid, "%v", err)
+		if o = t.standIn(o); o.Spec == nil {
+			r.Keep = !t.lostAddress(o.Ref)
+			return r
+		}
 	}
 	switch spec := o.Spec.(type) {
 	case *NetworkSpec, *ProviderNetworkSpec:
@@ -88,6 +92,11 @@ func (t Translator) Translate(o *Object) Result {
 		t.translateGroup(&r, o, spec)
 	case *ServiceSpec:
 		t.translateService(&r, o, spec)
+	}
+	for _, key := range o.Keys() {
+		if err := model.CheckLimits(t.DB.Get(key.Kind, key.ID), r.Objects[key]); err != nil {
+			return Result{Keep: true, Problems: []*Problem{problem(ReasonInvalid, "%v", inSpecTerms(err))}}
+		}
 	}
 	for _, objects := range []map[Key]model.Object{r.Objects, r.Fallbacks} {
 		for _, x := range objects {
@@ -113,7 +122,7 @@ func stored[T model.Object](db state.View, id string) (none T) {
 	return none
 }
 
-// specOf returns the spec of a valid object, or nil.
+// specOf returns the spec of an object, or nil.
 func specOf[T Spec](o *Object) (spec T) {
 	if o != nil {
 		spec, _ = o.Spec.(T)
@@ -121,11 +130,17 @@ func specOf[T Spec](o *Object) (spec T) {
 	return spec
 }
 
-// byAge returns the objects of a kind in a namespace, the oldest first.
+// byAge returns the objects of a kind in a namespace, the oldest first. Invalid ones are replaced by their stand-ins.
 func (t Translator) byAge(kind Kind, namespace string) []*Object {
-	return slices.SortedFunc(slices.Values(t.Cluster.List(kind, namespace)), func(a, b *Object) int {
-		return cmp.Or(a.Created.Compare(b.Created.Time), cmp.Compare(a.Name, b.Name))
-	})
+	all := slices.SortedFunc(slices.Values(t.Cluster.List(kind, namespace)), compareAge)
+	for i, o := range all {
+		all[i] = t.inEffect(o)
+	}
+	return all
+}
+
+func compareAge(a, b *Object) int {
+	return cmp.Or(a.Created.Compare(b.Created.Time), cmp.Compare(a.Name, b.Name))
 }
 
 func faultsOf(o model.Validator) error {

@@ -23,7 +23,7 @@ type Object struct {
 	UID        types.UID
 	Generation int64
 	Created    metav1.Time
-	// Spec is a pointer to the kind's spec type. It is nil if Err is set.
+	// Spec is a pointer to the kind's spec type. If Err is set, it has only what still counts (invalid.go), or is nil.
 	Spec Spec
 	// Err says why the object is invalid.
 	Err error
@@ -78,6 +78,9 @@ type SecurityGroupSpec struct {
 	VMSelector Selector `json:"vmSelector"`
 	Ingress    []Rule   `json:"ingress"`
 	Egress     []Rule   `json:"egress"`
+
+	// large says that the rules exceed a limit, which only a stored group may do.
+	large bool
 }
 
 // Rule allows traffic to or from a peer: CIDR, Network or SecurityGroup, or else everybody.

@@ -1,0 +1,126 @@
+package team
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
+)
+
+// This file decides what an invalid object means. What is stored for it stays, but keeps following other objects: it
+// loses what they revoke, and holds up none of them.
+
+// readableSpec returns the fields of an invalid spec that decide about other objects, or nil.
+func readableSpec(kind Kind, raw []byte) Spec {
+	var s struct {
+		VMSelector        json.RawMessage `json:"vmSelector"`
+		NamespaceSelector json.RawMessage `json:"namespaceSelector"`
+		Ingress           any             `json:"ingress"`
+		Egress            any             `json:"egress"`
+		External          bool            `json:"external"`
+	}
+	if json.Unmarshal(raw, &s) != nil {
+		return nil
+	}
+	var subnet SubnetSpec
+	if s.NamespaceSelector != nil && subnet.NamespaceSelector.UnmarshalJSON(s.NamespaceSelector) != nil {
+		return nil
+	}
+	switch kind {
+	case KindNetwork:
+		return &NetworkSpec{subnet}
+	case KindProviderNetwork:
+		return &ProviderNetworkSpec{SubnetSpec: subnet, External: s.External}
+	case KindSecurityGroup:
+		g := &SecurityGroupSpec{}
+		if g.VMSelector.UnmarshalJSON(s.VMSelector) != nil {
+			g.VMSelector = Selector{}
+		}
+		if s.Ingress != nil {
+			g.Ingress = []Rule{}
+		}
+		if s.Egress != nil {
+			g.Egress = []Rule{}
+		}
+		return g
+	}
+	return nil
+}
+
+// fault says why an object is invalid, or has a list that is too large to be translated.
+func (t Translator) fault(o *Object) error {
+	if o.Err != nil {
+		return o.Err
+	}
+	switch spec := o.Spec.(type) {
+	case *SecurityGroupSpec:
+		if spec.large {
+			return inSpecTerms(model.CheckLimits(stored[*model.SecurityGroup](t.DB, o.ID()), spec.withoutPeers()))
+		}
+	case *RouterSpec:
+		if len(spec.Networks) > model.MaxRouterNetworks {
+			return inSpecTerms(model.CheckLimits(stored[*model.Router](t.DB, o.ID()), &model.Router{Internal: spec.Networks}))
+		}
+	}
+	return nil
+}
+
+// specFields are the fields of specs that have another name in the model.
+var specFields = map[string]string{"rules": "ingress with egress", "internal": "networks", "dnses": "dnsServers"}
+
+// inSpecTerms names the field of an exceeded limit as the spec does.
+func inSpecTerms(err error) error {
+	limit, ok := errors.AsType[*model.LimitError](err)
+	if !ok {
+		return err
+	}
+	renamed := *limit
+	renamed.Field = cmp.Or(specFields[limit.Field], limit.Field)
+	return fmt.Errorf("spec: %w", &renamed)
+}
+
+// inEffect returns an object, which may be nil, or its stand-in if it is invalid.
+func (t Translator) inEffect(o *Object) *Object {
+	if o == nil || t.fault(o) == nil {
+		return o
+	}
+	return t.standIn(o)
+}
+
+// standIn returns a copy of an invalid object whose spec describes what is stored for it. The spec is nil if nothing
+// is stored, and for the kinds that need not be translated again.
+func (t Translator) standIn(o *Object) *Object {
+	out := *o
+	out.Spec = nil
+	if r := stored[*model.Router](t.DB, o.ID()); o.Kind == KindRouter && r != nil {
+		spec := &RouterSpec{External: nameOf(externalOf(r)), Routes: r.Routes}
+		for _, id := range r.Internal {
+			spec.Networks = append(spec.Networks, nameOf(id))
+		}
+		out.Spec = spec
+	}
+	if lb, written := stored[*model.LoadBalancer](t.DB, o.ID()), specOf[*ServiceSpec](o); written != nil && lb != nil {
+		spec := *written
+		spec.Network, spec.Internal = nameOf(lb.NetworkID), stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID())) == nil
+		out.Spec = &spec
+	}
+	return &out
+}
+
+func nameOf(id string) string {
+	_, name, _, _ := defaults.SplitID(id)
+	return name
+}
+
+// lostAddress reports whether an object has a floating IP in a network that its namespace may no longer use.
+func (t Translator) lostAddress(ref Ref) bool {
+	for _, key := range ref.Keys() {
+		if f := stored[*model.FloatingIP](t.DB, key.ID); key.Kind == model.KindFloatingIP && f != nil {
+			return !t.mayKeep(ref.Namespace, f.NetworkName)
+		}
+	}
+	return false
+}
