@@ -37,7 +37,7 @@ func TestReleasesKeepWorking(t *testing.T) {
 			t.Run("server surface", func(t *testing.T) {
 				requireSurface(t, r, routes(t, s), "route")
 				// Some metrics appear only once a background task has run.
-				report(t, eventually(t, func() []string { return compareSurface(t, r, scrapedMetrics(t, s), "scraped") }))
+				report(t, eventually(t, func() []string { return compareSurface(t, r, scrapedMetrics(t, s).has, "scraped") }))
 			})
 		})
 	}

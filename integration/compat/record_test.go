@@ -33,7 +33,7 @@ func TestRecord(t *testing.T) {
 	check(t, err)
 	check(t, os.WriteFile(r.file("rest.json"), append(exchanges, '\n'), 0o644))
 
-	all := sourceSurface(t, in("source"))
+	all, _ := sourceSurface(t, in("source"))
 	maps.Copy(all, commands(t, s.Binary))
 	maps.Copy(all, routes(t, s))
 	maps.Copy(all, scrapedMetrics(t, s))
@@ -77,7 +77,7 @@ func objectPaths(t *testing.T, r release) (paths []string) {
 }
 
 // dropLiveState removes the fields that depend on how long the leader has been without
-// switches. stored.json covers their values, and surface.txt their names.
+// switches. stored.json covers their values, and the surface their names.
 func dropLiveState(v any) {
 	switch v := v.(type) {
 	case map[string]any:

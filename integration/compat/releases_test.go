@@ -1,7 +1,10 @@
 package compat
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,18 +20,25 @@ func (r release) String() string { return filepath.Base(string(r)) }
 
 func (r release) file(name string) string { return filepath.Join(string(r), name) }
 
-var fullHash = regexp.MustCompile(`^[0-9a-f]{40}$`)
+const surfaceFile = "surface.txt.gz"
+
+// surface returns the recorded lines, sorted.
+func (r release) surface(t *testing.T) []string {
+	return strings.Split(strings.TrimSpace(string(readCompressed(t, r.file(surfaceFile)))), "\n")
+}
+
+var releaseLine = regexp.MustCompile(`^[0-9a-f]{40} (v\d+\.\d+\.\d+)$`)
 
 // releases reads releases.txt. It fails if a release has no samples.
 func releases(t *testing.T) (all []release) {
 	t.Helper()
 	for _, line := range readLines(t, "releases.txt") {
-		hash := strings.Fields(line)[0]
-		if !fullHash.MatchString(hash) {
-			t.Fatalf("releases.txt: %q is not a full commit hash", hash)
+		parts := releaseLine.FindStringSubmatch(line)
+		if parts == nil {
+			t.Fatalf("releases.txt: %q is not a full commit hash and a version such as v1.2.3", line)
 		}
-		r := release(filepath.Join("testdata", hash[:12]))
-		for _, name := range []string{"backup.gz", "stored.json", "rest.json", "surface.txt"} {
+		r := release(filepath.Join("testdata", parts[1]))
+		for _, name := range []string{"backup.gz", "stored.json", "rest.json", surfaceFile} {
 			if info, err := os.Stat(r.file(name)); err != nil || info.Size() == 0 {
 				t.Fatalf("%s is missing or empty: run integration/compat/record %s", r.file(name), r)
 			}
@@ -43,7 +53,7 @@ func releases(t *testing.T) (all []release) {
 
 func TestReleasesAndSamplesMatch(t *testing.T) {
 	listed := releases(t)
-	recorded, err := filepath.Glob("testdata/*/surface.txt")
+	recorded, err := filepath.Glob("testdata/*/" + surfaceFile)
 	check(t, err)
 	for _, file := range recorded {
 		if r := release(filepath.Dir(file)); !slices.Contains(listed, r) {
@@ -66,6 +76,15 @@ func readLines(t *testing.T, path string) (lines []string) {
 func readFile(t *testing.T, path string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(path)
+	check(t, err)
+	return b
+}
+
+func readCompressed(t *testing.T, path string) []byte {
+	t.Helper()
+	zip, err := gzip.NewReader(bytes.NewReader(readFile(t, path)))
+	check(t, err)
+	b, err := io.ReadAll(zip)
 	check(t, err)
 	return b
 }

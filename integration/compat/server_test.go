@@ -1,11 +1,8 @@
 package compat
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"errors"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,12 +52,8 @@ func restore(t *testing.T, binary string, r release) *server.Server {
 	t.Helper()
 	s, err := server.New(server.Config{Binary: binary, Dir: t.TempDir(), Name: "kvnet", SecurityGroups: server.Default})
 	check(t, err)
-	zip, err := gzip.NewReader(bytes.NewReader(readFile(t, r.file("backup.gz"))))
-	check(t, err)
-	backup, err := io.ReadAll(zip)
-	check(t, err)
 	file := filepath.Join(s.Dir, "backup")
-	check(t, os.WriteFile(file, backup, 0o600))
+	check(t, os.WriteFile(file, readCompressed(t, r.file("backup.gz")), 0o600))
 	run(t, binary, "cluster", "restore", file, "--data-dir", s.DataDir(), "--name", s.Name)
 	return s
 }
