@@ -159,10 +159,8 @@ func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
 	}
 	before, done := dropped(), make(chan error, 1)
 	go func() {
-		done <- n.pod.Do(func() error {
-			_, err := new(net.Dialer).DialContext(ctx, "tcp4", "10.0.0.2:7471")
-			return err
-		})
+		_, err := n.pod.Dial(ctx, "tcp4", "10.0.0.2:7471")
+		done <- err
 	}()
 	harness.Eventually(t, harness.Timeout, "the SYN is dropped", func() error {
 		if dropped() == before {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -31,12 +30,12 @@ type restWorld struct {
 
 // measureREST measures reads (h, i) and creates (j) of networks.
 func (b *Bench) measureREST(ctx context.Context, one, lists, creates bool) (fs []figure, err error) {
-	dir, err := os.MkdirTemp("", "kvnet-bench-")
+	s, dir, stop, err := b.startServer(ctx, "")
 	if err != nil {
-		return nil, fmt.Errorf("make a folder: %w", err)
+		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	w, err := b.newRESTWorld(ctx, dir)
+	defer func() { err = errors.Join(err, stop()) }()
+	w, err := b.newRESTWorld(ctx, s, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -77,21 +76,13 @@ func (b *Bench) measureREST(ctx context.Context, one, lists, creates bool) (fs [
 	return fs, nil
 }
 
-func (b *Bench) newRESTWorld(ctx context.Context, dir string) (w *restWorld, err error) {
-	w = &restWorld{}
+func (b *Bench) newRESTWorld(ctx context.Context, s *server.Server, dir string) (w *restWorld, err error) {
+	w = &restWorld{server: s}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.close())
 		}
 	}()
-	s, err := server.New(server.Config{Binary: b.Binary, Dir: filepath.Join(dir, "server"), Name: "bench"})
-	if err != nil {
-		return w, err
-	}
-	if err := s.Start(ctx); err != nil {
-		return w, err
-	}
-	w.server = s
 	if w.trivial, err = b.startTrivial(ctx); err != nil {
 		return w, err
 	}
@@ -176,15 +167,11 @@ func (w *restWorld) close() error {
 	for _, c := range append(w.toREST, w.toGin...) {
 		_ = c.conn.Close()
 	}
-	var errs []error
 	if w.bare != nil {
 		w.bare.close()
 	}
 	if w.trivial != nil {
-		errs = append(errs, w.trivial.stop())
+		return w.trivial.stop()
 	}
-	if w.server != nil {
-		errs = append(errs, w.server.Stop(), w.server.CheckLog())
-	}
-	return errors.Join(errs...)
+	return nil
 }

@@ -28,11 +28,8 @@ func TestTheFirstNetworkOfTheREADMEWorks(t *testing.T) {
 	ctx, l := harness.Context(t, 5*time.Minute), harness.Lab(t)
 	n, err := l.AddNode(ctx, "w1")
 	must(err)
-	s, err := server.New(server.Config{Binary: binary, Dir: filepath.Join(l.Dir, "server"), Name: "n1", NS: n.NS, Host: "127.0.0.1",
+	harness.StartServers(ctx, t, server.Config{Binary: binary, Dir: filepath.Join(l.Dir, "server"), Name: "n1", NS: n.NS, Host: "127.0.0.1",
 		ManageBridges: true, SecurityGroups: server.Default})
-	must(err)
-	t.Cleanup(func() { must(s.Stop()) })
-	must(s.Start(ctx))
 
 	// The script has a /run of its own, with the lab's switch, and repeats what a person would.
 	script := fmt.Sprintf(`mount -t tmpfs none /run

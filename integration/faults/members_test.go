@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"path/filepath"
 	"time"
@@ -97,11 +96,10 @@ func garbage(f *field) error {
 }
 
 func sendGarbage(ctx context.Context, ns *netns.NS, network, to string, first byte) error {
-	var conn net.Conn
-	if err := ns.Do(func() (err error) {
-		conn, err = (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, network, to)
-		return err
-	}); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	conn, err := ns.Dial(ctx, network, to)
+	if err != nil {
 		return fmt.Errorf("send garbage to %s: %w", to, err)
 	}
 	defer func() { _ = conn.Close() }()

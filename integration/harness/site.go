@@ -87,6 +87,14 @@ func (s *Site) PlugVM(ctx context.Context, worker, bridge string, c lab.HostConf
 	return vm
 }
 
+// PlugLANHost plugs a machine that is no VM into the provider LAN.
+func (s *Site) PlugLANHost(ctx context.Context, c lab.HostConfig) *lab.Host {
+	s.t.Helper()
+	host, err := s.bed.AddLANHost(ctx, c)
+	check(s.t, err)
+	return host
+}
+
 // WaitNode waits until a node has a state and the reason for it.
 func (s *Site) WaitNode(ctx context.Context, node, state, reason string) {
 	s.t.Helper()

@@ -128,11 +128,7 @@ func (w *world) forEachLink(ns *netns.NS, names []string, commands string) {
 	for _, name := range names {
 		script.WriteString(strings.ReplaceAll(commands, "NAME", name) + "\n")
 	}
-	cmd := ns.Command(w.ctx, "ip", "-batch", "-")
-	cmd.Stdin = strings.NewReader(script.String())
-	if out, err := cmd.CombinedOutput(); err != nil {
-		w.t.Fatalf("%s: %v: %s", commands, err, out)
-	}
+	w.must(ns.Batch(w.ctx, script.String()))
 }
 
 // configureSwitch plugs in the VMs of a node. It also turns off MAC learning on the physical

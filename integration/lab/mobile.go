@@ -95,10 +95,8 @@ func (m *Mobile) Run(ctx context.Context, n *Node) error {
 		move = fmt.Sprintf("link set %s nomaster\n", m.plugs[m.runs]) + move
 	}
 	// In one go: the VM is away for less than a millisecond.
-	ip := m.Command(ctx, "ip", "-batch", "-")
-	ip.Stdin = strings.NewReader(move)
-	if out, err := ip.CombinedOutput(); err != nil {
-		return fmt.Errorf("move %s to %s: %w: %s", m.Name, n.Name, err, out)
+	if err := m.Batch(ctx, move); err != nil {
+		return fmt.Errorf("move %s to %s: %w", m.Name, n.Name, err)
 	}
 	m.runs = n
 	mac := strings.ReplaceAll(m.mac, ":", "")

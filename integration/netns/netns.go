@@ -45,6 +45,16 @@ func (n *NS) IP(ctx context.Context, args ...string) error {
 	return IP(ctx, append([]string{"-n", n.Name}, args...)...)
 }
 
+// Batch runs commands of ip(8), one on each line, in one process.
+func (n *NS) Batch(ctx context.Context, commands string) error {
+	cmd := n.Command(ctx, "ip", "-batch", "-")
+	cmd.Stdin = strings.NewReader(commands)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("ip -batch in %s: %w: %s", n.Name, err, out)
+	}
+	return nil
+}
+
 // Command is a command that runs in the namespace.
 func (n *NS) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", n.Name, name}, args...)...)

@@ -169,10 +169,8 @@ func (w *balancerWorld) sideClients(vms ...vm) map[netip.Addr]*lab.Host {
 			clients[netip.MustParseAddr(v.ip)] = w.Host(v.name)
 			continue
 		}
-		client, err := w.AddHost(w.ctx, w.Node(gw1), lab.BrSide, lab.HostConfig{Name: v.name, MAC: v.mac, Address: v.ip + "/24", Gateway: v.gateway, VLAN: w.vlans[v.network]})
-		if err != nil {
-			w.t.Fatal(err)
-		}
+		guest := lab.HostConfig{Name: v.name, MAC: v.mac, Address: v.ip + "/24", Gateway: v.gateway, VLAN: w.vlans[v.network]}
+		client := w.PlugVM(w.ctx, gw1, lab.BrSide, guest)
 		w.writePort(http.MethodPost, server.NetworkingPath+"/port", v, lab.BridgeDPID(v.worker, lab.BrInt).String())
 		clients[netip.MustParseAddr(v.ip)] = client
 	}

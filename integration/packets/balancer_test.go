@@ -13,6 +13,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -434,11 +435,9 @@ const secondRouterMAC = "fa:00:00:00:00:0b"
 func (w *balancerWorld) secondRouter(gateway string, internal ...string) {
 	w.t.Helper()
 	w.t.Cleanup(func() { w.remove("router", "r2") })
-	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/router", map[string]any{
-		"name": "r2", "mac": secondRouterMAC, "enableSnat": false, "internal": internal, "gateway": gateway,
-		"external":   map[string]any{"ip": "172.16.0.102", "network": "ext-net"},
-		"peerRouter": map[string]any{"ip": lab.PeerIP},
-	})
+	body := testbed.RouterBody("r2", secondRouterMAC, "ext-net", "172.16.0.102", internal...)
+	body["enableSnat"], body["gateway"] = false, gateway
+	w.Create(w.ctx, "router", body)
 	harness.Eventually(w.t, soon, "r2 knows its peer", func() error {
 		r, err := w.Router(w.ctx, "r2")
 		if err == nil && (!sameMAC(r.Peer.MAC, lab.PeerMAC) || r.Gateway != gateway) {

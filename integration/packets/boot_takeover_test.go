@@ -34,13 +34,8 @@ func TestBridgesAreTakenOverWithoutAPacketLost(t *testing.T) {
 	if _, err := w.Ofctl(ctx, []string{"-O", "OpenFlow13"}, "add-flow", lab.BrInt, "priority=1,actions=NORMAL"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.AddHost(ctx, w, lab.BrInt, lab.HostConfig{Name: "vm1", MAC: vmFMAC, Address: "192.168.10.31/24"}); err != nil {
-		t.Fatal(err)
-	}
-	peer, err := b.AddLANHost(ctx, lab.HostConfig{Name: "peer", MAC: vmCMAC, Address: "192.168.10.9/24"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	b.PlugVM(ctx, w.Name, lab.BrInt, lab.HostConfig{Name: "vm1", MAC: vmFMAC, Address: "192.168.10.31/24"})
+	peer := b.PlugLANHost(ctx, lab.HostConfig{Name: "peer", MAC: vmCMAC, Address: "192.168.10.9/24"})
 	address := netip.MustParseAddr("192.168.10.31")
 	if err := probe.Ping(ctx, peer.NS, address); err != nil {
 		t.Fatal(err)

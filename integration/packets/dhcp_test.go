@@ -42,10 +42,7 @@ func TestDHCP1(t *testing.T) {
 		{"neighbour", "lan", "w1", vmDMAC, "192.168.10.32", "192.168.10.1"},
 	}
 	w := newDHCPWorld(t, vms...)
-	machine, err := w.AddLANHost(w.ctx, lab.HostConfig{Name: "lanhost", MAC: "52:54:00:aa:bb:09", Address: "192.168.10.200/24"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	machine := w.PlugLANHost(w.ctx, lab.HostConfig{Name: "lanhost", MAC: "52:54:00:aa:bb:09", Address: "192.168.10.200/24"})
 	neighbour := vms[len(vms)-1]
 	others := []*probe.Capture{w.capture(machine), w.capture(w.Host(neighbour.name))}
 	for _, v := range vms[:len(vms)-1] {
@@ -119,9 +116,7 @@ func TestDHCP2(t *testing.T) {
 	// The port of a VM that isn't plugged in. Its MAC is known, but it asks from the LAN.
 	elsewhere := vm{"lanhost", "lan", "w1", vmDMAC, "192.168.10.32", "192.168.10.1"}
 	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/port", elsewhere.port())
-	if _, err := w.AddLANHost(w.ctx, lab.HostConfig{Name: elsewhere.name, MAC: elsewhere.mac}); err != nil {
-		t.Fatal(err)
-	}
+	w.PlugLANHost(w.ctx, lab.HostConfig{Name: elsewhere.name, MAC: elsewhere.mac})
 	w.plug(vm{name: "foreign", network: "lan", worker: "w1", mac: vmCMAC})
 	for _, name := range []string{elsewhere.name, "foreign"} {
 		if lease, err := probe.Lease(w.within(soon), w.Host(name).NS, "eth0"); err == nil {

@@ -94,9 +94,7 @@ func newGroupsWorld(t *testing.T, n network) *groupsWorld {
 		w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/port", v.port())
 	}
 	if n.tunnel == "" {
-		if _, err := w.AddLANHost(w.ctx, lab.HostConfig{Name: "machine", MAC: vmDMAC, Address: n.subnet + ".200/24", VLAN: n.vlan}); err != nil {
-			t.Fatal(err)
-		}
+		w.PlugLANHost(w.ctx, lab.HostConfig{Name: "machine", MAC: vmDMAC, Address: n.subnet + ".200/24", VLAN: n.vlan})
 	}
 	w.serve()
 	w.createRouter()
@@ -237,10 +235,7 @@ func (w *groupsWorld) guards(n network) {
 	}
 
 	// The port of a FLAT network's VM may be a trunk port.
-	host, err := w.AddLANHost(w.ctx, lab.HostConfig{Name: "tagged", MAC: vmCMAC, Address: "192.168.99.1/24", VLAN: 101})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	host := w.PlugLANHost(w.ctx, lab.HostConfig{Name: "tagged", MAC: vmCMAC, Address: "192.168.99.1/24", VLAN: 101})
 	capture := w.capture(host)
 	machine := w.capture(w.Host("machine"))
 	sender, from, to := mustMAC(w.near.mac), netip.MustParseAddr(w.near.ip), netip.MustParseAddr(n.subnet+".99")

@@ -212,13 +212,8 @@ func TestBridgesThatObeyKvnetAreTakenOverWithoutAPacketLost(t *testing.T) {
 	for _, bridge := range []string{lab.BrInt, lab.BrTun} {
 		vsctl(t, ctx, w, "set-fail-mode", bridge, "secure", "--", "set-controller", bridge, kvnet)
 	}
-	if _, err := b.AddHost(ctx, w, lab.BrInt, lab.HostConfig{Name: "vm1", MAC: vmFMAC, Address: "192.168.10.31/24"}); err != nil {
-		t.Fatal(err)
-	}
-	peer, err := b.AddLANHost(ctx, lab.HostConfig{Name: "peer", MAC: vmCMAC, Address: "192.168.10.9/24"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	b.PlugVM(ctx, w.Name, lab.BrInt, lab.HostConfig{Name: "vm1", MAC: vmFMAC, Address: "192.168.10.31/24"})
+	peer := b.PlugLANHost(ctx, lab.HostConfig{Name: "peer", MAC: vmCMAC, Address: "192.168.10.9/24"})
 	b.WriteNodes(ctx)
 	address := netip.MustParseAddr("192.168.10.31")
 	harness.Eventually(t, soon, "the VM answers", func() error { return probe.Ping(ctx, peer.NS, address) })

@@ -43,15 +43,11 @@ func moveAVM(t *testing.T, network testbed.Network) {
 	b.WaitBridge(ctx, "w2", bridge, true)
 	machine := lab.HostConfig{Name: "peer", MAC: vmCMAC, Address: "192.168.10.9/24"}
 	var peer *lab.Host
-	var err error
 	if bridge == lab.BrInt {
-		peer, err = b.AddLANHost(ctx, machine)
+		peer = b.PlugLANHost(ctx, machine)
 	} else {
-		peer, err = b.AddHost(ctx, w2, bridge, machine)
+		peer = b.PlugVM(ctx, "w2", bridge, machine)
 		b.Create(ctx, "port", testbed.PortBody("peer", "flt", vmCMAC, "192.168.10.9", "w2"))
-	}
-	if err != nil {
-		t.Fatal(err)
 	}
 	service := netip.MustParseAddrPort("192.168.10.9:443")
 	harness.ServeTCP(t, peer.NS, service)

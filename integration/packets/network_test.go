@@ -55,9 +55,7 @@ func TestPIPE1(t *testing.T) {
 	t.Parallel()
 	w := newSNATWorld(t, vmF)
 	lan := netip.MustParseAddr("192.168.10.200")
-	if _, err := w.AddLANHost(w.ctx, lab.HostConfig{Name: "lanhost", MAC: "52:54:00:aa:bb:09", Address: lan.String() + "/24"}); err != nil {
-		t.Fatal(err)
-	}
+	w.PlugLANHost(w.ctx, lab.HostConfig{Name: "lanhost", MAC: "52:54:00:aa:bb:09", Address: lan.String() + "/24"})
 	if err := w.ping(w.within(soon), w.Host("vmf").NS, lan); err != nil {
 		t.Fatal(err)
 	}

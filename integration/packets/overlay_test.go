@@ -377,9 +377,7 @@ func TestRouting(t *testing.T) {
 
 	// A machine of the provider's in the VLAN takes and gives packets with its tag only.
 	machine := vm{"lanhost", "vlan1", "", "fa:16:3e:00:00:59", "192.168.11.59", "192.168.11.1"}
-	if _, err := w.AddLANHost(w.ctx, lab.HostConfig{Name: machine.name, MAC: machine.mac, Address: machine.ip + "/24", VLAN: vlan1.vlan}); err != nil {
-		t.Fatal(err)
-	}
+	w.PlugLANHost(w.ctx, lab.HostConfig{Name: machine.name, MAC: machine.mac, Address: machine.ip + "/24", VLAN: vlan1.vlan})
 	w.expectTCP(vmVB2, machine)
 	w.expectTCP(machine, vmVB2)
 }

@@ -75,11 +75,7 @@ func (f fileTransfer) openFTP() (client, server ftpEnd) {
 		return err
 	}))
 	defer listener.Close()
-	var conn net.Conn
-	err := f.client.Do(func() (err error) {
-		conn, err = net.DialTimeout("tcp4", address, timeout)
-		return err
-	})
+	conn, err := f.client.Dial(f.within(timeout), "tcp4", address)
 	client = end(conn, err)
 	f.must(listener.(*net.TCPListener).SetDeadline(time.Now().Add(timeout)))
 	server = end(listener.Accept())

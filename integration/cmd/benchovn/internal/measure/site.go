@@ -115,10 +115,8 @@ func (s *site) addInterfaces(ctx context.Context, ports []backend.Port) error {
 		if args == nil {
 			continue
 		}
-		ip := n.NS.Command(ctx, "ip", "-batch", "-")
-		ip.Stdin = strings.NewReader(links.String())
-		if out, err := ip.CombinedOutput(); err != nil {
-			return fmt.Errorf("add interfaces to %s: %w: %s", n.Name, err, out)
+		if err := n.NS.Batch(ctx, links.String()); err != nil {
+			return err
 		}
 		if err := n.Vsctl(ctx, args...); err != nil {
 			return err
