@@ -18,7 +18,7 @@ GOTEST   := KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -vet=off -count 1
 RACETEST := CGO_ENABLED=1 KVNET_BINARY=$(CURDIR)/bin/kvnet-race $(GO) test -race -vet=off -count 1
 # Runs a test binary in an emulated machine, on the kernel datapath. That machine has no compiler.
 KERNEL   := OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet $(CURDIR)/integration/kernel/run
-RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$1}' integration/compat/releases.txt)
+RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$2}' integration/compat/releases.txt)
 
 .DEFAULT_GOAL := build
 # Two suites at once would compete for the processors.
@@ -151,8 +151,8 @@ fuzz: deps ## Run property tests with a new seed, then each fuzzer (FUZZTIME=1m)
 FROM ?= $(RELEASES)
 
 .PHONY: test-upgrade
-test-upgrade: root deps build ## Upgrade from each release under traffic (FROM=commit)
-	@[ -n '$(FROM)' ] || { echo 'FROM names no commit to upgrade from.' >&2; exit 1; }
+test-upgrade: root deps build ## Upgrade from each release under traffic (FROM=v0.2.0)
+	@[ -n '$(FROM)' ] || { echo 'FROM names no release to upgrade from.' >&2; exit 1; }
 	@set -e; for release in $(FROM); do echo "== from $$release"; earlier=$$(GO='$(GO)' .ci/earlier $$release); \
 		KVNET_EARLIER_BINARY=$$earlier $(GOTEST) -timeout 60m -v ./integration/faults -run '^TestUpgrade$$' $(TESTFLAGS); done
 
