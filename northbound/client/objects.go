@@ -62,15 +62,43 @@ func (x Collection[T]) Get(ctx context.Context, c Client, key string) (*T, error
 // Create writes a new object, and returns what the server warns of. The server fills in what
 // api.Unallocated lists.
 func (x Collection[T]) Create(ctx context.Context, c Client, o *T) ([]string, error) {
-	return x.write(ctx, c, http.MethodPost, x.Path, o)
+	r, err := x.CreateRequest(o)
+	if err != nil {
+		return nil, err
+	}
+	return c.Send(ctx, r)
 }
 
 // Update replaces an object, and returns what the server warns of.
 func (x Collection[T]) Update(ctx context.Context, c Client, key string, o *T) ([]string, error) {
-	return x.write(ctx, c, http.MethodPut, x.item(key), o)
+	r, err := x.UpdateRequest(key, o)
+	if err != nil {
+		return nil, err
+	}
+	return c.Send(ctx, r)
 }
 
-func (x Collection[T]) write(ctx context.Context, c Client, method, path string, o any) ([]string, error) {
+// Delete deletes an object, and returns what the server warns of.
+func (x Collection[T]) Delete(ctx context.Context, c Client, key string) ([]string, error) {
+	return c.Send(ctx, x.DeleteRequest(key))
+}
+
+// CreateRequest returns the request that Create sends.
+func (x Collection[T]) CreateRequest(o *T) (api.WriteRequest, error) {
+	return x.request(http.MethodPost, x.Path, o)
+}
+
+// UpdateRequest returns the request that Update sends.
+func (x Collection[T]) UpdateRequest(key string, o *T) (api.WriteRequest, error) {
+	return x.request(http.MethodPut, x.item(key), o)
+}
+
+// DeleteRequest returns the request that Delete sends.
+func (x Collection[T]) DeleteRequest(key string) api.WriteRequest {
+	return api.WriteRequest{Method: http.MethodDelete, Path: x.item(key)}
+}
+
+func (x Collection[T]) request(method, path string, o any) (api.WriteRequest, error) {
 	if n, ok := o.(*api.Node); ok { // ONOS takes nodes in lists only
 		path, o = x.Path, api.Nodes{Nodes: &[]api.Node{*n}}
 	}
@@ -79,14 +107,31 @@ func (x Collection[T]) write(ctx context.Context, c Client, method, path string,
 	}
 	body, err := json.Marshal(o)
 	if err != nil {
-		return nil, fmt.Errorf("write the body: %w", err)
+		return api.WriteRequest{}, fmt.Errorf("write the body: %w", err)
 	}
-	return c.Write(ctx, method, path, body)
+	return api.WriteRequest{Method: method, Path: path, Body: body}, nil
 }
 
-// Delete deletes an object, and returns what the server warns of.
-func (x Collection[T]) Delete(ctx context.Context, c Client, key string) ([]string, error) {
-	return c.Write(ctx, http.MethodDelete, x.item(key), nil)
+// Send sends a write, and returns what the server warns of.
+func (c Client) Send(ctx context.Context, r api.WriteRequest) ([]string, error) {
+	return c.Write(ctx, r.Method, r.Path, r.Body)
+}
+
+// DryRun returns the response that each request would get after the earlier ones, and writes nothing.
+// A server of v0.3.0 or earlier refuses it with 404.
+func (c Client) DryRun(ctx context.Context, requests []api.WriteRequest) ([]api.WriteResult, error) {
+	body, err := json.Marshal(api.DryRun{Requests: requests})
+	if err != nil {
+		return nil, fmt.Errorf("write the body: %w", err)
+	}
+	var report api.DryRunReport
+	if err := c.Ask(ctx, http.MethodPost, ownPath+"/dry-run", body, &report); err != nil {
+		return nil, err
+	}
+	if len(report.Results) != len(requests) {
+		return nil, fmt.Errorf("the answer has %d results for %d requests", len(report.Results), len(requests))
+	}
+	return report.Results, nil
 }
 
 // APIConfig returns the API configuration without its secrets, or nil if there is none.

@@ -13,11 +13,11 @@ import (
 // readBody reads the body of a request. Other requests don't wait for it: the
 // request takes no place until its body is there. What it took of the budget goes
 // back when the request is done.
-func (s *Server) readBody(c *gin.Context) (taken int64, err error) {
-	body, taken, err := s.bodies.Read(c.Request.Body, c.Request.ContentLength, s.limits.Body)
+func (s *Server) readBody(c *gin.Context, r *route) (taken int64, err error) {
+	body, taken, err := s.bodies.Read(c.Request.Body, c.Request.ContentLength, s.bodyLimit(r))
 	switch {
 	case errors.Is(err, gate.ErrBodyTooLong):
-		return taken, s.tooLarge(c)
+		return taken, s.tooLarge(c, r)
 	case errors.Is(err, gate.ErrBodiesFull):
 		s.metrics.refused.WithLabelValues("bodies").Inc()
 		c.Header("Connection", "close")
@@ -31,10 +31,24 @@ func (s *Server) readBody(c *gin.Context) (taken int64, err error) {
 	return taken, nil
 }
 
-func (s *Server) tooLarge(c *gin.Context) error {
+// bulkBodies is how many bodies of the greatest length fit into that of a bulk route.
+const bulkBodies = 16
+
+func (s *Server) bodyLimit(r *route) int64 {
+	if r.bulk {
+		return bulkBodies * s.limits.Body
+	}
+	return s.limits.Body
+}
+
+func (s *Server) tooLarge(c *gin.Context, r *route) error {
 	s.metrics.refused.WithLabelValues("body").Inc()
 	c.Header("Connection", "close") // the rest isn't read
-	return refuse(http.StatusRequestEntityTooLarge, "the body is longer than %d bytes", s.limits.Body)
+	return bodyTooLong(s.bodyLimit(r))
+}
+
+func bodyTooLong(limit int64) *apiError {
+	return refuse(http.StatusRequestEntityTooLarge, "the body is longer than %d bytes", limit)
 }
 
 // turn waits for a place among the requests that are worked on. Reads and writes

@@ -27,6 +27,8 @@ type route struct {
 
 	// input: the call reads a JSON body.
 	input bool
+	// bulk: that body holds many others, so it may be longer.
+	bulk bool
 	// typed: a body that comes must be JSON, though the call reads none.
 	typed bool
 	// output: the call answers JSON, so a client that takes none gets 406.
@@ -40,7 +42,7 @@ type route struct {
 	long bool
 	// changes: a GET that changes something, for the audit log and the origin check.
 	changes bool
-	// costly: the call may read all rules of switches, so few run at a time.
+	// costly: the call may read all rules of switches or copy the store, so few run at a time.
 	costly bool
 	by     answerer
 }
@@ -67,6 +69,7 @@ func (s *Server) table() []route {
 		s.initRoutes(),
 		s.apiConfigRoutes(),
 		s.addedRoutes(),
+		s.dryRunRoutes(),
 		s.mm5Routes(),
 		s.inspectRoutes(),
 		s.unreadableRoutes(),
@@ -163,8 +166,8 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 	if r.writes() && accountOf(c).Role < gate.RoleAdmin {
 		return refuse(http.StatusForbidden, "User has insufficient privilege for this request")
 	}
-	if c.Request.ContentLength > s.limits.Body {
-		return s.tooLarge(c)
+	if c.Request.ContentLength > s.bodyLimit(r) {
+		return s.tooLarge(c, r)
 	}
 	if !r.stateless && !s.db.Snapshot().Complete() {
 		return s.notYetFor(c)
@@ -175,7 +178,7 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 		}
 	}
 	if r.input {
-		taken, err := s.readBody(c)
+		taken, err := s.readBody(c, r)
 		defer s.bodies.Release(taken)
 		if err != nil {
 			return err

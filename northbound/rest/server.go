@@ -132,9 +132,8 @@ func New(c Config) (*Server, error) {
 	return s, nil
 }
 
-// engine makes the handler of REST.
-func (s *Server) engine() http.Handler {
-	gin.SetMode(gin.ReleaseMode)
+// newRouter returns an engine without routes.
+func newRouter() *gin.Engine {
 	g := gin.New()
 	// Ids may hold any character. gin matches the escaped path and leaves
 	// decoding to param.
@@ -143,6 +142,13 @@ func (s *Server) engine() http.Handler {
 	g.RedirectTrailingSlash = false
 	g.RedirectFixedPath = false
 	g.HandleMethodNotAllowed = true
+	return g
+}
+
+// engine makes the handler of REST.
+func (s *Server) engine() http.Handler {
+	gin.SetMode(gin.ReleaseMode)
+	g := newRouter()
 	g.Use(s.outermost)
 	g.NoRoute(s.notFound)
 	g.NoMethod(s.methodNotAllowed)

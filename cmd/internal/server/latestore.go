@@ -6,6 +6,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/rest"
 )
 
@@ -89,4 +90,12 @@ func (l lateStore) PutAllocating(ctx context.Context, w store.Write) (model.Obje
 		return nil, 0, err
 	}
 	return st.PutAllocating(ctx, w)
+}
+
+func (l lateStore) Sandbox(ctx context.Context) (*store.Store, *state.DB, error) {
+	st, err := l.now()
+	if err != nil {
+		return nil, nil, err
+	}
+	return st.Sandbox(ctx)
 }
