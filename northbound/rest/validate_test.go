@@ -3,6 +3,7 @@ package rest
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,7 +58,8 @@ func TestMACsOfGroupsAreStoredWithAWarning(t *testing.T) {
 		name := fmt.Sprint("r", i)
 		body := fmt.Sprintf(`{"name":%q,"mac":%q,"peerRouter":{"ip":"172.16.0.1","mac":%q}}`, name, c.mac, c.peer)
 		for _, r := range []*reply{l.must(201, "POST", path, body), l.must(200, "PUT", path+"/"+name, body)} {
-			w := strings.Join(r.header.Values("Warning"), "; ")
+			aboutOthers := func(w string) bool { return !strings.Contains(w, "mac ") }
+			w := strings.Join(slices.DeleteFunc(r.header.Values("Warning"), aboutOthers), "; ")
 			if (w != "") != (c.warns != "") || !strings.Contains(w, c.warns) {
 				t.Errorf("%s: Warning %q, want %q", body, w, c.warns)
 			}

@@ -22,7 +22,7 @@ func Object(o model.Object, network func(id string) *model.Network, exists func(
 	if n, ok := o.(*model.Network); ok {
 		out = append(out, MTU(n)...)
 	}
-	out = slices.Concat(out, TemplateSlips(o), UnusableAddresses(o, network))
+	out = slices.Concat(out, Slips(o, network), UnusableAddresses(o, network))
 	if exists == nil {
 		return out
 	}
@@ -37,6 +37,23 @@ func Object(o model.Object, network func(id string) *model.Network, exists func(
 		return append(out, MissingRemoteGroups(x, exists)...)
 	}
 	return append(out, MissingReferences(o, exists)...)
+}
+
+// Slips warns of values that are valid, but allow more or do less than their author is likely to mean. They are
+// reported when an object is written, and not afterwards.
+func Slips(o model.Object, network func(id string) *model.Network) []string {
+	out := TemplateSlips(o)
+	switch x := o.(type) {
+	case *model.SecurityGroup:
+		out = append(out, ruleSlips(x)...)
+	case *model.Router:
+		out = append(out, routerSlips(x, network)...)
+	case *model.Network:
+		if x.Prefix().Bits() == 0 {
+			out = append(out, fmt.Sprintf("cidr %s has length 0, which puts every address into the network: write its length", model.Shown(x.CIDR)))
+		}
+	}
+	return out
 }
 
 // TemplateSlips warns of a name that looks like the output of a template with an unset or unexpanded variable.

@@ -1,0 +1,49 @@
+package lint
+
+import (
+	"fmt"
+	"slices"
+
+	"kvnet/model"
+)
+
+// routerSlips warns of the fields of a router that cannot work together.
+func routerSlips(r *model.Router, network func(id string) *model.Network) (out []string) {
+	if r.External == nil && r.EnableSNAT {
+		out = append(out, "enableSnat has no effect without external: name the external network")
+	}
+	if r.External == nil && r.Peer != nil {
+		out = append(out, "peerRouter has no effect without external: name the external network")
+	}
+	var internal []*model.Network
+	for _, id := range r.Internal {
+		if n := network(id); n != nil && n.Prefix().IsValid() {
+			internal = append(internal, n)
+		}
+	}
+	// In this order, a prefix is followed by those that it contains.
+	slices.SortStableFunc(internal, func(a, b *model.Network) int { return a.Prefix().Compare(b.Prefix()) })
+	var outer *model.Network
+	for _, n := range internal {
+		if outer != nil && outer.Prefix().Overlaps(n.Prefix()) {
+			out = append(out, overlap("internal", outer, n))
+		} else {
+			outer = n
+		}
+	}
+	if r.External == nil {
+		return out
+	}
+	if external := network(r.External.NetworkID); external != nil {
+		i := slices.IndexFunc(internal, func(n *model.Network) bool { return n.ID != external.ID && n.Prefix().Overlaps(external.Prefix()) })
+		if i >= 0 {
+			out = append(out, overlap("external.network", external, internal[i]))
+		}
+	}
+	return out
+}
+
+func overlap(field string, a, b *model.Network) string {
+	return fmt.Sprintf("%s: networks %s (%s) and %s (%s) overlap, so the router cannot tell them apart: give one another cidr",
+		field, model.Shown(a.ID), a.Prefix(), model.Shown(b.ID), b.Prefix())
+}

@@ -1,0 +1,72 @@
+package lint
+
+import (
+	"fmt"
+	"strings"
+
+	"kvnet/model"
+)
+
+// PortUse says what portRangeMin and portRangeMax mean in a security rule.
+type PortUse int
+
+// The values of PortUse.
+const (
+	// NoPorts is for a protocol without ports, and for a rule that allows any protocol.
+	NoPorts PortUse = iota
+	Ports
+	TypeAndCode
+)
+
+// PortUseOf returns the PortUse for the name or number of a protocol.
+func PortUseOf(protocol string) PortUse {
+	const icmp, tcp, udp, sctp = 1, 6, 17, 132
+	switch number, known := (&model.SecurityGroupRule{Protocol: &protocol}).ProtocolNumber(); {
+	case known && number == icmp:
+		return TypeAndCode
+	case known && (number == tcp || number == udp || number == sctp):
+		return Ports
+	}
+	return NoPorts
+}
+
+const maxPort = 65535
+
+// ruleSlips warns of a 0 that makes a rule allow more, as a template writes it for an unset number, and of
+// ports that restrict nothing.
+func ruleSlips(g *model.SecurityGroup) (out []string) {
+	for i := range g.Rules {
+		r := &g.Rules[i]
+		if _, noEffect := r.List(); noEffect != "" || r.Protocol == nil {
+			continue
+		}
+		warn := func(format string, args ...any) {
+			out = append(out, fmt.Sprintf("rules[%d].", i)+fmt.Sprintf(format, args...))
+		}
+		low, high := valueOf(r.PortRangeMin), valueOf(r.PortRangeMax)
+		field := "portRangeMin"
+		if r.PortRangeMin == nil {
+			field = "portRangeMax"
+		}
+		number, _ := r.ProtocolNumber()
+		switch use := PortUseOf(*r.Protocol); {
+		case number == 0 && strings.HasPrefix(*r.Protocol, "0"):
+			warn("protocol is 0, which allows every protocol: name one, or write ANY if that is meant")
+		case number == 0, r.PortRangeMin == nil && r.PortRangeMax == nil:
+		case use == Ports && low == 0 && high == 0:
+			warn("%s is 0, which allows all ports: write a port, or leave the range out if that is meant", field)
+		case use == Ports && r.PortRangeMin != nil && low == 0 && high < maxPort:
+			warn("portRangeMin is 0, which allows all ports up to %d: write the first port, or 1 if that is meant", high)
+		case use == NoPorts && (low != 0 || high != 0):
+			warn("%s has no effect: protocol %d has no ports, so the rule allows all of its packets", field, number)
+		}
+	}
+	return out
+}
+
+func valueOf(port *int32) int32 {
+	if port == nil {
+		return 0
+	}
+	return *port
+}
