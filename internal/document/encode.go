@@ -23,19 +23,24 @@ func EncodeJSON(v any) ([]byte, error) {
 	if err := e.Encode(v); err != nil {
 		return nil, err
 	}
+	return escapeRemaining(b.Bytes()), nil
+}
+
+// escapeRemaining escapes the control characters that an encoder has left in double-quoted texts.
+func escapeRemaining(encoded []byte) []byte {
 	unescaped := func(r rune) bool { return r > '~' && quote.IsControl(r) }
-	if !bytes.ContainsFunc(b.Bytes(), unescaped) {
-		return b.Bytes(), nil
+	if !bytes.ContainsFunc(encoded, unescaped) {
+		return encoded
 	}
 	var out bytes.Buffer
-	for _, r := range b.String() {
+	for _, r := range string(encoded) {
 		if unescaped(r) {
 			fmt.Fprintf(&out, `\u%04x`, r)
 		} else {
 			out.WriteRune(r)
 		}
 	}
-	return out.Bytes(), nil
+	return out.Bytes()
 }
 
 // EncodeYAML returns the JSON form of v as YAML. Parsers of YAML 1.1 and 1.2 read the same values from it.
@@ -56,7 +61,7 @@ func EncodeYAML(v any) ([]byte, error) {
 	if err := errors.Join(e.Encode(tree), e.Close()); err != nil {
 		return nil, err
 	}
-	return b.Bytes(), nil
+	return escapeRemaining(b.Bytes()), nil
 }
 
 // retyped matches the plain scalars that YAML 1.1 does not read as text: booleans, null, special keys,

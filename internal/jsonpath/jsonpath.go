@@ -8,6 +8,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/client-go/util/jsonpath"
+
+	"kvnet/internal/quote"
 )
 
 // Template is a valid template.
@@ -25,6 +27,7 @@ func Parse(text string) (Template, error) {
 }
 
 // Execute prints what the template selects of the JSON form of v. A missing field gives nothing.
+// Control characters are escaped in values, and kept in the template's own text.
 func (t Template) Execute(w io.Writer, v any) error {
 	encoded, err := json.Marshal(v)
 	if err != nil {
@@ -38,5 +41,24 @@ func (t Template) Execute(w io.Writer, v any) error {
 	if err := path.Parse(t.text); err != nil {
 		return err
 	}
-	return path.Execute(w, data)
+	return path.Execute(w, escape(data))
+}
+
+// escape escapes the control characters in the texts of decoded JSON.
+func escape(v any) any {
+	switch v := v.(type) {
+	case string:
+		return quote.Message(v)
+	case []any:
+		for i := range v {
+			v[i] = escape(v[i])
+		}
+	case map[string]any:
+		out := make(map[string]any, len(v))
+		for name, value := range v {
+			out[quote.Message(name)] = escape(value)
+		}
+		return out
+	}
+	return v
 }

@@ -3,6 +3,7 @@ package quote
 
 import (
 	"fmt"
+	"io"
 	"regexp"
 	"strconv"
 	"strings"
@@ -37,6 +38,22 @@ func Message(s string) string {
 		}
 	}
 	return b.String()
+}
+
+// Sprintf is fmt.Sprintf that escapes the control characters of its arguments, and keeps those of the format.
+func Sprintf(format string, args ...any) string {
+	safe := make([]any, len(args))
+	for i, arg := range args {
+		safe[i] = escaped{arg}
+	}
+	return fmt.Sprintf(format, safe...)
+}
+
+type escaped struct{ value any }
+
+// Format implements fmt.Formatter.
+func (e escaped) Format(f fmt.State, verb rune) {
+	_, _ = io.WriteString(f, Message(fmt.Sprintf(fmt.FormatString(f, verb), e.value)))
 }
 
 // maxValue is how many bytes of a value from outside a message shows.
