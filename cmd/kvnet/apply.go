@@ -24,7 +24,7 @@ be left out. All objects are checked before the first is written.`,
 		Example: "  kvnet get router edge -o yaml > edge.yaml\n  kvnet apply -f edge.yaml",
 	}, allFormats...)
 	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
-	c.dryRunFlag("write nothing; server: compare the files with the server's objects; client: only check them")
+	c.dryRunFlag("write nothing; server: have the server try the writes; client: only check the files")
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
 		m, err := c.manifest(*files, args)
 		if err != nil {
@@ -41,7 +41,7 @@ func deleteCommand() *cobra.Command {
 		Example: "  kvnet delete floating-ip web\n  kvnet delete -f blue.yaml",
 	}, allFormats...)
 	c.ValidArgsFunction = c.kindThenNames(true)
-	c.dryRunFlag("only show what would be deleted")
+	c.dryRunFlag("delete nothing; show what would be deleted, or why the server would refuse")
 	c.Flags().BoolVar(&c.ignoreNotFound, "ignore-not-found", false, "skip objects that do not exist")
 	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {

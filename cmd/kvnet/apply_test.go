@@ -133,6 +133,8 @@ ports:
 	u.expect(2, thief, "apply -f - --dry-run client", "--dry-run=client")
 
 	const namesake = "{vmName: cache, networkId: other, macAddress: 02:00:00:00:00:01}"
+	u.expect(1, namesake, "apply -f - --dry-run", `ipAddress: .*"other"`)
+	u.expect(0, "{name: other, cidr: 10.2.0.0/24}", "apply -f -", "created")
 	u.expect(0, namesake, "apply -f - --dry-run", `Warning: .* belongs to VM "cache" in network "n": .* meant to move to network "other"`)
 	u.expect(1, namesake, "delete -f -", `line 1: .* belongs to VM "cache" in network "n"; .*kvnet delete port 02:00:00:00:00:01; nothing was changed`)
 	u.expect(0, "", "get port cache", "02:00:00:00:00:01")
@@ -172,7 +174,7 @@ func TestWhatGetPrintsAppliesWithoutAChange(t *testing.T) {
 	u := newUser(t)
 	const base = "/onos/kubevirtnetworking/"
 	pieces := rapid.SampledFrom([]string{"Bob\u0092s", "\nweb", "52:54:00:12:34:56", "True", "null", "~", "0123", "1.10", "<<", "auto", " ", "\t", "\r\n", "\u0085", "\u00a0",
-		"\u2028", "\uFEFF", "\uFFFD", "\x1b", "\x7f", "#", ": ", "- ", "---", "'", `"`, `\`, "/", ".", "%", "!", "&", "*", "{", "[", "😀"})
+		"\u2028", "\u202e", "\uFEFF", "\uFFFD", "\x1b", "\x7f", "#", ": ", "- ", "---", "'", `"`, `\`, "/", ".", "%", "!", "&", "*", "{", "[", "😀"})
 	texts := rapid.Map(rapid.SliceOfN(rapid.OneOf(pieces, pieces, rapid.String()), 0, 3), func(parts []string) string {
 		return strings.ReplaceAll(strings.Join(parts, ""), "\x00", "")
 	})

@@ -62,6 +62,8 @@ func Decode[T any, E interface {
 type Options struct {
 	// Allocate lets the body leave out the fields that the store can allocate. See Unallocated.
 	Allocate bool
+	// Plain words faults for the author of a file, without ONOS's texts. It refuses the same bodies.
+	Plain bool
 }
 
 // Read is Decode that also warns of what it ignores or reads as another value. There may be warnings
@@ -104,9 +106,11 @@ func (d *decoder) validate(e Body, o Options) {
 	for _, f := range absent {
 		*f.value = &f.placeholder
 	}
-	validateTags(e, &d.Faults)
+	validateTags(e, &d.Faults, o.Plain)
 	if len(d.Faults) == 0 {
-		e.Check(&d.Faults)
+		if e.Check(&d.Faults); o.Plain && len(d.Faults) > 0 {
+			d.Faults = plainFaults(e, d.Faults)
+		}
 	}
 	for _, f := range absent {
 		*f.value = nil

@@ -26,7 +26,7 @@ func TestZerosAreNotAbsent(t *testing.T) {
 			t.Fatalf("%s requires nothing", name)
 		}
 		var f model.Faults
-		validateTags(zero.Interface().(Body), &f)
+		validateTags(zero.Interface().(Body), &f, false)
 		for _, s := range f {
 			if strings.Contains(s, "is required") {
 				t.Errorf("%s with zeros: %s", name, s)
@@ -40,7 +40,7 @@ func TestZerosAreNotAbsent(t *testing.T) {
 		var d decoder
 		again := reflect.New(reflect.TypeOf(e).Elem())
 		d.object(body, again.Elem(), "")
-		validateTags(again.Interface().(Body), &d.Faults)
+		validateTags(again.Interface().(Body), &d.Faults, false)
 		for _, s := range d.Faults {
 			if strings.Contains(s, "is required") {
 				t.Errorf("%s read from %s: %s", name, body, s)
@@ -48,7 +48,7 @@ func TestZerosAreNotAbsent(t *testing.T) {
 		}
 		// Without them, all are missing.
 		var missing model.Faults
-		validateTags(e, &missing)
+		validateTags(e, &missing, false)
 		for field := range required {
 			if !strings.Contains(field, ".") && !strings.Contains(strings.Join(missing, ";")+";", field+" is required in ") {
 				t.Errorf("%s without %s: %v", name, field, missing)

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -60,7 +61,7 @@ func newValidator() *validator.Validate {
 }
 
 // validateTags adds a sentence for each field of e that its tag refuses.
-func validateTags(e Body, f *model.Faults) {
+func validateTags(e Body, f *model.Faults, plain bool) {
 	err := validate.Struct(e)
 	var list validator.ValidationErrors
 	if !errors.As(err, &list) {
@@ -68,18 +69,18 @@ func validateTags(e Body, f *model.Faults) {
 	}
 	for _, fe := range list {
 		_, path, _ := strings.Cut(fe.Namespace(), ".")
-		f.Add("%s", sentence(e.Entity(), path, fe))
+		text := sentence(e.Entity(), path, fe)
+		if plain {
+			text = cmp.Or(plainSentence(path, fe), text)
+		}
+		f.Add("%s", text)
 	}
 }
 
 // sentence names the field, its value and what is wrong with it. Where ONOS has
 // an own text for the fault, that text is part of the sentence.
 func sentence(entity, path string, fe validator.FieldError) string {
-	value, _ := fe.Value().(string)
-	if p, ok := fe.Value().(*string); ok && p != nil {
-		value = *p
-	}
-	value = model.Shown(value)
+	value := refusedText(fe)
 	switch fe.Tag() {
 	case "required":
 		return path + " is required in " + entity
@@ -111,6 +112,15 @@ func sentence(entity, path string, fe validator.FieldError) string {
 		return path + " " + quoted(value) + " is not a device id: " + deviceIDFault(value)
 	}
 	return path + " " + quoted(value) + " breaks the rule " + fe.Tag() + " " + fe.Param()
+}
+
+// refusedText is the value of a refused field as a sentence shows it.
+func refusedText(fe validator.FieldError) string {
+	value, _ := fe.Value().(string)
+	if p, ok := fe.Value().(*string); ok && p != nil {
+		value = *p
+	}
+	return model.Shown(value)
 }
 
 // macFault says why no interface has the address m; empty: one may.

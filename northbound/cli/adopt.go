@@ -34,7 +34,7 @@ func showAdoption(out io.Writer, a client.Adoption, r api.AdoptReport) error {
 		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(w, "SWITCH\tMATCHED\tREPLACED\tREMOVED\tGROUPS REMOVED\tADDED\tERROR")
 		for _, s := range r.Switches {
-			fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%s\n", s.ID, s.Matched, s.Replaced, s.Removed, s.Groups, s.Added, s.Error)
+			fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%s\n", s.ID, s.Matched, s.Replaced, s.Removed, s.Groups, s.Added, s.Error)
 		}
 		if err := w.Flush(); err != nil {
 			return fmt.Errorf("adopt: print: %w", err)
@@ -42,10 +42,10 @@ func showAdoption(out io.Writer, a client.Adoption, r api.AdoptReport) error {
 	}
 	unsupported := showRemoved(&b, a, r.Switches)
 	for _, x := range r.Waiting {
-		fmt.Fprintf(&b, "%s waits for %s: its rules are not among those that are added.\n", x.Owner, x.For)
+		fprintf(&b, "%s waits for %s: its rules are not among those that are added.\n", x.Owner, x.For)
 	}
 	for _, w := range r.Warnings {
-		fmt.Fprintf(&b, "Warning: %s.\n", w)
+		fprintf(&b, "Warning: %s.\n", w)
 	}
 	failed := 0
 	for _, s := range r.Switches {
@@ -76,19 +76,19 @@ func showRemoved(out io.Writer, a client.Adoption, switches []api.AdoptView) (un
 			continue
 		}
 		if !a.DryRun && s.Error == "" {
-			fmt.Fprintf(out, "\nRemoved from %s:\n", s.ID)
+			fprintf(out, "\nRemoved from %s:\n", s.ID)
 		} else {
-			fmt.Fprintf(out, "\nTo be removed from %s:\n", s.ID)
+			fprintf(out, "\nTo be removed from %s:\n", s.ID)
 		}
 		for _, r := range s.RemovedRules {
 			if r.Unsupported != "" {
 				unsupported = true
-				fmt.Fprintf(out, "  %s  <- %s: kvnet can't do that yet\n", r.Rule, r.Unsupported)
+				fprintf(out, "  %s  <- %s: kvnet can't do that yet\n", r.Rule, r.Unsupported)
 			}
 		}
 		for _, r := range s.RemovedRules {
 			if r.Unsupported == "" {
-				fmt.Fprintf(out, "  %s\n", r.Rule)
+				fprintf(out, "  %s\n", r.Rule)
 			}
 		}
 	}

@@ -48,8 +48,7 @@ func (s Session) SaveSupportBundle(ctx context.Context, file string) error {
 	if err := errors.Join(s.SupportBundle(ctx, f), f.Close()); err != nil {
 		return fmt.Errorf("write the support bundle: %w", errors.Join(err, os.Remove(file)))
 	}
-	_, err = fmt.Fprintf(s.Out, "%s is written. It holds names and addresses, and no secrets.\n", file)
-	return err
+	return s.printf("%s is written. It holds names and addresses, and no secrets.\n", file)
 }
 
 type bundle struct {
@@ -93,7 +92,7 @@ func (b *bundle) addJSON(name string, v any, err error) {
 func (b *bundle) add(name, content string, err error) {
 	if err != nil {
 		b.missing.line("%s: %v", name, err)
-		fmt.Fprintf(b.Err, "Warning: the bundle lacks %s: %v\n", name, err)
+		b.notef("Warning: the bundle lacks %s: %v\n", name, err)
 		return
 	}
 	if b.failure == nil {

@@ -30,7 +30,7 @@ func (s Session) RaiseEpoch(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("raise the epoch: %w", err)
 	}
-	return s.print(fmt.Sprintf("The epoch is %d now; switches are asked again.\n", epoch))
+	return s.printf("The epoch is %d now; switches are asked again.\n", epoch)
 }
 
 // Members prints the servers of the cluster with their roles.
@@ -56,7 +56,7 @@ func showMembers(out io.Writer, members []api.Member) error {
 		case m.State != "alive":
 			role = "-"
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, cmp.Or(m.Address, "-"), m.State, role,
+		fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, cmp.Or(m.Address, "-"), m.State, role,
 			known(m.Term), known(m.Lag), known(m.Switches), cmp.Or(m.Version, "-"))
 	}
 	return w.Flush()
@@ -69,7 +69,7 @@ func (s Session) RemoveMember(ctx context.Context, name string) error {
 	if err := s.clientWithin(removeTimeout).RemoveMember(ctx, name); err != nil {
 		return fmt.Errorf("remove the member %q: %w", name, err)
 	}
-	return s.print(name + " is not a member any more.\n")
+	return s.printf("%s is not a member any more.\n", name)
 }
 
 // Backup writes a backup of the store to a new file, or to s.Out if file is "-".
@@ -87,5 +87,5 @@ func (s Session) Backup(ctx context.Context, file string) error {
 	}); err != nil {
 		return fmt.Errorf("back up to %s: %w", file, err)
 	}
-	return s.print(fmt.Sprintf("%s has %d bytes.\n", file, size))
+	return s.printf("%s has %d bytes.\n", file, size)
 }

@@ -19,7 +19,42 @@ import (
 type references interface {
 	network(id string) (*api.Network, error)
 	router(name string) (*api.Router, error)
+	portsOf(vm string) ([]*api.Port, error)
 }
+
+// clearAuto turns "auto" into an absent field, which keeps its stored value or has one allocated. A port's
+// ipAddress stays, because REST knows the word there.
+func clearAuto(body any) error {
+	var fields []**string
+	switch o := body.(type) {
+	case *api.Network:
+		physical := o.Type == nil && o.PhysicalNetwork != nil || o.Type != nil && !model.NetworkType(*o.Type).IsTunnel()
+		if physical && text(o.SegmentID) == autoAddress {
+			return errors.New("segmentId is auto, which only a tunnel network allows: " + giveVLAN)
+		}
+		fields = append(fields, &o.SegmentID)
+	case *api.Router:
+		fields = append(fields, &o.MAC)
+		for i := range o.External {
+			fields = append(fields, &o.External[i].IP)
+		}
+	case *api.LoadBalancer:
+		fields = append(fields, &o.VIP)
+	case *api.FloatingIP:
+		if text(o.FixedIP) == autoAddress && text(o.VMName) == "" {
+			return errors.New("fixedIp is auto, which needs vmName: name the VM, or write the address")
+		}
+		fields = append(fields, &o.FloatingIP, &o.FixedIP)
+	}
+	for _, f := range fields {
+		if text(*f) == autoAddress {
+			*f = nil
+		}
+	}
+	return nil
+}
+
+const giveVLAN = "write a VLAN id from 1 to 4094, or type: FLAT without segmentId for an untagged network"
 
 func fillNetwork(n, stored *api.Network, _ references) error {
 	n.NetworkID = cmp.Or(n.NetworkID, n.Name)
@@ -56,14 +91,16 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 	}
 	cidr, err := netip.ParsePrefix(text(n.CIDR))
 	if n.CIDR == nil {
-		return errors.New("cidr is required")
+		return errors.New("cidr is required: write the network's prefix, such as 10.1.0.0/24")
 	} else if err != nil {
-		return fmt.Errorf("cidr %q is not an IP prefix of the form address/length", model.Shown(*n.CIDR))
+		return fmt.Errorf("cidr %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", model.Shown(*n.CIDR))
+	} else if cidr != cidr.Masked() {
+		return fmt.Errorf("cidr %s has host bits: write %s", cidr, cidr.Masked())
 	}
 	gateway, _ := netip.ParseAddr(text(n.GatewayIP)) // validation refuses what is no address
 	complete, err := defaults.TunnelNetwork("", defaults.Subnet{CIDR: cidr, Gateway: gateway})
 	if err != nil {
-		return fmt.Errorf("%w, so gatewayIp and ipPool have no defaults", err)
+		return fmt.Errorf("%w, so gatewayIp and ipPool have no defaults: correct it, or write both", err)
 	}
 	fillAddresses(n, api.NetworkOf(complete))
 	return nil

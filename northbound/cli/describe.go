@@ -22,7 +22,7 @@ func (s Session) Describe(ctx context.Context, k *Kind, names []string) error {
 		return s.print(k.names(rows))
 	}
 	if len(rows) == 0 {
-		fmt.Fprintf(s.Err, "No %s found.\n", k.Plural)
+		s.notef("No %s found.\n", k.Plural)
 	}
 	for i, r := range rows {
 		if err := s.describe(ctx, k, r, i == 0); err != nil {

@@ -3,10 +3,13 @@ package cli
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/pmezard/go-difflib/difflib"
+
+	"kvnet/northbound/client"
 )
 
 // Diff prints what Apply would change, as a unified diff of YAML, and reports whether that is anything.
@@ -14,6 +17,9 @@ func (s Session) Diff(ctx context.Context, m Manifest) (differs bool, err error)
 	s.DryRun = DryRunServer
 	changes, err := s.plan(ctx, m)
 	if err != nil {
+		return false, err
+	}
+	if err := s.try(ctx, changes); err != nil && !client.Refused(err, http.StatusForbidden) { // a viewer may compare, too
 		return false, err
 	}
 	for _, c := range changes {

@@ -14,6 +14,7 @@ import (
 	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/lint"
 )
 
 // field describes a field of a REST body.
@@ -23,12 +24,12 @@ type field struct {
 	keywords []string
 	required bool
 	readOnly bool
-	// restricts says that more traffic is allowed without the field.
+	// restricts says that more traffic may be allowed without the field.
 	restricts bool
 }
 
 var restricting = map[reflect.Type][]string{
-	reflect.TypeFor[api.SecurityGroupRule](): {"etherType", "protocol", "portRangeMin", "portRangeMax", "remoteIpPrefix", "remoteGroupId"},
+	reflect.TypeFor[api.SecurityGroupRule](): {"protocol", "portRangeMin", "portRangeMax", "remoteIpPrefix", "remoteGroupId"},
 	reflect.TypeFor[api.LoadBalancer]():      {"sourceRanges"},
 	reflect.TypeFor[api.Port]():              {"ipAddress"},
 }
@@ -81,6 +82,13 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 		f, known := fields[member.Name]
 		path, value := prefix+model.Shown(member.Name), member.Value
 		rule, isRule := v.Addr().Interface().(*api.SecurityGroupRule)
+		if isRule && f.restricts {
+			f.restricts = restrictsRule(n, member.Name)
+		}
+		if known && f.typed(v.Type()) && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" {
+			value = &document.Node{Kind: document.Blank, Line: value.Line} // "" is no number or address either
+			member.Value = value
+		}
 		hint := ""
 		if !known {
 			hint = spelling.Hint(member.Name, maps.Keys(fields))
@@ -90,6 +98,9 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 		case !known && isRule && (rule.Ignores(member.Name) || value.Kind == document.Null):
 		case !known:
 			return document.Errorf(member.Line, "there is no field %s%s", path, hint)
+		case value.Absent() && path == "segmentId" && n.Get("type").Absent() && !n.Get("physicalNetwork").Absent():
+			return document.Errorf(member.Line, "segmentId has no value, which would put the network on the untagged wire: %s", giveVLAN)
+		case member.Name == "sessionAffinity" && isFalse(value):
 		case value.Absent():
 			if err := r.absent(member, f, v.Field(f.index).Kind() == reflect.Slice, path); err != nil {
 				return err
@@ -106,6 +117,47 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 		}
 	}
 	return nil
+}
+
+// typed reports whether a field of the struct t holds one value that is not free text.
+func (f field) typed(t reflect.Type) bool {
+	if field := t.Field(f.index).Type; field.Kind() == reflect.Pointer {
+		kind := field.Elem().Kind()
+		return kind == reflect.Int32 || kind == reflect.Bool || slices.Contains([]string{"ip", "cidr", "mac", "number"}, f.format)
+	}
+	return false
+}
+
+func isFalse(n *document.Node) bool {
+	value, ok := document.Bool(n.Text)
+	return ok && !value
+}
+
+// restrictsRule reports whether a rule allows more without one of its restricting fields, given its other fields.
+func restrictsRule(rule *document.Node, name string) bool {
+	value := func(name string) string {
+		if v := rule.Get(name); v != nil && v.Kind == document.Scalar {
+			return strings.TrimSpace(v.Text)
+		}
+		return ""
+	}
+	// A port range with one end is that port alone. The type and the code of ICMP each restrict by themselves.
+	needed := func(other string) bool {
+		port, _ := document.Int(value(other))
+		use := lint.PortUseOf(value("protocol"))
+		return use == lint.TypeAndCode || use == lint.Ports && port == 0
+	}
+	switch name {
+	case "remoteGroupId":
+		return value("remoteIpPrefix") == ""
+	case "remoteIpPrefix":
+		return value("remoteGroupId") == ""
+	case "portRangeMin":
+		return needed("portRangeMax")
+	case "portRangeMax":
+		return needed("portRangeMin")
+	}
+	return true
 }
 
 // noAddress is the meaning of a port without ipAddress.
@@ -210,6 +262,7 @@ func (f field) normalize(text string) string {
 		if mac, err := net.ParseMAC(trimmed); err == nil {
 			return mac.String()
 		}
+		fallthrough
 	case "ip", "cidr", "number":
 		if strings.EqualFold(trimmed, autoAddress) {
 			return autoAddress

@@ -53,11 +53,24 @@ func (s Session) printValue(v any) error {
 	return s.print(string(text))
 }
 
+// print writes lines whose names are escaped already: a page, a table or an encoded value.
 func (s Session) print(text string) error {
 	if _, err := fmt.Fprint(s.Out, text); err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
 	return nil
+}
+
+// printf prints a result, and notef a warning or a hint. Both escape control characters in their arguments.
+func (s Session) printf(format string, args ...any) error {
+	return s.print(quote.Sprintf(format, args...))
+}
+
+func (s Session) notef(format string, args ...any) { fprintf(s.Err, format, args...) }
+
+// fprintf is fmt.Fprintf with escaped arguments, for a buffer or standard error.
+func fprintf(w io.Writer, format string, args ...any) {
+	_, _ = io.WriteString(w, quote.Sprintf(format, args...))
 }
 
 // printable quotes a text that could control a terminal. Names may hold any character.
@@ -118,7 +131,7 @@ func (p *page) line(format string, args ...any) {
 // section adds a table below a title, unless it has no lines.
 func (p *page) section(title string, lines [][]string) {
 	if len(lines) > 0 {
-		p.WriteString("\n" + title + ":\n" + (&table{indent: "  "}).format(lines))
+		p.WriteString("\n" + quote.Message(title) + ":\n" + (&table{indent: "  "}).format(lines))
 	}
 }
 

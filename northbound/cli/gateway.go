@@ -25,7 +25,7 @@ func (s Session) Drain(ctx context.Context, node string, force bool) error {
 	if err := drain(ctx, s.clientWithin(shortTimeout), node, force); err != nil {
 		return fmt.Errorf("drain gateway %q: %w", node, err)
 	}
-	return s.print(fmt.Sprintf("%s serves nothing, until \"kvnet gateway undrain %s\" lets routers come to it again.\n", printable(node), quote.Operand(node)))
+	return s.printf("%s serves nothing, until \"kvnet gateway undrain %s\" lets routers come to it again.\n", printable(node), quote.Operand(node))
 }
 
 func drain(ctx context.Context, c client.Client, node string, force bool) error {
@@ -61,5 +61,5 @@ func (s Session) Undrain(ctx context.Context, node string) error {
 	if err := s.clientWithin(shortTimeout).Undrain(ctx, node); err != nil {
 		return fmt.Errorf("undrain gateway %q: %w", node, err)
 	}
-	return s.print(fmt.Sprintf("Routers may come to %s again.\n", printable(node)))
+	return s.printf("Routers may come to %s again.\n", printable(node))
 }

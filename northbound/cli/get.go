@@ -58,7 +58,7 @@ func (s Session) Get(ctx context.Context, k *Kind, names []string) error {
 	case s.Format == Name:
 		return s.print(k.names(rows))
 	case len(rows) == 0:
-		fmt.Fprintf(s.Err, "No %s found.\n", k.Plural)
+		s.notef("No %s found.\n", k.Plural)
 		return nil
 	}
 	return s.print(s.table(k, rows))

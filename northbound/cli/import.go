@@ -10,7 +10,6 @@ import (
 	"os"
 	"text/tabwriter"
 
-	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/client"
 	"kvnet/northbound/onos"
@@ -115,7 +114,7 @@ var sections = []struct {
 func (i Import) show(out io.Writer, plan *onos.Plan, remarks []string) error {
 	var b bytes.Buffer
 	for _, r := range remarks {
-		fmt.Fprintln(&b, quote.Message(r))
+		fprintf(&b, "%s\n", r)
 	}
 	i.showTable(&b, plan)
 	for _, s := range sections {
@@ -170,7 +169,7 @@ func (i Import) showTable(out io.Writer, plan *onos.Plan) {
 	fmt.Fprintln(w, "KIND\tEQUAL\tCREATE\tCARRY OVER\tREPLACE\tDIFFERENT\tLEFT OUT\tREFUSED")
 	for _, k := range kinds {
 		c := count[k]
-		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\n", k, c[onos.Equal], c[onos.Create], c[onos.Carry], c[onos.Replace], c[onos.Differs], c[onos.Skip], c[onos.Refuse])
+		fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\n", k, c[onos.Equal], c[onos.Create], c[onos.Carry], c[onos.Replace], c[onos.Differs], c[onos.Skip], c[onos.Refuse])
 	}
 	_ = w.Flush() // out is a buffer
 }
@@ -182,16 +181,16 @@ func showItems(out io.Writer, heading string, plan *onos.Plan, about func(*onos.
 			continue
 		}
 		if heading != "" {
-			fmt.Fprintf(out, "\n%s:\n", heading)
+			fprintf(out, "\n%s:\n", heading)
 			heading = ""
 		}
-		fmt.Fprintf(out, "  %s %s", x.Kind, printable(model.Shown(x.Key)))
+		fprintf(out, "  %s %s", x.Kind, printable(model.Shown(x.Key)))
 		if x.Reason != "" {
-			fmt.Fprintf(out, ": %s", quote.Message(x.Reason))
+			fprintf(out, ": %s", x.Reason)
 		}
 		fmt.Fprintln(out)
 		for _, w := range x.Warnings {
-			fmt.Fprintf(out, "    %s\n", quote.Message(w))
+			fprintf(out, "    %s\n", w)
 		}
 	}
 }

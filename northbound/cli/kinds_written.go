@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/lint"
 )
 
 var networks = &Kind{
@@ -127,17 +129,31 @@ func service(protocol *string, low, high *int32) string {
 	return out
 }
 
+// allowedService is service for a security rule. It shows what the rule allows, where that is not what its numbers suggest.
+func allowedService(r api.SecurityGroupRule) string {
+	rule := model.SecurityGroupRule{Protocol: r.Protocol, PortRangeMin: r.PortMin, PortRangeMax: r.PortMax}
+	number, known := rule.ProtocolNumber()
+	switch use := lint.PortUseOf(text(r.Protocol)); {
+	case rule.HasPortsWithoutProtocol():
+		r.Protocol = new("TCP+UDP")
+	case known && number == 0:
+		return "any"
+	case known && use == lint.NoPorts:
+		return *r.Protocol
+	case use == lint.Ports && text(cmp.Or(r.PortMax, r.PortMin)) == "0":
+		r.PortMin, r.PortMax = new(int32(0)), new(int32(math.MaxUint16))
+	}
+	return service(r.Protocol, r.PortMin, r.PortMax)
+}
+
 var securityGroups = &Kind{
 	Singular: "security-group", Plural: "security-groups", aliases: []string{"sg", "sgs"}, wrapper: client.SecurityGroups.Wrapper,
-	store:   typedStore[api.SecurityGroup]{client.SecurityGroups, []string{"id name"}, fillSecurityGroup, decodeSecurityGroup, previewSecurityGroup},
+	store:   typedStore[api.SecurityGroup]{client.SecurityGroups, []string{"id name"}, fillSecurityGroup, api.ReadSecurityGroupUpdateWith, previewSecurityGroup},
 	columns: []string{"ID", "NAME", "RULES", "", "ALLOWS", "DESCRIPTION"},
 	list: listOf(client.SecurityGroups, func(g api.SecurityGroup) row {
 		allows := joined(g.Rules, func(r api.SecurityGroupRule) string {
-			if rule := (model.SecurityGroupRule{Protocol: r.Protocol, PortRangeMin: r.PortMin, PortRangeMax: r.PortMax}); rule.HasPortsWithoutProtocol() {
-				r.Protocol = new("TCP+UDP")
-			}
 			remote := cmp.Or(text(r.RemoteGroupID), text(r.RemoteIPPrefix))
-			return strings.TrimSuffix(text(r.Direction)+":"+service(r.Protocol, r.PortMin, r.PortMax)+":"+remote, ":")
+			return strings.TrimSuffix(text(r.Direction)+":"+allowedService(r)+":"+remote, ":")
 		})
 		return row{key: text(g.ID), aliases: []string{text(g.Name)}, cells: []string{text(g.ID), text(g.Name), fmt.Sprint(len(g.Rules)), allows, text(g.Description)}}
 	}, nil),

@@ -28,7 +28,7 @@ type Manifest struct {
 // Warn prints a warning for each subdirectory that was not read.
 func (m Manifest) Warn(to io.Writer) {
 	for _, dir := range m.skipped {
-		fmt.Fprintf(to, "Warning: subdirectory %s is not read; give it its own -f\n", printable(dir))
+		fprintf(to, "Warning: subdirectory %s is not read; give it its own -f\n", printable(dir))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -72,6 +73,12 @@ var ordinaryForms = [][2]string{
 	{balancerText, changed(balancerText, "TCP", "tcp")},
 	{"{id: a, name: a}\n---\n{id: b, name: b}", "{\n  \"id\": \"a\",\n  \"name\": \"a\"\n}\n{\"id\": \"b\", \"name\": \"b\"}\n"},
 	{"[]", "networks: []"},
+	{balancerText, balancerText + "sessionAffinity: false"},
+	{balancerText, balancerText + "sessionAffinity: Off"},
+	{groupText + "  remoteIpPrefix: 10.0.0.0/8", groupText + "  remoteIpPrefix: 10.0.0.0/8\n  remoteGroupId: null\n  etherType: null"},
+	{"{name: l, networkId: n, members: []}", "{name: l, networkId: n, vip: AUTO}"},
+	{"{name: r, external: n}", "{name: r, mac: auto, external: {network: n, ip: auto}}"},
+	{"{name: a, cidr: 10.1.0.0/24}", "{name: a, cidr: 10.1.0.0/24, segmentId: auto}"},
 }
 
 func TestOrdinaryFormsGiveTheSameObjects(t *testing.T) {
@@ -92,44 +99,122 @@ func TestOrdinaryFormsGiveTheSameObjects(t *testing.T) {
 	}
 }
 
+func TestAnEmptyFieldIsAcceptedIfItsAbsenceAllowsNoMore(t *testing.T) {
+	gre, anyProtocol := changed(groupText, "TCP", "47"), changed(groupText, "  protocol: TCP\n", "")
+	for _, c := range [][2]string{
+		{groupText + "  remoteIpPrefix: 10.0.0.0/8\n", "  remoteGroupId"},
+		{groupText + "  remoteGroupId: g\n", "  remoteIpPrefix"},
+		{groupText, "  etherType"},
+		{groupText + "  portRangeMin: 22\n", "  portRangeMax"},
+		{groupText + "  portRangeMax: 22\n", "  portRangeMin"},
+		{gre, "  portRangeMin"},
+		{anyProtocol, "  portRangeMax"},
+		{"name: a\ncidr: 10.1.0.0/24\ntype: FLAT\nphysicalNetwork: p\n", "segmentId"},
+		{balancerText, "sessionAffinity"},
+		{networkText, "dhcp"},
+		{portText, "portNumber"},
+		{"vmName: vm\nrouterName: r\nnetworkName: n\n", "fixedIp"},
+		{"hostname: w\ntype: OTHER\nmanagementIp: 127.0.0.1\n", "dataIp"},
+	} {
+		want, _, err := planned(c[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, empty := range []string{":", `: ""`, ": null"} {
+			got, _, err := planned(c[0] + c[1] + empty)
+			// An empty text is stored, and means the same as none.
+			if got = strings.Replace(got, `,"`+strings.TrimSpace(c[1])+`":""`, "", 1); err != nil || got != want {
+				t.Errorf("%s\ngives %s%v\nwant  %s", c[0]+c[1]+empty, got, err, want)
+			}
+		}
+	}
+}
+
+// Every field of every kind is left out, emptied and given a wrong value.
+func TestNoMessageQuotesONOS(t *testing.T) {
+	java := regexp.MustCompile(`(?i)kubevirt|cannot be null|Malformed|Invalid IP|Specified MAC`)
+	for _, file := range []string{
+		networkText + "dnses: [10.0.0.1]\nhostRoutes: [{destination: 10.9.0.0/24, nexthop: 10.10.0.2}]", changed(networkText, "VXLAN", "VLAN"),
+		portText + "allowedAddresses: [10.0.0.1/32]\ndeviceId: of:1", groupText + "  remoteIpPrefix: 10.0.0.0/8",
+		balancerText + "members: [10.0.0.1]\nsourceRanges: [10.0.0.0/8]\nrules: [{protocol: TCP, portRangeMin: 1, portRangeMax: 1}]",
+		"{name: r, mac: 02:00:00:00:00:01, external: {network: n, ip: 10.10.0.7}, peerRouter: {ip: 10.10.0.1, mac: 02:00:00:00:00:02}," +
+			" routes: [{destination: 10.9.0.0/24, nexthop: 10.10.0.2}]}",
+		"{id: f, routerName: r, networkName: n, floatingIp: 10.10.0.7, fixedIp: 10.0.0.1}",
+		"{hostname: w, type: WORKER, managementIp: 127.0.0.1, dataIp: 127.0.0.1, phyIntfs: [{network: p, intf: eth1}]}",
+	} {
+		refused := 0
+		for _, at := range regexp.MustCompile(`\w+: \[?([\w.:/]+)`).FindAllStringSubmatchIndex(file, -1) {
+			for _, text := range []string{
+				file[:at[0]] + strings.TrimLeft(file[at[1]:], ", "),
+				file[:at[2]] + "''" + file[at[3]:], file[:at[2]] + "x" + file[at[3]:], file[:at[2]] + "10.1.2.3" + file[at[3]:],
+			} {
+				if _, _, err := planned(text); err != nil {
+					if refused++; java.MatchString(err.Error()) {
+						t.Errorf("%s\ngives %v", text, err)
+					}
+				}
+			}
+		}
+		if refused == 0 {
+			t.Errorf("no variant is refused of\n%s", file)
+		}
+	}
+}
+
+const physicalText = "name: a\ncidr: 10.1.0.0/24\nphysicalNetwork: lan\n"
+
 var mistakes = map[string]string{
-	groupText + "  remoteIpPrefix:\n":                          "line 8: security-group: rules[0].remoteIpPrefix is empty",
-	groupText + "  remoteGroupId: ''\n":                        `line 8: security-group "g": rules[0].remoteGroupId is empty`,
-	groupText + "  portRangeMin:\n  portRangeMax:\n":           "line 8: security-group: rules[0].portRangeMin is empty",
-	changed(groupText, "TCP", ""):                              "line 7: security-group: rules[0].protocol is empty",
-	changed(groupText, "TCP", `""`):                            `line 7: security-group "g": rules[0].protocol is empty`,
-	groupText + "  remoteIpPrefx:\n":                           "line 8: security-group: there is no field rules[0].remoteIpPrefx; did you mean remoteIpPrefix?",
-	groupText + "  remoteIpPrefix: 10.0.0/8\n":                 "line 8: security-group: rules[0].remoteIpPrefix is not an IP prefix",
-	groupText + "-\n":                                          "line 8: security-group: rules[1] needs an object, not nothing",
-	balancerText + "sourceRanges:\n":                           "line 5: loadbalancer: sourceRanges is empty",
-	changed(portText, "auto", ""):                              `line 4: port: ipAddress is empty: give it an address or "auto"`,
-	changed(networkText, "VXLAN", "vxlna"):                     `type "vxlna" is none of VXLAN, GRE, GENEVE, FLAT, VLAN`,
-	balancerText + "sessionAffinity: true":                     `line 5: loadbalancer: sessionAffinity needs a whole number, not "true"`,
-	changed(networkText, "1450", "1.450"):                      `line 5: network: mtu needs a whole number, not "1.450"`,
-	changed(networkText, "1450", "9.000"):                      `line 5: network: mtu needs a whole number, not "9.000"`,
-	changed(networkText, "1450", "4294968746"):                 "line 5: network: mtu needs a whole number that fits",
-	changed(networkText, "1450", ""):                           "line 5: network: mtu has no value",
-	changed(networkText, "segmentId: 7", "segmentId:"):         "line 4: network: segmentId has no value",
-	changed(networkText, "false", "2"):                         `line 8: network: defaultRoute needs true or false, not "2"`,
-	changed(networkText, "gatewayIp", "gatewayIP"):             "line 7: network: there is no field gatewayIP; did you mean gatewayIp?",
-	changed(networkText, "cidr", "CIDR"):                       "line 6: network: there is no field CIDR; did you mean cidr?",
-	changed(networkText, "10.10.0.99", "x"):                    "line 9: network: ipPool.end is not an IP address",
-	networkText + "dnses: 10.0.0.53":                           "line 10: network: dnses needs a list",
-	"networks:\n" + manyNetworks(40) + "- {mtu: big}":          `line 42: network: mtu needs a whole number, not "big"`,
-	"networks:\n  name: n\n  cidr: 10.0.0.0/24":                "line 1: networks needs a list",
-	"netwroks:\n- name: n":                                     `line 1: there is no kind "netwroks"; did you mean networks?`,
-	"networks:\n\t- name: n":                                   "line 2: the indentation has a tab",
-	"nodes:\n- hostname: w\n  type: WORKER\n  managementIp: x": "line 4: node: managementIp is not an IP address",
-	portText + "---\n" + portText:                              `line 6: port "fa:16:3e:00:00:01" is there twice: the first is at line 1`,
-	strings.Repeat(portText, 1000):                             `line 5: "vmName" is already defined at line 1`,
-	"{name: n, cidr: 'fd00::/64'}":                             "so gatewayIp and ipPool have no defaults",
-	"{name: n, cidr: 10.0.0.0/24, type: VLAN}":                 "segmentId is required",
-	"name: r\nexternal: outsdie":                               `line 2: router "r": external: there is no network "outsdie"`,
-	"{vmName: vm, routerName: r}":                              "networkName has no default",
-	"apiVersion: v1\nkind: Pod":                                "apply it with kubectl",
-	"name: x":                                                  "its fields don't tell its kind",
-	"name=x":                                                   `line 1: "name=x" is neither an object nor a list`,
-	"# nothing\n":                                              "it has no objects",
+	physicalText + "segmentId:":                                              "line 4: network: segmentId has no value, which would put the network on the untagged wire",
+	physicalText + "segmentId: ''":                                           "line 4: network: segmentId has no value",
+	physicalText + "segmentId: null":                                         "line 4: network: segmentId has no value",
+	physicalText + "segmentId: 0":                                            `line 4: network: segmentId "0" is not a number from 1 to 4094`,
+	physicalText + "segmentId: auto":                                         "line 4: network: segmentId is auto, which only a tunnel network allows",
+	groupText + "  remoteIpPrefix: 10.1.2.3":                                 "rules[0].remoteIpPrefix 10.1.2.3 has no prefix length: write 10.1.2.3/32",
+	groupText + "  remoteIpPrefix:\n  remoteGroupId:":                        "rules[0].remoteIpPrefix is empty",
+	groupText + "  portRangeMin: 0\n  portRangeMax:":                         "rules[0].portRangeMax is empty",
+	groupText + "  portRangeMin: false":                                      "rules[0].portRangeMin needs a whole number",
+	changed(groupText, "TCP", "ICMP") + "  portRangeMin: 3\n  portRangeMax:": "rules[0].portRangeMax is empty",
+	changed(portText, "auto", "10.10.0.5/24"):                                `ipAddress "10.10.0.5/24" is not an IP address: write 10.10.0.5 without the length`,
+	changed(networkText, "10.10.0.1\n", "auto\n"):                            `gatewayIp "auto" is not an IP address: kvnet does not allocate this one`,
+	"{id: f, routerName: r, fixedIp: auto}":                                  "fixedIp is auto, which needs vmName",
+	"{name: n, cidr: 10.10.0.5/24}":                                          "cidr 10.10.0.5/24 has host bits: write 10.10.0.0/24; nothing",
+	groupText + "  remoteIpPrefix:\n":                                        "line 8: security-group: rules[0].remoteIpPrefix is empty",
+	groupText + "  remoteGroupId: ''\n":                                      `line 8: security-group "g": rules[0].remoteGroupId is empty`,
+	groupText + "  portRangeMin:\n  portRangeMax:\n":                         "line 8: security-group: rules[0].portRangeMin is empty",
+	changed(groupText, "TCP", ""):                                            "line 7: security-group: rules[0].protocol is empty",
+	changed(groupText, "TCP", `""`):                                          `line 7: security-group "g": rules[0].protocol is empty`,
+	groupText + "  remoteIpPrefx:\n":                                         "line 8: security-group: there is no field rules[0].remoteIpPrefx; did you mean remoteIpPrefix?",
+	groupText + "  remoteIpPrefix: 10.0.0/8\n":                               "line 8: security-group: rules[0].remoteIpPrefix \"10.0.0/8\" is not an IP prefix",
+	groupText + "-\n":                                                        "line 8: security-group: rules[1] needs an object, not nothing",
+	balancerText + "sourceRanges:\n":                                         "line 5: loadbalancer: sourceRanges is empty",
+	changed(portText, "auto", ""):                                            `line 4: port: ipAddress is empty: give it an address or "auto"`,
+	changed(networkText, "VXLAN", "vxlna"):                                   `type "vxlna" is none of VXLAN, GRE, GENEVE, FLAT, VLAN`,
+	balancerText + "sessionAffinity: true":                                   `line 5: loadbalancer: sessionAffinity needs a whole number, not "true"`,
+	changed(networkText, "1450", "1.450"):                                    `line 5: network: mtu needs a whole number, not "1.450"`,
+	changed(networkText, "1450", "9.000"):                                    `line 5: network: mtu needs a whole number, not "9.000"`,
+	changed(networkText, "1450", "4294968746"):                               "line 5: network: mtu needs a whole number that fits",
+	changed(networkText, "1450", ""):                                         "line 5: network: mtu has no value",
+	changed(networkText, "segmentId: 7", "segmentId:"):                       "line 4: network: segmentId has no value",
+	changed(networkText, "false", "2"):                                       `line 8: network: defaultRoute needs true or false, not "2"`,
+	changed(networkText, "gatewayIp", "gatewayIP"):                           "line 7: network: there is no field gatewayIP; did you mean gatewayIp?",
+	changed(networkText, "cidr", "CIDR"):                                     "line 6: network: there is no field CIDR; did you mean cidr?",
+	changed(networkText, "10.10.0.99", "x"):                                  "line 9: network: ipPool.end \"x\" is not an IP address",
+	networkText + "dnses: 10.0.0.53":                                         "line 10: network: dnses needs a list",
+	"networks:\n" + manyNetworks(40) + "- {mtu: big}":                        `line 42: network: mtu needs a whole number, not "big"`,
+	"networks:\n  name: n\n  cidr: 10.0.0.0/24":                              "line 1: networks needs a list",
+	"netwroks:\n- name: n":                                                   `line 1: there is no kind "netwroks"; did you mean networks?`,
+	"networks:\n\t- name: n":                                                 "line 2: the indentation has a tab",
+	"nodes:\n- hostname: w\n  type: WORKER\n  managementIp: x":               "line 4: node: managementIp \"x\" is not an IP address",
+	portText + "---\n" + portText:                                            `line 6: port "fa:16:3e:00:00:01" is there twice: the first is at line 1`,
+	strings.Repeat(portText, 1000):                                           `line 5: "vmName" is already defined at line 1`,
+	"{name: n, cidr: 'fd00::/64'}":                                           "so gatewayIp and ipPool have no defaults",
+	"{name: n, cidr: 10.0.0.0/24, type: VLAN}":                               "segmentId is required for type VLAN: write the VLAN id",
+	"name: r\nexternal: outsdie":                                             `line 2: router "r": external: there is no network "outsdie"`,
+	"{vmName: vm, routerName: r}":                                            "networkName has no default",
+	"apiVersion: v1\nkind: Pod":                                              "apply it with kubectl",
+	"name: x":                                                                "its fields don't tell its kind",
+	"name=x":                                                                 `line 1: "name=x" is neither an object nor a list`,
+	"# nothing\n":                                                            "it has no objects",
 }
 
 func TestAliasesCannotMakeAnObjectHuge(t *testing.T) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -8,7 +9,6 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/client"
 	"kvnet/northbound/internal/lint"
 )
 
@@ -28,11 +28,23 @@ type change struct {
 	before, after any
 	// body is what a write sends.
 	body any
-	// expected are warnings that a write would give. Only a dry run looks for them.
+	// expected are warnings that a write would give. Only a dry run shows them.
 	expected  []string
 	addresses addressUse
-	// write is nil if the object is unchanged.
-	write func(context.Context, client.Client) (warnings []string, err error)
+	// request is nil if the object is unchanged.
+	request func() (api.WriteRequest, error)
+	// addressOf is the key of a port that has yet to get the address which this floating IP forwards to.
+	addressOf string
+	// deletedToo has all objects that the same command deletes.
+	deletedToo map[objectID]bool
+}
+
+// failed says which change an error is about.
+func (c *change) failed(err error) error {
+	if c.result == deleted {
+		return fmt.Errorf("delete %s: %w", c.objectID, err)
+	}
+	return fmt.Errorf("apply %s (line %d of %s): %w", c.objectID, c.node.Line, printable(c.file), err)
 }
 
 // addressUse says whether an object names an address of a network, or has one allocated from it.
@@ -66,6 +78,7 @@ const fewPorts = 20
 type planner struct {
 	list    func(*Kind) (map[string]any, error)
 	objects map[*Kind]map[string]any
+	byVM    map[string][]*api.Port // nil until a floating IP needs it
 }
 
 func (p *planner) of(k *Kind) (map[string]any, error) {
@@ -91,6 +104,23 @@ func (p *planner) router(name string) (*api.Router, error) {
 	return r, err
 }
 
+// portsOf may be called once all ports are planned.
+func (p *planner) portsOf(vm string) ([]*api.Port, error) {
+	if p.byVM == nil {
+		objects, err := p.of(ports)
+		if err != nil {
+			return nil, err
+		}
+		p.byVM = map[string][]*api.Port{}
+		for _, o := range objects {
+			if port, ok := o.(*api.Port); ok {
+				p.byVM[text(port.VMName)] = append(p.byVM[text(port.VMName)], port)
+			}
+		}
+	}
+	return p.byVM[vm], nil
+}
+
 // stored returns the server's objects of a kind by key: at least those that the manifest has too.
 func (s Session) stored(ctx context.Context, m Manifest, k *Kind) (map[string]any, error) {
 	var keys []string
@@ -99,7 +129,7 @@ func (s Session) stored(ctx context.Context, m Manifest, k *Kind) (map[string]an
 			keys = append(keys, o.key)
 		}
 	}
-	if k != ports || len(keys) > fewPorts {
+	if k != ports || len(keys) > fewPorts || slices.ContainsFunc(m.objects, object.followsVM) {
 		return k.store.list(ctx, s.Client)
 	}
 	objects := map[string]any{}
@@ -132,7 +162,7 @@ func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
 			return nil, err
 		}
 	}
-	return allocationsLast(changes), nil
+	return inWriteOrder(changes), nil
 }
 
 // expectWarnings finds the warnings of the writes, given the objects as they will be after all of them.
@@ -154,7 +184,7 @@ func (p *planner) expectWarnings(changes []change) (err error) {
 	kinds := map[model.Kind]*Kind{model.KindNetwork: networks, model.KindRouter: routers, model.KindSecurityGroup: securityGroups}
 	exists := func(kind model.Kind, key string) bool { return find(kinds[kind], key) != nil }
 	for i, c := range changes {
-		if c.write != nil {
+		if c.request != nil {
 			changes[i].expected = lint.Object(modelOf(c.body), network, exists)
 		}
 	}
@@ -171,7 +201,7 @@ func (p *planner) expectSharedNetworks(changes []change) {
 		}
 	}
 	for i, c := range changes {
-		if c.kind != routers || c.write == nil {
+		if c.kind != routers || c.request == nil {
 			continue
 		}
 		for _, id := range modelOf(c.body).(*model.Router).Internal {
@@ -182,22 +212,27 @@ func (p *planner) expectSharedNetworks(changes []change) {
 	}
 }
 
-// allocationsLast moves an allocation behind the changes that name addresses of its network, so that
-// it cannot take one of those.
-func allocationsLast(changes []change) []change {
-	var first, last []change
-	named := map[string]bool{}
-	for _, c := range slices.Backward(changes) {
-		if c.addresses.allocated && named[c.addresses.network] {
-			last = append(last, c)
-			continue
-		}
-		first = append(first, c)
-		if !c.addresses.allocated {
-			named[c.addresses.network] = true
+// inWriteOrder moves an allocation behind the changes that name addresses of its network, so that it cannot
+// take one of those, and a floating IP behind the port whose address it waits for.
+func inWriteOrder(changes []change) []change {
+	lastNamed := map[string]int{}
+	for i, c := range changes {
+		if c.addresses != (addressUse{}) && !c.addresses.allocated {
+			lastNamed[c.addresses.network] = i
 		}
 	}
-	out := slices.Concat(last, first)
-	slices.Reverse(out)
-	return out
+	// A change that stays has an even rank, and those that are moved behind it have the next odd one.
+	rank := make(map[objectID]int, len(changes))
+	for i, c := range changes {
+		r := 2 * i
+		if c.addresses.allocated {
+			r = max(r, 2*lastNamed[c.addresses.network]+1)
+		}
+		if c.addressOf != "" {
+			r = max(r, rank[objectID{ports, c.addressOf}])
+		}
+		rank[c.objectID] = r
+	}
+	slices.SortStableFunc(changes, func(a, b change) int { return cmp.Compare(rank[a.objectID], rank[b.objectID]) })
+	return changes
 }

@@ -30,7 +30,7 @@ type store interface {
 	get(ctx context.Context, c client.Client, key string) (any, error)
 	// plan compares an object with the stored one, which may be nil.
 	plan(o object, stored any, refs references) (change, error)
-	Delete(ctx context.Context, c client.Client, key string) (warnings []string, err error)
+	DeleteRequest(key string) api.WriteRequest
 }
 
 type typedStore[T any] struct {
@@ -96,11 +96,14 @@ func (s typedStore[T]) body(n *document.Node, stored *T, refs references) (o *T,
 	if err := r.object(n, reflect.ValueOf(o).Elem(), ""); err != nil {
 		return nil, r, err
 	}
+	if err := clearAuto(o); err != nil {
+		return nil, r, err
+	}
 	if err := s.fill(o, stored, refs); err != nil {
 		return nil, r, err
 	}
 	for _, path := range api.Unallocated(o) {
-		if v := n.Get(path); v != nil {
+		if v := n.Get(path); v != nil && !isAuto(v) {
 			return nil, r, document.Errorf(v.Line, "%s has no value", path)
 		}
 	}
@@ -108,7 +111,7 @@ func (s typedStore[T]) body(n *document.Node, stored *T, refs references) (o *T,
 	if err != nil {
 		return nil, r, err
 	}
-	o, warnings, err := s.decode(encoded, api.Options{Allocate: true})
+	o, warnings, err := s.decode(encoded, api.Options{Allocate: true, Plain: true})
 	r.warnings = append(r.warnings, warnings...)
 	return o, r, err
 }
@@ -136,16 +139,25 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 	if err != nil {
 		return change{}, err
 	}
-	c := change{object: from, result: created, body: o, after: s.preview(o, stored)}
-	c.write = func(ctx context.Context, to client.Client) ([]string, error) { return s.Create(ctx, to, o) }
+	c := change{object: from, result: created, body: o}
+	if from.followsVM() {
+		old, _ := current.(*api.FloatingIP)
+		if c.addressOf, err = resolveFixedIP(any(o).(*api.FloatingIP), old, refs); err != nil {
+			return c, err
+		}
+	}
+	if c.after = s.preview(o, stored); c.addressOf != "" {
+		c.after.(*api.FloatingIP).FixedIP = new(autoAddress)
+	}
+	c.request = func() (api.WriteRequest, error) { return s.CreateRequest(o) }
 	if stored != nil {
 		if c.before = s.preview(stored, stored); reflect.DeepEqual(c.before, c.after) {
 			// A write would take the object from Kubernetes, or bootstrap a node again.
-			c.result, c.write = unchanged, nil
+			c.result, c.request = unchanged, nil
 			return c, nil
 		}
 		c.result = configured
-		c.write = func(ctx context.Context, to client.Client) ([]string, error) { return s.Update(ctx, to, c.key, o) }
+		c.request = func() (api.WriteRequest, error) { return s.UpdateRequest(from.key, o) }
 	}
 	c.addresses = addressUseOf(c.after)
 	switch x := any(o).(type) {
@@ -161,10 +173,6 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 		}
 	}
 	return c, r.doubt
-}
-
-func decodeSecurityGroup(body []byte, _ api.Options) (*api.SecurityGroup, []string, error) {
-	return api.ReadSecurityGroupUpdate(body)
 }
 
 func decodeNode(body []byte, o api.Options) (*api.Node, []string, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
@@ -142,7 +143,7 @@ func (s Session) unmet(ctx context.Context, k *Kind, r row, c Condition) (string
 		return "it still exists", nil
 	case Matches:
 		var got strings.Builder
-		if err := c.Path.Execute(&got, r.value); err != nil || got.String() == c.Value && c.Value != "" || c.Value == "" && got.Len() > 0 {
+		if err := c.Path.Execute(&got, r.value); err != nil || got.String() == quote.Message(c.Value) && c.Value != "" || c.Value == "" && got.Len() > 0 {
 			return "", err
 		}
 		return fmt.Sprintf("the path gives %q", model.Shown(got.String())), nil

@@ -47,7 +47,9 @@ func TestWaitOutlastsAnAbsentServerAnAbsentObjectAndPendingRules(t *testing.T) {
 func TestOnlyALongApplyShowsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodPost {
+			if r.URL.Path == dryRunPath {
+				w.WriteHeader(http.StatusNotFound)
+			} else if r.Method == http.MethodPost {
 				time.Sleep(progressDelay * 3 / 4)
 			}
 			fmt.Fprint(w, `{}`)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"reflect"
 	"slices"
 	"sync"
@@ -78,7 +77,7 @@ func (w *watcher) look(ctx context.Context) error {
 	case err != nil && (!w.begun || ctx.Err() != nil):
 		return err
 	case err != nil && !w.failing:
-		fmt.Fprintf(w.Err, "Warning: %v; trying again\n", err)
+		w.notef("Warning: %v; trying again\n", err)
 	}
 	if w.failing = err != nil; w.failing {
 		return nil
@@ -142,7 +141,7 @@ func (w *watcher) show(rows []row, happened []string) error {
 	}
 	if len(rows) == 0 { // the first rows give the columns their widths
 		if !w.begun {
-			fmt.Fprintf(w.Err, "No %s found yet.\n", w.kind.Plural)
+			w.notef("No %s found yet.\n", w.kind.Plural)
 		}
 		return nil
 	}

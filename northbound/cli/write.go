@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"kvnet/model"
@@ -23,7 +24,8 @@ const (
 	DryRunServer DryRun = "server"
 )
 
-// Apply creates or replaces the objects of a manifest. It stops at the first that the server refuses.
+// Apply creates or replaces the objects of a manifest. It writes none if the server says in advance that it
+// would refuse one.
 func (s Session) Apply(ctx context.Context, m Manifest) error {
 	if len(m.objects) == 0 {
 		fmt.Fprintln(s.Err, "The manifest lists no objects.")
@@ -44,14 +46,35 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 	if err != nil {
 		return err
 	}
-	progress := s.startProgress("Applied")
+	return s.carryOut(ctx, changes, "Applied")
+}
+
+// carryOut has the server try some changes, and then writes and reports them one by one.
+func (s Session) carryOut(ctx context.Context, changes []change, verb string) error {
+	if err := s.try(ctx, changes); err != nil {
+		return err
+	}
+	progress := s.startProgress(verb)
 	defer progress.clear()
-	for i, c := range changes {
+	written := false
+	for i := range changes {
+		c := &changes[i]
 		warnings := c.expected
-		if c.write != nil && s.DryRun == "" {
-			if warnings, err = c.write(ctx, s.Client); err != nil {
-				return fmt.Errorf("apply %s (line %d of %s): %w", c.objectID, c.node.Line, printable(c.file), err)
+		if c.request != nil && s.DryRun == "" {
+			var err error
+			warnings, err = s.write(ctx, c)
+			refusal, refused := errors.AsType[*client.Refusal](err)
+			switch {
+			case s.ignores(c, err):
+				continue
+			case refused && !written && refusal.Status == http.StatusForbidden:
+				return s.untried(err)
+			case refused && !written && refusal.Status < http.StatusInternalServerError:
+				return s.refused(ctx, c, refusal)
+			case err != nil:
+				return s.explain(ctx, c, err)
 			}
+			written = true
 		}
 		progress.clear()
 		if err := s.report(c.object, c.result, warnings); err != nil {
@@ -62,39 +85,46 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 	return nil
 }
 
+func (s Session) write(ctx context.Context, c *change) (warnings []string, err error) {
+	if err := s.fetchFixedIP(ctx, c); err != nil {
+		return nil, err
+	}
+	r, err := c.request()
+	if err != nil {
+		return nil, err
+	}
+	return s.Client.Send(ctx, r)
+}
+
 // Delete deletes the objects that some names mean. It deletes none unless each name means exactly one.
 func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
 	all, err := s.rows(ctx, k)
 	if err != nil {
 		return err
 	}
-	var keys []string
+	var ids []objectID
 	for _, name := range names {
 		switch rows := named(all, name); {
 		case len(rows) > 1:
 			return ambiguous(k, name, rows)
 		case len(rows) == 0 && !s.IgnoreNotFound:
 			return notFound(k, name)
-		case len(rows) == 1 && !slices.Contains(keys, rows[0].key):
-			keys = append(keys, rows[0].key)
+		case len(rows) == 1:
+			ids = append(ids, objectID{k, rows[0].key})
 		}
 	}
-	for _, key := range keys {
-		if err := s.delete(ctx, objectID{k, key}); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.deleteEach(ctx, ids)
 }
 
-// maxAbsent bounds how many absent objects an error names.
-const maxAbsent = 8
+// maxNamed bounds how many objects an error names.
+const maxNamed = 8
 
 // DeleteAll deletes the objects of a manifest. Those that don't exist are an error in the end.
 func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 	if err := s.checkPortOwners(ctx, m); err != nil {
 		return err
 	}
+	var present []objectID
 	var absent []error
 	var listed *Kind
 	var stored map[string]any
@@ -106,17 +136,31 @@ func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 			listed = o.kind
 		}
 		if stored[o.key] != nil {
-			if err := s.delete(ctx, o.objectID); err != nil {
-				return err
-			}
+			present = append(present, o.objectID)
 		} else if !s.IgnoreNotFound {
 			absent = append(absent, notFound(o.kind, o.key))
 		}
 	}
-	if more := len(absent) - maxAbsent; more > 1 {
-		absent = append(absent[:maxAbsent], fmt.Errorf("%d more objects do not exist", more))
+	if err := s.deleteEach(ctx, present); err != nil {
+		return err
+	}
+	if more := len(absent) - maxNamed; more > 1 {
+		absent = append(absent[:maxNamed], fmt.Errorf("%d more objects do not exist", more))
 	}
 	return errors.Join(absent...)
+}
+
+// deleteEach deletes objects in order. It deletes none if the server says in advance that it would refuse one.
+func (s Session) deleteEach(ctx context.Context, ids []objectID) error {
+	var changes []change
+	all := map[objectID]bool{}
+	for _, id := range ids {
+		if !all[id] {
+			request := func() (api.WriteRequest, error) { return id.kind.store.DeleteRequest(id.key), nil }
+			changes, all[id] = append(changes, change{object: object{objectID: id}, result: deleted, request: request, deletedToo: all}), true
+		}
+	}
+	return s.carryOut(ctx, changes, "Deleted")
 }
 
 // checkPortOwners refuses a manifest with a port whose MAC is that of another VM's stored port.
@@ -142,27 +186,14 @@ func (s Session) checkPortOwners(ctx context.Context, m Manifest) error {
 	return nil
 }
 
-func (s Session) delete(ctx context.Context, id objectID) (err error) {
-	var warnings []string
-	if s.DryRun == "" {
-		warnings, err = id.kind.store.Delete(ctx, s.Client, id.key)
-	}
-	if s.IgnoreNotFound && client.Gone(err) { // somebody else was faster
-		return nil
-	} else if err != nil {
-		return fmt.Errorf("delete %s: %w", id, err)
-	}
-	return s.report(object{objectID: id}, deleted, warnings)
-}
-
 // warn prints the warnings about an object's file, and then the other ones of the server.
 func (s Session) warn(o object, ofServer []string) {
 	for _, w := range o.warnings {
-		fmt.Fprintf(s.Err, "Warning: %s: %s (line %d of %s)\n", o.name(), printable(w), lineOf(o.node, w), printable(model.Shown(o.file)))
+		s.notef("Warning: %s: %s (line %d of %s)\n", o.name(), printable(w), lineOf(o.node, w), printable(model.Shown(o.file)))
 	}
 	for _, w := range ofServer {
 		if !slices.Contains(o.warnings, w) {
-			fmt.Fprintf(s.Err, "Warning: %s: %s\n", o.name(), printable(w))
+			s.notef("Warning: %s: %s\n", o.name(), printable(w))
 		}
 	}
 }

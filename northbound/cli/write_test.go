@@ -56,6 +56,8 @@ const legacyGroup = `{"id":"g","name":"old","rules":[{"id":"r","securityGroupId"
 func legacyServer(writes *string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {
+		case r.URL.Path == dryRunPath:
+			http.NotFound(w, r)
 		case r.Method != http.MethodGet:
 			*writes += r.Method
 		case r.URL.Path == client.SecurityGroups.Path:
@@ -139,7 +141,7 @@ ports:
 		} else {
 			err = s.Apply(t.Context(), m)
 		}
-		if err != nil || writes != "" || strings.Count(out.String(), "Warning:") != len(want) {
+		if err != nil || writes != "" || strings.Count(out.String(), "Warning:")-strings.Count(out.String(), "did not check") != len(want) {
 			t.Errorf("dry run %q: %v, writes %q, want %d warnings:\n%s", mode, err, writes, len(want), out)
 		}
 		for _, w := range want {

@@ -1,0 +1,95 @@
+package api
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/go-playground/validator/v10"
+
+	"kvnet/model"
+)
+
+// This file words the faults whose REST texts quote ONOS, for Options.Plain. It refuses nothing itself.
+
+// plainSentence returns field, cause and suggestion for a refused tag, or "" if REST's sentence is plain.
+func plainSentence(path string, fe validator.FieldError) string {
+	value := refusedText(fe)
+	address, addressErr := parseAddress(value)
+	switch fe.Tag() {
+	case "required":
+		return path + " is required: add the field"
+	case tagAddress, tagHost, tagAuto:
+		if addressErr != nil {
+			return fmt.Sprintf("%s %q is not an IP address: %s", path, value, addressHint(value))
+		}
+	case tagPrefix, tagCIDR:
+		if addressErr == nil && fe.StructField() != "CIDR" {
+			return fmt.Sprintf("%s %s has no prefix length: write %s for that one address", path, value, netip.PrefixFrom(address, address.BitLen()))
+		}
+		return fmt.Sprintf("%s %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", path, value)
+	case tagMAC:
+		if _, err := model.ParseMAC(value); err != nil {
+			return fmt.Sprintf("%s %q is not a MAC address: write six pairs of hexadecimal digits, such as 02:00:00:00:00:01", path, value)
+		}
+	}
+	return ""
+}
+
+func addressHint(value string) string {
+	if p, err := netip.ParsePrefix(value); err == nil {
+		return fmt.Sprintf("write %s without the length", p.Addr())
+	}
+	if strings.EqualFold(value, autoAddress) {
+		return "kvnet does not allocate this one, so write the address"
+	}
+	return "write four numbers from 0 to 255 without leading zeros, such as 10.1.0.5"
+}
+
+// plainFaults returns what Check has found of a body. If that includes faults in ONOS's words, it returns
+// only those, in plain ones.
+func plainFaults(e Body, found model.Faults) (plain model.Faults) {
+	nonEmpty := func(path string, value *string) {
+		if *value == "" {
+			plain.Add("%s is empty: give it a value", path)
+		}
+	}
+	switch b := e.(type) {
+	case *Network:
+		nonEmpty("networkId", b.NetworkID)
+		if *b.Type == string(model.NetworkVLAN) && text(b.SegmentID) == "" {
+			plain.Add("segmentId is required for type VLAN: write the VLAN id, from 1 to 4094")
+		}
+	case *Port:
+		nonEmpty("networkId", b.NetworkID)
+	case *Router:
+		nonEmpty("name", b.Name)
+	case *FloatingIP:
+		nonEmpty("id", b.ID)
+	case *SecurityGroup:
+		nonEmpty("id", b.ID)
+	case *securityGroupUpdate:
+		nonEmpty("id", b.ID)
+	case *Nodes:
+		for i, n := range *b.Nodes {
+			nonEmpty(fmt.Sprintf("nodes[%d].hostname", i), n.Hostname)
+		}
+	case *LoadBalancer:
+		nonEmpty("name", b.Name)
+		for i, r := range b.Rules {
+			if model.HasPorts(text(r.Protocol)) && (r.PortMin == nil || r.PortMax == nil) && !plain.Full() {
+				plain.Add("rules[%d] needs portRangeMin and portRangeMax for protocol %s: for one port, write it in both", i, *r.Protocol)
+			}
+		}
+	}
+	if plain == nil {
+		return found
+	}
+	return plain
+}
+
+// ReadSecurityGroupUpdateWith is ReadSecurityGroupUpdate with options.
+func ReadSecurityGroupUpdateWith(body []byte, o Options) (*SecurityGroup, []string, error) {
+	u, warnings, err := Read[securityGroupUpdate](body, o)
+	return (*SecurityGroup)(u), warnings, err
+}

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"kvnet/northbound/api"
+	"kvnet/northbound/client"
+)
+
+// try has the server run the writes of some changes on a copy of its store. It returns the first refusal,
+// and otherwise sets the warnings that each write would get.
+func (s Session) try(ctx context.Context, changes []change) error {
+	var requests []api.WriteRequest
+	var tried []*change
+	for i := range changes {
+		if c := &changes[i]; c.request != nil {
+			r, err := c.request()
+			if err != nil {
+				return c.failed(err)
+			}
+			requests, tried = append(requests, r), append(tried, c)
+		}
+	}
+	if len(requests) == 0 || len(requests) == 1 && s.DryRun == "" { // one write fails or succeeds as a whole
+		return nil
+	}
+	if len(requests) > api.MaxDryRunRequests {
+		s.warnUntried(fmt.Errorf("they are more than %d", api.MaxDryRunRequests))
+		return nil
+	}
+	results, err := s.Client.DryRun(ctx, requests)
+	if err != nil {
+		return s.untried(err)
+	}
+	for i, r := range results {
+		c, refusal := tried[i], &client.Refusal{Status: r.Status, Message: r.Message}
+		if r.Status >= http.StatusMultipleChoices && !s.ignores(c, refusal) {
+			return s.refused(ctx, c, refusal)
+		}
+		if c.addressOf == "" { // otherwise the request lacked the address, and the warnings say so
+			c.expected = r.Warnings
+		}
+	}
+	return nil
+}
+
+// untried decides whether a command goes on although the server has not tried its writes.
+func (s Session) untried(err error) error {
+	r, ok := errors.AsType[*client.Refusal](err)
+	if !ok {
+		return nothingChanged(fmt.Errorf("check the changes: %w", err))
+	}
+	switch {
+	case r.Status == http.StatusNotFound, r.Status == http.StatusMethodNotAllowed, r.Status == http.StatusNotImplemented:
+		if s.DryRun != "" {
+			s.warnUntried(errors.New("it has no dry runs; upgrade it"))
+		}
+	case r.Status == http.StatusRequestEntityTooLarge, r.Status == http.StatusServiceUnavailable && s.DryRun == "":
+		s.warnUntried(err)
+	case r.Status == http.StatusForbidden:
+		return nothingChanged(fmt.Errorf("account %q may only read, as get and diff do: %w", s.Client.User, err))
+	default:
+		return nothingChanged(fmt.Errorf("check the changes: %w", err))
+	}
+	return nil
+}
+
+func (s Session) warnUntried(why error) {
+	s.notef("Warning: the server did not check the changes, and may refuse one: %v\n", why)
+}
+
+// ignores reports whether an error of a change only says that somebody else has deleted the object first.
+func (s Session) ignores(c *change, err error) bool {
+	return c.result == deleted && s.IgnoreNotFound && client.Gone(err)
+}
+
+// refusedChange is a refusal in the words for a user of files, without its status code.
+type refusedChange struct {
+	text    string
+	refusal *client.Refusal
+}
+
+func (e refusedChange) Error() string { return e.text }
+func (e refusedChange) Unwrap() error { return e.refusal }
+
+// refused returns the error for a change that the server refuses before anything is written.
+func (s Session) refused(ctx context.Context, c *change, r *client.Refusal) error {
+	if c.result == deleted {
+		return nothingChanged(s.explain(ctx, c, r))
+	}
+	if r.Message == "" {
+		return nothingChanged(c.failed(r))
+	}
+	return nothingChanged(refusedChange{inFile(c.file, locate(c.node, c.String(), errors.New(r.Message))).Error(), r})
+}
+
+// explain is change.failed that also names the floating IPs of a router in use. REST's message is that of ONOS, and names none.
+func (s Session) explain(ctx context.Context, c *change, err error) error {
+	if c.kind != routers || c.result != deleted || !client.Refused(err, http.StatusConflict) {
+		return c.failed(err)
+	}
+	all, _ := client.FloatingIPs.List(ctx, s.Client) // without them, the refusal says enough
+	var users []string
+	for _, f := range all {
+		if id := (objectID{floatingIPs, text(f.ID)}); text(f.RouterName) == c.key && !c.deletedToo[id] {
+			users = append(users, id.String())
+		}
+	}
+	if more := len(users) - maxNamed; more > 0 {
+		users = append(users[:maxNamed], fmt.Sprintf("%d more", more))
+	}
+	if len(users) == 0 {
+		return c.failed(err)
+	}
+	return fmt.Errorf("%w: first delete %s", c.failed(err), strings.Join(users, ", "))
+}
