@@ -109,6 +109,18 @@ func (p *plan) requireExclusive(old, next model.Object) {
 	}
 }
 
+// Complete returns obj with the values that a write would allocate for it in the state db: the address of a
+// port that waits for one, or what PutAllocating fills in. It stores nothing, and does not modify obj.
+func Complete(db state.View, obj model.Object) (model.Object, error) {
+	if p, ok := obj.(*model.Port); ok && p.AwaitsIP() {
+		port := *p
+		var err error
+		port.IP, err = freeAddress(db, p)
+		return &port, err
+	}
+	return complete(db, Write{Old: obj, New: obj})
+}
+
 // complete returns a copy of w.New with the values that it lacks. The search for each starts at a place
 // that follows from the object's key: concurrent writers seldom want the same value, and an object that
 // is created again gets its former one if that is free.
@@ -119,7 +131,7 @@ func complete(db state.View, w Write) (model.Object, error) {
 		if ip.IsValid() && slices.Contains(claimsOf(w.Old), addressClaim(network, ip)) {
 			return ip, nil
 		}
-		return poolAddress(db, network, ip, from)
+		return poolAddress(db, w.New, network, ip, from)
 	}
 	var err error
 	switch o := w.New.(type) {
@@ -175,69 +187,47 @@ func freeMAC(db state.View, from uint64) model.MAC {
 	}
 }
 
-// poolAddress returns a free address of a network's pool: the requested one, if that is valid.
-func poolAddress(db state.View, network string, requested netip.Addr, from uint64) (netip.Addr, error) {
+// poolAddress returns an address of a network's pool that is free for obj: the requested one, if that is valid.
+func poolAddress(db state.View, obj model.Object, network string, requested netip.Addr, from uint64) (netip.Addr, error) {
 	refuse := func(exhausted bool, format string, args ...any) (netip.Addr, error) {
 		return netip.Addr{}, &AllocationError{network, exhausted, fmt.Sprintf(format, args...)}
 	}
 	n := db.Network(network)
-	if n == nil {
+	switch {
+	case n == nil:
 		return refuse(false, "network %s does not exist", network)
-	}
-	first, last := decide.PoolRange(n)
-	pool := *n
-	if requested.IsValid() {
-		if !first.IsValid() || requested.Less(first) || last.Less(requested) {
-			return refuse(false, "address %s is outside the pool of network %s, %s to %s", requested, network, n.IPPool.Start, n.IPPool.End)
+	case !requested.IsValid():
+		pool := decide.AddressPoolOf(db, n)
+		for _, ip := range peersOf(obj) {
+			pool.Use(ip)
 		}
-		pool.IPPool = model.IPPool{Start: requested, End: requested}
+		if ip, ok := pool.Next(from); ok {
+			return ip, nil
+		}
+		return refuse(true, "all addresses in the pool of network %s, %s to %s, are in use", network, n.IPPool.Start, n.IPPool.End)
+	case !decide.InPool(n, requested):
+		return refuse(false, "address %s is outside the pool of network %s, %s to %s", requested, network, n.IPPool.Start, n.IPPool.End)
 	}
-	switch ip, _ := unclaimedAddress(db, &pool, model.Port{}, from, sameSubnet(db, n)...); {
-	case ip.IsValid():
-		return ip, nil
-	case requested.IsValid():
-		return refuse(false, "address %s of network %s is in use", requested, network)
+	for h := range db.AddressHolders(network, requested) {
+		if holder := db.HolderObject(h); holder.Kind() != obj.Kind() || holder.Key() != obj.Key() {
+			return refuse(false, "address %s of network %s is in use: it is %s", requested, network, h.Describe(network))
+		}
 	}
-	return refuse(true, "all addresses in the pool of network %s, %s to %s, are in use", network, n.IPPool.Start, n.IPPool.End)
+	return requested, nil
 }
 
-// sameSubnet returns the other FLAT or VLAN networks that may describe the same physical subnet as n.
-func sameSubnet(db state.View, n *model.Network) (out []*model.Network) {
-	if n.Type.IsTunnel() {
-		return nil
-	}
-	for other := range db.Networks() {
-		if !other.Type.IsTunnel() && other.ID != n.ID && other.VLAN() == n.VLAN() && other.Prefix().Overlaps(n.Prefix()) {
-			out = append(out, other)
+// peersOf returns the addresses to which an object forwards, and which it therefore cannot have itself.
+func peersOf(obj model.Object) (out []netip.Addr) {
+	switch o := obj.(type) {
+	case *model.LoadBalancer:
+		return o.Members
+	case *model.Router:
+		if o.Peer != nil {
+			out = append(out, o.Peer.IP)
+		}
+		for _, route := range o.Routes {
+			out = append(out, route.Nexthop)
 		}
 	}
 	return out
-}
-
-// unclaimedAddress is decide.FreeAddress. It also skips floating IPs of the network that have no router
-// there, and addresses that are in use in other networks.
-func unclaimedAddress(db state.View, n *model.Network, port model.Port, from uint64, others ...*model.Network) (ip netip.Addr, size uint64) {
-	usedIn := func(other *model.Network) bool {
-		single := *other
-		single.IPPool = model.IPPool{Start: ip, End: ip}
-		free, size := unclaimedAddress(db, &single, model.Port{}, 0)
-		return size > 0 && !free.IsValid()
-	}
-	port.AllowedAddresses = slices.Clip(port.AllowedAddresses)
-	for {
-		ip, size = decide.FreeAddress(db, n, &port, from)
-		if !ip.IsValid() || !hasFloatingIP(db, n.ID, ip) && !slices.ContainsFunc(others, usedIn) {
-			return ip, size
-		}
-		port.AllowedAddresses = append(port.AllowedAddresses, netip.PrefixFrom(ip, ip.BitLen()))
-	}
-}
-
-func hasFloatingIP(db state.View, network string, ip netip.Addr) bool {
-	for f := range db.FloatingIPsByAddress(ip) {
-		if f.NetworkName == network {
-			return true
-		}
-	}
-	return false
 }

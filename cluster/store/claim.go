@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"kvnet/cluster/etcd"
+	"kvnet/internal/ipam"
 	"kvnet/model"
 )
 
@@ -19,10 +20,13 @@ import (
 type claim struct {
 	prefix string // of the keys of all objects with the value
 	what   string // for messages
+	// network and ip are set for an address.
+	network string
+	ip      netip.Addr
 }
 
 func addressClaim(network string, ip netip.Addr) claim {
-	return claim{addressRefs(network, ip), fmt.Sprintf("address %s of network %q", ip, network)}
+	return claim{addressRefs(network, ip), fmt.Sprintf("address %s of network %q", ip, network), network, ip}
 }
 
 // claimsOf returns the claims of an object other than a port, whose claims are in addressRefsOf.
@@ -35,11 +39,11 @@ func claimsOf(obj model.Object) (out []claim) {
 	switch o := obj.(type) {
 	case *model.Network:
 		if id, ok := o.Segment(); ok && o.Type.IsTunnel() {
-			out = append(out, claim{fmt.Sprintf("%ssegment/%d/", refPrefix, id), fmt.Sprint("segment id ", id)})
+			out = append(out, claim{prefix: fmt.Sprintf("%ssegment/%d/", refPrefix, id), what: fmt.Sprint("segment id ", id)})
 		}
 	case *model.Router:
 		if !o.MAC.IsZero() {
-			out = append(out, claim{refPrefix + "mac/" + o.MAC.String() + "/", "MAC " + o.MAC.String()})
+			out = append(out, claim{prefix: refPrefix + "mac/" + o.MAC.String() + "/", what: "MAC " + o.MAC.String()})
 		}
 		if o.External != nil {
 			address(o.External.NetworkID, o.SNATIP())
@@ -56,6 +60,9 @@ func claimRefs(obj model.Object) (out []ref) {
 	who := claimant(obj.Kind(), obj.Key())
 	for _, c := range claimsOf(obj) {
 		out = append(out, ref{key: c.prefix + escape(who), value: who})
+	}
+	if n, ok := obj.(*model.Network); ok && !n.Type.IsTunnel() {
+		out = append(out, ref{key: subnetRefs(n) + escape(who), value: who})
 	}
 	return out
 }
@@ -78,37 +85,101 @@ func parseClaimant(who string) (model.Kind, string) {
 // claimedError says that another object got a value first. It is an ErrConflict.
 type claimedError struct {
 	claim
-	by    string // see claimant
+	key   string // of the other claim; it ends with the claimant
 	since int64
 }
 
 func (e *claimedError) Error() string {
-	kind, key := parseClaimant(e.by)
+	kind, key := parseClaimant(lastSegment(e.key))
 	return fmt.Sprintf("%s is that of %s %s", e.what, kind, key)
 }
 
 func (e *claimedError) Is(target error) bool { return target == ErrConflict }
 
-// requireUnclaimed demands that no object has the value.
+// requireUnclaimed demands that no object has the value. An address must be unclaimed in its whole address
+// space, except by the objects that the transaction writes.
 func (p *plan) requireUnclaimed(c claim) {
-	p.require(condition{
-		cmp:   clientv3.Compare(clientv3.CreateRevision(c.prefix), "=", 0).WithPrefix(),
-		probe: clientv3.OpGet(c.prefix, clientv3.WithPrefix(), clientv3.WithLimit(1), clientv3.WithKeysOnly()),
-		broken: func(kvs []*mvccpb.KeyValue) error {
-			if len(kvs) == 0 {
-				return nil
+	p.requireNoClaim(c)
+	for _, network := range p.neighbours(c.network, c.ip) {
+		if !p.writesHolder(network, c.ip) {
+			p.requireNoClaim(addressClaim(network, c.ip))
+		}
+	}
+}
+
+// neighbours returns the other networks of an address space whose prefix contains an address. It also demands
+// that no such network was written that the plan's tables do not have yet.
+func (p *plan) neighbours(network string, ip netip.Addr) []string {
+	n := p.db.Network(network)
+	if n == nil || n.Type.IsTunnel() {
+		return nil
+	}
+	p.requireNoClaimSince(claim{prefix: vlanRefs(n.VLAN()), what: fmt.Sprintf("the VLAN of network %q", network)}, p.db.Revision())
+	return p.db.AddressSpace(n, func(other *model.Network) bool { return other.Prefix().Contains(ip) })[1:]
+}
+
+// writesHolder reports whether the plan writes an object that holds an address in a network.
+func (p *plan) writesHolder(network string, ip netip.Addr) bool {
+	for h := range p.db.AddressHolders(network, ip) {
+		holder := p.db.HolderObject(h)
+		if key, _ := objectKey(holder.Kind(), holder.Key()); h.Network == network && p.objects[key] {
+			return true
+		}
+	}
+	return false
+}
+
+// requireUnchallenged demands that nothing has claimed an address that the writes take, since a revision.
+func (p *plan) requireUnchallenged(writes []Write, revision int64) {
+	for _, w := range writes {
+		for _, h := range p.db.AddressesGained(w.Old, w.New) {
+			if h.Role.IsRouting() || len(p.conditions) > 2*maxAddressRefs { // the tables alone protect the rest
+				continue
 			}
-			return &claimedError{c, lastSegment(string(kvs[0].Key)), kvs[0].ModRevision}
-		},
+			if h.Role != ipam.Allowed { // which is shared within its network
+				p.requireNoClaimSince(addressClaim(h.Network, h.Addr), revision)
+			}
+			for _, network := range p.neighbours(h.Network, h.Addr) {
+				p.requireNoClaimSince(addressClaim(network, h.Addr), revision)
+			}
+		}
+	}
+}
+
+// requireNoClaimSince demands that no key under the claim's prefix was written after a revision.
+func (p *plan) requireNoClaimSince(c claim, revision int64) {
+	if slices.ContainsFunc(p.conditions, func(x condition) bool { return string(x.probe.KeyBytes()) == c.prefix }) {
+		return // the prefix has a condition that is as strict
+	}
+	p.require(condition{
+		cmp:    clientv3.Compare(clientv3.ModRevision(c.prefix), "<", revision+1).WithPrefix(),
+		probe:  clientv3.OpGet(c.prefix, clientv3.WithPrefix(), clientv3.WithMinModRev(revision+1), clientv3.WithLimit(1), clientv3.WithKeysOnly()),
+		broken: c.claimedBy,
+	})
+}
+
+// claimedBy returns the error for the first of the keys, or nil if there are none.
+func (c claim) claimedBy(kvs []*mvccpb.KeyValue) error {
+	if len(kvs) == 0 {
+		return nil
+	}
+	return &claimedError{c, string(kvs[0].Key), kvs[0].ModRevision}
+}
+
+func (p *plan) requireNoClaim(c claim) {
+	p.require(condition{
+		cmp:    clientv3.Compare(clientv3.CreateRevision(c.prefix), "=", 0).WithPrefix(),
+		probe:  clientv3.OpGet(c.prefix, clientv3.WithPrefix(), clientv3.WithLimit(1), clientv3.WithKeysOnly()),
+		broken: c.claimedBy,
 	})
 }
 
 // deleteStaleClaim deletes a claim whose object an earlier release has deleted or changed, as happens
 // in a rolling upgrade.
 func (s *Store) deleteStaleClaim(ctx context.Context, e *claimedError) error {
-	kind, name := parseClaimant(e.by)
+	kind, name := parseClaimant(lastSegment(e.key))
 	key, _ := objectKey(kind, name)
-	claimKey, revision := e.prefix+escape(e.by), int64(0)
+	claimKey, revision := e.key, int64(0)
 	if o := s.db.Snapshot().Get(kind, name); o != nil {
 		if slices.ContainsFunc(refsOf(o), func(r ref) bool { return r.key == claimKey }) {
 			return nil

@@ -9,6 +9,8 @@
 //	/kvnet/v1/ref/router/<name>/fip/<id>     floating IP <id> uses router <name>
 //	/kvnet/v1/ref/bridge/<device id>         the host that owns the bridge
 //	/kvnet/v1/ref/address/<net>/<ip>/<who>   an object has that address in that network
+//	/kvnet/v1/ref/vlan/<id>/<physical network>/<cidr>/<who>
+//	                                         a FLAT (id 0) or VLAN network has that subnet
 //	/kvnet/v1/ref/segment/<id>/<who>         a tunnel network has that segment id
 //	/kvnet/v1/ref/mac/<mac>/<who>            a router has that MAC
 //	/kvnet/v1/fence/<server>                 written to end its unanswered writes
@@ -23,6 +25,11 @@
 // id. The keys under ref/ are written in the same transactions as the objects
 // that they are about; they exist so that a transaction can check a condition
 // over several objects (a router in use, a bridge of another host).
+//
+// Addresses are claimed by network, not by address space: a space changes with
+// networks and nodes, and servers of v0.3.0 read and write the same keys. An
+// allocation requires the address to be unclaimed in each network of the space,
+// and the keys under ref/vlan/ prove that it knew all those networks.
 //
 // # Reading one's own write
 //

@@ -137,6 +137,15 @@ func addressRef(network string, ip netip.Addr, mac string) string {
 	return addressRefs(network, ip) + escape(mac)
 }
 
+// vlanRefs is the prefix of the keys of the networks with a VLAN id, which is 0 for FLAT networks.
+func vlanRefs(vlan uint16) string { return fmt.Sprintf("%svlan/%d/", refPrefix, vlan) }
+
+// subnetRefs is the prefix of the key of a FLAT or VLAN network. The key changes whenever the network may
+// come to share addresses with others.
+func subnetRefs(n *model.Network) string {
+	return vlanRefs(n.VLAN()) + escape(n.PhysicalNetwork) + "/" + escape(n.CIDR) + "/"
+}
+
 // lastSegment is the unescaped last segment of a key, for messages.
 func lastSegment(key string) string {
 	seg := key[strings.LastIndexByte(key, '/')+1:]

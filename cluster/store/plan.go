@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"kvnet/model"
+	"kvnet/model/state"
 )
 
 // plan builds a transaction. Each condition has reads that explain a refusal. They belong
@@ -25,10 +26,11 @@ type plan struct {
 	// unreadable are the revisions of values that can't be read and may be replaced,
 	// by key.
 	unreadable map[string]int64
+	db         state.Snapshot // says which networks share a wire
 }
 
 func (s *Store) newPlan() *plan {
-	return &plan{objects: map[string]bool{}, maxValue: s.engine.MaxRequest()}
+	return &plan{objects: map[string]bool{}, maxValue: s.engine.MaxRequest(), db: s.db.Snapshot()}
 }
 
 type condition struct {

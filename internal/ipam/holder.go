@@ -47,6 +47,15 @@ type Holder struct {
 	Key string
 }
 
+// Describe says what the address is, for a reader who wants it in a network. It names neither the holder
+// nor another network.
+func (h Holder) Describe(network string) string {
+	if h.Network != network {
+		return h.Role.String() + " in another network on the same physical network"
+	}
+	return h.Role.String()
+}
+
 // Conflicts reports whether two holders of an address in one address space exclude each other. A VM may
 // be a gateway or a next hop, and an allowed address is shared on purpose within its network.
 func (h Holder) Conflicts(other Holder) bool {
