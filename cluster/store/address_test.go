@@ -102,7 +102,9 @@ func TestAddressesInUseAreNotGiven(t *testing.T) {
 	}
 
 	// A port that moves to another network gets an address there.
-	f.at(f.Create(ctx(t), pool("other", 1)))
+	other := pool("other", 1)
+	other.Type, other.SegmentID = model.NetworkVLAN, "7"
+	f.at(f.Create(ctx(t), other))
 	f.at(f.Update(ctx(t), model.KindPort, p.Key(), func(model.Object) (model.Object, error) { return waiting("other", 1), nil }))
 	if got := f.db.Snapshot().Port(p.MAC); got.IP.String() != "10.0.0.2" || got.NetworkID != "other" {
 		t.Errorf("the port has moved to %+v", got)

@@ -13,6 +13,7 @@ import (
 	"kvnet/cluster/etcd"
 	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/decide"
 )
 
 // claim is an address, segment id or MAC that an object has. Every write records its claims under
@@ -114,40 +115,64 @@ func (p *plan) neighbours(network string, ip netip.Addr) []string {
 	if n == nil || n.Type.IsTunnel() {
 		return nil
 	}
-	p.requireNoClaimSince(claim{prefix: vlanRefs(n.VLAN()), what: fmt.Sprintf("the VLAN of network %q", network)}, p.db.Revision())
+	p.requireNoLaterClaim(claim{prefix: vlanRefs(n.VLAN()), what: fmt.Sprintf("the VLAN of network %q", network)})
 	return p.db.AddressSpace(n, func(other *model.Network) bool { return other.Prefix().Contains(ip) })[1:]
+}
+
+// writes reports whether the plan writes or deletes the object of a holder.
+func (p *plan) writes(h ipam.Holder) bool {
+	holder := p.db.HolderObject(h)
+	key, _ := objectKey(holder.Kind(), holder.Key())
+	return p.objects[key]
 }
 
 // writesHolder reports whether the plan writes an object that holds an address in a network.
 func (p *plan) writesHolder(network string, ip netip.Addr) bool {
 	for h := range p.db.AddressHolders(network, ip) {
-		holder := p.db.HolderObject(h)
-		if key, _ := objectKey(holder.Kind(), holder.Key()); h.Network == network && p.objects[key] {
+		if h.Network == network && p.writes(h) {
 			return true
 		}
 	}
 	return false
 }
 
-// requireUnchallenged demands that nothing has claimed an address that the writes take, since a revision.
-func (p *plan) requireUnchallenged(writes []Write, revision int64) {
+// requireNoRivals demands that the addresses which the writes newly ask for have no rival in the plan's
+// tables, and no claim that is later than those.
+func (p *plan) requireNoRivals(writes []Write) error {
+	had := map[ipam.Holder]bool{}
 	for _, w := range writes {
-		for _, h := range p.db.AddressesGained(w.Old, w.New) {
-			if h.Role.IsRouting() || len(p.conditions) > 2*maxAddressRefs { // the tables alone protect the rest
+		for _, h := range p.db.AddressesOf(w.Old) {
+			had[ipam.Holder{Network: h.Network, Addr: h.Addr}] = true
+		}
+	}
+	for _, w := range writes {
+		for _, h := range p.db.AddressesOf(w.New) {
+			if had[ipam.Holder{Network: h.Network, Addr: h.Addr}] || h.Role.IsRouting() {
+				continue
+			}
+			if port, ok := w.New.(*model.Port); ok && port.IPGiven && h.Role == ipam.Port {
+				continue // it must be unclaimed altogether
+			}
+			if rival, ok := decide.AddressRival(p.db.View, h, p.writes); ok {
+				return fmt.Errorf("address %s of network %q is %s: %w", h.Addr, h.Network, rival.Describe(h.Network), ErrConflict)
+			}
+			if len(p.conditions) > 2*maxAddressRefs {
 				continue
 			}
 			if h.Role != ipam.Allowed { // which is shared within its network
-				p.requireNoClaimSince(addressClaim(h.Network, h.Addr), revision)
+				p.requireNoLaterClaim(addressClaim(h.Network, h.Addr))
 			}
 			for _, network := range p.neighbours(h.Network, h.Addr) {
-				p.requireNoClaimSince(addressClaim(network, h.Addr), revision)
+				p.requireNoLaterClaim(addressClaim(network, h.Addr))
 			}
 		}
 	}
+	return nil
 }
 
-// requireNoClaimSince demands that no key under the claim's prefix was written after a revision.
-func (p *plan) requireNoClaimSince(c claim, revision int64) {
+// requireNoLaterClaim demands that no key under the claim's prefix is later than the plan's tables.
+func (p *plan) requireNoLaterClaim(c claim) {
+	revision := p.db.Revision()
 	if slices.ContainsFunc(p.conditions, func(x condition) bool { return string(x.probe.KeyBytes()) == c.prefix }) {
 		return // the prefix has a condition that is as strict
 	}

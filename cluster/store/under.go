@@ -12,19 +12,9 @@ import (
 // PutUnder is Put for a leader who writes what others want, as Kubernetes does. If t is not in
 // force the error is ErrNotLeader. One of the changes may be a port that waits for an address; it
 // has one afterwards, or the error is a NoAddressError. A port that takes the place of another
-// one may have its address.
+// one may have its address. The error is ErrConflict if a change asks for an address that has a
+// rival (decide.AddressRival).
 func (s *Store) PutUnder(ctx context.Context, t Term, changes []Write) (int64, error) {
-	return s.putUnder(ctx, t, changes, func(*plan) {})
-}
-
-// PutChecked is PutUnder for changes with requested addresses, which the caller has found available at the
-// revision checked. The error is ErrConflict if another object has taken one of them since.
-func (s *Store) PutChecked(ctx context.Context, t Term, checked int64, changes []Write) (int64, error) {
-	return s.putUnder(ctx, t, changes, func(p *plan) { p.requireUnchallenged(changes, checked) })
-}
-
-// putUnder stores the changes. guard adds conditions.
-func (s *Store) putUnder(ctx context.Context, t Term, changes []Write, guard func(*plan)) (int64, error) {
 	doing := fmt.Sprintf("write %d objects under term %d", len(changes), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
 		mine, err := encodeValue(t)
@@ -46,11 +36,13 @@ func (s *Store) putUnder(ctx context.Context, t Term, changes []Write, guard fun
 			if err != nil {
 				return 0, err
 			}
+			if err := p.requireNoRivals(changes); err != nil {
+				return 0, err
+			}
 			p.requireValue(leaderKey, string(mine), notLeader)
-			guard(p)
 			rev, err := s.commit(ctx, p, clientWrite)
 			var taken *claimedError
-			if waits == nil || !errors.As(err, &taken) || taken.ip.IsValid() && taken.ip != waits.IP {
+			if waits == nil || !errors.As(err, &taken) {
 				return rev, err
 			}
 			if !s.retry(ctx, err, attempt) {

@@ -107,12 +107,19 @@ func TestATransactionSeesClaimsInOtherNetworksOfTheWire(t *testing.T) {
 		_, err := f.commit(ctx(t), p, clientWrite)
 		wantErr(t, err, ErrConflict)
 		for _, o := range holdersOf("net", 2, only) {
-			_, err := f.PutChecked(ctx(t), term, late.Revision(), []Write{{New: o}})
+			_, err := f.PutUnder(ctx(t), term, []Write{{New: o}})
+			wantErr(t, err, ErrConflict)
+			p := f.newPlan()
+			p.db = late
+			if err := p.requireNoRivals([]Write{{New: o}}); err != nil {
+				t.Fatal(err)
+			}
+			_, err = f.commit(ctx(t), p, clientWrite)
 			wantErr(t, err, ErrConflict)
 		}
 		late = f.at(f.Delete(ctx(t), rival.Kind(), rival.Key()))
 	}
-	f.at(f.PutChecked(ctx(t), term, late.Revision(), []Write{{New: holdersOf("net", 2, only)[0]}}))
+	f.at(f.PutUnder(ctx(t), term, []Write{{New: holdersOf("net", 2, only)[0]}}))
 	f.wantRefs()
 }
 

@@ -2,6 +2,7 @@ package decide
 
 import (
 	"net/netip"
+	"strings"
 
 	"kvnet/internal/ipam"
 	"kvnet/model"
@@ -54,6 +55,21 @@ func InPool(n *model.Network, ip netip.Addr) bool { return emptyPool(n).Range().
 // address of the prefix, and not the gateway's. It may have left the pool.
 func Usable(n *model.Network, ip netip.Addr) bool {
 	return ipam.Hosts(n.Prefix()).Contains(ip) && ip != n.GatewayIP
+}
+
+// AddressRival returns a holder that keeps a Kubernetes object from getting an address on request. Holders for
+// which own is true do not count. Routers, floating IPs and VIPs of REST and of ONOS's kinds may collide within
+// one network, as in ONOS: there the rules prefer the older one, and two of them can swap their addresses.
+func AddressRival(db state.View, h ipam.Holder, own func(ipam.Holder) bool) (rival ipam.Holder, ok bool) {
+	for other := range db.AddressConflicts(h) {
+		origin := db.HolderObject(other).(interface{ WrittenBy() *model.Origin }).WrittenBy()
+		ofTeams := strings.Contains(origin.Kind, ".")
+		asInONOS := other.Network == h.Network && h.Role != ipam.Port && other.Role != ipam.Port && !ofTeams
+		if !asInONOS && !own(other) {
+			return other, true
+		}
+	}
+	return rival, false
 }
 
 // Reserve takes the addresses that a port reserves out of the pool.
