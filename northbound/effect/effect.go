@@ -45,7 +45,7 @@ func warnings(db state.Snapshot, o model.Object) []string {
 	case *model.FloatingIP:
 		out = append(out, floatingIPWarnings(db, withAge(db, x))...)
 	}
-	return append(out, lint.UnusableAddresses(o, db.Network)...)
+	return slices.Concat(out, addressConflicts(db, o), lint.UnusableAddresses(o, db.Network))
 }
 
 func bounded(out []string) []string {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"kvnet/handlers"
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -50,18 +51,25 @@ func holderWarning(db state.Snapshot, f *model.FloatingIP) string {
 	if own == nil || own.External == nil || !f.FloatingIP.IsValid() {
 		return ""
 	}
-	for r := range db.RoutersByExternal(own.External.NetworkID) {
-		switch {
-		case r.SNATIP() == f.FloatingIP && handlers.SNATConflict(db.View, r) == "":
-			return fmt.Sprintf("the floating IP has no effect: %s is the address of router %s", f.FloatingIP, model.Shown(r.Name))
-		case r.Peer != nil && r.Peer.IP == f.FloatingIP:
-			return fmt.Sprintf("the floating IP has no effect: %s is the address of the peer router of router %s", f.FloatingIP, model.Shown(r.Name))
+	var older string
+	for h := range db.AddressHolders(own.External.NetworkID, f.FloatingIP) {
+		if h.Network != own.External.NetworkID {
+			break // addressConflicts warns of those
+		}
+		switch o := db.HolderObject(h).(type) {
+		case *model.Router:
+			if h.Role == ipam.NextHop {
+				return fmt.Sprintf("the floating IP has no effect: %s is the address of the peer router of router %s", h.Addr, model.Shown(o.Name))
+			}
+			if handlers.SNATConflict(db.View, o) == "" {
+				return fmt.Sprintf("the floating IP has no effect: %s is the address of router %s", h.Addr, model.Shown(o.Name))
+			}
+		case *model.FloatingIP:
+			if older == "" && o.ID != f.ID && o.Before(f) {
+				older = fmt.Sprintf("floatingIp %s is that of the older floating IP %s: this one has no effect while that one is in use",
+					h.Addr, model.Shown(o.ID))
+			}
 		}
 	}
-	for o := range db.FloatingIPsByAddress(f.FloatingIP) {
-		if o.ID != f.ID && o.Before(f) && handlers.SiteOf(db.View, o.RouterName).External == own.External.NetworkID {
-			return fmt.Sprintf("floatingIp %s is that of the older floating IP %s: this one has no effect while that one is in use", f.FloatingIP, model.Shown(o.ID))
-		}
-	}
-	return ""
+	return older
 }

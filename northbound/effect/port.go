@@ -64,11 +64,6 @@ func portWarnings(db state.Snapshot, p *model.Port) []string {
 	if p.Addressless() && (n == nil || n.ServesDHCP()) {
 		out = append(out, `the port has no ipAddress, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
 	}
-	if p.IP.IsValid() {
-		if first := db.PortByAddress(p.NetworkID, p.IP); first != nil && first.MAC != p.MAC && model.Older(first, p) {
-			out = append(out, fmt.Sprintf("ipAddress %s is that of the older port %s: this port cannot use the address", p.IP, first.MAC))
-		}
-	}
 	if n != nil {
 		out = append(append(out, addressWarnings(db, p, n)...), workerWarnings(db, p, n)...)
 	}

@@ -1,0 +1,67 @@
+package effect
+
+import (
+	"fmt"
+
+	"kvnet/internal/ipam"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// addressFields are the fields that set an address, by role.
+var addressFields = map[ipam.Role]string{
+	ipam.Port: "ipAddress", ipam.Allowed: "allowedAddresses:", ipam.SNAT: "external.ip", ipam.VIP: "vip", ipam.Floating: "floatingIp",
+	ipam.Gateway: "gatewayIp", ipam.NextHop: "peerRouter.ip",
+}
+
+// addressConflicts warns of each address of an object that an older object holds in its address space.
+func addressConflicts(db state.Snapshot, o model.Object) (out []string) {
+	for _, h := range db.AddressesOf(o) {
+		other, holder := oldestRival(db, o, h)
+		switch start := fmt.Sprintf("%s %s is", addressFields[h.Role], h.Addr); {
+		case holder == nil:
+		case other.Network != h.Network:
+			out = append(out, fmt.Sprintf("%s in use by the older %s %s in network %s, which shares the physical network: "+
+				"both may answer for it; change the address, or set physicalNetwork if the networks are separate",
+				start, holder.Kind(), model.Shown(holder.Key()), model.Shown(other.Network)))
+		case h.Role == ipam.Port && other.Role == ipam.Port:
+			out = append(out, fmt.Sprintf("%s that of the older port %s: this port cannot use the address", start, holder.Key()))
+		default:
+			out = append(out, fmt.Sprintf("%s in use by the older %s %s: both may answer for it; change the address",
+				start, holder.Kind(), model.Shown(holder.Key())))
+		}
+		if len(out) > maxWarnings {
+			break
+		}
+	}
+	return out
+}
+
+// oldestRival returns the oldest object that is older than o and conflicts with one of its addresses, or nil.
+func oldestRival(db state.Snapshot, o model.Object, h ipam.Holder) (rival ipam.Holder, oldest model.Object) {
+	limit := o
+	if o.Revisions().Created == 0 { // see withAge
+		limit = db.Get(o.Kind(), o.Key())
+	}
+	for other := range db.AddressConflicts(h) {
+		if holder := db.HolderObject(other); !hasOwnWarning(h, other) && (limit == nil || model.Older(holder, limit)) {
+			rival, oldest, limit = other, holder, holder
+		}
+	}
+	return rival, oldest
+}
+
+// hasOwnWarning reports whether the rules settle a conflict otherwise than by age alone. The warning of the
+// object's kind then says how.
+func hasOwnWarning(h, other ipam.Holder) bool {
+	external := func(r ipam.Role) bool { return r == ipam.SNAT || r == ipam.Floating || r.IsRouting() }
+	switch {
+	case h.Network != other.Network:
+		return false
+	case h.Role == ipam.Port:
+		return other.Role == ipam.VIP
+	case h.Role == ipam.VIP:
+		return other.Role == ipam.VIP || other.Role == ipam.Gateway
+	}
+	return external(h.Role) && external(other.Role)
+}
