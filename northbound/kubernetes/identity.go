@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"kvnet/model"
-	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -89,7 +88,7 @@ func (m *mirror) addressesOf(r *portRequest) addressing {
 			r.note("allowedAddresses: %s is refused: network %s does not belong to this namespace", p, r.attachment.network)
 		}
 	}
-	out := addressing{asked.ip, allowed}
+	out := addressing{asked.ip, m.availableAllowed(r, allowed)}
 	// A running guest keeps using its lease, and port security would drop its packets.
 	edited := vm.running && asked.ip != nth(vm.started[r.network], r.index).ip
 	if ip, err := netip.ParseAddr(asked.ip); err == nil && edited && current != nil && current.IP.IsValid() && current.IP != ip {
@@ -97,74 +96,6 @@ func (m *mirror) addressesOf(r *portRequest) addressing {
 		r.note("ipAddress %s takes effect at the VM's next start; the running instance keeps %s", ip, current.IP)
 	}
 	return out
-}
-
-// checkAddress refuses an address that something else has, or that a guest in the network may not choose.
-func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
-	if !next.IP.IsValid() {
-		return nil
-	}
-	db, current := m.db.Snapshot(), r.current()
-	has := current != nil && current.IP == next.IP
-	for other := range db.PortsByAddress(next.NetworkID, next.IP) {
-		switch {
-		case current != nil && other.MAC == current.MAC:
-		case has && (next.IPGiven || model.Older(current, other)): // an earlier release or REST has stored both
-		case r.attachment.confined && other.Origin.Namespace != r.vm.Namespace:
-			return fmt.Errorf("its address %s is that of a VM in another namespace", next.IP)
-		default:
-			return fmt.Errorf("its address %s is that of VM %q", next.IP, nameFor(r.vm, other))
-		}
-	}
-	n := db.Network(next.NetworkID)
-	if has || n == nil {
-		return nil
-	}
-	if holder := serviceAt(db, n.ID, next.IP); holder != "" {
-		return fmt.Errorf("its address %s is %s", next.IP, holder)
-	}
-	if !r.attachment.confined {
-		return nil
-	}
-	if first, last := decide.PoolRange(n); !first.IsValid() || next.IP.Less(first) || last.Less(next.IP) {
-		return fmt.Errorf("its address %s is outside of the pool of network %s, which does not belong to this namespace", next.IP, n.ID)
-	}
-	pool := decide.AddressPoolOf(db.View, n)
-	free := pool.Free()
-	if pool.Use(next.IP); pool.Free() == free {
-		return fmt.Errorf("its address %s is reserved in network %s, which does not belong to this namespace", next.IP, n.ID)
-	}
-	return nil
-}
-
-// serviceAt says for what a router answers at an address of a network, or returns "".
-func serviceAt(db state.Snapshot, network string, ip netip.Addr) string {
-	if db.RouterBySNAT(network, ip) != nil {
-		return "the external address of a router"
-	}
-	for name := range db.LoadBalancersByVIP(ip) {
-		if db.LoadBalancer(name).NetworkID == network {
-			return "the VIP of a load balancer"
-		}
-	}
-	for f := range db.FloatingIPsByAddress(ip) {
-		if r := db.Router(f.RouterName); r != nil && r.External != nil && r.External.NetworkID == network {
-			return "a floating IP"
-		}
-	}
-	return ""
-}
-
-// needsReservation reports whether a port takes a requested address that it did not have. One that is also
-// in allowedAddresses is shared on purpose.
-func (m *mirror) needsReservation(r *portRequest, next *model.Port) bool {
-	if current := r.current(); next.IPGiven || !next.IP.IsValid() || current != nil && current.IP == next.IP {
-		return false
-	}
-	for range m.db.Snapshot().PortsByAllowedAddress(next.NetworkID, next.IP) {
-		return false
-	}
-	return true
 }
 
 // groupsOf returns the security groups of a port, and notes each that the VM asks for and does not get.

@@ -144,6 +144,9 @@ func (m *mirror) wantedOf(ctx context.Context, k *kind, key string, old model.Ob
 				next, errs = old, append(errs, &refusal{winner, fmt.Errorf("spec: %w", err)})
 			}
 		}
+		if err := checkAddresses(m.db.Snapshot().View, old, next); err != nil {
+			next, errs = old, append(errs, &refusal{winner, fmt.Errorf("spec: %w", err)})
+		}
 		return next, errors.Join(errs...)
 	case winner != nil || old == nil || errors.Is(errors.Join(errs...), errUnsynced):
 		return old, errors.Join(errs...) // what it was stays

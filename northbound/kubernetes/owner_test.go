@@ -285,6 +285,7 @@ func TestASegmentThatIsUsedTwiceIsReportedAndNotTakenAway(t *testing.T) {
 	c.refused(c.apply(appIn(t, "blue", 1, "")))
 	c.refused(c.apply(one(t, definitionText("green", "mine", 1, "", "kvnet")), webIn(t, "green", "mine", 1, "")),
 		"green/mine: the network has no effect as long as the older network app has segmentId 1", `green/web: interface "i": network mine: the network has no effect`)
+	c.delete(webIn(t, "green", "mine", 1, "")) // its address is not in the next prefix
 	c.refused(c.apply(one(t, definitionText("green", "mine", 2, "", "kvnet"))))
 	c.refused(c.apply(appIn(t, "blue", 2, "")), "blue/app: segmentId 2 is that of network mine")
 	if n := c.db.Snapshot().NetworkBySegment(2); n.ID != "mine" {

@@ -277,25 +277,16 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 
 // storePort writes a port, and gives it an address if it needs one.
 func (m *mirror) storePort(ctx context.Context, r *portRequest, next *model.Port) error {
-	if m.needsReservation(r, next) {
-		// The store keeps only the addresses that it gives unique. Claiming a requested one as given
-		// closes the race with other VMs; the second write records that it was requested.
-		claim := *next
-		claim.IPGiven = true
-		if err := m.putPort(ctx, r.old, &claim); err != nil {
-			return err
-		}
-		if stored := m.db.Snapshot().Port(next.MAC); stored != nil {
-			return m.write(ctx, stored, next)
-		}
-		return store.ErrConflict
-	}
 	err := m.putPort(ctx, r.old, next)
 	var none *store.NoAddressError
-	// A port without an address may use any free one, which a guest or a team's VM must not.
-	if errors.As(err, &none) && r.attachment.legacy && !r.attachment.confined {
+	switch current := r.current(); {
+	case !errors.As(err, &none):
+	case r.attachment.legacy && !r.attachment.confined:
+		// A port without an address may use any free one, which a guest or a team's VM must not.
 		next.IPGiven = false
-		err = errors.Join(err, m.putPort(ctx, r.old, next))
+		return errors.Join(err, m.putPort(ctx, r.old, next))
+	case current != nil && current.IP.IsValid(): // its address was to be replaced
+		return errors.Join(err, m.deletePort(ctx, current))
 	}
 	return err
 }

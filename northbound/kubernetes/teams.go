@@ -64,12 +64,12 @@ type teams struct {
 
 	mu       sync.Mutex
 	outcomes map[team.Ref]*outcome
-	// starved holds the objects that wait for an address, with the network of the pool.
-	starved map[team.Ref]string
+
+	waiters *addressWaiters
 }
 
 func newTeams(m *mirror) *teams {
-	return &teams{mirror: m, outcomes: map[team.Ref]*outcome{}, starved: map[team.Ref]string{}}
+	return &teams{mirror: m, outcomes: map[team.Ref]*outcome{}, waiters: newAddressWaiters()}
 }
 
 func (t *teams) translator() team.Translator {
@@ -156,7 +156,7 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	o := teamCluster{t.mirror}.object(ref)
 	source := teamObject(o)
 	if source == nil {
-		t.record(ref, nil, "")
+		t.record(ref, nil, awaited{})
 		return t.remove(ctx, ref)
 	}
 	translator := t.translator()
@@ -178,11 +178,11 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	return errors.Join(errs...)
 }
 
-// apply writes a translation, and adds to its problems what could not be allocated. starved is the network
-// whose pool that was.
-func (t *teams) apply(ctx context.Context, from team.Translator, ref team.Ref, r *team.Result) (starved string, err error) {
+// apply writes a translation, and adds to its problems what could not be allocated. starved is the
+// address that it waits for.
+func (t *teams) apply(ctx context.Context, from team.Translator, ref team.Ref, r *team.Result) (starved awaited, err error) {
 	if r.Keep {
-		return "", nil
+		return starved, nil
 	}
 	for _, key := range ref.Keys() {
 		// The version that the translation saw: a write fails if there is a later one.
@@ -194,7 +194,7 @@ func (t *teams) apply(ctx context.Context, from team.Translator, ref team.Ref, r
 				reason = team.ReasonPoolExhausted
 			}
 			r.Problems = slices.Insert(r.Problems, 0, &team.Problem{Reason: reason, Message: refused.Reason})
-			if starved, err = refused.Network, nil; r.Fallbacks[key] != nil {
+			if starved, err = awaitedBy(from.DB, next, refused), nil; r.Fallbacks[key] != nil {
 				err = t.allocate(ctx, old, r.Fallbacks[key])
 			}
 		}

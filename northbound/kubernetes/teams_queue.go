@@ -121,7 +121,7 @@ func (t *teams) portsOfGroup(id string) (out []subject) {
 // stored returns what to reconcile after a change in the store.
 func (t *teams) stored(c model.Change) []subject {
 	translator := t.translator()
-	refs := append(translator.AffectedByStored(c), t.starvedIn(team.PoolOf(c.Old))...)
+	refs := append(translator.AffectedByStored(c), t.waitersFor(c)...)
 	for _, p := range model.Versions[*model.Port](c) {
 		var labels map[string]string
 		if o := t.vmOf(p); o != nil && o.vm != nil {

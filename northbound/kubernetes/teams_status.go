@@ -25,34 +25,15 @@ type outcome struct {
 	internal   bool
 }
 
-// record keeps the outcome of an object, or forgets it for nil. starved is the network from whose pool it
-// could not get an address, or empty.
-func (t *teams) record(ref team.Ref, o *outcome, starved string) {
+// record keeps the outcome of an object, or forgets it for nil. starved is the address that it waits for.
+func (t *teams) record(ref team.Ref, o *outcome, starved awaited) {
+	t.waiters.set(ref, starved)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.outcomes, ref)
-	delete(t.starved, ref)
 	if o != nil {
 		t.outcomes[ref] = o
 	}
-	if starved != "" {
-		t.starved[ref] = starved
-	}
-}
-
-// starvedIn returns the objects that wait for an address of a network.
-func (t *teams) starvedIn(network string) (out []team.Ref) {
-	if network == "" {
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for ref, pool := range t.starved {
-		if pool == network {
-			out = append(out, ref)
-		}
-	}
-	return out
 }
 
 // outcomeOf returns the outcome of this version of an object, or nil.

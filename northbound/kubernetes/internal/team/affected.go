@@ -119,18 +119,3 @@ func (t Translator) groupsNaming(namespace string, names func(Rule) bool) (out [
 	}
 	return out
 }
-
-// PoolOf returns the network in which a stored object has an address, or "".
-func PoolOf(o model.Object) string {
-	switch o := o.(type) {
-	case *model.Port:
-		return o.NetworkID
-	case *model.Router:
-		return externalOf(o)
-	case *model.FloatingIP:
-		return o.NetworkName
-	case *model.LoadBalancer:
-		return o.NetworkID
-	}
-	return ""
-}

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/northbound/internal/defaults"
 )
 
@@ -103,10 +104,14 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 	if next.NetworkName == "" {
 		return
 	}
-	if next.NetworkName == old.NetworkName && t.DB.Network(old.NetworkName).Prefix().Contains(old.FloatingIP) {
+	switch stays := next.NetworkName == old.NetworkName; {
+	case stays && !decide.Usable(t.DB.Network(old.NetworkName), old.FloatingIP):
+		r.dropUnusable(old.FloatingIP, old.NetworkName)
+		return
+	case stays:
 		next.FloatingIP = old.FloatingIP
 		r.fallBackTo(new(*next))
-	} else if mayKeep {
+	case mayKeep:
 		r.fallBackTo(Detached(old))
 	}
 	if requested.IsValid() {
@@ -115,13 +120,19 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 	r.store(next)
 }
 
+// dropUnusable says why an object is not stored: its network has another prefix or gateway now. The deletion
+// leads to another translation, which asks for an address as for a new object.
+func (r *Result) dropUnusable(ip netip.Addr, network string) {
+	r.fail(ReasonAddressUnavailable, "address %s is no longer usable in network %s", ip, network)
+}
+
 // otherFloatingIP returns the floating IP other than id that leads to an address behind a router, or nil.
 func (t Translator) otherFloatingIP(id string, router *model.Router, address netip.Addr) *model.FloatingIP {
 	if router == nil {
 		return nil
 	}
-	for f := range t.DB.FloatingIPsByRouter(router.Name) {
-		if f.ID != id && f.FixedIP == address {
+	for f := range t.DB.FloatingIPsByFixed(address.String()) {
+		if f.ID != id && f.RouterName == router.Name {
 			return f
 		}
 	}

@@ -20,7 +20,9 @@ func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {
 		next := defaults.Router(o.ID(), internal, external)
 		next.MAC, next.Gateway, next.GatewayWrite = old.MAC, old.Gateway, old.GatewayWrite
 		if external != nil && externalOf(old) == external.ID {
-			next.External = old.External
+			if decide.Usable(external, old.SNATIP()) {
+				next.External = old.External
+			}
 			if old.Peer != nil && old.Peer.IP == next.Peer.IP {
 				next.Peer = old.Peer
 			}

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/northbound/internal/defaults"
 )
 
@@ -49,9 +50,11 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	r.Internal = spec.Internal || network != nil && t.staysInside(o.Namespace, network.ID)
 	requested := spec.requestedAddress(r)
 	var targets []target
-	if network != nil {
+	if network != nil && network.ID == old.NetworkID && !decide.Usable(network, old.VIP) {
+		r.dropUnusable(old.VIP, network.ID)
+	} else if network != nil {
 		lb := spec.balancer(r, o.ID(), old)
-		if lb.NetworkID = network.ID; old.NetworkID == network.ID && network.Prefix().Contains(old.VIP) {
+		if lb.NetworkID = network.ID; old.NetworkID == network.ID {
 			lb.VIP = old.VIP
 			targets = []target{{network: network.ID, address: lb.VIP}}
 		}

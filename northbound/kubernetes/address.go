@@ -1,0 +1,160 @@
+package kubernetes
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"kvnet/internal/ipam"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+)
+
+// This file decides which addresses VMs and ONOS-style objects get on request, and when a VM loses its own.
+// The store checks requests once more in its transaction, and reports a lost race as a conflict.
+
+// checkAddresses refuses a new address of an ONOS-style object that has a rival.
+func checkAddresses(db state.View, old, next model.Object) error {
+	own := func(h ipam.Holder) bool {
+		return old != nil && h.Key == old.Key() && db.HolderObject(h).Kind() == old.Kind()
+	}
+	for _, h := range db.AddressesGained(old, next) {
+		if rival, ok := decide.AddressRival(db, h, own); ok && !h.Role.IsRouting() {
+			return fmt.Errorf("address %s of network %s is in use: it is %s", h.Addr, h.Network, rival.Describe(h.Network))
+		}
+	}
+	return nil
+}
+
+// holder returns the use of an address by the interface.
+func (r *portRequest) holder(ip netip.Addr, role ipam.Role) ipam.Holder {
+	return ipam.Holder{Network: r.attachment.network, Addr: ip, Role: role, Key: r.mac.String()}
+}
+
+// owns reports whether a holder is the stored port of the interface, whose MAC or network may be about to change.
+func (r *portRequest) owns(h ipam.Holder) bool {
+	return r.old != nil && (h.Role == ipam.Port || h.Role == ipam.Allowed) && h.Key == r.old.Key()
+}
+
+// lostTo reports whether a holder in another network may have taken an address of the stored port while the
+// port's network was missing. Nothing said then on which physical network the address was reserved.
+func (r *portRequest) lostTo(db state.View, other ipam.Holder) bool {
+	n := db.Network(r.old.NetworkID)
+	return n != nil && other.Network != n.ID && model.Older(r.old, n) && model.Older(db.HolderObject(other), n)
+}
+
+// describe says what an address is that the interface cannot have. Only a VM that is no guest learns the
+// names of other namespaces' VMs, and only in its own network.
+func (r *portRequest) describe(db state.View, h ipam.Holder) string {
+	if h.Role != ipam.Port || h.Network != r.attachment.network {
+		return h.Describe(r.attachment.network)
+	}
+	p := db.PortByKey(h.Key)
+	if r.attachment.confined && p.Origin.Namespace != r.vm.Namespace {
+		return "that of a VM in another namespace"
+	}
+	return fmt.Sprintf("that of VM %q", nameFor(r.vm, p))
+}
+
+// availableAllowed returns allowed addresses without the new single ones that are in use in another network
+// of the address space, and notes those.
+func (m *mirror) availableAllowed(r *portRequest, allowed []netip.Prefix) []netip.Prefix {
+	db, stored := m.db.Snapshot().View, map[netip.Prefix]bool{}
+	if current := r.current(); current != nil {
+		for _, p := range current.AllowedAddresses {
+			stored[p] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(allowed), func(p netip.Prefix) bool {
+		if !p.IsSingleIP() {
+			return false
+		}
+		for other := range db.AddressConflicts(r.holder(p.Addr(), ipam.Allowed)) {
+			if !r.owns(other) && (!stored[p] || r.lostTo(db, other)) {
+				r.note("allowedAddresses: %s is refused: it is %s", p.Addr(), r.describe(db, other))
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// checkAddress refuses the address of a port if something else holds it, or if a guest in the network may
+// not choose it. It clears an allocated address that is to be replaced.
+func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
+	if !next.IP.IsValid() {
+		return nil
+	}
+	db := m.db.Snapshot().View
+	n := db.Network(next.NetworkID)
+	if current := r.current(); current != nil && current.IP == next.IP {
+		return r.checkStoredAddress(db, n, next)
+	}
+	if rival, ok := decide.AddressRival(db, r.holder(next.IP, ipam.Port), r.owns); ok {
+		return fmt.Errorf("its address %s is %s", next.IP, r.describe(db, rival))
+	}
+	if n == nil || !r.attachment.confined {
+		return nil
+	}
+	if !decide.InPool(n, next.IP) {
+		return fmt.Errorf("its address %s is outside of the pool of network %s, which does not belong to this namespace", next.IP, n.ID)
+	}
+	for other := range db.AddressHolders(n.ID, next.IP) {
+		if !r.owns(other) {
+			return fmt.Errorf("its address %s is reserved in network %s, which does not belong to this namespace", next.IP, n.ID)
+		}
+	}
+	return nil
+}
+
+// checkStoredAddress is checkAddress for the address that the port has already. n may be nil. A duplicate
+// that REST or an earlier release has stored stays, unless it never worked.
+func (r *portRequest) checkStoredAddress(db state.View, n *model.Network, next *model.Port) error {
+	_, err := netip.ParseAddr(nth(r.vm.vm.addresses[r.network], r.index).ip)
+	allocated := next.IPGiven && err != nil
+	if n != nil && r.replacesUnusable(n, next, allocated) {
+		next.IP = netip.Addr{}
+		return nil
+	}
+	var older error
+	for other := range db.AddressConflicts(r.holder(next.IP, ipam.Port)) {
+		if r.owns(other) {
+			continue
+		}
+		taken := fmt.Errorf("its address %s is %s", next.IP, r.describe(db, other))
+		switch lost := r.lostTo(db, other); {
+		case lost && allocated:
+			next.IP = netip.Addr{}
+			return nil
+		case lost:
+			return taken
+		case !model.Older(db.HolderObject(other), r.old):
+		case other.Network == next.NetworkID && other.Role == ipam.Port && !next.IPGiven:
+			return taken
+		case older == nil:
+			older = taken
+		}
+	}
+	if older != nil {
+		r.note("%w, which is older; change one of the two addresses", older)
+	}
+	return nil
+}
+
+// replacesUnusable reports whether a port needs another address because its network has another prefix or
+// gateway now. A running VM in an ONOS-style network keeps its own: the definition may be edited at any
+// time, and the VMs still reach each other.
+func (r *portRequest) replacesUnusable(n *model.Network, next *model.Port, allocated bool) bool {
+	first, _ := decide.PoolRange(n)
+	switch running := r.vm.vm.running || r.vm.kind == instances; {
+	case !first.IsValid() || decide.Usable(n, next.IP):
+	case allocated && running && r.attachment.legacy:
+		r.note("its address %s is not usable in network %s (%s); it gets another one when the VM is stopped", next.IP, n.ID, n.Prefix())
+	case allocated:
+		return true
+	case !r.attachment.legacy && !n.Prefix().Contains(next.IP):
+		r.note("ipAddress %s is outside of network %s (%s): change or remove it", next.IP, n.ID, n.Prefix())
+	}
+	return false
+}
