@@ -139,3 +139,30 @@ func TestAnUnreadableListOfGroupsKeepsTheStoredOnes(t *testing.T) {
 		wantEqual(t, step[0], c.db.Snapshot().PortByKey(macOf(1)).SecurityGroups, step[1])
 	}
 }
+
+func TestARefusedChangeOfAVMPreservesNeitherGroupsNorAccess(t *testing.T) {
+	l := newTeamLab(t)
+	const mac = "02:00:00:00:02:01"
+	l.populate("blue", 1)
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24, namespaceSelector: {matchLabels: {team: red}}}"))
+	l.apply("red", example(t, "team.yaml"), instanceYAML("guest", "blue/app", mac, true, webLabel))
+	l.apply("red", instanceYAML("guest", "app", web1MAC, true, "labels: {}"))
+	l.refused(l.events(), "its MAC "+web1MAC)
+	wantEqual(t, "groups", l.port("red", "guest").SecurityGroups, "[blue/app:egress blue/app:ingress]")
+	l.apply("", namespaceYAML("red", "{}"))
+	l.wantPorts("guest", "")
+}
+
+func FuzzAnnotationsOfAVM(f *testing.F) {
+	for _, text := range []string{`["a",7]`, `[null,{"network":"n","ipAddress":"10.0.0.1","allowedAddresses":["10.0.0.0/8","x","::1"]}]`, `{`} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		v := &vm{}
+		v.readAddresses(text)
+		v.readGroups(text)
+		if invalid := v.incomplete || v.groupsInvalid || len(v.invalid) > 0; invalid && len(v.ignored) == 0 || len(v.ignored) > maxReasons+1 {
+			t.Errorf("complaints %q", v.ignored)
+		}
+	})
+}

@@ -87,7 +87,10 @@ func (o *object) subjects() []subject {
 func (m *mirror) look(ctx context.Context, s subject) error {
 	switch s.kind {
 	case model.KindPort:
-		return m.lookAtPorts(ctx, s.key)
+		if err := m.lookAtPorts(ctx, s.key); err != nil {
+			return errors.Join(err, m.teams.updateAccess(ctx, s.key))
+		}
+		return nil
 	case model.KindSecurityGroup:
 		return m.lookAtGroup(ctx, s.key)
 	}

@@ -260,7 +260,7 @@ func (t *teams) attach(vm *object, i vmInterface) (attachment, bool, error) {
 	if n == nil && ref.Kind == team.KindProviderNetwork && definition == nil {
 		return attachment{}, false, nil
 	}
-	if !t.known(namespaceKind, teamKinds[team.KindNetwork], teamKinds[team.KindProviderNetwork]) || !t.objects[teamKinds[team.KindSecurityGroup]].synced() {
+	if !t.canAttach() {
 		return attachment{}, true, errUnsynced
 	}
 	if n == nil {
@@ -281,6 +281,37 @@ func (t *teams) attach(vm *object, i vmInterface) (attachment, bool, error) {
 		return a, true, transient{problem}
 	}
 	return a, true, fmt.Errorf("%w: %w", errDenied, problem)
+}
+
+// canAttach reports whether everything has been listed that decides the access and the groups of a port.
+func (t *teams) canAttach() bool {
+	return t.known(namespaceKind, teamKinds[team.KindNetwork], teamKinds[team.KindProviderNetwork]) &&
+		t.objects[teamKinds[team.KindSecurityGroup]].synced()
+}
+
+// updateAccess applies selectors to the stored ports of a VM whose own wishes were refused. Asking for a MAC that is
+// taken, or for a network that is full, must not preserve access or groups.
+func (t *teams) updateAccess(ctx context.Context, key string) error {
+	if !t.canAttach() {
+		return nil
+	}
+	var errs []error
+	_, ports := t.portScope(key)
+	for _, p := range ports {
+		network, ok := team.RefOf(team.Key{Kind: model.KindNetwork, ID: p.NetworkID})
+		vm, translator := t.vmOf(p), t.translator()
+		if !ok || vm == nil || vm.vm == nil || !network.Owns(translator.DB.Get(model.KindNetwork, p.NetworkID)) {
+			continue
+		}
+		if groups, problem := translator.Attach(vm.Namespace, teamVM(vm), network, p); problem == nil {
+			next := *p
+			next.SecurityGroups = groups.IDs
+			errs = append(errs, t.write(ctx, p, &next))
+		} else if problem.Reason == team.ReasonNotAllowed {
+			errs = append(errs, t.write(ctx, p, nil))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // portIn returns a stored port of a VM in a network, or nil.
