@@ -30,6 +30,8 @@ type tenantLab struct {
 	ctx   context.Context
 	vms   []*tenantVM
 	paths []path
+	// fromSecond says that the earlier server is v0.2.0, which has another pipeline and no tunnel networks on br-int.
+	fromSecond bool
 }
 
 type tenantVM struct {
@@ -49,6 +51,7 @@ func upgradeTenants(t *testing.T, earlier string, upgrade func(*tenantLab)) (los
 	l := &tenantLab{t: t, ctx: ctx, Bare: harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{
 		Binary: func() (string, error) { return earlier, nil }, SecurityGroups: server.Default,
 	})}
+	l.fromSecond = isSecondRelease(earlier)
 	l.setUp()
 	began := time.Now()
 	lost, broken := l.underTraffic(func() { upgrade(l) })
@@ -72,7 +75,11 @@ func (l *tenantLab) setUp() {
 	l.addGroup()
 	tunnel := l.addNetwork(1, "VXLAN")
 	tagged := l.addNetwork(2, "VLAN")
-	l.Create(l.ctx, "router", testbed.RouterBody("r1", "fa:00:00:00:00:0a", "external", "172.16.0.100", "VXLAN", "VLAN"))
+	internal := []string{"VXLAN", "VLAN"}
+	if !l.fromSecond {
+		internal = append(internal, l.addNetworkOnBrInt(tunnel.bound2))
+	}
+	l.Create(l.ctx, "router", testbed.RouterBody("r1", "fa:00:00:00:00:0a", "external", "172.16.0.100", internal...))
 	l.addPaths(1, "VXLAN", tunnel, tagged)
 	l.addPaths(2, "VLAN", tagged, tunnel)
 }
@@ -124,6 +131,30 @@ func (l *tenantLab) addNetwork(number int, kind string) networkVMs {
 	return networkVMs{add("b1", w1, true), add("o1", w1, true), add("u1", w1, false), add("b2", w2, true), add("u2", w2, false)}
 }
 
+// addNetworkOnBrInt creates a tunnel network without bridges of its own, a VM on each worker, and their paths. It returns the id.
+func (l *tenantLab) addNetworkOnBrInt(routed *tenantVM) string {
+	n := testbed.Network{ID: "GENEVE", CIDR: "10.3.0.0/24", Type: "GENEVE", Segment: 103, MTU: 1400}
+	body := n.Body()
+	body["dedicatedBridge"] = false
+	l.Create(l.ctx, "network", body)
+	add := func(name, worker string) *tenantVM {
+		last := 11 + len(l.vms)
+		vm := &tenantVM{ip: n.Address(last), worker: worker, bridge: lab.BrInt, bound: true}
+		c := n.Guest(name, fmt.Sprintf("fa:16:3e:00:00:%02d", last), vm.ip.String())
+		c.InterfaceID = "default/" + name + "/eth0"
+		vm.Host = l.PlugVM(l.ctx, worker, vm.bridge, c)
+		l.Create(l.ctx, "port", testbed.PortBody(name, n.ID, c.MAC, vm.ip.String(), "", "web"))
+		l.vms = append(l.vms, vm)
+		return vm
+	}
+	a, b := add("ge-b1", lab.Worker(1)), add("ge-b2", lab.Worker(2))
+	l.paths = append(l.paths,
+		path{a.Host, b.ip, b.Name},
+		path{a.Host, routed.ip, routed.Name},
+		path{b.Host, netip.MustParseAddr(lab.InternetIP), "the outside"})
+	return n.ID
+}
+
 // addPaths gives a network a floating IP and a balancer, and lists the paths that begin or end in it.
 func (l *tenantLab) addPaths(number int, network string, n, routed networkVMs) {
 	floatingIP := func(last byte, fixed netip.Addr, vmName string) netip.Addr {
@@ -164,7 +195,8 @@ func (l *tenantLab) upgrade() {
 }
 
 // upgradeWithLateBindings keeps the workers' databases from the new server until it has replaced the
-// rules, so that the bridges are learning bridges first. In upgrade that depends on timing.
+// rules. After v0.2.0 the bridges are then learning bridges first; later releases have stored their
+// bindings, which must suffice. In upgrade that order depends on timing.
 func (l *tenantLab) upgradeWithLateBindings() {
 	l.must(l.Stop())
 	listeners := map[string]string{}
@@ -177,6 +209,9 @@ func (l *tenantLab) upgradeWithLateBindings() {
 	l.startCurrent()
 	for _, worker := range l.Workers {
 		l.Eventually(worker+" has the new pipeline", func() error {
+			if !l.fromSecond {
+				return l.checkInstalled(lab.BridgeDPID(worker, lab.BrInt).String())
+			}
 			rules, err := l.Node(worker).Flows(l.ctx, lab.BrInt)
 			if err == nil && slices.ContainsFunc(rules, func(r ovs.Flow) bool { return r.Table == int(flow.TableACLIngress) }) {
 				err = errors.New("br-int has rules of the earlier one")
@@ -188,6 +223,18 @@ func (l *tenantLab) upgradeWithLateBindings() {
 		l.must(l.Node(worker).Vsctl(l.ctx, "--no-wait", "set-manager", listeners[worker]))
 	}
 	l.waitUpgraded()
+}
+
+// checkInstalled checks that the server has rules for a switch, and has installed all of them.
+func (l *tenantLab) checkInstalled(switchID string) error {
+	flows, _, err := l.Flows(l.ctx, switchID, "")
+	if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State != "installed" }); i >= 0 {
+		return fmt.Errorf("%+v", flows[i])
+	}
+	if err == nil && len(flows) == 0 {
+		return errors.New("the server has no rules for it")
+	}
+	return err
 }
 
 func (l *tenantLab) startCurrent() {

@@ -90,13 +90,18 @@ func upgradeOf(t *testing.T, earlier string, n int) (lossy bool, err error) {
 	return lossy, errors.Join(err, lost)
 }
 
-// isFirstRelease recognizes b81d001 by the name that .ci/earlier gives its binary.
+// isFirstRelease recognizes v0.1.0 by the name that .ci/earlier gives its binary.
 func isFirstRelease(binary string) bool {
 	return strings.HasPrefix(filepath.Base(binary), "kvnet-b81d001")
 }
 
+// isSecondRelease recognizes v0.2.0 in the same way.
+func isSecondRelease(binary string) bool {
+	return strings.HasPrefix(filepath.Base(binary), "kvnet-5e669ac")
+}
+
 // unexpectedLoss returns an error if an upgrade from the binary earlier has lost anything,
-// with one exception. The load balancers of b81d001 did not use conntrack, so when the rules
+// with one exception. The load balancers of v0.1.0 did not use conntrack, so when the rules
 // change, no entry translates the replies to the pings that the old rules have forwarded.
 // That includes a member's own pings, which left with the balancer's address.
 func unexpectedLoss(earlier string, loss cluster.Loss) error {
