@@ -22,6 +22,8 @@ type exchange struct {
 	// Writable says that the release accepted Body in a PUT to Path.
 	Writable bool            `json:"writable,omitempty"`
 	Body     json.RawMessage `json:"body"`
+	// AfterWrites is the release's response after all those PUTs, if it was not Body.
+	AfterWrites json.RawMessage `json:"afterWrites,omitempty"`
 }
 
 func TestReleasesKeepWorking(t *testing.T) {
@@ -68,7 +70,10 @@ func compareREST(t *testing.T, r release, s *server.Server) {
 		}
 	}
 	read("after the restore")
-	for _, e := range exchanges {
+	for i, e := range exchanges {
+		if e.AfterWrites != nil {
+			exchanges[i].Body = e.AfterWrites // e keeps the body to write
+		}
 		if !e.Writable {
 			continue
 		}

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
 	"maps"
@@ -41,18 +42,26 @@ func TestRecord(t *testing.T) {
 }
 
 func recordREST(t *testing.T, r release, s *server.Server) (exchanges []exchange) {
-	for _, path := range objectPaths(t, r) {
+	read := func(path string) []byte {
 		var body any
 		check(t, s.Read(bounded(t), path, &body))
 		dropLiveState(body)
 		encoded, err := json.Marshal(body)
 		check(t, err)
-		exchanges = append(exchanges, exchange{Path: path, Body: encoded})
+		return encoded
+	}
+	for _, path := range objectPaths(t, r) {
+		exchanges = append(exchanges, exchange{Path: path, Body: read(path)})
 	}
 	for i, e := range exchanges {
 		status, _, err := s.Do(bounded(t), http.MethodPut, e.Path, e.Body)
 		check(t, err)
 		exchanges[i].Writable = status == http.StatusOK
+	}
+	for i, e := range exchanges {
+		if after := read(e.Path); !bytes.Equal(after, e.Body) {
+			exchanges[i].AfterWrites = after
+		}
 	}
 	return exchanges
 }
