@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -45,6 +46,14 @@ func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 	if err != nil {
 		return err
 	}
+	if a.c.ZoneLimit.Value != 0 {
+		busy, err := withEntries(ctx, vswitchd, datapaths, former)
+		if err != nil {
+			return err
+		}
+		former = slices.DeleteFunc(former, func(zone uint16) bool { return busy[zone] })
+		zones = slices.Concat(zones, slices.Sorted(maps.Keys(busy)))
+	}
 	for _, datapath := range datapaths {
 		if err := vswitchd.DeleteLimits(ctx, datapath, former); err != nil {
 			return err
@@ -54,6 +63,24 @@ func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 		}
 	}
 	return a.state.writeJSON(zonesFile, slices.Concat(zones))
+}
+
+// withEntries returns those of some limited zones that have entries. Such a zone keeps its limit when the servers no longer name it:
+// a switch that has lost its controller may still have the rules that fill it.
+func withEntries(ctx context.Context, vswitchd conntrack.Switch, datapaths []string, zones []uint16) (map[uint16]bool, error) {
+	busy := map[uint16]bool{}
+	for _, datapath := range datapaths {
+		usage, err := vswitchd.Zones(ctx, datapath, zones)
+		if err != nil {
+			return nil, err
+		}
+		for _, zone := range zones {
+			if usage[zone].Entries > 0 {
+				busy[zone] = true
+			}
+		}
+	}
+	return busy, nil
 }
 
 func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, datapath string, zones []uint16, report *conntrackReport) error {

@@ -60,6 +60,6 @@ type Settings struct {
 	// TunnelUDPPorts and TunnelTCPPorts are the destination ports of kvnet's tunnels.
 	TunnelUDPPorts []uint16 `json:"tunnelUdpPorts,omitempty"`
 	TunnelTCPPorts []uint16 `json:"tunnelTcpPorts,omitempty"`
-	// Zones are the conntrack zones of all networks and routers.
+	// Zones are the conntrack zones that the node may use, ascending. Servers up to v0.3.0 send those of all nodes.
 	Zones []uint16 `json:"zones,omitempty"`
 }

@@ -58,6 +58,7 @@ type Service struct {
 	// reviewing has the client addresses for which a token review is in progress.
 	reviewing sync.Map
 	shared    atomic.Pointer[sharedSettings] // nil until the state is loaded
+	zones     zoneTracker
 	tenants   tenantBridges
 	failures  failures
 }

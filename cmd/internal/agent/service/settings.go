@@ -28,12 +28,15 @@ type sharedSettings struct {
 	replaced chan struct{}
 }
 
-// watchState keeps the shared settings up to date until ctx ends.
+// watchState keeps the shared settings and the zones of nodes up to date until ctx ends.
 func (s *Service) watchState(ctx context.Context) {
 	sub, snap := s.c.DB.Subscribe()
 	defer sub.Close()
 	var changes []model.Change
 	for {
+		if snap.Complete() {
+			s.zones.update(snap.View, changes) // first: agents get no answer before there are shared settings
+		}
 		if old := s.shared.Load(); snap.Complete() && (old == nil || slices.ContainsFunc(changes, affectsSettings)) {
 			s.shared.Store(&sharedSettings{s.sharedOf(snap), make(chan struct{})})
 			if old != nil {
@@ -56,10 +59,9 @@ func (s *Service) watchState(ctx context.Context) {
 
 func affectsSettings(c model.Change) bool {
 	switch c.Kind {
-	case model.KindRouterStatus:
-		old, now := model.OldNew[*model.RouterStatus](c)
-		return old == nil || now == nil || old.Zone != now.Zone
-	case model.KindNode, model.KindNetwork, model.KindNetworkStatus:
+	case model.KindNetwork:
+		return slices.ContainsFunc(model.Versions[*model.Network](c), func(n *model.Network) bool { return n.Type == model.NetworkSTT })
+	case model.KindNode:
 		return true
 	default:
 		return false
@@ -75,21 +77,9 @@ func (s *Service) sharedOf(snap state.Snapshot) protocol.Settings {
 			}
 		}
 	}
-	var zones []uint16
-	for n := range snap.NetworkStatuses() {
-		if n.Zone != 0 {
-			zones = append(zones, n.Zone)
-		}
-	}
-	for r := range snap.RouterStatuses() {
-		if r.Zone != 0 {
-			zones = append(zones, model.RouterZones(r.Zone)...)
-		}
-	}
 	slices.SortFunc(addresses, netip.Addr.Compare)
-	slices.Sort(zones)
 	settings := s.c.Settings
-	settings.NodeAddresses, settings.Zones = slices.Compact(addresses), slices.Compact(zones)
+	settings.NodeAddresses = slices.Compact(addresses)
 	// Masquerading may choose STT's port for an ordinary connection, so it is filtered only when in use.
 	for n := range snap.Networks() {
 		if n.Type == model.NetworkSTT {
@@ -116,7 +106,9 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 			refusal.write(w)
 			return
 		}
-		body, err := json.Marshal(withNode(shared.Settings, snap.Node(id.Node)))
+		settings, zones := withNode(shared.Settings, snap.Node(id.Node)), s.zones.of(id.Node)
+		settings.Zones = zones.zones
+		body, err := json.Marshal(settings)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
@@ -129,6 +121,8 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 		}
 		select {
 		case <-shared.replaced:
+			continue
+		case <-zones.replaced:
 			continue
 		case <-timeout:
 		case <-r.Context().Done():

@@ -1,0 +1,113 @@
+package service
+
+import (
+	"slices"
+	"sync"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// zonesOn returns the conntrack zones that a node may use, ascending. They include those that it is about to use: a migration target
+// has the networks of the VM before the VM runs there, and a gateway has all routers, because any may fail over to it.
+func zonesOn(db state.View, n *model.Node) (zones []uint16) {
+	if n.Type == model.NodeGateway {
+		return gatewayZones.Of(db, struct{}{})
+	}
+	for _, id := range handlers.NetworksOn(db, n.Hostname) {
+		zones = append(zones, workerZones.Of(db, id)...)
+	}
+	slices.Sort(zones)
+	return slices.Compact(zones)
+}
+
+var gatewayZones = state.NewFact(func(db state.View, _ struct{}) (zones []uint16) {
+	for r := range db.RouterStatuses() {
+		if r.Zone != 0 {
+			zones = append(zones, model.RouterZones(r.Zone)...)
+		}
+	}
+	slices.Sort(zones)
+	return slices.Compact(zones)
+})
+
+// workerZones are those of a worker with a port in a network. The worker of a load balancer's member tracks connections in the
+// zone of the router's load balancers.
+var workerZones = state.NewFact(func(db state.View, network string) (zones []uint16) {
+	if zone := handlers.ZoneOf(db, network); zone != 0 {
+		zones = append(zones, zone)
+	}
+	for r := range db.RoutersByInternal(network) {
+		if st := db.RouterStatus(r.Name); st != nil && st.Zone != 0 {
+			balancers, _ := model.ZonesOfBalancers(st.Zone)
+			zones = append(zones, balancers)
+		}
+	}
+	return zones
+})
+
+// nodeZones are the zones of one node.
+type nodeZones struct {
+	zones []uint16
+	// replaced is closed when they change. It is nil for a host that is no node.
+	replaced chan struct{}
+}
+
+// zoneTracker follows the zones of all nodes, so that a change wakes only the agents that it concerns.
+type zoneTracker struct {
+	follower *state.Follower[struct{}] // belongs to the caller of update
+
+	mu    sync.Mutex
+	nodes map[string]nodeZones
+}
+
+// update takes in the changes that lead to a state. The first call ignores them, and reads the whole state.
+func (t *zoneTracker) update(db state.View, changes []model.Change) {
+	var units []*state.Unit[struct{}]
+	if t.follower == nil {
+		t.follower = state.NewFollower[struct{}](state.Objects(model.KindNode))
+		units = t.follower.Renew(db)
+	} else {
+		units = t.follower.Update(db, changes)
+	}
+	for _, u := range units {
+		if !u.Gone() {
+			t.follower.Run(u, func(db state.View) {
+				if n := db.Node(u.Key); n != nil {
+					t.set(u.Key, zonesOn(db, n))
+				}
+			})
+		} else if db.Node(u.Key) == nil {
+			t.remove(u.Key)
+		}
+	}
+}
+
+func (t *zoneTracker) set(node string, zones []uint16) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if old, ok := t.nodes[node]; ok {
+		if slices.Equal(old.zones, zones) {
+			return
+		}
+		close(old.replaced)
+	}
+	if t.nodes == nil {
+		t.nodes = map[string]nodeZones{}
+	}
+	t.nodes[node] = nodeZones{zones, make(chan struct{})}
+}
+
+// remove wakes nobody: the shared settings change with every node.
+func (t *zoneTracker) remove(node string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.nodes, node)
+}
+
+func (t *zoneTracker) of(node string) nodeZones {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nodes[node]
+}
