@@ -93,9 +93,13 @@ func (t RoutingTable) Connected() []Subnet {
 	return append(slices.Clip(t.Internal), t.External)
 }
 
+func (t RoutingTable) hasConnected(f func(Subnet) bool) bool {
+	return t.External.ID != "" && f(t.External) || slices.ContainsFunc(t.Internal, f)
+}
+
 // connects reports whether a prefix lies within a connected network, where no static route applies.
 func (t RoutingTable) connects(p netip.Prefix) bool {
-	return slices.ContainsFunc(t.Connected(), func(s Subnet) bool { return s.Prefix.Bits() <= p.Bits() && s.Prefix.Contains(p.Addr()) })
+	return t.hasConnected(func(s Subnet) bool { return s.Prefix.Bits() <= p.Bits() && s.Prefix.Contains(p.Addr()) })
 }
 
 // SubnetWith returns the internal network with an address.
@@ -120,7 +124,7 @@ func (t RoutingTable) Behind(s Subnet) []netip.Prefix {
 
 // Narrows reports whether another network of the router has a larger MTU than s.
 func (t RoutingTable) Narrows(s Subnet) bool {
-	return s.MTU != 0 && slices.ContainsFunc(t.Connected(), func(o Subnet) bool { return o.MTU > s.MTU })
+	return s.MTU != 0 && t.hasConnected(func(o Subnet) bool { return o.MTU > s.MTU })
 }
 
 // Tunnels returns the internal tunnel networks if there are several: workers route between them.
@@ -165,6 +169,8 @@ const (
 	// RegDirect is 1 for a packet that has not passed a gateway. It becomes the conntrack mark of a
 	// connection to a balancer's member.
 	RegDirect = 3
+	// RegMTURank is how many of the distinct MTUs of a router's tunnel networks are smaller than that of the sender's.
+	RegMTURank = 7
 )
 
 // ToGateway are the actions of br-tun that leave a packet to the router's gateway.

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"cmp"
+	"math/bits"
 	"net/netip"
 	"slices"
 
@@ -34,13 +35,14 @@ func distributed(db state.View, r *model.Router, give handlers.Give) {
 		return
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
-	shared := slices.Concat(defaults(), destinations(db, table))
+	mtus := mtusOf(table)
+	shared := slices.Concat(defaults(), destinations(db, table), narrower(table, mtus))
 	var rules []flow.Rule
 	for _, w := range workers {
 		rules = append(append(rules, handlers.On(w.DPID, shared...)...), handlers.On(w.DPID, staticOn(db, table, w.Worker)...)...)
 	}
 	for _, s := range table.Tunnels() {
-		entry := sources(table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment))
+		entry := sources(table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s))
 		for _, w := range handlers.EndpointsOf(db, s.ID) {
 			rules = append(rules, handlers.On(w.DPID, entry...)...)
 		}
@@ -65,30 +67,64 @@ func defaults() []flow.Rule {
 }
 
 // sources take the packets for the router from one network, if their source lies in or behind it.
-func sources(table handlers.RoutingTable, from handlers.Subnet, segment handlers.Segment) (rules []flow.Rule) {
+func sources(table handlers.RoutingTable, from handlers.Subnet, segment handlers.Segment, mtuRank uint16) (rules []flow.Rule) {
+	var actions []flow.Action
+	if mtuRank != 0 {
+		actions = []flow.Action{handlers.Load(handlers.RegMTURank, uint32(mtuRank))}
+	}
 	m := flow.Match{Registers: segment.Exactly().And(handlers.RegCentral, 0, 1), EthType: flow.EthTypeIPv4, VLAN: flow.NoVLAN, EthDst: table.MAC}
 	for _, prefix := range table.Behind(from) {
 		// The gateway tells a source behind a wide route from one in the router's other networks.
 		if prefix == from.Prefix || !slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.Prefix.Overlaps(prefix) }) {
 			m.IPSrc = prefix
-			rules = append(rules, flow.Rule{Table: flow.TableForward, Priority: flow.PriorityException, Match: m, Goto: flow.TableRouteDestination})
+			rules = append(rules, flow.Rule{
+				Table: flow.TableForward, Priority: flow.PriorityException, Match: m, Actions: actions, Goto: flow.TableRouteDestination,
+			})
 		}
 	}
 	to := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeIPv4, EthDst: table.MAC, IPDst: from.Prefix}
-	rules = append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 2, Match: to, Actions: handlers.ToGateway})
+	return append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 2, Match: to, Actions: handlers.ToGateway})
+}
+
+// mtus are the distinct MTUs of a router's tunnel networks, ascending.
+type mtus []uint16
+
+func mtusOf(table handlers.RoutingTable) (all mtus) {
 	for _, s := range table.Tunnels() {
-		if s.MTU == 0 || s.MTU >= from.MTU {
+		if s.MTU != 0 {
+			all = append(all, s.MTU)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func (all mtus) rank(s handlers.Subnet) uint16 {
+	i, _ := slices.BinarySearch(all, s.MTU)
+	return uint16(i)
+}
+
+// narrower checks the length of packets that go to a network with a smaller MTU than their sender's. A few masks match all higher
+// ranks, so no rule names a pair of networks.
+func narrower(table handlers.RoutingTable, all mtus) (rules []flow.Rule) {
+	for _, s := range table.Tunnels() {
+		rank := all.rank(s)
+		if s.MTU == 0 || int(rank) == len(all)-1 {
 			continue
 		}
-		to.IPDst = s.Prefix
-		fragments := to
-		fragments.Fragment = flow.FragmentYes // the gateway needs all of them to cut them anew
-		rules = append(rules,
-			flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 1, Match: fragments, Actions: handlers.ToGateway},
-			flow.Rule{
-				Table: flow.TableRouteDestination, Priority: priorityHost, Match: to,
-				Actions: []flow.Action{s.CheckLength(handlers.RegTooLarge)}, Goto: flow.TableRouteMember,
-			})
+		highest := uint16(1<<bits.Len(uint(len(all)-1)) - 1)
+		for _, higher := range flow.PortRange(rank+1, highest) {
+			from := flow.Registers{}.And(handlers.RegMTURank, uint32(higher.Value), uint32(higher.Mask))
+			to := flow.Match{Registers: from, EthType: flow.EthTypeIPv4, EthDst: table.MAC, IPDst: s.Prefix}
+			fragments := to
+			fragments.Fragment = flow.FragmentYes // the gateway needs all of them to cut them anew
+			rules = append(rules,
+				flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 1, Match: fragments, Actions: handlers.ToGateway},
+				flow.Rule{
+					Table: flow.TableRouteDestination, Priority: priorityHost, Match: to,
+					Actions: []flow.Action{s.CheckLength(handlers.RegTooLarge)}, Goto: flow.TableRouteMember,
+				})
+		}
 	}
 	return rules
 }
@@ -123,7 +159,7 @@ func destinations(db state.View, table handlers.RoutingTable) (rules []flow.Rule
 // onWorkers reports whether workers follow a static route. They check no length for one.
 func onWorkers(table handlers.RoutingTable, route handlers.Route) bool {
 	via, _ := table.SubnetWith(route.Nexthop)
-	return via.Tunnel && !slices.ContainsFunc(table.Tunnels(), func(s handlers.Subnet) bool { return s.MTU > via.MTU })
+	return via.Tunnel && !slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.Tunnel && s.MTU > via.MTU })
 }
 
 func toPrefix(table uint8, router model.MAC, to netip.Prefix) flow.Rule {

@@ -69,7 +69,8 @@ func TestAWorkerLeavesToTheGatewayWhatNeedsMore(t *testing.T) {
 		n.MTU = mtu
 		l.Put(&n)
 	}
-	const fromNet1 = "ip,reg4=0x400003e8,dl_dst=fa:00:00:00:00:0a,nw_dst=10.20.0.0/24,"
+	l.Has("the sender's MTU is the larger", "nw_src=10.10.0.0/24,actions=load:0x1->NXM_NX_REG7[],goto_table:64")
+	const fromNet1 = "ip,reg7=0x1/0xffff,dl_dst=fa:00:00:00:00:0a,nw_dst=10.20.0.0/24,"
 	l.Has("towards a smaller MTU", "d1 table=64,priority=1033,"+fromNet1+"actions=check_pkt_larger(1414)")
 	l.Has("fragments", "d1 table=64,priority=1034,"+fromNet1+"nw_frag=yes,"+toGateway)
 	l.HasNot("towards a larger MTU", "check_pkt_larger(1464)")

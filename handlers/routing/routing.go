@@ -6,6 +6,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/snat"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -30,21 +31,33 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	}
 	site := handlers.SiteOf(db, r.Name)
 	set, missing := flow.Set{}, site.Lacks(handlers.NeedGateway, handlers.NeedMAC)
-	if len(missing) == 0 {
-		for _, to := range table.Internal {
-			d, _ := site.DeliveryTo(db, to.ID)
-			for _, from := range table.Internal {
-				if from.ID == to.ID {
-					continue
-				}
-				for _, source := range table.Behind(from) {
-					set.Rules = append(set.Rules, between(site, from.Tag, source, to.Prefix, d.Learns()))
-				}
-			}
-		}
+	switch {
+	case len(missing) != 0:
+	case len(table.Internal) <= fewNetworks:
+		set.Rules = pairs(db, site, table)
+	default:
+		set.Rules = conjunctions(db, site, table)
 	}
 	set.Rules = distinct(set.Rules)
 	give(handlers.OwnerOf(name, r.Name), set, missing)
+}
+
+// fewNetworks is the number of networks up to which a router has ONOS's rule for each pair of them.
+const fewNetworks = 8
+
+func pairs(db state.View, site handlers.Site, table handlers.RoutingTable) (rules []flow.Rule) {
+	for _, to := range table.Internal {
+		d, _ := site.DeliveryTo(db, to.ID)
+		for _, from := range table.Internal {
+			if from.ID == to.ID {
+				continue
+			}
+			for _, source := range table.Behind(from) {
+				rules = append(rules, between(site, from.Tag, source, to.Prefix, d.Learns()))
+			}
+		}
+	}
+	return rules
 }
 
 // distinct keeps the first of the rules with one match. Two networks with one prefix may look the same.
@@ -53,13 +66,7 @@ func distinct(rules []flow.Rule) []flow.Rule {
 		sw model.DPID
 		flow.Key
 	}
-	seen := make(map[key]bool, len(rules))
-	return slices.DeleteFunc(rules, func(r flow.Rule) bool {
-		k := key{r.Switch, r.Key()}
-		duplicate := seen[k]
-		seen[k] = true
-		return duplicate
-	})
+	return dedup.By(rules, func(r flow.Rule) key { return key{r.Switch, r.Key()} })
 }
 
 func between(site handlers.Site, tag uint16, from, to netip.Prefix, learns bool) flow.Rule {
