@@ -193,18 +193,33 @@ func (c *cell) haveAnn() *flow.Announcement {
 func (c *cell) conflict(i int) bool { return i > 0 && c.loses(c.claim(i)) }
 
 // loses reports whether a claim neither agrees with the winner nor adds conjunctions to its rule.
-func (c *cell) loses(x *ruleSpec) bool {
-	return (!x.shares() || !c.spec.shares()) && !x.sameEffect(c.spec.claim)
+func (c *cell) loses(x *ruleSpec) bool { return x.differs(c.spec) }
+
+// differs reports whether two claims can't stand together. Those that can form equivalence classes.
+func (s *ruleSpec) differs(o *ruleSpec) bool {
+	return (!s.shares() || !o.shares()) && !s.sameEffect(o.claim)
 }
 
 // joins reports whether the claim is a part of the rule that stands.
 func (c *cell) joins(i int) bool { return c.claim(i).shares() && c.spec.shares() }
 
-// conflicts counts the claims that lose against the winner.
-func (c *cell) conflicts() (n int) {
-	for _, x := range c.others() {
-		if c.loses(x) {
-			n++
+// moreConflicts returns by how much the number of losing claims has grown, after one claim was removed and one added. Either
+// may be nil, and so may before, the winner until then. Thousands of owners may share a cell, so their claims are read only if
+// the winner has another effect now.
+func (c *cell) moreConflicts(before, removed, added *ruleSpec) (n int) {
+	if before == nil || !c.claimed {
+		return 0
+	}
+	loses := func(x, winner *ruleSpec) int {
+		if x != nil && x.differs(winner) {
+			return 1
+		}
+		return 0
+	}
+	n = loses(added, before) - loses(removed, before)
+	if c.spec != before && c.spec.differs(before) {
+		for i := range c.claimCount() {
+			n += loses(c.claim(i), c.spec) - loses(c.claim(i), before)
 		}
 	}
 	return n

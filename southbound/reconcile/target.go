@@ -231,14 +231,18 @@ func (t *target) setClaim(k key, x claim) (c *cell, changed, conflict bool) {
 		return c, false, false
 	}
 	t.unindex(c)
+	winner := c.winner()
+	var replaced *ruleSpec
 	t.lookupMu.Lock()
 	if ok {
+		replaced = c.claim(i)
 		c.replaceClaim(i, s)
 	} else {
 		t.claims++
 		c.insertClaim(i, s)
 	}
 	t.lookupMu.Unlock()
+	t.conflicts += c.moreConflicts(winner, replaced, s)
 	t.index(c)
 	t.reconsider(c, x.owner)
 	t.renew(c)
@@ -253,9 +257,11 @@ func (t *target) dropClaim(c *cell, o flow.Owner) {
 	}
 	t.claims--
 	t.unindex(c)
+	winner, removed := c.winner(), c.claim(i)
 	t.lookupMu.Lock()
 	c.removeClaim(i)
 	t.lookupMu.Unlock()
+	t.conflicts += c.moreConflicts(winner, removed, nil)
 	t.index(c)
 	t.reconsider(c, o)
 	t.renew(c)
@@ -270,16 +276,13 @@ func (t *target) reconsider(c *cell, o flow.Owner) {
 	}
 }
 
-// index and unindex keep what is known across cells: those that name a port, and
-// the number of losing claims.
+// index and unindex keep what is known across cells: those that name a port or a group.
 func (t *target) index(c *cell) {
-	t.conflicts += c.conflicts()
 	t.eachPort(c, func(name string) { addCell(t.byPort, name, c) })
 	eachGroup(c, func(id uint32) { addCell(t.byGroup, id, c) })
 }
 
 func (t *target) unindex(c *cell) {
-	t.conflicts -= c.conflicts()
 	t.eachPort(c, func(name string) { removeCell(t.byPort, name, c) })
 	eachGroup(c, func(id uint32) { removeCell(t.byGroup, id, c) })
 }
