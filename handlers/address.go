@@ -2,8 +2,8 @@ package handlers
 
 import (
 	"net/netip"
-	"slices"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -72,11 +72,11 @@ func AllowedPrefixes(p *model.Port) (out []netip.Prefix) {
 		out = append(out, netip.PrefixFrom(netip.IPv4Unspecified(), 0))
 	}
 	for _, a := range p.AllowedAddresses {
-		if a.Addr().Is4() && !slices.Contains(out, a.Masked()) {
+		if a.Addr().Is4() {
 			out = append(out, a.Masked())
 		}
 	}
-	return out
+	return dedup.List(out)
 }
 
 // MatchPrefix returns a prefix as a match wants it: one that holds all addresses is absent.

@@ -1,6 +1,8 @@
 package handlers
 
 import (
+	"bytes"
+	"cmp"
 	"slices"
 
 	"kvnet/model"
@@ -69,20 +71,16 @@ var localPorts = state.NewFact(func(db state.View, k networkOnNode) (out []Local
 		}
 		return &out[i]
 	}
-	for _, key := range localKeys(db, k) {
-		p := db.PortByKey(key)
-		if p == nil || p.NetworkID != k.network {
-			continue
-		}
-		for _, l := range locationsOf(db, p) {
+	if n := db.Node(k.hostname); n != nil {
+		for _, p := range portsOnWorker.Of(db, networkOnWorker{k, n.IntegrationDPID()}) {
+			switch {
 			// A learning br-int would take what br-tun sends for a VM's, and flood it into provider networks.
-			if l.worker != k.hostname || l.tenant == 0 && segment.IsTunnel() && !InterfacesKnown(db, k.hostname) {
-				continue
-			}
-			if ports := at(l.tenant); l.intf == "" {
-				ports.Unbound = true
-			} else {
-				ports.Bound = append(ports.Bound, p.MAC)
+			case p.tenant == 0 && segment.IsTunnel() && !InterfacesKnown(db, k.hostname):
+			case p.bound:
+				ports := at(p.tenant)
+				ports.Bound = append(ports.Bound, p.mac)
+			default:
+				at(p.tenant).Unbound = true
 			}
 		}
 	}
@@ -93,16 +91,55 @@ var localPorts = state.NewFact(func(db state.View, k networkOnNode) (out []Local
 	return out
 })
 
-// localKeys are the keys of a network's ports that name a worker or were seen there, ascending.
-func localKeys(db state.View, k networkOnNode) []string {
+type networkOnWorker struct {
+	networkOnNode
+	integration model.DPID
+}
+
+// localPort is a bound port on a bridge, or stands for all unbound ones there.
+type localPort struct {
+	tenant uint32
+	bound  bool
+	mac    model.MAC
+}
+
+var portsOnWorker = state.NewUnion(
+	func(k networkOnWorker) state.PortList { return state.OnDevice(k.network, k.integration) },
+	func(db state.View, k networkOnWorker, p *model.Port) (out []localPort) {
+		for _, l := range locationsOf(db, p) {
+			switch {
+			case p.NetworkID != k.network || l.worker != k.hostname:
+			case l.intf == "":
+				out = append(out, localPort{tenant: l.tenant})
+			default:
+				out = append(out, localPort{l.tenant, true, p.MAC})
+			}
+		}
+		return out
+	},
+	func(a, b localPort) int {
+		if a.bound != b.bound {
+			if a.bound {
+				return 1
+			}
+			return -1
+		}
+		return cmp.Or(cmp.Compare(a.tenant, b.tenant), bytes.Compare(a.mac[:], b.mac[:]))
+	})
+
+// hasLocalPort reports whether a port of a network names a worker or was seen there.
+func hasLocalPort(db state.View, k networkOnNode) bool {
 	n := db.Node(k.hostname)
 	if n == nil {
-		return nil
+		return false
 	}
-	keys := slices.Collect(db.PortsByPlace(k.network, n.IntegrationDPID()))
-	keys = slices.AppendSeq(keys, db.PortStatusesByPlace(k.network, n.IntegrationDPID()))
-	slices.Sort(keys)
-	return slices.Compact(keys)
+	for range db.PortsByPlace(k.network, n.IntegrationDPID()) {
+		return true
+	}
+	for range db.PortStatusesByPlace(k.network, n.IntegrationDPID()) {
+		return true
+	}
+	return false
 }
 
 func anywhereOn(db state.View, k networkOnNode) bool {
@@ -116,7 +153,7 @@ func BridgesInUse(db state.View, hostname, network string) []uint32 {
 }
 
 var bridgesInUse = state.NewFact(func(db state.View, k networkOnNode) (tenants []uint32) {
-	if len(localKeys(db, k)) == 0 && !anywhereOn(db, k) {
+	if !hasLocalPort(db, k) && !anywhereOn(db, k) {
 		return nil // the usual case needs no second fact
 	}
 	for _, l := range localPorts.Of(db, k) {

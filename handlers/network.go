@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -38,11 +39,11 @@ func VIPsOf(db state.View, network string) []netip.Addr { return vips.Of(db, net
 
 var vips = state.NewFact(func(db state.View, network string) (out []netip.Addr) {
 	for lb := range db.LoadBalancersByNetwork(network) {
-		if lb.VIP.Is4() && !slices.Contains(out, lb.VIP) {
+		if lb.VIP.Is4() {
 			out = append(out, lb.VIP)
 		}
 	}
-	return out
+	return dedup.List(out)
 })
 
 // Tag is the VLAN id that packets of a network carry on the physical network; 0:
@@ -71,12 +72,12 @@ func Tags(db state.View, networks ...string) (ids []uint16, untagged bool) {
 		case missing != "":
 		case id == 0:
 			untagged = true
-		case !slices.Contains(ids, id):
+		default:
 			ids = append(ids, id)
 		}
 	}
 	slices.Sort(ids)
-	return ids, untagged
+	return slices.Compact(ids), untagged
 }
 
 // PushTag are the actions that give an untagged packet the tag id; none for 0.

@@ -1,9 +1,9 @@
 package model
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -50,12 +50,15 @@ func (g *SecurityGroup) NumbersOf(l AccessList) []uint32 { return l.Numbers(g.Sa
 
 // Lists are the lists of the group's rules that have an effect, in order of their names.
 func (g *SecurityGroup) Lists() (out []AccessList) {
+	byName := map[string]AccessList{}
 	for i := range g.Rules {
-		if l, why := g.Rules[i].List(); why == "" && !slices.Contains(out, l) {
-			out = append(out, l)
+		if l, why := g.Rules[i].List(); why == "" {
+			byName[l.String()] = l
 		}
 	}
-	slices.SortFunc(out, func(a, b AccessList) int { return cmp.Compare(a.String(), b.String()) })
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		out = append(out, byName[name])
+	}
 	return out
 }
 

@@ -27,10 +27,10 @@ const (
 	// MaxSecurityGroupPortMasks bounds the port masks of all rules of a group. A single port is one mask, and a range up to 30.
 	MaxSecurityGroupPortMasks = 2048
 
-	MaxLoadBalancerRules = 256
+	MaxLoadBalancerRules = 128
 	// MaxLoadBalancerPortMasks bounds the port masks of all rules of a load balancer. Each member and each source range has
 	// OpenFlow rules for each mask, so the next two bound those products.
-	MaxLoadBalancerPortMasks = 512
+	MaxLoadBalancerPortMasks = 256
 	MaxMemberPortMasks       = 8192
 	MaxSourceRangePortMasks  = 2048
 

@@ -111,8 +111,14 @@ func (l *LoadBalancer) Validate(f *Faults) {
 // validateRanges adds the ports that one rule leads to another port while a range leaves them as
 // they are. Each rule is valid by itself.
 func (l *LoadBalancer) validateRanges(f *Faults) {
+	unchanged := map[string]*portSet{ProtocolTCP: {}, ProtocolUDP: {}}
+	for _, r := range l.Rules {
+		if ports := unchanged[strings.ToUpper(r.Protocol)]; ports != nil && r.TargetPort == nil {
+			ports.add(*r.PortRangeMin, *r.PortRangeMax)
+		}
+	}
 	for i, r := range l.Rules {
-		if r.TargetPort == nil || *r.TargetPort == *r.PortRangeMin {
+		if r.TargetPort == nil || *r.TargetPort == *r.PortRangeMin || !unchanged[strings.ToUpper(r.Protocol)].has(*r.PortRangeMin) {
 			continue
 		}
 		port := *r.PortRangeMin
@@ -124,6 +130,17 @@ func (l *LoadBalancer) validateRanges(f *Faults) {
 		}
 	}
 }
+
+// portSet has a bit for each port.
+type portSet [1 << 10]uint64
+
+func (s *portSet) add(low, high int32) {
+	for ; low <= high; low = (low | 63) + 1 {
+		s[low/64] |= (1<<(min(high, low|63)-low+1) - 1) << (low % 64)
+	}
+}
+
+func (s *portSet) has(port int32) bool { return s[port/64]>>(port%64)&1 != 0 }
 
 // maxAffinity is the longest time-out of a learned rule in OpenFlow, in seconds.
 const maxAffinity = 65535

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"kvnet/internal/dedup"
 )
 
 // Port is a VM's interface in a network. Its key is its MAC.
@@ -105,11 +107,11 @@ func (p *Port) Addresses() (out []netip.Prefix) {
 		out = append(out, netip.PrefixFrom(p.IP, 32))
 	}
 	for _, a := range p.AllowedAddresses {
-		if a.Addr().Is4() && !slices.Contains(out, a.Masked()) {
+		if a.Addr().Is4() {
 			out = append(out, a.Masked())
 		}
 	}
-	return out
+	return dedup.List(out)
 }
 
 // Addressless reports whether kvnet neither knows nor chooses the VM's address.

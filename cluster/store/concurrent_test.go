@@ -109,12 +109,12 @@ func TestAnObjectOfFourMebibytesFits(t *testing.T) {
 	t.Parallel()
 	f := open(t, config(t))
 	n := network("big")
-	n.Name = strings.Repeat("x", 4<<20)
-	if got := f.at(f.Create(ctx(t), n)).Network("big"); len(got.Name) != 4<<20 {
-		t.Fatalf("%d bytes arrived", len(got.Name))
+	n.Origin.Name = strings.Repeat("x", 4<<20) // the model does not limit origins
+	if got := f.at(f.Create(ctx(t), n)).Network("big"); len(got.Origin.Name) != 4<<20 {
+		t.Fatalf("%d bytes arrived", len(got.Origin.Name))
 	}
 	n = network("bigger")
-	n.Name = strings.Repeat("x", maxRequest)
+	n.Origin.Name = strings.Repeat("x", maxRequest)
 	_, err := f.Create(ctx(t), n)
 	wantErr(t, err, ErrTooLarge)
 	_, err = f.Get(ctx(t), model.KindNetwork, "bigger")

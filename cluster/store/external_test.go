@@ -93,7 +93,7 @@ func TestAnExternalClusterIsTheSame(t *testing.T) {
 	wantErr(t, err, ErrTooLarge)
 	big := network("big")
 	for _, n := range []int{2 << 20, 20 << 20} { // over the server's limit, over the client's
-		big.Name = strings.Repeat("x", n)
+		big.Origin.Name = strings.Repeat("x", n)
 		_, err = f.Create(ctx(t), big)
 		wantErr(t, err, ErrTooLarge)
 	}

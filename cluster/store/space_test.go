@@ -19,7 +19,7 @@ import (
 
 func bigNetwork(id string) *model.Network {
 	n := network(id)
-	n.Name = strings.Repeat("x", 32<<10)
+	n.Origin.Name = strings.Repeat("x", 32<<10) // the model does not limit origins
 	return n
 }
 

@@ -2,9 +2,9 @@ package guard
 
 import (
 	"net/netip"
-	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -62,10 +62,7 @@ var unset = netip.MustParsePrefix("0.0.0.0/32")
 func allowed(p *model.Port, own netip.Addr, forwardsDHCP bool) (rules []flow.Rule) {
 	allow := func(priority uint16, m flow.Match, next uint8) {
 		m.VLAN, m.EthSrc = flow.NoVLAN, p.MAC
-		r := flow.Rule{Table: flow.TablePortSecurity, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: next}
-		if !slices.ContainsFunc(rules, func(o flow.Rule) bool { return o.Key() == r.Key() }) {
-			rules = append(rules, r)
-		}
+		rules = append(rules, flow.Rule{Table: flow.TablePortSecurity, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: next})
 	}
 	ip := func(from netip.Prefix) flow.Match { return flow.Match{EthType: flow.EthTypeIPv4, IPSrc: from} }
 	arp := func(from netip.Prefix) flow.Match {
@@ -89,5 +86,5 @@ func allowed(p *model.Port, own netip.Addr, forwardsDHCP bool) (rules []flow.Rul
 		dhcp.IPSrc = unset
 	}
 	allow(priorityOwn, dhcp, flow.TableServices)
-	return rules
+	return dedup.By(rules, flow.Rule.Key)
 }

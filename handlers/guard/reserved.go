@@ -3,7 +3,6 @@ package guard
 import (
 	"cmp"
 	"net/netip"
-	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -49,13 +48,13 @@ type claimant struct {
 }
 
 // claimants are the bridges on which a port of a network may send ARP from other addresses than its own.
-var claimants = state.NewFact(func(db state.View, network string) (out []claimant) {
-	for p := range db.PortsWithOtherAddresses(network) {
+var claimants = state.NewFact(state.NewUnion(state.WithOtherAddresses,
+	func(db state.View, _ string, p *model.Port) (out []claimant) {
 		attachments, _ := handlers.AttachmentsOf(db, p)
 		for _, a := range attachments {
 			out = append(out, claimant{a.DPID, a.Segment})
 		}
-	}
-	slices.SortFunc(out, func(a, b claimant) int { return cmp.Compare(a.bridge, b.bridge) })
-	return slices.Compact(out)
-})
+		return out
+	},
+	func(a, b claimant) int { return cmp.Compare(a.bridge, b.bridge) }, // a network has one segment on a bridge
+).Of)

@@ -2,9 +2,9 @@ package loadbalancer
 
 import (
 	"net/netip"
-	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
@@ -102,11 +102,11 @@ func (f front) sources() []source {
 	for _, x := range f.served {
 		s := source{f, x.target, x.ports.Value}
 		// If two ports lead to one of the members, Lb-R1 drops what comes from there.
-		if x.protocol == flow.ProtoTCP && x.target != 0 && !slices.ContainsFunc(all, func(o source) bool { return o.from == s.from }) {
+		if x.protocol == flow.ProtoTCP && x.target != 0 {
 			all = append(all, s)
 		}
 	}
-	return all
+	return dedup.By(all, func(s source) uint16 { return s.from })
 }
 
 // rule is a rule for what a member sends in the middle of a connection that it goes on with.

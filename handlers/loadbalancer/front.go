@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -122,11 +123,12 @@ var insides = state.NewFact(func(db state.View, router string) (in inside) {
 	in.tags, in.untagged = handlers.Tags(db, r.Internal...)
 	for _, id := range r.Internal {
 		if n := handlers.NetworkOf(db, id); n != nil {
-			if p := n.Prefix(); p.IsValid() && p.Addr().Is4() && p.Bits() > 0 && !slices.Contains(in.prefixes, p) {
+			if p := n.Prefix(); p.IsValid() && p.Addr().Is4() && p.Bits() > 0 {
 				in.prefixes = append(in.prefixes, p)
 			}
 		}
 	}
+	in.prefixes = dedup.List(in.prefixes)
 	return in
 })
 

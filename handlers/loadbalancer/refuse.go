@@ -2,7 +2,6 @@ package loadbalancer
 
 import (
 	"net/netip"
-	"slices"
 
 	"kvnet/handlers"
 	"kvnet/southbound/flow"
@@ -26,15 +25,15 @@ func (f front) refused() flow.Rule {
 // connections have a translated destination too, so only the ports that the balancer serves count.
 func (f front) gone(ip netip.Addr) (rules []flow.Rule) {
 	way, table := f.refuse()
-	for _, x := range f.served {
+	for _, x := range f.memberPorts() {
 		m := flow.Match{
 			CTState: flow.Masked32{Value: flow.CTTrk | flow.CTDNAT, Mask: flow.CTTrk | flow.CTDNAT}, EthSrc: f.mac, IPDst: flow.Host(ip),
-			EthType: flow.EthTypeIPv4, IPProto: flow.ProtoTCP, TPDst: x.atMembers().ports, TCPFlags: flow.Masked16{Mask: flow.TCPRst},
+			EthType: flow.EthTypeIPv4, IPProto: flow.ProtoTCP, TPDst: x.ports, TCPFlags: flow.Masked16{Mask: flow.TCPRst},
 		}
 		if m.TPDst != flow.ExactPort(m.TPDst.Value) { // a range may hold the VM's own source ports
 			m.CTState.Mask |= flow.CTRpl
 		}
-		if x.protocol == flow.ProtoTCP && !slices.ContainsFunc(rules, func(r flow.Rule) bool { return r.Match == m }) {
+		if x.protocol == flow.ProtoTCP {
 			r := f.rule(flow.TableGwDrop, flow.PriorityLBGone, m, way...)
 			r.Goto = table
 			rules = append(rules, r)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -34,25 +35,43 @@ func (f front) before(db state.View) (all []front) {
 // atMember are the TCP services that only f has at a member, by the ports of the member, and those
 // that it shares there: with another balancer, or with another port of its own.
 func (f front) atMember(db state.View, p *model.Port) (own, shared []service) {
-	var others []service
-	for _, name := range withMember(db, f.network, p.IP) {
-		if name != f.name {
-			others = append(others, answered.Of(db, name)...)
-		}
-	}
-	mine := answered.Of(db, f.name)
-	for _, x := range mine {
-		meets := others
-		for _, y := range mine {
-			if y.target != x.target {
-				meets = append(slices.Clip(meets), y)
+	x := atMembers.Of(db, memberAddress{f.network, p.IP})[f.name]
+	return x.own, x.shared
+}
+
+type memberAddress struct {
+	network string
+	ip      netip.Addr
+}
+
+type memberServices struct{ own, shared []service }
+
+// atMembers has atMember for all balancers of a member, by name.
+var atMembers = state.NewFact(func(db state.View, k memberAddress) map[string]memberServices {
+	names := withMember(db, k.network, k.ip)
+	var all []service
+	var balancers []string // of all, by index
+	seen := map[service]int{}
+	for _, name := range names {
+		for _, x := range answered.Of(db, name) {
+			// Two services with the same ports suffice to show that those are shared.
+			block := service{protocol: x.protocol, ports: x.ports}
+			if seen[block]++; seen[block] <= 2 {
+				all, balancers = append(all, x), append(balancers, name)
 			}
 		}
-		apart, met := x.split(meets)
-		own, shared = added(own, apart), added(shared, met)
 	}
-	return own, shared
-}
+	index, out := indexOf(all), make(map[string]memberServices, len(names))
+	for _, name := range names {
+		var own, shared []service
+		for _, x := range answered.Of(db, name) {
+			apart, met := x.split(index.overlapping(x, func(i int) bool { return balancers[i] == name && all[i].target == x.target }))
+			own, shared = append(own, apart...), append(shared, met...)
+		}
+		out[name] = memberServices{dedup.List(own), dedup.List(shared)}
+	}
+	return out
+})
 
 // answered are the TCP services that members answer for a balancer, by their own ports: without
 // what a balancer before it serves at the same VIP.
@@ -65,39 +84,30 @@ var answered = state.NewFact(func(db state.View, name string) (list []service) {
 	for _, o := range f.before(db) {
 		taken = append(taken, o.served...)
 	}
+	index := indexOf(taken)
 	for _, x := range f.served {
 		if x.protocol != flow.ProtoTCP {
 			continue
 		}
-		left, _ := x.split(taken)
+		left, _ := x.split(index.overlapping(x, nil))
 		for i := range left {
 			left[i] = left[i].atMembers()
 		}
-		list = added(list, left)
+		list = append(list, left...)
 	}
-	return list
+	return dedup.List(list) // ranges of one balancer may overlap
 })
-
-// added is list with those of more that it lacks: ranges of one balancer may overlap.
-func added(list, more []service) []service {
-	for _, x := range more {
-		if !slices.Contains(list, x) {
-			list = append(list, x)
-		}
-	}
-	return list
-}
 
 // withMember are the names of the balancers that have or had a VM as a member: one that is a member
 // no more keeps its rules.
 func withMember(db state.View, network string, ip netip.Addr) []string {
 	all := slices.Collect(db.LoadBalancersByMember(network, ip))
 	for name := range db.LoadBalancersByKnownMember(ip) {
-		if !slices.Contains(all, name) && frontOf(db, name).network == network {
+		if frontOf(db, name).network == network {
 			all = append(all, name)
 		}
 	}
-	return all
+	return dedup.List(all)
 }
 
 // after returns the services that are left of f after other balancers.
@@ -106,14 +116,15 @@ func (f front) after(before []front) (left []service, lost []handlers.Waiting) {
 	slices.SortFunc(before, func(a, b front) int { return strings.Compare(a.name, b.name) })
 	for _, o := range before {
 		var rest []service
+		index := indexOf(o.served)
 		for _, x := range left {
-			parts := x.without(o.served)
+			parts := x.without(index.overlapping(x, nil))
 			if !slices.Equal(parts, []service{x}) {
 				lost = append(lost, handlers.Waitf("balancer %s to leave what it serves of %s", o.name, x))
 			}
-			rest = added(rest, parts)
+			rest = append(rest, parts...)
 		}
-		left = rest
+		left = dedup.List(rest)
 	}
 	return left, lost
 }
@@ -134,14 +145,16 @@ func (x service) without(taken []service) []service {
 
 // split divides x into blocks that overlap none of others, and those that lie in one of them.
 func (x service) split(others []service) (apart, met []service) {
-	overlaps := false
+	var inside []service
 	for _, o := range others {
 		if o.contains(x) {
 			return nil, []service{x}
 		}
-		overlaps = overlaps || x.contains(o)
+		if x.contains(o) {
+			inside = append(inside, o)
+		}
 	}
-	if !overlaps {
+	if len(inside) == 0 {
 		return []service{x}, nil
 	}
 	low, high := x, x
@@ -149,8 +162,8 @@ func (x service) split(others []service) (apart, met []service) {
 	low.ports.Mask |= half
 	high.ports.Mask |= half
 	high.ports.Value |= half
-	apart, met = low.split(others)
-	a, m := high.split(others)
+	apart, met = low.split(inside)
+	a, m := high.split(inside)
 	return append(apart, a...), append(met, m...)
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -13,6 +14,15 @@ import (
 // through the gateway. So the member's worker records in the conntrack mark whether a connection to a served
 // port arrived directly, and routes only the replies of those. A connection that it doesn't know, from before
 // an upgrade or a migration, takes the gateway until the client's next packet says otherwise.
+
+// memberPorts are the protocols and ports at which members serve, each once.
+func (f front) memberPorts() []service {
+	out := make([]service, len(f.served))
+	for i, x := range f.served {
+		out[i] = service{protocol: x.protocol, ports: x.atMembers().ports}
+	}
+	return dedup.List(out)
+}
 
 // onWorkers are the rules for that on the br-tun of a member's workers.
 func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
@@ -26,9 +36,6 @@ func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
 	track := func(narrow func(request, reply *flow.Match)) {
 		request, reply := to, from
 		narrow(&request, &reply)
-		if slices.ContainsFunc(own, func(r flow.Rule) bool { return r.Match == request }) {
-			return
-		}
 		own = append(own,
 			flow.Rule{
 				Table: flow.TableArrival, Priority: flow.PrioritySpecific, Match: request,
@@ -41,10 +48,13 @@ func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
 	track(func(request, reply *flow.Match) {
 		request.Fragment, reply.Fragment = flow.FragmentYes, flow.FragmentYes
 	})
-	for _, x := range f.served {
+	for _, x := range f.memberPorts() {
+		if x.protocol == flow.ProtoICMP {
+			continue
+		}
 		track(func(request, reply *flow.Match) {
-			request.IPProto, request.TPDst = x.protocol, x.atMembers().ports
-			reply.IPProto, reply.TPSrc = x.protocol, x.atMembers().ports
+			request.IPProto, request.TPDst = x.protocol, x.ports
+			reply.IPProto, reply.TPSrc = x.protocol, x.ports
 		})
 	}
 	ping, syn := from, from

@@ -32,6 +32,10 @@ func (l list) dimensions() uint8 {
 	return endRemote
 }
 
+func (l list) clause(dimension uint8) flow.Action {
+	return flow.Conjunction{ID: l.ID, Dimension: dimension, Of: l.dimensions()}
+}
+
 // known is the state of all packets of which the connection is known.
 var known = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}
 
@@ -54,35 +58,68 @@ var listsOf = state.NewFact(func(db state.View, group string) (out []list) {
 	if g == nil {
 		return nil
 	}
+	wanted := map[uint32]bool{} // by the group's earlier lists
 	for _, l := range g.Lists() {
-		for _, n := range g.NumbersOf(l) {
-			if !taken(db, n, group, l) {
-				out = append(out, list{l, n})
-				break
-			}
+		numbers := g.NumbersOf(l)
+		if i := slices.IndexFunc(numbers, func(n uint32) bool { return !wanted[n] && !taken(db, n, group) }); i >= 0 {
+			out = append(out, list{l, numbers[i]})
+		}
+		for _, n := range numbers {
+			wanted[n] = true
 		}
 	}
 	return out
 })
 
-// taken reports whether another list may have the number and comes first.
-func taken(db state.View, n uint32, group string, l model.AccessList) bool {
+// taken reports whether a list of a group that comes first may have the number.
+func taken(db state.View, n uint32, group string) bool {
 	for g := range db.SecurityGroupsByNumber(n) {
-		for _, other := range g.Lists() {
-			if (g.ID < group || g.ID == group && other.String() < l.String()) && slices.Contains(g.NumbersOf(other), n) {
-				return true
-			}
+		if g.ID < group {
+			return true
 		}
 	}
 	return false
 }
 
-// remotes are the groups with rules about the ports of a group.
-var remotes = state.NewFact(func(db state.View, group string) (out []string) {
+// remoteList is a list about the ports of a group. user is the group that has it.
+type remoteList struct {
+	list
+	user string
+}
+
+// remotes are the lists about the ports of a group.
+var remotes = state.NewFact(func(db state.View, group string) (out []remoteList) {
 	for g := range db.SecurityGroupsByRemote(group) {
-		out = append(out, g.ID)
+		for _, l := range listsByRemote.Of(db, g.ID)[group] {
+			out = append(out, remoteList{l, g.ID})
+		}
 	}
 	return out
+})
+
+// listsByRemote are the lists of a group that are about another one, by its id.
+var listsByRemote = state.NewFact(func(db state.View, group string) map[string][]list {
+	out := map[string][]list{}
+	for _, l := range listsOf.Of(db, group) {
+		if l.Group != "" {
+			out[l.Group] = append(out[l.Group], l)
+		}
+	}
+	return out
+})
+
+// vmEnds are the conjunction actions that the ports of a group have, for each direction.
+type vmEnds struct{ ingress, egress []flow.Action }
+
+var vmEndsOf = state.NewFact(func(db state.View, group string) (ends vmEnds) {
+	for _, l := range listsOf.Of(db, group) {
+		if l.Egress {
+			ends.egress = append(ends.egress, l.clause(endOfVM))
+		} else {
+			ends.ingress = append(ends.ingress, l.clause(endOfVM))
+		}
+	}
+	return ends
 })
 
 // use is a network on a bridge in which a port has a group.
@@ -95,22 +132,35 @@ type use struct {
 
 // usesOf are all uses of a group, by bridge.
 var usesOf = state.NewFact(func(db state.View, group string) (out []use) {
-	unbound := map[use]bool{}
-	for p := range db.PortsByGroup(group) {
-		attachments, _ := handlers.AttachmentsOf(db, p)
-		for _, a := range attachments {
-			u := use{bridge: a.DPID, network: p.NetworkID, zone: handlers.ZoneOf(db, p.NetworkID)}
-			unbound[u] = unbound[u] || floodedAsUnbound(a)
-		}
-	}
-	for u, is := range unbound {
-		if u.unbound = is; u.zone != 0 {
+	for _, u := range usesOfPorts.Of(db, group) {
+		if last := len(out) - 1; last >= 0 && out[last].bridge == u.bridge && out[last].network == u.network {
+			out[last].unbound = true // the network has ports of both kinds there
+		} else {
 			out = append(out, u)
 		}
 	}
-	slices.SortFunc(out, func(a, b use) int { return cmp.Or(cmp.Compare(a.bridge, b.bridge), cmp.Compare(a.network, b.network)) })
 	return out
 })
+
+var usesOfPorts = state.NewUnion(state.GroupMembers,
+	func(db state.View, _ string, p *model.Port) (out []use) {
+		attachments, _ := handlers.AttachmentsOf(db, p)
+		for _, a := range attachments {
+			if zone := handlers.ZoneOf(db, p.NetworkID); zone != 0 {
+				out = append(out, use{a.DPID, p.NetworkID, zone, floodedAsUnbound(a)})
+			}
+		}
+		return out
+	},
+	func(a, b use) int {
+		switch order := cmp.Or(cmp.Compare(a.bridge, b.bridge), cmp.Compare(a.network, b.network)); {
+		case order != 0 || a.unbound == b.unbound:
+			return order
+		case a.unbound:
+			return 1
+		}
+		return -1
+	})
 
 // group computes what a group allows, on each bridge where a VM has it.
 func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
@@ -120,12 +170,15 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 	}
 	var parts clauses
 	var accept []flow.Rule
-	lists := listsOf.Of(db, g.ID)
-	for _, l := range lists {
-		for i := range g.Rules {
-			if of, why := g.Rules[i].List(); why == "" && of == l.AccessList {
-				parts.add(l, services, service(&g.Rules[i], p.mode)...)
-			}
+	rulesOf := map[model.AccessList][]*model.SecurityGroupRule{}
+	for i := range g.Rules {
+		if l, why := g.Rules[i].List(); why == "" {
+			rulesOf[l] = append(rulesOf[l], &g.Rules[i])
+		}
+	}
+	for _, l := range listsOf.Of(db, g.ID) {
+		for _, r := range rulesOf[l.AccessList] {
+			parts.add(l, services, service(r, p.mode)...)
 		}
 		if l.Prefix.IsValid() {
 			parts.add(l, endRemote, l.remote(l.Prefix))
@@ -140,15 +193,23 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 		if i == 0 || uses[i-1].bridge != u.bridge {
 			set.Rules = append(append(set.Rules, handlers.On(u.bridge, accept...)...), handlers.On(u.bridge, parts.rules...)...)
 		}
-		var floods clauses
-		for _, l := range lists {
-			if u.unbound && !l.Egress {
-				floods.add(l, endOfVM, unboundPorts(u.zone, flow.Match{EthType: flow.EthTypeIPv4, CTState: original}))
-			}
+		if ingress := vmEndsOf.Of(db, g.ID).ingress; u.unbound {
+			floods := unboundPorts(u.zone, flow.Match{EthType: flow.EthTypeIPv4, CTState: original})
+			set.Rules = append(set.Rules, handlers.On(u.bridge, withClauses(ingress, floods)...)...)
 		}
-		set.Rules = append(set.Rules, handlers.On(u.bridge, floods.rules...)...)
 	}
 	give(handlers.OwnerOf(name, "group", g.ID), set, nil)
+}
+
+// withClauses returns a rule with some conjunction actions for each match, or none without actions.
+func withClauses(actions []flow.Action, matches ...flow.Match) (rules []flow.Rule) {
+	if len(actions) == 0 {
+		return nil
+	}
+	for _, m := range matches {
+		rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PrioritySpecific, Match: m, Actions: actions})
+	}
+	return rules
 }
 
 // clauses are parts of conjunctions. Those with the same match are one rule.
@@ -157,11 +218,12 @@ type clauses struct {
 	index map[flow.Match]int
 }
 
+// add must get all matches of one list and dimension before those of the next.
 func (c *clauses) add(l list, dimension uint8, matches ...flow.Match) {
 	if c.index == nil {
 		c.index = map[flow.Match]int{}
 	}
-	part := flow.Conjunction{ID: l.ID, Dimension: dimension, Of: l.dimensions()}
+	part := l.clause(dimension)
 	for _, m := range matches {
 		i, ok := c.index[m]
 		if !ok {
@@ -169,7 +231,7 @@ func (c *clauses) add(l list, dimension uint8, matches ...flow.Match) {
 			c.index[m] = i
 			c.rules = append(c.rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PrioritySpecific, Match: m})
 		}
-		if r := &c.rules[i]; !slices.Contains(r.Actions, flow.Action(part)) {
+		if r := &c.rules[i]; len(r.Actions) == 0 || r.Actions[len(r.Actions)-1] != part {
 			r.Actions = append(r.Actions, part)
 		}
 	}

@@ -2,6 +2,7 @@ package securitygroup
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -50,22 +51,22 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []ha
 			}
 			own, unbound = append(own, bypassIngress(handlers.SubjectOf(p.MAC).Match(responses))), []flow.Rule{bypassIngress(unboundPorts(zone, responses))}
 		}
-		var ends clauses
-		serves := false
+		var ends vmEnds
 		for _, id := range p.SecurityGroups {
 			if db.SecurityGroup(id) == nil {
 				waiting = append(waiting, handlers.Waitf("security group %s", id))
 			}
-			for _, l := range listsOf.Of(db, id) {
-				serves = serves || !l.Egress
-				ends.add(l, endOfVM, sides(p.MAC, l.Egress)...)
-				if ip.IsValid() && db.Policy().UsesHelpers() {
-					ends.add(l, endOfVM, related(p.MAC, ip, l.Egress))
-				}
-			}
+			more := vmEndsOf.Of(db, id)
+			ends.ingress, ends.egress = append(ends.ingress, more.ingress...), append(ends.egress, more.egress...)
 		}
-		own = append(own, ends.rules...)
-		if serves {
+		matches := func(outbound bool) []flow.Match {
+			if ip.IsValid() && db.Policy().UsesHelpers() {
+				return append(sides(p.MAC, outbound), related(p.MAC, ip, outbound))
+			}
+			return sides(p.MAC, outbound)
+		}
+		own = slices.Concat(own, withClauses(ends.egress, matches(true)...), withClauses(ends.ingress, matches(false)...))
+		if len(ends.ingress) > 0 {
 			own = append(own, errorsAboutReplies(p, ip)...)
 		}
 	}

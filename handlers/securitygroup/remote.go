@@ -25,7 +25,7 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 	add := func(l list, u use) {
 		from := reach.Of(db, path{p.NetworkID, u.network})
 		for _, a := range addresses {
-			if !from.carries(a) {
+			if !from.carries(db, a) {
 				continue
 			}
 			if byBridge[u.bridge] == nil {
@@ -37,13 +37,9 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 		}
 	}
 	for _, id := range p.SecurityGroups {
-		for _, user := range remotes.Of(db, id) {
-			for _, l := range listsOf.Of(db, user) {
-				if l.Group == id {
-					for _, u := range networksOf.Of(db, user) {
-						add(l, u)
-					}
-				}
+		for _, l := range remotes.Of(db, id) {
+			for _, u := range networksOf.Of(db, l.user) {
+				add(l.list, u)
 			}
 		}
 	}
@@ -69,13 +65,43 @@ type path struct{ member, port string }
 // reachability says which addresses of a member arrive untranslated at a port.
 type reachability struct {
 	connected bool
-	// shadowed are prefixes whose addresses belong to somebody closer to the port.
-	shadowed []netip.Prefix
+	// The addresses of these prefixes belong to somebody closer to the port: that of its network, and those of the networks of its
+	// routers, except for the member's.
+	local   netip.Prefix
+	routers []string
+	member  string
 }
 
-func (r reachability) carries(a netip.Prefix) bool {
-	return r.connected && !slices.ContainsFunc(r.shadowed, a.Overlaps)
+func (r reachability) carries(db state.View, a netip.Prefix) bool {
+	shadows := func(s subnet) bool { return s.prefix.Overlaps(a) && s.id != r.member }
+	return r.connected && !r.local.Overlaps(a) &&
+		!slices.ContainsFunc(r.routers, func(name string) bool { return slices.ContainsFunc(subnetsOf.Of(db, name), shadows) })
 }
+
+type subnet struct {
+	id     string
+	prefix netip.Prefix
+}
+
+// subnetsOf are the internal networks of a router.
+var subnetsOf = state.NewFact(func(db state.View, router string) (out []subnet) {
+	if r := db.Router(router); r != nil {
+		for _, id := range r.Internal {
+			if n := handlers.NetworkOf(db, id); n != nil {
+				out = append(out, subnet{id, n.Prefix()})
+			}
+		}
+	}
+	return out
+})
+
+// routersOf are the names of the routers that have a network as an internal one.
+var routersOf = state.NewFact(func(db state.View, network string) (names []string) {
+	for r := range db.RoutersByInternal(network) {
+		names = append(names, r.Name)
+	}
+	return names
+})
 
 // reach connects networks that are one, that share a wire or a router, or where the member's is a provider
 // network that routers outside kvnet serve.
@@ -87,20 +113,10 @@ var reach = state.NewFact(func(db state.View, x path) reachability {
 	if x.member == x.port {
 		return reachability{connected: true}
 	}
-	r := reachability{connected: !member.Type.IsTunnel(), shadowed: []netip.Prefix{port.Prefix()}}
-	for range db.RoutersByInternal(x.member) {
-		r.connected = false
-	}
-	r.connected = r.connected || shareWire(db, member, port)
-	for router := range db.RoutersByInternal(x.port) {
-		for _, id := range router.Internal {
-			if n := handlers.NetworkOf(db, id); id == x.member {
-				r.connected = true
-			} else if n != nil {
-				r.shadowed = append(r.shadowed, n.Prefix())
-			}
-		}
-	}
+	r := reachability{local: port.Prefix(), routers: routersOf.Of(db, x.port), member: x.member}
+	routers := routersOf.Of(db, x.member)
+	r.connected = !member.Type.IsTunnel() && len(routers) == 0 || shareWire(db, member, port) ||
+		slices.ContainsFunc(routers, func(name string) bool { return slices.Contains(r.routers, name) })
 	return r
 })
 

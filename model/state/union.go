@@ -132,8 +132,8 @@ type unionPart[K comparable] struct {
 	path string
 }
 
-// NewUnion makes a Union. Like the function of a fact, values must depend on nothing but its arguments. compare returns 0 only
-// for equal values.
+// NewUnion makes a Union. Like the function of a fact, values must depend on nothing but its arguments. compare orders the
+// values of one key, and returns 0 only for equal ones.
 func NewUnion[K, V comparable](list func(K) PortList, values func(db View, key K, p *model.Port) []V, compare func(a, b V) int) *Union[K, V] {
 	u := &Union[K, V]{list: list, values: values, compare: compare}
 	u.parts = NewFact(u.ofPart)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+
+	"kvnet/internal/dedup"
 )
 
 // The lists of ONOS are sets: equal elements collapse.
@@ -37,9 +39,4 @@ func sortedAddresses(list []string) []netip.Addr {
 }
 
 // unique is list without the repeated elements.
-func unique[T comparable](list []T) (out []T) {
-	for _, v := range list {
-		out = appendNew(out, v)
-	}
-	return out
-}
+func unique[T comparable](list []T) []T { return dedup.List(append([]T(nil), list...)) }

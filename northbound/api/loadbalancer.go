@@ -2,8 +2,8 @@ package api
 
 import (
 	"fmt"
-	"slices"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 )
 
@@ -92,10 +92,9 @@ func (l *LoadBalancer) convert() *model.LoadBalancer {
 		out.SessionAffinity = *l.SessionAffinity
 	}
 	for i := range l.SourceRanges {
-		if p := prefix(&l.SourceRanges[i]); !slices.Contains(out.SourceRanges, p) {
-			out.SourceRanges = append(out.SourceRanges, p)
-		}
+		out.SourceRanges = append(out.SourceRanges, prefix(&l.SourceRanges[i]))
 	}
+	out.SourceRanges = dedup.List(out.SourceRanges)
 	for _, r := range l.Rules {
 		rule := model.LoadBalancerRule{Protocol: text(r.Protocol), TargetPort: r.TargetPort}
 		if model.HasPorts(rule.Protocol) {

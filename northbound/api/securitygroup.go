@@ -1,9 +1,7 @@
 package api
 
 import (
-	"reflect"
-	"slices"
-
+	"kvnet/internal/dedup"
 	"kvnet/model"
 )
 
@@ -63,16 +61,37 @@ func (g *SecurityGroup) convert() *model.SecurityGroup {
 // Apply implements Object. Of equal rules one is stored.
 func (g *SecurityGroup) Apply(model.Object) model.Object {
 	out := g.convert()
-	written := out.Rules
-	out.Rules = nil
-	for _, rule := range written {
-		if !slices.ContainsFunc(out.Rules, func(x model.SecurityGroupRule) bool {
-			return x.ID == rule.ID && reflect.DeepEqual(x, rule)
-		}) {
-			out.Rules = append(out.Rules, rule)
-		}
-	}
+	out.Rules = dedup.By(out.Rules, valueOfRule)
 	return out
+}
+
+// ruleValue is a rule without pointers, so that == compares what it says.
+type ruleValue struct {
+	plain                              model.SecurityGroupRule
+	etherType, protocol, remoteGroupID optional[string]
+	portMin, portMax                   optional[int32]
+}
+
+type optional[T comparable] struct {
+	value   T
+	present bool
+}
+
+// take returns what *p points to, and sets *p to nil.
+func take[T comparable](p **T) (o optional[T]) {
+	if *p != nil {
+		o, *p = optional[T]{**p, true}, nil
+	}
+	return o
+}
+
+func valueOfRule(r model.SecurityGroupRule) ruleValue {
+	v := ruleValue{
+		etherType: take(&r.EtherType), protocol: take(&r.Protocol), remoteGroupID: take(&r.RemoteGroupID),
+		portMin: take(&r.PortRangeMin), portMax: take(&r.PortRangeMax),
+	}
+	v.plain = r
+	return v
 }
 
 // SecurityGroupOf returns a security group as clients see it.

@@ -1,9 +1,7 @@
 package api
 
 import (
-	"reflect"
 	"regexp"
-	"slices"
 
 	"kvnet/model"
 )
@@ -49,16 +47,14 @@ func ReadSecurityGroupUpdate(body []byte) (*SecurityGroup, []string, error) {
 // CheckUpdate refuses the legacy rules of g unless stored has them unchanged. For a new group,
 // stored is nil.
 func (g *SecurityGroup) CheckUpdate(stored *SecurityGroup) error {
-	byID := map[string][]model.SecurityGroupRule{}
+	isStored := map[ruleValue]bool{}
 	if stored != nil {
 		for _, r := range stored.convert().Rules {
-			byID[r.ID] = append(byID[r.ID], r)
+			isStored[valueOfRule(r)] = true
 		}
 	}
 	var f model.Faults
-	g.checkExcept(&f, func(r model.SecurityGroupRule) bool {
-		return slices.ContainsFunc(byID[r.ID], func(old model.SecurityGroupRule) bool { return reflect.DeepEqual(old, r) })
-	})
+	g.checkExcept(&f, func(r model.SecurityGroupRule) bool { return isStored[valueOfRule(r)] })
 	return f.Err()
 }
 

@@ -48,7 +48,11 @@ func names[T any](old, now *T, created, removed Name, update func(add func(bool,
 
 // lacks reports whether a has an element that b has not.
 func lacks[T comparable](a, b []T) bool {
-	return slices.ContainsFunc(a, func(x T) bool { return !slices.Contains(b, x) })
+	has := make(map[T]bool, len(b))
+	for _, x := range b {
+		has[x] = true
+	}
+	return slices.ContainsFunc(a, func(x T) bool { return !has[x] })
 }
 
 // OfNetwork names the change of a network. An absent version is nil, as in all

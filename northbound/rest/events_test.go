@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -375,12 +376,16 @@ func TestASlowClientIsCutOffAndHoldsNobodyUp(t *testing.T) {
 	quick := l.listen("").placed()
 	l.must(201, "POST", routersPath, routerBody("r", ""))
 	quick.next()
-	long := strings.Repeat("x", 256<<10)
+	var networks []string
+	for i := range 64 {
+		networks = append(networks, fmt.Sprintf(`"%04000d"`, i))
+	}
+	long := `,"internal":[` + strings.Join(networks, ",") + `]`
 	for i, end := 0, time.Now().Add(time.Minute); !strings.Contains(text.String(), "cut off"); i++ {
 		if time.Now().After(end) {
 			t.Fatal("a client that reads nothing is not cut off")
 		}
-		l.must(200, "PUT", routersPath+"/r", routerBody("r", `,"description":"`+strconv.Itoa(i)+long+`"`))
+		l.must(200, "PUT", routersPath+"/r", routerBody("r", `,"description":"`+strconv.Itoa(i)+`"`+long))
 		if e := quick.next(); e.name != "KUBEVIRT_ROUTER_UPDATED" {
 			t.Fatalf("the other client got %s", e.name)
 		}

@@ -178,7 +178,7 @@ func TestSlowClientsHoldNobodyUp(t *testing.T) {
 		l.slow("POST " + networksPath + " HTTP/1.1\r\nHost: x\r\nAuthorization: " + adminAuth + "\r\nContent-Length: 500\r\n\r\n{\"netw")
 	}
 	// Answers that are too long for the buffers on the way, and nobody takes them.
-	l.must(201, "POST", networksPath, strings.Replace(networkBody("big"), `"name":"big"`, `"name":"`+strings.Repeat("x", 1<<20)+`"`, 1))
+	l.createLongNetworks()
 	for range 4 {
 		l.slow(strings.Repeat("GET "+networksPath+" HTTP/1.1\r\nHost: x\r\nAuthorization: "+adminAuth+"\r\n\r\n", 20))
 	}

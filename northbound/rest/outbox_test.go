@@ -3,13 +3,21 @@ package rest
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"kvnet/model"
 )
 
-func longNetwork() string {
-	return strings.Replace(networkBody("big"), `"name":"big"`, `"name":"`+strings.Repeat("x", 1<<20)+`"`, 1)
+// createLongNetworks makes the list of networks longer than 1 MiB.
+func (l *lab) createLongNetworks() {
+	l.t.Helper()
+	for i := range 1 << 20 / model.MaxText {
+		id := fmt.Sprint("big", i)
+		l.must(201, "POST", networksPath, strings.Replace(networkBody(id), `"name":"`+id+`"`, `"name":"`+strings.Repeat("x", model.MaxText)+`"`, 1))
+	}
 }
 
 // TestLongAnswersNeedRoom: without room a long answer is refused, a short one isn't.
@@ -17,7 +25,7 @@ func TestLongAnswersNeedRoom(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Limits.Wait = 20 * time.Millisecond })
 	l.must(201, "POST", networksPath, networkBody("n"))
-	l.must(201, "POST", networksPath, longNetwork())
+	l.createLongNetworks()
 	leave, ok := l.server.outbox.Enter(t.Context(), int(l.server.limits.Answers))
 	if !ok {
 		t.Fatal("the outbox is not empty")
@@ -34,7 +42,7 @@ func TestLongAnswersNeedRoom(t *testing.T) {
 func TestAnswersThatAreNotTakenHoldRoom(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.must(201, "POST", networksPath, longNetwork())
+	l.createLongNetworks()
 	noWait, cancel := context.WithCancel(t.Context())
 	cancel()
 	empty := func() bool {
