@@ -28,7 +28,7 @@ type Bench struct {
 }
 
 // Parts names the figures, in the order in which they are measured.
-const Parts = "abcdefghijklmnopqr"
+const Parts = "abcdefghijklmnopqstr"
 
 // Run measures the parts of which the letters are in parts.
 func (b *Bench) Run(ctx context.Context, parts string) error {
@@ -56,6 +56,8 @@ func (b *Bench) Run(ctx context.Context, parts string) error {
 		{wants("o"), func(ctx context.Context) ([]figure, error) { return one(b.measureDHCP(ctx)) }},
 		{wants("p"), func(ctx context.Context) ([]figure, error) { return one(b.measureGroup(ctx)) }},
 		{wants("q"), func(ctx context.Context) ([]figure, error) { return one(b.measureSizing(ctx)) }},
+		{wants("s"), func(ctx context.Context) ([]figure, error) { return one(b.measureLimits(ctx)) }},
+		{wants("t"), func(ctx context.Context) ([]figure, error) { return one(b.measureLargeGroup(ctx)) }},
 		{wants("r"), func(ctx context.Context) ([]figure, error) { return one(b.measureGrowth(ctx)) }},
 	} {
 		if !s.wanted {

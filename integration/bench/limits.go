@@ -1,0 +1,194 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"kvnet/integration/lab"
+	"kvnet/integration/server"
+	"kvnet/model"
+	"kvnet/southbound/openflow/oftest"
+)
+
+// stage is a server with simulated switches for the nodes of the scene.
+type stage struct {
+	*server.Server
+	switches []*oftest.Switch
+}
+
+func (b *Bench) onStage(ctx context.Context, f func(*stage) error) (err error) {
+	srv, _, stop, err := b.startServer(ctx, server.Default)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stop()) }()
+	s := &stage{Server: srv}
+	if err := writeWorkers(ctx, srv, sceneWorkers); err != nil {
+		return err
+	}
+	if err := s.Write(ctx, http.MethodPost, server.NodePath, map[string]any{"nodes": []any{map[string]any{
+		"hostname": gateway, "type": model.NodeGateway, "managementIp": fleetAddress(sceneWorkers), "dataIp": fleetAddress(sceneWorkers),
+		"integrationBridge": lab.BridgeDPID(gateway, lab.BrInt).String(), "tunnelBridge": lab.BridgeDPID(gateway, lab.BrTun).String(),
+		"gatewayBridgeName": "external",
+	}}}); err != nil {
+		return err
+	}
+	for d, ports := range gatewayPorts {
+		s.switches = append(s.switches, oftest.New(d, ports...))
+	}
+	for w := range sceneWorkers {
+		s.switches = append(s.switches, bridgesOfOneNetwork(worker(w))...)
+	}
+	for _, sw := range s.switches {
+		c, err := net.Dial("tcp", s.OpenFlow)
+		if err != nil {
+			return fmt.Errorf("connect a switch: %w", err)
+		}
+		defer sw.Disconnect()
+		go func() { _ = sw.Serve(c) }() // until it is disconnected
+	}
+	return f(s)
+}
+
+func (s *stage) create(ctx context.Context, objects ...model.Object) error {
+	for _, o := range objects {
+		if err := s.Write(ctx, http.MethodPost, server.NetworkingPath+"/"+string(o.Kind()), bodyOf(o)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *stage) update(ctx context.Context, o model.Object) error {
+	return s.Write(ctx, http.MethodPut, server.ObjectPath(string(o.Kind()), o.Key()), bodyOf(o))
+}
+
+func (s *stage) rules() (n int) {
+	for _, sw := range s.switches {
+		n += len(sw.Cookies())
+	}
+	return n
+}
+
+// cpuTime is that of all threads of the server. Its metric has steps of 10 ms, and costs time itself.
+func (s *stage) cpuTime() (sum time.Duration, err error) {
+	dir, err := procDirOf(s.Server)
+	if err != nil {
+		return 0, err
+	}
+	files, _ := filepath.Glob(dir + "/task/*/schedstat") // the pattern is valid
+	for _, file := range files {
+		var ns int64
+		if text, err := os.ReadFile(file); err == nil { // a thread may have ended
+			if _, err := fmt.Sscan(string(text), &ns); err != nil {
+				return 0, fmt.Errorf("read %s: %w", file, err)
+			}
+		}
+		sum += time.Duration(ns)
+	}
+	if sum == 0 {
+		return 0, errors.New("the kernel does not tell the CPU time of threads")
+	}
+	return sum, nil
+}
+
+// idle waits until the server has nearly stopped working, and returns its CPU time at that point.
+func (s *stage) idle(ctx context.Context) (time.Duration, error) {
+	const window, noise = 600 * time.Millisecond, 15 * time.Millisecond
+	before, err := s.cpuTime()
+	for err == nil {
+		var now time.Duration
+		if err = pause(ctx, window); err == nil {
+			now, err = s.cpuTime()
+		}
+		if err == nil && now-before < noise {
+			return now, nil
+		}
+		before = now
+	}
+	return 0, err
+}
+
+// cost returns the server's CPU time for some writes, until it is idle again.
+func (s *stage) cost(ctx context.Context, write func() error) (time.Duration, error) {
+	before, err := s.cpuTime()
+	if err != nil {
+		return 0, err
+	}
+	if err := write(); err != nil {
+		return 0, err
+	}
+	after, err := s.idle(ctx)
+	return after - before, err
+}
+
+// measureLimits takes each object of the scene to each of its limits and back.
+func (b *Bench) measureLimits(ctx context.Context) (figure, error) {
+	f := figure{part: "s"}
+	var worst time.Duration
+	err := b.onStage(ctx, func(s *stage) error {
+		small := scene()
+		if err := s.create(ctx, small...); err != nil {
+			return err
+		}
+		if err := eventually(ctx, "the router has a gateway", func() (bool, error) {
+			r, err := s.Router(ctx, sceneRouter)
+			return r.Gateway == gateway, err
+		}); err != nil {
+			return err
+		}
+		for _, c := range limitCases(1) {
+			objects := c.objects(c.limit)
+			large := objects[len(objects)-1]
+			usual := small[slices.IndexFunc(small, func(o model.Object) bool { return o.Kind() == large.Kind() && o.Key() == large.Key() })]
+			if _, err := s.cost(ctx, func() error { return s.create(ctx, objects[:len(objects)-1]...) }); err != nil {
+				return fmt.Errorf("%s: %w", c, err)
+			}
+			var costs [2]times
+			var rules [2]int
+			for range 3 {
+				for i, o := range []model.Object{large, usual} {
+					cost, err := s.cost(ctx, func() error { return s.update(ctx, o) })
+					if err != nil {
+						return fmt.Errorf("%s: %w", c, err)
+					}
+					costs[i], rules[i] = append(costs[i], cost), s.rules()
+				}
+			}
+			worst = max(worst, costs[0].median(), costs[1].median())
+			f.details = append(f.details, fmt.Sprintf("%s: %s for %d more rules, %s back", c, short(costs[0].median()), rules[0]-rules[1], short(costs[1].median())))
+		}
+		return nil
+	})
+	f.ratio = fmt.Sprintf("beside %d ports, the dearest write at a limit costs the leader %s of CPU time (goal 200ms)", scenePorts, short(worst))
+	return f, err
+}
+
+// measureLargeGroup creates ports of one security group, one after another.
+func (b *Bench) measureLargeGroup(ctx context.Context) (figure, error) {
+	const few, many = 1000, 10_000
+	f := figure{part: "t"}
+	var costs []time.Duration
+	for _, ports := range []int{few, many} {
+		if err := b.onStage(ctx, func(s *stage) error {
+			if _, err := s.cost(ctx, func() error { return s.create(ctx, sceneNetwork(0), admitsItself(sceneGroup)) }); err != nil {
+				return err
+			}
+			cost, err := s.cost(ctx, func() error { return s.create(ctx, listOf(ports, func(i int) model.Object { return scenePort(i) })...) })
+			costs = append(costs, cost)
+			f.details = append(f.details, fmt.Sprintf("%d ports on %d workers: %s for %d rules", ports, sceneWorkers, short(cost), s.rules()))
+			return err
+		}); err != nil {
+			return f, err
+		}
+	}
+	f.ratio = fmt.Sprintf("%d ports of one group cost %.1f times the CPU time of %d (goal 12)", many, over(costs[1], costs[0]), few)
+	return f, nil
+}
