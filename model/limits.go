@@ -21,18 +21,20 @@ const (
 	MaxPortSecurityGroups = 32  // of a port
 	MaxInterfaceIDs       = 64  // of a port
 
-	MaxRouterNetworks = 128 // internal networks of a router
+	MaxRouterNetworks = 64 // internal networks of a router
+	// MaxNetworksTimesRoutes keeps a router from having both lists at their limits: each entry has rules on every worker.
+	MaxNetworksTimesRoutes = 4096
 
-	MaxSecurityGroupRules = 512
+	MaxSecurityGroupRules = 192
 	// MaxSecurityGroupPortMasks bounds the port masks of all rules of a group. A single port is one mask, and a range up to 30.
-	MaxSecurityGroupPortMasks = 2048
+	MaxSecurityGroupPortMasks = 384
 
-	MaxLoadBalancerRules = 128
+	MaxLoadBalancerRules = 32
 	// MaxLoadBalancerPortMasks bounds the port masks of all rules of a load balancer. Each member and each source range has
 	// OpenFlow rules for each mask, so the next two bound those products.
-	MaxLoadBalancerPortMasks = 256
-	MaxMemberPortMasks       = 8192
-	MaxSourceRangePortMasks  = 2048
+	MaxLoadBalancerPortMasks = 48
+	MaxMemberPortMasks       = 4096
+	MaxSourceRangePortMasks  = 1024
 
 	MaxPhysicalInterfaces = 64 // of a node
 )
@@ -103,6 +105,7 @@ func Sizes(o Object) (sizes []Size) {
 	case *Router:
 		list("internal", len(o.Internal), MaxRouterNetworks)
 		list("routes", len(o.Routes), MaxRoutes)
+		list("internal × routes", len(o.Internal)*len(o.Routes), MaxNetworksTimesRoutes)
 	case *SecurityGroup:
 		n := 0
 		for i := range o.Rules {

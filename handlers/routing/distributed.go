@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -36,18 +37,23 @@ func distributed(db state.View, r *model.Router, give handlers.Give) {
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
 	mtus := mtusOf(table)
-	shared := slices.Concat(defaults(), destinations(db, table), narrower(table, mtus))
-	var rules []flow.Rule
-	for _, w := range workers {
-		rules = append(append(rules, handlers.On(w.DPID, shared...)...), handlers.On(w.DPID, staticOn(db, table, w.Worker)...)...)
+	shared := distinct(slices.Concat(defaults(), destinations(db, table), narrower(table, mtus)))
+	var parts [][]flow.Rule // no two have a rule with one key for one switch
+	for _, w := range distinctBridges(workers) {
+		parts = append(parts, handlers.On(w.DPID, shared...), handlers.On(w.DPID, distinct(staticOn(db, table, w.Worker))...))
 	}
-	for _, s := range table.Tunnels() {
-		entry := sources(table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s))
-		for _, w := range handlers.EndpointsOf(db, s.ID) {
-			rules = append(rules, handlers.On(w.DPID, entry...)...)
+	for _, s := range dedup.By(table.Tunnels(), func(s handlers.Subnet) string { return s.ID }) {
+		entry := distinct(sources(table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s)))
+		for _, w := range distinctBridges(handlers.EndpointsOf(db, s.ID)) {
+			parts = append(parts, handlers.On(w.DPID, entry...))
 		}
 	}
-	give(handlers.OwnerOf(name, r.Name, "workers"), flow.Set{Rules: distinct(rules)}, nil)
+	give(handlers.OwnerOf(name, r.Name, "workers"), flow.Set{Rules: slices.Concat(parts...)}, nil)
+}
+
+// distinctBridges keeps the first of the workers that name one bridge.
+func distinctBridges(workers []handlers.Endpoint) []handlers.Endpoint {
+	return dedup.By(slices.Clone(workers), func(w handlers.Endpoint) model.DPID { return w.DPID })
 }
 
 // defaults are the rules that all routers on a worker share.

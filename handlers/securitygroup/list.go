@@ -187,18 +187,18 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 			Table: flow.TableGroupRules, Priority: flow.PrioritySpecific, Match: flow.Match{ConjID: l.ID}, Goto: flow.TableGroupAllowed,
 		})
 	}
-	var set flow.Set
+	var rules [][]flow.Rule
 	uses := usesOf.Of(db, g.ID)
 	for i, u := range uses {
 		if i == 0 || uses[i-1].bridge != u.bridge {
-			set.Rules = append(append(set.Rules, handlers.On(u.bridge, accept...)...), handlers.On(u.bridge, parts.rules...)...)
+			rules = append(rules, handlers.On(u.bridge, accept...), handlers.On(u.bridge, parts.rules...))
 		}
 		if ingress := vmEndsOf.Of(db, g.ID).ingress; u.unbound {
 			floods := unboundPorts(u.zone, flow.Match{EthType: flow.EthTypeIPv4, CTState: original})
-			set.Rules = append(set.Rules, handlers.On(u.bridge, withClauses(ingress, floods)...)...)
+			rules = append(rules, handlers.On(u.bridge, withClauses(ingress, floods)...))
 		}
 	}
-	give(handlers.OwnerOf(name, "group", g.ID), set, nil)
+	give(handlers.OwnerOf(name, "group", g.ID), flow.Set{Rules: slices.Concat(rules...)}, nil)
 }
 
 // withClauses returns a rule with some conjunction actions for each match, or none without actions.

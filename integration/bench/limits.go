@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"kvnet/integration/lab"
@@ -21,6 +22,8 @@ import (
 type stage struct {
 	*server.Server
 	switches []*oftest.Switch
+	created  map[string]bool // by key
+	lost     atomic.Bool     // a switch has lost its connection
 }
 
 func (b *Bench) onStage(ctx context.Context, f func(*stage) error) (err error) {
@@ -29,7 +32,7 @@ func (b *Bench) onStage(ctx context.Context, f func(*stage) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	s := &stage{Server: srv}
+	s := &stage{Server: srv, created: map[string]bool{}}
 	if err := writeWorkers(ctx, srv, sceneWorkers); err != nil {
 		return err
 	}
@@ -52,16 +55,24 @@ func (b *Bench) onStage(ctx context.Context, f func(*stage) error) (err error) {
 			return fmt.Errorf("connect a switch: %w", err)
 		}
 		defer sw.Disconnect()
-		go func() { _ = sw.Serve(c) }() // until it is disconnected
+		go func() {
+			_ = sw.Serve(c) // until it is disconnected
+			s.lost.Store(true)
+		}()
 	}
 	return f(s)
 }
 
+// create passes over the objects that exist.
 func (s *stage) create(ctx context.Context, objects ...model.Object) error {
 	for _, o := range objects {
+		if s.created[o.Key()] {
+			continue
+		}
 		if err := s.Write(ctx, http.MethodPost, server.NetworkingPath+"/"+string(o.Kind()), bodyOf(o)); err != nil {
 			return err
 		}
+		s.created[o.Key()] = true
 	}
 	return nil
 }
@@ -99,19 +110,24 @@ func (s *stage) cpuTime() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// idle waits until the server has nearly stopped working, and returns its CPU time at that point.
+// idle waits until the server and the switches have stopped working, and returns the server's CPU time at that point.
 func (s *stage) idle(ctx context.Context) (time.Duration, error) {
-	const window, noise = 600 * time.Millisecond, 15 * time.Millisecond
+	const window, noise = 400 * time.Millisecond, 10 * time.Millisecond
+	rules := -1
 	before, err := s.cpuTime()
 	for err == nil {
 		var now time.Duration
 		if err = pause(ctx, window); err == nil {
 			now, err = s.cpuTime()
 		}
-		if err == nil && now-before < noise {
+		if s.lost.Load() {
+			return 0, errors.New("a simulated switch has lost its connection")
+		}
+		installed := s.rules()
+		if err == nil && now-before < noise && installed == rules {
 			return now, nil
 		}
-		before = now
+		before, rules = now, installed
 	}
 	return 0, err
 }

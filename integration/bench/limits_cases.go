@@ -135,15 +135,12 @@ func limitCases(seed uint64) []limitCase {
 		return listOf(n, func(i int) netip.Prefix { return netip.PrefixFrom(all[i], 32) })
 	}
 	only := func(o model.Object) []model.Object { return []model.Object{o} }
-	// rules have a prefix each, and ports that take so many masks.
-	rules := func(n, masks int) []model.Object {
+	// rules have a prefix each, and ports that take one or two masks.
+	rules := func(n int, masks int32) []model.Object {
 		remotes := prefixes(n)
 		return only(groupOf(sceneGroup, n, func(i int, r *model.SecurityGroupRule) {
-			first, ports := int32(1+8*i), int32(1)
-			if masks == 4 {
-				ports = 6
-			}
-			r.RemoteIPPrefix, r.Protocol, r.PortRangeMin, r.PortRangeMax = remotes[i], new(model.ProtocolTCP), &first, new(first+ports-1)
+			first := int32(1 + 4*i)
+			r.RemoteIPPrefix, r.Protocol, r.PortRangeMin, r.PortRangeMax = remotes[i], new(model.ProtocolTCP), &first, new(first+masks-1)
 		}))
 	}
 	return []limitCase{
@@ -173,21 +170,25 @@ func limitCases(seed uint64) []limitCase {
 			return append(listOf(n, func(i int) model.Object { return admitsItself(p.SecurityGroups[i]) }), p)
 		}},
 		{model.KindSecurityGroup, "rules", entries, model.MaxSecurityGroupRules, func(n int) []model.Object { return rules(n, 1) }},
-		{model.KindSecurityGroup, "rules", masks, model.MaxSecurityGroupPortMasks, func(n int) []model.Object { return rules(n/4, 4) }},
+		{model.KindSecurityGroup, "rules", masks, model.MaxSecurityGroupPortMasks, func(n int) []model.Object { return rules(n/2, 2) }},
 		{model.KindSecurityGroup, "rules", "bytes of text", model.MaxListText, func(n int) []model.Object {
 			return only(groupOf(sceneGroup, n/model.MaxText, func(i int, r *model.SecurityGroupRule) {
 				r.ID = fmt.Sprintf("%0*d", model.MaxText-len(r.SecurityGroupID)-len(r.Direction), i)
 			}))
 		}},
 		{model.KindRouter, "routes", entries, model.MaxRoutes, func(n int) []model.Object { return routerOf(2, n) }},
-		{model.KindRouter, "internal", entries, model.MaxRouterNetworks, func(n int) []model.Object { return routerOf(n, model.MaxRoutes) }},
+		{model.KindRouter, "internal", entries, model.MaxRouterNetworks, func(n int) []model.Object {
+			return routerOf(n, model.MaxNetworksTimesRoutes/model.MaxRouterNetworks)
+		}},
+		{model.KindRouter, "internal × routes", entries, model.MaxNetworksTimesRoutes, func(n int) []model.Object {
+			return routerOf(n/model.MaxRoutes, model.MaxRoutes)
+		}},
 		{model.KindLoadBalancer, "members", entries, model.MaxMembers, func(n int) []model.Object { return only(balancerOf(n, 1, 0)) }},
 		{model.KindLoadBalancer, "sourceRanges", entries, model.MaxSourceRanges, func(n int) []model.Object {
 			return only(balancerOf(scenePorts, 1, n))
 		}},
-		// In the next two cases the other ports are former members, which keep their rules.
 		{model.KindLoadBalancer, "rules", entries, model.MaxLoadBalancerRules, func(n int) []model.Object {
-			b := balancerOf(model.MaxMemberPortMasks/model.MaxLoadBalancerRules, 0, 0)
+			b := balancerOf(scenePorts, 0, 0)
 			for i := range int32(n) {
 				port := 1 + i
 				b.Rules = append(b.Rules, model.LoadBalancerRule{
@@ -196,6 +197,7 @@ func limitCases(seed uint64) []limitCase {
 			}
 			return only(b)
 		}},
+		// Ports that are no members here are former ones, and keep their rules.
 		{model.KindLoadBalancer, "rules", masks, model.MaxLoadBalancerPortMasks, func(n int) []model.Object {
 			return only(balancerOf(model.MaxMemberPortMasks/model.MaxLoadBalancerPortMasks, n, 0))
 		}},

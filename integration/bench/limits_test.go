@@ -122,6 +122,9 @@ func (l restLab) send(method, path string, o model.Object) answer {
 func (l restLab) create(objects ...model.Object) {
 	l.t.Helper()
 	for _, o := range objects {
+		if l.db.Snapshot().Get(o.Kind(), o.Key()) != nil {
+			continue
+		}
 		if a := l.send(http.MethodPost, server.NetworkingPath+"/"+string(o.Kind()), o); a.status != http.StatusCreated {
 			l.t.Fatalf("create %s %s: %d %s", o.Kind(), o.Key(), a.status, a.text)
 		}
@@ -245,7 +248,7 @@ func (l *leader) enlarge(c limitCase, n int) func() work {
 
 func TestAStoredObjectOfTenTimesALimitCostsLinearWork(t *testing.T) {
 	// A router's rules grow with n log n, and some slices double.
-	const maxRules, linear = 40_000, 16
+	const maxRules, linear = 15_000, 16
 	for _, c := range limitCases(testseed.Get(t)) {
 		one, ten := newLeader(t).enlarge(c, c.limit)(), newLeader(t).enlarge(c, 10*c.limit)()
 		t.Logf("%s: %+v; ten times: %+v", c, one, ten)
