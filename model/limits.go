@@ -29,10 +29,10 @@ const (
 	// MaxSecurityGroupPortMasks bounds the port masks of all rules of a group. A single port is one mask, and a range up to 30.
 	MaxSecurityGroupPortMasks = 384
 
-	MaxLoadBalancerRules = 32
+	MaxLoadBalancerRules = 64
 	// MaxLoadBalancerPortMasks bounds the port masks of all rules of a load balancer. Each member and each source range has
 	// OpenFlow rules for each mask, so the next two bound those products.
-	MaxLoadBalancerPortMasks = 48
+	MaxLoadBalancerPortMasks = 64
 	MaxMemberPortMasks       = 4096
 	MaxSourceRangePortMasks  = 1024
 

@@ -57,6 +57,12 @@ func TestAnObjectAboveALimitIsRestoredAndUpdatedButDoesNotGrow(t *testing.T) {
 	if stored.DeviceID != moved.DeviceID || !slices.Equal(stored.AllowedAddresses, port.AllowedAddresses) {
 		t.Fatalf("after a migration the port is on %s with %d addresses", stored.DeviceID, len(stored.AllowedAddresses))
 	}
-	wantRefusal(update(func(p *model.Port) { p.AllowedAddresses = append(p.AllowedAddresses, netip.MustParsePrefix("10.2.0.0/24")) }))
+	renamed := *stored
+	renamed.MAC[5], renamed.Origin = 2, model.Origin{Kind: "VirtualMachine", Name: "vm"}
+	g.at(g.Put(ctx(t), []Write{{Old: stored}, {New: &renamed}}))
+	port = &renamed
+	wantRefusal(update(func(p *model.Port) {
+		p.AllowedAddresses = append(p.AllowedAddresses, netip.MustParsePrefix("10.2.0.0/24"))
+	}))
 	g.at(update(func(p *model.Port) { p.AllowedAddresses = p.AllowedAddresses[1:] }))
 }

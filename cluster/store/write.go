@@ -131,6 +131,9 @@ func (s *Store) Put(ctx context.Context, changes []Write) (int64, error) {
 func (s *Store) planWrites(writes []Write) (*plan, error) {
 	p := s.newPlan()
 	for _, w := range writes {
+		if err := model.CheckLimits(replaced(w, writes), w.New); err != nil {
+			return nil, err
+		}
 		if err := p.object(w); err != nil {
 			return nil, err
 		}
@@ -139,6 +142,19 @@ func (s *Store) planWrites(writes []Write) (*plan, error) {
 		return nil, err
 	}
 	return p, p.check(s.c.tuning.maxOps)
+}
+
+// replaced returns the stored object whose place a write takes, or nil. An interface that gets another MAC has a new port, and
+// the same transaction deletes its old one.
+func replaced(w Write, all []Write) model.Object {
+	if next, ok := w.New.(*model.Port); ok && w.Old == nil && next.Origin != (model.Origin{}) {
+		for _, other := range all {
+			if old, ok := other.Old.(*model.Port); ok && other.New == nil && old.VMName == next.VMName {
+				return old
+			}
+		}
+	}
+	return w.Old
 }
 
 // object adds the write of one object, without the keys under ref/.
@@ -178,9 +194,6 @@ func (p *plan) object(w Write) error {
 	if w.New == nil {
 		p.delete(key)
 		return nil
-	}
-	if err := model.CheckLimits(w.Old, w.New); err != nil {
-		return err
 	}
 	value, err := encodeObject(w.New, p.maxValue)
 	if err != nil {

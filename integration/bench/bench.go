@@ -113,7 +113,7 @@ func (b *Bench) inWorld(ctx context.Context, balancer, failOver bool) (fs []figu
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, w.close()) }()
+	defer func() { err = errors.Join(err, w.Close()) }()
 	if balancer {
 		f, err := w.measureBalancer(ctx)
 		if err != nil {

@@ -187,8 +187,9 @@ func limitCases(seed uint64) []limitCase {
 		{model.KindLoadBalancer, "sourceRanges", entries, model.MaxSourceRanges, func(n int) []model.Object {
 			return only(balancerOf(scenePorts, 1, n))
 		}},
+		// In the next cases, ports that are no members are former ones, and keep their rules.
 		{model.KindLoadBalancer, "rules", entries, model.MaxLoadBalancerRules, func(n int) []model.Object {
-			b := balancerOf(scenePorts, 0, 0)
+			b := balancerOf(model.MaxMemberPortMasks/model.MaxLoadBalancerRules, 0, 0)
 			for i := range int32(n) {
 				port := 1 + i
 				b.Rules = append(b.Rules, model.LoadBalancerRule{
@@ -197,7 +198,6 @@ func limitCases(seed uint64) []limitCase {
 			}
 			return only(b)
 		}},
-		// Ports that are no members here are former ones, and keep their rules.
 		{model.KindLoadBalancer, "rules", masks, model.MaxLoadBalancerPortMasks, func(n int) []model.Object {
 			return only(balancerOf(model.MaxMemberPortMasks/model.MaxLoadBalancerPortMasks, n, 0))
 		}},

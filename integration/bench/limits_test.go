@@ -248,7 +248,7 @@ func (l *leader) enlarge(c limitCase, n int) func() work {
 
 func TestAStoredObjectOfTenTimesALimitCostsLinearWork(t *testing.T) {
 	// A router's rules grow with n log n, and some slices double.
-	const maxRules, linear = 15_000, 16
+	const maxRules, linear = 20_000, 16
 	for _, c := range limitCases(testseed.Get(t)) {
 		one, ten := newLeader(t).enlarge(c, c.limit)(), newLeader(t).enlarge(c, 10*c.limit)()
 		t.Logf("%s: %+v; ten times: %+v", c, one, ten)

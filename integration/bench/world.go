@@ -61,8 +61,6 @@ func (w *world) route(ctx context.Context, method, path, gateway string) error {
 	return w.server.Write(ctx, method, path, body)
 }
 
-func (w *world) close() error { return w.Close() }
-
 // eventually waits until check says yes.
 func eventually(ctx context.Context, what string, check func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
