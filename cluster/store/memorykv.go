@@ -2,8 +2,11 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"iter"
+	"slices"
 
 	"github.com/google/btree"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -13,7 +16,7 @@ import (
 )
 
 // memoryKV is the part of etcd's key-value service that writes of objects use: reads of the latest
-// revision, and transactions whose conditions test equality. It is for one goroutine.
+// revision, and transactions with conditions on revisions and values. It is for one goroutine.
 type memoryKV struct {
 	pb.KVClient // nil: the store makes no other call
 
@@ -30,20 +33,27 @@ func newMemoryKV(revision int64, committed func(int64, []*clientv3.Event) error)
 
 func (m *memoryKV) add(kv *mvccpb.KeyValue) { m.keys.ReplaceOrInsert(kv) }
 
-// find returns one key, or with an end those before it. A limit of 0 means all.
-func (m *memoryKV) find(key, end []byte, limit int64) (out []*mvccpb.KeyValue) {
+// each iterates over one key, or with an end over those before it.
+func (m *memoryKV) each(key, end []byte) iter.Seq[*mvccpb.KeyValue] {
 	if len(end) == 0 {
 		end = append(bytes.Clone(key), 0)
 	}
-	m.keys.AscendRange(&mvccpb.KeyValue{Key: key}, &mvccpb.KeyValue{Key: end}, func(kv *mvccpb.KeyValue) bool {
-		out = append(out, kv)
-		return int64(len(out)) != limit
-	})
-	return out
+	return func(yield func(*mvccpb.KeyValue) bool) {
+		m.keys.AscendRange(&mvccpb.KeyValue{Key: key}, &mvccpb.KeyValue{Key: end}, yield)
+	}
 }
 
 func (m *memoryKV) get(r *pb.RangeRequest) *pb.RangeResponse {
-	return &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: m.revision}, Kvs: m.find(r.Key, r.RangeEnd, r.Limit)}
+	within := func(revision, low, high int64) bool { return low <= revision && (high == 0 || revision <= high) }
+	out := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: m.revision}}
+	for kv := range m.each(r.Key, r.RangeEnd) {
+		if within(kv.ModRevision, r.MinModRevision, r.MaxModRevision) && within(kv.CreateRevision, r.MinCreateRevision, r.MaxCreateRevision) {
+			if out.Kvs = append(out.Kvs, kv); int64(len(out.Kvs)) == r.Limit {
+				break
+			}
+		}
+	}
+	return out
 }
 
 // Range implements pb.KVClient.
@@ -51,27 +61,39 @@ func (m *memoryKV) Range(_ context.Context, r *pb.RangeRequest, _ ...grpc.CallOp
 	return m.get(r), nil
 }
 
-// holds evaluates a condition as etcd does: for every key of its range, and for an absent key with revisions of 0.
+// holds evaluates a condition as etcd does: for every key of its range, and for an absent key with revisions of 0
+// and no value.
 func (m *memoryKV) holds(c *pb.Compare) (bool, error) {
-	var equal func(*mvccpb.KeyValue) bool
+	var compare func(*mvccpb.KeyValue) int
 	switch c.Target {
 	case pb.Compare_CREATE:
-		equal = func(kv *mvccpb.KeyValue) bool { return kv.CreateRevision == c.GetCreateRevision() }
+		compare = func(kv *mvccpb.KeyValue) int { return cmp.Compare(kv.CreateRevision, c.GetCreateRevision()) }
 	case pb.Compare_MOD:
-		equal = func(kv *mvccpb.KeyValue) bool { return kv.ModRevision == c.GetModRevision() }
+		compare = func(kv *mvccpb.KeyValue) int { return cmp.Compare(kv.ModRevision, c.GetModRevision()) }
 	case pb.Compare_VALUE:
-		equal = func(kv *mvccpb.KeyValue) bool { return kv.Key != nil && bytes.Equal(kv.Value, c.GetValue()) }
-	}
-	if equal == nil || c.Result != pb.Compare_EQUAL {
+		compare = func(kv *mvccpb.KeyValue) int { return bytes.Compare(kv.Value, c.GetValue()) }
+	default:
 		return false, fmt.Errorf("a sandbox cannot evaluate the condition %v", c)
 	}
-	found := m.find(c.Key, c.RangeEnd, 0)
-	for _, kv := range found {
-		if !equal(kv) {
+	holds := func(kv *mvccpb.KeyValue) bool {
+		switch order := compare(kv); c.Result {
+		case pb.Compare_LESS:
+			return order < 0
+		case pb.Compare_GREATER:
+			return order > 0
+		case pb.Compare_NOT_EQUAL:
+			return order != 0
+		default:
+			return order == 0
+		}
+	}
+	found := false
+	for kv := range m.each(c.Key, c.RangeEnd) {
+		if found = true; !holds(kv) {
 			return false, nil
 		}
 	}
-	return len(found) > 0 || equal(&mvccpb.KeyValue{}), nil
+	return found || c.Target != pb.Compare_VALUE && holds(&mvccpb.KeyValue{}), nil
 }
 
 // Txn implements pb.KVClient.
@@ -97,7 +119,7 @@ func (m *memoryKV) Txn(_ context.Context, r *pb.TxnRequest, _ ...grpc.CallOption
 			}
 			events = append(events, &clientv3.Event{Type: mvccpb.PUT, Kv: kv})
 		case *pb.RequestOp_RequestDeleteRange:
-			for _, kv := range m.find(op.RequestDeleteRange.Key, op.RequestDeleteRange.RangeEnd, 0) {
+			for _, kv := range slices.Collect(m.each(op.RequestDeleteRange.Key, op.RequestDeleteRange.RangeEnd)) {
 				m.keys.Delete(kv)
 				events = append(events, &clientv3.Event{Type: mvccpb.DELETE, Kv: kv})
 			}
