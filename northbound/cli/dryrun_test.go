@@ -139,8 +139,9 @@ func randomFile(r *rand.Rand) string {
 	each("node", 2, func(i int) string {
 		return fmt.Sprintf("hostname: w%d, managementIp: 127.0.0.1%s", i, pick("", "", ", integrationBridge: 'of:0000000000000001'"))
 	})
-	each("network", 2, func(i int) string {
-		return fmt.Sprintf("name: n%d, cidr: 10.%[1]d.0.0/24, ipPool: {start: 10.%[1]d.0.2, end: 10.%[1]d.0.%s}", i, pick("3", "6", "9"))
+	each("network", 3, func(i int) string { // n1 and n2 share a wire
+		return fmt.Sprintf("name: n%d, type: %s, cidr: 10.%[3]d.0.0/24, ipPool: {start: 10.%[3]d.0.2, end: 10.%[3]d.0.%[4]s}",
+			i, []string{"VXLAN", "FLAT", "FLAT"}[i], min(i, 1), pick("3", "6", "9"))
 	})
 	each("security-group", 2, func(i int) string {
 		return fmt.Sprintf("name: g%d, rules: [{direction: ingress, protocol: TCP, portRangeMin: %s}]", i, pick("0", "22"))
@@ -151,7 +152,7 @@ func randomFile(r *rand.Rand) string {
 	})
 	each("port", 5, func(i int) string {
 		return fmt.Sprintf("vmName: vm%d, networkId: n%d, macAddress: '02:00:00:00:00:0%[1]d', ipAddress: %[3]s, securityGroups: [%s]%s",
-			i, i%2, pick("auto", "auto", fmt.Sprintf("10.%d.0.2", i%2)), pick("g0", "g1"),
+			i, i%3, pick("auto", "auto", fmt.Sprintf("10.%d.0.2", min(i%3, 1))), pick("g0", "g1"),
 			pick("", "", rarely(", allowedAddresses: ["+strings.Join(tooMany, ",")+"]")))
 	})
 	each("loadbalancer", 1, func(int) string { return "name: l, networkId: n0, vip: " + pick("auto", "10.0.0.3") })
@@ -356,6 +357,21 @@ floating-ips:
 		if now := address(); now != "10.0.0.1" {
 			t.Errorf("fixedIp was %s and is %s", first, now)
 		}
+	}
+}
+
+func TestAnAllocationSparesWhatTheFileNamesOnTheSameWire(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	for _, named := range []string{"10.0.0.2", "10.0.0.3"} {
+		file := `networks: [{name: a, type: FLAT, cidr: 10.0.0.0/24, ipPool: {end: 10.0.0.3}}, {name: b, type: FLAT, cidr: 10.0.0.0/24}]
+routers: [{name: r, external: a}]
+ports: [{vmName: vm, networkId: b, macAddress: "02:00:00:00:00:01", ipAddress: ` + named + "}]"
+		l.expect(l.apply(file), "router/r created")
+		if r := l.db.Snapshot().Router("r"); r == nil || r.SNATIP().String() == named {
+			t.Errorf("the port has %s, and the router is %+v", named, r)
+		}
+		l.expect(l.withFile(file, Session.DeleteAll), "network/a deleted")
 	}
 }
 

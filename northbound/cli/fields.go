@@ -7,6 +7,7 @@ import (
 	"net"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -266,6 +267,9 @@ func (f field) normalize(text string) string {
 	case "ip", "cidr", "number":
 		if strings.EqualFold(trimmed, autoAddress) {
 			return autoAddress
+		}
+		if n, ok := document.Int(trimmed); ok && f.format == "number" && strings.Contains(trimmed, ".") { // 100.0, from a spreadsheet
+			return strconv.FormatInt(n, 10)
 		}
 		return trimmed
 	}

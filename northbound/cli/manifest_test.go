@@ -60,6 +60,7 @@ var ordinaryForms = [][2]string{
 	{networkText, changed(networkText, "false", `"OFF"`)},
 	{networkText, changed(networkText, "1450", `"01450"`)},
 	{networkText, changed(networkText, "1450", "1450.0")},
+	{networkText, changed(networkText, "segmentId: 7", "segmentId: 7.0")},
 	{networkText, changed(networkText, "10.10.0.1\n", "' 10.10.0.1 '\n")},
 	{networkText, "kind: Network\n" + networkText},
 	{networkText + "dhcp: true", networkText + "dhcp: yes"},

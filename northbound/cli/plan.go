@@ -162,7 +162,31 @@ func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
 			return nil, err
 		}
 	}
+	if err := p.joinWires(changes); err != nil {
+		return nil, err
+	}
 	return inWriteOrder(changes), nil
+}
+
+// joinWires gives the changes in all physical networks of one VLAN the same addressUse.network, because these
+// networks may share their addresses.
+func (p *planner) joinWires(changes []change) error {
+	if !slices.ContainsFunc(changes, func(c change) bool { return c.addresses.allocated }) {
+		return nil
+	}
+	first := map[string]string{} // by segmentId
+	for i := range changes {
+		use := &changes[i].addresses
+		n, err := p.network(use.network)
+		if err != nil {
+			return err
+		}
+		if n != nil && !model.NetworkType(text(n.Type)).IsTunnel() {
+			use.network = cmp.Or(first[text(n.SegmentID)], use.network)
+			first[text(n.SegmentID)] = use.network
+		}
+	}
+	return nil
 }
 
 // expectWarnings finds the warnings of the writes, given the objects as they will be after all of them.
