@@ -47,7 +47,8 @@ func (m *memoryKV) get(r *pb.RangeRequest) *pb.RangeResponse {
 	within := func(revision, low, high int64) bool { return low <= revision && (high == 0 || revision <= high) }
 	out := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: m.revision}}
 	for kv := range m.each(r.Key, r.RangeEnd) {
-		if within(kv.ModRevision, r.MinModRevision, r.MaxModRevision) && within(kv.CreateRevision, r.MinCreateRevision, r.MaxCreateRevision) {
+		if within(kv.ModRevision, r.MinModRevision, r.MaxModRevision) &&
+			within(kv.CreateRevision, r.MinCreateRevision, r.MaxCreateRevision) {
 			if out.Kvs = append(out.Kvs, kv); int64(len(out.Kvs)) == r.Limit {
 				break
 			}
@@ -113,7 +114,8 @@ func (m *memoryKV) Txn(_ context.Context, r *pb.TxnRequest, _ ...grpc.CallOption
 		case *pb.RequestOp_RequestRange:
 			response.Response = &pb.ResponseOp_ResponseRange{ResponseRange: m.get(op.RequestRange)}
 		case *pb.RequestOp_RequestPut:
-			kv := &mvccpb.KeyValue{Key: op.RequestPut.Key, Value: op.RequestPut.Value, CreateRevision: m.revision + 1, ModRevision: m.revision + 1}
+			put, next := op.RequestPut, m.revision+1
+			kv := &mvccpb.KeyValue{Key: put.Key, Value: put.Value, CreateRevision: next, ModRevision: next}
 			if old, ok := m.keys.ReplaceOrInsert(kv); ok {
 				kv.CreateRevision = old.CreateRevision
 			}

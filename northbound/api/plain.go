@@ -25,7 +25,7 @@ func plainSentence(path string, fe validator.FieldError) string {
 		}
 	case tagPrefix, tagCIDR:
 		if addressErr == nil && fe.StructField() != "CIDR" {
-			return fmt.Sprintf("%s %s has no prefix length: write %s for that one address", path, value, netip.PrefixFrom(address, address.BitLen()))
+			return fmt.Sprintf("%s %s has no prefix length: write %s/%d for that one address", path, value, address, address.BitLen())
 		}
 		return fmt.Sprintf("%s %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", path, value)
 	case tagMAC:

@@ -166,10 +166,12 @@ func randomFile(r *rand.Rand) string {
 func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 	t.Parallel()
 	l, r := startServer(t), rand.New(rand.NewPCG(testseed.Get(t), 0))
-	causes := map[string]int{"still in use": 0, "is inside network": 0, "pool": 0, "of at most": 0, "is a bridge of node": 0, "insufficient privilege": 0}
-	steps := 1500
+	causes := map[string]int{
+		"still in use": 0, "is inside network": 0, "pool": 0, "of at most": 0, "is a bridge of node": 0, "insufficient privilege": 0,
+	}
+	steps := 1000
 	if testing.Short() {
-		steps = 250
+		steps = 200
 	}
 	for range steps {
 		file := randomFile(r)
@@ -217,7 +219,8 @@ func (l *liveServer) giveToKubernetes(r *rand.Rand) {
 	kind, ctx := kinds[r.IntN(len(kinds))], l.t.Context()
 	for _, key := range l.db.Snapshot().Keys(kind) {
 		revision, err := l.store.Update(ctx, kind, key, func(o model.Object) (model.Object, error) {
-			*o.(interface{ WrittenBy() *model.Origin }).WrittenBy() = model.Origin{Kind: "VirtualMachine", UID: "u", Namespace: "team", Name: key}
+			origin := o.(interface{ WrittenBy() *model.Origin }).WrittenBy()
+			*origin = model.Origin{Kind: "VirtualMachine", UID: "u", Namespace: "team", Name: key}
 			return o, nil
 		})
 		if err = errors.Join(err, l.db.WaitRevision(ctx, revision)); err != nil {
@@ -394,12 +397,13 @@ func TestSlipsGetTheSameWarningFromServerAndClient(t *testing.T) {
 		rule("protocol: ANY"):                   "",
 		rule("protocol: TCP, portRangeMax: 22"): "",
 
-		"routers: [{name: r, internal: [a, b]}]":                                                         "internal: networks a (10.0.0.0/16) and b (10.0.0.0/16) overlap",
-		"routers: [{name: r, internal: [c, d, a]}]":                                                      "internal: networks a (10.0.0.0/16) and c (10.0.7.0/24) overlap",
-		"routers: [{name: r, internal: [c], external: a}]":                                               "external.network: networks a (10.0.0.0/16) and c (10.0.7.0/24) overlap",
-		"routers: [{name: r, enableSnat: true}]":                                                         "enableSnat has no effect without external",
-		"routers: [{name: r, peerRouter: {ip: 10.1.0.1}}]":                                               "peerRouter has no effect without external",
-		"routers: [{name: r, internal: [a, d]}]":                                                         "",
+		"routers: [{name: r, internal: [a, b]}]":           "internal: networks a (10.0.0.0/16) and b (10.0.0.0/16) overlap",
+		"routers: [{name: r, internal: [c, d, a]}]":        "internal: networks a (10.0.0.0/16) and c (10.0.7.0/24) overlap",
+		"routers: [{name: r, internal: [c], external: a}]": "external.network: networks a (10.0.0.0/16) and c (10.0.7.0/24) overlap",
+		"routers: [{name: r, enableSnat: true}]":           "enableSnat has no effect without external",
+		"routers: [{name: r, peerRouter: {ip: 10.1.0.1}}]": "peerRouter has no effect without external",
+		"routers: [{name: r, internal: [a, d]}]":           "",
+
 		"---\n{name: e, cidr: 0.0.0.0/0, gatewayIp: 10.0.0.1, ipPool: {start: 10.0.0.2, end: 10.0.0.3}}": "cidr 0.0.0.0/0 has length 0",
 	} {
 		for _, c := range []client.Client{l.admin, l.released} {

@@ -161,7 +161,8 @@ func (s Session) Names(ctx context.Context, k *Kind) (names []string, err error)
 		names = append(append(names, r.key), r.aliases[:min(1, len(r.aliases))]...)
 	}
 	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(n string) bool { return n == "" || strings.Contains(n, " ") || n != printable(n) }), err
+	unfit := func(n string) bool { return n == "" || strings.Contains(n, " ") || n != printable(n) }
+	return slices.DeleteFunc(slices.Compact(names), unfit), err
 }
 
 // listOf makes the function that lists a collection, sorted by the first column. keep may be nil.

@@ -143,7 +143,8 @@ func (s Session) unmet(ctx context.Context, k *Kind, r row, c Condition) (string
 		return "it still exists", nil
 	case Matches:
 		var got strings.Builder
-		if err := c.Path.Execute(&got, r.value); err != nil || got.String() == quote.Message(c.Value) && c.Value != "" || c.Value == "" && got.Len() > 0 {
+		want := quote.Message(c.Value)
+		if err := c.Path.Execute(&got, r.value); err != nil || got.String() == want && want != "" || want == "" && got.Len() > 0 {
 			return "", err
 		}
 		return fmt.Sprintf("the path gives %q", model.Shown(got.String())), nil

@@ -157,7 +157,8 @@ func (s Session) deleteEach(ctx context.Context, ids []objectID) error {
 	for _, id := range ids {
 		if !all[id] {
 			request := func() (api.WriteRequest, error) { return id.kind.store.DeleteRequest(id.key), nil }
-			changes, all[id] = append(changes, change{object: object{objectID: id}, result: deleted, request: request, deletedToo: all}), true
+			changes = append(changes, change{object: object{objectID: id}, result: deleted, request: request, deletedToo: all})
+			all[id] = true
 		}
 	}
 	return s.carryOut(ctx, changes, "Deleted")

@@ -22,7 +22,9 @@ type sandboxer interface {
 
 // A dry run has its own route: an older server would ignore a parameter of a write, and write.
 func (s *Server) dryRunRoutes() []route {
-	return []route{{method: http.MethodPost, path: ownPath + "/dry-run", input: true, bulk: true, output: true, costly: true, handle: s.dryRun}}
+	return []route{
+		{method: http.MethodPost, path: ownPath + "/dry-run", input: true, bulk: true, output: true, costly: true, handle: s.dryRun},
+	}
 }
 
 // dryRun passes requests to the handlers of real writes, on a copy of the store.

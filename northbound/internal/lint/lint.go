@@ -50,7 +50,7 @@ func Slips(o model.Object, network func(id string) *model.Network) []string {
 		out = append(out, routerSlips(x, network)...)
 	case *model.Network:
 		if x.Prefix().Bits() == 0 {
-			out = append(out, fmt.Sprintf("cidr %s has length 0, which puts every address into the network: write its length", model.Shown(x.CIDR)))
+			out = append(out, fmt.Sprintf("cidr %s has length 0, which puts every address into the network: write its length", x.Prefix()))
 		}
 	}
 	return out
