@@ -109,18 +109,6 @@ func (p *plan) requireExclusive(old, next model.Object) {
 	}
 }
 
-// Complete returns obj with the values that a write would allocate for it in the state db: the address of a
-// port that waits for one, or what PutAllocating fills in. It stores nothing, and does not modify obj.
-func Complete(db state.View, obj model.Object) (model.Object, error) {
-	if p, ok := obj.(*model.Port); ok && p.AwaitsIP() {
-		port := *p
-		var err error
-		port.IP, err = freeAddress(db, p)
-		return &port, err
-	}
-	return complete(db, Write{Old: obj, New: obj})
-}
-
 // complete returns a copy of w.New with the values that it lacks. The search for each starts at a place
 // that follows from the object's key: concurrent writers seldom want the same value, and an object that
 // is created again gets its former one if that is free.

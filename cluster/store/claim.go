@@ -177,8 +177,9 @@ func (p *plan) requireNoLaterClaim(c claim) {
 		return // the prefix has a condition that is as strict
 	}
 	p.require(condition{
-		cmp:    clientv3.Compare(clientv3.ModRevision(c.prefix), "<", revision+1).WithPrefix(),
-		probe:  clientv3.OpGet(c.prefix, clientv3.WithPrefix(), clientv3.WithMinModRev(revision+1), clientv3.WithLimit(1), clientv3.WithKeysOnly()),
+		cmp: clientv3.Compare(clientv3.ModRevision(c.prefix), "<", revision+1).WithPrefix(),
+		probe: clientv3.OpGet(c.prefix, clientv3.WithPrefix(), clientv3.WithMinModRev(revision+1),
+			clientv3.WithLimit(1), clientv3.WithKeysOnly()),
 		broken: c.claimedBy,
 	})
 }

@@ -23,6 +23,17 @@ func holdersOf(network string, n byte, ip netip.Addr) []model.Object {
 	}
 }
 
+// allocated returns obj with the values that a write would allocate for it.
+func allocated(db state.View, obj model.Object) (model.Object, error) {
+	if p, ok := obj.(*model.Port); ok {
+		port := *p
+		var err error
+		port.IP, err = freeAddress(db, p)
+		return &port, err
+	}
+	return complete(db, Write{New: obj})
+}
+
 func TestNoKindIsAllocatedTheAddressOfAnotherOnItsWire(t *testing.T) {
 	t.Parallel()
 	only := netip.MustParseAddr("10.0.0.2")
@@ -67,7 +78,7 @@ func TestNoKindIsAllocatedTheAddressOfAnotherOnItsWire(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, o := range holdersOf("a", 2, netip.Addr{}) {
-				if _, err := Complete(db.Snapshot().View, o); (err != nil) != c.shared {
+				if _, err := allocated(db.Snapshot().View, o); (err != nil) != c.shared {
 					t.Errorf("%s: a %s beside %+v: %v", name, o.Kind(), holder, err)
 				}
 			}
@@ -86,7 +97,7 @@ func TestAnObjectIsNotAllocatedAnAddressThatItForwardsTo(t *testing.T) {
 		&model.Router{Name: "r", External: &model.External{NetworkID: "net"}, Routes: []model.Route{{Nexthop: only}}},
 		&model.LoadBalancer{Name: "l", NetworkID: "net", Members: []netip.Addr{only}},
 	} {
-		if got, err := Complete(db.Snapshot().View, o); err == nil {
+		if got, err := allocated(db.Snapshot().View, o); err == nil {
 			t.Errorf("got %+v", got)
 		}
 	}
@@ -150,7 +161,7 @@ func BenchmarkAutoPorts(b *testing.B) {
 			began := cpuTime(b)
 			for j := range n {
 				for _, o := range []model.Object{waiting("a", j), &model.FloatingIP{ID: fmt.Sprint(j), NetworkName: "b"}} {
-					o, err := Complete(db.Snapshot().View, o)
+					o, err := allocated(db.Snapshot().View, o)
 					if err == nil {
 						err = db.Apply(2, []state.Event{{Kind: o.Kind(), Key: o.Key(), Object: o}})
 					}

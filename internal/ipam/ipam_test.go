@@ -78,7 +78,9 @@ func TestEveryVersionOfAnIndexAgreesWithAList(t *testing.T) {
 		versions, lists := []*Index{NewIndex()}, [][]Holder{nil}
 		for i := range rapid.IntRange(1, 6).Draw(t, "updates") {
 			released, added := run(), run()
-			kept := slices.DeleteFunc(slices.Clone(lists[i]), func(h Holder) bool { return slices.Contains(released, h) || slices.Contains(added, h) })
+			kept := slices.DeleteFunc(slices.Clone(lists[i]), func(h Holder) bool {
+				return slices.Contains(released, h) || slices.Contains(added, h)
+			})
 			versions, lists = append(versions, versions[i].Update(released, added)), append(lists, append(kept, added...))
 		}
 		a, b := position.Draw(t, "start"), position.Draw(t, "end")

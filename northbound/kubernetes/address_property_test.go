@@ -46,7 +46,8 @@ func TestNoAddressEverHasTwoHolders(t *testing.T) {
 	}
 	for _, want := range []string{
 		"port of REST", "router of REST", "floating-ip of REST", "loadbalancer of REST", "port of VirtualMachineInstance", "allowed address",
-		"router of Router.kvnet.io", "floating-ip of FloatingIP.kvnet.io", "floating-ip of FloatingIP", "a refusal", "a duplicate of REST", "reuse",
+		"router of Router.kvnet.io", "floating-ip of FloatingIP.kvnet.io", "floating-ip of FloatingIP",
+		"a refusal", "a duplicate of REST", "reuse",
 	} {
 		if !seen[want] {
 			t.Errorf("the runs had no %s, only %v", want, seen)
@@ -80,7 +81,8 @@ func newAddressLab(t *testing.T, random *rand.Rand, seen map[string]bool) *addre
 	l.apply("", providerYAML("outside", "outside", 100, 107, "external: true"), providerYAML("direct", "outside", 102, 111, ""))
 	l.apply("blue", flatYAML("flat", 100, 111))
 	for _, namespace := range []string{"blue", "red"} {
-		l.apply(namespace, teamYAML(team.KindNetwork, "app", "{cidr: 10.1.0.0/29}"), teamYAML(team.KindRouter, "edge", "{networks: [app], external: outside}"))
+		l.apply(namespace, teamYAML(team.KindNetwork, "app", "{cidr: 10.1.0.0/29}"),
+			teamYAML(team.KindRouter, "edge", "{networks: [app], external: outside}"))
 	}
 	l.store = engine.Store // which does not count writes, and is safe for concurrent use
 	return l
@@ -106,7 +108,8 @@ func (l *addressLab) changeKubernetes() {
 	case 3:
 		text = teamYAML(team.KindRouter, "edge", "{networks: [app], external: outside}")
 	case 4, 5:
-		text = teamYAML(team.KindFloatingIP, fmt.Sprint("f", n%2), fmt.Sprintf("{vm: vm%d, %s}", n, l.pick("", fmt.Sprint("externalAddress: ", ip))))
+		text = teamYAML(team.KindFloatingIP, fmt.Sprint("f", n%2),
+			fmt.Sprintf("{vm: vm%d, %s}", n, l.pick("", fmt.Sprint("externalAddress: ", ip))))
 	case 6:
 		text = serviceYAML("web", "", "selector: {app: web}, ports: [{port: 80}], "+l.pick("", fmt.Sprint("loadBalancerIP: ", ip)))
 	case 7:
@@ -156,7 +159,8 @@ func (l *addressLab) restClient() func() {
 			_, _, err = engine.PutAllocating(ctx, store.Write{New: o})
 		}
 		full := errors.As(err, new(*store.AllocationError)) || errors.As(err, new(*store.NoAddressError))
-		if err != nil && !full && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrExists) && !errors.Is(err, store.ErrUnavailable) {
+		if err != nil && !full && !errors.Is(err, store.ErrNotFound) &&
+			!errors.Is(err, store.ErrExists) && !errors.Is(err, store.ErrUnavailable) {
 			l.t.Errorf("%+v: %v", o, err)
 		}
 	}
@@ -336,7 +340,8 @@ func (l *addressLab) check(db state.Snapshot, settled bool) {
 		l.seen[fmt.Sprint(u.object.Kind(), " of ", origin)] = true
 		p, isPort := u.object.(*model.Port)
 		n := db.Network(u.network)
-		if allocated := !isPort || p.IPGiven && !u.allowed && !l.requests(p); settled && allocated && (!n.Prefix().Contains(u.ip) || u.ip == n.GatewayIP) {
+		allocated := !isPort || p.IPGiven && !u.allowed && !l.requests(p)
+		if settled && allocated && (!n.Prefix().Contains(u.ip) || u.ip == n.GatewayIP) {
 			l.fail("%s is not usable in %s", u.name, n.CIDR)
 		}
 		for _, v := range uses[:i] {

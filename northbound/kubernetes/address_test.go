@@ -29,13 +29,15 @@ func vmYAML(name, network string, n int, asks string) string {
 	if asks == "" {
 		return instanceYAML(name, network, macOf(n), true, webLabel)
 	}
-	return instanceYAML(name, network, macOf(n), true, fmt.Sprintf(`%s, annotations: {interfaces: '[{"network":%q,%s}]'}`, webLabel, network, asks))
+	return instanceYAML(name, network, macOf(n), true,
+		fmt.Sprintf(`%s, annotations: {interfaces: '[{"network":%q,%s}]'}`, webLabel, network, asks))
 }
 
 func asksFor(ip any) string { return fmt.Sprintf(`"ipAddress":"%s"`, ip) }
 
 func floatingIPYAML(id, network string, ip any) string {
-	return fmt.Sprintf("{apiVersion: kubevirt.io/v1, kind: FloatingIP, metadata: {name: %s}, spec: {id: %[1]s, routerName: none, networkName: %q, floatingIp: %s}}",
+	return fmt.Sprintf("{apiVersion: kubevirt.io/v1, kind: FloatingIP, metadata: {name: %s}, "+
+		"spec: {id: %[1]s, routerName: none, networkName: %q, floatingIp: %s}}",
 		id, network, ip)
 }
 
@@ -90,7 +92,8 @@ func TestADuplicateOfAnEarlierReleaseStaysAndIsReported(t *testing.T) {
 		l.apply("red", vmYAML("vm", "direct", 1, asks))
 		l.apply("", providerYAML("direct", "outside", host, host, "")) // leaves what v0.3.0 could store
 		wantEqual(t, "writes of a new leader", l.restart(), "0")
-		wantEqual(t, "addresses", []netip.Addr{l.port("red", "vm").IP, l.db.Snapshot().Router("blue/edge").SNATIP()}, fmt.Sprint([]netip.Addr{snat, snat}))
+		wantEqual(t, "addresses", []netip.Addr{l.port("red", "vm").IP, l.db.Snapshot().Router("blue/edge").SNATIP()},
+			fmt.Sprint([]netip.Addr{snat, snat}))
 		l.refused(l.events(), "on the same physical network, which is older")
 		l.close()
 	}
@@ -98,7 +101,8 @@ func TestADuplicateOfAnEarlierReleaseStaysAndIsReported(t *testing.T) {
 
 func TestSeparateFLATNetworksReuseAPrefix(t *testing.T) {
 	l := newTeamLab(t)
-	l.byREST(&model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000a1", PhysIntfs: []model.PhysicalIntf{{Network: "a"}, {Network: "b"}}})
+	l.byREST(&model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000a1",
+		PhysIntfs: []model.PhysicalIntf{{Network: "a"}, {Network: "b"}}})
 	l.apply("red", flatYAML("a", 9, 9), flatYAML("b", 9, 9), vmYAML("one", "a", 1, ""), vmYAML("two", "b", 2, ""),
 		vmYAML("three", "a", 3, asksFor("203.0.113.20")), vmYAML("four", "b", 4, asksFor("203.0.113.20")))
 	l.has(model.KindPort, macOf(1), macOf(2), macOf(3), macOf(4))
