@@ -288,6 +288,10 @@ func TestAPortAboveTheLimitKeepsWorkingAndDoesNotGrow(t *testing.T) {
 		got.DeviceID != l.db.Snapshot().Node("w2").IntegrationBridge || slices.Contains(got.SecurityGroups, "blue/web") {
 		t.Errorf("%d addresses on %s, in %v", len(got.AllowedAddresses), got.DeviceID, got.SecurityGroups)
 	}
+
+	l.apply("blue", strings.Replace(vm("labels: {}", n), web1MAC, nthMAC(0), 1))
+	got = l.port("blue", "web-1")
+	wantEqual(t, "with another MAC", fmt.Sprint(got.MAC, len(got.AllowedAddresses)), fmt.Sprint(nthMAC(0), " ", n))
 }
 
 func TestAPortWithTooManyGroupsKeepsThemAndLosesRevokedOnes(t *testing.T) {
