@@ -3,6 +3,7 @@ package handlers
 import (
 	"net/netip"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -24,21 +25,21 @@ var gatewayAddresses = state.NewFact(func(db state.View, network string) netip.A
 	return netip.Addr{}
 })
 
-// AddressConflict says who else has a port's address, so that the port can't use it. It is empty if the
+// CheckAddress says who else has a port's address, so that the port can't use it. It is empty if the
 // port can.
-func AddressConflict(db state.View, p *model.Port) Waiting {
+func CheckAddress(db state.View, p *model.Port) *model.Problem {
 	if !p.IP.IsValid() {
-		return ""
+		return nil
 	}
 	if holder := db.HolderOfAddress(p.NetworkID, p.IP); holder != nil && holder.MAC != p.MAC {
-		return Waitf("another address for port %s, because the older port %s has %s", p.MAC, holder.MAC, p.IP)
+		return waitfor.Another(model.KindPort, p.Key(), "ipAddress", "another address for port %s, because the older port %s has %s", p.MAC, holder.MAC, p.IP)
 	}
 	for _, s := range services.Of(db, p.NetworkID) {
 		if s.ip == p.IP && s.created < p.Created {
-			return Waitf("another address for port %s, because the older %s has %s", p.MAC, s.holder, p.IP)
+			return waitfor.Another(model.KindPort, p.Key(), "ipAddress", "another address for port %s, because the older %s has %s", p.MAC, s.holder, p.IP)
 		}
 	}
-	return ""
+	return nil
 }
 
 // service is an address of a network at which a router answers.
@@ -60,7 +61,7 @@ var services = state.NewFact(func(db state.View, network string) (out []service)
 
 // OwnAddress returns the IPv4 address of a port. It is invalid if the port has none that it can use.
 func OwnAddress(db state.View, p *model.Port) netip.Addr {
-	if !p.IP.Is4() || AddressConflict(db, p) != "" {
+	if !p.IP.Is4() || CheckAddress(db, p) != nil {
 		return netip.Addr{}
 	}
 	return p.IP

@@ -3,6 +3,7 @@ package handlers
 import (
 	"slices"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -18,21 +19,21 @@ type Attachment struct {
 	Target bool
 }
 
-// AttachmentsOf returns the bridges with rules for a port: where its VM runs, then its migration targets.
+// Attachments returns the bridges with rules for a port: where its VM runs, then its migration targets.
 // missing says why a bridge has none.
-func AttachmentsOf(db state.View, p *model.Port) (out []Attachment, missing Waiting) {
+func Attachments(db state.View, p *model.Port) (out []Attachment, missing *model.Problem) {
 	if p.MAC.IsMulticast() {
-		return nil, Waitf("unicast MAC of port %s", p.MAC)
+		return nil, waitfor.UnicastMAC(p.MAC)
 	}
-	if missing = LacksMAC(db, p); missing != "" {
+	if missing = CheckMAC(db, p); missing != nil {
 		return nil, missing
 	}
 	add := func(s Switch, intf string, target bool) {
-		segment, why := SegmentOf(db, s.Worker, p.NetworkID)
-		if why == "" && segment.IsTunnel() && s.Tenant == 0 && s.Learning {
-			why = Waitf("OVSDB of node %s, without which br-int carries no tunnel network", s.Worker)
+		segment, why := SegmentOn(db, s.Worker, p.NetworkID)
+		if why == nil && segment.IsTunnel() && s.Tenant == 0 && s.Learning {
+			why = waitfor.Ready(model.KindNode, s.Worker, "OVSDB of node %s, without which br-int carries no tunnel network", s.Worker)
 		}
-		if why != "" {
+		if why != nil {
 			missing = why
 			return
 		}
@@ -59,7 +60,7 @@ func MayBeAnywhere(db state.View, p *model.Port) bool {
 
 // SentBy reports whether a frame that came to a switch by a port may be from the VM of p.
 func SentBy(db state.View, p *model.Port, sw model.DPID, inPort uint32) bool {
-	attachments, _ := AttachmentsOf(db, p)
+	attachments, _ := Attachments(db, p)
 	return slices.ContainsFunc(attachments, func(a Attachment) bool {
 		if a.DPID != sw || a.Interface == "" {
 			return a.DPID == sw
@@ -118,7 +119,7 @@ func tenantOf(db state.View, h host, x model.Plug, network string) (tenant uint3
 		return 0, x.Bridge == "" || x.Bridge == model.BridgeIntegration
 	}
 	switch {
-	case t.Missing != "" || !h.tenants:
+	case t.Problem != nil || !h.tenants:
 		return 0, false
 	case x.Bridge == model.BridgeIntegration:
 		return 0, true

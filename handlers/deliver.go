@@ -3,6 +3,7 @@ package handlers
 import (
 	"cmp"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -17,11 +18,11 @@ type Delivery struct {
 	ports   []flow.Port // of br-int towards the network; none: NORMAL finds the way
 }
 
-// DeliveryTo returns how a router sends packets to the VMs of a network. If it can't yet,
+// DeliveryIn returns how a router sends packets to the VMs of a network. If it can't yet,
 // missing says why.
-func (s Site) DeliveryTo(db state.View, network string) (d Delivery, missing Waiting) {
+func (s Site) DeliveryIn(db state.View, network string) (d Delivery, missing *model.Problem) {
 	d = Delivery{mac: s.MAC, gateway: s.Gateway}
-	if d.tag, missing = Tag(db, network); missing != "" {
+	if d.tag, missing = VLANTag(db, network); missing != nil {
 		return d, missing
 	}
 	d.tunnel = TunnelOf(db, network)
@@ -30,45 +31,45 @@ func (s Site) DeliveryTo(db state.View, network string) (d Delivery, missing Wai
 		return d, missing
 	}
 	d.ports = []flow.Port{flow.NamedPort(flow.PortIntToTun)}
-	return d, d.tunnel.Missing
+	return d, d.tunnel.Problem
 }
 
 // Learns reports whether NORMAL chooses the port. It never sends a packet back to where it
 // came from.
 func (d Delivery) Learns() bool { return len(d.ports) == 0 }
 
-// Lacks says what is missing for To.
-func (d Delivery) Lacks(db state.View, p *model.Port) Waiting {
-	switch missing := cmp.Or(LacksOfPort(p), AddressConflict(db, p)); {
-	case missing != "":
+// Check says what is missing for Rules.
+func (d Delivery) Check(db state.View, p *model.Port) *model.Problem {
+	switch missing := cmp.Or(CheckPort(p), CheckAddress(db, p)); {
+	case missing != nil:
 		return missing
 	case d.tunnel != Tunnel{}:
-		return d.gateway.LacksWayTo(db, d.tunnel, p)
+		return d.gateway.CheckPathTo(db, d.tunnel, p)
 	case deviceOf(db, p) == "" && !MayBeAnywhere(db, p):
-		return WaitingForWorker + Waiting(p.MAC.String())
+		return waitfor.Worker(p.MAC)
 	}
-	return ""
+	return nil
 }
 
-// ToAll are the rules of To for a port's own address and for the virtual addresses that it holds.
-func (d Delivery) ToAll(db state.View, p *model.Port) (rules []flow.Rule, missing Waiting) {
+// AllRules are the Rules for a port's own address and for the virtual addresses that it holds.
+func (d Delivery) AllRules(db state.View, p *model.Port) (rules []flow.Rule, missing *model.Problem) {
 	virtual := VirtualAddresses(db, p)
 	if !p.IP.Is6() && (p.IP.IsValid() || len(virtual) == 0) {
-		rules, missing = d.To(db, p)
+		rules, missing = d.Rules(db, p)
 	}
 	for _, ip := range virtual {
-		more, _ := d.To(db, WithAddress(p, ip))
+		more, _ := d.Rules(db, WithAddress(p, ip))
 		rules = append(rules, more...)
 	}
 	return rules, missing
 }
 
-// To are Snat-P, by which a packet from the router gets the VM's MAC and the tag of its
+// Rules are Snat-P, by which a packet from the router gets the VM's MAC and the tag of its
 // network, and for a tunnel network Snat-T, which takes it through the tunnel to the VM's
 // worker. Handlers that lead packets to VMs beside SNAT want the same two rules, so a VM has
 // them once.
-func (d Delivery) To(db state.View, p *model.Port) (rules []flow.Rule, missing Waiting) {
-	if missing := d.Lacks(db, p); missing != "" {
+func (d Delivery) Rules(db state.View, p *model.Port) (rules []flow.Rule, missing *model.Problem) {
+	if missing := d.Check(db, p); missing != nil {
 		return nil, missing
 	}
 	last := flow.Rule{
@@ -78,7 +79,7 @@ func (d Delivery) To(db state.View, p *model.Port) (rules []flow.Rule, missing W
 	}
 	if d.Learns() {
 		last.Goto = flow.TableForwarding
-		return []flow.Rule{last}, ""
+		return []flow.Rule{last}, nil
 	}
 	// The packet may come from where it goes to: all networks may be behind one port.
 	last.Actions = append(last.Actions, flow.FromNowhere)
@@ -86,33 +87,33 @@ func (d Delivery) To(db state.View, p *model.Port) (rules []flow.Rule, missing W
 		last.Actions = append(last.Actions, flow.Output{Port: port})
 	}
 	if d.tunnel == (Tunnel{}) {
-		return []flow.Rule{last}, ""
+		return []flow.Rule{last}, nil
 	}
-	r, missing := d.gateway.ToWorker(db, d.tunnel, p, flow.PriorityForwarding)
-	if missing != "" {
+	r, missing := d.gateway.TunnelRule(db, d.tunnel, p, flow.PriorityForwarding)
+	if missing != nil {
 		return nil, missing
 	}
-	return []flow.Rule{last, r}, ""
+	return []flow.Rule{last, r}, nil
 }
 
-// LacksOfPort says what a port lacks for IPv4 packets to be led to it.
-func LacksOfPort(p *model.Port) Waiting {
+// CheckPort says what a port lacks for IPv4 packets to be led to it.
+func CheckPort(p *model.Port) *model.Problem {
 	switch {
 	case !p.IP.IsValid():
-		return Waitf("address of port %s", p.MAC)
+		return waitfor.Field(model.KindPort, p.Key(), "ipAddress", "address of port %s", p.MAC)
 	case p.MAC.IsMulticast():
-		return Waitf("unicast MAC of port %s", p.MAC)
+		return waitfor.UnicastMAC(p.MAC)
 	}
-	return ""
+	return nil
 }
 
-// LacksMAC says that the MAC of a port is a router's. Rules that hold its VM to something would
+// CheckMAC says that the MAC of a port is a router's. Rules that hold its VM to something would
 // hold the router to it, and all who use that.
-func LacksMAC(db state.View, p *model.Port) Waiting {
+func CheckMAC(db state.View, p *model.Port) *model.Problem {
 	if name := routersByMAC.Of(db, p.MAC); name != "" {
-		return Waitf("another MAC for port %s, which is that of router %s", p.MAC, name)
+		return waitfor.Another(model.KindPort, p.Key(), "macAddress", "another MAC for port %s, which is that of router %s", p.MAC, name)
 	}
-	return ""
+	return nil
 }
 
 var routersByMAC = state.NewFact(func(db state.View, mac model.MAC) string {

@@ -56,9 +56,9 @@ func DHCPRequests(table uint8) flow.Rule {
 
 // From matches what comes from a provider network on the gateway, by its first uplink.
 //
-// Deprecated: use Arrivals.
+// Deprecated: use IngressMatches.
 func (g Gateway) From(db state.View, n *model.Network, tag uint16) flow.Match {
-	if all, _ := g.Arrivals(db, n.ID, tag); len(all) > 0 {
+	if all, _ := g.IngressMatches(db, n.ID, tag); len(all) > 0 {
 		return all[0]
 	}
 	return flow.Match{VLAN: matchTag(tag)}

@@ -60,8 +60,8 @@ func LocalPortsOf(db state.View, hostname, network string) []LocalPorts {
 }
 
 var localPorts = state.NewFact(func(db state.View, k networkOnNode) (out []LocalPorts) {
-	segment, missing := SegmentOf(db, k.hostname, k.network)
-	if missing != "" {
+	segment, missing := SegmentOn(db, k.hostname, k.network)
+	if missing != nil {
 		return nil
 	}
 	at := func(tenant uint32) *LocalPorts {

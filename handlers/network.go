@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -46,21 +47,21 @@ var vips = state.NewFact(func(db state.View, network string) (out []netip.Addr) 
 	return dedup.List(out)
 })
 
-// Tag is the VLAN id that packets of a network carry on the physical network; 0:
+// VLANTag is the VLAN id that packets of a network carry on the physical network; 0:
 // none. If nobody can say, missing says why.
-func Tag(db state.View, network string) (id uint16, missing Waiting) {
+func VLANTag(db state.View, network string) (id uint16, missing *model.Problem) {
 	n := NetworkOf(db, network)
 	switch {
 	case n == nil:
-		return 0, Waitf("network %s", network)
+		return 0, model.NotFound(model.KindNetwork, network)
 	case n.Type != model.NetworkVLAN:
-		return 0, ""
+		return 0, nil
 	}
 	s, ok := n.Segment()
 	if !ok || s < 1 || s > 4094 {
-		return 0, Waitf("VLAN id of network %s", network)
+		return 0, waitfor.Field(model.KindNetwork, network, "segmentId", "VLAN id of network %s", network)
 	}
-	return uint16(s), ""
+	return uint16(s), nil
 }
 
 // Tags are the VLAN ids that packets of some networks carry, ascending. untagged
@@ -68,8 +69,8 @@ func Tag(db state.View, network string) (id uint16, missing Waiting) {
 // known adds nothing.
 func Tags(db state.View, networks ...string) (ids []uint16, untagged bool) {
 	for _, network := range networks {
-		switch id, missing := Tag(db, network); {
-		case missing != "":
+		switch id, missing := VLANTag(db, network); {
+		case missing != nil:
 		case id == 0:
 			untagged = true
 		default:

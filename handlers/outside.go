@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers/arp"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -63,23 +64,23 @@ var balancerNetworks = state.NewFact(func(db state.View, name string) string {
 	return ""
 })
 
-// SNATConflict says which older router or floating IP of the same external network has the external
+// CheckSNATAddress says which older router or floating IP of the same external network has the external
 // address of a router, so that the router can't use it. It is empty if none has.
-func SNATConflict(db state.View, r *model.Router) Waiting {
+func CheckSNATAddress(db state.View, r *model.Router) *model.Problem {
 	ip := r.SNATIP()
 	if !ip.IsValid() {
-		return ""
+		return nil
 	}
 	if first := db.RouterBySNAT(r.External.NetworkID, ip); first != nil && first.Name != r.Name {
-		return Waitf("another external address for router %s, because the older router %s has %s", r.Name, first.Name, ip)
+		return waitfor.Another(model.KindRouter, r.Name, "external.ip", "another external address for router %s, because the older router %s has %s", r.Name, first.Name, ip)
 	}
 	for f := range db.FloatingIPsByAddress(ip) {
 		other := db.Router(f.RouterName)
 		if other != nil && other.Name != r.Name && other.External != nil && other.External.NetworkID == r.External.NetworkID && model.Older(f, r) {
-			return Waitf("another external address for router %s, because the older floating IP %s has %s", r.Name, f.ID, ip)
+			return waitfor.Another(model.KindRouter, r.Name, "external.ip", "another external address for router %s, because the older floating IP %s has %s", r.Name, f.ID, ip)
 		}
 	}
-	return ""
+	return nil
 }
 
 // outsider is an address that somebody else has in an external network.
@@ -91,7 +92,7 @@ type outsider struct {
 // outsiders are the routers of an external network, and their upstream routers.
 var outsiders = state.NewFact(func(db state.View, external string) (out []outsider) {
 	for r := range db.RoutersByExternal(external) {
-		if SNATConflict(db, r) == "" {
+		if CheckSNATAddress(db, r) == nil {
 			out = append(out, outsider{r.SNATIP(), "router " + r.Name})
 		}
 		if r.Peer != nil {
@@ -101,23 +102,23 @@ var outsiders = state.NewFact(func(db state.View, external string) (out []outsid
 	return out
 })
 
-// LacksAddress says who has the address of a floating IP already: a router, or another
+// CheckFloatingAddress says who has the address of a floating IP already: a router, or another
 // floating IP that stands for somebody and comes first.
-func LacksAddress(db state.View, f *model.FloatingIP) Waiting {
+func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 	if !f.FloatingIP.Is4() {
-		return Waitf("IPv4 address of floating IP %s", f.ID)
+		return waitfor.Field(model.KindFloatingIP, f.ID, "floatingIp", "IPv4 address of floating IP %s", f.ID)
 	}
 	external := SiteOf(db, f.RouterName).External
 	for _, o := range outsiders.Of(db, external) {
 		if o.ip == f.FloatingIP {
-			return Waitf("address %s, which is that of %s", f.FloatingIP, o.owner)
+			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is that of %s", f.FloatingIP, o.owner)
 		}
 	}
 	for o := range db.FloatingIPsByAddress(f.FloatingIP) {
 		same := o.RouterName == f.RouterName && o.FixedIP == f.FixedIP // they have the same rules
 		if o.Before(f) && !same && SiteOf(db, o.RouterName).External == external && FloatingIPStands(db, o) {
-			return Waitf("address %s, which is that of floating IP %s", f.FloatingIP, o.ID)
+			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is that of floating IP %s", f.FloatingIP, o.ID)
 		}
 	}
-	return ""
+	return nil
 }

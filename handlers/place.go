@@ -4,12 +4,10 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 )
-
-// WaitingForWorker is what rules wait for while the worker of a port is unknown. The MAC follows it.
-const WaitingForWorker Waiting = "the worker of port "
 
 // Place is where a VM is plugged in. Its zero value says that nobody knows.
 type Place struct {
@@ -82,21 +80,21 @@ var hosts = state.NewFact(func(db state.View, device model.DeviceID) host {
 	return host{n.Hostname, n.IntegrationDPID(), DataAddress(db, n.Hostname), hasTenantBridges(n)}
 })
 
-// LacksDataAddress says why it is not known at which address the worker of a port of a tunnel
+// CheckWorker says why it is not known at which address the worker of a port of a tunnel
 // network takes packets from tunnels.
-func LacksDataAddress(db state.View, p *model.Port) Waiting {
+func CheckWorker(db state.View, p *model.Port) *model.Problem {
 	device := deviceOf(db, p)
 	switch h := hosts.Of(db, device); {
 	case device == "":
-		return WaitingForWorker + Waiting(p.MAC.String())
+		return waitfor.Worker(p.MAC)
 	case !h.tenants:
-		return Waitf("worker with integration bridge %s", device)
+		return waitfor.Any(model.KindNode, "worker with integration bridge %s", device)
 	case len(plugsOf(db, p)) == 0:
-		return Waitf("binding of port %s in its new network", p.MAC)
+		return waitfor.Decision(model.KindPort, p.Key(), "binding of port %s in its new network", p.MAC)
 	case !h.data.Is4():
-		return Waitf("IPv4 data address of node %s", h.name)
+		return waitfor.DataAddress(h.name)
 	}
-	return ""
+	return nil
 }
 
 // DataAddress returns the address at which a node takes packets from tunnels.
@@ -113,7 +111,7 @@ var dataAddresses = state.NewFact(func(db state.View, hostname string) netip.Add
 // plugged into, and those that it may be moving to, so that the rules are there before it. A
 // machine at the br-int of a gateway has none.
 func BridgesOf(db state.View, p *model.Port) (out []model.DPID) {
-	attachments, _ := AttachmentsOf(db, p)
+	attachments, _ := Attachments(db, p)
 	for _, a := range attachments {
 		out = append(out, a.DPID)
 	}

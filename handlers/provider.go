@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -11,23 +12,27 @@ import (
 
 // portsTo are the ports of the gateway that lead to a provider network. There are none if the node names
 // no uplink that may: others make its bridges, and NORMAL has to find the network.
-func (g Gateway) portsTo(db state.View, network string) (ports []flow.Port, missing Waiting) {
+func (g Gateway) portsTo(db state.View, network string) (ports []flow.Port, missing *model.Problem) {
 	u, n := UplinksOf(db, g.Hostname, network), NetworkOf(db, network)
 	named := PhysicalNetworksOf(db, g.Hostname)
 	switch {
-	case u.Missing != "" || n == nil || len(named) == 0:
-		return nil, u.Missing
+	case u.Problem != nil || n == nil || len(named) == 0:
+		return nil, u.Problem
 	case len(u.Names) == 0:
-		return nil, Waitf("physical network %s in phyIntfs of node %s", n.PhysicalNetwork, g.Hostname)
+		return nil, waitfor.Field(model.KindNode, g.Hostname, "phyIntfs", "physical network %s in phyIntfs of node %s", n.PhysicalNetwork, g.Hostname)
 	case !InterfacesKnown(db, g.Hostname) && externalByDefault.Of(db, networkOnNode{network, g.Hostname}):
-		return nil, ""
+		return nil, nil
 	}
 	for _, name := range u.Names {
 		if slices.Contains(named, name) { // else the patch port of that name leads to another physical network
 			ports = append(ports, flow.NamedPort(model.PatchPort(name)))
 		}
 	}
-	return ports, unless(len(ports) > 0, "a patch port of its own for physical network %s on node %s", u.Names[0], g.Hostname)
+	if len(ports) == 0 {
+		return nil, waitfor.Another(model.KindNode, g.Hostname, "phyIntfs",
+			"a patch port of its own for physical network %s on node %s", u.Names[0], g.Hostname)
+	}
+	return ports, nil
 }
 
 // externalByDefault reports whether a gateway names only its external uplink, and a network doesn't ask
@@ -38,11 +43,11 @@ var externalByDefault = state.NewFact(func(db state.View, k networkOnNode) bool 
 		!slices.Contains([]string{n.PhysicalNetwork, n.ID, n.Name}, named[0])
 })
 
-// Arrivals match what comes to the gateway from a provider network with a tag: one match for each of its
+// IngressMatches match what comes to the gateway from a provider network with a tag: one match for each of its
 // uplinks, or one for any port if they aren't known.
-func (g Gateway) Arrivals(db state.View, network string, tag uint16) (matches []flow.Match, missing Waiting) {
+func (g Gateway) IngressMatches(db state.View, network string, tag uint16) (matches []flow.Match, missing *model.Problem) {
 	ports, missing := g.portsTo(db, network)
-	if missing != "" {
+	if missing != nil {
 		return nil, missing
 	}
 	if len(ports) == 0 {
@@ -51,7 +56,7 @@ func (g Gateway) Arrivals(db state.View, network string, tag uint16) (matches []
 	for _, port := range ports {
 		matches = append(matches, flow.Match{InPort: port, VLAN: matchTag(tag)})
 	}
-	return matches, ""
+	return matches, nil
 }
 
 func matchTag(tag uint16) flow.VLAN {
@@ -65,7 +70,7 @@ func matchTag(tag uint16) flow.VLAN {
 // none, they are the patch ports that its switch tells of. Rules don't get their ports here: they
 // must not depend on whether their switch is connected.
 func (s Site) PortsTo(db state.View, n *model.Network) []flow.Port {
-	if ports, missing := s.portsTo(db, n.ID); len(ports) != 0 || missing != "" {
+	if ports, missing := s.portsTo(db, n.ID); len(ports) != 0 || missing != nil {
 		return ports
 	}
 	return s.inside(patchPorts.Of(db, s.Integration))

@@ -74,8 +74,8 @@ const minMTU, maxMTU = 68, 65000
 
 func subnetOf(db state.View, id string) (s Subnet, ok bool) {
 	n := db.Network(id)
-	tag, missing := Tag(db, id)
-	if n == nil || missing != "" || TunnelOf(db, id).Missing != "" || !n.Prefix().Addr().Is4() || n.Prefix().Bits() == 0 {
+	tag, missing := VLANTag(db, id)
+	if n == nil || missing != nil || TunnelOf(db, id).Problem != nil || !n.Prefix().Addr().Is4() || n.Prefix().Bits() == 0 {
 		return s, false
 	}
 	s = Subnet{ID: id, Prefix: n.Prefix(), Gateway: n.GatewayIP, Tag: tag, Tunnel: n.Type.IsTunnel()}
@@ -142,7 +142,7 @@ func WorksWithoutGateway(db state.View, router string) bool { return gatewayless
 
 var gatewayless = state.NewFact(func(db state.View, router string) bool {
 	r, site := db.Router(router), SiteOf(db, router)
-	return r != nil && r.External == nil && site.Hostname == "" && NeedMAC(site) == "" && RoutingTableOf(db, router).workersSuffice()
+	return r != nil && r.External == nil && site.Hostname == "" && RequireMAC(site) == nil && RoutingTableOf(db, router).workersSuffice()
 })
 
 // workersSuffice reports whether no packet between the internal networks has to pass a gateway.

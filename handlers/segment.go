@@ -151,15 +151,15 @@ func SegmentFromAcross(sw model.DPID, patch string) flow.Rule {
 	}
 }
 
-// SegmentOf returns the segment of a network on a worker. If it has none, missing says why.
-func SegmentOf(db state.View, hostname, network string) (s Segment, missing Waiting) {
+// SegmentOn returns the segment of a network on a worker. If it has none, missing says why.
+func SegmentOn(db state.View, hostname, network string) (s Segment, missing *model.Problem) {
 	if t := TunnelOf(db, network); t != (Tunnel{}) {
-		return TunnelSegment(t.Segment), t.Missing
+		return TunnelSegment(t.Segment), t.Problem
 	}
-	tag, missing := Tag(db, network)
-	if missing != "" {
+	tag, missing := VLANTag(db, network)
+	if missing != nil {
 		return 0, missing
 	}
 	u := UplinksOf(db, hostname, network)
-	return providerSegment(PhysicalNetworksOf(db, hostname), u.Names, NetworkOf(db, network).PhysicalNetwork, tag), u.Missing
+	return providerSegment(PhysicalNetworksOf(db, hostname), u.Names, NetworkOf(db, network).PhysicalNetwork, tag), u.Problem
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -11,7 +12,7 @@ import (
 )
 
 // Site says how a router is served: on which gateway, and with which addresses and
-// numbers. What is not known is zero, and Lacks says so in words.
+// numbers. What is not known is zero, and Check says so.
 type Site struct {
 	Router  string
 	MAC     model.MAC  // the router's in its networks
@@ -27,7 +28,7 @@ type Site struct {
 	Patch       string    // the port of its br-int to the outside
 	ExternalMAC model.MAC // what it speaks to the outside with
 
-	noGateway, noTag, noSNAT, noPatch Waiting
+	noGateway, noTag, noSNAT, noPatch *model.Problem
 }
 
 // Gateway is the gateway that a router is on.
@@ -45,7 +46,7 @@ var sites = state.NewFact(func(db state.View, router string) Site {
 		return Site{}
 	}
 	s := Site{Router: r.Name, MAC: db.RouterMAC(r), SNATIP: r.SNATIP()}
-	if s.noSNAT = SNATConflict(db, r); s.noSNAT != "" {
+	if s.noSNAT = CheckSNATAddress(db, r); s.noSNAT != nil {
 		s.SNATIP = netip.Addr{}
 	}
 	if r.Peer != nil && r.Peer.IP.Is4() {
@@ -55,28 +56,33 @@ var sites = state.NewFact(func(db state.View, router string) Site {
 		s.External = r.External.NetworkID
 	}
 	if s.External != "" {
-		s.ExternalTag, s.noTag = Tag(db, s.External)
+		s.ExternalTag, s.noTag = VLANTag(db, s.External)
 	}
 	st := db.RouterStatus(router)
 	s.PeerMAC = decide.PeerMAC(r, st)
 	if st == nil {
-		s.noGateway = Waitf("gateway for router %s", router)
+		s.noGateway = waitfor.Gateway(router)
 		return s
 	}
 	s.Zone = st.Zone
 	n := db.Node(st.Gateway)
 	switch {
 	case st.Gateway == "":
-		s.noGateway = Waitf("gateway for router %s", router)
+		s.noGateway = waitfor.Gateway(router)
 	case n == nil:
-		s.noGateway = Waitf("node %s", st.Gateway)
+		s.noGateway = model.NotFound(model.KindNode, st.Gateway)
 	case n.IntegrationDPID() == 0:
-		s.noGateway = Waitf("integration bridge of node %s", n.Hostname)
+		s.noGateway = waitfor.IntegrationBridge(n.Hostname)
 	default:
 		s.Gateway = Gateway{n.Hostname, n.IntegrationDPID(), n.TunnelDPID()}
 		s.Patch, s.ExternalMAC = ExternalPatch(db, n, s.External), ExternalMAC(db, n)
-		if s.noPatch = unless(s.Patch != "", "gatewayBridgeName of node %s", n.Hostname); s.noPatch != "" && n.ExternalPatchPort() != "" {
-			s.noPatch = Waitf("the physical network of network %s in phyIntfs of node %s", s.External, n.Hostname)
+		switch {
+		case s.Patch != "":
+		case n.ExternalPatchPort() == "":
+			s.noPatch = waitfor.Field(model.KindNode, n.Hostname, "gatewayBridgeName", "gatewayBridgeName of node %s", n.Hostname)
+		default:
+			s.noPatch = waitfor.Field(model.KindNode, n.Hostname, "phyIntfs",
+				"the physical network of network %s in phyIntfs of node %s", s.External, n.Hostname)
 		}
 	}
 	return s
@@ -90,65 +96,69 @@ func ExternalMAC(db state.View, gateway *model.Node) model.MAC {
 
 var externalMACs = state.NewFact(desired.ExternalMAC)
 
-// Need is something of a Site that rules can't do without. It returns what is missing;
-// empty: nothing.
-type Need func(Site) Waiting
+// Requirement is something of a Site that rules can't do without. It returns nil if it is met.
+type Requirement func(Site) *model.Problem
 
-// Lacks returns what is missing of what is needed.
-func (s Site) Lacks(needs ...Need) (missing []Waiting) {
-	for _, need := range needs {
-		if w := need(s); w != "" {
-			missing = append(missing, w)
+// Check returns the problems of the requirements that are not met.
+func (s Site) Check(requirements ...Requirement) (missing []*model.Problem) {
+	for _, require := range requirements {
+		if p := require(s); p != nil {
+			missing = append(missing, p)
 		}
 	}
 	return missing
 }
 
-func unless(ok bool, format string, args ...any) Waiting {
+// requireField returns the problem that a field of the router is unusable, unless ok.
+func (s Site) requireField(ok bool, field, what string) *model.Problem {
 	if ok {
-		return ""
+		return nil
 	}
-	return Waitf(format, args...)
+	return waitfor.Field(model.KindRouter, s.Router, field, "%s of router %s", what, s.Router)
 }
 
-// NeedGateway is met if the gateway is elected, and its br-int is a switch.
-func NeedGateway(s Site) Waiting { return s.noGateway }
+// RequireGateway is met if the gateway is elected, and its br-int is a switch.
+func RequireGateway(s Site) *model.Problem { return s.noGateway }
 
-// NeedPatch is met if the gateway has a port to the outside.
-func NeedPatch(s Site) Waiting { return s.noPatch }
+// RequirePatch is met if the gateway has a port to the outside.
+func RequirePatch(s Site) *model.Problem { return s.noPatch }
 
-// NeedMAC is met if the router has a MAC, and not that of a group, which clients of ONOS give
+// RequireMAC is met if the router has a MAC, and not that of a group, which clients of ONOS give
 // too. A rule for one would take everybody's broadcasts.
-func NeedMAC(s Site) Waiting {
-	if s.MAC.IsZero() {
-		return Waitf("MAC of router %s", s.Router)
+func RequireMAC(s Site) *model.Problem {
+	return cmp.Or(s.requireField(!s.MAC.IsZero(), "mac", "MAC"), s.requireField(!s.MAC.IsMulticast(), "mac", "unicast MAC"))
+}
+
+// RequireSNATIP is met if the router has an IPv4 address outside.
+func RequireSNATIP(s Site) *model.Problem {
+	return cmp.Or(s.noSNAT, s.requireField(s.SNATIP.IsValid(), "external.ip", "external IPv4 address"))
+}
+
+// RequireExternal is met if an external network is named.
+func RequireExternal(s Site) *model.Problem {
+	return s.requireField(s.External != "", "external.network", "external network")
+}
+
+// RequireExternalTag is met if the tag of the external network is known, if one is named.
+func RequireExternalTag(s Site) *model.Problem { return s.noTag }
+
+// RequirePeer is met if the MAC of the upstream router is known.
+func RequirePeer(s Site) *model.Problem {
+	switch {
+	case !s.PeerIP.IsValid():
+		return s.requireField(false, "peerRouter.ip", "IPv4 address of the peer router")
+	case s.PeerMAC.IsZero():
+		return model.Problemf(model.CodeNoNextHop, model.Ref{Kind: model.KindRouter, Key: s.Router}, "MAC of peer router %s", s.PeerIP)
+	case s.PeerMAC.IsMulticast():
+		return waitfor.Field(model.KindRouter, s.Router, "peerRouter.mac", "unicast MAC of peer router %s", s.PeerIP)
 	}
-	return unless(!s.MAC.IsMulticast(), "unicast MAC of router %s", s.Router)
+	return nil
 }
 
-// NeedSNATIP is met if the router has an IPv4 address outside.
-func NeedSNATIP(s Site) Waiting {
-	return cmp.Or(s.noSNAT, unless(s.SNATIP.IsValid(), "external IPv4 address of router %s", s.Router))
-}
-
-// NeedExternal is met if an external network is named.
-func NeedExternal(s Site) Waiting {
-	return unless(s.External != "", "external network of router %s", s.Router)
-}
-
-// NeedExternalTag is met if the tag of the external network is known, if one is named.
-func NeedExternalTag(s Site) Waiting { return s.noTag }
-
-// NeedPeer is met if the MAC of the upstream router is known.
-func NeedPeer(s Site) Waiting {
-	if !s.PeerIP.IsValid() {
-		return Waitf("IPv4 address of the peer router of router %s", s.Router)
+// RequireZone is met if the router has a conntrack zone.
+func RequireZone(s Site) *model.Problem {
+	if s.Zone != 0 {
+		return nil
 	}
-	if s.PeerMAC.IsZero() {
-		return Waitf("MAC of peer router %s", s.PeerIP)
-	}
-	return unless(!s.PeerMAC.IsMulticast(), "unicast MAC of peer router %s", s.PeerIP)
+	return waitfor.Decision(model.KindRouter, s.Router, "conntrack zone of router %s", s.Router)
 }
-
-// NeedZone is met if the router has a conntrack zone.
-func NeedZone(s Site) Waiting { return unless(s.Zone != 0, "conntrack zone of router %s", s.Router) }

@@ -22,7 +22,7 @@ func TenantBridges(db state.View, network string) []TenantBridge {
 
 var tenantBridges = state.NewFact(func(db state.View, network string) (out []TenantBridge) {
 	t := TunnelOf(db, network)
-	if t == (Tunnel{}) || t.Missing != "" {
+	if t == (Tunnel{}) || t.Problem != nil {
 		return nil
 	}
 	var on []worker

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -13,9 +14,10 @@ import (
 // network whose packets don't travel in tunnels.
 type Tunnel struct {
 	Network string
-	Segment uint32  // tells its packets from those of others
-	Missing Waiting // why they can't travel yet; empty: they can
-	port    string  // of br-tun
+	Segment uint32         // tells its packets from those of others
+	Problem *model.Problem // why they can't travel yet; nil: they can
+	Missing Waiting        // the message of Problem
+	port    string         // of br-tun
 	// bridge is the name of the network's own bridge, and dedicated says that every worker has it.
 	bridge    string
 	dedicated bool
@@ -38,12 +40,12 @@ var tunnels = state.NewFact(func(db state.View, id string) Tunnel {
 		setID:  flow.SetUint{Field: flow.FieldTunID, Value: uint64(segment)},
 		output: flow.Output{Port: flow.NamedPort(port)}}
 	if !ok {
-		t.Missing = Waitf("segment id of network %s", id)
-		return t
+		t.Problem = waitfor.Field(model.KindNetwork, id, "segmentId", "segment id of network %s", id)
+	} else if first := db.NetworkBySegment(segment); first != n {
+		t.Problem = waitfor.Another(model.KindNetwork, id, "segmentId",
+			"another segment id for network %s, because the older network %s has %d", id, first.ID, segment)
 	}
-	if first := db.NetworkBySegment(segment); first != n {
-		t.Missing = Waitf("another segment id for network %s, because the older network %s has %d", id, first.ID, segment)
-	}
+	t.Missing = messageOf(t.Problem)
 	return t
 })
 
@@ -91,28 +93,27 @@ var tunnelDestinations = state.NewFact(func(db state.View, hostname string) flow
 	return nil
 })
 
-// LacksWayTo says what is missing for ToWorker.
-func (g Gateway) LacksWayTo(db state.View, t Tunnel, p *model.Port) Waiting {
+// CheckPathTo says what is missing for TunnelRule.
+func (g Gateway) CheckPathTo(db state.View, t Tunnel, p *model.Port) *model.Problem {
 	if g.Tunnel == 0 {
-		return Waitf("tunnel bridge of node %s", g.Hostname)
+		return waitfor.TunnelBridge(g.Hostname)
 	}
-	if t.Missing != "" {
-		return t.Missing
+	if t.Problem != nil {
+		return t.Problem
 	}
-	return LacksDataAddress(db, p)
+	return CheckWorker(db, p)
 }
 
-// ToWorker is the rule on the gateway's br-tun that sends packets for a VM of a
+// TunnelRule is the rule on the gateway's br-tun that sends packets for a VM of a
 // tunnel network through the tunnel to the VM's worker. Handlers have priorities of
 // their own for it, so that their rules don't replace each other.
-// If something is missing, the Waiting says what.
-func (g Gateway) ToWorker(db state.View, t Tunnel, p *model.Port, priority uint16) (flow.Rule, Waiting) {
-	if missing := g.LacksWayTo(db, t, p); missing != "" {
+func (g Gateway) TunnelRule(db state.View, t Tunnel, p *model.Port, priority uint16) (flow.Rule, *model.Problem) {
+	if missing := g.CheckPathTo(db, t, p); missing != nil {
 		return flow.Rule{}, missing
 	}
 	return flow.Rule{
 		Switch: g.Tunnel, Table: flow.TableTunnelDefault, Priority: priority,
 		Match:   flow.Match{InPort: flow.NamedPort(flow.PortTunToInt), EthType: flow.EthTypeIPv4, EthDst: p.MAC, IPDst: flow.Host(p.IP)},
 		Actions: t.ToPlaces(db, "", PlacesOf(db, p)),
-	}, ""
+	}, nil
 }

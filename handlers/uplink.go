@@ -3,6 +3,7 @@ package handlers
 import (
 	"slices"
 
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -36,7 +37,9 @@ type Uplinks struct {
 	Candidates []string
 	// SharedWith is an older network with the same VLAN id on one of these uplinks.
 	SharedWith string
-	// Missing says that the network has no effect on the node because of that one.
+	// Problem says that the network has no effect on the node because of that one.
+	Problem *model.Problem
+	// Missing is the message of Problem.
 	Missing Waiting
 }
 
@@ -64,7 +67,8 @@ var uplinks = state.NewFact(func(db state.View, k networkOnNode) Uplinks {
 			continue
 		}
 		if u.SharedWith = other.ID; n.Strict {
-			u.Names, u.Missing = nil, Waitf("another VLAN id for network %s, because the older network %s has %d on the same physical network", n.ID, other.ID, n.VLAN())
+			u.Names, u.Problem = nil, waitfor.Another(model.KindNetwork, n.ID, "segmentId", "another VLAN id for network %s, because the older network %s has %d on the same physical network", n.ID, other.ID, n.VLAN())
+			u.Missing = messageOf(u.Problem)
 		}
 		break
 	}

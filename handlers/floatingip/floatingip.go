@@ -2,6 +2,7 @@ package floatingip
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -23,43 +24,43 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	if len(missing) == 0 {
 		port := handlers.WithAddress(db.PortOfFloatingIP(f), f.FixedIP)
 		b, why := bindingOf(db, f, port)
-		if why == "" {
-			set.Rules, why = b.delivery.To(db, port)
+		if why == nil {
+			set.Rules, why = b.delivery.Rules(db, port)
 		}
-		if why == "" {
+		if why == nil {
 			// The first one is Fip-A.
 			set.Rules = append(set.Rules, b.AnswerOutside(f.FloatingIP, b.sourceMAC()), b.upstream(), b.downstream())
 			set.Rules = append(append(set.Rules, b.icmpErrors()...), b.fragments()...)
 		}
-		missing = handlers.Waits(why)
+		missing = waitfor.All(why)
 	}
-	give(handlers.OwnerOf(name, f.ID), set, missing)
+	give.Emit(handlers.OwnerOf(name, f.ID), set, missing...)
 }
 
 // lacks returns what is missing for a floating IP to stand for a VM.
-func lacks(db state.View, f *model.FloatingIP) (missing []handlers.Waiting) {
+func lacks(db state.View, f *model.FloatingIP) (missing []*model.Problem) {
 	if db.Router(f.RouterName) == nil {
-		return []handlers.Waiting{handlers.Waitf("router %s", f.RouterName)}
+		return []*model.Problem{model.NotFound(model.KindRouter, f.RouterName)}
 	}
-	missing = handlers.SiteOf(db, f.RouterName).Lacks(handlers.NeedGateway, handlers.NeedMAC, handlers.NeedPatch, handlers.NeedPeer, handlers.NeedExternalTag)
-	missing = append(missing, handlers.Waits(handlers.LacksAddress(db, f))...)
+	missing = handlers.SiteOf(db, f.RouterName).Check(handlers.RequireGateway, handlers.RequireMAC, handlers.RequirePatch, handlers.RequirePeer, handlers.RequireExternalTag)
+	missing = append(missing, waitfor.All(handlers.CheckFloatingAddress(db, f))...)
 	if !f.FixedIP.IsValid() {
-		return append(missing, handlers.Waitf("fixedIp of floating IP %s: the address of VM %s", f.ID, *f.VMName))
+		return append(missing, waitfor.Field(model.KindFloatingIP, f.ID, "fixedIp", "fixedIp of floating IP %s: the address of VM %s", f.ID, *f.VMName))
 	}
 	if !f.FixedIP.Is4() {
-		return append(missing, handlers.Waitf("IPv4 address as fixedIp of floating IP %s", f.ID))
+		return append(missing, waitfor.Field(model.KindFloatingIP, f.ID, "fixedIp", "IPv4 address as fixedIp of floating IP %s", f.ID))
 	}
 	port := db.PortOfFloatingIP(f)
 	if port == nil {
-		return append(missing, handlers.Waitf("port of VM %s with address %s behind router %s", *f.VMName, f.FixedIP, f.RouterName))
+		return append(missing, waitfor.Any(model.KindPort, "port of VM %s with address %s behind router %s", *f.VMName, f.FixedIP, f.RouterName))
 	}
 	for name := range db.LoadBalancersByVIP(f.FixedIP) {
 		if lb := db.LoadBalancer(name); lb != nil && lb.NetworkID == port.NetworkID { // row F-6
-			missing = append(missing, handlers.Waitf("load balancer %s to lose VIP %s", lb.Name, lb.VIP))
+			missing = append(missing, waitfor.Another(model.KindFloatingIP, f.ID, "fixedIp", "load balancer %s to lose VIP %s", lb.Name, lb.VIP))
 		}
 	}
 	if first := handlers.FirstFloatingIP(db, f); first != nil {
-		missing = append(missing, handlers.Waitf("VM %s to lose floating IP %s (%s), because answers leave with one address", *f.VMName, first.ID, first.FloatingIP))
+		missing = append(missing, waitfor.Another(model.KindFloatingIP, f.ID, "fixedIp", "VM %s to lose floating IP %s (%s), because answers leave with one address", *f.VMName, first.ID, first.FloatingIP))
 	}
 	return missing
 }
@@ -73,10 +74,10 @@ type binding struct {
 	delivery handlers.Delivery
 }
 
-func bindingOf(db state.View, f *model.FloatingIP, port *model.Port) (b binding, missing handlers.Waiting) {
+func bindingOf(db state.View, f *model.FloatingIP, port *model.Port) (b binding, missing *model.Problem) {
 	b = binding{Site: handlers.SiteOf(db, f.RouterName), floating: f, port: port}
-	if b.tag, missing = handlers.Tag(db, port.NetworkID); missing == "" {
-		b.delivery, missing = b.DeliveryTo(db, port.NetworkID)
+	if b.tag, missing = handlers.VLANTag(db, port.NetworkID); missing == nil {
+		b.delivery, missing = b.DeliveryIn(db, port.NetworkID)
 	}
 	return b, missing
 }

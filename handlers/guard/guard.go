@@ -52,7 +52,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	for _, b := range handlers.BridgesOf(db, p) {
 		set.Rules = append(set.Rules, handlers.On(b, rules...)...)
 	}
-	give(handlers.OwnerOf(name, "port", p.Key()), set, handlers.Waits(handlers.AddressConflict(db, p)))
+	give.Emit(handlers.OwnerOf(name, "port", p.Key()), set, handlers.CheckAddress(db, p))
 }
 
 // unset is the source address of DHCP discovery and ARP probes.

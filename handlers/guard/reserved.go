@@ -50,7 +50,7 @@ type claimant struct {
 // claimants are the bridges on which a port of a network may send ARP from other addresses than its own.
 var claimants = state.NewFact(state.NewUnion(state.WithOtherAddresses,
 	func(db state.View, _ string, p *model.Port) (out []claimant) {
-		attachments, _ := handlers.AttachmentsOf(db, p)
+		attachments, _ := handlers.Attachments(db, p)
 		for _, a := range attachments {
 			out = append(out, claimant{a.DPID, a.Segment})
 		}

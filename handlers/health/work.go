@@ -146,9 +146,9 @@ type result struct {
 // begin checks a member.
 func (w *work) begin(m *member, now time.Time) {
 	m.next = now.Add(m.interval())
-	from, missing := loadbalancer.SourceOf(w.config.DB.Snapshot().View, m.balancer, m.ip)
-	if missing != "" {
-		w.conclude(result{member: m, missed: "waits for " + string(missing)})
+	from, missing := loadbalancer.ProbeSource(w.config.DB.Snapshot().View, m.balancer, m.ip)
+	if missing != nil {
+		w.conclude(result{member: m, missed: missing.Error()})
 		w.plan(m, m.next)
 		return
 	}
@@ -193,12 +193,12 @@ func (w *work) judge(r result) {
 func (w *work) excuse(r result) string {
 	db := w.config.DB.Snapshot().View
 	var s sendError
-	from, missing := loadbalancer.SourceOf(db, r.balancer, r.ip)
+	from, missing := loadbalancer.ProbeSource(db, r.balancer, r.ip)
 	switch sw := db.Switch(r.from.Switch); {
 	case errors.As(r.err, &s):
 		return s.Error()
-	case missing != "":
-		return "waits for " + string(missing)
+	case missing != nil:
+		return missing.Error()
 	case from != r.from:
 		return "its router has moved"
 	case sw == nil || !sw.Connected || sw.Silent:

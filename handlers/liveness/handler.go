@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
@@ -27,7 +28,7 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 	}
 	owner := handlers.OwnerOf(Name, n.Hostname)
 	if n.IntegrationDPID() == 0 {
-		give(owner, flow.Set{}, []handlers.Waiting{handlers.Waitf("integration bridge of node %s", n.Hostname)})
+		give.Emit(owner, flow.Set{}, waitfor.IntegrationBridge(n.Hostname))
 		return
 	}
 	give(owner, flow.Set{Rules: []flow.Rule{{

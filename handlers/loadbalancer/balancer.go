@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -24,9 +25,9 @@ var (
 const icmpEchoRequest = 8
 
 // rules are the groups of a balancer, the ways to it, and what its members share.
-func (f front) rules(db state.View) (set flow.Set, waiting []handlers.Waiting) {
+func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	for _, p := range f.others {
-		waiting = append(waiting, handlers.Waitf("protocol TCP, UDP or ICMP in a rule of balancer %s instead of %q", f.name, p))
+		waiting = append(waiting, waitfor.Field(model.KindLoadBalancer, f.name, "rules", "protocol TCP, UDP or ICMP in a rule of balancer %s instead of %q", f.name, p))
 	}
 	served, lost := f.atVIP(db)
 	waiting = append(waiting, lost...)
@@ -65,7 +66,7 @@ func (f front) asking(db state.View) flow.Group {
 // reaches reports whether the router can send packets to a member.
 func (f front) reaches(db state.View, ip netip.Addr) bool {
 	p := portOf(db, f.network, ip)
-	return p != nil && f.undelivered == "" && f.delivery.Lacks(db, p) == ""
+	return p != nil && f.undelivered == nil && f.delivery.Check(db, p) == nil
 }
 
 // portOf is the port of a member: the one that holds its address, which may be a virtual one. It is
@@ -124,7 +125,7 @@ func (c choice) toMembers(address netip.Addr, served []service) (rules []flow.Ru
 func (f front) vipResponders(db state.View) (rules []flow.Rule) {
 	t := handlers.TunnelOf(db, f.network)
 	if t == (handlers.Tunnel{}) {
-		arrivals, _ := f.gateway.Arrivals(db, f.network, f.tag) // the members say what is missing
+		arrivals, _ := f.gateway.IngressMatches(db, f.network, f.tag) // the members say what is missing
 		for _, from := range arrivals {
 			rules = append(rules, handlers.ARPResponder{Switch: f.gateway.Integration, From: from, IP: f.vip, MAC: f.mac}.Rule())
 		}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -37,9 +38,9 @@ type Source struct {
 	Network string // the member's
 }
 
-// SourceOf returns what a member of a balancer is checked with. If it can't be checked yet, missing
+// ProbeSource returns what a member of a balancer is checked with. If it can't be checked yet, missing
 // says why.
-func SourceOf(db state.View, lb string, member netip.Addr) (s Source, missing handlers.Waiting) {
+func ProbeSource(db state.View, lb string, member netip.Addr) (s Source, missing *model.Problem) {
 	f := frontOf(db, lb)
 	if len(f.missing) != 0 {
 		return s, f.missing[0]
@@ -47,21 +48,21 @@ func SourceOf(db state.View, lb string, member netip.Addr) (s Source, missing ha
 	p := portOf(db, f.network, member)
 	switch {
 	case len(f.returning()) == 0:
-		return s, handlers.Waitf("IPv4 gateway address and prefix of network %s", f.network)
+		return s, waitfor.Field(model.KindNetwork, f.network, "gatewayIp", "IPv4 gateway address and prefix of network %s", f.network)
 	case p == nil:
-		return s, handlers.Waitf("port with address %s in network %s", member, f.network)
-	case f.undelivered != "":
+		return s, waitfor.Any(model.KindPort, "port with address %s in network %s", member, f.network)
+	case f.undelivered != nil:
 		return s, f.undelivered
 	}
-	return Source{f.gateway.Integration, f.mac, f.gateIP, f.network}, f.delivery.Lacks(db, p)
+	return Source{f.gateway.Integration, f.mac, f.gateIP, f.network}, f.delivery.Check(db, p)
 }
 
 // check is Lb-C: the answers of a member to checks come to the controller. Each member has a meter,
 // so that one that floods the controller doesn't make others look dead.
 func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	m, ok := Checked(db, lb)
-	s, missing := SourceOf(db, lb, ip)
-	if !ok || missing != "" {
+	s, missing := ProbeSource(db, lb, ip)
+	if !ok || missing != nil {
 		return // the balancer and its member say what they wait for
 	}
 	f := frontOf(db, lb)
@@ -129,4 +130,15 @@ func apart(db state.View, lb *model.LoadBalancer, give handlers.Give) {
 	}
 	r.Actions = []flow.Action{clone}
 	give(handlers.OwnerOf(ChecksName, lb.Name), flow.Set{Rules: []flow.Rule{r}}, nil)
+}
+
+// SourceOf is like ProbeSource, with a message.
+//
+// Deprecated: use ProbeSource.
+func SourceOf(db state.View, lb string, member netip.Addr) (s Source, missing handlers.Waiting) {
+	s, p := ProbeSource(db, lb, member)
+	if p != nil {
+		missing = handlers.Waiting(p.Message)
+	}
+	return s, missing
 }

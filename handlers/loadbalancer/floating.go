@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/handlers/snat"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -13,10 +14,10 @@ import (
 
 // floating are the rules of a floating IP that is bound to a balancer's VIP: all of
 // them, or none while something is missing (row L-18 of docs/deviations.md).
-func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []handlers.Waiting) {
+func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []*model.Problem) {
 	r := db.Router(fip.RouterName)
 	if r == nil {
-		return flow.Set{}, []handlers.Waiting{handlers.Waitf("router %s", fip.RouterName)}
+		return flow.Set{}, []*model.Problem{model.NotFound(model.KindRouter, fip.RouterName)}
 	}
 	f := frontOf(db, lb)
 	if !slices.Contains(r.Internal, f.network) {
@@ -26,11 +27,11 @@ func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []hand
 		return flow.Set{}, f.wait()
 	}
 	if f.router != r.Name {
-		return flow.Set{}, []handlers.Waiting{handlers.Waitf("router %s to serve balancer %s instead of router %s", r.Name, lb, f.router)}
+		return flow.Set{}, []*model.Problem{waitfor.Field(model.KindFloatingIP, fip.ID, "routerName", "router %s to serve balancer %s instead of router %s", r.Name, lb, f.router)}
 	}
 	o := outside{f, handlers.SiteOf(db, r.Name), fip}
-	missing := o.site.Lacks(handlers.NeedPatch, handlers.NeedPeer, handlers.NeedExternalTag)
-	missing = append(missing, handlers.Waits(handlers.LacksAddress(db, fip))...)
+	missing := o.site.Check(handlers.RequirePatch, handlers.RequirePeer, handlers.RequireExternalTag)
+	missing = append(missing, waitfor.All(handlers.CheckFloatingAddress(db, fip))...)
 	if len(missing) != 0 {
 		return flow.Set{}, missing
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -23,7 +24,7 @@ type front struct {
 	clients []netip.Prefix
 	// affinity is for how many seconds a client keeps its member; 0: it doesn't.
 	affinity uint16
-	missing  []handlers.Waiting
+	missing  []*model.Problem
 
 	network string
 	tag     uint16       // the VLAN id of the network; 0: it has no tags
@@ -38,7 +39,7 @@ type front struct {
 	meter    uint32 // that of the router for connections that nobody knows
 	delivery handlers.Delivery
 	// undelivered says why the router can't send packets to the members yet.
-	undelivered handlers.Waiting
+	undelivered *model.Problem
 }
 
 // frontOf returns the front of a balancer.
@@ -54,14 +55,11 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 	if f.clients = lb.SourceRanges; len(f.clients) == 0 || slices.ContainsFunc(f.clients, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
 		f.clients = []netip.Prefix{{}}
 	}
-	need := func(ok bool, format string, args ...any) {
-		if !ok {
-			f.missing = append(f.missing, handlers.Waitf(format, args...))
-		}
+	if !lb.VIP.Is4() {
+		f.missing = append(f.missing, waitfor.Field(model.KindLoadBalancer, name, "vip", "IPv4 address as VIP of balancer %s", name))
 	}
-	need(lb.VIP.Is4(), "IPv4 address as VIP of balancer %s", name)
-	tag, missing := handlers.Tag(db, lb.NetworkID)
-	if missing != "" {
+	tag, missing := handlers.VLANTag(db, lb.NetworkID)
+	if missing != nil {
 		f.missing = append(f.missing, missing)
 	} else {
 		n := handlers.NetworkOf(db, lb.NetworkID)
@@ -70,27 +68,29 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 	if st := db.LoadBalancerStatus(name); st != nil {
 		f.group = st.GroupID
 	}
-	need(f.group != 0, "group id of balancer %s", name)
+	if f.group == 0 {
+		f.missing = append(f.missing, waitfor.Decision(model.KindLoadBalancer, name, "group id of balancer %s", name))
+	}
 	if f.router == "" {
-		need(false, "router with network %s", lb.NetworkID)
+		f.missing = append(f.missing, waitfor.Any(model.KindRouter, "router with network %s", lb.NetworkID))
 		return f
 	}
 	site := handlers.SiteOf(db, f.router)
 	f.mac, f.gateway = site.MAC, site.Gateway
-	f.missing = append(f.missing, site.Lacks(handlers.NeedMAC, handlers.NeedZone, handlers.NeedGateway)...)
+	f.missing = append(f.missing, site.Check(handlers.RequireMAC, handlers.RequireZone, handlers.RequireGateway)...)
 	f.zone, f.hairpin = model.ZonesOfBalancers(site.Zone)
 	f.meter = flow.MeterIDMin + uint32(site.Zone)
-	f.delivery, f.undelivered = site.DeliveryTo(db, f.network)
+	f.delivery, f.undelivered = site.DeliveryIn(db, f.network)
 	return f
 })
 
 // wait is what members and floating IPs wait for if the balancer lacks something; what
 // that is, is told once, by the balancer's own owner.
-func (f front) wait() []handlers.Waiting {
+func (f front) wait() []*model.Problem {
 	if len(f.missing) == 0 {
 		return nil
 	}
-	return []handlers.Waiting{handlers.Waitf("balancer %s", f.name)}
+	return []*model.Problem{waitfor.Ready(model.KindLoadBalancer, f.name, "balancer %s", f.name)}
 }
 
 // routers are the routers that serve balancers: of those that have a balancer's network

@@ -28,7 +28,7 @@ func balancer(db state.View, lb *model.LoadBalancer, give handlers.Give) {
 	if len(missing) == 0 {
 		set, missing = f.rules(db)
 	}
-	give(handlers.OwnerOf(Name, lb.Name), set, missing)
+	give.Emit(handlers.OwnerOf(Name, lb.Name), set, missing...)
 }
 
 func members(lb *model.LoadBalancer) []netip.Addr { return lb.Members }
@@ -40,7 +40,7 @@ func member(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 		set, missing = f.member(db, ip)
 		set.Rules = append(set.Rules, f.present(db, ip)...)
 	}
-	give(handlers.OwnerOf(Name, lb, "member", ip.String()), set, missing)
+	give.Emit(handlers.OwnerOf(Name, lb, "member", ip.String()), set, missing...)
 }
 
 func knownMembers(st *model.LoadBalancerStatus) []netip.Addr { return st.Members }
@@ -75,6 +75,6 @@ func floatingIP(db state.View, fip *model.FloatingIP, give handlers.Give) {
 	}
 	for lb := range db.LoadBalancersByVIP(fip.FixedIP) {
 		set, missing := floating(db, lb, fip)
-		give(handlers.OwnerOf(Name, lb, "fip", fip.ID), set, missing)
+		give.Emit(handlers.OwnerOf(Name, lb, "fip", fip.ID), set, missing...)
 	}
 }

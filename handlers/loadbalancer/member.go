@@ -4,27 +4,28 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
 // member are the rules of one member: the way to it, and the way back.
-func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []handlers.Waiting) {
+func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*model.Problem) {
 	if !ip.Is4() {
 		return flow.Set{}, nil
 	}
 	p := portOf(db, f.network, ip)
 	if p == nil {
-		return flow.Set{}, []handlers.Waiting{handlers.Waitf("port with address %s in network %s", ip, f.network)}
+		return flow.Set{}, []*model.Problem{waitfor.Any(model.KindPort, "port with address %s in network %s", ip, f.network)}
 	}
 	set.Rules = append(append(f.resuming(db, p), f.upstream(p)), f.onWorkers(db, p)...)
 	way, missing := []flow.Rule(nil), f.undelivered
-	if missing == "" {
-		way, missing = f.delivery.To(db, p)
+	if missing == nil {
+		way, missing = f.delivery.Rules(db, p)
 	}
-	if missing != "" {
-		return set, []handlers.Waiting{missing}
+	if missing != nil {
+		return set, []*model.Problem{missing}
 	}
 	// Snat-P and Snat-T, which are the same wherever a router leads to a VM.
 	set.Rules = append(append(set.Rules, way...), f.direct(way[0]))

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -18,7 +18,7 @@ import (
 // that both have as it is stays with both: the claims of one place show as conflict.
 
 // atVIP are the services of f at its VIP, and what others have taken of them.
-func (f front) atVIP(db state.View) ([]service, []handlers.Waiting) {
+func (f front) atVIP(db state.View) ([]service, []*model.Problem) {
 	return f.after(f.before(db))
 }
 
@@ -111,7 +111,7 @@ func withMember(db state.View, network string, ip netip.Addr) []string {
 }
 
 // after returns the services that are left of f after other balancers.
-func (f front) after(before []front) (left []service, lost []handlers.Waiting) {
+func (f front) after(before []front) (left []service, lost []*model.Problem) {
 	left = f.served
 	slices.SortFunc(before, func(a, b front) int { return strings.Compare(a.name, b.name) })
 	for _, o := range before {
@@ -120,7 +120,7 @@ func (f front) after(before []front) (left []service, lost []handlers.Waiting) {
 		for _, x := range left {
 			parts := x.without(index.overlapping(x, nil))
 			if !slices.Equal(parts, []service{x}) {
-				lost = append(lost, handlers.Waitf("balancer %s to leave what it serves of %s", o.name, x))
+				lost = append(lost, waitfor.Another(model.KindLoadBalancer, f.name, "rules", "balancer %s to leave what it serves of %s", o.name, x))
 			}
 			rest = append(rest, parts...)
 		}

@@ -25,7 +25,7 @@ func place(db state.View, st *model.PortStatus, give handlers.Give) {
 		return
 	}
 	var set flow.Set
-	attachments, _ := handlers.AttachmentsOf(db, p)
+	attachments, _ := handlers.Attachments(db, p)
 	for _, a := range attachments {
 		if a.Target {
 			set.Rules = append(set.Rules, target(a, p.MAC)...)

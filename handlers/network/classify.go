@@ -27,7 +27,7 @@ const (
 // router drops what comes for a router's MAC and no network admits.
 func router(db state.View, r *model.Router, give handlers.Give) {
 	site := handlers.SiteOf(db, r.Name)
-	if len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC)) != 0 {
+	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
 		return
 	}
 	rules := []flow.Rule{classify(site, priorityForeign, flow.Match{}, 0)}

@@ -23,10 +23,10 @@ func internal(r *model.Router) []string { return r.Internal }
 
 // gateway computes the responders for the gateway address of one network of a router.
 func gateway(db state.View, router, network string, give handlers.Give) {
-	wait := func(why handlers.Waiting) { give(owner(router, network), flow.Set{}, []handlers.Waiting{why}) }
+	wait := func(why *model.Problem) { give.Emit(owner(router, network), flow.Set{}, why) }
 	n := handlers.NetworkOf(db, network)
 	if n == nil {
-		wait(handlers.Waitf("network %s", network))
+		wait(model.NotFound(model.KindNetwork, network))
 		return
 	}
 	tunnel := n.Type.IsTunnel()
@@ -34,8 +34,8 @@ func gateway(db state.View, router, network string, give handlers.Give) {
 		return
 	}
 	site := handlers.SiteOf(db, router)
-	if missing := handlers.NeedMAC(site); missing != "" {
-		wait(cmp.Or(handlers.NeedGateway(site), missing))
+	if missing := handlers.RequireMAC(site); missing != nil {
+		wait(cmp.Or(handlers.RequireGateway(site), missing))
 		return
 	}
 	var rules []flow.Rule
@@ -43,31 +43,31 @@ func gateway(db state.View, router, network string, give handlers.Give) {
 	if tunnel {
 		rules, compute = onWorkers(db, site.MAC, n), overlay
 	}
-	missing := handlers.NeedGateway(site)
+	missing := handlers.RequireGateway(site)
 	switch {
-	case missing == "":
+	case missing == nil:
 		var more []flow.Rule
 		more, missing = compute(db, site, n)
 		rules = append(rules, more...)
 	case tunnel && handlers.WorksWithoutGateway(db, router):
-		missing = handlers.TunnelOf(db, network).Missing
+		missing = handlers.TunnelOf(db, network).Problem
 	}
-	give(owner(router, network), flow.Set{Rules: rules}, handlers.Waits(missing))
+	give.Emit(owner(router, network), flow.Set{Rules: rules}, missing)
 }
 
 // provider are Net-PA and Net-PI: the gateway itself answers in a FLAT or VLAN network.
-func provider(db state.View, site handlers.Site, n *model.Network) (rules []flow.Rule, missing handlers.Waiting) {
-	tag, missing := handlers.Tag(db, n.ID)
-	if missing != "" {
+func provider(db state.View, site handlers.Site, n *model.Network) (rules []flow.Rule, missing *model.Problem) {
+	tag, missing := handlers.VLANTag(db, n.ID)
+	if missing != nil {
 		return nil, missing
 	}
-	arrivals, missing := site.Arrivals(db, n.ID, tag)
-	if missing != "" {
+	arrivals, missing := site.IngressMatches(db, n.ID, tag)
+	if missing != nil {
 		return nil, missing
 	}
 	rules = admitProvider(site, n, tag, arrivals)
 	if !n.GatewayIP.Is4() {
-		return rules, ""
+		return rules, nil
 	}
 	for i, from := range arrivals {
 		responder := handlers.ARPResponder{Switch: site.Integration, From: from, IP: n.GatewayIP, MAC: site.MAC, SourceLast: true}.Rule()
@@ -76,5 +76,5 @@ func provider(db state.View, site handlers.Site, n *model.Network) (rules []flow
 		}
 		rules = append(rules, responder)
 	}
-	return append(rules, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)), ""
+	return append(rules, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)), nil
 }

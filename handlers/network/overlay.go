@@ -3,22 +3,23 @@ package network
 import (
 	"kvnet/handlers"
 	"kvnet/handlers/arp"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
 // overlay connects a tunnel network to the gateway of its router.
-func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.Rule, missing handlers.Waiting) {
+func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.Rule, missing *model.Problem) {
 	t := handlers.TunnelOf(db, n.ID)
 	data := handlers.DataAddress(db, site.Hostname)
 	switch {
-	case t.Missing != "":
-		return nil, t.Missing
+	case t.Problem != nil:
+		return nil, t.Problem
 	case site.Tunnel == 0:
-		return nil, handlers.Waitf("tunnel bridge of node %s", site.Hostname)
+		return nil, waitfor.TunnelBridge(site.Hostname)
 	case !data.Is4():
-		return nil, handlers.Waitf("IPv4 data address of node %s", site.Hostname)
+		return nil, waitfor.DataAddress(site.Hostname)
 	}
 	rules = admitTunnel(site, n, t)
 	segment := handlers.TunnelSegment(t.Segment)
@@ -31,12 +32,12 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 	if n.GatewayIP.Is4() {
 		rules = append(rules, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)) // for the router's other networks
 	}
-	return rules, ""
+	return rules, nil
 }
 
 // onWorkers are the responders of a tunnel network. They need no gateway, as routing on workers needs none.
 func onWorkers(db state.View, mac model.MAC, n *model.Network) (rules []flow.Rule) {
-	if t := handlers.TunnelOf(db, n.ID); t.Missing == "" && n.GatewayIP.Is4() {
+	if t := handlers.TunnelOf(db, n.ID); t.Problem == nil && n.GatewayIP.Is4() {
 		for _, s := range handlers.SwitchesOf(db, n.ID) {
 			rules = append(rules, responders(s, handlers.TunnelSegment(t.Segment), mac, n)...)
 		}

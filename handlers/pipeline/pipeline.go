@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -18,7 +19,7 @@ func New() handlers.Handler {
 
 func node(db state.View, n *model.Node, give handlers.Give) {
 	var set flow.Set
-	var waiting []handlers.Waiting
+	var waiting []*model.Problem
 	switch n.Type {
 	case model.NodeGateway:
 		set, waiting = onIntegrationBridge(n, gatewayRules)
@@ -29,7 +30,7 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
 		set.Rules = append(set.Rules, handlers.On(s.DPID, stages(s, db.Policy(), handlers.PhysicalNetworksOf(db, n.Hostname))...)...)
 	}
-	give(handlers.OwnerOf(name, n.Hostname), set, waiting)
+	give.Emit(handlers.OwnerOf(name, n.Hostname), set, waiting...)
 }
 
 // gatewayRules are Flow-GW-1 to Flow-GW-10. Those from Flow-GW-5 on are kvnet's own: what the
@@ -53,10 +54,10 @@ var gatewayRules = append([]flow.Rule{
 }, otherPortRules()...)
 
 // onIntegrationBridge places rules on n's br-int.
-func onIntegrationBridge(n *model.Node, rules []flow.Rule) (set flow.Set, waiting []handlers.Waiting) {
+func onIntegrationBridge(n *model.Node, rules []flow.Rule) (set flow.Set, waiting []*model.Problem) {
 	d := n.IntegrationDPID()
 	if d == 0 {
-		return flow.Set{}, []handlers.Waiting{handlers.Waitf("integration bridge of node %s", n.Hostname)}
+		return flow.Set{}, []*model.Problem{waitfor.IntegrationBridge(n.Hostname)}
 	}
 	for _, r := range rules {
 		r.Switch = d

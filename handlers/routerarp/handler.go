@@ -26,7 +26,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	if !site.SNATIP.IsValid() || !site.PeerIP.IsValid() {
 		return
 	}
-	missing := site.Lacks(handlers.NeedGateway, handlers.NeedPatch)
+	missing := site.Check(handlers.RequireGateway, handlers.RequirePatch)
 	var set flow.Set
 	if site.Hostname != "" {
 		set.Rules = append(set.Rules, punt(site, flow.Port{}, flow.ARPReply, site.SNATIP))
@@ -42,7 +42,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 		question.Priority = flow.PriorityARPDefault
 		set.Rules = append(set.Rules, question)
 	}
-	give(handlers.OwnerOf(Name, r.Name), set, missing)
+	give.Emit(handlers.OwnerOf(Name, r.Name), set, missing...)
 }
 
 // puntLen is how much of a packet the controller gets: all of it.

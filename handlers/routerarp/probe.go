@@ -51,7 +51,7 @@ type sight struct {
 // nobody to ask or no place to ask from.
 func look(db state.View, router string) (s sight, ok bool) {
 	site := handlers.SiteOf(db, router)
-	if !site.PeerIP.IsValid() || len(site.Lacks(handlers.NeedGateway, handlers.NeedSNATIP, handlers.NeedExternal, handlers.NeedExternalTag)) != 0 {
+	if !site.PeerIP.IsValid() || len(site.Check(handlers.RequireGateway, handlers.RequireSNATIP, handlers.RequireExternal, handlers.RequireExternalTag)) != 0 {
 		return sight{}, false
 	}
 	return sight{

@@ -31,7 +31,7 @@ func conjunctions(db state.View, site handlers.Site, table handlers.RoutingTable
 	width := bits.Len(uint(len(table.Internal) - 1))
 	used := map[uint32]bool{}
 	for i, to := range table.Internal {
-		d, _ := site.DeliveryTo(db, to.ID)
+		d, _ := site.DeliveryIn(db, to.ID)
 		for bit := range width {
 			id := conjunctionID(^i, bit, d.Learns())
 			used[id] = true

@@ -202,7 +202,7 @@ func staticOn(db state.View, table handlers.RoutingTable, worker string) (rules 
 }
 
 func reachable(db state.View, p *model.Port) bool {
-	return !p.MAC.IsMulticast() && handlers.LacksMAC(db, p) == "" && handlers.LacksDataAddress(db, p) == ""
+	return !p.MAC.IsMulticast() && handlers.CheckMAC(db, p) == nil && handlers.CheckWorker(db, p) == nil
 }
 
 // toPort are the actions of a worker's br-tun that route a packet to a port.

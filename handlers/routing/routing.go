@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/handlers/snat"
 	"kvnet/internal/dedup"
 	"kvnet/model"
@@ -30,7 +31,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 		return
 	}
 	site := handlers.SiteOf(db, r.Name)
-	set, missing := flow.Set{}, site.Lacks(handlers.NeedGateway, handlers.NeedMAC)
+	set, missing := flow.Set{}, site.Check(handlers.RequireGateway, handlers.RequireMAC)
 	switch {
 	case len(missing) != 0:
 	case len(table.Internal) <= fewNetworks:
@@ -39,7 +40,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 		set.Rules = conjunctions(db, site, table)
 	}
 	set.Rules = distinct(set.Rules)
-	give(handlers.OwnerOf(name, r.Name), set, missing)
+	give.Emit(handlers.OwnerOf(name, r.Name), set, missing...)
 }
 
 // fewNetworks is the number of networks up to which a router has ONOS's rule for each pair of them.
@@ -47,7 +48,7 @@ const fewNetworks = 8
 
 func pairs(db state.View, site handlers.Site, table handlers.RoutingTable) (rules []flow.Rule) {
 	for _, to := range table.Internal {
-		d, _ := site.DeliveryTo(db, to.ID)
+		d, _ := site.DeliveryIn(db, to.ID)
 		for _, from := range table.Internal {
 			if from.ID == to.ID {
 				continue
@@ -89,7 +90,7 @@ func between(site handlers.Site, tag uint16, from, to netip.Prefix, learns bool)
 // way is how a router sends packets of its other networks to the VMs of one.
 type way struct {
 	router   string
-	missing  handlers.Waiting
+	missing  *model.Problem
 	delivery handlers.Delivery
 }
 
@@ -104,10 +105,10 @@ var ways = state.NewFact(func(db state.View, id string) (out []way) {
 			continue
 		}
 		w := way{router: r.Name}
-		if site := handlers.SiteOf(db, r.Name); len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC)) != 0 {
-			w.missing = handlers.Waitf("router %s", r.Name)
+		if site := handlers.SiteOf(db, r.Name); len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
+			w.missing = waitfor.Ready(model.KindRouter, r.Name, "router %s", r.Name)
 		} else {
-			w.delivery, w.missing = site.DeliveryTo(db, id)
+			w.delivery, w.missing = site.DeliveryIn(db, id)
 		}
 		out = append(out, w)
 	}
@@ -130,17 +131,17 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 	for _, w := range ways.Of(db, p.NetworkID) {
 		set, missing := flow.Set{}, w.missing
-		if missing == "" {
+		if missing == nil {
 			set.Rules, missing = w.toVM(db, p)
 		}
-		give(handlers.OwnerOf(name, w.router, "port", p.Key()), set, handlers.Waits(missing))
+		give.Emit(handlers.OwnerOf(name, w.router, "port", p.Key()), set, missing)
 	}
 }
 
 // toVM are Net-R2 and for a tunnel network Net-R3: Snat-P and Snat-T with priorities of their
 // own, so that a switch shows whether SNAT is on.
-func (w way) toVM(db state.View, p *model.Port) (rules []flow.Rule, missing handlers.Waiting) {
-	rules, missing = w.delivery.ToAll(db, p)
+func (w way) toVM(db state.View, p *model.Port) (rules []flow.Rule, missing *model.Problem) {
+	rules, missing = w.delivery.AllRules(db, p)
 	for i := range rules {
 		rules[i].Priority = flow.PriorityRouted
 		if rules[i].Table == flow.TableTunnelDefault {

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -18,7 +19,7 @@ func static(db state.View, r *model.Router, give handlers.Give) {
 		return
 	}
 	site := handlers.SiteOf(db, r.Name)
-	missing := site.Lacks(handlers.NeedGateway, handlers.NeedMAC)
+	missing := site.Check(handlers.RequireGateway, handlers.RequireMAC)
 	var rules []flow.Rule
 	switch {
 	case len(missing) == 0:
@@ -26,13 +27,13 @@ func static(db state.View, r *model.Router, give handlers.Give) {
 	case handlers.WorksWithoutGateway(db, r.Name):
 		missing = nil
 		for _, route := range table.Routes {
-			missing = append(missing, handlers.Waits(missingNextHop(db, r.Name, route))...)
+			missing = append(missing, waitfor.All(missingNextHop(db, r.Name, route))...)
 		}
 	}
-	give(handlers.OwnerOf(name, r.Name, "routes"), flow.Set{Rules: distinct(rules)}, missing)
+	give.Emit(handlers.OwnerOf(name, r.Name, "routes"), flow.Set{Rules: distinct(rules)}, missing...)
 }
 
-func staticRules(db state.View, site handlers.Site, table handlers.RoutingTable) (rules []flow.Rule, waiting []handlers.Waiting) {
+func staticRules(db state.View, site handlers.Site, table handlers.RoutingTable) (rules []flow.Rule, waiting []*model.Problem) {
 	lookup := func(to netip.Prefix, actions ...flow.Action) flow.Rule {
 		return flow.Rule{
 			Switch: site.Integration, Table: flow.TableGwRoutes, Priority: flow.PriorityRoute(to.Bits()),
@@ -61,7 +62,7 @@ func staticRules(db state.View, site handlers.Site, table handlers.RoutingTable)
 		}
 		// Without its next hop a route drops: its packets must not leave by SNAT.
 		toHop, missing := toNextHop(db, site, route)
-		if missing != "" {
+		if missing != nil {
 			waiting = append(waiting, missing)
 		} else {
 			last.Actions, last.Goto = toHop[0].Actions, toHop[0].Goto
@@ -76,26 +77,26 @@ func staticRules(db state.View, site handlers.Site, table handlers.RoutingTable)
 }
 
 // toNextHop returns the rules that deliver to the next hop of a route into an internal network.
-func toNextHop(db state.View, site handlers.Site, route handlers.Route) ([]flow.Rule, handlers.Waiting) {
-	if missing := missingNextHop(db, site.Router, route); missing != "" {
+func toNextHop(db state.View, site handlers.Site, route handlers.Route) ([]flow.Rule, *model.Problem) {
+	if missing := missingNextHop(db, site.Router, route); missing != nil {
 		return nil, missing
 	}
-	d, missing := site.DeliveryTo(db, route.Via)
-	if missing != "" {
+	d, missing := site.DeliveryIn(db, route.Via)
+	if missing != nil {
 		return nil, missing
 	}
-	return d.To(db, nextHop(db, route))
+	return d.Rules(db, nextHop(db, route))
 }
 
 // missingNextHop says what a route into an internal network lacks to have a port as its next hop.
-func missingNextHop(db state.View, router string, route handlers.Route) handlers.Waiting {
+func missingNextHop(db state.View, router string, route handlers.Route) *model.Problem {
 	switch {
 	case route.Via == "":
-		return handlers.Waitf("a network of router %s with next hop %s", router, route.Nexthop)
+		return waitfor.Field(model.KindRouter, router, "routes", "a network of router %s with next hop %s", router, route.Nexthop)
 	case nextHop(db, route) == nil:
-		return handlers.Waitf("port with address %s in network %s, the next hop to %s", route.Nexthop, route.Via, route.Destination)
+		return waitfor.Any(model.KindPort, "port with address %s in network %s, the next hop to %s", route.Nexthop, route.Via, route.Destination)
 	}
-	return ""
+	return nil
 }
 
 func nextHop(db state.View, route handlers.Route) *model.Port {

@@ -19,8 +19,8 @@ func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	if _, on := policyOf(db); !ok || !on {
 		return
 	}
-	source, missing := loadbalancer.SourceOf(db, lb, ip)
-	if missing != "" {
+	source, missing := loadbalancer.ProbeSource(db, lb, ip)
+	if missing != nil {
 		return // the balancer says so
 	}
 	service.Connection, service.IPSrc, service.IPDst = true, flow.Host(source.IP), flow.Host(ip)

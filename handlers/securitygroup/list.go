@@ -144,7 +144,7 @@ var usesOf = state.NewFact(func(db state.View, group string) (out []use) {
 
 var usesOfPorts = state.NewUnion(state.GroupMembers,
 	func(db state.View, _ string, p *model.Port) (out []use) {
-		attachments, _ := handlers.AttachmentsOf(db, p)
+		attachments, _ := handlers.Attachments(db, p)
 		for _, a := range attachments {
 			if zone := handlers.ZoneOf(db, p.NetworkID); zone != 0 {
 				out = append(out, use{a.DPID, p.NetworkID, zone, floodedAsUnbound(a)})

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -17,15 +18,15 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		return
 	}
 	set, waiting := ofVM(db, p, rules.closed || len(p.SecurityGroups) > 0)
-	give(handlers.OwnerOf(name, "port", p.Key()), set, waiting)
-	if len(p.SecurityGroups) > 0 && !p.MAC.IsMulticast() && handlers.LacksMAC(db, p) == "" {
+	give.Emit(handlers.OwnerOf(name, "port", p.Key()), set, waiting...)
+	if len(p.SecurityGroups) > 0 && !p.MAC.IsMulticast() && handlers.CheckMAC(db, p) == nil {
 		give(handlers.OwnerOf(name, "member", p.Key()), asRemote(db, p), nil)
 	}
 }
 
 // ofVM are the rules on the bridges that a VM is, or may be moving to.
-func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []handlers.Waiting) {
-	attachments, _ := handlers.AttachmentsOf(db, p)
+func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*model.Problem) {
+	attachments, _ := handlers.Attachments(db, p)
 	if len(attachments) == 0 {
 		return set, nil // the VM doesn't run
 	}
@@ -34,7 +35,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []ha
 	own, unbound := []flow.Rule(nil), []flow.Rule{bypassIngress(unboundPorts(zone, flow.Match{}))}
 	if judged {
 		if zone == 0 {
-			waiting = append(waiting, handlers.Waitf("conntrack zone of network %s", p.NetworkID))
+			waiting = append(waiting, waitfor.Decision(model.KindNetwork, p.NetworkID, "conntrack zone of network %s", p.NetworkID))
 		}
 		own, unbound = tracked(p.MAC, zone), nil
 		ip := handlers.OwnAddress(db, p)
@@ -54,7 +55,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []ha
 		var ends vmEnds
 		for _, id := range p.SecurityGroups {
 			if db.SecurityGroup(id) == nil {
-				waiting = append(waiting, handlers.Waitf("security group %s", id))
+				waiting = append(waiting, model.NotFound(model.KindSecurityGroup, id))
 			}
 			more := vmEndsOf.Of(db, id)
 			ends.ingress, ends.egress = append(ends.ingress, more.ingress...), append(ends.egress, more.egress...)

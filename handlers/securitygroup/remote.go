@@ -126,9 +126,9 @@ func shareWire(db state.View, a, b *model.Network) bool {
 		return false
 	}
 	for n := range db.Nodes() {
-		x, missingA := handlers.SegmentOf(db, n.Hostname, a.ID)
-		y, missingB := handlers.SegmentOf(db, n.Hostname, b.ID)
-		if n.Type == model.NodeWorker && missingA == "" && missingB == "" && x.Overlaps(y) {
+		x, missingA := handlers.SegmentOn(db, n.Hostname, a.ID)
+		y, missingB := handlers.SegmentOn(db, n.Hostname, b.ID)
+		if n.Type == model.NodeWorker && missingA == nil && missingB == nil && x.Overlaps(y) {
 			return true
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // r answers ARP.
 func Answers(db state.View, r *model.Router) (ip netip.Addr, tag uint16, ok bool) {
 	site := handlers.SiteOf(db, r.Name)
-	if !wanted(r) || len(lacks(site)) != 0 || handlers.NeedExternalTag(site) != "" {
+	if !wanted(r) || len(lacks(site)) != 0 || handlers.RequireExternalTag(site) != nil {
 		return netip.Addr{}, 0, false
 	}
 	return site.SNATIP, site.ExternalTag, true

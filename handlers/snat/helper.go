@@ -19,7 +19,7 @@ func NewHelpers() handlers.Handler {
 // announced address, and expects exactly that connection.
 func helpers(db state.View, r *model.Router, give handlers.Give) {
 	s := shared{handlers.SiteOf(db, r.Name)}
-	if !db.Policy().UsesHelpers() || !Delivers(db, r) || handlers.NeedExternalTag(s.Site) != "" {
+	if !db.Policy().UsesHelpers() || !Delivers(db, r) || handlers.RequireExternalTag(s.Site) != nil {
 		return
 	}
 	var rules []flow.Rule

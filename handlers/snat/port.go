@@ -2,6 +2,7 @@ package snat
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -10,7 +11,7 @@ import (
 // exit is a router that translates the addresses of a network's ports.
 type exit struct {
 	router   string
-	missing  handlers.Waiting // why answers can't be led to the ports
+	missing  *model.Problem // why answers can't be led to the ports
 	delivery handlers.Delivery
 }
 
@@ -23,10 +24,10 @@ var exits = state.NewFact(func(db state.View, network string) (out []exit) {
 		}
 		x := exit{router: r.Name}
 		if Delivers(db, r) {
-			x.delivery, x.missing = handlers.SiteOf(db, r.Name).DeliveryTo(db, network)
+			x.delivery, x.missing = handlers.SiteOf(db, r.Name).DeliveryIn(db, network)
 		} else {
 			// What the router lacks is told once, by its own owner.
-			x.missing = handlers.Waitf("SNAT of router %s", r.Name)
+			x.missing = waitfor.Ready(model.KindRouter, r.Name, "SNAT of router %s", r.Name)
 		}
 		out = append(out, x)
 	}
@@ -46,9 +47,9 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 	for _, x := range exits.Of(db, p.NetworkID) {
 		set, missing := flow.Set{}, x.missing
-		if missing == "" {
-			set.Rules, missing = x.delivery.ToAll(db, p)
+		if missing == nil {
+			set.Rules, missing = x.delivery.AllRules(db, p)
 		}
-		give(handlers.OwnerOf(Name, x.router, "port", p.Key()), set, handlers.Waits(missing))
+		give.Emit(handlers.OwnerOf(Name, x.router, "port", p.Key()), set, missing)
 	}
 }

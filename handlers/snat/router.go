@@ -12,9 +12,9 @@ import (
 // shared makes the rules that all VMs of a router share.
 type shared struct{ handlers.Site }
 
-func (s shared) rules(db state.View, internal []string) (rules []flow.Rule, waiting []handlers.Waiting) {
+func (s shared) rules(db state.View, internal []string) (rules []flow.Rule, waiting []*model.Problem) {
 	rules, waiting = s.internalDrops(db, internal)
-	if missing := handlers.NeedExternalTag(s.Site); missing != "" {
+	if missing := handlers.RequireExternalTag(s.Site); missing != nil {
 		// Nobody knows how packets travel there, so none leaves and none is asked for.
 		return rules, append(waiting, missing)
 	}
@@ -94,7 +94,7 @@ func (s shared) downstream() flow.Rule {
 // internalDrops keep packets for addresses behind the router from leaving with
 // the SNAT address (row S-5 of docs/deviations.md): those of its internal
 // networks, and those of the networks' balancers that lie outside of them.
-func (s shared) internalDrops(db state.View, internal []string) (rules []flow.Rule, waiting []handlers.Waiting) {
+func (s shared) internalDrops(db state.View, internal []string) (rules []flow.Rule, waiting []*model.Problem) {
 	var inside []netip.Prefix
 	done := map[netip.Prefix]bool{}
 	drop := func(p netip.Prefix) {
@@ -105,7 +105,7 @@ func (s shared) internalDrops(db state.View, internal []string) (rules []flow.Ru
 		}
 	}
 	for _, id := range internal {
-		if _, missing := handlers.Tag(db, id); missing != "" {
+		if _, missing := handlers.VLANTag(db, id); missing != nil {
 			waiting = append(waiting, missing)
 		}
 		n := handlers.NetworkOf(db, id)

@@ -20,9 +20,9 @@ func New() handlers.Handler {
 func wanted(r *model.Router) bool { return r.EnableSNAT && r.External != nil }
 
 // lacks returns what a router still needs before any of its SNAT rules can exist.
-func lacks(site handlers.Site) []handlers.Waiting {
-	return site.Lacks(handlers.NeedSNATIP, handlers.NeedExternal, handlers.NeedMAC, handlers.NeedPeer, handlers.NeedZone,
-		handlers.NeedGateway, handlers.NeedPatch)
+func lacks(site handlers.Site) []*model.Problem {
+	return site.Check(handlers.RequireSNATIP, handlers.RequireExternal, handlers.RequireMAC, handlers.RequirePeer, handlers.RequireZone,
+		handlers.RequireGateway, handlers.RequirePatch)
 }
 
 // router computes the rules that all VMs of a router share.
@@ -35,5 +35,5 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	if len(missing) == 0 {
 		set.Rules, missing = s.rules(db, r.Internal)
 	}
-	give(handlers.OwnerOf(Name, r.Name), set, missing)
+	give.Emit(handlers.OwnerOf(Name, r.Name), set, missing...)
 }

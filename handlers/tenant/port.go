@@ -13,7 +13,7 @@ import (
 // During a live migration they go to both of its workers.
 func port(db state.View, p *model.Port, give handlers.Give) {
 	t := handlers.TunnelOf(db, p.NetworkID)
-	if t == (handlers.Tunnel{}) || t.Missing != "" || p.MAC.IsMulticast() || handlers.LacksMAC(db, p) != "" {
+	if t == (handlers.Tunnel{}) || t.Problem != nil || p.MAC.IsMulticast() || handlers.CheckMAC(db, p) != nil {
 		return // other owners say what is missing
 	}
 	places := handlers.PlacesOf(db, p)
@@ -31,5 +31,5 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 			set.Rules = append(set.Rules, flow.Rule{Switch: e.DPID, Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: m, Actions: actions})
 		}
 	}
-	give(handlers.OwnerOf(Name, "port", p.Key()), set, handlers.Waits(handlers.LacksDataAddress(db, p)))
+	give.Emit(handlers.OwnerOf(Name, "port", p.Key()), set, handlers.CheckWorker(db, p))
 }

@@ -18,7 +18,7 @@ func New() handlers.Handler {
 
 // network reports what a tunnel network is missing, once for all its ports.
 func network(db state.View, n *model.Network, give handlers.Give) {
-	if t := handlers.TunnelOf(db, n.ID); t.Missing != "" {
-		give(handlers.OwnerOf(Name, "network", n.ID), flow.Set{}, []handlers.Waiting{t.Missing})
+	if t := handlers.TunnelOf(db, n.ID); t.Problem != nil {
+		give.Emit(handlers.OwnerOf(Name, "network", n.ID), flow.Set{}, t.Problem)
 	}
 }

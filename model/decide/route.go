@@ -30,6 +30,19 @@ func RouteFaults(db state.View, r, stored *model.Router) (faults model.Faults) {
 	return faults
 }
 
+// RouteChecker returns a function that checks the i-th route of a list against the networks of a router.
+func RouteChecker(db state.View, r *model.Router) func(i int, route model.Route) *model.Problem {
+	l := linksOf(db, r)
+	return func(i int, route model.Route) *model.Problem {
+		fault := l.fault(route)
+		if fault == "" {
+			return nil
+		}
+		field := fmt.Sprintf("routes[%d]", i)
+		return &model.Problem{Code: model.CodeInvalid, Cause: model.RefOf(r), Field: field, Message: field + "." + fault}
+	}
+}
+
 // maxRouteWarnings bounds the warnings about one router's routes.
 const maxRouteWarnings = 4
 

@@ -19,6 +19,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
 	"kvnet/southbound/openflow/ovstest"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/reconcile"
@@ -120,30 +121,35 @@ func TestAGatewayWithoutControlIsFoundWithItsRouters(t *testing.T) {
 }
 
 func TestOwnersThatWaitForALostSwitchAreOneFinding(t *testing.T) {
-	const lost = "switch of:00000000000000a1 to be heard again"
+	lost := &model.Problem{Code: model.CodeSwitchOffline, Cause: model.Ref{Kind: model.KindSwitch, Key: "of:00000000000000a1"}}
 	c := &checker{bridges: map[model.DPID]handlers.Bridge{0xa1: {Node: "gw1", Name: "br-int"}}}
-	c.allWaiting([]reconcile.WaitingView{{Owner: "fip/web", For: lost}, {Owner: "external/fip/web", For: lost}})
+	c.allWaiting([]reconcile.OwnerProblem{{Owner: "fip/web", Problem: lost}, {Owner: "external/fip/web", Problem: lost}})
 	if expect(t, c.list, "warning waiting: (owners: 2)"); c.list[0].Subject != "br-int of gw1" {
 		t.Errorf("the subject is %q", c.list[0].Subject)
 	}
 }
 
 func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
+	noWorker := func(port string) *model.Problem {
+		return model.Problemf(model.CodeNoWorker, model.Ref{Kind: model.KindPort, Key: port}, "any wording")
+	}
 	var objects []model.Object
-	var list []reconcile.WaitingView
+	var list []reconcile.OwnerProblem
 	for i := range 9 {
 		p := &model.Port{VMName: fmt.Sprint("vm", i), NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, byte(i)}}
-		cause := "the worker of port " + p.Key()
+		cause := noWorker(p.Key())
 		if i > 6 {
-			cause = "network n"
+			cause = model.NotFound(model.KindNetwork, "n")
 		}
 		objects = append(objects, p)
 		for _, handler := range []string{"tenant", "switching"} {
-			list = append(list, reconcile.WaitingView{Owner: handlers.OwnerOf(handler, "port", p.Key()), For: cause})
+			list = append(list, reconcile.OwnerProblem{Owner: handlers.OwnerOf(handler, "port", p.Key()), Problem: cause})
 		}
 	}
 	c := checkerOf(t, objects...)
-	c.allWaiting(append(list, reconcile.WaitingView{Owner: "lb/web/member/10.0.0.1", For: "the worker of port 02:00:00:00:00:01"}))
+	stopped := noWorker("02:00:00:00:00:01")
+	c.allWaiting(effect.Waits(append(list, reconcile.OwnerProblem{Owner: "lb/web/member/10.0.0.1", Problem: stopped},
+		reconcile.OwnerProblem{Owner: "snat/r1/port/02:00:00:00:00:01", Problem: stopped}))) // no fault of the router
 	expect(t, c.list, "warning waiting: 10.0.0.1 waits for a worker to run port 02:00:00:00:00:01 (VM vm1)",
 		"warning waiting: waiting for network n: 02:00:00:00:00:07 (VM vm7), 02:00:00:00:00:08 (VM vm8)", "warning waiting: (VM vm3) and 3 more")
 	if last := c.list[len(c.list)-1]; last.Subject != "7 ports" || !strings.Contains(last.Found, "worker") {

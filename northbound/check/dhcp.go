@@ -94,7 +94,7 @@ func (c *checker) segments() map[segment]*model.SwitchPort {
 		if !n.ServesDHCP() {
 			continue // it is meant to have another server
 		}
-		tag, _ := handlers.Tag(c.DB.View, n.ID)
+		tag, _ := handlers.VLANTag(c.DB.View, n.ID)
 		nodes := c.nodesOf(n)
 		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.Type == model.NodeWorker }); i >= 0 {
 			for _, port := range c.uplinks(nodes[i], n) {

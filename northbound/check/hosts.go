@@ -85,7 +85,7 @@ func (c *checker) plug(host string, i vswitch.PortSettings) {
 
 func (c *checker) plugInto(n *model.Network, host, subject string, i vswitch.PortSettings) {
 	bridge := n.Bridge()
-	tag, _ := handlers.Tag(c.DB.View, n.ID)
+	tag, _ := handlers.VLANTag(c.DB.View, n.ID)
 	retag := on(host, `ovs-vsctl set port %s tag=%d vlan_mode=access; with ovs-cni, put "vlan": %d into the network's definition`, i.Name, tag, tag)
 	known, result := handlers.InterfacesKnown(c.DB.View, host), ""
 	if known {

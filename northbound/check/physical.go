@@ -22,7 +22,7 @@ func (c *checker) physical(ctx context.Context) error {
 	var networks []*model.Network
 	for n := range c.DB.Networks() {
 		ring := c.nodesOf(n)
-		tag, _ := handlers.Tag(c.DB.View, n.ID)
+		tag, _ := handlers.VLANTag(c.DB.View, n.ID)
 		vlan := flow.NoVLAN
 		if tag != 0 {
 			vlan = flow.VLANID(tag)

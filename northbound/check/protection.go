@@ -55,9 +55,9 @@ func ports(n int) string {
 func (c *checker) bindings() {
 	var anywhere, unbound, unreachable []string
 	for p := range c.DB.Ports() {
-		attachments, missing := handlers.AttachmentsOf(c.DB.View, p)
+		attachments, missing := handlers.Attachments(c.DB.View, p)
 		switch {
-		case len(decide.InterfacesOf(c.DB, p)) > 0 || len(attachments) == 0 && missing != "":
+		case len(decide.InterfacesOf(c.DB, p)) > 0 || len(attachments) == 0 && missing != nil:
 		case len(attachments) > 0 && attachments[0].Interface != "":
 		case handlers.MayBeAnywhere(c.DB.View, p) && slices.ContainsFunc(attachments, c.hasInterface):
 			anywhere = append(anywhere, vmOf(p))

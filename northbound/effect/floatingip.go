@@ -20,7 +20,7 @@ func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
 
 // Unused says why a floating IP stands for nobody; empty: it does, or it was given nobody yet.
 func Unused(db state.Snapshot, f *model.FloatingIP) string {
-	if w := holderWarning(db, f); w != "" && handlers.LacksAddress(db.View, f) != "" {
+	if w := holderWarning(db, f); w != "" && handlers.CheckFloatingAddress(db.View, f) != nil {
 		return w
 	}
 	ofVM := f.VMName != nil && *f.VMName != ""
@@ -61,7 +61,7 @@ func holderWarning(db state.Snapshot, f *model.FloatingIP) string {
 			if h.Role == ipam.NextHop {
 				return fmt.Sprintf("the floating IP has no effect: %s is the address of the peer router of router %s", h.Addr, model.Shown(o.Name))
 			}
-			if handlers.SNATConflict(db.View, o) == "" {
+			if handlers.CheckSNATAddress(db.View, o) == nil {
 				return fmt.Sprintf("the floating IP has no effect: %s is the address of router %s", h.Addr, model.Shown(o.Name))
 			}
 		case *model.FloatingIP:

@@ -3,7 +3,6 @@ package effect
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -19,7 +18,7 @@ func SegmentConflicts(db state.Snapshot, n *model.Network) []string {
 	}
 	for other := range db.NetworksByVLAN(n.VLAN()) {
 		if model.Older(other, n) { // spares the usual network a pass over all nodes
-			return slices.DeleteFunc(uplinkWarnings(db, n), func(w string) bool { return !strings.HasPrefix(w, "segmentId ") })
+			return vlanConflict(db, n, carriers(db, n))
 		}
 	}
 	return nil
@@ -75,11 +74,11 @@ func macWarnings(db state.Snapshot, r *model.Router) []string {
 
 // externalAddressWarnings says that an older router or floating IP has a router's external address.
 func externalAddressWarnings(db state.Snapshot, r *model.Router) []string {
-	conflict := handlers.SNATConflict(db.View, r)
-	if conflict == "" {
+	conflict := handlers.CheckSNATAddress(db.View, r)
+	if conflict == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("external.ip %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict)}
+	return []string{fmt.Sprintf("external.ip %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict.Message)}
 }
 
 // unfit says why a node can't be the gateway of a router; empty if it can.

@@ -16,26 +16,19 @@ func uplinkWarnings(db state.Snapshot, n *model.Network) (out []string) {
 	if n.Type.IsTunnel() {
 		return nil
 	}
-	var nodes []*model.Node
 	named := false
 	for node := range db.Nodes() {
 		named = named || len(node.UplinksFor(n)) > 0
-		if carries(db, node, n) {
-			nodes = append(nodes, node)
-		}
 	}
 	if n.PhysicalNetwork != "" && !named {
 		out = append(out, fmt.Sprintf("physicalNetwork: no node has %s in its phyIntfs, so the network has no uplink", model.Shown(n.PhysicalNetwork)))
 	}
-	if len(nodes) > 0 {
-		return append(out, uplinkConflicts(db, n, nodes)...)
-	}
-	for other := range db.NetworksByVLAN(n.VLAN()) {
-		if n.VLAN() != 0 && other.ID != n.ID && other.PhysicalNetwork == n.PhysicalNetwork && model.Older(other, n) {
-			return append(out, sharedVLAN(n, other.ID, ""))
-		}
-	}
-	return out
+	return append(out, uplinkConflicts(db, n, carriers(db, n))...)
+}
+
+// carriers returns the nodes that carry a FLAT or VLAN network.
+func carriers(db state.Snapshot, n *model.Network) []*model.Node {
+	return slices.DeleteFunc(slices.Collect(db.Nodes()), func(node *model.Node) bool { return !carries(db, node, n) })
 }
 
 // carries reports whether a node may forward frames of a FLAT or VLAN network by its uplinks. An external
@@ -56,29 +49,45 @@ func exists[T any](all iter.Seq[T]) bool {
 
 // uplinkConflicts returns at most one warning of each kind, about the first node that it applies to.
 func uplinkConflicts(db state.Snapshot, n *model.Network, nodes []*model.Node) (out []string) {
-	var ambiguous, shared []string
+	var ambiguous []string
 	var choice handlers.Uplinks
-	var older string
 	for _, node := range nodes {
-		u := handlers.UplinksOf(db.View, node.Hostname, n.ID)
-		if u.SharedWith != "" && (older == "" || older == u.SharedWith) {
-			older, shared = u.SharedWith, append(shared, node.Hostname)
-		}
-		if len(u.Candidates) > 1 && u.Missing == "" {
+		if u := handlers.UplinksOf(db.View, node.Hostname, n.ID); len(u.Candidates) > 1 && u.Problem == nil {
 			if len(ambiguous) == 0 {
 				choice = u
 			}
 			ambiguous = append(ambiguous, node.Hostname)
 		}
 	}
-	if len(shared) > 0 {
-		out = append(out, sharedVLAN(n, older, " of "+someNodes(shared)))
-	}
+	out = vlanConflict(db, n, nodes)
 	if len(ambiguous) > 0 {
 		out = append(out, fmt.Sprintf("physicalNetwork is not set, and several uplinks fit on %s: of %s, %s uses %s for the network; set physicalNetwork to choose",
 			someNodes(ambiguous), list(choice.Candidates), model.Shown(ambiguous[0]), list(choice.Names)))
 	}
 	return out
+}
+
+// vlanConflict says which older network has the VLAN id of a network on some nodes, or by its
+// physicalNetwork if there are none.
+func vlanConflict(db state.Snapshot, n *model.Network, nodes []*model.Node) []string {
+	if len(nodes) == 0 {
+		for other := range db.NetworksByVLAN(n.VLAN()) {
+			if n.VLAN() != 0 && other.ID != n.ID && other.PhysicalNetwork == n.PhysicalNetwork && model.Older(other, n) {
+				return []string{sharedVLAN(n, other.ID, "")}
+			}
+		}
+	}
+	var older string
+	var shared []string
+	for _, node := range nodes {
+		if u := handlers.UplinksOf(db.View, node.Hostname, n.ID); u.SharedWith != "" && (older == "" || older == u.SharedWith) {
+			older, shared = u.SharedWith, append(shared, node.Hostname)
+		}
+	}
+	if len(shared) == 0 {
+		return nil
+	}
+	return []string{sharedVLAN(n, older, " of "+someNodes(shared))}
 }
 
 func sharedVLAN(n *model.Network, older, where string) string {

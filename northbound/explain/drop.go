@@ -54,8 +54,8 @@ func (f *fabric) whyForged(p trace.Packet) string {
 	if vm == nil {
 		return fmt.Sprintf("MAC %s is not that of the interface's port", p.EthSrc)
 	}
-	if conflict := handlers.AddressConflict(f.DB.View, vm); conflict != "" && vm.IP == p.Src {
-		return fmt.Sprintf("%s may not send from %s: it needs %s", vmName(vm), p.Src, conflict)
+	if conflict := handlers.CheckAddress(f.DB.View, vm); conflict != nil && vm.IP == p.Src {
+		return fmt.Sprintf("%s may not send from %s: it needs %s", vmName(vm), p.Src, conflict.Message)
 	}
 	return fmt.Sprintf("%s may not send from %s, which is neither its ipAddress nor in its allowedAddresses", vmName(vm), p.Src)
 }
@@ -102,7 +102,7 @@ func (f *fabric) whyNotDelivered(l leg) string {
 // otherNetwork says how a frame from an uplink differs from those of a network.
 func (f *fabric) otherNetwork(s trace.Step, network string) string {
 	u := handlers.UplinksOf(f.DB.View, s.Bridge.Node, network)
-	switch tag, _ := handlers.Tag(f.DB.View, network); {
+	switch tag, _ := handlers.VLANTag(f.DB.View, network); {
 	case u.Missing != "":
 		return fmt.Sprintf("network %s has no effect on %s: it waits for %s", network, s.Bridge.Node, u.Missing)
 	case tag != s.Packet.VLAN:

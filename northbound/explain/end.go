@@ -104,8 +104,8 @@ func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
 		}
 		if vm := f.DB.HolderOfAddress(id, p.Dst); vm != nil {
 			why := f.plugTrouble(vm.MAC)
-			if _, missing := handlers.SiteOf(f.DB.View, r.Name).DeliveryTo(f.DB.View, id); missing != "" {
-				why = fmt.Sprintf("it waits for %s", missing)
+			if _, missing := handlers.SiteOf(f.DB.View, r.Name).DeliveryIn(f.DB.View, id); missing != nil {
+				why = "it " + missing.Error()
 			}
 			return strings.TrimSuffix(fmt.Sprintf("router %s has no way to %s: %s", r.Name, vmName(vm), why), ": ")
 		}
@@ -118,8 +118,8 @@ func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
 		return fmt.Sprintf("router %s has no way to the outside: enableSnat is false", r.Name)
 	}
 	site := handlers.SiteOf(f.DB.View, r.Name)
-	if missing := site.Lacks(handlers.NeedSNATIP, handlers.NeedExternalTag, handlers.NeedPatch, handlers.NeedPeer); len(missing) > 0 {
-		return fmt.Sprintf("router %s has no way to the outside: it waits for %s", r.Name, missing[0])
+	if missing := site.Check(handlers.RequireSNATIP, handlers.RequireExternalTag, handlers.RequirePatch, handlers.RequirePeer); len(missing) > 0 {
+		return fmt.Sprintf("router %s has no way to the outside: it waits for %s", r.Name, missing[0].Message)
 	}
 	return ""
 }

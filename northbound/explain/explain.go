@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -142,7 +141,7 @@ func (f *fabric) nearness(p trace.Path) int {
 	switch last := p.Last(); {
 	case p.End == trace.Arrived:
 		return 3
-	case last.Hop != nil && strings.HasPrefix(last.Hop.Text, stray):
+	case last.Hop != nil && last.Hop.Stray:
 		return 1
 	case p.End == trace.OtherVLAN && p.Port.MAC.IsZero() && f.behind(last.Bridge, p.Port, p.Packet.EthDst) == nil:
 		return 1

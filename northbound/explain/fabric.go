@@ -136,7 +136,7 @@ func (f *fabric) addInterfaces(b *trace.Bridge) {
 			if !f.mayBeOn(p, b.Node) {
 				continue
 			}
-			attachments, _ := handlers.AttachmentsOf(f.DB.View, p)
+			attachments, _ := handlers.Attachments(f.DB.View, p)
 			blind, _ := f.blind(attachments)
 			for _, a := range attachments {
 				if a.DPID == b.DPID && (a.Interface != "" || a == blind) {

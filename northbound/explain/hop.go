@@ -13,8 +13,10 @@ import (
 	"kvnet/southbound/trace"
 )
 
-// stray begins the text of a hop to a physical network or an interface where the receiver is not.
-const stray = "nobody has MAC "
+// stray returns a hop to a physical network or an interface where the receiver is not.
+func stray(mac model.MAC, where string) trace.Hop {
+	return trace.Hop{Lost: true, Stray: true, Text: fmt.Sprintf("nobody has MAC %s %s", mac, where)}
+}
 
 func lost(format string, args ...any) trace.Hop {
 	return trace.Hop{Lost: true, Text: fmt.Sprintf(format, args...)}
@@ -84,7 +86,7 @@ func (f *fabric) atTarget(b *trace.Bridge, mac model.MAC) bool {
 func (f *fabric) deliver(b *trace.Bridge, out trace.Port, p trace.Packet) trace.Hop {
 	to := f.behind(b, out, p.EthDst)
 	if to == nil {
-		return lost("%s%s behind interface %s", stray, p.EthDst, portName(out))
+		return stray(p.EthDst, "behind interface "+portName(out))
 	}
 	switch trouble := f.plugOf(to).trouble; {
 	case trouble != "":
@@ -130,14 +132,14 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 			return trace.Hop{Text: fmt.Sprintf("leaves by %s for %s", name, vmName(vm))}
 		}
 	}
-	nobody := fmt.Sprintf("%s%s in %s", stray, p.EthDst, strings.TrimSuffix(name, ","))
+	where := "in " + strings.TrimSuffix(name, ",")
 	n := f.DB.Node(host)
 	if n == nil || n == w.from {
-		return lost("%s", nobody)
+		return stray(p.EthDst, where)
 	}
 	in := f.uplink(n, w, p)
 	if in == "" {
-		return lost("%s: %s has no uplink to it", nobody, host)
+		return stray(p.EthDst, where+": "+host+" has no uplink to it")
 	}
 	if down := f.uplinkDown(n, in); down != "" {
 		return lost("%s", down)

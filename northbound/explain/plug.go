@@ -33,12 +33,12 @@ func (x plug) at(b *trace.Bridge, port trace.Port) bool { return x.bridge == b &
 
 // plugOf returns where the VM of a port is.
 func (f *fabric) plugOf(p *model.Port) plug {
-	attachments, missing := handlers.AttachmentsOf(f.DB.View, p)
+	attachments, missing := handlers.Attachments(f.DB.View, p)
 	attachments = slices.DeleteFunc(attachments, func(a handlers.Attachment) bool { return a.Target })
 	named := decide.InterfacesOf(f.DB, p)
 	switch {
-	case len(attachments) == 0 && missing != "":
-		return plug{trouble: fmt.Sprintf("the port of %s has no effect: it waits for %s", vmName(p), missing)}
+	case len(attachments) == 0 && missing != nil:
+		return plug{trouble: fmt.Sprintf("the port of %s has no effect: it waits for %s", vmName(p), missing.Message)}
 	case len(attachments) > 0 && attachments[0].Interface != "":
 		a := attachments[0]
 		x := plug{bridge: f.bridgeOf(a.Switch)}

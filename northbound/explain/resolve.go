@@ -191,7 +191,7 @@ func providerNetwork(db state.Snapshot, ip netip.Addr) *model.Network {
 // routerOutside returns the router that has an address as a floating IP or for SNAT, or nil.
 func routerOutside(db state.Snapshot, ip netip.Addr) *model.Router {
 	for r := range db.Routers() {
-		if r.SNATIP() == ip && handlers.SNATConflict(db.View, r) == "" {
+		if r.SNATIP() == ip && handlers.CheckSNATAddress(db.View, r) == nil {
 			return r
 		}
 	}

@@ -38,7 +38,7 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	case x.bridge != nil:
 		return trace.Hop{Bridge: x.bridge, In: x.port, Packet: p}
 	}
-	p.VLAN, _ = handlers.Tag(f.DB.View, from.network.ID)
+	p.VLAN, _ = handlers.VLANTag(f.DB.View, from.network.ID)
 	w := wire{patch: model.PatchPort(cmp.Or(from.network.PhysicalNetwork, from.network.ID)), network: from.network}
 	if hop := f.cross(w, p); hop.Bridge != nil || hop.Lost {
 		return hop
@@ -115,8 +115,8 @@ func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 // toGateway returns the hop from the external network to the gateway of a router.
 func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop {
 	site := handlers.SiteOf(f.DB.View, r.Name)
-	if missing := site.Lacks(handlers.NeedGateway, handlers.NeedPatch, handlers.NeedPeer); len(missing) > 0 {
-		return lost("nobody answers ARP for %s: router %s waits for %s", p.Dst, r.Name, missing[0])
+	if missing := site.Check(handlers.RequireGateway, handlers.RequirePatch, handlers.RequirePeer); len(missing) > 0 {
+		return lost("nobody answers ARP for %s: router %s waits for %s", p.Dst, r.Name, missing[0].Message)
 	}
 	n := f.DB.Node(site.Hostname)
 	if down := f.uplinkDown(n, site.Patch); down != "" {

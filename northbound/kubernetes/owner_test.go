@@ -328,12 +328,28 @@ func TestVMsThatAskForOneAddressAtOnceGetItOnce(t *testing.T) {
 	}
 }
 
+// electGateway stores what the leader decides for a router that works.
+func electGateway(t *testing.T, router string) {
+	t.Helper()
+	node := &model.Node{Hostname: "gw1", Type: model.NodeGateway, IntegrationBridge: "of:00000000000000a1"}
+	if _, err := engine.Put(t.Context(), []store.Write{{New: node}}); err != nil {
+		t.Fatal(err)
+	}
+	r := engine.db.Snapshot().Router(router)
+	status := &model.RouterStatus{Name: router, Life: r.Created, Gateway: "gw1", PeerIP: r.Peer.IP, PeerMAC: upstreamMAC}
+	if _, err := engine.Decide(t.Context(), engine.term, []store.Decision{{New: status}}); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestDeletingWhatIsInUseShowsOnWhatDependsOnIt(t *testing.T) {
 	s := newAPIServer(t)
 	for _, name := range []string{"networks.yaml", "onos.yaml", "vm.yaml"} {
 		s.apply(file(t, name))
 	}
 	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), patience: time.Millisecond})
+	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for gateway for router router-1")
+	electGateway(t, "router-1")
 	s.untilReady(floatingIPs, "fip-vm1", "True Ready")
 
 	s.delete(securityGroups, "sg-web")
@@ -347,34 +363,6 @@ func TestDeletingWhatIsInUseShowsOnWhatDependsOnIt(t *testing.T) {
 
 	s.delete(routers, "router-1")
 	s.untilTold("fip-vm1", "router router-1, whose VirtualRouter was deleted")
-}
-
-func TestALoadBalancerIsReadyOnlyWithAMemberThatCanServe(t *testing.T) {
-	member := netip.MustParseAddr("10.0.0.5")
-	port := &model.Port{NetworkID: "n", MAC: model.MAC{2}, IP: member}
-	down := &model.LoadBalancerStatus{Name: "l", Life: 1, Health: []model.MemberHealth{{IP: member, State: model.MemberDown}}}
-	for name, x := range map[string]struct {
-		members []netip.Addr
-		others  []model.Object
-		lacks   []Lack
-		want    string
-	}{
-		"no members":   {nil, nil, nil, reasonNoEffect},
-		"no port":      {[]netip.Addr{member}, nil, nil, reasonWaiting},
-		"a stopped VM": {[]netip.Addr{member}, []model.Object{port}, []Lack{{Kind: model.KindLoadBalancer, Part: member.String(), For: "its worker"}}, reasonWaiting},
-		"down":         {[]netip.Addr{member}, []model.Object{port, down}, nil, reasonWaiting},
-		"one of two":   {[]netip.Addr{member, member.Next()}, []model.Object{port}, nil, reasonReady},
-	} {
-		b := &model.LoadBalancer{Name: "l", NetworkID: "n", Members: x.members}
-		b.Created = 1
-		db := state.New()
-		if err := db.Replace(1, append(x.others, b, &model.Network{ID: "n"})); err != nil {
-			t.Fatal(err)
-		}
-		if reason, message := ready(db.Snapshot(), b, x.lacks); reason != x.want {
-			t.Errorf("%s: %s %s, want %s", name, reason, message, x.want)
-		}
-	}
 }
 
 // overtaken is a Store in which another write comes just before the first one.

@@ -12,6 +12,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/readiness"
 )
 
 // portRequest is an interface of a VM that is to have a port.
@@ -297,7 +298,7 @@ func (m *mirror) noteObstacles(r *portRequest, p *model.Port) {
 	if err := m.networkConflicts(p.NetworkID); err != nil {
 		r.note("network %s: %w", p.NetworkID, err)
 	}
-	for _, id := range missingGroups(db, p) {
+	for _, id := range readiness.MissingGroups(db, p) {
 		r.notes = append(r.notes, transient{fmt.Errorf("security group %s does not exist, so what it would allow is dropped", model.Shown(id))})
 	}
 	for _, host := range r.vm.vm.hosts() {

@@ -16,6 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"kvnet/model/state"
+
+	"kvnet/model"
 )
 
 // reportInterval is how often the statuses of all objects are compared with how they fare. What an
@@ -141,10 +143,9 @@ func (r *reporter) queueStatuses(track func(*object) *reported) {
 	if len(all) == 0 {
 		return // who has none of these kinds doesn't pay for them
 	}
-	in := statusInput{db: r.db.Snapshot(), lacks: map[subject][]Lack{}}
-	for _, l := range r.lacks() {
-		x := subject{l.Kind, l.Key}
-		in.lacks[x] = append(in.lacks[x], l)
+	in := statusInput{db: r.db.Snapshot(), waits: map[model.Ref][]*model.Problem{}}
+	for _, p := range r.waits() {
+		in.waits[p.Object] = append(in.waits[p.Object], p)
 	}
 	refusals := r.refusals()
 	for _, o := range all {
@@ -200,7 +201,7 @@ type statusInput struct {
 	db state.Snapshot
 	// refusal is why the object is invalid or was refused; empty: it was not.
 	refusal string
-	lacks   map[subject][]Lack
+	waits   map[model.Ref][]*model.Problem
 }
 
 // statusPatch returns a merge patch for the status of an object, or nil, and its Ready condition, or nil.
@@ -208,11 +209,11 @@ func (r *reporter) statusPatch(o *object, in statusInput) (patch any, ready *met
 	if o.kind.parse != nil {
 		return r.teams.status(o, in)
 	}
-	var lacks []Lack
+	var waits []*model.Problem
 	if o.wanted != nil {
-		lacks = slices.Concat(r.deletedDependencies(in.db, o), in.lacks[subject{o.kind.makes, o.wanted.Key()}])
+		waits = slices.Concat(r.deletedDependencies(in.db, o), in.waits[model.Ref{Kind: o.kind.makes, Key: o.wanted.Key()}])
 	}
-	s, ok := statusOf(in.db, o, o.status, in.refusal, lacks)
+	s, ok := statusOf(in.db, o, o.status, in.refusal, waits)
 	if !ok {
 		return nil, nil
 	}

@@ -76,7 +76,7 @@ func TestARejectedStatusBacksOffAloneAndIsLogged(t *testing.T) {
 		client := &recordingClient{count: map[string]int{}}
 		s := sessionFor(mirror{db: state.New(), objects: c.objects, client: client, log: slog.New(slog.NewTextHandler(&log, nil))})
 		t.Cleanup(s.shutDown)
-		s.lacks = func() []Lack { return nil }
+		s.waits = Config{}.problems
 		add := func(name string) {
 			if err := s.objects[routers].Add(one(t, fmt.Sprintf("{kind: VirtualRouter, metadata: {name: %s, uid: %[1]s}}", name))); err != nil {
 				t.Fatal(err)

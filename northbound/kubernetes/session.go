@@ -48,7 +48,7 @@ type session struct {
 	roles     NodeRoles
 	patience  time.Duration
 	server    serverDefinitions
-	lacks     func() []Lack
+	waits     func() []*model.Problem
 	reach     *reach
 	informers map[*kind]cache.SharedIndexInformer
 	events    *eventWriter
@@ -73,7 +73,7 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 		db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{},
 		definitions: server, client: client, legacy: c.LegacyNamespaces,
 	})
-	s.roles, s.patience, s.server, s.lacks = c.NodeRoles, cmp.Or(c.patience, patience), server, c.Lacks
+	s.roles, s.patience, s.server, s.waits = c.NodeRoles, cmp.Or(c.patience, patience), server, c.problems
 	for _, k := range kinds {
 		i := s.informer(k)
 		s.informers[k], s.objects[k] = i, &objects{i.GetIndexer(), i.HasSynced, func() bool { return s.reach.absent(k) }}

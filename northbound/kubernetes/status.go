@@ -7,9 +7,10 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/readiness"
 )
 
 // conditionReady is the condition that says whether an object has what it wants.
@@ -33,18 +34,9 @@ type status struct {
 	PeerMAC string `json:"peerMAC"`
 }
 
-// Lack is something without which an object of kvnet's can't do what it is for.
-type Lack struct {
-	Kind model.Kind
-	Key  string
-	// Part is the VM or the member of the object that lacks it; empty: all of the object does.
-	Part string
-	For  string
-}
-
 // statusOf is what the status of an object has to say in the place of the present one. refusal is why the object can't have what
 // it wants; empty: it can. ok is false as long as nobody knows.
-func statusOf(db state.Snapshot, o *object, present status, refusal string, lacks []Lack) (next status, ok bool) {
+func statusOf(db state.Snapshot, o *object, present status, refusal string, waits []*model.Problem) (next status, ok bool) {
 	next = present
 	next.Conditions = slices.Clone(present.Conditions)
 	c := metav1.Condition{Type: conditionReady, Status: metav1.ConditionFalse, Reason: reasonNotAsWanted, Message: refusal, ObservedGeneration: o.Generation}
@@ -56,7 +48,7 @@ func statusOf(db state.Snapshot, o *object, present status, refusal string, lack
 		case stored == nil || originOf(stored).UID != string(o.UID):
 			return next, false
 		default:
-			c.Reason, c.Message = ready(db, stored, lacks)
+			c.Reason, c.Message = condition(readiness.Of(db, stored, waits))
 		}
 		if c.Reason == reasonReady {
 			c.Status = metav1.ConditionTrue
@@ -87,7 +79,8 @@ func readyRule(db state.Snapshot, group model.Object, o *object) (reason, messag
 		case r.Origin.UID != string(o.UID):
 			return reasonNoEffect, fmt.Sprintf("security group %s has another rule with the id %s", group.Key(), model.Shown(r.ID))
 		default:
-			return ready(db, &model.SecurityGroup{ID: group.Key(), Name: group.Key(), Rules: []model.SecurityGroupRule{r}}, nil)
+			alone := &model.SecurityGroup{ID: group.Key(), Name: group.Key(), Rules: []model.SecurityGroupRule{r}}
+			return condition(readiness.Of(db, alone, nil))
 		}
 	}
 	return reasonWaiting, fmt.Sprintf("waits to be added to security group %s", group.Key())
@@ -96,52 +89,27 @@ func readyRule(db state.Snapshot, group model.Object, o *object) (reason, messag
 // maxLacks is how many things a message names.
 const maxLacks = 8
 
-// ready says whether an object does what it is for.
-func ready(db state.Snapshot, o model.Object, lacks []Lack) (reason, message string) {
-	var whole, parts []string
-	for _, l := range lacks {
-		switch {
-		case l.Part == "":
-			if !slices.Contains(whole, l.For) { // several handlers may wait for one thing
-				whole = append(whole, l.For)
-			}
-		case l.Kind == model.KindLoadBalancer: // a VM that isn't running is no fault of its router
-			parts = append(parts, fmt.Sprintf("member %s waits for %s", l.Part, l.For))
-		}
+// condition returns the reason and the message of a Ready condition.
+func condition(r readiness.Result) (reason, message string) {
+	var texts []string
+	for _, p := range slices.Concat(r.Blocking, r.Notes) {
+		texts = append(texts, p.Error())
 	}
-	if f, ok := o.(*model.FloatingIP); len(whole) == 0 && (!ok || effect.Unused(db, f) == "") {
-		whole = missingDependencies(db, o)
+	if message = some(dedup.List(texts)); r.Ready() {
+		return reasonReady, message
 	}
-	if len(whole) > 0 {
-		return reasonWaiting, "waits for " + some(whole)
+	return reasonOf(r.Blocking[0]), message
+}
+
+// reasonOf returns the reason of a condition or an event about a problem.
+func reasonOf(p *model.Problem) string {
+	switch {
+	case p.Code.Waits():
+		return reasonWaiting
+	case p.Code == model.CodeWarning:
+		return reasonNoEffect
 	}
-	warnings := effect.Standing(db, o)
-	switch x := o.(type) {
-	case *model.LoadBalancer:
-		for _, ip := range x.Members {
-			if h := db.LoadBalancerStatus(x.Name).HealthOf(ip); h.State == model.MemberDown {
-				parts = append(parts, fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason))
-			}
-		}
-		if len(x.Members) == 0 {
-			return reasonNoEffect, "the load balancer has no members"
-		}
-		if !hasWorkingMember(db, x, lacks) {
-			return reasonWaiting, some(append([]string{"waits for a member that can serve"}, parts...))
-		}
-	case *model.FloatingIP:
-		if why := effect.Unused(db, x); why != "" {
-			return reasonNoEffect, why
-		}
-		if !x.FixedIP.IsValid() {
-			return reasonNoEffect, "the floating IP is only reserved: it has no fixedIp"
-		}
-	case *model.SecurityGroup:
-		if len(warnings) > 0 {
-			return reasonNoEffect, some(warnings)
-		}
-	}
-	return reasonReady, some(append(parts, warnings...))
+	return string(p.Code)
 }
 
 // some joins the first texts of a list.

@@ -168,7 +168,7 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	t.record(ref, &outcome{source.UID, source.Generation, result.Problems, result.Warnings, result.Internal}, starved)
 	var errs []error
 	for _, p := range result.Problems {
-		if p.Reason != team.ReasonWaiting && source.Err == nil { // those get their events elsewhere
+		if !p.Code.Waits() && source.Err == nil { // those get their events elsewhere
 			errs = append(errs, &refusal{o, p})
 		}
 	}
@@ -189,11 +189,11 @@ func (t *teams) apply(ctx context.Context, from team.Translator, ref team.Ref, r
 		old, next := from.DB.Get(key.Kind, key.ID), r.Objects[key]
 		err := t.allocate(ctx, old, next)
 		if refused := (*store.AllocationError)(nil); errors.As(err, &refused) {
-			reason := team.ReasonAddressUnavailable
+			code := model.CodeAddressUnavailable
 			if refused.Exhausted {
-				reason = team.ReasonPoolExhausted
+				code = model.CodePoolExhausted
 			}
-			r.Problems = slices.Insert(r.Problems, 0, &team.Problem{Reason: reason, Message: refused.Reason})
+			r.Problems = slices.Insert(r.Problems, 0, &model.Problem{Code: code, Message: refused.Reason})
 			if starved, err = awaitedBy(from.DB, next, refused), nil; r.Fallbacks[key] != nil {
 				err = t.allocate(ctx, old, r.Fallbacks[key])
 			}
@@ -277,7 +277,7 @@ func (t *teams) attach(vm *object, i vmInterface) (attachment, bool, error) {
 		return a, true, nil
 	case ref.Kind == team.KindProviderNetwork && definition == nil && translator.DB.Network(i.network) != nil:
 		return attachment{}, false, nil // the name is that of an ONOS-style network too
-	case problem.Reason == team.ReasonWaiting:
+	case problem.Code.Waits():
 		return a, true, transient{problem}
 	}
 	return a, true, fmt.Errorf("%w: %w", errDenied, problem)
@@ -307,7 +307,7 @@ func (t *teams) updateAccess(ctx context.Context, key string) error {
 			next := *p
 			next.SecurityGroups = groups.IDs
 			errs = append(errs, t.write(ctx, p, &next))
-		} else if problem.Reason == team.ReasonNotAllowed {
+		} else if problem.Code == model.CodeNotAllowed {
 			errs = append(errs, t.write(ctx, p, nil))
 		}
 	}

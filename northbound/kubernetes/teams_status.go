@@ -11,8 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"kvnet/model"
-	"kvnet/model/decide"
-	"kvnet/model/state"
+	"kvnet/northbound/internal/readiness"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -20,7 +19,7 @@ import (
 type outcome struct {
 	uid        types.UID
 	generation int64
-	problems   []*team.Problem
+	problems   []*model.Problem
 	warnings   []string
 	internal   bool
 }
@@ -56,7 +55,7 @@ func (t *teams) status(o *object, in statusInput) (any, *metav1.Condition) {
 	last := t.outcomeOf(source)
 	switch {
 	case last != nil:
-		c.Reason, c.Message = t.readiness(source.Ref, last, in)
+		c.Reason, c.Message = t.condition(source.Ref, last, in)
 	case in.refusal != "":
 		last, c.Reason, c.Message = &outcome{}, reasonNotAsWanted, in.refusal
 	}
@@ -78,15 +77,15 @@ func (t *teams) status(o *object, in statusInput) (any, *metav1.Condition) {
 	return next, &c
 }
 
-// readiness returns the reason and the message of the Ready condition. The reason is empty while the
+// condition returns the reason and the message of the Ready condition. The reason is empty while the
 // snapshot is older than the outcome.
-func (t *teams) readiness(ref team.Ref, last *outcome, in statusInput) (reason, message string) {
+func (t *teams) condition(ref team.Ref, last *outcome, in statusInput) (reason, message string) {
+	var warnings []*model.Problem
+	for _, w := range last.warnings {
+		warnings = append(warnings, &model.Problem{Code: model.CodeWarning, Message: w})
+	}
 	if len(last.problems) > 0 {
-		var messages []string
-		for _, p := range last.problems {
-			messages = append(messages, p.Message)
-		}
-		return last.problems[0].Reason, some(append(messages, last.warnings...))
+		return condition(readiness.Result{Blocking: last.problems, Notes: warnings})
 	}
 	if ref.Kind == team.KindNetwork {
 		switch definition := t.objects[networkDefinitions].at(ref.ID()); {
@@ -95,10 +94,10 @@ func (t *teams) readiness(ref team.Ref, last *outcome, in statusInput) (reason, 
 		case definition == nil:
 			return reasonWaiting, "waits for its NetworkAttachmentDefinition, which needs Multus"
 		case !isGenerated(definition):
-			return team.ReasonConflict, fmt.Sprintf("%s exists and was not created by kvnet: delete it, or use another name", definition)
+			return string(model.CodeConflict), fmt.Sprintf("%s exists and was not created by kvnet: delete it, or use another name", definition)
 		}
 	}
-	var notes []string
+	var notes []*model.Problem
 	for _, key := range ref.Keys() {
 		o := in.db.Get(key.Kind, key.ID)
 		if o == nil && (key.Kind == model.KindSecurityGroup && ref.Kind == team.KindProviderNetwork || key.Kind == model.KindFloatingIP && last.internal) {
@@ -107,54 +106,30 @@ func (t *teams) readiness(ref team.Ref, last *outcome, in statusInput) (reason, 
 		if o == nil || originOf(o).UID != string(last.uid) {
 			return "", ""
 		}
-		reason, message := ready(in.db, o, in.lacks[subject{key.Kind, key.ID}])
+		r := readiness.Of(in.db, o, in.waits[model.RefOf(o)])
 		// A network works without its default groups, as it does with --security-groups=false.
-		if reason != reasonReady && (key.Kind != model.KindSecurityGroup || ref.Kind == team.KindSecurityGroup) {
-			return reason, message
+		if !r.Ready() && (key.Kind != model.KindSecurityGroup || ref.Kind == team.KindSecurityGroup) {
+			return condition(r)
 		}
-		if missing := missingUplink(in.db, o); missing != "" {
-			return reasonWaiting, "waits for " + missing
-		}
-		if message != "" && !slices.Contains(notes, message) {
-			notes = append(notes, message)
-		}
+		notes = slices.Concat(notes, r.Blocking, r.Notes)
 	}
-	return reasonReady, some(slices.Concat(notes, last.warnings))
+	return condition(readiness.Result{Notes: append(notes, warnings...)})
 }
 
 // complaintReason returns the reason of the event about an invalid object. It is that of its Ready condition.
 func complaintReason(o *object) string {
 	if teamObject(o) != nil {
-		return team.ReasonInvalid
+		return string(model.CodeInvalid)
 	}
 	return reasonNotAsWanted
 }
 
 // refusalReason is complaintReason for a refusal.
 func refusalReason(r *refusal) string {
-	if p, ok := errors.AsType[*team.Problem](r.err); ok {
-		return p.Reason
+	if p, ok := errors.AsType[*model.Problem](r.err); ok {
+		return reasonOf(p)
 	}
 	return reasonNotAsWanted
-}
-
-// missingUplink says what the router of an object lacks to reach its external network. The handlers report
-// the same, but only a moment after the object was stored.
-func missingUplink(db state.Snapshot, o model.Object) string {
-	r, _ := o.(*model.Router)
-	if f, ok := o.(*model.FloatingIP); ok {
-		r = db.Router(f.RouterName)
-	}
-	if r == nil || r.Peer == nil {
-		return ""
-	}
-	switch st := db.RouterStatus(r.Name); {
-	case st == nil || st.Gateway == "":
-		return "gateway for router " + r.Name
-	case decide.PeerMAC(r, st).IsZero():
-		return "MAC of peer router " + r.Peer.IP.String()
-	}
-	return ""
 }
 
 // patchChanges reports whether a merge patch would change a JSON document.

@@ -31,7 +31,11 @@ type Config struct {
 	LegacyNamespaces []string
 	// NodeRoles apply to the nodes that lack ONOS's annotations.
 	NodeRoles NodeRoles
-	// Lacks lists what objects wait for; nil: nobody knows.
+	// Problems lists what the rules of objects wait for, each with its Object; nil: nobody knows.
+	Problems func() []*model.Problem
+	// Lacks adds to Problems.
+	//
+	// Deprecated: use Problems.
 	Lacks  func() []Lack
 	Logger *slog.Logger
 
@@ -57,9 +61,6 @@ type attempt struct {
 // New makes a Watcher.
 func New(c Config) *Watcher {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
-	if c.Lacks == nil {
-		c.Lacks = func() []Lack { return nil }
-	}
 	return &Watcher{c: c, retry: lookAgain}
 }
 

@@ -109,4 +109,6 @@ func (g Group) Equal(o Group) bool {
 type Set struct {
 	Rules  []Rule
 	Groups []Group
+	// Problems say why rules are missing. desired.Give.Emit sets them.
+	Problems []*model.Problem
 }

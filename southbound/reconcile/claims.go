@@ -1,8 +1,7 @@
 package reconcile
 
 import (
-	"slices"
-
+	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
@@ -44,7 +43,7 @@ func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give)) (changed b
 		compute(func(o flow.Owner, set flow.Set, waiting []desired.Waiting) {
 			e.metrics.recomputed.Inc()
 			x := take(o)
-			if e.replace(x, set, waiting, b) {
+			if e.replace(x, set, desired.ProblemsOf(set, waiting), b) {
 				changed = true
 			}
 			if len(x.cells) != 0 || x.groups != nil || x.waits {
@@ -62,11 +61,12 @@ func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give)) (changed b
 }
 
 // replace makes the claims of an owner equal to a set.
-func (e *Engine) replace(x *owned, set flow.Set, waiting []desired.Waiting, b *batch) (changed bool) {
+func (e *Engine) replace(x *owned, set flow.Set, waiting []*model.Problem, b *batch) (changed bool) {
 	set, conflicts := mergeDuplicates(set)
 	for _, conflict := range conflicts {
 		e.log.Error("an owner's rules conflict with each other", "owner", x.owner, "not_installed", conflict)
-		waiting = append(slices.Clip(waiting), desired.Waitf("a fix in kvnet: %s conflicts with another one of this owner", conflict))
+		waiting = append(waiting,
+			model.Problemf(model.CodeWaiting, model.Ref{}, "a fix in kvnet: %s conflicts with another one of this owner", conflict))
 	}
 	if x.waits || len(waiting) > 0 {
 		x.waits = len(waiting) > 0

@@ -90,7 +90,7 @@ type Engine struct {
 	mu      sync.Mutex // guards the fields below
 	ctx     context.Context
 	targets map[model.DPID]*target
-	waiting map[flow.Owner][]desired.Waiting
+	waiting map[flow.Owner][]*model.Problem
 
 	// The fields below belong to the goroutine of Run.
 	units *desired.Follower[*owned]
@@ -107,7 +107,7 @@ func New(c Config) *Engine {
 	c.defaults()
 	e := &Engine{cfg: c, db: c.DB, log: c.Logger, metrics: c.Metrics, announcer: newAnnouncer(),
 		budget: semaphore.NewWeighted(transferBudget), audits: semaphore.NewWeighted(auditBudget),
-		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]desired.Waiting{},
+		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]*model.Problem{},
 		units: desired.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
 	e.Receive(desired.ProbeHandler, e.hearRival)
 	return e

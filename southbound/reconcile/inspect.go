@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"kvnet/model"
-	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -91,14 +90,28 @@ func (e *Engine) Rules(f Filter) []RuleView {
 	})
 }
 
-// Waiting lists what owners still lack, ports of switches included.
-func (e *Engine) Waiting(f Filter) []WaitingView {
-	var out []WaitingView
+// Waiting lists the messages of Problems.
+func (e *Engine) Waiting(f Filter) (out []WaitingView) {
+	for _, p := range e.Problems(f) {
+		out = append(out, WaitingView{p.Owner, p.Problem.Message})
+	}
+	return out
+}
+
+// OwnerProblem is a reason why rules of an owner are not on their switch.
+type OwnerProblem struct {
+	Owner   flow.Owner
+	Problem *model.Problem
+}
+
+// Problems lists what owners wait for, ports of switches included, sorted by owner.
+func (e *Engine) Problems(f Filter) []OwnerProblem {
+	var out []OwnerProblem
 	if f.Switch == 0 {
-		inTurns(&e.mu, maps.All(e.waiting), func(o flow.Owner, ws []desired.Waiting) {
+		inTurns(&e.mu, maps.All(e.waiting), func(o flow.Owner, problems []*model.Problem) {
 			if f.owner(o) {
-				for _, w := range ws {
-					out = append(out, WaitingView{o, string(w)})
+				for _, p := range problems {
+					out = append(out, OwnerProblem{o, p})
 				}
 			}
 		}, nil)
@@ -109,11 +122,14 @@ func (e *Engine) Waiting(f Filter) []WaitingView {
 			out = append(out, t.waitingToBeHeard(f)...)
 		}
 	}
-	slices.SortFunc(out, func(a, b WaitingView) int {
-		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.For, b.For))
-	})
-	return slices.Compact(out)
+	compare := func(a, b OwnerProblem) int {
+		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Problem.Message, b.Problem.Message))
+	}
+	slices.SortFunc(out, compare)
+	return slices.CompactFunc(out, func(a, b OwnerProblem) bool { return compare(a, b) == 0 })
 }
+
+func (t *target) ref() model.Ref { return model.Ref{Kind: model.KindSwitch, Key: t.dpid.String()} }
 
 // Switches lists what is known of each switch, by datapath id.
 func (e *Engine) Switches() []SwitchView {

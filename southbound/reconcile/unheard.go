@@ -1,15 +1,15 @@
 package reconcile
 
 import (
-	"fmt"
 	"maps"
 
+	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
 // waitingToBeHeard lists the owners whose changes wait for a switch that was connected
 // and is not heard now.
-func (t *target) waitingToBeHeard(f Filter) (out []WaitingView) {
+func (t *target) waitingToBeHeard(f Filter) (out []OwnerProblem) {
 	t.mu.Lock()
 	heard := t.upSince.IsZero() || t.session != nil && !t.e.announcer.isSilent(t.dpid)
 	t.mu.Unlock()
@@ -37,7 +37,7 @@ func (t *target) waitingToBeHeard(f Filter) (out []WaitingView) {
 		}
 	}, nil)
 	for o := range owners {
-		out = append(out, WaitingView{o, fmt.Sprintf("switch %s to be heard again", t.dpid)})
+		out = append(out, OwnerProblem{o, model.Problemf(model.CodeSwitchOffline, t.ref(), "switch %s to be heard again", t.dpid)})
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"sync"
 
+	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile/internal/table"
 )
@@ -166,7 +167,7 @@ func (t *target) pendingReason() string {
 
 // waitingForPorts lists the owners that f picks whose rules and groups wait for a
 // port of the switch.
-func (t *target) waitingForPorts(f Filter) (out []WaitingView) {
+func (t *target) waitingForPorts(f Filter) (out []OwnerProblem) {
 	t.mu.Lock()
 	idle := t.unresolved == 0 || t.session == nil
 	t.mu.Unlock()
@@ -184,7 +185,7 @@ func (t *target) waitingForPorts(f Filter) (out []WaitingView) {
 		}
 	}, nil)
 	for l := range lacks {
-		out = append(out, WaitingView{l.owner, fmt.Sprintf("port %s on %s", l.port, t.dpid)})
+		out = append(out, OwnerProblem{l.owner, model.Problemf(model.CodeNoSwitchPort, t.ref(), "port %s on %s", l.port, t.dpid)})
 	}
 	return out
 }

@@ -12,6 +12,7 @@ type Hop struct {
 	In     Port
 	Packet Packet
 	Lost   bool   // the way ends, and nobody gets the packet
+	Stray  bool   // it is lost on a link where the receiver is not
 	Text   string // the hop in words
 }
 

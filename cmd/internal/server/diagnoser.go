@@ -3,17 +3,15 @@ package server
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/check"
+	"kvnet/northbound/effect"
 	"kvnet/northbound/explain"
 	"kvnet/northbound/rest"
-	"kvnet/southbound/flow"
 	"kvnet/southbound/hosts"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/reconcile"
@@ -40,18 +38,8 @@ func (d diagnoser) RulesOf(kind model.Kind, key string) (rest.FlowsReport, error
 	if err != nil {
 		return rest.FlowsReport{}, err
 	}
-	report := flowsReport(l.engine, reconcile.Filter{Picks: all.OwnersOf(kind, key), WithoutRemovals: true})
-	if kind == model.KindRouter {
-		report.Waiting = slices.DeleteFunc(report.Waiting, waitsForAStoppedVM)
-	}
-	return report, nil
-}
-
-// waitsForAStoppedVM reports whether a router's path to one port waits for the port's worker. That is
-// no fault of the router, and the port says so itself.
-func waitsForAStoppedVM(w rest.WaitingView) bool {
-	_, _, port := all.ObjectOf(flow.Owner(w.Owner))
-	return port != "" && w.For == string(handlers.WaitingForWorker)+port
+	f := reconcile.Filter{Picks: all.OwnersOf(kind, key), WithoutRemovals: true}
+	return flowsReport(l.engine.Rules(f), effect.Waits(l.engine.Problems(f))), nil
 }
 
 func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error) {

@@ -29,15 +29,15 @@ func (i inspector) Flows(switchID, owner string) (rest.FlowsReport, error) {
 		}
 		f.Switch = d
 	}
-	return flowsReport(l.engine, f), nil
+	return flowsReport(l.engine.Rules(f), l.engine.Problems(f)), nil
 }
 
-func flowsReport(e *reconcile.Engine, f reconcile.Filter) (r rest.FlowsReport) {
-	for _, v := range e.Rules(f) {
+func flowsReport(rules []reconcile.RuleView, problems []reconcile.OwnerProblem) (r rest.FlowsReport) {
+	for _, v := range rules {
 		r.Flows = append(r.Flows, rest.FlowView{Switch: v.Switch.String(), Owner: string(v.Owner), Rule: v.Rule, State: string(v.State), Reason: v.Reason})
 	}
-	for _, w := range e.Waiting(f) {
-		r.Waiting = append(r.Waiting, rest.WaitingView{Owner: string(w.Owner), For: w.For})
+	for _, w := range problems {
+		r.Waiting = append(r.Waiting, rest.WaitingView{Owner: string(w.Owner), For: w.Problem.Message})
 	}
 	return r
 }

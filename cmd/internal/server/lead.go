@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/effect"
 	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
@@ -50,7 +51,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
-		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, Lacks: func() []kubernetes.Lack { return lacks(engine) }})
+		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, Problems: func() []*model.Problem { return problems(engine) }})
 
 	s.leading.Store(&leading{t, engine, watcher})
 	defer s.leading.Store(nil)
@@ -71,11 +72,11 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	return runAll(ctx, parts)
 }
 
-// lacks lists what objects wait for. Old rules on a lost switch do not keep an object from working.
-func lacks(e *reconcile.Engine) (out []kubernetes.Lack) {
-	for _, w := range e.Waiting(reconcile.Filter{WithoutRemovals: true}) {
-		if kind, key, part := all.ObjectOf(w.Owner); kind != "" {
-			out = append(out, kubernetes.Lack{Kind: kind, Key: key, Part: part, For: w.For})
+// problems lists what objects wait for. Old rules on a lost switch do not keep an object from working.
+func problems(e *reconcile.Engine) (out []*model.Problem) {
+	for _, w := range effect.Waits(e.Problems(reconcile.Filter{WithoutRemovals: true})) {
+		if w.Problem.Object.Kind != "" {
+			out = append(out, w.Problem)
 		}
 	}
 	return out

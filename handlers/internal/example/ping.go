@@ -15,10 +15,10 @@ func New() handlers.Handler {
 
 func router(db state.View, r *model.Router, give handlers.Give) {
 	site := handlers.SiteOf(db, r.Name) // is recorded, like everything that is read from db
-	missing := site.Lacks(handlers.NeedSNATIP, handlers.NeedGateway)
+	missing := site.Check(handlers.RequireSNATIP, handlers.RequireGateway)
 	var set flow.Set
 	if len(missing) == 0 {
 		set.Rules = append(set.Rules, handlers.EchoResponder(site.Integration, site.ExternalMAC, site.SNATIP))
 	}
-	give(handlers.OwnerOf("ping", r.Name), set, missing)
+	give.Emit(handlers.OwnerOf("ping", r.Name), set, missing...)
 }

@@ -41,7 +41,7 @@ type link struct {
 // linkOf returns the link of a router. ok is false if nothing can leave by it; others say why.
 func linkOf(db state.View, router string) (l link, ok bool) {
 	site := handlers.SiteOf(db, router)
-	return link{site, crc32.Update(uint32(site.ExternalTag), crc32.IEEETable, []byte(site.Patch))}, site.Router != "" && len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC, handlers.NeedPatch, handlers.NeedExternalTag)) == 0
+	return link{site, crc32.Update(uint32(site.ExternalTag), crc32.IEEETable, []byte(site.Patch))}, site.Router != "" && len(site.Check(handlers.RequireGateway, handlers.RequireMAC, handlers.RequirePatch, handlers.RequireExternalTag)) == 0
 }
 
 func router(db state.View, r *model.Router, give handlers.Give) {
@@ -59,7 +59,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 
 func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	l, ok := linkOf(db, f.RouterName)
-	if !ok || !f.FixedIP.IsValid() || handlers.LacksAddress(db, f) != "" || !handlers.FloatingIPStands(db, f) {
+	if !ok || !f.FixedIP.IsValid() || handlers.CheckFloatingAddress(db, f) != nil || !handlers.FloatingIPStands(db, f) {
 		return
 	}
 	mac := f.ExternalMAC(db.PortOfFloatingIP(f), l.ExternalMAC)

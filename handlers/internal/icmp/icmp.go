@@ -22,7 +22,7 @@ func New() handlers.Handler {
 
 func router(db state.View, r *model.Router, give handlers.Give) {
 	site := handlers.SiteOf(db, r.Name)
-	if len(site.Lacks(handlers.NeedGateway, handlers.NeedMAC)) != 0 {
+	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
 		return
 	}
 	table := handlers.RoutingTableOf(db, r.Name)

@@ -36,7 +36,7 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 	}
 	networks := map[uint32][]members{}
 	for _, id := range handlers.NetworksOn(db, n.Hostname) {
-		segment, _ := handlers.SegmentOf(db, n.Hostname, id)
+		segment, _ := handlers.SegmentOn(db, n.Hostname, id)
 		for _, ports := range handlers.LocalPortsOf(db, n.Hostname, id) {
 			networks[ports.Tenant] = append(networks[ports.Tenant], members{ports, id, segment, handlers.ZoneOf(db, id)})
 		}

@@ -13,7 +13,7 @@ var broadcast = model.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // port computes how frames from and for a port are recognised and delivered.
 func port(db state.View, p *model.Port, give handlers.Give) {
-	attachments, missing := handlers.AttachmentsOf(db, p)
+	attachments, missing := handlers.Attachments(db, p)
 	anywhere := handlers.MayBeAnywhere(db, p)
 	var rules []flow.Rule
 	for _, a := range attachments {
@@ -23,7 +23,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	if len(attachments) > 0 {
 		rules = slices.Concat(rules, reserveMAC(db, p, attachments), directARP(db, p, attachments))
 	}
-	give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, handlers.Waits(missing))
+	give.Emit(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, missing)
 }
 
 // classify recognises the port by its interface, or by its MAC on unbound interfaces with the right tag.

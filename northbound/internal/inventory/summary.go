@@ -167,10 +167,8 @@ func problemOf(db state.Snapshot, o model.Object) string {
 		if problem := routerProblem(db, x.NetworkID); problem != "" {
 			return problem
 		}
-		for _, ip := range x.Members {
-			if h := db.LoadBalancerStatus(x.Name).HealthOf(ip); h.State == model.MemberDown {
-				return fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason)
-			}
+		if down := effect.DownMembers(db, x); len(down) > 0 {
+			return down[0].Message
 		}
 	}
 	return ""
@@ -204,10 +202,8 @@ func nodeProblem(db state.Snapshot, hostname string) string {
 
 // warningOf returns the first warning that kvnet check lists for an object.
 func warningOf(db state.Snapshot, o model.Object) string {
-	for _, w := range effect.Standing(db, o) {
-		if w != effect.PortOnAnyWorker && w != effect.PortStaysOpen {
-			return w
-		}
+	if problems := effect.Individual(db, o); len(problems) > 0 {
+		return problems[0].Message
 	}
 	return ""
 }

@@ -24,7 +24,7 @@ func (t Translator) translateFloatingIP(r *Result, o *Object, spec *FloatingIPSp
 }
 
 // targets returns what a FloatingIP may lead to, and what it waits for if there is nothing.
-func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []target, missing *Problem) {
+func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []target, missing *model.Problem) {
 	network := defaults.ID(namespace, spec.Network)
 	if spec.VM != "" {
 		for _, p := range t.portsOf(namespace, spec.VM) {
@@ -33,11 +33,11 @@ func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []targe
 			}
 		}
 		if spec.Network != "" {
-			return out, problem(ReasonWaiting, "waits for VM %s to have an address in Network %s", spec.VM, network)
+			return out, problem(model.CodeWaiting, "VM %s to have an address in Network %s", spec.VM, network)
 		}
-		return out, problem(ReasonWaiting, "waits for VM %s to have an address in a Network of the namespace", spec.VM)
+		return out, problem(model.CodeWaiting, "VM %s to have an address in a Network of the namespace", spec.VM)
 	}
-	missing = problem(ReasonWaiting, "waits for a VM or Service of the namespace with address %s in Network %s", spec.Address, network)
+	missing = problem(model.CodeWaiting, "a VM or Service of the namespace with address %s in Network %s", spec.Address, network)
 	if p := t.DB.PortByAddress(network, spec.Address); p != nil {
 		if p.Origin.Namespace == namespace {
 			out = append(out, target{network, spec.Address, &p.VMName})
@@ -93,9 +93,9 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 	mayKeep := t.mayKeep(namespace, old.NetworkName)
 	if next.RouterName == "" {
 		if holder != nil {
-			r.fail(ReasonConflict, "%s has the floating IP %s (%s) already, and can have only one", holder.FixedIP, holder.ID, holder.FloatingIP)
+			r.fail(model.CodeConflict, "%s has the floating IP %s (%s) already, and can have only one", holder.FixedIP, holder.ID, holder.FloatingIP)
 		} else if len(targets) > 0 {
-			r.fail(ReasonWaiting, "waits for a Router with an external address to attach Network %s", targets[0].network)
+			r.fail(model.CodeWaiting, "a Router with an external address to attach Network %s", targets[0].network)
 		}
 		if next.NetworkName = old.NetworkName; !mayKeep {
 			next.NetworkName = t.onlyExternalNetwork(namespace)
@@ -123,7 +123,7 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 // dropUnusable says why an object is not stored: its network has another prefix or gateway now. The deletion
 // leads to another translation, which asks for an address as for a new object.
 func (r *Result) dropUnusable(ip netip.Addr, network string) {
-	r.fail(ReasonAddressUnavailable, "address %s is no longer usable in network %s", ip, network)
+	r.fail(model.CodeAddressUnavailable, "address %s is no longer usable in network %s", ip, network)
 }
 
 // otherFloatingIP returns the floating IP other than id that leads to an address behind a router, or nil.

@@ -61,7 +61,8 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 			if found {
 				rules = append(rules, rule)
 			} else {
-				r.fail(ReasonWaiting, "%s[%d] waits for %s", direction, i, peer)
+				r.Problems = append(r.Problems,
+					&model.Problem{Code: model.CodeWaiting, Part: fmt.Sprintf("%s[%d]", direction, i), Message: peer.String()})
 			}
 		}
 	}

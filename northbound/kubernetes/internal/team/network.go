@@ -38,7 +38,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	}
 	if err != nil {
 		r.Keep = true
-		r.fail(ReasonInvalid, "%v", err)
+		r.fail(model.CodeInvalid, "%v", err)
 		return
 	}
 	r.store(n)
@@ -59,7 +59,7 @@ const (
 
 // access says why a namespace may not use a network; nil: it may. inUse says that it does so already,
 // which is what counts while the network's selector or the namespace is unknown.
-func (t Translator) access(network Ref, namespace string, u use, inUse bool) *Problem {
+func (t Translator) access(network Ref, namespace string, u use, inUse bool) *model.Problem {
 	if network.Namespace == namespace {
 		return nil
 	}
@@ -70,9 +70,9 @@ func (t Translator) access(network Ref, namespace string, u use, inUse bool) *Pr
 	} else if spec := specOf[*ProviderNetworkSpec](o); spec != nil {
 		switch selector = spec.NamespaceSelector; {
 		case spec.External && u == forVMs:
-			return problem(ReasonNotAllowed, "%s is external: it is for routers, not for VMs", network)
+			return problem(model.CodeNotAllowed, "%s is external: it is for routers, not for VMs", network)
 		case !spec.External && u == forRouters:
-			return problem(ReasonNotAllowed, "%s is not external", network)
+			return problem(model.CodeNotAllowed, "%s is not external", network)
 		}
 	}
 	labels, known := t.Cluster.NamespaceLabels(namespace)
@@ -80,9 +80,9 @@ func (t Translator) access(network Ref, namespace string, u use, inUse bool) *Pr
 	case unknown && inUse:
 		return nil
 	case unknown:
-		return problem(ReasonWaiting, "waits for %s", network)
+		return problem(model.CodeWaiting, "%s", network)
 	case !selector.Matches(labels):
-		return problem(ReasonNotAllowed, "the namespaceSelector of %s does not select namespace %s", network, namespace)
+		return problem(model.CodeNotAllowed, "the namespaceSelector of %s does not select namespace %s", network, namespace)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package team
 
 import (
 	"slices"
-	"strings"
 
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -54,7 +53,7 @@ func (t Translator) externalNetwork(r *Result, o *Object, spec *RouterSpec, old 
 	provider := Ref{Kind: KindProviderNetwork, Name: spec.External}
 	n := stored[*model.Network](t.DB, provider.ID())
 	if n == nil {
-		r.fail(ReasonWaiting, "waits for %s", provider)
+		r.fail(model.CodeWaiting, "%s", provider)
 		return nil
 	}
 	if p := t.access(provider, o.Namespace, forRouters, externalOf(old) == n.ID); p != nil {
@@ -90,11 +89,11 @@ func (t Translator) internalNetworks(r *Result, o *Object, spec *RouterSpec, old
 			}
 			n := stored[*model.Network](t.DB, network.ID())
 			if n == nil {
-				r.fail(ReasonWaiting, "waits for %s", network)
+				r.fail(model.CodeWaiting, "%s", network)
 			} else if other := olderRouter[name]; other != "" {
-				r.fail(ReasonConflict, "%s is not attached: it belongs to the older Router %s", network, other)
+				r.fail(model.CodeConflict, "%s is not attached: it belongs to the older Router %s", network, other)
 			} else if i := slices.IndexFunc(attached, func(a *model.Network) bool { return a.Prefix().Overlaps(n.Prefix()) }); i >= 0 {
-				r.fail(ReasonConflict, "%s is not attached: %s overlaps %s of network %s", network, n.CIDR, attached[i].CIDR, attached[i].ID)
+				r.fail(model.CodeConflict, "%s is not attached: %s overlaps %s of network %s", network, n.CIDR, attached[i].CIDR, attached[i].ID)
 			} else {
 				attached, ids = append(attached, n), append(ids, n.ID)
 			}
@@ -105,13 +104,12 @@ func (t Translator) internalNetworks(r *Result, o *Object, spec *RouterSpec, old
 
 // routes returns the static routes that are valid. A next hop must be in one of the router's own networks.
 func (t Translator) routes(r *Result, spec *RouterSpec, router *model.Router) (out []model.Route) {
+	check := decide.RouteChecker(t.DB, router)
 	for i, route := range spec.Routes {
-		trial := *router
-		trial.Routes = []model.Route{route}
 		if !slices.ContainsFunc(router.Internal, func(id string) bool { return t.DB.Network(id).Prefix().Contains(route.Nexthop) }) {
-			r.fail(ReasonInvalid, "routes[%d].nexthop %s is in none of the attached networks", i, route.Nexthop)
-		} else if faults := decide.RouteFaults(t.DB, &trial, nil); len(faults) > 0 {
-			r.fail(ReasonInvalid, "routes[%d]%s", i, strings.TrimPrefix(faults[0], "routes[0]"))
+			r.fail(model.CodeInvalid, "routes[%d].nexthop %s is in none of the attached networks", i, route.Nexthop)
+		} else if p := check(i, route); p != nil {
+			r.Problems = append(r.Problems, p)
 		} else {
 			out = append(out, route)
 		}

@@ -79,7 +79,7 @@ func (t Translator) serviceNetwork(r *Result, o *Object, spec *ServiceSpec, curr
 		ref := Ref{KindNetwork, o.Namespace, spec.Network}
 		n := stored[*model.Network](t.DB, ref.ID())
 		if n == nil {
-			r.fail(ReasonWaiting, "waits for %s", ref)
+			r.fail(model.CodeWaiting, "%s", ref)
 		}
 		return n
 	}
@@ -103,7 +103,7 @@ func (t Translator) serviceNetwork(r *Result, o *Object, spec *ServiceSpec, curr
 			return n
 		}
 	}
-	r.fail(ReasonWaiting, "waits for a Router with a Network")
+	r.fail(model.CodeWaiting, "a Router with a Network")
 	return nil
 }
 
@@ -135,7 +135,7 @@ func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer) *m
 		lb.Rules = nil // no ranges would admit everybody
 	}
 	if len(lb.Rules) == 0 {
-		r.fail(ReasonInvalid, "%s", strings.Join(append([]string{"no port can be served"}, r.Warnings...), "; "))
+		r.fail(model.CodeInvalid, "%s", strings.Join(append([]string{"no port can be served"}, r.Warnings...), "; "))
 		r.Warnings = nil
 	}
 	if s.SessionAffinity == "ClientIP" {
@@ -238,7 +238,7 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 		slices.SortFunc(lb.Members, netip.Addr.Compare)
 	}
 	if len(lb.Members) == 0 {
-		r.fail(ReasonWaiting, "waits for a ready VM that the selector selects in Network %s", lb.NetworkID)
+		r.fail(model.CodeWaiting, "a ready VM that the selector selects in Network %s", lb.NetworkID)
 	}
 	if len(elsewhere) > 0 {
 		r.warn("VM %s is selected, but is not in Network %s; the annotation %s chooses the network", slices.Min(elsewhere), lb.NetworkID, networkAnnotation)

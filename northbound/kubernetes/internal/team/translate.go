@@ -15,24 +15,8 @@ type Translator struct {
 	DB      state.View
 }
 
-// The reasons why an object is not ready.
-const (
-	ReasonInvalid            = "Invalid"
-	ReasonConflict           = "Conflict"
-	ReasonNotAllowed         = "NotAllowed"
-	ReasonWaiting            = "Waiting"
-	ReasonPoolExhausted      = "PoolExhausted"
-	ReasonAddressUnavailable = "AddressUnavailable"
-)
-
-// Problem says why an object, or a part of it, does not work.
-type Problem struct{ Reason, Message string }
-
-// Error implements error.
-func (p *Problem) Error() string { return p.Message }
-
-func problem(reason, format string, args ...any) *Problem {
-	return &Problem{reason, fmt.Sprintf(format, args...)}
+func problem(code model.ProblemCode, format string, args ...any) *model.Problem {
+	return model.Problemf(code, model.Ref{}, format, args...)
 }
 
 // Result is the translation of an object.
@@ -44,7 +28,7 @@ type Result struct {
 	// Fallbacks are stored instead while an object cannot get its address.
 	Fallbacks map[Key]model.Object
 	// Problems make the object not ready.
-	Problems []*Problem
+	Problems []*model.Problem
 	// Warnings name what has no effect.
 	Warnings []string
 	// Internal says that a Service is published with its VIP.
@@ -55,8 +39,8 @@ func (r *Result) store(o model.Object) { r.Objects[Key{o.Kind(), o.Key()}] = o }
 
 func (r *Result) fallBackTo(o model.Object) { r.Fallbacks[Key{o.Kind(), o.Key()}] = o }
 
-func (r *Result) fail(reason, format string, args ...any) {
-	r.Problems = append(r.Problems, problem(reason, format, args...))
+func (r *Result) fail(code model.ProblemCode, format string, args ...any) {
+	r.Problems = append(r.Problems, problem(code, format, args...))
 }
 
 func (r *Result) warn(format string, args ...any) {
@@ -68,14 +52,14 @@ func (t Translator) Translate(o *Object) Result {
 	r := Result{Objects: map[Key]model.Object{}, Fallbacks: map[Key]model.Object{}}
 	for _, key := range o.Keys() {
 		if stored := t.DB.Get(key.Kind, key.ID); stored != nil && !o.Owns(stored) {
-			r.fail(ReasonConflict, "%s %s exists already, and was written through REST or for one of ONOS's kinds", key.Kind, key.ID)
+			r.fail(model.CodeConflict, "%s %s exists already, and was written through REST or for one of ONOS's kinds", key.Kind, key.ID)
 		}
 	}
 	if r.Keep = len(r.Problems) > 0; r.Keep {
 		return r
 	}
 	if err := t.fault(o); err != nil {
-		r.fail(ReasonInvalid, "%v", err)
+		r.fail(model.CodeInvalid, "%v", err)
 		if o = t.standIn(o); o.Spec == nil {
 			r.Keep = !t.lostAddress(o.Ref)
 			return r
@@ -95,7 +79,7 @@ func (t Translator) Translate(o *Object) Result {
 	}
 	for _, key := range o.Keys() {
 		if err := model.CheckLimits(t.DB.Get(key.Kind, key.ID), r.Objects[key]); err != nil {
-			return Result{Keep: true, Problems: []*Problem{problem(ReasonInvalid, "%v", inSpecTerms(err))}}
+			return Result{Keep: true, Problems: []*model.Problem{problem(model.CodeInvalid, "%v", inSpecTerms(err))}}
 		}
 	}
 	for _, objects := range []map[Key]model.Object{r.Objects, r.Fallbacks} {

@@ -1,0 +1,77 @@
+// Package waitfor builds the problems that handlers report. A format completes "waits for".
+package waitfor
+
+import (
+	"slices"
+
+	"kvnet/model"
+)
+
+func problem(code model.ProblemCode, kind model.Kind, key, field, format string, args ...any) *model.Problem {
+	p := model.Problemf(code, model.Ref{Kind: kind, Key: key}, format, args...)
+	p.Field = field
+	return p
+}
+
+// Any says that no object of a kind fits, whatever its name.
+func Any(kind model.Kind, format string, args ...any) *model.Problem {
+	return problem(model.CodeNotFound, kind, "", "", format, args...)
+}
+
+// Field says that a field of an object is absent or unusable.
+func Field(kind model.Kind, key, field, format string, args ...any) *model.Problem {
+	return problem(model.CodeIncomplete, kind, key, field, format, args...)
+}
+
+// Another says that a field of an object needs another value, because the present one is taken.
+func Another(kind model.Kind, key, field, format string, args ...any) *model.Problem {
+	return problem(model.CodeTaken, kind, key, field, format, args...)
+}
+
+// Ready says that an object has a problem, which its own owner reports.
+func Ready(kind model.Kind, key, format string, args ...any) *model.Problem {
+	return problem(model.CodeBlocked, kind, key, "", format, args...)
+}
+
+// Decision says that the leader has yet to decide something for an object.
+func Decision(kind model.Kind, key, format string, args ...any) *model.Problem {
+	return problem(model.CodePending, kind, key, "", format, args...)
+}
+
+// Gateway says that a router runs on no gateway.
+func Gateway(router string) *model.Problem {
+	return problem(model.CodeNoGateway, model.KindRouter, router, "", "gateway for router %s", router)
+}
+
+// IntegrationBridge says that a node names no usable br-int.
+func IntegrationBridge(hostname string) *model.Problem {
+	return Field(model.KindNode, hostname, "integrationBridge", "integration bridge of node %s", hostname)
+}
+
+// TunnelBridge says that a node names no usable br-tun.
+func TunnelBridge(hostname string) *model.Problem {
+	return Field(model.KindNode, hostname, "tunnelBridge", "tunnel bridge of node %s", hostname)
+}
+
+// DataAddress says that a node has no IPv4 address for tunnels.
+func DataAddress(hostname string) *model.Problem {
+	return Field(model.KindNode, hostname, "dataIp", "IPv4 data address of node %s", hostname)
+}
+
+// UnicastMAC says that a port has a multicast MAC.
+func UnicastMAC(port model.MAC) *model.Problem {
+	return Field(model.KindPort, port.String(), "macAddress", "unicast MAC of port %s", port)
+}
+
+// Worker says that the worker of a port is unknown.
+func Worker(port model.MAC) *model.Problem {
+	return problem(model.CodeNoWorker, model.KindPort, port.String(), "", "the worker of port %s", port)
+}
+
+// All returns the problems that are not nil.
+func All(problems ...*model.Problem) []*model.Problem {
+	if problems = slices.DeleteFunc(problems, func(p *model.Problem) bool { return p == nil }); len(problems) == 0 {
+		return nil
+	}
+	return problems
+}

@@ -1,0 +1,160 @@
+// Package readiness decides whether a stored object does what it is for.
+package readiness
+
+import (
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/effect"
+)
+
+// Result says how an object works.
+type Result struct {
+	// Blocking keep it from being ready. The first is the main reason.
+	Blocking []*model.Problem
+	// Notes concern a part of it. They explain Blocking if there are any.
+	Notes []*model.Problem
+}
+
+// Ready reports whether the object works, if only in part.
+func (r Result) Ready() bool { return len(r.Blocking) == 0 }
+
+// Of evaluates an object. waits are what its rules wait for, from effect.Waits.
+func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
+	var whole, parts []*model.Problem
+	for _, p := range waits {
+		switch {
+		case p.Part != "":
+			parts = append(parts, p)
+		case !slices.ContainsFunc(whole, func(q *model.Problem) bool { return *q == *p }): // several handlers may wait for one thing
+			whole = append(whole, p)
+		}
+	}
+	if len(whole) > 0 {
+		return Result{Blocking: whole}
+	}
+	if p := noEffect(db, o); p != nil {
+		return Result{Blocking: []*model.Problem{p}}
+	}
+	if missing := missingDependencies(db, o); len(missing) > 0 {
+		return Result{Blocking: missing}
+	}
+	if p := missingUplink(db, o); p != nil {
+		return Result{Blocking: []*model.Problem{p}}
+	}
+	warnings := effect.Problems(db, o)
+	switch x := o.(type) {
+	case *model.LoadBalancer:
+		parts = append(parts, effect.DownMembers(db, x)...)
+		if !hasWorkingMember(db, x, parts) {
+			return Result{[]*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a member that can serve")}, parts}
+		}
+	case *model.SecurityGroup: // one that does not hold as written must not look ready
+		return Result{Blocking: warnings}
+	}
+	return Result{Notes: append(parts, warnings...)}
+}
+
+// noEffect says that an object does nothing as it is written.
+func noEffect(db state.Snapshot, o model.Object) *model.Problem {
+	why := ""
+	switch x := o.(type) {
+	case *model.LoadBalancer:
+		if len(x.Members) == 0 && db.Network(x.NetworkID) != nil {
+			why = "the load balancer has no members"
+		}
+	case *model.FloatingIP:
+		if why = effect.Unused(db, x); why == "" && !x.FixedIP.IsValid() {
+			why = "the floating IP is only reserved: it has no fixedIp"
+		}
+	}
+	if why == "" {
+		return nil
+	}
+	return &model.Problem{Code: model.CodeNoEffect, Cause: model.RefOf(o), Message: why}
+}
+
+// missingDependencies returns the objects that a stored object needs and that do not exist. The handlers do
+// not wait for these, because what is left still has rules.
+func missingDependencies(db state.Snapshot, o model.Object) (out []*model.Problem) {
+	network := func(id string) {
+		if db.Network(id) == nil {
+			out = append(out, model.NotFound(model.KindNetwork, id))
+		}
+	}
+	switch x := o.(type) {
+	case *model.Router:
+		for _, id := range x.Internal {
+			network(id)
+		}
+		if x.External != nil {
+			network(x.External.NetworkID)
+		}
+	case *model.LoadBalancer:
+		network(x.NetworkID)
+	case *model.FloatingIP:
+		if p := db.PortOfFloatingIP(x); p != nil {
+			network(p.NetworkID)
+			for _, id := range MissingGroups(db, p) {
+				group := model.Ref{Kind: model.KindSecurityGroup, Key: id}
+				out = append(out, model.Problemf(model.CodeNotFound, group, "%s of VM %s", group, p.QualifiedVMName()))
+			}
+		} else if b := loadBalancerBehind(db, x); b != nil {
+			if network(b.NetworkID); !hasWorkingMember(db, b, effect.DownMembers(db, b)) {
+				out = append(out, model.Problemf(model.CodeNoMember, model.RefOf(b), "a member of %s that can serve", model.RefOf(b)))
+			}
+		}
+	}
+	return out
+}
+
+// MissingGroups returns the security groups that a port names and that do not exist, if groups are enforced.
+func MissingGroups(db state.Snapshot, p *model.Port) []string {
+	if !db.Policy().Enforced() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.SecurityGroups), func(id string) bool { return db.SecurityGroup(id) != nil })
+}
+
+// missingUplink says what the router of an object needs to reach its upstream router. The handlers report
+// the same, but only a moment after the object was stored.
+func missingUplink(db state.Snapshot, o model.Object) *model.Problem {
+	r, _ := o.(*model.Router)
+	if f, ok := o.(*model.FloatingIP); ok {
+		r = db.Router(f.RouterName)
+	} else if r != nil && !r.EnableSNAT {
+		return nil
+	}
+	if r == nil || r.Peer == nil {
+		return nil
+	}
+	if missing := handlers.SiteOf(db.View, r.Name).Check(handlers.RequireGateway, handlers.RequirePeer); len(missing) > 0 {
+		return missing[0]
+	}
+	return nil
+}
+
+// loadBalancerBehind returns the load balancer whose VIP a floating IP stands for, or nil.
+func loadBalancerBehind(db state.Snapshot, f *model.FloatingIP) *model.LoadBalancer {
+	r := db.Router(f.RouterName)
+	for name := range db.LoadBalancersByVIP(f.FixedIP) {
+		if b := db.LoadBalancer(name); r != nil && slices.Contains(r.Internal, b.NetworkID) {
+			return b
+		}
+	}
+	return nil
+}
+
+// hasWorkingMember reports whether a load balancer has a member that exists and has none of the problems.
+func hasWorkingMember(db state.Snapshot, b *model.LoadBalancer, problems []*model.Problem) bool {
+	failing := make(map[string]bool, len(problems))
+	for _, p := range problems {
+		failing[p.Part] = true
+	}
+	return slices.ContainsFunc(b.Members, func(ip netip.Addr) bool {
+		return !failing[ip.String()] && db.HolderOfAddress(b.NetworkID, ip) != nil
+	})
+}
