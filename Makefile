@@ -119,7 +119,7 @@ TARGETS ?= demo test
 # .ci/bare describes SUITE, MIRROR, COLD and KEEP_ROOT. Other variables reach the make in the root.
 .PHONY: test-bare
 test-bare: root ## Run demo and test in a new minimal Debian (SUITE=trixie, TARGETS=demo)
-	@GO='$(GO)' .ci/bare make --keep-going GO=go $(TARGETS)
+	@GO='$(GO)' exec .ci/bare make --keep-going GO=go $(TARGETS)
 
 .PHONY: test-long
 test-long: SHORT :=
