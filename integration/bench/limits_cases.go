@@ -202,7 +202,7 @@ func limitCases(seed uint64) []limitCase {
 			return only(balancerOf(model.MaxMemberPortMasks/model.MaxLoadBalancerPortMasks, n, 0))
 		}},
 		{model.KindLoadBalancer, "members × rules", masks, model.MaxMemberPortMasks, func(n int) []model.Object {
-			return only(balancerOf(n/model.MaxLoadBalancerRules, model.MaxLoadBalancerRules, 0))
+			return only(balancerOf(2*n/model.MaxLoadBalancerRules, model.MaxLoadBalancerRules/2, 0))
 		}},
 		{model.KindLoadBalancer, "sourceRanges × rules", masks, model.MaxSourceRangePortMasks, func(n int) []model.Object {
 			return only(balancerOf(8, n/model.MaxSourceRanges, model.MaxSourceRanges))
