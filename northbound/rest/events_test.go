@@ -374,13 +374,13 @@ func TestASlowClientIsCutOffAndHoldsNobodyUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	quick := l.listen("").placed()
-	l.must(201, "POST", routersPath, routerBody("r", ""))
-	quick.next()
 	var networks []string
 	for i := range 64 {
 		networks = append(networks, fmt.Sprintf(`"%04000d"`, i))
 	}
 	long := `,"internal":[` + strings.Join(networks, ",") + `]`
+	l.must(201, "POST", routersPath, routerBody("r", long))
+	quick.next()
 	for i, end := 0, time.Now().Add(time.Minute); !strings.Contains(text.String(), "cut off"); i++ {
 		if time.Now().After(end) {
 			t.Fatal("a client that reads nothing is not cut off")
