@@ -78,7 +78,8 @@ var refused = map[string]string{
 	"```yaml\na: 1\n```":           "line 1: the line is a Markdown code fence",
 	"a:\u00a01\nb: 2":              "line 1: the line has a no-break space",
 	"{\n // why\n \"a\": 1\n}":     "line 2: JSON has no comments",
-	"<<: 1":                        "line 1: << needs an object",
+	"// exported\n{\n \"nodes\": [\n  {\"hostname\": \"w\"}]}": "line 1: JSON has no comments",
+	"<<: 1": "line 1: << needs an object",
 }
 
 func TestAnErrorNamesLineAndCause(t *testing.T) {

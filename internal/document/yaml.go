@@ -105,7 +105,8 @@ func explain(text []byte, err error) error {
 	line = min(max(line, 1), lineAt(text, len(bytes.TrimRight(text, "\n"))))
 	at := 0
 	for l := range bytes.Lines(text) {
-		if at++; at < line-1 { // the parser may notice a mistake one line later
+		// The parser may notice a mistake one line later, and a comment before the first value later still.
+		if at++; at < line-1 && (at > 1 || !bytes.HasPrefix(l, []byte("//")) && !bytes.HasPrefix(l, []byte("/*"))) {
 			continue
 		}
 		indent := l[:len(l)-len(bytes.TrimLeft(l, " \t\u00a0-"))]

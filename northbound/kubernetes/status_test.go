@@ -9,6 +9,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/readiness"
 )
 
 // untilReady waits until an object says of itself how it fares.
@@ -102,11 +103,11 @@ func TestWhatWorksIsNotSaidToHaveNoEffect(t *testing.T) {
 		t.Fatal(err)
 	}
 	for f, want := range map[*model.FloatingIP]string{older: reasonReady, newer: reasonNoEffect} {
-		if reason, message := ready(db.Snapshot(), f, nil); reason != want {
+		if reason, message := condition(readiness.Of(db.Snapshot(), f, nil)); reason != want {
 			t.Errorf("floating IP %s: %s %s, want %s", f.ID, reason, message, want)
 		}
 	}
-	if _, message := ready(db.Snapshot(), r, nil); strings.Contains(message, "gateway gone") {
+	if _, message := condition(readiness.Of(db.Snapshot(), r, nil)); strings.Contains(message, "gateway gone") {
 		t.Errorf("a router that has left the gateway that it named says %q", message)
 	}
 }
