@@ -64,6 +64,8 @@ func (c *testbed) write(setups []setup) {
 			if err := json.Unmarshal([]byte(text(map[string]any{"id": id, "name": id, "rules": rules})), g); err != nil {
 				c.T.Fatal(err)
 			}
+			// A port's groups have one or several priorities, which the two networks share.
+			g.Origin.Namespace = []string{"", "red", "blue"}[len(rules)%3]
 			objects = append(objects, g)
 		}
 		for _, a := range machines {

@@ -2,6 +2,7 @@ package securitygroup
 
 import (
 	"cmp"
+	"hash/crc32"
 	"net/netip"
 	"slices"
 
@@ -14,7 +15,19 @@ import (
 // list is an access list with its number, by which the switches know it.
 type list struct {
 	model.AccessList
-	ID uint32
+	ID       uint32
+	priority uint16 // of all its rules
+}
+
+// priorityOf returns the priority of a group's rules. All lists with one priority and match share a rule, which holds only
+// about 4,000 conjunctions. So each namespace has a priority of its own, and can fill only its own rules. All these rules
+// allow, so their order does not matter.
+func priorityOf(g *model.SecurityGroup) uint16 {
+	const first, count = 1000, 60000
+	if g.Origin.Namespace == "" {
+		return flow.PrioritySpecific
+	}
+	return uint16(first + crc32.ChecksumIEEE([]byte(g.Origin.Namespace))%count)
 }
 
 // Dimensions of a list's conjunction.
@@ -62,7 +75,7 @@ var listsOf = state.NewFact(func(db state.View, group string) (out []list) {
 	for _, l := range g.Lists() {
 		numbers := g.NumbersOf(l)
 		if i := slices.IndexFunc(numbers, func(n uint32) bool { return !wanted[n] && !taken(db, n, group) }); i >= 0 {
-			out = append(out, list{l, numbers[i]})
+			out = append(out, list{l, numbers[i], priorityOf(g)})
 		}
 		for _, n := range numbers {
 			wanted[n] = true
@@ -109,11 +122,14 @@ var listsByRemote = state.NewFact(func(db state.View, group string) map[string][
 })
 
 // vmEnds are the conjunction actions that the ports of a group have, for each direction.
-type vmEnds struct{ ingress, egress []flow.Action }
+type vmEnds struct {
+	priority        uint16
+	ingress, egress []flow.Action
+}
 
 var vmEndsOf = state.NewFact(func(db state.View, group string) (ends vmEnds) {
 	for _, l := range listsOf.Of(db, group) {
-		if l.Egress {
+		if ends.priority = l.priority; l.Egress {
 			ends.egress = append(ends.egress, l.clause(endOfVM))
 		} else {
 			ends.ingress = append(ends.ingress, l.clause(endOfVM))
@@ -184,7 +200,7 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 			parts.add(l, endRemote, l.remote(l.Prefix))
 		}
 		accept = append(accept, flow.Rule{
-			Table: flow.TableGroupRules, Priority: flow.PrioritySpecific, Match: flow.Match{ConjID: l.ID}, Goto: flow.TableGroupAllowed,
+			Table: flow.TableGroupRules, Priority: l.priority, Match: flow.Match{ConjID: l.ID}, Goto: flow.TableGroupAllowed,
 		})
 	}
 	var rules [][]flow.Rule
@@ -193,43 +209,49 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 		if i == 0 || uses[i-1].bridge != u.bridge {
 			rules = append(rules, handlers.On(u.bridge, accept...), handlers.On(u.bridge, parts.rules...))
 		}
-		if ingress := vmEndsOf.Of(db, g.ID).ingress; u.unbound {
+		if ends := vmEndsOf.Of(db, g.ID); u.unbound {
 			floods := unboundPorts(u.zone, flow.Match{EthType: flow.EthTypeIPv4, CTState: original})
-			rules = append(rules, handlers.On(u.bridge, withClauses(ingress, floods)...))
+			rules = append(rules, handlers.On(u.bridge, withClauses(ends.priority, ends.ingress, floods)...))
 		}
 	}
 	give(handlers.OwnerOf(name, "group", g.ID), flow.Set{Rules: slices.Concat(rules...)}, nil)
 }
 
 // withClauses returns a rule with some conjunction actions for each match, or none without actions.
-func withClauses(actions []flow.Action, matches ...flow.Match) (rules []flow.Rule) {
+func withClauses(priority uint16, actions []flow.Action, matches ...flow.Match) (rules []flow.Rule) {
 	if len(actions) == 0 {
 		return nil
 	}
 	for _, m := range matches {
-		rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PrioritySpecific, Match: m, Actions: actions})
+		rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: priority, Match: m, Actions: actions})
 	}
 	return rules
 }
 
-// clauses are parts of conjunctions. Those with the same match are one rule.
+// clauses are parts of conjunctions. Those with the same priority and match are one rule.
 type clauses struct {
 	rules []flow.Rule
-	index map[flow.Match]int
+	index map[clauseKey]int
+}
+
+type clauseKey struct {
+	priority uint16
+	match    flow.Match
 }
 
 // add must get all matches of one list and dimension before those of the next.
 func (c *clauses) add(l list, dimension uint8, matches ...flow.Match) {
 	if c.index == nil {
-		c.index = map[flow.Match]int{}
+		c.index = map[clauseKey]int{}
 	}
 	part := l.clause(dimension)
 	for _, m := range matches {
-		i, ok := c.index[m]
+		key := clauseKey{l.priority, m}
+		i, ok := c.index[key]
 		if !ok {
 			i = len(c.rules)
-			c.index[m] = i
-			c.rules = append(c.rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PrioritySpecific, Match: m})
+			c.index[key] = i
+			c.rules = append(c.rules, flow.Rule{Table: flow.TableGroupRules, Priority: l.priority, Match: m})
 		}
 		if r := &c.rules[i]; len(r.Actions) == 0 || r.Actions[len(r.Actions)-1] != part {
 			r.Actions = append(r.Actions, part)

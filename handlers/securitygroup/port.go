@@ -52,12 +52,17 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 			}
 			own, unbound = append(own, bypassIngress(handlers.SubjectOf(p.MAC).Match(responses))), []flow.Rule{bypassIngress(unboundPorts(zone, responses))}
 		}
-		var ends vmEnds
+		var byPriority []vmEnds
 		for _, id := range p.SecurityGroups {
 			if db.SecurityGroup(id) == nil {
 				waiting = append(waiting, model.NotFound(model.KindSecurityGroup, id))
 			}
 			more := vmEndsOf.Of(db, id)
+			i := slices.IndexFunc(byPriority, func(e vmEnds) bool { return e.priority == more.priority })
+			if i < 0 {
+				i, byPriority = len(byPriority), append(byPriority, vmEnds{priority: more.priority})
+			}
+			ends := &byPriority[i]
 			ends.ingress, ends.egress = append(ends.ingress, more.ingress...), append(ends.egress, more.egress...)
 		}
 		matches := func(outbound bool) []flow.Match {
@@ -66,8 +71,10 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 			}
 			return sides(p.MAC, outbound)
 		}
-		own = slices.Concat(own, withClauses(ends.egress, matches(true)...), withClauses(ends.ingress, matches(false)...))
-		if len(ends.ingress) > 0 {
+		for _, e := range byPriority {
+			own = slices.Concat(own, withClauses(e.priority, e.egress, matches(true)...), withClauses(e.priority, e.ingress, matches(false)...))
+		}
+		if slices.ContainsFunc(byPriority, func(e vmEnds) bool { return len(e.ingress) > 0 }) {
 			own = append(own, errorsAboutReplies(p, ip)...)
 		}
 	}
