@@ -25,6 +25,7 @@ type Switch struct {
 	mu         sync.Mutex
 	ports      map[uint32]model.SwitchPort
 	flows      map[flowKey]*flowEntry
+	deletions  cookieIndex
 	groups     map[uint32]groupEntry
 	meters     map[uint32]struct{}
 	flushed    []uint16

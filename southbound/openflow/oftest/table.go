@@ -1,6 +1,7 @@
 package oftest
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -72,8 +73,10 @@ func (s *Switch) applyFlow(m Mod) (func(), []removedFlow, *Refusal) {
 			}
 		}
 		old := s.flows[key]
+		s.deletions = cookieIndex{}
 		s.flows[key] = &flowEntry{m.Rule, m.Cookie, m.flags, m.match, m.instructions, time.Now()}
 		return func() {
+			s.deletions = cookieIndex{}
 			if delete(s.flows, key); old != nil {
 				s.flows[key] = old
 			}
@@ -81,17 +84,49 @@ func (s *Switch) applyFlow(m Mod) (func(), []removedFlow, *Refusal) {
 	case FlowDeleteStrict:
 		return s.removeWhere(reasonDelete, func(k flowKey, e *flowEntry) bool { return k == key && e.cookie&m.Mask == m.Cookie&m.Mask })
 	case FlowDelete:
-		return s.removeWhere(reasonDelete, func(k flowKey, e *flowEntry) bool {
+		return s.removeAmong(s.withCookie(m), reasonDelete, func(k flowKey, e *flowEntry) bool {
 			return (m.Rule.Table == wire.AllTables || k.table == m.Rule.Table) && e.cookie&m.Mask == m.Cookie&m.Mask
 		})
 	}
 	return nil, nil, &Refusal{Type: 5, Code: 6} // FLOW_MOD_FAILED/BAD_COMMAND
 }
 
+// cookieIndex serves a run of deletions, which would otherwise scan all rules each.
+type cookieIndex struct {
+	scans int
+	keys  map[uint64][]flowKey // may have keys that are gone
+}
+
+// withCookie returns at least the rules that have the cookie of a deletion.
+func (s *Switch) withCookie(m Mod) map[flowKey]*flowEntry {
+	const scansBeforeIndex = 8
+	x := &s.deletions
+	if x.scans++; x.scans <= scansBeforeIndex || m.Mask != math.MaxUint64 {
+		return s.flows
+	}
+	if x.keys == nil {
+		x.keys = map[uint64][]flowKey{}
+		for k, e := range s.flows {
+			x.keys[e.cookie] = append(x.keys[e.cookie], k)
+		}
+	}
+	found := map[flowKey]*flowEntry{}
+	for _, k := range x.keys[m.Cookie] {
+		if e := s.flows[k]; e != nil {
+			found[k] = e
+		}
+	}
+	return found
+}
+
 func (s *Switch) removeWhere(reason uint8, which func(flowKey, *flowEntry) bool) (func(), []removedFlow, *Refusal) {
+	return s.removeAmong(s.flows, reason, which)
+}
+
+func (s *Switch) removeAmong(flows map[flowKey]*flowEntry, reason uint8, which func(flowKey, *flowEntry) bool) (func(), []removedFlow, *Refusal) {
 	var removed []removedFlow
 	gone := map[flowKey]*flowEntry{}
-	for k, e := range s.flows {
+	for k, e := range flows {
 		if which(k, e) {
 			gone[k] = e
 			removed = append(removed, removedFlow{e, reason})
@@ -101,6 +136,7 @@ func (s *Switch) removeWhere(reason uint8, which func(flowKey, *flowEntry) bool)
 		delete(s.flows, k)
 	}
 	return func() {
+		s.deletions = cookieIndex{}
 		for k, e := range gone {
 			s.flows[k] = e
 		}
