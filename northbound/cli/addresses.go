@@ -9,8 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/dedup"
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
@@ -28,83 +31,109 @@ var addresses = &Kind{
 	Singular: "address", Plural: "addresses", aliases: []string{"ip", "ips"}, wrapper: "addresses", Filters: []string{"network"},
 	columns: []string{"NETWORK", "ADDRESS", "AVAILABLE", "USED-BY"},
 	list: func(ctx context.Context, s Session) (rows []row, err error) {
-		all, err := client.Networks.List(ctx, s.Client)
+		x, err := readHolders(ctx, s.Client)
 		if err != nil {
 			return nil, err
 		}
-		used, err := usersOfAddresses(ctx, s.Client)
-		for _, n := range all {
-			if !picks(s.Filter.Network, text(n.NetworkID)) {
+		for _, n := range x.networks {
+			if !picks(s.Filter.Network, n.ID) {
 				continue
 			}
-			used.add(n.NetworkID, n.GatewayIP, "gateway")
-			for _, a := range addressesOf(n, used[text(n.NetworkID)]) {
+			for _, a := range addressesOf(n, x.usersIn(n)) {
 				name := strings.Join(slices.Compact([]string{a.First.String(), a.Last.String()}), "-")
 				rows = append(rows, row{key: a.Network + "/" + name, aliases: []string{a.Network, name}, value: a, cells: []string{a.Network, name, fmt.Sprint(a.Available), commas(a.UsedBy)}})
 			}
 		}
-		return rows, err
+		return rows, nil
 	},
 }
 
-// users says who has which address, by network.
-type users map[string]map[netip.Addr][]string
-
-func (u users) add(network, ip *string, user string) {
-	if a, err := netip.ParseAddr(text(ip)); err == nil { // a port may have none
-		if u[text(network)] == nil {
-			u[text(network)] = map[netip.Addr][]string{}
-		}
-		u[text(network)][a] = append(u[text(network)][a], user)
-	}
+// holders is a copy of the server's address index.
+type holders struct {
+	db       state.View
+	networks []*model.Network
+	uses     map[string][]addressUser // by network
 }
 
-func usersOfAddresses(ctx context.Context, c client.Client) (users, error) {
-	ports, portsErr := client.Ports.List(ctx, c)
-	balancers, balancersErr := client.LoadBalancers.List(ctx, c)
-	routers, routersErr := client.Routers.List(ctx, c)
-	floating, floatingErr := client.FloatingIPs.List(ctx, c)
-	u, outside := users{}, map[string]*string{}
-	for _, p := range ports {
-		user := "port/" + cmp.Or(p.QualifiedVMName(), text(p.MAC))
-		u.add(p.NetworkID, p.IP, user)
-		for _, allowed := range p.AllowedAddresses {
-			if a, err := netip.ParsePrefix(allowed); err == nil && a.IsSingleIP() && a.Addr().String() != text(p.IP) {
-				u.add(p.NetworkID, new(a.Addr().String()), user)
+type addressUser struct {
+	ipam.Holder
+	name string
+}
+
+// holderNames start the names of holders, by role.
+var holderNames = map[ipam.Role]string{
+	ipam.Port: "port/", ipam.Allowed: "port/", ipam.VIP: "loadbalancer/", ipam.SNAT: "router/", ipam.NextHop: "peer-of/",
+	ipam.Floating: "floating-ip/",
+}
+
+func readHolders(ctx context.Context, c client.Client) (x holders, err error) {
+	var objects []model.Object
+	vms := map[string]string{} // by port
+	for _, k := range []*Kind{nodes, ports, loadBalancers, routers, floatingIPs, networks} {
+		bodies, err := k.store.list(ctx, c)
+		if err != nil {
+			return x, err
+		}
+		for _, key := range slices.Sorted(maps.Keys(bodies)) {
+			o := modelOf(bodies[key])
+			objects = append(objects, o)
+			if p, ok := bodies[key].(*api.Port); ok {
+				vms[o.Key()] = p.QualifiedVMName()
+			} else if n, ok := o.(*model.Network); ok {
+				x.networks = append(x.networks, n)
 			}
 		}
 	}
-	for _, l := range balancers {
-		u.add(l.NetworkID, l.VIP, "loadbalancer/"+text(l.Name))
+	db := state.New()
+	if err := db.Replace(1, objects); err != nil {
+		return x, fmt.Errorf("index the addresses: %w", err)
 	}
-	for _, r := range routers {
-		external := externalOf(r)
-		outside[text(r.Name)] = external.Network
-		u.add(external.Network, external.IP, "router/"+text(r.Name))
-		if r.Peer != nil {
-			u.add(external.Network, r.Peer.IP, "peer-of/"+text(r.Name))
+	x.db, x.uses = db.Snapshot().View, map[string][]addressUser{}
+	for _, o := range objects {
+		for _, h := range x.db.AddressesOf(o) {
+			name := holderNames[h.Role] + h.Key
+			if h.Role == ipam.Gateway {
+				name = "gateway"
+			} else if o.Kind() == model.KindPort {
+				name = holderNames[h.Role] + cmp.Or(vms[h.Key], h.Key)
+			}
+			x.uses[h.Network] = append(x.uses[h.Network], addressUser{h, name})
 		}
 	}
-	for _, f := range floating {
-		u.add(outside[text(f.RouterName)], f.FloatingIP, "floating-ip/"+text(f.ID))
+	return x, nil
+}
+
+// usersIn says who has which address of a network, also in the other networks of its address space.
+func (x holders) usersIn(n *model.Network) map[netip.Addr][]string {
+	users := map[netip.Addr][]string{}
+	for _, id := range x.db.AddressSpace(n, func(*model.Network) bool { return true }) {
+		for _, u := range x.uses[id] {
+			// The networkName of a floating IP may be that of its VM.
+			if n.Prefix().Contains(u.Addr) || id == n.ID && u.Role != ipam.Floating {
+				users[u.Addr] = append(users[u.Addr], u.name)
+			}
+		}
 	}
-	return u, cmp.Or(portsErr, balancersErr, routersErr, floatingErr)
+	for ip, names := range users {
+		users[ip] = dedup.List(names)
+	}
+	return users
 }
 
 // addressesOf returns the used addresses of a network and the gaps that they leave in its pool, in order.
-func addressesOf(n api.Network, used map[netip.Addr][]string) (out []address) {
-	next, last := decide.PoolRange(n.Apply(nil).(*model.Network))
+func addressesOf(n *model.Network, used map[netip.Addr][]string) (out []address) {
+	next, last := decide.PoolRange(n)
 	gap := func(to netip.Addr) {
 		if last.Less(to) {
 			to = last
 		}
 		if next.IsValid() && !to.Less(next) {
-			out = append(out, address{Network: text(n.NetworkID), First: next, Last: to, Available: true})
+			out = append(out, address{Network: n.ID, First: next, Last: to, Available: true})
 		}
 	}
 	for _, ip := range slices.SortedFunc(maps.Keys(used), netip.Addr.Compare) {
 		gap(ip.Prev())
-		out = append(out, address{Network: text(n.NetworkID), First: ip, Last: ip, UsedBy: used[ip]})
+		out = append(out, address{Network: n.ID, First: ip, Last: ip, UsedBy: used[ip]})
 		if next.IsValid() && !ip.Less(next) {
 			next = ip.Next()
 		}

@@ -374,6 +374,10 @@ ports: [{vmName: vm, networkId: b, macAddress: "02:00:00:00:00:01", ipAddress: `
 		if r := l.db.Snapshot().Router("r"); r == nil || r.SNATIP().String() == named {
 			t.Errorf("the port has %s, and the router is %+v", named, r)
 		}
+		l.expect(func(s Session) error {
+			s.Format = Table
+			return s.Get(t.Context(), addresses, []string{"a"})
+		}, `a +`+named+` +false +port/vm\n`)
 		l.expect(l.withFile(file, Session.DeleteAll), "network/a deleted")
 	}
 }
