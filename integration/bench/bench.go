@@ -77,10 +77,16 @@ func (b *Bench) Run(ctx context.Context, parts string) error {
 // startServer starts a server with a folder of its own, where others may keep their files
 // too. stop ends the server and removes the folder. securityGroups is as in server.Config.
 func (b *Bench) startServer(ctx context.Context, securityGroups string) (s *server.Server, dir string, stop func() error, err error) {
+	return b.startServerWith(ctx, server.Config{SecurityGroups: securityGroups})
+}
+
+// startServerWith is startServer with further settings.
+func (b *Bench) startServerWith(ctx context.Context, c server.Config) (s *server.Server, dir string, stop func() error, err error) {
 	if dir, err = os.MkdirTemp("", "kvnet-bench-"); err != nil {
 		return nil, "", nil, fmt.Errorf("make a folder: %w", err)
 	}
-	if s, err = server.New(server.Config{Binary: b.Binary, Dir: filepath.Join(dir, "server"), Name: "bench", SecurityGroups: securityGroups}); err == nil {
+	c.Binary, c.Dir, c.Name = b.Binary, filepath.Join(dir, "server"), "bench"
+	if s, err = server.New(c); err == nil {
 		err = s.Start(ctx)
 	}
 	if err != nil {

@@ -27,7 +27,10 @@ type stage struct {
 }
 
 func (b *Bench) onStage(ctx context.Context, f func(*stage) error) (err error) {
-	srv, _, stop, err := b.startServer(ctx, server.Default)
+	// Audits cost CPU by the clock, and not by the write.
+	srv, _, stop, err := b.startServerWith(ctx, server.Config{
+		SecurityGroups: server.Default, AuditInterval: time.Hour, FullAuditInterval: time.Hour,
+	})
 	if err != nil {
 		return err
 	}
@@ -83,7 +86,7 @@ func (s *stage) update(ctx context.Context, o model.Object) error {
 
 func (s *stage) rules() (n int) {
 	for _, sw := range s.switches {
-		n += len(sw.Cookies())
+		n += sw.RuleCount()
 	}
 	return n
 }

@@ -237,7 +237,7 @@ func (p *planner) expectSharedNetworks(changes []change) {
 }
 
 // inWriteOrder moves an allocation behind the changes that name addresses of its network, so that it cannot
-// take one of those, and a floating IP behind the port whose address it waits for.
+// take one of those, and a floating IP behind its router and the port whose address it waits for.
 func inWriteOrder(changes []change) []change {
 	lastNamed := map[string]int{}
 	for i, c := range changes {
@@ -254,6 +254,9 @@ func inWriteOrder(changes []change) []change {
 		}
 		if c.addressOf != "" {
 			r = max(r, rank[objectID{ports, c.addressOf}])
+		}
+		if f, ok := c.body.(*api.FloatingIP); ok {
+			r = max(r, rank[objectID{routers, text(f.RouterName)}])
 		}
 		rank[c.objectID] = r
 	}

@@ -160,6 +160,9 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 		c.request = func() (api.WriteRequest, error) { return s.UpdateRequest(from.key, o) }
 	}
 	c.addresses = addressUseOf(c.after)
+	if other := from.takesOver(current); other != "" {
+		c.warnings = append(slices.Clip(c.warnings), other+", and is replaced; to have both, give them different ids")
+	}
 	switch x := any(o).(type) {
 	case *api.SecurityGroup:
 		old, _ := current.(*api.SecurityGroup)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
@@ -36,7 +37,11 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 			if err != nil {
 				return fmt.Errorf("check %s: %w", o.objectID, err)
 			}
-			if err := s.report(o, "valid", lint.Object(alone, func(string) *model.Network { return nil }, nil)); err != nil {
+			warnings := lint.Object(alone, func(string) *model.Network { return nil }, nil)
+			if err := model.CheckLimits(nil, alone); err != nil {
+				warnings = append(warnings, fmt.Sprintf("%v: the server refuses that, unless the stored object is as large", err))
+			}
+			if err := s.report(o, "valid", warnings); err != nil {
 				return err
 			}
 		}
@@ -135,6 +140,10 @@ func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 			}
 			listed = o.kind
 		}
+		if other := o.takesOver(stored[o.key]); other != "" {
+			err := fmt.Errorf("%s; if that one is meant, run: kvnet delete %s %s", other, o.kind.Singular, quote.Operand(o.key))
+			return nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+		}
 		if stored[o.key] != nil {
 			present = append(present, o.objectID)
 		} else if !s.IgnoreNotFound {
@@ -162,6 +171,24 @@ func (s Session) deleteEach(ctx context.Context, ids []objectID) error {
 		}
 	}
 	return s.carryOut(ctx, changes, "Deleted")
+}
+
+// takesOver says so if the stored floating IP or load balancer with an object's key is on another router or network. It is
+// probably another tenant's then: the id of a floating IP defaults to the name of its VM. stored may be nil.
+func (o object) takesOver(stored any) string {
+	var field, noun, present string
+	switch x := stored.(type) {
+	case *api.FloatingIP:
+		field, noun, present = "routerName", "router", text(x.RouterName)
+	case *api.LoadBalancer:
+		field, noun, present = "networkId", "network", text(x.NetworkID)
+	default:
+		return ""
+	}
+	if written := o.node.Get(field); written != nil && written.Text != present {
+		return fmt.Sprintf("the stored %s of this name belongs to %s %q", o.kind.Singular, noun, model.Shown(present))
+	}
+	return ""
 }
 
 // checkPortOwners refuses a manifest with a port whose MAC is that of another VM's stored port.

@@ -41,6 +41,8 @@ func warnings(db state.Snapshot, o model.Object) []string {
 	case *model.LoadBalancer:
 		if n := db.Network(x.NetworkID); n != nil && x.VIP.IsValid() && x.VIP == n.GatewayIP {
 			out = append(out, fmt.Sprintf("vip %s is the gateway of network %s: only one of the two can answer", x.VIP, model.Shown(n.ID)))
+		} else if n != nil && x.VIP.Is4() && n.Prefix().IsValid() && !n.Prefix().Contains(x.VIP) {
+			out = append(out, fmt.Sprintf("vip %s is outside of network %s, %s", x.VIP, model.Shown(n.ID), n.Prefix()))
 		}
 	case *model.FloatingIP:
 		out = append(out, floatingIPWarnings(db, withAge(db, x))...)

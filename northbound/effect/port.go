@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -76,6 +77,12 @@ func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []
 	gateway := handlers.GatewayAddress(db.View, n.ID)
 	if p.IP.IsValid() && p.IP == gateway {
 		out = append(out, fmt.Sprintf("ipAddress %s is the gateway of network %s, where its router answers", p.IP, model.Shown(n.ID)))
+	}
+	for h := range db.AddressHolders(n.ID, p.IP) {
+		if h.Role == ipam.Gateway && h.Network != n.ID && handlers.GatewayAddress(db.View, h.Network) == p.IP {
+			out = append(out, fmt.Sprintf("ipAddress %s is the gateway of network %s on the same physical network, where its router answers",
+				p.IP, model.Shown(h.Network)))
+		}
 	}
 	if p.IP.IsValid() && slices.Contains(handlers.VIPsOf(db.View, n.ID), p.IP) {
 		out = append(out, fmt.Sprintf("ipAddress %s is the VIP of a load balancer in network %s, where its router answers", p.IP, model.Shown(n.ID)))

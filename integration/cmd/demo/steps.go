@@ -18,7 +18,8 @@ import (
 )
 
 const picture = `vm1 ─ w1 ─┬─ VXLAN ─┬─ gw1 ─┬─ ext     Each machine is a network namespace. The workers (w) and
-vm2 ─ w2 ─┘         └─ gw2 ─┘          gateways (gw) run Open vSwitch, managed by a kvnet server.`
+vm2 ─ w2 ─┘         └─ gw2 ─┘          gateways (gw) run Open vSwitch, managed by a kvnet server.
+                                       ext is 172.16.0.1 in network "outside", and 203.0.113.5 beyond.`
 
 func (d *demo) play(ctx context.Context) error {
 	fmt.Printf("\n%s\n", picture)

@@ -259,6 +259,13 @@ func (s *Switch) Cookies() []uint64 {
 	return out
 }
 
+// RuleCount is the number of the switch's rules.
+func (s *Switch) RuleCount() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.flows)
+}
+
 // Groups are the groups of the switch, sorted by id.
 func (s *Switch) Groups() []flow.Group {
 	s.mu.Lock()

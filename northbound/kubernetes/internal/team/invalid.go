@@ -69,7 +69,7 @@ func (t Translator) fault(o *Object) error {
 }
 
 // specFields are the fields of specs that have another name in the model.
-var specFields = map[string]string{"rules": "ingress with egress", "internal": "networks", "dnses": "dnsServers"}
+var specFields = map[string]string{"rules": "ingress plus egress", "internal": "networks", "dnses": "dnsServers"}
 
 // inSpecTerms names the field of an exceeded limit as the spec does.
 func inSpecTerms(err error) error {

@@ -62,6 +62,9 @@ func (t Translator) Translate(o *Object) Result {
 		r.fail(model.CodeInvalid, "%v", err)
 		if o = t.standIn(o); o.Spec == nil {
 			r.Keep = !t.lostAddress(o.Ref)
+			if o.Kind == KindSecurityGroup && stored[*model.SecurityGroup](t.DB, o.ID()) != nil {
+				r.warn("until this is fixed, the group keeps its former rules and VMs")
+			}
 			return r
 		}
 	}

@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestAFileDoesNotSilentlyTakeOverWhatAnotherTenantNamedAlike(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	l.expect(l.apply(`networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24}, {name: red, cidr: 10.0.0.0/24}, {name: blue, cidr: 10.0.0.0/24}]
+routers: [{name: red, internal: [red], external: out}, {name: blue, internal: [blue], external: out}]`), "created")
+	for _, file := range []string{
+		"floating-ips: [{vmName: web, routerName: %s, fixedIp: 10.0.0.5}]",
+		"loadbalancers: [{name: web, networkId: %s, members: [10.0.0.5], rules: [{protocol: ICMP}]}]",
+	} {
+		red, blue := fmt.Sprintf(file, "red"), fmt.Sprintf(file, "blue")
+		l.expect(l.apply(red), "/web created")
+		l.expect(l.withFile(blue, Session.DeleteAll), `^error: .* belongs to \w+ "red".*nothing was changed`)
+		l.expect(l.apply(blue), `belongs to \w+ "red", and is replaced`)
+		l.expect(l.withFile(blue, Session.DeleteAll), "/web deleted")
+	}
+}
+
+func TestAFloatingIPIsWrittenAfterARouterThatWaitsForItsAddress(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	out, _, err := l.run(l.admin, "", l.apply(`networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24}, {name: red, cidr: 10.0.0.0/24}]
+routers: [{name: red, internal: [red], external: out}]
+floating-ips: [{id: f, routerName: red, floatingIp: 192.0.2.9}]`))
+	if err != nil || strings.Contains(out, "no router") {
+		t.Errorf("%s%v", out, err)
+	}
+}
+
+func TestAddressesThatANetworkCannotGiveGetALastingWarning(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	l.expect(l.apply(`networks: [{name: a, physicalNetwork: lan, cidr: 10.0.0.0/24}, {name: b, physicalNetwork: lan, cidr: 10.0.0.0/24, gatewayIp: 10.0.0.9}]
+routers: [{name: r, internal: [b]}]
+ports: [{vmName: vm, networkId: a, macAddress: "02:00:00:00:00:01", ipAddress: 10.0.0.9}]
+loadbalancers: [{name: l, networkId: b, vip: 10.1.0.5, rules: [{protocol: ICMP}]}]`),
+		`(?s)10.0.0.9 is the gateway of network b on the same physical network.*vip 10.1.0.5 is outside of network b`)
+}
