@@ -12,7 +12,7 @@ import (
 const (
 	// MaxText is how many bytes any one text may have, and MaxListText how many all texts in one list.
 	MaxText     = 4096
-	MaxListText = 512 << 10
+	MaxListText = 128 << 10
 
 	MaxHostRoutes = 256 // of a network
 	MaxDNSServers = 64  // of a network
@@ -23,18 +23,18 @@ const (
 
 	MaxRouterNetworks = 64 // internal networks of a router
 	// MaxNetworksTimesRoutes keeps a router from having both lists at their limits: each entry has rules on every worker.
-	MaxNetworksTimesRoutes = 4096
+	MaxNetworksTimesRoutes = 2048
 
-	MaxSecurityGroupRules = 192
+	MaxSecurityGroupRules = 128
 	// MaxSecurityGroupPortMasks bounds the port masks of all rules of a group. A single port is one mask, and a range up to 30.
-	MaxSecurityGroupPortMasks = 384
+	MaxSecurityGroupPortMasks = 256
 
 	MaxLoadBalancerRules = 64
 	// MaxLoadBalancerPortMasks bounds the port masks of all rules of a load balancer. Each member and each source range has
 	// OpenFlow rules for each mask, so the next two bound those products.
 	MaxLoadBalancerPortMasks = 64
-	MaxMemberPortMasks       = 4096
-	MaxSourceRangePortMasks  = 1024
+	MaxMemberPortMasks       = 1536
+	MaxSourceRangePortMasks  = 512
 
 	MaxPhysicalInterfaces = 64 // of a node
 )

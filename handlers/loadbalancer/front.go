@@ -38,6 +38,8 @@ type front struct {
 	hairpin  uint16 // the same for connections that return to their network
 	meter    uint32 // that of the router for connections that nobody knows
 	delivery handlers.Delivery
+	// allPorts gives a former member rules for whole protocols, and none for the recovery of connections.
+	allPorts bool
 	// undelivered says why the router can't send packets to the members yet.
 	undelivered *model.Problem
 }

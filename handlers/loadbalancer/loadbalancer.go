@@ -50,10 +50,17 @@ func knownMembers(st *model.LoadBalancerStatus) []netip.Addr { return st.Members
 func formerMember(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	var set flow.Set
 	if f := frontOf(db, lb); len(f.missing) == 0 && f.name != "" && !isMember.Of(db, memberKey{lb, ip}) {
+		f.allPorts = manyFormerMembers.Of(db, lb)
 		set, _ = f.member(db, ip)
 	}
 	give(handlers.OwnerOf(Name, lb, "former", ip.String()), set, nil)
 }
+
+// manyFormerMembers reports whether rules for each port of each former member would exceed the limit that present members have.
+var manyFormerMembers = state.NewFact(func(db state.View, lb string) bool {
+	st := db.LoadBalancerStatus(lb)
+	return st != nil && len(st.Members)*len(frontOf(db, lb).served) > model.MaxMemberPortMasks
+})
 
 type memberKey struct {
 	lb string

@@ -75,6 +75,9 @@ func (f front) resuming(db state.View, p *model.Port) (rules []flow.Rule) {
 		}
 		rules = append(rules, r)
 	}
+	if f.allPorts {
+		return nil
+	}
 	own, shared := f.atMember(db, p)
 	for _, x := range own {
 		add(x, flow.Load{Field: flow.FieldReg1, Value: uint64(f.group)})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -565,5 +566,26 @@ func TestTheLargestGroupFitsIntoAMessage(t *testing.T) {
 		if _, err := openflow.AddGroup(g); err != nil {
 			t.Errorf("%d buckets: %v", len(g.Buckets), err)
 		}
+	}
+}
+
+func TestFormerMembersAboveTheLimitHaveNoRulesForEachPort(t *testing.T) {
+	l := newLab(t)
+	lb := balancer("lb1", "net1", vip, []string{"10.10.0.12"})
+	for port := range int32(model.MaxLoadBalancerRules) {
+		lb.Rules = append(lb.Rules, tcp(1+2*port, 1+2*port))
+	}
+	l.Put(lb)
+	const former = "lb/lb1/former/10.10.0.11"
+	few := len(l.Lines(former))
+
+	status := *l.DB.Snapshot().LoadBalancerStatus("lb1")
+	status.Members = slices.Clone(status.Members)
+	for i := range model.MaxMemberPortMasks / model.MaxLoadBalancerRules {
+		status.Members = append(status.Members, netip.AddrFrom4([4]byte{10, 10, 0, byte(100 + i)}))
+	}
+	l.Put(&status)
+	if many := len(l.Lines(former)); many == 0 || few-many < model.MaxLoadBalancerRules {
+		t.Errorf("a former member has %d rules beside few others, and %d beside many", few, many)
 	}
 }

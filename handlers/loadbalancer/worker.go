@@ -19,7 +19,9 @@ import (
 func (f front) memberPorts() []service {
 	out := make([]service, len(f.served))
 	for i, x := range f.served {
-		out[i] = service{protocol: x.protocol, ports: x.atMembers().ports}
+		if out[i].protocol = x.protocol; !f.allPorts {
+			out[i].ports = x.atMembers().ports
+		}
 	}
 	return dedup.List(out)
 }

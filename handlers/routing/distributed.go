@@ -39,8 +39,9 @@ func distributed(db state.View, r *model.Router, give handlers.Give) {
 	mtus := mtusOf(table)
 	shared := distinct(slices.Concat(defaults(), destinations(db, table), narrower(table, mtus)))
 	var parts [][]flow.Rule // no two have a rule with one key for one switch
+	hops := nextHops(db, table)
 	for _, w := range distinctBridges(workers) {
-		parts = append(parts, handlers.On(w.DPID, shared...), handlers.On(w.DPID, distinct(staticOn(db, table, w.Worker))...))
+		parts = append(parts, handlers.On(w.DPID, shared...), handlers.On(w.DPID, distinct(staticOn(db, table, hops, w.Worker))...))
 	}
 	for _, s := range dedup.By(table.Tunnels(), func(s handlers.Subnet) string { return s.ID }) {
 		entry := distinct(sources(table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s)))
@@ -176,10 +177,11 @@ func toPrefix(table uint8, router model.MAC, to netip.Prefix) flow.Rule {
 }
 
 // staticOn are the static routes of a router on one worker.
-func staticOn(db state.View, table handlers.RoutingTable, worker string) (rules []flow.Rule) {
+func staticOn(db state.View, table handlers.RoutingTable, hops []hop, worker string) (rules []flow.Rule) {
 	if len(table.Routes) == 0 {
 		return nil
 	}
+	rules = make([]flow.Rule, 0, len(table.Internal)+len(hops))
 	add := func(to netip.Prefix, actions []flow.Action) {
 		r := toPrefix(flow.TableRoute, table.MAC, to)
 		r.Actions = actions
@@ -188,17 +190,35 @@ func staticOn(db state.View, table handlers.RoutingTable, worker string) (rules 
 	for _, s := range table.Tunnels() { // an address that no port has there
 		add(s.Prefix, handlers.ToGateway)
 	}
+	for _, h := range hops {
+		if h.port != nil {
+			add(h.to, toPort(db, table.MAC, h.port, h.places, worker))
+		} else {
+			add(h.to, handlers.ToGateway)
+		}
+	}
+	return rules
+}
+
+// hop is a static route that workers follow. port is nil while its next hop is unreachable.
+type hop struct {
+	to     netip.Prefix
+	port   *model.Port
+	places []handlers.Place
+}
+
+func nextHops(db state.View, table handlers.RoutingTable) (hops []hop) {
 	for _, route := range table.Routes {
 		if !onWorkers(table, route) {
 			continue
 		}
+		h := hop{to: route.Destination}
 		if p := nextHop(db, route); p != nil && reachable(db, p) {
-			add(route.Destination, toPort(db, table.MAC, p, handlers.PlacesOf(db, p), worker))
-		} else {
-			add(route.Destination, handlers.ToGateway)
+			h.port, h.places = p, handlers.PlacesOf(db, p)
 		}
+		hops = append(hops, h)
 	}
-	return rules
+	return hops
 }
 
 func reachable(db state.View, p *model.Port) bool {

@@ -135,7 +135,7 @@ func (s *stage) idle(ctx context.Context) (time.Duration, error) {
 	return 0, err
 }
 
-// cost returns the server's CPU time for some writes, until it is idle again.
+// cost returns the server's CPU time for some writes, until it is idle again, less what it uses in that time without them.
 func (s *stage) cost(ctx context.Context, write func() error) (time.Duration, error) {
 	before, err := s.cpuTime()
 	if err != nil {

@@ -259,7 +259,10 @@ func (c *cell) stands() flow.Rule {
 	slices.SortFunc(r.Actions, func(a, b flow.Action) int {
 		x, _ := a.(flow.Conjunction)
 		y, _ := b.(flow.Conjunction)
-		return cmp.Or(cmp.Compare(x.ID, y.ID), cmp.Compare(x.Dimension, y.Dimension), cmp.Compare(x.Of, y.Of))
+		if x.ID != y.ID {
+			return cmp.Compare(x.ID, y.ID)
+		}
+		return cmp.Or(cmp.Compare(x.Dimension, y.Dimension), cmp.Compare(x.Of, y.Of))
 	})
 	r.Actions = slices.Compact(r.Actions)
 	return r
