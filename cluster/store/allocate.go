@@ -177,13 +177,13 @@ func freeMAC(db state.View, from uint64) model.MAC {
 
 // poolAddress returns an address of a network's pool that is free for obj: the requested one, if that is valid.
 func poolAddress(db state.View, obj model.Object, network string, requested netip.Addr, from uint64) (netip.Addr, error) {
-	refuse := func(exhausted bool, format string, args ...any) (netip.Addr, error) {
-		return netip.Addr{}, &AllocationError{network, exhausted, fmt.Sprintf(format, args...)}
+	refuse := func(exhausted bool, format string, args ...any) error {
+		return &AllocationError{network, exhausted, fmt.Sprintf(format, args...)}
 	}
 	n := db.Network(network)
 	switch {
 	case n == nil:
-		return refuse(false, "network %s does not exist", network)
+		return netip.Addr{}, refuse(false, "network %s does not exist", network)
 	case !requested.IsValid():
 		pool := decide.AddressPoolOf(db, n)
 		for _, ip := range peersOf(obj) {
@@ -192,13 +192,13 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		if ip, ok := pool.Next(from); ok {
 			return ip, nil
 		}
-		return refuse(true, "all addresses in the pool of network %s, %s to %s, are in use", network, n.IPPool.Start, n.IPPool.End)
+		return netip.Addr{}, refuse(true, "all addresses in the pool of network %s, %s to %s, are in use", network, n.IPPool.Start, n.IPPool.End)
 	case !decide.InPool(n, requested):
-		return refuse(false, "address %s is outside the pool of network %s, %s to %s", requested, network, n.IPPool.Start, n.IPPool.End)
+		return netip.Addr{}, refuse(false, "address %s is outside the pool of network %s, %s to %s", requested, network, n.IPPool.Start, n.IPPool.End)
 	}
 	for h := range db.AddressHolders(network, requested) {
 		if holder := db.HolderObject(h); holder.Kind() != obj.Kind() || holder.Key() != obj.Key() {
-			return refuse(false, "address %s of network %s is in use: it is %s", requested, network, h.Describe(network))
+			return netip.Addr{}, refuse(false, "address %s of network %s is in use: it is %s", requested, network, h.Describe(network))
 		}
 	}
 	return requested, nil

@@ -33,7 +33,7 @@ func TestHostileNamesRoundTrip(t *testing.T) {
 		f.at(f.Create(ctx(t), network(id)))
 		f.at(f.Create(ctx(t), router(id)))
 		f.at(f.Create(ctx(t), fip(id, id)))
-		f.at(f.Create(ctx(t), node(id, model.DeviceID("int"+id), model.DeviceID("tun"+id))))
+		f.at(f.Create(ctx(t), node(id, model.DeviceID("int"+model.Shown(id)), model.DeviceID("tun"+model.Shown(id)))))
 	}
 	check := func() {
 		t.Helper()

@@ -92,7 +92,7 @@ func TestOldNamesInPutAreCompareAndSwap(t *testing.T) {
 func TestTooManyOperationsAreRefusedAsAWhole(t *testing.T) {
 	t.Parallel()
 	c := config(t)
-	c.tuning.maxOps = 10
+	c.tuning.maxOps = 20 // a FLAT network has two keys
 	f := open(t, c)
 	var writes []Write
 	for i := range 11 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"regexp"
+	"slices"
 
 	"gopkg.in/yaml.v3"
 )
@@ -38,7 +39,7 @@ func unquoted(text []byte, from int, cause error) error {
 		}
 		start := end - len(line) + max(m[2], m[4], m[6])
 		character := text[start : start+1]
-		letters := append(text[:start:start], bytes.ReplaceAll(text[start:end], character, []byte("x"))...)
+		letters := slices.Concat(text[:start], bytes.ReplaceAll(text[start:end], character, []byte("x")))
 		if failsWith(text[:end], cause) && !failsWith(letters, cause) {
 			if character[0] == '"' || character[0] == '\'' {
 				return Errorf(at, "text follows the closing %s: put quotes around the whole value", character)

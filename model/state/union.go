@@ -92,7 +92,7 @@ func (p listPart) leaf(v View) (keys []string, ok bool) {
 		return nil, false
 	}
 	statuses, ok := keysByPrefix(v, t.portStatuses, portStatusByList, prefix, limit)
-	keys = append(ports, statuses...)
+	keys = slices.Concat(ports, statuses)
 	slices.Sort(keys)
 	return slices.Compact(keys), ok
 }

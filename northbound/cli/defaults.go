@@ -90,11 +90,12 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 		return nil
 	}
 	cidr, err := netip.ParsePrefix(text(n.CIDR))
-	if n.CIDR == nil {
+	switch {
+	case n.CIDR == nil:
 		return errors.New("cidr is required: write the network's prefix, such as 10.1.0.0/24")
-	} else if err != nil {
+	case err != nil:
 		return fmt.Errorf("cidr %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", model.Shown(*n.CIDR))
-	} else if cidr != cidr.Masked() {
+	case cidr != cidr.Masked():
 		return fmt.Errorf("cidr %s has host bits: write %s", cidr, cidr.Masked())
 	}
 	gateway, _ := netip.ParseAddr(text(n.GatewayIP)) // validation refuses what is no address

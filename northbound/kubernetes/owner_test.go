@@ -337,6 +337,7 @@ func electGateway(t *testing.T, router string) {
 	}
 	r := engine.db.Snapshot().Router(router)
 	status := &model.RouterStatus{Name: router, Life: r.Created, Gateway: "gw1", PeerIP: r.Peer.IP, PeerMAC: upstreamMAC}
+	status.PeerWrite = r.Peer.Write
 	if _, err := engine.Decide(t.Context(), engine.term, []store.Decision{{New: status}}); err != nil {
 		t.Fatal(err)
 	}

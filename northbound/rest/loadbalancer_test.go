@@ -25,7 +25,7 @@ func TestRulesWithoutEffectAreStoredWithAWarning(t *testing.T) {
 		t.Errorf("stored %+v", lb)
 	}
 	var many []string
-	for i := range 100 {
+	for i := range model.MaxLoadBalancerRules {
 		many = append(many, fmt.Sprintf(`{"protocol":"p%d"}`, i))
 	}
 	r = l.must(200, "PUT", path+"/web", body(strings.Join(many, ",")))
