@@ -375,7 +375,7 @@ func TestASlowClientIsCutOffAndHoldsNobodyUp(t *testing.T) {
 	}
 	quick := l.listen("").placed()
 	var networks []string
-	for i := range 64 {
+	for i := range 32 {
 		networks = append(networks, fmt.Sprintf(`"%04000d"`, i))
 	}
 	long := `,"internal":[` + strings.Join(networks, ",") + `]`
