@@ -37,8 +37,9 @@ func (h Health) Lag() uint64 {
 func (e *Server) Health() (h Health, ok bool) {
 	server := e.etcd.Server
 	lead := server.Lead()
+	self := server.Cluster().Member(server.MemberID()) // nil once it is removed, when IsLearner would end the server
 	h = Health{
-		Quorum: lead != 0, Leads: lead == uint64(server.MemberID()), Learner: server.IsLearner(),
+		Quorum: lead != 0, Leads: lead == uint64(server.MemberID()), Learner: self != nil && self.IsLearner,
 		Applied: server.AppliedIndex(), Committed: server.CommittedIndex(),
 	}
 	for _, m := range server.Cluster().Members() {
