@@ -91,6 +91,7 @@ func (k *keeper) await(what string, ok func(Host) bool) Host {
 		}
 		select {
 		case <-k.changed:
+		case <-time.After(100 * time.Millisecond): // ok may also read the database, where a write need not change the host
 		case <-deadline:
 			k.t.Fatalf("%s: not within %v; the host is %+v", what, patience, h)
 		}
