@@ -46,9 +46,10 @@ func TestStatesOfMembersAreKeptWithTheirMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("one is down", fresh(a), down(b))
-	calls := l.calls
-	if err := d.Checked(t.Context(), states); err != nil || l.calls != calls {
-		t.Errorf("%d writes say nothing new, %v", l.calls-calls, err)
+	revision := func() int64 { return l.db.Snapshot().LoadBalancerStatus("lb").Modified } // the other network causes writes too
+	before := revision()
+	if err := d.Checked(t.Context(), states); err != nil || revision() != before {
+		t.Errorf("the status of revision %d was written again without a change, %v", before, err)
 	}
 	write(how, b, c)
 	expect("with other members", down(b), fresh(c))
