@@ -124,7 +124,8 @@ func (p *pair) startKeepalived(vm *host, priority int) (kill func()) {
 }
 `, priority, p.address))
 	pid := filepath.Join(p.Lab.Dir, vm.name)
-	return p.startDaemon(vm, "keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp", "--use-file", config, "--pid", pid+".pid", "--vrrp_pid", pid+"-vrrp.pid")
+	return p.startDaemon(vm, "keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp", "--use-file", config,
+		"--pid", pid+".pid", "--vrrp_pid", pid+"-vrrp.pid", "--checkers_pid", pid+"-checkers.pid", "--bfd_pid", pid+"-bfd.pid")
 }
 
 func keepalivedFailover(s *site, l layout) {
