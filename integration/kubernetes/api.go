@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
 )
 
@@ -63,6 +64,16 @@ func (a *API) Feed(ctx context.Context, input, commands string) (string, error) 
 		return "", fmt.Errorf("%s: %w\n%s", commands, err, &errs)
 	}
 	return strings.TrimSpace(out.String()), nil
+}
+
+// simulator returns a KubeVirt that writes to this server. nodes may be nil.
+func (a *API) simulator(ctx context.Context, nodes kubevirt.Nodes) (*kubevirt.Simulator, error) {
+	config, err := a.Sh(ctx, "kubectl config view --raw --flatten")
+	if err != nil {
+		return nil, err
+	}
+	api, err := kubevirt.Connect(config, a.ns)
+	return &kubevirt.Simulator{API: api, Nodes: nodes}, err
 }
 
 // Account writes a kubeconfig file with the token of kvnet's service account, which has the rights

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"kvnet/integration/cluster"
+	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 )
@@ -23,11 +24,13 @@ var (
 )
 
 // Cluster is a Kubernetes cluster in miniature. The kube-apiserver, the hosts' switches and kvnet
-// are real. There are no kubelets: VM does what KubeVirt, Multus and ovs-cni do.
+// are real, and so is its CNI plugin. Kubelets, KubeVirt, Multus and ovs-cni are simulated.
 type Cluster struct {
 	*lab.Bare
 	*API
 	Servers []*cluster.Member
+
+	kubevirt *kubevirt.Simulator
 }
 
 // Config says how a Cluster is made.
@@ -69,6 +72,9 @@ func StartCluster(ctx context.Context, c Config) (k *Cluster, err error) {
 	if _, err = k.Feed(ctx, k.nodes(), `
 		kubectl apply --server-side --force-conflicts -k ../../deploy/crds
 		kubectl apply -f -`); err != nil {
+		return k, err
+	}
+	if k.kubevirt, err = k.simulator(ctx, labNodes{k.Lab, c.Binary}); err != nil {
 		return k, err
 	}
 	account := filepath.Join(k.Dir, "kubeconfig")

@@ -21,9 +21,6 @@ func running(t *testing.T, servers int) (*Cluster, *VM, *probe.Stream) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, w := range k.Workers {
-		k.waitBridge(t, ctx, w, v.bridge)
-	}
 	if _, err := v.Start(ctx, "w1"); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +41,7 @@ func TestAMigrationOutlivesTheLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.waitClosed(t, ctx, v)
+	k.waitClosed(t, ctx)
 	leader, err := k.Leader(ctx)
 	if err != nil {
 		t.Fatal(err)

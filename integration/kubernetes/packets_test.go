@@ -20,6 +20,9 @@ import (
 // soon is how long a packet that has to arrive may take on a busy machine.
 const soon = 10 * time.Second
 
+// exampleBridge is the bridge of the VM web-1 of deploy/examples.
+const exampleBridge = "br-int-0003e8"
+
 func startCluster(t *testing.T, ctx context.Context, servers int) *Cluster {
 	return startClusterWith(ctx, t, Config{Servers: servers})
 }
@@ -88,7 +91,6 @@ func TestAVMOfKubernetesHasItsNetworkWhereverItRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, worker := range []string{"w1", "w2"} {
-		k.waitBridge(t, ctx, worker, v.bridge)
 		lease, err := v.Start(ctx, worker)
 		if err != nil {
 			t.Fatal(err)
@@ -130,7 +132,7 @@ func TestAVMOfKubernetesHasItsNetworkWhereverItRuns(t *testing.T) {
 	r := pings.Stop()
 	t.Logf("%s; a migration that fails: %v; one that doesn't: %v", r, fails, moves)
 	judge(t, r, moves)
-	if rules := k.closed(t, ctx, v); len(rules) > 0 {
+	if rules := k.closed(t, ctx); len(rules) > 0 {
 		t.Errorf("the migrations leave %v", rules)
 	}
 }
@@ -145,7 +147,7 @@ func (k *Cluster) migrate(t *testing.T, ctx context.Context, v *VM, worker strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.waitClosed(t, ctx, v)
+	k.waitClosed(t, ctx)
 	began := pings.Position()
 	harness.Eventually(t, ovs.Patience(soon), "pings while the new pod speaks", func() error {
 		if err := m.Whisper(); err != nil {
@@ -162,7 +164,7 @@ func (k *Cluster) migrate(t *testing.T, ctx context.Context, v *VM, worker strin
 	}
 	at.to = pings.Position()
 	harness.Eventually(t, ovs.Patience(soon), "all ports are open again", func() error {
-		if rules := k.closed(t, ctx, v); len(rules) > 0 {
+		if rules := k.closed(t, ctx); len(rules) > 0 {
 			return fmt.Errorf("there are %v", rules)
 		}
 		return nil
@@ -183,10 +185,10 @@ func judge(t *testing.T, r probe.Result, moves span) {
 }
 
 // waitClosed waits until the port is kept silent to which the VM migrates.
-func (k *Cluster) waitClosed(t *testing.T, ctx context.Context, v *VM) {
+func (k *Cluster) waitClosed(t *testing.T, ctx context.Context) {
 	t.Helper()
 	harness.Eventually(t, ovs.Patience(soon), "the new pod is kept silent", func() error {
-		if len(k.closed(t, ctx, v)) == 0 {
+		if len(k.closed(t, ctx)) == 0 {
 			return errors.New("it isn't")
 		}
 		return nil
@@ -194,10 +196,10 @@ func (k *Cluster) waitClosed(t *testing.T, ctx context.Context, v *VM) {
 }
 
 // closed are the rules that keep ports silent to which the VM migrates.
-func (k *Cluster) closed(t *testing.T, ctx context.Context, v *VM) (out []string) {
+func (k *Cluster) closed(t *testing.T, ctx context.Context) (out []string) {
 	t.Helper()
 	for _, w := range k.Workers {
-		rules, err := k.Node(w).Flows(ctx, v.bridge)
+		rules, err := k.Node(w).Flows(ctx, exampleBridge)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -208,13 +210,4 @@ func (k *Cluster) closed(t *testing.T, ctx context.Context, v *VM) (out []string
 		}
 	}
 	return out
-}
-
-// waitBridge waits until a worker has a bridge. A pod whose bridge is missing is tried again by
-// Kubernetes.
-func (k *Cluster) waitBridge(t *testing.T, ctx context.Context, worker, bridge string) {
-	t.Helper()
-	harness.Eventually(t, ovs.Patience(2*soon), bridge+" on "+worker, func() error {
-		return k.Node(worker).Vsctl(ctx, "br-exists", bridge)
-	})
 }

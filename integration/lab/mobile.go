@@ -2,13 +2,11 @@ package lab
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
-	"strings"
 
+	"kvnet/integration/internal/nic"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
-	"kvnet/integration/probe"
 )
 
 // Mobile is a VM that moves between workers and keeps its connections, as in a live
@@ -20,7 +18,7 @@ type Mobile struct {
 
 	mac   string
 	plugs map[*Node]string // the interfaces, by worker
-	runs  *Node
+	eth0  *nic.NIC
 }
 
 // AddMobile makes a VM that is plugged in nowhere.
@@ -29,16 +27,11 @@ func (l *Lab) AddMobile(ctx context.Context, c HostConfig) (*Mobile, error) {
 	if err != nil {
 		return nil, err
 	}
-	commands := [][]string{
-		{"link", "add", "eth0", "address", c.MAC, "type", "bridge"},
-		{"link", "set", "eth0", "addrgenmode", "none"},
-		{"link", "set", "eth0", "up"},
-		// Without a port that stays, eth0 would lose its carrier during a move, and the
-		// kernel forget its neighbours.
-		{"link", "add", "stays", "type", "veth", "peer", "name", "end"},
-		{"link", "set", "end", "up"},
-		{"link", "set", "stays", "master", "eth0", "up"},
+	eth0, err := nic.Add(ctx, ns, "eth0", c.MAC)
+	if err != nil {
+		return nil, fmt.Errorf("configure %s: %w", c.Name, err)
 	}
+	var commands [][]string
 	if c.Address != "" {
 		commands = append(commands, []string{"addr", "add", c.Address, "dev", "eth0"})
 	}
@@ -50,7 +43,7 @@ func (l *Lab) AddMobile(ctx context.Context, c HostConfig) (*Mobile, error) {
 			return nil, fmt.Errorf("configure %s: %w", c.Name, err)
 		}
 	}
-	return &Mobile{NS: ns, Name: c.Name, mac: c.MAC, plugs: map[*Node]string{}}, nil
+	return &Mobile{NS: ns, Name: c.Name, mac: c.MAC, plugs: map[*Node]string{}, eth0: eth0}, nil
 }
 
 // Plug plugs the VM into a bridge of a worker, as a CNI plugin does before the VM moves
@@ -90,36 +83,12 @@ func (m *Mobile) Unplug(ctx context.Context, n *Node) error {
 
 // Run lets the VM go on on a worker where it is plugged in. The hypervisor there sends RARP.
 func (m *Mobile) Run(ctx context.Context, n *Node) error {
-	move := fmt.Sprintf("link set %s master eth0\n", m.plugs[n])
-	if m.runs != nil {
-		move = fmt.Sprintf("link set %s nomaster\n", m.plugs[m.runs]) + move
-	}
-	// In one go: the VM is away for less than a millisecond.
-	if err := m.Batch(ctx, move); err != nil {
+	if err := m.eth0.Use(ctx, m.plugs[n]); err != nil {
 		return fmt.Errorf("move %s to %s: %w", m.Name, n.Name, err)
 	}
-	m.runs = n
-	mac := strings.ReplaceAll(m.mac, ":", "")
-	const reverseRequest = "8035" + "0001080006040003"
-	return m.speak(n, "ffffffffffff"+mac+reverseRequest+mac+"00000000"+mac+"00000000")
+	return nic.Announce(m.NS, m.plugs[n], m.mac)
 }
 
 // Whisper sends what the kernel of a pod sends with the VM's MAC as soon as it has the
 // interface: whether a neighbour has its address already.
-func (m *Mobile) Whisper(n *Node) error {
-	mac := strings.ReplaceAll(m.mac, ":", "")
-	const (
-		address   = "fe800000000000000000000000000031"
-		ipv6      = "86dd" + "6000000000183aff" + "00000000000000000000000000000000" + "ff0200000000000000000001ff000031"
-		solicited = "8700000000000000" + address // without a checksum: it is for switches only
-	)
-	return m.speak(n, "3333ff000031"+mac+ipv6+solicited)
-}
-
-func (m *Mobile) speak(n *Node, frame string) error {
-	b, err := hex.DecodeString(frame)
-	if err != nil {
-		return err
-	}
-	return probe.SendFrame(m.NS, m.plugs[n], b)
-}
+func (m *Mobile) Whisper(n *Node) error { return nic.Solicit(m.NS, m.plugs[n], m.mac) }

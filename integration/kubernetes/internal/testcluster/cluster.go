@@ -1,6 +1,6 @@
 // Package testcluster drives the cluster script from tests: a Kubernetes cluster with real kubelets
-// and Open vSwitch, confined to namespaces. KubeVirt and Multus do not run there; VM makes their
-// API writes and CNI calls.
+// and Open vSwitch, confined to namespaces. KubeVirt and Multus do not run there; package kubevirt
+// simulates them.
 package testcluster
 
 import (
@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
 )
 
@@ -35,6 +36,8 @@ type Cluster struct {
 	Nodes []string
 	// External is the hub's network namespace, which acts as a host outside the cluster.
 	External *netns.NS
+
+	api kubevirt.API
 }
 
 // Start starts a cluster that ends with the test, and imports the image of `make image`. With
@@ -63,6 +66,10 @@ func Start(t testing.TB, nodes ...string) *Cluster {
 		}
 	})
 	c.External = link(t, "/proc/"+readFile(t, c.Dir+"/pid")+"/ns/net")
+	var err error
+	if c.api, err = kubevirt.Connect(c.Run(t, "kubectl config view --raw --flatten"), c.External); err != nil {
+		t.Fatal(err)
+	}
 	c.Import(t, "bin/kvnet-image-"+runtime.GOARCH+".tar")
 	return c
 }
@@ -186,29 +193,38 @@ func (c *Cluster) nodeProcess(t testing.TB, node string) string {
 	return fmt.Sprintf("/proc/%s/root/proc/%s", readFile(t, c.Dir+"/pid"), readFile(t, c.Dir+"/"+node+"/pid"))
 }
 
-// nodeNamespace makes a named network namespace of a node usable from the test.
-func (c *Cluster) nodeNamespace(t testing.TB, node, name string) *netns.NS {
+// namespacePath is the path of a node's named network namespace for the test.
+func (c *Cluster) namespacePath(t testing.TB, node, name string) string {
 	t.Helper()
-	return link(t, c.nodeProcess(t, node)+"/root/run/netns/"+name)
+	return c.nodeProcess(t, node) + "/root/run/netns/" + name
 }
 
 var links atomic.Int32
 
-// link names a network namespace until the test ends. Unlike a mount, a link does not keep it alive.
+// namespaceName returns a name that no network namespace has.
+func namespaceName() string { return fmt.Sprintf("k8s-%d-%d", os.Getpid(), links.Add(1)) }
+
+// link names a network namespace until the test ends.
 func link(t testing.TB, path string) *netns.NS {
 	t.Helper()
-	ns := &netns.NS{Name: fmt.Sprintf("k8s-%d-%d", os.Getpid(), links.Add(1))}
-	name := "/run/netns/" + ns.Name
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(path, name); err != nil {
+	ns, remove, err := addLink(path)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := os.Remove(name); err != nil {
+		if err := remove(); err != nil {
 			t.Error(err)
 		}
 	})
 	return ns
+}
+
+// addLink names a network namespace. Unlike a mount, a link does not keep it alive.
+func addLink(path string) (ns *netns.NS, remove func() error, err error) {
+	ns = &netns.NS{Name: namespaceName()}
+	name := "/run/netns/" + ns.Name
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		return nil, nil, err
+	}
+	return ns, func() error { return os.Remove(name) }, os.Symlink(path, name)
 }

@@ -15,8 +15,6 @@ type Pod struct {
 	Namespace, Name, Node, UID string
 	// NS is its network namespace.
 	NS *netns.NS
-
-	netns string // the name of NS on the node
 }
 
 // object is a part of a Kubernetes manifest.
@@ -34,13 +32,8 @@ func encode(t testing.TB, v any) string {
 // StartPod runs a pod on a node until the test ends.
 func (c *Cluster) StartPod(t testing.TB, namespace, node string) *Pod {
 	t.Helper()
-	return c.startPod(t, namespace, "pod", node, object{})
-}
-
-func (c *Cluster) startPod(t testing.TB, namespace, prefix, node string, metadata object) *Pod {
-	t.Helper()
-	p := &Pod{Namespace: namespace, Name: prefix + "-" + strings.ToLower(rand.Text()[:5]), Node: node}
-	metadata["name"], metadata["namespace"] = p.Name, namespace
+	p := &Pod{Namespace: namespace, Name: "pod-" + strings.ToLower(rand.Text()[:5]), Node: node}
+	metadata := object{"name": p.Name, "namespace": namespace}
 	manifest := encode(t, object{"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": object{
 		"nodeName": node, "terminationGracePeriodSeconds": 1, "automountServiceAccountToken": false,
 		"containers": []object{{"name": "compute", "image": "localhost/busybox:1"}},
@@ -50,14 +43,21 @@ func (c *Cluster) startPod(t testing.TB, namespace, prefix, node string, metadat
 		p.UID, err = c.Feed(manifest, "kubectl create -f - -o 'jsonpath={.metadata.uid}'")
 		return err
 	})
-	t.Cleanup(func() { c.deletePod(t, p) })
-	c.Run(t, fmt.Sprintf("kubectl -n %s wait --for=condition=Ready pod/%s --timeout=%s", namespace, p.Name, Limit))
-	p.netns = c.do(t, "netns", node, p.UID)
-	p.NS = c.nodeNamespace(t, node, p.netns)
+	t.Cleanup(func() {
+		c.Run(t, fmt.Sprintf("kubectl -n %s delete pod %s --ignore-not-found --wait=false", p.Namespace, p.Name))
+	})
+	sandbox, err := c.sandbox(namespace, p.Name, node, p.UID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.NS = link(t, c.namespacePath(t, node, sandbox))
 	return p
 }
 
-func (c *Cluster) deletePod(t testing.TB, p *Pod) {
-	t.Helper()
-	c.Run(t, fmt.Sprintf("kubectl -n %s delete pod %s --ignore-not-found --wait=false", p.Namespace, p.Name))
+// sandbox waits until a pod is ready, and returns the name of its network namespace on the node.
+func (c *Cluster) sandbox(namespace, name, node, uid string) (string, error) {
+	if _, err := c.Try(fmt.Sprintf("kubectl -n %s wait --for=condition=Ready pod/%s --timeout=%s", namespace, name, Limit)); err != nil {
+		return "", err
+	}
+	return c.script("", "netns", node, uid)
 }

@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,28 +12,62 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvnet/integration/kubernetes/internal/kubevirt"
 )
 
 // qemu is one QEMU process. Its sockets and console log are in dir.
 type qemu struct{ dir string }
 
-// startQEMU starts QEMU on a launcher's tap. With incoming it waits for a migration instead of booting.
-func (v *VM) startQEMU(t testing.TB, l *launcher, incoming bool) *qemu {
-	t.Helper()
-	q := &qemu{dir: filepath.Join(v.c.Dir, "qemu-"+l.pod.UID[:8])}
+// qemuGuest is a guest with one interface in QEMU.
+type qemuGuest struct {
+	*nodes
+	pod     *kubevirt.Pod
+	process *qemu // in pod
+}
+
+func (g *qemuGuest) Run(ctx context.Context, p *kubevirt.Pod, nics []kubevirt.NIC) error {
+	if len(nics) != 1 || nics[0].Down {
+		return fmt.Errorf("a QEMU guest needs one interface that is up, and has %v", nics)
+	}
+	next, err := g.start(p, nics[0])
+	if err != nil {
+		return err
+	}
+	if g.process != nil {
+		err = errors.Join(g.process.migrate(next), g.Stop(ctx))
+	}
+	g.pod, g.process = p, next
+	return err
+}
+
+func (g *qemuGuest) Stop(context.Context) error {
+	if g.process == nil {
+		return nil
+	}
+	_, err := g.c.Node(g.pod.Node).Try(fmt.Sprintf("[ ! -e %[1]s/pid ] || kill $(cat %[1]s/pid)", g.process.dir))
+	return err
+}
+
+// start starts QEMU on a new tap in a pod. If the guest runs already, QEMU waits for it instead of booting.
+func (g *qemuGuest) start(p *kubevirt.Pod, nic kubevirt.NIC) (*qemu, error) {
+	q := &qemu{dir: filepath.Join(g.c.Dir, "qemu-"+p.UID[:8])}
 	options := ""
-	if incoming {
+	if g.process != nil {
 		options = "-incoming unix:$dir/incoming"
 	}
-	v.c.Node(l.pod.Node).Run(t, fmt.Sprintf(`dir=%s ns=%s tap=tap%s mac=%s
+	tap, mtu, bridge := p.Tap(nic.Name)
+	_, err := g.c.Node(p.Node).Try(fmt.Sprintf(`dir=%s ns=%s tap=%s mtu=%d bridge=%s mac=%s
 		mkdir $dir
+		ip -n $ns tuntap add $tap mode tap vnet_hdr
+		ip -n $ns link set $tap mtu $mtu master $bridge up
 		nsenter --net=/run/netns/$ns qemu-system-x86_64 -accel tcg -m 192 -nodefaults -display none -no-reboot -daemonize -pidfile $dir/pid \
 			-kernel $KVNET_K8S/guest/kernel -initrd $KVNET_K8S/guest/initrd \
 			-append 'console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests' \
 			-netdev tap,id=n,ifname=$tap,script=no,downscript=no -device virtio-net-pci,netdev=n,romfile=,mac=$mac \
 			-serial file:$dir/console.log -serial unix:$dir/shell,server=on,wait=off -qmp unix:$dir/qmp,server=on,wait=off %s`,
-		q.dir, l.pod.netns, strings.TrimPrefix(l.iface, "pod"), v.MAC, options))
-	return q
+		q.dir, g.sandboxes[p], tap, mtu, bridge, nic.MAC, options))
+	return q, err
 }
 
 func (q *qemu) waitBoot(t testing.TB) {

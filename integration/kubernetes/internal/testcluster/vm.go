@@ -2,22 +2,20 @@ package testcluster
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	"fmt"
-	"maps"
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
+	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
-	"kvnet/integration/probe"
 )
 
-// VM is a running VirtualMachine with one interface in a Multus network. Its methods take the
-// steps of KubeVirt and Multus, in their order. It stops when the test that started it ends.
+// VM is a running VirtualMachine. It stops when the test that started it ends.
 type VM struct {
+	// Simulated runs sequences step by step.
+	Simulated *kubevirt.VM
+	// MAC is that of the first interface.
 	Namespace, Name, MAC string
 	// IP and Lease are set by WaitLease. Lease has the options under udhcpc's names.
 	IP    netip.Addr
@@ -25,20 +23,7 @@ type VM struct {
 	// NS is the network namespace that acts as the guest, with the interface eth0. It is nil for a QEMU guest.
 	NS *netns.NS
 
-	c                             *Cluster
-	uid                           string
-	labels, annotations           object
-	spec, status                  object
-	iface                         string // its name in the VM's spec
-	networkNamespace, networkName string
-	requestedMAC                  string
-	launchers                     []*launcher // the first one runs the VM
-}
-
-// launcher is a virt-launcher pod.
-type launcher struct {
-	attachment
-	qemu *qemu // nil if a namespace acts as the guest
+	qemu *qemuGuest
 }
 
 // Manifest returns a VirtualMachine in a network. metadata is the YAML of its template's metadata,
@@ -71,112 +56,54 @@ func (c *Cluster) StartVM(t testing.TB, namespace, name, node string) *VM {
 // BootVM is StartVM without DHCP.
 func (c *Cluster) BootVM(t testing.TB, namespace, name, node string) *VM {
 	t.Helper()
-	v := c.newVM(t, namespace, name, node)
-	l := v.launchers[0]
-	guest := "vm-" + l.pod.UID
-	v.bind(t, l, guest)
-	v.NS = c.nodeNamespace(t, node, guest)
-	v.setRunning(t)
-	return v
+	return c.startVM(t, namespace, name, node, false)
 }
 
 // StartGuest runs an existing VirtualMachine on a node in QEMU, and waits for its lease. The guest
 // serves its MAC over HTTP and echoes on TCP port 7.
 func (c *Cluster) StartGuest(t testing.TB, namespace, name, node string) *VM {
 	t.Helper()
-	v := c.newVM(t, namespace, name, node)
-	l := v.launchers[0]
-	v.bind(t, l, "")
-	l.qemu = v.startQEMU(t, l, false)
-	v.setRunning(t)
-	l.qemu.waitBoot(t)
+	v := c.startVM(t, namespace, name, node, true)
+	v.qemu.process.waitBoot(t)
 	v.WaitLease(t)
 	return v
 }
 
-// newVM reads a VirtualMachine, and creates its instance and first pod.
-func (c *Cluster) newVM(t testing.TB, namespace, name, node string) *VM {
+func (c *Cluster) startVM(t testing.TB, namespace, name, node string, inQEMU bool) *VM {
 	t.Helper()
-	text := c.Run(t, fmt.Sprintf("kubectl -n %s get virtualmachines.kubevirt.io %s -o json", namespace, name))
-	v, err := parseVM(text)
+	n := &nodes{c: c, t: t, sandboxes: map[*kubevirt.Pod]string{}}
+	simulated, err := (&kubevirt.Simulator{API: c.api, Nodes: n, Kubelets: true}).VM(t.Context(), namespace, name)
 	if err != nil {
-		t.Fatalf("VM %s/%s: %v", namespace, name, err)
+		t.Fatal(err)
 	}
-	v.c = c
-	if v.MAC = v.requestedMAC; v.MAC == "" {
-		var suffix [3]byte
-		_, _ = rand.Read(suffix[:]) // never fails
-		v.MAC = fmt.Sprintf("02:00:00:%02x:%02x:%02x", suffix[0], suffix[1], suffix[2])
+	v := &VM{Simulated: simulated, Namespace: namespace, Name: name}
+	if inQEMU {
+		v.qemu = &qemuGuest{nodes: n}
+		simulated.Guest = v.qemu
 	}
-	v.status = object{"phase": "Scheduled", "nodeName": node}
-	v.launch(t, node)
-	v.write(t)
+	t.Cleanup(func() {
+		defer n.close()
+		v.Stop(t)
+	})
+	Finish(t, simulated.Start(node))
+	v.MAC, v.NS = simulated.NICs()[0].MAC, simulated.NS()
 	return v
 }
 
-// podInterface is KubeVirt's name for the pod's interface.
-func (v *VM) podInterface() string {
-	return fmt.Sprintf("pod%x", sha256.Sum256([]byte(v.iface)))[:14]
-}
-
-// launch starts a launcher pod and attaches it.
-func (v *VM) launch(t testing.TB, node string) *launcher {
+// Finish runs the rest of a sequence. It does not use the test's context, because cleanups call it too.
+func Finish(t testing.TB, s *kubevirt.Sequence) {
 	t.Helper()
-	config := v.c.Until(t, fmt.Sprintf("kubectl -n %s get net-attach-def %s -o 'jsonpath={.spec.config}'", v.networkNamespace, v.networkName))
-	selection := object{"name": v.networkName, "namespace": v.networkNamespace, "interface": v.podInterface()}
-	if v.requestedMAC != "" {
-		selection["mac"] = v.requestedMAC
+	ctx, cancel := context.WithTimeout(context.Background(), commandLimit)
+	defer cancel()
+	if err := s.Finish(ctx); err != nil {
+		t.Fatal(err)
 	}
-	labels := object{"kubevirt.io": "virt-launcher", "vm.kubevirt.io/name": v.Name}
-	maps.Copy(labels, v.labels)
-	pod := v.c.startPod(t, v.Namespace, "virt-launcher-"+v.Name, node, object{
-		"labels": labels, "annotations": object{"k8s.v1.cni.cncf.io/networks": encode(t, []object{selection})},
-	})
-	l := &launcher{attachment: attachment{pod: pod, iface: v.podInterface(), mac: v.requestedMAC, config: config}}
-	v.c.attach(t, l.attachment)
-	v.launchers = append(v.launchers, l)
-	t.Cleanup(func() { v.Stop(t) })
-	return l
-}
-
-func (v *VM) bind(t testing.TB, l *launcher, guest string) {
-	t.Helper()
-	v.c.Node(l.pod.Node).Run(t, fmt.Sprint("integration/kubernetes/binding ", l.pod.netns, " ", l.iface, " ", v.MAC, " ", guest))
-}
-
-func (v *VM) setRunning(t testing.TB) {
-	t.Helper()
-	v.status["phase"] = "Running"
-	v.status["interfaces"] = []object{{"name": v.iface, "mac": v.MAC, "podInterfaceName": v.podInterface()}}
-	v.SetReady(t, true)
 }
 
 // SetReady sets the instance's Ready condition.
 func (v *VM) SetReady(t testing.TB, ready bool) {
 	t.Helper()
-	status := "False"
-	if ready {
-		status = "True"
-	}
-	v.status["conditions"] = []object{{"type": "Ready", "status": status}}
-	v.write(t)
-}
-
-// write writes the VirtualMachineInstance.
-func (v *VM) write(t testing.TB) {
-	t.Helper()
-	pods := object{}
-	for _, l := range v.launchers {
-		pods[l.pod.UID] = l.pod.Node
-	}
-	v.status["activePods"] = pods
-	if _, err := v.c.Feed(encode(t, object{
-		"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "spec": v.spec, "status": v.status,
-		"metadata": object{
-			"name": v.Name, "namespace": v.Namespace, "labels": v.labels, "annotations": v.annotations,
-			"ownerReferences": []object{{"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachine", "name": v.Name, "uid": v.uid, "controller": true}},
-		},
-	}), "kubectl apply --server-side --force-conflicts -f -"); err != nil {
+	if err := v.Simulated.SetReady(t.Context(), ready); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -186,9 +113,7 @@ func (v *VM) WaitLease(t testing.TB) {
 	t.Helper()
 	Eventually(t, "lease of "+v.Name, func() (err error) {
 		if v.NS != nil {
-			ctx, cancel := context.WithTimeout(t.Context(), Limit)
-			defer cancel()
-			v.Lease, err = probe.Lease(ctx, v.NS, "eth0")
+			v.Lease, err = v.Simulated.Boot(t.Context())
 			return err
 		}
 		out, err := v.Exec("cat /tmp/lease")
@@ -206,49 +131,16 @@ func (v *VM) WaitLease(t testing.TB) {
 }
 
 // Exec runs one line in the shell of a QEMU guest.
-func (v *VM) Exec(command string) (string, error) { return v.launchers[0].qemu.exec(command) }
+func (v *VM) Exec(command string) (string, error) { return v.qemu.process.exec(command) }
 
-// Migrate moves a QEMU guest to another node while it runs.
+// Migrate moves the VM to another node while it runs.
 func (v *VM) Migrate(t testing.TB, node string) {
 	t.Helper()
-	source, target := v.launchers[0], v.launch(t, node)
-	state := object{"migrationUid": rand.Text(), "sourceNode": source.pod.Node, "sourcePod": source.pod.Name, "targetNode": node, "targetPod": target.pod.Name}
-	v.status["migrationState"] = state
-	v.write(t)
-	v.bind(t, target, "")
-	target.qemu = v.startQEMU(t, target, true)
-	if err := source.qemu.migrate(target.qemu); err != nil {
-		t.Fatalf("migrate %s: %v", v.Name, err)
-	}
-	state["targetNodeDomainReadyTimestamp"] = time.Now().UTC().Format(time.RFC3339)
-	v.write(t)
-	v.status["nodeName"], state["completed"] = node, true
-	v.launchers = v.launchers[1:]
-	v.write(t)
-	v.remove(t, source)
+	Finish(t, v.Simulated.Migrate(node))
 }
 
 // Stop removes the VM's pods and instance. The VirtualMachine stays.
 func (v *VM) Stop(t testing.TB) {
 	t.Helper()
-	if len(v.launchers) == 0 {
-		return
-	}
-	for _, l := range v.launchers {
-		v.remove(t, l)
-	}
-	v.launchers = nil
-	v.c.Run(t, fmt.Sprintf("kubectl -n %s delete --ignore-not-found virtualmachineinstances.kubevirt.io %s", v.Namespace, v.Name))
-}
-
-func (v *VM) remove(t testing.TB, l *launcher) {
-	t.Helper()
-	node := v.c.Node(l.pod.Node)
-	if l.qemu != nil {
-		node.Run(t, fmt.Sprintf("[ ! -e %[1]s/pid ] || kill $(cat %[1]s/pid)", l.qemu.dir))
-	} else {
-		node.Run(t, fmt.Sprintf("[ ! -e /run/netns/vm-%[1]s ] || ip netns delete vm-%[1]s", l.pod.UID))
-	}
-	v.c.detach(t, l.attachment)
-	v.c.deletePod(t, l.pod)
+	Finish(t, v.Simulated.Stop())
 }
