@@ -14,6 +14,7 @@ export GORACE ?= atexit_sleep_ms=0
 export RAPID_SEED ?= 1
 
 GOBUILD  := $(GO) build -ldflags '-s -w -X main.version=$(VERSION)'
+COMMANDS := ./cmd/kvnet ./cmd/kvnet-cni
 GOTEST   := KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -vet=off -count 1
 RACETEST := CGO_ENABLED=1 KVNET_BINARY=$(CURDIR)/bin/kvnet-race $(GO) test -race -vet=off -count 1
 # Runs a test binary in an emulated machine, on the kernel datapath. That machine has no compiler.
@@ -32,7 +33,7 @@ root:
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) gcc git keepalived mount openssl
+	@.ci/deps $(LAB) gcc git keepalived mount openssl time
 
 ##@ Build
 
@@ -41,17 +42,17 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^##@/ {print gap substr($$0, 5); gap = "\n"} /^[a-z-]+:.*## / {printf "  %-24s %s\n", $$1, $$2}' Makefile
 
 .PHONY: build
-build: ## Build the static binary bin/kvnet
-	$(GOBUILD) -o bin/kvnet ./cmd/kvnet
+build: ## Build the static binaries bin/kvnet and bin/kvnet-cni
+	$(GOBUILD) -o bin/ $(COMMANDS)
 
 ARCH  ?= $(shell $(GO) env GOARCH)
 IMAGE ?= localhost/kvnet:latest
 
 .PHONY: image
 image: ## Build a reproducible container image in bin/ (ARCH=arm64, IMAGE=name:tag, PUSH=1)
-	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/kvnet ./cmd/kvnet
-	$(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -arch $(ARCH) -version '$(VERSION)' -out bin/kvnet-image-$(ARCH).tar \
-		-name '$(IMAGE)' -push=$(or $(PUSH),false)
+	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/ $(COMMANDS)
+	$(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -plugin bin/$(ARCH)/kvnet-cni -arch $(ARCH) -version '$(VERSION)' \
+		-out bin/kvnet-image-$(ARCH).tar -name '$(IMAGE)' -push=$(or $(PUSH),false)
 
 PREFIX     ?= /usr/local
 SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/etc
@@ -66,7 +67,7 @@ uninstall: ## Remove what install has installed, except for the settings
 
 .PHONY: package
 package: build ## Build a .deb and an .rpm in bin/ (ARCH=arm64)
-	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/kvnet ./cmd/kvnet
+	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/ $(COMMANDS)
 	GO='$(GO)' deploy/package/build $(ARCH)
 
 .PHONY: build-race

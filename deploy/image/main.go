@@ -2,8 +2,8 @@
 // a base image. It writes the archive that ctr, docker and podman import, and can push the
 // image to a registry.
 //
-// The image has the binary, its licence files and nothing else. All certificates that kvnet needs are files that its
-// settings name, and it writes to its data directory only.
+// The image has the binary, the small CNI plugin, the licence files and nothing else. All certificates that
+// kvnet needs are files that its settings name, and it writes to its data directory only.
 //
 // The same binary gives the same image: nothing in it depends on time or place.
 package main
@@ -32,6 +32,7 @@ import (
 // options are the command's flags.
 type options struct {
 	binary, arch, version string
+	plugin                string // may be empty
 	name, out             string
 	licenses              string // the directory with licenseFiles
 	push                  bool
@@ -43,6 +44,7 @@ var licenseFiles = []string{"LICENSE", "NOTICE"}
 func main() {
 	var o options
 	flag.StringVar(&o.binary, "binary", "", "the static binary")
+	flag.StringVar(&o.plugin, "plugin", "", "the static kvnet-cni; without it the agent installs the binary as the CNI plugin")
 	flag.StringVar(&o.arch, "arch", "", "its architecture, as GOARCH has it")
 	flag.StringVar(&o.version, "version", "", "the binary's version, for the image's label")
 	flag.StringVar(&o.name, "name", "localhost/kvnet:latest", "the image's repository and tag")
@@ -124,6 +126,9 @@ func archive(o options) ([]byte, error) {
 		return err
 	}
 	err := add("kvnet", o.binary, 0o755)
+	if o.plugin != "" {
+		err = errors.Join(err, add("kvnet-cni", o.plugin, 0o755))
+	}
 	for _, name := range licenseFiles {
 		err = errors.Join(err, add(name, filepath.Join(o.licenses, name), 0o644))
 	}

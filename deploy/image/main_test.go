@@ -137,3 +137,24 @@ func TestTheImageHasOnlyTheBinaryAndItsLicenses(t *testing.T) {
 		t.Errorf("and another one: %+v, %v", f, err)
 	}
 }
+
+func TestThePluginIsBesideTheBinary(t *testing.T) {
+	o := testOptions(t, "localhost/kvnet:latest", false)
+	o.plugin = filepath.Join(t.TempDir(), "plugin")
+	if err := os.WriteFile(o.plugin, []byte("small"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	img, err := build(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for files := tar.NewReader(mutate.Extract(img)); ; {
+		f, err := files.Next()
+		if err != nil {
+			t.Fatalf("the image has no executable kvnet-cni: %v", err)
+		}
+		if f.Name == "kvnet-cni" && f.Mode == 0o755 && f.Size == int64(len("small")) {
+			return
+		}
+	}
+}

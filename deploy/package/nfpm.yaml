@@ -8,7 +8,7 @@ maintainer: The kvnet authors
 license: Apache-2.0
 description: |-
   Network controller for KubeVirt VMs on Open vSwitch
-  The server, the node agent, the CNI plugin and the client commands in one binary.
+  The server, the node agent, the client commands and the CNI plugin.
 rpm:
   buildhost: localhost
 overrides:
@@ -21,6 +21,7 @@ scripts:
   preremove: deploy/package/preremove
 contents:
   - {src: "${ROOT}/usr/bin/kvnet", dst: /usr/bin/kvnet, expand: true}
+  - {src: "${ROOT}/usr/bin/kvnet-cni", dst: /usr/bin/kvnet-cni, expand: true}
   - {src: "${ROOT}/usr/lib/systemd/system/*", dst: /usr/lib/systemd/system/, expand: true}
   - {src: "${ROOT}/usr/lib/sysusers.d/kvnet.conf", dst: /usr/lib/sysusers.d/kvnet.conf, expand: true}
   - {src: "${ROOT}/usr/share/bash-completion/completions/kvnet", dst: /usr/share/bash-completion/completions/kvnet, expand: true}

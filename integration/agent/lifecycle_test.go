@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -53,13 +52,8 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 	s.waitOutput(w1, "nft list table inet kvnet", "10.0.0.11")
 	s.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-udp-ports", "8472=vxlan.other")
 	s.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-mtu", "eth1=1500")
-	plugin, err := os.ReadFile(filepath.Join(bin, "kvnet"))
+	_, err := s.Node(w1).CNI(s.ctx, "STATUS", lab.CNICall{Binary: filepath.Join(bin, "kvnet")})
 	s.must(err)
-	binary, err := os.ReadFile(s.Binary)
-	s.must(err)
-	if !bytes.Equal(plugin, binary) {
-		t.Error("the installed plugin differs from the agent's binary")
-	}
 	if _, err := s.Node(w1).NS.Dial(s.ctx, "tcp", s.Server.Host+":6653"); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("connecting to the plaintext OpenFlow port: %v, want a refusal", err)
 	}

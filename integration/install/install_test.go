@@ -87,7 +87,7 @@ func TestFirstNetworkFromTheDeb(t *testing.T) {
 		dpkg -i "$PACKAGE.deb"
 		grep edited /etc/kvnet/server.yaml
 		dpkg --purge kvnet
-		absent /usr/bin/kvnet /usr/lib/systemd/system/kvnet-* /usr/share/doc/kvnet /etc/kvnet
+		absent /usr/bin/kvnet{,-cni} /usr/lib/systemd/system/kvnet-* /usr/share/doc/kvnet /etc/kvnet
 		test -d /var/lib/kvnet`)
 }
 
@@ -116,5 +116,5 @@ func TestServicesOfTheRPM(t *testing.T) {
 		ovs-vsctl get-controller br-int | grep ^ssl:
 		test "$(stat -c '%U %a' /etc/kvnet/gossip-key)" = 'kvnet 600'
 		rpm --dbpath "$SCRATCH/rpm" --erase kvnet
-		absent /usr/bin/kvnet /usr/lib/systemd/system/kvnet-* /usr/share/doc/kvnet`)
+		absent /usr/bin/kvnet{,-cni} /usr/lib/systemd/system/kvnet-* /usr/share/doc/kvnet`)
 }

@@ -6,7 +6,7 @@ for dir in usr etc var; do
 	mount -t overlay overlay -o "lowerdir=/$dir,upperdir=$SCRATCH/$dir/upper,workdir=$SCRATCH/$dir/work" "/$dir"
 done
 mount -t tmpfs none /run # hides the machine's systemd from the package's scripts
-rm -rf /usr/bin/kvnet /usr/local/bin/kvnet /etc/kvnet /var/lib/kvnet /var/lib/openvswitch
+rm -rf /usr/{,local/}bin/kvnet{,-cni} /etc/kvnet /var/lib/kvnet /var/lib/openvswitch
 mkdir "$SCRATCH/home"
 cd "$SCRATCH/home"
 trap 'tail -n 20 "$SCRATCH"/*.log 2>/dev/null || true' EXIT
@@ -46,9 +46,10 @@ systemctl() {
 		$(sed -n 's/^ExecStart=//p' "$unit")) >"$SCRATCH/$3.log" 2>&1 &
 }
 
-# check_files PREFIX checks the units and the completion.
+# check_files PREFIX checks the small plugin, the units and the completion.
 check_files() {
 	local findings
+	CNI_COMMAND=VERSION "$1/bin/kvnet-cni" | grep supportedVersions
 	findings=$(systemd-analyze verify --man=no "$1"/lib/systemd/system/kvnet-{server,agent}.service 2>&1)
 	if grep kvnet <<<"$findings"; then return 1; fi
 	bash -c "source $1/share/bash-completion/completions/kvnet && complete -p kvnet"

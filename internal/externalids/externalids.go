@@ -2,6 +2,9 @@
 // plugin talk to each other in a host's OVSDB.
 package externalids
 
+// Cluster marks a row that a server has created or adopted. Its value is the cluster's id.
+const Cluster = "kvnet"
+
 // NodeType is a key of br-int. The server sets it to the type of the node.
 const NodeType = "kvnet-node-type"
 

@@ -96,6 +96,24 @@ func Dial(ctx context.Context, r Remote, cfg Config) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
+	return start(ctx, r, cfg, conn)
+}
+
+// DialUnix is Dial for a Unix socket, with the default settings. A program that uses only this one
+// links no TLS.
+func DialUnix(ctx context.Context, path string) (*Session, error) {
+	r := Remote{Method: "unix", Address: path}
+	conn, err := new(net.Dialer).DialContext(ctx, r.Method, path)
+	if err != nil {
+		return nil, &Error{server, r, err}
+	}
+	var cfg Config
+	cfg.complete()
+	return start(ctx, r, cfg, conn)
+}
+
+// start begins a session on a connection.
+func start(ctx context.Context, r Remote, cfg Config, conn net.Conn) (*Session, error) {
 	s := &Session{
 		remote: r, cfg: cfg, conn: conn,
 		calls: make(chan []byte, queuedCalls), echos: make(chan []byte, queuedEchos),
@@ -149,7 +167,7 @@ func (s *Session) fail(err error) {
 	if first {
 		// The handshake is over, so a TLS connection has nothing to wait for but the
 		// peer, whom closing must not wait for.
-		if t, ok := s.conn.(*tls.Conn); ok {
+		if t, ok := s.conn.(interface{ NetConn() net.Conn }); ok {
 			t.NetConn().Close()
 			return
 		}

@@ -3,6 +3,7 @@ package vswitch
 import (
 	"maps"
 
+	"kvnet/internal/externalids"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -10,7 +11,7 @@ import (
 const (
 	// keyCluster marks what kvnet has made or adopted, with the cluster's id. In the
 	// root row it says whose the host is.
-	keyCluster = "kvnet"
+	keyCluster = externalids.Cluster
 	// keyAdopted marks what was there before kvnet. Its value says what the row held.
 	keyAdopted = "kvnet-adopted"
 	// keyTerm is the fence: the generation of the leader that may write.

@@ -12,11 +12,29 @@ import (
 
 const (
 	pluginName = "kvnet"
+	// smallPlugin is the name of cmd/kvnet-cni in the image and the packages.
+	smallPlugin = "kvnet-cni"
 	// ownBinary stays readable after a package upgrade has replaced the file.
 	ownBinary = "/proc/self/exe"
 )
 
-// installPlugin copies the running binary into the CNI directory, unless it is there.
+// pluginSource returns the small plugin beside the running binary, or else that binary. Another user's
+// file does not count: the directory may be a shared one, and the plugin runs as root.
+func pluginSource() string {
+	binary, err := os.Executable()
+	if err != nil {
+		return ownBinary
+	}
+	small := filepath.Join(filepath.Dir(binary), smallPlugin)
+	got, errSmall := ownerOf(small)
+	want, errOwn := ownerOf(ownBinary)
+	if errSmall != nil || errOwn != nil || got != want {
+		return ownBinary
+	}
+	return small
+}
+
+// installPlugin copies the plugin into the CNI directory, unless it is there.
 func (a *agent) installPlugin() error {
 	if a.c.CNIBinDir == "" {
 		return nil
@@ -26,11 +44,11 @@ func (a *agent) installPlugin() error {
 	if err == nil && a.plugin != nil && os.SameFile(current, a.plugin) && current.ModTime().Equal(a.plugin.ModTime()) {
 		return nil
 	}
-	if err != nil || current.Mode().Perm() != 0o755 || !sameContent(path, ownBinary) {
-		if err := copyExecutable(path, ownBinary); err != nil {
+	if source := pluginSource(); err != nil || current.Mode().Perm() != 0o755 || !sameContent(path, source) {
+		if err := copyExecutable(path, source); err != nil {
 			return writeError(path, err)
 		}
-		a.log.Info("CNI plugin installed", "path", path)
+		a.log.Info("CNI plugin installed", "path", path, "from", source)
 	}
 	a.plugin, err = os.Stat(path)
 	return err

@@ -38,7 +38,7 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 		return err
 	}
 	defer db.close()
-	bridge, err := db.integrationBridge()
+	bridge, err := db.controlledBridge(ctx)
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func status(ctx context.Context, args *skel.CmdArgs) error {
 	db, err := connect(ctx, c.OVSDB)
 	if err == nil {
 		defer db.close()
-		_, err = db.integrationBridge()
+		_, err = db.controlledBridge(ctx)
 	}
 	if err != nil {
 		return errorf(errNotAvailable, "%v", err)

@@ -14,9 +14,10 @@ import (
 
 // Tables of OVSDB.
 const (
-	tableBridge    = "Bridge"
-	tablePort      = "Port"
-	tableInterface = "Interface"
+	tableBridge     = "Bridge"
+	tablePort       = "Port"
+	tableInterface  = "Interface"
+	tableController = "Controller"
 )
 
 // deadVLAN is the only VLAN of the plugin's switch ports. IEEE 802.1Q reserves it, so no network has it.
@@ -45,14 +46,16 @@ func connect(ctx context.Context, remote string) (*database, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := ovsdb.Dial(ctx, ovsdb.Remote{Method: "unix", Address: socket}, ovsdb.Config{})
+	s, err := ovsdb.DialUnix(ctx, socket)
 	if err != nil {
 		return nil, errorf(types.ErrTryAgainLater, "%v: does Open vSwitch run on this node?", err)
 	}
 	replica, err := s.Monitor(ctx, map[string][]string{
-		tableBridge:    {"name", "datapath_type", "external_ids"},
+		tableBridge:    {"name", "datapath_type", "external_ids", "controller"},
 		tablePort:      {"interfaces"},
 		tableInterface: {"name", "external_ids", "ofport", "error"},
+		// status changes with each refresh, also if a server has returned to the same role since the last.
+		tableController: {"target", "is_connected", "role", "status", "external_ids"},
 	})
 	if err != nil {
 		s.Close()

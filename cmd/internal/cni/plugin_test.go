@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	testns.Main(m)
 }
 
-// worker is a node whose br-int is marked as a server would mark it, and forwards by NORMAL.
+// worker is a node whose br-int is marked as a server would mark it, has a master, and forwards by NORMAL.
 type worker struct {
 	*lab.Node
 	lab *lab.Lab
@@ -49,6 +49,7 @@ func newWorker(t *testing.T) *worker {
 	w.must(err)
 	w.must(w.AddBridge(w.ctx, ovs.Bridge{Name: lab.BrInt}))
 	w.sh("ovs-vsctl set bridge br-int external_ids:kvnet-node-type=WORKER")
+	w.lead()
 	return w
 }
 

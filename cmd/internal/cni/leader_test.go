@@ -1,0 +1,82 @@
+package cni
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/containernetworking/cni/pkg/types"
+)
+
+// OpenFlow 1.3 messages: a hello, and a request for the role master.
+const (
+	hello     = "\x04\x00\x00\x08\x00\x00\x00\x01"
+	askMaster = "\x04\x18\x00\x18\x00\x00\x00\x02" + "\x00\x00\x00\x02\x00\x00\x00\x00" + "\x00\x00\x00\x00\x00\x00\x00\x01"
+)
+
+// lead becomes the controller and master of br-int, and returns without waiting for OVSDB to show it.
+func (w *worker) lead() {
+	w.t.Helper()
+	var l net.Listener
+	w.must(w.NS.Do(func() (err error) { l, err = net.Listen("tcp", "127.0.0.1:0"); return err }))
+	w.t.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = io.WriteString(conn, hello+askMaster)
+			_, _ = io.Copy(io.Discard, conn) // until the switch ends
+			_ = conn.Close()
+		}
+	}()
+	w.sh(fmt.Sprintf(`ovs-vsctl set bridge br-int controller=@c external_ids:kvnet=c1 -- --id=@c create controller \
+		target='"tcp:%s"' connection_mode=out-of-band inactivity_probe=0 external_ids:kvnet=c1
+		ovs-ofctl -O OpenFlow13 add-flow br-int priority=0,actions=NORMAL`, l.Addr()))
+}
+
+func TestAMasterThatCannotBindThePortDoesNotCount(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*worker){
+		"another controller": func(w *worker) { w.sh("ovs-vsctl clear controller br-int external_ids") },
+		"OVSDB is stale":     func(w *worker) { w.must(w.KillSwitch()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorker(t)
+			c := w.newPod("web")
+			w.run("STATUS", c)
+			change(w)
+			if role := w.sh("ovs-vsctl get controller br-int role"); role != "master" {
+				t.Fatalf("OVSDB shows the role %s", role)
+			}
+			w.expectError("ADD", c, types.ErrTryAgainLater, "no kvnet server is connected")
+			w.expectPorts("after the failed ADD")
+		})
+	}
+}
+
+func TestDisconnectedFollowsTheKernel(t *testing.T) {
+	for _, host := range []string{"127.0.0.1", "[::1]"} {
+		l, err := net.Listen("tcp", host+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		target := "ssl:" + l.Addr().String()
+		before := disconnected(target)
+		conn, err := net.Dial("tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		during := disconnected(target)
+		_, _ = conn.Close(), l.Close()
+		if after := disconnected(target); !before || during || !after {
+			t.Errorf("%s: disconnected before, during and after a connection: %t, %t, %t", target, before, during, after)
+		}
+		if disconnected(strings.Replace(target, host, "server.example.net", 1)) {
+			t.Error("a host name counts as disconnected")
+		}
+	}
+}
