@@ -63,6 +63,8 @@ type RefusedView struct {
 	// The object of Kubernetes, or what it wants.
 	Object string `json:"object" validate:"required" example:"VirtualRouter edge"`
 	Reason string `json:"reason" validate:"required" example:"spec: mac is required in KubevirtRouter"`
+	// Whether the entry is only a warning, which does not keep the object from taking effect.
+	Warning bool `json:"warning" validate:"required" example:"false"`
 } // @name Refused
 
 // RulesUnknown starts the warning of a Story whose rules could not be read.

@@ -356,14 +356,14 @@ func (s *session) refused() (out []Refused) {
 	for _, k := range kinds {
 		for _, x := range s.objects[k].List() {
 			if o := x.(*object); o.complaint() != "" {
-				out = append(out, Refused{o.String(), o.complaint()})
+				out = append(out, Refused{Object: o.String(), Reason: o.complaint(), Warning: o.err == nil})
 			}
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for x, why := range s.said {
-		out = append(out, Refused{x.String(), why.text})
+		out = append(out, Refused{Object: x.String(), Reason: why.text})
 	}
 	slices.SortFunc(out, func(a, b Refused) int {
 		return cmp.Or(cmp.Compare(a.Object, b.Object), cmp.Compare(a.Reason, b.Reason))

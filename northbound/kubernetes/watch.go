@@ -76,7 +76,11 @@ type Report struct {
 }
 
 // Refused is something that Kubernetes wants and can't have.
-type Refused struct{ Object, Reason string }
+type Refused struct {
+	Object, Reason string
+	// Warning says that Reason does not keep the object from taking effect.
+	Warning bool
+}
 
 // Report tells how the watch gets on.
 func (w *Watcher) Report() Report {
