@@ -36,8 +36,11 @@ func (g Gateway) portsTo(db state.View, network string) (ports []flow.Port, miss
 }
 
 // externalByDefault reports whether a gateway names only its external uplink, and a network doesn't ask
-// for that one.
+// for that one. The network may then be behind a port that the node doesn't name, unless br-int has none.
 var externalByDefault = state.NewFact(func(db state.View, k networkOnNode) bool {
+	if st := db.NodeStatus(k.hostname); st != nil && st.OnlyExternalUplink {
+		return false
+	}
 	node, n, named := db.Node(k.hostname), NetworkOf(db, k.network), PhysicalNetworksOf(db, k.hostname)
 	return node != nil && n != nil && len(named) == 1 && model.PatchPort(named[0]) == node.ExternalPatchPort() &&
 		!slices.Contains([]string{n.PhysicalNetwork, n.ID, n.Name}, named[0])

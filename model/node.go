@@ -146,6 +146,8 @@ type NodeStatus struct {
 	Unbound         []UnboundInterface `json:"unbound,omitempty"`
 	// PluginInterfaces says that br-int has interfaces of kvnet's CNI plugin. They are never among Unbound.
 	PluginInterfaces bool `json:"pluginInterfaces,omitempty"`
+	// OnlyExternalUplink says that a gateway's br-int had no uplink but the external one when it was last connected.
+	OnlyExternalUplink bool `json:"onlyExternalUplink,omitempty"`
 }
 
 // UnboundInterface is an interface of a worker's br-int or tenant bridge that is bound to no port.

@@ -81,12 +81,34 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	next.State = b.next(next.State)
 	next.Reason = b.reason(next.State)
 	next.Unsupported = b.host != nil && b.host.Unsupported
+	next.OnlyExternalUplink = onlyExternalUplink(db, n, next.OnlyExternalUplink)
 	if n.Type == model.NodeGateway && next.ExternalMAC.IsZero() {
 		if i, ok := macs.Next(); ok {
 			next.ExternalMAC = externalMAC(i)
 		}
 	}
 	return &next
+}
+
+// onlyExternalUplink decides NodeStatus.OnlyExternalUplink. While br-int is not connected, what is stored stays.
+func onlyExternalUplink(db state.Snapshot, n *model.Node, stored bool) bool {
+	if n.Type != model.NodeGateway {
+		return false
+	}
+	if sw := db.Switch(n.IntegrationDPID()); sw == nil || !sw.Connected {
+		return stored
+	}
+	found := false
+	for p := range db.SwitchPorts(n.IntegrationDPID()) {
+		switch p.Name {
+		case n.ExternalPatchPort():
+			found = true
+		case model.BridgeIntegration, model.PatchPort("tun"):
+		default:
+			return false
+		}
+	}
+	return found
 }
 
 // NewExternalMACs makes an allocator of the numbers of external addresses.
