@@ -13,6 +13,8 @@ type Host struct {
 	Reason  string `rules:"-"`
 	// Unsupported says that kvnet cannot serve the host: it is another controller's, or has no datapath.
 	Unsupported bool `rules:"-"`
+	// LockedOut says that the host belongs to another cluster, or to a newer leader of this one.
+	LockedOut bool `rules:"-"`
 	// Datapath is the datapath type of its bridges.
 	Datapath string      `rules:"-"`
 	Agent    AgentReport `rules:"-"`

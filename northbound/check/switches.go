@@ -22,12 +22,15 @@ func (c *checker) nodes() {
 	serving := 0
 	for n := range c.DB.Nodes() {
 		subject, st, reason := "node "+n.Hostname, c.DB.NodeState(n.Hostname), c.DB.NodeReason(n.Hostname)
+		host := c.DB.Host(n.Hostname)
 		switch cure := "fix that on the host, or in the object that is named; kvnet then continues by itself"; {
 		case n.Type != model.NodeWorker && n.Type != model.NodeGateway:
 		case c.unsupported(n.Hostname):
 			c.add(problem, "node", subject, "kvnet cannot serve it: "+reason, "see docs/troubleshooting.md, \"Unsupported hosts\"")
 		case st != model.NodeComplete:
 			c.add(problem, "node", subject, fmt.Sprintf("it is %s: %s", st, cmp.Or(reason, "its bridges are not connected")), cure)
+		case host != nil && host.LockedOut:
+			c.add(problem, "node", subject, "kvnet does not manage its bridges: "+host.Reason, "see docs/troubleshooting.md, \"Changes have no effect\"")
 		case reason != "":
 			c.add(warning, "node", subject, reason, cure)
 		}

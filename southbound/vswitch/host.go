@@ -26,6 +26,8 @@ type Host struct {
 	Reason string
 	// Unsupported says that Reason is the host itself: it is another controller's, or has no datapath.
 	Unsupported bool
+	// LockedOut says that Reason is the fence: the host belongs to another cluster, or to a newer leader.
+	LockedOut bool
 	// Datapath is the datapath type of the wanted bridges.
 	Datapath string
 	// Agent is what the host's agent reports.

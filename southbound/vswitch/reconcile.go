@@ -28,7 +28,8 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 	}
 	standing, reason := k.fence.standing(v.root)
 	h := Host{Connected: true, Database: string(v.root.ID), Reason: reason, Revision: wanted.revision, Interfaces: v.list(), Agent: v.agent()}
-	if wanted.revision == 0 || standing == fenceLost || standing == fenceForeign {
+	h.LockedOut = standing == fenceLost || standing == fenceForeign
+	if wanted.revision == 0 || h.LockedOut {
 		k.publish(h)
 		return 0, nil
 	}
