@@ -19,7 +19,7 @@ func importCommand() *cobra.Command {
 		Short: "Import the objects of a running ONOS",
 		Long: `This compares the networks, security groups, routers, load balancers and floating IPs
 of a running ONOS with those of kvnet, and shows what would be written. With --yes it is
-done. ONOS isn't changed.
+done. ONOS isn't changed. A warning follows if ONOS would delete its rules after a rollback.
 
 ONOS's REST tells neither nodes nor ports. If kvnet watches Kubernetes they come from
 there; else give the lists that ONOS's shell prints:

@@ -51,7 +51,7 @@ func root() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	cmd.AddCommand(serverCommand(), agentCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand(),
+	cmd.AddCommand(serverCommand(), agentCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand(), hostCommand(),
 		getCommand(), describeCommand(), applyCommand(), diffCommand(), deleteCommand(), waitCommand(), versionCommand(), traceCommand(), checkCommand(), supportBundleCommand())
 	cmd.InitDefaultCompletionCmd() // a group, too
 	usage.RefuseMistakes(cmd)

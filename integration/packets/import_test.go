@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -20,10 +21,11 @@ import (
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/model/decide"
+	"kvnet/southbound/openflow/flowsave"
 )
 
 // guide are the scripts for hosts of docs/moving-from-onos.md.
-type guide struct{ failModes, save, toKvnet, back string }
+type guide struct{ save, toKvnet, back string }
 
 func readGuide(t *testing.T) guide {
 	t.Helper()
@@ -35,27 +37,27 @@ func readGuide(t *testing.T) guide {
 	if len(blocks) != 4 {
 		t.Fatalf("the guide has %d scripts, want 4", len(blocks))
 	}
-	return guide{blocks[0][1], blocks[1][1], blocks[2][1], blocks[3][1]}
+	return guide{blocks[0][1], blocks[1][1], blocks[2][1]} // the last one is for rules that v0.3.0's guide has saved
 }
 
-// onHosts runs a script of the guide on all hosts, where ONOS and kvnet have sockets for
-// addresses.
-func (w *world) onHosts(script string) (out string) {
+// onHosts runs a script of the guide on all hosts, where kvnet has sockets for addresses.
+func (w *world) onHosts(script string) {
 	w.t.Helper()
+	binary, err := server.Binary()
+	if err != nil {
+		w.t.Fatal(err)
+	}
 	for _, name := range slices.Concat(w.Gateways, w.Workers) {
 		node := w.Node(name)
 		here := strings.NewReplacer(
-			"tcp:192.0.2.1:6653", "unix:"+node.ControllerSocketOf("$b", 0),
+			"kvnet host ", binary+" host ",
 			"tcp:192.0.2.2:6653", "unix:"+node.ControllerSocketOf("$b", 1),
-			"/var/tmp/onos", filepath.Join(node.Dir, "onos"),
+			"/root/", "--ovs-run-dir "+node.Dir+" "+node.Dir+"/",
 		).Replace(script)
-		text, err := node.Shell(w.ctx, here)
-		if err != nil {
+		if _, err := node.Shell(w.ctx, here); err != nil {
 			w.t.Fatalf("on %s: %v", name, err)
 		}
-		out += text
 	}
-	return out
 }
 
 // rulesWithCookies are the rules of all bridges as text.
@@ -75,11 +77,6 @@ func (w *world) rulesWithCookies() map[string][]string {
 func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	parallelIfShort(t)
 	scripts := readGuide(t)
-	const restart = "systemctl restart ovs-vswitchd\n"
-	controllers, rules, ok := strings.Cut(scripts.back, restart)
-	if !ok {
-		t.Fatalf("the way back has no %q", restart)
-	}
 	w := newWorld(t, lab.FlatConfig{Workers: 2, Gateways: 2}, harness.Options{})
 	gateway := w.Gateways[0]
 	if decide.Elect("r1", "", w.Gateways) == gateway {
@@ -105,13 +102,9 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	}
 	onos.Relay.Hold(w.names()...)
 	kept := w.becomeONOS()
-	if modes := w.onHosts(scripts.failModes); strings.Count(modes, " secure\n") != len(w.Controlled) {
-		t.Errorf("fail modes\n%swant %d times secure", modes, len(w.Controlled))
-	}
+	w.resetGenerations() // as ONOS leaves them
 	w.onHosts(scripts.save)
 	before := w.rulesWithCookies()
-	w.restartSwitches() // ONOS leaves no generation id behind
-	w.onHosts(rules)
 	through := w.startTraffic(vmA)
 	for _, b := range w.Controlled {
 		if _, err := w.Relay.Listen(b.Name(), "unix", w.Node(b.Node).ControllerSocketOf(b.Bridge, 1)); err != nil {
@@ -143,9 +136,7 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	if err := w.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	w.onHosts(controllers)
-	w.restartSwitches()
-	w.onHosts(rules)
+	w.onHosts(scripts.back)
 	if now := w.rulesWithCookies(); !reflect.DeepEqual(now, before) {
 		t.Errorf("rules after the way back: %v\nwant those of ONOS: %v", now, before)
 	}
@@ -153,19 +144,21 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	t.Logf("plan:\n%s\nimport:\n%s\ndry run:\n%s\nadoption:\n%s", plan, done, dry, adopted)
 }
 
-// restartSwitches restarts ovs-vswitchd on all nodes, which forget their rules and generation ids.
-func (w *world) restartSwitches() {
+func (w *world) resetGenerations() {
 	w.t.Helper()
-	for _, name := range slices.Concat(w.Gateways, w.Workers) {
-		if err := errors.Join(w.Node(name).KillSwitch(), w.Node(name).StartSwitch(w.ctx)); err != nil {
+	for _, b := range w.Controlled {
+		conn, err := net.Dial("unix", filepath.Join(w.Node(b.Node).Dir, b.Bridge+".mgmt"))
+		if err != nil {
 			w.t.Fatal(err)
 		}
-	}
-	for _, b := range w.Controlled {
-		harness.Eventually(w.t, soon, b.Name()+" takes rules", func() error {
-			_, err := w.Node(b.Node).Flows(w.ctx, b.Bridge)
-			return err
-		})
+		err = conn.SetDeadline(time.Now().Add(soon))
+		c, openErr := flowsave.Open(conn)
+		if err = errors.Join(err, openErr); err == nil {
+			err = c.ResetGeneration()
+		}
+		if err = errors.Join(err, conn.Close()); err != nil {
+			w.t.Fatal(err)
+		}
 	}
 }
 

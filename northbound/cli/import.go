@@ -57,7 +57,13 @@ func (s Session) Import(ctx context.Context, i Import) error {
 		}
 		progress.clear()
 	}
-	return errors.Join(i.show(s.Out, plan, append(kubernetes.Remarks(state), plan.Remarks...)), err)
+	err = errors.Join(i.show(s.Out, plan, append(kubernetes.Remarks(state), plan.Remarks...)), err)
+	if i.File == "" { // the last lines are the hardest to miss
+		if warning := onos.RollbackWarning(ctx, i.ONOS); warning != "" {
+			fprintf(s.Out, "\nWarning: %s.\nBefore you stop ONOS, run this in its shell:\n  %s\n", warning, onos.KeepRulesCommand)
+		}
+	}
+	return err
 }
 
 // read returns what ONOS knows.

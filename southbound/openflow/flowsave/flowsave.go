@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"kvnet/southbound/openflow/wire"
 )
@@ -19,7 +20,7 @@ type Conn struct {
 
 // Rules are the rules and groups of a bridge.
 type Rules struct {
-	groups, flows [][]byte // as messages that add them
+	meters, groups, flows [][]byte // as messages that add them; only Snapshot reads meters
 }
 
 // maxRules bounds how much is kept of a bridge, in bytes.
@@ -164,12 +165,15 @@ func addGroup(e []byte) ([]byte, error) {
 	return append(b, e[4:]...), nil
 }
 
-// Len is the number of rules and groups.
-func (r *Rules) Len() int { return len(r.groups) + len(r.flows) }
+// Len is the number of rules, groups and meters.
+func (r *Rules) Len() int { return len(r.meters) + len(r.groups) + len(r.flows) }
+
+// messages returns the messages in the order in which a bridge accepts them.
+func (r *Rules) messages() [][]byte { return slices.Concat(r.meters, r.groups, r.flows) }
 
 // Without leaves out the rules whose cookie is equal under the mask.
 func (r *Rules) Without(cookie, mask uint64) *Rules {
-	out := &Rules{groups: r.groups}
+	out := &Rules{meters: r.meters, groups: r.groups}
 	for _, f := range r.flows {
 		if be.Uint64(f[8:])&mask != cookie {
 			out.flows = append(out.flows, f)
@@ -183,7 +187,7 @@ func (r *Rules) Without(cookie, mask uint64) *Rules {
 func (c *Conn) Restore(r *Rules) error {
 	first := c.xid + 1
 	var batch []byte
-	for i, m := range append(append([][]byte(nil), r.groups...), r.flows...) {
+	for i, m := range r.messages() {
 		c.xid++
 		batch = append(batch, m...)
 		be.PutUint32(batch[len(batch)-len(m)+4:], c.xid)

@@ -1,0 +1,5 @@
+package onos
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

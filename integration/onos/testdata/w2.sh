@@ -1,0 +1,21 @@
+# The bridges of w2 under ONOS, without the ports of VMs and STT.
+ovs-vsctl \
+  -- add-br br-external -- set bridge br-external datapath_type=$datapath protocols=OpenFlow10,OpenFlow11,OpenFlow12,OpenFlow13,OpenFlow14 mcast_snooping_enable=true \
+  -- add-port br-external eth-external -- set interface eth-external ofport_request=1 \
+  -- add-port br-external external-to-int -- set interface external-to-int ofport_request=2 type=patch options:peer=int-to-external \
+  -- add-br br-int -- set bridge br-int datapath_type=$datapath protocols=OpenFlow10,OpenFlow11,OpenFlow12,OpenFlow13,OpenFlow14 fail_mode=secure other_config:datapath-id=000000000a614956 other_config:disable-in-band=true \
+  -- set-controller br-int $onos \
+  -- add-port br-int int-to-external -- set interface int-to-external ofport_request=1 type=patch options:peer=external-to-int \
+  -- add-br br-int-0003e8 -- set bridge br-int-0003e8 datapath_type=$datapath protocols=OpenFlow10,OpenFlow11,OpenFlow12,OpenFlow13,OpenFlow14 fail_mode=secure other_config:datapath-id=000000002b0e3cf7 other_config:disable-in-band=true \
+  -- set-controller br-int-0003e8 $onos \
+  -- add-port br-int-0003e8 i-to-t-0003e8 -- set interface i-to-t-0003e8 ofport_request=1 type=patch options:peer=t-to-i-0003e8 \
+  -- add-br br-int-0007d0 -- set bridge br-int-0007d0 datapath_type=$datapath protocols=OpenFlow10,OpenFlow11,OpenFlow12,OpenFlow13,OpenFlow14 fail_mode=secure other_config:datapath-id=0000000031cfe4fa other_config:disable-in-band=true \
+  -- set-controller br-int-0007d0 $onos \
+  -- add-port br-int-0007d0 i-to-t-0007d0 -- set interface i-to-t-0007d0 ofport_request=1 type=patch options:peer=t-to-i-0007d0 \
+  -- add-br br-tun -- set bridge br-tun datapath_type=$datapath protocols=OpenFlow10,OpenFlow11,OpenFlow12,OpenFlow13,OpenFlow14 fail_mode=secure other_config:datapath-id=000000001d868278 other_config:disable-in-band=true \
+  -- set-controller br-tun $onos \
+  -- add-port br-tun vxlan -- set interface vxlan ofport_request=1 type=vxlan options:key=flow options:remote_ip=flow \
+  -- add-port br-tun gre -- set interface gre ofport_request=2 type=gre options:key=flow options:remote_ip=flow \
+  -- add-port br-tun geneve -- set interface geneve ofport_request=3 type=geneve options:key=flow options:remote_ip=flow \
+  -- add-port br-tun t-to-i-0003e8 -- set interface t-to-i-0003e8 ofport_request=5 type=patch options:peer=i-to-t-0003e8 \
+  -- add-port br-tun t-to-i-0007d0 -- set interface t-to-i-0007d0 ofport_request=6 type=patch options:peer=i-to-t-0007d0
