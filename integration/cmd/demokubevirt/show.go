@@ -73,7 +73,7 @@ func (d *demo) applyNetwork(ctx context.Context) error {
 }
 
 func (d *demo) startVM(ctx context.Context) (err error) {
-	d.Say("The VM web-1 starts on w1", "KubeVirt, Multus and the CNI plugin are played by the demo: the VM is a namespace, its DHCP client is real.")
+	d.Say("The VM web-1 starts on w1", "KubeVirt and Multus are simulated, and the VM is a namespace. The CNI plugin and the DHCP client are real.")
 	if d.vm, err = d.cluster.VMIn(ctx, "blue", "web-1"); err != nil {
 		return err
 	}

@@ -54,9 +54,10 @@ func (g *namespaceGuest) Run(ctx context.Context, p *Pod, nics []NIC) (err error
 	return nil
 }
 
-// connect moves a device to a new tap in a pod.
+// connect moves a device to a new tap in a pod. As QEMU does, it announces the MAC only after a migration.
 func (g *namespaceGuest) connect(ctx context.Context, d *device, p *Pod, n NIC) error {
 	g.links++
+	migrates := d.pod != nil
 	d.pod, d.link = p, fmt.Sprint("link", g.links)
 	tap, mtu, bridge := p.Tap(n.Name)
 	if err := p.NS.Batch(ctx, fmt.Sprintf(`link add %[1]s mtu %[2]d type veth peer name %[4]s mtu %[2]d netns %[5]s
@@ -71,7 +72,7 @@ func (g *namespaceGuest) connect(ctx context.Context, d *device, p *Pod, n NIC) 
 	if err := g.ns.DisableOffloads(d.link); err != nil {
 		return err
 	}
-	if err := d.Use(ctx, d.link); err != nil || n.Down {
+	if err := d.Use(ctx, d.link); err != nil || n.Down || !migrates {
 		return err
 	}
 	return nic.Announce(g.ns, d.link, n.MAC)
