@@ -89,7 +89,7 @@ func (e *Engine) replace(x *owned, set flow.Set, waiting []*model.Problem, b *ba
 		x.groups = &some
 	}
 	c.drop(&old)
-	c.leave()
+	c.unlock()
 	return changed
 }
 
@@ -101,8 +101,6 @@ type claimer struct {
 	owner   flow.Owner
 	changed *bool
 	at      *target // locked, and staged; nil: none
-
-	conflicts []func() // to log without a lock
 }
 
 // enter locks a target. It stays locked until another is entered.
@@ -120,14 +118,6 @@ func (c *claimer) unlock() {
 	if c.at != nil {
 		c.at.mu.Unlock()
 		c.at = nil
-	}
-}
-
-// leave ends the work of c.
-func (c *claimer) leave() {
-	c.unlock()
-	for _, log := range c.conflicts {
-		log()
 	}
 }
 
@@ -157,9 +147,7 @@ func (c *claimer) rules(rules []flow.Rule) []*cell {
 			c.at.grown()
 		}
 		if conflict {
-			c.conflicts = append(c.conflicts, func() {
-				c.e.log.Warn("two owners want different rules", "switch", r.Switch, "owner", c.owner, "rule", r.String())
-			})
+			c.b.contested[x] = r
 		}
 	}
 	return out
@@ -181,9 +169,7 @@ func (c *claimer) groups(groups []flow.Group) (out []*groupCell) {
 			c.change()
 		}
 		if conflict {
-			c.conflicts = append(c.conflicts, func() {
-				c.e.log.Warn("two owners want different groups", "switch", g.Switch, "owner", c.owner, "group", g.ID)
-			})
+			c.b.contestedGroups[x] = struct{}{}
 		}
 	}
 	return out

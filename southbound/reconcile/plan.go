@@ -6,6 +6,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/southbound/desired"
+	"kvnet/southbound/flow"
 )
 
 // batch is what one plan has touched.
@@ -15,10 +16,15 @@ type batch struct {
 	last    *target      // the last one that was touched
 	cells   []*cell      // of which it has dropped claims
 	groups  []*groupCell // likewise
+	// These had conflicting claims during the plan. Owners change what they share one after the other, so only a
+	// conflict that is left at the end is one.
+	contested       map[*cell]*flow.Rule
+	contestedGroups map[*groupCell]struct{}
 }
 
 func newBatch() *batch {
-	return &batch{staged: map[*target]struct{}{}, targets: map[*target]struct{}{}}
+	return &batch{staged: map[*target]struct{}{}, targets: map[*target]struct{}{},
+		contested: map[*cell]*flow.Rule{}, contestedGroups: map[*groupCell]struct{}{}}
 }
 
 // stage keeps the worker of a target from sending a part of what the plan is
@@ -45,6 +51,24 @@ func (b *batch) unstage() {
 		t.mu.Unlock()
 	}
 	clear(b.staged)
+	b.logConflicts()
+}
+
+// logConflicts logs the conflicts that the plan has left. Only its goroutine writes claims, so it needs no lock.
+func (b *batch) logConflicts() {
+	for c, rule := range b.contested {
+		for i := range c.claimCount() {
+			if c.conflict(i) {
+				c.t.e.log.Warn("two owners want different rules", "switch", c.t.dpid, "owner", c.claim(i).owner, "winner", c.claim(0).owner, "rule", rule.String())
+				break
+			}
+		}
+	}
+	for g := range b.contestedGroups {
+		if g.conflicts() > 0 {
+			g.t.e.log.Warn("two owners want different groups", "switch", g.t.dpid, "winner", g.claims[0].owner, "group", g.id)
+		}
+	}
 }
 
 func (b *batch) touch(t *target) {
