@@ -54,6 +54,26 @@ type MemberHealth struct {
 	IP     netip.Addr  `json:"ip"`
 	State  MemberState `json:"state"`
 	Reason string      `json:"reason,omitempty"` // of DOWN and UNKNOWN
+	// Instance is the member's entry in LoadBalancer.Instances when it was checked, and Passed says that this
+	// instance has passed a check.
+	Instance string `json:"instance,omitempty"`
+	Passed   bool   `json:"passed,omitempty"`
+}
+
+// AwaitsFirstSuccess reports whether the member must pass a check before it gets connections.
+func (h MemberHealth) AwaitsFirstSuccess() bool { return h.Instance != "" && !h.Passed }
+
+// For returns what is known of one instance of the member, which is nothing if another was checked.
+func (h MemberHealth) For(instance string) MemberHealth {
+	if h.Instance != instance {
+		h = unchecked(h.IP)
+		h.Instance = instance
+	}
+	return h
+}
+
+func unchecked(ip netip.Addr) MemberHealth {
+	return MemberHealth{IP: ip, State: MemberUnknown, Reason: "not checked yet"}
 }
 
 // Checks returns the health check of a balancer that has one, with all its values.
@@ -135,5 +155,5 @@ func (s *LoadBalancerStatus) HealthOf(ip netip.Addr) MemberHealth {
 			return s.Health[i]
 		}
 	}
-	return MemberHealth{IP: ip, State: MemberUnknown, Reason: "not checked yet"}
+	return unchecked(ip)
 }

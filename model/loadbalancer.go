@@ -22,6 +22,11 @@ type LoadBalancer struct {
 	HealthCheck     *HealthCheck `json:"healthCheck,omitempty"` // nil: members are not checked
 	// SourceRanges are the clients that may connect. Empty: all.
 	SourceRanges []netip.Prefix `json:"sourceRanges,omitempty"`
+	// Instances has the members that must pass the health check before they get connections, each with a name for
+	// this run of its VM. Another name makes the member wait again. Only Services have it.
+	Instances map[netip.Addr]string `json:"instances,omitempty"`
+	// CheckedByDefault says that the load balancer's Service needs no annotation to get a health check.
+	CheckedByDefault bool `json:"checkedByDefault,omitempty" rules:"-"`
 }
 
 // The protocols that can be balanced, in upper case.

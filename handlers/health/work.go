@@ -17,7 +17,7 @@ import (
 )
 
 // How much is done at once. A check of a member that is dead takes as long as its time-out, so one
-// balancer must not take all places.
+// balancer, or those of one namespace, must not take all places.
 const (
 	atOnce       = 512
 	ofBalancer   = 128
@@ -25,6 +25,9 @@ const (
 	storeTimeout = 5 * time.Second
 	// The checks of all members are spread over their interval, but nobody waits longer for the first.
 	firstWithin = time.Minute
+	// A member that waits for its first success is checked at once, and so many times at a short interval.
+	startupChecks   = 60
+	startupInterval = time.Second
 )
 
 // work is one run of a Checker. All of it belongs to Run's goroutine, but for the goroutines that
@@ -35,7 +38,7 @@ type work struct {
 	units   *state.Follower[*member]
 	due     *btree.BTreeG[*member] // those that are not being checked, the next one first
 	timer   *time.Timer
-	running map[string]int // checks, by balancer
+	running map[share]int // checks
 	total   int
 	results chan result
 	// changed are states that are not stored yet.
@@ -45,10 +48,16 @@ type work struct {
 	group   sync.WaitGroup
 }
 
+// share names the balancers that have one limit of checks at once: those of a namespace, or else a single one.
+type share struct{ namespace, balancer string }
+
 // member is a member of a balancer that is checked.
 type member struct {
 	balancer string
+	share    share
 	ip       netip.Addr
+	instance string // see model.LoadBalancer.Instances
+	startup  int    // how many checks it may still get at startupInterval
 	how      model.HealthCheck
 	next     time.Time // the time of its next check
 	number   uint64    // parts those with equal times
@@ -65,7 +74,7 @@ func newWork(ctx context.Context, c *Checker) *work {
 		due: btree.NewG(32, func(a, b *member) bool {
 			return a.next.Before(b.next) || a.next.Equal(b.next) && a.number < b.number
 		}),
-		timer: time.NewTimer(time.Hour), running: map[string]int{}, results: make(chan result), changed: States{}, stored: make(chan error),
+		timer: time.NewTimer(time.Hour), running: map[share]int{}, results: make(chan result), changed: States{}, stored: make(chan error),
 	}
 }
 
@@ -79,23 +88,34 @@ func (w *work) close() {
 func (w *work) refresh(units []*state.Unit[*member]) {
 	for _, u := range units {
 		var how *model.HealthCheck
+		var instance string
+		in := share{balancer: u.Key}
 		if !u.Gone() {
 			w.units.Run(u, func(db state.View) {
 				if l := db.LoadBalancer(u.Key); l != nil && l.HealthCheck != nil {
 					all := l.Checks()
-					how = &all
+					how, instance = &all, l.Instances[u.Part.(netip.Addr)]
+					if l.Origin.Namespace != "" {
+						in = share{namespace: l.Origin.Namespace}
+					}
 				}
 			})
 		}
 		m := u.Data
-		switch {
-		case how == nil && m != nil:
+		if m != nil && (how == nil || m.instance != instance) {
 			m.gone = true
 			w.due.Delete(m)
-			u.Data = nil
+			m, u.Data = nil, nil
+		}
+		switch {
 		case how != nil && m == nil:
-			u.Data = &member{balancer: u.Key, ip: u.Part.(netip.Addr), how: *how, number: rand.Uint64(), port: nextPort(uint16(rand.Uint32()))}
-			w.plan(u.Data, time.Now().Add(rand.N(min(u.Data.interval(), firstWithin))))
+			m = &member{balancer: u.Key, share: in, ip: u.Part.(netip.Addr), instance: instance, how: *how, number: rand.Uint64(), port: nextPort(uint16(rand.Uint32()))}
+			within := min(m.interval(), firstWithin)
+			if w.healthOf(m).AwaitsFirstSuccess() {
+				m.startup, within = startupChecks, busyPause
+			}
+			u.Data = m
+			w.plan(m, time.Now().Add(rand.N(within)))
 		case how != nil:
 			m.how = *how
 			if soon := time.Now().Add(m.interval()); !m.busy && m.next.After(soon) {
@@ -106,7 +126,17 @@ func (w *work) refresh(units []*state.Unit[*member]) {
 	}
 }
 
-func (m *member) interval() time.Duration { return time.Duration(*m.how.Interval) * time.Second }
+func (m *member) interval() time.Duration {
+	if m.startup > 0 {
+		return startupInterval
+	}
+	return time.Duration(*m.how.Interval) * time.Second
+}
+
+// healthOf returns the stored state of a member.
+func (w *work) healthOf(m *member) model.MemberHealth {
+	return w.config.DB.Snapshot().LoadBalancerStatus(m.balancer).HealthOf(m.ip).For(m.instance)
+}
 
 func (w *work) plan(m *member, at time.Time) {
 	m.next = at
@@ -122,7 +152,7 @@ func (w *work) start() {
 			break
 		}
 		w.due.Delete(m)
-		if w.running[m.balancer] >= ofBalancer {
+		if w.running[m.share] >= ofBalancer {
 			w.plan(m, now.Add(busyPause))
 			continue
 		}
@@ -146,6 +176,7 @@ type result struct {
 // begin checks a member.
 func (w *work) begin(m *member, now time.Time) {
 	m.next = now.Add(m.interval())
+	m.startup = max(m.startup-1, 0)
 	from, missing := loadbalancer.ProbeSource(w.config.DB.Snapshot().View, m.balancer, m.ip)
 	if missing != nil {
 		w.conclude(result{member: m, missed: missing.Error()})
@@ -155,7 +186,7 @@ func (w *work) begin(m *member, now time.Time) {
 	m.busy = true
 	m.port = nextPort(m.port)
 	w.total++
-	w.running[m.balancer]++
+	w.running[m.share]++
 	how, port := m.how, m.port
 	w.group.Go(func() {
 		ctx, cancel := context.WithTimeout(w.ctx, time.Duration(*how.Timeout)*time.Second)
@@ -176,8 +207,8 @@ func (w *work) judge(r result) {
 	m := r.member
 	m.busy = false
 	w.total--
-	if w.running[m.balancer]--; w.running[m.balancer] == 0 {
-		delete(w.running, m.balancer)
+	if w.running[m.share]--; w.running[m.share] == 0 {
+		delete(w.running, m.share)
 	}
 	if m.gone {
 		return
@@ -210,7 +241,7 @@ func (w *work) excuse(r result) string {
 // conclude says what a check means for the state of its member.
 func (w *work) conclude(r result) {
 	m := r.member
-	before := w.config.DB.Snapshot().LoadBalancerStatus(m.balancer).HealthOf(m.ip)
+	before := w.healthOf(m)
 	now := before
 	switch {
 	case r.missed != "":
@@ -228,9 +259,9 @@ func (w *work) conclude(r result) {
 		}
 	default:
 		w.count(passed)
-		m.passed, m.failed, m.unsent = m.passed+1, 0, 0
-		if before.State == model.MemberUnknown || m.passed >= *m.how.HealthyAfter {
-			now.State, now.Reason = model.MemberUp, ""
+		m.passed, m.failed, m.unsent, m.startup = m.passed+1, 0, 0, 0
+		if before.State == model.MemberUnknown || before.AwaitsFirstSuccess() || m.passed >= *m.how.HealthyAfter {
+			now.State, now.Reason, now.Passed = model.MemberUp, "", m.instance != ""
 		}
 	}
 	if now != before {

@@ -28,7 +28,7 @@ type choice struct {
 }
 
 // inUse are the members of a balancer that get new connections: those that packets can reach and that
-// are not DOWN. If all of these are, nothing is gained by leaving them out.
+// are not DOWN. If all of these are, nothing is gained by leaving them out. One that waits for its first success is never used.
 var inUse = state.NewFact(func(db state.View, name string) (in []netip.Addr) {
 	lb := db.LoadBalancer(name)
 	if lb == nil {
@@ -36,7 +36,7 @@ var inUse = state.NewFact(func(db state.View, name string) (in []netip.Addr) {
 	}
 	f := frontOf(db, name)
 	for _, ip := range lb.Members {
-		if f.reaches(db, ip) && !f.leavesOut(db, ip) {
+		if f.reaches(db, ip) && !f.leavesOut(db, ip) && !AwaitsCheck(db, name, ip) {
 			in = append(in, ip)
 		}
 	}
@@ -47,6 +47,24 @@ var inUse = state.NewFact(func(db state.View, name string) (in []netip.Addr) {
 func (f front) leavesOut(db state.View, ip netip.Addr) bool {
 	return isDown.Of(db, memberKey{f.name, ip}) && oneUp.Of(db, f.name)
 }
+
+// AwaitsCheck reports whether a member gets no connections because it has yet to pass its first health check.
+// One that cannot be checked does not wait.
+func AwaitsCheck(db state.View, lb string, member netip.Addr) bool {
+	if !unproven.Of(db, memberKey{lb, member}) {
+		return false
+	}
+	_, missing := ProbeSource(db, lb, member)
+	return missing == nil
+}
+
+var unproven = state.NewFact(func(db state.View, k memberKey) bool {
+	lb := db.LoadBalancer(k.lb)
+	if lb == nil || lb.HealthCheck == nil || lb.Instances[k.ip] == "" {
+		return false
+	}
+	return db.LoadBalancerStatus(k.lb).HealthOf(k.ip).For(lb.Instances[k.ip]).AwaitsFirstSuccess()
+})
 
 var isDown = state.NewFact(func(db state.View, k memberKey) bool {
 	return db.LoadBalancerStatus(k.lb).HealthOf(k.ip).State == model.MemberDown
@@ -59,7 +77,7 @@ var oneUp = state.NewFact(func(db state.View, name string) bool {
 	}
 	f, st := frontOf(db, name), db.LoadBalancerStatus(name)
 	return slices.ContainsFunc(lb.Members, func(ip netip.Addr) bool {
-		return st.HealthOf(ip).State != model.MemberDown && f.reaches(db, ip)
+		return st.HealthOf(ip).State != model.MemberDown && f.reaches(db, ip) && !AwaitsCheck(db, name, ip)
 	})
 })
 

@@ -36,7 +36,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*mo
 // of known ones if its VM is gone or DOWN.
 func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 	switch {
-	case !ip.Is4():
+	case !ip.Is4(), AwaitsCheck(db, f.name, ip): // connections from an earlier time as a member go on
 	case f.leavesOut(db, ip), portOf(db, f.network, ip) == nil:
 		return f.gone(ip)
 	case f.reaches(db, ip):

@@ -33,8 +33,8 @@ func Checked(l *model.LoadBalancer, st *model.LoadBalancerStatus, states map[net
 	}
 	for _, ip := range l.Members {
 		h, ok := states[ip]
-		if !ok {
-			h = st.HealthOf(ip)
+		if !ok || h.Instance != l.Instances[ip] {
+			h = st.HealthOf(ip).For(l.Instances[ip])
 		}
 		out.Health = append(out.Health, h)
 	}

@@ -26,7 +26,7 @@ func (c *checker) objects() {
 		}
 	}
 	for lb := range c.DB.LoadBalancers() {
-		// A Service has no health check: its members follow the readiness of their VMs.
+		// The members of a Service without a health check follow the readiness of their VMs.
 		if lb.HealthCheck == nil && len(lb.Members) > 0 && lb.Origin.Kind != defaults.ServiceOrigin {
 			c.add(skipped, "member", "loadbalancer "+lb.Name, "it has no healthCheck, so a dead member goes unnoticed and still gets connections",
 				"give it a healthCheck, or try each member with kvnet trace --live")

@@ -5,6 +5,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
@@ -91,6 +92,8 @@ func (f *fabric) noteMembers(lb *model.LoadBalancer) {
 	for _, ip := range lb.Members {
 		if h := f.DB.LoadBalancerStatus(lb.Name).HealthOf(ip); h.State == model.MemberDown {
 			f.note("Member %s of load balancer %s is DOWN: %s.", ip, lb.Name, h.Reason)
+		} else if loadbalancer.AwaitsCheck(f.DB.View, lb.Name, ip) {
+			f.note("Member %s of load balancer %s gets no connections until it passes its first health check.", ip, lb.Name)
 		}
 	}
 }

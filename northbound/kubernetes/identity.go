@@ -38,7 +38,7 @@ func (m *mirror) claimMAC(ctx context.Context, r *portRequest) (bool, error) {
 		}
 		r.old = p
 		return true, nil
-	case m.migrates(holder, r.vm), m.migrates(r.vm, holder):
+	case m.sharesMAC(r.vm, holder):
 		return false, nil
 	case p.Origin.Namespace != r.vm.Namespace && !m.legacy.has(r.vm.Namespace):
 		return false, fmt.Errorf("its MAC %s is that of a VM in another namespace", p.MAC)

@@ -22,6 +22,19 @@ func (m *mirror) migrates(source, target *object) bool {
 	return receiver != nil && target != nil && receiver.path() == target.path()
 }
 
+// sharesMAC reports whether a VM has the MAC of another, which may be nil, because a guest migrates between them. The
+// statuses name the pair only for a part of that time: the receiver is created before, and the source stays afterwards.
+// What a VM says of itself counts here, because it gets no port by it.
+func (m *mirror) sharesMAC(o, holder *object) bool {
+	if holder == nil || holder.vm == nil {
+		return false
+	}
+	machine := m.objects[machines].at(o.path())
+	waits := o.vm.receiver || machine != nil && machine.vm != nil && machine.vm.receiver && o.vm.phase != phaseRunning && !o.vm.handover.arrived
+	halted := o.kind == machines && !o.vm.running
+	return m.migrates(holder, o) || m.migrates(o, holder) || waits || halted && holder.vm.handover.received
+}
+
 // hasMigrated reports whether the VM that has a port, which may be nil, now runs as the requesting VM.
 func (m *mirror) hasMigrated(source *object, r *portRequest) bool {
 	if m.migrates(source, r.vm) {
@@ -40,7 +53,8 @@ func (m *mirror) receiverIDs(r *portRequest) []string {
 		return nil
 	}
 	for _, i := range receiver.vm.interfaces {
-		if i.mac != r.mac {
+		// Without a macAddress, the receiver reports the MAC only after the migration.
+		if i.mac != r.mac && (!i.mac.IsZero() || i.name != r.name) {
 			continue
 		}
 		if a, err := m.attach(receiver, i, nil); err == nil && a.network == r.attachment.network {

@@ -349,6 +349,8 @@ func TestDeletingWhatIsInUseShowsOnWhatDependsOnIt(t *testing.T) {
 		s.apply(file(t, name))
 	}
 	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), patience: time.Millisecond})
+	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for VM default/vm1 to run")
+	s.apply(file(t, "vmi/2-running.yaml"))
 	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for gateway for router router-1")
 	electGateway(t, "router-1")
 	s.untilReady(floatingIPs, "fip-vm1", "True Ready")

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -110,7 +111,17 @@ func (c teamCluster) VMs(namespace string) (out []team.VM) {
 	return out
 }
 
-func teamVM(o *object) team.VM { return team.VM{Name: o.Name, Labels: o.vm.labels, Ready: o.vm.ready} }
+func (c teamCluster) VMsListed() bool { return c.teams.known(machines, instances) }
+
+func teamVM(o *object) team.VM {
+	out := team.VM{Name: o.Name, Instance: o.vm.uid, Labels: o.vm.labels, Ready: o.vm.ready, AwaitsProbe: time.Now().Before(o.vm.probeDeadline)}
+	for _, i := range o.vm.interfaces {
+		if i.down {
+			out.Down = append(out.Down, i.name)
+		}
+	}
+	return out
+}
 
 // in returns the objects of a namespace, or all for the empty one.
 func (s *objects) in(namespace string) (out []*object) {

@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"maps"
+	"reflect"
 
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -51,7 +52,7 @@ func sameForTeams(a, b *object) bool {
 	case a.kind == namespaceKind:
 		return maps.Equal(a.Labels, b.Labels)
 	case a.vm != nil && b.vm != nil:
-		return a.vm.ready == b.vm.ready && maps.Equal(a.vm.labels, b.vm.labels)
+		return reflect.DeepEqual(teamVM(a), teamVM(b))
 	case a.kind.resource.Group == team.Group:
 		return a.Generation == b.Generation
 	}
@@ -66,7 +67,7 @@ func (t *teams) usersOf(o *team.Object) []subject {
 	case team.KindSecurityGroup:
 		out := t.portsOfGroup(o.ID())
 		if spec, ok := o.Spec.(*team.SecurityGroupSpec); ok {
-			out = append(out, t.portsWhere(byNamespace, o.Namespace, func(v *vm) bool { return spec.VMSelector.Matches(v.labels) })...)
+			out = append(out, t.portsWhere(byNamespace, o.Namespace, func(v *vm) bool { return spec.VMSelector.Selects(v.labels) })...)
 		}
 		return out
 	}
@@ -123,7 +124,7 @@ func (t *teams) stored(c model.Change) []subject {
 	translator := t.translator()
 	refs := append(translator.AffectedByStored(c), t.waitersFor(c)...)
 	for _, p := range model.Versions[*model.Port](c) {
-		var labels map[string]string
+		var labels team.Labels
 		if o := t.vmOf(p); o != nil && o.vm != nil {
 			labels = o.vm.labels
 		}

@@ -106,7 +106,11 @@ func (t *teams) condition(ref team.Ref, last *outcome, in statusInput) (reason, 
 		if o == nil || originOf(o).UID != string(last.uid) {
 			return "", ""
 		}
-		r := readiness.Of(in.db, o, in.waits[model.RefOf(o)])
+		waits := in.waits[model.RefOf(o)]
+		if f, ok := o.(*model.FloatingIP); ok {
+			waits = append(t.stoppedVM(in.db, f), waits...)
+		}
+		r := readiness.Of(in.db, o, waits)
 		// A network works without its default groups, as it does with --security-groups=false.
 		if !r.Ready() && (key.Kind != model.KindSecurityGroup || ref.Kind == team.KindSecurityGroup) {
 			return condition(r)

@@ -9,10 +9,12 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // vm is what is read of a VirtualMachine or of a VirtualMachineInstance, which is one that runs.
@@ -29,14 +31,35 @@ type vm struct {
 	node string
 	// target is the node to which the VM migrates, or last migrated.
 	target string
-	// pods are the nodes of the instance's pods, by UID.
+	// migrating says that a migration has a target, and has neither completed nor failed.
+	migrating bool
+	// left is the node whose pod the last migration has finished: its source, or its target if it failed.
+	left string
+	// pods are the nodes of the instance's pods, by UID. Finished pods stay until they are deleted.
 	pods map[string]string
-	// labels are those of the instance, or of the template.
-	labels map[string]string
-	// ready is the Ready condition of the instance.
-	ready    bool
+	// uid is that of the instance, or of the VirtualMachine.
+	uid string
+	// phase is that of the instance; empty for a template.
+	phase  string
+	labels team.Labels
+	// ready is the Ready condition of the instance, without its dip after a migration.
+	ready bool
+	// probeDeadline is when the readiness probe of a new migration target should have passed; zero: none is awaited.
+	probeDeadline time.Time
+	// podNetwork says that the VM has an interface in the pod network.
+	podNetwork bool
+	// receiver says that the VM waits for a guest to migrate into it.
+	receiver bool
 	handover handover
 }
+
+// The phases of an instance that kvnet tells apart.
+const (
+	phaseWaitingForSync = "WaitingForSync"
+	phaseRunning        = "Running"
+	phaseSucceeded      = "Succeeded"
+	phaseFailed         = "Failed"
+)
 
 // handover is what an instance says about a migration between two VMs.
 type handover struct {
@@ -50,17 +73,30 @@ type handover struct {
 
 // hosts returns the nodes on which the VM runs or is about to, sorted.
 func (v *vm) hosts() []string {
-	all := append(slices.Collect(maps.Values(v.pods)), v.node)
+	all := slices.Collect(maps.Values(v.pods))
+	if i := slices.Index(all, v.left); i >= 0 {
+		all = slices.Delete(all, i, i+1)
+	}
+	all = append(all, v.node)
 	slices.Sort(all)
 	return slices.DeleteFunc(slices.Compact(all), func(node string) bool { return node == "" })
 }
 
-// runsIn reports whether the VM runs in a pod that one of these interface ids names.
+// runsIn reports whether the VM runs in a pod that the interface ids of a stored port name. It runs in the youngest pod
+// on its node. The ids name all pods up to some time, so a pod that they lack is younger, unless they were cut at their limit.
 func (v *vm) runsIn(ids []string) bool {
-	return v.node != "" && slices.ContainsFunc(ids, func(id string) bool {
+	named := map[string]bool{}
+	for _, id := range ids {
 		pod, _, _ := strings.Cut(id, "/")
-		return v.pods[pod] == v.node
-	})
+		named[pod] = true
+	}
+	some, all := false, true
+	for pod, node := range v.pods {
+		if node != "" && node == v.node {
+			some, all = some || named[pod], all && named[pod]
+		}
+	}
+	return some && (all || len(ids) >= model.MaxInterfaceIDs)
 }
 
 // likeliest returns n of a VM's pods or interface ids. It drops first those of pods that the VM has left, which stay in its
@@ -87,6 +123,10 @@ type vmInterface struct {
 	ids []string
 	// namespace and network name the NetworkAttachmentDefinition.
 	namespace, network string
+	// multusDefault says that the network replaces the pod network.
+	multusDefault bool
+	// down says that the guest cannot use the interface: its link is down, or it is not plugged in.
+	down bool
 }
 
 // definition returns namespace/name of the interface's NetworkAttachmentDefinition.
@@ -100,6 +140,9 @@ func hashedInterfaceName(name string) string {
 
 // vmSpec is the part that the spec of an instance and the template of a VirtualMachine share.
 type vmSpec struct {
+	Hostname       string   `json:"hostname"`
+	ReadinessProbe *vmProbe `json:"readinessProbe"`
+
 	Domain struct {
 		Devices struct {
 			Interfaces []struct {
@@ -110,37 +153,48 @@ type vmSpec struct {
 		} `json:"devices"`
 	} `json:"domain"`
 	Networks []struct {
-		Name   string `json:"name"`
+		Name   string    `json:"name"`
+		Pod    *struct{} `json:"pod"`
 		Multus *struct {
 			NetworkName string `json:"networkName"`
+			Default     bool   `json:"default"`
 		} `json:"multus"`
 	} `json:"networks"`
 }
 
 // vmStatus is the status of an instance.
 type vmStatus struct {
+	Phase          string              `json:"phase"`
 	NodeName       string              `json:"nodeName"`
 	ActivePods     map[string]string   `json:"activePods"` // node by UID
 	Interfaces     []vmInterfaceStatus `json:"interfaces"`
 	MigrationState *struct {
+		SourceNode  string `json:"sourceNode"`
 		TargetNode  string `json:"targetNode"`
 		TargetReady string `json:"targetNodeDomainReadyTimestamp"`
 		Completed   bool   `json:"completed"`
 		Failed      bool   `json:"failed"`
+		SourceState struct {
+			UID string `json:"virtualMachineInstanceUID"`
+		} `json:"sourceState"`
 		TargetState struct {
 			UID string `json:"virtualMachineInstanceUID"`
 		} `json:"targetState"`
 	} `json:"migrationState"`
-	Conditions []struct {
-		Type   string `json:"type"`
-		Status string `json:"status"`
-	} `json:"conditions"`
+	Conditions []vmCondition `json:"conditions"`
 }
 
 type vmInterfaceStatus struct {
 	Name             string `json:"name"`
 	MAC              string `json:"mac"`
 	PodInterfaceName string `json:"podInterfaceName"`
+	LinkState        string `json:"linkState"`
+	InfoSource       string `json:"infoSource"`
+}
+
+// unusable reports whether the link is down, or only the pod has the interface.
+func (i vmInterfaceStatus) unusable() bool {
+	return i.LinkState == "down" || i.InfoSource != "" && !strings.Contains(i.InfoSource, "domain")
 }
 
 // readVM reads a VirtualMachine, whose template describes it, or an instance, which describes
@@ -149,7 +203,8 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 	var o struct {
 		Spec struct {
 			vmSpec
-			Template *struct {
+			RunStrategy string `json:"runStrategy"`
+			Template    *struct {
 				Metadata struct {
 					Annotations map[string]string `json:"annotations"`
 					Labels      map[string]string `json:"labels"`
@@ -163,13 +218,15 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 		return nil, err
 	}
 	spec, annotations := o.Spec.vmSpec, m.Annotations
-	out := &vm{node: o.Status.node(), pods: o.Status.ActivePods, labels: m.Labels, ready: o.Status.ready(), handover: o.Status.handover(string(m.UID))}
+	out := &vm{uid: string(m.UID)}
 	if t := o.Spec.Template; t != nil {
 		spec, annotations = t.Spec, t.Metadata.Annotations
-		out.labels, out.ready = t.Metadata.Labels, false
-	}
-	if m := o.Status.MigrationState; m != nil {
-		out.target = m.TargetNode
+		out.labels = launcherLabels(&metav1.ObjectMeta{Name: m.Name, Labels: t.Metadata.Labels, Annotations: annotations}, spec.Hostname)
+		out.receiver = o.Spec.RunStrategy == "WaitAsReceiver"
+	} else {
+		out.labels = launcherLabels(m, spec.Hostname)
+		out.readStatus(&o.Status)
+		out.ready, out.probeDeadline = o.Status.ready(), o.Status.probeDeadline(spec.ReadinessProbe)
 	}
 	out.readInterfaces(&spec, m.Namespace, &o.Status)
 	out.readAddresses(annotations[addressesAnnotation])
@@ -179,22 +236,27 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 	return out, nil
 }
 
-// node is where the VM's packets belong. During a live migration nodeName is the source to the
-// end, but the VM runs on the target as soon as that is ready.
-func (s *vmStatus) node() string {
-	if m := s.MigrationState; m != nil && m.TargetReady != "" && !m.Completed && m.TargetNode != "" {
-		return m.TargetNode
+// readStatus reads where an instance runs, and how it migrates.
+func (v *vm) readStatus(s *vmStatus) {
+	v.phase, v.node, v.pods, v.handover = s.Phase, s.NodeName, s.ActivePods, s.handover(v.uid)
+	v.receiver = s.Phase == phaseWaitingForSync
+	m := s.MigrationState
+	if m == nil {
+		return
 	}
-	return s.NodeName
-}
-
-func (s *vmStatus) ready() bool {
-	for _, c := range s.Conditions {
-		if c.Type == conditionReady {
-			return c.Status == string(metav1.ConditionTrue)
-		}
+	v.target, v.migrating = m.TargetNode, m.TargetNode != "" && !m.Completed && !m.Failed
+	receives := m.TargetState.UID == v.uid && v.uid != "" || m.SourceState.UID != "" && m.SourceState.UID != v.uid
+	switch {
+	case receives && !v.handover.arrived && s.Phase != phaseRunning:
+		v.receiver, v.node = true, "" // nodeName is that of the waiting pod
+	case m.Failed:
+		v.left = m.TargetNode
+	case m.TargetNode != "" && (v.migrating && m.TargetReady != "" || v.handover.target != "" && v.handover.arrived):
+		// nodeName is the source until the migration ends, and for good if the guest has gone to another VM.
+		v.node = m.TargetNode
+	case m.Completed && !receives:
+		v.left = m.SourceNode
 	}
-	return false
 }
 
 // handover reads the state of a migration between two VMs. self is the UID of the instance.
@@ -220,10 +282,12 @@ func (v *vm) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 	}
 	pods := v.likeliest(slices.Sorted(maps.Keys(v.pods)), min(len(v.pods), maxPods))
 	definitions := map[string]string{} // by interface; empty: it is in the network of the pods
+	defaults := map[string]bool{}
 	for _, n := range slices.Backward(s.Networks) {
 		if definitions[n.Name] = ""; n.Multus != nil {
-			definitions[n.Name] = n.Multus.NetworkName
+			definitions[n.Name], defaults[n.Name] = n.Multus.NetworkName, n.Multus.Default
 		}
+		v.podNetwork = v.podNetwork || n.Pod != nil
 	}
 	for _, i := range s.Domain.Devices.Interfaces {
 		at, network := networkOfInterface(definitions, namespace, i.Name)
@@ -231,7 +295,9 @@ func (v *vm) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 		if network == "" || i.State == "absent" && !present {
 			continue
 		}
-		x := vmInterface{name: i.Name, namespace: at, network: network}
+		x := vmInterface{name: i.Name, namespace: at, network: network, multusDefault: defaults[i.Name]}
+		awaitsHotplug := !present && len(seen) > 0
+		x.down = i.State == "down" || i.State == "absent" || shown.unusable() || awaitsHotplug
 		hashed := hashedInterfaceName(i.Name)
 		for _, pod := range pods {
 			// The status lacks the name before KubeVirt 1.5, and a migration may rename net1 to the hashed name.

@@ -2,10 +2,12 @@
 package readiness
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"
@@ -48,7 +50,7 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 	warnings := effect.Problems(db, o)
 	switch x := o.(type) {
 	case *model.LoadBalancer:
-		parts = append(parts, effect.DownMembers(db, x)...)
+		parts = append(parts, idleMembers(db, x)...)
 		if !hasWorkingMember(db, x, parts) {
 			return Result{[]*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a member that can serve")}, parts}
 		}
@@ -103,7 +105,7 @@ func missingDependencies(db state.Snapshot, o model.Object) (out []*model.Proble
 				out = append(out, model.Problemf(model.CodeNotFound, group, "%s of VM %s", group, p.QualifiedVMName()))
 			}
 		} else if b := loadBalancerBehind(db, x); b != nil {
-			if network(b.NetworkID); !hasWorkingMember(db, b, effect.DownMembers(db, b)) {
+			if network(b.NetworkID); !hasWorkingMember(db, b, idleMembers(db, b)) {
 				out = append(out, model.Problemf(model.CodeNoMember, model.RefOf(b), "a member of %s that can serve", model.RefOf(b)))
 			}
 		}
@@ -146,6 +148,18 @@ func loadBalancerBehind(db state.Snapshot, f *model.FloatingIP) *model.LoadBalan
 		}
 	}
 	return nil
+}
+
+// idleMembers returns a problem for each member that fails its health check, or has yet to pass the first.
+func idleMembers(db state.Snapshot, b *model.LoadBalancer) []*model.Problem {
+	out := effect.DownMembers(db, b)
+	for _, ip := range b.Members {
+		if db.LoadBalancerStatus(b.Name).HealthOf(ip).State != model.MemberDown && loadbalancer.AwaitsCheck(db.View, b.Name, ip) {
+			out = append(out, &model.Problem{Code: model.CodeWaiting, Object: model.RefOf(b), Part: ip.String(),
+				Message: fmt.Sprintf("member %s to pass its first health check, on TCP port %d", ip, *b.Checks().Port)})
+		}
+	}
+	return out
 }
 
 // hasWorkingMember reports whether a load balancer has a member that exists and has none of the problems.

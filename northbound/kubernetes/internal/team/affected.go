@@ -29,11 +29,24 @@ func (t Translator) AffectedByObject(ref Ref) []Ref {
 	if ref.Kind == KindProviderNetwork || ref.Kind == KindRouter {
 		return append(t.UsersOfExternal(ref.Namespace), ref)
 	}
+	if ref.Kind == KindSecurityGroup { // its selector concerns the groups that have it as a peer
+		return append(t.groupsNaming(ref.Namespace, func(r Rule) bool { return r.SecurityGroup == ref.Name }), ref)
+	}
 	return []Ref{ref}
 }
 
-// AffectedByVM returns the Services that select a VM with these labels.
-func (t Translator) AffectedByVM(namespace string, labels map[string]string) (out []Ref) {
+// AffectedByVM returns the Services and SecurityGroups that select a VM with these labels, and the groups that have those as peers.
+func (t Translator) AffectedByVM(namespace string, labels Labels) []Ref {
+	out, selecting := t.servicesSelecting(namespace, labels), map[string]bool{}
+	for _, o := range t.Cluster.List(KindSecurityGroup, namespace) {
+		if spec := specOf[*SecurityGroupSpec](o); spec != nil && spec.VMSelector.Selects(labels) {
+			out, selecting[o.Name] = append(out, o.Ref), true
+		}
+	}
+	return append(out, t.groupsNaming(namespace, func(r Rule) bool { return selecting[r.SecurityGroup] })...)
+}
+
+func (t Translator) servicesSelecting(namespace string, labels Labels) (out []Ref) {
 	for _, o := range t.Cluster.List(KindService, namespace) {
 		if spec := specOf[*ServiceSpec](o); spec != nil && spec.Selects(labels) {
 			out = append(out, o.Ref)
@@ -43,12 +56,12 @@ func (t Translator) AffectedByVM(namespace string, labels map[string]string) (ou
 }
 
 // AffectedByPort returns the objects that lead to a port. labels are those of its VM.
-func (t Translator) AffectedByPort(p *model.Port, labels map[string]string) []Ref {
+func (t Translator) AffectedByPort(p *model.Port, labels Labels) []Ref {
 	network, ok := RefOf(Key{model.KindNetwork, p.NetworkID})
 	if !ok || network.Kind != KindNetwork {
 		return nil
 	}
-	out := t.AffectedByVM(network.Namespace, labels)
+	out := t.servicesSelecting(network.Namespace, labels)
 	for name := range t.DB.LoadBalancersByMember(p.NetworkID, p.IP) {
 		if ref, ok := RefOf(Key{model.KindLoadBalancer, name}); ok {
 			out = append(out, ref)

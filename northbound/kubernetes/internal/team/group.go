@@ -67,6 +67,34 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 		}
 	}
 	r.store(defaults.Group(o.ID(), rules...))
+	if t.Cluster.VMsListed() {
+		t.warnOfEmptyGroups(r, o, spec)
+	}
+}
+
+// warnOfEmptyGroups says if a group selects no VM, or a group that its rules have as a peer. An invalid peer keeps its VMs.
+func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupSpec) {
+	vms := t.Cluster.VMs(o.Namespace)
+	empty := func(s Selector) bool {
+		return !slices.ContainsFunc(vms, func(vm VM) bool { return s.Selects(vm.Labels) })
+	}
+	if empty(spec.VMSelector) {
+		r.warn("vmSelector selects no VM of the namespace, so the group has no effect")
+		return
+	}
+	seen := map[string]bool{"": true, o.Name: true}
+	for direction, rules := range spec.directions() {
+		for i, rule := range rules {
+			if seen[rule.SecurityGroup] {
+				continue
+			}
+			seen[rule.SecurityGroup] = true
+			peer := t.Cluster.Get(Ref{KindSecurityGroup, o.Namespace, rule.SecurityGroup})
+			if s := specOf[*SecurityGroupSpec](peer); s != nil && t.fault(peer) == nil && empty(s.VMSelector) {
+				r.warn("%s[%d] allows nothing: %s selects no VM", direction, i, peer.Ref)
+			}
+		}
+	}
 }
 
 // MaxGroups is how many SecurityGroups can select a VM. It leaves room for the two default groups of a port.
@@ -108,7 +136,7 @@ func (t Translator) groupsOf(namespace string, vm VM, network string, current []
 	var joining []*Object
 	for _, o := range t.Cluster.List(KindSecurityGroup, namespace) {
 		spec := specOf[*SecurityGroupSpec](o)
-		if spec == nil || kept[o.ID()] || !spec.VMSelector.Matches(vm.Labels) {
+		if spec == nil || kept[o.ID()] || !spec.VMSelector.Selects(vm.Labels) {
 			continue
 		}
 		if t.fault(o) != nil {

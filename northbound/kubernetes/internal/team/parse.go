@@ -22,6 +22,7 @@ const LoadBalancerClass = "kvnet.io/lb"
 const (
 	networkAnnotation      = "kvnet.io/network"
 	internalAnnotation     = "kvnet.io/internal"
+	healthCheckAnnotation  = "kvnet.io/health-check"
 	sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
 )
 
@@ -89,6 +90,9 @@ func (s *Selector) UnmarshalJSON(raw []byte) error {
 func (s Selector) Matches(set map[string]string) bool {
 	return s.compiled != nil && s.compiled.Matches(labels.Set(set))
 }
+
+// Selects reports whether the selector selects a VM.
+func (s Selector) Selects(vm Labels) bool { return s.compiled != nil && vm.match(s.compiled) }
 
 // The API server checks all of this too, unless a cluster has definitions of its own.
 
@@ -160,6 +164,13 @@ func (s *ServiceSpec) readAnnotations(annotations map[string]string) (err error)
 		if s.Internal, err = strconv.ParseBool(text); err != nil {
 			return fmt.Errorf("annotation %s must be true or false", internalAnnotation)
 		}
+	}
+	if text, ok := annotations[healthCheckAnnotation]; ok {
+		on, err := strconv.ParseBool(text)
+		if err != nil {
+			return fmt.Errorf("annotation %s must be true or false", healthCheckAnnotation)
+		}
+		s.HealthCheck = &on
 	}
 	return nil
 }

@@ -23,14 +23,14 @@ const maxServicePorts = 64
 const defaultAffinity = 3 * 60 * 60
 
 // Selects reports whether the Service selects a VM with these labels.
-func (s *ServiceSpec) Selects(set map[string]string) bool {
-	return len(s.Selector) > 0 && labels.ValidatedSetSelector(s.Selector).Matches(labels.Set(set))
+func (s *ServiceSpec) Selects(vm Labels) bool {
+	return len(s.Selector) > 0 && vm.match(labels.ValidatedSetSelector(s.Selector))
 }
 
 // backend is a port of a VM that a Service selects.
 type backend struct {
 	*model.Port
-	ready bool
+	vm VM
 }
 
 func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
@@ -39,10 +39,12 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		old = &model.LoadBalancer{}
 	}
 	backends := map[string][]backend{} // by network
+	selected := false
 	for _, vm := range t.Cluster.VMs(o.Namespace) {
 		if spec.Selects(vm.Labels) {
+			selected, vm.Ready = true, vm.Ready || spec.PublishNotReadyAddresses
 			for _, p := range t.portsOf(o.Namespace, vm.Name) {
-				backends[p.NetworkID] = append(backends[p.NetworkID], backend{p, vm.Ready || spec.PublishNotReadyAddresses})
+				backends[p.NetworkID] = append(backends[p.NetworkID], backend{p, vm})
 			}
 		}
 	}
@@ -58,7 +60,16 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 			lb.VIP = old.VIP
 			targets = []target{{network: network.ID, address: lb.VIP}}
 		}
+		// A Service that an earlier release stored is checked only if its annotation says so.
+		lb.CheckedByDefault = old.CheckedByDefault || old.Origin.UID != string(o.UID)
+		spec.addHealthCheck(r, lb)
 		addMembers(r, lb, old, backends)
+		switch {
+		case !selected && len(spec.Selector) > 0:
+			r.fail(model.CodeWaiting, "a ready VM: the selector %s selects no VM of the namespace", labels.Set(spec.Selector))
+		case len(lb.Members) == 0:
+			r.fail(model.CodeWaiting, "a ready VM that the selector selects in Network %s", lb.NetworkID)
+		}
 		if r.Internal && requested.IsValid() {
 			if lb.VIP.IsValid() {
 				r.fallBackTo(new(*lb))
@@ -156,6 +167,17 @@ func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer) *m
 	return lb
 }
 
+// addHealthCheck has the target of the first TCP port checked.
+func (s *ServiceSpec) addHealthCheck(r *Result, lb *model.LoadBalancer) {
+	switch {
+	case !*cmp.Or(s.HealthCheck, &lb.CheckedByDefault):
+	case slices.ContainsFunc(lb.Rules, func(rule model.LoadBalancerRule) bool { return rule.Protocol == model.ProtocolTCP }):
+		lb.HealthCheck = &model.HealthCheck{Type: model.CheckTCP}
+	case s.HealthCheck != nil:
+		r.warn("annotation %s has no effect: the check needs a TCP port", healthCheckAnnotation)
+	}
+}
+
 func (s *ServiceSpec) rules(r *Result) (out []model.LoadBalancerRule) {
 	for i, p := range s.Ports {
 		rule := model.LoadBalancerRule{Protocol: cmp.Or(p.Protocol, model.ProtocolTCP), PortRangeMin: &p.Port, PortRangeMax: &p.Port}
@@ -211,18 +233,23 @@ func presentFirst(addresses, present []netip.Addr) []netip.Addr {
 	return append(first, others...)
 }
 
-// addMembers adds the ready VMs in the balancer's network, and warns of VMs that will get no connections.
+// addMembers adds the VMs that can serve in the balancer's network, and warns of VMs that will get no connections.
 func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]backend) {
-	inNetwork := map[string]bool{}
-	var closed, elsewhere []string
+	inNetwork, joined, instances := map[string]bool{}, map[string]bool{}, map[netip.Addr]string{}
+	var closed, elsewhere, unprobed []string
 	for _, b := range backends[lb.NetworkID] {
-		if b.ready && !inNetwork[b.VMName] {
-			lb.Members = append(lb.Members, b.IP)
-			if !r.Internal && slices.Contains(b.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
-				closed = append(closed, b.VMName)
-			}
-		}
 		inNetwork[b.VMName] = true
+		stays := b.vm.AwaitsProbe && hasMember(old, lb.NetworkID, b.IP)
+		if joined[b.VMName] || !b.vm.Ready && !stays || slices.Contains(b.vm.Down, b.Origin.Part) {
+			continue
+		}
+		lb.Members, joined[b.VMName], instances[b.IP] = append(lb.Members, b.IP), true, b.vm.Instance
+		if !b.vm.Ready {
+			unprobed = append(unprobed, b.VMName)
+		}
+		if !r.Internal && slices.Contains(b.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
+			closed = append(closed, b.VMName)
+		}
 	}
 	for _, list := range backends {
 		for _, b := range list {
@@ -237,8 +264,11 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 		lb.Members = presentFirst(lb.Members, old.Members)[:limit]
 		slices.SortFunc(lb.Members, netip.Addr.Compare)
 	}
-	if len(lb.Members) == 0 {
-		r.fail(model.CodeWaiting, "a ready VM that the selector selects in Network %s", lb.NetworkID)
+	if lb.HealthCheck != nil {
+		lb.Instances = checkedInstances(lb, old, instances)
+	}
+	if len(unprobed) > 0 { // a warning has the Service translated again, which ends this in time
+		r.warn("VM %s stays a member while its readiness probe starts again after a migration", slices.Min(unprobed))
 	}
 	if len(elsewhere) > 0 {
 		r.warn("VM %s is selected, but is not in Network %s; the annotation %s chooses the network", slices.Min(elsewhere), lb.NetworkID, networkAnnotation)
@@ -246,4 +276,24 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 	if len(closed) > 0 {
 		r.warn("VM %s accepts connections only from its own network: a SecurityGroup must allow the target ports", slices.Min(closed))
 	}
+}
+
+func hasMember(lb *model.LoadBalancer, network string, ip netip.Addr) bool {
+	_, ok := slices.BinarySearchFunc(lb.Members, ip, netip.Addr.Compare)
+	return ok && lb.NetworkID == network
+}
+
+// checkedInstances returns LoadBalancer.Instances. Members that were in use before the check was turned on wait for none.
+func checkedInstances(lb, old *model.LoadBalancer, uids map[netip.Addr]string) (out map[netip.Addr]string) {
+	const length = 8 // enough to tell two starts of a VM apart
+	for _, ip := range lb.Members {
+		if old.Instances[ip] == "" && hasMember(old, lb.NetworkID, ip) {
+			continue
+		}
+		if out == nil {
+			out = map[netip.Addr]string{}
+		}
+		out[ip] = uids[ip][:min(len(uids[ip]), length)]
+	}
+	return out
 }

@@ -111,9 +111,10 @@ type ServiceSpec struct {
 		} `json:"clientIP"`
 	} `json:"sessionAffinityConfig"`
 
-	// Network and Internal come from annotations.
-	Network  string `json:"-"`
-	Internal bool   `json:"-"`
+	// These come from annotations. HealthCheck is nil without one.
+	Network     string `json:"-"`
+	Internal    bool   `json:"-"`
+	HealthCheck *bool  `json:"-"`
 }
 
 // ServicePort is a port of a Service.
@@ -123,11 +124,29 @@ type ServicePort struct {
 	TargetPort intstr.IntOrString `json:"targetPort"`
 }
 
-// VM is a virtual machine with the labels of its instance, or of its template while it is stopped.
+// VM is a virtual machine as its instance describes it, or its template while it is stopped.
 type VM struct {
-	Name   string
-	Labels map[string]string
-	Ready  bool
+	Name string
+	// Instance is a UID that changes with each start.
+	Instance string
+	Labels   Labels
+	Ready    bool
+	// AwaitsProbe says that the VM has just migrated, and its readiness probe has not passed on the target yet.
+	AwaitsProbe bool
+	// Down names the interfaces whose link is down, or that are not plugged in.
+	Down []string
+}
+
+// Labels are what selectors see of a VM.
+type Labels struct {
+	// Pod has the labels of its launcher pod: its own, and KubeVirt's.
+	Pod map[string]string
+	// Instance has its own if KubeVirt replaces one of them, and is nil otherwise. A selector may match either set.
+	Instance map[string]string
+}
+
+func (l Labels) match(s labels.Selector) bool {
+	return s.Matches(labels.Set(l.Pod)) || l.Instance != nil && s.Matches(labels.Set(l.Instance))
 }
 
 // Cluster gives access to the objects of Kubernetes.
@@ -140,4 +159,6 @@ type Cluster interface {
 	NamespaceLabels(name string) (labels map[string]string, ok bool)
 	// VMs returns the VMs of a namespace.
 	VMs(namespace string) []VM
+	// VMsListed reports whether VMs returns all that there are.
+	VMsListed() bool
 }

@@ -1,0 +1,239 @@
+package kubernetes
+
+import (
+	"crypto/sha1"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/yaml"
+
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// replay applies the instances of a recording of KubeVirt, and calls f after each.
+func (l *teamLab) replay(file string, f func(raw string)) {
+	text, err := os.ReadFile("../../integration/kubernetes/internal/kubevirt/testdata/" + file)
+	var events []struct{ Object json.RawMessage }
+	if err == nil {
+		err = yaml.Unmarshal(text, &events)
+	}
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	for _, e := range events {
+		if raw := string(e.Object); strings.Contains(raw, `"kind":"VirtualMachineInstance","metadata"`) {
+			l.apply("", raw)
+			f(raw)
+		}
+	}
+}
+
+func (l *teamLab) balancer(name string) *model.LoadBalancer {
+	return l.db.Snapshot().LoadBalancer("blue/" + name)
+}
+
+// webVM is the instance web-1 in the network app, with more fields of its metadata, spec and status.
+func webVM(meta, spec, status string) string {
+	return fmt.Sprintf(`{kind: VirtualMachineInstance, metadata: {name: web-1, %s}, status: {nodeName: w1, %s}, spec: {
+  domain: {devices: {interfaces: [{name: net, macAddress: "02:00:00:00:00:01"}]}}, networks: [{name: net, multus: {networkName: app}}], %s}}`, meta, status, spec)
+}
+
+const isReady = "conditions: [{type: Ready, status: 'True'}]"
+
+func TestAServiceKeepsAVMExactlyWhileItsInterfaceWorks(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"), serviceYAML("db", "kvnet.io/network: db", "selector: {app: web}, ports: [{port: 80}]"))
+	seen := map[string]int{}
+	for _, file := range []string{"3-migration.yaml", "4-hotplug.yaml", "5-link-down-and-unplug.yaml", "6-cancelled.yaml"} {
+		l.replay(file, func(raw string) {
+			down := strings.Contains(raw, `tate":"down"`)
+			plugged := strings.Contains(raw, `"mac":"ae:39`) && !strings.Contains(raw, "absent")
+			got, want := fmt.Sprint(len(l.balancer("web").Members) == 1, len(l.balancer("db").Members) == 1), fmt.Sprint(!down, plugged)
+			if seen[want]++; got != want {
+				t.Errorf("%s: member in app and db: %s, want %s, after\n%s", file, got, want, raw)
+			}
+		})
+	}
+	if len(seen) != 3 {
+		t.Errorf("the recordings have only the cases %v", seen)
+	}
+}
+
+func TestOnlyAMigrationExcusesAVMThatIsNotReady(t *testing.T) {
+	migrated := func(ago time.Duration, reason, more string) string {
+		return fmt.Sprintf("migrationState: {completed: true, targetNodeDomainReadyTimestamp: %q}, conditions: [{type: Ready, status: 'False', reason: %s}%s]",
+			time.Now().Add(-ago).Format(time.RFC3339), reason, more)
+	}
+	const probe = "readinessProbe: {initialDelaySeconds: 600}"
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"))
+	for name, c := range map[string]struct {
+		spec, status string
+		stays, joins bool
+	}{
+		"the gate of the new pod": {"", migrated(0, "ReadinessGatesNotReady", ""), true, true},
+		"paused":                  {"", migrated(0, "ReadinessGatesNotReady", ", {type: Paused, status: 'True'}"), false, false},
+		"stopping":                {probe, migrated(0, "PodTerminating", ""), false, false},
+		"the probe starts again":  {probe, migrated(0, "ContainersNotReady", ""), true, false},
+		"the probe fails":         {probe, migrated(time.Hour, "ContainersNotReady", ""), false, false},
+		"without a probe":         {"", migrated(0, "ContainersNotReady", ""), false, false},
+	} {
+		for before, want := range map[string]bool{isReady: c.stays, "": c.joins} {
+			l.apply("blue", webVM(webLabel, c.spec, before))
+			l.apply("blue", webVM(webLabel, c.spec, c.status))
+			if writes, got := l.restart(), len(l.balancer("web").Members) == 1; got != want || writes != 0 {
+				t.Errorf("%s, after %q: member %v, want %v; a new leader wrote %d times", name, before, got, want, writes)
+			}
+		}
+	}
+}
+
+func TestWhichServicesHaveAHealthCheck(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"), webVM("uid: first, "+webLabel, "", isReady))
+	const tcp, udp = "[{port: 53, protocol: UDP}, {port: 80, targetPort: 8080}]", "[{port: 53, protocol: UDP}]"
+	want := func(annotation, ports string, checked bool, instance string) {
+		t.Helper()
+		if annotation != "" {
+			annotation = "kvnet.io/health-check: '" + annotation + "'"
+		}
+		l.apply("blue", serviceYAML("s", annotation, "selector: {app: web}, ports: "+ports))
+		lb := l.balancer("s")
+		if got := lb.Instances[l.port("blue", "web-1").IP]; (lb.HealthCheck != nil) != checked || got != instance || checked && *lb.Checks().Port != 8080 {
+			t.Errorf("%q with %s: check %+v of instance %q, want %v, %q", annotation, ports, lb.HealthCheck, got, checked, instance)
+		}
+	}
+	want("", tcp, true, "first")
+	want("maybe", tcp, true, "first")
+	l.wantStatus(team.KindService, "blue/s", "kvnet.io/health-check must be true or false")
+	want("false", tcp, false, "")
+	want("true", udp, false, "")
+	l.refused(l.events(), "the check needs a TCP port")
+	want("", tcp, true, "") // a member that is in use does not wait
+	l.apply("blue", webVM("uid: first, "+webLabel, "", ""))
+	l.apply("blue", webVM("uid: second, "+webLabel, "", isReady))
+	want("", tcp, true, "second")
+	l.apply("blue", webVM("uid: third, "+webLabel, "", isReady)) // as a new leader sees a restart
+	want("", tcp, true, "third")
+
+	earlier := *l.balancer("s")
+	earlier.HealthCheck, earlier.Instances, earlier.CheckedByDefault = nil, nil, false
+	l.byREST(&earlier)
+	want("", tcp, false, "")
+	want("true", tcp, true, "")
+	want("", tcp, false, "")
+}
+
+func TestSelectorsSeeTheLabelsOfTheLauncherPod(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"))
+	for _, c := range []struct{ meta, spec, selector string }{
+		{"", "", "vm.kubevirt.io/name: web-1, vmi.kubevirt.io/id: web-1, kubevirt.io: virt-launcher"},
+		{"uid: u1", "hostname: shop", "vm.kubevirt.io/name: shop, vmi.kubevirt.io/id: web-1, kubevirt.io/created-by: u1"},
+		{"labels: {app: a, vm.kubevirt.io/name: own}", "", "app: a, vm.kubevirt.io/name: web-1"},
+		{"labels: {app: a, vm.kubevirt.io/name: own}", "", "app: a, vm.kubevirt.io/name: own"},
+	} {
+		l.apply("blue", webVM(c.meta, c.spec, isReady), serviceYAML("s", "", "ports: [{port: 80}], selector: {"+c.selector+"}"),
+			teamYAML(team.KindSecurityGroup, "g", "{egress: [], vmSelector: {matchLabels: {"+c.selector+"}}}"))
+		if groups, members := l.port("blue", "web-1").SecurityGroups, l.balancer("s").Members; !slices.Contains(groups, "blue/g") || len(members) != 1 {
+			t.Errorf("%+v: groups %v, members %v", c, groups, members)
+		}
+	}
+
+	long := strings.Repeat("a", 70) + ".b"
+	labels := one(t, "{kind: VirtualMachine, metadata: {name: "+long+"}, spec: {template: {}}}").vm.labels.Pod
+	if id := fmt.Sprintf("%s-%x", long[:54], sha1.Sum([]byte(long)))[:63]; labels["vmi.kubevirt.io/id"] != id || labels["vm.kubevirt.io/name"] != long[:63] {
+		t.Errorf("labels of a stopped VM with a long name: %v", labels)
+	}
+}
+
+func TestASelectorThatMatchesNothingSaysSo(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"), instanceYAML("db-1", "db", "02:00:00:00:00:02", true, "labels: {app: db}"),
+		teamYAML(team.KindSecurityGroup, "db", "{vmSelector: {matchLabels: {app: db}}, ingress: [{securityGroup: web}]}"))
+	says := func(want bool) {
+		t.Helper()
+		for _, status := range []string{l.status(team.KindSecurityGroup, "blue/web"), l.status(team.KindSecurityGroup, "blue/db"), l.status(team.KindService, "blue/web")} {
+			if strings.Contains(status, "selects no VM") != want {
+				t.Errorf("%s, want the warning: %v", status, want)
+			}
+		}
+	}
+	says(true)
+	l.wantStatus(team.KindSecurityGroup, "blue/db", `"status":"True"`, "ingress[0] allows nothing")
+	l.apply("blue", webVM(webLabel, "", ""))
+	says(false)
+	l.apply("blue", webVM("", "", ""))
+	says(true)
+}
+
+func TestTheFloatingIPOfAStoppedVMWaitsForIt(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"), "{kind: VirtualMachine, metadata: {name: web-1}, spec: {template: {spec: {"+
+		"domain: {devices: {interfaces: [{name: net}]}}, networks: [{name: net, multus: {networkName: app}}]}}}}")
+	waits := func(when string, want bool) {
+		t.Helper()
+		if status := l.status(team.KindFloatingIP, "blue/web-1"); strings.Contains(status, "waits for VM blue/web-1 to run") != want {
+			t.Errorf("%s: %s", when, status)
+		}
+	}
+	l.apply("blue", webVM("", "", "phase: Running"))
+	waits("running", false)
+	l.apply("blue", webVM("", "", "phase: Succeeded"))
+	waits("shut down", true)
+	l.delete(instances, "blue/web-1")
+	waits("stopped", true)
+}
+
+func TestAFinishedPodIsNotTakenForTheCurrentOne(t *testing.T) {
+	c := withNetworks(t)
+	const away = "nodeName: w1, activePods: {first: w2, second: w1}, migrationState: {sourceNode: w2, targetNode: w1, completed: true}"
+	c.refused(c.apply(webWith(t, "default", "office", away)))
+	if hosts := webWith(t, "default", "office", away).vm.hosts(); !slices.Equal(hosts, []string{"w1"}) {
+		t.Errorf("hosts %v", hosts)
+	}
+	const back = "nodeName: w1, activePods: {first: w2, second: w1, third: w2}, migrationState: {targetNode: w2, targetNodeDomainReadyTimestamp: now"
+	for _, status := range []string{away, back + ", failed: true}"} {
+		c.refused(c.apply(webWith(t, "default", "tenant-a", status)), "takes effect when the VM migrates")
+	}
+	c.refused(c.apply(webWith(t, "default", "tenant-a", back+"}")))
+	if got := c.ports("web"); !strings.HasPrefix(got, "tenant-a ") || !strings.HasSuffix(got, "w2") {
+		t.Errorf("ports %s", got)
+	}
+}
+
+func TestTheVMsOfAMigrationBetweenNamespacesShareAMAC(t *testing.T) {
+	for name, receiverMAC := range map[string]string{"in the spec": macOf(1), "reported late": ""} {
+		t.Run(name, func(t *testing.T) {
+			c := withNetworks(t)
+			const onW1, onW2 = "nodeName: w1, activePods: {source: w1}", "nodeName: w2, activePods: {target: w2}"
+			source, receiver := webWith(t, "blue", "default/office", onW1), webWith(t, "green", "default/office", "phase: WaitingForSync")
+			early := func(o *object) *object {
+				o.vm.interfaces[0].mac, _ = model.ParseMAC(receiverMAC)
+				return o
+			}
+			halted := machine(source)
+			halted.vm.interfaces[0].mac = source.vm.interfaces[0].mac
+			c.refused(c.apply(halted, source))
+			c.refused(c.apply(early(receiver)))
+			for _, step := range []struct{ state, node string }{{"", "w1"}, {", targetNodeDomainReadyTimestamp: now", "w2"}, {", completed: true", "w2"}} {
+				state := fmt.Sprintf(", migrationState: {targetNode: w2, targetState: {virtualMachineInstanceUID: %q}%s}", receiver.UID, step.state)
+				c.refused(c.apply(withStatus(t, source, onW1+state), early(withStatus(t, receiver, onW2+state))))
+				if p := c.db.Snapshot().PortByKey(macOf(1)); !slices.Contains(p.InterfaceIDs, "target/"+hashedInterfaceName("i")) || !strings.HasSuffix(c.ports("web"), step.node) {
+					t.Errorf("after %q: %+v", step.state, p)
+				}
+				if strings.Contains(state, "completed") {
+					c.refused(c.apply(withStatus(t, receiver, "phase: Running, "+onW2+state)))
+				}
+			}
+			c.refused(c.delete(source))
+			c.refused(c.apply(source), "is that of VM") // started again, it is in conflict
+		})
+	}
+}
