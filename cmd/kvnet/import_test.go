@@ -56,6 +56,9 @@ func formerONOS(t *testing.T, objects map[string][]any) (url string) {
 			_ = json.NewEncoder(w).Encode(map[string]any{l.wrapper: list})
 		})
 	}
+	mux.HandleFunc("GET /onos/v1/configuration/{component}", func(w http.ResponseWriter, r *http.Request) {
+		_, _ = fmt.Fprintf(w, `{%q:{"allowExtraneousRules":"true"}}`, r.PathValue("component"))
+	})
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	return s.URL

@@ -135,6 +135,8 @@ var versions = []string{"OpenFlow10", "OpenFlow11", "OpenFlow12", "OpenFlow13", 
 // validate finds what Open vSwitch would reject halfway through a restore, or accept and not understand.
 func (b savedBridge) validate() error {
 	switch {
+	case b.Name == "":
+		return errors.New("name is missing")
 	case b.Rules == nil:
 		return errors.New("rules is missing")
 	case b.Ports == nil:

@@ -70,7 +70,7 @@ func eachBridge(saved savedHost, f func(savedBridge) error) error {
 	var errs []error
 	for _, b := range saved.Bridges {
 		if err := f(b); err != nil {
-			errs = append(errs, fmt.Errorf("bridge %s: %w", quote.Short(b.Name), err))
+			errs = append(errs, fmt.Errorf("bridge %s: %w", quote.Text(quote.Short(b.Name)), err))
 		}
 	}
 	return errors.Join(errs...)
@@ -91,7 +91,7 @@ func (h *host) checkBridge(b savedBridge) error {
 	now := h.virtualPorts(row)
 	for _, port := range slices.Sorted(maps.Keys(b.Ports)) {
 		if want := b.Ports[port]; now[port] != want {
-			return fmt.Errorf("the rules need port %s with number %d: add it if it is missing, and run ovs-vsctl set interface %[1]s ofport_request=%[2]d", quote.Short(port), want)
+			return fmt.Errorf("the rules need port %s with number %d: add it if it is missing, and run ovs-vsctl set interface %[1]s ofport_request=%[2]d", quote.Shell(quote.Short(port)), want)
 		}
 	}
 	return nil

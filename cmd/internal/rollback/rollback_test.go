@@ -118,6 +118,7 @@ func TestRestoreChangesNothingIfTheFileDoesNotFit(t *testing.T) {
 		{replace(`"a": 1`, `"a": "1"`), "cannot be a JSON string"},
 		{replace(`"rules": "BA4`, `"rules": "BA8`), "the saved rules are damaged"},
 		{replace(`"rules": ".*"`, `"rules": null`), "rules is missing"},
+		{replace(`"name": "br-tun",`, ""), "name is missing"},
 		{replace(`"br-tun"`, `"br-int"`), "listed twice"},
 		{replace(`"OpenFlow13"`, `"OpenFlow10"`), "lacks OpenFlow13"},
 		{replace(`"OpenFlow13"`, `"OpenFlow13", "1.4"`), `"1.4" is listed twice, or is not one of`},
