@@ -5,23 +5,26 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 )
 
 // Name is the name of the handler.
 const Name = "moving"
 
-// New makes the handler. It has an owner for each port whose VM is plugged in on two workers.
+// New makes the handler. It has an owner for each port whose VM is plugged in on two workers, and for each that is announced.
 func New() handlers.Handler {
 	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(place)}}
 }
 
-// place computes the rules for the migration targets of a port.
+// place computes the rules for the migration targets of a port, and its announcement.
 func place(db state.View, st *model.PortStatus, give handlers.Give) {
-	if len(st.Targets) == 0 {
-		return
-	}
 	p := db.PortByKey(st.Key())
 	if p == nil || p.Created != st.Life {
+		return
+	}
+	// A binding alone does not show that the guest runs there, but KubeVirt says so.
+	announced := p.Origin != model.Origin{} && st.Interface != "" && st.DeviceID == p.DeviceID && handlers.TunnelOf(db, p.NetworkID) == handlers.Tunnel{}
+	if len(st.Targets) == 0 && !announced {
 		return
 	}
 	var set flow.Set
@@ -29,9 +32,24 @@ func place(db state.View, st *model.PortStatus, give handlers.Give) {
 	for _, a := range attachments {
 		if a.Target {
 			set.Rules = append(set.Rules, target(a, p.MAC)...)
+		} else if announced && !a.Learning {
+			set.Rules = append(set.Rules, announcement(a, p.MAC))
 		}
 	}
 	give(handlers.OwnerOf(Name, "port", st.Key()), set, nil)
+}
+
+// announcement sends RARP to the physical network when a port is bound on a worker. The hypervisor's own is dropped if
+// it comes before the binding, and physical switches would keep sending to the former worker until the guest speaks.
+func announcement(a handlers.Attachment, mac model.MAC) flow.Rule {
+	return flow.Rule{
+		Switch: a.DPID, Table: flow.TableClassify, Priority: flow.PrioritySpecific,
+		Match:   flow.Match{InPort: flow.Controller, EthType: flow.EthTypeRARP, EthSrc: mac},
+		Actions: []flow.Action{a.Segment.Load(), handlers.Load(handlers.RegOrigin, handlers.OriginVM), flow.Resubmit{Table: flow.TableUplink}},
+		Announce: &flow.Announcement{
+			Scope: "port " + mac.String(), Frame: string(packet.RARPFrame(mac)), Actions: []flow.Action{flow.Resubmit{Table: flow.TableClassify}}, Roams: true,
+		},
+	}
 }
 
 // target are the rules for an interface that a VM may migrate to. The kernel of the new pod sends IPv6

@@ -1,6 +1,7 @@
 package packet
 
 import (
+	"encoding/binary"
 	"errors"
 	"net/netip"
 
@@ -62,6 +63,14 @@ func ReplyFrame(p ARP) []byte {
 // It is not padded, as ONOS sends it.
 func GratuitousFrame(mac model.MAC, ip netip.Addr) []byte {
 	return arpFrame(Broadcast, ARP{Op: ARPReply, SenderMAC: mac, SenderIP: ip, TargetMAC: Broadcast, TargetIP: ip})[:arpFrameLen]
+}
+
+// RARPFrame is the broadcast by which a hypervisor tells switches where a MAC is. It changes no ARP cache.
+func RARPFrame(mac model.MAC) []byte {
+	const reverseRequest, etherTypeAt, etherTypeRARP = 3, 12, 0x8035
+	b := arpFrame(Broadcast, ARP{Op: reverseRequest, SenderMAC: mac, TargetMAC: mac})
+	binary.BigEndian.PutUint16(b[etherTypeAt:], etherTypeRARP)
+	return b
 }
 
 // arpFrame returns p as a padded, untagged frame.
