@@ -19,7 +19,11 @@ func eachField(t reflect.Type, path string, at func(reflect.Value) reflect.Value
 	switch t.Kind() {
 	case reflect.String:
 		f(path, at)
-	case reflect.Slice, reflect.Map:
+	case reflect.Map:
+		if path != "instances" { // kvnet writes these, a short text for each member
+			panic(path + " is a map, which Sizes does not measure")
+		}
+	case reflect.Slice:
 		f(path, at)
 		eachField(t.Elem(), path+"[]", func(root reflect.Value) reflect.Value {
 			v := at(root)

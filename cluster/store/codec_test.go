@@ -128,6 +128,7 @@ func full() []model.Object {
 		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true},
 		&model.LoadBalancer{Name: "l", Description: &text, VIP: ip, NetworkID: "n", Members: []netip.Addr{ip},
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: &num, PortRangeMax: &num, TargetPort: &num}, {}}, SessionAffinity: 9,
+			Instances: map[netip.Addr]string{ip: "i"}, CheckedByDefault: true,
 			SourceRanges: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 			HealthCheck:  &model.HealthCheck{Type: "HTTP", Port: &num, Path: &text, Interval: &num, Timeout: &num, UnhealthyAfter: &num, HealthyAfter: &num}},
 		&model.SecurityGroup{ID: "s", Name: "s", Salt: "x", Description: &text, Rules: []model.SecurityGroupRule{
@@ -139,7 +140,7 @@ func full() []model.Object {
 			ClientCertData: &text, ClientKeyData: "key", Token: "token", ServiceFQDN: &text, APIServerFQDN: &text, ControllerIP: ip},
 		&model.RouterStatus{Name: "r", Life: 1 << 62, Gateway: "g", GatewayWrite: 2, PeerIP: ip, PeerMAC: mac, PeerWrite: 3, Zone: 65535, Moves: 4,
 			OtherPorts: []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8}}},
-		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r"}}},
+		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r", Instance: "i", Passed: true}}},
 		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC,
 			Unsupported: true, PluginInterfaces: true, OnlyExternalUplink: true, InterfacesKnown: true, Unbound: []model.UnboundInterface{{Name: "tap", Bridge: "br-int", Tag: 5, HasMAC: true, HasID: true}}},
 		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Interface: "tap", Bridge: "br-int",
