@@ -29,6 +29,12 @@ spec:
         - jsonPath: .status.gateway
           name: Gateway
           type: string
+        - jsonPath: .status.poolUsage[0].used
+          name: Used
+          type: integer
+        - jsonPath: .status.poolUsage[0].free
+          name: Free
+          type: integer
         - jsonPath: .status.segmentID
           name: Segment
           priority: 1
@@ -235,6 +241,25 @@ spec:
                     - start
                     - end
                   type: object
+                poolUsage:
+                  description: How full the pool of each prefix is. The gateway address is not counted.
+                  items:
+                    properties:
+                      cidr:
+                        description: The prefix.
+                        maxLength: 49
+                        type: string
+                      free:
+                        description: The addresses that can still be allocated.
+                        format: int64
+                        type: integer
+                      used:
+                        description: The addresses that are allocated or reserved, also in other networks of the address space.
+                        format: int64
+                        type: integer
+                    type: object
+                  maxItems: 2
+                  type: array
                 segmentID:
                   description: The VXLAN or VLAN id.
                   format: int32

@@ -15,7 +15,7 @@
 // because Kubernetes, a client of REST or the leader has changed. So a new leader does what
 // the old one did, and writes nothing where nothing differs.
 //
-// Kinds whose objects depend on each other are reconciled in teams.go.
+// Kinds whose objects depend on each other are reconciled in teams.go. view.go writes the read-only kinds.
 //
 // # Who owns what
 //

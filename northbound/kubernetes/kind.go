@@ -23,6 +23,8 @@ type kind struct {
 	reports bool
 	// parse sets the spec of an object. Only the kinds of teams have it, in place of makes and want.
 	parse func(o *object, raw []byte) error
+	// ifAbsent is the warning for a cluster that lacks the kind; empty: that is usual.
+	ifAbsent string
 }
 
 // originKind is the kind in the origin of stored objects. Those of teams have their API group,
@@ -57,5 +59,5 @@ var (
 var kinds = []*kind{
 	networkDefinitions, nodes, routers, floatingIPs, loadBalancers, securityGroups, securityGroupRules, machines, instances,
 	teamKinds[team.KindProviderNetwork], teamKinds[team.KindNetwork], teamKinds[team.KindRouter], teamKinds[team.KindFloatingIP],
-	teamKinds[team.KindSecurityGroup], teamKinds[team.KindService], namespaceKind,
+	teamKinds[team.KindSecurityGroup], teamKinds[team.KindService], namespaceKind, portViews, providerViews,
 }

@@ -53,9 +53,9 @@ func (k *kind) read(raw []byte) (*object, error) {
 	}
 	m := &head.Metadata
 	o := &object{kind: k, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, UID: m.UID,
-		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp}}
+		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp, DeletionTimestamp: m.DeletionTimestamp}}
 	if k.parse != nil {
-		o.Labels, o.OwnerReferences, o.DeletionTimestamp, o.rawStatus = m.Labels, m.OwnerReferences, m.DeletionTimestamp, head.Status
+		o.Labels, o.OwnerReferences, o.rawStatus = m.Labels, m.OwnerReferences, head.Status
 		o.err = k.parse(o, raw)
 		return o, nil
 	}
@@ -72,7 +72,7 @@ func (k *kind) read(raw []byte) (*object, error) {
 	}
 	var configErr error
 	if k == networkDefinitions {
-		o.Labels, o.OwnerReferences, o.DeletionTimestamp = m.Labels, m.OwnerReferences, m.DeletionTimestamp
+		o.Labels, o.OwnerReferences = m.Labels, m.OwnerReferences
 		o.plugin, configErr = readPlugin(raw)
 	}
 	if o.wanted != nil {

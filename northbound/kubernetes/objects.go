@@ -18,6 +18,7 @@ const (
 	byName = "name" // in all namespaces
 
 	byNamespace = "namespace"
+	bySource    = "source" // of Ports: the VM or Service that they show
 	// These hold VMs: by the names of their networks, namespace/name of their definitions, their nodes, and the UID
 	// of their receiver.
 	byNetwork    = "network"
@@ -37,6 +38,12 @@ var indexers = cache.Indexers{
 	byName: func(x any) ([]string, error) { return []string{x.(*object).Name}, nil },
 
 	byNamespace: func(x any) ([]string, error) { return []string{x.(*object).Namespace}, nil },
+	bySource: func(x any) ([]string, error) {
+		if o := x.(*object); o.kind == portViews {
+			return []string{portViewSource(o)}, nil
+		}
+		return nil, nil
+	},
 	byNetwork: vmIndex(func(v *vm) (out []string) {
 		for _, i := range v.interfaces {
 			out = append(out, i.network)

@@ -24,6 +24,8 @@ type portRequest struct {
 	index int
 	// old is the stored port of the interface, or nil.
 	old *model.Port
+	// reserving says that mac is a placeholder.
+	reserving bool
 	// notes say what the VM asks for and does not get, although it has a port.
 	notes []error
 }
@@ -223,11 +225,12 @@ func (m *mirror) alive(o model.Origin) bool {
 
 // port writes the port of an interface.
 func (m *mirror) port(ctx context.Context, r *portRequest) error {
-	if r.mac.IsZero() {
-		if r.old == nil {
-			return nil // KubeVirt is about to choose one
-		}
-		r.mac = r.old.MAC
+	if err := m.checkMultusDefault(r.vmInterface); err != nil {
+		r.notes = append(r.notes, err)
+	}
+	m.noteHosts(r)
+	if r.mac.IsZero() && !m.standInMAC(r) {
+		return nil // KubeVirt is about to choose one
 	}
 	if ok, err := m.claimMAC(ctx, r); !ok {
 		return err
@@ -258,7 +261,7 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	for _, p := range addresses.allowed {
 		body.AllowedAddresses = append(body.AllowedAddresses, p.String())
 	}
-	if n := m.db.Snapshot().Node(r.vm.vm.node); n != nil {
+	if n := m.db.Snapshot().Node(r.vm.vm.node); n != nil && !r.reserving {
 		body.DeviceID = new(string(n.IntegrationBridge))
 	} else if r.old != nil && r.old.DeviceID != "" {
 		body.DeviceID = new(string(r.old.DeviceID)) // a VM that is stopped has no other place
@@ -272,7 +275,9 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	if n := m.db.Snapshot().Network(next.NetworkID); n != nil && n.Origin.Kind == networkDefinitions.name {
 		next.NetworkNamespace = r.attachment.owner
 	}
-	next.InterfaceIDs = r.usableIDs(slices.Concat(r.ids, m.receiverIDs(r)))
+	if !r.reserving {
+		next.InterfaceIDs = r.usableIDs(slices.Concat(r.ids, m.receiverIDs(r)))
+	}
 	return next, nil
 }
 
@@ -301,6 +306,11 @@ func (m *mirror) noteObstacles(r *portRequest, p *model.Port) {
 	for _, id := range readiness.MissingGroups(db, p) {
 		r.notes = append(r.notes, transient{fmt.Errorf("security group %s does not exist, so what it would allow is dropped", model.Shown(id))})
 	}
+}
+
+// noteHosts notes the nodes of a VM on which no port works.
+func (m *mirror) noteHosts(r *portRequest) {
+	db := m.db.Snapshot()
 	for _, host := range r.vm.vm.hosts() {
 		n, o := db.Node(host), m.objects[nodes].at(host)
 		switch {

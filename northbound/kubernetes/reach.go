@@ -30,7 +30,11 @@ func (r *reach) answered(k *kind, err error) {
 	defer r.mu.Unlock()
 	// An installation need not grant the rights that the kinds of teams need.
 	if apierrors.IsNotFound(err) || k.parse != nil && apierrors.IsForbidden(err) {
-		if r.fault[k] != notDefined {
+		switch {
+		case r.fault[k] == notDefined:
+		case k.ifAbsent != "":
+			r.log.Warn(k.ifAbsent, "kind", k.originKind())
+		default:
 			r.log.Info("Kubernetes has no such kind, or does not let kvnet read it; kvnet waits for it", "kind", k.originKind())
 		}
 		r.fault[k], r.asked = notDefined, true

@@ -255,7 +255,9 @@ func (r *reporter) write(ctx context.Context, o *object, fields any, t *reported
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	client := r.client.Resource(o.kind.resource).Namespace(o.Namespace)
-	switch _, err = client.Patch(ctx, o.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: "kvnet"}, "status"); {
+	// The CRD of an earlier release drops the newer fields. Its warning would be logged for each write.
+	options := metav1.PatchOptions{FieldManager: "kvnet", FieldValidation: metav1.FieldValidationIgnore}
+	switch _, err = client.Patch(ctx, o.Name, types.MergePatchType, patch, options, "status"); {
 	case err == nil:
 		t.written = sum
 	case apierrors.IsConflict(err): // the newer version is on its way here

@@ -34,7 +34,7 @@ const (
 	namespaceWorkers = 16
 )
 
-// The same for generated NetworkAttachmentDefinitions. They have workers of their own, because a write to the
+// The same for generated NetworkAttachmentDefinitions and views. They have workers of their own, because a write to the
 // API server can hang.
 const (
 	definitionWorkers          = 32
@@ -52,6 +52,7 @@ type session struct {
 	reach     *reach
 	informers map[*kind]cache.SharedIndexInformer
 	events    *eventWriter
+	views     *views
 
 	queue, definitionQueue *fairQueue[subject]
 
@@ -84,16 +85,18 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 
 // sessionFor returns a session without informers.
 func sessionFor(m mirror) *session {
-	return &session{
+	s := &session{
 		mirror: m, reach: &reach{log: m.log, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{},
 		events: newEventWriter(m.client, m.term.Name, m.log),
 		queue:  newFairQueue[subject](namespaceWorkers), definitionQueue: newFairQueue[subject](namespaceDefinitionWorkers),
 		said: map[subject]failure{}, noted: map[subject]map[noteKey]time.Time{},
 	}
+	s.views = newViews(s)
+	return s
 }
 
 func (s *session) queueOf(x subject) *fairQueue[subject] {
-	if x.kind == definitionKind {
+	if x.kind == definitionKind || x.kind == portViewKind || x.kind == providerViewKind {
 		return s.definitionQueue
 	}
 	return s.queue
@@ -199,6 +202,7 @@ func (s *session) changed(old, now any) {
 		}
 	}
 	s.add(s.teams.changed(was, is)...)
+	s.views.objectChanged(was, is)
 }
 
 // addDependents queues what depends on an object in ways that the store does not show.
@@ -251,6 +255,9 @@ func (s *session) add(list ...subject) {
 // listed has everything looked at that depends on the list of a kind, which has arrived: what
 // came before was not acted on, of other kinds that make the same objects neither.
 func (s *session) listed(k *kind) {
+	if s.views.kindListed(k); k == portViews || k == providerViews {
+		return
+	}
 	s.add(s.teams.listed(k)...)
 	if k.parse != nil {
 		s.addAll(model.KindPort)
@@ -293,6 +300,7 @@ func (s *session) followState(ctx context.Context, sub *state.Subscription) {
 
 func (s *session) stateChanged(c model.Change) {
 	s.add(s.teams.stored(c)...)
+	s.views.storeChanged(c)
 	switch c.Kind {
 	case model.KindNetwork:
 		for _, n := range model.Versions[*model.Network](c) {
@@ -332,6 +340,20 @@ func (s *session) addRoutersWithRoutes() {
 			s.add(o.subjects()...)
 		}
 	}
+}
+
+// look reconciles a subject of any kind. An error is retried.
+func (s *session) look(ctx context.Context, x subject) error {
+	switch x.kind {
+	case portViewKind:
+		return s.views.reconcilePorts(ctx, x.key)
+	case providerViewKind:
+		return s.views.reconcileProvider(ctx, x.key)
+	case poolKind:
+		s.views.reconcilePool(x.key)
+		return nil
+	}
+	return s.mirror.look(ctx, x)
 }
 
 // reconcile looks at a subject, and queues it again if that fails.
@@ -402,7 +424,7 @@ type noteKey struct {
 
 // say logs why something isn't as it is wanted and writes events about it, each once.
 func (s *session) say(x subject, err error) {
-	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, errUnsynced) {
+	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, errUnsynced) || errors.Is(err, errViewPending) {
 		return // the next attempt will tell
 	}
 	if err == nil {

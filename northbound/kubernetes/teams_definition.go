@@ -84,8 +84,6 @@ func generatedDefinition(namespace string, owner *object, n *model.Network) *uns
 	u.SetNamespace(namespace)
 	u.SetName(owner.Name)
 	u.SetLabels(map[string]string{generatedLabel: "true"})
-	u.SetOwnerReferences([]metav1.OwnerReference{{
-		APIVersion: owner.kind.resource.GroupVersion().String(), Kind: owner.kind.name, Name: owner.Name, UID: owner.UID, Controller: new(true),
-	}})
+	u.SetOwnerReferences([]metav1.OwnerReference{controllerReference(owner)})
 	return u
 }

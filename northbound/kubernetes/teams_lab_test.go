@@ -42,6 +42,8 @@ type teamLab struct {
 	version int
 	looks   int
 	errs    map[subject]error
+	// viewLooks and viewWrites count for the read-only kinds, and looks and writes for the others.
+	viewLooks, viewWrites int
 }
 
 // newTeamLab returns a cluster with the example's ProviderNetwork and the namespaces blue and red.
@@ -174,8 +176,12 @@ func (l *teamLab) drain() {
 			return
 		}
 		s, _ := queue.Get()
-		l.looks++
-		if l.errs[s] = l.look(l.t.Context(), s); errors.Is(l.errs[s], store.ErrConflict) {
+		if s.kind == portViewKind || s.kind == providerViewKind || s.kind == poolKind {
+			l.viewLooks++
+		} else {
+			l.looks++
+		}
+		if l.errs[s] = l.session.look(l.t.Context(), s); errors.Is(l.errs[s], store.ErrConflict) {
 			l.t.Fatalf("%s: %v", s, l.errs[s])
 		}
 		queue.Done(s)
@@ -200,7 +206,7 @@ func (l *teamLab) retryPorts() {
 func (l *teamLab) restart() int {
 	before := l.writes
 	l.teams = newTeams(l.mirror)
-	l.session.mirror = *l.mirror
+	l.session.mirror, l.session.views = *l.mirror, newViews(l.session)
 	for _, k := range kinds {
 		l.session.listed(k)
 	}
@@ -249,14 +255,24 @@ func (l *teamLab) port(namespace, vm string) *model.Port {
 	return nil
 }
 
-// definitionClient writes NetworkAttachmentDefinitions straight into the lab's cache.
+// definitionClient writes NetworkAttachmentDefinitions and views straight into the lab's cache.
 type definitionClient struct {
 	dynamic.NamespaceableResourceInterface
 	lab       *teamLab
+	kind      *kind
 	namespace string
 }
 
-func (c definitionClient) Resource(schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
+func (c definitionClient) count() {
+	if c.kind == networkDefinitions {
+		c.lab.writes++
+	} else {
+		c.lab.viewWrites++
+	}
+}
+
+func (c definitionClient) Resource(r schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
+	c.kind = kinds[slices.IndexFunc(kinds, func(k *kind) bool { return k.resource == r })]
 	return c
 }
 
@@ -274,16 +290,16 @@ func (c definitionClient) Update(_ context.Context, u *unstructured.Unstructured
 	if err != nil {
 		return nil, err
 	}
-	o, err := networkDefinitions.read(raw)
+	o, err := c.kind.read(raw)
 	if err == nil {
-		c.lab.writes++
+		c.count()
 		c.lab.set(o)
 	}
 	return u, err
 }
 
 func (c definitionClient) Delete(_ context.Context, name string, _ metav1.DeleteOptions, _ ...string) error {
-	c.lab.writes++
-	c.lab.unset(c.lab.objects[networkDefinitions].at(c.namespace + "/" + name))
+	c.count()
+	c.lab.unset(c.lab.objects[c.kind].at(c.namespace + "/" + name))
 	return nil
 }

@@ -119,6 +119,8 @@ type vmInterface struct {
 	name string
 	// mac is empty as long as nobody has chosen one.
 	mac model.MAC
+	// badMAC says that mac is empty because macAddress is invalid.
+	badMAC bool
 	// ids are how the hosts' databases may name it: by each pod of the VM that is there.
 	ids []string
 	// namespace and network name the NetworkAttachmentDefinition.
@@ -312,6 +314,7 @@ func (v *vm) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 			if m, err := net.ParseMAC(text); err == nil && len(m) == len(x.mac) && !model.MAC(m).IsMulticast() {
 				x.mac = model.MAC(m)
 			} else {
+				x.badMAC = true
 				v.ignore("interface %q: macAddress %q is not a MAC address of an interface", model.Shown(i.Name), model.Shown(text))
 			}
 		}

@@ -2,17 +2,25 @@
 shared:
   # A team cannot list the cluster-scoped kinds of the category kvnet.
   names: &names {categories: [kvnet, kvnet-team]}
+  # The read-only kinds are in neither of those, because `kubectl wait` and `kubectl delete` are used on them.
+  readOnlyNames: &readOnlyNames {categories: [kvnet-status]}
+  readOnlyVersion: &readOnlyVersion {name: v1alpha1, served: true, storage: true}
   version: &version {name: v1alpha1, served: true, storage: true, subresources: {status: {}}}
   columns:
   - &ready {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
   - &reason {name: Reason, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].reason'}
   - &message {name: Message, type: string, priority: 1, jsonPath: '.status.conditions[?(@.type=="Ready")].message'}
+  - &used {name: Used, type: integer, jsonPath: '.status.poolUsage[0].used'}
+  - &free {name: Free, type: integer, jsonPath: '.status.poolUsage[0].free'}
   - &age {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
   name: &name
     type: string
     maxLength: 253
     pattern: '^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'
   address: &address {type: string, format: ipv4, maxLength: 15}
+  # Of either family.
+  anyAddress: &anyAddress {type: string, maxLength: 45}
+  anyPrefix: &anyPrefix {type: string, maxLength: 49, description: The prefix.}
   prefix: &prefix
     type: string
     maxLength: 18
@@ -109,6 +117,16 @@ shared:
       mtu: {type: integer, format: int32, description: The MTU of VMs.}
       gateway: {<<: *address, description: The gateway address.}
       pool: {<<: *pool, description: The addresses that kvnet allocates.}
+      poolUsage:
+        description: How full the pool of each prefix is. The gateway address is not counted.
+        type: array
+        maxItems: 2
+        items:
+          type: object
+          properties:
+            cidr: *anyPrefix
+            used: {type: integer, format: int64, description: 'The addresses that are allocated or reserved, also in other networks of the address space.'}
+            free: {type: integer, format: int64, description: The addresses that can still be allocated.}
   rules: &rules
     type: array
     maxItems: 64
@@ -142,6 +160,8 @@ kinds:
     - {name: Physical-Network, type: string, jsonPath: .spec.physicalNetwork}
     - {name: VLAN, type: integer, jsonPath: .spec.vlan}
     - {name: External, type: boolean, jsonPath: .spec.external}
+    - *used
+    - *free
     - *age
     - *message
     schema:
@@ -192,6 +212,8 @@ kinds:
     - *reason
     - {name: CIDR, type: string, jsonPath: .spec.cidr}
     - {name: Gateway, type: string, jsonPath: .status.gateway}
+    - *used
+    - *free
     - {name: Segment, type: integer, priority: 1, jsonPath: .status.segmentID}
     - {name: MTU, type: integer, priority: 1, jsonPath: .status.mtu}
     - *age
@@ -338,3 +360,84 @@ kinds:
             type: object
             properties:
               conditions: *conditions
+
+- names: {<<: *readOnlyNames, kind: Port, plural: ports, singular: port, shortNames: [kport]}
+  scope: Namespaced
+  versions:
+  - <<: *readOnlyVersion
+    additionalPrinterColumns:
+    - {name: Network, type: string, jsonPath: .status.network}
+    - {name: State, type: string, jsonPath: .status.state}
+    - {name: Address, type: string, jsonPath: '.status.addresses[0]'}
+    - {name: External-Address, type: string, jsonPath: '.status.externalAddresses[0]'}
+    - {name: MAC, type: string, jsonPath: .status.mac}
+    - {name: Node, type: string, jsonPath: .status.node}
+    - {name: Security-Groups, type: string, jsonPath: .status.securityGroups}
+    - {<<: *age, priority: 1}
+    schema:
+      openAPIV3Schema:
+        description: An interface of a VM, named VM.INTERFACE, or the VIP of a Service, named like it. kvnet writes it, and undoes any edit.
+        type: object
+        properties:
+          status:
+            description: The addresses, and what uses them.
+            type: object
+            properties:
+              vm: {type: string, maxLength: 253, description: The VirtualMachine or VirtualMachineInstance.}
+              interface: {type: string, maxLength: 4096, description: The name of the VM's interface.}
+              service: {type: string, maxLength: 63, description: The Service whose VIP this is.}
+              network: {type: string, maxLength: 4096, description: 'The network, as in networkName.'}
+              state:
+                description: Stopped, Starting, Running, Migrating or LinkDown for a VM, and VIP for a Service. A stopped VM keeps its addresses.
+                type: string
+                maxLength: 63
+              addresses: {type: array, maxItems: 64, items: *anyAddress, description: The addresses in the network.}
+              externalAddresses: {type: array, maxItems: 64, items: *anyAddress, description: The floating IPs that are forwarded to them.}
+              mac: {type: string, maxLength: 17, description: 'The MAC. Without macAddress, KubeVirt chooses one at each start.'}
+              node: {type: string, maxLength: 253, description: The node that runs the VM.}
+              securityGroups:
+                description: The groups that apply. default:ingress and default:egress are the defaults that no group has replaced.
+                type: array
+                maxItems: 64
+                items: {type: string, maxLength: 4096}
+
+- names: {<<: *readOnlyNames, kind: AvailableNetwork, plural: availablenetworks, singular: availablenetwork, shortNames: [kanet]}
+  scope: Namespaced
+  versions:
+  - <<: *readOnlyVersion
+    additionalPrinterColumns:
+    - {name: CIDR, type: string, jsonPath: '.status.subnets[0].cidr'}
+    - {name: Gateway, type: string, jsonPath: '.status.subnets[0].gateway'}
+    - {name: External, type: boolean, jsonPath: .status.external}
+    - {name: Pool-Start, type: string, jsonPath: '.status.subnets[0].pool.start'}
+    - {name: Pool-End, type: string, jsonPath: '.status.subnets[0].pool.end'}
+    - {name: Used%, type: integer, jsonPath: '.status.subnets[0].usedPercent'}
+    - {name: MTU, type: integer, priority: 1, jsonPath: .status.mtu}
+    - {<<: *age, priority: 1}
+    schema:
+      openAPIV3Schema:
+        description: The ProviderNetwork of this name, which the namespace may use. kvnet writes it, and undoes any edit.
+        type: object
+        properties:
+          status:
+            description: The network, and how full it is.
+            type: object
+            properties:
+              external: {type: boolean, description: 'If true, a Router can name the network as external. Otherwise VMs can name it as networkName.'}
+              mtu: {type: integer, format: int32, description: The MTU.}
+              subnets:
+                description: The network's prefixes.
+                type: array
+                maxItems: 2
+                items:
+                  type: object
+                  properties:
+                    cidr: *anyPrefix
+                    gateway: {<<: *anyAddress, description: The gateway address.}
+                    pool:
+                      description: The addresses that kvnet allocates, to all namespaces that may use the network.
+                      type: object
+                      properties:
+                        start: {<<: *anyAddress, description: The first address.}
+                        end: {<<: *anyAddress, description: The last address.}
+                    usedPercent: {type: integer, format: int32, description: 'How full the pool is, rounded down to a multiple of ten. It is 100 only if no address is free.'}

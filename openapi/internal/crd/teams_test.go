@@ -11,7 +11,7 @@ import (
 
 func TestTheTeamDefinitionsAreCurrentDescribedAndBounded(t *testing.T) {
 	files, err := BuildTeams()
-	if err != nil || len(files) != 5 {
+	if err != nil || len(files) != 7 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}
 	type schema struct {
@@ -54,8 +54,8 @@ func TestTheTeamDefinitionsAreCurrentDescribedAndBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		root := crd.Spec.Versions[0].Schema.Root
-		if len(root.Properties["spec"].Properties) == 0 {
-			t.Errorf("%s has no spec", name)
+		if len(root.Properties["status"].Properties) == 0 {
+			t.Errorf("%s has no status", name)
 		}
 		check(name, root)
 	}

@@ -19,6 +19,7 @@ type NetworkStatus struct {
 	MTU        *int32             `json:"mtu"`
 	Gateway    *netip.Addr        `json:"gateway"`
 	Pool       *model.IPPool      `json:"pool"`
+	PoolUsage  []PoolUsage        `json:"poolUsage"`
 }
 
 // RouterStatus is the status of a Router.
@@ -69,6 +70,7 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 		if n := stored[*model.Network](db, id); n != nil {
 			segment, _ := n.Segment()
 			s.SegmentID, s.MTU, s.Gateway, s.Pool = orNil(segment), &n.MTU, &n.GatewayIP, &n.IPPool
+			s.PoolUsage = []PoolUsage{UsageOf(db, n)}
 		}
 		return s
 	case KindRouter:

@@ -1,0 +1,104 @@
+# Made by `make generate` of openapi/internal/crd/teams.yaml.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: ports.kvnet.io
+spec:
+  group: kvnet.io
+  names:
+    categories:
+      - kvnet-status
+    kind: Port
+    plural: ports
+    shortNames:
+      - kport
+    singular: port
+  scope: Namespaced
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: .status.network
+          name: Network
+          type: string
+        - jsonPath: .status.state
+          name: State
+          type: string
+        - jsonPath: .status.addresses[0]
+          name: Address
+          type: string
+        - jsonPath: .status.externalAddresses[0]
+          name: External-Address
+          type: string
+        - jsonPath: .status.mac
+          name: MAC
+          type: string
+        - jsonPath: .status.node
+          name: Node
+          type: string
+        - jsonPath: .status.securityGroups
+          name: Security-Groups
+          type: string
+        - jsonPath: .metadata.creationTimestamp
+          name: Age
+          priority: 1
+          type: date
+      name: v1alpha1
+      schema:
+        openAPIV3Schema:
+          description: An interface of a VM, named VM.INTERFACE, or the VIP of a Service, named like it. kvnet writes it, and undoes any edit.
+          properties:
+            status:
+              description: The addresses, and what uses them.
+              properties:
+                addresses:
+                  description: The addresses in the network.
+                  items:
+                    maxLength: 45
+                    type: string
+                  maxItems: 64
+                  type: array
+                externalAddresses:
+                  description: The floating IPs that are forwarded to them.
+                  items:
+                    maxLength: 45
+                    type: string
+                  maxItems: 64
+                  type: array
+                interface:
+                  description: The name of the VM's interface.
+                  maxLength: 4096
+                  type: string
+                mac:
+                  description: The MAC. Without macAddress, KubeVirt chooses one at each start.
+                  maxLength: 17
+                  type: string
+                network:
+                  description: The network, as in networkName.
+                  maxLength: 4096
+                  type: string
+                node:
+                  description: The node that runs the VM.
+                  maxLength: 253
+                  type: string
+                securityGroups:
+                  description: The groups that apply. default:ingress and default:egress are the defaults that no group has replaced.
+                  items:
+                    maxLength: 4096
+                    type: string
+                  maxItems: 64
+                  type: array
+                service:
+                  description: The Service whose VIP this is.
+                  maxLength: 63
+                  type: string
+                state:
+                  description: Stopped, Starting, Running, Migrating or LinkDown for a VM, and VIP for a Service. A stopped VM keeps its addresses.
+                  maxLength: 63
+                  type: string
+                vm:
+                  description: The VirtualMachine or VirtualMachineInstance.
+                  maxLength: 253
+                  type: string
+              type: object
+          type: object
+      served: true
+      storage: true

@@ -1,0 +1,152 @@
+package team
+
+import (
+	"net/netip"
+	"slices"
+
+	"kvnet/internal/ipam"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
+)
+
+// This file computes what a team may see of the store: the statuses of the read-only kinds, and pool usage.
+
+// PortState says what the VM or Service of a Port does.
+type PortState string
+
+// The states of a Port.
+const (
+	PortStopped   PortState = "Stopped"
+	PortStarting  PortState = "Starting"
+	PortRunning   PortState = "Running"
+	PortMigrating PortState = "Migrating"
+	PortLinkDown  PortState = "LinkDown"
+	PortVIP       PortState = "VIP"
+)
+
+// PortStatus is the status of a Port: an interface of a VM, or the VIP of a Service.
+type PortStatus struct {
+	VM                string       `json:"vm,omitempty"`
+	Interface         string       `json:"interface,omitempty"`
+	Service           string       `json:"service,omitempty"`
+	Network           string       `json:"network"`
+	State             PortState    `json:"state"`
+	Addresses         []netip.Addr `json:"addresses,omitempty"`
+	ExternalAddresses []netip.Addr `json:"externalAddresses,omitempty"`
+	MAC               model.MAC    `json:"mac,omitzero"`
+	Node              string       `json:"node,omitempty"`
+	SecurityGroups    []string     `json:"securityGroups,omitempty"`
+}
+
+// maxShown is the length of a list in a Port. Only what was stored above a limit is longer.
+const maxShown = 64
+
+// VMPort returns what the store knows of a VM's interface. State, MAC and Node are left to the caller.
+func VMPort(db state.View, p *model.Port) PortStatus {
+	namespace := p.Origin.Namespace
+	s := PortStatus{VM: p.VMName, Interface: p.Origin.Part, Network: networkName(namespace, p.NetworkID)}
+	if p.IP.IsValid() {
+		s.Addresses = []netip.Addr{p.IP}
+		s.ExternalAddresses = ExternalAddresses(db, p.NetworkID, p.IP)
+	}
+	for _, id := range p.SecurityGroups[:min(len(p.SecurityGroups), maxShown)] {
+		switch owner, name, _, _ := defaults.SplitID(id); {
+		case id == defaults.IngressGroupID(p.NetworkID):
+			id = "default:" + defaults.Ingress
+		case id == defaults.EgressGroupID(p.NetworkID):
+			id = "default:" + defaults.Egress
+		case owner == namespace && name != "":
+			id = name
+		}
+		s.SecurityGroups = append(s.SecurityGroups, id)
+	}
+	return s
+}
+
+// ServicePortStatus returns the Port of a Service. ok is false while it has no VIP.
+func ServicePortStatus(db state.View, service *Object) (s PortStatus, ok bool) {
+	lb := stored[*model.LoadBalancer](db, service.ID())
+	if lb == nil || !lb.VIP.IsValid() {
+		return s, false
+	}
+	return PortStatus{
+		Service: service.Name, Network: networkName(service.Namespace, lb.NetworkID), State: PortVIP,
+		Addresses: []netip.Addr{lb.VIP}, ExternalAddresses: ExternalAddresses(db, lb.NetworkID, lb.VIP),
+	}, true
+}
+
+// ExternalAddresses returns the floating IPs that are forwarded to an address of a network.
+func ExternalAddresses(db state.View, network string, ip netip.Addr) (out []netip.Addr) {
+	for f := range db.FloatingIPsByFixed(ip.String()) {
+		if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, network) && f.FloatingIP.IsValid() {
+			out = append(out, f.FloatingIP)
+		}
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return out[:min(len(out), maxShown)]
+}
+
+// networkName returns the networkName by which the VMs of a namespace refer to a network.
+func networkName(namespace, id string) string {
+	if ref, ok := RefOf(Key{model.KindNetwork, id}); ok && (ref.Kind == KindProviderNetwork || ref.Namespace == namespace) {
+		return ref.Name
+	}
+	return id
+}
+
+// PoolUsage counts the addresses of one pool. The gateway's is neither used nor free.
+type PoolUsage struct {
+	CIDR netip.Prefix `json:"cidr"`
+	Used uint64       `json:"used"`
+	Free uint64       `json:"free"`
+}
+
+// UsageOf counts the addresses of a network's pool. Those that other networks of its address space hold are used.
+func UsageOf(db state.View, n *model.Network) PoolUsage {
+	first, last := decide.PoolRange(n)
+	all := ipam.NewPool(n.Prefix(), first, last)
+	all.Exclude(n.GatewayIP)
+	free := decide.AddressPoolOf(db, n).Free()
+	return PoolUsage{CIDR: n.Prefix(), Used: all.Free() - free, Free: free}
+}
+
+// Percent returns the used share, rounded down to a multiple of ten. It is 100 only if no address is free.
+func (u PoolUsage) Percent() int {
+	if u.Free == 0 {
+		return 100
+	}
+	return 10 * min(9, int(10*float64(u.Used)/(float64(u.Used)+float64(u.Free))))
+}
+
+// AvailableNetworkStatus is the status of an AvailableNetwork: a ProviderNetwork as one namespace sees it.
+type AvailableNetworkStatus struct {
+	External bool              `json:"external"`
+	MTU      int32             `json:"mtu"`
+	Subnets  []AvailableSubnet `json:"subnets"`
+}
+
+// AvailableSubnet is a prefix of an AvailableNetwork.
+type AvailableSubnet struct {
+	CIDR    netip.Prefix `json:"cidr"`
+	Gateway netip.Addr   `json:"gateway"`
+	Pool    model.IPPool `json:"pool"`
+	// UsedPercent is coarse, because an exact count would show each allocation of one team to all others.
+	UsedPercent int `json:"usedPercent"`
+}
+
+// Provider returns the stored network of a ProviderNetwork, or nil.
+func (t Translator) Provider(name string) *model.Network {
+	return stored[*model.Network](t.DB, Ref{Kind: KindProviderNetwork, Name: name}.ID())
+}
+
+// Available returns a ProviderNetwork as a namespace sees it. ok is false unless its selector selects the namespace.
+func (t Translator) Available(namespace, name string, usedPercent int) (s AvailableNetworkStatus, ok bool) {
+	spec, n := specOf[*ProviderNetworkSpec](t.Cluster.Get(Ref{Kind: KindProviderNetwork, Name: name})), t.Provider(name)
+	labels, known := t.Cluster.NamespaceLabels(namespace)
+	if spec == nil || n == nil || !known || !spec.NamespaceSelector.Matches(labels) {
+		return s, false
+	}
+	return AvailableNetworkStatus{spec.External, n.MTU, []AvailableSubnet{{n.Prefix(), n.GatewayIP, n.IPPool, usedPercent}}}, true
+}

@@ -1,0 +1,73 @@
+package kubernetes
+
+import (
+	"errors"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// This file warns of what goes wrong between a VM's pod network and its kvnet networks.
+
+const reasonAsymmetricRouting = "AsymmetricRouting"
+
+// podNetworkAdvice names no other object, so that a VM gets one event however many forward to it.
+const podNetworkAdvice = `the VM is on the pod network too, so its guest may send the responses of a floating IP or Service through that ` +
+	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/teams.md`
+
+var errMultusDefault = errors.New("multus.default is not supported, and the VM's pod cannot start: the plugin kvnet gives a pod no address. " +
+	"Remove the field; a VM needs no pod network")
+
+// checkMultusDefault refuses an interface that is to replace the pod network, if kvnet's plugin attaches it.
+func (m *mirror) checkMultusDefault(i vmInterface) error {
+	if !i.multusDefault {
+		return nil
+	}
+	if definition := m.objects[networkDefinitions].at(i.definition()); definition == nil || definition.plugin.Type != pluginKvnet {
+		return nil
+	}
+	return errMultusDefault
+}
+
+// adviseOfPodNetwork writes one event for a VM that may respond by the wrong interface. It is no refusal, because kvnet cannot
+// see whether the guest's routes are right. o is the VM with a path, or nil.
+func (v *views) adviseOfPodNetwork(db state.View, path string, o *object, ports []*model.Port) error {
+	v.mu.Lock()
+	advised := o != nil && v.advised[path] == o.UID
+	if !advised {
+		delete(v.advised, path)
+	}
+	v.mu.Unlock()
+	if advised || o == nil || o.vm == nil || !o.vm.podNetwork || !slices.ContainsFunc(ports, func(p *model.Port) bool { return hasRemoteClients(db, p) }) {
+		return nil
+	}
+	if !v.events.add(o, reasonAsymmetricRouting, podNetworkAdvice) {
+		return errViewPending
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.advised[path] = o.UID
+	return nil
+}
+
+// hasRemoteClients reports whether a floating IP or a load balancer forwards to a port from outside its subnet. The
+// guest routes the responses to such clients by its default route.
+func hasRemoteClients(db state.View, p *model.Port) bool {
+	for _, ip := range p.ReservedAddresses() {
+		if len(team.ExternalAddresses(db, p.NetworkID, ip)) > 0 {
+			return true
+		}
+	}
+	routed := false
+	for r := range db.RoutersByInternal(p.NetworkID) {
+		routed = routed || len(r.Internal) > 1 || len(r.Routes) > 0
+	}
+	for name := range db.LoadBalancersByMember(p.NetworkID, p.IP) {
+		if routed || len(team.ExternalAddresses(db, p.NetworkID, db.LoadBalancer(name).VIP)) > 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,285 @@
+package kubernetes
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// guest describes a VM whose interface has no macAddress.
+type guest struct {
+	name, network string
+	// meta has further fields of the metadata of its template, iface of its interface, and multus of its network.
+	meta, iface, multus string
+	podNetwork          bool
+}
+
+func (g guest) spec() string {
+	var iface, network string
+	if g.podNetwork {
+		iface, network = "{name: default}, ", "{name: default, pod: {}}, "
+	}
+	return fmt.Sprintf("{domain: {devices: {interfaces: [%s{name: net, %s}]}}, networks: [%s{name: net, multus: {networkName: %s, %s}}]}",
+		iface, g.iface, network, g.network, g.multus)
+}
+
+func (g guest) machine() string {
+	return fmt.Sprintf("{kind: VirtualMachine, metadata: {name: %s}, spec: {template: {metadata: {%s}, spec: %s}}}", g.name, g.meta, g.spec())
+}
+
+func (g guest) instance(status string) string {
+	return fmt.Sprintf("{kind: VirtualMachineInstance, metadata: {name: %s, %s}, spec: %s, status: {%s}}", g.name, g.meta, g.spec(), status)
+}
+
+func runningOn(node, mac string) string {
+	return fmt.Sprintf(`phase: Running, nodeName: %s, activePods: {pod: %[1]s}, interfaces: [{name: net, mac: %q}], conditions: [{type: Ready, status: "True"}]`, node, mac)
+}
+
+func requesting(network, ip string) string {
+	return fmt.Sprintf(`annotations: {interfaces: '[{"network":%q,"ipAddress":%q}]'}`, network, ip)
+}
+
+// shownPort returns the columns of a Port, or "none".
+func (l *teamLab) shownPort(path string) string {
+	o := l.objects[portViews].at(path)
+	if o == nil {
+		return "none"
+	}
+	var s team.PortStatus
+	if err := json.Unmarshal(o.rawStatus, &s); err != nil {
+		l.t.Fatal(err)
+	}
+	mac := "-"
+	if !s.MAC.IsZero() {
+		mac = s.MAC.String()
+	}
+	return strings.Join(strings.Fields(fmt.Sprintln(s.Network, s.State, s.Addresses, s.ExternalAddresses, mac, s.Node, s.SecurityGroups)), " ")
+}
+
+func (l *teamLab) paths(k *kind) []string {
+	return slices.Sorted(slices.Values(l.objects[k].ListKeys()))
+}
+
+func TestAPortFollowsItsVM(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"))
+	const mac = "02:00:00:00:00:07"
+	g := guest{name: "web-1", network: "app", meta: webLabel + ", " + requesting("app", "10.10.0.7")}
+	addresses := fmt.Sprintf("[10.10.0.7] [%s]", l.db.Snapshot().FloatingIP("blue/web-1").FloatingIP)
+	down := g
+	down.iface = "state: down"
+	for _, step := range []struct{ manifest, state, where string }{
+		{g.machine(), "Stopped", "-"},
+		{g.instance("phase: Scheduled, nodeName: w1, activePods: {pod: w1}"), "Starting", "- w1"},
+		{g.instance(runningOn("w1", mac)), "Running", mac + " w1"},
+		{g.instance(runningOn("w1", mac) + ", migrationState: {targetNode: w2}"), "Migrating", mac + " w1"},
+		{g.instance(runningOn("w1", mac) + ", migrationState: {targetNode: w2, failed: true}"), "Running", mac + " w1"},
+		{g.instance(runningOn("w2", mac) + ", migrationState: {targetNode: w2, completed: true}"), "Running", mac + " w2"},
+		{down.instance(runningOn("w2", mac)), "LinkDown", mac + " w2"},
+		{g.instance("phase: Succeeded, nodeName: w2"), "Stopped", "-"},
+	} {
+		l.apply("blue", step.manifest)
+		wantEqual(t, step.manifest, l.shownPort("blue/web-1.net"), fmt.Sprintf("app %s %s %s [default:egress web]", step.state, addresses, step.where))
+	}
+	l.delete(instances, "blue/web-1")
+	l.delete(teamKinds[team.KindFloatingIP], "blue/web-1")
+	l.delete(teamKinds[team.KindSecurityGroup], "blue/web")
+	wantEqual(t, "stopped", l.shownPort("blue/web-1.net"), "app Stopped [10.10.0.7] [] - [default:egress default:ingress]")
+	l.apply("blue", "{kind: VirtualMachine, metadata: {name: web-1}, spec: {template: {spec: {}}}}")
+	wantEqual(t, "unplugged", l.shownPort("blue/web-1.net"), "none")
+	l.apply("blue", g.machine())
+	l.delete(machines, "blue/web-1")
+	wantEqual(t, "deleted", l.paths(portViews), "[blue/web]")
+}
+
+func TestAPortShowsTheVIPOfAServiceAndNothingOfAnotherTeam(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	l.populate("red", 2)
+	for _, ns := range []string{"blue", "red"} { // with the same VIP, because it is chosen
+		l.apply(ns, serviceYAML("same", `kvnet.io/internal: "true"`, "loadBalancerIP: 10.10.0.9, selector: {app: web}, ports: [{port: 80}]"))
+	}
+	l.apply("red", teamYAML(team.KindFloatingIP, "same", "{network: app, address: 10.10.0.9}"))
+	db := l.db.Snapshot()
+	wantEqual(t, "Service", l.shownPort("blue/web"), fmt.Sprintf("app VIP [%s] [%s] - []", db.LoadBalancer("blue/web").VIP, db.FloatingIP("blue/web:service").FloatingIP))
+	wantEqual(t, "internal Service", l.shownPort("blue/same"), "app VIP [10.10.0.9] [] - []")
+	wantEqual(t, "red's", l.shownPort("red/same"), fmt.Sprintf("app VIP [10.10.0.9] [%s] - []", db.FloatingIP("red/same").FloatingIP))
+	l.delete(teamKinds[team.KindRouter], "red/edge")
+	wantEqual(t, "without router", l.shownPort("red/same"), "app VIP [10.10.0.9] [] - []")
+	l.delete(teamKinds[team.KindService], "blue/web")
+	wantEqual(t, "deleted", l.shownPort("blue/web"), "none")
+}
+
+func TestViewsThatAreEditedDeletedOrForgedAreRestored(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	for k, name := range map[*kind]string{portViews: "web-1.net", providerViews: "outside"} {
+		all, status := l.paths(k), string(l.objects[k].at("blue/"+name).rawStatus)
+		forged := "{apiVersion: kvnet.io/v1alpha1, kind: " + k.name + ", metadata: {name: %s}, status: {vm: web-2, mtu: 9}}"
+		for _, change := range []func(){
+			func() { l.delete(k, "blue/"+name) },
+			func() { l.apply("blue", fmt.Sprintf(forged, name)) },
+			func() { l.apply("blue", fmt.Sprintf(forged, "web-1.other"), fmt.Sprintf(forged, "other")) },
+		} {
+			change()
+			wantEqual(t, k.name, l.paths(k), fmt.Sprint(all))
+			wantEqual(t, k.name, string(l.objects[k].at("blue/"+name).rawStatus), status)
+		}
+	}
+}
+
+func TestEveryInterfaceHasAValidPortName(t *testing.T) {
+	for iface, want := range map[string]string{"app": "a.b.app", "App_1": "a.b." + hashedInterfaceName("App_1"), "x.y": "a.b." + hashedInterfaceName("x.y")} {
+		o := &object{}
+		o.Namespace, o.Name = "blue", portViewName("a.b", iface)
+		wantEqual(t, iface, o.Name+" "+portViewSource(o), want+" blue/a.b")
+	}
+	wantEqual(t, "too long", portViewName(strings.Repeat("a", 250), "app"), "")
+}
+
+func TestATeamSeesOnlyItsProviderNetworksAndHowFullTheyAre(t *testing.T) {
+	l := newTeamLab(t)
+	lan := func(selector string) string {
+		return teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 192.0.2.0/24, pool: {start: 192.0.2.1, end: 192.0.2.21}, namespaceSelector: "+selector+"}")
+	}
+	l.apply("", lan("{matchLabels: {team: blue}}"))
+	wantEqual(t, "views", l.paths(providerViews), "[blue/lan blue/outside red/outside]")
+	for i := 1; i <= 20; i++ {
+		l.apply("blue", instanceYAML(fmt.Sprint("vm", i), "lan", fmt.Sprintf("02:00:00:00:00:%02x", i), true, "labels: {}"))
+		l.refused(string(l.objects[providerViews].at("blue/lan").rawStatus), fmt.Sprintf(`"usedPercent":%d}`, i/2*10), `"external":false`)
+		l.wantStatus(team.KindProviderNetwork, "lan", fmt.Sprintf(`"poolUsage":[{"cidr":"192.0.2.0/24","used":%d,"free":%d}]`, i, 20-i))
+	}
+	l.delete(instances, "blue/vm1")
+	l.refused(string(l.objects[providerViews].at("blue/lan").rawStatus), `"usedPercent":90}`)
+	l.apply("", namespaceYAML("blue", "{}"), namespaceYAML("green", "{team: blue}"))
+	wantEqual(t, "after relabelling", l.paths(providerViews), "[blue/outside green/lan green/outside red/outside]")
+	l.apply("", lan("{matchLabels: {team: red}}"))
+	l.delete(teamKinds[team.KindProviderNetwork], "outside")
+	wantEqual(t, "after a new selector", l.paths(providerViews), "[red/lan]")
+}
+
+func TestTheWorkForViewsDoesNotGrowWithOtherVMs(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	var first [2]int
+	for i := range 20 {
+		l.viewLooks, l.viewWrites = 0, 0
+		l.apply("blue", instanceYAML(fmt.Sprint("vm", i), "app", fmt.Sprintf("02:00:00:00:09:%02x", i), true, webLabel))
+		if i == 0 {
+			first = [2]int{l.viewLooks, l.viewWrites}
+		}
+	}
+	if first[1] != 1 || l.viewWrites != 1 || l.viewLooks > first[0] {
+		t.Errorf("the first VM took %v reconciliations and writes, the last [%d %d]", first, l.viewLooks, l.viewWrites)
+	}
+	l.viewWrites = 0
+	l.restart()
+	wantEqual(t, "writes of a new leader", l.viewWrites, "0")
+}
+
+func TestWithoutTheReadOnlyKindsThereIsOneWarning(t *testing.T) {
+	l := newTeamLab(t)
+	var log strings.Builder
+	l.session.reach.log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	for _, k := range []*kind{portViews, providerViews, portViews} {
+		l.unsynced(k)
+		l.session.reach.answered(k, apierrors.NewForbidden(k.resource.GroupResource(), "", nil))
+	}
+	l.viewWrites = 0
+	l.populate("blue", 1)
+	wantEqual(t, "events, writes and log lines", fmt.Sprintln(l.events(), l.viewWrites, strings.Count(log.String(), "\n")), "<nil> 0 1\n")
+	l.objects[portViews].synced = func() bool { return true }
+	l.session.listed(portViews)
+	l.drain()
+	wantEqual(t, "once the kind is there", l.paths(portViews), "[blue/db-1.net blue/web blue/web-1.net blue/web-2.net]")
+}
+
+func TestAVMWithoutAMACReservesItsAddress(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"))
+	first := guest{name: "first", network: "app", meta: requesting("app", "10.10.0.7")}
+	later := guest{name: "later", network: "app", meta: first.meta}
+	auto := guest{name: "auto", network: "app"}
+	l.apply("blue", first.machine(), auto.machine())
+	l.apply("blue", later.instance(runningOn("w1", "02:00:00:00:00:02")))
+	l.refused(l.events(), `its address 10.10.0.7 is that of VM "first"`)
+
+	l.apply("blue", auto.instance("phase: Scheduled, nodeName: w1, activePods: {pod: w1}"))
+	reserved := l.port("blue", "auto")
+	if reserved == nil || !reserved.IP.IsValid() || len(reserved.InterfaceIDs) > 0 {
+		t.Fatalf("the reservation is %+v", reserved)
+	}
+	l.apply("blue", auto.instance(runningOn("w1", "02:00:00:00:00:03")))
+	p := l.port("blue", "auto")
+	wantEqual(t, "port", fmt.Sprint(p.MAC, p.IP, len(p.InterfaceIDs), l.db.Snapshot().Port(reserved.MAC)), fmt.Sprint("02:00:00:00:00:03 ", reserved.IP, " 1 <nil>"))
+
+	hotplug, receiver := guest{name: "hotplug", network: "app"}, guest{name: "receiver", network: "app"}
+	l.apply("blue", hotplug.instance("phase: Running"), guest{name: "typo", network: "app", iface: "macAddress: nonsense"}.machine(),
+		strings.Replace(receiver.machine(), "spec: {template", "spec: {runStrategy: WaitAsReceiver, template", 1), receiver.instance("phase: Pending"))
+	wantEqual(t, "other reservations", fmt.Sprint(l.port("blue", "hotplug"), l.port("blue", "typo"), l.port("blue", "receiver")), "<nil> <nil> <nil>")
+}
+
+func TestInAnONOSStyleNetworkAReservationYieldsToARunningVM(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("", file(t, "networks.yaml"))
+	network := l.objects[networkDefinitions].by(byName, "tenant-a")[0]
+	running := guest{name: "running", network: "tenant-a", meta: requesting("tenant-a", "10.10.0.7")}
+	l.apply(network.Namespace, guest{name: "clone", network: "tenant-a", meta: running.meta}.machine(), guest{name: "auto", network: "tenant-a"}.machine(),
+		guest{name: "stopped", network: "tenant-a", meta: requesting("tenant-a", "10.10.0.8")}.machine(), running.instance(runningOn("w1", "02:00:00:00:00:01")))
+	got := map[string]netip.Addr{}
+	for p := range l.db.Snapshot().Ports() {
+		got[p.VMName] = p.IP
+	}
+	wantEqual(t, "ports", got, "map[running:10.10.0.7 stopped:10.10.0.8]")
+	wantEqual(t, "view", l.shownPort(network.Namespace+"/running.net"), "tenant-a Running [10.10.0.7] [] 02:00:00:00:00:01 w1 []")
+}
+
+func TestAVMThatCannotStartGetsAnEventBeforeItHasAMAC(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("", file(t, "nodes.yaml"))
+	l.apply("blue", example(t, "team.yaml"), guest{name: "a", network: "app"}.instance("phase: Scheduling, activePods: {pod: gw1}"))
+	l.refused(l.events(), `blue/a: interface "net": node gw1 is a gateway`)
+	l.apply("blue", guest{name: "b", network: "app", multus: "default: true"}.machine(), guest{name: "c", network: "later", multus: "default: true"}.machine())
+	l.apply("blue", teamYAML(team.KindNetwork, "later", "{cidr: 10.30.0.0/24}"))
+	l.refused(l.events(), `blue/b: interface "net": multus.default is not supported`, `blue/c: interface "net": multus.default`)
+}
+
+func TestAVMThatMayRespondByThePodNetworkGetsOneEvent(t *testing.T) {
+	l := newTeamLab(t)
+	advised := func() (names []string) {
+		if events := l.session.events.tenants["blue"]; events != nil {
+			for _, n := range events.waiting {
+				if n.reason == reasonAsymmetricRouting {
+					names = append(names, n.object.Name)
+				}
+			}
+		}
+		return names
+	}
+	router := func(networks string) string {
+		return teamYAML(team.KindRouter, "edge", "{external: outside, networks: "+networks+"}")
+	}
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), teamYAML(team.KindNetwork, "db", "{cidr: 10.20.0.0/24}"), router("[app]"))
+	for i, name := range []string{"floating", "public", "internal", "plain", "kvnet-only"} {
+		g := guest{name: name, network: "app", meta: "labels: {app: " + name + "}", podNetwork: name != "kvnet-only"}
+		l.apply("blue", g.instance(runningOn("w1", fmt.Sprintf("02:00:00:00:00:%02x", i))))
+	}
+	l.apply("blue", serviceYAML("internal", `kvnet.io/internal: "true"`, "selector: {app: internal}, ports: [{port: 80}]"), teamYAML(team.KindFloatingIP, "b", "{vm: kvnet-only}"))
+	wantEqual(t, "with local clients", advised(), "[]")
+	l.apply("blue", teamYAML(team.KindFloatingIP, "a", "{vm: floating}"))
+	l.apply("blue", serviceYAML("public", "", "selector: {app: public}, ports: [{port: 80}]"))
+	l.apply("blue", router("[app, db]"))
+	l.apply("blue", serviceYAML("second", "", "selector: {app: floating}, ports: [{port: 80}]"))
+	wantEqual(t, "events", advised(), "[floating public internal]")
+	if strings.Contains(l.events(), "pod network") {
+		t.Errorf("the advice is a refusal: %s", l.events())
+	}
+}
