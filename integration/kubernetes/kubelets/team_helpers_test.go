@@ -3,11 +3,13 @@ package kubelets
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/kubernetes/internal/testcluster"
@@ -22,6 +24,9 @@ const (
 	webPort     = 8080
 	servicePort = 80
 )
+
+// appGateway is the gateway of teamFile's Network app. Health checks come from it.
+var appGateway = netip.MustParseAddr("10.10.0.1")
 
 // team is a namespace whose admin has applied teamFile, with three running VMs.
 type team struct {
@@ -55,13 +60,33 @@ func startTeam(t *testing.T, c *testcluster.Cluster, name string) *team {
 	x.floatingIP, x.snatIP = address("kfip web-1", "externalAddress"), address("krouter edge", "externalAddress")
 	x.serviceIP = address("service web", "loadBalancer.ingress[0].ip")
 	x.routerMAC = x.admin.Until(t, "kubectl get krouter edge -o 'jsonpath={.status.mac}'", ":")
+	waitMembers(t, c, x.service(), x.servers...)
 	return x
+}
+
+// accepted counts a server's connections, without the health checks.
+func accepted(s *probe.Service) int {
+	return len(slices.DeleteFunc(s.Peers(), func(p netip.AddrPort) bool { return p.Addr() == appGateway }))
+}
+
+// waitMembers waits until a Service has sent a new connection to each server. A member must first pass its health check.
+func waitMembers(t *testing.T, c *testcluster.Cluster, service netip.AddrPort, servers ...*probe.Service) {
+	t.Helper()
+	for _, s := range servers {
+		before := accepted(s)
+		testcluster.Eventually(t, fmt.Sprint(service, " sends to ", s.Address), func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			_, err := probe.AskTCP(ctx, c.External, 0, service)
+			return errors.Join(err, expect(accepted(s) > before, "not yet"))
+		})
+	}
 }
 
 func (x *team) service() netip.AddrPort { return netip.AddrPortFrom(x.serviceIP, servicePort) }
 
 // connections counts what the team's web servers have accepted.
-func (x *team) connections() int { return len(x.servers[0].Peers()) + len(x.servers[1].Peers()) }
+func (x *team) connections() int { return accepted(x.servers[0]) + accepted(x.servers[1]) }
 
 // connect returns the client's address as the server saw it.
 func connect(t *testing.T, ns *netns.NS, service netip.AddrPort) netip.Addr {

@@ -71,15 +71,17 @@ func TestTeams(t *testing.T) {
 
 	t.Run("members follow readiness", func(t *testing.T) {
 		blue.web1.SetReady(t, false)
+		defer waitMembers(t, c, blue.service(), blue.servers...)
 		defer blue.web1.SetReady(t, true)
 		testcluster.Eventually(t, "web-1 gets no connections", func() error {
-			before := len(blue.servers[0].Peers())
+			before := accepted(blue.servers[0])
 			for range 30 {
 				connect(t, c.External, blue.service())
 			}
-			return expect(len(blue.servers[0].Peers()) == before, "it got one of 30")
+			return expect(accepted(blue.servers[0]) == before, "it got one of 30")
 		})
 	})
 
 	t.Run("one team cannot harm the other", func(t *testing.T) { testInterference(t, c, blue, red) })
+	t.Run("a Service refuses no connection", func(t *testing.T) { testService(t, c, blue) })
 }
