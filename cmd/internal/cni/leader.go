@@ -26,12 +26,13 @@ const leaderTimeout = 15 * time.Second
 func (d *database) controlledBridge(ctx context.Context) (*ovsdb.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
+	initial := d.replica.Tables()
 	for {
 		bridge, err := d.integrationBridge()
 		if err != nil {
 			return nil, err
 		}
-		missing := d.checkLeader(bridge)
+		missing := d.checkLeader(bridge, initial)
 		if missing == nil {
 			return bridge, nil
 		}
@@ -45,8 +46,9 @@ func (d *database) controlledBridge(ctx context.Context) (*ovsdb.Record, error) 
 	}
 }
 
-// checkLeader returns an error unless one of kvnet's controllers is the bridge's OpenFlow master.
-func (d *database) checkLeader(bridge *ovsdb.Record) error {
+// checkLeader returns an error unless one of kvnet's controllers is the bridge's OpenFlow master. initial is
+// what OVSDB held when the command began.
+func (d *database) checkLeader(bridge *ovsdb.Record, initial *ovsdb.Tables) error {
 	cluster, _ := bridge.Key("external_ids", externalids.Cluster)
 	connected := false
 	for _, id := range ovsdb.Atoms[ovsdb.UUID](bridge, "controller") {
@@ -55,7 +57,11 @@ func (d *database) checkLeader(bridge *ovsdb.Record) error {
 			continue
 		}
 		// During a migration from ONOS the bridge has its controllers too.
-		if owner, _ := c.Key("external_ids", externalids.Cluster); owner != cluster || disconnected(ovsdb.Atom[string](c, "target")) {
+		if owner, _ := c.Key("external_ids", externalids.Cluster); owner != cluster {
+			continue
+		}
+		// A fresh status wins: behind a socket-level load balancer the kernel shows another address.
+		if !refreshed(initial.Get(tableController, id), c) && disconnected(ovsdb.Atom[string](c, "target")) {
 			continue
 		}
 		if ovsdb.Atom[string](c, "role") == "master" {
@@ -67,6 +73,16 @@ func (d *database) checkLeader(bridge *ovsdb.Record) error {
 		return errorf(types.ErrTryAgainLater, "the kvnet servers that are connected to br-int of this node have no leader: do most of the servers run?")
 	}
 	return errorf(types.ErrTryAgainLater, "no kvnet server is connected to br-int of this node: do the servers and ovs-vswitchd run?")
+}
+
+// refreshed reports whether ovs-vswitchd has published a controller's status between two versions of its row.
+func refreshed(before, now *ovsdb.Record) bool {
+	if before == nil {
+		return true
+	}
+	a, _ := before.Key("status", "sec_since_connect")
+	b, _ := now.Key("status", "sec_since_connect")
+	return a != b
 }
 
 // disconnected reports whether the host is known to have no TCP connection to a controller's target.

@@ -58,6 +58,16 @@ func TestAMasterThatCannotBindThePortDoesNotCount(t *testing.T) {
 	}
 }
 
+// A socket-level load balancer changes the address in connect(2), as Linux does for 0.0.0.0.
+func TestAMasterAtATranslatedAddressCounts(t *testing.T) {
+	w := newWorker(t)
+	target := strings.Replace(w.sh("ovs-vsctl get controller br-int target"), "127.0.0.1", "0.0.0.0", 1)
+	w.sh("ovs-vsctl set controller br-int target='" + target + "'")
+	for _, name := range []string{"first", "second"} { // the second finds OVSDB up to date
+		w.add(w.newPod(name))
+	}
+}
+
 func TestDisconnectedFollowsTheKernel(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "[::1]"} {
 		l, err := net.Listen("tcp", host+":0")
