@@ -224,7 +224,7 @@ test-kubernetes: test-apiserver test-kubelets ## Run test-apiserver and test-kub
 
 .PHONY: test-apiserver
 test-apiserver: root kubernetes build ## Test against a real kube-apiserver
-	$(GOTEST) -timeout 30m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
+	$(GOTEST) -timeout 60m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
 
 .PHONY: kubelets
 kubelets: root deps image

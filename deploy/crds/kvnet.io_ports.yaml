@@ -91,7 +91,7 @@ spec:
                   maxLength: 63
                   type: string
                 state:
-                  description: Stopped, Starting, Running, Migrating or LinkDown for a VM, and VIP for a Service. A stopped VM keeps its addresses.
+                  description: Stopped, Starting, Running, Migrating, LinkDown or Unbound for a VM, and VIP for a Service. A stopped VM keeps its addresses.
                   maxLength: 63
                   type: string
                 vm:

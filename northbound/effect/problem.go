@@ -39,8 +39,11 @@ func Individual(db state.Snapshot, o model.Object) (out []*model.Problem) {
 func DownMembers(db state.Snapshot, lb *model.LoadBalancer) (out []*model.Problem) {
 	for _, ip := range lb.Members {
 		if h := db.LoadBalancerStatus(lb.Name).HealthOf(ip); h.State == model.MemberDown {
-			out = append(out, &model.Problem{Code: model.CodeMemberDown, Object: model.RefOf(lb), Part: ip.String(),
-				Message: fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason)})
+			message := fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason)
+			if lb.HealthCheck != nil && lb.HealthCheck.Type != model.CheckPing {
+				message += fmt.Sprintf(" (health check of TCP port %d)", *lb.Checks().Port)
+			}
+			out = append(out, &model.Problem{Code: model.CodeMemberDown, Object: model.RefOf(lb), Part: ip.String(), Message: message})
 		}
 	}
 	return out

@@ -40,10 +40,17 @@ func (m *mirror) claimMAC(ctx context.Context, r *portRequest) (bool, error) {
 		return true, nil
 	case m.sharesMAC(r.vm, holder):
 		return false, nil
-	case p.Origin.Namespace != r.vm.Namespace && !m.legacy.has(r.vm.Namespace):
+	case p.Origin.Namespace != r.vm.Namespace && !m.sharesNames(r, p):
 		return false, fmt.Errorf("its MAC %s is that of a VM in another namespace", p.MAC)
 	}
 	return false, fmt.Errorf("its MAC %s is that of VM %q", p.MAC, nameFor(r.vm, p))
+}
+
+// sharesNames reports whether a VM may learn the name of another namespace's VM that has a port. As under ONOS, it
+// may in the legacy namespaces, unless either is in a network of kvnet.io.
+func (m *mirror) sharesNames(r *portRequest, p *model.Port) bool {
+	n := m.db.Snapshot().Network(p.NetworkID)
+	return m.legacy.has(r.vm.Namespace) && r.attachment.legacy && n != nil && !isTeams(n)
 }
 
 // nameFor returns the name of a port's VM, with its namespace if that is not the reader's.

@@ -62,7 +62,7 @@ func TestAFloatingIPKeepsItsAddressWithoutVMAndRouter(t *testing.T) {
 	l.populate("blue", 1)
 	address := l.db.Snapshot().FloatingIP("blue/web-1").FloatingIP
 	l.delete(instances, "blue/web-1")
-	l.wantStatus(team.KindFloatingIP, "blue/web-1", address.String(), `"address":null`, "waits for VM web-1")
+	l.wantStatus(team.KindFloatingIP, "blue/web-1", address.String(), `"address":null`, "waits for a VM web-1 with an address")
 	l.delete(teamKinds[team.KindRouter], "blue/edge")
 	l.has(model.KindRouter)
 	l.apply("red", example(t, "team.yaml"), teamYAML(team.KindFloatingIP, "grab", fmt.Sprintf("{vm: x, externalAddress: %s}", address)))

@@ -94,6 +94,8 @@ func vmPortView(db state.View, owner *object, p *model.Port) *view {
 		status.State = team.PortStopped
 	case machine.phase != phaseRunning:
 		status.State = team.PortStarting
+	case !iface.mac.IsZero() && iface.mac != p.MAC:
+		status.State = team.PortUnbound
 	case machine.migrating:
 		status.State = team.PortMigrating
 	case iface.down:

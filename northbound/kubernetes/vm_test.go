@@ -191,6 +191,45 @@ func TestTheFloatingIPOfAStoppedVMWaitsForIt(t *testing.T) {
 	waits("stopped", true)
 }
 
+func TestAFloatingIPWaitsForTheLinkOfItsVM(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"))
+	for link, want := range map[string]bool{"up": false, "down": true} {
+		l.apply("blue", webVM("", "", "phase: Running, interfaces: [{name: net, linkState: "+link+"}]"))
+		if status := l.status(team.KindFloatingIP, "blue/web-1"); strings.Contains(status, "the link of interface net") != want {
+			t.Errorf("link %s: %s", link, status)
+		}
+	}
+}
+
+func TestAServiceWarnsOfATargetPortThatNoGroupAllows(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	for ingress, closed := range map[string]bool{
+		"{protocol: TCP, port: 80}": true, "{protocol: UDP, port: 8080}": true, "{protocol: ICMP}": true, "": true,
+		"{protocol: TCP, port: 8000, endPort: 9000}": false, "{protocol: TCP}": false, "{cidr: 192.0.2.0/24}": false,
+	} {
+		l.apply("blue", teamYAML(team.KindSecurityGroup, "web", "{vmSelector: {matchLabels: {app: web}}, ingress: ["+ingress+"]}"))
+		warnings := l.teams.outcomes[team.Ref{Kind: team.KindService, Namespace: "blue", Name: "web"}].warnings
+		if slices.Contains(warnings, "no SecurityGroup of VM web-1 allows the target port, TCP 8080") != closed {
+			t.Errorf("ingress [%s]: %q", ingress, warnings)
+		}
+	}
+}
+
+func TestAVMWithTheMACOfAnotherTeamIsUnboundAndLearnsNoName(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	l.apply("red", example(t, "team.yaml"), instanceYAML("thief", "app", "02:00:00:00:02:09", true, ""))
+	l.apply("red", strings.Replace(instanceYAML("thief", "app", "02:00:00:00:01:03", true, ""), "nodeName", "phase: Running, nodeName", 1))
+	if events := l.events(); !strings.Contains(events, "is that of a VM in another namespace") || strings.Contains(events, "blue/db-1") {
+		t.Errorf("events: %s", events)
+	}
+	if port := l.shownPort("red/thief.net"); !strings.Contains(port, "Unbound") {
+		t.Errorf("port: %s", port)
+	}
+}
+
 func TestAFinishedPodIsNotTakenForTheCurrentOne(t *testing.T) {
 	c := withNetworks(t)
 	const away = "nodeName: w1, activePods: {first: w2, second: w1}, migrationState: {sourceNode: w2, targetNode: w1, completed: true}"

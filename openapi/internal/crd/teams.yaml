@@ -388,7 +388,7 @@ kinds:
               service: {type: string, maxLength: 63, description: The Service whose VIP this is.}
               network: {type: string, maxLength: 4096, description: 'The network, as in networkName.'}
               state:
-                description: Stopped, Starting, Running, Migrating or LinkDown for a VM, and VIP for a Service. A stopped VM keeps its addresses.
+                description: Stopped, Starting, Running, Migrating, LinkDown or Unbound for a VM, and VIP for a Service. A stopped VM keeps its addresses.
                 type: string
                 maxLength: 63
               addresses: {type: array, maxItems: 64, items: *anyAddress, description: The addresses in the network.}

@@ -90,6 +90,7 @@ func (t Translator) AffectedByStored(c model.Change) []Ref {
 	case model.KindSecurityGroup:
 		if ref.Kind == KindSecurityGroup {
 			out = append(out, t.groupsNaming(ref.Namespace, func(r Rule) bool { return r.SecurityGroup == ref.Name })...)
+			out = append(out, t.refs(ref.Namespace, KindService)...) // they warn of closed target ports
 		}
 	case model.KindFloatingIP:
 		// Another one may wait for the address that this one has left.

@@ -33,9 +33,9 @@ func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []targe
 			}
 		}
 		if spec.Network != "" {
-			return out, problem(model.CodeWaiting, "VM %s to have an address in Network %s", spec.VM, network)
+			return out, problem(model.CodeWaiting, "a VM %s with an address in Network %s", spec.VM, network)
 		}
-		return out, problem(model.CodeWaiting, "VM %s to have an address in a Network of the namespace", spec.VM)
+		return out, problem(model.CodeWaiting, "a VM %s with an address in a Network of the namespace", spec.VM)
 	}
 	missing = problem(model.CodeWaiting, "a VM or Service of the namespace with address %s in Network %s", spec.Address, network)
 	if p := t.DB.PortByAddress(network, spec.Address); p != nil {

@@ -63,12 +63,12 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		// A Service that an earlier release stored is checked only if its annotation says so.
 		lb.CheckedByDefault = old.CheckedByDefault || old.Origin.UID != string(o.UID)
 		spec.addHealthCheck(r, lb)
-		addMembers(r, lb, old, backends)
+		t.warnOfClosedPorts(r, lb, addMembers(r, lb, old, backends))
 		switch {
 		case !selected && len(spec.Selector) > 0:
 			r.fail(model.CodeWaiting, "a ready VM: the selector %s selects no VM of the namespace", labels.Set(spec.Selector))
 		case len(lb.Members) == 0:
-			r.fail(model.CodeWaiting, "a ready VM that the selector selects in Network %s", lb.NetworkID)
+			r.fail(model.CodeWaiting, "a ready VM that the selector selects, with its link up in Network %s", lb.NetworkID)
 		}
 		if r.Internal && requested.IsValid() {
 			if lb.VIP.IsValid() {
@@ -234,9 +234,10 @@ func presentFirst(addresses, present []netip.Addr) []netip.Addr {
 }
 
 // addMembers adds the VMs that can serve in the balancer's network, and warns of VMs that will get no connections.
-func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]backend) {
+// It returns their ports, sorted by VM.
+func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]backend) (ports []*model.Port) {
 	inNetwork, joined, instances := map[string]bool{}, map[string]bool{}, map[netip.Addr]string{}
-	var closed, elsewhere, unprobed []string
+	var elsewhere, unprobed []string
 	for _, b := range backends[lb.NetworkID] {
 		inNetwork[b.VMName] = true
 		stays := b.vm.AwaitsProbe && hasMember(old, lb.NetworkID, b.IP)
@@ -247,9 +248,7 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 		if !b.vm.Ready {
 			unprobed = append(unprobed, b.VMName)
 		}
-		if !r.Internal && slices.Contains(b.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
-			closed = append(closed, b.VMName)
-		}
+		ports = append(ports, b.Port)
 	}
 	for _, list := range backends {
 		for _, b := range list {
@@ -273,9 +272,8 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 	if len(elsewhere) > 0 {
 		r.warn("VM %s is selected, but is not in Network %s; the annotation %s chooses the network", slices.Min(elsewhere), lb.NetworkID, networkAnnotation)
 	}
-	if len(closed) > 0 {
-		r.warn("VM %s accepts connections only from its own network: a SecurityGroup must allow the target ports", slices.Min(closed))
-	}
+	slices.SortFunc(ports, func(a, b *model.Port) int { return cmp.Compare(a.VMName, b.VMName) })
+	return ports
 }
 
 func hasMember(lb *model.LoadBalancer, network string, ip netip.Addr) bool {

@@ -23,6 +23,7 @@ const (
 	PortRunning   PortState = "Running"
 	PortMigrating PortState = "Migrating"
 	PortLinkDown  PortState = "LinkDown"
+	PortUnbound   PortState = "Unbound"
 	PortVIP       PortState = "VIP"
 )
 

@@ -1,0 +1,59 @@
+package team
+
+import (
+	"cmp"
+	"math"
+	"math/bits"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
+)
+
+// warnOfClosedPorts says if the security groups of a member admit nobody to a target port. The health check does
+// not show that, because groups admit it.
+func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members []*model.Port) {
+	if policy := t.DB.Policy(); policy != nil && !policy.Enforced() {
+		return
+	}
+	admitted := map[string]uint64{} // by group, with a bit for each of at most maxServicePorts rules
+	for _, p := range members {
+		if !r.Internal && slices.Contains(p.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
+			r.warn("VM %s accepts connections only from its own network: a SecurityGroup must allow the target ports", p.VMName)
+			return
+		}
+		var open uint64
+		for _, id := range p.SecurityGroups {
+			if _, known := admitted[id]; !known {
+				admitted[id] = admittedTargets(t.DB.SecurityGroup(id), lb.Rules)
+			}
+			open |= admitted[id]
+		}
+		if i := bits.TrailingZeros64(^open); i < len(lb.Rules) {
+			r.warn("no SecurityGroup of VM %s allows the target port, %s %d", p.VMName, lb.Rules[i].Protocol, targetPort(lb.Rules[i]))
+			return
+		}
+	}
+}
+
+// admittedTargets returns a bit for each rule to whose target port a group admits some client. One that is not
+// stored yet may admit all.
+func admittedTargets(g *model.SecurityGroup, rules []model.LoadBalancerRule) (set uint64) {
+	if g == nil {
+		return math.MaxUint64
+	}
+	for i, rule := range rules {
+		port := targetPort(rule)
+		if slices.ContainsFunc(g.Rules, func(x model.SecurityGroupRule) bool {
+			return x.Direction == defaults.Ingress && (x.Protocol == nil || *x.Protocol == rule.Protocol) &&
+				(x.PortRangeMin == nil || *x.PortRangeMin <= port && port <= *x.PortRangeMax)
+		}) {
+			set |= 1 << i
+		}
+	}
+	return set
+}
+
+func targetPort(rule model.LoadBalancerRule) int32 {
+	return *cmp.Or(rule.TargetPort, rule.PortRangeMin)
+}
