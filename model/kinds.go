@@ -45,6 +45,7 @@ var kinds = []kind{
 	{KindSwitchPort, Observed, func() Object { return &SwitchPort{} }},
 	{KindHost, Observed, func() Object { return &Host{} }},
 	{KindInterface, Observed, func() Object { return &Interface{} }},
+	{KindNextHop, Observed, func() Object { return &NextHop{} }},
 }
 
 // WantedKinds are the kinds that clients write, in the order in which a backup is

@@ -25,6 +25,7 @@ const (
 	KindSwitchPort Kind = "switch-port"
 	KindHost       Kind = "host"
 	KindInterface  Kind = "interface"
+	KindNextHop    Kind = "next-hop"
 )
 
 // Object is a stored or observed object. It must not be modified once it is shared: clone

@@ -390,6 +390,7 @@ type tables struct {
 	switchPorts table[*model.SwitchPort]
 	hosts       table[*model.Host]
 	interfaces  table[*model.Interface]
+	nextHops    table[*model.NextHop]
 
 	byKind map[model.Kind]anyTable
 }
@@ -432,6 +433,7 @@ func newTables(db *statedb.DB) *tables {
 		switchPorts:          newTable[*model.SwitchPort](db, "switch-ports", switchPortBySwitch),
 		hosts:                newTable[*model.Host](db, "hosts"),
 		interfaces:           newTable[*model.Interface](db, "interfaces", interfaceByHost, interfaceByBridge, interfaceByID, interfaceByMAC),
+		nextHops:             newTable[*model.NextHop](db, "next-hops"),
 	}
 	t.byKind = map[model.Kind]anyTable{
 		model.KindNetwork:            t.networks,
@@ -452,6 +454,7 @@ func newTables(db *statedb.DB) *tables {
 		model.KindSwitchPort:         t.switchPorts,
 		model.KindHost:               t.hosts,
 		model.KindInterface:          t.interfaces,
+		model.KindNextHop:            t.nextHops,
 	}
 	return t
 }

@@ -1,0 +1,37 @@
+package state
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/cilium/statedb"
+
+	"kvnet/model"
+)
+
+var nextHopKinds = []model.Kind{model.KindNextHop}
+
+// NextHopObserved replaces what is known of an upstream router. With both lists empty it is forgotten.
+// Repeating an observation is cheap and wakes nobody. The DB keeps the lists.
+func (d *DB) NextHopObserved(h model.NextHop) {
+	var old model.NextHop
+	if known := d.Snapshot().NextHop(h.NetworkID, h.IP); known != nil {
+		old = *known
+	}
+	if slices.Equal(old.Reachable, h.Reachable) && slices.Equal(old.Unreachable, h.Unreachable) {
+		return
+	}
+	e := Event{Kind: model.KindNextHop, Key: h.Key()}
+	if len(h.Reachable)+len(h.Unreachable) > 0 {
+		e.Object = &h
+	}
+	err := d.write(nextHopKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error { return d.apply(txn, e, ch) }, nil)
+	if err != nil { // tables of observed objects can't fail to take them
+		panic("model/state: " + err.Error())
+	}
+}
+
+// NextHop returns what is known of the upstream router with an address in an external network, or nil.
+func (v View) NextHop(networkID string, ip netip.Addr) *model.NextHop {
+	return get(v, typed(v.t).nextHops, (&model.NextHop{NetworkID: networkID, IP: ip}).Key())
+}
