@@ -2,8 +2,11 @@ package model
 
 import "net/netip"
 
-// NextHop says which gateways reach an upstream router. All routers with the same external network and
-// upstream address share one. It exists in memory only.
+// NextHop says which gateways reach the hosts that they forward to. It exists in memory only.
+//
+//   - With a network and an address it is about an upstream router in an external network.
+//   - With only a network it is about the workers in that FLAT or VLAN network.
+//   - With neither it is about the workers behind the tunnels.
 //
 // Both lists describe the same consecutive rounds of probes, so an outage that all gateways share never
 // shows one of them as reachable and another as unreachable. Nothing is known of a gateway in neither list.

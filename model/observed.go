@@ -46,6 +46,8 @@ type SwitchPort struct {
 	// Enabled: neither administratively down nor without link (PORT_DOWN of the
 	// configuration, LINK_DOWN of the state).
 	Enabled bool
+	// Live says that the port is enabled and that its BFD session, if it has one, is up.
+	Live bool
 }
 
 // Kind implements Object.

@@ -11,7 +11,7 @@ import (
 
 var nextHopKinds = []model.Kind{model.KindNextHop}
 
-// NextHopObserved replaces what is known of an upstream router. With both lists empty it is forgotten.
+// NextHopObserved replaces what is known of a next hop. With both lists empty it is forgotten.
 // Repeating an observation is cheap and wakes nobody. The DB keeps the lists.
 func (d *DB) NextHopObserved(h model.NextHop) {
 	var old model.NextHop
@@ -31,7 +31,7 @@ func (d *DB) NextHopObserved(h model.NextHop) {
 	}
 }
 
-// NextHop returns what is known of the upstream router with an address in an external network, or nil.
+// NextHop returns what is known of a next hop, or nil.
 func (v View) NextHop(networkID string, ip netip.Addr) *model.NextHop {
 	return get(v, typed(v.t).nextHops, (&model.NextHop{NetworkID: networkID, IP: ip}).Key())
 }

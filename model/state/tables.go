@@ -316,6 +316,8 @@ var (
 		return out
 	})
 
+	nodeByType = by("type", func(n *model.Node) []string { return one(string(n.Type)) })
+
 	interfaceByHost   = by("host", func(i *model.Interface) []string { return one(i.Hostname) })
 	interfaceByBridge = by("bridge", func(i *model.Interface) []string { return one(i.Bridge) })
 	interfaceByID     = by("id", func(i *model.Interface) []string { return one(i.ID) })
@@ -421,7 +423,7 @@ func newTables(db *statedb.DB) *tables {
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
-		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge),
+		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),
 		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary),
 		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses", loadBalancerStatusByMember.secondary),

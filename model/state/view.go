@@ -344,6 +344,11 @@ func (v View) Node(hostname string) *model.Node { return get(v, typed(v.t).nodes
 // Nodes iterates over all nodes by hostname.
 func (v View) Nodes() iter.Seq[*model.Node] { return all(v, typed(v.t).nodes) }
 
+// NodesByType iterates over the nodes of a type by hostname.
+func (v View) NodesByType(t model.NodeType) iter.Seq[*model.Node] {
+	return list(v, typed(v.t).nodes, nodeByType, string(t))
+}
+
 // NodeByBridge returns the node that names the switch as one of its bridges, or
 // nil. The store lets no two nodes name one br-int or br-tun.
 func (v View) NodeByBridge(d model.DPID) *model.Node {
@@ -421,6 +426,11 @@ func (v View) SwitchPort(d model.DPID, name string) *model.SwitchPort {
 
 // Host returns what the leader knows of the Open vSwitch of a node, or nil.
 func (v View) Host(hostname string) *model.Host { return get(v, typed(v.t).hosts, hostname) }
+
+// Interface returns an interface of a node's bridges, or nil.
+func (v View) Interface(hostname, name string) *model.Interface {
+	return get(v, typed(v.t).interfaces, hostname+"/"+name)
+}
 
 // InterfacesByHost iterates over the interfaces of a node's bridges.
 func (v View) InterfacesByHost(hostname string) iter.Seq[*model.Interface] {

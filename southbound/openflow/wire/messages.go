@@ -156,6 +156,7 @@ func DecodePortStatus(b []byte) (PortStatus, error) {
 const (
 	portDown = 1 << 0 // OFPPC_PORT_DOWN
 	linkDown = 1 << 0 // OFPPS_LINK_DOWN
+	live     = 1 << 2 // OFPPS_LIVE
 )
 
 // readPort reads a description of a port.
@@ -168,6 +169,7 @@ func readPort(r *reader) model.SwitchPort {
 	p.Name = string(name)
 	config, state := r.U32(), r.U32()
 	p.Enabled = config&portDown == 0 && state&linkDown == 0
+	p.Live = state&live != 0
 	r.Skip(6 * 4)
 	return p
 }
