@@ -13,11 +13,15 @@ import (
 type watch struct {
 	s        *Session
 	attended bool      // silence has to be noticed early
+	urgent   bool      // so has the loss of its host
 	echo     time.Time // when a sign of life was asked for; zero: it isn't
 	last     time.Time // the last check
 	awake    time.Time // since when checks have come in time
 	silent   bool      // Observer was told so
 }
+
+// urgentInterval is the time between two checks of an urgent switch.
+const urgentInterval = 100 * time.Millisecond
 
 // pause is the time until the next check.
 func (w *watch) pause() time.Duration {
@@ -26,11 +30,17 @@ func (w *watch) pause() time.Duration {
 	if w.attended {
 		d = min(d, c.SilentAfter/8)
 	}
+	if w.urgent {
+		d = min(d, urgentInterval)
+	}
 	return d
 }
 
 // quiet is how long the switch may be silent before it is asked for a sign of life.
 func (w *watch) quiet() time.Duration {
+	if w.urgent {
+		return 0
+	}
 	if w.attended {
 		return min(w.s.cfg.EchoInterval, w.s.cfg.SilentAfter/4)
 	}
@@ -45,13 +55,15 @@ func (w *watch) check(now time.Time) ([]byte, error) {
 	read := time.Unix(0, w.s.lastRead.Load())
 	if w.s.ready() {
 		w.attended = w.s.cfg.Attend(w.s.dpid)
+		w.urgent = w.attended && w.s.cfg.Urgent != nil && w.s.cfg.Urgent(w.s.dpid)
 		w.tell(now, read)
 	}
 	// A switch is given up as long after its last sign of life as any other.
 	limit := w.s.cfg.EchoInterval - w.quiet() + w.s.cfg.EchoTimeout
-	switch {
-	case !w.echo.IsZero() && !read.Before(w.echo):
+	if !read.Before(w.echo) {
 		w.echo = time.Time{}
+	}
+	switch {
 	case !w.echo.IsZero() && now.Sub(w.echo) > limit:
 		return nil, fmt.Errorf("the switch gave no sign of life for %s", now.Sub(read).Round(time.Millisecond))
 	case w.echo.IsZero() && now.Sub(read) > w.quiet():
@@ -73,6 +85,11 @@ func (w *watch) tell(now, read time.Time) {
 		since = w.awake
 	}
 	silent := w.attended && now.Sub(since) >= w.s.cfg.SilentAfter
+	// The kernel of a host acknowledges an echo request even while Open vSwitch is busy or
+	// stopped. So this finds a host that is cut off, and takes no stalled process for one.
+	if w.attended && read.Before(w.echo) {
+		silent = silent || w.silent || w.urgent && unacknowledged(w.s.conn, now.Sub(w.echo))
+	}
 	if silent == w.silent {
 		return
 	}

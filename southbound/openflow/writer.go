@@ -109,18 +109,21 @@ func (s *Session) writeLoop() {
 		if !ok {
 			return
 		}
-		if b == nil {
+		checked := b == nil
+		if checked {
 			var err error
 			if b, err = watch.check(time.Now()); err != nil {
 				s.close(err)
 				return
 			}
-			alarm.Reset(watch.pause())
 		}
 		_, err := w.Write(b)
 		last := b != nil && len(b) == 0
 		if err == nil && (last || s.out.idle()) {
 			err = w.Flush()
+		}
+		if checked { // only now, so that the switch has the whole pause for its reply
+			alarm.Reset(watch.pause())
 		}
 		switch {
 		case err != nil:

@@ -13,9 +13,8 @@ import (
 // hearsKind asks another server whether it hears a switch.
 const hearsKind = "cluster/hears"
 
-// heardWithin is how short ago a server must have heard a gateway's switch for it to
-// live. A switch that says nothing by itself is asked more often than that.
-const heardWithin = time.Second
+// hearsTimeout bounds the wait for a switch that another server asks about.
+const hearsTimeout = 500 * time.Millisecond
 
 // ofGateway reports whether a switch belongs to a gateway. Its silence has to be noticed
 // early, because all traffic of its routers depends on it.
@@ -24,13 +23,34 @@ func (s *server) ofGateway(d model.DPID) bool {
 	return n != nil && n.Type == model.NodeGateway
 }
 
-func (s *server) serveHears(_ context.Context, _ gossip.Member, payload []byte) ([]byte, error) {
+// canFailOver reports whether this server would move routers if the switch were lost.
+func (s *server) canFailOver(d model.DPID) bool {
+	db := s.db.Snapshot()
+	n := db.NodeByBridge(d)
+	if s.leading.Load() == nil || n == nil || n.IntegrationDPID() != d {
+		return false
+	}
+	for range db.RoutersByGateway(n.Hostname) {
+		for other := range db.NodesByType(model.NodeGateway) {
+			if other != n {
+				return true
+			}
+		}
+		break
+	}
+	return false
+}
+
+// serveHears asks the switch anew: what it said a moment ago may precede its failure.
+func (s *server) serveHears(ctx context.Context, _ gossip.Member, payload []byte) ([]byte, error) {
 	var d model.DPID
 	if err := json.Unmarshal(payload, &d); err != nil {
 		return nil, fmt.Errorf("read the datapath id of a switch: %w", err)
 	}
 	x := s.of.Session(d)
-	return json.Marshal(x != nil && time.Since(x.LastHeard()) < heardWithin)
+	ctx, cancel := context.WithTimeout(ctx, hearsTimeout)
+	defer cancel()
+	return json.Marshal(x != nil && x.Barrier(ctx) == nil)
 }
 
 // heardElsewhere reports whether another server hears a switch. It returns true at the

@@ -106,7 +106,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 	if err != nil {
 		return err
 	}
-	s.of = openflow.NewServer(openflow.Config{Observer: s.db, Events: events{s}, Foreign: s.foreign, Attend: s.ofGateway, Logger: log})
+	s.of = openflow.NewServer(openflow.Config{Observer: s.db, Events: events{s}, Foreign: s.foreign, Attend: s.ofGateway, Urgent: s.canFailOver, Logger: log})
 	s.taps, s.rest, s.registry = tap.NewRunner(s.of.Session), api, registry
 	log.With(switches.logged()...).Info("listening", "rest", api.Addr().String(), "metrics", c.MetricsListen, "data", c.DataDir)
 
