@@ -137,6 +137,8 @@ type NodeStatus struct {
 	Reason string `json:"reason,omitempty" rules:"-"`
 	// Unsupported says that kvnet cannot serve the host. Reason says why.
 	Unsupported bool `json:"unsupported,omitempty" rules:"-"`
+	// Degraded says that nothing but uplinks without a carrier keeps a gateway from being COMPLETE.
+	Degraded bool `json:"degraded,omitempty" rules:"-"`
 	// ExternalMAC is the address with which a gateway speaks to the outside, from
 	// when the node is first a gateway to the end of its life.
 	ExternalMAC MAC `json:"externalMac,omitzero"`
@@ -172,6 +174,9 @@ func (*NodeStatus) Kind() Kind { return KindNodeStatus }
 
 // Key implements Object.
 func (s *NodeStatus) Key() string { return s.Hostname }
+
+// Operable reports whether the node's bridges work, although an uplink may be down. s may be nil.
+func (s *NodeStatus) Operable() bool { return s != nil && (s.State == NodeComplete || s.Degraded) }
 
 // Validate implements Validator.
 func (n *Node) Validate(f *Faults) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"math"
@@ -82,10 +83,11 @@ type Decider struct {
 	macs   *numbers // by node
 	tracks *numbers // by network, conntrack zones too
 
-	nodes, routers, balancers, ports, networks map[string]struct{} // to be decided again
-	policy                                     bool                // so is the policy
-	allGateways                                bool                // routers without a living gateway too
-	lost                                       map[string]loss     // nodes that became INCOMPLETE
+	nodes, routers, balancers, ports, networks map[string]struct{}           // to be decided again
+	policy                                     bool                          // so is the policy
+	allGateways                                bool                          // so are all routers that would move
+	lost                                       map[string]loss               // nodes that became INCOMPLETE
+	carriers                                   map[string]map[string]carrier // by gateway and physical network
 	began                                      time.Time
 	answers                                    map[string]map[string]decide.Answer
 	drained                                    map[string]struct{} // gateways
@@ -115,7 +117,7 @@ func NewDecider(c DeciderConfig) *Decider {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	return &Decider{c: c, lost: map[string]loss{},
+	return &Decider{c: c, lost: map[string]loss{}, carriers: map[string]map[string]carrier{},
 		zones:  newNumbers(decide.NewAllocator(uint32(FirstZone(c.ZoneBase)), uint32(model.ZoneSNATMax))),
 		groups: newNumbers(decide.NewAllocator(flow.GroupIDMin, model.AskingGroup(flow.GroupIDMin)-1)),
 		macs:   newNumbers(decide.NewExternalMACs()),
@@ -136,6 +138,8 @@ func (d *Decider) Run(ctx context.Context) error {
 	defer retry.Stop()
 	lost := time.NewTimer(time.Hour)
 	defer lost.Stop()
+	settled := time.NewTimer(time.Hour)
+	defer settled.Stop()
 	started := false
 	answered := d.hear()
 	for {
@@ -145,6 +149,9 @@ func (d *Decider) Run(ctx context.Context) error {
 			d.begin(snap)
 		}
 		if started {
+			if wait := d.settleCarriers(); wait > 0 {
+				settled.Reset(wait)
+			}
 			again, err := d.decide(ctx, snap)
 			if err != nil {
 				return err
@@ -185,6 +192,7 @@ func (d *Decider) Run(ctx context.Context) error {
 				grace.Reset(left)
 			}
 		case <-retry.C:
+		case <-settled.C:
 		}
 	}
 }
@@ -194,6 +202,7 @@ func (d *Decider) begin(snap state.Snapshot) {
 	for n := range snap.Nodes() {
 		d.nodes[n.Hostname] = struct{}{}
 		d.noteDrained(snap, n.Hostname)
+		d.noteCarriers(snap, n.Hostname)
 	}
 	for st := range snap.NodeStatuses() {
 		d.macs.Use(decide.ExternalMACNumber(st.ExternalMAC))
@@ -236,6 +245,7 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 	case model.KindNode:
 		d.nodes[c.Key] = struct{}{}
 		d.noteDrained(snap, c.Key)
+		d.noteCarriers(snap, c.Key)
 		d.gatewayChanged(snap, c.Key)
 	case model.KindNodeStatus:
 		st := snap.NodeStatus(c.Key)
@@ -256,6 +266,7 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 			if n := snap.NodeByBridge(sw.DPID); n != nil {
 				d.nodes[n.Hostname] = struct{}{}
 				d.stillLost(snap, n.Hostname)
+				d.noteCarriers(snap, n.Hostname)
 				if len(d.answers[n.Hostname]) > 0 { // the probe results may have come before this change
 					d.markRouters(snap, n.Hostname)
 				}
@@ -276,9 +287,12 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 			for n := range snap.NodesByBridge(p.DPID) {
 				if n.Type == model.NodeGateway {
 					d.nodes[n.Hostname] = struct{}{}
+					d.noteCarriers(snap, n.Hostname)
 				}
 			}
 		}
+	case model.KindNextHop:
+		d.nextHopChanged(snap, model.Versions[*model.NextHop](c))
 	case model.KindRouter:
 		d.routers[c.Key] = struct{}{}
 	case model.KindRouterStatus:
@@ -287,6 +301,8 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		d.routers[c.Key] = struct{}{}
 	case model.KindNetwork:
 		d.networks[c.Key] = struct{}{}
+		d.markEach(snap.RoutersByInternal(c.Key))
+		d.markEach(snap.RoutersByExternal(c.Key))
 	case model.KindNetworkStatus:
 		follow(d.tracks, c, func(s *model.NetworkStatus) uint32 { return uint32(s.Zone) }, snap.NetworkStatus(c.Key) != nil)
 		d.networks[c.Key] = struct{}{}
@@ -301,11 +317,32 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 }
 
 // gatewayChanged marks the routers that a change of a node may move: those that
-// it serves, and, if it can serve now, those that nobody serves.
+// it serves, and, if it can serve now, those that it could serve better.
 func (d *Decider) gatewayChanged(snap state.Snapshot, hostname string) {
 	d.markRouters(snap, hostname)
-	if snap.NodeState(hostname) == model.NodeComplete {
+	if snap.NodeStatus(hostname).Operable() && snap.Node(hostname).Type == model.NodeGateway {
 		d.allGateways = true
+	}
+}
+
+// nextHopChanged marks the routers that use a next hop, if it is or was unreachable for a gateway.
+func (d *Decider) nextHopChanged(snap state.Snapshot, versions []*model.NextHop) {
+	for _, h := range versions {
+		switch {
+		case len(h.Unreachable) == 0:
+		case h.IP.IsValid():
+			d.markEach(snap.RoutersByPeer(h.IP.String()))
+		case h.NetworkID != "":
+			d.markEach(snap.RoutersByInternal(h.NetworkID))
+		default:
+			d.allGateways = true
+		}
+	}
+}
+
+func (d *Decider) markEach(routers iter.Seq[*model.Router]) {
+	for r := range routers {
+		d.routers[r.Name] = struct{}{}
 	}
 }
 
@@ -339,9 +376,9 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 	}
 	if d.allGateways {
 		d.allGateways = false
+		gateways := d.gateways(snap)
 		for r := range snap.Routers() {
-			// One that has stayed on a lost gateway has somewhere to go now.
-			if st := snap.RouterStatus(r.Name); st == nil || !able(snap, st.Gateway) {
+			if gateways.Moves(snap, r) {
 				d.routers[r.Name] = struct{}{}
 			}
 		}

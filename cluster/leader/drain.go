@@ -32,6 +32,11 @@ func (d *Decider) leaving(snap state.Snapshot, g decide.Gateways) (router string
 			continue
 		}
 		for r := range snap.RoutersByGateway(h) {
+			// A router stays if it would lose a network on every other gateway.
+			g.Leaving = r
+			if router := snap.Router(r); router == nil || !g.Moves(snap, router) {
+				continue
+			}
 			if time.Since(d.left) < drainPace {
 				return "", true
 			}

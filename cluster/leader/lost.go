@@ -25,7 +25,7 @@ func (d *Decider) end(l loss) (at time.Time, ok bool) {
 
 // noteLost remembers when a node was lost.
 func (d *Decider) noteLost(st *model.NodeStatus) {
-	if st.State != model.NodeIncomplete {
+	if st.State != model.NodeIncomplete || st.Degraded {
 		delete(d.lost, st.Hostname)
 	} else if _, known := d.lost[st.Hostname]; !known {
 		d.lost[st.Hostname] = loss{at: time.Now()}

@@ -29,12 +29,6 @@ func (d *Decider) newAnswers(snap state.Snapshot, before map[string]map[string]d
 	}
 }
 
-// able reports whether a gateway can be given routers.
-func able(snap state.Snapshot, hostname string) bool {
-	n := snap.Node(hostname)
-	return n != nil && snap.NodeState(hostname) == model.NodeComplete && decide.Heard(snap, n)
-}
-
 // late reports whether the time is over that the bridges of n have to connect to a new
 // leader. One of a gateway that serves on the wire never does.
 func (d *Decider) late(snap state.Snapshot, n *model.Node) bool {
@@ -49,15 +43,12 @@ func (d *Decider) late(snap state.Snapshot, n *model.Node) bool {
 
 // gateways are those that routers may be on.
 func (d *Decider) gateways(snap state.Snapshot) decide.Gateways {
-	out := decide.Gateways{Unheard: map[string]decide.Unheard{}}
-	for n := range snap.Nodes() {
-		if n.Type != model.NodeGateway {
-			continue
-		}
+	out := decide.Gateways{Unheard: map[string]decide.Unheard{}, Carriers: d.settledCarriers()}
+	for n := range snap.NodesByType(model.NodeGateway) {
 		if n.Drained {
 			out.Drained = append(out.Drained, n.Hostname)
 		}
-		h, complete := n.Hostname, snap.NodeState(n.Hostname) == model.NodeComplete
+		h, complete := n.Hostname, snap.NodeStatus(n.Hostname).Operable()
 		l, lost := d.lost[h]
 		heard, late := decide.Heard(snap, n), d.late(snap, n)
 		switch {

@@ -13,6 +13,7 @@ import (
 	"kvnet/handlers/health"
 	"kvnet/handlers/internal/external"
 	"kvnet/handlers/internal/icmp"
+	"kvnet/handlers/internal/reach"
 	"kvnet/handlers/internal/switching"
 	"kvnet/handlers/internal/virtualip"
 	"kvnet/handlers/liveness"
@@ -65,6 +66,14 @@ var features = []feature{
 			p := liveness.NewProber(liveness.Config{DB: e.DB, Sender: e.Sender, HeardElsewhere: e.HeardElsewhere, Logger: e.Logger})
 			e.out.Answers = p.Answers
 			return service{receive: p.HandlePacketIn, loop: Loop{"probe unresponsive gateways", p.Run}}
+		},
+	},
+	{
+		rules:  reach.New,
+		owners: []owner{{kind: model.KindNode, pattern: "="}},
+		service: func(e env) service {
+			p := reach.NewProber(e.DB, e.Sender, e.Logger)
+			return service{receive: p.HandlePacketIn, loop: Loop{"probe the paths between gateways and workers", p.Run}}
 		},
 	},
 	{

@@ -15,6 +15,9 @@ import (
 const (
 	rounds     = 3 // in which what is not answered is asked
 	roundPause = 100 * time.Millisecond
+	// firstRoundPause replaces it right after a gateway has become unresponsive, when its routers
+	// are most likely down.
+	firstRoundPause = 60 * time.Millisecond
 	// echoTimeout is how long the asking gateway's answer to itself may take. If it
 	// doesn't come, silence means nothing.
 	echoTimeout = time.Second
@@ -50,9 +53,9 @@ func (i *inquiry) answered(s sign) {
 
 // askers are the gateways that can ask another one, complete ones first.
 func askers(db state.Snapshot, gateway string) (out []*model.Node) {
-	for n := range db.Nodes() {
+	for n := range db.NodesByType(model.NodeGateway) {
 		sw := db.Switch(n.IntegrationDPID())
-		if n.Type == model.NodeGateway && n.Hostname != gateway && decide.Heard(db, n) && sw.Role == model.RoleMaster {
+		if n.Hostname != gateway && decide.Heard(db, n) && sw.Role == model.RoleMaster {
 			out = append(out, n)
 		}
 	}
@@ -73,20 +76,22 @@ func askers(db state.Snapshot, gateway string) (out []*model.Node) {
 
 // inquire asks a gateway for the addresses of its routers. The result has what is known
 // of each of them; it is empty if nobody could ask.
-func (p *Prober) inquire(ctx context.Context, db state.Snapshot, gateway *model.Node, routers map[string][]voice) map[string]decide.Answer {
+func (p *Prober) inquire(ctx context.Context, db state.Snapshot, gateway *model.Node, routers map[string][]voice, interval time.Duration) map[string]decide.Answer {
 	out := map[string]decide.Answer{}
 	if len(routers) == 0 || ctx.Err() != nil {
 		return out
 	}
+	elsewhere, stop := p.askServers(ctx, gateway)
+	defer stop()
 	for _, asker := range askers(db, gateway.Hostname) {
-		silent, ok := p.ask(ctx, db, asker, routers)
+		silent, ok := p.ask(ctx, db, asker, routers, interval)
 		if !ok {
 			continue
 		}
 		for name, voices := range routers {
 			out[name] = decide.Mute
 			for _, v := range voices {
-				if q, ok := questionFor(db.View, asker, v); ok && out[name] != decide.Fails {
+				if q, ok := questionFor(db, asker, v); ok && out[name] != decide.Fails {
 					out[name] = decide.Serves
 					if silent[q.sign] {
 						out[name] = decide.Fails
@@ -96,12 +101,35 @@ func (p *Prober) inquire(ctx context.Context, db state.Snapshot, gateway *model.
 		}
 		break
 	}
-	p.askOthers(ctx, gateway, out)
+	p.askOthers(ctx, gateway, out, elsewhere)
 	return out
 }
 
+// askServers starts to ask the other servers whether they hear a gateway, so that this takes no time of
+// its own. heard waits for the result, and stop must be called at the end.
+func (p *Prober) askServers(ctx context.Context, gateway *model.Node) (heard func() bool, stop func()) {
+	if p.config.HeardElsewhere == nil {
+		return func() bool { return false }, func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	began, done, result := time.Now(), make(chan struct{}), false
+	go func() {
+		defer close(done)
+		result = p.config.HeardElsewhere(ctx, gateway.IntegrationDPID())
+	}()
+	stop = func() {
+		cancel()
+		<-done
+	}
+	return func() bool {
+		wait(ctx, done, elsewhereTimeout-time.Since(began))
+		stop()
+		return result
+	}, stop
+}
+
 // askOthers has a gateway that another server hears serve all its routers.
-func (p *Prober) askOthers(ctx context.Context, gateway *model.Node, out map[string]decide.Answer) {
+func (p *Prober) askOthers(ctx context.Context, gateway *model.Node, out map[string]decide.Answer, heardElsewhere func() bool) {
 	failed, served := 0, 0
 	for _, a := range out {
 		switch a {
@@ -114,26 +142,22 @@ func (p *Prober) askOthers(ctx context.Context, gateway *model.Node, out map[str
 	if failed == 0 || ctx.Err() != nil {
 		return
 	}
-	if p.config.HeardElsewhere != nil {
-		ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
-		defer cancel()
-		if p.config.HeardElsewhere(ctx, gateway.IntegrationDPID()) {
-			for name := range out {
-				out[name] = decide.Serves
-			}
-			return
+	if heardElsewhere() {
+		for name := range out {
+			out[name] = decide.Serves
 		}
+		return
 	}
 	p.config.Logger.Warn("a gateway is not heard, and does not answer on the wire for all its routers", "gateway", gateway.Hostname, "served", served, "not_served", failed)
 }
 
 // ask asks from one gateway and returns which questions were not answered. ok is false
 // if answers don't reach this server from there.
-func (p *Prober) ask(ctx context.Context, db state.Snapshot, asker *model.Node, routers map[string][]voice) (silent map[sign]bool, ok bool) {
+func (p *Prober) ask(ctx context.Context, db state.Snapshot, asker *model.Node, routers map[string][]voice, interval time.Duration) (silent map[sign]bool, ok bool) {
 	i := &inquiry{open: map[sign]question{}, echo: map[sign]struct{}{}, ended: make(chan struct{}), works: make(chan struct{})}
 	for _, voices := range routers {
 		for _, v := range voices {
-			if q, ok := questionFor(db.View, asker, v); ok {
+			if q, ok := questionFor(db, asker, v); ok {
 				i.open[q.sign] = q
 			}
 		}
@@ -158,7 +182,7 @@ func (p *Prober) ask(ctx context.Context, db state.Snapshot, asker *model.Node, 
 		if !p.send(ctx, func() error { return p.config.Sender.PacketIntoTables(ctx, e.sign.sw, e.frame) }) {
 			return nil, false
 		}
-		if wait(ctx, i.ended, roundPause) {
+		if wait(ctx, i.ended, interval) {
 			return nil, true
 		}
 	}
@@ -169,7 +193,7 @@ func (p *Prober) ask(ctx context.Context, db state.Snapshot, asker *model.Node, 
 		return nil, false
 	}
 	// A busy machine takes longer for its answers, too.
-	if late := time.Since(began) - roundPause; late > 0 && wait(ctx, i.ended, 2*late) {
+	if late := time.Since(began) - interval; late > 0 && wait(ctx, i.ended, 2*late) {
 		return nil, true
 	}
 	silent = map[sign]bool{}

@@ -42,6 +42,9 @@ const (
 	again = time.Second
 	// firstTry is the pause after the first time that nobody could ask. It grows.
 	firstTry = 25 * time.Millisecond
+	// unconfirmedWait is how long a connected gateway may be unresponsive before it loses the routers
+	// that cannot be probed. One lost TCP segment makes it seem so for a moment.
+	unconfirmedWait = 2 * time.Second
 	// elsewhereTimeout bounds the wait for other servers.
 	elsewhereTimeout = 200 * time.Millisecond
 )
@@ -175,7 +178,11 @@ func (p *Prober) follow(ctx context.Context, db state.Snapshot, gateway string) 
 			voices[name] = voicesOf(db.View, r, n)
 		}
 	}
-	for try := firstTry; ; {
+	interval, confirmed := roundPause, time.Now()
+	if sw := db.Switch(n.IntegrationDPID()); sw != nil && sw.Connected {
+		interval, confirmed = firstRoundPause, confirmed.Add(unconfirmedWait)
+	}
+	for try := firstTry; ; interval = roundPause {
 		now := p.config.DB.Snapshot()
 		still, late := map[string][]voice{}, []string{}
 		for name := range now.RoutersByGateway(gateway) {
@@ -185,11 +192,14 @@ func (p *Prober) follow(ctx context.Context, db state.Snapshot, gateway string) 
 				late = append(late, name)
 			}
 		}
-		answers := p.inquire(ctx, now, n, still)
+		answers := p.inquire(ctx, now, n, still, interval)
 		rest := again
 		if len(answers) == 0 {
 			try = min(2*try, again)
 			rest = try
+		}
+		if time.Now().Before(confirmed) {
+			maps.DeleteFunc(answers, func(_ string, a decide.Answer) bool { return a == decide.Mute })
 		}
 		for _, name := range late {
 			answers[name] = decide.Fails // it can't have heard of the router

@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"cmp"
 	"net/netip"
 
 	"kvnet/handlers"
@@ -8,6 +9,7 @@ import (
 	"kvnet/handlers/network"
 	"kvnet/handlers/snat"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
@@ -52,8 +54,12 @@ type question struct {
 }
 
 // questionFor is the question for v that the gateway asker can ask; ok is false if it
-// has no way to the network.
-func questionFor(db state.View, asker *model.Node, v voice) (q question, ok bool) {
+// has no way to the network, or that is down.
+func questionFor(snap state.Snapshot, asker *model.Node, v voice) (q question, ok bool) {
+	db := snap.View
+	if n := cmp.Or(v.network, db.Network(v.external)); n != nil && decide.LacksCarrier(snap, asker, n, v.network == nil) {
+		return q, false
+	}
 	ports := []flow.Port{flow.NamedPort(handlers.ExternalPatch(db, asker, v.external))}
 	if v.network != nil {
 		ports = handlers.Site{

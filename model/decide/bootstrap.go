@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"kvnet/model"
@@ -20,6 +21,8 @@ type bootstrap struct {
 	// missing and down are sentences about bridges that are not connected, and about a
 	// gateway's interfaces that are down.
 	missing, down []string
+	// workerDown is the same as down of another node. It does not change the state.
+	workerDown []string
 }
 
 func look(db state.Snapshot, n *model.Node, graceOver bool) bootstrap {
@@ -39,18 +42,33 @@ func look(db state.Snapshot, n *model.Node, graceOver bool) bootstrap {
 		b.connected = false
 		b.basic = b.basic && i > 1
 	}
-	if n.Type == model.NodeGateway {
-		for _, p := range n.PhysIntfs {
-			d, _ := p.PhysBridge.DPID()
-			if port := db.SwitchPort(d, p.Intf); port != nil && !port.Enabled {
-				b.down = append(b.down, fmt.Sprintf("interface %s to physical network %s is down", p.Intf, model.Shown(p.Network)))
+	for _, p := range n.PhysIntfs {
+		if n.Type == model.NodeGateway {
+			if Carrier(db, p) == ConditionFailed {
+				b.down = append(b.down, uplinkDown(p))
 			}
+		} else if i := db.Interface(n.Hostname, p.Intf); i != nil && !i.Up {
+			b.workerDown = append(b.workerDown, uplinkDown(p))
 		}
 	}
 	if h := b.host; h != nil && h.Managed {
 		b.unmade = !h.Settled || len(h.Faults) > 0 || h.InitRequest != n.InitRequest
 	}
 	return b
+}
+
+func uplinkDown(p model.PhysicalIntf) string {
+	return fmt.Sprintf("interface %s to physical network %s is down", p.Intf, model.Shown(p.Network))
+}
+
+// advance sets the state that follows on the stored one, and whether the node is degraded.
+func (b bootstrap) advance(st *model.NodeStatus) {
+	operable := st.Operable()
+	if st.Degraded && b.lost {
+		st.State = model.NodeIncomplete
+	}
+	st.State = b.next(st.State)
+	st.Degraded = st.State != model.NodeComplete && (operable && !b.lost || b.connected && !b.unmade)
 }
 
 // next is the state that follows on another one.
@@ -77,7 +95,7 @@ func (b bootstrap) reason(s model.NodeState) string {
 		h = &model.Host{}
 	}
 	if s == model.NodeComplete {
-		all := append(h.Faults[:len(h.Faults):len(h.Faults)], h.OtherFaults...)
+		all := slices.Concat(h.Faults, b.workerDown, h.OtherFaults)
 		if h.Reason != "" {
 			all = append([]string{"kvnet doesn't manage the bridges: " + h.Reason}, all...)
 		}

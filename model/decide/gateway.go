@@ -3,6 +3,7 @@ package decide
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"kvnet/model"
@@ -38,7 +39,7 @@ func score(router, hostname string) uint64 {
 
 // Gateways are the nodes that routers may be on.
 type Gateways struct {
-	// Able are the complete gateways that the leader hears.
+	// Able are the operable gateways that the leader hears.
 	Able []string
 	// Unheard are the gateways that the leader doesn't hear, complete or not.
 	Unheard map[string]Unheard
@@ -61,6 +62,8 @@ type Gateways struct {
 	// able, a router stays on one of them: its rules do no harm there, and a
 	// control connection that comes back at once has cost no packet.
 	Lost []string
+	// Carriers are the conditions of the uplinks.
+	Carriers map[Uplink]Condition
 }
 
 // Unheard is what is known of a gateway that the leader doesn't hear.
@@ -98,14 +101,63 @@ func (g Gateways) stays(router, present string) bool {
 }
 
 // elect chooses the gateway of a router.
-func (g Gateways) elect(router, present string) string {
-	if g.stays(router, present) {
+func (g Gateways) elect(db state.Snapshot, r *model.Router, present string) string {
+	rate := g.fitnessFor(db, r)
+	here := rate(present)
+	noWorse := func(h string) bool { return rate(h).noWorse(here) }
+	able, stays := slices.Contains(g.Able, present), g.stays(r.Name, present)
+	var candidates []string
+	switch unheard := g.Unheard[present]; {
+	case able && r.Name == g.Leaving:
+		candidates = g.ableIf(func(h string) bool { return !g.avoided(h) && noWorse(h) })
+	case able || stays:
+		candidates = g.ableIf(func(h string) bool { return !slices.Contains(g.Foreign, h) && rate(h).better(here) })
+	case len(g.Able) == 0:
+		return Elect(r.Name, present, g.unheardComplete())
+	case unheard.Answers[r.Name] != Fails && (unheard.Complete || slices.Contains(g.Lost, present)):
+		// Nothing proves that it has stopped forwarding.
+		candidates = g.ableIf(noWorse)
+	default:
+		candidates = g.Able
+	}
+	if len(candidates) == 0 {
 		return present
 	}
-	if len(g.Able) > 0 {
-		return Elect(router, present, g.candidates(router, present))
+	candidates = least(candidates, func(h string) int { return count(g.Foreign, h) })
+	candidates = least(candidates, func(h string) int { return rate(h).faults() })
+	candidates = least(candidates, func(h string) int { return count(g.Drained, h) })
+	return Elect(r.Name, "", candidates)
+}
+
+// Moves reports whether the election takes a router from its gateway, or gives it its first one.
+func (g Gateways) Moves(db state.Snapshot, r *model.Router) bool {
+	st := db.RouterStatus(r.Name)
+	return st == nil || g.elect(db, r, st.Gateway) != st.Gateway
+}
+
+func (g Gateways) ableIf(ok func(gateway string) bool) []string {
+	return slices.DeleteFunc(slices.Clone(g.Able), func(h string) bool { return !ok(h) })
+}
+
+// least returns the gateways with the lowest cost.
+func least(gateways []string, cost func(string) int) (out []string) {
+	lowest := math.MaxInt
+	for _, h := range gateways {
+		switch c := cost(h); {
+		case c < lowest:
+			lowest, out = c, []string{h}
+		case c == lowest:
+			out = append(out, h)
+		}
 	}
-	return Elect(router, present, g.unheardComplete())
+	return out
+}
+
+func count(gateways []string, h string) int {
+	if slices.Contains(gateways, h) {
+		return 1
+	}
+	return 0
 }
 
 // Free reports whether a gateway is able that isn't to be avoided.
@@ -117,21 +169,6 @@ func (g Gateways) avoided(gateway string) bool {
 	return slices.Contains(g.Foreign, gateway) || slices.Contains(g.Drained, gateway)
 }
 
-// candidates are the able gateways without those to be avoided, or all if there are no
-// others. The present one is to be avoided only if the router leaves it.
-func (g Gateways) candidates(router, present string) []string {
-	var out []string
-	for _, h := range g.Able {
-		if h == present && router != g.Leaving || !g.avoided(h) {
-			out = append(out, h)
-		}
-	}
-	if len(out) == 0 {
-		return g.Able
-	}
-	return out
-}
-
 func (g Gateways) unheardComplete() (out []string) {
 	for h, u := range g.Unheard {
 		if u.Complete {
@@ -141,9 +178,13 @@ func (g Gateways) unheardComplete() (out []string) {
 	return out
 }
 
-// accepts reports whether a written gateway counts.
-func (g Gateways) accepts(gateway string) bool {
-	return !slices.Contains(g.Drained, gateway) && (slices.Contains(g.Able, gateway) || g.Unheard[gateway].Complete)
+// accepts reports whether the gateway that is written into a router counts.
+func (g Gateways) accepts(db state.Snapshot, r *model.Router, present string) bool {
+	if slices.Contains(g.Drained, r.Gateway) || !slices.Contains(g.Able, r.Gateway) && !g.Unheard[r.Gateway].Complete {
+		return false
+	}
+	rate := g.fitnessFor(db, r)
+	return !slices.Contains(g.Able, present) || !rate(present).better(rate(r.Gateway))
 }
 
 // Router decides about a router: it returns the status that should be stored.
@@ -157,12 +198,12 @@ func Router(db state.Snapshot, r *model.Router, gateways Gateways, zones Numbers
 	if r.GatewayWrite != next.GatewayWrite {
 		// A written gateway counts once, at the write, and only if it can
 		// serve; it isn't remembered as a wish.
-		if gateways.accepts(r.Gateway) {
+		if gateways.accepts(db, r, before) {
 			next.Gateway = r.Gateway
 		}
 		next.GatewayWrite = r.GatewayWrite
 	}
-	next.Gateway = gateways.elect(r.Name, next.Gateway)
+	next.Gateway = gateways.elect(db, r, next.Gateway)
 	if next.Gateway != before {
 		next.Moves++
 	}

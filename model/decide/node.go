@@ -75,10 +75,10 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	if next.InitRequest != n.InitRequest {
 		// The bootstrap starts again; it is over at once if all is in place.
 		next.InitRequest = n.InitRequest
-		next.State = model.NodeInit
+		next.State, next.Degraded = model.NodeInit, false
 	}
 	b := look(db, n, graceOver)
-	next.State = b.next(next.State)
+	b.advance(&next)
 	next.Reason = b.reason(next.State)
 	next.Unsupported = b.host != nil && b.host.Unsupported
 	next.OnlyExternalUplink = onlyExternalUplink(db, n, next.OnlyExternalUplink)

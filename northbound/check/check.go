@@ -60,6 +60,9 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 		do(func() { c.foreignRules(ctx, d) })
 	}
 	c.nodes()
+	for n := range s.DB.NodesByType(model.NodeGateway) {
+		c.gatewayFaults(n)
+	}
 	c.switches()
 	c.objects()
 	c.policy()

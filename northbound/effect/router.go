@@ -43,7 +43,7 @@ func routerWarnings(db state.Snapshot, r *model.Router) (out []string) {
 		out = append(out, w)
 	}
 	if r.Gateway != "" {
-		if why := unfit(db, r.Gateway); why != "" {
+		if why := unfit(db, r); why != "" {
 			out = append(out, fmt.Sprintf("gateway %s has no effect: %s", model.Shown(r.Gateway), why))
 		}
 	}
@@ -81,20 +81,23 @@ func externalAddressWarnings(db state.Snapshot, r *model.Router) []string {
 	return []string{fmt.Sprintf("external.ip %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict.Message)}
 }
 
-// unfit says why a node can't be the gateway of a router; empty if it can.
-func unfit(db state.Snapshot, hostname string) string {
-	n := db.Node(hostname)
+// unfit says why the node that is written into a router can't be its gateway; empty if it can.
+func unfit(db state.Snapshot, r *model.Router) string {
+	n := db.Node(r.Gateway)
 	if n == nil {
 		return "there is no such node"
 	}
 	if n.Type != model.NodeGateway {
 		return fmt.Sprintf("the node is of type %s", n.Type)
 	}
-	if st := db.NodeState(hostname); st != model.NodeComplete {
-		return fmt.Sprintf("the node is %s", st)
+	if !db.NodeStatus(r.Gateway).Operable() {
+		return fmt.Sprintf("the node is %s", db.NodeState(r.Gateway))
 	}
 	if n.Drained {
 		return "the node is drained"
+	}
+	if faults := decide.GatewayFaults(db, r, n); len(faults) > 0 && decide.HasFitGateway(db, r, r.Gateway) {
+		return faults[0].Message
 	}
 	return ""
 }

@@ -10,6 +10,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -88,13 +89,13 @@ func (s *Server) setDrained(c *gin.Context, drained, force bool) error {
 	about(c, host)
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	others := slices.DeleteFunc(gateways(s.db.Snapshot()), func(g GatewayView) bool { return g.Hostname == host })
+	replaceable := hasReplacement(s.db.Snapshot(), host)
 	rev, err := s.store.Update(ctx, model.KindNode, host, func(old model.Object) (model.Object, error) {
 		n := *old.(*model.Node)
 		if n.Type != model.NodeGateway {
 			return nil, refuse(http.StatusConflict, "node %q is of type %s, so it serves no router", model.Shown(host), n.Type)
 		}
-		if !force && !slices.ContainsFunc(others, GatewayView.Serves) {
+		if !force && !replaceable {
 			return nil, refuse(http.StatusConflict, "no other gateway can serve the routers of %q: none is COMPLETE and not drained", model.Shown(host))
 		}
 		n.Drained = drained
@@ -113,6 +114,22 @@ func (s *Server) setDrained(c *gin.Context, drained, force bool) error {
 		return refuse(http.StatusNotFound, "node %q was deleted meanwhile", model.Shown(host))
 	}
 	return s.answer(c, http.StatusOK, gatewayView(db, n))
+}
+
+// hasReplacement reports whether another gateway is COMPLETE, or lacks nothing that the routers of this one need.
+func hasReplacement(db state.Snapshot, hostname string) bool {
+	if slices.ContainsFunc(gateways(db), func(g GatewayView) bool { return g.Hostname != hostname && g.Serves() }) {
+		return true
+	}
+	some := false
+	for name := range db.RoutersByGateway(hostname) {
+		if r := db.Router(name); r != nil {
+			if some = decide.HasFitGateway(db, r, hostname); !some {
+				break
+			}
+		}
+	}
+	return some
 }
 
 // gateways lists all gateways by name.

@@ -58,6 +58,11 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		if mac := db.RouterMAC(x); mac != x.MAC && !mac.IsZero() {
 			d.add("substitute MAC", fmt.Sprintf("%s, because an older router or port has %s", mac, x.MAC))
 		}
+		for n := range db.NodesByType(model.NodeGateway) {
+			for _, fault := range decide.GatewayFaults(db, x, n) {
+				d.add("fault of gateway "+n.Hostname, fault.Message)
+			}
+		}
 		d.add("floating IPs", shownNames(db.FloatingIPsByRouter(x.Name))...)
 	case *model.FloatingIP:
 		d.site(db, x.RouterName)

@@ -2,6 +2,8 @@ package bridges
 
 import (
 	"cmp"
+	"encoding/hex"
+	"net/netip"
 
 	"kvnet/model"
 )
@@ -39,10 +41,18 @@ type Port struct {
 	Protected bool
 	// UDPPort is the UDP port of a tunnel; 0: the standard one.
 	UDPPort uint16
+	// BFDPeer makes a tunnel port carry nothing but a BFD session with that address.
+	BFDPeer netip.Addr
 }
 
 // IsTunnel reports whether the port leads to other nodes.
 func (p Port) IsTunnel() bool { return p.Type != "" && p.Type != "patch" }
+
+// BFDPort is the name of the port of br-tun that runs BFD with an IPv4 address.
+func BFDPort(peer netip.Addr) string { return "bfd-" + hex.EncodeToString(peer.AsSlice()) }
+
+// TunnelTypes are the types of tunnel networks. BFD uses the first one that br-tun has a port for.
+var TunnelTypes = []model.NetworkType{model.NetworkVXLAN, model.NetworkGRE, model.NetworkGENEVE, model.NetworkSTT}
 
 // UDPPorts are the UDP ports of tunnels. 0 means the standard one.
 type UDPPorts struct{ VXLAN, Geneve uint16 }
@@ -66,9 +76,12 @@ func (p Port) Options() map[string]string {
 		return nil
 	case "patch":
 		return map[string]string{"peer": p.Peer}
-	default:
-		return map[string]string{"remote_ip": "flow", "key": "flow"}
 	}
+	if p.BFDPeer.IsValid() {
+		// No network has the key 0. So the port receives no VM's packet, and no VM can send to it.
+		return map[string]string{"remote_ip": p.BFDPeer.String(), "key": "0"}
+	}
+	return map[string]string{"remote_ip": "flow", "key": "flow"}
 }
 
 // patch joins two bridges.

@@ -3,6 +3,7 @@ package bridges
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -18,6 +19,8 @@ type Settings struct {
 	// userspace, "" for any that the host has.
 	DatapathType string
 	TunnelPorts  UDPPorts
+	// BFDPeers are the tunnel addresses of the nodes that this one runs BFD with.
+	BFDPeers []netip.Addr
 }
 
 // Problem describes a part of the configuration that can't be applied. The rest still
@@ -46,6 +49,7 @@ func OfNode(n *model.Node, networks []*model.Network, s Settings) ([]Bridge, []P
 	b.integration.Metered, b.integration.NodeType = true, n.Type
 	tunnels := tunnelNetworks(networks)
 	b.tunnelPorts(tunnels)
+	b.bfdPorts()
 	if n.Type == model.NodeGateway || n.Type == model.NodeWorker {
 		patch(b.integration, flow.PortIntToTun, b.tunnel, flow.PortTunToInt)
 		b.claim(model.BridgeTunnel, flow.PortIntToTun, flow.PortTunToInt)
@@ -142,7 +146,7 @@ func (b *builder) tunnelPorts(networks []*model.Network) {
 		}
 		return
 	}
-	for _, t := range []model.NetworkType{model.NetworkVXLAN, model.NetworkGRE, model.NetworkGENEVE, model.NetworkSTT} {
+	for _, t := range TunnelTypes {
 		name := strings.ToLower(string(t))
 		b.claim(model.BridgeTunnel, name)
 		if !slices.ContainsFunc(networks, func(n *model.Network) bool { return n.Type == t }) {
@@ -153,6 +157,21 @@ func (b *builder) tunnelPorts(networks []*model.Network) {
 			port.UDPPort = number
 		}
 		b.tunnel.Ports = append(b.tunnel.Ports, port)
+	}
+}
+
+// bfdPorts gives br-tun a copy of its first tunnel port for each BFD peer.
+func (b *builder) bfdPorts() {
+	if len(b.tunnel.Ports) == 0 {
+		return
+	}
+	for _, peer := range b.settings.BFDPeers {
+		port := b.tunnel.Ports[0]
+		port.Name, port.BFDPeer = BFDPort(peer), peer
+		if peer != b.node.DataIP && b.claimed[port.Name] == "" {
+			b.claim(model.BridgeTunnel, port.Name)
+			b.tunnel.Ports = append(b.tunnel.Ports, port)
+		}
 	}
 }
 

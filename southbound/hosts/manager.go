@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
@@ -56,6 +57,7 @@ type Manager struct {
 	at       map[netip.Addr]map[string]struct{} // their names by managementIp
 	ids      datapathIDs
 	tunnels  tunnels
+	bfd      bfdPeers
 	byType   map[model.NetworkType]int // how many networks there are
 	pending  map[netip.Addr]struct{}   // hosts to be looked at
 	outdated map[string]struct{}       // nodes that other things are known of than the state has
@@ -148,6 +150,7 @@ func (m *Manager) all() {
 
 // changed notes what a change concerns.
 func (m *Manager) changed(snap state.Snapshot, c model.Change) {
+	m.bfd.current = m.bfd.current && !decide.ChangesTunnelPeers(c)
 	switch c.Kind {
 	case model.KindNode:
 		m.nodeChanged(snap, c.Key)
@@ -237,6 +240,11 @@ func (m *Manager) owner(a netip.Addr) *model.Node {
 // work looks at the hosts that something has changed for, and brings what is known of
 // them into the state.
 func (m *Manager) work(ctx context.Context, snap state.Snapshot) {
+	for _, name := range m.bfd.update(snap) {
+		if n := m.nodes[name]; n != nil {
+			m.changedHost(n.ManagementIP)
+		}
+	}
 	for len(m.pending) > 0 {
 		for a := range m.pending {
 			delete(m.pending, a)
@@ -305,7 +313,9 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		return
 	}
 	m.tunnels.update(snap)
-	want, problems, err := bridges.OfNode(n, m.tunnels.forHost(h.inUse), bridges.Settings{Controllers: controllers, DatapathType: m.c.DatapathType, TunnelPorts: m.c.TunnelPorts})
+	want, problems, err := bridges.OfNode(n, m.tunnels.forHost(h.inUse), bridges.Settings{
+		Controllers: controllers, DatapathType: m.c.DatapathType, TunnelPorts: m.c.TunnelPorts, BFDPeers: m.bfd.of[n.Hostname],
+	})
 	if err != nil {
 		h.unmanaged = err.Error()
 		return

@@ -221,7 +221,7 @@ func (e *Engine) plan(ctx context.Context, snap state.Snapshot, changes []model.
 		}
 		if c.Kind == model.KindNodeStatus {
 			// A node that has become complete ends the hold on its switches.
-			if _, now := model.OldNew[*model.NodeStatus](c); now != nil && now.State == model.NodeComplete {
+			if _, now := model.OldNew[*model.NodeStatus](c); now.Operable() {
 				e.wakeNode(now.Hostname)
 			}
 		}
@@ -291,7 +291,7 @@ func (e *Engine) existing(d model.DPID) *target {
 func (e *Engine) assembling(d model.DPID) bool {
 	s := e.db.Snapshot()
 	n := s.NodeByBridge(d)
-	return n != nil && s.NodeState(n.Hostname) != model.NodeComplete
+	return n != nil && !s.NodeStatus(n.Hostname).Operable()
 }
 
 // portChanged tells a switch's target that a port has come, changed or gone.

@@ -56,7 +56,7 @@ func floatingIPs(db state.Snapshot) iter.Seq[*model.FloatingIP] {
 func gateways(db state.Snapshot) iter.Seq[*model.Node] {
 	return func(yield func(*model.Node) bool) {
 		for n := range db.Nodes() {
-			if n.Type == model.NodeGateway && n.IntegrationDPID() != 0 && db.NodeState(n.Hostname) == model.NodeComplete && !yield(n) {
+			if n.Type == model.NodeGateway && n.IntegrationDPID() != 0 && db.NodeStatus(n.Hostname).Operable() && !yield(n) {
 				return
 			}
 		}

@@ -12,20 +12,36 @@ import (
 // administrator's, and stays.
 const keyUDPPort = "kvnet-dst-port"
 
+const optionUDPPort setting = "options:dst_port"
+
 // udpPortSettings adds a tunnel's UDP port to the settings of its interface i, which is nil if it is new.
 func udpPortSettings(s settings, port bridges.Port, i *ovsdb.Record) {
-	const option setting = "options:dst_port"
 	switch {
 	case port.UDPPort != 0:
-		s[option], s[id(keyUDPPort)] = ovsdb.Of(strconv.Itoa(int(port.UDPPort))), ovsdb.Of("true")
+		s[optionUDPPort], s[id(keyUDPPort)] = ovsdb.Of(strconv.Itoa(int(port.UDPPort))), ovsdb.Of("true")
 	case i != nil && len(id(keyUDPPort).of(i)) > 0:
-		s[option], s[id(keyUDPPort)] = ovsdb.Set{}, ovsdb.Set{}
+		s[optionUDPPort], s[id(keyUDPPort)] = ovsdb.Set{}, ovsdb.Set{}
+	}
+}
+
+// bfdInterval is the time between BFD packets in milliseconds. A session goes down when three are missed.
+const bfdInterval = "100"
+
+// bfdSettings adds what a BFD port needs. tunnel is the interface that carries the VMs' traffic, or nil.
+// If the administrator has chosen its UDP port, the standard one may belong to the pod network.
+func bfdSettings(s settings, port bridges.Port, tunnel *ovsdb.Record) {
+	s["bfd:enable"], s["bfd:min_tx"], s["bfd:min_rx"] = ovsdb.Of("true"), ovsdb.Of(bfdInterval), ovsdb.Of(bfdInterval)
+	if port.UDPPort == 0 && tunnel != nil && len(id(keyUDPPort).of(tunnel)) == 0 {
+		s[optionUDPPort] = optionUDPPort.of(tunnel)
 	}
 }
 
 // tunnelDefect says what is wrong with a tunnel interface, or returns "". If another device has its UDP
 // port, Open vSwitch reports an unsupported address family.
 func (v *view) tunnelDefect(port bridges.Port, i *ovsdb.Record) string {
+	if port.BFDPeer.IsValid() && v.interfaces[port.Type] != nil && v.tunnelDefect(bridges.Port{Type: port.Type}, v.interfaces[port.Type]) != "" {
+		return "" // it has the same cause
+	}
 	failure := ovsdb.Atom[string](i, "error")
 	number := bridges.UDPPorts{}.Of(port.Type)
 	if text, ok := i.Key("options", "dst_port"); ok {

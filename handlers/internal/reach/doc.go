@@ -1,0 +1,6 @@
+// Package reach finds out which gateways reach the workers, through the tunnels and on each FLAT or
+// VLAN network of a router, and reports that as a model.NextHop.
+//
+// The workers send the probes. A gateway sends a tunnel probe back, so that needs no control connection
+// to it. A probe on a physical network ends at the gateways. Nothing is probed with only one gateway.
+package reach

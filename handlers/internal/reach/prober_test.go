@@ -1,0 +1,215 @@
+package reach
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/bridges"
+	"kvnet/southbound/flow"
+)
+
+// lab simulates the switches of some gateways and the worker w1.
+type lab struct {
+	t      *testing.T
+	db     *state.DB
+	prober *Prober
+	nodes  map[string]*model.Node
+
+	mu      sync.Mutex
+	sent    int
+	broken  map[string]bool      // the node's links pass nothing
+	stalled map[string]time.Time // until when the node's switch stands still
+}
+
+func newLab(t *testing.T, gateways ...string) *lab {
+	l := &lab{t: t, db: state.New(), nodes: map[string]*model.Node{}, broken: map[string]bool{}, stalled: map[string]time.Time{}}
+	objects := []model.Object{
+		&model.Network{ID: "overlay", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.Network{ID: "lan", Type: model.NetworkVLAN, SegmentID: "7"},
+		&model.Router{Name: "r1", Internal: []string{"lan", "overlay"}},
+	}
+	for i, name := range append(gateways, "w1") {
+		n := &model.Node{
+			Hostname: name, Type: model.NodeGateway, DataIP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), PhysIntfs: []model.PhysicalIntf{{Network: "lan", Intf: "eth1"}},
+			IntegrationBridge: model.DeviceID(model.DPID(0xa0 + i).String()), TunnelBridge: model.DeviceID(model.DPID(0xb0 + i).String()),
+		}
+		if name == "w1" {
+			n.Type = model.NodeWorker
+		}
+		l.nodes[name], objects = n, append(objects, n)
+		for d, port := range map[model.DPID]string{n.IntegrationDPID(): "int-to-lan", n.TunnelDPID(): "vxlan"} {
+			l.db.SwitchConnected(model.Switch{DPID: d, Role: model.RoleMaster}, []model.SwitchPort{{DPID: d, Name: port, Number: 1}})
+		}
+	}
+	if err := l.db.Replace(1, objects); err != nil {
+		t.Fatal(err)
+	}
+	for _, g := range gateways {
+		l.bfd(g, true)
+	}
+	l.prober = NewProber(l.db, l, slog.New(slog.DiscardHandler))
+	var running sync.WaitGroup
+	running.Go(func() { _ = l.prober.Run(t.Context()) })
+	t.Cleanup(func() {
+		running.Wait()
+		time.Sleep(time.Hour) // for frames that are under way
+	})
+	synctest.Wait()
+	return l
+}
+
+func (l *lab) bfd(gateway string, up bool) {
+	g, w := l.nodes[gateway], l.nodes["w1"]
+	l.db.SwitchPortChanged(model.SwitchPort{DPID: g.TunnelDPID(), Name: bridges.BFDPort(w.DataIP), Number: 2, Live: up})
+	l.db.SwitchPortChanged(model.SwitchPort{DPID: w.TunnelDPID(), Name: bridges.BFDPort(g.DataIP), Number: uint32(g.TunnelDPID()), Live: up})
+}
+
+func (l *lab) setBroken(gateway string, broken bool) {
+	l.mu.Lock()
+	l.broken[gateway] = broken
+	l.mu.Unlock()
+	l.bfd(gateway, !broken)
+}
+
+func (l *lab) stall(node string, d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stalled[node] = time.Now().Add(d)
+}
+
+func (l *lab) PacketThrough(_ context.Context, sw model.DPID, actions []flow.Action, frame []byte) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sent++
+	from := l.db.Snapshot().NodeByBridge(sw).Hostname
+	deliver := func(at model.DPID, through string) {
+		delay := max(time.Until(l.stalled[from]), time.Until(l.stalled[through]), 0) + time.Millisecond
+		time.AfterFunc(delay, func() { l.prober.HandlePacketIn(at, 0, frame) })
+	}
+	if actions[0] == (flow.Output{Port: flow.Table}) {
+		deliver(sw, from)
+		return nil
+	}
+	for name, g := range l.nodes {
+		switch to, tunnel := actions[0].(flow.SetIP); {
+		case g.Type != model.NodeGateway || l.broken[name]:
+		case !tunnel:
+			deliver(g.IntegrationDPID(), name)
+		case to.IP == g.DataIP:
+			deliver(sw, name)
+		}
+	}
+	return nil
+}
+
+// report returns the reachable and the unreachable gateways of a network, or of the tunnels.
+func (l *lab) report(network string) string {
+	synctest.Wait()
+	if h := l.db.Snapshot().NextHop(network, netip.Addr{}); h != nil {
+		return fmt.Sprint(h.Reachable, h.Unreachable)
+	}
+	return ""
+}
+
+func (l *lab) expect(after time.Duration, network, want string) {
+	l.t.Helper()
+	time.Sleep(after)
+	if got := l.report(network); got != want {
+		l.t.Errorf("after %s, network %q: %q, want %q", after, network, got, want)
+	}
+}
+
+// expectNoDifference checks that no router would move during some time.
+func (l *lab) expectNoDifference(d time.Duration) {
+	l.t.Helper()
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		for _, network := range []string{"", "lan"} {
+			if h := l.db.Snapshot().NextHop(network, netip.Addr{}); h != nil && len(h.Reachable) > 0 {
+				l.t.Fatalf("network %q: %v are reachable and %v are not", network, h.Reachable, h.Unreachable)
+			}
+		}
+	}
+}
+
+func TestABrokenLinkIsReportedUntilItWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "gw1", "gw2")
+		l.setBroken("gw1", true)
+		l.expect(100*time.Millisecond, "", "[gw2] [gw1]")
+		l.expect(2400*time.Millisecond, "lan", "[gw2] [gw1]")
+		l.setBroken("gw1", false)
+		l.expect(0, "", "")
+		l.expect(3*time.Second, "lan", "")
+	})
+}
+
+func TestAStalledSwitchIsNotUnreachable(t *testing.T) {
+	for _, node := range []string{"gw1", "w1"} {
+		for stall := 50 * time.Millisecond; stall < 6*time.Second; stall += 370 * time.Millisecond {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLab(t, "gw1", "gw2")
+				l.stall(node, stall)
+				l.bfd("gw1", false)
+				l.expectNoDifference(10 * time.Second)
+			})
+		}
+	}
+}
+
+func TestGatewaysMayRecoverFromASharedFaultOneByOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "gw1", "gw2")
+		l.setBroken("gw2", true)
+		l.setBroken("gw1", true)
+		l.expectNoDifference(10 * time.Second)
+		l.setBroken("gw2", false)
+		l.expectNoDifference(2 * time.Second)
+		l.expect(6*time.Second, "", "[gw2] [gw1]")
+	})
+}
+
+// A gateway that the leader has never seen with BFD may lack the rule that returns probes.
+func TestAnUnresponsiveGatewayIsUnreachableOnlyIfItsBFDWasUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "gw1", "gw2")
+		g := *l.nodes["gw1"]
+		l.stall("gw1", time.Minute)
+		l.db.SwitchChanged(g.IntegrationDPID(), func(sw *model.Switch) { sw.Silent = true })
+		l.setBroken("gw1", true)
+		l.expect(200*time.Millisecond, "", "[gw2] [gw1]")
+
+		g.Hostname, g.DataIP = "gw3", netip.MustParseAddr("10.0.0.99")
+		if err := l.db.Apply(2, []state.Event{{Kind: model.KindNode, Key: "gw1"}, {Kind: model.KindNode, Key: "gw3", Object: &g}}); err != nil {
+			t.Fatal(err)
+		}
+		l.expect(3*time.Second, "", "")
+	})
+}
+
+func TestNothingIsSentWithOneGateway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "gw1")
+		l.setBroken("gw1", true)
+		l.expect(time.Minute, "", "")
+		if l.sent > 0 {
+			t.Errorf("%d frames", l.sent)
+		}
+	})
+}
+
+func FuzzTokenOf(f *testing.F) {
+	f.Add(probeFrame(loopbackMAC, 7, token{1}))
+	f.Fuzz(func(t *testing.T, frame []byte) {
+		if got, ok := tokenOf(frame); ok && !slices.Equal(got[:], frame[14:30]) && !slices.Equal(got[:], frame[18:34]) {
+			t.Errorf("token %x of %x", got, frame)
+		}
+	})
+}

@@ -1,0 +1,133 @@
+package reach
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+	"kvnet/southbound/bridges"
+	"kvnet/southbound/flow"
+)
+
+// tunnelInterval is the time between the rounds of a trial of the tunnels. It is short, because BFD has
+// waited already.
+const tunnelInterval = 20 * time.Millisecond
+
+// tunnels is the state of watchTunnels.
+type tunnels struct {
+	peers decide.TunnelPeers
+	// down are the gateways without a BFD session that is up, also those that run no BFD.
+	down []string
+	// wasUp are the sessions that have been up in this term, so that both ends are configured.
+	wasUp map[session]bool
+}
+
+type session struct{ gateway, worker, tunnelPort string }
+
+// watchTunnels runs trials while a gateway has no BFD session that is up. BFD alone moves no router: its
+// sessions also go down when a host is busy, and then take seconds to come up again.
+func (p *Prober) watchTunnels(ctx context.Context) {
+	sub, db := p.db.Subscribe()
+	defer sub.Close()
+	var r report
+	defer p.publish(&r, result{})
+	t := tunnels{peers: decide.TunnelPeersOf(db.View)}
+	// take reports whether BFD has lost another gateway.
+	take := func() bool {
+		var changes []model.Change
+		db, changes = sub.Take()
+		if slices.ContainsFunc(changes, decide.ChangesTunnelPeers) {
+			t.peers = decide.TunnelPeersOf(db.View)
+		} else if !slices.ContainsFunc(changes, func(c model.Change) bool { return c.Kind == model.KindSwitch || c.Kind == model.KindSwitchPort }) {
+			return false
+		}
+		return t.readBFD(db)
+	}
+	t.readBFD(db)
+	for due := true; ; {
+		var next <-chan time.Time
+		if due && len(t.down) > 0 {
+			res := p.run(ctx, t.trial(db))
+			if due = take(); ctx.Err() != nil {
+				return
+			}
+			res.unreachable = slices.DeleteFunc(res.unreachable, func(h string) bool { return !slices.Contains(t.down, h) })
+			p.publish(&r, res)
+			next = time.After(period)
+		}
+		for due = due && len(t.down) > 0; !due; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-next:
+				due = true
+			case <-sub.C():
+				if due = take(); len(t.down) == 0 {
+					p.publish(&r, result{})
+				}
+			}
+		}
+	}
+}
+
+// readBFD updates the state of the sessions, and reports whether another gateway is down.
+func (t *tunnels) readBFD(db state.Snapshot) (more bool) {
+	var down []string
+	wasUp := map[session]bool{}
+	for _, g := range t.peers.Gateways {
+		up := false
+		for _, w := range t.peers.Workers {
+			// The workers' ends also tell of a gateway without a control connection, and the gateway's of a dead worker.
+			theirs, own := db.SwitchPort(w.TunnelDPID(), bridges.BFDPort(g.DataIP)), db.SwitchPort(g.TunnelDPID(), bridges.BFDPort(w.DataIP))
+			live := theirs != nil && theirs.Live && (own == nil || own.Live)
+			if port := tunnelPort(db, w); port != nil {
+				s := session{g.Hostname, w.Hostname, port.Name}
+				wasUp[s] = t.wasUp[s] || live && own != nil
+			}
+			up = up || live
+		}
+		if !up {
+			down, more = append(down, g.Hostname), more || !slices.Contains(t.down, g.Hostname)
+		}
+	}
+	t.down, t.wasUp = down, wasUp
+	return more
+}
+
+// trial has each worker send a probe to each gateway that is known to send it back.
+func (t *tunnels) trial(db state.Snapshot) trial {
+	out := trial{subjects: map[string]subject{}, interval: tunnelInterval}
+	for _, w := range t.peers.Workers {
+		port := tunnelPort(db, w)
+		if port == nil || !controls(db, w, w.TunnelDPID()) {
+			continue
+		}
+		for _, g := range t.peers.Gateways {
+			wasUp := t.wasUp[session{g.Hostname, w.Hostname, port.Name}]
+			ready := controls(db, g, g.TunnelDPID()) && db.SwitchPort(g.TunnelDPID(), port.Name) != nil
+			if !ready && (!wasUp || decide.Heard(db, g)) {
+				continue
+			}
+			out.subjects[g.Hostname] = subject{node: g, loopback: g.TunnelDPID(), uncontrolled: wasUp || out.subjects[g.Hostname].uncontrolled}
+			out.probes = append(out.probes, probe{
+				from: w.TunnelDPID(), source: sourceMAC(w), proves: map[model.DPID]string{w.TunnelDPID(): g.Hostname},
+				actions: []flow.Action{flow.SetIP{Field: flow.FieldTunDst, IP: g.DataIP}, flow.Output{Port: flow.NumberedPort(port.Number)}},
+			})
+		}
+	}
+	return out
+}
+
+// tunnelPort returns the port of the type that a node's BFD sessions use, or nil.
+func tunnelPort(db state.Snapshot, n *model.Node) *model.SwitchPort {
+	for _, t := range bridges.TunnelTypes {
+		if port := db.SwitchPort(n.TunnelDPID(), strings.ToLower(string(t))); port != nil {
+			return port
+		}
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+package faults
+
+import (
+	"flag"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+	"kvnet/model"
+)
+
+var (
+	churn     = flag.Duration("churn", 0, "how long to change objects while no router may move")
+	busyLoops = flag.Int("busy-loops", 2, "how many busy loops run beside -churn")
+)
+
+// holdDown is a little more than the time for which a repaired gateway attracts no router.
+const holdDown = 6 * time.Second
+
+func gapName(f linkFault) string { return "gap: " + f.name }
+
+// TestGaps injects each link fault that -faults names as often as -kills says, with one server and with
+// three, and prints the longest time without a reply to a ping through the router.
+func TestGaps(t *testing.T) {
+	cases := linkFaults
+	if *which != "" {
+		cases = chosen(t, cases, gapName)
+	}
+	if *kills == 0 || len(cases) == 0 {
+		t.Skip("-kills is 0, or -faults names none of them")
+	}
+	table := []string{fmt.Sprintf("%-36s %7s %3s %8s %8s %8s", "", "servers", "n", "median", "worst", "goal")}
+	for _, members := range []int{1, servers} {
+		t.Run(fmt.Sprint(members, "-servers"), func(t *testing.T) {
+			s := newLinkSite(t, 2, members, overlayVM, providerVM)
+			for _, f := range cases {
+				var gaps []time.Duration
+				for range *kills {
+					gaps = append(gaps, s.gap(f))
+				}
+				verdict := "reached"
+				if median(gaps) > f.goal {
+					verdict = "MISSED"
+				}
+				table = append(table, fmt.Sprintf("%-36s %7d %3d %8s %8s %8s %s", gapName(f), members, len(gaps), median(gaps), slices.Max(gaps).Round(time.Millisecond), f.goal, verdict))
+			}
+		})
+	}
+	t.Logf("\n%s", strings.Join(table, "\n"))
+}
+
+func (s linkSite) gap(f linkFault) time.Duration {
+	s.waitRepaired()
+	time.Sleep(holdDown)
+	active, standby := s.gateways(f.vm)
+	ping, err := probe.StartPing(s.Lab.Host(f.vm.network.ID).NS, internetService.Addr(), 10*time.Millisecond)
+	s.must(err)
+	stop := sync.OnceValue(ping.Stop)
+	defer stop()
+	waitReplies := func() {
+		before := ping.Answered()
+		s.Eventually("replies", func() error {
+			if got := ping.Answered() - before; got < 50 {
+				return fmt.Errorf("only %d", got)
+			}
+			return nil
+		})
+	}
+	waitReplies()
+	f.inject(s, active)
+	defer s.repair(active, f.segments...)
+	s.waitGateway(f.vm, standby)
+	waitReplies()
+	return stop().LongestGap
+}
+
+// TestChurn creates and deletes networks, routers and ports for the time of -churn, on a busy machine.
+func TestChurn(t *testing.T) {
+	if *churn == 0 {
+		t.Skip("-churn is 0")
+	}
+	s := newLinkSite(t, 2, servers, overlayVM, providerVM)
+	s.waitRepaired()
+	for range *busyLoops {
+		loop := exec.Command("sh", "-c", "while :; do :; done")
+		s.must(netns.Spawn(loop))
+		t.Cleanup(func() { _, _ = loop.Process.Kill(), loop.Wait() })
+	}
+	writes := 0
+	s.expectNoMove(overlayVM, func() {
+		s.expectNoMove(providerVM, func() {
+			for end := time.Now().Add(*churn); time.Now().Before(end); {
+				writes += s.churnOnce()
+			}
+		})
+	})
+	flaps, err := s.Node(lab.Gateway).Get(s.ctx, "interface", "bfd-0a00000b", "bfd_status:flap_count")
+	s.must(err)
+	t.Logf("%d writes in %s; one BFD session has changed its state %s times", writes, *churn, flaps)
+}
+
+// churnOnce returns the number of its writes.
+func (s linkSite) churnOnce() int {
+	n := testbed.Network{ID: "churn", CIDR: "192.168.50.0/24", Type: model.NetworkVXLAN, Segment: 5050, MTU: testbed.TunnelMTU}
+	s.Create(s.ctx, "network", n.Body())
+	s.Create(s.ctx, "router", testbed.RouterBody("churn", "fa:00:00:00:02:01", testbed.External.ID, testbed.External.Address(150).String(), n.ID))
+	var paths []string
+	for i := range 50 {
+		mac := fmt.Sprintf("fa:16:3e:00:02:%02x", i)
+		s.Create(s.ctx, "port", testbed.PortBody(fmt.Sprint("churn", i), n.ID, mac, n.Address(20+i).String(), s.Workers[i%len(s.Workers)], "open"))
+		paths = append(paths, server.ObjectPath("port", mac))
+	}
+	paths = append(paths, server.ObjectPath("router", "churn"), server.ObjectPath("network", n.ID))
+	for _, path := range paths {
+		s.Must(s.ctx, http.MethodDelete, path, nil)
+	}
+	return 2 * len(paths)
+}

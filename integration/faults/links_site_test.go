@@ -1,0 +1,175 @@
+package faults
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+var (
+	overlayNetwork  = testbed.Network{ID: "overlay", CIDR: "192.168.30.0/24", Type: model.NetworkVXLAN, Segment: 5001, MTU: testbed.TunnelMTU}
+	providerNetwork = testbed.Network{ID: "provider", CIDR: "192.168.40.0/24", Type: model.NetworkVLAN, Segment: 140}
+	internetService = netip.AddrPortFrom(netip.MustParseAddr(lab.InternetIP), 7000)
+)
+
+// routedVM is a router with SNAT and one network, and a VM on w1 behind it.
+type routedVM struct {
+	router  string
+	network testbed.Network
+	number  int
+}
+
+var (
+	overlayVM  = routedVM{"r-overlay", overlayNetwork, 1}
+	providerVM = routedVM{"r-provider", providerNetwork, 2}
+)
+
+// linkSite is a lab with two gateways whose links can fail one by one. Unlike in a field, switches connect
+// to the servers over a real network.
+type linkSite struct {
+	*harness.Bare
+	t   *testing.T
+	ctx context.Context
+}
+
+func newLinkSite(t *testing.T, workers, members int, vms ...routedVM) linkSite {
+	t.Helper()
+	ctx := harness.Context(t, time.Hour)
+	s := linkSite{harness.StartBare(t, ctx, lab.BareConfig{Gateways: 2, Workers: workers}, harness.Options{Members: members}), t, ctx}
+	s.WriteNodes(ctx)
+	harness.ServeTCP(t, s.Lab.Host(lab.External).NS, internetService)
+	// Linux would ignore an announcement for a second after the last one.
+	s.must(s.Lab.Host(lab.External).NS.Command(ctx, "sysctl", "-q", "net.ipv4.neigh.eth0.locktime=0").Run())
+	s.Create(ctx, "network", testbed.External.Body())
+	s.Create(ctx, "security-group", testbed.GroupBody("open", testbed.Object{"direction": "egress"}))
+	for _, v := range vms {
+		mac, ip := fmt.Sprintf("fa:16:3e:00:01:%02x", v.number), v.network.Address(11).String()
+		s.Create(ctx, "network", v.network.Body())
+		s.Create(ctx, "port", testbed.PortBody(v.network.ID, v.network.ID, mac, ip, "w1", "open"))
+		s.Create(ctx, "router", testbed.RouterBody(v.router, fmt.Sprintf("fa:00:00:00:01:%02x", v.number),
+			testbed.External.ID, testbed.External.Address(100+v.number).String(), v.network.ID))
+		s.PlugVM(ctx, "w1", v.network.Bridge(), v.network.Guest(v.network.ID, mac, ip))
+	}
+	for _, v := range vms {
+		s.waitOutside(v)
+	}
+	return s
+}
+
+func (s linkSite) in(t *testing.T) linkSite { return linkSite{s.In(t), t, s.ctx} }
+
+func (s linkSite) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// setLink changes the physical switch's end of a node's link: "down" takes the carrier away, and
+// "nomaster" keeps it but passes nothing.
+func (s linkSite) setLink(node, segment string, args ...string) {
+	s.t.Helper()
+	ns, intf := s.SegmentPort(node, segment)
+	s.must(ns.IP(s.ctx, append([]string{"link", "set", intf}, args...)...))
+}
+
+func (s linkSite) repair(node string, segments ...string) {
+	s.t.Helper()
+	for _, segment := range segments {
+		s.setLink(node, segment, "master", segment, "up")
+	}
+}
+
+// gateways returns the gateway of a router, and the other one.
+func (s linkSite) gateways(v routedVM) (active, standby string) {
+	s.t.Helper()
+	r, err := s.Router(s.ctx, v.router)
+	s.must(err)
+	if r.Gateway == s.Gateways[0] {
+		return s.Gateways[0], s.Gateways[1]
+	}
+	return r.Gateway, s.Gateways[0]
+}
+
+func (s linkSite) waitGateway(v routedVM, want string) {
+	s.t.Helper()
+	s.Eventually(v.router+" on "+want, func() error {
+		if active, _ := s.gateways(v); active != want {
+			return fmt.Errorf("it is on %q", active)
+		}
+		return nil
+	})
+}
+
+func (s linkSite) waitOutside(v routedVM) {
+	s.t.Helper()
+	s.Eventually("a connection through "+v.router, func() error {
+		ctx, cancel := context.WithTimeout(s.ctx, ovs.Patience(2*time.Second))
+		defer cancel()
+		_, err := probe.AskTCP(ctx, s.Lab.Host(v.network.ID).NS, 0, internetService)
+		return err
+	})
+}
+
+// waitBFD waits until a gateway's session with w1 is up.
+func (s linkSite) waitBFD(gateway string) {
+	s.t.Helper()
+	s.Eventually("BFD of "+gateway, func() error {
+		state, err := s.Node(gateway).Get(s.ctx, "interface", "bfd-0a00000b", "bfd_status:state")
+		if err == nil && state != "up" {
+			err = fmt.Errorf("it is %s", state)
+		}
+		return err
+	})
+}
+
+// waitFinding waits until kvnet check says something about a node.
+func (s linkSite) waitFinding(node, text string) {
+	s.t.Helper()
+	s.Eventually("the finding "+text, func() error {
+		var report struct{ Findings []api.Finding }
+		err := s.Read(s.ctx, "/kvnet/v1/check", &report)
+		if err == nil && !slices.ContainsFunc(report.Findings, func(f api.Finding) bool { return f.Subject == "node "+node && strings.Contains(f.Found, text) }) {
+			err = fmt.Errorf("it finds %v", report.Findings)
+		}
+		return err
+	})
+}
+
+// moves counts how often a leader has given a router a gateway.
+func (s linkSite) moves(v routedVM) (count int) {
+	s.t.Helper()
+	for _, server := range s.Servers {
+		log, err := os.ReadFile(server.LogFile())
+		s.must(err)
+		for line := range strings.Lines(string(log)) {
+			if strings.Contains(line, "router has another gateway") && strings.Contains(line, v.router) {
+				count++
+			}
+		}
+	}
+	return count
+}
+
+// expectNoMove fails the test if the router moves while f runs.
+func (s linkSite) expectNoMove(v routedVM, f func()) {
+	s.t.Helper()
+	before := s.moves(v)
+	f()
+	if moved := s.moves(v) - before; moved > 0 {
+		s.t.Errorf("%s has moved %d times", v.router, moved)
+	}
+}

@@ -1,0 +1,211 @@
+package decide
+
+import (
+	"net/netip"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// Condition says whether something works on a gateway.
+type Condition int8
+
+// The conditions. An unknown one neither drives a router away nor attracts one.
+const (
+	ConditionUnknown Condition = iota
+	ConditionWorking
+	ConditionFailed
+)
+
+// Uplink is a gateway's link to a physical network.
+type Uplink struct{ Gateway, Physical string }
+
+// Carrier returns the present condition of a gateway's interface to a physical network.
+func Carrier(db state.Snapshot, p model.PhysicalIntf) Condition {
+	d, named := p.PhysBridge.DPID()
+	if port := db.SwitchPort(d, p.Intf); port != nil && !port.Enabled {
+		return ConditionFailed
+	}
+	if sw := db.Switch(d); named && (sw == nil || !sw.Connected) {
+		return ConditionUnknown
+	}
+	return ConditionWorking
+}
+
+// need is one thing that a router needs of its gateway: an uplink with a carrier, or a next hop that responds.
+type need struct {
+	network  *model.Network // nil: the tunnels
+	external bool
+	nextHop  *model.NextHop // nil: the need is the uplink
+}
+
+// needsOf lists what a router needs. Next hops that nobody has probed are left out.
+func needsOf(db state.Snapshot, r *model.Router) (out []need) {
+	addNextHop := func(n *model.Network, h *model.NextHop) {
+		if h != nil {
+			out = append(out, need{network: n, nextHop: h})
+		}
+	}
+	tunnels := false
+	for _, id := range r.Internal {
+		switch n := db.Network(id); {
+		case n == nil:
+		case n.Type.IsTunnel():
+			tunnels = true
+		default:
+			out = append(out, need{network: n})
+			addNextHop(n, db.NextHop(id, netip.Addr{}))
+		}
+	}
+	if tunnels {
+		addNextHop(nil, db.NextHop("", netip.Addr{}))
+	}
+	if r.External != nil && db.Network(r.External.NetworkID) != nil {
+		n := db.Network(r.External.NetworkID)
+		out = append(out, need{network: n, external: true})
+		if r.Peer != nil && r.Peer.IP.IsValid() {
+			addNextHop(n, db.NextHop(n.ID, r.Peer.IP))
+		}
+	}
+	return out
+}
+
+// uplinksOf returns the interfaces of a gateway that may carry a network. missing says that the gateway
+// certainly has none. Otherwise an empty list means that the node does not name them.
+func uplinksOf(gateway *model.Node, n *model.Network, external bool) (intfs []model.PhysicalIntf, missing bool) {
+	var names []string
+	switch {
+	case external && (n.PhysicalNetwork == "" || len(gateway.PhysIntfs) == 0):
+		if missing = gateway.ExternalPatchPort() == ""; !missing {
+			names = []string{*gateway.GatewayBridgeName}
+		}
+	case len(gateway.PhysIntfs) > 0:
+		names = gateway.UplinksFor(n)
+		if missing = len(names) == 0; n.Strict && !missing {
+			names = names[:1]
+		}
+	}
+	for _, p := range gateway.PhysIntfs {
+		if slices.Contains(names, p.Network) {
+			intfs = append(intfs, p)
+		}
+	}
+	return intfs, missing
+}
+
+// LacksCarrier reports whether an uplink of a gateway to an internal or external network is down.
+func LacksCarrier(db state.Snapshot, gateway *model.Node, n *model.Network, external bool) bool {
+	intfs, _ := uplinksOf(gateway, n, external)
+	return slices.ContainsFunc(intfs, func(p model.PhysicalIntf) bool { return Carrier(db, p) == ConditionFailed })
+}
+
+// on returns the condition of the need on a gateway.
+func (x need) on(gateway *model.Node, carriers map[Uplink]Condition) Condition {
+	if h := x.nextHop; h != nil {
+		switch {
+		case slices.Contains(h.Reachable, gateway.Hostname):
+			return ConditionWorking
+		case slices.Contains(h.Unreachable, gateway.Hostname) && len(h.Reachable) > 0: // else the probe may be at fault
+			return ConditionFailed
+		}
+		return ConditionUnknown
+	}
+	intfs, missing := uplinksOf(gateway, x.network, x.external)
+	if missing {
+		return ConditionFailed
+	}
+	out := ConditionWorking
+	for _, p := range intfs {
+		switch carriers[Uplink{gateway.Hostname, p.Network}] {
+		case ConditionFailed:
+			return ConditionFailed
+		case ConditionUnknown:
+			out = ConditionUnknown
+		}
+	}
+	return out
+}
+
+// fitness is the condition of each need of a router on one gateway.
+type fitness []Condition
+
+func (f fitness) faults() (count int) {
+	for _, c := range f {
+		if c == ConditionFailed {
+			count++
+		}
+	}
+	return count
+}
+
+// noWorse reports whether f has no fault that other lacks.
+func (f fitness) noWorse(other fitness) bool {
+	for i, c := range f {
+		if c == ConditionFailed && other[i] != ConditionFailed {
+			return false
+		}
+	}
+	return true
+}
+
+// better reports whether f is no worse than other, and is known not to have one of its faults. Each
+// move to a better gateway removes a fault, so no router moves in a circle.
+func (f fitness) better(other fitness) bool {
+	for i, c := range f {
+		if c == ConditionWorking && other[i] == ConditionFailed {
+			return f.noWorse(other)
+		}
+	}
+	return false
+}
+
+// fitnessFor returns the function that rates gateways for a router.
+func (g Gateways) fitnessFor(db state.Snapshot, r *model.Router) func(gateway string) fitness {
+	needs := needsOf(db, r)
+	return func(gateway string) fitness {
+		f := make(fitness, len(needs))
+		if n := db.Node(gateway); n != nil {
+			for i, x := range needs {
+				f[i] = x.on(n, g.Carriers)
+			}
+		}
+		return f
+	}
+}
+
+// GatewayFaults lists what a gateway does not reach of all that a router needs.
+func GatewayFaults(db state.Snapshot, r *model.Router, gateway *model.Node) (out []*model.Problem) {
+	add := func(format string, args ...any) {
+		out = append(out, model.Problemf(model.CodeWarning, model.RefOf(gateway), format, args...))
+	}
+	for _, x := range needsOf(db, r) {
+		switch h := x.nextHop; {
+		case h == nil:
+			if _, missing := uplinksOf(gateway, x.network, x.external); missing {
+				add("it has no uplink for network %s", model.Shown(x.network.ID))
+			} else if LacksCarrier(db, gateway, x.network, x.external) {
+				add("its uplink for network %s is down", model.Shown(x.network.ID))
+			}
+		case !slices.Contains(h.Unreachable, gateway.Hostname):
+		case h.IP.IsValid():
+			add("upstream router %s does not respond to it in network %s", h.IP, model.Shown(h.NetworkID))
+		case len(h.Reachable) == 0: // the workers may be at fault
+		case x.network == nil:
+			add("it reaches no worker through its tunnels")
+		default:
+			add("it receives nothing from the workers in network %s", model.Shown(h.NetworkID))
+		}
+	}
+	return out
+}
+
+// HasFitGateway reports whether a gateway other than one can take a router, and has no fault that concerns it.
+func HasFitGateway(db state.Snapshot, r *model.Router, except string) bool {
+	for n := range db.NodesByType(model.NodeGateway) {
+		if n.Hostname != except && !n.Drained && db.NodeStatus(n.Hostname).Operable() && len(GatewayFaults(db, r, n)) == 0 {
+			return true
+		}
+	}
+	return false
+}
