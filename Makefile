@@ -197,6 +197,7 @@ KILLS  ?= 5
 
 .PHONY: test-faults
 test-faults: root deps build build-nogeneration build-together ## Kill, pause and partition servers and switches (FAULTS=regexp)
+	@.ci/deps strace
 	KVNET_NOGENERATION_BINARY=$(CURDIR)/bin/kvnet-nogeneration KVNET_TOGETHER_BINARY=$(CURDIR)/bin/kvnet-together \
 		$(GOTEST) -timeout 60m -v ./integration/faults -faults '$(FAULTS)' -kills $(KILLS) $(TESTFLAGS)
 

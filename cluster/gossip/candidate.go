@@ -31,11 +31,11 @@ func Candidate(members []Member, cluster string, size int, leader string) string
 	return first.Name
 }
 
-// ComparePrecedence orders members by who should lead first: those with the newest
-// rules, so that switches don't get older rules again during an upgrade, and among
-// them the lowest name.
+// ComparePrecedence orders members by who should lead first: those that can write the most,
+// among them those with the newest rules, so that switches don't get older rules again during
+// an upgrade, and among them the lowest name.
 func ComparePrecedence(a, b Member) int {
-	return cmp.Or(cmp.Compare(b.Meta.RulesVersion, a.Meta.RulesVersion), cmp.Compare(a.Name, b.Name))
+	return cmp.Or(cmp.Compare(a.Meta.Writes, b.Meta.Writes), cmp.Compare(b.Meta.RulesVersion, a.Meta.RulesVersion), cmp.Compare(a.Name, b.Name))
 }
 
 // settle is how long a server that joins waits for the recorded leader to show up among the

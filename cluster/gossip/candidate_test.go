@@ -16,6 +16,10 @@ func TestCandidate(t *testing.T) {
 		m.Meta.RulesVersion = 2
 		return m
 	}
+	writes := func(m Member, w Writes) Member {
+		m.Meta.Writes = w
+		return m
+	}
 	a, b, c := m("a", Alive, "x"), m("b", Alive, "x"), m("c", Alive, "x")
 	tests := map[string]struct {
 		members []Member
@@ -40,6 +44,9 @@ func TestCandidate(t *testing.T) {
 		"nobody":                          {nil, 3, "a", ""},
 		"the newest rules":                {[]Member{a, newer(b), newer(c)}, 3, "", "b"},
 		"in any order, too":               {[]Member{newer(c), a, b}, 3, "", "c"},
+		"one that can write":              {[]Member{writes(newer(a), WritesDecisions), b, c}, 3, "", "b"},
+		"the one that can write most":     {[]Member{writes(a, WritesNothing), writes(b, WritesDecisions)}, 3, "c", "b"},
+		"nobody can write":                {[]Member{writes(a, WritesNothing), writes(b, WritesNothing)}, 3, "b", "b"},
 		"an older leader stays":           {[]Member{a, newer(b), newer(c)}, 3, "a", "a"},
 		"the newer ones are gone":         {[]Member{a, newer(m("b", Failed, "x")), c}, 3, "b", "a"},
 		"a newer one without a vote":      {[]Member{a, b, newer(m("c", Alive, ""))}, 3, "", "a"},

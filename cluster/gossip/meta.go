@@ -27,14 +27,40 @@ type Meta struct {
 	// RulesVersion numbers the rules that it would give to switches. It is 0 for
 	// servers of versions that don't tell it, which are older than all others.
 	RulesVersion int
+	// Writes is what it can write to the store. Servers of versions that don't tell it count as WritesAll.
+	Writes Writes
+}
+
+// Writes is what a server can write to the store. Higher values mean less.
+type Writes uint8
+
+// The values of Writes.
+const (
+	WritesAll Writes = iota
+	// WritesDecisions means that only the disk space for terms and decisions is left.
+	WritesDecisions
+	WritesNothing
+)
+
+// String returns "all", "decisions" or "nothing".
+func (w Writes) String() string {
+	switch w {
+	case WritesAll:
+		return "all"
+	case WritesDecisions:
+		return "decisions"
+	}
+	return "nothing"
 }
 
 // The encoded form: a version, flags, Expect as a varint, the instance, each string
 // with its length before it, and RulesVersion as a varint, which may be missing. What
-// follows after that is of a later version and left alone.
+// follows after that is of a later version and left alone, as are unknown flags.
 const (
 	metaVersion   = 1
 	metaHasData   = 1 << 0
+	metaWritesAt  = 1 // the first of two bits in the flags
+	metaWrites    = 3 << metaWritesAt
 	maxExpect     = 1 << 10
 	maxMetaString = 255
 	maxRules      = 1 << 30
@@ -52,7 +78,7 @@ func (m Meta) encode() ([]byte, error) {
 	if m.Expect < 0 || m.Expect > maxExpect {
 		return nil, fmt.Errorf("%d servers can't be expected", m.Expect)
 	}
-	var flags byte
+	flags := byte(m.Writes) << metaWritesAt & metaWrites
 	if m.HasData {
 		flags |= metaHasData
 	}
@@ -86,6 +112,7 @@ func decodeMeta(b []byte) (Meta, error) {
 		return m, fmt.Errorf("%w: version %d", errMeta, b[0])
 	}
 	m.HasData = b[1]&metaHasData != 0
+	m.Writes = Writes(b[1] & metaWrites >> metaWritesAt)
 	expect, n := binary.Uvarint(b[2:])
 	if n <= 0 || expect > maxExpect {
 		return m, fmt.Errorf("%w: number of expected servers", errMeta)

@@ -115,7 +115,7 @@ func (n *Node) stranger() string {
 func (n *Node) waitForTurn(ctx context.Context) error {
 	look := time.NewTicker(candidacyCheck)
 	defer look.Stop()
-	for n.learner() {
+	for n.learner() || n.mustYield() {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -187,7 +187,7 @@ func (n *Node) findIdleCandidate() (a idleCandidate, ok bool) {
 	}
 	for _, m := range n.successors() {
 		if peer := n.peers.get(m.Name); m.Name != a.name && (peer.Quorum || !peer.fresh()) {
-			own := gossip.Member{Name: n.c.Name, Meta: gossip.Meta{RulesVersion: n.c.RulesVersion}}
+			own := gossip.Member{Name: n.c.Name, Meta: gossip.Meta{RulesVersion: n.c.RulesVersion, Writes: n.ownWrites()}}
 			return a, gossip.ComparePrecedence(own, m) < 0
 		}
 	}
@@ -195,7 +195,7 @@ func (n *Node) findIdleCandidate() (a idleCandidate, ok bool) {
 }
 
 // successors are the living servers that could lead in place of this one, in the order
-// in which they should: those with the newest rules first, although the store of one
+// in which they should: those that can write the most, then those with the newest rules, although the store of one
 // that has just been started may be without a quorum for a moment, and among them those
 // that have a quorum for sure.
 func (n *Node) successors() []gossip.Member {
@@ -219,7 +219,7 @@ func (n *Node) successors() []gossip.Member {
 		}
 	}
 	slices.SortFunc(out, func(a, b gossip.Member) int {
-		return cmp.Or(cmp.Compare(b.Meta.RulesVersion, a.Meta.RulesVersion), cmp.Compare(unsure[a.Name], unsure[b.Name]), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(a.Meta.Writes, b.Meta.Writes), cmp.Compare(b.Meta.RulesVersion, a.Meta.RulesVersion), cmp.Compare(unsure[a.Name], unsure[b.Name]), cmp.Compare(a.Name, b.Name))
 	})
 	return out
 }
@@ -263,6 +263,12 @@ func (n *Node) serveTakeOver(ctx context.Context, from gossip.Member, payload []
 	var r takeOverRequest
 	if err := json.Unmarshal(payload, &r); err != nil {
 		return nil, fmt.Errorf("read the request: %w", err)
+	}
+	// A sender of an older version does not know what servers can write. Unless it stays, it is no alternative.
+	for _, m := range n.betterWriters() {
+		if m.Name != from.Name || r.Switches {
+			return nil, fmt.Errorf("%q can write more than %q", m.Name, n.c.Name)
+		}
 	}
 	asked := false
 	for {

@@ -42,6 +42,7 @@ func (n *Node) Run(ctx context.Context, shutdown <-chan struct{}, work Work) err
 	g.Go(func() error { return n.leadership.Run(ctx) })
 	g.Go(func() error { return n.lead(ctx, work) })
 	g.Go(func() error { return n.watchLag(ctx) })
+	g.Go(func() error { return n.watchWrites(ctx) })
 	g.Go(func() error { return n.beMember(ctx) })
 	g.Go(func() error { return n.replaceStoreLeader(ctx) })
 	g.Go(func() error {
@@ -81,6 +82,7 @@ func (n *Node) lead(ctx context.Context, work Work) error {
 				n.log.Warn("the work of the leader ended; a new term is taken", "term", e.term.Term, "error", err)
 				n.Renew()
 			}
+			n.storeFailed.Store(true) // a read that hangs on the disk ends the lease, but never returns an error
 		}
 	}
 }

@@ -65,14 +65,18 @@ type Node struct {
 	takeOver   chan uint64  // generations of leaders that want this server to lead
 	initial    uint64       // generation of the term that was recorded at the start
 	handedOver atomic.Int64 // when the lead was last handed to a server that reaches more switches
+
+	writes      atomic.Uint32 // a gossip.Writes
+	storeFailed atomic.Bool   // an operation has failed since the last write probe that passed
 }
 
 // New returns a node and registers its metrics. It opens nothing.
 func New(c Config, h Host) *Node {
 	n := &Node{
-		c: c, host: h, log: h.Logger, cluster: newClusterMetrics(h.Registry), storeStats: newStoreMetrics(h.Registry),
+		c: c, host: h, log: h.Logger, cluster: newClusterMetrics(h.Registry),
 		started: time.Now(), elected: make(chan election, 1), takeOver: make(chan uint64, 1),
 	}
+	n.storeStats = storeObserver{newStoreMetrics(h.Registry), n}
 	n.phase.set(openingStore)
 	return n
 }

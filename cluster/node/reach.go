@@ -63,7 +63,7 @@ func (n *Node) watchReach(ctx context.Context, t store.Term) error {
 		}
 		switches := map[string]int{}
 		for _, m := range n.successors() {
-			if peer := n.peers.get(m.Name); peer.fresh() && peer.Quorum {
+			if peer := n.peers.get(m.Name); peer.fresh() && peer.Quorum && m.Meta.Writes <= n.ownWrites() {
 				switches[m.Name] = peer.Switches
 			}
 		}

@@ -197,3 +197,30 @@ func TestTheLastSpaceOfTheDiskIsLeftAlone(t *testing.T) {
 		t.Error("a store that could not be made was begun")
 	}
 }
+
+func TestRoomFollowsTheDiskAndAProbeChangesNothing(t *testing.T) {
+	t.Parallel()
+	c := config(t)
+	c.MinFree = 128 << 20
+	var free atomic.Int64
+	free.Store(1 << 40)
+	c.tuning.free = func(string) (int64, bool) { return free.Load(), true }
+	f := open(t, c)
+	before := f.at(f.Create(ctx(t), network("n")))
+	health, _ := f.Health()
+	if err := f.ProbeWrite(ctx(t)); err != nil {
+		t.Fatal(err)
+	}
+	if after, _ := f.Health(); after.Committed <= health.Committed {
+		t.Error("the probe did not pass the log")
+	}
+	if after, err := f.Revision(ctx(t)); err != nil || after != before.Revision() {
+		t.Errorf("revision %d after the probe, %d before; %v", after, before.Revision(), err)
+	}
+	for mib, want := range map[int64][2]bool{200: {true, true}, 128: {false, true}, 100: {false, true}, 64: {false, false}} {
+		free.Store(mib << 20)
+		if clients, leader := f.Room(); [2]bool{clients, leader} != want {
+			t.Errorf("%d MiB free: room for clients %t, for the leader %t", mib, clients, leader)
+		}
+	}
+}

@@ -1,12 +1,19 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"kvnet/integration/netns"
 )
 
 // diskSize is enough for a server's log, which is allocated in pieces of 64 MiB.
@@ -46,4 +53,62 @@ func Fill(dir string) (free func() error, err error) {
 		}
 	}
 	return func() error { return os.Remove(name) }, nil
+}
+
+// LeaveFree fills the disk that a folder is on but for some bytes. A later call changes the amount.
+func LeaveFree(dir string, bytes int64) error {
+	f, err := os.OpenFile(filepath.Join(dir, "ballast"), os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return fmt.Errorf("fill the disk of %s: %w", dir, err)
+	}
+	defer f.Close()
+	var disk unix.Statfs_t
+	var ballast unix.Stat_t
+	if err = errors.Join(unix.Statfs(dir, &disk), unix.Fstat(int(f.Fd()), &ballast)); err == nil {
+		if size := ballast.Size + int64(disk.Bavail)*disk.Bsize - bytes; size > ballast.Size {
+			err = unix.Fallocate(int(f.Fd()), 0, 0, size)
+		} else {
+			err = f.Truncate(max(size, 0))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("fill the disk of %s: %w", dir, err)
+	}
+	return nil
+}
+
+// SyncFault is what happens to a server that flushes a file, in the syntax of strace's option inject.
+type SyncFault string
+
+// The faults of BreakDisk.
+const (
+	SyncHangs SyncFault = "delay_enter=3600s"
+	SyncFails SyncFault = "error=EIO"
+)
+
+// BreakDisk injects a fault into the member's fsync and fdatasync calls, until repair is called.
+func (m *Member) BreakDisk(ctx context.Context, fault SyncFault) (repair func(), err error) {
+	pid := strconv.Itoa(m.PID())
+	strace := exec.Command("strace", "-f", "-qq", "-o", os.DevNull, "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+string(fault), "-p", pid)
+	if err := netns.Spawn(strace); err != nil {
+		return nil, fmt.Errorf("break the disk of %s: %w", m.Name, err)
+	}
+	repair = func() {
+		_ = strace.Process.Kill() // it has ended already if the server has
+		_ = strace.Wait()
+	}
+	err = Await(ctx, time.Minute, "strace to attach to "+m.Name, func() error {
+		threads, err := filepath.Glob("/proc/" + pid + "/task/*/status")
+		for _, t := range threads {
+			if status, _ := os.ReadFile(t); strings.Contains(string(status), "TracerPid:\t0\n") {
+				return errors.New("a thread is not traced")
+			}
+		}
+		return err
+	})
+	if err != nil {
+		repair()
+		return nil, err
+	}
+	return repair, nil
 }

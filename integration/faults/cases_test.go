@@ -32,6 +32,10 @@ var faults = []fault{
 	{name: "switches reach different servers", inject: splitReach},
 	{name: "leader loses switches", inject: leaderLosesSwitches},
 	{name: "disk of the leader full", own: true, inject: fullDisk},
+	{name: "disk of the leader low, gateway dies", own: true, inject: leaderLowOnDisk},
+	{name: "disk of the leader hangs, gateway dies", own: true, inject: failingDisk(cluster.SyncHangs)},
+	{name: "disk of the leader fails, gateway dies", own: true, inject: failingDisk(cluster.SyncFails)},
+	{name: "all disks low", own: true, inject: allLowOnDisk},
 	{name: "restored backup", own: true, inject: restoreBackup},
 	{name: "wrong directory and back", own: true, inject: wrongDirectory},
 }

@@ -195,6 +195,9 @@ func (s *Server) Signal(signal os.Signal) error {
 	return nil
 }
 
+// PID is the process id of the last start.
+func (s *Server) PID() int { return s.cmd.Process.Pid }
+
 // Done is closed when the process of the last start has ended.
 func (s *Server) Done() <-chan struct{} { return s.done }
 
