@@ -55,8 +55,8 @@ var features = []feature{
 		rules:  routerarp.New,
 		owners: []owner{{kind: model.KindRouter, pattern: "=", reported: true}},
 		service: func(e env) service {
-			p := routerarp.NewProber(routerarp.ProberConfig{DB: e.DB, Sender: e.NextHopSender, Learner: e.Recorder, Logger: e.Logger})
-			return service{receive: p.HandlePacketIn, loop: Loop{"find MACs of upstream routers", p.Run}}
+			p := routerarp.NewProber(routerarp.ProberConfig{DB: e.DB, Sender: e.NextHopSender, Tables: e.Sender, Learner: e.Recorder, Logger: e.Logger})
+			return service{receive: p.HandlePacketIn, alsoFrom: []string{liveness.Name}, loop: Loop{"find MACs of upstream routers", p.Run}}
 		},
 	},
 	{

@@ -1,4 +1,4 @@
-// Package routerarp finds out the MACs of upstream routers: its handler lets
-// their ARP packets come to the controller, its prober asks for the MACs that
-// aren't known and judges the answers.
+// Package routerarp resolves and monitors upstream routers. Its handler sends their ARP packets to the
+// controller. Its prober asks for unknown MACs (work.go), checks known ones again (check.go), and finds out
+// which gateways reach each upstream router (rounds.go).
 package routerarp

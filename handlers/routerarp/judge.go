@@ -12,14 +12,17 @@ import (
 // nobody takes the upstream router's place by speaking unasked (row A-2 of
 // docs/deviations.md); what is said unasked makes the prober ask (row A-4).
 func (w *work) judge(pk packet) {
+	if pk.arp.Op == arp.Reply && pk.arp.TargetIP.IsUnspecified() {
+		w.probeReply(pk)
+		return
+	}
 	mac := pk.arp.SenderMAC
 	if mac.IsZero() || mac[0]&1 != 0 {
 		return
 	}
 	now := time.Now()
 	for p := range w.byPeer[peerKey{pk.sw, pk.arp.SenderIP}] {
-		port := w.snap.SwitchPort(pk.sw, p.target.port)
-		if p.learning || port == nil || port.Number != pk.inPort || pk.arp.VLAN != p.target.vlan {
+		if p.learning || !w.cameBy(pk, p.target.port, p.target.vlan) {
 			continue
 		}
 		if pk.arp.Op == arp.Reply && pk.arp.TargetIP == p.target.snat {
@@ -30,8 +33,15 @@ func (w *work) judge(pk packet) {
 	}
 }
 
+// cameBy reports whether a packet has entered by a port and with a tag.
+func (w *work) cameBy(pk packet, port string, vlan uint16) bool {
+	p := w.snap.SwitchPort(pk.sw, port)
+	return p != nil && p.Number == pk.inPort && pk.arp.VLAN == vlan
+}
+
 // answer takes in a reply to the router's address.
 func (w *work) answer(p *probe, mac model.MAC, now time.Time) {
+	checked := w.checkReply(p, mac, now)
 	switch {
 	case p.known.IsZero() && p.asked:
 		w.learn(p, mac)
@@ -40,7 +50,7 @@ func (w *work) answer(p *probe, mac model.MAC, now time.Time) {
 		if mac != p.known {
 			w.learn(p, mac)
 		}
-	default:
+	case !checked && !p.configured:
 		w.hint(p, mac, now)
 	}
 }

@@ -22,9 +22,8 @@ type target struct {
 // probe is the search for the MAC of one router's upstream router.
 type probe struct {
 	router string
-	target target
-	known  model.MAC // zero: none
-	ready  bool      // the switch is connected and has the port
+	member *member
+	sight
 
 	asked       bool          // since the MAC is unknown
 	pause       time.Duration // after the last request for an unknown MAC
@@ -32,9 +31,9 @@ type probe struct {
 	verifyUntil time.Time     // an answer before this time verifies
 	learning    bool          // a result is being stored
 	ended       bool          // the router has another target, or none
+	confirmed   bool          // the known MAC has replied, or become known, since the last check began
 
-	due   time.Time // of the next request; zero: none
-	index int       // in the schedule; -1: not in it
+	next task // sends a request
 }
 
 // verifying reports whether an answer at time now was asked for to verify the MAC.
@@ -45,6 +44,8 @@ type sight struct {
 	target target
 	known  model.MAC // zero: none
 	ready  bool      // the switch is connected and has the port
+	// configured says that a client wrote the known MAC. No check replaces it.
+	configured bool
 }
 
 // look finds what the state says about a router's probe. ok is false if the router has
@@ -57,34 +58,9 @@ func look(db state.View, router string) (s sight, ok bool) {
 	return sight{
 		target: target{sw: site.Integration, port: site.Patch, vlan: site.ExternalTag, mac: site.ExternalMAC, snat: site.SNATIP, ip: site.PeerIP},
 		known:  site.PeerMAC,
+
+		configured: !site.PeerMAC.IsZero() && site.PeerMAC == db.Router(router).Peer.MAC,
 		// The ports of a switch are known as long as it is connected.
 		ready: db.SwitchPort(site.Integration, site.Patch) != nil,
 	}, true
-}
-
-// schedule orders probes by the time of their next request (container/heap).
-type schedule []*probe
-
-func (s schedule) Len() int           { return len(s) }
-func (s schedule) Less(i, j int) bool { return s[i].due.Before(s[j].due) }
-func (s schedule) Swap(i, j int) {
-	s[i], s[j] = s[j], s[i]
-	s[i].index, s[j].index = i, j
-}
-
-// Push implements heap.Interface.
-func (s *schedule) Push(x any) {
-	p := x.(*probe)
-	p.index = len(*s)
-	*s = append(*s, p)
-}
-
-// Pop implements heap.Interface.
-func (s *schedule) Pop() any {
-	old := *s
-	p := old[len(old)-1]
-	old[len(old)-1] = nil
-	*s = old[:len(old)-1]
-	p.index = -1
-	return p
 }

@@ -18,6 +18,11 @@ type Sender interface {
 	PacketOut(ctx context.Context, sw model.DPID, port string, frame []byte) error
 }
 
+// TableSender sends frames through the rules of a switch. It must not block either.
+type TableSender interface {
+	PacketIntoTables(ctx context.Context, sw model.DPID, frame []byte) error
+}
+
 // Learner takes in what the prober finds out.
 type Learner interface {
 	// Learned says that the upstream router peerIP of router has the address mac.
@@ -50,9 +55,12 @@ type ProberConfig struct {
 	Logger  *slog.Logger
 	// QueueLen bounds how many packets wait to be looked at; 0: 256.
 	QueueLen int
+	// Tables lets the prober test that replies would reach it. Without it, upstream routers are only resolved:
+	// they are neither probed nor checked again.
+	Tables TableSender
 }
 
-// Prober asks upstream routers for their MACs. It works for the leader only, while
+// Prober asks upstream routers for their MACs, and reports to the DB which gateways reach them. It works for the leader only, while
 // Run runs: nothing of it outlives the leadership (row A-1 of
 // docs/deviations.md).
 type Prober struct {
@@ -80,7 +88,7 @@ func NewProber(c ProberConfig) *Prober {
 	return &Prober{config: c, queue: make(chan packet, c.QueueLen)}
 }
 
-// HandlePacketIn takes in a packet that the handler's rules have sent. It never blocks;
+// HandlePacketIn takes in a packet that the rules of this handler or of package liveness have sent. It never blocks;
 // packets that find the queue full are dropped and counted, and frame is not used
 // afterwards.
 func (p *Prober) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
@@ -110,12 +118,13 @@ func (p *Prober) Run(ctx context.Context) error {
 	p.running.Store(true)
 	defer p.running.Store(false)
 
-	w := newWork(ctx, p.config)
+	w := newWork(ctx, p.config, &p.dropped)
 	defer w.close()
 	if snap.Complete() {
 		w.begin(snap)
 	}
 	for {
+		w.setTimer()
 		select {
 		case <-sub.C():
 			next, changes := sub.Take()
@@ -131,11 +140,13 @@ func (p *Prober) Run(ctx context.Context) error {
 		case r := <-w.results:
 			w.learned(r)
 		case <-w.timer.C:
-			w.askDue()
+			for range len(p.queue) { // replies that have arrived are not late
+				w.judge(<-p.queue)
+			}
+			w.due.runDue(time.Now())
 		case <-ctx.Done():
 			return nil
 		}
-		w.setTimer()
 	}
 }
 

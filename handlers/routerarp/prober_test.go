@@ -32,7 +32,8 @@ var (
 	newMAC  = model.MAC{0x52, 0x54, 0, 0xaa, 0xbb, 2}
 )
 
-// lab runs a Prober in a bubble of fake time against a state with one router.
+// lab runs a Prober in a bubble of fake time against a state with one router. It only resolves: nexthop_test.go
+// has the probes and checks.
 type lab struct {
 	t        *testing.T
 	db       *state.DB

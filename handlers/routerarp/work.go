@@ -1,11 +1,11 @@
 package routerarp
 
 import (
-	"container/heap"
 	"context"
 	"log/slog"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvnet/handlers/arp"
@@ -22,11 +22,16 @@ type work struct {
 
 	begun   bool
 	snap    state.Snapshot
-	routers *state.Follower[*probe] // with their probes; nil: there is nobody to ask
+	routers *state.Follower[member]
 	// byPeer finds the probes that a packet may concern.
 	byPeer map[peerKey]map[*probe]struct{}
 	due    schedule
 	timer  *time.Timer
+
+	hops     map[hopKey]*nextHop
+	paths    map[peerKey][]*path
+	returned map[model.DPID]time.Time // when a switch last delivered the reply to a probe, or a loopFrame
+	dropped  *atomic.Uint64           // packets that found the queue full
 
 	results chan result
 	slots   chan struct{}
@@ -45,19 +50,23 @@ type result struct {
 	err   error
 }
 
-func newWork(ctx context.Context, c ProberConfig) *work {
+func newWork(ctx context.Context, c ProberConfig, dropped *atomic.Uint64) *work {
 	t := time.NewTimer(time.Hour)
 	t.Stop()
 	return &work{
 		ctx: ctx, config: c, log: c.Logger,
-		routers: state.NewFollower[*probe](state.Objects(model.KindRouter)), byPeer: map[peerKey]map[*probe]struct{}{}, timer: t,
+		routers: state.NewFollower[member](state.Objects(model.KindRouter)), byPeer: map[peerKey]map[*probe]struct{}{}, timer: t,
+		hops: map[hopKey]*nextHop{}, paths: map[peerKey][]*path{}, returned: map[model.DPID]time.Time{}, dropped: dropped,
 		results: make(chan result), slots: make(chan struct{}, learnersAtOnce),
 	}
 }
 
-// close waits for the goroutines; ctx has ended.
+// close withdraws the observations and waits for the goroutines; ctx has ended.
 func (w *work) close() {
 	w.timer.Stop()
+	for _, h := range w.hops {
+		w.forgetHop(h)
+	}
 	w.storing.Wait()
 }
 
@@ -74,45 +83,53 @@ func (w *work) follow(db state.Snapshot, changes []model.Change) {
 }
 
 // refresh brings the probes of routers in line with the snapshot.
-func (w *work) refresh(routers []*state.Unit[*probe]) {
+func (w *work) refresh(routers []*state.Unit[member]) {
 	for _, r := range routers {
 		var seen sight
+		var uses usage
 		ok := false
 		if !r.Gone() {
-			w.routers.Run(r, func(db state.View) { seen, ok = look(db, r.Key) })
+			w.routers.Run(r, func(db state.View) {
+				seen, ok = look(db, r.Key)
+				uses = usageOf(db, r.Key)
+			})
 		}
-		if r.Data != nil && (!ok || r.Data.target != seen.target) {
-			w.forget(r.Data)
-			r.Data = nil
+		m := &r.Data
+		w.use(m, uses)
+		if m.probe != nil && (!ok || m.probe.target != seen.target) {
+			w.forget(m.probe)
+			m.probe = nil
 		}
 		if ok {
-			r.Data = w.probe(r.Data, r.Key, seen)
+			w.probe(m, r.Key, seen)
 		}
 	}
 }
 
-// probe returns the probe p of a router with what is seen now; a new one if p is nil.
-func (w *work) probe(p *probe, router string, seen sight) *probe {
+// probe creates or updates the probe of a router with what is seen now.
+func (w *work) probe(m *member, router string, seen sight) {
+	p := m.probe
 	if p == nil {
-		p = &probe{router: router, target: seen.target, index: -1}
-		k := peerKey{p.target.sw, p.target.ip}
+		p = &probe{router: router, member: m}
+		p.next.run = func() { w.askOrVerify(p) }
+		m.probe = p
+		k := peerKey{seen.target.sw, seen.target.ip}
 		if w.byPeer[k] == nil {
 			w.byPeer[k] = map[*probe]struct{}{}
 		}
 		w.byPeer[k][p] = struct{}{}
-	} else if p.known == seen.known && p.ready == seen.ready {
-		return p
+	} else if p.sight == seen {
+		return
 	}
 	if p.known != seen.known {
-		p.verifyUntil = time.Time{}
+		p.verifyUntil, p.confirmed = time.Time{}, true
 	}
-	p.known, p.ready, p.asked, p.pause = seen.known, seen.ready, false, 0
+	p.sight, p.asked, p.pause = seen, false, 0
 	if p.known.IsZero() && p.ready {
 		w.plan(p, time.Now().Add(firstRequest))
 	} else {
 		w.plan(p, time.Time{})
 	}
-	return p
 }
 
 // forget ends a probe.
@@ -127,15 +144,7 @@ func (w *work) forget(p *probe) {
 }
 
 // plan sets the time of p's next request; zero: none.
-func (w *work) plan(p *probe, at time.Time) {
-	if p.index >= 0 {
-		heap.Remove(&w.due, p.index)
-	}
-	p.due = at
-	if !at.IsZero() {
-		heap.Push(&w.due, p)
-	}
-}
+func (w *work) plan(p *probe, at time.Time) { w.due.plan(&p.next, at) }
 
 // setTimer lets the timer fire at the next planned request.
 func (w *work) setTimer() {
@@ -146,16 +155,12 @@ func (w *work) setTimer() {
 	w.timer.Reset(time.Until(w.due[0].due))
 }
 
-// askDue sends the requests whose time has come.
-func (w *work) askDue() {
-	now := time.Now()
-	for len(w.due) > 0 && !w.due[0].due.After(now) {
-		p := w.due[0]
-		if p.known.IsZero() {
-			w.ask(p)
-		} else {
-			w.verify(p)
-		}
+// askOrVerify sends the request that was planned.
+func (w *work) askOrVerify(p *probe) {
+	if p.known.IsZero() {
+		w.ask(p)
+	} else {
+		w.verify(p)
 	}
 }
 
@@ -174,7 +179,7 @@ func (w *work) askSoon(p *probe, now time.Time) {
 	if at := p.lastRequest.Add(shortestPause); at.After(now) {
 		now = at
 	}
-	if now.Before(p.due) {
+	if now.Before(p.next.due) {
 		w.plan(p, now)
 	}
 }
@@ -196,6 +201,11 @@ func (w *work) verify(p *probe) {
 // send sends a request; false if that failed.
 func (w *work) send(p *probe) bool {
 	p.lastRequest = time.Now()
+	return w.request(p)
+}
+
+// request is send, but does not delay the router's next request.
+func (w *work) request(p *probe) bool {
 	ctx, cancel := context.WithTimeout(w.ctx, sendTimeout)
 	defer cancel()
 	frame := arp.Tagged(arp.RequestFrame(p.target.mac, p.target.snat, p.target.ip), p.target.vlan)
