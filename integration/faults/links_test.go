@@ -60,6 +60,17 @@ func (s linkSite) waitRepaired() {
 	for _, gateway := range s.Gateways {
 		s.waitBFD(gateway)
 	}
+	// TCP backs off, so a control connection recovers seconds after its link.
+	s.Eventually("all switches respond", func() error {
+		var report struct{ Switches []struct{ ID, LastError string } }
+		err := s.Read(s.ctx, "/kvnet/v1/switches?leader=true", &report)
+		for _, sw := range report.Switches {
+			if strings.Contains(sw.LastError, "silent") {
+				err = fmt.Errorf("%s: %s", sw.ID, sw.LastError)
+			}
+		}
+		return err
+	})
 	s.WaitInstalled(s.ctx)
 }
 
@@ -176,9 +187,13 @@ func TestFaultsThatMoveNoRouter(t *testing.T) {
 		s.repair(active, lab.SegmentManagement)
 	})
 	run("a stalled switch", func(s linkSite, active, _ string) {
+		began := time.Now()
 		s.must(s.Node(active).PauseSwitch())
-		time.Sleep(800 * time.Millisecond) // after 2 s it counts as dead
+		time.Sleep(800 * time.Millisecond)
 		s.must(s.Node(active).ResumeSwitch())
+		if took := time.Since(began); took > 1500*time.Millisecond {
+			s.t.Skipf("the pause took %s, and after 2 s a switch counts as dead", took)
+		}
 	})
 	run("a stalled server", func(s linkSite, _, _ string) {
 		s.must(s.Signal(syscall.SIGSTOP))
