@@ -177,11 +177,12 @@ func TestGatewaysMayRecoverFromASharedFaultOneByOne(t *testing.T) {
 }
 
 // A gateway that the leader has never seen with BFD may lack the rule that returns probes.
-func TestAnUnresponsiveGatewayIsUnreachableOnlyIfItsBFDWasUp(t *testing.T) {
+func TestAnUnresponsiveGatewayWhoseBFDWasNeverUpGetsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "gw1", "gw2")
 		g := *l.nodes["gw1"]
 		l.stall("gw1", time.Minute)
+		l.stall("gw3", time.Minute)
 		l.db.SwitchChanged(g.IntegrationDPID(), func(sw *model.Switch) { sw.Silent = true })
 		l.setBroken("gw1", true)
 		l.expect(200*time.Millisecond, "", "[gw2] [gw1]")
@@ -190,7 +191,10 @@ func TestAnUnresponsiveGatewayIsUnreachableOnlyIfItsBFDWasUp(t *testing.T) {
 		if err := l.db.Apply(2, []state.Event{{Kind: model.KindNode, Key: "gw1"}, {Kind: model.KindNode, Key: "gw3", Object: &g}}); err != nil {
 			t.Fatal(err)
 		}
-		l.expect(3*time.Second, "", "")
+		w := l.nodes["w1"].TunnelDPID()
+		l.db.SwitchPortChanged(model.SwitchPort{DPID: w, Name: bridges.BFDPort(g.DataIP), Number: 99})
+		l.expect(configureWithin-time.Second, "", "")
+		l.expect(3*time.Second, "", "[gw2] [gw3]")
 	})
 }
 

@@ -1,6 +1,7 @@
 package reach
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -17,13 +18,18 @@ import (
 // waited already.
 const tunnelInterval = 20 * time.Millisecond
 
+// configureWithin is how long an unresponsive gateway may lack its BFD ports and rules, as during an
+// upgrade. After that a new leader assumes that its sessions failed before the term began.
+const configureWithin = 30 * time.Second
+
 // tunnels is the state of watchTunnels.
 type tunnels struct {
 	peers decide.TunnelPeers
 	// down are the gateways without a BFD session that is up, also those that run no BFD.
 	down []string
-	// wasUp are the sessions that have been up in this term, so that both ends are configured.
-	wasUp map[session]bool
+	// configured says from when the gateway's end of a session is taken to exist: since it was up, or
+	// configureWithin after the worker's end was first seen.
+	configured map[session]time.Time
 }
 
 type session struct{ gateway, worker, tunnelPort string }
@@ -77,16 +83,19 @@ func (p *Prober) watchTunnels(ctx context.Context) {
 // readBFD updates the state of the sessions, and reports whether another gateway is down.
 func (t *tunnels) readBFD(db state.Snapshot) (more bool) {
 	var down []string
-	wasUp := map[session]bool{}
+	configured, now := map[session]time.Time{}, time.Now()
 	for _, g := range t.peers.Gateways {
 		up := false
 		for _, w := range t.peers.Workers {
 			// The workers' ends also tell of a gateway without a control connection, and the gateway's of a dead worker.
 			theirs, own := db.SwitchPort(w.TunnelDPID(), bridges.BFDPort(g.DataIP)), db.SwitchPort(g.TunnelDPID(), bridges.BFDPort(w.DataIP))
 			live := theirs != nil && theirs.Live && (own == nil || own.Live)
-			if port := tunnelPort(db, w); port != nil {
+			if port := tunnelPort(db, w); port != nil && theirs != nil {
 				s := session{g.Hostname, w.Hostname, port.Name}
-				wasUp[s] = t.wasUp[s] || live && own != nil
+				configured[s] = cmp.Or(t.configured[s], now.Add(configureWithin))
+				if live && own != nil {
+					configured[s] = now
+				}
 			}
 			up = up || live
 		}
@@ -94,7 +103,7 @@ func (t *tunnels) readBFD(db state.Snapshot) (more bool) {
 			down, more = append(down, g.Hostname), more || !slices.Contains(t.down, g.Hostname)
 		}
 	}
-	t.down, t.wasUp = down, wasUp
+	t.down, t.configured = down, configured
 	return more
 }
 
@@ -107,12 +116,13 @@ func (t *tunnels) trial(db state.Snapshot) trial {
 			continue
 		}
 		for _, g := range t.peers.Gateways {
-			wasUp := t.wasUp[session{g.Hostname, w.Hostname, port.Name}]
+			from, exists := t.configured[session{g.Hostname, w.Hostname, port.Name}]
+			configured := exists && !time.Now().Before(from)
 			ready := controls(db, g, g.TunnelDPID()) && db.SwitchPort(g.TunnelDPID(), port.Name) != nil
-			if !ready && (!wasUp || decide.Heard(db, g)) {
+			if !ready && (!configured || decide.Heard(db, g)) {
 				continue
 			}
-			out.subjects[g.Hostname] = subject{node: g, loopback: g.TunnelDPID(), uncontrolled: wasUp || out.subjects[g.Hostname].uncontrolled}
+			out.subjects[g.Hostname] = subject{node: g, loopback: g.TunnelDPID(), uncontrolled: configured || out.subjects[g.Hostname].uncontrolled}
 			out.probes = append(out.probes, probe{
 				from: w.TunnelDPID(), source: sourceMAC(w), proves: map[model.DPID]string{w.TunnelDPID(): g.Hostname},
 				actions: []flow.Action{flow.SetIP{Field: flow.FieldTunDst, IP: g.DataIP}, flow.Output{Port: flow.NumberedPort(port.Number)}},
