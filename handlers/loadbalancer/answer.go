@@ -67,7 +67,7 @@ func (f front) speaksFor() flow.Registers { return flow.Register(1, f.group) }
 // gateway. Then it becomes known from the member's side (row L-20 of docs/deviations.md).
 func (f front) resumed(db state.View) []flow.Rule {
 	rules := []flow.Rule{f.rule(flow.TableGwResumed, flow.PriorityLB, flow.Match{Registers: f.speaksFor(), IPProto: flow.ProtoTCP, TCPFlags: opening},
-		flow.CT{Commit: true, Zone: f.zone, Table: flow.TableGwEntry})}
+		flow.CT{Commit: true, Zone: f.zone}, flow.Resubmit{Table: flow.TableGwEntry})}
 	for _, s := range f.sources() {
 		if f.gateIP.Is4() {
 			// The client is in the members' network, and only it knows who it is. The asker (package

@@ -157,7 +157,7 @@ func TestL10PortsWithoutAddressAreNoFault(t *testing.T) {
 // Only what conntrack knows as an answer for the balancer gets its address.
 func TestL11WhatAMemberSendsOtherwiseIsItsOwn(t *testing.T) {
 	l := newLab(t)
-	l.Has("a connection that the member opens from a served port", "table=33,priority=41500,tcp,reg1=0x6b000001,tcp_flags=+syn-ack,actions=ct(commit,table=31,zone=16385)")
+	l.Has("a connection that the member opens from a served port", "table=33,priority=41500,tcp,reg1=0x6b000001,tcp_flags=+syn-ack,actions=ct(commit,zone=16385),resubmit(,31)")
 	l.Has("one that is opened to the member itself", "table=32,priority=40640,ct_state=-dnat,tcp,reg0=0,dl_src=fa:00:00:00:00:0a,nw_dst=10.10.0.11,tcp_flags=+syn-ack,actions=ct(commit,zone=16385),")
 }
 

@@ -52,7 +52,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	table := handlers.RoutingTableOf(db, r.Name)
 	rules := handlers.On(l.Integration, slices.Concat(l.arrivals(table.External.Prefix), l.length(table), l.nextHops(table.External.Prefix), l.outputs())...)
 	if r.EnableSNAT && l.SNATIP.IsValid() {
-		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC)...)
+		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC, reenterTracked)...)
 	}
 	give(handlers.OwnerOf(name, "router", r.Name), flow.Set{Rules: rules}, nil)
 }
@@ -62,9 +62,22 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	if !ok || !f.FixedIP.IsValid() || handlers.CheckFloatingAddress(db, f) != nil || !handlers.FloatingIPStands(db, f) {
 		return
 	}
-	mac := f.ExternalMAC(db.PortOfFloatingIP(f), l.ExternalMAC)
-	give(handlers.OwnerOf(name, "fip", f.ID), flow.Set{Rules: l.address(db, f.FloatingIP, mac)}, nil)
+	vm, reenter := db.PortOfFloatingIP(f), reenterTracked
+	if vm != nil {
+		reenter = reenterStateless
+	}
+	give(handlers.OwnerOf(name, "fip", f.ID), flow.Set{Rules: l.address(db, f.FloatingIP, f.ExternalMAC(vm, l.ExternalMAC), reenter)}, nil)
 }
+
+// These actions pass a packet to an external address of its own gateway. The lookup in the empty zone discards
+// its conntrack state. Rules see a source that SNAT has translated only after a recirculation.
+var (
+	// reenterStateless is for the floating IP of a VM, and recirculates.
+	reenterStateless flow.Action = flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwReenter}
+	// reenterTracked is for addresses whose own rules begin with a recirculation. The clone keeps their
+	// translation from a packet that is also reported to the leader.
+	reenterTracked flow.Action = flow.Clone{flow.CT{Zone: flow.ZoneEmpty}, flow.Resubmit{Table: flow.TableGwReenter}}
+)
 
 // gateway is a gateway's br-int, and the key that an external network has there.
 type gateway struct {
@@ -84,16 +97,17 @@ var gatewaysOf = state.NewFact(func(db state.View, network string) (out []gatewa
 })
 
 // address makes an external address of the router a known neighbour on all gateways of its network, so that
-// it needs no ARP, also right after a failover. mac is what ARP would answer.
-func (l link) address(db state.View, ip netip.Addr, mac model.MAC) (rules []flow.Rule) {
+// it needs no ARP, also right after a failover. mac is what ARP would answer, and reenter what the
+// router's own gateway does.
+func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.Action) (rules []flow.Rule) {
 	for _, g := range gatewaysOf.Of(db, l.External) {
 		r := flow.Rule{
 			Switch: g.sw, Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific,
 			Match:   flow.Match{EthType: flow.EthTypeIPv4, Registers: flow.Register(regNetwork, g.key).And(regNextHop, handlers.AddressBits(ip), allBits)},
 			Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: mac}}, Goto: flow.TableGwExternal,
 		}
-		if g.sw == l.Integration { // only a pass through conntrack shows the rules the translated source
-			r.Actions, r.Goto = []flow.Action{flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwReenter}}, 0
+		if g.sw == l.Integration {
+			r.Actions, r.Goto = []flow.Action{reenter}, 0
 		}
 		rules = append(rules, r)
 	}

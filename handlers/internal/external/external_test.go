@@ -67,9 +67,8 @@ func TestOwnAddressesAreKnownOnEveryGatewayOfTheNetwork(t *testing.T) {
 	p.VMName = "vm"
 	l.Put(p, &model.FloatingIP{ID: "f", RouterName: "r1", FloatingIP: netip.MustParseAddr("172.16.0.150"), FixedIP: p.IP, VMName: &p.VMName})
 	secondRouter(l, "gw2", "ext-net")
-	for _, ip := range []string{"reg7=0xac100064", "reg7=0xac100096"} {
-		want(l, "a1 table=91,", ip, "actions=ct(table=93,")
-	}
+	want(l, "a1 table=91,", "reg7=0xac100064", "actions=clone(ct(zone=32768),resubmit(,93))")
+	want(l, "a1 table=91,", "reg7=0xac100096", "actions=ct(table=93,")
 	want(l, "a2 table=91,", "reg7=0xac100064", "actions=set_field:fe:00:00:00:00:02->eth_dst,goto_table:94")
 	want(l, "a2 table=91,", "reg7=0xac100096", "actions=set_field:fa:16:3e:00:00:11->eth_dst,goto_table:94")
 
