@@ -34,6 +34,7 @@ func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
 	segment := handlers.TunnelSegment(handlers.TunnelOf(db, f.network).Segment).Exactly()
 	to := flow.Match{Registers: segment, EthType: flow.EthTypeIPv4, EthSrc: f.mac, IPDst: flow.Host(p.IP)}
 	from := flow.Match{Registers: segment, EthType: flow.EthTypeIPv4, EthDst: f.mac, IPSrc: flow.Host(p.IP)}
+	record := flow.CT{Commit: true, Zone: f.zone, MarkFrom: flow.FieldReg3}
 	var own []flow.Rule
 	track := func(narrow func(request, reply *flow.Match)) {
 		request, reply := to, from
@@ -41,7 +42,7 @@ func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
 		own = append(own,
 			flow.Rule{
 				Table: flow.TableArrival, Priority: flow.PrioritySpecific, Match: request,
-				Actions: []flow.Action{flow.CT{Commit: true, Zone: f.zone, MarkFrom: flow.FieldReg3}}, Goto: flow.TableOutput,
+				Actions: []flow.Action{record}, Goto: flow.TableOutput,
 			},
 			flow.Rule{Table: flow.TableRouteMember, Priority: flow.PrioritySpecific, Match: reply, Actions: []flow.Action{flow.CT{Zone: f.zone, Table: flow.TableRouteTracked}}})
 	}
@@ -58,6 +59,14 @@ func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
 			request.IPProto, request.TPDst = x.protocol, x.ports
 			reply.IPProto, reply.TPSrc = x.protocol, x.ports
 		})
+		if x.protocol == flow.ProtoTCP { // a connection that the member opens from this port is direct, and its SYN-ACK cannot record that
+			syn := from
+			syn.IPProto, syn.TCPFlags, syn.TPSrc = flow.ProtoTCP, opening, x.ports
+			own = append(own, flow.Rule{
+				Table: flow.TableRouteMember, Priority: flow.PriorityException + 1, Match: syn,
+				Actions: []flow.Action{handlers.Load(handlers.RegDirect, 1), record}, Goto: flow.TableRoute,
+			})
+		}
 	}
 	ping, syn := from, from
 	ping.IPProto, ping.ICMPType = flow.ProtoICMP, flow.Uint8(icmpEchoRequest)
