@@ -39,6 +39,8 @@ type gateway struct {
 	port  uint16     // of the owner, if it isn't the one that the far side sees
 	reset []netip.AddrPort
 
+	lookups [][]byte // ICMP errors that have not returned yet
+
 	mu     sync.Mutex
 	stored []model.OtherPort
 	writes int
@@ -59,6 +61,10 @@ func newGateway(t testing.TB, l *handlertest.Lab) *gateway {
 
 func (g *gateway) PacketThrough(_ context.Context, sw model.DPID, actions []flow.Action, frame []byte) error {
 	s, err := parse(frame)
+	if s.quoted {
+		g.lookups = append(g.lookups, frame)
+		return err
+	}
 	if s.ends && s.next == handlertest.RouterMAC {
 		g.reset = append(g.reset, s.to)
 		return err
@@ -95,9 +101,38 @@ func (g *gateway) OtherPortsChanged(_ context.Context, router string, change fun
 
 // tells brings what the gateway says when a connection with another port begins or ends.
 func (g *gateway) tells(o model.OtherPort, ends bool) {
-	ip := o.VM.Addr().As4()
-	vm := model.MAC(binary.BigEndian.AppendUint16(ip[:], o.VM.Port()))
-	g.comes(segment{router: vm, next: handlertest.RouterMAC, far: netip.AddrPortFrom(handlertest.SNATIP, o.Port), to: o.Far, ends: ends})
+	if ends {
+		g.comes(segment{router: originOf(o), next: handlertest.RouterMAC, far: netip.AddrPortFrom(handlertest.SNATIP, o.Port), to: o.Far, ends: true})
+		return
+	}
+	g.returnLookup(o, g.reportSYN(o))
+}
+
+// originOf is the source MAC in which the gateway reports the address and port of a VM.
+func originOf(o model.OtherPort) model.MAC {
+	return model.MAC(binary.BigEndian.AppendUint16(o.VM.Addr().AsSlice(), o.VM.Port()))
+}
+
+// reportSYN reports the beginning of a remapped connection, and returns the leader's lookup.
+func (g *gateway) reportSYN(o model.OtherPort) []byte {
+	g.t.Helper()
+	g.comes(segment{next: handlertest.RouterMAC, far: netip.AddrPortFrom(o.VM.Addr(), o.Port), to: o.Far})
+	synctest.Wait()
+	if len(g.lookups) != 1 {
+		g.t.Fatalf("%d lookups for %v, want 1", len(g.lookups), o)
+	}
+	lookup := g.lookups[0]
+	g.lookups = nil
+	if s, _ := parse(lookup); s.far != netip.AddrPortFrom(handlertest.SNATIP, o.Port) || s.to != o.Far {
+		g.t.Errorf("the lookup for %v quotes %s > %s", o, s.far, s.to)
+	}
+	return lookup
+}
+
+func (g *gateway) returnLookup(o model.OtherPort, lookup []byte) {
+	origin := originOf(o)
+	copy(lookup[len(origin):], origin[:])
+	g.asker.HandlePacketIn(0xa1, 1, lookup)
 }
 
 // comes brings a segment to the controller.
@@ -280,6 +315,46 @@ func TestConnectionsWithAnotherPortAreStoredUntilTheyEnd(t *testing.T) {
 		expect("all have ended", 3)
 		g.expect("nobody is asked")
 	})
+}
+
+func TestOnlyOpenRemappedConnectionsAreStored(t *testing.T) {
+	l := handlertest.NewCloud(t, snat.New())
+	l.Decide("r1", func(s *model.RouterStatus) { s.Moves = 3 })
+	l.Put(&model.Router{Name: "without-mac"})
+	duringIn(t, l, func(g *gateway) {
+		short, kept, slow := otherPort5000(vms[0], 40001), otherPort5000(vms[1], 5000), otherPort5000(vms[2], 40003)
+		slowLookup := g.reportSYN(slow)
+		time.Sleep(lookupTimeout + time.Second)
+		lookup := g.reportSYN(short)
+		g.tells(short, true)
+		g.returnLookup(short, lookup)
+		g.tells(kept, false)
+		g.returnLookup(slow, slowLookup)
+		synctest.Wait()
+		stored, _ := g.ports()
+		if got := g.asker.OtherPorts("r1", stored); !slices.Equal(got, []model.OtherPort{slow}) {
+			t.Errorf("%v is known, want only %v", got, slow)
+		}
+	})
+}
+
+func TestPortLookupsAreBoundedAndExpire(t *testing.T) {
+	var lookups portLookups
+	now, first, other := time.Unix(1e9, 0), connection{router: "r1"}, connection{router: "r2"}
+	for port := range maxLookups {
+		lookups.add(connection{router: "r1", port: uint16(port)}, now)
+	}
+	if lookups.add(other, now) {
+		t.Errorf("more than %d lookups begin at once", maxLookups)
+	}
+	for range 2 {
+		if now = now.Add(lookupTimeout + 1); !lookups.add(other, now) {
+			t.Error("there is no room after the timeout")
+		}
+	}
+	if lookups.remove(first) {
+		t.Error("a lookup that never returned is still pending")
+	}
 }
 
 func TestOnlyTheLatestConnectionsWithAnotherPortAreKept(t *testing.T) {

@@ -8,6 +8,6 @@
 // handler loadbalancer does the same for clients in the network of a balancer's members.
 //
 // If two VMs have the same source port to the same port of a server, SNAT gives one of the
-// connections another port. The gateway says so when such a connection begins and ends. The asker has
-// that stored: it tells whom to ask, and the next gateway's rules need it.
+// connections another port. The gateway says so when such a connection begins and ends. The asker looks up
+// the VM's port and has both stored: they tell whom to ask, and the next gateway's rules need them.
 package asker

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -48,10 +47,10 @@ func newPorts(c Config) *ports {
 // note takes in a segment that begins or ends such a connection.
 func (x *ports) note(db state.View, r *model.Router, p packet) {
 	st := db.RouterStatus(r.Name)
-	if st == nil || handlers.SiteOf(db, r.Name).Integration != p.sw {
-		return // it has moved on
-	}
 	o := p.otherPort()
+	if st == nil || o.VM.Port() == o.Port { // the gateway also reports what it cannot tell
+		return
+	}
 	o.Moves = st.Moves
 	x.mu.Lock()
 	defer x.mu.Unlock()

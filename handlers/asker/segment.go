@@ -23,6 +23,7 @@ type segment struct {
 	acks     bool   // ack counts
 	length   uint32 // in sequence numbers
 	ends     bool   // its connection
+	quoted   bool   // in an ICMP error
 }
 
 // ours reports whether a segment is an inquiry that has come back.
@@ -40,6 +41,10 @@ var errNoSegment = errors.New("the frame holds no segment of TCP over IPv4")
 // parse reads a frame, of which the end may be missing.
 func parse(b []byte) (s segment, err error) {
 	d, ok := frames.ParseIPv4(b)
+	quoted := ok && d.Protocol == flow.ProtoICMP
+	if quoted {
+		d, ok = quotedIn(d)
+	}
 	tcp := d.TCP()
 	if !ok || tcp == nil {
 		return segment{}, errNoSegment
@@ -52,7 +57,7 @@ func parse(b []byte) (s segment, err error) {
 	return segment{
 		router: d.Link.Src, next: d.Link.Dst,
 		far: netip.AddrPortFrom(d.Src, uint16(tcp.SrcPort)), to: netip.AddrPortFrom(d.Dst, uint16(tcp.DstPort)),
-		seq: tcp.Seq, ack: tcp.Ack, window: tcp.Window, tag: d.Link.VLAN, acks: tcp.ACK, length: length, ends: tcp.FIN || tcp.RST,
+		seq: tcp.Seq, ack: tcp.Ack, window: tcp.Window, tag: d.Link.VLAN, acks: tcp.ACK, length: length, ends: tcp.FIN || tcp.RST, quoted: quoted,
 	}, nil
 }
 

@@ -66,6 +66,7 @@ type work struct {
 	open    map[connection]*question
 	routers map[string]*router
 	ports   *ports
+	lookups portLookups
 }
 
 func newWork(ctx context.Context, a *Asker) *work {
@@ -79,10 +80,13 @@ func newWork(ctx context.Context, a *Asker) *work {
 func (w *work) take(p packet, now time.Time) {
 	db := w.config.DB.Snapshot().View
 	r := db.RouterByMAC(p.router)
-	if r == nil {
+	if r == nil || p.router.IsZero() {
 		if r = db.RouterByMAC(p.next); r != nil {
-			w.ports.note(db, r, p)
+			w.takePortReport(db, r, p, now)
 		}
+		return
+	}
+	if p.quoted {
 		return
 	}
 	site := handlers.SiteOf(db, r.Name)

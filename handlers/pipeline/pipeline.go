@@ -35,7 +35,7 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 
 // gatewayRules are Flow-GW-1 to Flow-GW-10. Those from Flow-GW-5 on are kvnet's own: what the
 // tables of balancers don't take goes on as if they weren't there.
-var gatewayRules = append([]flow.Rule{
+var gatewayRules = []flow.Rule{
 	{Table: flow.TableStatInbound, Goto: flow.TableGwMembers},
 	{Table: flow.TableGwTTL, Goto: flow.TableGwHairpin},
 	{Table: flow.TableGwTTL, Priority: flow.PriorityFallback, Match: flow.Match{EthType: flow.EthTypeIPv4}, Actions: []flow.Action{flow.DecTTL{}}, Goto: flow.TableGwRoutes},
@@ -50,8 +50,12 @@ var gatewayRules = append([]flow.Rule{
 	{Table: flow.TableGwEntry, Priority: flow.PriorityUnknown, Match: flow.Match{EthType: flow.EthTypeIPv4}},
 	{Table: flow.TableGwDrop},
 	{Table: flow.TableGwResumed, Actions: []flow.Action{flow.Resubmit{Table: flow.TableGwEntry}}},
+	{
+		Table: flow.TableGwSNATPort, Match: flow.Match{CTState: flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}},
+		Actions: []flow.Action{flow.Resubmit{Table: flow.TableGwTracked}},
+	},
 	{Table: flow.TableForwarding, Priority: flow.PriorityLow, Actions: []flow.Action{flow.Output{Port: flow.Normal}}},
-}, otherPortRules()...)
+}
 
 // onIntegrationBridge places rules on n's br-int.
 func onIntegrationBridge(n *model.Node, rules []flow.Rule) (set flow.Set, waiting []*model.Problem) {

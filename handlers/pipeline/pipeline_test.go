@@ -1,7 +1,6 @@
 package pipeline_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -10,19 +9,8 @@ import (
 	"kvnet/model"
 )
 
-// gatewayLines are the base rules of a gateway. The rules that compare ports differ in the bit that
-// they look at.
-var gatewayLines = func() string {
-	lines := gatewayWays
-	for bit := range 8 {
-		for _, x := range []string{"reg7=0x%[1]x/0x%[1]x,tp_src=0x0/0x%[1]x", "reg7=0/0x%[1]x,tp_src=0x%[1]x/0x%[1]x"} {
-			lines += "\na1 table=37,priority=40500,tcp," + fmt.Sprintf(x, 1<<bit) + ",actions=clone(resubmit(,34)),goto_table:250"
-		}
-	}
-	return lines
-}()
-
-const gatewayWays = `
+// gatewayLines are the base rules of a gateway.
+const gatewayLines = `
 		a1 table=0,priority=0,actions=goto_table:30
 		a1 table=5,priority=0,actions=goto_table:10
 		a1 table=5,priority=10,ip,actions=dec_ttl,goto_table:6
@@ -35,8 +23,7 @@ const gatewayWays = `
 		a1 table=31,priority=1,ip,actions=drop
 		a1 table=32,priority=0,actions=drop
 		a1 table=33,priority=0,actions=resubmit(,31)
-		a1 table=36,priority=40500,ct_state=-inv+trk,tcp,actions=move:NXM_NX_CT_TP_SRC[0..7]->NXM_NX_REG7[0..7],goto_table:37
-		a1 table=37,priority=0,actions=resubmit(,34)
+		a1 table=36,priority=0,ct_state=-inv+trk,actions=resubmit(,34)
 		a1 table=80,priority=10000,actions=NORMAL`
 
 func TestBaseRulesFollowTheTypeOfTheNode(t *testing.T) {

@@ -28,8 +28,8 @@ func helpers(db state.View, r *model.Router, give handlers.Give) {
 		translate.Helper = h.Helper
 		rules = append(rules, s.fromVMs(db, r.Internal, flow.PriorityStatefulSNAT+1, h.Match, append([]flow.Action{translate}, s.leave()...)...)...)
 		if h.Match.IPProto == flow.ProtoTCP {
-			h.Match.TCPFlags, translate.Table = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}, flow.TableGwSNATPort
-			rules = append(rules, s.fromVMs(db, r.Internal, flow.PriorityBeginningEnd+1, h.Match, translate)...)
+			h.Match.TCPFlags, translate.Table = opening, flow.TableGwSNATPort
+			rules = append(rules, s.fromVMs(db, r.Internal, flow.PriorityBeginningEnd+1, h.Match, withMark(translate, markUnchecked)...)...)
 		}
 		// An expected connection from outside lives only if its first packet is committed. Register 1 keeps
 		// the packet from coming here again.

@@ -1,6 +1,8 @@
 package snat
 
 import (
+	"cmp"
+
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -12,33 +14,93 @@ import (
 // about the beginning and the end of each such connection, and the next gateway gets a rule for
 // those that it doesn't know.
 
+// Conntrack marks in a router's SNAT zone. A connection that began on another gateway, or under the rules of
+// an earlier release, has none. Neither has a remapped one, once the leader has looked it up.
+const (
+	markUnchecked = 1 // its SYN has been translated
+	markPortKept  = 2 // it has the VM's port, so its end is not reported
+)
+
+// withMark returns actions that commit a connection as ct does, with a mark.
+func withMark(ct flow.CT, mark uint32) []flow.Action {
+	const register = 7
+	ct.MarkFrom = flow.FieldReg7
+	return []flow.Action{handlers.Load(register, mark), ct}
+}
+
+// opening matches the packet that opens a TCP connection.
+var opening = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
+
+// portChecks are the rules that find the connections whose port SNAT has remapped. They read no port of any
+// other connection, because the datapath would then need a megaflow for each.
+//
+// A copy of the translated SYN gets the VM's address back. Conntrack finds that tuple only if the port was
+// kept. The copy must be new, because a later state belongs to another connection of the VM.
+func (s shared) portChecks() []flow.Rule {
+	rule := func(table uint8, priority uint16, m flow.Match, next uint8, actions ...flow.Action) flow.Rule {
+		m.EthType, m.EthDst, m.IPProto = flow.EthTypeIPv4, s.MAC, cmp.Or(m.IPProto, flow.ProtoTCP)
+		return flow.Rule{Switch: s.Integration, Table: table, Priority: priority, Match: m, Actions: actions, Goto: next}
+	}
+	mark := func(m uint32) flow.Masked32 { return flow.Masked32{Value: m, Mask: 1<<32 - 1} }
+	// A connection that a helper expected has the tuple of its control connection, and is not checked.
+	translated := flow.Masked32{Value: flow.CTTrk | flow.CTSNAT, Mask: flow.CTTrk | flow.CTSNAT | flow.CTInv | flow.CTRel}
+	valid := func(state uint32) flow.Masked32 {
+		return flow.Masked32{Value: flow.CTTrk | state, Mask: flow.CTTrk | flow.CTInv | state}
+	}
+	leave := flow.Resubmit{Table: flow.TableGwTracked}
+	lookup := flow.Clone{
+		flow.Move{From: flow.FieldCTIPSrc, To: flow.FieldIPSrc},
+		flow.CT{Zone: flow.ZoneEmpty}, // or conntrack would take the copy for the translated packet
+		flow.CT{Zone: s.Zone, Table: flow.TableGwOtherPort},
+	}
+	return []flow.Rule{
+		rule(flow.TableGwSNATPort, flow.PriorityException, flow.Match{CTState: translated, TCPFlags: opening}, 0, lookup, leave),
+		rule(flow.TableGwSNATPort, flow.PrioritySpecific, flow.Match{CTState: valid(0), CTMark: mark(markPortKept)}, 0, leave),
+		// The copy leaves first, because a meter that drops a packet ends all later actions.
+		rule(flow.TableGwSNATPort, flow.PriorityGeneral, flow.Match{CTState: translated}, flow.TableGwMetered, flow.Clone{leave}),
+
+		// If the connection has just been reset, the commit creates it again, so it must translate.
+		rule(flow.TableGwOtherPort, flow.PrioritySpecific, flow.Match{CTState: valid(flow.CTNew), CTMark: mark(markUnchecked)}, 0,
+			withMark(s.translate(), markPortKept)...),
+		rule(flow.TableGwOtherPort, flow.PriorityGeneral, flow.Match{}, flow.TableGwMetered),
+
+		// The copy has lost the VM's port, so it is reported without a source MAC. The leader then looks the
+		// connection up with an ICMP error, which changes no TCP state.
+		rule(flow.TableGwMetered, flow.PriorityBeginningEnd, flow.Match{TCPFlags: opening}, 0,
+			s.meter(), flow.SetMAC{Field: flow.FieldEthSrc}, handlers.HeadersToController),
+		rule(flow.TableGwOtherPort, flow.PrioritySpecific, flow.Match{InPort: flow.Controller, IPProto: flow.ProtoICMP, CTState: valid(flow.CTRel)}, 0, reportOrigin...),
+	}
+}
+
+// reportOrigin sends the leader a packet with the address and port that opened its connection as source MAC.
+var reportOrigin = []flow.Action{
+	flow.Move{From: flow.FieldCTIPSrc, To: flow.FieldEthSrc, Bits: 32, ToBit: 16},
+	flow.Move{From: flow.FieldCTTPSrc, To: flow.FieldEthSrc, Bits: 16},
+	handlers.HeadersToController,
+}
+
 // otherPorts makes the rules for connections to which SNAT has given another port than the VM's.
 func (s shared) otherPorts(db state.View, internal []string) []flow.Rule {
 	tcp := flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoTCP}
 
-	// Snat-B: the tables of the node's base rules compare the ports of what begins or ends a
-	// connection. Resets take the same way after Snat-R.
+	// Snat-B: what begins or ends a connection goes to the port checks. Resets take the same way after Snat-R.
 	translate := s.translate()
 	translate.Table = flow.TableGwSNATPort
 	beginning, end := tcp, tcp
-	beginning.TCPFlags = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
-	end.TCPFlags = flow.Masked16{Value: flow.TCPFin, Mask: flow.TCPFin}
-	rules := s.fromVMs(db, internal, flow.PriorityBeginningEnd, beginning, translate)
+	beginning.TCPFlags = opening
+	end.TCPFlags = flow.Masked16{Value: flow.TCPFin, Mask: flow.TCPFin | flow.TCPSyn}
+	rules := s.fromVMs(db, internal, flow.PriorityBeginningEnd, beginning, withMark(translate, markUnchecked)...)
 	rules = append(rules, s.fromVMs(db, internal, flow.PriorityBeginningEnd, end, translate)...)
+	if len(rules) > 0 {
+		rules = append(rules, s.portChecks()...)
+	}
 
-	// Snat-N: the leader gets the packet as it leaves, with the address and the port of the VM
-	// in the place of its source MAC. A connection that a helper expected shows the port of its control
-	// connection, which would always pass for another one.
+	// Snat-N: the leader gets the end of a connection as it leaves.
 	changed := tcp
 	changed.EthDst, changed.CTState = s.MAC, flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv | flow.CTRel}
 	rules = append(rules, flow.Rule{
 		Switch: s.Integration, Table: flow.TableGwMetered, Priority: flow.PriorityStatefulSNAT, Match: changed,
-		Actions: []flow.Action{
-			s.meter(),
-			flow.Move{From: flow.FieldCTIPSrc, To: flow.FieldEthSrc, Bits: 32, ToBit: 16},
-			flow.Move{From: flow.FieldCTTPSrc, To: flow.FieldEthSrc, Bits: 16},
-			handlers.HeadersToController,
-		},
+		Actions: append([]flow.Action{s.meter()}, reportOrigin...),
 	})
 
 	// Snat-K: a copy of the packet makes the connection known with the port that it had, and is

@@ -206,7 +206,7 @@ func (o *oracle) compare(b *trace.Bridge, in trace.Port, p trace.Packet) {
 
 var (
 	cookieLine = regexp.MustCompile(`(?m)^ *\d+\. .*cookie (0x\w+)`)
-	forkLine   = regexp.MustCompile(`(?m)^ *(ct\(.*)\n(?:.*\n){0,3}?.*will be resumed at table (\d+)`)
+	forkLine   = regexp.MustCompile(`(?m)^ *(ct\(.*table=.*)\n(?:.*\n){0,3}?.*will be resumed at table (\d+)`)
 	flowLine   = regexp.MustCompile(`(?m)^Flow: (.*)`)
 	bucketLine = regexp.MustCompile(`using bucket (\d+)`)
 	silentSNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(src=([\d.]+)\)\)`)
@@ -240,6 +240,12 @@ func (o *oracle) resume(f fields, table string, in trace.Port, x *outcome) {
 		next["ct_state"] = "trk|new"
 		if m := natAction.FindStringSubmatch(fork[1]); m != nil && next["nw_"+m[1]] != f["nw_"+m[1]] {
 			original, next["ct_state"] = f, "trk|new|"+m[1][:1]+"nat"
+		}
+		if strings.Contains(fork[1], "CT_MARK") {
+			next["ct_mark"] = next["reg7"]
+		}
+		if fork[2] == fmt.Sprint(flow.TableGwOtherPort) { // no port counts as taken, so the copy finds its connection
+			next["ct_mark"] = f["ct_mark"]
 		}
 		next["ct_nw_src"], next["ct_nw_dst"], next["ct_nw_proto"] = original["nw_src"], original["nw_dst"], original["nw_proto"]
 		next["ct_tp_src"], next["ct_tp_dst"] = original["tp_src"]+original["icmp_type"], original["tp_dst"]+original["icmp_code"]

@@ -70,6 +70,10 @@ func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
 		if route, ok := f.staticRoute(f.DB.RouterByMAC(s.Packet.EthDst), s); ok {
 			return "follows " + routeName(route)
 		}
+	case flow.TableGwSNATPort:
+		if s.Rule.Priority == flow.PriorityException {
+			return "checks with a copy whether SNAT has kept the source port"
+		}
 	case flow.TableGwNextHop:
 		switch {
 		case s.Rule.Goto == flow.TableGwExternal:
