@@ -83,6 +83,19 @@ func (c *Connection) Reset() error {
 	return c.conn.Close()
 }
 
+// Shutdown sends a FIN, waits for that of the service, and closes the connection.
+func (c *Connection) Shutdown(ctx context.Context) (err error) {
+	deadline, _ := ctx.Deadline()
+	_ = c.conn.SetDeadline(deadline)
+	if t, ok := c.conn.(*net.TCPConn); ok {
+		err = t.CloseWrite()
+	}
+	if err == nil {
+		_, err = io.Copy(io.Discard, c.conn)
+	}
+	return errors.Join(err, c.conn.Close())
+}
+
 // Close ends the connection.
 func (c *Connection) Close() error { return c.conn.Close() }
 

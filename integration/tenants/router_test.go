@@ -44,6 +44,9 @@ func TestRouter(t *testing.T) {
 		short   bool
 		layouts []layoutPair
 	}{
+		// First, so that no connection of another case is still closing.
+		{"SNAT connections share their megaflows", snatMegaflows, short, common},
+
 		{"workers route between tunnel networks", distributedRouting, short, tunnels},
 		{"a member is reached through its VIP and directly", memberAndVIP, short, all},
 		{"ten members get equal shares", evenShares, short, []layoutPair{onBrInt}},
@@ -63,6 +66,8 @@ func TestRouter(t *testing.T) {
 
 		{"FTP opens the announced connection", ftpHelper, short, common},
 		{"TFTP opens the announced connection", tftpHelper, short, common},
+
+		{"no path exceeds the recirculation budget", recirculationBudget, short, []layoutPair{onBrInt, dedicated, vlans, fromTunnel}},
 
 		// Last, so that the short suite need not wait for the gateway's return.
 		{"workers route without the gateway", routingWithoutGateway, short, tunnels[:3]},

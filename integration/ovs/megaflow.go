@@ -1,0 +1,70 @@
+package ovs
+
+import (
+	"context"
+	"regexp"
+	"strings"
+)
+
+// Megaflows are the IPv4 flows that a datapath has cached, as dpctl/dump-flows prints them.
+type Megaflows []string
+
+// Megaflows returns the IPv4 flows that the datapath has cached.
+func (i *Instance) Megaflows(ctx context.Context) (flows Megaflows, err error) {
+	out, err := i.Appctl(ctx, "dpctl/dump-flows", "--names")
+	for line := range strings.Lines(out) {
+		if strings.Contains(line, "eth_type(0x0800)") {
+			flows = append(flows, strings.TrimSpace(line))
+		}
+	}
+	return flows, err
+}
+
+// PurgeMegaflows empties the datapath's cache.
+func (i *Instance) PurgeMegaflows(ctx context.Context) error {
+	_, err := i.Appctl(ctx, "revalidator/purge")
+	return err
+}
+
+// String returns one flow on each line.
+func (m Megaflows) String() string { return strings.Join(m, "\n") }
+
+var (
+	recircMatch  = regexp.MustCompile(`\brecirc_id\((\w+)\)`)
+	recircAction = regexp.MustCompile(`\brecirc\((\w+)\)`)
+)
+
+// Recirculations returns the largest number of times that a copy of a packet re-enters the datapath.
+// Removing a tunnel header counts, as it does in the userspace datapath. So does the recirculation at
+// which the datapath drops a packet, but none after it.
+func (m Megaflows) Recirculations() (most int) {
+	passes := map[string][]string{} // by recirculation id
+	for _, flow := range m {
+		if id := recircMatch.FindStringSubmatch(flow); id != nil {
+			passes[id[1]] = append(passes[id[1]], flow)
+		}
+	}
+	var after func(flow string) int
+	onPath := map[string]bool{}
+	after = func(flow string) (longest int) {
+		for _, id := range recircAction.FindAllStringSubmatch(flow, -1) {
+			if onPath[id[1]] {
+				continue
+			}
+			longest, onPath[id[1]] = max(longest, 1), true
+			for _, next := range passes[id[1]] {
+				longest = max(longest, 1+after(next))
+			}
+			onPath[id[1]] = false
+		}
+		return longest
+	}
+	for _, flow := range passes["0"] {
+		n := after(flow)
+		if match, _, _ := strings.Cut(flow, "actions:"); strings.Contains(match, "tunnel(") {
+			n++
+		}
+		most = max(most, n)
+	}
+	return most
+}

@@ -1,0 +1,211 @@
+package tenants
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"text/tabwriter"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+)
+
+// maxRecirculations is what the userspace datapath allows a packet on one host before Open vSwitch 3.3.
+const maxRecirculations = 6
+
+// The load balancers of the test also serve 1,024 ports from servedPorts on.
+const servedPorts = 20480
+
+// pathSource is a client, and what the gateway does with its packets.
+type pathSource struct {
+	name string
+	*host
+	fromServedPort bool // of a load balancer that it is a member of
+	external       bool // it reaches only external addresses
+	short          bool
+}
+
+// pathDestination is an address at which clients reach a host.
+type pathDestination struct {
+	name     string
+	address  netip.Addr
+	external bool
+	short    bool
+}
+
+// pathEnds builds the ends of all paths through a router. To cover a new feature, add its sources or
+// destinations here. All VMs have security groups. Each destination is the only member of a load balancer,
+// because its replies then take the longest path.
+func (s *site) pathEnds(l layoutPair) ([]pathSource, []pathDestination) {
+	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
+	balance := func(t *tenant, n *network, last int, members ...*host) (vip, floating netip.Addr) {
+		name, vip := s.newName("lb"), n.address(last)
+		var addresses []netip.Addr
+		for _, m := range members {
+			addresses = append(addresses, m.ip)
+		}
+		s.create("loadbalancer", name, object{"name": name, "vip": vip, "networkId": n.id, "members": addresses, "rules": []object{
+			{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
+			{"protocol": "TCP", "portRangeMin": servedPorts, "portRangeMax": servedPorts + 1023},
+			{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
+			{"protocol": "ICMP"},
+		}})
+		floating, _ = s.addFloatingIP("fip", t.router, "", vip)
+		return vip, floating
+	}
+
+	plain, public := s.addVM("plain", red.first, w1, 11), s.addVM("public", red.first, w1, 12)
+	member, publicMember := s.addVM("member", red.first, w1, 13), s.addVM("both", red.first, w1, 14)
+	s.floatingIPOf(red, public)
+	s.floatingIPOf(red, publicMember)
+	balance(red, red.first, 200, member, publicMember)
+	sources := []pathSource{
+		{name: "VM", host: plain},
+		{name: "VM with a floating IP", host: public},
+		{name: "member", host: member, short: true},
+		{name: "member, from a served port", host: member, fromServedPort: true, short: true},
+		{name: "member with a floating IP", host: publicMember, short: true},
+		{name: "member with a floating IP, from a served port", host: publicMember, fromServedPort: true},
+		{name: "external host", host: s.addExternalMachine(), external: true},
+	}
+
+	internet := netip.MustParseAddr(lab.InternetIP)
+	harness.ServeUDP(s.t, s.ext.NS, netip.AddrPortFrom(internet, udpPort))
+	destinations := []pathDestination{{name: "internet", address: internet, short: true}}
+	for i, d := range []struct {
+		where   string
+		tenant  *tenant
+		network *network
+		worker  string
+	}{
+		{"in the same network", red, red.first, w2},
+		{"routed, on the same worker", red, red.second, w1},
+		{"routed", red, red.second, w2},
+		{"behind another router", blue, blue.first, w2},
+	} {
+		vm := s.addVM("server", d.network, d.worker, 21+i)
+		harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
+		vip, floatingVIP := balance(d.tenant, d.network, 201+i, vm)
+		if d.tenant == red {
+			destinations = append(destinations,
+				pathDestination{name: "VM " + d.where, address: vm.ip, short: d.network == red.second && d.worker == w2},
+				pathDestination{name: "VIP " + d.where, address: vip, short: d.network == red.first})
+		}
+		destinations = append(destinations,
+			pathDestination{name: "floating IP of a VM " + d.where, address: s.floatingIPOf(d.tenant, vm), external: true, short: d.tenant == blue},
+			pathDestination{name: "floating IP of a VIP " + d.where, address: floatingVIP, external: true, short: d.tenant == blue})
+	}
+	return sources, destinations
+}
+
+// pathTrial is the traffic from one source to one destination.
+type pathTrial struct {
+	from *host
+	port uint16 // of the client; 0: any
+	to   netip.Addr
+	tcp  *probe.Connection
+}
+
+// pathSteps are the kinds of packets, in order. Each step includes the replies.
+var pathSteps = []struct {
+	name string
+	send func(context.Context, *pathTrial) error
+}{
+	{"SYN", func(ctx context.Context, t *pathTrial) (err error) {
+		t.tcp, err = probe.OpenTCPFrom(ctx, t.from.NS, t.port, netip.AddrPortFrom(t.to, tcpPort))
+		return err
+	}},
+	{"established", func(_ context.Context, t *pathTrial) error { return t.tcp.Echo("ping", timeout) }},
+	{"FIN", func(ctx context.Context, t *pathTrial) error { return t.tcp.Shutdown(ctx) }},
+	{"UDP", func(ctx context.Context, t *pathTrial) error {
+		return probe.AskUDP(ctx, t.from.NS, 0, netip.AddrPortFrom(t.to, udpPort))
+	}},
+	{"fragments", func(ctx context.Context, t *pathTrial) error {
+		lengths := []int{5, 2000} // in userspace, the first datagram to a load balancer must fit in one packet
+		if ovs.InKernel() {
+			lengths = lengths[1:]
+		}
+		return probe.AskUDPAtLength(ctx, t.from.NS, netip.AddrPortFrom(t.to, udpPort), lengths...)
+	}},
+	{"ping", func(ctx context.Context, t *pathTrial) error { return probe.Ping(ctx, t.from.NS, t.to) }},
+}
+
+// takeMegaflows returns what each node has cached since the last call.
+func (s *site) takeMegaflows() map[string]ovs.Megaflows {
+	s.t.Helper()
+	all := map[string]ovs.Megaflows{}
+	for _, node := range s.Nodes() {
+		flows, err := s.Node(node).Megaflows(s.ctx)
+		s.must(err)
+		if all[node] = flows; len(flows) > 0 {
+			s.must(s.Node(node).PurgeMegaflows(s.ctx))
+		}
+	}
+	return all
+}
+
+// recirculationBudget sends each kind of packet from each source to each destination, and counts the
+// recirculations in the flows that the datapaths have cached. With -v it prints the counts.
+func recirculationBudget(s *site, l layoutPair) {
+	sources, destinations := s.pathEnds(l)
+	s.settle()
+	s.takeMegaflows()
+
+	var report strings.Builder
+	table := tabwriter.NewWriter(&report, 0, 0, 2, ' ', 0)
+	fmt.Fprint(table, "from\tto")
+	for _, step := range pathSteps {
+		fmt.Fprint(table, "\t", step.name)
+	}
+	most, port := 0, uint16(servedPorts)
+	for _, from := range sources {
+		for _, to := range destinations {
+			if from.external && !to.external || testing.Short() && (!from.short || !to.short) {
+				continue
+			}
+			trial := &pathTrial{from: from.host, to: to.address}
+			if from.fromServedPort {
+				port++
+				trial.port = port
+			}
+			fmt.Fprintf(table, "\n%s\t%s", from.name, to.name)
+			for _, counts := range s.countRecirculations(fmt.Sprintf("from %s to %s", from.name, to.name), trial) {
+				fmt.Fprint(table, "\t", counts)
+				most = max(most, slices.Max(counts))
+			}
+		}
+	}
+	s.must(table.Flush())
+	s.t.Logf("recirculations on %v:\n%s", s.Nodes(), &report)
+	if most < 3 { // a load balancer alone looks up, hashes and translates
+		s.t.Errorf("no path has more than %d recirculations, so they are not counted", most)
+	}
+}
+
+// countRecirculations returns the count on each node for each of pathSteps, up to the first that fails.
+func (s *site) countRecirculations(path string, trial *pathTrial) (all [][]int) {
+	s.t.Helper()
+	for _, step := range pathSteps {
+		ctx, cancel := context.WithTimeout(s.ctx, timeout)
+		err := step.send(ctx, trial)
+		cancel()
+		flows := s.takeMegaflows()
+		var counts []int
+		for _, node := range s.Nodes() {
+			n := flows[node].Recirculations()
+			if counts = append(counts, n); n > maxRecirculations {
+				s.t.Errorf("%s, %s: %d recirculations on %s, want at most %d:\n%s", path, step.name, n, node, maxRecirculations, flows[node])
+			}
+		}
+		if all = append(all, counts); err != nil {
+			s.t.Errorf("%s, %s: %v", path, step.name, err)
+			break
+		}
+	}
+	return all
+}
