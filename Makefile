@@ -208,7 +208,8 @@ BEFORE      ?= $(lastword $(RELEASES))
 .PHONY: test-connections
 test-connections: root deps build ## Hold TCP connections through failovers (CONNECTIONS=200)
 	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && KVNET_EARLIER_BINARY=$$earlier \
-		$(GOTEST) -timeout 2h -v ./integration/connections -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS)
+		$(GOTEST) -timeout 2h -v ./integration/connections -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS) && \
+		KVNET_EARLIER_BINARY=$$earlier $(GOTEST) -v ./integration/packets -run 'SurvivesAnUpgrade'
 
 DURATION ?= 10m
 

@@ -12,8 +12,8 @@ const (
 	TableGwResumed    uint8 = 33 // kvnet's own
 	TableGwTracked    uint8 = 34 // kvnet's own: what conntrack has said of a packet
 	TableARP          uint8 = 35 // ARP_TABLE
-	TableGwSNATPort   uint8 = 36 // kvnet's own: reads the port that a VM has chosen
-	TableGwOtherPort  uint8 = 37 // kvnet's own: finds out whether SNAT has changed it
+	TableGwSNATPort   uint8 = 36 // kvnet's own: what begins or ends a connection, after SNAT
+	TableGwOtherPort  uint8 = 37 // kvnet's own: says whether SNAT has kept the source port
 	TableACLEgress    uint8 = 40 // ACL_EGRESS_TABLE
 	TableACLRules     uint8 = 41 // kvnet's own
 	TableACLRecirc    uint8 = 43 // ACL_RECIRC_TABLE
