@@ -9,11 +9,11 @@ import (
 // Megaflows are the IPv4 flows that a datapath has cached, as dpctl/dump-flows prints them.
 type Megaflows []string
 
-// Megaflows returns the IPv4 flows that the datapath has cached.
+// Megaflows returns the IPv4 flows that the datapath has cached, except those of its own BFD sessions.
 func (i *Instance) Megaflows(ctx context.Context) (flows Megaflows, err error) {
 	out, err := i.Appctl(ctx, "dpctl/dump-flows", "--names")
 	for line := range strings.Lines(out) {
-		if strings.Contains(line, "eth_type(0x0800)") {
+		if strings.Contains(line, "eth_type(0x0800)") && !strings.Contains(line, "slow_path(bfd)") {
 			flows = append(flows, strings.TrimSpace(line))
 		}
 	}
