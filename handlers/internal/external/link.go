@@ -7,8 +7,16 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// neighbourTimeout is for how many seconds the switch remembers the MAC of a host that is silent.
-const neighbourTimeout = 300
+// The switch learns the MAC of each host twice, with these timeouts in seconds since it last heard the host.
+const (
+	// After reachableTimeout, packets for the host also make the controller send an ARP request.
+	reachableTimeout = 30
+	// After staleTimeout they go to the upstream router.
+	staleTimeout = 300
+)
+
+// staleKey replaces the network's key in regNetwork for the entries with staleTimeout.
+func (l link) staleKey() flow.Action { return handlers.Load(regNetwork, ^l.key) }
 
 // arrivals lead packets from the external network to the TTL check, and learn the MACs of its hosts. Frames
 // for a router's own MAC are classified with a higher priority.
@@ -25,8 +33,9 @@ func (l link) arrivals(prefix netip.Prefix) []flow.Rule {
 	arp := ip
 	ip.IPSrc, arp.EthType, arp.ARPSPA = prefix, flow.EthTypeARP, prefix
 	for _, m := range []flow.Match{ip, arp} {
-		learn := flow.LearnNeighbour{Table: flow.TableGwLearned, HardTimeout: neighbourTimeout, Cookie: 1<<32 | uint64(l.key), FromARP: m == arp}
-		rules = append(rules, flow.Rule{Table: flow.TableClassify, Priority: flow.PriorityFallback + 1, Match: m, Actions: []flow.Action{network, learn}, Goto: flow.TableGwTTL})
+		reachable := flow.LearnNeighbour{Table: flow.TableGwLearned, HardTimeout: reachableTimeout, Cookie: 1<<32 | uint64(l.key), FromARP: m == arp}
+		stale := flow.LearnNeighbour{Table: flow.TableGwLearned, HardTimeout: staleTimeout, Cookie: 2<<32 | uint64(l.key), FromARP: m == arp}
+		rules = append(rules, flow.Rule{Table: flow.TableClassify, Priority: flow.PriorityFallback + 1, Match: m, Actions: []flow.Action{l.staleKey(), stale, network, reachable}, Goto: flow.TableGwTTL})
 	}
 	return rules
 }
@@ -48,8 +57,8 @@ func (l link) length(table handlers.RoutingTable) []flow.Rule {
 		})
 }
 
-// nextHops choose the next hop and find its MAC. While that is unknown the packet goes to the upstream router,
-// which may forward it, and the controller sends an ARP request.
+// nextHops choose the next hop and find its MAC. If that is stale or unknown, the controller sends an ARP request.
+// Meanwhile the packet goes to the stale MAC, or else to the upstream router, which may forward it.
 func (l link) nextHops(prefix netip.Prefix) []flow.Rule {
 	network, unrouted := handlers.Load(regNetwork, l.key), flow.Register(handlers.RegNextHop, 0)
 	rules := []flow.Rule{
@@ -62,7 +71,7 @@ func (l link) nextHops(prefix netip.Prefix) []flow.Rule {
 		{Table: flow.TableGwResolved, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: flow.Register(regResolved, 1)}, Goto: flow.TableGwExternal},
 		{
 			Table: flow.TableGwResolved, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{}), Goto: flow.TableGwMetered,
-			Actions: append(append([]flow.Action{flow.Clone{flow.Resubmit{Table: flow.TableGwExternal}}},
+			Actions: append(append([]flow.Action{flow.Clone{l.staleKey(), flow.Resubmit{Table: flow.TableGwLearned}, flow.Resubmit{Table: flow.TableGwExternal}}},
 				handlers.Punt{Router: l.MAC, Reason: handlers.PuntUnresolved}.Actions()...), flow.Move{From: flow.FieldReg7, To: flow.FieldEthDst, Bits: 32}),
 		},
 	}
