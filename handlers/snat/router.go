@@ -19,7 +19,6 @@ func (s shared) rules(db state.View, internal []string) (rules []flow.Rule, wait
 		return rules, append(waiting, missing)
 	}
 	answer := s.AnswerOutside(s.SNATIP, s.ExternalMAC) // Snat-A
-	answer.Announce.Zones = model.RouterZones(s.Zone)
 	rules = append(rules, answer, s.downstream())
 	rules = append(rules, s.upstream(db, internal)...)
 	rules = append(rules, s.unknown(db, internal)...)

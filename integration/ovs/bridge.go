@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/southbound/flow"
 )
 
 // Bridge describes a bridge to add.
@@ -173,7 +174,7 @@ func (p Port) add(bridge string) []string {
 	return args
 }
 
-// Flows returns the rules of a bridge.
+// Flows returns the rules of a bridge, without the markers of empty conntrack zones, which come and go in the background.
 func (i *Instance) Flows(ctx context.Context, bridge string) ([]Flow, error) {
 	out, err := i.Ofctl(ctx, []string{"--no-names"}, "dump-flows", bridge)
 	if err != nil {
@@ -185,7 +186,9 @@ func (i *Instance) Flows(ctx context.Context, bridge string) ([]Flow, error) {
 		if err != nil {
 			return nil, err
 		}
-		flows = append(flows, f)
+		if f.Table != int(flow.TableGwEmptyZones) {
+			flows = append(flows, f)
+		}
 	}
 	return flows, nil
 }

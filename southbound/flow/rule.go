@@ -54,9 +54,9 @@ type Announcement struct {
 	Actions []Action
 	// Frame is the whole Ethernet frame.
 	Frame string
-	// Zones are the conntrack zones of whom the address belongs to. They are emptied when the
-	// responder comes to a switch that none of them is served by yet: what it knows of
-	// connections is from an earlier time, and would end those that have gone on elsewhere.
+	// Zones has no effect.
+	//
+	// Deprecated: the reconciler finds the conntrack zones of rules in their actions.
 	Zones []uint16
 	// Roams is set if the MAC moves with the responder. Switches in between must then
 	// learn its port again, and packets still in flight from the old place can undo

@@ -53,6 +53,10 @@ const (
 	TableGwReenter   uint8 = 93 // the next hop is on this gateway
 	TableGwExternal  uint8 = 94 // to the external uplink
 	TableGwLearned   uint8 = 95 // the switch learns the hosts of external networks here
+
+	// TableGwEmptyZones has a rule for each conntrack zone of a router that a gateway has flushed and not
+	// used since. No packet comes here.
+	TableGwEmptyZones uint8 = 249
 )
 
 // PriorityRoute is the priority of a route to a prefix of that length, so that the longest one wins.

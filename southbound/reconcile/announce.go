@@ -41,9 +41,6 @@ type responder struct {
 type announcer struct {
 	mu sync.Mutex
 	on map[responderKey]map[*cell]*target // the rules that are its responder, and where
-	// home is the switch that an address came to last, until kvnet takes the responder away
-	// there. If somebody else does, the address is still at home.
-	home map[responderKey]model.DPID
 	// silent are the switches that are connected but not heard. Nobody waits for them:
 	// the removal of a responder can't be acknowledged.
 	silent map[model.DPID]bool
@@ -56,7 +53,7 @@ type placed struct {
 }
 
 func newAnnouncer() *announcer {
-	return &announcer{on: map[responderKey]map[*cell]*target{}, home: map[responderKey]model.DPID{}, silent: map[model.DPID]bool{}}
+	return &announcer{on: map[responderKey]map[*cell]*target{}, silent: map[model.DPID]bool{}}
 }
 
 // elsewhere reports whether the responder is on another switch than d.
@@ -86,31 +83,8 @@ func (a *announcer) came(k responderKey, t *target, c *cell) (wait bool) {
 	if a.on[k][c] == t {
 		return false
 	}
-	a.on[k][c], a.home[k] = t, t.dpid
+	a.on[k][c] = t
 	return a.isElsewhere(k, t.dpid)
-}
-
-// atHome records that an address was on the switch d last.
-func (a *announcer) atHome(k responderKey, d model.DPID) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.home[k] = d
-}
-
-// leaves records that kvnet takes a responder away from the switch d.
-func (a *announcer) leaves(k responderKey, d model.DPID) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.home[k] == d {
-		delete(a.home, k)
-	}
-}
-
-// isHome reports whether an address was on the switch d last.
-func (a *announcer) isHome(k responderKey, d model.DPID) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.home[k] == d
 }
 
 // went records that a rule is a responder no longer, and returns what is to be announced.

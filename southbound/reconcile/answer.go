@@ -27,9 +27,6 @@ func (t *target) done(ops []op) (came, went []responder) {
 			}
 			t.settle(o.c)
 		case opFlowDelete:
-			if o.c.haveAnn() != nil {
-				t.e.announcer.leaves(responderOf(o.c.haveAnn()), t.dpid)
-			}
 			t.absent(o.c)
 			t.settle(o.c)
 		case opGroupAdd, opGroupModify:

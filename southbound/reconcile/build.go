@@ -100,7 +100,6 @@ func (t *target) build(now time.Time, out *outgoing) {
 		}
 		clear(t.orphanGrp)
 	}
-	out.needs.zones = append(out.needs.zones, t.staleZones(out.ops)...)
 	t.buildAnnouncements(&out.ops, &out.msgs)
 }
 

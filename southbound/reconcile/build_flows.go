@@ -75,6 +75,7 @@ func (b *flowBuilder) adds(cells []*cell) {
 		if id, ok := meterOf(w.actions); ok && !t.meterless {
 			b.out.needs.meters = append(b.out.needs.meters, id)
 		}
+		t.zones.use(w.actions)
 		t.take(c)
 		b.out.add(o, x.m)
 	}

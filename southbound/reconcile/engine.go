@@ -205,6 +205,7 @@ func (e *Engine) first(snap state.Snapshot) {
 func (e *Engine) plan(ctx context.Context, snap state.Snapshot, changes []model.Change) {
 	e.snap, e.cached = snap, nil
 	b := newBatch()
+	e.followZones(changes, b)
 	for _, c := range changes {
 		if c.Kind == model.KindSwitchPort {
 			if p := model.Versions[*model.SwitchPort](c); len(p) > 0 {

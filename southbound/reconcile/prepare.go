@@ -12,7 +12,6 @@ import (
 
 // needs is what has to be done on a switch before a bundle, and can't be part of it.
 type needs struct {
-	zones  []uint16 // conntrack zones to be emptied
 	meters []uint32 // that the rules of the bundle use, with repetitions
 }
 
@@ -22,7 +21,10 @@ var errMeterless = errors.New("the switch refuses meters")
 
 // prepare does on a switch what a bundle needs. A meter that exists gets the present rate.
 func (t *target) prepare(ctx context.Context, s Session, n needs) error {
-	if len(n.zones)+len(n.meters) == 0 {
+	t.mu.Lock()
+	flush, unmark := t.zones.flush, t.zones.unmark // only this goroutine changes them
+	t.mu.Unlock()
+	if len(flush)+len(unmark)+len(n.meters) == 0 {
 		return nil
 	}
 	var msgs []openflow.Message
@@ -32,24 +34,34 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 		msgs = append(msgs, openflow.AddMeter(id, rate), openflow.ModifyMeter(id, rate))
 	}
 	meterMods := len(msgs)
-	for _, z := range n.zones {
+	for _, z := range flush {
 		msgs = append(msgs, openflow.FlushZone(z))
+	}
+	for _, z := range unmark {
+		e, err := openflow.EncodeRule(marker(z))
+		if err != nil {
+			return err
+		}
+		msgs = append(msgs, openflow.DeleteStrict(e))
 	}
 	ctx, cancel := context.WithTimeout(ctx, ioTimeout)
 	defer cancel()
 	err := s.SendAll(ctx, msgs)
 	var refused *openflow.BundleError
-	if !errors.As(err, &refused) {
-		if err != nil {
-			return fmt.Errorf("prepare switch %s for its rules: %w", t.dpid, err)
-		}
+	if err != nil && !errors.As(err, &refused) {
+		return fmt.Errorf("prepare switch %s for its rules: %w", t.dpid, err)
+	}
+	t.mu.Lock()
+	t.zones.flush, t.zones.unmark = nil, nil
+	t.mu.Unlock()
+	if refused == nil {
 		return nil
 	}
 	reason := map[int]string{}
 	for _, r := range refused.Refused {
 		reason[r.Index] = r.Text
-		if r.Index >= meterMods {
-			t.e.log.Warn("switch doesn't forget old connections", "switch", t.dpid, "zone", n.zones[r.Index-meterMods], "reason", r.Text)
+		if i := r.Index - meterMods; i >= 0 && i < len(flush) {
+			t.e.log.Warn("switch doesn't forget old connections", "switch", t.dpid, "zone", flush[i], "reason", r.Text)
 		}
 	}
 	for i := range meters {
@@ -83,31 +95,4 @@ func meterOf(actions []flow.Action) (id uint32, ok bool) {
 	}
 	m, ok := actions[0].(flow.Meter)
 	return m.ID, ok
-}
-
-// staleZones are the conntrack zones of the responders among ops that come to the switch from
-// elsewhere. A zone of which another responder is here already is in use. Called with t.mu held.
-func (t *target) staleZones(ops []op) (zones []uint16) {
-	for _, o := range ops {
-		if o.kind != opFlowAdd || o.spec.announce == nil || o.c.have || t.e.announcer.isHome(responderOf(o.spec.announce), t.dpid) {
-			continue
-		}
-		for _, z := range o.spec.announce.Zones {
-			if !slices.Contains(zones, z) {
-				zones = append(zones, z)
-			}
-		}
-	}
-	if len(zones) == 0 {
-		return nil
-	}
-	used := map[uint16]bool{}
-	for _, c := range t.e.announcer.responders(t.dpid) {
-		if c.haveAnn() != nil {
-			for _, z := range c.haveAnn().Zones {
-				used[z] = true
-			}
-		}
-	}
-	return slices.DeleteFunc(zones, func(z uint16) bool { return used[z] })
 }

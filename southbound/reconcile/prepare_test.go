@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -10,57 +9,6 @@ import (
 	"kvnet/southbound/openflow/oftest"
 	"kvnet/southbound/openflow/wire"
 )
-
-func TestZonesAreEmptiedWhereTheirFirstResponderComesFromElsewhere(t *testing.T) {
-	simtest.Run(t, func(t *testing.T) {
-		w := newWorld(t, nil)
-		s1, s2 := w.connect(oftest.New(1, "p1")), w.connect(oftest.New(2, "p1"))
-		flushed := func(when string, one, two []uint16) {
-			t.Helper()
-			w.settled()
-			if a, b := s1.Flushed(), s2.Flushed(); !slices.Equal(a, one) || !slices.Equal(b, two) {
-				t.Errorf("%s: emptied zones %d and %d, want %d and %d", when, a, b, one, two)
-			}
-		}
-		r := responderRule(t, 1, "10.0.0.1")
-		r.Announce.Zones = []uint16{3, 4}
-		second := responderRule(t, 1, "10.0.0.2")
-		second.Announce.Zones = []uint16{4, 5}
-
-		w.want("a", r)
-		flushed("it comes", []uint16{3, 4}, nil)
-		w.want("b", second)
-		flushed("another address of a zone comes", []uint16{3, 4, 5}, nil)
-		r.Actions = r.Actions[1:]
-		w.want("a", r)
-		until(t, "the rule is changed", func() bool { return s1.Counts().FlowMods == 3 })
-		flushed("the rule changes", []uint16{3, 4, 5}, nil)
-		w.takeOver()
-		flushed("another server leads", []uint16{3, 4, 5}, nil)
-		w.end()
-		r.Actions = append([]flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: ownMAC}}, r.Actions...)
-		w.want("a", r)
-		w.takeOver()
-		until(t, "the new leader has changed the rule", func() bool {
-			return slices.ContainsFunc(s1.Rules(), func(x flow.Rule) bool { return slices.Equal(x.Actions, r.Actions) })
-		})
-		flushed("a new leader wants another rule", []uint16{3, 4, 5}, nil)
-		s1.RemoveFlows(func(flow.Rule) bool { return true })
-		until(t, "the rules are put back", func() bool { return len(s1.Rules()) == 2 })
-		flushed("somebody deletes the rules", []uint16{3, 4, 5}, nil)
-
-		w.want("b")
-		r.Switch = 2
-		w.want("a", r)
-		until(t, "it is on the other switch", func() bool { return len(s2.Rules()) == 1 })
-		flushed("it moves", []uint16{3, 4, 5}, []uint16{3, 4})
-		holds(t, s1)
-		r.Switch = 1
-		w.want("a", r)
-		until(t, "it is back", func() bool { return len(s1.Rules()) == 1 })
-		flushed("it moves back", []uint16{3, 4, 5, 3, 4}, []uint16{3, 4})
-	})
-}
 
 func TestMeterIsThereBeforeTheRuleThatUsesIt(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {

@@ -98,8 +98,8 @@ func (t *target) begin(flows []openflow.FlowStats, groups []openflow.GroupEntry,
 	r.repairs += t.takeInGroups(groups)
 	if t.blocked == "" {
 		t.warnForeign(flows)
-		t.findHomes(flows)
 	}
+	t.readZones(flows)
 	clear(t.suspects)
 	t.synced, t.recheck = true, false
 	t.rivalry.stale = t.unwanted()
@@ -296,32 +296,6 @@ func (t *target) checkOriginal(flows []openflow.FlowStats) {
 	}
 	if t.blocked != "" && was == "" {
 		t.e.log.Warn("switch is left alone", "switch", t.dpid, "reason", t.blocked)
-	}
-}
-
-// findHomes finds the addresses that the switch answers for with other rules than those that
-// are about to replace them.
-func (t *target) findHomes(flows []openflow.FlowStats) {
-	keys := map[flow.Key]*flow.Announcement{}
-	for _, c := range t.dirty.all() {
-		if w := c.winner(); w != nil && w.announce != nil && !c.missing {
-			keys[t.keyThere(c)] = w.announce
-		}
-	}
-	if len(keys) == 0 {
-		return
-	}
-	for i := range flows {
-		if !own(flows[i].Cookie) {
-			continue
-		}
-		r, ok := decodeRule(&flows[i])
-		if !ok || r.Match.ARPOp == 0 {
-			continue
-		}
-		if a := keys[r.Key()]; a != nil {
-			t.e.announcer.atHome(responderOf(a), t.dpid)
-		}
 	}
 }
 

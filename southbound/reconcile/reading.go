@@ -37,7 +37,7 @@ func (t *target) beginReading(full bool) *reading {
 // rule takes in a rule that was read.
 func (r *reading) rule(f *openflow.FlowStats) {
 	t := r.t
-	if !own(f.Cookie) {
+	if !own(f.Cookie) || f.Table == flow.TableGwEmptyZones { // see readZones
 		return
 	}
 	c := t.cookies.wanting(f.Cookie)

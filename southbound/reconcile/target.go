@@ -84,6 +84,7 @@ type target struct {
 	waiters   []waiter
 	sched     []scheduled
 	rivalry   rivalry
+	zones     zones
 	adoptions []*adoptionRequest // asked for and not yet answered
 	freed     []placed           // announcements that no longer wait, to be scheduled without t.mu
 	installed int                // rules of kvnet's that the switch holds
@@ -140,7 +141,7 @@ func newTarget(e *Engine, d model.DPID) *target {
 		byPort: map[string]*table.Index[cell]{}, groupByPort: map[string]map[*groupCell]struct{}{},
 		byGroup: map[uint32]*table.Index[cell]{},
 		ports:   ports{}, orphans: map[orphan]struct{}{}, orphanGrp: map[uint32]flow.Group{},
-		suspects: map[uint64]struct{}{}, backoffs: map[flow.Owner]*backoff{},
+		suspects: map[uint64]struct{}{}, backoffs: map[flow.Owner]*backoff{}, zones: newZones(),
 	}
 }
 
@@ -276,15 +277,17 @@ func (t *target) reconsider(c *cell, o flow.Owner) {
 	}
 }
 
-// index and unindex keep what is known across cells: those that name a port or a group.
+// index and unindex keep what is known across cells: those that name a port, a group or a zone.
 func (t *target) index(c *cell) {
 	t.eachPort(c, func(name string) { addCell(t.byPort, name, c) })
 	eachGroup(c, func(id uint32) { addCell(t.byGroup, id, c) })
+	t.zones.count(c, 1)
 }
 
 func (t *target) unindex(c *cell) {
 	t.eachPort(c, func(name string) { removeCell(t.byPort, name, c) })
 	eachGroup(c, func(id uint32) { removeCell(t.byGroup, id, c) })
+	t.zones.count(c, -1)
 }
 
 func addCell[K comparable](sets map[K]*table.Index[cell], k K, c *cell) {

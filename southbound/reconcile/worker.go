@@ -114,11 +114,19 @@ func (t *target) work(ctx context.Context, wantAudit, wantFull bool) (next time.
 		err = t.takeOver(ctx, s)
 		t.scheduleFreed(time.Now())
 	}
+	var swept time.Time
+	if err == nil {
+		next = t.announceDue(ctx, s)
+		swept, err = t.sweep(ctx, s)
+	}
 	if err != nil {
 		t.lost(s, err)
 		return time.Time{}, false
 	}
-	return t.announceDue(ctx, s), postponed
+	if next.IsZero() || !swept.IsZero() && swept.Before(next) {
+		next = swept
+	}
+	return next, postponed
 }
 
 // lost gives up a session after an error: what the switch holds is not known any

@@ -84,9 +84,6 @@ func Text(set flow.Set, waiting []handlers.Waiting) string {
 			if len(a.Actions) > 0 {
 				lines = append(lines, fmt.Sprintf("%x announces %s of %s by %s: %x", uint64(r.Switch), a.Address, a.Scope, a.Actions, a.Frame))
 			}
-			if len(a.Zones) > 0 {
-				lines = append(lines, fmt.Sprintf("%x empties zones %d with %s of %s", uint64(r.Switch), a.Zones, a.Address, a.Scope))
-			}
 		}
 	}
 	for _, g := range set.Groups {

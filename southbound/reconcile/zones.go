@@ -1,0 +1,295 @@
+package reconcile
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/openflow"
+)
+
+// Conntrack entries outlive their rules. Those of a router's earlier time on a gateway would break its
+// connections when it returns, and those of a deleted router or network would apply to the next holder
+// of the zone. A flush may dump the kernel's whole table, so a takeover must not need one:
+//
+//   - A zone is flushed in the background once its rules are gone (sweep.go).
+//   - A gateway then gets a marker rule for the zone, from which later leaders know that it is empty.
+//   - The first rule that uses a zone removes the marker, or flushes the zone if it has none.
+
+// content is what a conntrack zone of a switch may hold.
+type content uint8
+
+const (
+	zoneUnknown content = iota // like zoneStale, unless the switch turns out to have rules for it
+	zoneStale
+	zoneEmpty // the switch has its marker
+	zoneInUse
+)
+
+// zone is a conntrack zone of a switch.
+type zone struct {
+	content content
+	// ofRouter says that the switch is a gateway's, and a router has the zone. Other zones are followed only
+	// until they are flushed.
+	ofRouter  bool
+	elsewhere bool // that router is on another gateway
+	// freed says that rules of a former holder may still add entries, even if the zone is in use again.
+	freed bool
+	// flushAt is zero until the sweep has seen that no unwanted rule uses the zone.
+	flushAt time.Time
+}
+
+// zones are the conntrack zones of a switch. target.mu guards them.
+type zones struct {
+	all    map[uint16]*zone
+	claims map[uint16]int      // how many wanted rules use a zone
+	todo   map[uint16]struct{} // for the sweep
+	// The next bundle must be preceded by these flushes and removals of markers.
+	flush, unmark []uint16
+	pausedUntil   time.Time // of the sweep
+}
+
+func newZones() zones {
+	return zones{all: map[uint16]*zone{}, claims: map[uint16]int{}, todo: map[uint16]struct{}{}}
+}
+
+// zonesOf yields the zones that actions use.
+func zonesOf(actions []flow.Action) iter.Seq[uint16] {
+	return func(yield func(uint16) bool) {
+		for a := range flow.Deep(actions) {
+			if ct, ok := a.(flow.CT); ok && !ct.SameZone && !yield(ct.Zone) {
+				return
+			}
+		}
+	}
+}
+
+// marker is the rule that says that a zone is empty. No packet reaches its table.
+func marker(id uint16) flow.Rule {
+	return flow.Rule{Table: flow.TableGwEmptyZones, Match: flow.Match{Metadata: flow.Masked64{Value: uint64(id), Mask: ^uint64(0)}}}
+}
+
+// count adds n to the claims of the zones that a cell's rule uses.
+func (zs *zones) count(c *cell, n int) {
+	if w := c.winner(); w != nil {
+		for id := range zonesOf(w.actions) {
+			if zs.claims[id] += n; zs.claims[id] == 0 {
+				delete(zs.claims, id)
+			}
+		}
+	}
+}
+
+// change returns a zone that is about to change, and has the sweep look at it.
+func (zs *zones) change(id uint16) *zone {
+	if zs.all[id] == nil {
+		zs.all[id] = &zone{}
+	}
+	zs.todo[id] = struct{}{}
+	return zs.all[id]
+}
+
+// use is called for each rule that is about to be added.
+func (zs *zones) use(actions []flow.Action) {
+	if len(zs.all) == 0 {
+		return
+	}
+	for id := range zonesOf(actions) {
+		z := zs.all[id]
+		switch {
+		case z == nil || z.content == zoneInUse:
+			continue
+		case z.content == zoneEmpty:
+			zs.unmark = append(zs.unmark, id)
+		default:
+			zs.flush = append(zs.flush, id)
+		}
+		z.content = zoneInUse
+	}
+}
+
+// free records that the holder of a zone is gone.
+func (zs *zones) free(id uint16) {
+	z := zs.change(id)
+	z.ofRouter = false
+	if z.content != zoneEmpty {
+		z.content, z.freed, z.flushAt = zoneStale, true, time.Time{}
+	}
+}
+
+// place records on a gateway where a router runs. created says that it has just got its zones.
+func (zs *zones) place(r *model.RouterStatus, gateway string, created bool) {
+	if r.Zone == 0 {
+		return
+	}
+	for _, id := range model.RouterZones(r.Zone) {
+		z := zs.change(id)
+		z.ofRouter, z.elsewhere = true, r.Gateway != "" && r.Gateway != gateway
+		switch {
+		case z.content == zoneEmpty || z.content == zoneStale:
+		case created:
+			z.content, z.flushAt = zoneStale, time.Now()
+		case z.elsewhere:
+			z.content, z.flushAt = zoneStale, time.Time{}
+		}
+	}
+}
+
+// placeAll finds the routers that may come to a switch.
+func (zs *zones) placeAll(db state.Snapshot, d model.DPID) {
+	for id := range zs.all {
+		zs.change(id).ofRouter = false
+	}
+	if n := db.NodeByBridge(d); n != nil && n.Type == model.NodeGateway && n.IntegrationDPID() == d {
+		for r := range db.RouterStatuses() {
+			zs.place(r, n.Hostname, false)
+		}
+	}
+}
+
+// readZones takes in the rules that a switch holds when its session begins. Called with t.mu held.
+func (t *target) readZones(flows []openflow.FlowStats) {
+	zs := &t.zones
+	db := t.e.db.Snapshot()
+	zs.placeAll(db, t.dpid)
+	marked, used := map[uint16]bool{}, map[uint16]bool{}
+	for i := range flows {
+		f := &flows[i]
+		switch {
+		case !own(f.Cookie):
+		case f.Table == flow.TableGwEmptyZones:
+			if r, ok := decodeRule(f); ok {
+				marked[uint16(r.Match.Metadata.Value)] = true
+			}
+		default:
+			for id := range zonesOf(t.actionsOf(f)) {
+				used[id] = true
+			}
+		}
+	}
+	zs.freeAbandoned(db, used)
+	for id := range marked {
+		zs.change(id)
+	}
+	for id, z := range zs.all {
+		if marked[id] && !used[id] {
+			z.content, z.freed = zoneEmpty, false
+			continue
+		}
+		if marked[id] { // a leader of an earlier release has not removed it yet
+			zs.unmark = append(zs.unmark, id)
+		}
+		if z.content == zoneEmpty {
+			z.content, z.flushAt = zoneUnknown, time.Time{}
+		}
+		if z.content == zoneUnknown && used[id] && !z.elsewhere {
+			z.content = zoneInUse
+		}
+	}
+}
+
+// freeAbandoned frees those of some zones whose holder was deleted before this leader reached the switch.
+func (zs *zones) freeAbandoned(db state.Snapshot, used map[uint16]bool) {
+	abandoned := maps.Clone(used)
+	// Zone 0 is the host's.
+	maps.DeleteFunc(abandoned, func(id uint16, _ bool) bool { return id == 0 || id == flow.ZoneEmpty || zs.claims[id] > 0 })
+	if len(abandoned) == 0 {
+		return
+	}
+	for r := range db.RouterStatuses() {
+		for _, id := range model.RouterZones(r.Zone) {
+			delete(abandoned, id)
+		}
+	}
+	for n := range db.NetworkStatuses() {
+		delete(abandoned, n.Zone)
+	}
+	for id := range abandoned {
+		zs.free(id)
+	}
+}
+
+// actionsOf returns the actions of a rule that was read. It decodes only those that nobody wants.
+func (t *target) actionsOf(f *openflow.FlowStats) []flow.Action {
+	if c := t.cookies.wanting(f.Cookie); c != nil && c.claimed {
+		return c.spec.actions
+	}
+	r, _ := decodeRule(f)
+	return r.Actions
+}
+
+// followZones tells the switches of freed zones and of routers that have moved, before any rule changes.
+func (e *Engine) followZones(changes []model.Change, b *batch) {
+	var onGateways, onWorkers []uint16
+	type placed struct {
+		router  *model.RouterStatus
+		created bool
+	}
+	var routers []placed
+	for _, c := range changes {
+		switch c.Kind {
+		case model.KindNetworkStatus:
+			if old, now := model.OldNew[*model.NetworkStatus](c); old != nil && old.Zone != 0 && (now == nil || now.Life != old.Life || now.Zone != old.Zone) {
+				onWorkers = append(onWorkers, old.Zone)
+			}
+		case model.KindRouterStatus:
+			old, now := model.OldNew[*model.RouterStatus](c)
+			replaced := old == nil || now == nil || now.Life != old.Life || now.Zone != old.Zone
+			if replaced && old != nil && old.Zone != 0 {
+				balancers, _ := model.ZonesOfBalancers(old.Zone)
+				onGateways, onWorkers = append(onGateways, model.RouterZones(old.Zone)...), append(onWorkers, balancers)
+			}
+			if now != nil && (replaced || now.Gateway != old.Gateway) {
+				routers = append(routers, placed{now, replaced})
+			}
+		}
+	}
+	if len(onWorkers)+len(routers) > 0 {
+		for n := range e.snap.Nodes() {
+			if n.Type == model.NodeGateway {
+				e.changeZones(n, b, func(zs *zones) {
+					for _, id := range onGateways {
+						zs.free(id)
+					}
+					for _, r := range routers {
+						zs.place(r.router, n.Hostname, r.created)
+					}
+				})
+			} else if len(onWorkers) > 0 {
+				e.changeZones(n, b, func(zs *zones) {
+					for _, id := range onWorkers {
+						zs.free(id)
+					}
+				})
+			}
+		}
+	}
+	for _, c := range changes {
+		if c.Kind != model.KindNode {
+			continue
+		}
+		nodes := model.Versions[*model.Node](c)
+		if slices.ContainsFunc(nodes, func(n *model.Node) bool { return n.Type == model.NodeGateway }) {
+			for _, n := range nodes {
+				e.changeZones(n, b, func(zs *zones) { zs.placeAll(e.snap, n.IntegrationDPID()) })
+			}
+		}
+	}
+}
+
+// changeZones changes the zones of a node. Its bridges share them, and br-int stands for all.
+func (e *Engine) changeZones(n *model.Node, b *batch, change func(*zones)) {
+	t := e.existing(n.IntegrationDPID())
+	if t == nil {
+		return
+	}
+	b.stage(t)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change(&t.zones)
+	t.skipped = true // the end of the plan wakes the worker
+}
