@@ -300,7 +300,12 @@ test-router-kernel: kernel ## Run the short cases of test-router
 
 .PHONY: test-agent-kernel
 test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack limits and cleanup
-	cd integration/agent && $(KERNEL) $(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup' $(TESTFLAGS)
+	cd integration/agent && $(KERNEL) sh -ec 'sysctl -w net.netfilter.nf_conntrack_max=2000; exec "$$@"' - \
+		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup' $(TESTFLAGS)
+
+.PHONY: bench-kernel
+bench-kernel: kernel ## Measure what conntrack costs a takeover and a new connection
+	cd integration/agent && $(KERNEL) $(CURDIR)/bin/agent.test -test.v -test.timeout 3h -test.run '^TestCostOf' -costs $(TESTFLAGS)
 
 .PHONY: test-faults-kernel
 test-faults-kernel: kernel ## Run the gateway cases of test-faults

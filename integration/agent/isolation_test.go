@@ -107,23 +107,19 @@ func TestNoTunnelPacketOfAPodReachesAVM(t *testing.T) {
 }
 
 func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
+	if ovs.InKernel() {
+		t.Skip("see TestAConntrackFloodLeavesRoomInTheKernelsTable")
+	}
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
-	// The size of the kernel's table can't be set for one namespace. In userspace the default of
-	// 20% applies: to the small table, and after a restart to the standard one.
-	const tableSize = 1000
-	flags, limitAfterRestart := []string{}, 600000
-	if ovs.InKernel() {
-		flags, limitAfterRestart = []string{"--conntrack-zone-limit=200"}, 200
-	}
-	s.startAgents(s.nodes(), flags...)
+	// The default of 20% applies: to the small table, and after a restart to the standard one.
+	const tableSize, limitAfterRestart = 1000, 600000
+	s.startAgents(s.nodes())
 	s.waitComplete(s.nodes()...)
 	greedy, other := s.addTenant(1), s.addTenant(2)
 	const limits = "ovs-appctl dpctl/ct-get-limits"
 	for _, node := range s.nodes() {
-		if !ovs.InKernel() {
-			s.shell(node, fmt.Sprint("ovs-appctl dpctl/ct-set-maxconns ", tableSize))
-		}
+		s.shell(node, fmt.Sprint("ovs-appctl dpctl/ct-set-maxconns ", tableSize))
 		s.waitOutput(node, limits+" | grep limit=200, | wc -l", "2")
 	}
 	service, err := probe.ServeTCP(other.vm2.NS, netip.AddrPortFrom(vm2IP, 80))
@@ -147,18 +143,11 @@ func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 		flood()
 		return contains(s.shell(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems"), "limit of 200 entries")
 	})
-	var entries, tunnelEntries int
+	var entries int
 	for line := range strings.Lines(s.shell(w1, "ovs-appctl dpctl/dump-conntrack")) {
-		switch {
-		case !strings.HasPrefix(line, "udp,"):
-		case strings.Contains(line, "zone="):
+		if strings.HasPrefix(line, "udp,") && strings.Contains(line, "zone=") {
 			entries++
-		case strings.Contains(line, "dport=4789"):
-			tunnelEntries++
 		}
-	}
-	if tunnelEntries > 0 {
-		t.Errorf("the tenant's tunnel packets have left %d entries in the host's zone", tunnelEntries)
 	}
 	if entries == 0 || entries >= tableSize/2 {
 		t.Errorf("the tenant has %d entries with a limit of 200", entries)

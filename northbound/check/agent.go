@@ -29,7 +29,7 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 	}
 	if r.ConntrackPercent >= fullConntrack {
 		c.add(problem, "conntrack", subject, fmt.Sprintf("its conntrack table is %d%% full", r.ConntrackPercent),
-			on(n.Hostname, "raise net.netfilter.nf_conntrack_max, or for the userspace datapath: ovs-appctl dpctl/ct-set-maxconns"))
+			on(n.Hostname, "raise net.netfilter.nf_conntrack_max (with kube-proxy: its conntrack.min), or for the userspace datapath: ovs-appctl dpctl/ct-set-maxconns"))
 	}
 	var tooLarge []string
 	have, need := r.MTU(r.DataInterface), 0

@@ -4,7 +4,8 @@
 // it stops; Cleanup does that.
 //
 // One goroutine gets the certificate and the settings from the servers (enrol.go). Another
-// compares the host with them, and is the only one that changes the host.
+// compares the host with them, and changes it. A third guards the kernel's conntrack table, which
+// cannot wait for the others.
 package agent
 
 import (
@@ -54,6 +55,7 @@ type agent struct {
 	state   stateDir
 	status  *status
 	metrics *metrics
+	guard   *conntrack.Guard
 
 	// The goroutine that talks to the servers writes these, and then signals changed.
 	credentials atomic.Pointer[credentials]
@@ -77,6 +79,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	a := &agent{
 		c: c, log: log, state: stateDir(c.StateDir), metrics: newMetrics(),
 		changed: make(chan struct{}, 1), database: database{runDir: c.OVSRunDir},
+		guard: &conntrack.Guard{Switch: conntrack.Switch{RunDir: c.OVSRunDir}},
 	}
 	a.status = newStatus(log, a.metrics.failing)
 	source, err := newTokenSource(c)
@@ -104,6 +107,12 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	})
 	g.Go(func() error {
 		a.maintainHost(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		if err := a.guard.Run(ctx); err != nil {
+			log.Warn("full conntrack zones may stay blocked until the agent runs again", "error", err)
+		}
 		return nil
 	})
 	log.Info("agent started", "version", c.Version, "servers", c.Servers)

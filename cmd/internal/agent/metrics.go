@@ -40,7 +40,7 @@ func newMetrics() *metrics {
 			Name: "kvnet_agent_task_failing", Help: "1 if the last attempt of a task failed.",
 		}, []string{"task"}),
 		entries: with.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "kvnet_agent_conntrack_entries", Help: `Entries in a limited zone that is in use, or with zone="all" in the whole table.`,
+			Name: "kvnet_agent_conntrack_entries", Help: `Entries in a zone of kvnet that is in use, or with zone="all" in the whole table.`,
 		}, []string{"datapath", "zone"}),
 		limit: with.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "kvnet_agent_conntrack_limit", Help: "The limit of these entries.",

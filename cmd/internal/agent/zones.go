@@ -20,7 +20,7 @@ type conntrackReport struct {
 	series   [][2]string // label values of the metrics
 }
 
-// limitZones gives kvnet's zones their limit in every datapath. It compares with the switch each
+// limitZones holds kvnet's zones to their share in every datapath. It compares with the switch each
 // time, because a restarted ovs-vswitchd has lost its limits.
 func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 	var report conntrackReport
@@ -47,7 +47,7 @@ func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 		return err
 	}
 	if a.c.ZoneLimit.Value != 0 {
-		busy, err := withEntries(ctx, vswitchd, datapaths, former)
+		busy, err := a.withEntries(ctx, vswitchd, datapaths, former)
 		if err != nil {
 			return err
 		}
@@ -55,10 +55,10 @@ func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 		zones = slices.Concat(zones, slices.Sorted(maps.Keys(busy)))
 	}
 	for _, datapath := range datapaths {
-		if err := vswitchd.DeleteLimits(ctx, datapath, former); err != nil {
+		if err := a.limitDatapath(ctx, vswitchd, datapath, zones, &report); err != nil {
 			return err
 		}
-		if err := a.limitDatapath(ctx, vswitchd, datapath, zones, &report); err != nil {
+		if err := vswitchd.DeleteLimits(ctx, datapath, former); err != nil {
 			return err
 		}
 	}
@@ -67,20 +67,27 @@ func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 
 // withEntries returns those of some limited zones that have entries. Such a zone keeps its limit when the servers no longer name it:
 // a switch that has lost its controller may still have the rules that fill it.
-func withEntries(ctx context.Context, vswitchd conntrack.Switch, datapaths []string, zones []uint16) (map[uint16]bool, error) {
+func (a *agent) withEntries(ctx context.Context, vswitchd conntrack.Switch, datapaths []string, zones []uint16) (map[uint16]bool, error) {
 	busy := map[uint16]bool{}
 	for _, datapath := range datapaths {
-		usage, err := vswitchd.Zones(ctx, datapath, zones)
+		usage, err := a.zoneUsage(ctx, vswitchd, datapath, zones)
 		if err != nil {
 			return nil, err
 		}
 		for _, zone := range zones {
-			if usage[zone].Entries > 0 {
+			if usage[zone].Entries > 0 || conntrack.InKernel(datapath) && !a.guard.Counted() {
 				busy[zone] = true
 			}
 		}
 	}
 	return busy, nil
+}
+
+func (a *agent) zoneUsage(ctx context.Context, vswitchd conntrack.Switch, datapath string, zones []uint16) (map[uint16]conntrack.Usage, error) {
+	if conntrack.InKernel(datapath) {
+		return a.guard.Zones(zones)
+	}
+	return vswitchd.Zones(ctx, datapath, zones)
 }
 
 func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, datapath string, zones []uint16, report *conntrackReport) error {
@@ -101,11 +108,14 @@ func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, da
 		return err
 	}
 	report.percent = max(report.percent, observe("all", "the conntrack table of "+datapath, table))
-	usage, err := vswitchd.Zones(ctx, datapath, zones)
+	limit := a.c.ZoneLimit.Of(table.Limit)
+	if conntrack.InKernel(datapath) {
+		a.guard.Watch(datapath, zones, limit)
+	}
+	usage, err := a.zoneUsage(ctx, vswitchd, datapath, zones)
 	if err != nil {
 		return err
 	}
-	limit := a.c.ZoneLimit.Of(table.Limit)
 	var wrong []uint16
 	for _, zone := range zones {
 		u := usage[zone]

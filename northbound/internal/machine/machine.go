@@ -42,7 +42,7 @@ func Conntrack(subject string, proc fs.FS) []api.Finding {
 	if limit > 0 && count*100 >= limit*nearlyFullPart {
 		return []api.Finding{{Severity: api.SeverityProblem, Check: "conntrack", Subject: subject,
 			Found: fmt.Sprintf("the conntrack table has %d of %d entries; when it is full, new connections fail", count, limit),
-			Cure:  fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 2*limit)}}
+			Cure:  fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d; kube-proxy overwrites that, so there set its conntrack.min", 2*limit)}}
 	}
 	return nil
 }

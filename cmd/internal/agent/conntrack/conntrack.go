@@ -1,6 +1,7 @@
-// Package conntrack reads and sets the limits of conntrack zones in Open vSwitch.
+// Package conntrack holds conntrack zones to a share of their table: by a limit in the userspace
+// datapath, and by a Guard in the kernel's.
 //
-// Every zone gets a limit of its own. The default limit would also apply to the zones of the
+// Limits are set for single zones. The default limit would also apply to the zones of the
 // host and of other CNIs, and older userspace datapaths count all zones against it together.
 package conntrack
 
@@ -61,30 +62,38 @@ func (s Switch) Datapaths(ctx context.Context) ([]string, error) {
 	return strings.Fields(output), err
 }
 
+// InKernel reports whether a datapath is the kernel's.
+func InKernel(datapath string) bool { return strings.HasPrefix(datapath, "system@") }
+
 // Table returns the usage of a datapath's conntrack table.
 func (s Switch) Table(ctx context.Context, datapath string) (Usage, error) {
 	read := func(command, sysctl string) (uint32, error) {
-		var text string
-		var err error
-		if strings.HasPrefix(datapath, "system@") {
-			var content []byte
-			content, err = os.ReadFile("/proc/sys/net/netfilter/" + sysctl)
-			text = string(content)
-		} else {
-			text, err = s.call(ctx, command, datapath)
+		if InKernel(datapath) {
+			return readSysctl(sysctl)
 		}
-		if err != nil {
-			return 0, err
-		}
-		n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 32)
-		return uint32(n), err
+		return parseNumber(s.call(ctx, command, datapath))
 	}
-	entries, err := read("dpctl/ct-get-nconns", "nf_conntrack_count")
+	entries, err := read("dpctl/ct-get-nconns", sysctlCount)
 	if err != nil {
 		return Usage{}, err
 	}
 	limit, err := read("dpctl/ct-get-maxconns", "nf_conntrack_max")
 	return Usage{entries, limit}, err
+}
+
+const sysctlCount = "nf_conntrack_count"
+
+func readSysctl(name string) (uint32, error) {
+	text, err := os.ReadFile("/proc/sys/net/netfilter/" + name)
+	return parseNumber(string(text), err)
+}
+
+func parseNumber(text string, err error) (uint32, error) {
+	if err != nil {
+		return 0, err
+	}
+	n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 32)
+	return uint32(n), err
 }
 
 // Zones returns the usage of those of the given zones that have a limit.

@@ -1,0 +1,152 @@
+package conntrack
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// pollInterval is how often the size of the table is read, which costs nothing.
+	pollInterval = 50 * time.Millisecond
+	// The zones are counted at least this often, but no more than a fiftieth of the time. While one is
+	// blocked, it is a fifth.
+	countInterval = time.Second
+	// blocked is the limit of a full zone. Linux counts only the connections that began under a limit, and 0 is none.
+	blocked = 1
+)
+
+// Guard holds zones to a share of the kernel's table. A limit there makes each new connection walk
+// all others of its zone, and does not count closed ones. So a zone has none while it is below its
+// share. Near it, its closed connections are deleted; at it, new ones are refused.
+type Guard struct {
+	Switch Switch
+
+	mu      sync.Mutex
+	want    guarded
+	changed bool
+	counts  map[uint16]count
+	err     error
+}
+
+// guarded is what a Guard watches.
+type guarded struct {
+	datapath string
+	zones    []uint16
+	share    uint32
+}
+
+// Watch replaces the zones and their share. It leaves the limits of former zones to the caller.
+func (g *Guard) Watch(datapath string, zones []uint16, share uint32) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.changed = g.changed || share != g.want.share || !slices.Equal(zones, g.want.zones)
+	g.want = guarded{datapath, slices.Clone(zones), share}
+}
+
+// Zones returns the usage of zones at the last count, and what has failed then.
+func (g *Guard) Zones(zones []uint16) (map[uint16]Usage, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	usage := map[uint16]Usage{}
+	for _, zone := range zones {
+		usage[zone] = Usage{g.counts[zone].all, g.want.share}
+	}
+	return usage, g.err
+}
+
+// Counted reports whether the zones have been counted yet.
+func (g *Guard) Counted() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.counts != nil
+}
+
+// Run guards the zones until ctx ends. Nobody could unblock a zone afterwards, so each then gets its share as a limit.
+func (g *Guard) Run(ctx context.Context) error {
+	var (
+		want     guarded
+		due      time.Time
+		low      uint32 // the table's smallest size since the last count
+		headroom uint32 // by how much it may grow before the next
+	)
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+			defer cancel()
+			limited, err := g.Switch.Zones(ctx, want.datapath, want.zones)
+			return errors.Join(err, g.Switch.SetLimits(ctx, want.datapath, slices.Sorted(maps.Keys(limited)), want.share))
+		case <-poll.C:
+		}
+		g.mu.Lock()
+		changed := g.changed
+		want, g.changed = g.want, false
+		g.mu.Unlock()
+		if len(want.zones) == 0 {
+			continue
+		}
+		size, _ := readSysctl(sysctlCount) // Switch.Table reports the error
+		if low = min(low, size); !changed && size-low < headroom && time.Now().Before(due) {
+			continue
+		}
+
+		began := time.Now()
+		counts, err := g.enforce(ctx, want)
+		var largest uint32
+		for _, zone := range want.zones {
+			largest = max(largest, counts[zone].all)
+		}
+		pause := 50 * time.Since(began)
+		if largest >= want.share {
+			pause /= 10
+		}
+		due, low = time.Now().Add(max(countInterval, pause)), size
+		// Until then no zone can be near its share. A count reads at most 50 entries for each new one.
+		headroom = max(near(want.share)-min(largest, near(want.share)), want.share/8, size/50, 1)
+		g.mu.Lock()
+		g.counts, g.err = counts, err
+		g.mu.Unlock()
+	}
+}
+
+// near is the size from which a zone loses its closed connections.
+func near(share uint32) uint32 { return share - share/4 }
+
+// enforce counts the zones and acts on them. It returns their sizes afterwards.
+func (g *Guard) enforce(ctx context.Context, want guarded) (map[uint16]count, error) {
+	counts, err := countZones()
+	if err != nil {
+		return nil, err
+	}
+	full := func(zone uint16) bool { return counts[zone].all >= want.share }
+	var block []uint16
+	crowded := map[uint16]bool{}
+	for _, zone := range want.zones {
+		if full(zone) {
+			block = append(block, zone)
+		}
+		if c := counts[zone]; c.all >= near(want.share) && c.closed > 0 {
+			crowded[zone] = true
+		}
+	}
+	// A switch that does not respond must not keep closed connections from being deleted.
+	blockErr := g.Switch.SetLimits(ctx, want.datapath, block, blocked)
+	if len(crowded) > 0 {
+		if err := deleteClosed(crowded); err != nil {
+			return counts, errors.Join(blockErr, err)
+		}
+		for zone := range crowded {
+			counts[zone] = count{all: counts[zone].all - counts[zone].closed}
+		}
+	}
+	// This also finds the limits of an earlier agent.
+	limited, err := g.Switch.Zones(ctx, want.datapath, want.zones)
+	unblock := slices.DeleteFunc(slices.Sorted(maps.Keys(limited)), full)
+	return counts, errors.Join(blockErr, err, g.Switch.DeleteLimits(ctx, want.datapath, unblock))
+}

@@ -1,0 +1,123 @@
+package conntrack
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// Values of CTA_PROTOINFO_TCP_STATE that a zone limit does not count.
+const (
+	tcpTimeWait = 7
+	tcpClose    = 8
+)
+
+// entry is what the guard reads of a conntrack entry. Its slices are valid until the next one.
+type entry struct {
+	zone      uint16
+	closed    bool
+	tuple, id []byte
+}
+
+// attributes yields the types and values of netlink attributes, up to the first malformed one. The
+// library's parsers allocate for each attribute, and a table has millions.
+func attributes(b []byte) iter.Seq2[uint16, []byte] {
+	return func(yield func(uint16, []byte) bool) {
+		for len(b) >= unix.SizeofNlAttr {
+			size := int(binary.NativeEndian.Uint16(b))
+			if size < unix.SizeofNlAttr || size > len(b) || !yield(binary.NativeEndian.Uint16(b[2:])&nl.NLA_TYPE_MASK, b[unix.SizeofNlAttr:size]) {
+				return
+			}
+			b = b[min((size+3)&^3, len(b)):]
+		}
+	}
+}
+
+func attribute(b []byte, kind uint16) []byte {
+	for k, value := range attributes(b) {
+		if k == kind {
+			return value
+		}
+	}
+	return nil
+}
+
+func parseEntry(message []byte) (e entry) {
+	for kind, value := range attributes(message[min(nl.SizeofNfgenmsg, len(message)):]) {
+		switch {
+		case kind == nl.CTA_TUPLE_ORIG:
+			e.tuple = value
+		case kind == nl.CTA_ID:
+			e.id = value
+		case kind == nl.CTA_ZONE && len(value) == 2:
+			e.zone = binary.BigEndian.Uint16(value)
+		case kind == nl.CTA_PROTOINFO:
+			state := attribute(attribute(value, nl.CTA_PROTOINFO_TCP), nl.CTA_PROTOINFO_TCP_STATE)
+			e.closed = len(state) == 1 && (state[0] == tcpTimeWait || state[0] == tcpClose)
+		}
+	}
+	return e
+}
+
+func request(command, flags int, family uint8) *nl.NetlinkRequest {
+	r := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|command, flags)
+	r.AddData(&nl.Nfgenmsg{NfgenFamily: family, Version: nl.NFNETLINK_V0})
+	return r
+}
+
+// eachEntry streams the kernel's IPv4 entries. kvnet's rules track nothing else.
+func eachEntry(f func(entry)) error {
+	err := request(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP, unix.AF_INET).ExecuteIter(unix.NETLINK_NETFILTER, 0, func(message []byte) bool {
+		f(parseEntry(message))
+		return true
+	})
+	if err != nil && !errors.Is(err, nl.ErrDumpInterrupted) {
+		return fmt.Errorf("read the kernel's conntrack table: %w", err)
+	}
+	return nil
+}
+
+// count is the number of entries in a zone.
+type count struct{ all, closed uint32 }
+
+func countZones() (map[uint16]count, error) {
+	counts := map[uint16]count{}
+	err := eachEntry(func(e entry) {
+		c := counts[e.zone]
+		c.all++
+		if e.closed {
+			c.closed++
+		}
+		counts[e.zone] = c
+	})
+	return counts, err
+}
+
+// deleteClosed deletes the closed TCP connections of some zones.
+func deleteClosed(zones map[uint16]bool) error {
+	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return fmt.Errorf("delete closed connections: %w", err)
+	}
+	defer socket.Close()
+	var failure error
+	err = eachEntry(func(e entry) {
+		// A request without a tuple would flush the whole table.
+		if !e.closed || !zones[e.zone] || len(e.tuple) == 0 || failure != nil {
+			return
+		}
+		// The kernel has done it when Send returns. Its only response would be that the entry is gone.
+		r := request(nl.IPCTNL_MSG_CT_DELETE, 0, unix.AF_INET)
+		r.AddData(nl.NewRtAttr(nl.CTA_TUPLE_ORIG|unix.NLA_F_NESTED, e.tuple))
+		r.AddData(nl.NewRtAttr(nl.CTA_ZONE, binary.BigEndian.AppendUint16(nil, e.zone)))
+		r.AddData(nl.NewRtAttr(nl.CTA_ID, e.id)) // spares a new connection with the same ports
+		if err := socket.Send(r); err != nil {
+			failure = fmt.Errorf("delete a closed connection in zone %d: %w", e.zone, err)
+		}
+	})
+	return errors.Join(err, failure)
+}

@@ -1,0 +1,240 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+	"kvnet/southbound/flow"
+)
+
+const (
+	gw2 = "gw2"
+	// zoneLimits prints how many zones have a limit.
+	zoneLimits = "echo limits=$(ovs-appctl dpctl/ct-get-limits | grep -c zone=)."
+)
+
+func (s *site) drain(gateway string) {
+	s.t.Helper()
+	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
+}
+
+func (s *site) undrain(gateway string) {
+	s.t.Helper()
+	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/undrain", nil)
+}
+
+// waitEmptyZones waits until a gateway has the markers of n zones.
+func (s *site) waitEmptyZones(gateway string, n int) {
+	s.t.Helper()
+	s.waitOutput(gateway, fmt.Sprintf("echo markers=$(ovs-ofctl -O OpenFlow13 dump-flows br-int table=%d | grep -c metadata).", flow.TableGwEmptyZones), fmt.Sprintf("markers=%d.", n))
+}
+
+func (s *site) waitEntries(node, pattern string, want bool) {
+	s.t.Helper()
+	s.waitOutput(node, "ovs-appctl dpctl/dump-conntrack | grep -q '"+pattern+"' && echo true || echo false", fmt.Sprint(want))
+}
+
+func TestConntrackIsFlushedWhereARouterLeavesAndNotWhereItComes(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, lab.BareConfig{Gateways: 2, Workers: 2}, 1)
+	s.waitComplete(s.nodes()...)
+	s.drain(gw2)
+	tenant := s.addTenant(1)
+	s.addRouter(tenant)
+	s.undrain(gw2)
+	service := harness.ServeTCP(t, s.Lab.Host(lab.External).NS, netip.AddrPortFrom(internet, 80))
+	connection, err := probe.OpenTCP(s.within(timeout), tenant.vm1.NS, service.Address)
+	s.must(err)
+	defer connection.Close()
+	const (
+		ofRouter = "^tcp.*zone=1,"
+		// canary is a TCP SYN from 192.0.2.200. Its entry shows whether a zone was flushed.
+		canary = "020000000002020000000001" + "0800" + "45000028000000004006f53ec00002c8c00002c9" + "00010002000000000000000050020000" + "2a4e0000"
+	)
+
+	for _, move := range [][2]string{{gw1, gw2}, {gw2, gw1}} {
+		from, to := move[0], move[1]
+		s.waitEntries(from, ofRouter, true)
+		s.waitEmptyZones(to, 3)
+		s.shell(to, "ovs-ofctl -O OpenFlow13 packet-out br-int 'in_port=controller packet="+canary+" actions=ct(commit,zone=1)'")
+		s.waitEntries(to, "192.0.2.200", true)
+		s.must(errors.Join(s.Server.Kill(), s.Server.Start(s.ctx)))
+		s.waitComplete(s.nodes()...)
+
+		s.drain(from)
+		s.must(connection.Echo("on "+to, timeout))
+		s.waitEntries(from, ofRouter, false)
+		if !strings.Contains(s.shell(to, "ovs-appctl dpctl/dump-conntrack zone=1"), "192.0.2.200") {
+			t.Errorf("the takeover has flushed the zone on %s", to)
+		}
+		s.undrain(from)
+	}
+}
+
+func TestConntrackEntriesOfADeletedNetworkAreFlushed(t *testing.T) {
+	harness.Long(t)
+	s := newSite(t, lab.BareConfig{Workers: 2}, 1)
+	s.waitComplete(s.nodes()...)
+	for segment := 1; segment <= 2; segment++ {
+		tenant := s.addTenant(segment)
+		service := harness.ServeTCP(t, tenant.vm2.NS, netip.AddrPortFrom(vm2IP, uint16(80+segment)))
+		connection, err := probe.OpenTCP(s.within(timeout), tenant.vm1.NS, service.Address)
+		s.must(err)
+		defer connection.Close()
+	}
+	s.waitEntries(w1, "dport=81)", true)
+	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("network", "net1"), nil)
+	for _, worker := range s.nodes() {
+		s.waitEntries(worker, "dport=81)", false)
+		s.waitEntries(worker, "dport=82)", true)
+	}
+}
+
+// sysctl reads a number of net.netfilter on a node.
+func (s *site) sysctl(node, name string) (n int) {
+	s.t.Helper()
+	s.must(s.Node(node).NS.Do(func() error {
+		text, err := os.ReadFile("/proc/sys/net/netfilter/" + name)
+		if err == nil {
+			n, err = strconv.Atoi(strings.TrimSpace(string(text)))
+		}
+		return err
+	}))
+	return n
+}
+
+// serveSilently accepts connections, and closes each after its client.
+func (s *site) serveSilently(ns *netns.NS, address string) {
+	var l net.Listener
+	s.must(ns.Do(func() (err error) { l, err = net.Listen("tcp", address); return err }))
+	s.t.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				_, _ = io.CopyN(io.Discard, conn, 1)
+				_ = conn.Close()
+			}()
+		}
+	}()
+}
+
+// flood tries to open connections as fast as it can, and hands over those that succeed.
+func flood(ctx context.Context, ns *netns.NS, address string, attempts int64, opened func(net.Conn)) {
+	var tried atomic.Int64
+	var clients sync.WaitGroup
+	for range 32 {
+		clients.Go(func() {
+			_ = ns.Do(func() error { // the caller checks how many were opened
+				for tried.Add(1) <= attempts && ctx.Err() == nil {
+					if conn, err := net.DialTimeout("tcp", address, 200*time.Millisecond); err == nil {
+						opened(conn)
+					}
+				}
+				return nil
+			})
+		})
+	}
+	clients.Wait()
+}
+
+func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
+	// Only the machine's first namespace can set the size.
+	size, _ := exec.Command("sysctl", "-n", "net.netfilter.nf_conntrack_max").Output()
+	if n, err := strconv.Atoi(strings.TrimSpace(string(size))); !ovs.InKernel() || err != nil || n > 5000 {
+		t.Skip("needs the kernel datapath with a small table: make test-agent-kernel")
+	}
+	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
+	s.must(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 1 << 16, Max: 1 << 16}))
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	greedy, other := s.addTenant(1), s.addTenant(2)
+	table := s.sysctl(w1, "nf_conntrack_max")
+	share := table / 5
+	for _, a := range s.agents {
+		a.waitPage("/metrics", fmt.Sprintf(`zone="49153"} %d`, share))
+	}
+	ofTenant := harness.ServeTCP(t, other.vm2.NS, netip.AddrPortFrom(vm2IP, 80))
+	ofHost := harness.ServeTCP(t, s.Node(w2).NS, netip.MustParseAddrPort("10.0.0.12:80"))
+	s.serveSilently(greedy.vm2.NS, ofTenant.Address.String())
+
+	run := func(kind string, opened func(net.Conn)) {
+		t.Helper()
+		var count atomic.Int64
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			flood(s.ctx, greedy.vm1.NS, ofTenant.Address.String(), int64(2*table), func(c net.Conn) { count.Add(1); opened(c) })
+		}()
+		peak := 0
+		for flooding := true; flooding; {
+			select {
+			case <-done:
+				flooding = false
+			case <-time.After(250 * time.Millisecond):
+			}
+			if peak = max(peak, s.sysctl(w1, "nf_conntrack_count"), s.sysctl(w2, "nf_conntrack_count")); peak >= table*9/10 {
+				t.Fatalf("%s connections have filled the table: %d of %d entries", kind, peak, table)
+			}
+			_, errTenant := probe.AskTCP(s.within(timeout), other.vm1.NS, 0, ofTenant.Address)
+			_, errHost := probe.AskTCP(s.within(timeout), s.Node(w1).NS, 0, ofHost.Address)
+			s.must(errors.Join(errTenant, errHost))
+		}
+		t.Logf("%d %s connections; at most %d of %d entries", count.Load(), kind, peak, table)
+		if count.Load() < int64(share/4) {
+			t.Errorf("too few for a share of %d", share)
+		}
+	}
+	run("short", func(c net.Conn) { _ = c.Close() })
+	// Where one worker refuses a connection, the other keeps its SYN for two minutes.
+	for _, node := range s.nodes() {
+		s.shell(node, "ovs-appctl dpctl/flush-conntrack zone=49152")
+		s.waitOutput(node, zoneLimits, "limits=0.")
+	}
+
+	held := make(chan net.Conn, 2*table)
+	run("long", func(c net.Conn) { held <- c })
+	s.waitOutput(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems", fmt.Sprintf("limit of %d entries", share))
+	s.waitOutput(w1, zoneLimits, "limits=1.")
+	if entries := s.shell(w1, "ovs-appctl dpctl/dump-conntrack | grep dport=4789 || true"); entries != "" {
+		t.Errorf("tunnel packets have left entries in the host's zone:\n%s", entries)
+	}
+
+	// An agent that stops leaves the share as a limit, and the next one removes it.
+	a := s.agents[w1]
+	s.must(errors.Join(a.cmd.Process.Signal(syscall.SIGTERM), a.cmd.Wait()))
+	s.waitOutput(w1, "ovs-appctl dpctl/ct-get-limits", fmt.Sprintf("limit=%d,", share))
+	for len(held) > 0 {
+		_ = (<-held).Close()
+	}
+	a.start()
+	for _, node := range s.nodes() {
+		s.waitOutput(node, zoneLimits, "limits=0.")
+	}
+	conn, err := greedy.vm1.NS.Dial(s.within(timeout), "tcp", ofTenant.Address.String())
+	s.must(err)
+	s.must(conn.Close())
+}
