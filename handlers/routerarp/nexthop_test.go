@@ -271,10 +271,15 @@ func TestAGatewayThatCannotBeJudgedIsUnknown(t *testing.T) {
 		},
 		"its uplink loses a second now and then": func(l *lan) {
 			l.change(func(*wire) {})
+			cut := func(cut bool) { // unlike change, it keeps what was observed
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				l.cut[gw1] = cut
+			}
 			for range 20 {
-				l.cut[gw1] = true
+				cut(true)
 				l.pass(time.Second)
-				l.cut[gw1] = false
+				cut(false)
 				l.pass(1150 * time.Millisecond)
 			}
 		},
