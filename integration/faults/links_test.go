@@ -62,7 +62,9 @@ func (s linkSite) waitRepaired() {
 	}
 	// TCP backs off, so a control connection recovers seconds after its link.
 	s.Eventually("all switches respond", func() error {
-		var report struct{ Switches []struct{ ID, LastError string } }
+		var report struct {
+			Switches []struct{ ID, LastError string }
+		}
 		err := s.Read(s.ctx, "/kvnet/v1/switches?leader=true", &report)
 		for _, sw := range report.Switches {
 			if strings.Contains(sw.LastError, "silent") {

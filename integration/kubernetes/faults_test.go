@@ -41,7 +41,7 @@ func TestAMigrationOutlivesTheLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.waitClosed(t, ctx)
+	k.waitClosed(ctx, t)
 	leader, err := k.Leader(ctx)
 	if err != nil {
 		t.Fatal(err)

@@ -132,7 +132,7 @@ func TestAVMOfKubernetesHasItsNetworkWhereverItRuns(t *testing.T) {
 	r := pings.Stop()
 	t.Logf("%s; a migration that fails: %v; one that doesn't: %v", r, fails, moves)
 	judge(t, r, moves)
-	if rules := k.closed(t, ctx); len(rules) > 0 {
+	if rules := k.closed(ctx, t); len(rules) > 0 {
 		t.Errorf("the migrations leave %v", rules)
 	}
 }
@@ -147,7 +147,7 @@ func (k *Cluster) migrate(t *testing.T, ctx context.Context, v *VM, worker strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.waitClosed(t, ctx)
+	k.waitClosed(ctx, t)
 	began := pings.Position()
 	harness.Eventually(t, ovs.Patience(soon), "pings while the new pod speaks", func() error {
 		if err := m.Whisper(); err != nil {
@@ -164,7 +164,7 @@ func (k *Cluster) migrate(t *testing.T, ctx context.Context, v *VM, worker strin
 	}
 	at.to = pings.Position()
 	harness.Eventually(t, ovs.Patience(soon), "all ports are open again", func() error {
-		if rules := k.closed(t, ctx); len(rules) > 0 {
+		if rules := k.closed(ctx, t); len(rules) > 0 {
 			return fmt.Errorf("there are %v", rules)
 		}
 		return nil
@@ -185,10 +185,10 @@ func judge(t *testing.T, r probe.Result, moves span) {
 }
 
 // waitClosed waits until the port is kept silent to which the VM migrates.
-func (k *Cluster) waitClosed(t *testing.T, ctx context.Context) {
+func (k *Cluster) waitClosed(ctx context.Context, t *testing.T) {
 	t.Helper()
 	harness.Eventually(t, ovs.Patience(soon), "the new pod is kept silent", func() error {
-		if len(k.closed(t, ctx)) == 0 {
+		if len(k.closed(ctx, t)) == 0 {
 			return errors.New("it isn't")
 		}
 		return nil
@@ -196,7 +196,7 @@ func (k *Cluster) waitClosed(t *testing.T, ctx context.Context) {
 }
 
 // closed are the rules that keep ports silent to which the VM migrates.
-func (k *Cluster) closed(t *testing.T, ctx context.Context) (out []string) {
+func (k *Cluster) closed(ctx context.Context, t *testing.T) (out []string) {
 	t.Helper()
 	for _, w := range k.Workers {
 		rules, err := k.Node(w).Flows(ctx, exampleBridge)

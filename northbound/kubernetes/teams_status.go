@@ -109,7 +109,7 @@ func (t *teams) condition(ref team.Ref, last *outcome, in statusInput) (reason, 
 		waits := in.waits[model.RefOf(o)]
 		if f, ok := o.(*model.FloatingIP); ok {
 			if cause := t.unreachableVM(in.db, f); cause != nil { // the port's worker follows from it
-				waits = append(cause, slices.DeleteFunc(slices.Clone(waits), func(p *model.Problem) bool { return p.Code == model.CodeNoWorker })...)
+				waits = slices.Concat(cause, slices.DeleteFunc(slices.Clone(waits), func(p *model.Problem) bool { return p.Code == model.CodeNoWorker }))
 			}
 		}
 		r := readiness.Of(in.db, o, waits)
