@@ -184,7 +184,8 @@ func TestRandomStatesReachEveryTable(t *testing.T) {
 		}).Example(seed)
 	}
 	for name, table := range tablesOf(t, "stages.go") {
-		if name != "TableGwLearned" && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] { // the switch fills that one
+		// The switch and the reconciler fill these two.
+		if name != "TableGwLearned" && name != "TableGwEmptyZones" && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] {
 			t.Errorf("no random state has a rule in %s", name)
 		}
 	}
