@@ -146,6 +146,11 @@ func (u *upgrade) setUp(n int) error {
 		if err := m.Write(u.ctx, r.Method, r.Path, r.Body); err != nil {
 			return err
 		}
+		if r.Path == server.NodePath { // a router gets the gateway that it names only if that is COMPLETE
+			if err := u.WaitNodes(u.ctx, m); err != nil {
+				return err
+			}
+		}
 	}
 	return u.WaitWorking(u.ctx)
 }

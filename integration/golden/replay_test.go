@@ -117,7 +117,7 @@ var stageRule = regexp.MustCompile(`table=(\d+),priority=\d{1,3},`)
 
 // expectNoHiddenRule checks that SNAT and balancers have no rule that the comparison takes for one of the
 // worker pipeline. Only the ARP responders for VIPs of tunnel networks belong there (row L-2), and the
-// rules that record how a connection reaches a member (row R-9).
+// rules that record how a connection reaches a member (row R-9). SNAT's tables for remapped ports are kvnet's own.
 func (r *replay) expectNoHiddenRule(ctx context.Context, step int) {
 	flows, _, err := r.server.Flows(ctx, "", "")
 	if err != nil {
@@ -131,7 +131,8 @@ func (r *replay) expectNoHiddenRule(ctx context.Context, step int) {
 		}
 		responder := m[1] == fmt.Sprint(flow.TableServices) && strings.Contains(f.Rule, "arp_op=1")
 		arrival := m[1] == fmt.Sprint(flow.TableArrival) || m[1] == fmt.Sprint(flow.TableRouteMember)
-		if name == snat.Name || !responder && !arrival {
+		portCheck := m[1] == fmt.Sprint(flow.TableGwSNATPort) || m[1] == fmt.Sprint(flow.TableGwOtherPort)
+		if name == snat.Name && !portCheck || name != snat.Name && !responder && !arrival {
 			r.t.Errorf("step %d: %s has a rule that is not compared: %s", step, f.Owner, f.Rule)
 		}
 	}

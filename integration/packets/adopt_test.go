@@ -18,6 +18,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/southbound/flow"
 )
 
 const (
@@ -192,6 +193,9 @@ func (w *world) becomeONOS() map[string]int {
 		text += fmt.Sprintf("cookie=0x%x,table=31,priority=41500,ip,nw_dst=10.99.0.1,actions=drop\n", uint64(onosApplication)<<48|1)
 		text += fmt.Sprintf("cookie=0x%x,table=99,priority=1,actions=drop\n", foreignCookie)
 		kept[b.Name()] = 1
+		if _, err := node.Ofctl(w.ctx, nil, "del-flows", b.Bridge, fmt.Sprint("table=", flow.TableGwEmptyZones)); err != nil { // w.flows omits these
+			w.t.Fatal(err)
+		}
 		w.load(node, "add-flows", b.Bridge, text)
 		for _, g := range groups {
 			if _, err := node.Ofctl(w.ctx, nil, "del-groups", b.Bridge, "group_id="+g.ID); err != nil {
