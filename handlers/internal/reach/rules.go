@@ -49,6 +49,7 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 	}
 	if gateway && len(sources) > 0 {
 		add(n.TunnelDPID(), flow.Match{InPort: flow.Controller, TunID: flow.Uint64(0), EthSrc: loopbackMAC}, punt)
+		rules[len(rules)-1].Priority++ // its match overlaps the others
 	}
 	if len(rules) > 0 {
 		give(handlers.OwnerOf(Name, n.Hostname), flow.Set{Rules: rules}, nil)
