@@ -265,7 +265,9 @@ func (w *world) difference() string {
 		}
 		got := []string{}
 		for _, r := range s.Rules() {
-			got = append(got, r.String())
+			if r.Table != flow.TableGwEmptyZones { // these depend on the history
+				got = append(got, r.String())
+			}
 		}
 		for _, g := range s.Groups() {
 			got = append(got, g.String())
