@@ -142,16 +142,20 @@ func (s *site) serveSilently(ns *netns.NS, address string) {
 	}()
 }
 
-// flood tries to open connections as fast as it can, and hands over those that succeed.
+// flood tries to open connections as fast as it can, and hands over those that succeed. It ends early once
+// many have timed out. A shorter timeout would reset connections that an emulated machine is about to accept.
 func flood(ctx context.Context, ns *netns.NS, address string, attempts int64, opened func(net.Conn)) {
-	var tried atomic.Int64
+	const timeout, maxFailed = 3 * time.Second, 256
+	var tried, failed atomic.Int64
 	var clients sync.WaitGroup
 	for range 32 {
 		clients.Go(func() {
 			_ = ns.Do(func() error { // the caller checks how many were opened
-				for tried.Add(1) <= attempts && ctx.Err() == nil {
-					if conn, err := net.DialTimeout("tcp", address, 200*time.Millisecond); err == nil {
+				for tried.Add(1) <= attempts && failed.Load() < maxFailed && ctx.Err() == nil {
+					if conn, err := net.DialTimeout("tcp", address, timeout); err == nil {
 						opened(conn)
+					} else {
+						failed.Add(1)
 					}
 				}
 				return nil
@@ -187,7 +191,7 @@ func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			flood(s.ctx, greedy.vm1.NS, ofTenant.Address.String(), int64(2*table), func(c net.Conn) { count.Add(1); opened(c) })
+			flood(s.ctx, greedy.vm1.NS, ofTenant.Address.String(), int64(table+share), func(c net.Conn) { count.Add(1); opened(c) })
 		}()
 		peak := 0
 		for flooding := true; flooding; {
@@ -204,7 +208,7 @@ func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
 			s.must(errors.Join(errTenant, errHost))
 		}
 		t.Logf("%d %s connections; at most %d of %d entries", count.Load(), kind, peak, table)
-		if count.Load() < int64(share/4) {
+		if count.Load() < int64(share/2) {
 			t.Errorf("too few for a share of %d", share)
 		}
 	}
