@@ -119,7 +119,7 @@ func TestEventsAreLimitedForEachObjectAndNamespace(t *testing.T) {
 		}
 		inBackground(t, w.run)
 		synctest.Wait()
-		wantEqual(t, "events at once", client.count, fmt.Sprint(map[string]int{"many": namespaceBurst, "one": objectBurst, "quiet": 1}))
+		wantEqual(t, "events at once", []int{client.counted("many"), client.counted("one"), client.counted("quiet")}, fmt.Sprint([]int{namespaceBurst, objectBurst, 1}))
 		time.Sleep(objectInterval)
 		if n := client.counted("many") - namespaceBurst; n > 60*namespaceRate || n < 50*namespaceRate {
 			t.Errorf("%d events in a minute", n)
