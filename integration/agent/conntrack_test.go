@@ -184,6 +184,12 @@ func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
 	ofTenant := harness.ServeTCP(t, other.vm2.NS, netip.AddrPortFrom(vm2IP, 80))
 	ofHost := harness.ServeTCP(t, s.Node(w2).NS, netip.MustParseAddrPort("10.0.0.12:80"))
 	s.serveSilently(greedy.vm2.NS, ofTenant.Address.String())
+	// With the openvswitch module every namespace tracks its connections, so the guests' own tables would fill too.
+	for _, ns := range []*netns.NS{greedy.vm1.NS, greedy.vm2.NS} {
+		s.must(ns.Do(func() error {
+			return os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait", []byte("0"), 0)
+		}))
+	}
 
 	run := func(kind string, opened func(net.Conn)) {
 		t.Helper()
