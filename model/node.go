@@ -47,6 +47,8 @@ type Node struct {
 	// GatewayBridgeName is the physical network through which a gateway reaches
 	// the outside.
 	GatewayBridgeName *string `json:"gatewayBridgeName,omitempty"`
+	// EnableGateway makes a worker a gateway too. Other types ignore it.
+	EnableGateway bool `json:"enableGateway,omitempty"`
 	// InitRequest counts the requests to start the bootstrap again.
 	InitRequest uint64 `json:"initRequest,omitempty"`
 	// Drained has routers leave the gateway, and none come to it.
@@ -110,7 +112,7 @@ func (n *Node) ExternalPatchPort() string {
 	if n.GatewayBridgeName == nil || *n.GatewayBridgeName == "" {
 		return ""
 	}
-	return PatchPort(*n.GatewayBridgeName)
+	return n.GatewayPatchPort(*n.GatewayBridgeName)
 }
 
 // PhysicalPorts are the names of br-int's patch ports towards the physical networks that the

@@ -13,7 +13,7 @@ func (n *Node) UplinksFor(network *Network) []string {
 			continue
 		}
 		all = append(all, p.Network)
-		if n.Type != NodeGateway || PatchPort(p.Network) != n.ExternalPatchPort() {
+		if !n.IsExternalUplink(p.Network) {
 			internal = append(internal, p.Network)
 		}
 	}

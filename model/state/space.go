@@ -49,7 +49,7 @@ func (v View) physicalNetworksOf(n *model.Network) (names []string) {
 		}
 		for _, p := range node.PhysIntfs {
 			// Any router may come to use the network as its external one.
-			external := node.Type == model.NodeGateway && model.PatchPort(p.Network) == node.ExternalPatchPort()
+			external := node.IsExternalUplink(p.Network)
 			if (external || slices.Contains(chosen, p.Network)) && !slices.Contains(names, p.Network) {
 				names = append(names, p.Network)
 			}

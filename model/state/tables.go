@@ -317,6 +317,12 @@ var (
 	})
 
 	nodeByType = by("type", func(n *model.Node) []string { return one(string(n.Type)) })
+	nodeByRole = by("role", func(n *model.Node) []string {
+		if n.IsGateway() {
+			return one(string(model.NodeGateway))
+		}
+		return nil
+	})
 
 	interfaceByHost   = by("host", func(i *model.Interface) []string { return one(i.Hostname) })
 	interfaceByBridge = by("bridge", func(i *model.Interface) []string { return one(i.Bridge) })
@@ -365,6 +371,7 @@ func NodeBridges(n *model.Node) []model.DPID {
 	}
 	add(n.IntegrationBridge)
 	add(n.TunnelBridge)
+	add(n.GatewayDevice())
 	for _, p := range n.PhysIntfs {
 		add(p.PhysBridge)
 	}
@@ -423,7 +430,7 @@ func newTables(db *statedb.DB) *tables {
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
-		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType),
+		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType, nodeByRole),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),
 		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary),
 		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses", loadBalancerStatusByMember.secondary),

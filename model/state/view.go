@@ -349,6 +349,14 @@ func (v View) NodesByType(t model.NodeType) iter.Seq[*model.Node] {
 	return list(v, typed(v.t).nodes, nodeByType, string(t))
 }
 
+// Gateways iterates over the nodes that may run routers, by hostname. Some may be workers too.
+func (v View) Gateways() iter.Seq[*model.Node] {
+	return list(v, typed(v.t).nodes, nodeByRole, string(model.NodeGateway))
+}
+
+// Workers iterates over the nodes that run VMs, by hostname. Some may be gateways too.
+func (v View) Workers() iter.Seq[*model.Node] { return v.NodesByType(model.NodeWorker) }
+
 // NodeByBridge returns the node that names the switch as one of its bridges, or
 // nil. The store lets no two nodes name one br-int or br-tun.
 func (v View) NodeByBridge(d model.DPID) *model.Node {
