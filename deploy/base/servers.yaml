@@ -76,6 +76,8 @@ spec:
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
           seccompProfile: {type: RuntimeDefault}
+          # The default type, container_t, may not write the host's directories. Ignored without SELinux.
+          seLinuxOptions: {type: spc_t, level: s0}
         volumeMounts:
         - {name: data, mountPath: /var/lib/kvnet}
         - {name: secret, mountPath: /etc/kvnet, readOnly: true}

@@ -62,6 +62,8 @@ spec:
           # NET_ADMIN is for nftables; the others are for an Open vSwitch that runs as another user.
           capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN, DAC_OVERRIDE]}
           seccompProfile: {type: RuntimeDefault}
+          # The default type, container_t, may not write the host's directories. Ignored without SELinux.
+          seLinuxOptions: {type: spc_t, level: s0}
         volumeMounts:
         # Open vSwitch reads these files, so the path is the host's.
         - {name: state, mountPath: {{ quote $agents.stateDir }}}

@@ -56,6 +56,8 @@ spec:
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN, DAC_OVERRIDE]}
           seccompProfile: {type: RuntimeDefault}
+          # The default type, container_t, may not write the host's directories. Ignored without SELinux.
+          seLinuxOptions: {type: spc_t, level: s0}
         volumeMounts:
         - {name: ovs, mountPath: /host/ovs}
         - {name: cni, mountPath: /host/cni}
