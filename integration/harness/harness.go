@@ -164,7 +164,10 @@ func StartFlat(t testing.TB, ctx context.Context, c lab.FlatConfig, o Options) *
 	t.Helper()
 	o = o.withAudits()
 	if o.ManageBridges {
-		b := StartBare(t, ctx, lab.BareConfig{Gateways: max(1, c.Gateways), Workers: c.Workers, ExternalVLAN: c.ExternalVLAN}, o)
+		if c.Combined == 0 {
+			c.Gateways = max(1, c.Gateways)
+		}
+		b := StartBare(t, ctx, lab.BareConfig{Gateways: c.Gateways, Workers: c.Workers, Combined: c.Combined, ExternalVLAN: c.ExternalVLAN}, o)
 		b.WriteNodes(ctx)
 		return &Flat{b.Flat(), &Rig{b.Server, relay.New(b.OpenFlow), t}, b.Site} // no switch uses this relay
 	}

@@ -95,6 +95,16 @@ func (s *Site) PlugLANHost(ctx context.Context, c lab.HostConfig) *lab.Host {
 	return host
 }
 
+// SetCombined gives a bare worker the gateway role or takes it away, and waits until the node has followed.
+func (s *Site) SetCombined(ctx context.Context, worker string, on bool) {
+	s.t.Helper()
+	body, err := s.bed.Bare.SetGatewayRole(ctx, worker, on)
+	check(s.t, err)
+	check(s.t, s.Servers[0].Write(ctx, http.MethodPut, server.NodePath, body))
+	s.WaitBridge(ctx, worker, lab.BrGw, on)
+	s.WaitNode(ctx, worker, "COMPLETE", "")
+}
+
 // WaitNode waits until a node has a state and the reason for it.
 func (s *Site) WaitNode(ctx context.Context, node, state, reason string) {
 	s.t.Helper()

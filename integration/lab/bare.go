@@ -11,6 +11,8 @@ import (
 // BareConfig says how a lab of bare hosts is made.
 type BareConfig struct {
 	Gateways, Workers int // gw1, gw2, … and w1, w2, …
+	// Combined is how many of the workers, from w1 on, are gateways too.
+	Combined int
 	// ExternalVLAN is the VLAN of the external host; 0: none.
 	ExternalVLAN uint16
 }
@@ -55,6 +57,8 @@ type Bare struct {
 	Gateways, Workers []string
 
 	fabric *netns.NS
+	// combined has the workers that are wired to the external network, and says which of them are gateways.
+	combined map[string]bool
 }
 
 // NewBare builds a lab of bare hosts, without VMs.
@@ -63,7 +67,7 @@ func NewBare(ctx context.Context, c BareConfig) (*Bare, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Bare{Lab: l}
+	b := &Bare{Lab: l, combined: map[string]bool{}}
 	if err := b.build(ctx, c); err != nil {
 		_ = b.Close()
 		return nil, err
@@ -72,6 +76,9 @@ func NewBare(ctx context.Context, c BareConfig) (*Bare, error) {
 }
 
 func (b *Bare) build(ctx context.Context, c BareConfig) error {
+	if c.Combined > c.Workers {
+		return fmt.Errorf("%d of %d workers cannot be combined nodes", c.Combined, c.Workers)
+	}
 	var err error
 	if b.fabric, err = b.AddNamespace(ctx, "net"); err != nil {
 		return err
@@ -96,6 +103,11 @@ func (b *Bare) build(ctx context.Context, c BareConfig) error {
 	for i := range c.Workers {
 		if err := b.AddWorker(ctx, Worker(i+1)); err != nil {
 			return fmt.Errorf("build worker: %w", err)
+		}
+	}
+	for _, name := range b.Workers[:c.Combined] {
+		if _, err := b.SetGatewayRole(ctx, name, true); err != nil {
+			return fmt.Errorf("build combined node: %w", err)
 		}
 	}
 	_, err = b.addOutside(ctx, netWAN, HostConfig{Name: External, MAC: PeerMAC, Address: PeerIP + "/24", Extra: []string{InternetIP + "/32"}, VLAN: c.ExternalVLAN})
@@ -229,12 +241,15 @@ func (b *Bare) NodeBody() NodeBody {
 	var body NodeBody
 	for i, g := range b.Gateways {
 		n := newBareJSON(g, "GATEWAY", 3+i)
-		n.GatewayBridgeName = "external"
-		n.PhysIntfs = append(n.PhysIntfs, physIntfJSON{"external", IntfExternal, BridgeDPID(g, BrExternal).String()})
+		n.addExternalUplink()
 		body.Nodes = append(body.Nodes, n)
 	}
 	for i, w := range b.Workers {
-		body.Nodes = append(body.Nodes, newBareJSON(w, "WORKER", 11+i))
+		n := newBareJSON(w, "WORKER", 11+i)
+		if n.EnableGateway = b.combined[w]; n.EnableGateway {
+			n.addExternalUplink()
+		}
+		body.Nodes = append(body.Nodes, n)
 	}
 	return body
 }

@@ -16,6 +16,9 @@ type FlatConfig struct {
 	// Gateways are gw1, gw2, …; 0 is one. Several share a segment outside, one
 	// alone has the external host in its own bridge.
 	Gateways int
+	// Combined is how many of the workers, from w1 on, are gateways too. With it, 0 Gateways are none.
+	// It needs bare hosts.
+	Combined int
 	// ExternalVLAN is the VLAN of the external host; 0: none.
 	ExternalVLAN uint16
 	// ControlledPhysical connects the gateway's physical bridges to the server
@@ -45,6 +48,7 @@ const (
 
 	BrInt      = "br-int"
 	BrTun      = "br-tun"
+	BrGw       = model.BridgeGateway
 	BrExternal = "br-external"
 	BrFlt      = "br-flt"
 	brLAN      = "br-lan"
@@ -126,6 +130,9 @@ func (l *Lab) BuildFlat(ctx context.Context, c FlatConfig, controller Listener) 
 }
 
 func (f *Flat) build(ctx context.Context) error {
+	if f.config.Combined > 0 {
+		return errors.New("combined nodes need a lab whose bridges kvnet manages")
+	}
 	lan, err := f.AddNode(ctx, lanNode)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ type nodeJSON struct {
 	DataIP            string         `json:"dataIp"`
 	IntegrationBridge string         `json:"integrationBridge"`
 	TunnelBridge      string         `json:"tunnelBridge"`
+	EnableGateway     bool           `json:"enableGateway,omitempty"`
 	GatewayBridgeName string         `json:"gatewayBridgeName,omitempty"`
 	PhysIntfs         []physIntfJSON `json:"phyIntfs,omitempty"`
 }

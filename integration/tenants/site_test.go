@@ -68,8 +68,14 @@ type markerPath struct {
 // newSite builds a site, whose server gets args.
 func newSite(t *testing.T, args ...string) *site {
 	t.Helper()
+	return newSiteOf(t, lab.BareConfig{Gateways: 1, Workers: 2}, args...)
+}
+
+// newSiteOf is newSite with other hosts, which include two workers.
+func newSiteOf(t *testing.T, hosts lab.BareConfig, args ...string) *site {
+	t.Helper()
 	ctx := harness.Context(t, ovs.Patience(20*time.Minute))
-	b := harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{SecurityGroups: server.Default, Args: args})
+	b := harness.StartBare(t, ctx, hosts, harness.Options{SecurityGroups: server.Default, Args: args})
 	s := &site{b, &shared{ctx: ctx}, t}
 	s.client = &http.Client{Transport: &http.Transport{DialContext: b.ServerNS.Dial}}
 	t.Cleanup(s.client.CloseIdleConnections)
