@@ -28,8 +28,8 @@ type Settings struct {
 type Problem string
 
 // OfNode returns the bridges that a node must have: br-int and br-tun, one for each
-// physical network and, on a worker, one for each tunnel network with a dedicated bridge.
-// Their order doesn't depend on that of the networks.
+// physical network, br-gw on a combined node and, on a worker, one for each tunnel network
+// with a dedicated bridge. Their order doesn't depend on that of the networks.
 //
 // OfNode returns an error if the node names no usable br-int or br-tun. The caller must
 // then leave the host as it is. Call OfNode only for nodes that are Managed.
@@ -50,18 +50,21 @@ func OfNode(n *model.Node, networks []*model.Network, s Settings) ([]Bridge, []P
 	tunnels := tunnelNetworks(networks)
 	b.tunnelPorts(tunnels)
 	b.bfdPorts()
-	if n.Type == model.NodeGateway || n.Type == model.NodeWorker {
+	if n.HasRole() {
 		patch(b.integration, flow.PortIntToTun, b.tunnel, flow.PortTunToInt)
 		b.claim(model.BridgeTunnel, flow.PortIntToTun, flow.PortTunToInt)
 	}
 	for _, p := range n.PhysIntfs {
 		b.physical(p)
 	}
-	if g := n.GatewayBridgeName; n.Type == model.NodeGateway && g != nil && *g != "" &&
+	if n.IsCombined() {
+		b.gateway()
+	}
+	if g := n.GatewayBridgeName; n.IsGateway() && g != nil && *g != "" &&
 		!slices.ContainsFunc(n.PhysIntfs, func(p model.PhysicalIntf) bool { return p.Network == *g }) {
 		b.problem("gatewayBridgeName %s is not a network of phyIntfs: kvnet makes no way to the outside", *g)
 	}
-	if n.Type == model.NodeWorker {
+	if n.RunsVMs() {
 		for _, network := range tunnels {
 			b.tenant(network)
 		}
@@ -97,9 +100,16 @@ type builder struct {
 	settings            Settings
 	integration, tunnel *Bridge
 	bridges             []*Bridge
+	uplinks             []uplink
 	problems            []Problem
 	// claimed says by whom names and datapath ids are used.
 	claimed map[string]string
+}
+
+// uplink is a physical network that br-int is connected to.
+type uplink struct {
+	network string
+	bridge  *Bridge
 }
 
 func (b *builder) problem(format string, args ...any) {
@@ -175,7 +185,7 @@ func (b *builder) bfdPorts() {
 	}
 }
 
-// physical connects br-int to a physical network. On a gateway rules choose the way
+// physical connects br-int to a physical network. On a dedicated gateway rules choose the way
 // there; on other nodes the bridge is an ordinary switch.
 func (b *builder) physical(p model.PhysicalIntf) {
 	who := "physical network " + p.Network
@@ -183,7 +193,7 @@ func (b *builder) physical(p model.PhysicalIntf) {
 	if !b.claim(who, inner, outer, p.Intf) {
 		return
 	}
-	gateway := b.node.Type == model.NodeGateway
+	gateway := b.node.IsDedicatedGateway()
 	var d model.DPID
 	if gateway {
 		if d, _ = p.PhysBridge.DPID(); d == 0 {
@@ -198,8 +208,29 @@ func (b *builder) physical(p model.PhysicalIntf) {
 	bridge.Snooping = true
 	patch(b.integration, inner, bridge, outer)
 	// A worker must never forward from one uplink to another.
-	b.integration.Ports[len(b.integration.Ports)-1].Protected = b.node.Type == model.NodeWorker
+	b.integration.Ports[len(b.integration.Ports)-1].Protected = b.node.RunsVMs()
 	bridge.Ports = append(bridge.Ports, Port{Name: p.Intf})
+	b.uplinks = append(b.uplinks, uplink{p.Network, bridge})
+}
+
+// gateway adds br-gw, and connects it to br-tun and the physical bridges. It claims its names after
+// those, so that enabling the gateway takes no uplink away from the node's VMs.
+func (b *builder) gateway() {
+	n := b.node
+	bridge := b.add(model.BridgeGateway, n.GatewayDPID(), "the gateway", true)
+	if bridge == nil {
+		return
+	}
+	bridge.Metered = true
+	connect := func(who, inner string, to *Bridge, outer string) {
+		if b.claim(who, inner, outer) {
+			patch(bridge, inner, to, outer)
+		}
+	}
+	connect("the gateway", n.GatewayTunnelPort(), b.tunnel, n.GatewayTunnelPortPeer())
+	for _, u := range b.uplinks {
+		connect("the gateway's physical network "+u.network, n.GatewayPatchPort(u.network), u.bridge, n.GatewayPatchPortPeer(u.network))
+	}
 }
 
 // tenant adds the bridge of a tunnel network, if it has one.

@@ -71,6 +71,8 @@ func TestNodeHasTheBridgesOfItsType(t *testing.T) {
 	}
 	gateway := node(model.NodeGateway, "external=eth1")
 	gateway.GatewayBridgeName = &gateway.PhysIntfs[0].Network
+	combined := node(model.NodeWorker, "external=eth1", "averylongnetwork=eth2")
+	combined.EnableGateway, combined.GatewayBridgeName = true, gateway.GatewayBridgeName
 	for _, c := range []struct {
 		name string
 		node *model.Node
@@ -87,6 +89,15 @@ br-int-0007d0 of:0000000031cfe4f9 controllers=2 snooping=false: i-to-t-0007d0>t-
 br-int of:000000000a614955 controllers=2 snooping=false: int-to-tun>tun-to-int int-to-external>external-to-int
 br-tun of:000000001d868277 controllers=2 snooping=false: vxlan(vxlan) geneve(geneve) tun-to-int>int-to-tun
 br-external of:00000000032049dd controllers=2 snooping=true: external-to-int>int-to-external eth1
+`},
+		{"combined", combined, `
+br-int of:000000000a614955 controllers=2 snooping=false: int-to-tun>tun-to-int int-to-external>external-to-int(protected) int-to-averylon>averylongnetwor(protected)
+br-tun of:000000001d868277 controllers=2 snooping=false: vxlan(vxlan) geneve(geneve) tun-to-int>int-to-tun to-gw-tun>gw-to-tun t-to-i-0003e8>i-to-t-0003e8 t-to-i-0007d0>i-to-t-0007d0
+br-external any controllers=0 snooping=true: external-to-int>int-to-external eth1 to-gw-external>gw-to-external
+br-averylongnetwork any controllers=0 snooping=true: averylongnetwor>int-to-averylon eth2 to-gw-averylong>gw-to-averylong
+br-gw of:00000000a565e8da controllers=2 snooping=false: gw-to-tun>to-gw-tun gw-to-external>to-gw-external gw-to-averylong>to-gw-averylong
+br-int-0003e8 of:000000002b0e3cf6 controllers=2 snooping=false: i-to-t-0003e8>t-to-i-0003e8
+br-int-0007d0 of:0000000031cfe4f9 controllers=2 snooping=false: i-to-t-0007d0>t-to-i-0007d0
 `},
 		{"master", node(model.NodeMaster), `
 br-int of:000000000a614955 controllers=2 snooping=false:
@@ -139,6 +150,10 @@ func TestWhatCantBeIsNamedAndTheRestStays(t *testing.T) {
 			*n.GatewayBridgeName = "ext"
 		}, nil,
 			"gatewayBridgeName ext is not a network of phyIntfs: kvnet makes no way to the outside", []string{"br-int", "br-tun"}},
+		{"a physical network named gw keeps its bridge", func(n *model.Node) {
+			*n = *node(model.NodeWorker, "gw=eth1")
+			n.EnableGateway = true
+		}, nil, "the gateway can't be connected: physical network gw uses br-gw already", []string{"br-int", "br-tun", "br-gw"}},
 		{"a physical network named tun", func(n *model.Node) {
 			*n = *node(model.NodeGateway, "tun=eth1")
 		}, nil, "physical network tun can't be connected: br-tun uses int-to-tun already", []string{"br-int", "br-tun"}},
