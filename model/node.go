@@ -185,6 +185,11 @@ func (n *Node) Validate(f *Faults) {
 	if n.Hostname == "" {
 		f.Add("hostname is empty: KubeVirt node hostname cannot be null")
 	}
+	for i, p := range n.PhysIntfs {
+		if n.IsCombined() && PhysicalBridge(p.Network) == BridgeGateway {
+			f.Add("phyIntfs[%d].network is %q, whose bridge would be %s: enableGateway needs that name, so rename the physical network", i, p.Network, BridgeGateway)
+		}
+	}
 }
 
 // Warnings implements Warner.
@@ -198,6 +203,14 @@ func (n *Node) Warnings() (out []string) {
 	add("tunnelBridge", n.TunnelBridge)
 	for i, p := range n.PhysIntfs {
 		add(fmt.Sprintf("phyIntfs[%d].physBridgeId", i), p.PhysBridge)
+	}
+	switch name := Shown(n.Hostname); {
+	case n.EnableGateway && !n.RunsVMs():
+		out = append(out, fmt.Sprintf("enableGateway of node %q has no effect on type %s: a node that runs both VMs and routers has type WORKER", name, n.Type))
+	case n.IsCombined() && n.ExternalPatchPort() == "":
+		out = append(out, fmt.Sprintf("enableGateway of node %q has no gatewayBridgeName, so its routers reach no external network: name one of its phyIntfs", name))
+	case n.RunsVMs() && !n.IsGateway() && n.ExternalPatchPort() != "":
+		out = append(out, fmt.Sprintf("gatewayBridgeName of node %q has no effect: a WORKER runs routers only with enableGateway: true", name))
 	}
 	return out
 }

@@ -4,6 +4,9 @@ package model
 // gateway's br-int.
 const BridgeGateway = "br-gw"
 
+// GatewayPatchPrefix begins the names of BridgeGateway's patch ports.
+const GatewayPatchPrefix = "gw-to-"
+
 // RunsVMs reports whether the node is a worker.
 func (n *Node) RunsVMs() bool { return n.Type == NodeWorker }
 
@@ -41,7 +44,7 @@ func (n *Node) GatewayDPID() DPID { d, _ := n.GatewayDevice().DPID(); return d }
 // GatewayPatchPort returns the name of GatewayBridge's patch port towards a physical network.
 func (n *Node) GatewayPatchPort(physNetwork string) string {
 	if n.IsCombined() {
-		return cutPort("gw-to-" + physNetwork)
+		return cutPort(GatewayPatchPrefix + physNetwork)
 	}
 	return PatchPort(physNetwork)
 }

@@ -25,6 +25,25 @@ type Member struct {
 	Switches *int
 }
 
+// ServersBefore names the other servers whose rules version is lower than the given one. One that is down
+// counts while it is a member of the store, because it may return.
+func (n *Node) ServersBefore(rulesVersion int) (names []string) {
+	g := n.gossip.Load()
+	if g == nil {
+		return nil
+	}
+	stored := map[string]bool{}
+	for _, x := range n.peers.members() {
+		stored[x.Name] = true
+	}
+	for _, x := range g.Members() {
+		if x.Name != n.c.Name && x.Meta.RulesVersion < rulesVersion && (x.State == gossip.Alive || stored[x.Name]) {
+			names = append(names, x.Name)
+		}
+	}
+	return names
+}
+
 // Members lists the servers, sorted by name.
 func (n *Node) Members() []Member {
 	own := n.status()

@@ -135,7 +135,7 @@ func full() []model.Object {
 			{Origin: origin, ID: "1", SecurityGroupID: "s", Direction: "INGRESS", EtherType: &text, PortRangeMax: &num, PortRangeMin: &num,
 				Protocol: &text, RemoteIPPrefix: netip.MustParsePrefix("10.0.0.0/8"), RemoteGroupID: &text}, {}}},
 		&model.Node{Hostname: "h", Type: model.NodeGateway, ManagementIP: ip, DataIP: ip, IntegrationBridge: "of:1", TunnelBridge: "of:2",
-			PhysIntfs: []model.PhysicalIntf{{Network: "p", Intf: "eth0", PhysBridge: "of:3"}}, GatewayBridgeName: &text, InitRequest: 3, Drained: true},
+			PhysIntfs: []model.PhysicalIntf{{Network: "p", Intf: "eth0", PhysBridge: "of:3"}}, GatewayBridgeName: &text, EnableGateway: true, InitRequest: 3, Drained: true},
 		&model.APIConfig{Scheme: model.SchemeHTTPS, IPAddress: ip, Port: 6443, DatacenterID: &text, ClusterID: &text, CACertData: &text,
 			ClientCertData: &text, ClientKeyData: "key", Token: "token", ServiceFQDN: &text, APIServerFQDN: &text, ControllerIP: ip},
 		&model.RouterStatus{Name: "r", Life: 1 << 62, Gateway: "g", GatewayWrite: 2, PeerIP: ip, PeerMAC: mac, PeerWrite: 3, Zone: 65535, Moves: 4,

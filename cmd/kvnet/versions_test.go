@@ -1,6 +1,8 @@
 package main
 
 import (
+	"net/http"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -46,5 +48,35 @@ func TestAnOlderServerLeadsOnlyWithoutANewerOne(t *testing.T) {
 	_ = leader.end(syscall.SIGKILL)
 	if got := agreed(t, without(servers, leader), 3, leader.name); got.rules != 2 {
 		t.Errorf("%s, which is older, leads after %s has died", got.name, leader.name)
+	}
+}
+
+func TestEnableGatewayIsRefusedUntilTheLastServerIsUpgraded(t *testing.T) {
+	servers := []*process{newProcess(t, "a"), newProcess(t, "b"), newProcess(t, "c")}
+	older := servers[2]
+	older.rules = 15
+	args := found(t, servers)
+	agreed(t, servers, 3, "")
+	create := func() (int, string) {
+		return call(t, servers[0].config, http.MethodPost, "/onos/kubevirtnode/node",
+			`{"nodes":[{"hostname":"w1","type":"WORKER","managementIp":"127.0.0.1","enableGateway":true}]}`)
+	}
+	wantRefusal := func(when string) {
+		t.Helper()
+		if status, text := create(); status != http.StatusConflict || !strings.Contains(text, "field: c") {
+			t.Fatalf("%s: %d %s", when, status, text)
+		}
+	}
+	wantRefusal("while it runs")
+	if err := older.end(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	wantRefusal("while it is stopped")
+	older.rules = 0
+	older.run(args...)
+	older.ready()
+	agreed(t, servers, 3, "")
+	if status, text := create(); status != http.StatusCreated {
+		t.Errorf("after the upgrade: %d %s", status, text)
 	}
 }

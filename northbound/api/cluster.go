@@ -32,6 +32,8 @@ type GatewayView struct {
 	Drained bool `json:"drained" validate:"required" example:"false"`
 	// Routers are those that it serves, by name.
 	Routers []string `json:"routers" validate:"required" example:"r1"`
+	// RunVMs says that it is a worker too. It is absent for a dedicated gateway.
+	RunVMs bool `json:"runVMs,omitempty" example:"true"`
 } // @name Gateway
 
 // Serves reports whether routers may come to the gateway.

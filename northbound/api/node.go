@@ -31,6 +31,9 @@ type Node struct {
 	PhysIntfs []PhysicalInterface `json:"phyIntfs,omitempty" validate:"dive"`
 	// The network of phyIntfs that leads a gateway node to the outside.
 	GatewayBridgeName *string `json:"gatewayBridgeName,omitempty" example:"external"`
+	// Makes a WORKER a gateway too. A PUT that leaves it out keeps the stored value, unless it changes the type or
+	// removes gatewayBridgeName. Responses have it only if it is true.
+	EnableGateway *bool `json:"enableGateway,omitempty" example:"false"`
 } // @name KubevirtNode
 
 // PhysicalInterface is an interface of a node in a provider network.
@@ -82,6 +85,7 @@ func (n *Node) Model() *model.Node {
 		IntegrationBridge: model.DeviceID(text(n.IntegrationBridge)),
 		TunnelBridge:      model.DeviceID(text(n.TunnelBridge)),
 		GatewayBridgeName: n.GatewayBridgeName,
+		EnableGateway:     n.EnableGateway != nil && *n.EnableGateway,
 	}
 	if out.IntegrationBridge == "" {
 		out.IntegrationBridge = model.BridgeDeviceID("br-int-" + out.Hostname)
@@ -111,6 +115,13 @@ func (n *Node) Update(old *model.Node) *model.Node {
 	if text(n.TunnelBridge) == "" {
 		out.TunnelBridge = old.TunnelBridge
 	}
+	// A client that does not know the field must not take the node's routers away.
+	if n.EnableGateway == nil && out.Type == old.Type && (text(out.GatewayBridgeName) != "" || text(old.GatewayBridgeName) == "") {
+		out.EnableGateway = old.EnableGateway
+	}
+	if old.IsCombined() && !out.IsGateway() {
+		out.Drained = false // only a gateway can be undrained
+	}
 	if sameNode(old, out) {
 		return old
 	}
@@ -129,7 +140,7 @@ func sameNode(a, b *model.Node) bool {
 			return false
 		}
 	}
-	return a.Hostname == b.Hostname && a.Type == b.Type &&
+	return a.Hostname == b.Hostname && a.Type == b.Type && a.EnableGateway == b.EnableGateway &&
 		a.ManagementIP == b.ManagementIP && a.DataIP == b.DataIP &&
 		a.IntegrationBridge == b.IntegrationBridge && a.TunnelBridge == b.TunnelBridge &&
 		text(a.GatewayBridgeName) == text(b.GatewayBridgeName)
@@ -147,6 +158,9 @@ func NodeOf(n *model.Node, state model.NodeState, reason string) *Node {
 		TunnelBridge:      textOrNil(string(n.TunnelBridge)),
 		DataIP:            addressText(n.DataIP),
 		GatewayBridgeName: n.GatewayBridgeName,
+	}
+	if n.EnableGateway {
+		out.EnableGateway = &n.EnableGateway
 	}
 	if n.Drained {
 		out.Drained = &n.Drained

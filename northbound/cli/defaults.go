@@ -197,14 +197,19 @@ func fillSecurityGroup(g, stored *api.SecurityGroup, _ references) error {
 
 // fillNode gives a dataIp only to a node without type. With one, no dataIp is valid and means none.
 func fillNode(n, stored *api.Node, _ references) error {
+	stored = cmp.Or(stored, &api.Node{})
+	if stored.EnableGateway != nil {
+		n.EnableGateway = cmp.Or(n.EnableGateway, new(false)) // REST would keep the stored value
+	}
 	if n.Type != nil {
 		return nil
 	}
-	stored = cmp.Or(stored, &api.Node{})
 	switch gateway := text(n.GatewayBridgeName) != ""; {
+	case n.EnableGateway != nil && *n.EnableGateway:
+		n.Type = new(string(model.NodeWorker))
 	case stored.Type != nil && gateway == (text(stored.GatewayBridgeName) != ""):
 		n.Type = stored.Type
-	case gateway:
+	case gateway && n.EnableGateway == nil:
 		n.Type = new(string(model.NodeGateway))
 	default:
 		n.Type = new(string(model.NodeWorker))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 )
 
 // knownNetwork is the network "n" that planned lets objects refer to.
@@ -37,12 +38,46 @@ func TestDefaults(t *testing.T) {
 		kind   string
 		dataIP bool
 	}{
-		"{hostname: w, managementIp: 127.0.0.1}":                       {"WORKER", true},
-		"{hostname: w, managementIp: 127.0.0.1, gatewayBridgeName: p}": {"GATEWAY", true},
-		"{hostname: w, managementIp: 127.0.0.1, type: master}":         {"MASTER", false},
+		"{hostname: w, managementIp: 127.0.0.1}":                                           {"WORKER", true},
+		"{hostname: w, managementIp: 127.0.0.1, gatewayBridgeName: p}":                     {"GATEWAY", true},
+		"{hostname: w, managementIp: 127.0.0.1, gatewayBridgeName: p, enableGateway: yes}": {"WORKER", true},
+		"{hostname: w, managementIp: 127.0.0.1, gatewayBridgeName: p, enableGateway: no}":  {"WORKER", true},
+		"{hostname: w, managementIp: 127.0.0.1, type: master}":                             {"MASTER", false},
 	} {
 		if got, _, err := planned(short); err != nil || !strings.Contains(got, want.kind) || strings.Contains(got, "dataIp") != want.dataIP {
 			t.Errorf("%s gives %s%v", short, got, err)
+		}
+	}
+}
+
+func TestAFileDecidesWhetherAStoredNodeIsCombined(t *testing.T) {
+	const node = "{hostname: w, managementIp: 127.0.0.1, gatewayBridgeName: p"
+	const dedicated, combined = node + "}", node + ", enableGateway: true}"
+	apply := func(file string, stored any) change {
+		t.Helper()
+		m, err := ReadManifest([]string{"-"}, strings.NewReader(file), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := nodes.store.plan(m.objects[0], stored, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	for _, c := range []struct {
+		first, second, result string
+		vms, routers          bool
+	}{
+		{combined, combined, unchanged, true, true},
+		{dedicated, combined, configured, true, true},
+		{combined, dedicated, configured, true, false},
+		{combined, node + ", type: GATEWAY}", configured, false, true},
+		{dedicated, node + ", enableGateway: false}", unchanged, false, true},
+	} {
+		got := apply(c.second, apply(c.first, nil).after)
+		if n := got.after.(*api.Node).Model(); got.result != c.result || n.RunsVMs() != c.vms || n.IsGateway() != c.routers {
+			t.Errorf("%s after %s: %s, %+v", c.second, c.first, got.result, n)
 		}
 	}
 }

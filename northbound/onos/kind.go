@@ -118,6 +118,18 @@ func parseNode(raw json.RawMessage) (string, any, error) {
 // merged is ONOS's form of an object that kvnet has, too. What ONOS leaves open stays as it is.
 func merged(onos, present any) any {
 	switch o := onos.(type) {
+	case *api.Node:
+		p, out := present.(*api.Node), *o
+		if p.Model().IsCombined() && o.Model().RunsVMs() && o.EnableGateway == nil { // ONOS knows only the worker
+			out.EnableGateway, out.GatewayBridgeName, out.PhysIntfs = p.EnableGateway, p.GatewayBridgeName, slices.Clone(o.PhysIntfs)
+			for _, uplink := range p.PhysIntfs {
+				known := slices.ContainsFunc(o.PhysIntfs, func(x api.PhysicalInterface) bool { return *x.Network == *uplink.Network })
+				if !known && p.Model().IsExternalUplink(*uplink.Network) {
+					out.PhysIntfs = append(out.PhysIntfs, uplink)
+				}
+			}
+		}
+		return &out
 	case *api.Network:
 		p, out := present.(*api.Network), *o
 		out.PhysicalNetwork, out.DedicatedBridge, out.DHCP = p.PhysicalNetwork, p.DedicatedBridge, p.DHCP // ONOS has none of them

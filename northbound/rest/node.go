@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,7 +151,7 @@ var errNodeAbsent = errors.New("a node does not exist")
 //
 // @ID          updateNodes
 // @Summary     Replace nodes
-// @Description All nodes are replaced, or none. A node that changes goes through its bootstrap again. Bridges that are left out stay.
+// @Description All nodes are replaced, or none. A node that changes goes through its bootstrap again. Bridges that are left out stay, and so does enableGateway. Turning that on is refused with 409 while an older server is in the cluster.
 // @Tags        node
 // @Accept      json
 // @Produce     json
@@ -192,7 +193,11 @@ func (s *Server) updateNodes(c *gin.Context) error {
 		return err
 	}
 	s.settle(c, rev)
-	s.warnOfNodes(c, body.Models())
+	written, db := body.Models(), s.db.Snapshot()
+	for i, n := range written {
+		written[i] = cmp.Or(db.Node(n.Hostname), n) // it has the fields that the body left out
+	}
+	s.warnOfNodes(c, written)
 	empty(c, http.StatusOK)
 	return nil
 }
@@ -215,6 +220,9 @@ func (s *Server) putNodes(c *gin.Context, plan func(state.Snapshot) ([]store.Wri
 			return db.Revision(), nil
 		}
 		if err := bridgesTaken(db, changes); err != nil {
+			return 0, err
+		}
+		if err := s.checkCombined(db, changes); err != nil {
 			return 0, err
 		}
 		rev, err := s.store.Put(ctx, changes)
