@@ -3,7 +3,6 @@ package leader
 import (
 	"time"
 
-	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
 )
@@ -24,7 +23,7 @@ type carrier struct {
 // noteCarriers follows the uplinks of a node. While a bridge is disconnected, its last condition stays.
 func (d *Decider) noteCarriers(snap state.Snapshot, hostname string) {
 	n := snap.Node(hostname)
-	if n == nil || n.Type != model.NodeGateway {
+	if n == nil || !n.IsGateway() {
 		delete(d.carriers, hostname)
 		return
 	}
@@ -34,7 +33,7 @@ func (d *Decider) noteCarriers(snap state.Snapshot, hostname string) {
 			continue
 		}
 		c := d.carriers[hostname][p.Network]
-		switch now := decide.Carrier(snap, p); {
+		switch now := decide.Carrier(snap.View, n, p); {
 		case now == decide.ConditionUnknown || now == c.condition:
 		case now == decide.ConditionFailed:
 			c = carrier{now, time.Now().Add(carrierDownDelay)}

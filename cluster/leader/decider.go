@@ -184,7 +184,7 @@ func (d *Decider) Run(ctx context.Context) error {
 			// What has not come yet may be gone now.
 			for n := range snap.Nodes() {
 				d.nodes[n.Hostname] = struct{}{}
-				if n.Type == model.NodeGateway && !decide.Heard(snap, n) {
+				if n.IsGateway() && !decide.Heard(snap, n) {
 					d.markRouters(snap, n.Hostname)
 				}
 			}
@@ -270,13 +270,18 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 				if len(d.answers[n.Hostname]) > 0 { // the probe results may have come before this change
 					d.markRouters(snap, n.Hostname)
 				}
-				if n.Type == model.NodeGateway && decide.Heard(snap, n) {
+				if n.IsGateway() && decide.Heard(snap, n) {
 					d.allGateways = true
 				}
 			}
 		}
 	case model.KindHost:
 		d.nodes[c.Key] = struct{}{}
+		d.noteCarriers(snap, c.Key)
+	case model.KindInterface:
+		for _, i := range model.Versions[*model.Interface](c) {
+			d.noteCarriers(snap, i.Hostname)
+		}
 	case model.KindSwitchPort:
 		// A gateway's state hangs on its interfaces to physical networks.
 		old, now := model.OldNew[*model.SwitchPort](c)
@@ -285,7 +290,7 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		}
 		for _, p := range model.Versions[*model.SwitchPort](c) {
 			for n := range snap.NodesByBridge(p.DPID) {
-				if n.Type == model.NodeGateway {
+				if n.IsGateway() {
 					d.nodes[n.Hostname] = struct{}{}
 					d.noteCarriers(snap, n.Hostname)
 				}
@@ -320,7 +325,7 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 // it serves, and, if it can serve now, those that it could serve better.
 func (d *Decider) gatewayChanged(snap state.Snapshot, hostname string) {
 	d.markRouters(snap, hostname)
-	if snap.NodeStatus(hostname).Operable() && snap.Node(hostname).Type == model.NodeGateway {
+	if snap.NodeStatus(hostname).Operable() && snap.Node(hostname).IsGateway() {
 		d.allGateways = true
 	}
 }
@@ -363,7 +368,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 				st.Unbound, st.InterfacesKnown = decide.UnboundInterfaces(snap, n)
 			}
 			st.PluginInterfaces = !d.c.UnmanagedBridges && decide.HasPluginInterfaces(snap, n)
-			if n.Type == model.NodeGateway && st.ExternalMAC.IsZero() {
+			if n.IsGateway() && st.ExternalMAC.IsZero() {
 				d.c.Logger.Error("no external MAC is free", "node", h)
 			}
 			return st

@@ -44,7 +44,7 @@ func (d *Decider) late(snap state.Snapshot, n *model.Node) bool {
 // gateways are those that routers may be on.
 func (d *Decider) gateways(snap state.Snapshot) decide.Gateways {
 	out := decide.Gateways{Unheard: map[string]decide.Unheard{}, Carriers: d.settledCarriers()}
-	for n := range snap.NodesByType(model.NodeGateway) {
+	for n := range snap.Gateways() {
 		if n.Drained {
 			out.Drained = append(out.Drained, n.Hostname)
 		}
@@ -54,14 +54,14 @@ func (d *Decider) gateways(snap state.Snapshot) decide.Gateways {
 		switch {
 		case heard && complete:
 			out.Able = append(out.Able, h)
-			if snap.Switch(n.IntegrationDPID()).Foreign {
+			if snap.Switch(n.GatewayDPID()).Foreign {
 				out.Foreign = append(out.Foreign, h)
 			}
 		case !heard && (complete || lost):
 			out.Unheard[h] = decide.Unheard{
 				Answers: d.answers[h], Complete: complete,
 				Awaited: d.c.Answers != nil && (!lost || time.Since(l.at) < d.c.AnswerGrace),
-				Coming:  snap.Switch(n.IntegrationDPID()) == nil && !late,
+				Coming:  snap.Switch(n.GatewayDPID()) == nil && !late,
 			}
 		}
 		if lost && time.Since(l.at) < d.c.CutGrace && decide.AnyConnected(snap, n, late) {

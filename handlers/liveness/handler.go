@@ -23,16 +23,16 @@ func New() handlers.Handler {
 // node computes the rule Live-P: an answer to the gateway's own MAC and to no address,
 // which only an ARP probe brings about.
 func node(db state.View, n *model.Node, give handlers.Give) {
-	if n.Type != model.NodeGateway {
+	if !n.IsGateway() {
 		return
 	}
 	owner := handlers.OwnerOf(Name, n.Hostname)
-	if n.IntegrationDPID() == 0 {
+	if n.GatewayDPID() == 0 {
 		give.Emit(owner, flow.Set{}, waitfor.IntegrationBridge(n.Hostname))
 		return
 	}
 	give(owner, flow.Set{Rules: []flow.Rule{{
-		Switch: n.IntegrationDPID(), Table: flow.TableGwEntry, Priority: flow.PriorityARPGateway,
+		Switch: n.GatewayDPID(), Table: flow.TableGwEntry, Priority: flow.PriorityARPGateway,
 		Match: flow.Match{
 			EthType: flow.EthTypeARP, EthDst: handlers.ExternalMAC(db, n), ARPOp: flow.ARPReply,
 			ARPTPA: flow.Host(netip.IPv4Unspecified()),

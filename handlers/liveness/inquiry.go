@@ -53,8 +53,8 @@ func (i *inquiry) answered(s sign) {
 
 // askers are the gateways that can ask another one, complete ones first.
 func askers(db state.Snapshot, gateway string) (out []*model.Node) {
-	for n := range db.NodesByType(model.NodeGateway) {
-		sw := db.Switch(n.IntegrationDPID())
+	for n := range db.Gateways() {
+		sw := db.Switch(n.GatewayDPID())
 		if n.Hostname != gateway && decide.Heard(db, n) && sw.Role == model.RoleMaster {
 			out = append(out, n)
 		}
@@ -115,7 +115,7 @@ func (p *Prober) askServers(ctx context.Context, gateway *model.Node) (heard fun
 	began, done, result := time.Now(), make(chan struct{}), false
 	go func() {
 		defer close(done)
-		result = p.config.HeardElsewhere(ctx, gateway.IntegrationDPID())
+		result = p.config.HeardElsewhere(ctx, gateway.GatewayDPID())
 	}()
 	stop = func() {
 		cancel()

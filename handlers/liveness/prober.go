@@ -123,7 +123,7 @@ func (p *Prober) Run(ctx context.Context) error {
 	}()
 	look := func(db state.Snapshot, hostname string) {
 		n := db.Node(hostname)
-		unheard := n != nil && n.Type == model.NodeGateway && n.IntegrationDPID() != 0 && !decide.Heard(db, n)
+		unheard := n != nil && n.IsGateway() && n.GatewayDPID() != 0 && !decide.Heard(db, n)
 		switch end := stop[hostname]; {
 		case unheard && end == nil:
 			life, end := context.WithCancel(ctx)
@@ -169,7 +169,7 @@ func (p *Prober) Run(ctx context.Context) error {
 func (p *Prober) follow(ctx context.Context, db state.Snapshot, gateway string) {
 	defer p.set(gateway, nil)
 	n := db.Node(gateway)
-	if db.Switch(n.IntegrationDPID()) == nil && !pause.For(ctx, comeWithin) {
+	if db.Switch(n.GatewayDPID()) == nil && !pause.For(ctx, comeWithin) {
 		return
 	}
 	voices := map[string][]voice{}
@@ -179,7 +179,7 @@ func (p *Prober) follow(ctx context.Context, db state.Snapshot, gateway string) 
 		}
 	}
 	interval, confirmed := roundPause, time.Now()
-	if sw := db.Switch(n.IntegrationDPID()); sw != nil && sw.Connected {
+	if sw := db.Switch(n.GatewayDPID()); sw != nil && sw.Connected {
 		interval, confirmed = firstRoundPause, confirmed.Add(unconfirmedWait)
 	}
 	for try := firstTry; ; interval = roundPause {

@@ -63,18 +63,18 @@ func questionFor(snap state.Snapshot, asker *model.Node, v voice) (q question, o
 	ports := []flow.Port{flow.NamedPort(handlers.ExternalPatch(db, asker, v.external))}
 	if v.network != nil {
 		ports = handlers.Site{
-			Gateway: handlers.Gateway{Hostname: asker.Hostname, Integration: asker.IntegrationDPID()}, Patch: asker.ExternalPatchPort(),
+			Gateway: handlers.Gateway{Hostname: asker.Hostname, Integration: asker.GatewayDPID()}, Patch: asker.ExternalPatchPort(),
 		}.PortsTo(db, v.network)
 	}
 	for _, p := range ports {
-		if db.SwitchPort(asker.IntegrationDPID(), p.Name) != nil {
+		if db.SwitchPort(asker.GatewayDPID(), p.Name) != nil {
 			q.ports = append(q.ports, p.Name)
 		}
 	}
 	// From the router's MAC the answer would never arrive: switches on the way have
 	// learned that it is at the gateway that is asked.
 	q.frame = arp.Tagged(arp.ProbeFrame(handlers.ExternalMAC(db, asker), v.mac, v.ip), v.tag)
-	q.sign = sign{asker.IntegrationDPID(), v.ip, v.mac, v.tag}
+	q.sign = sign{asker.GatewayDPID(), v.ip, v.mac, v.tag}
 	return q, len(q.ports) > 0
 }
 
@@ -85,7 +85,7 @@ func echo(db state.View, asker *model.Node, number uint32) question {
 	// No machine has an address that begins with 0 (RFC 1122, 3.2.1.3).
 	ip := netip.AddrFrom4([4]byte{0, byte(number >> 16), byte(number >> 8), byte(number)})
 	return question{
-		sign:  sign{sw: asker.IntegrationDPID(), ip: ip, mac: own},
+		sign:  sign{sw: asker.GatewayDPID(), ip: ip, mac: own},
 		frame: arp.ReplyFrame(arp.Packet{SenderMAC: own, SenderIP: ip, TargetMAC: own, TargetIP: netip.IPv4Unspecified()}),
 	}
 }

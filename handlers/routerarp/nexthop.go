@@ -8,6 +8,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -66,15 +67,14 @@ var uplinksOf = state.NewFact(func(db state.View, network string) (out []uplink)
 	if missing != nil {
 		return nil
 	}
-	for n := range db.NodesByType(model.NodeGateway) {
-		sw, st, port := db.Switch(n.IntegrationDPID()), db.NodeStatus(n.Hostname), handlers.ExternalPatch(db, n, network)
+	for n := range db.Gateways() {
+		sw, st, port := db.Switch(n.GatewayDPID()), db.NodeStatus(n.Hostname), handlers.ExternalPatch(db, n, network)
 		if sw == nil || !sw.Connected || sw.Silent || sw.Foreign || st == nil || st.ExternalMAC.IsZero() || db.SwitchPort(sw.DPID, port) == nil {
 			continue
 		}
 		u := uplink{gateway: n.Hostname, sw: sw.DPID, port: port, vlan: vlan, mac: st.ExternalMAC, session: sw.Since.UnixNano()}
 		for _, p := range n.PhysIntfs {
-			bridge, _ := p.PhysBridge.DPID()
-			if intf := db.SwitchPort(bridge, p.Intf); intf != nil && intf.Enabled {
+			if decide.Carrier(db, n, p) == decide.ConditionWorking {
 				u.carriers++
 			}
 		}

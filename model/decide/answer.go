@@ -22,9 +22,12 @@ const (
 	Mute
 )
 
-// Heard reports whether this server hears the integration bridge of a node: the switch
-// with all that a router needs.
-func Heard(db state.Snapshot, n *model.Node) bool {
-	sw := db.Switch(n.IntegrationDPID())
+// Heard reports whether this server hears the switch of a node that has all that a router needs:
+// br-gw of a combined node, else br-int.
+func Heard(db state.Snapshot, n *model.Node) bool { return Responds(db, n.GatewayDPID()) }
+
+// Responds reports whether a switch is connected to this server, and is not silent.
+func Responds(db state.Snapshot, d model.DPID) bool {
+	sw := db.Switch(d)
 	return sw != nil && sw.Connected && !sw.Silent
 }

@@ -43,8 +43,8 @@ func look(db state.Snapshot, n *model.Node, graceOver bool) bootstrap {
 		b.basic = b.basic && i > 1
 	}
 	for _, p := range n.PhysIntfs {
-		if n.Type == model.NodeGateway {
-			if Carrier(db, p) == ConditionFailed {
+		if n.IsGateway() {
+			if Carrier(db.View, n, p) == ConditionFailed {
 				b.down = append(b.down, uplinkDown(p))
 			}
 		} else if i := db.Interface(n.Hostname, p.Intf); i != nil && !i.Up {

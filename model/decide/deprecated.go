@@ -11,7 +11,7 @@ import (
 func CompleteGateways(db state.Snapshot) []string {
 	var out []string
 	for n := range db.Nodes() {
-		if n.Type == model.NodeGateway && db.NodeState(n.Hostname) == model.NodeComplete {
+		if n.IsGateway() && db.NodeState(n.Hostname) == model.NodeComplete {
 			out = append(out, n.Hostname)
 		}
 	}

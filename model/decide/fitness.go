@@ -21,14 +21,23 @@ const (
 // Uplink is a gateway's link to a physical network.
 type Uplink struct{ Gateway, Physical string }
 
-// Carrier returns the present condition of a gateway's interface to a physical network.
-func Carrier(db state.Snapshot, p model.PhysicalIntf) Condition {
-	d, named := p.PhysBridge.DPID()
-	if port := db.SwitchPort(d, p.Intf); port != nil && !port.Enabled {
-		return ConditionFailed
-	}
-	if sw := db.Switch(d); named && (sw == nil || !sw.Connected) {
+// Carrier returns the present condition of a gateway's interface to a physical network. OpenFlow tells it
+// first, but not of a host's bridge, nor on a combined node, whose physical bridges have no controller.
+func Carrier(db state.View, gateway *model.Node, p model.PhysicalIntf) Condition {
+	i := db.Interface(gateway.Hostname, p.Intf)
+	down := i != nil && !i.Up
+	if d, named := p.PhysBridge.DPID(); named && !gateway.IsCombined() {
+		if sw := db.Switch(d); sw == nil || !sw.Connected {
+			return ConditionUnknown
+		}
+		if port := db.SwitchPort(d, p.Intf); port != nil {
+			down = !port.Enabled
+		}
+	} else if h := db.Host(gateway.Hostname); gateway.IsCombined() && i == nil && h != nil && !h.Managed {
 		return ConditionUnknown
+	}
+	if down {
+		return ConditionFailed
 	}
 	return ConditionWorking
 }
@@ -97,7 +106,7 @@ func uplinksOf(gateway *model.Node, n *model.Network, external bool) (intfs []mo
 // LacksCarrier reports whether an uplink of a gateway to an internal or external network is down.
 func LacksCarrier(db state.Snapshot, gateway *model.Node, n *model.Network, external bool) bool {
 	intfs, _ := uplinksOf(gateway, n, external)
-	return slices.ContainsFunc(intfs, func(p model.PhysicalIntf) bool { return Carrier(db, p) == ConditionFailed })
+	return slices.ContainsFunc(intfs, func(p model.PhysicalIntf) bool { return Carrier(db.View, gateway, p) == ConditionFailed })
 }
 
 // on returns the condition of the need on a gateway.
@@ -202,7 +211,7 @@ func GatewayFaults(db state.Snapshot, r *model.Router, gateway *model.Node) (out
 
 // HasFitGateway reports whether a gateway other than one can take a router, and has no fault that concerns it.
 func HasFitGateway(db state.Snapshot, r *model.Router, except string) bool {
-	for n := range db.NodesByType(model.NodeGateway) {
+	for n := range db.Gateways() {
 		if n.Hostname != except && !n.Drained && db.NodeStatus(n.Hostname).Operable() && len(GatewayFaults(db, r, n)) == 0 {
 			return true
 		}

@@ -15,14 +15,17 @@ type required struct {
 	dpid        model.DPID // 0: id is not that of an OpenFlow switch
 }
 
-// requiredBridges are br-int, br-tun and, for a gateway, the physical bridges that it
-// names. A worker's physical bridge has no controller.
+// requiredBridges are br-int, br-tun, a combined node's br-gw, and the physical bridges that a
+// dedicated gateway names. A worker's physical bridge has no controller.
 func requiredBridges(n *model.Node) []required {
 	out := []required{
 		{name: model.BridgeIntegration, field: "integrationBridge", id: n.IntegrationBridge},
 		{name: model.BridgeTunnel, field: "tunnelBridge", id: n.TunnelBridge},
 	}
-	if n.Type == model.NodeGateway {
+	if n.IsCombined() {
+		out = append(out, required{name: model.BridgeGateway, id: n.GatewayDevice()})
+	}
+	if n.IsDedicatedGateway() {
 		for _, p := range n.PhysIntfs {
 			if p.PhysBridge != "" {
 				out = append(out, required{name: model.PhysicalBridge(p.Network), field: "physBridgeId", id: p.PhysBridge})
@@ -82,7 +85,7 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	next.Reason = b.reason(next.State)
 	next.Unsupported = b.host != nil && b.host.Unsupported
 	next.OnlyExternalUplink = onlyExternalUplink(db, n, next.OnlyExternalUplink)
-	if n.Type == model.NodeGateway && next.ExternalMAC.IsZero() {
+	if n.IsGateway() && next.ExternalMAC.IsZero() {
 		if i, ok := macs.Next(); ok {
 			next.ExternalMAC = externalMAC(i)
 		}
@@ -90,20 +93,21 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	return &next
 }
 
-// onlyExternalUplink decides NodeStatus.OnlyExternalUplink. While br-int is not connected, what is stored stays.
+// onlyExternalUplink decides NodeStatus.OnlyExternalUplink. While the gateway bridge is not connected, what
+// is stored stays.
 func onlyExternalUplink(db state.Snapshot, n *model.Node, stored bool) bool {
-	if n.Type != model.NodeGateway {
+	if !n.IsGateway() {
 		return false
 	}
-	if sw := db.Switch(n.IntegrationDPID()); sw == nil || !sw.Connected {
+	if sw := db.Switch(n.GatewayDPID()); sw == nil || !sw.Connected {
 		return stored
 	}
 	found := false
-	for p := range db.SwitchPorts(n.IntegrationDPID()) {
+	for p := range db.SwitchPorts(n.GatewayDPID()) {
 		switch p.Name {
 		case n.ExternalPatchPort():
 			found = true
-		case model.BridgeIntegration, model.PatchPort("tun"):
+		case n.GatewayBridge(), n.GatewayTunnelPort():
 		default:
 			return false
 		}

@@ -194,5 +194,5 @@ func unseen(db state.Snapshot, x model.Plug) []plug {
 // there reports whether a node answers, by OVSDB or by OpenFlow.
 func there(db state.Snapshot, n *model.Node) bool {
 	h := db.Host(n.Hostname)
-	return h != nil && h.Managed || Heard(db, n)
+	return h != nil && h.Managed || Responds(db, n.IntegrationDPID())
 }

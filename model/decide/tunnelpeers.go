@@ -2,6 +2,7 @@ package decide
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"kvnet/model"
@@ -11,18 +12,19 @@ import (
 // MaxTunnelPeers is how many workers a gateway checks its tunnels against.
 const MaxTunnelPeers = 3
 
-// TunnelPeers are the nodes that check the tunnels between them: each gateway with each worker. All gateways
-// have the same workers, so a worker's own fault looks alike from all of them.
+// TunnelPeers are the nodes that check the tunnels between them: each gateway with each worker but itself.
+// All gateways have the same workers, so a worker's own fault looks alike from all of them. A combined node
+// may be in both lists.
 type TunnelPeers struct{ Gateways, Workers []*model.Node }
 
 // TunnelPeersOf chooses the peers, COMPLETE workers first. There are none unless a router could move for
 // the sake of its tunnels: that takes two gateways and a tunnel network.
 func TunnelPeersOf(db state.View) TunnelPeers {
-	gateways := withTunnels(db, model.NodeGateway)
+	gateways := withTunnels(db.Gateways())
 	if len(gateways) < 2 || !hasTunnelNetwork(db) {
 		return TunnelPeers{}
 	}
-	workers := withTunnels(db, model.NodeWorker)
+	workers := withTunnels(db.Workers())
 	if len(workers) == 0 {
 		return TunnelPeers{}
 	}
@@ -44,16 +46,28 @@ func TunnelPeersOf(db state.View) TunnelPeers {
 	return TunnelPeers{gateways, workers}
 }
 
-// Of returns the peers of a node.
-func (p TunnelPeers) Of(hostname string) []*model.Node {
-	named := func(n *model.Node) bool { return n.Hostname == hostname }
-	switch {
-	case slices.ContainsFunc(p.Gateways, named):
-		return p.Workers
-	case slices.ContainsFunc(p.Workers, named):
-		return p.Gateways
+// Pairs iterates over each gateway with each worker that checks it.
+func (p TunnelPeers) Pairs() iter.Seq2[*model.Node, *model.Node] {
+	return func(yield func(gateway, worker *model.Node) bool) {
+		for _, g := range p.Gateways {
+			for _, w := range p.Workers {
+				if g.Hostname != w.Hostname && !yield(g, w) {
+					return
+				}
+			}
+		}
 	}
-	return nil
+}
+
+// ByNode returns the peers of each node that has some, in either role.
+func (p TunnelPeers) ByNode() map[string][]*model.Node {
+	out := map[string][]*model.Node{}
+	for g, w := range p.Pairs() {
+		if !slices.Contains(out[g.Hostname], w) { // two combined nodes check each other
+			out[g.Hostname], out[w.Hostname] = append(out[g.Hostname], w), append(out[w.Hostname], g)
+		}
+	}
+	return out
 }
 
 // ChangesTunnelPeers reports whether a change may alter the result of TunnelPeersOf.
@@ -71,8 +85,8 @@ func ChangesTunnelPeers(c model.Change) bool {
 	return false
 }
 
-func withTunnels(db state.View, t model.NodeType) (out []*model.Node) {
-	for n := range db.NodesByType(t) {
+func withTunnels(nodes iter.Seq[*model.Node]) (out []*model.Node) {
+	for n := range nodes {
 		if n.DataIP.Is4() && n.TunnelDPID() != 0 {
 			out = append(out, n)
 		}

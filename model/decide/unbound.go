@@ -58,7 +58,7 @@ func HasPluginInterfaces(db state.Snapshot, n *model.Node) bool {
 // forVMs reports whether a VM may be behind an interface.
 func forVMs(n *model.Node, i *model.Interface) bool {
 	switch {
-	case n.Type == model.NodeGateway, i.Name == i.Bridge && !i.Up: // a bridge's own port is down unless the host uses it
+	case n.IsDedicatedGateway(), i.Name == i.Bridge && !i.Up: // a bridge's own port is down unless the host uses it
 		return false
 	case i.Bridge == model.BridgeIntegration:
 		return i.Name != model.PatchPort("tun") && !slices.Contains(n.PhysicalPorts(), i.Name)

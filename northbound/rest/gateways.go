@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/gin-gonic/gin"
 
@@ -92,7 +91,11 @@ func (s *Server) setDrained(c *gin.Context, drained, force bool) error {
 	replaceable := hasReplacement(s.db.Snapshot(), host)
 	rev, err := s.store.Update(ctx, model.KindNode, host, func(old model.Object) (model.Object, error) {
 		n := *old.(*model.Node)
-		if n.Type != model.NodeGateway {
+		switch {
+		case n.IsGateway():
+		case n.RunsVMs():
+			return nil, refuse(http.StatusConflict, "node %q is of type %s, so it serves no router without enableGateway", model.Shown(host), n.Type)
+		default:
 			return nil, refuse(http.StatusConflict, "node %q is of type %s, so it serves no router", model.Shown(host), n.Type)
 		}
 		if !force && !replaceable {
@@ -135,11 +138,8 @@ func hasReplacement(db state.Snapshot, hostname string) bool {
 // gateways lists all gateways by name.
 func gateways(db state.Snapshot) []GatewayView {
 	list := []GatewayView{}
-	for n := range db.Nodes() {
-		if n.Type == model.NodeGateway {
-			list = append(list, gatewayView(db, n))
-		}
+	for n := range db.Gateways() {
+		list = append(list, gatewayView(db, n))
 	}
-	slices.SortFunc(list, func(a, b GatewayView) int { return strings.Compare(a.Hostname, b.Hostname) })
 	return list
 }

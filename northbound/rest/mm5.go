@@ -117,7 +117,7 @@ func (s *Server) gatewayState(c *gin.Context) error {
 	} // @name Mm5GatewayState
 	out := nodeState{name, "INACTIVE"}
 	db := s.db.Snapshot()
-	if n := db.Node(name); n != nil && n.Type == model.NodeGateway && db.NodeState(name) == model.NodeComplete {
+	if n := db.Node(name); n != nil && n.IsGateway() && db.NodeState(name) == model.NodeComplete {
 		out.State = "ACTIVE"
 	}
 	return s.answer(c, http.StatusOK, out)

@@ -58,7 +58,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		if mac := db.RouterMAC(x); mac != x.MAC && !mac.IsZero() {
 			d.add("substitute MAC", fmt.Sprintf("%s, because an older router or port has %s", mac, x.MAC))
 		}
-		for n := range db.NodesByType(model.NodeGateway) {
+		for n := range db.Gateways() {
 			for _, fault := range decide.GatewayFaults(db, x, n) {
 				d.add("fault of gateway "+n.Hostname, fault.Message)
 			}
@@ -215,7 +215,10 @@ func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {
 
 func (d *details) node(db state.Snapshot, n *model.Node) {
 	d.add("state", strings.TrimSuffix(string(db.NodeState(n.Hostname))+": "+db.NodeReason(n.Hostname), ": "))
-	if n.Type == model.NodeGateway {
+	if n.IsCombined() {
+		d.add("roles", "worker, gateway")
+	}
+	if n.IsGateway() {
 		d.add("routers", slices.Sorted(db.RoutersByGateway(n.Hostname))...)
 		d.add("MAC outside", handlers.ExternalMAC(db.View, n).String())
 	}

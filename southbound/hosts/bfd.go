@@ -19,13 +19,13 @@ func (b *bfdPeers) update(db state.Snapshot) (changed []string) {
 	if b.current {
 		return nil
 	}
-	peers, next := decide.TunnelPeersOf(db.View), map[string][]netip.Addr{}
-	for _, n := range slices.Concat(peers.Gateways, peers.Workers) {
-		for _, peer := range peers.Of(n.Hostname) {
-			next[n.Hostname] = append(next[n.Hostname], peer.DataIP)
+	next := map[string][]netip.Addr{}
+	for name, peers := range decide.TunnelPeersOf(db.View).ByNode() {
+		for _, peer := range peers {
+			next[name] = append(next[name], peer.DataIP)
 		}
-		if !slices.Equal(next[n.Hostname], b.of[n.Hostname]) {
-			changed = append(changed, n.Hostname)
+		if !slices.Equal(next[name], b.of[name]) {
+			changed = append(changed, name)
 		}
 	}
 	for name := range b.of {

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/model"
 )
 
 // A rule takes several times more memory while it is sent or read than while it is stored. So
@@ -41,7 +40,7 @@ func (t *target) costOf(rules, each int) int64 {
 	if rules < portion {
 		return 0
 	}
-	if n := t.e.db.Snapshot().NodeByBridge(t.dpid); n != nil && n.Type == model.NodeGateway {
+	if n := t.e.db.Snapshot().NodeByBridge(t.dpid); n != nil && n.IsGateway() && (t.dpid != n.IntegrationDPID() || !n.RunsVMs()) {
 		return 0 // it may be taking over routers
 	}
 	return min(int64(rules)*int64(each), maxReservation)

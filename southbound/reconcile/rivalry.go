@@ -71,14 +71,10 @@ func (t *target) cleaned() (confirmed bool) {
 	return r.stale
 }
 
-// gateways are the targets of the integration bridges of gateways.
+// gateways are the targets of the bridges that run routers.
 func (e *Engine) gateways() (out []*target) {
-	snap := e.db.Snapshot()
-	for n := range snap.Nodes() {
-		if n.Type != model.NodeGateway || n.IntegrationDPID() == 0 {
-			continue
-		}
-		if t := e.existing(n.IntegrationDPID()); t != nil {
+	for n := range e.db.Snapshot().Gateways() {
+		if t := e.existing(n.GatewayDPID()); t != nil {
 			out = append(out, t)
 		}
 	}

@@ -144,7 +144,7 @@ func (zs *zones) placeAll(db state.Snapshot, d model.DPID) {
 	for id := range zs.all {
 		zs.change(id).ofRouter = false
 	}
-	if n := db.NodeByBridge(d); n != nil && n.Type == model.NodeGateway && n.IntegrationDPID() == d {
+	if n := db.NodeByBridge(d); n != nil && n.IsGateway() && n.GatewayDPID() == d {
 		for r := range db.RouterStatuses() {
 			zs.place(r, n.Hostname, false)
 		}
@@ -250,8 +250,8 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 	}
 	if len(onWorkers)+len(routers) > 0 {
 		for n := range e.snap.Nodes() {
-			if n.Type == model.NodeGateway {
-				e.changeZones(n, b, func(zs *zones) {
+			if n.IsGateway() {
+				e.changeZones(n.GatewayDPID(), b, func(zs *zones) {
 					for _, id := range onGateways {
 						zs.free(id)
 					}
@@ -259,8 +259,9 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 						zs.place(r.router, n.Hostname, r.created)
 					}
 				})
-			} else if len(onWorkers) > 0 {
-				e.changeZones(n, b, func(zs *zones) {
+			}
+			if !n.IsDedicatedGateway() && len(onWorkers) > 0 {
+				e.changeZones(n.IntegrationDPID(), b, func(zs *zones) {
 					for _, id := range onWorkers {
 						zs.free(id)
 					}
@@ -273,17 +274,18 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 			continue
 		}
 		nodes := model.Versions[*model.Node](c)
-		if slices.ContainsFunc(nodes, func(n *model.Node) bool { return n.Type == model.NodeGateway }) {
+		if slices.ContainsFunc(nodes, (*model.Node).IsGateway) {
 			for _, n := range nodes {
-				e.changeZones(n, b, func(zs *zones) { zs.placeAll(e.snap, n.IntegrationDPID()) })
+				e.changeZones(n.GatewayDPID(), b, func(zs *zones) { zs.placeAll(e.snap, n.GatewayDPID()) })
 			}
 		}
 	}
 }
 
-// changeZones changes the zones of a node. Its bridges share them, and br-int stands for all.
-func (e *Engine) changeZones(n *model.Node, b *batch, change func(*zones)) {
-	t := e.existing(n.IntegrationDPID())
+// changeZones changes the zones of a switch. A node's bridges share them: the gateway bridge stands for
+// those of the gateway role, and br-int for those of the worker role.
+func (e *Engine) changeZones(d model.DPID, b *batch, change func(*zones)) {
+	t := e.existing(d)
 	if t == nil {
 		return
 	}

@@ -89,7 +89,7 @@ func (g *Gauges) Collect(ch chan<- prometheus.Metric) {
 	g.reads.Collect(ch)
 	db := g.db.Snapshot()
 	for r := range routers(db) {
-		read, ok := g.reading(r.gateway.IntegrationDPID())
+		read, ok := g.reading(r.gateway.GatewayDPID())
 		if !ok {
 			continue
 		}
@@ -100,7 +100,7 @@ func (g *Gauges) Collect(ch chan<- prometheus.Metric) {
 	for f := range floatingIPs(db) {
 		port := db.PortOfFloatingIP(f)
 		for n := range gateways(db) {
-			read, ok := g.reading(n.IntegrationDPID())
+			read, ok := g.reading(n.GatewayDPID())
 			if !ok {
 				continue
 			}

@@ -35,7 +35,7 @@ func snatGateway(db state.Snapshot, r *model.Router) *model.Node {
 		return nil
 	}
 	n, nextHop := db.Node(st.Gateway), decide.PeerMAC(r, st)
-	if n == nil || n.IntegrationDPID() == 0 || nextHop.IsZero() || nextHop.IsMulticast() {
+	if n == nil || !n.IsGateway() || n.GatewayDPID() == 0 || nextHop.IsZero() || nextHop.IsMulticast() {
 		return nil
 	}
 	return n
@@ -55,8 +55,8 @@ func floatingIPs(db state.Snapshot) iter.Seq[*model.FloatingIP] {
 // gateways iterates over the gateways that can serve floating IPs.
 func gateways(db state.Snapshot) iter.Seq[*model.Node] {
 	return func(yield func(*model.Node) bool) {
-		for n := range db.Nodes() {
-			if n.Type == model.NodeGateway && n.IntegrationDPID() != 0 && db.NodeStatus(n.Hostname).Operable() && !yield(n) {
+		for n := range db.Gateways() {
+			if n.GatewayDPID() != 0 && db.NodeStatus(n.Hostname).Operable() && !yield(n) {
 				return
 			}
 		}
@@ -67,11 +67,11 @@ func gateways(db state.Snapshot) iter.Seq[*model.Node] {
 func switches(db state.Snapshot) []model.DPID {
 	var out []model.DPID
 	for r := range routers(db) {
-		out = append(out, r.gateway.IntegrationDPID())
+		out = append(out, r.gateway.GatewayDPID())
 	}
 	for range floatingIPs(db) {
 		for n := range gateways(db) {
-			out = append(out, n.IntegrationDPID())
+			out = append(out, n.GatewayDPID())
 		}
 		break // all share the gateways
 	}

@@ -20,18 +20,18 @@ const hearsTimeout = 500 * time.Millisecond
 // early, because all traffic of its routers depends on it.
 func (s *server) ofGateway(d model.DPID) bool {
 	n := s.db.Snapshot().NodeByBridge(d)
-	return n != nil && n.Type == model.NodeGateway
+	return n != nil && n.IsGateway()
 }
 
 // canFailOver reports whether this server would move routers if the switch were lost.
 func (s *server) canFailOver(d model.DPID) bool {
 	db := s.db.Snapshot()
 	n := db.NodeByBridge(d)
-	if s.leading.Load() == nil || n == nil || n.IntegrationDPID() != d {
+	if s.leading.Load() == nil || n == nil || n.GatewayDPID() != d {
 		return false
 	}
 	for range db.RoutersByGateway(n.Hostname) {
-		for other := range db.NodesByType(model.NodeGateway) {
+		for other := range db.Gateways() {
 			if other != n {
 				return true
 			}

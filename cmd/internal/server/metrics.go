@@ -1,6 +1,8 @@
 package server
 
 import (
+	"iter"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/model"
@@ -99,15 +101,13 @@ func (c collector) switches(ch chan<- prometheus.Metric) {
 	}
 }
 
-// nodes counts workers and gateways by state.
+// nodes counts workers and gateways by state. A combined node counts as both.
 func (c collector) nodes(ch chan<- prometheus.Metric) {
 	db := c.s.db.Snapshot()
-	for _, role := range []model.NodeType{model.NodeWorker, model.NodeGateway} {
+	for role, nodes := range map[model.NodeType]iter.Seq[*model.Node]{model.NodeWorker: db.Workers(), model.NodeGateway: db.Gateways()} {
 		states := map[model.NodeState]int{model.NodeInit: 0, model.NodeDeviceCreated: 0, model.NodeComplete: 0, model.NodeIncomplete: 0}
-		for n := range db.Nodes() {
-			if n.Type == role {
-				states[db.NodeState(n.Hostname)]++
-			}
+		for n := range nodes {
+			states[db.NodeState(n.Hostname)]++
 		}
 		for state, n := range states {
 			ch <- prometheus.MustNewConstMetric(nodesDesc, prometheus.GaugeValue, float64(n), string(role), string(state))

@@ -3,4 +3,7 @@
 //
 // The workers send the probes. A gateway sends a tunnel probe back, so that needs no control connection
 // to it. A probe on a physical network ends at the gateways. Nothing is probed with only one gateway.
+//
+// A combined node is never its own witness: its probe counts only when it has passed another gateway, and
+// then counts for both. So a fault between just two nodes is blamed on neither.
 package reach

@@ -14,9 +14,10 @@ const (
 )
 
 var (
-	// probeMAC is the destination of all probes. Nobody sends from it, so switches flood them, and workers
-	// drop them as unknown unicast.
+	// probeMAC is the destination of all probes. Nobody sends from it, so switches flood them.
 	probeMAC = model.MAC{0xfe, 0x6b, 0, 0, 0, 0}
+	// returnedMAC replaces it in a probe that a gateway sends back, so that a combined node does not return it again.
+	returnedMAC = model.MAC{0xfe, 0x6b, 0, 0, 0, 2}
 	// loopbackMAC is the source of a probe that does not leave its switch.
 	loopbackMAC = model.MAC{0xfe, 0x6b, 0, 0, 0, 1}
 )

@@ -18,9 +18,9 @@ type inbox struct {
 
 // expected is a probe that is under way.
 type expected struct {
-	inbox  *inbox
-	round  int
-	proves map[model.DPID]string
+	inbox *inbox
+	round int
+	probe
 }
 
 func (p *Prober) newInbox() *inbox {
@@ -42,6 +42,9 @@ func (p *Prober) HandlePacketIn(sw model.DPID, _ uint32, frame []byte) {
 	e := p.expected[t]
 	if gateway, ok := e.proves[sw]; ok {
 		e.inbox.got[e.round][gateway] = true
+		if e.sender != "" {
+			e.inbox.got[e.round][e.sender] = true
+		}
 		select {
 		case e.inbox.news <- struct{}{}:
 		default:

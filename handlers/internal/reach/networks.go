@@ -84,24 +84,30 @@ func routedNetworks(db state.Snapshot) map[string]*model.Network {
 func networkTrial(db state.Snapshot, n *model.Network) trial {
 	gateways := map[model.DPID]string{}
 	t := trial{subjects: map[string]subject{}, interval: networkInterval}
-	for g := range db.NodesByType(model.NodeGateway) {
-		if controls(db, g, g.IntegrationDPID()) && len(uplinks(db, g, n)) > 0 && !decide.LacksCarrier(db, g, n, false) {
-			gateways[g.IntegrationDPID()], t.subjects[g.Hostname] = g.Hostname, subject{node: g, loopback: g.IntegrationDPID()}
+	for g := range db.Gateways() {
+		d := g.GatewayDPID()
+		if controls(db, d) && len(uplinks(db, g, n, d, g.GatewayPatchPort)) > 0 && !decide.LacksCarrier(db, g, n, false) {
+			gateways[d], t.subjects[g.Hostname] = g.Hostname, subject{node: g, loopback: d}
 		}
 	}
 	if len(gateways) < 2 {
 		return trial{}
 	}
-	for w := range db.NodesByType(model.NodeWorker) {
-		actions := uplinks(db, w, n)
+	for w := range db.Workers() {
+		actions := uplinks(db, w, n, w.IntegrationDPID(), model.PatchPort)
 		dead := slices.ContainsFunc(w.PhysIntfs, func(p model.PhysicalIntf) bool {
 			i := db.Interface(w.Hostname, p.Intf)
 			return i != nil && !i.Up && slices.Contains(handlers.UplinksOf(db.View, w.Hostname, n.ID).Names, p.Network)
 		})
-		if len(actions) == 0 || dead || !controls(db, w, w.IntegrationDPID()) {
+		if len(actions) == 0 || dead || !controls(db, w.IntegrationDPID()) {
 			continue
 		}
-		t.probes = append(t.probes, probe{from: w.IntegrationDPID(), actions: actions, source: sourceMAC(w), vlan: n.VLAN(), proves: gateways})
+		others := gateways
+		if w.IsCombined() { // its own br-gw gets the probe without the wire
+			others = maps.Clone(gateways)
+			delete(others, w.GatewayDPID())
+		}
+		t.probes = append(t.probes, probe{from: w.IntegrationDPID(), actions: actions, source: sourceMAC(w), vlan: n.VLAN(), proves: others, sender: w.Hostname})
 		if len(t.probes) == maxSenders {
 			break
 		}
@@ -112,10 +118,11 @@ func networkTrial(db state.Snapshot, n *model.Network) trial {
 	return t
 }
 
-// uplinks returns the actions that send a frame from a node's br-int into a network.
-func uplinks(db state.Snapshot, node *model.Node, n *model.Network) (out []flow.Action) {
+// uplinks returns the actions that send a frame from a bridge of a node into a network. patchPort names
+// that bridge's ports.
+func uplinks(db state.Snapshot, node *model.Node, n *model.Network, bridge model.DPID, patchPort func(string) string) (out []flow.Action) {
 	for _, name := range handlers.UplinksOf(db.View, node.Hostname, n.ID).Names {
-		if port := db.SwitchPort(node.IntegrationDPID(), model.PatchPort(name)); port != nil {
+		if port := db.SwitchPort(bridge, patchPort(name)); port != nil {
 			out = append(out, flow.Output{Port: flow.NumberedPort(port.Number)})
 		}
 	}

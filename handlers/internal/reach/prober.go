@@ -79,8 +79,7 @@ func (p *Prober) publish(r *report, res result) {
 	p.db.NextHopObserved(next)
 }
 
-// controls reports whether the leader can send through a switch of a node.
-func controls(db state.Snapshot, n *model.Node, d model.DPID) bool {
-	sw := db.Switch(d)
-	return decide.Heard(db, n) && sw != nil && sw.Connected && sw.Role == model.RoleMaster
+// controls reports whether the leader can send through a switch.
+func controls(db state.Snapshot, d model.DPID) bool {
+	return decide.Responds(db, d) && db.Switch(d).Role == model.RoleMaster
 }

@@ -6,18 +6,20 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/flow"
 )
 
-// lab simulates the switches of some gateways and the worker w1.
+// lab simulates the switches of some nodes.
 type lab struct {
 	t      *testing.T
 	db     *state.DB
@@ -28,31 +30,36 @@ type lab struct {
 	sent    int
 	broken  map[string]bool      // the node's links pass nothing
 	stalled map[string]time.Time // until when the node's switch stands still
+	mute    string               // the node sends no probes, but returns and punts them
 }
 
-func newLab(t *testing.T, gateways ...string) *lab {
+// newLab has some dedicated gateways and the worker w1.
+func newLab(t *testing.T, gateways ...string) *lab { return newLabOf(t, append(gateways, "w1")...) }
+
+// newLabOf has the workers w1 and so on, the combined nodes c1 and so on, and dedicated gateways.
+func newLabOf(t *testing.T, names ...string) *lab {
 	l := &lab{t: t, db: state.New(), nodes: map[string]*model.Node{}, broken: map[string]bool{}, stalled: map[string]time.Time{}}
 	objects := []model.Object{
 		&model.Network{ID: "overlay", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.Network{ID: "lan", Type: model.NetworkVLAN, SegmentID: "7"},
 		&model.Router{Name: "r1", Internal: []string{"lan", "overlay"}},
 	}
-	for i, name := range append(gateways, "w1") {
+	for i, name := range names {
 		n := &model.Node{
 			Hostname: name, Type: model.NodeGateway, DataIP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), PhysIntfs: []model.PhysicalIntf{{Network: "lan", Intf: "eth1"}},
 			IntegrationBridge: model.DeviceID(model.DPID(0xa0 + i).String()), TunnelBridge: model.DeviceID(model.DPID(0xb0 + i).String()),
 		}
-		if name == "w1" {
-			n.Type = model.NodeWorker
+		if name[0] != 'g' {
+			n.Type, n.EnableGateway = model.NodeWorker, name[0] == 'c'
 		}
 		l.nodes[name], objects = n, append(objects, n)
-		for d, port := range map[model.DPID]string{n.IntegrationDPID(): "int-to-lan", n.TunnelDPID(): "vxlan"} {
+		for d, port := range map[model.DPID]string{n.IntegrationDPID(): "int-to-lan", n.GatewayDPID(): n.GatewayPatchPort("lan"), n.TunnelDPID(): "vxlan"} {
 			l.db.SwitchConnected(model.Switch{DPID: d, Role: model.RoleMaster}, []model.SwitchPort{{DPID: d, Name: port, Number: 1}})
 		}
 	}
 	if err := l.db.Replace(1, objects); err != nil {
 		t.Fatal(err)
 	}
-	for _, g := range gateways {
+	for _, g := range names {
 		l.bfd(g, true)
 	}
 	l.prober = NewProber(l.db, l, slog.New(slog.DiscardHandler))
@@ -66,10 +73,16 @@ func newLab(t *testing.T, gateways ...string) *lab {
 	return l
 }
 
-func (l *lab) bfd(gateway string, up bool) {
-	g, w := l.nodes[gateway], l.nodes["w1"]
-	l.db.SwitchPortChanged(model.SwitchPort{DPID: g.TunnelDPID(), Name: bridges.BFDPort(w.DataIP), Number: 2, Live: up})
-	l.db.SwitchPortChanged(model.SwitchPort{DPID: w.TunnelDPID(), Name: bridges.BFDPort(g.DataIP), Number: uint32(g.TunnelDPID()), Live: up})
+// bfd sets both ends of a node's sessions. Those with a broken peer stay down.
+func (l *lab) bfd(node string, up bool) {
+	n := l.nodes[node]
+	for _, peer := range decide.TunnelPeersOf(l.db.Snapshot().View).ByNode()[node] {
+		l.mu.Lock()
+		live := up && !l.broken[peer.Hostname]
+		l.mu.Unlock()
+		l.db.SwitchPortChanged(model.SwitchPort{DPID: n.TunnelDPID(), Name: bridges.BFDPort(peer.DataIP), Number: uint32(peer.TunnelDPID()), Live: live})
+		l.db.SwitchPortChanged(model.SwitchPort{DPID: peer.TunnelDPID(), Name: bridges.BFDPort(n.DataIP), Number: uint32(n.TunnelDPID()), Live: live})
+	}
 }
 
 func (l *lab) setBroken(gateway string, broken bool) {
@@ -98,11 +111,14 @@ func (l *lab) PacketThrough(_ context.Context, sw model.DPID, actions []flow.Act
 		deliver(sw, from)
 		return nil
 	}
+	if from == l.mute {
+		return nil
+	}
 	for name, g := range l.nodes {
 		switch to, tunnel := actions[0].(flow.SetIP); {
-		case g.Type != model.NodeGateway || l.broken[name]:
+		case !g.IsGateway() || name != from && (l.broken[name] || l.broken[from]):
 		case !tunnel:
-			deliver(g.IntegrationDPID(), name)
+			deliver(g.GatewayDPID(), name)
 		case to.IP == g.DataIP:
 			deliver(sw, name)
 		}
@@ -199,13 +215,71 @@ func TestAnUnresponsiveGatewayWhoseBFDWasNeverUpGetsTime(t *testing.T) {
 }
 
 func TestNothingIsSentWithOneGateway(t *testing.T) {
+	for _, nodes := range [][]string{{"gw1", "w1"}, {"c1"}, {"c1", "w1"}} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLabOf(t, nodes...)
+			l.setBroken(nodes[0], true)
+			l.expect(time.Minute, "", "")
+			if l.sent > 0 {
+				t.Errorf("%s: %d frames", nodes, l.sent)
+			}
+		})
+	}
+}
+
+func TestAThirdNodeTellsWhichEndHasFailed(t *testing.T) {
+	for _, c := range []struct{ nodes, broken, want string }{
+		{"c1 c2 c3", "c1", "[c2 c3] [c1]"},
+		{"c1 c2 w1", "c1", "[c2] [c1]"},
+		{"c1 c2 w1", "w1", ""},
+		{"c1 c2 gw1", "c1", "[c2 gw1] [c1]"},
+		{"c1 c2 gw1", "gw1", "[c1 c2] [gw1]"},
+		{"c1 gw1 w1", "gw1", "[c1] [gw1]"},
+		{"c1 c2 c3 c4 c5", "c1", "[c2 c3 c4 c5] [c1]"},
+		{"c1 c2 c3 c4 c5", "c5", "[c1 c2 c3 c4] [c5]"},
+	} {
+		t.Run(c.nodes+" without "+c.broken, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLabOf(t, strings.Fields(c.nodes)...)
+				l.setBroken(c.broken, true)
+				l.expect(100*time.Millisecond, "", c.want)
+				l.expect(2400*time.Millisecond, "lan", c.want)
+				l.setBroken(c.broken, false)
+				l.expect(0, "", "")
+				l.expect(3*time.Second, "lan", "")
+			})
+		})
+	}
+}
+
+func TestACombinedNodeIsNotItsOwnWitness(t *testing.T) {
+	for _, c := range []struct{ nodes, broken string }{{"c1 c2", "c1"}, {"c1 gw1", "c1"}, {"c1 gw1", "gw1"}, {"c1 gw1 gw2", "c1"}, {"c1 c2 c3", "c1 c2"}} {
+		t.Run(c.nodes+" without "+c.broken, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLabOf(t, strings.Fields(c.nodes)...)
+				time.Sleep(time.Millisecond)
+				for _, name := range strings.Fields(c.broken) {
+					l.mu.Lock()
+					l.broken[name] = true
+					l.mu.Unlock()
+				}
+				for _, name := range strings.Fields(c.broken) {
+					l.bfd(name, false)
+				}
+				l.expectNoDifference(10 * time.Second)
+			})
+		})
+	}
+}
+
+func TestACombinedNodeIsNotBlamedForItsOnlyWitness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t, "gw1")
-		l.setBroken("gw1", true)
-		l.expect(time.Minute, "", "")
-		if l.sent > 0 {
-			t.Errorf("%d frames", l.sent)
-		}
+		l := newLabOf(t, "c1", "c2")
+		l.mu.Lock()
+		l.mute = "c2"
+		l.mu.Unlock()
+		l.bfd("c1", false)
+		l.expectNoDifference(10 * time.Second)
 	})
 }
 

@@ -23,32 +23,29 @@ var punt = flow.Output{Port: flow.Controller, MaxLen: frameLen}
 
 func node(db state.View, n *model.Node, give handlers.Give) {
 	var rules []flow.Rule
-	add := func(sw model.DPID, m flow.Match, actions ...flow.Action) {
-		m.EthDst, m.EthType = probeMAC, probeEtherType
+	add := func(sw model.DPID, to model.MAC, m flow.Match, actions ...flow.Action) {
+		m.EthDst, m.EthType = to, probeEtherType
 		rules = append(rules, flow.Rule{Switch: sw, Table: flow.TableClassify, Priority: flow.PriorityException, Match: m, Actions: actions})
 	}
-	gateway := n.Type == model.NodeGateway
-	if gateway && n.IntegrationDPID() != 0 && len(n.PhysIntfs) > 0 && severalGateways.Of(db, struct{}{}) {
-		add(n.IntegrationDPID(), flow.Match{}, punt)
-	}
-	// No VM can send a tunnel probe: its frames have the key of their network, or no tunnel source.
-	var sources []netip.Addr
-	for _, peer := range peersOf.Of(db, n.Hostname) {
-		for _, source := range []netip.Addr{peer.data, peer.management} {
-			if !source.Is4() || source.IsUnspecified() || slices.Contains(sources, source) {
-				continue
-			}
-			sources = append(sources, source)
-			m := flow.Match{TunID: flow.Uint64(0), TunSrc: flow.Host(source)}
-			if gateway {
-				add(n.TunnelDPID(), m, flow.SetIP{Field: flow.FieldTunDst, IP: peer.data}, flow.Output{Port: flow.InPort})
-			} else {
-				add(n.TunnelDPID(), m, punt)
-			}
+	if n.IntegrationDPID() != 0 && n.HasRole() && severalGateways.Of(db, struct{}{}) {
+		if n.IsGateway() && len(n.PhysIntfs) > 0 {
+			add(n.GatewayDPID(), probeMAC, flow.Match{}, punt)
+		}
+		if n.RunsVMs() { // unknown unicast may reach VMs
+			add(n.IntegrationDPID(), probeMAC, flow.Match{})
 		}
 	}
-	if gateway && len(sources) > 0 {
-		add(n.TunnelDPID(), flow.Match{InPort: flow.Controller, TunID: flow.Uint64(0), EthSrc: loopbackMAC}, punt)
+	// No VM can send a tunnel probe: its frames have the key of their network, or no tunnel source.
+	peers := peersOf.Of(db, n.Hostname)
+	for _, s := range peers.workers {
+		add(n.TunnelDPID(), probeMAC, flow.Match{TunID: flow.Uint64(0), TunSrc: flow.Host(s.source)},
+			flow.SetMAC{Field: flow.FieldEthDst, MAC: returnedMAC}, flow.SetIP{Field: flow.FieldTunDst, IP: s.data}, flow.Output{Port: flow.InPort})
+	}
+	for _, s := range peers.gateways {
+		add(n.TunnelDPID(), returnedMAC, flow.Match{TunID: flow.Uint64(0), TunSrc: flow.Host(s.source)}, punt)
+	}
+	if len(peers.workers) > 0 {
+		add(n.TunnelDPID(), probeMAC, flow.Match{InPort: flow.Controller, TunID: flow.Uint64(0), EthSrc: loopbackMAC}, punt)
 		rules[len(rules)-1].Priority++ // its match overlaps the others
 	}
 	if len(rules) > 0 {
@@ -57,23 +54,35 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 }
 
 var severalGateways = state.NewFact(func(db state.View, _ struct{}) bool {
-	return len(slices.Collect(db.NodesByType(model.NodeGateway))) > 1
+	return len(slices.Collect(db.Gateways())) > 1
 })
 
-// addresses are those that a node's tunnel packets may come from.
-type addresses struct{ data, management netip.Addr }
+// sender is an address that a node's tunnel packets may come from, and the node's tunnel address.
+type sender struct{ source, data netip.Addr }
 
-// allPeers are the addresses of the peers of each node that has some.
-var allPeers = state.NewFact(func(db state.View, _ struct{}) map[string][]addresses {
-	peers, out := decide.TunnelPeersOf(db), map[string][]addresses{}
-	for _, n := range slices.Concat(peers.Gateways, peers.Workers) {
-		for _, peer := range peers.Of(n.Hostname) {
-			out[n.Hostname] = append(out[n.Hostname], addresses{peer.DataIP, peer.ManagementIP})
+// peers are the workers whose probes a node returns, and the gateways that return its own.
+type peers struct{ workers, gateways []sender }
+
+func withSenders(list []sender, n *model.Node) []sender {
+	for _, source := range []netip.Addr{n.DataIP, n.ManagementIP} {
+		if source.Is4() && !source.IsUnspecified() && !slices.ContainsFunc(list, func(s sender) bool { return s.source == source }) {
+			list = append(list, sender{source, n.DataIP})
 		}
+	}
+	return list
+}
+
+// allPeers are the peers of each node that has some.
+var allPeers = state.NewFact(func(db state.View, _ struct{}) map[string]peers {
+	out := map[string]peers{}
+	for g, w := range decide.TunnelPeersOf(db).Pairs() {
+		ofGateway, ofWorker := out[g.Hostname], out[w.Hostname]
+		ofGateway.workers, ofWorker.gateways = withSenders(ofGateway.workers, w), withSenders(ofWorker.gateways, g)
+		out[g.Hostname], out[w.Hostname] = ofGateway, ofWorker
 	}
 	return out
 })
 
-var peersOf = state.NewFact(func(db state.View, hostname string) []addresses {
+var peersOf = state.NewFact(func(db state.View, hostname string) peers {
 	return allPeers.Of(db, struct{}{})[hostname]
 })

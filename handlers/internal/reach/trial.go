@@ -29,6 +29,9 @@ type probe struct {
 	vlan    uint16
 	// proves names the gateway that is reached if the frame arrives at a switch.
 	proves map[model.DPID]string
+	// sender is the worker that sends it. If that is a gateway too, the arrival proves it as well. Otherwise a
+	// combined node would be blamed for the delay of its only witness.
+	sender string
 }
 
 // subject is a gateway under test.
@@ -124,7 +127,7 @@ func (p *Prober) dropStalled(ctx context.Context, subjects map[string]subject) {
 func (p *Prober) send(ctx context.Context, in *inbox, x probe, round int) bool {
 	var t token
 	_, _ = rand.Read(t[:]) // never fails
-	in.expect(t, expected{round: round, proves: x.proves})
+	in.expect(t, expected{round: round, probe: x})
 	frame := probeFrame(x.source, x.vlan, t)
 	return p.sender.PacketThrough(ctx, x.from, x.actions, frame) == nil ||
 		pause.For(ctx, poll) && p.sender.PacketThrough(ctx, x.from, x.actions, frame) == nil

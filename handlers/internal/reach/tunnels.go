@@ -84,9 +84,10 @@ func (p *Prober) watchTunnels(ctx context.Context) {
 func (t *tunnels) readBFD(db state.Snapshot) (more bool) {
 	var down []string
 	configured, now := map[session]time.Time{}, time.Now()
+	peers := t.peers.ByNode()
 	for _, g := range t.peers.Gateways {
 		up := false
-		for _, w := range t.peers.Workers {
+		for _, w := range peers[g.Hostname] {
 			// The workers' ends also tell of a gateway without a control connection, and the gateway's of a dead worker.
 			theirs, own := db.SwitchPort(w.TunnelDPID(), bridges.BFDPort(g.DataIP)), db.SwitchPort(g.TunnelDPID(), bridges.BFDPort(w.DataIP))
 			live := theirs != nil && theirs.Live && (own == nil || own.Live)
@@ -110,24 +111,22 @@ func (t *tunnels) readBFD(db state.Snapshot) (more bool) {
 // trial has each worker send a probe to each gateway that is known to send it back.
 func (t *tunnels) trial(db state.Snapshot) trial {
 	out := trial{subjects: map[string]subject{}, interval: tunnelInterval}
-	for _, w := range t.peers.Workers {
+	for g, w := range t.peers.Pairs() {
 		port := tunnelPort(db, w)
-		if port == nil || !controls(db, w, w.TunnelDPID()) {
+		if port == nil || !controls(db, w.TunnelDPID()) {
 			continue
 		}
-		for _, g := range t.peers.Gateways {
-			from, exists := t.configured[session{g.Hostname, w.Hostname, port.Name}]
-			configured := exists && !time.Now().Before(from)
-			ready := controls(db, g, g.TunnelDPID()) && db.SwitchPort(g.TunnelDPID(), port.Name) != nil
-			if !ready && (!configured || decide.Heard(db, g)) {
-				continue
-			}
-			out.subjects[g.Hostname] = subject{node: g, loopback: g.TunnelDPID(), uncontrolled: configured || out.subjects[g.Hostname].uncontrolled}
-			out.probes = append(out.probes, probe{
-				from: w.TunnelDPID(), source: sourceMAC(w), proves: map[model.DPID]string{w.TunnelDPID(): g.Hostname},
-				actions: []flow.Action{flow.SetIP{Field: flow.FieldTunDst, IP: g.DataIP}, flow.Output{Port: flow.NumberedPort(port.Number)}},
-			})
+		from, exists := t.configured[session{g.Hostname, w.Hostname, port.Name}]
+		configured := exists && !time.Now().Before(from)
+		ready := decide.Heard(db, g) && controls(db, g.TunnelDPID()) && db.SwitchPort(g.TunnelDPID(), port.Name) != nil
+		if !ready && (!configured || decide.Heard(db, g)) {
+			continue
 		}
+		out.subjects[g.Hostname] = subject{node: g, loopback: g.TunnelDPID(), uncontrolled: configured || out.subjects[g.Hostname].uncontrolled}
+		out.probes = append(out.probes, probe{
+			from: w.TunnelDPID(), source: sourceMAC(w), proves: map[model.DPID]string{w.TunnelDPID(): g.Hostname}, sender: w.Hostname,
+			actions: []flow.Action{flow.SetIP{Field: flow.FieldTunDst, IP: g.DataIP}, flow.Output{Port: flow.NumberedPort(port.Number)}},
+		})
 	}
 	return out
 }

@@ -41,7 +41,7 @@ func Gateway(db state.Snapshot, r *model.Router) string {
 	st := db.RouterStatus(r.Name)
 	if st == nil || st.GatewayWrite != r.GatewayWrite {
 		n := db.Node(r.Gateway)
-		if n != nil && n.Type == model.NodeGateway && db.NodeStatus(n.Hostname).Operable() {
+		if n != nil && n.IsGateway() && db.NodeStatus(n.Hostname).Operable() {
 			return r.Gateway
 		}
 	}

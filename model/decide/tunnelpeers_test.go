@@ -1,0 +1,47 @@
+package decide_test
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+)
+
+// Nodes are named c for combined, g for dedicated gateway and w for worker.
+func TestNoNodeIsItsOwnTunnelPeer(t *testing.T) {
+	for nodes, want := range map[string]string{
+		"c1":       "map[]",
+		"c1 w1":    "map[]",
+		"c1 c2":    "map[c1:[c2] c2:[c1]]",
+		"c1 g1":    "map[c1:[g1] g1:[c1]]",
+		"c1 c2 c3": "map[c1:[c2 c3] c2:[c1 c3] c3:[c1 c2]]",
+		"c1 g1 w1": "map[c1:[g1 w1] g1:[c1 w1] w1:[c1 g1]]",
+		"g1 g2 w1": "map[g1:[w1] g2:[w1] w1:[g1 g2]]",
+	} {
+		db := state.New()
+		apply(t, db, &model.Network{ID: "overlay", Type: model.NetworkVXLAN, SegmentID: "1"})
+		for i, name := range strings.Fields(nodes) {
+			n := &model.Node{Hostname: name, Type: model.NodeWorker, EnableGateway: name[0] == 'c',
+				DataIP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), TunnelBridge: model.DeviceID(model.DPID(i + 1).String())}
+			if name[0] == 'g' {
+				n.Type = model.NodeGateway
+			}
+			apply(t, db, n)
+		}
+		got := map[string][]string{}
+		for name, peers := range decide.TunnelPeersOf(db.Snapshot().View).ByNode() {
+			for _, peer := range peers {
+				got[name] = append(got[name], peer.Hostname)
+			}
+			slices.Sort(got[name])
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s: %v, want %s", nodes, got, want)
+		}
+	}
+}
