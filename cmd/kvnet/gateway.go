@@ -23,7 +23,8 @@ func drainCommand() *cobra.Command {
 		Long: `The gateway's routers move to other gateways one after the other, and none comes to it
 before "kvnet gateway undrain", also if kvnet is started again. The command ends when the
 gateway serves nothing any more. A router whose "gateway" names this one moves, too: that
-counts only at the moment in which it is written.
+counts only at the moment in which it is written. On a worker with enableGateway, the VMs stay
+and keep their traffic.
 
 It is refused if no other gateway can serve. With --force the wish is stored all the same,
 and the routers leave as soon as there is another gateway.`,

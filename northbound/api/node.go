@@ -170,3 +170,11 @@ func NodeOf(n *model.Node, state model.NodeState, reason string) *Node {
 	}
 	return out
 }
+
+// RolesOf returns the type of a node for people to read: WORKER+GATEWAY for a combined node.
+func RolesOf(n *model.Node) string {
+	if n.IsCombined() {
+		return string(model.NodeWorker + "+" + model.NodeGateway)
+	}
+	return string(n.Type)
+}

@@ -60,7 +60,7 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 		do(func() { c.foreignRules(ctx, d) })
 	}
 	c.nodes()
-	for n := range s.DB.NodesByType(model.NodeGateway) {
+	for n := range s.DB.Gateways() {
 		c.gatewayFaults(n)
 	}
 	c.switches()

@@ -95,9 +95,9 @@ func (c *checker) segments() map[segment]*model.SwitchPort {
 			continue // it is meant to have another server
 		}
 		tag, _ := handlers.VLANTag(c.DB.View, n.ID)
-		nodes := c.nodesOf(n)
-		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.Type == model.NodeWorker }); i >= 0 {
-			for _, port := range c.uplinks(nodes[i], n) {
+		ends := c.endpointsOf(n)
+		if i := slices.IndexFunc(ends, func(e endpoint) bool { return !e.gateway }); i >= 0 {
+			for _, port := range c.uplinks(ends[i], n) {
 				out[segment{port.Name, tag}] = port
 			}
 		}

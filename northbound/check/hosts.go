@@ -13,7 +13,7 @@ import (
 
 // host checks the settings of a host's bridges and ports.
 func (c *checker) host(ctx context.Context, n *model.Node) {
-	if n.Type != model.NodeWorker && n.Type != model.NodeGateway {
+	if !n.HasRole() {
 		return
 	}
 	if c.Inventory == nil {

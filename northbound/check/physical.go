@@ -1,9 +1,9 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -18,10 +18,10 @@ import (
 // physical sends a packet with the tag of each provider network around the nodes that need the network.
 func (c *checker) physical(ctx context.Context) error {
 	x := tap.Experiment{Wait: crossingWait, Enough: allSeen}
-	var ways []crossing
+	var ways []string
 	var networks []*model.Network
 	for n := range c.DB.Networks() {
-		ring := c.nodesOf(n)
+		ring := c.endpointsOf(n)
 		tag, _ := handlers.VLANTag(c.DB.View, n.ID)
 		vlan := flow.NoVLAN
 		if tag != 0 {
@@ -38,7 +38,7 @@ func (c *checker) physical(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			probe := tap.Probe{Switch: from.IntegrationDPID(), Frame: frame}
+			probe := tap.Probe{Switch: from.dpid(), Frame: frame}
 			for _, port := range c.uplinks(from, n) {
 				probe.Actions = append(probe.Actions, flow.Output{Port: flow.NumberedPort(port.Number)})
 			}
@@ -46,15 +46,15 @@ func (c *checker) physical(ctx context.Context) error {
 			if ports := c.uplinks(to, n); len(ports) == 1 {
 				arrival.InPort = flow.NumberedPort(ports[0].Number)
 			}
-			x.Probes, x.Taps = append(x.Probes, probe), append(x.Taps, flow.Rule{Switch: to.IntegrationDPID(), Match: arrival})
-			ways, networks = append(ways, crossing{from: from, to: to}), append(networks, n)
+			x.Probes, x.Taps = append(x.Probes, probe), append(x.Taps, flow.Rule{Switch: to.dpid(), Match: arrival})
+			ways, networks = append(ways, fmt.Sprintf("from %s to %s", from, to)), append(networks, n)
 		}
 	}
 	seen, err := c.run(ctx, x)
 	broken := map[*model.Network][]string{}
 	for i, frames := range seen {
 		if len(frames) == 0 {
-			broken[networks[i]] = append(broken[networks[i]], ways[i].String())
+			broken[networks[i]] = append(broken[networks[i]], ways[i])
 		}
 	}
 	for n, list := range broken {
@@ -68,44 +68,72 @@ func (c *checker) physical(ctx context.Context) error {
 	return err
 }
 
-// nodesOf returns the nodes under control that have a VM or the router of a provider network, by name.
+// endpoint is a bridge at which a provider network ends: that of a node's routers, or else its br-int.
+type endpoint struct {
+	node    *model.Node
+	gateway bool
+}
+
+func (e endpoint) dpid() model.DPID {
+	if e.gateway {
+		return e.node.GatewayDPID()
+	}
+	return e.node.IntegrationDPID()
+}
+
+func (e endpoint) String() string {
+	if e.gateway && e.node.IsCombined() {
+		return model.BridgeGateway + " of " + e.node.Hostname
+	}
+	return e.node.Hostname
+}
+
+// endpointsOf returns the bridges under control that have a VM or the router of a provider network, by node.
 // A node that the network has no uplink on is left out: the objects' warnings say so.
-func (c *checker) nodesOf(n *model.Network) (nodes []*model.Node) {
+func (c *checker) endpointsOf(n *model.Network) (ends []endpoint) {
 	if n.Type.IsTunnel() {
 		return nil
 	}
-	names := map[string]bool{}
+	found := map[endpoint]bool{}
 	for p := range c.DB.PortsByNetwork(n.ID) {
-		names[handlers.PlaceOf(c.DB.View, p).Worker] = true
-	}
-	for r := range c.DB.RoutersByInternal(n.ID) {
-		names[handlers.SiteOf(c.DB.View, r.Name).Hostname] = true
-	}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if node := c.DB.Node(name); node != nil && c.controls(node.IntegrationDPID()) &&
-			(len(node.PhysIntfs) == 0 || len(handlers.UplinksOf(c.DB.View, name, n.ID).Names) > 0) {
-			nodes = append(nodes, node)
+		if node := c.DB.Node(handlers.PlaceOf(c.DB.View, p).Worker); node != nil {
+			found[endpoint{node, node.IsDedicatedGateway()}] = true
 		}
 	}
-	return nodes
+	for r := range c.DB.RoutersByInternal(n.ID) {
+		if node := c.DB.Node(handlers.SiteOf(c.DB.View, r.Name).Hostname); node != nil {
+			found[endpoint{node, node.IsGateway()}] = true
+		}
+	}
+	for e := range found {
+		if c.controls(e.dpid()) && (len(e.node.PhysIntfs) == 0 || len(handlers.UplinksOf(c.DB.View, e.node.Hostname, n.ID).Names) > 0) {
+			ends = append(ends, e)
+		}
+	}
+	slices.SortFunc(ends, func(a, b endpoint) int {
+		return cmp.Or(cmp.Compare(a.node.Hostname, b.node.Hostname), cmp.Compare(a.String(), b.String()))
+	})
+	return ends
 }
 
-// uplinks returns the ports of a node's br-int that carry a network. If the node's phyIntfs don't say which,
+// uplinks returns the ports of an endpoint that carry a network. If the node's phyIntfs don't say which,
 // they are all that lead to physical networks.
-func (c *checker) uplinks(node *model.Node, n *model.Network) []*model.SwitchPort {
+func (c *checker) uplinks(e endpoint, n *model.Network) []*model.SwitchPort {
 	var named []flow.Port
-	if node.Type == model.NodeGateway {
-		site := handlers.Site{Gateway: handlers.Gateway{Hostname: node.Hostname, Integration: node.IntegrationDPID()}, Patch: node.ExternalPatchPort()}
+	prefix, tunnel := model.PatchPortPrefix, flow.PortIntToTun
+	if e.gateway {
+		site := handlers.Site{Gateway: handlers.Gateway{Hostname: e.node.Hostname, Integration: e.dpid()}, Patch: e.node.ExternalPatchPort()}
 		named = site.PortsTo(c.DB.View, n)
+		prefix, tunnel = e.node.GatewayPatchPort(""), e.node.GatewayTunnelPort()
 	} else {
-		for _, name := range handlers.UplinksOf(c.DB.View, node.Hostname, n.ID).Names {
+		for _, name := range handlers.UplinksOf(c.DB.View, e.node.Hostname, n.ID).Names {
 			named = append(named, flow.NamedPort(model.PatchPort(name)))
 		}
 	}
-	return slices.DeleteFunc(slices.Collect(c.DB.SwitchPorts(node.IntegrationDPID())), func(p *model.SwitchPort) bool {
+	return slices.DeleteFunc(slices.Collect(c.DB.SwitchPorts(e.dpid())), func(p *model.SwitchPort) bool {
 		if len(named) > 0 {
 			return !slices.Contains(named, flow.NamedPort(p.Name))
 		}
-		return !strings.HasPrefix(p.Name, model.PatchPortPrefix) || p.Name == flow.PortIntToTun
+		return !strings.HasPrefix(p.Name, prefix) || p.Name == tunnel
 	})
 }

@@ -86,7 +86,7 @@ func TestProbesUseTheUplinkOfTheirNetwork(t *testing.T) {
 		{DPID: 0xa1, Name: model.PatchPort("lan"), Number: 1}, {DPID: 0xa1, Name: model.PatchPort("storage"), Number: 2},
 	})
 	c := &checker{Sources: Sources{DB: db.Snapshot()}}
-	if got := c.uplinks(node, n); len(got) != 1 || got[0].Number != 2 {
+	if got := c.uplinks(endpoint{node: node}, n); len(got) != 1 || got[0].Number != 2 {
 		t.Errorf("uplinks %+v, want only that of storage", got)
 	}
 }

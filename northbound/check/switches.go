@@ -24,7 +24,7 @@ func (c *checker) nodes() {
 		subject, st, reason := "node "+n.Hostname, c.DB.NodeState(n.Hostname), c.DB.NodeReason(n.Hostname)
 		host := c.DB.Host(n.Hostname)
 		switch cure := "fix that on the host, or in the object that is named; kvnet then continues by itself"; {
-		case n.Type != model.NodeWorker && n.Type != model.NodeGateway:
+		case !n.HasRole():
 		case c.unsupported(n.Hostname):
 			c.add(problem, "node", subject, "kvnet cannot serve it: "+reason, "see docs/troubleshooting.md, \"Unsupported hosts\"")
 		case st != model.NodeComplete:
@@ -36,16 +36,16 @@ func (c *checker) nodes() {
 		}
 		if n.Drained {
 			c.add(warning, "gateway", subject, "the gateway is drained", "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
-		} else if n.Type == model.NodeGateway && st == model.NodeComplete {
+		} else if n.IsGateway() && st == model.NodeComplete {
 			serving++
 		}
-		if routers := slices.Sorted(c.DB.RoutersByGateway(n.Hostname)); len(routers) > 0 && !c.controls(n.IntegrationDPID()) {
+		if routers := slices.Sorted(c.DB.RoutersByGateway(n.Hostname)); len(routers) > 0 && !c.controls(n.GatewayDPID()) {
 			c.add(problem, "gateway", subject, "kvnet doesn't control this gateway, so changes don't reach its routers: "+strings.Join(routers, ", "),
-				"fix the connection of its br-int, or move the routers: kvnet gateway drain "+quote.Operand(n.Hostname))
+				"fix the connection of its "+n.GatewayBridge()+", or move the routers: kvnet gateway drain "+quote.Operand(n.Hostname))
 		}
 	}
 	if serving == 1 && c.DB.Len(model.KindRouter) > 0 {
-		c.add(warning, "gateway", "all routers", "only one gateway can serve, so none takes over if it fails", "add a second node of type GATEWAY, or fix the others")
+		c.add(warning, "gateway", "all routers", "only one gateway can serve, so none takes over if it fails", "give another worker enableGateway and gatewayBridgeName, add a node of type GATEWAY, or fix the others")
 	}
 }
 

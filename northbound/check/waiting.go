@@ -87,7 +87,7 @@ func remedyOf(p *model.Problem) string {
 	case model.CodeNoNextHop:
 		return "the upstream router doesn't answer ARP: look at peerRouter.ip, at the VLAN of the external network, and at the gateway's cable"
 	case model.CodeNoGateway:
-		return "a node of type GATEWAY has to be COMPLETE: kvnet get gateways"
+		return "give a worker enableGateway and gatewayBridgeName, or add a node of type GATEWAY; it has to be COMPLETE: kvnet get gateways"
 	case model.CodeNoWorker:
 		return "nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac"
 	case model.CodeMemberDown:

@@ -22,17 +22,21 @@ const drainPollInterval = 500 * time.Millisecond
 
 // Drain moves all routers off a gateway, and waits until they have left or ctx ends.
 func (s Session) Drain(ctx context.Context, node string, force bool) error {
-	if err := drain(ctx, s.clientWithin(shortTimeout), node, force); err != nil {
+	c := s.clientWithin(shortTimeout)
+	g, err := c.Drain(ctx, node, force)
+	if err == nil && len(g.Routers) > 0 {
+		err = awaitDrained(ctx, c, node, g)
+	}
+	if err != nil {
 		return fmt.Errorf("drain gateway %q: %w", node, err)
+	}
+	if g.RunVMs {
+		return s.printf("%s runs no router until \"kvnet gateway undrain %s\". Its VMs stay there.\n", printable(node), quote.Operand(node))
 	}
 	return s.printf("%s serves nothing, until \"kvnet gateway undrain %s\" lets routers come to it again.\n", printable(node), quote.Operand(node))
 }
 
-func drain(ctx context.Context, c client.Client, node string, force bool) error {
-	g, err := c.Drain(ctx, node, force)
-	if err != nil || len(g.Routers) == 0 {
-		return err
-	}
+func awaitDrained(ctx context.Context, c client.Client, node string, g api.GatewayView) error {
 	for pause.For(ctx, drainPollInterval) {
 		all, err := client.Gateways.List(ctx, c)
 		if ctx.Err() != nil {

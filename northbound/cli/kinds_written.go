@@ -164,8 +164,9 @@ var nodes = &Kind{
 	store:   typedStore[api.Node]{client.Nodes, []string{"hostname"}, fillNode, decodeNode, previewNode},
 	columns: []string{"HOSTNAME", "TYPE", "MANAGEMENT-IP", "DATA-IP", "STATE", "", "BR-INT", "BR-TUN", "PHYSICAL", "REASON"},
 	list: listOf(client.Nodes, func(n api.Node) row {
+		roles := api.RolesOf(&model.Node{Type: model.NodeType(text(n.Type)), EnableGateway: n.EnableGateway != nil && *n.EnableGateway})
 		physical := joined(n.PhysIntfs, func(p api.PhysicalInterface) string { return text(p.Network) + ":" + text(p.Intf) })
 		return row{key: text(n.Hostname), cells: []string{
-			text(n.Hostname), text(n.Type), text(n.ManagementIP), text(n.DataIP), text(n.State), text(n.IntegrationBridge), text(n.TunnelBridge), physical, text(n.Reason)}}
+			text(n.Hostname), roles, text(n.ManagementIP), text(n.DataIP), text(n.State), text(n.IntegrationBridge), text(n.TunnelBridge), physical, text(n.Reason)}}
 	}, nil),
 }

@@ -87,7 +87,10 @@ func unfit(db state.Snapshot, r *model.Router) string {
 	if n == nil {
 		return "there is no such node"
 	}
-	if n.Type != model.NodeGateway {
+	if n.RunsVMs() && !n.IsGateway() {
+		return "the node is a WORKER without enableGateway"
+	}
+	if !n.IsGateway() {
 		return fmt.Sprintf("the node is of type %s", n.Type)
 	}
 	if !db.NodeStatus(r.Gateway).Operable() {
@@ -110,7 +113,7 @@ func deafGateway(db state.Snapshot, router string) string {
 		return ""
 	}
 	n := db.Node(st.Gateway)
-	if n == nil || db.Switch(n.IntegrationDPID()) == nil || decide.Heard(db, n) {
+	if n == nil || db.Switch(n.GatewayDPID()) == nil || decide.Heard(db, n) {
 		return ""
 	}
 	return fmt.Sprintf("the change waits for gateway %q, which is not connected; writing another gateway moves the router", model.Shown(n.Hostname))

@@ -38,3 +38,23 @@ func TestAWriteOfARouterSaysThatItWaitsForItsGateway(t *testing.T) {
 		t.Error("it waits for the gateway that it is to leave")
 	}
 }
+
+func TestARouterOnAWorkerNeedsEnableGatewayAndItsBridge(t *testing.T) {
+	n := model.Node{Meta: model.Meta{Created: 1}, Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000a1"}
+	warnings := func(n model.Node, silent model.DPID) string {
+		db, r := state.New(), &model.Router{Meta: model.Meta{Created: 1}, Name: "r1", Gateway: "w1"}
+		if err := db.Replace(1, []model.Object{&n, r, &model.RouterStatus{Name: "r1", Life: 1, Gateway: "w1"}}); err != nil {
+			t.Fatal(err)
+		}
+		db.SwitchConnected(model.Switch{DPID: silent}, nil)
+		db.SwitchChanged(silent, func(sw *model.Switch) { sw.Silent = true })
+		return strings.Join(Warnings(db.Snapshot(), r), "\n")
+	}
+	if got := warnings(n, 0xff); !strings.Contains(got, "a WORKER without enableGateway") {
+		t.Errorf("a plain worker: %s", got)
+	}
+	n.EnableGateway = true
+	if got := warnings(n, n.GatewayDPID()); strings.Contains(got, "enableGateway") || !strings.Contains(got, `waits for gateway "w1"`) {
+		t.Errorf("a combined node whose br-gw is silent: %s", got)
+	}
+}

@@ -34,10 +34,8 @@ func carriers(db state.Snapshot, n *model.Network) []*model.Node {
 // carries reports whether a node may forward frames of a FLAT or VLAN network by its uplinks. An external
 // network without ports is on no worker, and a gateway has another rule for choosing its uplink.
 func carries(db state.Snapshot, node *model.Node, n *model.Network) bool {
-	if node.Type == model.NodeGateway {
-		return exists(db.RoutersByInternal(n.ID))
-	}
-	return node.Type == model.NodeWorker && (!exists(db.RoutersByExternal(n.ID)) || exists(db.PortsByNetwork(n.ID)))
+	return node.IsGateway() && exists(db.RoutersByInternal(n.ID)) ||
+		node.RunsVMs() && (!exists(db.RoutersByExternal(n.ID)) || exists(db.PortsByNetwork(n.ID)))
 }
 
 func exists[T any](all iter.Seq[T]) bool {
@@ -122,7 +120,7 @@ func list(names []string) string {
 // unusedUplinks says which of a worker's physical networks are beyond the limit.
 func unusedUplinks(db state.Snapshot, node *model.Node) []string {
 	used := handlers.PhysicalNetworksOf(db.View, node.Hostname)
-	if node.Type != model.NodeWorker || len(used) < handlers.MaxUplinks {
+	if !node.RunsVMs() || len(used) < handlers.MaxUplinks {
 		return nil
 	}
 	var unused []string
@@ -164,7 +162,7 @@ func gatewayUplinkWarnings(db state.Snapshot, r *model.Router) (out []string) {
 	if node := db.Node(handlers.SiteOf(db.View, r.Name).Hostname); node != nil {
 		gateways, who = []*model.Node{node}, fmt.Sprintf("gateway %s does not have", model.Shown(node.Hostname))
 	} else {
-		gateways = slices.DeleteFunc(slices.Collect(db.Nodes()), func(n *model.Node) bool { return n.Type != model.NodeGateway })
+		gateways = slices.Collect(db.Gateways())
 	}
 	check := func(field, id string) {
 		n := db.Network(id)

@@ -109,7 +109,7 @@ func (f *fabric) otherNetwork(s trace.Step, network string) string {
 		return fmt.Sprintf("the packet has %s, but network %s has %s", tagName(s.Packet.VLAN), network, tagName(tag))
 	case len(u.Names) == 0:
 		return fmt.Sprintf("network %s has no uplink on %s", network, s.Bridge.Node)
-	case !slices.ContainsFunc(u.Names, func(name string) bool { return model.PatchPort(name) == s.In.Name }):
+	case !slices.ContainsFunc(u.Names, func(name string) bool { return model.PatchPort(name) == asIntegrationPort(s.In.Name) }):
 		return fmt.Sprintf("the packet comes from %s, but on %s network %s uses %s", physicalName(s.In.Name), s.Bridge.Node, network, strings.Join(u.Names, " and "))
 	}
 	return ""

@@ -20,9 +20,13 @@ func (f *fabric) end(l leg, request trace.Packet) string {
 		return "not sent: " + l.stuck
 	}
 	last, p := l.path.Last(), l.path.Packet
-	at := fmt.Sprintf("on %s, table %d: ", last.Bridge.Node, last.Table)
+	where := last.Bridge.Node
+	if last.Bridge.Name == model.BridgeGateway { // the node's other bridges have tables with the same numbers
+		where = bridgeName(last.Bridge)
+	}
+	at := fmt.Sprintf("on %s, table %d: ", where, last.Table)
 	if stage := f.stageOf(l.path.Steps); stage != "" {
-		at = fmt.Sprintf("on %s, table %d (%s): ", last.Bridge.Node, last.Table, stage)
+		at = fmt.Sprintf("on %s, table %d (%s): ", where, last.Table, stage)
 	}
 	switch l.path.End {
 	case trace.Arrived:

@@ -59,7 +59,7 @@ func (f *fabric) integration(n *model.Node) *trace.Bridge {
 		links = append(links, model.PatchPortPrefix+"(unknown)")
 	}
 	links = append(links, flow.PortIntToTun)
-	if n.Type == model.NodeGateway {
+	if n.IsDedicatedGateway() {
 		links = append(links, n.ExternalPatchPort())
 	}
 	for p := range f.DB.SwitchPorts(n.IntegrationDPID()) {
@@ -70,8 +70,34 @@ func (f *fabric) integration(n *model.Node) *trace.Bridge {
 	return f.bridge(n, model.BridgeIntegration, n.IntegrationDPID(), links)
 }
 
+// gateway returns the bridge that runs a node's routers.
+func (f *fabric) gateway(n *model.Node) *trace.Bridge {
+	if !n.IsCombined() {
+		return f.integration(n)
+	}
+	links := []string{n.GatewayTunnelPort(), n.ExternalPatchPort()}
+	for _, p := range n.PhysIntfs {
+		links = append(links, n.GatewayPatchPort(p.Network))
+	}
+	for p := range f.DB.SwitchPorts(n.GatewayDPID()) {
+		if strings.HasPrefix(p.Name, model.GatewayPatchPrefix) {
+			links = append(links, p.Name)
+		}
+	}
+	return f.bridge(n, model.BridgeGateway, n.GatewayDPID(), links)
+}
+
+// asIntegrationPort returns the name that a patch port of br-gw has on br-int, by which the trace knows a
+// physical network. Other names stay.
+func asIntegrationPort(port string) string {
+	if network, ok := strings.CutPrefix(port, model.GatewayPatchPrefix); ok {
+		return model.PatchPort(network)
+	}
+	return port
+}
+
 func (f *fabric) tunnel(n *model.Node) *trace.Bridge {
-	links := append([]string{flow.PortTunToInt}, tunnelPorts...)
+	links := append([]string{flow.PortTunToInt, n.GatewayTunnelPortPeer()}, tunnelPorts...)
 	for network := range f.DB.Networks() {
 		if segment, _ := network.Segment(); network.Type.IsTunnel() {
 			links = append(links, model.TunnelPatchPort(segment))
@@ -93,7 +119,7 @@ func (f *fabric) bridgeOf(s handlers.Switch) *trace.Bridge {
 
 // isLink reports whether a port leads to another bridge.
 func isLink(p trace.Port) bool {
-	return p.MAC.IsZero() && (strings.HasPrefix(p.Name, model.PatchPortPrefix) || strings.HasPrefix(p.Name, model.TenantPatchPrefix))
+	return p.MAC.IsZero() && (strings.HasPrefix(asIntegrationPort(p.Name), model.PatchPortPrefix) || strings.HasPrefix(p.Name, model.TenantPatchPrefix))
 }
 
 // bridge returns a bridge with its VMs and its links to other bridges. A switch that is not connected

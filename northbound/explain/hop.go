@@ -46,6 +46,10 @@ func (f *fabric) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 		return enter(f.tunnel(n), flow.PortTunToInt, p, patch)
 	case out.Name == flow.PortTunToInt:
 		return enter(f.integration(n), flow.PortIntToTun, p, patch)
+	case out.Name == n.GatewayTunnelPort():
+		return enter(f.tunnel(n), n.GatewayTunnelPortPeer(), p, patch)
+	case out.Name == n.GatewayTunnelPortPeer():
+		return enter(f.gateway(n), n.GatewayTunnelPort(), p, patch)
 	case out.Name == model.TenantPatchPort(segment):
 		return enter(f.tunnel(n), model.TunnelPatchPort(segment), p, patch)
 	case out.Name == model.TunnelPatchPort(segment):
@@ -61,11 +65,18 @@ func (f *fabric) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 	case !isLink(out):
 		return f.deliver(b, out, p)
 	}
-	if down := f.uplinkDown(n, out.Name); down != "" {
+	external := f.routes(b) && (out.Name == n.ExternalPatchPort() || p.EthSrc == handlers.ExternalMAC(f.DB.View, n))
+	hop := f.cross(wire{from: b, patch: asIntegrationPort(out.Name), external: external}, p)
+	if down := f.uplinkDown(n, out.Name); down != "" && !sameNode(b, hop.Bridge) {
 		return lost("%s", down)
 	}
-	external := n.Type == model.NodeGateway && (out.Name == n.ExternalPatchPort() || p.EthSrc == handlers.ExternalMAC(f.DB.View, n))
-	return f.cross(wire{from: n, patch: out.Name, external: external}, p)
+	return hop
+}
+
+// sameNode reports whether two bridges are br-int and br-gw of one node. Its physical bridges join them, also
+// while their interfaces are down. Either may be nil.
+func sameNode(a, b *trace.Bridge) bool {
+	return a != nil && b != nil && a != b && a.Node == b.Node
 }
 
 // behind returns the port with a MAC if its VM is behind an interface, or nil.
@@ -99,8 +110,8 @@ func (f *fabric) deliver(b *trace.Bridge, out trace.Port, p trace.Packet) trace.
 
 // wire is a physical network, as its sender knows it.
 type wire struct {
-	from     *model.Node // nil: the sender is a machine in the physical network
-	patch    string
+	from     *trace.Bridge // nil: the sender is a machine in the physical network
+	patch    string        // as on br-int
 	external bool
 	network  *model.Network // of a sender that is no node
 }
@@ -116,16 +127,18 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 	if r := routerOutside(f.DB, p.Dst); w.external && r != nil && p.EthDst != strangerMAC && !f.isUpstream(p.EthDst) {
 		return f.toGateway(r, p, name) // a floating IP has the MAC of its VM
 	}
-	var host string
+	var to *trace.Bridge
 	switch r, vm := f.DB.RouterByMAC(p.EthDst), f.DB.Port(p.EthDst); {
 	case r != nil:
-		host = handlers.SiteOf(f.DB.View, r.Name).Hostname
+		if n := f.DB.Node(handlers.SiteOf(f.DB.View, r.Name).Hostname); n != nil {
+			to = f.gateway(n)
+		}
 	case vm == nil:
 		return f.leave(name, w.external, p)
 	default:
 		switch x := f.plugOf(vm); {
 		case x.bridge != nil:
-			host = x.bridge.Node
+			to = f.integration(f.DB.Node(x.bridge.Node))
 		case x.trouble != "":
 			return lost("%s", x.trouble)
 		case !w.external:
@@ -133,18 +146,17 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 		}
 	}
 	where := "in " + strings.TrimSuffix(name, ",")
-	n := f.DB.Node(host)
-	if n == nil || n == w.from {
+	if to == nil || to == w.from {
 		return stray(p.EthDst, where)
 	}
-	in := f.uplink(n, w, p)
+	in := f.uplink(to, w, p)
 	if in == "" {
-		return stray(p.EthDst, where+": "+host+" has no uplink to it")
+		return stray(p.EthDst, where+": "+to.Node+" has no uplink to it")
 	}
-	if down := f.uplinkDown(n, in); down != "" {
+	if down := f.uplinkDown(f.DB.Node(to.Node), in); down != "" && !sameNode(w.from, to) {
 		return lost("%s", down)
 	}
-	return enter(f.integration(n), in, p, name)
+	return enter(to, in, p, name)
 }
 
 // leave follows a packet to a machine that has no port.
@@ -161,12 +173,14 @@ func (f *fabric) leave(name string, external bool, p trace.Packet) trace.Hop {
 	return trace.Hop{Text: fmt.Sprintf("leaves by %s for the upstream router %s", name, p.EthDst)}
 }
 
-// uplink returns the port of a node's br-int that is in a physical network, or "". Nodes may have different
+// uplink returns the port of a br-int or br-gw that is in a physical network, or "". Nodes may have different
 // names for one, unless a network names it as its physicalNetwork. Two uplinks of the sender are never one.
-func (f *fabric) uplink(n *model.Node, w wire, p trace.Packet) string {
-	b := f.integration(n)
-	if _, ok := b.Port(flow.NamedPort(w.patch)); ok {
-		return w.patch
+func (f *fabric) uplink(b *trace.Bridge, w wire, p trace.Packet) string {
+	n := f.DB.Node(b.Node)
+	for _, port := range b.Ports {
+		if asIntegrationPort(port.Name) == w.patch {
+			return port.Name
+		}
 	}
 	network := w.network
 	for _, mac := range []model.MAC{p.EthSrc, p.EthDst} {
@@ -180,16 +194,20 @@ func (f *fabric) uplink(n *model.Node, w wire, p trace.Packet) string {
 	var patches []string
 	if network != nil {
 		for _, name := range handlers.UplinksOf(f.DB.View, n.Hostname, network.ID).Names {
-			patches = append(patches, model.PatchPort(name))
+			if f.routes(b) {
+				patches = append(patches, n.GatewayPatchPort(name))
+			} else {
+				patches = append(patches, model.PatchPort(name))
+			}
 		}
 	}
 	for _, port := range b.Ports {
-		if isLink(port) && port.Name != flow.PortIntToTun && port.Name != n.ExternalPatchPort() {
+		if name := asIntegrationPort(port.Name); isLink(port) && name != flow.PortIntToTun && name != asIntegrationPort(n.ExternalPatchPort()) {
 			patches = append(patches, port.Name)
 		}
 	}
 	for _, patch := range patches {
-		if w.from == nil || !slices.Contains(w.from.PhysicalPorts(), patch) {
+		if w.from == nil || !slices.Contains(f.DB.Node(w.from.Node).PhysicalPorts(), asIntegrationPort(patch)) {
 			return patch
 		}
 	}
@@ -200,7 +218,7 @@ func (f *fabric) uplink(n *model.Node, w wire, p trace.Packet) string {
 func (f *fabric) uplinkDown(n *model.Node, patch string) string {
 	for _, p := range n.PhysIntfs {
 		for i := range f.DB.InterfacesByHost(n.Hostname) {
-			if model.PatchPort(p.Network) == patch && i.Name == p.Intf && !i.Up {
+			if model.PatchPort(p.Network) == asIntegrationPort(patch) && i.Name == p.Intf && !i.Up {
 				return fmt.Sprintf("interface %s of %s to physical network %s is down", i.Name, n.Hostname, p.Network)
 			}
 		}

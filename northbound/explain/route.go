@@ -59,7 +59,7 @@ func (f *fabric) workerStep(s trace.Step, after trace.Packet) string {
 	return text + ", decrements the TTL"
 }
 
-// gatewayStep is routeStep for a gateway's br-int.
+// gatewayStep is routeStep for the bridge that runs routers.
 func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
 	switch s.Table {
 	case flow.TableGwTTL:

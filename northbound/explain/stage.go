@@ -36,9 +36,16 @@ var stages = map[uint8]string{
 	flow.TableInterface: stageOutput, flow.TableUntag: stageOutput, flow.TableMigrated: stageOutput,
 }
 
-// routes reports whether a bridge is the br-int of a gateway, whose tables have other purposes.
+// routes reports whether a bridge runs routers, so that its tables have other purposes.
 func (f *fabric) routes(b *trace.Bridge) bool {
-	return b.Name == model.BridgeIntegration && f.DB.Node(b.Node).Type == model.NodeGateway
+	n := f.DB.Node(b.Node)
+	return n.IsGateway() && b.Name == n.GatewayBridge()
+}
+
+// fromRouters reports whether the packet of a step has come to br-tun from the routers of the same node.
+func (f *fabric) fromRouters(s trace.Step) bool {
+	n := f.DB.Node(s.Bridge.Node)
+	return n.IsGateway() && s.In.Name == n.GatewayTunnelPortPeer()
 }
 
 // stageOf returns the stage of the last of some steps, or "" for the routing tables of a gateway.
@@ -47,7 +54,7 @@ func (f *fabric) stageOf(steps []trace.Step) string {
 	switch {
 	case f.routes(last.Bridge) && last.Table != flow.TableClassify:
 		return ""
-	case last.Table == flow.TableTunnelDefault && last.In.Name == flow.PortTunToInt && f.DB.Node(last.Bridge.Node).Type == model.NodeGateway:
+	case last.Table == flow.TableTunnelDefault && f.fromRouters(last):
 		return stageForward
 	}
 	for _, s := range slices.Backward(steps) {
@@ -100,5 +107,5 @@ func (f *fabric) purpose(s trace.Step) string {
 
 // physicalName returns the name of the physical network behind a patch port.
 func physicalName(patch string) string {
-	return strings.TrimSpace("physical network " + strings.TrimPrefix(patch, model.PatchPortPrefix))
+	return strings.TrimSpace("physical network " + strings.TrimPrefix(asIntegrationPort(patch), model.PatchPortPrefix))
 }

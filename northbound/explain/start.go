@@ -122,7 +122,7 @@ func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop
 	if down := f.uplinkDown(n, site.Patch); down != "" {
 		return lost("%s", down)
 	}
-	return enter(f.integration(n), site.Patch, p, by)
+	return enter(f.gateway(n), site.Patch, p, by)
 }
 
 // receiver returns the machine at the end of a path.

@@ -14,7 +14,7 @@ import (
 )
 
 func gatewayView(db state.Snapshot, n *model.Node) GatewayView {
-	v := GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Routers: []string{}}
+	v := GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Routers: []string{}, RunVMs: n.IsCombined()}
 	for r := range db.RoutersByGateway(n.Hostname) {
 		v.Routers = append(v.Routers, r)
 	}

@@ -127,7 +127,7 @@ func detailsOf(db state.Snapshot, o model.Object) []string {
 	case *model.SecurityGroup:
 		return []string{counted(len(x.Rules), "rule")}
 	case *model.Node:
-		return []string{string(x.Type), string(db.NodeState(x.Hostname))}
+		return []string{api.RolesOf(x), string(db.NodeState(x.Hostname))}
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func counted(n int, noun string) string {
 func problemOf(db state.Snapshot, o model.Object) string {
 	switch x := o.(type) {
 	case *model.Node:
-		if st := db.NodeState(x.Hostname); st != model.NodeComplete && (x.Type == model.NodeWorker || x.Type == model.NodeGateway) {
+		if st := db.NodeState(x.Hostname); st != model.NodeComplete && x.HasRole() {
 			return strings.TrimSuffix(fmt.Sprintf("it is %s: %s", st, db.NodeReason(x.Hostname)), ": ")
 		}
 	case *model.Port:

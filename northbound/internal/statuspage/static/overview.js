@@ -91,7 +91,7 @@ const gatewaysCard = ({ gateways }) =>
   healthCard('Gateways', ['Name', 'State', 'Routers'], gateways.map((g) => ({
     healthy: g.state === 'COMPLETE' && !g.drained,
     cells: [
-      objectLink('node', g.hostname),
+      [objectLink('node', g.hostname), g.runVMs && muted(' also runs VMs')],
       [stateBadge(g.state), g.drained && [' ', badge('warning', 'drained')]],
       [
         g.routers.length === 0 && muted('none'),
@@ -99,13 +99,14 @@ const gatewaysCard = ({ gateways }) =>
         g.routers.length > firstRouters && muted(` and ${number(g.routers.length - firstRouters)} more`),
       ],
     ],
-  })), 'There is no gateway. Outside access and load balancers need a node of type GATEWAY.');
+  })), 'There is no gateway. Outside access and load balancers need a worker with enableGateway, or a node of type GATEWAY.');
 
 const nodesCard = ({ nodes }) =>
   healthCard('Nodes', ['Name', 'State', 'Type', 'Address'], nodes.map((n) => {
     const hasBridges = n.type === 'WORKER' || n.type === 'GATEWAY';
+    const roles = n.type === 'WORKER' && n.enableGateway ? 'worker + gateway' : n.type.toLowerCase();
     return {
       healthy: n.state === 'COMPLETE' || !hasBridges,
-      cells: [objectLink('node', n.hostname), hasBridges ? stateBadge(n.state) : badge('neutral', n.state), muted(n.type.toLowerCase()), h('code', {}, n.managementIp)],
+      cells: [objectLink('node', n.hostname), hasBridges ? stateBadge(n.state) : badge('neutral', n.state), muted(roles), h('code', {}, n.managementIp)],
     };
   }), ['There are no nodes. They come from Kubernetes, or from ', h('code', {}, 'kvnet apply'), '.']);
