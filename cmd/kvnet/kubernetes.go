@@ -14,7 +14,7 @@ import (
 func (c *serverFlags) kubernetesFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.LegacyNamespaces, "legacy-namespaces", []string{"*"}, "namespaces in which ONOS-style network definitions count; * means all; stored networks stay")
 	settings.StructureVar(f, &c.nodeRoles, "node-roles",
-		"gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, uplinks}")
+		"gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, runVMs, uplinks}")
 }
 
 // checkKubernetes validates the flags of kubernetesFlags, and parses the node roles.

@@ -6,13 +6,15 @@ image:
   # Names of Secrets in the release's namespace.
   pullSecrets: []
 
-# Nodes that run routers instead of VMs, selected by `nodes`, `nodeSelector` or both. kvnet moves
-# `interface` into a bridge, so it must have no IP address. `network` names the physical network.
+# Nodes that run routers, selected by `nodes`, `nodeSelector` or both. With `runVMs` they run VMs too.
+# `network` names the physical network. `interface` leads there: a bridge of the host, which may have
+# the node's address, or a spare interface without an address.
 gateways: []
+# - {nodes: [node1, node2, node3], network: outside, interface: br0, runVMs: true}
 # - {nodes: [gw1, gw2], network: outside, interface: eth1}
 
-# Interfaces to physical networks, for VMs in FLAT and VLAN networks. An entry without `nodes`
-# and `nodeSelector` applies to all nodes.
+# Interfaces or bridges to further physical networks, for VMs in FLAT and VLAN networks. An entry
+# without `nodes` and `nodeSelector` applies to all nodes.
 uplinks: []
 # - {nodeSelector: {rack: a}, network: lan, interface: eth2}
 

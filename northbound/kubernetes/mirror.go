@@ -40,6 +40,8 @@ type mirror struct {
 	client      dynamic.Interface
 	legacy      legacyNamespaces
 	teams       *teams
+	// serversBefore is Config.ServersBefore.
+	serversBefore func(rulesVersion int) []string
 }
 
 // subject is what is looked at in one go: an object of kvnet's by its kind and key, or the ports
@@ -145,6 +147,12 @@ func (m *mirror) wantedOf(ctx context.Context, k *kind, key string, old model.Ob
 		if r, ok := next.(*model.Router); ok {
 			if err := decide.RouteFaults(m.db.Snapshot().View, r, nil).Err(); err != nil {
 				next, errs = old, append(errs, &refusal{winner, fmt.Errorf("spec: %w", err)})
+			}
+		}
+		if n, ok := next.(*model.Node); ok {
+			stored, _ := old.(*model.Node)
+			if err := m.checkRunVMs(winner, stored, n); err != nil {
+				return old, errors.Join(append(errs, err)...)
 			}
 		}
 		if err := checkAddresses(m.db.Snapshot().View, old, next); err != nil {

@@ -42,6 +42,12 @@ func (n node) Apply(before model.Object) model.Object {
 	return &out
 }
 
+// runsVMs reports whether a Node's labels, taints and annotations make it a worker.
+func runsVMs(o *object) bool {
+	n, ok := o.wanted.(node)
+	return ok && n.Model().RunsVMs()
+}
+
 // nodeOf is the node that a Kubernetes node is. One that is kept for the control plane has no
 // VMs and so no network, unless it is a gateway.
 func nodeOf(m *metav1.ObjectMeta, raw []byte) (wanted, error) {
@@ -58,10 +64,15 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (wanted, error) {
 	}
 	n := &api.Node{Hostname: &m.Name, Type: new(string(model.NodeWorker))}
 	if text, ok := m.Annotations[gatewayAnnotation]; ok {
-		n.Type = new(string(model.NodeGateway))
-		var err error
-		if n.GatewayBridgeName, err = gatewayBridge(text); err != nil {
+		config, err := parseGatewayConfig(text)
+		if err != nil {
 			return nil, fmt.Errorf("annotation %s: %w", gatewayAnnotation, err)
+		}
+		n.GatewayBridgeName = &config.Bridge
+		if config.RunVMs {
+			n.EnableGateway = new(true)
+		} else {
+			n.Type = new(string(model.NodeGateway))
 		}
 	} else if forControlPlane(m.Labels, o.Spec.Taints) {
 		return nil, nil
@@ -91,6 +102,10 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (wanted, error) {
 			return nil, fmt.Errorf("annotation %s: %w", physnetAnnotation, err)
 		}
 	}
+	var faults model.Faults
+	if n.Model().Validate(&faults); len(faults) > 0 {
+		return nil, faults.Err()
+	}
 	return node{n}, nil
 }
 
@@ -102,6 +117,27 @@ func isIPv4(text string) bool {
 // keepForVMs says why a node stays although it is now reserved for the control plane: a taint evicts
 // nothing that is there, and can be tolerated.
 func (m *mirror) keepForVMs(hostname string) error {
+	return m.refuseWhileVMsRun(hostname, "the node is reserved for the control plane, but kvnet keeps its bridges while VMs run on it")
+}
+
+// combinedSince is the first rules version that knows combined nodes.
+const combinedSince = 16
+
+// checkRunVMs says why a node stays as it is although runVMs has changed. old is nil for a new node.
+func (m *mirror) checkRunVMs(o *object, old, next *model.Node) error {
+	switch was := old != nil && old.IsCombined(); {
+	case was && next.IsDedicatedGateway():
+		return m.refuseWhileVMsRun(next.Hostname, "runVMs is no longer set, but kvnet keeps the node unchanged while VMs run on it: move them, or set runVMs again")
+	case !was && next.IsCombined() && m.serversBefore != nil:
+		if older := m.serversBefore(combinedSince); len(older) > 0 {
+			return &refusal{o, fmt.Errorf("runVMs takes effect when these servers are upgraded: %s", strings.Join(older, ", "))}
+		}
+	}
+	return nil
+}
+
+// refuseWhileVMsRun returns a refusal for a Node if a VM with a port runs on it.
+func (m *mirror) refuseWhileVMsRun(hostname, reason string) error {
 	o := m.objects[nodes].at(hostname)
 	if o == nil {
 		return nil
@@ -112,24 +148,28 @@ func (m *mirror) keepForVMs(hostname string) error {
 	for _, i := range m.objects[instances].by(byNode, hostname) {
 		for p := range m.db.Snapshot().PortsByVM(i.Name) {
 			if p.Origin.Namespace == i.Namespace || p.Origin.Namespace == "" {
-				return &refusal{o, errors.New("the node is reserved for the control plane, but kvnet keeps its bridges while VMs run on it")}
+				return &refusal{o, errors.New(reason)}
 			}
 		}
 	}
 	return nil
 }
 
-func gatewayBridge(text string) (*string, error) {
-	var config struct {
-		Name *string `json:"gatewayBridgeName"`
-	}
+// gatewayConfig is the value of gatewayAnnotation.
+type gatewayConfig struct {
+	Bridge string `json:"gatewayBridgeName"`
+	// RunVMs makes the node a combined one. ONOS does not have it.
+	RunVMs bool `json:"runVMs,omitempty"`
+}
+
+func parseGatewayConfig(text string) (config gatewayConfig, err error) {
 	if err := decodeJSON(text, &config); err != nil {
-		return nil, err
+		return config, err
 	}
-	if config.Name == nil || *config.Name == "" {
-		return nil, errors.New("gatewayBridgeName is missing")
+	if config.Bridge == "" {
+		return config, errors.New("gatewayBridgeName is missing")
 	}
-	return config.Name, nil
+	return config, nil
 }
 
 func physicalInterfaces(text string) (out []api.PhysicalInterface, err error) {

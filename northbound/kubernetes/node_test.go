@@ -80,8 +80,10 @@ func TestPhysicalBridgesHaveTheIDsOfONOS(t *testing.T) {
 
 func TestANodeThatCannotBeHadIsRefusedWithFieldAndReason(t *testing.T) {
 	for more, want := range map[string]string{
-		`sonaproject.github.io/data-ip: "10.0.0"`:                               `data-ip: "10.0.0" is not the IP address`,
-		`sonaproject.github.io/gateway-config: '{}'`:                            "gatewayBridgeName is missing",
+		`sonaproject.github.io/data-ip: "10.0.0"`:                  `data-ip: "10.0.0" is not the IP address`,
+		`sonaproject.github.io/gateway-config: '{}'`:               "gatewayBridgeName is missing",
+		`sonaproject.github.io/gateway-config: '{"runVMs":"yes"}'`: "runVMs",
+		`sonaproject.github.io/gateway-config: '{"gatewayBridgeName":"gw","runVMs":true}', sonaproject.github.io/physnet-config: '[{"network":"gw","interface":"e1"}]'`: "br-gw",
 		`sonaproject.github.io/gateway-config: 'external'`:                      "not the JSON that is expected",
 		`sonaproject.github.io/physnet-config: '[{"network":"a","intf":"e1"}]'`: "element 0 needs network and interface",
 	} {
@@ -128,7 +130,63 @@ func TestAVMOnAGatewayIsTold(t *testing.T) {
 	c := withNetworks(t)
 	vm := instance(t, "default", "v", "office 02:00:00:00:00:01")
 	vm.vm.node, vm.vm.pods = "", map[string]string{"pod": "gw1"} // its pod may never start there
-	c.refused(c.apply(vm), "node gw1 is a gateway")
+	c.refused(c.apply(vm), "node gw1 is a gateway, where VMs get no DHCP, port security or security groups: set runVMs")
+}
+
+// gatewayWith is the tainted control plane node w1, with more fields in its gateway annotation.
+func gatewayWith(t *testing.T, fields string) *object {
+	return nodeWith(t, `metadata: {name: w1, labels: {node-role.kubernetes.io/control-plane: ""}, annotations: {`+
+		gatewayAnnotation+`: '{"gatewayBridgeName":"outside"`+fields+`}'}}
+spec: {taints: [{key: node-role.kubernetes.io/control-plane, effect: NoSchedule}]}`)
+}
+
+func TestRunVMsWaitsForOlderServers(t *testing.T) {
+	c := newCluster(t)
+	older := []string{"cp2", "cp3"}
+	c.serversBefore = func(int) []string { return older }
+	const waits = "Node w1: runVMs takes effect when these servers are upgraded: cp2, cp3"
+	combined := gatewayWith(t, `,"runVMs":true`)
+	c.refused(c.apply(combined), waits)
+	c.has(model.KindNode)
+
+	c.refused(c.apply(nodeWith(t, "metadata: {name: w1}")))
+	c.refused(c.apply(combined), waits)
+	if n := c.db.Snapshot().Node("w1"); n.IsGateway() {
+		t.Errorf("%+v: want the worker that it was", n)
+	}
+	older = nil
+	c.refused(c.apply(combined))
+	if n := c.db.Snapshot().Node("w1"); !n.IsCombined() {
+		t.Errorf("%+v: want a combined node", n)
+	}
+	c.refused(c.apply(nodeWith(t, "metadata: {name: w1}")))
+	if n := c.db.Snapshot().Node("w1"); n.EnableGateway {
+		t.Errorf("%+v: want a plain worker again", n)
+	}
+}
+
+func TestRunVMsIsAddedAtOnceAndRemovedAfterTheLastVM(t *testing.T) {
+	c := newCluster(t)
+	wantCombined := func(want bool) {
+		t.Helper()
+		if n := c.db.Snapshot().Node("w1"); n.IsCombined() != want || !n.IsExternalUplink("outside") {
+			t.Fatalf("%+v: want a gateway to outside that runs VMs: %t", n, want)
+		}
+	}
+	vm := instance(t, "default", "v", "n 02:00:00:00:00:01")
+	c.refused(c.apply(gatewayWith(t, `,"runVMs":false`), networkWith(t, ""), vm), "set runVMs")
+	wantCombined(false)
+	c.refused(c.apply(gatewayWith(t, `,"runVMs":true`)))
+	wantCombined(true)
+
+	c.refused(c.apply(gatewayWith(t, "")), "Node w1: runVMs is no longer set, but kvnet keeps the node unchanged while VMs run on it")
+	listed := c.objects[instances]
+	c.unsynced(instances) // a new leader
+	c.settle()
+	wantCombined(true)
+	c.objects[instances] = listed
+	c.refused(c.delete(vm))
+	wantCombined(false)
 }
 
 func TestANodeEventSaysWhyAHostIsNotServed(t *testing.T) {

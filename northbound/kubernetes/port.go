@@ -314,8 +314,9 @@ func (m *mirror) noteHosts(r *portRequest) {
 	for _, host := range r.vm.vm.hosts() {
 		n, o := db.Node(host), m.objects[nodes].at(host)
 		switch {
-		case n != nil && n.Type == model.NodeGateway:
-			r.note("node %s is a gateway, where VMs get no DHCP, port security or security groups: taint the node and move the VM", host)
+		case n != nil && n.IsDedicatedGateway():
+			r.note("node %s is a gateway, where VMs get no DHCP, port security or security groups: "+
+				"set runVMs for it in the chart's gateways or in its gateway-config annotation, or taint the node and move the VM", host)
 		case n == nil && o != nil && o.wanted == nil && o.err == nil:
 			r.note("node %s is reserved for the control plane, and kvnet does not serve it: move the VM", host)
 		}

@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,6 +19,8 @@ type NodeRole struct {
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 	// Gateway is the physical network through which the nodes reach the outside; empty: they are workers.
 	Gateway string `json:"gateway,omitempty"`
+	// RunVMs makes the gateways workers too.
+	RunVMs bool `json:"runVMs,omitempty"`
 	// Uplinks are interface names by physical network.
 	Uplinks map[string]string `json:"uplinks,omitempty"`
 }
@@ -32,7 +35,7 @@ const maxInterfaceName = 15
 func ParseNodeRoles(text string) (NodeRoles, error) {
 	var roles NodeRoles
 	if err := yaml.UnmarshalStrict([]byte(text), &roles); err != nil {
-		return nil, fmt.Errorf("not a list of {nodes, nodeSelector, gateway, uplinks}: %w", err)
+		return nil, fmt.Errorf("not a list of {nodes, nodeSelector, gateway, runVMs, uplinks}: %w", err)
 	}
 	for i, r := range roles {
 		if err := r.validate(); err != nil {
@@ -48,6 +51,9 @@ func (r NodeRole) validate() error {
 	}
 	if r.Gateway != "" && r.Uplinks[r.Gateway] == "" {
 		return fmt.Errorf("gateway: uplinks has no interface for the physical network %q", r.Gateway)
+	}
+	if r.RunVMs && r.Gateway == "" {
+		return errors.New("runVMs: has no effect without gateway, because other nodes run VMs anyway")
 	}
 	used := map[string]bool{}
 	for _, network := range slices.Sorted(maps.Keys(r.Uplinks)) {
@@ -69,13 +75,13 @@ func (r NodeRole) selects(node metav1.Object) bool {
 
 // annotate adds the annotations that the roles stand for to a Node in memory, unless it has them.
 func (roles NodeRoles) annotate(node metav1.Object) error {
-	gateway, uplinks := "", map[string]string{}
+	gateway, uplinks := gatewayConfig{}, map[string]string{}
 	for _, r := range roles {
 		if !r.selects(node) {
 			continue
 		}
 		if r.Gateway != "" {
-			gateway = r.Gateway
+			gateway = gatewayConfig{Bridge: r.Gateway, RunVMs: r.RunVMs}
 		}
 		for network, name := range r.Uplinks {
 			maps.DeleteFunc(uplinks, func(_, other string) bool { return other == name }) // an interface is in one bridge
@@ -94,8 +100,8 @@ func (roles NodeRoles) annotate(node metav1.Object) error {
 		}
 		annotations[physnetAnnotation] = string(text)
 	}
-	if gateway != "" {
-		text, err := json.Marshal(map[string]string{"gatewayBridgeName": gateway})
+	if gateway.Bridge != "" {
+		text, err := json.Marshal(gateway)
 		if err != nil {
 			return err
 		}

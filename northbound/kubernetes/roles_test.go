@@ -10,19 +10,25 @@ import (
 )
 
 func TestNodeRolesStandInForAnnotations(t *testing.T) {
-	roles, err := ParseNodeRoles(`[{"uplinks":{"lan":"eth1"}}, {nodes: [gw, own], gateway: outside, uplinks: {outside: eth1}}, {nodeSelector: {rack: a}, uplinks: {san: eth2}}]`)
+	roles, err := ParseNodeRoles(`[{"uplinks":{"lan":"eth1"}}, {nodes: [gw, own], gateway: outside, uplinks: {outside: eth1}}, {nodeSelector: {rack: a}, uplinks: {san: eth2}},
+		{nodes: [both, later, dedicated], gateway: outside, runVMs: true, uplinks: {outside: br0}}, {nodes: [later], gateway: outside, uplinks: {outside: br0}}]`)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := newAPIServer(t)
-	for _, metadata := range []string{"name: gw", "name: plain", "name: racked, labels: {rack: a}", `name: own, annotations: {` + physnetAnnotation + `: '[{"network":"outside","interface":"bond0"}]'}`} {
+	for _, metadata := range []string{"name: gw", "name: plain", "name: racked, labels: {rack: a}", `name: own, annotations: {` + physnetAnnotation + `: '[{"network":"outside","interface":"bond0"}]'}`,
+		"name: both", "name: later", `name: dedicated, annotations: {` + gatewayAnnotation + `: '{"gatewayBridgeName":"outside"}'}`} {
 		s.apply("kind: Node\nmetadata: {" + metadata + "}\nstatus: {addresses: [{type: InternalIP, address: 192.0.2.1}]}")
 	}
 	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), NodeRoles: roles})
-	until(t, "all nodes are stored", func(s state.Snapshot) bool { return s.Len(model.KindNode) == 4 })
-	for name, want := range map[string]string{"gw": "GATEWAY outside:eth1", "plain": "WORKER lan:eth1", "racked": "WORKER lan:eth1 san:eth2", "own": "GATEWAY outside:bond0"} {
+	until(t, "all nodes are stored", func(s state.Snapshot) bool { return s.Len(model.KindNode) == 7 })
+	for name, want := range map[string]string{"gw": "GATEWAY outside:eth1", "plain": "WORKER lan:eth1", "racked": "WORKER lan:eth1 san:eth2", "own": "GATEWAY outside:bond0",
+		"both": "WORKER combined lan:eth1 outside:br0", "later": "GATEWAY lan:eth1 outside:br0", "dedicated": "GATEWAY lan:eth1 outside:br0"} {
 		n := engine.db.Snapshot().Node(name)
 		got := string(n.Type)
+		if n.IsCombined() {
+			got += " combined"
+		}
 		for _, p := range n.PhysIntfs {
 			got += fmt.Sprintf(" %s:%s", p.Network, p.Intf)
 		}
@@ -37,6 +43,7 @@ func TestInvalidNodeRolesAreRefusedWithFieldAndCause(t *testing.T) {
 		`{gateway: a}`:                          "not a list",
 		`[{node: [a]}]`:                         `unknown field "node"`,
 		`[{}, {gateway: a}]`:                    `[1].gateway: uplinks has no interface for the physical network "a"`,
+		`[{runVMs: true}]`:                      "[0].runVMs: has no effect without gateway",
 		`[{uplinks: {a: ""}}]`:                  "[0].uplinks",
 		`[{uplinks: {a: eth1, b: eth1}}]`:       "interface eth1 is in two physical networks",
 		`[{nodeSelector: {"no spaces": here}}]`: "[0].nodeSelector",

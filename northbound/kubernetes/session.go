@@ -72,7 +72,7 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 	server := newDefinitions(client, meta)
 	s := sessionFor(mirror{
 		db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{},
-		definitions: server, client: client, legacy: c.LegacyNamespaces,
+		definitions: server, client: client, legacy: c.LegacyNamespaces, serversBefore: c.ServersBefore,
 	})
 	s.roles, s.patience, s.server, s.waits = c.NodeRoles, cmp.Or(c.patience, patience), server, c.problems
 	for _, k := range kinds {
@@ -222,7 +222,7 @@ func (s *session) addDependents(o *object) {
 			return
 		}
 		for _, host := range o.vm.hosts() {
-			if n := s.objects[nodes].at(host); n != nil && n.wanted == nil {
+			if n := s.objects[nodes].at(host); n != nil && !runsVMs(n) {
 				s.add(subject{model.KindNode, host}) // which may be kept for its VMs
 			}
 		}

@@ -31,6 +31,8 @@ type Config struct {
 	LegacyNamespaces []string
 	// NodeRoles apply to the nodes that lack ONOS's annotations.
 	NodeRoles NodeRoles
+	// ServersBefore names the servers whose rules version is lower than the given one; nil: there are none.
+	ServersBefore func(rulesVersion int) []string
 	// Problems lists what the rules of objects wait for, each with its Object; nil: nobody knows.
 	Problems func() []*model.Problem
 	// Lacks adds to Problems.

@@ -73,10 +73,13 @@ func (d *database) integrationBridge() (*ovsdb.Record, error) {
 		if ovsdb.Atom[string](b, "name") != model.BridgeIntegration {
 			continue
 		}
-		switch kind, managed := b.Key("external_ids", externalids.NodeType); {
+		kind, managed := b.Key("external_ids", externalids.NodeType)
+		switch node := (model.Node{Type: model.NodeType(kind)}); {
 		case !managed:
 			return nil, errorf(types.ErrTryAgainLater, "no kvnet server manages br-int of this node: see kvnet describe node")
-		case kind != string(model.NodeWorker):
+		case node.IsDedicatedGateway():
+			return nil, errorf(types.ErrTryAgainLater, "this node is a dedicated gateway, and VMs run only on workers: set runVMs for it, or taint it")
+		case !node.RunsVMs():
 			return nil, errorf(types.ErrTryAgainLater, "this node is of type %s, and VMs run only on workers", kind)
 		}
 		return b, nil

@@ -183,7 +183,8 @@ func TestFailedAddLeavesNothing(t *testing.T) {
 	w.expectError("ADD", host, types.ErrInvalidNetNS, "the host's own")
 
 	for _, step := range []struct{ change, text string }{
-		{"set bridge br-int external_ids:kvnet-node-type=GATEWAY", "only on workers"},
+		{"set bridge br-int external_ids:kvnet-node-type=GATEWAY", "only on workers: set runVMs"},
+		{"set bridge br-int external_ids:kvnet-node-type=MASTER", "of type MASTER"},
 		{"clear bridge br-int external_ids", "no kvnet server manages br-int"},
 		{"del-br br-int", "no br-int"},
 	} {

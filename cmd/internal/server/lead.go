@@ -51,7 +51,8 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
-		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, Problems: func() []*model.Problem { return problems(engine) }})
+		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, ServersBefore: s.node.ServersBefore,
+		Problems: func() []*model.Problem { return problems(engine) }})
 
 	s.leading.Store(&leading{t, engine, watcher})
 	defer s.leading.Store(nil)

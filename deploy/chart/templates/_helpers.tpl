@@ -49,7 +49,12 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- $roles = append $roles (merge (pick . "nodes" "nodeSelector") (dict "uplinks" (dict .network .interface))) }}
 {{- end }}
 {{- range .Values.gateways }}
-{{- $roles = append $roles (merge (pick . "nodes" "nodeSelector") (dict "gateway" .network "uplinks" (dict .network .interface))) }}
+{{- $role := merge (pick . "nodes" "nodeSelector") (dict "gateway" .network "uplinks" (dict .network .interface)) }}
+{{- /* Servers up to v0.3.0 refuse the key, even if it is false. */}}
+{{- if .runVMs }}
+{{- $_ := set $role "runVMs" true }}
+{{- end }}
+{{- $roles = append $roles $role }}
 {{- end }}
 {{- toJson $roles }}
 {{- end }}

@@ -2,9 +2,9 @@
 pods past port security and into any VLAN. CEL cannot parse JSON, so the rules match the text. */ -}}
 {{- $exempt := include "kvnet.legacyNamespaces" . | fromJsonArray }}
 {{- if and .Values.admissionPolicy.enabled (not (has "*" $exempt)) }}
-{{- $devices := list "br-int(-[^\"]*)?" "br-tun" }}
+{{- $devices := list "br-int(-[^\"]*)?" "br-tun" "br-gw" "kvv[01]-[^\"]*" }}
 {{- range concat .Values.gateways .Values.uplinks }}
-{{- $devices = concat $devices (list (printf "br-%s" .network | regexQuoteMeta) (regexQuoteMeta .interface)) }}
+{{- $devices = concat $devices (list (regexQuoteMeta .network | printf "(br|kv)-%s") (regexQuoteMeta .interface)) }}
 {{- end }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
