@@ -17,15 +17,18 @@ func Bridges(db state.View) map[model.DPID]Bridge {
 	db = db.CacheFacts()
 	out := map[model.DPID]Bridge{}
 	for n := range db.Nodes() {
-		if n.Type != model.NodeWorker && n.Type != model.NodeGateway {
+		if !n.HasRole() {
 			continue
 		}
 		for _, p := range n.PhysIntfs {
-			if d, _ := p.PhysBridge.DPID(); n.Type == model.NodeGateway {
+			if d, _ := p.PhysBridge.DPID(); n.IsDedicatedGateway() {
 				out[d] = Bridge{n.Hostname, model.PhysicalBridge(p.Network)}
 			}
 		}
 		out[n.TunnelDPID()], out[n.IntegrationDPID()] = Bridge{n.Hostname, model.BridgeTunnel}, Bridge{n.Hostname, model.BridgeIntegration}
+		if n.IsCombined() {
+			out[n.GatewayDPID()] = Bridge{n.Hostname, model.BridgeGateway}
+		}
 	}
 	occupied := occupiedBridges(db)
 	for n := range db.Networks() {
@@ -34,7 +37,7 @@ func Bridges(db state.View) map[model.DPID]Bridge {
 			continue // TenantBridges would locate each of its ports to find none
 		}
 		for _, b := range TenantBridges(db, n.ID) {
-			if db.Node(b.Worker).Type == model.NodeWorker {
+			if db.Node(b.Worker).RunsVMs() {
 				out[b.DPID] = Bridge{b.Worker, model.TenantBridge(segment)}
 			}
 		}

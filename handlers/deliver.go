@@ -30,7 +30,8 @@ func (s Site) DeliveryIn(db state.View, network string) (d Delivery, missing *mo
 		d.ports, missing = s.portsTo(db, network)
 		return d, missing
 	}
-	d.ports = []flow.Port{flow.NamedPort(flow.PortIntToTun)}
+	toTunnel, _ := s.TunnelPatch()
+	d.ports = []flow.Port{toTunnel}
 	return d, d.tunnel.Problem
 }
 
@@ -92,6 +93,9 @@ func (d Delivery) Rules(db state.View, p *model.Port) (rules []flow.Rule, missin
 	r, missing := d.gateway.TunnelRule(db, d.tunnel, p, flow.PriorityForwarding)
 	if missing != nil {
 		return nil, missing
+	}
+	if d.gateway.Combined {
+		r = d.fromCombinedNode(r, PlacesOf(db, p))
 	}
 	return []flow.Rule{last, r}, nil
 }

@@ -30,6 +30,18 @@ func (s Site) Leave() []flow.Action {
 	return []flow.Action{SubjectOf(s.MAC).Load(), flow.Resubmit{Table: flow.TableGwLeave}}
 }
 
+// FloatingMAC returns the MAC of a floating IP in the external network. p is the port that it leads to, or nil. That
+// port's MAC won't do if its network shares uplink and VLAN with the external one: switches would see it in two places.
+func (s Site) FloatingMAC(db state.View, f *model.FloatingIP, p *model.Port) model.MAC {
+	if p != nil {
+		d, _ := s.DeliveryIn(db, p.NetworkID)
+		if d.tag == s.ExternalTag && slices.Contains(d.ports, flow.NamedPort(s.Patch)) {
+			return s.ExternalMAC
+		}
+	}
+	return f.ExternalMAC(p, s.ExternalMAC)
+}
+
 // FirstFloatingIP returns the floating IP of the same router and fixed address that comes
 // before f, if it is another address; nil: there is none. Answers don't tell which of the two
 // a client has asked (row L-23 of docs/deviations.md).

@@ -20,12 +20,12 @@ func (g Gateway) portsTo(db state.View, network string) (ports []flow.Port, miss
 		return nil, u.Problem
 	case len(u.Names) == 0:
 		return nil, waitfor.Field(model.KindNode, g.Hostname, "phyIntfs", "physical network %s in phyIntfs of node %s", n.PhysicalNetwork, g.Hostname)
-	case !InterfacesKnown(db, g.Hostname) && externalByDefault.Of(db, networkOnNode{network, g.Hostname}):
+	case !g.Combined && !InterfacesKnown(db, g.Hostname) && externalByDefault.Of(db, networkOnNode{network, g.Hostname}):
 		return nil, nil
 	}
 	for _, name := range u.Names {
 		if slices.Contains(named, name) { // else the patch port of that name leads to another physical network
-			ports = append(ports, flow.NamedPort(model.PatchPort(name)))
+			ports = append(ports, flow.NamedPort(g.role().GatewayPatchPort(name)))
 		}
 	}
 	if len(ports) == 0 {

@@ -9,6 +9,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
+	"kvnet/southbound/flow"
 )
 
 // Site says how a router is served: on which gateway, and with which addresses and
@@ -19,22 +20,45 @@ type Site struct {
 	SNATIP  netip.Addr // what its VMs are seen with outside
 	PeerIP  netip.Addr // the upstream router's
 	PeerMAC model.MAC
-	Zone    uint16 // a number that no other router has
+	Zone    uint16 // of its SNAT on its gateway: a number that no other router has there
+	// WorkerZone is the stored zone, from which its zones on workers follow. Only on a combined node is Zone another.
+	WorkerZone uint16
 
 	External    string // the external network; empty: none is named
 	ExternalTag uint16 // the VLAN id of its packets; 0: none
 
 	Gateway
-	Patch       string    // the port of its br-int to the outside
+	Patch       string    // the port of Integration to the outside
 	ExternalMAC model.MAC // what it speaks to the outside with
 
-	noGateway, noTag, noSNAT, noPatch *model.Problem
+	noGateway, noTag, noSNAT, noPatch, noZone *model.Problem
 }
 
 // Gateway is the gateway that a router is on.
 type Gateway struct {
-	Hostname            string // empty: none, or its br-int is not known
+	Hostname string // empty: none, or its br-int is not known
+	// Integration is the bridge with the router's rules: br-int, or br-gw of a combined node.
 	Integration, Tunnel model.DPID
+	// Combined says that the node runs VMs too, which share Tunnel with the router.
+	Combined bool
+}
+
+// GatewayOf returns the gateway role of a node.
+func GatewayOf(n *model.Node) Gateway {
+	return Gateway{Hostname: n.Hostname, Integration: n.GatewayDPID(), Tunnel: n.TunnelDPID(), Combined: n.IsCombined()}
+}
+
+// role returns a node whose patch ports have the names of the gateway's.
+func (g Gateway) role() *model.Node {
+	if g.Combined {
+		return &model.Node{Type: model.NodeWorker, EnableGateway: true}
+	}
+	return &model.Node{Type: model.NodeGateway}
+}
+
+// TunnelPatch returns both ends of the patch port between Integration and Tunnel.
+func (g Gateway) TunnelPatch() (onIntegration, onTunnel flow.Port) {
+	return flow.NamedPort(g.role().GatewayTunnelPort()), flow.NamedPort(g.role().GatewayTunnelPortPeer())
 }
 
 // SiteOf returns the site of a router; its zero value if there is no such router.
@@ -64,17 +88,18 @@ var sites = state.NewFact(func(db state.View, router string) Site {
 		s.noGateway = waitfor.Gateway(router)
 		return s
 	}
-	s.Zone = st.Zone
+	s.Zone, s.WorkerZone = st.Zone, st.Zone
 	n := db.Node(st.Gateway)
 	switch {
-	case st.Gateway == "":
+	case st.Gateway == "", n != nil && n.RunsVMs() && !n.IsGateway(): // the status may still name a former gateway
 		s.noGateway = waitfor.Gateway(router)
 	case n == nil:
 		s.noGateway = model.NotFound(model.KindNode, st.Gateway)
 	case n.IntegrationDPID() == 0:
 		s.noGateway = waitfor.IntegrationBridge(n.Hostname)
 	default:
-		s.Gateway = Gateway{n.Hostname, n.IntegrationDPID(), n.TunnelDPID()}
+		s.Gateway = GatewayOf(n)
+		s.Zone, s.noZone = zoneOn(db, n, st)
 		s.Patch, s.ExternalMAC = ExternalPatch(db, n, s.External), ExternalMAC(db, n)
 		switch {
 		case s.Patch != "":
@@ -87,6 +112,24 @@ var sites = state.NewFact(func(db state.View, router string) Site {
 	}
 	return s
 })
+
+// zoneOn returns the SNAT zone of a router on a gateway. It has none if another router's workers use that there:
+// the two would share connections.
+func zoneOn(db state.View, gateway *model.Node, st *model.RouterStatus) (zone uint16, missing *model.Problem) {
+	zone = gateway.GatewayZone(st.Zone)
+	if zone == st.Zone {
+		return zone, nil
+	}
+	taken := zone == 0
+	for range db.RoutersByZone(zone) {
+		taken = true
+	}
+	if taken {
+		return 0, waitfor.Another(model.KindRouter, st.Name, "", "another conntrack zone for router %s, because zone %d has no free counterpart on the combined node %s; recreate the router",
+			st.Name, st.Zone, gateway.Hostname)
+	}
+	return zone, nil
+}
 
 // ExternalMAC is the address with which a gateway speaks to the outside. Until it is
 // decided, it is that which all gateways had before each got one of its own.
@@ -160,5 +203,5 @@ func RequireZone(s Site) *model.Problem {
 	if s.Zone != 0 {
 		return nil
 	}
-	return waitfor.Decision(model.KindRouter, s.Router, "conntrack zone of router %s", s.Router)
+	return cmp.Or(s.noZone, waitfor.Decision(model.KindRouter, s.Router, "conntrack zone of router %s", s.Router))
 }

@@ -102,7 +102,7 @@ var fallbackSwitches = state.NewFact(func(db state.View, _ struct{}) (out []Swit
 
 func takesUnbound(db state.View, hostname string) bool {
 	n := db.Node(hostname)
-	return n != nil && n.Type == model.NodeWorker && n.IntegrationDPID() != 0 &&
+	return n != nil && n.RunsVMs() && n.IntegrationDPID() != 0 &&
 		(!InterfacesKnown(db, hostname) || hasUnbound.Of(db, bridgeOnNode{hostname, model.BridgeIntegration}))
 }
 
@@ -116,7 +116,7 @@ var switchesOn = state.NewFact(func(db state.View, hostname string) (out []Switc
 		return nil
 	}
 	segments := map[uint32]bool{}
-	if n.Type == model.NodeWorker {
+	if n.RunsVMs() {
 		segments[0] = true
 	}
 	for _, id := range NetworksOn(db, hostname) {

@@ -112,5 +112,5 @@ var isLarge = state.NewFact(func(db state.View, network string) bool {
 // hasTenantBridges reports whether VMs of tunnel networks may run on a node. One that is
 // being drained keeps its bridges as long as VMs leave it.
 func hasTenantBridges(n *model.Node) bool {
-	return n.Type == model.NodeWorker || n.Type == model.NodeOther
+	return n.RunsVMs() || n.Type == model.NodeOther
 }

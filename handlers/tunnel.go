@@ -111,9 +111,10 @@ func (g Gateway) TunnelRule(db state.View, t Tunnel, p *model.Port, priority uin
 	if missing := g.CheckPathTo(db, t, p); missing != nil {
 		return flow.Rule{}, missing
 	}
+	_, fromRouter := g.TunnelPatch()
 	return flow.Rule{
 		Switch: g.Tunnel, Table: flow.TableTunnelDefault, Priority: priority,
-		Match:   flow.Match{InPort: flow.NamedPort(flow.PortTunToInt), EthType: flow.EthTypeIPv4, EthDst: p.MAC, IPDst: flow.Host(p.IP)},
-		Actions: t.ToPlaces(db, "", PlacesOf(db, p)),
+		Match:   flow.Match{InPort: fromRouter, EthType: flow.EthTypeIPv4, EthDst: p.MAC, IPDst: flow.Host(p.IP)},
+		Actions: t.ToPlaces(db, g.Hostname, PlacesOf(db, p)),
 	}, nil
 }

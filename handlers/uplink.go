@@ -21,7 +21,7 @@ var physicalNetworks = state.NewFact(func(db state.View, hostname string) (names
 	}
 	for _, p := range n.PhysIntfs {
 		taken := slices.ContainsFunc(names, func(name string) bool { return model.PatchPort(name) == model.PatchPort(p.Network) })
-		if !taken && (len(names) < MaxUplinks || n.Type == model.NodeGateway) {
+		if !taken && (len(names) < MaxUplinks || n.IsDedicatedGateway()) {
 			names = append(names, p.Network)
 		}
 	}
@@ -83,7 +83,7 @@ func chosenUplinks(node *model.Node, n *model.Network) []string {
 	return names
 }
 
-// ExternalPatch returns the port of a gateway's br-int that leads to an external network: that of the
+// ExternalPatch returns the port of a node's gateway bridge that leads to an external network: that of the
 // physical network which the network names, else that of the node's gatewayBridgeName. It is empty if
 // the node has none.
 func ExternalPatch(db state.View, gateway *model.Node, network string) string {
@@ -94,5 +94,5 @@ func ExternalPatch(db state.View, gateway *model.Node, network string) string {
 	case !slices.Contains(PhysicalNetworksOf(db, gateway.Hostname), n.PhysicalNetwork):
 		return ""
 	}
-	return model.PatchPort(n.PhysicalNetwork)
+	return gateway.GatewayPatchPort(n.PhysicalNetwork)
 }

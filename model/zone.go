@@ -37,6 +37,28 @@ func RouterZones(snat uint16) []uint16 {
 	return []uint16{snat, balancers, hairpin}
 }
 
+// GatewayZone returns the SNAT zone of a router on the gateway n, given the stored one; 0: it has none there.
+// The stored zones belong to the worker role of a combined node, so its gateway role uses those of the number
+// half a range further on. Numbers are given out in order, so up to 8,191 routers leave that one free.
+func (n *Node) GatewayZone(stored uint16) uint16 {
+	if !n.IsCombined() {
+		return stored
+	}
+	return rotateZone(stored, ZoneSNATMax/2)
+}
+
+// ClashingZones returns the two numbers that share zones with a router's on a combined node.
+func ClashingZones(stored uint16) [2]uint16 {
+	return [2]uint16{rotateZone(stored, ZoneSNATMax/2), rotateZone(stored, ZoneSNATMax-ZoneSNATMax/2)}
+}
+
+func rotateZone(zone, by uint16) uint16 {
+	if ZoneNumber(zone) == 0 {
+		return 0
+	}
+	return (ZoneNumber(zone)-1+by)%ZoneSNATMax + 1
+}
+
 // NetworkStatus is what is decided about a network.
 type NetworkStatus struct {
 	Meta

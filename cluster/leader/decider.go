@@ -400,7 +400,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 					d.zones.release(name)
 					return nil
 				}
-				st := decide.Router(snap, r, gateways, d.zones.of(name))
+				st := decide.Router(snap, r, gateways, d.zones.zoneOf(snap, name))
 				if st.Zone == 0 {
 					d.c.Logger.Error("no conntrack zone is free", "router", name)
 				}

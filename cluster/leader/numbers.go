@@ -1,8 +1,12 @@
 package leader
 
 import (
+	"slices"
+	"sync"
+
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/state"
 )
 
 // numbers gives each object one number of a range. A number that was chosen stays
@@ -16,7 +20,17 @@ type numbers struct {
 func newNumbers(a *decide.Allocator) *numbers { return &numbers{a, map[string]uint32{}} }
 
 // of gives out the number of one object.
-func (n *numbers) of(key string) decide.Numbers { return numberOf{n, key} }
+func (n *numbers) of(key string) decide.Numbers { return numberOf{n: n, key: key} }
+
+// zoneOf gives out the zone number of a router. With combined nodes, that is none whose zones another
+// router uses there.
+func (n *numbers) zoneOf(db state.Snapshot, router string) decide.Numbers {
+	combinedNodes := sync.OnceValue(func() bool { return slices.ContainsFunc(slices.Collect(db.Gateways()), (*model.Node).IsCombined) })
+	return numberOf{n, router, func(x uint32) bool {
+		others := model.ClashingZones(uint16(x))
+		return (n.Used(uint32(others[0])) || n.Used(uint32(others[1]))) && combinedNodes()
+	}}
+}
 
 // release drops the reservation for key, because its number is stored now or the object
 // was deleted.
@@ -47,6 +61,8 @@ func follow[T interface {
 type numberOf struct {
 	n   *numbers
 	key string
+	// skip says that a free number does not do. It may be nil.
+	skip func(uint32) bool
 }
 
 // Next implements decide.Numbers.
@@ -55,6 +71,14 @@ func (o numberOf) Next() (uint32, bool) {
 		return x, true
 	}
 	x, ok := o.n.Allocator.Next()
+	var skipped []uint32
+	for ok && o.skip != nil && o.skip(x) {
+		skipped = append(skipped, x)
+		x, ok = o.n.Allocator.Next()
+	}
+	for _, s := range skipped {
+		o.n.Free(s)
+	}
 	if ok {
 		o.n.chosen[o.key] = x
 	}

@@ -29,7 +29,7 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 		}
 		if why == nil {
 			// The first one is Fip-A.
-			set.Rules = append(set.Rules, b.AnswerOutside(f.FloatingIP, b.sourceMAC()), b.upstream(), b.downstream())
+			set.Rules = append(set.Rules, b.AnswerOutside(f.FloatingIP, b.sourceMAC), b.upstream(), b.downstream())
 			set.Rules = append(append(set.Rules, b.icmpErrors()...), b.fragments()...)
 		}
 		missing = waitfor.All(why)
@@ -72,25 +72,25 @@ type binding struct {
 	port     *model.Port
 	tag      uint16 // of the VM's network
 	delivery handlers.Delivery
+	// sourceMAC is the MAC of the floating IP in the external network.
+	sourceMAC model.MAC
 }
 
 func bindingOf(db state.View, f *model.FloatingIP, port *model.Port) (b binding, missing *model.Problem) {
 	b = binding{Site: handlers.SiteOf(db, f.RouterName), floating: f, port: port}
+	b.sourceMAC = b.FloatingMAC(db, f, port)
 	if b.tag, missing = handlers.VLANTag(db, port.NetworkID); missing == nil {
 		b.delivery, missing = b.DeliveryIn(db, port.NetworkID)
 	}
 	return b, missing
 }
 
-// sourceMAC is the MAC of the floating IP in the external network.
-func (b binding) sourceMAC() model.MAC { return b.floating.ExternalMAC(b.port, b.ExternalMAC) }
-
 // upstream is Fip-U: what the VM sends to the router leaves with the floating IP.
 func (b binding) upstream() flow.Rule {
 	m := flow.Match{EthType: flow.EthTypeIPv4, EthSrc: b.port.MAC, EthDst: b.MAC, IPSrc: flow.Host(b.port.IP)}
 	return b.entry(flow.PriorityFloatingUpstream, m, b.tag, append([]flow.Action{
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: b.PeerMAC},
-		flow.SetMAC{Field: flow.FieldEthSrc, MAC: b.sourceMAC()},
+		flow.SetMAC{Field: flow.FieldEthSrc, MAC: b.sourceMAC},
 		flow.SetIP{Field: flow.FieldIPSrc, IP: b.floating.FloatingIP},
 	}, b.Leave()...))
 }

@@ -38,6 +38,8 @@ type front struct {
 	hairpin  uint16 // the same for connections that return to their network
 	meter    uint32 // that of the router for connections that nobody knows
 	delivery handlers.Delivery
+	// arrivalZone is where workers record how connections to members arrive.
+	arrivalZone uint16
 	// allPorts gives a former member rules for whole protocols, and none for the recovery of connections.
 	allPorts bool
 	// undelivered says why the router can't send packets to the members yet.
@@ -81,6 +83,7 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 	f.mac, f.gateway = site.MAC, site.Gateway
 	f.missing = append(f.missing, site.Check(handlers.RequireMAC, handlers.RequireZone, handlers.RequireGateway)...)
 	f.zone, f.hairpin = model.ZonesOfBalancers(site.Zone)
+	f.arrivalZone, _ = model.ZonesOfBalancers(site.WorkerZone)
 	f.meter = flow.MeterIDMin + uint32(site.Zone)
 	f.delivery, f.undelivered = site.DeliveryIn(db, f.network)
 	return f

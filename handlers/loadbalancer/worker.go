@@ -34,7 +34,7 @@ func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
 	segment := handlers.TunnelSegment(handlers.TunnelOf(db, f.network).Segment).Exactly()
 	to := flow.Match{Registers: segment, EthType: flow.EthTypeIPv4, EthSrc: f.mac, IPDst: flow.Host(p.IP)}
 	from := flow.Match{Registers: segment, EthType: flow.EthTypeIPv4, EthDst: f.mac, IPSrc: flow.Host(p.IP)}
-	record := flow.CT{Commit: true, Zone: f.zone, MarkFrom: flow.FieldReg3}
+	record := flow.CT{Commit: true, Zone: f.arrivalZone, MarkFrom: flow.FieldReg3}
 	var own []flow.Rule
 	track := func(narrow func(request, reply *flow.Match)) {
 		request, reply := to, from
@@ -44,7 +44,7 @@ func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
 				Table: flow.TableArrival, Priority: flow.PrioritySpecific, Match: request,
 				Actions: []flow.Action{record}, Goto: flow.TableOutput,
 			},
-			flow.Rule{Table: flow.TableRouteMember, Priority: flow.PrioritySpecific, Match: reply, Actions: []flow.Action{flow.CT{Zone: f.zone, Table: flow.TableRouteTracked}}})
+			flow.Rule{Table: flow.TableRouteMember, Priority: flow.PrioritySpecific, Match: reply, Actions: []flow.Action{flow.CT{Zone: f.arrivalZone, Table: flow.TableRouteTracked}}})
 	}
 	// Errors and fragments show no ports, and only conntrack knows their connection.
 	track(func(request, reply *flow.Match) { request.IPProto, reply.IPProto = flow.ProtoICMP, flow.ProtoICMP })

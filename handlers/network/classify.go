@@ -32,6 +32,9 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	}
 	rules := []flow.Rule{classify(site, priorityForeign, flow.Match{}, 0)}
 	tunnels := site.Tunnel != 0 && slices.ContainsFunc(r.Internal, func(id string) bool { return handlers.TunnelOf(db, id) != handlers.Tunnel{} })
+	if tunnels && site.Combined {
+		rules = append(rules, fromTunnel(site, priorityForeign, flow.Match{}))
+	}
 	done := map[netip.Prefix]bool{}
 	for _, id := range r.Internal {
 		source, ok := withSourceIn(handlers.NetworkOf(db, id), flow.Match{})
@@ -62,6 +65,9 @@ func classify(site handlers.Site, priority uint16, from flow.Match, next uint8) 
 
 func fromTunnel(site handlers.Site, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
 	m.EthDst = site.MAC
+	if site.Combined { // win over the rules that output to the bridges of VMs
+		priority += flow.PrioritySpecific
+	}
 	return flow.Rule{Switch: site.Tunnel, Table: flow.TableOutput, Priority: priority, Match: m, Actions: actions}
 }
 
@@ -84,11 +90,12 @@ func admitProvider(site handlers.Site, n *model.Network, tag uint16, arrivals []
 // admitTunnel admits frames of a tunnel network. Only br-tun knows their network, so it does the checks.
 func admitTunnel(site handlers.Site, n *model.Network, t handlers.Tunnel) []flow.Rule {
 	from := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), VLAN: flow.NoVLAN}
-	toRouter := flow.Output{Port: flow.NamedPort(flow.PortTunToInt)}
+	onIntegration, onTunnel := site.TunnelPatch()
+	toRouter := flow.Output{Port: onTunnel}
 	rules := []flow.Rule{
 		t.Classify(site.Tunnel),
 		fromTunnel(site, priorityAnySource, from, toRouter),
-		classify(site, priorityOwnSource, flow.Match{InPort: flow.NamedPort(flow.PortIntToTun)}, flow.TableGwTTL),
+		classify(site, priorityOwnSource, flow.Match{InPort: onIntegration}, flow.TableGwTTL),
 	}
 	if own, ok := withSourceIn(n, from); ok {
 		rules = append(rules, fromTunnel(site, priorityOwnSource, own, toRouter))

@@ -24,10 +24,14 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 	rules = admitTunnel(site, n, t)
 	segment := handlers.TunnelSegment(t.Segment)
 	for _, e := range handlers.EndpointsOf(db, n.ID) {
-		rules = append(rules, flow.Rule{
+		r := flow.Rule{
 			Switch: e.DPID, Table: flow.TableForward, Priority: flow.PrioritySpecific,
 			Match: flow.Match{Registers: segment.Exactly(), EthDst: site.MAC}, Actions: t.To(data),
-		})
+		}
+		if e.Worker == site.Hostname {
+			r.Actions, r.Goto = nil, flow.TableOutput
+		}
+		rules = append(rules, r)
 	}
 	if n.GatewayIP.Is4() {
 		rules = append(rules, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)) // for the router's other networks
@@ -36,10 +40,22 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 }
 
 // onWorkers are the responders of a tunnel network. They need no gateway, as routing on workers needs none.
+// Neither do the rules for the router's marker, which so are in place before it comes to a combined node.
 func onWorkers(db state.View, mac model.MAC, n *model.Network) (rules []flow.Rule) {
-	if t := handlers.TunnelOf(db, n.ID); t.Problem == nil && n.GatewayIP.Is4() {
+	t := handlers.TunnelOf(db, n.ID)
+	if t.Problem != nil {
+		return nil
+	}
+	segment := handlers.TunnelSegment(t.Segment)
+	if n.GatewayIP.Is4() {
 		for _, s := range handlers.SwitchesOf(db, n.ID) {
-			rules = append(rules, responders(s, handlers.TunnelSegment(t.Segment), mac, n)...)
+			rules = append(rules, responders(s, segment, mac, n)...)
+		}
+	}
+	if handlers.HasCombinedNodes(db) {
+		marker := handlers.MarkerRules(mac, segment)
+		for _, e := range handlers.EndpointsOf(db, n.ID) {
+			rules = append(rules, handlers.On(e.DPID, marker...)...)
 		}
 	}
 	return rules

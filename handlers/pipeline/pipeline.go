@@ -20,12 +20,14 @@ func New() handlers.Handler {
 func node(db state.View, n *model.Node, give handlers.Give) {
 	var set flow.Set
 	var waiting []*model.Problem
-	switch n.Type {
-	case model.NodeGateway:
-		set, waiting = onIntegrationBridge(n, gatewayRules)
+	switch {
+	case n.HasRole() && n.IntegrationDPID() == 0:
+		waiting = waitfor.All(waitfor.IntegrationBridge(n.Hostname))
+	case n.IsGateway():
+		set.Rules = handlers.On(n.GatewayDPID(), gatewayRules...)
+	}
+	if n.IsDedicatedGateway() {
 		set.Rules = append(set.Rules, physicalBridges(n)...)
-	case model.NodeWorker:
-		set, waiting = onIntegrationBridge(n, nil)
 	}
 	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
 		set.Rules = append(set.Rules, handlers.On(s.DPID, stages(s, db.Policy(), handlers.PhysicalNetworksOf(db, n.Hostname))...)...)
@@ -55,19 +57,6 @@ var gatewayRules = []flow.Rule{
 		Actions: []flow.Action{flow.Resubmit{Table: flow.TableGwTracked}},
 	},
 	{Table: flow.TableForwarding, Priority: flow.PriorityLow, Actions: []flow.Action{flow.Output{Port: flow.Normal}}},
-}
-
-// onIntegrationBridge places rules on n's br-int.
-func onIntegrationBridge(n *model.Node, rules []flow.Rule) (set flow.Set, waiting []*model.Problem) {
-	d := n.IntegrationDPID()
-	if d == 0 {
-		return flow.Set{}, []*model.Problem{waitfor.IntegrationBridge(n.Hostname)}
-	}
-	for _, r := range rules {
-		r.Switch = d
-		set.Rules = append(set.Rules, r)
-	}
-	return set, nil
 }
 
 // physicalBridges are Flow-P: each physical bridge that the node names is an

@@ -128,7 +128,7 @@ func shareWire(db state.View, a, b *model.Network) bool {
 	for n := range db.Nodes() {
 		x, missingA := handlers.SegmentOn(db, n.Hostname, a.ID)
 		y, missingB := handlers.SegmentOn(db, n.Hostname, b.ID)
-		if n.Type == model.NodeWorker && missingA == nil && missingB == nil && x.Overlaps(y) {
+		if n.RunsVMs() && missingA == nil && missingB == nil && x.Overlaps(y) {
 			return true
 		}
 	}

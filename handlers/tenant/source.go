@@ -19,7 +19,7 @@ func sources(db state.View, n *model.Node, give handlers.Give) {
 	}
 	rules := []flow.Rule{{Switch: n.TunnelDPID(), Table: flow.TableTunnelSource}}
 	next := flow.TableOutput
-	if n.Type != model.NodeGateway {
+	if !n.IsDedicatedGateway() {
 		next = flow.TableArrival
 		rules = append(rules, flow.Rule{Switch: n.TunnelDPID(), Table: flow.TableArrival, Goto: flow.TableOutput})
 	}
@@ -39,7 +39,7 @@ func sources(db state.View, n *model.Node, give handlers.Give) {
 
 // usesTunnels reports whether a node has a port of a tunnel network, or is a gateway that may get a router of one.
 var usesTunnels = state.NewFact(func(db state.View, hostname string) bool {
-	if n := db.Node(hostname); n != nil && n.Type == model.NodeGateway {
+	if n := db.Node(hostname); n != nil && n.IsGateway() {
 		for network := range db.Networks() {
 			if network.Type.IsTunnel() {
 				return true
@@ -60,7 +60,7 @@ var nodeAddresses = state.NewFact(func(db state.View, _ struct{}) addresses {
 			continue
 		}
 		set := &workers
-		if n.Type == model.NodeGateway {
+		if n.IsDedicatedGateway() { // a combined node marks what its routers send
 			set = &gateways
 		}
 		for _, ip := range []netip.Addr{n.DataIP, n.ManagementIP} {

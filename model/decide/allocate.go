@@ -46,6 +46,9 @@ func (a *Allocator) Use(n uint32) {
 	}
 }
 
+// Used reports whether a number has a holder.
+func (a *Allocator) Used(n uint32) bool { return a.used[n] > 0 }
+
 // Free says that one holder of the number is gone.
 func (a *Allocator) Free(n uint32) {
 	if n == 0 || a.used[n] == 0 {

@@ -150,6 +150,8 @@ func one(s string) []string {
 	return []string{s}
 }
 
+func zoneKey(zone uint16) string { return strconv.Itoa(int(model.ZoneNumber(zone))) }
+
 // The secondary indexes, by which a View finds objects other than by key.
 var (
 	tunnelBySegment = by("segment", func(n *model.Network) []string {
@@ -195,6 +197,7 @@ var (
 		return one(addressKey(r.External.NetworkID, r.SNATIP()))
 	})
 	routerStatusByGateway = byNames("gateway", func(s *model.RouterStatus) []string { return one(s.Gateway) })
+	routerStatusByZone    = byNames("zone", func(s *model.RouterStatus) []string { return one(zoneKey(s.Zone)) })
 
 	portByNetwork = by("network", func(p *model.Port) []string { return one(p.NetworkID) })
 	portByDevice  = by("device", func(p *model.Port) []string {
@@ -432,7 +435,7 @@ func newTables(db *statedb.DB) *tables {
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
 		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType, nodeByRole),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),
-		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary),
+		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary, routerStatusByZone.secondary),
 		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses", loadBalancerStatusByMember.secondary),
 		nodeStatuses:         newTable[*model.NodeStatus](db, "node-statuses"),
 		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary, portStatusByVirtualIP.secondary, portStatusByList),

@@ -149,6 +149,11 @@ func (v View) RoutersByGateway(hostname string) iter.Seq[string] {
 	return names(v, typed(v.t).routerStatuses, routerStatusByGateway, hostname)
 }
 
+// RoutersByZone iterates over the names of routers whose stored zone has the number of a zone.
+func (v View) RoutersByZone(zone uint16) iter.Seq[string] {
+	return names(v, typed(v.t).routerStatuses, routerStatusByZone, zoneKey(zone))
+}
+
 // Port returns a port by its MAC, or nil.
 func (v View) Port(mac model.MAC) *model.Port { return get(v, typed(v.t).ports, mac.String()) }
 

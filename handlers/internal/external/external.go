@@ -54,6 +54,9 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	if r.EnableSNAT && l.SNATIP.IsValid() {
 		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC, reenterTracked)...)
 	}
+	if l.Combined {
+		rules = append(rules, l.shortcutFrom()...)
+	}
 	give(handlers.OwnerOf(name, "router", r.Name), flow.Set{Rules: rules}, nil)
 }
 
@@ -66,7 +69,34 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	if vm != nil {
 		reenter = reenterStateless
 	}
-	give(handlers.OwnerOf(name, "fip", f.ID), flow.Set{Rules: l.address(db, f.FloatingIP, f.ExternalMAC(vm, l.ExternalMAC), reenter)}, nil)
+	rules := l.address(db, f.FloatingIP, l.FloatingMAC(db, f, vm), reenter)
+	if l.Combined && vm == nil {
+		rules = append(rules, l.shortcut(flow.Match{IPDst: flow.Host(f.FloatingIP)}, 2))
+	}
+	give(handlers.OwnerOf(name, "fip", f.ID), flow.Set{Rules: rules}, nil)
+}
+
+// On a combined node, the groups of client and member cost a recirculation each. A load balancer's member that
+// connects to another router's load balancer would then need seven. But a load balancer's floating IP opens no
+// connection, so what goes there is no reply, and skips the lookup for members. A conjunction joins the routers
+// of an external network with these addresses, which mean nothing to other routers.
+const priorityShortcut = flow.PriorityLBInside + 1
+
+// shortcut is a rule of one of the conjunction's two dimensions.
+func (l link) shortcut(m flow.Match, dimension uint8) flow.Rule {
+	m.EthType = flow.EthTypeIPv4
+	return flow.Rule{
+		Switch: l.Integration, Table: flow.TableGwMembers, Priority: priorityShortcut, Match: m,
+		Actions: []flow.Action{flow.Conjunction{ID: max(l.key, 1), Dimension: dimension, Of: 2}},
+	}
+}
+
+// shortcutFrom adds the router to the conjunction.
+func (l link) shortcutFrom() []flow.Rule {
+	return []flow.Rule{l.shortcut(flow.Match{EthDst: l.MAC}, 1), {
+		Switch: l.Integration, Table: flow.TableGwMembers, Priority: priorityShortcut,
+		Match: flow.Match{EthType: flow.EthTypeIPv4, ConjID: max(l.key, 1)}, Goto: flow.TableGwEntry,
+	}}
 }
 
 // These actions pass a packet to an external address of its own gateway. The lookup in the empty zone discards

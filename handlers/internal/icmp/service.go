@@ -182,7 +182,7 @@ func gatewayTowards(table handlers.RoutingTable, source netip.Addr) netip.Addr {
 func externalMAC(db state.View, site handlers.Site, ip netip.Addr) model.MAC {
 	for f := range db.FloatingIPsByAddress(ip) {
 		if p := db.PortOfFloatingIP(f); p != nil && f.RouterName == site.Router {
-			return f.ExternalMAC(p, site.ExternalMAC)
+			return site.FloatingMAC(db, f, p)
 		}
 	}
 	return site.ExternalMAC

@@ -12,24 +12,30 @@ import (
 // zonesOn returns the conntrack zones that a node may use, ascending. They include those that it is about to use: a migration target
 // has the networks of the VM before the VM runs there, and a gateway has all routers, because any may fail over to it.
 func zonesOn(db state.View, n *model.Node) (zones []uint16) {
-	if n.Type == model.NodeGateway {
-		return gatewayZones.Of(db, struct{}{})
+	if n.IsGateway() {
+		for _, stored := range routerZones.Of(db, struct{}{}) {
+			if zone := n.GatewayZone(stored); zone != 0 {
+				zones = append(zones, model.RouterZones(zone)...)
+			}
+		}
 	}
-	for _, id := range handlers.NetworksOn(db, n.Hostname) {
-		zones = append(zones, workerZones.Of(db, id)...)
+	if !n.IsDedicatedGateway() {
+		for _, id := range handlers.NetworksOn(db, n.Hostname) {
+			zones = append(zones, workerZones.Of(db, id)...)
+		}
 	}
 	slices.Sort(zones)
 	return slices.Compact(zones)
 }
 
-var gatewayZones = state.NewFact(func(db state.View, _ struct{}) (zones []uint16) {
+// routerZones are the stored zones of all routers.
+var routerZones = state.NewFact(func(db state.View, _ struct{}) (zones []uint16) {
 	for r := range db.RouterStatuses() {
 		if r.Zone != 0 {
-			zones = append(zones, model.RouterZones(r.Zone)...)
+			zones = append(zones, r.Zone)
 		}
 	}
-	slices.Sort(zones)
-	return slices.Compact(zones)
+	return zones
 })
 
 // workerZones are those of a worker with a port in a network. The worker of a load balancer's member tracks connections in the

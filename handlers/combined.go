@@ -1,0 +1,71 @@
+package handlers
+
+import (
+	"hash/fnv"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// A combined node's br-tun serves both roles. So a tunnel's source address no longer says whether a packet has
+// passed a gateway, which the worker of a load balancer's member must know. Such a gateway therefore replaces the
+// router's MAC with a marker, and the receiving br-tun restores it.
+
+// HasCombinedNodes reports whether any node of the cluster is both a worker and a gateway.
+func HasCombinedNodes(db state.View) bool { return hasCombinedNodes.Of(db, struct{}{}) }
+
+var hasCombinedNodes = state.NewFact(func(db state.View, _ struct{}) bool {
+	for n := range db.Gateways() {
+		if n.IsCombined() {
+			return true
+		}
+	}
+	return false
+})
+
+// GatewayMarker returns the source MAC of what a router on a combined node sends into tunnels. It is a unicast
+// MAC, so that the VM accepts the packet even if its worker does not restore the router's.
+func GatewayMarker(router model.MAC) model.MAC {
+	h := fnv.New32a()
+	h.Write(router[:])
+	marker := model.MAC(h.Sum([]byte{0xfe, 0x6b}))
+	if marker == router {
+		marker[1]++
+	}
+	return marker
+}
+
+// MarkerRules are the rules of a worker's br-tun for the marker of a router in one of its tunnel networks. They
+// drop a local VM's frame that has it, so only a gateway can send it.
+func MarkerRules(router model.MAC, segment Segment) []flow.Rule {
+	const priority = flow.PriorityException + 100
+	marked := flow.Match{Registers: segment.Exactly(), EthSrc: GatewayMarker(router)}
+	return []flow.Rule{
+		{Table: flow.TableForward, Priority: priority, Match: marked},
+		{
+			Table: flow.TableArrival, Priority: priority, Match: marked,
+			Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: router}, Load(RegDirect, 0), flow.Resubmit{Table: flow.TableArrival}},
+		},
+	}
+}
+
+// fromCombinedNode adapts a TunnelRule of a combined node to one router, and to a VM on that node.
+func (d Delivery) fromCombinedNode(r flow.Rule, places []Place) flow.Rule {
+	r.Match.EthSrc = d.mac
+	remote := r.Actions != nil
+	if remote {
+		r.Actions = append([]flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: GatewayMarker(d.mac)}}, r.Actions...)
+	}
+	for _, x := range places {
+		if x.Worker != d.gateway.Hostname {
+			continue
+		}
+		if remote { // the VM is migrating
+			r.Actions = append(r.Actions, flow.SetMAC{Field: flow.FieldEthSrc, MAC: d.mac})
+		}
+		r.Actions = append(r.Actions, TunnelSegment(d.tunnel.Segment).Load(), flow.Resubmit{Table: flow.TableArrival})
+		break
+	}
+	return r
+}
