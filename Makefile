@@ -299,9 +299,9 @@ test-router-kernel: kernel ## Run the short cases of test-router
 	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.timeout 3h -test.run '^TestRouter' $(TESTFLAGS)
 
 .PHONY: test-agent-kernel
-test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack limits and cleanup
+test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack limits, uplinks and cleanup
 	cd integration/agent && $(KERNEL) sh -ec 'sysctl -w net.netfilter.nf_conntrack_max=2000; exec "$$@"' - \
-		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup' $(TESTFLAGS)
+		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup|Uplink' $(TESTFLAGS)
 
 .PHONY: bench-kernel
 bench-kernel: kernel ## Measure what conntrack costs a takeover and a new connection

@@ -5,6 +5,9 @@ package externalids
 // Cluster marks a row that a server has created or adopted. Its value is the cluster's id.
 const Cluster = "kvnet"
 
+// Adopted marks a row that was there before the server marked it. Its value says what the row held.
+const Adopted = "kvnet-adopted"
+
 // NodeType is a key of br-int. The server sets it to the type of the node.
 const NodeType = "kvnet-node-type"
 
@@ -36,4 +39,6 @@ const (
 	AgentMTU            = Agent + "-mtu"
 	AgentDataInterface  = Agent + "-data-interface"
 	AgentConntrack      = Agent + "-conntrack"
+	AgentUplinks        = Agent + "-uplinks"
+	AgentAddressed      = Agent + "-addressed"
 )

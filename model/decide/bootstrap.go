@@ -47,7 +47,7 @@ func look(db state.Snapshot, n *model.Node, graceOver bool) bootstrap {
 			if Carrier(db.View, n, p) == ConditionFailed {
 				b.down = append(b.down, uplinkDown(p))
 			}
-		} else if i := db.Interface(n.Hostname, p.Intf); i != nil && !i.Up {
+		} else if i := db.Interface(n.Hostname, p.Intf); i != nil && !i.Up && i.Bridge != "" { // else a fault says why
 			b.workerDown = append(b.workerDown, uplinkDown(p))
 		}
 	}

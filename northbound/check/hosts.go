@@ -8,6 +8,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/southbound/bridges"
 	"kvnet/southbound/vswitch"
 )
 
@@ -30,13 +31,20 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 		return
 	}
 	for _, b := range inventory.Bridges {
-		if _, ok := c.bridges[b.DPID]; ok {
+		if _, ok := c.bridges[b.DPID]; ok && !leftToHost(inventory, b) {
 			c.bridge(n.Hostname, b)
 		}
 	}
 	for _, i := range inventory.Ports {
 		c.plug(n.Hostname, i)
 	}
+}
+
+// leftToHost reports whether a bridge is the host's own, and only shares its datapath id with the one that kvnet uses instead.
+func leftToHost(inventory vswitch.Inventory, b vswitch.BridgeSettings) bool {
+	return slices.ContainsFunc(inventory.Bridges, func(o vswitch.BridgeSettings) bool {
+		return o.DPID == b.DPID && o.Name != b.Name && o.Name == bridges.AlternateName(b.Name)
+	})
 }
 
 func (c *checker) bridge(host string, b vswitch.BridgeSettings) {

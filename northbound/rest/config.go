@@ -69,6 +69,8 @@ type Config struct {
 	Leader Leader
 	// ManagesBridges says that kvnet makes the bridges of nodes.
 	ManagesBridges bool
+	// RequiresAgents says that the servers reach only hosts that have an agent.
+	RequiresAgents bool
 	Accounts       AccountsConfig
 	TLS            TLSConfig
 

@@ -80,6 +80,7 @@ func (s *Server) sandbox(c *gin.Context) (sandbox, error) {
 	}
 	box := sandbox{routes: newRouter(), server: &Server{
 		store: copied, db: db, limits: s.limits, managesBridges: s.managesBridges, metrics: s.metrics, outbox: s.outbox, serversBefore: s.serversBefore,
+		requiresAgents: s.requiresAgents,
 	}}
 	for _, r := range slices.Concat(box.server.networkRoutes(), box.server.nodeRoutes(), box.server.addedRoutes()) {
 		if r.writes() {

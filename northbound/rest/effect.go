@@ -8,6 +8,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/effect"
 )
 
@@ -39,6 +40,32 @@ func (s *Server) warnOfNodes(c *gin.Context, nodes []*model.Node) {
 	}
 	for _, message := range all {
 		warn(c, message)
+	}
+}
+
+// warnOfNewUplinks adds a Warning header if written nodes have new uplinks, and perhaps no agent to
+// check them. Only the leader knows which hosts have one.
+func (s *Server) warnOfNewUplinks(c *gin.Context, before state.Snapshot, hostnames []string) {
+	if !s.managesBridges || s.requiresAgents {
+		return
+	}
+	var unchecked []string
+	db := s.db.Snapshot()
+	for _, hostname := range slices.Compact(slices.Sorted(slices.Values(hostnames))) {
+		old, n, h := before.Node(hostname), db.Node(hostname), before.Host(hostname)
+		if n == nil || n.Type == model.NodeOther || h != nil && h.Agent.Version != "" {
+			continue
+		}
+		for _, p := range n.PhysIntfs {
+			named := old != nil && slices.ContainsFunc(old.PhysIntfs, func(o model.PhysicalIntf) bool { return o.Intf == p.Intf })
+			if inOVS := before.Interface(hostname, p.Intf) != nil; !named && !inOVS {
+				unchecked = append(unchecked, model.Shown(p.Intf)+" of node "+model.Shown(hostname))
+			}
+		}
+	}
+	if len(unchecked) > 0 {
+		warn(c, "phyIntfs: without kvnet agent, a host loses the addresses of an uplink that is not an Open vSwitch bridge; "+
+			"see that an agent runs, or that there is no address on "+firstOf(unchecked))
 	}
 }
 

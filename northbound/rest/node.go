@@ -110,6 +110,7 @@ func (s *Server) createNodes(c *gin.Context) error {
 	}
 	about(c, body.Hostnames()...)
 	var present []string
+	before := s.db.Snapshot()
 	rev, err := s.putNodes(c, func(db state.Snapshot) (changes []store.Write, err error) {
 		present = nil
 		named := map[string]bool{}
@@ -131,6 +132,7 @@ func (s *Server) createNodes(c *gin.Context) error {
 	}
 	s.settle(c, rev)
 	s.warnOfNodes(c, body.Models())
+	s.warnOfNewUplinks(c, before, body.Hostnames())
 	for _, host := range present {
 		warn(c, fmt.Sprintf("node %q exists already and was left as it is", model.Shown(host)))
 	}
@@ -166,6 +168,7 @@ func (s *Server) updateNodes(c *gin.Context) error {
 		return err
 	}
 	about(c, body.Hostnames()...)
+	before := s.db.Snapshot()
 	rev, err := s.putNodes(c, func(db state.Snapshot) (changes []store.Write, err error) {
 		index := map[string]int{}
 		for i := range *body.Nodes {
@@ -198,6 +201,7 @@ func (s *Server) updateNodes(c *gin.Context) error {
 		written[i] = cmp.Or(db.Node(n.Hostname), n) // it has the fields that the body left out
 	}
 	s.warnOfNodes(c, written)
+	s.warnOfNewUplinks(c, before, body.Hostnames())
 	empty(c, http.StatusOK)
 	return nil
 }

@@ -28,6 +28,7 @@ type Server struct {
 	inspector Inspector
 	// managesBridges says that kvnet makes the bridges of nodes.
 	managesBridges bool
+	requiresAgents bool
 	waiting        func() string
 	trouble        func() string
 	refused        func() string
@@ -106,16 +107,17 @@ func New(c Config) (*Server, error) {
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
 		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, leader: c.Leader, serversBefore: c.ServersBefore,
-		costly:  make(chan struct{}, maxCostly),
-		feed:    events.NewFeed(c.DB, kept.forget, c.Limits.Events, m.events, c.Logger),
-		streams: make(chan struct{}, c.Limits.Events.Streams),
-		forms:   kept,
-		bodies:  gate.NewBudget(c.Limits.Bodies),
-		outbox:  gate.NewOutbox(c.Limits.Answers, c.Limits.Wait),
-		readers: make(chan struct{}, c.Limits.Concurrent),
-		writers: make(chan struct{}, c.Limits.Concurrent),
-		lookup:  lookupIPv4,
-		reach:   connects,
+		requiresAgents: c.RequiresAgents,
+		costly:         make(chan struct{}, maxCostly),
+		feed:           events.NewFeed(c.DB, kept.forget, c.Limits.Events, m.events, c.Logger),
+		streams:        make(chan struct{}, c.Limits.Events.Streams),
+		forms:          kept,
+		bodies:         gate.NewBudget(c.Limits.Bodies),
+		outbox:         gate.NewOutbox(c.Limits.Answers, c.Limits.Wait),
+		readers:        make(chan struct{}, c.Limits.Concurrent),
+		writers:        make(chan struct{}, c.Limits.Concurrent),
+		lookup:         lookupIPv4,
+		reach:          connects,
 	}
 	s.handler = s.engine()
 	if s.rest, err = s.listen(c.Listen, s.handler); err != nil {

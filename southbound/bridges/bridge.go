@@ -18,8 +18,11 @@ type Bridge struct {
 	// Controllers are the addresses of all servers of the cluster, as tcp:192.0.2.1:6653.
 	// A bridge without any is an ordinary learning switch.
 	Controllers []string
-	// Snooping makes the bridge send multicast only to where it was asked for.
+	// Snooping makes the bridge send multicast only to where it was asked for. OfNode never sets it:
+	// without a querier, groups that have a local member would not leave by the uplink.
 	Snooping bool
+	// Physical says that the bridge carries a physical network. Snooping then also holds if it is adopted.
+	Physical bool
 	// Metered says that rules of the bridge may use meters.
 	Metered bool
 	// NodeType is set on br-int, where the CNI plugin reads it.
@@ -43,6 +46,9 @@ type Port struct {
 	UDPPort uint16
 	// BFDPeer makes a tunnel port carry nothing but a BFD session with that address.
 	BFDPeer netip.Addr
+	// Uplink says that Name is the interface of a phyIntfs entry. That may be a bridge of the host, so
+	// the port that attaches it may have another name and type.
+	Uplink bool
 }
 
 // IsTunnel reports whether the port leads to other nodes.

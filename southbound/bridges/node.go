@@ -106,12 +106,6 @@ type builder struct {
 	claimed map[string]string
 }
 
-// uplink is a physical network that br-int is connected to.
-type uplink struct {
-	network string
-	bridge  *Bridge
-}
-
 func (b *builder) problem(format string, args ...any) {
 	b.problems = append(b.problems, Problem(fmt.Sprintf(format, args...)))
 }
@@ -183,34 +177,6 @@ func (b *builder) bfdPorts() {
 			b.tunnel.Ports = append(b.tunnel.Ports, port)
 		}
 	}
-}
-
-// physical connects br-int to a physical network. On a dedicated gateway rules choose the way
-// there; on other nodes the bridge is an ordinary switch.
-func (b *builder) physical(p model.PhysicalIntf) {
-	who := "physical network " + p.Network
-	inner, outer := model.PatchPort(p.Network), model.PatchPortPeer(p.Network)
-	if !b.claim(who, inner, outer, p.Intf) {
-		return
-	}
-	gateway := b.node.IsDedicatedGateway()
-	var d model.DPID
-	if gateway {
-		if d, _ = p.PhysBridge.DPID(); d == 0 {
-			b.problem("physBridgeId %q of %s is not the id of an OpenFlow switch", p.PhysBridge, who)
-			return
-		}
-	}
-	bridge := b.add(model.PhysicalBridge(p.Network), d, who, gateway)
-	if bridge == nil {
-		return
-	}
-	bridge.Snooping = true
-	patch(b.integration, inner, bridge, outer)
-	// A worker must never forward from one uplink to another.
-	b.integration.Ports[len(b.integration.Ports)-1].Protected = b.node.RunsVMs()
-	bridge.Ports = append(bridge.Ports, Port{Name: p.Intf})
-	b.uplinks = append(b.uplinks, uplink{p.Network, bridge})
 }
 
 // gateway adds br-gw, and connects it to br-tun and the physical bridges. It claims its names after

@@ -81,20 +81,20 @@ func TestNodeHasTheBridgesOfItsType(t *testing.T) {
 		{"worker", node(model.NodeWorker, "averylongnetwork=eth2"), `
 br-int of:000000000a614955 controllers=2 snooping=false: int-to-tun>tun-to-int int-to-averylon>averylongnetwor(protected)
 br-tun of:000000001d868277 controllers=2 snooping=false: vxlan(vxlan) geneve(geneve) tun-to-int>int-to-tun t-to-i-0003e8>i-to-t-0003e8 t-to-i-0007d0>i-to-t-0007d0
-br-averylongnetwork any controllers=0 snooping=true: averylongnetwor>int-to-averylon eth2
+br-averylongnetwork any controllers=0 snooping=false: averylongnetwor>int-to-averylon eth2
 br-int-0003e8 of:000000002b0e3cf6 controllers=2 snooping=false: i-to-t-0003e8>t-to-i-0003e8
 br-int-0007d0 of:0000000031cfe4f9 controllers=2 snooping=false: i-to-t-0007d0>t-to-i-0007d0
 `},
 		{"gateway", gateway, `
 br-int of:000000000a614955 controllers=2 snooping=false: int-to-tun>tun-to-int int-to-external>external-to-int
 br-tun of:000000001d868277 controllers=2 snooping=false: vxlan(vxlan) geneve(geneve) tun-to-int>int-to-tun
-br-external of:00000000032049dd controllers=2 snooping=true: external-to-int>int-to-external eth1
+br-external of:00000000032049dd controllers=2 snooping=false: external-to-int>int-to-external eth1
 `},
 		{"combined", combined, `
 br-int of:000000000a614955 controllers=2 snooping=false: int-to-tun>tun-to-int int-to-external>external-to-int(protected) int-to-averylon>averylongnetwor(protected)
 br-tun of:000000001d868277 controllers=2 snooping=false: vxlan(vxlan) geneve(geneve) tun-to-int>int-to-tun to-gw-tun>gw-to-tun t-to-i-0003e8>i-to-t-0003e8 t-to-i-0007d0>i-to-t-0007d0
-br-external any controllers=0 snooping=true: external-to-int>int-to-external eth1 to-gw-external>gw-to-external
-br-averylongnetwork any controllers=0 snooping=true: averylongnetwor>int-to-averylon eth2 to-gw-averylong>gw-to-averylong
+br-external any controllers=0 snooping=false: external-to-int>int-to-external eth1 to-gw-external>gw-to-external
+br-averylongnetwork any controllers=0 snooping=false: averylongnetwor>int-to-averylon eth2 to-gw-averylong>gw-to-averylong
 br-gw of:00000000a565e8da controllers=2 snooping=false: gw-to-tun>to-gw-tun gw-to-external>to-gw-external gw-to-averylong>to-gw-averylong
 br-int-0003e8 of:000000002b0e3cf6 controllers=2 snooping=false: i-to-t-0003e8>t-to-i-0003e8
 br-int-0007d0 of:0000000031cfe4f9 controllers=2 snooping=false: i-to-t-0007d0>t-to-i-0007d0

@@ -6,6 +6,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/bridges"
 	"kvnet/southbound/vswitch"
 )
 
@@ -56,5 +57,8 @@ func (m *Manager) observation(name string) (o state.Observation, known bool) {
 // tenant reports whether a problem is about none of the bridges that every node needs.
 func tenant(n *model.Node, p vswitch.Problem) bool {
 	return p.Bridge != model.BridgeIntegration && p.Bridge != model.BridgeTunnel && p.Bridge != n.GatewayBridge() &&
-		!slices.ContainsFunc(n.PhysIntfs, func(i model.PhysicalIntf) bool { return p.Bridge == model.PhysicalBridge(i.Network) })
+		!slices.ContainsFunc(n.PhysIntfs, func(i model.PhysicalIntf) bool {
+			name := model.PhysicalBridge(i.Network)
+			return p.Bridge == name || p.Bridge == bridges.AlternateName(name)
+		})
 }

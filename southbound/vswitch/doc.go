@@ -25,6 +25,12 @@
 // Nothing at all is written to a host whose br-int is somebody else's (foreign.go), or that has
 // no datapath for the bridges (datapath.go).
 //
+// # Uplinks
+//
+// A bridge of the host is joined by patch ports or by the agent's veth pair, and a device becomes a
+// port only if no agent runs or the agent has cleared it (uplink.go). A physical bridge on which the
+// host has an address becomes the host's (handover.go).
+//
 // # The fence
 //
 // The root row holds the generation of the leader that may write

@@ -40,7 +40,8 @@ type Host struct {
 	Settled bool
 	// Problems say what can't be made as it is wanted, by bridge.
 	Problems []Problem
-	// Interfaces are the interfaces of all bridges, by name.
+	// Interfaces are the interfaces of all bridges, by name. An uplink that is a bridge of the host is
+	// among them with the carrier of its NICs, and one that is not attached is down and has no Bridge.
 	Interfaces []Interface
 }
 
@@ -76,7 +77,7 @@ func (v *view) list() []Interface {
 		bridge := v.bridgeOf[port.ID]
 		x := Interface{
 			Name: name(i), Bridge: name(bridge), Switch: datapathID(bridge),
-			Up: ovsdb.Atom[string](i, "link_state") == "up", Tag: accessTag(port),
+			Up: linkUp(i), Tag: accessTag(port),
 		}
 		switch n := ovsdb.Atom[int64](i, "ofport"); {
 		case n == localPort:

@@ -13,7 +13,7 @@ const (
 	// root row it says whose the host is.
 	keyCluster = externalids.Cluster
 	// keyAdopted marks what was there before kvnet. Its value says what the row held.
-	keyAdopted = "kvnet-adopted"
+	keyAdopted = externalids.Adopted
 	// keyTerm is the fence: the generation of the leader that may write.
 	keyTerm = "kvnet-term"
 	// keyFormer names the cluster that has released the host. Its earlier leaders stay

@@ -185,6 +185,9 @@ func (p *planner) bridgeSettings(b bridges.Bridge, existing *ovsdb.Record) setti
 			"mcast_snooping_enable": ovsdb.Of(b.Snooping),
 		}
 	}
+	if b.Physical {
+		s["mcast_snooping_enable"] = ovsdb.Of(b.Snooping)
+	}
 	if b.DPID != 0 {
 		s["other_config:datapath-id"] = ovsdb.Of(fmt.Sprintf("%016x", uint64(b.DPID)))
 	}

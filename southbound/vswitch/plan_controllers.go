@@ -2,7 +2,6 @@ package vswitch
 
 import (
 	"slices"
-	"strings"
 
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
@@ -66,10 +65,7 @@ func (p *planner) flushed(s *step, bridge *ovsdb.Record, controllers refs) {
 		return
 	}
 	before, after := 0, len(controllers.come)
-	for _, c := range p.rows(bridge, "controller", tableController) {
-		if strings.HasPrefix(ovsdb.Atom[string](c, "target"), "p") {
-			continue
-		}
+	for _, c := range p.activeControllers(bridge) {
 		before++
 		if !slices.Contains(controllers.gone, any(c.ID)) {
 			after++

@@ -68,7 +68,7 @@ func (p *planner) port(b bridges.Bridge, port bridges.Port, s *step) any {
 	home := name(p.bridgeOf[row.ID])
 	switch {
 	case home != b.Name && !p.made(row):
-		p.problem(b.Name, "port %s is in bridge %s and was not made by kvnet, so it stays there", name(row), home)
+		p.problem(b.Name, "port %s is in bridge %s and was not made by kvnet, so it stays there%s", name(row), home, uplinkHint(b, port, home))
 		return nil
 	case i == nil || p.portOf[i.ID] != row || name(row) != port.Name:
 		// The name is that of a bond, or of a part of one. That is the administrator's.
@@ -85,6 +85,13 @@ func (p *planner) port(b bridges.Bridge, port bridges.Port, s *step) any {
 	s.operations = append(s.operations, ovsdb.Mutate(tableBridge, []ovsdb.Mutation{
 		{Column: "ports", Mutator: "delete", Value: ovsdb.Of(row.ID)}}, ovsdb.IsRow(p.bridgeOf[row.ID].ID)))
 	return row.ID
+}
+
+func uplinkHint(b bridges.Bridge, port bridges.Port, home string) string {
+	if b.Physical && port.Type == "" {
+		return ": name " + home + " as the uplink"
+	}
+	return ""
 }
 
 // portSettings are what the Port row must hold. row is nil if the port is new. An adopted

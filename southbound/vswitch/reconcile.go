@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"kvnet/southbound/bridges"
@@ -33,16 +34,21 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 		k.publish(h)
 		return 0, nil
 	}
-	want := wanted.bridges
+	want, unattached := resolveUplinks(&h, marker(k.cfg.Cluster), v, wanted.bridges)
 	d := datapaths{marker(k.cfg.Cluster), v, applied != *k.firstApplied}
 	steps, problems, ok := planHost(&h, d, want)
 	if !ok {
 		k.publish(h)
 		return 0, nil
 	}
+	if first := handOver(d.marker, v); len(first) > 0 {
+		steps = first // the rest follows with the next comparison
+	} else if len(steps) > 0 {
+		steps[0].operations = append(steps[0].operations, expireReport(d.marker, v, want)...)
+	}
 	refresh = refresh || d.inDoubt(want)
 	steps, refusals, again := k.withoutRefused(steps)
-	h.Problems = sortProblems(append(append(problems, refusals...), v.defects(want)...))
+	h.Problems = sortProblems(slices.Concat(problems, unattached, refusals, v.defects(want)))
 	if late, left := k.late(v); late {
 		h.Reason = "ovs-vswitchd doesn't do what the database says: does it run?"
 	} else if left > 0 && (again == 0 || left < again) {

@@ -4,8 +4,8 @@
 // it stops; Cleanup does that.
 //
 // One goroutine gets the certificate and the settings from the servers (enrol.go). Another
-// compares the host with them, and changes it. A third guards the kernel's conntrack table, which
-// cannot wait for the others.
+// compares the host with them, and changes it. The kernel's conntrack table and the uplinks
+// cannot wait for that one, and have their own.
 package agent
 
 import (
@@ -61,6 +61,8 @@ type agent struct {
 	credentials atomic.Pointer[credentials]
 	settings    atomic.Pointer[protocol.Settings]
 	changed     chan struct{}
+	// uplinksChanged is also signalled for changes of the host's interfaces.
+	uplinksChanged chan struct{}
 
 	// The remaining fields belong to the goroutine that changes the host.
 	database  database
@@ -78,7 +80,7 @@ type agent struct {
 func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	a := &agent{
 		c: c, log: log, state: stateDir(c.StateDir), metrics: newMetrics(),
-		changed: make(chan struct{}, 1), database: database{runDir: c.OVSRunDir},
+		changed: make(chan struct{}, 1), uplinksChanged: make(chan struct{}, 1), database: database{runDir: c.OVSRunDir},
 		guard: &conntrack.Guard{Switch: conntrack.Switch{RunDir: c.OVSRunDir}},
 	}
 	a.status = newStatus(log, a.metrics.failing)
@@ -110,6 +112,16 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 		return nil
 	})
 	g.Go(func() error {
+		a.maintainUplinks(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		if err := a.watchLinks(ctx); err != nil {
+			log.Warn("a lost carrier is noticed late", "within", checkInterval, "error", err)
+		}
+		return nil
+	})
+	g.Go(func() error {
 		if err := a.guard.Run(ctx); err != nil {
 			log.Warn("full conntrack zones may stay blocked until the agent runs again", "error", err)
 		}
@@ -136,8 +148,13 @@ func (a *agent) loadState() {
 }
 
 func (a *agent) signalChange() {
+	signal(a.changed)
+	signal(a.uplinksChanged)
+}
+
+func signal(c chan<- struct{}) {
 	select {
-	case a.changed <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/uplink"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/externalids"
 	"kvnet/southbound/ovsdb"
@@ -42,6 +43,9 @@ func Cleanup(ctx context.Context, p Paths, out io.Writer) error {
 		}
 	}
 	if err := c.cleanOVS(ctx); err != nil {
+		return err
+	}
+	if err := c.removeVeths(); err != nil {
 		return err
 	}
 	switch removed, err := filter.Remove(); {
@@ -113,10 +117,24 @@ func (c cleanup) cleanOVS(ctx context.Context) error {
 	if err := c.removePluginPorts(ctx, db.session); err != nil {
 		return fmt.Errorf("remove the ports of the CNI plugin: %w", err)
 	}
-	bridges, err := vswitch.Cleanup(ctx, db.remote())
-	slices.Sort(bridges)
-	for _, name := range bridges {
-		c.removed("bridge " + name)
+	return withAddresses(ctx, &db, func() error {
+		bridges, err := vswitch.Cleanup(ctx, db.remote())
+		slices.Sort(bridges)
+		for _, name := range bridges {
+			c.removed("bridge " + name)
+		}
+		return err
+	})
+}
+
+func (c cleanup) removeVeths() error {
+	host, err := uplink.ReadHost(uplink.Switch{})
+	if err != nil {
+		return err
+	}
+	names, err := host.RemoveVeths(nil)
+	for _, name := range names {
+		c.removed("the veth pair " + name)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,6 +21,8 @@ const (
 	tableManager    = "Manager"
 	tableSSL        = "SSL"
 	tableController = "Controller"
+	tableBridge     = "Bridge"
+	tablePort       = "Port"
 	tableInterface  = "Interface"
 	externalIDs     = "external_ids"
 
@@ -32,7 +35,9 @@ var monitored = map[string][]string{
 	tableManager:    {"target", externalIDs},
 	tableSSL:        {"private_key", "certificate", "ca_cert", externalIDs},
 	tableController: {"target", "is_connected", externalIDs},
-	tableInterface:  {"name"},
+	tableBridge:     {"name", "datapath_type"},
+	tablePort:       {"name", externalIDs},
+	tableInterface:  {"name", "type"},
 }
 
 // Errors about a host that kvnet cannot serve.
@@ -157,12 +162,12 @@ func mutateRoot(column, mutator string, value ovsdb.Value) ovsdb.Operation {
 	return ovsdb.Mutate(tableRoot, []ovsdb.Mutation{{Column: column, Mutator: mutator, Value: value}})
 }
 
-// reportOperations makes the agent's keys in the root row equal to report.
+// reportOperations makes the agent's keys in the root row equal to report, apart from uplinkKeys.
 func reportOperations(root *ovsdb.Record, report map[string]string) []ovsdb.Operation {
 	current, stale := ovsdb.Map{}, ovsdb.Set{}
 	ids, _ := root.Value(externalIDs).(ovsdb.Map)
 	for key, value := range ids {
-		if name, _ := key.(string); strings.HasPrefix(name, keyAgent) {
+		if name, _ := key.(string); strings.HasPrefix(name, keyAgent) && !slices.Contains(uplinkKeys, name) {
 			current[key], stale = value, append(stale, key)
 		}
 	}

@@ -23,6 +23,7 @@ const (
 	taskFilter      task = "filter"
 	taskPlugin      task = "plugin"
 	taskConntrack   task = "conntrack"
+	taskUplinks     task = "uplinks"
 	taskReport      task = "report"
 )
 
@@ -35,6 +36,7 @@ var goals = map[task]string{
 	taskFilter:      "install the tunnel filter",
 	taskPlugin:      "install the CNI plugin",
 	taskConntrack:   "limit conntrack zones",
+	taskUplinks:     "prepare the uplinks",
 	taskReport:      "inspect the host",
 }
 

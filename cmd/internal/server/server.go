@@ -99,9 +99,10 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		Listen: c.RESTListen, MetricsListen: c.MetricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.node.NotReady, Trouble: s.node.Trouble, Refused: s.refused,
 		Inspector: inspector{s}, Epochs: epochs{s}, Adopter: adopter{s}, Members: members{s}, Cluster: clusterKeeper{s},
 		Diagnoser: diagnoser{s}, Leader: toLeader{s}, ManagesBridges: c.ManageBridges, ServersBefore: s.node.ServersBefore,
-		Accounts: rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
-		TLS:      rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
-		Logger:   log, Registry: registry, Version: c.Version,
+		RequiresAgents: c.Agents.TLSOnly && s.ovsdbTLS == nil,
+		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
+		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
+		Logger:         log, Registry: registry, Version: c.Version,
 	})
 	if err != nil {
 		return err

@@ -1,0 +1,428 @@
+package agent
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+	"kvnet/model"
+)
+
+// newHosts starts a server that requires agents, and creates no node.
+func newHosts(t *testing.T, c lab.BareConfig) *site {
+	t.Helper()
+	s := &site{t: t, ctx: harness.Context(t, ovs.Patience(10*time.Minute)), agents: map[string]*agentProcess{}}
+	s.Bare = harness.StartBare(t, s.ctx, c, harness.Options{Members: 1, SecurityGroups: server.Default, Args: []string{agentListen, tlsOnly}})
+	return s
+}
+
+var management = map[string]netip.Addr{
+	gw1: netip.MustParseAddr("192.0.2.3"), w1: netip.MustParseAddr("192.0.2.11"), w2: netip.MustParseAddr("192.0.2.12"),
+}
+
+// putNodes writes the lab's nodes with other interfaces for one physical network, by node. An empty
+// one removes the uplink. oneNIC moves the tunnels to the management address.
+func (s *site) putNodes(method, network string, intfs map[string]string, oneNIC bool) {
+	s.t.Helper()
+	body := s.NodeBody()
+	for i := range body.Nodes {
+		n := &body.Nodes[i]
+		if oneNIC {
+			n.DataIP = n.ManagementIP
+		}
+		for j, p := range n.PhysIntfs {
+			if intf, named := intfs[n.Hostname]; named && p.Network == network {
+				if n.PhysIntfs[j].Intf = intf; intf == "" {
+					n.PhysIntfs = nil
+					break
+				}
+			}
+		}
+	}
+	s.Must(s.ctx, method, server.NodePath, body)
+}
+
+// addLinuxBridge puts a NIC into a new Linux bridge.
+func (s *site) addLinuxBridge(node, bridge, nic string) {
+	s.t.Helper()
+	s.shell(node, fmt.Sprintf("ip link add %s type bridge; ip link set %s master %[1]s; ip link set %[1]s up", bridge, nic))
+}
+
+// addOVSBridge puts a NIC into a new Open vSwitch bridge that has no controller.
+func (s *site) addOVSBridge(node, bridge, nic string, settings ...string) {
+	s.t.Helper()
+	if !ovs.InKernel() {
+		settings = append(settings, "datapath_type=netdev")
+		s.shell(node, "ip link set "+nic+" arp off") // Linux sees the NIC's frames too
+		if nic == "mgmt" {
+			fabric, port := s.SegmentPort(node, lab.SegmentManagement)
+			s.must(fabric.DisableOffloads(port))
+		}
+	}
+	s.shell(node, fmt.Sprintf("ovs-vsctl add-br %s -- add-port %[1]s %s -- set bridge %[1]s stp_enable=false %[3]s; ip link set %[1]s up",
+		bridge, nic, strings.Join(settings, " ")))
+}
+
+// moveAddress moves a node's management address to a bridge, as its administrator does beforehand.
+func (s *site) moveAddress(node, bridge string) {
+	s.t.Helper()
+	s.shell(node, fmt.Sprintf("ip address flush dev mgmt; ip address add %s/24 dev %s", management[node], bridge))
+	s.must(s.ServerNS.IP(s.ctx, "neighbour", "flush", "all"))
+}
+
+// watchAddress pings a node's management address. The result checks that nothing was lost.
+func (s *site) watchAddress(node string) (requireNoLoss func()) {
+	s.t.Helper()
+	s.must(probe.Ping(s.within(timeout), s.ServerNS, management[node]))
+	stream, err := probe.StartPing(s.ServerNS, management[node], ovs.Patience(20*time.Millisecond))
+	s.must(err)
+	return func() {
+		s.t.Helper()
+		if result := stream.Stop(); result.Sent == 0 || len(result.Lost) > 0 || result.Err != nil {
+			s.t.Errorf("pings of %s: %s", node, result)
+		} else {
+			s.t.Logf("pings of %s: %s", node, result)
+		}
+	}
+}
+
+func (s *site) cleanUp(node string) {
+	s.t.Helper()
+	s.agents[node].kill()
+	out, err := s.agents[node].command("agent", "cleanup").CombinedOutput()
+	if err != nil {
+		s.t.Fatalf("cleanup of %s: %v: %s", node, err, out)
+	}
+}
+
+// pair is a provider network with a VM on w1 and one on w2.
+type pair struct {
+	vms       [2]*lab.Host
+	addresses [2]netip.Addr
+}
+
+func (s *site) addPair(n testbed.Network) (p pair) {
+	s.t.Helper()
+	s.Create(s.ctx, "network", n.Body())
+	s.Create(s.ctx, "security-group", testbed.GroupBody(n.ID, testbed.Object{"direction": "ingress"}, testbed.Object{"direction": "egress"}))
+	for i, worker := range []string{w1, w2} {
+		p.addresses[i] = n.Address(101 + i)
+		c := n.Guest(fmt.Sprint(n.ID, i), fmt.Sprintf("fa:16:3e:02:%02x:%02x", n.Segment, i), p.addresses[i].String())
+		c.InterfaceID = c.Name
+		p.vms[i] = s.PlugVM(s.ctx, worker, n.Bridge(), c)
+		s.Create(s.ctx, "port", testbed.PortBody(c.Name, n.ID, c.MAC, p.addresses[i].String(), "", n.ID))
+	}
+	s.ping(p)
+	return p
+}
+
+func (s *site) ping(p pair) {
+	s.t.Helper()
+	s.must(probe.Ping(s.within(timeout), p.vms[0].NS, p.addresses[1]))
+}
+
+var group = &net.UDPAddr{IP: net.IPv4(239, 1, 1, 2), Port: 5000}
+
+func (s *site) join(ns *netns.NS, intf string) (conn *net.UDPConn) {
+	s.t.Helper()
+	s.must(ns.Do(func() error {
+		i, err := net.InterfaceByName(intf)
+		if err == nil {
+			conn, err = net.ListenMulticastUDP("udp4", i, group)
+		}
+		return err
+	}))
+	s.t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// requireMulticast has both VMs join a group, and then send to each other.
+func (s *site) requireMulticast(p pair) {
+	s.t.Helper()
+	var conns [2]*net.UDPConn
+	for i, vm := range p.vms {
+		capture, err := probe.StartCapture(s.Node(lab.Worker(i+1)).NS, vm.Tap)
+		s.must(err)
+		conns[i] = s.join(vm.NS, "eth0")
+		s.eventually("the VM's membership report", func() error {
+			if len(capture.Matching(func(p gopacket.Packet) bool {
+				return p.Layer(layers.LayerTypeIGMP) != nil && bytes.Contains(p.Data(), group.IP.To4())
+			})) == 0 {
+				return errors.New("none was sent")
+			}
+			return nil
+		})
+		_, _ = capture.Stop()
+	}
+	s.ping(p) // follows the reports through the switches
+	for i := range conns {
+		_, err := conns[i].WriteToUDP([]byte("hello"), group)
+		s.must(err)
+		s.must(conns[1-i].SetReadDeadline(time.Now().Add(timeout)))
+		for from := netip.IPv4Unspecified(); from != p.addresses[i]; {
+			_, sender, err := conns[1-i].ReadFromUDPAddrPort(make([]byte, 16))
+			if err != nil {
+				s.t.Fatalf("multicast from %s to %s: %v", p.addresses[i], p.addresses[1-i], err)
+			}
+			from = sender.Addr().Unmap()
+		}
+	}
+}
+
+var (
+	flatNetwork = testbed.Network{ID: "flat", CIDR: "192.0.2.0/24", MTU: 1400}
+	vlanNetwork = testbed.Network{ID: "vlan", CIDR: "10.20.0.0/24", Type: model.NetworkVLAN, Segment: 20, MTU: 1400}
+)
+
+// bridgeState lists what kvnet might change on a host whose address is on br0.
+const bridgeState = `ovs-vsctl show | sed 1d | sort
+ovs-vsctl get open_vswitch . external_ids
+ovs-vsctl --columns=name,fail_mode,protocols,mcast_snooping_enable,other_config,external_ids list bridge | sort
+ovs-ofctl --no-stats dump-flows br0 2>/dev/null || true
+ip -br link show br0; ip -br link show master br0; ip -o link show br0 | grep -o 'mtu [0-9]*'`
+
+func TestUplinkIsTheBridgeThatHasTheNodesAddress(t *testing.T) {
+	t.Parallel()
+	s := newHosts(t, lab.BareConfig{Workers: 2})
+	s.shell(w1, "ip link set mgmt mtu 1460 address fe:00:00:00:00:11") // higher than most random MACs
+	s.addLinuxBridge(w1, "br0", "mgmt")
+	s.shell(w1, "ip link set br0 type bridge mcast_query_response_interval 100 mcast_querier 1") // so that it snoops
+	s.addOVSBridge(w2, "br0", "mgmt", "mcast_snooping_enable=true")
+	s.shell(w2, "ovs-ofctl add-flow br0 priority=7,dl_type=0x88b5,actions=drop")
+	before := map[string]string{}
+	for _, node := range s.nodes() {
+		s.moveAddress(node, "br0")
+		defer s.watchAddress(node)()
+		before[node] = s.shell(node, "ovs-vsctl del-manager\n"+bridgeState)
+	}
+	both := map[string]string{w1: "br0", w2: "br0"}
+	s.putNodes(http.MethodPost, "flt", both, true)
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	s.waitOutput(w1, "ip -o link show master br0 | grep fe:ff:", "mtu 1460")
+	if got := s.shell(w2, "ovs-vsctl get-controller br0; ovs-vsctl get-fail-mode br0"); got != "" {
+		t.Errorf("the host's bridge has got %q", got)
+	}
+
+	flat, vlan := s.addPair(flatNetwork), s.addPair(vlanNetwork)
+	service := harness.ServeTCP(t, flat.vms[0].NS, netip.AddrPortFrom(flat.addresses[0], 80))
+	_, err := probe.AskTCP(s.within(timeout), s.Node(w1).NS, 0, service.Address) // the host leaves checksums to its interfaces
+	s.must(err)
+	s.join(s.Node(w1).NS, "br0")
+	s.requireMulticast(flat)
+	s.requireMulticast(vlan)
+	s.requireTunnelsClosedTo(flat.vms[0], flat.addresses[0])
+
+	// A restart of Open vSwitch, and then what a reboot leaves of the veth pair.
+	node := s.Node(w1)
+	for _, reboot := range []bool{false, true} {
+		s.must(node.Stop())
+		if reboot {
+			s.agents[w1].kill()
+			s.shell(w1, "ip link del kvv0-br0")
+		}
+		s.must(node.StartDatabase(s.ctx))
+		s.must(node.StartSwitch(s.ctx))
+		if reboot {
+			s.agents[w1].start()
+		}
+		s.WaitInstalled(s.ctx)
+		s.ping(flat)
+	}
+
+	s.putNodes(http.MethodPut, "flt", map[string]string{w1: "", w2: ""}, true)
+	s.waitOutput(w1, "ip -o link | grep -c kvv || true", "0")
+	s.waitOutput(w2, "echo $(ovs-vsctl list-ports br0).", "mgmt.")
+	s.putNodes(http.MethodPut, "flt", both, true)
+	s.ping(vlan)
+
+	for _, node := range s.nodes() {
+		s.shell(node, "for port in $(ovs-vsctl --bare --columns=name find interface 'external_ids:iface-id!=none'); do ovs-vsctl del-port $port; done")
+		s.cleanUp(node)
+		if after := s.shell(node, bridgeState); after != before[node] {
+			t.Errorf("%s after cleanup:\n%s\nand before:\n%s", node, after, before[node])
+		}
+	}
+}
+
+// requireTunnelsClosedTo checks that a VM on the underlay's wire cannot send into a tunnel network of w2.
+func (s *site) requireTunnelsClosedTo(vm *lab.Host, own netip.Addr) {
+	s.t.Helper()
+	t, n := tenant{segment: 1}, tenantNetwork("net1", 1)
+	s.Create(s.ctx, "network", n.Body())
+	s.Create(s.ctx, "security-group", testbed.GroupBody(n.ID, testbed.Object{"direction": "ingress"}, testbed.Object{"direction": "egress"}))
+	var vms []*lab.Host
+	for i, ip := range []netip.Addr{vm1IP, vm2IP} {
+		c := n.Guest(fmt.Sprint("tunnel", i), t.mac(i+1), ip.String())
+		c.InterfaceID = c.Name
+		vms = append(vms, s.PlugVM(s.ctx, lab.Worker(i+1), n.Bridge(), c))
+		s.Create(s.ctx, "port", testbed.PortBody(c.Name, n.ID, c.MAC, ip.String(), "", n.ID))
+	}
+	if ovs.InKernel() { // a tunnel of the userspace datapath cannot end on a Linux bridge
+		s.must(probe.Ping(s.within(timeout), vms[0].NS, vm2IP))
+	}
+	capture, err := probe.StartCapture(vms[1].NS, "eth0")
+	s.must(err)
+	defer func() { _, _ = capture.Stop() }()
+	arrived := func(text string) bool {
+		return len(capture.Matching(func(p gopacket.Packet) bool { return bytes.Contains(p.Data(), []byte(text)) })) > 0
+	}
+	endpoint := netip.AddrPortFrom(management[w2], 4789)
+	fromNode := func(text string) {
+		s.eventually("the tunnel packet of a node arrives", func() error {
+			if s.sendUDP(s.Node(w1).NS, endpoint.String(), s.vxlanToVM2(t, text)); !arrived(text) {
+				return errors.New("it has not")
+			}
+			return nil
+		})
+	}
+	fromNode("first marker")
+	source, err := net.ParseMAC("fa:16:3e:02:00:00")
+	s.must(err)
+	destination, err := net.ParseMAC(s.shell(w2, "ip -br link show br0 | awk '{print $3}'"))
+	s.must(err)
+	for _, from := range []netip.Addr{own, management[w1]} {
+		ip := &layers.IPv4{Version: 4, TTL: 64, Protocol: layers.IPProtocolUDP, SrcIP: from.AsSlice(), DstIP: endpoint.Addr().AsSlice()}
+		udp := &layers.UDP{SrcPort: 9, DstPort: layers.UDPPort(endpoint.Port())}
+		s.must(udp.SetNetworkLayerForChecksum(ip))
+		frame, err := probe.Serialize(&layers.Ethernet{SrcMAC: source, DstMAC: destination, EthernetType: layers.EthernetTypeIPv4},
+			ip, udp, gopacket.Payload(s.vxlanToVM2(t, "from the VM")))
+		s.must(err)
+		s.must(probe.SendFrame(vm.NS, "eth0", frame))
+	}
+	s.must(probe.Ping(s.within(timeout), vm.NS, management[w2]))
+	if fromNode("second marker"); arrived("from the VM") {
+		s.t.Error("a VM of a provider network has sent into a tunnel network")
+	}
+}
+
+func TestUplinkWithAnAddressIsRefusedAndAnotherIsSetUp(t *testing.T) {
+	t.Parallel()
+	s := newHosts(t, lab.BareConfig{Workers: 2})
+	defer s.watchAddress(w1)()
+	s.shell(w2, "ip link set eth1 down")
+	s.putNodes(http.MethodPost, "flt", map[string]string{w1: "mgmt"}, false)
+	s.startAgents(s.nodes())
+	const refusal = "uplink mgmt has the address 192.0.2.11/24, which the host would lose"
+	s.waitReason(w1, refusal)
+
+	s.putNodes(http.MethodPut, "flt", nil, false)
+	s.waitComplete(s.nodes()...)
+	s.requireMulticast(s.addPair(testbed.Network{ID: "flat", CIDR: "10.30.0.0/24"}))
+	s.requireMulticast(s.addPair(vlanNetwork))
+
+	s.agents[w1].kill()
+	s.putNodes(http.MethodPut, "flt", map[string]string{w1: "mgmt"}, false)
+	s.waitReason(w1, "uplink mgmt waits until the host's agent")
+	s.agents[w1].start()
+	s.waitReason(w1, refusal)
+	// The database's log has all that was ever written.
+	if got := s.shell(w1, `grep -c '"name":"mgmt"' $OVS_RUNDIR/conf.db || true`); got != "0" {
+		t.Errorf("mgmt was written to the database %s times", got)
+	}
+}
+
+func TestUplinkOnTheKernelsDatapathLeavesTheHostItsAddresses(t *testing.T) {
+	if !ovs.InKernel() {
+		t.Skip("the userspace datapath takes no frames away from the host")
+	}
+	s := newHosts(t, lab.BareConfig{Workers: 1})
+	s.must(s.ServerNS.Batch(s.ctx, "link add v5 link eth0 type vlan id 5\nlink set v5 up\nroute add 192.0.2.11 dev v5 src "+lab.ServerIP))
+	s.shell(w1, "ip link add v5 link mgmt type vlan id 5; ip link set v5 up")
+	s.moveAddress(w1, "v5")
+	requireNoLoss := s.watchAddress(w1)
+	s.putNodes(http.MethodPost, "flt", map[string]string{w1: "mgmt"}, false)
+	s.startAgents(s.nodes())
+	s.waitOutput(w1, "ip -o link show mgmt", "master ovs-system")
+	s.waitComplete(w1)
+	requireNoLoss()
+
+	// The address comes to the attached NIC.
+	s.must(s.ServerNS.IP(s.ctx, "link", "del", "v5"))
+	s.shell(w1, "ip link del v5; ip address add 192.0.2.11/24 dev mgmt")
+	s.must(probe.Ping(s.within(timeout), s.ServerNS, management[w1]))
+	s.waitReason(w1, "uplink mgmt has the address")
+}
+
+// addExternalHost puts the upstream router on the management network.
+func (s *site) addExternalHost() {
+	s.t.Helper()
+	_, err := s.AddSegmentHost(s.ctx, lab.SegmentManagement, lab.HostConfig{
+		Name: "upstream", MAC: lab.PeerMAC, Address: lab.PeerIP + "/24", Extra: []string{lab.InternetIP + "/32"},
+	})
+	s.must(err)
+}
+
+func TestUplinkOfAGatewayWhoseAddressIsOnItsPhysicalBridge(t *testing.T) {
+	t.Parallel()
+	harness.Long(t)
+	s := newHosts(t, lab.BareConfig{Gateways: 1, Workers: 2})
+	s.addOVSBridge(gw1, lab.BrExternal, "mgmt", fmt.Sprintf("other_config:datapath-id=%016x", uint64(lab.BridgeDPID(gw1, lab.BrExternal))))
+	s.moveAddress(gw1, lab.BrExternal)
+	s.addExternalHost()
+	requireNoLoss := s.watchAddress(gw1)
+	s.putNodes(http.MethodPost, "external", map[string]string{gw1: "mgmt"}, false)
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	tenant := s.addTenant(1)
+	s.addRouter(tenant)
+	requireNoLoss()
+	s.WaitHealthy(s.ctx)
+
+	node := s.Node(gw1)
+	s.must(node.KillSwitch())
+	s.must(node.StartSwitch(s.ctx))
+	s.must(probe.Ping(s.within(timeout), s.ServerNS, management[gw1]))
+	s.must(probe.Ping(s.within(timeout), tenant.vm1.NS, internet))
+
+	// An address on a bridge that kvnet has made outlives kvnet too.
+	neighbour := s.PlugLANHost(s.ctx, lab.HostConfig{Name: "lan", MAC: "02:00:00:00:30:01", Address: "10.30.0.1/24"})
+	s.shell(gw1, "ip link set eth1 arp off; ip address add 10.30.0.3/24 dev br-flt; ip link set br-flt up")
+	s.waitOutput(gw1, "ovs-vsctl list-br", "kv-flt")
+	s.waitComplete(gw1)
+	defer s.watchAddress(gw1)()
+	s.cleanUp(gw1)
+	s.must(probe.Ping(s.within(timeout), neighbour.NS, netip.MustParseAddr("10.30.0.3")))
+}
+
+func TestUplinkThroughAHostBridgeHasTheCarrierOfItsNIC(t *testing.T) {
+	t.Parallel()
+	harness.Long(t)
+	s := newHosts(t, lab.BareConfig{Gateways: 2, Workers: 2})
+	gw2 := lab.GatewayName(2)
+	s.addLinuxBridge(gw1, "br0", lab.IntfExternal)
+	s.addOVSBridge(gw2, "br0", lab.IntfExternal)
+	s.addLinuxBridge(w1, "br1", lab.IntfFlat)
+	body := s.NodeBody()
+	body.Nodes[0].PhysIntfs[1].Intf, body.Nodes[1].PhysIntfs[1].Intf, body.Nodes[2].PhysIntfs[0].Intf = "br0", "br0", "br1"
+	s.Must(s.ctx, http.MethodPost, server.NodePath, body)
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	tenant := s.addTenant(1)
+	s.addRouter(tenant)
+	for _, gateway := range []string{gw1, gw2} {
+		s.must(s.SetLink(s.ctx, gateway, lab.IntfExternal, false))
+		s.WaitNode(s.ctx, gateway, "INCOMPLETE", "interface br0 to physical network external is down")
+		s.must(probe.Ping(s.within(timeout), tenant.vm1.NS, internet))
+		s.must(s.SetLink(s.ctx, gateway, lab.IntfExternal, true))
+		s.waitComplete(gateway)
+	}
+	s.must(s.SetLink(s.ctx, w1, lab.IntfFlat, false))
+	s.waitReason(w1, "interface br1 to physical network flt is down")
+}
