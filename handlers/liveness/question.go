@@ -62,9 +62,7 @@ func questionFor(snap state.Snapshot, asker *model.Node, v voice) (q question, o
 	}
 	ports := []flow.Port{flow.NamedPort(handlers.ExternalPatch(db, asker, v.external))}
 	if v.network != nil {
-		ports = handlers.Site{
-			Gateway: handlers.Gateway{Hostname: asker.Hostname, Integration: asker.GatewayDPID()}, Patch: asker.ExternalPatchPort(),
-		}.PortsTo(db, v.network)
+		ports = handlers.Site{Gateway: handlers.GatewayOf(asker), Patch: asker.ExternalPatchPort()}.PortsTo(db, v.network)
 	}
 	for _, p := range ports {
 		if db.SwitchPort(asker.GatewayDPID(), p.Name) != nil {

@@ -121,14 +121,19 @@ func (zs *zones) free(id uint16) {
 	}
 }
 
-// place records on a gateway where a router runs. created says that it has just got its zones.
-func (zs *zones) place(r *model.RouterStatus, gateway string, created bool) {
-	if r.Zone == 0 {
-		return
+// gatewayZones returns the zones of a router on a gateway.
+func gatewayZones(gateway *model.Node, r *model.RouterStatus) []uint16 {
+	if snat := gateway.GatewayZone(r.Zone); snat != 0 {
+		return model.RouterZones(snat)
 	}
-	for _, id := range model.RouterZones(r.Zone) {
+	return nil
+}
+
+// place records on a gateway where a router runs. created says that it has just got its zones.
+func (zs *zones) place(r *model.RouterStatus, gateway *model.Node, created bool) {
+	for _, id := range gatewayZones(gateway, r) {
 		z := zs.change(id)
-		z.ofRouter, z.elsewhere = true, r.Gateway != "" && r.Gateway != gateway
+		z.ofRouter, z.elsewhere = true, r.Gateway != "" && r.Gateway != gateway.Hostname
 		switch {
 		case z.content == zoneEmpty || z.content == zoneStale:
 		case created:
@@ -146,7 +151,7 @@ func (zs *zones) placeAll(db state.Snapshot, d model.DPID) {
 	}
 	if n := db.NodeByBridge(d); n != nil && n.IsGateway() && n.GatewayDPID() == d {
 		for r := range db.RouterStatuses() {
-			zs.place(r, n.Hostname, false)
+			zs.place(r, n, false)
 		}
 	}
 }
@@ -171,7 +176,7 @@ func (t *target) readZones(flows []openflow.FlowStats) {
 			}
 		}
 	}
-	zs.freeAbandoned(db, used)
+	zs.freeAbandoned(db, t.dpid, used)
 	for id := range marked {
 		zs.change(id)
 	}
@@ -193,15 +198,20 @@ func (t *target) readZones(flows []openflow.FlowStats) {
 }
 
 // freeAbandoned frees those of some zones whose holder was deleted before this leader reached the switch.
-func (zs *zones) freeAbandoned(db state.Snapshot, used map[uint16]bool) {
+func (zs *zones) freeAbandoned(db state.Snapshot, d model.DPID, used map[uint16]bool) {
 	abandoned := maps.Clone(used)
 	// Zone 0 is the host's.
 	maps.DeleteFunc(abandoned, func(id uint16, _ bool) bool { return id == 0 || id == flow.ZoneEmpty || zs.claims[id] > 0 })
 	if len(abandoned) == 0 {
 		return
 	}
+	node := db.NodeByBridge(d)
 	for r := range db.RouterStatuses() {
-		for _, id := range model.RouterZones(r.Zone) {
+		held := model.RouterZones(r.Zone)
+		if node != nil && node.GatewayDPID() == d {
+			held = gatewayZones(node, r)
+		}
+		for _, id := range held {
 			delete(abandoned, id)
 		}
 	}
@@ -224,7 +234,8 @@ func (t *target) actionsOf(f *openflow.FlowStats) []flow.Action {
 
 // followZones tells the switches of freed zones and of routers that have moved, before any rule changes.
 func (e *Engine) followZones(changes []model.Change, b *batch) {
-	var onGateways, onWorkers []uint16
+	var onWorkers []uint16
+	var deleted []*model.RouterStatus
 	type placed struct {
 		router  *model.RouterStatus
 		created bool
@@ -241,7 +252,7 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 			replaced := old == nil || now == nil || now.Life != old.Life || now.Zone != old.Zone
 			if replaced && old != nil && old.Zone != 0 {
 				balancers, _ := model.ZonesOfBalancers(old.Zone)
-				onGateways, onWorkers = append(onGateways, model.RouterZones(old.Zone)...), append(onWorkers, balancers)
+				deleted, onWorkers = append(deleted, old), append(onWorkers, balancers)
 			}
 			if now != nil && (replaced || now.Gateway != old.Gateway) {
 				routers = append(routers, placed{now, replaced})
@@ -252,11 +263,13 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 		for n := range e.snap.Nodes() {
 			if n.IsGateway() {
 				e.changeZones(n.GatewayDPID(), b, func(zs *zones) {
-					for _, id := range onGateways {
-						zs.free(id)
+					for _, r := range deleted {
+						for _, id := range gatewayZones(n, r) {
+							zs.free(id)
+						}
 					}
 					for _, r := range routers {
-						zs.place(r.router, n.Hostname, r.created)
+						zs.place(r.router, n, r.created)
 					}
 				})
 			}
@@ -273,6 +286,9 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 		if c.Kind != model.KindNode {
 			continue
 		}
+		if old, now := model.OldNew[*model.Node](c); old != nil && now != nil && old.IsCombined() != now.IsCombined() {
+			e.followRole(old, now, b)
+		}
 		nodes := model.Versions[*model.Node](c)
 		if slices.ContainsFunc(nodes, (*model.Node).IsGateway) {
 			for _, n := range nodes {
@@ -280,6 +296,35 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 			}
 		}
 	}
+}
+
+// followRole has br-int flush what routers leave behind when their node loses the gateway role, since br-gw
+// goes with it. If the role returns first, br-gw takes over.
+func (e *Engine) followRole(old, now *model.Node, b *batch) {
+	var left []uint16
+	if old.IsCombined() {
+		e.changeZones(old.GatewayDPID(), b, func(zs *zones) {
+			for id, z := range zs.all {
+				if z.content != zoneEmpty {
+					left = append(left, id)
+				}
+			}
+		})
+	}
+	e.changeZones(now.IntegrationDPID(), b, func(zs *zones) {
+		for _, id := range left {
+			zs.free(id)
+		}
+		if now.IsCombined() {
+			for r := range e.snap.RouterStatuses() {
+				for _, id := range gatewayZones(now, r) {
+					if z := zs.all[id]; z != nil {
+						z.content, z.freed = zoneInUse, false // so the sweep only forgets it
+					}
+				}
+			}
+		}
+	})
 }
 
 // changeZones changes the zones of a switch. A node's bridges share them: the gateway bridge stands for

@@ -194,6 +194,65 @@ func TestAGatewayThatReturnsIsFlushed(t *testing.T) {
 	}
 }
 
+// combine gives the worker on switch 3 the gateway role, or takes it away.
+func (w *zoneWorld) combine(on bool) *model.Node {
+	n := &model.Node{Hostname: "gw3", Type: model.NodeWorker, EnableGateway: on, IntegrationBridge: model.DeviceID(model.DPID(3).String())}
+	w.store(state.Event{Kind: model.KindNode, Key: n.Hostname, Object: n})
+	return n
+}
+
+func TestTheGatewayRoleFlushesNoZoneOfTheWorkerRole(t *testing.T) {
+	runZoneWorld(t, func(w *zoneWorld) {
+		w.start()
+		n := w.combine(true)
+		bridge, snat := n.GatewayDPID(), n.GatewayZone(1)
+		all := model.RouterZones(snat)
+		if slices.ContainsFunc(all, func(id uint16) bool { return slices.Contains(model.RouterZones(1), id) }) {
+			w.t.Fatalf("the roles share some of the zones %d", all)
+		}
+		come := func() {
+			w.hold(state.Event{Kind: model.KindRouterStatus, Key: "r", Object: &model.RouterStatus{Name: "r", Life: 1, Zone: 1, Gateway: "gw3"}}, bridge, snat, 1)
+			w.rest()
+		}
+		w.want("br-gw", rule(w.t, bridge, drop1))
+		w.switches[bridge] = oftest.New(bridge)
+		w.reconnect(bridge)
+		w.expect("the role is added", bridge, all...)
+		come()
+		w.takeOver()
+		w.rest()
+		w.expect("the router comes", bridge)
+		w.route(1, 1)
+		w.rest()
+		w.expect("the router leaves", bridge, snat)
+		w.expect("so far", 3)
+
+		come()
+		w.switches[bridge].Disconnect()
+		w.combine(false)
+		w.route(1, 1)
+		w.rest()
+		w.expect("br-gw goes with the role", 3, snat)
+
+		w.combine(true)
+		w.reconnect(bridge)
+		come()
+		w.switches[bridge].Disconnect()
+		w.combine(false)
+		time.Sleep(flushDelay / 10)
+		w.combine(true)
+		w.rest()
+		w.expect("the role returns at once", 3)
+
+		w.reconnect(bridge)
+		w.seen[bridge] = len(w.switches[bridge].Flushed())
+		w.hold(state.Event{Kind: model.KindRouterStatus, Key: "r"}, 0, 0, 0)
+		w.rest()
+		w.expect("the router is deleted", bridge, snat)
+		w.expect("the router is deleted", 3, 16385)
+	})
+}
+
 func TestAFreedZoneIsFlushedBeforeItsNextHolderUsesIt(t *testing.T) {
 	runZoneWorld(t, func(w *zoneWorld) {
 		w.start()
