@@ -220,7 +220,14 @@ func (x sender) PacketThrough(ctx context.Context, d model.DPID, actions []flow.
 	if sess == nil {
 		return errors.New("the switch is not connected")
 	}
-	m, err := openflow.PacketThrough(actions, frame)
+	inPort := flow.Controller
+	// Open vSwitch drops a packet from the controller that crosses a patch port and then recirculates, as one from
+	// br-gw to a local VM does. So it enters by a real port, and is the controller's only for the rules.
+	if n := x.s.db.Snapshot().NodeByBridge(d); n != nil && n.IsCombined() && n.GatewayDPID() == d {
+		asController := flow.Load{Field: flow.FieldInPort, Value: uint64(flow.Controller.Number & 0xffff)}
+		inPort, actions = flow.Local, append([]flow.Action{asController}, actions...)
+	}
+	m, err := openflow.PacketFrom(inPort.Number, actions, frame)
 	if err != nil {
 		return err
 	}
