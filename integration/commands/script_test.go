@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"kvnet/integration/lab"
 )
 
 var update = flag.Bool("update", false, "write what the commands print into the scripts")
@@ -20,8 +22,17 @@ var update = flag.Bool("update", false, "write what the commands print into the 
 // The scripts share one lab, and run one after the other. Each leaves the lab as it has found it.
 func TestScripts(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	files, err := filepath.Glob("testdata/*.txtar")
+	newWorld(t, lab.BareConfig{Gateways: 2, Workers: 2}).runScripts(t, "testdata/*.txtar")
+}
+
+// The router runs on w1, beside the VMs web1 and db1.
+func TestCombinedNodes(t *testing.T) {
+	t.Parallel()
+	newWorld(t, lab.BareConfig{Workers: 2, Combined: 2}).runScripts(t, "testdata/combined/*.txtar")
+}
+
+func (w *world) runScripts(t *testing.T, pattern string) {
+	files, err := filepath.Glob(pattern)
 	if err != nil {
 		t.Fatal(err)
 	}

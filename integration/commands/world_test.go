@@ -35,7 +35,8 @@ type world struct {
 	manifest string
 }
 
-func newWorld(t *testing.T) *world {
+// newWorld builds the lab on some hosts. The router runs on their first gateway.
+func newWorld(t *testing.T, hosts lab.BareConfig) *world {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -43,11 +44,12 @@ func newWorld(t *testing.T) *world {
 		}
 	}
 	w := &world{ctx: harness.Context(t, time.Hour), bin: t.TempDir()}
-	w.Bare = harness.StartBare(t, w.ctx, lab.BareConfig{Gateways: 2, Workers: 2}, harness.Options{SecurityGroups: server.Default})
+	w.Bare = harness.StartBare(t, w.ctx, hosts, harness.Options{SecurityGroups: server.Default})
 	w.WriteNodes(w.ctx)
-	var err error
-	w.manifest, err = filepath.Abs("testdata/lab.yaml")
+	manifest, err := os.ReadFile("testdata/lab.yaml")
 	must(err)
+	w.manifest = filepath.Join(t.TempDir(), "lab.yaml")
+	must(os.WriteFile(w.manifest, []byte(strings.Replace(string(manifest), "gateway: gw1", "gateway: "+w.GatewayNodes()[0], 1)), 0o600))
 	// The race detector would wait a second at each exit.
 	wrapper := fmt.Sprintf("#!/bin/sh\nGORACE=atexit_sleep_ms=0 exec '%s' \"$@\"\n", strings.Join(w.ServerNS.Command(w.ctx, w.Binary).Args, "' '"))
 	must(os.WriteFile(filepath.Join(w.bin, "kvnet"), []byte(wrapper), 0o755))
@@ -91,7 +93,7 @@ func (w *world) on(ts *testscript.TestScript, _ bool, args []string) {
 // inside MACHINE PROGRAM... runs a program in the namespace of a VM, or in that of the "fabric"
 // between the nodes.
 func (w *world) inside(ts *testscript.TestScript, _ bool, args []string) {
-	ns, _ := w.Flat().Underlay(lab.Gateway)
+	ns, _ := w.Flat().Underlay(lab.Worker(1))
 	if args[0] != "fabric" {
 		ns = w.Lab.Host(args[0]).NS
 	}

@@ -122,7 +122,7 @@ func (c *checker) uplinks(e endpoint, n *model.Network) []*model.SwitchPort {
 	var named []flow.Port
 	prefix, tunnel := model.PatchPortPrefix, flow.PortIntToTun
 	if e.gateway {
-		site := handlers.Site{Gateway: handlers.Gateway{Hostname: e.node.Hostname, Integration: e.dpid()}, Patch: e.node.ExternalPatchPort()}
+		site := handlers.Site{Gateway: handlers.GatewayOf(e.node), Patch: e.node.ExternalPatchPort()}
 		named = site.PortsTo(c.DB.View, n)
 		prefix, tunnel = e.node.GatewayPatchPort(""), e.node.GatewayTunnelPort()
 	} else {

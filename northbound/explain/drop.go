@@ -124,6 +124,8 @@ func (f *fabric) whyNotTunneled(l leg) string {
 		return fmt.Sprintf("the tunnel's source %s is neither the dataIp nor the managementIp of another node", p.TunSrc)
 	case arriving && r != nil:
 		return fmt.Sprintf("router %s accepts frames only from its own networks, and segment %d is none of them on %s", r.Name, p.TunID, last.Bridge.Node)
+	case last.Table == flow.TableOutput && r != nil:
+		return fmt.Sprintf("router %s accepts frames only from its own networks, and none with the source address %s from this one", r.Name, p.Src)
 	case arriving:
 		return fmt.Sprintf("%s has no port in a %s network with segment id %d", last.Bridge.Node, strings.ToUpper(last.In.Name), p.TunID)
 	case r != nil && handlers.SiteOf(f.DB.View, r.Name).Hostname == "":

@@ -10,6 +10,7 @@ import (
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
@@ -119,7 +120,12 @@ func (f *fabric) probeOf(l leg) (tap.Probe, error) {
 		return tap.Probe{}, fmt.Errorf("kvnet doesn't know the interface of %s, and the switches would learn a wrong one from the packet", l.sender)
 	}
 	frame, err := tap.Frame(first.Packet, nil)
-	return tap.Probe{Switch: first.Bridge.DPID, InPort: first.In.Number, Actions: []flow.Action{flow.Output{Port: flow.Table}}, Frame: frame}, err
+	probe := tap.Probe{Switch: first.Bridge.DPID, InPort: first.In.Number, Actions: []flow.Action{flow.Output{Port: flow.Table}}, Frame: frame}
+	if first.Bridge.Name == model.BridgeGateway { // only a packet from a real port can recirculate in the node's other bridges
+		probe.InPort = flow.Local.Number
+		probe.Actions = slices.Insert(probe.Actions, 0, flow.Action(flow.Load{Field: flow.FieldInPort, Value: uint64(first.In.Number)}))
+	}
+	return probe, err
 }
 
 // watch adds the taps for an exchange to an experiment.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
@@ -91,6 +92,10 @@ func TestTraceSaysWhereAPacketEndsAndWhy(t *testing.T) {
 			"b", false, "comes from physical network lan, but on w2 network n uses storage"},
 		{"other uplink at the gateway", vlan, func(s *site) { s.nodes["gw"].PhysIntfs = []model.PhysicalIntf{{Network: "storage"}, {Network: "lan"}} },
 			"10.0.1.1", false, "router r accepts frames only from its own networks: the packet comes from physical network lan"},
+		{"long name of a combined node's uplink", vlan, func(s *site) {
+			s.combine()
+			s.nodes["w1"].PhysIntfs = []model.PhysicalIntf{{Network: "datacenter-lan"}}
+		}, "10.0.1.1", true, "VLAN 101, to br-gw of w1"},
 		{"no uplink at the sender", vlan, func(s *site) {
 			s.network.PhysicalNetwork, s.nodes["w1"].PhysIntfs = "storage", s.nodes["w1"].PhysIntfs[:1]
 		}, "b", false, "network n has no uplink on w1"},
@@ -110,6 +115,31 @@ func TestTraceSaysWhereAPacketEndsAndWhy(t *testing.T) {
 				t.Errorf("works %t, error %v, want %t and %q in\n%s\n%+v", got.Works, err, c.works, c.want, all, got.Answer)
 			}
 		})
+	}
+}
+
+// combine makes w1, the worker of a, the router's gateway.
+func (s *site) combine() { s.nodes["w1"].EnableGateway, s.status.Gateway = true, "w1" }
+
+func TestOnlyLocalVMsReachACombinedNodeWhoseUplinkIsDown(t *testing.T) {
+	s := newSite(model.NetworkVLAN)
+	s.combine()
+	s.nodes["w1"].PhysIntfs[0].Intf = "eth1"
+	sources, db := s.sources(t), state.New()
+	if err := db.Replace(1, s.objects); err != nil {
+		t.Fatal(err)
+	}
+	db.HostsObserved([]state.Observation{{Hostname: "w1", Interfaces: []model.Interface{{Hostname: "w1", Name: "eth1", Bridge: "br-lan"}}}})
+	sources.DB = db.Snapshot()
+	for _, c := range [][3]string{
+		{"a", "10.0.1.1", "arrives at VM a"},
+		{"a", "b", "interface eth1 of w1 to physical network lan is down"},
+		{"b", "10.0.1.1", "interface eth1 of w1 to physical network lan is down"},
+	} {
+		got, err := Trace(t.Context(), sources, api.TraceQuery{From: c[0], To: c[1], Protocol: model.ProtocolICMP})
+		if err != nil || !strings.Contains(got.Request.End, c[2]) {
+			t.Errorf("from %s to %s: %q, %v, want %q", c[0], c[1], got.Request.End, err, c[2])
+		}
 	}
 }
 

@@ -36,10 +36,19 @@ func (f *fabric) routeStep(s trace.Step, after trace.Packet) string {
 func (f *fabric) workerStep(s trace.Step, after trace.Packet) string {
 	r := f.DB.RouterByMAC(s.Packet.EthDst)
 	switch {
+	case s.Table == flow.TableTunnelDefault && f.fromRouters(s) && f.DB.Node(s.Bridge.Node).IsCombined() && len(s.Rule.Actions) > 0:
+		if after.EthSrc != s.Packet.EthSrc {
+			return "marks it as sent by a gateway"
+		}
+		return "the destination runs on this node"
+	case s.Table == flow.TableArrival && !s.Rule.Match.EthSrc.IsZero() && s.Rule.Match.EthSrc == handlers.GatewayMarker(after.EthSrc):
+		return "it is marked as sent by a gateway, and gets the router's MAC back"
 	case s.Table == flow.TableArrival && len(s.Rule.Actions) > 0:
 		return "records whether this connection to a balancer's member came through a gateway"
 	case r == nil:
 		return ""
+	case s.Table == flow.TableForward && s.Rule.Goto == flow.TableOutput:
+		return fmt.Sprintf("router %s runs on this node", r.Name)
 	case slices.Equal(s.Rule.Actions, handlers.ToGateway) && s.Table == flow.TableRouteTracked:
 		return "the connection did not arrive directly, so the reply returns through the gateway of router " + r.Name
 	case slices.Equal(s.Rule.Actions, handlers.ToGateway):
