@@ -44,7 +44,15 @@ ip() { again command ip "$@"; }
 	cmd := n.NS.Command(ctx, "bash", "-euc", script)
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "OVS_RUNDIR="+n.Dir)
 	out, err := cmd.CombinedOutput()
-	if shown := regexp.MustCompile("=> dropped .*").Find(readme); err != nil || shown == nil || !strings.Contains(string(out), string(shown)) || !strings.Contains(string(out), "hello from vm2") {
-		t.Errorf("%v, want vm2's greeting and %q in\n%s", err, shown, out)
+	shown := regexp.MustCompile("=> dropped .*").Find(readme)
+	if err != nil || shown == nil {
+		t.Fatalf("%v, and the README shows %q:\n%s", err, shown, out)
 	}
+	// The outside has no route to the VMs, so its replies prove the translation.
+	for _, want := range []string{string(shown), "hello from vm2", "bytes from 203.0.113.1:", "bytes from 203.0.113.150:"} {
+		if !strings.Contains(string(out), want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+	t.Logf("%s", out)
 }

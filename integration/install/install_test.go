@@ -74,8 +74,10 @@ func firstNetwork(t *testing.T, before, after string) {
 	t.Helper()
 	server := "command " + find(t, "README.md", `(?m)^(kvnet server.*)$`) + ` >"$SCRATCH/server.log" 2>&1 &`
 	out := run(t, strings.Join([]string{before, server, find(t, "README.md", shellBlocks), after}, "\n"))
-	if want := find(t, "README.md", "(=> dropped .*)"); !strings.Contains(out, want) {
-		t.Errorf("the output lacks %q:\n%s", want, out)
+	for _, want := range []string{find(t, "README.md", "(=> dropped .*)"), "bytes from 203.0.113.1:", "bytes from 203.0.113.150:"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
 	}
 }
 

@@ -53,7 +53,7 @@ func (d *demo) keepRunning(ctx context.Context, listener net.Listener) error {
    Status page:  http://%[1]s/ui/   (user guest, password guest)
    Commands:     KVNET_URL=http://%[1]s KVNET_PASSWORD=rocks bin/kvnet get ports
 
-One gateway's switch is still dead, so the overview has problems to show.
+w2's switch is still dead, so the overview has problems to show.
 `, listener.Addr()))
 	proxy := &http.Server{Handler: d.server.Proxy(), ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = proxy.Close() })()

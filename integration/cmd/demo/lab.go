@@ -26,7 +26,7 @@ func (d *demo) build(ctx context.Context, binary string) (err error) {
 	if binary, err = filepath.Abs(binary); err != nil {
 		return fmt.Errorf("find the binary: %w", err)
 	}
-	if d.lab, err = lab.NewBare(ctx, lab.BareConfig{Workers: 2, Gateways: 2}); err != nil {
+	if d.lab, err = lab.NewBare(ctx, lab.BareConfig{Workers: 2, Combined: 2}); err != nil {
 		return err
 	}
 	d.admin, d.ext = shell{d, "", d.lab.ServerNS}, shell{d, lab.External, d.lab.Host(lab.External).NS}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,9 +16,9 @@ import (
 	"kvnet/integration/probe"
 )
 
-const picture = `vm1 ─ w1 ─┬─ VXLAN ─┬─ gw1 ─┬─ ext     Each machine is a network namespace. The workers (w) and
-vm2 ─ w2 ─┘         └─ gw2 ─┘          gateways (gw) run Open vSwitch, managed by a kvnet server.
-                                       ext is 172.16.0.1 in network "outside", and 203.0.113.5 beyond.`
+const picture = `vm1 ─ w1 ─┐            Each machine is a network namespace. w1 and w2 run VMs and routers
+      │   ├─ ext       on Open vSwitch, joined by VXLAN and managed by a kvnet server.
+vm2 ─ w2 ─┘            ext is 172.16.0.1 in network "outside", and 203.0.113.5 beyond.`
 
 func (d *demo) play(ctx context.Context) error {
 	fmt.Printf("\n%s\n", picture)
@@ -49,7 +48,7 @@ func (d *demo) addNodes(ctx context.Context) {
 	d.admin.run(ctx, "cat nodes.yaml")
 	d.admin.run(ctx, "kvnet apply -f nodes.yaml")
 	d.admin.run(ctx, "kvnet wait nodes --all --timeout 1m")
-	d.node("w1").run(ctx, "ovs-vsctl list-br", "br-int", "br-tun")
+	d.node("w1").run(ctx, "ovs-vsctl list-br", "br-gw", "br-int", "br-tun")
 }
 
 func (d *demo) apply(ctx context.Context) {
@@ -135,9 +134,9 @@ func (d *demo) balance(ctx context.Context) {
 
 func (d *demo) heal(ctx context.Context) {
 	d.step("Delete the load balancer's OpenFlow group by hand. kvnet restores it")
-	gateway := d.node(cmp.Or(d.routerField(ctx, "gateway"), lab.Gateway))
-	gateway.run(ctx, "ovs-ofctl -O OpenFlow13 del-groups br-int")
-	gateway.retry(ctx, "ovs-ofctl -O OpenFlow13 dump-groups br-int | grep -o 'group_id=[0-9]*,type=select'")
+	gateway := d.node("w2")
+	gateway.run(ctx, "ovs-ofctl -O OpenFlow13 del-groups br-gw")
+	gateway.retry(ctx, "ovs-ofctl -O OpenFlow13 dump-groups br-gw | grep -o 'group_id=[0-9]*,type=select'")
 	d.ext.retry(ctx, requests, "vm3", "vm4")
 }
 
@@ -172,16 +171,13 @@ macAddress: "02:00:00:00:00:05", ipAddress: 10.10.0.15}'`)
 }
 
 func (d *demo) failOver(ctx context.Context) {
-	active, standby := d.routerField(ctx, "gateway"), "gw2"
-	if active == standby {
-		standby = "gw1"
-	}
-	d.step("Kill Open vSwitch on the active gateway, " + active)
+	d.step("Kill Open vSwitch on w2, which runs the router")
+	d.details(func() { d.admin.run(ctx, "kvnet get routers", " w2") })
 	d.keepConnection(ctx, d.vm1, func() {
-		d.do(d.lab.Node(active).KillSwitch)
-		d.admin.retry(ctx, "kvnet get routers", standby)
+		d.do(d.lab.Node("w2").KillSwitch)
+		d.admin.retry(ctx, "kvnet get routers", " w1")
 	})
-	d.details(func() { d.ext.retry(ctx, requests, "vm3", "vm4") })
+	d.details(func() { d.ext.retry(ctx, "curl -sSm 1 172.16.0.151", "vm3") }) // vm4 is on w2
 }
 
 // routerField reads a value that kvnet has chosen for the router.

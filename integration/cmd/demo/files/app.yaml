@@ -1,5 +1,5 @@
 networks: [{name: app, cidr: 10.10.0.0/24, dedicatedBridge: false}]
-routers: [{name: edge, internal: [app], external: outside, enableSnat: true}]
+routers: [{name: edge, internal: [app], external: outside, enableSnat: true, gateway: w2}]
 security-groups:
   - name: web
     rules:

@@ -1,9 +1,7 @@
 nodes:
-  - {hostname: w1, managementIp: 192.0.2.11, dataIp: 10.0.0.11}
-  - {hostname: w2, managementIp: 192.0.2.12, dataIp: 10.0.0.12}
-  - {hostname: gw1, managementIp: 192.0.2.3, dataIp: 10.0.0.3,
+  - {hostname: w1, managementIp: 192.0.2.11, dataIp: 10.0.0.11, enableGateway: true,
      gatewayBridgeName: outside, phyIntfs: [{network: outside, intf: eth2}]}
-  - {hostname: gw2, managementIp: 192.0.2.4, dataIp: 10.0.0.4,
+  - {hostname: w2, managementIp: 192.0.2.12, dataIp: 10.0.0.12, enableGateway: true,
      gatewayBridgeName: outside, phyIntfs: [{network: outside, intf: eth2}]}
 networks:
   - {name: outside, type: FLAT, cidr: 172.16.0.0/24,
