@@ -303,6 +303,12 @@ test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack l
 	cd integration/agent && $(KERNEL) sh -ec 'sysctl -w net.netfilter.nf_conntrack_max=2000; exec "$$@"' - \
 		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup|Uplink' $(TESTFLAGS)
 
+.PHONY: test-filter-kernel
+test-filter-kernel: kernel ## Test the tunnel filter with IPVS and br_netfilter, also on Linux 5.10
+	@.ci/deps ipvsadm
+	cd integration/agent && for suite in '' bullseye; do KERNEL_SUITE=$$suite $(KERNEL) sh -ec 'modprobe -a br_netfilter ip_vs ip_vs_rr; exec "$$@"' - \
+		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run '^TestFilter' $(TESTFLAGS) || exit; done
+
 .PHONY: bench-kernel
 bench-kernel: kernel ## Measure what conntrack costs a takeover and a new connection
 	cd integration/agent && $(KERNEL) $(CURDIR)/bin/agent.test -test.v -test.timeout 3h -test.run '^TestCostOf' -costs $(TESTFLAGS)

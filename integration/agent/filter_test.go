@@ -19,6 +19,7 @@ import (
 type network struct {
 	t         *testing.T
 	ctx       context.Context
+	lab       *lab.Lab
 	pod, a, b *netns.NS
 }
 
@@ -38,10 +39,10 @@ func (n network) shell(ns *netns.NS, script string) {
 
 func newNetwork(t *testing.T) network {
 	harness.NeedRoot(t)
-	l, n := harness.Lab(t), network{t: t, ctx: harness.Context(t, 5*time.Minute)}
+	n := network{t: t, lab: harness.Lab(t), ctx: harness.Context(t, 5*time.Minute)}
 	for name, ns := range map[string]**netns.NS{"pod": &n.pod, "a": &n.a, "b": &n.b} {
 		var err error
-		*ns, err = l.AddNamespace(n.ctx, name)
+		*ns, err = n.lab.AddNamespace(n.ctx, name)
 		n.must(err)
 	}
 	n.must(lab.Veth(n.ctx, n.pod, "eth0", n.a, "pod0"))
@@ -111,14 +112,37 @@ func (n network) arrives(p path) bool {
 	return received(target, 100*time.Millisecond)
 }
 
-func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
-	harness.Long(t)
-	n := newNetwork(t)
-	cases := []struct {
-		name string
-		path
-		dropped bool
-	}{
+type filterCase struct {
+	name string
+	path
+	dropped bool
+}
+
+// checkFilter sends each packet without the filter and then with it. The nodes are 10.0.X.1 to 10.0.X.100.
+func (n network) checkFilter(dropDNAT bool, cases []filterCase) {
+	n.t.Helper()
+	for _, c := range cases {
+		if !n.arrives(c.path) {
+			n.t.Fatalf("%s does not arrive even without the filter", c.name)
+		}
+	}
+	rules := filter.Rules{UDPPorts: []uint16{4790}, TCPPorts: []uint16{7471}, DropDNAT: dropDNAT, Nodes: []netip.Addr{netip.MustParseAddr("2001:db8::1")}}
+	for i := range 5000 { // a large cluster
+		rules.Nodes = append(rules.Nodes, netip.MustParseAddr(fmt.Sprintf("10.0.%d.%d", i/100, 1+i%100)))
+	}
+	for _, node := range []*netns.NS{n.a, n.b} {
+		n.must(node.Do(func() error { return filter.Apply(rules) }))
+	}
+	for _, c := range cases {
+		if arrives := n.arrives(c.path); arrives == c.dropped {
+			n.t.Errorf("%s: arrives is %t", c.name, arrives)
+		}
+	}
+}
+
+// podCases are the packets of the pod and of node a.
+func (n network) podCases() []filterCase {
+	return []filterCase{
 		{"a masqueraded pod to a node", path{n.pod, n.b, "udp4", "", "10.0.0.2:4790", ":4790"}, true},
 		{"the same with GRE", path{n.pod, n.b, "ip4:47", "", "10.0.0.2", ""}, true},
 		{"the same to a virtual IP of the node", path{n.pod, n.b, "udp4", "", "10.0.0.200:4790", ":4790"}, true},
@@ -129,23 +153,82 @@ func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
 		{"a node to a node", path{n.a, n.b, "udp4", "", "10.0.0.2:4790", ":4790"}, false},
 		{"the same with GRE", path{n.a, n.b, "ip4:47", "", "10.0.0.4", ""}, false}, // the pod's NAT entry has 10.0.0.2
 	}
-	for _, c := range cases {
-		if !n.arrives(c.path) {
-			t.Fatalf("%s does not arrive even without the filter", c.name)
-		}
+}
+
+// needSysctl skips a test unless the kernel has a feature's settings.
+func (n network) needSysctl(name string) {
+	n.t.Helper()
+	if n.a.Command(n.ctx, "test", "-e", "/proc/sys/"+name).Run() != nil {
+		n.t.Skipf("the kernel has no %s; make test-filter-kernel runs this", name)
 	}
-	rules := filter.Rules{UDPPorts: []uint16{4790}, TCPPorts: []uint16{7471}, DropDNAT: true, Nodes: []netip.Addr{netip.MustParseAddr("2001:db8::1")}}
-	for i := range 5000 { // a large cluster
-		rules.Nodes = append(rules.Nodes, netip.MustParseAddr(fmt.Sprintf("10.0.%d.%d", i/100, 1+i%100)))
+}
+
+func TestFilterWorksWhereTheNodesAddressIsOnALinuxBridge(t *testing.T) {
+	harness.Long(t)
+	for name, netfilter := range map[string]int{"without br_netfilter": 0, "with br_netfilter": 1} {
+		t.Run(name, func(t *testing.T) {
+			n := newNetwork(t)
+			if netfilter == 1 {
+				n.needSysctl("net/bridge")
+			}
+			vm, err := n.lab.AddNamespace(n.ctx, "vm")
+			n.must(err)
+			n.must(lab.Veth(n.ctx, vm, "eth0", n.a, "vm0"))
+			n.shell(vm, "ip address add 10.0.0.150/24 dev eth0")
+			n.shell(n.a, fmt.Sprintf(`ip link add br0 up type bridge
+				ip address flush dev eth0; ip link set eth0 master br0; ip link set vm0 master br0; ip address add 10.0.0.1/24 dev br0
+				[ ! -e /proc/sys/net/bridge ] || echo %d >/proc/sys/net/bridge/bridge-nf-call-iptables
+				nft add chain ip pods in '{ type nat hook prerouting priority dstnat; }'
+				nft add rule ip pods in ip daddr 10.0.0.1 udp dport 30001 dnat to 10.0.0.2:4790
+				nft add rule ip pods in ip saddr 10.0.0.150 ip daddr 10.0.0.1 udp dport 7 dnat to 10.0.0.2
+				nft add rule ip pods out ct status dnat masquerade`, netfilter))
+			n.checkFilter(true, append(n.podCases(), []filterCase{
+				{"a node to the node with the bridge", path{n.b, n.a, "udp4", "", "10.0.0.1:4790", ":4790"}, false},
+				{"a VM across the bridge to an external host", path{vm, n.b, "udp4", "", "10.0.0.200:4790", ":4790"}, false},
+				{"the same with GRE", path{vm, n.b, "ip4:47", "", "10.0.0.200", ""}, false},
+				{"an external host across the bridge to a VM", path{n.b, vm, "udp4", "10.0.0.200", "10.0.0.150:4790", ":4790"}, false},
+				{"a node across the bridge to a VM", path{n.b, vm, "udp4", "", "10.0.0.150:4790", ":4790"}, false},
+				{"a VM through a node port that masquerades", path{vm, n.b, "udp4", "", "10.0.0.1:30001", ":4790"}, true},
+			}...))
+		})
 	}
-	for _, node := range []*netns.NS{n.a, n.b} {
-		n.must(node.Do(func() error { return filter.Apply(rules) }))
+}
+
+func TestFilterIsNotBypassedByIPVS(t *testing.T) {
+	harness.Long(t)
+	for name, dropDNAT := range map[string]bool{"in Kubernetes": true, "elsewhere": false} {
+		t.Run(name, func(t *testing.T) {
+			n := newNetwork(t)
+			n.needSysctl("net/ipv4/vs")
+			const setup = `echo 1 >/proc/sys/net/ipv4/vs/conntrack # as kube-proxy does
+				serve() { ipvsadm -A -u $1 -s rr; ipvsadm -a -u $1 -r $2 -m; }
+				`
+			n.shell(n.a, setup+`ip address add 10.96.0.2/32 dev lo; ip address add 10.96.0.1/32 dev lo; ip address add 10.0.0.201/24 dev eth0
+				serve 10.96.0.2:53 10.0.0.2:4790; serve 10.96.0.2:54 10.0.0.2:4789; serve 10.96.0.2:7 10.0.0.2:7
+				serve 10.96.0.1:53 10.0.0.1:4790; serve 10.96.0.1:7 10.0.0.1:7`)
+			n.shell(n.b, setup+"serve 10.0.0.2:30002 10.0.0.2:4790")
+			cases := []filterCase{
+				{"a masqueraded pod to a Service whose endpoint is another node", path{n.pod, n.b, "udp4", "", "10.96.0.2:53", ":4790"}, true},
+				{"the same with a node's address", path{n.pod, n.b, "udp4", "10.0.0.3", "10.96.0.2:53", ":4790"}, true},
+				{"a pod to a Service with another port", path{n.pod, n.b, "udp4", "", "10.96.0.2:54", ":4789"}, false},
+				{"a node to a node", path{n.a, n.b, "udp4", "", "10.0.0.2:4790", ":4790"}, false},
+				{"the same from another address of the host", path{n.a, n.b, "udp4", "10.0.0.201", "10.0.0.2:4790", ":4790"}, false},
+			}
+			if dropDNAT {
+				cases = append(cases, []filterCase{
+					{"a pod with a node's address to a Service whose endpoint is its own node", path{n.pod, n.a, "udp4", "10.0.0.3", "10.96.0.1:53", ":4790"}, true},
+					{"a masqueraded pod through another node's node port", path{n.pod, n.b, "udp4", "", "10.0.0.2:30002", ":4790"}, true},
+				}...)
+			}
+			n.checkFilter(dropDNAT, cases)
+		})
 	}
-	for _, c := range cases {
-		if arrives := n.arrives(c.path); arrives == c.dropped {
-			t.Errorf("%s: arrives is %t", c.name, arrives)
-		}
-	}
+}
+
+func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
+	harness.Long(t)
+	n := newNetwork(t)
+	n.checkFilter(true, n.podCases())
 
 	// STT looks like TCP.
 	ctx, cancel := context.WithCancel(n.ctx)

@@ -4,10 +4,11 @@
 // by masquerading or by spoofing, so the table drops tunnel packets that are
 //   - forwarded to a node, unless they come from a node through the right interface;
 //   - delivered locally with a node's source address, if they come through the wrong interface,
-//     are addressed to no node's address (a virtual IP, say), or were redirected by DNAT.
+//     are addressed to no node's address (a virtual IP, say), or were redirected by DNAT or IPVS;
+//   - sent to a node with a source address that is not the host's. IPVS forwards through the output hook.
 //
-// Tunnels that the host itself originates, kvnet's and the pod network's, pass neither rule.
-// Packets of VMs stay inside Open vSwitch and never reach these hooks.
+// Tunnels that the host itself originates, kvnet's and the pod network's, match no rule. Frames of
+// VMs reach these hooks only on a Linux bridge with br_netfilter, and match only with a node's address.
 //
 // The table also exempts UDP tunnels between nodes from connection tracking. Their source port is
 // a hash of the inner flow, so one VM could otherwise fill the host's conntrack zone, which has no limit.
@@ -29,7 +30,7 @@ import (
 type Rules struct {
 	Nodes              []netip.Addr
 	UDPPorts, TCPPorts []uint16
-	// DropDNAT is for hosts where users can create DNAT rules, as with Services. It enables
+	// DropDNAT is for hosts where users can create DNAT or IPVS rules, as with Services. It enables
 	// connection tracking for all traffic of the host.
 	DropDNAT bool
 }
@@ -58,23 +59,67 @@ const (
 	elementsPerMessage = 1000
 )
 
+// Priorities of the chains.
+const (
+	// afterDNAT precedes the host's own filter rules.
+	afterDNAT nftables.ChainPriority = -10
+	// afterIPVS is for the input hook, where IPVS has priority 99.
+	afterIPVS nftables.ChainPriority = 110
+)
+
 // Apply replaces the table in one transaction.
 func Apply(r Rules) error {
+	err := apply(r, false)
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		// Before Linux 5.19 only prerouting may look up the route to the source. That is the second choice:
+		// br_netfilter calls it with the bridge as interface, also for a macvlan or VLAN device above it.
+		err = apply(r, true)
+	}
+	if errno, ok := errors.AsType[unix.Errno](err); ok {
+		err = errno // the kernel repeats it for each rule
+	}
+	if err != nil {
+		return fmt.Errorf("write the nftables table %s: %w", table.Name, err)
+	}
+	return nil
+}
+
+func apply(r Rules, routeInPrerouting bool) error {
 	c := &nftables.Conn{}
 	c.AddTable(table) // so that the deletion succeeds
 	c.DelTable(table)
 	c.AddTable(table)
 	c.AddObj(dropped)
-	forward := c.AddChain(&nftables.Chain{Table: table, Name: "forward-tunnel"})
-	input := c.AddChain(&nftables.Chain{Table: table, Name: "input-tunnel"})
-	hook := func(name string, number *nftables.ChainHook, priority *nftables.ChainPriority) *nftables.Chain {
-		return c.AddChain(&nftables.Chain{Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: number, Priority: priority})
+	hook := func(name string, number *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
+		return c.AddChain(&nftables.Chain{Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: number, Priority: &priority})
 	}
-	rawIn := hook("prerouting", nftables.ChainHookPrerouting, nftables.ChainPriorityRaw)
-	rawOut := hook("output", nftables.ChainHookOutput, nftables.ChainPriorityRaw)
 	add := func(chain *nftables.Chain, parts ...[]expr.Any) {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(parts...)})
 	}
+	// tunnelHook returns a chain that sees only the tunnel packets of a hook.
+	tunnelHook := func(name string, number *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
+		base, target := hook(name, number, priority), c.AddChain(&nftables.Chain{Table: table, Name: name + "-tunnel"})
+		jump := []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: target.Name}}
+		add(base, protocol(unix.IPPROTO_GRE), jump)
+		for _, port := range r.ports() {
+			add(base, port.destination(), jump)
+		}
+		return target
+	}
+	rawIn := hook("prerouting-raw", nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw)
+	rawOut := hook("output-raw", nftables.ChainHookOutput, *nftables.ChainPriorityRaw)
+	forward := tunnelHook("forward", nftables.ChainHookForward, afterDNAT)
+	input := tunnelHook("input", nftables.ChainHookInput, afterDNAT)
+	output := tunnelHook("output", nftables.ChainHookOutput, afterDNAT)
+	routeChains := []*nftables.Chain{forward, input}
+	if routeInPrerouting {
+		routeChains = []*nftables.Chain{tunnelHook("prerouting", nftables.ChainHookPrerouting, afterDNAT)}
+	}
+	var delivery *nftables.Chain
+	if r.DropDNAT {
+		delivery = tunnelHook("delivery", nftables.ChainHookInput, afterIPVS)
+	}
+
 	notrack := []expr.Any{&expr.Notrack{}}
 	drop := []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: dropped.Name}, &expr.Verdict{Kind: expr.VerdictDrop}}
 	for _, f := range families {
@@ -83,38 +128,56 @@ func Apply(r Rules) error {
 			return err
 		}
 		fromNode, toNode, toOther := f.address(f.source, nodes, true), f.address(f.destination, nodes, true), f.address(f.destination, nodes, false)
-		add(forward, fromNode, wrongInterface(), drop)
+		for _, chain := range routeChains {
+			add(chain, fromNode, wrongInterface(), drop)
+		}
 		add(forward, toNode, f.address(f.source, nodes, false), drop)
-		add(input, fromNode, wrongInterface(), drop)
 		add(input, fromNode, toOther, drop)
+		add(output, toNode, foreignSource(), drop)
 		if r.DropDNAT {
 			add(input, fromNode, wasDNAT(), drop)
+			for _, port := range r.ports() {
+				add(delivery, port.redirected(), fromNode, drop)
+				add(output, port.redirected(), toNode, drop)
+			}
 		}
-		for _, port := range r.UDPPorts {
-			tunnel := slices.Concat(protocol(unix.IPPROTO_UDP), destinationPort(port), fromNode, toNode)
+		for _, number := range r.UDPPorts {
+			tunnel := slices.Concat(port{unix.IPPROTO_UDP, number}.destination(), fromNode, toNode)
 			add(rawIn, tunnel, notrack)
 			add(rawOut, tunnel, notrack)
 		}
 	}
-	for _, h := range []struct {
-		name   string
-		number *nftables.ChainHook
-		target *nftables.Chain
-	}{{"forward", nftables.ChainHookForward, forward}, {"input", nftables.ChainHookInput, input}} {
-		chain := hook(h.name, h.number, nftables.ChainPriorityRef(-10))
-		jump := []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: h.target.Name}}
-		add(chain, protocol(unix.IPPROTO_GRE), jump)
-		for _, port := range r.UDPPorts {
-			add(chain, protocol(unix.IPPROTO_UDP), destinationPort(port), jump)
-		}
-		for _, port := range r.TCPPorts {
-			add(chain, protocol(unix.IPPROTO_TCP), destinationPort(port), jump)
-		}
+	return c.Flush()
+}
+
+// port is the destination port of a tunnel type.
+type port struct {
+	protocol byte
+	number   uint16
+}
+
+func (r Rules) ports() (ports []port) {
+	for _, number := range r.UDPPorts {
+		ports = append(ports, port{unix.IPPROTO_UDP, number})
 	}
-	if err := c.Flush(); err != nil {
-		return fmt.Errorf("write the nftables table %s: %w", table.Name, err)
+	for _, number := range r.TCPPorts {
+		ports = append(ports, port{unix.IPPROTO_TCP, number})
 	}
-	return nil
+	return ports
+}
+
+// destination matches packets to the port.
+func (p port) destination() []expr.Any {
+	return append(protocol(p.protocol),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+		equals(binaryutil.BigEndian.PutUint16(p.number)...))
+}
+
+// redirected matches packets to the port whose connection was opened to another one. IPVS does not set the DNAT status.
+func (p port) redirected() []expr.Any {
+	return append(p.destination(),
+		&expr.Ct{Register: 1, Key: expr.CtKeyPROTODST}, // of the original direction
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binaryutil.BigEndian.PutUint16(p.number)})
 }
 
 func addNodes(c *nftables.Conn, f family, nodes []netip.Addr) (*nftables.Set, error) {
@@ -147,16 +210,17 @@ func protocol(number byte) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals(number)}
 }
 
-func destinationPort(port uint16) []expr.Any {
-	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
-		equals(binaryutil.BigEndian.PutUint16(port)...),
-	}
-}
-
 // wrongInterface matches if no route to the source leads through the input interface.
 func wrongInterface() []expr.Any {
 	return []expr.Any{&expr.Fib{Register: 1, ResultOIF: true, FlagSADDR: true, FlagIIF: true}, equals(0, 0, 0, 0)}
+}
+
+// foreignSource matches if the source is not an address of the host.
+func foreignSource() []expr.Any {
+	return []expr.Any{
+		&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagSADDR: true},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},
+	}
 }
 
 func wasDNAT() []expr.Any {
