@@ -24,6 +24,7 @@ contents:
   - {src: "${ROOT}/usr/bin/kvnet-cni", dst: /usr/bin/kvnet-cni, expand: true}
   - {src: "${ROOT}/usr/lib/systemd/system/*", dst: /usr/lib/systemd/system/, expand: true}
   - {src: "${ROOT}/usr/lib/sysusers.d/kvnet.conf", dst: /usr/lib/sysusers.d/kvnet.conf, expand: true}
+  - {src: "${ROOT}/usr/share/selinux/packages/kvnet.cil", dst: /usr/share/selinux/packages/kvnet.cil, expand: true}
   - {src: "${ROOT}/usr/share/bash-completion/completions/kvnet", dst: /usr/share/bash-completion/completions/kvnet, expand: true}
   - {src: "${ROOT}/usr/share/fish/vendor_completions.d/kvnet.fish", dst: /usr/share/fish/vendor_completions.d/kvnet.fish, expand: true}
   - {src: "${ROOT}/usr/share/zsh/site-functions/_kvnet", dst: /usr/share/zsh/vendor-completions/_kvnet, expand: true, packager: deb}
