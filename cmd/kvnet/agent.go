@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,10 +36,10 @@ func agentCommand() *cobra.Command {
 		Short: "Prepare this host: TLS for Open vSwitch, CNI plugin, tunnel filter and conntrack limits",
 		Args:  usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := settings.Load(cmd.Flags(), &c.file); err != nil {
+			if err := c.load(cmd.Flags()); err != nil {
 				return err
 			}
-			if err := c.check(cmd.Flags()); err != nil {
+			if err := c.checkComplete(); err != nil {
 				return err
 			}
 			log, err := newLogger(cmd.ErrOrStderr(), c.logLevel)
@@ -49,7 +50,7 @@ func agentCommand() *cobra.Command {
 		},
 	}
 	c.flags(cmd.Flags())
-	cmd.AddCommand(agentTokenCommand(), agentCleanupCommand())
+	cmd.AddCommand(agentCheckCommand(), agentTokenCommand(), agentCleanupCommand())
 	return cmd
 }
 
@@ -74,7 +75,11 @@ func (c *agentFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
 }
 
-func (c *agentFlags) check(f *pflag.FlagSet) error {
+// load completes the flags from the environment and the file, and validates their values.
+func (c *agentFlags) load(f *pflag.FlagSet) error {
+	if err := settings.Load(f, &c.file); err != nil {
+		return err
+	}
 	if err := settings.CheckEnvironment(f, os.Environ()); err != nil {
 		return usage.Wrap(err)
 	}
@@ -91,6 +96,11 @@ func (c *agentFlags) check(f *pflag.FlagSet) error {
 	if _, _, err := net.SplitHostPort(c.MetricsListen); err != nil && c.MetricsListen != "-" {
 		return usage.Errorf("--metrics-listen: %q is not an address of the form HOST:PORT", c.MetricsListen)
 	}
+	return nil
+}
+
+// checkComplete returns an error unless an agent can run with the flags.
+func (c *agentFlags) checkComplete() error {
 	switch {
 	case len(c.Servers) == 0:
 		return usage.Errorf("--server is needed; see kvnet agent --help")
@@ -102,6 +112,35 @@ func (c *agentFlags) check(f *pflag.FlagSet) error {
 		return usage.Errorf("--state-dir: %q is not an absolute path, which Open vSwitch needs", c.StateDir)
 	}
 	return nil
+}
+
+func agentCheckCommand() *cobra.Command {
+	c := &agentFlags{}
+	var uplinks []string
+	cmd := &cobra.Command{
+		Use:   "check",
+		Short: "Check what kvnet needs of this host, and change nothing",
+		Long: `Check kernel, modules, Open vSwitch, ports and uplinks, as the agent does. Run it as root.
+It takes the agent's settings, but needs none. The exit code is 1 if a check has failed.
+Warnings and unknown results don't count.`,
+		Args: usage.Arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := c.load(cmd.Flags()); err != nil {
+				return err
+			}
+			results := agent.Check(cmd.Context(), c.Config, uplinks)
+			if err := results.Print(cmd.OutOrStdout()); err != nil || len(results.Failures()) == 0 {
+				return err
+			}
+			return usage.ErrReported
+		},
+	}
+	c.flags(cmd.Flags())
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { // the others are only accepted, as in the agent's file and environment
+		f.Hidden = !slices.Contains([]string{"config", "server", "state-dir", "ovs-run-dir", "tunnel-filter"}, f.Name)
+	})
+	cmd.Flags().StringSliceVar(&uplinks, "uplink", nil, "interface or bridge to check as an uplink, besides the node's own; may be repeated")
+	return cmd
 }
 
 func agentTokenCommand() *cobra.Command {

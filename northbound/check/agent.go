@@ -13,13 +13,18 @@ const (
 	fullConntrack     = 80 // percent
 )
 
-// agentReport checks what the agent of a node reports. Its own complaints are part of the node's reason.
+// agentReport checks what the agent of a node reports. Its problems are part of the reason only if the node is COMPLETE.
 func (c *checker) agentReport(n *model.Node, now time.Time) {
 	h := c.DB.Host(n.Hostname)
 	if h == nil || h.Agent.Version == "" {
 		return
 	}
 	subject, r := "node "+n.Hostname, &h.Agent
+	if c.DB.NodeState(n.Hostname) != model.NodeComplete {
+		for _, text := range r.Problems {
+			c.add(problem, "node", subject, text, on(n.Hostname, "fix that; kvnet agent check shows the result"))
+		}
+	}
 	if end := r.CertificateExpiry; !end.IsZero() && end.Sub(now) < agentRenewsBefore {
 		severity := warning
 		if now.After(end) {

@@ -41,3 +41,15 @@ func TestUnsupportedNodeHasOneFinding(t *testing.T) {
 		func(f api.Finding) bool { return !strings.Contains(f.Subject, "w1") })
 	expect(t, got, "problem node: cannot serve it: load the kernel module")
 }
+
+func TestAgentProblemsAreListedWhereTheReasonLacksThem(t *testing.T) {
+	n := &model.Node{Meta: model.Meta{Created: 1}, Hostname: "w1", Type: model.NodeWorker}
+	for nodeState, want := range map[model.NodeState][]string{model.NodeInit: {"problem node: old kernel"}, model.NodeComplete: nil} {
+		db := state.New()
+		must(t, db.Replace(1, []model.Object{n, &model.NodeStatus{Hostname: "w1", Life: 1, State: nodeState}}))
+		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: model.AgentReport{Version: "v1", Problems: []string{"old kernel"}}}}})
+		c := &checker{Sources: Sources{DB: db.Snapshot()}}
+		c.agentReport(n, time.Now())
+		expect(t, c.list, want...)
+	}
+}

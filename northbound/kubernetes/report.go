@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -58,9 +59,8 @@ type reported struct {
 	// job is what the last round has found. The rest belongs to the worker that has the object.
 	job atomic.Pointer[statusJob]
 
-	// waiting is what the object waits for, and due is when an event is to say so.
-	waiting string
-	due     time.Time
+	// due has what the object waits for, and when an event is to say so.
+	due map[string]time.Time
 	// written is a hash of the last patch that was accepted.
 	written [sha256.Size]byte
 	// After a failed write, the version failed of the object is not written before retry.
@@ -119,16 +119,22 @@ func (r *reporter) round() {
 
 // reportNodes writes events about the nodes that kvnet cannot serve, or not fully.
 func (r *reporter) reportNodes(track func(*object) *reported) {
-	for s := range r.db.Snapshot().NodeStatuses() {
+	db := r.db.Snapshot()
+	for s := range db.NodeStatuses() {
 		if s.Reason == "" {
 			continue
+		}
+		faults := []string{s.Reason}
+		if h := db.Host(s.Hostname); h != nil && !s.Unsupported {
+			// The reason has only the first cause, or else too many for one event.
+			faults = append(faults, h.Agent.Problems...)
 		}
 		if o := r.objects[nodes].at(s.Hostname); o != nil {
 			reason := reasonNodeFault
 			if s.Unsupported {
 				reason = reasonUnsupported
 			}
-			r.remind(o, reason, s.Reason, track(o))
+			r.remind(o, reason, track(o), faults...)
 		}
 	}
 }
@@ -169,11 +175,11 @@ func (r *reporter) update(ctx context.Context, t *reported) {
 	patch, ready := r.statusPatch(o, job.in)
 	r.computing.Unlock()
 	if ready != nil {
-		waiting := ""
+		var waiting []string
 		if ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect {
-			waiting = ready.Message
+			waiting = []string{ready.Message}
 		}
-		r.remind(o, reasonWaiting, waiting, t)
+		r.remind(o, reasonWaiting, t, waiting...)
 	}
 	if patch == nil || t.failed == o.ResourceVersion && time.Now().Before(t.retry) {
 		return
@@ -229,12 +235,19 @@ func (r *reporter) statusPatch(o *object, in statusInput) (patch any, ready *met
 }
 
 // remind has an event written about what an object goes on waiting for.
-func (r *reporter) remind(o *object, reason, waiting string, t *reported) {
-	switch {
-	case waiting != t.waiting:
-		t.waiting, t.due = waiting, time.Now().Add(r.patience)
-	case waiting != "" && time.Now().After(t.due) && r.events.add(o, reason, waiting):
-		t.due = time.Now().Add(repetition)
+func (r *reporter) remind(o *object, reason string, t *reported, waiting ...string) {
+	maps.DeleteFunc(t.due, func(text string, _ time.Time) bool { return !slices.Contains(waiting, text) })
+	for _, text := range waiting {
+		switch due, known := t.due[text]; {
+		case text == "":
+		case !known:
+			if t.due == nil {
+				t.due = map[string]time.Time{}
+			}
+			t.due[text] = time.Now().Add(r.patience)
+		case time.Now().After(due) && r.events.add(o, reason, text):
+			t.due[text] = time.Now().Add(repetition)
+		}
 	}
 }
 

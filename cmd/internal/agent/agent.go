@@ -1,4 +1,4 @@
-// Package agent prepares a host for kvnet: it gets the node's certificate, opens OVSDB over
+// Package agent prepares a host for kvnet: it checks the host, gets the node's certificate, opens OVSDB over
 // TLS, installs the CNI plugin and the tunnel filter, limits conntrack zones, and reports facts
 // about the host. It is in neither the data path nor the control path, and undoes nothing when
 // it stops; Cleanup does that.
@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/agent/filter"
 )
@@ -72,6 +73,8 @@ type agent struct {
 	conntrack conntrackReport
 	links     map[string]string // the last result of reportLinks
 
+	kernel         preflight.Kernel
+	kernelRead     time.Time
 	kernelDatapath bool
 	kernelProbed   time.Time
 }
@@ -173,15 +176,16 @@ func (a *agent) maintainHost(ctx context.Context) {
 	}
 }
 
-// checkHost runs each task once. A failed task does not stop the others.
+// checkHost runs the preflight checks, and then each task once. A failed task does not stop the others.
 func (a *agent) checkHost(ctx context.Context) {
 	record := func(t task, err error) {
 		if ctx.Err() == nil {
 			a.status.record(t, err)
 		}
 	}
-	record(taskPlugin, a.installPlugin())
 	creds, settings := a.credentials.Load(), a.settings.Load()
+	databaseErr := a.preflight(ctx, settings)
+	record(taskPlugin, a.installPlugin())
 	if creds == nil {
 		return
 	}
@@ -192,9 +196,9 @@ func (a *agent) checkHost(ctx context.Context) {
 		return
 	}
 	record(taskFilter, a.installFilter(settings))
-	var conntrackErr, databaseErr error
+	var conntrackErr error
 	if settings.ManagementIP.IsValid() {
-		if databaseErr = a.database.checkOwner(ctx); databaseErr == nil {
+		if databaseErr == nil {
 			conntrackErr = a.limitZones(ctx, settings.Zones)
 			databaseErr = stateErr // Open vSwitch needs the files
 		}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/southbound/ovsdb"
 )
@@ -40,11 +41,7 @@ var monitored = map[string][]string{
 	tableInterface:  {"name", "type"},
 }
 
-// Errors about a host that kvnet cannot serve.
-var (
-	errNoOVS    = errors.New("it is not running")
-	errOtherCNI = errors.New("it belongs to another CNI and is left alone")
-)
+var errNoOVS = errors.New("it is not running")
 
 // database is the connection to the host's OVSDB.
 type database struct {
@@ -76,7 +73,7 @@ func (d *database) read(ctx context.Context) (*ovsdb.Tables, *ovsdb.Record, erro
 		if err != nil {
 			return nil, nil, err
 		}
-		if d.replica, err = session.Monitor(ctx, monitored); err != nil {
+		if d.replica, err = session.Monitor(ctx, withPreflight(monitored)); err != nil {
 			session.Close()
 			return nil, nil, err
 		}
@@ -94,24 +91,6 @@ func (d *database) close() {
 		d.session.Close()
 		d.session = nil
 	}
-}
-
-// checkOwner returns an error if another CNI uses Open vSwitch. That would pick up the agent's
-// TLS settings, and has conntrack zones with the same numbers.
-func (d *database) checkOwner(ctx context.Context) error {
-	tables, root, err := d.read(ctx)
-	if err != nil || hasKey(root, keyCluster) {
-		return err
-	}
-	if hasKey(root, "ovn-remote") {
-		return fmt.Errorf("%w: OVN has set external_ids:ovn-remote", errOtherCNI)
-	}
-	for i := range tables.All(tableInterface) {
-		if ovsdb.Atom[string](i, "name") == "antrea-gw0" {
-			return fmt.Errorf("%w: Antrea has the port antrea-gw0", errOtherCNI)
-		}
-	}
-	return nil
 }
 
 // configure points Open vSwitch at the certificate, opens OVSDB over TLS, closes the plaintext
@@ -185,7 +164,7 @@ func sslOperations(tables *ovsdb.Tables, state stateDir) ([]ovsdb.Operation, err
 	}
 	for row := range tables.All(tableSSL) {
 		if !hasKey(row, keyAgent) {
-			return nil, fmt.Errorf("it has the certificate %s already; if nothing else needs that, run: ovs-vsctl del-ssl", ovsdb.Atom[string](row, "certificate"))
+			return nil, preflight.ForeignTLS(row)
 		}
 		for column, file := range files {
 			if !file.Equal(row.Value(column)) {

@@ -14,7 +14,7 @@ import (
 func (a *agent) sendFailures(ctx context.Context) {
 	c := &client{servers: a.c.Servers}
 	for delay := time.Second; pause.For(ctx, delay); {
-		failure, creds := a.status.failure(taskOVSDB), a.credentials.Load()
+		failure, creds := a.status.ovsdbFailure(), a.credentials.Load()
 		if delay = time.Second; failure == nil || creds == nil {
 			continue
 		}

@@ -80,8 +80,9 @@ func (a *agent) ready() error {
 		}
 		return errors.New("the certificate has expired")
 	}
-	if err := a.status.check(taskState, taskPlugin, taskFilter, taskOVSDB); !errors.Is(err, errNoOVS) && !errors.Is(err, errOtherCNI) {
-		return err
+	err := a.status.check(taskState, taskPlugin, taskFilter, taskOVSDB)
+	if _, ok := errors.AsType[unserved](err); ok {
+		return nil
 	}
-	return nil
+	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/externalids"
 )
@@ -33,10 +34,6 @@ const maxProblems = 8
 // report returns what only the host knows. Values are coarse, because each change is a write
 // to the database and wakes the leader.
 func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]string {
-	if !a.kernelDatapath && time.Since(a.kernelProbed) > time.Minute {
-		_, err := netlink.GenlFamilyGet("ovs_datapath") // runs modprobe, hence the interval
-		a.kernelDatapath, a.kernelProbed = err == nil, time.Now()
-	}
 	report := map[string]string{
 		keyAgent:          a.c.Version,
 		keyCertExpiry:     creds.Leaf.NotAfter.UTC().Format(time.RFC3339),
@@ -81,25 +78,11 @@ func reportLinks(s *protocol.Settings) (map[string]string, error) {
 		if attrs.Index == dataIndex || slices.Contains(s.Uplinks, attrs.Name) {
 			mtus = append(mtus, fmt.Sprintf("%s=%d", attrs.Name, attrs.MTU))
 		}
-		if port := foreignTunnelPort(link); port != 0 {
+		if port := preflight.ForeignTunnelPort(link); port != 0 {
 			ports = append(ports, fmt.Sprintf("%d=%s", port, attrs.Name))
 		}
 	}
 	slices.Sort(mtus)
 	slices.Sort(ports)
 	return map[string]string{keyDataInterface: dataInterface, keyMTU: strings.Join(mtus, ","), keyUDPPorts: strings.Join(ports, ",")}, nil
-}
-
-// foreignTunnelPort returns the UDP port of a tunnel device that Open vSwitch did not create, or 0.
-func foreignTunnelPort(link netlink.Link) int {
-	if name := link.Attrs().Name; strings.HasPrefix(name, "vxlan_sys_") || strings.HasPrefix(name, "genev_sys_") {
-		return 0
-	}
-	switch tunnel := link.(type) {
-	case *netlink.Vxlan:
-		return tunnel.Port
-	case *netlink.Geneve:
-		return int(tunnel.Dport)
-	}
-	return 0
 }

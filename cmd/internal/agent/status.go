@@ -10,12 +10,15 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"kvnet/cmd/internal/agent/preflight"
 )
 
 // task is a part of the agent's work that fails on its own. It is a label of a metric.
 type task string
 
 const (
+	taskPreflight   task = "preflight"
 	taskCertificate task = "certificate"
 	taskSettings    task = "settings"
 	taskState       task = "state"
@@ -29,6 +32,7 @@ const (
 
 // goals complete the sentence "the agent can't …".
 var goals = map[task]string{
+	taskPreflight:   "pass the preflight checks",
 	taskCertificate: "get a certificate",
 	taskSettings:    "get its settings",
 	taskState:       "store its state",
@@ -48,13 +52,20 @@ type status struct {
 	log     *slog.Logger
 	failing *prometheus.GaugeVec
 
-	mu      sync.Mutex
-	results map[task]result
+	mu       sync.Mutex
+	results  map[task]result
+	findings []finding
 }
 
 type result struct {
 	err   error
 	since time.Time // of the first failure in a row
+}
+
+// finding is a preflight check that has failed since some time.
+type finding struct {
+	preflight.Result
+	since time.Time
 }
 
 func newStatus(log *slog.Logger, failing *prometheus.GaugeVec) *status {
@@ -86,26 +97,73 @@ func (s *status) record(t task, err error) {
 	}
 }
 
-func describe(t task, err error) error { return fmt.Errorf("the agent can't %s: %w", goals[t], err) }
+// recordFindings replaces the failed preflight checks, and logs the changes.
+func (s *status) recordFindings(failures preflight.Results) {
+	var findings, added []finding
+	s.mu.Lock()
+	old := s.findings
+	for _, r := range failures {
+		f := finding{r, time.Now()}
+		if i := slices.IndexFunc(old, func(o finding) bool { return o.Result == r }); i >= 0 {
+			f = old[i]
+		} else {
+			added = append(added, f)
+		}
+		findings = append(findings, f)
+	}
+	s.findings = findings
+	s.mu.Unlock()
 
-// problems describes the lasting failures.
+	s.failing.WithLabelValues(string(taskPreflight)).Set(float64(min(len(findings), 1)))
+	for _, f := range added {
+		s.log.Warn("a preflight check has failed", "check", f.Check, "found", f.Found, "remedy", f.Remedy)
+	}
+	if len(old) > 0 && len(findings) == 0 {
+		s.log.Info("recovered", "task", taskPreflight)
+	}
+}
+
+func describe(t task, err error) error {
+	if isFinding(err) {
+		return err
+	}
+	return fmt.Errorf("the agent can't %s: %w", goals[t], err)
+}
+
+// isFinding reports whether a task has failed because of a preflight check.
+func isFinding(err error) bool {
+	_, ok := errors.AsType[preflight.Result](err)
+	return ok
+}
+
+// problems describes the lasting failures of checks and tasks.
 func (s *status) problems() (sentences []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, f := range s.findings {
+		if time.Since(f.since) >= reportDelay {
+			sentences = append(sentences, f.Error())
+		}
+	}
 	for _, t := range slices.Sorted(maps.Keys(s.results)) {
-		if r := s.results[t]; r.err != nil && time.Since(r.since) >= reportDelay {
+		if r := s.results[t]; r.err != nil && !isFinding(r.err) && time.Since(r.since) >= reportDelay {
 			sentences = append(sentences, describe(t, r.err).Error())
 		}
 	}
 	return sentences
 }
 
-// failure returns the error of a task's last attempt.
-func (s *status) failure(t task) error {
+// ovsdbFailure returns why the servers cannot reach OVSDB, or nil.
+func (s *status) ovsdbFailure() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.results[t].err; err != nil {
-		return describe(t, err)
+	if err := s.results[taskOVSDB].err; err != nil {
+		return describe(taskOVSDB, err)
+	}
+	for _, f := range s.findings {
+		if f.Check == preflight.CheckOVSDBPort && time.Since(f.since) >= reportDelay {
+			return f.Result
+		}
 	}
 	return nil
 }

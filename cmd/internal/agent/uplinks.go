@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/cmd/internal/agent/uplink"
 	"kvnet/internal/externalids"
@@ -68,12 +69,12 @@ func (a *agent) watchLinks(ctx context.Context) error {
 
 func (a *agent) checkUplinks(ctx context.Context, db *database) error {
 	s := a.settings.Load()
-	if s == nil || db.checkOwner(ctx) != nil {
-		return nil //nolint:nilerr // taskOVSDB reports it
+	if s == nil {
+		return nil
 	}
 	tables, root, err := db.read(ctx)
-	if err != nil {
-		return err
+	if err != nil || (&preflight.Switch{Tables: tables, Root: root}).Owner().Status == preflight.Failed {
+		return nil //nolint:nilerr // the preflight checks report it
 	}
 	host, err := uplink.ReadHost(switchOf(tables))
 	if err != nil {

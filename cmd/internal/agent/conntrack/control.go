@@ -26,6 +26,13 @@ type Switch struct {
 	RunDir string
 }
 
+// Version returns the version of the running ovs-vswitchd, such as 3.1.0.
+func (s Switch) Version(ctx context.Context) (string, error) {
+	output, err := s.call(ctx, "version")
+	line, _, _ := strings.Cut(output, "\n") // ovs-vswitchd (Open vSwitch) 3.1.0
+	return line[strings.LastIndex(line, " ")+1:], err
+}
+
 // call runs a command and returns its output.
 func (s Switch) call(ctx context.Context, command string, args ...string) (string, error) {
 	output, err := s.exchange(ctx, command, args)

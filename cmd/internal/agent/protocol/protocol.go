@@ -9,6 +9,8 @@ import (
 const (
 	// DefaultPort is where agents look for a server whose address has no port.
 	DefaultPort = "8184"
+	// DefaultOVSDBPort is the default of Settings.OVSDBPort.
+	DefaultOVSDBPort = 6651
 	// Audience is the audience of the agents' service account tokens.
 	Audience = "kvnet"
 

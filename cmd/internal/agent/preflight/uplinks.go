@@ -1,0 +1,32 @@
+package preflight
+
+import (
+	"kvnet/cmd/internal/agent/uplink"
+	"kvnet/internal/uplinks"
+)
+
+// uplinks returns a result for each fault of an uplink, or one if it has none.
+func (h Host) uplinks() (results Results) {
+	if len(h.Settings.Uplinks) == 0 {
+		return nil
+	}
+	all, err := uplink.Inspect(h.Settings.Uplinks, h.Switch.Names)
+	if err != nil {
+		return Results{{CheckUplinks, Unknown, err.Error(), ""}}
+	}
+	for _, u := range all {
+		for _, f := range u.Findings {
+			if !f.Refused || !h.ForReport {
+				results = append(results, Result{CheckUplinks, Failed, f.Cause, f.Remedy})
+			}
+		}
+		switch {
+		case len(u.Findings) > 0:
+		case u.Carrier || u.Kind == uplinks.OVSBridge:
+			results = append(results, Result{CheckUplinks, OK, u.Name + " can be used", ""})
+		default:
+			results = append(results, Result{CheckUplinks, Warning, u.Name + " is down or has no carrier", "check its cable; the agent sets it up"})
+		}
+	}
+	return results
+}

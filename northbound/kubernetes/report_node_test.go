@@ -1,0 +1,44 @@
+package kubernetes
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+func TestEachProblemOfAnAgentIsOneNodeEvent(t *testing.T) {
+	for reason, want := range map[string][]string{
+		"br-int is not connected": {"br-int is not connected", "old kernel", "closed port"},
+		"old kernel":              {"old kernel", "closed port"},
+	} {
+		c := newCluster(t)
+		node := nodeWith(t, "metadata: {name: w1}")
+		if err := c.objects[nodes].Add(node); err != nil {
+			t.Fatal(err)
+		}
+		stored := node.wanted.Apply(nil).(*model.Node)
+		stored.Created = 1
+		s := c.newSession()
+		s.patience, s.db = -time.Second, state.New()
+		if err := s.db.Replace(1, []model.Object{stored, &model.NodeStatus{Hostname: "w1", Life: 1, Reason: reason}}); err != nil {
+			t.Fatal(err)
+		}
+		s.db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{
+			Hostname: "w1", Agent: model.AgentReport{Version: "v1", Problems: []string{"old kernel", "closed port"}},
+		}}})
+		r := &reporter{session: s}
+		for range 3 {
+			r.round()
+		}
+		var got []string
+		for _, n := range s.events.tenants[node.tenant()].waiting {
+			got = append(got, n.text)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("events %q, want %q", got, want)
+		}
+	}
+}
