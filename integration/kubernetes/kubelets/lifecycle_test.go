@@ -98,6 +98,15 @@ func testKilledAgent(t *testing.T, c *testcluster.Cluster) {
 const secrets = "kubectl -n kvnet get secret kvnet kvnet-rest -o 'jsonpath={.items[*].data}' | sha256sum"
 
 func testUpgrade(t *testing.T, c *testcluster.Cluster) {
+	withoutLoss(t, c, func() {
+		upgrade(t, c)
+		waitReconciled(t, c)
+	})
+}
+
+// upgrade replaces every pod and a CRD with helm upgrade.
+func upgrade(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
 	const pods = "kubectl -n kvnet get pods -l app.kubernetes.io/part-of=kvnet -o name"
 	secretsBefore, podsBefore := c.Run(t, secrets), c.Run(t, pods)
 	// The next version has another image name, which replaces every pod, and a changed CRD.
@@ -108,11 +117,8 @@ func testUpgrade(t *testing.T, c *testcluster.Cluster) {
 	chart := filepath.Join(c.Dir, "chart-"+tag)
 	c.Run(t, fmt.Sprintf("cp -rL deploy/chart %[1]s; sed -i -E 's/(name\"?: \"?)Age/\\1%[2]s/' %[1]s/files/crds/floatingips.yaml", chart, tag))
 
-	withoutLoss(t, c, func() {
-		c.Run(t, fmt.Sprintf("helm upgrade kvnet %s -n kvnet --reuse-values --set image.tag=%s --wait --timeout 8m", chart, tag))
-		c.Run(t, "kubectl -n kvnet rollout status daemonset --timeout 8m")
-		waitReconciled(t, c)
-	})
+	c.Run(t, fmt.Sprintf("helm upgrade kvnet %s -n kvnet --reuse-values --set image.tag=%s --wait --timeout 8m", chart, tag))
+	c.Run(t, "kubectl -n kvnet rollout status daemonset --timeout 8m")
 	c.Until(t, "kubectl get crd floatingips.kubevirt.io -o yaml", tag)
 	podsAfter := c.Run(t, pods)
 	for _, pod := range strings.Fields(podsBefore) {
@@ -179,9 +185,10 @@ func testCleanup(t *testing.T, c *testcluster.Cluster) {
 		ovs-vsctl get-ssl
 		ovs-vsctl get Open_vSwitch . external_ids | grep kvnet || true
 		ovs-vsctl --bare --columns=name find interface name=eth1
+		ip -o link show master br0 2>/dev/null | grep -vE ': (eth0|tunnels)@' || true
 		nft list tables | grep kvnet || true
 		find /var/lib/kvnet /var/lib/openvswitch /opt/cni/bin -name '*kvnet*' 2>/dev/null || true`
-	if c.Node("cp1").Run(t, remains) == "" {
+	if c.Node(c.Nodes[0]).Run(t, remains) == "" {
 		t.Fatal("the check finds nothing even before the cleanup")
 	}
 	refused(t, c.Shell, cleanup, "still installed")

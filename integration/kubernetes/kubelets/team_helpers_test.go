@@ -39,7 +39,8 @@ type team struct {
 	routerMAC                     string
 }
 
-func startTeam(t *testing.T, c *testcluster.Cluster, name string) *team {
+// startTeam runs web-1, web-2 and db-1 on the given nodes.
+func startTeam(t *testing.T, c *testcluster.Cluster, name string, nodes [3]string) *team {
 	t.Helper()
 	x := &team{name: name, admin: c.NamespaceAdmin(t, name)}
 	x.admin.Run(t, "kubectl apply -f "+teamFile)
@@ -49,7 +50,7 @@ func startTeam(t *testing.T, c *testcluster.Cluster, name string) *team {
 		"kubectl apply -f - -n "+name); err != nil {
 		t.Fatal(err)
 	}
-	x.web1, x.web2, x.db = c.StartVM(t, name, "web-1", "w1"), c.StartVM(t, name, "web-2", "w2"), c.StartVM(t, name, "db-1", "w2")
+	x.web1, x.web2, x.db = c.StartVM(t, name, "web-1", nodes[0]), c.StartVM(t, name, "web-2", nodes[1]), c.StartVM(t, name, "db-1", nodes[2])
 	for _, vm := range []*testcluster.VM{x.web1, x.web2} {
 		x.servers = append(x.servers, harness.ServeTCP(t, vm.NS, netip.AddrPortFrom(vm.IP, webPort)))
 	}

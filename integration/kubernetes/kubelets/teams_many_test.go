@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -124,6 +125,12 @@ func TestManyTeamsWhileTheLeaderIsKilled(t *testing.T) {
 // killLeader sends SIGKILL to the leader's process. Its kubelet starts it again.
 func killLeader(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
+	c.Node(leader(t, c)).Run(t, `kill -9 $(ss -Hltnp 'sport = :8181' | grep -om1 'pid=[0-9]*' | cut -d= -f2)`)
+}
+
+// leader returns the node of the server that leads.
+func leader(t *testing.T, c *testcluster.Cluster) string {
+	t.Helper()
 	type member struct {
 		Name   string
 		Leader bool
@@ -132,9 +139,5 @@ func killLeader(t *testing.T, c *testcluster.Cluster) {
 	if err := json.Unmarshal([]byte(c.Until(t, testcluster.Kvnet+"get members -o json", `"leader": true`)), &list); err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range list.Members {
-		if m.Leader {
-			c.Node(m.Name).Run(t, `kill -9 $(ss -Hltnp 'sport = :8181' | grep -om1 'pid=[0-9]*' | cut -d= -f2)`)
-		}
-	}
+	return list.Members[slices.IndexFunc(list.Members, func(m member) bool { return m.Leader })].Name
 }

@@ -11,8 +11,12 @@ import (
 // "outside". flags are further arguments for Helm.
 func (c *Cluster) Install(t testing.TB, flags ...string) {
 	t.Helper()
+	values := "values.yaml"
+	if c.combined() {
+		values = "values-combined.yaml"
+	}
 	c.Run(t, fmt.Sprintf(`helm upgrade --install kvnet deploy/chart -n kvnet --create-namespace --wait --timeout 5m \
-		-f integration/kubernetes/values.yaml %s`, strings.Join(flags, " ")))
+		-f integration/kubernetes/%s %s`, values, strings.Join(flags, " ")))
 	c.WaitComplete(t)
 }
 

@@ -24,7 +24,7 @@ var (
 	existing = flag.String("cluster", "", "folder (RUN) of a running cluster to use and keep, instead of starting one")
 )
 
-// ExternalIP is the address of Cluster.External, in 203.0.113.0/24. Every node's eth1 leads there.
+// ExternalIP is the address of Cluster.External, in 203.0.113.0/24. Every node's uplink leads there.
 var ExternalIP = netip.MustParseAddr("203.0.113.1")
 
 // Cluster is a running cluster. Its Shell runs on the hub, as the cluster's administrator.
@@ -32,7 +32,8 @@ type Cluster struct {
 	Shell
 	// Dir holds the files and logs of the cluster.
 	Dir string
-	// Nodes are the node names. Those that start with cp have a control plane's label and taint.
+	// Nodes are the node names. Those that start with cp have a control plane's label and taint. If they start
+	// with node, all have only the label, and one interface in the Linux bridge br0.
 	Nodes []string
 	// External is the hub's network namespace, which acts as a host outside the cluster.
 	External *netns.NS
@@ -143,9 +144,16 @@ func (c *Cluster) Node(name string) Shell {
 	return Shell{root: c.root, dir: c.Dir, prefix: []string{"on", name}}
 }
 
+// combined reports whether the nodes are equal ones with one interface.
+func (c *Cluster) combined() bool { return strings.HasPrefix(c.Nodes[0], "node") }
+
 // NodeIP returns a node's InternalIP.
 func (c *Cluster) NodeIP(node string) netip.Addr {
-	return netip.AddrFrom4([4]byte{10, 88, 0, byte(11 + slices.Index(c.Nodes, node))})
+	host := byte(11 + slices.Index(c.Nodes, node))
+	if c.combined() {
+		return netip.AddrFrom4([4]byte{203, 0, 113, host})
+	}
+	return netip.AddrFrom4([4]byte{10, 88, 0, host})
 }
 
 // TunnelIP returns a node's tunnel endpoint.
