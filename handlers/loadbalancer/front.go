@@ -40,6 +40,8 @@ type front struct {
 	delivery handlers.Delivery
 	// arrivalZone is where workers record how connections to members arrive.
 	arrivalZone uint16
+	// workersReady says that nothing but the gateway may be missing.
+	workersReady bool
 	// allPorts gives a former member rules for whole protocols, and none for the recovery of connections.
 	allPorts bool
 	// undelivered says why the router can't send packets to the members yet.
@@ -81,7 +83,9 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 	}
 	site := handlers.SiteOf(db, f.router)
 	f.mac, f.gateway = site.MAC, site.Gateway
-	f.missing = append(f.missing, site.Check(handlers.RequireMAC, handlers.RequireZone, handlers.RequireGateway)...)
+	f.missing = append(f.missing, site.Check(handlers.RequireMAC)...)
+	f.workersReady = len(f.missing) == 0 && site.WorkerZone != 0
+	f.missing = append(f.missing, site.Check(handlers.RequireZone, handlers.RequireGateway)...)
 	f.zone, f.hairpin = model.ZonesOfBalancers(site.Zone)
 	f.arrivalZone, _ = model.ZonesOfBalancers(site.WorkerZone)
 	f.meter = flow.MeterIDMin + uint32(site.Zone)

@@ -40,6 +40,7 @@ func member(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 		set, missing = f.member(db, ip)
 		set.Rules = append(set.Rules, f.present(db, ip)...)
 	}
+	set.Rules = append(set.Rules, f.onWorkers(db, ip)...)
 	give.Emit(handlers.OwnerOf(Name, lb, "member", ip.String()), set, missing...)
 }
 
@@ -49,9 +50,12 @@ func knownMembers(st *model.LoadBalancerStatus) []netip.Addr { return st.Members
 // its connections go on (row L-20 of docs/deviations.md). It waits for nothing.
 func formerMember(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	var set flow.Set
-	if f := frontOf(db, lb); len(f.missing) == 0 && f.name != "" && !isMember.Of(db, memberKey{lb, ip}) {
+	if f := frontOf(db, lb); f.workersReady && !isMember.Of(db, memberKey{lb, ip}) {
 		f.allPorts = manyFormerMembers.Of(db, lb)
-		set, _ = f.member(db, ip)
+		if len(f.missing) == 0 {
+			set, _ = f.member(db, ip)
+		}
+		set.Rules = append(set.Rules, f.onWorkers(db, ip)...)
 	}
 	give(handlers.OwnerOf(Name, lb, "former", ip.String()), set, nil)
 }

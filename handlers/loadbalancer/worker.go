@@ -1,6 +1,7 @@
 package loadbalancer
 
 import (
+	"net/netip"
 	"slices"
 
 	"kvnet/handlers"
@@ -26,9 +27,14 @@ func (f front) memberPorts() []service {
 	return dedup.List(out)
 }
 
-// onWorkers are the rules for that on the br-tun of a member's workers.
-func (f front) onWorkers(db state.View, p *model.Port) (rules []flow.Rule) {
-	if !routedOnWorkers.Of(db, routerNetwork{f.router, f.network}) {
+// onWorkers are the rules for that on the br-tun of a member's workers. They stay while the router has no
+// gateway, or the replies would reach the clients untranslated, and be reset.
+func (f front) onWorkers(db state.View, ip netip.Addr) (rules []flow.Rule) {
+	if !f.workersReady || !ip.Is4() || !routedOnWorkers.Of(db, routerNetwork{f.router, f.network}) {
+		return nil
+	}
+	p := portOf(db, f.network, ip)
+	if p == nil {
 		return nil
 	}
 	segment := handlers.TunnelSegment(handlers.TunnelOf(db, f.network).Segment).Exactly()
