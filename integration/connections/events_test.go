@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"kvnet/integration/lab"
 	"kvnet/integration/server"
 )
 
@@ -83,6 +84,38 @@ var drain = event{name: "gateway drained", do: func(w *world) error {
 	}
 	return nil
 }}
+
+// onCombinedNodes follow each other in one lab. None takes a whole node away, because its VMs would go too.
+var onCombinedNodes = []event{
+	{name: "member added", do: func(w *world) error { return w.setMembers(vms[:4]...) }},
+	{name: "planned move", do: move},
+	drain,
+	{name: "uplink down", do: func(w *world) error {
+		serves, _ := w.gateway()
+		return w.setUplink(serves, "down")
+	}, far: 2},
+	{name: "uplink up", quiet: true, do: func(w *world) error {
+		_, other := w.gateway()
+		return w.setUplink(other, "up")
+	}},
+	{name: "role removed", do: func(w *world) error {
+		serves, _ := w.gateway()
+		w.SetCombined(w.ctx, serves, false)
+		return nil
+	}, far: 2},
+	{name: "role added", do: func(w *world) error {
+		for _, worker := range w.Workers {
+			w.SetCombined(w.ctx, worker, true)
+		}
+		return nil
+	}},
+	{name: "move back", do: move},
+}
+
+// setUplink sets a node's interface to the external network up or down.
+func (w *world) setUplink(node, state string) error {
+	return w.Node(node).NS.IP(w.ctx, "link", "set", lab.IntfExternal, state)
+}
 
 // missed says which goal of an event a result misses, if it does.
 func (e event) missed(w way, r result) error {

@@ -45,7 +45,7 @@ var floods = []event{
 // Packets of unknown connections that come from outside in great numbers leave all connections
 // alone, those of other tenants too, and the server. What they cost is bounded.
 func TestFloods(t *testing.T) {
-	r := newRun(t, "FLAT", server.Binary)
+	r := newRun(t, dedicatedGateways, "FLAT", server.Binary)
 	r.addTenant()
 	r.hold(r.ways...)
 	for _, f := range floods {

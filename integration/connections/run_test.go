@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/model"
@@ -31,22 +32,22 @@ type run struct {
 }
 
 // newRun makes a world with internal networks of a type.
-func newRun(t *testing.T, network string, binary func() (string, error)) *run {
+func newRun(t *testing.T, layout lab.FlatConfig, network string, binary func() (string, error)) *run {
 	t.Helper()
 	if *number == 0 {
 		t.Skip("-connections gives no number")
 	}
-	r := &run{world: newWorld(t, model.NetworkType(network), binary), network: network}
+	r := &run{world: newWorld(t, layout, model.NetworkType(network), binary), network: network}
 	r.hold(r.ways...)
 	t.Cleanup(func() { r.hold() })
 	return r
 }
 
 // inEach runs a test for each type of internal networks.
-func inEach(t *testing.T, binary func() (string, error), test func(*run)) {
+func inEach(t *testing.T, layout lab.FlatConfig, binary func() (string, error), test func(*run)) {
 	t.Helper()
 	for name := range strings.SplitSeq(*networks, ",") {
-		t.Run(name, func(t *testing.T) { test(newRun(t, name, binary)) })
+		t.Run(name, func(t *testing.T) { test(newRun(t, layout, name, binary)) })
 	}
 }
 
@@ -69,7 +70,7 @@ func (r *run) hold(among ...way) {
 // Connections live on through changes of the balancer's members, planned moves of the router
 // and the death of its gateway.
 func TestConnections(t *testing.T) {
-	inEach(t, server.Binary, func(r *run) {
+	inEach(t, dedicatedGateways, server.Binary, func(r *run) {
 		for _, e := range changes {
 			r.under(e, *number)
 		}
@@ -82,7 +83,16 @@ func TestConnections(t *testing.T) {
 
 // Connections live on when their gateway is emptied.
 func TestDrain(t *testing.T) {
-	inEach(t, server.Binary, func(r *run) { r.under(drain, *number) })
+	inEach(t, dedicatedGateways, server.Binary, func(r *run) { r.under(drain, *number) })
+}
+
+// Connections survive when the gateways are also the workers of their VMs.
+func TestCombinedNodes(t *testing.T) {
+	inEach(t, combinedNodes, server.Binary, func(r *run) {
+		for _, e := range onCombinedNodes {
+			r.under(e, *number)
+		}
+	})
 }
 
 // Connections live on when the present version takes the place of an earlier one.
@@ -90,7 +100,7 @@ func TestUpgrade(t *testing.T) {
 	if server.EarlierBinary() == "" {
 		t.Skip("no earlier version is given: run make test-connections")
 	}
-	inEach(t, earlier, func(r *run) {
+	inEach(t, dedicatedGateways, earlier, func(r *run) {
 		r.hold(r.ways[:2]...) // the others didn't always exist
 		r.under(upgrade, *number)
 	})

@@ -56,12 +56,18 @@ type world struct {
 	ways []way
 }
 
+// The layouts of a world.
+var (
+	dedicatedGateways = lab.FlatConfig{Workers: 2, Gateways: 2}
+	// The VMs' workers are the gateways, so every path has local and remote ends.
+	combinedNodes = lab.FlatConfig{Workers: 2, Combined: 2}
+)
+
 // newWorld builds the lab with internal networks of a type, for a server of its own.
-func newWorld(t *testing.T, networkType model.NetworkType, binary func() (string, error)) *world {
+func newWorld(t *testing.T, c lab.FlatConfig, networkType model.NetworkType, binary func() (string, error)) *world {
 	t.Helper()
 	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(time.Hour)), services: newServices()}
 	t.Cleanup(w.services.close)
-	c := lab.FlatConfig{Workers: 2, Gateways: 2}
 	external := testbed.Network{ID: "ext", CIDR: testbed.External.CIDR}
 	if networkType == model.NetworkVLAN {
 		c.ExternalVLAN, external.Type, external.Segment = externalVLAN, networkType, externalVLAN
@@ -139,9 +145,9 @@ func (w *world) gateway() (serves, other string) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	others := slices.DeleteFunc(slices.Clone(w.Gateways), func(g string) bool { return g == r.Gateway })
+	others := slices.DeleteFunc(slices.Clone(w.GatewayNodes()), func(g string) bool { return g == r.Gateway })
 	if len(others) != 1 {
-		w.t.Fatalf("the router's gateway is %q, none of %v", r.Gateway, w.Gateways)
+		w.t.Fatalf("the router's gateway is %q, none of %v", r.Gateway, w.GatewayNodes())
 	}
 	return r.Gateway, others[0]
 }
@@ -160,15 +166,15 @@ func (w *world) rules() string {
 	// A switch may close a connection in which it is asked while its ports change.
 	harness.Eventually(w.t, ovs.Patience(settleTime), "the rules of the gateways", func() error {
 		lines = nil
-		for _, g := range w.Gateways {
-			flows, err := w.Node(g).Flows(w.ctx, lab.BrInt)
+		for _, g := range w.GatewayNodes() {
+			flows, err := w.Node(g).Flows(w.ctx, w.GatewayBridge(g))
 			if err != nil {
 				return err
 			}
 			for _, f := range slices.DeleteFunc(flows, cluster.IsNeighbour) {
 				lines = append(lines, g+" "+f.String())
 			}
-			groups, err := w.Node(g).Groups(w.ctx, lab.BrInt)
+			groups, err := w.Node(g).Groups(w.ctx, w.GatewayBridge(g))
 			if err != nil {
 				return err
 			}

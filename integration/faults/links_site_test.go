@@ -37,7 +37,11 @@ var (
 	providerVM = routedVM{"r-provider", providerNetwork, 2}
 )
 
-// linkSite is a lab with two gateways whose links can fail one by one. Unlike in a field, switches connect
+func (v routedVM) routerBody() testbed.Object {
+	return testbed.RouterBody(v.router, fmt.Sprintf("fa:00:00:00:01:%02x", v.number), testbed.External.ID, testbed.External.Address(100+v.number).String(), v.network.ID)
+}
+
+// linkSite is a lab with several gateways whose links can fail one by one. Unlike in a field, switches connect
 // to the servers over a real network.
 type linkSite struct {
 	*harness.Bare
@@ -47,8 +51,13 @@ type linkSite struct {
 
 func newLinkSite(t *testing.T, workers, members int, vms ...routedVM) linkSite {
 	t.Helper()
+	return newLinkSiteOf(t, lab.BareConfig{Gateways: 2, Workers: workers}, members, vms...)
+}
+
+func newLinkSiteOf(t *testing.T, c lab.BareConfig, members int, vms ...routedVM) linkSite {
+	t.Helper()
 	ctx := harness.Context(t, time.Hour)
-	s := linkSite{harness.StartBare(t, ctx, lab.BareConfig{Gateways: 2, Workers: workers}, harness.Options{Members: members}), t, ctx}
+	s := linkSite{harness.StartBare(t, ctx, c, harness.Options{Members: members}), t, ctx}
 	s.WriteNodes(ctx)
 	harness.ServeTCP(t, s.Lab.Host(lab.External).NS, internetService)
 	// Linux would ignore an announcement for a second after the last one.
@@ -59,8 +68,7 @@ func newLinkSite(t *testing.T, workers, members int, vms ...routedVM) linkSite {
 		mac, ip := fmt.Sprintf("fa:16:3e:00:01:%02x", v.number), v.network.Address(11).String()
 		s.Create(ctx, "network", v.network.Body())
 		s.Create(ctx, "port", testbed.PortBody(v.network.ID, v.network.ID, mac, ip, "w1", "open"))
-		s.Create(ctx, "router", testbed.RouterBody(v.router, fmt.Sprintf("fa:00:00:00:01:%02x", v.number),
-			testbed.External.ID, testbed.External.Address(100+v.number).String(), v.network.ID))
+		s.Create(ctx, "router", v.routerBody())
 		s.PlugVM(ctx, "w1", v.network.Bridge(), v.network.Guest(v.network.ID, mac, ip))
 	}
 	for _, v := range vms {
@@ -93,15 +101,16 @@ func (s linkSite) repair(node string, segments ...string) {
 	}
 }
 
-// gateways returns the gateway of a router, and the other one.
+// gateways returns the gateway of a router, and another one.
 func (s linkSite) gateways(v routedVM) (active, standby string) {
 	s.t.Helper()
 	r, err := s.Router(s.ctx, v.router)
 	s.must(err)
-	if r.Gateway == s.Gateways[0] {
-		return s.Gateways[0], s.Gateways[1]
+	all := s.GatewayNodes()
+	if r.Gateway == all[0] {
+		return all[0], all[1]
 	}
-	return r.Gateway, s.Gateways[0]
+	return r.Gateway, all[0]
 }
 
 func (s linkSite) waitGateway(v routedVM, want string) {
@@ -124,11 +133,15 @@ func (s linkSite) waitOutside(v routedVM) {
 	})
 }
 
-// waitBFD waits until a gateway's session with w1 is up.
+// waitBFD waits until a gateway's session with w1 is up, or that of w1 with w2.
 func (s linkSite) waitBFD(gateway string) {
 	s.t.Helper()
+	port := "bfd-0a00000b"
+	if gateway == "w1" {
+		port = "bfd-0a00000c"
+	}
 	s.Eventually("BFD of "+gateway, func() error {
-		state, err := s.Node(gateway).Get(s.ctx, "interface", "bfd-0a00000b", "bfd_status:state")
+		state, err := s.Node(gateway).Get(s.ctx, "interface", port, "bfd_status:state")
 		if err == nil && state != "up" {
 			err = fmt.Errorf("it is %s", state)
 		}

@@ -53,11 +53,11 @@ func (f linkFault) inject(s linkSite, gateway string) {
 	s.must(ns.Batch(s.ctx, commands.String()))
 }
 
-// waitRepaired waits until both gateways work.
+// waitRepaired waits until all gateways work.
 func (s linkSite) waitRepaired() {
 	s.t.Helper()
 	s.WaitHealthy(s.ctx)
-	for _, gateway := range s.Gateways {
+	for _, gateway := range s.GatewayNodes() {
 		s.waitBFD(gateway)
 	}
 	// TCP backs off, so a control connection recovers seconds after its link.
