@@ -162,7 +162,9 @@ func TestTheLeadersCombinedNodeLosesPower(t *testing.T) {
 	survivor := s.guests[(i+1)%len(s.Workers)]
 	ping, err := probe.StartPing(s.Lab.Host(survivor.name).NS, internetService.Addr(), 20*time.Millisecond)
 	s.must(err)
-	defer func() { t.Logf("pings from %s to the outside: longest gap %s", survivor.worker, ping.Stop().LongestGap) }()
+	defer func() {
+		t.Logf("pings from %s to the outside: longest gap %s", survivor.worker, ping.Stop().LongestGap)
+	}()
 
 	s.setLink(leader.Name, lab.SegmentManagement, "down")
 	s.must(node.Unplug(s.ctx))

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"time"
-
 )
 
 // A rule takes several times more memory while it is sent or read than while it is stored. So
