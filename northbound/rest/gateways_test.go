@@ -52,3 +52,26 @@ func TestAGatewayIsDrainedIfAnotherOneCanServe(t *testing.T) {
 		t.Errorf("no warning of a router that names the drained gateway: %q", w)
 	}
 }
+
+func TestACombinedNodeIsAGateway(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.must(http.StatusCreated, http.MethodPost, nodesPath, nodeWith(worker1, gatewayRole))
+	l.must(http.StatusCreated, http.MethodPost, nodesPath, nodeBody(worker2))
+	l.setNodeState("w1", model.NodeComplete)
+	l.must(http.StatusOK, http.MethodPost, ownPath+"/gateways/w1/drain?force=true", "")
+	for path, want := range map[string]string{
+		ownPath + "/gateways":     `"hostname":"w1"`,
+		mm5Path + "/state/mer/w1": `"ACTIVE"`,
+	} {
+		if body := string(l.must(http.StatusOK, http.MethodGet, path, "").body); !strings.Contains(body, want) || strings.Contains(body, "w2") {
+			t.Errorf("%s: %s", path, body)
+		}
+	}
+	if v := gateways(l.db.Snapshot())[0]; !v.RunVMs || !v.Drained {
+		t.Errorf("the gateway is %+v", v)
+	}
+	if r := l.must(http.StatusConflict, http.MethodPost, ownPath+"/gateways/w2/drain", ""); !strings.Contains(string(r.body), "enableGateway") {
+		t.Errorf("a plain worker is refused with %s", r.body)
+	}
+}
