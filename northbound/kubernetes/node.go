@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
@@ -120,16 +121,13 @@ func (m *mirror) keepForVMs(hostname string) error {
 	return m.refuseWhileVMsRun(hostname, "the node is reserved for the control plane, but kvnet keeps its bridges while VMs run on it")
 }
 
-// combinedSince is the first rules version that knows combined nodes.
-const combinedSince = 16
-
 // checkRunVMs says why a node stays as it is although runVMs has changed. old is nil for a new node.
 func (m *mirror) checkRunVMs(o *object, old, next *model.Node) error {
 	switch was := old != nil && old.IsCombined(); {
 	case was && next.IsDedicatedGateway():
 		return m.refuseWhileVMsRun(next.Hostname, "runVMs is no longer set, but kvnet keeps the node unchanged while VMs run on it: move them, or set runVMs again")
 	case !was && next.IsCombined() && m.serversBefore != nil:
-		if older := m.serversBefore(combinedSince); len(older) > 0 {
+		if older := m.serversBefore(handlers.CombinedNodesSince); len(older) > 0 {
 			return &refusal{o, fmt.Errorf("runVMs takes effect when these servers are upgraded: %s", strings.Join(older, ", "))}
 		}
 	}

@@ -4,12 +4,10 @@ import (
 	"net/http"
 
 	"kvnet/cluster/store"
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 )
-
-// combinedSince is the first rules version that knows enableGateway.
-const combinedSince = 16
 
 // checkCombined refuses writes of nodes after which a combined node could not work.
 func (s *Server) checkCombined(db state.Snapshot, changes []store.Write) error {
@@ -21,7 +19,7 @@ func (s *Server) checkCombined(db state.Snapshot, changes []store.Write) error {
 		n.Validate(&f) // the body may have left enableGateway out
 		written[n.Hostname], all = true, append(all, n)
 		if old := db.Node(n.Hostname); n.IsCombined() && (old == nil || !old.IsCombined()) && s.serversBefore != nil {
-			if older := s.serversBefore(combinedSince); len(older) > 0 {
+			if older := s.serversBefore(handlers.CombinedNodesSince); len(older) > 0 {
 				return refuse(http.StatusConflict, "enableGateway of node %q: finish the upgrade first, because these servers would ignore and drop the field: %s",
 					model.Shown(n.Hostname), firstOf(older))
 			}
