@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/kubernetes/internal/testcluster"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
@@ -74,6 +75,9 @@ func (c *combinedCluster) finish(t *testing.T) {
 		}
 	}
 	unchanged("with kvnet")
+	for _, vm := range slices.Concat(c.blue.vms(), c.red.vms()) {
+		vm.Stop(t)
+	}
 	t.Run("cleanup restores the hosts", func(t *testing.T) { testCleanup(t, c.Cluster) })
 	unchanged("at the end")
 	for _, node := range c.Nodes {
@@ -153,13 +157,21 @@ func (c *combinedCluster) testPowerLoss(t *testing.T) {
 	victim := leader(t, c.Cluster)
 	i := slices.Index(c.Nodes, victim)
 	c.blue.vms()[i].Migrate(t, c.without(victim)[0])
+	// A direct connection to a port of the Service would survive only if its client sent first (docs/connections.md).
+	const sshPort = 22
+	c.blue.admin.Apply(t, fmt.Sprintf(`
+apiVersion: kvnet.io/v1alpha1
+kind: SecurityGroup
+metadata: {name: ssh}
+spec: {vmSelector: {matchLabels: {app: web}}, ingress: [{protocol: TCP, port: %d}]}`, sshPort))
+	harness.ServeTCP(t, c.blue.web1.NS, netip.AddrPortFrom(c.blue.web1.IP, sshPort))
 	c.moveRouters(t, victim)
 
 	outside := serveTCP(t, c.Cluster)
 	connections := map[string]*probe.Connection{
 		"SNAT":                  hold(t, c.blue.db.NS, outside),
 		"from a floating IP":    hold(t, c.blue.web1.NS, outside),
-		"to a floating IP":      hold(t, c.External, netip.AddrPortFrom(c.blue.floatingIP, webPort)),
+		"to a floating IP":      hold(t, c.External, netip.AddrPortFrom(c.blue.floatingIP, sshPort)),
 		"Service, from outside": hold(t, c.External, c.blue.service()),
 		"Service, from a VM":    hold(t, c.blue.db.NS, c.blue.service()),
 		"between networks":      hold(t, c.blue.db.NS, netip.AddrPortFrom(c.blue.web2.IP, webPort)),
