@@ -157,9 +157,12 @@ func lbU(n int, mac, ip string, group uint32, ports ...string) string {
 }
 
 // lbT is the way to a member of a tunnel network.
-func lbT(n int, mac, ip, segment, data, port string) string {
+func lbT(n int, mac, ip, segment, data, port string, served ...string) (rules string) {
 	out := fmt.Sprintf(`set_field:%s->eth_dst,load:0xffff->NXM_OF_IN_PORT[],output:"int-to-tun"`, mac)
-	return fmt.Sprintf("\na%d table=32,priority=40500,ip,dl_src=%s,nw_dst=%s,actions=%s", n, routerMAC, ip, out) +
+	for _, p := range served {
+		rules += fmt.Sprintf("\na%d table=32,priority=40509,ct_state=-dnat,tcp,reg0=0,reg1=0,dl_src=%s,nw_dst=%s,tp_dst=%s,tcp_flags=-syn-rst,actions=ct(commit,zone=16385),%s", n, routerMAC, ip, p, out)
+	}
+	return rules + fmt.Sprintf("\na%d table=32,priority=40500,ip,dl_src=%s,nw_dst=%s,actions=%s", n, routerMAC, ip, out) +
 		fmt.Sprintf("\na%d table=32,priority=40640,ct_state=-dnat,tcp,reg0=0,dl_src=%s,nw_dst=%s,tcp_flags=+syn-ack,actions=ct(commit,zone=16385),%s", n, routerMAC, ip, out) +
 		fmt.Sprintf("\nb%d table=0,priority=30000,ip,in_port=\"tun-to-int\",dl_dst=%s,nw_dst=%s,actions=set_field:%s->tun_id,set_field:%s->tun_dst,output:%q", n, mac, ip, segment, data, port)
 }
@@ -189,11 +192,11 @@ func lb1Rules(n int) string {
 func fip1Rules(n int) string { return lbF(n, fip, fipHex, groupID, "tcp 80") }
 
 func memberA(n int) string {
-	return lbU(n, vmA, "10.10.0.11", groupID, "80") + lbT(n, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan") + lbN(n, "10.10.0.11", groupID)
+	return lbU(n, vmA, "10.10.0.11", groupID, "80") + lbT(n, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan", "80") + lbN(n, "10.10.0.11", groupID)
 }
 
 func memberB(n int) string {
-	return lbU(n, vmB, "10.10.0.12", groupID, "80") + lbT(n, vmB, "10.10.0.12", "0x3e8", "10.0.0.2", "vxlan") + lbN(n, "10.10.0.12", groupID)
+	return lbU(n, vmB, "10.10.0.12", groupID, "80") + lbT(n, vmB, "10.10.0.12", "0x3e8", "10.0.0.2", "vxlan", "80") + lbN(n, "10.10.0.12", groupID)
 }
 
 // number is an address as a register holds it.

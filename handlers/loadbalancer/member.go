@@ -29,6 +29,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*mo
 	}
 	// Snat-P and Snat-T, which are the same wherever a router leads to a VM.
 	set.Rules = append(append(set.Rules, way...), f.direct(way[0]))
+	set.Rules = append(set.Rules, f.directResumed(way[0])...)
 	return set, nil
 }
 
@@ -60,6 +61,28 @@ func (f front) direct(way flow.Rule) flow.Rule {
 	way.Match.CTState = flow.Masked32{Mask: flow.CTDNAT}
 	way.Actions = append([]flow.Action{flow.CT{Commit: true, Zone: f.zone}}, way.Actions...)
 	return way
+}
+
+// priorityDirectResumed lets the length check come first.
+const priorityDirectResumed = flow.PriorityMTU - 1
+
+// directResumed also track a direct connection to a served port from its middle, as after a gateway change.
+// Lb-R1 would otherwise give the member's reply the load balancer's address, and the client would reset.
+func (f front) directResumed(delivery flow.Rule) (rules []flow.Rule) {
+	if f.allPorts {
+		return nil
+	}
+	r := f.direct(delivery)
+	r.Priority = priorityDirectResumed
+	// Register 1 excludes the copies of Lb-Q.
+	r.Match.TCPFlags, r.Match.Registers = midway, r.Match.Registers.And(1, 0, 1<<32-1)
+	for _, x := range f.memberPorts() {
+		if x.protocol == flow.ProtoTCP {
+			r.Match.TPDst = x.ports
+			rules = append(rules, r)
+		}
+	}
+	return rules
 }
 
 // resuming are Lb-R1: a member speaks from a served port in a connection that is not known. If two

@@ -137,7 +137,7 @@ func TestL9MembersFollowTheirPorts(t *testing.T) {
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c1"))
 	l.Want("created", "lb/lb1", lb1Rules(1))
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c2"))
-	l.Want("migrated", "lb/lb1/member/10.10.0.11", lbU(1, vmA, "10.10.0.11", groupID, "80")+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.2", "vxlan")+lbN(1, "10.10.0.11", groupID))
+	l.Want("migrated", "lb/lb1/member/10.10.0.11", lbU(1, vmA, "10.10.0.11", groupID, "80")+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.2", "vxlan", "80")+lbN(1, "10.10.0.11", groupID))
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.99", "c1"))
 	l.HasNot("another address", vmA)
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.11", "c1"))
@@ -166,7 +166,7 @@ func TestL12ARangeIsBalancedWhole(t *testing.T) {
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11"}, tcp(8080, 8090), tcp(8090, 8090)), groupID)
 	ports := []string{"0x1f90/0xfff8", "0x1f98/0xfffe", "8090"}
 	want := groups(1, groupID, "10.10.0.11") + ways(1, vip, groupID) + vipT(1000, vip, "w1", "w2") +
-		lbU(1, vmA, "10.10.0.11", groupID, ports...) + lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan") + lbN(1, "10.10.0.11", groupID) +
+		lbU(1, vmA, "10.10.0.11", groupID, ports...) + lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan", ports...) + lbN(1, "10.10.0.11", groupID) +
 		lbD(1, vip, groupID, "tcp "+ports[0], "tcp "+ports[1], "tcp "+ports[2])
 	l.Want("by masks, each once", "lb/lb1", want)
 	none := model.LoadBalancerRule{Protocol: "TCP"}
@@ -403,9 +403,9 @@ func TestL25BalancersShareTheServedPortsOfAMember(t *testing.T) {
 	l := newLab(t)
 	put(l, balancer("lb2", "net1", "10.10.0.201", []string{"10.10.0.11"}, tcp(80, 83), tcp(80, 81)), groupID+1)
 	shared := lbU(1, vmA, "10.10.0.11", 0, "80")
-	way := lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")
-	l.Want("the first", "lb/lb1/member/10.10.0.11", shared+way+lbN(1, "10.10.0.11", groupID))
-	l.Want("the second", "lb/lb2/member/10.10.0.11", shared+way+lbN(1, "10.10.0.11", groupID+1)+strings.Replace(lbU(1, vmA, "10.10.0.11", groupID+1, "81", "0x52/0xfffe"), lbU(1, vmA, "10.10.0.11", 0), "", 1))
+	way := func(ports ...string) string { return lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan", ports...) }
+	l.Want("the first", "lb/lb1/member/10.10.0.11", shared+way("80")+lbN(1, "10.10.0.11", groupID))
+	l.Want("the second", "lb/lb2/member/10.10.0.11", shared+way("0x50/0xfffc", "0x50/0xfffe")+lbN(1, "10.10.0.11", groupID+1)+strings.Replace(lbU(1, vmA, "10.10.0.11", groupID+1, "81", "0x52/0xfffe"), lbU(1, vmA, "10.10.0.11", 0), "", 1))
 }
 
 func TestL16AnyOrderOfNetworkRouterAndBalancer(t *testing.T) {
@@ -485,7 +485,7 @@ func TestL21MembersAreReachedAsAllVMs(t *testing.T) {
 		l.Put(handlertest.Network(kind, "net1", "7", "10.10.0.0/24"))
 		l.Has(string(kind), strings.TrimSpace(strings.Split(groups(1, groupID, "10.10.0.11", "10.10.0.12"), "\n")[1]))
 		if n := kind; n.IsTunnel() {
-			l.Want(string(kind), "lb/lb1/member/10.10.0.11", lbU(1, vmA, "10.10.0.11", groupID, "80")+lbT(1, vmA, "10.10.0.11", "0x7", "10.0.0.1", strings.ToLower(string(kind)))+lbN(1, "10.10.0.11", groupID))
+			l.Want(string(kind), "lb/lb1/member/10.10.0.11", lbU(1, vmA, "10.10.0.11", groupID, "80")+lbT(1, vmA, "10.10.0.11", "0x7", "10.0.0.1", strings.ToLower(string(kind)), "80")+lbN(1, "10.10.0.11", groupID))
 		} else {
 			l.HasNot(string(kind), "int-to-tun")
 		}

@@ -107,7 +107,7 @@ func (w *wanted) purpose(r ovs.Flow, targets map[string]string, members map[stri
 	case r.Table == 31 && r.Priority == 41700 && peer != nil:
 		return source + " leaves to " + peer[1], true
 	case r.Table == 0 && r.Priority == 33000, r.Table == 10 && r.Priority == 41500, r.Table == 30 && r.Priority != 0, r.Table == 33 && r.Priority != 0, r.Table == 51, r.Table == 52,
-		r.Table == 31 && r.Priority >= 41400 && r.Priority < 42000, r.Table == 32 && (r.Priority > 41000 || r.Priority == 40640 || r.Priority == 40650):
+		r.Table == 31 && r.Priority >= 41400 && r.Priority < 42000, r.Table == 32 && (r.Priority > 41000 || r.Priority == 40509 || r.Priority == 40640 || r.Priority == 40650):
 		return "", true
 	}
 	return "", false

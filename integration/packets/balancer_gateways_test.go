@@ -71,12 +71,38 @@ func (w *balancerWorld) lb16() {
 	w.expectSpread(w.askOutside(40, firstFIP), 4, w.members[:2]...)
 	before := w.membersOfDatagrams()
 	capture, traffic := w.capture(w.ext), w.startOutside()
+	w.giveSecondFIP(w.members[0])
+	held := map[string]*probe.Connection{}
+	for name, path := range map[string]struct {
+		from *lab.Host
+		to   netip.Addr
+	}{
+		"to the load balancer":        {w.ext, firstFIP},
+		"to a member's floating IP":   {w.ext, secondFIP},
+		"to a member's fixed address": {w.Host(w.other.name), netip.MustParseAddr(w.members[0].ip)},
+	} {
+		conn, err := probe.OpenTCP(w.within(soon), path.from.NS, netip.AddrPortFrom(path.to, 80))
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		w.t.Cleanup(func() { conn.Close() })
+		held[name] = conn
+		// The client's last ACK has arrived after this marker, so the member does not send first.
+		if _, err := probe.AskTCP(w.within(soon), path.from.NS, 0, netip.AddrPortFrom(path.to, 80)); err != nil {
+			w.t.Fatal(err)
+		}
+	}
 	dead := time.Now()
 	if err := w.Node(gw1).KillSwitch(); err != nil {
 		w.t.Fatal(err)
 	}
 	w.waitGroups(gw2, w.balancer().members)
 	w.waitFloating(gw2, firstFIP)
+	for name, conn := range held {
+		if err := conn.Echo("after the failover", soon); err != nil {
+			w.t.Errorf("connection %s: %v", name, err)
+		}
+	}
 	first, err := capture.Wait(w.within(soon), 3, probe.IsARP(announcements(firstFIP, secondOutside)))
 	if err != nil {
 		w.t.Errorf("announcements: %v", err)

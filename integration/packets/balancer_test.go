@@ -314,16 +314,7 @@ func (w *balancerWorld) lb10() {
 func (w *balancerWorld) lb11() {
 	w.serveFirst(w.balancer())
 	member := w.members[0]
-	own := floatingIP("f2", "r1", secondFIP, member.ip)
-	own["vmName"] = member.name
-	w.t.Cleanup(func() { w.remove("floating-ip", "f2") })
-	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/floating-ip", own)
-	w.waitRules("the member's floating IP", func(rules []ovs.Flow) error {
-		if !slices.ContainsFunc(rules, func(f ovs.Flow) bool { return f.Has("nw_dst=" + secondFIP.String()) }) {
-			return fmt.Errorf("no rule for %s", secondFIP)
-		}
-		return nil
-	})
+	w.giveSecondFIP(member)
 	w.expectSpread(w.askOutside(10, secondFIP), 10, member)
 	address := netip.MustParseAddr(member.ip)
 	w.expectSpread(w.ask(10, w.Host(w.other.name), netip.MustParseAddr(w.other.ip), netip.AddrPortFrom(address, 80)), 10, member)
@@ -336,6 +327,20 @@ func (w *balancerWorld) lb11() {
 			}
 		}
 	}
+}
+
+// giveSecondFIP gives a member a floating IP of its own.
+func (w *balancerWorld) giveSecondFIP(member vm) {
+	own := floatingIP("f2", "r1", secondFIP, member.ip)
+	own["vmName"] = member.name
+	w.t.Cleanup(func() { w.remove("floating-ip", "f2") })
+	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/floating-ip", own)
+	w.waitRules("the member's floating IP", func(rules []ovs.Flow) error {
+		if !slices.ContainsFunc(rules, func(f ovs.Flow) bool { return f.Has("nw_dst=" + secondFIP.String()) }) {
+			return fmt.Errorf("no rule for %s", secondFIP)
+		}
+		return nil
+	})
 }
 
 // A new start of the server changes nothing of a balancer, the group's id least

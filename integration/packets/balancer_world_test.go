@@ -238,7 +238,7 @@ func ofBalancer(f ovs.Flow) bool {
 			return true
 		}
 	}
-	return f.Priority > 41100 && f.Priority < 42000 || slices.Contains([]int{40640, 40650, 40651}, f.Priority)
+	return f.Priority > 41100 && f.Priority < 42000 || slices.Contains([]int{40509, 40640, 40650, 40651}, f.Priority)
 }
 
 // expectNothingLeft checks that no switch has a rule or group of a balancer.
