@@ -81,10 +81,11 @@ func workerBridges(db state.View) map[model.DPID]bool {
 			dpids[s.DPID], dpids[n.TunnelDPID()] = true, true
 		}
 	}
-	for r := range db.Routers() { // a worker that is still elected has a gateway's rules too
-		site := handlers.SiteOf(db, r.Name)
-		named[site.Integration]++
-		named[site.Tunnel]++
+	for r := range db.Routers() { // a node of another type that is still elected has a gateway's rules too
+		if site := handlers.SiteOf(db, r.Name); !site.Combined {
+			named[site.Integration]++
+			named[site.Tunnel]++
+		}
 	}
 	for d := range dpids {
 		if d == 0 || named[d] > 1 {

@@ -38,7 +38,7 @@ func TestNoRuleOfAGatewayDisagreesWithWhatARouterDoesBeyondTranslation(t *testin
 				case !taken:
 					owners[at], first[at], rules = o, r, append(rules, r)
 				case (r.Table == flow.TableGwTTL || r.Table == flow.TableGwNeighbour) && sharesAWire(db):
-				case !r.SameEffect(other) && (beyondTranslation(o) || beyondTranslation(owners[at])):
+				case !r.SameEffect(other) && !isClause(r) && (beyondTranslation(o) || beyondTranslation(owners[at])):
 					t.Fatalf("on %s, %s wants\n\t%s\nand %s\n\t%s", r.Switch, owners[at], other, o, r)
 				}
 			}
@@ -52,12 +52,12 @@ func TestNoRuleOfAGatewayDisagreesWithWhatARouterDoesBeyondTranslation(t *testin
 	})
 }
 
-// isPlainGateway reports whether a switch is a gateway's br-int, and nothing else.
+// isPlainGateway reports whether a switch runs a gateway's routers, and is nothing else.
 func isPlainGateway(db state.View, sw model.DPID) bool {
 	gateways, others := 0, 0
 	for n := range db.Nodes() {
 		switch {
-		case n.IntegrationDPID() == sw && n.Type == model.NodeGateway && n.TunnelDPID() != sw:
+		case n.GatewayDPID() == sw && n.IsGateway() && n.TunnelDPID() != sw:
 			gateways++
 		case n.IntegrationDPID() == sw || n.TunnelDPID() == sw:
 			others++

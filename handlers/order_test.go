@@ -86,6 +86,7 @@ func drawNode(t *rapid.T, hostname string) *model.Node {
 		IntegrationBridge: usually(t, "br-int", bridges[hostname][0], devices...),
 		TunnelBridge:      usually(t, "br-tun", bridges[hostname][1], devices...),
 	}
+	n.EnableGateway = usually(t, "enableGateway", hostname == "w1", hostname != "w1")
 	if bridge := usually(t, "gateway bridge", "ext", "", "a-long-name"); bridge != "" {
 		n.GatewayBridgeName = &bridge
 	}
@@ -130,8 +131,8 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 
 func drawStatus(t *rapid.T, router string) *model.RouterStatus {
 	return &model.RouterStatus{
-		Name: router, Gateway: usually(t, "gateway", pick(t, "gateway", hostnames[:2]), "w1", "", "gone"), PeerIP: usually(t, "peer ip", peer, addresses...),
-		PeerMAC: usually(t, "peer mac", mac(t, "peer mac"), model.MAC{}), Zone: usually[uint16](t, "zone", 1, 0, 2), PeerWrite: usually[uint64](t, "peer write", 0, 1),
+		Name: router, Gateway: usually(t, "gateway", pick(t, "gateway", hostnames[:3]), "w2", "", "gone"), PeerIP: usually(t, "peer ip", peer, addresses...),
+		PeerMAC: usually(t, "peer mac", mac(t, "peer mac"), model.MAC{}), Zone: usually[uint16](t, "zone", 1, 0, 2, 8192), PeerWrite: usually[uint64](t, "peer write", 0, 1),
 		Moves:      usually[uint64](t, "moves", 0, 1),
 		OtherPorts: usually(t, "other ports", nil, []model.OtherPort{{VM: netip.AddrPortFrom(addresses[1], 5000), Far: netip.AddrPortFrom(peer, 443), Port: usually[uint16](t, "other port", 5001, 5002)}}),
 	}

@@ -16,3 +16,20 @@ func TestRoutersWithDifferentNumbersShareNoZone(t *testing.T) {
 		}
 	}
 }
+
+func TestACombinedNodeGivesEachRouterTheNumberOfNoOther(t *testing.T) {
+	n, owner := &Node{Type: NodeWorker, EnableGateway: true}, map[uint16]uint16{}
+	for stored := uint16(1); stored <= ZoneSNATMax; stored++ {
+		zone := n.GatewayZone(stored)
+		if zone == 0 || zone > ZoneSNATMax || owner[zone] != 0 {
+			t.Fatalf("router %d gets zone %d, which is outside the range or that of router %d", stored, zone, owner[zone])
+		}
+		if distance := max(zone, stored) - min(zone, stored); distance < ZoneSNATMax/2 {
+			t.Fatalf("router %d gets zone %d, only %d away", stored, zone, distance)
+		}
+		if ClashingZones(stored)[0] != zone || ClashingZones(zone)[1] != stored {
+			t.Fatalf("%d and %d clash with %d and %d, want each other", stored, zone, ClashingZones(stored), ClashingZones(zone))
+		}
+		owner[zone] = stored
+	}
+}

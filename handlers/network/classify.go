@@ -79,12 +79,25 @@ func admitProvider(site handlers.Site, n *model.Network, tag uint16, arrivals []
 		if own, ok := withSourceIn(n, from); ok {
 			rules = append(rules, classify(site, priorityOwnSource, own, flow.TableGwTTL))
 		}
+		if site.Patch != "" && from.InPort == flow.NamedPort(site.Patch) && tag == site.ExternalTag {
+			rules = append(rules, notFromOutside(site, from))
+		}
 		if from.InPort.IsZero() && n.Strict && site.Patch != "" && tag == site.ExternalTag {
 			from.InPort = flow.NamedPort(site.Patch)
 			rules = append(rules, classify(site, priorityExternal, from, 0))
 		}
 	}
 	return rules
+}
+
+// notFromOutside is for a network that shares uplink and VLAN with the external one. The rules of external addresses
+// take whatever enters there, so a packet that a VM sends to its router must lose its input port, or it would skip SNAT.
+func notFromOutside(site handlers.Site, from flow.Match) flow.Rule {
+	from.EthType, from.EthDst = flow.EthTypeIPv4, site.MAC
+	return flow.Rule{
+		Switch: site.Integration, Table: flow.TableGwTTL, Priority: flow.PriorityFallback + 1, Match: from,
+		Actions: []flow.Action{flow.DecTTL{}, flow.FromNowhere}, Goto: flow.TableGwRoutes,
+	}
 }
 
 // admitTunnel admits frames of a tunnel network. Only br-tun knows their network, so it does the checks.

@@ -107,6 +107,9 @@ const firstSegment, segments = 100, 3
 func (w *world) bridge() *simulated {
 	n := pick(w, nodes...)
 	all := []model.DPID{n.int, n.tun}
+	if n.name == combined.Hostname {
+		all = append(all, combined.GatewayDPID())
+	}
 	for i := range uint32(segments) {
 		if n.kind == model.NodeWorker {
 			all = append(all, model.TenantDPID(n.name, firstSegment+i))
@@ -116,6 +119,9 @@ func (w *world) bridge() *simulated {
 }
 
 var nodes = []host{{"gw1", model.NodeGateway, 0xa1, 0xb1}, {"gw2", model.NodeGateway, 0xa2, 0xb2}, {"w1", model.NodeWorker, 0xc1, 0xd1}, {"w2", model.NodeWorker, 0xc2, 0xd2}}
+
+// combined names the bridge and ports of the worker that is a gateway too, most of the time.
+var combined = &model.Node{Hostname: "w1", Type: model.NodeWorker, EnableGateway: true}
 
 var physicalNetworks = []string{"ext", "other", "lan"}
 
@@ -127,7 +133,7 @@ func (w *world) node() {
 	if w.rnd.IntN(5) > 0 {
 		o.DataIP = netip.AddrFrom4([4]byte{192, 0, 2, byte(20 + w.rnd.IntN(3))})
 	}
-	if n.kind == model.NodeGateway {
+	if o.EnableGateway = n.name == combined.Hostname && w.rnd.IntN(3) > 0; o.IsGateway() {
 		o.GatewayBridgeName = &ext
 	}
 	for _, name := range physicalNetworks {
@@ -168,7 +174,7 @@ func (w *world) router() {
 		}
 	}
 	if w.rnd.IntN(3) == 0 {
-		r.Gateway = pick(w, "gw1", "gw2", "nobody")
+		r.Gateway = pick(w, "gw1", "gw2", "w1", "nobody")
 		if old != nil {
 			r.GatewayWrite = old.GatewayWrite
 		}
@@ -244,6 +250,12 @@ func (w *world) plug() {
 	segment := uint32(firstSegment + w.rnd.IntN(segments))
 	name := pick(w, "int-to-ext", "int-to-other", "int-to-lan", flow.PortIntToTun, flow.PortTunToInt, "vxlan", "gre",
 		model.TunnelPatchPort(segment), model.TenantPatchPort(segment))
+	switch s.DPID() {
+	case combined.GatewayDPID():
+		name = combined.GatewayPatchPort(pick(w, "tun", pick(w, physicalNetworks...)))
+	case nodes[2].tun:
+		name = pick(w, name, name, combined.GatewayTunnelPortPeer())
+	}
 	if old, ok := s.ports[name]; ok {
 		w.note("unplug %s of %s", name, s.DPID())
 		s.RemovePort(old)

@@ -1,6 +1,7 @@
 package order
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -169,7 +170,19 @@ func (w *world) expected(snap state.Snapshot) map[model.DPID][]string {
 		}
 		for _, cs := range cells[d] {
 			slices.SortFunc(cs, func(a, b claim) int { return strings.Compare(string(a.owner), string(b.owner)) })
-			r, ok := s.number(cs[0].rule)
+			winner, clauses := cs[0].rule, []flow.Action(nil)
+			for _, c := range cs {
+				for _, a := range c.rule.Actions {
+					if _, is := a.(flow.Conjunction); is && !slices.Contains(clauses, a) {
+						clauses = append(clauses, a)
+					}
+				}
+			}
+			if clauses != nil { // those of several owners add up
+				slices.SortFunc(clauses, func(a, b flow.Action) int { return cmp.Compare(a.(flow.Conjunction).ID, b.(flow.Conjunction).ID) })
+				winner.Actions = clauses
+			}
+			r, ok := s.number(winner)
 			for _, a := range r.Actions {
 				// A rule waits for the ports of its group.
 				if g, is := a.(flow.ToGroup); is && !whole[g.ID] {
@@ -291,7 +304,7 @@ func (w *world) difference() string {
 	}
 	gateways := map[string]bool{}
 	for n := range snap.Nodes() {
-		if n.Type == model.NodeGateway && snap.NodeState(n.Hostname) == model.NodeComplete {
+		if n.IsGateway() && snap.NodeState(n.Hostname) == model.NodeComplete {
 			gateways[n.Hostname] = true
 		}
 	}

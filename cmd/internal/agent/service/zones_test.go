@@ -66,4 +66,10 @@ func TestANodeGetsItsZonesInAdvanceAndIsWokenForNoOthers(t *testing.T) {
 	step("a port that may be on any worker", map[string][]uint16{"w1": {zone + 1}, "w2": append(ofWorker, zone+1)},
 		&model.Network{ID: "flat", Type: model.NetworkFLAT}, &model.NetworkStatus{ID: "flat", Zone: zone + 1},
 		&model.Port{MAC: model.MAC{4}, NetworkID: "flat"})
+
+	combined := node("w2", model.NodeWorker, 2)
+	combined.EnableGateway = true
+	both := slices.Concat(model.RouterZones(8192), ofWorker, []uint16{zone + 1})
+	slices.Sort(both)
+	step("a worker becomes a gateway too", map[string][]uint16{"w2": both}, combined)
 }

@@ -1,0 +1,315 @@
+package tenants
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"testing"
+
+	"kvnet/handlers"
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+	"kvnet/model"
+)
+
+// TestCombinedNode has w1 as its only gateway. So a VM on w1 is local to its router, and one on w2 is remote.
+// The short suite runs the first layout of the cases that are marked short.
+func TestCombinedNode(t *testing.T) {
+	t.Parallel()
+	const short, long = true, false
+	var (
+		dedicated = layoutPair{vxlan, vxlan}
+		onBrInt   = layoutPair{vxlanOnBrInt, vxlanOnBrInt}
+		mixed     = layoutPair{vxlan, geneveBrInt}
+		vlans     = layoutPair{vlan, vlan}
+		common    = []layoutPair{mixed, vlans}
+		all       = []layoutPair{mixed, dedicated, onBrInt, vlans, {vxlanOnBrInt, vlan}, {vlan, gre}, {flat, vxlan}, {vxlan, flat}}
+	)
+	first := func(test func(*site, layout)) func(*site, layoutPair) {
+		return func(s *site, l layoutPair) { test(s, l.first) }
+	}
+	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
+	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
+	s.setIPv4Option(s.ext.NS, "icmp_ratemask", "0")
+	for _, c := range []struct {
+		name    string
+		test    func(*site, layoutPair)
+		short   bool
+		layouts []layoutPair
+	}{
+		{"every client reaches every service", func(s *site, l layoutPair) { serviceMatrix(s, l) }, short, all},
+		{"a member is reached through its VIP and directly", memberAndVIP, short, []layoutPair{mixed, dedicated, onBrInt}},
+		{"health checks reach local and remote members", checkedMembers, long, common},
+
+		{"TTL is decremented and expires", timeExceeded, long, common},
+		{"a packet with DF that is too large is refused", fragmentationNeeded, long, common},
+		{"large datagrams without DF arrive", largeDatagrams, long, common},
+		{"NAT translates ICMP errors", icmpErrorsThroughNAT, long, common},
+		{"static routes lead through VMs", routesThroughVMs, long, common},
+		{"a static route leads to an external host", externalNextHop, long, common},
+		{"FTP opens the announced connection", ftpHelper, long, common},
+		{"TFTP opens the announced connection", tftpHelper, long, common},
+
+		{"a copied router is separate from the original", first(copiedRouter), long, []layoutPair{dedicated, onBrInt, vlans}},
+		{"a router accepts packets only from its networks", first(routerMACFromOutside), long, common},
+		{"a VM migrates away from its router", first(migration), long, []layoutPair{dedicated, onBrInt, vlans}},
+	} {
+		s.run(c.name, c.short, func(s *site) {
+			for i, l := range c.layouts {
+				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
+			}
+		})
+	}
+
+	// Last, because w2 needs the external network too.
+	s.run("one physical network carries everything", short, func(s *site) {
+		s.SetCombined(s.ctx, w2, true)
+		s.drain(w2)
+		for i, l := range []layoutPair{{vlan, flat}, {flat, vxlanOnBrInt}, vlans} {
+			s.run(l.String(), i == 0, func(s *site) { serviceMatrix(s, l, object{"physicalNetwork": "external"}) })
+		}
+	})
+}
+
+func (s *site) drain(gateway string) {
+	s.t.Helper()
+	s.write(http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
+}
+
+// published is a VM with a floating IP, which is the only member of a load balancer with a floating IP.
+type published struct {
+	*host
+	floating, vip, floatingVIP netip.Addr
+}
+
+// matrixTenant has a client in its first network and a server in its second on each worker.
+type matrixTenant struct {
+	*tenant
+	clients hosts
+	servers []published
+}
+
+// addMatrixTenant creates a tenant with two subnets. The fields override those of provider networks.
+func (s *site) addMatrixTenant(name string, l layoutPair, subnets [2]string, fields ...object) matrixTenant {
+	s.t.Helper()
+	var networks [2]*network
+	for i, kind := range []layout{l.first, l.second} {
+		if kind.isTunnel() {
+			networks[i] = s.addNetwork(name, kind, subnets[i])
+		} else {
+			networks[i] = s.addNetwork(name, kind, subnets[i], fields...)
+		}
+	}
+	t := matrixTenant{tenant: &tenant{s.addRouter(name, s.newMAC(), networks[:]...), networks[0], networks[1]}}
+	for i, worker := range []string{w1, w2} {
+		t.clients = append(t.clients, s.addVM("client", t.first, worker, 11+i, inGroups(egressOnly)))
+		vm, lb := s.addVM("server", t.second, worker, 21+i), s.newName("lb")
+		harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
+		p := published{host: vm, floating: s.floatingIPOf(t.tenant, vm), vip: t.second.address(201 + i)}
+		s.create("loadbalancer", lb, object{"name": lb, "vip": p.vip, "networkId": t.second.id, "members": []netip.Addr{vm.ip}, "rules": []object{
+			{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
+			{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
+		}})
+		p.floatingVIP, _ = s.addFloatingIP("fip", t.router, "", p.vip)
+		t.servers = append(t.servers, p)
+	}
+	return t
+}
+
+// serviceMatrix connects local, remote and external clients to each address of local and remote servers. The two
+// tenants have equal addresses, unless they would share a wire.
+func serviceMatrix(s *site, l layoutPair, fields ...object) {
+	subnets := [2]string{firstSubnet, secondSubnet}
+	red := s.addMatrixTenant("red", l, subnets, fields...)
+	if l.first == flat {
+		subnets[0] = "10.11.0"
+	}
+	if l.second == flat {
+		subnets[1] = "10.21.0"
+	}
+	blue := s.addMatrixTenant("blue", l, subnets, fields...)
+	machine := s.addExternalMachine()
+	s.settle()
+
+	expect := func(from *host, address netip.Addr, to published, source netip.Addr) {
+		s.t.Helper()
+		s.expectConnection(from, address, to.host, source)
+		if err := probe.AskUDP(s.within(timeout), from.NS, 0, netip.AddrPortFrom(address, udpPort)); err != nil {
+			s.t.Errorf("UDP from %s on %s to %s on %s: %v", from.name, from.worker, to.name, to.worker, err)
+		}
+	}
+	for _, pair := range [][2]matrixTenant{{red, blue}, {blue, red}} {
+		own, other := pair[0], pair[1]
+		for _, client := range own.clients {
+			s.expectSNAT(client, own.router)
+			s.must(probe.Ping(s.within(timeout), client.NS, own.first.address(1)))
+			s.must(probe.Ping(s.within(timeout), client.NS, own.second.address(1)))
+		}
+		for _, to := range own.servers {
+			s.expectConnection(to.host, internetIP, s.ext, to.floating)
+			for _, client := range own.clients {
+				expect(client, to.ip, to, client.ip)
+				expect(client, to.vip, to, client.ip)
+			}
+			for _, neighbour := range own.servers { // one is the member itself
+				expect(neighbour.host, to.vip, to, own.second.address(1))
+			}
+			for _, address := range []netip.Addr{to.floating, to.floatingVIP} {
+				expect(machine, address, to, machine.ip)
+				for i := range own.clients {
+					expect(own.clients[i], address, to, own.snat)
+					expect(other.clients[i], address, to, other.snat)
+					expect(other.servers[i].host, address, to, other.servers[i].floating)
+				}
+			}
+		}
+	}
+
+	strangers := hosts{blue.servers[0].host, blue.servers[1].host, blue.clients[0], blue.clients[1]}
+	for _, client := range red.clients {
+		for i, to := range red.servers {
+			s.expectDelivery("to the tenant's own VIP", client.udpTo(endpoint{red.mac, to.vip}), hosts{to.host}, strangers)
+			if l.first != flat { // FLAT networks share the wire, and so their routers
+				s.expectDrop("to another tenant's router", client.udpTo(endpoint{blue.mac, blue.servers[i].ip}), strangers...)
+			}
+		}
+	}
+}
+
+func checkedMembers(s *site, l layoutPair) {
+	red := s.addMixedTenant("red", l)
+	client := s.addVM("client", red.first, w1, 11)
+	members := hosts{s.addVM("local", red.second, w1, 21), s.addVM("remote", red.second, w2, 22)}
+	name, vip := s.newName("lb"), red.second.address(200)
+	s.create("loadbalancer", name, object{
+		"name": name, "vip": vip, "networkId": red.second.id, "members": []netip.Addr{members[0].ip, members[1].ip},
+		"rules":       []object{{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort}},
+		"healthCheck": object{"type": "TCP", "port": tcpPort, "interval": 1, "timeout": 1},
+	})
+	expectStates := func(want string) {
+		s.t.Helper()
+		s.eventually("the members' states", func() error {
+			var lb struct{ MemberStates []struct{ State string } }
+			s.must(json.Unmarshal([]byte(s.request(http.MethodGet, server.ObjectPath("loadbalancer", name), nil).body), &lb))
+			if got := fmt.Sprint(lb.MemberStates); got != want {
+				return fmt.Errorf("they are %s, want %s", got, want)
+			}
+			return nil
+		})
+	}
+	expectStates("[{UP} {UP}]")
+	s.must(members[1].service.Close())
+	expectStates("[{UP} {DOWN}]")
+	s.settle()
+	for range 8 {
+		s.expectConnection(client, vip, members[0], client.ip)
+	}
+}
+
+// TestGatewayRoleUnderTraffic makes w1 a combined node beside gw1, moves a router there and back, and takes the
+// role away again.
+func TestGatewayRoleUnderTraffic(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newSite(t)
+	red := s.addMixedTenant("red", layoutPair{vxlanOnBrInt, vxlan})
+	member, remoteMember := s.addVM("local", red.second, w1, 21), s.addVM("remote", red.second, w2, 22)
+	local, remote := s.addVM("local", red.first, w1, 11), s.addVM("remote", red.first, w2, 12)
+	peer := s.addVM("peer", red.second, w1, 31)
+	vip := s.balancerOf(red.second, member, remoteMember)
+	floatingVIP, _ := s.addFloatingIP("fip", red.router, "", vip)
+	floating, machine := s.floatingIPOf(red, remote), s.addExternalMachine()
+	s.settle()
+	s.expectConnection(machine, floating, remote, machine.ip)
+
+	held := map[string]*probe.Connection{
+		"SNAT":                        s.openFrom(local, 0, internetIP),
+		"a floating IP":               s.openFrom(machine, 0, floating),
+		"a floating IP of a VIP":      s.openFrom(machine, 0, floatingVIP),
+		"a VIP, from the local VM":    s.openFrom(local, 0, vip),
+		"a VIP, from the remote VM":   s.openFrom(remote, 0, vip),
+		"a VIP, from its own network": s.openFrom(peer, 0, vip),
+	}
+	expectHeld := func(when string) {
+		s.t.Helper()
+		s.settle()
+		for name, c := range held {
+			if err := c.Echo(when, timeout); err != nil {
+				s.t.Errorf("%s, the connection to %s: %v", when, name, err)
+			}
+		}
+	}
+	moveTo := func(gateway, from string) {
+		s.t.Helper()
+		s.write(http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/undrain", nil)
+		s.drain(from)
+		s.expectGateway(red.router, gateway)
+		expectHeld("after the move to " + gateway)
+	}
+	// The member speaks first on this idle connection at the end. That passes only if its worker still knows
+	// that the connection arrived directly.
+	direct := s.openFrom(remote, 0, member.ip)
+
+	paths := map[string]sender{
+		"within a network": remoteMember.udpTo(member.endpoint()),
+		"routed":           remote.udpTo(endpoint{red.mac, member.ip}),
+		"from outside":     s.fromOutside(s.floatingIPOf(red, member)).send,
+	}
+	_, err := s.SetGatewayRole(s.ctx, w1, false) // plugs the cable in
+	s.must(err)
+	s.settle()
+	s.expectNoLoss(paths, member, func() { s.SetCombined(s.ctx, w1, true) })
+	expectHeld("with the role")
+	moveTo(w1, gw1)
+	moveTo(gw1, w1)
+	s.expectNoLoss(paths, member, func() { s.SetCombined(s.ctx, w1, false) })
+	expectHeld("without the role")
+
+	s.SetCombined(s.ctx, w1, true)
+	moveTo(w1, gw1)
+	s.write(http.MethodPost, "/kvnet/v1/gateways/"+gw1+"/undrain", nil)
+	s.SetCombined(s.ctx, w1, false)
+	s.expectGateway(red.router, gw1)
+	expectHeld("after the router's node has lost the role")
+
+	member.service.Say("still there")
+	s.must(direct.Hear("still there", timeout))
+}
+
+func (s *site) expectGateway(r *router, want string) {
+	s.t.Helper()
+	s.eventually(r.name+" on "+want, func() error {
+		if got := s.gatewayOf(r); got != want {
+			return fmt.Errorf("it is on %s", got)
+		}
+		return nil
+	})
+}
+
+// Without port security a VM may send from any MAC, but not from the one that marks a gateway's packets.
+func TestNoVMSendsTheGatewayMarker(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}, "--guard=false")
+	for _, l := range []layout{vxlan, vxlanOnBrInt} {
+		s.run(l.String(), false, func(s *site) {
+			red := s.addTenant("red", l)
+			vms := hosts{s.addVM("local", red.first, w1, 11), s.addVM("remote", red.first, w2, 12)}
+			vip := s.balancerOf(red.first, vms[1])
+			s.settle()
+			marker := handlers.GatewayMarker(model.MAC(red.mac))
+			for i, from := range vms {
+				to := vms[1-i]
+				s.expectDelivery("from another MAC", from.udpAs(endpoint{s.newMAC(), from.ip}, to.endpoint()), hosts{to}, nil)
+				s.expectDrop("from the marker", from.udpAs(endpoint{marker[:], from.ip}, to.endpoint()), to)
+			}
+			a := s.expectArrival("through the gateway", s.newDatagram(vms[0], endpoint{red.mac, vip}), vms[1])
+			if a.ethernet.SrcMAC.String() != red.mac.String() {
+				s.t.Errorf("the VM sees the source MAC %s, want the router's, %s", a.ethernet.SrcMAC, red.mac)
+			}
+		})
+	}
+}
