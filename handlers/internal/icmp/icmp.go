@@ -26,7 +26,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 		return
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
-	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, slices.Concat(meters(site), expiry(table), lengths(table))...)}, nil)
+	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, slices.Concat(meters(site), expiry(table), lengths(table, site.Combined))...)}, nil)
 }
 
 // meters bound what the controller gets for the router.
@@ -65,7 +65,7 @@ func expiry(table handlers.RoutingTable) (rules []flow.Rule) {
 
 // lengths check packets against the MTU of the internal network that they are about to enter, where another
 // network has a larger one.
-func lengths(table handlers.RoutingTable) (rules []flow.Rule) {
+func lengths(table handlers.RoutingTable, combined bool) (rules []flow.Rule) {
 	if !slices.ContainsFunc(table.Internal, table.Narrows) {
 		return nil
 	}
@@ -79,13 +79,13 @@ func lengths(table handlers.RoutingTable) (rules []flow.Rule) {
 				continue
 			}
 			done[prefix] = true
-			rules = append(rules, length(table, s, prefix, deliver)...)
+			rules = append(rules, length(table, s, prefix, deliver, combined)...)
 		}
 	}
 	return rules
 }
 
-func length(table handlers.RoutingTable, s handlers.Subnet, prefix netip.Prefix, deliver flow.Action) []flow.Rule {
+func length(table handlers.RoutingTable, s handlers.Subnet, prefix netip.Prefix, deliver flow.Action, combined bool) []flow.Rule {
 	rule := func(in uint8, priority uint16, flag flow.Registers, next uint8, actions ...flow.Action) flow.Rule {
 		m := flow.Match{Registers: flag, EthType: flow.EthTypeIPv4, EthSrc: table.MAC, IPDst: handlers.MatchPrefix(prefix)}
 		return flow.Rule{Table: in, Priority: priority + uint16(prefix.Bits()), Match: m, Actions: actions, Goto: next}
@@ -97,6 +97,10 @@ func length(table handlers.RoutingTable, s handlers.Subnet, prefix netip.Prefix,
 	punt := handlers.PuntMTU(table.MAC, handlers.PuntTooLargeInside, s.MTU, s.Tag).Actions()
 	// The controller needs a datagram's last fragment to cut it anew, and that one usually fits. So it gets a copy.
 	later := rule(flow.TableGwLength, flow.PriorityGeneral, flow.Registers{}, flow.TableGwMetered, append([]flow.Action{flow.Clone{deliver}}, punt...)...)
+	if combined { // the conntrack of a local VM keeps the fragment, which ends all later actions
+		report, _ := flow.CloneOf(append(slices.Clip(punt), flow.Resubmit{Table: flow.TableGwMetered}))
+		later.Actions, later.Goto = []flow.Action{report, deliver}, 0
+	}
 	later.Match.Fragment = flow.FragmentLater
 	return []flow.Rule{
 		rule(flow.TableGwDrop, flow.PriorityMTU, unchecked, flow.TableGwLength, handlers.SkipLengthCheck, s.CheckLength(handlers.RegRouterFlags)),
