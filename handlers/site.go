@@ -125,7 +125,7 @@ func zoneOn(db state.View, gateway *model.Node, st *model.RouterStatus) (zone ui
 		taken = true
 	}
 	if taken {
-		return 0, waitfor.Another(model.KindRouter, st.Name, "", "another conntrack zone for router %s, because zone %d has no free counterpart on the combined node %s; recreate the router",
+		return 0, waitfor.Decision(model.KindRouter, st.Name, "another conntrack zone for router %s, because zone %d has no free counterpart on the combined node %s; recreate the router",
 			st.Name, st.Zone, gateway.Hostname)
 	}
 	return zone, nil
