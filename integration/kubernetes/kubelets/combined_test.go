@@ -58,6 +58,14 @@ func TestOneNodeWithOneInterface(t *testing.T) {
 	c := startCombined(t, "node1")
 	t.Run("teams", c.testTeams)
 	t.Run("upgrade loses no packet", c.testUpgrade)
+	t.Run("runVMs stays while VMs run", func(t *testing.T) {
+		const annotate = "kubectl annotate node node1 sonaproject.github.io/gateway-config"
+		pings := testcluster.StartTraffic(t, c.blue.db.NS, testcluster.ExternalIP)
+		c.Run(t, annotate+`='{"gatewayBridgeName":"outside"}'`)
+		defer c.Run(t, annotate+"-")
+		c.Until(t, "kubectl describe node node1", "runVMs is no longer set")
+		pings.RequireNoLoss(t)
+	})
 	t.Run("reboot", func(t *testing.T) {
 		c.reboot(t, "node1", func() {})
 		c.restartVM(t, c.blue, c.blue.db)
