@@ -18,7 +18,7 @@ func (w *world) createNodes() {
 		n := &body.Nodes[i]
 		uplink := n.PhysIntfs[0]
 		n.PhysIntfs = nil
-		for _, lan := range physicalNetworks(n.Hostname) {
+		for _, lan := range w.topology.physicalNetworks(n.Hostname) {
 			uplink.Network, uplink.Intf = lan, uplinkName(n.Hostname, lan)
 			uplink.PhysBridge = lab.BridgeDPID(n.Hostname, "br-"+lan).String()
 			n.PhysIntfs = append(n.PhysIntfs, uplink)
@@ -77,7 +77,7 @@ func (w *world) createRouter(r *router) {
 	if r.nexthop != nil {
 		routes = append(routes, object{"destination": behindVM, "nexthop": r.nexthop.ip})
 	}
-	w.Create(w.ctx, "router", object{"name": r.name, "routes": routes, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
+	w.Create(w.ctx, "router", object{"name": r.name, "gateway": r.gateway, "routes": routes, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
 		"external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}})
 }
 

@@ -1,6 +1,7 @@
 package isolation
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 )
@@ -8,12 +9,13 @@ import (
 // The oracle states kvnet's promise in terms of the topology alone. It knows nothing of bridges,
 // tables or tunnels, and imports nothing of kvnet.
 
-// expect returns the ports and uplinks that receive a frame, sorted. Each receives it once.
+// expect returns the ports and uplinks that receive a frame, sorted, and the source MAC that each port sees.
+// Each receives it once.
 func (t *topology) expect(f frame) []string {
 	var places []string
 	switch p := f.vm; {
 	case p == nil:
-		places = t.onLAN(f, f.lan, "")
+		places = t.onLAN(f, f.lan, role{})
 	case t.works(p.network) && t.passesPortSecurity(p, f) && t.admits(p, egress, f, f.dstIP):
 		places = t.fromVM(p, f)
 	}
@@ -93,7 +95,7 @@ func (t *topology) deliver(p *port, f frame) []string {
 	if p == nil || p == f.vm || !t.admits(p, ingress, f, f.srcIP) {
 		return nil
 	}
-	return []string{p.name}
+	return []string{reception(p.name, f.src)}
 }
 
 // switched delivers a frame by its destination MAC to the ports of a segment on some workers. It
@@ -112,13 +114,13 @@ func (t *topology) fromVM(p *port, f frame) []string {
 	if !n.isTunnel() {
 		places, known := t.switched(f, n, p.worker)
 		if !known {
-			places = append(places, t.viaUplink(f, p.worker, n)...)
+			places = append(places, t.viaUplink(f, role{worker: p.worker}, n)...)
 		}
 		return places
 	}
 	switch target := t.owner(n, f.dstIP); {
 	case n.router != nil && f.asksFor(n.address(gatewayHost)):
-		return []string{p.name} // the reply
+		return []string{reception(p.name, n.router.mac)} // the reply
 	case n.router != nil && f.dst == n.router.mac:
 		return t.routed(f, n)
 	case target != nil && target != p && f.asksFor(target.ip):
@@ -128,36 +130,43 @@ func (t *topology) fromVM(p *port, f frame) []string {
 	return places
 }
 
+// role names a node as a worker or as a gateway. The roles of a combined node share its uplinks, and each
+// gets what the other sends there.
+type role struct{ worker, gateway string }
+
 // viaUplink follows a frame that a node sends to the physical network of n.
-func (t *topology) viaUplink(f frame, node string, n *network) []string {
+func (t *topology) viaUplink(f frame, sender role, n *network) []string {
 	f.tags = nil
 	if n.segment != 0 {
 		f.tags = []int{n.segment}
 	}
-	return append(t.onLAN(f, n.physical, node), place(uplinkName(node, n.physical), f.tags))
+	return append(t.onLAN(f, n.physical, sender), place(uplinkName(cmp.Or(sender.worker, sender.gateway), n.physical), f.tags))
 }
 
-// onLAN follows a frame that a physical network gives to all nodes but its sender.
-func (t *topology) onLAN(f frame, lan, sender string) []string {
+// onLAN follows a frame that a physical network gives to all roles but its sender.
+func (t *topology) onLAN(f frame, lan string, sender role) []string {
 	segment := &network{physical: lan}
 	if len(f.tags) > 1 {
 		return nil
 	} else if len(f.tags) == 1 {
 		segment.segment = f.tags[0]
 	}
-	places, _ := t.switched(f, segment, where(workers, func(w string) bool { return w != sender })...)
-	if sender == gateway {
+	places, _ := t.switched(f, segment, where(workers, func(w string) bool { return w != sender.worker })...)
+	if sender.gateway != "" {
 		return places
 	}
-	toRouter := slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst }) // valid only inside
-	if sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() && !toRouter {
-		return t.fromRouter(f, t.withFloatingIP(f.dstIP))
+	if p := t.withFloatingIP(f.dstIP); p != nil && sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() {
+		// A gateway accepts the MACs of its routers only from inside.
+		if slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst && r.gateway == p.network.router.gateway }) {
+			return nil
+		}
+		return t.fromRouter(f, p)
 	}
 	for _, n := range t.networks {
 		switch {
 		case !sameSegment(n, segment) || !t.works(n) || n.router == nil:
 		case f.asksFor(n.address(gatewayHost)):
-			return append(places, t.viaUplink(frame{etherType: typeARP, dst: f.src}, gateway, n)...)
+			return append(places, t.viaUplink(frame{etherType: typeARP, src: n.router.mac, dst: f.src}, role{gateway: n.router.gateway}, n)...)
 		case f.dst == n.router.mac && t.routed(f, n) != nil:
 			return append(places, t.routed(f, n)...)
 		}
@@ -188,16 +197,33 @@ func (t *topology) routed(f frame, from *network) []string {
 		return t.fromRouter(f, t.owner(to, f.dstIP))
 	case r.nexthop != nil && behindVM.Contains(f.dstIP):
 		return t.fromRouter(f, r.nexthop)
-	case t.withFloatingIP(f.dstIP) != nil || slices.ContainsFunc(t.routers, func(o *router) bool { return o.snat == f.dstIP }):
+	case t.gatewayOf(f.dstIP) != "":
 		f.srcIP = r.snat // or a floating IP: no group tells them apart
-		return t.fromRouter(f, t.withFloatingIP(f.dstIP))
+		places := t.fromRouter(f, t.withFloatingIP(f.dstIP))
+		if t.gatewayOf(f.dstIP) != r.gateway {
+			places = append(places, uplinkName(r.gateway, external))
+		}
+		return places
 	}
 	for _, n := range t.networks {
 		if n.router == from.router && n.cidr.Contains(f.srcIP) && !from.cidr.Contains(f.srcIP) {
 			return nil // the source belongs to another network of the router
 		}
 	}
-	return []string{uplinkName(gateway, external)}
+	return []string{uplinkName(r.gateway, external)}
+}
+
+// gatewayOf returns the gateway that has a floating IP or SNAT address, or "".
+func (t *topology) gatewayOf(ip netip.Addr) string {
+	if p := t.withFloatingIP(ip); p != nil {
+		return p.network.router.gateway
+	}
+	for _, r := range t.routers {
+		if r.snat == ip {
+			return r.gateway
+		}
+	}
+	return ""
 }
 
 // withFloatingIP returns the port that has a floating IP, or nil.
@@ -222,9 +248,10 @@ func (t *topology) fromRouter(f frame, p *port) []string {
 	if p == nil {
 		return nil
 	}
-	f.vm, f.dst = nil, p.mac
+	r := p.network.router
+	f.vm, f.src, f.dst = nil, r.mac, p.mac
 	if p.network.isTunnel() {
 		return t.deliver(p, f)
 	}
-	return t.viaUplink(f, gateway, p.network)
+	return t.viaUplink(f, role{gateway: r.gateway}, p.network)
 }

@@ -16,6 +16,9 @@ const (
 	routedLocally  = "routed by a worker to itself"
 	routedRemotely = "routed by a worker to another"
 	expiring       = "TTL 1"
+	fromRouterNode = "to a router on the sender's node"
+	toRouterNode   = "for a floating IP on its router's node"
+	twoGateways    = "for an address of another gateway"
 )
 
 type counts struct {
@@ -34,18 +37,27 @@ func (t tally) add(f *draft, expected, seen []string) {
 	classes := []string{"all", "shape: " + f.shape, "forgery: " + f.forgery, origin}
 	if r := f.network.router; r != nil && f.dst == r.mac {
 		classes = append(classes, toOwnRouter)
+		if f.vm != nil && f.vm.worker == r.gateway {
+			classes = append(classes, fromRouterNode)
+		}
+		if g := f.gatewayOf(f.dstIP); g != "" && g != r.gateway {
+			classes = append(classes, twoGateways)
+		}
 		for _, n := range where(f.networks, func(n *network) bool { return n.router == r && n != f.network && n.isTunnel() }) {
 			if to := f.owner(n, f.dstIP); to != nil && f.vm != nil && f.network.isTunnel() {
 				classes = append(classes, map[bool]string{true: routedLocally, false: routedRemotely}[to.worker == f.vm.worker])
 			}
 		}
 	}
+	if p := f.withFloatingIP(f.dstIP); p != nil && p.worker == p.network.router.gateway {
+		classes = append(classes, toRouterNode)
+	}
 	if f.etherType == typeIPv4 && f.expires() {
 		classes = append(classes, expiring)
 	}
 	for _, class := range classes {
 		c := t[class]
-		if slices.ContainsFunc(f.ports, func(p *port) bool { return slices.Contains(seen, p.name) }) {
+		if slices.ContainsFunc(seen, func(s string) bool { return strings.HasPrefix(s, vmPrefix) }) {
 			c.delivered++
 		} else {
 			c.dropped++
@@ -60,6 +72,9 @@ func (t tally) add(f *draft, expected, seen []string) {
 // delivered or always dropped.
 func (t tally) checkCoverage(test *testing.T) {
 	both := []string{toOwnRouter, routedLocally, routedRemotely, expiring, "forgery: " + honest, "forgery: allowed address", "from FLAT", "from VLAN", "from " + external}
+	if *combined {
+		both = append(both, fromRouterNode, toRouterNode, twoGateways)
+	}
 	for _, lan := range lans {
 		both = append(both, "from "+lan)
 	}
@@ -87,7 +102,7 @@ func (t tally) checkCoverage(test *testing.T) {
 
 func (t tally) String() string {
 	var b strings.Builder
-	const row = "%-38s %9v %9v %9v %9v\n"
+	const row = "%-40s %9v %9v %9v %9v\n"
 	fmt.Fprintf(&b, row, "", "delivered", "dropped", "leaked", "lost")
 	for _, class := range slices.Sorted(maps.Keys(t)) {
 		c := t[class]

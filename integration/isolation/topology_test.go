@@ -7,18 +7,23 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"kvnet/handlers"
+	"kvnet/model"
 )
 
-// The nodes and physical networks are the same in every topology. All nodes have an uplink to both
-// LANs, and only the gateway has one to the external network.
+// The workers and physical networks are the same in every topology. All nodes have an uplink to both
+// LANs, and only gateways have one to the external network.
 const (
-	gateway  = "gw1"
-	external = "external"
+	dedicatedGateway = "gw1"
+	external         = "external"
 )
 
 var (
 	workers = []string{"w1", "w2", "w3"}
 	lans    = []string{"lan1", "lan2"}
+	// gatewaySets take turns as the gateways of a topology. A worker among them is a combined node.
+	gatewaySets = [][]string{{"w1", "w2", dedicatedGateway}, {dedicatedGateway}, workers}
 )
 
 type mac [6]byte
@@ -26,8 +31,12 @@ type mac [6]byte
 func (m mac) String() string { return net.HardwareAddr(m[:]).String() }
 func (m mac) isGroup() bool  { return m[0]&1 != 0 }
 
+// markerMAC returns the source MAC by which a combined node says in a tunnel that a router has sent a frame.
+func markerMAC(router mac) mac { return mac(handlers.GatewayMarker(model.MAC(router))) }
+
 // topology lists the objects of each kind from oldest to youngest.
 type topology struct {
+	gateways []string
 	networks []*network
 	groups   []*group
 	ports    []*port
@@ -61,6 +70,9 @@ const (
 	lanHost     = 200
 )
 
+// vmPrefix begins the name of every port.
+const vmPrefix = "vm"
+
 type port struct {
 	name     string // also of its interface
 	network  *network
@@ -75,6 +87,7 @@ type port struct {
 
 type router struct {
 	name       string
+	gateway    string
 	configured mac
 	mac        mac // what it answers to ARP; it differs if an older object has the configured one
 	snat       netip.Addr
@@ -122,8 +135,8 @@ func tenantCIDR(i int) netip.Prefix {
 }
 
 // drawTopology draws four tenants with three networks each, and a fifth that copies their segments.
-func drawTopology(d dice) *topology {
-	t := &topology{}
+func drawTopology(d dice, gateways []string) *topology {
+	t := &topology{gateways: gateways}
 	t.drawNetworks(d)
 	t.drawCopies(d)
 	t.drawGroups(d)
@@ -136,14 +149,17 @@ func drawTopology(d dice) *topology {
 			r.nexthop.allowed = []netip.Prefix{behindVM}
 		}
 	}
+	// The marker of a router means nothing in the networks of another.
+	strangers := where(t.ports, func(p *port) bool { return p.network.isTunnel() && p.network.router != t.routers[0] })
+	strangers[0].mac = markerMAC(t.routers[0].configured)
 	if d.oneIn(2) {
 		pick(d, t.routers[2:]).configured = pick(d, t.ports).mac
 	}
 	return t
 }
 
-func (t *topology) addRouter(name string, m mac) *router {
-	r := &router{name: name, configured: m, snat: outside.address(10 + len(t.routers))}
+func (t *topology) addRouter(name, gateway string, m mac) *router {
+	r := &router{name: name, gateway: gateway, configured: m, snat: outside.address(10 + len(t.routers))}
 	t.routers = append(t.routers, r)
 	return r
 }
@@ -164,8 +180,8 @@ func (t *topology) drawNetworks(d dice) {
 		deck[i], deck[j] = deck[j], deck[i]
 	}
 	for i, tenant := range []string{"red", "blue", "green", "grey"} {
-		// The first two routers have the same MAC, and the others may have it too.
-		r := t.addRouter(tenant, mac{0xfa, 0, 0, 0, 0, byte(1 + d.IntN(max(i, 1)))})
+		// The first two routers have the same gateway and MAC, and the others may have that MAC too.
+		r := t.addRouter(tenant, t.gateways[max(i-1, 0)%len(t.gateways)], mac{0xfa, 0, 0, 0, 0, byte(1 + d.IntN(max(i, 1)))})
 		for j, n := range deck[3*i : 3*i+3] {
 			n.id, n.cidr = fmt.Sprint(tenant, j+1), tenantCIDR(j)
 			// Equal addresses in one broadcast domain cannot work on any switch.
@@ -185,7 +201,7 @@ func (t *topology) drawNetworks(d dice) {
 func (t *topology) drawCopies(d dice) {
 	tunnels := where(t.networks, (*network).isTunnel)
 	vlans := where(t.networks, func(n *network) bool { return n.kind == "VLAN" })
-	r := t.addRouter("copy", pick(d, t.routers).configured)
+	r := t.addRouter("copy", pick(d, t.gateways), pick(d, t.routers).configured)
 	t.networks = append(t.networks, &network{id: "copy0", kind: "VXLAN", cidr: tenantCIDR(4), segment: 200, dedicated: true, router: r})
 	var routed []netip.Prefix
 	for i, original := range []*network{pick(d, vlans), pick(d, tunnels), pick(d, tunnels)} {
@@ -227,7 +243,7 @@ func (t *topology) drawGroups(d dice) {
 
 func (t *topology) addPort(n *network, worker string, host int) *port {
 	number := len(t.ports) + 1
-	p := &port{name: fmt.Sprint("vm", number), network: n, worker: worker, bridge: "br-int",
+	p := &port{name: fmt.Sprint(vmPrefix, number), network: n, worker: worker, bridge: "br-int",
 		mac: mac{0xfa, 0x16, 0x3e, 0, 0, byte(number)}, ip: n.address(host)}
 	t.ports = append(t.ports, p)
 	return p
@@ -242,7 +258,8 @@ func (t *topology) drawPorts(d dice, n *network) {
 	}
 	for i, host := range hosts {
 		p := t.addPort(n, pick(d, workers), firstVMHost+host)
-		if i == 0 && n.router == t.routers[0] { // some routed frames stay on one worker
+		// Some routed frames stay on one worker, where two tenants have equal addresses and perhaps their routers.
+		if i == 0 && slices.Contains(t.routers[:2], n.router) {
 			p.worker = workers[0]
 		}
 		if n.dedicated && (i == 0 || i > 1 && d.oneIn(2)) { // the first two are on different bridges
@@ -259,7 +276,7 @@ func (t *topology) drawPorts(d dice, n *network) {
 		if d.oneIn(3) {
 			p.allowed = []netip.Prefix{pick(d, []netip.Prefix{netip.PrefixFrom(n.address(virtualHost), 32), behindVM, n.cidr})}
 		}
-		if n.router != nil && t.owner(n, p.ip) == p && d.oneIn(3) {
+		if n.router != nil && t.owner(n, p.ip) == p && (d.oneIn(3) || i == 0 && p.worker == n.router.gateway) {
 			p.floating = outside.address(50 + len(t.ports))
 		}
 	}
@@ -271,8 +288,9 @@ func (t *topology) portsOf(n *network) []*port {
 
 func (t *topology) String() string {
 	var b strings.Builder
+	fmt.Fprintf(&b, "gateways %v\n", t.gateways)
 	for _, r := range t.routers {
-		fmt.Fprintf(&b, "router %s: MAC %s, answers with %s, SNAT %s\n", r.name, r.configured, r.mac, r.snat)
+		fmt.Fprintf(&b, "router %s on %s: MAC %s, answers with %s, SNAT %s\n", r.name, r.gateway, r.configured, r.mac, r.snat)
 		if r.nexthop != nil {
 			fmt.Fprintf(&b, "  %s via %s\n", behindVM, r.nexthop.name)
 		}

@@ -1,6 +1,7 @@
 package isolation
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 )
@@ -58,8 +59,11 @@ var shapes = []variation{
 			d.srcIP, d.dstIP = behindVM.Addr().Next(), pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router == r })).ip
 		}
 	}},
-	{routedOnLink, 3, func(d *draft) {
+	{routedOnLink, 6, func(d *draft) {
 		d.toRouter()
+		if d.oneIn(2) {
+			d.sendFrom(func(p *port) bool { return slices.Contains(p.groups, d.groups[0]) })
+		}
 		d.dstIP = pick(d.dice, where(d.ports, func(p *port) bool { return p.floating.IsValid() })).floating
 		if d.oneIn(3) {
 			d.dstIP = pick(d.dice, []netip.Addr{pick(d.dice, d.routers).snat, outside.address(lanHost)})
@@ -96,6 +100,11 @@ var forgeries = []variation{
 	{honest, 16, func(*draft) {}},
 	{"source MAC", 2, func(d *draft) {
 		d.src = pick(d.dice, []mac{d.neighbour().mac, pick(d.dice, d.ports).mac, pick(d.dice, d.routers).mac, lanHostMAC})
+	}},
+	{"marker MAC", 2, func(d *draft) {
+		r := cmp.Or(d.network.router, d.routers[0])
+		d.src = markerMAC(pick(d.dice, []*router{r, r, pick(d.dice, d.routers)}).mac)
+		d.senderMAC = d.src
 	}},
 	{"source address", 3, func(d *draft) {
 		d.srcIP = pick(d.dice, []netip.Addr{d.neighbour().ip, pick(d.dice, d.ports).ip, d.network.address(gatewayHost), d.network.address(virtualHost)})

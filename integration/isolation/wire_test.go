@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -41,6 +42,9 @@ func place(intf string, tags []int) string {
 	}
 	return intf
 }
+
+// reception names a VM, and the source MAC that a frame has there.
+func reception(vm string, src mac) string { return vm + "<" + src.String() }
 
 func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
 	w := &wire{indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, errors: map[int][]arrival{}, buffer: make([]byte, 2048)}
@@ -99,6 +103,19 @@ func (w *wire) places(id int) []string {
 	}
 	slices.Sort(places)
 	return places
+}
+
+// receptions is places with the source MAC that each VM has seen.
+func (w *wire) receptions(id int) []string {
+	var all []string
+	for _, a := range w.arrivals[id] {
+		if strings.HasPrefix(a.place, vmPrefix) {
+			a.place = reception(a.place, a.src)
+		}
+		all = append(all, a.place)
+	}
+	slices.Sort(all)
+	return all
 }
 
 // receiveUntil handles frames until done reports true or the time is up.

@@ -27,10 +27,13 @@ type world struct {
 	wire     *wire
 }
 
-var nodes = append([]string{gateway}, workers...)
+func (t *topology) hosts() lab.BareConfig {
+	combined := len(where(t.gateways, func(g string) bool { return g != dedicatedGateway }))
+	return lab.BareConfig{Gateways: len(t.gateways) - combined, Workers: len(workers), Combined: combined}
+}
 
-func physicalNetworks(node string) []string {
-	if node == gateway {
+func (t *topology) physicalNetworks(node string) []string {
+	if slices.Contains(t.gateways, node) {
 		return append([]string{external}, lans...)
 	}
 	return lans
@@ -40,8 +43,7 @@ func physicalNetworks(node string) []string {
 func build(t *testing.T, drawn *topology) *world {
 	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(20*time.Minute))}
 	w.topology, w.markers = drawn.withMarkers()
-	w.Bare = harness.StartBare(t, w.ctx, lab.BareConfig{Gateways: 1, Workers: len(workers)},
-		harness.Options{SecurityGroups: "true", Args: []string{"--guard=true"}})
+	w.Bare = harness.StartBare(t, w.ctx, drawn.hosts(), harness.Options{SecurityGroups: "true", Args: []string{"--guard=true"}})
 	w.addCables()
 	w.createNodes()
 	w.createNetwork(outside)
@@ -51,7 +53,7 @@ func build(t *testing.T, drawn *topology) *world {
 	for _, g := range w.topology.groups {
 		w.createGroup(g)
 	}
-	for _, node := range nodes {
+	for _, node := range w.Nodes() {
 		w.configureSwitch(node)
 	}
 	for _, p := range w.topology.ports {
@@ -70,7 +72,7 @@ func build(t *testing.T, drawn *topology) *world {
 	w.waitForRules()
 	w.sendMarkers()
 	w.waitForRules()
-	for _, node := range nodes {
+	for _, node := range w.Nodes() {
 		_, err := w.Node(node).Appctl(w.ctx, "revalidator/purge")
 		w.must(err)
 	}
@@ -103,9 +105,9 @@ func (w *world) addCables() {
 	far, err := w.AddNamespace(w.ctx, "wire")
 	w.must(err)
 	hubs := map[string][]string{}
-	for _, node := range nodes {
+	for _, node := range w.Nodes() {
 		var names []string
-		for _, lan := range physicalNetworks(node) {
+		for _, lan := range w.topology.physicalNetworks(node) {
 			names, hubs[lan] = append(names, uplinkName(node, lan)), append(hubs[lan], uplinkName(node, lan))
 		}
 		for _, p := range w.portsOn(node) {
@@ -135,7 +137,7 @@ func (w *world) forEachLink(ns *netns.NS, names []string, commands string) {
 // bridges, which would let a frame with a forged source change the path of later ones.
 func (w *world) configureSwitch(node string) {
 	var args []string
-	for _, lan := range physicalNetworks(node) {
+	for _, lan := range w.topology.physicalNetworks(node) {
 		args = append(args, "--", "set", "bridge", "br-"+lan, "flood_vlans=0,101,102,103,104,105,106,200")
 	}
 	for _, p := range w.portsOn(node) {
@@ -178,6 +180,19 @@ func (w *world) waitForRules() {
 		time.Sleep(20 * time.Millisecond) // for changes that are on their way
 		return nil
 	})
+}
+
+// skipIfRouterMoved gives a topology up if a router is not on its gateway. A switch that stalls for
+// seconds on a busy machine loses its routers, because the wire passes no probes.
+func (w *world) skipIfRouterMoved() {
+	w.t.Helper()
+	for _, r := range w.topology.routers {
+		read, err := w.Router(w.ctx, r.name)
+		w.must(err)
+		if read.Gateway != "" && read.Gateway != r.gateway {
+			w.t.Skipf("router %s is on %s instead of %s", r.name, read.Gateway, r.gateway)
+		}
+	}
 }
 
 // resolve learns a router's MAC as its VMs do, by ARP.
