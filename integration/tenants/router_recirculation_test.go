@@ -38,10 +38,21 @@ type pathDestination struct {
 	short    bool
 }
 
+// placement names the workers of the clients and of the servers.
+type placement struct{ clients, servers string }
+
+// serverPlace is where a destination's VM is, as the clients see it.
+type serverPlace struct {
+	where   string
+	tenant  *tenant
+	network *network
+	worker  string
+}
+
 // pathEnds builds the ends of all paths through a router. To cover a new feature, add its sources or
 // destinations here. All VMs have security groups. Each destination is the only member of a load balancer,
 // because its replies then take the longest path.
-func (s *site) pathEnds(l layoutPair) ([]pathSource, []pathDestination) {
+func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestination) {
 	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
 	balance := func(t *tenant, n *network, last int, members ...*host) (vip, floating netip.Addr) {
 		name, vip := s.newName("lb"), n.address(last)
@@ -59,8 +70,8 @@ func (s *site) pathEnds(l layoutPair) ([]pathSource, []pathDestination) {
 		return vip, floating
 	}
 
-	plain, public := s.addVM("plain", red.first, w1, 11), s.addVM("public", red.first, w1, 12)
-	member, publicMember := s.addVM("member", red.first, w1, 13), s.addVM("both", red.first, w1, 14)
+	plain, public := s.addVM("plain", red.first, on.clients, 11), s.addVM("public", red.first, on.clients, 12)
+	member, publicMember := s.addVM("member", red.first, on.clients, 13), s.addVM("both", red.first, on.clients, 14)
 	s.floatingIPOf(red, public)
 	s.floatingIPOf(red, publicMember)
 	balance(red, red.first, 200, member, publicMember)
@@ -77,23 +88,18 @@ func (s *site) pathEnds(l layoutPair) ([]pathSource, []pathDestination) {
 	internet := netip.MustParseAddr(lab.InternetIP)
 	harness.ServeUDP(s.t, s.ext.NS, netip.AddrPortFrom(internet, udpPort))
 	destinations := []pathDestination{{name: "internet", address: internet, short: true}}
-	for i, d := range []struct {
-		where   string
-		tenant  *tenant
-		network *network
-		worker  string
-	}{
-		{"in the same network", red, red.first, w2},
-		{"routed, on the same worker", red, red.second, w1},
-		{"routed", red, red.second, w2},
-		{"behind another router", blue, blue.first, w2},
-	} {
+	for i, d := range slices.CompactFunc([]serverPlace{
+		{"in the same network", red, red.first, on.servers},
+		{"routed", red, red.second, on.servers},
+		{"routed, on the same worker", red, red.second, on.clients},
+		{"behind another router", blue, blue.first, on.servers},
+	}, func(a, b serverPlace) bool { return a.network == b.network && a.worker == b.worker }) {
 		vm := s.addVM("server", d.network, d.worker, 21+i)
 		harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
 		vip, floatingVIP := balance(d.tenant, d.network, 201+i, vm)
 		if d.tenant == red {
 			destinations = append(destinations,
-				pathDestination{name: "VM " + d.where, address: vm.ip, short: d.network == red.second && d.worker == w2},
+				pathDestination{name: "VM " + d.where, address: vm.ip, short: d.network == red.second && d.worker == on.servers},
 				pathDestination{name: "VIP " + d.where, address: vip, short: d.network == red.first})
 		}
 		destinations = append(destinations,
@@ -149,10 +155,36 @@ func (s *site) takeMegaflows() map[string]ovs.Megaflows {
 	return all
 }
 
-// recirculationBudget sends each kind of packet from each source to each destination, and counts the
+func recirculationBudget(s *site, l layoutPair) { s.checkRecirculations(l, placement{w1, w2}) }
+
+// TestRouterRecirculationsOnCombinedNode checks paths on which one host runs the stages of a gateway and of a worker.
+func TestRouterRecirculationsOnCombinedNode(t *testing.T) {
+	t.Parallel()
+	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
+	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
+	for i, c := range []struct {
+		name string
+		placement
+		layouts []layoutPair
+	}{
+		{"clients and servers", placement{w1, w1}, recirculationLayouts},
+		{"clients", placement{w1, w2}, recirculationLayouts[:1]},
+		{"servers", placement{w2, w1}, recirculationLayouts[:1]},
+	} {
+		s.run(c.name+" on the router's node", i == 0, func(s *site) {
+			for j, l := range c.layouts {
+				s.run(l.String(), j == 0, func(s *site) { s.checkRecirculations(l, c.placement) })
+			}
+		})
+	}
+}
+
+var recirculationLayouts = []layoutPair{{vxlanOnBrInt, vxlanOnBrInt}, {vxlan, vxlan}, {vlan, vlan}, {vxlanOnBrInt, vlan}}
+
+// checkRecirculations sends each kind of packet from each source to each destination, and counts the
 // recirculations in the flows that the datapaths have cached. With -v it prints the counts.
-func recirculationBudget(s *site, l layoutPair) {
-	sources, destinations := s.pathEnds(l)
+func (s *site) checkRecirculations(l layoutPair, on placement) {
+	sources, destinations := s.pathEnds(l, on)
 	s.settle()
 	s.takeMegaflows()
 

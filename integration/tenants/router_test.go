@@ -67,7 +67,7 @@ func TestRouter(t *testing.T) {
 		{"FTP opens the announced connection", ftpHelper, short, common},
 		{"TFTP opens the announced connection", tftpHelper, short, common},
 
-		{"no path exceeds the recirculation budget", recirculationBudget, short, []layoutPair{onBrInt, dedicated, vlans, fromTunnel}},
+		{"no path exceeds the recirculation budget", recirculationBudget, short, recirculationLayouts},
 
 		// Last, so that the short suite need not wait for the gateway's return.
 		{"workers route without the gateway", routingWithoutGateway, short, tunnels[:3]},
