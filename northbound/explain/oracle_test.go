@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow/ovstest"
 	"kvnet/southbound/trace"
@@ -36,9 +37,9 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 		count = min(count, 3)
 	}
 	o := newOracle(t)
-	ends, passes := map[trace.End]int{}, 0
+	ends, passes, combined := map[trace.End]int{}, 0, 0
 	for n := range count {
-		c := randomCloud(rand.New(rand.NewPCG(*seed, uint64(n))))
+		c := randomCloud(rand.New(rand.NewPCG(*seed, uint64(n))), []string{"w1", "gw", "w2"}[n%3])
 		f := newFabric(t.Context(), c.sources(t))
 		entries := map[*trace.Bridge][]trace.Step{}
 		for traced := 0; traced < packetsOfAState; {
@@ -63,6 +64,9 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 		}
 		for b, list := range entries {
 			o.load(b)
+			if b.Name == model.BridgeGateway {
+				combined += len(list)
+			}
 			for i, s := range list {
 				o.compare(b, s.In, s.Packet)
 				if passes++; i%8 == 0 { // a packet that no well-behaved machine sends
@@ -74,6 +78,9 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 		}
 	}
 	t.Logf("%d packets passed a bridge %d times; %d arrive, %d are dropped, %d meet two rules", count*packetsOfAState, passes, ends[trace.Arrived], ends[trace.Dropped], o.ties)
+	if combined < count*packetsOfAState/10 {
+		t.Errorf("only %d packets passed the routers of a combined node", combined)
+	}
 	if least := count * packetsOfAState / 5; ends[trace.Arrived] < least || ends[trace.Dropped] < least || o.ties > least/3 {
 		t.Errorf("the random packets end too much alike: %v", ends)
 	}
@@ -107,7 +114,10 @@ func newOracle(t *testing.T) *oracle {
 		o.Connect(near[i], far[i])
 	}
 	o.Ofctl("add-flow", "sink", "ip,actions=ct(table="+sinkTable+")")
-	o.Ofctl("add-meter", "br", fmt.Sprintf("meter=%d,pktps,band=type=drop,rate=1000", flow.MeterIDMin+1))
+	combined := model.Node{Type: model.NodeWorker, EnableGateway: true}
+	for _, zone := range []uint16{1, combined.GatewayZone(1)} { // the router's meter is numbered after its zone
+		o.Ofctl("add-meter", "br", fmt.Sprintf("meter=%d,pktps,band=type=drop,rate=1000", flow.MeterIDMin+uint32(zone)))
+	}
 	var err error
 	if o.control, err = net.Dial("unix", filepath.Join(filepath.Dir(o.Management("br")), "ovs-vswitchd.ctl")); err != nil {
 		t.Fatal(err)

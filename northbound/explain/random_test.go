@@ -49,7 +49,8 @@ func route(to string, via netip.Addr) model.Route {
 
 func device(n int) model.DeviceID { return model.DeviceID(model.DPID(n).String()) }
 
-func randomCloud(r *rand.Rand) *cloud {
+// randomCloud draws a state whose router runs on the dedicated gateway "gw", or on the worker "w1" or "w2".
+func randomCloud(r *rand.Rand, gateway string) *cloud {
 	c := &cloud{Rand: r, senders: []string{outside, "203.0.113.5", "10.0.1.99", "172.16.0.50", "192.168.1.5"}, services: []string{"203.0.113.5", "198.51.100.1", "172.16.0.100", "10.0.2.99", "172.16.0.50", "192.168.1.5", "192.168.2.5"}}
 	c.add(&model.Policy{SecurityGroups: pick(c, model.SecurityGroupsOn, model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS), Inherited: !c.usually(), Guard: c.usually()})
 	for i, name := range []string{"gw", "w1", "w2"} {
@@ -58,6 +59,9 @@ func randomCloud(r *rand.Rand) *cloud {
 			n.Type, n.GatewayBridgeName = model.NodeGateway, new("wan")
 		}
 		if i > 0 {
+			if name == gateway || !c.usually() {
+				n.EnableGateway, n.GatewayBridgeName = true, new("wan")
+			}
 			c.workers[i-1] = &model.NodeStatus{Hostname: name, Life: 1, InterfacesKnown: c.usually()}
 			c.add(c.workers[i-1])
 			if !c.usually() {
@@ -71,7 +75,7 @@ func randomCloud(r *rand.Rand) *cloud {
 		&model.Router{Name: "r", EnableSNAT: c.usually(), MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}, Internal: []string{"n1", "n2"},
 			External: &model.External{IPText: "172.16.0.100", NetworkID: "ext"}, Peer: &model.PeerRouter{IP: peer},
 			Routes: pick(c, nil, []model.Route{route("192.168.1.0/24", ip(10, 0, 2, pick(c, 12, 12, 99))), route("192.168.0.0/16", ip(172, 16, 0, 50))})},
-		&model.RouterStatus{Name: "r", Life: 1, Gateway: "gw", Zone: 1, PeerIP: peer, PeerMAC: model.MAC{0x52, 0x54, 0, 0, 0, 1}})
+		&model.RouterStatus{Name: "r", Life: 1, Gateway: gateway, Zone: 1, PeerIP: peer, PeerMAC: model.MAC{0x52, 0x54, 0, 0, 0, 1}})
 	for n := 1; n <= 2; n++ {
 		c.addGroup(n)
 		c.addNetwork(n)
