@@ -194,6 +194,15 @@ func (l *tenantLab) upgrade() {
 	l.waitUpgraded()
 }
 
+// upgradeAndCombine gives a worker the gateway role after the upgrade, and takes it away again.
+func (l *tenantLab) upgradeAndCombine() {
+	l.upgrade()
+	for _, on := range []bool{true, false} {
+		l.SetCombined(l.ctx, lab.Worker(1), on)
+		l.waitInstalled()
+	}
+}
+
 // upgradeWithLateBindings keeps the workers' databases from the new server until it has replaced the
 // rules. After v0.2.0 the bridges are then learning bridges first; later releases have stored their
 // bindings, which must suffice. In upgrade that order depends on timing.

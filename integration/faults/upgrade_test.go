@@ -41,6 +41,9 @@ func TestUpgrade(t *testing.T) {
 		{"tenant networks with late bindings", func(t *testing.T, earlier string) (bool, error) {
 			return upgradeTenants(t, earlier, (*tenantLab).upgradeWithLateBindings)
 		}},
+		{"a worker becomes a combined node", func(t *testing.T, earlier string) (bool, error) {
+			return upgradeTenants(t, earlier, (*tenantLab).upgradeAndCombine)
+		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for try := 1; ; try++ {
