@@ -404,25 +404,34 @@ func TestUplinkOfAGatewayWhoseAddressIsOnItsPhysicalBridge(t *testing.T) {
 func TestUplinkThroughAHostBridgeHasTheCarrierOfItsNIC(t *testing.T) {
 	t.Parallel()
 	harness.Long(t)
-	s := newHosts(t, lab.BareConfig{Gateways: 2, Workers: 2})
-	gw2 := lab.GatewayName(2)
-	s.addLinuxBridge(gw1, "br0", lab.IntfExternal)
-	s.addOVSBridge(gw2, "br0", lab.IntfExternal)
-	s.addLinuxBridge(w1, "br1", lab.IntfFlat)
-	body := s.NodeBody()
-	body.Nodes[0].PhysIntfs[1].Intf, body.Nodes[1].PhysIntfs[1].Intf, body.Nodes[2].PhysIntfs[0].Intf = "br0", "br0", "br1"
-	s.Must(s.ctx, http.MethodPost, server.NodePath, body)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
-	tenant := s.addTenant(1)
-	s.addRouter(tenant)
-	for _, gateway := range []string{gw1, gw2} {
-		s.must(s.SetLink(s.ctx, gateway, lab.IntfExternal, false))
-		s.WaitNode(s.ctx, gateway, "INCOMPLETE", "interface br0 to physical network external is down")
-		s.must(probe.Ping(s.within(timeout), tenant.vm1.NS, internet))
-		s.must(s.SetLink(s.ctx, gateway, lab.IntfExternal, true))
-		s.waitComplete(gateway)
+	for name, c := range map[string]struct {
+		hosts    lab.BareConfig
+		gateways []string
+	}{
+		"dedicated": {lab.BareConfig{Gateways: 2, Workers: 3}, []string{gw1, lab.GatewayName(2)}},
+		"combined":  {lab.BareConfig{Workers: 3, Combined: 2}, []string{w1, w2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, w3 := newHosts(t, c.hosts), lab.Worker(3)
+			s.addLinuxBridge(c.gateways[0], "br0", lab.IntfExternal)
+			s.addOVSBridge(c.gateways[1], "br0", lab.IntfExternal)
+			s.addLinuxBridge(w3, "br1", lab.IntfFlat)
+			body := s.NodeBody() // the gateways come first, and w3 last
+			body.Nodes[0].PhysIntfs[1].Intf, body.Nodes[1].PhysIntfs[1].Intf, body.Nodes[len(body.Nodes)-1].PhysIntfs[0].Intf = "br0", "br0", "br1"
+			s.Must(s.ctx, http.MethodPost, server.NodePath, body)
+			s.startAgents(s.nodes())
+			s.waitComplete(s.nodes()...)
+			tenant := s.addTenant(1)
+			s.addRouter(tenant)
+			for _, gateway := range c.gateways {
+				s.must(s.SetLink(s.ctx, gateway, lab.IntfExternal, false))
+				s.waitReason(gateway, "interface br0 to physical network external is down")
+				s.must(probe.Ping(s.within(timeout), tenant.vm1.NS, internet))
+				s.must(s.SetLink(s.ctx, gateway, lab.IntfExternal, true))
+				s.waitComplete(gateway)
+			}
+			s.must(s.SetLink(s.ctx, w3, lab.IntfFlat, false))
+			s.waitReason(w3, "interface br1 to physical network flt is down")
+		})
 	}
-	s.must(s.SetLink(s.ctx, w1, lab.IntfFlat, false))
-	s.waitReason(w1, "interface br1 to physical network flt is down")
 }
