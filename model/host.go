@@ -18,6 +18,8 @@ type Host struct {
 	// Datapath is the datapath type of its bridges.
 	Datapath string      `rules:"-"`
 	Agent    AgentReport `rules:"-"`
+	// SharedUplink says that the host itself is on the network of an uplink.
+	SharedUplink bool `rules:"-"`
 	// Settled reports whether the host is configured as wanted, apart from what Faults and
 	// OtherFaults list.
 	Settled bool

@@ -152,6 +152,8 @@ type NodeStatus struct {
 	PluginInterfaces bool `json:"pluginInterfaces,omitempty"`
 	// OnlyExternalUplink says that a gateway's br-int had no uplink but the external one when it was last connected.
 	OnlyExternalUplink bool `json:"onlyExternalUplink,omitempty"`
+	// SharedUplink says that the host itself is on the network of an uplink, which may thus be the underlay.
+	SharedUplink bool `json:"sharedUplink,omitempty"`
 }
 
 // UnboundInterface is an interface of a worker's br-int or tenant bridge that is bound to no port.

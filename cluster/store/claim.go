@@ -147,7 +147,7 @@ func (p *plan) requireNoRivals(writes []Write) error {
 	}
 	for _, w := range writes {
 		for _, h := range p.db.AddressesOf(w.New) {
-			if had[ipam.Holder{Network: h.Network, Addr: h.Addr}] || h.Role.IsRouting() {
+			if had[ipam.Holder{Network: h.Network, Addr: h.Addr}] || h.Role.IsRouting() || h.Role == ipam.Node {
 				continue
 			}
 			if port, ok := w.New.(*model.Port); ok && port.IPGiven && h.Role == ipam.Port {

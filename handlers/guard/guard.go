@@ -28,10 +28,13 @@ const (
 
 // node drops on a worker's bridges what no port may send.
 func node(db state.View, n *model.Node, give handlers.Give) {
+	set := flow.Set{Rules: underlay(db, n)}
 	if !db.Policy().Guarded() {
+		if len(set.Rules) > 0 {
+			give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
+		}
 		return
 	}
-	var set flow.Set
 	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
 		set.Rules = append(set.Rules, handlers.On(s.DPID,
 			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityDrop},
@@ -39,6 +42,21 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityAddressed, Match: flow.Match{EthType: flow.EthTypeARP}})...)
 	}
 	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
+}
+
+// underlay drops what VMs of FLAT and VLAN networks send from a node's address, whatever their ports
+// allow. It is in the first table that all their frames pass, also without port security.
+func underlay(db state.View, n *model.Node) (rules []flow.Rule) {
+	if !n.RunsVMs() || n.IntegrationDPID() == 0 {
+		return nil
+	}
+	for _, prefix := range handlers.ProtectedPrefixes(db, n.Hostname) {
+		for _, m := range []flow.Match{{EthType: flow.EthTypeIPv4, IPSrc: prefix}, {EthType: flow.EthTypeARP, ARPSPA: prefix}} {
+			m.Registers = handlers.InProviderNetwork
+			rules = append(rules, flow.Rule{Switch: n.IntegrationDPID(), Table: flow.TableServices, Priority: flow.PriorityException + 1, Match: m})
+		}
+	}
+	return rules
 }
 
 // port computes what the VM of a port may send, and keeps others from claiming its address.

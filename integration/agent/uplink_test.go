@@ -195,7 +195,8 @@ const bridgeState = `ovs-vsctl show | sed 1d | sort
 ovs-vsctl get open_vswitch . external_ids
 ovs-vsctl --columns=name,fail_mode,protocols,mcast_snooping_enable,other_config,external_ids list bridge | sort
 ovs-ofctl --no-stats dump-flows br0 2>/dev/null || true
-ip -br link show br0; ip -br link show master br0; ip -o link show br0 | grep -o 'mtu [0-9]*'`
+nft list ruleset
+ip -br link show br0 | awk '{print $3}'; ip -br link show master br0; ip -o link show br0 | grep -o 'mtu [0-9]*'`
 
 func TestUplinkIsTheBridgeThatHasTheNodesAddress(t *testing.T) {
 	t.Parallel()
@@ -227,7 +228,8 @@ func TestUplinkIsTheBridgeThatHasTheNodesAddress(t *testing.T) {
 	s.join(s.Node(w1).NS, "br0")
 	s.requireMulticast(flat)
 	s.requireMulticast(vlan)
-	s.requireTunnelsClosedTo(flat.vms[0], flat.addresses[0])
+	s.requireTunnelsClosedTo(flat)
+	s.requireUntracked(flat)
 
 	// A restart of Open vSwitch, and then what a reboot leaves of the veth pair.
 	node := s.Node(w1)
@@ -261,9 +263,42 @@ func TestUplinkIsTheBridgeThatHasTheNodesAddress(t *testing.T) {
 	}
 }
 
-// requireTunnelsClosedTo checks that a VM on the underlay's wire cannot send into a tunnel network of w2.
-func (s *site) requireTunnelsClosedTo(vm *lab.Host, own netip.Addr) {
+// requireUntracked checks that rules like kube-proxy's on w1 do not see the connections of its VM.
+func (s *site) requireUntracked(p pair) {
 	s.t.Helper()
+	if s.shell(w1, "modprobe br_netfilter 2>/dev/null || true; cat /proc/sys/net/bridge/bridge-nf-call-iptables 2>/dev/null || true") != "1" {
+		s.t.Log("the kernel has no br_netfilter")
+		return
+	}
+	s.waitOutput(w1, "nft list tables", "bridge kvnet")
+	s.shell(w1, `nft add table ip proxy
+		nft add chain ip proxy services '{ type nat hook prerouting priority dstnat; }'
+		nft add rule ip proxy services tcp dport 81 dnat to 192.0.2.11:82
+		nft add chain ip proxy through '{ type filter hook forward priority 0; }'
+		nft add rule ip proxy through ct state != untracked drop`)
+	for i, vm := range p.vms {
+		service := harness.ServeTCP(s.t, vm.NS, netip.AddrPortFrom(p.addresses[i], 81))
+		_, err := probe.AskTCP(s.within(timeout), p.vms[1-i].NS, 0, service.Address)
+		s.must(err)
+	}
+	// What is sent to the host itself is still translated.
+	harness.ServeTCP(s.t, s.Node(w1).NS, netip.AddrPortFrom(management[w1], 82))
+	_, err := probe.AskTCP(s.within(timeout), p.vms[0].NS, 0, netip.AddrPortFrom(management[w1], 81))
+	s.must(err)
+	s.shell(w1, "nft delete table ip proxy")
+}
+
+// requireTunnelsClosedTo checks that a VM on the underlay's wire can neither send into a tunnel network of w2
+// nor claim a node's address, although its port allows all addresses.
+func (s *site) requireTunnelsClosedTo(p pair) {
+	s.t.Helper()
+	const mac = "fa:16:3e:02:00:00"
+	vm, own := p.vms[0], p.addresses[0]
+	port := testbed.PortBody(vm.Name, flatNetwork.ID, mac, own.String(), "", flatNetwork.ID)
+	port["allowedAddresses"] = []string{"0.0.0.0/0"}
+	s.Must(s.ctx, http.MethodPut, "/onos/kubevirtnetworking/port/"+mac, port)
+	third := flatNetwork.Address(13) // w1's tunnel filter would drop its own address
+	s.Must(s.ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{{"hostname": "third", "type": "OTHER", "managementIp": third, "dataIp": third}}})
 	t, n := tenant{segment: 1}, tenantNetwork("net1", 1)
 	s.Create(s.ctx, "network", n.Body())
 	s.Create(s.ctx, "security-group", testbed.GroupBody(n.ID, testbed.Object{"direction": "ingress"}, testbed.Object{"direction": "egress"}))
@@ -292,12 +327,31 @@ func (s *site) requireTunnelsClosedTo(vm *lab.Host, own netip.Addr) {
 			return nil
 		})
 	}
+	s.WaitInstalled(s.ctx)
 	fromNode("first marker")
-	source, err := net.ParseMAC("fa:16:3e:02:00:00")
+	source, err := net.ParseMAC(mac)
 	s.must(err)
+	wire, err := probe.StartCapture(s.ServerNS, "eth0")
+	s.must(err)
+	defer func() { _, _ = wire.Stop() }()
+	claims := func(ip netip.Addr) func(gopacket.Packet) bool {
+		return func(p gopacket.Packet) bool {
+			arp, ok := p.Layer(layers.LayerTypeARP).(*layers.ARP)
+			return ok && bytes.Equal(arp.SourceHwAddress, source) && bytes.Equal(arp.SourceProtAddress, ip.AsSlice())
+		}
+	}
+	sender, err := probe.StartCapture(vm.NS, "eth0")
+	s.must(err)
+	defer func() { _, _ = sender.Stop() }()
+	free := flatNetwork.Address(150)
+	s.must(errors.Join(sender.SendARPRequest(model.MAC(source), management[w2], management[w2]), sender.SendARPRequest(model.MAC(source), free, free)))
+	_, err = wire.Wait(s.within(timeout), 1, claims(free))
+	if s.must(err); len(wire.Matching(claims(management[w2]))) > 0 {
+		s.t.Error("a VM has claimed a node's address")
+	}
 	destination, err := net.ParseMAC(s.shell(w2, "ip -br link show br0 | awk '{print $3}'"))
 	s.must(err)
-	for _, from := range []netip.Addr{own, management[w1]} {
+	for _, from := range []netip.Addr{own, management[w1], third} {
 		ip := &layers.IPv4{Version: 4, TTL: 64, Protocol: layers.IPProtocolUDP, SrcIP: from.AsSlice(), DstIP: endpoint.Addr().AsSlice()}
 		udp := &layers.UDP{SrcPort: 9, DstPort: layers.UDPPort(endpoint.Port())}
 		s.must(udp.SetNetworkLayerForChecksum(ip))
@@ -343,21 +397,20 @@ func TestUplinkOnTheKernelsDatapathLeavesTheHostItsAddresses(t *testing.T) {
 		t.Skip("the userspace datapath takes no frames away from the host")
 	}
 	s := newHosts(t, lab.BareConfig{Workers: 1})
-	s.must(s.ServerNS.Batch(s.ctx, "link add v5 link eth0 type vlan id 5\nlink set v5 up\nroute add 192.0.2.11 dev v5 src "+lab.ServerIP))
-	s.shell(w1, "ip link add v5 link mgmt type vlan id 5; ip link set v5 up")
-	s.moveAddress(w1, "v5")
-	requireNoLoss := s.watchAddress(w1)
-	s.putNodes(http.MethodPost, "flt", map[string]string{w1: "mgmt"}, false)
+	fabric, port := s.SegmentPort(w1, lab.SegmentProvider)
+	s.must(fabric.IP(s.ctx, "link", "set", port, "master", lab.SegmentManagement))
+	s.must(s.ServerNS.Batch(s.ctx, "link add v5 link eth0 type vlan id 5\nlink set v5 up\naddress add 10.50.0.1/24 dev v5"))
+	s.shell(w1, "ip link set eth1 arp off; ip link add v5 link eth1 type vlan id 5; ip link set v5 arp on up; ip address add 10.50.0.11/24 dev v5")
+	s.putNodes(http.MethodPost, "flt", nil, false)
 	s.startAgents(s.nodes())
-	s.waitOutput(w1, "ip -o link show mgmt", "master ovs-system")
-	s.waitComplete(w1)
-	requireNoLoss()
+	s.waitOutput(w1, "ip -o link show eth1", "master ovs-system")
+	s.must(probe.Ping(s.within(timeout), s.ServerNS, netip.MustParseAddr("10.50.0.11")))
 
-	// The address comes to the attached NIC.
-	s.must(s.ServerNS.IP(s.ctx, "link", "del", "v5"))
-	s.shell(w1, "ip link del v5; ip address add 192.0.2.11/24 dev mgmt")
+	// The management address comes to the attached NIC.
+	s.shell(w1, "ip link set eth1 arp on; ip link set mgmt down")
+	s.moveAddress(w1, "eth1")
 	s.must(probe.Ping(s.within(timeout), s.ServerNS, management[w1]))
-	s.waitReason(w1, "uplink mgmt has the address")
+	s.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-uplinks", "uplink eth1 has the address")
 }
 
 // addExternalHost puts the upstream router on the management network.
@@ -384,6 +437,7 @@ func TestUplinkOfAGatewayWhoseAddressIsOnItsPhysicalBridge(t *testing.T) {
 	s.addRouter(tenant)
 	requireNoLoss()
 	s.WaitHealthy(s.ctx)
+	s.requireRouterClosedToNodes(tenant)
 
 	node := s.Node(gw1)
 	s.must(node.KillSwitch())
@@ -434,4 +488,27 @@ func TestUplinkThroughAHostBridgeHasTheCarrierOfItsNIC(t *testing.T) {
 			s.waitReason(w3, "interface br1 to physical network flt is down")
 		})
 	}
+}
+
+// requireRouterClosedToNodes checks that a router which has got a node's address sends nothing to the nodes.
+func (s *site) requireRouterClosedToNodes(t tenant) {
+	s.t.Helper()
+	wire, err := probe.StartCapture(s.Lab.Host("upstream").NS, "eth0")
+	s.must(err)
+	defer func() { _, _ = wire.Stop() }()
+	sent := func(text string) bool {
+		s.sendUDP(t.vm1.NS, netip.AddrPortFrom(management[w2], 4789).String(), []byte(text))
+		s.must(probe.Ping(s.within(timeout), t.vm1.NS, internet))
+		return len(wire.Matching(func(p gopacket.Packet) bool { return bytes.Contains(p.Data(), []byte(text)) })) > 0
+	}
+	if !sent("from an ordinary address") {
+		s.t.Fatal("the router does not forward to a node")
+	}
+	s.Must(s.ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{{"hostname": "late", "type": "OTHER", "managementIp": "172.16.0.10"}}})
+	s.eventually("the router stops forwarding to a node", func() error {
+		if sent(fmt.Sprint("from a node's address at ", time.Now().UnixNano())) {
+			return errors.New("it still does")
+		}
+		return nil
+	})
 }

@@ -19,7 +19,12 @@ const (
 	Allowed              // a single allowed address of a port, such as a VRRP address
 	Gateway              // the gateway address of a network
 	NextHop              // the upstream router of a router
+	Node                 // the management or data address of a node
 )
+
+// Underlay is the network of the holders with the role Node. No stored network can have this name. It is part
+// of every address space on a physical network, because nothing says which of them the nodes are on.
+const Underlay = "\x00underlay"
 
 // String describes an address of the role without naming its holder, which may be another tenant's.
 func (r Role) String() string {
@@ -31,6 +36,7 @@ func (r Role) String() string {
 		Allowed:  "reserved as an allowed address of a VM",
 		Gateway:  "reserved for a gateway",
 		NextHop:  "reserved for the next hop of a router",
+		Node:     "the address of a node",
 	}[r]
 }
 
@@ -50,7 +56,7 @@ type Holder struct {
 // Describe says what the address is, for a reader who wants it in a network. It names neither the holder
 // nor another network.
 func (h Holder) Describe(network string) string {
-	if h.Network != network {
+	if h.Network != network && h.Role != Node {
 		return h.Role.String() + " in another network on the same physical network"
 	}
 	return h.Role.String()
@@ -63,6 +69,8 @@ func (h Holder) Conflicts(other Holder) bool {
 		h, other = other, h
 	}
 	switch {
+	case other.Role == Node: // it may be a gateway or a next hop
+		return h.Role <= Allowed
 	case h.Role == other.Role && h.Key == other.Key, h.Role >= Allowed:
 		return false
 	case other.Role.IsRouting():

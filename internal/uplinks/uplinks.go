@@ -26,6 +26,8 @@ type Report struct {
 	Kind Kind `json:"kind"`
 	// NoCarrier says that no NIC of a Linux bridge has a carrier. OVSDB has that of the other kinds.
 	NoCarrier bool `json:"noCarrier,omitempty"`
+	// Shared says that the host has an address on a device, or on one of its VLANs.
+	Shared bool `json:"shared,omitempty"`
 	// Refusal says why the uplink must not be attached, and what to do.
 	Refusal string `json:"refusal,omitempty"`
 }

@@ -85,6 +85,9 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	next.Reason = b.reason(next.State)
 	next.Unsupported = b.host != nil && b.host.Unsupported
 	next.OnlyExternalUplink = onlyExternalUplink(db, n, next.OnlyExternalUplink)
+	if h := b.host; h != nil && (h.SharedUplink || h.Managed && h.Settled) { // else what is stored stays
+		next.SharedUplink = h.SharedUplink
+	}
 	if n.IsGateway() && next.ExternalMAC.IsZero() {
 		if i, ok := macs.Next(); ok {
 			next.ExternalMAC = externalMAC(i)

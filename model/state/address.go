@@ -16,7 +16,7 @@ import (
 // addressKinds are the kinds of the objects that hold addresses, by role.
 var addressKinds = [...]model.Kind{
 	ipam.Port: model.KindPort, ipam.Allowed: model.KindPort, ipam.SNAT: model.KindRouter, ipam.NextHop: model.KindRouter,
-	ipam.VIP: model.KindLoadBalancer, ipam.Floating: model.KindFloatingIP, ipam.Gateway: model.KindNetwork,
+	ipam.VIP: model.KindLoadBalancer, ipam.Floating: model.KindFloatingIP, ipam.Gateway: model.KindNetwork, ipam.Node: model.KindNode,
 }
 
 // AddressesOf returns the addresses that an object holds if it is stored. o may be nil.
@@ -31,6 +31,11 @@ func (v View) AddressesOf(o model.Object) (out []ipam.Holder) {
 		}
 	}
 	switch o := o.(type) {
+	case *model.Node:
+		add(ipam.Underlay, o.ManagementIP, ipam.Node)
+		if o.DataIP != o.ManagementIP {
+			add(ipam.Underlay, o.DataIP, ipam.Node)
+		}
 	case *model.Network:
 		add(o.ID, o.GatewayIP, ipam.Gateway)
 	case *model.Port:
@@ -107,7 +112,11 @@ func (v View) readAddresses() *ipam.Index {
 
 // spaceUsing returns a network, and the others of its address space that use any address of a range.
 func (v View) spaceUsing(n *model.Network, r netipx.IPRange) []string {
-	return v.AddressSpace(n, func(other *model.Network) bool { return v.readAddresses().Uses(other.ID, r) })
+	space := v.AddressSpace(n, func(other *model.Network) bool { return v.readAddresses().Uses(other.ID, r) })
+	if isPhysical(n) && v.readAddresses().Uses(ipam.Underlay, r) {
+		space = append(space, ipam.Underlay)
+	}
+	return space
 }
 
 // spaceAt is spaceUsing for one address of a network that need not exist.

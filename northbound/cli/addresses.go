@@ -63,7 +63,7 @@ type addressUser struct {
 // holderNames start the names of holders, by role.
 var holderNames = map[ipam.Role]string{
 	ipam.Port: "port/", ipam.Allowed: "port/", ipam.VIP: "loadbalancer/", ipam.SNAT: "router/", ipam.NextHop: "peer-of/",
-	ipam.Floating: "floating-ip/",
+	ipam.Floating: "floating-ip/", ipam.Node: "node/",
 }
 
 func readHolders(ctx context.Context, c client.Client) (x holders, err error) {
@@ -106,7 +106,11 @@ func readHolders(ctx context.Context, c client.Client) (x holders, err error) {
 // usersIn says who has which address of a network, also in the other networks of its address space.
 func (x holders) usersIn(n *model.Network) map[netip.Addr][]string {
 	users := map[netip.Addr][]string{}
-	for _, id := range x.db.AddressSpace(n, func(*model.Network) bool { return true }) {
+	space := x.db.AddressSpace(n, func(*model.Network) bool { return true })
+	if !n.Type.IsTunnel() {
+		space = append(space, ipam.Underlay)
+	}
+	for _, id := range space {
 		for _, u := range x.uses[id] {
 			// The networkName of a floating IP may be that of its VM.
 			if n.Prefix().Contains(u.Addr) || id == n.ID && u.Role != ipam.Floating {

@@ -20,6 +20,8 @@ func addressConflicts(db state.Snapshot, o model.Object) (out []string) {
 		other, holder := oldestRival(db, o, h)
 		switch start := fmt.Sprintf("%s %s is", addressFields[h.Role], h.Addr); {
 		case holder == nil:
+		case other.Role == ipam.Node:
+			out = append(out, fmt.Sprintf("%s that of node %s: change it, unless the network is separate from the nodes' own", start, model.Shown(holder.Key())))
 		case other.Network != h.Network:
 			out = append(out, fmt.Sprintf("%s in use by the older %s %s in network %s, which shares the physical network: "+
 				"both may answer for it; change the address, or set physicalNetwork if the networks are separate",
@@ -44,6 +46,9 @@ func oldestRival(db state.Snapshot, o model.Object, h ipam.Holder) (rival ipam.H
 		limit = db.Get(o.Kind(), o.Key())
 	}
 	for other := range db.AddressConflicts(h) {
+		if other.Role == ipam.Node { // whatever its age
+			return other, db.HolderObject(other)
+		}
 		if holder := db.HolderObject(other); !hasOwnWarning(h, other) && (limit == nil || model.Older(holder, limit)) {
 			rival, oldest, limit = other, holder, holder
 		}

@@ -20,6 +20,10 @@ func (f *fabric) whyNotSwitched(l leg) string {
 		return f.whyNotClassified(last)
 	case stagePortSecurity:
 		return f.whyForged(p)
+	case stageServices:
+		if handlers.IsProtected(f.DB.View, last.Bridge.Node, p.Src) {
+			return fmt.Sprintf("%s is the address of a node, and %s shares an uplink with its host", p.Src, last.Bridge.Node)
+		}
 	case stageEgress, stageIngress:
 		return f.whyRefused(l, stage)
 	}

@@ -41,7 +41,7 @@ func (r *portRequest) owns(h ipam.Holder) bool {
 // port's network was missing. Nothing said then on which physical network the address was reserved.
 func (r *portRequest) lostTo(db state.View, other ipam.Holder) bool {
 	n := db.Network(r.old.NetworkID)
-	return n != nil && other.Network != n.ID && model.Older(r.old, n) && model.Older(db.HolderObject(other), n)
+	return n != nil && other.Network != n.ID && other.Role != ipam.Node && model.Older(r.old, n) && model.Older(db.HolderObject(other), n)
 }
 
 // describe says what an address is that the interface cannot have. Only a VM that is no guest learns the

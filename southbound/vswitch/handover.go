@@ -13,15 +13,23 @@ import (
 // address on it. The bridge loses kvnet's controllers, and neither it nor its NIC is ever deleted.
 func handOver(m marker, v *view) []step {
 	p := &planner{marker: m, view: v}
-	addressed, _ := v.root.Key("external_ids", externalids.AgentAddressed)
-	for internal := range strings.FieldsSeq(addressed) {
-		if i := v.interfaces[internal]; i != nil && len(p.steps) == 0 {
-			if bridge := v.bridges[p.homeOf(i)]; m.marked(bridge) && isPhysical(name(bridge)) {
-				p.handOver(bridge)
-			}
+	for _, bridge := range v.addressedBridges() {
+		if len(p.steps) == 0 && m.marked(bridge) && isPhysical(name(bridge)) {
+			p.handOver(bridge)
 		}
 	}
 	return p.steps
+}
+
+// addressedBridges returns the bridges on which the agent reports an address.
+func (v *view) addressedBridges() (out []*ovsdb.Record) {
+	addressed, _ := v.root.Key("external_ids", externalids.AgentAddressed)
+	for internal := range strings.FieldsSeq(addressed) {
+		if i := v.interfaces[internal]; i != nil {
+			out = append(out, v.bridgeOf[v.portOf[i.ID].ID])
+		}
+	}
+	return out
 }
 
 func isPhysical(bridge string) bool {

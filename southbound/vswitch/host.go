@@ -32,6 +32,8 @@ type Host struct {
 	Datapath string
 	// Agent is what the host's agent reports.
 	Agent model.AgentReport
+	// SharedUplink says that the host itself is on the network of an uplink.
+	SharedUplink bool
 	// Revision is the value that Want returned for the bridges that Settled and Problems
 	// refer to.
 	Revision uint64

@@ -21,7 +21,8 @@ type uplinkResolver struct {
 	hostBridges []bridges.Bridge
 	problems    []Problem
 	// links stand for the uplinks that are no port of their own name, with their carriers.
-	links []Interface
+	links  []Interface
+	shared bool // see Host.SharedUplink
 }
 
 // resolveUplinks returns the wanted bridges with the ports that attach their uplinks, and the
@@ -35,6 +36,7 @@ func resolveUplinks(h *Host, m marker, v *view, want []bridges.Bridge) ([]bridge
 			b.Ports = slices.Concat(ports[:at], r.attach(b, ports[at].Name), ports[at+1:])
 		}
 	}
+	h.SharedUplink = r.shared
 	for _, link := range r.links {
 		at, found := slices.BinarySearchFunc(h.Interfaces, link.Name, func(i Interface, name string) int { return strings.Compare(i.Name, name) })
 		if found {
@@ -69,17 +71,21 @@ func (r *uplinkResolver) attach(b *bridges.Bridge, intf string) []bridges.Port {
 		return nil
 	case row != nil:
 		r.hostBridges = append(r.hostBridges, bridges.Bridge{Name: host, Physical: true, Ports: []bridges.Port{{Name: patch.Outer, Type: "patch", Peer: patch.Inner}}})
+		r.shared = true
 		if host == intf || r.interfaces[intf] == nil {
 			r.links = append(r.links, Interface{Name: intf, Bridge: host, Up: r.carrier(row)})
 		}
 		return patchPort
 	case r.exists(intf):
+		r.shared = r.shared || report.Shared || slices.Contains(r.addressedBridges(), r.bridges[b.Name])
 		return []bridges.Port{{Name: intf}}
 	case report.Kind == uplinks.LinuxBridge && report.Refusal == "",
 		report.Kind != uplinks.Device && r.exists(veth.Inner):
+		r.shared = true
 		r.links = append(r.links, Interface{Name: intf, Bridge: b.Name, Up: !report.NoCarrier && linkUp(r.interfaces[veth.Inner])})
 		return []bridges.Port{{Name: veth.Inner}}
 	case r.exists(patch.Inner) && (report.Kind != uplinks.Device || host != intf):
+		r.shared = true
 		r.refuse(b, intf, fmt.Sprintf("the host's bridge %s is gone: create it again, or remove the uplink %s from phyIntfs", host, intf))
 		return patchPort
 	}

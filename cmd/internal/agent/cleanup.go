@@ -136,6 +136,13 @@ func (c cleanup) removeVeths() error {
 	for _, name := range names {
 		c.removed("the veth pair " + name)
 	}
+	if err != nil {
+		return err
+	}
+	removed, err := uplink.RemoveTable()
+	if removed {
+		c.removed("the nftables table bridge kvnet")
+	}
 	return err
 }
 

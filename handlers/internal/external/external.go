@@ -141,6 +141,11 @@ func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.
 		}
 		rules = append(rules, r)
 	}
+	if handlers.IsProtected(db, l.Hostname, ip) { // the nodes would take the router's packets for a node's
+		for _, prefix := range handlers.ProtectedPrefixes(db, l.Hostname) {
+			rules = append(rules, flow.Rule{Switch: l.Integration, Table: flow.TableGwExternal, Priority: flow.PriorityException, Match: l.own(flow.Match{IPDst: prefix})})
+		}
+	}
 	for _, m := range handlers.Expired(flow.Match{Registers: l.network(), IPDst: flow.Host(ip)}) {
 		rules = append(rules, flow.Rule{
 			Switch: l.Integration, Table: flow.TableGwTTL, Priority: flow.PrioritySpecific + 1, Match: m,

@@ -31,11 +31,15 @@ func (h *Host) vlanFiltering(link netlink.Link) []Finding {
 	}}
 }
 
+func bridgesUseNetfilter() bool {
+	setting, _ := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-iptables") // absent without br_netfilter
+	return strings.TrimSpace(string(setting)) == "1"
+}
+
 // forwardPolicy warns of a firewall chain that drops what a Linux bridge forwards. It does not see
 // iptables-legacy, and finds nothing on a host without nftables.
 func forwardPolicy(bridge string) (out []Finding) {
-	setting, _ := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-iptables") // absent without br_netfilter
-	if strings.TrimSpace(string(setting)) != "1" {
+	if !bridgesUseNetfilter() {
 		return nil
 	}
 	c := &nftables.Conn{}

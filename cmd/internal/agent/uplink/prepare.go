@@ -34,6 +34,10 @@ func (h *Host) Prepare(names []string) (uplinks.Reports, error) {
 		if f, unfit := h.unfit(name); unfit {
 			r.Refusal = f.String()
 		}
+		if r.Kind == uplinks.Device {
+			_, address := h.addressOn(link, true)
+			r.Shared = address.IsValid()
+		}
 		switch {
 		case r.Kind == uplinks.LinuxBridge:
 			bridges, r.NoCarrier = append(bridges, name), !h.bridgeCarrier(link)
@@ -48,7 +52,7 @@ func (h *Host) Prepare(names []string) (uplinks.Reports, error) {
 		reports[name] = r
 	}
 	_, err := h.RemoveVeths(bridges)
-	return reports, errors.Join(failed, err)
+	return reports, errors.Join(failed, err, h.untrack(bridges))
 }
 
 // RemoveVeths removes the veth pairs but those of some bridges, and returns a name of each.

@@ -149,8 +149,15 @@ func TestVethFollowsItsBridge(t *testing.T) {
 		t.Errorf("without a carrier the report is %+v", r)
 	}
 	expect(veth.Outer, "master "+bridge, "mcast_router 2")
+	if bridgesUseNetfilter() {
+		run(t, "nft flush table bridge kvnet")
+		prepare(t, attached, bridge)
+		if rules := run(t, "nft list table bridge kvnet"); strings.Count(rules, "notrack") != 2 {
+			t.Errorf("the table is\n%s", rules)
+		}
+	}
 	prepare(t, attached)
-	if links := run(t, "ip link"); strings.Contains(links, "kvv") {
+	if links := run(t, "ip link; nft list tables"); strings.Contains(links, "kv") {
 		t.Errorf("without the uplink:\n%s", links)
 	}
 }
