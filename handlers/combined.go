@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"hash/fnv"
+	"net/netip"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -68,4 +69,23 @@ func (d Delivery) fromCombinedNode(r flow.Rule, places []Place) flow.Rule {
 		break
 	}
 	return r
+}
+
+// EchoRules answer pings of a gateway address on the router's gateway.
+//
+// The kernel datapath cannot change an ICMP type, so ovs-vswitchd executes these actions one by one, and a later
+// conntrack lookup loses its result. On a combined node the reply therefore recirculates before it meets a VM's groups.
+func (s Site) EchoRules(ip netip.Addr) []flow.Rule {
+	responder := EchoResponder(s.Integration, s.MAC, ip)
+	if !s.Combined {
+		return []flow.Rule{responder}
+	}
+	last := len(responder.Actions) - 1
+	output := flow.Rule{
+		Switch: s.Integration, Table: flow.TableGwTracked, Priority: flow.PriorityICMP,
+		Match:   flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, ICMPType: flow.Uint8(icmpEchoReply)},
+		Actions: []flow.Action{responder.Actions[last]},
+	}
+	responder.Actions[last] = flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwTracked}
+	return []flow.Rule{responder, output}
 }

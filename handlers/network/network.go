@@ -76,5 +76,5 @@ func provider(db state.View, site handlers.Site, n *model.Network) (rules []flow
 		}
 		rules = append(rules, responder)
 	}
-	return append(rules, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)), nil
+	return append(rules, site.EchoRules(n.GatewayIP)...), nil
 }

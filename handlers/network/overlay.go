@@ -34,7 +34,7 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 		rules = append(rules, r)
 	}
 	if n.GatewayIP.Is4() {
-		rules = append(rules, handlers.EchoResponder(site.Integration, site.MAC, n.GatewayIP)) // for the router's other networks
+		rules = append(rules, site.EchoRules(n.GatewayIP)...) // for the router's other networks
 	}
 	return rules, nil
 }
