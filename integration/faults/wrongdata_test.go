@@ -225,7 +225,7 @@ func (f *field) restartIdle() error {
 		if b.Node != idle {
 			continue
 		}
-		rules, err := node.Flows(f.ctx, b.Bridge)
+		rules, err := node.AllFlows(f.ctx, b.Bridge)
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -176,6 +177,12 @@ func (p Port) add(bridge string) []string {
 
 // Flows returns the rules of a bridge, without the markers of empty conntrack zones, which come and go in the background.
 func (i *Instance) Flows(ctx context.Context, bridge string) ([]Flow, error) {
+	flows, err := i.AllFlows(ctx, bridge)
+	return slices.DeleteFunc(flows, func(f Flow) bool { return f.Table == int(flow.TableGwEmptyZones) }), err
+}
+
+// AllFlows returns the rules of a bridge, including those markers.
+func (i *Instance) AllFlows(ctx context.Context, bridge string) ([]Flow, error) {
 	out, err := i.Ofctl(ctx, []string{"--no-names"}, "dump-flows", bridge)
 	if err != nil {
 		return nil, err
@@ -186,9 +193,7 @@ func (i *Instance) Flows(ctx context.Context, bridge string) ([]Flow, error) {
 		if err != nil {
 			return nil, err
 		}
-		if f.Table != int(flow.TableGwEmptyZones) {
-			flows = append(flows, f)
-		}
+		flows = append(flows, f)
 	}
 	return flows, nil
 }
