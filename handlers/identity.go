@@ -18,6 +18,7 @@ const (
 	RegSegment   = 4 // the Segment
 	RegMulticast = 5 // 1: the destination MAC is multicast
 	RegZone      = 6 // the conntrack zone of the network of the evaluated port
+	RegExempt    = 7 // 1: the source port may use its address although a node has it too
 )
 
 // Values of these registers.

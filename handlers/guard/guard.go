@@ -14,7 +14,7 @@ const name = "guard"
 
 // New makes the handler. It has owners for each worker, network and port.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(node), handlers.For(network), handlers.For(port)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(node), handlers.For(network), handlers.For(port), handlers.For(exemptPort)}}
 }
 
 // Priorities in flow.TablePortSecurity, from low to high.
@@ -42,21 +42,6 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityAddressed, Match: flow.Match{EthType: flow.EthTypeARP}})...)
 	}
 	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
-}
-
-// underlay drops what VMs of FLAT and VLAN networks send from a node's address, whatever their ports
-// allow. It is in the first table that all their frames pass, also without port security.
-func underlay(db state.View, n *model.Node) (rules []flow.Rule) {
-	if !n.RunsVMs() || n.IntegrationDPID() == 0 {
-		return nil
-	}
-	for _, prefix := range handlers.ProtectedPrefixes(db, n.Hostname) {
-		for _, m := range []flow.Match{{EthType: flow.EthTypeIPv4, IPSrc: prefix}, {EthType: flow.EthTypeARP, ARPSPA: prefix}} {
-			m.Registers = handlers.InProviderNetwork
-			rules = append(rules, flow.Rule{Switch: n.IntegrationDPID(), Table: flow.TableServices, Priority: flow.PriorityException + 1, Match: m})
-		}
-	}
-	return rules
 }
 
 // port computes what the VM of a port may send, and keeps others from claiming its address.

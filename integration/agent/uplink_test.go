@@ -230,6 +230,10 @@ func TestUplinkIsTheBridgeThatHasTheNodesAddress(t *testing.T) {
 	s.requireMulticast(vlan)
 	s.requireTunnelsClosedTo(flat)
 	s.requireUntracked(flat)
+	// A separate VLAN may reuse the address of a node.
+	s.Must(s.ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{{"hostname": "twin", "type": "OTHER", "managementIp": vlan.addresses[0]}}})
+	s.WaitInstalled(s.ctx)
+	s.ping(vlan)
 
 	// A restart of Open vSwitch, and then what a reboot leaves of the veth pair.
 	node := s.Node(w1)
