@@ -426,6 +426,35 @@ func (s *site) addExternalHost() {
 	s.must(err)
 }
 
+func TestUplinkOfACombinedNodeCarriesItsTunnelsToo(t *testing.T) {
+	t.Parallel()
+	s := newHosts(t, lab.BareConfig{Workers: 2, Combined: 1})
+	for _, node := range s.nodes() {
+		s.addOVSBridge(node, "br0", "mgmt")
+		s.moveAddress(node, "br0")
+	}
+	s.putNodes(http.MethodPost, "external", map[string]string{w1: "br0"}, true)
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	tenant, lan := s.addTenant(1), testbed.Network{ID: "lan", CIDR: "192.0.2.0/24"}
+	s.Create(s.ctx, "network", lan.Body())
+	router := testbed.RouterBody("router", "fa:16:3e:01:00:01", lan.ID, lan.Address(100).String(), "net1")
+	router["peerRouter"] = testbed.Object{"ip": lab.ServerIP}
+	s.Create(s.ctx, "router", router)
+	requireSNAT := func() {
+		t.Helper()
+		for _, vm := range []*lab.Host{tenant.vm1, tenant.vm2} {
+			s.must(probe.Ping(s.within(timeout), vm.NS, netip.MustParseAddr(lab.ServerIP)))
+		}
+	}
+	requireSNAT()
+
+	// Like a probe of a node whose MAC the switch has not resolved yet. Its ARP request reaches br-gw.
+	frame := "fe6b00000000020000000001" + "88b5" + strings.Repeat("00", 46)
+	s.shell(w1, "ovs-ofctl -O OpenFlow13 packet-out br-tun 'in_port=controller packet="+frame+" actions=set_field:192.0.2.99->tun_dst,output:vxlan'")
+	requireSNAT()
+}
+
 func TestUplinkOfAGatewayWhoseAddressIsOnItsPhysicalBridge(t *testing.T) {
 	t.Parallel()
 	harness.Long(t)

@@ -51,6 +51,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
 	rules := handlers.On(l.Integration, slices.Concat(l.arrivals(table.External.Prefix), l.length(table), l.nextHops(table.External.Prefix), l.outputs())...)
+	rules = append(rules, handlers.On(l.Integration, l.ownRequests(db.Node(l.Hostname), table.External.Prefix)...)...)
 	if r.EnableSNAT && l.SNATIP.IsValid() {
 		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC, reenterTracked)...)
 	}

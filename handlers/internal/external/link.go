@@ -2,8 +2,10 @@ package external
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
+	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
@@ -18,13 +20,19 @@ const (
 // staleKey replaces the network's key in regNetwork for the entries with staleTimeout.
 func (l link) staleKey() flow.Action { return handlers.Load(regNetwork, ^l.key) }
 
+// fromUplink matches frames of the external network.
+func (l link) fromUplink(etherType uint16) flow.Match {
+	m := flow.Match{InPort: flow.NamedPort(l.Patch), VLAN: flow.NoVLAN, EthType: etherType}
+	if l.ExternalTag != 0 {
+		m.VLAN = flow.VLANID(l.ExternalTag)
+	}
+	return m
+}
+
 // arrivals lead packets from the external network to the TTL check, and learn the MACs of its hosts. Frames
 // for a router's own MAC are classified with a higher priority.
 func (l link) arrivals(prefix netip.Prefix) []flow.Rule {
-	ip := flow.Match{InPort: flow.NamedPort(l.Patch), VLAN: flow.NoVLAN, EthType: flow.EthTypeIPv4}
-	if l.ExternalTag != 0 {
-		ip.VLAN = flow.VLANID(l.ExternalTag)
-	}
+	ip := l.fromUplink(flow.EthTypeIPv4)
 	network := handlers.Load(regNetwork, l.key)
 	rules := []flow.Rule{{Table: flow.TableClassify, Priority: flow.PriorityFallback, Match: ip, Actions: []flow.Action{network}, Goto: flow.TableGwTTL}}
 	if !prefix.IsValid() {
@@ -36,6 +44,23 @@ func (l link) arrivals(prefix netip.Prefix) []flow.Rule {
 		reachable := flow.LearnNeighbour{Table: flow.TableGwLearned, HardTimeout: reachableTimeout, Cookie: 1<<32 | uint64(l.key), FromARP: m == arp}
 		stale := flow.LearnNeighbour{Table: flow.TableGwLearned, HardTimeout: staleTimeout, Cookie: 2<<32 | uint64(l.key), FromARP: m == arp}
 		rules = append(rules, flow.Rule{Table: flow.TableClassify, Priority: flow.PriorityFallback + 1, Match: m, Actions: []flow.Action{l.staleKey(), stale, network, reachable}, Goto: flow.TableGwTTL})
+	}
+	return rules
+}
+
+// ownRequests keep the gateway from learning from the ARP requests of its own host. The userspace datapath sends one
+// while it translates a packet-out into a tunnel. If tunnels and the uplink share a bridge, it arrives here with
+// the lock held that learning needs, and ovs-vswitchd aborts.
+func (l link) ownRequests(host *model.Node, prefix netip.Prefix) (rules []flow.Rule) {
+	for _, ip := range slices.Compact([]netip.Addr{host.DataIP, host.ManagementIP}) {
+		if ip.Is4() && prefix.Contains(ip) {
+			m := l.fromUplink(flow.EthTypeARP)
+			m.ARPOp, m.ARPSPA = flow.ARPRequest, flow.Host(ip)
+			rules = append(rules, flow.Rule{
+				Table: flow.TableClassify, Priority: flow.PriorityFallback + 2, Match: m,
+				Actions: []flow.Action{handlers.Load(regNetwork, l.key)}, Goto: flow.TableGwTTL,
+			})
+		}
 	}
 	return rules
 }
