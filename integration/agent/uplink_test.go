@@ -433,6 +433,7 @@ func TestUplinkOfACombinedNodeCarriesItsTunnelsToo(t *testing.T) {
 		s.addOVSBridge(node, "br0", "mgmt")
 		s.moveAddress(node, "br0")
 	}
+	s.waitCheck(w1, []string{"--uplink", "mgmt"}, 0, "warning +uplinks +mgmt is a port of an Open vSwitch bridge")
 	s.putNodes(http.MethodPost, "external", map[string]string{w1: "br0"}, true)
 	s.startAgents(s.nodes())
 	s.waitComplete(s.nodes()...)

@@ -22,6 +22,7 @@ var Columns = map[string][]string{
 	"Controller":   {"target", "is_connected", "status", "external_ids"},
 	"Interface":    {"name", "type", "options"},
 	"Manager":      {"target", "status"},
+	"Port":         {"name", "external_ids"},
 	"SSL":          {"private_key", "certificate", "ca_cert", "external_ids"},
 }
 

@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"kvnet/cmd/internal/agent/uplink"
+	"kvnet/internal/externalids"
 	"kvnet/internal/uplinks"
 )
 
@@ -20,8 +21,11 @@ func (h Host) uplinks() (results Results) {
 				results = append(results, Result{CheckUplinks, Failed, f.Cause, f.Remedy})
 			}
 		}
-		switch {
+		switch port := h.Switch.find("Port", u.Name); {
 		case len(u.Findings) > 0:
+		case u.Kind == uplinks.Device && port != nil && !hasID(port, externalids.Cluster):
+			results = append(results, Result{CheckUplinks, Warning, u.Name + " is a port of an Open vSwitch bridge, and kvnet will not move it",
+				"name that bridge as the uplink, unless it is the physical network's br-NAME"})
 		case u.Carrier || u.Kind == uplinks.OVSBridge:
 			results = append(results, Result{CheckUplinks, OK, u.Name + " can be used", ""})
 		default:
