@@ -84,7 +84,7 @@ func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
 		n := p.network
 		// FLAT networks share a wire, and physical routers may serve a provider network without a router of
 		// its own. But an address of the tenant's own networks is not a stranger's.
-		far := sameSegment(n, from) || !n.isTunnel() && n.router == nil
+		far := sameSegment(n, from) && t.works(n) || !n.isTunnel() && n.router == nil
 		first := where(t.ports, func(o *port) bool { return o.network == n && o.ip == p.ip })[0] // even if n does not work
 		return slices.Contains(p.groups, g) && (p.ip == ip && p == first || p.allows(ip)) && (near(n) || far && !isNear)
 	})
