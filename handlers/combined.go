@@ -73,19 +73,22 @@ func (d Delivery) fromCombinedNode(r flow.Rule, places []Place) flow.Rule {
 
 // EchoRules answer pings of a gateway address on the router's gateway.
 //
-// The kernel datapath cannot change an ICMP type, so ovs-vswitchd executes these actions one by one, and a later
-// conntrack lookup loses its result. On a combined node the reply therefore recirculates before it meets a VM's groups.
+// The kernel datapath cannot change an ICMP type, so ovs-vswitchd executes these actions one by one. A conntrack lookup
+// among them has no effect, and the packet keeps the state of the one before. On a combined node both would be those of
+// the VM's groups, so the packet recirculates in the empty zone before and after.
 func (s Site) EchoRules(ip netip.Addr) []flow.Rule {
 	responder := EchoResponder(s.Integration, s.MAC, ip)
 	if !s.Combined {
 		return []flow.Rule{responder}
 	}
-	last := len(responder.Actions) - 1
-	output := flow.Rule{
+	recirculate, last := flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwTracked}, len(responder.Actions)-1
+	request := responder
+	request.Actions = []flow.Action{recirculate}
+	reply := flow.Rule{
 		Switch: s.Integration, Table: flow.TableGwTracked, Priority: flow.PriorityICMP,
 		Match:   flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, ICMPType: flow.Uint8(icmpEchoReply)},
 		Actions: []flow.Action{responder.Actions[last]},
 	}
-	responder.Actions[last] = flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwTracked}
-	return []flow.Rule{responder, output}
+	responder.Table, responder.Actions[last] = flow.TableGwTracked, recirculate
+	return []flow.Rule{request, responder, reply}
 }
