@@ -133,7 +133,7 @@ func TestThreeCombinedNodes(t *testing.T) {
 	t.Parallel()
 	cases, routers := combinedCases, []routedVM{overlayVM, providerVM}
 	if testing.Short() {
-		cases, routers = cases[:2], routers[:1]
+		cases, routers = cases[:1], routers[:1]
 	}
 	site := newCombinedSite(t, threeCombined, 0, routers...)
 	for i, c := range cases {
