@@ -36,14 +36,18 @@ func (g *Gossip) Close(ctx context.Context) error {
 func (g *Gossip) leave() {
 	bye, _ := frame{kind: frameLeave, from: g.c.Name, instance: g.id.instance}.encode()
 	var goodbyes sync.WaitGroup
-	for _, m := range alive(g.Members()) {
+	for _, m := range g.Members() {
 		n, err := node(m)
 		if m.Name == g.c.Name || err != nil {
 			continue
 		}
 		// A packet is there at once, a stream is there for sure.
 		_ = g.ml.SendBestEffort(n, bye)
-		goodbyes.Go(func() { _ = g.ml.SendReliable(n, bye) })
+		// A member that seems gone gets only the packet: it may have just rejoined through
+		// a third server, but it is not worth waiting for.
+		if m.State == Alive {
+			goodbyes.Go(func() { _ = g.ml.SendReliable(n, bye) })
+		}
 	}
 	// What memberlist says of it to others is not a matter of waiting: the members
 	// have been told already.

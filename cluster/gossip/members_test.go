@@ -99,6 +99,18 @@ func TestSilentDeath(t *testing.T) {
 	}
 }
 
+// A server that restarts may know a member before that member knows that it is back.
+func TestLeaveReachesAMemberThatSeemsFailed(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		n1, n2 := w.start(1, noProbes), w.start(2, join(1), noProbes)
+		n1.sees("n1 n2")
+		n2.sees("n1 n2")
+		n1.Gossip.view.unlisted("n2")
+		n1.close()
+		n2.sees("n1- n2")
+	})
+}
+
 // TestLongPartition: the view is mended also when memberlist has forgotten the
 // other side.
 func TestLongPartition(t *testing.T) {
