@@ -92,6 +92,22 @@ func (s combinedSite) hold(except string) (expectAlive func()) {
 // expectUndisturbed fails the test if f costs a ping between a worker's VMs and their neighbours on another worker.
 func (s combinedSite) expectUndisturbed(worker string, f func()) {
 	s.t.Helper()
+	s.expectLossUpTo(0, worker, f)
+}
+
+// expectUndisturbedByBridges is for an f that adds or deletes a bridge. The userspace datapath can drop tunnelled
+// packets at that moment, whoever's bridge it is.
+func (s combinedSite) expectUndisturbedByBridges(worker string, f func()) {
+	s.t.Helper()
+	tolerated := 4 // two for each of a deletion and an addition
+	if ovs.InKernel() {
+		tolerated = 0
+	}
+	s.expectLossUpTo(tolerated, worker, f)
+}
+
+func (s combinedSite) expectLossUpTo(tolerated int, worker string, f func()) {
+	s.t.Helper()
 	pings := map[string]*probe.Stream{}
 	for _, g := range s.guests {
 		if g.worker != worker {
@@ -105,7 +121,7 @@ func (s combinedSite) expectUndisturbed(worker string, f func()) {
 	}
 	defer func() {
 		for name, ping := range pings {
-			if r := ping.Stop(); r.Answered == 0 || len(r.Lost) > 0 {
+			if r := ping.Stop(); r.Answered == 0 || len(r.Lost) > tolerated {
 				s.t.Errorf("pings of %s: %s", name, r)
 			}
 		}

@@ -28,7 +28,7 @@ var combinedCases = []struct {
 	}},
 	{"role off and on", func(s combinedSite, node string) {
 		expectAlive := s.hold("")
-		s.expectUndisturbed(node, func() {
+		s.expectUndisturbedByBridges(node, func() {
 			s.SetCombined(s.ctx, node, false)
 			s.waitLeft(node, s.routers...)
 			expectAlive()
@@ -62,7 +62,7 @@ var combinedCases = []struct {
 	}},
 	{"br-gw is deleted", func(s combinedSite, node string) {
 		expectAlive := s.hold("")
-		s.expectUndisturbed(node, func() {
+		s.expectUndisturbedByBridges(node, func() {
 			s.must(s.Node(node).Vsctl(s.ctx, "del-br", lab.BrGw))
 			s.WaitBridge(s.ctx, node, lab.BrGw, true)
 			s.waitRepaired()
