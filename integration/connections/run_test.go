@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -130,6 +131,14 @@ func (r *run) under(e event, n int) {
 		r.t.Fatalf("%s: %v", e.name, err)
 	}
 	r.settled(before, e.calm())
+	// On a combined node, a router's move rewrites the megaflows of local VMs.
+	for _, node := range r.GatewayNodes() {
+		if slices.Contains(r.Workers, node) {
+			if err := r.Node(node).PurgeIfMegaflowsGoStale(r.ctx); err != nil {
+				r.t.Fatal(err)
+			}
+		}
+	}
 	for _, f := range r.fleets {
 		f.next()
 	}

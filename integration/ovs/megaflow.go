@@ -2,7 +2,9 @@ package ovs
 
 import (
 	"context"
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -24,6 +26,23 @@ func (i *Instance) Megaflows(ctx context.Context) (flows Megaflows, err error) {
 func (i *Instance) PurgeMegaflows(ctx context.Context) error {
 	_, err := i.Appctl(ctx, "revalidator/purge")
 	return err
+}
+
+// PurgeIfMegaflowsGoStale purges the cache of a userspace datapath before Open vSwitch 3.1.3. Asked to change one of
+// two overlapping megaflows, that may change the other, and the first keeps its old actions for as long as it is used.
+func (i *Instance) PurgeIfMegaflowsGoStale(ctx context.Context) error {
+	out, err := i.Appctl(ctx, "version")
+	if err != nil {
+		return err
+	}
+	var version [3]int
+	if _, err := fmt.Sscanf(out, "ovs-vswitchd (Open vSwitch) %d.%d.%d", &version[0], &version[1], &version[2]); err != nil {
+		return fmt.Errorf("read the version in %q: %w", out, err)
+	}
+	if InKernel() || slices.Compare(version[:], []int{3, 1, 3}) >= 0 {
+		return nil
+	}
+	return i.PurgeMegaflows(ctx)
 }
 
 // String returns one flow on each line.
