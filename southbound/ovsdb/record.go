@@ -88,3 +88,9 @@ func (r *Record) Key(column, key string) (value string, ok bool) {
 	value, ok = m[key].(string)
 	return value, ok
 }
+
+// HasExternalID reports whether the column external_ids has a key.
+func (r *Record) HasExternalID(key string) bool {
+	_, ok := r.Key("external_ids", key)
+	return ok
+}

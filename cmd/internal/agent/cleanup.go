@@ -104,7 +104,7 @@ func (c cleanup) cleanOVS(ctx context.Context) error {
 	// The listener goes before the bridges, or a server that still runs would restore them.
 	ops := slices.Concat(managerOperations(tables, ""), reportOperations(root, nil))
 	for row := range tables.All(tableSSL) {
-		if hasKey(row, keyAgent) {
+		if row.HasExternalID(keyAgent) {
 			ops = append(ops, mutateRoot("ssl", "delete", ovsdb.Of(row.ID)))
 		}
 	}
@@ -172,7 +172,7 @@ func (c cleanup) removePluginPorts(ctx context.Context, session *ovsdb.Session) 
 		return err
 	}
 	for port := range replica.Tables().All("Port") {
-		if !hasKey(port, externalids.Configuration) {
+		if !port.HasExternalID(externalids.Configuration) {
 			continue
 		}
 		name := ovsdb.Atom[string](port, "name")

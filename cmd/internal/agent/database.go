@@ -130,11 +130,6 @@ func (d *database) configure(ctx context.Context, state stateDir, s *protocol.Se
 
 func target(r *ovsdb.Record) string { return ovsdb.Atom[string](r, "target") }
 
-func hasKey(r *ovsdb.Record, key string) bool {
-	_, ok := r.Key(externalIDs, key)
-	return ok
-}
-
 func agentMark() ovsdb.Map { return ovsdb.StringMap(map[string]string{keyAgent: "true"}) }
 
 func mutateRoot(column, mutator string, value ovsdb.Value) ovsdb.Operation {
@@ -163,7 +158,7 @@ func sslOperations(tables *ovsdb.Tables, state stateDir) ([]ovsdb.Operation, err
 		"private_key": ovsdb.Of(state.path(keyPairFile)), "certificate": ovsdb.Of(state.path(keyPairFile)), "ca_cert": ovsdb.Of(state.path(serverCAFile)),
 	}
 	for row := range tables.All(tableSSL) {
-		if !hasKey(row, keyAgent) {
+		if !row.HasExternalID(keyAgent) {
 			return nil, preflight.ForeignTLS(row)
 		}
 		for column, file := range files {
@@ -190,7 +185,7 @@ func managerOperations(tables *ovsdb.Tables, want string) (ops []ovsdb.Operation
 	for m := range tables.All(tableManager) {
 		if target(m) == want {
 			missing = false
-		} else if hasKey(m, keyAgent) {
+		} else if m.HasExternalID(keyAgent) {
 			ops = append(ops, mutateRoot("manager_options", "delete", ovsdb.Of(m.ID)))
 		}
 	}
@@ -206,7 +201,7 @@ func managerOperations(tables *ovsdb.Tables, want string) (ops []ovsdb.Operation
 func bridgesUseTLS(tables *ovsdb.Tables) bool {
 	connected := false
 	for c := range tables.All(tableController) {
-		if hasKey(c, keyCluster) {
+		if c.HasExternalID(keyCluster) {
 			if !strings.HasPrefix(target(c), "ssl:") {
 				return false
 			}

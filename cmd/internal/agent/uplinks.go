@@ -99,7 +99,7 @@ func (a *agent) rescueOperations(tables *ovsdb.Tables, host *uplink.Host, s *pro
 			continue
 		}
 		for port := range tables.All(tablePort) {
-			if ovsdb.Atom[string](port, "name") == name && hasKey(port, keyCluster) && !hasKey(port, externalids.Adopted) {
+			if ovsdb.Atom[string](port, "name") == name && port.HasExternalID(keyCluster) && !port.HasExternalID(externalids.Adopted) {
 				a.log.Warn("detaching an uplink that has the management address", "uplink", name)
 				ops = append(ops, ovsdb.Mutate(tableBridge, []ovsdb.Mutation{{Column: "ports", Mutator: "delete", Value: ovsdb.Of(port.ID)}}))
 			}

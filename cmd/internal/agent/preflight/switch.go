@@ -26,11 +26,6 @@ var Columns = map[string][]string{
 	"SSL":          {"private_key", "certificate", "ca_cert", "external_ids"},
 }
 
-func hasID(r *ovsdb.Record, key string) bool {
-	_, ok := r.Key("external_ids", key)
-	return ok
-}
-
 // find returns the first row of a table that has a name, or nil.
 func (s *Switch) find(table, name string) *ovsdb.Record {
 	if s.Tables != nil {
@@ -94,9 +89,9 @@ func (s *Switch) vswitchd() Result {
 func (s *Switch) Owner() Result {
 	const found, remedy = "Open vSwitch belongs to another CNI and is left alone: ", "use a host with another pod network; if this is a leftover, run: "
 	switch {
-	case hasID(s.Root, externalids.Cluster):
+	case s.Root.HasExternalID(externalids.Cluster):
 		return Result{CheckOwner, OK, "Open vSwitch is kvnet's", ""}
-	case hasID(s.Root, "ovn-remote"):
+	case s.Root.HasExternalID("ovn-remote"):
 		return Result{CheckOwner, Failed, found + "OVN has set external_ids:ovn-remote", remedy + "ovs-vsctl remove open_vswitch . external_ids ovn-remote"}
 	case s.find("Interface", "antrea-gw0") != nil:
 		return Result{CheckOwner, Failed, found + "Antrea has the port antrea-gw0", remedy + "ovs-vsctl del-port antrea-gw0"}
@@ -112,7 +107,7 @@ func ForeignTLS(row *ovsdb.Record) Result {
 
 func (s *Switch) tlsFiles() Result {
 	for row := range s.Tables.All("SSL") {
-		if !hasID(row, externalids.Agent) {
+		if !row.HasExternalID(externalids.Agent) {
 			return ForeignTLS(row)
 		}
 		for _, column := range []string{"private_key", "certificate", "ca_cert"} {
@@ -130,7 +125,7 @@ func (s *Switch) tlsFiles() Result {
 func (h Host) openFlow() Result {
 	causes := map[string]string{} // by target
 	for c := range h.Switch.Tables.All("Controller") {
-		if !hasID(c, externalids.Cluster) {
+		if !c.HasExternalID(externalids.Cluster) {
 			continue
 		}
 		if ovsdb.Atom[bool](c, "is_connected") {

@@ -23,7 +23,7 @@ func (h Host) uplinks() (results Results) {
 		}
 		switch port := h.Switch.find("Port", u.Name); {
 		case len(u.Findings) > 0:
-		case u.Kind == uplinks.Device && port != nil && !hasID(port, externalids.Cluster):
+		case u.Kind == uplinks.Device && port != nil && !port.HasExternalID(externalids.Cluster):
 			results = append(results, Result{CheckUplinks, Warning, u.Name + " is a port of an Open vSwitch bridge, and kvnet will not move it",
 				"name that bridge as the uplink, unless it is the physical network's br-NAME"})
 		case u.Carrier || u.Kind == uplinks.OVSBridge:
