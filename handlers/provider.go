@@ -25,7 +25,7 @@ func (g Gateway) portsTo(db state.View, network string) (ports []flow.Port, miss
 	}
 	for _, name := range u.Names {
 		if slices.Contains(named, name) { // else the patch port of that name leads to another physical network
-			ports = append(ports, flow.NamedPort(g.role().GatewayPatchPort(name)))
+			ports = append(ports, flow.NamedPort(model.GatewayPatchPort(g.Combined, name)))
 		}
 	}
 	if len(ports) == 0 {

@@ -48,17 +48,10 @@ func GatewayOf(n *model.Node) Gateway {
 	return Gateway{Hostname: n.Hostname, Integration: n.GatewayDPID(), Tunnel: n.TunnelDPID(), Combined: n.IsCombined()}
 }
 
-// role returns a node whose patch ports have the names of the gateway's.
-func (g Gateway) role() *model.Node {
-	if g.Combined {
-		return &model.Node{Type: model.NodeWorker, EnableGateway: true}
-	}
-	return &model.Node{Type: model.NodeGateway}
-}
-
 // TunnelPatch returns both ends of the patch port between Integration and Tunnel.
 func (g Gateway) TunnelPatch() (onIntegration, onTunnel flow.Port) {
-	return flow.NamedPort(g.role().GatewayTunnelPort()), flow.NamedPort(g.role().GatewayTunnelPortPeer())
+	port, peer := model.GatewayTunnelPatch(g.Combined)
+	return flow.NamedPort(port), flow.NamedPort(peer)
 }
 
 // SiteOf returns the site of a router; its zero value if there is no such router.

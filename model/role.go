@@ -43,7 +43,12 @@ func (n *Node) GatewayDPID() DPID { d, _ := n.GatewayDevice().DPID(); return d }
 
 // GatewayPatchPort returns the name of GatewayBridge's patch port towards a physical network.
 func (n *Node) GatewayPatchPort(physNetwork string) string {
-	if n.IsCombined() {
+	return GatewayPatchPort(n.IsCombined(), physNetwork)
+}
+
+// GatewayPatchPort is Node.GatewayPatchPort of a combined node or a dedicated gateway.
+func GatewayPatchPort(combined bool, physNetwork string) string {
+	if combined {
 		return cutPort(GatewayPatchPrefix + physNetwork)
 	}
 	return PatchPort(physNetwork)
@@ -51,18 +56,30 @@ func (n *Node) GatewayPatchPort(physNetwork string) string {
 
 // GatewayPatchPortPeer returns the name of the other end of GatewayPatchPort, on the physical bridge.
 func (n *Node) GatewayPatchPortPeer(physNetwork string) string {
-	if n.IsCombined() {
+	return gatewayPatchPortPeer(n.IsCombined(), physNetwork)
+}
+
+func gatewayPatchPortPeer(combined bool, physNetwork string) string {
+	if combined {
 		// With the network's name first, a long one would be cut to the name of br-int's peer.
 		return cutPort("to-gw-" + physNetwork)
 	}
 	return PatchPortPeer(physNetwork)
 }
 
+// tunnelSide stands for br-tun in the names of patch ports.
+const tunnelSide = "tun"
+
+// GatewayTunnelPatch returns Node.GatewayTunnelPort and its peer of a combined node or a dedicated gateway.
+func GatewayTunnelPatch(combined bool) (port, peer string) {
+	return GatewayPatchPort(combined, tunnelSide), gatewayPatchPortPeer(combined, tunnelSide)
+}
+
 // GatewayTunnelPort returns the name of GatewayBridge's patch port towards br-tun.
-func (n *Node) GatewayTunnelPort() string { return n.GatewayPatchPort("tun") }
+func (n *Node) GatewayTunnelPort() string { return n.GatewayPatchPort(tunnelSide) }
 
 // GatewayTunnelPortPeer returns the name of the other end of GatewayTunnelPort, on br-tun.
-func (n *Node) GatewayTunnelPortPeer() string { return n.GatewayPatchPortPeer("tun") }
+func (n *Node) GatewayTunnelPortPeer() string { return n.GatewayPatchPortPeer(tunnelSide) }
 
 // IsExternalUplink reports whether the node is a gateway that reaches the external network through the
 // physical network.
