@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvnet/cluster/leader"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -23,21 +22,11 @@ func combinedNode(i int) *model.Node {
 	return n
 }
 
-// newCombined is newUplinked with two combined nodes.
-func newCombined(t *testing.T) uplinked {
-	w := newWire()
-	l, _, _ := decider(t, func(c *leader.DeciderConfig) { c.Answers = w.answers })
-	u := uplinked{l, t, w}
-	l.client(&model.Network{ID: "out", Type: model.NetworkFLAT})
-	l.client(&model.Network{ID: "lan", Type: model.NetworkFLAT})
-	l.client(u.router())
-	for i := 1; i <= 2; i++ {
-		l.client(combinedNode(i))
-		u.reportUplinks(i, "")
-		connect(l.db, state.NodeBridges(combinedNode(i))...)
-		u.expect(time.Minute, "gw1")
-	}
-	return u
+// addCombined adds a combined node and connects its bridges.
+func (u uplinked) addCombined(i int) {
+	u.client(combinedNode(i))
+	u.reportUplinks(i, "")
+	connect(u.db, state.NodeBridges(combinedNode(i))...)
 }
 
 // reportUplinks has the OVSDB of a node report its uplinks, all up but one.
@@ -124,7 +113,7 @@ func TestCombinedNodesAreGateways(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { run(newCombined(t)) })
+			synctest.Test(t, func(t *testing.T) { run(newUplinked(t, uplinked.addCombined)) })
 		})
 	}
 }

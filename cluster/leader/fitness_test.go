@@ -36,24 +36,32 @@ func uplinkedGateway(i int) *model.Node {
 	return n
 }
 
-func newUplinked(t *testing.T) uplinked {
+// newUplinked has two gateways, each added by add, and a router on the first.
+func newUplinked(t *testing.T, add func(uplinked, int), networks ...*model.Network) uplinked {
 	w := newWire()
 	l, _, _ := decider(t, func(c *leader.DeciderConfig) { c.Answers = w.answers })
 	u := uplinked{l, t, w}
 	l.client(&model.Network{ID: "out", Type: model.NetworkFLAT})
 	l.client(&model.Network{ID: "lan", Type: model.NetworkFLAT})
-	l.client(&model.Network{ID: "overlay", Type: model.NetworkVXLAN, SegmentID: "1"})
+	for _, n := range networks {
+		l.client(n)
+	}
 	l.client(u.router())
 	for i := 1; i <= 2; i++ {
-		l.client(uplinkedGateway(i))
-		connect(l.db, model.DPID(0xa0+i), model.DPID(0xb0+i))
-		for j, name := range physical {
-			d := uplinkBridge(i, j)
-			l.db.SwitchConnected(model.Switch{DPID: d}, []model.SwitchPort{{DPID: d, Name: name, Number: 1, Enabled: true}})
-		}
+		add(u, i)
 		u.expect(time.Minute, "gw1")
 	}
 	return u
+}
+
+// addDedicated adds a dedicated gateway and connects its bridges.
+func (u uplinked) addDedicated(i int) {
+	u.client(uplinkedGateway(i))
+	connect(u.db, model.DPID(0xa0+i), model.DPID(0xb0+i))
+	for j, name := range physical {
+		d := uplinkBridge(i, j)
+		u.db.SwitchConnected(model.Switch{DPID: d}, []model.SwitchPort{{DPID: d, Name: name, Number: 1, Enabled: true}})
+	}
 }
 
 func (uplinked) router() *model.Router {
@@ -196,7 +204,9 @@ func TestRouterMovesOnlyToAFitterGateway(t *testing.T) {
 	}
 	for name, run := range cases {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { run(newUplinked(t)) })
+			synctest.Test(t, func(t *testing.T) {
+				run(newUplinked(t, uplinked.addDedicated, &model.Network{ID: "overlay", Type: model.NetworkVXLAN, SegmentID: "1"}))
+			})
 		})
 	}
 }
