@@ -51,7 +51,7 @@ var (
 )
 
 // BridgeTakenError says that a node names as its integration or tunnel bridge
-// one that is another node's.
+// one that is another node's, or that a br-gw would share its datapath id.
 type BridgeTakenError struct {
 	Bridge model.DeviceID
 	Host   string // the node that has it

@@ -115,6 +115,9 @@ func (p *plan) requireUnused(router string) {
 
 // refs adds what the writes mean for the keys under ref/.
 func (p *plan) refs(writes []Write) error {
+	if err := p.checkGatewayBridges(writes); err != nil {
+		return err
+	}
 	left := map[string]bool{}             // addresses that ports of the transaction had before
 	held := map[string]string{}           // key: value that a write gives up
 	wanted := map[string]string{}         // key: value that a write brings
@@ -171,6 +174,34 @@ func (p *plan) refs(writes []Write) error {
 	for _, key := range slices.Sorted(maps.Keys(held)) {
 		if _, ok := wanted[key]; !ok {
 			p.delete(key)
+		}
+	}
+	return nil
+}
+
+// checkGatewayBridges refuses writes after which a combined node's br-gw has the datapath id of another
+// node's bridge. It has no key under ref/, which an older server would leave behind with the role.
+func (p *plan) checkGatewayBridges(writes []Write) error {
+	replaced := map[string]bool{}
+	for _, w := range writes {
+		if n, ok := w.Old.(*model.Node); ok {
+			replaced[n.Hostname] = true
+		}
+	}
+	written := map[model.DPID][]*model.Node{}
+	for _, w := range writes {
+		n, ok := w.New.(*model.Node)
+		if !ok {
+			continue
+		}
+		for _, d := range state.NodeBridges(n) {
+			stored := slices.DeleteFunc(slices.Collect(p.db.NodesByBridge(d)), func(o *model.Node) bool { return replaced[o.Hostname] })
+			for _, o := range append(stored, written[d]...) {
+				if o.Hostname != n.Hostname && (n.IsCombined() && n.GatewayDPID() == d || o.IsCombined() && o.GatewayDPID() == d) {
+					return &BridgeTakenError{Bridge: model.DeviceID(d.String()), Host: o.Hostname}
+				}
+			}
+			written[d] = append(written[d], n)
 		}
 	}
 	return nil

@@ -83,6 +83,27 @@ func TestABridgeBelongsToOneNode(t *testing.T) {
 	f.wantRefs()
 }
 
+func TestTheGatewayBridgeOfACombinedNodeBelongsToIt(t *testing.T) {
+	t.Parallel()
+	f := open(t, config(t))
+	combined := node("a", "of:a1", "of:a2")
+	combined.Type, combined.EnableGateway = model.NodeWorker, true
+	other := node("b", "of:b1", "of:b2")
+	other.TunnelBridge = combined.GatewayDevice()
+	refused := func(holder string, writes ...Write) {
+		t.Helper()
+		_, err := f.Put(ctx(t), writes)
+		if taken, ok := errors.AsType[*BridgeTakenError](err); !ok || taken.Host != holder {
+			t.Fatalf("error %v, want that %s has the bridge", err, holder)
+		}
+	}
+	refused("a", Write{New: combined}, Write{New: other})
+	f.at(f.Create(ctx(t), combined))
+	refused("a", Write{New: other})
+	f.at(f.Put(ctx(t), []Write{{Old: f.db.Snapshot().Node("a")}, {New: other}}))
+	refused("b", Write{New: combined})
+}
+
 func TestBridgesMayChangeHandsInOneTransaction(t *testing.T) {
 	t.Parallel()
 	f := open(t, config(t))
