@@ -33,6 +33,9 @@ func Attachments(db state.View, p *model.Port) (out []Attachment, missing *model
 		if why == nil && segment.IsTunnel() && s.Tenant == 0 && s.Learning {
 			why = waitfor.Ready(model.KindNode, s.Worker, "OVSDB of node %s, without which br-int carries no tunnel network", s.Worker)
 		}
+		if why == nil && !segment.IsTunnel() {
+			why = checkUnprotectedMAC(db, s.Worker, p)
+		}
 		if why != nil {
 			missing = why
 			return

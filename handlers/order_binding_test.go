@@ -53,7 +53,8 @@ func drawPortStatus(t *rapid.T, mac model.MAC, n *model.Network) *model.PortStat
 func drawNodeStatus(t *rapid.T, hostname string) *model.NodeStatus {
 	st := &model.NodeStatus{
 		Hostname: hostname, ExternalMAC: pick(t, "external MAC", []model.MAC{{}, {0xfe, 0, 0, 0, 0, 2}, {0xfe, 0, 0, 0, 0, 3}}),
-		InterfacesKnown: usually(t, "interfaces known", true, false),
+		InterfacesKnown: usually(t, "interfaces known", true, false), SharedUplink: rapid.Bool().Draw(t, "shared uplink"),
+		HostMACs: usually(t, "host MACs", []model.MAC{{2, 0, 0, 0, 2, hostname[len(hostname)-1]}}, nil, []model.MAC{mac(t, "a port's mac")}),
 	}
 	// An interface stays listed until its binding is stored, so tap1 may be both.
 	for _, name := range some(t, "unbound", []string{"tap1", "veth1", "veth2"}) {

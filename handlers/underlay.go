@@ -1,11 +1,15 @@
 package handlers
 
 import (
+	"bytes"
+	"maps"
 	"net/netip"
 	"slices"
 
 	"go4.org/netipx"
 
+	"kvnet/handlers/internal/waitfor"
+	"kvnet/model"
 	"kvnet/model/state"
 )
 
@@ -24,11 +28,48 @@ func IsProtected(db state.View, hostname string, ip netip.Addr) bool {
 	return slices.ContainsFunc(ProtectedPrefixes(db, hostname), func(p netip.Prefix) bool { return p.Contains(ip) })
 }
 
+// ProtectedMACs returns the MACs of all nodes, if a node shares an uplink with its host. A bridge that sees
+// one of them in a VM's frame sends that node's traffic to the VM.
+func ProtectedMACs(db state.View, hostname string) []model.MAC {
+	if !sharesUplink.Of(db, hostname) {
+		return nil
+	}
+	return slices.SortedFunc(maps.Keys(nodeMACs.Of(db, struct{}{})), func(a, b model.MAC) int { return bytes.Compare(a[:], b[:]) })
+}
+
+// checkUnprotectedMAC returns a problem if a port's MAC is in ProtectedMACs.
+func checkUnprotectedMAC(db state.View, hostname string, p *model.Port) *model.Problem {
+	if !sharesUplink.Of(db, hostname) {
+		return nil
+	}
+	if node := nodeByMAC.Of(db, p.MAC); node != "" {
+		return waitfor.Another(model.KindPort, p.Key(), "macAddress", "another MAC for port %s, which is that of node %s", p.MAC, node)
+	}
+	return nil
+}
+
+// nodeByMAC keeps a change of nodeMACs from the rules of the ports that it does not concern.
+var nodeByMAC = state.NewFact(func(db state.View, mac model.MAC) string { return nodeMACs.Of(db, struct{}{})[mac] })
+
+// nodeMACs has the hostname for each MAC of a node.
+var nodeMACs = state.NewFact(func(db state.View, _ struct{}) map[model.MAC]string {
+	nodes := map[model.MAC]string{}
+	for n := range db.Nodes() {
+		if st := db.NodeStatus(n.Hostname); st != nil {
+			for _, mac := range st.MACs() {
+				nodes[mac] = n.Hostname
+			}
+		}
+	}
+	return nodes
+})
+
 var sharesUplink = state.NewFact(func(db state.View, hostname string) bool {
 	st := db.NodeStatus(hostname)
 	return st != nil && st.SharedUplink
 })
 
+// nodePrefixes cover more than the sources that br-tun accepts: a node without tunnels needs its address too.
 var nodePrefixes = state.NewFact(func(db state.View, _ struct{}) []netip.Prefix {
 	var all netipx.IPSetBuilder
 	for n := range db.Nodes() {

@@ -20,6 +20,8 @@ type Host struct {
 	Agent    AgentReport `rules:"-"`
 	// SharedUplink says that the host itself is on the network of an uplink.
 	SharedUplink bool `rules:"-"`
+	// MACs become NodeStatus.HostMACs.
+	MACs []MAC `rules:"-"`
 	// Settled reports whether the host is configured as wanted, apart from what Faults and
 	// OtherFaults list.
 	Settled bool

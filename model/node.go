@@ -154,6 +154,16 @@ type NodeStatus struct {
 	OnlyExternalUplink bool `json:"onlyExternalUplink,omitempty"`
 	// SharedUplink says that the host itself is on the network of an uplink, which may thus be the underlay.
 	SharedUplink bool `json:"sharedUplink,omitempty"`
+	// HostMACs are the MACs that the host uses on the underlay, as far as they are known, sorted.
+	HostMACs []MAC `json:"hostMacs,omitempty"`
+}
+
+// MACs returns the MACs that the node uses on physical networks, as a host and as a gateway.
+func (s *NodeStatus) MACs() []MAC {
+	if s.ExternalMAC.IsZero() {
+		return s.HostMACs
+	}
+	return append([]MAC{s.ExternalMAC}, s.HostMACs...)
 }
 
 // UnboundInterface is an interface of a worker's br-int or tenant bridge that is bound to no port.

@@ -80,6 +80,18 @@ b1 table=0,priority=30000,ip,in_port="tun-to-int",dl_dst=fa:16:3e:00:00:11,nw_ds
 	l.Want("it is deleted", "", "")
 }
 
+func TestAFloatingIPDoesNotUseANodesMACOnASharedUplink(t *testing.T) {
+	const leaves = "->eth_src,set_field:172.16.0.151->ip_src"
+	l := newLab(t)
+	l.Put(floating("f1", "172.16.0.151", "a", "10.10.0.11"))
+	l.Has("the VM's MAC", vmA+leaves)
+	db := l.DB.Snapshot()
+	l.Put(&model.NodeStatus{Hostname: "gw1", Life: db.Node("gw1").Created, ExternalMAC: model.FirstExternalMAC, SharedUplink: true},
+		&model.NodeStatus{Hostname: "w2", Life: db.Node("w2").Created, HostMACs: []model.MAC{db.PortByKey(vmA).MAC}})
+	l.HasNot("the node's MAC", vmA+leaves)
+	l.Has("the gateway's MAC", model.FirstExternalMAC.String()+leaves)
+}
+
 func TestTagsOfTheExternalNetwork(t *testing.T) {
 	l := newLab(t)
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "100", "172.16.0.0/24"), floating("f1", "172.16.0.151", "f", "192.168.10.31"))

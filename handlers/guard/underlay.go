@@ -22,15 +22,45 @@ func sentFrom(prefix netip.Prefix) []flow.Match {
 	}
 }
 
-// underlay drops what VMs of FLAT and VLAN networks send from a node's address, whatever their ports
-// allow. It is in the first table that all their frames pass, also without port security.
+// The EtherTypes of VLAN tags.
+const ethType8021Q, ethType8021AD = 0x8100, 0x88a8
+
+// hiddenSource matches frames whose source address a host reads and the switch does not.
+var hiddenSource = []flow.Match{
+	// The switch parses one tag, and takes a further one for the EtherType. Linux skips any number of priority tags.
+	{Registers: handlers.InProviderNetwork, EthType: ethType8021Q},
+	{Registers: handlers.InProviderNetwork, EthType: ethType8021AD},
+	// The switch sees only zeros in ARP with the hardware type IEEE 802, which Linux accepts.
+	{Registers: handlers.InProviderNetwork, EthType: flow.EthTypeARP, ARPSPA: unset, ARPTPA: unset},
+}
+
+// underlay drops what VMs of FLAT and VLAN networks send from a node's address or MAC, whatever their ports allow.
 func underlay(db state.View, n *model.Node) (rules []flow.Rule) {
-	if !n.RunsVMs() || n.IntegrationDPID() == 0 {
+	prefixes := handlers.ProtectedPrefixes(db, n.Hostname)
+	if !n.RunsVMs() || n.IntegrationDPID() == 0 || len(prefixes) == 0 {
 		return nil
 	}
-	for _, prefix := range handlers.ProtectedPrefixes(db, n.Hostname) {
-		for _, m := range sentFrom(prefix) {
-			rules = append(rules, flow.Rule{Switch: n.IntegrationDPID(), Table: flow.TableServices, Priority: priorityUnderlay, Match: m})
+	drop := func(table uint8, priority uint16, matches ...flow.Match) {
+		for _, m := range matches {
+			rules = append(rules, flow.Rule{Switch: n.IntegrationDPID(), Table: table, Priority: priority, Match: m})
+		}
+	}
+	// This is the first table that all their frames pass, also without port security.
+	drop(flow.TableServices, priorityUnderlay, hiddenSource...)
+	for _, prefix := range prefixes {
+		drop(flow.TableServices, priorityUnderlay, sentFrom(prefix)...)
+	}
+	// No port with a node's MAC is attached, so MACs need rules only where VMs may use others than their ports'.
+	policy := db.Policy()
+	if policy.Guarded() && policy.Closed() {
+		return rules
+	}
+	for _, mac := range handlers.ProtectedMACs(db, n.Hostname) {
+		if !policy.Closed() { // before the switch learns where the MAC is
+			drop(flow.TableClassifyMAC, flow.PriorityGeneral, flow.Match{EthSrc: mac})
+		}
+		if !policy.Guarded() {
+			drop(flow.TablePortSecurity, priorityUnderlay, flow.Match{Registers: handlers.InProviderNetwork, EthSrc: mac})
 		}
 	}
 	return rules
@@ -56,6 +86,6 @@ func exemptPort(db state.View, p *model.Port, give handlers.Give) {
 		}
 	}
 	if len(rules) > 0 {
-		give(handlers.OwnerOf(name, "exempt", p.Key()), flow.Set{Rules: rules}, nil)
+		give(handlers.OwnerOf(name, "port", p.Key(), "exempt"), flow.Set{Rules: rules}, nil)
 	}
 }

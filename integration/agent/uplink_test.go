@@ -25,10 +25,10 @@ import (
 )
 
 // newHosts starts a server that requires agents, and creates no node.
-func newHosts(t *testing.T, c lab.BareConfig) *site {
+func newHosts(t *testing.T, c lab.BareConfig, flags ...string) *site {
 	t.Helper()
 	s := &site{t: t, ctx: harness.Context(t, ovs.Patience(10*time.Minute)), agents: map[string]*agentProcess{}}
-	s.Bare = harness.StartBare(t, s.ctx, c, harness.Options{Members: 1, SecurityGroups: server.Default, Args: []string{agentListen, tlsOnly}})
+	s.Bare = harness.StartBare(t, s.ctx, c, harness.Options{Members: 1, SecurityGroups: server.Default, Args: append([]string{agentListen, tlsOnly}, flags...)})
 	return s
 }
 

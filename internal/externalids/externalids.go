@@ -41,4 +41,5 @@ const (
 	AgentConntrack      = Agent + "-conntrack"
 	AgentUplinks        = Agent + "-uplinks"
 	AgentAddressed      = Agent + "-addressed"
+	AgentMACs           = Agent + "-macs"
 )

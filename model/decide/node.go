@@ -88,6 +88,9 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	if h := b.host; h != nil && (h.SharedUplink || h.Managed && h.Settled) { // else what is stored stays
 		next.SharedUplink = h.SharedUplink
 	}
+	if h := b.host; h != nil && h.Managed && (len(h.MACs) > 0 || h.Settled) {
+		next.HostMACs = h.MACs
+	}
 	if n.IsGateway() && next.ExternalMAC.IsZero() {
 		if i, ok := macs.Next(); ok {
 			next.ExternalMAC = externalMAC(i)

@@ -34,6 +34,8 @@ type Host struct {
 	Agent model.AgentReport
 	// SharedUplink says that the host itself is on the network of an uplink.
 	SharedUplink bool
+	// MACs are those that the host uses on the underlay, sorted.
+	MACs []model.MAC
 	// Revision is the value that Want returned for the bridges that Settled and Problems
 	// refer to.
 	Revision uint64

@@ -1,12 +1,14 @@
 package vswitch
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
 
 	"kvnet/internal/externalids"
 	"kvnet/internal/uplinks"
+	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )
@@ -36,7 +38,7 @@ func resolveUplinks(h *Host, m marker, v *view, want []bridges.Bridge) ([]bridge
 			b.Ports = slices.Concat(ports[:at], r.attach(b, ports[at].Name), ports[at+1:])
 		}
 	}
-	h.SharedUplink = r.shared
+	h.SharedUplink, h.MACs = r.shared, r.hostMACs()
 	for _, link := range r.links {
 		at, found := slices.BinarySearchFunc(h.Interfaces, link.Name, func(i Interface, name string) int { return strings.Compare(i.Name, name) })
 		if found {
@@ -46,6 +48,35 @@ func resolveUplinks(h *Host, m marker, v *view, want []bridges.Bridge) ([]bridge
 		}
 	}
 	return append(out, r.hostBridges...), r.problems
+}
+
+// maxHostMACs bounds the rules that one host can cause on the others.
+const maxHostMACs = 16
+
+// hostMACs returns the MACs that the agent reports, and those of the host's bridges that are uplinks,
+// which are known without an agent.
+func (r *uplinkResolver) hostMACs() (macs []model.MAC) {
+	add := func(text string) {
+		mac, err := model.ParseMAC(text)
+		if err == nil && !mac.IsZero() && !mac.IsMulticast() && !slices.Contains(macs, mac) && len(macs) < maxHostMACs {
+			macs = append(macs, mac)
+		}
+	}
+	reported, _ := r.root.Key("external_ids", externalids.AgentMACs)
+	for text := range strings.FieldsSeq(reported) {
+		add(text)
+	}
+	for _, b := range r.hostBridges {
+		for _, port := range r.rows(r.bridges[b.Name], "ports", tablePort) {
+			for _, i := range r.rows(port, "interfaces", tableInterface) {
+				if ovsdb.Atom[string](i, "type") == "internal" {
+					add(ovsdb.Atom[string](i, "mac_in_use"))
+				}
+			}
+		}
+	}
+	slices.SortFunc(macs, func(a, b model.MAC) int { return bytes.Compare(a[:], b[:]) })
+	return macs
 }
 
 func (v *view) uplinkReports() uplinks.Reports {

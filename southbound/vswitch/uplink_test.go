@@ -1,6 +1,7 @@
 package vswitch
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,6 +94,27 @@ func TestLinkToAHostBridgeStaysWhileTheBridgeIsAway(t *testing.T) {
 	n.PhysIntfs[0].Intf = "eth9"
 	k.Want(want(t, n))
 	k.awaitProblem("name br0 as the uplink")
+}
+
+func TestHostMACsAreThoseOfItsBridgeAndOfTheAgentsReport(t *testing.T) {
+	t.Parallel()
+	ovs := ovstest.Start(t)
+	n := withPhysical(ovs)
+	n.PhysIntfs[0].Intf = "br0"
+	ovs.Vsctl("add-br", "br0", "--", "set", "bridge", "br0", "datapath_type=netdev", `other_config:hwaddr="02:00:00:00:00:02"`)
+	k := keep(t, ovs, 7)
+	k.Want(want(t, n))
+	k.await("the bridge's MAC", func(h Host) bool { return fmt.Sprint(h.MACs) == "[02:00:00:00:00:02]" })
+	setKey(ovs, externalids.AgentMACs, "02:00:00:00:00:03 nonsense ff:ff:ff:ff:ff:ff 00:00:00:00:00:00 02:00:00:00:00:02 02:00:00:00:00:01")
+	k.await("the valid MACs", func(h Host) bool {
+		return fmt.Sprint(h.MACs) == "[02:00:00:00:00:01 02:00:00:00:00:02 02:00:00:00:00:03]"
+	})
+	var many string
+	for i := range 100 {
+		many += fmt.Sprintf("02:00:00:00:01:%02x ", i)
+	}
+	setKey(ovs, externalids.AgentMACs, many)
+	k.await("a bounded number", func(h Host) bool { return len(h.MACs) == 16 })
 }
 
 func TestHostBridgeMayHaveThePhysicalBridgesName(t *testing.T) {

@@ -25,7 +25,7 @@ var columns = map[string][]string{
 	tableBridge: {"name", "ports", "controller", "datapath_id", "datapath_type", "fail_mode", "protocols", "mcast_snooping_enable",
 		"other_config", "external_ids"},
 	tablePort:       {"name", "interfaces", "tag", "vlan_mode", "protected", "external_ids"},
-	tableInterface:  {"name", "type", "options", "bfd", "external_ids", "ofport", "link_state", "error"},
+	tableInterface:  {"name", "type", "options", "bfd", "external_ids", "ofport", "link_state", "mac_in_use", "error"},
 	tableController: {"target", "connection_mode", "max_backoff", "inactivity_probe", "is_connected", "external_ids"},
 }
 

@@ -20,7 +20,7 @@ import (
 )
 
 // uplinkKeys are the keys of the host report that maintainUplinks writes.
-var uplinkKeys = []string{externalids.AgentUplinks, externalids.AgentAddressed}
+var uplinkKeys = []string{externalids.AgentUplinks, externalids.AgentAddressed, externalids.AgentMACs}
 
 // maintainUplinks prepares and reports the uplinks until ctx ends. It does not wait for the other
 // tasks, because a gateway's failover waits for its report of a lost carrier.
@@ -84,6 +84,7 @@ func (a *agent) checkUplinks(ctx context.Context, db *database) error {
 	report := map[string]string{}
 	if s.ManagementIP.IsValid() {
 		report[externalids.AgentUplinks], report[externalids.AgentAddressed] = reports.Encode(), strings.Join(host.Addressed(), " ")
+		report[externalids.AgentMACs] = strings.Join(host.MACs(s.Uplinks, s.ManagementIP, s.DataIP), " ")
 	}
 	if ops := append(keyOperations(root, uplinkKeys, report), a.rescueOperations(tables, host, s)...); len(ops) > 0 {
 		_, err = db.session.Transact(ctx, ops...)

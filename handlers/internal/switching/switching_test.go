@@ -159,3 +159,13 @@ func TestVMOfATeamIsNotRecognisedByItsMAC(t *testing.T) {
 		t.Error("the bound port has no rules")
 	}
 }
+
+func TestAPortWithANodesMACIsNotAttachedToASharedUplink(t *testing.T) {
+	l := cloud(t)
+	db := l.DB.Snapshot()
+	l.Put(&model.NodeStatus{Hostname: "w2", Life: db.Node("w2").Created, HostMACs: []model.MAC{db.PortByKey(vmA).MAC, db.PortByKey(vmV).MAC}})
+	l.Has("on a spare NIC", `in_port="tap41"`)
+	l.Put(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, InterfacesKnown: true, SharedUplink: true})
+	l.Want("in a VLAN network", "switching/port/"+vmV, "waits for another MAC for port "+vmV+", which is that of node w2")
+	l.Has("in a tunnel network", `in_port="tap11"`)
+}

@@ -195,6 +195,38 @@ func (h *Host) Addressed() (names []string) {
 	return names
 }
 
+// MACs returns the MACs that the host uses on the underlay, sorted: those of the interfaces that have
+// one of the node's addresses, and of the uplinks on which it has any address.
+func (h *Host) MACs(uplinkNames []string, addresses ...netip.Addr) (macs []string) {
+	for _, link := range h.links {
+		if slices.ContainsFunc(addresses, func(a netip.Addr) bool { return h.hasAddress(link, a) }) {
+			macs = append(macs, h.macsOf(link)...)
+		}
+		if slices.Contains(uplinkNames, link.Attrs().Name) {
+			if holder, address := h.addressOn(link, true); address.IsValid() {
+				macs = append(macs, h.macsOf(h.link(holder))...)
+			}
+		}
+	}
+	slices.Sort(macs)
+	return slices.Compact(macs)
+}
+
+// macsOf returns the MACs of a link and of the NICs under it, because a bond may send from each.
+func (h *Host) macsOf(link netlink.Link) (macs []string) {
+	if mac := link.Attrs().HardwareAddr; len(mac) == 6 {
+		macs = append(macs, mac.String())
+	}
+	for _, nic := range h.nics(link) {
+		macs = append(macs, h.macsOf(nic)...)
+	}
+	return macs
+}
+
+func (h *Host) hasAddress(link netlink.Link, address netip.Addr) bool {
+	return slices.ContainsFunc(h.addresses[link.Attrs().Index], func(p netip.Prefix) bool { return p.Addr() == address.Unmap() })
+}
+
 // CutsOff reports whether an uplink has an address, and the kernel's datapath takes its frames.
 func (h *Host) CutsOff(name string, address netip.Addr) bool {
 	link := h.link(name)
@@ -202,8 +234,7 @@ func (h *Host) CutsOff(name string, address netip.Addr) bool {
 		return false
 	}
 	master := h.master(link)
-	return master != nil && master.Type() == typeOVS &&
-		slices.ContainsFunc(h.addresses[link.Attrs().Index], func(p netip.Prefix) bool { return p.Addr() == address.Unmap() })
+	return master != nil && master.Type() == typeOVS && h.hasAddress(link, address)
 }
 
 func isUp(link netlink.Link) bool { return link.Attrs().Flags&net.FlagUp != 0 }

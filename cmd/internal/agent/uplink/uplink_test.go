@@ -1,13 +1,20 @@
 package uplink
 
 import (
+	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
 	"golang.org/x/sys/unix"
 
 	"kvnet/internal/testns"
@@ -159,6 +166,125 @@ func TestVethFollowsItsBridge(t *testing.T) {
 	prepare(t, attached)
 	if links := run(t, "ip link; nft list tables"); strings.Contains(links, "kv") {
 		t.Errorf("without the uplink:\n%s", links)
+	}
+}
+
+// sender returns a socket that sends frames out of an interface.
+func sender(t *testing.T, intf string) int {
+	t.Helper()
+	link, err := net.InterfaceByName(intf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
+	if err = errors.Join(err, unix.Bind(fd, &unix.SockaddrLinklayer{Ifindex: link.Index})); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { unix.Close(fd) })
+	return fd
+}
+
+// addTap adds a tap to br0, and returns the side of its VM.
+func addTap(t *testing.T, name string) int {
+	t.Helper()
+	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Skip("no taps:", err)
+	}
+	t.Cleanup(func() { unix.Close(fd) })
+	request, err := unix.NewIfreq(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
+	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "ip link set "+name+" master br0 up")
+	return fd
+}
+
+// send sends an IPv4 packet, whose id tells it from others. from and to are the last bytes of the MACs.
+func send(t *testing.T, fd int, from, to, id byte) {
+	t.Helper()
+	frame := gopacket.NewSerializeBuffer()
+	err := gopacket.SerializeLayers(frame, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true},
+		&layers.Ethernet{SrcMAC: []byte{2, 0, 0, 0, 0, from}, DstMAC: []byte{2, 0, 0, 0, 0, to}, EthernetType: layers.EthernetTypeIPv4},
+		&layers.IPv4{Version: 4, TTL: 64, Id: uint16(id), Protocol: 253, SrcIP: []byte{192, 0, 2, from}, DstIP: []byte{192, 0, 2, to}})
+	if err == nil {
+		_, err = unix.Write(fd, frame.Bytes())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOnlyFramesBetweenTheVethAndTheNICAreUntracked(t *testing.T) {
+	newHost(t)
+	if !bridgesUseNetfilter() {
+		t.Skip("br_netfilter is not loaded")
+	}
+	const host, macvlan, early, late, neighbour, vm = 1, 2, 3, 4, 5, 6 // the last bytes of MACs
+	run(t, `ip link add br0 address 02:00:00:00:00:01 type bridge; ip link set eth0 master br0; ip link set br0 up
+		nft add table ip host; nft add chain ip host pre '{ type filter hook prerouting priority 0; }'`)
+	var id byte
+	expect := func(tracked bool, fd int, from, to byte) {
+		t.Helper()
+		id++
+		run(t, fmt.Sprintf(`nft flush chain ip host pre
+			nft add rule ip host pre ip id %d ct state untracked counter comment false
+			nft add rule ip host pre ip id %[1]d ct state != untracked counter comment true`, id))
+		counted := regexp.MustCompile(`packets [1-9].* comment "(\w+)"`)
+		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
+			send(t, fd, from, to, id) // a new port does not forward at once
+			if got := counted.FindStringSubmatch(run(t, "nft list chain ip host pre")); got != nil {
+				if got[1] != fmt.Sprint(tracked) {
+					t.Errorf("from %d to %d: tracked is %s", from, to, got[1])
+				}
+				return
+			}
+		}
+		t.Fatalf("from %d to %d: nothing arrived", from, to)
+	}
+	expect(true, addTap(t, "early"), early, neighbour)
+	prepare(t, Switch{}, "br0")
+	prepare(t, Switch{Interfaces: []string{"kvv0-br0"}}, "br0")
+	wire, veth := sender(t, "wire"), sender(t, "kvv0-br0")
+	expect(true, wire, neighbour, early)
+	expect(false, wire, neighbour, vm)
+	expect(false, veth, vm, neighbour)
+	expect(true, wire, neighbour, host)
+	expect(true, veth, vm, host)
+
+	// These come while the agent is away.
+	run(t, "ip link add m0 link br0 address 02:00:00:00:00:02 type macvlan; ip link set m0 up")
+	expect(true, addTap(t, "late"), late, neighbour)
+	send(t, sender(t, "m0"), macvlan, neighbour, 0)
+	for _, local := range []byte{late, macvlan} {
+		expect(true, wire, neighbour, local)
+		expect(true, veth, vm, local)
+	}
+	if set := run(t, "nft list set bridge kvnet local"); strings.Contains(set, "02:00:00:00:00:05") || strings.Contains(set, "02:00:00:00:00:06") {
+		t.Errorf("a MAC from the NIC or the veth pair is in\n%s", set)
+	}
+
+	run(t, "ip link add eth1 type veth; ip link set eth1 master br0")
+	prepare(t, Switch{Interfaces: []string{"kvv0-br0"}}, "br0")
+	expect(true, wire, neighbour, vm)
+}
+
+func TestMACsAreThoseOfTheNodesAddressesAndUplinks(t *testing.T) {
+	newHost(t)
+	run(t, `ip link set eth0 address 02:00:00:00:00:01; ip link add br0 address 02:00:00:00:00:02 type bridge; ip link set eth0 master br0
+		ip link add data address 02:00:00:00:00:03 type veth peer name pods; ip link add spare type veth
+		ip address add 192.0.2.1/24 dev br0; ip address add 10.0.0.1/24 dev data; ip address add 10.1.0.1/24 dev pods`)
+	h, err := ReadHost(Switch{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := h.MACs([]string{"br0", "spare"}, netip.MustParseAddr("10.0.0.1"), netip.Addr{})
+	if want := "[02:00:00:00:00:01 02:00:00:00:00:02 02:00:00:00:00:03]"; fmt.Sprint(got) != want {
+		t.Errorf("the MACs are %s, want %s", got, want)
 	}
 }
 
