@@ -160,6 +160,8 @@ type CT struct {
 	MarkFrom Field
 	// Helper is attached to the connection. It needs Commit and a match on its protocol. Empty: none.
 	Helper Helper
+	// Force deletes a connection to which the packet is a reply, and commits a new one. It needs Commit.
+	Force bool
 }
 
 // markMove is the nested action that MarkFrom stands for.

@@ -90,6 +90,9 @@ func (a CT) String() string {
 	if a.Commit {
 		parts = append(parts, "commit")
 	}
+	if a.Force {
+		parts = append(parts, "force")
+	}
 	if a.Table != 0 {
 		parts = append(parts, fmt.Sprintf("table=%d", a.Table))
 	}

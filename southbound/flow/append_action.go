@@ -54,6 +54,9 @@ func appendCT(b []byte, a CT) ([]byte, error) {
 	if a.Commit {
 		flags = ofwire.CTCommit
 	}
+	if a.Force {
+		flags |= ofwire.CTForce
+	}
 	b = be.AppendUint16(b, flags)
 	if a.SameZone {
 		b = be.AppendUint16(be.AppendUint32(b, FieldCTZone.OXM().Header()), ofwire.WholeZone)

@@ -120,10 +120,10 @@ func decodeCT(body *ofwire.Reader) Action {
 	alg := body.U16()
 	helper := helperByPort(alg)
 	same := zoneSrc == FieldCTZone.OXM().Header() && zone == ofwire.WholeZone
-	if flags&^ofwire.CTCommit != 0 || zoneSrc != 0 && !same || alg != 0 && helper == "" || table == 0 {
+	if flags&^(ofwire.CTCommit|ofwire.CTForce) != 0 || zoneSrc != 0 && !same || alg != 0 && helper == "" || table == 0 {
 		body.Fail("ct with flags 0x%x, zone of field 0x%x, helper %d, table %d", flags, zoneSrc, alg, table)
 	}
-	ct := CT{Commit: flags&ofwire.CTCommit != 0, Zone: zone, Helper: helper}
+	ct := CT{Commit: flags&ofwire.CTCommit != 0, Force: flags&ofwire.CTForce != 0, Zone: zone, Helper: helper}
 	if same {
 		ct.Zone, ct.SameZone = 0, true
 	}

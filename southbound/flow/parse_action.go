@@ -164,6 +164,8 @@ func parseCT(in string) (Action, error) {
 		switch {
 		case w == "commit":
 			c.Commit = true
+		case w == "force":
+			c.Force = true
 		case w == "zone="+sameZone:
 			c.SameZone = true
 		case name == "zone":

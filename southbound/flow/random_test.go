@@ -137,6 +137,7 @@ func drawCT(t *rapid.T) CT {
 		Table:  rapid.Uint8Range(0, 254).Draw(t, "ct table"),
 	}
 	if c.Commit {
+		c.Force = rapid.Bool().Draw(t, "force")
 		c.MarkFrom = rapid.SampledFrom([]Field{"", FieldReg0, FieldReg7}).Draw(t, "mark from")
 	}
 	if c.Zone%4 == 0 {

@@ -139,6 +139,9 @@ func (c actionCheck) ct(a CT) error {
 	if a.Table > 254 {
 		return fmt.Errorf("table 255 does not exist")
 	}
+	if a.Force && !a.Commit {
+		return fmt.Errorf("force needs commit")
+	}
 	if a.SameZone && a.Zone != 0 {
 		return fmt.Errorf("there are two zones")
 	}

@@ -103,6 +103,9 @@ func encodeCT(a flow.CT) ofp.Action {
 	if a.Commit {
 		ct.Commit()
 	}
+	if a.Force {
+		ct.Force()
+	}
 	ct.Alg = map[flow.Helper]uint16{flow.HelperFTP: 21, flow.HelperTFTP: 69}[a.Helper]
 	if a.Table != 0 {
 		ct.Table(a.Table)

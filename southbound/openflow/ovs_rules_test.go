@@ -155,6 +155,7 @@ func ruleKinds() map[string]flow.Rule {
 		"ct":               {ip(flow.Match{}), []flow.Action{flow.CT{}}},
 		"ct commit":        {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true}, output(1)}},
 		"ct zone":          {ip(flow.Match{}), []flow.Action{flow.CT{Zone: 65535, Table: 200}}},
+		"ct commit force":  {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, Force: true, Zone: 7}}},
 		"ct commit table":  {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, Zone: 7, Table: 200}}},
 		"ct same zone":     {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, SameZone: true}}},
 		"ct nat":           {ip(flow.Match{}), []flow.Action{flow.CT{Table: 200, Zone: 1, NAT: nat(flow.NATKnown)}}},

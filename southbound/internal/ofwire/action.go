@@ -32,6 +32,7 @@ const (
 	NiciraCheckLength uint16 = 49
 
 	CTCommit   uint16 = 1
+	CTForce    uint16 = 2
 	CTNoTable  uint8  = 0xff
 	NATFlagSrc uint16 = 1
 	NATFlagDst uint16 = 2
