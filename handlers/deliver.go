@@ -41,11 +41,19 @@ func (d Delivery) Learns() bool { return len(d.ports) == 0 }
 
 // Check says what is missing for Rules.
 func (d Delivery) Check(db state.View, p *model.Port) *model.Problem {
-	switch missing := cmp.Or(CheckPort(p), CheckAddress(db, p)); {
+	if d.tunnel != (Tunnel{}) && d.gateway.Tunnel == 0 {
+		return cmp.Or(CheckPort(p), CheckAddress(db, p), waitfor.TunnelBridge(d.gateway.Hostname))
+	}
+	return CheckReachable(db, d.tunnel, p)
+}
+
+// CheckReachable says what a port lacks for a router to reach it, whichever switch routes. t is the tunnel of its network.
+func CheckReachable(db state.View, t Tunnel, p *model.Port) *model.Problem {
+	switch missing := cmp.Or(CheckPort(p), CheckAddress(db, p), t.Problem); {
 	case missing != nil:
 		return missing
-	case d.tunnel != Tunnel{}:
-		return d.gateway.CheckPathTo(db, d.tunnel, p)
+	case t != Tunnel{}:
+		return CheckWorker(db, p)
 	case deviceOf(db, p) == "" && !MayBeAnywhere(db, p):
 		return waitfor.Worker(p.MAC)
 	}

@@ -16,11 +16,13 @@ func withRouting(l *handlertest.Lab) {
 	vx2 := handlertest.Network(model.NetworkGENEVE, "vx2", "5002", "192.168.22.0/24")
 	vx2.MTU = 1400
 	l.Put(vx2, handlertest.Port(0x71, "vx2", "192.168.22.71", "cc"))
-	for id, mtu := range map[string]int32{"vx1": 1450, "ext": 1500, "vlan1": 9000, "ext-vlan": 1500} {
+	vx3 := handlertest.Network(model.NetworkVXLAN, "vx3", "5003", "192.168.32.0/24") // its clients are balanced on workers
+	l.Put(vx3, handlertest.Port(0x81, "vx3", "192.168.32.81", "cc"))
+	for id, mtu := range map[string]int32{"vx1": 1450, "vx3": 1450, "ext": 1500, "vlan1": 9000, "ext-vlan": 1500} {
 		put(l, l.DB.Snapshot().Network(id), func(n *model.Network) { n.MTU = mtu })
 	}
 	l.Edit("r3", func(r *model.Router) {
-		r.Internal = []string{"vx1", "vx2"}
+		r.Internal = []string{"vx1", "vx2", "vx3"}
 		r.Routes = []model.Route{
 			{Destination: netip.MustParsePrefix("10.8.0.0/16"), Nexthop: netip.MustParseAddr("192.168.12.53")},
 			{Destination: netip.MustParsePrefix("198.51.100.0/24"), Nexthop: netip.MustParseAddr("172.16.0.2")},
@@ -110,7 +112,7 @@ func guardedPageState(t *testing.T) *handlertest.Lab {
 	withRouting(l)
 	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
 	snap, virtual := l.DB.Snapshot(), netip.MustParseAddr("192.168.10.100")
-	for i, id := range []string{"flat1", "flat2", "vlan1", "vlan2", "vx1", "vx2"} {
+	for i, id := range []string{"flat1", "flat2", "vlan1", "vlan2", "vx1", "vx2", "vx3"} {
 		l.Put(&model.NetworkStatus{ID: id, Life: snap.Network(id).Created, Zone: model.ZoneNetworks + uint16(i)})
 	}
 	l.Put(&model.SecurityGroup{ID: "web", Name: "web", Rules: []model.SecurityGroupRule{

@@ -199,8 +199,12 @@ func drawBalancer(t *rapid.T, name string) *model.LoadBalancer {
 			max := rapid.Int32Range(0, 9).Draw(t, "to")
 			r.PortRangeMin, r.PortRangeMax = &min, &max
 		}
+		if r.PortRangeMin != nil && *r.PortRangeMin == *r.PortRangeMax {
+			r.TargetPort = pick(t, "target port", []*int32{nil, new(10 + *r.PortRangeMin)})
+		}
 		lb.Rules = append(lb.Rules, r)
 	}
+	lb.SessionAffinity = pick(t, "affinity", []int32{0, 0, 60})
 	if how := usually(t, "health check", model.CheckTCP, "", model.CheckPing); how != "" {
 		lb.HealthCheck = &model.HealthCheck{Type: how, Port: usually[*int32](t, "port", nil, new(int32(8)))}
 	}
@@ -250,6 +254,26 @@ func (w *world) populate() {
 			})
 		}
 	}
+	if rapid.IntRange(0, 3).Draw(w.t, "workers balance") == 3 {
+		w.balanceOnWorkers()
+	}
+}
+
+// balanceOnWorkers rewrites the objects that workers need to balance, which chance rarely brings together.
+func (w *world) balanceOnWorkers() {
+	for i, id := range networks[1:3] {
+		n := drawNetwork(w.t, id)
+		n.Type, n.SegmentID, n.CIDR, n.MTU = model.NetworkVXLAN, fmt.Sprint(200+i), cidrs[i], 1450
+		w.write(n)
+		p := drawPort(w.t, model.MAC{2, 0, 0, 0, 0, byte(i + 1)})
+		p.NetworkID, p.IP = id, addresses[1+i]
+		w.write(p)
+		w.write(drawPortStatus(w.t, p.MAC, n))
+	}
+	r, lb := drawRouter(w.t, routers[2]), drawBalancer(w.t, balancers[0]) // that router's name comes first
+	r.Internal, lb.NetworkID, lb.VIP, lb.Members = networks[1:3], networks[1], vips[0], addresses[1:2]
+	w.write(r)
+	w.write(lb)
 }
 
 // observe connects or disconnects a switch, or changes one of its ports.

@@ -122,6 +122,11 @@ func (t RoutingTable) Behind(s Subnet) []netip.Prefix {
 	return prefixes
 }
 
+// Overlaps reports whether another internal network shares addresses with s.
+func (t RoutingTable) Overlaps(s Subnet) bool {
+	return slices.ContainsFunc(t.Internal, func(o Subnet) bool { return o.ID != s.ID && o.Prefix.Overlaps(s.Prefix) })
+}
+
 // Narrows reports whether another network of the router has a larger MTU than s.
 func (t RoutingTable) Narrows(s Subnet) bool {
 	return s.MTU != 0 && t.hasConnected(func(o Subnet) bool { return o.MTU > s.MTU })
@@ -175,3 +180,19 @@ const (
 
 // ToGateway are the actions of br-tun that leave a packet to the router's gateway.
 var ToGateway = []flow.Action{Load(RegCentral, 1), flow.Resubmit{Table: flow.TableForward}}
+
+// RouteToPort returns the actions of a worker's br-tun that route a packet to a port at its places.
+func RouteToPort(db state.View, router model.MAC, p *model.Port, places []Place, worker string) []flow.Action {
+	t := TunnelOf(db, p.NetworkID)
+	actions := []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: router}, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, flow.DecTTL{}}
+	actions = append(actions, t.ToPlaces(db, worker, places)...)
+	if IsOn(places, worker) { // the packet may return to the bridge that it came from
+		actions = append(actions, TunnelSegment(t.Segment).Load(), Load(RegDirect, 1), flow.FromNowhere, flow.Resubmit{Table: flow.TableArrival})
+	}
+	return actions
+}
+
+// IsOn reports whether one of the places is on a worker.
+func IsOn(places []Place, worker string) bool {
+	return slices.ContainsFunc(places, func(x Place) bool { return x.Worker == worker })
+}

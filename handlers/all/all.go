@@ -116,6 +116,10 @@ var features = []feature{
 		},
 	},
 	{
+		rules:  loadbalancer.NewRouters,
+		owners: []owner{{kind: model.KindRouter, pattern: "="}},
+	},
+	{
 		rules:   loadbalancer.NewChecks,
 		owners:  []owner{{kind: model.KindLoadBalancer, pattern: "=", reported: true}},
 		metrics: health.NewMetrics,

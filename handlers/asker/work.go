@@ -90,6 +90,10 @@ func (w *work) take(p packet, now time.Time) {
 		return
 	}
 	site := handlers.SiteOf(db, r.Name)
+	if n := db.NodeByBridge(p.sw); n != nil && n.TunnelDPID() == p.sw {
+		w.refuseOnWorker(db, p, site)
+		return
+	}
 	if site.Integration != p.sw || site.Zone == 0 {
 		return // it has moved on
 	}
@@ -281,6 +285,25 @@ func (w *work) refuse(p packet, site handlers.Site) {
 	balancers, _ := model.ZonesOfBalancers(site.Zone)
 	// Conntrack knows which address the client has asked.
 	w.send(p, site, segment.reset, []flow.Action{flow.CT{Zone: balancers, Table: flow.TableGwEntry, NAT: flow.NAT{Kind: flow.NATKnown}}})
+}
+
+// refuseOnWorker is refuse for a segment from the br-tun of the client's worker, which has checked its source address.
+// The reset enters the client's own bridge: Open vSwitch drops a packet-out that recirculates behind a patch port.
+func (w *work) refuseOnWorker(db state.View, p packet, site handlers.Site) {
+	network, _ := handlers.RoutingTableOf(db, site.Router).SubnetWith(p.far.Addr())
+	client := db.Port(p.next)
+	if client == nil || client.NetworkID != network.ID {
+		return
+	}
+	w.count(refused)
+	_, choices := model.ZonesOfBalancers(site.WorkerZone)
+	for _, p.sw = range handlers.BridgesOf(db, client) {
+		w.send(p, site, segment.reset, []flow.Action{
+			flow.CT{Zone: choices}, // closes the connection there
+			flow.SetMAC{Field: flow.FieldEthSrc, MAC: site.MAC}, flow.SetMAC{Field: flow.FieldEthDst, MAC: client.MAC},
+			handlers.TunnelSegment(handlers.TunnelOf(db, network.ID).Segment).Load(), flow.Resubmit{Table: flow.TableForward},
+		})
+	}
 }
 
 // send does actions on the gateway that p has come from with a frame made of p.

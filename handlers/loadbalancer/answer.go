@@ -58,9 +58,9 @@ const (
 	committed = 2 // the packet is an error that has met Lb-E
 )
 
-func (f front) speaks() flow.Action { return flow.Load{Field: flow.FieldReg1, Value: uint64(f.group)} }
+func (f config) speaks() flow.Action { return flow.Load{Field: flow.FieldReg1, Value: uint64(f.group)} }
 
-func (f front) speaksFor() flow.Registers { return flow.Register(1, f.group) }
+func (f config) speaksFor() flow.Registers { return flow.Register(1, f.group) }
 
 // resumed are Lb-R2 to Lb-R4: a member speaks from a port that the balancer serves, in a
 // connection that nobody here knows. It is one of its own, or one that the balancer had on another

@@ -35,7 +35,7 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	set.Groups = []flow.Group{c.selecting(), f.asking(db)}
 	set.Rules = f.fromNetworks(db, flow.PriorityLB, flow.Match{IPDst: flow.Host(f.vip)}, f.track()) // L-1
 	set.Rules = append(set.Rules, f.question(), f.answerInside())
-	set.Rules = append(set.Rules, c.toMembers(f.vip, served)...)
+	set.Rules = append(set.Rules, f.toMembers(c, f.vip, served)...)
 	set.Rules = append(set.Rules, c.slots()...)
 	set.Rules = append(set.Rules, f.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: f.mac, Registers: f.speaksFor()},
 		flow.Meter{ID: f.meter}, flow.ToGroup{ID: model.AskingGroup(f.group)}))
@@ -53,7 +53,7 @@ func (f front) asking(db state.View) flow.Group {
 	g := flow.Group{Switch: f.gateway.Integration, ID: model.AskingGroup(f.group), Type: flow.GroupAll}
 	if st := db.LoadBalancerStatus(f.name); st != nil {
 		for _, ip := range st.Members {
-			if f.reaches(db, ip) {
+			if f.hasPath(db) && f.reaches(db, ip) {
 				g.Buckets = append(g.Buckets, flow.Bucket{Actions: []flow.Action{
 					flow.SetIP{Field: flow.FieldIPDst, IP: ip}, flow.Resubmit{Table: flow.TableGwDrop},
 				}})
@@ -63,10 +63,15 @@ func (f front) asking(db state.View) flow.Group {
 	return g
 }
 
-// reaches reports whether the router can send packets to a member.
-func (f front) reaches(db state.View, ip netip.Addr) bool {
+// reaches reports whether a router can send packets to a member, from any switch with a path to its network.
+func (f config) reaches(db state.View, ip netip.Addr) bool {
 	p := portOf(db, f.network, ip)
-	return p != nil && f.undelivered == nil && f.delivery.Check(db, p) == nil
+	return p != nil && handlers.CheckReachable(db, handlers.TunnelOf(db, f.network), p) == nil
+}
+
+// hasPath reports whether the gateway has a path to the members' network.
+func (f front) hasPath(db state.View) bool {
+	return f.undelivered == nil && (f.gateway.Tunnel != 0 || handlers.TunnelOf(db, f.network) == handlers.Tunnel{})
 }
 
 // portOf is the port of a member: the one that holds its address, which may be a virtual one. It is
@@ -85,39 +90,24 @@ func portOf(db state.View, network string, ip netip.Addr) *model.Port {
 // toMembers are Lb-D, Lb-Q and Lb-E for an address that the balancer is reached by: its VIP or a
 // floating IP. Connections that are known don't meet them, because they have the address of their
 // member by now.
-func (c choice) toMembers(address netip.Addr, served []service) (rules []flow.Rule) {
-	to := func(priority uint16, m flow.Match, way ...flow.Action) *flow.Rule {
-		m.EthSrc, m.IPDst = c.mac, flow.Host(address)
-		rules = append(rules, c.rule(flow.TableGwDrop, priority, m, way...))
-		return &rules[len(rules)-1]
-	}
-	fromClients := func(m flow.Match, next uint8, actions ...flow.Action) {
-		for _, m.IPSrc = range c.clients {
-			to(flow.PriorityLB, m, actions...).Goto = next
-		}
-	}
+func (f front) toMembers(c choice, address netip.Addr, served []service) []flow.Rule {
+	rules := c.begin(address, served)
 	for _, x := range served {
-		m := flow.Match{CTState: unknownConnection, IPProto: x.protocol, TPDst: x.ports}
-		switch x.protocol {
-		case flow.ProtoICMP:
-			m.ICMPType = flow.Uint8(icmpEchoRequest)
-		case flow.ProtoTCP:
-			m.TCPFlags = midway
-			way := []flow.Action{c.speaks()}
-			if x.target != 0 {
-				way = append(way, flow.SetUint{Field: flow.FieldTCPDst, Value: uint64(x.target)})
-			}
-			fromClients(m, flow.TableGwMetered, way...)
-			m.TCPFlags = opening
+		if x.protocol != flow.ProtoTCP {
+			continue
 		}
-		way, table := c.choose(x.protocol)
-		fromClients(m, table, way...)
+		m, way := f.unknownTo(address, x), []flow.Action{f.speaks()}
+		m.TCPFlags = midway
+		if x.target != 0 {
+			way = append(way, flow.SetUint{Field: flow.FieldTCPDst, Value: uint64(x.target)})
+		}
+		rules = append(rules, f.fromClients(m, flow.TableGwMetered, way...)...)
 	}
 	// Linux translates an error that comes from the client's side only when it is committed. Register
 	// 1 keeps it from coming here again. Register 0 stays 0: the error may have to meet Lb-H1.
-	to(flow.PriorityLBError, flow.Match{CTState: relatedError, Registers: notResumed}, flow.Load{Field: flow.FieldReg1, Value: committed},
-		flow.CT{Commit: true, Zone: c.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}})
-	return rules
+	related := flow.Match{CTState: relatedError, Registers: notResumed, EthSrc: f.mac, IPDst: flow.Host(address)}
+	return append(rules, f.rule(flow.TableGwDrop, flow.PriorityLBError, related, flow.Load{Field: flow.FieldReg1, Value: committed},
+		flow.CT{Commit: true, Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}}))
 }
 
 // vipResponders answer for the VIP with the router's MAC in the balancer's network (row

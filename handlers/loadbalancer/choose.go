@@ -21,9 +21,28 @@ import (
 // the balancer has slots for these: some bits of a packet's source name one, and each slot has a
 // member, which is the same on every gateway.
 
+// location is a load balancer on a switch that chooses members: its router's gateway, or a client's worker. Both
+// choose alike, so a slot has the same member everywhere.
+type location struct {
+	config
+	sw model.DPID // 0: the rules are copied to several switches
+	// table is where a choice begins, for the packets that match unknown.
+	table   uint8
+	unknown flow.Match
+	// beforeRefusal prepares a packet that the leader is to answer with a reset.
+	beforeRefusal []flow.Action
+	meter         uint32 // the router's, for packets to the leader
+}
+
+// rule returns a rule for IPv4 at the location.
+func (l location) rule(table uint8, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
+	m.EthType = flow.EthTypeIPv4
+	return flow.Rule{Switch: l.sw, Table: table, Priority: priority, Match: m, Actions: actions}
+}
+
 // choice is a balancer with the members that get new connections.
 type choice struct {
-	front
+	location
 	members []netip.Addr // in the order of their addresses
 }
 
@@ -34,7 +53,7 @@ var inUse = state.NewFact(func(db state.View, name string) (in []netip.Addr) {
 	if lb == nil {
 		return nil
 	}
-	f := frontOf(db, name)
+	f := configs.Of(db, name)
 	for _, ip := range lb.Members {
 		if f.reaches(db, ip) && !f.leavesOut(db, ip) && !AwaitsCheck(db, name, ip) {
 			in = append(in, ip)
@@ -44,7 +63,7 @@ var inUse = state.NewFact(func(db state.View, name string) (in []netip.Addr) {
 })
 
 // leavesOut reports whether a member is DOWN while another one isn't.
-func (f front) leavesOut(db state.View, ip netip.Addr) bool {
+func (f config) leavesOut(db state.View, ip netip.Addr) bool {
 	return isDown.Of(db, memberKey{f.name, ip}) && oneUp.Of(db, f.name)
 }
 
@@ -75,17 +94,56 @@ var oneUp = state.NewFact(func(db state.View, name string) bool {
 	if lb == nil {
 		return false
 	}
-	f, st := frontOf(db, name), db.LoadBalancerStatus(name)
+	f, st := configs.Of(db, name), db.LoadBalancerStatus(name)
 	return slices.ContainsFunc(lb.Members, func(ip netip.Addr) bool {
 		return st.HealthOf(ip).State != model.MemberDown && f.reaches(db, ip) && !AwaitsCheck(db, name, ip)
 	})
 })
 
-func (f front) choice(db state.View) choice { return choice{f, inUse.Of(db, f.name)} }
+// choice has no members if the gateway has no path to their network.
+func (f front) choice(db state.View) choice {
+	if !f.hasPath(db) {
+		return choice{location: f.location}
+	}
+	return choice{f.location, inUse.Of(db, f.name)}
+}
+
+// begin returns Lb-D: the rules that choose a member for new connections to an address.
+func (c choice) begin(address netip.Addr, served []service) (rules []flow.Rule) {
+	for _, x := range served {
+		m := c.unknownTo(address, x)
+		switch x.protocol {
+		case flow.ProtoICMP:
+			m.ICMPType = flow.Uint8(icmpEchoRequest)
+		case flow.ProtoTCP:
+			m.TCPFlags = opening
+		}
+		actions, next := c.choose(x.protocol)
+		rules = append(rules, c.fromClients(m, next, actions...)...)
+	}
+	return rules
+}
+
+// unknownTo matches the packets for a service whose connection has no member at the location.
+func (l location) unknownTo(address netip.Addr, x service) flow.Match {
+	m := l.unknown
+	m.IPDst, m.IPProto, m.TPDst = flow.Host(address), x.protocol, x.ports
+	return m
+}
+
+// fromClients returns a rule for each source range.
+func (l location) fromClients(m flow.Match, next uint8, actions ...flow.Action) (rules []flow.Rule) {
+	for _, m.IPSrc = range l.clients {
+		r := l.rule(l.table, flow.PriorityLB, m, actions...)
+		r.Goto = next
+		rules = append(rules, r)
+	}
+	return rules
+}
 
 // selecting is Lb-G with Lb-B: a select group with a bucket for each member.
 func (c choice) selecting() flow.Group {
-	g := flow.Group{Switch: c.gateway.Integration, ID: c.group, Type: flow.GroupSelect}
+	g := flow.Group{Switch: c.sw, ID: c.group, Type: flow.GroupSelect}
 	for _, ip := range c.members {
 		g.Buckets = append(g.Buckets, flow.Bucket{Weight: 1, Actions: []flow.Action{toMember(ip), flow.Resubmit{Table: flow.TableGwMember}}})
 	}
@@ -214,7 +272,7 @@ func (f front) chosen(ip netip.Addr) (rules []flow.Rule) {
 
 // remember has the switch learn that a client has a member, as long as the balancer's session
 // affinity says. What is learned ends with the rules of the member.
-func (f front) remember(ip netip.Addr) []flow.Action {
+func (f config) remember(ip netip.Addr) []flow.Action {
 	if f.affinity == 0 {
 		return nil
 	}

@@ -37,7 +37,7 @@ func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []*mod
 	}
 	served, _ := f.atVIP(db) // what is lost is told by the balancer's owner
 	// The last one is Lb-FA.
-	rules := append(f.choice(db).toMembers(fip.FloatingIP, served), o.arrival(), o.leave(), o.site.AnswerOutside(fip.FloatingIP, o.site.ExternalMAC))
+	rules := append(f.toMembers(f.choice(db), fip.FloatingIP, served), o.arrival(), o.leave(), o.site.AnswerOutside(fip.FloatingIP, o.site.ExternalMAC))
 	if snat.Delivers(db, r) {
 		rules = append(rules, o.fromInside(db)...)
 	}

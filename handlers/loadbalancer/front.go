@@ -12,9 +12,9 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// front is a balancer without its members, with what its rules need of everything
-// else. The rules exist only if nothing is missing.
-type front struct {
+// config is what a load balancer's rules need on any switch. It has no members, and does not change when the
+// router's gateway does, so that a failover recomputes no worker's rules.
+type config struct {
 	name   string
 	vip    netip.Addr
 	served []service
@@ -31,32 +31,19 @@ type front struct {
 	prefix  netip.Prefix // of the network; invalid: not known
 	gateIP  netip.Addr   // the gateway address of the network
 
-	router   string
-	mac      model.MAC // the router's
-	gateway  handlers.Gateway
-	zone     uint16 // where the router's balancers track connections
-	hairpin  uint16 // the same for connections that return to their network
-	meter    uint32 // that of the router for connections that nobody knows
-	delivery handlers.Delivery
-	// arrivalZone is where workers record how connections to members arrive.
-	arrivalZone uint16
-	// workersReady says that nothing but the gateway may be missing.
-	workersReady bool
+	router     string
+	mac        model.MAC // the router's
+	workerZone uint16    // from which the router's zones on workers follow
 	// allPorts gives a former member rules for whole protocols, and none for the recovery of connections.
 	allPorts bool
-	// undelivered says why the router can't send packets to the members yet.
-	undelivered *model.Problem
 }
 
-// frontOf returns the front of a balancer.
-func frontOf(db state.View, lb string) front { return fronts.Of(db, lb) }
-
-var fronts = state.NewFact(func(db state.View, name string) front {
+var configs = state.NewFact(func(db state.View, name string) config {
 	lb := db.LoadBalancer(name)
 	if lb == nil {
-		return front{}
+		return config{}
 	}
-	f := front{name: name, vip: lb.VIP, network: lb.NetworkID, router: routers.Of(db, name), affinity: uint16(lb.SessionAffinity)}
+	f := config{name: name, vip: lb.VIP, network: lb.NetworkID, router: routers.Of(db, name), affinity: uint16(lb.SessionAffinity)}
 	f.served, f.others = services(lb)
 	if f.clients = lb.SourceRanges; len(f.clients) == 0 || slices.ContainsFunc(f.clients, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
 		f.clients = []netip.Prefix{{}}
@@ -82,13 +69,37 @@ var fronts = state.NewFact(func(db state.View, name string) front {
 		return f
 	}
 	site := handlers.SiteOf(db, f.router)
-	f.mac, f.gateway = site.MAC, site.Gateway
+	f.mac, f.workerZone = site.MAC, site.WorkerZone
 	f.missing = append(f.missing, site.Check(handlers.RequireMAC)...)
-	f.workersReady = len(f.missing) == 0 && site.WorkerZone != 0
-	f.missing = append(f.missing, site.Check(handlers.RequireZone, handlers.RequireGateway)...)
+	return f
+})
+
+// front is a balancer on its router's gateway, without its members. The rules exist only if nothing is missing.
+type front struct {
+	location
+	gateway  handlers.Gateway
+	zone     uint16 // where the router's balancers track connections
+	hairpin  uint16 // the same for connections that return to their network
+	delivery handlers.Delivery
+	// undelivered says why the router can't send packets to the members yet.
+	undelivered *model.Problem
+}
+
+// frontOf returns the front of a balancer.
+func frontOf(db state.View, lb string) front { return fronts.Of(db, lb) }
+
+var fronts = state.NewFact(func(db state.View, name string) (f front) {
+	if f.config = configs.Of(db, name); f.router == "" {
+		return f
+	}
+	site := handlers.SiteOf(db, f.router)
+	f.gateway = site.Gateway
+	f.missing = slices.Concat(f.missing, site.Check(handlers.RequireZone, handlers.RequireGateway))
 	f.zone, f.hairpin = model.ZonesOfBalancers(site.Zone)
-	f.arrivalZone, _ = model.ZonesOfBalancers(site.WorkerZone)
-	f.meter = flow.MeterIDMin + uint32(site.Zone)
+	f.sw, f.table, f.meter = site.Integration, flow.TableGwDrop, flow.MeterIDMin+uint32(site.Zone)
+	f.unknown = flow.Match{CTState: unknownConnection, EthSrc: f.mac}
+	// The reset comes back as if a member had sent it, and so with the tag of its network.
+	f.beforeRefusal = handlers.PushTag(f.tag)
 	f.delivery, f.undelivered = site.DeliveryIn(db, f.network)
 	return f
 })
@@ -140,12 +151,6 @@ var insides = state.NewFact(func(db state.View, router string) (in inside) {
 	in.prefixes = dedup.List(in.prefixes)
 	return in
 })
-
-// rule is a rule on the gateway's br-int.
-func (f front) rule(table uint8, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
-	m.EthType = flow.EthTypeIPv4
-	return flow.Rule{Switch: f.gateway.Integration, Table: table, Priority: priority, Match: m, Actions: actions}
-}
 
 // fromNetworks are the rules for packets to the router that match m, from each of its
 // networks. They lose their tag, and come from the router then. A tag can be removed only by a

@@ -15,10 +15,12 @@ const Name = "lb"
 
 // New makes the handler of balancers. A balancer has one owner for its groups and the
 // ways to it, one for each member, one for each VM that was a member, and one for each
-// floating IP that is bound to its VIP.
+// floating IP that is bound to its VIP. The rules on workers have owners of their own, which need no gateway.
 func New() handlers.Handler {
 	return handlers.Handler{Name: Name, Each: []handlers.Each{
 		handlers.For(balancer), handlers.ForEach(members, member), handlers.ForEach(knownMembers, formerMember), handlers.For(floatingIP),
+		handlers.For(balancerOnWorkers),
+		handlers.ForEach(members, memberOnWorkers), handlers.ForEach(knownMembers, formerMemberOnWorkers),
 	}}
 }
 
@@ -40,7 +42,6 @@ func member(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 		set, missing = f.member(db, ip)
 		set.Rules = append(set.Rules, f.present(db, ip)...)
 	}
-	set.Rules = append(set.Rules, f.onWorkers(db, ip)...)
 	give.Emit(handlers.OwnerOf(Name, lb, "member", ip.String()), set, missing...)
 }
 
@@ -50,12 +51,9 @@ func knownMembers(st *model.LoadBalancerStatus) []netip.Addr { return st.Members
 // its connections go on (row L-20 of docs/deviations.md). It waits for nothing.
 func formerMember(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	var set flow.Set
-	if f := frontOf(db, lb); f.workersReady && !isMember.Of(db, memberKey{lb, ip}) {
+	if f := frontOf(db, lb); len(f.missing) == 0 && f.name != "" && !isMember.Of(db, memberKey{lb, ip}) {
 		f.allPorts = manyFormerMembers.Of(db, lb)
-		if len(f.missing) == 0 {
-			set, _ = f.member(db, ip)
-		}
-		set.Rules = append(set.Rules, f.onWorkers(db, ip)...)
+		set, _ = f.member(db, ip)
 	}
 	give(handlers.OwnerOf(Name, lb, "former", ip.String()), set, nil)
 }
@@ -63,7 +61,7 @@ func formerMember(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 // manyFormerMembers reports whether rules for each port of each former member would exceed the limit that present members have.
 var manyFormerMembers = state.NewFact(func(db state.View, lb string) bool {
 	st := db.LoadBalancerStatus(lb)
-	return st != nil && len(st.Members)*len(frontOf(db, lb).served) > model.MaxMemberPortMasks
+	return st != nil && len(st.Members)*len(configs.Of(db, lb).served) > model.MaxMemberPortMasks
 })
 
 type memberKey struct {

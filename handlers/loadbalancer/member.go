@@ -40,7 +40,7 @@ func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 	case !ip.Is4(), AwaitsCheck(db, f.name, ip): // connections from an earlier time as a member go on
 	case f.leavesOut(db, ip), portOf(db, f.network, ip) == nil:
 		return f.gone(ip)
-	case f.reaches(db, ip):
+	case f.hasPath(db) && f.reaches(db, ip):
 		return f.chosen(ip)
 	}
 	return nil

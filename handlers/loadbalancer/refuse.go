@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/southbound/flow"
@@ -11,14 +12,13 @@ import (
 // kvnet can make one: these rules bring it the client's packet (package asker).
 
 // refuse is the way for a connection that no member can take.
-func (f front) refuse() (way []flow.Action, table uint8) {
-	// The reset comes back as if a member had sent it, and so with the tag of its network.
-	return append(handlers.PushTag(f.tag), flow.Load{Field: flow.FieldReg1, Value: toNobody}), flow.TableGwMetered
+func (l location) refuse() (way []flow.Action, table uint8) {
+	return append(slices.Clip(l.beforeRefusal), flow.Load{Field: flow.FieldReg1, Value: toNobody}), flow.TableGwMetered
 }
 
 // refused is Lb-X: it hands to kvnet what has nobody.
-func (f front) refused() flow.Rule {
-	return f.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: f.mac, Registers: flow.Register(1, toNobody)}, flow.Meter{ID: f.meter}, handlers.HeadersToController)
+func (l location) refused() flow.Rule {
+	return l.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: l.mac, Registers: flow.Register(1, toNobody)}, flow.Meter{ID: l.meter}, handlers.HeadersToController)
 }
 
 // gone are Lb-Y: packets of known connections to a member that is gone. Answers to the VM's own

@@ -18,15 +18,15 @@ import (
 // that both have as it is stays with both: the claims of one place show as conflict.
 
 // atVIP are the services of f at its VIP, and what others have taken of them.
-func (f front) atVIP(db state.View) ([]service, []*model.Problem) {
+func (f config) atVIP(db state.View) ([]service, []*model.Problem) {
 	return f.after(f.before(db))
 }
 
 // before are the balancers with the VIP of f that come before it.
-func (f front) before(db state.View) (all []front) {
+func (f config) before(db state.View) (all []config) {
 	for name := range db.LoadBalancersByVIP(f.vip) {
 		if name < f.name && routers.Of(db, name) == f.router {
-			all = append(all, frontOf(db, name))
+			all = append(all, configs.Of(db, name))
 		}
 	}
 	return all
@@ -76,7 +76,7 @@ var atMembers = state.NewFact(func(db state.View, k memberAddress) map[string]me
 // answered are the TCP services that members answer for a balancer, by their own ports: without
 // what a balancer before it serves at the same VIP.
 var answered = state.NewFact(func(db state.View, name string) (list []service) {
-	f := frontOf(db, name)
+	f := configs.Of(db, name)
 	if !f.vip.Is4() {
 		return nil
 	}
@@ -103,7 +103,7 @@ var answered = state.NewFact(func(db state.View, name string) (list []service) {
 func withMember(db state.View, network string, ip netip.Addr) []string {
 	all := slices.Collect(db.LoadBalancersByMember(network, ip))
 	for name := range db.LoadBalancersByKnownMember(ip) {
-		if frontOf(db, name).network == network {
+		if configs.Of(db, name).network == network {
 			all = append(all, name)
 		}
 	}
@@ -111,9 +111,9 @@ func withMember(db state.View, network string, ip netip.Addr) []string {
 }
 
 // after returns the services that are left of f after other balancers.
-func (f front) after(before []front) (left []service, lost []*model.Problem) {
+func (f config) after(before []config) (left []service, lost []*model.Problem) {
 	left = f.served
-	slices.SortFunc(before, func(a, b front) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(before, func(a, b config) int { return strings.Compare(a.name, b.name) })
 	for _, o := range before {
 		var rest []service
 		index := indexOf(o.served)

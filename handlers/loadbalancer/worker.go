@@ -1,6 +1,7 @@
 package loadbalancer
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -11,86 +12,260 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// Workers route between tunnel networks, but a member's replies to the balancer's clients have to return
-// through the gateway. So the member's worker records in the conntrack mark whether a connection to a served
-// port arrived directly, and routes only the replies of those. A connection that it doesn't know, from before
-// an upgrade or a migration, takes the gateway until the client's next packet says otherwise.
+// Workers balance the connections of clients in a router's tunnel networks. The client's worker chooses the member
+// (client.go), and the member's worker translates (translate.go). In between, packets still have the VIP, so the
+// member's worker needs nothing but the packet, and either end can migrate. A connection that the client's worker
+// does not know goes to the gateway, which has it or recovers it.
 
-// memberPorts are the protocols and ports at which members serve, each once.
-func (f front) memberPorts() []service {
-	out := make([]service, len(f.served))
-	for i, x := range f.served {
-		if out[i].protocol = x.protocol; !f.allPorts {
-			out[i].ports = x.atMembers().ports
-		}
-	}
-	return dedup.List(out)
+// Registers of br-tun besides those of the choice, which are the gateway's.
+const (
+	regMember = 2 // the member's address
+	// regMTU is the MTU of the members' network on the way to flow.TableBalanceClient.
+	regMTU = 6
+	// regTranslated is 1 for a reply whose source is the VIP by now. Rules still see the member's address.
+	regTranslated = 0
+)
+
+const allBits = 1<<32 - 1
+
+// workerZones are the conntrack zones of a router on every worker.
+type workerZones struct {
+	choice  uint16 // on the client's worker; the mark is the member's address
+	nat     uint16 // on the member's worker: from the VIP to the member
+	arrival uint16 // on the member's worker, after NAT; the mark says by which path the connection arrives
 }
 
-// onWorkers are the rules for that on the br-tun of a member's workers. They stay while the router has no
-// gateway, or the replies would reach the clients untranslated, and be reset.
-func (f front) onWorkers(db state.View, ip netip.Addr) (rules []flow.Rule) {
-	if !f.workersReady || !ip.Is4() || !routedOnWorkers.Of(db, routerNetwork{f.router, f.network}) {
-		return nil
-	}
-	p := portOf(db, f.network, ip)
-	if p == nil {
-		return nil
-	}
-	segment := handlers.TunnelSegment(handlers.TunnelOf(db, f.network).Segment).Exactly()
-	to := flow.Match{Registers: segment, EthType: flow.EthTypeIPv4, EthSrc: f.mac, IPDst: flow.Host(p.IP)}
-	from := flow.Match{Registers: segment, EthType: flow.EthTypeIPv4, EthDst: f.mac, IPSrc: flow.Host(p.IP)}
-	record := flow.CT{Commit: true, Zone: f.arrivalZone, MarkFrom: flow.FieldReg3}
-	var own []flow.Rule
-	track := func(narrow func(request, reply *flow.Match)) {
-		request, reply := to, from
-		narrow(&request, &reply)
-		own = append(own,
-			flow.Rule{
-				Table: flow.TableArrival, Priority: flow.PrioritySpecific, Match: request,
-				Actions: []flow.Action{record}, Goto: flow.TableOutput,
-			},
-			flow.Rule{Table: flow.TableRouteMember, Priority: flow.PrioritySpecific, Match: reply, Actions: []flow.Action{flow.CT{Zone: f.arrivalZone, Table: flow.TableRouteTracked}}})
-	}
-	// Errors and fragments show no ports, and only conntrack knows their connection.
-	track(func(request, reply *flow.Match) { request.IPProto, reply.IPProto = flow.ProtoICMP, flow.ProtoICMP })
-	track(func(request, reply *flow.Match) {
-		request.Fragment, reply.Fragment = flow.FragmentYes, flow.FragmentYes
-	})
-	for _, x := range f.memberPorts() {
-		if x.protocol == flow.ProtoICMP {
-			continue
-		}
-		track(func(request, reply *flow.Match) {
-			request.IPProto, request.TPDst = x.protocol, x.ports
-			reply.IPProto, reply.TPSrc = x.protocol, x.ports
-		})
-		if x.protocol == flow.ProtoTCP { // a connection that the member opens from this port is direct, and its SYN-ACK cannot record that
-			syn := from
-			syn.IPProto, syn.TCPFlags, syn.TPSrc = flow.ProtoTCP, opening, x.ports
-			own = append(own, flow.Rule{
-				Table: flow.TableRouteMember, Priority: flow.PriorityException + 1, Match: syn,
-				Actions: []flow.Action{handlers.Load(handlers.RegDirect, 1), record}, Goto: flow.TableRoute,
-			})
-		}
-	}
-	ping, syn := from, from
-	ping.IPProto, ping.ICMPType = flow.ProtoICMP, flow.Uint8(icmpEchoRequest)
-	syn.IPProto, syn.TCPFlags = flow.ProtoTCP, opening
-	for _, m := range []flow.Match{ping, syn} { // what a member begins is no reply
-		own = append(own, flow.Rule{Table: flow.TableRouteMember, Priority: flow.PriorityException, Match: m, Goto: flow.TableRoute})
-	}
-	var done []model.DPID
-	for _, place := range handlers.PlacesOf(db, p) {
-		if n := db.Node(place.Worker); n != nil && n.TunnelDPID() != 0 && !slices.Contains(done, n.TunnelDPID()) {
-			done, rules = append(done, n.TunnelDPID()), append(rules, handlers.On(n.TunnelDPID(), own...)...)
-		}
-	}
-	return rules
+func workerZonesOf(stored uint16) workerZones {
+	arrival, choice := model.ZonesOfBalancers(stored)
+	return workerZones{choice: choice, nat: stored, arrival: arrival}
 }
+
+// worker is a load balancer on the br-tun of workers.
+type worker struct {
+	location
+	zones   workerZones
+	segment handlers.Segment // of the members' network
+	mtu     uint16           // likewise
+	// routed says that workers route between the members' network and others.
+	routed bool
+	// balanced says that workers balance connections. Otherwise all pass the gateway.
+	balanced bool
+}
+
+// workers has the zero value for a load balancer that has no rules on workers.
+var workers = state.NewFact(func(db state.View, name string) (w worker) {
+	c := configs.Of(db, name)
+	t := handlers.TunnelOf(db, c.network)
+	if c.name == "" || len(c.missing) != 0 || c.workerZone == 0 || t == (handlers.Tunnel{}) || t.Problem != nil {
+		return w
+	}
+	w.location = location{
+		config: c, table: flow.TableBalance, meter: flow.MeterIDMin + uint32(c.workerZone),
+		// A connection is new until its first reply, so only the mark says whether it has a member.
+		unknown: flow.Match{CTState: unknownConnection, CTMark: flow.Masked32{Mask: allBits}, EthDst: c.mac},
+		beforeRefusal: []flow.Action{
+			flow.Move{From: flow.FieldEthSrc, To: flow.FieldEthDst}, flow.SetMAC{Field: flow.FieldEthSrc, MAC: c.mac},
+		},
+	}
+	w.zones, w.segment = workerZonesOf(c.workerZone), handlers.TunnelSegment(t.Segment)
+	w.routed = routedOnWorkers.Of(db, routerNetwork{c.router, c.network})
+	if s, ok := distinctSubnets.Of(db, c.router)[c.network]; ok {
+		w.mtu, w.balanced = s.MTU, w.routed && withinNetwork.Of(db, name)
+	}
+	return w
+})
 
 type routerNetwork struct{ router, network string }
 
 var routedOnWorkers = state.NewFact(func(db state.View, k routerNetwork) bool {
 	return slices.ContainsFunc(handlers.RoutingTableOf(db, k.router).Tunnels(), func(s handlers.Subnet) bool { return s.ID == k.network })
 })
+
+// distinctSubnets are the tunnel networks of a router that overlap no other, by id. Workers route only to those.
+var distinctSubnets = state.NewFact(func(db state.View, router string) map[string]handlers.Subnet {
+	table, out := handlers.RoutingTableOf(db, router), map[string]handlers.Subnet{}
+	for _, s := range table.Internal {
+		if s.Tunnel && !table.Overlaps(s) {
+			out[s.ID] = s
+		}
+	}
+	return out
+})
+
+// withinNetwork reports whether the VIP and the members with a port lie in their network's prefix. Workers route
+// no reply from another address.
+var withinNetwork = state.NewFact(func(db state.View, name string) bool {
+	c, lb := configs.Of(db, name), db.LoadBalancer(name)
+	return lb != nil && c.prefix.Contains(c.vip) && !slices.ContainsFunc(lb.Members, func(ip netip.Addr) bool {
+		return !c.prefix.Contains(ip) && portOf(db, c.network, ip) != nil
+	})
+})
+
+// clientGroup names the tunnel networks of a router with one MTU. No packet between them needs a length check,
+// which only the gateway could answer.
+type clientGroup struct {
+	router string
+	mtu    uint16
+}
+
+// clientWorker is a worker with ports in a clientGroup.
+type clientWorker struct {
+	handlers.Endpoint
+	only string // the network, if its ports are in one
+}
+
+var clientWorkers = state.NewFact(func(db state.View, k clientGroup) (out []clientWorker) {
+	byBridge := map[model.DPID]clientWorker{}
+	for id, s := range distinctSubnets.Of(db, k.router) {
+		if s.MTU != k.mtu {
+			continue
+		}
+		for _, e := range handlers.EndpointsOf(db, id) {
+			w := clientWorker{e, id}
+			if other, ok := byBridge[e.DPID]; ok {
+				w.Worker, w.only = min(e.Worker, other.Worker), ""
+			}
+			byBridge[e.DPID] = w
+		}
+	}
+	for _, w := range byBridge {
+		out = append(out, w)
+	}
+	slices.SortFunc(out, func(a, b clientWorker) int { return cmp.Compare(a.DPID, b.DPID) })
+	return out
+})
+
+// choosers returns the workers with a client whose connections they balance.
+func (w worker) choosers(db state.View) (out []handlers.Endpoint) {
+	if !w.balanced {
+		return nil
+	}
+	for _, x := range clientWorkers.Of(db, clientGroup{w.router, w.mtu}) {
+		if x.only != w.network {
+			out = append(out, x.Endpoint)
+		}
+	}
+	return out
+}
+
+// RoutersName is the name of the handler that NewRouters makes.
+const RoutersName = "lb-router"
+
+// NewRouters makes the handler of the rules on workers that all load balancers of a router share.
+func NewRouters() handlers.Handler {
+	return handlers.Handler{Name: RoutersName, Each: []handlers.Each{handlers.For(routerOnWorkers)}}
+}
+
+// balancedOnWorkers are the load balancers of a router that workers balance, by name.
+var balancedOnWorkers = state.NewFact(func(db state.View, router string) (names []string) {
+	r := db.Router(router)
+	if r == nil {
+		return nil
+	}
+	for _, id := range r.Internal {
+		for lb := range db.LoadBalancersByNetwork(id) {
+			if w := workers.Of(db, lb.Name); w.balanced && w.router == router {
+				names = append(names, lb.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+})
+
+// routerOnWorkers computes the shared rules, so that no rule names a pair of a load balancer and a network.
+func routerOnWorkers(db state.View, r *model.Router, give handlers.Give) {
+	byMTU := map[uint16]worker{}
+	for _, name := range balancedOnWorkers.Of(db, r.Name) {
+		w := workers.Of(db, name)
+		byMTU[w.mtu] = w
+	}
+	if len(byMTU) == 0 {
+		return
+	}
+	var set flow.Set
+	done := map[model.DPID]bool{}
+	for _, id := range dedup.List(slices.Clone(r.Internal)) {
+		s, distinct := distinctSubnets.Of(db, r.Name)[id]
+		w, balanced := byMTU[s.MTU]
+		if !distinct || !balanced {
+			continue
+		}
+		shared, own := slices.Concat(w.clientStages(), w.memberStages()), w.clientNetwork(db, s)
+		for _, e := range dedup.By(slices.Clone(handlers.EndpointsOf(db, id)), func(e handlers.Endpoint) model.DPID { return e.DPID }) {
+			if set.Rules = append(set.Rules, handlers.On(e.DPID, own...)...); !done[e.DPID] {
+				done[e.DPID], set.Rules = true, append(set.Rules, handlers.On(e.DPID, shared...)...)
+			}
+		}
+	}
+	give(handlers.OwnerOf(RoutersName, r.Name), set, nil)
+}
+
+// balancerOnWorkers computes how the workers of clients choose a member.
+func balancerOnWorkers(db state.View, lb *model.LoadBalancer, give handlers.Give) {
+	w := workers.Of(db, lb.Name)
+	choosers := w.choosers(db)
+	if len(choosers) == 0 {
+		return
+	}
+	c := choice{w.location, inUse.Of(db, lb.Name)}
+	rules, group := w.choosing(db, c), c.selecting()
+	var set flow.Set
+	for _, e := range choosers {
+		group.Switch = e.DPID
+		set.Rules, set.Groups = append(set.Rules, handlers.On(e.DPID, rules...)...), append(set.Groups, group)
+	}
+	give(handlers.OwnerOf(Name, lb.Name, "workers"), set, nil)
+}
+
+// memberOnWorkers computes the rules for a member on its own workers and on those of clients.
+func memberOnWorkers(db state.View, lb string, ip netip.Addr, give handlers.Give) {
+	if w := workers.Of(db, lb); w.name != "" && ip.Is4() {
+		give(handlers.OwnerOf(Name, lb, "workers", ip.String()), flow.Set{Rules: w.member(db, ip, w.availability(db, ip))}, nil)
+	}
+}
+
+// formerMemberOnWorkers keeps the connections of a VM that is no longer a member.
+func formerMemberOnWorkers(db state.View, lb string, ip netip.Addr, give handlers.Give) {
+	if w := workers.Of(db, lb); w.name != "" && ip.Is4() && !isMember.Of(db, memberKey{lb, ip}) {
+		w.allPorts = manyFormerMembers.Of(db, lb)
+		give(handlers.OwnerOf(Name, lb, "former-workers", ip.String()), flow.Set{Rules: w.member(db, ip, nil)}, nil)
+	}
+}
+
+// member returns the rules for a present or former member. The workers of clients get onChoosers too.
+func (w worker) member(db state.View, ip netip.Addr, onChoosers []flow.Rule) (rules []flow.Rule) {
+	choosers := w.choosers(db)
+	for _, e := range choosers {
+		rules = append(rules, handlers.On(e.DPID, onChoosers...)...)
+	}
+	p := portOf(db, w.network, ip)
+	if p == nil {
+		return rules
+	}
+	own := w.arrivals(ip)
+	if w.balanced && w.prefix.Contains(ip) && w.reaches(db, ip) {
+		own = append(own, w.translation(db, p)...)
+		rules = append(rules, w.forwarding(db, p, choosers)...)
+	}
+	for _, sw := range tunnelBridges(db, handlers.PlacesOf(db, p)) {
+		rules = append(rules, handlers.On(sw, own...)...)
+	}
+	return rules
+}
+
+// tunnelBridges returns the br-tun of each place's worker, once.
+func tunnelBridges(db state.View, places []handlers.Place) (out []model.DPID) {
+	for _, place := range places {
+		if n := db.Node(place.Worker); n != nil && n.TunnelDPID() != 0 && !slices.Contains(out, n.TunnelDPID()) {
+			out = append(out, n.TunnelDPID())
+		}
+	}
+	return out
+}
+
+// then returns r with a next table.
+func then(r flow.Rule, next uint8) flow.Rule {
+	r.Goto = next
+	return r
+}

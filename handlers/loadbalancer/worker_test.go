@@ -1,8 +1,13 @@
 package loadbalancer_test
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
+	"kvnet/handlers/internal/handlertest"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 )
 
@@ -17,4 +22,65 @@ func TestAMembersWorkerTracksServedPortsOnlyIfItRoutes(t *testing.T) {
 	l.HasNot("another worker", "d2 table=79,priority=200,tcp,reg4=0x400003e8,dl_src="+routerMAC+",nw_dst=10.10.0.11,")
 	l.Decide("r1", func(st *model.RouterStatus) { st.Gateway = "" })
 	l.Has("without a gateway", "nw_src=10.10.0.11,tp_src=80,actions=ct(table=66,zone=16385)")
+}
+
+// newRoutedLab has lb1 in net1, and a client in net2 on w2.
+func newRoutedLab(t *testing.T) *handlertest.Lab {
+	l := handlertest.NewCloud(t, loadbalancer.New(), loadbalancer.NewRouters())
+	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"net1", "net2"} })
+	put(l, balancer("lb1", "net1", "10.10.0.200", []string{"10.10.0.11", "10.10.0.12"}, tcp(80, 80), udp(53, 53)), groupID)
+	return l
+}
+
+// linesOn returns the rules and groups of a switch that contain a text, without the switch's name.
+func linesOn(l *handlertest.Lab, sw, text string) (out []string) {
+	for _, line := range l.Lines("") {
+		if rest, ok := strings.CutPrefix(line, sw+" "); ok && strings.Contains(rest, text) {
+			out = append(out, rest)
+		}
+	}
+	return out
+}
+
+func TestWorkersChooseAsTheGatewayDoes(t *testing.T) {
+	l := newRoutedLab(t)
+	for _, text := range []string{"type=select", "table=51,"} {
+		if worker, gateway := linesOn(l, "d2", text), linesOn(l, "a1", text); len(worker) == 0 || !slices.Equal(worker, gateway) {
+			t.Errorf("the worker has %q, the gateway %q", worker, gateway)
+		}
+	}
+}
+
+func TestWorkersKeepTheirRulesWithoutAGateway(t *testing.T) {
+	l := newRoutedLab(t)
+	before := slices.Concat(linesOn(l, "d1", ""), linesOn(l, "d2", ""))
+	for _, gateway := range []string{"gw2", ""} {
+		l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = gateway })
+		if now := slices.Concat(linesOn(l, "d1", ""), linesOn(l, "d2", "")); !slices.Equal(now, before) {
+			t.Errorf("on gateway %q workers have %q, want %q", gateway, now, before)
+		}
+	}
+}
+
+func TestOnlyWorkersWithClientsChoose(t *testing.T) {
+	l := newRoutedLab(t)
+	l.Put(handlertest.Node(model.NodeWorker, "w3", 3))
+	if rules := slices.Concat(linesOn(l, "d3", ""), linesOn(l, "d1", "type=select"), linesOn(l, "d1", "10.10.0.12")); len(rules) != 0 {
+		t.Errorf("workers without clients have %q", rules)
+	}
+
+	// No rule names a pair of a load balancer and a network.
+	before, networks := len(l.Lines("lb/lb1/workers")), []string{"net1", "net2"}
+	for i := range byte(10) {
+		id := fmt.Sprint("more", i)
+		l.Put(handlertest.Network(model.NetworkVXLAN, id, fmt.Sprint(3000+int(i)), fmt.Sprintf("10.30.%d.0/24", i)),
+			handlertest.Port(0x40+i, id, fmt.Sprintf("10.30.%d.5", i), "c2"))
+		networks = append(networks, id)
+	}
+	slices.Sort(networks)
+	l.Edit("r1", func(r *model.Router) { r.Internal = networks })
+	l.Has("the last network", "d2 table=48,priority=200,ip,reg4=0x40000bc1,")
+	if now := len(l.Lines("lb/lb1/workers")); now != before {
+		t.Errorf("the load balancer has %d rules on workers, and had %d with one network of clients", now, before)
+	}
 }

@@ -2,6 +2,7 @@ package moving
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -36,6 +37,7 @@ func place(db state.View, st *model.PortStatus, give handlers.Give) {
 			set.Rules = append(set.Rules, announcement(a, p.MAC))
 		}
 	}
+	set.Rules = append(set.Rules, loadbalancer.AffinityTransfer(db, p)...)
 	give(handlers.OwnerOf(Name, "port", st.Key()), set, nil)
 }
 

@@ -192,7 +192,7 @@ func staticOn(db state.View, table handlers.RoutingTable, hops []hop, worker str
 	}
 	for _, h := range hops {
 		if h.port != nil {
-			add(h.to, toPort(db, table.MAC, h.port, h.places, worker))
+			add(h.to, handlers.RouteToPort(db, table.MAC, h.port, h.places, worker))
 		} else {
 			add(h.to, handlers.ToGateway)
 		}
@@ -225,21 +225,6 @@ func reachable(db state.View, p *model.Port) bool {
 	return !p.MAC.IsMulticast() && handlers.CheckMAC(db, p) == nil && handlers.CheckWorker(db, p) == nil
 }
 
-// toPort are the actions of a worker's br-tun that route a packet to a port.
-func toPort(db state.View, router model.MAC, p *model.Port, places []handlers.Place, worker string) []flow.Action {
-	t := handlers.TunnelOf(db, p.NetworkID)
-	actions := []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: router}, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, flow.DecTTL{}}
-	actions = append(actions, t.ToPlaces(db, worker, places)...)
-	if isOn(places, worker) { // the packet may return to the bridge that it came from
-		actions = append(actions, handlers.TunnelSegment(t.Segment).Load(), handlers.Load(handlers.RegDirect, 1), flow.FromNowhere, flow.Resubmit{Table: flow.TableArrival})
-	}
-	return actions
-}
-
-func isOn(places []handlers.Place, worker string) bool {
-	return slices.ContainsFunc(places, func(x handlers.Place) bool { return x.Worker == worker })
-}
-
 // routerOnWorkers is a router that workers route for.
 type routerOnWorkers struct {
 	name    string
@@ -254,7 +239,7 @@ var routersOf = state.NewFact(func(db state.View, network string) (out []routerO
 	for r := range db.RoutersByInternal(network) {
 		table := handlers.RoutingTableOf(db, r.Name)
 		for _, s := range table.Tunnels() {
-			if s.ID == network && !slices.ContainsFunc(table.Internal, func(o handlers.Subnet) bool { return o.ID != s.ID && o.Prefix.Overlaps(s.Prefix) }) {
+			if s.ID == network && !table.Overlaps(s) {
 				out = append(out, routerOnWorkers{r.Name, table.MAC, s.Prefix, workersOf.Of(db, r.Name)})
 			}
 		}
@@ -274,11 +259,11 @@ func distributedPort(db state.View, p *model.Port, give handlers.Give) {
 	}
 	for _, router := range routers {
 		var set flow.Set
-		remote := toPort(db, router.mac, p, places, "")
+		remote := handlers.RouteToPort(db, router.mac, p, places, "")
 		for _, w := range router.workers {
 			actions := remote
-			if isOn(places, w.Worker) {
-				actions = toPort(db, router.mac, p, places, w.Worker)
+			if handlers.IsOn(places, w.Worker) {
+				actions = handlers.RouteToPort(db, router.mac, p, places, w.Worker)
 			}
 			for _, ip := range addresses {
 				if !router.prefix.Contains(ip) {

@@ -2,15 +2,11 @@ package tenants
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
-	"testing"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 )
 
 // watchTunnels captures what the nodes send into tunnels.
@@ -124,28 +120,8 @@ func routingWithoutGateway(s *site, l layoutPair) {
 		}
 	}
 
-	s.must(s.Node(gw1).Unplug(s.ctx))
-	defer func() {
-		s.must(s.Node(gw1).Plug(s.ctx))
-		if !testing.Short() {
-			s.write(http.MethodPost, server.NodePath, lab.NodeBody{Nodes: s.NodeBody().Nodes[:1]})
-			s.WaitNode(s.ctx, gw1, "COMPLETE", "")
-		}
-	}()
-	expectRouting()
-	if testing.Short() {
-		return
-	}
-
-	s.write(http.MethodDelete, server.NodePath+"/"+gw1, nil)
-	s.eventually("the router loses its gateway", func() error {
-		r, err := s.Router(s.ctx, red.name)
-		if err == nil && r.Gateway != "" {
-			err = errors.New("it is on " + r.Gateway)
-		}
-		return err
+	s.withoutGateway(red.router, expectRouting, func() {
+		s.expectReach(vm, s.addVM("late", red.second, w2, 25))
+		expectRouting()
 	})
-	late := s.addVM("late", red.second, w2, 25)
-	s.expectReach(vm, late)
-	expectRouting()
 }

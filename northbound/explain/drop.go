@@ -137,6 +137,9 @@ func (f *fabric) whyNotTunneled(l leg) string {
 			f.DB.HolderOfAddress(to.ID, p.Dst) == nil && !slices.Contains(handlers.VIPsOf(f.DB.View, to.ID), p.Dst) {
 			return f.unowned(to.ID, p.Dst)
 		}
+		if lb := f.balancer(p); lb != nil {
+			return fmt.Sprintf("router %s has no gateway, and workers do not balance this packet for load balancer %s", r.Name, lb.Name)
+		}
 		return fmt.Sprintf("router %s has no gateway, and workers route only between the ports of its tunnel networks", r.Name)
 	}
 	return cmp.Or(f.plugTrouble(p.EthDst), fmt.Sprintf("br-tun has no way to %s", p.Dst))

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -27,7 +28,7 @@ func (f *fabric) routeStep(s trace.Step, after trace.Packet) string {
 	case f.routes(s.Bridge):
 		return f.gatewayStep(s, after)
 	case s.Bridge.Name == model.BridgeTunnel:
-		return f.workerStep(s, after)
+		return cmp.Or(f.balanceStep(s, after), f.workerStep(s, after))
 	}
 	return ""
 }

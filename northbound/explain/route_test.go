@@ -40,6 +40,12 @@ func TestTraceFollowsARouter(t *testing.T) {
 		}
 	}
 	noGateway := func(s *site) { s.status.Gateway = "" }
+	balanced := func(s *site) {
+		noGateway(s)
+		s.add(&model.LoadBalancer{Name: "lb", NetworkID: "m", VIP: ip(10, 0, 2, 100), Members: []netip.Addr{s.b.IP},
+			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80)), TargetPort: new(int32(8080))}}},
+			&model.LoadBalancerStatus{Name: "lb", Life: 1, GroupID: flow.GroupIDMin})
+	}
 	for _, c := range []struct {
 		name     string
 		change   func(*site)
@@ -50,6 +56,9 @@ func TestTraceFollowsARouter(t *testing.T) {
 		{"without a gateway", noGateway, "a", "b", true, "route: routes it for router r to VM b, decrements the TTL"},
 		{"an unused address without a gateway", noGateway, "a", "10.0.2.99", false, "no port of network m has address 10.0.2.99"},
 		{"outside without a gateway", noGateway, "a", "203.0.113.5", false, "router r has no gateway"},
+		{"the client's worker chooses", balanced, "a", "lb", true, "balance: routes it to member VM b, still with the VIP"},
+		{"the member's worker translates", balanced, "a", "lb", true, "balance: translates the VIP of load balancer lb to 10.0.2.12:8080"},
+		{"a load balancer with another MTU", func(s *site) { balanced(s); s.setMTU("m", 9000) }, "a", "lb", false, "workers do not balance this packet"},
 		{"outside", func(*site) {}, "a", "203.0.113.5", true, "the next hop is the upstream router"},
 		{"smaller MTU", func(s *site) { s.network.MTU = 1400; s.setMTU("m", 9000) }, "b", "a", true, "fits the next network's MTU of 1400"},
 		{"external host", func(s *site) { floating(s, "r") }, "b", "172.16.0.50", true, "for a host of the external network"},

@@ -18,6 +18,7 @@ const (
 	stageEgress       = "egress groups"
 	stageForward      = "forward"
 	stageRoute        = "route"
+	stageBalance      = "balance"
 	stageIngress      = "ingress groups"
 	stageOutput       = "output"
 )
@@ -30,6 +31,9 @@ var stages = map[uint8]string{
 	flow.TableEgress:  stageEgress,
 	flow.TableForward: stageForward, flow.TableNotLocal: stageForward, flow.TableFloodTrack: stageForward, flow.TableFlood: stageForward,
 	flow.TableRouteDestination: stageRoute, flow.TableRouteMember: stageRoute, flow.TableRouteTracked: stageRoute, flow.TableRoute: stageRoute,
+	flow.TableBalanceClient: stageBalance, flow.TableBalance: stageBalance, flow.TableGwAffinity: stageBalance, flow.TableGwSlots: stageBalance,
+	flow.TableGwMember: stageBalance, flow.TableBalanceCommit: stageBalance, flow.TableBalanceForward: stageBalance,
+	flow.TableBalanceNAT: stageBalance, flow.TableBalanceReply: stageBalance,
 	flow.TableIngress: stageIngress,
 	flow.TableArrival: stageOutput,
 	flow.TableOutput:  stageOutput, flow.TableLearned: stageOutput, flow.TableUnbound: stageOutput, flow.TableUplink: stageOutput,

@@ -40,6 +40,17 @@ const (
 	TableArrival          uint8 = 79 // records how connections to members arrive
 )
 
+// Tables of a worker's br-tun that balance load. Between TableBalance and TableBalanceCommit, it chooses a member
+// in the same tables as a gateway: TableGwAffinity, TableGwSlots and TableGwMember.
+const (
+	TableBalanceClient  uint8 = 48 // may this client's packets be balanced here?
+	TableBalance        uint8 = 49 // does the connection have a member?
+	TableBalanceCommit  uint8 = 53 // records the member of a new connection
+	TableBalanceForward uint8 = 54 // to the member's worker
+	TableBalanceNAT     uint8 = 77 // translates the VIP to the local member
+	TableBalanceReply   uint8 = 80 // shows conntrack the replies to local clients
+)
+
 // Tables of a gateway's br-int for what a router owes besides translation.
 const (
 	TableGwTTL       uint8 = 5  // decrements the TTL

@@ -251,8 +251,7 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 			old, now := model.OldNew[*model.RouterStatus](c)
 			replaced := old == nil || now == nil || now.Life != old.Life || now.Zone != old.Zone
 			if replaced && old != nil && old.Zone != 0 {
-				balancers, _ := model.ZonesOfBalancers(old.Zone)
-				deleted, onWorkers = append(deleted, old), append(onWorkers, balancers)
+				deleted, onWorkers = append(deleted, old), append(onWorkers, model.RouterZones(old.Zone)...)
 			}
 			if now != nil && (replaced || now.Gateway != old.Gateway) {
 				routers = append(routers, placed{now, replaced})

@@ -249,7 +249,7 @@ func TestTheGatewayRoleFlushesNoZoneOfTheWorkerRole(t *testing.T) {
 		w.hold(state.Event{Kind: model.KindRouterStatus, Key: "r"}, 0, 0, 0)
 		w.rest()
 		w.expect("the router is deleted", bridge, snat)
-		w.expect("the router is deleted", 3, 16385)
+		w.expect("the router is deleted", 3, 1, 16385, 32769)
 	})
 }
 
@@ -260,13 +260,13 @@ func TestAFreedZoneIsFlushedBeforeItsNextHolderUsesIt(t *testing.T) {
 		w.expect("another router gets the zone at once", 1, 1)
 		w.rest()
 		w.expect("the former router's rules are gone", 1, 1)
-		w.expect("its members' worker", 3, 16385)
+		w.expect("its members' worker", 3, 1, 16385, 32769)
 
 		w.hold(state.Event{Kind: model.KindRouterStatus, Key: "r"}, 0, 0, 0)
 		w.rest()
 		w.expect("the router is deleted", 1, 1)
 		w.expect("the router is deleted", 2)
-		w.expect("the router is deleted", 3, 16385)
+		w.expect("the router is deleted", 3, 1, 16385, 32769)
 		holds(w.t, w.switches[1], drop1)
 		holds(w.t, w.switches[2], drop1)
 

@@ -38,16 +38,14 @@ var routerZones = state.NewFact(func(db state.View, _ struct{}) (zones []uint16)
 	return zones
 })
 
-// workerZones are those of a worker with a port in a network. The worker of a load balancer's member tracks connections in the
-// zone of the router's load balancers.
+// workerZones are those of a worker with a port in a network. It balances load in the zones of the network's routers.
 var workerZones = state.NewFact(func(db state.View, network string) (zones []uint16) {
 	if zone := handlers.ZoneOf(db, network); zone != 0 {
 		zones = append(zones, zone)
 	}
 	for r := range db.RoutersByInternal(network) {
 		if st := db.RouterStatus(r.Name); st != nil && st.Zone != 0 {
-			balancers, _ := model.ZonesOfBalancers(st.Zone)
-			zones = append(zones, balancers)
+			zones = append(zones, model.RouterZones(st.Zone)...)
 		}
 	}
 	return zones

@@ -55,7 +55,7 @@ func TestANodeGetsItsZonesInAdvanceAndIsWokenForNoOthers(t *testing.T) {
 	step("a network without ports", nil, &model.Network{ID: "n", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.NetworkStatus{ID: "n", Zone: zone})
 	step("a port", map[string][]uint16{"w1": {zone}}, &model.Port{MAC: mac, NetworkID: "n", DeviceID: device(1)})
 
-	ofRouter, ofWorker := model.RouterZones(1), []uint16{model.ZoneBalancers + 1, zone}
+	ofRouter, ofWorker := model.RouterZones(1), []uint16{1, model.ZoneBalancers + 1, model.ZoneHairpin + 1, zone}
 	step("a router", map[string][]uint16{"w1": ofWorker, "gw1": ofRouter, "gw2": ofRouter},
 		&model.Router{Name: "r", Internal: []string{"n"}}, &model.RouterStatus{Name: "r", Gateway: "gw1", Zone: 1})
 	step("a failover", nil, &model.RouterStatus{Name: "r", Gateway: "gw2", Zone: 1})

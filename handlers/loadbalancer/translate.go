@@ -1,0 +1,107 @@
+package loadbalancer
+
+import (
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// The member's worker translates what a client's worker sends it. Any packet creates the NAT entry, so a
+// connection continues on a migration target.
+//
+// The entry's key does not include the member. One that has not seen its connection end, because an end has
+// migrated, may therefore lead a later connection from the same port to another member than was chosen. So the
+// result is checked, which costs a recirculation. TCP needs that only for the SYN.
+
+// Priorities in flow.TableArrival, above those of arrivals.
+const (
+	priorityLookUp = flow.PrioritySpecific + 10 + iota
+	priorityEstablished
+	priorityEstablishedTarget
+	priorityReply
+	priorityTranslatedReply
+)
+
+// Priorities in flow.TableBalanceNAT.
+const (
+	priorityStale = flow.PrioritySpecific + iota
+	priorityKnown
+	priorityStaleSYN
+	priorityCheckedSYN
+	priorityNew
+	priorityNewTarget
+	priorityError
+)
+
+var translatedDestination = flow.Masked32{Value: flow.CTTrk | flow.CTDNAT, Mask: flow.CTTrk | flow.CTDNAT | flow.CTInv}
+
+// memberStages are the rules of a member's worker that all load balancers of a router share.
+func (w worker) memberStages() []flow.Rule {
+	reply := flow.Match{CTState: flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}, CTMark: marked(markBalanced), EthDst: w.mac}
+	icmp := reply
+	icmp.IPProto = flow.ProtoICMP
+	restore, translated := flow.CT{Zone: w.zones.nat, NAT: flow.NAT{Kind: flow.NATKnown}}, handlers.Load(regTranslated, 1)
+	restoreError := restore
+	restoreError.Commit = true // Linux translates an error only then
+	return []flow.Rule{
+		then(w.rule(flow.TableRouteTracked, flow.PrioritySpecific, reply, restore, translated), flow.TableRoute),
+		then(w.rule(flow.TableRouteTracked, flow.PrioritySpecific+1, icmp, restoreError, translated), flow.TableRoute),
+		w.evict(priorityStale, flow.ProtoUDP, flow.FieldUDPSrc, flow.FieldUDPDst),
+		w.evict(priorityStaleSYN, flow.ProtoTCP, flow.FieldTCPSrc, flow.FieldTCPDst),
+	}
+}
+
+// evict deletes a stale NAT entry and drops the packet; the client's next one gets through. Conntrack deletes an
+// entry when a reply is committed by force, so the translated packet is turned into one.
+func (w worker) evict(priority uint16, protocol uint8, srcPort, dstPort flow.Field) flow.Rule {
+	const portBits = 16
+	return w.rule(flow.TableBalanceNAT, priority, flow.Match{CTState: translatedDestination, EthSrc: w.mac, IPProto: protocol},
+		flow.Move{From: flow.FieldIPSrc, To: flow.FieldReg2},
+		flow.Move{From: flow.FieldIPDst, To: flow.FieldIPSrc},
+		flow.Move{From: flow.FieldReg2, To: flow.FieldIPDst},
+		flow.Move{From: srcPort, To: flow.FieldReg2, Bits: portBits},
+		flow.Move{From: dstPort, To: srcPort},
+		flow.Move{From: flow.FieldReg2, To: dstPort, Bits: portBits},
+		flow.CT{Commit: true, Force: true, Zone: w.zones.nat})
+}
+
+// translation are the rules of a member's worker for the packets that clients' workers send to it.
+func (w worker) translation(db state.View, p *model.Port) (rules []flow.Rule) {
+	deliver := func(table uint8, priority uint16, m flow.Match, nat ...flow.Action) {
+		actions := append(nat, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, handlers.Load(handlers.RegDirect, markBalanced), w.recordArrival())
+		rules = append(rules, then(w.rule(table, priority, m, actions...), flow.TableOutput))
+	}
+	toPort := func(port uint16) flow.Action {
+		return flow.CT{Commit: true, Zone: w.zones.nat, NAT: flow.NAT{Kind: flow.NATDestination, IPMin: p.IP, IPMax: p.IP, PortMin: port, PortMax: port}}
+	}
+	request := flow.Match{Registers: w.segment.Exactly(), EthSrc: w.mac, EthDst: memberMAC(db, p), IPDst: flow.Host(w.vip)}
+	rules = append(rules, w.rule(flow.TableArrival, priorityLookUp, request, flow.CT{Zone: w.zones.nat, Table: flow.TableBalanceNAT, NAT: flow.NAT{Kind: flow.NATKnown}}))
+
+	established, unknown, related := request, request, request
+	established.IPProto, established.TCPFlags, established.Fragment = flow.ProtoTCP, flow.Masked16{Mask: flow.TCPSyn}, flow.FragmentNo
+	unknown.CTState, related.CTState = unknownConnection, relatedError
+	deliver(flow.TableArrival, priorityEstablished, established, toPort(0))
+	deliver(flow.TableBalanceNAT, priorityNew, unknown, toPort(0))
+	deliver(flow.TableBalanceNAT, priorityError, related, flow.CT{Commit: true, Zone: w.zones.nat, NAT: flow.NAT{Kind: flow.NATKnown}})
+	served, _ := w.atVIP(db)
+	for _, x := range served {
+		if x.target == 0 || w.allPorts { // the entries of a former member's connections have their port
+			continue
+		}
+		if established.TPDst = x.ports; x.protocol == flow.ProtoTCP {
+			deliver(flow.TableArrival, priorityEstablishedTarget, established, toPort(x.target))
+		}
+		m := unknown // fragments show no ports, but their connection does
+		m.Connection, m.IPProto, m.TPDst = true, x.protocol, x.ports
+		deliver(flow.TableBalanceNAT, priorityNewTarget, m, toPort(x.target))
+	}
+
+	// A flow keeps this member even if the client's new worker has chosen another one here. TCP cannot, because
+	// its later packets are not checked.
+	known := flow.Match{Registers: request.Registers, EthSrc: w.mac, IPDst: flow.Host(p.IP)}
+	deliver(flow.TableBalanceNAT, priorityKnown, known)
+	known.EthDst, known.IPProto = request.EthDst, flow.ProtoTCP
+	deliver(flow.TableBalanceNAT, priorityCheckedSYN, known)
+	return rules
+}

@@ -1,0 +1,511 @@
+package tenants
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/gopacket/gopacket/layers"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+)
+
+// The load balancers of these tests also forward these ports to tcpPort and udpPort, and serve closedPort.
+const (
+	otherTCPPort = 80
+	otherUDPPort = 53
+	closedPort   = 5001
+)
+
+// TestBalancingOnWorkers runs each case with each layout. The short suite runs the first layout.
+func TestBalancingOnWorkers(t *testing.T) {
+	t.Parallel()
+	s := newRouterSite(t)
+	for _, c := range []struct {
+		name string
+		test func(*site, *balancer)
+	}{
+		{"packets cross one tunnel at most", balancedPackets},
+		{"source ranges and security groups hold", balancedAccess},
+		{"connections follow their member's state", balancedMembers},
+		{"two virtual addresses of one port are two members", balancedVirtualAddresses},
+		{"connections survive the member's migration", balancedMemberMigrates},
+		{"connections survive the client's migration", balancedClientMigrates},
+		{"a migrating client keeps its affinity", balancedAffinity},
+		{"a stale translation does not capture a new connection", balancedStaleEntry},
+		{"new connections need no gateway", balancedWithoutGateway}, // last, because the gateway has to return
+	} {
+		s.run(c.name, true, func(s *site) {
+			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlanOnBrInt}, {geneveBrInt, gre}} {
+				s.run(l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", l)) })
+			}
+		})
+	}
+}
+
+// balancer is a tenant with a load balancer, which exists once it has been written.
+type balancer struct {
+	*tenant
+	layout           layoutPair
+	clients, members *network
+	vip              netip.Addr
+	body             object
+	written          bool
+}
+
+func (s *site) newBalancer(prefix string, l layoutPair) *balancer {
+	s.t.Helper()
+	t := s.addMixedTenant(prefix, l)
+	b := &balancer{tenant: t, layout: l, clients: t.first, members: t.second, vip: t.second.address(200)}
+	rule := func(protocol string, port, target int) object {
+		return object{"protocol": protocol, "portRangeMin": port, "portRangeMax": port, "targetPort": target}
+	}
+	b.body = object{"name": s.newName("lb"), "vip": b.vip, "networkId": b.members.id, "rules": []object{
+		rule("TCP", tcpPort, tcpPort), rule("UDP", udpPort, udpPort), rule("UDP", closedPort, closedPort), {"protocol": "ICMP"},
+	}}
+	return b
+}
+
+// withTargetPorts makes the load balancer serve otherTCPPort and otherUDPPort in place of the members' ports.
+func (b *balancer) withTargetPorts() {
+	rules, _ := b.body["rules"].([]object)
+	for i, port := range []int{otherTCPPort, otherUDPPort} {
+		rules[i]["portRangeMin"], rules[i]["portRangeMax"] = port, port
+	}
+}
+
+func (b *balancer) at(port uint16) netip.AddrPort { return netip.AddrPortFrom(b.vip, port) }
+
+// writeBalancer sets fields of the load balancer, and waits for its rules.
+func (s *site) writeBalancer(b *balancer, fields object) {
+	s.t.Helper()
+	maps.Copy(b.body, fields)
+	if name := fmt.Sprint(b.body["name"]); b.written {
+		s.write(http.MethodPut, server.ObjectPath("loadbalancer", name), b.body)
+	} else {
+		s.expectNoWarning("the load balancer", s.create("loadbalancer", name, b.body))
+	}
+	b.written = true
+	s.settle()
+}
+
+func (s *site) setMembers(b *balancer, members ...*host) {
+	s.t.Helper()
+	addresses := []netip.Addr{}
+	for _, m := range members {
+		addresses = append(addresses, m.ip)
+	}
+	s.writeBalancer(b, object{"members": addresses})
+}
+
+// addMember adds a VM that also echoes UDP.
+func (s *site) addMember(b *balancer, worker string, last int, options ...vmOption) *host {
+	s.t.Helper()
+	m := s.addVM("member", b.members, worker, last, options...)
+	harness.ServeUDP(s.t, m.NS, netip.AddrPortFrom(m.ip, udpPort))
+	return m
+}
+
+// hold opens a connection to any port.
+func (s *site) hold(client *host, port uint16, to netip.AddrPort) *probe.Connection {
+	s.t.Helper()
+	c, err := probe.OpenTCPFrom(s.within(timeout), client.NS, port, to)
+	s.must(err)
+	s.t.Cleanup(func() { _ = c.Reset() }) // it may be closed already
+	s.must(c.Echo("ping", timeout))
+	return c
+}
+
+// memberOf returns the host that has accepted a connection.
+func (s *site) memberOf(c *probe.Connection, members ...*host) *host {
+	s.t.Helper()
+	i := slices.IndexFunc(members, func(m *host) bool { return slices.Contains(m.service.Peers(), c.Seen) })
+	if i < 0 {
+		s.t.Fatalf("no member has the connection from %s", c.Seen)
+	}
+	return members[i]
+}
+
+// expectBalanced checks that each protocol works with target ports, and that the member sees the client's address.
+func (s *site) expectBalanced(b *balancer, client, member *host) {
+	s.t.Helper()
+	c := s.hold(client, 0, b.at(otherTCPPort))
+	if s.memberOf(c, member); c.Seen.Addr() != client.ip {
+		s.t.Errorf("%s sees %s as %s", member.name, client.name, c.Seen)
+	}
+	s.must(c.Echo(strings.Repeat("0123456789", 6000), timeout))
+	s.must(c.Shutdown(s.within(timeout)))
+	lengths := []int{5, 2000} // in userspace, the first datagram must fit in one packet
+	if ovs.InKernel() {
+		lengths = lengths[1:]
+	}
+	s.must(probe.AskUDPAtLength(s.within(timeout), client.NS, b.at(otherUDPPort), lengths...))
+	s.must(probe.Ping(s.within(timeout), client.NS, b.vip))
+}
+
+func balancedPackets(s *site, red *balancer) {
+	blue := s.newBalancer("blue", red.layout)
+	member, blueMember := s.addMember(red, w2, 21), s.addMember(blue, w2, 22)
+	clients := hosts{s.addVM("far", red.clients, w1, 11), s.addVM("near", red.clients, w2, 12)}
+	blueClient := s.addVM("blue", blue.clients, w1, 11)
+	red.withTargetPorts()
+	blue.withTargetPorts()
+	s.setMembers(red, member)
+	s.setMembers(blue, blueMember)
+
+	tunnels := s.watchTunnels()
+	expectOnePath := func(what string, a arrival, from, to *host) {
+		s.t.Helper()
+		crossed, want := 0, 1
+		if from.worker == to.worker {
+			want = 0
+		}
+		for _, t := range tunnels {
+			crossed += len(t.received(a.payload))
+		}
+		if crossed != want || a.ip.TTL != initialTTL-1 || !slices.Equal(a.ethernet.SrcMAC, red.mac) {
+			s.t.Errorf("%s: %d tunnels, TTL %d, from %s; want %d, %d, %s", what, crossed, a.ip.TTL, a.ethernet.SrcMAC, want, initialTTL-1, red.mac)
+		}
+	}
+	for _, client := range clients {
+		s.expectBalanced(red, client, member)
+
+		d := s.newDatagram(client, endpoint{red.mac, red.vip})
+		d.dstPort = closedPort
+		request := s.expectArrival("request of "+client.name, d, member, blueMember)
+		expectOnePath("request of "+client.name, request, client, member)
+		s.expectICMPError("the member's error", d, portUnreachableAt(red.vip))
+		response := request.response(member)
+		reply := s.expectArrival("reply to "+client.name, response, client, blueClient)
+		expectOnePath("reply to "+client.name, reply, member, client)
+		if !slices.Equal(reply.ip.SrcIP, red.vip.AsSlice()) || reply.udp.SrcPort != layers.UDPPort(closedPort) {
+			s.t.Errorf("the reply to %s is from %s:%d", client.name, reply.ip.SrcIP, reply.udp.SrcPort)
+		}
+		s.expectICMPError("the client's error", response, portUnreachableAt(client.ip))
+		s.expectICMPError("an expiring TTL", d.withTTL(1), ttlExceededAt(red.clients.address(1)), member)
+		s.expectDrop("to a port that is not served", client.udpTo(endpoint{red.mac, red.vip}), member, blueMember)
+	}
+
+	// Both tenants have the same addresses and ports on the same workers.
+	held := []*probe.Connection{s.hold(clients[0], 20000, red.at(otherTCPPort)), s.hold(blueClient, 20000, blue.at(otherTCPPort))}
+	for i, m := range (hosts{member, blueMember}) {
+		s.memberOf(held[i], m)
+		s.must(held[i].Echo("ping", timeout))
+	}
+	d := s.newDatagram(blueClient, endpoint{red.mac, red.vip})
+	d.dstPort = closedPort
+	s.expectDrop("to another tenant's router", d.send, member, blueMember)
+}
+
+func balancedAccess(s *site, b *balancer) {
+	only := func(direction string, remote netip.Addr, port int) vmOption {
+		return inGroups(s.addGroup(s.newName("only"), object{
+			"direction": direction, "protocol": "TCP", "portRangeMin": port, "portRangeMax": port, "remoteIpPrefix": remote.String() + "/31",
+		}))
+	}
+	// The client's groups see the VIP and its port, and the member's the client and the target port.
+	member := s.addMember(b, w2, 21, only("ingress", b.clients.address(10), tcpPort))
+	client, neighbour := s.addVM("client", b.clients, w1, 10, only("egress", b.vip, otherTCPPort)), s.addVM("other", b.clients, w2, 11)
+	stranger := s.addVM("other", b.clients, w1, 12)
+	b.withTargetPorts()
+	s.setMembers(b, member)
+	expectNone := func(from *host) {
+		s.t.Helper()
+		connected, err := probe.ConnectsBefore(from.NS, b.at(otherTCPPort), func() { s.sendMarkers(); s.sendMarkers() })
+		if s.must(err); connected {
+			s.t.Errorf("%s connects, want no connection", from.ip)
+		}
+	}
+	s.hold(client, 0, b.at(otherTCPPort))
+	held := s.hold(neighbour, 0, b.at(otherTCPPort))
+	expectNone(stranger)
+
+	s.writeBalancer(b, object{"sourceRanges": []string{client.ip.String() + "/32"}})
+	s.hold(client, 0, b.at(otherTCPPort))
+	expectNone(neighbour)
+	s.must(held.Echo("older than the range", timeout))
+}
+
+func (s *site) expectReset(what string, c *probe.Connection) {
+	s.t.Helper()
+	if err := c.Echo("ping", timeout); !errors.Is(err, syscall.ECONNRESET) {
+		s.t.Errorf("%s: %v, want a reset", what, err)
+	}
+}
+
+func balancedMembers(s *site, b *balancer) {
+	const checkedPort = 8080
+	client := s.addVM("client", b.clients, w1, 11)
+	former, deleted, failing, healthy := s.addMember(b, w1, 21), s.addMember(b, w2, 22), s.addMember(b, w1, 23), s.addMember(b, w2, 24)
+	held := map[*host]*probe.Connection{}
+	for _, m := range (hosts{former, deleted, failing}) {
+		s.setMembers(b, m)
+		held[m] = s.hold(client, 0, b.at(tcpPort))
+		s.memberOf(held[m], m)
+	}
+	s.setMembers(b, deleted, failing, healthy)
+	for _, c := range held {
+		s.must(c.Echo("after the changes", timeout))
+	}
+
+	s.deleteVM(deleted)
+	s.settle()
+	s.expectReset("the member's VM is deleted", held[deleted])
+
+	harness.ServeTCP(s.t, healthy.NS, netip.AddrPortFrom(healthy.ip, checkedPort))
+	s.writeBalancer(b, object{"healthCheck": object{"type": "TCP", "port": checkedPort, "interval": 1, "timeout": 1, "unhealthyAfter": 1, "healthyAfter": 1}})
+	s.eventually("the failing member's connection is reset", func() error {
+		if err := held[failing].Echo("ping", timeout); !errors.Is(err, syscall.ECONNRESET) {
+			return fmt.Errorf("got %w", err)
+		}
+		return nil
+	})
+	s.expectConnection(client, b.vip, healthy, client.ip)
+	s.must(held[former].Echo("still there", timeout))
+
+	s.setMembers(b)
+	if _, err := probe.OpenTCP(s.within(timeout), client.NS, b.at(tcpPort)); !errors.Is(err, syscall.ECONNREFUSED) {
+		s.t.Errorf("without members: %v, want a refusal", err)
+	}
+}
+
+func balancedVirtualAddresses(s *site, b *balancer) {
+	client, holder := s.addVM("client", b.clients, w1, 11), s.addVM("holder", b.members, w2, 21, allowed(b.members.address(100).String()+"/31"))
+	virtual := []netip.Addr{b.members.address(100), b.members.address(101)}
+	var services []*probe.Service
+	for _, ip := range virtual {
+		s.ip(holder, "addr", "add", ip.String()+"/32", "dev", "eth0")
+		services = append(services, harness.ServeUDP(s.t, holder.NS, netip.AddrPortFrom(ip, udpPort)))
+	}
+	s.settle()
+	for _, ip := range virtual {
+		s.must(holder.gratuitousARP(ip)(nil))
+		s.must(probe.AskUDP(s.within(timeout), client.NS, 0, netip.AddrPortFrom(ip, udpPort)))
+	}
+	maps.Copy(b.body, object{"members": virtual})
+	s.write(http.MethodPost, server.NetworkingPath+"/loadbalancer", b.body)
+	s.t.Cleanup(func() { s.write(http.MethodDelete, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), nil) })
+	s.settle()
+	const firstPort = 20000
+	for port := uint16(firstPort); port < firstPort+16; port += 2 { // each has another slot
+		s.must(probe.AskUDP(s.within(timeout), client.NS, port, b.at(udpPort)))
+	}
+	for _, service := range services {
+		if !slices.ContainsFunc(service.Peers(), func(p netip.AddrPort) bool { return p.Port() < firstPort+16 }) {
+			s.t.Errorf("%s got no flow", service.Address)
+		}
+	}
+}
+
+// mobileVM is a VM that can migrate.
+type mobileVM struct {
+	*host
+	mobile  *lab.Mobile
+	network *network
+}
+
+func (s *site) addMobile(n *network, worker string, last int) *mobileVM {
+	s.t.Helper()
+	name, mac, ip := s.newName("mobile"), s.newMAC(), n.address(last)
+	mobile, err := s.AddMobile(s.ctx, lab.HostConfig{Name: name, MAC: mac.String(), Address: ip.String() + "/24", Gateway: n.address(1).String()})
+	s.must(err)
+	s.must(mobile.IP(s.ctx, "link", "set", "eth0", "mtu", "1400"))
+	vm := &mobileVM{s.newHost(&lab.Host{NS: mobile.NS, Name: name}, mac.String(), ip.String()), mobile, n}
+	s.plugMobile(vm, worker)
+	s.create("port", mac.String(), portBody(name, n, mac, ip))
+	s.must(mobile.Run(s.ctx, s.Node(worker)))
+	vm.worker = worker
+	s.t.Cleanup(func() { s.must(mobile.Unplug(s.ctx, s.Node(vm.worker))) })
+	return vm
+}
+
+func (s *site) plugMobile(vm *mobileVM, worker string) {
+	s.t.Helper()
+	s.WaitBridge(s.ctx, worker, vm.network.bridge, true)
+	_, err := vm.mobile.Plug(s.ctx, s.Node(worker), vm.network.bridge)
+	s.must(err)
+}
+
+// migrate moves a VM to a worker, and removes its interface from the former one.
+func (s *site) migrate(vm *mobileVM, worker string) {
+	s.t.Helper()
+	s.plugMobile(vm, worker)
+	s.settle()
+	s.must(vm.mobile.Run(s.ctx, s.Node(worker)))
+	s.sendMarkers()
+	s.must(vm.mobile.Unplug(s.ctx, s.Node(vm.worker)))
+	vm.worker = worker
+	s.settle()
+}
+
+// expectSurvival has idle connections of clients to a server outlive an event twice: once the clients send first
+// afterwards, and once the server.
+func (s *site) expectSurvival(clients hosts, to netip.AddrPort, server *host, event func()) {
+	s.t.Helper()
+	for _, serverFirst := range []bool{true, false} {
+		var held []*probe.Connection
+		for _, client := range clients {
+			held = append(held, s.hold(client, 0, to))
+		}
+		s.sendMarkers()
+		event()
+		if serverFirst {
+			server.service.Say("news")
+		}
+		for i, c := range held {
+			var err error
+			if serverFirst {
+				err = c.Hear("news", timeout)
+			}
+			if err = errors.Join(err, c.Echo("ping", timeout), c.Echo("again", timeout), c.Shutdown(s.within(timeout))); err != nil {
+				s.t.Errorf("from %s on %s to %s on %s, server first: %t: %v", clients[i].name, clients[i].worker, server.name, server.worker, serverFirst, err)
+			}
+		}
+	}
+}
+
+func otherWorker(vm *mobileVM) string {
+	if vm.worker == w1 {
+		return w2
+	}
+	return w1
+}
+
+func balancedMemberMigrates(s *site, b *balancer) {
+	member := s.addMobile(b.members, w1, 21)
+	clients := hosts{s.addVM("client", b.clients, w1, 11), s.addVM("client", b.clients, w2, 12)}
+	b.withTargetPorts()
+	s.setMembers(b, member.host)
+	s.expectSurvival(clients, b.at(otherTCPPort), member.host, func() { s.migrate(member, otherWorker(member)) })
+}
+
+func balancedClientMigrates(s *site, b *balancer) {
+	client, member, later := s.addMobile(b.clients, w1, 11), s.addMember(b, w1, 21), s.addMember(b, w2, 22)
+	b.withTargetPorts()
+	s.setMembers(b, member)
+	s.expectSurvival(hosts{client.host}, b.at(otherTCPPort), member, func() {
+		s.setMembers(b, later, member)
+		s.migrate(client, otherWorker(client))
+		s.setMembers(b, member)
+	})
+}
+
+func balancedAffinity(s *site, b *balancer) {
+	client := s.addMobile(b.clients, w1, 11)
+	members := hosts{s.addMember(b, w1, 21), s.addMember(b, w2, 22)}
+	chosen := func() *host { return s.memberOf(s.hold(client.host, 0, b.at(tcpPort)), members...) }
+	b.body["sessionAffinity"] = 3600
+	s.setMembers(b, members...)
+	ofSlot := chosen()
+
+	// The client gets the other member while that is the only one, so its slot no longer says which it has.
+	other := members[1-slices.Index(members, ofSlot)]
+	s.setMembers(b, other)
+	s.memberOf(s.hold(client.host, 0, b.at(tcpPort)), other)
+	s.setMembers(b, members...)
+	for range 2 {
+		for range 4 {
+			if m := chosen(); m != other {
+				s.t.Fatalf("on %s the client gets %s, want %s", client.worker, m.name, other.name)
+			}
+		}
+		s.migrate(client, w2)
+		if m := chosen(); m != other {
+			s.t.Fatalf("after its migration the client gets %s, want %s", m.name, other.name)
+		}
+		s.migrate(client, w1)
+	}
+}
+
+// balancedStaleEntry leaves a NAT entry on a worker from which its member has migrated.
+func balancedStaleEntry(s *site, b *balancer) {
+	if version := s.output(s.ext, "ovs-ofctl", "--version"); !ovs.InKernel() && strings.Contains(version, " 3.1.") {
+		s.t.Skip("the userspace conntrack of Open vSwitch 3.1 does not delete a translated entry by force")
+	}
+	const port = 20000
+	client, first, second := s.addVM("client", b.clients, w2, 11), s.addMobile(b.members, w1, 21), s.addMember(b, w1, 22)
+	s.setMembers(b, first.host)
+	c := s.hold(client, port, b.at(tcpPort))
+	s.migrate(first, w2)
+	s.must(c.Echo("ping", timeout))
+	s.must(c.Reset())
+	s.setMembers(b, second)
+	s.memberOf(s.hold(client, port, b.at(tcpPort)), second)
+}
+
+func balancedWithoutGateway(s *site, b *balancer) {
+	const checkedPort = 8080
+	clients := hosts{s.addVM("far", b.clients, w1, 11), s.addVM("near", b.clients, w2, 12)}
+	member, down, late := s.addMember(b, w2, 21), s.addMember(b, w1, 22), s.addMember(b, w1, 23)
+	harness.ServeTCP(s.t, member.NS, netip.AddrPortFrom(member.ip, checkedPort))
+	b.withTargetPorts()
+	b.body["healthCheck"] = object{"type": "TCP", "port": checkedPort, "interval": 1, "timeout": 1, "unhealthyAfter": 3, "healthyAfter": 1}
+	s.setMembers(b, member, down)
+	path := server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"]))
+	s.eventually("one member is UP and one DOWN", func() error {
+		if body := s.request(http.MethodGet, path, nil).body; !strings.Contains(body, `"DOWN"`) || !strings.Contains(body, `"UP"`) {
+			return errors.New(body)
+		}
+		return nil
+	})
+	s.settle()
+	held := s.hold(clients[0], 0, b.at(otherTCPPort))
+	expectService := func(m *host) {
+		s.t.Helper()
+		s.must(held.Echo("ping", timeout))
+		for _, client := range clients {
+			s.ip(client, "neigh", "flush", "all")
+			s.expectBalanced(b, client, m)
+		}
+	}
+
+	s.withoutGateway(b.router, func() { expectService(member) }, func() {
+		expectService(member)
+		b.body["members"] = []netip.Addr{down.ip, late.ip}
+		s.write(http.MethodPut, path, b.body)
+		s.eventually("a new member gets connections", func() error {
+			if s.memberOf(s.hold(clients[0], 0, b.at(otherTCPPort)), member, late) != late {
+				return errors.New("the former one does")
+			}
+			return nil
+		})
+		s.must(held.Echo("ping", timeout))
+	})
+}
+
+// withoutGateway calls dead while the gateway is unplugged. In the long suite it then deletes the gateway, and
+// calls deleted once the router has none.
+func (s *site) withoutGateway(r *router, dead, deleted func()) {
+	s.t.Helper()
+	s.must(s.Node(gw1).Unplug(s.ctx))
+	defer func() {
+		s.must(s.Node(gw1).Plug(s.ctx))
+		if !testing.Short() {
+			s.write(http.MethodPost, server.NodePath, lab.NodeBody{Nodes: s.NodeBody().Nodes[:1]})
+			s.WaitNode(s.ctx, gw1, "COMPLETE", "")
+		}
+	}()
+	dead()
+	if testing.Short() {
+		return
+	}
+	s.write(http.MethodDelete, server.NodePath+"/"+gw1, nil)
+	s.eventually("the router loses its gateway", func() error {
+		got, err := s.Router(s.ctx, r.name)
+		if err == nil && got.Gateway != "" {
+			err = errors.New("it is on " + got.Gateway)
+		}
+		return err
+	})
+	deleted()
+}

@@ -1,0 +1,38 @@
+package explain
+
+import (
+	"fmt"
+
+	"kvnet/southbound/flow"
+	"kvnet/southbound/trace"
+)
+
+// balanceStep says what a step of a worker does for a load balancer; empty: it is another step.
+func (f *fabric) balanceStep(s trace.Step, after trace.Packet) string {
+	lb := f.balancer(s.Packet)
+	switch {
+	case s.Rule.Priority == 0:
+	case s.Table == flow.TableBalanceReply:
+		return "updates the client's connection to the load balancer"
+	case s.Table == flow.TableRouteTracked && after.Source() != s.Packet.Source():
+		return "the connection was balanced on workers, so the reply gets the source " + after.Source()
+	case lb == nil:
+	case s.Table == flow.TableBalanceClient && s.Rule.Priority == flow.PrioritySpecific:
+		return fmt.Sprintf("looks up whether the connection has a member of load balancer %s", lb.Name)
+	case s.Table == flow.TableGwSlots:
+		return "chooses the member of the client's slot"
+	case s.Table == flow.TableBalanceCommit:
+		return "records the member for the connection"
+	case s.Table == flow.TableBalanceForward && s.Rule.Goto == 0:
+		member := "a member's virtual address"
+		if vm := f.DB.Port(after.EthDst); vm != nil {
+			member = "member " + vmName(vm)
+		}
+		return fmt.Sprintf("routes it to %s, still with the VIP, decrements the TTL", member)
+	case s.Table == flow.TableArrival && s.Rule.Match.IPDst == flow.Host(lb.VIP) && after.Dst == lb.VIP:
+		return fmt.Sprintf("looks up the connection to load balancer %s", lb.Name)
+	case after.Dst != lb.VIP:
+		return fmt.Sprintf("translates the VIP of load balancer %s to %s", lb.Name, after.Destination())
+	}
+	return ""
+}
