@@ -59,8 +59,8 @@ func withAffinity(db state.View, network string) (out []worker) {
 		if !distinct {
 			continue
 		}
-		for _, name := range balancedOnWorkers.Of(db, r.Name) {
-			if w := workers.Of(db, name); w.affinity != 0 && w.mtu == s.MTU && w.network != network {
+		for _, name := range onWorkers.Of(db, r.Name) {
+			if w := workers.Of(db, name); w.balanced && w.affinity != 0 && w.mtu == s.MTU && w.network != network {
 				out = append(out, w)
 			}
 		}

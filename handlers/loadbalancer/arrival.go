@@ -10,7 +10,7 @@ import (
 
 // A member's replies must return by the path of their connection. So its worker records in the conntrack mark how a
 // connection to a served port arrives. One that it doesn't know, from before an upgrade or a migration, takes the
-// gateway until the client's next packet says otherwise.
+// gateway until the client's next packet says otherwise. TCP then takes both paths (unknown.go).
 
 // The marks in the arrival zone. The first two are the values of handlers.RegDirect.
 const (
@@ -69,8 +69,10 @@ func (w worker) arrivals(ip netip.Addr) (own []flow.Rule) {
 			reply.IPProto, reply.TPSrc = x.protocol, x.ports
 		})
 		if x.protocol == flow.ProtoTCP { // a connection that the member opens from this port is direct, and its SYN-ACK cannot record that
-			syn := from
+			syn, rst := from, to
 			syn.IPProto, syn.TCPFlags, syn.TPSrc = flow.ProtoTCP, opening, x.ports
+			rst.IPProto, rst.TCPFlags, rst.TPDst = flow.ProtoTCP, resetting, x.ports
+			own = append(own, w.rule(flow.TableArrival, flow.PrioritySpecific+1, rst, flow.CT{Zone: w.zones.arrival, Table: flow.TableArrivalReset}))
 			own = append(own, flow.Rule{
 				Table: flow.TableRouteMember, Priority: flow.PriorityException + 1, Match: syn,
 				Actions: []flow.Action{handlers.Load(handlers.RegDirect, markDirect), record}, Goto: flow.TableRoute,

@@ -78,10 +78,10 @@ func (w worker) translation(db state.View, p *model.Port) (rules []flow.Rule) {
 	request := flow.Match{Registers: w.segment.Exactly(), EthSrc: w.mac, EthDst: memberMAC(db, p), IPDst: flow.Host(w.vip)}
 	rules = append(rules, w.rule(flow.TableArrival, priorityLookUp, request, flow.CT{Zone: w.zones.nat, Table: flow.TableBalanceNAT, NAT: flow.NAT{Kind: flow.NATKnown}}))
 
-	established, unknown, related := request, request, request
-	established.IPProto, established.TCPFlags, established.Fragment = flow.ProtoTCP, flow.Masked16{Mask: flow.TCPSyn}, flow.FragmentNo
+	later, unknown, related := request, request, request
+	later.IPProto, later.TCPFlags, later.Fragment = flow.ProtoTCP, flow.Masked16{Mask: flow.TCPSyn}, flow.FragmentNo
 	unknown.CTState, related.CTState = unknownConnection, relatedError
-	deliver(flow.TableArrival, priorityEstablished, established, toPort(0))
+	deliver(flow.TableArrival, priorityEstablished, later, toPort(0))
 	deliver(flow.TableBalanceNAT, priorityNew, unknown, toPort(0))
 	deliver(flow.TableBalanceNAT, priorityError, related, flow.CT{Commit: true, Zone: w.zones.nat, NAT: flow.NAT{Kind: flow.NATKnown}})
 	served, _ := w.atVIP(db)
@@ -89,8 +89,8 @@ func (w worker) translation(db state.View, p *model.Port) (rules []flow.Rule) {
 		if x.target == 0 || w.allPorts { // the entries of a former member's connections have their port
 			continue
 		}
-		if established.TPDst = x.ports; x.protocol == flow.ProtoTCP {
-			deliver(flow.TableArrival, priorityEstablishedTarget, established, toPort(x.target))
+		if later.TPDst = x.ports; x.protocol == flow.ProtoTCP {
+			deliver(flow.TableArrival, priorityEstablishedTarget, later, toPort(x.target))
 		}
 		m := unknown // fragments show no ports, but their connection does
 		m.Connection, m.IPProto, m.TPDst = true, x.protocol, x.ports

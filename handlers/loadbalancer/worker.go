@@ -156,15 +156,15 @@ func NewRouters() handlers.Handler {
 	return handlers.Handler{Name: RoutersName, Each: []handlers.Each{handlers.For(routerOnWorkers)}}
 }
 
-// balancedOnWorkers are the load balancers of a router that workers balance, by name.
-var balancedOnWorkers = state.NewFact(func(db state.View, router string) (names []string) {
+// onWorkers are the load balancers of a router that have rules on workers, by name.
+var onWorkers = state.NewFact(func(db state.View, router string) (names []string) {
 	r := db.Router(router)
 	if r == nil {
 		return nil
 	}
 	for _, id := range r.Internal {
 		for lb := range db.LoadBalancersByNetwork(id) {
-			if w := workers.Of(db, lb.Name); w.balanced && w.router == router {
+			if w := workers.Of(db, lb.Name); (w.routed || w.balanced) && w.router == router {
 				names = append(names, lb.Name)
 			}
 		}
@@ -175,29 +175,37 @@ var balancedOnWorkers = state.NewFact(func(db state.View, router string) (names 
 
 // routerOnWorkers computes the shared rules, so that no rule names a pair of a load balancer and a network.
 func routerOnWorkers(db state.View, r *model.Router, give handlers.Give) {
-	byMTU := map[uint16]worker{}
-	for _, name := range balancedOnWorkers.Of(db, r.Name) {
-		w := workers.Of(db, name)
-		byMTU[w.mtu] = w
+	var w worker // any of them
+	withMembers, balancedMTUs := map[string]bool{}, map[uint16]bool{}
+	for _, name := range onWorkers.Of(db, r.Name) {
+		w = workers.Of(db, name)
+		withMembers[w.network], balancedMTUs[w.mtu] = true, balancedMTUs[w.mtu] || w.balanced
 	}
-	if len(byMTU) == 0 {
+	if w.name == "" {
 		return
 	}
 	var set flow.Set
-	done := map[model.DPID]bool{}
-	for _, id := range dedup.List(slices.Clone(r.Internal)) {
-		s, distinct := distinctSubnets.Of(db, r.Name)[id]
-		w, balanced := byMTU[s.MTU]
-		if !distinct || !balanced {
-			continue
-		}
-		shared, own := slices.Concat(w.clientStages(), w.memberStages()), w.clientNetwork(db, s)
-		for _, e := range dedup.By(slices.Clone(handlers.EndpointsOf(db, id)), func(e handlers.Endpoint) model.DPID { return e.DPID }) {
-			if set.Rules = append(set.Rules, handlers.On(e.DPID, own...)...); !done[e.DPID] {
-				done[e.DPID], set.Rules = true, append(set.Rules, handlers.On(e.DPID, shared...)...)
-			}
+	var ofMembers, ofClients []model.DPID
+	add := func(bridges []model.DPID, rules []flow.Rule) {
+		for _, sw := range dedup.List(bridges) {
+			set.Rules = append(set.Rules, handlers.On(sw, rules...)...)
 		}
 	}
+	for _, id := range dedup.List(slices.Clone(r.Internal)) {
+		var bridges []model.DPID
+		for _, e := range handlers.EndpointsOf(db, id) {
+			bridges = append(bridges, e.DPID)
+		}
+		if withMembers[id] {
+			ofMembers = append(ofMembers, bridges...)
+		}
+		if s, distinct := distinctSubnets.Of(db, r.Name)[id]; distinct && balancedMTUs[s.MTU] {
+			ofClients = append(ofClients, bridges...)
+			add(bridges, w.clientNetwork(db, s))
+		}
+	}
+	add(ofClients, w.clientStages())
+	add(ofMembers, slices.Concat(w.memberStages(), w.unknownPath(db)))
 	give(handlers.OwnerOf(RoutersName, r.Name), set, nil)
 }
 

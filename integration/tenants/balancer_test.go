@@ -41,6 +41,8 @@ func TestBalancingOnWorkers(t *testing.T) {
 		{"two virtual addresses of one port are two members", balancedVirtualAddresses},
 		{"connections survive the member's migration", balancedMemberMigrates},
 		{"connections survive the client's migration", balancedClientMigrates},
+		{"direct connections survive the member's migration", directMemberMigrates},
+		{"resets reach a member by each path", resetsReachMember},
 		{"a migrating client keeps its affinity", balancedAffinity},
 		{"a stale translation does not capture a new connection", balancedStaleEntry},
 		{"new connections need no gateway", balancedWithoutGateway}, // last, because the gateway has to return
@@ -387,6 +389,40 @@ func balancedMemberMigrates(s *site, b *balancer) {
 	b.withTargetPorts()
 	s.setMembers(b, member.host)
 	s.expectSurvival(clients, b.at(otherTCPPort), member.host, func() { s.migrate(member, otherWorker(member)) })
+}
+
+func directMemberMigrates(s *site, b *balancer) {
+	member := s.addMobile(b.members, w1, 21)
+	clients := hosts{s.addVM("client", b.clients, w1, 11), s.addVM("client", b.clients, w2, 12)}
+	s.setMembers(b, member.host)
+	s.expectSurvival(clients, netip.AddrPortFrom(member.ip, tcpPort), member.host, func() { s.migrate(member, otherWorker(member)) })
+}
+
+// resetsReachMember checks that the member's worker drops only the resets that a second copy causes.
+func resetsReachMember(s *site, b *balancer) {
+	member, client, remote := s.addMember(b, w2, 21), s.addVM("client", b.clients, w1, 11), s.addExternalMachine()
+	empty := b.members.address(201)
+	name := s.newName("empty")
+	s.create("loadbalancer", name, object{"name": name, "vip": empty, "networkId": b.members.id, "rules": b.body["rules"]})
+	b.body["rules"] = []object{{"protocol": "TCP", "portRangeMin": 1, "portRangeMax": 65535}}
+	floating, _ := s.addFloatingIP("fip", b.router, "", b.vip)
+	s.setMembers(b, member)
+
+	for to, from := range map[netip.Addr]*host{b.vip: client, member.ip: client, floating: remote} {
+		s.must(s.hold(from, 0, netip.AddrPortFrom(to, tcpPort)).Reset())
+		s.eventually(fmt.Sprintf("the reset for %s closes the member's socket", to), func() error {
+			if open := s.output(member, "ss", "-Htn", "state", "established"); open != "" {
+				return errors.New(open)
+			}
+			return nil
+		})
+	}
+	// All ports of the member are served, so these refusals arrive at one.
+	for _, to := range []netip.AddrPort{netip.AddrPortFrom(client.ip, 1), netip.AddrPortFrom(remote.ip, 1), netip.AddrPortFrom(empty, tcpPort)} {
+		if _, err := probe.OpenTCP(s.within(timeout), member.NS, to); !errors.Is(err, syscall.ECONNREFUSED) {
+			s.t.Errorf("from the member to %s: %v, want a refusal", to, err)
+		}
+	}
 }
 
 func balancedClientMigrates(s *site, b *balancer) {

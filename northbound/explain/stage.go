@@ -35,8 +35,8 @@ var stages = map[uint8]string{
 	flow.TableGwMember: stageBalance, flow.TableBalanceCommit: stageBalance, flow.TableBalanceForward: stageBalance,
 	flow.TableBalanceNAT: stageBalance, flow.TableBalanceReply: stageBalance,
 	flow.TableIngress: stageIngress,
-	flow.TableArrival: stageOutput,
-	flow.TableOutput:  stageOutput, flow.TableLearned: stageOutput, flow.TableUnbound: stageOutput, flow.TableUplink: stageOutput,
+	flow.TableArrival: stageOutput, flow.TableArrivalReset: stageOutput,
+	flow.TableOutput: stageOutput, flow.TableLearned: stageOutput, flow.TableUnbound: stageOutput, flow.TableUplink: stageOutput,
 	flow.TableInterface: stageOutput, flow.TableUntag: stageOutput, flow.TableMigrated: stageOutput,
 }
 

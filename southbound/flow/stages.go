@@ -37,6 +37,7 @@ const (
 	TableRouteMember      uint8 = 65 // is it a reply of a balancer's member?
 	TableRouteTracked     uint8 = 66 // how did that connection arrive?
 	TableRoute            uint8 = 67 // to the next port
+	TableArrivalReset     uint8 = 78 // does a reset for a member arrive as its connection does?
 	TableArrival          uint8 = 79 // records how connections to members arrive
 )
 
