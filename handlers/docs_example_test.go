@@ -132,6 +132,8 @@ func guardedPageState(t *testing.T) *handlertest.Lab {
 		lb.HealthCheck = &model.HealthCheck{Type: model.CheckTCP, Port: new(int32(80))}
 	})
 
+	put(l, snap.LoadBalancer("xweb"), func(lb *model.LoadBalancer) { lb.PreserveClientAddress = true })
+
 	l.Put(handlertest.Port(0x52, "vx1", "192.168.12.52", "cb"))
 	l.KnowInterfaces("w1", model.UnboundInterface{Name: "veth61", Bridge: model.BridgeIntegration})
 	for n, bridge := range map[string]string{"31": model.BridgeIntegration, "41": model.BridgeIntegration, "51": model.TenantBridge(5001), "52": model.BridgeIntegration} {

@@ -205,6 +205,7 @@ func drawBalancer(t *rapid.T, name string) *model.LoadBalancer {
 		lb.Rules = append(lb.Rules, r)
 	}
 	lb.SessionAffinity = pick(t, "affinity", []int32{0, 0, 60})
+	lb.PreserveClientAddress = rapid.Bool().Draw(t, "preserves client addresses")
 	if how := usually(t, "health check", model.CheckTCP, "", model.CheckPing); how != "" {
 		lb.HealthCheck = &model.HealthCheck{Type: how, Port: usually[*int32](t, "port", nil, new(int32(8)))}
 	}

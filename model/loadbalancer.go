@@ -22,6 +22,8 @@ type LoadBalancer struct {
 	HealthCheck     *HealthCheck `json:"healthCheck,omitempty"` // nil: members are not checked
 	// SourceRanges are the clients that may connect. Empty: all.
 	SourceRanges []netip.Prefix `json:"sourceRanges,omitempty"`
+	// PreserveClientAddress shows members the addresses of clients in their own network, instead of the gateway address.
+	PreserveClientAddress bool `json:"preserveClientAddress,omitempty"`
 	// Instances has the members that must pass the health check before they get connections, each with a name for
 	// this run of its VM. Another name makes the member wait again. Only Services have it.
 	Instances map[netip.Addr]string `json:"instances,omitempty"`

@@ -128,7 +128,7 @@ func full() []model.Object {
 		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true},
 		&model.LoadBalancer{Name: "l", Description: &text, VIP: ip, NetworkID: "n", Members: []netip.Addr{ip},
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: &num, PortRangeMax: &num, TargetPort: &num}, {}}, SessionAffinity: 9,
-			Instances: map[netip.Addr]string{ip: "i"}, CheckedByDefault: true,
+			Instances: map[netip.Addr]string{ip: "i"}, CheckedByDefault: true, PreserveClientAddress: true,
 			SourceRanges: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 			HealthCheck:  &model.HealthCheck{Type: "HTTP", Port: &num, Path: &text, Interval: &num, Timeout: &num, UnhealthyAfter: &num, HealthyAfter: &num}},
 		&model.SecurityGroup{ID: "s", Name: "s", Salt: "x", Description: &text, Rules: []model.SecurityGroupRule{

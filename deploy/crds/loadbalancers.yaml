@@ -103,6 +103,9 @@ spec:
                 networkId:
                   description: 'The networkId of the network that the VIP is in. Example: net-1'
                   x-kubernetes-int-or-string: true
+                preserveClientAddress:
+                  description: 'Members see clients in their own tunnel network with their addresses, and workers balance those connections. Absent or false: they see the gateway address. ONOS has no such field. Example: true'
+                  x-kubernetes-preserve-unknown-fields: true
                 rules:
                   items:
                     properties:

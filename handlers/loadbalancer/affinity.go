@@ -26,14 +26,10 @@ func AffinityTransfer(db state.View, p *model.Port) (rules []flow.Rule) {
 	if len(bridges) < 2 || len(tunnelBridges(db, places[:1])) == 0 {
 		return nil
 	}
-	addresses := handlers.VirtualAddresses(db, p)
-	if ip := handlers.OwnAddress(db, p); ip.IsValid() {
-		addresses = append(addresses, ip)
-	}
 	t := handlers.TunnelOf(db, p.NetworkID)
 	toTargets := t.ToPlaces(db, places[0].Worker, places)
 	for _, w := range withAffinity(db, p.NetworkID) {
-		for _, ip := range addresses {
+		for _, ip := range addressesOf(db, p) {
 			m := flow.Match{EthSrc: w.mac, EthDst: w.transferMAC(), IPSrc: flow.Host(ip)}
 			lookUp := []flow.Action{w.speaks(), flow.Resubmit{Table: flow.TableGwAffinity}, flow.Move{From: flow.FieldReg2, To: flow.FieldIPDst}}
 			m.InPort = flow.Controller
@@ -60,7 +56,7 @@ func withAffinity(db state.View, network string) (out []worker) {
 			continue
 		}
 		for _, name := range onWorkers.Of(db, r.Name) {
-			if w := workers.Of(db, name); w.balanced && w.affinity != 0 && w.mtu == s.MTU && w.network != network {
+			if w := workers.Of(db, name); w.balanced && w.affinity != 0 && w.mtu == s.MTU && (w.preserves || w.network != network) {
 				out = append(out, w)
 			}
 		}

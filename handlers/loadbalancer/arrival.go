@@ -17,6 +17,7 @@ const (
 	markGateway  = 0
 	markDirect   = 1
 	markBalanced = 2 // the client's worker has chosen the member
+	markItself   = 3 // likewise, and the member is its own client
 )
 
 func marked(mark uint32) flow.Masked32 { return flow.Masked32{Value: mark, Mask: allBits} }
@@ -38,52 +39,64 @@ func (f config) memberPorts() []service {
 }
 
 // arrivals are the rules for that on the br-tun of a member's workers.
-func (w worker) arrivals(ip netip.Addr) (own []flow.Rule) {
-	if !w.routed {
-		return nil
+func (w worker) arrivals(ip netip.Addr) (rules []flow.Rule) {
+	if w.routed || w.preserves {
+		to := flow.Match{Registers: w.segment.Exactly(), EthSrc: w.mac, IPDst: flow.Host(ip)}
+		rules = w.trackRequests(to, flow.Rule{Actions: []flow.Action{w.recordArrival()}, Goto: flow.TableOutput})
 	}
-	to := flow.Match{Registers: w.segment.Exactly(), EthType: flow.EthTypeIPv4, EthSrc: w.mac, IPDst: flow.Host(ip)}
-	from := flow.Match{Registers: w.segment.Exactly(), EthType: flow.EthTypeIPv4, EthDst: w.mac, IPSrc: flow.Host(ip)}
-	record := w.recordArrival()
-	track := func(narrow func(request, reply *flow.Match)) {
-		request, reply := to, from
-		narrow(&request, &reply)
-		own = append(own,
-			flow.Rule{
-				Table: flow.TableArrival, Priority: flow.PrioritySpecific, Match: request,
-				Actions: []flow.Action{record}, Goto: flow.TableOutput,
-			},
-			flow.Rule{Table: flow.TableRouteMember, Priority: flow.PrioritySpecific, Match: reply, Actions: []flow.Action{flow.CT{Zone: w.zones.arrival, Table: flow.TableRouteTracked}}})
+	if w.routed {
+		from := flow.Match{Registers: w.segment.Exactly(), EthDst: w.mac, IPSrc: flow.Host(ip)}
+		rules = append(rules, w.trackReplies(from, handlers.Load(handlers.RegDirect, markDirect), w.recordArrival())...)
 	}
-	// Errors and fragments show no ports, and only conntrack knows their connection.
-	track(func(request, reply *flow.Match) { request.IPProto, reply.IPProto = flow.ProtoICMP, flow.ProtoICMP })
-	track(func(request, reply *flow.Match) {
-		request.Fragment, reply.Fragment = flow.FragmentYes, flow.FragmentYes
-	})
+	return rules
+}
+
+// withoutPorts narrows m to errors and fragments. They show no ports, and only conntrack knows their connection.
+func withoutPorts(m flow.Match) []flow.Match {
+	icmp, fragments := m, m
+	icmp.IPProto, fragments.Fragment = flow.ProtoICMP, flow.FragmentYes
+	return []flow.Match{icmp, fragments}
+}
+
+// trackRequests returns copies of record for the packets to a member that may be requests. Resets are looked up instead.
+func (w worker) trackRequests(to flow.Match, record flow.Rule) (rules []flow.Rule) {
+	matches := withoutPorts(to)
 	for _, x := range w.memberPorts() {
-		if x.protocol == flow.ProtoICMP {
-			continue
+		m := to
+		if m.IPProto, m.TPDst = x.protocol, x.ports; x.protocol != flow.ProtoICMP {
+			matches = append(matches, m)
 		}
-		track(func(request, reply *flow.Match) {
-			request.IPProto, request.TPDst = x.protocol, x.ports
-			reply.IPProto, reply.TPSrc = x.protocol, x.ports
-		})
-		if x.protocol == flow.ProtoTCP { // a connection that the member opens from this port is direct, and its SYN-ACK cannot record that
-			syn, rst := from, to
-			syn.IPProto, syn.TCPFlags, syn.TPSrc = flow.ProtoTCP, opening, x.ports
-			rst.IPProto, rst.TCPFlags, rst.TPDst = flow.ProtoTCP, resetting, x.ports
-			own = append(own, w.rule(flow.TableArrival, flow.PrioritySpecific+1, rst, flow.CT{Zone: w.zones.arrival, Table: flow.TableArrivalReset}))
-			own = append(own, flow.Rule{
-				Table: flow.TableRouteMember, Priority: flow.PriorityException + 1, Match: syn,
-				Actions: []flow.Action{handlers.Load(handlers.RegDirect, markDirect), record}, Goto: flow.TableRoute,
-			})
+		if m.TCPFlags = resetting; x.protocol == flow.ProtoTCP {
+			rules = append(rules, w.rule(flow.TableArrival, flow.PrioritySpecific+1, m, flow.CT{Zone: w.zones.arrival, Table: flow.TableArrivalReset}))
 		}
+	}
+	for _, m := range matches {
+		rules = append(rules, then(w.rule(flow.TableArrival, flow.PrioritySpecific, m, record.Actions...), record.Goto))
+	}
+	return rules
+}
+
+// trackReplies looks up the packets from a member that may be replies. A connection that the member opens from a
+// served port is direct. Its SYN-ACK cannot record that, so its SYN gets the actions recordDirect.
+func (w worker) trackReplies(from flow.Match, recordDirect ...flow.Action) (rules []flow.Rule) {
+	matches := withoutPorts(from)
+	for _, x := range w.memberPorts() {
+		m := from
+		if m.IPProto, m.TPSrc = x.protocol, x.ports; x.protocol != flow.ProtoICMP {
+			matches = append(matches, m)
+		}
+		if m.TCPFlags = opening; x.protocol == flow.ProtoTCP {
+			rules = append(rules, then(w.rule(flow.TableRouteMember, flow.PriorityException+1, m, recordDirect...), flow.TableRoute))
+		}
+	}
+	for _, m := range matches {
+		rules = append(rules, w.rule(flow.TableRouteMember, flow.PrioritySpecific, m, flow.CT{Zone: w.zones.arrival, Table: flow.TableRouteTracked}))
 	}
 	ping, syn := from, from
 	ping.IPProto, ping.ICMPType = flow.ProtoICMP, flow.Uint8(icmpEchoRequest)
 	syn.IPProto, syn.TCPFlags = flow.ProtoTCP, opening
 	for _, m := range []flow.Match{ping, syn} { // what a member begins is no reply
-		own = append(own, flow.Rule{Table: flow.TableRouteMember, Priority: flow.PriorityException, Match: m, Goto: flow.TableRoute})
+		rules = append(rules, then(w.rule(flow.TableRouteMember, flow.PriorityException, m), flow.TableRoute))
 	}
-	return own
+	return rules
 }

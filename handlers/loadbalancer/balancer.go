@@ -42,6 +42,7 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	set.Rules = append(set.Rules, f.refused())
 	set.Rules = append(set.Rules, f.resumed(db)...)
 	set.Rules = append(set.Rules, f.returning()...)
+	set.Rules = append(set.Rules, f.keepingSource(db)...)
 	set.Rules = append(set.Rules, f.vipResponders(db)...)
 	return set, waiting
 }
@@ -113,16 +114,20 @@ func (f front) toMembers(c choice, address netip.Addr, served []service) []flow.
 // vipResponders answer for the VIP with the router's MAC in the balancer's network (row
 // L-2 of docs/deviations.md): the gateway, or in a tunnel network the workers with its VMs.
 func (f front) vipResponders(db state.View) (rules []flow.Rule) {
-	t := handlers.TunnelOf(db, f.network)
-	if t == (handlers.Tunnel{}) {
+	if handlers.TunnelOf(db, f.network) == (handlers.Tunnel{}) {
 		arrivals, _ := f.gateway.IngressMatches(db, f.network, f.tag) // the members say what is missing
 		for _, from := range arrivals {
 			rules = append(rules, handlers.ARPResponder{Switch: f.gateway.Integration, From: from, IP: f.vip, MAC: f.mac}.Rule())
 		}
 		return rules
 	}
-	for _, s := range handlers.SwitchesOf(db, f.network) {
-		rules = append(rules, handlers.InSegment(handlers.TunnelSegment(t.Segment), handlers.ARPResponder{Switch: s.DPID, IP: f.vip, MAC: f.mac}.Rule()))
+	return f.tunnelResponders(db)
+}
+
+func (c config) tunnelResponders(db state.View) (rules []flow.Rule) {
+	segment := handlers.TunnelSegment(handlers.TunnelOf(db, c.network).Segment)
+	for _, s := range handlers.SwitchesOf(db, c.network) {
+		rules = append(rules, handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: c.vip, MAC: c.mac}.Rule()))
 	}
 	return rules
 }

@@ -52,15 +52,17 @@ func (w worker) clientNetwork(db state.View, s handlers.Subnet) []flow.Rule {
 func (w worker) choosing(db state.View, c choice) []flow.Rule {
 	served, _ := w.atVIP(db) // the owner on the gateway reports what is lost
 	request := flow.Match{Registers: flow.Registers{}.And(handlers.RegCentral, 0, 1), EthDst: w.mac, IPDst: flow.Host(w.vip)}
-	fromOwnNetwork := request
-	fromOwnNetwork.Registers = request.Registers.And(handlers.RegSegment, uint32(w.segment), allBits)
-	return slices.Concat(c.begin(w.vip, served), c.slots(), []flow.Rule{
+	rules := slices.Concat(c.begin(w.vip, served), c.slots(), []flow.Rule{
 		w.rule(flow.TableForward, priorityVIP, request, handlers.Load(regMTU, uint32(w.mtu)), flow.Resubmit{Table: flow.TableBalanceClient}),
-		// The member would reply past the router, so such a client has to appear as the gateway address.
-		w.rule(flow.TableForward, priorityOwnNetwork, fromOwnNetwork, handlers.ToGateway...),
 		then(w.rule(flow.TableArrival, priorityReply, flow.Match{EthSrc: w.mac, IPSrc: flow.Host(w.vip)}), flow.TableBalanceReply),
 		w.refused(),
 	})
+	if w.preserves {
+		return rules
+	}
+	// Clients in the members' network appear as the gateway address, which only the gateway can do for them.
+	request.Registers = request.Registers.And(handlers.RegSegment, uint32(w.segment), allBits)
+	return append(rules, w.rule(flow.TableForward, priorityOwnNetwork, request, handlers.ToGateway...))
 }
 
 // toMemberOf matches the packets for the VIP whose connection has a member.

@@ -1,6 +1,8 @@
 package loadbalancer
 
 import (
+	"slices"
+
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -38,18 +40,31 @@ var translatedDestination = flow.Masked32{Value: flow.CTTrk | flow.CTDNAT, Mask:
 
 // memberStages are the rules of a member's worker that all load balancers of a router share.
 func (w worker) memberStages() []flow.Rule {
-	reply := flow.Match{CTState: flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}, CTMark: marked(markBalanced), EthDst: w.mac}
-	icmp := reply
-	icmp.IPProto = flow.ProtoICMP
-	restore, translated := flow.CT{Zone: w.zones.nat, NAT: flow.NAT{Kind: flow.NATKnown}}, handlers.Load(regTranslated, 1)
-	restoreError := restore
-	restoreError.Commit = true // Linux translates an error only then
-	return []flow.Rule{
-		then(w.rule(flow.TableRouteTracked, flow.PrioritySpecific, reply, restore, translated), flow.TableRoute),
-		then(w.rule(flow.TableRouteTracked, flow.PrioritySpecific+1, icmp, restoreError, translated), flow.TableRoute),
-		w.evict(priorityStale, flow.ProtoUDP, flow.FieldUDPSrc, flow.FieldUDPDst),
-		w.evict(priorityStaleSYN, flow.ProtoTCP, flow.FieldTCPSrc, flow.FieldTCPDst),
+	var rules []flow.Rule
+	for _, r := range w.restoring(flow.Match{CTMark: marked(markBalanced), EthDst: w.mac}, w.zones.nat) {
+		r.Actions = append(r.Actions, handlers.Load(regTranslated, 1))
+		rules = append(rules, then(r, flow.TableRoute))
 	}
+	record := w.rule(flow.TableBalanceRecord, flow.PrioritySpecific, flow.Match{EthSrc: w.mac},
+		handlers.Load(handlers.RegDirect, markBalanced), w.recordArrival())
+	return append(rules, then(record, flow.TableOutput),
+		w.evict(priorityStale, flow.ProtoUDP, flow.FieldUDPSrc, flow.FieldUDPDst),
+		w.evict(priorityStaleSYN, flow.ProtoTCP, flow.FieldTCPSrc, flow.FieldTCPDst))
+}
+
+// restoring returns the rules that undo the NAT of some zones for the replies that match m.
+func (w worker) restoring(m flow.Match, zones ...uint16) []flow.Rule {
+	m.CTState = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}
+	other := w.rule(flow.TableRouteTracked, flow.PrioritySpecific, m)
+	m.IPProto = flow.ProtoICMP
+	icmp := w.rule(flow.TableRouteTracked, flow.PrioritySpecific+1, m)
+	for _, zone := range zones {
+		restore := flow.CT{Zone: zone, NAT: flow.NAT{Kind: flow.NATKnown}}
+		other.Actions = append(other.Actions, restore)
+		restore.Commit = true // Linux translates an error only then
+		icmp.Actions = append(icmp.Actions, restore)
+	}
+	return []flow.Rule{other, icmp}
 }
 
 // evict deletes a stale NAT entry and drops the packet; the client's next one gets through. Conntrack deletes an
@@ -69,8 +84,8 @@ func (w worker) evict(priority uint16, protocol uint8, srcPort, dstPort flow.Fie
 // translation are the rules of a member's worker for the packets that clients' workers send to it.
 func (w worker) translation(db state.View, p *model.Port) (rules []flow.Rule) {
 	deliver := func(table uint8, priority uint16, m flow.Match, nat ...flow.Action) {
-		actions := append(nat, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, handlers.Load(handlers.RegDirect, markBalanced), w.recordArrival())
-		rules = append(rules, then(w.rule(table, priority, m, actions...), flow.TableOutput))
+		toMember := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, flow.Resubmit{Table: flow.TableBalanceRecord}}
+		rules = append(rules, w.rule(table, priority, m, slices.Concat(nat, toMember)...))
 	}
 	toPort := func(port uint16) flow.Action {
 		return flow.CT{Commit: true, Zone: w.zones.nat, NAT: flow.NAT{Kind: flow.NATDestination, IPMin: p.IP, IPMax: p.IP, PortMin: port, PortMax: port}}

@@ -50,6 +50,8 @@ type worker struct {
 	routed bool
 	// balanced says that workers balance connections. Otherwise all pass the gateway.
 	balanced bool
+	// preserves says that they also balance those from the members' own network.
+	preserves bool
 }
 
 // workers has the zero value for a load balancer that has no rules on workers.
@@ -70,7 +72,8 @@ var workers = state.NewFact(func(db state.View, name string) (w worker) {
 	w.zones, w.segment = workerZonesOf(c.workerZone), handlers.TunnelSegment(t.Segment)
 	w.routed = routedOnWorkers.Of(db, routerNetwork{c.router, c.network})
 	if s, ok := distinctSubnets.Of(db, c.router)[c.network]; ok {
-		w.mtu, w.balanced = s.MTU, w.routed && withinNetwork.Of(db, name)
+		w.mtu, w.preserves = s.MTU, preserving.Of(db, name)
+		w.balanced = w.preserves || w.routed && withinNetwork.Of(db, name)
 	}
 	return w
 })
@@ -95,11 +98,15 @@ var distinctSubnets = state.NewFact(func(db state.View, router string) map[strin
 // withinNetwork reports whether the VIP and the members with a port lie in their network's prefix. Workers route
 // no reply from another address.
 var withinNetwork = state.NewFact(func(db state.View, name string) bool {
-	c, lb := configs.Of(db, name), db.LoadBalancer(name)
-	return lb != nil && c.prefix.Contains(c.vip) && !slices.ContainsFunc(lb.Members, func(ip netip.Addr) bool {
-		return !c.prefix.Contains(ip) && portOf(db, c.network, ip) != nil
-	})
+	lb := db.LoadBalancer(name)
+	return lb != nil && liesWithin(db, lb, configs.Of(db, name).prefix)
 })
+
+func liesWithin(db state.View, lb *model.LoadBalancer, prefix netip.Prefix) bool {
+	return prefix.Contains(lb.VIP) && !slices.ContainsFunc(lb.Members, func(ip netip.Addr) bool {
+		return !prefix.Contains(ip) && portOf(db, lb.NetworkID, ip) != nil
+	})
+}
 
 // clientGroup names the tunnel networks of a router with one MTU. No packet between them needs a length check,
 // which only the gateway could answer.
@@ -141,7 +148,7 @@ func (w worker) choosers(db state.View) (out []handlers.Endpoint) {
 		return nil
 	}
 	for _, x := range clientWorkers.Of(db, clientGroup{w.router, w.mtu}) {
-		if x.only != w.network {
+		if w.preserves || x.only != w.network {
 			out = append(out, x.Endpoint)
 		}
 	}
@@ -219,6 +226,9 @@ func balancerOnWorkers(db state.View, lb *model.LoadBalancer, give handlers.Give
 	c := choice{w.location, inUse.Of(db, lb.Name)}
 	rules, group := w.choosing(db, c), c.selecting()
 	var set flow.Set
+	if w.preserves { // its clients need no gateway, whose owner has the same rules
+		set.Rules = w.tunnelResponders(db)
+	}
 	for _, e := range choosers {
 		group.Switch = e.DPID
 		set.Rules, set.Groups = append(set.Rules, handlers.On(e.DPID, rules...)...), append(set.Groups, group)
@@ -255,6 +265,12 @@ func (w worker) member(db state.View, ip netip.Addr, onChoosers []flow.Rule) (ru
 	if w.balanced && w.prefix.Contains(ip) && w.reaches(db, ip) {
 		own = append(own, w.translation(db, p)...)
 		rules = append(rules, w.forwarding(db, p, choosers)...)
+		if w.preserves {
+			own = append(own, w.fromItself(db, p)...)
+			for _, sw := range dedup.List(handlers.BridgesOf(db, p)) {
+				rules = append(rules, handlers.On(sw, w.onMembersBridge(ip)...)...)
+			}
+		}
 	}
 	for _, sw := range tunnelBridges(db, handlers.PlacesOf(db, p)) {
 		rules = append(rules, handlers.On(sw, own...)...)

@@ -27,7 +27,8 @@ const (
 	closedPort   = 5001
 )
 
-// TestBalancingOnWorkers runs each case with each layout. The short suite runs the first layout.
+// TestBalancingOnWorkers runs each case with clients in another network and in that of the members. The short
+// suite runs the first layout of each.
 func TestBalancingOnWorkers(t *testing.T) {
 	t.Parallel()
 	s := newRouterSite(t)
@@ -38,6 +39,7 @@ func TestBalancingOnWorkers(t *testing.T) {
 		{"packets cross one tunnel at most", balancedPackets},
 		{"source ranges and security groups hold", balancedAccess},
 		{"connections follow their member's state", balancedMembers},
+		{"a member is a client too", memberAsClient},
 		{"two virtual addresses of one port are two members", balancedVirtualAddresses},
 		{"connections survive the member's migration", balancedMemberMigrates},
 		{"connections survive the client's migration", balancedClientMigrates},
@@ -50,6 +52,9 @@ func TestBalancingOnWorkers(t *testing.T) {
 		s.run(c.name, true, func(s *site) {
 			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlanOnBrInt}, {geneveBrInt, gre}} {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", l)) })
+			}
+			for i, l := range []layout{vxlanOnBrInt, vxlan} {
+				s.run("within "+l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{first: l})) })
 			}
 		})
 	}
@@ -65,9 +70,17 @@ type balancer struct {
 	written          bool
 }
 
+// newBalancer has clients in the first network and members in the second. Without a second layout they share the
+// router's only network, and the load balancer preserves the clients' addresses.
 func (s *site) newBalancer(prefix string, l layoutPair) *balancer {
 	s.t.Helper()
-	t := s.addMixedTenant(prefix, l)
+	var t *tenant
+	if l.second == (layout{}) {
+		n := s.addNetwork(prefix, l.first, firstSubnet)
+		t = &tenant{s.addRouter(prefix, s.newMAC(), n), n, n}
+	} else {
+		t = s.addMixedTenant(prefix, l)
+	}
 	b := &balancer{tenant: t, layout: l, clients: t.first, members: t.second, vip: t.second.address(200)}
 	rule := func(protocol string, port, target int) object {
 		return object{"protocol": protocol, "portRangeMin": port, "portRangeMax": port, "targetPort": target}
@@ -75,6 +88,9 @@ func (s *site) newBalancer(prefix string, l layoutPair) *balancer {
 	b.body = object{"name": s.newName("lb"), "vip": b.vip, "networkId": b.members.id, "rules": []object{
 		rule("TCP", tcpPort, tcpPort), rule("UDP", udpPort, udpPort), rule("UDP", closedPort, closedPort), {"protocol": "ICMP"},
 	}}
+	if b.clients == b.members {
+		b.body["preserveClientAddress"] = true
+	}
 	return b
 }
 
@@ -175,8 +191,12 @@ func balancedPackets(s *site, red *balancer) {
 		for _, t := range tunnels {
 			crossed += len(t.received(a.payload))
 		}
-		if crossed != want || a.ip.TTL != initialTTL-1 || !slices.Equal(a.ethernet.SrcMAC, red.mac) {
-			s.t.Errorf("%s: %d tunnels, TTL %d, from %s; want %d, %d, %s", what, crossed, a.ip.TTL, a.ethernet.SrcMAC, want, initialTTL-1, red.mac)
+		ttl := uint8(initialTTL - 1)
+		if from == member && red.clients == red.members { // no router is on the reply's path
+			ttl = initialTTL
+		}
+		if crossed != want || a.ip.TTL != ttl || !slices.Equal(a.ethernet.SrcMAC, red.mac) {
+			s.t.Errorf("%s: %d tunnels, TTL %d, from %s; want %d, %d, %s", what, crossed, a.ip.TTL, a.ethernet.SrcMAC, want, ttl, red.mac)
 		}
 	}
 	for _, client := range clients {
@@ -188,6 +208,9 @@ func balancedPackets(s *site, red *balancer) {
 		expectOnePath("request of "+client.name, request, client, member)
 		s.expectICMPError("the member's error", d, portUnreachableAt(red.vip))
 		response := request.response(member)
+		if red.clients == red.members {
+			response.to.mac = client.mac
+		}
 		reply := s.expectArrival("reply to "+client.name, response, client, blueClient)
 		expectOnePath("reply to "+client.name, reply, member, client)
 		if !slices.Equal(reply.ip.SrcIP, red.vip.AsSlice()) || reply.udp.SrcPort != layers.UDPPort(closedPort) {
@@ -279,6 +302,41 @@ func balancedMembers(s *site, b *balancer) {
 	if _, err := probe.OpenTCP(s.within(timeout), client.NS, b.at(tcpPort)); !errors.Is(err, syscall.ECONNREFUSED) {
 		s.t.Errorf("without members: %v, want a refusal", err)
 	}
+}
+
+// memberAsClient also turns preserveClientAddress on under open connections.
+func memberAsClient(s *site, b *balancer) {
+	member, other := s.addMobile(b.members, w1, 21), s.addMember(b, w1, 22)
+	harness.ServeUDP(s.t, member.NS, netip.AddrPortFrom(member.ip, udpPort))
+	expectSource := func(client, m *host, want netip.Addr) *probe.Connection {
+		s.t.Helper()
+		c := s.hold(client, 0, b.at(otherTCPPort))
+		if s.memberOf(c, m); c.Seen.Addr() != want {
+			s.t.Errorf("%s sees %s as %s, want %s", m.name, client.name, c.Seen.Addr(), want)
+		}
+		return c
+	}
+	gateway := b.members.address(1)
+	b.withTargetPorts()
+	b.body["preserveClientAddress"] = false
+	s.setMembers(b, member.host)
+	older := []*probe.Connection{expectSource(other, member.host, gateway), s.hold(other, 0, netip.AddrPortFrom(member.ip, tcpPort))}
+
+	s.writeBalancer(b, object{"preserveClientAddress": true})
+	member.service.Say("news")
+	for _, c := range older {
+		s.must(errors.Join(c.Hear("news", timeout), c.Echo("ping", timeout), c.Shutdown(s.within(timeout))))
+	}
+	s.setMembers(b, other)
+	s.expectBalanced(b, member.host, other)
+	s.setMembers(b, member.host)
+	s.expectBalanced(b, other, member.host)
+	s.expectReach(other, member.host)
+
+	s.must(expectSource(member.host, member.host, gateway).Shutdown(s.within(timeout)))
+	s.must(probe.AskUDP(s.within(timeout), member.NS, 0, b.at(otherUDPPort)))
+	s.must(probe.Ping(s.within(timeout), member.NS, b.vip))
+	s.expectSurvival(hosts{member.host}, b.at(otherTCPPort), member.host, func() { s.migrate(member, otherWorker(member)) })
 }
 
 func balancedVirtualAddresses(s *site, b *balancer) {

@@ -24,6 +24,8 @@ type LoadBalancer struct {
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty"`
 	// The IPv4 prefixes of the clients that may connect, at most 64. Absent: all. ONOS has no such field.
 	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24" format:"cidr"`
+	// Members see clients in their own tunnel network with their addresses, and workers balance those connections. Absent or false: they see the gateway address. ONOS has no such field.
+	PreserveClientAddress *bool `json:"preserveClientAddress,omitempty" example:"true"`
 	// What the checks say of each member, if there is a healthCheck. It is not read in requests.
 	MemberStates []MemberState `json:"memberStates,omitempty" read:"-" readonly:"true"`
 } // @name KubevirtLoadBalancer
@@ -91,6 +93,7 @@ func (l *LoadBalancer) convert() *model.LoadBalancer {
 	if l.SessionAffinity != nil {
 		out.SessionAffinity = *l.SessionAffinity
 	}
+	out.PreserveClientAddress = l.PreserveClientAddress != nil && *l.PreserveClientAddress
 	for i := range l.SourceRanges {
 		out.SourceRanges = append(out.SourceRanges, prefix(&l.SourceRanges[i]))
 	}
@@ -150,6 +153,9 @@ func LoadBalancerOf(l *model.LoadBalancer) *LoadBalancer {
 	}
 	if l.SessionAffinity != 0 {
 		out.SessionAffinity = &l.SessionAffinity
+	}
+	if l.PreserveClientAddress {
+		out.PreserveClientAddress = &l.PreserveClientAddress
 	}
 	if h := l.HealthCheck; h != nil {
 		out.HealthCheck = &HealthCheck{&h.Type, h.Port, h.Path, h.Interval, h.Timeout, h.UnhealthyAfter, h.HealthyAfter}

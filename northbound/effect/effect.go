@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/lint"
@@ -43,6 +44,9 @@ func warnings(db state.Snapshot, o model.Object) []string {
 			out = append(out, fmt.Sprintf("vip %s is the gateway of network %s: only one of the two can answer", x.VIP, model.Shown(n.ID)))
 		} else if n != nil && x.VIP.Is4() && n.Prefix().IsValid() && !n.Prefix().Contains(x.VIP) {
 			out = append(out, fmt.Sprintf("vip %s is outside of network %s, %s", x.VIP, model.Shown(n.ID), n.Prefix()))
+		}
+		if why := loadbalancer.WhyNotPreserved(db.View, x); why != "" {
+			out = append(out, "preserveClientAddress has no effect: "+why)
 		}
 	case *model.FloatingIP:
 		out = append(out, floatingIPWarnings(db, withAge(db, x))...)

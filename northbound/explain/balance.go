@@ -12,6 +12,10 @@ func (f *fabric) balanceStep(s trace.Step, after trace.Packet) string {
 	lb := f.balancer(s.Packet)
 	switch {
 	case s.Rule.Priority == 0:
+	case s.Table == flow.TableBalanceRecord && after.Src != s.Packet.Src:
+		return "the member is its own client, so it sees the source " + after.Source()
+	case s.Table == flow.TableBalanceRecord:
+		return "records that the connection arrives balanced by a worker"
 	case s.Table == flow.TableBalanceReply:
 		return "updates the client's connection to the load balancer"
 	case s.Table == flow.TableRouteTracked && after.Source() != s.Packet.Source():
@@ -33,6 +37,20 @@ func (f *fabric) balanceStep(s trace.Step, after trace.Packet) string {
 		return fmt.Sprintf("looks up the connection to load balancer %s", lb.Name)
 	case after.Dst != lb.VIP:
 		return fmt.Sprintf("translates the VIP of load balancer %s to %s", lb.Name, after.Destination())
+	}
+	return ""
+}
+
+// memberStep is balanceStep for the bridge of a member whose load balancer preserves client addresses.
+func (f *fabric) memberStep(s trace.Step, after trace.Packet) string {
+	switch {
+	case s.Rule.Priority == 0:
+	case s.Table == flow.TableForward && s.Rule.Goto == flow.TableRouteMember:
+		return "it is between a load balancer's member and its own network"
+	case s.Table == flow.TableArrival:
+		return "records that this connection to a load balancer's member is direct"
+	case s.Table == flow.TableRouteTracked:
+		return f.balanceStep(s, after)
 	}
 	return ""
 }

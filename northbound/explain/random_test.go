@@ -147,6 +147,7 @@ func (c *cloud) addBalancer(n int) {
 	for _, protocol := range []string{"TCP", "UDP"} {
 		lb.Rules = append(lb.Rules, model.LoadBalancerRule{Protocol: protocol, PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80)), TargetPort: pick(c, nil, new(int32(8080)))})
 	}
+	lb.PreserveClientAddress = pick(c, false, true)
 	for i := range c.IntN(5) {
 		lb.Members = append(lb.Members, ip(10, 0, n, 11+i))
 	}

@@ -30,7 +30,7 @@ func (f *fabric) routeStep(s trace.Step, after trace.Packet) string {
 	case s.Bridge.Name == model.BridgeTunnel:
 		return cmp.Or(f.balanceStep(s, after), f.workerStep(s, after))
 	}
-	return ""
+	return f.memberStep(s, after)
 }
 
 // workerStep is routeStep for a worker's br-tun.

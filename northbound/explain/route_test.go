@@ -58,6 +58,11 @@ func TestTraceFollowsARouter(t *testing.T) {
 		{"outside without a gateway", noGateway, "a", "203.0.113.5", false, "router r has no gateway"},
 		{"the client's worker chooses", balanced, "a", "lb", true, "balance: routes it to member VM b, still with the VIP"},
 		{"the member's worker translates", balanced, "a", "lb", true, "balance: translates the VIP of load balancer lb to 10.0.2.12:8080"},
+		{"a member is its own client", func(s *site) {
+			balanced(s)
+			lb, _ := s.objects[len(s.objects)-2].(*model.LoadBalancer)
+			lb.PreserveClientAddress = true
+		}, "b", "lb", true, "the member is its own client, so it sees the source 10.0.2.1:"},
 		{"a load balancer with another MTU", func(s *site) { balanced(s); s.setMTU("m", 9000) }, "a", "lb", false, "workers do not balance this packet"},
 		{"outside", func(*site) {}, "a", "203.0.113.5", true, "the next hop is the upstream router"},
 		{"smaller MTU", func(s *site) { s.network.MTU = 1400; s.setMTU("m", 9000) }, "b", "a", true, "fits the next network's MTU of 1400"},

@@ -33,7 +33,7 @@ var stages = map[uint8]string{
 	flow.TableRouteDestination: stageRoute, flow.TableRouteMember: stageRoute, flow.TableRouteTracked: stageRoute, flow.TableRoute: stageRoute,
 	flow.TableBalanceClient: stageBalance, flow.TableBalance: stageBalance, flow.TableGwAffinity: stageBalance, flow.TableGwSlots: stageBalance,
 	flow.TableGwMember: stageBalance, flow.TableBalanceCommit: stageBalance, flow.TableBalanceForward: stageBalance,
-	flow.TableBalanceNAT: stageBalance, flow.TableBalanceReply: stageBalance,
+	flow.TableBalanceRecord: stageBalance, flow.TableBalanceNAT: stageBalance, flow.TableBalanceReply: stageBalance,
 	flow.TableIngress: stageIngress,
 	flow.TableArrival: stageOutput, flow.TableArrivalReset: stageOutput,
 	flow.TableOutput: stageOutput, flow.TableLearned: stageOutput, flow.TableUnbound: stageOutput, flow.TableUplink: stageOutput,

@@ -94,6 +94,23 @@ func TestOnlyAMigrationExcusesAVMThatIsNotReady(t *testing.T) {
 	}
 }
 
+func TestAServiceAsksForClientAddressesByAnnotation(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"), webVM("uid: first, "+webLabel, "", isReady))
+	want := func(annotation string, preserved bool) {
+		t.Helper()
+		l.apply("blue", serviceYAML("s", annotation, "selector: {app: web}, ports: [{port: 80}]"))
+		if got := l.balancer("s").PreserveClientAddress; got != preserved {
+			t.Errorf("%q: preserveClientAddress is %t", annotation, got)
+		}
+	}
+	want("", false)
+	want("kvnet.io/preserve-client-address: 'true'", true)
+	want("kvnet.io/preserve-client-address: maybe", true)
+	l.wantStatus(team.KindService, "blue/s", "kvnet.io/preserve-client-address must be true or false")
+	want("kvnet.io/preserve-client-address: 'false'", false)
+}
+
 func TestWhichServicesHaveAHealthCheck(t *testing.T) {
 	l := newTeamLab(t)
 	l.apply("blue", example(t, "team.yaml"), webVM("uid: first, "+webLabel, "", isReady))

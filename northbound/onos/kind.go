@@ -161,6 +161,7 @@ func merged(onos, present any) any {
 	case *api.LoadBalancer:
 		p, out := present.(*api.LoadBalancer), *o
 		out.SessionAffinity, out.HealthCheck, out.SourceRanges = p.SessionAffinity, p.HealthCheck, p.SourceRanges // likewise
+		out.PreserveClientAddress = p.PreserveClientAddress
 		out.Rules = slices.Clone(o.Rules)
 		for _, r := range p.Rules {
 			if j := slices.IndexFunc(out.Rules, func(x api.LoadBalancerRule) bool { return reflect.DeepEqual(x, withoutTarget(r)) }); j >= 0 {

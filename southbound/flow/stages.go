@@ -48,6 +48,7 @@ const (
 	TableBalance        uint8 = 49 // does the connection have a member?
 	TableBalanceCommit  uint8 = 53 // records the member of a new connection
 	TableBalanceForward uint8 = 54 // to the member's worker
+	TableBalanceRecord  uint8 = 76 // records that a connection arrives balanced
 	TableBalanceNAT     uint8 = 77 // translates the VIP to the local member
 	TableBalanceReply   uint8 = 80 // shows conntrack the replies to local clients
 )

@@ -23,6 +23,7 @@ const (
 	networkAnnotation      = "kvnet.io/network"
 	internalAnnotation     = "kvnet.io/internal"
 	healthCheckAnnotation  = "kvnet.io/health-check"
+	preserveAnnotation     = "kvnet.io/preserve-client-address"
 	sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
 )
 
@@ -163,6 +164,11 @@ func (s *ServiceSpec) readAnnotations(annotations map[string]string) (err error)
 	if text, ok := annotations[internalAnnotation]; ok {
 		if s.Internal, err = strconv.ParseBool(text); err != nil {
 			return fmt.Errorf("annotation %s must be true or false", internalAnnotation)
+		}
+	}
+	if text, ok := annotations[preserveAnnotation]; ok {
+		if s.PreserveClientAddress, err = strconv.ParseBool(text); err != nil {
+			return fmt.Errorf("annotation %s must be true or false", preserveAnnotation)
 		}
 	}
 	if text, ok := annotations[healthCheckAnnotation]; ok {

@@ -140,7 +140,7 @@ func (s *ServiceSpec) requestedAddress(r *Result) netip.Addr {
 
 // balancer returns the load balancer of a Service, without network, VIP and members.
 func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer) *model.LoadBalancer {
-	lb := &model.LoadBalancer{Name: id, Rules: s.rules(r)}
+	lb := &model.LoadBalancer{Name: id, Rules: s.rules(r), PreserveClientAddress: s.PreserveClientAddress}
 	lb.SourceRanges = s.sourceRanges(r, room(lb, model.MaxSourceRanges, model.MaxSourceRangePortMasks, len(old.SourceRanges)*len(old.Rules)))
 	if len(s.LoadBalancerSourceRanges) > 0 && len(lb.SourceRanges) == 0 {
 		lb.Rules = nil // no ranges would admit everybody

@@ -112,9 +112,10 @@ type ServiceSpec struct {
 	} `json:"sessionAffinityConfig"`
 
 	// These come from annotations. HealthCheck is nil without one.
-	Network     string `json:"-"`
-	Internal    bool   `json:"-"`
-	HealthCheck *bool  `json:"-"`
+	Network               string `json:"-"`
+	Internal              bool   `json:"-"`
+	HealthCheck           *bool  `json:"-"`
+	PreserveClientAddress bool   `json:"-"`
 }
 
 // ServicePort is a port of a Service.
