@@ -100,10 +100,7 @@ func TestUpgrade(t *testing.T) {
 	if server.EarlierBinary() == "" {
 		t.Skip("no earlier version is given: run make test-connections")
 	}
-	inEach(t, dedicatedGateways, earlier, func(r *run) {
-		r.hold(r.ways[:2]...) // the others didn't always exist
-		r.under(upgrade, *number)
-	})
+	inEach(t, dedicatedGateways, earlier, func(r *run) { r.under(upgrade, *number) })
 }
 
 // under makes what is missing to n connections on each way, lets an event happen, and prints

@@ -81,6 +81,11 @@ func (w *world) createRouter(r *router) {
 		"external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}})
 }
 
+func (w *world) createLoadBalancer(n *network) {
+	w.Create(w.ctx, "loadbalancer", object{"name": n.id, "networkId": n.id, "vip": n.address(vipHost), "members": []any{n.member.ip},
+		"rules": []object{{"protocol": "UDP", "portRangeMin": udpPorts[0], "portRangeMax": udpPorts[0]}}, "preserveClientAddress": n.preserves})
+}
+
 func (w *world) createFloatingIP(p *port) {
 	w.Create(w.ctx, "floating-ip", object{"id": p.name, "routerName": p.network.router.name, "networkName": outside.id,
 		"floatingIp": p.floating, "vmName": p.name, "fixedIp": p.ip})

@@ -191,6 +191,8 @@ func (t *topology) routed(f frame, from *network) []string {
 	}
 	isBehind := r.nexthop != nil && r.nexthop.network == from && behindVM.Contains(f.srcIP)
 	switch {
+	case to != nil && to.member != nil && f.dstIP == to.address(vipHost):
+		return t.balanced(f, to)
 	case to != nil && (to == from || source == nil && !isBehind):
 		return nil
 	case to != nil:
@@ -211,6 +213,17 @@ func (t *topology) routed(f frame, from *network) []string {
 		}
 	}
 	return []string{uplinkName(r.gateway, external)}
+}
+
+// balanced follows a frame for the load balancer of a network.
+func (t *topology) balanced(f frame, n *network) []string {
+	if f.udpPort != udpPorts[0] {
+		return nil
+	}
+	if n.cidr.Contains(f.srcIP) && (!n.preserves || f.srcIP == n.member.ip) {
+		f.srcIP = n.address(gatewayHost)
+	}
+	return t.fromRouter(f, n.member)
 }
 
 // gatewayOf returns the gateway that has a floating IP or SNAT address, or "".

@@ -15,6 +15,7 @@ const (
 	toOwnRouter    = "to the tenant's own router"
 	routedLocally  = "routed by a worker to itself"
 	routedRemotely = "routed by a worker to another"
+	balanced       = "balanced by workers"
 	expiring       = "TTL 1"
 	fromRouterNode = "to a router on the sender's node"
 	toRouterNode   = "for a floating IP on its router's node"
@@ -44,6 +45,9 @@ func (t tally) add(f *draft, expected, seen []string) {
 			classes = append(classes, twoGateways)
 		}
 		for _, n := range where(f.networks, func(n *network) bool { return n.router == r && n != f.network && n.isTunnel() }) {
+			if n.member != nil && f.dstIP == n.address(vipHost) && f.vm != nil && f.network.isTunnel() {
+				classes = append(classes, balanced)
+			}
 			if to := f.owner(n, f.dstIP); to != nil && f.vm != nil && f.network.isTunnel() {
 				classes = append(classes, map[bool]string{true: routedLocally, false: routedRemotely}[to.worker == f.vm.worker])
 			}
@@ -71,7 +75,7 @@ func (t tally) add(f *draft, expected, seen []string) {
 // checkCoverage fails a run that proves little, because a class of frames is missing, or was always
 // delivered or always dropped.
 func (t tally) checkCoverage(test *testing.T) {
-	both := []string{toOwnRouter, routedLocally, routedRemotely, expiring, "forgery: " + honest, "forgery: allowed address", "from FLAT", "from VLAN", "from " + external}
+	both := []string{toOwnRouter, routedLocally, routedRemotely, balanced, expiring, "forgery: " + honest, "forgery: allowed address", "from FLAT", "from VLAN", "from " + external}
 	if *combined {
 		both = append(both, fromRouterNode, toRouterNode, twoGateways)
 	}

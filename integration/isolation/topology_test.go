@@ -50,6 +50,8 @@ type network struct {
 	segment   int    // VLAN id or tunnel id; 0 for FLAT
 	dedicated bool   // it has tenant bridges
 	router    *router
+	member    *port // of its load balancer, which serves udpPorts[0] at vipHost; nil: it has none
+	preserves bool  // the load balancer has preserveClientAddress
 }
 
 func (n *network) isTunnel() bool { return n.physical == "" }
@@ -67,6 +69,7 @@ const (
 	firstVMHost = 11
 	vmHosts     = 5
 	virtualHost = 100
+	vipHost     = 150
 	lanHost     = 200
 )
 
@@ -154,6 +157,13 @@ func drawTopology(d dice, gateways []string) *topology {
 	strangers[0].mac = markerMAC(t.routers[0].configured)
 	if d.oneIn(2) {
 		pick(d, t.routers[2:]).configured = pick(d, t.ports).mac
+	}
+	for _, n := range t.networks {
+		if n.isTunnel() && n.router != nil && t.works(n) {
+			owners := where(t.portsOf(n), func(p *port) bool { return t.owner(n, p.ip) == p })
+			n.member = pick(d, []*port{owners[0], pick(d, owners)}) // the first one admits everything
+			n.preserves = d.oneIn(2)
+		}
 	}
 	return t
 }
@@ -314,6 +324,9 @@ func (n *network) String() string {
 	}
 	if n.router != nil {
 		s += ", router " + n.router.name
+	}
+	if n.member != nil {
+		s += fmt.Sprintf(", member %s, preserves client addresses: %t", n.member.name, n.preserves)
 	}
 	return s
 }

@@ -51,6 +51,12 @@ var shapes = []variation{
 		d.sendFrom(func(p *port) bool { return p.network.isTunnel() && len(siblings(p)) > 0 })
 		d.dstIP = pick(d.dice, siblings(d.vm)).ip
 	}},
+	{"to a VIP", 6, func(d *draft) { // tenants have equal ones
+		served := where(d.networks, func(n *network) bool { return n.member != nil })
+		to := pick(d.dice, served)
+		d.sendFrom(func(p *port) bool { return p.network.router == to.router })
+		d.dstIP, d.udpPort = pick(d.dice, []*network{to, to, pick(d.dice, served)}).address(vipHost), pick(d.dice, []uint16{udpPorts[0], d.udpPort})
+	}},
 	{"static route", 3, func(d *draft) {
 		d.sendFrom(func(p *port) bool { return p.network.router.nexthop != nil })
 		d.dstIP = behindVM.Addr().Next()
@@ -140,6 +146,9 @@ var forgeries = []variation{
 	{"foreign router's MAC", 3, func(d *draft) {
 		p := pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router != nil }))
 		d.dst, d.dstIP = pick(d.dice, []mac{p.network.router.mac, p.network.router.configured}), p.ip
+		if p.network.member != nil && d.etherType == typeIPv4 && d.oneIn(2) {
+			d.dstIP = p.network.address(vipHost)
+		}
 	}},
 	{"other physical network", 3, func(d *draft) {
 		d.vm, d.lan = nil, pick(d.dice, append([]string{external}, lans...))
@@ -207,6 +216,10 @@ func drawFrame(dice dice, t *topology) *draft {
 	// virtualHost, so only that address may move.
 	if p := d.vm; p != nil && d.etherType == typeARP && t.passesPortSecurity(p, d.frame) &&
 		p.network.cidr.Contains(d.srcIP) && d.srcIP != p.ip && d.srcIP != p.network.address(virtualHost) {
+		return drawFrame(dice, t)
+	}
+	// The oracle knows neither a VIP's ARP responder, nor whether the member holds virtualHost.
+	if d.dstIP.As4()[3] == vipHost && (d.etherType != typeIPv4 || d.srcIP.As4()[3] == virtualHost) {
 		return drawFrame(dice, t)
 	}
 	// A router promises nothing for a source behind a static route that arrives from another of its networks.

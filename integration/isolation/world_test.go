@@ -67,6 +67,11 @@ func build(t *testing.T, drawn *topology) *world {
 			w.createFloatingIP(p)
 		}
 	}
+	for _, n := range w.topology.networks {
+		if n.member != nil {
+			w.createLoadBalancer(n)
+		}
+	}
 	w.waitForBindings()
 	// The markers' objects are the youngest, so the server has seen all others when markers arrive.
 	w.waitForRules()

@@ -31,11 +31,23 @@ const (
 // suite runs the first layout of each.
 func TestBalancingOnWorkers(t *testing.T) {
 	t.Parallel()
-	s := newRouterSite(t)
-	for _, c := range []struct {
-		name string
-		test func(*site, *balancer)
-	}{
+	newRouterSite(t).runBalancerCases(balancerCase{"new connections need no gateway", balancedWithoutGateway})
+}
+
+// TestBalancingOnCombinedNode has the router on w1, beside clients and members.
+func TestBalancingOnCombinedNode(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}).runBalancerCases()
+}
+
+type balancerCase struct {
+	name string
+	test func(*site, *balancer)
+}
+
+func (s *site) runBalancerCases(last ...balancerCase) {
+	for _, c := range append([]balancerCase{
 		{"packets cross one tunnel at most", balancedPackets},
 		{"source ranges and security groups hold", balancedAccess},
 		{"connections follow their member's state", balancedMembers},
@@ -47,8 +59,7 @@ func TestBalancingOnWorkers(t *testing.T) {
 		{"resets reach a member by each path", resetsReachMember},
 		{"a migrating client keeps its affinity", balancedAffinity},
 		{"a stale translation does not capture a new connection", balancedStaleEntry},
-		{"new connections need no gateway", balancedWithoutGateway}, // last, because the gateway has to return
-	} {
+	}, last...) {
 		s.run(c.name, true, func(s *site) {
 			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlanOnBrInt}, {geneveBrInt, gre}} {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", l)) })
@@ -252,13 +263,18 @@ func balancedAccess(s *site, b *balancer) {
 		}
 	}
 	s.hold(client, 0, b.at(otherTCPPort))
-	held := s.hold(neighbour, 0, b.at(otherTCPPort))
 	expectNone(stranger)
 
-	s.writeBalancer(b, object{"sourceRanges": []string{client.ip.String() + "/32"}})
+	// The zones of the previous case's router are reused here, and their flush may still come. The gateway
+	// does not recover a connection from outside the ranges.
+	s.eventually("a connection outlives a range that excludes its client", func() error {
+		s.writeBalancer(b, object{"sourceRanges": []string{}})
+		held := s.hold(neighbour, 0, b.at(otherTCPPort))
+		s.writeBalancer(b, object{"sourceRanges": []string{client.ip.String() + "/32"}})
+		return held.Echo("ping", timeout/6)
+	})
 	s.hold(client, 0, b.at(otherTCPPort))
 	expectNone(neighbour)
-	s.must(held.Echo("older than the range", timeout))
 }
 
 func (s *site) expectReset(what string, c *probe.Connection) {

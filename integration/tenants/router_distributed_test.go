@@ -10,9 +10,12 @@ import (
 )
 
 // watchTunnels captures what the nodes send into tunnels.
-func (s *site) watchTunnels() hosts {
+func (s *site) watchTunnels() (all hosts) {
 	s.t.Helper()
-	return hosts{s.watchUplink(gw1, lab.SegmentTunnels), s.watchUplink(w1, lab.SegmentTunnels), s.watchUplink(w2, lab.SegmentTunnels)}
+	for _, node := range s.Nodes() {
+		all = append(all, s.watchUplink(node, lab.SegmentTunnels))
+	}
+	return all
 }
 
 // expectRoutedOnWorker checks that a packet for an address passes one router, and a tunnel only if its

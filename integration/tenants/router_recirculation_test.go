@@ -54,18 +54,19 @@ type serverPlace struct {
 // because its replies then take the longest path.
 func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestination) {
 	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
+	rules := []object{
+		{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
+		{"protocol": "TCP", "portRangeMin": servedPorts, "portRangeMax": servedPorts + 1023},
+		{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
+		{"protocol": "ICMP"},
+	}
 	balance := func(t *tenant, n *network, last int, members ...*host) (vip, floating netip.Addr) {
 		name, vip := s.newName("lb"), n.address(last)
 		var addresses []netip.Addr
 		for _, m := range members {
 			addresses = append(addresses, m.ip)
 		}
-		s.create("loadbalancer", name, object{"name": name, "vip": vip, "networkId": n.id, "members": addresses, "rules": []object{
-			{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
-			{"protocol": "TCP", "portRangeMin": servedPorts, "portRangeMax": servedPorts + 1023},
-			{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
-			{"protocol": "ICMP"},
-		}})
+		s.create("loadbalancer", name, object{"name": name, "vip": vip, "networkId": n.id, "members": addresses, "rules": rules})
 		floating, _ = s.addFloatingIP("fip", t.router, "", vip)
 		return vip, floating
 	}
@@ -75,6 +76,10 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 	s.floatingIPOf(red, public)
 	s.floatingIPOf(red, publicMember)
 	balance(red, red.first, 200, member, publicMember)
+	preserving, seesClients := s.newName("lb"), s.addVM("member", red.first, on.clients, 15)
+	s.create("loadbalancer", preserving, object{"name": preserving, "vip": red.first.address(199), "networkId": red.first.id,
+		"members": []netip.Addr{seesClients.ip}, "rules": rules, "preserveClientAddress": true})
+	harness.ServeUDP(s.t, seesClients.NS, netip.AddrPortFrom(seesClients.ip, udpPort))
 	sources := []pathSource{
 		{name: "VM", host: plain},
 		{name: "VM with a floating IP", host: public},
@@ -82,12 +87,16 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 		{name: "member, from a served port", host: member, fromServedPort: true, short: true},
 		{name: "member with a floating IP", host: publicMember, short: true},
 		{name: "member with a floating IP, from a served port", host: publicMember, fromServedPort: true},
+		{name: "member that sees clients' addresses", host: seesClients, short: true},
 		{name: "external host", host: s.addExternalMachine(), external: true},
 	}
 
 	internet := netip.MustParseAddr(lab.InternetIP)
 	harness.ServeUDP(s.t, s.ext.NS, netip.AddrPortFrom(internet, udpPort))
 	destinations := []pathDestination{{name: "internet", address: internet, short: true}}
+	if l.first.isTunnel() {
+		destinations = append(destinations, pathDestination{name: "VIP that preserves client addresses", address: red.first.address(199), short: true})
+	}
 	for i, d := range slices.CompactFunc([]serverPlace{
 		{"in the same network", red, red.first, on.servers},
 		{"routed", red, red.second, on.servers},
@@ -100,7 +109,7 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 		if d.tenant == red {
 			destinations = append(destinations,
 				pathDestination{name: "VM " + d.where, address: vm.ip, short: d.network == red.second && d.worker == on.servers},
-				pathDestination{name: "VIP " + d.where, address: vip, short: d.network == red.first})
+				pathDestination{name: "VIP " + d.where, address: vip, short: true})
 		}
 		destinations = append(destinations,
 			pathDestination{name: "floating IP of a VM " + d.where, address: s.floatingIPOf(d.tenant, vm), external: true, short: d.tenant == blue},
