@@ -74,7 +74,7 @@ func TestAChangeComputesWhatDependsOnItOnly(t *testing.T) {
 				b.Members = slices.Clone(b.Members)
 				b.Members[200] = netip.MustParseAddr("10.10.1.250")
 			})
-		}, []flow.Owner{"lb/large", "lb/large/member/10.10.1.250"}},
+		}, []flow.Owner{"lb/large", "lb/large/member/10.10.1.250", "lb/large/workers/10.10.1.250"}},
 		{"the MAC of an upstream router", func() {
 			l.Decide("r2", func(s *model.RouterStatus) { s.PeerMAC[5]++ })
 		}, []flow.Owner{"external/fip/fip-net2", "external/router/r2", "icmp/r2", "lb/lb-net2/fip/fip-net2", "network/r2", "network/r2/net2", "network/r2/vlan2", "routerarp/r2", "routing/r2", "snat/r2"}},
