@@ -18,7 +18,10 @@ const (
 	dhcpOptions = "DHCP_Options"
 )
 
-type ovn struct{ north, south database }
+type ovn struct {
+	north, south database
+	gateways     []string
+}
 
 func (o *ovn) createExternalNetwork(ctx context.Context) error {
 	var t transaction
@@ -32,7 +35,7 @@ func (o *ovn) Create(ctx context.Context, objects Objects) error {
 	var north, south transaction
 	for _, n := range objects.Networks {
 		if n.first() {
-			north.addRouter(n.tenant())
+			north.addRouter(n.tenant(), o.gateways)
 			north.addGroup(n.tenant().group())
 		}
 		north.addNetwork(n)
@@ -65,7 +68,7 @@ func (o *ovn) SetMember(ctx context.Context, member Port) error {
 	return o.north.commit(ctx, t)
 }
 
-func (t *transaction) addRouter(owner tenant) {
+func (t *transaction) addRouter(owner tenant, gateways []string) {
 	name, uplink := owner.router(), owner.router()+"-external"
 	t.insert(routers, name, object{
 		"name": name,
@@ -73,10 +76,12 @@ func (t *transaction) addRouter(owner tenant) {
 		"options":       stringMap("dynamic_neigh_routers", "true", "always_learn_from_arp_request", "false"),
 		"static_routes": t.insert("Logical_Router_Static_Route", name, object{"ip_prefix": "0.0.0.0/0", "nexthop": lab.PeerIP}),
 	})
-	t.connect(name, "external", object{
-		"mac": owner.mac(), "networks": owner.snatIP() + "/24",
-		"gateway_chassis": t.insert("Gateway_Chassis", name, object{"name": uplink, "chassis_name": Gateway, "priority": 1}),
-	})
+	var chassis []any
+	for i, g := range gateways {
+		key := uplink + "-" + g
+		chassis = append(chassis, t.insert("Gateway_Chassis", key, object{"name": key, "chassis_name": g, "priority": len(gateways) - i}))
+	}
+	t.connect(name, "external", object{"mac": owner.mac(), "networks": owner.snatIP() + "/24", "gateway_chassis": set(chassis...)})
 	t.insert("Static_MAC_Binding", name, object{"logical_port": uplink, "ip": lab.PeerIP, "mac": lab.PeerMAC})
 }
 

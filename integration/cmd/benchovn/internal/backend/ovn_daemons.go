@@ -25,7 +25,7 @@ const (
 
 // StartOVN starts both databases, ovn-northd, and an ovn-controller on each node. They stop with the lab.
 func StartOVN(ctx context.Context, l *lab.Bare) (Backend, error) {
-	o := &ovn{}
+	o := &ovn{gateways: l.Gateways}
 	var err error
 	if o.north, err = startDatabase(ctx, l, "OVN_Northbound", "nb"); err != nil {
 		return nil, err
@@ -36,10 +36,6 @@ func StartOVN(ctx context.Context, l *lab.Bare) (Backend, error) {
 	var t transaction
 	t.insert("SB_Global", "", object{
 		"connections": t.insert("Connection", "", object{"target": "ptcp:6642:" + lab.ServerIP, "inactivity_probe": probeInterval}),
-	})
-	t.insert("Chassis", Absent, object{
-		"name": Absent, "hostname": Absent, "other_config": stringMap(chassisFeatures...),
-		"encaps": t.insert("Encap", Absent, object{"type": "geneve", "ip": absentDataIP, "chassis_name": Absent, "options": stringMap("csum", "false")}),
 	})
 	if err := o.south.commit(ctx, t); err != nil {
 		return nil, err
@@ -59,13 +55,23 @@ func StartOVN(ctx context.Context, l *lab.Bare) (Backend, error) {
 	if err := o.south.commit(ctx, t); err != nil {
 		return nil, err
 	}
+	if err := o.registerAbsent(ctx); err != nil {
+		return nil, err
+	}
 	return o, o.createExternalNetwork(ctx)
 }
 
-// chassisFeatures are what an ovn-controller announces. If one chassis lacks them, ovn-northd falls
-// back to an older pipeline for all.
-var chassisFeatures = []string{
-	"ct-no-masked-label", "true", "ovn-ct-lb-related", "true", "mac-binding-timestamp", "true", "port-up-notif", "true",
+// registerAbsent adds a chassis with the features that a running worker announces. If one chassis lacks a
+// feature, ovn-northd falls back to an older pipeline for all.
+func (o *ovn) registerAbsent(ctx context.Context) error {
+	features, err := o.south.read(ctx, "Chassis", where("name", Worker1), "other_config")
+	if err != nil {
+		return err
+	}
+	var t transaction
+	encap := t.insert("Encap", Absent, object{"type": "geneve", "ip": absentDataIP, "chassis_name": Absent, "options": stringMap("csum", "false")})
+	t.insert("Chassis", Absent, object{"name": Absent, "hostname": Absent, "other_config": features, "encaps": encap})
+	return o.south.commit(ctx, t)
 }
 
 func startDatabase(ctx context.Context, l *lab.Bare, name, short string, args ...string) (database, error) {
@@ -93,7 +99,7 @@ func startController(ctx context.Context, l *lab.Bare, n *lab.Node, dataIP strin
 		"system-id=" + n.Name, "ovn-remote=tcp:" + lab.ServerIP + ":6642", fmt.Sprint("ovn-remote-probe-interval=", probeInterval),
 		"ovn-encap-type=geneve", "ovn-encap-ip=" + dataIP, "ovn-encap-csum=false", "ovn-bridge-datapath-type=netdev",
 	}
-	if n.Name == Gateway {
+	if slices.Contains(l.Gateways, n.Name) {
 		if err := n.AddBridge(ctx, ovs.Bridge{Name: lab.BrExternal, Ports: []ovs.Port{{Name: lab.IntfExternal}}}); err != nil {
 			return err
 		}

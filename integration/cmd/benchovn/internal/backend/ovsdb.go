@@ -59,11 +59,35 @@ func (t *transaction) waitRow(table string, where [][]any) {
 	*t = append(*t, object{"op": "wait", "table": table, "where": where, "columns": []string{"_uuid"}, "until": "!=", "rows": []object{}})
 }
 
+// result is the outcome of an operation.
+type result struct {
+	Error, Details string
+	Count          *int
+	Rows           []map[string]json.RawMessage
+}
+
 // commit runs a transaction. It fails if an update or mutation matches no row.
 func (d database) commit(ctx context.Context, t transaction) error {
+	_, err := d.transact(ctx, t)
+	return err
+}
+
+// read returns a column of the only matching row.
+func (d database) read(ctx context.Context, table string, where [][]any, column string) (json.RawMessage, error) {
+	results, err := d.transact(ctx, transaction{{"op": "select", "table": table, "where": where, "columns": []string{column}}})
+	if err != nil {
+		return nil, err
+	}
+	if len(results) != 1 || len(results[0].Rows) != 1 {
+		return nil, fmt.Errorf("read %s: not one row of %s matches %v", d.name, table, where)
+	}
+	return results[0].Rows[0][column], nil
+}
+
+func (d database) transact(ctx context.Context, t transaction) ([]result, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", d.socket)
 	if err != nil {
-		return fmt.Errorf("connect to %s: %w", d.name, err)
+		return nil, fmt.Errorf("connect to %s: %w", d.name, err)
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
@@ -73,28 +97,25 @@ func (d database) commit(ctx context.Context, t transaction) error {
 		params = append(params, operation)
 	}
 	if err := json.NewEncoder(conn).Encode(object{"id": 0, "method": "transact", "params": params}); err != nil {
-		return fmt.Errorf("write to %s: %w", d.name, err)
+		return nil, fmt.Errorf("write to %s: %w", d.name, err)
 	}
 	var response struct {
 		Error  any
-		Result []struct {
-			Error, Details string
-			Count          *int
-		}
+		Result []result
 	}
 	if err := json.NewDecoder(conn).Decode(&response); err != nil {
-		return fmt.Errorf("read from %s: %w", d.name, err)
+		return nil, fmt.Errorf("read from %s: %w", d.name, err)
 	}
 	if response.Error != nil {
-		return fmt.Errorf("write to %s: %v", d.name, response.Error)
+		return nil, fmt.Errorf("write to %s: %v", d.name, response.Error)
 	}
 	for i, r := range response.Result {
 		if r.Error != "" {
-			return fmt.Errorf("write to %s: %s: %s", d.name, r.Error, r.Details)
+			return nil, fmt.Errorf("write to %s: %s: %s", d.name, r.Error, r.Details)
 		}
 		if r.Count != nil && *r.Count == 0 {
-			return fmt.Errorf("write to %s: no row matches %v", d.name, t[i])
+			return nil, fmt.Errorf("write to %s: no row matches %v", d.name, t[i])
 		}
 	}
-	return nil
+	return response.Result, nil
 }

@@ -9,30 +9,39 @@ import (
 )
 
 // changes measures how soon traffic follows each kind of change, and what the change costs in all.
-func (c *comparison) changes(ctx context.Context, goal *report.Goal) error {
-	var ports, networks []backend.Objects
-	for range c.Samples {
-		ports = append(ports, backend.Objects{Ports: []backend.Port{c.newPort(0, backend.Worker1)}})
-		n := c.newNetwork()
-		networks = append(networks, backend.Objects{
-			Networks: []backend.Network{n}, Ports: []backend.Port{c.newPort(n, backend.Worker1), c.newPort(n, backend.Worker2)},
-		})
+func (c *comparison) changes(ctx context.Context, newPortGoal *report.Goal) error {
+	portSamples := c.Samples
+	if newPortGoal != nil {
+		portSamples *= goalFactor
 	}
+	// Objects are allocated when the first site needs them, so that skipped samples leave no gaps.
+	var ports, networks []backend.Objects
 	for _, change := range []struct {
 		name    string
 		samples int
 		take    sampler
+		goal    *report.Goal
 	}{
-		{"new port", c.Samples, func(ctx context.Context, s *site, i int) ([]float64, error) {
+		{"new port", portSamples, func(ctx context.Context, s *site, i int) ([]float64, error) {
+			if i == len(ports) {
+				ports = append(ports, backend.Objects{Ports: []backend.Port{c.newPort(0, backend.Worker1)}})
+			}
 			return s.createAndPing(ctx, ports[i], remote)
-		}},
+		}, newPortGoal},
 		{"new network", c.Samples, func(ctx context.Context, s *site, i int) ([]float64, error) {
+			if i == len(networks) {
+				n := c.newNetwork()
+				networks = append(networks, backend.Objects{
+					Networks: []backend.Network{n}, Ports: []backend.Port{c.newPort(n, backend.Worker1), c.newPort(n, backend.Worker2)},
+				})
+			}
 			return s.createAndPing(ctx, networks[i], networks[i].Ports[1])
-		}},
-		{"balancer change", c.Samples, replaceMember},
-		{"switch restart", min(c.Samples, 3), restartSwitch},
+		}, nil},
+		{"balancer change", c.Samples, replaceMember, nil},
+		{"switch restart", min(c.Samples, 3), restartSwitch, nil},
 	} {
-		if err := c.sample(ctx, change.samples, change.take, row{name: change.name + ", ms", goal: goal}, row{name: change.name + ", CPU ms"}); err != nil {
+		rows := []row{{name: change.name + ", ms", goal: change.goal}, {name: change.name + ", CPU ms"}}
+		if err := c.sample(ctx, change.samples, change.take, rows...); err != nil {
 			return err
 		}
 	}
@@ -64,6 +73,9 @@ func (s *site) createAndPing(ctx context.Context, o backend.Objects, target back
 		if err := s.addGuest(ctx, p); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.pinNeighbours(ctx, o.Ports[0], target); err != nil {
+		return nil, err
 	}
 	return s.timeChange(ctx, func() error {
 		if err := s.Create(ctx, o); err != nil {

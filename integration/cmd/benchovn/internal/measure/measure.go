@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"kvnet/integration/cmd/benchovn/internal/backend"
 	"kvnet/integration/cmd/benchovn/internal/report"
@@ -17,20 +20,18 @@ import (
 	"kvnet/integration/ovs"
 )
 
-// The sizes at which the goals apply.
-const (
-	GoalNetworks = 500
-	GoalPorts    = 2000
-)
+// goalFactor multiplies the number of samples where the goals are close to the noise.
+const goalFactor = 3
 
 // Parts lists the parts of a run. Each gets new labs.
-var Parts = []string{"paths", "networks", "ports"}
+var Parts = []string{"paths", "networks", "ports", "gateways"}
 
 // Config selects what is measured.
 type Config struct {
 	Binary          string // of kvnet
 	Parts           []string
 	Path            string // selects the paths whose name contains it
+	Measure         string // selects the measurements whose name contains it
 	Networks, Ports []int
 	Samples         int
 	Megabytes       int    // of one transfer
@@ -56,7 +57,7 @@ func (c Config) Validate() error {
 	}
 	// The samples at one size add networks and ports, which count towards the next size.
 	return errors.Join(
-		checkSizes("-networks", c.Networks, backend.NetworksPerTenant, c.Samples, backend.MaxNetworks-c.Samples),
+		checkSizes("-networks", c.Networks, len(basePortCounts), c.Samples, backend.MaxNetworks-c.Samples),
 		checkSizes("-ports", c.Ports, 10, 3*c.Samples, 4*backend.MaxPortsPerNetwork),
 	)
 }
@@ -74,20 +75,42 @@ func checkSizes(flag string, sizes []int, lowest, step, highest int) error {
 
 // Run measures the selected parts and adds their figures to a report.
 func Run(ctx context.Context, c Config, r *report.Report) error {
-	parts := map[string]func(*comparison, context.Context) error{
-		"paths": (*comparison).paths, "networks": (*comparison).networks, "ports": (*comparison).ports,
+	parts := map[string]struct {
+		gateways int
+		run      func(*comparison, context.Context) error
+	}{
+		"paths": {1, (*comparison).paths}, "networks": {1, (*comparison).networks}, "ports": {1, (*comparison).ports},
+		"gateways": {2, (*comparison).twoGateways},
+	}
+	var err error
+	if r.Setup, err = describeSetup(ctx, c.Binary); err != nil {
+		return err
 	}
 	for _, name := range c.Parts {
 		p := &comparison{Config: c, report: r, began: time.Now()}
-		err := p.start(ctx)
+		err := p.start(ctx, parts[name].gateways)
 		if err == nil {
-			err = parts[name](p, ctx)
+			err = parts[name].run(p, ctx)
 		}
 		if err := errors.Join(err, p.close()); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return nil
+}
+
+// describeSetup names the versions that are compared, and the datapath.
+func describeSetup(ctx context.Context, binary string) (string, error) {
+	var versions []any
+	for _, command := range [][]string{{binary, "version", "--client"}, {"ovn-northd", "--version"}, {"ovs-vswitchd", "--version"}} {
+		out, err := exec.CommandContext(ctx, command[0], command[1:]...).Output()
+		if err != nil {
+			return "", fmt.Errorf("read the version of %s: %w", command[0], err)
+		}
+		line, _, _ := strings.Cut(string(out), "\n")
+		versions = append(versions, line[strings.LastIndex(line, " ")+1:])
+	}
+	return fmt.Sprintf("kvnet %s and OVN %s, both on Open vSwitch %s with the userspace datapath.", versions...), nil
 }
 
 // comparison is two labs with the same objects. Their samples alternate, so that both see the same
@@ -103,7 +126,7 @@ type comparison struct {
 	portCounts []int
 }
 
-func (c *comparison) start(ctx context.Context) error {
+func (c *comparison) start(ctx context.Context, gateways int) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, s := range []*site{
@@ -113,7 +136,7 @@ func (c *comparison) start(ctx context.Context) error {
 		{name: "OVN", startBackend: backend.StartOVN},
 	} {
 		c.sites = append(c.sites, s)
-		if err := s.start(ctx); err != nil {
+		if err := s.start(ctx, gateways); err != nil {
 			return fmt.Errorf("start %s: %w", s.name, err)
 		}
 	}
@@ -145,6 +168,8 @@ type row struct {
 	name  string
 	goal  *report.Goal
 	yesNo bool
+	// prepares says that later samples depend on this one, so Config.Measure cannot skip it.
+	prepares bool
 }
 
 // sampler takes the i-th sample at a site, and returns one value for each row.
@@ -152,19 +177,40 @@ type sampler func(ctx context.Context, s *site, i int) ([]float64, error)
 
 // sample takes n samples at both sites in turn, and records them.
 func (c *comparison) sample(ctx context.Context, n int, take sampler, rows ...row) error {
+	return c.sampleWith(ctx, 1, n, take, rows)
+}
+
+// sampleTogether samples both sites at once. It suits samplers that only watch.
+func (c *comparison) sampleTogether(ctx context.Context, n int, take sampler, rows ...row) error {
+	return c.sampleWith(ctx, len(c.sites), n, take, rows)
+}
+
+func (c *comparison) sampleWith(ctx context.Context, atOnce, n int, take sampler, rows []row) error {
+	if !slices.ContainsFunc(rows, func(r row) bool { return r.prepares || strings.Contains(r.name, c.Measure) }) {
+		return nil
+	}
 	fmt.Fprintf(c.Progress, "%4.0f s  %s: %s\n", time.Since(c.began).Seconds(), c.column, rows[0].name)
 	samples := make([][2]report.Samples, len(rows))
 	for i := range n {
-		for side, s := range c.sites {
-			ctx, cancel := context.WithTimeout(ctx, timeout)
-			values, err := take(ctx, s, i)
-			cancel()
-			if err != nil {
-				return fmt.Errorf("%s: %s: %s: %w", s.name, c.column, rows[0].name, err)
-			}
-			for r := range rows {
-				samples[r][side] = append(samples[r][side], values[r])
-			}
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(atOnce)
+		for turn := range c.sites {
+			side := (i + turn) % len(c.sites) // neither is always first
+			g.Go(func() error {
+				ctx, cancel := context.WithTimeout(ctx, timeout)
+				defer cancel()
+				values, err := take(ctx, c.sites[side], i)
+				if err != nil {
+					return fmt.Errorf("%s: %s: %s: %w", c.sites[side].name, c.column, rows[0].name, err)
+				}
+				for r := range rows {
+					samples[r][side] = append(samples[r][side], values[r])
+				}
+				return nil
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return err
 		}
 	}
 	for r, row := range rows {

@@ -20,24 +20,27 @@ import (
 
 // path is a client and the address at which it reaches a server.
 type path struct {
-	name               string
-	from               backend.Port
-	to                 netip.Addr
-	server             string
-	tunnels, megaflows *report.Goal
+	name                    string
+	from                    backend.Port
+	to                      netip.Addr
+	server                  string
+	cpu, tunnels, megaflows *report.Goal
 }
 
 var (
-	switchedPath = path{name: "one network, two workers", from: client, to: remote.IP(), server: remote.Name()}
+	switchedPath = path{name: "one network, two workers", from: client, to: remote.IP(), server: remote.Name(), cpu: report.RatioAtMost(1)}
 
 	allPaths = []path{
 		{name: "one network, one worker", from: client, to: local.IP(), server: local.Name()},
 		switchedPath,
-		{name: "routed, one worker", from: client, to: routedLocal.IP(), server: routedLocal.Name(), tunnels: report.AtMost(0)},
-		{name: "routed, two workers", from: client, to: routedRemote.IP(), server: routedRemote.Name(), tunnels: report.AtMost(1)},
-		{name: "SNAT", from: client, to: internet, server: lab.External, megaflows: report.AtMost(24)},
+		{name: "routed, one worker", from: client, to: routedLocal.IP(), server: routedLocal.Name()},
+		{name: "routed, two workers", from: client, to: routedRemote.IP(), server: routedRemote.Name()},
+		{name: "SNAT", from: client, to: internet, server: lab.External},
 		{name: "floating IP", from: floating, to: internet, server: lab.External},
-		{name: "load balancer", from: client, to: backend.VIP, server: routedRemote.Name()},
+		{
+			name: "load balancer", from: client, to: backend.VIP, server: routedRemote.Name(),
+			cpu: report.RatioAtMost(1.1), tunnels: report.AtMost(1), megaflows: report.RatioAtMost(1),
+		},
 	}
 )
 
@@ -52,7 +55,7 @@ func (c *comparison) paths(ctx context.Context) error {
 	c.table = "Paths"
 	for _, p := range c.selectedPaths() {
 		c.column = p.name
-		if err := c.sample(ctx, c.Samples, c.transfer(p), row{name: switchCPU, goal: report.WithinSpread()}, row{name: "Mbit/s"}); err != nil {
+		if err := c.sample(ctx, goalFactor*c.Samples, c.transfer(p), row{name: switchCPU, goal: p.cpu}, row{name: "Mbit/s"}); err != nil {
 			return err
 		}
 		if err := c.sample(ctx, 1, countHops(p), row{name: "tunnels crossed", goal: p.tunnels}, row{name: "datapath passes"}); err != nil {

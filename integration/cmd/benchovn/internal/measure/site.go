@@ -2,9 +2,11 @@ package measure
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,11 +28,11 @@ var (
 	routedLocal  = backend.Port{Network: 1, Index: 0, Worker: backend.Worker1}
 	routedRemote = backend.Port{Network: 1, Index: 1, Worker: backend.Worker2}
 
-	basePortCounts = []int{4, 2, 0, 0, 0}
+	basePortCounts = []int{4, 2}
 	internet       = netip.MustParseAddr(lab.InternetIP)
 )
 
-// site is a lab with a gateway, two workers and one of the controllers.
+// site is a lab with gateways, two workers and one of the controllers.
 type site struct {
 	*lab.Bare
 	backend.Backend
@@ -44,11 +46,13 @@ type site struct {
 	background  sync.WaitGroup
 }
 
-func (s *site) start(ctx context.Context) (err error) {
-	if s.Bare, err = lab.NewBare(ctx, lab.BareConfig{Gateways: 1, Workers: 2}); err != nil {
+func (s *site) start(ctx context.Context, gateways int) (err error) {
+	if s.Bare, err = lab.NewBare(ctx, lab.BareConfig{Gateways: gateways, Workers: 2}); err != nil {
 		return err
 	}
-	s.nodes = []*lab.Node{s.Node(backend.Gateway), s.Node(backend.Worker1), s.Node(backend.Worker2)}
+	for _, name := range slices.Concat(s.Gateways, s.Workers) {
+		s.nodes = append(s.nodes, s.Node(name))
+	}
 	if s.Backend, err = s.startBackend(ctx, s.Bare); err != nil {
 		return err
 	}
@@ -67,7 +71,7 @@ func (s *site) start(ctx context.Context) (err error) {
 		}
 	}
 	s.member = routedRemote
-	base := backend.Objects{Networks: []backend.Network{0, 1, 2, 3, 4}, Ports: vms, Floating: &floating, Member: &s.member}
+	base := backend.Objects{Networks: []backend.Network{0, 1}, Ports: vms, Floating: &floating, Member: &s.member}
 	if err := s.Create(ctx, base); err != nil {
 		return err
 	}
@@ -95,8 +99,17 @@ func (s *site) addGuest(ctx context.Context, p backend.Port) error {
 	if err != nil {
 		return err
 	}
-	// By default, an ARP request that comes before the rules delays the first ping by a second.
+	// By default, an ARP request that comes before the rules delays traffic by a second.
 	return h.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/retrans_time_ms", []byte("10"), 0) })
+}
+
+// pinNeighbours tells two VMs each other's MAC. Linux repeats ARP requests every 10 ms at best, and the
+// time to a first ping would be rounded up to that.
+func (s *site) pinNeighbours(ctx context.Context, a, b backend.Port) error {
+	pin := func(in, p backend.Port) error {
+		return s.guest(in).IP(ctx, "neighbour", "replace", p.IP().String(), "lladdr", p.MAC(), "dev", "eth0", "nud", "permanent")
+	}
+	return errors.Join(pin(a, b), pin(b, a))
 }
 
 // addInterfaces plugs in an interface without a VM for each port on a running worker.

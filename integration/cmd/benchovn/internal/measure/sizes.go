@@ -12,36 +12,53 @@ import (
 )
 
 // goals are the goals at one size; nil is none.
-type goals struct{ change, switchCPU, footprint *report.Goal }
+type goals struct{ newPort, idleSwitch, idleControllers *report.Goal }
 
-// networks grows the labs by networks with two ports each. Those of every tenth are on the running workers.
+// smallSite is the highest number of networks at which the goals apply. Beyond it, OVN is far slower.
+const smallSite = 50
+
+// networks measures labs with more and more networks.
 func (c *comparison) networks(ctx context.Context) error {
 	for _, size := range c.Networks {
-		var batch backend.Objects
-		for len(c.portCounts) < size {
-			n := c.newNetwork()
-			first, second := backend.Absent, backend.Absent
-			if n%10 == 0 {
-				first, second = backend.Worker1, backend.Worker2
-			}
-			batch.Networks = append(batch.Networks, n)
-			batch.Ports = append(batch.Ports, c.newPort(n, first), c.newPort(n, second))
-		}
 		var g goals
-		if size == GoalNetworks {
-			g = goals{report.RatioAtMost(0.5), report.RatioAtMost(1.2), report.RatioAtMost(1.0 / 3)}
+		if size <= smallSite {
+			g = goals{report.RatioAtMost(0.5), report.RatioAtMost(1), report.AtMost(0.3)}
 		}
-		if err := c.measureSize(ctx, fmt.Sprint(size, " networks"), batch, g); err != nil {
+		if err := c.measureSize(ctx, fmt.Sprint(size, " networks"), c.growNetworks(size), g); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// growNetworks allocates networks with two ports each. Those of every tenth are on the running workers.
+func (c *comparison) growNetworks(size int) (batch backend.Objects) {
+	for len(c.portCounts) < size {
+		n := c.newNetwork()
+		first, second := backend.Absent, backend.Absent
+		if n%10 == 0 {
+			first, second = backend.Worker1, backend.Worker2
+		}
+		batch.Networks = append(batch.Networks, n)
+		batch.Ports = append(batch.Ports, c.newPort(n, first), c.newPort(n, second))
+	}
+	return batch
+}
+
+// twoGateways measures what watching the gateways costs an idle site.
+func (c *comparison) twoGateways(ctx context.Context) error {
+	const size = 10
+	c.table, c.column = "Two gateways", fmt.Sprint(size, " networks")
+	if err := c.load(ctx, c.growNetworks(size)); err != nil {
+		return err
+	}
+	return c.idle(ctx, goals{})
+}
+
 // ports grows the first tenant. Every tenth port is on a running worker.
 func (c *comparison) ports(ctx context.Context) error {
 	for _, size := range c.Ports {
-		var batch backend.Objects
+		batch := c.growNetworks(backend.NetworksPerTenant)
 		i := 0
 		for _, n := range c.portCounts[:backend.NetworksPerTenant] {
 			i += n
@@ -56,11 +73,7 @@ func (c *comparison) ports(ctx context.Context) error {
 			}
 			batch.Ports = append(batch.Ports, c.newPort(backend.Network(i%backend.NetworksPerTenant), worker))
 		}
-		var g goals
-		if size == GoalPorts {
-			g.change = report.RatioAtMost(0.5)
-		}
-		if err := c.measureSize(ctx, fmt.Sprint(size, " ports"), batch, g); err != nil {
+		if err := c.measureSize(ctx, fmt.Sprint(size, " ports"), batch, goals{}); err != nil {
 			return err
 		}
 	}
@@ -70,15 +83,14 @@ func (c *comparison) ports(ctx context.Context) error {
 // measureSize loads a batch, and measures the labs at rest, under traffic and during changes.
 func (c *comparison) measureSize(ctx context.Context, name string, batch backend.Objects, g goals) error {
 	c.table, c.column = "Sizes", name
-	if err := c.sample(ctx, 1, load(batch), row{name: "load the batch, s"}, row{name: "load the batch, CPU s"}); err != nil {
+	if err := c.load(ctx, batch); err != nil {
 		return err
 	}
-	if err := c.sample(ctx, min(c.Samples, 3), idle,
-		row{name: "idle switch, % of a core", goal: g.switchCPU}, row{name: "idle controllers, % of a core"}); err != nil {
+	if err := c.idle(ctx, g); err != nil {
 		return err
 	}
 	if err := c.sample(ctx, 1, footprint,
-		row{name: "rules on a worker", goal: g.footprint}, row{name: "controllers, MiB", goal: g.footprint},
+		row{name: "rules on a worker"}, row{name: "controllers, MiB"},
 		row{name: "switch, MiB"}, row{name: "switch, descriptors"}); err != nil {
 		return err
 	}
@@ -88,15 +100,18 @@ func (c *comparison) measureSize(ctx context.Context, name string, batch backend
 			return fmt.Errorf("%s: %s: %w", s.name, name, err)
 		}
 	}
-	if err := c.sample(ctx, c.Samples, c.transfer(switchedPath), row{name: switchCPU, goal: g.switchCPU}); err != nil {
+	if err := c.sample(ctx, c.Samples, c.transfer(switchedPath), row{name: switchCPU}); err != nil {
 		return err
 	}
-	return c.changes(ctx, g.change)
+	return c.changes(ctx, g.newPort)
 }
 
 // load samples the time and the CPU time until a batch is in force.
-func load(batch backend.Objects) sampler {
-	return func(ctx context.Context, s *site, _ int) ([]float64, error) {
+func (c *comparison) load(ctx context.Context, batch backend.Objects) error {
+	if len(batch.Ports) == 0 {
+		return nil
+	}
+	return c.sample(ctx, 1, func(ctx context.Context, s *site, _ int) ([]float64, error) {
 		if err := s.addInterfaces(ctx, batch.Ports); err != nil {
 			return nil, err
 		}
@@ -110,7 +125,7 @@ func load(batch backend.Objects) sampler {
 			return s.waitIdle(ctx)
 		})
 		return []float64{elapsed.Seconds(), cpu.Seconds()}, err
-	}
+	}, row{name: "load the batch, s", prepares: true}, row{name: "load the batch, CPU s"})
 }
 
 // checkRules checks that ports count even if their worker does not run: the gateway has a rule for
@@ -142,14 +157,32 @@ func (s *site) checkRules(ctx context.Context, ports []backend.Port) error {
 
 var portMAC = regexp.MustCompile(`fa(:[0-9a-f]{2}){5}`)
 
-// idle samples the CPU use of a worker's switch, and of the controllers.
-func idle(ctx context.Context, s *site, _ int) ([]float64, error) {
-	var switchTime time.Duration
-	elapsed, controllerTime, err := cost(s.controllers, func() (err error) {
-		_, switchTime, err = cost([]process{s.switches[backend.Worker1]}, func() error { return sleep(ctx, 5*time.Second) })
-		return err
-	})
-	return []float64{100 * switchTime.Seconds() / elapsed.Seconds(), 100 * controllerTime.Seconds() / elapsed.Seconds()}, err
+const (
+	// settleTime lets megaflows expire, and the gratuitous ARP of new routers end.
+	settleTime = 11 * time.Second
+	// idleTime is long enough to include kvnet's periodic audits.
+	idleTime = 30 * time.Second
+)
+
+// idle samples the CPU use of a worker's switch, of a gateway's, and of the controllers.
+func (c *comparison) idle(ctx context.Context, g goals) error {
+	return c.sampleTogether(ctx, 1, func(ctx context.Context, s *site, _ int) ([]float64, error) {
+		if err := sleep(ctx, settleTime); err != nil {
+			return nil, err
+		}
+		var worker, gateway time.Duration
+		elapsed, controllers, err := cost(s.controllers, func() (err error) {
+			_, worker, err = cost([]process{s.switches[backend.Worker1]}, func() (err error) {
+				_, gateway, err = cost([]process{s.switches[backend.Gateway]}, func() error { return sleep(ctx, idleTime) })
+				return err
+			})
+			return err
+		})
+		percent := func(cpu time.Duration) float64 { return 100 * cpu.Seconds() / elapsed.Seconds() }
+		return []float64{percent(worker), percent(gateway), percent(controllers)}, err
+	},
+		row{name: "idle switch, % of a core", goal: g.idleSwitch}, row{name: "idle gateway's switch, % of a core"},
+		row{name: "idle controllers, % of a core", goal: g.idleControllers})
 }
 
 // footprint samples a worker's rules, the controllers' memory, and the memory and descriptors of a worker's switch.

@@ -14,8 +14,11 @@ import (
 	"kvnet/integration/probe"
 )
 
-// retryInterval is the time between attempts while a change takes effect.
-const retryInterval = 5 * time.Millisecond
+// The times between attempts while a change takes effect.
+const (
+	connectInterval = 5 * time.Millisecond
+	pingInterval    = time.Millisecond
+)
 
 // serve runs a TCP service until the lab closes. It discards a request and responds with the host's name.
 func (s *site) serve(h *lab.Host) error {
@@ -104,7 +107,7 @@ func (s *site) waitServer(ctx context.Context, from backend.Port, to netip.Addr,
 		if err == nil {
 			return nil
 		}
-		if stopped := sleep(ctx, retryInterval); stopped != nil {
+		if stopped := sleep(ctx, connectInterval); stopped != nil {
 			return errors.Join(stopped, err)
 		}
 	}
@@ -112,7 +115,7 @@ func (s *site) waitServer(ctx context.Context, from backend.Port, to netip.Addr,
 
 // waitPing pings until the first reply.
 func (s *site) waitPing(ctx context.Context, from, to backend.Port) error {
-	stream, err := probe.StartPing(s.guest(from), to.IP(), retryInterval)
+	stream, err := probe.StartPing(s.guest(from), to.IP(), pingInterval)
 	if err != nil {
 		return err
 	}

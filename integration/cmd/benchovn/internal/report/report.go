@@ -41,11 +41,6 @@ func RatioAtMost(limit float64) *Goal {
 	return &Goal{fmt.Sprintf("ratio ≤ %.2g", limit), func(kvnet, ovn Samples) bool { return kvnet.median() <= limit*ovn.median() }}
 }
 
-// WithinSpread limits kvnet's median to OVN's highest sample.
-func WithinSpread() *Goal {
-	return &Goal{"≤ OVN's highest", func(kvnet, ovn Samples) bool { return kvnet.median() <= slices.Max(ovn) }}
-}
-
 // Figure is one quantity in one case, such as a path or a size.
 type Figure struct {
 	Table, Case, Measure string
@@ -56,9 +51,6 @@ type Figure struct {
 }
 
 func (f Figure) cell() string {
-	if f.Goal != nil {
-		return "above"
-	}
 	if f.YesNo {
 		words := map[float64]string{0: "no", 1: "yes"}
 		return words[f.Kvnet.median()] + " / " + words[f.OVN.median()]
@@ -68,14 +60,19 @@ func (f Figure) cell() string {
 
 // Report collects the figures of a run.
 type Report struct {
+	// Setup is a sentence that says what was compared.
+	Setup   string
 	Figures []Figure
 	// Load holds samples of the machine's load average.
 	Load Samples
 }
 
-// Markdown formats the figures with a goal as one table, and the others by their Table.
+// Markdown formats the figures with a goal as one table, and then all figures by their Table.
 func (r *Report) Markdown() string {
 	var b strings.Builder
+	if r.Setup != "" {
+		b.WriteString(r.Setup + "\n\n")
+	}
 	r.writeGoals(&b)
 	for _, table := range distinct(r.Figures, func(f Figure) string { return f.Table }) {
 		writeTable(&b, table, slices.DeleteFunc(slices.Clone(r.Figures), func(f Figure) bool { return f.Table != table }))
@@ -110,12 +107,11 @@ func (r *Report) writeGoals(b *strings.Builder) {
 	b.WriteString("\n")
 }
 
-// writeTable writes a column for each case, and a row for each measure that the goals do not cover.
+// writeTable writes a column for each case, and a row for each measure.
 func writeTable(b *strings.Builder, title string, figures []Figure) {
 	cases := distinct(figures, func(f Figure) string { return f.Case })
 	writeHeader(b, append([]string{title + ": kvnet / OVN"}, cases...)...)
-	withoutGoal := slices.DeleteFunc(slices.Clone(figures), func(f Figure) bool { return f.Goal != nil })
-	for _, measure := range distinct(withoutGoal, func(f Figure) string { return f.Measure }) {
+	for _, measure := range distinct(figures, func(f Figure) string { return f.Measure }) {
 		cells := make([]string, len(cases))
 		for _, f := range figures {
 			if f.Measure == measure {
