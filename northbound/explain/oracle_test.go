@@ -219,7 +219,8 @@ var (
 	forkLine   = regexp.MustCompile(`(?m)^ *(ct\(.*table=.*)\n(?:.*\n){0,3}?.*will be resumed at table (\d+)`)
 	flowLine   = regexp.MustCompile(`(?m)^Flow: (.*)`)
 	bucketLine = regexp.MustCompile(`using bucket (\d+)`)
-	silentSNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(src=([\d.]+)\)\)`)
+	silentSNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(src=([\d.]+)\)(?:\)|,exec)`)
+	silentDNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(dst=([\d.]+)(?::(\d+))?\)\)`)
 	natAction  = regexp.MustCompile(`nat\((src|dst)=`)
 )
 
@@ -236,11 +237,17 @@ func (o *oracle) resume(f fields, table string, in trace.Port, x *outcome) {
 	if m := bucketLine.FindStringSubmatch(first); m != nil {
 		x.bucket, _ = strconv.Atoi(m[1])
 	}
+	rules, _, _ := strings.Cut(first, "\nFinal flow:") // the datapath's actions do not show which ct recirculates
 	resumed := flowLine.FindAllStringSubmatch(rest, -1)
 	for i, fork := range forkLine.FindAllStringSubmatch(first, -1) {
 		next := parseFields(resumed[i][1])
 		if m := silentSNAT.FindStringSubmatch(first); m != nil {
 			next["nw_src"] = m[1]
+		}
+		if m := silentDNAT.FindStringSubmatch(rules); m != nil {
+			if next["nw_dst"] = m[1]; m[2] != "" {
+				next["tp_dst"] = m[2]
+			}
 		}
 		if fork[2] == sinkTable {
 			x.leaves(next, in)
@@ -302,10 +309,13 @@ func fieldsOf(p trace.Packet, in trace.Port) fields {
 	return parseFields(text + fmt.Sprintf("nw_proto=%d,tp_src=%d,tp_dst=%d", p.Protocol, p.SrcPort, p.DstPort))
 }
 
+// ignoredField matches what ofproto/trace prints, but does not need or cannot read.
+var ignoredField = regexp.MustCompile(`^(recirc_id|dl_vlan_pcp|vlan_tci|gtpu_|tun_(ipv6|gbp|erspan|flags|tos|ttl))`)
+
 func parseFields(text string) fields {
 	f := fields{}
 	for word := range strings.SplitSeq(text, ",") {
-		if name, value, ok := strings.Cut(word, "="); ok && name != "recirc_id" && name != "dl_vlan_pcp" && !strings.HasPrefix(name, "vlan_tci") {
+		if name, value, ok := strings.Cut(word, "="); ok && !ignoredField.MatchString(name) {
 			f[name] = value
 		}
 		for number, name := range protocolNames {

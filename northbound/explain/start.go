@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/southbound/trace"
 )
@@ -62,12 +63,14 @@ func nextHop(n *model.Network, dst netip.Addr) netip.Addr {
 // neighbour returns the MAC that ARP finds for an address of a network, or why it finds none.
 func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trouble string) {
 	r := routerOf(f.DB, n.ID)
-	balanced := false
+	balanced, preserved := false, false
 	for lb := range f.DB.LoadBalancersByNetwork(n.ID) {
-		balanced = balanced || lb.VIP == ip
+		if lb.VIP == ip {
+			balanced, preserved = true, lb.PreserveClientAddress && loadbalancer.WhyNotPreserved(f.DB.View, lb) == ""
+		}
 	}
 	if r != nil && (balanced || ip == n.GatewayIP) {
-		if onWorkers := n.Type.IsTunnel() && !balanced; !onWorkers && handlers.SiteOf(f.DB.View, r.Name).Hostname == "" {
+		if onWorkers := n.Type.IsTunnel() && (!balanced || preserved); !onWorkers && handlers.SiteOf(f.DB.View, r.Name).Hostname == "" {
 			return mac, fmt.Sprintf("nobody answers ARP for %s: router %s has no gateway", ip, r.Name)
 		}
 		return f.DB.RouterMAC(r), ""
