@@ -126,7 +126,7 @@ func TestWhatARuleCannotSayIsRefused(t *testing.T) {
 		`actions=set_field:5->reg0`, `actions=set_field:300->arp_op`, `actions=set_field:100->vlan_vid`,
 		`actions=move:NXM_OF_ETH_SRC[]`, `actions=move:NXM_OF_ETH_SRC[0..3]->NXM_OF_ETH_DST[0..4]`, `actions=move:NXM_NX_REG0[0..32]->NXM_OF_ETH_DST[0..32]`, `actions=move:NXM_NX_REG0[3..2]->NXM_NX_REG1[3..2]`, `actions=move:NXM_NX_REG0[0->NXM_NX_REG1[0]`, `actions=move:NXM_NX_ARP_SHA[]->NXM_OF_ARP_TPA[]`,
 		`actions=load:5->NXM_OF_ETH_SRC[]`, `actions=load:5->NXM_NX_REG0[0..7]`, `actions=ct(commit`, `actions=ct)`, `actions=ct(zone=reg0[0..15])`,
-		`actions=ct(nat(both=1.2.3.4))`, `actions=ct(nat(src=1.2.3.4:x))`, `actions=ct(force)`,
+		`actions=ct(nat(both=1.2.3.4))`, `actions=ct(nat(src=1.2.3.4:x))`, `actions=ct(helper)`,
 		`actions=ct(commit,exec(move:NXM_NX_REG0[]->NXM_NX_REG1[]))`, `actions=learn(table=9,cookie=0x1,` + learnPortSpecs + `)`, `actions=push_vlan:0x88a8`,
 	} {
 		if r, err := ParseRule(text); err == nil {
