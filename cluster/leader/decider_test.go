@@ -157,8 +157,9 @@ func TestRoutersFollowTheirGateways(t *testing.T) {
 	})
 }
 
-func TestZonesAreGivenOutAgainAfterTheirRouterIsGone(t *testing.T) {
-	l, _, _ := decider(t, func(c *leader.DeciderConfig) { c.ZoneBase = 100 })
+func TestTheZoneOfARouterThatWasJustDeletedIsGivenOutLast(t *testing.T) {
+	const base = model.ZoneSNATMax - 3
+	l, _, _ := decider(t, func(c *leader.DeciderConfig) { c.ZoneBase = base })
 	zone := func(name string, z uint16) {
 		t.Helper()
 		l.client(&model.Router{Name: name})
@@ -167,12 +168,12 @@ func TestZonesAreGivenOutAgainAfterTheirRouterIsGone(t *testing.T) {
 			return st != nil && st.Zone == z
 		})
 	}
-	zone("a", 101)
-	zone("b", 102)
+	zone("a", base+1)
+	zone("b", base+2)
 	l.remove(model.KindRouter, "a")
 	eventually(t, l.db, "the decision is gone", func(s state.Snapshot) bool { return s.Get(model.KindRouterStatus, "a") == nil })
-	zone("c", 101)
-	zone("d", 103)
+	zone("c", base+3)
+	zone("d", base+1)
 }
 
 func TestAZoneAboveTheRangeStaysAndNobodyGetsOneOfItsNumber(t *testing.T) {

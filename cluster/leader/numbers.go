@@ -3,6 +3,7 @@ package leader
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -15,9 +16,17 @@ import (
 type numbers struct {
 	*decide.Allocator
 	chosen map[string]uint32 // by key of the object, not seen stored yet
+	// freed says when each number last lost its holder.
+	freed map[uint32]time.Time
 }
 
-func newNumbers(a *decide.Allocator) *numbers { return &numbers{a, map[string]uint32{}} }
+func newNumbers(a *decide.Allocator) *numbers {
+	return &numbers{a, map[string]uint32{}, map[uint32]time.Time{}}
+}
+
+// zoneRest is how long a deleted router's zones are avoided. Switches flush them in the background, which would
+// also remove the connections of their next router.
+const zoneRest = time.Minute
 
 // of gives out the number of one object.
 func (n *numbers) of(key string) decide.Numbers { return numberOf{n: n, key: key} }
@@ -26,10 +35,25 @@ func (n *numbers) of(key string) decide.Numbers { return numberOf{n: n, key: key
 // router uses there.
 func (n *numbers) zoneOf(db state.Snapshot, router string) decide.Numbers {
 	combinedNodes := sync.OnceValue(func() bool { return slices.ContainsFunc(slices.Collect(db.Gateways()), (*model.Node).IsCombined) })
-	return numberOf{n, router, func(x uint32) bool {
+	clashes := func(x uint32) bool {
 		others := model.ClashingZones(uint16(x))
 		return (n.Used(uint32(others[0])) || n.Used(uint32(others[1]))) && combinedNodes()
-	}}
+	}
+	return preferring{
+		first:  numberOf{n, router, func(x uint32) bool { return time.Since(n.freed[x]) < zoneRest || clashes(x) }},
+		second: numberOf{n, router, clashes},
+	}
+}
+
+// preferring takes a number from second only if first has none.
+type preferring struct{ first, second decide.Numbers }
+
+// Next implements decide.Numbers.
+func (p preferring) Next() (uint32, bool) {
+	if x, ok := p.first.Next(); ok {
+		return x, true
+	}
+	return p.second.Next()
 }
 
 // release drops the reservation for key, because its number is stored now or the object
@@ -51,7 +75,9 @@ func follow[T interface {
 		n.Use(number(now))
 	}
 	if old != none {
-		n.Free(number(old))
+		if n.Free(number(old)); !n.Used(number(old)) {
+			n.freed[number(old)] = time.Now()
+		}
 	}
 	if stored {
 		n.release(c.Key)

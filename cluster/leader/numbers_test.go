@@ -122,7 +122,7 @@ func TestZonesDoNotCollideWithABaseAboveTheRange(t *testing.T) {
 }
 
 func TestNoRouterGetsTheZonesOfAnotherOnCombinedNodes(t *testing.T) {
-	for combined, want := range map[bool]uint16{false: 1, true: 2} {
+	for combined, want := range map[bool]uint16{false: 2, true: 3} {
 		l, _, _ := decider(t, func(*leader.DeciderConfig) {})
 		create := func(name string) model.RouterStatus {
 			l.client(&model.Router{Name: name})
@@ -131,7 +131,7 @@ func TestNoRouterGetsTheZonesOfAnotherOnCombinedNodes(t *testing.T) {
 		}
 		l.client(&model.Node{Hostname: "w1", Type: model.NodeWorker, EnableGateway: combined})
 		old := create("old")
-		old.Zone = 8192 // as with another base. A combined node uses it for the router with zone 1
+		old.Zone = 8193 // as with another base. A combined node uses it for the router with zone 2; 1 was just freed
 		l.client(&old)
 		if got := create("new").Zone; got != want {
 			t.Errorf("with a combined node: %t; the new router has zone %d, want %d", combined, got, want)
