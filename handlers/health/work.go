@@ -13,6 +13,7 @@ import (
 
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -168,8 +169,10 @@ func (w *work) start() {
 // result says how a check has ended.
 type result struct {
 	*member
-	from   loadbalancer.Source
-	err    error
+	from loadbalancer.Source
+	err  error
+	// cutOff says that the check timed out, and the gateway's tunnels failed at its start or end.
+	cutOff bool
 	missed string // why the member could not be checked; empty: it was
 }
 
@@ -191,8 +194,10 @@ func (w *work) begin(m *member, now time.Time) {
 	w.group.Go(func() {
 		ctx, cancel := context.WithTimeout(w.ctx, time.Duration(*how.Timeout)*time.Second)
 		defer cancel()
+		cutOff := tunnelsFail(w.config.DB.Snapshot().View, from)
 		r := result{member: m, from: from, err: w.try(ctx, from, port, m.ip, how)}
 		if errors.Is(r.err, context.DeadlineExceeded) {
+			r.cutOff = cutOff || tunnelsFail(w.config.DB.Snapshot().View, from)
 			r.err = fmt.Errorf("no answer within %d s", *how.Timeout)
 		}
 		select {
@@ -234,8 +239,16 @@ func (w *work) excuse(r result) string {
 		return "its router has moved"
 	case sw == nil || !sw.Connected || sw.Silent:
 		return fmt.Sprintf("switch %s is not heard", r.from.Switch)
+	case r.cutOff: // workers still reach the member, and would reset its connections if it were DOWN
+		return "its gateway reaches no worker through the tunnels"
 	}
 	return ""
+}
+
+// tunnelsFail reports whether checks have to pass tunnels that lose all probes.
+func tunnelsFail(db state.View, from loadbalancer.Source) bool {
+	gateway, network := db.NodeByBridge(from.Switch), db.Network(from.Network)
+	return gateway != nil && network != nil && network.Type.IsTunnel() && decide.TunnelsFail(db, gateway.Hostname)
 }
 
 // conclude says what a check means for the state of its member.

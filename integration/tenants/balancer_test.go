@@ -31,7 +31,9 @@ const (
 // suite runs the first layout of each.
 func TestBalancingOnWorkers(t *testing.T) {
 	t.Parallel()
-	newRouterSite(t).runBalancerCases(balancerCase{"new connections need no gateway", balancedWithoutGateway})
+	newRouterSite(t).runBalancerCases(
+		balancerCase{"a gateway without tunnels marks no member DOWN", balancedWithoutTunnels},
+		balancerCase{"new connections need no gateway", balancedWithoutGateway})
 }
 
 // TestBalancingOnCombinedNode has the router on w1, beside clients and members.
@@ -265,14 +267,9 @@ func balancedAccess(s *site, b *balancer) {
 	s.hold(client, 0, b.at(otherTCPPort))
 	expectNone(stranger)
 
-	// The zones of the previous case's router are reused here, and their flush may still come. The gateway
-	// does not recover a connection from outside the ranges.
-	s.eventually("a connection outlives a range that excludes its client", func() error {
-		s.writeBalancer(b, object{"sourceRanges": []string{}})
-		held := s.hold(neighbour, 0, b.at(otherTCPPort))
-		s.writeBalancer(b, object{"sourceRanges": []string{client.ip.String() + "/32"}})
-		return held.Echo("ping", timeout/6)
-	})
+	held := s.hold(neighbour, 0, b.at(otherTCPPort))
+	s.writeBalancer(b, object{"sourceRanges": []string{client.ip.String() + "/32"}})
+	s.must(held.Echo("outside of the range", timeout))
 	s.hold(client, 0, b.at(otherTCPPort))
 	expectNone(neighbour)
 }
@@ -551,6 +548,43 @@ func balancedStaleEntry(s *site, b *balancer) {
 	s.must(c.Reset())
 	s.setMembers(b, second)
 	s.memberOf(s.hold(client, port, b.at(tcpPort)), second)
+}
+
+// balancedWithoutTunnels cuts the only gateway off from the workers, but not from the server.
+func balancedWithoutTunnels(s *site, b *balancer) {
+	client, members := s.addVM("client", b.clients, w1, 11), hosts{s.addMember(b, w1, 21), s.addMember(b, w2, 22)}
+	b.body["healthCheck"] = object{"type": "PING", "interval": 2, "timeout": 2, "unhealthyAfter": 3, "healthyAfter": 1}
+	var held []*probe.Connection
+	for _, m := range members {
+		s.setMembers(b, m)
+		held = append(held, s.hold(client, 0, b.at(tcpPort)))
+	}
+	s.setMembers(b, members...)
+	expectAll := func(text string) {
+		s.t.Helper()
+		s.eventually("all members have "+text, func() error {
+			body := s.request(http.MethodGet, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), nil).body
+			if strings.Contains(body, `"DOWN"`) {
+				s.t.Fatalf("a member is DOWN: %s", body)
+			}
+			for _, c := range held {
+				s.must(c.Echo("ping", timeout))
+			}
+			if strings.Count(body, text) != len(members) {
+				return errors.New(body)
+			}
+			return nil
+		})
+	}
+	expectAll(`"UP"`)
+	ns, port := s.SegmentPort(gw1, lab.SegmentTunnels)
+	func() {
+		s.must(ns.IP(s.ctx, "link", "set", port, "down"))
+		defer func() { s.must(ns.IP(s.ctx, "link", "set", port, "up")) }()
+		expectAll("reaches no worker")
+		s.hold(client, 0, b.at(tcpPort))
+	}()
+	expectAll(`"UP"`)
 }
 
 func balancedWithoutGateway(s *site, b *balancer) {

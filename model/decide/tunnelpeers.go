@@ -3,6 +3,7 @@ package decide
 import (
 	"cmp"
 	"iter"
+	"net/netip"
 	"slices"
 
 	"kvnet/model"
@@ -17,11 +18,11 @@ const MaxTunnelPeers = 3
 // may be in both lists.
 type TunnelPeers struct{ Gateways, Workers []*model.Node }
 
-// TunnelPeersOf chooses the peers, COMPLETE workers first. There are none unless a router could move for
-// the sake of its tunnels: that takes two gateways and a tunnel network.
+// TunnelPeersOf chooses the peers, COMPLETE workers first. There are none unless the result matters: a router could
+// move for the sake of its tunnels, which takes two gateways and a tunnel network, or health checks depend on them.
 func TunnelPeersOf(db state.View) TunnelPeers {
 	gateways := withTunnels(db.Gateways())
-	if len(gateways) < 2 || !hasTunnelNetwork(db) {
+	if len(gateways) == 0 || !hasTunnelNetwork(db) || len(gateways) == 1 && !checksThroughTunnels.Of(db, struct{}{}) {
 		return TunnelPeers{}
 	}
 	workers := withTunnels(db.Workers())
@@ -81,8 +82,37 @@ func ChangesTunnelPeers(c model.Change) bool {
 	case model.KindNetwork:
 		old, now := model.OldNew[*model.Network](c)
 		return (old != nil && old.Type.IsTunnel()) != (now != nil && now.Type.IsTunnel())
+	case model.KindLoadBalancer:
+		old, now := model.OldNew[*model.LoadBalancer](c)
+		return checkedNetwork(old) != checkedNetwork(now)
 	}
 	return false
+}
+
+// checksThroughTunnels reports whether a load balancer in a tunnel network has a health check.
+var checksThroughTunnels = state.NewFact(func(db state.View, _ struct{}) bool {
+	for lb := range db.LoadBalancers() {
+		if id := checkedNetwork(lb); id != "" {
+			if n := db.Network(id); n != nil && n.Type.IsTunnel() {
+				return true
+			}
+		}
+	}
+	return false
+})
+
+// checkedNetwork is the network of a load balancer that exists and has a health check.
+func checkedNetwork(lb *model.LoadBalancer) string {
+	if lb == nil || lb.HealthCheck == nil {
+		return ""
+	}
+	return lb.NetworkID
+}
+
+// TunnelsFail reports whether the last tunnel probes through a gateway were all lost.
+func TunnelsFail(db state.View, gateway string) bool {
+	h := db.NextHop("", netip.Addr{})
+	return h != nil && slices.Contains(h.Unreachable, gateway)
 }
 
 func withTunnels(nodes iter.Seq[*model.Node]) (out []*model.Node) {

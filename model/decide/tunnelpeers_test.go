@@ -45,3 +45,24 @@ func TestNoNodeIsItsOwnTunnelPeer(t *testing.T) {
 		}
 	}
 }
+
+func TestASingleGatewayHasPeersOnlyForHealthChecksInTunnelNetworks(t *testing.T) {
+	db := state.New()
+	apply(t, db, &model.Network{ID: "overlay", Type: model.NetworkVXLAN, SegmentID: "1"})
+	apply(t, db, &model.Network{ID: "flat", Type: model.NetworkFLAT})
+	for i, kind := range []model.NodeType{model.NodeGateway, model.NodeWorker} {
+		apply(t, db, &model.Node{Hostname: fmt.Sprint("n", i), Type: kind,
+			DataIP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), TunnelBridge: model.DeviceID(model.DPID(i + 1).String())})
+	}
+	ping := &model.HealthCheck{Type: model.CheckPing}
+	for _, c := range []struct {
+		network string
+		check   *model.HealthCheck
+		nodes   int
+	}{{"overlay", nil, 0}, {"overlay", ping, 2}, {"flat", ping, 0}} {
+		apply(t, db, &model.LoadBalancer{Name: "lb", NetworkID: c.network, HealthCheck: c.check})
+		if got := decide.TunnelPeersOf(db.Snapshot().View).ByNode(); len(got) != c.nodes {
+			t.Errorf("in %s with check %v: %d nodes have peers, want %d", c.network, c.check, len(got), c.nodes)
+		}
+	}
+}

@@ -20,7 +20,11 @@ func (b *bfdPeers) update(db state.Snapshot) (changed []string) {
 		return nil
 	}
 	next := map[string][]netip.Addr{}
-	for name, peers := range decide.TunnelPeersOf(db.View).ByNode() {
+	all := decide.TunnelPeersOf(db.View)
+	if len(all.Gateways) < 2 { // no router can move, so probes are fast enough
+		all = decide.TunnelPeers{}
+	}
+	for name, peers := range all.ByNode() {
 		for _, peer := range peers {
 			next[name] = append(next[name], peer.DataIP)
 		}
