@@ -25,6 +25,7 @@ func TestChart(t *testing.T) {
 	}{
 		{"REST needs TLS and the generated account", testREST},
 		{"guest gets a lease, is reached and migrates", testGuest},
+		{"balanced connections survive a guest's migration", testBalancedGuest},
 		{"pod gets nothing from OVSDB or OpenFlow", testControlPorts},
 		{"pod cannot inject tunnel packets", testTunnelInjection},
 		{"full conntrack zone affects no other tenant", testConntrackZones},
@@ -75,7 +76,7 @@ func (n tenant) floatingIP() netip.Addr {
 	return netip.AddrFrom4([4]byte{203, 0, 113, 100 + n.segment})
 }
 
-func (n tenant) manifest() string {
+func (n tenant) network() string {
 	return fmt.Sprintf(`
 ---
 apiVersion: k8s.cni.cncf.io/v1
@@ -89,6 +90,11 @@ metadata:
       "ipPool":{"start":"10.%[2]d.0.20","end":"10.%[2]d.0.99"}}
 spec:
   config: '{"cniVersion":"1.0.0","name":"%[1]s","type":"kvnet","mtu":1450}'
+`, n.name, n.segment)
+}
+
+func (n tenant) manifest() string {
+	return n.network() + fmt.Sprintf(`
 ---
 apiVersion: kubevirt.io/v1
 kind: VirtualRouter

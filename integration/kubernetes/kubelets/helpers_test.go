@@ -57,6 +57,12 @@ func accepts(t *testing.T, ns *netns.NS, address netip.AddrPort) bool {
 // echo requires a connection to return what is sent.
 func echo(t *testing.T, conn net.Conn, text string) {
 	t.Helper()
+	if err := tryEcho(conn, text); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func tryEcho(conn net.Conn, text string) error {
 	got := make([]byte, len(text))
 	err := conn.SetDeadline(time.Now().Add(testcluster.Limit))
 	if err == nil {
@@ -65,9 +71,13 @@ func echo(t *testing.T, conn net.Conn, text string) {
 	if err == nil {
 		_, err = io.ReadFull(conn, got)
 	}
-	if err != nil || string(got) != text {
-		t.Fatalf("echo of %q: %q, %v", text, got, err)
+	if err == nil && string(got) != text {
+		err = fmt.Errorf("got %q", got)
 	}
+	if err != nil {
+		return fmt.Errorf("echo of %q: %w", text, err)
+	}
+	return nil
 }
 
 // agentOn is kubectl's selection of a node's agent.
