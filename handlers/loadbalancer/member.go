@@ -19,7 +19,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*mo
 	if p == nil {
 		return flow.Set{}, []*model.Problem{waitfor.Any(model.KindPort, "port with address %s in network %s", ip, f.network)}
 	}
-	set.Rules = append(f.resuming(db, p), f.upstream(p))
+	set.Rules = append(append(f.resuming(db, p), f.upstream(p)), f.ownClient(db, ip)...)
 	way, missing := []flow.Rule(nil), f.undelivered
 	if missing == nil {
 		way, missing = f.delivery.Rules(db, p)
@@ -40,7 +40,7 @@ func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 	case !ip.Is4(), AwaitsCheck(db, f.name, ip): // connections from an earlier time as a member go on
 	case f.leavesOut(db, ip), portOf(db, f.network, ip) == nil:
 		return f.gone(ip)
-	case f.reaches(db, ip):
+	case f.hasPath(db) && f.reaches(db, ip):
 		return f.chosen(ip)
 	}
 	return nil

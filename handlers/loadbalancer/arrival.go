@@ -1,0 +1,102 @@
+package loadbalancer
+
+import (
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/internal/dedup"
+	"kvnet/southbound/flow"
+)
+
+// A member's replies must return by the path of their connection. So its worker records in the conntrack mark how a
+// connection to a served port arrives. One that it doesn't know, from before an upgrade or a migration, takes the
+// gateway until the client's next packet says otherwise. TCP then takes both paths (unknown.go).
+
+// The marks in the arrival zone. The first two are the values of handlers.RegDirect.
+const (
+	markGateway  = 0
+	markDirect   = 1
+	markBalanced = 2 // the client's worker has chosen the member
+	markItself   = 3 // likewise, and the member is its own client
+)
+
+func marked(mark uint32) flow.Masked32 { return flow.Masked32{Value: mark, Mask: allBits} }
+
+// recordArrival commits the mark in handlers.RegDirect.
+func (w worker) recordArrival() flow.Action {
+	return flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: flow.FieldReg3}
+}
+
+// memberPorts are the protocols and ports at which members serve, each once.
+func (f config) memberPorts() []service {
+	out := make([]service, len(f.served))
+	for i, x := range f.served {
+		if out[i].protocol = x.protocol; !f.allPorts {
+			out[i].ports = x.atMembers().ports
+		}
+	}
+	return dedup.List(out)
+}
+
+// arrivals are the rules for that on the br-tun of a member's workers.
+func (w worker) arrivals(ip netip.Addr) (rules []flow.Rule) {
+	if w.routed || w.preserves {
+		to := flow.Match{Registers: w.segment.Exactly(), EthSrc: w.mac, IPDst: flow.Host(ip)}
+		rules = w.trackRequests(to, flow.Rule{Actions: []flow.Action{w.recordArrival()}, Goto: flow.TableOutput})
+	}
+	if w.routed {
+		from := flow.Match{Registers: w.segment.Exactly(), EthDst: w.mac, IPSrc: flow.Host(ip)}
+		rules = append(rules, w.trackReplies(from, handlers.Load(handlers.RegDirect, markDirect), w.recordArrival())...)
+	}
+	return rules
+}
+
+// withoutPorts narrows m to errors and fragments. They show no ports, and only conntrack knows their connection.
+func withoutPorts(m flow.Match) []flow.Match {
+	icmp, fragments := m, m
+	icmp.IPProto, fragments.Fragment = flow.ProtoICMP, flow.FragmentYes
+	return []flow.Match{icmp, fragments}
+}
+
+// trackRequests returns copies of record for the packets to a member that may be requests. Resets are looked up instead.
+func (w worker) trackRequests(to flow.Match, record flow.Rule) (rules []flow.Rule) {
+	matches := withoutPorts(to)
+	for _, x := range w.memberPorts() {
+		m := to
+		if m.IPProto, m.TPDst = x.protocol, x.ports; x.protocol != flow.ProtoICMP {
+			matches = append(matches, m)
+		}
+		if m.TCPFlags = resetting; x.protocol == flow.ProtoTCP {
+			rules = append(rules, w.rule(flow.TableArrival, flow.PrioritySpecific+1, m, flow.CT{Zone: w.zones.arrival, Table: flow.TableArrivalReset}))
+		}
+	}
+	for _, m := range matches {
+		rules = append(rules, then(w.rule(flow.TableArrival, flow.PrioritySpecific, m, record.Actions...), record.Goto))
+	}
+	return rules
+}
+
+// trackReplies looks up the packets from a member that may be replies. A connection that the member opens from a
+// served port is direct. Its SYN-ACK cannot record that, so its SYN gets the actions recordDirect.
+func (w worker) trackReplies(from flow.Match, recordDirect ...flow.Action) (rules []flow.Rule) {
+	matches := withoutPorts(from)
+	for _, x := range w.memberPorts() {
+		m := from
+		if m.IPProto, m.TPSrc = x.protocol, x.ports; x.protocol != flow.ProtoICMP {
+			matches = append(matches, m)
+		}
+		if m.TCPFlags = opening; x.protocol == flow.ProtoTCP {
+			rules = append(rules, then(w.rule(flow.TableRouteMember, flow.PriorityException+1, m, recordDirect...), flow.TableRoute))
+		}
+	}
+	for _, m := range matches {
+		rules = append(rules, w.rule(flow.TableRouteMember, flow.PrioritySpecific, m, flow.CT{Zone: w.zones.arrival, Table: flow.TableRouteTracked}))
+	}
+	ping, syn := from, from
+	ping.IPProto, ping.ICMPType = flow.ProtoICMP, flow.Uint8(icmpEchoRequest)
+	syn.IPProto, syn.TCPFlags = flow.ProtoTCP, opening
+	for _, m := range []flow.Match{ping, syn} { // what a member begins is no reply
+		rules = append(rules, then(w.rule(flow.TableRouteMember, flow.PriorityException, m), flow.TableRoute))
+	}
+	return rules
+}
