@@ -42,13 +42,13 @@ func (s *sizes) Set(text string) error {
 
 func main() {
 	testns.Enter()
-	c := measure.Config{Networks: []int{2, 10, 50, 500}, Ports: []int{2000}, Progress: os.Stderr}
+	c := measure.Config{Networks: []int{10, 500}, Ports: []int{2000}, Progress: os.Stderr}
 	flag.StringVar(&c.Binary, "binary", "bin/kvnet", "the kvnet binary to measure")
 	flag.Var((*sizes)(&c.Networks), "networks", "numbers of networks, ascending")
 	flag.Var((*sizes)(&c.Ports), "ports", "numbers of ports in one security group, ascending")
 	flag.StringVar(&c.Path, "path", "", "measure only the paths with this text in their name")
 	flag.StringVar(&c.Measure, "measure", "", "take only the measurements with this text in their name, such as 'new port'")
-	flag.IntVar(&c.Samples, "samples", 5, "samples of each change; three times as many of paths, and of new ports with a goal")
+	flag.IntVar(&c.Samples, "samples", 5, "samples of each change and transfer; three times as many where there is a goal")
 	flag.IntVar(&c.Megabytes, "mb", 10, "size of a transfer in MB")
 	flag.StringVar(&c.DumpDir, "dump", "", "a directory for the megaflows of each path")
 	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure")

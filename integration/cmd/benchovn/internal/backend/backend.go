@@ -39,17 +39,18 @@ const (
 type Backend interface {
 	// Create writes objects in a batch. It does not wait for their rules.
 	Create(ctx context.Context, o Objects) error
-	// SetMember replaces the only member of the load balancer.
-	SetMember(ctx context.Context, member Port) error
+	// SetMembers replaces the members of the load balancer.
+	SetMembers(ctx context.Context, members []Port) error
 }
 
 // Objects is a batch of new objects. A tenant is created with its first network.
 type Objects struct {
 	Networks []Network
 	Ports    []Port
-	// Floating gets FloatingIP, and Member is the member of a load balancer at VIP. Both belong to
+	// Floating gets FloatingIP, and Members are those of a load balancer at VIP. Both belong to
 	// the first tenant, and may be nil.
-	Floating, Member *Port
+	Floating *Port
+	Members  []Port
 }
 
 // Addresses of the first tenant.

@@ -83,8 +83,8 @@ func (k *kvnet) Create(ctx context.Context, o Objects) error {
 			return err
 		}
 	}
-	if o.Member != nil {
-		return k.post(ctx, "loadbalancer", balancerBody(*o.Member))
+	if o.Members != nil {
+		return k.post(ctx, "loadbalancer", balancerBody(o.Members))
 	}
 	return nil
 }
@@ -122,8 +122,8 @@ func (k *kvnet) createNetworks(ctx context.Context, networks []Network) error {
 	return k.post(ctx, "router", routers...)
 }
 
-func (k *kvnet) SetMember(ctx context.Context, member Port) error {
-	return k.server.Write(ctx, http.MethodPut, server.ObjectPath("loadbalancer", "web"), balancerBody(member))
+func (k *kvnet) SetMembers(ctx context.Context, members []Port) error {
+	return k.server.Write(ctx, http.MethodPut, server.ObjectPath("loadbalancer", "web"), balancerBody(members))
 }
 
 func groupBody(id string) object {
@@ -133,9 +133,13 @@ func groupBody(id string) object {
 		object{"direction": "ingress", "protocol": "TCP", "portRangeMin": ServicePort, "portRangeMax": ServicePort})
 }
 
-func balancerBody(member Port) object {
+func balancerBody(members []Port) object {
+	var addresses []string
+	for _, m := range members {
+		addresses = append(addresses, m.IP().String())
+	}
 	return object{
-		"name": "web", "vip": VIP, "networkId": vipNetwork.name(), "members": []string{member.IP().String()},
+		"name": "web", "vip": VIP, "networkId": vipNetwork.name(), "members": addresses,
 		"rules": []object{{"protocol": "TCP", "portRangeMin": ServicePort, "portRangeMax": ServicePort}},
 	}
 }

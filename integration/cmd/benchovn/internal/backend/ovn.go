@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"kvnet/integration/lab"
 )
@@ -53,8 +54,8 @@ func (o *ovn) Create(ctx context.Context, objects Objects) error {
 	if p := objects.Floating; p != nil {
 		north.addNAT(p.Network.tenant(), "dnat_and_snat", FloatingIP.String(), p.IP().String())
 	}
-	if objects.Member != nil {
-		north.addBalancer(*objects.Member)
+	if objects.Members != nil {
+		north.addBalancer(objects.Members)
 	}
 	if err := o.north.commit(ctx, north); err != nil || south == nil {
 		return err
@@ -62,9 +63,9 @@ func (o *ovn) Create(ctx context.Context, objects Objects) error {
 	return o.south.commit(ctx, south)
 }
 
-func (o *ovn) SetMember(ctx context.Context, member Port) error {
+func (o *ovn) SetMembers(ctx context.Context, members []Port) error {
 	var t transaction
-	t.update(balancers, where("name", "web"), object{"vips": vips(member)})
+	t.update(balancers, where("name", "web"), object{"vips": vips(members)})
 	return o.north.commit(ctx, t)
 }
 
@@ -133,12 +134,16 @@ func (t *transaction) addPort(p Port) {
 }
 
 // addBalancer attaches the load balancer to the router, and to the network of its clients.
-func (t *transaction) addBalancer(member Port) {
-	balancer := t.insert(balancers, "web", object{"name": "web", "protocol": "tcp", "vips": vips(member)})
+func (t *transaction) addBalancer(members []Port) {
+	balancer := t.insert(balancers, "web", object{"name": "web", "protocol": "tcp", "vips": vips(members)})
 	t.add(routers, vipNetwork.tenant().router(), "load_balancer", balancer)
 	t.add(switches, Network(0).name(), "load_balancer", balancer)
 }
 
-func vips(member Port) []any {
-	return stringMap(fmt.Sprintf("%s:%d", VIP, ServicePort), fmt.Sprintf("%s:%d", member.IP(), ServicePort))
+func vips(members []Port) []any {
+	var backends []string
+	for _, m := range members {
+		backends = append(backends, fmt.Sprintf("%s:%d", m.IP(), ServicePort))
+	}
+	return stringMap(fmt.Sprintf("%s:%d", VIP, ServicePort), strings.Join(backends, ","))
 }

@@ -9,43 +9,51 @@ import (
 )
 
 // changes measures how soon traffic follows each kind of change, and what the change costs in all.
-func (c *comparison) changes(ctx context.Context, newPortGoal *report.Goal) error {
-	portSamples := c.Samples
-	if newPortGoal != nil {
-		portSamples *= goalFactor
-	}
-	// Objects are allocated when the first site needs them, so that skipped samples leave no gaps.
-	var ports, networks []backend.Objects
+func (c *comparison) changes(ctx context.Context) error {
 	for _, change := range []struct {
 		name    string
 		samples int
 		take    sampler
-		goal    *report.Goal
 	}{
-		{"new port", portSamples, func(ctx context.Context, s *site, i int) ([]float64, error) {
-			if i == len(ports) {
-				ports = append(ports, backend.Objects{Ports: []backend.Port{c.newPort(0, backend.Worker1)}})
-			}
-			return s.createAndPing(ctx, ports[i], remote)
-		}, newPortGoal},
-		{"new network", c.Samples, func(ctx context.Context, s *site, i int) ([]float64, error) {
-			if i == len(networks) {
-				n := c.newNetwork()
-				networks = append(networks, backend.Objects{
-					Networks: []backend.Network{n}, Ports: []backend.Port{c.newPort(n, backend.Worker1), c.newPort(n, backend.Worker2)},
-				})
-			}
-			return s.createAndPing(ctx, networks[i], networks[i].Ports[1])
-		}, nil},
-		{"balancer change", c.Samples, replaceMember, nil},
-		{"switch restart", min(c.Samples, 3), restartSwitch, nil},
+		{"new port", c.Samples, c.addPort()},
+		{"new network", c.Samples, c.addNetwork()},
+		{"balancer change", c.Samples, replaceMember},
+		{"switch restart", min(c.Samples, 3), restartSwitch},
 	} {
-		rows := []row{{name: change.name + ", ms", goal: change.goal}, {name: change.name + ", CPU ms"}}
-		if err := c.sample(ctx, change.samples, change.take, rows...); err != nil {
+		if err := c.sample(ctx, change.samples, change.take, changeRows(change.name, nil)...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func changeRows(name string, goal *report.Goal) []row {
+	return []row{{name: name + ", ms", goal: goal}, {name: name + ", CPU ms"}}
+}
+
+// addPort samples a new port in the client's network. Both sites get the same ports.
+func (c *comparison) addPort() sampler {
+	var ports []backend.Port
+	return func(ctx context.Context, s *site, i int) ([]float64, error) {
+		if i == len(ports) {
+			ports = append(ports, c.newPort(client.Network, backend.Worker1))
+		}
+		return s.createAndPing(ctx, backend.Objects{Ports: []backend.Port{ports[i]}}, remote)
+	}
+}
+
+// addNetwork samples a new network with a port on each worker.
+func (c *comparison) addNetwork() sampler {
+	var batches []backend.Objects
+	return func(ctx context.Context, s *site, i int) ([]float64, error) {
+		if i == len(batches) {
+			n := c.newNetwork()
+			batches = append(batches, backend.Objects{
+				Networks: []backend.Network{n}, Ports: []backend.Port{c.newPort(n, backend.Worker1), c.newPort(n, backend.Worker2)},
+			})
+		}
+		return s.createAndPing(ctx, batches[i], batches[i].Ports[1])
+	}
 }
 
 // timeChange returns the time that a change takes, and the CPU time of controllers and switches
@@ -85,11 +93,11 @@ func (s *site) createAndPing(ctx context.Context, o backend.Objects, target back
 	})
 }
 
-// replaceMember times a change of the load balancer until its new member responds.
+// replaceMember times a change of the load balancer until a new member responds.
 func replaceMember(ctx context.Context, s *site, _ int) ([]float64, error) {
 	s.member = map[backend.Port]backend.Port{routedLocal: routedRemote, routedRemote: routedLocal}[s.member]
 	return s.timeChange(ctx, func() error {
-		if err := s.SetMember(ctx, s.member); err != nil {
+		if err := s.SetMembers(ctx, s.members()); err != nil {
 			return err
 		}
 		return s.waitServer(ctx, client, backend.VIP, s.member.Name())

@@ -24,7 +24,7 @@ import (
 const goalFactor = 3
 
 // Parts lists the parts of a run. Each gets new labs.
-var Parts = []string{"paths", "networks", "ports", "gateways"}
+var Parts = []string{"paths", "small", "networks", "ports", "gateways"}
 
 // Config selects what is measured.
 type Config struct {
@@ -80,7 +80,7 @@ func Run(ctx context.Context, c Config, r *report.Report) error {
 		run      func(*comparison, context.Context) error
 	}{
 		"paths": {1, (*comparison).paths}, "networks": {1, (*comparison).networks}, "ports": {1, (*comparison).ports},
-		"gateways": {2, (*comparison).twoGateways},
+		"small": {1, (*comparison).smallSites}, "gateways": {2, (*comparison).twoGateways},
 	}
 	var err error
 	if r.Setup, err = describeSetup(ctx, c.Binary); err != nil {

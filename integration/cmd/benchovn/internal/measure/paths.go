@@ -55,7 +55,11 @@ func (c *comparison) paths(ctx context.Context) error {
 	c.table = "Paths"
 	for _, p := range c.selectedPaths() {
 		c.column = p.name
-		if err := c.sample(ctx, goalFactor*c.Samples, c.transfer(p), row{name: switchCPU, goal: p.cpu}, row{name: "Mbit/s"}); err != nil {
+		samples := c.Samples
+		if p.cpu != nil {
+			samples *= goalFactor
+		}
+		if err := c.sample(ctx, samples, c.transfer(p), row{name: switchCPU, goal: p.cpu}, row{name: "Mbit/s"}); err != nil {
 			return err
 		}
 		if err := c.sample(ctx, 1, countHops(p), row{name: "tunnels crossed", goal: p.tunnels}, row{name: "datapath passes"}); err != nil {
@@ -102,7 +106,9 @@ func (s *site) readCounters(ctx context.Context, p path) (c counters, err error)
 		return func(v float64, failure error) { *sum, err = *sum+v, errors.Join(err, failure) }
 	}
 	add(&c.sent)(packetsSent(s.guest(p.from)))
-	add(&c.sent)(packetsSent(s.Host(p.server).NS))
+	for _, h := range s.servers(p.server) {
+		add(&c.sent)(packetsSent(h.NS))
+	}
 	for _, n := range s.nodes {
 		add(&c.tunneled)(packetsSent(n.NS))
 		stats, failure := n.Appctl(ctx, "dpif-netdev/pmd-stats-show")

@@ -28,7 +28,14 @@ var (
 	routedLocal  = backend.Port{Network: 1, Index: 0, Worker: backend.Worker1}
 	routedRemote = backend.Port{Network: 1, Index: 1, Worker: backend.Worker2}
 
-	basePortCounts = []int{4, 2}
+	// A twin responds under the name of the other VM, and joins the load balancer with it. With one
+	// member there would be nothing to choose.
+	twins = map[string]backend.Port{
+		routedLocal.Name():  {Network: 1, Index: 2, Worker: backend.Worker1},
+		routedRemote.Name(): {Network: 1, Index: 3, Worker: backend.Worker2},
+	}
+
+	basePortCounts = []int{4, 4}
 	internet       = netip.MustParseAddr(lab.InternetIP)
 )
 
@@ -42,7 +49,7 @@ type site struct {
 	nodes       []*lab.Node
 	switches    map[string]process // by node
 	controllers []process
-	member      backend.Port // of the load balancer
+	member      backend.Port // of the load balancer, beside its twin
 	background  sync.WaitGroup
 }
 
@@ -59,19 +66,21 @@ func (s *site) start(ctx context.Context, gateways int) (err error) {
 	if err := s.findProcesses(ctx); err != nil {
 		return err
 	}
-	vms := []backend.Port{client, floating, local, remote, routedLocal, routedRemote}
+	vms := []backend.Port{client, floating, local, remote, routedLocal, routedRemote, twins[routedLocal.Name()], twins[routedRemote.Name()]}
 	for _, p := range vms {
 		if err := s.addGuest(ctx, p); err != nil {
 			return err
 		}
 	}
 	for _, name := range []string{local.Name(), remote.Name(), routedLocal.Name(), routedRemote.Name(), lab.External} {
-		if err := s.serve(s.Host(name)); err != nil {
-			return err
+		for _, h := range s.servers(name) {
+			if err := s.serve(h, name); err != nil {
+				return err
+			}
 		}
 	}
 	s.member = routedRemote
-	base := backend.Objects{Networks: []backend.Network{0, 1}, Ports: vms, Floating: &floating, Member: &s.member}
+	base := backend.Objects{Networks: []backend.Network{0, 1}, Ports: vms, Floating: &floating, Members: s.members()}
 	if err := s.Create(ctx, base); err != nil {
 		return err
 	}
@@ -90,6 +99,16 @@ func (s *site) close() error {
 	defer s.background.Wait()
 	return s.Close()
 }
+
+// servers returns the hosts that respond under a name.
+func (s *site) servers(name string) []*lab.Host {
+	if twin, ok := twins[name]; ok {
+		return []*lab.Host{s.Host(name), s.Host(twin.Name())}
+	}
+	return []*lab.Host{s.Host(name)}
+}
+
+func (s *site) members() []backend.Port { return []backend.Port{s.member, twins[s.member.Name()]} }
 
 func (s *site) guest(p backend.Port) *netns.NS { return s.Host(p.Name()).NS }
 

@@ -12,9 +12,9 @@ import (
 )
 
 // goals are the goals at one size; nil is none.
-type goals struct{ newPort, idleSwitch, idleControllers *report.Goal }
+type goals struct{ idleSwitch, idleControllers *report.Goal }
 
-// smallSite is the highest number of networks at which the goals apply. Beyond it, OVN is far slower.
+// smallSite is the highest number of networks at which the goals apply.
 const smallSite = 50
 
 // networks measures labs with more and more networks.
@@ -22,9 +22,23 @@ func (c *comparison) networks(ctx context.Context) error {
 	for _, size := range c.Networks {
 		var g goals
 		if size <= smallSite {
-			g = goals{report.RatioAtMost(0.5), report.RatioAtMost(1), report.AtMost(0.3)}
+			g = goals{report.RatioAtMost(1), report.AtMost(0.3)}
 		}
 		if err := c.measureSize(ctx, fmt.Sprint(size, " networks"), c.growNetworks(size), g); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// smallSites measures a new port where OVN is at its fastest.
+func (c *comparison) smallSites(ctx context.Context) error {
+	for _, size := range []int{2, 10, smallSite} {
+		c.table, c.column = "Small sites", fmt.Sprint(size, " networks")
+		if err := c.load(ctx, c.growNetworks(size)); err != nil {
+			return err
+		}
+		if err := c.sample(ctx, goalFactor*c.Samples, c.addPort(), changeRows("new port", report.RatioAtMost(0.5))...); err != nil {
 			return err
 		}
 	}
@@ -103,7 +117,7 @@ func (c *comparison) measureSize(ctx context.Context, name string, batch backend
 	if err := c.sample(ctx, c.Samples, c.transfer(switchedPath), row{name: switchCPU}); err != nil {
 		return err
 	}
-	return c.changes(ctx, g.newPort)
+	return c.changes(ctx)
 }
 
 // load samples the time and the CPU time until a batch is in force.
@@ -158,8 +172,8 @@ func (s *site) checkRules(ctx context.Context, ports []backend.Port) error {
 var portMAC = regexp.MustCompile(`fa(:[0-9a-f]{2}){5}`)
 
 const (
-	// settleTime lets megaflows expire, and the gratuitous ARP of new routers end.
-	settleTime = 11 * time.Second
+	// settleTime lets the gratuitous ARP of new routers end.
+	settleTime = 5 * time.Second
 	// idleTime is long enough to include kvnet's periodic audits.
 	idleTime = 30 * time.Second
 )

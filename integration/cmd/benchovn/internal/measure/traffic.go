@@ -20,8 +20,8 @@ const (
 	pingInterval    = time.Millisecond
 )
 
-// serve runs a TCP service until the lab closes. It discards a request and responds with the host's name.
-func (s *site) serve(h *lab.Host) error {
+// serve runs a TCP service until the lab closes. It discards a request and responds with a name.
+func (s *site) serve(h *lab.Host, name string) error {
 	var listener net.Listener
 	if err := h.Do(func() (err error) {
 		listener, err = net.Listen("tcp4", fmt.Sprint(":", backend.ServicePort))
@@ -44,7 +44,7 @@ func (s *site) serve(h *lab.Host) error {
 				defer func() { _ = conn.Close() }()
 				defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 				if _, err := io.Copy(io.Discard, conn); err == nil {
-					_, _ = io.WriteString(conn, h.Name) // the client notices a missing response
+					_, _ = io.WriteString(conn, name) // the client notices a missing response
 				}
 			})
 		}
