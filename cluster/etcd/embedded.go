@@ -41,6 +41,7 @@ type Server struct {
 	lock     *os.File
 	identity Identity
 	dead     atomic.Bool // it has met an error that it can't handle
+	idle     atomic.Bool // Raft's clock is slowed
 	removed  atomic.Bool // the others say that it is not a member any more
 	// mayReadAlone tells that what is stored here may be read without the others,
 	// readsAlone that the store does so while it opens, although it had met them.
@@ -90,7 +91,7 @@ func (e *Server) MaxRequest() int { return maxRequest }
 // until ctx ends. The caller waits for them before Stop.
 func (e *Server) Maintain(ctx context.Context, tasks *sync.WaitGroup) {
 	e.readsAlone.Store(false)
-	for _, task := range []func(context.Context){e.upkeep, e.guard, e.announceAddress, e.boundSilence, e.nudge} {
+	for _, task := range []func(context.Context){e.upkeep, e.guard, e.announceAddress, e.boundSilence, e.nudge, e.idleAlone} {
 		tasks.Go(func() { task(ctx) })
 	}
 }

@@ -63,6 +63,8 @@ func engineConfig(c Config, id Identity, members int) (*embed.Config, error) {
 	cfg.PreVote = true
 	// A change of members that would cost the quorum is refused.
 	cfg.StrictReconfigCheck = true
+	cfg.BackendBatchInterval, cfg.BackendBatchLimit = batchInterval, batchLimit
+	cfg.AuthToken = "" // nobody logs in, and the default provider has a ticker
 	cfg.MaxLearners = maxLearners
 	cfg.AutoCompactionMode = embed.CompactorModePeriodic
 	cfg.AutoCompactionRetention = compactAfter

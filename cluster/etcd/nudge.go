@@ -18,7 +18,7 @@ const nudgeEvery = time.Second
 // snapshot has come, it was seen to wait for the next entry, which in a cluster
 // without writers doesn't come.
 func (e *Server) nudge(ctx context.Context) {
-	for pause.For(ctx, nudgeEvery) {
+	for pause.For(ctx, pause.Aligned(nudgeEvery)) {
 		if !e.leadsLaggards() {
 			continue
 		}

@@ -34,7 +34,7 @@ const (
 // they are found among all files of the process.
 func (e *Server) boundSilence(ctx context.Context) {
 	var warned bool
-	for pause.For(ctx, socketsEvery) {
+	for pause.For(ctx, pause.Aligned(socketsEvery)) {
 		if err := boundSockets(e.peerPorts()); err != nil && !warned {
 			warned = true
 			e.log.Warn("connections with the stores of other servers may hang for long after a failure of the network", "err", err)

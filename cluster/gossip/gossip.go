@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -29,6 +30,7 @@ type Gossip struct {
 	seeds    []string // remembered from earlier lives
 
 	gossipInterval time.Duration
+	idle           atomic.Bool   // memberlist's tickers are slowed
 	publishing     chan struct{} // full while the others are told of this server
 
 	closing context.Context
@@ -103,6 +105,7 @@ func Start(ctx context.Context, c Config) (*Gossip, error) {
 		return nil, fmt.Errorf("start the gossip: %w", err)
 	}
 	g.wg.Go(g.announce)
+	g.wg.Go(func() { g.idleAlone(g.closing, mc.ProbeInterval) })
 	g.wg.Go(func() { g.calls.run(g.closing) })
 	if !c.tuning.noSessions {
 		g.wg.Go(func() { g.sessions.run(g.closing) })

@@ -85,7 +85,7 @@ func (g *Gossip) keepJoined(ctx context.Context) {
 		g.mu.Lock()
 		expect, size := g.own.Expect, g.size
 		g.mu.Unlock()
-		next := minRejoin // a look at the size, which changes without notice
+		next := pause.Aligned(minRejoin) // a look at the size, which changes without notice
 		if missingMembers(members, expect, size, unmet) {
 			unmet = g.rejoin(ctx, members)
 			// The pauses differ, so that servers don't try in step.

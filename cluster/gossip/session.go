@@ -49,8 +49,6 @@ var checkPauses = []time.Duration{0, 5 * time.Millisecond, 20 * time.Millisecond
 
 // run opens sessions until ctx ends, and then closes them.
 func (s *sessions) run(ctx context.Context) {
-	tick := time.NewTicker(sessionPause)
-	defer tick.Stop()
 	for {
 		members, changed := s.view.members()
 		for _, m := range alive(members) {
@@ -62,7 +60,7 @@ func (s *sessions) run(ctx context.Context) {
 		case <-changed:
 			// A member that can't be reached is not dialled at each change: see
 			// dialing.
-		case <-tick.C:
+		case <-time.After(pause.Aligned(sessionPause)):
 		case <-ctx.Done():
 			s.mu.Lock()
 			for _, x := range s.open {

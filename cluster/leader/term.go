@@ -230,7 +230,7 @@ func (l *Leadership) lead(ctx context.Context, t store.Term, confirmed time.Time
 		case <-changed:
 		case <-check.C:
 			interval, patience = l.timing()
-			check.Reset(interval)
+			check.Reset(pause.Aligned(interval))
 			// The answer tells about some moment after the question.
 			asked := time.Now()
 			now, err := l.c.Store.CurrentTerm(ctx)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"kvnet/internal/pause"
 )
 
 const (
@@ -24,14 +26,12 @@ func (l *lag) revisions(snapshot int64) int64 { return max(0, l.stored.Load()-sn
 // watchLag asks the store for its revision now and then, and waits a moment until
 // the snapshot has reached it.
 func (n *Node) watchLag(ctx context.Context) error {
-	tick := time.NewTicker(lagInterval)
-	defer tick.Stop()
 	for {
 		n.measureLag(ctx)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-time.After(pause.Aligned(lagInterval)):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/store"
+	"kvnet/internal/pause"
 )
 
 const (
@@ -122,7 +123,7 @@ func (n *Node) beMember(ctx context.Context) error {
 	return nil
 }
 
-// pollMembers calls read after each change, and after statusInterval without one, until ctx
+// pollMembers calls read after each change, and every statusInterval, until ctx
 // ends. It subscribes before it reads, so that a change during a read is not missed.
 func pollMembers(ctx context.Context, subscribe func() <-chan struct{}, read func()) {
 	for {
@@ -132,7 +133,7 @@ func pollMembers(ctx context.Context, subscribe func() <-chan struct{}, read fun
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-time.After(statusInterval):
+		case <-time.After(pause.Aligned(statusInterval)):
 		}
 	}
 }

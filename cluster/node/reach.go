@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/pause"
 )
 
 const (
@@ -53,13 +54,11 @@ func (r *reach) better(own int, switches map[string]int, now time.Time) string {
 // if that lasts.
 func (n *Node) watchReach(ctx context.Context, t store.Term) error {
 	var r reach
-	tick := time.NewTicker(reachLook)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-time.After(pause.Aligned(reachLook)):
 		}
 		switches := map[string]int{}
 		for _, m := range n.successors() {

@@ -8,6 +8,7 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/store"
+	"kvnet/internal/pause"
 )
 
 const (
@@ -58,8 +59,6 @@ func (n *Node) watchWrites(ctx context.Context) error {
 	if g == nil {
 		return nil
 	}
-	tick := time.NewTicker(writeCheckInterval)
-	defer tick.Stop()
 	var state writeState
 	var retry time.Time // of a handover that failed
 	for {
@@ -75,7 +74,7 @@ func (n *Node) watchWrites(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-time.After(pause.Aligned(writeCheckInterval)):
 		}
 	}
 }

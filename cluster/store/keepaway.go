@@ -13,6 +13,8 @@ import (
 const (
 	// keepAwayEvery is how often KeepAway looks. What it looks at is in this process.
 	keepAwayEvery = 100 * time.Millisecond
+	// keepAwayAlone replaces it while there is no other voter.
+	keepAwayAlone = time.Second
 	// keepAwayPause follows a transfer that failed: while one is tried, writes wait.
 	keepAwayPause = 10 * time.Second
 )
@@ -32,6 +34,9 @@ func (s *Store) KeepAway(ctx context.Context, fit func(name string) bool) {
 			return
 		}
 		wait = keepAwayEvery
+		if h, _ := s.Health(); h.Voters == 1 {
+			wait = pause.Aligned(keepAwayAlone)
+		}
 		if err != nil && ctx.Err() == nil {
 			wait = keepAwayPause
 			s.log.Warn("could not move the store's leader to another member; trying again", "in", wait, "err", err)

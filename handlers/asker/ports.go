@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -69,13 +70,11 @@ func (a *Asker) OtherPorts(router string, stored []model.OtherPort) []model.Othe
 
 // store stores news until ctx ends.
 func (x *ports) store(ctx context.Context) {
-	tick := time.NewTicker(storeEvery)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(pause.Aligned(storeEvery)):
 			x.flush(ctx)
 		}
 	}

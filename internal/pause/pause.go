@@ -19,3 +19,10 @@ func For(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
+
+// Aligned returns the time until the clock's next multiple of interval. Periodic tasks that wait for
+// it wake the process together, and waking costs an idle server more than their work does.
+func Aligned(interval time.Duration) time.Duration {
+	now := time.Now()
+	return now.Truncate(interval).Add(interval).Sub(now)
+}

@@ -29,3 +29,15 @@ func TestAPauseLastsUntilItsTimeOrItsContextIsOver(t *testing.T) {
 		})
 	}
 }
+
+func TestAlignedPausesEndTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if d := Aligned(time.Second); d != time.Second {
+			t.Errorf("on the second: %s", d)
+		}
+		time.Sleep(900 * time.Millisecond)
+		if a, b := Aligned(time.Second), Aligned(250*time.Millisecond); a != 100*time.Millisecond || b != a {
+			t.Errorf("0.9 s later: %s and %s", a, b)
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/southbound/openflow/wire"
 )
@@ -31,9 +32,9 @@ func (w *watch) pause() time.Duration {
 		d = min(d, c.SilentAfter/8)
 	}
 	if w.urgent {
-		d = min(d, urgentInterval)
+		return min(d, urgentInterval) // not aligned: the switch has the whole pause for its reply
 	}
-	return d
+	return pause.Aligned(d)
 }
 
 // quiet is how long the switch may be silent before it is asked for a sign of life.

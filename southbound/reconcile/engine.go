@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
@@ -150,7 +151,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	defer full.Stop()
 	tick := time.NewTimer(time.Hour)
 	defer tick.Stop()
-	rivals := time.NewTicker(askRivals)
+	rivals := time.NewTimer(askRivals)
 	defer rivals.Stop()
 	for {
 		select {
@@ -158,6 +159,7 @@ func (e *Engine) Run(ctx context.Context) error {
 			return nil
 		case now := <-rivals.C:
 			e.askForRivals(now)
+			rivals.Reset(pause.Aligned(askRivals))
 		case <-sub.C():
 			snap, changes := sub.Take()
 			e.plan(ctx, snap, changes)

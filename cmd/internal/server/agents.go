@@ -78,7 +78,7 @@ func (s *server) serveAgents(ctx context.Context) error {
 	g.Go(func() error { return a.Serve(ctx, a.listener) })
 	g.Go(func() error { return s.of.ServeAuthorized(ctx, a.openFlow, a.OpenFlowTLS(), a.AuthorizeSwitch) })
 	g.Go(func() error {
-		for pause.For(ctx, 500*time.Millisecond) {
+		for pause.For(ctx, pause.Aligned(500*time.Millisecond)) {
 			for host, node := range s.controllers.movingHosts() {
 				if !s.hasUnauthorizedSwitch(node) {
 					s.controllers.finishMove(host)

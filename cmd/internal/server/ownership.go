@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/openflow"
@@ -102,14 +103,12 @@ func holdsObjects(snap state.Snapshot) bool {
 // that write all objects again would take from such a switch the rules of those that are
 // still to come.
 func (s *server) watchOwnership(ctx context.Context) error {
-	tick := time.NewTicker(examineInterval)
-	defer tick.Stop()
 	var before, logged string
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-time.After(pause.Aligned(examineInterval)):
 		}
 		s.of.Examine()
 		// A leader that is about to be replaced is refused for a moment.

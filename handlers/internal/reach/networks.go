@@ -35,8 +35,11 @@ func (p *Prober) watchNetworks(ctx context.Context) {
 			p.publish(r, result{})
 		}
 	}()
-	for pause.For(ctx, period) {
+	for wait := period; pause.For(ctx, wait); {
 		networks := routedNetworks(p.db.Snapshot())
+		if wait = period; len(networks) == 0 {
+			wait = pause.Aligned(period)
+		}
 		maps.DeleteFunc(reports, func(id string, r *report) bool {
 			if networks[id] == nil {
 				p.publish(r, result{})
