@@ -182,8 +182,6 @@ func (c choice) choose(protocol uint8) (way []flow.Action, table uint8) {
 	switch {
 	case len(c.members) == 0 && protocol == flow.ProtoTCP:
 		return c.refuse()
-	case len(c.members) == 1 && c.table == flow.TableBalance: // a group costs a recirculation and 16 megaflows
-		return []flow.Action{c.speaks(), toMember(c.members[0])}, flow.TableGwMember
 	case !c.slotted(protocol):
 		return []flow.Action{c.speaks(), flow.ToGroup{ID: c.group}}, 0
 	}
