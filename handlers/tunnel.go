@@ -76,7 +76,7 @@ func (t Tunnel) ToPlaces(db state.View, from string, places []Place) (out []flow
 		switch {
 		case x.Worker == from || to == nil:
 		case out == nil:
-			out = []flow.Action{t.setID, to, t.output}
+			out = append(make([]flow.Action, 0, 1+2*len(places)), t.setID, to, t.output)
 		default:
 			out = append(out, to, t.output)
 		}

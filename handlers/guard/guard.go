@@ -53,7 +53,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	set := flow.Set{Rules: reserve(db, p.NetworkID, own)}
 	rules := allowed(p, own, handlers.ForwardsDHCP(db, p))
 	for _, b := range handlers.BridgesOf(db, p) {
-		set.Rules = append(set.Rules, handlers.On(b, rules...)...)
+		set.Rules = handlers.AppendOn(set.Rules, b, rules...)
 	}
 	give.Emit(handlers.OwnerOf(name, "port", p.Key()), set, handlers.CheckAddress(db, p))
 }
@@ -63,6 +63,7 @@ var unset = netip.MustParsePrefix("0.0.0.0/32")
 
 // allowed are the rules for what a port may send. own is invalid if it has no address that it can use.
 func allowed(p *model.Port, own netip.Addr, forwardsDHCP bool) (rules []flow.Rule) {
+	rules = make([]flow.Rule, 0, 5+2*len(p.AllowedAddresses))
 	allow := func(priority uint16, m flow.Match, next uint8) {
 		m.VLAN, m.EthSrc = flow.NoVLAN, p.MAC
 		rules = append(rules, flow.Rule{Table: flow.TablePortSecurity, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: next})

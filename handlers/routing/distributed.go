@@ -258,7 +258,7 @@ func distributedPort(db state.View, p *model.Port, give handlers.Give) {
 		addresses = append(addresses, ip)
 	}
 	for _, router := range routers {
-		var set flow.Set
+		set := flow.Set{Rules: slices.Grow([]flow.Rule(nil), len(router.workers)*len(addresses))}
 		remote := handlers.RouteToPort(db, router.mac, p, places, "")
 		for _, w := range router.workers {
 			actions := remote

@@ -231,7 +231,31 @@ func withClauses(priority uint16, actions []flow.Action, matches ...flow.Match) 
 // clauses are parts of conjunctions. Those with the same priority and match are one rule.
 type clauses struct {
 	rules []flow.Rule
-	index map[clauseKey]int
+	index map[clauseKey]int // of the rules after the first few
+}
+
+// fewClauses are searched without the index. A member of a remote group has only a few on each of many bridges.
+const fewClauses = 8
+
+// find returns the position of the rule with a key, which it appends if there is none.
+func (c *clauses) find(key clauseKey) int {
+	for i := range min(len(c.rules), fewClauses) {
+		if r := &c.rules[i]; r.Priority == key.priority && r.Match == key.match {
+			return i
+		}
+	}
+	i, ok := c.index[key]
+	if ok {
+		return i
+	}
+	if i = len(c.rules); i >= fewClauses {
+		if c.index == nil {
+			c.index = map[clauseKey]int{}
+		}
+		c.index[key] = i
+	}
+	c.rules = append(c.rules, flow.Rule{Table: flow.TableGroupRules, Priority: key.priority, Match: key.match})
+	return i
 }
 
 type clauseKey struct {
@@ -241,18 +265,9 @@ type clauseKey struct {
 
 // add must get all matches of one list and dimension before those of the next.
 func (c *clauses) add(l list, dimension uint8, matches ...flow.Match) {
-	if c.index == nil {
-		c.index = map[clauseKey]int{}
-	}
 	part := l.clause(dimension)
 	for _, m := range matches {
-		key := clauseKey{l.priority, m}
-		i, ok := c.index[key]
-		if !ok {
-			i = len(c.rules)
-			c.index[key] = i
-			c.rules = append(c.rules, flow.Rule{Table: flow.TableGroupRules, Priority: l.priority, Match: m})
-		}
+		i := c.find(clauseKey{l.priority, m})
 		if r := &c.rules[i]; len(r.Actions) == 0 || r.Actions[len(r.Actions)-1] != part {
 			r.Actions = append(r.Actions, part)
 		}

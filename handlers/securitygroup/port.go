@@ -24,6 +24,9 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 }
 
+// usualRules is room for the rules of a VM whose groups have one priority.
+const usualRules = 20
+
 // ofVM are the rules on the bridges that a VM is, or may be moving to.
 func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*model.Problem) {
 	attachments, _ := handlers.Attachments(db, p)
@@ -37,7 +40,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 		if zone == 0 {
 			waiting = append(waiting, waitfor.Decision(model.KindNetwork, p.NetworkID, "conntrack zone of network %s", p.NetworkID))
 		}
-		own, unbound = tracked(p.MAC, zone), nil
+		own, unbound = append(make([]flow.Rule, 0, usualRules), tracked(p.MAC, zone)...), nil
 		ip := handlers.OwnAddress(db, p)
 		if ip.IsValid() {
 			own = append(own, ownConnections(p, ip)...)
@@ -72,16 +75,17 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 			return sides(p.MAC, outbound)
 		}
 		for _, e := range byPriority {
-			own = slices.Concat(own, withClauses(e.priority, e.egress, matches(true)...), withClauses(e.priority, e.ingress, matches(false)...))
+			own = append(own, withClauses(e.priority, e.egress, matches(true)...)...)
+			own = append(own, withClauses(e.priority, e.ingress, matches(false)...)...)
 		}
 		if slices.ContainsFunc(byPriority, func(e vmEnds) bool { return len(e.ingress) > 0 }) {
 			own = append(own, errorsAboutReplies(p, ip)...)
 		}
 	}
 	for _, a := range attachments {
-		set.Rules = append(set.Rules, handlers.On(a.DPID, own...)...)
+		set.Rules = handlers.AppendOn(set.Rules, a.DPID, own...)
 		if floodedAsUnbound(a) {
-			set.Rules = append(set.Rules, handlers.On(a.DPID, unbound...)...)
+			set.Rules = handlers.AppendOn(set.Rules, a.DPID, unbound...)
 		}
 	}
 	return set, waiting

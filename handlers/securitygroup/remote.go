@@ -45,7 +45,7 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 	}
 	set.Rules = slices.Grow(set.Rules, len(byBridge))
 	for _, b := range slices.Sorted(maps.Keys(byBridge)) {
-		set.Rules = append(set.Rules, handlers.On(b, byBridge[b].rules...)...)
+		set.Rules = handlers.AppendOn(set.Rules, b, byBridge[b].rules...)
 	}
 	return set
 }

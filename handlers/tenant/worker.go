@@ -59,8 +59,9 @@ func localBridges(t handlers.Tunnel, bridges []uint32) (rules []flow.Rule) {
 // flood replicates a multicast frame of a local VM to the other workers with a port of the network.
 // Unicast for a MAC that no port has is dropped.
 func flood(db state.View, t handlers.Tunnel, from string) flow.Rule {
-	var workers []handlers.Place
-	for _, e := range handlers.EndpointsOf(db, t.Network) {
+	endpoints := handlers.EndpointsOf(db, t.Network)
+	workers := make([]handlers.Place, 0, len(endpoints))
+	for _, e := range endpoints {
 		workers = append(workers, handlers.Place{Worker: e.Worker})
 	}
 	return flow.Rule{

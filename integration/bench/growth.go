@@ -47,8 +47,8 @@ func (b *Bench) measureGrowth(ctx context.Context) (figure, error) {
 		f.details = append(f.details, c.details()...)
 	}
 	tenth, whole := costs[0], costs[1]
-	f.ratio = fmt.Sprintf("%d workers need %d MiB at peak (goal 2048); %.1f times the memory and %.1f times the CPU time of a tenth (goal 12)",
-		largeFleet, whole.peak()>>20, float64(whole.peak())/float64(tenth.peak()), whole.programmed.cpu/tenth.programmed.cpu)
+	f.ratio = fmt.Sprintf("%d workers need %d MiB at peak (goal 1536); %.1f times the CPU time of a tenth (goal 12); takeover in %s (goal 30 s)",
+		largeFleet, whole.peak()>>20, whole.programmed.cpu/tenth.programmed.cpu, short(whole.takeOver))
 	return f, nil
 }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"runtime"
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 
@@ -139,4 +141,28 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestSubscriptionKeepsNoRoomForAPastBurst(t *testing.T) {
+	db := state.New()
+	sub, _ := db.Subscribe()
+	var networks []model.Object
+	for i := range 20_000 {
+		networks = append(networks, &model.Network{ID: strconv.Itoa(i)})
+	}
+	must(t, db.Replace(1, networks))
+	sub.Take()
+	live := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // and what pools have dropped
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	with := live()
+	sub.Close()
+	if kept := with - live(); kept > 200_000 {
+		t.Errorf("the subscription kept %d bytes", kept)
+	}
+	runtime.KeepAlive(db)
 }

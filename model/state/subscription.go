@@ -16,6 +16,9 @@ type Subscription struct {
 	signal  chan struct{}
 }
 
+// keptPending bounds the map that Take uses again. A map never shrinks, and clearing it takes as long as it is large.
+const keptPending = 64
+
 type subKey struct {
 	kind model.Kind
 	key  string
@@ -66,7 +69,11 @@ func (s *Subscription) Take() (Snapshot, []model.Change) {
 	defer s.d.mu.Unlock()
 	ch := s.changes
 	s.changes = nil
-	clear(s.pending)
+	if len(s.pending) > keptPending {
+		s.pending = map[subKey]int{}
+	} else {
+		clear(s.pending)
+	}
 	return s.d.Snapshot(), ch
 }
 

@@ -6,18 +6,30 @@ import (
 	"kvnet/southbound/internal/ofwire"
 )
 
-// PackedMatch is a Match in a third of the memory. Equal matches pack to equal values.
+// PackedMatch is a Match in a quarter of the memory. Equal matches pack to equal values.
 //
 // Each field that is set takes a byte for its row in fieldTable, its value and, unless the
 // match is exact, its mask. The format is for memory only.
 type PackedMatch struct {
-	portName   string
-	registers  Registers             // already interned, and slow to rebuild
-	overflow   unique.Handle[string] // replaces inline if the fields don't fit there
+	registers  Registers                 // already interned, and slow to rebuild
+	rare       unique.Handle[packedRare] // zero if both of its members are empty
 	portNumber uint32
 	connection bool
 	used       uint8 // bytes of inline
-	inline     [50]byte
+	inline     [42]byte
+}
+
+// packedRare is what few matches have.
+type packedRare struct {
+	portName string
+	overflow string // replaces inline if the fields don't fit there
+}
+
+func (p *PackedMatch) rareValue() packedRare {
+	if p.rare == (unique.Handle[packedRare]{}) {
+		return packedRare{}
+	}
+	return p.rare.Value()
 }
 
 // packedMask marks the row of a field whose mask follows its value.
@@ -25,7 +37,7 @@ const packedMask = 0x80
 
 // Pack packs m, which need not be valid. A prefix that is not IPv4 becomes an invalid one.
 func (m *Match) Pack() PackedMatch {
-	p := PackedMatch{portName: m.InPort.Name, portNumber: m.InPort.Number, registers: m.Registers, connection: m.Connection}
+	p := PackedMatch{portNumber: m.InPort.Number, registers: m.Registers, connection: m.Connection}
 	var buffer [maxPackedLen]byte
 	n := 0
 	for f, v := range m.values {
@@ -33,10 +45,14 @@ func (m *Match) Pack() PackedMatch {
 			n = len(f.appendPacked(buffer[:n], v))
 		}
 	}
+	rare := packedRare{portName: m.InPort.Name}
 	if n > len(p.inline) {
-		p.overflow = unique.Make(string(buffer[:n]))
+		rare.overflow = string(buffer[:n])
 	} else {
 		p.used = uint8(copy(p.inline[:], buffer[:n]))
+	}
+	if rare != (packedRare{}) {
+		p.rare = unique.Make(rare)
 	}
 	return p
 }
@@ -53,14 +69,14 @@ func (f *fieldInfo) appendPacked(b []byte, v Masked64) []byte {
 }
 
 // InPort returns Match.InPort without unpacking the rest.
-func (p *PackedMatch) InPort() Port { return Port{p.portName, p.portNumber} }
+func (p *PackedMatch) InPort() Port { return Port{p.rareValue().portName, p.portNumber} }
 
 // Unpack returns the match.
 func (p *PackedMatch) Unpack() (m Match) {
 	m.InPort, m.Registers, m.Connection = p.InPort(), p.registers, p.connection
 	b := p.inline[:p.used]
-	if p.overflow != (unique.Handle[string]{}) {
-		b = append(make([]byte, 0, maxPackedLen), p.overflow.Value()...)
+	if overflow := p.rareValue().overflow; overflow != "" {
+		b = append(make([]byte, 0, maxPackedLen), overflow...)
 	}
 	for len(b) > 0 {
 		f, masked := fieldTable[b[0]&^packedMask], b[0]&packedMask != 0

@@ -71,7 +71,7 @@ func (x *Started) Send(msgs []Message) {
 	}
 	_ = x.add(msgs, func(b []byte) error {
 		select {
-		case x.s.out.queue <- b:
+		case x.s.out.queue <- &b:
 			return nil
 		default:
 			return ErrQueueFull
@@ -196,7 +196,7 @@ func (s *Session) discardBundle(b *bundle) {
 		return
 	}
 	select {
-	case s.out.queue <- m:
+	case s.out.queue <- &m:
 	default:
 	}
 }

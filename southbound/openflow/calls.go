@@ -33,16 +33,18 @@ type call struct {
 
 	mu    sync.Mutex
 	parts [][]byte // not yet taken
-	spare [][]byte // to be used for further parts
 }
+
+// longParts are shared by all sessions, because every audit reads all rules of its switch.
+var longParts = sync.Pool{New: func() any { return new([wire.MaxLen]byte) }}
 
 // add takes in a copy of a part.
 func (k *call) add(body []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var room []byte
-	if n := len(k.spare); n > 0 {
-		room, k.spare = k.spare[n-1][:0], k.spare[:n-1]
+	if len(body) > wire.MaxLen/2 {
+		room = longParts.Get().(*[wire.MaxLen]byte)[:0]
 	}
 	k.parts = append(k.parts, append(room, body...))
 	select {
@@ -56,13 +58,14 @@ func (k *call) add(body []byte) {
 func (k *call) take(last []byte) (part []byte, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if last != nil {
-		k.spare = append(k.spare, last)
+	if cap(last) == wire.MaxLen {
+		longParts.Put((*[wire.MaxLen]byte)(last[:wire.MaxLen]))
 	}
 	if len(k.parts) == 0 {
 		return nil, false
 	}
-	part, k.parts = k.parts[0], k.parts[1:]
+	part, k.parts[0] = k.parts[0], nil
+	k.parts = k.parts[1:]
 	return part, true
 }
 

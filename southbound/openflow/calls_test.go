@@ -111,3 +111,22 @@ func TestAnswersBelongToTheirBundle(t *testing.T) {
 		t.Errorf("a slave's bundle: %v", err)
 	}
 }
+
+func TestRequestsShareTheBuffersOfLongParts(t *testing.T) {
+	const requests = 200
+	body, buffers := make([]byte, 60_000), map[*byte]bool{}
+	for i := range requests {
+		var k call
+		body[0] = byte(i)
+		k.add(body)
+		part, _ := k.take(nil)
+		if len(part) != len(body) || part[0] != byte(i) {
+			t.Fatalf("part %d has %d bytes and begins with %d", i, len(part), part[0])
+		}
+		buffers[&part[0]] = true
+		k.take(part)
+	}
+	if len(buffers) > requests/2 { // under the race detector a pool drops a quarter
+		t.Errorf("%d requests used %d buffers", requests, len(buffers))
+	}
+}

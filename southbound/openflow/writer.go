@@ -12,8 +12,8 @@ import (
 
 // outbox is what waits to be written. All of it is bounded.
 type outbox struct {
-	// queue holds what is sent by others, in order.
-	queue chan []byte
+	// queue holds what is sent by others, in order. A pointer takes a third of a slice's room in each idle session.
+	queue chan *[]byte
 	// urgent holds what the reader sends: it overtakes the queue, so that an echo
 	// is answered while a bundle waits. An empty message is the last one.
 	urgent chan []byte
@@ -24,13 +24,13 @@ type outbox struct {
 }
 
 func newOutbox(n int) outbox {
-	return outbox{queue: make(chan []byte, n), urgent: make(chan []byte, 16), wake: make(chan struct{}, 1)}
+	return outbox{queue: make(chan *[]byte, n), urgent: make(chan []byte, 16), wake: make(chan struct{}, 1)}
 }
 
 // enqueue waits for room in the queue.
 func (s *Session) enqueue(ctx context.Context, b []byte) error {
 	select {
-	case s.out.queue <- b:
+	case s.out.queue <- &b:
 		return nil
 	case <-s.done:
 		return s.closedErr()
@@ -69,7 +69,7 @@ func (s *Session) Send(ctx context.Context, m Message) error {
 		return fmt.Errorf("switch %s: %w", s.dpid, ErrNotMaster)
 	}
 	select {
-	case s.out.queue <- appendMessage(make([]byte, 0, len(m.bytes)), s.calls.newXID(), m):
+	case s.out.queue <- new(appendMessage(make([]byte, 0, len(m.bytes)), s.calls.newXID(), m)):
 		return nil
 	default:
 		return fmt.Errorf("switch %s: %w", s.dpid, ErrQueueFull)
@@ -100,7 +100,7 @@ func (w deadlineWriter) Write(b []byte) (int, error) {
 
 // writeLoop writes until the session ends. It also keeps watch over the switch.
 func (s *Session) writeLoop() {
-	w := bufio.NewWriterSize(deadlineWriter{s.conn, s.cfg.WriteTimeout}, 16<<10)
+	w := bufio.NewWriter(deadlineWriter{s.conn, s.cfg.WriteTimeout}) // the chunks of large bundles bypass it
 	watch := watch{s: s}
 	alarm := time.NewTimer(watch.pause())
 	defer alarm.Stop()
@@ -151,7 +151,7 @@ func (s *Session) next(tick <-chan time.Time) (b []byte, ok bool) {
 		case b := <-s.out.urgent:
 			return b, true
 		case b := <-s.out.queue:
-			return b, true
+			return *b, true
 		case <-s.out.wake:
 		case <-tick:
 			return nil, true

@@ -13,7 +13,6 @@ type claim struct {
 	owner    flow.Owner
 	actions  []flow.Action
 	gotoTo   uint8
-	round    uint32 // of Engine.replace, in which the owner made it
 	announce *flow.Announcement
 }
 
@@ -65,7 +64,7 @@ type cell struct {
 	listed   bool // in the list of dirtyCells
 }
 
-func keyHash(c *cell) uint64 { return c.spec.hash }
+func keyHash(c *cell) uint64 { return uint64(c.spec.hash) }
 
 // winner is the claim that stands; nil if there is none.
 func (c *cell) winner() *ruleSpec {

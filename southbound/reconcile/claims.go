@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"context"
+
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
@@ -23,6 +25,52 @@ type owned struct {
 // reports whether anything changed.
 func (e *Engine) compute(u *unit, b *batch) (changed bool) {
 	return e.claim(u, b, func(give desired.Give) { e.units.Compute(u, give) })
+}
+
+// output is one call of a unit's Give.
+type output struct {
+	owner   flow.Owner
+	set     flow.Set
+	waiting []desired.Waiting
+}
+
+// computed is a unit with all that its handler gave.
+type computed struct {
+	unit    *unit
+	outputs []output
+}
+
+// computeAll is compute for units without claims, until ctx ends. Handlers take as long as claims do, so they
+// run ahead in a second goroutine, which is the only user of e.units meanwhile.
+func (e *Engine) computeAll(ctx context.Context, units []*unit, b *batch) {
+	portions := make(chan []computed, 2)
+	go func() {
+		defer close(portions)
+		for len(units) > 0 && ctx.Err() == nil {
+			var some []computed
+			for size := 0; size < portion && len(units) > 0; size++ {
+				c := computed{unit: units[0]}
+				units = units[1:]
+				e.units.Compute(c.unit, func(o flow.Owner, set flow.Set, waiting []desired.Waiting) {
+					c.outputs = append(c.outputs, output{o, set, waiting})
+					size += len(set.Rules)
+				})
+				if len(c.outputs) > 0 {
+					some = append(some, c)
+				}
+			}
+			portions <- some
+		}
+	}()
+	for some := range portions {
+		for _, c := range some {
+			e.claim(c.unit, b, func(give desired.Give) {
+				for _, o := range c.outputs {
+					give(o.owner, o.set, o.waiting)
+				}
+			})
+		}
+	}
 }
 
 // claim makes the claims of a unit's owners equal to what compute gives.
@@ -80,21 +128,22 @@ func (e *Engine) replace(x *owned, set flow.Set, waiting []*model.Problem, b *ba
 	}
 	e.round++
 	c := claimer{e: e, b: b, owner: x.owner, changed: &changed}
-	old := *x
+	oldGroups := x.groups
 	e.specs = internerFor(set.Rules)
-	x.cells, x.groups = c.rules(set.Rules), nil
-	e.specs = nil
+	x.cells, x.groups = c.rules(set.Rules, x.cells), nil
+	e.specs = interner{}
 	if groups := c.groups(set.Groups); len(groups) > 0 {
 		some := groups // only this one needs a place of its own
 		x.groups = &some
 	}
-	c.drop(&old)
+	if oldGroups != nil {
+		c.dropGroups(*oldGroups)
+	}
 	c.unlock()
 	return changed
 }
 
-// claimer changes the claims of one owner. What the owner claims in the present
-// round is marked with it: what it claimed before and has no such mark goes.
+// claimer changes the claims of one owner.
 type claimer struct {
 	e       *Engine
 	b       *batch
@@ -127,32 +176,67 @@ func (c *claimer) change() {
 	c.b.touch(c.at)
 }
 
-// rules claims rules, of which no two have the same switch and key.
-func (c *claimer) rules(rules []flow.Rule) []*cell {
-	if len(rules) == 0 {
-		return nil
+// rules claims rules, of which no two have the same switch and key, in place of the claims on old. It modifies old.
+func (c *claimer) rules(rules []flow.Rule, old []*cell) (out []*cell) {
+	if len(rules) > 0 {
+		out = make([]*cell, len(rules))
 	}
-	out := make([]*cell, 0, len(rules))
+	var k key
+	again := map[*cell]bool{} // claimed by lookup, and so perhaps at another position in old
 	for i := range rules {
 		r := &rules[i]
-		if c.at == nil || c.at.dpid != r.Switch {
-			c.unlock() // before Engine.mu
-			c.enter(c.e.target(r.Switch))
+		if !repeatsKey(rules, i) {
+			k = packKey(r.Table, r.Priority, &r.Match)
 		}
-		x, changed, conflict := c.at.setClaim(packKey(r.Table, r.Priority, &r.Match),
-			claim{owner: c.owner, actions: r.Actions, gotoTo: r.Goto, announce: r.Announce, round: c.e.round})
-		out = append(out, x)
-		if changed {
+		x := claim{owner: c.owner, actions: r.Actions, gotoTo: r.Goto, announce: r.Announce}
+		if i < len(old) && c.keeps(old[i], r.Switch, k, x) {
+			out[i], old[i] = old[i], nil
+			continue
+		}
+		out[i] = c.rule(r, k, x)
+		if len(old) > 0 {
+			again[out[i]] = true
+		}
+	}
+	for _, x := range old {
+		if x != nil && !again[x] {
+			c.enter(x.t)
+			x.t.dropClaim(x, c.owner)
 			c.change()
-			c.at.grown()
-		}
-		if conflict {
-			c.b.contested[x] = r
+			c.b.cells = append(c.b.cells, x)
 		}
 	}
 	return out
 }
 
+// keeps reports whether a cell has this claim already. Most of a recomputed set is as before and in the same
+// order, so most switches are neither locked nor searched. Only this goroutine writes claims, so it needs no lock.
+func (c *claimer) keeps(old *cell, d model.DPID, k key, x claim) bool {
+	if old.t.dpid != d {
+		return false
+	}
+	i, ok := old.find(c.owner)
+	return ok && old.claim(i).is(k, x) && c.e.specs.adopt(old.claim(i))
+}
+
+// rule claims one rule.
+func (c *claimer) rule(r *flow.Rule, k key, x claim) *cell {
+	if c.at == nil || c.at.dpid != r.Switch {
+		c.unlock() // before Engine.mu
+		c.enter(c.e.target(r.Switch))
+	}
+	at, changed, conflict := c.at.setClaim(k, x)
+	if changed {
+		c.change()
+		c.at.grown()
+	}
+	if conflict {
+		c.b.contested[at] = r
+	}
+	return at
+}
+
+// groups claims groups, and marks them with the present round.
 func (c *claimer) groups(groups []flow.Group) (out []*groupCell) {
 	for _, g := range groups {
 		if c.at == nil || c.at.dpid != g.Switch {
@@ -175,21 +259,9 @@ func (c *claimer) groups(groups []flow.Group) (out []*groupCell) {
 	return out
 }
 
-// drop ends the claims that the owner has no longer.
-func (c *claimer) drop(old *owned) {
-	for _, x := range old.cells {
-		// Only this goroutine writes claims, so it reads them without a lock.
-		if i, ok := x.find(c.owner); !ok || x.claim(i).round != c.e.round {
-			c.enter(x.t)
-			x.t.dropClaim(x, c.owner)
-			c.change()
-			c.b.cells = append(c.b.cells, x)
-		}
-	}
-	if old.groups == nil {
-		return
-	}
-	for _, x := range *old.groups {
+// dropGroups ends the claims on those of old that were not claimed in the present round.
+func (c *claimer) dropGroups(old []*groupCell) {
+	for _, x := range old {
 		if x.round != c.e.round {
 			c.enter(x.t)
 			x.t.dropGroup(x, c.owner)

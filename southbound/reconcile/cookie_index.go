@@ -20,6 +20,12 @@ func newCookieIndex() cookieIndex {
 	}
 }
 
+// grow makes room for the cookies of so many cells.
+func (x *cookieIndex) grow(cells int) {
+	x.pending.Grow(cells - x.installed.Len())
+	x.installed.Grow(cells)
+}
+
 // holder returns the cell whose rule the switch holds with this cookie, or nil.
 func (x *cookieIndex) holder(cookie uint64) *cell {
 	return x.installed.Find(cookie, func(c *cell) bool { return c.haveCookie == cookie })

@@ -4,29 +4,56 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"sync"
 
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/wire"
 )
 
-// dumpFlows reads all rules of a switch without decoding them. Decoded they take several times
-// the memory, and a new leader reads all switches at once.
-func dumpFlows(ctx context.Context, s Session) (flows []openflow.FlowStats, err error) {
-	ctx, cancel := context.WithTimeout(ctx, ioTimeout)
-	defer cancel()
-	err = s.EachFlow(ctx, allFlows, func(rules iter.Seq[*openflow.FlowStats]) {
-		for f := range rules {
-			kept, n := *f, len(f.MatchBytes)
-			b := slices.Concat(f.MatchBytes, f.InstructionBytes)
-			kept.MatchBytes, kept.InstructionBytes = b[:n:n], b[n:]
-			flows = append(flows, kept)
-		}
-	})
-	return flows, err
+// dump holds all rules of a switch without decoding them. Decoded they take several times the memory.
+type dump struct {
+	flows []openflow.FlowStats
+	bytes []byte // of their matches and instructions
 }
 
-// undecoded returns rules as dumpFlows does.
+// dumps are used again, because a new leader reads one switch after another.
+var dumps = sync.Pool{New: func() any { return new(dump) }}
+
+// newDump returns a function that reads all rules of a switch. They are valid until release is called.
+func newDump() (read func(context.Context, Session) ([]openflow.FlowStats, error), release func()) {
+	d := dumps.Get().(*dump)
+	return d.read, func() {
+		clear(d.flows)
+		dumps.Put(d)
+	}
+}
+
+func (d *dump) read(ctx context.Context, s Session) ([]openflow.FlowStats, error) {
+	ctx, cancel := context.WithTimeout(ctx, ioTimeout)
+	defer cancel()
+	d.flows, d.bytes = d.flows[:0], d.bytes[:0]
+	err := s.EachFlow(ctx, allFlows, func(rules iter.Seq[*openflow.FlowStats]) {
+		for f := range rules {
+			kept := *f
+			kept.MatchBytes, kept.InstructionBytes = d.keep(f.MatchBytes), d.keep(f.InstructionBytes)
+			d.flows = append(d.flows, kept)
+		}
+	})
+	return d.flows, err
+}
+
+// keep returns a copy of b.
+func (d *dump) keep(b []byte) []byte {
+	if len(b) > cap(d.bytes)-len(d.bytes) { // earlier copies stay where they are
+		d.bytes = make([]byte, 0, 2*cap(d.bytes)+len(b))
+	}
+	start := len(d.bytes)
+	d.bytes = append(d.bytes, b...)
+	return slices.Clip(d.bytes[start:])
+}
+
+// undecoded returns rules as a dump does.
 func undecoded(flows []openflow.FlowEntry) []openflow.FlowStats {
 	out := make([]openflow.FlowStats, len(flows))
 	for i := range flows {

@@ -38,8 +38,13 @@ func mayHaveDuplicates(rules []flow.Rule) bool {
 		return false
 	}
 	hashes := make([]uint64, 0, 64)
+	var ofKey uint64
 	for i := range rules {
-		hashes = append(hashes, maphash.Comparable(hashSeed, ruleIDOf(&rules[i])))
+		r := &rules[i]
+		if !repeatsKey(rules, i) {
+			ofKey = maphash.Comparable(hashSeed, packKey(r.Table, r.Priority, &r.Match))
+		}
+		hashes = append(hashes, ofKey+uint64(r.Switch))
 	}
 	slices.Sort(hashes)
 	return len(slices.Compact(hashes)) < len(rules)

@@ -145,7 +145,9 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 	e.complete.Store(true)
 	// The changes that are still to be taken are those after this snapshot.
-	e.first(snap)
+	if e.first(ctx, snap); !e.planned.Load() {
+		return nil
+	}
 
 	full := spread(e.cfg.FullAuditInterval)
 	defer full.Stop()
@@ -176,12 +178,12 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 }
 
-// first plans everything from the first complete snapshot.
-func (e *Engine) first(snap state.Snapshot) {
+// first plans everything from the first complete snapshot. If ctx ends meanwhile, no switch gets a part of the plan.
+func (e *Engine) first(ctx context.Context, snap state.Snapshot) {
 	e.snap = snap
 	b := newBatch()
-	for _, u := range e.units.Renew(snap.View) {
-		e.compute(u, b)
+	if e.computeAll(ctx, e.units.Renew(snap.View), b); ctx.Err() != nil {
+		return
 	}
 	for sw := range snap.Switches() {
 		if sw.Silent {

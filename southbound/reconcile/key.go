@@ -19,3 +19,8 @@ func (k *key) inPort() flow.Port { return k.packed.InPort() }
 
 // match is the match of k, the port by name.
 func (k *key) match() flow.Match { return k.packed.Unpack() }
+
+// repeatsKey reports whether the i-th rule has the key of the one before, which is much cheaper to find out than to pack it.
+func repeatsKey(rules []flow.Rule, i int) bool {
+	return i > 0 && rules[i].Table == rules[i-1].Table && rules[i].Priority == rules[i-1].Priority && rules[i].Match == rules[i-1].Match
+}

@@ -67,10 +67,10 @@ func TestKeyOfABadPrefixStaysBad(t *testing.T) {
 	}
 }
 
-// There is a cell for each rule: what is added here is added some 100,000 times.
-func TestCellsAreSmall(t *testing.T) {
+// A large fleet has millions of both. The limits are size classes of Go's allocator.
+func TestCellsAndSpecsAreSmall(t *testing.T) {
 	t.Parallel()
-	if n := unsafe.Sizeof(cell{}); n > 224 {
-		t.Errorf("a cell has %d bytes", n)
+	if c, s := unsafe.Sizeof(cell{}), unsafe.Sizeof(ruleSpec{}); c > 48 || s > 144 {
+		t.Errorf("a cell has %d bytes, and a spec %d", c, s)
 	}
 }

@@ -30,6 +30,8 @@ func (t *target) sync(ctx context.Context, s Session) error {
 	if err != nil {
 		return err
 	}
+	dumpFlows, release := newDump()
+	defer release()
 	var flows []openflow.FlowStats
 	var groups []openflow.GroupEntry
 	room.during(func() { flows, groups, err = readSwitch(ctx, s, dumpFlows) })
@@ -77,6 +79,9 @@ func (t *target) begin(flows []openflow.FlowStats, groups []openflow.GroupEntry,
 	for _, g := range t.groups {
 		g.inflight, g.wave = false, t.wavesOver
 	}
+	t.lookupMu.Lock()
+	t.cookies.grow(t.cells.Len())
+	t.lookupMu.Unlock()
 	t.all(func(c *cell) {
 		// What was known of the rules is compared with what was read, so that a
 		// rule which nobody claims any more keeps its owner: if that is refused

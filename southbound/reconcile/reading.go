@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"bytes"
+	"hash/maphash"
 	"slices"
 
 	"kvnet/southbound/flow"
@@ -18,6 +19,7 @@ type reading struct {
 	number     uint16
 	full       bool // compare also what the rules do
 	repairs    int
+	decoded    int // matches
 	responders []readResponder
 	match      flow.Match // of the present rule
 }
@@ -52,20 +54,8 @@ func (r *reading) rule(f *openflow.FlowStats) {
 		}
 		return
 	}
-	m := &r.match
-	if err := wire.DecodeMatchInto(m, f.MatchBytes); err != nil || f.Idle != 0 || f.Hard != 0 {
+	if f.Idle != 0 || f.Hard != 0 || !r.hasKeyOf(c, f) || r.full && !t.sameEffect(c, f) {
 		return // counted below as absent: adding it again puts it right
-	}
-	if !t.sameKey(c, f, m) {
-		// A copy of one of our rules under another key: deleting by cookie would hit
-		// the right one as well.
-		t.strays = append(t.strays, stray{flow.Key{Table: f.Table, Priority: f.Priority, Match: *m},
-			openflow.EncodedRule{Table: f.Table, Priority: f.Priority, Match: slices.Clone(f.MatchBytes)}})
-		r.repairs++
-		return
-	}
-	if r.full && !t.sameEffect(c, f) {
-		return // likewise
 	}
 	if c.seen == r.number && c.haveCookie != f.Cookie {
 		// Its rule under the number that its port had before is there too.
@@ -81,6 +71,36 @@ func (r *reading) rule(f *openflow.FlowStats) {
 			r.responders = append(r.responders, readResponder{responderOf(w.announce), c, f.Duration < recent})
 		}
 	}
+}
+
+// hasKeyOf reports whether a rule that was read has the key of a cell, and notes a stray if it has another one.
+// Switches return the same bytes for a match each time, so only the first of them are decoded.
+func (r *reading) hasKeyOf(c *cell, f *openflow.FlowStats) bool {
+	t, m := r.t, &r.match
+	digest := matchDigest(f, t.inPort(c))
+	if digest == c.spec.verified.Load() && !c.missing {
+		return true
+	}
+	r.decoded++
+	if wire.DecodeMatchInto(m, f.MatchBytes) != nil {
+		return false
+	}
+	if !t.sameKey(c, f, m) {
+		// A copy of one of our rules under another key: deleting by cookie would hit
+		// the right one as well.
+		t.strays = append(t.strays, stray{flow.Key{Table: f.Table, Priority: f.Priority, Match: *m},
+			openflow.EncodedRule{Table: f.Table, Priority: f.Priority, Match: slices.Clone(f.MatchBytes)}})
+		r.repairs++
+		return false
+	}
+	c.spec.verified.Store(digest)
+	return true
+}
+
+// matchDigest hashes the key of a rule that was read, and the port number that it should match. It is never 0.
+func matchDigest(f *openflow.FlowStats, inPort uint32) uint32 {
+	rest := uint64(inPort)<<32 | uint64(f.Table)<<16 | uint64(f.Priority)
+	return max(1, uint32(maphash.Comparable(hashSeed, [2]uint64{maphash.Bytes(hashSeed, f.MatchBytes), rest})))
 }
 
 // rest looks at a cell when all rules were read: one that wasn't is gone.

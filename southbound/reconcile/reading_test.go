@@ -55,6 +55,62 @@ func TestAuditsKeepNothingOfTheRulesThatTheyRead(t *testing.T) {
 	}
 }
 
+func TestReadingASwitchAtItsStartAllocatesNothingForEachRule(t *testing.T) {
+	const rules = 5000
+	_, x, s := holding(t, rules)
+	if n := testing.AllocsPerRun(3, func() {
+		if err := x.sync(t.Context(), s); err != nil {
+			t.Error(err)
+		}
+	}); n > rules/20 || x.installed != rules {
+		t.Errorf("reading %d rules allocates %v times, and finds %d", rules, n, x.installed)
+	}
+}
+
+func TestAMatchIsDecodedOnceUnlessTheSwitchChangesIt(t *testing.T) {
+	t.Parallel()
+	_, x, s := holding(t, 2)
+	entries, _ := s.Flows(t.Context(), ownFlows)
+	for name, c := range map[string]struct {
+		change func(f *openflow.FlowStats)
+		want   int
+	}{
+		"nothing":  {func(*openflow.FlowStats) {}, 0},
+		"table":    {func(f *openflow.FlowStats) { f.Table++ }, 1},
+		"priority": {func(f *openflow.FlowStats) { f.Priority++ }, 1},
+		"match":    {func(f *openflow.FlowStats) { f.MatchBytes = entries[1].MatchBytes }, 1},
+	} {
+		f, r := entries[0].Stats(), x.beginReading(false)
+		c.change(&f)
+		r.rule(&f)
+		r.rule(&f)
+		if r.decoded != 2*c.want || len(x.strays) != 2*c.want {
+			t.Errorf("%s changed: in two readings %d matches were decoded and %d are strays, want %d", name, r.decoded, len(x.strays), 2*c.want)
+		}
+	}
+}
+
+func TestAMatchThatIsRightOnOneSwitchIsAStrayWhereThePortHasAnotherNumber(t *testing.T) {
+	t.Parallel()
+	e := still(t, map[flow.Owner]flow.Set{"w/a": {Rules: onSwitches(t, 2, `table=0,priority=1,in_port="p",actions=drop`)}})
+	var f openflow.FlowStats
+	for i, x := range e.sorted() {
+		x.setPort("p", uint32(i+1), true)
+		c := x.dirty.all()[0]
+		r, err := x.encode(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i == 0 {
+			f = openflow.FlowStats{Priority: 1, MatchBytes: r.Match}
+		}
+		f.Cookie = c.want
+		if x.beginReading(false).rule(&f); len(x.strays) != i || x.installed != 1-i {
+			t.Errorf("switch %s: %d strays, %d installed", x.dpid, len(x.strays), x.installed)
+		}
+	}
+}
+
 // While the rules of a switch are read, the claims on them change.
 func TestRulesWhoseClaimsChangeDuringAnAuditAreNeitherLostNorStrange(t *testing.T) {
 	t.Parallel()

@@ -154,7 +154,7 @@ func (t *target) wake() {
 
 // cellFor returns the cell with the key of s, which it makes if there is none.
 func (t *target) cellFor(s *ruleSpec) *cell {
-	c := t.cells.Find(s.hash, func(c *cell) bool { return c.spec.key == s.key })
+	c := t.cells.Find(uint64(s.hash), func(c *cell) bool { return c.spec.key == s.key })
 	if c == nil {
 		c = &cell{t: t, spec: s}
 		t.cells.Add(c)
@@ -224,8 +224,7 @@ func (t *target) setClaim(k key, x claim) (c *cell, changed, conflict bool) {
 	c = t.cellFor(s)
 	i, ok := c.find(x.owner)
 	if ok && c.claim(i).equal(x) {
-		// The new spec replaces the equal one: it marks the claim as made in this round, and
-		// switches that get the rule only now share it with those that have it.
+		// The new spec replaces the equal one: switches that get the rule only now share it with those that have it.
 		t.lookupMu.Lock()
 		c.replaceClaim(i, s)
 		t.lookupMu.Unlock()
@@ -382,7 +381,7 @@ func (t *target) encode(c *cell) (e openflow.EncodedRule, err error) {
 	}
 	// The rule is the same on other switches, unless further owners add conjunctions to it
 	// or it has to do without its meter.
-	shared := w.shared.Load() && (!c.multiple || !w.shares()) && !t.meterless
+	shared := w.isShared() && (!c.multiple || !w.shares()) && !t.meterless
 	numbers := make([]uint32, 0, 8) // on the stack
 	if shared {
 		t.eachPort(c, func(name string) { numbers = append(numbers, t.ports[name]) })

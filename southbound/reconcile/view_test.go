@@ -47,7 +47,7 @@ func still(t testing.TB, sets map[flow.Owner]flow.Set) *Engine {
 		t.Fatal(err)
 	}
 	e := New(Config{DB: db, Handlers: []handlers.Handler{w.handler()}})
-	e.first(db.Snapshot())
+	e.first(t.Context(), db.Snapshot())
 	return e
 }
 

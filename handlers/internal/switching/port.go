@@ -21,7 +21,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 			classify(db, a, p.MAC, anywhere), forward(a, p.MAC, anywhere || len(attachments) > 1), output(a, p.MAC))...)...)
 	}
 	if len(attachments) > 0 {
-		rules = slices.Concat(rules, reserveMAC(db, p, attachments), directARP(db, p, attachments))
+		rules = appendDirectARP(append(rules, reserveMAC(db, p, attachments)...), db, p, attachments)
 	}
 	give.Emit(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, missing)
 }
@@ -139,17 +139,17 @@ func untag(tag uint16) []flow.Action {
 	return []flow.Action{flow.Resubmit{Table: flow.TableUntag}}
 }
 
-// directARP turns a broadcast request for the address of a port of a tunnel network into a unicast, so that
+// appendDirectARP turns a broadcast request for the address of a port of a tunnel network into a unicast, so that
 // it isn't flooded. The port's own probes and gratuitous ARP are.
-func directARP(db state.View, p *model.Port, attachments []handlers.Attachment) (rules []flow.Rule) {
+func appendDirectARP(rules []flow.Rule, db state.View, p *model.Port, attachments []handlers.Attachment) []flow.Rule {
 	ip, segment := handlers.OwnAddress(db, p), attachments[0].Segment
 	if !segment.IsTunnel() || !ip.IsValid() {
-		return nil
+		return rules
 	}
 	request := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeARP, EthDst: broadcast, ARPOp: flow.ARPRequest, ARPTPA: flow.Host(ip)}
 	toPort := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}}
 	switches := handlers.SwitchesOf(db, p.NetworkID)
-	rules = make([]flow.Rule, 0, len(switches)+len(attachments))
+	rules = slices.Grow(rules, len(switches)+len(attachments))
 	for _, s := range switches {
 		rules = append(rules, flow.Rule{Switch: s.DPID, Table: flow.TableServices, Priority: flow.PriorityGeneral, Match: request, Actions: toPort, Goto: flow.TableEgress})
 	}

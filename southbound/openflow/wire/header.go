@@ -98,7 +98,7 @@ var longBuffers = sync.Pool{New: func() any { return new([MaxLen]byte) }}
 
 // NewReader reads from r.
 func NewReader(r io.Reader) *Reader {
-	return &Reader{r: bufio.NewReaderSize(r, 16<<10), buf: make([]byte, 2<<10)}
+	return &Reader{r: bufio.NewReader(r), buf: make([]byte, 2<<10)}
 }
 
 // Next reads one whole message, which is valid until the next call.

@@ -47,9 +47,16 @@ func (x *Index[T]) Add(v *T) {
 		return
 	}
 	if x.n++; 5*x.n > 4*len(x.slots) {
-		x.resize()
+		x.resize(x.n * 15 / 8)
 	}
 	x.insert(v)
+}
+
+// Grow makes room for n entries in all, so that adding them does not resize the index again and again.
+func (x *Index[T]) Grow(n int) {
+	if 5*n > 4*len(x.slots) {
+		x.resize(n*3/2 + 1)
+	}
 }
 
 // Remove removes an entry, and reports whether it was there.
@@ -67,7 +74,7 @@ func (x *Index[T]) Remove(v *T) bool {
 	}
 	x.slots[free], x.tags[free] = nil, 0
 	if x.n--; len(x.slots) > minSlots && 4*x.n < len(x.slots) {
-		x.resize()
+		x.resize(x.n * 15 / 8)
 	}
 	return true
 }
@@ -117,9 +124,9 @@ func (x *Index[T]) insert(v *T) {
 	x.slots[i], x.tags[i] = v, tag
 }
 
-// resize makes a little more than half of the slots used.
-func (x *Index[T]) resize() {
-	old, size := x.slots, max(minSlots, x.n*15/8)
+// resize moves the entries to new slots. Add and Remove leave a little more than half of them used.
+func (x *Index[T]) resize(slots int) {
+	old, size := x.slots, max(minSlots, slots)
 	x.slots, x.tags, x.salt = make([]*T, size), make([]uint8, size), rand.Uint64()
 	for _, v := range old {
 		if v != nil {

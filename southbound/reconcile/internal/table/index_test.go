@@ -57,3 +57,16 @@ func TestIndexMayChangeDuringAnIterationAndShrinks(t *testing.T) {
 		t.Errorf("%d entries were met and %d slots are left; want %d and %d", met, len(x.slots), n, minSlots)
 	}
 }
+
+func TestGrownIndexHashesNoEntryAgain(t *testing.T) {
+	const n = 1000
+	hashes := 0
+	x := NewIndex(func(v *item) uint64 { hashes++; return v.hash })
+	x.Grow(n)
+	for i := range uint64(n) {
+		x.Add(&item{hash: i})
+	}
+	if x.Len() != n || hashes > 2*n { // to look for it, and to insert it
+		t.Errorf("%d entries took %d hashes", x.Len(), hashes)
+	}
+}
