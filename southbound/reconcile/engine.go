@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
@@ -144,13 +145,15 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 	e.complete.Store(true)
 	// The changes that are still to be taken are those after this snapshot.
-	e.first(snap)
+	if e.first(ctx, snap); !e.planned.Load() {
+		return nil
+	}
 
 	full := spread(e.cfg.FullAuditInterval)
 	defer full.Stop()
 	tick := time.NewTimer(time.Hour)
 	defer tick.Stop()
-	rivals := time.NewTicker(askRivals)
+	rivals := time.NewTimer(askRivals)
 	defer rivals.Stop()
 	for {
 		select {
@@ -158,6 +161,7 @@ func (e *Engine) Run(ctx context.Context) error {
 			return nil
 		case now := <-rivals.C:
 			e.askForRivals(now)
+			rivals.Reset(pause.Aligned(askRivals))
 		case <-sub.C():
 			snap, changes := sub.Take()
 			e.plan(ctx, snap, changes)
@@ -174,12 +178,12 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 }
 
-// first plans everything from the first complete snapshot.
-func (e *Engine) first(snap state.Snapshot) {
+// first plans everything from the first complete snapshot. If ctx ends meanwhile, no switch gets a part of the plan.
+func (e *Engine) first(ctx context.Context, snap state.Snapshot) {
 	e.snap = snap
 	b := newBatch()
-	for _, u := range e.units.Renew(snap.View) {
-		e.compute(u, b)
+	if e.computeAll(ctx, e.units.Renew(snap.View), b); ctx.Err() != nil {
+		return
 	}
 	for sw := range snap.Switches() {
 		if sw.Silent {
