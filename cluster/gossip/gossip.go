@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"kvnet/cluster/internal/tickers"
 )
 
 // Gossip is this server's part in the gossip.
@@ -105,7 +107,8 @@ func Start(ctx context.Context, c Config) (*Gossip, error) {
 		return nil, fmt.Errorf("start the gossip: %w", err)
 	}
 	g.wg.Go(g.announce)
-	g.wg.Go(func() { g.idleAlone(g.closing, mc.ProbeInterval) })
+	running := tickers.In(g.ml, "tickers") // before Close can clear the field
+	g.wg.Go(func() { g.idleAlone(g.closing, running, mc.ProbeInterval) })
 	g.wg.Go(func() { g.calls.run(g.closing) })
 	if !c.tuning.noSessions {
 		g.wg.Go(func() { g.sessions.run(g.closing) })
