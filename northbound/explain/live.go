@@ -145,6 +145,10 @@ func (f *fabric) watch(e exchange, x *tap.Experiment) (watch, error) {
 				return w, fmt.Errorf("%s: %s", bridgeName(s.Bridge), why)
 			}
 			taps := []flow.Rule{tapOf(s)}
+			for _, before := range beforeNAT(l.path.Steps[:j]) {
+				s.Packet.Src, s.Packet.SrcPort, s.Packet.Dst, s.Packet.DstPort = before.Src, before.SrcPort, before.Dst, before.DstPort
+				taps = append(taps, tapOf(s))
+			}
 			if j == 0 && l.sender.port != nil {
 				for _, other := range f.plugOf(l.sender.port).others {
 					s.In, s.Rule = other, s.Bridge.First(other, s.Packet)
@@ -162,6 +166,24 @@ func (f *fabric) watch(e exchange, x *tap.Experiment) (watch, error) {
 		}
 	}
 	return w, nil
+}
+
+// beforeNAT returns the packets that the last bridge of some steps has translated without a recirculation. Behind a
+// patch port, rules still match their old addresses and ports.
+func beforeNAT(steps []trace.Step) (packets []trace.Packet) {
+	translates := func(a flow.Action) bool {
+		ct, ok := a.(flow.CT)
+		return ok && ct.Table == 0 && ct.NAT.Kind != flow.NATNone
+	}
+	for _, s := range slices.Backward(steps) {
+		if s.Bridge != steps[len(steps)-1].Bridge {
+			break
+		}
+		if s.Rule != nil && slices.ContainsFunc(s.Rule.Actions, translates) {
+			packets = append(packets, s.Packet)
+		}
+	}
+	return packets
 }
 
 // tapOf returns the tap for the first step in a bridge. It is the rule of that step, narrowed to the
