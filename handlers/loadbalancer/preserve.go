@@ -39,6 +39,19 @@ func WhyNotPreserved(db state.View, lb *model.LoadBalancer) string {
 	return ""
 }
 
+// NoLongerPreserved returns the load balancers whose preserveClientAddress has no effect because lb shares their VIP without it.
+func NoLongerPreserved(db state.View, lb *model.LoadBalancer) (names []string) {
+	if lb.PreserveClientAddress {
+		return nil
+	}
+	for name := range db.LoadBalancersByVIP(lb.VIP) {
+		if o := db.LoadBalancer(name); name != lb.Name && o.NetworkID == lb.NetworkID && o.PreserveClientAddress {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 var preserving = state.NewFact(func(db state.View, name string) bool {
 	lb := db.LoadBalancer(name)
 	return lb != nil && lb.PreserveClientAddress && WhyNotPreserved(db, lb) == ""

@@ -102,3 +102,16 @@ func TestPreserveClientAddressSaysWhyItHasNoEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestALoadBalancerNamesThoseWhoseClientAddressesItTurnsOff(t *testing.T) {
+	l := newRoutedLab(t)
+	lb := balancer("lb2", "net1", "10.10.0.201", []string{"10.10.0.11"}, tcp(443, 443))
+	lb.PreserveClientAddress = true
+	put(l, lb, groupID+1)
+	for vip, want := range map[string][]string{"10.10.0.201": {"lb2"}, "10.10.0.202": nil} {
+		next := balancer("lb3", "net1", vip, []string{"10.10.0.11"}, tcp(81, 81))
+		if got := loadbalancer.NoLongerPreserved(l.DB.Snapshot().View, next); !slices.Equal(got, want) {
+			t.Errorf("%s: %v, want %v", vip, got, want)
+		}
+	}
+}

@@ -48,6 +48,9 @@ func warnings(db state.Snapshot, o model.Object) []string {
 		if why := loadbalancer.WhyNotPreserved(db.View, x); why != "" {
 			out = append(out, "preserveClientAddress has no effect: "+why)
 		}
+		for _, name := range loadbalancer.NoLongerPreserved(db.View, x) {
+			out = append(out, fmt.Sprintf("preserveClientAddress is missing, which turns it off for load balancer %s with the same VIP too", model.Shown(name)))
+		}
 	case *model.FloatingIP:
 		out = append(out, floatingIPWarnings(db, withAge(db, x))...)
 	}
