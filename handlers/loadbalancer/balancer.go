@@ -42,6 +42,7 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	set.Rules = append(set.Rules, f.refused())
 	set.Rules = append(set.Rules, f.resumed(db)...)
 	set.Rules = append(set.Rules, f.returning()...)
+	set.Rules = append(set.Rules, f.notChosen()...)
 	set.Rules = append(set.Rules, f.keepingSource(db)...)
 	set.Rules = append(set.Rules, f.vipResponders(db)...)
 	return set, waiting
@@ -109,6 +110,17 @@ func (f front) toMembers(c choice, address netip.Addr, served []service) []flow.
 	related := flow.Match{CTState: relatedError, Registers: notResumed, EthSrc: f.mac, IPDst: flow.Host(address)}
 	return append(rules, f.rule(flow.TableGwDrop, flow.PriorityLBError, related, flow.Load{Field: flow.FieldReg1, Value: committed},
 		flow.CT{Commit: true, Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}}))
+}
+
+// notChosen drops a packet for the VIP that has got no member. The hairpin would give it the gateway address, and so
+// a second chance to pass the source ranges.
+func (f front) notChosen() []flow.Rule {
+	if len(f.returning()) == 0 || !f.clients[0].IsValid() {
+		return nil
+	}
+	m := f.returning()[0].Match
+	m.IPDst = flow.Host(f.vip)
+	return []flow.Rule{f.rule(flow.TableGwDrop, priorityNotChosen, m)}
 }
 
 // vipResponders answer for the VIP with the router's MAC in the balancer's network (row

@@ -149,6 +149,7 @@ func (w worker) fromItself(db state.View, p *model.Port) (rules []flow.Rule) {
 const (
 	priorityKeepSource = flow.PriorityLBHairpinPort + 1 + iota
 	priorityOwnClient
+	priorityNotChosen
 )
 
 // keepingSource returns the gateway's rules for the connections that it recovers for workers. Their clients must

@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -18,6 +19,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/northbound/api"
 )
 
 // The load balancers of these tests also forward these ports to tcpPort and udpPort, and serve closedPort.
@@ -214,6 +216,7 @@ func balancedPackets(s *site, red *balancer) {
 	}
 	for _, client := range clients {
 		s.expectBalanced(red, client, member)
+		s.expectLiveTrace(client, red.at(otherTCPPort))
 
 		d := s.newDatagram(client, endpoint{red.mac, red.vip})
 		d.dstPort = closedPort
@@ -243,6 +246,26 @@ func balancedPackets(s *site, red *balancer) {
 	d := s.newDatagram(blueClient, endpoint{red.mac, red.vip})
 	d.dstPort = closedPort
 	s.expectDrop("to another tenant's router", d.send, member, blueMember)
+
+	// On the gateway, clients of the members' network get the gateway address.
+	insider := s.addVM("insider", red.members, w1, 13)
+	s.writeBalancer(red, object{"sourceRanges": []string{red.members.address(1).String() + "/32"}})
+	d = s.newDatagram(insider, endpoint{red.mac, red.vip})
+	d.dstPort = closedPort
+	s.expectDrop("from outside of a source range that has the gateway address", d.send, member)
+}
+
+// expectLiveTrace checks that a trace sees its real packet and the reply on each bridge.
+func (s *site) expectLiveTrace(from *host, to netip.AddrPort) {
+	s.t.Helper()
+	s.eventually("a live trace from "+from.name, func() error {
+		r := s.request(http.MethodPost, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=%d", from.mac, to.Addr(), to.Port()), nil)
+		var trace api.Trace
+		if err := json.Unmarshal([]byte(r.body), &trace); err != nil || !trace.Works {
+			return fmt.Errorf("%d %s", r.status, r.body)
+		}
+		return nil
+	})
 }
 
 func balancedAccess(s *site, b *balancer) {
