@@ -191,7 +191,7 @@ func TestActionsThatFlowCannotSayAreErrors(t *testing.T) {
 		"move from xxreg0":           "ffff0018 00002320 0006 0020 0000 0000 0001de10 00000e04",
 		"load into dp_hash":          "ffff0018 00002320 0007 001f 00014604 0000000000000001",
 		"load of part of a field":    "ffff0018 00002320 0007 0003 00013a01 0000000000000001",
-		"ct with force":              "ffff0018 00002320 0023 0003 00000000 0000 ff 000000 0000",
+		"ct with an unknown flag":    "ffff0018 00002320 0023 0005 00000000 0000 ff 000000 0000",
 		"ct with a zone of a field":  "ffff0018 00002320 0023 0001 00010004 001f ff 000000 0000",
 		"ct with an unknown helper":  "ffff0018 00002320 0023 0001 00000000 0000 ff 000000 13c4",
 		"ct into table 0":            "ffff0018 00002320 0023 0001 00000000 0000 00 000000 0000",
