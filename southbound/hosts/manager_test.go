@@ -58,6 +58,7 @@ func TestHostHasTheTunnelPortsInUseAndItsReportArrives(t *testing.T) {
 	}
 
 	awaitTunnels("vxlan")
+	ovs.Vsctl("wait-until", "interface", "vxlan", "ofport>0")
 	row := ovs.Vsctl("get", "interface", "vxlan", "_uuid", "ofport")
 	second := tunnelNetwork("2", false)
 	second.Type = model.NetworkGENEVE

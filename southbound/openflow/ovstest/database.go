@@ -33,6 +33,8 @@ func (s *Switch) Manage(method string) string {
 		if port != "" {
 			// A server that is started again listens at the same port.
 			s.Vsctl("--no-wait", "set", "manager", ".", "target=\"p"+method+":"+port+":127.0.0.1\"")
+			// The server replaces its listener before it serves another request, and resets who has connected to the old one.
+			s.Vsctl("--no-wait", "get", "manager", ".", "target")
 			return method + ":127.0.0.1:" + port
 		}
 		if time.Now().After(deadline) {
