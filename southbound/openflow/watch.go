@@ -19,6 +19,7 @@ type watch struct {
 	last     time.Time // the last check
 	awake    time.Time // since when checks have come in time
 	silent   bool      // Observer was told so
+	cutOff   bool      // only because its host acknowledges nothing
 }
 
 // urgentInterval is the time between two checks of an urgent switch.
@@ -88,10 +89,11 @@ func (w *watch) tell(now, read time.Time) {
 	silent := w.attended && now.Sub(since) >= w.s.cfg.SilentAfter
 	// The kernel of a host acknowledges an echo request even while Open vSwitch is busy or
 	// stopped. So this finds a host that is cut off, and takes no stalled process for one.
-	if w.attended && read.Before(w.echo) {
-		silent = silent || w.silent || w.urgent && unacknowledged(w.s.conn, now.Sub(w.echo))
-	}
-	if silent == w.silent {
+	// Linux may delay that by up to 0.2 s, so a late acknowledgement ends the suspicion.
+	waiting := w.attended && read.Before(w.echo)
+	silent = silent || waiting && w.silent && !w.cutOff
+	w.cutOff = !silent && waiting && (w.urgent || w.cutOff) && unacknowledged(w.s.conn, now.Sub(w.echo))
+	if silent = silent || w.cutOff; silent == w.silent {
 		return
 	}
 	w.silent = silent
