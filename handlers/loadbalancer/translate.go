@@ -78,6 +78,7 @@ func (w worker) evict(priority uint16, protocol uint8, srcPort, dstPort flow.Fie
 		flow.Move{From: srcPort, To: flow.FieldReg2, Bits: portBits},
 		flow.Move{From: dstPort, To: srcPort},
 		flow.Move{From: flow.FieldReg2, To: dstPort, Bits: portBits},
+		flow.ClearCT{}, // or conntrack takes the packet for the translated request that it was
 		flow.CT{Commit: true, Force: true, Zone: w.zones.nat})
 }
 

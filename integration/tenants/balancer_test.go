@@ -559,8 +559,8 @@ func balancedAffinity(s *site, b *balancer) {
 
 // balancedStaleEntry leaves a NAT entry on a worker from which its member has migrated.
 func balancedStaleEntry(s *site, b *balancer) {
-	if version := s.output(s.ext, "ovs-ofctl", "--version"); !ovs.InKernel() && strings.Contains(version, " 3.1.") {
-		s.t.Skip("the userspace conntrack of Open vSwitch 3.1 does not delete a translated entry by force")
+	if !ovs.InKernel() {
+		s.t.Skip("the userspace conntrack finds a SYN invalid while it has an established connection")
 	}
 	const port = 20000
 	client, first, second := s.addVM("client", b.clients, w2, 11), s.addMobile(b.members, w1, 21), s.addMember(b, w1, 22)

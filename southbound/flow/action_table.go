@@ -111,6 +111,12 @@ func actionTable() []*actionInfo {
 			check:  actionCheck.ct,
 			code:   nicira(ofwire.NiciraCT), encode: appendCT, decode: decodeCT,
 		}.info(),
+		actionRow[ClearCT]{
+			syntax: syntax{"ct_clear": literal(ClearCT{})},
+			code:   nicira(ofwire.NiciraCTClear),
+			encode: func(b []byte, _ ClearCT) ([]byte, error) { return b, nil },
+			decode: func(r *ofwire.Reader) Action { r.Skip(6); return ClearCT{} },
+		}.info(),
 		actionRow[Clone]{
 			syntax: syntax{"clone(*)": parseClone},
 			check:  actionCheck.clone,

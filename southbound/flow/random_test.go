@@ -207,7 +207,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 	switch {
 	case m == nil:
 	case m.EthType == EthTypeIPv4:
-		choices = append(choices, DecTTL{})
+		choices = append(choices, DecTTL{}, ClearCT{})
 		choices = append(choices, SetIP{FieldIPSrc, ip.Draw(t, "ip_src")}, SetIP{FieldIPDst, ip.Draw(t, "ip_dst")},
 			Move{From: FieldIPSrc, To: FieldIPDst}, Move{From: FieldIPSrc, To: FieldReg3}, drawBits(t, FieldIPSrc, FieldReg4), Load{FieldIPTTL, uint64(rapid.Byte().Draw(t, "ttl"))}, tracked)
 		choices = append(choices, Learn{Table: 39, Priority: 41500, IdleTimeout: rapid.Uint16Min(1).Draw(t, "idle"), Cookie: rapid.Uint64Range(1, 1<<40).Draw(t, "learned"),

@@ -171,6 +171,7 @@ func ruleKinds() map[string]flow.Rule {
 		"learn from arp":   {arp, []flow.Action{flow.LearnNeighbour{Table: 97, HardTimeout: 300, Cookie: 2, FromARP: true}}},
 		"learn from ip":    {ip(flow.Match{}), []flow.Action{flow.LearnNeighbour{Table: 97, Cookie: 1<<48 - 1}, output(1)}},
 		"move next hop":    {ip(flow.Match{}), []flow.Action{flow.Move{From: flow.FieldIPDst, To: flow.FieldReg7}, flow.Move{From: flow.FieldReg7, To: flow.FieldEthDst, Bits: 32}}},
+		"ct_clear":         {ip(flow.Match{}), []flow.Action{flow.ClearCT{}, output(1)}},
 		"dec_ttl":          {ip(flow.Match{}), []flow.Action{flow.DecTTL{}, output(1)}},
 		"check length":     {flow.Match{}, []flow.Action{flow.CheckLength{Max: 1514, Into: flow.FieldReg3}, output(1)}},
 		"resubmit from":    {flow.Match{}, []flow.Action{flow.ResubmitFrom{Port: flow.NumberedPort(0xfeff), Table: 254}, flow.ResubmitFrom{Port: flow.Local}, flow.ResubmitFrom{Port: flow.Controller, Table: 1}}},

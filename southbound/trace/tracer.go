@@ -117,6 +117,8 @@ func (t *Tracer) apply(c *cursor, actions []flow.Action) bool {
 				t.fork(c, func(c *cursor) { t.table(c, a.Table) })
 			}
 			c.ct = tracking{}
+		case flow.ClearCT:
+			c.ct = tracking{}
 		case flow.ToGroup:
 			t.group(c, c.bridge.Groups[a.ID])
 		case flow.Output:

@@ -27,6 +27,7 @@ const (
 	NiciraCT       uint16 = 35
 	NiciraNAT      uint16 = 36
 	NiciraClone    uint16 = 42
+	NiciraCTClear  uint16 = 43
 	NiciraLearn2   uint16 = 45 // with a limit
 
 	NiciraCheckLength uint16 = 49

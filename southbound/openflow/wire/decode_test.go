@@ -184,7 +184,6 @@ func TestActionsThatFlowCannotSayAreErrors(t *testing.T) {
 		"clone of a copy_ttl_out":    "ffff0018 00002320 002a 000000000000 000b0008 00000000",
 		"clone of half an action":    "ffff0018 00002320 002a 000000000000 00120010 00000000",
 		"clone of nine actions":      "ffff0058 00002320 002a 000000000000" + strings.Repeat("00120008 00000000", 9),
-		"ct_clear":                   "ffff0010 00002320 002b 000000000000",
 		"resubmit to this table":     "ffff0010 00002320 000e fff8 ff 000000",
 		"move of no bits":            "ffff0018 00002320 0006 0000 0000 0000 00000406 00000206",
 		"move beyond a field":        "ffff0018 00002320 0006 0010 0000 0021 00000406 00000206",
