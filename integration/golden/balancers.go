@@ -9,6 +9,7 @@ import (
 
 	"kvnet/integration/ovs"
 	"kvnet/model"
+	"kvnet/southbound/flow"
 )
 
 // ONOS translates the packets of balancers by rules, and kvnet by conntrack (rows L-11 and L-20 of
@@ -36,6 +37,7 @@ func (w *wanted) purposes(state State) State {
 	}
 	out := State{}
 	for device, rules := range state {
+		rules = withoutWorkersChoice(rules)
 		targets := map[string]string{}
 		for _, r := range rules {
 			if name, ok := r.Field("group"); ok && r.Table == groupTable && strings.HasPrefix(r.Actions, "select") {
@@ -55,6 +57,15 @@ func (w *wanted) purposes(state State) State {
 		}
 	}
 	return out
+}
+
+// withoutWorkersChoice removes the rules and groups by which a worker chooses members. ONOS balances only on gateways.
+func withoutWorkersChoice(rules []ovs.Flow) []ovs.Flow {
+	chooses := func(r ovs.Flow) bool { return r.Table == int(flow.TableBalance) }
+	if !slices.ContainsFunc(rules, chooses) {
+		return rules
+	}
+	return slices.DeleteFunc(slices.Clone(rules), func(r ovs.Flow) bool { return chooses(r) || r.Table == groupTable })
 }
 
 // serves reports whether a balancer has a rule with a protocol that can be balanced.

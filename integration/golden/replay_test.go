@@ -115,9 +115,12 @@ func (r *replay) run(ctx context.Context) {
 // stageRule matches a rule with a priority below stagePriorities, and its table.
 var stageRule = regexp.MustCompile(`table=(\d+),priority=\d{1,3},`)
 
+// workersOwner matches the owners of a load balancer's rules on workers.
+var workersOwner = regexp.MustCompile(`^lb/[^/]+/(former-)?workers(/|$)`)
+
 // expectNoHiddenRule checks that SNAT and balancers have no rule that the comparison takes for one of the
 // worker pipeline. Only the ARP responders for VIPs of tunnel networks belong there (row L-2), and the
-// rules that record how a connection reaches a member (row R-9). SNAT's tables for remapped ports are kvnet's own.
+// rules that workers have for load balancers (row R-9). SNAT's tables for remapped ports are kvnet's own.
 func (r *replay) expectNoHiddenRule(ctx context.Context, step int) {
 	flows, _, err := r.server.Flows(ctx, "", "")
 	if err != nil {
@@ -130,9 +133,9 @@ func (r *replay) expectNoHiddenRule(ctx context.Context, step int) {
 			continue
 		}
 		responder := m[1] == fmt.Sprint(flow.TableServices) && strings.Contains(f.Rule, "arp_op=1")
-		arrival := m[1] == fmt.Sprint(flow.TableArrival) || m[1] == fmt.Sprint(flow.TableRouteMember)
+		onWorkers := workersOwner.MatchString(f.Owner)
 		portCheck := m[1] == fmt.Sprint(flow.TableGwSNATPort) || m[1] == fmt.Sprint(flow.TableGwOtherPort)
-		if name == snat.Name && !portCheck || name != snat.Name && !responder && !arrival {
+		if name == snat.Name && !portCheck || name != snat.Name && !responder && !onWorkers {
 			r.t.Errorf("step %d: %s has a rule that is not compared: %s", step, f.Owner, f.Rule)
 		}
 	}
