@@ -136,10 +136,10 @@ func (f front) vipResponders(db state.View) (rules []flow.Rule) {
 	return f.tunnelResponders(db)
 }
 
-func (c config) tunnelResponders(db state.View) (rules []flow.Rule) {
-	segment := handlers.TunnelSegment(handlers.TunnelOf(db, c.network).Segment)
-	for _, s := range handlers.SwitchesOf(db, c.network) {
-		rules = append(rules, handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: c.vip, MAC: c.mac}.Rule()))
+func (f config) tunnelResponders(db state.View) (rules []flow.Rule) {
+	segment := handlers.TunnelSegment(handlers.TunnelOf(db, f.network).Segment)
+	for _, s := range handlers.SwitchesOf(db, f.network) {
+		rules = append(rules, handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: f.vip, MAC: f.mac}.Rule()))
 	}
 	return rules
 }

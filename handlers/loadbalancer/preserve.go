@@ -119,9 +119,9 @@ func (w worker) returnPaths() (rules []flow.Rule) {
 
 // ownAddresses returns all addresses of a member's port. Its VM drops a packet from any of them, so as a client
 // of itself it has to appear as the gateway address.
-func (c config) ownAddresses(db state.View, member netip.Addr) []netip.Addr {
-	p := db.HolderOfAddress(c.network, member)
-	if p == nil || !c.gateIP.Is4() {
+func (f config) ownAddresses(db state.View, member netip.Addr) []netip.Addr {
+	p := db.HolderOfAddress(f.network, member)
+	if p == nil || !f.gateIP.Is4() {
 		return nil
 	}
 	return addressesOf(db, p)
