@@ -181,7 +181,8 @@ func (p port) redirected() []expr.Any {
 }
 
 func addNodes(c *nftables.Conn, f family, nodes []netip.Addr) (*nftables.Set, error) {
-	set := &nftables.Set{Table: table, Name: f.set, KeyType: f.key}
+	// Without an ID the library takes one from a global counter, which it does not lock.
+	set := &nftables.Set{Table: table, ID: uint32(f.protocol), Name: f.set, KeyType: f.key}
 	var elements []nftables.SetElement
 	for _, a := range nodes {
 		if key := a.AsSlice(); len(key) == int(f.key.Bytes) {

@@ -149,6 +149,7 @@ func (h *Host) untrack(names []string) error {
 	c.AddTable(untrackedTable)
 	err = c.AddSet(&nftables.Set{
 		Table: untrackedTable, Name: localSet, KeyType: nftables.TypeEtherAddr, Dynamic: true, HasTimeout: true, Timeout: macTimeout, Size: maxMACs,
+		ID: 1, // or the library takes one from a global counter, which it does not lock
 	}, macs)
 	for _, chain := range untrackedChains {
 		c.AddChain(chain)
