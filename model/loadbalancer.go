@@ -23,7 +23,7 @@ type LoadBalancer struct {
 	// SourceRanges are the clients that may connect. Empty: all.
 	SourceRanges []netip.Prefix `json:"sourceRanges,omitempty"`
 	// PreserveClientAddress shows members the addresses of clients in their own network, instead of the gateway address.
-	PreserveClientAddress bool `json:"preserveClientAddress,omitempty"`
+	PreserveClientAddress bool `json:"preserveClientAddress,omitempty" since:"16"`
 	// Instances has the members that must pass the health check before they get connections, each with a name for
 	// this run of its VM. Another name makes the member wait again. Only Services have it.
 	Instances map[netip.Addr]string `json:"instances,omitempty"`

@@ -48,7 +48,7 @@ type Node struct {
 	// the outside.
 	GatewayBridgeName *string `json:"gatewayBridgeName,omitempty"`
 	// EnableGateway makes a worker a gateway too. Other types ignore it.
-	EnableGateway bool `json:"enableGateway,omitempty"`
+	EnableGateway bool `json:"enableGateway,omitempty" since:"16"`
 	// InitRequest counts the requests to start the bootstrap again.
 	InitRequest uint64 `json:"initRequest,omitempty"`
 	// Drained has routers leave the gateway, and none come to it.

@@ -50,6 +50,9 @@ type Config struct {
 	// writes are refused. The engine allocates its log in pieces of 64 MiB and
 	// can't go on when it doesn't get one. Default 128 MiB; negative: no check.
 	MinFree int64
+	// ServersBefore names the servers whose rules version is lower than the given one. A write that sets a field
+	// which they do not know is refused. It must not block; nil: there are none.
+	ServersBefore func(rulesVersion int) []string
 
 	// Endpoints are the URLs of an external etcd cluster.
 	Endpoints []string

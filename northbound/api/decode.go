@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/fields"
 )
 
 // decoder fills types for bodies from raw JSON. A type for bodies is a struct whose fields
@@ -117,19 +118,8 @@ func (d *decoder) validate(e Body, o Options) {
 	}
 }
 
-// fieldInfo describes a field of a type for bodies.
-type fieldInfo struct {
-	name  string
-	index int
-	// addresses: the list holds addresses, so that a null in it is not an address
-	// rather than no element.
-	addresses bool
-	// exact: the field is not ONOS's, so values of other JSON types are not coerced.
-	exact bool
-}
-
 type typeInfo struct {
-	fields []fieldInfo
+	fields []fields.Field
 	named  map[string]int // name → index of fields
 	// readOnly are the fields of responses that are not read in requests.
 	readOnly []string
@@ -142,14 +132,13 @@ func infoOf(t reflect.Type) *typeInfo {
 		return x.(*typeInfo)
 	}
 	info := &typeInfo{named: map[string]int{}}
-	for i := range t.NumField() {
-		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
-		if name == "" || name == "-" || t.Field(i).Tag.Get("read") == "-" {
-			info.readOnly = append(info.readOnly, name)
+	for _, f := range fields.Of(t) {
+		if f.ReadOnly {
+			info.readOnly = append(info.readOnly, f.Name)
 			continue
 		}
-		info.named[name] = len(info.fields)
-		info.fields = append(info.fields, fieldInfo{name, i, strings.Contains(t.Field(i).Tag.Get("validate"), "dive,"+tagAddress), t.Field(i).Tag.Get("read") == "exact"})
+		info.named[f.Name] = len(info.fields)
+		info.fields = append(info.fields, f)
 	}
 	x, _ := typeInfos.LoadOrStore(t, info)
 	return x.(*typeInfo)
@@ -180,21 +169,33 @@ func (d *decoder) object(raw json.RawMessage, v reflect.Value, path string) {
 		}
 	})
 	for i, f := range info.fields {
-		x, field := given[i], v.Field(f.index)
+		x, field := given[i], v.Field(f.Index)
 		if x == nil || isNull(x) {
 			continue
 		}
-		if name := joinPath(path, f.name); !f.exact || d.hasType(x, field, name) {
-			d.value(x, field, name, f.addresses)
+		if name := joinPath(path, f.Name); !f.Exact || d.hasType(x, field.Type(), name) {
+			// In a list of addresses a null is a bad address rather than no element.
+			d.value(x, field, name, strings.Contains(f.Validate, "dive,"+tagAddress))
 		}
 	}
 }
 
-// hasType reports whether a value has the JSON type of a text or boolean field, and adds a fault if not.
-func (d *decoder) hasType(raw json.RawMessage, field reflect.Value, path string) bool {
-	ok, needed := raw[0] == '"', "a text"
-	if field.Type().Elem().Kind() == reflect.Bool {
+// hasType reports whether a value has the JSON type of a field, and adds a fault if not.
+func (d *decoder) hasType(raw json.RawMessage, t reflect.Type, path string) bool {
+	ok, needed := true, ""
+	switch t.Kind() {
+	case reflect.Pointer:
+		return d.hasType(raw, t.Elem(), path)
+	case reflect.Slice:
+		before := len(d.Faults)
+		d.each(raw, path, func(x json.RawMessage, path string) { d.hasType(x, t.Elem(), path) })
+		return len(d.Faults) == before
+	case reflect.String:
+		ok, needed = raw[0] == '"', "a text"
+	case reflect.Bool:
 		ok, needed = raw[0] == 't' || raw[0] == 'f', "true or false"
+	case reflect.Int32:
+		ok, needed = len(bytes.Trim(raw, "-0123456789")) == 0, "a whole number"
 	}
 	if !ok {
 		d.Add("%s is %s, %s is needed", path, jsonKind(raw), needed)

@@ -13,7 +13,7 @@ type FloatingIP struct {
 	NetworkName *string `json:"networkName" validate:"required" example:"outside"`
 	// The address outside.
 	FloatingIP *string `json:"floatingIp" validate:"required,host" example:"203.0.113.20" format:"ip"`
-	PodName    *string `json:"podName,omitempty" example:"virt-launcher-vm1"`
+	PodName    *string `json:"podName,omitempty" example:"virt-launcher-vm1" wide:"POD"`
 	VMName     *string `json:"vmName,omitempty" example:"vm1"`
 	// The address of the VM, or of a load balancer, that the floating IP leads to.
 	FixedIP *string `json:"fixedIp,omitempty" validate:"omitempty,host" example:"192.0.2.10" format:"ip"`

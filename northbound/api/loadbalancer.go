@@ -19,13 +19,13 @@ type LoadBalancer struct {
 	Members []string           `json:"members,omitempty" validate:"dive,host" example:"192.0.2.11,192.0.2.12" format:"ip"`
 	Rules   []LoadBalancerRule `json:"rules,omitempty" validate:"dive"`
 	// For how many seconds after its last packet a client keeps its member. Absent or 0: each connection gets a member of its own. ONOS has no such field.
-	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535"`
+	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535" onos:"-" wide:"AFFINITY"`
 	// How the members are checked. Absent: they are not. ONOS has no such field.
-	HealthCheck *HealthCheck `json:"healthCheck,omitempty"`
+	HealthCheck *HealthCheck `json:"healthCheck,omitempty" onos:"-"`
 	// The IPv4 prefixes of the clients that may connect, at most 64. Absent: all. ONOS has no such field.
-	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24" format:"cidr"`
+	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24" format:"cidr" onos:"-" restricts:"true"`
 	// Members see clients in their own tunnel network with their addresses, and workers balance those connections. Absent or false: they see the gateway address. ONOS has no such field.
-	PreserveClientAddress *bool `json:"preserveClientAddress,omitempty" example:"true"`
+	PreserveClientAddress *bool `json:"preserveClientAddress,omitempty" example:"true" onos:"-"`
 	// What the checks say of each member, if there is a healthCheck. It is not read in requests.
 	MemberStates []MemberState `json:"memberStates,omitempty" read:"-" readonly:"true"`
 } // @name KubevirtLoadBalancer
@@ -40,7 +40,7 @@ type LoadBalancerRule struct {
 	PortMax *int32 `json:"portRangeMax,omitempty" example:"80" minimum:"1" maximum:"65535"`
 	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"1" maximum:"65535"`
 	// The port of the members, if it is another one. Only TCP and UDP have it, and only if portRangeMin is portRangeMax. ONOS has no such field.
-	TargetPort *int32 `json:"targetPort,omitempty" example:"8080" minimum:"1" maximum:"65535"`
+	TargetPort *int32 `json:"targetPort,omitempty" example:"8080" minimum:"1" maximum:"65535" onos:"-"`
 } // @name KubevirtLoadBalancerRule
 
 // HealthCheck says how the members of a load balancer are checked. A member that is DOWN gets no

@@ -22,11 +22,11 @@ type Network struct {
 	IPPool     *IPPool     `json:"ipPool" validate:"required"`
 	DNSes      []string    `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip"`
 	// For FLAT and VLAN: the entry of the nodes' phyIntfs that carries the network. If absent, each node uses the entry with the network's id or name, else its only candidate. ONOS has no such field.
-	PhysicalNetwork *string `json:"physicalNetwork,omitempty" read:"exact" validate:"omitempty,key" example:"physnet1" maxLength:"4096"`
+	PhysicalNetwork *string `json:"physicalNetwork,omitempty" read:"exact" validate:"omitempty,key" example:"physnet1" maxLength:"4096" onos:"-" wide:"PHYSICAL-NETWORK"`
 	// For tunnel networks: false creates no bridge for the network, and its VMs attach to br-int. Absent means true. ONOS has no such field.
-	DedicatedBridge *bool `json:"dedicatedBridge,omitempty" read:"exact" example:"true"`
+	DedicatedBridge *bool `json:"dedicatedBridge,omitempty" read:"exact" example:"true" onos:"-" wide:"DEDICATED-BRIDGE"`
 	// With false, kvnet does not answer DHCP requests and forwards them to a server in the network. Absent means true. ONOS has no such field.
-	DHCP *bool `json:"dhcp,omitempty" read:"exact" example:"true"`
+	DHCP *bool `json:"dhcp,omitempty" read:"exact" example:"true" onos:"-" wide:"DHCP"`
 } // @name KubevirtNetwork
 
 // IPPool is the range that a network's addresses are taken from, both ends

@@ -12,12 +12,12 @@ import (
 type Port struct {
 	VMName *string `json:"vmName" validate:"required" example:"vm1"`
 	// The namespace of the VM, if the port comes from Kubernetes. Written, never read. ONOS has no such field.
-	VMNamespace *string `json:"vmNamespace,omitempty" read:"-" readonly:"true" example:"default"`
+	VMNamespace *string `json:"vmNamespace,omitempty" read:"-" readonly:"true" example:"default" onos:"-"`
 	NetworkID   *string `json:"networkId" validate:"required" example:"net-1" minLength:"1"`
 	// A unicast address.
 	MAC *string `json:"macAddress" validate:"required,mac48" example:"02:00:00:00:00:11" format:"mac"`
 	// An IP address, or "auto" for a free one of the network's ipPool.
-	IP *string `json:"ipAddress,omitempty" validate:"omitempty,hostorauto" example:"192.0.2.10" format:"ip"`
+	IP *string `json:"ipAddress,omitempty" validate:"omitempty,hostorauto" example:"192.0.2.10" format:"ip" restricts:"true"`
 	// The integration bridge of the worker that runs the VM.
 	DeviceID *string `json:"deviceId,omitempty" validate:"omitempty,device" example:"of:0000000000000001" format:"device"`
 	// An unsigned number of 32 bits in decimal, hexadecimal (0x) or octal (0).
@@ -25,7 +25,7 @@ type Port struct {
 	// The ids of the security groups that hold for the port.
 	SecurityGroups []string `json:"securityGroups" example:"sg-1"`
 	// Prefixes from which the VM may send besides ipAddress, for example for an address that it shares with others. ONOS has no such field.
-	AllowedAddresses []string `json:"allowedAddresses,omitempty" validate:"dive,prefix" example:"192.0.2.100/32" format:"cidr"`
+	AllowedAddresses []string `json:"allowedAddresses,omitempty" validate:"dive,prefix" example:"192.0.2.100/32" format:"cidr" onos:"-"`
 } // @name KubevirtPort
 
 // QualifiedVMName returns namespace/name for the port of a VM in Kubernetes, and vmName otherwise.

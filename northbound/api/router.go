@@ -26,7 +26,7 @@ type Router struct {
 	// The next router outside.
 	Peer *PeerRouter `json:"peerRouter,omitempty"`
 	// Up to 256 static routes, each destination once. The longest prefix wins. ONOS has no such field.
-	Routes []Route `json:"routes,omitempty" validate:"dive"`
+	Routes []Route `json:"routes,omitempty" validate:"dive" onos:"-"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
 	Gateway *string `json:"gateway,omitempty" example:"gateway-1"`
 } // @name KubevirtRouter

@@ -9,7 +9,7 @@ import (
 type SecurityGroup struct {
 	ID          *string             `json:"id" validate:"required,key" example:"sg-1" minLength:"1" maxLength:"4096"`
 	Name        *string             `json:"name" validate:"required" example:"web"`
-	Description *string             `json:"description,omitempty" example:"lets the web in"`
+	Description *string             `json:"description,omitempty" example:"lets the web in" wide:"DESCRIPTION"`
 	Rules       []SecurityGroupRule `json:"rules,omitempty" validate:"dive"`
 } // @name KubevirtSecurityGroup
 
@@ -21,13 +21,13 @@ type SecurityGroupRule struct {
 	Direction *string `json:"direction" validate:"required" example:"ingress"`
 	// IPv4 or IPv6.
 	EtherType *string `json:"etherType,omitempty" example:"IPv4"`
-	PortMax   *int32  `json:"portRangeMax,omitempty" example:"80" minimum:"0" maximum:"65535"`
-	PortMin   *int32  `json:"portRangeMin,omitempty" example:"80" minimum:"0" maximum:"65535"`
-	Protocol  *string `json:"protocol,omitempty" example:"TCP"`
+	PortMax   *int32  `json:"portRangeMax,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
+	PortMin   *int32  `json:"portRangeMin,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
+	Protocol  *string `json:"protocol,omitempty" example:"TCP" restricts:"true"`
 	// The addresses of those at the other end.
-	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,prefix" example:"198.51.100.0/24" format:"cidr"`
+	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,prefix" example:"198.51.100.0/24" format:"cidr" restricts:"true"`
 	// Or the security group that the ports at the other end have.
-	RemoteGroupID *string `json:"remoteGroupId,omitempty" example:"sg-2"`
+	RemoteGroupID *string `json:"remoteGroupId,omitempty" example:"sg-2" restricts:"true"`
 } // @name KubevirtSecurityGroupRule
 
 // Entity implements Body.

@@ -2,57 +2,44 @@ package cli
 
 import (
 	"fmt"
-	"maps"
+	"iter"
 	"math"
 	"net"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"kvnet/internal/document"
 	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/fields"
 	"kvnet/northbound/internal/lint"
 )
 
 // field describes a field of a REST body.
-type field struct {
-	index    int
-	format   string
-	keywords []string
-	required bool
-	readOnly bool
-	// restricts says that more traffic may be allowed without the field.
-	restricts bool
-}
+type field struct{ fields.Field }
 
-var restricting = map[reflect.Type][]string{
-	reflect.TypeFor[api.SecurityGroupRule](): {"protocol", "portRangeMin", "portRangeMax", "remoteIpPrefix", "remoteGroupId"},
-	reflect.TypeFor[api.LoadBalancer]():      {"sourceRanges"},
-	reflect.TypeFor[api.Port]():              {"ipAddress"},
-}
-
-var fieldsByType sync.Map // reflect.Type → map[string]field
-
-func fieldsOf(t reflect.Type) map[string]field {
-	if fields, ok := fieldsByType.Load(t); ok {
-		return fields.(map[string]field)
-	}
-	fields := map[string]field{}
-	for f := range t.Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		rules := f.Tag.Get("validate")
-		_, keywords, _ := strings.Cut(rules, "oneof=")
-		fields[name] = field{
-			index: f.Index[0], format: f.Tag.Get("format"), keywords: strings.Fields(keywords), required: strings.HasPrefix(rules, "required"),
-			readOnly: f.Tag.Get("read") == "-", restricts: slices.Contains(restricting[t], name),
+// fieldNamed returns a field of the struct t.
+func fieldNamed(t reflect.Type, name string) (field, bool) {
+	for _, f := range fields.Of(t) {
+		if f.Name == name {
+			return field{f}, true
 		}
 	}
-	fieldsByType.Store(t, fields)
-	return fields
+	return field{}, false
+}
+
+// fieldNames yields the names of the fields of the struct t.
+func fieldNames(t reflect.Type) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, f := range fields.Of(t) {
+			if !yield(f.Name) {
+				return
+			}
+		}
+	}
 }
 
 // maxFileWarnings bounds what a fieldReader says about one object.
@@ -78,13 +65,12 @@ func (r *fieldReader) warn(format string, args ...any) {
 }
 
 func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) error {
-	fields := fieldsOf(v.Type())
 	for _, member := range n.Fields {
-		f, known := fields[member.Name]
+		f, known := fieldNamed(v.Type(), member.Name)
 		path, value := prefix+model.Shown(member.Name), member.Value
 		rule, isRule := v.Addr().Interface().(*api.SecurityGroupRule)
-		if isRule && f.restricts {
-			f.restricts = restrictsRule(n, member.Name)
+		if isRule && f.Restricts {
+			f.Restricts = restrictsRule(n, member.Name)
 		}
 		if known && f.typed(v.Type()) && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" {
 			value = &document.Node{Kind: document.Blank, Line: value.Line} // "" is no number or address either
@@ -92,10 +78,10 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 		}
 		hint := ""
 		if !known {
-			hint = spelling.Hint(member.Name, maps.Keys(fields))
+			hint = spelling.Hint(member.Name, fieldNames(v.Type()))
 		}
 		switch {
-		case f.readOnly, path == "kind":
+		case f.ReadOnly, path == "kind":
 		case !known && isRule && (rule.Ignores(member.Name) || value.Kind == document.Null):
 		case !known:
 			return document.Errorf(member.Line, "there is no field %s%s", path, hint)
@@ -103,16 +89,16 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 			return document.Errorf(member.Line, "segmentId has no value, which would put the network on the untagged wire: %s", giveVLAN)
 		case member.Name == "sessionAffinity" && isFalse(value):
 		case value.Absent():
-			if err := r.absent(member, f, v.Field(f.index).Kind() == reflect.Slice, path); err != nil {
+			if err := r.absent(member, f, v.Field(f.Index).Kind() == reflect.Slice, path); err != nil {
 				return err
 			}
 		default:
-			if f.restricts && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" && r.doubt == nil {
+			if f.Restricts && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" && r.doubt == nil {
 				r.doubt = emptyRestriction(member.Line, path)
-			} else if f.restricts && value.Kind == document.List && len(value.Items) == 0 {
+			} else if f.Restricts && value.Kind == document.List && len(value.Items) == 0 {
 				r.warn("%s is an empty list, which restricts nothing", path)
 			}
-			if err := r.value(value, v.Field(f.index), f, path); err != nil {
+			if err := r.value(value, v.Field(f.Index), f, path); err != nil {
 				return err
 			}
 		}
@@ -122,9 +108,9 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 
 // typed reports whether a field of the struct t holds one value that is not free text.
 func (f field) typed(t reflect.Type) bool {
-	if field := t.Field(f.index).Type; field.Kind() == reflect.Pointer {
+	if field := t.Field(f.Index).Type; field.Kind() == reflect.Pointer {
 		kind := field.Elem().Kind()
-		return kind == reflect.Int32 || kind == reflect.Bool || slices.Contains([]string{"ip", "cidr", "mac", "number"}, f.format)
+		return kind == reflect.Int32 || kind == reflect.Bool || slices.Contains([]string{"ip", "cidr", "mac", "number"}, f.Format)
 	}
 	return false
 }
@@ -175,13 +161,13 @@ func emptyRestriction(line int, path string) error {
 func (r *fieldReader) absent(member document.Field, f field, list bool, path string) error {
 	blank := member.Value.Kind == document.Blank
 	switch {
-	case f.restricts && blank:
+	case f.Restricts && blank:
 		return emptyRestriction(member.Line, path)
-	case f.restricts && path == "ipAddress":
+	case f.Restricts && path == "ipAddress":
 		r.warn("ipAddress is null, so %s", noAddress)
-	case f.restricts:
+	case f.Restricts:
 		r.warn("%s is null, which restricts nothing", path)
-	case f.required: // an unset variable must not turn into a default
+	case f.Required(): // an unset variable must not turn into a default
 		return document.Errorf(member.Line, "%s has no value", path)
 	case blank && !list && member.Name != "description":
 		r.warn("%s has no value and is ignored", path)
@@ -255,10 +241,11 @@ func externalList(n *document.Node) *document.Node {
 // normalize returns a keyword or an address as REST spells it. Other text stays as it was typed.
 func (f field) normalize(text string) string {
 	trimmed := strings.TrimSpace(text)
-	if i := slices.IndexFunc(f.keywords, func(k string) bool { return strings.EqualFold(k, trimmed) }); i >= 0 {
-		return f.keywords[i]
+	keywords := f.Keywords()
+	if i := slices.IndexFunc(keywords, func(k string) bool { return strings.EqualFold(k, trimmed) }); i >= 0 {
+		return keywords[i]
 	}
-	switch f.format {
+	switch f.Format {
 	case "mac":
 		if mac, err := net.ParseMAC(trimmed); err == nil {
 			return mac.String()
@@ -268,7 +255,7 @@ func (f field) normalize(text string) string {
 		if strings.EqualFold(trimmed, autoAddress) {
 			return autoAddress
 		}
-		if n, ok := document.Int(trimmed); ok && f.format == "number" && strings.Contains(trimmed, ".") { // 100.0, from a spreadsheet
+		if n, ok := document.Int(trimmed); ok && f.Format == "number" && strings.Contains(trimmed, ".") { // 100.0, from a spreadsheet
 			return strconv.FormatInt(n, 10)
 		}
 		return trimmed

@@ -110,8 +110,16 @@ func (k *Kind) lines(f Format, rows []row) [][]string {
 	if i := slices.Index(k.columns, ""); i >= 0 && f != Wide {
 		heading = heading[:i]
 	}
+	tagged := f == Wide && k.Writable()
+	if tagged {
+		heading = append(heading, k.store.taggedHeadings()...)
+	}
 	lines := [][]string{heading}
 	for _, r := range rows {
+		if tagged {
+			_, more := taggedColumns(r.value)
+			r.cells = slices.Concat(r.cells, more)
+		}
 		cells := make([]string, len(heading))
 		for i := range cells {
 			cells[i] = cmp.Or(r.cells[i], none)

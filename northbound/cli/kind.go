@@ -41,7 +41,7 @@ type Kind struct {
 
 	aliases []string
 	wrapper string // the member of JSON that holds a list
-	// columns are the headings. Those behind the empty one are for the format wide.
+	// columns are the headings. Those behind the empty one are for the format wide, as are the fields with the tag wide.
 	columns []string
 	list    func(context.Context, Session) ([]row, error)
 	// observed says that it changes without events.

@@ -18,12 +18,11 @@ import (
 var networks = &Kind{
 	Singular: "network", Plural: "networks", aliases: []string{"net", "nets"}, wrapper: client.Networks.Wrapper,
 	store:   typedStore[api.Network]{client.Networks, []string{"cidr"}, fillNetwork, api.Read[api.Network], previewNetwork},
-	columns: []string{"ID", "NAME", "TYPE", "SEGMENT", "CIDR", "GATEWAY", "", "MTU", "POOL", "DNS", "PHYSICAL-NETWORK", "DEDICATED-BRIDGE", "DHCP"},
+	columns: []string{"ID", "NAME", "TYPE", "SEGMENT", "CIDR", "GATEWAY", "", "MTU", "POOL", "DNS"},
 	list: listOf(client.Networks, func(n api.Network) row {
 		pool := cmp.Or(n.IPPool, &api.IPPool{})
 		return row{key: text(n.NetworkID), aliases: []string{text(n.Name)}, cells: []string{
-			text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), text(n.CIDR), text(n.GatewayIP), text(n.MTU), text(pool.Start) + "-" + text(pool.End), commas(n.DNSes),
-			text(n.PhysicalNetwork), text(n.DedicatedBridge), text(n.DHCP)}}
+			text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), text(n.CIDR), text(n.GatewayIP), text(n.MTU), text(pool.Start) + "-" + text(pool.End), commas(n.DNSes)}}
 	}, nil),
 }
 
@@ -92,10 +91,10 @@ func externalOf(r api.Router) api.RouterExternal {
 var floatingIPs = &Kind{
 	Singular: "floating-ip", Plural: "floating-ips", aliases: []string{"fip", "fips"}, wrapper: client.FloatingIPs.Wrapper,
 	store:   typedStore[api.FloatingIP]{client.FloatingIPs, []string{"floatingIp", "routerName"}, fillFloatingIP, api.Read[api.FloatingIP], previewFloatingIP},
-	columns: []string{"ID", "NETWORK", "FLOATING-IP", "FIXED-IP", "VM", "ROUTER", "", "POD"},
+	columns: []string{"ID", "NETWORK", "FLOATING-IP", "FIXED-IP", "VM", "ROUTER"},
 	list: listOf(client.FloatingIPs, func(f api.FloatingIP) row {
 		return row{key: text(f.ID), aliases: []string{text(f.FloatingIP)}, cells: []string{
-			text(f.ID), text(f.NetworkName), text(f.FloatingIP), text(f.FixedIP), text(f.VMName), text(f.RouterName), text(f.PodName)}}
+			text(f.ID), text(f.NetworkName), text(f.FloatingIP), text(f.FixedIP), text(f.VMName), text(f.RouterName)}}
 	}, nil),
 }
 
@@ -103,7 +102,7 @@ var loadBalancers = &Kind{
 	Singular: "loadbalancer", Plural: "loadbalancers", aliases: []string{"lb", "lbs", "balancer", "balancers"}, wrapper: client.LoadBalancers.Wrapper,
 	store:   typedStore[api.LoadBalancer]{client.LoadBalancers, []string{"vip", "members"}, fillLoadBalancer, api.Read[api.LoadBalancer], previewLoadBalancer},
 	Filters: []string{"network"},
-	columns: []string{"NAME", "NETWORK", "VIP", "PORTS", "MEMBERS", "", "HEALTH-CHECK", "AFFINITY"},
+	columns: []string{"NAME", "NETWORK", "VIP", "PORTS", "MEMBERS", "", "HEALTH-CHECK"},
 	list: listOf(client.LoadBalancers, func(l api.LoadBalancer) row {
 		served := joined(l.Rules, func(r api.LoadBalancerRule) string {
 			return strings.TrimSuffix(service(r.Protocol, r.PortMin, r.PortMax)+">"+text(r.TargetPort), ">")
@@ -113,7 +112,7 @@ var loadBalancers = &Kind{
 			members = joined(l.MemberStates, func(m api.MemberState) string { return text(m.IP) + "(" + text(m.State) + ")" })
 		}
 		return row{key: text(l.Name), aliases: []string{text(l.VIP)}, cells: []string{
-			text(l.Name), text(l.NetworkID), text(l.VIP), served, members, text(cmp.Or(l.HealthCheck, &api.HealthCheck{}).Type), text(l.SessionAffinity)}}
+			text(l.Name), text(l.NetworkID), text(l.VIP), served, members, text(cmp.Or(l.HealthCheck, &api.HealthCheck{}).Type)}}
 	}, func(l api.LoadBalancer, f Filter) bool { return picks(f.Network, text(l.NetworkID)) }),
 }
 
@@ -149,13 +148,13 @@ func allowedService(r api.SecurityGroupRule) string {
 var securityGroups = &Kind{
 	Singular: "security-group", Plural: "security-groups", aliases: []string{"sg", "sgs"}, wrapper: client.SecurityGroups.Wrapper,
 	store:   typedStore[api.SecurityGroup]{client.SecurityGroups, []string{"id name"}, fillSecurityGroup, api.ReadSecurityGroupUpdateWith, previewSecurityGroup},
-	columns: []string{"ID", "NAME", "RULES", "", "ALLOWS", "DESCRIPTION"},
+	columns: []string{"ID", "NAME", "RULES", "", "ALLOWS"},
 	list: listOf(client.SecurityGroups, func(g api.SecurityGroup) row {
 		allows := joined(g.Rules, func(r api.SecurityGroupRule) string {
 			remote := cmp.Or(text(r.RemoteGroupID), text(r.RemoteIPPrefix))
 			return strings.TrimSuffix(text(r.Direction)+":"+allowedService(r)+":"+remote, ":")
 		})
-		return row{key: text(g.ID), aliases: []string{text(g.Name)}, cells: []string{text(g.ID), text(g.Name), fmt.Sprint(len(g.Rules)), allows, text(g.Description)}}
+		return row{key: text(g.ID), aliases: []string{text(g.Name)}, cells: []string{text(g.ID), text(g.Name), fmt.Sprint(len(g.Rules)), allows}}
 	}, nil),
 }
 

@@ -13,6 +13,7 @@ import (
 	"kvnet/internal/document"
 	"kvnet/internal/textfile/textfiletest"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/fields"
 )
 
 const (
@@ -258,10 +259,11 @@ func TestWhatIsDroppedOrWidenedGetsAWarning(t *testing.T) {
 func TestNoFieldTakesAValueOfAnotherType(t *testing.T) {
 	var check func(typ reflect.Type)
 	check = func(typ reflect.Type) {
-		for name, f := range fieldsOf(typ) {
-			wrong, inner := []string{"[[]]", "{x: 1}"}, typ.Field(f.index).Type.Elem()
+		for _, f := range fields.Of(typ) {
+			name := f.Name
+			wrong, inner := []string{"[[]]", "{x: 1}"}, typ.Field(f.Index).Type.Elem()
 			switch {
-			case f.readOnly:
+			case f.ReadOnly:
 				continue
 			case inner.Kind() == reflect.Struct:
 				check(inner)

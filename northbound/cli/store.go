@@ -21,6 +21,8 @@ type store interface {
 	recognizes(n *document.Node) bool
 	// knownFields counts the fields of an object that this kind has.
 	knownFields(n *document.Node) int
+	// taggedHeadings returns the headings of the fields that have the tag wide.
+	taggedHeadings() []string
 	// read checks an object as far as that is possible without a server.
 	read(n *document.Node) (key string, warnings []string, err error)
 	// model returns an object with the defaults that need no server.
@@ -59,12 +61,17 @@ func (s typedStore[T]) recognizes(n *document.Node) bool {
 }
 
 func (typedStore[T]) knownFields(n *document.Node) (count int) {
-	for name := range fieldsOf(reflect.TypeFor[T]()) {
+	for name := range fieldNames(reflect.TypeFor[T]()) {
 		if n.Get(name) != nil {
 			count++
 		}
 	}
 	return count
+}
+
+func (typedStore[T]) taggedHeadings() []string {
+	headings, _ := taggedColumns(*new(T))
+	return headings
 }
 
 func (s typedStore[T]) read(n *document.Node) (key string, warnings []string, err error) {

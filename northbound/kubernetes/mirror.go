@@ -100,10 +100,23 @@ func (m *mirror) look(ctx context.Context, s subject) error {
 		if k.makes == s.kind {
 			old := m.db.Snapshot().Get(s.kind, s.key)
 			next, err := m.wantedOf(ctx, k, s.key, old)
-			return errors.Join(err, m.write(ctx, old, next), m.conflicts(s))
+			return errors.Join(err, m.reportUpgrade(k, s.key, m.write(ctx, old, next)), m.conflicts(s))
 		}
 	}
 	return m.teams.look(ctx, s)
+}
+
+// reportUpgrade turns the error of a write that must wait for an upgrade into a refusal of the objects that want it.
+func (m *mirror) reportUpgrade(k *kind, key string, err error) error {
+	upgrade, ok := errors.AsType[*model.UpgradeError](err)
+	if !ok {
+		return err
+	}
+	var errs []error
+	for _, o := range m.objects[k].by(byKey, key) {
+		errs = append(errs, &refusal{o, upgrade})
+	}
+	return errors.Join(errs...)
 }
 
 // conflicts tells the definition of a network that is stored why it does not work.

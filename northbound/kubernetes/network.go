@@ -3,20 +3,18 @@ package kubernetes
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/fields"
 )
 
-// networkAnnotation has the network of a NetworkAttachmentDefinition as JSON.
+// networkAnnotation has the network of a NetworkAttachmentDefinition as JSON, with the fields of REST.
 const networkAnnotation = "network-config"
-
-// networkFields are what is read of that JSON. They are called as in REST.
-var networkFields = []string{"type", "mtu", "gatewayIp", "defaultRoute", "segmentId", "cidr", "ipPool", "hostRoutes", "dnses",
-	"physicalNetwork", "dedicatedBridge", "dhcp"}
 
 // networkOf is the network that a NetworkAttachmentDefinition describes. One without the
 // annotation is not about kvnet.
@@ -30,12 +28,13 @@ func networkOf(m *metav1.ObjectMeta, definition []byte) (wanted, error) {
 	if err := decodeJSON(text, &written); err != nil {
 		return nil, fault(err)
 	}
-	body := map[string]any{"networkId": m.Name, "name": m.Name, "defaultRoute": false}
-	for _, f := range networkFields {
-		if v, ok := written[f]; ok && v != nil {
-			body[f] = v
+	body := map[string]any{"defaultRoute": false}
+	for _, f := range fields.Of(reflect.TypeFor[api.Network]()) {
+		if v := written[f.Name]; v != nil {
+			body[f.Name] = v
 		}
 	}
+	body["networkId"], body["name"] = m.Name, m.Name
 	if t, ok := body["type"].(string); ok {
 		body["type"] = strings.ToUpper(t)
 	}

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// fields are the fields of an object as JSON, by their path. Lists are in an order of their
+// flattened has the fields of an object as JSON, by their path. Lists are in an order of their
 // own, because ONOS's have none.
-type fields map[string]string
+type flattened map[string]string
 
-func fieldsOf(form any) (fields, error) {
+func fieldsOf(form any) (flattened, error) {
 	b, err := json.Marshal(form)
 	if err != nil {
 		return nil, err
@@ -24,12 +24,12 @@ func fieldsOf(form any) (fields, error) {
 	if err := d.Decode(&v); err != nil {
 		return nil, err
 	}
-	out := fields{}
+	out := flattened{}
 	out.add("", v)
 	return out, nil
 }
 
-func (f fields) add(path string, v any) {
+func (f flattened) add(path string, v any) {
 	if o, ok := v.(map[string]any); ok {
 		for name, x := range o {
 			f.add(strings.TrimPrefix(path+"."+name, "."), x)
@@ -84,7 +84,7 @@ func differences(a, b any) (string, error) {
 	return strings.Join(out, "; "), nil
 }
 
-func shown(f fields, name string) string {
+func shown(f flattened, name string) string {
 	if s, ok := f[name]; ok {
 		return s
 	}

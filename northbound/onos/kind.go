@@ -9,6 +9,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/fields"
 )
 
 const (
@@ -117,6 +118,7 @@ func parseNode(raw json.RawMessage) (string, any, error) {
 
 // merged is ONOS's form of an object that kvnet has, too. What ONOS leaves open stays as it is.
 func merged(onos, present any) any {
+	onos = fields.WithExtensions(onos, present)
 	switch o := onos.(type) {
 	case *api.Node:
 		p, out := present.(*api.Node), *o
@@ -130,13 +132,8 @@ func merged(onos, present any) any {
 			}
 		}
 		return &out
-	case *api.Network:
-		p, out := present.(*api.Network), *o
-		out.PhysicalNetwork, out.DedicatedBridge, out.DHCP = p.PhysicalNetwork, p.DedicatedBridge, p.DHCP // ONOS has none of them
-		return &out
 	case *api.Router:
 		p, out := present.(*api.Router), *o
-		out.Routes = p.Routes // ONOS has none
 		if o.Gateway == nil {
 			out.Gateway = p.Gateway
 		}
@@ -146,7 +143,6 @@ func merged(onos, present any) any {
 		return &out
 	case *api.Port:
 		p, out := present.(*api.Port), *o
-		out.VMNamespace = p.VMNamespace // ONOS does not know it
 		if o.IP == nil {
 			out.IP = p.IP
 		}
@@ -156,27 +152,19 @@ func merged(onos, present any) any {
 		if o.PortNumber == nil {
 			out.PortNumber = p.PortNumber
 		}
-		out.AllowedAddresses = p.AllowedAddresses // which ONOS doesn't know
 		return &out
 	case *api.LoadBalancer:
 		p, out := present.(*api.LoadBalancer), *o
-		out.SessionAffinity, out.HealthCheck, out.SourceRanges = p.SessionAffinity, p.HealthCheck, p.SourceRanges // likewise
-		out.PreserveClientAddress = p.PreserveClientAddress
 		out.Rules = slices.Clone(o.Rules)
 		for _, r := range p.Rules {
-			if j := slices.IndexFunc(out.Rules, func(x api.LoadBalancerRule) bool { return reflect.DeepEqual(x, withoutTarget(r)) }); j >= 0 {
+			inONOS := *fields.WithExtensions(&r, &api.LoadBalancerRule{})
+			if j := slices.IndexFunc(out.Rules, func(x api.LoadBalancerRule) bool { return reflect.DeepEqual(x, inONOS) }); j >= 0 {
 				out.Rules[j] = r
 			}
 		}
 		return &out
 	}
 	return onos
-}
-
-// withoutTarget is a rule of a balancer as ONOS knows it.
-func withoutTarget(r api.LoadBalancerRule) api.LoadBalancerRule {
-	r.TargetPort = nil
-	return r
 }
 
 // carried is kvnet's form of an object with what a controller decides as ONOS has it.

@@ -1,16 +1,13 @@
 package rest
 
 import (
-	"net/http"
-
 	"kvnet/cluster/store"
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 )
 
 // checkCombined refuses writes of nodes after which a combined node could not work.
-func (s *Server) checkCombined(db state.Snapshot, changes []store.Write) error {
+func checkCombined(db state.Snapshot, changes []store.Write) error {
 	var f model.Faults
 	written := map[string]bool{}
 	var all []*model.Node
@@ -18,12 +15,6 @@ func (s *Server) checkCombined(db state.Snapshot, changes []store.Write) error {
 		n := w.New.(*model.Node)
 		n.Validate(&f) // the body may have left enableGateway out
 		written[n.Hostname], all = true, append(all, n)
-		if old := db.Node(n.Hostname); n.IsCombined() && (old == nil || !old.IsCombined()) && s.serversBefore != nil {
-			if older := s.serversBefore(handlers.CombinedNodesSince); len(older) > 0 {
-				return refuse(http.StatusConflict, "enableGateway of node %q: finish the upgrade first, because these servers would ignore and drop the field: %s",
-					model.Shown(n.Hostname), firstOf(older))
-			}
-		}
 	}
 	for n := range db.Nodes() {
 		if !written[n.Hostname] {

@@ -2,7 +2,6 @@ package rest
 
 import (
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"kvnet/model"
@@ -80,25 +79,4 @@ func TestTheGatewayBridgeKeepsItsNameAndID(t *testing.T) {
 	refused("PUT", nodeWith(worker1, strings.ReplaceAll(externalUplink, "external", "gw")), "phyIntfs[0].network")
 	// The hash of "vP" is that of "w1".
 	refused("POST", nodeWith(`{"hostname":"vP","type":"WORKER","managementIp":"10.0.0.3"}`, gatewayRole), "made from the hostname")
-}
-
-func TestEnableGatewayWaitsForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	var upgraded atomic.Bool
-	l := newLab(t, func(c *Config) {
-		c.ServersBefore = func(int) []string {
-			if upgraded.Load() {
-				return nil
-			}
-			return []string{"s2"}
-		}
-	})
-	l.must(201, "POST", nodesPath, nodeBody(worker1))
-	if r := l.must(409, "PUT", nodesPath, nodeWith(worker1, gatewayRole)); !strings.Contains(string(r.body), "s2") || l.node("w1").EnableGateway {
-		t.Errorf("the refusal is %s, and the node %+v", r.body, l.node("w1"))
-	}
-	upgraded.Store(true)
-	l.must(200, "PUT", nodesPath, nodeWith(worker1, gatewayRole))
-	upgraded.Store(false)
-	l.must(200, "PUT", nodesPath, nodeWith(worker1, `"enableGateway":false`))
 }

@@ -57,9 +57,6 @@ type Config struct {
 	Adopter Adopter
 	// Members tells who is in the cluster; nil: there is no such call.
 	Members Members
-	// ServersBefore names the servers of the cluster whose rules version is lower than the given one. It must not
-	// block; nil: there are none.
-	ServersBefore func(rulesVersion int) []string
 	// Cluster changes who is a member and makes backups; nil: there are no such
 	// calls.
 	Cluster Cluster

@@ -79,7 +79,7 @@ func (s *Server) sandbox(c *gin.Context) (sandbox, error) {
 		return sandbox{}, unavailable("nothing was tried", err)
 	}
 	box := sandbox{routes: newRouter(), server: &Server{
-		store: copied, db: db, limits: s.limits, managesBridges: s.managesBridges, metrics: s.metrics, outbox: s.outbox, serversBefore: s.serversBefore,
+		store: copied, db: db, limits: s.limits, managesBridges: s.managesBridges, metrics: s.metrics, outbox: s.outbox,
 		requiresAgents: s.requiresAgents,
 	}}
 	for _, r := range slices.Concat(box.server.networkRoutes(), box.server.nodeRoutes(), box.server.addedRoutes()) {

@@ -226,7 +226,7 @@ func (s *Server) putNodes(c *gin.Context, plan func(state.Snapshot) ([]store.Wri
 		if err := bridgesTaken(db, changes); err != nil {
 			return 0, err
 		}
-		if err := s.checkCombined(db, changes); err != nil {
+		if err := checkCombined(db, changes); err != nil {
 			return 0, err
 		}
 		rev, err := s.store.Put(ctx, changes)

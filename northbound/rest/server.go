@@ -35,7 +35,6 @@ type Server struct {
 	epochs         Epochs
 	adopter        Adopter
 	members        Members
-	serversBefore  func(rulesVersion int) []string
 	keeper         Cluster
 	diagnoser      Diagnoser
 	leader         Leader
@@ -106,7 +105,7 @@ func New(c Config) (*Server, error) {
 	kept := newForms(c.DB)
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
-		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, leader: c.Leader, serversBefore: c.ServersBefore,
+		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, leader: c.Leader,
 		requiresAgents: c.RequiresAgents,
 		costly:         make(chan struct{}, maxCostly),
 		feed:           events.NewFeed(c.DB, kept.forget, c.Limits.Events, m.events, c.Logger),

@@ -46,11 +46,14 @@ func storeFault(err error) error {
 	var allocation *store.AllocationError
 	var unreadable *store.UnreadableError
 	var limit *model.LimitError
+	var upgrade *model.UpgradeError
 	switch {
 	case err == nil:
 		return nil
 	case errors.As(err, &limit):
 		return badRequest("%s", limit.Error())
+	case errors.As(err, &upgrade):
+		return refuse(http.StatusConflict, "%s", upgrade.Error())
 	case errors.As(err, &unreadable):
 		return &apiError{code: http.StatusConflict, cause: err,
 			message: fmt.Sprintf("what is stored of %s %q can't be read: %s; delete it and create it again", unreadable.Kind, model.Shown(unreadable.Name), unreadable.Err)}

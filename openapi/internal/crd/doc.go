@@ -7,5 +7,5 @@
 // a misspelt field of a security group's rule has to reach kvnet, which refuses it. Without
 // the field, the rule would allow more.
 //
-// teams.yaml has the kinds of kvnet.io, with their schemas.
+// The kinds of kvnet.io are generated from northbound/kubernetes/internal/team.
 package crd

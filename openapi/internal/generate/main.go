@@ -1,10 +1,9 @@
-// Command generate writes the descriptions of kvnet's calls, and the definitions of the custom resources
+// Command generate writes the descriptions of kvnet's calls, and the definitions of ONOS's custom resources
 // for Kubernetes. It runs in the directory of package openapi.
 package main
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 
@@ -28,11 +27,6 @@ func generate() error {
 	if err != nil {
 		return err
 	}
-	teams, err := crd.BuildTeams()
-	if err != nil {
-		return err
-	}
-	maps.Copy(definitions, teams)
 	for directory, files := range map[string]map[string][]byte{".": descriptions, "../deploy/crds": definitions} {
 		for name, content := range files {
 			if err := os.WriteFile(filepath.Join(directory, name), content, 0o644); err != nil {

@@ -6,4 +6,10 @@
 //
 // An object refers to the stored form of others wherever it can. So nothing changes while a stored object
 // outlives its source, as it does when a CustomResourceDefinition is deleted.
+//
+// +groupName=kvnet.io
+// +versionName=v1alpha1
+// +kubebuilder:validation:Optional
 package team
+
+//go:generate go run sigs.k8s.io/controller-tools/cmd/controller-gen@v0.23.0 crd:ignoreUnexportedFields=true paths=. output:crd:dir=../../../../deploy/crds

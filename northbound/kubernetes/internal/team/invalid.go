@@ -25,15 +25,15 @@ func readableSpec(kind Kind, raw []byte) Spec {
 	if json.Unmarshal(raw, &s) != nil {
 		return nil
 	}
-	var subnet SubnetSpec
-	if s.NamespaceSelector != nil && subnet.NamespaceSelector.UnmarshalJSON(s.NamespaceSelector) != nil {
+	var namespaces Selector
+	if s.NamespaceSelector != nil && namespaces.UnmarshalJSON(s.NamespaceSelector) != nil {
 		return nil
 	}
 	switch kind {
 	case KindNetwork:
-		return &NetworkSpec{subnet}
+		return &NetworkSpec{NamespaceSelector: namespaces}
 	case KindProviderNetwork:
-		return &ProviderNetworkSpec{SubnetSpec: subnet, External: s.External}
+		return &ProviderNetworkSpec{NamespaceSelector: namespaces, External: s.External}
 	case KindSecurityGroup:
 		g := &SecurityGroupSpec{}
 		if g.VMSelector.UnmarshalJSON(s.VMSelector) != nil {
@@ -96,7 +96,10 @@ func (t Translator) standIn(o *Object) *Object {
 	out := *o
 	out.Spec = nil
 	if r := stored[*model.Router](t.DB, o.ID()); o.Kind == KindRouter && r != nil {
-		spec := &RouterSpec{External: nameOf(externalOf(r)), Routes: r.Routes}
+		spec := &RouterSpec{External: nameOf(externalOf(r))}
+		for _, route := range r.Routes {
+			spec.Routes = append(spec.Routes, Route(route))
+		}
 		for _, id := range r.Internal {
 			spec.Networks = append(spec.Networks, nameOf(id))
 		}

@@ -5,10 +5,10 @@ import (
 	"kvnet/northbound/internal/defaults"
 )
 
-// subnet returns the description of the network. It keeps the MTU of old, which may be nil.
-func (s *SubnetSpec) subnet(old *model.Network) defaults.Subnet {
+// subnet returns the description of the network. Without an MTU it keeps that of old, which may be nil.
+func (s *SubnetSpec) subnet(mtu int32, old *model.Network) defaults.Subnet {
 	out := defaults.Subnet{
-		CIDR: s.CIDR, Gateway: s.Gateway, Pool: s.Pool, MTU: s.MTU, DNSServers: s.DNSServers,
+		CIDR: s.CIDR, Gateway: s.Gateway, Pool: model.IPPool(s.Pool), MTU: mtu, DNSServers: s.DNSServers,
 		DefaultRoute: s.DefaultRoute == nil || *s.DefaultRoute,
 	}
 	if old != nil && out.MTU == 0 {
@@ -23,10 +23,10 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	old, hasVMs := stored[*model.Network](t.DB, o.ID()), true
 	switch spec := o.Spec.(type) {
 	case *ProviderNetworkSpec:
-		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(old))
+		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(spec.MTU, old))
 		hasVMs = !spec.External
 	case *NetworkSpec:
-		subnet := spec.subnet(old)
+		subnet := spec.subnet(spec.MTU, old)
 		if subnet.MTU == 0 {
 			subnet.MTU = defaults.FittingTunnelMTU(t.DB)
 		} else if limit, known := defaults.MaxTunnelMTU(t.DB); known && subnet.MTU > limit {

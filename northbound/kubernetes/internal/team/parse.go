@@ -76,10 +76,16 @@ func newSpec(kind Kind) Spec {
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (s *Selector) UnmarshalJSON(raw []byte) error {
-	var written *metav1.LabelSelector
+	type plain Selector // without this method
+	var written *plain
 	err := json.Unmarshal(raw, &written)
-	if err == nil {
-		s.compiled, err = metav1.LabelSelectorAsSelector(written)
+	if *s = (Selector{}); err == nil && written != nil {
+		*s = Selector(*written)
+		selector := metav1.LabelSelector{MatchLabels: s.MatchLabels}
+		for _, r := range s.MatchExpressions {
+			selector.MatchExpressions = append(selector.MatchExpressions, metav1.LabelSelectorRequirement(r))
+		}
+		s.compiled, err = metav1.LabelSelectorAsSelector(&selector)
 	}
 	if err != nil {
 		return fmt.Errorf("label selector: %w", err)
@@ -98,7 +104,7 @@ func (s Selector) Selects(vm Labels) bool { return s.compiled != nil && vm.match
 // The API server checks all of this too, unless a cluster has definitions of its own.
 
 func (s *NetworkSpec) validate() error {
-	_, err := defaults.TunnelNetwork("-", s.subnet(nil))
+	_, err := defaults.TunnelNetwork("-", s.subnet(s.MTU, nil))
 	return err
 }
 
@@ -106,13 +112,15 @@ func (s *ProviderNetworkSpec) validate() error {
 	if s.PhysicalNetwork == "" {
 		return errors.New("physicalNetwork is required")
 	}
-	_, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(nil))
+	_, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU, nil))
 	return err
 }
 
 func (s *RouterSpec) validate() error {
 	r := defaults.Router("-", nil, nil)
-	r.Routes = s.Routes
+	for _, route := range s.Routes {
+		r.Routes = append(r.Routes, model.Route(route))
+	}
 	return cmp.Or(localNames("networks", s.Networks...), localNames("external", s.External), faultsOf(r))
 }
 

@@ -105,7 +105,8 @@ func (t Translator) internalNetworks(r *Result, o *Object, spec *RouterSpec, old
 // routes returns the static routes that are valid. A next hop must be in one of the router's own networks.
 func (t Translator) routes(r *Result, spec *RouterSpec, router *model.Router) (out []model.Route) {
 	check := decide.RouteChecker(t.DB, router)
-	for i, route := range spec.Routes {
+	for i := range spec.Routes {
+		route := model.Route(spec.Routes[i])
 		if !slices.ContainsFunc(router.Internal, func(id string) bool { return t.DB.Network(id).Prefix().Contains(route.Nexthop) }) {
 			r.fail(model.CodeInvalid, "routes[%d].nexthop %s is in none of the attached networks", i, route.Nexthop)
 		} else if p := check(i, route); p != nil {

@@ -12,41 +12,109 @@ import (
 
 // The statuses are written as merge patches, in which null removes a field.
 
+// Condition is one aspect of an object's state.
+// ---
+// The schema of metav1.Condition is stricter than the released one.
+type Condition struct {
+	// The name of the condition.
+	// +required
+	// +kubebuilder:validation:MaxLength=316
+	Type string `json:"type"`
+	// Whether the condition holds.
+	// +required
+	// +kubebuilder:validation:Enum=True;False;Unknown
+	Status metav1.ConditionStatus `json:"status"`
+	// The generation that the condition is about.
+	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
+	// When the status last changed.
+	// +required
+	LastTransitionTime metav1.Time `json:"lastTransitionTime"`
+	// The cause in one word.
+	// +required
+	// +kubebuilder:validation:MaxLength=1024
+	Reason string `json:"reason"`
+	// The cause in a sentence.
+	// +required
+	// +kubebuilder:validation:MaxLength=32768
+	Message string `json:"message"`
+}
+
+// CommonStatus is the part of a status that all kinds have.
+type CommonStatus struct {
+	// The condition Ready says whether the object works, and if not, why.
+	// +listType=map
+	// +listMapKey=type
+	// +kubebuilder:validation:MaxItems=8
+	Conditions []Condition `json:"conditions"`
+}
+
 // NetworkStatus is the status of a Network or a ProviderNetwork.
 type NetworkStatus struct {
-	Conditions []metav1.Condition `json:"conditions"`
-	SegmentID  *uint32            `json:"segmentID"`
-	MTU        *int32             `json:"mtu"`
-	Gateway    *netip.Addr        `json:"gateway"`
-	Pool       *model.IPPool      `json:"pool"`
-	PoolUsage  []PoolUsage        `json:"poolUsage"`
+	CommonStatus `json:",inline"`
+	// The VXLAN or VLAN id.
+	SegmentID *uint32 `json:"segmentID"`
+	// The MTU of VMs.
+	MTU *int32 `json:"mtu"`
+	// The gateway address.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	Gateway *netip.Addr `json:"gateway"`
+	// The addresses that kvnet allocates.
+	Pool *Pool `json:"pool"`
+	// How full the pool of each prefix is. The gateway address is not counted.
+	// +kubebuilder:validation:MaxItems=2
+	PoolUsage []PoolUsage `json:"poolUsage"`
 }
 
 // RouterStatus is the status of a Router.
 type RouterStatus struct {
-	Conditions      []metav1.Condition `json:"conditions"`
-	MAC             *model.MAC         `json:"mac"`
-	ExternalAddress *netip.Addr        `json:"externalAddress"`
-	NextHop         *netip.Addr        `json:"nextHop"`
-	GatewayNode     *string            `json:"gatewayNode"`
+	CommonStatus `json:",inline"`
+	// The router's MAC in its networks.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=17
+	MAC *model.MAC `json:"mac"`
+	// The SNAT address.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	ExternalAddress *netip.Addr `json:"externalAddress"`
+	// The upstream router.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	NextHop *netip.Addr `json:"nextHop"`
+	// The node that serves the router.
+	// +kubebuilder:validation:MaxLength=253
+	GatewayNode *string `json:"gatewayNode"`
 }
 
 // FloatingIPStatus is the status of a FloatingIP.
 type FloatingIPStatus struct {
-	Conditions      []metav1.Condition `json:"conditions"`
-	ExternalAddress *netip.Addr        `json:"externalAddress"`
-	Address         *netip.Addr        `json:"address"`
-	Router          *string            `json:"router"`
+	CommonStatus `json:",inline"`
+	// The floating IP.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	ExternalAddress *netip.Addr `json:"externalAddress"`
+	// The address that it leads to.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	Address *netip.Addr `json:"address"`
+	// The Router that serves it.
+	// +kubebuilder:validation:MaxLength=253
+	Router *string `json:"router"`
 }
 
 // SecurityGroupStatus is the status of a SecurityGroup.
 type SecurityGroupStatus struct {
-	Conditions []metav1.Condition `json:"conditions"`
+	CommonStatus `json:",inline"`
 }
 
 // ServiceStatus is the status of a Service.
 type ServiceStatus struct {
-	Conditions   []metav1.Condition `json:"conditions"`
+	CommonStatus
 	LoadBalancer struct {
 		Ingress []Ingress `json:"ingress"`
 	} `json:"loadBalancer"`
@@ -64,17 +132,21 @@ const ipModeProxy = "Proxy"
 
 // Status returns the status of an object from what is stored for it. internal is that of its Result.
 func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition) any {
+	var common CommonStatus
+	for _, c := range conditions {
+		common.Conditions = append(common.Conditions, Condition(c))
+	}
 	switch id := ref.ID(); ref.Kind {
 	case KindNetwork, KindProviderNetwork:
-		s := NetworkStatus{Conditions: conditions}
+		s := NetworkStatus{CommonStatus: common}
 		if n := stored[*model.Network](db, id); n != nil {
 			segment, _ := n.Segment()
-			s.SegmentID, s.MTU, s.Gateway, s.Pool = orNil(segment), &n.MTU, &n.GatewayIP, &n.IPPool
+			s.SegmentID, s.MTU, s.Gateway, s.Pool = orNil(segment), &n.MTU, &n.GatewayIP, new(Pool(n.IPPool))
 			s.PoolUsage = []PoolUsage{UsageOf(db, n)}
 		}
 		return s
 	case KindRouter:
-		s := RouterStatus{Conditions: conditions}
+		s := RouterStatus{CommonStatus: common}
 		if r := stored[*model.Router](db, id); r != nil {
 			if s.MAC, s.ExternalAddress = &r.MAC, orNil(r.SNATIP()); r.Peer != nil {
 				s.NextHop = &r.Peer.IP
@@ -85,14 +157,14 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 		}
 		return s
 	case KindFloatingIP:
-		s := FloatingIPStatus{Conditions: conditions}
+		s := FloatingIPStatus{CommonStatus: common}
 		if f := stored[*model.FloatingIP](db, id); f != nil {
 			_, router, _, _ := defaults.SplitID(f.RouterName)
 			s.ExternalAddress, s.Address, s.Router = &f.FloatingIP, orNil(f.FixedIP), orNil(router)
 		}
 		return s
 	case KindService:
-		s := ServiceStatus{Conditions: conditions}
+		s := ServiceStatus{CommonStatus: common}
 		if f := stored[*model.FloatingIP](db, defaults.ServiceAddressID(id)); f != nil {
 			s.LoadBalancer.Ingress = []Ingress{{f.FloatingIP, ipModeProxy}}
 		} else if lb := stored[*model.LoadBalancer](db, id); lb != nil && internal {
@@ -100,7 +172,7 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 		}
 		return s
 	}
-	return SecurityGroupStatus{conditions}
+	return SecurityGroupStatus{common}
 }
 
 func orNil[T comparable](v T) *T {

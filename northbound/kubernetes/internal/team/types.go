@@ -1,17 +1,13 @@
 package team
 
 import (
-	"net/netip"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
-
-	"kvnet/model"
 )
 
-// The API group and version of the kinds. deploy/crds has their schemas, and describes every field.
+// The API group and version of the kinds.
 const (
 	Group   = "kvnet.io"
 	Version = "v1alpha1"
@@ -31,67 +27,6 @@ type Object struct {
 
 // Spec is the spec of one of the kinds.
 type Spec interface{ validate() error }
-
-// Selector is a label selector. One that is absent matches nothing, and an empty one everything.
-type Selector struct{ compiled labels.Selector }
-
-// SubnetSpec has the fields that both kinds of networks share.
-type SubnetSpec struct {
-	CIDR              netip.Prefix `json:"cidr"`
-	Gateway           netip.Addr   `json:"gateway"`
-	Pool              model.IPPool `json:"pool"`
-	MTU               int32        `json:"mtu"`
-	DNSServers        []netip.Addr `json:"dnsServers"`
-	DefaultRoute      *bool        `json:"defaultRoute"`
-	NamespaceSelector Selector     `json:"namespaceSelector"`
-}
-
-// NetworkSpec is the spec of a Network.
-type NetworkSpec struct{ SubnetSpec }
-
-// ProviderNetworkSpec is the spec of a ProviderNetwork.
-type ProviderNetworkSpec struct {
-	SubnetSpec
-	PhysicalNetwork string `json:"physicalNetwork"`
-	VLAN            uint16 `json:"vlan"`
-	External        bool   `json:"external"`
-}
-
-// RouterSpec is the spec of a Router.
-type RouterSpec struct {
-	Networks []string      `json:"networks"`
-	External string        `json:"external"`
-	Routes   []model.Route `json:"routes"`
-}
-
-// FloatingIPSpec is the spec of a FloatingIP.
-type FloatingIPSpec struct {
-	VM              string     `json:"vm"`
-	Network         string     `json:"network"`
-	Address         netip.Addr `json:"address"`
-	ExternalAddress netip.Addr `json:"externalAddress"`
-}
-
-// SecurityGroupSpec is the spec of a SecurityGroup. A direction that is nil keeps its default, and one
-// that is empty allows nothing.
-type SecurityGroupSpec struct {
-	VMSelector Selector `json:"vmSelector"`
-	Ingress    []Rule   `json:"ingress"`
-	Egress     []Rule   `json:"egress"`
-
-	// large says that the rules exceed a limit, which only a stored group may do.
-	large bool
-}
-
-// Rule allows traffic to or from a peer: CIDR, Network or SecurityGroup, or else everybody.
-type Rule struct {
-	Protocol      string       `json:"protocol"`
-	Port          int32        `json:"port"`
-	EndPort       int32        `json:"endPort"`
-	CIDR          netip.Prefix `json:"cidr"`
-	Network       string       `json:"network"`
-	SecurityGroup string       `json:"securityGroup"`
-}
 
 // ServiceSpec is what is read of a Service.
 type ServiceSpec struct {

@@ -29,16 +29,42 @@ const (
 
 // PortStatus is the status of a Port: an interface of a VM, or the VIP of a Service.
 type PortStatus struct {
-	VM                string       `json:"vm,omitempty"`
-	Interface         string       `json:"interface,omitempty"`
-	Service           string       `json:"service,omitempty"`
-	Network           string       `json:"network"`
-	State             PortState    `json:"state"`
-	Addresses         []netip.Addr `json:"addresses,omitempty"`
+	// The VirtualMachine or VirtualMachineInstance.
+	// +kubebuilder:validation:MaxLength=253
+	VM string `json:"vm,omitempty"`
+	// The name of the VM's interface.
+	// +kubebuilder:validation:MaxLength=4096
+	Interface string `json:"interface,omitempty"`
+	// The Service whose VIP this is.
+	// +kubebuilder:validation:MaxLength=63
+	Service string `json:"service,omitempty"`
+	// The network, as in networkName.
+	// +kubebuilder:validation:MaxLength=4096
+	Network string `json:"network"`
+	// Stopped, Starting, Running, Migrating, LinkDown or Unbound for a VM, and VIP for a Service. A stopped VM keeps its addresses.
+	// +kubebuilder:validation:MaxLength=63
+	State PortState `json:"state"`
+	// The addresses in the network.
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=45
+	Addresses []netip.Addr `json:"addresses,omitempty"`
+	// The floating IPs that are forwarded to them.
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=45
 	ExternalAddresses []netip.Addr `json:"externalAddresses,omitempty"`
-	MAC               model.MAC    `json:"mac,omitzero"`
-	Node              string       `json:"node,omitempty"`
-	SecurityGroups    []string     `json:"securityGroups,omitempty"`
+	// The MAC. Without macAddress, KubeVirt chooses one at each start.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=17
+	MAC model.MAC `json:"mac,omitzero"`
+	// The node that runs the VM.
+	// +kubebuilder:validation:MaxLength=253
+	Node string `json:"node,omitempty"`
+	// The groups that apply. default:ingress and default:egress are the defaults that no group has replaced.
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=4096
+	SecurityGroups []string `json:"securityGroups,omitempty"`
 }
 
 // maxShown is the length of a list in a Port. Only what was stored above a limit is longer.
@@ -99,9 +125,14 @@ func networkName(namespace, id string) string {
 
 // PoolUsage counts the addresses of one pool. The gateway's is neither used nor free.
 type PoolUsage struct {
+	// The prefix.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=49
 	CIDR netip.Prefix `json:"cidr"`
-	Used uint64       `json:"used"`
-	Free uint64       `json:"free"`
+	// The addresses that are allocated or reserved, also in other networks of the address space.
+	Used uint64 `json:"used"`
+	// The addresses that can still be allocated.
+	Free uint64 `json:"free"`
 }
 
 // UsageOf counts the addresses of a network's pool. Those that other networks of its address space hold are used.
@@ -123,18 +154,44 @@ func (u PoolUsage) Percent() int {
 
 // AvailableNetworkStatus is the status of an AvailableNetwork: a ProviderNetwork as one namespace sees it.
 type AvailableNetworkStatus struct {
-	External bool              `json:"external"`
-	MTU      int32             `json:"mtu"`
-	Subnets  []AvailableSubnet `json:"subnets"`
+	// If true, a Router can name the network as external. Otherwise VMs can name it as networkName.
+	External bool `json:"external"`
+	// The MTU.
+	MTU int32 `json:"mtu"`
+	// The network's prefixes.
+	// +kubebuilder:validation:MaxItems=2
+	Subnets []AvailableSubnet `json:"subnets"`
 }
 
 // AvailableSubnet is a prefix of an AvailableNetwork.
 type AvailableSubnet struct {
-	CIDR    netip.Prefix `json:"cidr"`
-	Gateway netip.Addr   `json:"gateway"`
-	Pool    model.IPPool `json:"pool"`
-	// UsedPercent is coarse, because an exact count would show each allocation of one team to all others.
+	// The prefix.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=49
+	CIDR netip.Prefix `json:"cidr"`
+	// The gateway address.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=45
+	Gateway netip.Addr `json:"gateway"`
+	// The addresses that kvnet allocates, to all namespaces that may use the network.
+	Pool AvailablePool `json:"pool"`
+	// How full the pool is, rounded down to a multiple of ten. It is 100 only if no address is free.
+	// ---
+	// An exact count would show each allocation of one team to all others.
+	// +kubebuilder:validation:Format=int32
 	UsedPercent int `json:"usedPercent"`
+}
+
+// AvailablePool is a range of addresses of either family.
+type AvailablePool struct {
+	// The first address.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=45
+	Start netip.Addr `json:"start"`
+	// The last address.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=45
+	End netip.Addr `json:"end"`
 }
 
 // Provider returns the stored network of a ProviderNetwork, or nil.
@@ -149,5 +206,5 @@ func (t Translator) Available(namespace, name string, usedPercent int) (s Availa
 	if spec == nil || n == nil || !known || !spec.NamespaceSelector.Matches(labels) {
 		return s, false
 	}
-	return AvailableNetworkStatus{spec.External, n.MTU, []AvailableSubnet{{n.Prefix(), n.GatewayIP, n.IPPool, usedPercent}}}, true
+	return AvailableNetworkStatus{spec.External, n.MTU, []AvailableSubnet{{n.Prefix(), n.GatewayIP, AvailablePool(n.IPPool), usedPercent}}}, true
 }

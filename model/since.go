@@ -1,0 +1,75 @@
+package model
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// UpgradeError refuses a write that sets a field which some servers of the cluster do not know.
+type UpgradeError struct {
+	Object Ref
+	// Field is the path in the stored JSON, without indexes.
+	Field   string
+	Servers []string
+}
+
+// Error implements error.
+func (e *UpgradeError) Error() string {
+	return fmt.Sprintf("%s of %s %q: finish the upgrade first, because these servers would ignore and drop the field: %s",
+		e.Field, e.Object.Kind, Shown(e.Object.Key), strings.Join(e.Servers, ", "))
+}
+
+// CheckNewFields returns an *UpgradeError if next sets a field that stored, which may be nil, does not have, and that is
+// newer than some server. A field's tag since has the first rules version that knows it. serversBefore names the servers
+// below a rules version.
+//
+// The store calls it for every write.
+func CheckNewFields(stored, next Object, serversBefore func(rulesVersion int) []string) error {
+	had := versionedFields(stored)
+	for _, f := range versionedFields(next) {
+		if older := serversBefore(f.since); len(older) > 0 && !slices.Contains(had, f) {
+			return &UpgradeError{Object: RefOf(next), Field: f.path, Servers: older}
+		}
+	}
+	return nil
+}
+
+type versionedField struct {
+	path  string
+	since int
+}
+
+// versionedFields returns the fields with the tag since that are set in an object which clients write.
+func versionedFields(o Object) (set []versionedField) {
+	if _, ok := o.(interface{ WrittenBy() *Origin }); !ok {
+		return nil
+	}
+	var walk func(v reflect.Value, prefix string)
+	walk = func(v reflect.Value, prefix string) {
+		switch {
+		case v.Kind() == reflect.Pointer:
+			walk(v.Elem(), prefix)
+		case v.Kind() == reflect.Slice:
+			for _, item := range v.Seq2() {
+				walk(item, prefix)
+			}
+		case v.Kind() == reflect.Struct && v.Type().PkgPath() == originType.PkgPath():
+			for field, value := range v.Fields() {
+				if value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0 {
+					continue
+				}
+				name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+				if tag, ok := field.Tag.Lookup("since"); ok {
+					since, _ := strconv.Atoi(tag)
+					set = append(set, versionedField{prefix + name, since})
+				}
+				walk(value, prefix+name+".")
+			}
+		}
+	}
+	walk(reflect.ValueOf(o), "")
+	return set
+}

@@ -1,0 +1,74 @@
+// Package fields reads the struct tags of the types in northbound/api. They are the one description of a kind's
+// fields, from which REST, the command line, import and Kubernetes take their lists.
+package fields
+
+import (
+	"reflect"
+	"strings"
+	"sync"
+)
+
+// Field describes a field of a REST body.
+type Field struct {
+	// Name is the name in JSON, and Index the position in the struct.
+	Name  string
+	Index int
+	// Validate has the rules of the tag validate, and Format is the Swagger format.
+	Validate, Format string
+	// ReadOnly (read:"-") says that only responses have the field.
+	ReadOnly bool
+	// Exact (read:"exact") refuses values of another JSON type, which ONOS's fields coerce.
+	Exact bool
+	// Extension (onos:"-") says that ONOS lacks the field, so import keeps its stored value.
+	Extension bool
+	// Restricts (restricts:"true") says that more traffic may be allowed without the field, so a file must not leave it blank.
+	Restricts bool
+	// Column (wide:"HEADING") is the field's heading in `kvnet get -o wide`.
+	Column string
+}
+
+// Required reports whether a request must have the field.
+func (f Field) Required() bool { return strings.HasPrefix(f.Validate, "required") }
+
+// Keywords returns the values that the field may have, if they are a closed set.
+func (f Field) Keywords() []string {
+	_, list, _ := strings.Cut(f.Validate, "oneof=")
+	return strings.Fields(list)
+}
+
+var byType sync.Map // reflect.Type → []Field
+
+// Of returns the fields of a struct type in their order. The caller must not modify the result.
+func Of(t reflect.Type) []Field {
+	if all, ok := byType.Load(t); ok {
+		return all.([]Field)
+	}
+	var all []Field
+	for f := range t.Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "" || name == "-" {
+			continue
+		}
+		all = append(all, Field{
+			Name: name, Index: f.Index[0], Validate: f.Tag.Get("validate"), Format: f.Tag.Get("format"),
+			ReadOnly: f.Tag.Get("read") == "-", Exact: f.Tag.Get("read") == "exact",
+			Extension: f.Tag.Get("onos") == "-", Restricts: f.Tag.Get("restricts") == "true", Column: f.Tag.Get("wide"),
+		})
+	}
+	byType.Store(t, all)
+	return all
+}
+
+// WithExtensions returns a copy of body in which the fields that ONOS lacks have their values from other. Both point
+// to structs of one type.
+func WithExtensions[P any](body, other P) P {
+	from := reflect.ValueOf(other).Elem()
+	out := reflect.New(from.Type())
+	out.Elem().Set(reflect.ValueOf(body).Elem())
+	for _, f := range Of(from.Type()) {
+		if f.Extension {
+			out.Elem().Field(f.Index).Set(from.Field(f.Index))
+		}
+	}
+	return out.Interface().(P)
+}

@@ -1,0 +1,237 @@
+package team
+
+import (
+	"net/netip"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+)
+
+// The name of another object.
+//
+// +kubebuilder:validation:MaxLength=253
+// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
+type objectName = string
+
+// The value of a label.
+//
+// +kubebuilder:validation:MaxLength=63
+type labelValue = string
+
+// Selector is a label selector. One that is absent matches nothing, and an empty one everything.
+//
+// +structType=atomic
+type Selector struct {
+	// Labels that must all be present. At most 16.
+	// +kubebuilder:validation:MaxProperties=16
+	MatchLabels map[string]labelValue `json:"matchLabels"`
+	// Requirements that must all hold. At most 16.
+	// +kubebuilder:validation:MaxItems=16
+	MatchExpressions []Requirement `json:"matchExpressions"`
+
+	compiled labels.Selector
+}
+
+// Requirement tests one label.
+//
+// +kubebuilder:validation:XValidation:rule="(self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) > 0)",message="In and NotIn need values, and the other operators have none"
+type Requirement struct {
+	// The label.
+	// +required
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=317
+	Key string `json:"key"`
+	// How the label is tested.
+	// +required
+	// +kubebuilder:validation:Enum=In;NotIn;Exists;DoesNotExist
+	Operator metav1.LabelSelectorOperator `json:"operator"`
+	// The values for In and NotIn. At most 64.
+	// +kubebuilder:validation:MaxItems=64
+	Values []labelValue `json:"values"`
+}
+
+// Pool is a range of IPv4 addresses.
+type Pool struct {
+	// The first address.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	Start netip.Addr `json:"start"`
+	// The last address.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	End netip.Addr `json:"end"`
+}
+
+// SubnetSpec has the fields that both kinds of networks share.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.gateway) == has(oldSelf.gateway)",message="is immutable",fieldPath=".gateway"
+// +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.gateway)",message="must be within cidr",fieldPath=".gateway"
+// +kubebuilder:validation:XValidation:rule="!has(self.pool) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.pool.start) && cidr(self.cidr).containsIP(self.pool.end)",message="must be within cidr",fieldPath=".pool"
+type SubnetSpec struct {
+	// The network's IPv4 prefix, of 8 to 30 bits. Immutable.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=18
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",message="must be an IPv4 prefix without host bits, such as 10.10.0.0/24"
+	// +kubebuilder:validation:XValidation:rule="!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength() <= 30",message="must have 8 to 30 bits"
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is immutable"
+	CIDR netip.Prefix `json:"cidr"`
+	// The gateway address. Defaults to the first host address. Immutable.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is immutable"
+	Gateway netip.Addr `json:"gateway"`
+	// The addresses that kvnet allocates. Defaults to all host addresses. A change takes no address away.
+	Pool Pool `json:"pool"`
+	// The DNS servers that DHCP announces. At most 8. The default is 8.8.8.8 and 8.8.4.4.
+	// +kubebuilder:validation:MaxItems=8
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:Format=ipv4
+	// +kubebuilder:validation:items:MaxLength=15
+	DNSServers []netip.Addr `json:"dnsServers"`
+	// Whether DHCP announces the gateway as the default route. Defaults to true.
+	DefaultRoute *bool `json:"defaultRoute"`
+}
+
+// NetworkSpec is the spec of a Network.
+type NetworkSpec struct {
+	SubnetSpec `json:",inline"`
+	// The MTU of VMs. It must be 50 less than that between the nodes. Defaults to 1450 or to what fits the nodes if that is less.
+	// +kubebuilder:validation:Minimum=576
+	// +kubebuilder:validation:Maximum=9166
+	MTU int32 `json:"mtu"`
+	// Other namespaces whose VMs may attach. {} selects all. Defaults to none.
+	NamespaceSelector Selector `json:"namespaceSelector"`
+}
+
+// ProviderNetworkSpec is the spec of a ProviderNetwork.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
+type ProviderNetworkSpec struct {
+	SubnetSpec `json:",inline"`
+	// The name of the nodes' uplink that carries the network. Immutable.
+	// +required
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=63
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is immutable"
+	PhysicalNetwork string `json:"physicalNetwork"`
+	// The VLAN id. Without one the network is untagged. Immutable.
+	// +kubebuilder:validation:Format=int32
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=4094
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is immutable"
+	VLAN uint16 `json:"vlan"`
+	// If true, routers and floating IPs use the network, and its gateway is their next hop. Otherwise VMs attach to it. Immutable.
+	// +kubebuilder:default=false
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is immutable"
+	External bool `json:"external"`
+	// The MTU. Defaults to 1500.
+	// +kubebuilder:validation:Minimum=576
+	// +kubebuilder:validation:Maximum=9216
+	MTU int32 `json:"mtu"`
+	// The namespaces that may use the network. {} selects all. A namespace that is no longer selected loses its ports and addresses.
+	// +required
+	NamespaceSelector Selector `json:"namespaceSelector"`
+}
+
+// RouterSpec is the spec of a Router.
+type RouterSpec struct {
+	// Networks of this namespace, at most 64. They must not overlap each other or the external network, and each belongs to one router.
+	// +required
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=64
+	Networks []objectName `json:"networks"`
+	// An external ProviderNetwork. VMs reach it by SNAT from an address of its pool.
+	External objectName `json:"external"`
+	// Static routes. At most 64.
+	// +listType=map
+	// +listMapKey=destination
+	// +kubebuilder:validation:MaxItems=64
+	Routes []Route `json:"routes"`
+}
+
+// Route is a static route.
+type Route struct {
+	// An IPv4 prefix outside the router's networks.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=18
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",message="must be an IPv4 prefix without host bits, such as 10.10.0.0/24"
+	Destination netip.Prefix `json:"destination"`
+	// An address in one of the router's Networks.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	Nexthop netip.Addr `json:"nextHop"`
+}
+
+// FloatingIPSpec is the spec of a FloatingIP.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.vm) ? !has(self.address) : has(self.network) && has(self.address)",message="set either vm, or network and address"
+type FloatingIPSpec struct {
+	// A VM of this namespace.
+	VM objectName `json:"vm"`
+	// A Network of this namespace. With vm it chooses among the VM's interfaces.
+	Network objectName `json:"network"`
+	// An address in network: that of a VM, a virtual address of VMs, or the VIP of a Service.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	Address netip.Addr `json:"address"`
+	// A free address of the external network's pool. By default kvnet chooses one.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	ExternalAddress netip.Addr `json:"externalAddress"`
+}
+
+// SecurityGroupSpec is the spec of a SecurityGroup. A direction that is nil keeps its default, and one
+// that is empty allows nothing.
+type SecurityGroupSpec struct {
+	// VMs of this namespace, by the labels of their instance or else their template. {} selects all.
+	// +required
+	VMSelector Selector `json:"vmSelector"`
+	// What the VMs accept, in at most 64 rules. A VM none of whose groups has this field accepts everything from its own network.
+	// +kubebuilder:validation:MaxItems=64
+	Ingress []Rule `json:"ingress"`
+	// What the VMs may open, in at most 64 rules. A VM none of whose groups has this field may send anywhere.
+	// +kubebuilder:validation:MaxItems=64
+	Egress []Rule `json:"egress"`
+
+	// large says that the rules exceed a limit, which only a stored group may do.
+	large bool
+}
+
+// Rule allows traffic to or from a peer. Without cidr, network and securityGroup it applies to every peer.
+//
+// +kubebuilder:validation:XValidation:rule=`!has(self.port) || has(self.protocol) && self.protocol != "ICMP"`,message="port needs the protocol TCP, UDP or SCTP"
+// +kubebuilder:validation:XValidation:rule="!has(self.endPort) || has(self.port) && self.port <= self.endPort",message="endPort needs a port that is not greater"
+// +kubebuilder:validation:XValidation:rule="(has(self.cidr) ? 1 : 0) + (has(self.network) ? 1 : 0) + (has(self.securityGroup) ? 1 : 0) <= 1",message="set at most one of cidr, network and securityGroup"
+type Rule struct {
+	// The protocol. Defaults to all.
+	// +kubebuilder:validation:Enum=TCP;UDP;SCTP;ICMP
+	Protocol string `json:"protocol"`
+	// The destination port. Defaults to all.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=65535
+	Port int32 `json:"port"`
+	// The end of a range that starts at port.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=65535
+	EndPort int32 `json:"endPort"`
+	// The peers' IPv4 prefix.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=18
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",message="must be an IPv4 prefix without host bits, such as 10.10.0.0/24"
+	CIDR netip.Prefix `json:"cidr"`
+	// A Network of this namespace whose addresses are the peers.
+	Network objectName `json:"network"`
+	// A SecurityGroup of this namespace whose VMs are the peers.
+	SecurityGroup objectName `json:"securityGroup"`
+}

@@ -1,0 +1,274 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: providernetworks.kvnet.io
+spec:
+  group: kvnet.io
+  names:
+    categories:
+      - kvnet
+    kind: ProviderNetwork
+    plural: providernetworks
+    shortNames:
+      - kpnet
+    singular: providernetwork
+  scope: Cluster
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: .status.conditions[?(@.type=="Ready")].status
+          name: Ready
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+          name: Reason
+          type: string
+        - jsonPath: .spec.cidr
+          name: CIDR
+          type: string
+        - jsonPath: .spec.physicalNetwork
+          name: Physical-Network
+          type: string
+        - jsonPath: .spec.vlan
+          name: VLAN
+          type: integer
+        - jsonPath: .spec.external
+          name: External
+          type: boolean
+        - jsonPath: .metadata.creationTimestamp
+          name: Age
+          type: date
+        - jsonPath: .status.conditions[?(@.type=="Ready")].message
+          name: Message
+          priority: 1
+          type: string
+      name: v1alpha1
+      schema:
+        openAPIV3Schema:
+          description: A physical network or one of its VLANs, which the administrator offers to namespaces.
+          properties:
+            spec:
+              description: The network, and who may use it.
+              properties:
+                cidr:
+                  description: The network's IPv4 prefix, of 8 to 30 bits. Immutable.
+                  maxLength: 18
+                  type: string
+                  x-kubernetes-validations:
+                    - message: must be an IPv4 prefix without host bits, such as 10.10.0.0/24
+                      rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()
+                    - message: must have 8 to 30 bits
+                      rule: '!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength() <= 30'
+                    - message: is immutable
+                      rule: self == oldSelf
+                defaultRoute:
+                  description: Whether DHCP announces the gateway as the default route. Defaults to true.
+                  type: boolean
+                dnsServers:
+                  description: The DNS servers that DHCP announces. At most 8. The default is 8.8.8.8 and 8.8.4.4.
+                  items:
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  maxItems: 8
+                  type: array
+                external:
+                  default: false
+                  description: If true, routers and floating IPs use the network, and its gateway is their next hop. Otherwise VMs attach to it. Immutable.
+                  type: boolean
+                  x-kubernetes-validations:
+                    - message: is immutable
+                      rule: self == oldSelf
+                gateway:
+                  description: The gateway address. Defaults to the first host address. Immutable.
+                  format: ipv4
+                  maxLength: 15
+                  type: string
+                  x-kubernetes-validations:
+                    - message: is immutable
+                      rule: self == oldSelf
+                mtu:
+                  description: The MTU. Defaults to 1500.
+                  format: int32
+                  maximum: 9216
+                  minimum: 576
+                  type: integer
+                namespaceSelector:
+                  description: The namespaces that may use the network. {} selects all. A namespace that is no longer selected loses its ports and addresses.
+                  properties:
+                    matchExpressions:
+                      description: Requirements that must all hold. At most 16.
+                      items:
+                        properties:
+                          key:
+                            description: The label.
+                            maxLength: 317
+                            minLength: 1
+                            type: string
+                          operator:
+                            description: How the label is tested.
+                            enum:
+                              - In
+                              - NotIn
+                              - Exists
+                              - DoesNotExist
+                            type: string
+                          values:
+                            description: The values for In and NotIn. At most 64.
+                            items:
+                              maxLength: 63
+                              type: string
+                            maxItems: 64
+                            type: array
+                        required:
+                          - key
+                          - operator
+                        type: object
+                        x-kubernetes-validations:
+                          - message: In and NotIn need values, and the other operators have none
+                            rule: (self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) > 0)
+                      maxItems: 16
+                      type: array
+                    matchLabels:
+                      additionalProperties:
+                        maxLength: 63
+                        type: string
+                      description: Labels that must all be present. At most 16.
+                      maxProperties: 16
+                      type: object
+                  type: object
+                  x-kubernetes-map-type: atomic
+                physicalNetwork:
+                  description: The name of the nodes' uplink that carries the network. Immutable.
+                  maxLength: 63
+                  minLength: 1
+                  type: string
+                  x-kubernetes-validations:
+                    - message: is immutable
+                      rule: self == oldSelf
+                pool:
+                  description: The addresses that kvnet allocates. Defaults to all host addresses. A change takes no address away.
+                  properties:
+                    end:
+                      description: The last address.
+                      format: ipv4
+                      maxLength: 15
+                      type: string
+                    start:
+                      description: The first address.
+                      format: ipv4
+                      maxLength: 15
+                      type: string
+                  required:
+                    - start
+                    - end
+                  type: object
+                vlan:
+                  description: The VLAN id. Without one the network is untagged. Immutable.
+                  format: int32
+                  maximum: 4094
+                  minimum: 1
+                  type: integer
+                  x-kubernetes-validations:
+                    - message: is immutable
+                      rule: self == oldSelf
+              required:
+                - physicalNetwork
+                - cidr
+                - namespaceSelector
+              type: object
+              x-kubernetes-validations:
+                - fieldPath: .gateway
+                  message: is immutable
+                  rule: has(self.gateway) == has(oldSelf.gateway)
+                - fieldPath: .gateway
+                  message: must be within cidr
+                  rule: '!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.gateway)'
+                - fieldPath: .pool
+                  message: must be within cidr
+                  rule: '!has(self.pool) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.pool.start) && cidr(self.cidr).containsIP(self.pool.end)'
+                - fieldPath: .vlan
+                  message: is immutable
+                  rule: has(self.vlan) == has(oldSelf.vlan)
+            status:
+              description: What kvnet has chosen, and whether the network works.
+              properties:
+                conditions:
+                  description: The condition Ready says whether the object works, and if not, why.
+                  items:
+                    properties:
+                      lastTransitionTime:
+                        description: When the status last changed.
+                        format: date-time
+                        type: string
+                      message:
+                        description: The cause in a sentence.
+                        maxLength: 32768
+                        type: string
+                      observedGeneration:
+                        description: The generation that the condition is about.
+                        format: int64
+                        type: integer
+                      reason:
+                        description: The cause in one word.
+                        maxLength: 1024
+                        type: string
+                      status:
+                        description: Whether the condition holds.
+                        enum:
+                          - "True"
+                          - "False"
+                          - Unknown
+                        type: string
+                      type:
+                        description: The name of the condition.
+                        maxLength: 316
+                        type: string
+                    required:
+                      - type
+                      - status
+                      - reason
+                      - message
+                      - lastTransitionTime
+                    type: object
+                  maxItems: 8
+                  type: array
+                  x-kubernetes-list-map-keys:
+                    - type
+                  x-kubernetes-list-type: map
+                gateway:
+                  description: The gateway address.
+                  format: ipv4
+                  maxLength: 15
+                  type: string
+                mtu:
+                  description: The MTU of VMs.
+                  format: int32
+                  type: integer
+                pool:
+                  description: The addresses that kvnet allocates.
+                  properties:
+                    end:
+                      description: The last address.
+                      format: ipv4
+                      maxLength: 15
+                      type: string
+                    start:
+                      description: The first address.
+                      format: ipv4
+                      maxLength: 15
+                      type: string
+                  required:
+                    - start
+                    - end
+                  type: object
+                segmentID:
+                  description: The VXLAN or VLAN id.
+                  format: int32
+                  type: integer
+              type: object
+          required:
+            - spec
+          type: object
+      served: true
+      storage: true
+      subresources:
+        status: {}

@@ -1,0 +1,166 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: routers.kvnet.io
+spec:
+  group: kvnet.io
+  names:
+    categories:
+      - kvnet
+      - kvnet-team
+    kind: Router
+    plural: routers
+    shortNames:
+      - krouter
+    singular: router
+  scope: Namespaced
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: .status.conditions[?(@.type=="Ready")].status
+          name: Ready
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+          name: Reason
+          type: string
+        - jsonPath: .spec.networks
+          name: Networks
+          type: string
+        - jsonPath: .spec.external
+          name: External
+          type: string
+        - jsonPath: .status.externalAddress
+          name: External-Address
+          type: string
+        - jsonPath: .status.gatewayNode
+          name: Gateway-Node
+          priority: 1
+          type: string
+        - jsonPath: .metadata.creationTimestamp
+          name: Age
+          type: date
+        - jsonPath: .status.conditions[?(@.type=="Ready")].message
+          name: Message
+          priority: 1
+          type: string
+      name: v1alpha1
+      schema:
+        openAPIV3Schema:
+          description: A router between the networks of a namespace, and optionally to an external network.
+          properties:
+            spec:
+              description: What the router connects.
+              properties:
+                external:
+                  description: An external ProviderNetwork. VMs reach it by SNAT from an address of its pool.
+                  maxLength: 253
+                  pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                  type: string
+                networks:
+                  description: Networks of this namespace, at most 64. They must not overlap each other or the external network, and each belongs to one router.
+                  items:
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                    type: string
+                  maxItems: 64
+                  type: array
+                  x-kubernetes-list-type: set
+                routes:
+                  description: Static routes. At most 64.
+                  items:
+                    properties:
+                      destination:
+                        description: An IPv4 prefix outside the router's networks.
+                        maxLength: 18
+                        type: string
+                        x-kubernetes-validations:
+                          - message: must be an IPv4 prefix without host bits, such as 10.10.0.0/24
+                            rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()
+                      nextHop:
+                        description: An address in one of the router's Networks.
+                        format: ipv4
+                        maxLength: 15
+                        type: string
+                    required:
+                      - destination
+                      - nextHop
+                    type: object
+                  maxItems: 64
+                  type: array
+                  x-kubernetes-list-map-keys:
+                    - destination
+                  x-kubernetes-list-type: map
+              required:
+                - networks
+              type: object
+            status:
+              description: What kvnet has chosen, and whether the router works.
+              properties:
+                conditions:
+                  description: The condition Ready says whether the object works, and if not, why.
+                  items:
+                    properties:
+                      lastTransitionTime:
+                        description: When the status last changed.
+                        format: date-time
+                        type: string
+                      message:
+                        description: The cause in a sentence.
+                        maxLength: 32768
+                        type: string
+                      observedGeneration:
+                        description: The generation that the condition is about.
+                        format: int64
+                        type: integer
+                      reason:
+                        description: The cause in one word.
+                        maxLength: 1024
+                        type: string
+                      status:
+                        description: Whether the condition holds.
+                        enum:
+                          - "True"
+                          - "False"
+                          - Unknown
+                        type: string
+                      type:
+                        description: The name of the condition.
+                        maxLength: 316
+                        type: string
+                    required:
+                      - type
+                      - status
+                      - reason
+                      - message
+                      - lastTransitionTime
+                    type: object
+                  maxItems: 8
+                  type: array
+                  x-kubernetes-list-map-keys:
+                    - type
+                  x-kubernetes-list-type: map
+                externalAddress:
+                  description: The SNAT address.
+                  format: ipv4
+                  maxLength: 15
+                  type: string
+                gatewayNode:
+                  description: The node that serves the router.
+                  maxLength: 253
+                  type: string
+                mac:
+                  description: The router's MAC in its networks.
+                  maxLength: 17
+                  type: string
+                nextHop:
+                  description: The upstream router.
+                  format: ipv4
+                  maxLength: 15
+                  type: string
+              type: object
+          required:
+            - spec
+          type: object
+      served: true
+      storage: true
+      subresources:
+        status: {}
