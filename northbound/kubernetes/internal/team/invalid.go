@@ -108,7 +108,7 @@ func (t Translator) standIn(o *Object) *Object {
 	if lb, written := stored[*model.LoadBalancer](t.DB, o.ID()), specOf[*ServiceSpec](o); written != nil && lb != nil {
 		spec := *written
 		spec.Network, spec.Internal = nameOf(lb.NetworkID), stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID())) == nil
-		spec.HealthCheck = new(lb.HealthCheck != nil)
+		spec.HealthCheck, spec.PreserveClientAddress = new(lb.HealthCheck != nil), lb.PreserveClientAddress
 		out.Spec = &spec
 	}
 	return &out
