@@ -129,7 +129,12 @@ type PushVLAN struct{}
 
 // Meter drops the packet if the meter of the switch has no room for it. It is the first action
 // of a rule.
-type Meter struct{ ID uint32 }
+type Meter struct {
+	ID uint32
+	// Kbps makes the meter a bandwidth limit; with 0 it counts packets, at RateOf its ID. It configures
+	// the meter, and is no part of the rule on the wire or as text. Rules that share a meter must agree on it.
+	Kbps uint32
+}
 
 // MaxMeter is OFPM_MAX: the largest number of a meter. The smallest is 1.
 const MaxMeter uint32 = 0xffff0000

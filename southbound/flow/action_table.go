@@ -67,7 +67,7 @@ func actionTable() []*actionInfo {
 			decode: decodePushVLAN,
 		}.info(),
 		actionRow[Meter]{ // an instruction on the wire
-			syntax: syntax{"meter:*": numeric(func(id uint32) Action { return Meter{id} })},
+			syntax: syntax{"meter:*": numeric(func(id uint32) Action { return Meter{ID: id} })},
 			check:  actionCheck.meter,
 		}.info(),
 		actionRow[Resubmit]{

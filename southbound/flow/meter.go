@@ -10,6 +10,21 @@ const (
 	MeterIDFragments = MeterIDMin + 4<<14
 )
 
+// The first ids of the meters that limit bandwidth, and the last id that is kvnet's. Each router and each
+// port has two: one for ingress, then one for egress.
+const (
+	MeterIDRouterBandwidth = MeterIDMin + 1<<22
+	MeterIDPortBandwidth   = MeterIDMin + 1<<23
+	MeterIDMax             = MeterIDMin + 1<<24 - 1
+)
+
+// minBurst is the smallest burst in kbit. The kernel meters a TCP segment of 64 KiB before it is split, and
+// never passes one that exceeds the burst.
+const minBurst = 600
+
+// Burst returns how many kbit a bandwidth limit passes at once: those of 0.8 s. With 0.1 s, TCP stays far below the rate.
+func (a Meter) Burst() uint32 { return max(a.Kbps-a.Kbps/5, minBurst) }
+
 // portMeterRate is how many packets a second one port may send to the controller, or one router for errors.
 const portMeterRate uint32 = 100
 

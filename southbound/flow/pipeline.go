@@ -23,9 +23,9 @@ const (
 	TableGwSlots      uint8 = 51 // kvnet's own: which member has a slot of a balancer
 	TableGwMember     uint8 = 52 // kvnet's own: translates new connections to the member that is chosen
 	TableForwarding   uint8 = 80 // FORWARDING_TABLE
-	// TableGwMetered has the rules with a meter, and is the last one. Open vSwitch forgets its
-	// meters when it is restarted, and what puts its rules back ends at the first one that is
-	// refused.
+	// TableGwMetered has the rules with a meter, and only those of bandwidth limits follow it. Open
+	// vSwitch forgets its meters when it is restarted, and what puts its rules back ends at the first
+	// one that is refused.
 	TableGwMetered uint8 = 250 // kvnet's own
 
 	TableTunnelDefault uint8 = 0 // TUNNEL_DEFAULT_TABLE of br-tun

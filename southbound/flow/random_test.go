@@ -236,7 +236,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 func drawActions(t *rapid.T, m *Match, named bool) (actions []Action) {
 	if m != nil {
 		if rapid.IntRange(0, 7).Draw(t, "metered") == 7 {
-			actions = append(actions, Meter{rapid.Uint32Range(1, MaxMeter).Draw(t, "meter")})
+			actions = append(actions, Meter{ID: rapid.Uint32Range(1, MaxMeter).Draw(t, "meter")})
 		}
 		_, tagged := m.VLAN.ID()
 		switch {

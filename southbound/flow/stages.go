@@ -72,6 +72,13 @@ const (
 	TableGwEmptyZones uint8 = 249
 )
 
+// Tables with a rule for each bandwidth limit. Rules resubmit to them, so a missing rule means no limit. They
+// are last for the reason given at TableGwMetered.
+const (
+	TableEgressLimit  uint8 = 251
+	TableIngressLimit uint8 = 252
+)
+
 // PriorityRoute is the priority of a route to a prefix of that length, so that the longest one wins.
 func PriorityRoute(bits int) uint16 { return 1000 + uint16(bits) }
 

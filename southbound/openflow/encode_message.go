@@ -61,38 +61,6 @@ func groupMod(command uint16, g flow.Group) (Message, error) {
 	return finish("group-mod", b)
 }
 
-// Values of a METER_MOD.
-const (
-	meterAdd       = 0
-	meterModify    = 1
-	meterDelete    = 2
-	meterInPackets = 1 << 1 // the rate is in packets a second
-	meterDrop      = 1      // type of a band
-	meterBandLen   = 16
-)
-
-// AddMeter adds a meter that lets this many packets a second pass. It can't be part of a
-// bundle: Open vSwitch refuses that.
-func AddMeter(id, packetsPerSecond uint32) Message { return setMeter(meterAdd, id, packetsPerSecond) }
-
-// ModifyMeter gives an existing meter another rate.
-func ModifyMeter(id, packetsPerSecond uint32) Message {
-	return setMeter(meterModify, id, packetsPerSecond)
-}
-
-func setMeter(command uint16, id, packetsPerSecond uint32) Message {
-	band := be.AppendUint32([]byte{0, meterDrop, 0, meterBandLen}, packetsPerSecond)
-	return meterMod(command, meterInPackets, id, append(band, make([]byte, 8)...)) // no burst
-}
-
-// DeleteMeter deletes a meter, and with it the rules that use it.
-func DeleteMeter(id uint32) Message { return meterMod(meterDelete, 0, id, nil) }
-
-func meterMod(command, flags uint16, id uint32, band []byte) Message {
-	b := be.AppendUint32(be.AppendUint16(be.AppendUint16(nil, command), flags), id)
-	return Message{newMessage(wire.TypeMeterMod, 0, append(b, band...))}
-}
-
 // FlushZone forgets all connections of a conntrack zone. It can't be part of a bundle.
 func FlushZone(zone uint16) Message {
 	b := be.AppendUint32(be.AppendUint32(nil, wire.ExperimenterNicira), wire.NiciraFlushZone)

@@ -1,7 +1,9 @@
 package openflow_test
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -58,5 +60,28 @@ func TestMeterIsNeededWhenTheBundleIsCommitted(t *testing.T) {
 	}
 	if err := s.Finish(until(t), b, rules); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestMetersAreReadAsTheyWereSet(t *testing.T) {
+	t.Parallel()
+	ovs, _, s := real(t)
+	want := []openflow.MeterConfig{
+		openflow.ConfigOf(flow.Meter{ID: 1, Kbps: 10_000}), openflow.ConfigOf(flow.Meter{ID: 2, Kbps: 1_000_000_000}), openflow.ConfigOf(flow.Meter{ID: 3}),
+	}
+	for _, c := range want {
+		if err := s.SendAll(until(t), openflow.SetMeter(c)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := strings.Join(strings.Fields(ovs.Ofctl("dump-meters", "br0")), " "); !strings.Contains(got, "meter=1 kbps burst stats bands= type=drop rate=10000 burst_size=8000") {
+		t.Errorf("meters: %s", got)
+	}
+	ovs.Ofctl("add-meter", "br0", "meter=4,kbps,band=type=drop,rate=1,type=drop,rate=2")
+	want = append(want, openflow.MeterConfig{ID: 4, Flags: 1})
+	got, err := s.Meters(until(t))
+	slices.SortFunc(got, func(a, b openflow.MeterConfig) int { return cmp.Compare(a.ID, b.ID) })
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("read %+v, %v; want %+v", got, err, want)
 	}
 }

@@ -72,8 +72,8 @@ func (b *flowBuilder) adds(cells []*cell) {
 		if c.have && c.haveInPort != o.inPort && t.cookies.holder(c.haveCookie) == c {
 			b.cleans = append(b.cleans, op{kind: opFlowClean, owner: w.owner, c: c, table: c.spec.key.table, cookie: c.haveCookie})
 		}
-		if id, ok := meterOf(w.actions); ok && !t.meterless {
-			b.out.needs.meters = append(b.out.needs.meters, id)
+		if m, ok := meterOf(w.actions); ok && !t.meterless {
+			b.out.needs.meters = append(b.out.needs.meters, m)
 		}
 		t.zones.use(w.actions)
 		t.take(c)

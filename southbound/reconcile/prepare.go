@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 
 // needs is what has to be done on a switch before a bundle, and can't be part of it.
 type needs struct {
-	meters []uint32 // that the rules of the bundle use, with repetitions
+	meters []flow.Meter // that the rules of the bundle use, with repetitions
 }
 
 // errMeterless says that a switch refuses meters. Its rules do without them from now on, and
@@ -28,10 +29,9 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 		return nil
 	}
 	var msgs []openflow.Message
-	meters := slices.Compact(slices.Sorted(slices.Values(n.meters)))
-	for _, id := range meters {
-		rate := flow.RateOf(id)
-		msgs = append(msgs, openflow.AddMeter(id, rate), openflow.ModifyMeter(id, rate))
+	meters := slices.Compact(slices.SortedStableFunc(slices.Values(n.meters), func(a, b flow.Meter) int { return cmp.Compare(a.ID, b.ID) }))
+	for _, m := range meters {
+		msgs = append(msgs, openflow.SetMeter(openflow.ConfigOf(m))...)
 	}
 	meterMods := len(msgs)
 	for _, z := range flush {
@@ -53,6 +53,9 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 	}
 	t.mu.Lock()
 	t.zones.flush, t.zones.unmark = nil, nil
+	for _, m := range meters {
+		t.meters.hold(m.ID, openflow.ConfigOf(m))
+	}
 	t.mu.Unlock()
 	if refused == nil {
 		return nil
@@ -66,7 +69,7 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 	}
 	for i := range meters {
 		if _, ok := reason[2*i+1]; ok { // neither added nor modified
-			t.e.log.Warn("switch refuses meters, so nothing limits the packets that it sends to the controller", "switch", t.dpid, "reason", reason[2*i])
+			t.e.log.Warn("switch refuses meters, so nothing limits bandwidth or the packets that it sends to the controller", "switch", t.dpid, "reason", reason[2*i])
 			t.withoutMeters()
 			return errMeterless
 		}
@@ -89,10 +92,9 @@ func (t *target) withoutMeters() {
 }
 
 // meterOf is the meter that the actions of a rule begin with.
-func meterOf(actions []flow.Action) (id uint32, ok bool) {
-	if len(actions) == 0 {
-		return 0, false
+func meterOf(actions []flow.Action) (m flow.Meter, ok bool) {
+	if len(actions) > 0 {
+		m, ok = actions[0].(flow.Meter)
 	}
-	m, ok := actions[0].(flow.Meter)
-	return m.ID, ok
+	return m, ok
 }

@@ -33,6 +33,9 @@ func (t *target) sync(ctx context.Context, s Session) error {
 	var flows []openflow.FlowStats
 	var groups []openflow.GroupEntry
 	room.during(func() { flows, groups, err = readSwitch(ctx, s, dumpFlows) })
+	if err == nil {
+		_, err = t.readMeters(ctx, s)
+	}
 	if err != nil {
 		return err
 	}
@@ -134,8 +137,8 @@ func (t *target) loadPorts() {
 	}
 }
 
-// audit compares what the switch holds of kvnet's with what it should: cookies
-// and groups, and with full also what the rules do.
+// audit compares what the switch holds of kvnet's with what it should: cookies,
+// groups and meters, and with full also what the rules do.
 func (t *target) audit(ctx context.Context, s Session, full bool) error {
 	t.mu.Lock()
 	blocked := t.blocked != ""
@@ -157,6 +160,10 @@ func (t *target) audit(ctx context.Context, s Session, full bool) error {
 	if err != nil {
 		return fmt.Errorf("audit the groups of switch %s: %w", t.dpid, err)
 	}
+	meters, err := t.readMeters(ctx, s)
+	if err != nil {
+		return err
+	}
 	inTurns(&t.mu, cellsIn(t.cells), func(_ uint64, c *cell) {
 		if t.session == s {
 			x.rest(c)
@@ -167,7 +174,7 @@ func (t *target) audit(ctx context.Context, s Session, full bool) error {
 	if t.session != s {
 		return nil
 	}
-	x.repairs += t.takeInGroups(groups)
+	x.repairs += t.takeInGroups(groups) + meters
 	if x.repairs > 0 {
 		t.e.metrics.repairs.Add(float64(x.repairs))
 		t.e.log.Warn("audit found a switch changed by others", "switch", t.dpid, "differences", x.repairs)

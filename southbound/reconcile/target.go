@@ -85,6 +85,7 @@ type target struct {
 	sched     []scheduled
 	rivalry   rivalry
 	zones     zones
+	meters    meters
 	adoptions []*adoptionRequest // asked for and not yet answered
 	freed     []placed           // announcements that no longer wait, to be scheduled without t.mu
 	installed int                // rules of kvnet's that the switch holds
@@ -141,7 +142,7 @@ func newTarget(e *Engine, d model.DPID) *target {
 		byPort: map[string]*table.Index[cell]{}, groupByPort: map[string]map[*groupCell]struct{}{},
 		byGroup: map[uint32]*table.Index[cell]{},
 		ports:   ports{}, orphans: map[orphan]struct{}{}, orphanGrp: map[uint32]flow.Group{},
-		suspects: map[uint64]struct{}{}, backoffs: map[flow.Owner]*backoff{}, zones: newZones(),
+		suspects: map[uint64]struct{}{}, backoffs: map[flow.Owner]*backoff{}, zones: newZones(), meters: newMeters(),
 	}
 }
 
@@ -282,12 +283,14 @@ func (t *target) index(c *cell) {
 	t.eachPort(c, func(name string) { addCell(t.byPort, name, c) })
 	eachGroup(c, func(id uint32) { addCell(t.byGroup, id, c) })
 	t.zones.count(c, 1)
+	t.meters.count(c, 1)
 }
 
 func (t *target) unindex(c *cell) {
 	t.eachPort(c, func(name string) { removeCell(t.byPort, name, c) })
 	eachGroup(c, func(id uint32) { removeCell(t.byGroup, id, c) })
 	t.zones.count(c, -1)
+	t.meters.count(c, -1)
 }
 
 func addCell[K comparable](sets map[K]*table.Index[cell], k K, c *cell) {

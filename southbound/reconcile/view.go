@@ -136,6 +136,9 @@ func (t *target) ruleState(c *cell, i int) (s RuleState, reason, of string) {
 	case c.missing:
 		return StatePending, "the switch has no port %s", t.missingOf(c)
 	case c.have && c.want != 0 && c.haveCookie == c.want && t.synced:
+		if state, why, ok := t.limitState(c.claim(i)); ok {
+			return state, why, ""
+		}
 		return StateInstalled, "", ""
 	}
 	return StatePending, t.pendingReason(), ""

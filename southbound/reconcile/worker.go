@@ -117,6 +117,9 @@ func (t *target) work(ctx context.Context, wantAudit, wantFull bool) (next time.
 	var swept time.Time
 	if err == nil {
 		next = t.announceDue(ctx, s)
+		err = t.syncMeters(ctx, s)
+	}
+	if err == nil {
 		swept, err = t.sweep(ctx, s)
 	}
 	if err != nil {
@@ -289,7 +292,7 @@ func (t *target) announceDue(ctx context.Context, s Session) (next time.Time) {
 	if len(t.backoffs) > 0 {
 		earlier(t.nextRetry(now))
 	}
-	if t.dirty.n > 0 || len(t.dirtyGroups) > 0 || len(t.orphans) > 0 || len(t.orphanGrp) > 0 || len(t.strays) > 0 {
+	if t.dirty.n > 0 || len(t.dirtyGroups) > 0 || len(t.orphans) > 0 || len(t.orphanGrp) > 0 || len(t.strays) > 0 || len(t.meters.dirty) > 0 {
 		// Deletes are held: look again when the holds end.
 		for _, end := range []time.Time{t.holdUntil(t.e.cfg.DeleteHold), t.upSince.Add(t.e.cfg.AssembleHold)} {
 			if end.After(now) {

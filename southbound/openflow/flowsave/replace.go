@@ -8,10 +8,7 @@ import (
 	"kvnet/southbound/openflow/wire"
 )
 
-const (
-	multipartMeterConfig = 10
-	meterFixed           = 8 // the length of a meter's description without its bands
-)
+const meterFixed = 8 // the length of a meter's description without its bands
 
 // Snapshot is Save with the meters, which Replace needs.
 func (c *Conn) Snapshot() (*Rules, error) {
@@ -19,7 +16,7 @@ func (c *Conn) Snapshot() (*Rules, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.meters, err = c.collect(multipartMeterConfig, []byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0}, addMeter); err != nil {
+	if r.meters, err = c.collect(wire.MultipartMeterConfig, []byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0}, addMeter); err != nil {
 		return nil, fmt.Errorf("read the meters of the bridge: %w", err)
 	}
 	return r, nil

@@ -224,6 +224,10 @@ func (c *conn) handleMultipart(h wire.Header, body []byte) error {
 				entries = append(entries, groupStats(s.groups[id]))
 			}
 		}
+	case wire.MultipartMeterConfig:
+		for _, id := range slices.Sorted(maps.Keys(s.meters)) {
+			entries = append(entries, s.meters[id])
+		}
 	default:
 		return fmt.Errorf("multipart request of type %d: not simulated", typ)
 	}

@@ -27,7 +27,7 @@ type Switch struct {
 	flows      map[flowKey]*flowEntry
 	deletions  cookieIndex
 	groups     map[uint32]groupEntry
-	meters     map[uint32]struct{}
+	meters     map[uint32][]byte // each as a METER_CONFIG reply has it
 	flushed    []uint16
 	generation uint64
 	hasGen     bool
@@ -93,7 +93,7 @@ type Refusal struct {
 // New makes a switch whose ports have the numbers 1, 2, … and the local port.
 func New(d model.DPID, ports ...string) *Switch {
 	s := &Switch{
-		dpid: d, ports: map[uint32]model.SwitchPort{}, flows: map[flowKey]*flowEntry{}, groups: map[uint32]groupEntry{}, meters: map[uint32]struct{}{},
+		dpid: d, ports: map[uint32]model.SwitchPort{}, flows: map[flowKey]*flowEntry{}, groups: map[uint32]groupEntry{}, meters: map[uint32][]byte{},
 		conns: map[*conn]struct{}{},
 	}
 	s.ports[flow.Local.Number] = model.SwitchPort{DPID: d, Number: flow.Local.Number, Name: fmt.Sprintf("br%x", uint64(d))}
@@ -273,6 +273,17 @@ func (s *Switch) Groups() []flow.Group {
 	out := make([]flow.Group, 0, len(s.groups))
 	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
 		out = append(out, s.groups[id].group)
+	}
+	return out
+}
+
+// Meters are the meters of the switch, sorted by id.
+func (s *Switch) Meters() (out []wire.MeterConfig) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(s.meters)) {
+		one, _ := wire.DecodeMeters(s.meters[id]) // applyMeter has written the length
+		out = append(out, one...)
 	}
 	return out
 }

@@ -193,7 +193,8 @@ func (s *Switch) applyMeter(m Mod) (func(), []removedFlow, *Refusal) {
 			return slices.Contains(e.rule.Actions, flow.Action(flow.Meter{ID: m.Meter}))
 		})
 	}
-	s.meters[m.Meter] = struct{}{}
+	config := m.raw[wire.HeaderLen+2:] // after the command
+	s.meters[m.Meter] = append(be.AppendUint16(nil, uint16(2+len(config))), config...)
 	return nil, nil, nil
 }
 

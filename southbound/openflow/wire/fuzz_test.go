@@ -84,6 +84,10 @@ func fuzz[T any](f *testing.F, seeds [][]byte, decode func([]byte) (T, error)) {
 	})
 }
 
+func FuzzMeters(f *testing.F) {
+	fuzz(f, [][]byte{MeterConfig{ID: 1, Flags: MeterKbps, Rate: 2, Burst: 3}.Append([]byte{0, 24}), {0, 8, 0, 0, 0, 0, 0, 1}, {0, 0}}, DecodeMeters)
+}
+
 func FuzzHello(f *testing.F)        { fuzz(f, ofType(f, TypeHello), DecodeHello) }
 func FuzzFeatures(f *testing.F)     { fuzz(f, ofType(f, TypeFeaturesReply), DecodeFeatures) }
 func FuzzPacketIn(f *testing.F)     { fuzz(f, ofType(f, TypePacketIn), DecodePacketIn) }

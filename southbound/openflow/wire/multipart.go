@@ -12,14 +12,15 @@ import (
 
 // Types of multipart messages (OpenFlow 1.3.5, section 7.3.5).
 const (
-	MultipartDesc       uint16 = 0
-	MultipartFlow       uint16 = 1
-	MultipartAggregate  uint16 = 2
-	MultipartTable      uint16 = 3
-	MultipartPortStats  uint16 = 4
-	MultipartGroupStats uint16 = 6
-	MultipartGroupDesc  uint16 = 7
-	MultipartPortDesc   uint16 = 13
+	MultipartDesc        uint16 = 0
+	MultipartFlow        uint16 = 1
+	MultipartAggregate   uint16 = 2
+	MultipartTable       uint16 = 3
+	MultipartPortStats   uint16 = 4
+	MultipartGroupStats  uint16 = 6
+	MultipartGroupDesc   uint16 = 7
+	MultipartMeterConfig uint16 = 10
+	MultipartPortDesc    uint16 = 13
 )
 
 // AnyPort, AnyGroup and AllTables select everything.
