@@ -64,6 +64,9 @@ func SubjectOf(mac model.MAC) Subject {
 	return Subject(binary.BigEndian.Uint64(append([]byte{0, 0}, mac[:]...)))
 }
 
+// MAC is the inverse of SubjectOf.
+func (s Subject) MAC() model.MAC { return model.MAC(binary.BigEndian.AppendUint64(nil, uint64(s))[2:]) }
+
 // Load is the action that makes s the subject.
 func (s Subject) Load() flow.Action { return flow.SetUint{Field: flow.FieldMetadata, Value: uint64(s)} }
 
@@ -73,7 +76,7 @@ func (s Subject) Match(m flow.Match) flow.Match {
 	return m
 }
 
-// portMeters bounds the meters of a bridge, which are never deleted.
+// portMeters bounds the meters of a bridge for packets to the controller.
 const portMeters = 1 << 12
 
 // ToController is the rule that sends frames of a port that match m to the controller. All such rules

@@ -11,7 +11,7 @@ import (
 
 // Open vSwitch forgets its meters when it is restarted. What puts its rules back by ovs-ofctl goes
 // through the tables in order, and ends at the first rule that is refused.
-func TestRulesWithAMeterAreInTheLastTable(t *testing.T) {
+func TestRulesWithAMeterAreInTheLastTables(t *testing.T) {
 	metered := 0
 	handlers.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
 		for _, r := range set.Rules {
@@ -19,7 +19,7 @@ func TestRulesWithAMeterAreInTheLastTable(t *testing.T) {
 			if meter {
 				metered++
 			}
-			if meter != (r.Table == flow.TableGwMetered) || r.Table > flow.TableGwMetered {
+			if meter != (r.Table >= flow.TableGwMetered) {
 				t.Errorf("%s: %s", o, r)
 			}
 		}

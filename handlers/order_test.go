@@ -103,7 +103,8 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		SegmentID: usually(t, "segment", pick(t, "segment", segments), "", "5000", "x"), CIDR: pick(t, "cidr", cidrs), GatewayIP: pick(t, "gateway", addresses),
 		PhysicalNetwork: pick(t, "physical network", []string{"", "", "ext", "net-1", "absent"}),
 		DedicatedBridge: pick(t, "dedicated bridge", maybe), DHCP: pick(t, "dhcp", maybe), Strict: rapid.Bool().Draw(t, "strict"),
-		MTU: usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
+		Bandwidth: drawBandwidth(t),
+		MTU:       usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
 	}
 	if id == "ext" && rapid.Bool().Draw(t, "has the upstream router") {
 		n.CIDR = "172.16.0.0/24"
@@ -114,7 +115,7 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 func drawRouter(t *rapid.T, name string) *model.Router {
 	r := &model.Router{
 		Name: name, EnableSNAT: usually(t, "snat", true, false), MAC: usually(t, "mac", model.MAC{2, 0, 0, 0, 1, rapid.Uint8Range(1, 3).Draw(t, "router mac")}, model.MAC{}, mac(t, "a port's mac")),
-		Internal: some(t, "internal", networks),
+		Internal: some(t, "internal", networks), Bandwidth: drawBandwidth(t),
 		External: &model.External{IPText: usually(t, "ip", "172.16.0.100", "", "172.16.0.101", "x"), NetworkID: usually(t, "ext net", "ext", "", "net-1")},
 		Peer:     &model.PeerRouter{IP: usually(t, "peer ip", peer, addresses...), MAC: usually(t, "peer mac", model.MAC{}, mac(t, "peer mac")), Write: usually[uint64](t, "peer write", 0, 1)},
 	}
@@ -149,6 +150,7 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 
 		SecurityGroups:   some(t, "groups", securityGroups),
 		AllowedAddresses: drawPrefixes(t),
+		Bandwidth:        drawBandwidth(t),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/flow"
 )
 
 // Switch is a bridge that VMs attach to: a worker's br-int, or a tenant bridge.
@@ -142,3 +143,17 @@ var switchesOf = state.NewFact(func(db state.View, network string) (out []Switch
 	}
 	return out
 })
+
+// NormalOutput returns the rules by which a learning bridge delivers to a port. On a tenant bridge NORMAL
+// must learn nothing from br-tun: that would be wrong after a migration.
+func NormalOutput(s Switch) []flow.Rule {
+	normal := flow.Output{Port: flow.Normal}
+	rules := []flow.Rule{{Table: flow.TableOutput, Actions: []flow.Action{normal}}}
+	if s.Tenant == 0 {
+		return rules
+	}
+	return append(rules, flow.Rule{
+		Table: flow.TableOutput, Priority: flow.PriorityFallback, Match: flow.Match{Registers: flow.Register(RegOrigin, 0)},
+		Actions: []flow.Action{flow.FromNowhere, normal},
+	})
+}

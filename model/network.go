@@ -47,6 +47,8 @@ type Network struct {
 	// PhysicalNetwork names the entry of the nodes' PhysIntfs that carries a FLAT or VLAN network.
 	// Empty: each node chooses, see Node.UplinksFor.
 	PhysicalNetwork string `json:"physicalNetwork,omitempty"`
+	// Bandwidth is the default of each of the network's ports.
+	Bandwidth Bandwidth `json:"bandwidth,omitzero" since:"16"`
 	// DedicatedBridge false gives a tunnel network no bridge of its own: its VMs attach to br-int.
 	DedicatedBridge *bool `json:"dedicatedBridge,omitempty"`
 	// DHCP false leaves DHCP requests to a server in the network.
@@ -118,6 +120,7 @@ func (n *Network) Validate(f *Faults) {
 	if n.ID == "" {
 		f.Add("networkId is empty: Kubernetes network ID cannot be null")
 	}
+	n.Bandwidth.Validate(f)
 	n.validateSegment(f)
 	if n.IPPool.Start.Is4() != n.IPPool.End.Is4() {
 		f.Add("ipPool goes from %s to %s: both must be IPv4 or both IPv6", n.IPPool.Start, n.IPPool.End)

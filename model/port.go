@@ -32,6 +32,8 @@ type Port struct {
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates
 	// AllowedAddresses are what the VM may send from besides IP.
 	AllowedAddresses []netip.Prefix `json:"allowedAddresses,omitempty"`
+	// Bandwidth overrides that of the network, for each direction that it sets.
+	Bandwidth Bandwidth `json:"bandwidth,omitzero" since:"16"`
 }
 
 // Kind implements Object.
@@ -146,6 +148,7 @@ func (p *Port) Validate(f *Faults) {
 	if p.MAC.IsMulticast() {
 		f.Add("macAddress %q is the address of a group, which no interface has", p.MAC)
 	}
+	p.Bandwidth.Validate(f)
 }
 
 // Warnings implements Warner.

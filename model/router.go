@@ -24,6 +24,8 @@ type Router struct {
 	// controllers in Kubernetes compare generation and observedGeneration.
 	Gateway      string `json:"gateway,omitempty"`
 	GatewayWrite uint64 `json:"gatewayWrite,omitempty"`
+	// Bandwidth limits the sum of the router's traffic with its external network.
+	Bandwidth Bandwidth `json:"bandwidth,omitzero" since:"16"`
 }
 
 // Route is a static route of a router. Its next hop lies in one of the router's networks.
@@ -123,6 +125,7 @@ func (r *Router) Validate(f *Faults) {
 	if r.Name == "" {
 		f.Add("name is empty: Kubevirt router name cannot be null")
 	}
+	r.Bandwidth.Validate(f)
 	r.validateRoutes(f)
 }
 
@@ -165,6 +168,9 @@ func (r *Router) Warnings() (out []string) {
 	}
 	if r.Peer != nil && r.Peer.MAC.IsMulticast() {
 		out = append(out, fmt.Sprintf("peerRouter.mac %s is the address of a group: nothing is sent there; leave it out, and kvnet asks for the right one", r.Peer.MAC))
+	}
+	if r.Bandwidth.Rates() != (Rates{}) && r.External == nil && r.Peer == nil {
+		out = append(out, "bandwidth has no effect: it limits external traffic, and the router has no external network")
 	}
 	if r.EnableSNAT && r.SNATIP().IsValid() && (r.Peer == nil || !r.Peer.IP.IsValid()) {
 		out = append(out, "peerRouter.ip is missing: VMs don't reach the outside before the upstream router is known")

@@ -19,11 +19,11 @@ var (
 // stages are the rules of a bridge with VMs that belong to no port and no network: how a frame passes from
 // stage to stage when no other rule takes it.
 func stages(s handlers.Switch, policy *model.Policy, uplinks []string) []flow.Rule {
-	delivery := explicit
+	delivery := explicit(s, policy)
 	if s.Learning {
-		delivery = learning
+		delivery = append(learning(s, policy), handlers.NormalOutput(s)...)
 	}
-	return slices.Concat(classify(s, policy, uplinks), delivery(s, policy), []flow.Rule{
+	return slices.Concat(classify(s, policy, uplinks), delivery, []flow.Rule{
 		{Table: flow.TablePortSecurity, Goto: flow.TableClaims},
 		{Table: flow.TableClaims, Goto: flow.TableServices},
 		{Table: flow.TableServices, Goto: flow.TableEgress},
@@ -118,7 +118,6 @@ func learning(s handlers.Switch, policy *model.Policy) []flow.Rule {
 		Table: flow.TableNotLocal, Priority: flow.PriorityGeneral, Match: flow.Match{Registers: multicast},
 		Actions: []flow.Action{stateless}, Goto: flow.TableFloodTrack,
 	}
-	output := flow.Rule{Table: flow.TableOutput, Actions: normal}
 	// When a bridge changes to explicit output, this rule outlasts the new ones for a moment. They must win,
 	// because NORMAL drops a frame from an uplink whose tag they have removed.
 	unbound := flow.Rule{Table: flow.TableUnbound, Priority: flow.PriorityGeneral, Match: flow.Match{Registers: toUnbound}, Actions: normal}
@@ -129,18 +128,14 @@ func learning(s handlers.Switch, policy *model.Policy) []flow.Rule {
 		return []flow.Rule{
 			notLocal(flow.PrioritySpecific, flow.Match{Registers: fromVM.And(handlers.RegMulticast, 1, 1)}),
 			notLocal(flow.PrioritySpecific, flow.Match{Registers: fromVM, EthType: flow.EthTypeARP}),
-			flood, {Table: flow.TableNotLocal, Goto: flow.TableUplink}, output, unbound,
-			{
-				Table: flow.TableOutput, Priority: flow.PriorityFallback, Match: flow.Match{Registers: flow.Register(handlers.RegOrigin, 0)},
-				Actions: []flow.Action{flow.FromNowhere, flow.Output{Port: flow.Normal}},
-			},
+			flood, {Table: flow.TableNotLocal, Goto: flow.TableUplink}, unbound,
 		}
 	case s.UnnamedUplinks || !policy.Closed():
-		return []flow.Rule{notLocal(0, flow.Match{}), output}
+		return []flow.Rule{notLocal(0, flow.Match{})}
 	}
 	return []flow.Rule{
 		notLocal(flow.PrioritySpecific, flow.Match{Registers: fromVM}),
 		notLocal(flow.PrioritySpecific, flow.Match{EthType: flow.EthTypeARP}),
-		flood, {Table: flow.TableNotLocal}, output, unbound,
+		flood, {Table: flow.TableNotLocal}, unbound,
 	}
 }

@@ -150,10 +150,16 @@ func (w *world) network() {
 		ID: fmt.Sprintf("n%d", i), Name: "net", Type: pick(w, model.NetworkFLAT, model.NetworkVLAN, model.NetworkVXLAN, model.NetworkGRE),
 		SegmentID: fmt.Sprint(firstSegment + w.rnd.IntN(segments)), GatewayIP: netip.AddrFrom4([4]byte{10, 10, byte(i), 1}), CIDR: fmt.Sprintf("10.10.%d.0/24", i),
 		PhysicalNetwork: pick(w, "", pick(w, physicalNetworks...)), DedicatedBridge: w.optional(), DHCP: w.optional(), Strict: w.rnd.IntN(2) == 0,
+		Bandwidth: w.bandwidth(),
 	})
 }
 
 func (w *world) optional() *bool { return pick(w, nil, new(true), new(false)) }
+
+func (w *world) bandwidth() model.Bandwidth {
+	rate := func() *int64 { return pick(w, nil, nil, new(int64(0)), new(int64(1000)), new(int64(2000))) }
+	return model.Bandwidth{IngressKbps: rate(), EgressKbps: rate()}
+}
 
 func (w *world) router() {
 	i := w.rnd.IntN(3)
@@ -166,6 +172,7 @@ func (w *world) router() {
 	if w.rnd.IntN(5) > 0 {
 		r.External = &model.External{IPText: fmt.Sprintf("172.16.0.%d", 100+w.rnd.IntN(3)), NetworkID: pick(w, "n3", "n0")}
 	}
+	r.Bandwidth = w.bandwidth()
 	old := w.db.Snapshot().Router(r.Name)
 	if w.rnd.IntN(6) > 0 {
 		r.Peer = &model.PeerRouter{IP: netip.AddrFrom4([4]byte{172, 16, 0, byte(1 + w.rnd.IntN(2))}), Write: uint64(w.rnd.IntN(3))}
@@ -186,7 +193,7 @@ func (w *world) router() {
 func (w *world) port() {
 	i := w.rnd.IntN(8)
 	n := w.rnd.IntN(4)
-	p := &model.Port{VMName: "vm", NetworkID: fmt.Sprintf("n%d", n), MAC: model.MAC{2, 0, 0, 0, 0, byte(i + 1)}}
+	p := &model.Port{VMName: "vm", NetworkID: fmt.Sprintf("n%d", n), MAC: model.MAC{2, 0, 0, 0, 0, byte(i + 1)}, Bandwidth: w.bandwidth()}
 	if w.rnd.IntN(6) > 0 {
 		p.IP = w.addr4(n)
 	}

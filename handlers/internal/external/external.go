@@ -35,13 +35,14 @@ type link struct {
 	handlers.Site
 	// key identifies the network in regNetwork, by its uplink and tag. The gateway cannot tell networks apart
 	// that have both in common. Their routers share what is learned.
-	key uint32
+	key   uint32
+	rates model.Rates
 }
 
 // linkOf returns the link of a router. ok is false if nothing can leave by it; others say why.
 func linkOf(db state.View, router string) (l link, ok bool) {
 	site := handlers.SiteOf(db, router)
-	return link{site, crc32.Update(uint32(site.ExternalTag), crc32.IEEETable, []byte(site.Patch))}, site.Router != "" && len(site.Check(handlers.RequireGateway, handlers.RequireMAC, handlers.RequirePatch, handlers.RequireExternalTag)) == 0
+	return link{site, crc32.Update(uint32(site.ExternalTag), crc32.IEEETable, []byte(site.Patch)), ratesOf.Of(db, router)}, site.Router != "" && len(site.Check(handlers.RequireGateway, handlers.RequireMAC, handlers.RequirePatch, handlers.RequireExternalTag)) == 0
 }
 
 func router(db state.View, r *model.Router, give handlers.Give) {
@@ -58,7 +59,8 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	if l.Combined {
 		rules = append(rules, l.shortcutFrom()...)
 	}
-	give(handlers.OwnerOf(name, "router", r.Name), flow.Set{Rules: rules}, nil)
+	meters, missing := l.meters()
+	give.Emit(handlers.OwnerOf(name, "router", r.Name), flow.Set{Rules: append(rules, handlers.On(l.Integration, meters...)...)}, missing)
 }
 
 func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
@@ -138,10 +140,11 @@ func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.
 			Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: mac}}, Goto: flow.TableGwExternal,
 		}
 		if g.sw == l.Integration {
-			r.Actions, r.Goto = []flow.Action{reenter}, 0
+			r.Actions, r.Goto = l.entering(reenter), 0
 		}
 		rules = append(rules, r)
 	}
+	rules = append(rules, l.limitArrivals(flow.Host(ip))...)
 	if handlers.IsProtected(db, l.Hostname, ip) { // the nodes would take the router's packets for a node's
 		for _, prefix := range handlers.ProtectedPrefixes(db, l.Hostname) {
 			rules = append(rules, flow.Rule{Switch: l.Integration, Table: flow.TableGwExternal, Priority: flow.PriorityException, Match: l.own(flow.Match{IPDst: prefix})})

@@ -87,10 +87,10 @@ func (l link) length(table handlers.RoutingTable) []flow.Rule {
 func (l link) nextHops(prefix netip.Prefix) []flow.Rule {
 	network, unrouted := handlers.Load(regNetwork, l.key), flow.Register(handlers.RegNextHop, 0)
 	rules := []flow.Rule{
-		{Table: flow.TableGwNextHop, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{Registers: unrouted}), Goto: flow.TableGwExternal},
+		{Table: flow.TableGwNextHop, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{Registers: unrouted}), Actions: l.leaving(), Goto: flow.TableGwExternal},
 		{
 			Table: flow.TableGwNextHop, Priority: flow.PriorityFallback, Match: l.own(flow.Match{}),
-			Actions: []flow.Action{network, flow.Move{From: flow.FieldReg5, To: flow.FieldReg7}}, Goto: flow.TableGwNeighbour,
+			Actions: l.leaving(network, flow.Move{From: flow.FieldReg5, To: flow.FieldReg7}), Goto: flow.TableGwNeighbour,
 		},
 		{Table: flow.TableGwNeighbour, Actions: []flow.Action{handlers.Load(regResolved, 0), flow.Resubmit{Table: flow.TableGwLearned}}, Goto: flow.TableGwResolved},
 		{Table: flow.TableGwResolved, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: flow.Register(regResolved, 1)}, Goto: flow.TableGwExternal},
@@ -103,7 +103,7 @@ func (l link) nextHops(prefix netip.Prefix) []flow.Rule {
 	if prefix.IsValid() {
 		rules = append(rules, flow.Rule{
 			Table: flow.TableGwNextHop, Priority: flow.PrioritySpecific, Match: l.own(flow.Match{IPDst: prefix}),
-			Actions: []flow.Action{network, flow.Move{From: flow.FieldIPDst, To: flow.FieldReg7}}, Goto: flow.TableGwNeighbour,
+			Actions: l.leaving(network, flow.Move{From: flow.FieldIPDst, To: flow.FieldReg7}), Goto: flow.TableGwNeighbour,
 		})
 	}
 	if l.PeerIP.IsValid() { // its MAC is the packet's already, and is not learned from just any frame

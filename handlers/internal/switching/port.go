@@ -15,10 +15,11 @@ var broadcast = model.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 func port(db state.View, p *model.Port, give handlers.Give) {
 	attachments, missing := handlers.Attachments(db, p)
 	anywhere := handlers.MayBeAnywhere(db, p)
+	rates := handlers.RatesOf(db, p)
 	var rules []flow.Rule
 	for _, a := range attachments {
-		rules = append(rules, handlers.On(a.DPID, slices.Concat(
-			classify(db, a, p.MAC, anywhere), forward(a, p.MAC, anywhere || len(attachments) > 1), output(a, p.MAC))...)...)
+		rules = append(rules, handlers.On(a.DPID, slices.Concat(classify(db, a, p.MAC, anywhere, rates.Egress != 0),
+			forward(a, p.MAC, anywhere || len(attachments) > 1), output(a, p.MAC), limits(db, a, p, rates))...)...)
 	}
 	if len(attachments) > 0 {
 		rules = slices.Concat(rules, reserveMAC(db, p, attachments), directARP(db, p, attachments))
@@ -27,8 +28,11 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 }
 
 // classify recognises the port by its interface, or by its MAC on unbound interfaces with the right tag.
-func classify(db state.View, a handlers.Attachment, mac model.MAC, anywhere bool) []flow.Rule {
+func classify(db state.View, a handlers.Attachment, mac model.MAC, anywhere, limited bool) []flow.Rule {
 	r := flow.Rule{Priority: flow.PrioritySpecific, Actions: []flow.Action{handlers.SubjectOf(mac).Load(), a.Segment.Load()}, Goto: flow.TablePortSecurity}
+	if limited {
+		r.Actions = append(r.Actions, handlers.LimitEgress)
+	}
 	if a.Interface != "" {
 		r.Table, r.Match.InPort = flow.TableClassify, flow.NamedPort(a.Interface)
 		r.Actions = append(r.Actions, handlers.Load(handlers.RegOrigin, handlers.OriginVM))
