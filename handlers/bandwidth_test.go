@@ -16,11 +16,11 @@ import (
 )
 
 func drawBandwidth(t *rapid.T) model.Bandwidth {
-	rates := []*int64{nil, nil, new(int64(0)), new(int64(1000)), new(int64(2000))}
+	rates := []*int32{nil, nil, new(int32(0)), new(int32(1000)), new(int32(2000))}
 	return model.Bandwidth{IngressKbps: pick(t, "ingress", rates), EgressKbps: pick(t, "egress", rates)}
 }
 
-func kbps(ingress, egress int64) model.Bandwidth {
+func kbps(ingress, egress int32) model.Bandwidth {
 	return model.Bandwidth{IngressKbps: &ingress, EgressKbps: &egress}
 }
 
@@ -39,7 +39,7 @@ func limitsOf(t *testing.T, l *handlertest.Lab, owner flow.Owner) (limits []stri
 				t.Errorf("%s and %s share the meter %s", users[id], o, id)
 			}
 			if users[id] = o; o == owner {
-				limits = append(limits, fmt.Sprintf("%x %d %d", uint64(r.Switch), r.Table, m.Kbps))
+				limits = append(limits, fmt.Sprintf("%x %d %d", uint32(r.Switch), r.Table, m.Kbps))
 			}
 		}
 	}, all.Handlers()...)
@@ -55,8 +55,8 @@ func TestAPortOverridesTheBandwidthOfItsNetworkForEachDirection(t *testing.T) {
 		want          []string
 	}{
 		{network: kbps(10, 20), want: []string{"c1 251 20", "c1 252 10"}},
-		{network: kbps(10, 20), port: model.Bandwidth{EgressKbps: new(int64(30))}, want: []string{"c1 251 30", "c1 252 10"}},
-		{network: kbps(10, 20), port: model.Bandwidth{IngressKbps: new(int64(0))}, want: []string{"c1 251 20"}},
+		{network: kbps(10, 20), port: model.Bandwidth{EgressKbps: new(int32(30))}, want: []string{"c1 251 30", "c1 252 10"}},
+		{network: kbps(10, 20), port: model.Bandwidth{IngressKbps: new(int32(0))}, want: []string{"c1 251 20"}},
 		{port: kbps(5, 0), want: []string{"c1 252 5"}},
 		{},
 	} {

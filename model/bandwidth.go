@@ -11,8 +11,8 @@ const MaxKbps = 1_000_000_000
 // Bandwidth holds limits in kbit/s. Ingress is towards a VM, or from the external network into a router.
 // A direction that is nil is not set, and 0 says that it has no limit.
 type Bandwidth struct {
-	IngressKbps *int64 `json:"ingressKbps,omitempty"`
-	EgressKbps  *int64 `json:"egressKbps,omitempty"`
+	IngressKbps *int32 `json:"ingressKbps,omitempty"`
+	EgressKbps  *int32 `json:"egressKbps,omitempty"`
 }
 
 // IsZero reports whether no direction is set.
@@ -25,7 +25,7 @@ func (b Bandwidth) Or(defaults Bandwidth) Bandwidth {
 
 // Rates returns the limits that b puts in force.
 func (b Bandwidth) Rates() Rates {
-	rate := func(kbps *int64) Kbps {
+	rate := func(kbps *int32) Kbps {
 		if kbps == nil {
 			return 0
 		}
@@ -36,7 +36,7 @@ func (b Bandwidth) Rates() Rates {
 
 // Validate implements Validator.
 func (b Bandwidth) Validate(f *Faults) {
-	check := func(field string, kbps *int64) {
+	check := func(field string, kbps *int32) {
 		if kbps != nil && (*kbps < 0 || *kbps > MaxKbps) {
 			f.Add("bandwidth.%s %d is not a rate from 1 to %d kbit/s, or 0 for no limit", field, *kbps, MaxKbps)
 		}

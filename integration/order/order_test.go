@@ -157,7 +157,7 @@ func (w *world) network() {
 func (w *world) optional() *bool { return pick(w, nil, new(true), new(false)) }
 
 func (w *world) bandwidth() model.Bandwidth {
-	rate := func() *int64 { return pick(w, nil, nil, new(int64(0)), new(int64(1000)), new(int64(2000))) }
+	rate := func() *int32 { return pick(w, nil, nil, new(int32(0)), new(int32(1000)), new(int32(2000))) }
 	return model.Bandwidth{IngressKbps: rate(), EgressKbps: rate()}
 }
 

@@ -228,7 +228,7 @@ func TestValidateRefusesValuesThatNoTextCanHave(t *testing.T) {
 		"reserved id":     {ID: 0xffffffff},
 		"unknown type":    {ID: 1, Type: 9},
 		"weight of all":   {ID: 1, Type: GroupAll, Buckets: []Bucket{{Weight: 1}}},
-		"meter":           {ID: 1, Type: GroupAll, Buckets: []Bucket{{Actions: []Action{Meter{1}}}}},
+		"meter":           {ID: 1, Type: GroupAll, Buckets: []Bucket{{Actions: []Action{Meter{ID: 1}}}}},
 		"bad bucket":      {ID: 1, Type: GroupSelect, Buckets: []Bucket{{Actions: []Action{Output{}}}}},
 		"write of no IP4": {ID: 1, Type: GroupSelect, Buckets: []Bucket{{Actions: []Action{SetIP{Field: FieldIPDst}}}}},
 	} {

@@ -28,6 +28,9 @@ type MeterConfig struct {
 	Rate, Burst uint32
 }
 
+// InKbps reports whether the meter limits bandwidth rather than packets.
+func (c MeterConfig) InKbps() bool { return c.Flags&MeterKbps != 0 }
+
 // Append appends flags, id and band. That is a METER_MOD after its command, and an entry of a METER_CONFIG
 // reply after its length.
 func (c MeterConfig) Append(b []byte) []byte {
