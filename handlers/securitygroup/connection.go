@@ -101,6 +101,17 @@ func related(mac model.MAC, ip netip.Addr, outbound bool) flow.Match {
 	return handlers.SubjectOf(mac).Match(m)
 }
 
+// relatedUDP is related for a port whose address is not known. Only TFTP expects UDP, and always from the server, so
+// the direction of the transfer tells which end has opened the control connection.
+func relatedUDP(mac model.MAC, outbound bool) []flow.Match {
+	matches := sides(mac, !outbound)
+	for i := range matches {
+		m := &matches[i]
+		m.IPProto, m.CTState = flow.ProtoUDP, flow.Masked32{Value: m.CTState.Value | flow.CTRel, Mask: m.CTState.Mask | flow.CTRel}
+	}
+	return matches
+}
+
 // errorsAboutReplies admit the ICMP errors that a port's replies cause, such as "fragmentation needed". No list
 // can: on the kernel datapath, Open vSwitch hides the connection's addresses and ports from a packet that is
 // related, but neither new nor a reply. ip is invalid if the port has no address that it can use.

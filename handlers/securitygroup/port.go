@@ -69,6 +69,9 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 			if ip.IsValid() && db.Policy().UsesHelpers() {
 				return append(sides(p.MAC, outbound), related(p.MAC, ip, outbound))
 			}
+			if p.Addressless() && db.Policy().UsesHelpers() {
+				return append(sides(p.MAC, outbound), relatedUDP(p.MAC, outbound)...)
+			}
 			return sides(p.MAC, outbound)
 		}
 		for _, e := range byPriority {
