@@ -53,6 +53,10 @@ type Network struct {
 	DedicatedBridge *bool `json:"dedicatedBridge,omitempty"`
 	// DHCP false leaves DHCP requests to a server in the network.
 	DHCP *bool `json:"dhcp,omitempty"`
+	// DHCPOptions go into the leases that kvnet gives.
+	DHCPOptions DHCPOptions `json:"dhcpOptions,omitzero" since:"16" rules:"-"`
+	// HostNameByDefault says that the Network of kvnet.io needs no dhcpOptions.hostName to give host names.
+	HostNameByDefault bool `json:"hostNameByDefault,omitempty" rules:"-"`
 	// Strict is set when a network is created, and never changes. Networks that earlier releases
 	// stored lack it, and keep working as they did: they use every uplink that may carry them, and
 	// share a VLAN id with an older network.
@@ -122,6 +126,7 @@ func (n *Network) Validate(f *Faults) {
 	}
 	n.Bandwidth.Validate(f)
 	n.validateSegment(f)
+	n.DHCPOptions.Validate(f)
 	if n.IPPool.Start.Is4() != n.IPPool.End.Is4() {
 		f.Add("ipPool goes from %s to %s: both must be IPv4 or both IPv6", n.IPPool.Start, n.IPPool.End)
 	}
@@ -175,7 +180,7 @@ func (n *Network) Warnings() (out []string) {
 	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))
 	}
-	return out
+	return append(out, n.dhcpWarnings()...)
 }
 
 // Bridge returns the name of the bridge that the network's VMs are plugged into.

@@ -78,6 +78,8 @@ type PortStatus struct {
 	Targets []Plug `json:"targets,omitempty"`
 	// VirtualIPs are the allowed addresses that this port announced last, the oldest first.
 	VirtualIPs []netip.Addr `json:"virtualIps,omitempty"`
+	// Declined is the port's address while its VM refuses it with DHCPDECLINE, because another machine uses it.
+	Declined netip.Addr `json:"declined,omitzero" rules:"-"`
 }
 
 // MaxVirtualIPs is how many virtual addresses a port holds. Another one replaces the oldest.

@@ -138,6 +138,20 @@ func (d *Decider) Announced(ctx context.Context, mac model.MAC, ip netip.Addr) e
 	return nil
 }
 
+// Declined stores that the VM of a port has declined its address by DHCP. An invalid address clears that.
+func (d *Decider) Declined(ctx context.Context, mac model.MAC, ip netip.Addr) error {
+	_, err := d.updatePorts(ctx, func(snap state.Snapshot) []*model.PortStatus {
+		if next := decide.Declined(snap, mac, ip); next != nil {
+			return []*model.PortStatus{next}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("store whether port %s declines its address: %w", mac, err)
+	}
+	return nil
+}
+
 // updatePorts stores the statuses that change returns in one transaction, and returns them.
 func (d *Decider) updatePorts(ctx context.Context, change func(state.Snapshot) []*model.PortStatus) ([]*model.PortStatus, error) {
 	for {

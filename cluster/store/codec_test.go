@@ -119,7 +119,8 @@ func full() []model.Object {
 	objects := []model.Object{
 		&model.Network{ID: "n", Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true,
 			CIDR: "10.0.0.0/24", HostRoutes: []model.HostRoute{{Destination: netip.MustParsePrefix("10.0.0.0/8"), Nexthop: ip}, {}},
-			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, Strict: true},
+			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, Strict: true,
+			DHCPOptions: model.DHCPOptions{HostName: true, DomainName: "d", SearchDomains: []string{"s"}, NTPServers: []netip.Addr{ip}, BootServer: ip, BootFile: "f"}},
 		&model.Router{Name: "r", Description: &text, EnableSNAT: true, MAC: mac, Internal: []string{"a"},
 			External: &model.External{IPText: "x", NetworkID: "n"}, Peer: &model.PeerRouter{IP: ip, MAC: mac, Write: 1 << 63},
 			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip}}},
@@ -144,7 +145,7 @@ func full() []model.Object {
 		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC,
 			Unsupported: true, Degraded: true, PluginInterfaces: true, OnlyExternalUplink: true, SharedUplink: true, InterfacesKnown: true, Unbound: []model.UnboundInterface{{Name: "tap", Bridge: "br-int", Tag: 5, HasMAC: true, HasID: true}}},
 		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Interface: "tap", Bridge: "br-int",
-			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int"}}, VirtualIPs: []netip.Addr{ip}},
+			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int"}}, VirtualIPs: []netip.Addr{ip}, Declined: ip},
 		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535},
 		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true},
 	}

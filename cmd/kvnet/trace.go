@@ -21,7 +21,8 @@ wants on all switches. Nothing is sent. -o wide shows every rule.
 With --live the trace uses the rules that the switches really hold. Then it sends a real
 packet in the name of the sender, and says how far that and its answer come.`,
 		Example: `  kvnet trace --from vm1 --to 203.0.113.5 --tcp 443
-  kvnet trace --from outside --to 172.16.0.150 --tcp 80 --live`,
+  kvnet trace --from outside --to 172.16.0.150 --tcp 80 --live
+  kvnet trace --from vm1 --to 255.255.255.255 --udp 67`,
 		Args: usage.Arguments(),
 	}, cli.Table, cli.Wide, cli.JSON, cli.YAML)
 	q := api.TraceQuery{Protocol: model.ProtocolICMP}

@@ -77,8 +77,16 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              declinedAddresses:
+                description: The addresses that the VM has declined by DHCP, because
+                  another machine in the network uses them.
+                items:
+                  maxLength: 45
+                  type: string
+                maxItems: 2
+                type: array
               externalAddresses:
-                description: The floating IPs that are forwarded to them.
+                description: The floating IPs that are forwarded to the addresses.
                 items:
                   maxLength: 45
                   type: string

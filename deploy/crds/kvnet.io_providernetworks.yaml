@@ -93,6 +93,49 @@ spec:
                 description: Whether DHCP announces the gateway as the default route.
                   Defaults to true.
                 type: boolean
+              dhcpOptions:
+                description: What else DHCP announces. Running guests get a change
+                  when they renew their lease.
+                properties:
+                  bootFile:
+                    description: The file that guests boot by PXE, or a URL for iPXE.
+                    maxLength: 127
+                    pattern: ^[!-~]*$
+                    type: string
+                  bootServer:
+                    description: The TFTP server that has bootFile.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  domainName:
+                    description: The domain of the VMs.
+                    maxLength: 253
+                    pattern: ^[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*$
+                    type: string
+                  hostName:
+                    description: |-
+                      Whether each VM gets its name, up to the first dot, as host name. Defaults to true for a Network that was
+                      created since this field exists, and otherwise to false.
+                    type: boolean
+                  ntpServers:
+                    description: The NTP servers. At most 8.
+                    items:
+                      format: ipv4
+                      maxLength: 15
+                      type: string
+                    maxItems: 8
+                    type: array
+                  searchDomains:
+                    description: The domains in which short names are looked up. At
+                      most 8, whose lengths, plus 2 for each, add up to at most 255.
+                    items:
+                      description: A domain name.
+                      maxLength: 253
+                      pattern: ^[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*$
+                      type: string
+                    maxItems: 8
+                    type: array
+                type: object
               dnsServers:
                 description: The DNS servers that DHCP announces. At most 8. The default
                   is 8.8.8.8 and 8.8.4.4.
@@ -279,6 +322,9 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              dhcpHostName:
+                description: True if DHCP gives VMs their host names.
+                type: boolean
               gateway:
                 description: The gateway address.
                 format: ipv4

@@ -3,6 +3,8 @@
 package all
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/handlers"
@@ -180,7 +182,11 @@ var features = []feature{
 		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
 		service: func(e env) service {
 			r := dhcp.NewResponder(dhcp.ResponderConfig{DB: e.DB, Logger: e.Logger, Send: e.sendToPort, Times: e.DHCP})
-			return service{receive: r.HandlePacketIn}
+			svc := service{receive: r.HandlePacketIn}
+			if e.Declines != nil {
+				svc.loop = Loop{"record declined leases", func(ctx context.Context) error { return r.RecordDeclines(ctx, e.Declines) }}
+			}
+			return svc
 		},
 	},
 	{

@@ -45,6 +45,8 @@ type Leader struct {
 	Recorder Recorder
 	Sender   Sender
 	DHCP     dhcp.LeaseTimes
+	// Declines stores the leases that VMs decline; nil: they are only logged.
+	Declines dhcp.Recorder
 	// NextHopSender sends ARP requests to next hops. It skips switches of another cluster.
 	NextHopSender routerarp.Sender
 	// HeardElsewhere reports whether another server reaches a switch.

@@ -43,6 +43,7 @@ func answer(q *dhcpv4.DHCPv4, l lease, times LeaseTimes) *reply {
 		r.options = append(r.options, times.options()...)
 	}
 	r.options = l.appendTo(r.options, room(q, l))
+	r.addConfigured(q, l, room(q, l))
 	return r
 }
 

@@ -51,15 +51,16 @@ func (l *lab) network(change func(*model.Network)) {
 
 // query is what a client says.
 type query struct {
-	kind      layers.DHCPMsgType
-	mac       string // default: vmF
-	ciaddr    string
-	server    string
-	requested string
-	clientID  string
-	maxSize   uint16
-	broadcast bool
-	tag       uint16
+	kind       layers.DHCPMsgType
+	mac        string // default: vmF
+	ciaddr     string
+	server     string
+	requested  string
+	clientID   string
+	parameters []byte
+	maxSize    uint16
+	broadcast  bool
+	tag        uint16
 }
 
 func (q query) frame(t testing.TB) []byte {
@@ -89,6 +90,9 @@ func (q query) frame(t testing.TB) []byte {
 	}
 	if q.clientID != "" {
 		d.Options = append(d.Options, layers.NewDHCPOption(layers.DHCPOptClientID, []byte(q.clientID)))
+	}
+	if q.parameters != nil {
+		d.Options = append(d.Options, layers.NewDHCPOption(layers.DHCPOptParamsRequest, q.parameters))
 	}
 	if q.maxSize != 0 {
 		d.Options = append(d.Options, layers.NewDHCPOption(layers.DHCPOptMaxMessageSize, []byte{byte(q.maxSize >> 8), byte(q.maxSize)}))

@@ -24,6 +24,8 @@ type lease struct {
 	dnses        []netip.Addr
 	routes       []model.HostRoute
 	defaultRoute bool
+	options      model.DHCPOptions
+	hostName     string // empty: none
 }
 
 // publicDNSes are the name servers of a network that names none, as in ONOS.
@@ -40,7 +42,11 @@ func leaseOf(db state.View, mac model.MAC) (l lease, ok bool) {
 	if n == nil || !n.ServesDHCP() || !n.GatewayIP.Is4() || !n.Prefix().Addr().Is4() {
 		return lease{}, false
 	}
-	return lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: n.DNSes, routes: n.HostRoutes, defaultRoute: n.DefaultRoute}, true
+	l = lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: n.DNSes, routes: n.HostRoutes, defaultRoute: n.DefaultRoute}
+	if l.options = n.DHCPOptions; l.options.HostName {
+		l.hostName = p.HostName()
+	}
+	return l, true
 }
 
 // mask is the subnet mask.

@@ -33,6 +33,7 @@ type ResponderConfig struct {
 type Responder struct {
 	config   ResponderConfig
 	limits   *portlimit.Limits
+	events   chan leaseEvent
 	declines rate.Sometimes // how often the log tells of them
 	failures rate.Sometimes // likewise
 }
@@ -40,7 +41,7 @@ type Responder struct {
 // NewResponder makes a Responder.
 func NewResponder(c ResponderConfig) *Responder {
 	return &Responder{
-		config: c, limits: portlimit.New(perSecond, atOnce),
+		config: c, limits: portlimit.New(perSecond, atOnce), events: make(chan leaseEvent, queueLen),
 		declines: rate.Sometimes{First: 3, Interval: 10 * time.Second}, failures: rate.Sometimes{First: 3, Interval: 10 * time.Second},
 	}
 }
@@ -61,6 +62,10 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 		return
 	}
 	if q.message.MessageType() == dhcpv4.MessageTypeDecline {
+		if ip := q.message.RequestedIPAddress(); specified(ip) && !ip.Equal(l.ip.AsSlice()) {
+			return // that is not this lease
+		}
+		r.report(leaseEvent{q.from, l.ip})
 		r.declines.Do(func() {
 			r.config.Logger.Warn("a VM says that somebody else has its address", "port", q.client(), "address", l.ip, "switch", sw)
 		})
@@ -69,6 +74,9 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	a := answer(q.message, l, r.config.Times)
 	if a == nil {
 		return
+	}
+	if p := db.Port(q.from); q.message.MessageType() == dhcpv4.MessageTypeRequest && a.message.YourIPAddr != nil && db.PortStatus(p).Declines(p) {
+		r.report(leaseEvent{mac: q.from})
 	}
 	response, err := q.frame(a)
 	if err == nil {

@@ -51,7 +51,7 @@ func Lease(ctx context.Context, ns *netns.NS, iface string) (map[string]string, 
 		return nil, fmt.Errorf("write the script of the DHCP client: %w", err)
 	}
 	out, err := ns.Command(ctx, "busybox", "udhcpc", "-i", iface, "-f", "-q", "-n", "-t", "3", "-T", "1",
-		"-O", "staticroutes", "-O", "mtu", "-s", script.Name()).CombinedOutput()
+		"-O", "staticroutes", "-O", "mtu", "-O", "search", "-O", "tftp", "-O", "bootfile", "-s", script.Name()).CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("ask for an address at %s in %s: %w: %s", iface, ns.Name, err, out)
 	}

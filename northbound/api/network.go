@@ -27,6 +27,8 @@ type Network struct {
 	DedicatedBridge *bool `json:"dedicatedBridge,omitempty" read:"exact" example:"true" onos:"-" wide:"DEDICATED-BRIDGE"`
 	// With false, kvnet does not answer DHCP requests and forwards them to a server in the network. Absent means true. ONOS has no such field.
 	DHCP *bool `json:"dhcp,omitempty" read:"exact" example:"true" onos:"-" wide:"DHCP"`
+	// What leases say besides addresses, routes and name servers. ONOS has no such field.
+	DHCPOptions *DHCPOptions `json:"dhcpOptions,omitempty" onos:"-"`
 } // @name KubevirtNetwork
 
 // IPPool is the range that a network's addresses are taken from, both ends
@@ -66,6 +68,7 @@ func (n *Network) convert() *model.Network {
 		PhysicalNetwork: text(n.PhysicalNetwork),
 		DedicatedBridge: n.DedicatedBridge,
 		DHCP:            n.DHCP,
+		DHCPOptions:     n.DHCPOptions.convert(),
 	}
 	if out.Type != model.NetworkFLAT { // as in ONOS
 		out.SegmentID = text(n.SegmentID)
@@ -79,12 +82,13 @@ func (n *Network) convert() *model.Network {
 	return out
 }
 
-// Apply implements Object. Of equal routes and name servers one is stored. All writers of networks
+// Apply implements Object. Of equal routes, servers and domains one is stored. All writers of networks
 // come through here, so this is where a new network becomes strict and a stored one stays as it was.
 func (n *Network) Apply(old model.Object) model.Object {
 	out := n.convert()
 	stored, _ := old.(*model.Network)
 	out.Strict = stored == nil || stored.Strict
+	out.DHCPOptions.SearchDomains, out.DHCPOptions.NTPServers = unique(out.DHCPOptions.SearchDomains), unique(out.DHCPOptions.NTPServers)
 	out.HostRoutes, out.DNSes = unique(out.HostRoutes), unique(out.DNSes)
 	return out
 }
@@ -105,6 +109,7 @@ func NetworkOf(n *model.Network) *Network {
 		PhysicalNetwork: textOrNil(n.PhysicalNetwork),
 		DedicatedBridge: n.DedicatedBridge,
 		DHCP:            n.DHCP,
+		DHCPOptions:     dhcpOptionsOf(n.DHCPOptions),
 	}
 	for _, r := range n.HostRoutes {
 		out.HostRoutes = append(out.HostRoutes, HostRoute{new(r.Destination.String()), addressText(r.Nexthop)})

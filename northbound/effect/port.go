@@ -65,10 +65,22 @@ func portWarnings(db state.Snapshot, p *model.Port) []string {
 	if p.Addressless() && (n == nil || n.ServesDHCP()) {
 		out = append(out, `the port has no ipAddress, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
 	}
+	if w := DeclinedAddress(db.View, p); w != "" {
+		out = append(out, w)
+	}
 	if n != nil {
 		out = append(append(out, addressWarnings(db, p, n)...), workerWarnings(db, p, n)...)
 	}
 	return out
+}
+
+// DeclinedAddress says that the VM of a port refuses its lease, or returns "".
+func DeclinedAddress(db state.View, p *model.Port) string {
+	if !db.PortStatus(p).Declines(p) {
+		return ""
+	}
+	return fmt.Sprintf("the VM declined %s (DHCPDECLINE), because another machine in the network uses it: "+
+		"remove the address there, or give the VM another one", p.IP)
 }
 
 // addressWarnings compares the addresses of a port with those of its network. Without a router, a VM may

@@ -37,6 +37,9 @@ const (
 // Trace traces the first packet of a connection, and its answer. The error is a *model.InvalidError
 // if the query names nobody.
 func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) {
+	if q.Protocol == model.ProtocolUDP && q.Port == dhcpServerPort {
+		q.SourcePort = cmp.Or(q.SourcePort, dhcpClientPort)
+	}
 	if q.Live { // conntrack may still know an earlier trace
 		q.SourcePort = cmp.Or(q.SourcePort, uint16(61000+rand.IntN(4000)))
 	}
@@ -52,6 +55,7 @@ func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) 
 	} else {
 		out = f.report(all, worst(all))
 	}
+	f.answerDHCP(&out, all[0][0])
 	if why := f.wrongReceiver(q.To, all[0][0]); why != "" {
 		out.Works, out.Request.Arrives, out.Answer = false, false, nil
 		out.Request.End += ", " + why

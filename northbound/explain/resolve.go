@@ -58,6 +58,13 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 	if from, p.Src, err = sender(db, q.From); err != nil {
 		return from, p, err
 	}
+	if from.port != nil && isDHCPRequest(p) && q.To == limitedBroadcast.String() {
+		if handlers.ForwardsDHCP(db.View, from.port) {
+			return from, p, invalid("to: kvnet floods the DHCP requests of %s to a server in its network: trace to that server's address", from)
+		}
+		p.Src, p.Dst = netip.IPv4Unspecified(), limitedBroadcast
+		return from, p, nil
+	}
 	var network string
 	if p.Dst, network, err = destination(db, q.To); err != nil {
 		return from, p, err

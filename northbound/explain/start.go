@@ -8,6 +8,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/southbound/packet"
 	"kvnet/southbound/trace"
 )
 
@@ -23,7 +24,9 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 		return lost("there is no network %s, which the port of %s names", from.port.NetworkID, from)
 	}
 	var trouble string
-	if p.EthDst, trouble = f.neighbour(from.network, nextHop(from.network, p.Dst)); trouble != "" {
+	if p.Dst == limitedBroadcast {
+		p.EthDst = packet.Broadcast
+	} else if p.EthDst, trouble = f.neighbour(from.network, nextHop(from.network, p.Dst)); trouble != "" {
 		return lost("%s", trouble)
 	}
 	if p.EthSrc = strangerMAC; from.port != nil {

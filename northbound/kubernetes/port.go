@@ -12,6 +12,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/readiness"
 )
 
@@ -302,6 +303,9 @@ func (m *mirror) noteObstacles(r *portRequest, p *model.Port) {
 	db := m.db.Snapshot()
 	if err := m.networkConflicts(p.NetworkID); err != nil {
 		r.note("network %s: %w", p.NetworkID, err)
+	}
+	if why := effect.DeclinedAddress(db.View, cmp.Or(db.Port(p.MAC), p)); why != "" {
+		r.note("%s", why)
 	}
 	for _, id := range readiness.MissingGroups(db, p) {
 		r.notes = append(r.notes, transient{fmt.Errorf("security group %s does not exist, so what it would allow is dropped", model.Shown(id))})

@@ -323,6 +323,13 @@ func (s *session) stateChanged(c model.Change) {
 		for _, f := range model.Versions[*model.FloatingIP](c) {
 			s.add(subject{model.KindRouter, f.RouterName}) // which may wait for its deletion
 		}
+	case model.KindPortStatus:
+		old, next := model.OldNew[*model.PortStatus](c)
+		if p := s.db.Snapshot().PortByKey(c.Key); p != nil && old.Declines(p) != next.Declines(p) {
+			s.add(subjectOf(p))
+			s.views.addViewOf(p)
+		}
+		return
 	case model.KindRouter, model.KindLoadBalancer:
 	default:
 		return

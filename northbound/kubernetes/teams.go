@@ -74,7 +74,7 @@ func newTeams(m *mirror) *teams {
 }
 
 func (t *teams) translator() team.Translator {
-	return team.Translator{Cluster: teamCluster{t.mirror}, DB: t.db.Snapshot().View}
+	return team.Translator{Cluster: teamCluster{t.mirror}, DB: t.db.Snapshot().View, ServersBefore: t.serversBefore}
 }
 
 // teamCluster implements team.Cluster with the informers' caches.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/handlers/dhcp"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -137,6 +138,9 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	d.add("interfaces seen", plugs...)
 	if len(p.AllowedAddresses) > 0 || p.Addressless() {
 		d.add("virtual addresses", virtual...)
+	}
+	if n := db.Network(p.NetworkID); n != nil && !n.DHCPOptions.IsZero() {
+		d.add("DHCP lease", dhcp.Describe(db.View, p.MAC)...)
 	}
 	d.add("router", shownNames(db.RoutersByInternal(p.NetworkID))...)
 	d.add("floating IP", floating...)

@@ -56,6 +56,7 @@ type Subnet struct {
 	MTU          int32
 	DNSServers   []netip.Addr
 	DefaultRoute bool
+	DHCPOptions  model.DHCPOptions
 }
 
 // TunnelNetwork returns a VXLAN network without a segment id.
@@ -112,9 +113,13 @@ func (s Subnet) network(id string, mtu int32) (*model.Network, error) {
 	case pool.End.Less(pool.Start):
 		return nil, fmt.Errorf("pool starts at %s, after its end %s", pool.Start, pool.End)
 	}
+	var faults model.Faults
+	if s.DHCPOptions.Validate(&faults); len(faults) > 0 {
+		return nil, faults.Err()
+	}
 	return &model.Network{
 		ID: id, Name: id, CIDR: s.CIDR.String(), GatewayIP: gateway, IPPool: pool, MTU: cmp.Or(s.MTU, mtu),
-		DNSes: s.DNSServers, DefaultRoute: s.DefaultRoute, Strict: true,
+		DNSes: s.DNSServers, DefaultRoute: s.DefaultRoute, DHCPOptions: s.DHCPOptions, Strict: true,
 	}, nil
 }
 

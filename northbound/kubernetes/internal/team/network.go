@@ -1,6 +1,8 @@
 package team
 
 import (
+	"net/netip"
+
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
 )
@@ -9,12 +11,28 @@ import (
 func (s *SubnetSpec) subnet(mtu int32, old *model.Network) defaults.Subnet {
 	out := defaults.Subnet{
 		CIDR: s.CIDR, Gateway: s.Gateway, Pool: model.IPPool(s.Pool), MTU: mtu, DNSServers: s.DNSServers,
-		DefaultRoute: s.DefaultRoute == nil || *s.DefaultRoute,
+		DefaultRoute: s.DefaultRoute == nil || *s.DefaultRoute, DHCPOptions: s.DHCPOptions.model(),
 	}
 	if old != nil && out.MTU == 0 {
 		out.MTU = old.MTU
 	}
 	return out
+}
+
+func (o DHCPOptions) model() model.DHCPOptions {
+	return model.DHCPOptions{
+		HostName: o.HostName != nil && *o.HostName, DomainName: o.DomainName, BootServer: o.BootServer, BootFile: o.BootFile,
+		SearchDomains: append([]string(nil), o.SearchDomains...), NTPServers: append([]netip.Addr(nil), o.NTPServers...),
+	}
+}
+
+// hostNameByDefault reports whether a Network gives host names unless its spec says otherwise. A stored one keeps its
+// default. A new one must not have to wait for the end of an upgrade.
+func (t Translator) hostNameByDefault(old *model.Network) bool {
+	if old != nil {
+		return old.HostNameByDefault
+	}
+	return t.ServersBefore == nil || model.CheckNewFields(nil, &model.Network{DHCPOptions: model.DHCPOptions{HostName: true}}, t.ServersBefore) == nil
 }
 
 func (t Translator) translateNetwork(r *Result, o *Object) {
@@ -24,7 +42,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	switch spec := o.Spec.(type) {
 	case *ProviderNetworkSpec:
 		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(spec.MTU, old))
-		hasVMs = !spec.External
+		if hasVMs = !spec.External; !hasVMs && !spec.DHCPOptions.model().IsZero() {
+			r.warn("dhcpOptions have no effect: an external network has no VMs")
+		}
 	case *NetworkSpec:
 		subnet := spec.subnet(spec.MTU, old)
 		if subnet.MTU == 0 {
@@ -34,6 +54,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		}
 		if n, err = defaults.TunnelNetwork(o.ID(), subnet); err == nil && old != nil {
 			n.SegmentID = old.SegmentID
+		}
+		if err == nil && t.hostNameByDefault(old) {
+			n.HostNameByDefault, n.DHCPOptions.HostName = true, spec.DHCPOptions.HostName == nil || *spec.DHCPOptions.HostName
 		}
 	}
 	if err != nil {

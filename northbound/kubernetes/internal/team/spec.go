@@ -96,6 +96,41 @@ type SubnetSpec struct {
 	DNSServers []netip.Addr `json:"dnsServers"`
 	// Whether DHCP announces the gateway as the default route. Defaults to true.
 	DefaultRoute *bool `json:"defaultRoute"`
+	// What else DHCP announces. Running guests get a change when they renew their lease.
+	DHCPOptions DHCPOptions `json:"dhcpOptions"`
+}
+
+// A domain name.
+//
+// +kubebuilder:validation:MaxLength=253
+// +kubebuilder:validation:Pattern=`^[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*$`
+type domainName = string
+
+// DHCPOptions is what leases say besides addresses, routes and name servers.
+type DHCPOptions struct {
+	// Whether each VM gets its name, up to the first dot, as host name. Defaults to true for a Network that was
+	// created since this field exists, and otherwise to false.
+	HostName *bool `json:"hostName"`
+	// The domain of the VMs.
+	DomainName domainName `json:"domainName"`
+	// The domains in which short names are looked up. At most 8, whose lengths, plus 2 for each, add up to at most 255.
+	// +kubebuilder:validation:MaxItems=8
+	SearchDomains []domainName `json:"searchDomains"`
+	// The NTP servers. At most 8.
+	// +kubebuilder:validation:MaxItems=8
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:Format=ipv4
+	// +kubebuilder:validation:items:MaxLength=15
+	NTPServers []netip.Addr `json:"ntpServers"`
+	// The TFTP server that has bootFile.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	BootServer netip.Addr `json:"bootServer"`
+	// The file that guests boot by PXE, or a URL for iPXE.
+	// +kubebuilder:validation:MaxLength=127
+	// +kubebuilder:validation:Pattern=`^[!-~]*$`
+	BootFile string `json:"bootFile"`
 }
 
 // NetworkSpec is the spec of a Network.

@@ -62,6 +62,8 @@ type NetworkStatus struct {
 	Gateway *netip.Addr `json:"gateway"`
 	// The addresses that kvnet allocates.
 	Pool *Pool `json:"pool"`
+	// True if DHCP gives VMs their host names.
+	DHCPHostName *bool `json:"dhcpHostName"`
 	// How full the pool of each prefix is. The gateway address is not counted.
 	// +kubebuilder:validation:MaxItems=2
 	PoolUsage []PoolUsage `json:"poolUsage"`
@@ -142,7 +144,7 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 		if n := stored[*model.Network](db, id); n != nil {
 			segment, _ := n.Segment()
 			s.SegmentID, s.MTU, s.Gateway, s.Pool = orNil(segment), &n.MTU, &n.GatewayIP, new(Pool(n.IPPool))
-			s.PoolUsage = []PoolUsage{UsageOf(db, n)}
+			s.PoolUsage, s.DHCPHostName = []PoolUsage{UsageOf(db, n)}, orNil(n.DHCPOptions.HostName)
 		}
 		return s
 	case KindRouter:

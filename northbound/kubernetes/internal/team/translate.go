@@ -13,6 +13,8 @@ import (
 type Translator struct {
 	Cluster Cluster
 	DB      state.View
+	// ServersBefore names the servers whose rules version is lower than the given one; nil: there are none.
+	ServersBefore func(rulesVersion int) []string
 }
 
 func problem(code model.ProblemCode, format string, args ...any) *model.Problem {

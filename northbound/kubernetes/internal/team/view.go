@@ -49,7 +49,12 @@ type PortStatus struct {
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=45
 	Addresses []netip.Addr `json:"addresses,omitempty"`
-	// The floating IPs that are forwarded to them.
+	// The addresses that the VM has declined by DHCP, because another machine in the network uses them.
+	// +kubebuilder:validation:MaxItems=2
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=45
+	DeclinedAddresses []netip.Addr `json:"declinedAddresses,omitempty"`
+	// The floating IPs that are forwarded to the addresses.
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=45
@@ -77,6 +82,9 @@ func VMPort(db state.View, p *model.Port) PortStatus {
 	if p.IP.IsValid() {
 		s.Addresses = []netip.Addr{p.IP}
 		s.ExternalAddresses = ExternalAddresses(db, p.NetworkID, p.IP)
+	}
+	if db.PortStatus(p).Declines(p) {
+		s.DeclinedAddresses = s.Addresses
 	}
 	for _, id := range p.SecurityGroups[:min(len(p.SecurityGroups), maxShown)] {
 		switch owner, name, _, _ := defaults.SplitID(id); {
