@@ -33,7 +33,12 @@ root:
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) gcc git keepalived mount openssl time
+	@.ci/deps $(LAB) dhclient gcc git keepalived mount openssl time
+
+# The long cases boot a guest by PXE.
+.PHONY: pxe
+pxe:
+	@.ci/deps dnsmasq ipxe qemu-system-x86_64
 
 ##@ Build
 
@@ -126,7 +131,7 @@ test-bare: root ## Run demo and test in a new minimal Debian (SUITE=trixie, TARG
 test-long: SHORT :=
 test-long: HEAVYTEST := $(RACETEST)
 test-long: PARALLEL := -p 1 -parallel 3
-test-long: root vet test ## Run vet, and test with all cases and repetitions
+test-long: root pxe vet test ## Run vet, and test with all cases and repetitions
 
 .PHONY: vet
 vet: ## Run go vet
@@ -185,7 +190,7 @@ test-overlay: root deps build ## Run the packet tests on tunnel networks (OVERLA
 		$(GOTEST) -timeout 30m ./integration/packets -run '^Test(Overlay|Routing|SNAT|LB|FIP|SecurityGroups)' -inside $$type $(TESTFLAGS); done
 
 .PHONY: test-tenants
-test-tenants: root deps build ## Run all cases of tenant networks, with keepalived
+test-tenants: root deps pxe build ## Run all cases of tenant networks, with keepalived
 	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants -skip '^TestRouter' $(TESTFLAGS)
 
 .PHONY: test-router

@@ -52,6 +52,7 @@ func TestCombinedNode(t *testing.T) {
 		{"a static route leads to an external host", externalNextHop, long, common},
 		{"FTP opens the announced connection", ftpHelper, long, common},
 		{"TFTP opens the announced connection", tftpHelper, long, common},
+		{"real clients get DHCP options", first(dhcpOptions), long, []layoutPair{onBrInt}},
 
 		{"a copied router is separate from the original", first(copiedRouter), long, []layoutPair{dedicated, onBrInt, vlans}},
 		{"a router accepts packets only from its networks", first(routerMACFromOutside), long, common},

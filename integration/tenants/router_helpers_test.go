@@ -210,15 +210,21 @@ func (s *site) fromNewPort(h *host, to netip.AddrPort) sender {
 
 func tftpHelper(s *site, l layoutPair) {
 	for _, f := range s.addFileTransfers(l) {
-		client, seen := f.requestTFTP()
-		s.expectDrop("TFTP data to another port "+f.name, s.fromNewPort(f.server, nextPort(seen)), f.client)
-		s.expectDrop("TFTP data from another host "+f.name, s.fromNewPort(f.bystander, seen), f.client)
-		transfer := s.openUDP(f.server, 0) // the server responds from a new port (RFC 1350)
-		for block := range byte(2) {
-			source := s.expectDatagram("TFTP data "+f.name, transfer, seen, client, append([]byte{0, 3, 0, block + 1}, make([]byte, 512)...))
-			if from := s.expectDatagram("TFTP acknowledgement "+f.name, client, source, transfer, []byte{0, 4, 0, block + 1}); from != seen {
-				s.t.Errorf("TFTP %s: the request came from %s, the acknowledgement from %s", f.name, seen, from)
-			}
+		f.expectTFTP()
+	}
+}
+
+// expectTFTP checks that a request opens the transfer, and nothing else.
+func (f fileTransfer) expectTFTP() {
+	s := f.site
+	client, seen := f.requestTFTP()
+	s.expectDrop("TFTP data to another port "+f.name, s.fromNewPort(f.server, nextPort(seen)), f.client)
+	s.expectDrop("TFTP data from another host "+f.name, s.fromNewPort(f.bystander, seen), f.client)
+	transfer := s.openUDP(f.server, 0) // the server responds from a new port (RFC 1350)
+	for block := range byte(2) {
+		source := s.expectDatagram("TFTP data "+f.name, transfer, seen, client, append([]byte{0, 3, 0, block + 1}, make([]byte, 512)...))
+		if from := s.expectDatagram("TFTP acknowledgement "+f.name, client, source, transfer, []byte{0, 4, 0, block + 1}); from != seen {
+			s.t.Errorf("TFTP %s: the request came from %s, the acknowledgement from %s", f.name, seen, from)
 		}
 	}
 }

@@ -41,6 +41,10 @@ func TestTenants(t *testing.T) {
 		{"the switch limits DHCP requests", dhcpFlood, long, []layout{vxlan, vlan}},
 		{"a tenant runs its own DHCP server", tenantDHCPServer, short, []layout{vxlan, vlan, vxlanOnBrInt}},
 		{"a VM cannot answer DHCP in place of kvnet", rogueDHCPServer, long, []layout{vxlan, vlan}},
+		{"real clients get the DHCP options of their tenant", dhcpOptions, short, []layout{vxlanOnBrInt, vlan}},
+		{"a declined lease is reported", declinedLease, long, []layout{flat}},
+		{"a guest boots by PXE", pxeBoot, long, []layout{vxlanOnBrInt, vlan}},
+		{"TFTP works for a port without an address", tftpWithoutAddress, short, []layout{vxlanOnBrInt, vlan}},
 
 		{"a tunnel network needs no bridge", networkWithoutBridge, long, []layout{vxlanOnBrInt, geneveBrInt}},
 		{"both bridge layouts share a network", mixedBridges, short, []layout{vxlan, gre}},
