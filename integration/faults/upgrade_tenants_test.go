@@ -26,12 +26,15 @@ type object = map[string]any
 // tenantLab is a gateway and two workers with managed bridges. A VXLAN and a VLAN network share a router.
 type tenantLab struct {
 	*harness.Bare
-	t     *testing.T
-	ctx   context.Context
-	vms   []*tenantVM
-	paths []path
+	t      *testing.T
+	ctx    context.Context
+	vms    []*tenantVM
+	paths  []path
+	router object
 	// fromSecond says that the earlier server is v0.2.0, which has another pipeline and no tunnel networks on br-int.
 	fromSecond bool
+	// ineffective are the keys of objects whose rules are meant to wait.
+	ineffective []string
 }
 
 type tenantVM struct {
@@ -41,9 +44,8 @@ type tenantVM struct {
 	bound          bool // by attached-mac; otherwise only the port's deviceId says where it is
 }
 
-// upgradeTenants replaces the server of a tenantLab under traffic. If packets are lost, lossy
-// reports whether that also happens while nothing changes.
-func upgradeTenants(t *testing.T, earlier string, upgrade func(*tenantLab)) (lossy bool, err error) {
+// newTenantLab starts a tenantLab with the server of an earlier release.
+func newTenantLab(t *testing.T, earlier string) *tenantLab {
 	if isFirstRelease(earlier) {
 		t.Skip("this release has no tunnel networks")
 	}
@@ -53,10 +55,17 @@ func upgradeTenants(t *testing.T, earlier string, upgrade func(*tenantLab)) (los
 	})}
 	l.fromSecond = isSecondRelease(earlier)
 	l.setUp()
+	return l
+}
+
+// upgradeTenants replaces the server of a tenantLab under traffic. If packets are lost, lossy
+// reports whether that also happens while nothing changes.
+func upgradeTenants(t *testing.T, earlier string, upgrade func(*tenantLab)) (lossy bool, err error) {
+	l := newTenantLab(t, earlier)
 	began := time.Now()
 	lost, broken := l.underTraffic(func() { upgrade(l) })
 	if took := time.Since(began); lost != nil && broken == nil {
-		calm, _ := l.underTraffic(func() { l.must(pass(ctx, took)) })
+		calm, _ := l.underTraffic(func() { l.must(pass(l.ctx, took)) })
 		lossy = calm != nil
 	}
 	return lossy, errors.Join(lost, broken)
@@ -79,7 +88,8 @@ func (l *tenantLab) setUp() {
 	if !l.fromSecond {
 		internal = append(internal, l.addNetworkOnBrInt(tunnel.bound2))
 	}
-	l.Create(l.ctx, "router", testbed.RouterBody("r1", "fa:00:00:00:00:0a", "external", "172.16.0.100", internal...))
+	l.router = testbed.RouterBody("r1", "fa:00:00:00:00:0a", "external", "172.16.0.100", internal...)
+	l.Create(l.ctx, "router", l.router)
 	l.addPaths(1, "VXLAN", tunnel, tagged)
 	l.addPaths(2, "VLAN", tagged, tunnel)
 }
@@ -293,6 +303,9 @@ func (l *tenantLab) waitInstalled() {
 		if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State != "installed" }); i >= 0 {
 			return fmt.Errorf("%+v", flows[i])
 		}
+		waiting = slices.DeleteFunc(waiting, func(w server.Waiting) bool {
+			return slices.ContainsFunc(l.ineffective, func(key string) bool { return strings.HasSuffix(w.Owner, "/"+key) })
+		})
 		if len(waiting) > 0 {
 			return fmt.Errorf("%+v", waiting)
 		}

@@ -58,6 +58,7 @@ func TestUpgrade(t *testing.T) {
 			}
 		})
 	}
+	t.Run("new features wait for their fields", func(t *testing.T) { upgradeWithoutNewFields(t, earlier) })
 }
 
 // upgradeOf upgrades a cluster of n servers. If packets are lost, lossy reports whether
