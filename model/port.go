@@ -32,6 +32,8 @@ type Port struct {
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates
 	// AllowedAddresses are what the VM may send from besides IP.
 	AllowedAddresses []netip.Prefix `json:"allowedAddresses,omitempty"`
+	// Bandwidth overrides that of the network, for each direction that it sets.
+	Bandwidth Bandwidth `json:"bandwidth,omitzero" since:"16"`
 }
 
 // Kind implements Object.
@@ -76,6 +78,8 @@ type PortStatus struct {
 	Targets []Plug `json:"targets,omitempty"`
 	// VirtualIPs are the allowed addresses that this port announced last, the oldest first.
 	VirtualIPs []netip.Addr `json:"virtualIps,omitempty"`
+	// Declined is the port's address while its VM refuses it with DHCPDECLINE, because another machine uses it.
+	Declined netip.Addr `json:"declined,omitzero" rules:"-"`
 }
 
 // MaxVirtualIPs is how many virtual addresses a port holds. Another one replaces the oldest.
@@ -146,6 +150,7 @@ func (p *Port) Validate(f *Faults) {
 	if p.MAC.IsMulticast() {
 		f.Add("macAddress %q is the address of a group, which no interface has", p.MAC)
 	}
+	p.Bandwidth.Validate(f)
 }
 
 // Warnings implements Warner.
