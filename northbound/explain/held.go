@@ -51,6 +51,10 @@ func (f *fabric) read(b *trace.Bridge) error {
 	if err != nil {
 		return err
 	}
+	meters, err := s.Meters(ctx)
+	if refused := new(openflow.RefusedError); err != nil && !errors.As(err, &refused) {
+		return err
+	}
 	wanted := make(map[flow.Key]trace.Rule, len(b.Rules))
 	for _, r := range b.Rules {
 		r.Rule = numbered(b, r.Rule)
@@ -61,14 +65,14 @@ func (f *fabric) read(b *trace.Bridge) error {
 		if effect.Learned(e.Table) {
 			e = e.WithoutTimeouts()
 		}
-		r := trace.Rule{Rule: e.Rule, Owner: foreign}
+		r := trace.Rule{Rule: withLimit(e.Rule, meters), Owner: foreign}
 		switch w, ok := wanted[e.Rule.Key()]; {
 		case tap.Owns(e.Cookie):
 			continue
 		case e.DecodeErr != nil:
 			f.note("%s has a rule in table %d with priority %d that kvnet can't read. The trace leaves it out.", bridgeName(b), e.Table, e.Priority)
 			continue
-		case ok && w.SameEffect(e.Rule):
+		case ok && withLimit(w.Rule, meters).SameEffect(r.Rule):
 			r.Owner, r.SharedWith = w.Owner, w.SharedWith
 		case effect.Learned(e.Table):
 			r.Owner = learned
@@ -126,8 +130,10 @@ func (f *fabric) differences(wanted, held []exchange) (out []string) {
 				continue
 			}
 			key := numbered(b, s.Rule.Rule).Key()
-			if !slices.ContainsFunc(b.Rules, func(r trace.Rule) bool { return r.Owner == s.Rule.Owner && numbered(b, r.Rule).Key() == key }) {
+			if i := slices.IndexFunc(b.Rules, func(r trace.Rule) bool { return r.Owner == s.Rule.Owner && numbered(b, r.Rule).Key() == key }); i < 0 {
 				out = appendNew(out, "%s lacks a rule of %s: %s", bridgeName(b), s.Rule.Owner, s.Rule)
+			} else if has, wants := limitOf(b.Rules[i].Rule), limitOf(s.Rule.Rule); has != wants {
+				out = appendNew(out, "The bandwidth on %s is %s, but %s wants %s.", bridgeName(b), has, s.Rule.Owner, wants)
 			}
 			for a := range flow.Deep(s.Rule.Actions) {
 				if g, ok := a.(flow.ToGroup); ok && b.Groups[g.ID].String() != s.Bridge.Groups[g.ID].String() {

@@ -81,6 +81,15 @@ func randomCloud(r *rand.Rand, gateway string) *cloud {
 		c.addNetwork(n)
 		c.addBalancer(n)
 	}
+	for _, o := range c.objects {
+		limit := model.Bandwidth{IngressKbps: pick(c, nil, new(int32(1000))), EgressKbps: pick(c, nil, new(int32(1000)))}
+		switch o := o.(type) {
+		case *model.Port:
+			o.Bandwidth = limit
+		case *model.Router:
+			o.Bandwidth = limit
+		}
+	}
 	return c
 }
 

@@ -56,6 +56,8 @@ func (f *fabric) fromRouters(s trace.Step) bool {
 func (f *fabric) stageOf(steps []trace.Step) string {
 	last := steps[len(steps)-1]
 	switch {
+	case isLimit(last):
+		return stageBandwidth
 	case f.routes(last.Bridge) && last.Table != flow.TableClassify:
 		return ""
 	case last.Table == flow.TableTunnelDefault && f.fromRouters(last):

@@ -20,7 +20,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 	for i, s := range l.path.Steps {
 		step, after := api.Step{Node: s.Bridge.Node, Bridge: s.Bridge.Name}, last
 		rest := l.path.Steps[i+1:]
-		if len(rest) > 0 && rest[0].Hop == nil && rest[0].Table == flow.TableUntag { // it reads as a part of this step
+		for len(rest) > 0 && (isLimit(rest[0]) || rest[0].Hop == nil && rest[0].Table == flow.TableUntag) { // it reads as a part of this step
 			rest = rest[1:]
 		}
 		if len(rest) > 0 {
@@ -83,6 +83,9 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 	if parts, ok := handlers.OwnerParts("securitygroup/group", r.Owner); ok {
 		return "security group " + parts[0] + " allows it", false
 	}
+	if text := f.limitStep(s); text != "" {
+		return text, false
+	}
 	var tracking, sending []string
 	next := r.Goto
 	for a := range flow.Deep(r.Actions) {
@@ -102,7 +105,9 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 			}
 			sending = appendNew(sending, "%s", text)
 		case flow.Resubmit:
-			next = a.Table
+			if a != handlers.LimitIngress && a != handlers.LimitEgress {
+				next = a.Table
+			}
 		}
 	}
 	if text := f.routeStep(s, after); text != "" {
