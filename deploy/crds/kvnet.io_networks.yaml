@@ -79,6 +79,24 @@ spec:
           spec:
             description: The network's addresses.
             properties:
+              bandwidth:
+                description: The limits of each VM interface. A VM's annotation interfaces
+                  overrides them; if the network is not its namespace's, only with
+                  lower ones.
+                properties:
+                  egress:
+                    description: Bits per second from a VM or a router, from 1k to
+                      1T.
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                  ingress:
+                    description: Bits per second towards a VM or a router, from 1k
+                      to 1T.
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                type: object
               cidr:
                 description: The network's IPv4 prefix, of 8 to 30 bits. Immutable.
                 maxLength: 18

@@ -124,6 +124,23 @@ spec:
           status:
             description: What kvnet has chosen, and whether the router works.
             properties:
+              bandwidth:
+                description: The limits of the router's external traffic, from routerBandwidth
+                  of the ProviderNetwork.
+                properties:
+                  egress:
+                    description: 'Bits per second to the external network. Absent:
+                      there is no limit.'
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                  ingress:
+                    description: 'Bits per second from the external network. Absent:
+                      there is no limit.'
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                type: object
               conditions:
                 description: The condition Ready says whether the object works, and
                   if not, why.

@@ -21,6 +21,8 @@ type Network struct {
 	HostRoutes []HostRoute `json:"hostRoutes,omitempty" validate:"dive"`
 	IPPool     *IPPool     `json:"ipPool" validate:"required"`
 	DNSes      []string    `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip"`
+	// The limits of each port that has none of its own. ONOS has no such field.
+	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`
 	// For FLAT and VLAN: the entry of the nodes' phyIntfs that carries the network. If absent, each node uses the entry with the network's id or name, else its only candidate. ONOS has no such field.
 	PhysicalNetwork *string `json:"physicalNetwork,omitempty" read:"exact" validate:"omitempty,key" example:"physnet1" maxLength:"4096" onos:"-" wide:"PHYSICAL-NETWORK"`
 	// For tunnel networks: false creates no bridge for the network, and its VMs attach to br-int. Absent means true. ONOS has no such field.
@@ -63,6 +65,7 @@ func (n *Network) convert() *model.Network {
 		CIDR:         *n.CIDR,
 		IPPool:       model.IPPool{Start: address(n.IPPool.Start), End: address(n.IPPool.End)},
 
+		Bandwidth:       n.Bandwidth.model(),
 		PhysicalNetwork: text(n.PhysicalNetwork),
 		DedicatedBridge: n.DedicatedBridge,
 		DHCP:            n.DHCP,
@@ -102,6 +105,7 @@ func NetworkOf(n *model.Network) *Network {
 		SegmentID:    textOrNil(n.SegmentID),
 		IPPool:       &IPPool{addressText(n.IPPool.Start), addressText(n.IPPool.End)},
 
+		Bandwidth:       bandwidthOf(n.Bandwidth),
 		PhysicalNetwork: textOrNil(n.PhysicalNetwork),
 		DedicatedBridge: n.DedicatedBridge,
 		DHCP:            n.DHCP,

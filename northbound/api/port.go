@@ -26,6 +26,8 @@ type Port struct {
 	SecurityGroups []string `json:"securityGroups" example:"sg-1"`
 	// Prefixes from which the VM may send besides ipAddress, for example for an address that it shares with others. ONOS has no such field.
 	AllowedAddresses []string `json:"allowedAddresses,omitempty" validate:"dive,prefix" example:"192.0.2.100/32" format:"cidr" onos:"-"`
+	// The port's limits, in place of its network's. ONOS has no such field.
+	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`
 } // @name KubevirtPort
 
 // QualifiedVMName returns namespace/name for the port of a VM in Kubernetes, and vmName otherwise.
@@ -90,6 +92,7 @@ func (p *Port) Apply(old model.Object) model.Object {
 		PortNumber:       number,
 		SecurityGroups:   sortedSet(p.SecurityGroups),
 		AllowedAddresses: allowed,
+		Bandwidth:        p.Bandwidth.model(),
 	}
 	auto := text(p.IP) == autoAddress
 	present, _ := old.(*model.Port)
@@ -117,6 +120,7 @@ func PortOf(p *model.Port) *Port {
 		IP:             addressText(p.IP),
 		DeviceID:       textOrNil(string(p.DeviceID)),
 		SecurityGroups: p.SecurityGroups,
+		Bandwidth:      bandwidthOf(p.Bandwidth),
 	}
 	for _, a := range p.AllowedAddresses {
 		out.AllowedAddresses = append(out.AllowedAddresses, a.String())

@@ -29,6 +29,8 @@ type Router struct {
 	Routes []Route `json:"routes,omitempty" validate:"dive" onos:"-"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
 	Gateway *string `json:"gateway,omitempty" example:"gateway-1"`
+	// Limits of the sum of all traffic with the external network. ONOS has no such field.
+	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`
 } // @name KubevirtRouter
 
 type RouterExternal struct {
@@ -80,6 +82,7 @@ func (r *Router) Apply(before model.Object) model.Object {
 	out := &model.Router{
 		Name:         *r.Name,
 		Description:  r.Description,
+		Bandwidth:    r.Bandwidth.model(),
 		EnableSNAT:   r.EnableSNAT != nil && *r.EnableSNAT,
 		MAC:          mac(r.MAC),
 		Internal:     sortedSet(r.Internal),
@@ -123,6 +126,7 @@ func RouterOf(r *model.Router, gateway string, peerMAC model.MAC) *Router {
 		EnableSNAT:  &r.EnableSNAT,
 		MAC:         upperMAC(r.MAC),
 		Description: r.Description,
+		Bandwidth:   bandwidthOf(r.Bandwidth),
 		Internal:    r.Internal,
 		Routes:      routesOf(r.Routes),
 		Gateway:     textOrNil(gateway),

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // The annotations of a VM's template, as ONOS reads them.
@@ -36,6 +37,10 @@ type vmAnnotations struct {
 type addressing struct {
 	ip      string // empty: one from the pool
 	allowed []netip.Prefix
+
+	bandwidth model.Bandwidth
+	// keepsBandwidth says that bandwidth is invalid, so the port keeps what it has.
+	keepsBandwidth bool
 }
 
 type addressingKey struct {
@@ -70,13 +75,14 @@ func (v *vm) readAddresses(text string) {
 	v.addresses, v.invalid = map[string][]addressing{}, map[addressingKey]bool{}
 	for i, raw := range list {
 		var x struct {
-			Network string `json:"network"`
-			Address string `json:"ipAddress"`
-			Allowed any    `json:"allowedAddresses"`
+			Network   string          `json:"network"`
+			Address   string          `json:"ipAddress"`
+			Allowed   any             `json:"allowedAddresses"`
+			Bandwidth json.RawMessage `json:"bandwidth"`
 		}
 		err := json.Unmarshal(raw, &x) // after a value of the wrong type it reads on
-		if err == nil && (x.Network == "" || x.Address == "" && x.Allowed == nil) {
-			err = errors.New("each element needs network and ipAddress or allowedAddresses")
+		if err == nil && (x.Network == "" || x.Address == "" && x.Allowed == nil && x.Bandwidth == nil) {
+			err = errors.New("each element needs network and ipAddress, allowedAddresses or bandwidth")
 		}
 		if err != nil {
 			v.ignore("annotation %s: [%d]: %v", addressesAnnotation, i, err)
@@ -96,7 +102,14 @@ func (v *vm) readAddresses(text string) {
 		if len(allowed) <= model.MaxAllowedAddresses {
 			v.allowedTotal += len(allowed)
 		}
-		v.addresses[x.Network] = append(v.addresses[x.Network], addressing{x.Address, allowed})
+		element := addressing{ip: x.Address, allowed: allowed}
+		if x.Bandwidth != nil {
+			if element.bandwidth, err = team.ReadBandwidth(fmt.Sprintf("[%d].bandwidth", i), x.Bandwidth); err != nil {
+				v.ignore("annotation %s: %v", addressesAnnotation, err)
+				element.keepsBandwidth = true
+			}
+		}
+		v.addresses[x.Network] = append(v.addresses[x.Network], element)
 	}
 }
 

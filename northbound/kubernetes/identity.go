@@ -95,7 +95,7 @@ func (m *mirror) addressesOf(r *portRequest) addressing {
 			r.note("allowedAddresses: %s is refused: network %s does not belong to this namespace", p, r.attachment.network)
 		}
 	}
-	out := addressing{asked.ip, m.availableAllowed(r, allowed)}
+	out := addressing{ip: asked.ip, allowed: m.availableAllowed(r, allowed)}
 	// A running guest keeps using its lease, and port security would drop its packets.
 	edited := vm.running && asked.ip != nth(vm.started[r.network], r.index).ip
 	if ip, err := netip.ParseAddr(asked.ip); err == nil && edited && current != nil && current.IP.IsValid() && current.IP != ip {

@@ -53,7 +53,7 @@ func (m *mirror) applyLimits(ctx context.Context, r *portRequest) (bool, error) 
 
 func (r *portRequest) usableAddresses() (addressing, error) {
 	v, current := r.vm.vm, r.current()
-	asked, stored := nth(v.addresses[r.network], r.index), addressing{}
+	asked, stored := nth(v.addresses[r.network], r.index), addressing{keepsBandwidth: true}
 	if current != nil {
 		if stored.allowed = current.AllowedAddresses; current.IP.IsValid() && !current.IPGiven {
 			stored.ip = current.IP.String()

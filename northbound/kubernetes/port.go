@@ -270,6 +270,7 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	if err != nil {
 		return nil, err
 	}
+	next.Bandwidth = m.bandwidthOf(r)
 	next.Origin = r.vm.origin()
 	next.Origin.Part = r.name
 	if n := m.db.Snapshot().Network(next.NetworkID); n != nil && n.Origin.Kind == networkDefinitions.name {

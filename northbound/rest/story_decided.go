@@ -55,6 +55,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.port(db, x)
 	case *model.Router:
 		d.site(db, x.Name)
+		d.bandwidth("external bandwidth", x.Bandwidth, model.Bandwidth{})
 		if mac := db.RouterMAC(x); mac != x.MAC && !mac.IsZero() {
 			d.add("substitute MAC", fmt.Sprintf("%s, because an older router or port has %s", mac, x.MAC))
 		}
@@ -135,12 +136,29 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	}
 	d.add("binding", bindingOf(db, p))
 	d.add("interfaces seen", plugs...)
+	d.bandwidth("bandwidth", p.Bandwidth, model.BandwidthOf(db.Network(p.NetworkID)))
 	if len(p.AllowedAddresses) > 0 || p.Addressless() {
 		d.add("virtual addresses", virtual...)
 	}
 	d.add("router", shownNames(db.RoutersByInternal(p.NetworkID))...)
 	d.add("floating IP", floating...)
 	d.add("member of", slices.Collect(db.LoadBalancersByMember(p.NetworkID, p.IP))...)
+}
+
+// bandwidth adds the limits in force, if an object or its network sets any.
+func (d *details) bandwidth(name string, own, network model.Bandwidth) {
+	if own.IsZero() && network.IsZero() {
+		return
+	}
+	source := func(own, network *int32) string {
+		if own == nil && network != nil {
+			return " (the network's default)"
+		}
+		return ""
+	}
+	rates := own.Or(network).Rates()
+	d.add(name, fmt.Sprint("ingress ", rates.Ingress, source(own.IngressKbps, network.IngressKbps)),
+		fmt.Sprint("egress ", rates.Egress, source(own.EgressKbps, network.EgressKbps)))
 }
 
 func bindingOf(db state.Snapshot, p *model.Port) string {

@@ -20,6 +20,7 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		NamespaceSelector json.RawMessage `json:"namespaceSelector"`
 		Ingress           any             `json:"ingress"`
 		Egress            any             `json:"egress"`
+		RouterBandwidth   json.RawMessage `json:"routerBandwidth"`
 		External          bool            `json:"external"`
 	}
 	if json.Unmarshal(raw, &s) != nil {
@@ -33,7 +34,11 @@ func readableSpec(kind Kind, raw []byte) Spec {
 	case KindNetwork:
 		return &NetworkSpec{NamespaceSelector: namespaces}
 	case KindProviderNetwork:
-		return &ProviderNetworkSpec{NamespaceSelector: namespaces, External: s.External}
+		p := &ProviderNetworkSpec{NamespaceSelector: namespaces, External: s.External}
+		if s.RouterBandwidth != nil && json.Unmarshal(s.RouterBandwidth, &p.RouterBandwidth) != nil {
+			p.RouterBandwidth.Ingress = "unreadable" // which is no valid rate either
+		}
+		return p
 	case KindSecurityGroup:
 		g := &SecurityGroupSpec{}
 		if g.VMSelector.UnmarshalJSON(s.VMSelector) != nil {

@@ -20,12 +20,19 @@ func (s *SubnetSpec) subnet(mtu int32, old *model.Network) defaults.Subnet {
 func (t Translator) translateNetwork(r *Result, o *Object) {
 	var n *model.Network
 	var err error
+	var bandwidth Bandwidth
 	old, hasVMs := stored[*model.Network](t.DB, o.ID()), true
 	switch spec := o.Spec.(type) {
 	case *ProviderNetworkSpec:
 		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(spec.MTU, old))
-		hasVMs = !spec.External
+		hasVMs, bandwidth = !spec.External, spec.Bandwidth
+		if spec.External && bandwidth != (Bandwidth{}) {
+			r.warn("bandwidth has no effect: an external network has no VMs, and routerBandwidth limits its routers")
+		} else if !spec.External && spec.RouterBandwidth != (Bandwidth{}) {
+			r.warn("routerBandwidth has no effect: the network is not external, and bandwidth limits its VMs")
+		}
 	case *NetworkSpec:
+		bandwidth = spec.Bandwidth
 		subnet := spec.subnet(spec.MTU, old)
 		if subnet.MTU == 0 {
 			subnet.MTU = defaults.FittingTunnelMTU(t.DB)
@@ -35,6 +42,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		if n, err = defaults.TunnelNetwork(o.ID(), subnet); err == nil && old != nil {
 			n.SegmentID = old.SegmentID
 		}
+	}
+	if err == nil {
+		n.Bandwidth, err = bandwidth.limits("bandwidth")
 	}
 	if err != nil {
 		r.Keep = true

@@ -105,7 +105,7 @@ func (s Selector) Selects(vm Labels) bool { return s.compiled != nil && vm.match
 
 func (s *NetworkSpec) validate() error {
 	_, err := defaults.TunnelNetwork("-", s.subnet(s.MTU, nil))
-	return err
+	return cmp.Or(err, s.Bandwidth.validate("bandwidth"))
 }
 
 func (s *ProviderNetworkSpec) validate() error {
@@ -113,7 +113,7 @@ func (s *ProviderNetworkSpec) validate() error {
 		return errors.New("physicalNetwork is required")
 	}
 	_, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU, nil))
-	return err
+	return cmp.Or(err, s.Bandwidth.validate("bandwidth"), s.RouterBandwidth.validate("routerBandwidth"))
 }
 
 func (s *RouterSpec) validate() error {

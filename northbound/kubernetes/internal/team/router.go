@@ -1,6 +1,7 @@
 package team
 
 import (
+	"cmp"
 	"slices"
 
 	"kvnet/model"
@@ -13,7 +14,7 @@ func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {
 	if old == nil {
 		old = &model.Router{}
 	}
-	external := t.externalNetwork(r, o, spec, old)
+	external, ceiling := t.externalNetwork(r, o, spec, old)
 	internal := t.internalNetworks(r, o, spec, old, external)
 	build := func(external *model.Network) *model.Router {
 		next := defaults.Router(o.ID(), internal, external)
@@ -29,6 +30,7 @@ func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {
 		return next
 	}
 	next := build(external)
+	next.Bandwidth = ceiling
 	next.Routes = t.routes(r, spec, next)
 	r.store(next)
 	if external != nil { // its networks reach each other while the pool is empty
@@ -46,21 +48,22 @@ func externalOf(r *model.Router) string {
 	return r.External.NetworkID
 }
 
-func (t Translator) externalNetwork(r *Result, o *Object, spec *RouterSpec, old *model.Router) *model.Network {
+func (t Translator) externalNetwork(r *Result, o *Object, spec *RouterSpec, old *model.Router) (_ *model.Network, ceiling model.Bandwidth) {
 	if spec.External == "" {
-		return nil
+		return nil, ceiling
 	}
 	provider := Ref{Kind: KindProviderNetwork, Name: spec.External}
 	n := stored[*model.Network](t.DB, provider.ID())
 	if n == nil {
 		r.fail(model.CodeWaiting, "%s", provider)
-		return nil
+		return nil, ceiling
 	}
-	if p := t.access(provider, o.Namespace, forRouters, externalOf(old) == n.ID); p != nil {
+	ceiling, unreadable := t.ceiling(provider, old)
+	if p := cmp.Or(t.access(provider, o.Namespace, forRouters, externalOf(old) == n.ID), unreadable); p != nil {
 		r.Problems = append(r.Problems, p)
-		return nil
+		return nil, model.Bandwidth{}
 	}
-	return n
+	return n, ceiling
 }
 
 // internalNetworks returns the ids of the networks that can be attached. Of two that overlap, the one that

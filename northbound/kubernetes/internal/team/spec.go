@@ -88,6 +88,8 @@ type SubnetSpec struct {
 	Gateway netip.Addr `json:"gateway"`
 	// The addresses that kvnet allocates. Defaults to all host addresses. A change takes no address away.
 	Pool Pool `json:"pool"`
+	// The limits of each VM interface. A VM's annotation interfaces overrides them; if the network is not its namespace's, only with lower ones.
+	Bandwidth Bandwidth `json:"bandwidth"`
 	// The DNS servers that DHCP announces. At most 8. The default is 8.8.8.8 and 8.8.4.4.
 	// +kubebuilder:validation:MaxItems=8
 	// +kubebuilder:validation:items:Type=string
@@ -130,6 +132,8 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:default=false
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is immutable"
 	External bool `json:"external"`
+	// For an external network: the limits of each Router's traffic with it, which a team cannot change.
+	RouterBandwidth Bandwidth `json:"routerBandwidth"`
 	// The MTU. Defaults to 1500.
 	// +kubebuilder:validation:Minimum=576
 	// +kubebuilder:validation:Maximum=9216

@@ -84,6 +84,8 @@ type RouterStatus struct {
 	// +kubebuilder:validation:Format=ipv4
 	// +kubebuilder:validation:MaxLength=15
 	NextHop *netip.Addr `json:"nextHop"`
+	// The limits of the router's external traffic, from routerBandwidth of the ProviderNetwork.
+	Bandwidth *BandwidthStatus `json:"bandwidth"`
 	// The node that serves the router.
 	// +kubebuilder:validation:MaxLength=253
 	GatewayNode *string `json:"gatewayNode"`
@@ -151,6 +153,7 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 			if s.MAC, s.ExternalAddress = &r.MAC, orNil(r.SNATIP()); r.Peer != nil {
 				s.NextHop = &r.Peer.IP
 			}
+			s.Bandwidth = bandwidthStatus(r.Bandwidth.Rates())
 			if st := db.RouterStatus(id); st != nil {
 				s.GatewayNode = orNil(st.Gateway)
 			}
