@@ -347,6 +347,10 @@ bench: build ## Run the benchmarks
 	@$(GO) run ./integration/cmd/bench -binary bin/kvnet
 	$(GO) test -run '^$$' -bench . -benchmem $(TESTFLAGS) $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -rn1 dirname | sort -u)
 
+.PHONY: bench-bandwidth
+bench-bandwidth: root deps build ## Measure how close one TCP stream comes to its bandwidth limit
+	$(GOTEST) -v ./integration/tenants -run '^TestRateOfOneTCPStream$$' -rates $(TESTFLAGS)
+
 .PHONY: bench-ovn
 bench-ovn: root deps build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths')
 	@.ci/deps ovn-northd ovn-controller
