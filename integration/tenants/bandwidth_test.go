@@ -45,6 +45,7 @@ func TestBandwidth(t *testing.T) {
 				{"refused and flooded frames use up no limit", uncountedFrames, long, []layout{vxlanOnBrInt, vlan}},
 				{"an unbound port is limited", func(s *site, l layout) { portLimitsOf(s, l, unbound) }, long, []layout{vlan}},
 				{"a router's external traffic is limited", routerLimits, short, []layout{vxlanOnBrInt, vlan}},
+				{"limits add no recirculation", limitsAndRecirculations, long, []layout{vxlanOnBrInt, vlan}},
 				{"a limit follows a migrating VM", migratingLimits, long, []layout{vxlan, vxlanOnBrInt}},
 				{"limits survive a restart of the switch", limitsAfterRestart, long, []layout{vxlan}},
 			} {
@@ -267,6 +268,37 @@ func routerLimits(s *site, l layout) {
 	s.checkDirections(func(b object) { s.limitRouter(red.tenant, b) }, in, out,
 		s.stream("between its own networks", red.private, endpoint{red.mac, member.ip}, member),
 		toInternet("from another tenant", blue, blue.private), s.stream("to another tenant", s.ext, endpoint{gateway, blue.floating}, blue.public))
+}
+
+// limitsAndRecirculations takes paths that together pass every rule that applies a limit.
+func limitsAndRecirculations(s *site, l layout) {
+	red, blue, machine := s.publish(s.addTenant("red", l)), s.publish(s.addTenant("blue", l)), s.addExternalMachine()
+	harness.ServeUDP(s.t, blue.public.NS, netip.AddrPortFrom(blue.public.ip, udpPort))
+	longest := func() (byPathAndNode []int) {
+		for _, from := range (hosts{red.private, machine}) {
+			s.expectConnection(machine, blue.floating, blue.public, machine.ip) // so that the gateway knows the machine's MAC
+			s.takeMegaflows()
+			most := make([]int, len(s.Nodes()))
+			for _, counts := range s.countRecirculations("from "+from.name, &pathTrial{from: from, to: blue.floating}) {
+				for node, n := range counts {
+					most[node] = max(most[node], n)
+				}
+			}
+			byPathAndNode = append(byPathAndNode, most...)
+		}
+		return byPathAndNode
+	}
+	s.settle()
+	without := longest()
+	fast := object{ingressKbps: fastKbps, egressKbps: fastKbps}
+	s.limitRouter(red.tenant, fast)
+	s.limitRouter(blue.tenant, fast)
+	s.updatePort(red.private, object{"bandwidth": fast})
+	s.updatePort(blue.public, object{"bandwidth": fast})
+	s.expectMeters(slices.Repeat([]int{fastKbps}, 8)...)
+	if with := longest(); !slices.Equal(with, without) || slices.Max(with) == 0 {
+		s.t.Errorf("recirculations for each path and node: %v with limits, %v without", with, without)
+	}
 }
 
 func migratingLimits(s *site, l layout) {
