@@ -116,15 +116,16 @@ func full() []model.Object {
 	text, num, port, yes := "text", int32(-7), uint32(9), true
 	mac := model.MAC{1, 2, 3, 4, 5, 6}
 	ip, ip6 := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fe80::1%eth0")
+	bandwidth := model.Bandwidth{IngressKbps: &num, EgressKbps: &num}
 	objects := []model.Object{
-		&model.Network{ID: "n", Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true,
+		&model.Network{ID: "n", Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true, Bandwidth: bandwidth,
 			CIDR: "10.0.0.0/24", HostRoutes: []model.HostRoute{{Destination: netip.MustParsePrefix("10.0.0.0/8"), Nexthop: ip}, {}},
 			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, Strict: true},
-		&model.Router{Name: "r", Description: &text, EnableSNAT: true, MAC: mac, Internal: []string{"a"},
+		&model.Router{Name: "r", Description: &text, EnableSNAT: true, MAC: mac, Internal: []string{"a"}, Bandwidth: bandwidth,
 			External: &model.External{IPText: "x", NetworkID: "n"}, Peer: &model.PeerRouter{IP: ip, MAC: mac, Write: 1 << 63},
 			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip}}},
 		&model.Port{VMName: "v", NetworkID: "n", MAC: mac, IP: ip, IPGiven: true, DeviceID: "of:1", PortNumber: &port, SecurityGroups: []string{"s"},
-			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}, NetworkNamespace: "team"},
+			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}, NetworkNamespace: "team", Bandwidth: bandwidth},
 		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true},
 		&model.LoadBalancer{Name: "l", Description: &text, VIP: ip, NetworkID: "n", Members: []netip.Addr{ip},
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: &num, PortRangeMax: &num, TargetPort: &num}, {}}, SessionAffinity: 9,
