@@ -38,6 +38,7 @@ func (t Translator) hostNameByDefault(old *model.Network) bool {
 func (t Translator) translateNetwork(r *Result, o *Object) {
 	var n *model.Network
 	var err error
+	var bandwidth Bandwidth
 	old, hasVMs := stored[*model.Network](t.DB, o.ID()), true
 	switch spec := o.Spec.(type) {
 	case *ProviderNetworkSpec:
@@ -45,7 +46,14 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		if hasVMs = !spec.External; !hasVMs && !spec.DHCPOptions.model().IsZero() {
 			r.warn("dhcpOptions have no effect: an external network has no VMs")
 		}
+		bandwidth = spec.Bandwidth
+		if spec.External && bandwidth != (Bandwidth{}) {
+			r.warn("bandwidth has no effect: an external network has no VMs, and routerBandwidth limits its routers")
+		} else if !spec.External && spec.RouterBandwidth != (Bandwidth{}) {
+			r.warn("routerBandwidth has no effect: the network is not external, and bandwidth limits its VMs")
+		}
 	case *NetworkSpec:
+		bandwidth = spec.Bandwidth
 		subnet := spec.subnet(spec.MTU, old)
 		if subnet.MTU == 0 {
 			subnet.MTU = defaults.FittingTunnelMTU(t.DB)
@@ -58,6 +66,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		if err == nil && t.hostNameByDefault(old) {
 			n.HostNameByDefault, n.DHCPOptions.HostName = true, spec.DHCPOptions.HostName == nil || *spec.DHCPOptions.HostName
 		}
+	}
+	if err == nil {
+		n.Bandwidth, err = bandwidth.limits("bandwidth")
 	}
 	if err != nil {
 		r.Keep = true
