@@ -3,6 +3,7 @@ package reconcile
 import (
 	"iter"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 //   - A zone is flushed in the background once its rules are gone (sweep.go).
 //   - A gateway then gets a marker rule for the zone, from which later leaders know that it is empty.
 //   - The first rule that uses a zone removes the marker, or flushes the zone if it has none.
+//   - A router's SNAT zone is also flushed after its address has changed, or busy flows would keep the old one.
 
 // content is what a conntrack zone of a switch may hold.
 type content uint8
@@ -41,6 +43,9 @@ type zone struct {
 	freed bool
 	// flushAt is zero until the sweep has seen that no unwanted rule uses the zone.
 	flushAt time.Time
+	// forSNAT says that the zone translates to one address, and source is the one that its rules had last.
+	forSNAT bool
+	source  netip.Addr
 }
 
 // zones are the conntrack zones of a switch. target.mu guards them.
@@ -108,14 +113,34 @@ func (zs *zones) use(actions []flow.Action) {
 		default:
 			zs.flush = append(zs.flush, id)
 		}
-		z.content = zoneInUse
+		z.content, z.source = zoneInUse, netip.Addr{}
+	}
+	zs.followSource(actions)
+}
+
+// followSource has a SNAT zone flushed if a rule translates to another address than its earlier ones.
+func (zs *zones) followSource(actions []flow.Action) {
+	for a := range flow.Deep(actions) {
+		ct, _ := a.(flow.CT)
+		if ct.NAT.Kind != flow.NATSource {
+			continue
+		}
+		z := zs.all[ct.Zone]
+		if z == nil || !z.forSNAT {
+			continue
+		}
+		if z.source.IsValid() && z.source != ct.NAT.IPMin {
+			zs.change(ct.Zone)
+			z.freed, z.flushAt = true, time.Time{}
+		}
+		z.source = ct.NAT.IPMin
 	}
 }
 
 // free records that the holder of a zone is gone.
 func (zs *zones) free(id uint16) {
 	z := zs.change(id)
-	z.ofRouter = false
+	z.ofRouter, z.forSNAT = false, false
 	if z.content != zoneEmpty {
 		z.content, z.freed, z.flushAt = zoneStale, true, time.Time{}
 	}
@@ -133,6 +158,7 @@ func gatewayZones(gateway *model.Node, r *model.RouterStatus) []uint16 {
 func (zs *zones) place(r *model.RouterStatus, gateway *model.Node, created bool) {
 	for _, id := range gatewayZones(gateway, r) {
 		z := zs.change(id)
+		z.forSNAT = id == gateway.GatewayZone(r.Zone)
 		z.ofRouter, z.elsewhere = true, r.Gateway != "" && r.Gateway != gateway.Hostname
 		switch {
 		case z.content == zoneEmpty || z.content == zoneStale:
@@ -171,9 +197,11 @@ func (t *target) readZones(flows []openflow.FlowStats) {
 				marked[uint16(r.Match.Metadata.Value)] = true
 			}
 		default:
-			for id := range zonesOf(t.actionsOf(f)) {
+			actions := t.actionsOf(f)
+			for id := range zonesOf(actions) {
 				used[id] = true
 			}
+			zs.followSource(actions)
 		}
 	}
 	zs.freeAbandoned(db, t.dpid, used)

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -51,11 +52,16 @@ func (w *zoneWorld) hold(status state.Event, d model.DPID, zone uint16, life int
 	if d != 0 {
 		set.Rules = []flow.Rule{{Switch: d, Table: 31, Priority: uint16(life), Match: flow.Match{EthType: flow.EthTypeIPv4}, Actions: []flow.Action{flow.CT{Commit: true, Zone: zone}}}}
 	}
+	w.holdRules(set, status)
+}
+
+func (w *zoneWorld) holdRules(set flow.Set, events ...state.Event) {
+	w.t.Helper()
 	w.wishes.mu.Lock()
 	w.wishes.sets["w/holder"] = set
 	w.wishes.mu.Unlock()
 	rev := w.db.Snapshot().Revision() + 1
-	w.store(status, state.Event{Kind: model.KindNetwork, Key: "holder", Object: &model.Network{ID: "holder", Meta: model.Meta{Created: rev, Modified: rev}}})
+	w.store(append(events, state.Event{Kind: model.KindNetwork, Key: "holder", Object: &model.Network{ID: "holder", Meta: model.Meta{Created: rev, Modified: rev}}})...)
 	time.Sleep(flushDelay / 10)
 }
 
@@ -284,4 +290,45 @@ func TestAFreedZoneIsFlushedBeforeItsNextHolderUsesIt(t *testing.T) {
 		w.rest()
 		w.expect("the network is deleted between two leaders", 3, networkZone)
 	})
+}
+
+// translate has gw1 translate to an address in the router's SNAT zone, and to another one in its load balancers' zone.
+func (w *zoneWorld) translate(snat, balanced string) {
+	w.t.Helper()
+	var set flow.Set
+	for zone, text := range map[uint16]string{1: snat, 1 + model.ZoneBalancers: balanced} {
+		ip := netip.MustParseAddr(text)
+		set.Rules = append(set.Rules, flow.Rule{Switch: 1, Table: 31, Priority: zone, Match: flow.Match{EthType: flow.EthTypeIPv4},
+			Actions: []flow.Action{flow.CT{Commit: true, Zone: zone, NAT: flow.NAT{Kind: flow.NATSource, IPMin: ip, IPMax: ip}}}})
+	}
+	w.holdRules(set)
+}
+
+func TestAChangedSNATAddressFlushesItsZone(t *testing.T) {
+	for name, newLeader := range map[string]bool{"same leader": false, "new leader": true} {
+		t.Run(name, func(t *testing.T) {
+			runZoneWorld(t, func(w *zoneWorld) {
+				w.start()
+				change := func(snat, balanced string) {
+					if newLeader {
+						w.end()
+						defer w.takeOver()
+					}
+					w.translate(snat, balanced)
+				}
+				w.translate("192.0.2.1", "192.0.2.100")
+				w.rest()
+				change("192.0.2.1", "192.0.2.101")
+				w.rest()
+				w.expect("the same address", 1)
+				change("192.0.2.2", "192.0.2.101")
+				w.settled()
+				w.expect("while its cached flows may remain", 1)
+				w.rest()
+				w.expect("another address", 1, 1)
+				w.reconnect(1)
+				w.expect("later", 1)
+			})
+		})
+	}
 }
