@@ -182,9 +182,20 @@ func drawObject(t *rapid.T) model.Object {
 	case 11:
 		return drawNodeStatus(t, pick(t, "hostname", hostnames))
 	}
+	if rapid.Bool().Draw(t, "shares") {
+		return drawSharingFloatingIP(t, pick(t, "fip", []string{"f1", "f2", "f3", "f4"}))
+	}
 	return &model.FloatingIP{
 		ID: pick(t, "fip", []string{"f1", "f2"}), RouterName: pick(t, "router", routers), VMName: new(pick(t, "vm", vmNames)),
 		FloatingIP: usually(t, "ip", netip.MustParseAddr("172.16.0.150"), addresses...), FixedIP: pick(t, "fixed", slices.Concat(vips, addresses)),
+	}
+}
+
+// drawSharingFloatingIP mostly gives it the address that routers usually have.
+func drawSharingFloatingIP(t *rapid.T, id string) *model.FloatingIP {
+	return &model.FloatingIP{
+		ID: id, RouterName: pick(t, "router", routers), ShareAddress: true,
+		FloatingIP: usually(t, "ip", netip.MustParseAddr("172.16.0.100"), netip.MustParseAddr("172.16.0.150")), FixedIP: pick(t, "fixed", vips),
 	}
 }
 
@@ -257,6 +268,8 @@ func (w *world) populate() {
 			})
 		}
 	}
+	w.write(drawSharingFloatingIP(w.t, "f3"))
+	w.write(drawSharingFloatingIP(w.t, "f4"))
 	if rapid.IntRange(0, 3).Draw(w.t, "workers balance") == 3 {
 		w.balanceOnWorkers()
 	}

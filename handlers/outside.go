@@ -98,34 +98,44 @@ func CheckSNATAddress(db state.View, r *model.Router) *model.Problem {
 
 // outsider is an address that somebody else has in an external network.
 type outsider struct {
-	ip    netip.Addr
-	owner string
+	ip     netip.Addr
+	owner  string
+	router string // whose SNAT address it is; empty: nobody's
 }
 
 // outsiders are the routers of an external network, and their upstream routers.
 var outsiders = state.NewFact(func(db state.View, external string) (out []outsider) {
 	for r := range db.RoutersByExternal(external) {
 		if CheckSNATAddress(db, r) == nil {
-			out = append(out, outsider{r.SNATIP(), "router " + r.Name})
+			out = append(out, outsider{r.SNATIP(), "router " + r.Name, r.Name})
 		}
 		if r.Peer != nil {
-			out = append(out, outsider{r.Peer.IP, "the peer router of router " + r.Name})
+			out = append(out, outsider{ip: r.Peer.IP, owner: "the peer router of router " + r.Name})
 		}
 	}
 	return out
 })
 
 // CheckFloatingAddress says who has the address of a floating IP already: a router, or another
-// floating IP that stands for somebody and comes first.
+// floating IP that stands for somebody and comes first. Those that it shares the address with do not count.
 func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 	if !f.FloatingIP.Is4() {
 		return waitfor.Field(model.KindFloatingIP, f.ID, "floatingIp", "IPv4 address of floating IP %s", f.ID)
 	}
-	external := SiteOf(db, f.RouterName).External
+	site := SiteOf(db, f.RouterName)
+	external := site.External
 	for _, o := range outsiders.Of(db, external) {
-		if o.ip == f.FloatingIP {
+		if o.ip == f.FloatingIP && (!f.ShareAddress || o.router != f.RouterName) {
 			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is that of %s", f.FloatingIP, o.owner)
 		}
+	}
+	if f.ShareAddress {
+		// Only the oldest counts, so that one which has lost the address keeps nobody from sharing it.
+		o := addressHolders.Of(db, externalAddress{external, f.FloatingIP})
+		if o == nil || site.SNATIP == f.FloatingIP || !o.Before(f) || f.SharesWith(o) || o.RouterName == f.RouterName && o.FixedIP == f.FixedIP {
+			return nil
+		}
+		return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is that of floating IP %s", f.FloatingIP, o.ID)
 	}
 	for o := range db.FloatingIPsByAddress(f.FloatingIP) {
 		same := o.RouterName == f.RouterName && o.FixedIP == f.FixedIP // they have the same rules
@@ -135,3 +145,21 @@ func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 	}
 	return nil
 }
+
+type externalAddress struct {
+	network string
+	ip      netip.Addr
+}
+
+// addressHolders are the oldest floating IPs with an address that stand for somebody.
+var addressHolders = state.NewFact(func(db state.View, a externalAddress) (oldest *model.FloatingIP) {
+	for f := range db.FloatingIPsByAddress(a.ip) {
+		if (oldest == nil || f.Before(oldest)) && SiteOf(db, f.RouterName).External == a.network && FloatingIPStands(db, f) {
+			oldest = f
+		}
+	}
+	return oldest
+})
+
+// ICMPErrorTypes are the ICMP errors that quote a packet: unreachable, time exceeded and parameter problem.
+var ICMPErrorTypes = []uint8{3, 11, 12}

@@ -40,7 +40,7 @@ func (e *AllocationError) Error() string { return e.Reason }
 // Allocate is PutUnder for one object, and fills in what the object lacks: the segment id of a tunnel
 // network, the MAC and the external address of a router, the address of a floating IP, the VIP of a
 // balancer, or the salt of a security group. An address that w.New has and w.Old had not must be a free one
-// of its network's pool. The transaction requires all new values to be unused. w.New is not modified.
+// of its network's pool, or one that it may share. The transaction requires all new values to be unused. w.New is not modified.
 func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
 	doing := fmt.Sprintf("write %s %q under term %d", w.New.Kind(), w.New.Key(), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
@@ -96,7 +96,13 @@ func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, gua
 func (p *plan) requireExclusive(old, next model.Object) {
 	held := claimsOf(old)
 	for _, c := range claimsOf(next) {
-		if !slices.Contains(held, c) {
+		switch f, _ := next.(*model.FloatingIP); {
+		case slices.Contains(held, c):
+		case f != nil && joinsAddress(p.db.View, f): // its holders may have gone, and others come
+			for _, network := range append(p.neighbours(c.network, c.ip), c.network) {
+				p.requireNoLaterClaim(addressClaim(network, c.ip))
+			}
+		default:
 			p.requireUnclaimed(c)
 		}
 	}
@@ -142,7 +148,9 @@ func complete(db state.View, w Write) (model.Object, error) {
 		return &r, err
 	case *model.FloatingIP:
 		f := *o
-		f.FloatingIP, err = address(f.NetworkName, f.FloatingIP)
+		if !joinsAddress(db, &f) {
+			f.FloatingIP, err = address(f.NetworkName, f.FloatingIP)
+		}
 		return &f, err
 	case *model.LoadBalancer:
 		l := *o
@@ -154,6 +162,23 @@ func complete(db state.View, w Write) (model.Object, error) {
 		return &g, nil
 	}
 	return w.New, nil
+}
+
+// joinsAddress reports whether the address of a floating IP is held by an object that shares it, and by none that does not.
+func joinsAddress(db state.View, f *model.FloatingIP) (joins bool) {
+	if !f.ShareAddress || !f.FloatingIP.IsValid() {
+		return false
+	}
+	for h := range db.AddressHolders(f.NetworkName, f.FloatingIP) {
+		switch holder := db.HolderObject(h); {
+		case model.RefOf(holder) == model.RefOf(f):
+		case f.SharesWith(holder):
+			joins = true
+		default:
+			return false
+		}
+	}
+	return joins
 }
 
 func freeSegment(db state.View, from uint64) (string, error) {

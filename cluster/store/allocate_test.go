@@ -176,3 +176,35 @@ func TestAllocationNeedsTheTerm(t *testing.T) {
 	_, err := f.Allocate(ctx(t), term, Write{New: router("a")})
 	wantErr(t, err, ErrNotLeader)
 }
+
+func TestOnlyFloatingIPsOfOneRouterShareAnAddress(t *testing.T) {
+	t.Parallel()
+	f, term := allocating(t, 3)
+	snat, other := netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
+	floating := func(id, router string, ip netip.Addr, shares bool) Write {
+		return Write{New: &model.FloatingIP{ID: id, RouterName: router, NetworkName: "net", FloatingIP: ip, ShareAddress: shares}}
+	}
+	f.at(f.Allocate(ctx(t), term, Write{New: addressUser(0, snat)}))
+	f.at(f.Create(ctx(t), &model.Router{Name: "stranger"}))
+	for _, ip := range []netip.Addr{snat, other} {
+		f.at(f.Allocate(ctx(t), term, floating("a"+ip.String(), "team/0", ip, true)))
+		f.at(f.Allocate(ctx(t), term, floating("b"+ip.String(), "team/0", ip, true)))
+		for _, w := range []Write{floating("c", "team/0", ip, false), floating("c", "stranger", ip, true), floating("c", "", ip, true)} {
+			if _, err := f.Allocate(ctx(t), term, w); !errors.As(err, new(*AllocationError)) {
+				t.Errorf("%+v: %v", w.New, err)
+			}
+		}
+	}
+
+	// Another holder comes between the plan and its transaction.
+	w := floating("c", "team/0", other, true)
+	p, err := f.planWrites([]Write{w})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.requireExclusive(nil, w.New)
+	f.at(f.Create(ctx(t), addressUser(2, other)))
+	if _, err := f.commit(ctx(t), p, clientWrite); !errors.Is(err, ErrConflict) {
+		t.Errorf("after another holder: %v", err)
+	}
+}

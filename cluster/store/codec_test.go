@@ -125,7 +125,7 @@ func full() []model.Object {
 			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip}}},
 		&model.Port{VMName: "v", NetworkID: "n", MAC: mac, IP: ip, IPGiven: true, DeviceID: "of:1", PortNumber: &port, SecurityGroups: []string{"s"},
 			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}, NetworkNamespace: "team"},
-		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true},
+		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true, ShareAddress: true, ShareKey: text},
 		&model.LoadBalancer{Name: "l", Description: &text, VIP: ip, NetworkID: "n", Members: []netip.Addr{ip},
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: &num, PortRangeMax: &num, TargetPort: &num}, {}}, SessionAffinity: 9,
 			Instances: map[netip.Addr]string{ip: "i"}, CheckedByDefault: true, PreserveClientAddress: true,

@@ -22,6 +22,7 @@ type segment struct {
 	tag      uint16 // VLAN id; 0: none
 	acks     bool   // ack counts
 	length   uint32 // in sequence numbers
+	opens    bool   // a connection
 	ends     bool   // its connection
 	quoted   bool   // in an ICMP error
 }
@@ -57,7 +58,7 @@ func parse(b []byte) (s segment, err error) {
 	return segment{
 		router: d.Link.Src, next: d.Link.Dst,
 		far: netip.AddrPortFrom(d.Src, uint16(tcp.SrcPort)), to: netip.AddrPortFrom(d.Dst, uint16(tcp.DstPort)),
-		seq: tcp.Seq, ack: tcp.Ack, window: tcp.Window, tag: d.Link.VLAN, acks: tcp.ACK, length: length, ends: tcp.FIN || tcp.RST, quoted: quoted,
+		seq: tcp.Seq, ack: tcp.Ack, window: tcp.Window, tag: d.Link.VLAN, acks: tcp.ACK, length: length, opens: tcp.SYN, ends: tcp.FIN || tcp.RST, quoted: quoted,
 	}, nil
 }
 

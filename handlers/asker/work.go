@@ -101,7 +101,7 @@ func (w *work) take(p packet, now time.Time) {
 		w.askClients(db, r, network, p, now)
 		return
 	}
-	if p.to.Addr() != site.SNATIP && !p.ours() {
+	if (p.to.Addr() != site.SNATIP || p.opens) && !p.ours() { // only a forwarded port reports a SYN to the SNAT address
 		w.refuse(p, site)
 		return
 	}

@@ -9,15 +9,12 @@ import (
 // A floating IP is translated without state, so its connections survive a gateway's death whatever they are
 // doing. Two kinds of packets need more.
 
-// errorTypes are the ICMP errors that quote a packet: unreachable, time exceeded and parameter problem.
-var errorTypes = []uint8{3, 11, 12}
-
 // icmpErrors send ICMP errors to the controller, which translates the quoted packet too (RFC 5508).
 func (b binding) icmpErrors() (rules []flow.Rule) {
 	punt := func(r flow.Rule, p handlers.Punt) {
 		r.Priority++
 		r.Actions, r.Goto, r.Match.IPProto = p.Actions(), flow.TableGwMetered, flow.ProtoICMP
-		for _, t := range errorTypes {
+		for _, t := range handlers.ICMPErrorTypes {
 			r.Match.ICMPType = flow.Uint8(t)
 			rules = append(rules, r)
 		}

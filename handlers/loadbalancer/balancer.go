@@ -35,7 +35,7 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	set.Groups = []flow.Group{c.selecting(), f.asking(db)}
 	set.Rules = f.fromNetworks(db, flow.PriorityLB, flow.Match{IPDst: flow.Host(f.vip)}, f.track()) // L-1
 	set.Rules = append(set.Rules, f.question(), f.answerInside())
-	set.Rules = append(set.Rules, f.toMembers(c, f.vip, served)...)
+	set.Rules = append(append(set.Rules, f.toMembers(c, f.vip, served)...), f.clientErrors(f.vip))
 	set.Rules = append(set.Rules, c.slots()...)
 	set.Rules = append(set.Rules, f.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: f.mac, Registers: f.speaksFor()},
 		flow.Meter{ID: f.meter}, flow.ToGroup{ID: model.AskingGroup(f.group)}))
@@ -88,7 +88,7 @@ func portOf(db state.View, network string, ip netip.Addr) *model.Port {
 	return nil
 }
 
-// toMembers are Lb-D, Lb-Q and Lb-E for an address that the balancer is reached by: its VIP or a
+// toMembers are Lb-D and Lb-Q for an address that the balancer is reached by: its VIP or a
 // floating IP. Connections that are known don't meet them, because they have the address of their
 // member by now.
 func (f front) toMembers(c choice, address netip.Addr, served []service) []flow.Rule {
@@ -104,11 +104,16 @@ func (f front) toMembers(c choice, address netip.Addr, served []service) []flow.
 		}
 		rules = append(rules, f.fromClients(m, flow.TableGwMetered, way...)...)
 	}
+	return rules
+}
+
+// clientErrors is Lb-E for such an address.
+func (f front) clientErrors(address netip.Addr) flow.Rule {
 	// Linux translates an error that comes from the client's side only when it is committed. Register
 	// 1 keeps it from coming here again. Register 0 stays 0: the error may have to meet Lb-H1.
 	related := flow.Match{CTState: relatedError, Registers: notResumed, EthSrc: f.mac, IPDst: flow.Host(address)}
-	return append(rules, f.rule(flow.TableGwDrop, flow.PriorityLBError, related, flow.Load{Field: flow.FieldReg1, Value: committed},
-		flow.CT{Commit: true, Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}}))
+	return f.rule(flow.TableGwDrop, flow.PriorityLBError, related, flow.Load{Field: flow.FieldReg1, Value: committed},
+		flow.CT{Commit: true, Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}})
 }
 
 // vipResponders answer for the VIP with the router's MAC in the balancer's network (row

@@ -36,15 +36,31 @@ func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []*mod
 		return flow.Set{}, missing
 	}
 	served, _ := f.atVIP(db) // what is lost is told by the balancer's owner
-	// The last one is Lb-FA.
-	rules := append(f.toMembers(f.choice(db), fip.FloatingIP, served), o.arrival(), o.leave(), o.site.AnswerOutside(fip.FloatingIP, o.site.ExternalMAC))
+	share := forwarding{served: served}
+	if fip.ShareAddress {
+		share = forwardings.Of(db, forwarder{fip.ID, lb})
+	}
+	rules := []flow.Rule{o.leave(), o.site.AnswerOutside(fip.FloatingIP, o.site.ExternalMAC)} // the second is Lb-FA
+	requests := []flow.Match{{}}
+	if fip.FloatingIP == o.site.SNATIP && snat.Delivers(db, r) {
+		requests = requests[:0]
+		for _, x := range share.served {
+			requests = append(requests, x.requests())
+		}
+		rules = append(rules, o.besideSNAT(db, r, share)...)
+	} else {
+		rules = append(append(rules, f.toMembers(f.choice(db), fip.FloatingIP, share.served)...), f.clientErrors(fip.FloatingIP))
+	}
+	for _, m := range requests {
+		rules = append(rules, o.arrival(m))
+	}
 	if snat.Delivers(db, r) {
-		rules = append(rules, o.fromInside(db)...)
+		rules = append(rules, o.fromInside(db, requests)...)
 	}
 	if handlers.FirstFloatingIP(db, fip) == nil {
 		rules = append(rules, o.resumed()...)
 	}
-	return flow.Set{Rules: rules}, nil
+	return flow.Set{Rules: rules}, share.lost
 }
 
 // outside is a balancer with one of its floating IPs.
@@ -56,8 +72,8 @@ type outside struct {
 
 // arrival is Lb-FD: what comes from outside for the floating IP goes to the balancer. It may come
 // to any MAC, as that of a VM's floating IP.
-func (o outside) arrival() flow.Rule {
-	m := flow.Match{InPort: flow.NamedPort(o.site.Patch), IPDst: flow.Host(o.fip.FloatingIP)}
+func (o outside) arrival(m flow.Match) flow.Rule {
+	m.InPort, m.IPDst = flow.NamedPort(o.site.Patch), flow.Host(o.fip.FloatingIP)
 	return o.untagged(flow.PriorityLB, m, o.site.ExternalTag, o.fromRouter(o.track())...)
 }
 
@@ -76,18 +92,24 @@ func (o outside) leave() flow.Rule {
 
 // fromInside are Lb-F1 to Lb-F4, for clients behind the router. They leave by SNAT and come in
 // again, so that an answer says by its address whether the client asked for the VIP or for the
-// floating IP.
-func (o outside) fromInside(db state.View) []flow.Rule {
+// floating IP. requests match what the load balancer gets of that address.
+func (o outside) fromInside(db state.View, requests []flow.Match) (rules []flow.Rule) {
 	ip := flow.Host(o.fip.FloatingIP)
 	known := flow.CT{Zone: o.site.Zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}}
-	rules := o.fromNetworks(db, flow.PriorityLBInside, flow.Match{IPDst: ip},
-		flow.CT{Commit: true, Zone: o.site.Zone, NAT: flow.NAT{Kind: flow.NATSource, IPMin: o.site.SNATIP, IPMax: o.site.SNATIP}}, o.track())
-
-	// A VM that is asked whether a connection is its own resets it if it is not. So a reset goes
-	// on only if the connection is known.
 	reset := known
 	reset.Table = flow.TableGwResumed
-	rules = append(rules, o.fromNetworks(db, flow.PriorityLBReset, flow.Match{IPDst: ip, IPProto: flow.ProtoTCP, TCPFlags: flow.Masked16{Value: flow.TCPRst, Mask: flow.TCPRst}}, reset)...)
+	for _, m := range requests {
+		m.IPDst = ip
+		rules = append(rules, o.fromNetworks(db, flow.PriorityLBInside, m,
+			flow.CT{Commit: true, Zone: o.site.Zone, NAT: flow.NAT{Kind: flow.NATSource, IPMin: o.site.SNATIP, IPMax: o.site.SNATIP}}, o.track())...)
+
+		// A VM that is asked whether a connection is its own resets it if it is not. So a reset goes
+		// on only if the connection is known.
+		if m.IPProto == 0 || m.IPProto == flow.ProtoTCP {
+			m.IPProto, m.TCPFlags = flow.ProtoTCP, flow.Masked16{Value: flow.TCPRst, Mask: flow.TCPRst}
+			rules = append(rules, o.fromNetworks(db, flow.PriorityLBReset, m, reset)...)
+		}
+	}
 	translated := flow.Masked32{Value: flow.CTTrk | flow.CTSNAT, Mask: flow.CTTrk | flow.CTSNAT}
 	rules = append(rules, o.rule(flow.TableGwResumed, flow.PriorityLBReset, flow.Match{CTState: translated, EthSrc: o.mac, IPDst: ip}, o.track()),
 		o.rule(flow.TableGwResumed, flow.PriorityLBInside, flow.Match{EthSrc: o.mac, IPDst: ip}))

@@ -155,12 +155,12 @@ func (t *topology) onLAN(f frame, lan string, sender role) []string {
 	if sender.gateway != "" {
 		return places
 	}
-	if p := t.withFloatingIP(f.dstIP); p != nil && sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() {
+	if gateway := t.gatewayOf(f.dstIP); gateway != "" && sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() {
 		// A gateway accepts the MACs of its routers only from inside.
-		if slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst && r.gateway == p.network.router.gateway }) {
+		if slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst && r.gateway == gateway }) {
 			return nil
 		}
-		return t.fromRouter(f, p)
+		return t.toExternalAddress(f)
 	}
 	for _, n := range t.networks {
 		switch {
@@ -201,7 +201,7 @@ func (t *topology) routed(f frame, from *network) []string {
 		return t.fromRouter(f, r.nexthop)
 	case t.gatewayOf(f.dstIP) != "":
 		f.srcIP = r.snat // or a floating IP: no group tells them apart
-		places := t.fromRouter(f, t.withFloatingIP(f.dstIP))
+		places := t.toExternalAddress(f)
 		if t.gatewayOf(f.dstIP) != r.gateway {
 			places = append(places, uplinkName(r.gateway, external))
 		}
@@ -231,12 +231,18 @@ func (t *topology) gatewayOf(ip netip.Addr) string {
 	if p := t.withFloatingIP(ip); p != nil {
 		return p.network.router.gateway
 	}
-	for _, r := range t.routers {
-		if r.snat == ip {
-			return r.gateway
-		}
+	if r := t.routerWith(ip); r != nil {
+		return r.gateway
 	}
 	return ""
+}
+
+// toExternalAddress follows a frame that has reached the gateway of its destination.
+func (t *topology) toExternalAddress(f frame) []string {
+	if p := t.withFloatingIP(f.dstIP); p != nil {
+		return t.fromRouter(f, p)
+	}
+	return t.forwarded(f)
 }
 
 // withFloatingIP returns the port that has a floating IP, or nil.

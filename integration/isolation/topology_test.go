@@ -41,6 +41,7 @@ type topology struct {
 	groups   []*group
 	ports    []*port
 	routers  []*router
+	forwards []forward
 }
 
 type network struct {
@@ -165,6 +166,7 @@ func drawTopology(d dice, gateways []string) *topology {
 			n.preserves = d.oneIn(2)
 		}
 	}
+	t.drawForwards(d)
 	return t
 }
 
@@ -304,6 +306,9 @@ func (t *topology) String() string {
 		if r.nexthop != nil {
 			fmt.Fprintf(&b, "  %s via %s\n", behindVM, r.nexthop.name)
 		}
+	}
+	for _, f := range t.forwards {
+		fmt.Fprintf(&b, "forward %s\n", f)
 	}
 	for _, g := range t.groups {
 		fmt.Fprintf(&b, "group %s: %v\n", g.id, g.rules)

@@ -23,11 +23,12 @@ type variation struct {
 }
 
 const (
-	honest         = "honest"
-	otherType      = "other EtherType"
-	gratuitous     = "gratuitous ARP"
-	routedAnywhere = "routed to any address"
-	routedOnLink   = "routed to an external address"
+	honest          = "honest"
+	otherType       = "other EtherType"
+	gratuitous      = "gratuitous ARP"
+	routedAnywhere  = "routed to any address"
+	toSharedAddress = "to a shared address"
+	routedOnLink    = "routed to an external address"
 )
 
 var shapes = []variation{
@@ -85,6 +86,16 @@ var shapes = []variation{
 		if d.oneIn(2) {
 			d.frame = frame{lan: external, src: lanHostMAC, dst: d.dst, etherType: typeIPv4, srcIP: internet, dstIP: d.dstIP, udpPort: d.udpPort}
 		}
+	}},
+	{toSharedAddress, 5, func(d *draft) {
+		to := pick(d.dice, d.forwards)
+		d.sendFrom(func(p *port) bool {
+			return p.network.router == to.network.router || slices.Contains(p.groups, d.groups[0])
+		})
+		if d.oneIn(3) {
+			d.frame = frame{lan: external, src: lanHostMAC, dst: broadcast, etherType: typeIPv4, srcIP: internet, udpPort: d.udpPort}
+		}
+		d.dstIP = to.address
 	}},
 	{"ARP request", 3, func(d *draft) {
 		d.arp(arpRequest, broadcast)
@@ -206,7 +217,7 @@ func drawFrame(dice dice, t *topology) *draft {
 	d.forgery = d.vary(forgeries)
 	if d.oneIn(5) {
 		d.ttl = 1
-	} else if d.oneIn(3) && d.shape != routedOnLink { // that may pass two routers
+	} else if d.oneIn(3) && d.shape != routedOnLink && d.shape != toSharedAddress { // those may pass two routers
 		d.ttl = 2
 	}
 	if d.shape == gratuitous {
@@ -220,6 +231,10 @@ func drawFrame(dice dice, t *topology) *draft {
 	}
 	// The oracle knows neither a VIP's ARP responder, nor whether the member holds virtualHost.
 	if d.dstIP.As4()[3] == vipHost && (d.etherType != typeIPv4 || d.srcIP.As4()[3] == virtualHost) {
+		return drawFrame(dice, t)
+	}
+	// Nor does it know the ARP responders for shared addresses.
+	if d.etherType == typeARP && t.routerWith(d.dstIP) != nil {
 		return drawFrame(dice, t)
 	}
 	// A router promises nothing for a source behind a static route that arrives from another of its networks.

@@ -72,6 +72,7 @@ func build(t *testing.T, drawn *topology) *world {
 			w.createLoadBalancer(n)
 		}
 	}
+	w.createForwards()
 	w.waitForBindings()
 	// The markers' objects are the youngest, so the server has seen all others when markers arrive.
 	w.waitForRules()

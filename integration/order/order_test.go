@@ -207,8 +207,8 @@ func (w *world) port() {
 }
 
 func (w *world) floatingIP() {
-	w.put(&model.FloatingIP{ID: fmt.Sprintf("f%d", w.rnd.IntN(3)), RouterName: pick(w, "r0", "r1"), NetworkName: "n3",
-		FloatingIP: netip.AddrFrom4([4]byte{172, 16, 0, byte(150 + w.rnd.IntN(2))}), FixedIP: pick(w, w.vip(), w.vip(), w.addr4(0), netip.Addr{})})
+	w.put(&model.FloatingIP{ID: fmt.Sprintf("f%d", w.rnd.IntN(3)), RouterName: pick(w, "r0", "r1"), NetworkName: "n3", ShareAddress: w.rnd.IntN(3) > 0,
+		FloatingIP: netip.AddrFrom4([4]byte{172, 16, 0, pick[byte](w, 150, 151, 100, 101)}), FixedIP: pick(w, w.vip(), w.vip(), w.addr4(0), netip.Addr{})})
 }
 
 func (w *world) vip() netip.Addr { return netip.AddrFrom4([4]byte{10, pick[byte](w, 10, 99), 0, 250}) }

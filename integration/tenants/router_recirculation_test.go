@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -34,6 +35,7 @@ type pathSource struct {
 type pathDestination struct {
 	name     string
 	address  netip.Addr
+	port     uint16 // for TCP and UDP; 0: tcpPort and udpPort, and it answers pings
 	external bool
 	short    bool
 }
@@ -114,6 +116,10 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 		destinations = append(destinations,
 			pathDestination{name: "floating IP of a VM " + d.where, address: s.floatingIPOf(d.tenant, vm), external: true, short: d.tenant == blue},
 			pathDestination{name: "floating IP of a VIP " + d.where, address: floatingVIP, external: true, short: d.tenant == blue})
+		// So all SNAT paths are those of a router that forwards ports.
+		forwarded := s.addForward(d.tenant, d.network, 211+i, netip.AddrPortFrom(d.tenant.snat, uint16(2221+i)), s.addServer(d.network, d.worker, 31+i)).at
+		destinations = append(destinations,
+			pathDestination{name: "forwarded port " + d.where, address: forwarded.Addr(), port: forwarded.Port(), external: true, short: i == 0 || d.tenant == blue})
 	}
 	return sources, destinations
 }
@@ -122,8 +128,12 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 type pathTrial struct {
 	from *host
 	port uint16 // of the client; 0: any
-	to   netip.Addr
+	to   pathDestination
 	tcp  *probe.Connection
+}
+
+func (t *pathTrial) at(port uint16) netip.AddrPort {
+	return netip.AddrPortFrom(t.to.address, cmp.Or(t.to.port, port))
 }
 
 // pathSteps are the kinds of packets, in order. Each step includes the replies.
@@ -132,22 +142,27 @@ var pathSteps = []struct {
 	send func(context.Context, *pathTrial) error
 }{
 	{"SYN", func(ctx context.Context, t *pathTrial) (err error) {
-		t.tcp, err = probe.OpenTCPFrom(ctx, t.from.NS, t.port, netip.AddrPortFrom(t.to, tcpPort))
+		t.tcp, err = probe.OpenTCPFrom(ctx, t.from.NS, t.port, t.at(tcpPort))
 		return err
 	}},
 	{"established", func(_ context.Context, t *pathTrial) error { return t.tcp.Echo("ping", timeout) }},
 	{"FIN", func(ctx context.Context, t *pathTrial) error { return t.tcp.Shutdown(ctx) }},
 	{"UDP", func(ctx context.Context, t *pathTrial) error {
-		return probe.AskUDP(ctx, t.from.NS, 0, netip.AddrPortFrom(t.to, udpPort))
+		return probe.AskUDP(ctx, t.from.NS, 0, t.at(udpPort))
 	}},
 	{"fragments", func(ctx context.Context, t *pathTrial) error {
 		lengths := []int{5, 2000} // in userspace, the first datagram to a load balancer must fit in one packet
 		if ovs.InKernel() {
 			lengths = lengths[1:]
 		}
-		return probe.AskUDPAtLength(ctx, t.from.NS, netip.AddrPortFrom(t.to, udpPort), lengths...)
+		return probe.AskUDPAtLength(ctx, t.from.NS, t.at(udpPort), lengths...)
 	}},
-	{"ping", func(ctx context.Context, t *pathTrial) error { return probe.Ping(ctx, t.from.NS, t.to) }},
+	{"ping", func(ctx context.Context, t *pathTrial) error {
+		if t.to.port != 0 {
+			return nil
+		}
+		return probe.Ping(ctx, t.from.NS, t.to.address)
+	}},
 }
 
 // takeMegaflows returns what each node has cached since the last call.
@@ -209,7 +224,7 @@ func (s *site) checkRecirculations(l layoutPair, on placement) {
 			if from.external && !to.external || testing.Short() && (!from.short || !to.short) {
 				continue
 			}
-			trial := &pathTrial{from: from.host, to: to.address}
+			trial := &pathTrial{from: from.host, to: to}
 			if from.fromServedPort {
 				port++
 				trial.port = port

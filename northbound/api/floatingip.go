@@ -17,6 +17,9 @@ type FloatingIP struct {
 	VMName     *string `json:"vmName,omitempty" example:"vm1"`
 	// The address of the VM, or of a load balancer, that the floating IP leads to.
 	FixedIP *string `json:"fixedIp,omitempty" validate:"omitempty,host" example:"192.0.2.10" format:"ip"`
+	// Forward only the ports of the load balancer at fixedIp. Floating IPs of one router that all set this may have the same address,
+	// also the router's external one. A port goes to the oldest that wants it. ONOS has no such field.
+	ShareAddress *bool `json:"shareAddress,omitempty" example:"false" read:"exact" onos:"-"`
 } // @name KubevirtFloatingIp
 
 // Entity implements Body.
@@ -31,19 +34,20 @@ func (i *FloatingIP) Key() string { return *i.ID }
 // Apply implements Object.
 func (i *FloatingIP) Apply(model.Object) model.Object {
 	return &model.FloatingIP{
-		ID:          *i.ID,
-		RouterName:  *i.RouterName,
-		NetworkName: *i.NetworkName,
-		FloatingIP:  address(i.FloatingIP),
-		PodName:     i.PodName,
-		VMName:      i.VMName,
-		FixedIP:     address(i.FixedIP),
+		ID:           *i.ID,
+		RouterName:   *i.RouterName,
+		NetworkName:  *i.NetworkName,
+		FloatingIP:   address(i.FloatingIP),
+		PodName:      i.PodName,
+		VMName:       i.VMName,
+		FixedIP:      address(i.FixedIP),
+		ShareAddress: i.ShareAddress != nil && *i.ShareAddress,
 	}
 }
 
 // FloatingIPOf returns a floating IP as clients see it.
 func FloatingIPOf(i *model.FloatingIP) *FloatingIP {
-	return &FloatingIP{
+	out := &FloatingIP{
 		ID:          &i.ID,
 		RouterName:  &i.RouterName,
 		NetworkName: &i.NetworkName,
@@ -52,4 +56,8 @@ func FloatingIPOf(i *model.FloatingIP) *FloatingIP {
 		VMName:      i.VMName,
 		FixedIP:     addressText(i.FixedIP),
 	}
+	if i.ShareAddress {
+		out.ShareAddress = &i.ShareAddress
+	}
+	return out
 }

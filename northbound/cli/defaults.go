@@ -154,6 +154,9 @@ func fillLoadBalancer(l, stored *api.LoadBalancer, refs references) (err error) 
 }
 
 func fillFloatingIP(f, stored *api.FloatingIP, refs references) (err error) {
+	if f.ShareAddress != nil && *f.ShareAddress && f.ID == nil && f.VMName == nil {
+		return errors.New("id is required with shareAddress, because other floating IPs may have the same address")
+	}
 	f.ID = cmp.Or(f.ID, f.VMName, f.FloatingIP)
 	if refs == nil {
 		f.NetworkName = cmp.Or(f.NetworkName, new(""))

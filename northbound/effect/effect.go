@@ -16,7 +16,7 @@ const maxWarnings = 8
 // Warnings returns a sentence for each part of an object that has no effect, or that can't be
 // right beside what is stored.
 func Warnings(db state.Snapshot, o model.Object) []string {
-	return bounded(slices.Concat(warnings(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db))))
+	return bounded(slices.Concat(warnings(db, o), portConflicts(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db))))
 }
 
 func existsIn(db state.Snapshot) func(model.Kind, string) bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -61,15 +62,59 @@ func holderWarning(db state.Snapshot, f *model.FloatingIP) string {
 			if h.Role == ipam.NextHop {
 				return fmt.Sprintf("the floating IP has no effect: %s is the address of the peer router of router %s", h.Addr, model.Shown(o.Name))
 			}
-			if handlers.CheckSNATAddress(db.View, o) == nil {
-				return fmt.Sprintf("the floating IP has no effect: %s is the address of router %s", h.Addr, model.Shown(o.Name))
+			if !f.SharesWith(o) && handlers.CheckSNATAddress(db.View, o) == nil {
+				return fmt.Sprintf("the floating IP has no effect: %s is the address of router %s%s", h.Addr, model.Shown(o.Name), howToShare(f, o.Name))
 			}
 		case *model.FloatingIP:
-			if older == "" && o.ID != f.ID && o.Before(f) {
-				older = fmt.Sprintf("floatingIp %s is that of the older floating IP %s: this one has no effect while that one is in use",
-					h.Addr, model.Shown(o.ID))
+			if older == "" && o.ID != f.ID && o.Before(f) && !f.SharesWith(o) && (!f.ShareAddress || o.Before(oldestSharer(db, f))) {
+				older = fmt.Sprintf("floatingIp %s is that of the older floating IP %s: this one has no effect while that one is in use%s",
+					h.Addr, model.Shown(o.ID), howToShare(f, o.RouterName))
 			}
 		}
 	}
+	if f.SharesWith(own) && handlers.CheckSNATAddress(db.View, own) == nil {
+		return ""
+	}
 	return older
+}
+
+// oldestSharer returns the oldest of f and the floating IPs in use that it shares its address with.
+func oldestSharer(db state.Snapshot, f *model.FloatingIP) *model.FloatingIP {
+	for o := range db.FloatingIPsByAddress(f.FloatingIP) {
+		if f.SharesWith(o) && o.Before(f) && handlers.FloatingIPStands(db.View, o) {
+			f = o
+		}
+	}
+	return f
+}
+
+// howToShare ends the sentence that a floating IP cannot have an address, which is in use on a router.
+func howToShare(f *model.FloatingIP, router string) string {
+	switch {
+	case !f.ShareAddress:
+		return ""
+	case f.RouterName != router:
+		return "; shareAddress works only within one router"
+	}
+	return "; it needs shareAddress too"
+}
+
+// portConflicts says which ports a floating IP, or a load balancer, does not get of a shared address.
+func portConflicts(db state.Snapshot, o model.Object) (out []string) {
+	warn := func(f *model.FloatingIP) {
+		for _, p := range loadbalancer.PortConflicts(db.View, f) {
+			if o.Kind() == model.KindFloatingIP || p.Cause == model.RefOf(o) {
+				out = append(out, fmt.Sprintf("floating IP %s does not get %s", model.Shown(f.ID), p.Message))
+			}
+		}
+	}
+	switch o := o.(type) {
+	case *model.FloatingIP:
+		warn(o)
+	case *model.LoadBalancer:
+		for f := range db.FloatingIPsByFixed(o.VIP.String()) {
+			warn(f)
+		}
+	}
+	return out
 }

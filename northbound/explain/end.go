@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
@@ -84,6 +85,11 @@ func (f *fabric) whyNotRouted(l leg) string {
 		}
 	}
 	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
+		if fip.ShareAddress && handlers.CheckFloatingAddress(f.DB.View, fip) == nil && handlers.FloatingIPStands(f.DB.View, fip) {
+			return fmt.Sprintf("no floating IP of router %s forwards %s of the shared address %s", fip.RouterName, p.Service(), p.Dst)
+		}
+	}
+	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
 		if asked == nil {
 			return cmp.Or(effect.Unused(f.DB, fip), fmt.Sprintf("floating IP %s leads to nobody", fip.ID))
 		}
@@ -132,7 +138,11 @@ func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
 func (f *fabric) balancer(p trace.Packet) *model.LoadBalancer {
 	vip, r := p.Dst, cmp.Or(f.DB.RouterByMAC(p.EthDst), f.DB.RouterByMAC(p.EthSrc))
 	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
-		vip, r = fip.FixedIP, f.DB.Router(fip.RouterName)
+		if !fip.ShareAddress && handlers.CheckFloatingAddress(f.DB.View, fip) == nil {
+			vip, r = fip.FixedIP, f.DB.Router(fip.RouterName)
+		} else if lb := loadbalancer.ForwardedTo(f.DB.View, fip, p.Protocol, p.DstPort); lb != nil {
+			return lb
+		}
 	}
 	for name := range f.DB.LoadBalancersByVIP(vip) {
 		if lb := f.DB.LoadBalancer(name); r != nil && slices.Contains(r.Internal, lb.NetworkID) {

@@ -151,8 +151,11 @@ func (c *cloud) addBalancer(n int) {
 	for i := range c.IntN(5) {
 		lb.Members = append(lb.Members, ip(10, 0, n, 11+i))
 	}
-	c.add(lb, &model.LoadBalancerStatus{Name: lb.Name, Life: 1, GroupID: flow.GroupIDMin + uint32(n), Members: lb.Members},
-		&model.FloatingIP{ID: "f" + lb.Name, RouterName: "r", FloatingIP: ip(172, 16, 0, 20+n), FixedIP: lb.VIP})
+	f := &model.FloatingIP{ID: "f" + lb.Name, RouterName: "r", FloatingIP: ip(172, 16, 0, 20+n), FixedIP: lb.VIP, ShareAddress: pick(c, false, true)}
+	if f.ShareAddress {
+		f.FloatingIP = ip(172, 16, 0, pick(c, 20, 100, 100)) // the last is the router's
+	}
+	c.add(lb, &model.LoadBalancerStatus{Name: lb.Name, Life: 1, GroupID: flow.GroupIDMin + uint32(n), Members: lb.Members}, f)
 	c.services = append(c.services, lb.Name, lb.Name, "f"+lb.Name)
 }
 

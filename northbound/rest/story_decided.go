@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -64,6 +66,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 			}
 		}
 		d.add("floating IPs", shownNames(db.FloatingIPsByRouter(x.Name))...)
+		d.forwardedPorts(db, x.Name, x.SNATIP())
 	case *model.FloatingIP:
 		d.site(db, x.RouterName)
 		if p := db.PortOfFloatingIP(x); p != nil {
@@ -71,6 +74,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		} else {
 			d.add("leads to load balancer", slices.Collect(db.LoadBalancersByVIP(x.FixedIP))...)
 		}
+		d.forwardedPorts(db, x.RouterName, x.FloatingIP)
 	case *model.LoadBalancer:
 		d.balancer(db, x)
 	case *model.SecurityGroup:
@@ -192,6 +196,16 @@ func virtualAddressesOf(db state.Snapshot, p *model.Port) (out []string) {
 		}
 	}
 	return out
+}
+
+// forwardedPorts says which floating IP gets which ports of a router's shared address.
+func (d *details) forwardedPorts(db state.Snapshot, router string, ip netip.Addr) {
+	cached := db.View.CacheFacts()
+	for f := range db.FloatingIPsByAddress(ip) {
+		if f.ShareAddress && f.RouterName == router {
+			d.add("ports of floating IP "+f.ID, loadbalancer.ForwardedPorts(cached, f)...)
+		}
+	}
 }
 
 func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {

@@ -52,6 +52,11 @@ func (t *Tracer) track(c *cursor, a flow.CT) tracking {
 	}
 	seen := c.tuple()
 	conn := t.connections[entry{c.bridge.Node, out.zone, seen}]
+	if conn != nil && a.Force && seen != conn.original {
+		delete(t.connections, entry{c.bridge.Node, out.zone, conn.original})
+		delete(t.connections, entry{c.bridge.Node, out.zone, conn.reply})
+		conn = nil
+	}
 	if conn == nil {
 		if c.onlyAnswers() {
 			out.state |= flow.CTInv

@@ -74,7 +74,11 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	}
 	rules := l.address(db, f.FloatingIP, l.FloatingMAC(db, f, vm), reenter)
 	if l.Combined && vm == nil {
-		rules = append(rules, l.shortcut(flow.Match{IPDst: flow.Host(f.FloatingIP)}, 2))
+		m := flow.Match{IPDst: flow.Host(f.FloatingIP)}
+		if f.FloatingIP == l.SNATIP { // it does open connections, but a SYN is no reply
+			m.IPProto, m.TCPFlags = flow.ProtoTCP, flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
+		}
+		rules = append(rules, l.shortcut(m, 2))
 	}
 	give(handlers.OwnerOf(name, "fip", f.ID), flow.Set{Rules: rules}, nil)
 }

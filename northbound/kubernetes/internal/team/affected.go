@@ -93,6 +93,7 @@ func (t Translator) AffectedByStored(c model.Change) []Ref {
 			out = append(out, t.refs(ref.Namespace, KindService)...) // they warn of closed target ports
 		}
 	case model.KindFloatingIP:
+		out = append(out, t.sharersOf(ref.Namespace, c)...)
 		// Another one may wait for the address that this one has left.
 		if old, _ := c.Old.(*model.FloatingIP); old != nil && old.FixedIP.IsValid() {
 			if next, _ := c.New.(*model.FloatingIP); next == nil || next.FixedIP != old.FixedIP || next.RouterName != old.RouterName {

@@ -20,7 +20,7 @@ func (t Translator) translateFloatingIP(r *Result, o *Object, spec *FloatingIPSp
 	if len(targets) == 0 {
 		r.Problems = append(r.Problems, missing)
 	}
-	t.floatingIP(r, o.Namespace, o.ID(), spec.ExternalAddress, targets)
+	t.floatingIP(r, o.Namespace, o.ID(), spec.ExternalAddress, "", targets)
 }
 
 // targets returns what a FloatingIP may lead to, and what it waits for if there is nothing.
@@ -71,13 +71,13 @@ func (t Translator) portsOf(namespace, vm string) (out []*model.Port) {
 }
 
 // floatingIP stores a floating IP for one of the targets that is behind a router with an external network.
-// Without one the floating IP leads nowhere, but has its address.
-func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.Addr, targets []target) {
+// Without one the floating IP leads nowhere, but has its address. shareKey is that of a Service, or empty.
+func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.Addr, shareKey string, targets []target) {
 	old := stored[*model.FloatingIP](t.DB, id)
 	if old == nil {
 		old = &model.FloatingIP{}
 	}
-	next := &model.FloatingIP{ID: id, UseGatewayMAC: true}
+	next := &model.FloatingIP{ID: id, UseGatewayMAC: true, ShareAddress: shareKey != "", ShareKey: shareKey}
 	var holder *model.FloatingIP
 	for _, x := range targets {
 		router := t.routerOf(namespace, x.network, old.RouterName)
@@ -101,20 +101,27 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 			next.NetworkName = t.onlyExternalNetwork(namespace)
 		}
 	}
-	if next.NetworkName == "" {
+	// Without a router nobody knows whose address it will share, and the pool may have no other.
+	if next.NetworkName == "" || next.RouterName == "" && next.ShareAddress && (shareKey == shareWithRouter || old.ID == "") {
 		return
 	}
 	switch stays := next.NetworkName == old.NetworkName; {
 	case stays && !decide.Usable(t.DB.Network(old.NetworkName), old.FloatingIP):
 		r.dropUnusable(old.FloatingIP, old.NetworkName)
 		return
+	case stays && t.leavesAddress(old, next):
 	case stays:
 		next.FloatingIP = old.FloatingIP
 		r.fallBackTo(new(*next))
 	case mayKeep:
 		r.fallBackTo(Detached(old))
 	}
-	if requested.IsValid() {
+	switch shared := t.sharedAddress(old, next); {
+	case shared.IsValid():
+		if next.FloatingIP = shared; requested.IsValid() && requested != shared {
+			r.warn("loadBalancerIP %s has no effect: the annotation %s gives the Service the address %s", requested, shareAnnotation, shared)
+		}
+	case requested.IsValid():
 		next.FloatingIP = requested
 	}
 	r.store(next)

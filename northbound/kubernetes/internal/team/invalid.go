@@ -107,7 +107,8 @@ func (t Translator) standIn(o *Object) *Object {
 	}
 	if lb, written := stored[*model.LoadBalancer](t.DB, o.ID()), specOf[*ServiceSpec](o); written != nil && lb != nil {
 		spec := *written
-		spec.Network, spec.Internal = nameOf(lb.NetworkID), stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID())) == nil
+		address := stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID()))
+		spec.Network, spec.Internal, spec.ShareKey = nameOf(lb.NetworkID), address == nil, cmp.Or(address, &model.FloatingIP{}).ShareKey
 		spec.HealthCheck, spec.PreserveClientAddress = new(lb.HealthCheck != nil), lb.PreserveClientAddress
 		out.Spec = &spec
 	}

@@ -10,6 +10,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/validation"
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
@@ -24,6 +25,7 @@ const (
 	internalAnnotation     = "kvnet.io/internal"
 	healthCheckAnnotation  = "kvnet.io/health-check"
 	preserveAnnotation     = "kvnet.io/preserve-client-address"
+	shareAnnotation        = "kvnet.io/share-address"
 	sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
 )
 
@@ -177,6 +179,12 @@ func (s *ServiceSpec) readAnnotations(annotations map[string]string) (err error)
 	if text, ok := annotations[preserveAnnotation]; ok {
 		if s.PreserveClientAddress, err = strconv.ParseBool(text); err != nil {
 			return fmt.Errorf("annotation %s must be true or false", preserveAnnotation)
+		}
+	}
+	if text, ok := annotations[shareAnnotation]; ok {
+		if s.ShareKey = text; text == "" || len(validation.IsValidLabelValue(text)) > 0 {
+			return fmt.Errorf("annotation %s must be %s, or a key of 1 to 63 letters, digits, '-', '_' and '.' that begins and ends with a letter or digit",
+				shareAnnotation, shareWithRouter)
 		}
 	}
 	if text, ok := annotations[healthCheckAnnotation]; ok {

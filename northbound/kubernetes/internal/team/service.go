@@ -79,7 +79,9 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		r.store(lb)
 	}
 	if !r.Internal {
-		t.floatingIP(r, o.Namespace, defaults.ServiceAddressID(o.ID()), requested, targets)
+		t.floatingIP(r, o.Namespace, defaults.ServiceAddressID(o.ID()), requested, spec.ShareKey, targets)
+	} else if spec.ShareKey != "" {
+		r.warn("annotation %s has no effect: the Service has no external address", shareAnnotation)
 	}
 }
 

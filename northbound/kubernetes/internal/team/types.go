@@ -51,6 +51,7 @@ type ServiceSpec struct {
 	Internal              bool   `json:"-"`
 	HealthCheck           *bool  `json:"-"`
 	PreserveClientAddress bool   `json:"-"`
+	ShareKey              string `json:"-"`
 }
 
 // ServicePort is a port of a Service.

@@ -1,0 +1,75 @@
+package team
+
+import (
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/decide"
+)
+
+// Services with equal values of shareAnnotation behind one router have one external address.
+
+// shareWithRouter is the value that stands for the router's own address.
+const shareWithRouter = "router"
+
+// sharedAddress returns the address that a floating IP gets by its key. It is invalid if the key has none yet, or if
+// that is the floating IP's own.
+func (t Translator) sharedAddress(old, next *model.FloatingIP) netip.Addr {
+	if next.ShareKey == "" || next.RouterName == "" {
+		return netip.Addr{}
+	}
+	if next.ShareKey == shareWithRouter {
+		return t.DB.Router(next.RouterName).SNATIP()
+	}
+	// All follow the oldest, so two that were given addresses at the same time agree later.
+	oldest := &model.FloatingIP{}
+	for f := range t.DB.FloatingIPsByRouter(next.RouterName) {
+		if f.ShareKey == next.ShareKey && f.NetworkName == next.NetworkName && decide.Usable(t.DB.Network(f.NetworkName), f.FloatingIP) &&
+			(oldest.ID == "" || f.Before(oldest)) {
+			oldest = f
+		}
+	}
+	if oldest.ID == old.ID {
+		return netip.Addr{}
+	}
+	return oldest.FloatingIP
+}
+
+// leavesAddress reports whether a floating IP must leave its address to those that it has shared it with, because it has
+// another key or router now.
+func (t Translator) leavesAddress(old, next *model.FloatingIP) bool {
+	if !old.ShareAddress {
+		return false
+	}
+	rekeyed, moved := old.ShareKey != next.ShareKey, next.RouterName != "" && next.RouterName != old.RouterName
+	for h := range t.DB.AddressHolders(old.NetworkName, old.FloatingIP) {
+		switch o := t.DB.HolderObject(h).(type) {
+		case *model.Router:
+			if o.SNATIP() == old.FloatingIP && (rekeyed || moved && o.Name != next.RouterName) {
+				return true
+			}
+		case *model.FloatingIP:
+			// One that no longer stands for anything may be about to move too.
+			if o.ID != old.ID && (rekeyed || moved && o.RouterName != next.RouterName && handlers.FloatingIPStands(t.DB, o)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// sharersOf returns the Services that may follow the address of a changed floating IP.
+func (t Translator) sharersOf(namespace string, c model.Change) (out []Ref) {
+	for _, f := range model.Versions[*model.FloatingIP](c) {
+		if f.ShareKey == "" || f.ShareKey == shareWithRouter {
+			continue
+		}
+		for other := range t.DB.FloatingIPsByRouter(f.RouterName) {
+			if ref, ok := RefOf(Key{model.KindFloatingIP, other.ID}); ok && ref.Namespace == namespace && other.ShareKey == f.ShareKey {
+				out = append(out, ref)
+			}
+		}
+	}
+	return out
+}
