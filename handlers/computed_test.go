@@ -77,7 +77,7 @@ func TestAChangeComputesWhatDependsOnItOnly(t *testing.T) {
 		}, []flow.Owner{"lb/large", "lb/large/member/10.10.1.250", "lb/large/workers/10.10.1.250"}},
 		{"the MAC of an upstream router", func() {
 			l.Decide("r2", func(s *model.RouterStatus) { s.PeerMAC[5]++ })
-		}, []flow.Owner{"external/fip/fip-net2", "external/router/r2", "icmp/r2", "lb/lb-net2/fip/fip-net2", "network/r2", "network/r2/net2", "network/r2/vlan2", "routerarp/r2", "routing/r2", "snat/r2"}},
+		}, []flow.Owner{"external/fip/fip-net2", "external/router/r2", "icmp/r2", "lb/lb-net2/fip/fip-net2", "network/r2", "network/r2/net2", "network/r2/vlan2", "routerarp/r2", "routing/r2", "routing/r2/within", "snat/r2"}},
 	} {
 		if got := l.Computes(c.change); !slices.Equal(got, c.want) {
 			t.Errorf("%s computes %q, want %q", c.name, got, c.want)

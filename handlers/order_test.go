@@ -107,7 +107,7 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		MTU:       usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
 	}
 	if id == "ext" && rapid.Bool().Draw(t, "has the upstream router") {
-		n.CIDR = "172.16.0.0/24"
+		n.CIDR, n.RoutedPrefixes = "172.16.0.0/24", usually(t, "grants", nil, routedBy["r1"])
 	}
 	return n
 }
@@ -122,6 +122,7 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 	for _, destination := range some(t, "routes", destinations) {
 		r.Routes = append(r.Routes, model.Route{Destination: netip.MustParsePrefix(destination), Nexthop: pick(t, "next hop", addresses[1:4])})
 	}
+	r.RouteExternal = rapid.Bool().Draw(t, "routes without NAT")
 	r.External = usually(t, "external", r.External, nil)
 	r.Peer = usually(t, "peer", r.Peer, nil)
 	if rapid.Bool().Draw(t, "described") {
@@ -130,10 +131,14 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 	return r
 }
 
+// routedBy are disjoint prefixes, as the leader decides them. The second is a part of a widened network.
+var routedBy = map[string][]netip.Prefix{"r1": {netip.MustParsePrefix("10.0.0.0/24")}, "r2": {netip.MustParsePrefix("10.0.1.0/25")}}
+
 func drawStatus(t *rapid.T, router string) *model.RouterStatus {
 	return &model.RouterStatus{
 		Name: router, Gateway: usually(t, "gateway", pick(t, "gateway", hostnames[:3]), "w2", "", "gone"), PeerIP: usually(t, "peer ip", peer, addresses...),
 		PeerMAC: usually(t, "peer mac", mac(t, "peer mac"), model.MAC{}), Zone: usually[uint16](t, "zone", 1, 0, 2, 8192), PeerWrite: usually[uint64](t, "peer write", 0, 1),
+		Routed:     routedBy[router],
 		Moves:      usually[uint64](t, "moves", 0, 1),
 		OtherPorts: usually(t, "other ports", nil, []model.OtherPort{{VM: netip.AddrPortFrom(addresses[1], 5000), Far: netip.AddrPortFrom(peer, 443), Port: usually[uint16](t, "other port", 5001, 5002)}}),
 	}

@@ -21,6 +21,7 @@ const (
 	FlagStaticRoute               // a static route leads into an internal network
 	FlagPunt                      // the packet goes to the controller, by the router's slow meter
 	FlagPuntBulk                  // likewise, by its meter for packets that are to be fragmented
+	FlagTranslate                 // it passes SNAT although its router has routeExternal
 )
 
 // RouterFlag matches packets on a gateway by one flag.

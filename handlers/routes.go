@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
@@ -36,6 +37,8 @@ type RoutingTable struct {
 	Internal []Subnet
 	External Subnet // its ID is empty if there is none
 	Routes   []Route
+	// Routed are the internal networks that reach the external one without NAT. Prefix may be a part of the network.
+	Routed []Subnet
 }
 
 // RoutingTableOf returns the routing table of a router.
@@ -54,6 +57,12 @@ var routingTables = state.NewFact(func(db state.View, router string) (t RoutingT
 	}
 	if r.External != nil {
 		t.External, _ = subnetOf(db, r.External.NetworkID)
+	}
+	for _, p := range decide.RoutedPrefixes(db, r) {
+		if i := slices.IndexFunc(t.Internal, func(s Subnet) bool { return s.Prefix.Bits() <= p.Bits() && s.Prefix.Contains(p.Addr()) }); i >= 0 {
+			t.Routed = append(t.Routed, t.Internal[i])
+			t.Routed[len(t.Routed)-1].Prefix = p
+		}
 	}
 	for _, route := range r.Routes {
 		x := Route{Route: route}
@@ -104,8 +113,15 @@ func (t RoutingTable) connects(p netip.Prefix) bool {
 
 // SubnetWith returns the internal network with an address.
 func (t RoutingTable) SubnetWith(ip netip.Addr) (s Subnet, ok bool) {
-	if i := slices.IndexFunc(t.Internal, func(s Subnet) bool { return s.Prefix.Contains(ip) }); i >= 0 {
-		return t.Internal[i], true
+	return subnetWith(t.Internal, ip)
+}
+
+// RoutedWith returns the entry of Routed with an address.
+func (t RoutingTable) RoutedWith(ip netip.Addr) (s Subnet, ok bool) { return subnetWith(t.Routed, ip) }
+
+func subnetWith(subnets []Subnet, ip netip.Addr) (s Subnet, ok bool) {
+	if i := slices.IndexFunc(subnets, func(s Subnet) bool { return s.Prefix.Contains(ip) }); i >= 0 {
+		return subnets[i], true
 	}
 	return s, false
 }
@@ -165,6 +181,17 @@ func (t RoutingTable) workersSuffice() bool {
 func (s Subnet) CheckLength(register int) flow.Action {
 	const ethernetHeader = 14
 	return flow.CheckLength{Max: s.MTU + ethernetHeader, Into: registerFields[register]}
+}
+
+// EntryRule returns a rule of a gateway's flow.TableGwEntry for the packets with a VLAN tag, or for 0 without one.
+// Its actions get them untagged.
+func EntryRule(priority uint16, m flow.Match, tag uint16, actions ...flow.Action) flow.Rule {
+	m.VLAN = flow.NoVLAN
+	if tag != 0 {
+		m.VLAN = flow.VLANID(tag)
+		actions = append([]flow.Action{flow.PopVLAN{}}, actions...)
+	}
+	return flow.Rule{Table: flow.TableGwEntry, Priority: priority, Match: m, Actions: actions}
 }
 
 // Registers of a worker's br-tun, besides RegSegment and RegMulticast.

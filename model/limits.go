@@ -17,6 +17,8 @@ const (
 	MaxHostRoutes = 256 // of a network
 	MaxDNSServers = 64  // of a network
 
+	MaxRoutedPrefixes = 256 // of a network
+
 	MaxAllowedAddresses   = 256 // of a port
 	MaxPortSecurityGroups = 32  // of a port
 	MaxInterfaceIDs       = 64  // of a port
@@ -96,6 +98,7 @@ func Sizes(o Object) (sizes []Size) {
 	masks := func(field string, n, limit int) { sizes = append(sizes, Size{field, "port masks", n, limit}) }
 	switch o := o.(type) {
 	case *Network:
+		list("routedPrefixes", len(o.RoutedPrefixes), MaxRoutedPrefixes)
 		list("hostRoutes", len(o.HostRoutes), MaxHostRoutes)
 		list("dnses", len(o.DNSes), MaxDNSServers)
 	case *Port:

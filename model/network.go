@@ -3,8 +3,8 @@ package model
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
-	"strings"
 )
 
 // NetworkType is the way in which a network's frames travel between nodes.
@@ -49,6 +49,9 @@ type Network struct {
 	PhysicalNetwork string `json:"physicalNetwork,omitempty"`
 	// Bandwidth is the default of each of the network's ports.
 	Bandwidth Bandwidth `json:"bandwidth,omitzero" since:"16"`
+	// RoutedPrefixes are what routers with this external network may route without NAT. If it is empty, the routers
+	// of teams may route nothing, and the others anything.
+	RoutedPrefixes []netip.Prefix `json:"routedPrefixes,omitempty" since:"16"`
 	// DedicatedBridge false gives a tunnel network no bridge of its own: its VMs attach to br-int.
 	DedicatedBridge *bool `json:"dedicatedBridge,omitempty"`
 	// DHCP false leaves DHCP requests to a server in the network.
@@ -65,7 +68,7 @@ func (n *Network) HasDedicatedBridge() bool {
 }
 
 // IsTeams reports whether the network comes from the API group kvnet.io.
-func (n *Network) IsTeams() bool { return strings.HasSuffix(n.Origin.Kind, ".kvnet.io") }
+func (n *Network) IsTeams() bool { return n.Origin.isTeams() }
 
 // ServesDHCP reports whether kvnet answers DHCP requests in the network.
 func (n *Network) ServesDHCP() bool { return n.DHCP == nil || *n.DHCP }
@@ -122,6 +125,7 @@ func (n *Network) Validate(f *Faults) {
 	}
 	n.Bandwidth.Validate(f)
 	n.validateSegment(f)
+	ValidateRoutedPrefixes(n.RoutedPrefixes, f)
 	if n.IPPool.Start.Is4() != n.IPPool.End.Is4() {
 		f.Add("ipPool goes from %s to %s: both must be IPv4 or both IPv6", n.IPPool.Start, n.IPPool.End)
 	}
@@ -134,6 +138,18 @@ func (n *Network) Validate(f *Faults) {
 			f.Add("hostRoutes has the destination %s without nexthop twice", r.Destination)
 		}
 		direct[r.Destination] = true
+	}
+}
+
+// ValidateRoutedPrefixes checks Network.RoutedPrefixes.
+func ValidateRoutedPrefixes(prefixes []netip.Prefix, f *Faults) {
+	for i, p := range prefixes {
+		switch {
+		case !p.IsValid() || p.Addr().Is4In6():
+			f.Add("routedPrefixes[%d] is not an IPv4 or IPv6 prefix", i)
+		case p != p.Masked():
+			f.Add("routedPrefixes[%d] %s has host bits: write %s", i, p, p.Masked())
+		}
 	}
 }
 
@@ -171,6 +187,11 @@ func (n *Network) Warnings() (out []string) {
 	}
 	if n.PhysicalNetwork != "" && n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("physicalNetwork has no effect: a %s network uses tunnels, not an uplink", n.Type))
+	}
+	if len(n.RoutedPrefixes) > 0 && n.Type.IsTunnel() {
+		out = append(out, fmt.Sprintf("routedPrefixes has no effect: a %s network cannot be a router's external network", n.Type))
+	} else if i := slices.IndexFunc(n.RoutedPrefixes, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 {
+		out = append(out, fmt.Sprintf("routedPrefixes[%d] has no effect: routers forward no IPv6", i))
 	}
 	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))

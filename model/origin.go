@@ -1,5 +1,7 @@
 package model
 
+import "strings"
+
 // Origin says who wrote an object. The zero Origin is REST. Whoever writes objects from
 // another source may delete only those of its own origin.
 type Origin struct {
@@ -22,6 +24,8 @@ func (o Origin) Path() string {
 	}
 	return o.Namespace + "/" + o.Name
 }
+
+func (o Origin) isTeams() bool { return strings.HasSuffix(o.Kind, ".kvnet.io") }
 
 // Written is embedded in every wanted object and records who wrote it.
 type Written struct {

@@ -19,6 +19,9 @@ type Router struct {
 	External    *External   `json:"external,omitempty"`
 	Peer        *PeerRouter `json:"peerRouter,omitempty"`
 	Routes      []Route     `json:"routes,omitempty"`
+	// RouteExternal routes the internal networks to the external one without NAT. RouterStatus.Routed says which.
+	// EnableSNAT then concerns only the others.
+	RouteExternal bool `json:"routeExternal,omitempty" since:"16"`
 	// Gateway is the hostname that a client wrote. GatewayWrite grows with each write
 	// that names one. The leader acts if it differs from RouterStatus.GatewayWrite, as
 	// controllers in Kubernetes compare generation and observedGeneration.
@@ -73,6 +76,14 @@ func (r *Router) Key() string { return r.Name }
 // invalid if there is none.
 func (r *Router) SNATIP() netip.Addr { return r.External.IP() }
 
+// UsesExternalAddress reports whether the router answers for its external address, for SNAT or as a next hop.
+func (r *Router) UsesExternalAddress() bool {
+	return r.External != nil && (r.EnableSNAT || r.RouteExternal)
+}
+
+// IsTeams reports whether the router comes from the API group kvnet.io.
+func (r *Router) IsTeams() bool { return r.Origin.isTeams() }
+
 // SubstituteMAC is the MAC that the router uses while an older object has its own. It depends on
 // the name alone, and is a locally administered unicast address.
 func (r *Router) SubstituteMAC() MAC {
@@ -103,6 +114,8 @@ type RouterStatus struct {
 	// OtherPorts are the latest connections by SNAT that have another port than the VM's, the
 	// oldest first.
 	OtherPorts []OtherPort `json:"otherPorts,omitempty"`
+	// Routed are the prefixes that it routes without NAT, in order. They overlap no other router's.
+	Routed []netip.Prefix `json:"routed,omitempty"`
 }
 
 // OtherPort is a TCP connection by SNAT whose source port was taken, so that it got another
@@ -172,7 +185,7 @@ func (r *Router) Warnings() (out []string) {
 	if r.Bandwidth.Rates() != (Rates{}) && r.External == nil && r.Peer == nil {
 		out = append(out, "bandwidth has no effect: it limits external traffic, and the router has no external network")
 	}
-	if r.EnableSNAT && r.SNATIP().IsValid() && (r.Peer == nil || !r.Peer.IP.IsValid()) {
+	if r.UsesExternalAddress() && r.SNATIP().IsValid() && (r.Peer == nil || !r.Peer.IP.IsValid()) {
 		out = append(out, "peerRouter.ip is missing: VMs don't reach the outside before the upstream router is known")
 	}
 	return out

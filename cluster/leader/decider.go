@@ -304,6 +304,7 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		follow(d.zones, c, func(s *model.RouterStatus) uint32 { return uint32(model.ZoneNumber(s.Zone)) }, snap.RouterStatus(c.Key) != nil)
 		follow(d.tracks, c, func(s *model.RouterStatus) uint32 { return uint32(s.Zone) }, false)
 		d.routers[c.Key] = struct{}{}
+		d.routedChanged(snap, c)
 	case model.KindNetwork:
 		d.networks[c.Key] = struct{}{}
 		d.markEach(snap.RoutersByInternal(c.Key))
@@ -327,6 +328,25 @@ func (d *Decider) gatewayChanged(snap state.Snapshot, hostname string) {
 	d.markRouters(snap, hostname)
 	if snap.NodeStatus(hostname).Operable() && snap.Node(hostname).IsGateway() {
 		d.allGateways = true
+	}
+}
+
+// routedChanged marks the routers that want a prefix which a status has gained or lost.
+func (d *Decider) routedChanged(snap state.Snapshot, c model.Change) {
+	if old, now := model.OldNew[*model.RouterStatus](c); old != nil && now != nil && slices.Equal(old.Routed, now.Routed) {
+		return
+	}
+	for _, st := range model.Versions[*model.RouterStatus](c) {
+		if len(st.Routed) == 0 {
+			continue
+		}
+		for r := range snap.RoutersWithRouteExternal() {
+			for _, id := range r.Internal {
+				if n := snap.Network(id); n != nil && slices.ContainsFunc(st.Routed, n.Prefix().Overlaps) {
+					d.routers[r.Name] = struct{}{}
+				}
+			}
+		}
 	}
 }
 
@@ -355,7 +375,7 @@ func (d *Decider) markEach(routers iter.Seq[*model.Router]) {
 // to be tried later.
 func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, err error) {
 	var ds []store.Decision
-	for _, h := range byAge(snap, d.nodes) {
+	for _, h := range byAge(snap, model.KindNode, d.nodes) {
 		ds = d.add(ds, snap, model.KindNodeStatus, h, func() model.Object {
 			n := snap.Node(h)
 			if n == nil {
@@ -393,7 +413,8 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 		if gateways.Leaving, again = d.leaving(snap, gateways); gateways.Leaving != "" {
 			d.routers[gateways.Leaving] = struct{}{}
 		}
-		for name := range d.routers {
+		prefixes := decide.NewPrefixClaims(snap.View)
+		for _, name := range byAge(snap, model.KindRouter, d.routers) {
 			ds = d.add(ds, snap, model.KindRouterStatus, name, func() model.Object {
 				r := snap.Router(name)
 				if r == nil {
@@ -401,6 +422,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 					return nil
 				}
 				st := decide.Router(snap, r, gateways, d.zones.zoneOf(snap, name))
+				st.Routed = prefixes.Claim(r)
 				if st.Zone == 0 {
 					d.c.Logger.Error("no conntrack zone is free", "router", name)
 				}
@@ -460,17 +482,17 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 	return d.write(ctx, ds)
 }
 
-// byAge lists nodes in the order in which they came, so that of gateways that are
-// decided together the first gets the first address.
-func byAge(snap state.Snapshot, nodes map[string]struct{}) []string {
-	created := func(h string) int64 {
-		if n := snap.Node(h); n != nil {
-			return n.Created
+// byAge lists objects in the order in which they came, so that of those that are decided
+// together the first gets the first address, or a prefix that several want.
+func byAge(snap state.Snapshot, kind model.Kind, keys map[string]struct{}) []string {
+	created := make(map[string]int64, len(keys))
+	for key := range keys {
+		if o := snap.Get(kind, key); o != nil {
+			created[key] = o.Revisions().Created
 		}
-		return 0
 	}
-	return slices.SortedFunc(maps.Keys(nodes), func(a, b string) int {
-		return cmp.Or(cmp.Compare(created(a), created(b)), cmp.Compare(a, b))
+	return slices.SortedFunc(maps.Keys(keys), func(a, b string) int {
+		return cmp.Or(cmp.Compare(created[a], created[b]), cmp.Compare(a, b))
 	})
 }
 

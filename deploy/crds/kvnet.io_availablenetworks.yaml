@@ -79,6 +79,14 @@ spec:
                 description: The MTU.
                 format: int32
                 type: integer
+              routedPrefixes:
+                description: The prefixes, inside which a Router with routeExternal
+                  may route Networks without NAT.
+                items:
+                  maxLength: 49
+                  type: string
+                maxItems: 256
+                type: array
               subnets:
                 description: The network's prefixes.
                 items:

@@ -203,6 +203,18 @@ spec:
                 - end
                 - start
                 type: object
+              routedPrefixes:
+                description: 'For an external network: the prefixes, inside which
+                  Routers with routeExternal may route their Networks without NAT.
+                  At most 256. Defaults to none.'
+                items:
+                  maxLength: 49
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                maxItems: 256
+                type: array
               vlan:
                 description: The VLAN id. Without one the network is untagged. Immutable.
                 format: int32
@@ -221,6 +233,10 @@ spec:
             - fieldPath: .vlan
               message: is immutable
               rule: has(self.vlan) == has(oldSelf.vlan)
+            - fieldPath: .routedPrefixes
+              message: 'needs external: true'
+              rule: '!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 ||
+                self.external'
             - fieldPath: .gateway
               message: is immutable
               rule: has(self.gateway) == has(oldSelf.gateway)

@@ -90,6 +90,10 @@ spec:
                 maxItems: 64
                 type: array
                 x-kubernetes-list-type: set
+              routeExternal:
+                description: Routes the Networks that lie inside the external network's
+                  routedPrefixes without NAT. The others keep SNAT.
+                type: boolean
               routes:
                 description: Static routes. At most 64.
                 items:
@@ -121,6 +125,10 @@ spec:
             required:
             - networks
             type: object
+            x-kubernetes-validations:
+            - fieldPath: .routeExternal
+              message: needs external
+              rule: '!has(self.routeExternal) || !self.routeExternal || has(self.external)'
           status:
             description: What kvnet has chosen, and whether the router works.
             properties:
@@ -187,6 +195,23 @@ spec:
                 format: ipv4
                 maxLength: 15
                 type: string
+              upstreamRoutes:
+                description: 'With routeExternal: the routes that the upstream router
+                  needs, one for each prefix that is routed.'
+                items:
+                  description: UpstreamRoute is a route to a Router, of either family.
+                  properties:
+                    destination:
+                      description: The prefix of a Network.
+                      maxLength: 49
+                      type: string
+                    nextHop:
+                      description: The router's external address.
+                      maxLength: 45
+                      type: string
+                  type: object
+                maxItems: 128
+                type: array
             type: object
         required:
         - spec

@@ -198,7 +198,7 @@ func (w *work) inquire(now time.Time) {
 // ask asks the VMs of a router: those first that were found last, then all. If SNAT is known to
 // have chosen the port, its VM is asked before them.
 func (w *work) ask(db state.View, r *model.Router, q *question, now time.Time) {
-	vms := behind(db, r)
+	vms := behind(db, r, q.far.Addr())
 	x := w.routers[r.Name]
 	if o, ok := otherPort(db, r, func(o model.OtherPort) bool { return o.Far == q.far && o.Port == q.to.Port() }); ok {
 		asVM := *q
@@ -251,11 +251,20 @@ func networkOfGateway(db state.View, r *model.Router, ip netip.Addr) string {
 	return ""
 }
 
-// behind are the addresses of a router's VMs, but for those with a floating IP, which don't use SNAT.
-func behind(db state.View, r *model.Router) (vms []netip.Addr) {
+// behind are the addresses of a router's VMs that use SNAT towards far. Those with a floating IP don't, and routed
+// ones only towards the router's own floating IPs.
+func behind(db state.View, r *model.Router, far netip.Addr) (vms []netip.Addr) {
+	table, hairpin := handlers.RoutingTableOf(db, r.Name), false
+	for f := range db.FloatingIPsByAddress(far) {
+		hairpin = hairpin || f.RouterName == r.Name
+	}
+	untranslated := func(ip netip.Addr) bool {
+		_, routed := table.RoutedWith(ip)
+		return hasFloatingIP(db, r, ip) || !hairpin && (routed || !r.EnableSNAT)
+	}
 	for _, network := range r.Internal {
 		for p := range db.PortsByNetwork(network) {
-			vms = append(vms, slices.DeleteFunc(addressesOf(db, p), func(ip netip.Addr) bool { return hasFloatingIP(db, r, ip) })...)
+			vms = append(vms, slices.DeleteFunc(addressesOf(db, p), untranslated)...)
 		}
 	}
 	return vms

@@ -111,10 +111,7 @@ func (b binding) downstream() flow.Rule {
 // entry is a rule of the first table that packets to the gateway meet. It takes their tag
 // away.
 func (b binding) entry(priority uint16, m flow.Match, tag uint16, actions []flow.Action) flow.Rule {
-	m.VLAN = flow.NoVLAN
-	if tag != 0 {
-		m.VLAN = flow.VLANID(tag)
-		actions = append([]flow.Action{flow.PopVLAN{}}, actions...)
-	}
-	return flow.Rule{Switch: b.Integration, Table: flow.TableGwEntry, Priority: priority, Match: m, Actions: actions}
+	r := handlers.EntryRule(priority, m, tag, actions...)
+	r.Switch = b.Integration
+	return r
 }

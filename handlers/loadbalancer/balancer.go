@@ -34,7 +34,8 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	c := f.choice(db)
 	set.Groups = []flow.Group{c.selecting(), f.asking(db)}
 	set.Rules = f.fromNetworks(db, flow.PriorityLB, flow.Match{IPDst: flow.Host(f.vip)}, f.track()) // L-1
-	set.Rules = append(set.Rules, f.question(), f.answerInside())
+	set.Rules = append(set.Rules, f.question())
+	set.Rules = append(append(set.Rules, f.repliesInside(db)...), f.routedVIP(db)...)
 	set.Rules = append(set.Rules, f.toMembers(c, f.vip, served)...)
 	set.Rules = append(set.Rules, c.slots()...)
 	set.Rules = append(set.Rules, f.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: f.mac, Registers: f.speaksFor()},

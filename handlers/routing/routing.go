@@ -15,11 +15,11 @@ import (
 
 const name = "routing"
 
-// New makes the handler. It has owners for each router with several networks or static routes, and for
+// New makes the handler. It has owners for each router, and for
 // each port that a router leads to without SNAT or on workers.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.For(router), handlers.For(port), handlers.For(static), handlers.For(distributed), handlers.For(distributedPort),
+		handlers.For(router), handlers.For(within), handlers.For(port), handlers.For(static), handlers.For(distributed), handlers.For(distributedPort),
 	}}
 }
 
@@ -41,6 +41,22 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	}
 	set.Rules = distinct(set.Rules)
 	give.Emit(handlers.OwnerOf(name, r.Name), set, missing...)
+}
+
+// within forwards packets back into their own network. After a prefix is widened, guests that still have the old
+// mask send the router what is for the new part.
+func within(db state.View, r *model.Router, give handlers.Give) {
+	site := handlers.SiteOf(db, r.Name)
+	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
+		return
+	}
+	var rules []flow.Rule
+	for _, s := range handlers.RoutingTableOf(db, r.Name).Internal {
+		back := between(site, s.Tag, s.Prefix, s.Prefix, true)
+		back.Priority, back.Actions = flow.PriorityWithinNetwork, append(back.Actions, handlers.PastHairpin)
+		rules = append(rules, back)
+	}
+	give(handlers.OwnerOf(name, r.Name, "within"), flow.Set{Rules: distinct(rules)}, nil)
 }
 
 // fewNetworks is the number of networks up to which a router has ONOS's rule for each pair of them.
@@ -92,19 +108,20 @@ type way struct {
 	router   string
 	missing  *model.Problem
 	delivery handlers.Delivery
+	// optional says that only packets from the network itself use it, so nothing waits for it.
+	optional bool
 }
 
-// ways are those of all routers that a network shares with another one, or that serve a balancer
-// in it, unless SNAT has them. All ports of the network read them.
+// ways are those of a network's routers, unless SNAT has them. All ports of the network read them.
 var ways = state.NewFact(func(db state.View, id string) (out []way) {
 	for r := range db.RoutersByInternal(id) {
 		table := handlers.RoutingTableOf(db, r.Name)
 		used := len(table.Internal) > 1 || len(table.Routes) > 0 || balanced.Of(db, id)
 		connected := slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.ID == id })
-		if !used || !connected || snat.Delivers(db, r) || handlers.WorksWithoutGateway(db, r.Name) {
+		if !connected || snat.Delivers(db, r) || handlers.WorksWithoutGateway(db, r.Name) {
 			continue
 		}
-		w := way{router: r.Name}
+		w := way{router: r.Name, optional: !used}
 		if site := handlers.SiteOf(db, r.Name); len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
 			w.missing = waitfor.Ready(model.KindRouter, r.Name, "router %s", r.Name)
 		} else {
@@ -134,7 +151,9 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		if missing == nil {
 			set.Rules, missing = w.toVM(db, p)
 		}
-		give.Emit(handlers.OwnerOf(name, w.router, "port", p.Key()), set, missing)
+		if missing == nil || !w.optional {
+			give.Emit(handlers.OwnerOf(name, w.router, "port", p.Key()), set, missing)
+		}
 	}
 }
 

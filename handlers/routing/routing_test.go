@@ -86,7 +86,9 @@ func TestARouterLeadsBetweenAnyTwoKindsOfNetwork(t *testing.T) {
 		l.Has("and back", strings.TrimSpace(netR1(to.tag, to.prefix, from.prefix, to.pop, "")))
 	}
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"net1"} })
-	l.Want("one network needs no way", "", "")
+	l.HasNot("one network needs no route to another", "priority=41000")
+	l.Want("but one into itself", "routing/r1/within",
+		strings.Replace(netR1(untagged, "10.10.0.0/24", "10.10.0.0/24", "", back+"load:0x1->NXM_NX_REG0[],"), "41000", "40950", 1))
 }
 
 func TestR4ADetachedNetworkIsNotReachedAnyMore(t *testing.T) {
@@ -98,7 +100,7 @@ func TestR4ADetachedNetworkIsNotReachedAnyMore(t *testing.T) {
 	l.HasNot("two are detached at once", "nw_dst=10.20.0.")
 	l.HasNot("two are detached at once", "nw_dst=10.10.0.")
 	l.Delete(model.KindNetwork, "vlan1")
-	l.Want("the last one is deleted", "", "")
+	l.HasNot("the last other one is deleted", "192.168.11.")
 }
 
 func TestNetworksThatLookTheSameShareARoute(t *testing.T) {

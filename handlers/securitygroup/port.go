@@ -77,6 +77,9 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 		if slices.ContainsFunc(byPriority, func(e vmEnds) bool { return len(e.ingress) > 0 }) {
 			own = append(own, errorsAboutReplies(p, ip)...)
 		}
+		if allowsEverything(db, p) {
+			own = append(own, halfConnections(p.MAC))
+		}
 	}
 	for _, a := range attachments {
 		set.Rules = append(set.Rules, handlers.On(a.DPID, own...)...)

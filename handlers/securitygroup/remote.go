@@ -65,6 +65,8 @@ type path struct{ member, port string }
 // reachability says which addresses of a member arrive untranslated at a port.
 type reachability struct {
 	connected bool
+	// routed are the member's prefixes that a router routes without NAT. They arrive from outside if it is not connected.
+	routed []netip.Prefix
 	// The addresses of these prefixes belong to somebody closer to the port: that of its network, and those of the networks of its
 	// routers, except for the member's.
 	local   netip.Prefix
@@ -74,7 +76,8 @@ type reachability struct {
 
 func (r reachability) carries(db state.View, a netip.Prefix) bool {
 	shadows := func(s subnet) bool { return s.prefix.Overlaps(a) && s.id != r.member }
-	return r.connected && !r.local.Overlaps(a) &&
+	covers := func(p netip.Prefix) bool { return p.Bits() <= a.Bits() && p.Contains(a.Addr()) }
+	return (r.connected || slices.ContainsFunc(r.routed, covers)) && !r.local.Overlaps(a) &&
 		!slices.ContainsFunc(r.routers, func(name string) bool { return slices.ContainsFunc(subnetsOf.Of(db, name), shadows) })
 }
 
@@ -117,6 +120,13 @@ var reach = state.NewFact(func(db state.View, x path) reachability {
 	routers := routersOf.Of(db, x.member)
 	r.connected = !member.Type.IsTunnel() && len(routers) == 0 || shareWire(db, member, port) ||
 		slices.ContainsFunc(routers, func(name string) bool { return slices.Contains(r.routers, name) })
+	for _, name := range routers {
+		for _, s := range handlers.RoutingTableOf(db, name).Routed {
+			if s.ID == x.member && !r.connected {
+				r.routed = append(r.routed, s.Prefix)
+			}
+		}
+	}
 	return r
 })
 

@@ -16,8 +16,8 @@ func New() handlers.Handler {
 	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(router), handlers.For(port)}}
 }
 
-// wanted reports whether a router translates addresses.
-func wanted(r *model.Router) bool { return r.EnableSNAT && r.External != nil }
+// wanted reports whether a router translates addresses. One that only routes does so for its own floating IPs.
+func wanted(r *model.Router) bool { return r.UsesExternalAddress() }
 
 // lacks returns what a router still needs before any of its SNAT rules can exist.
 func lacks(site handlers.Site) []*model.Problem {

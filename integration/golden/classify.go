@@ -93,7 +93,7 @@ func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 		40000,               // the next hop's ARP
 		40450, 40590, 40600, // unknown connections
 		40700, 40800, // floating IPs of VMs
-		43000, 40499: // networks
+		43000, 40950, 40499: // networks
 		return handlerOther
 	case 40701, 40702, 40801, 40802: // ICMP errors and fragments of floating IPs (row F-9)
 		return handlerOther

@@ -36,6 +36,9 @@ func (w *world) createNetwork(n *network) {
 	} else {
 		body["physicalNetwork"] = n.physical
 	}
+	if n == outside {
+		body["routedPrefixes"] = routedPrefixes
+	}
 	w.Create(w.ctx, "network", body)
 }
 
@@ -78,7 +81,7 @@ func (w *world) createRouter(r *router) {
 		routes = append(routes, object{"destination": behindVM, "nexthop": r.nexthop.ip})
 	}
 	w.Create(w.ctx, "router", object{"name": r.name, "gateway": r.gateway, "routes": routes, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
-		"external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}})
+		"routeExternal": r.routeExternal, "external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}})
 }
 
 func (w *world) createLoadBalancer(n *network) {

@@ -84,7 +84,7 @@ func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
 		n := p.network
 		// FLAT networks share a wire, and physical routers may serve a provider network without a router of
 		// its own. But an address of the tenant's own networks is not a stranger's.
-		far := sameSegment(n, from) && t.works(n) || !n.isTunnel() && n.router == nil
+		far := sameSegment(n, from) && t.works(n) || !n.isTunnel() && n.router == nil || t.isRouted(n) && n.cidr.Contains(ip)
 		first := where(t.ports, func(o *port) bool { return o.network == n && o.ip == p.ip })[0] // even if n does not work
 		return slices.Contains(p.groups, g) && (p.ip == ip && p == first || p.allows(ip)) && (near(n) || far && !isNear)
 	})
@@ -160,10 +160,12 @@ func (t *topology) onLAN(f frame, lan string, sender role) []string {
 		if slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst && r.gateway == p.network.router.gateway }) {
 			return nil
 		}
-		return t.fromRouter(f, p)
+		return t.toFloatingIP(f)
 	}
 	for _, n := range t.networks {
 		switch {
+		case sameSegment(segment, outside) && t.isRouted(n) && f.dst == n.router.externalMAC && n.cidr.Contains(f.dstIP):
+			return t.toRoutedNetwork(f, n)
 		case !sameSegment(n, segment) || !t.works(n) || n.router == nil:
 		case f.asksFor(n.address(gatewayHost)):
 			return append(places, t.viaUplink(frame{etherType: typeARP, src: n.router.mac, dst: f.src}, role{gateway: n.router.gateway}, n)...)
@@ -193,15 +195,17 @@ func (t *topology) routed(f frame, from *network) []string {
 	switch {
 	case to != nil && to.member != nil && f.dstIP == to.address(vipHost):
 		return t.balanced(f, to)
-	case to != nil && (to == from || source == nil && !isBehind):
+	case to != nil && source == nil && (to == from || !isBehind):
 		return nil
 	case to != nil:
 		return t.fromRouter(f, t.owner(to, f.dstIP))
 	case r.nexthop != nil && behindVM.Contains(f.dstIP):
 		return t.fromRouter(f, r.nexthop)
 	case t.gatewayOf(f.dstIP) != "":
-		f.srcIP = r.snat // or a floating IP: no group tells them apart
-		places := t.fromRouter(f, t.withFloatingIP(f.dstIP))
+		if !t.keepsSource(f, source) {
+			f.srcIP = r.snat // or a floating IP: no group tells them apart
+		}
+		places := t.toFloatingIP(f)
 		if t.gatewayOf(f.dstIP) != r.gateway {
 			places = append(places, uplinkName(r.gateway, external))
 		}

@@ -95,6 +95,9 @@ type router struct {
 	mac        mac // what it answers to ARP; it differs if an older object has the configured one
 	snat       netip.Addr
 	nexthop    *port // of its static route to behindVM; nil: it has none
+	// routeExternal asks for all its networks. externalMAC is what ARP gives for snat.
+	routeExternal bool
+	externalMAC   mac
 }
 
 type group struct {
@@ -119,7 +122,9 @@ var (
 	udpPorts = []uint16{53, 123}
 	// behindVM is a prefix for which some VMs are routers.
 	behindVM = netip.MustParsePrefix("10.77.0.0/24")
-	outside  = &network{id: "outside", kind: "FLAT", cidr: netip.MustParsePrefix("172.16.0.0/24"), physical: external}
+	// routedPrefixes are those of the external network. The tenants' second networks lie outside.
+	routedPrefixes = []netip.Prefix{tenantCIDR(0), netip.MustParsePrefix("10.30.0.0/16"), tenantCIDR(3)}
+	outside        = &network{id: "outside", kind: "FLAT", cidr: netip.MustParsePrefix("172.16.0.0/24"), physical: external}
 )
 
 // dice makes the random choices.
@@ -151,6 +156,9 @@ func drawTopology(d dice, gateways []string) *topology {
 			r.nexthop = pick(d, where(t.ports, func(p *port) bool { return p.network.router == r && t.owner(p.network, p.ip) == p }))
 			r.nexthop.allowed = []netip.Prefix{behindVM}
 		}
+	}
+	for i, r := range t.routers[:4] { // their prefixes are equal, so most are taken
+		r.routeExternal = i == 1 || d.oneIn(3)
 	}
 	// The marker of a router means nothing in the networks of another.
 	strangers := where(t.ports, func(p *port) bool { return p.network.isTunnel() && p.network.router != t.routers[0] })
@@ -301,6 +309,9 @@ func (t *topology) String() string {
 	fmt.Fprintf(&b, "gateways %v\n", t.gateways)
 	for _, r := range t.routers {
 		fmt.Fprintf(&b, "router %s on %s: MAC %s, answers with %s, SNAT %s\n", r.name, r.gateway, r.configured, r.mac, r.snat)
+		if r.routeExternal {
+			fmt.Fprintf(&b, "  routeExternal, at %s\n", r.externalMAC)
+		}
 		if r.nexthop != nil {
 			fmt.Fprintf(&b, "  %s via %s\n", behindVM, r.nexthop.name)
 		}

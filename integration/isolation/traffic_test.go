@@ -86,6 +86,15 @@ var shapes = []variation{
 			d.frame = frame{lan: external, src: lanHostMAC, dst: d.dst, etherType: typeIPv4, srcIP: internet, dstIP: d.dstIP, udpPort: d.udpPort}
 		}
 	}},
+	{"to a routed prefix", 5, func(d *draft) { // tenants that do not route it have it too
+		routed := where(d.ports, func(p *port) bool { return d.isRouted(p.network) })
+		p := pick(d.dice, append(routed, where(d.ports, func(p *port) bool { return p.network.router != nil && d.oneIn(12) })...))
+		d.frame = frame{lan: external, src: lanHostMAC, dst: p.network.router.externalMAC, etherType: typeIPv4, srcIP: internet, dstIP: p.ip, udpPort: d.udpPort}
+		if d.oneIn(5) {
+			d.dstIP = p.network.address(vipHost)
+		}
+	}},
+	{"routed within a network", 2, (*draft).toRouter},
 	{"ARP request", 3, func(d *draft) {
 		d.arp(arpRequest, broadcast)
 		d.dstIP = pick(d.dice, []netip.Addr{d.dstIP, d.dstIP, d.srcIP, d.network.address(virtualHost), d.network.address(gatewayHost)})

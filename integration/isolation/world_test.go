@@ -209,7 +209,13 @@ func (w *world) resolve(r *router) {
 				senderMAC: p.mac, srcIP: p.ip, dstIP: p.network.address(gatewayHost)})] = p
 		}
 	}
+	request := markerRequest(outside, 0)
+	request.dstIP = r.snat
+	fromOutside := w.send(request)
 	w.drain()
+	for _, a := range w.wire.arrivals[fromOutside] {
+		r.externalMAC = a.src
+	}
 	answers := map[mac]bool{}
 	for id, p := range asked {
 		for _, a := range w.wire.arrivals[id] {

@@ -173,6 +173,7 @@ func (w *world) router() {
 		r.External = &model.External{IPText: fmt.Sprintf("172.16.0.%d", 100+w.rnd.IntN(3)), NetworkID: pick(w, "n3", "n0")}
 	}
 	r.Bandwidth = w.bandwidth()
+	r.RouteExternal = w.rnd.IntN(3) == 0
 	old := w.db.Snapshot().Router(r.Name)
 	if w.rnd.IntN(6) > 0 {
 		r.Peer = &model.PeerRouter{IP: netip.AddrFrom4([4]byte{172, 16, 0, byte(1 + w.rnd.IntN(2))}), Write: uint64(w.rnd.IntN(3))}

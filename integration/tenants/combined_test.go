@@ -50,6 +50,11 @@ func TestCombinedNode(t *testing.T) {
 		{"NAT translates ICMP errors", icmpErrorsThroughNAT, long, common},
 		{"static routes lead through VMs", routesThroughVMs, long, common},
 		{"a static route leads to an external host", externalNextHop, long, common},
+		{"networks are routed without NAT", routingWithoutNAT, long, common},
+		{"one router routes a prefix", onePrefixOneRouter, long, common},
+		{"no path without NAT exceeds the recirculation budget", routedRecirculations, long, recirculationLayouts},
+		{"old masks work in a widened prefix", widenedPrefix, long, common},
+		{"ports that allow everything pass asymmetric paths", asymmetricPath, long, common},
 		{"FTP opens the announced connection", ftpHelper, long, common},
 		{"TFTP opens the announced connection", tftpHelper, long, common},
 

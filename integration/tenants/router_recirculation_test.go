@@ -193,7 +193,10 @@ var recirculationLayouts = []layoutPair{{vxlanOnBrInt, vxlanOnBrInt}, {vxlan, vx
 // checkRecirculations sends each kind of packet from each source to each destination, and counts the
 // recirculations in the flows that the datapaths have cached. With -v it prints the counts.
 func (s *site) checkRecirculations(l layoutPair, on placement) {
-	sources, destinations := s.pathEnds(l, on)
+	s.checkPaths(s.pathEnds(l, on))
+}
+
+func (s *site) checkPaths(sources []pathSource, destinations []pathDestination) {
 	s.settle()
 	s.takeMegaflows()
 

@@ -64,6 +64,12 @@ func TestRouter(t *testing.T) {
 		{"a static route follows a virtual next hop", virtualNextHop, long, common},
 		{"a static route leads to an external host", externalNextHop, long, common},
 
+		{"networks are routed without NAT", routingWithoutNAT, short, all[:5]},
+		{"one router routes a prefix", onePrefixOneRouter, long, common},
+		{"no path without NAT exceeds the recirculation budget", routedRecirculations, long, recirculationLayouts},
+		{"old masks work in a widened prefix", widenedPrefix, short, common},
+		{"ports that allow everything pass asymmetric paths", asymmetricPath, short, common},
+
 		{"FTP opens the announced connection", ftpHelper, short, common},
 		{"TFTP opens the announced connection", tftpHelper, short, common},
 

@@ -75,7 +75,7 @@ func externalOwner(db state.View, r *model.Router, ip netip.Addr) string {
 	if r.External == nil {
 		return ""
 	}
-	if other := db.RouterBySNAT(r.External.NetworkID, ip); other != nil {
+	if other := db.RouterBySNAT(r.External.NetworkID, ip); other != nil && !other.RouteExternal {
 		return "router " + model.Shown(other.Name)
 	}
 	for f := range db.FloatingIPsByAddress(ip) {

@@ -182,6 +182,12 @@ var (
 		}
 		return one(r.External.NetworkID)
 	})
+	routerByRouteExternal = by("route-external", func(r *model.Router) []string {
+		if !r.RouteExternal {
+			return nil
+		}
+		return one("true")
+	})
 	routerByPeer = by("peer", func(r *model.Router) []string {
 		if r.Peer == nil || !r.Peer.IP.IsValid() {
 			return nil
@@ -428,7 +434,7 @@ func row[T model.Object](o T) []string { return []string{o.Key()} }
 func newTables(db *statedb.DB) *tables {
 	t := &tables{
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN, networkByTag),
-		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerBySNAT),
+		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
 		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),

@@ -128,6 +128,11 @@ func (v View) RoutersByPeer(ip string) iter.Seq[*model.Router] {
 	return list(v, typed(v.t).routers, routerByPeer, ip)
 }
 
+// RoutersWithRouteExternal iterates over the routers that have that field set.
+func (v View) RoutersWithRouteExternal() iter.Seq[*model.Router] {
+	return list(v, typed(v.t).routers, routerByRouteExternal, "true")
+}
+
 // RouterStatus returns what is decided about a router, or nil. A status of an
 // earlier life of the router is nil too.
 func (v View) RouterStatus(name string) *model.RouterStatus {

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"net/netip"
+
 	"kvnet/model"
 )
 
@@ -23,6 +25,8 @@ type Network struct {
 	DNSes      []string    `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip"`
 	// For FLAT and VLAN: the entry of the nodes' phyIntfs that carries the network. If absent, each node uses the entry with the network's id or name, else its only candidate. ONOS has no such field.
 	PhysicalNetwork *string `json:"physicalNetwork,omitempty" read:"exact" validate:"omitempty,key" example:"physnet1" maxLength:"4096" onos:"-" wide:"PHYSICAL-NETWORK"`
+	// For an external network: up to 256 prefixes, inside which its routers with routeExternal may route. If absent, the routers of teams route nothing, and the others anything. ONOS has no such field.
+	RoutedPrefixes []string `json:"routedPrefixes,omitempty" read:"exact" validate:"dive,network" example:"198.51.100.0/24" format:"cidr" onos:"-" restricts:"true"`
 	// For tunnel networks: false creates no bridge for the network, and its VMs attach to br-int. Absent means true. ONOS has no such field.
 	DedicatedBridge *bool `json:"dedicatedBridge,omitempty" read:"exact" example:"true" onos:"-" wide:"DEDICATED-BRIDGE"`
 	// With false, kvnet does not answer DHCP requests and forwards them to a server in the network. Absent means true. ONOS has no such field.
@@ -70,6 +74,10 @@ func (n *Network) convert() *model.Network {
 	if out.Type != model.NetworkFLAT { // as in ONOS
 		out.SegmentID = text(n.SegmentID)
 	}
+	for _, text := range n.RoutedPrefixes {
+		p, _ := netip.ParsePrefix(text) // host bits stay, so that Validate refuses them
+		out.RoutedPrefixes = append(out.RoutedPrefixes, p)
+	}
 	for _, r := range n.HostRoutes {
 		out.HostRoutes = append(out.HostRoutes, model.HostRoute{Destination: prefix(r.Destination), Nexthop: address(r.Nexthop)})
 	}
@@ -105,6 +113,9 @@ func NetworkOf(n *model.Network) *Network {
 		PhysicalNetwork: textOrNil(n.PhysicalNetwork),
 		DedicatedBridge: n.DedicatedBridge,
 		DHCP:            n.DHCP,
+	}
+	for _, p := range n.RoutedPrefixes {
+		out.RoutedPrefixes = append(out.RoutedPrefixes, p.String())
 	}
 	for _, r := range n.HostRoutes {
 		out.HostRoutes = append(out.HostRoutes, HostRoute{new(r.Destination.String()), addressText(r.Nexthop)})

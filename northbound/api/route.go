@@ -23,7 +23,8 @@ func modelRoutes(routes []Route) (out []model.Route) {
 	return out
 }
 
-func routesOf(routes []model.Route) (out []Route) {
+// RoutesOf returns routes as clients see them.
+func RoutesOf(routes []model.Route) (out []Route) {
 	for _, r := range routes {
 		out = append(out, Route{new(r.Destination.String()), new(r.Nexthop.String())})
 	}

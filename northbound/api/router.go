@@ -27,6 +27,10 @@ type Router struct {
 	Peer *PeerRouter `json:"peerRouter,omitempty"`
 	// Up to 256 static routes, each destination once. The longest prefix wins. ONOS has no such field.
 	Routes []Route `json:"routes,omitempty" validate:"dive" onos:"-"`
+	// Routes the internal networks to the external one without NAT. enableSnat then concerns only those that cannot be routed. ONOS has no such field.
+	RouteExternal *bool `json:"routeExternal,omitempty" read:"exact" example:"false" onos:"-" wide:"ROUTE-EXTERNAL"`
+	// With routeExternal: the routes that the upstream router needs, one for each prefix that is routed. It is not read in requests. ONOS has no such field.
+	UpstreamRoutes []Route `json:"upstreamRoutes,omitempty" read:"-" readonly:"true" onos:"-"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
 	Gateway *string `json:"gateway,omitempty" example:"gateway-1"`
 } // @name KubevirtRouter
@@ -87,6 +91,8 @@ func (r *Router) Apply(before model.Object) model.Object {
 		GatewayWrite: old.GatewayWrite,
 		Peer:         r.peer(old.Peer),
 		Routes:       modelRoutes(r.Routes),
+
+		RouteExternal: r.RouteExternal != nil && *r.RouteExternal,
 	}
 	if len(r.External) == 1 {
 		out.External = &model.External{IPText: text(r.External[0].IP), NetworkID: *r.External[0].Network}
@@ -124,8 +130,11 @@ func RouterOf(r *model.Router, gateway string, peerMAC model.MAC) *Router {
 		MAC:         upperMAC(r.MAC),
 		Description: r.Description,
 		Internal:    r.Internal,
-		Routes:      routesOf(r.Routes),
+		Routes:      RoutesOf(r.Routes),
 		Gateway:     textOrNil(gateway),
+	}
+	if r.RouteExternal {
+		out.RouteExternal = &r.RouteExternal
 	}
 	if r.External != nil {
 		out.External = RouterExternals{{&r.External.IPText, &r.External.NetworkID}}

@@ -38,7 +38,8 @@ func segmentWarnings(db state.Snapshot, n *model.Network) []string {
 
 // routerWarnings says what of a written router can't be as it is written.
 func routerWarnings(db state.Snapshot, r *model.Router) (out []string) {
-	out = slices.Concat(macWarnings(db, r), externalAddressWarnings(db, r), gatewayUplinkWarnings(db, r), decide.RouteWarnings(db.View, r))
+	out = slices.Concat(macWarnings(db, r), externalAddressWarnings(db, r), gatewayUplinkWarnings(db, r), decide.RouteWarnings(db.View, r),
+		decide.RouteExternalWarnings(db.View, r))
 	if w := deafGateway(db, r.Name); w != "" {
 		out = append(out, w)
 	}

@@ -72,6 +72,9 @@ func (f *fabric) whyDropped(l leg) string {
 func (f *fabric) whyNotRouted(l leg) string {
 	p := l.path.Packet
 	asked := f.DB.RouterByMAC(p.EthDst)
+	if r := l.path.Last().Rule; r != nil && r.Table == flow.TableGwDrop && r.Priority == flow.PrioritySpoofed {
+		return fmt.Sprintf("it comes from the external network, but %s is in an internal network of the router", p.Src)
+	}
 	if lb := f.balancer(p); lb != nil {
 		if r := l.path.Last().Rule; r != nil && r.Priority == flow.PriorityLB {
 			return fmt.Sprintf("load balancer %s has no member that can be reached", lb.Name)
@@ -118,7 +121,10 @@ func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
 		}
 		return f.unowned(id, p.Dst)
 	}
-	if !r.EnableSNAT {
+	if _, routed := handlers.RoutingTableOf(f.DB.View, r.Name).RoutedWith(p.Src); r.RouteExternal && !r.EnableSNAT && !routed {
+		return fmt.Sprintf("router %s does not route %s to the external network, and enableSnat is false", r.Name, p.Src)
+	}
+	if !r.EnableSNAT && !r.RouteExternal {
 		return fmt.Sprintf("router %s has no way to the outside: enableSnat is false", r.Name)
 	}
 	site := handlers.SiteOf(f.DB.View, r.Name)

@@ -72,10 +72,11 @@ func randomCloud(r *rand.Rand, gateway string) *cloud {
 	}
 	peer := ip(172, 16, 0, 1)
 	c.add(&model.Network{ID: "ext", Type: pick(c, model.NetworkFLAT, model.NetworkVLAN), SegmentID: "100", CIDR: "172.16.0.0/24", GatewayIP: peer},
-		&model.Router{Name: "r", EnableSNAT: c.usually(), MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}, Internal: []string{"n1", "n2"},
+		&model.Router{Name: "r", EnableSNAT: c.usually(), RouteExternal: pick(c, false, false, true), MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}, Internal: []string{"n1", "n2"},
 			External: &model.External{IPText: "172.16.0.100", NetworkID: "ext"}, Peer: &model.PeerRouter{IP: peer},
 			Routes: pick(c, nil, []model.Route{route("192.168.1.0/24", ip(10, 0, 2, pick(c, 12, 12, 99))), route("192.168.0.0/16", ip(172, 16, 0, 50))})},
-		&model.RouterStatus{Name: "r", Life: 1, Gateway: gateway, Zone: 1, PeerIP: peer, PeerMAC: model.MAC{0x52, 0x54, 0, 0, 0, 1}})
+		&model.RouterStatus{Name: "r", Life: 1, Gateway: gateway, Zone: 1, PeerIP: peer, PeerMAC: model.MAC{0x52, 0x54, 0, 0, 0, 1},
+			Routed: []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24")}})
 	for n := 1; n <= 2; n++ {
 		c.addGroup(n)
 		c.addNetwork(n)

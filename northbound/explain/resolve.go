@@ -188,7 +188,7 @@ func providerNetwork(db state.Snapshot, ip netip.Addr) *model.Network {
 	return nil
 }
 
-// routerOutside returns the router that has an address as a floating IP or for SNAT, or nil.
+// routerOutside returns the router that has an address as a floating IP, for SNAT or in a routed prefix, or nil.
 func routerOutside(db state.Snapshot, ip netip.Addr) *model.Router {
 	for r := range db.Routers() {
 		if r.SNATIP() == ip && handlers.CheckSNATAddress(db.View, r) == nil {
@@ -197,6 +197,16 @@ func routerOutside(db state.Snapshot, ip netip.Addr) *model.Router {
 	}
 	for f := range db.FloatingIPsByAddress(ip) {
 		if r := db.Router(f.RouterName); r != nil {
+			return r
+		}
+	}
+	return routerRouting(db, ip)
+}
+
+// routerRouting returns the router that routes an address without NAT, or nil.
+func routerRouting(db state.Snapshot, ip netip.Addr) *model.Router {
+	for r := range db.RoutersWithRouteExternal() {
+		if _, ok := handlers.RoutingTableOf(db.View, r.Name).RoutedWith(ip); ok {
 			return r
 		}
 	}

@@ -80,6 +80,17 @@ func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
 		if route, ok := f.staticRoute(f.DB.RouterByMAC(s.Packet.EthDst), s); ok {
 			return "follows " + routeName(route)
 		}
+	case flow.TableGwEntry:
+		switch s.Rule.Priority {
+		case flow.PriorityRoutedOutbound:
+			return fmt.Sprintf("routes %s to the external network without NAT", s.Rule.Match.IPSrc)
+		case flow.PriorityRoutedInbound:
+			return fmt.Sprintf("accepts it for the routed prefix %s, without NAT", s.Rule.Match.IPDst)
+		case flow.PriorityRoutedHairpin:
+			return "it is for a floating IP of the same router, so it passes SNAT"
+		case flow.PriorityWithinNetwork:
+			return "routes it back into the network that it came from"
+		}
 	case flow.TableGwSNATPort:
 		if s.Rule.Priority == flow.PriorityException {
 			return "checks with a copy whether SNAT has kept the source port"

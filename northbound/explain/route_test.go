@@ -39,6 +39,9 @@ func TestTraceFollowsARouter(t *testing.T) {
 			s.b.AllowedAddresses = []netip.Prefix{s.router.Routes[0].Destination}
 		}
 	}
+	routed := func(s *site) {
+		s.router.RouteExternal, s.router.EnableSNAT, s.status.Routed = true, false, []netip.Prefix{netip.MustParsePrefix("10.0.2.0/24")}
+	}
 	noGateway := func(s *site) { s.status.Gateway = "" }
 	balanced := func(s *site) {
 		noGateway(s)
@@ -65,6 +68,13 @@ func TestTraceFollowsARouter(t *testing.T) {
 		}, "b", "lb", true, "the member is its own client, so it sees the source 10.0.2.1:"},
 		{"a load balancer with another MTU", func(s *site) { balanced(s); s.setMTU("m", 9000) }, "a", "lb", false, "workers do not balance this packet"},
 		{"outside", func(*site) {}, "a", "203.0.113.5", true, "the next hop is the upstream router"},
+		{"out without NAT", routed, "b", "203.0.113.5", true, "routes 10.0.2.0/24 to the external network without NAT"},
+		{"in without NAT", routed, "outside", "b", true, "accepts it for the routed prefix 10.0.2.0/24"},
+		{"a network that is not routed", routed, "a", "203.0.113.5", false, "router r does not route 10.0.1.11"},
+		{"a routed VM to its router's floating IP", func(s *site) {
+			routed(s)
+			s.add(&model.FloatingIP{ID: "f", RouterName: "r", FloatingIP: ip(172, 16, 0, 12), VMName: new("a"), FixedIP: s.a.IP})
+		}, "b", "f", true, "so it passes SNAT"},
 		{"smaller MTU", func(s *site) { s.network.MTU = 1400; s.setMTU("m", 9000) }, "b", "a", true, "fits the next network's MTU of 1400"},
 		{"external host", func(s *site) { floating(s, "r") }, "b", "172.16.0.50", true, "for a host of the external network"},
 		{"from an external host", func(s *site) { floating(s, "r") }, "172.16.0.50", "b", true, "arrives at VM b"},

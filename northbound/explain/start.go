@@ -102,7 +102,10 @@ func (f *fabric) unowned(network string, ip netip.Addr) string {
 func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 	r := routerOutside(f.DB, p.Dst)
 	if r == nil {
-		return lost("%s is neither a floating IP of a router nor a SNAT address, so no gateway takes it from outside", p.Dst)
+		return lost("%s is no floating IP, SNAT address or routed address of a router, so no gateway takes it from outside", p.Dst)
+	}
+	if routerRouting(f.DB, p.Dst) == r {
+		f.note("The trace assumes that %s is routed to %s in the external network.", p.Dst, r.SNATIP())
 	}
 	site, by := handlers.SiteOf(f.DB.View, r.Name), "the upstream router"
 	p.EthSrc, p.EthDst, p.VLAN = site.PeerMAC, site.ExternalMAC, site.ExternalTag

@@ -58,6 +58,9 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		if mac := db.RouterMAC(x); mac != x.MAC && !mac.IsZero() {
 			d.add("substitute MAC", fmt.Sprintf("%s, because an older router or port has %s", mac, x.MAC))
 		}
+		for _, route := range decide.UpstreamRoutes(db.View, x) {
+			d.add("upstream route to "+route.Destination.String(), "via "+route.Nexthop.String())
+		}
 		for n := range db.Gateways() {
 			for _, fault := range decide.GatewayFaults(db, x, n) {
 				d.add("fault of gateway "+n.Hostname, fault.Message)

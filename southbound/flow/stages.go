@@ -79,6 +79,16 @@ const (
 	TableIngressLimit uint8 = 252
 )
 
+// Priorities of a gateway for routing without NAT. All but the first are in TableGwEntry.
+const (
+	PrioritySpoofed        uint16 = 42000 // in TableGwDrop: from the external network with an internal source
+	PriorityWithinNetwork  uint16 = 40950 // back into the sender's network
+	PriorityRoutedHairpin  uint16 = 40630 // to a floating IP of the same router
+	PriorityRoutedOutbound uint16 = 40620 // below floating IPs
+	PriorityNoSNAT         uint16 = 40615 // above all rules of SNAT
+	PriorityRoutedInbound  uint16 = 40400 // below all external addresses
+)
+
 // PriorityRoute is the priority of a route to a prefix of that length, so that the longest one wins.
 func PriorityRoute(bits int) uint16 { return 1000 + uint16(bits) }
 

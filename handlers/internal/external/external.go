@@ -53,7 +53,8 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	table := handlers.RoutingTableOf(db, r.Name)
 	rules := handlers.On(l.Integration, slices.Concat(l.arrivals(table.External.Prefix), l.length(table), l.nextHops(table.External.Prefix), l.outputs())...)
 	rules = append(rules, handlers.On(l.Integration, l.ownRequests(db.Node(l.Hostname), table.External.Prefix)...)...)
-	if r.EnableSNAT && l.SNATIP.IsValid() {
+	rules = append(rules, handlers.On(l.Integration, append(l.routed(db, r, table), l.spoofed(db)...)...)...)
+	if r.UsesExternalAddress() && l.SNATIP.IsValid() {
 		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC, reenterTracked)...)
 	}
 	if l.Combined {
@@ -73,6 +74,9 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 		reenter = reenterStateless
 	}
 	rules := l.address(db, f.FloatingIP, l.FloatingMAC(db, f, vm), reenter)
+	if vm != nil && routesExternally.Of(db, l.Router) {
+		rules = append(rules, l.hairpin(f.FloatingIP))
+	}
 	if l.Combined && vm == nil {
 		rules = append(rules, l.shortcut(flow.Match{IPDst: flow.Host(f.FloatingIP)}, 2))
 	}

@@ -96,6 +96,9 @@ func (s *Service) handle(db state.View, p punted, now time.Time) []output {
 	case handlers.PuntExpiredInside:
 		return inward(site, timeExceeded(p.ip, gatewayTowards(handlers.RoutingTableOf(db, r.Name), src)))
 	case handlers.PuntExpiredOutside:
+		if _, routed := handlers.RoutingTableOf(db, r.Name).RoutedWith(dst); routed {
+			return outward(site, site.ExternalMAC, timeExceeded(p.ip, site.SNATIP))
+		}
 		return outward(site, externalMAC(db, site, dst), timeExceeded(p.ip, dst))
 	case handlers.PuntErrorInbound:
 		return inward(site, translateInbound(p.ip, p.Address()))

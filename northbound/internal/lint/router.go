@@ -12,6 +12,9 @@ func routerSlips(r *model.Router, network func(id string) *model.Network) (out [
 	if r.External == nil && r.EnableSNAT {
 		out = append(out, "enableSnat has no effect without external: name the external network")
 	}
+	if r.External == nil && r.RouteExternal {
+		out = append(out, "routeExternal has no effect without external: name the external network")
+	}
 	if r.External == nil && r.Peer != nil {
 		out = append(out, "peerRouter has no effect without external: name the external network")
 	}

@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"
 )
@@ -54,10 +55,25 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 		if !hasWorkingMember(db, x, parts) {
 			return Result{[]*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a member that can serve")}, parts}
 		}
+	case *model.Router:
+		if p := routesNothing(db, x); p != nil {
+			return Result{Blocking: []*model.Problem{p}}
+		}
 	case *model.SecurityGroup: // one that does not hold as written must not look ready
 		return Result{Blocking: warnings}
 	}
 	return Result{Notes: append(parts, warnings...)}
+}
+
+// routesNothing says that a router with routeExternal routes none of its networks.
+func routesNothing(db state.Snapshot, r *model.Router) *model.Problem {
+	if !r.RouteExternal || r.External == nil || len(r.Internal) == 0 || len(decide.RoutedPrefixes(db.View, r)) > 0 {
+		return nil
+	}
+	if why := decide.RouteExternalWarnings(db.View, r); len(why) > 0 {
+		return &model.Problem{Code: model.CodeNoEffect, Cause: model.RefOf(r), Field: "routeExternal", Message: why[0]}
+	}
+	return model.Problemf(model.CodePending, model.RefOf(r), "the routed prefixes of %s", model.RefOf(r))
 }
 
 // noEffect says that an object does nothing as it is written.
@@ -127,7 +143,7 @@ func missingUplink(db state.Snapshot, o model.Object) *model.Problem {
 	r, _ := o.(*model.Router)
 	if f, ok := o.(*model.FloatingIP); ok {
 		r = db.Router(f.RouterName)
-	} else if r != nil && !r.EnableSNAT {
+	} else if r != nil && !r.EnableSNAT && !r.RouteExternal {
 		return nil
 	}
 	if r == nil || r.Peer == nil {

@@ -96,7 +96,7 @@ func (t Translator) standIn(o *Object) *Object {
 	out := *o
 	out.Spec = nil
 	if r := stored[*model.Router](t.DB, o.ID()); o.Kind == KindRouter && r != nil {
-		spec := &RouterSpec{External: nameOf(externalOf(r))}
+		spec := &RouterSpec{External: nameOf(externalOf(r)), RouteExternal: r.RouteExternal}
 		for _, route := range r.Routes {
 			spec.Routes = append(spec.Routes, Route(route))
 		}

@@ -24,7 +24,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	switch spec := o.Spec.(type) {
 	case *ProviderNetworkSpec:
 		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(spec.MTU, old))
-		hasVMs = !spec.External
+		if hasVMs = !spec.External; err == nil {
+			n.RoutedPrefixes = spec.RoutedPrefixes
+		}
 	case *NetworkSpec:
 		subnet := spec.subnet(spec.MTU, old)
 		if subnet.MTU == 0 {

@@ -112,11 +112,21 @@ func (s *ProviderNetworkSpec) validate() error {
 	if s.PhysicalNetwork == "" {
 		return errors.New("physicalNetwork is required")
 	}
+	var faults model.Faults
+	if model.ValidateRoutedPrefixes(s.RoutedPrefixes, &faults); len(s.RoutedPrefixes) > 0 && !s.External {
+		faults.Add("routedPrefixes needs external: true")
+	}
+	if err := faults.Err(); err != nil {
+		return err
+	}
 	_, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU, nil))
 	return err
 }
 
 func (s *RouterSpec) validate() error {
+	if s.RouteExternal && s.External == "" {
+		return errors.New("routeExternal needs external")
+	}
 	r := defaults.Router("-", nil, nil)
 	for _, route := range s.Routes {
 		r.Routes = append(r.Routes, model.Route(route))

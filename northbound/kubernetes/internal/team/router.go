@@ -18,6 +18,7 @@ func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {
 	build := func(external *model.Network) *model.Router {
 		next := defaults.Router(o.ID(), internal, external)
 		next.MAC, next.Gateway, next.GatewayWrite = old.MAC, old.Gateway, old.GatewayWrite
+		next.RouteExternal = spec.RouteExternal && external != nil
 		if external != nil && externalOf(old) == external.ID {
 			if decide.Usable(external, old.SNATIP()) {
 				next.External = old.External

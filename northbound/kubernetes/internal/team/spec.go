@@ -112,6 +112,7 @@ type NetworkSpec struct {
 // ProviderNetworkSpec is the spec of a ProviderNetwork.
 //
 // +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
+// +kubebuilder:validation:XValidation:rule="!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".routedPrefixes"
 type ProviderNetworkSpec struct {
 	SubnetSpec `json:",inline"`
 	// The name of the nodes' uplink that carries the network. Immutable.
@@ -130,6 +131,12 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:default=false
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is immutable"
 	External bool `json:"external"`
+	// For an external network: the prefixes, inside which Routers with routeExternal may route their Networks without NAT. At most 256. Defaults to none.
+	// +kubebuilder:validation:MaxItems=256
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=49
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
+	RoutedPrefixes []netip.Prefix `json:"routedPrefixes"`
 	// The MTU. Defaults to 1500.
 	// +kubebuilder:validation:Minimum=576
 	// +kubebuilder:validation:Maximum=9216
@@ -140,6 +147,8 @@ type ProviderNetworkSpec struct {
 }
 
 // RouterSpec is the spec of a Router.
+//
+// +kubebuilder:validation:XValidation:rule="!has(self.routeExternal) || !self.routeExternal || has(self.external)",message="needs external",fieldPath=".routeExternal"
 type RouterSpec struct {
 	// Networks of this namespace, at most 64. They must not overlap each other or the external network, and each belongs to one router.
 	// +required
@@ -148,6 +157,8 @@ type RouterSpec struct {
 	Networks []objectName `json:"networks"`
 	// An external ProviderNetwork. VMs reach it by SNAT from an address of its pool.
 	External objectName `json:"external"`
+	// Routes the Networks that lie inside the external network's routedPrefixes without NAT. The others keep SNAT.
+	RouteExternal bool `json:"routeExternal"`
 	// Static routes. At most 64.
 	// +listType=map
 	// +listMapKey=destination

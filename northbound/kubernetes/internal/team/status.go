@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
 )
@@ -84,9 +85,24 @@ type RouterStatus struct {
 	// +kubebuilder:validation:Format=ipv4
 	// +kubebuilder:validation:MaxLength=15
 	NextHop *netip.Addr `json:"nextHop"`
+	// With routeExternal: the routes that the upstream router needs, one for each prefix that is routed.
+	// +kubebuilder:validation:MaxItems=128
+	UpstreamRoutes []UpstreamRoute `json:"upstreamRoutes"`
 	// The node that serves the router.
 	// +kubebuilder:validation:MaxLength=253
 	GatewayNode *string `json:"gatewayNode"`
+}
+
+// UpstreamRoute is a route to a Router, of either family.
+type UpstreamRoute struct {
+	// The prefix of a Network.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=49
+	Destination netip.Prefix `json:"destination"`
+	// The router's external address.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=45
+	Nexthop netip.Addr `json:"nextHop"`
 }
 
 // FloatingIPStatus is the status of a FloatingIP.
@@ -150,6 +166,9 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 		if r := stored[*model.Router](db, id); r != nil {
 			if s.MAC, s.ExternalAddress = &r.MAC, orNil(r.SNATIP()); r.Peer != nil {
 				s.NextHop = &r.Peer.IP
+			}
+			for _, route := range decide.UpstreamRoutes(db, r) {
+				s.UpstreamRoutes = append(s.UpstreamRoutes, UpstreamRoute(route))
 			}
 			if st := db.RouterStatus(id); st != nil {
 				s.GatewayNode = orNil(st.Gateway)

@@ -161,6 +161,11 @@ type AvailableNetworkStatus struct {
 	// The network's prefixes.
 	// +kubebuilder:validation:MaxItems=2
 	Subnets []AvailableSubnet `json:"subnets"`
+	// The prefixes, inside which a Router with routeExternal may route Networks without NAT.
+	// +kubebuilder:validation:MaxItems=256
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=49
+	RoutedPrefixes []netip.Prefix `json:"routedPrefixes,omitempty"`
 }
 
 // AvailableSubnet is a prefix of an AvailableNetwork.
@@ -206,5 +211,5 @@ func (t Translator) Available(namespace, name string, usedPercent int) (s Availa
 	if spec == nil || n == nil || !known || !spec.NamespaceSelector.Matches(labels) {
 		return s, false
 	}
-	return AvailableNetworkStatus{spec.External, n.MTU, []AvailableSubnet{{n.Prefix(), n.GatewayIP, AvailablePool(n.IPPool), usedPercent}}}, true
+	return AvailableNetworkStatus{spec.External, n.MTU, []AvailableSubnet{{n.Prefix(), n.GatewayIP, AvailablePool(n.IPPool), usedPercent}}, n.RoutedPrefixes}, true
 }

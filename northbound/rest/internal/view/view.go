@@ -17,7 +17,9 @@ func Object(db state.Snapshot, o model.Object) any {
 	case *model.Port:
 		return api.PortOf(x)
 	case *model.Router:
-		return api.RouterOf(x, Gateway(db, x), decide.PeerMAC(x, db.RouterStatus(x.Name)))
+		out := api.RouterOf(x, Gateway(db, x), decide.PeerMAC(x, db.RouterStatus(x.Name)))
+		out.UpstreamRoutes = api.RoutesOf(decide.UpstreamRoutes(db.View, x))
+		return out
 	case *model.FloatingIP:
 		return api.FloatingIPOf(x)
 	case *model.SecurityGroup:

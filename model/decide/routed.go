@@ -1,0 +1,174 @@
+package decide
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// A router with routeExternal routes the prefixes of its internal networks without NAT. No two routers route one
+// address. The one that has a prefix keeps it, whatever their ages, so the leader stores who has which.
+
+// RoutedPrefixes returns the prefixes that a router routes now: those of its status that it may still have.
+func RoutedPrefixes(db state.View, r *model.Router) (out []netip.Prefix) {
+	if !r.RouteExternal {
+		return nil
+	}
+	if st := db.RouterStatus(r.Name); st != nil {
+		for _, p := range st.Routed {
+			if networkAround(db, r, p) != nil && whyNotRoutable(db, r, p) == "" {
+				out = append(out, p)
+			}
+		}
+	}
+	return out
+}
+
+// UpstreamRoutes returns the routes that the upstream router needs to reach what a router routes.
+func UpstreamRoutes(db state.View, r *model.Router) (routes []model.Route) {
+	if !r.SNATIP().IsValid() {
+		return nil
+	}
+	for _, p := range RoutedPrefixes(db, r) {
+		routes = append(routes, model.Route{Destination: p, Nexthop: r.SNATIP()})
+	}
+	return routes
+}
+
+// networkAround returns an internal network that contains all of a prefix, or nil.
+func networkAround(db state.View, r *model.Router, p netip.Prefix) *model.Network {
+	for _, id := range r.Internal {
+		if n := db.Network(id); n != nil && covers(n.Prefix(), p) {
+			return n
+		}
+	}
+	return nil
+}
+
+func covers(outer, inner netip.Prefix) bool {
+	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
+}
+
+func externalNetwork(db state.View, r *model.Router) *model.Network {
+	if r.External == nil {
+		return nil
+	}
+	return db.Network(r.External.NetworkID)
+}
+
+// whyNotRoutable says why a router may not route a prefix, whatever other routers do; empty: it may.
+func whyNotRoutable(db state.View, r *model.Router, p netip.Prefix) string {
+	external := externalNetwork(db, r)
+	switch {
+	case external == nil:
+		return "the router has no external network"
+	case !p.Addr().Is4() || p.Bits() == 0:
+		return "it needs an IPv4 cidr"
+	case p.Overlaps(external.Prefix()):
+		return fmt.Sprintf("it overlaps the external network %s (%s)", model.Shown(external.ID), external.Prefix())
+	case len(external.RoutedPrefixes) == 0 && !r.IsTeams():
+		return "" // an administrator needs no grant
+	case !slices.ContainsFunc(external.RoutedPrefixes, func(grant netip.Prefix) bool { return covers(grant, p) }):
+		return "it is not inside the routedPrefixes of network " + model.Shown(external.ID)
+	}
+	return ""
+}
+
+// PrefixClaims decides which prefixes routers route. One value serves all routers that are decided on one snapshot.
+type PrefixClaims struct {
+	db     state.View
+	read   bool
+	claims []prefixClaim
+}
+
+type prefixClaim struct {
+	prefix netip.Prefix
+	router *model.Router
+}
+
+// NewPrefixClaims starts from the stored statuses.
+func NewPrefixClaims(db state.View) *PrefixClaims { return &PrefixClaims{db: db} }
+
+// holder returns the claim of a router other than r that overlaps p, the oldest router's if there are several.
+func (c *PrefixClaims) holder(r *model.Router, p netip.Prefix) (first prefixClaim) {
+	if !c.read {
+		c.read = true
+		for other := range c.db.RoutersWithRouteExternal() {
+			if st := c.db.RouterStatus(other.Name); st != nil {
+				for _, held := range st.Routed {
+					c.claims = append(c.claims, prefixClaim{held, other})
+				}
+			}
+		}
+	}
+	for _, x := range c.claims {
+		if x.prefix.Overlaps(p) && x.router.Name != r.Name && (first.router == nil || model.Older(x.router, first.router)) {
+			first = x
+		}
+	}
+	return first
+}
+
+// Claim returns the prefixes that a router's status should have, in order. If a widened network cannot be routed
+// as a whole, the part that was routed stays.
+func (c *PrefixClaims) Claim(r *model.Router) (routed []netip.Prefix) {
+	if !r.RouteExternal {
+		return nil
+	}
+	var wanted []netip.Prefix
+	for _, id := range r.Internal {
+		if n := c.db.Network(id); n != nil && whyNotRoutable(c.db, r, n.Prefix()) == "" && c.holder(r, n.Prefix()).router == nil {
+			wanted = append(wanted, n.Prefix())
+		}
+	}
+	for _, p := range RoutedPrefixes(c.db, r) {
+		// Two routers have one prefix only if a write took effect although it was reported as failed.
+		if other := c.holder(r, p).router; other == nil || model.Older(r, other) {
+			wanted = append(wanted, p)
+		}
+	}
+	// In this order, a prefix is followed by those that it contains.
+	slices.SortFunc(wanted, netip.Prefix.Compare)
+	for _, p := range wanted {
+		if len(routed) == 0 || !routed[len(routed)-1].Overlaps(p) {
+			routed, c.claims = append(routed, p), append(c.claims, prefixClaim{p, r})
+		}
+	}
+	return routed
+}
+
+// RouteExternalWarnings names the internal networks that a router with routeExternal does not route. It does not
+// depend on whether the leader has decided yet.
+func RouteExternalWarnings(db state.View, r *model.Router) (out []string) {
+	if !r.RouteExternal || externalNetwork(db, r) == nil {
+		return nil
+	}
+	claims := NewPrefixClaims(db)
+	routed := claims.Claim(r)
+	for _, id := range r.Internal {
+		n := db.Network(id)
+		if n == nil || slices.ContainsFunc(routed, func(p netip.Prefix) bool { return covers(p, n.Prefix()) }) {
+			continue
+		}
+		why := whyNotRoutable(db, r, n.Prefix())
+		if other := claims.holder(r, n.Prefix()); why == "" && r.IsTeams() { // a team does not see the names of others
+			why = fmt.Sprintf("another router routes %s", other.prefix)
+		} else if why == "" {
+			why = fmt.Sprintf("router %s routes %s", model.Shown(other.router.Name), other.prefix)
+		}
+		result := "is not routed, and does not reach the external network"
+		if i := slices.IndexFunc(routed, n.Prefix().Overlaps); i >= 0 {
+			result = fmt.Sprintf("is routed only in %s", routed[i])
+		} else if r.EnableSNAT {
+			result = "is not routed, and uses SNAT"
+		}
+		out = append(out, fmt.Sprintf("routeExternal: network %s (%s) %s: %s", model.Shown(id), n.CIDR, result, why))
+	}
+	if more := len(out) - maxRouteWarnings; more > 0 {
+		out = append(out[:maxRouteWarnings], fmt.Sprintf("routeExternal: %d more networks are not routed", more))
+	}
+	return out
+}
