@@ -62,7 +62,7 @@ func (t *topology) routerWith(ip netip.Addr) *router {
 // forwarded follows a frame for an address of routerWith. The oldest forward of that router gets the port.
 func (t *topology) forwarded(f frame) []string {
 	for _, x := range t.forwards {
-		if n := x.network; x.address == f.dstIP && x.udpPort == f.udpPort && n.router == t.routerWith(f.dstIP) {
+		if n := x.network; x.address == f.dstIP && x.udpPort == f.udpPort && n.router == t.routerWith(f.dstIP) && !t.refusesSource(n.router, f.srcIP) {
 			if n.cidr.Contains(f.srcIP) {
 				f.srcIP = n.address(gatewayHost)
 			}
