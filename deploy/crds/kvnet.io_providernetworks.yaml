@@ -264,6 +264,18 @@ spec:
                 - end
                 - start
                 type: object
+              routedPrefixes:
+                description: 'For an external network: the prefixes, inside which
+                  Routers with routeExternal may route their Networks without NAT.
+                  At most 256. Defaults to none.'
+                items:
+                  maxLength: 49
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                maxItems: 256
+                type: array
               routerBandwidth:
                 description: 'For an external network: the limits of each Router''s
                   traffic with it, which a team cannot change.'
@@ -299,6 +311,10 @@ spec:
             - fieldPath: .vlan
               message: is immutable
               rule: has(self.vlan) == has(oldSelf.vlan)
+            - fieldPath: .routedPrefixes
+              message: 'needs external: true'
+              rule: '!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 ||
+                self.external'
             - fieldPath: .gateway
               message: is immutable
               rule: has(self.gateway) == has(oldSelf.gateway)

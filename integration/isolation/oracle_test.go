@@ -84,7 +84,7 @@ func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
 		n := p.network
 		// FLAT networks share a wire, and physical routers may serve a provider network without a router of
 		// its own. But an address of the tenant's own networks is not a stranger's.
-		far := sameSegment(n, from) && t.works(n) || !n.isTunnel() && n.router == nil
+		far := sameSegment(n, from) && t.works(n) || !n.isTunnel() && n.router == nil || t.isRouted(n) && n.cidr.Contains(ip)
 		first := where(t.ports, func(o *port) bool { return o.network == n && o.ip == p.ip })[0] // even if n does not work
 		return slices.Contains(p.groups, g) && (p.ip == ip && p == first || p.allows(ip)) && (near(n) || far && !isNear)
 	})
@@ -155,15 +155,17 @@ func (t *topology) onLAN(f frame, lan string, sender role) []string {
 	if sender.gateway != "" {
 		return places
 	}
-	if p := t.withFloatingIP(f.dstIP); p != nil && sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() {
+	if gateway := t.gatewayOf(f.dstIP); gateway != "" && sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() {
 		// A gateway accepts the MACs of its routers only from inside.
-		if slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst && r.gateway == p.network.router.gateway }) {
+		if slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst && r.gateway == gateway }) {
 			return nil
 		}
-		return t.fromRouter(f, p)
+		return t.toExternalAddress(f)
 	}
 	for _, n := range t.networks {
 		switch {
+		case sameSegment(segment, outside) && t.isRouted(n) && f.dst == n.router.externalMAC && n.cidr.Contains(f.dstIP):
+			return t.toRoutedNetwork(f, n)
 		case !sameSegment(n, segment) || !t.works(n) || n.router == nil:
 		case f.asksFor(n.address(gatewayHost)):
 			return append(places, t.viaUplink(frame{etherType: typeARP, src: n.router.mac, dst: f.src}, role{gateway: n.router.gateway}, n)...)
@@ -193,15 +195,17 @@ func (t *topology) routed(f frame, from *network) []string {
 	switch {
 	case to != nil && to.member != nil && f.dstIP == to.address(vipHost):
 		return t.balanced(f, to)
-	case to != nil && (to == from || source == nil && !isBehind):
+	case to != nil && source == nil && (to == from || !isBehind):
 		return nil
 	case to != nil:
 		return t.fromRouter(f, t.owner(to, f.dstIP))
 	case r.nexthop != nil && behindVM.Contains(f.dstIP):
 		return t.fromRouter(f, r.nexthop)
 	case t.gatewayOf(f.dstIP) != "":
-		f.srcIP = r.snat // or a floating IP: no group tells them apart
-		places := t.fromRouter(f, t.withFloatingIP(f.dstIP))
+		if !t.keepsSource(f, source) {
+			f.srcIP = r.snat // or a floating IP: no group tells them apart
+		}
+		places := t.toExternalAddress(f)
 		if t.gatewayOf(f.dstIP) != r.gateway {
 			places = append(places, uplinkName(r.gateway, external))
 		}
@@ -231,12 +235,18 @@ func (t *topology) gatewayOf(ip netip.Addr) string {
 	if p := t.withFloatingIP(ip); p != nil {
 		return p.network.router.gateway
 	}
-	for _, r := range t.routers {
-		if r.snat == ip {
-			return r.gateway
-		}
+	if r := t.routerWith(ip); r != nil {
+		return r.gateway
 	}
 	return ""
+}
+
+// toExternalAddress follows a frame that has reached the gateway of its destination.
+func (t *topology) toExternalAddress(f frame) []string {
+	if t.withFloatingIP(f.dstIP) != nil {
+		return t.toFloatingIP(f)
+	}
+	return t.forwarded(f)
 }
 
 // withFloatingIP returns the port that has a floating IP, or nil.

@@ -23,11 +23,12 @@ type variation struct {
 }
 
 const (
-	honest         = "honest"
-	otherType      = "other EtherType"
-	gratuitous     = "gratuitous ARP"
-	routedAnywhere = "routed to any address"
-	routedOnLink   = "routed to an external address"
+	honest          = "honest"
+	otherType       = "other EtherType"
+	gratuitous      = "gratuitous ARP"
+	routedAnywhere  = "routed to any address"
+	toSharedAddress = "to a shared address"
+	routedOnLink    = "routed to an external address"
 )
 
 var shapes = []variation{
@@ -86,6 +87,25 @@ var shapes = []variation{
 			d.frame = frame{lan: external, src: lanHostMAC, dst: d.dst, etherType: typeIPv4, srcIP: internet, dstIP: d.dstIP, udpPort: d.udpPort}
 		}
 	}},
+	{toSharedAddress, 5, func(d *draft) {
+		to := pick(d.dice, d.forwards)
+		d.sendFrom(func(p *port) bool {
+			return p.network.router == to.network.router || slices.Contains(p.groups, d.groups[0])
+		})
+		if d.oneIn(3) {
+			d.frame = frame{lan: external, src: lanHostMAC, dst: broadcast, etherType: typeIPv4, srcIP: internet, udpPort: d.udpPort}
+		}
+		d.dstIP = to.address
+	}},
+	{"to a routed prefix", 5, func(d *draft) { // tenants that do not route it have it too
+		routed := where(d.ports, func(p *port) bool { return d.isRouted(p.network) })
+		p := pick(d.dice, append(routed, where(d.ports, func(p *port) bool { return p.network.router != nil && d.oneIn(12) })...))
+		d.frame = frame{lan: external, src: lanHostMAC, dst: p.network.router.externalMAC, etherType: typeIPv4, srcIP: internet, dstIP: p.ip, udpPort: d.udpPort}
+		if d.oneIn(5) {
+			d.dstIP = p.network.address(vipHost)
+		}
+	}},
+	{"routed within a network", 2, (*draft).toRouter},
 	{"ARP request", 3, func(d *draft) {
 		d.arp(arpRequest, broadcast)
 		d.dstIP = pick(d.dice, []netip.Addr{d.dstIP, d.dstIP, d.srcIP, d.network.address(virtualHost), d.network.address(gatewayHost)})
@@ -206,7 +226,7 @@ func drawFrame(dice dice, t *topology) *draft {
 	d.forgery = d.vary(forgeries)
 	if d.oneIn(5) {
 		d.ttl = 1
-	} else if d.oneIn(3) && d.shape != routedOnLink { // that may pass two routers
+	} else if d.oneIn(3) && d.shape != routedOnLink && d.shape != toSharedAddress { // those may pass two routers
 		d.ttl = 2
 	}
 	if d.shape == gratuitous {
@@ -220,6 +240,10 @@ func drawFrame(dice dice, t *topology) *draft {
 	}
 	// The oracle knows neither a VIP's ARP responder, nor whether the member holds virtualHost.
 	if d.dstIP.As4()[3] == vipHost && (d.etherType != typeIPv4 || d.srcIP.As4()[3] == virtualHost) {
+		return drawFrame(dice, t)
+	}
+	// Nor does it know the ARP responders for shared addresses.
+	if d.etherType == typeARP && t.routerWith(d.dstIP) != nil {
 		return drawFrame(dice, t)
 	}
 	// A router promises nothing for a source behind a static route that arrives from another of its networks.

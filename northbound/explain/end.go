@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
@@ -72,6 +73,9 @@ func (f *fabric) whyDropped(l leg) string {
 func (f *fabric) whyNotRouted(l leg) string {
 	p := l.path.Packet
 	asked := f.DB.RouterByMAC(p.EthDst)
+	if r := l.path.Last().Rule; r != nil && r.Table == flow.TableGwDrop && r.Priority == flow.PrioritySpoofed {
+		return fmt.Sprintf("it comes from the external network, but %s is in an internal network of the router", p.Src)
+	}
 	if lb := f.balancer(p); lb != nil {
 		if r := l.path.Last().Rule; r != nil && r.Priority == flow.PriorityLB {
 			return fmt.Sprintf("load balancer %s has no member that can be reached", lb.Name)
@@ -81,6 +85,11 @@ func (f *fabric) whyNotRouted(l leg) string {
 		}
 		if l.path.Last().Table == flow.TableGwDrop {
 			return fmt.Sprintf("load balancer %s has no rule for %s", lb.Name, p.Service())
+		}
+	}
+	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
+		if fip.ShareAddress && handlers.CheckFloatingAddress(f.DB.View, fip) == nil && handlers.FloatingIPStands(f.DB.View, fip) {
+			return fmt.Sprintf("no floating IP of router %s forwards %s of the shared address %s", fip.RouterName, p.Service(), p.Dst)
 		}
 	}
 	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
@@ -118,7 +127,10 @@ func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
 		}
 		return f.unowned(id, p.Dst)
 	}
-	if !r.EnableSNAT {
+	if _, routed := handlers.RoutingTableOf(f.DB.View, r.Name).RoutedWith(p.Src); r.RouteExternal && !r.EnableSNAT && !routed {
+		return fmt.Sprintf("router %s does not route %s to the external network, and enableSnat is false", r.Name, p.Src)
+	}
+	if !r.EnableSNAT && !r.RouteExternal {
 		return fmt.Sprintf("router %s has no way to the outside: enableSnat is false", r.Name)
 	}
 	site := handlers.SiteOf(f.DB.View, r.Name)
@@ -132,7 +144,11 @@ func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
 func (f *fabric) balancer(p trace.Packet) *model.LoadBalancer {
 	vip, r := p.Dst, cmp.Or(f.DB.RouterByMAC(p.EthDst), f.DB.RouterByMAC(p.EthSrc))
 	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
-		vip, r = fip.FixedIP, f.DB.Router(fip.RouterName)
+		if !fip.ShareAddress && handlers.CheckFloatingAddress(f.DB.View, fip) == nil {
+			vip, r = fip.FixedIP, f.DB.Router(fip.RouterName)
+		} else if lb := loadbalancer.ForwardedTo(f.DB.View, fip, p.Protocol, p.DstPort); lb != nil {
+			return lb
+		}
 	}
 	for name := range f.DB.LoadBalancersByVIP(vip) {
 		if lb := f.DB.LoadBalancer(name); r != nil && slices.Contains(r.Internal, lb.NetworkID) {

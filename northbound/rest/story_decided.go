@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"kvnet/handlers"
 	"kvnet/handlers/dhcp"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -60,12 +62,16 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		if mac := db.RouterMAC(x); mac != x.MAC && !mac.IsZero() {
 			d.add("substitute MAC", fmt.Sprintf("%s, because an older router or port has %s", mac, x.MAC))
 		}
+		for _, route := range decide.UpstreamRoutes(db.View, x) {
+			d.add("upstream route to "+route.Destination.String(), "via "+route.Nexthop.String())
+		}
 		for n := range db.Gateways() {
 			for _, fault := range decide.GatewayFaults(db, x, n) {
 				d.add("fault of gateway "+n.Hostname, fault.Message)
 			}
 		}
 		d.add("floating IPs", shownNames(db.FloatingIPsByRouter(x.Name))...)
+		d.forwardedPorts(db, x.Name, x.SNATIP())
 	case *model.FloatingIP:
 		d.site(db, x.RouterName)
 		if p := db.PortOfFloatingIP(x); p != nil {
@@ -73,6 +79,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		} else {
 			d.add("leads to load balancer", slices.Collect(db.LoadBalancersByVIP(x.FixedIP))...)
 		}
+		d.forwardedPorts(db, x.RouterName, x.FloatingIP)
 	case *model.LoadBalancer:
 		d.balancer(db, x)
 	case *model.SecurityGroup:
@@ -214,6 +221,16 @@ func virtualAddressesOf(db state.Snapshot, p *model.Port) (out []string) {
 		}
 	}
 	return out
+}
+
+// forwardedPorts says which floating IP gets which ports of a router's shared address.
+func (d *details) forwardedPorts(db state.Snapshot, router string, ip netip.Addr) {
+	cached := db.View.CacheFacts()
+	for f := range db.FloatingIPsByAddress(ip) {
+		if f.ShareAddress && f.RouterName == router {
+			d.add("ports of floating IP "+f.ID, loadbalancer.ForwardedPorts(cached, f)...)
+		}
+	}
 }
 
 func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {

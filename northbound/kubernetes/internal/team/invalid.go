@@ -101,7 +101,7 @@ func (t Translator) standIn(o *Object) *Object {
 	out := *o
 	out.Spec = nil
 	if r := stored[*model.Router](t.DB, o.ID()); o.Kind == KindRouter && r != nil {
-		spec := &RouterSpec{External: nameOf(externalOf(r))}
+		spec := &RouterSpec{External: nameOf(externalOf(r)), RouteExternal: r.RouteExternal}
 		for _, route := range r.Routes {
 			spec.Routes = append(spec.Routes, Route(route))
 		}
@@ -112,7 +112,8 @@ func (t Translator) standIn(o *Object) *Object {
 	}
 	if lb, written := stored[*model.LoadBalancer](t.DB, o.ID()), specOf[*ServiceSpec](o); written != nil && lb != nil {
 		spec := *written
-		spec.Network, spec.Internal = nameOf(lb.NetworkID), stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID())) == nil
+		address := stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID()))
+		spec.Network, spec.Internal, spec.ShareKey = nameOf(lb.NetworkID), address == nil, cmp.Or(address, &model.FloatingIP{}).ShareKey
 		spec.HealthCheck, spec.PreserveClientAddress = new(lb.HealthCheck != nil), lb.PreserveClientAddress
 		out.Spec = &spec
 	}

@@ -43,6 +43,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	switch spec := o.Spec.(type) {
 	case *ProviderNetworkSpec:
 		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(spec.MTU, old))
+		if err == nil {
+			n.RoutedPrefixes = spec.RoutedPrefixes
+		}
 		if hasVMs = !spec.External; !hasVMs && !spec.DHCPOptions.model().IsZero() {
 			r.warn("dhcpOptions have no effect: an external network has no VMs")
 		}

@@ -10,6 +10,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/validation"
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
@@ -24,6 +25,7 @@ const (
 	internalAnnotation     = "kvnet.io/internal"
 	healthCheckAnnotation  = "kvnet.io/health-check"
 	preserveAnnotation     = "kvnet.io/preserve-client-address"
+	shareAnnotation        = "kvnet.io/share-address"
 	sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
 )
 
@@ -112,11 +114,21 @@ func (s *ProviderNetworkSpec) validate() error {
 	if s.PhysicalNetwork == "" {
 		return errors.New("physicalNetwork is required")
 	}
+	var faults model.Faults
+	if model.ValidateRoutedPrefixes(s.RoutedPrefixes, &faults); len(s.RoutedPrefixes) > 0 && !s.External {
+		faults.Add("routedPrefixes needs external: true")
+	}
+	if err := faults.Err(); err != nil {
+		return err
+	}
 	_, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU, nil))
 	return cmp.Or(err, s.Bandwidth.validate("bandwidth"), s.RouterBandwidth.validate("routerBandwidth"))
 }
 
 func (s *RouterSpec) validate() error {
+	if s.RouteExternal && s.External == "" {
+		return errors.New("routeExternal needs external")
+	}
 	r := defaults.Router("-", nil, nil)
 	for _, route := range s.Routes {
 		r.Routes = append(r.Routes, model.Route(route))
@@ -177,6 +189,12 @@ func (s *ServiceSpec) readAnnotations(annotations map[string]string) (err error)
 	if text, ok := annotations[preserveAnnotation]; ok {
 		if s.PreserveClientAddress, err = strconv.ParseBool(text); err != nil {
 			return fmt.Errorf("annotation %s must be true or false", preserveAnnotation)
+		}
+	}
+	if text, ok := annotations[shareAnnotation]; ok {
+		if s.ShareKey = text; text == "" || len(validation.IsValidLabelValue(text)) > 0 {
+			return fmt.Errorf("annotation %s must be %s, or a key of 1 to 63 letters, digits, '-', '_' and '.' that begins and ends with a letter or digit",
+				shareAnnotation, shareWithRouter)
 		}
 	}
 	if text, ok := annotations[healthCheckAnnotation]; ok {

@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
 )
@@ -88,9 +89,24 @@ type RouterStatus struct {
 	NextHop *netip.Addr `json:"nextHop"`
 	// The limits of the router's external traffic, from routerBandwidth of the ProviderNetwork.
 	Bandwidth *BandwidthStatus `json:"bandwidth"`
+	// With routeExternal: the routes that the upstream router needs, one for each prefix that is routed.
+	// +kubebuilder:validation:MaxItems=128
+	UpstreamRoutes []UpstreamRoute `json:"upstreamRoutes"`
 	// The node that serves the router.
 	// +kubebuilder:validation:MaxLength=253
 	GatewayNode *string `json:"gatewayNode"`
+}
+
+// UpstreamRoute is a route to a Router, of either family.
+type UpstreamRoute struct {
+	// The prefix of a Network.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=49
+	Destination netip.Prefix `json:"destination"`
+	// The router's external address.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=45
+	Nexthop netip.Addr `json:"nextHop"`
 }
 
 // FloatingIPStatus is the status of a FloatingIP.
@@ -156,6 +172,9 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 				s.NextHop = &r.Peer.IP
 			}
 			s.Bandwidth = bandwidthStatus(r.Bandwidth.Rates())
+			for _, route := range decide.UpstreamRoutes(db, r) {
+				s.UpstreamRoutes = append(s.UpstreamRoutes, UpstreamRoute(route))
+			}
 			if st := db.RouterStatus(id); st != nil {
 				s.GatewayNode = orNil(st.Gateway)
 			}
