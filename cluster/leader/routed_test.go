@@ -50,8 +50,5 @@ func TestAPrefixStaysWithTheRouterThatHasIt(t *testing.T) {
 	want("the holder is deleted", "[10.0.0.0/23 10.0.9.0/24]", "")
 	router("younger", true, "b")
 	network("ext", "172.16.0.0/24", netip.MustParsePrefix("10.0.1.0/24"), netip.MustParsePrefix("fd00::/48"))
-	eventually(t, l.db, "a grant is narrowed", func(s state.Snapshot) bool {
-		a, b := s.RouterStatus("older"), s.RouterStatus("younger")
-		return b != nil && len(a.Routed)+len(b.Routed) == 1
-	})
+	want("the grant is narrowed", "[10.0.1.128/25]", "[]")
 }

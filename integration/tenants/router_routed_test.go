@@ -32,12 +32,13 @@ func (s *site) addRoutedTenant(name string, l layoutPair, subnets ...string) *te
 	first, second := s.addNetwork(name, l.first, subnets[0]), s.addNetwork(name, l.second, subnets[1])
 	t := &tenant{s.addRouter(name, s.newMAC(), first, second), first, second}
 	s.expectNoWarning("routeExternal", s.updateRouter(t, object{"routeExternal": true, "enableSnat": false}))
-	s.installRoutes(t, s.ext, first, second)
+	s.expectUpstreamRoutes(t, first, second)
+	s.addUpstreamRoutes(t, first, second)
 	return t
 }
 
-// installRoutes waits until a router shows the routes to some networks, and adds them to a host.
-func (s *site) installRoutes(t *tenant, h *host, networks ...*network) {
+// expectUpstreamRoutes waits until a router shows the routes to exactly these networks.
+func (s *site) expectUpstreamRoutes(t *tenant, networks ...*network) {
 	s.t.Helper()
 	type route struct{ Destination, Nexthop string }
 	var want []route
@@ -52,9 +53,14 @@ func (s *site) installRoutes(t *tenant, h *host, networks ...*network) {
 		}
 		return nil
 	})
-	for _, r := range want {
-		s.ip(h, "route", "prepend", r.Destination, "via", r.Nexthop)
-		s.t.Cleanup(func() { s.ip(h, "route", "del", r.Destination, "via", r.Nexthop) })
+}
+
+// addUpstreamRoutes gives the upstream router such routes until the test ends. They win over earlier ones.
+func (s *site) addUpstreamRoutes(t *tenant, networks ...*network) {
+	s.t.Helper()
+	for _, n := range networks {
+		s.ip(s.ext, "route", "prepend", n.prefix(), "via", t.snat.String())
+		s.t.Cleanup(func() { s.ip(s.ext, "route", "del", n.prefix(), "via", t.snat.String()) })
 	}
 }
 
@@ -132,7 +138,8 @@ func onePrefixOneRouter(s *site, l layoutPair) {
 	s.expectDrop("from a routed prefix that is the receiver's own", blueFirst.udpTo(endpoint{blue.mac, floating}), public)
 
 	s.expectWarning("a prefix that is taken", s.updateRouter(red, object{"routeExternal": true}), blue.name)
-	s.installRoutes(red, s.ext, red.second)
+	s.expectUpstreamRoutes(red, red.second)
+	s.addUpstreamRoutes(red, red.second)
 	s.settle()
 	s.must(held.Echo("ping", timeout))
 	s.expectSNAT(redFirst, red.router)
@@ -144,9 +151,8 @@ func onePrefixOneRouter(s *site, l layoutPair) {
 	s.expectDrop("neither routed nor translated", redFirst.udpTo(endpoint{red.mac, internetIP}), s.ext)
 
 	s.updateRouter(blue, nil)
-	s.installRoutes(red, s.addExternalMachine(), red.first, red.second)
-	s.ip(s.ext, "route", "prepend", red.first.prefix(), "via", red.snat.String())
-	defer s.ip(s.ext, "route", "del", red.first.prefix(), "via", red.snat.String())
+	s.expectUpstreamRoutes(red, red.first, red.second)
+	s.addUpstreamRoutes(red, red.first)
 	s.settle()
 	s.expectReach(s.ext, redFirst)
 	s.expectSNAT(blueFirst, blue.router)
@@ -222,7 +228,8 @@ func (s *site) routedPathEnds(l layoutPair, on placement) ([]pathSource, []pathD
 		{name: "routed VM", address: vm.ip, external: true, short: true},
 		{name: "routed VIP", address: balance(red.second, 200, vm), external: true, short: true},
 	}
-	for where, t := range map[string]*tenant{"of the same router": red, "behind another router": blue} {
+	for i, t := range []*tenant{red, blue} {
+		where := []string{"of the same router", "behind another router"}[i]
 		public := s.addVM("public", t.first, on.servers, 22)
 		floatingVIP, _ := s.addFloatingIP("fip", t.router, "", balance(t.first, 201, public))
 		destinations = append(destinations,
