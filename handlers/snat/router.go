@@ -66,9 +66,11 @@ func (s shared) fromVMs(db state.View, internal []string, priority uint16, m flo
 	return rules
 }
 
-// leave takes an untagged packet with the SNAT address to the outside.
+// leave takes an untagged packet with the SNAT address to the outside. Conntrack does not translate an invalid
+// packet, which could so leave with the address of another tenant.
 func (s shared) leave() []flow.Action {
 	return append([]flow.Action{
+		flow.SetIP{Field: flow.FieldIPSrc, IP: s.SNATIP},
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: s.PeerMAC},
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: s.ExternalMAC},
 	}, s.Leave()...)

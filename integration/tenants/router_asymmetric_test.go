@@ -2,6 +2,11 @@ package tenants
 
 import (
 	"net/http"
+	"net/netip"
+	"slices"
+
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -65,4 +70,24 @@ func asymmetricPath(s *site, l layoutPair) {
 	s.updatePort(back, object{"securityGroups": []string{egressOnly, s.addGroup(s.newName("tcp"), object{"direction": "ingress", "protocol": "TCP"})}})
 	s.settle()
 	s.expectNoConnection(client, inWidePrefix)
+}
+
+// invalidPacketsThroughSNAT sends replies without a request, which conntrack does not translate.
+func invalidPacketsThroughSNAT(s *site, l layoutPair) {
+	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
+	vm := s.addVM("vm", red.first, w1, 11, allowed("0.0.0.0/0"))
+	s.settle()
+	for _, source := range []netip.Addr{vm.ip, blue.snat} {
+		var token []byte
+		s.expectDelivery("an echo reply from "+source.String(), func(payload []byte) error {
+			token = payload
+			ethernet, ip := headers(endpoint{vm.mac, source}, endpoint{red.mac, internetIP}, layers.IPProtocolICMPv4)
+			return vm.sendLayers(ethernet, ip, &layers.ICMPv4{TypeCode: layers.CreateICMPv4TypeCode(layers.ICMPv4TypeEchoReply, 0)}, gopacket.Payload(payload))
+		}, hosts{s.ext}, nil)
+		for _, frame := range s.ext.received(token) {
+			if got := frame.Packet().NetworkLayer().NetworkFlow().Src(); !slices.Equal(got.Raw(), red.snat.AsSlice()) {
+				s.t.Errorf("an echo reply from %s leaves from %s, want %s", source, got, red.snat)
+			}
+		}
+	}
 }

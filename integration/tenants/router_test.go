@@ -69,6 +69,7 @@ func TestRouter(t *testing.T) {
 		{"no path without NAT exceeds the recirculation budget", routedRecirculations, long, recirculationLayouts},
 		{"old masks work in a widened prefix", widenedPrefix, short, common},
 		{"ports that allow everything pass asymmetric paths", asymmetricPath, short, common},
+		{"invalid packets leave with the SNAT address", invalidPacketsThroughSNAT, short, common},
 
 		{"FTP opens the announced connection", ftpHelper, short, common},
 		{"TFTP opens the announced connection", tftpHelper, short, common},
