@@ -304,6 +304,12 @@ func (s *site) expectReset(what string, c *probe.Connection) {
 	}
 }
 
+// refusalCheck is a health check that a closed port soon fails. A healthy member may lose some checks: the first can
+// precede the rules for its reply, and the last can be sent before the server notices a dead gateway.
+func refusalCheck(port int) object {
+	return object{"type": "TCP", "port": port, "interval": 1, "timeout": 1, "unhealthyAfter": 6, "healthyAfter": 1}
+}
+
 func balancedMembers(s *site, b *balancer) {
 	const checkedPort = 8080
 	client := s.addVM("client", b.clients, w1, 11)
@@ -324,7 +330,7 @@ func balancedMembers(s *site, b *balancer) {
 	s.expectReset("the member's VM is deleted", held[deleted])
 
 	harness.ServeTCP(s.t, healthy.NS, netip.AddrPortFrom(healthy.ip, checkedPort))
-	s.writeBalancer(b, object{"healthCheck": object{"type": "TCP", "port": checkedPort, "interval": 1, "timeout": 1, "unhealthyAfter": 1, "healthyAfter": 1}})
+	s.writeBalancer(b, object{"healthCheck": refusalCheck(checkedPort)})
 	s.eventually("the failing member's connection is reset", func() error {
 		if err := held[failing].Echo("ping", timeout); !errors.Is(err, syscall.ECONNRESET) {
 			return fmt.Errorf("got %w", err)
@@ -616,7 +622,7 @@ func balancedWithoutGateway(s *site, b *balancer) {
 	member, down, late := s.addMember(b, w2, 21), s.addMember(b, w1, 22), s.addMember(b, w1, 23)
 	harness.ServeTCP(s.t, member.NS, netip.AddrPortFrom(member.ip, checkedPort))
 	b.withTargetPorts()
-	b.body["healthCheck"] = object{"type": "TCP", "port": checkedPort, "interval": 1, "timeout": 1, "unhealthyAfter": 3, "healthyAfter": 1}
+	b.body["healthCheck"] = refusalCheck(checkedPort)
 	s.setMembers(b, member, down)
 	path := server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"]))
 	s.eventually("one member is UP and one DOWN", func() error {
