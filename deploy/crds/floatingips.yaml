@@ -83,6 +83,9 @@ spec:
                 routerName:
                   description: 'The router behind which the VM or the load balancer is. Example: edge'
                   x-kubernetes-int-or-string: true
+                shareAddress:
+                  description: 'Forward only the ports of the load balancer at fixedIp. Floating IPs of one router that all set this may have the same address, also the router''s external one. A port goes to the oldest that wants it. ONOS has no such field. Example: false'
+                  x-kubernetes-preserve-unknown-fields: true
                 vmName:
                   description: 'Example: vm1'
                   x-kubernetes-int-or-string: true

@@ -56,6 +56,17 @@ spec:
               type: object
             spec:
               properties:
+                bandwidth:
+                  description: Limits of the sum of all traffic with the external network. ONOS has no such field.
+                  properties:
+                    egressKbps:
+                      description: 'From the VM, or from the router to the external network. 0 means no limit. Absent: a port has its network''s. Example: 50000'
+                      x-kubernetes-int-or-string: true
+                    ingressKbps:
+                      description: 'Towards the VM, or from the external network to the router. 0 means no limit. Absent: a port has its network''s. Example: 100000'
+                      x-kubernetes-int-or-string: true
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 description:
                   description: 'Example: the way out'
                   x-kubernetes-int-or-string: true
@@ -95,6 +106,9 @@ spec:
                       format: mac
                       x-kubernetes-int-or-string: true
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                routeExternal:
+                  description: 'Routes the internal networks to the external one without NAT. enableSnat then concerns only those that cannot be routed. ONOS has no such field. Example: false'
                   x-kubernetes-preserve-unknown-fields: true
                 routes:
                   description: Up to 256 static routes, each destination once. The longest prefix wins. ONOS has no such field.
