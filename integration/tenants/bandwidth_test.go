@@ -279,7 +279,7 @@ func limitsAndRecirculations(s *site, l layout) {
 			s.expectConnection(machine, blue.floating, blue.public, machine.ip) // so that the gateway knows the machine's MAC
 			s.takeMegaflows()
 			most := make([]int, len(s.Nodes()))
-			for _, counts := range s.countRecirculations("from "+from.name, &pathTrial{from: from, to: blue.floating}) {
+			for _, counts := range s.countRecirculations("from "+from.name, &pathTrial{from: from, to: pathDestination{address: blue.floating}}) {
 				for node, n := range counts {
 					most[node] = max(most[node], n)
 				}
