@@ -48,13 +48,8 @@ func (o DHCPOptions) Validate(f *Faults) {
 		}
 		size += len(name) + 2
 	}
-	if n := len(o.SearchDomains); n > MaxSearchDomains {
-		f.Add("dhcpOptions.searchDomains has %d entries, of at most %d", n, MaxSearchDomains)
-	} else if size > MaxSearchListBytes {
+	if size > MaxSearchListBytes {
 		f.Add("dhcpOptions.searchDomains takes %d bytes in a lease, of at most %d: each domain takes 2 more than its length", size, MaxSearchListBytes)
-	}
-	if n := len(o.NTPServers); n > MaxNTPServers {
-		f.Add("dhcpOptions.ntpServers has %d entries, of at most %d", n, MaxNTPServers)
 	}
 	for i, ip := range o.NTPServers {
 		if !isServerAddress(ip) {

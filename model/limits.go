@@ -101,6 +101,8 @@ func Sizes(o Object) (sizes []Size) {
 		list("routedPrefixes", len(o.RoutedPrefixes), MaxRoutedPrefixes)
 		list("hostRoutes", len(o.HostRoutes), MaxHostRoutes)
 		list("dnses", len(o.DNSes), MaxDNSServers)
+		list("dhcpOptions.searchDomains", len(o.DHCPOptions.SearchDomains), MaxSearchDomains)
+		list("dhcpOptions.ntpServers", len(o.DHCPOptions.NTPServers), MaxNTPServers)
 	case *Port:
 		list("allowedAddresses", len(o.AllowedAddresses), MaxAllowedAddresses)
 		list("securityGroups", len(o.SecurityGroups), MaxPortSecurityGroups)

@@ -24,14 +24,14 @@ func snatA(n int, ip string, hexIP string) string {
 
 func snatU(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%d table=31,priority=40500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=ct(commit,zone=%d,nat(src=%s)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone, ip)
+		a%d table=31,priority=40500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=ct(commit,zone=%d,nat(src=%[3]s)),set_field:%[3]s->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone, ip)
 }
 
 // snatR are the two rules of Snat-R.
-func snatR(n int, zone int) string {
+func snatR(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
 		a%[1]d table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=ct(table=36,zone=%[2]d,nat)
-		a%[1]d table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone)
+		a%[1]d table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:%[3]s->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone, ip)
 }
 
 // snatQ are Snat-Q and Snat-O.
@@ -100,7 +100,7 @@ func r1Rules(n int) string {
 
 // translation are the rules of r1 that translate to an address.
 func translation(n int, ip, hexIP string) string {
-	return snatA(n, ip, hexIP) + snatU(n, ip, 1) + snatD(n, ip, 1) + snatR(n, 1) + snatQ(n, ip, 1) + snatB(n, ip, 1)
+	return snatA(n, ip, hexIP) + snatU(n, ip, 1) + snatD(n, ip, 1) + snatR(n, ip, 1) + snatQ(n, ip, 1) + snatB(n, ip, 1)
 }
 
 // portRules are the rules of r1's ports on gateway a<n>, b<n>.

@@ -36,7 +36,7 @@ func TestS3TagsArePoppedAndPushed(t *testing.T) {
 		return handlertest.Network(model.NetworkVLAN, id, segment, "192.168.11.0/24")
 	}
 	const (
-		out = "actions=ct(commit,zone=1,nat(src=172.16.0.100)),set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,"
+		out = "actions=ct(commit,zone=1,nat(src=172.16.0.100)),set_field:172.16.0.100->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,"
 	)
 	snatU := func(match, actions string) string { return "table=31,priority=40500,ip," + match + actions }
 
@@ -252,7 +252,7 @@ func TestS20ResetsLeaveOnlyIfTheirConnectionIsKnown(t *testing.T) {
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "vlan1"} })
 	l.Has("untagged", "table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=ct(table=36,zone=1,nat)")
 	l.Has("of a VLAN network", "table=31,priority=40600,tcp,dl_vlan=101,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=pop_vlan,ct(table=36,zone=1,nat)")
-	l.Has("the outer tag is pushed later", `table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`)
+	l.Has("the outer tag is pushed later", `table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:172.16.0.100->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`)
 }
 
 func TestS22ConnectionsWithAnotherPortAreMadeKnownOnTheNextGateway(t *testing.T) {

@@ -258,6 +258,10 @@ func (o *oracle) resume(f fields, table string, in trace.Port, x *outcome) {
 		if m := natAction.FindStringSubmatch(fork[1]); m != nil && next["nw_"+m[1]] != f["nw_"+m[1]] {
 			original, next["ct_state"] = f, "trk|new|"+m[1][:1]+"nat"
 		}
+		if strings.Contains(fork[1], "force") && strings.Contains(f["ct_state"], "snat") { // it is translated again, to another port
+			original, next["ct_state"] = maps.Clone(f), f["ct_state"]
+			original["nw_src"], original["tp_src"] = f["ct_nw_src"], f["ct_tp_src"]
+		}
 		if strings.Contains(fork[1], "CT_MARK") {
 			next["ct_mark"] = next["reg7"]
 		}

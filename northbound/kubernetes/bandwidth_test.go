@@ -41,7 +41,7 @@ func TestAVMOverridesItsNetworksBandwidthAndKeepsItsOwnWhileTheAnnotationIsInval
 		`"10M"`:                    "[0].bandwidth is not an object",
 	} {
 		wantEqual(t, bad, l.askBandwidth("blue", "app", bad), own)
-		l.refused(l.events(), want)
+		l.refused(strings.Join(l.objects[instances].at("blue/vm").misfits, "; "), want)
 	}
 	wantEqual(t, "with broken JSON", l.askBandwidth("blue", "app", `{`), own)
 

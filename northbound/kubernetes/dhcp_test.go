@@ -16,7 +16,7 @@ func TestATeamSetsDHCPOptions(t *testing.T) {
 	l := newTeamLab(t)
 	want := func(options, stored string) {
 		t.Helper()
-		l.apply("blue", teamYAML(team.KindNetwork, "n", "cidr: 10.1.0.0/24, dhcpOptions: {"+options+"}"))
+		l.apply("blue", teamYAML(team.KindNetwork, "n", "{cidr: 10.1.0.0/24, dhcpOptions: {"+options+"}}"))
 		if got := fmt.Sprint(l.db.Snapshot().Network("blue/n").DHCPOptions); got != stored {
 			t.Errorf("%s: stored %s", options, got)
 		}
@@ -34,7 +34,7 @@ func TestOnlyNewNetworksGiveHostNamesByDefault(t *testing.T) {
 	l := newTeamLab(t)
 	want := func(name, options string, hostName bool) {
 		t.Helper()
-		l.apply("blue", teamYAML(team.KindNetwork, name, "cidr: 10.1.0.0/24, dhcpOptions: {"+options+"}"))
+		l.apply("blue", teamYAML(team.KindNetwork, name, "{cidr: 10.1.0.0/24, dhcpOptions: {"+options+"}}"))
 		if n := l.db.Snapshot().Network("blue/" + name); n.DHCPOptions.HostName != hostName {
 			t.Errorf("%s with {%s}: %+v", name, options, n)
 		}

@@ -15,7 +15,7 @@ func sharingYAML(name, key string, port int, spec string) string {
 	if key != "" {
 		key = fmt.Sprintf("kvnet.io/share-address: %q", key)
 	}
-	return serviceYAML(name, key, fmt.Sprintf("selector: {app: web}, ports: [{port: %d}], %s", port, spec))
+	return serviceYAML(name, key, fmt.Sprintf("selector: {app: web}, ports: [{port: %d, targetPort: 8080}], %s", port, spec))
 }
 
 func (l *teamLab) addressOf(service string) netip.Addr {
@@ -92,7 +92,8 @@ func TestOneExternalAddressServesARouterAndItsServices(t *testing.T) {
 	l.apply("", strings.Replace(example(t, "provider-network.yaml"), "113.199", "113.100", 1))
 	router := teamYAML(team.KindRouter, "edge", "{networks: [app], external: outside}")
 	l.apply("blue", sharingYAML("a", "router", 81, ""), sharingYAML("b", "router", 82, ""), teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"),
-		instanceYAML("web-1", "app", "02:00:00:00:01:01", true, webLabel), router)
+		instanceYAML("web-1", "app", "02:00:00:00:01:01", true, webLabel), router,
+		teamYAML(team.KindSecurityGroup, "web", "{vmSelector: {}, ingress: [{protocol: TCP, port: 8080}]}"))
 	l.wantSharing("at first", "blue/a blue/b")
 	wantEqual(t, "their address", l.addressOf("blue/a"), l.db.Snapshot().Router("blue/edge").SNATIP().String())
 	wantEqual(t, "events", l.events(), "<nil>")
