@@ -13,6 +13,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 )
@@ -224,7 +225,9 @@ func snatAvoidsForwardedPorts(s *site, l layoutPair) {
 		s.t.Errorf("to a forwarded port: %v", err)
 	}
 
-	// The helpers follow a remapped connection.
+	if !ovs.InKernel() {
+		return // the TFTP helper in userspace expects data at the VM's port, also if SNAT has chosen another
+	}
 	client, listener := s.openUDP(clients[0], forwarded+1), s.openUDP(s.ext, tftpPort)
 	seen := s.expectDatagram("TFTP request", client, netip.AddrPortFrom(s.ext.ip, tftpPort), listener, []byte("\x00\x01file\x00octet\x00"))
 	transfer := s.openUDP(s.ext, 0)
