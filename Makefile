@@ -35,10 +35,11 @@ LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 deps:
 	@.ci/deps $(LAB) dhclient gcc git keepalived mount openssl time
 
-# The long cases boot a guest by PXE.
-.PHONY: pxe
-pxe:
+# The long cases boot guests in QEMU, one by PXE.
+.PHONY: guest
+guest:
 	@.ci/deps dnsmasq ipxe qemu-system-x86_64
+	@integration/guest/build bin/guest
 
 ##@ Build
 
@@ -131,7 +132,7 @@ test-bare: root ## Run demo and test in a new minimal Debian (SUITE=trixie, TARG
 test-long: SHORT :=
 test-long: HEAVYTEST := $(RACETEST)
 test-long: PARALLEL := -p 1 -parallel 3
-test-long: root pxe vet test ## Run vet, and test with all cases and repetitions
+test-long: root guest vet test ## Run vet, and test with all cases and repetitions
 
 .PHONY: vet
 vet: ## Run go vet
@@ -190,7 +191,7 @@ test-overlay: root deps build ## Run the packet tests on tunnel networks (OVERLA
 		$(GOTEST) -timeout 30m ./integration/packets -run '^Test(Overlay|Routing|SNAT|LB|FIP|SecurityGroups)' -inside $$type $(TESTFLAGS); done
 
 .PHONY: test-tenants
-test-tenants: root deps pxe build ## Run all cases of tenant networks, with keepalived
+test-tenants: root deps guest build ## Run all cases of tenant networks, with keepalived
 	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants -skip '^TestRouter' $(TESTFLAGS)
 
 .PHONY: test-router
@@ -298,6 +299,11 @@ test-overlay-kernel: kernel ## Run a part of test-overlay (ON_KERNEL=regexp)
 .PHONY: test-tenants-kernel
 test-tenants-kernel: kernel ## Run the short cases of test-tenants
 	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.parallel 1 -test.timeout 3h -test.skip '^TestRouter' $(TESTFLAGS)
+
+.PHONY: test-guest-kernel
+test-guest-kernel: kernel guest ## Migrate a QEMU guest that is a client and a member of load balancers
+	cd integration/tenants && $(KERNEL) sh -ec 'modprobe tun; exec "$$@"' - \
+		$(CURDIR)/bin/tenants.test -test.v -test.timeout 3h -test.run '^TestBalancedGuestMigrates$$' $(TESTFLAGS)
 
 .PHONY: test-router-kernel
 test-router-kernel: kernel ## Run the short cases of test-router

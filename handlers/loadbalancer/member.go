@@ -86,8 +86,7 @@ func (f front) directResumed(delivery flow.Rule) (rules []flow.Rule) {
 }
 
 // resuming are Lb-R1: a member speaks from a served port in a connection that is not known. If two
-// balancers serve the port there, nobody can say whose it is, and the packet is dropped until the
-// client speaks.
+// balancers serve the port there, nobody can say whose it is, and the packet is dropped.
 func (f front) resuming(db state.View, p *model.Port) (rules []flow.Rule) {
 	add := func(x service, actions ...flow.Action) {
 		r := f.rule(flow.TableGwEntry, flow.PriorityLBResumed, flow.Match{

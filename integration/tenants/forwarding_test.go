@@ -114,7 +114,7 @@ func (s *site) expectForwarded(client *host, f forward, source netip.Addr) {
 	}
 }
 
-// forwardingTenant forwards two ports of its SNAT address, and the same two of another address to the opposite VMs.
+// forwardingTenant forwards two ports of its SNAT address, and the same two of another address, each to a VM of its own.
 type forwardingTenant struct {
 	*tenant
 	client   *host
@@ -125,10 +125,9 @@ func (s *site) addForwardingTenant(name string, l layoutPair) forwardingTenant {
 	s.t.Helper()
 	t := forwardingTenant{tenant: s.addMixedTenant(name, l)}
 	t.client = s.addVM("client", t.first, w1, 11, inGroups(egressOnly))
-	servers := hosts{s.addServer(t.second, w1, 21), s.addServer(t.second, w2, 22)}
 	for i, address := range []netip.Addr{t.snat, s.newExternalIP()} {
-		for j := range servers {
-			f := s.addForward(t.tenant, t.second, 200+2*i+j, netip.AddrPortFrom(address, uint16(2221+j)), servers[(i+j)%2])
+		for j, worker := range []string{w1, w2} {
+			f := s.addForward(t.tenant, t.second, 200+2*i+j, netip.AddrPortFrom(address, uint16(2221+j)), s.addServer(t.second, worker, 21+2*i+j))
 			s.expectNoWarning("the floating IP for "+f.at.String(), f.warnings)
 			t.forwards = append(t.forwards, f)
 		}
@@ -302,14 +301,18 @@ func changedSNATAddress(s *site, l layoutPair) {
 
 	address := s.newExternalIP()
 	s.write(http.MethodPut, server.ObjectPath("router", red.name), testbed.RouterBody(red.name, red.mac.String(), "external", address.String(), red.first.id, red.second.id))
-	var seen netip.AddrPort
-	s.eventually("the flow leaves with the new address", func() error {
-		if seen = s.expectDatagram("after the change", local, to, remote, s.newToken()); seen.Addr() != address {
+	s.eventually("the flow works with the new address", func() error {
+		seen, response := s.expectDatagram("after the change", local, to, remote, s.newToken()), s.newToken()
+		if seen.Addr() != address {
 			return fmt.Errorf("it leaves from %s", seen)
+		}
+		_, err := remote.WriteToUDPAddrPort(response, seen)
+		s.must(err)
+		if s.sendMarkers(); len(vm.received(response)) == 0 {
+			return errors.New("the response does not arrive")
 		}
 		return nil
 	})
-	s.expectDatagram("the response", remote, seen, local, s.newToken())
 	s.expectDatagram("a response to the other router", remote, other, idle, s.newToken())
 }
 

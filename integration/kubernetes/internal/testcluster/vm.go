@@ -64,7 +64,7 @@ func (c *Cluster) BootVM(t testing.TB, namespace, name, node string) *VM {
 func (c *Cluster) StartGuest(t testing.TB, namespace, name, node string) *VM {
 	t.Helper()
 	v := c.startVM(t, namespace, name, node, true)
-	v.qemu.process.waitBoot(t)
+	Eventually(t, "the guest boots", v.qemu.process.Booted)
 	v.WaitLease(t)
 	return v
 }
@@ -131,7 +131,7 @@ func (v *VM) WaitLease(t testing.TB) {
 }
 
 // Exec runs one line in the shell of a QEMU guest.
-func (v *VM) Exec(command string) (string, error) { return v.qemu.process.exec(command) }
+func (v *VM) Exec(command string) (string, error) { return v.qemu.process.Exec(command) }
 
 // Migrate moves the VM to another node while it runs.
 func (v *VM) Migrate(t testing.TB, node string) {

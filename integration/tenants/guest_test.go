@@ -1,0 +1,132 @@
+package tenants
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/qemu"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+)
+
+const (
+	guestImage = "../../bin/guest" // of make guest
+	echoPort   = 7
+)
+
+// guestTimeout is for a guest that may be emulated inside an emulated machine.
+var guestTimeout = ovs.Patience(3 * time.Minute)
+
+// TestBalancedGuestMigrates moves a QEMU guest that is both a member and a client of load balancers. Its peers are in
+// its own network and in another one, on the source and on the target.
+func TestBalancedGuestMigrates(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newSite(t)
+	red := s.addTenant("red", vxlanOnBrInt)
+	balance := func(n *network, last int) netip.AddrPort {
+		name, vip := s.newName("lb"), n.address(200+last)
+		s.create("loadbalancer", name, object{
+			"name": name, "vip": vip, "networkId": n.id, "members": []netip.Addr{n.address(last)}, "preserveClientAddress": true,
+			"rules": []object{{"protocol": "TCP", "portRangeMin": otherTCPPort, "portRangeMax": otherTCPPort, "targetPort": echoPort}},
+		})
+		return netip.AddrPortFrom(vip, otherTCPPort)
+	}
+	mac, ip, guestVIP := s.newMAC(), red.first.address(11), balance(red.first, 11)
+	s.create("port", mac.String(), portBody("guest", red.first, mac, ip))
+	peers := map[*host]netip.AddrPort{}
+	for _, n := range []*network{red.first, red.second} {
+		for i, worker := range []string{w1, w2} {
+			peers[s.addVM("peer", n, worker, 21+i)] = balance(n, 21+i)
+		}
+	}
+	source, stop := s.startGuest(w1, red.first, qemu.Guest{MAC: mac.String()})
+	harness.Eventually(t, guestTimeout, "the guest boots", source.Booted)
+	harness.Eventually(t, guestTimeout, "the guest has a lease", func() error {
+		_, err := source.Exec("cat /tmp/lease")
+		return err
+	})
+	s.settle()
+
+	held := map[string]net.Conn{}
+	for peer, vip := range peers {
+		where := fmt.Sprintf("%s on %s", peer.ip, peer.worker)
+		conn, err := peer.Dial(s.within(guestTimeout), "tcp4", guestVIP.String())
+		s.must(err)
+		held["from "+where], held["to "+where] = conn, s.acceptFromGuest(source, ip, peer, vip)
+	}
+	expectEchoes := func(when string) {
+		for name, conn := range held {
+			_, err := io.WriteString(conn, when)
+			got := make([]byte, len(when))
+			s.must(errors.Join(err, conn.SetReadDeadline(time.Now().Add(guestTimeout))))
+			if _, err := io.ReadFull(conn, got); err != nil || string(got) != when {
+				t.Fatalf("%s, the connection %s echoes %q: %v", when, name, got, err)
+			}
+		}
+	}
+	for _, conn := range held {
+		defer conn.Close()
+	}
+	expectEchoes("before the migration")
+
+	target, _ := s.startGuest(w2, red.first, qemu.Guest{MAC: mac.String(), Incoming: true})
+	s.settle()
+	s.must(source.Migrate(target))
+	expectEchoes("after the migration")
+	stop()
+	s.settle()
+	expectEchoes("without the source")
+}
+
+// startGuest runs QEMU on a worker, with a tap in the bridge of a network. stop ends it, and removes the tap.
+func (s *site) startGuest(worker string, n *network, g qemu.Guest) (_ *qemu.Process, stop func()) {
+	s.t.Helper()
+	node, name := s.Node(worker), s.newName("qemu")
+	q := &qemu.Process{Dir: filepath.Join(s.Lab.Dir, name), Timeout: guestTimeout}
+	g.Image, g.Tap = guestImage, name
+	s.must(os.Mkdir(q.Dir, 0o700))
+	s.must(node.NS.IP(s.ctx, "tuntap", "add", g.Tap, "mode", "tap"))
+	s.must(node.NS.IP(s.ctx, "link", "set", g.Tap, "up"))
+	s.must(node.AddPort(s.ctx, n.bridge, ovs.Port{Name: g.Tap, AttachedMAC: g.MAC, InterfaceID: "default/guest/eth0"}))
+	kill := s.startDaemon(&host{Host: &lab.Host{NS: node.NS}, name: name}, qemu.Program, q.Args(g)...)
+	harness.Eventually(s.t, guestTimeout, "QEMU listens", func() error {
+		socket := "qmp"
+		if g.Incoming {
+			socket = "incoming"
+		}
+		_, err := os.Stat(filepath.Join(q.Dir, socket))
+		return err
+	})
+	return q, func() {
+		kill()
+		s.must(node.RemovePort(s.ctx, g.Tap))
+	}
+}
+
+// acceptFromGuest has the guest connect to a VIP and echo, and returns the member's end.
+func (s *site) acceptFromGuest(guest *qemu.Process, ip netip.Addr, member *host, vip netip.AddrPort) net.Conn {
+	s.t.Helper()
+	var listener *net.TCPListener
+	s.must(member.Do(func() (err error) {
+		listener, err = net.ListenTCP("tcp4", &net.TCPAddr{Port: echoPort})
+		return err
+	}))
+	defer listener.Close()
+	_, err := guest.Exec(fmt.Sprintf("nc %s %d -e cat &", vip.Addr(), vip.Port()))
+	s.must(errors.Join(err, listener.SetDeadline(time.Now().Add(guestTimeout))))
+	conn, err := listener.Accept()
+	s.must(err)
+	if seen := netip.MustParseAddrPort(conn.RemoteAddr().String()).Addr(); seen != ip {
+		s.t.Errorf("%s sees the guest as %s, want %s", member.name, seen, ip)
+	}
+	return conn
+}
