@@ -159,7 +159,7 @@ func pxeBoot(s *site, l layout) {
 		n := s.addNetwork(name, l, firstSubnet, object{"dhcpOptions": object{"bootServer": "10.10.0.2", "bootFile": "boot.0"}})
 		root := filepath.Join(s.Lab.Dir, n.id)
 		s.must(os.Mkdir(root, 0o700))
-		s.writeFile(filepath.Join(n.id, "boot.0"), string(bootProgram(value)))
+		s.must(os.Chmod(s.writeFile(filepath.Join(n.id, "boot.0"), string(bootProgram(value))), 0o644)) // dnsmasq serves root's files only if all may read them
 		s.startDaemon(s.addVM("tftp", n, w2, 2), "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--enable-tftp", "--tftp-root="+root)
 		guests[value] = s.addVM(name, n, w1, 11, unconfigured, inGroups(egressOnly))
 	}
