@@ -79,14 +79,16 @@ func invalidPacketsThroughSNAT(s *site, l layoutPair) {
 	s.settle()
 	for _, source := range []netip.Addr{vm.ip, blue.snat} {
 		var token []byte
-		s.expectDelivery("an echo reply from "+source.String(), func(payload []byte) error {
+		s.expectDelivery("a SYN-ACK from "+source.String(), func(payload []byte) error {
 			token = payload
-			ethernet, ip := headers(endpoint{vm.mac, source}, endpoint{red.mac, internetIP}, layers.IPProtocolICMPv4)
-			return vm.sendLayers(ethernet, ip, &layers.ICMPv4{TypeCode: layers.CreateICMPv4TypeCode(layers.ICMPv4TypeEchoReply, 0)}, gopacket.Payload(payload))
+			ethernet, ip := headers(endpoint{vm.mac, source}, endpoint{red.mac, internetIP}, layers.IPProtocolTCP)
+			tcp := &layers.TCP{SrcPort: tcpPort, DstPort: closedPort, SYN: true, ACK: true}
+			s.must(tcp.SetNetworkLayerForChecksum(ip))
+			return vm.sendLayers(ethernet, ip, tcp, gopacket.Payload(payload))
 		}, hosts{s.ext}, nil)
 		for _, frame := range s.ext.received(token) {
 			if got := frame.Packet().NetworkLayer().NetworkFlow().Src(); !slices.Equal(got.Raw(), red.snat.AsSlice()) {
-				s.t.Errorf("an echo reply from %s leaves from %s, want %s", source, got, red.snat)
+				s.t.Errorf("a SYN-ACK from %s leaves from %s, want %s", source, got, red.snat)
 			}
 		}
 	}
