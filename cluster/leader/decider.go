@@ -436,7 +436,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 				d.tracks.release(id)
 				return nil
 			}
-			st := decide.Network(snap, n, d.tracks.of(id))
+			st := decide.Network(snap, n, d.tracks.rested(id, nil))
 			if st.Zone == 0 {
 				d.c.Logger.Error("no conntrack zone is free", "network", id)
 			}

@@ -176,6 +176,22 @@ func TestTheZoneOfARouterThatWasJustDeletedIsGivenOutLast(t *testing.T) {
 	zone("d", base+1)
 }
 
+func TestANewNetworkAvoidsTheZoneOfOneThatWasJustDeleted(t *testing.T) {
+	l, _, _ := decider(t, func(*leader.DeciderConfig) {})
+	zoneOf := func(id string) uint16 {
+		t.Helper()
+		l.client(&model.Network{ID: id, Type: model.NetworkFLAT})
+		eventually(t, l.db, "a zone for "+id, func(s state.Snapshot) bool { return s.NetworkStatus(id) != nil })
+		return l.db.Snapshot().NetworkStatus(id).Zone
+	}
+	former := zoneOf("a")
+	l.remove(model.KindNetwork, "a")
+	eventually(t, l.db, "the decision is gone", func(s state.Snapshot) bool { return s.Get(model.KindNetworkStatus, "a") == nil })
+	if zoneOf("b") == former {
+		t.Errorf("both networks get zone %d", former)
+	}
+}
+
 func TestAZoneAboveTheRangeStaysAndNobodyGetsOneOfItsNumber(t *testing.T) {
 	const old = model.ZoneBalancers + 101
 	l, _, _ := decider(t, func(c *leader.DeciderConfig) { c.ZoneBase = 100 })

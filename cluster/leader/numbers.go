@@ -24,8 +24,8 @@ func newNumbers(a *decide.Allocator) *numbers {
 	return &numbers{a, map[string]uint32{}, map[uint32]time.Time{}}
 }
 
-// zoneRest is how long a deleted router's zones are avoided. Switches flush them in the background, which would
-// also remove the connections of their next router.
+// zoneRest is how long the zones of a deleted router or network are avoided. Switches flush them in the background,
+// which would also remove the connections of their next holder.
 const zoneRest = time.Minute
 
 // of gives out the number of one object.
@@ -39,9 +39,14 @@ func (n *numbers) zoneOf(db state.Snapshot, router string) decide.Numbers {
 		others := model.ClashingZones(uint16(x))
 		return (n.Used(uint32(others[0])) || n.Used(uint32(others[1]))) && combinedNodes()
 	}
+	return n.rested(router, clashes)
+}
+
+// rested gives out a zone that skip, which may be nil, does not exclude. It is one that has just been freed only if no other is free.
+func (n *numbers) rested(key string, skip func(uint32) bool) decide.Numbers {
 	return preferring{
-		first:  numberOf{n, router, func(x uint32) bool { return time.Since(n.freed[x]) < zoneRest || clashes(x) }},
-		second: numberOf{n, router, clashes},
+		first:  numberOf{n, key, func(x uint32) bool { return time.Since(n.freed[x]) < zoneRest || skip != nil && skip(x) }},
+		second: numberOf{n, key, skip},
 	}
 }
 
