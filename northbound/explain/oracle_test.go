@@ -266,7 +266,9 @@ func (o *oracle) resume(f fields, table string, in trace.Port, x *outcome) {
 			next["ct_mark"] = next["reg7"]
 		}
 		if fork[2] == fmt.Sprint(flow.TableGwOtherPort) { // no port counts as taken, so the copy finds its connection
-			next["ct_mark"] = f["ct_mark"]
+			if next["ct_mark"] = f["ct_mark"]; f["tp_src"] != f["ct_tp_src"] { // unless it is a forwarded one
+				next["ct_mark"] = "0"
+			}
 		}
 		next["ct_nw_src"], next["ct_nw_dst"], next["ct_nw_proto"] = original["nw_src"], original["nw_dst"], original["nw_proto"]
 		next["ct_tp_src"], next["ct_tp_dst"] = original["tp_src"]+original["icmp_type"], original["tp_dst"]+original["icmp_code"]
