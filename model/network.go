@@ -196,7 +196,7 @@ func (n *Network) Warnings() (out []string) {
 	if len(n.RoutedPrefixes) > 0 && n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("routedPrefixes has no effect: a %s network cannot be a router's external network", n.Type))
 	} else if i := slices.IndexFunc(n.RoutedPrefixes, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 {
-		out = append(out, fmt.Sprintf("routedPrefixes[%d] has no effect: routers forward no IPv6", i))
+		out = append(out, fmt.Sprintf("routedPrefixes[%d] grants nothing: routers forward no IPv6", i))
 	}
 	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))

@@ -287,6 +287,9 @@ func forwardingConflicts(s *site, l layoutPair) {
 		s.write(http.MethodDelete, server.ObjectPath("floating-ip", older.id), nil)
 		s.settle()
 		s.expectForwarded(s.ext, newer, s.ext.ip)
+		if address != red.snat {
+			s.expectWarning("a router that takes the address", s.updateRouter(blue, object{"external": object{"network": "external", "ip": address}}), newer.id)
+		}
 	}
 }
 

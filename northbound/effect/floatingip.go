@@ -35,6 +35,8 @@ func Unused(db state.Snapshot, f *model.FloatingIP) string {
 		return ""
 	}
 	switch {
+	case f.ShareAddress:
+		return fmt.Sprintf("the floating IP has no effect before a load balancer has the VIP %s: shareAddress forwards to load balancers only", f.FixedIP)
 	case !ofVM:
 		return fmt.Sprintf("the floating IP has no effect before a load balancer has the VIP %s, or vmName names the VM with that address", f.FixedIP)
 	case !f.FixedIP.IsValid():

@@ -74,12 +74,20 @@ func macWarnings(db state.Snapshot, r *model.Router) []string {
 }
 
 // externalAddressWarnings says that an older router or floating IP has a router's external address.
-func externalAddressWarnings(db state.Snapshot, r *model.Router) []string {
-	conflict := handlers.CheckSNATAddress(db.View, r)
-	if conflict == nil {
+func externalAddressWarnings(db state.Snapshot, r *model.Router) (out []string) {
+	if conflict := handlers.CheckSNATAddress(db.View, r); conflict != nil {
+		return []string{fmt.Sprintf("external.ip %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict.Message)}
+	}
+	if r.External == nil || r.IsTeams() { // a team neither chooses the address nor sees the names of others
 		return nil
 	}
-	return []string{fmt.Sprintf("external.ip %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict.Message)}
+	for f := range db.FloatingIPsByAddress(r.SNATIP()) {
+		if own := db.Router(f.RouterName); own != nil && own.External != nil && own.External.NetworkID == r.External.NetworkID && !f.SharesWith(r) {
+			out = append(out, fmt.Sprintf("external.ip %s is also the address of floating IP %s of router %s, which so has no effect",
+				r.SNATIP(), model.Shown(f.ID), model.Shown(f.RouterName)))
+		}
+	}
+	return out
 }
 
 // unfit says why the node that is written into a router can't be its gateway; empty if it can.

@@ -30,6 +30,14 @@ func TestATeamRoutesOnlyWhatIsGranted(t *testing.T) {
 	l.wantStatus(team.KindProviderNetwork, "outside", "routedPrefixes[0] 10.0.0.1/8 has host bits")
 	expect("with an invalid grant", "[10.10.0.0/24]", "1")
 
+	const invalid = "  routerBandwidth: {ingress: 2T}\n"
+	l.apply("", provider+invalid+"  routedPrefixes: [10.10.0.0/20, 10.20.0.0/16]\n")
+	expect("with a changed grant in an invalid spec", "[10.10.0.0/24]", "1")
+	l.apply("", provider+invalid)
+	l.wantStatus(team.KindProviderNetwork, "outside", "routerBandwidth.ingress 2T")
+	expect("after an invalid spec has revoked the grant", "[]", "2")
+
+	l.apply("", provider+"  routedPrefixes: [10.10.0.0/16]\n")
 	l.apply("", provider)
 	expect("after the grant is revoked", "[]", "2")
 }

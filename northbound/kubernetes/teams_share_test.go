@@ -106,3 +106,11 @@ func TestOneExternalAddressServesARouterAndItsServices(t *testing.T) {
 	l.apply("blue", sharingYAML("b", "", 82, ""))
 	l.wantStatus(team.KindService, "blue/b", "PoolExhausted", l.addressOf("blue/a").String()) // until it gets its own
 }
+
+func TestAServiceThatWaitsShowsItsPortConflict(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	l.apply("blue", sharingYAML("a", "router", 81, ""))
+	l.apply("blue", serviceYAML("b", "kvnet.io/share-address: router", "selector: {app: none}, ports: [{port: 81}]"))
+	l.wantStatus(team.KindService, "blue/b", "TCP port 81", "older floating IP blue/a:service")
+}

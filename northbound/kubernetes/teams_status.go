@@ -10,7 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/readiness"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -84,8 +86,12 @@ func (t *teams) condition(ref team.Ref, last *outcome, in statusInput) (reason, 
 	for _, w := range last.warnings {
 		warnings = append(warnings, &model.Problem{Code: model.CodeWarning, Message: w})
 	}
+	var conflicts []*model.Problem // they outlast what a Service waits for
+	if f := in.db.FloatingIP(defaults.ServiceAddressID(ref.ID())); f != nil && ref.Kind == team.KindService {
+		conflicts = loadbalancer.PortConflicts(in.db.View, f)
+	}
 	if len(last.problems) > 0 {
-		return condition(readiness.Result{Blocking: last.problems, Notes: warnings})
+		return condition(readiness.Result{Blocking: last.problems, Notes: append(conflicts, warnings...)})
 	}
 	if ref.Kind == team.KindNetwork {
 		switch definition := t.objects[networkDefinitions].at(ref.ID()); {
@@ -115,6 +121,7 @@ func (t *teams) condition(ref team.Ref, last *outcome, in statusInput) (reason, 
 		r := readiness.Of(in.db, o, waits)
 		// A network works without its default groups, as it does with --security-groups=false.
 		if !r.Ready() && (key.Kind != model.KindSecurityGroup || ref.Kind == team.KindSecurityGroup) {
+			r.Notes = append(r.Notes, conflicts...)
 			return condition(r)
 		}
 		notes = slices.Concat(notes, r.Blocking, r.Notes)

@@ -77,7 +77,9 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		if p := db.PortOfFloatingIP(x); p != nil {
 			d.add("leads to port", p.Key())
 		} else {
-			d.add("leads to load balancer", slices.Collect(db.LoadBalancersByVIP(x.FixedIP))...)
+			r := db.Router(x.RouterName)
+			ofAnotherRouter := func(name string) bool { return r == nil || !slices.Contains(r.Internal, db.LoadBalancer(name).NetworkID) }
+			d.add("leads to load balancer", slices.DeleteFunc(slices.Collect(db.LoadBalancersByVIP(x.FixedIP)), ofAnotherRouter)...)
 		}
 		d.forwardedPorts(db, x.RouterName, x.FloatingIP)
 	case *model.LoadBalancer:

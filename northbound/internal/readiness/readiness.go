@@ -56,8 +56,8 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 			return Result{[]*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a member that can serve")}, parts}
 		}
 	case *model.Router:
-		if p := routesNothing(db, x); p != nil {
-			return Result{Blocking: []*model.Problem{p}}
+		if why := routesNothing(db, x); len(why) > 0 {
+			return Result{Blocking: why}
 		}
 	case *model.SecurityGroup: // one that does not hold as written must not look ready
 		return Result{Blocking: warnings}
@@ -65,15 +65,18 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 	return Result{Notes: append(parts, warnings...)}
 }
 
-// routesNothing says that a router with routeExternal routes none of its networks.
-func routesNothing(db state.Snapshot, r *model.Router) *model.Problem {
+// routesNothing says why a router with routeExternal routes none of its networks.
+func routesNothing(db state.Snapshot, r *model.Router) (problems []*model.Problem) {
 	if !r.RouteExternal || r.External == nil || len(r.Internal) == 0 || len(decide.RoutedPrefixes(db.View, r)) > 0 {
 		return nil
 	}
-	if why := decide.RouteExternalWarnings(db.View, r); len(why) > 0 {
-		return &model.Problem{Code: model.CodeNoEffect, Cause: model.RefOf(r), Field: "routeExternal", Message: why[0]}
+	for _, why := range decide.RouteExternalWarnings(db.View, r) {
+		problems = append(problems, &model.Problem{Code: model.CodeNoEffect, Cause: model.RefOf(r), Field: "routeExternal", Message: why})
 	}
-	return model.Problemf(model.CodePending, model.RefOf(r), "the routed prefixes of %s", model.RefOf(r))
+	if len(problems) == 0 {
+		problems = append(problems, model.Problemf(model.CodePending, model.RefOf(r), "the routed prefixes of %s", model.RefOf(r)))
+	}
+	return problems
 }
 
 // noEffect says that an object does nothing as it is written.

@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
 )
@@ -21,6 +24,7 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		Ingress           any             `json:"ingress"`
 		Egress            any             `json:"egress"`
 		RouterBandwidth   json.RawMessage `json:"routerBandwidth"`
+		RoutedPrefixes    json.RawMessage `json:"routedPrefixes"`
 		External          bool            `json:"external"`
 	}
 	if json.Unmarshal(raw, &s) != nil {
@@ -37,6 +41,9 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		p := &ProviderNetworkSpec{NamespaceSelector: namespaces, External: s.External}
 		if s.RouterBandwidth != nil && json.Unmarshal(s.RouterBandwidth, &p.RouterBandwidth) != nil {
 			p.RouterBandwidth.Ingress = "unreadable" // which is no valid rate either
+		}
+		if s.RoutedPrefixes != nil && json.Unmarshal(s.RoutedPrefixes, &p.RoutedPrefixes) != nil {
+			p.RoutedPrefixes = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0)} // which revokes nothing
 		}
 		return p
 	case KindSecurityGroup:
@@ -118,6 +125,33 @@ func (t Translator) standIn(o *Object) *Object {
 		out.Spec = &spec
 	}
 	return &out
+}
+
+// withoutRevoked returns what is stored for an invalid ProviderNetwork, less the routed prefixes that its spec no
+// longer grants. It is nil if there are none.
+func (t Translator) withoutRevoked(o *Object) *model.Network {
+	spec, old := specOf[*ProviderNetworkSpec](o), stored[*model.Network](t.DB, o.ID())
+	if spec == nil || old == nil {
+		return nil
+	}
+	var kept []netip.Prefix
+	for _, had := range old.RoutedPrefixes {
+		for _, granted := range spec.RoutedPrefixes {
+			switch {
+			case !granted.Overlaps(had):
+			case granted.Bits() <= had.Bits():
+				kept = append(kept, had)
+			default:
+				kept = append(kept, granted.Masked())
+			}
+		}
+	}
+	if kept = dedup.List(kept); slices.Equal(kept, old.RoutedPrefixes) {
+		return nil
+	}
+	n := *old
+	n.RoutedPrefixes = kept
+	return &n
 }
 
 func nameOf(id string) string {

@@ -62,6 +62,10 @@ func (t Translator) Translate(o *Object) Result {
 	}
 	if err := t.fault(o); err != nil {
 		r.fail(model.CodeInvalid, "%v", err)
+		if n := t.withoutRevoked(o); n != nil {
+			r.store(n)
+			return r
+		}
 		if o = t.standIn(o); o.Spec == nil {
 			r.Keep = !t.lostAddress(o.Ref)
 			if o.Kind == KindSecurityGroup && stored[*model.SecurityGroup](t.DB, o.ID()) != nil {
