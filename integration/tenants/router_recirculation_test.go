@@ -27,6 +27,7 @@ type pathSource struct {
 	name string
 	*host
 	fromServedPort bool // of a load balancer that it is a member of
+	floating       bool // it has a floating IP
 	external       bool // it reaches only external addresses
 	short          bool
 }
@@ -38,6 +39,8 @@ type pathDestination struct {
 	port     uint16 // for TCP and UDP; 0: tcpPort and udpPort, and it answers pings
 	external bool
 	short    bool
+	// ownSNAT says that the address is that of the clients' router.
+	ownSNAT bool
 }
 
 // placement names the workers of the clients and of the servers.
@@ -84,11 +87,11 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 	harness.ServeUDP(s.t, seesClients.NS, netip.AddrPortFrom(seesClients.ip, udpPort))
 	sources := []pathSource{
 		{name: "VM", host: plain},
-		{name: "VM with a floating IP", host: public},
+		{name: "VM with a floating IP", host: public, floating: true},
 		{name: "member", host: member, short: true},
 		{name: "member, from a served port", host: member, fromServedPort: true, short: true},
-		{name: "member with a floating IP", host: publicMember, short: true},
-		{name: "member with a floating IP, from a served port", host: publicMember, fromServedPort: true},
+		{name: "member with a floating IP", host: publicMember, floating: true, short: true},
+		{name: "member with a floating IP, from a served port", host: publicMember, floating: true, fromServedPort: true},
 		{name: "member that sees clients' addresses", host: seesClients, short: true},
 		{name: "external host", host: s.addExternalMachine(), external: true},
 	}
@@ -119,7 +122,7 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 		// So all SNAT paths are those of a router that forwards ports.
 		forwarded := s.addForward(d.tenant, d.network, 211+i, netip.AddrPortFrom(d.tenant.snat, uint16(2221+i)), s.addServer(d.network, d.worker, 31+i)).at
 		destinations = append(destinations,
-			pathDestination{name: "forwarded port " + d.where, address: forwarded.Addr(), port: forwarded.Port(), external: true, short: i == 0 || d.tenant == blue})
+			pathDestination{name: "forwarded port " + d.where, address: forwarded.Addr(), port: forwarded.Port(), external: true, ownSNAT: d.tenant == red, short: i == 0 || d.tenant == blue})
 	}
 	return sources, destinations
 }
@@ -130,6 +133,8 @@ type pathTrial struct {
 	port uint16 // of the client; 0: any
 	to   pathDestination
 	tcp  *probe.Connection
+	// fragmentsAreNew says that fragments get another source address than whole datagrams (docs/port-forwarding.md).
+	fragmentsAreNew bool
 }
 
 func (t *pathTrial) at(port uint16) netip.AddrPort {
@@ -154,6 +159,8 @@ var pathSteps = []struct {
 		lengths := []int{5, 2000} // in userspace, the first datagram to a load balancer must fit in one packet
 		if ovs.InKernel() {
 			lengths = lengths[1:]
+		} else if t.fragmentsAreNew {
+			return nil
 		}
 		return probe.AskUDPAtLength(ctx, t.from.NS, t.at(udpPort), lengths...)
 	}},
@@ -227,7 +234,7 @@ func (s *site) checkPaths(sources []pathSource, destinations []pathDestination) 
 			if from.external && !to.external || testing.Short() && (!from.short || !to.short) {
 				continue
 			}
-			trial := &pathTrial{from: from.host, to: to}
+			trial := &pathTrial{from: from.host, to: to, fragmentsAreNew: from.floating && to.ownSNAT}
 			if from.fromServedPort {
 				port++
 				trial.port = port

@@ -78,7 +78,9 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 			d.add("leads to port", p.Key())
 		} else {
 			r := db.Router(x.RouterName)
-			ofAnotherRouter := func(name string) bool { return r == nil || !slices.Contains(r.Internal, db.LoadBalancer(name).NetworkID) }
+			ofAnotherRouter := func(name string) bool {
+				return r == nil || !slices.Contains(r.Internal, db.LoadBalancer(name).NetworkID)
+			}
 			d.add("leads to load balancer", slices.DeleteFunc(slices.Collect(db.LoadBalancersByVIP(x.FixedIP)), ofAnotherRouter)...)
 		}
 		d.forwardedPorts(db, x.RouterName, x.FloatingIP)
