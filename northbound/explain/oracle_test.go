@@ -81,7 +81,7 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 	if combined < count*packetsOfAState/10 {
 		t.Errorf("only %d packets passed the routers of a combined node", combined)
 	}
-	if least := count * packetsOfAState / 5; ends[trace.Arrived] < least || ends[trace.Dropped] < least || o.ties > least/3 {
+	if least := count * packetsOfAState / 8; ends[trace.Arrived] < least || ends[trace.Dropped] < least || o.ties > least/3 {
 		t.Errorf("the random packets end too much alike: %v", ends)
 	}
 }

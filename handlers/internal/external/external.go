@@ -81,7 +81,7 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	if l.Combined && vm == nil {
 		m := flow.Match{IPDst: flow.Host(f.FloatingIP)}
 		if f.FloatingIP == l.SNATIP { // it does open connections, but a SYN is no reply
-			m.IPProto, m.TCPFlags = flow.ProtoTCP, flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
+			m.IPProto, m.TCPFlags = flow.ProtoTCP, opening
 		}
 		rules = append(rules, l.shortcut(m, 2))
 	}
@@ -105,11 +105,24 @@ func (l link) shortcut(m flow.Match, dimension uint8) flow.Rule {
 
 // shortcutFrom adds the router to the conjunction.
 func (l link) shortcutFrom() []flow.Rule {
-	return []flow.Rule{l.shortcut(flow.Match{EthDst: l.MAC}, 1), {
+	skip := flow.Rule{
 		Switch: l.Integration, Table: flow.TableGwMembers, Priority: priorityShortcut,
 		Match: flow.Match{EthType: flow.EthTypeIPv4, ConjID: max(l.key, 1)}, Goto: flow.TableGwEntry,
-	}}
+	}
+	rules := []flow.Rule{l.shortcut(flow.Match{EthDst: l.MAC}, 1), skip}
+	if l.Zone == 0 {
+		return rules
+	}
+	// Only the SYN to a forwarded port skips the lookup. Without an entry, the rest of a connection from a served
+	// port would be taken for a load balancer's.
+	balancers, _ := model.ZonesOfBalancers(l.Zone)
+	skip.Priority++
+	skip.Match.EthDst, skip.Match.IPProto, skip.Match.TCPFlags = l.MAC, flow.ProtoTCP, opening
+	skip.Actions = []flow.Action{flow.CT{Commit: true, Zone: balancers}}
+	return append(rules, skip)
 }
+
+var opening = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
 
 // These actions pass a packet to an external address of its own gateway. The lookup in the empty zone discards
 // its conntrack state. Rules see a source that SNAT has translated only after a recirculation.
