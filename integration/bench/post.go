@@ -10,10 +10,12 @@ import (
 	"net/http"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/server"
+	"kvnet/model"
 )
 
 const (
@@ -25,6 +27,13 @@ const (
 // network is a body that creates a FLAT network.
 func network(id, subnet string) map[string]any {
 	return testbed.Network{ID: id, CIDR: subnet + ".0/24"}.Body()
+}
+
+var lastSegment atomic.Uint32
+
+// tenantNetwork is a body that creates a VXLAN network with a new segment id. Sites have thousands of those, but few FLAT ones.
+func tenantNetwork(id string) map[string]any {
+	return testbed.Network{ID: id, CIDR: "192.168.10.0/24", Type: model.NetworkVXLAN, Segment: lastSegment.Add(1)}.Body()
 }
 
 // together runs work by all clients at the same time and collects their times.
@@ -69,7 +78,7 @@ func (b *Bench) measurePosts(ctx context.Context) (f figure, err error) {
 	for round := range postRounds {
 		id := func(c, n int) string { return fmt.Sprintf("net-%d-%d-%d", round, c, n) }
 		w, err := together(func(c, n int) error {
-			value, err := json.Marshal(network(id(c, n), "192.168.10"))
+			value, err := json.Marshal(tenantNetwork(id(c, n)))
 			if err != nil {
 				return err
 			}
@@ -79,7 +88,7 @@ func (b *Bench) measurePosts(ctx context.Context) (f figure, err error) {
 			return f, err
 		}
 		p, err := together(func(c, n int) error {
-			return create(ctx, keepAlive, s.REST, "network", network(id(c, n), "192.168.10"))
+			return create(ctx, keepAlive, s.REST, "network", tenantNetwork(id(c, n)))
 		})
 		if err != nil {
 			return f, err

@@ -141,7 +141,7 @@ func (w *restWorld) creates(ctx context.Context) (f figure, err error) {
 	for round := range restRounds {
 		id := func(c, n int) string { return fmt.Sprintf("new-%d-%d-%d", round, c, n) }
 		body := func(c, n int) string {
-			encoded, _ := json.Marshal(network(id(c, n), "192.168.10")) // texts and numbers can't fail
+			encoded, _ := json.Marshal(tenantNetwork(id(c, n))) // texts and numbers can't fail
 			return string(encoded)
 		}
 		b, err := rate(ctx, func(c, n int) error { return w.bare.create(ctx, "/network/"+id(c, n), body(c, n)) })
