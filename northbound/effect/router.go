@@ -81,7 +81,11 @@ func externalAddressWarnings(db state.Snapshot, r *model.Router) (out []string) 
 	if r.External == nil || r.IsTeams() { // a team neither chooses the address nor sees the names of others
 		return nil
 	}
+	stored := db.Router(r.Name)
 	for f := range db.FloatingIPsByAddress(r.SNATIP()) {
+		if stored != nil && stored.SNATIP() == r.SNATIP() && stored.Modified < f.Created {
+			continue // the floating IP came later, and has the warning
+		}
 		if own := db.Router(f.RouterName); own != nil && own.External != nil && own.External.NetworkID == r.External.NetworkID && !f.SharesWith(r) {
 			out = append(out, fmt.Sprintf("external.ip %s is also the address of floating IP %s of router %s, which so has no effect",
 				r.SNATIP(), model.Shown(f.ID), model.Shown(f.RouterName)))
