@@ -95,15 +95,19 @@ func (s combinedSite) expectUndisturbed(worker string, f func()) {
 	s.expectLossUpTo(0, worker, f)
 }
 
-// expectUndisturbedByBridges is for an f that adds or deletes a bridge. The userspace datapath can drop tunnelled
-// packets at that moment, whoever's bridge it is.
+// lostToBridges is how many pings a path may lose while a bridge is added and deleted. The userspace datapath can drop
+// tunnelled packets at those moments, whoever's bridge it is.
+func lostToBridges() int {
+	if ovs.InKernel() {
+		return 0
+	}
+	return 4
+}
+
+// expectUndisturbedByBridges is for an f that adds or deletes a bridge.
 func (s combinedSite) expectUndisturbedByBridges(worker string, f func()) {
 	s.t.Helper()
-	tolerated := 4 // two for each of a deletion and an addition
-	if ovs.InKernel() {
-		tolerated = 0
-	}
-	s.expectLossUpTo(tolerated, worker, f)
+	s.expectLossUpTo(lostToBridges(), worker, f)
 }
 
 func (s combinedSite) expectLossUpTo(tolerated int, worker string, f func()) {

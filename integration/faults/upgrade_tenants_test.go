@@ -35,6 +35,8 @@ type tenantLab struct {
 	fromSecond bool
 	// ineffective are the keys of objects whose rules are meant to wait.
 	ineffective []string
+	// tolerated is how many pings a path may lose.
+	tolerated int
 }
 
 type tenantVM struct {
@@ -207,6 +209,7 @@ func (l *tenantLab) upgrade() {
 // upgradeAndCombine gives a worker the gateway role after the upgrade, and takes it away again.
 func (l *tenantLab) upgradeAndCombine() {
 	l.upgrade()
+	l.tolerated = lostToBridges()
 	for _, on := range []bool{true, false} {
 		l.SetCombined(l.ctx, lab.Worker(1), on)
 		l.waitInstalled()

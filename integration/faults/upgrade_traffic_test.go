@@ -102,7 +102,7 @@ func (l *tenantLab) underTraffic(do func()) (lost, broken error) {
 	sent := 0
 	for i, p := range all {
 		sent += results[i].Sent
-		if len(results[i].Lost) > 0 || results[i].Err != nil {
+		if len(results[i].Lost) > l.tolerated || results[i].Err != nil {
 			lost = errors.Join(lost, fmt.Errorf("pings from %s: %s", p, results[i]))
 		}
 		if err := errors.Join(tcpErrs[i], p.finish()); err != nil {
