@@ -154,6 +154,21 @@ func limitCases(seed uint64) []limitCase {
 			network.DNSes = hosts(n)
 			return only(network)
 		}},
+		{model.KindNetwork, "routedPrefixes", entries, model.MaxRoutedPrefixes, func(n int) []model.Object {
+			network := sceneNetwork(0)
+			network.RoutedPrefixes = prefixes(n)
+			return only(network)
+		}},
+		{model.KindNetwork, "dhcpOptions.searchDomains", entries, model.MaxSearchDomains, func(n int) []model.Object {
+			network := sceneNetwork(0)
+			network.DHCPOptions.SearchDomains = listOf(n, func(i int) string { return fmt.Sprintf("d%d.test", i) })
+			return only(network)
+		}},
+		{model.KindNetwork, "dhcpOptions.ntpServers", entries, model.MaxNTPServers, func(n int) []model.Object {
+			network := sceneNetwork(0)
+			network.DHCPOptions.NTPServers = hosts(n)
+			return only(network)
+		}},
 		{model.KindNetwork, "name", "bytes", model.MaxText, func(n int) []model.Object {
 			network := sceneNetwork(0)
 			network.Name = strings.Repeat("x", n)

@@ -287,7 +287,8 @@ func TestAPortCostsNoMoreInALargeGroup(t *testing.T) {
 			}
 			return sum
 		}
-		if few, many := costAmong(300), costAmong(3000); many.rules != few.rules || many.allocated > few.allocated*3/2 {
+		// Dependencies are tracked by hashes, and a collision recomputes an owner in vain.
+		if few, many := costAmong(300), costAmong(3000); many.rules > few.rules*11/10 || many.allocated > few.allocated*3/2 {
 			t.Errorf("%s: 50 ports cost %+v among 300, and %+v among 3000", name, few, many)
 		}
 	}
