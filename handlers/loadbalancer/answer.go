@@ -80,12 +80,7 @@ func (f front) resumed(db state.View) []flow.Rule {
 			rules = append(rules, ask)
 		}
 		for _, p := range insides.Of(db, f.router).prefixes {
-			resume := s.as(f.vip)
-			if p == f.prefix && f.gateIP.Is4() && !workers.Of(db, f.name).preserves {
-				// Its clients there appear as the gateway address, so this is a direct connection of a member with an older, longer mask.
-				resume = flow.Resubmit{Table: flow.TableGwEntry}
-			}
-			rules = append(rules, s.rule(flow.PriorityLB, p, resume))
+			rules = append(rules, s.rule(flow.PriorityLB, p, s.as(f.vip)))
 		}
 	}
 	if f.gateIP.Is4() {

@@ -121,7 +121,7 @@ A table=33,priority=41700,tcp,reg1=GROUP,nw_dst=10.10.0.1,tcp_flags=-syn-rst,act
 A table=250,priority=41700,ip,dl_src=R,nw_dst=10.10.0.1,actions=meter:1795162113,CONTROLLER:128
 A table=250,priority=41500,ip,reg1=0x1,dl_src=R,actions=meter:1795162113,CONTROLLER:128
 A table=250,priority=41500,ip,reg1=GROUP,dl_src=R,actions=meter:1795162113,group:ASK
-A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=10.10.0.0/24,tcp_flags=-syn-rst,actions=resubmit(,31)
+A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=10.10.0.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP))
 A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=192.168.10.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP))`,
 		"GROUP", fmt.Sprintf("%#x", group)), "VIP", vip)
 	rules = strings.ReplaceAll(rules, "ASK", fmt.Sprint(model.AskingGroup(group)))

@@ -30,8 +30,6 @@ func widenedPrefix(s *site, l layoutPair) {
 	}
 	redOld, redNew := widen(red.first)
 	blueOld, blueNew := widen(alone)
-	vip := s.balancerOf(red.first, redOld[1])
-	floatingVIP, _ := s.addFloatingIP("fip", red.router, "", vip)
 	s.settle()
 
 	for _, t := range []struct{ old, added hosts }{{redOld, redNew}, {blueOld, blueNew}} {
@@ -43,6 +41,9 @@ func widenedPrefix(s *site, l layoutPair) {
 			}
 		}
 	}
+	vip := s.balancerOf(red.first, redOld[1])
+	floatingVIP, _ := s.addFloatingIP("fip", red.router, "", vip)
+	s.settle()
 	s.expectConnection(redNew[0], vip, redOld[1], red.first.address(1))
 	s.expectConnection(s.ext, floatingVIP, redOld[1], s.ext.ip)
 	s.expectDelivery("to the new half", redOld[0].udpTo(endpoint{red.mac, redNew[0].ip}), redNew[:1], hosts{blueNew[0], s.ext})
