@@ -29,7 +29,7 @@ type leaseEvent struct {
 	declined netip.Addr // invalid for an ACK
 }
 
-// report queues an event. One that is lost does little harm: a client that finds a conflict asks again.
+// report queues an event. One that is lost does little harm: a client that finds a conflict sends another request.
 func (r *Responder) report(e leaseEvent) {
 	select {
 	case r.events <- e:

@@ -18,7 +18,7 @@ var (
 
 // Flags of the TCP packet that opens a connection, and of those in the middle of one.
 var (
-	opening = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
+	opening = handlers.TCPOpening
 	midway  = flow.Masked16{Mask: flow.TCPSyn | flow.TCPRst}
 )
 

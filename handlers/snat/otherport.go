@@ -29,7 +29,7 @@ func withMark(ct flow.CT, mark uint32) []flow.Action {
 }
 
 // opening matches the packet that opens a TCP connection.
-var opening = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
+var opening = handlers.TCPOpening
 
 // portChecks are the rules that find the connections whose port SNAT has remapped. They read no port of any
 // other connection, because the datapath would then need a megaflow for each.

@@ -67,7 +67,7 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 		mac, _ := r.Field("dl_dst")
 		if router := w.routerAt(mac); router != nil {
 			external, _ := router["external"].(map[string]any)
-			r.Actions = strings.Replace(r.Actions, ":1025-65535)", ")", 1) // row S-15
+			r.Actions = strings.Replace(r.Actions, ":1025-65535)", ")", 1)                                     // row S-15
 			r.Actions = strings.Replace(r.Actions, ")),", ")),set_field:"+text(external, "ip")+"->ip_src,", 1) // row S-25
 			return w.viaNextHop(r, router, w.tag(text(external, "network")))
 		}

@@ -73,7 +73,8 @@ func macWarnings(db state.Snapshot, r *model.Router) []string {
 	return []string{fmt.Sprintf("mac %s is that of the older %s %s: %s", r.MAC, holder.Kind(), model.Shown(holder.Key()), result)}
 }
 
-// externalAddressWarnings says that an older router or floating IP has a router's external address.
+// externalAddressWarnings says that an older router or floating IP has a router's external address, or
+// that the router takes it from a floating IP.
 func externalAddressWarnings(db state.Snapshot, r *model.Router) (out []string) {
 	if conflict := handlers.CheckSNATAddress(db.View, r); conflict != nil {
 		return []string{fmt.Sprintf("external.ip %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict.Message)}

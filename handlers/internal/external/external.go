@@ -81,7 +81,7 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 	if l.Combined && vm == nil {
 		m := flow.Match{IPDst: flow.Host(f.FloatingIP)}
 		if f.FloatingIP == l.SNATIP { // it does open connections, but a SYN is no reply
-			m.IPProto, m.TCPFlags = flow.ProtoTCP, opening
+			m.IPProto, m.TCPFlags = flow.ProtoTCP, handlers.TCPOpening
 		}
 		rules = append(rules, l.shortcut(m, 2))
 	}
@@ -117,12 +117,10 @@ func (l link) shortcutFrom() []flow.Rule {
 	// port would be taken for a load balancer's.
 	balancers, _ := model.ZonesOfBalancers(l.Zone)
 	skip.Priority++
-	skip.Match.EthDst, skip.Match.IPProto, skip.Match.TCPFlags = l.MAC, flow.ProtoTCP, opening
+	skip.Match.EthDst, skip.Match.IPProto, skip.Match.TCPFlags = l.MAC, flow.ProtoTCP, handlers.TCPOpening
 	skip.Actions = []flow.Action{flow.CT{Commit: true, Zone: balancers}}
 	return append(rules, skip)
 }
-
-var opening = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
 
 // These actions pass a packet to an external address of its own gateway. The lookup in the empty zone discards
 // its conntrack state. Rules see a source that SNAT has translated only after a recirculation.

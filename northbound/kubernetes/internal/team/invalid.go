@@ -43,7 +43,7 @@ func readableSpec(kind Kind, raw []byte) Spec {
 			p.RouterBandwidth.Ingress = "unreadable" // which is no valid rate either
 		}
 		if s.RoutedPrefixes != nil && json.Unmarshal(s.RoutedPrefixes, &p.RoutedPrefixes) != nil {
-			p.RoutedPrefixes = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0)} // which revokes nothing
+			p.RoutedPrefixes = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0)} // which revokes no IPv4 prefix
 		}
 		return p
 	case KindSecurityGroup:
