@@ -60,6 +60,26 @@ const (
 	// FieldVLANTCI is only a source of Move, for its low 12 bits: the VLAN id, or 0 without a tag.
 	FieldVLANTCI Field = "vlan_tci"
 
+	// The fields of IPv6 and neighbour discovery. Only Move writes the last three.
+	FieldIPv6Src      Field = "ipv6_src"
+	FieldIPv6Dst      Field = "ipv6_dst"
+	FieldCTIPv6Src    Field = "ct_ipv6_src"
+	FieldCTIPv6Dst    Field = "ct_ipv6_dst"
+	FieldICMPv6Type   Field = "icmpv6_type"
+	FieldICMPv6Code   Field = "icmpv6_code"
+	FieldNDTarget     Field = "nd_target"
+	FieldNDSLL        Field = "nd_sll"
+	FieldNDTLL        Field = "nd_tll"
+	FieldNDFlags      Field = "nd_reserved"
+	FieldNDOptionType Field = "nd_options_type"
+
+	// FieldAddress is the address register, with 128 bits. It consists of the next four fields, the most significant first.
+	FieldAddress Field = "xxreg2"
+	FieldReg8    Field = "reg8"
+	FieldReg9    Field = "reg9"
+	FieldReg10   Field = "reg10"
+	FieldReg11   Field = "reg11"
+
 	// FieldCTZone is what CT.SameZone reads.
 	FieldCTZone Field = "ct_zone"
 
@@ -93,7 +113,7 @@ type SetMAC struct {
 	MAC   model.MAC
 }
 
-// SetIP writes an IPv4 address into ip_src, ip_dst, arp_spa, arp_tpa or tun_dst.
+// SetIP writes an IP address into a field of its size.
 type SetIP struct {
 	Field Field
 	IP    netip.Addr
@@ -175,7 +195,7 @@ func (a CT) markMove() Move { return Move{From: a.MarkFrom, To: FieldCTMark} }
 // NAT is the nat action nested in CT. Its zero value means "no nat".
 type NAT struct {
 	Kind             NATKind
-	IPMin, IPMax     netip.Addr // IPv4; invalid: no range
+	IPMin, IPMax     netip.Addr // of the packet's family; invalid: no range
 	PortMin, PortMax uint16     // 0: no range
 }
 

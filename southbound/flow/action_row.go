@@ -2,6 +2,7 @@ package flow
 
 import (
 	"errors"
+	"net/netip"
 	"reflect"
 	"strings"
 
@@ -124,6 +125,37 @@ func (c *actionCheck) check(a Action) (err error) {
 type Headers interface {
 	Get(f Field) uint64
 	Set(f Field, value uint64)
+}
+
+// AddressHeaders are Headers that also have the fields of 128 bits.
+type AddressHeaders interface {
+	Headers
+	Address(f Field) netip.Addr
+	SetAddress(f Field, ip netip.Addr)
+}
+
+// rewriteMove copies bits. A part of a 128-bit field must lie in its low half.
+func rewriteMove(h Headers, a Move) {
+	if a.Bits == 0 && a.To.info().wide() {
+		if wide, ok := h.(AddressHeaders); ok {
+			wide.SetAddress(a.To, wide.Address(a.From))
+		}
+		return
+	}
+	v := h.Get(a.From)
+	if a.Bits != 0 {
+		mask := uint64(1)<<a.Bits - 1
+		v = h.Get(a.To)&^(mask<<a.ToBit) | (v>>a.FromBit&mask)<<a.ToBit
+	}
+	h.Set(a.To, v)
+}
+
+func rewriteSetIP(h Headers, a SetIP) {
+	if a.IP.Is4() {
+		h.Set(a.Field, ipv4Bits(a.IP))
+	} else if wide, ok := h.(AddressHeaders); ok {
+		wide.SetAddress(a.Field, a.IP)
+	}
 }
 
 // Rewrite applies a valid action that modifies fields. It ignores other actions: forwarding

@@ -28,22 +28,19 @@ func actionTable() []*actionInfo {
 		}.info(),
 		setFieldRow(kindMAC, func(a SetMAC) (Field, uint64) { return a.Field, macBits(a.MAC) },
 			func(c actionCheck, a SetMAC) error { return c.field(a.Field, kindMAC, bySetField) }),
-		setFieldRow(kindIPv4, func(a SetIP) (Field, uint64) { return a.Field, ipv4Bits(a.IP) },
-			actionCheck.setIP),
+		actionRow[SetIP]{
+			syntax: syntax{"set_field:*": parseSetField},
+			check:  actionCheck.setIP,
+			code:   standard(ofwire.ActionSetField), encode: appendSetIP, decode: decodeSetField,
+			rewrite: rewriteSetIP,
+		}.info(),
 		setFieldRow(kindUint, func(a SetUint) (Field, uint64) { return a.Field, a.Value },
 			func(c actionCheck, a SetUint) error { return c.uint(a.Field, a.Value, bySetField) }),
 		actionRow[Move]{
 			syntax: syntax{"move:*": parseMove},
 			check:  actionCheck.move,
 			code:   nicira(ofwire.NiciraMove), encode: appendMove, decode: decodeMove,
-			rewrite: func(h Headers, a Move) {
-				v := h.Get(a.From)
-				if a.Bits != 0 {
-					mask := uint64(1)<<a.Bits - 1
-					v = h.Get(a.To)&^(mask<<a.ToBit) | (v>>a.FromBit&mask)<<a.ToBit
-				}
-				h.Set(a.To, v)
-			},
+			rewrite: rewriteMove,
 		}.info(),
 		actionRow[Load]{
 			syntax: syntax{"load:*": parseLoad},
@@ -136,6 +133,7 @@ func actionTable() []*actionInfo {
 			syntax: syntax{
 				"learn(*," + LearnNeighbour{}.specs() + ")":              LearnNeighbour{}.parse,
 				"learn(*," + LearnNeighbour{FromARP: true}.specs() + ")": LearnNeighbour{FromARP: true}.parse,
+				"learn(*," + LearnNeighbour{IPv6: true}.specs() + ")":    LearnNeighbour{IPv6: true}.parse,
 			},
 			check:  actionCheck.learnNeighbour,
 			code:   nicira(ofwire.NiciraLearn2),

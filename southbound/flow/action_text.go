@@ -2,6 +2,8 @@ package flow
 
 import (
 	"fmt"
+	"math/big"
+	"net/netip"
 	"strconv"
 	"strings"
 )
@@ -28,7 +30,12 @@ func (a ToGroup) String() string { return "group:" + strconv.FormatUint(uint64(a
 func (a SetMAC) String() string { return setField(a.Field, a.MAC.String()) }
 
 // String implements Action.
-func (a SetIP) String() string { return setField(a.Field, a.IP.String()) }
+func (a SetIP) String() string {
+	if a.Field == FieldAddress { // Open vSwitch takes it for a number
+		return setField(a.Field, "0x"+new(big.Int).SetBytes(a.IP.AsSlice()).Text(16))
+	}
+	return setField(a.Field, a.IP.String())
+}
 
 // String implements Action.
 func (a SetUint) String() string {
@@ -128,9 +135,13 @@ func (n NAT) String() string {
 		b.WriteString("nat(dst")
 	}
 	if n.IPMin.IsValid() {
-		b.WriteString("=" + n.IPMin.String())
+		text := netip.Addr.String
+		if n.IPMin.Is6() && n.PortMin != 0 {
+			text = func(ip netip.Addr) string { return "[" + ip.String() + "]" }
+		}
+		b.WriteString("=" + text(n.IPMin))
 		if n.IPMax.IsValid() && n.IPMax != n.IPMin {
-			b.WriteString("-" + n.IPMax.String())
+			b.WriteString("-" + text(n.IPMax))
 		}
 		if n.PortMin != 0 {
 			fmt.Fprintf(&b, ":%d", n.PortMin)

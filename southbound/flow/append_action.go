@@ -45,6 +45,14 @@ func appendSetField(b []byte, name Field, kind fieldKind, v uint64) ([]byte, err
 	return ofwire.AppendUint(be.AppendUint32(b, f.oxm.Header()), v|f.setBits, f.oxm.Len), nil
 }
 
+func appendSetIP(b []byte, a SetIP) ([]byte, error) {
+	f := a.Field.info()
+	if f.write != bySetField || f.format.kind != kindIP || a.IP.BitLen() != 8*int(f.oxm.Len) {
+		return nil, fmt.Errorf("field %q can't be written this way", a.Field)
+	}
+	return appendAddress(be.AppendUint32(b, f.oxm.Header()), a.IP), nil
+}
+
 func appendClone(b []byte, a Clone) ([]byte, error) {
 	return AppendActions(append(b, 0, 0, 0, 0, 0, 0), a.Actions())
 }
@@ -92,16 +100,18 @@ func appendNAT(b []byte, n NAT) []byte {
 	case NATDestination:
 		flags = ofwire.NATFlagDst
 	}
-	if n.IPMin.IsValid() {
+	switch {
+	case n.IPMin.Is4():
 		present |= ofwire.NATIPv4Min | ofwire.NATIPv4Max
+	case n.IPMin.Is6():
+		present |= ofwire.NATIPv6Min | ofwire.NATIPv6Max
 	}
 	if n.PortMin != 0 {
 		present |= ofwire.NATPortMin | ofwire.NATPortMax
 	}
 	b = be.AppendUint16(be.AppendUint16(b, flags), present)
 	if n.IPMin.IsValid() {
-		low, high := n.IPMin.As4(), n.IPMax.As4()
-		b = append(append(b, low[:]...), high[:]...)
+		b = appendAddress(appendAddress(b, n.IPMin), n.IPMax)
 	}
 	if n.PortMin != 0 {
 		b = be.AppendUint16(be.AppendUint16(b, n.PortMin), n.PortMax)

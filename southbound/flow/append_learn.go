@@ -17,8 +17,9 @@ func appendLearn(b []byte, a Learn) ([]byte, error) {
 	b = be.AppendUint16(be.AppendUint64(b, a.Cookie), ofwire.LearnDelete)
 	b = append(b, a.Table, 0, 0, 0, 0, 0)
 
-	source := FieldIPSrc.info().nxm
-	b = be.AppendUint16(appendLearnHead(b, ofwire.LearnValue, ofwire.LearnEthType), EthTypeIPv4)
+	ethType, field := a.source()
+	source := field.nxm
+	b = be.AppendUint16(appendLearnHead(b, ofwire.LearnValue, ofwire.LearnEthType), ethType)
 	b = appendLearnField(b, ofwire.LearnEthType)
 	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, source), source), source)
 	b = be.AppendUint32(appendLearnHead(b, ofwire.LearnValue, when), uint32(a.If.Value))

@@ -2,7 +2,6 @@ package flow
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"net/netip"
 
@@ -46,8 +45,9 @@ func decodeSetField(body *ofwire.Reader) Action {
 	switch f.format.kind {
 	case kindMAC:
 		return SetMAC{f.name, model.MAC(o.Value)}
-	case kindIPv4:
-		return SetIP{f.name, netip.AddrFrom4([4]byte(o.Value))}
+	case kindIP:
+		ip, _ := netip.AddrFromSlice(o.Value)
+		return SetIP{f.name, ip}
 	}
 	v := ofwire.Uint(o.Value)
 	if f.setBits != 0 && v&^f.max != f.setBits {
@@ -172,14 +172,18 @@ func decodeNAT(r *ofwire.Reader) NAT {
 	default:
 		r.Fail("nat with flags 0x%x", flags)
 	}
-	if present&^(ofwire.NATIPv4Min|ofwire.NATIPv4Max|ofwire.NATPortMin|ofwire.NATPortMax) != 0 {
+	size, low, high := 4, ofwire.NATIPv4Min, ofwire.NATIPv4Max
+	if present&ofwire.NATIPv6Min != 0 {
+		size, low, high = 16, ofwire.NATIPv6Min, ofwire.NATIPv6Max
+	}
+	if present&^(low|high|ofwire.NATPortMin|ofwire.NATPortMax) != 0 {
 		r.Fail("nat with ranges 0x%x", present)
 	}
-	if present&ofwire.NATIPv4Min != 0 {
-		n.IPMin = addr4(r)
+	if present&low != 0 {
+		n.IPMin, _ = netip.AddrFromSlice(r.Take(size))
 	}
-	if present&ofwire.NATIPv4Max != 0 {
-		n.IPMax = addr4(r)
+	if present&high != 0 {
+		n.IPMax, _ = netip.AddrFromSlice(r.Take(size))
 	}
 	if present&ofwire.NATPortMin != 0 {
 		n.PortMin = r.U16()
@@ -189,7 +193,7 @@ func decodeNAT(r *ofwire.Reader) NAT {
 	}
 	// A range that has a beginning only is one address or port (ovs-ofctl sends it
 	// so); what both ends say is the same rule.
-	if present&ofwire.NATIPv4Min != 0 && present&ofwire.NATIPv4Max == 0 {
+	if present&low != 0 && present&high == 0 {
 		n.IPMax = n.IPMin
 	}
 	if present&ofwire.NATPortMin != 0 && present&ofwire.NATPortMax == 0 {
@@ -202,10 +206,4 @@ func decodeNAT(r *ofwire.Reader) NAT {
 		r.Fail("nat with %x after its ranges", pad)
 	}
 	return n
-}
-
-func addr4(r *ofwire.Reader) netip.Addr {
-	var b [4]byte
-	binary.BigEndian.PutUint32(b[:], r.U32())
-	return netip.AddrFrom4(b)
 }

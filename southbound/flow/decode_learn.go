@@ -14,9 +14,11 @@ func decodeLearn(body *ofwire.Reader) Action {
 	}
 	// The four parts that Learn has.
 	protocol := learnPart(body, ofwire.LearnValue, ofwire.LearnEthType, func() uint64 { return uint64(body.U16()) })
-	source := learnPart(body, 0, FieldIPSrc.info().nxm, func() uint64 { return uint64(body.U32())<<16 | uint64(body.U16()) })
-	if protocol.Value != uint64(EthTypeIPv4) || source.Value != uint64(FieldIPSrc.info().nxm.Header())<<16 {
-		body.Fail("learn of other packets than IPv4 with the same source")
+	a.IPv6 = protocol.Value == uint64(EthTypeIPv6)
+	ethType, field := a.source()
+	source := learnPart(body, 0, field.nxm, func() uint64 { return uint64(body.U32())<<16 | uint64(body.U16()) })
+	if protocol.Value != uint64(ethType) || source.Value != uint64(field.nxm.Header())<<16 {
+		body.Fail("learn of other packets than IP with the same source")
 	}
 	register := func() uint64 { return uint64(body.U32()) }
 	a.If = learnPart(body, ofwire.LearnValue, ofwire.Field{}, register)

@@ -10,7 +10,7 @@ import (
 // fieldInfo is a row of fieldTable.
 type fieldInfo struct {
 	name   Field
-	oxm    ofwire.Field // the header in matches and set_field; at most 8 bytes
+	oxm    ofwire.Field // the header in matches and set_field
 	format *format
 	needs  property // the prerequisite
 	max    uint64   // default: all bits of the field
@@ -40,6 +40,7 @@ const (
 	readOnly writer = iota
 	bySetField
 	byLoad
+	byMove // no action does; Open vSwitch accepts only a move with the kernel datapath
 )
 
 // fieldSet has a bit for each row of fieldTable.
@@ -118,14 +119,14 @@ func (f Field) isRegister() bool { return f.info().at.kind == slotRegister }
 // size is the number of bits of a field that has a name in move.
 func (f *fieldInfo) size() int { return 8 * int(f.nxm.Len) }
 
-// ones is the mask of an exact match.
-func (f *fieldInfo) ones() uint64 { return ^uint64(0) >> (64 - 8*f.oxm.Len) }
+// ones is the mask of an exact match, or its low half.
+func (f *fieldInfo) ones() uint64 { return ^uint64(0) >> (64 - 8*min(f.oxm.Len, 8)) }
 
 func (f *fieldInfo) bit() fieldSet { return 1 << f.index }
 
-// get returns the value of f in m, and whether m matches on f.
+// get returns the value of f in m, and whether m matches on f. The value of a wide field is in its prefix.
 func (f *fieldInfo) get(m *Match) (Masked64, bool) {
-	if f.connection && !m.Connection || f.when != nil && !f.when(selector{m.Connection, m.IPProto}) {
+	if f.connection && !m.Connection || f.when != nil && !f.when(selector{m.Connection, m.EthType == EthTypeIPv6, m.IPProto, m.ICMPType.Value}) {
 		return Masked64{}, false
 	}
 	return f.at.load(m)
@@ -150,7 +151,7 @@ func (m *Match) values(yield func(*fieldInfo, Masked64) bool) {
 }
 
 // Fields iterates over the fields that m sets, with values and masks as on the wire.
-// A named port has the value 0.
+// A named port has the value 0. It skips the fields of IPv6Prefixes.
 func (m *Match) Fields(yield func(Field, Masked64) bool) {
-	m.values(func(f *fieldInfo, v Masked64) bool { return yield(f.name, f.wireValue(v)) })
+	m.values(func(f *fieldInfo, v Masked64) bool { return f.wide() || yield(f.name, f.wireValue(v)) })
 }

@@ -10,7 +10,7 @@ import (
 // member to Match and a row here.
 //
 // Matches are encoded in the order of the rows, so a field must follow its prerequisites.
-// Cookies are hashes of those bytes: never reorder existing rows.
+// Cookies are hashes of those bytes: never reorder existing rows. A fieldSet holds 64 rows.
 var fieldTable = []*fieldInfo{
 	{name: FieldInPort, oxm: basic(0, 4), format: decimalFormat, max: 0xffff,
 		at: slotOf(&layout.InPort), rank: 120,
@@ -30,17 +30,17 @@ var fieldTable = []*fieldInfo{
 		at: slotOf(&layout.VLAN), rank: 130, word: "dl_vlan",
 		write: bySetField, setBits: vlanPresent, actionNeeds: isTagged},
 
-	{name: FieldIPProto, oxm: basic(10, 1), format: decimalFormat, needs: isIPv4,
+	{name: FieldIPProto, oxm: basic(10, 1), format: decimalFormat, needs: isIP,
 		at: slotOf(&layout.IPProto), rank: 220, when: ofPacket},
-	{name: FieldIPSrc, oxm: basic(11, 4), format: ipv4Format, needs: isIPv4,
-		at: slotOf(&layout.IPSrc), rank: 170, word: "nw_src", when: ofPacket,
+	{name: FieldIPSrc, oxm: basic(11, 4), format: ipFormat, needs: isIPv4,
+		at: slotOf(&layout.IPSrc), rank: 170, word: "nw_src", when: ofIPv4Packet,
 		write: bySetField, nxm: nxm0(7, 4), nxmName: "NXM_OF_IP_SRC"},
-	{name: FieldIPDst, oxm: basic(12, 4), format: ipv4Format, needs: isIPv4,
-		at: slotOf(&layout.IPDst), rank: 180, word: "nw_dst", when: ofPacket,
+	{name: FieldIPDst, oxm: basic(12, 4), format: ipFormat, needs: isIPv4,
+		at: slotOf(&layout.IPDst), rank: 180, word: "nw_dst", when: ofIPv4Packet,
 		write: bySetField, nxm: nxm0(8, 4), nxmName: "NXM_OF_IP_DST"},
-	{name: FieldIPTTL, oxm: nxm1(29, 1), format: decimalFormat, needs: isIPv4,
+	{name: FieldIPTTL, oxm: nxm1(29, 1), format: decimalFormat, needs: isIP,
 		at: slotOf(&layout.IPTTL), rank: 235,
-		write: byLoad, nxmName: "NXM_NX_IP_TTL", actionNeeds: isIP},
+		write: byLoad, nxmName: "NXM_NX_IP_TTL"},
 
 	{name: FieldTCPSrc, oxm: basic(13, 2), format: decimalFormat, needs: hasPorts,
 		at: slotOf(&layout.TPSrc), rank: 250, word: "tp_src", when: ofTCP,
@@ -59,18 +59,18 @@ var fieldTable = []*fieldInfo{
 	{name: FieldSCTPDst, oxm: basic(18, 2), format: decimalFormat, needs: hasPorts,
 		at: slotOf(&layout.TPDst), rank: 260, word: "tp_dst", when: ofSCTP},
 	{name: FieldICMPType, oxm: basic(19, 1), format: decimalFormat, needs: isICMP,
-		at: slotOf(&layout.ICMPType), rank: 280,
+		at: slotOf(&layout.ICMPType), rank: 280, when: ofIPv4,
 		write: byLoad, nxm: nxm0(13, 1), nxmName: "NXM_OF_ICMP_TYPE"},
 	{name: FieldICMPCode, oxm: basic(20, 1), format: decimalFormat, needs: isICMP,
-		at: slotOf(&layout.ICMPCode), rank: 290},
+		at: slotOf(&layout.ICMPCode), rank: 290, when: ofIPv4},
 
 	{name: FieldARPOp, oxm: basic(21, 2), format: decimalFormat, needs: isARP, max: 0xff, // Open vSwitch's limit
 		at: slotOf(&layout.ARPOp), rank: 210,
 		write: bySetField},
-	{name: FieldARPSPA, oxm: basic(22, 4), format: ipv4Format, needs: isARP,
+	{name: FieldARPSPA, oxm: basic(22, 4), format: ipFormat, needs: isARP,
 		at: slotOf(&layout.ARPSPA), rank: 190,
 		write: bySetField, nxm: nxm0(16, 4), nxmName: "NXM_OF_ARP_SPA"},
-	{name: FieldARPTPA, oxm: basic(23, 4), format: ipv4Format, needs: isARP,
+	{name: FieldARPTPA, oxm: basic(23, 4), format: ipFormat, needs: isARP,
 		at: slotOf(&layout.ARPTPA), rank: 200,
 		write: bySetField, nxm: nxm0(17, 4), nxmName: "NXM_OF_ARP_TPA"},
 	{name: FieldARPSHA, oxm: basic(24, 6), format: macFormat, needs: isARP,
@@ -82,7 +82,7 @@ var fieldTable = []*fieldInfo{
 	{name: FieldTunID, oxm: basic(38, 8), format: hexFormat,
 		at: slotOf(&layout.TunID), rank: 100,
 		write: bySetField},
-	{name: FieldTunDst, oxm: nxm1(32, 4), format: ipv4Format,
+	{name: FieldTunDst, oxm: nxm1(32, 4), format: ipFormat,
 		write: bySetField},
 	register(0), register(1), register(2), register(3), register(4), register(5), register(6), register(7),
 	{name: FieldConjID, oxm: nxm1(37, 4), format: decimalFormat,
@@ -97,11 +97,11 @@ var fieldTable = []*fieldInfo{
 
 	{name: FieldCTIPProto, oxm: nxm1(119, 1), format: decimalFormat, needs: isTracked,
 		at: slotOf(&layout.IPProto), rank: 50, connection: true},
-	{name: FieldCTIPSrc, oxm: nxm1(120, 4), format: ipv4Format, needs: isTracked,
-		at: slotOf(&layout.IPSrc), rank: 30, connection: true,
+	{name: FieldCTIPSrc, oxm: nxm1(120, 4), format: ipFormat, needs: isTracked,
+		at: slotOf(&layout.IPSrc), rank: 30, connection: true, when: ofIPv4,
 		nxmName: "NXM_NX_CT_NW_SRC"},
-	{name: FieldCTIPDst, oxm: nxm1(121, 4), format: ipv4Format, needs: isTracked,
-		at: slotOf(&layout.IPDst), rank: 40, connection: true},
+	{name: FieldCTIPDst, oxm: nxm1(121, 4), format: ipFormat, needs: isTracked,
+		at: slotOf(&layout.IPDst), rank: 40, connection: true, when: ofIPv4},
 	{name: FieldCTTPSrc, oxm: nxm1(124, 2), format: decimalFormat, needs: hasTrackedPorts,
 		at: slotOf(&layout.TPSrc), rank: 60, connection: true,
 		nxmName: "NXM_NX_CT_TP_SRC", actionNeeds: isTracked},
@@ -111,13 +111,46 @@ var fieldTable = []*fieldInfo{
 	{name: FieldPktMark, oxm: nxm1(33, 4), format: hexFormat,
 		at: slotOf(&layout.PktMark), rank: 5,
 		write: byLoad, nxmName: "NXM_NX_PKT_MARK"},
-	{name: FieldTunSrc, oxm: nxm1(31, 4), format: ipv4Format,
+	{name: FieldTunSrc, oxm: nxm1(31, 4), format: ipFormat,
 		at: slotOf(&layout.TunSrc), rank: 105},
 	{name: FieldCTMark, oxm: nxm1(107, 4), format: hexFormat,
 		at: slotOf(&layout.CTMark), rank: 25,
 		nxmName: "NXM_NX_CT_MARK"},
 	{name: FieldVLANTCI, oxm: nxm0(4, 2), format: hexFormat,
 		nxmName: "NXM_OF_VLAN_TCI"},
+
+	{name: FieldIPv6Src, oxm: basic(26, 16), format: ipFormat, needs: isIPv6,
+		at: slotOf(&layout.IPSrc), rank: 170, when: ofIPv6Packet,
+		write: bySetField, nxm: nxm1(19, 16), nxmName: "NXM_NX_IPV6_SRC"},
+	{name: FieldIPv6Dst, oxm: basic(27, 16), format: ipFormat, needs: isIPv6,
+		at: slotOf(&layout.IPDst), rank: 180, when: ofIPv6Packet,
+		write: bySetField, nxm: nxm1(20, 16), nxmName: "NXM_NX_IPV6_DST"},
+	{name: FieldCTIPv6Src, oxm: nxm1(122, 16), format: ipFormat, needs: isTracked,
+		at: slotOf(&layout.IPSrc), rank: 30, connection: true, when: ofIPv6},
+	{name: FieldCTIPv6Dst, oxm: nxm1(123, 16), format: ipFormat, needs: isTracked,
+		at: slotOf(&layout.IPDst), rank: 40, connection: true, when: ofIPv6},
+	{name: FieldICMPv6Type, oxm: basic(29, 1), format: decimalFormat, needs: isICMPv6,
+		at: slotOf(&layout.ICMPType), rank: 280, word: "icmp_type", when: ofIPv6,
+		write: byLoad, nxm: nxm1(21, 1), nxmName: "NXM_NX_ICMPV6_TYPE"},
+	{name: FieldICMPv6Code, oxm: basic(30, 1), format: decimalFormat, needs: isICMPv6,
+		at: slotOf(&layout.ICMPCode), rank: 290, word: "icmp_code", when: ofIPv6},
+	{name: FieldNDTarget, oxm: basic(31, 16), format: ipFormat, needs: isND,
+		at: slotOf(&layout.NDTarget), rank: 300,
+		nxm: nxm1(23, 16), nxmName: "NXM_NX_ND_TARGET"},
+	{name: FieldNDSLL, oxm: basic(32, 6), format: macFormat, needs: isND,
+		at: slotOf(&layout.NDLinkAddress), rank: 310, when: func(s selector) bool { return s.icmpType != NeighbourAdvertisement }},
+	{name: FieldNDTLL, oxm: basic(33, 6), format: macFormat, needs: isNeighbourAdvertisement,
+		at: slotOf(&layout.NDLinkAddress), rank: 310, when: func(s selector) bool { return s.icmpType == NeighbourAdvertisement },
+		write: byMove, nxm: nxm1(25, 6), nxmName: "NXM_NX_ND_TLL"},
+	{name: FieldNDFlags, oxm: ofwire.Field{Class: ofwire.ClassND, Number: 1, Len: 4}, format: decimalFormat, needs: isND,
+		write: byMove, nxmName: "ERICOXM_OF_ICMPV6_ND_RESERVED"},
+	{name: FieldNDOptionType, oxm: ofwire.Field{Class: ofwire.ClassND, Number: 2, Len: 1}, format: decimalFormat, needs: isND,
+		write: byMove, nxmName: "ERICOXM_OF_ICMPV6_ND_OPTIONS_TYPE"},
+
+	// A switch reports a match on the address register in these four parts.
+	addressPart(0), addressPart(1), addressPart(2), addressPart(3),
+	{name: FieldAddress, oxm: nxm1(113, 16), format: ipFormat,
+		write: bySetField, nxmName: "NXM_NX_XXREG2"},
 }
 
 // shorthandRank is the rank of words such as "tcp" and "arp".
@@ -129,6 +162,13 @@ func register(n uint8) *fieldInfo {
 	return &fieldInfo{name: Field(fmt.Sprint("reg", n)), oxm: nxm1(n, 4), format: hexFormat,
 		at: at, rank: 90,
 		write: byLoad, nxmName: fmt.Sprint("NXM_NX_REG", n)}
+}
+
+func addressPart(n uint8) *fieldInfo {
+	f := register(8 + n)
+	f.at = slotOf(&layout.Address)
+	f.at.register = n
+	return f
 }
 
 func basic(number, size uint8) ofwire.Field {
@@ -145,9 +185,14 @@ func nxm1(number, size uint8) ofwire.Field {
 
 // selector is the part of a match that decides which field a shared member stands for.
 type selector struct {
-	connection bool
-	protocol   uint8
+	connection, ipv6   bool
+	protocol, icmpType uint8
 }
+
+func ofIPv4(s selector) bool       { return !s.ipv6 }
+func ofIPv6(s selector) bool       { return s.ipv6 }
+func ofIPv4Packet(s selector) bool { return ofPacket(s) && !s.ipv6 }
+func ofIPv6Packet(s selector) bool { return ofPacket(s) && s.ipv6 }
 
 func ofPacket(s selector) bool { return !s.connection }
 func ofUDP(s selector) bool    { return ofPacket(s) && s.protocol == ProtoUDP }

@@ -15,7 +15,7 @@ type fieldKind uint8
 const (
 	kindUint fieldKind = iota
 	kindMAC
-	kindIPv4
+	kindIP
 )
 
 // format says how values of a field are written and read. ones is the mask of an exact match.
@@ -30,8 +30,8 @@ type format struct {
 	fromWire func(Masked64) (v Masked64, ok bool)
 }
 
-// ipv4Format needs no functions: a slotPrefix has its own text.
-var ipv4Format = &format{kind: kindIPv4}
+// ipFormat needs no functions: a slotPrefix has its own text.
+var ipFormat = &format{kind: kindIP}
 
 var decimalFormat = &format{parse: parseMasked, text: func(v Masked64, ones uint64) string {
 	if v.Mask == ones {

@@ -2,10 +2,11 @@ package flow
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
-// Learn has the switch add a rule for later packets with the IPv4 source of this one
+// Learn has the switch add a rule for later packets with the IP source of this one
 // (NXAST_LEARN). The rule ends when no packet has met it for some time, or when the rule that has
 // learned it does, and every other one with the same Table and Cookie.
 type Learn struct {
@@ -15,6 +16,15 @@ type Learn struct {
 	Cookie      uint64 // not kvnet's mark: the rule is the switch's own
 	If          Load   // which register holds what in the packets that the rule is for
 	Then        Load   // what the rule writes
+	IPv6        bool   // the source is an IPv6 address
+}
+
+// source returns the EtherType of the packets, and the field with their source address.
+func (a Learn) source() (uint16, *fieldInfo) {
+	if a.IPv6 {
+		return EthTypeIPv6, FieldIPv6Src.info()
+	}
+	return EthTypeIPv4, FieldIPSrc.info()
 }
 
 func (Learn) action() {}
@@ -27,7 +37,8 @@ func (a Learn) String() string {
 	w.add("priority", fmt.Sprint(a.Priority))
 	w.parts = append(w.parts, "delete_learned")
 	w.add("cookie", hex(a.Cookie))
-	w.parts = append(w.parts, "eth_type=0x800", "NXM_OF_IP_SRC[]")
+	ethType, source := a.source()
+	w.parts = append(w.parts, "eth_type="+hex(uint64(ethType)), source.nxmName+"[]")
 	w.add(string(a.If.Field), hex(a.If.Value))
 	w.parts = append(w.parts, a.Then.String())
 	return "learn(" + w.String() + ")"
@@ -39,12 +50,13 @@ func parseLearn(in string) (Action, error) {
 	if err != nil {
 		return nil, err
 	}
-	var a Learn
+	a := Learn{IPv6: slices.Contains(words, "eth_type=0x86dd")}
+	ethType, source := a.source()
 	fixed := 0
 	for _, word := range words {
 		name, value, _ := strings.Cut(word, "=")
 		switch {
-		case word == "delete_learned", word == "eth_type=0x800", word == "NXM_OF_IP_SRC[]":
+		case word == "delete_learned", word == "eth_type="+hex(uint64(ethType)), word == source.nxmName+"[]":
 			fixed++
 		case name == "table":
 			a.Table, err = number[uint8](value)
@@ -69,16 +81,16 @@ func parseLearn(in string) (Action, error) {
 		}
 	}
 	if fixed != 3 {
-		return nil, fmt.Errorf("kvnet knows learn only with delete_learned, eth_type=0x800 and NXM_OF_IP_SRC[]")
+		return nil, fmt.Errorf("kvnet knows learn only with delete_learned, eth_type=%#x and %s[]", ethType, source.nxmName)
 	}
 	return a, nil
 }
 
 // learn checks what the packets of the match have the switch learn.
 func (c actionCheck) learn(a Learn) error {
-	switch {
-	case c.bucket || c.has&isIPv4 == 0:
-		return fmt.Errorf("learn needs ip")
+	switch _, source := a.source(); {
+	case c.bucket || c.lacks(source.needs):
+		return fmt.Errorf("learn needs %s", propertyNames[source.needs])
 	case a.Table > 254:
 		return fmt.Errorf("table 255 does not exist")
 	case a.IdleTimeout == 0 || a.Cookie == 0 || a.Priority == defaultPriority:

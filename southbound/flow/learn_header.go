@@ -95,7 +95,9 @@ func decodeLimitedLearn(body *ofwire.Reader) Action {
 		if a := (LearnPort{ByMetadata: variant}).with(h); equals(appendLearnPort(nil, a)) {
 			return a
 		}
-		if a := (LearnNeighbour{FromARP: variant}).with(h); equals(appendLearnNeighbour(nil, a)) {
+	}
+	for _, variant := range [...]LearnNeighbour{{}, {FromARP: true}, {IPv6: true}} {
+		if a := variant.with(h); equals(appendLearnNeighbour(nil, a)) {
 			return a
 		}
 	}

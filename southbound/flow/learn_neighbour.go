@@ -1,6 +1,10 @@
 package flow
 
-import "kvnet/southbound/internal/ofwire"
+import (
+	"errors"
+
+	"kvnet/southbound/internal/ofwire"
+)
 
 // LearnNeighbour has the switch learn the MAC of the packet's sender (NXAST_LEARN2). It adds a
 // rule for packets with this packet's reg6, and with the sender's IPv4 address in reg7. That rule
@@ -12,6 +16,8 @@ type LearnNeighbour struct {
 	Cookie      uint64 // from 1 to 1<<48 - 1
 	// FromARP takes the sender's address from arp_spa instead of ip_src.
 	FromARP bool
+	// IPv6 takes it from the address register, and the rule matches that instead of reg7.
+	IPv6 bool
 }
 
 func (LearnNeighbour) action() {}
@@ -19,23 +25,29 @@ func (LearnNeighbour) action() {}
 func (a LearnNeighbour) header() learnHeader { return learnHeader{a.Table, a.HardTimeout, a.Cookie} }
 
 func (a LearnNeighbour) with(h learnHeader) LearnNeighbour {
-	return LearnNeighbour{h.table, h.hardTimeout, h.cookie, a.FromARP}
+	return LearnNeighbour{h.table, h.hardTimeout, h.cookie, a.FromARP, a.IPv6}
 }
 
-// sender is the field with the address to learn.
-func (a LearnNeighbour) sender() *fieldInfo {
-	if a.FromARP {
-		return FieldARPSPA.info()
+// fields returns the field with the address to learn, and the one in which the rule matches it.
+func (a LearnNeighbour) fields() (sender, key *fieldInfo) {
+	switch {
+	case a.IPv6:
+		return FieldAddress.info(), FieldAddress.info()
+	case a.FromARP:
+		return FieldARPSPA.info(), FieldReg7.info()
 	}
-	return FieldIPSrc.info()
+	return FieldIPSrc.info(), FieldReg7.info()
 }
 
+// specs is called before fieldTable is indexed.
 func (a LearnNeighbour) specs() string {
-	sender := "NXM_OF_IP_SRC[]"
-	if a.FromARP {
-		sender = "NXM_OF_ARP_SPA[]"
+	address := "NXM_NX_REG7[]=NXM_OF_IP_SRC[]"
+	if a.IPv6 {
+		address = "NXM_NX_XXREG2[]"
+	} else if a.FromARP {
+		address = "NXM_NX_REG7[]=NXM_OF_ARP_SPA[]"
 	}
-	return "NXM_NX_REG6[],NXM_NX_REG7[]=" + sender + ",load:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],load:0x1->NXM_NX_REG3[]"
+	return "NXM_NX_REG6[]," + address + ",load:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],load:0x1->NXM_NX_REG3[]"
 }
 
 // String implements Action.
@@ -51,15 +63,20 @@ func (c actionCheck) learnNeighbour(a LearnNeighbour) error {
 	if err := c.learnHeader(a.header()); err != nil {
 		return err
 	}
-	return c.present(a.sender())
+	if a.FromARP && a.IPv6 {
+		return errors.New("ARP has no IPv6 address")
+	}
+	sender, _ := a.fields()
+	return c.present(sender)
 }
 
 func appendLearnNeighbour(b []byte, a LearnNeighbour) []byte {
-	scope, address, found := FieldReg6.info().nxm, FieldReg7.info().nxm, FieldReg3.info().nxm
+	sender, key := a.fields()
+	scope, address, found := FieldReg6.info().nxm, key.nxm, FieldReg3.info().nxm
 	src, dst := FieldEthSrc.info().nxm, FieldEthDst.info().nxm
 	b = a.header().append(b)
 	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, scope), scope), scope)
-	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, address), a.sender().nxm), address)
+	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, address), sender.nxm), address)
 	b = appendLearnField(appendLearnField(appendLearnHead(b, ofwire.LearnLoad, dst), src), dst)
 	return appendLearnField(be.AppendUint32(appendLearnHead(b, ofwire.LearnValue|ofwire.LearnLoad, found), 1), found)
 }

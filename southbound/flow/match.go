@@ -19,8 +19,19 @@ const (
 	ProtoUDP  uint8 = 17
 	ProtoSCTP uint8 = 132
 
+	ProtoICMPv6 uint8 = 58
+
 	ARPRequest uint16 = 1
 	ARPReply   uint16 = 2
+)
+
+// The ICMPv6 types of neighbour discovery (RFC 4861).
+const (
+	RouterSolicitation uint8 = 133 + iota
+	RouterAdvertisement
+	NeighbourSolicitation
+	NeighbourAdvertisement
+	Redirect
 )
 
 // Bits of CTState (ovs-fields(7), ct_state).
@@ -62,7 +73,7 @@ type Match struct {
 	IPProto   uint8
 	Fragment  Fragment
 	TCPFlags  Masked16
-	IPSrc     netip.Prefix // IPv4, masked
+	IPSrc     netip.Prefix // masked, and of the family that EthType names
 	IPDst     netip.Prefix
 	TPSrc     PortMask // of the protocol IPProto: TCP, UDP or SCTP
 	TPDst     PortMask
@@ -86,7 +97,22 @@ type Match struct {
 	// goes. They are known after CT, of packets that are not invalid. For ICMP, TPSrc is the
 	// type and TPDst the code.
 	Connection bool
+	// NDLinkAddress is the source link-layer address of a neighbour solicitation, or the target link-layer address of
+	// an advertisement. A message without that option has the zero MAC.
+	NDLinkAddress OptMAC
+	NDTarget      netip.Prefix
+	// Address is the IPv6 address in FieldAddress.
+	Address netip.Addr
 }
+
+// OptMAC is a MAC that may be absent.
+type OptMAC struct {
+	Value model.MAC
+	Set   bool
+}
+
+// MAC is a present OptMAC.
+func MAC(mac model.MAC) OptMAC { return OptMAC{mac, true} }
 
 // VLAN matches the VLAN tag. The zero value matches with and without tag.
 type VLAN uint16

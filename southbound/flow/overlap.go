@@ -5,10 +5,13 @@ package flow
 // unknown protocol and so on count as possible.
 func (m Match) Overlaps(o Match) bool {
 	for f, ours := range m.values {
-		if theirs, ok := f.get(&o); ok {
-			if a, b := f.wireValue(ours), f.wireValue(theirs); (a.Value^b.Value)&a.Mask&b.Mask != 0 {
+		theirs, ok := f.get(&o)
+		if ok && f.wide() {
+			if !f.prefix(&m).Overlaps(*f.prefix(&o)) {
 				return false
 			}
+		} else if a, b := f.wireValue(ours), f.wireValue(theirs); ok && (a.Value^b.Value)&a.Mask&b.Mask != 0 {
+			return false
 		}
 	}
 	return same(m.InPort, o.InPort) // the name is not part of the field's value

@@ -10,17 +10,26 @@ import (
 // AppendOXM appends the fields of m as OXM entries. m must be valid and its port numbered.
 // Like Open vSwitch, it omits the mask of an exact match.
 func (m *Match) AppendOXM(b []byte) []byte {
-	const hasMask = 1 << 8
 	for f, v := range m.values {
+		if f.wide() {
+			b = f.appendWideOXM(b, *f.prefix(m))
+			continue
+		}
 		header, size := f.oxm.Header(), f.oxm.Len
 		if v = f.wireValue(v); v.Mask == f.ones() {
 			b = ofwire.AppendUint(be.AppendUint32(b, header), v.Value, size)
 			continue
 		}
-		b = be.AppendUint32(b, header+hasMask+uint32(size))
+		b = be.AppendUint32(b, f.maskedHeader())
 		b = ofwire.AppendUint(ofwire.AppendUint(b, v.Value, size), v.Mask, size)
 	}
 	return b
+}
+
+// maskedHeader is the header of an entry with a mask.
+func (f *fieldInfo) maskedHeader() uint32 {
+	const hasMask = 1 << 8
+	return f.oxm.Header() + hasMask + uint32(f.oxm.Len)
 }
 
 // DecodeOXM sets m to a list of OXM entries. It fails unless m means exactly what they do.
@@ -47,15 +56,19 @@ func (m *Match) DecodeOXM(b []byte) error {
 	}
 	m.Connection = seen&connectionFields != 0
 	set, err := m.validate()
-	if lost := seen &^ set; err == nil && lost != 0 {
+	if lost := seen ^ set; err == nil && lost != 0 {
 		f := fieldTable[bits.TrailingZeros64(uint64(lost))]
-		return fmt.Errorf("%s is zero or conflicts with another field", f.name)
+		return fmt.Errorf("%s is zero, is missing or conflicts with another field", f.name)
 	}
 	return err
 }
 
 // decode stores an entry in m, and reports whether its member can hold it.
 func (f *fieldInfo) decode(m *Match, o ofwire.OXM) bool {
+	if f.wide() {
+		*f.prefix(m) = widePrefix(o)
+		return true
+	}
 	v, ok := Masked64{ofwire.Uint(o.Value), f.ones()}, true
 	if o.Mask != nil {
 		v.Mask, ok = ofwire.Uint(o.Mask), f.at.maskable()

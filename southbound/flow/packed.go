@@ -35,13 +35,16 @@ func (p *PackedMatch) rareValue() packedRare {
 // packedMask marks the row of a field whose mask follows its value.
 const packedMask = 0x80
 
-// Pack packs m, which need not be valid. A prefix that is not IPv4 becomes an invalid one.
+// Pack packs m, which need not be valid. A prefix of the wrong family becomes an invalid one.
 func (m *Match) Pack() PackedMatch {
 	p := PackedMatch{portNumber: m.InPort.Number, registers: m.Registers, connection: m.Connection}
 	var buffer [maxPackedLen]byte
 	n := 0
 	for f, v := range m.values {
-		if f.at.kind != slotPort && f.at.kind != slotRegister {
+		switch {
+		case f.wide():
+			n = len(appendWidePacked(append(buffer[:n], f.index), *f.prefix(m)))
+		case f.at.kind != slotPort && f.at.kind != slotRegister:
 			n = len(f.appendPacked(buffer[:n], v))
 		}
 	}
@@ -58,7 +61,7 @@ func (m *Match) Pack() PackedMatch {
 }
 
 // maxPackedLen has room for all fields with their masks.
-const maxPackedLen = 256
+const maxPackedLen = 320
 
 func (f *fieldInfo) appendPacked(b []byte, v Masked64) []byte {
 	if v.Mask == f.ones() {
@@ -80,6 +83,10 @@ func (p *PackedMatch) Unpack() (m Match) {
 	}
 	for len(b) > 0 {
 		f, masked := fieldTable[b[0]&^packedMask], b[0]&packedMask != 0
+		if f.wide() {
+			*f.prefix(&m), b = unpackWide(b[1:]), b[1+widePackedLen:]
+			continue
+		}
 		size := f.oxm.Len
 		v := Masked64{ofwire.Uint(b[1 : 1+size]), f.ones()}
 		if b = b[1+size:]; masked {

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"fmt"
+	"math/big"
 	"net/netip"
 	"strings"
 
@@ -62,8 +63,14 @@ func parseSetField(arg string) (Action, error) {
 	case kindMAC:
 		m, err := model.ParseMAC(value)
 		return SetMAC{f, m}, err
-	case kindIPv4:
-		a, err := parseIPv4(value)
+	case kindIP:
+		a, err := parseIP(value)
+		if n, ok := new(big.Int).SetString(value, 0); f == FieldAddress && ok && n.Sign() >= 0 && n.BitLen() <= 128 {
+			a, err = netip.AddrFrom16([16]byte(n.FillBytes(make([]byte, 16)))), nil
+		}
+		if err == nil {
+			err = info.checkFamily(a)
+		}
 		return SetIP{f, a}, err
 	}
 	n, err := number[uint64](value)
@@ -80,10 +87,10 @@ func parseSetField(arg string) (Action, error) {
 	return SetUint{f, n}, nil
 }
 
-func parseIPv4(s string) (netip.Addr, error) {
+func parseIP(s string) (netip.Addr, error) {
 	a, err := netip.ParseAddr(s)
-	if err != nil || !a.Is4() {
-		return netip.Addr{}, fmt.Errorf("%q is not an IPv4 address", s)
+	if err != nil || a.Zone() != "" {
+		return netip.Addr{}, fmt.Errorf("%q is not an IP address", s)
 	}
 	return a, nil
 }
@@ -220,12 +227,16 @@ func parseNAT(in string) (NAT, error) {
 		return n, nil
 	}
 	addrs, ports, hasPorts := strings.Cut(arg, ":")
+	if strings.Contains(ports, ":") { // IPv6 addresses, which are in brackets if ports follow
+		addrs, ports, hasPorts = strings.Cut(arg, "]:")
+		addrs = strings.NewReplacer("[", "", "]", "").Replace(addrs)
+	}
 	low, high := cutRange(addrs)
 	var err error
-	if n.IPMin, err = parseIPv4(low); err != nil {
+	if n.IPMin, err = parseIP(low); err != nil {
 		return NAT{}, err
 	}
-	if n.IPMax, err = parseIPv4(high); err != nil {
+	if n.IPMax, err = parseIP(high); err != nil {
 		return NAT{}, err
 	}
 	if hasPorts {

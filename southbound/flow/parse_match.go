@@ -47,7 +47,7 @@ func (m *Match) parseShorthand(word string) error {
 	}
 	for p, name := range protoNames {
 		if name == word {
-			m.EthType, m.IPProto = EthTypeIPv4, p
+			m.EthType, m.IPProto = p.ethType, p.protocol
 			return nil
 		}
 	}
@@ -81,7 +81,7 @@ func (f *fieldInfo) parse(m *Match, text string) (err error) {
 		*member[Port](m, f.at), err = parsePort(text)
 		return err
 	case f.at.kind == slotPrefix:
-		*member[netip.Prefix](m, f.at), err = parsePrefix(text)
+		*f.prefix(m), err = f.parsePrefix(text)
 		return err
 	case !f.at.maskable() && strings.Contains(text, "/"):
 		return fmt.Errorf("the field takes no mask")
@@ -105,14 +105,17 @@ func parseVLAN(s string) (VLAN, error) {
 	return VLANID(id), err
 }
 
-// parsePrefix reads an IPv4 address or prefix. The prefix of all addresses is
+// parsePrefix reads an address or prefix of the field's family. The prefix of all addresses is
 // the absent one.
-func parsePrefix(s string) (netip.Prefix, error) {
+func (f *fieldInfo) parsePrefix(s string) (netip.Prefix, error) {
 	if !strings.Contains(s, "/") {
-		s += "/32"
+		s += fmt.Sprint("/", 8*int(f.oxm.Len))
 	}
 	p, err := netip.ParsePrefix(s)
-	if err != nil || !p.Addr().Is4() {
+	if err != nil || f.checkFamily(p.Addr()) != nil {
+		if f.wide() {
+			return netip.Prefix{}, fmt.Errorf("it is not an IPv6 address or prefix")
+		}
 		return netip.Prefix{}, fmt.Errorf("it is not an IPv4 address or prefix")
 	}
 	if p.Bits() == 0 {

@@ -29,6 +29,24 @@ func drawPrefix(t *rapid.T, label string) netip.Prefix {
 	return netip.PrefixFrom(drawIPv4(t, label), rapid.IntRange(1, 32).Draw(t, label+" length")).Masked()
 }
 
+func drawIPv6(t *rapid.T, label string) netip.Addr {
+	b := [16]byte(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, label))
+	b[0] |= 0x20
+	return netip.AddrFrom16(b)
+}
+
+func drawPrefix6(t *rapid.T, label string) netip.Prefix {
+	if rapid.Bool().Draw(t, label+" any") {
+		return netip.Prefix{}
+	}
+	return netip.PrefixFrom(drawIPv6(t, label), rapid.IntRange(1, 128).Draw(t, label+" length")).Masked()
+}
+
+// has reports whether all packets of m are IPv4 with a header of that protocol.
+func (m *Match) has(proto uint8) bool {
+	return m.EthType == EthTypeIPv4 && m.IPProto == proto && !m.Connection && m.Fragment != FragmentLater
+}
+
 func drawPort(t *rapid.T, named bool) Port {
 	if named && rapid.Bool().Draw(t, "named") {
 		return NamedPort(rapid.StringN(1, 15, -1).Draw(t, "port name"))
@@ -86,10 +104,15 @@ func drawMatch(t *rapid.T, named bool) Match {
 		m.Fragment = rapid.SampledFrom([]Fragment{0, 0, FragmentNo, FragmentYes, FragmentFirst, FragmentLater, FragmentNotLater}).Draw(t, "nw_frag")
 	}
 	switch m.EthType {
-	case EthTypeIPv4:
-		m.IPSrc, m.IPDst = drawPrefix(t, "nw_src"), drawPrefix(t, "nw_dst")
+	case EthTypeIPv4, EthTypeIPv6:
+		prefix, icmp := drawPrefix, ProtoICMP
+		if m.EthType == EthTypeIPv6 {
+			prefix, icmp = drawPrefix6, ProtoICMPv6
+			m.Address = drawPrefix6(t, "xxreg2").Addr()
+		}
+		m.IPSrc, m.IPDst = prefix(t, "nw_src"), prefix(t, "nw_dst")
 		m.IPTTL = drawOptUint8(t, "nw_ttl")
-		m.IPProto = rapid.SampledFrom([]uint8{0, ProtoICMP, ProtoTCP, ProtoUDP, ProtoSCTP, 47}).Draw(t, "nw_proto")
+		m.IPProto = rapid.SampledFrom([]uint8{0, icmp, ProtoTCP, ProtoUDP, ProtoSCTP, 47}).Draw(t, "nw_proto")
 		if m.CTState.known() && (m.IPProto != 0 || m.IPSrc.IsValid() || m.IPDst.IsValid()) {
 			m.Connection = rapid.Bool().Draw(t, "fields of the connection")
 		}
@@ -101,7 +124,11 @@ func drawMatch(t *rapid.T, named bool) Match {
 				m.TCPFlags.Mask = rapid.Uint16Max(0xfff).Draw(t, "tcp_flags mask")
 				m.TCPFlags.Value = rapid.Uint16().Draw(t, "tcp_flags") & m.TCPFlags.Mask
 			}
-		case m.IPProto == ProtoICMP:
+		case m.IPProto == ProtoICMPv6 && rapid.Bool().Draw(t, "neighbour discovery"):
+			m.ICMPType = Uint8(rapid.SampledFrom([]uint8{NeighbourSolicitation, NeighbourAdvertisement}).Draw(t, "icmp_type"))
+			m.NDTarget = drawPrefix6(t, "nd_target")
+			m.NDLinkAddress = rapid.SampledFrom([]OptMAC{{}, MAC(model.MAC{}), MAC(drawMAC(t, "link address"))}).Draw(t, "option")
+		case m.IPProto == icmp:
 			m.ICMPType, m.ICMPCode = drawOptUint8(t, "icmp_type"), drawOptUint8(t, "icmp_code")
 		}
 	case EthTypeARP:
@@ -202,7 +229,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 	}
 	if m != nil && (m.EthType == EthTypeIPv4 || m.EthType == EthTypeARP) {
 		choices = append(choices, LearnNeighbour{rapid.Uint8Max(254).Draw(t, "neighbour table"), rapid.Uint16().Draw(t, "neighbour timeout"),
-			rapid.Uint64Range(1, 1<<48-1).Draw(t, "neighbour cookie"), m.EthType == EthTypeARP})
+			rapid.Uint64Range(1, 1<<48-1).Draw(t, "neighbour cookie"), m.EthType == EthTypeARP, false})
 	}
 	switch {
 	case m == nil:
@@ -223,6 +250,18 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 		}
 		if m.has(ProtoICMP) {
 			choices = append(choices, Load{FieldICMPType, uint64(rapid.Byte().Draw(t, "load type"))})
+		}
+	case m.EthType == EthTypeIPv6:
+		ip := drawIPv6(t, "set ipv6")
+		if tracked.NAT.IPMin.IsValid() {
+			tracked.NAT.IPMin, tracked.NAT.IPMax = ip, ip
+		}
+		choices = append(choices, DecTTL{}, tracked, SetIP{FieldIPv6Src, ip}, SetIP{FieldAddress, ip}, Move{From: FieldIPv6Dst, To: FieldAddress},
+			Move{From: FieldIPv6Src, To: FieldReg3, Bits: 6}, LearnNeighbour{Table: 95, Cookie: 1, IPv6: true},
+			Learn{Table: 39, Priority: 41500, IdleTimeout: 1, Cookie: 1, If: Load{FieldReg1, 1}, Then: Load{FieldReg2, 2}, IPv6: true})
+		if m.ICMPType == Uint8(NeighbourAdvertisement) {
+			choices = append(choices, Move{From: FieldEthSrc, To: FieldNDTLL}, Move{From: FieldNDTarget, To: FieldIPv6Src}, Load{FieldICMPv6Type, 129},
+				Move{From: FieldReg0, To: FieldNDFlags}, Move{From: FieldReg0, To: FieldNDOptionType, Bits: 8})
 		}
 	case m.EthType == EthTypeARP:
 		choices = append(choices, SetMAC{FieldARPSHA, mac.Draw(t, "sha")}, SetMAC{FieldARPTHA, mac.Draw(t, "tha")},

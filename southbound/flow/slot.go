@@ -33,7 +33,9 @@ const (
 	slotUint32
 	slotOptUint8
 	slotOptUint64
-	slotPrefix // this kind and the following ones have masks
+	slotOptMAC
+	slotAddress // a quarter of it
+	slotPrefix  // this kind and the following ones have masks
 	slotMasked16
 	slotMasked32
 	slotMasked64
@@ -50,6 +52,8 @@ var slotKinds = map[reflect.Type]slotKind{
 	reflect.TypeFor[uint32]():       slotUint32,
 	reflect.TypeFor[OptUint8]():     slotOptUint8,
 	reflect.TypeFor[OptUint64]():    slotOptUint64,
+	reflect.TypeFor[OptMAC]():       slotOptMAC,
+	reflect.TypeFor[netip.Addr]():   slotAddress,
 	reflect.TypeFor[netip.Prefix](): slotPrefix,
 	reflect.TypeFor[Masked16]():     slotMasked16,
 	reflect.TypeFor[Masked32]():     slotMasked32,
@@ -97,6 +101,15 @@ func (s slot) load(m *Match) (v Masked64, set bool) {
 	case slotOptUint64:
 		o := member[OptUint64](m, s)
 		v = optionalBits(o.Value, o.Set)
+	case slotOptMAC:
+		o := member[OptMAC](m, s)
+		if v.Value = macBits(o.Value); o.Set {
+			v.Mask = 1<<48 - 1
+		}
+	case slotAddress:
+		ip := *member[netip.Addr](m, s)
+		b := ip.As16()
+		return Masked64{uint64(be.Uint32(b[4*s.register:])), math.MaxUint32}, ip.IsValid()
 	case slotPrefix:
 		p := *member[netip.Prefix](m, s)
 		return prefixBits(p), p != netip.Prefix{}
@@ -130,6 +143,13 @@ func (s slot) store(m *Match, v Masked64) {
 		*member[OptUint8](m, s) = OptUint8{uint8(v.Value), v.Mask != 0}
 	case slotOptUint64:
 		*member[OptUint64](m, s) = OptUint64{v.Value, v.Mask != 0}
+	case slotOptMAC:
+		*member[OptMAC](m, s) = OptMAC{macFromBits(v.Value), v.Mask != 0}
+	case slotAddress:
+		ip := member[netip.Addr](m, s)
+		b := ip.As16()
+		be.PutUint32(b[4*s.register:], uint32(v.Value))
+		*ip = netip.AddrFrom16(b)
 	case slotPrefix:
 		*member[netip.Prefix](m, s) = prefixFromBits(v)
 	case slotMasked16:

@@ -7,7 +7,9 @@ const (
 	TableClassifyMAC  uint8 = 2  // by source MAC, for unbound interfaces
 	TableTunnelSource uint8 = 3  // br-tun: by the sending node
 	TablePortSecurity uint8 = 10 // the source port's MAC and addresses
-	TableClaims       uint8 = 11 // ARP from other addresses than the port's own
+	TableClaims       uint8 = 11 // ARP and IPv6 from other addresses than the port's own
+	TableMessages     uint8 = 12 // IPv6: the kinds of packets that only routers and servers send
+	TableTargets      uint8 = 13 // IPv6: the addresses that a port advertises
 	TableServices     uint8 = 15 // DHCP, ARP and pings of the gateway address, live migration
 	TableEgress       uint8 = 20 // the source port's security groups
 	TableForward      uint8 = 60 // by destination MAC
@@ -29,6 +31,12 @@ const (
 	// TableMetered has the rules that send to the controller. It is last for the reason given at
 	// TableGwMetered.
 	TableMetered = TableGwMetered
+)
+
+// Tables that answer neighbour solicitations, on the bridges of VMs and on gateways.
+const (
+	TableAdvertise  uint8 = 16 // turns the solicitation into an advertisement
+	TableAdvertised uint8 = 17 // sends that, or else hands the solicitation to the controller
 )
 
 // Tables of a worker's br-tun that route between tunnel networks.

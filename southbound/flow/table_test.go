@@ -2,6 +2,7 @@ package flow
 
 import (
 	"math"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -43,10 +44,12 @@ func TestFieldRowsAreConsistent(t *testing.T) {
 		switch {
 		case fields[f.name] != f || fieldsByOXM[f.oxm] != f:
 			t.Errorf("%s: another row has the same name or header", f.name)
-		case f.bit() == 0 || f.oxm.Len > 8:
+		case f.bit() == 0 || f.oxm.Len > 8 && !f.wide():
 			t.Errorf("%s does not fit fieldSet or Masked64", f.name)
 		case f.needs != 0 && propertyNames[f.needs] == "", f.actionNeeds != 0 && propertyNames[f.actionNeeds] == "":
 			t.Errorf("%s: the prerequisite has no name", f.name)
+		case f.wide() && f.at.kind != slotNone:
+			*f.prefix(&full) = netip.MustParsePrefix("2001:db8::/127")
 		case f.at.kind != slotNone:
 			f.at.store(&full, Masked64{math.MaxUint64, math.MaxUint64})
 			if v, _ := f.at.load(&full); v != (Masked64{f.ones(), f.ones()}) || f.rank == 0 {
@@ -55,6 +58,7 @@ func TestFieldRowsAreConsistent(t *testing.T) {
 			f.at.store(&full, Masked64{f.ones(), f.ones() - 1})
 		}
 	}
+	full.EthType = EthTypeIPv6
 	if p := full.Pack(); p.Unpack() != full {
 		t.Errorf("the largest match %s is unpacked as %s", full, p.Unpack())
 	}

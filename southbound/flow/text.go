@@ -48,7 +48,7 @@ func (m Match) String() string {
 		switch {
 		case f.name == FieldEthType && shorthand != "":
 			words = append(words, word{shorthandRank, shorthand})
-		case f.name == FieldIPProto && shorthand != "" && shorthand == protoNames[m.IPProto]:
+		case f.name == FieldIPProto && shorthand != "" && shorthand == protoNames[ipProtocol{m.EthType, m.IPProto}]:
 		default:
 			words = append(words, word{f.rank, f.text(&m, v)})
 		}
@@ -78,17 +78,25 @@ func (f *fieldInfo) text(m *Match, v Masked64) string {
 	return f.word + "=" + f.format.text(v, f.ones())
 }
 
+type ipProtocol struct {
+	ethType  uint16
+	protocol uint8
+}
+
 // protoNames are the IP protocols that ovs-ofctl has a shorthand for.
-var protoNames = map[uint8]string{ProtoICMP: "icmp", ProtoTCP: "tcp", ProtoUDP: "udp", ProtoSCTP: "sctp"}
+var protoNames = map[ipProtocol]string{
+	{EthTypeIPv4, ProtoICMP}: "icmp", {EthTypeIPv4, ProtoTCP}: "tcp", {EthTypeIPv4, ProtoUDP}: "udp", {EthTypeIPv4, ProtoSCTP}: "sctp",
+	{EthTypeIPv6, ProtoICMPv6}: "icmp6", {EthTypeIPv6, ProtoTCP}: "tcp6", {EthTypeIPv6, ProtoUDP}: "udp6", {EthTypeIPv6, ProtoSCTP}: "sctp6",
+}
 
 // shorthand is the word that stands for the Ethernet type, with the IP protocol
 // where there is a word for both.
 func (m Match) shorthand() string {
+	if n := protoNames[ipProtocol{m.EthType, m.IPProto}]; n != "" && !m.Connection {
+		return n
+	}
 	switch m.EthType {
 	case EthTypeIPv4:
-		if n := protoNames[m.IPProto]; n != "" && !m.Connection {
-			return n
-		}
 		return "ip"
 	case EthTypeARP:
 		return "arp"

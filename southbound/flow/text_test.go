@@ -118,7 +118,7 @@ func TestWhatARuleCannotSayIsRefused(t *testing.T) {
 	for _, text := range []string{
 		``, `table=1`, `table=256,actions=drop`, `priority=65536,actions=drop`, `actions=`,
 		`ip,tcp,actions=drop`, `ip,ip,actions=drop`, `in_port=1,in_port=2,actions=drop`,
-		`idle_timeout=5,actions=drop`, `reg8=1,actions=drop`, `reg0=1,reg0=1,actions=drop`, `reg00=1,actions=drop`, `tcp6,actions=drop`,
+		`idle_timeout=5,actions=drop`, `reg12=1,actions=drop`, `reg0=1,reg0=1,actions=drop`, `reg00=1,actions=drop`, `mpls,actions=drop`,
 		`dl_src=00:00:00:00:00:00,actions=drop`, `dl_dst=01:00:00:00:00:00/01:00:00:00:00:00,actions=drop`,
 		`ip,nw_src=::1,actions=drop`, `ip,nw_src=1.2.3.4/33,actions=drop`, `vlan_tci=0x1064,actions=drop`,
 		`in_port=ANY,actions=drop`, `in_port="",actions=drop`, `in_port="x,actions=drop`, `ct_state=+odd,actions=drop`,

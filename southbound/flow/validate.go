@@ -98,6 +98,8 @@ func (f *fieldInfo) check(m *Match, v Masked64) error {
 			return fmt.Errorf("no packet comes from %s", p)
 		}
 		return p.validate()
+	case f.wide():
+		return checkWide(*f.prefix(m))
 	case v.Mask == 0 || v.Value&^v.Mask != 0:
 		if f.at.kind == slotPrefix {
 			return fmt.Errorf("%v is not an IPv4 prefix without host bits", *member[netip.Prefix](m, f.at))
@@ -109,11 +111,6 @@ func (f *fieldInfo) check(m *Match, v Masked64) error {
 		return fmt.Errorf("%d is above the maximum of %d", v.Value, f.max)
 	}
 	return nil
-}
-
-// has reports whether all packets of m have a header of that protocol.
-func (m *Match) has(proto uint8) bool {
-	return m.EthType == EthTypeIPv4 && m.IPProto == proto && !m.Connection && m.Fragment != FragmentLater
 }
 
 // known reports whether packets of that state belong to a connection, or begin one.

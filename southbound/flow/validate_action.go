@@ -2,7 +2,6 @@ package flow
 
 import (
 	"fmt"
-	"net/netip"
 )
 
 // actionCheck checks the actions of a rule in order. Without a match (a bucket,
@@ -21,10 +20,10 @@ func (actionCheck) group(a ToGroup) error {
 }
 
 func (c actionCheck) setIP(a SetIP) error {
-	if !a.IP.Is4() {
-		return fmt.Errorf("%v is not an IPv4 address", a.IP)
+	if err := c.field(a.Field, kindIP, bySetField); err != nil {
+		return err
 	}
-	return c.field(a.Field, kindIPv4, bySetField)
+	return a.Field.info().checkFamily(a.IP)
 }
 
 func (c actionCheck) popVLAN(PopVLAN) error {
@@ -101,6 +100,8 @@ func (c actionCheck) move(a Move) error {
 		return fmt.Errorf("fields %q and %q don't have the same size", a.From, a.To)
 	case a.From == FieldVLANTCI && (a.Bits == 0 || int(a.FromBit)+int(a.Bits) > 12):
 		return fmt.Errorf("only bits 0 to 11 of %s can be moved", a.From)
+	case int(max(a.FromBit, a.ToBit))+int(a.Bits) > 64 && (to.wide() || from.wide()):
+		return fmt.Errorf("only the low half of a field of 128 bits is moved in parts")
 	case a.whole():
 		return fmt.Errorf("whole fields are moved without a number of bits")
 	case int(a.FromBit)+int(a.Bits) > from.size() || int(a.ToBit)+int(a.Bits) > to.size():
@@ -169,8 +170,12 @@ func (c actionCheck) ct(a CT) error {
 	if !ranged {
 		return nil
 	}
-	if !n.IPMin.Is4() || !n.IPMax.Is4() || n.IPMax.Less(n.IPMin) || n.IPMin == netip.IPv4Unspecified() {
-		return fmt.Errorf("the addresses of nat are no IPv4 range from low to high")
+	family := isIPv4
+	if n.IPMin.Is6() {
+		family = isIPv6
+	}
+	if !n.IPMin.IsValid() || n.IPMin.BitLen() != n.IPMax.BitLen() || n.IPMax.Less(n.IPMin) || n.IPMin.IsUnspecified() || c.lacks(family) {
+		return fmt.Errorf("the addresses of nat are no range from low to high in the packet's family")
 	}
 	if n.PortMax < n.PortMin || n.PortMin == 0 && n.PortMax != 0 {
 		return fmt.Errorf("the ports of nat are no range from low to high")

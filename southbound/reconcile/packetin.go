@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )
@@ -16,7 +17,7 @@ type Receiver func(sw model.DPID, inPort uint32, frame []byte)
 // subscription is a receiver of the packets that the rules of some handlers send.
 type subscription struct {
 	owners []string // what the names of the handlers' owners begin with
-	to     Receiver
+	to     func(desired.Packet)
 }
 
 // Receive has r get the packets that rules of a handler send to the controller. It must
@@ -26,6 +27,11 @@ func (e *Engine) Receive(handler string, r Receiver) { e.Subscribe(r, handler) }
 // Subscribe is Receive for several handlers. r gets each packet once, even if more than one
 // of them claims its rule or the rule is unknown.
 func (e *Engine) Subscribe(r Receiver, handlers ...string) {
+	e.SubscribePackets(func(p desired.Packet) { r(p.Switch, p.InPort, p.Frame) }, handlers...)
+}
+
+// SubscribePackets is Subscribe for a receiver that also needs the packets' metadata.
+func (e *Engine) SubscribePackets(r func(desired.Packet), handlers ...string) {
 	if len(handlers) == 0 {
 		return
 	}
@@ -41,13 +47,13 @@ func (e *Engine) Subscribe(r Receiver, handlers ...string) {
 // until it is adopted it may have rules of a former controller that do the same.
 func (e *Engine) PacketIn(s Session, p openflow.PacketIn) {
 	for _, r := range e.receiversOf(s.DPID(), p.Cookie) {
-		r(s.DPID(), p.InPort, p.Data)
+		r(desired.Packet{Switch: s.DPID(), InPort: p.InPort, Frame: p.Data, Register: p.Address})
 	}
 }
 
 // receiversOf returns who gets the packets of the rule with this cookie.
-func (e *Engine) receiversOf(d model.DPID, cookie uint64) []Receiver {
-	out := make([]Receiver, 0, len(e.receivers))
+func (e *Engine) receiversOf(d model.DPID, cookie uint64) []func(desired.Packet) {
+	out := make([]func(desired.Packet), 0, len(e.receivers))
 	var c *cell
 	if t := e.existing(d); t != nil {
 		t.lookupMu.Lock()

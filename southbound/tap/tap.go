@@ -52,6 +52,15 @@ type Experiment struct {
 	// Wait is how long the probes are repeated, unless Enough is true before. Enough may be nil.
 	Wait   time.Duration
 	Enough func(Seen) bool
+	// SwitchName names a switch in errors. If it is nil, they have the datapath id.
+	SwitchName func(model.DPID) string
+}
+
+func (x Experiment) name(d model.DPID) string {
+	if x.SwitchName == nil {
+		return "switch " + d.String()
+	}
+	return x.SwitchName(d)
 }
 
 // Probe is a frame, and what a switch does with it.
@@ -94,7 +103,7 @@ func (r *Runner) Run(ctx context.Context, x Experiment) (_ Seen, err error) {
 	case r.turn <- struct{}{}:
 		defer func() { <-r.turn }()
 	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for the test packets of another call: %w", ctx.Err())
+		return nil, fmt.Errorf("wait for another trace or check to finish: %w", ctx.Err())
 	}
 	cookie := cookieMark | rand.Uint64()&^markMask&^indexMask
 	add, remove, probes := batch{}, batch{}, batch{}
@@ -102,7 +111,7 @@ func (r *Runner) Run(ctx context.Context, x Experiment) (_ Seen, err error) {
 		t.Priority, t.Actions = priority, append([]flow.Action{flow.Output{Port: flow.Controller, MaxLen: maxLen}}, t.Actions...)
 		e, err := openflow.EncodeRule(t)
 		if err != nil {
-			return nil, fmt.Errorf("make a tap for switch %s: %w", t.Switch, err)
+			return nil, fmt.Errorf("build a capture rule for %s: %w", x.name(t.Switch), err)
 		}
 		add[t.Switch] = append(add[t.Switch], openflow.AddFlowFor(e, cookie|uint64(i), lifetime))
 		remove[t.Switch] = []openflow.Message{openflow.DeleteFlows(0, cookieMark, markMask)}
@@ -110,17 +119,17 @@ func (r *Runner) Run(ctx context.Context, x Experiment) (_ Seen, err error) {
 	for _, p := range x.Probes {
 		m, err := openflow.PacketFrom(cmp.Or(p.InPort, flow.Controller.Number), p.Actions, p.Frame)
 		if err != nil {
-			return nil, fmt.Errorf("make a test packet for switch %s: %w", p.Switch, err)
+			return nil, fmt.Errorf("build a test packet for %s: %w", x.name(p.Switch), err)
 		}
 		probes[p.Switch] = append(probes[p.Switch], m)
 	}
 	defer func() {
-		if failure := r.send(context.WithoutCancel(ctx), remove); failure != nil && err == nil {
-			err = fmt.Errorf("remove taps: %w", failure)
+		if failure := r.send(context.WithoutCancel(ctx), x, remove); failure != nil && err == nil {
+			err = fmt.Errorf("remove the capture rules: %w", failure)
 		}
 	}()
-	if err := r.send(ctx, add); err != nil {
-		return nil, fmt.Errorf("add taps: %w", err)
+	if err := r.send(ctx, x, add); err != nil {
+		return nil, fmt.Errorf("add capture rules: %w", err)
 	}
 	return r.watch(ctx, x, cookie, probes)
 }
@@ -141,7 +150,7 @@ func (r *Runner) watch(ctx context.Context, x Experiment, cookie uint64, probes 
 			if left <= 0 {
 				return seen, nil
 			}
-			if err := r.send(ctx, probes); err != nil {
+			if err := r.send(ctx, x, probes); err != nil {
 				return nil, fmt.Errorf("send test packets: %w", err)
 			}
 			left -= repeatEvery
@@ -159,7 +168,7 @@ func (r *Runner) watch(ctx context.Context, x Experiment, cookie uint64, probes 
 // batch holds messages by switch.
 type batch map[model.DPID][]openflow.Message
 
-func (r *Runner) send(ctx context.Context, b batch) error {
+func (r *Runner) send(ctx context.Context, x Experiment, b batch) error {
 	ctx, cancel := context.WithTimeout(ctx, ioTimeout)
 	defer cancel()
 	var g errgroup.Group
@@ -170,7 +179,7 @@ func (r *Runner) send(ctx context.Context, b batch) error {
 				err = s.SendAll(ctx, msgs)
 			}
 			if err != nil {
-				return fmt.Errorf("switch %s: %w", d, err)
+				return fmt.Errorf("%s: %w", x.name(d), err)
 			}
 			return nil
 		})

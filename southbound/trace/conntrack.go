@@ -15,11 +15,11 @@ type tuple struct {
 }
 
 func (t tuple) reversed() tuple {
-	return tuple{t.protocol, t.dst, t.src, t.protocol == flow.ProtoICMP && !t.echoReply}
+	return tuple{t.protocol, t.dst, t.src, isICMP(t.protocol) && !t.echoReply}
 }
 
 func (p Packet) tuple() tuple {
-	return tuple{p.Protocol, netip.AddrPortFrom(p.Src, p.SrcPort), netip.AddrPortFrom(p.Dst, p.DstPort), p.Protocol == flow.ProtoICMP && p.ICMPType == EchoReply}
+	return tuple{p.Protocol, netip.AddrPortFrom(p.Src, p.SrcPort), netip.AddrPortFrom(p.Dst, p.DstPort), p.isEchoReply()}
 }
 
 // connection is an entry of conntrack.
@@ -87,8 +87,8 @@ func (t *Tracer) track(c *cursor, a flow.CT) tracking {
 		out.state |= c.rewrite(next)
 	}
 	out.original = conn.original
-	if c.Protocol == flow.ProtoICMP { // rules find the type in the place of the source port
-		out.original.src = netip.AddrPortFrom(out.original.src.Addr(), uint16(EchoRequest))
+	if c.IsICMP() { // rules find the type in the place of the source port
+		out.original.src = netip.AddrPortFrom(out.original.src.Addr(), uint16(Ping(c.Family()).ICMPType))
 	}
 	return out
 }
@@ -96,7 +96,7 @@ func (t *Tracer) track(c *cursor, a flow.CT) tracking {
 // onlyAnswers reports whether p can't be the first packet of a connection.
 func (p Packet) onlyAnswers() bool {
 	const synAck = flow.TCPSyn | flow.TCPAck
-	return p.TCPFlags&synAck == synAck || p.Protocol == flow.ProtoICMP && p.ICMPType == EchoReply
+	return p.TCPFlags&synAck == synAck || p.isEchoReply()
 }
 
 // rewrite gives the packet other ends, and returns the bits of ct_state that say so.
@@ -121,7 +121,7 @@ func translated(t tuple, n flow.NAT) tuple {
 		end = &t.dst
 	}
 	port := end.Port()
-	if n.PortMin != 0 && t.protocol != flow.ProtoICMP && (port < n.PortMin || port > n.PortMax) {
+	if n.PortMin != 0 && !isICMP(t.protocol) && (port < n.PortMin || port > n.PortMax) {
 		port = n.PortMin
 	}
 	*end = netip.AddrPortFrom(n.IPMin, port)

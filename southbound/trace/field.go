@@ -10,7 +10,7 @@ import (
 	"kvnet/southbound/internal/ofwire"
 )
 
-// Get implements flow.Headers. A field that was never written is 0.
+// Get implements flow.Headers. A field that was never written is 0. Of a 128-bit field it returns the low half.
 func (c *cursor) Get(f flow.Field) uint64 {
 	switch f {
 	case flow.FieldEthSrc:
@@ -21,6 +21,9 @@ func (c *cursor) Get(f flow.Field) uint64 {
 		return ofwire.Uint(c.Src.AsSlice())
 	case flow.FieldIPDst:
 		return ofwire.Uint(c.Dst.AsSlice())
+	case flow.FieldIPv6Src, flow.FieldIPv6Dst, flow.FieldCTIPv6Src, flow.FieldCTIPv6Dst, flow.FieldAddress:
+		b := c.Address(f).As16()
+		return binary.BigEndian.Uint64(b[8:])
 	case flow.FieldTCPSrc, flow.FieldUDPSrc, flow.FieldSCTPSrc:
 		return uint64(c.SrcPort)
 	case flow.FieldTCPDst, flow.FieldUDPDst, flow.FieldSCTPDst:
@@ -38,7 +41,7 @@ func (c *cursor) Get(f flow.Field) uint64 {
 	case flow.FieldCTState:
 		return uint64(c.ct.state)
 	case flow.FieldEthType:
-		return uint64(flow.EthTypeIPv4)
+		return uint64(c.EthType())
 	case flow.FieldVLANVID, flow.FieldVLANTCI:
 		if c.VLAN == 0 {
 			return 0
@@ -50,7 +53,7 @@ func (c *cursor) Get(f flow.Field) uint64 {
 		return uint64(c.TTL)
 	case flow.FieldTCPFlags:
 		return uint64(c.TCPFlags)
-	case flow.FieldICMPType:
+	case flow.FieldICMPType, flow.FieldICMPv6Type:
 		return uint64(c.ICMPType)
 	case flow.FieldTunID:
 		return c.TunID
@@ -85,7 +88,7 @@ func (c *cursor) Set(f flow.Field, v uint64) {
 		c.DstPort = uint16(v)
 	case flow.FieldIPTTL:
 		c.TTL = uint8(v)
-	case flow.FieldICMPType:
+	case flow.FieldICMPType, flow.FieldICMPv6Type:
 		c.ICMPType = uint8(v)
 	case flow.FieldTunID:
 		c.TunID = v
@@ -100,5 +103,44 @@ func (c *cursor) Set(f flow.Field, v uint64) {
 		maps.Copy(other, c.other)
 		other[f] = v
 		c.other = other
+	}
+}
+
+// addressParts are the registers that make up flow.FieldAddress.
+var addressParts = [...]flow.Field{flow.FieldReg8, flow.FieldReg9, flow.FieldReg10, flow.FieldReg11}
+
+// Address implements flow.AddressHeaders.
+func (c *cursor) Address(f flow.Field) netip.Addr {
+	switch f {
+	case flow.FieldIPv6Src:
+		return c.Src
+	case flow.FieldIPv6Dst:
+		return c.Dst
+	case flow.FieldCTIPv6Src:
+		return c.ct.original.src.Addr()
+	case flow.FieldCTIPv6Dst:
+		return c.ct.original.dst.Addr()
+	case flow.FieldAddress:
+		var b [16]byte
+		for i, part := range addressParts {
+			binary.BigEndian.PutUint32(b[4*i:], uint32(c.other[part]))
+		}
+		return netip.AddrFrom16(b)
+	}
+	return netip.Addr{}
+}
+
+// SetAddress implements flow.AddressHeaders.
+func (c *cursor) SetAddress(f flow.Field, ip netip.Addr) {
+	switch f {
+	case flow.FieldIPv6Src:
+		c.Src = ip
+	case flow.FieldIPv6Dst:
+		c.Dst = ip
+	case flow.FieldAddress:
+		b := ip.As16()
+		for i, part := range addressParts {
+			c.Set(part, uint64(binary.BigEndian.Uint32(b[4*i:])))
+		}
 	}
 }

@@ -12,5 +12,10 @@ func (c *cursor) matches(m *flow.Match) bool {
 			return false
 		}
 	}
+	for f, want := range m.IPv6Prefixes {
+		if !want.Contains(c.Address(f)) {
+			return false
+		}
+	}
 	return true
 }

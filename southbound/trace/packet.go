@@ -13,9 +13,12 @@ import (
 const (
 	EchoReply   uint8 = 0
 	EchoRequest uint8 = 8
+
+	EchoRequest6 uint8 = 128
+	EchoReply6   uint8 = 129
 )
 
-// Packet holds the headers of a whole IPv4 packet of TCP, UDP or ICMP.
+// Packet holds the headers of a whole IP packet of TCP, UDP, ICMP or ICMPv6.
 type Packet struct {
 	EthSrc, EthDst   model.MAC
 	VLAN             uint16 // 0: no tag
@@ -37,6 +40,32 @@ type Packet struct {
 	PktMark uint32
 }
 
+// Ping returns an echo request without addresses.
+func Ping(f model.Family) Packet {
+	if f == model.IPv6 {
+		return Packet{Protocol: flow.ProtoICMPv6, ICMPType: EchoRequest6}
+	}
+	return Packet{Protocol: flow.ProtoICMP, ICMPType: EchoRequest}
+}
+
+// Family returns the family of the packet's addresses.
+func (p Packet) Family() model.Family { return model.FamilyOf(p.Dst) }
+
+// EthType returns the packet's EtherType.
+func (p Packet) EthType() uint16 {
+	if p.Dst.Is6() {
+		return flow.EthTypeIPv6
+	}
+	return flow.EthTypeIPv4
+}
+
+// IsICMP reports whether p is an ICMP or ICMPv6 message.
+func (p Packet) IsICMP() bool { return isICMP(p.Protocol) }
+
+func isICMP(protocol uint8) bool { return protocol == flow.ProtoICMP || protocol == flow.ProtoICMPv6 }
+
+func (p Packet) isEchoReply() bool { return p.IsICMP() && p.ICMPType == p.Answer().ICMPType }
+
 // defaultTTL is the TTL that Linux sends with.
 const defaultTTL = 64
 
@@ -49,8 +78,11 @@ func (p Packet) withTTL() Packet {
 // Answer returns what the receiver of p sends if it accepts p. It has no Ethernet header yet.
 func (p Packet) Answer() Packet {
 	a := Packet{Protocol: p.Protocol, Src: p.Dst, Dst: p.Src, SrcPort: p.DstPort, DstPort: p.SrcPort, ICMPType: EchoReply}
-	if p.Protocol == flow.ProtoTCP {
+	switch p.Protocol {
+	case flow.ProtoTCP:
 		a.TCPFlags = flow.TCPSyn | flow.TCPAck
+	case flow.ProtoICMPv6:
+		a.ICMPType = EchoReply6
 	}
 	return a
 }
@@ -62,7 +94,7 @@ func (p Packet) Source() string { return p.end(p.Src, p.SrcPort) }
 func (p Packet) Destination() string { return p.end(p.Dst, p.DstPort) }
 
 func (p Packet) end(ip netip.Addr, port uint16) string {
-	if p.Protocol == flow.ProtoICMP {
+	if p.IsICMP() {
 		return ip.String()
 	}
 	return netip.AddrPortFrom(ip, port).String()
@@ -70,7 +102,7 @@ func (p Packet) end(ip netip.Addr, port uint16) string {
 
 // Service returns protocol and destination port, such as "TCP 80".
 func (p Packet) Service() string {
-	if p.Protocol == flow.ProtoICMP {
+	if p.IsICMP() {
 		return p.protocol()
 	}
 	return fmt.Sprintf("%s %d", p.protocol(), p.DstPort)
@@ -87,6 +119,8 @@ func (p Packet) protocol() string {
 		return model.ProtocolTCP
 	case flow.ProtoUDP:
 		return model.ProtocolUDP
+	case flow.ProtoICMPv6:
+		return "ICMPv6"
 	}
 	return model.ProtocolICMP
 }

@@ -40,6 +40,8 @@ const (
 
 	NATIPv4Min uint16 = 1 << 0
 	NATIPv4Max uint16 = 1 << 1
+	NATIPv6Min uint16 = 1 << 2
+	NATIPv6Max uint16 = 1 << 3
 	NATPortMin uint16 = 1 << 4
 	NATPortMax uint16 = 1 << 5
 )

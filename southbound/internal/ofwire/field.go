@@ -17,6 +17,7 @@ type Field struct {
 const (
 	ClassNXM0  uint16 = 0x0000
 	ClassNXM1  uint16 = 0x0001
+	ClassND    uint16 = 0x1000 // Ericsson's fields of neighbour discovery
 	ClassBasic uint16 = 0x8000
 
 	classExperimenter uint16 = 0xffff

@@ -70,7 +70,7 @@ func DecodePacketIn(b []byte) (PacketIn, error) {
 	}
 	r.Skip(4)
 	p := PacketIn{TotalLen: r.U16(), Reason: r.U8(), Table: r.U8(), Cookie: r.U64()}
-	p.InPort = readInPort(r)
+	p.readMetadata(r)
 	r.Skip(2)
 	p.Data = slices.Clone(r.Rest())
 	if r.Err != nil {
@@ -79,27 +79,29 @@ func DecodePacketIn(b []byte) (PacketIn, error) {
 	return p, nil
 }
 
-// readInPort reads a match and returns the port in it. The match of a packet-in
+// readMetadata reads the port and the address register in a match. The match of a packet-in
 // holds the packet's metadata, of which a switch may send more than flow can say.
-func readInPort(r *reader) uint32 {
+func (p *PacketIn) readMetadata(r *reader) {
 	typ, n := r.U16(), int(r.U16())
 	if r.Err == nil && (typ != 1 || n < 4) {
 		r.Fail("match of type %d with %d bytes: %w", typ, n, ErrLength)
 	}
 	fields := r.Sub(n - 4)
 	r.Skip(ofwire.Pad8(n))
-	var port uint32
+	first := flow.FieldReg8.OXM()
 	for fields.More() {
 		class, num, n := fields.U16(), fields.U8(), fields.U8()
 		v := fields.Take(int(n))
 		if class == ClassBasic && num == FieldInPort.Number<<1 && n == FieldInPort.Len && v != nil {
-			port = uint32(ofwire.Uint(v))
+			p.InPort = uint32(ofwire.Uint(v))
+		}
+		if part := num>>1 - first.Number; class == first.Class && part < 4 && n == first.Len {
+			copy(p.Address[4*part:], v)
 		}
 	}
 	if fields.Err != nil {
 		r.Fail("match: %w", fields.Err)
 	}
-	return port
 }
 
 // DecodeFlowRemoved decodes a FLOW_REMOVED.

@@ -72,6 +72,8 @@ type PacketIn struct {
 	Cookie        uint64
 	TotalLen      uint16
 	Data          []byte
+	// Address is what flow.FieldAddress held.
+	Address [16]byte
 }
 
 // FlowRemoved says that a rule is gone.

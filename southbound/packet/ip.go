@@ -8,8 +8,11 @@ import (
 	"github.com/gopacket/gopacket/layers"
 )
 
-// IPv4 holds the link and network headers of a frame.
-type IPv4 struct {
+// IPv4 is IP by its former name.
+type IPv4 = IP
+
+// IP holds the link and network headers of a frame of either family.
+type IP struct {
 	Link         Ethernet
 	Src, Dst     netip.Addr
 	Protocol     uint8
@@ -24,17 +27,31 @@ type pseudoHeaderUser interface {
 
 // Frame builds a frame with a transport header and a payload, and fills in all lengths
 // and checksums.
-func (h IPv4) Frame(transport gopacket.SerializableLayer, payload []byte) ([]byte, error) {
-	ip := &layers.IPv4{Version: 4, TTL: h.TTL, Protocol: layers.IPProtocol(h.Protocol), SrcIP: h.Src.AsSlice(), DstIP: h.Dst.AsSlice()}
-	if h.DontFragment {
-		ip.Flags = layers.IPv4DontFragment
-	}
+func (h IP) Frame(transport gopacket.SerializableLayer, payload []byte) ([]byte, error) {
+	etherType, ip := h.header()
 	if t, ok := transport.(pseudoHeaderUser); ok {
 		if err := t.SetNetworkLayerForChecksum(ip); err != nil {
 			return nil, fmt.Errorf("prepare the %s checksum: %w", transport.LayerType(), err)
 		}
 	}
-	return h.Link.frame(layers.EthernetTypeIPv4, ip, transport, gopacket.Payload(payload))
+	return h.Link.frame(etherType, ip, transport, gopacket.Payload(payload))
+}
+
+type networkHeader interface {
+	gopacket.NetworkLayer
+	gopacket.SerializableLayer
+}
+
+func (h IP) header() (layers.EthernetType, networkHeader) {
+	protocol, src, dst := layers.IPProtocol(h.Protocol), h.Src.AsSlice(), h.Dst.AsSlice()
+	if h.Src.Is6() {
+		return layers.EthernetTypeIPv6, &layers.IPv6{Version: 6, HopLimit: h.TTL, NextHeader: protocol, SrcIP: src, DstIP: dst}
+	}
+	ip := &layers.IPv4{Version: 4, TTL: h.TTL, Protocol: protocol, SrcIP: src, DstIP: dst}
+	if h.DontFragment {
+		ip.Flags = layers.IPv4DontFragment
+	}
+	return layers.EthernetTypeIPv4, ip
 }
 
 // WrapIPv4 builds a frame around a serialized IPv4 datagram.
@@ -42,7 +59,7 @@ func (e Ethernet) WrapIPv4(datagram []byte) ([]byte, error) {
 	return e.frame(layers.EthernetTypeIPv4, gopacket.Payload(datagram))
 }
 
-// Datagram is a parsed IPv4 frame. Its slices point into the frame and exclude padding.
+// Datagram is a parsed IP frame. Its slices point into the frame and exclude padding.
 type Datagram struct {
 	IPv4
 	Bytes   []byte // from the IP header on
