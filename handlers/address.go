@@ -16,7 +16,7 @@ func GatewayAddress(db state.View, network string) netip.Addr {
 	return gatewayAddresses.Of(db, network)
 }
 
-var gatewayAddresses = state.NewFact(func(db state.View, network string) netip.Addr {
+var gatewayAddresses = state.NewFamilyFact(func(db state.View, network string) netip.Addr {
 	if n := NetworkOf(db, network); n != nil {
 		for range db.RoutersByInternal(network) {
 			return n.GatewayIP
@@ -25,6 +25,23 @@ var gatewayAddresses = state.NewFact(func(db state.View, network string) netip.A
 	return netip.Addr{}
 })
 
+// GatewayAddressesOf returns the addresses at which a router of a network answers: the gateway address, and for IPv6
+// also the link-local one.
+func GatewayAddressesOf(db state.View, n *model.Network) []netip.Addr {
+	switch {
+	case db.Family() == model.IPv6:
+		return []netip.Addr{n.GatewayIP, LinkLocalGateway(db, n.ID)}
+	case n.GatewayIP.Is4():
+		return []netip.Addr{n.GatewayIP}
+	}
+	return nil
+}
+
+// LinkLocalGateway returns the source address of the router advertisements of an existing network.
+func LinkLocalGateway(db state.View, network string) netip.Addr {
+	return NetworkOf(db.In(model.IPv4), network).LinkLocalGateway()
+}
+
 // CheckAddress says who else has a port's address, so that the port can't use it. It is empty if the
 // port can.
 func CheckAddress(db state.View, p *model.Port) *model.Problem {
@@ -32,11 +49,11 @@ func CheckAddress(db state.View, p *model.Port) *model.Problem {
 		return nil
 	}
 	if holder := db.HolderOfAddress(p.NetworkID, p.IP); holder != nil && holder.MAC != p.MAC {
-		return waitfor.Another(model.KindPort, p.Key(), "ipAddress", "another address for port %s, because the older port %s has %s", p.MAC, holder.MAC, p.IP)
+		return waitfor.Another(model.KindPort, p.Key(), db.Family().Field("ipAddress"), "another address for port %s, because the older port %s has %s", p.MAC, holder.MAC, p.IP)
 	}
 	for _, s := range services.Of(db, p.NetworkID) {
 		if s.ip == p.IP && s.created < p.Created {
-			return waitfor.Another(model.KindPort, p.Key(), "ipAddress", "another address for port %s, because the older %s has %s", p.MAC, s.holder, p.IP)
+			return waitfor.Another(model.KindPort, p.Key(), db.Family().Field("ipAddress"), "another address for port %s, because the older %s has %s", p.MAC, s.holder, p.IP)
 		}
 	}
 	return nil
@@ -49,7 +66,7 @@ type service struct {
 	created int64
 }
 
-var services = state.NewFact(func(db state.View, network string) (out []service) {
+var services = state.NewFamilyFact(func(db state.View, network string) (out []service) {
 	for r := range db.RoutersByInternal(network) {
 		out = append(out, service{GatewayAddress(db, network), "router " + r.Name, r.Created})
 	}
@@ -59,21 +76,24 @@ var services = state.NewFact(func(db state.View, network string) (out []service)
 	return out
 })
 
-// OwnAddress returns the IPv4 address of a port. It is invalid if the port has none that it can use.
+// OwnAddress returns a port's address in the view's family. It is invalid if the port has none that it can use.
 func OwnAddress(db state.View, p *model.Port) netip.Addr {
-	if !p.IP.Is4() || CheckAddress(db, p) != nil {
+	if !db.Family().Has(p.IP) || CheckAddress(db, p) != nil {
 		return netip.Addr{}
 	}
 	return p.IP
 }
 
 // AllowedPrefixes returns the IPv4 prefixes that a port may use besides its own address.
-func AllowedPrefixes(p *model.Port) (out []netip.Prefix) {
+func AllowedPrefixes(p *model.Port) []netip.Prefix { return AllowedPrefixesIn(model.IPv4, p) }
+
+// AllowedPrefixesIn is AllowedPrefixes for a port of a family's view.
+func AllowedPrefixesIn(f model.Family, p *model.Port) (out []netip.Prefix) {
 	if p.Addressless() {
 		out = append(out, netip.PrefixFrom(netip.IPv4Unspecified(), 0))
 	}
 	for _, a := range p.AllowedAddresses {
-		if a.Addr().Is4() {
+		if f.Has(a.Addr()) {
 			out = append(out, a.Masked())
 		}
 	}
@@ -102,6 +122,9 @@ func WithAddress(p *model.Port, ip netip.Addr) *model.Port {
 func VirtualAddresses(db state.View, p *model.Port) (out []netip.Addr) {
 	if st := db.PortStatus(p); st != nil {
 		for _, ip := range st.VirtualIPs {
+			if !db.Family().Has(ip) {
+				continue
+			}
 			if holder := db.HolderOfAddress(p.NetworkID, ip); holder != nil && holder.MAC == p.MAC && ip != p.IP {
 				out = append(out, ip)
 			}

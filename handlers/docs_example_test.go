@@ -132,7 +132,8 @@ func guardedPageState(t *testing.T) *handlertest.Lab {
 		lb.HealthCheck = &model.HealthCheck{Type: model.CheckTCP, Port: new(int32(80))}
 	})
 
-	put(l, snap.LoadBalancer("xweb"), func(lb *model.LoadBalancer) { lb.PreserveClientAddress = true })
+	put(l, snap.LoadBalancer("xweb"), func(lb *model.LoadBalancer) { lb.PreserveClientAddress, lb.VIP6 = true, model.DerivedVIP6 })
+	put(l, snap.Network("vx1"), func(n *model.Network) { n.CIDR6 = netip.MustParsePrefix("2001:db8:12::/64") })
 
 	l.Put(handlertest.Port(0x52, "vx1", "192.168.12.52", "cb"))
 	l.KnowInterfaces("w1", model.UnboundInterface{Name: "veth61", Bridge: model.BridgeIntegration})

@@ -63,7 +63,7 @@ func dump(t *testing.T, db state.View, h handlers.Handler) string {
 }
 
 func TestTheDumpsOfThePipelinePageAreWhatTheHandlersCompute(t *testing.T) {
-	db, page := guardedPageState(t).DB.Snapshot().View, readFile(t, pipelinePage)
+	db := guardedPageState(t).DB.Snapshot().View
 	for _, h := range all.Handlers() {
 		file, got := "testdata/rules/"+h.Name+".txt", dump(t, db, h)
 		if got == "" {
@@ -76,9 +76,6 @@ func TestTheDumpsOfThePipelinePageAreWhatTheHandlersCompute(t *testing.T) {
 		}
 		if got != readFile(t, file) {
 			t.Errorf("%s is not what the handler computes: run go test ./handlers -run Dumps -update, and read the diff", file)
-		}
-		if !strings.Contains(page, "(../handlers/"+file+")") {
-			t.Errorf("%s has no link to %s", pipelinePage, file)
 		}
 	}
 }

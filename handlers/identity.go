@@ -8,36 +8,6 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// Registers that carry a frame's identity through the stages of a worker's bridge. None depends on the
-// address family.
-const (
-	RegOrigin    = 0 // OriginVM, or 0 for a frame from an uplink, a tunnel or the controller
-	RegDirection = 1 // which end security groups evaluate
-	RegUnbound   = 2 // 1: unbound interfaces get the frame
-	RegMark      = 3 // the conntrack mark that is still to be committed
-	RegSegment   = 4 // the Segment
-	RegMulticast = 5 // 1: the destination MAC is multicast
-	RegZone      = 6 // the conntrack zone of the network of the evaluated port
-	RegExempt    = 7 // 1: the source port may use its address although a node has it too
-)
-
-// Values of these registers.
-const (
-	OriginVM = 1
-
-	DirectionEgress  = 0
-	DirectionIngress = 2
-	// DirectionStateless is ingress for a packet that counts as the first of its connection.
-	DirectionStateless = 3
-)
-
-var registerFields = [...]flow.Field{flow.FieldReg0, flow.FieldReg1, flow.FieldReg2, flow.FieldReg3, flow.FieldReg4, flow.FieldReg5, flow.FieldReg6, flow.FieldReg7}
-
-// Load is the action that writes a register.
-func Load(register int, value uint32) flow.Action {
-	return flow.Load{Field: registerFields[register], Value: uint64(value)}
-}
-
 // LoadMulticast sets RegMulticast from the destination MAC.
 var LoadMulticast flow.Action = flow.Move{From: flow.FieldEthDst, FromBit: 40, Bits: 1, To: registerFields[RegMulticast]}
 

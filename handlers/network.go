@@ -16,7 +16,7 @@ import (
 // there is no such network.
 func NetworkOf(db state.View, id string) *model.Network { return networks.Of(db, id) }
 
-var networks = state.NewFact(func(db state.View, id string) *model.Network {
+var networks = state.NewFamilyFact(func(db state.View, id string) *model.Network {
 	n := db.Network(id)
 	if n == nil {
 		return nil
@@ -35,12 +35,12 @@ var zones = state.NewFact(func(db state.View, network string) uint16 {
 	return 0
 })
 
-// VIPsOf returns the IPv4 addresses of a network's balancers.
+// VIPsOf returns the addresses of a network's balancers in the view's family.
 func VIPsOf(db state.View, network string) []netip.Addr { return vips.Of(db, network) }
 
-var vips = state.NewFact(func(db state.View, network string) (out []netip.Addr) {
+var vips = state.NewFamilyFact(func(db state.View, network string) (out []netip.Addr) {
 	for lb := range db.LoadBalancersByNetwork(network) {
-		if lb.VIP.Is4() {
+		if db.Family().Has(lb.VIP) {
 			out = append(out, lb.VIP)
 		}
 	}

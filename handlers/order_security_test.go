@@ -12,7 +12,7 @@ import (
 
 var (
 	securityGroups = []string{"admin", "db", "web"}
-	prefixes       = []string{"10.0.0.1/32", "10.0.0.0/24", "0.0.0.0/0", "0.0.0.0/32", "fd00::/64"}
+	prefixes       = []string{"10.0.0.1/32", "10.0.0.0/24", "0.0.0.0/0", "0.0.0.0/32", "fd00::/64", "fd00::a00:1/128", "::/0"}
 )
 
 func drawPolicy(t *rapid.T) *model.Policy {
@@ -34,6 +34,7 @@ func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
 		r := model.SecurityGroupRule{
 			Direction:    pick(t, "direction", []string{"ingress", "egress"}),
 			Protocol:     new(pick(t, "protocol", []string{"TCP", "ICMP", "ANY"})),
+			EtherType:    pick(t, "ether type", []*string{nil, new("IPv6")}),
 			PortRangeMin: pick(t, "port", []*int32{nil, new(int32(22))}),
 		}
 		if rapid.Bool().Draw(t, "has a remote prefix") {

@@ -51,6 +51,11 @@ var (
 
 	// Of static routes: around the networks, equal to one, a VIP, and two that are nested elsewhere.
 	destinations = []string{"0.0.0.0/0", "10.0.0.0/16", "10.0.1.0/24", "10.0.0.200/32", "192.0.2.0/24", "192.0.2.128/25"}
+
+	// The first two go with the first two cidrs. Addresses are those that ports derive, and one of the external network.
+	cidrs6        = []netip.Prefix{netip.MustParsePrefix("fd00::/64"), netip.MustParsePrefix("fd00:0:0:1::/64"), netip.MustParsePrefix("2001:db8::/64")}
+	addresses6    = []netip.Addr{{}, netip.MustParseAddr("fd00::a00:1"), netip.MustParseAddr("fd00:0:0:1::a00:101"), netip.MustParseAddr("2001:db8::1")}
+	destinations6 = []string{"::/0", "fd00::/48", "fd00:0:0:1::/64", "2001:db8:1::/48"}
 )
 
 func pick[T any](t *rapid.T, label string, from []T) T { return rapid.SampledFrom(from).Draw(t, label) }
@@ -109,6 +114,9 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 	if id == "ext" && rapid.Bool().Draw(t, "has the upstream router") {
 		n.CIDR, n.RoutedPrefixes = "172.16.0.0/24", usually(t, "grants", nil, routedBy["r1"])
 	}
+	if n.Prefix().Addr().Is4() && n.GatewayIP.Is4() && rapid.Bool().Draw(t, "is dual-stack") {
+		n.CIDR6, n.IPv6Mode = pick(t, "cidr6", cidrs6), usually(t, "ipv6Mode", "", model.ModeSLAAC, model.ModeExternal)
+	}
 	return n
 }
 
@@ -122,6 +130,10 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 	for _, destination := range some(t, "routes", destinations) {
 		r.Routes = append(r.Routes, model.Route{Destination: netip.MustParsePrefix(destination), Nexthop: pick(t, "next hop", addresses[1:4])})
 	}
+	for _, destination := range some(t, "IPv6 routes", destinations6) {
+		r.Routes = append(r.Routes, model.Route{Destination: netip.MustParsePrefix(destination), Nexthop: pick(t, "next hop", addresses6[1:])})
+	}
+	r.RouteExternal6 = rapid.Bool().Draw(t, "routes IPv6")
 	r.RouteExternal = rapid.Bool().Draw(t, "routes without NAT")
 	r.External = usually(t, "external", r.External, nil)
 	r.Peer = usually(t, "peer", r.Peer, nil)
@@ -132,7 +144,9 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 }
 
 // routedBy are disjoint prefixes, as the leader decides them. The second is a part of a widened network.
-var routedBy = map[string][]netip.Prefix{"r1": {netip.MustParsePrefix("10.0.0.0/24")}, "r2": {netip.MustParsePrefix("10.0.1.0/25")}}
+var routedBy = map[string][]netip.Prefix{
+	"r1": {netip.MustParsePrefix("10.0.0.0/24"), cidrs6[0]}, "r2": {netip.MustParsePrefix("10.0.1.0/25"), cidrs6[1]},
+}
 
 func drawStatus(t *rapid.T, router string) *model.RouterStatus {
 	return &model.RouterStatus{
@@ -148,6 +162,7 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 	return &model.Port{
 		MAC: mac, NetworkID: pick(t, "network", networks),
 		IP:       usually(t, "ip", pick(t, "ip", addresses[1:3]), addresses...),
+		IP6:      usually(t, "ip6", netip.Addr{}, addresses6...),
 		IPGiven:  rapid.Bool().Draw(t, "address is allocated"),
 		DeviceID: usually(t, "device", pick(t, "worker", []model.DeviceID{bridges["w1"][0], bridges["w2"][0], ""}), devices...),
 		Written:  model.Written{Origin: pick(t, "origin", []model.Origin{{}, {Kind: "VirtualMachine", UID: "1"}})},
@@ -222,6 +237,7 @@ func drawBalancer(t *rapid.T, name string) *model.LoadBalancer {
 		}
 		lb.Rules = append(lb.Rules, r)
 	}
+	lb.VIP6 = pick(t, "vip6", []netip.Addr{{}, model.DerivedVIP6, netip.MustParseAddr("fd00::200")})
 	lb.SessionAffinity = pick(t, "affinity", []int32{0, 0, 60})
 	lb.PreserveClientAddress = rapid.Bool().Draw(t, "preserves client addresses")
 	if how := usually(t, "health check", model.CheckTCP, "", model.CheckPing); how != "" {
@@ -285,6 +301,7 @@ func (w *world) balanceOnWorkers() {
 	for i, id := range networks[1:3] {
 		n := drawNetwork(w.t, id)
 		n.Type, n.SegmentID, n.CIDR, n.MTU = model.NetworkVXLAN, fmt.Sprint(200+i), cidrs[i], 1450
+		n.CIDR6, n.IPv6Mode, n.GatewayIP = usually(w.t, "cidr6", cidrs6[i], netip.Prefix{}), "", n.Prefix().Addr().Next().Next()
 		w.write(n)
 		p := drawPort(w.t, model.MAC{2, 0, 0, 0, 0, byte(i + 1)})
 		p.NetworkID, p.IP = id, addresses[1+i]

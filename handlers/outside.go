@@ -4,11 +4,11 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/handlers/arp"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 )
 
 // AnswerOutside is the rule by which a router's gateway answers the upstream router's
@@ -19,7 +19,7 @@ func (s Site) AnswerOutside(ip netip.Addr, mac model.MAC) flow.Rule {
 	r := ARPResponder{Switch: s.Integration, From: flow.Match{InPort: patch}, IP: ip, MAC: mac}.Rule()
 	r.Announce = &flow.Announcement{
 		Address: ip, Scope: s.External, Ports: []flow.Port{patch},
-		Frame: string(arp.Tagged(arp.GratuitousFrame(mac, ip), s.ExternalTag)),
+		Frame: string(packet.Tagged(packet.AnnouncementFrame(mac, ip), s.ExternalTag)),
 	}
 	return r
 }
@@ -71,7 +71,7 @@ func FloatingIPStands(db state.View, f *model.FloatingIP) bool {
 }
 
 // balancerNetworks is a fact, so that a change of members recomputes no floating IP.
-var balancerNetworks = state.NewFact(func(db state.View, name string) string {
+var balancerNetworks = state.NewFamilyFact(func(db state.View, name string) string {
 	if lb := db.LoadBalancer(name); lb != nil {
 		return lb.NetworkID
 	}
@@ -86,7 +86,7 @@ func CheckSNATAddress(db state.View, r *model.Router) *model.Problem {
 		return nil
 	}
 	if first := db.RouterBySNAT(r.External.NetworkID, ip); first != nil && first.Name != r.Name {
-		return waitfor.Another(model.KindRouter, r.Name, "external.ip", "another external address for router %s, because the older router %s has %s", r.Name, first.Name, ip)
+		return waitfor.Another(model.KindRouter, r.Name, db.Family().Field("external.ip"), "another external address for router %s, because the older router %s has %s", r.Name, first.Name, ip)
 	}
 	for f := range db.FloatingIPsByAddress(ip) {
 		other := db.Router(f.RouterName)

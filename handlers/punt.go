@@ -2,26 +2,11 @@ package handlers
 
 import (
 	"encoding/binary"
+	"hash/crc32"
 	"net/netip"
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
-)
-
-// Registers of a gateway's br-int, besides those of balancers.
-const (
-	RegRouterFlags = 4 // the flags below
-	RegNextHop     = 5 // the next hop of a static route into the external network; 0: none
-)
-
-// Flags in RegRouterFlags.
-const (
-	FlagTooLarge      = 1 << iota // where flow.CheckLength writes
-	FlagLengthChecked             // the packet fits the next network
-	FlagStaticRoute               // a static route leads into an internal network
-	FlagPunt                      // the packet goes to the controller, by the router's slow meter
-	FlagPuntBulk                  // likewise, by its meter for packets that are to be fragmented
-	FlagTranslate                 // it passes SNAT although its router has routeExternal
 )
 
 // RouterFlag matches packets on a gateway by one flag.
@@ -39,7 +24,7 @@ var SkipLengthCheck = Load(RegRouterFlags, FlagLengthChecked)
 // PuntReason says why a router hands a packet to the controller.
 type PuntReason uint8
 
-// The reasons, and what Punt.Argument holds for each.
+// The reasons, and what a Punt holds for each.
 const (
 	PuntExpiredInside   PuntReason = iota + 1 // its TTL has run out
 	PuntExpiredOutside                        // likewise, and it is from the external network
@@ -50,20 +35,21 @@ const (
 	PuntUnresolved                            // the address of a next hop whose MAC is unknown
 )
 
-// Punt is what the rules tell the controller about a packet. It replaces the packet's MAC addresses, which
-// the router has no more use for.
+// Punt is what the rules tell the controller about a packet. IP is in the address register. The rest replaces the
+// packet's MAC addresses, which the router has no more use for.
 type Punt struct {
 	Router   model.MAC
 	Reason   PuntReason
 	Argument [4]byte
+	IP       netip.Addr
 }
 
 // puntMarker is the first byte of the destination MAC of a punted packet.
 const puntMarker = 0x06
 
-// PuntAddress returns a Punt whose argument is an IPv4 address.
+// PuntAddress returns a Punt about an IPv4 address.
 func PuntAddress(router model.MAC, reason PuntReason, ip netip.Addr) Punt {
-	return Punt{router, reason, ip.As4()}
+	return Punt{Router: router, Reason: reason, IP: ip}
 }
 
 // PuntMTU returns a Punt whose argument is an MTU and a VLAN id.
@@ -73,16 +59,16 @@ func PuntMTU(router model.MAC, reason PuntReason, mtu, tag uint16) Punt {
 	return p
 }
 
-// ParsePunt reads the Punt in the MAC addresses of a frame.
+// ParsePunt reads the Punt in the MAC addresses of a frame, which lacks IP.
 func ParsePunt(frame []byte) (p Punt, ok bool) {
 	if len(frame) < 12 || frame[0] != puntMarker {
 		return p, false
 	}
-	return Punt{model.MAC(frame[6:12]), PuntReason(frame[1]), [4]byte(frame[2:6])}, true
+	return Punt{Router: model.MAC(frame[6:12]), Reason: PuntReason(frame[1]), Argument: [4]byte(frame[2:6])}, true
 }
 
 // Address returns the argument of PuntAddress.
-func (p Punt) Address() netip.Addr { return netip.AddrFrom4(p.Argument) }
+func (p Punt) Address() netip.Addr { return p.IP }
 
 // MTU returns the arguments of PuntMTU.
 func (p Punt) MTU() (mtu, tag uint16) {
@@ -96,15 +82,27 @@ func (p Punt) Actions() []flow.Action {
 		flag = FlagPuntBulk
 	}
 	a := p.Argument
-	return []flow.Action{
+	actions := []flow.Action{
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: p.Router},
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: model.MAC{puntMarker, byte(p.Reason), a[0], a[1], a[2], a[3]}},
 		Load(RegRouterFlags, flag),
 	}
+	if p.IP.Is4() {
+		actions = append(actions, flow.Load{Field: flow.FieldReg11, Value: uint64(AddressBits(p.IP))})
+	}
+	return actions
 }
 
-// AddressBits returns an IPv4 address as a register holds it.
-func AddressBits(ip netip.Addr) uint32 { return binary.BigEndian.Uint32(ip.AsSlice()) }
+// AddressBits returns the number that stands for an address in a register: an IPv4 address itself, or a hash of an
+// IPv6 address. That is never 0, and differs between addresses that differ only in their last 32 bits.
+func AddressBits(ip netip.Addr) uint32 {
+	b := ip.As16()
+	low := binary.BigEndian.Uint32(b[12:])
+	if ip.Is4() {
+		return low
+	}
+	return max(low^crc32.ChecksumIEEE(b[:12]), 1)
+}
 
 // Expired returns m for packets that a router must not forward, one match for each TTL.
 func Expired(m flow.Match) []flow.Match {

@@ -7,7 +7,7 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// ARPResponder is the rule by which a gateway itself answers the ARP requests for an
+// ARPResponder is the rule by which a gateway itself answers the ARP requests, or the neighbour solicitations, for an
 // address. The answer leaves by the port that the request came in by, with its tag.
 type ARPResponder struct {
 	Switch model.DPID
@@ -22,6 +22,9 @@ type ARPResponder struct {
 
 // Rule makes the rule.
 func (a ARPResponder) Rule() flow.Rule {
+	if a.IP.Is6() {
+		return a.neighbourRule()
+	}
 	m := a.From
 	m.EthType, m.ARPOp, m.ARPTPA = flow.EthTypeARP, flow.ARPRequest, flow.Host(a.IP)
 	actions := []flow.Action{
@@ -42,6 +45,20 @@ func (a ARPResponder) Rule() flow.Rule {
 	}
 	return flow.Rule{Switch: a.Switch, Table: flow.TableGwEntry, Priority: flow.PriorityARPGateway, Match: m,
 		Actions: append(actions, flow.Output{Port: flow.InPort})}
+}
+
+// neighbourRule writes what differs between responders, and leaves the rest to package neighbour. It wins over the
+// rules of a VIP, because a solicitation may be sent to the address itself.
+func (a ARPResponder) neighbourRule() flow.Rule {
+	m := a.From
+	m.EthType, m.IPProto, m.ICMPType, m.NDTarget = flow.EthTypeIPv6, flow.ProtoICMPv6, flow.Uint8(flow.NeighbourSolicitation), flow.Host(a.IP)
+	return flow.Rule{Switch: a.Switch, Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: m, Actions: []flow.Action{
+		flow.Move{From: flow.FieldEthSrc, To: flow.FieldEthDst},
+		flow.SetMAC{Field: flow.FieldEthSrc, MAC: a.MAC},
+		flow.Move{From: flow.FieldNDTarget, To: flow.FieldAddress},
+		flow.Resubmit{Table: flow.TableAdvertise},
+		flow.Resubmit{Table: flow.TableAdvertised},
+	}}
 }
 
 // Values of ICMP (RFC 792) and of the answer's TTL, as ONOS has them.

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -44,7 +45,7 @@ type RoutingTable struct {
 // RoutingTableOf returns the routing table of a router.
 func RoutingTableOf(db state.View, router string) RoutingTable { return routingTables.Of(db, router) }
 
-var routingTables = state.NewFact(func(db state.View, router string) (t RoutingTable) {
+var routingTables = state.NewFamilyFact(func(db state.View, router string) (t RoutingTable) {
 	r := db.Router(router)
 	if r == nil {
 		return t
@@ -59,7 +60,7 @@ var routingTables = state.NewFact(func(db state.View, router string) (t RoutingT
 		t.External, _ = subnetOf(db, r.External.NetworkID)
 	}
 	for _, p := range decide.RoutedPrefixes(db, r) {
-		if i := slices.IndexFunc(t.Internal, func(s Subnet) bool { return s.Prefix.Bits() <= p.Bits() && s.Prefix.Contains(p.Addr()) }); i >= 0 {
+		if i := slices.IndexFunc(t.Internal, func(s Subnet) bool { return ipam.Covers(s.Prefix, p) }); i >= 0 {
 			t.Routed = append(t.Routed, t.Internal[i])
 			t.Routed[len(t.Routed)-1].Prefix = p
 		}
@@ -71,7 +72,7 @@ var routingTables = state.NewFact(func(db state.View, router string) (t RoutingT
 		} else if t.External.Prefix.Contains(route.Nexthop) {
 			x.Via, x.External = t.External.ID, true
 		}
-		if route.Destination.Addr().Is4() && !t.connects(route.Destination) {
+		if db.Family().Has(route.Destination.Addr()) && !t.connects(route.Destination) {
 			t.Routes = append(t.Routes, x)
 		}
 	}
@@ -84,7 +85,7 @@ const minMTU, maxMTU = 68, 65000
 func subnetOf(db state.View, id string) (s Subnet, ok bool) {
 	n := db.Network(id)
 	tag, missing := VLANTag(db, id)
-	if n == nil || missing != nil || TunnelOf(db, id).Problem != nil || !n.Prefix().Addr().Is4() || n.Prefix().Bits() == 0 {
+	if n == nil || missing != nil || TunnelOf(db, id).Problem != nil || !db.Family().Has(n.Prefix().Addr()) || n.Prefix().Bits() == 0 {
 		return s, false
 	}
 	s = Subnet{ID: id, Prefix: n.Prefix(), Gateway: n.GatewayIP, Tag: tag, Tunnel: n.Type.IsTunnel()}
@@ -108,7 +109,7 @@ func (t RoutingTable) hasConnected(f func(Subnet) bool) bool {
 
 // connects reports whether a prefix lies within a connected network, where no static route applies.
 func (t RoutingTable) connects(p netip.Prefix) bool {
-	return t.hasConnected(func(s Subnet) bool { return s.Prefix.Bits() <= p.Bits() && s.Prefix.Contains(p.Addr()) })
+	return t.hasConnected(func(s Subnet) bool { return ipam.Covers(s.Prefix, p) })
 }
 
 // SubnetWith returns the internal network with an address.
@@ -161,7 +162,7 @@ func (t RoutingTable) Tunnels() []Subnet {
 // all its traffic. Its load balancers still need one.
 func WorksWithoutGateway(db state.View, router string) bool { return gatewayless.Of(db, router) }
 
-var gatewayless = state.NewFact(func(db state.View, router string) bool {
+var gatewayless = state.NewFamilyFact(func(db state.View, router string) bool {
 	r, site := db.Router(router), SiteOf(db, router)
 	return r != nil && r.External == nil && site.Hostname == "" && RequireMAC(site) == nil && RoutingTableOf(db, router).workersSuffice()
 })
@@ -193,17 +194,6 @@ func EntryRule(priority uint16, m flow.Match, tag uint16, actions ...flow.Action
 	}
 	return flow.Rule{Table: flow.TableGwEntry, Priority: priority, Match: m, Actions: actions}
 }
-
-// Registers of a worker's br-tun, besides RegSegment and RegMulticast.
-const (
-	RegCentral  = 1 // 1: the gateway routes the packet
-	RegTooLarge = 2
-	// RegDirect is 1 for a packet that has not passed a gateway. It becomes the conntrack mark of a
-	// connection to a balancer's member.
-	RegDirect = 3
-	// RegMTURank is how many of the distinct MTUs of a router's tunnel networks are smaller than that of the sender's.
-	RegMTURank = 7
-)
 
 // ToGateway are the actions of br-tun that leave a packet to the router's gateway.
 var ToGateway = []flow.Action{Load(RegCentral, 1), flow.Resubmit{Table: flow.TableForward}}

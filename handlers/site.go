@@ -17,7 +17,7 @@ import (
 type Site struct {
 	Router  string
 	MAC     model.MAC  // the router's in its networks
-	SNATIP  netip.Addr // what its VMs are seen with outside
+	SNATIP  netip.Addr // its external address, which SNAT gives its VMs
 	PeerIP  netip.Addr // the upstream router's
 	PeerMAC model.MAC
 	Zone    uint16 // of its SNAT on its gateway: a number that no other router has there
@@ -57,10 +57,17 @@ func (g Gateway) TunnelPatch() (onIntegration, onTunnel flow.Port) {
 // SiteOf returns the site of a router; its zero value if there is no such router.
 func SiteOf(db state.View, router string) Site { return sites.Of(db, router) }
 
-var sites = state.NewFact(func(db state.View, router string) Site {
+var sites *state.Fact[string, Site]
+
+func init() { sites = state.NewFamilyFact(siteOf) } // the IPv6 site reads the IPv4 one
+
+func siteOf(db state.View, router string) Site {
 	r := db.Router(router)
 	if r == nil {
 		return Site{}
+	}
+	if db.Family() == model.IPv6 {
+		return siteInIPv6(db, r)
 	}
 	s := Site{Router: r.Name, MAC: db.RouterMAC(r), SNATIP: r.SNATIP()}
 	if s.noSNAT = CheckSNATAddress(db, r); s.noSNAT != nil {
@@ -104,7 +111,25 @@ var sites = state.NewFact(func(db state.View, router string) Site {
 		}
 	}
 	return s
-})
+}
+
+// siteInIPv6 is the IPv4 site with IPv6 addresses. The switch learns the MAC of the IPv6 next hop itself. Until then,
+// packets go to the IPv4 next hop, which is mostly the same router, or else to the gateway's own MAC, which nobody takes.
+func siteInIPv6(db state.View, r *model.Router) Site {
+	s := SiteOf(db.In(model.IPv4), r.Name)
+	s.SNATIP, s.PeerIP, s.noSNAT = netip.Addr{}, netip.Addr{}, CheckSNATAddress(db, r)
+	if r.External == nil {
+		s.External, s.ExternalTag, s.noTag = "", 0, nil
+		return s
+	}
+	if s.PeerIP = r.Peer.IP; s.noSNAT == nil {
+		s.SNATIP = r.SNATIP()
+	}
+	if s.PeerMAC.IsZero() || s.PeerMAC.IsMulticast() {
+		s.PeerMAC = s.ExternalMAC
+	}
+	return s
+}
 
 // zoneOn returns the SNAT zone of a router on a gateway. It has none if another router's workers use that there:
 // the two would share connections.

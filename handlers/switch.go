@@ -108,19 +108,22 @@ func takesUnbound(db state.View, hostname string) bool {
 }
 
 // SwitchesOn returns the bridges of a node that have rules for VMs: br-int of a worker, and every
-// bridge with a port.
+// bridge with a port. In the IPv6 view they are only those with a port of a dual-stack network.
 func SwitchesOn(db state.View, hostname string) []Switch { return switchesOn.Of(db, hostname) }
 
-var switchesOn = state.NewFact(func(db state.View, hostname string) (out []Switch) {
+var switchesOn = state.NewFamilyFact(func(db state.View, hostname string) (out []Switch) {
 	n := db.Node(hostname)
 	if n == nil || !hasTenantBridges(n) || n.IntegrationDPID() == 0 {
 		return nil
 	}
 	segments := map[uint32]bool{}
-	if n.RunsVMs() {
+	if n.RunsVMs() && db.Family() == model.IPv4 {
 		segments[0] = true
 	}
 	for _, id := range NetworksOn(db, hostname) {
+		if db.Family() == model.IPv6 && !db.Addressing6(id).Prefix.IsValid() {
+			continue
+		}
 		for _, segment := range bridgesInUse.Of(db, networkOnNode{id, hostname}) {
 			segments[segment] = true
 		}

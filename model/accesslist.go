@@ -14,7 +14,7 @@ import (
 // end. The switches know it by a number.
 type AccessList struct {
 	Egress bool
-	Prefix netip.Prefix // IPv4; invalid: all addresses, unless there is a Group
+	Prefix netip.Prefix // invalid: all addresses, unless there is a Group
 	Group  string       // the addresses of the ports with this security group
 }
 
@@ -64,14 +64,16 @@ func (g *SecurityGroup) Lists() (out []AccessList) {
 
 // List is the list that the rule belongs to. If the rule has no effect, why says the reason.
 func (r *SecurityGroupRule) List() (l AccessList, why string) {
-	proto, known := r.ProtocolNumber()
-	if r.EtherType != nil && *r.EtherType != "" && !strings.EqualFold(*r.EtherType, "IPv4") {
-		return l, "etherType " + Shown(*r.EtherType) + " is not IPv4"
+	_, known := r.ProtocolNumber()
+	if r.EtherType != nil && *r.EtherType != "" && !strings.EqualFold(*r.EtherType, r.Family().String()) {
+		return l, "etherType " + Shown(*r.EtherType) + " is neither IPv4 nor IPv6"
 	}
 	switch {
+	case !known && strings.Contains(strings.ToUpper(*r.Protocol), "V6"):
+		return l, "protocol " + Shown(*r.Protocol) + " needs etherType IPv6"
 	case !known:
 		return l, "protocol " + Shown(*r.Protocol) + " is neither TCP, UDP, ICMP, SCTP, ANY nor a number"
-	case proto == protoICMP && (above(r.PortRangeMin, 255) || above(r.PortRangeMax, 255)):
+	case r.isICMP() && (above(r.PortRangeMin, 255) || above(r.PortRangeMax, 255)):
 		return l, "types and codes of ICMP end at 255"
 	case r.hasEmptyPortRange():
 		return l, "portRangeMin is greater than portRangeMax"
@@ -84,12 +86,31 @@ func (r *SecurityGroupRule) List() (l AccessList, why string) {
 	case r.RemoteGroupID != nil && *r.RemoteGroupID != "":
 		l.Group = *r.RemoteGroupID
 	case !r.RemoteIPPrefix.IsValid():
-	case !r.RemoteIPPrefix.Addr().Is4():
-		return l, "remoteIpPrefix " + r.RemoteIPPrefix.String() + " is not of IPv4"
+	case !r.Family().Has(r.RemoteIPPrefix.Addr()):
+		return l, "remoteIpPrefix " + r.RemoteIPPrefix.String() + " is not of " + r.Family().String()
 	case r.RemoteIPPrefix.Bits() > 0:
 		l.Prefix = r.RemoteIPPrefix.Masked()
 	}
 	return l, ""
+}
+
+// Family returns the one family that the rule allows: that of its etherType, else that of its remote prefix, else IPv4.
+func (r *SecurityGroupRule) Family() Family {
+	switch {
+	case r.EtherType != nil && *r.EtherType != "":
+		if strings.EqualFold(*r.EtherType, IPv6.String()) {
+			return IPv6
+		}
+	case r.RemoteGroupID == nil || *r.RemoteGroupID == "":
+		return FamilyOf(r.RemoteIPPrefix.Addr())
+	}
+	return IPv4
+}
+
+// isICMP reports whether the rule is about the ICMP of its family, so that its ports are a type and a code.
+func (r *SecurityGroupRule) isICMP() bool {
+	proto, _ := r.ProtocolNumber()
+	return proto == protoICMP || proto == protoICMPv6 && r.Family() == IPv6
 }
 
 func above(n *int32, limit int32) bool { return n != nil && *n > limit }
@@ -100,6 +121,8 @@ const (
 	protoTCP  = 6
 	protoUDP  = 17
 	protoSCTP = 132
+
+	protoICMPv6 = 58
 )
 
 // ProtocolNumber is the IP protocol of a rule; 0: any. ok is false if it has an unknown name.
@@ -110,8 +133,13 @@ func (r *SecurityGroupRule) ProtocolNumber() (n uint8, ok bool) {
 	switch strings.ToUpper(*r.Protocol) {
 	case "", "ANY":
 		return 0, true
-	case "ICMP":
+	case "ICMP", "1":
+		if r.Family() == IPv6 {
+			return protoICMPv6, true
+		}
 		return protoICMP, true
+	case "ICMPV6", "IPV6-ICMP":
+		return protoICMPv6, r.Family() == IPv6
 	case ProtocolTCP:
 		return protoTCP, true
 	case ProtocolUDP:

@@ -42,12 +42,15 @@ func TestARuleWithoutEffectSaysWhy(t *testing.T) {
 	}{
 		{model.SecurityGroupRule{Direction: "ingress"}, ""},
 		{model.SecurityGroupRule{Direction: "egress", EtherType: new("ipv4"), Protocol: new("132")}, ""},
-		{model.SecurityGroupRule{Direction: "egress", EtherType: new("IPv6")}, `etherType IPv6`},
+		{model.SecurityGroupRule{Direction: "egress", EtherType: new("IPv6")}, ""},
+		{model.SecurityGroupRule{Direction: "egress", EtherType: new("ARP")}, `etherType ARP`},
+		{model.SecurityGroupRule{Direction: "egress", Protocol: new("ICMPv6")}, `needs etherType IPv6`},
+		{model.SecurityGroupRule{Direction: "ingress", RemoteIPPrefix: netip.MustParsePrefix("fd00::/8")}, ""},
 		{model.SecurityGroupRule{Direction: "both"}, `direction both`},
 		{model.SecurityGroupRule{Direction: "ingress", Protocol: new("HTTP")}, `protocol HTTP`},
 		{model.SecurityGroupRule{Direction: "ingress", Protocol: new("256")}, `protocol 256`},
 		{model.SecurityGroupRule{Direction: "ingress", Protocol: new("icmp"), PortRangeMin: new(int32(256))}, `ICMP end at 255`},
-		{model.SecurityGroupRule{Direction: "ingress", RemoteIPPrefix: netip.MustParsePrefix("fd00::/8")}, `remoteIpPrefix fd00::/8`},
+		{model.SecurityGroupRule{Direction: "ingress", EtherType: new("IPv4"), RemoteIPPrefix: netip.MustParsePrefix("fd00::/8")}, `remoteIpPrefix fd00::/8`},
 	} {
 		g := &model.SecurityGroup{ID: "g", Rules: []model.SecurityGroupRule{c.rule}}
 		_, why := c.rule.List()

@@ -141,7 +141,7 @@ func Sizes(o Object) (sizes []Size) {
 }
 
 func (r *SecurityGroupRule) portMasks() int {
-	if proto, _ := r.ProtocolNumber(); proto == protoICMP {
+	if r.isICMP() {
 		return 1
 	}
 	return portMasks(r.PortRangeMin, r.PortRangeMax)

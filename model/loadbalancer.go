@@ -16,6 +16,8 @@ type LoadBalancer struct {
 	NetworkID   string             `json:"networkId"`
 	Members     []netip.Addr       `json:"members,omitempty"` // sorted, without duplicates
 	Rules       []LoadBalancerRule `json:"rules,omitempty"`
+	// VIP6 adds IPv6. It may be DerivedVIP6.
+	VIP6 netip.Addr `json:"vip6,omitzero" since:"16"`
 	// SessionAffinity is for how many seconds after its last packet a client keeps its member; 0:
 	// each connection gets one of its own.
 	SessionAffinity int32        `json:"sessionAffinity,omitempty"`
@@ -66,7 +68,7 @@ type LoadBalancerStatus struct {
 	Name string `json:"name"`
 	// Life is Created of the balancer that this is about.
 	Life int64 `json:"life"`
-	// GroupID is the OpenFlow group of the balancer, 0x6b000000 to 0x6b7fffff.
+	// GroupID is the OpenFlow group of the balancer, 0x6b000000 to 0x6b3fffff.
 	GroupID uint32 `json:"groupId"`
 	// Members are those that the balancer has and those that it had: connections stay with a
 	// member that is removed. They are sorted.
@@ -97,9 +99,15 @@ func (l *LoadBalancer) Validate(f *Faults) {
 		f.Add("sourceRanges has %d entries, of at most %d", n, MaxSourceRanges)
 	}
 	for i, p := range l.SourceRanges {
-		if !p.Addr().Is4() || p != p.Masked() {
-			f.Add("sourceRanges[%d] %s is not an IPv4 prefix without host bits", i, p)
+		switch {
+		case !p.IsValid() || p != p.Masked():
+			f.Add("sourceRanges[%d] %s is not an IP prefix without host bits", i, p)
+		case p.Addr().Is6() && !l.VIP6.IsValid():
+			f.Add("sourceRanges[%d] %s is an IPv6 prefix, which needs vip6", i, p)
 		}
+	}
+	if l.VIP6 != DerivedVIP6 {
+		validateHost6(f, "vip6", l.VIP6)
 	}
 	before := len(*f)
 	targets := map[string]int32{}

@@ -44,6 +44,12 @@ type Network struct {
 	HostRoutes   []HostRoute  `json:"hostRoutes,omitempty"`
 	IPPool       IPPool       `json:"ipPool"`
 	DNSes        []netip.Addr `json:"dnses,omitempty"`
+	// CIDR6 makes the network dual-stack. Gateway6 has the default of GatewayIP6.
+	CIDR6      netip.Prefix `json:"cidr6,omitzero" since:"16"`
+	GatewayIP6 netip.Addr   `json:"gatewayIp6,omitzero" since:"16"`
+	IPv6Mode   IPv6Mode     `json:"ipv6Mode,omitempty" since:"16"`
+	// CIDR6From is the id of the network from whose RoutedPrefixes the store allocates CIDR6.
+	CIDR6From string `json:"cidr6From,omitempty" since:"16" rules:"-"`
 	// PhysicalNetwork names the entry of the nodes' PhysIntfs that carries a FLAT or VLAN network.
 	// Empty: each node chooses, see Node.UplinksFor.
 	PhysicalNetwork string `json:"physicalNetwork,omitempty"`
@@ -130,6 +136,7 @@ func (n *Network) Validate(f *Faults) {
 	n.Bandwidth.Validate(f)
 	n.validateSegment(f)
 	n.DHCPOptions.Validate(f)
+	n.validateIPv6(f)
 	ValidateRoutedPrefixes(n.RoutedPrefixes, f)
 	if n.IPPool.Start.Is4() != n.IPPool.End.Is4() {
 		f.Add("ipPool goes from %s to %s: both must be IPv4 or both IPv6", n.IPPool.Start, n.IPPool.End)
@@ -195,13 +202,11 @@ func (n *Network) Warnings() (out []string) {
 	}
 	if len(n.RoutedPrefixes) > 0 && n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("routedPrefixes has no effect: a %s network cannot be a router's external network", n.Type))
-	} else if i := slices.IndexFunc(n.RoutedPrefixes, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 {
-		out = append(out, fmt.Sprintf("routedPrefixes[%d] grants nothing: routers forward no IPv6", i))
 	}
 	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))
 	}
-	return append(out, n.dhcpWarnings()...)
+	return slices.Concat(out, n.dhcpWarnings(), n.ipv6Warnings())
 }
 
 // Bridge returns the name of the bridge that the network's VMs are plugged into.

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -16,6 +15,8 @@ type Port struct {
 	NetworkID string     `json:"networkId"`
 	MAC       MAC        `json:"mac"`
 	IP        netip.Addr `json:"ip"` // invalid: none
+	// IP6 replaces the IPv6 address that the port would have by default; see Addressing6.
+	IP6 netip.Addr `json:"ip6,omitzero" since:"16"`
 	// IPGiven says that kvnet chooses the address, from the network's ipPool.
 	IPGiven bool `json:"ipGiven,omitempty"`
 	// DeviceID is the integration bridge of the worker that runs the VM, for
@@ -150,6 +151,10 @@ func (p *Port) Validate(f *Faults) {
 	if p.MAC.IsMulticast() {
 		f.Add("macAddress %q is the address of a group, which no interface has", p.MAC)
 	}
+	validateHost6(f, "ipAddress6", p.IP6)
+	if p.IP6.IsValid() && p.IP.Is6() {
+		f.Add("ipAddress %s must be an IPv4 address beside ipAddress6", p.IP)
+	}
 	p.Bandwidth.Validate(f)
 }
 
@@ -157,11 +162,6 @@ func (p *Port) Validate(f *Faults) {
 func (p *Port) Warnings() (out []string) {
 	if w := noSwitch("deviceId", p.DeviceID); w != "" {
 		out = append(out, w)
-	}
-	for i, a := range p.AllowedAddresses {
-		if !a.Addr().Is4() {
-			out = append(out, fmt.Sprintf("allowedAddresses[%d] has no effect: %s is not of IPv4", i, a))
-		}
 	}
 	return out
 }

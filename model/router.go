@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/netip"
+	"strings"
 )
 
 // Router is a tenant's router: it joins internal networks and, through an
@@ -22,6 +23,8 @@ type Router struct {
 	// RouteExternal routes the internal networks to the external one without NAT. RouterStatus.Routed says which.
 	// EnableSNAT then concerns only the others.
 	RouteExternal bool `json:"routeExternal,omitempty" since:"16"`
+	// RouteExternal6 is RouteExternal for IPv6, which has no other path to the external network.
+	RouteExternal6 bool `json:"routeExternal6,omitempty" since:"16"`
 	// Gateway is the hostname that a client wrote. GatewayWrite grows with each write
 	// that names one. The leader acts if it differs from RouterStatus.GatewayWrite, as
 	// controllers in Kubernetes compare generation and observedGeneration.
@@ -33,7 +36,7 @@ type Router struct {
 
 // Route is a static route of a router. Its next hop lies in one of the router's networks.
 type Route struct {
-	Destination netip.Prefix `json:"destination"` // IPv4, without host bits
+	Destination netip.Prefix `json:"destination"` // without host bits
 	Nexthop     netip.Addr   `json:"nexthop"`
 }
 
@@ -42,16 +45,18 @@ type External struct {
 	// IPText is the address as the client wrote it (ONOS keeps it as text).
 	IPText    string `json:"ip"`
 	NetworkID string `json:"network"`
+	// IP6 replaces the IPv6 address that the router would have by default; see Addressing6.
+	IP6 netip.Addr `json:"ip6,omitzero" since:"16"`
 }
 
 // IP is the parsed address: the one that SNAT uses. It is invalid if the text is
-// no IPv4 address.
+// no IPv4 address, except in the IPv6 view of a router, where it is IP6.
 func (e *External) IP() netip.Addr {
 	if e == nil {
 		return netip.Addr{}
 	}
 	a, err := netip.ParseAddr(e.IPText)
-	if err != nil || !a.Is4() {
+	if err != nil || !a.Is4() && a != e.IP6 {
 		return netip.Addr{}
 	}
 	return a
@@ -60,6 +65,8 @@ func (e *External) IP() netip.Addr {
 // PeerRouter is the upstream router of a router.
 type PeerRouter struct {
 	IP netip.Addr `json:"ip"`
+	// IP6 is the IPv6 next hop, by default the IPv6 gateway of the external network.
+	IP6 netip.Addr `json:"ip6,omitzero" since:"16"`
 	// MAC is the address that a client wrote, or zero. Write counts the writes
 	// that named a MAC or another IP.
 	MAC   MAC    `json:"mac"`
@@ -140,6 +147,15 @@ func (r *Router) Validate(f *Faults) {
 	}
 	r.Bandwidth.Validate(f)
 	r.validateRoutes(f)
+	if r.External != nil && r.External.IP6.IsValid() {
+		validateHost6(f, "external.ip6", r.External.IP6)
+		if strings.Contains(r.External.IPText, ":") {
+			f.Add("external.ip %s must be an IPv4 address beside external.ip6", r.External.IPText)
+		}
+	}
+	if r.Peer != nil && !LinkLocal.Contains(r.Peer.IP6) {
+		validateHost6(f, "peerRouter.ip6", r.Peer.IP6)
+	}
 }
 
 // MaxRoutes is the number of static routes that a router may have.
@@ -155,18 +171,18 @@ func (r *Router) validateRoutes(f *Faults) {
 	for i, route := range r.Routes {
 		to, hop := route.Destination, route.Nexthop
 		switch j, twice := first[to]; {
-		case !to.IsValid() || !to.Addr().Is4():
-			f.Add("routes[%d].destination %s is not an IPv4 prefix", i, to)
+		case !to.IsValid() || to.Addr().Is4In6():
+			f.Add("routes[%d].destination %s is not an IPv4 or IPv6 prefix", i, to)
 		case to != to.Masked():
-			f.Add("routes[%d].destination %s has host bits: write %s or %s/32", i, to, to.Masked(), to.Addr())
+			f.Add("routes[%d].destination %s has host bits: write %s or %s/%d", i, to, to.Masked(), to.Addr(), to.Addr().BitLen())
 		case twice:
 			f.Add("routes[%d].destination %s is also that of routes[%d]", i, to, j)
 		default:
 			first[to] = i
 		}
-		switch {
-		case !hop.Is4():
-			f.Add("routes[%d].nexthop %s is not an IPv4 address", i, hop)
+		switch family := FamilyOf(to.Addr()); {
+		case !family.Has(hop):
+			f.Add("routes[%d].nexthop %s is not an %s address", i, hop, family)
 		case hop == r.SNATIP():
 			f.Add("routes[%d].nexthop %s is the router's own external address", i, hop)
 		}

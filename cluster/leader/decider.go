@@ -119,7 +119,7 @@ func NewDecider(c DeciderConfig) *Decider {
 	}
 	return &Decider{c: c, lost: map[string]loss{}, carriers: map[string]map[string]carrier{},
 		zones:  newNumbers(decide.NewAllocator(uint32(FirstZone(c.ZoneBase)), uint32(model.ZoneSNATMax))),
-		groups: newNumbers(decide.NewAllocator(flow.GroupIDMin, model.AskingGroup(flow.GroupIDMin)-1)),
+		groups: newNumbers(decide.NewAllocator(flow.GroupIDMin, model.IPv6Group(flow.GroupIDMin)-1)),
 		macs:   newNumbers(decide.NewExternalMACs()),
 		tracks: newNumbers(decide.NewAllocator(uint32(model.ZoneNetworks), math.MaxUint16)),
 		nodes:  map[string]struct{}{}, routers: map[string]struct{}{}, balancers: map[string]struct{}{}, ports: map[string]struct{}{},
@@ -309,9 +309,18 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		d.networks[c.Key] = struct{}{}
 		d.markEach(snap.RoutersByInternal(c.Key))
 		d.markEach(snap.RoutersByExternal(c.Key))
+		for l := range snap.LoadBalancersByNetwork(c.Key) {
+			d.markDualStack(snap, l.Name)
+		}
 	case model.KindNetworkStatus:
 		follow(d.tracks, c, func(s *model.NetworkStatus) uint32 { return uint32(s.Zone) }, snap.NetworkStatus(c.Key) != nil)
 		d.networks[c.Key] = struct{}{}
+	case model.KindPort:
+		for _, p := range model.Versions[*model.Port](c) {
+			for name := range snap.LoadBalancersByMember(p.NetworkID, p.IP) {
+				d.markDualStack(snap, name)
+			}
+		}
 	case model.KindPolicy:
 		d.policy = true
 	case model.KindLoadBalancer:
@@ -319,6 +328,13 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 	case model.KindLoadBalancerStatus:
 		follow(d.groups, c, func(s *model.LoadBalancerStatus) uint32 { return s.GroupID }, snap.LoadBalancerStatus(c.Key) != nil)
 		d.balancers[c.Key] = struct{}{}
+	}
+}
+
+// markDualStack marks a load balancer if it has IPv6. The IPv6 addresses of its members follow from their ports and network.
+func (d *Decider) markDualStack(snap state.Snapshot, name string) {
+	if snap.LoadBalancer(name).VIP6.IsValid() {
+		d.balancers[name] = struct{}{}
 	}
 }
 
@@ -342,7 +358,7 @@ func (d *Decider) routedChanged(snap state.Snapshot, c model.Change) {
 		}
 		for r := range snap.RoutersWithRouteExternal() {
 			for _, id := range r.Internal {
-				if n := snap.Network(id); n != nil && slices.ContainsFunc(st.Routed, n.Prefix().Overlaps) {
+				if n := snap.Network(id); n != nil && (slices.ContainsFunc(st.Routed, n.Prefix().Overlaps) || slices.ContainsFunc(st.Routed, n.CIDR6.Overlaps)) {
 					d.routers[r.Name] = struct{}{}
 				}
 			}

@@ -23,7 +23,7 @@ func (d *Decider) Checked(ctx context.Context, states map[string]map[netip.Addr]
 			if l == nil || old == nil {
 				continue
 			}
-			if next := decide.Checked(l, old, members); !same(old, next) {
+			if next := decide.Checked(snap.WithAllMembers(l), old, members); !same(old, next) {
 				ds = append(ds, store.Decision{Old: old, New: next})
 			}
 		}

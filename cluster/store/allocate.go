@@ -14,6 +14,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -38,7 +39,7 @@ type AllocationError struct {
 func (e *AllocationError) Error() string { return e.Reason }
 
 // Allocate is PutUnder for one object, and fills in what the object lacks: the segment id of a tunnel
-// network, the MAC and the external address of a router, the address of a floating IP, the VIP of a
+// network or its IPv6 prefix, the MAC and the external address of a router, the address of a floating IP, the VIP of a
 // balancer, or the salt of a security group. An address that w.New has and w.Old had not must be a free one
 // of its network's pool, or one that it may share. The transaction requires all new values to be unused. w.New is not modified.
 func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
@@ -134,6 +135,9 @@ func complete(db state.View, w Write) (model.Object, error) {
 		if n.Type.IsTunnel() && n.SegmentID == "" {
 			n.SegmentID, err = freeSegment(db, from)
 		}
+		if err == nil && n.CIDR6From != "" && !n.CIDR6.IsValid() {
+			n.CIDR6, err = freePrefix(db, &n)
+		}
 		return &n, err
 	case *model.Router:
 		r := *o
@@ -143,7 +147,7 @@ func complete(db state.View, w Write) (model.Object, error) {
 		if r.External != nil {
 			var ip netip.Addr
 			ip, err = address(r.External.NetworkID, r.SNATIP())
-			r.External = &model.External{IPText: ip.String(), NetworkID: r.External.NetworkID}
+			r.External = &model.External{IPText: ip.String(), NetworkID: r.External.NetworkID, IP6: r.External.IP6}
 		}
 		return &r, err
 	case *model.FloatingIP:
@@ -188,6 +192,24 @@ func freeSegment(db state.View, from uint64) (string, error) {
 		}
 	}
 	return "", &AllocationError{Exhausted: true, Reason: "all segment ids are in use"}
+}
+
+// freePrefix returns a cidr6 inside the routedPrefixes of n.CIDR6From that no other network has.
+func freePrefix(db state.View, n *model.Network) (netip.Prefix, error) {
+	provider := db.Network(n.CIDR6From)
+	if provider == nil {
+		return netip.Prefix{}, &AllocationError{Network: n.CIDR6From, Reason: fmt.Sprintf("network %s does not exist", n.CIDR6From)}
+	}
+	var used []netip.Prefix
+	for other := range db.Networks() {
+		if other.CIDR6.IsValid() && other.ID != n.ID {
+			used = append(used, other.CIDR6)
+		}
+	}
+	if p, ok := ipam.FreePrefix(provider.RoutedPrefixes, used, model.Prefix6Bits); ok {
+		return p, nil
+	}
+	return netip.Prefix{}, &AllocationError{provider.ID, true, fmt.Sprintf("the routedPrefixes of network %s have no free IPv6 /64", provider.ID)}
 }
 
 // freeMAC returns a locally administered unicast address that no port or router has.

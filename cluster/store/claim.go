@@ -42,6 +42,9 @@ func claimsOf(obj model.Object) (out []claim) {
 		if id, ok := o.Segment(); ok && o.Type.IsTunnel() {
 			out = append(out, claim{prefix: fmt.Sprintf("%ssegment/%d/", refPrefix, id), what: fmt.Sprint("segment id ", id)})
 		}
+		if o.CIDR6From != "" && o.CIDR6.IsValid() {
+			out = append(out, claim{prefix: refPrefix + "cidr6/" + o.CIDR6.Addr().String() + "/", what: "prefix " + o.CIDR6.String()})
+		}
 	case *model.Router:
 		if !o.MAC.IsZero() {
 			out = append(out, claim{prefix: refPrefix + "mac/" + o.MAC.String() + "/", what: "MAC " + o.MAC.String()})

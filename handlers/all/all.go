@@ -15,6 +15,7 @@ import (
 	"kvnet/handlers/health"
 	"kvnet/handlers/internal/external"
 	"kvnet/handlers/internal/icmp"
+	"kvnet/handlers/internal/neighbour"
 	"kvnet/handlers/internal/reach"
 	"kvnet/handlers/internal/switching"
 	"kvnet/handlers/internal/virtualip"
@@ -58,7 +59,7 @@ var features = []feature{
 		owners: []owner{{kind: model.KindRouter, pattern: "=", reported: true}},
 		service: func(e env) service {
 			p := routerarp.NewProber(routerarp.ProberConfig{DB: e.DB, Sender: e.NextHopSender, Tables: e.Sender, Learner: e.Recorder, Logger: e.Logger})
-			return service{receive: p.HandlePacketIn, alsoFrom: []string{liveness.Name}, loop: Loop{"find MACs of upstream routers", p.Run}}
+			return service{receive: frames(p.HandlePacketIn), alsoFrom: []string{liveness.Name}, loops: []Loop{{"find MACs of upstream routers", p.Run}}}
 		},
 	},
 	{
@@ -67,7 +68,7 @@ var features = []feature{
 		service: func(e env) service {
 			p := liveness.NewProber(liveness.Config{DB: e.DB, Sender: e.Sender, HeardElsewhere: e.HeardElsewhere, Logger: e.Logger})
 			e.out.Answers = p.Answers
-			return service{receive: p.HandlePacketIn, loop: Loop{"probe unresponsive gateways", p.Run}}
+			return service{receive: frames(p.HandlePacketIn), loops: []Loop{{"probe unresponsive gateways", p.Run}}}
 		},
 	},
 	{
@@ -75,7 +76,7 @@ var features = []feature{
 		owners: []owner{{kind: model.KindNode, pattern: "="}},
 		service: func(e env) service {
 			p := reach.NewProber(e.DB, e.Sender, e.Logger)
-			return service{receive: p.HandlePacketIn, loop: Loop{"probe the paths between gateways and workers", p.Run}}
+			return service{receive: frames(p.HandlePacketIn), loops: []Loop{{"probe the paths between gateways and workers", p.Run}}}
 		},
 	},
 	{
@@ -88,7 +89,7 @@ var features = []feature{
 		service: func(e env) service {
 			a := asker.New(asker.Config{DB: e.DB, Sender: e.Sender, Learner: e.Recorder, Logger: e.Logger, Metrics: e.metrics})
 			e.out.OtherPorts = a.OtherPorts
-			return service{receive: a.HandlePacketIn, alsoFrom: []string{loadbalancer.Name}, loop: Loop{"recover connections", a.Run}}
+			return service{receive: a.HandlePacket, alsoFrom: []string{loadbalancer.Name}, loops: []Loop{{"recover connections", a.Run}}}
 		},
 	},
 	{
@@ -107,7 +108,7 @@ var features = []feature{
 		owners: []owner{{kind: model.KindRouter, pattern: "="}},
 		service: func(e env) service {
 			s := icmp.NewService(e.DB, e.Sender, e.Logger)
-			return service{receive: s.HandlePacketIn, loop: Loop{"send ICMP errors and fragments", s.Run}}
+			return service{receive: s.HandlePacket, loops: []Loop{{"send ICMP errors and fragments", s.Run}}}
 		},
 	},
 	{
@@ -127,7 +128,7 @@ var features = []feature{
 		metrics: health.NewMetrics,
 		service: func(e env) service {
 			c := health.New(health.Config{DB: e.DB, Sender: e.Sender, Recorder: e.Recorder, Logger: e.Logger, Metrics: e.metrics})
-			return service{receive: c.HandlePacketIn, loop: Loop{"check members of balancers", c.Run}}
+			return service{receive: frames(c.HandlePacketIn), loops: []Loop{{"check members of balancers", c.Run}}}
 		},
 	},
 	{
@@ -158,7 +159,7 @@ var features = []feature{
 		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
 		service: func(e env) service {
 			l := virtualip.NewListener(e.DB, e.Recorder, e.Logger)
-			return service{receive: l.HandlePacketIn, loop: Loop{"follow virtual addresses", l.Run}}
+			return service{receive: frames(l.HandlePacketIn), loops: []Loop{{"follow virtual addresses", l.Run}}}
 		},
 	},
 	{
@@ -174,7 +175,7 @@ var features = []feature{
 		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
 		service: func(e env) service {
 			l := moving.NewListener(e.Recorder, e.Logger)
-			return service{receive: l.HandlePacketIn, loop: Loop{"follow live migrations", l.Run}}
+			return service{receive: frames(l.HandlePacketIn), loops: []Loop{{"follow live migrations", l.Run}}}
 		},
 	},
 	{
@@ -182,16 +183,26 @@ var features = []feature{
 		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
 		service: func(e env) service {
 			r := dhcp.NewResponder(dhcp.ResponderConfig{DB: e.DB, Logger: e.Logger, Send: e.sendToPort, Times: e.DHCP})
-			svc := service{receive: r.HandlePacketIn}
+			svc := service{receive: frames(r.HandlePacketIn), loops: []Loop{
+				{"repeat router advertisements", func(ctx context.Context) error { return r.Advertise(ctx, e.Sender) }},
+			}}
 			if e.Declines != nil {
-				svc.loop = Loop{"record declined leases", func(ctx context.Context) error { return r.RecordDeclines(ctx, e.Declines) }}
+				svc.loops = append(svc.loops, Loop{"record declined leases", func(ctx context.Context) error { return r.RecordDeclines(ctx, e.Declines) }})
 			}
 			return svc
 		},
 	},
 	{
+		rules:  neighbour.New,
+		owners: []owner{{kind: model.KindNode, pattern: "="}},
+		service: func(e env) service {
+			return service{receive: neighbour.NewResponder(e.sendToPort, e.Logger).HandlePacket, alsoFrom: []string{dhcp.Name}}
+		},
+	},
+	{
 		rules: securitygroup.New,
 		owners: []owner{
+			{kind: model.KindNetwork, pattern: "network/="},
 			{kind: model.KindSecurityGroup, pattern: "group/="},
 			{kind: model.KindLoadBalancer, pattern: "check/="},
 			{kind: model.KindNode, pattern: "node/="},

@@ -24,7 +24,7 @@ func ObjectOf(o flow.Owner) (kind model.Kind, key, part string) {
 		if at >= len(parts) || !begins(name, x.pattern, url.PathEscape(parts[at])) {
 			continue
 		}
-		if at+2 < len(parts) { // KEY/port/MAC, KEY/member/IP
+		if at+2 < len(parts) && parts[at+2] != handlers.IPv6Owner { // KEY/port/MAC, KEY/member/IP
 			part = parts[at+2]
 		}
 		return x.kind, parts[at], part

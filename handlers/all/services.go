@@ -16,6 +16,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -53,6 +54,9 @@ type Leader struct {
 	HeardElsewhere func(ctx context.Context, sw model.DPID) bool
 	// Subscribe delivers to r, once each, the packets that rules of the handlers send.
 	Subscribe func(r Receiver, handlers ...string)
+	// SubscribePackets is used instead if it is set. Without the metadata that it delivers, routers resolve no next
+	// hops, translate no ICMP errors and record no remapped ports.
+	SubscribePackets func(r func(desired.Packet), handlers ...string)
 }
 
 // Loop is background work of the leader.
@@ -73,9 +77,24 @@ type Term struct {
 // service is the part of a feature that runs on the leader. All fields are optional.
 type service struct {
 	// receive gets the packets of the feature's own rules, and of the handlers in alsoFrom.
-	receive  Receiver
+	receive  func(desired.Packet)
 	alsoFrom []string
-	loop     Loop
+	loops    []Loop
+}
+
+// frames adapts a receiver that needs no metadata.
+func frames(r Receiver) func(desired.Packet) {
+	return func(p desired.Packet) { r(p.Switch, p.InPort, p.Frame) }
+}
+
+func (l Leader) subscribe(r func(desired.Packet), handlers ...string) {
+	if l.SubscribePackets != nil {
+		l.SubscribePackets(r, handlers...)
+		return
+	}
+	l.Subscribe(func(sw model.DPID, inPort uint32, frame []byte) {
+		r(desired.Packet{Switch: sw, InPort: inPort, Frame: frame})
+	}, handlers...)
 }
 
 // env is what a feature creates its service from.
@@ -114,11 +133,9 @@ func (s *Services) ForTerm(ctx context.Context, l Leader) Term {
 		}
 		svc := f.service(env{Leader: l, metrics: s.metrics[i], sendToPort: send, out: &t})
 		if svc.receive != nil {
-			l.Subscribe(svc.receive, append([]string{f.rules().Name}, svc.alsoFrom...)...)
+			l.subscribe(svc.receive, append([]string{f.rules().Name}, svc.alsoFrom...)...)
 		}
-		if svc.loop.Run != nil {
-			t.Loops = append(t.Loops, svc.loop)
-		}
+		t.Loops = append(t.Loops, svc.loops...)
 	}
 	return t
 }

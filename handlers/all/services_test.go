@@ -2,8 +2,6 @@ package all_test
 
 import (
 	"log/slog"
-	"reflect"
-	"runtime"
 	"slices"
 	"testing"
 
@@ -24,11 +22,11 @@ func (unreadSwitch) DPID() model.DPID { return 0xa1 }
 func TestEachReceiverGetsAPacketWithAnUnknownCookieOnce(t *testing.T) {
 	db, log := state.New(), slog.New(slog.DiscardHandler)
 	engine := reconcile.New(reconcile.Config{DB: db, Handlers: all.Handlers(), Logger: log})
-	received := map[string]int{} // by the name of the receiving method
+	received := map[string]int{} // by the feature's handler
 	var sources []string
 	all.NewServices(prometheus.NewRegistry()).ForTerm(t.Context(), all.Leader{DB: db, Logger: log,
-		Subscribe: func(r all.Receiver, handlers ...string) {
-			name := runtime.FuncForPC(reflect.ValueOf(r).Pointer()).Name()
+		Subscribe: func(_ all.Receiver, handlers ...string) {
+			name := handlers[0]
 			received[name], sources = 0, append(sources, handlers...)
 			engine.Subscribe(func(model.DPID, uint32, []byte) { received[name]++ }, handlers...)
 		},

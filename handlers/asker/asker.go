@@ -2,7 +2,9 @@ package asker
 
 import (
 	"context"
+	"encoding/binary"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +13,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -76,16 +79,24 @@ func New(c Config) *Asker {
 
 // HandlePacketIn takes in a packet that a rule of SNAT has sent. It never blocks, and frame is
 // not used afterwards.
-func (a *Asker) HandlePacketIn(sw model.DPID, _ uint32, frame []byte) {
+func (a *Asker) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
+	a.HandlePacket(desired.Packet{Switch: sw, InPort: inPort, Frame: frame})
+}
+
+// HandlePacket is HandlePacketIn with the metadata that reports of remapped ports need.
+func (a *Asker) HandlePacket(p desired.Packet) {
 	if !a.running.Load() {
 		return
 	}
-	s, err := parse(frame)
+	s, err := parse(p.Frame)
 	if err != nil {
 		return // anybody outside may send anything
 	}
+	if vm := p.Address(model.IPv4); !vm.IsUnspecified() && s.far.Addr().Is4() {
+		s.origin = netip.AddrPortFrom(vm, binary.BigEndian.Uint16(p.Register[10:])) // the low half of flow.FieldReg10
+	}
 	select {
-	case a.queue <- packet{sw, s}:
+	case a.queue <- packet{p.Switch, s}:
 	default:
 		a.config.Metrics.WithLabelValues(dropped).Inc()
 	}

@@ -18,6 +18,7 @@ import (
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/snat"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -102,15 +103,19 @@ func (g *gateway) OtherPortsChanged(_ context.Context, router string, change fun
 // tells brings what the gateway says when a connection with another port begins or ends.
 func (g *gateway) tells(o model.OtherPort, ends bool) {
 	if ends {
-		g.comes(segment{router: originOf(o), next: handlertest.RouterMAC, far: netip.AddrPortFrom(handlertest.SNATIP, o.Port), to: o.Far, ends: true})
+		g.comes(segment{origin: o.VM, next: handlertest.RouterMAC, far: netip.AddrPortFrom(handlertest.SNATIP, o.Port), to: o.Far, ends: true})
 		return
 	}
 	g.returnLookup(o, g.reportSYN(o))
 }
 
-// originOf is the source MAC in which the gateway reports the address and port of a VM.
-func originOf(o model.OtherPort) model.MAC {
-	return model.MAC(binary.BigEndian.AppendUint16(o.VM.Addr().AsSlice(), o.VM.Port()))
+// originOf is the address register in which the gateway reports the address and port of a VM.
+func originOf(vm netip.AddrPort) (register [16]byte) {
+	if vm.IsValid() {
+		binary.BigEndian.PutUint16(register[10:], vm.Port())
+		copy(register[12:], vm.Addr().AsSlice())
+	}
+	return register
 }
 
 // reportSYN reports the beginning of a remapped connection, and returns the leader's lookup.
@@ -130,9 +135,7 @@ func (g *gateway) reportSYN(o model.OtherPort) []byte {
 }
 
 func (g *gateway) returnLookup(o model.OtherPort, lookup []byte) {
-	origin := originOf(o)
-	copy(lookup[len(origin):], origin[:])
-	g.asker.HandlePacketIn(0xa1, 1, lookup)
+	g.asker.HandlePacket(desired.Packet{Switch: 0xa1, InPort: 1, Frame: lookup, Register: originOf(o.VM)})
 }
 
 // comes brings a segment to the controller.
@@ -145,7 +148,7 @@ func (g *gateway) comes(s segment) {
 	if s.ends {
 		frame[14+20+13] |= 4 // RST
 	}
-	g.asker.HandlePacketIn(0xa1, 1, frame)
+	g.asker.HandlePacket(desired.Packet{Switch: 0xa1, InPort: 1, Frame: frame, Register: originOf(s.origin)})
 }
 
 // fromFar brings a segment of the far side to the SNAT address.

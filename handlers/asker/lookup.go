@@ -56,7 +56,7 @@ func (w *work) takePortReport(db state.View, r *model.Router, p packet, now time
 		return // the router has moved
 	}
 	k := connection{router: r.Name, far: p.to, port: p.far.Port()}
-	if !p.router.IsZero() {
+	if p.origin.IsValid() {
 		if pending := w.lookups.remove(k); pending || !p.quoted {
 			w.ports.note(db, r, p)
 		}
@@ -68,7 +68,7 @@ func (w *work) takePortReport(db state.View, r *model.Router, p packet, now time
 	}
 	p.far = netip.AddrPortFrom(site.SNATIP, k.port)
 	// Without its mark, the connection cannot pass for a later one of the VM that kept this port.
-	const noMark = flow.FieldReg7 // registers begin as 0
+	noMark := handlers.Field(handlers.RegSNATMark) // registers begin as 0
 	w.send(p, site, segment.unreachable, []flow.Action{flow.CT{Commit: true, Zone: site.Zone, Table: flow.TableGwOtherPort, MarkFrom: noMark}})
 }
 

@@ -1,7 +1,6 @@
 package asker
 
 import (
-	"encoding/binary"
 	"errors"
 	"net/netip"
 
@@ -25,23 +24,24 @@ type segment struct {
 	opens    bool   // a connection
 	ends     bool   // its connection
 	quoted   bool   // in an ICMP error
+	// origin is the VM's end of a connection that SNAT has translated, if the rules report it.
+	origin netip.AddrPort
 }
 
 // ours reports whether a segment is an inquiry that has come back.
 func (s segment) ours() bool { return s.next.IsZero() }
 
 // otherPort reads what a gateway says of a connection to which SNAT has given another port:
-// the segment as it leaves, with address and port of the VM in the place of the source MAC.
+// the segment as it leaves, and its origin.
 func (s segment) otherPort() model.OtherPort {
-	vm := netip.AddrPortFrom(netip.AddrFrom4([4]byte(s.router[:4])), binary.BigEndian.Uint16(s.router[4:]))
-	return model.OtherPort{VM: vm, Far: s.to, Port: s.far.Port()}
+	return model.OtherPort{VM: s.origin, Far: s.to, Port: s.far.Port()}
 }
 
-var errNoSegment = errors.New("the frame holds no segment of TCP over IPv4")
+var errNoSegment = errors.New("the frame holds no segment of TCP")
 
 // parse reads a frame, of which the end may be missing.
 func parse(b []byte) (s segment, err error) {
-	d, ok := frames.ParseIPv4(b)
+	d, ok := frames.ParseIP(b)
 	quoted := ok && d.Protocol == flow.ProtoICMP
 	if quoted {
 		d, ok = quotedIn(d)
@@ -82,5 +82,5 @@ func (s segment) reset() ([]byte, error) {
 
 func frame(link frames.Ethernet, from, to netip.AddrPort, tcp *layers.TCP) ([]byte, error) {
 	tcp.SrcPort, tcp.DstPort = layers.TCPPort(from.Port()), layers.TCPPort(to.Port())
-	return frames.IPv4{Link: link, Src: from.Addr(), Dst: to.Addr(), Protocol: flow.ProtoTCP, TTL: 64}.Frame(tcp, nil)
+	return frames.IP{Link: link, Src: from.Addr(), Dst: to.Addr(), Protocol: flow.ProtoTCP, TTL: 64}.Frame(tcp, nil)
 }

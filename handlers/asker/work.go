@@ -78,7 +78,7 @@ func newWork(ctx context.Context, a *Asker) *work {
 
 // take looks at a packet from a gateway.
 func (w *work) take(p packet, now time.Time) {
-	db := w.config.DB.Snapshot().View
+	db := w.config.DB.Snapshot().In(model.FamilyOf(p.to.Addr()))
 	r := db.RouterByMAC(p.router)
 	if r == nil || p.router.IsZero() {
 		if r = db.RouterByMAC(p.next); r != nil {
@@ -101,7 +101,7 @@ func (w *work) take(p packet, now time.Time) {
 		w.askClients(db, r, network, p, now)
 		return
 	}
-	if (p.to.Addr() != site.SNATIP || p.opens) && !p.ours() { // only a forwarded port reports a SYN to the SNAT address
+	if (p.to.Addr() != site.SNATIP || p.opens) && !p.ours() || db.Family() == model.IPv6 { // only a forwarded port reports a SYN to the SNAT address
 		w.refuse(p, site)
 		return
 	}
@@ -273,7 +273,7 @@ func behind(db state.View, r *model.Router, far netip.Addr) (vms []netip.Addr) {
 // addressesOf are the addresses at which a router reaches a port.
 func addressesOf(db state.View, p *model.Port) []netip.Addr {
 	addresses := handlers.VirtualAddresses(db, p)
-	if p.IP.Is4() {
+	if db.Family().Has(p.IP) {
 		addresses = append(addresses, p.IP)
 	}
 	return addresses
@@ -317,6 +317,9 @@ func (w *work) refuseOnWorker(db state.View, p packet, site handlers.Site) {
 
 // send does actions on the gateway that p has come from with a frame made of p.
 func (w *work) send(p packet, site handlers.Site, frameOf func(segment) ([]byte, error), actions []flow.Action) {
+	if p.to.Addr().Is6() {
+		actions = flow.ActionsToIPv6(actions)
+	}
 	frame, err := frameOf(p.segment)
 	if err == nil {
 		err = w.config.Sender.PacketThrough(w.ctx, p.sw, actions, frame)

@@ -58,8 +58,16 @@ func (r *reply) addConfigured(q *dhcpv4.DHCPv4, l lease, room int) {
 	}
 }
 
-// Describe lists what the lease of a port says. It is empty if kvnet gives the port none.
+// Describe lists what the leases of a port say. It is empty if kvnet gives the port none.
 func Describe(db state.View, mac model.MAC) []string {
+	return append(DescribeIn(db.In(model.IPv4), mac), DescribeIn(db.In(model.IPv6), mac)...)
+}
+
+// DescribeIn is Describe for the family of the view.
+func DescribeIn(db state.View, mac model.MAC) []string {
+	if db.Family() == model.IPv6 {
+		return describe6(db, mac)
+	}
 	l, ok := leaseOf(db, mac)
 	if !ok {
 		return nil

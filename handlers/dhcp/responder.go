@@ -6,12 +6,15 @@ import (
 	"time"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
+	"github.com/mdlayher/ndp"
 	"golang.org/x/time/rate"
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/portlimit"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 )
 
 // A VM sends some requests when it boots, and then none. More from one port are passed over.
@@ -49,6 +52,10 @@ func NewResponder(c ResponderConfig) *Responder {
 // HandlePacketIn answers a packet that a rule has sent, at once: there is no queue that one
 // VM could fill for the others. It never blocks, and frame is not used afterwards.
 func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
+	if d, ok := packet.ParseIP(frame); ok && d.Src.Is6() {
+		r.handleIPv6(sw, inPort, d)
+		return
+	}
 	if !r.limits.Allow(sw, inPort, time.Now()) {
 		return
 	}
@@ -85,6 +92,28 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	if err != nil {
 		r.failures.Do(func() {
 			r.config.Logger.Warn("a DHCP request got no answer", "port", q.client(), "switch", sw, "error", err)
+		})
+	}
+}
+
+// handleIPv6 gets all IPv6 packets that a port's rules send to the controller. Only its own count towards the limit.
+func (r *Responder) handleIPv6(sw model.DPID, inPort uint32, d packet.Datagram) {
+	_, solicitation := d.ND().(*ndp.RouterSolicitation)
+	if !solicitation && d.Protocol != flow.ProtoUDP || !r.limits.Allow(sw, inPort, time.Now()) {
+		return
+	}
+	db := r.config.DB.Snapshot().In(model.IPv6)
+	p := db.Port(d.Link.Src)
+	if p == nil || !handlers.SentBy(db, p, sw, inPort) || fromOtherBridge(db, sw, inPort) {
+		return
+	}
+	response, err := respond6(db, p, d, r.config.Times)
+	if response != nil {
+		err = r.config.Send(sw, inPort, response)
+	}
+	if err != nil {
+		r.failures.Do(func() {
+			r.config.Logger.Warn("an IPv6 request got no response", "port", p.MAC, "switch", sw, "error", err)
 		})
 	}
 }

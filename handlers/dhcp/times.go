@@ -19,17 +19,25 @@ type LeaseTimes struct {
 	Renew time.Duration
 }
 
-func (t LeaseTimes) options() []dhcpv4.Option {
+// timers returns how long a lease lasts, and when its client renews and rebinds.
+func (t LeaseTimes) timers() (lease, renew, rebind time.Duration) {
 	if t.Lease == 0 {
-		return []dhcpv4.Option{dhcpv4.OptIPAddressLeaseTime(InfiniteLease)}
+		return InfiniteLease, InfiniteLease, InfiniteLease
 	}
-	renew := t.Lease / 2
+	renew = t.Lease / 2
 	if t.Renew > 0 {
 		renew = min(renew, t.Renew)
 	}
 	// A renewal is unicast to the gateway address, for which nobody answers ARP in a network without a
 	// router. Rebinding is broadcast, so it starts early too.
-	rebind := renew + renew/2
+	return t.Lease, renew, renew + renew/2
+}
+
+func (t LeaseTimes) options() []dhcpv4.Option {
+	if t.Lease == 0 {
+		return []dhcpv4.Option{dhcpv4.OptIPAddressLeaseTime(InfiniteLease)}
+	}
+	_, renew, rebind := t.timers()
 	return []dhcpv4.Option{
 		dhcpv4.OptIPAddressLeaseTime(t.Lease),
 		{Code: dhcpv4.OptionRenewTimeValue, Value: dhcpv4.Duration(renew)},

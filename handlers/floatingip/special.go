@@ -27,7 +27,6 @@ func (b binding) icmpErrors() (rules []flow.Rule) {
 // fragments are translated by conntrack first. The userspace datapath corrupts later fragments when a rule
 // changes their address. The usual actions follow, and change only what conntrack has left.
 func (b binding) fragments() (rules []flow.Rule) {
-	const regFloatingIP = 2
 	_, zone := model.ZonesOfBalancers(b.Zone)
 	id := handlers.AddressBits(b.floating.FloatingIP)
 	add := func(r flow.Rule, tag uint16, after flow.Match, nat flow.NAT) {
@@ -38,11 +37,11 @@ func (b binding) fragments() (rules []flow.Rule) {
 		if r.Goto != 0 {
 			actions = append(actions[:len(actions):len(actions)], flow.Resubmit{Table: r.Goto})
 		}
-		after.EthType, after.Registers = flow.EthTypeIPv4, flow.Register(regFloatingIP, id)
+		after.EthType, after.Registers = flow.EthTypeIPv4, flow.Register(handlers.RegFloatingIP, id)
 		r.Match.Fragment = flow.FragmentYes
 		rules = append(rules,
 			b.entry(r.Priority+2, r.Match, tag, []flow.Action{
-				handlers.Load(regFloatingIP, id), flow.SetMAC{Field: flow.FieldEthSrc, MAC: after.EthSrc},
+				handlers.Load(handlers.RegFloatingIP, id), flow.SetMAC{Field: flow.FieldEthSrc, MAC: after.EthSrc},
 				flow.CT{Commit: true, Zone: zone, Table: flow.TableGwFragments, NAT: nat},
 			}),
 			flow.Rule{Switch: b.Integration, Table: flow.TableGwFragments, Priority: flow.PrioritySpecific, Match: after, Actions: actions})

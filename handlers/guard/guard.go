@@ -14,14 +14,16 @@ const name = "guard"
 
 // New makes the handler. It has owners for each worker, network and port.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(node), handlers.For(network), handlers.For(port), handlers.For(exemptPort)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{
+		handlers.For(node), handlers.ForFamilies(network), handlers.ForFamilies(port), handlers.For(exemptPort),
+	}}
 }
 
 // Priorities in flow.TablePortSecurity, from low to high.
 const (
 	priorityDrop      = flow.PriorityFallback
 	priorityOwnMAC    = flow.PriorityGeneral
-	priorityAddressed = flow.PriorityGeneral + 1 // IPv4 and ARP need more than the right MAC
+	priorityAddressed = flow.PriorityGeneral + 1 // IP and ARP need more than the right MAC
 	priorityAllowed   = flow.PrioritySpecific
 	priorityOwn       = flow.PriorityException
 )
@@ -42,6 +44,7 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityAddressed, Match: flow.Match{EthType: flow.EthTypeARP}})...)
 	}
 	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
+	handlers.IfIPv6(db, n, give, messageChecks)
 }
 
 // port computes what the VM of a port may send, and keeps others from claiming its address.
@@ -51,7 +54,13 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 	own := handlers.OwnAddress(db, p)
 	set := flow.Set{Rules: reserve(db, p.NetworkID, own)}
-	rules := allowed(p, own, handlers.ForwardsDHCP(db, p))
+	var rules []flow.Rule
+	if db.Family() == model.IPv4 {
+		rules = allowed(p, own, handlers.ForwardsDHCP(db, p))
+	} else {
+		set.Rules = append(set.Rules, reserve(db, p.NetworkID, p.LinkLocalAddress())...)
+		rules = allowedIPv6(db, p, own)
+	}
 	for _, b := range handlers.BridgesOf(db, p) {
 		set.Rules = handlers.AppendOn(set.Rules, b, rules...)
 	}

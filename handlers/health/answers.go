@@ -24,16 +24,16 @@ type end struct {
 // answers knows who waits for answers.
 type answers struct {
 	mu   sync.Mutex
-	ends map[end]func(packet header.IPv4)
+	ends map[end]func(d packet.Datagram)
 }
 
 // open has f get the packets that come to an end. If others have it, the next free port of checks is
 // taken. f must not block or retain packets. close ends it.
-func (a *answers) open(at end, f func(header.IPv4)) (port uint16, close func()) {
+func (a *answers) open(at end, f func(packet.Datagram)) (port uint16, close func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.ends == nil {
-		a.ends = map[end]func(header.IPv4){}
+		a.ends = map[end]func(packet.Datagram){}
 	}
 	for a.ends[at] != nil { // there are fewer checks at once than ports
 		at.port = nextPort(at.port)
@@ -47,12 +47,12 @@ func (a *answers) open(at end, f func(header.IPv4)) (port uint16, close func()) 
 }
 
 // deliver hands a packet to who waits for it. Everybody else's is dropped.
-func (a *answers) deliver(at end, packet header.IPv4) {
+func (a *answers) deliver(at end, d packet.Datagram) {
 	a.mu.Lock()
 	f := a.ends[at]
 	a.mu.Unlock()
 	if f != nil {
-		f(packet)
+		f(d)
 	}
 }
 
@@ -63,19 +63,21 @@ func nextPort(p uint16) uint16 {
 }
 
 // parse reads a frame that a member has sent to a check. Members may send anything.
-func parse(frame []byte) (to end, datagram header.IPv4, ok bool) {
-	d, ok := packet.ParseIPv4(frame)
+func parse(frame []byte) (to end, d packet.Datagram, ok bool) {
+	d, ok = packet.ParseIP(frame)
 	if !ok || d.Missing > 0 {
-		return end{}, nil, false
+		return end{}, d, false
 	}
 	to = end{router: d.Link.Dst, member: d.Src, protocol: d.Protocol}
-	switch tcp, icmp := d.TCP(), d.ICMP(); {
+	switch tcp, icmp, icmp6 := d.TCP(), d.ICMP(), d.ICMPv6(); {
 	case tcp != nil:
 		to.port = uint16(tcp.DstPort)
 	case icmp != nil && icmp.TypeCode.Type() == layers.ICMPv4TypeEchoReply:
 		to.port = icmp.Id
+	case icmp6 != nil && icmp6.Type() == header.ICMPv6EchoReply:
+		to.port = icmp6.Ident()
 	default:
-		return end{}, nil, false
+		return end{}, d, false
 	}
-	return to, d.Bytes, true
+	return to, d, true
 }

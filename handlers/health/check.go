@@ -17,6 +17,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/link/channel"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 
@@ -88,17 +89,23 @@ func get(ctx context.Context, dial func(context.Context, string, string) (net.Co
 
 // ping asks a member by ICMP.
 func (c *Checker) ping(w *wire, at end) error {
-	at.protocol = flow.ProtoICMP
+	if at.protocol = flow.ProtoICMP; at.member.Is6() {
+		at.protocol = flow.ProtoICMPv6
+	}
 	answered := make(chan struct{}, 1)
-	id, done := c.answers.open(at, func(header.IPv4) {
+	id, done := c.answers.open(at, func(packet.Datagram) {
 		select {
 		case answered <- struct{}{}:
 		default:
 		}
 	})
 	defer done()
-	echo := &layers.ICMPv4{TypeCode: layers.CreateICMPv4TypeCode(layers.ICMPv4TypeEchoRequest, 0), Id: id}
-	w.send(packet.IPv4{Link: w.link(), Src: w.from.IP, Dst: at.member, Protocol: flow.ProtoICMP, TTL: 64}.Frame(echo, nil))
+	ip := packet.IP{Link: w.link(), Src: w.from.IP, Dst: at.member, Protocol: at.protocol, TTL: 64}
+	if at.member.Is6() {
+		w.send(ip.Frame(&layers.ICMPv6{TypeCode: layers.CreateICMPv6TypeCode(layers.ICMPv6TypeEchoRequest, 0)}, []byte{byte(id >> 8), byte(id), 0, 0}))
+	} else {
+		w.send(ip.Frame(&layers.ICMPv4{TypeCode: layers.CreateICMPv4TypeCode(layers.ICMPv4TypeEchoRequest, 0), Id: id}, nil))
+	}
 	select {
 	case <-answered:
 		return nil
@@ -136,9 +143,10 @@ func (w *wire) send(frame []byte, err error) {
 
 // machine is what a member sees of a check: a machine with the gateway address, which ends with it.
 type machine struct {
-	stack *stack.Stack
-	link  *channel.Endpoint
-	wire  *wire
+	stack    *stack.Stack
+	link     *channel.Endpoint
+	wire     *wire
+	protocol tcpip.NetworkProtocolNumber
 }
 
 const (
@@ -150,13 +158,17 @@ const (
 )
 
 func newMachine(w *wire) (*machine, error) {
-	m := &machine{link: channel.New(queueLen, mtu, ""), wire: w, stack: stack.New(stack.Options{
-		NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol},
+	network, protocol, size, everywhere := ipv4.NewProtocol, ipv4.ProtocolNumber, uint32(mtu), header.IPv4EmptySubnet
+	if w.from.IP.Is6() {
+		network, protocol, size, everywhere = ipv6.NewProtocol, ipv6.ProtocolNumber, model.MinMTU6, header.IPv6EmptySubnet
+	}
+	m := &machine{link: channel.New(queueLen, size, ""), wire: w, protocol: protocol, stack: stack.New(stack.Options{
+		NetworkProtocols:   []stack.NetworkProtocolFactory{network},
 		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol},
 	})}
 	m.link.AddNotify(m)
 	window := tcpip.TCPReceiveBufferSizeRangeOption{Min: tcp.MinBufferSize, Default: tcp.MinBufferSize, Max: tcp.MinBufferSize}
-	address := tcpip.ProtocolAddress{Protocol: ipv4.ProtocolNumber, AddressWithPrefix: tcpip.AddrFrom4(w.from.IP.As4()).WithPrefix()}
+	address := tcpip.ProtocolAddress{Protocol: protocol, AddressWithPrefix: tcpip.AddrFromSlice(w.from.IP.AsSlice()).WithPrefix()}
 	for _, err := range []tcpip.Error{
 		m.stack.SetTransportProtocolOption(tcp.ProtocolNumber, &window),
 		m.stack.CreateNIC(nic, m.link),
@@ -167,14 +179,14 @@ func newMachine(w *wire) (*machine, error) {
 			return nil, errors.New("make a TCP stack: " + err.String())
 		}
 	}
-	m.stack.SetRouteTable([]tcpip.Route{{Destination: header.IPv4EmptySubnet, NIC: nic}})
+	m.stack.SetRouteTable([]tcpip.Route{{Destination: everywhere, NIC: nic}})
 	return m, nil
 }
 
 // dial opens a connection to a member.
 func (m *machine) dial(ctx context.Context, port uint16, to netip.AddrPort) (net.Conn, error) {
 	conn, err := gonet.DialTCPWithBind(ctx, m.stack, tcpip.FullAddress{NIC: nic, Port: port},
-		tcpip.FullAddress{NIC: nic, Addr: tcpip.AddrFrom4(to.Addr().As4()), Port: to.Port()}, ipv4.ProtocolNumber)
+		tcpip.FullAddress{NIC: nic, Addr: tcpip.AddrFromSlice(to.Addr().AsSlice()), Port: to.Port()}, m.protocol)
 	var refused *net.OpError
 	if errors.As(err, &refused) {
 		return nil, refused.Err
@@ -187,14 +199,14 @@ func (m *machine) dial(ctx context.Context, port uint16, to netip.AddrPort) (net
 // WriteNotify implements channel.Notification: it sends what the stack has written.
 func (m *machine) WriteNotify() {
 	for p := m.link.Read(); p != nil; p = m.link.Read() {
-		m.wire.send(m.wire.link().WrapIPv4(p.ToView().AsSlice()))
+		m.wire.send(m.wire.link().WrapIP(p.ToView().AsSlice()))
 		p.DecRef()
 	}
 }
 
 // receive takes in a packet of the member.
-func (m *machine) receive(packet header.IPv4) {
-	p := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(packet)})
-	m.link.InjectInbound(ipv4.ProtocolNumber, p)
+func (m *machine) receive(d packet.Datagram) {
+	p := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(d.Bytes)})
+	m.link.InjectInbound(m.protocol, p)
 	p.DecRef()
 }

@@ -177,8 +177,8 @@ func FuzzWhatMembersSend(f *testing.F) {
 	f.Add(append(make([]byte, 12), 8, 0, 0x45, 0, 0, 20))
 	f.Add(append(make([]byte, 12), 0x81, 0, 0, 1, 8, 0, 0x46, 0, 0, 28, 0, 0, 0, 0, 64, 1))
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		if _, packet, ok := parse(frame); ok && len(packet) > len(frame)-header.EthernetMinimumSize {
-			t.Errorf("%d bytes of a frame of %d", len(packet), len(frame))
+		if _, packet, ok := parse(frame); ok && len(packet.Bytes) > len(frame)-header.EthernetMinimumSize {
+			t.Errorf("%d bytes of a frame of %d", len(packet.Bytes), len(frame))
 		}
 	})
 }

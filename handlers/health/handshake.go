@@ -32,8 +32,8 @@ type segment struct {
 // needs no TCP stack.
 func (c *Checker) handshake(w *wire, at end, to uint16) error {
 	segments := make(chan segment, maxSegments)
-	from, done := c.answers.open(at, func(ip header.IPv4) {
-		if tcp := header.TCP(ip.Payload()); len(tcp) >= header.TCPMinimumSize && tcp.SourcePort() == to {
+	from, done := c.answers.open(at, func(d packet.Datagram) {
+		if tcp := header.TCP(d.Payload); len(tcp) >= header.TCPMinimumSize && tcp.SourcePort() == to {
 			select {
 			case segments <- segment{tcp.Flags(), tcp.SequenceNumber(), tcp.AckNumber()}:
 			default:
@@ -43,7 +43,7 @@ func (c *Checker) handshake(w *wire, at end, to uint16) error {
 	defer done()
 	send := func(tcp *layers.TCP) {
 		tcp.SrcPort, tcp.DstPort, tcp.Window = layers.TCPPort(from), layers.TCPPort(to), handshakeWindow
-		w.send(packet.IPv4{Link: w.link(), Src: w.from.IP, Dst: at.member, Protocol: flow.ProtoTCP, TTL: 64}.Frame(tcp, nil))
+		w.send(packet.IP{Link: w.link(), Src: w.from.IP, Dst: at.member, Protocol: flow.ProtoTCP, TTL: 64}.Frame(tcp, nil))
 	}
 
 	seq, wait := rand.Uint32(), firstRetransmit

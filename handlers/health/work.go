@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/btree"
 
+	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -71,7 +72,7 @@ type member struct {
 
 func newWork(ctx context.Context, c *Checker) *work {
 	return &work{
-		ctx: ctx, Checker: c, units: state.NewFollower[*member](state.Parts(func(l *model.LoadBalancer) []netip.Addr { return l.Members })),
+		ctx: ctx, Checker: c, units: state.NewFollower[*member](state.Parts((*model.LoadBalancer).MembersByFamily)),
 		due: btree.NewG(32, func(a, b *member) bool {
 			return a.next.Before(b.next) || a.next.Equal(b.next) && a.number < b.number
 		}),
@@ -90,12 +91,15 @@ func (w *work) refresh(units []*state.Unit[*member]) {
 	for _, u := range units {
 		var how *model.HealthCheck
 		var instance string
+		var ip netip.Addr
 		in := share{balancer: u.Key}
 		if !u.Gone() {
 			w.units.Run(u, func(db state.View) {
-				if l := db.LoadBalancer(u.Key); l != nil && l.HealthCheck != nil {
+				part := u.Part.(model.Member)
+				ip = handlers.MemberAddress(db.In(part.Family), u.Key, part.Listed)
+				if l := db.LoadBalancer(u.Key); l != nil && l.HealthCheck != nil && ip.IsValid() {
 					all := l.Checks()
-					how, instance = &all, l.Instances[u.Part.(netip.Addr)]
+					how, instance = &all, l.Instances[part.Listed]
 					if l.Origin.Namespace != "" {
 						in = share{namespace: l.Origin.Namespace}
 					}
@@ -103,14 +107,14 @@ func (w *work) refresh(units []*state.Unit[*member]) {
 			})
 		}
 		m := u.Data
-		if m != nil && (how == nil || m.instance != instance) {
+		if m != nil && (how == nil || m.instance != instance || m.ip != ip) {
 			m.gone = true
 			w.due.Delete(m)
 			m, u.Data = nil, nil
 		}
 		switch {
 		case how != nil && m == nil:
-			m = &member{balancer: u.Key, share: in, ip: u.Part.(netip.Addr), instance: instance, how: *how, number: rand.Uint64(), port: nextPort(uint16(rand.Uint32()))}
+			m = &member{balancer: u.Key, share: in, ip: ip, instance: instance, how: *how, number: rand.Uint64(), port: nextPort(uint16(rand.Uint32()))}
 			within := min(m.interval(), firstWithin)
 			if w.healthOf(m).AwaitsFirstSuccess() {
 				m.startup, within = startupChecks, busyPause

@@ -31,14 +31,14 @@ func AffinityTransfer(db state.View, p *model.Port) (rules []flow.Rule) {
 	for _, w := range withAffinity(db, p.NetworkID) {
 		for _, ip := range addressesOf(db, p) {
 			m := flow.Match{EthSrc: w.mac, EthDst: w.transferMAC(), IPSrc: flow.Host(ip)}
-			lookUp := []flow.Action{w.speaks(), flow.Resubmit{Table: flow.TableGwAffinity}, flow.Move{From: flow.FieldReg2, To: flow.FieldIPDst}}
+			lookUp := []flow.Action{w.speaks(), flow.Resubmit{Table: flow.TableGwAffinity}, w.moveNumber(memberRegister, flow.FieldIPDst)}
 			m.InPort = flow.Controller
 			send := w.rule(flow.TableClassify, flow.PriorityException, m, slices.Concat(lookUp, toTargets)...)
 			send.Switch, send.Announce = bridges[0], w.transferFrame(ip)
 
 			m.InPort, m.Registers = flow.Port{}, handlers.TunnelSegment(t.Segment).Exactly()
 			learn := w.rule(flow.TableArrival, flow.PriorityException, m,
-				w.speaks(), flow.Move{From: flow.FieldIPDst, To: flow.FieldReg2}, flow.Resubmit{Table: flow.TableGwMember})
+				w.speaks(), w.moveNumber(flow.FieldIPDst, memberRegister), flow.Resubmit{Table: flow.TableGwMember})
 			rules = append(rules, send)
 			for _, target := range bridges[1:] {
 				rules = append(rules, handlers.On(target, learn)...)
@@ -46,6 +46,14 @@ func AffinityTransfer(db state.View, p *model.Port) (rules []flow.Rule) {
 		}
 	}
 	return rules
+}
+
+// moveNumber copies a member's number between a register and the last 32 bits of an address.
+func (w worker) moveNumber(from, to flow.Field) flow.Move {
+	if w.family == model.IPv6 {
+		return flow.Move{From: from, To: to, Bits: 32}
+	}
+	return flow.Move{From: from, To: to}
 }
 
 // withAffinity returns the load balancers with session affinity that workers balance for the clients in a network.
@@ -72,8 +80,8 @@ func (w worker) transferMAC() model.MAC {
 // transferFrame is repeated like a gratuitous ARP, so it also reaches a target that gets its rules later.
 func (w worker) transferFrame(client netip.Addr) *flow.Announcement {
 	const experimental = 253 // RFC 3692
-	header := packet.IPv4{Link: packet.Ethernet{Src: w.mac, Dst: w.transferMAC()}, Src: client, Dst: w.vip, Protocol: experimental, TTL: 1}
-	frame, _ := header.Frame(gopacket.Payload(nil), nil) // it fails only for addresses that are not IPv4
+	header := packet.IP{Link: packet.Ethernet{Src: w.mac, Dst: w.transferMAC()}, Src: client, Dst: w.vip, Protocol: experimental, TTL: 1}
+	frame, _ := header.Frame(gopacket.Payload(nil), nil) // it fails only for invalid addresses
 	return &flow.Announcement{
 		Scope: fmt.Sprintf("affinity of %s to %s", client, w.name), Frame: string(frame), Roams: true,
 		Actions: []flow.Action{flow.Resubmit{Table: flow.TableClassify}},

@@ -35,7 +35,7 @@ func (f front) answerInside() flow.Rule {
 // them directly, past the router, with an address that they have not asked. So they appear to it as
 // the gateway address, and its answers come back here.
 func (f front) returning() []flow.Rule {
-	if !f.prefix.IsValid() || !f.prefix.Addr().Is4() || f.prefix.Bits() == 0 || !f.gateIP.Is4() {
+	if !f.family.Has(f.prefix.Addr()) || f.prefix.Bits() == 0 || !f.family.Has(f.gateIP) {
 		return nil
 	}
 	out, _ := flow.CloneOf([]flow.Action{
@@ -50,7 +50,7 @@ func (f front) returning() []flow.Rule {
 }
 
 // Register 1 holds the group of a balancer once a packet has met Lb-D, Lb-Q or Lb-R1.
-var notResumed = flow.Register(1, 0)
+var notResumed = flow.Register(handlers.RegBalancer, 0)
 
 // Values of register 1 that are the number of no group.
 const (
@@ -58,9 +58,11 @@ const (
 	committed = 2 // the packet is an error that has met Lb-E
 )
 
-func (f config) speaks() flow.Action { return flow.Load{Field: flow.FieldReg1, Value: uint64(f.group)} }
+func (f config) speaks() flow.Action {
+	return flow.Load{Field: balancerRegister, Value: uint64(f.group)}
+}
 
-func (f config) speaksFor() flow.Registers { return flow.Register(1, f.group) }
+func (f config) speaksFor() flow.Registers { return flow.Register(handlers.RegBalancer, f.group) }
 
 // resumed are Lb-R2 to Lb-R4: a member speaks from a port that the balancer serves, in a
 // connection that nobody here knows. It is one of its own, or one that the balancer had on another
@@ -69,7 +71,7 @@ func (f front) resumed(db state.View) []flow.Rule {
 	rules := []flow.Rule{f.rule(flow.TableGwResumed, flow.PriorityLB, flow.Match{Registers: f.speaksFor(), IPProto: flow.ProtoTCP, TCPFlags: opening},
 		flow.CT{Commit: true, Zone: f.zone}, flow.Resubmit{Table: flow.TableGwEntry})}
 	for _, s := range f.sources() {
-		if f.gateIP.Is4() {
+		if f.family.Has(f.gateIP) {
 			// The client is in the members' network, and only it knows who it is. The asker (package
 			// asker) asks the VMs there in the name of the VIP.
 			ask := s.rule(flow.PriorityLBAnswer, flow.Host(f.gateIP), flow.SetMAC{Field: flow.FieldEthSrc, MAC: f.mac}, flow.SetIP{Field: flow.FieldIPSrc, IP: f.vip})
@@ -83,7 +85,7 @@ func (f front) resumed(db state.View) []flow.Rule {
 			rules = append(rules, s.rule(flow.PriorityLB, p, s.as(f.vip)))
 		}
 	}
-	if f.gateIP.Is4() {
+	if f.family.Has(f.gateIP) {
 		rules = append(rules, f.rule(flow.TableGwMetered, flow.PriorityLBAnswer, flow.Match{EthSrc: f.mac, IPDst: flow.Host(f.gateIP)},
 			flow.Meter{ID: f.meter}, handlers.HeadersToController))
 	}

@@ -12,19 +12,11 @@ import (
 // connection to a served port arrives. One that it doesn't know, from before an upgrade or a migration, takes the
 // gateway until the client's next packet says otherwise. TCP then takes both paths (unknown.go).
 
-// The marks in the arrival zone. The first two are the values of handlers.RegDirect.
-const (
-	markGateway  = 0
-	markDirect   = 1
-	markBalanced = 2 // the client's worker has chosen the member
-	markItself   = 3 // likewise, and the member is its own client
-)
-
 func marked(mark uint32) flow.Masked32 { return flow.Masked32{Value: mark, Mask: allBits} }
 
 // recordArrival commits the mark in handlers.RegDirect.
 func (w worker) recordArrival() flow.Action {
-	return flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: flow.FieldReg3}
+	return flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: handlers.Field(handlers.RegDirect)}
 }
 
 // memberPorts are the protocols and ports at which members serve, each once.
@@ -46,7 +38,7 @@ func (w worker) arrivals(ip netip.Addr) (rules []flow.Rule) {
 	}
 	if w.routed {
 		from := flow.Match{Registers: w.segment.Exactly(), EthDst: w.mac, IPSrc: flow.Host(ip)}
-		rules = append(rules, w.trackReplies(from, handlers.Load(handlers.RegDirect, markDirect), w.recordArrival())...)
+		rules = append(rules, w.trackReplies(from, handlers.Load(handlers.RegDirect, handlers.MarkDirect), w.recordArrival())...)
 	}
 	return rules
 }

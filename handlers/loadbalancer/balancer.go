@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/waitfor"
@@ -54,13 +55,11 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 // docs/deviations.md).
 func (f front) asking(db state.View) flow.Group {
 	g := flow.Group{Switch: f.gateway.Integration, ID: model.AskingGroup(f.group), Type: flow.GroupAll}
-	if st := db.LoadBalancerStatus(f.name); st != nil {
-		for _, ip := range st.Members {
-			if f.hasPath(db) && f.reaches(db, ip) {
-				g.Buckets = append(g.Buckets, flow.Bucket{Actions: []flow.Action{
-					flow.SetIP{Field: flow.FieldIPDst, IP: ip}, flow.Resubmit{Table: flow.TableGwDrop},
-				}})
-			}
+	for _, ip := range knownMembers(db, f.name) {
+		if f.hasPath(db) && f.reaches(db, ip) {
+			g.Buckets = append(g.Buckets, flow.Bucket{Actions: []flow.Action{
+				flow.SetIP{Field: flow.FieldIPDst, IP: ip}, flow.Resubmit{Table: flow.TableGwDrop},
+			}})
 		}
 	}
 	return g
@@ -81,7 +80,7 @@ func (f front) hasPath(db state.View) bool {
 // nil if there is none yet. A port with the MAC of a group doesn't count: what is sent there reaches
 // everybody.
 func portOf(db state.View, network string, ip netip.Addr) *model.Port {
-	if !ip.Is4() {
+	if !db.Family().Has(ip) {
 		return nil
 	}
 	if p := db.HolderOfAddress(network, ip); p != nil && !p.MAC.IsMulticast() {
@@ -114,14 +113,14 @@ func (f front) clientErrors(address netip.Addr) flow.Rule {
 	// Linux translates an error that comes from the client's side only when it is committed. Register
 	// 1 keeps it from coming here again. Register 0 stays 0: the error may have to meet Lb-H1.
 	related := flow.Match{CTState: relatedError, Registers: notResumed, EthSrc: f.mac, IPDst: flow.Host(address)}
-	return f.rule(flow.TableGwDrop, flow.PriorityLBError, related, flow.Load{Field: flow.FieldReg1, Value: committed},
+	return f.rule(flow.TableGwDrop, flow.PriorityLBError, related, flow.Load{Field: balancerRegister, Value: committed},
 		flow.CT{Commit: true, Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}})
 }
 
 // notChosen drops a packet for the VIP that has got no member. The hairpin would give it the gateway address, and so
 // a second chance to pass the source ranges.
 func (f front) notChosen() []flow.Rule {
-	if len(f.returning()) == 0 || !f.clients[0].IsValid() {
+	if len(f.returning()) == 0 || slices.Contains(f.clients, netip.Prefix{}) {
 		return nil
 	}
 	m := f.returning()[0].Match

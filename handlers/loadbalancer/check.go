@@ -17,7 +17,7 @@ const ChecksName = "health"
 // NewChecks makes the handler of health checks. It has an owner for each member that is checked. What it
 // sends to the controller is for package health.
 func NewChecks() handlers.Handler {
-	return handlers.Handler{Name: ChecksName, Each: []handlers.Each{handlers.For(apart), handlers.ForEach(members, check)}}
+	return handlers.Handler{Name: ChecksName, Each: []handlers.Each{handlers.ForFamilies(apart), handlers.ForMembers(check)}}
 }
 
 // Health checks come from the gateway address of the members' network, with the router's MAC
@@ -41,6 +41,7 @@ type Source struct {
 // ProbeSource returns what a member of a balancer is checked with. If it can't be checked yet, missing
 // says why.
 func ProbeSource(db state.View, lb string, member netip.Addr) (s Source, missing *model.Problem) {
+	db = viewOf(db, lb, member)
 	f := frontOf(db, lb)
 	if len(f.missing) != 0 {
 		return s, f.missing[0]
@@ -72,16 +73,21 @@ func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	} else {
 		m.TPSrc, m.TPDst = m.TPDst, m.TPSrc
 	}
+	length := uint16(checkLen)
+	if ip.Is6() {
+		length = checkLen6
+	}
 	answer := f.rule(flow.TableGwMembers, flow.PriorityLBCheck, m)
 	answer.Goto = flow.TableGwMetered
 	give(handlers.OwnerOf(ChecksName, lb, "member", ip.String()), flow.Set{Rules: []flow.Rule{answer,
-		f.rule(flow.TableGwMetered, flow.PriorityLBCheck, m, flow.Meter{ID: checkMeter(s.Network, ip)}, flow.Output{Port: flow.Controller, MaxLen: checkLen}),
+		f.rule(flow.TableGwMetered, flow.PriorityLBCheck, m, flow.Meter{ID: checkMeter(s.Network, ip)}, flow.Output{Port: flow.Controller, MaxLen: length}),
 	}}, nil)
 }
 
 const (
 	icmpEchoReply = 0
 	checkLen      = 1024 // more than an answer has: checks ask for short packets
+	checkLen6     = 1400 // likewise, for IPv6's smallest MTU
 	checkMeters   = 1 << 14
 )
 
@@ -100,7 +106,7 @@ func Checked(db state.View, lb string) (m flow.Match, ok bool) {
 	return m, m != flow.Match{}
 }
 
-var checks = state.NewFact(func(db state.View, name string) (m flow.Match) {
+var checks = state.NewFamilyFact(func(db state.View, name string) (m flow.Match) {
 	lb := db.LoadBalancer(name)
 	if lb == nil || lb.HealthCheck == nil {
 		return m

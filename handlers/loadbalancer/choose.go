@@ -7,12 +7,13 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
-// The member of a new connection is chosen in one of two ways, which both write its address into
+// The member of a new connection is chosen in one of two ways, which both write its number into
 // register 2. The rule for that member then makes the connection.
 //
 // Mostly a select group chooses. Open vSwitch does that by a hash that differs from host to host. That
@@ -20,6 +21,8 @@ import (
 // has nobody who could say whose a packet is, and clients with session affinity come back later. So
 // the balancer has slots for these: some bits of a packet's source name one, and each slot has a
 // member, which is the same on every gateway.
+
+var balancerRegister, memberRegister, slotRegister = handlers.Field(handlers.RegBalancer), handlers.Field(handlers.RegMember), handlers.Field(handlers.RegSlot)
 
 // location is a load balancer on a switch that chooses members: its router's gateway, or a client's worker. Both
 // choose alike, so a slot has the same member everywhere.
@@ -34,7 +37,7 @@ type location struct {
 	meter         uint32 // the router's, for packets to the leader
 }
 
-// rule returns a rule for IPv4 at the location.
+// rule returns a rule for IP at the location.
 func (l location) rule(table uint8, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
 	m.EthType = flow.EthTypeIPv4
 	return flow.Rule{Switch: l.sw, Table: table, Priority: priority, Match: m, Actions: actions}
@@ -48,13 +51,13 @@ type choice struct {
 
 // inUse are the members of a balancer that get new connections: those that packets can reach and that
 // are not DOWN. If all of these are, nothing is gained by leaving them out. One that waits for its first success is never used.
-var inUse = state.NewFact(func(db state.View, name string) (in []netip.Addr) {
+var inUse = state.NewFamilyFact(func(db state.View, name string) (in []netip.Addr) {
 	lb := db.LoadBalancer(name)
 	if lb == nil {
 		return nil
 	}
 	f := configs.Of(db, name)
-	for _, ip := range lb.Members {
+	for _, ip := range db.MembersOf(lb) {
 		if f.reaches(db, ip) && !f.leavesOut(db, ip) && !AwaitsCheck(db, name, ip) {
 			in = append(in, ip)
 		}
@@ -70,32 +73,33 @@ func (f config) leavesOut(db state.View, ip netip.Addr) bool {
 // AwaitsCheck reports whether a member gets no connections because it has yet to pass its first health check.
 // One that cannot be checked does not wait.
 func AwaitsCheck(db state.View, lb string, member netip.Addr) bool {
-	if !unproven.Of(db, memberKey{lb, member}) {
+	if db = viewOf(db, lb, member); !unproven.Of(db, memberKey{lb, member}) {
 		return false
 	}
 	_, missing := ProbeSource(db, lb, member)
 	return missing == nil
 }
 
-var unproven = state.NewFact(func(db state.View, k memberKey) bool {
+var unproven = state.NewFamilyFact(func(db state.View, k memberKey) bool {
 	lb := db.LoadBalancer(k.lb)
-	if lb == nil || lb.HealthCheck == nil || lb.Instances[k.ip] == "" {
+	if lb == nil || lb.HealthCheck == nil || len(lb.Instances) == 0 {
 		return false
 	}
-	return db.LoadBalancerStatus(k.lb).HealthOf(k.ip).For(lb.Instances[k.ip]).AwaitsFirstSuccess()
+	instance := lb.Instances[db.ListedAs(lb, k.ip)]
+	return instance != "" && db.LoadBalancerStatus(k.lb).HealthOf(k.ip).For(instance).AwaitsFirstSuccess()
 })
 
-var isDown = state.NewFact(func(db state.View, k memberKey) bool {
+var isDown = state.NewFamilyFact(func(db state.View, k memberKey) bool {
 	return db.LoadBalancerStatus(k.lb).HealthOf(k.ip).State == model.MemberDown
 })
 
-var oneUp = state.NewFact(func(db state.View, name string) bool {
+var oneUp = state.NewFamilyFact(func(db state.View, name string) bool {
 	lb := db.LoadBalancer(name)
 	if lb == nil {
 		return false
 	}
 	f, st := configs.Of(db, name), db.LoadBalancerStatus(name)
-	return slices.ContainsFunc(lb.Members, func(ip netip.Addr) bool {
+	return slices.ContainsFunc(db.MembersOf(lb), func(ip netip.Addr) bool {
 		return st.HealthOf(ip).State != model.MemberDown && f.reaches(db, ip) && !AwaitsCheck(db, name, ip)
 	})
 })
@@ -169,12 +173,7 @@ func evenly(buckets []flow.Bucket) []flow.Bucket {
 
 // toMember writes which member a new connection gets.
 func toMember(ip netip.Addr) flow.Action {
-	return flow.Load{Field: flow.FieldReg2, Value: uint64(number(ip))}
-}
-
-func number(ip netip.Addr) uint32 {
-	b := ip.As4()
-	return binary.BigEndian.Uint32(b[:])
+	return flow.Load{Field: memberRegister, Value: uint64(handlers.AddressBits(ip))}
 }
 
 // choose is the way to a member for a new connection, and the table where it goes on.
@@ -187,12 +186,12 @@ func (c choice) choose(protocol uint8) (way []flow.Action, table uint8) {
 	}
 	n := c.slotBits()
 	if c.affinity != 0 {
-		return []flow.Action{c.speaks(), flow.Move{From: flow.FieldIPSrc, To: flow.FieldReg3, Bits: n}, flow.Resubmit{Table: flow.TableGwAffinity}}, flow.TableGwSlots
+		return []flow.Action{c.speaks(), flow.Move{From: flow.FieldIPSrc, To: slotRegister, Bits: n}, flow.Resubmit{Table: flow.TableGwAffinity}}, flow.TableGwSlots
 	}
 	// The lowest bit of a port is nearly always 0 in Linux.
 	const ofAddress = 3
-	return []flow.Action{c.speaks(), flow.Move{From: flow.FieldIPSrc, To: flow.FieldReg3, Bits: ofAddress},
-		flow.Move{From: flow.FieldUDPSrc, FromBit: 1, To: flow.FieldReg3, ToBit: ofAddress, Bits: n - ofAddress}}, flow.TableGwSlots
+	return []flow.Action{c.speaks(), flow.Move{From: flow.FieldIPSrc, To: slotRegister, Bits: ofAddress},
+		flow.Move{From: flow.FieldUDPSrc, FromBit: 1, To: slotRegister, ToBit: ofAddress, Bits: n - ofAddress}}, flow.TableGwSlots
 }
 
 // slotted reports whether slots choose the members for a protocol.
@@ -214,10 +213,10 @@ func (c choice) slots() (rules []flow.Rule) {
 	if c.affinity != 0 {
 		// The switch knows the client's member if register 2 has it.
 		add(flow.PriorityLBResumed, c.speaksFor())
-		free = free.And(2, 0, 1<<32-1)
+		free = free.And(handlers.RegMember, 0, 1<<32-1)
 	}
 	for i, ip := range slotsOf(c.members, 1<<c.slotBits()) {
-		add(flow.PriorityLB, free.And(3, uint32(i), 1<<32-1), toMember(ip))
+		add(flow.PriorityLB, free.And(handlers.RegSlot, uint32(i), 1<<32-1), toMember(ip))
 	}
 	return rules
 }
@@ -237,7 +236,7 @@ func slotsOf(members []netip.Addr, n uint32) []netip.Addr {
 	turns := make([]turn, len(members))
 	for i, ip := range members {
 		h := fnv.New64a()
-		_, _ = h.Write(ip.AsSlice()) // it never fails
+		_, _ = h.Write(binary.BigEndian.AppendUint32(nil, handlers.AddressBits(ip))) // it never fails. Both families get the same slots.
 		sum := h.Sum64()
 		turns[i] = turn{uint32(sum), uint32(sum>>32) | 1} // odd numbers reach each slot
 	}
@@ -256,7 +255,7 @@ func slotsOf(members []netip.Addr, n uint32) []netip.Addr {
 // chosen are Lb-T: a new connection becomes one to the member that was chosen, on its port.
 func (f front) chosen(ip netip.Addr) (rules []flow.Rule) {
 	to := func(priority uint16, m flow.Match, port uint16) {
-		m.Registers = f.speaksFor().And(2, number(ip), 1<<32-1)
+		m.Registers = f.speaksFor().And(handlers.RegMember, handlers.AddressBits(ip), 1<<32-1)
 		rules = append(rules, f.rule(flow.TableGwMember, priority, m, append(f.remember(ip), flow.CT{
 			Commit: true, Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATDestination, IPMin: ip, IPMax: ip, PortMin: port, PortMax: port},
 		})...))
@@ -277,7 +276,7 @@ func (f config) remember(ip netip.Addr) []flow.Action {
 		return nil
 	}
 	return []flow.Action{flow.Learn{
-		Table: flow.TableGwAffinity, Priority: flow.PriorityLB, IdleTimeout: f.affinity, Cookie: uint64(f.group-flow.GroupIDMin+1)<<32 | uint64(number(ip)),
-		If: flow.Load{Field: flow.FieldReg1, Value: uint64(f.group)}, Then: flow.Load{Field: flow.FieldReg2, Value: uint64(number(ip))},
+		Table: flow.TableGwAffinity, Priority: flow.PriorityLB, IdleTimeout: f.affinity, Cookie: uint64(f.group-flow.GroupIDMin+1)<<32 | uint64(handlers.AddressBits(ip)),
+		If: flow.Load{Field: balancerRegister, Value: uint64(f.group)}, Then: flow.Load{Field: memberRegister, Value: uint64(handlers.AddressBits(ip))},
 	}}
 }

@@ -1,6 +1,7 @@
 package loadbalancer
 
 import (
+	"encoding/binary"
 	"net/netip"
 	"slices"
 
@@ -21,14 +22,14 @@ const (
 
 // clientStages are the rules of a client's worker that all load balancers of a router share.
 func (w worker) clientStages() []flow.Rule {
-	record := flow.CT{Commit: true, Zone: w.zones.choice, MarkFrom: flow.FieldReg2}
+	record := flow.CT{Commit: true, Zone: w.zones.choice, MarkFrom: memberRegister}
 	rules := []flow.Rule{
 		{Table: flow.TableBalanceClient, Actions: handlers.ToGateway},
-		{Table: flow.TableBalance, Actions: []flow.Action{flow.Move{From: flow.FieldCTMark, To: flow.FieldReg2}}, Goto: flow.TableBalanceForward},
+		{Table: flow.TableBalance, Actions: []flow.Action{flow.Move{From: flow.FieldCTMark, To: memberRegister}}, Goto: flow.TableBalanceForward},
 		{Table: flow.TableGwMember, Goto: flow.TableBalanceCommit},
 		then(w.rule(flow.TableBalanceCommit, flow.PrioritySpecific, flow.Match{EthDst: w.mac}, record), flow.TableBalanceForward),
 		{Table: flow.TableBalanceForward, Actions: handlers.ToGateway},
-		{Table: flow.TableArrival, Priority: priorityTranslatedReply, Match: flow.Match{Registers: flow.Register(regTranslated, 1)}, Goto: flow.TableBalanceReply},
+		{Table: flow.TableArrival, Priority: priorityTranslatedReply, Match: flow.Match{Registers: flow.Register(handlers.RegTranslated, 1)}, Goto: flow.TableBalanceReply},
 		{Table: flow.TableBalanceReply, Goto: flow.TableOutput},
 	}
 	for _, m := range handlers.Expired(flow.Match{}) {
@@ -41,7 +42,7 @@ func (w worker) clientStages() []flow.Rule {
 // would find their connections invalid.
 func (w worker) clientNetwork(db state.View, s handlers.Subnet) []flow.Rule {
 	segment := handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment).Exactly()
-	request := flow.Match{Registers: segment.And(regMTU, uint32(s.MTU), allBits), VLAN: flow.NoVLAN, EthDst: w.mac, IPSrc: s.Prefix}
+	request := flow.Match{Registers: segment.And(handlers.RegMemberMTU, uint32(s.MTU), allBits), VLAN: flow.NoVLAN, EthDst: w.mac, IPSrc: s.Prefix}
 	return []flow.Rule{
 		w.rule(flow.TableBalanceClient, flow.PrioritySpecific, request, flow.CT{Zone: w.zones.choice, Table: flow.TableBalance}),
 		then(w.rule(flow.TableBalanceReply, flow.PrioritySpecific, flow.Match{Registers: segment, EthSrc: w.mac}, flow.CT{Zone: w.zones.choice}), flow.TableOutput),
@@ -53,7 +54,7 @@ func (w worker) choosing(db state.View, c choice) []flow.Rule {
 	served, _ := w.atVIP(db) // the owner on the gateway reports what is lost
 	request := flow.Match{Registers: flow.Registers{}.And(handlers.RegCentral, 0, 1), EthDst: w.mac, IPDst: flow.Host(w.vip)}
 	rules := slices.Concat(c.begin(w.vip, served), c.slots(), []flow.Rule{
-		w.rule(flow.TableForward, priorityVIP, request, handlers.Load(regMTU, uint32(w.mtu)), flow.Resubmit{Table: flow.TableBalanceClient}),
+		w.rule(flow.TableForward, priorityVIP, request, handlers.Load(handlers.RegMemberMTU, uint32(w.mtu)), flow.Resubmit{Table: flow.TableBalanceClient}),
 		then(w.rule(flow.TableArrival, priorityReply, flow.Match{EthSrc: w.mac, IPSrc: flow.Host(w.vip)}), flow.TableBalanceReply),
 		w.refused(),
 	})
@@ -67,7 +68,7 @@ func (w worker) choosing(db state.View, c choice) []flow.Rule {
 
 // toMemberOf matches the packets for the VIP whose connection has a member.
 func (w worker) toMemberOf(ip netip.Addr) flow.Match {
-	return flow.Match{Registers: flow.Register(regMember, number(ip)), EthDst: w.mac, IPDst: flow.Host(w.vip)}
+	return flow.Match{Registers: flow.Register(handlers.RegMember, handlers.AddressBits(ip)), EthDst: w.mac, IPDst: flow.Host(w.vip)}
 }
 
 // availability are the rules of a client's worker that only a present member has. They remember its clients,
@@ -86,7 +87,7 @@ func (w worker) availability(db state.View, ip netip.Addr) (rules []flow.Rule) {
 			}
 		}
 	case w.affinity != 0 && w.reaches(db, ip):
-		chosen := flow.Match{Registers: w.speaksFor().And(regMember, number(ip), allBits)}
+		chosen := flow.Match{Registers: w.speaksFor().And(handlers.RegMember, handlers.AddressBits(ip), allBits)}
 		rules = append(rules, then(w.rule(flow.TableGwMember, flow.PriorityLB, chosen, w.remember(ip)...), flow.TableBalanceCommit))
 	}
 	return rules
@@ -108,10 +109,10 @@ func (w worker) forwarding(db state.View, p *model.Port, choosers []handlers.End
 }
 
 // memberMAC is the destination MAC that tells a member's worker which member was chosen. A port may hold several
-// virtual addresses, so each of those has a MAC of its own.
+// virtual addresses, so each of those has a MAC of its own, from its number.
 func memberMAC(db state.View, p *model.Port) model.MAC {
 	if holder := db.HolderOfAddress(p.NetworkID, p.IP); holder != nil && holder.IP != p.IP {
-		return model.MAC(append([]byte{0xfe, 0x6c}, p.IP.AsSlice()...))
+		return model.MAC(binary.BigEndian.AppendUint32([]byte{0xfe, 0x6c}, handlers.AddressBits(p.IP)))
 	}
 	return p.MAC
 }

@@ -16,6 +16,7 @@ import (
 // router's gateway does, so that a failover recomputes no worker's rules.
 type config struct {
 	name   string
+	family model.Family
 	vip    netip.Addr
 	served []service
 	others []string // protocols that can't be balanced
@@ -38,17 +39,18 @@ type config struct {
 	allPorts bool
 }
 
-var configs = state.NewFact(func(db state.View, name string) config {
+var configs = state.NewFamilyFact(func(db state.View, name string) config {
 	lb := db.LoadBalancer(name)
 	if lb == nil {
 		return config{}
 	}
-	f := config{name: name, vip: lb.VIP, network: lb.NetworkID, router: routers.Of(db, name), affinity: uint16(lb.SessionAffinity)}
+	f := config{name: name, family: db.Family(), vip: lb.VIP, network: lb.NetworkID, router: routers.Of(db, name), affinity: uint16(lb.SessionAffinity)}
 	f.served, f.others = services(lb)
-	if f.clients = lb.SourceRanges; len(f.clients) == 0 || slices.ContainsFunc(f.clients, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
+	f.clients = slices.DeleteFunc(slices.Clone(lb.SourceRanges), func(p netip.Prefix) bool { return !f.family.Has(p.Addr()) })
+	if len(lb.SourceRanges) == 0 || slices.ContainsFunc(f.clients, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
 		f.clients = []netip.Prefix{{}}
 	}
-	if !lb.VIP.Is4() {
+	if !f.family.Has(lb.VIP) {
 		f.missing = append(f.missing, waitfor.Field(model.KindLoadBalancer, name, "vip", "IPv4 address as VIP of balancer %s", name))
 	}
 	tag, missing := handlers.VLANTag(db, lb.NetworkID)
@@ -59,7 +61,9 @@ var configs = state.NewFact(func(db state.View, name string) config {
 		f.tag, f.prefix, f.gateIP = tag, n.Prefix(), n.GatewayIP
 	}
 	if st := db.LoadBalancerStatus(name); st != nil {
-		f.group = st.GroupID
+		if f.group = st.GroupID; f.family == model.IPv6 {
+			f.group = model.IPv6Group(f.group)
+		}
 	}
 	if f.group == 0 {
 		f.missing = append(f.missing, waitfor.Decision(model.KindLoadBalancer, name, "group id of balancer %s", name))
@@ -88,7 +92,7 @@ type front struct {
 // frontOf returns the front of a balancer.
 func frontOf(db state.View, lb string) front { return fronts.Of(db, lb) }
 
-var fronts = state.NewFact(func(db state.View, name string) (f front) {
+var fronts = state.NewFamilyFact(func(db state.View, name string) (f front) {
 	if f.config = configs.Of(db, name); f.router == "" {
 		return f
 	}
@@ -115,7 +119,7 @@ func (f front) wait() []*model.Problem {
 
 // routers are the routers that serve balancers: of those that have a balancer's network
 // as an internal network, the first by name; empty: none.
-var routers = state.NewFact(func(db state.View, name string) (first string) {
+var routers = state.NewFamilyFact(func(db state.View, name string) (first string) {
 	lb := db.LoadBalancer(name)
 	if lb == nil || lb.NetworkID == "" {
 		return ""
@@ -135,7 +139,7 @@ type inside struct {
 	prefixes []netip.Prefix
 }
 
-var insides = state.NewFact(func(db state.View, router string) (in inside) {
+var insides = state.NewFamilyFact(func(db state.View, router string) (in inside) {
 	r := db.Router(router)
 	if r == nil {
 		return in
@@ -143,7 +147,7 @@ var insides = state.NewFact(func(db state.View, router string) (in inside) {
 	in.tags, in.untagged = handlers.Tags(db, r.Internal...)
 	for _, id := range r.Internal {
 		if n := handlers.NetworkOf(db, id); n != nil {
-			if p := n.Prefix(); p.IsValid() && p.Addr().Is4() && p.Bits() > 0 {
+			if p := n.Prefix(); db.Family().Has(p.Addr()) && p.Bits() > 0 {
 				in.prefixes = append(in.prefixes, p)
 			}
 		}

@@ -18,9 +18,8 @@ const Name = "lb"
 // floating IP that is bound to its VIP. The rules on workers have owners of their own, which need no gateway.
 func New() handlers.Handler {
 	return handlers.Handler{Name: Name, Each: []handlers.Each{
-		handlers.For(balancer), handlers.ForEach(members, member), handlers.ForEach(knownMembers, formerMember), handlers.For(floatingIP),
-		handlers.For(balancerOnWorkers),
-		handlers.ForEach(members, memberOnWorkers), handlers.ForEach(knownMembers, formerMemberOnWorkers),
+		handlers.ForFamilies(balancer), handlers.ForMembers(member), forKnownMembers(formerMember), handlers.For(floatingIP),
+		handlers.ForFamilies(balancerOnWorkers), handlers.ForMembers(memberOnWorkers), forKnownMembers(formerMemberOnWorkers),
 	}}
 }
 
@@ -33,8 +32,6 @@ func balancer(db state.View, lb *model.LoadBalancer, give handlers.Give) {
 	give.Emit(handlers.OwnerOf(Name, lb.Name), set, missing...)
 }
 
-func members(lb *model.LoadBalancer) []netip.Addr { return lb.Members }
-
 func member(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	f := frontOf(db, lb)
 	set, missing := flow.Set{}, f.wait()
@@ -45,7 +42,35 @@ func member(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	give.Emit(handlers.OwnerOf(Name, lb, "member", ip.String()), set, missing...)
 }
 
-func knownMembers(st *model.LoadBalancerStatus) []netip.Addr { return st.Members }
+// forKnownMembers runs a function for each present and former member, in the family of its address.
+func forKnownMembers(f func(db state.View, lb string, ip netip.Addr, give handlers.Give)) handlers.Each {
+	known := func(st *model.LoadBalancerStatus) []netip.Addr { return st.Members }
+	return handlers.ForEach(known, func(db state.View, lb string, ip netip.Addr, give handlers.Give) {
+		db, give = handlers.InFamily(db, model.FamilyOf(ip), give)
+		f(db, lb, ip, give)
+	})
+}
+
+// knownMembers returns the present and former members in the view's family.
+func knownMembers(db state.View, lb string) []netip.Addr {
+	st := db.LoadBalancerStatus(lb)
+	if st == nil {
+		return nil
+	}
+	first6, _ := slices.BinarySearchFunc(st.Members, netip.IPv6Unspecified(), netip.Addr.Compare)
+	if db.Family() == model.IPv6 {
+		return st.Members[first6:]
+	}
+	return st.Members[:first6]
+}
+
+// viewOf returns the view in which a load balancer has a member's address.
+func viewOf(db state.View, lb string, member netip.Addr) state.View {
+	if db6 := db.In(model.IPv6); member.Is6() && configs.Of(db6, lb).name != "" {
+		return db6
+	}
+	return db.In(model.IPv4)
+}
 
 // formerMember gives a VM that is a member no more the rules of one as long as it runs, because
 // its connections go on (row L-20 of docs/deviations.md). It waits for nothing.
@@ -59,9 +84,8 @@ func formerMember(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 }
 
 // manyFormerMembers reports whether rules for each port of each former member would exceed the limit that present members have.
-var manyFormerMembers = state.NewFact(func(db state.View, lb string) bool {
-	st := db.LoadBalancerStatus(lb)
-	return st != nil && len(st.Members)*len(configs.Of(db, lb).served) > model.MaxMemberPortMasks
+var manyFormerMembers = state.NewFamilyFact(func(db state.View, lb string) bool {
+	return len(knownMembers(db, lb))*len(configs.Of(db, lb).served) > model.MaxMemberPortMasks
 })
 
 type memberKey struct {
@@ -69,13 +93,9 @@ type memberKey struct {
 	ip netip.Addr
 }
 
-var isMember = state.NewFact(func(db state.View, k memberKey) bool {
+var isMember = state.NewFamilyFact(func(db state.View, k memberKey) bool {
 	lb := db.LoadBalancer(k.lb)
-	if lb == nil {
-		return false
-	}
-	_, ok := slices.BinarySearchFunc(lb.Members, k.ip, netip.Addr.Compare)
-	return ok
+	return lb != nil && db.ListedAs(lb, k.ip).IsValid()
 })
 
 func floatingIP(db state.View, fip *model.FloatingIP, give handlers.Give) {

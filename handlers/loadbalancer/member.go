@@ -12,7 +12,7 @@ import (
 
 // member are the rules of one member: the way to it, and the way back.
 func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*model.Problem) {
-	if !ip.Is4() {
+	if !db.Family().Has(ip) {
 		return flow.Set{}, nil
 	}
 	p := portOf(db, f.network, ip)
@@ -37,7 +37,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*mo
 // of known ones if its VM is gone or DOWN.
 func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 	switch {
-	case !ip.Is4(), AwaitsCheck(db, f.name, ip): // connections from an earlier time as a member go on
+	case !db.Family().Has(ip), AwaitsCheck(db, f.name, ip): // connections from an earlier time as a member go on
 	case f.leavesOut(db, ip), portOf(db, f.network, ip) == nil:
 		return f.gone(ip)
 	case f.hasPath(db) && f.reaches(db, ip):
@@ -75,7 +75,7 @@ func (f front) directResumed(delivery flow.Rule) (rules []flow.Rule) {
 	r := f.direct(delivery)
 	r.Priority = priorityDirectResumed
 	// Register 1 excludes the copies of Lb-Q.
-	r.Match.TCPFlags, r.Match.Registers = midway, r.Match.Registers.And(1, 0, 1<<32-1)
+	r.Match.TCPFlags, r.Match.Registers = midway, r.Match.Registers.And(handlers.RegBalancer, 0, 1<<32-1)
 	for _, x := range f.memberPorts() {
 		if x.protocol == flow.ProtoTCP {
 			r.Match.TPDst = x.ports
@@ -102,7 +102,7 @@ func (f front) resuming(db state.View, p *model.Port) (rules []flow.Rule) {
 	}
 	own, shared := f.atMember(db, p)
 	for _, x := range own {
-		add(x, flow.Load{Field: flow.FieldReg1, Value: uint64(f.group)})
+		add(x, flow.Load{Field: balancerRegister, Value: uint64(f.group)})
 	}
 	for _, x := range shared {
 		add(x)

@@ -52,20 +52,16 @@ func NoLongerPreserved(db state.View, lb *model.LoadBalancer) (names []string) {
 	return names
 }
 
-var preserving = state.NewFact(func(db state.View, name string) bool {
+var preserving = state.NewFamilyFact(func(db state.View, name string) bool {
 	lb := db.LoadBalancer(name)
 	return lb != nil && lb.PreserveClientAddress && WhyNotPreserved(db, lb) == ""
 })
 
-// regTracked is markDirect for a packet on a member's bridge that has left the forward stage to be tracked. So it
-// does that once, and the register is also the mark to commit: that of br-tun has the security groups' mark here.
-const regTracked = 7
-
 // onMembersBridge returns the rules on the bridge of a member's VM.
 func (w worker) onMembersBridge(ip netip.Addr) []flow.Rule {
 	segment := w.segment.Exactly()
-	untracked := segment.And(regTracked, 0, allBits)
-	tracked, forward := handlers.Load(regTracked, markDirect), flow.Resubmit{Table: flow.TableForward}
+	untracked := segment.And(handlers.RegTracked, 0, allBits)
+	tracked, forward := handlers.Load(handlers.RegTracked, handlers.MarkDirect), flow.Resubmit{Table: flow.TableForward}
 	track := func(priority uint16, m flow.Match) flow.Rule {
 		m.Registers = untracked
 		return then(w.rule(flow.TableForward, priority, m, tracked), flow.TableRouteMember)
@@ -82,12 +78,12 @@ func (w worker) onMembersBridge(ip netip.Addr) []flow.Rule {
 		{Table: flow.TableRoute, Goto: flow.TableArrival}, // a member's packet may be for another member
 		{Table: flow.TableArrival, Actions: []flow.Action{forward}},
 		{Table: flow.TableArrivalReset},
-		w.rule(flow.TableArrivalReset, flow.PrioritySpecific, flow.Match{CTMark: marked(markDirect)}, forward),
+		w.rule(flow.TableArrivalReset, flow.PrioritySpecific, flow.Match{CTMark: marked(handlers.MarkDirect)}, forward),
 	}
-	if w.gateIP.Is4() { // it may be a reply of the member to itself
+	if w.family.Has(w.gateIP) { // it may be a reply of the member to itself
 		rules = append(rules, track(flow.PriorityException+3, flow.Match{EthDst: w.mac, IPSrc: flow.Host(ip), IPDst: flow.Host(w.gateIP)}))
 	}
-	record := flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: flow.FieldReg7}
+	record := flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: handlers.Field(handlers.RegTracked)}
 	return slices.Concat(rules, w.returnPaths(),
 		w.trackRequests(flow.Match{Registers: segment, IPDst: flow.Host(ip)}, flow.Rule{Actions: []flow.Action{record, forward}}),
 		w.trackReplies(flow.Match{Registers: segment.And(handlers.RegOrigin, handlers.OriginVM, allBits), IPSrc: flow.Host(ip)}, record))
@@ -98,20 +94,20 @@ func (w worker) returnPaths() (rules []flow.Rule) {
 	segment, forward := w.segment.Exactly(), flow.Resubmit{Table: flow.TableForward}
 	// The client may be local, so its connection in the choice zone has to see the reply here.
 	fromVIP := []flow.Action{flow.CT{Zone: w.zones.choice}, flow.SetMAC{Field: flow.FieldEthSrc, MAC: w.mac}, flow.FromNowhere, forward}
-	for _, r := range w.restoring(flow.Match{Registers: segment, CTMark: marked(markBalanced)}, w.zones.nat) {
+	for _, r := range w.restoring(flow.Match{Registers: segment, CTMark: marked(handlers.MarkBalanced)}, w.zones.nat) {
 		r.Actions = slices.Concat(r.Actions, fromVIP)
 		rules = append(rules, r)
 	}
-	for _, r := range w.restoring(flow.Match{Registers: segment, CTMark: marked(markItself)}, w.zones.arrival, w.zones.nat) {
+	for _, r := range w.restoring(flow.Match{Registers: segment, CTMark: marked(handlers.MarkItself)}, w.zones.arrival, w.zones.nat) {
 		r.Actions = slices.Concat(r.Actions, []flow.Action{flow.Move{From: flow.FieldEthSrc, To: flow.FieldEthDst}}, fromVIP)
 		rules = append(rules, r)
 	}
 	toGateway := flow.Clone{flow.SetMAC{Field: flow.FieldEthDst, MAC: w.mac}, forward}
-	known := flow.Match{Registers: segment, CTState: established, CTMark: marked(markGateway)}
+	known := flow.Match{Registers: segment, CTState: established, CTMark: marked(handlers.MarkGateway)}
 	rules = append(rules, w.rule(flow.TableRouteTracked, flow.PrioritySpecific, known, toGateway.Actions()...),
 		w.rule(flow.TableRouteTracked, flow.PriorityGeneral+1, flow.Match{Registers: segment, EthDst: w.mac}, forward))
 	for _, s := range notEstablished { // see unknown.go
-		unknown := flow.Match{Registers: segment, CTState: s, CTMark: marked(markGateway), IPProto: flow.ProtoTCP}
+		unknown := flow.Match{Registers: segment, CTState: s, CTMark: marked(handlers.MarkGateway), IPProto: flow.ProtoTCP}
 		rules = append(rules, then(w.rule(flow.TableRouteTracked, flow.PriorityGeneral, unknown, toGateway), flow.TableRoute))
 	}
 	return rules
@@ -121,7 +117,7 @@ func (w worker) returnPaths() (rules []flow.Rule) {
 // of itself it has to appear as the gateway address.
 func (f config) ownAddresses(db state.View, member netip.Addr) []netip.Addr {
 	p := db.HolderOfAddress(f.network, member)
-	if p == nil || !f.gateIP.Is4() {
+	if p == nil || !f.family.Has(f.gateIP) {
 		return nil
 	}
 	return addressesOf(db, p)
@@ -137,10 +133,10 @@ func addressesOf(db state.View, p *model.Port) []netip.Addr {
 
 // fromItself returns the rules of br-tun for a member that is chosen for its own connection.
 func (w worker) fromItself(db state.View, p *model.Port) (rules []flow.Rule) {
-	record := flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: flow.FieldReg3, NAT: flow.NAT{Kind: flow.NATSource, IPMin: w.gateIP, IPMax: w.gateIP}}
+	record := flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: handlers.Field(handlers.RegDirect), NAT: flow.NAT{Kind: flow.NATSource, IPMin: w.gateIP, IPMax: w.gateIP}}
 	for _, ip := range w.ownAddresses(db, p.IP) {
 		m := flow.Match{Registers: w.segment.Exactly(), EthDst: p.MAC, IPSrc: flow.Host(ip)}
-		rules = append(rules, then(w.rule(flow.TableBalanceRecord, flow.PriorityException, m, handlers.Load(handlers.RegDirect, markItself), record), flow.TableOutput))
+		rules = append(rules, then(w.rule(flow.TableBalanceRecord, flow.PriorityException, m, handlers.Load(handlers.RegDirect, handlers.MarkItself), record), flow.TableOutput))
 	}
 	return rules
 }
@@ -167,7 +163,7 @@ func (f front) keepingSource(db state.View) []flow.Rule {
 // recovering matches the copies of an unknown connection's packet from the members' network, on their way to the members.
 func (f front) recovering() flow.Match {
 	m := f.returning()[0].Match
-	m.Registers, m.IPProto, m.TCPFlags = m.Registers.And(1, f.group, allBits), flow.ProtoTCP, flow.Masked16{Mask: flow.TCPSyn}
+	m.Registers, m.IPProto, m.TCPFlags = m.Registers.And(handlers.RegBalancer, f.group, allBits), flow.ProtoTCP, flow.Masked16{Mask: flow.TCPSyn}
 	return m
 }
 

@@ -13,12 +13,12 @@ import (
 
 // refuse is the way for a connection that no member can take.
 func (l location) refuse() (way []flow.Action, table uint8) {
-	return append(slices.Clip(l.beforeRefusal), flow.Load{Field: flow.FieldReg1, Value: toNobody}), flow.TableGwMetered
+	return append(slices.Clip(l.beforeRefusal), flow.Load{Field: balancerRegister, Value: toNobody}), flow.TableGwMetered
 }
 
 // refused is Lb-X: it hands to kvnet what has nobody.
 func (l location) refused() flow.Rule {
-	return l.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: l.mac, Registers: flow.Register(1, toNobody)}, flow.Meter{ID: l.meter}, handlers.HeadersToController)
+	return l.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: l.mac, Registers: flow.Register(handlers.RegBalancer, toNobody)}, flow.Meter{ID: l.meter}, handlers.HeadersToController)
 }
 
 // gone are Lb-Y: packets of known connections to a member that is gone. Answers to the VM's own

@@ -13,7 +13,7 @@ import (
 // hasRoutedVIP reports whether that is so.
 func (f front) hasRoutedVIP(db state.View) bool { return routedVIPs.Of(db, f.name) }
 
-var routedVIPs = state.NewFact(func(db state.View, name string) bool {
+var routedVIPs = state.NewFamilyFact(func(db state.View, name string) bool {
 	c := configs.Of(db, name)
 	s, ok := handlers.RoutingTableOf(db, c.router).RoutedWith(c.vip)
 	return ok && s.ID == c.network

@@ -47,7 +47,7 @@ type memberAddress struct {
 type memberServices struct{ own, shared []service }
 
 // atMembers has atMember for all balancers of a member, by name.
-var atMembers = state.NewFact(func(db state.View, k memberAddress) map[string]memberServices {
+var atMembers = state.NewFamilyFact(func(db state.View, k memberAddress) map[string]memberServices {
 	names := withMember(db, k.network, k.ip)
 	var all []service
 	var balancers []string // of all, by index
@@ -75,9 +75,9 @@ var atMembers = state.NewFact(func(db state.View, k memberAddress) map[string]me
 
 // answered are the TCP services that members answer for a balancer, by their own ports: without
 // what a balancer before it serves at the same VIP.
-var answered = state.NewFact(func(db state.View, name string) (list []service) {
+var answered = state.NewFamilyFact(func(db state.View, name string) (list []service) {
 	f := configs.Of(db, name)
-	if !f.vip.Is4() {
+	if !f.family.Has(f.vip) {
 		return nil
 	}
 	var taken []service

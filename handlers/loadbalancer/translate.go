@@ -41,12 +41,12 @@ var translatedDestination = flow.Masked32{Value: flow.CTTrk | flow.CTDNAT, Mask:
 // memberStages are the rules of a member's worker that all load balancers of a router share.
 func (w worker) memberStages() []flow.Rule {
 	var rules []flow.Rule
-	for _, r := range w.restoring(flow.Match{CTMark: marked(markBalanced), EthDst: w.mac}, w.zones.nat) {
-		r.Actions = append(r.Actions, handlers.Load(regTranslated, 1))
+	for _, r := range w.restoring(flow.Match{CTMark: marked(handlers.MarkBalanced), EthDst: w.mac}, w.zones.nat) {
+		r.Actions = append(r.Actions, handlers.Load(handlers.RegTranslated, 1))
 		rules = append(rules, then(r, flow.TableRoute))
 	}
 	record := w.rule(flow.TableBalanceRecord, flow.PrioritySpecific, flow.Match{EthSrc: w.mac},
-		handlers.Load(handlers.RegDirect, markBalanced), w.recordArrival())
+		handlers.Load(handlers.RegDirect, handlers.MarkBalanced), w.recordArrival())
 	return append(rules, then(record, flow.TableOutput),
 		w.evict(priorityStale, flow.ProtoUDP, flow.FieldUDPSrc, flow.FieldUDPDst),
 		w.evict(priorityStaleSYN, flow.ProtoTCP, flow.FieldTCPSrc, flow.FieldTCPDst))
@@ -71,13 +71,17 @@ func (w worker) restoring(m flow.Match, zones ...uint16) []flow.Rule {
 // entry when a reply is committed by force, so the translated packet is turned into one.
 func (w worker) evict(priority uint16, protocol uint8, srcPort, dstPort flow.Field) flow.Rule {
 	const portBits = 16
+	address := memberRegister
+	if w.family == model.IPv6 {
+		address = flow.FieldAddress
+	}
 	return w.rule(flow.TableBalanceNAT, priority, flow.Match{CTState: translatedDestination, EthSrc: w.mac, IPProto: protocol},
-		flow.Move{From: flow.FieldIPSrc, To: flow.FieldReg2},
+		flow.Move{From: flow.FieldIPSrc, To: address},
 		flow.Move{From: flow.FieldIPDst, To: flow.FieldIPSrc},
-		flow.Move{From: flow.FieldReg2, To: flow.FieldIPDst},
-		flow.Move{From: srcPort, To: flow.FieldReg2, Bits: portBits},
+		flow.Move{From: address, To: flow.FieldIPDst},
+		flow.Move{From: srcPort, To: memberRegister, Bits: portBits},
 		flow.Move{From: dstPort, To: srcPort},
-		flow.Move{From: flow.FieldReg2, To: dstPort, Bits: portBits},
+		flow.Move{From: memberRegister, To: dstPort, Bits: portBits},
 		flow.ClearCT{}, // or conntrack takes the packet for the translated request that it was
 		flow.CT{Commit: true, Force: true, Zone: w.zones.nat})
 }

@@ -25,15 +25,15 @@ var (
 
 // unknownPath returns the rules for that on br-tun, which all members of a router share.
 func (w worker) unknownPath(db state.View) []flow.Rule {
-	direct, fromGateway := flow.Register(handlers.RegDirect, markDirect), flow.Register(handlers.RegDirect, markGateway)
+	direct, fromGateway := flow.Register(handlers.RegDirect, handlers.MarkDirect), flow.Register(handlers.RegDirect, handlers.MarkGateway)
 	pass := func(m flow.Match) flow.Rule {
 		return then(w.rule(flow.TableArrivalReset, flow.PriorityException, m), flow.TableOutput)
 	}
 	rules := []flow.Rule{
 		{Table: flow.TableArrivalReset, Goto: flow.TableOutput},
 		w.rule(flow.TableArrivalReset, flow.PrioritySpecific, flow.Match{Registers: direct}),
-		pass(flow.Match{Registers: direct, CTMark: marked(markDirect)}),
-		pass(flow.Match{Registers: fromGateway, CTState: established, CTMark: marked(markGateway)}),
+		pass(flow.Match{Registers: direct, CTMark: marked(handlers.MarkDirect)}),
+		pass(flow.Match{Registers: fromGateway, CTState: established, CTMark: marked(handlers.MarkGateway)}),
 	}
 	// Other senders get no second copy. Their resets may refuse a connection that a member opens, which is not recorded.
 	subnets := distinctSubnets.Of(db, w.router)

@@ -17,20 +17,11 @@ import (
 // member's worker needs nothing but the packet, and either end can migrate. A connection that the client's worker
 // does not know goes to the gateway, which has it or recovers it.
 
-// Registers of br-tun besides those of the choice, which are the gateway's.
-const (
-	regMember = 2 // the member's address
-	// regMTU is the MTU of the members' network on the way to flow.TableBalanceClient.
-	regMTU = 6
-	// regTranslated is 1 for a reply whose source is the VIP by now. Rules still see the member's address.
-	regTranslated = 0
-)
-
 const allBits = 1<<32 - 1
 
 // workerZones are the conntrack zones of a router on every worker.
 type workerZones struct {
-	choice  uint16 // on the client's worker; the mark is the member's address
+	choice  uint16 // on the client's worker; the mark is the member's number
 	nat     uint16 // on the member's worker: from the VIP to the member
 	arrival uint16 // on the member's worker, after NAT; the mark says by which path the connection arrives
 }
@@ -55,7 +46,7 @@ type worker struct {
 }
 
 // workers has the zero value for a load balancer that has no rules on workers.
-var workers = state.NewFact(func(db state.View, name string) (w worker) {
+var workers = state.NewFamilyFact(func(db state.View, name string) (w worker) {
 	c := configs.Of(db, name)
 	t := handlers.TunnelOf(db, c.network)
 	if c.name == "" || len(c.missing) != 0 || c.workerZone == 0 || t == (handlers.Tunnel{}) || t.Problem != nil {
@@ -80,12 +71,12 @@ var workers = state.NewFact(func(db state.View, name string) (w worker) {
 
 type routerNetwork struct{ router, network string }
 
-var routedOnWorkers = state.NewFact(func(db state.View, k routerNetwork) bool {
+var routedOnWorkers = state.NewFamilyFact(func(db state.View, k routerNetwork) bool {
 	return slices.ContainsFunc(handlers.RoutingTableOf(db, k.router).Tunnels(), func(s handlers.Subnet) bool { return s.ID == k.network })
 })
 
 // distinctSubnets are the tunnel networks of a router that overlap no other, by id. Workers route only to those.
-var distinctSubnets = state.NewFact(func(db state.View, router string) map[string]handlers.Subnet {
+var distinctSubnets = state.NewFamilyFact(func(db state.View, router string) map[string]handlers.Subnet {
 	table, out := handlers.RoutingTableOf(db, router), map[string]handlers.Subnet{}
 	for _, s := range table.Internal {
 		if s.Tunnel && !table.Overlaps(s) {
@@ -97,13 +88,13 @@ var distinctSubnets = state.NewFact(func(db state.View, router string) map[strin
 
 // withinNetwork reports whether the VIP and the members with a port lie in their network's prefix. Workers route
 // no reply from another address.
-var withinNetwork = state.NewFact(func(db state.View, name string) bool {
+var withinNetwork = state.NewFamilyFact(func(db state.View, name string) bool {
 	lb := db.LoadBalancer(name)
 	return lb != nil && liesWithin(db, lb, configs.Of(db, name).prefix)
 })
 
 func liesWithin(db state.View, lb *model.LoadBalancer, prefix netip.Prefix) bool {
-	return prefix.Contains(lb.VIP) && !slices.ContainsFunc(lb.Members, func(ip netip.Addr) bool {
+	return prefix.Contains(lb.VIP) && !slices.ContainsFunc(db.MembersOf(lb), func(ip netip.Addr) bool {
 		return !prefix.Contains(ip) && portOf(db, lb.NetworkID, ip) != nil
 	})
 }
@@ -121,7 +112,7 @@ type clientWorker struct {
 	only string // the network, if its ports are in one
 }
 
-var clientWorkers = state.NewFact(func(db state.View, k clientGroup) (out []clientWorker) {
+var clientWorkers = state.NewFamilyFact(func(db state.View, k clientGroup) (out []clientWorker) {
 	byBridge := map[model.DPID]clientWorker{}
 	for id, s := range distinctSubnets.Of(db, k.router) {
 		if s.MTU != k.mtu {
@@ -160,11 +151,11 @@ const RoutersName = "lb-router"
 
 // NewRouters makes the handler of the rules on workers that all load balancers of a router share.
 func NewRouters() handlers.Handler {
-	return handlers.Handler{Name: RoutersName, Each: []handlers.Each{handlers.For(routerOnWorkers)}}
+	return handlers.Handler{Name: RoutersName, Each: []handlers.Each{handlers.ForFamilies(routerOnWorkers)}}
 }
 
 // onWorkers are the load balancers of a router that have rules on workers, by name.
-var onWorkers = state.NewFact(func(db state.View, router string) (names []string) {
+var onWorkers = state.NewFamilyFact(func(db state.View, router string) (names []string) {
 	r := db.Router(router)
 	if r == nil {
 		return nil
@@ -238,14 +229,14 @@ func balancerOnWorkers(db state.View, lb *model.LoadBalancer, give handlers.Give
 
 // memberOnWorkers computes the rules for a member on its own workers and on those of clients.
 func memberOnWorkers(db state.View, lb string, ip netip.Addr, give handlers.Give) {
-	if w := workers.Of(db, lb); w.name != "" && ip.Is4() {
+	if w := workers.Of(db, lb); w.name != "" && db.Family().Has(ip) {
 		give(handlers.OwnerOf(Name, lb, "workers", ip.String()), flow.Set{Rules: w.member(db, ip, w.availability(db, ip))}, nil)
 	}
 }
 
 // formerMemberOnWorkers keeps the connections of a VM that is no longer a member.
 func formerMemberOnWorkers(db state.View, lb string, ip netip.Addr, give handlers.Give) {
-	if w := workers.Of(db, lb); w.name != "" && ip.Is4() && !isMember.Of(db, memberKey{lb, ip}) {
+	if w := workers.Of(db, lb); w.name != "" && db.Family().Has(ip) && !isMember.Of(db, memberKey{lb, ip}) {
 		w.allPorts = manyFormerMembers.Of(db, lb)
 		give(handlers.OwnerOf(Name, lb, "former-workers", ip.String()), flow.Set{Rules: w.member(db, ip, nil)}, nil)
 	}

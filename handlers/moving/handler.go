@@ -1,6 +1,8 @@
 package moving
 
 import (
+	"net/netip"
+
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
@@ -32,13 +34,16 @@ func place(db state.View, st *model.PortStatus, give handlers.Give) {
 	attachments, _ := handlers.Attachments(db, p)
 	for _, a := range attachments {
 		if a.Target {
-			set.Rules = append(set.Rules, target(a, p.MAC)...)
+			set.Rules = append(set.Rules, target(a, p.MAC, db.Addressing6(p.NetworkID).Prefix.IsValid())...)
 		} else if announced && !a.Learning {
 			set.Rules = append(set.Rules, announcement(a, p.MAC))
 		}
 	}
 	set.Rules = append(set.Rules, loadbalancer.AffinityTransfer(db, p)...)
 	give(handlers.OwnerOf(Name, "port", st.Key()), set, nil)
+	handlers.IfIPv6(db, p, give, func(db state.View, p *model.Port, give handlers.Give) {
+		give(handlers.OwnerOf(Name, "port", st.Key()), flow.Set{Rules: loadbalancer.AffinityTransfer(db, p)}, nil)
+	})
 }
 
 // announcement sends RARP to the physical network when a port is bound on a worker. The hypervisor's own is dropped if
@@ -55,21 +60,29 @@ func announcement(a handlers.Attachment, mac model.MAC) flow.Rule {
 }
 
 // target are the rules for an interface that a VM may migrate to. The kernel of the new pod sends IPv6
-// neighbour discovery with the VM's MAC long before the VM runs, and physical switches would learn from it.
+// neighbour discovery with the VM's MAC long before the VM runs, and physical switches would learn from it. It has no
+// global address, so a dual-stack guest can use its own at once.
 //
 // The hypervisor sends RARP when the VM runs. The switch starts to deliver to the interface at once, without
 // the controller, which then stores the new binding. What was learned goes with these rules.
-func target(a handlers.Attachment, mac model.MAC) []flow.Rule {
+func target(a handlers.Attachment, mac model.MAC, dualStack bool) (rules []flow.Rule) {
 	in, subject := flow.NamedPort(a.Interface), handlers.SubjectOf(mac)
 	rarp := flow.Match{InPort: in, EthType: flow.EthTypeRARP, EthSrc: mac}
-	return []flow.Rule{
-		{Switch: a.DPID, Table: flow.TableClassify, Priority: flow.PriorityMovingDrop, Match: flow.Match{InPort: in, EthType: flow.EthTypeIPv6}},
-		{
+	fromPod := []netip.Prefix{{}}
+	if dualStack {
+		fromPod = []netip.Prefix{model.LinkLocal, flow.Host(netip.IPv6Unspecified())}
+	}
+	for _, source := range fromPod {
+		rules = append(rules, flow.Rule{
+			Switch: a.DPID, Table: flow.TableClassify, Priority: flow.PriorityMovingDrop, Match: flow.Match{InPort: in, EthType: flow.EthTypeIPv6, IPSrc: source},
+		})
+	}
+	return append(rules,
+		flow.Rule{
 			Switch: a.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: subject.Match(rarp),
 			// The frame leaves first: a meter that refuses it ends what follows.
 			Actions: []flow.Action{flow.LearnPort{Table: flow.TableMigrated, Cookie: max(uint64(subject), 1), ByMetadata: true}, flow.Clone{flow.Resubmit{Table: flow.TableEgress}}},
 			Goto:    flow.TableMetered,
 		},
-		handlers.ToController(a.DPID, mac, rarp),
-	}
+		handlers.ToController(a.DPID, mac, rarp))
 }

@@ -30,40 +30,69 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
 		return
 	}
-	rules := []flow.Rule{classify(site, priorityForeign, flow.Match{}, 0)}
+	rules := []flow.Rule{classify(db, site, priorityForeign, flow.Match{}, 0)}
 	tunnels := site.Tunnel != 0 && slices.ContainsFunc(r.Internal, func(id string) bool { return handlers.TunnelOf(db, id) != handlers.Tunnel{} })
-	if tunnels && site.Combined {
-		rules = append(rules, fromTunnel(site, priorityForeign, flow.Match{}))
+	if tunnels && site.Combined || site.Tunnel != 0 && db.Family() == model.IPv6 {
+		rules = append(rules, fromTunnel(db, site, priorityForeign, flow.Match{}))
 	}
 	done := map[netip.Prefix]bool{}
 	for _, id := range r.Internal {
-		source, ok := withSourceIn(handlers.NetworkOf(db, id), flow.Match{})
+		source, ok := withSourceIn(db, handlers.NetworkOf(db, id), flow.Match{})
 		if !ok || done[source.IPSrc] {
 			continue
 		}
 		done[source.IPSrc] = true
-		if rules = append(rules, classify(site, prioritySpoofed, source, 0)); tunnels {
-			rules = append(rules, fromTunnel(site, prioritySpoofed, source))
+		if rules = append(rules, classify(db, site, prioritySpoofed, source, 0)); tunnels {
+			rules = append(rules, fromTunnel(db, site, prioritySpoofed, source))
 		}
 	}
-	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: rules}, nil)
+	o := handlers.OwnerOf(name, r.Name)
+	if db.Family() == model.IPv6 { // no network has an empty id, but one may have the ending of IPv6 owners
+		o, rules = owner(r.Name, ""), append(rules, linkScope(site)...)
+	}
+	give(o, flow.Set{Rules: rules}, nil)
+}
+
+// linkScope drops the IPv6 packets that must not leave their link, unless the router answers them itself.
+func linkScope(site handlers.Site) (rules []flow.Rule) {
+	linkLocal, multicast := netip.MustParsePrefix("fe80::/10"), netip.MustParsePrefix("ff00::/8")
+	for _, m := range []flow.Match{{IPSrc: linkLocal}, {IPSrc: flow.Host(netip.IPv6Unspecified())}, {IPDst: linkLocal}, {IPDst: multicast}} {
+		m.EthType, m.EthDst = flow.EthTypeIPv6, site.MAC
+		rules = append(rules, flow.Rule{Switch: site.Integration, Table: flow.TableGwEntry, Priority: flow.PrioritySpoofed, Match: m})
+	}
+	return rules
 }
 
 // withSourceIn narrows m to packets from the prefix of a network. ok is false if it has none.
-func withSourceIn(n *model.Network, m flow.Match) (_ flow.Match, ok bool) {
+func withSourceIn(db state.View, n *model.Network, m flow.Match) (_ flow.Match, ok bool) {
 	if n == nil {
 		return m, false
 	}
 	m.EthType, m.IPSrc = flow.EthTypeIPv4, n.Prefix()
-	return m, m.IPSrc.Addr().Is4() && m.IPSrc.Bits() > 0
+	return m, db.Family().Has(m.IPSrc.Addr()) && m.IPSrc.Bits() > 0
 }
 
-func classify(site handlers.Site, priority uint16, from flow.Match, next uint8) flow.Rule {
+// inFamily puts the classification of IPv6 above that of all other frames, so a router accepts IPv6 only from the
+// networks in which it serves it.
+func inFamily(db state.View, priority uint16, m flow.Match) (uint16, flow.Match) {
+	if db.Family() == model.IPv4 || priority == priorityExternal {
+		return priority, m
+	}
+	m.EthType = flow.EthTypeIPv6
+	if priority == priorityForeign {
+		return priorityOwnSource + 1, m
+	}
+	return priorityOwnSource + 2 + priority - priorityAnySource, m
+}
+
+func classify(db state.View, site handlers.Site, priority uint16, from flow.Match, next uint8) flow.Rule {
+	priority, from = inFamily(db, priority, from)
 	from.EthDst = site.MAC
 	return flow.Rule{Switch: site.Integration, Table: flow.TableClassify, Priority: priority, Match: from, Goto: next}
 }
 
-func fromTunnel(site handlers.Site, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
+func fromTunnel(db state.View, site handlers.Site, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
+	priority, m = inFamily(db, priority, m)
 	m.EthDst = site.MAC
 	if site.Combined { // win over the rules that output to the bridges of VMs
 		priority += flow.PrioritySpecific
@@ -73,18 +102,18 @@ func fromTunnel(site handlers.Site, priority uint16, m flow.Match, actions ...fl
 
 // admitProvider admits frames from the uplinks of a FLAT or VLAN network. If those aren't known, any port
 // may be one, but the external network must not pass for a new network.
-func admitProvider(site handlers.Site, n *model.Network, tag uint16, arrivals []flow.Match) (rules []flow.Rule) {
+func admitProvider(db state.View, site handlers.Site, n *model.Network, tag uint16, arrivals []flow.Match) (rules []flow.Rule) {
 	for _, from := range arrivals {
-		rules = append(rules, classify(site, priorityAnySource, from, flow.TableGwTTL))
-		if own, ok := withSourceIn(n, from); ok {
-			rules = append(rules, classify(site, priorityOwnSource, own, flow.TableGwTTL))
+		rules = append(rules, classify(db, site, priorityAnySource, from, flow.TableGwTTL))
+		if own, ok := withSourceIn(db, n, from); ok {
+			rules = append(rules, classify(db, site, priorityOwnSource, own, flow.TableGwTTL))
 		}
 		if site.Patch != "" && from.InPort == flow.NamedPort(site.Patch) && tag == site.ExternalTag {
 			rules = append(rules, notFromOutside(site, from))
 		}
 		if from.InPort.IsZero() && n.Strict && site.Patch != "" && tag == site.ExternalTag {
 			from.InPort = flow.NamedPort(site.Patch)
-			rules = append(rules, classify(site, priorityExternal, from, 0))
+			rules = append(rules, classify(db, site, priorityExternal, from, 0))
 		}
 	}
 	return rules
@@ -101,17 +130,17 @@ func notFromOutside(site handlers.Site, from flow.Match) flow.Rule {
 }
 
 // admitTunnel admits frames of a tunnel network. Only br-tun knows their network, so it does the checks.
-func admitTunnel(site handlers.Site, n *model.Network, t handlers.Tunnel) []flow.Rule {
+func admitTunnel(db state.View, site handlers.Site, n *model.Network, t handlers.Tunnel) []flow.Rule {
 	from := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), VLAN: flow.NoVLAN}
 	onIntegration, onTunnel := site.TunnelPatch()
 	toRouter := flow.Output{Port: onTunnel}
 	rules := []flow.Rule{
 		t.Classify(site.Tunnel),
-		fromTunnel(site, priorityAnySource, from, toRouter),
-		classify(site, priorityOwnSource, flow.Match{InPort: onIntegration}, flow.TableGwTTL),
+		fromTunnel(db, site, priorityAnySource, from, toRouter),
+		classify(db, site, priorityOwnSource, flow.Match{InPort: onIntegration}, flow.TableGwTTL),
 	}
-	if own, ok := withSourceIn(n, from); ok {
-		rules = append(rules, fromTunnel(site, priorityOwnSource, own, toRouter))
+	if own, ok := withSourceIn(db, n, from); ok {
+		rules = append(rules, fromTunnel(db, site, priorityOwnSource, own, toRouter))
 	}
 	return rules
 }

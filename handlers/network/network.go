@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -14,12 +15,21 @@ const name = "network"
 // New makes the handler that attaches routers to their internal networks. It has an owner for each
 // router, and for each of its networks.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router), handlers.ForEach(internal, gateway)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(router), handlers.ForEach(internal, gateways)}}
 }
 
 func owner(router, network string) flow.Owner { return handlers.OwnerOf(name, router, network) }
 
 func internal(r *model.Router) []string { return r.Internal }
+
+// gateways runs gateway for each family that a router serves in a network.
+func gateways(db state.View, router, network string, give handlers.Give) {
+	gateway(db, router, network, give)
+	if db.Addressing6(network).Served() {
+		db, give = handlers.InFamily(db, model.IPv6, give)
+		gateway(db, router, network, give)
+	}
+}
 
 // gateway computes the responders for the gateway address of one network of a router.
 func gateway(db state.View, router, network string, give handlers.Give) {
@@ -65,16 +75,16 @@ func provider(db state.View, site handlers.Site, n *model.Network) (rules []flow
 	if missing != nil {
 		return nil, missing
 	}
-	rules = admitProvider(site, n, tag, arrivals)
-	if !n.GatewayIP.Is4() {
-		return rules, nil
-	}
-	for i, from := range arrivals {
-		responder := handlers.ARPResponder{Switch: site.Integration, From: from, IP: n.GatewayIP, MAC: site.MAC, SourceLast: true}.Rule()
-		if i == 0 { // it leaves by all uplinks
-			responder.Announce = announcement(db, site, n, tag)
+	rules = admitProvider(db, site, n, tag, arrivals)
+	for _, ip := range handlers.GatewayAddressesOf(db, n) {
+		for i, from := range arrivals {
+			responder := handlers.ARPResponder{Switch: site.Integration, From: from, IP: ip, MAC: site.MAC, SourceLast: true}.Rule()
+			if i == 0 { // it leaves by all uplinks
+				responder.Announce = announcement(db, site, n, ip, tag)
+			}
+			rules = append(rules, responder)
 		}
-		rules = append(rules, responder)
+		rules = append(rules, site.EchoRules(ip)...)
 	}
-	return append(rules, site.EchoRules(n.GatewayIP)...), nil
+	return dedup.By(rules, flow.Rule.Key), nil
 }

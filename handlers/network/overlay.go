@@ -1,12 +1,14 @@
 package network
 
 import (
+	"net/netip"
+
 	"kvnet/handlers"
-	"kvnet/handlers/arp"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 )
 
 // overlay connects a tunnel network to the gateway of its router.
@@ -21,7 +23,7 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 	case !data.Is4():
 		return nil, waitfor.DataAddress(site.Hostname)
 	}
-	rules = admitTunnel(site, n, t)
+	rules = admitTunnel(db, site, n, t)
 	segment := handlers.TunnelSegment(t.Segment)
 	for _, e := range handlers.EndpointsOf(db, n.ID) {
 		r := flow.Rule{
@@ -33,7 +35,7 @@ func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.
 		}
 		rules = append(rules, r)
 	}
-	if n.GatewayIP.Is4() {
+	if db.Family().Has(n.GatewayIP) {
 		rules = append(rules, site.EchoRules(n.GatewayIP)...) // for the router's other networks
 	}
 	return rules, nil
@@ -47,9 +49,9 @@ func onWorkers(db state.View, mac model.MAC, n *model.Network) (rules []flow.Rul
 		return nil
 	}
 	segment := handlers.TunnelSegment(t.Segment)
-	if n.GatewayIP.Is4() {
+	for _, ip := range handlers.GatewayAddressesOf(db, n) {
 		for _, s := range handlers.SwitchesOf(db, n.ID) {
-			rules = append(rules, responders(s, segment, mac, n)...)
+			rules = append(rules, responders(s, segment, mac, n.ID, ip)...)
 		}
 	}
 	if handlers.HasCombinedNodes(db) {
@@ -63,13 +65,13 @@ func onWorkers(db state.View, mac model.MAC, n *model.Network) (rules []flow.Rul
 
 // responders answer ARP and pings for the gateway address on a worker. A gratuitous ARP tells the VMs
 // there when the address comes to a router with another MAC.
-func responders(s handlers.Switch, segment handlers.Segment, mac model.MAC, n *model.Network) []flow.Rule {
-	responder := handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: n.GatewayIP, MAC: mac, SourceLast: true}.Rule())
+func responders(s handlers.Switch, segment handlers.Segment, mac model.MAC, network string, ip netip.Addr) []flow.Rule {
+	responder := handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: ip, MAC: mac, SourceLast: true}.Rule())
 	responder.Announce = &flow.Announcement{ // each bridge answers by itself, so each has a scope
-		Address: n.GatewayIP, Scope: n.ID + " on " + s.Name + " of " + s.Worker, Frame: string(arp.GratuitousFrame(mac, n.GatewayIP)),
+		Address: ip, Scope: network + " on " + s.Name + " of " + s.Worker, Frame: string(packet.AnnouncementFrame(mac, ip)),
 		Actions: []flow.Action{segment.Load(), flow.Resubmit{Table: flow.TableForward}},
 	}
-	echo := handlers.InSegment(segment, handlers.EchoResponder(s.DPID, mac, n.GatewayIP))
+	echo := handlers.InSegment(segment, handlers.EchoResponder(s.DPID, mac, ip))
 	echo.Match.EthDst = model.MAC{}
 	return []flow.Rule{responder, echo}
 }

@@ -1,6 +1,8 @@
 package pipeline
 
 import (
+	"slices"
+
 	"kvnet/handlers"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
@@ -33,6 +35,15 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 		set.Rules = append(set.Rules, handlers.On(s.DPID, stages(s, db.Policy(), handlers.PhysicalNetworksOf(db, n.Hostname))...)...)
 	}
 	give.Emit(handlers.OwnerOf(name, n.Hostname), set, waiting...)
+	handlers.IfIPv6(db, n, give, gatewayIPv6)
+}
+
+// gatewayIPv6 repeats the base rules for IP on a gateway with a dual-stack router.
+func gatewayIPv6(db state.View, n *model.Node, give handlers.Give) {
+	if n.IsGateway() && n.IntegrationDPID() != 0 && handlers.HostsRouters(db, n.Hostname) {
+		rules := slices.DeleteFunc(handlers.On(n.GatewayDPID(), gatewayRules...), func(r flow.Rule) bool { return r.Match.EthType == 0 })
+		give(handlers.OwnerOf(name, n.Hostname), flow.Set{Rules: rules}, nil)
+	}
 }
 
 // gatewayRules are Flow-GW-1 to Flow-GW-10. Those from Flow-GW-5 on are kvnet's own: what the

@@ -18,10 +18,15 @@ import (
 // expiring TTL, a packet that exceeds the next MTU, and replies that a balancer has to translate.
 
 // priorityHost is that of the route to one address, which wins over every static route.
-var priorityHost = flow.PriorityRoute(33)
+func priorityHost(f model.Family) uint16 {
+	if f == model.IPv6 {
+		return flow.PriorityRoute(129)
+	}
+	return flow.PriorityRoute(33)
+}
 
 // workersOf are the br-tuns of all workers with a port in a router's tunnel networks, if it has several.
-var workersOf = state.NewFact(func(db state.View, router string) (out []handlers.Endpoint) {
+var workersOf = state.NewFamilyFact(func(db state.View, router string) (out []handlers.Endpoint) {
 	for _, s := range handlers.RoutingTableOf(db, router).Tunnels() {
 		out = append(out, handlers.EndpointsOf(db, s.ID)...)
 	}
@@ -37,14 +42,14 @@ func distributed(db state.View, r *model.Router, give handlers.Give) {
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
 	mtus := mtusOf(table)
-	shared := distinct(slices.Concat(defaults(), destinations(db, table), narrower(table, mtus)))
+	shared := distinct(slices.Concat(defaults(db.Family()), destinations(db, table), narrower(db.Family(), table, mtus)))
 	var parts [][]flow.Rule // no two have a rule with one key for one switch
 	hops := nextHops(db, table)
 	for _, w := range distinctBridges(workers) {
 		parts = append(parts, handlers.On(w.DPID, shared...), handlers.On(w.DPID, distinct(staticOn(db, table, hops, w.Worker))...))
 	}
 	for _, s := range dedup.By(table.Tunnels(), func(s handlers.Subnet) string { return s.ID }) {
-		entry := distinct(sources(table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s)))
+		entry := distinct(sources(db.Family(), table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s)))
 		for _, w := range distinctBridges(handlers.EndpointsOf(db, s.ID)) {
 			parts = append(parts, handlers.On(w.DPID, entry...))
 		}
@@ -58,23 +63,23 @@ func distinctBridges(workers []handlers.Endpoint) []handlers.Endpoint {
 }
 
 // defaults are the rules that all routers on a worker share.
-func defaults() []flow.Rule {
+func defaults(f model.Family) []flow.Rule {
 	rules := []flow.Rule{
 		{Table: flow.TableRouteDestination, Actions: handlers.ToGateway},
 		{Table: flow.TableRouteMember, Goto: flow.TableRoute},
-		{Table: flow.TableRouteMember, Priority: priorityHost, Match: flow.Match{Registers: flow.Register(handlers.RegTooLarge, 1)}, Actions: handlers.ToGateway},
+		{Table: flow.TableRouteMember, Priority: priorityHost(model.IPv4), Match: flow.Match{Registers: flow.Register(handlers.RegTooLarge, 1)}, Actions: handlers.ToGateway},
 		{Table: flow.TableRouteTracked, Actions: handlers.ToGateway},
 		{Table: flow.TableRouteTracked, Priority: flow.PrioritySpecific, Match: flow.Match{CTMark: flow.Masked32{Value: 1, Mask: 1<<32 - 1}}, Goto: flow.TableRoute},
 		{Table: flow.TableRoute, Actions: handlers.ToGateway},
 	}
 	for _, m := range handlers.Expired(flow.Match{}) {
-		rules = append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 3, Match: m, Actions: handlers.ToGateway})
+		rules = append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost(f) + 3, Match: m, Actions: handlers.ToGateway})
 	}
 	return rules
 }
 
 // sources take the packets for the router from one network, if their source lies in or behind it.
-func sources(table handlers.RoutingTable, from handlers.Subnet, segment handlers.Segment, mtuRank uint16) (rules []flow.Rule) {
+func sources(f model.Family, table handlers.RoutingTable, from handlers.Subnet, segment handlers.Segment, mtuRank uint16) (rules []flow.Rule) {
 	var actions []flow.Action
 	if mtuRank != 0 {
 		actions = []flow.Action{handlers.Load(handlers.RegMTURank, uint32(mtuRank))}
@@ -90,7 +95,7 @@ func sources(table handlers.RoutingTable, from handlers.Subnet, segment handlers
 		}
 	}
 	to := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeIPv4, EthDst: table.MAC, IPDst: from.Prefix}
-	return append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 2, Match: to, Actions: handlers.ToGateway})
+	return append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost(f) + 2, Match: to, Actions: handlers.ToGateway})
 }
 
 // mtus are the distinct MTUs of a router's tunnel networks, ascending.
@@ -113,7 +118,7 @@ func (all mtus) rank(s handlers.Subnet) uint16 {
 
 // narrower checks the length of packets that go to a network with a smaller MTU than their sender's. A few masks match all higher
 // ranks, so no rule names a pair of networks.
-func narrower(table handlers.RoutingTable, all mtus) (rules []flow.Rule) {
+func narrower(f model.Family, table handlers.RoutingTable, all mtus) (rules []flow.Rule) {
 	for _, s := range table.Tunnels() {
 		rank := all.rank(s)
 		if s.MTU == 0 || int(rank) == len(all)-1 {
@@ -126,9 +131,9 @@ func narrower(table handlers.RoutingTable, all mtus) (rules []flow.Rule) {
 			fragments := to
 			fragments.Fragment = flow.FragmentYes // the gateway needs all of them to cut them anew
 			rules = append(rules,
-				flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost + 1, Match: fragments, Actions: handlers.ToGateway},
+				flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost(f) + 1, Match: fragments, Actions: handlers.ToGateway},
 				flow.Rule{
-					Table: flow.TableRouteDestination, Priority: priorityHost, Match: to,
+					Table: flow.TableRouteDestination, Priority: priorityHost(f), Match: to,
 					Actions: []flow.Action{s.CheckLength(handlers.RegTooLarge)}, Goto: flow.TableRouteMember,
 				})
 		}
@@ -235,7 +240,7 @@ type routerOnWorkers struct {
 
 // routersOf are those of a tunnel network. All its ports read them. Where two networks of a router overlap, two
 // ports may have one address, and only the gateway chooses between them.
-var routersOf = state.NewFact(func(db state.View, network string) (out []routerOnWorkers) {
+var routersOf = state.NewFamilyFact(func(db state.View, network string) (out []routerOnWorkers) {
 	for r := range db.RoutersByInternal(network) {
 		table := handlers.RoutingTableOf(db, r.Name)
 		for _, s := range table.Tunnels() {
@@ -270,7 +275,7 @@ func distributedPort(db state.View, p *model.Port, give handlers.Give) {
 					continue
 				}
 				r := toPrefix(flow.TableRoute, router.mac, flow.Host(ip))
-				r.Switch, r.Priority, r.Actions = w.DPID, priorityHost, actions
+				r.Switch, r.Priority, r.Actions = w.DPID, priorityHost(db.Family()), actions
 				set.Rules = append(set.Rules, r)
 			}
 		}

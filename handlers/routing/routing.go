@@ -19,7 +19,8 @@ const name = "routing"
 // each port that a router leads to without SNAT or on workers.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.For(router), handlers.For(within), handlers.For(port), handlers.For(static), handlers.For(distributed), handlers.For(distributedPort),
+		handlers.ForFamilies(router), handlers.ForFamilies(within), handlers.ForFamilies(port), handlers.ForFamilies(static),
+		handlers.ForFamilies(distributed), handlers.ForFamilies(distributedPort),
 	}}
 }
 
@@ -113,10 +114,10 @@ type way struct {
 }
 
 // ways are those of a network's routers, unless SNAT has them. All ports of the network read them.
-var ways = state.NewFact(func(db state.View, id string) (out []way) {
+var ways = state.NewFamilyFact(func(db state.View, id string) (out []way) {
 	for r := range db.RoutersByInternal(id) {
 		table := handlers.RoutingTableOf(db, r.Name)
-		used := len(table.Internal) > 1 || len(table.Routes) > 0 || balanced.Of(db, id)
+		used := len(table.Internal) > 1 || len(table.Routes) > 0 || balanced.Of(db, id) || db.Family() == model.IPv6 && r.External != nil
 		connected := slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.ID == id })
 		if !connected || snat.Delivers(db, r) || handlers.WorksWithoutGateway(db, r.Name) {
 			continue
@@ -134,7 +135,7 @@ var ways = state.NewFact(func(db state.View, id string) (out []way) {
 
 // balanced reports whether a network has a balancer. Its answers come from the router, also to VMs of
 // the same network.
-var balanced = state.NewFact(func(db state.View, network string) bool {
+var balanced = state.NewFamilyFact(func(db state.View, network string) bool {
 	for range db.LoadBalancersByNetwork(network) {
 		return true
 	}
@@ -143,7 +144,7 @@ var balanced = state.NewFact(func(db state.View, network string) bool {
 
 // port computes the rules that lead to a VM from the other networks of its routers.
 func port(db state.View, p *model.Port, give handlers.Give) {
-	if p.IP.Is6() && len(p.AllowedAddresses) == 0 {
+	if model.FamilyOf(p.IP) != db.Family() && len(p.AllowedAddresses) == 0 {
 		return
 	}
 	for _, w := range ways.Of(db, p.NetworkID) {

@@ -32,7 +32,7 @@ func allowsEverything(db state.View, p *model.Port) bool {
 type directions struct{ ingress, egress bool }
 
 // openDirections are those in which a group allows everything.
-var openDirections = state.NewFact(func(db state.View, group string) (open directions) {
+var openDirections = state.NewFamilyFact(func(db state.View, group string) (open directions) {
 	g := db.SecurityGroup(group)
 	if g == nil {
 		return open
@@ -40,7 +40,7 @@ var openDirections = state.NewFact(func(db state.View, group string) (open direc
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		l, why := r.List()
-		if protocol, _ := r.ProtocolNumber(); why == "" && protocol == 0 && !r.HasPortsWithoutProtocol() && l.Group == "" && !l.Prefix.IsValid() {
+		if protocol, _ := r.ProtocolNumber(); why == "" && r.Family() == db.Family() && protocol == 0 && !r.HasPortsWithoutProtocol() && l.Group == "" && !l.Prefix.IsValid() {
 			open.ingress, open.egress = open.ingress || !l.Egress, open.egress || l.Egress
 		}
 	}

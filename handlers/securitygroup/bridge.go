@@ -24,17 +24,23 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 	}
 	var set flow.Set
 	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
-		set.Rules = append(set.Rules, handlers.On(s.DPID, slices.Concat(stages(), connections(), records(db.Policy().UsesHelpers()), resumed(s))...)...)
+		set.Rules = append(set.Rules, handlers.On(s.DPID, slices.Concat(stages(), connections(), records(db.Policy().UsesHelpers()))...)...)
+		if db.Family() == model.IPv4 { // only dual-stack networks track floods of IPv6
+			set.Rules = handlers.AppendOn(set.Rules, s.DPID, append(resumed(s), trackFloods(ipv4))...)
+		}
 	}
 	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
 }
 
-// stages let ARP and RARP pass, drop what no rule allows, and track floods. A flood is tracked once for all
-// receivers, because the kernel bounds the recirculations of a packet.
+// trackFloods tracks a flood once for all receivers, because the kernel bounds the recirculations of a packet.
+func trackFloods(m flow.Match) flow.Rule {
+	return flow.Rule{Table: flow.TableFloodTrack, Priority: flow.PriorityGeneral, Match: m, Actions: []flow.Action{flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableFlood}}}
+}
+
+// stages let ARP and RARP pass, and drop what no rule allows.
 func stages() []flow.Rule {
 	rules := []flow.Rule{
 		{Table: flow.TableGroupRules},
-		{Table: flow.TableFloodTrack, Priority: flow.PriorityGeneral, Match: ipv4, Actions: []flow.Action{flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableFlood}}},
 		{Table: flow.TableIngress, Priority: priorityStateless, Match: handlers.UnboundPorts.Match(ipv4), Goto: flow.TableGroupRules},
 		{Table: flow.TableIngress, Priority: priorityOther, Match: handlers.UnboundPorts.Match(flow.Match{})},
 	}

@@ -5,12 +5,9 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
-	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
-
-func members(lb *model.LoadBalancer) []netip.Addr { return lb.Members }
 
 // check is Sg-H: the health checks of a balancer reach its member, and the answers leave it, whatever
 // its groups say.

@@ -75,7 +75,7 @@ func records(helpers bool) (rules []flow.Rule) {
 	add := func(priority uint16, h handlers.ConntrackHelper) {
 		ct := flow.CT{Commit: true, SameZone: true, Helper: h.Helper}
 		marked := ct
-		marked.MarkFrom = flow.FieldReg3
+		marked.MarkFrom = handlers.Field(handlers.RegMark)
 		rules = append(rules, flow.Rule{Table: flow.TableGroupRecord, Priority: priority, Match: h.Match, Actions: []flow.Action{marked}})
 		h.Match.Registers = noMark
 		rules = append(rules, flow.Rule{Table: flow.TableGroupRecord, Priority: priority + 1, Match: h.Match, Actions: []flow.Action{ct}})
@@ -115,8 +115,8 @@ func relatedUDP(mac model.MAC, outbound bool) []flow.Match {
 // errorsAboutReplies admit the ICMP errors that a port's replies cause, such as "fragmentation needed". No list
 // can: on the kernel datapath, Open vSwitch hides the connection's addresses and ports from a packet that is
 // related, but neither new nor a reply. ip is invalid if the port has no address that it can use.
-func errorsAboutReplies(p *model.Port, ip netip.Addr) (rules []flow.Rule) {
-	addresses := handlers.AllowedPrefixes(p)
+func errorsAboutReplies(f model.Family, p *model.Port, ip netip.Addr) (rules []flow.Rule) {
+	addresses := handlers.AllowedPrefixesIn(f, p)
 	if ip.IsValid() && !slices.Contains(addresses, flow.Host(ip)) {
 		addresses = append(addresses, flow.Host(ip))
 	}

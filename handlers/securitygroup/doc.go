@@ -1,6 +1,6 @@
 // Package securitygroup computes the rules of security groups on the bridges of workers.
 //
-// Each IPv4 packet from or to a VM passes the connection tracker, in the zone of the VM's
+// Each IP packet from or to a VM passes the connection tracker, in the zone of the VM's
 // network. After that Open vSwitch knows, also of answers and of ICMP errors, the addresses
 // and ports of the first packet of the connection. All packets are judged by these, and by
 // the rules of that VM and direction for which the connection began. So a connection lives
@@ -12,5 +12,5 @@
 //
 // Table 71 has conjunctive matches. A group has one conjunction for each direction and other
 // end (model.AccessList), whose dimensions are the ports that have the group, protocols with
-// ports, and the addresses at the other end.
+// ports, and the addresses at the other end. It serves both families, because each protocol matches only its own.
 package securitygroup

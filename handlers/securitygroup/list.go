@@ -17,6 +17,8 @@ type list struct {
 	model.AccessList
 	ID       uint32
 	priority uint16 // of all its rules
+	// allows has the families of its rules.
+	allows [len(model.Families)]bool
 }
 
 // priorityOf returns the priority of a group's rules. All lists with one priority and match share a rule, which holds only
@@ -71,11 +73,19 @@ var listsOf = state.NewFact(func(db state.View, group string) (out []list) {
 	if g == nil {
 		return nil
 	}
+	allows := map[model.AccessList][len(model.Families)]bool{}
+	for i := range g.Rules {
+		if l, why := g.Rules[i].List(); why == "" {
+			families := allows[l]
+			families[g.Rules[i].Family()] = true
+			allows[l] = families
+		}
+	}
 	wanted := map[uint32]bool{} // by the group's earlier lists
 	for _, l := range g.Lists() {
 		numbers := g.NumbersOf(l)
 		if i := slices.IndexFunc(numbers, func(n uint32) bool { return !wanted[n] && !taken(db, n, group) }); i >= 0 {
-			out = append(out, list{l, numbers[i], priorityOf(g)})
+			out = append(out, list{l, numbers[i], priorityOf(g), allows[l]})
 		}
 		for _, n := range numbers {
 			wanted[n] = true
@@ -83,6 +93,11 @@ var listsOf = state.NewFact(func(db state.View, group string) (out []list) {
 	}
 	return out
 })
+
+// listsIn returns the lists of a group that have a rule of the view's family.
+func listsIn(db state.View, group string) []list {
+	return slices.DeleteFunc(slices.Clone(listsOf.Of(db, group)), func(l list) bool { return !l.allows[db.Family()] })
+}
 
 // taken reports whether a list of a group that comes first may have the number.
 func taken(db state.View, n uint32, group string) bool {
@@ -101,7 +116,7 @@ type remoteList struct {
 }
 
 // remotes are the lists about the ports of a group.
-var remotes = state.NewFact(func(db state.View, group string) (out []remoteList) {
+var remotes = state.NewFamilyFact(func(db state.View, group string) (out []remoteList) {
 	for g := range db.SecurityGroupsByRemote(group) {
 		for _, l := range listsByRemote.Of(db, g.ID)[group] {
 			out = append(out, remoteList{l, g.ID})
@@ -111,9 +126,9 @@ var remotes = state.NewFact(func(db state.View, group string) (out []remoteList)
 })
 
 // listsByRemote are the lists of a group that are about another one, by its id.
-var listsByRemote = state.NewFact(func(db state.View, group string) map[string][]list {
+var listsByRemote = state.NewFamilyFact(func(db state.View, group string) map[string][]list {
 	out := map[string][]list{}
-	for _, l := range listsOf.Of(db, group) {
+	for _, l := range listsIn(db, group) {
 		if l.Group != "" {
 			out[l.Group] = append(out[l.Group], l)
 		}
@@ -127,8 +142,8 @@ type vmEnds struct {
 	ingress, egress []flow.Action
 }
 
-var vmEndsOf = state.NewFact(func(db state.View, group string) (ends vmEnds) {
-	for _, l := range listsOf.Of(db, group) {
+var vmEndsOf = state.NewFamilyFact(func(db state.View, group string) (ends vmEnds) {
+	for _, l := range listsIn(db, group) {
 		if ends.priority = l.priority; l.Egress {
 			ends.egress = append(ends.egress, l.clause(endOfVM))
 		} else {
@@ -147,8 +162,11 @@ type use struct {
 }
 
 // usesOf are all uses of a group, by bridge.
-var usesOf = state.NewFact(func(db state.View, group string) (out []use) {
+var usesOf = state.NewFamilyFact(func(db state.View, group string) (out []use) {
 	for _, u := range usesOfPorts.Of(db, group) {
+		if db.Family() == model.IPv6 && !db.Addressing6(u.network).Prefix.IsValid() {
+			continue
+		}
 		if last := len(out) - 1; last >= 0 && out[last].bridge == u.bridge && out[last].network == u.network {
 			out[last].unbound = true // the network has ports of both kinds there
 		} else {
@@ -181,18 +199,19 @@ var usesOfPorts = state.NewUnion(state.GroupMembers,
 // group computes what a group allows, on each bridge where a VM has it.
 func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 	p, on := policyOf(db)
-	if !on {
+	lists := listsIn(db, g.ID)
+	if !on || len(lists) == 0 && db.Family() == model.IPv6 {
 		return
 	}
 	var parts clauses
 	var accept []flow.Rule
 	rulesOf := map[model.AccessList][]*model.SecurityGroupRule{}
 	for i := range g.Rules {
-		if l, why := g.Rules[i].List(); why == "" {
+		if l, why := g.Rules[i].List(); why == "" && g.Rules[i].Family() == db.Family() {
 			rulesOf[l] = append(rulesOf[l], &g.Rules[i])
 		}
 	}
-	for _, l := range listsOf.Of(db, g.ID) {
+	for _, l := range lists {
 		for _, r := range rulesOf[l.AccessList] {
 			parts.add(l, services, service(r, p.mode)...)
 		}

@@ -48,7 +48,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 		if len(attachments) == 1 && !handlers.MayBeAnywhere(db, p) {
 			own = append(own, commitAtIngress(p.MAC, zone))
 		}
-		if handlers.ForwardsDHCP(db, p) {
+		if db.Family() == model.IPv4 && handlers.ForwardsDHCP(db, p) { // see linkMessages for DHCPv6
 			requests, responses := forwardedDHCP(p, handlers.NetworkOf(db, p.NetworkID).Prefix())
 			for _, m := range requests {
 				own = append(own, bypassEgress(handlers.SubjectOf(p.MAC).Match(m)))
@@ -82,7 +82,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 			own = append(own, withClauses(e.priority, e.ingress, matches(false)...)...)
 		}
 		if slices.ContainsFunc(byPriority, func(e vmEnds) bool { return len(e.ingress) > 0 }) {
-			own = append(own, errorsAboutReplies(p, ip)...)
+			own = append(own, errorsAboutReplies(db.Family(), p, ip)...)
 		}
 		if allowsEverything(db, p) {
 			own = append(own, halfConnections(p.MAC))
@@ -121,7 +121,7 @@ func forwardedDHCP(p *model.Port, network netip.Prefix) (requests []flow.Match, 
 	return requests, responses
 }
 
-// tracked leads the IPv4 packets of a VM through the connection tracker to the lists. Other protocols, of
+// tracked leads the IP packets of a VM through the connection tracker to the lists. Other protocols, of
 // which the lists know nothing, are dropped, and so is everything while the network has no zone.
 func tracked(mac model.MAC, zone uint16) []flow.Rule {
 	port := handlers.SubjectOf(mac)

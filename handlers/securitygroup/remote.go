@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -14,18 +15,21 @@ import (
 // asRemote adds the addresses of a port to the lists about the groups that it has, for the networks in which
 // these addresses can be the port's.
 func asRemote(db state.View, p *model.Port) (set flow.Set) {
-	addresses := slices.DeleteFunc(handlers.AllowedPrefixes(p), func(a netip.Prefix) bool {
+	addresses := slices.DeleteFunc(handlers.AllowedPrefixesIn(db.Family(), p), func(a netip.Prefix) bool {
 		return a.Bits() == 0 // a VM that may send from anywhere: its group is not everybody
 	})
 	if ip := handlers.OwnAddress(db, p); ip.IsValid() {
 		addresses = append(addresses, flow.Host(ip))
+	}
+	if db.Family() == model.IPv6 { // VRRP and routing protocols speak from there
+		addresses = append(addresses, flow.Host(p.LinkLocalAddress()))
 	}
 	// Groups that share a bridge share the match for an address, so clauses are collected by bridge.
 	byBridge := map[model.DPID]*clauses{}
 	add := func(l list, u use) {
 		from := reach.Of(db, path{p.NetworkID, u.network})
 		for _, a := range addresses {
-			if !from.carries(db, a) {
+			if !from.carries(db, a) || model.LinkLocal.Overlaps(a) && u.network != p.NetworkID {
 				continue
 			}
 			if byBridge[u.bridge] == nil {
@@ -51,7 +55,7 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 }
 
 // networksOf is usesOf without what changes whenever a port is bound, which would recompute every member.
-var networksOf = state.NewFact(func(db state.View, group string) (out []use) {
+var networksOf = state.NewFamilyFact(func(db state.View, group string) (out []use) {
 	for _, u := range usesOf.Of(db, group) {
 		u.unbound = false
 		out = append(out, u)
@@ -76,7 +80,7 @@ type reachability struct {
 
 func (r reachability) carries(db state.View, a netip.Prefix) bool {
 	shadows := func(s subnet) bool { return s.prefix.Overlaps(a) && s.id != r.member }
-	covers := func(p netip.Prefix) bool { return p.Bits() <= a.Bits() && p.Contains(a.Addr()) }
+	covers := func(p netip.Prefix) bool { return ipam.Covers(p, a) }
 	return (r.connected || slices.ContainsFunc(r.routed, covers)) && !r.local.Overlaps(a) &&
 		!slices.ContainsFunc(r.routers, func(name string) bool { return slices.ContainsFunc(subnetsOf.Of(db, name), shadows) })
 }
@@ -87,7 +91,7 @@ type subnet struct {
 }
 
 // subnetsOf are the internal networks of a router.
-var subnetsOf = state.NewFact(func(db state.View, router string) (out []subnet) {
+var subnetsOf = state.NewFamilyFact(func(db state.View, router string) (out []subnet) {
 	if r := db.Router(router); r != nil {
 		for _, id := range r.Internal {
 			if n := handlers.NetworkOf(db, id); n != nil {
@@ -99,7 +103,7 @@ var subnetsOf = state.NewFact(func(db state.View, router string) (out []subnet) 
 })
 
 // routersOf are the names of the routers that have a network as an internal one.
-var routersOf = state.NewFact(func(db state.View, network string) (names []string) {
+var routersOf = state.NewFamilyFact(func(db state.View, network string) (names []string) {
 	for r := range db.RoutersByInternal(network) {
 		names = append(names, r.Name)
 	}
@@ -108,7 +112,7 @@ var routersOf = state.NewFact(func(db state.View, network string) (names []strin
 
 // reach connects networks that are one, that share a wire or a router, or where the member's is a provider
 // network that routers outside kvnet serve.
-var reach = state.NewFact(func(db state.View, x path) reachability {
+var reach = state.NewFamilyFact(func(db state.View, x path) reachability {
 	member, port := handlers.NetworkOf(db, x.member), handlers.NetworkOf(db, x.port)
 	if member == nil || port == nil {
 		return reachability{}

@@ -13,7 +13,7 @@ const name = "securitygroup"
 // for each member of a balancer that is checked.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.For(node), handlers.For(group), handlers.For(port), handlers.ForEach(members, check),
+		handlers.ForFamilies(node), handlers.ForFamilies(group), handlers.ForFamilies(port), handlers.ForMembers(check), handlers.For(network),
 	}}
 }
 

@@ -19,15 +19,15 @@ func serviceOf(protocol uint8, r *model.SecurityGroupRule, mode model.SecurityGr
 	m.Connection = m.IPProto != 0
 	onos := mode == model.SecurityGroupsONOS
 	low, high := r.PortRangeMin, r.PortRangeMax
-	switch m.IPProto {
-	case flow.ProtoICMP:
+	switch p := m.IPProto; {
+	case p == flow.ProtoICMP, p == flow.ProtoICMPv6 && r.Family() == model.IPv6:
 		// In OpenStack the type stands in portRangeMin, and the code in portRangeMax.
 		if onos {
 			low, high = high, low
 		}
 		// The tracker has the type as source port, and the code as destination port.
 		m.TPSrc, m.TPDst = exact(low), exact(high)
-	case flow.ProtoTCP, flow.ProtoUDP, flow.ProtoSCTP:
+	case p == flow.ProtoTCP, p == flow.ProtoUDP, p == flow.ProtoSCTP:
 		for _, ports := range portsOf(low, high) {
 			if onos && isEgress(r) {
 				m.TPSrc = ports

@@ -83,7 +83,7 @@ func (s shared) translateAgain(priority uint16, m flow.Match, remap flow.CT) flo
 	remap.Table, remap.Force = flow.TableGwSNATPort, true // Linux has made an entry for the copy, to which this is a reply
 	srcPort, dstPort, commit := flow.FieldUDPSrc, flow.FieldUDPDst, []flow.Action{remap}
 	if m.IPProto == flow.ProtoTCP {
-		srcPort, dstPort, commit, m.TCPFlags = flow.FieldTCPSrc, flow.FieldTCPDst, withMark(remap, markUnchecked), opening
+		srcPort, dstPort, commit, m.TCPFlags = flow.FieldTCPSrc, flow.FieldTCPDst, withMark(remap, handlers.MarkUnchecked), opening
 	}
 	untrack := flow.CT{Zone: flow.ZoneEmpty} // or conntrack would take a changed packet for the translated one
 	evict := flow.Clone{

@@ -29,7 +29,7 @@ func helpers(db state.View, r *model.Router, give handlers.Give) {
 		rules = append(rules, s.fromVMs(db, r.Internal, flow.PriorityStatefulSNAT+1, h.Match, append([]flow.Action{translate}, s.leave()...)...)...)
 		if h.Match.IPProto == flow.ProtoTCP {
 			h.Match.TCPFlags, translate.Table = opening, flow.TableGwSNATPort
-			rules = append(rules, s.fromVMs(db, r.Internal, flow.PriorityBeginningEnd+1, h.Match, withMark(translate, markUnchecked)...)...)
+			rules = append(rules, s.fromVMs(db, r.Internal, flow.PriorityBeginningEnd+1, h.Match, withMark(translate, handlers.MarkUnchecked)...)...)
 		}
 		// An expected connection from outside lives only if its first packet is committed. Register 1 keeps
 		// the packet from coming here again.

@@ -51,10 +51,10 @@ func snatB(n int, ip string, zone int) string {
 		a%[1]d table=36,priority=100,ct_state=-rel-inv+trk+snat,tcp,dl_dst=fa:00:00:00:00:0a,actions=clone(resubmit(,34)),goto_table:250
 		a%[1]d table=37,priority=200,ct_state=+new-inv+trk,ct_mark=0x1,tcp,dl_dst=fa:00:00:00:00:0a,actions=load:0x2->NXM_NX_REG7[],ct(commit,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG7[]->NXM_NX_CT_MARK[]))
 		a%[1]d table=37,priority=100,tcp,dl_dst=fa:00:00:00:00:0a,actions=goto_table:250
-		a%[1]d table=37,priority=200,ct_state=+rel-inv+trk,icmp,in_port=CONTROLLER,dl_dst=fa:00:00:00:00:0a,actions=move:NXM_NX_CT_NW_SRC[]->NXM_OF_ETH_SRC[16..47],move:NXM_NX_CT_TP_SRC[]->NXM_OF_ETH_SRC[0..15],CONTROLLER:128
+		a%[1]d table=37,priority=200,ct_state=+rel-inv+trk,icmp,in_port=CONTROLLER,dl_dst=fa:00:00:00:00:0a,actions=move:NXM_NX_CT_NW_SRC[]->NXM_NX_REG11[],move:NXM_NX_CT_TP_SRC[]->NXM_NX_REG10[0..15],set_field:00:00:00:00:00:00->eth_src,CONTROLLER:128
 		a%[1]d table=250,priority=40590,tcp,dl_dst=fa:00:00:00:00:0a,tcp_flags=+syn-ack,actions=meter:%[4]d,set_field:00:00:00:00:00:00->eth_src,CONTROLLER:128
 		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+fin-syn,actions=ct(commit,table=36,zone=%[3]d,nat(src=%[2]s))
-		a%[1]d table=250,priority=40500,ct_state=-rel-inv+trk,tcp,dl_dst=fa:00:00:00:00:0a,actions=meter:%[4]d,move:NXM_NX_CT_NW_SRC[]->NXM_OF_ETH_SRC[16..47],move:NXM_NX_CT_TP_SRC[]->NXM_OF_ETH_SRC[0..15],CONTROLLER:128`, n, ip, zone, 0x6b000000+zone)
+		a%[1]d table=250,priority=40500,ct_state=-rel-inv+trk,tcp,dl_dst=fa:00:00:00:00:0a,actions=meter:%[4]d,move:NXM_NX_CT_NW_SRC[]->NXM_NX_REG11[],move:NXM_NX_CT_TP_SRC[]->NXM_NX_REG10[0..15],set_field:00:00:00:00:00:00->eth_src,CONTROLLER:128`, n, ip, zone, 0x6b000000+zone)
 }
 
 func snatD(n int, ip string, zone int) string {

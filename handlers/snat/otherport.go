@@ -14,18 +14,10 @@ import (
 // about the beginning and the end of each such connection, and the next gateway gets a rule for
 // those that it doesn't know.
 
-// Conntrack marks in a router's SNAT zone. A connection that began on another gateway, or under the rules of
-// an earlier release, has none. Neither has a remapped one, once the leader has looked it up.
-const (
-	markUnchecked = 1 // its SYN has been translated
-	markPortKept  = 2 // it has the VM's port, so its end is not reported
-)
-
 // withMark returns actions that commit a connection as ct does, with a mark.
 func withMark(ct flow.CT, mark uint32) []flow.Action {
-	const register = 7
-	ct.MarkFrom = flow.FieldReg7
-	return []flow.Action{handlers.Load(register, mark), ct}
+	ct.MarkFrom = handlers.Field(handlers.RegSNATMark)
+	return []flow.Action{handlers.Load(handlers.RegSNATMark, mark), ct}
 }
 
 // opening matches the packet that opens a TCP connection.
@@ -55,16 +47,16 @@ func (s shared) portChecks() []flow.Rule {
 	}
 	return []flow.Rule{
 		rule(flow.TableGwSNATPort, flow.PriorityException, flow.Match{CTState: translated, TCPFlags: opening}, 0, lookup, leave),
-		rule(flow.TableGwSNATPort, flow.PrioritySpecific, flow.Match{CTState: valid(0), CTMark: mark(markPortKept)}, 0, leave),
+		rule(flow.TableGwSNATPort, flow.PrioritySpecific, flow.Match{CTState: valid(0), CTMark: mark(handlers.MarkPortKept)}, 0, leave),
 		// The copy leaves first, because a meter that drops a packet ends all later actions.
 		rule(flow.TableGwSNATPort, flow.PriorityGeneral, flow.Match{CTState: translated}, flow.TableGwMetered, flow.Clone{leave}),
 
 		// If the connection has just been reset, the commit creates it again, so it must translate.
-		rule(flow.TableGwOtherPort, flow.PrioritySpecific, flow.Match{CTState: valid(flow.CTNew), CTMark: mark(markUnchecked)}, 0,
-			withMark(s.translate(), markPortKept)...),
+		rule(flow.TableGwOtherPort, flow.PrioritySpecific, flow.Match{CTState: valid(flow.CTNew), CTMark: mark(handlers.MarkUnchecked)}, 0,
+			withMark(s.translate(), handlers.MarkPortKept)...),
 		rule(flow.TableGwOtherPort, flow.PriorityGeneral, flow.Match{}, flow.TableGwMetered),
 
-		// The copy has lost the VM's port, so it is reported without a source MAC. The leader then looks the
+		// The copy has lost the VM's port, so it is reported without that. The leader then looks the
 		// connection up with an ICMP error, which changes no TCP state.
 		rule(flow.TableGwMetered, flow.PriorityBeginningEnd, flow.Match{TCPFlags: opening}, 0,
 			s.meter(), flow.SetMAC{Field: flow.FieldEthSrc}, handlers.HeadersToController),
@@ -72,10 +64,11 @@ func (s shared) portChecks() []flow.Rule {
 	}
 }
 
-// reportOrigin sends the leader a packet with the address and port that opened its connection as source MAC.
+// reportOrigin sends the leader a packet with the address and port that opened its connection in the address register.
 var reportOrigin = []flow.Action{
-	flow.Move{From: flow.FieldCTIPSrc, To: flow.FieldEthSrc, Bits: 32, ToBit: 16},
-	flow.Move{From: flow.FieldCTTPSrc, To: flow.FieldEthSrc, Bits: 16},
+	flow.Move{From: flow.FieldCTIPSrc, To: flow.FieldReg11},
+	flow.Move{From: flow.FieldCTTPSrc, To: flow.FieldReg10, Bits: 16},
+	flow.SetMAC{Field: flow.FieldEthSrc},
 	handlers.HeadersToController,
 }
 
@@ -89,7 +82,7 @@ func (s shared) otherPorts(db state.View, internal []string) []flow.Rule {
 	beginning, end := tcp, tcp
 	beginning.TCPFlags = opening
 	end.TCPFlags = flow.Masked16{Value: flow.TCPFin, Mask: flow.TCPFin | flow.TCPSyn}
-	rules := s.fromVMs(db, internal, flow.PriorityBeginningEnd, beginning, withMark(translate, markUnchecked)...)
+	rules := s.fromVMs(db, internal, flow.PriorityBeginningEnd, beginning, withMark(translate, handlers.MarkUnchecked)...)
 	rules = append(rules, s.fromVMs(db, internal, flow.PriorityBeginningEnd, end, translate)...)
 	if len(rules) > 0 {
 		rules = append(rules, s.portChecks()...)

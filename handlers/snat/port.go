@@ -35,9 +35,9 @@ var exits = state.NewFact(func(db state.View, network string) (out []exit) {
 })
 
 // Delivers reports whether SNAT has rules that lead from a router to its VMs. Whoever sends
-// packets through the router can use them then, and has to have its own otherwise.
+// packets through the router can use them then, and has to have its own otherwise, as always for IPv6.
 func Delivers(db state.View, r *model.Router) bool {
-	return wanted(r) && len(lacks(handlers.SiteOf(db, r.Name))) == 0
+	return db.Family() == model.IPv4 && wanted(r) && len(lacks(handlers.SiteOf(db, r.Name))) == 0
 }
 
 // port computes the rules that lead answers to a VM, for each router of its network.

@@ -3,6 +3,7 @@ package golden
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -93,7 +94,7 @@ func TestEveryDeviationHasARowInTheDocumentation(t *testing.T) {
 		quirks[d.Quirk] = true
 	}
 	for quirk := range quirks {
-		if !strings.Contains(string(page), "\n| "+quirk+" |") {
+		if !regexp.MustCompile(`(?m)^\| ([^|]*, )?` + quirk + `(,| \|)`).Match(page) {
 			t.Errorf("docs/deviations.md has no row %s", quirk)
 		}
 	}

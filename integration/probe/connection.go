@@ -30,7 +30,7 @@ func OpenTCP(ctx context.Context, ns *netns.NS, service netip.AddrPort) (*Connec
 
 // OpenTCPFrom is OpenTCP from a port of the client; 0: any.
 func OpenTCPFrom(ctx context.Context, ns *netns.NS, localPort uint16, service netip.AddrPort) (*Connection, error) {
-	conn, err := dialIn(ctx, ns, &net.Dialer{LocalAddr: &net.TCPAddr{Port: int(localPort)}, Control: reuseAddress}, "tcp4", service)
+	conn, err := dialIn(ctx, ns, &net.Dialer{LocalAddr: &net.TCPAddr{Port: int(localPort)}, Control: reuseAddress}, "tcp", service)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s from %s: %w", service, ns.Name, err)
 	}
@@ -112,7 +112,7 @@ func AskUDPAtLength(ctx context.Context, ns *netns.NS, service netip.AddrPort, l
 // askUDP sends a datagram of each length, or a short one, again each 200 ms until its echo comes
 // or ctx ends.
 func askUDP(ctx context.Context, ns *netns.NS, dialer *net.Dialer, service netip.AddrPort, lengths ...int) error {
-	conn, err := dialIn(ctx, ns, dialer, "udp4", service)
+	conn, err := dialIn(ctx, ns, dialer, "udp", service)
 	if err != nil {
 		return fmt.Errorf("ask UDP service %s from %s: %w", service, ns.Name, err)
 	}

@@ -12,18 +12,26 @@ import (
 	"kvnet/integration/netns"
 )
 
-// Types of ICMP (RFC 792).
-const (
-	icmpEchoReply   = 0
-	icmpEchoRequest = 8
-)
+// icmpVersion is ICMP (RFC 792) or ICMPv6 (RFC 4443).
+type icmpVersion struct {
+	network                string
+	echoRequest, echoReply byte
+}
+
+func icmpFor(target netip.Addr) icmpVersion {
+	if target.Is4() {
+		return icmpVersion{"ip4:icmp", 8, 0}
+	}
+	return icmpVersion{"ip6:ipv6-icmp", 128, 129}
+}
 
 var pingID atomic.Uint32
 
 // StartPing pings target from ns once each pulse, until Stop. It sends as many as
 // 65536 questions.
 func StartPing(ns *netns.NS, target netip.Addr, pulse time.Duration) (*Stream, error) {
-	conn, err := openICMP(ns)
+	icmp := icmpFor(target)
+	conn, err := icmp.open(ns)
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +40,7 @@ func StartPing(ns *netns.NS, target netip.Addr, pulse time.Duration) (*Stream, e
 	buffer := make([]byte, 1500)
 	return newStream(fmt.Sprintf("ping %s from %s", target, ns.Name), pulse,
 		func(sequence int) error {
-			_, err := conn.WriteTo(echoRequest(id, uint16(sequence)), to)
+			_, err := conn.WriteTo(icmp.request(id, uint16(sequence)), to)
 			return err
 		},
 		func() (int, error) {
@@ -41,7 +49,7 @@ func StartPing(ns *netns.NS, target netip.Addr, pulse time.Duration) (*Stream, e
 				if err != nil {
 					return 0, err
 				}
-				if sequence, ok := parseEchoReply(buffer[:n], id); ok && from.String() == target.String() {
+				if sequence, ok := icmp.parseReply(buffer[:n], id); ok && from.String() == target.String() {
 					return int(sequence), nil
 				}
 			}
@@ -75,10 +83,10 @@ func (s *Stream) abort() {
 	s.listening.Wait()
 }
 
-func openICMP(ns *netns.NS) (net.PacketConn, error) {
+func (v icmpVersion) open(ns *netns.NS) (net.PacketConn, error) {
 	var conn net.PacketConn
 	err := ns.Do(func() (err error) {
-		conn, err = net.ListenPacket("ip4:icmp", "0.0.0.0")
+		conn, err = net.ListenPacket(v.network, "")
 		return err
 	})
 	if err != nil {
@@ -87,17 +95,18 @@ func openICMP(ns *netns.NS) (net.PacketConn, error) {
 	return conn, nil
 }
 
-func echoRequest(id, sequence uint16) []byte {
+// request returns an echo request. For ICMPv6 the kernel replaces its checksum.
+func (v icmpVersion) request(id, sequence uint16) []byte {
 	b := make([]byte, 8+16)
-	b[0] = icmpEchoRequest
+	b[0] = v.echoRequest
 	binary.BigEndian.PutUint16(b[4:], id)
 	binary.BigEndian.PutUint16(b[6:], sequence)
 	binary.BigEndian.PutUint16(b[2:], checksum(b))
 	return b
 }
 
-func parseEchoReply(b []byte, id uint16) (sequence uint16, ok bool) {
-	if len(b) < 8 || b[0] != icmpEchoReply || binary.BigEndian.Uint16(b[4:]) != id {
+func (v icmpVersion) parseReply(b []byte, id uint16) (sequence uint16, ok bool) {
+	if len(b) < 8 || b[0] != v.echoReply || binary.BigEndian.Uint16(b[4:]) != id {
 		return 0, false
 	}
 	return binary.BigEndian.Uint16(b[6:]), true

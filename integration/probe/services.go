@@ -35,7 +35,7 @@ type Service struct {
 func ServeTCP(ns *netns.NS, address netip.AddrPort) (*Service, error) {
 	var ln net.Listener
 	if err := ns.Do(func() (err error) {
-		ln, err = net.Listen("tcp4", address.String())
+		ln, err = net.Listen(inFamily("tcp", address.Addr()), address.String())
 		return err
 	}); err != nil {
 		return nil, fmt.Errorf("serve TCP in %s: %w", ns.Name, err)
@@ -149,7 +149,7 @@ func AskTCP(ctx context.Context, ns *netns.NS, localPort uint16, service netip.A
 	if localPort != 0 {
 		dialer.LocalAddr = &net.TCPAddr{Port: int(localPort)}
 	}
-	conn, err := dialIn(ctx, ns, &dialer, "tcp4", service)
+	conn, err := dialIn(ctx, ns, &dialer, "tcp", service)
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("ask TCP service %s from %s: %w", service, ns.Name, err)
 	}
@@ -177,7 +177,7 @@ func AskUDP(ctx context.Context, ns *netns.NS, localPort uint16, service netip.A
 
 // StartUDP asks a UDP echo service from ns once each pulse, until Stop.
 func StartUDP(ns *netns.NS, service netip.AddrPort, pulse time.Duration) (*Stream, error) {
-	conn, err := dialIn(context.Background(), ns, &net.Dialer{}, "udp4", service)
+	conn, err := dialIn(context.Background(), ns, &net.Dialer{}, "udp", service)
 	if err != nil {
 		return nil, fmt.Errorf("ask UDP service %s from %s: %w", service, ns.Name, err)
 	}
@@ -217,7 +217,7 @@ func dialIn(ctx context.Context, ns *netns.NS, d *net.Dialer, network string, to
 func listenUDP(ns *netns.NS, address netip.AddrPort) (net.PacketConn, error) {
 	var conn net.PacketConn
 	err := ns.Do(func() (err error) {
-		conn, err = net.ListenPacket("udp4", address.String())
+		conn, err = net.ListenPacket(inFamily("udp", address.Addr()), address.String())
 		return err
 	})
 	return conn, err
@@ -233,4 +233,12 @@ func reuseAddress(_, _ string, c syscall.RawConn) error {
 		return err
 	}
 	return failed
+}
+
+// inFamily returns the name of a network for one family only, so that each family can have its own service.
+func inFamily(network string, address netip.Addr) string {
+	if address.Is4() {
+		return network + "4"
+	}
+	return network + "6"
 }

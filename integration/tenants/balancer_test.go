@@ -100,9 +100,10 @@ func (s *site) newBalancer(prefix string, l layoutPair) *balancer {
 	rule := func(protocol string, port, target int) object {
 		return object{"protocol": protocol, "portRangeMin": port, "portRangeMax": port, "targetPort": target}
 	}
-	b.body = object{"name": s.newName("lb"), "vip": b.vip, "networkId": b.members.id, "rules": []object{
+	b.body = object{"name": s.newName("lb"), "networkId": b.members.id, "rules": []object{
 		rule("TCP", tcpPort, tcpPort), rule("UDP", udpPort, udpPort), rule("UDP", closedPort, closedPort), {"protocol": "ICMP"},
 	}}
+	maps.Copy(b.body, b.members.vipFields(200))
 	if b.clients == b.members {
 		b.body["preserveClientAddress"] = true
 	}
@@ -249,7 +250,7 @@ func balancedPackets(s *site, red *balancer) {
 
 	// On the gateway, clients of the members' network get the gateway address.
 	insider := s.addVM("insider", red.members, w1, 13)
-	s.writeBalancer(red, object{"sourceRanges": []string{red.members.address(1).String() + "/32"}})
+	s.writeBalancer(red, object{"sourceRanges": []string{hostPrefix(red.members.address(1))}})
 	d = s.newDatagram(insider, endpoint{red.mac, red.vip})
 	d.dstPort = closedPort
 	s.expectDrop("from outside of a source range that has the gateway address", d.send, member)
@@ -271,7 +272,8 @@ func (s *site) expectLiveTrace(from *host, to netip.AddrPort) {
 func balancedAccess(s *site, b *balancer) {
 	only := func(direction string, remote netip.Addr, port int) vmOption {
 		return inGroups(s.addGroup(s.newName("only"), object{
-			"direction": direction, "protocol": "TCP", "portRangeMin": port, "portRangeMax": port, "remoteIpPrefix": remote.String() + "/31",
+			"direction": direction, "protocol": "TCP", "portRangeMin": port, "portRangeMax": port,
+			"remoteIpPrefix": pairPrefix(remote), "etherType": etherType(remote),
 		}))
 	}
 	// The client's groups see the VIP and its port, and the member's the client and the target port.
@@ -291,7 +293,7 @@ func balancedAccess(s *site, b *balancer) {
 	expectNone(stranger)
 
 	held := s.hold(neighbour, 0, b.at(otherTCPPort))
-	s.writeBalancer(b, object{"sourceRanges": []string{client.ip.String() + "/32"}})
+	s.writeBalancer(b, object{"sourceRanges": []string{hostPrefix(client.ip)}})
 	s.must(held.Echo("outside of the range", timeout))
 	s.hold(client, 0, b.at(otherTCPPort))
 	expectNone(neighbour)
@@ -382,11 +384,11 @@ func memberAsClient(s *site, b *balancer) {
 }
 
 func balancedVirtualAddresses(s *site, b *balancer) {
-	client, holder := s.addVM("client", b.clients, w1, 11), s.addVM("holder", b.members, w2, 21, allowed(b.members.address(100).String()+"/31"))
+	client, holder := s.addVM("client", b.clients, w1, 11), s.addVM("holder", b.members, w2, 21, allowed(pairPrefix(b.members.address(100))))
 	virtual := []netip.Addr{b.members.address(100), b.members.address(101)}
 	var services []*probe.Service
 	for _, ip := range virtual {
-		s.ip(holder, "addr", "add", ip.String()+"/32", "dev", "eth0")
+		s.addAddress(holder, ip)
 		services = append(services, harness.ServeUDP(s.t, holder.NS, netip.AddrPortFrom(ip, udpPort)))
 	}
 	s.settle()
@@ -418,11 +420,14 @@ type mobileVM struct {
 
 func (s *site) addMobile(n *network, worker string, last int) *mobileVM {
 	s.t.Helper()
-	name, mac, ip := s.newName("mobile"), s.newMAC(), n.address(last)
-	mobile, err := s.AddMobile(s.ctx, lab.HostConfig{Name: name, MAC: mac.String(), Address: ip.String() + "/24", Gateway: n.address(1).String()})
+	name, mac, ip := s.newName("mobile"), s.newMAC(), n.address4(last)
+	mobile, err := s.AddMobile(s.ctx, lab.HostConfig{Name: name, MAC: mac.String(), Address: ip.String() + "/24", Gateway: n.address4(1).String()})
 	s.must(err)
 	s.must(mobile.IP(s.ctx, "link", "set", "eth0", "mtu", "1400"))
 	vm := &mobileVM{s.newHost(&lab.Host{NS: mobile.NS, Name: name}, mac.String(), ip.String()), mobile, n}
+	if n.ipv6 {
+		vm.host = s.withIPv6(vm.host, n.address(1))
+	}
 	s.plugMobile(vm, worker)
 	s.create("port", mac.String(), portBody(name, n, mac, ip))
 	s.must(mobile.Run(s.ctx, s.Node(worker)))
@@ -503,12 +508,21 @@ func resetsReachMember(s *site, b *balancer) {
 	member, client, remote := s.addMember(b, w2, 21), s.addVM("client", b.clients, w1, 11), s.addExternalMachine()
 	empty := b.members.address(201)
 	name := s.newName("empty")
-	s.create("loadbalancer", name, object{"name": name, "vip": empty, "networkId": b.members.id, "rules": b.body["rules"]})
+	body := object{"name": name, "networkId": b.members.id, "rules": b.body["rules"]}
+	maps.Copy(body, b.members.vipFields(201))
+	s.create("loadbalancer", name, body)
 	b.body["rules"] = []object{{"protocol": "TCP", "portRangeMin": 1, "portRangeMax": 65535}}
-	floating, _ := s.addFloatingIP("fip", b.router, "", b.vip)
+	public := b.vip
+	if s.ipv6 {
+		s.routeExternal6(b.tenant)
+		s.ip(remote, "route", "add", b.members.prefix(), "via", ipv6Of(b.snat).String())
+	} else {
+		public, _ = s.addFloatingIP("fip", b.router, "", b.vip)
+	}
 	s.setMembers(b, member)
 
-	for to, from := range map[netip.Addr]*host{b.vip: client, member.ip: client, floating: remote} {
+	for i, to := range []netip.Addr{b.vip, member.ip, public} {
+		from := hosts{client, client, remote}[i]
 		s.must(s.hold(from, 0, netip.AddrPortFrom(to, tcpPort)).Reset())
 		s.eventually(fmt.Sprintf("the reset for %s closes the member's socket", to), func() error {
 			if open := s.output(member, "ss", "-Htn", "state", "established"); open != "" {

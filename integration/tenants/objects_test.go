@@ -52,9 +52,18 @@ type network struct {
 	tag      uint16
 	body     object
 	warnings []string
+	ipv6     bool
 }
 
+// address returns an address in the family that the test uses.
 func (n *network) address(last int) netip.Addr {
+	if n.ipv6 {
+		return ipv6Of(n.address4(last))
+	}
+	return n.address4(last)
+}
+
+func (n *network) address4(last int) netip.Addr {
 	return netip.MustParseAddr(fmt.Sprintf("%s.%d", n.subnet, last))
 }
 
@@ -62,6 +71,7 @@ type router struct {
 	name     string
 	mac      net.HardwareAddr
 	snat     netip.Addr
+	routed6  bool
 	warnings []string
 }
 
@@ -92,7 +102,7 @@ func (s *site) newExternalIP() netip.Addr {
 // name of the physical network that all nodes have.
 func (s *site) addNetwork(prefix string, l layout, subnet string, fields ...object) *network {
 	s.t.Helper()
-	n := &network{id: s.newName(prefix), subnet: subnet, bridge: lab.BrInt}
+	n := &network{id: s.newName(prefix), subnet: subnet, bridge: lab.BrInt, ipv6: s.ipv6}
 	body := testbed.Network{ID: n.id, CIDR: subnet + ".0/24", Type: model.NetworkType(l.kind), MTU: 1400, PoolEnd: 250}.Body()
 	if l != flat {
 		body["segmentId"] = strconv.Itoa(100 + s.serial)
@@ -102,6 +112,9 @@ func (s *site) addNetwork(prefix string, l layout, subnet string, fields ...obje
 	}
 	if l.onBrInt {
 		body["dedicatedBridge"] = false
+	}
+	if s.ipv6 {
+		body["cidr6"], body["gatewayIp6"] = n.prefix(), n.address(1)
 	}
 	for _, f := range fields {
 		maps.Copy(body, f)
@@ -193,10 +206,10 @@ func portBody(vmName string, n *network, mac net.HardwareAddr, ip netip.Addr) ob
 // The role has at most seven letters, because it is part of an interface name.
 func (s *site) addVM(role string, n *network, worker string, last int, options ...vmOption) *host {
 	s.t.Helper()
-	name, mac, ip := s.newName(role), s.newMAC(), n.address(last)
+	name, mac, ip := s.newName(role), s.newMAC(), n.address4(last)
 	v := vmSpec{
 		guest: lab.HostConfig{
-			Name: name, MAC: mac.String(), Address: ip.String() + "/24", Gateway: n.address(1).String(), VLAN: n.tag, MTU: 1400,
+			Name: name, MAC: mac.String(), Address: ip.String() + "/24", Gateway: n.address4(1).String(), VLAN: n.tag, MTU: 1400,
 			InterfaceID: "default/" + name + "/eth0",
 		},
 		bridge: n.bridge, port: portBody(name, n, mac, ip),
@@ -209,6 +222,9 @@ func (s *site) addVM(role string, n *network, worker string, last int, options .
 	s.t.Cleanup(func() { s.unplug(h) })
 	if v.port != nil {
 		h.warnings = s.create("port", v.guest.MAC, v.port)
+	}
+	if n.ipv6 && v.guest.Address != "" {
+		return s.withIPv6(h, n.address(1))
 	}
 	return h
 }
@@ -238,5 +254,9 @@ func (s *site) addMachine(role, segment string, ip netip.Addr) *host {
 	machine, err := s.AddSegmentHost(s.ctx, segment, c)
 	s.must(err)
 	s.t.Cleanup(func() { s.must(machine.IP(s.ctx, "link", "set", "eth0", "down")) })
-	return s.newHost(machine, c.MAC, ip.String())
+	h := s.newHost(machine, c.MAC, ip.String())
+	if s.ipv6 {
+		return s.withIPv6(h, netip.Addr{})
+	}
+	return h
 }

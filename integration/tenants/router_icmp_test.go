@@ -25,7 +25,7 @@ type routedPath struct {
 // fromOutside returns a datagram from the upstream router to an external address.
 func (s *site) fromOutside(address netip.Addr) datagram {
 	s.t.Helper()
-	reply, err := probe.RequestARP(s.within(timeout), s.ext.NS, "eth0", [6]byte(s.ext.mac), s.ext.ip, address)
+	reply, err := probe.RequestARP(s.within(timeout), s.ext.NS, "eth0", [6]byte(s.ext.mac), netip.MustParseAddr(lab.PeerIP), address)
 	s.must(err)
 	return s.newDatagram(s.ext, endpoint{reply.SenderMAC[:], address})
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 
@@ -15,8 +16,9 @@ import (
 )
 
 const (
-	initialTTL = 64
-	headersLen = 28 // IPv4 and UDP
+	initialTTL  = 64
+	headersLen  = 28 // IPv4 and UDP
+	headers6Len = 48
 )
 
 // datagram is a UDP packet with a chosen IP header.
@@ -44,23 +46,45 @@ func (d datagram) withDF(length int) datagram {
 	return d
 }
 
-func (d datagram) send(payload []byte) error {
-	ethernet, ip := headers(d.from.endpoint(), d.to, layers.IPProtocolUDP)
-	ip.TTL, ip.Flags = d.ttl, d.flags
+func (d datagram) send(payload []byte) error { return d.sendAs(d.from.endpoint(), payload) }
+
+func (d datagram) sendAs(from endpoint, payload []byte) error {
 	udp := &layers.UDP{SrcPort: layers.UDPPort(d.srcPort), DstPort: layers.UDPPort(d.dstPort)}
-	if err := udp.SetNetworkLayerForChecksum(ip); err != nil {
-		return err
+	padded := func(headers int) gopacket.Payload {
+		return slices.Concat(payload, make([]byte, max(0, d.length-headers-len(payload))))
 	}
-	padding := make([]byte, max(0, d.length-headersLen-len(payload)))
-	return d.from.sendLayers(ethernet, ip, udp, gopacket.Payload(slices.Concat(payload, padding)))
+	if d.to.ip.Is6() {
+		ethernet, ip := headers6(from, d.to, layers.IPProtocolUDP)
+		ip.HopLimit = d.ttl
+		return errors.Join(udp.SetNetworkLayerForChecksum(ip), d.from.sendLayers(ethernet, ip, udp, padded(headers6Len)))
+	}
+	ethernet, ip := headers(from, d.to, layers.IPProtocolUDP)
+	ip.TTL, ip.Flags = d.ttl, d.flags
+	return errors.Join(udp.SetNetworkLayerForChecksum(ip), d.from.sendLayers(ethernet, ip, udp, padded(headersLen)))
 }
 
 // arrival is a datagram as its receiver got it.
 type arrival struct {
 	payload  []byte
 	ethernet *layers.Ethernet
-	ip       *layers.IPv4
+	ip       ipHeader
 	udp      *layers.UDP
+}
+
+// ipHeader is what the headers of both families have.
+type ipHeader struct {
+	SrcIP, DstIP net.IP
+	TTL          uint8
+}
+
+func ipHeaderOf(p gopacket.Packet) ipHeader {
+	switch ip := p.NetworkLayer().(type) {
+	case *layers.IPv4:
+		return ipHeader{ip.SrcIP, ip.DstIP, ip.TTL}
+	case *layers.IPv6:
+		return ipHeader{ip.SrcIP, ip.DstIP, ip.HopLimit}
+	}
+	return ipHeader{}
 }
 
 // expectArrival is expectDelivery to one host.
@@ -73,7 +97,7 @@ func (s *site) expectArrival(what string, d datagram, to *host, not ...*host) ar
 	}, hosts{to}, not)
 	packet := to.received(a.payload)[0].Packet()
 	a.ethernet, _ = packet.LinkLayer().(*layers.Ethernet)
-	a.ip, _ = packet.NetworkLayer().(*layers.IPv4)
+	a.ip = ipHeaderOf(packet)
 	a.udp, _ = packet.TransportLayer().(*layers.UDP)
 	if a.udp == nil {
 		s.t.Fatalf("%s: %s got %s, want a whole datagram", what, to.name, packet)
@@ -120,6 +144,9 @@ func (d datagram) icmpErrors() (found []icmpError) {
 			continue
 		}
 		packet := f.Packet()
+		if e, ok := icmpv6Error(packet, d.from.ip, quote); ok {
+			found = append(found, e)
+		}
 		ip, _ := packet.NetworkLayer().(*layers.IPv4)
 		icmp, ok := packet.Layer(layers.LayerTypeICMPv4).(*layers.ICMPv4)
 		if !ok || !bytes.Equal(ip.DstIP, d.from.ip.AsSlice()) || bytes.Index(icmp.Payload, quote) != 12 {
@@ -131,6 +158,24 @@ func (d datagram) icmpErrors() (found []icmpError) {
 		}
 	}
 	return found
+}
+
+// icmpv6Error returns the error in a packet, in the terms of ICMP for IPv4.
+func icmpv6Error(packet gopacket.Packet, to netip.Addr, quote []byte) (icmpError, bool) {
+	const quoteOffset = 4 + 8 // the rest of the ICMPv6 header, and what precedes the addresses
+	ip, _ := packet.NetworkLayer().(*layers.IPv6)
+	icmp, ok := packet.Layer(layers.LayerTypeICMPv6).(*layers.ICMPv6)
+	if !ok || !bytes.Equal(ip.DstIP, to.AsSlice()) || bytes.Index(icmp.Payload, quote) != quoteOffset {
+		return icmpError{}, false
+	}
+	pseudoHeader := binary.BigEndian.AppendUint16(slices.Concat(ip.SrcIP, ip.DstIP, []byte{0, byte(layers.IPProtocolICMPv6)}), uint16(len(ip.Payload)))
+	source, _ := netip.AddrFromSlice(ip.SrcIP)
+	e, ok := map[layers.ICMPv6TypeCode]icmpError{
+		layers.CreateICMPv6TypeCode(layers.ICMPv6TypeTimeExceeded, layers.ICMPv6CodeHopLimitExceeded):          ttlExceededAt(source),
+		layers.CreateICMPv6TypeCode(layers.ICMPv6TypePacketTooBig, 0):                                          tooLargeAt(source, binary.BigEndian.Uint16(icmp.Payload[2:])),
+		layers.CreateICMPv6TypeCode(layers.ICMPv6TypeDestinationUnreachable, layers.ICMPv6CodePortUnreachable): portUnreachableAt(source),
+	}[icmp.TypeCode]
+	return e, ok && checksumIsRight(slices.Concat(pseudoHeader, ip.Payload))
 }
 
 func checksumIsRight(data []byte) bool {
@@ -161,7 +206,9 @@ func (s *site) expectICMPError(what string, d datagram, want icmpError, not ...*
 }
 
 func lastICMP(c *probe.Capture) string {
-	frames := c.Matching(func(p gopacket.Packet) bool { return p.Layer(layers.LayerTypeICMPv4) != nil })
+	frames := c.Matching(func(p gopacket.Packet) bool {
+		return p.Layer(layers.LayerTypeICMPv4) != nil || p.Layer(layers.LayerTypeICMPv6) != nil
+	})
 	if len(frames) == 0 {
 		return "missing"
 	}

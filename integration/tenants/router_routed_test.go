@@ -16,12 +16,25 @@ import (
 	"kvnet/integration/server"
 )
 
-func (n *network) prefix() string { return n.subnet + ".0/24" }
+func (n *network) prefix() string {
+	if n.ipv6 {
+		return netip.PrefixFrom(n.address(0), 64).Masked().String()
+	}
+	return n.subnet + ".0/24"
+}
+
+func (t *tenant) body() object {
+	body := testbed.RouterBody(t.name, t.mac.String(), "external", t.snat.String(), t.first.id, t.second.id)
+	if t.routed6 {
+		body["routeExternal6"] = true
+	}
+	return body
+}
 
 // updateRouter writes a tenant's router with some other fields, and returns the warnings.
 func (s *site) updateRouter(t *tenant, fields object) []string {
 	s.t.Helper()
-	body := testbed.RouterBody(t.name, t.mac.String(), "external", t.snat.String(), t.first.id, t.second.id)
+	body := t.body()
 	maps.Copy(body, fields)
 	return s.write(http.MethodPut, server.ObjectPath("router", t.name), body)
 }

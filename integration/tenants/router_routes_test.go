@@ -24,7 +24,7 @@ func (s *site) setRoutes(t *tenant, routes ...object) {
 func (s *site) addBehind(h *host, addresses ...netip.Addr) {
 	s.t.Helper()
 	for _, a := range addresses {
-		s.ip(h, "addr", "add", a.String()+"/32", "dev", "lo")
+		s.ip(h, "addr", "add", hostPrefix(a), "dev", "lo")
 	}
 }
 

@@ -1,13 +1,13 @@
 package tenants
 
 import (
+	"maps"
 	"net/http"
 	"net/netip"
 	"os"
 	"testing"
 
 	"kvnet/integration/harness"
-	"kvnet/integration/internal/testbed"
 	"kvnet/integration/netns"
 	"kvnet/integration/server"
 )
@@ -136,18 +136,20 @@ func (s *site) balancerOf(n *network, members ...*host) netip.Addr {
 	for _, m := range members {
 		addresses = append(addresses, m.ip)
 	}
-	name, vip := s.newName("lb"), n.address(200)
-	s.create("loadbalancer", name, object{"name": name, "vip": vip, "networkId": n.id, "members": addresses, "rules": []object{
+	name := s.newName("lb")
+	body := object{"name": name, "networkId": n.id, "members": addresses, "rules": []object{
 		{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
 		{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
-	}})
-	return vip
+	}}
+	maps.Copy(body, n.vipFields(200))
+	s.create("loadbalancer", name, body)
+	return n.address(200)
 }
 
 // putRoutes replaces the static routes of a tenant's router.
 func (s *site) putRoutes(t *tenant, routes ...object) response {
 	s.t.Helper()
-	body := testbed.RouterBody(t.name, t.mac.String(), "external", t.snat.String(), t.first.id, t.second.id)
+	body := t.body()
 	body["routes"] = append([]object{}, routes...)
 	return s.request(http.MethodPut, server.ObjectPath("router", t.name), body)
 }

@@ -55,8 +55,9 @@ type shared struct {
 	client  *http.Client
 	ext     *host // the upstream router
 	markers []markerPath
-	serial  int // makes names, MACs and segment ids unique
-	lastIP  int // in the external network
+	serial  int  // makes names, MACs and segment ids unique
+	lastIP  int  // in the external network
+	ipv6    bool // see overIPv6
 }
 
 // markerPath is a client and an echo service on different nodes.

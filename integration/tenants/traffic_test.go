@@ -40,6 +40,7 @@ type host struct {
 	mac     net.HardwareAddr
 	ip      netip.Addr
 	service *probe.Service
+	v4      *host // the same host with its IPv4 address, if ip is of IPv6
 
 	// Only VMs have these.
 	worker   string
@@ -79,7 +80,12 @@ func (s *site) watchUplink(node, segment string) *host {
 // received returns the frames that contain a token, except for ICMP errors that quote it.
 func (h *host) received(token []byte) []probe.Frame {
 	return slices.DeleteFunc(h.capture.Frames(), func(f probe.Frame) bool {
-		return !bytes.Contains(f.Data, token) || f.Packet().Layer(layers.LayerTypeICMPv4) != nil
+		if !bytes.Contains(f.Data, token) {
+			return true
+		}
+		packet := f.Packet()
+		icmp6, _ := packet.Layer(layers.LayerTypeICMPv6).(*layers.ICMPv6)
+		return packet.Layer(layers.LayerTypeICMPv4) != nil || icmp6 != nil && icmp6.TypeCode.Type() < layers.ICMPv6TypeEchoRequest
 	})
 }
 
@@ -112,13 +118,13 @@ func headers(from, to endpoint, protocol layers.IPProtocol) (*layers.Ethernet, *
 		&layers.IPv4{Version: 4, TTL: 255, Protocol: protocol, SrcIP: from.ip.AsSlice(), DstIP: to.ip.AsSlice()}
 }
 
+func headers6(from, to endpoint, next layers.IPProtocol) (*layers.Ethernet, *layers.IPv6) {
+	return &layers.Ethernet{SrcMAC: from.mac, DstMAC: to.mac, EthernetType: layers.EthernetTypeIPv6},
+		&layers.IPv6{Version: 6, HopLimit: 255, NextHeader: next, SrcIP: from.ip.AsSlice(), DstIP: to.ip.AsSlice()}
+}
+
 func (h *host) sendUDP(from, to endpoint, srcPort, dstPort layers.UDPPort, payload []byte) error {
-	ethernet, ip := headers(from, to, layers.IPProtocolUDP)
-	udp := &layers.UDP{SrcPort: srcPort, DstPort: dstPort}
-	if err := udp.SetNetworkLayerForChecksum(ip); err != nil {
-		return err
-	}
-	return h.sendLayers(ethernet, ip, udp, gopacket.Payload(payload))
+	return datagram{from: h, to: to, srcPort: uint16(srcPort), dstPort: uint16(dstPort), ttl: 255}.sendAs(from, payload)
 }
 
 // udpAs sends UDP with any source. Its source port differs from udpPort, so that no datagram is the
@@ -141,7 +147,13 @@ func (h *host) arpAs(from endpoint, target netip.Addr) sender {
 	}
 }
 
-func (h *host) gratuitousARP(ip netip.Addr) sender { return h.arpAs(endpoint{h.mac, ip}, ip) }
+// gratuitousARP announces an address. For IPv6 it is an unsolicited neighbour advertisement.
+func (h *host) gratuitousARP(ip netip.Addr) sender {
+	if ip.Is6() {
+		return h.advertise(endpoint{h.mac, ip}, endpoint{h.mac, ip})
+	}
+	return h.arpAs(endpoint{h.mac, ip}, ip)
+}
 
 func (s *site) newToken() []byte { return fmt.Appendf(nil, "<token %d>", s.next()) }
 

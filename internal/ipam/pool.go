@@ -148,3 +148,28 @@ func mask(base netip.Addr, r netipx.IPRange) uint64 {
 	}
 	return m
 }
+
+// Covers reports whether outer contains all of inner.
+func Covers(outer, inner netip.Prefix) bool {
+	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
+}
+
+// FreePrefix returns the first prefix of a length that lies inside one of the granted ones and overlaps none that is used.
+func FreePrefix(granted, used []netip.Prefix, bits int) (netip.Prefix, bool) {
+	var b netipx.IPSetBuilder
+	for _, p := range granted {
+		if p.Bits() <= bits {
+			b.AddPrefix(p)
+		}
+	}
+	for _, p := range used {
+		b.RemovePrefix(p)
+	}
+	free, _ := b.IPSet() // it fails only for invalid prefixes
+	for _, p := range free.Prefixes() {
+		if p.Bits() <= bits && bits <= p.Addr().BitLen() {
+			return netip.PrefixFrom(p.Addr(), bits), true
+		}
+	}
+	return netip.Prefix{}, false
+}

@@ -9,9 +9,6 @@ import (
 	"kvnet/model/state"
 )
 
-// pointToPoint is the length from which a prefix has no network or broadcast address (RFC 3021).
-const pointToPoint = 31
-
 // AddressPool tells which addresses of a network's ipPool may be allocated. They are IPv4 addresses inside
 // of the network's prefix.
 type AddressPool struct{ pool ipam.Pool }

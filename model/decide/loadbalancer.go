@@ -19,6 +19,7 @@ func LoadBalancer(db state.Snapshot, l *model.LoadBalancer, groups Numbers) *mod
 	} else {
 		return nil
 	}
+	l = db.WithAllMembers(l)
 	st.Members = knownMembers(db, l, st.Members)
 	return Checked(l, &st, nil)
 }
@@ -45,12 +46,16 @@ func Checked(l *model.LoadBalancer, st *model.LoadBalancerStatus, states map[net
 // still there, as far as one group holds them.
 func knownMembers(db state.Snapshot, l *model.LoadBalancer, before []netip.Addr) []netip.Addr {
 	all := slices.Clone(l.Members)
+	var count [len(model.Families)]int
+	for _, ip := range all {
+		count[model.FamilyOf(ip)]++
+	}
 	for _, ip := range before {
-		if len(all) == model.MaxMembers {
-			break
-		}
-		if _, still := slices.BinarySearchFunc(l.Members, ip, netip.Addr.Compare); !still && hasPort(db, l.NetworkID, ip) {
+		f := model.FamilyOf(ip)
+		_, still := slices.BinarySearchFunc(l.Members, ip, netip.Addr.Compare)
+		if !still && count[f] < model.MaxMembers && (f == model.IPv4 || l.VIP6.IsValid()) && db.In(f).PortByAddress(l.NetworkID, ip) != nil {
 			all = append(all, ip)
+			count[f]++
 		}
 	}
 	if len(all) == 0 {
@@ -58,11 +63,4 @@ func knownMembers(db state.Snapshot, l *model.LoadBalancer, before []netip.Addr)
 	}
 	slices.SortFunc(all, netip.Addr.Compare)
 	return all
-}
-
-func hasPort(db state.Snapshot, network string, ip netip.Addr) bool {
-	for range db.PortsByAddress(network, ip) {
-		return true
-	}
-	return false
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -75,7 +76,7 @@ func externalOwner(db state.View, r *model.Router, ip netip.Addr) string {
 	if r.External == nil {
 		return ""
 	}
-	if other := db.RouterBySNAT(r.External.NetworkID, ip); other != nil && !other.RouteExternal {
+	if other := db.In(model.FamilyOf(ip)).RouterBySNAT(r.External.NetworkID, ip); other != nil && !other.RouteExternal {
 		return "router " + model.Shown(other.Name)
 	}
 	for f := range db.FloatingIPsByAddress(ip) {
@@ -102,6 +103,9 @@ func linksOf(db state.View, r *model.Router) (l links) {
 	for _, id := range r.Internal {
 		if n := db.Network(id); n != nil {
 			l.networks = append(l.networks, link{id, n.Prefix(), n.GatewayIP})
+			if a := n.Addressing6(); a.Served() {
+				l.networks = append(l.networks, link{id, a.Prefix, n.Gateway6()})
+			}
 		} else {
 			l.missing = append(l.missing, id)
 		}
@@ -111,6 +115,9 @@ func linksOf(db state.View, r *model.Router) (l links) {
 	}
 	if n := db.Network(r.External.NetworkID); n != nil {
 		l.networks = append(l.networks, link{n.ID, n.Prefix(), r.SNATIP()})
+		if r.RouteExternal6 && n.CIDR6.IsValid() {
+			l.networks = append(l.networks, link{n.ID, n.CIDR6, n.Addressing6().OfRouter(r)})
+		}
 	} else {
 		l.missing = append(l.missing, r.External.NetworkID)
 	}
@@ -141,7 +148,7 @@ func (l links) fault(route model.Route) string {
 	switch n := l.networkOf(hop); {
 	case n == nil && len(l.missing) == 0:
 		return fmt.Sprintf("nexthop %s is in none of the router's networks", hop)
-	case n != nil && n.prefix.Bits() < pointToPoint && (hop == n.prefix.Addr() || !n.prefix.Contains(hop.Next())):
+	case n != nil && !ipam.Hosts(n.prefix).Contains(hop):
 		return fmt.Sprintf("nexthop %s is the network or broadcast address of network %s (%s)", hop, model.Shown(n.id), n.prefix)
 	}
 	return ""

@@ -2,9 +2,11 @@ package decide
 
 import (
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -12,7 +14,7 @@ import (
 // A router with routeExternal routes the prefixes of its internal networks without NAT. No two routers route one
 // address. The one that has a prefix keeps it, whatever their ages, so the leader stores who has which.
 
-// RoutedPrefixes returns the prefixes that a router routes now: those of its status that it may still have.
+// RoutedPrefixes returns the prefixes of the view's family that a router routes now: those of its status that it may still have.
 func RoutedPrefixes(db state.View, r *model.Router) (out []netip.Prefix) {
 	if !r.RouteExternal {
 		return nil
@@ -29,27 +31,34 @@ func RoutedPrefixes(db state.View, r *model.Router) (out []netip.Prefix) {
 
 // UpstreamRoutes returns the routes that the upstream router needs to reach what a router routes.
 func UpstreamRoutes(db state.View, r *model.Router) (routes []model.Route) {
-	if !r.SNATIP().IsValid() {
-		return nil
-	}
-	for _, p := range RoutedPrefixes(db, r) {
-		routes = append(routes, model.Route{Destination: p, Nexthop: r.SNATIP()})
+	for db, r := range inEachFamily(db, r) {
+		for _, p := range RoutedPrefixes(db, r) {
+			if r.SNATIP().IsValid() {
+				routes = append(routes, model.Route{Destination: p, Nexthop: r.SNATIP()})
+			}
+		}
 	}
 	return routes
+}
+
+// inEachFamily iterates over the families that a router has, with the view of each and the router in it.
+func inEachFamily(db state.View, r *model.Router) iter.Seq2[state.View, *model.Router] {
+	return func(yield func(state.View, *model.Router) bool) {
+		db6 := db.In(model.IPv6)
+		if r6 := db6.RouterAs(r); yield(db, r) && r6 != nil {
+			yield(db6, r6)
+		}
+	}
 }
 
 // networkAround returns an internal network that contains all of a prefix, or nil.
 func networkAround(db state.View, r *model.Router, p netip.Prefix) *model.Network {
 	for _, id := range r.Internal {
-		if n := db.Network(id); n != nil && covers(n.Prefix(), p) {
+		if n := db.Network(id); n != nil && ipam.Covers(n.Prefix(), p) {
 			return n
 		}
 	}
 	return nil
-}
-
-func covers(outer, inner netip.Prefix) bool {
-	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
 }
 
 func externalNetwork(db state.View, r *model.Router) *model.Network {
@@ -65,13 +74,13 @@ func whyNotRoutable(db state.View, r *model.Router, p netip.Prefix) string {
 	switch {
 	case external == nil:
 		return "the router has no external network"
-	case !p.Addr().Is4() || p.Bits() == 0:
+	case !db.Family().Has(p.Addr()) || p.Bits() == 0:
 		return "it needs an IPv4 cidr"
 	case p.Overlaps(external.Prefix()):
 		return fmt.Sprintf("it overlaps the external network %s (%s)", model.Shown(external.ID), external.Prefix())
 	case len(external.RoutedPrefixes) == 0 && !r.IsTeams():
 		return "" // an administrator needs no grant
-	case !slices.ContainsFunc(external.RoutedPrefixes, func(grant netip.Prefix) bool { return covers(grant, p) }):
+	case !slices.ContainsFunc(external.RoutedPrefixes, func(grant netip.Prefix) bool { return ipam.Covers(grant, p) }):
 		return "it is not inside the routedPrefixes of network " + model.Shown(external.ID)
 	}
 	return ""
@@ -90,7 +99,7 @@ type prefixClaim struct {
 }
 
 // NewPrefixClaims starts from the stored statuses.
-func NewPrefixClaims(db state.View) *PrefixClaims { return &PrefixClaims{db: db} }
+func NewPrefixClaims(db state.View) *PrefixClaims { return &PrefixClaims{db: db.In(model.IPv4)} }
 
 // holder returns the claim of a router other than r that overlaps p, the oldest router's if there are several.
 func (c *PrefixClaims) holder(r *model.Router, p netip.Prefix) (first prefixClaim) {
@@ -115,16 +124,23 @@ func (c *PrefixClaims) holder(r *model.Router, p netip.Prefix) (first prefixClai
 // Claim returns the prefixes that a router's status should have, in order. If a widened network cannot be routed
 // as a whole, the part that was routed stays.
 func (c *PrefixClaims) Claim(r *model.Router) (routed []netip.Prefix) {
+	for db, r := range inEachFamily(c.db, r) {
+		routed = append(routed, c.claimIn(db, r)...)
+	}
+	return routed
+}
+
+func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.Prefix) {
 	if !r.RouteExternal {
 		return nil
 	}
 	var wanted []netip.Prefix
 	for _, id := range r.Internal {
-		if n := c.db.Network(id); n != nil && whyNotRoutable(c.db, r, n.Prefix()) == "" && c.holder(r, n.Prefix()).router == nil {
+		if n := db.Network(id); n != nil && whyNotRoutable(db, r, n.Prefix()) == "" && c.holder(r, n.Prefix()).router == nil {
 			wanted = append(wanted, n.Prefix())
 		}
 	}
-	for _, p := range RoutedPrefixes(c.db, r) {
+	for _, p := range RoutedPrefixes(db, r) {
 		// Two routers have one prefix only if a write took effect although it was reported as failed.
 		if other := c.holder(r, p).router; other == nil || model.Older(r, other) {
 			wanted = append(wanted, p)
@@ -143,14 +159,39 @@ func (c *PrefixClaims) Claim(r *model.Router) (routed []netip.Prefix) {
 // RouteExternalWarnings names the internal networks that a router with routeExternal does not route. It does not
 // depend on whether the leader has decided yet.
 func RouteExternalWarnings(db state.View, r *model.Router) (out []string) {
+	for db, r := range inEachFamily(db, r) {
+		out = append(out, unrouted(db, r)...)
+	}
+	if why := WhyNoExternalIPv6(db, r); why != "" {
+		out = append(out, "routeExternal6 has no effect: "+why)
+	}
+	return out
+}
+
+// WhyNoExternalIPv6 says why a router with routeExternal6 cannot route IPv6 at all. It is empty if it can, or lacks that field.
+func WhyNoExternalIPv6(db state.View, r *model.Router) string {
+	switch external := externalNetwork(db, r); {
+	case !r.RouteExternal6:
+		return ""
+	case r.External == nil:
+		return "the router has no external network"
+	case external != nil && !external.CIDR6.IsValid():
+		return fmt.Sprintf("the external network %s has no cidr6", model.Shown(external.ID))
+	case db.In(model.IPv6).RouterAs(r) == nil:
+		return "the router serves IPv6 in no internal network; give one a cidr6"
+	}
+	return ""
+}
+
+func unrouted(db state.View, r *model.Router) (out []string) {
 	if !r.RouteExternal || externalNetwork(db, r) == nil {
 		return nil
 	}
 	claims := NewPrefixClaims(db)
-	routed := claims.Claim(r)
+	routed, field := claims.claimIn(db, r), db.Family().Field("routeExternal")
 	for _, id := range r.Internal {
 		n := db.Network(id)
-		if n == nil || slices.ContainsFunc(routed, func(p netip.Prefix) bool { return covers(p, n.Prefix()) }) {
+		if n == nil || slices.ContainsFunc(routed, func(p netip.Prefix) bool { return ipam.Covers(p, n.Prefix()) }) {
 			continue
 		}
 		why := whyNotRoutable(db, r, n.Prefix())
@@ -165,10 +206,10 @@ func RouteExternalWarnings(db state.View, r *model.Router) (out []string) {
 		} else if r.EnableSNAT {
 			result = "is not routed, and uses SNAT"
 		}
-		out = append(out, fmt.Sprintf("routeExternal: network %s (%s) %s: %s", model.Shown(id), n.CIDR, result, why))
+		out = append(out, fmt.Sprintf("%s: network %s (%s) %s: %s", field, model.Shown(id), n.CIDR, result, why))
 	}
 	if more := len(out) - maxRouteWarnings; more > 0 {
-		out = append(out[:maxRouteWarnings], fmt.Sprintf("routeExternal: %d more networks are not routed", more))
+		out = append(out[:maxRouteWarnings], fmt.Sprintf("%s: %d more networks are not routed", field, more))
 	}
 	return out
 }

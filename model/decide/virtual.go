@@ -10,7 +10,8 @@ import (
 
 // mayHold reports whether a port may hold a virtual address: one that it is allowed, that lies in its
 // network, and that is neither the gateway's, a balancer's nor a port's own.
-func mayHold(db state.Snapshot, p *model.Port, ip netip.Addr) bool {
+func mayHold(snap state.Snapshot, p *model.Port, ip netip.Addr) bool {
+	db := snap.In(model.FamilyOf(ip))
 	n := db.Network(p.NetworkID)
 	if n == nil || !p.Allows(ip) || !n.Prefix().Contains(ip) || ip == n.GatewayIP || db.PortByAddress(n.ID, ip) != nil {
 		return false
@@ -23,7 +24,7 @@ func mayHold(db state.Snapshot, p *model.Port, ip netip.Addr) bool {
 	return true
 }
 
-// Announced returns the statuses that change when the VM of a port has sent ARP from an address: the
+// Announced returns the statuses that change when the VM of a port has announced an address: the
 // port gains it as a virtual address, and its former holder loses it. It returns none if the port
 // holds the address already or may not.
 func Announced(db state.Snapshot, mac model.MAC, ip netip.Addr) (changed []*model.PortStatus) {

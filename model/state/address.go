@@ -38,8 +38,10 @@ func (v View) AddressesOf(o model.Object) (out []ipam.Holder) {
 		}
 	case *model.Network:
 		add(o.ID, o.GatewayIP, ipam.Gateway)
+		add(o.ID, o.Gateway6(), ipam.Gateway)
 	case *model.Port:
 		add(o.NetworkID, o.IP, ipam.Port)
+		add(o.NetworkID, o.IP6, ipam.Port)
 		for _, a := range o.AllowedAddresses {
 			if a.IsSingleIP() { // a VM that routes may be allowed a whole network, which reserves nothing
 				add(o.NetworkID, a.Addr(), ipam.Allowed)
@@ -47,8 +49,14 @@ func (v View) AddressesOf(o model.Object) (out []ipam.Holder) {
 		}
 	case *model.LoadBalancer:
 		add(o.NetworkID, o.VIP, ipam.VIP)
+		if o.VIP6 != model.DerivedVIP6 {
+			add(o.NetworkID, o.VIP6, ipam.VIP)
+		}
 	case *model.Router:
 		add(externalOf(o), o.SNATIP(), ipam.SNAT)
+		if o.External != nil {
+			add(externalOf(o), o.External.IP6, ipam.SNAT)
+		}
 		if o.External != nil && o.Peer != nil {
 			add(externalOf(o), o.Peer.IP, ipam.NextHop)
 		}

@@ -1,6 +1,10 @@
 package state
 
-import "reflect"
+import (
+	"reflect"
+
+	"kvnet/model"
+)
 
 // Fact is a pure function of the state whose values a Follower remembers. Who reads a
 // fact is computed again only if its value differs, not whenever something changes
@@ -11,18 +15,30 @@ import "reflect"
 // differs after each write.
 type Fact[K comparable, V any] struct {
 	compute func(View, K) V
+	// family is that of the views that compute gets. ipv6 is the same fact for IPv6, or nil if there is one for both.
+	family model.Family
+	ipv6   *Fact[K, V]
 }
 
 // NewFact makes a Fact of a function, which must depend on nothing but its
-// arguments.
+// arguments. It gets the IPv4 view, whichever view asks.
 func NewFact[K comparable, V any](compute func(db View, key K) V) *Fact[K, V] {
-	return &Fact[K, V]{compute}
+	return &Fact[K, V]{compute: compute}
+}
+
+// NewFamilyFact is NewFact for a function that gets a view of the same family as its reader's. So the fact has a
+// value for each family.
+func NewFamilyFact[K comparable, V any](compute func(db View, key K) V) *Fact[K, V] {
+	return &Fact[K, V]{compute: compute, ipv6: &Fact[K, V]{compute: compute, family: model.IPv6}}
 }
 
 // Of returns the fact for a key. Its value must not be modified.
 func (f *Fact[K, V]) Of(db View, key K) V {
+	if db.family == model.IPv6 && f.ipv6 != nil {
+		f = f.ipv6
+	}
 	if db.record == nil {
-		return f.unrecorded(db, key)
+		return f.unrecorded(db.In(f.family), key)
 	}
 	g := db.record.graph
 	values, ok := g.values[f].(map[K]*value[K, V])
@@ -78,7 +94,7 @@ type value[K comparable, V any] struct {
 
 func (x *value[K, V]) compute(g *graph) (changed bool) {
 	old := x.value
-	g.run(&x.node, func(db View) { x.value = x.fact.compute(db, x.key) })
+	g.run(&x.node, func(db View) { x.value = x.fact.compute(db.In(x.fact.family), x.key) })
 	return !reflect.DeepEqual(old, x.value)
 }
 

@@ -38,6 +38,7 @@ func (v View) RouterMAC(r *model.Router) model.MAC {
 
 // HolderOfMAC returns the oldest port or router with a MAC, or nil. A router's substitute counts too.
 func (v View) HolderOfMAC(mac model.MAC) (holder model.Object) {
+	v.family = model.IPv4 // objects without IPv6 hold their MACs too
 	if p := v.Port(mac); p != nil {
 		holder = p
 	}
@@ -52,18 +53,24 @@ func (v View) HolderOfMAC(mac model.MAC) (holder model.Object) {
 // RouterByMAC returns the router that uses a MAC in its networks, or nil.
 func (v View) RouterByMAC(mac model.MAC) *model.Router {
 	if r, ok := v.HolderOfMAC(mac).(*model.Router); ok && v.RouterMAC(r) == mac {
-		return r
+		return v.Router(r.Name)
 	}
 	return nil
 }
 
 // RouterBySNAT returns the oldest router with an address in an external network, or nil.
 func (v View) RouterBySNAT(networkID string, ip netip.Addr) *model.Router {
+	if v.family == model.IPv6 {
+		return v.routerByAddress6(networkID, ip)
+	}
 	return oldest(list(v, typed(v.t).routers, routerBySNAT, addressKey(networkID, ip)))
 }
 
 // PortByAddress returns the oldest port of a network whose own address is ip, or nil.
 func (v View) PortByAddress(networkID string, ip netip.Addr) *model.Port {
+	if v.family == model.IPv6 {
+		return v.portByAddress6(networkID, ip)
+	}
 	return oldest(v.PortsByAddress(networkID, ip))
 }
 

@@ -183,7 +183,7 @@ var (
 		return one(r.External.NetworkID)
 	})
 	routerByRouteExternal = by("route-external", func(r *model.Router) []string {
-		if !r.RouteExternal {
+		if !r.RouteExternal && !r.RouteExternal6 {
 			return nil
 		}
 		return one("true")
@@ -197,10 +197,10 @@ var (
 	routerByMAC        = by("mac", func(r *model.Router) []string { return one(r.MAC.String()) })
 	routerBySubstitute = by("substitute", func(r *model.Router) []string { return one(r.SubstituteMAC().String()) })
 	routerBySNAT       = by("snat", func(r *model.Router) []string {
-		if !r.SNATIP().IsValid() {
+		if r.External == nil {
 			return nil
 		}
-		return one(addressKey(r.External.NetworkID, r.SNATIP()))
+		return addressKeys(r.External.NetworkID, r.SNATIP(), r.External.IP6)
 	})
 	routerStatusByGateway = byNames("gateway", func(s *model.RouterStatus) []string { return one(s.Gateway) })
 	routerStatusByZone    = byNames("zone", func(s *model.RouterStatus) []string { return one(zoneKey(s.Zone)) })
@@ -219,12 +219,7 @@ var (
 		}
 		return nil
 	}).grouped(deviceOfPlace)
-	portByAddress = by("address", func(p *model.Port) []string {
-		if !p.IP.IsValid() {
-			return nil
-		}
-		return one(addressKey(p.NetworkID, p.IP))
-	})
+	portByAddress        = by("address", func(p *model.Port) []string { return addressKeys(p.NetworkID, p.IP, p.IP6) })
 	portByAllowedAddress = byNames("allowed", func(p *model.Port) (out []string) {
 		for _, a := range p.AllowedAddresses {
 			if a.IsSingleIP() {
@@ -300,7 +295,12 @@ var (
 	})
 
 	loadBalancerByNetwork = by("network", func(l *model.LoadBalancer) []string { return one(l.NetworkID) })
-	loadBalancerByVIP     = byNames("vip", func(l *model.LoadBalancer) []string { return one(l.VIP.String()) })
+	loadBalancerByVIP     = byNames("vip", func(l *model.LoadBalancer) []string {
+		if l.VIP6.IsValid() && l.VIP6 != l.VIP {
+			return []string{l.VIP.String(), l.VIP6.String()}
+		}
+		return one(l.VIP.String())
+	})
 
 	loadBalancerByMember = byNames("member", func(l *model.LoadBalancer) []string {
 		out := make([]string, len(l.Members))
@@ -348,6 +348,16 @@ var (
 
 // addressKey is the key of an address in a network; an address holds no slash.
 func addressKey(networkID string, ip netip.Addr) string { return ip.String() + "/" + networkID }
+
+// addressKeys are the keys of those addresses that are valid.
+func addressKeys(networkID string, addresses ...netip.Addr) (keys []string) {
+	for _, ip := range addresses {
+		if ip.IsValid() {
+			keys = append(keys, addressKey(networkID, ip))
+		}
+	}
+	return keys
+}
 
 func placeKey(networkID string, d model.DPID) string { return d.String() + "/" + networkID }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"net/netip"
+	"slices"
 
 	"github.com/cilium/statedb"
 
@@ -22,24 +23,28 @@ type View struct {
 	addresses *ipam.Index
 	record    *record    // nil: nothing is remembered
 	cache     *factCache // nil: without a record, every read of a fact computes it
+	family    model.Family
 }
 
 // Every read must be recorded in v.record. get, all, list and names do so.
 
 func get[T model.Object](v View, t table[T], key string) T {
 	v.record.read(t.reads, key)
-	o, _ := t.get(v.txn, key)
+	o, ok := t.get(v.txn, key)
+	if ok && v.family != model.IPv4 {
+		o, _ = v.inIPv6(o).(T)
+	}
 	return o
 }
 
 func all[T model.Object](v View, t table[T]) iter.Seq[T] {
 	v.record.read(t.whole, "")
-	return t.all(v.txn)
+	return inFamily(v, t.all(v.txn))
 }
 
 func list[T model.Object](v View, t table[T], by *secondary[T], key string) iter.Seq[T] {
 	v.record.read(by.reads, key)
-	return statedb.ToSeq(t.List(v.txn, by.Query(key)))
+	return inFamily(v, statedb.ToSeq(t.List(v.txn, by.Query(key))))
 }
 
 func names[T model.Object](v View, t table[T], by nameIndex[T], key string) iter.Seq[string] {
@@ -59,10 +64,14 @@ func (v View) Get(k model.Kind, key string) model.Object {
 	if !ok {
 		return nil
 	}
-	if o, ok := t.object(v, key); ok {
+	switch o, ok := t.object(v, key); {
+	case !ok:
+		return nil
+	case v.family != model.IPv4:
+		return v.inIPv6(o)
+	default:
 		return o
 	}
-	return nil
 }
 
 // Keys lists the keys of all objects of a kind, ascending.
@@ -82,7 +91,7 @@ func (v View) Objects(k model.Kind) iter.Seq[model.Object] {
 		return func(func(model.Object) bool) {}
 	}
 	v.record.read(t.every(), "")
-	return t.objects(v.txn)
+	return inFamily(v, t.objects(v.txn))
 }
 
 // Network returns a network by its id, or nil.
@@ -115,12 +124,19 @@ func (v View) Routers() iter.Seq[*model.Router] { return all(v, typed(v.t).route
 
 // RoutersByInternal iterates over the routers that name the network as internal.
 func (v View) RoutersByInternal(networkID string) iter.Seq[*model.Router] {
+	if v.family == model.IPv6 && !v.Addressing6(networkID).Served() {
+		return slices.Values([]*model.Router(nil))
+	}
 	return list(v, typed(v.t).routers, routerByInternal, networkID)
 }
 
 // RoutersByExternal iterates over the routers that name the network as external.
 func (v View) RoutersByExternal(networkID string) iter.Seq[*model.Router] {
-	return list(v, typed(v.t).routers, routerByExternal, networkID)
+	routers := list(v, typed(v.t).routers, routerByExternal, networkID)
+	if v.family == model.IPv4 {
+		return routers
+	}
+	return slices.Values(slices.DeleteFunc(slices.Collect(routers), func(r *model.Router) bool { return r.External == nil }))
 }
 
 // RoutersByPeer iterates over the routers whose upstream router has the address.
@@ -128,7 +144,7 @@ func (v View) RoutersByPeer(ip string) iter.Seq[*model.Router] {
 	return list(v, typed(v.t).routers, routerByPeer, ip)
 }
 
-// RoutersWithRouteExternal iterates over the routers that have that field set.
+// RoutersWithRouteExternal iterates over the routers that have that field set for either family.
 func (v View) RoutersWithRouteExternal() iter.Seq[*model.Router] {
 	return list(v, typed(v.t).routers, routerByRouteExternal, "true")
 }
@@ -276,6 +292,9 @@ func (v View) LoadBalancersByNetwork(id string) iter.Seq[*model.LoadBalancer] {
 
 // LoadBalancersByVIP iterates over the names of the balancers of a virtual address.
 func (v View) LoadBalancersByVIP(vip netip.Addr) iter.Seq[string] {
+	if v.family == model.IPv6 {
+		return v.loadBalancersByVIP6(vip)
+	}
 	return names(v, typed(v.t).loadBalancers, loadBalancerByVIP, vip.String())
 }
 

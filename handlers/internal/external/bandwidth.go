@@ -45,7 +45,7 @@ func (l link) limitArrivals(to netip.Prefix) []flow.Rule {
 		return nil
 	}
 	// Above the rules that only decrement the TTL, and below those for an expired one. The longest prefix wins.
-	priority := flow.PriorityFallback + 2 + uint16(to.Bits())
+	priority := flow.PriorityFallback + 2 + uint16(to.Bits()*32/to.Addr().BitLen())
 	return []flow.Rule{{
 		Switch: l.Integration, Table: flow.TableGwTTL, Priority: priority,
 		Match:   flow.Match{EthType: flow.EthTypeIPv4, Registers: l.network(), IPDst: to},

@@ -18,22 +18,15 @@ const name = "external"
 
 // New makes the handler. It has an owner for each router and each floating IP.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router), handlers.For(floatingIP)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(router), handlers.For(floatingIP)}}
 }
-
-// Registers that flow.LearnNeighbour reads and writes.
-const (
-	regResolved = 3
-	regNetwork  = 6
-	regNextHop  = 7
-)
 
 const allBits = 1<<32 - 1
 
 // link is a router on its external network.
 type link struct {
 	handlers.Site
-	// key identifies the network in regNetwork, by its uplink and tag. The gateway cannot tell networks apart
+	// key identifies the network in handlers.RegExternal, by its uplink and tag. The gateway cannot tell networks apart
 	// that have both in common. Their routers share what is learned.
 	key   uint32
 	rates model.Rates
@@ -51,13 +44,20 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 		return
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
-	rules := handlers.On(l.Integration, slices.Concat(l.arrivals(table.External.Prefix), l.length(table), l.nextHops(table.External.Prefix), l.outputs())...)
-	rules = append(rules, handlers.On(l.Integration, l.ownRequests(db.Node(l.Hostname), table.External.Prefix)...)...)
+	neighbours := l.neighbours
+	if db.Family() == model.IPv6 {
+		if missing := handlers.RequireSNATIP(l.Site); missing != nil {
+			give.Emit(handlers.OwnerOf(name, "router", r.Name), flow.Set{}, missing)
+			return
+		}
+		neighbours = l.neighbours6
+	}
+	rules := handlers.On(l.Integration, slices.Concat(neighbours(db, table), l.length(table), l.resolution(db.Family()), l.outputs())...)
 	rules = append(rules, handlers.On(l.Integration, append(l.routed(db, r, table), l.spoofed(db)...)...)...)
 	if r.UsesExternalAddress() && l.SNATIP.IsValid() {
 		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC, reenterTracked)...)
 	}
-	if l.Combined {
+	if l.Combined && db.Family() == model.IPv4 {
 		rules = append(rules, l.shortcutFrom()...)
 	}
 	meters, missing := l.meters()
@@ -139,7 +139,7 @@ type gateway struct {
 }
 
 // gatewaysOf are the gateways with a router on an external network.
-var gatewaysOf = state.NewFact(func(db state.View, network string) (out []gateway) {
+var gatewaysOf = state.NewFamilyFact(func(db state.View, network string) (out []gateway) {
 	for r := range db.RoutersByExternal(network) {
 		if l, ok := linkOf(db, r.Name); ok {
 			out = append(out, gateway{l.Integration, l.key})
@@ -156,11 +156,15 @@ func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.
 	for _, g := range gatewaysOf.Of(db, l.External) {
 		r := flow.Rule{
 			Switch: g.sw, Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific,
-			Match:   flow.Match{EthType: flow.EthTypeIPv4, Registers: flow.Register(regNetwork, g.key).And(regNextHop, handlers.AddressBits(ip), allBits)},
+			Match:   nextHopIs(g.key, ip),
 			Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: mac}}, Goto: flow.TableGwExternal,
 		}
-		if g.sw == l.Integration {
+		switch {
+		case g.sw != l.Integration:
+		case ip.Is4():
 			r.Actions, r.Goto = l.entering(reenter), 0
+		default: // the upstream router sends it back
+			r.Actions = nil
 		}
 		rules = append(rules, r)
 	}
@@ -179,9 +183,20 @@ func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.
 	return rules
 }
 
-func (l link) network() flow.Registers { return flow.Register(regNetwork, l.key) }
+// nextHopIs matches the packets for a next hop in the external network with a key.
+func nextHopIs(key uint32, ip netip.Addr) flow.Match {
+	m := flow.Match{EthType: flow.EthTypeIPv4, Registers: flow.Register(handlers.RegExternal, key)}
+	if ip.Is6() {
+		m.Address = ip
+	} else {
+		m.Registers = m.Registers.And(handlers.RegNeighbourKey, handlers.AddressBits(ip), allBits)
+	}
+	return m
+}
 
-// own returns m for the IPv4 packets that the router sends outside.
+func (l link) network() flow.Registers { return flow.Register(handlers.RegExternal, l.key) }
+
+// own returns m for the IP packets that the router sends outside.
 func (l link) own(m flow.Match) flow.Match {
 	m.EthType = flow.EthTypeIPv4
 	return handlers.SubjectOf(l.MAC).Match(m)

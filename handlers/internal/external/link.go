@@ -6,6 +6,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
@@ -17,8 +18,8 @@ const (
 	staleTimeout = 300
 )
 
-// staleKey replaces the network's key in regNetwork for the entries with staleTimeout.
-func (l link) staleKey() flow.Action { return handlers.Load(regNetwork, ^l.key) }
+// staleKey replaces the network's key in handlers.RegExternal for the entries with staleTimeout.
+func (l link) staleKey() flow.Action { return handlers.Load(handlers.RegExternal, ^l.key) }
 
 // fromUplink matches frames of the external network.
 func (l link) fromUplink(etherType uint16) flow.Match {
@@ -29,11 +30,17 @@ func (l link) fromUplink(etherType uint16) flow.Match {
 	return m
 }
 
+// neighbours are the rules that choose an IPv4 next hop, and learn its MAC.
+func (l link) neighbours(db state.View, table handlers.RoutingTable) []flow.Rule {
+	prefix := table.External.Prefix
+	return slices.Concat(l.arrivals(prefix), l.nextHops(prefix), l.ownRequests(db.Node(l.Hostname), prefix))
+}
+
 // arrivals lead packets from the external network to the TTL check, and learn the MACs of its hosts. Frames
 // for a router's own MAC are classified with a higher priority.
 func (l link) arrivals(prefix netip.Prefix) []flow.Rule {
 	ip := l.fromUplink(flow.EthTypeIPv4)
-	network := handlers.Load(regNetwork, l.key)
+	network := handlers.Load(handlers.RegExternal, l.key)
 	rules := []flow.Rule{{Table: flow.TableClassify, Priority: flow.PriorityFallback, Match: ip, Actions: []flow.Action{network}, Goto: flow.TableGwTTL}}
 	if !prefix.IsValid() {
 		return rules
@@ -58,7 +65,7 @@ func (l link) ownRequests(host *model.Node, prefix netip.Prefix) (rules []flow.R
 			m.ARPOp, m.ARPSPA = flow.ARPRequest, flow.Host(ip)
 			rules = append(rules, flow.Rule{
 				Table: flow.TableClassify, Priority: flow.PriorityFallback + 2, Match: m,
-				Actions: []flow.Action{handlers.Load(regNetwork, l.key)}, Goto: flow.TableGwTTL,
+				Actions: []flow.Action{handlers.Load(handlers.RegExternal, l.key)}, Goto: flow.TableGwTTL,
 			})
 		}
 	}
@@ -82,34 +89,42 @@ func (l link) length(table handlers.RoutingTable) []flow.Rule {
 		})
 }
 
-// nextHops choose the next hop and find its MAC. If that is stale or unknown, the controller sends an ARP request.
-// Meanwhile the packet goes to the stale MAC, or else to the upstream router, which may forward it.
+// resolution finds the MAC of the next hop. If that is stale or unknown, the controller asks for it. Meanwhile the
+// packet goes to the stale MAC, or else to the upstream router, which may forward it.
+func (l link) resolution(f model.Family) []flow.Rule {
+	learned := flow.Resubmit{Table: flow.TableGwLearned}
+	unresolved := append([]flow.Action{flow.Clone{l.staleKey(), learned, flow.Resubmit{Table: flow.TableGwExternal}}},
+		handlers.Punt{Router: l.MAC, Reason: handlers.PuntUnresolved}.Actions()...)
+	if f == model.IPv4 { // an IPv6 next hop is in the address register already
+		unresolved = append(unresolved, flow.Move{From: handlers.Field(handlers.RegNeighbourKey), To: flow.FieldReg11})
+	}
+	return []flow.Rule{
+		{Table: flow.TableGwNeighbour, Actions: []flow.Action{handlers.Load(handlers.RegResolved, 0), learned}, Goto: flow.TableGwResolved},
+		{Table: flow.TableGwResolved, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: flow.Register(handlers.RegResolved, 1)}, Goto: flow.TableGwExternal},
+		{Table: flow.TableGwResolved, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{}), Actions: unresolved, Goto: flow.TableGwMetered},
+	}
+}
+
+// nextHops choose the IPv4 next hop.
 func (l link) nextHops(prefix netip.Prefix) []flow.Rule {
-	network, unrouted := handlers.Load(regNetwork, l.key), flow.Register(handlers.RegNextHop, 0)
+	network, unrouted := handlers.Load(handlers.RegExternal, l.key), flow.Register(handlers.RegNextHop, 0)
 	rules := []flow.Rule{
 		{Table: flow.TableGwNextHop, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{Registers: unrouted}), Actions: l.leaving(), Goto: flow.TableGwExternal},
 		{
 			Table: flow.TableGwNextHop, Priority: flow.PriorityFallback, Match: l.own(flow.Match{}),
-			Actions: l.leaving(network, flow.Move{From: flow.FieldReg5, To: flow.FieldReg7}), Goto: flow.TableGwNeighbour,
-		},
-		{Table: flow.TableGwNeighbour, Actions: []flow.Action{handlers.Load(regResolved, 0), flow.Resubmit{Table: flow.TableGwLearned}}, Goto: flow.TableGwResolved},
-		{Table: flow.TableGwResolved, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: flow.Register(regResolved, 1)}, Goto: flow.TableGwExternal},
-		{
-			Table: flow.TableGwResolved, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{}), Goto: flow.TableGwMetered,
-			Actions: append(append([]flow.Action{flow.Clone{l.staleKey(), flow.Resubmit{Table: flow.TableGwLearned}, flow.Resubmit{Table: flow.TableGwExternal}}},
-				handlers.Punt{Router: l.MAC, Reason: handlers.PuntUnresolved}.Actions()...), flow.Move{From: flow.FieldReg7, To: flow.FieldEthDst, Bits: 32}),
+			Actions: l.leaving(network, flow.Move{From: handlers.Field(handlers.RegNextHop), To: handlers.Field(handlers.RegNeighbourKey)}), Goto: flow.TableGwNeighbour,
 		},
 	}
 	if prefix.IsValid() {
 		rules = append(rules, flow.Rule{
 			Table: flow.TableGwNextHop, Priority: flow.PrioritySpecific, Match: l.own(flow.Match{IPDst: prefix}),
-			Actions: l.leaving(network, flow.Move{From: flow.FieldIPDst, To: flow.FieldReg7}), Goto: flow.TableGwNeighbour,
+			Actions: l.leaving(network, flow.Move{From: flow.FieldIPDst, To: handlers.Field(handlers.RegNeighbourKey)}), Goto: flow.TableGwNeighbour,
 		})
 	}
 	if l.PeerIP.IsValid() { // its MAC is the packet's already, and is not learned from just any frame
 		rules = append(rules, flow.Rule{
 			Table: flow.TableGwNeighbour, Priority: flow.PriorityException,
-			Match: l.own(flow.Match{Registers: flow.Register(regNextHop, handlers.AddressBits(l.PeerIP))}), Goto: flow.TableGwExternal,
+			Match: l.own(flow.Match{Registers: flow.Register(handlers.RegNeighbourKey, handlers.AddressBits(l.PeerIP))}), Goto: flow.TableGwExternal,
 		})
 	}
 	return rules
@@ -119,7 +134,7 @@ func (l link) nextHops(prefix netip.Prefix) []flow.Rule {
 func (l link) outputs() []flow.Rule {
 	patch := flow.NamedPort(l.Patch)
 	var again []flow.Action
-	for register := range regNetwork {
+	for register := range handlers.RegExternal {
 		again = append(again, handlers.Load(register, 0))
 	}
 	return []flow.Rule{

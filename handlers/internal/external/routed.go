@@ -14,12 +14,12 @@ import (
 )
 
 // A router with routeExternal forwards its routed prefixes without NAT and without state, so their connections
-// survive a gateway change. It keeps the rules of SNAT: they answer ARP for its address, deliver to its VMs, and
+// survive a gateway change. For IPv4 it keeps the rules of SNAT: they answer ARP for its address, deliver to its VMs, and
 // translate what those send to the router's own floating IPs.
 
 // routed are the rules for the prefixes that a router routes.
 func (l link) routed(db state.View, r *model.Router, table handlers.RoutingTable) (rules []flow.Rule) {
-	if !r.RouteExternal || !snat.Delivers(db, r) {
+	if !r.RouteExternal || db.Family() == model.IPv4 && !snat.Delivers(db, r) {
 		return nil
 	}
 	if !r.EnableSNAT {
@@ -52,11 +52,9 @@ func (l link) inbound(prefix netip.Prefix) []flow.Rule {
 	deliver.Goto = flow.TableGwDrop
 	// Another router of this gateway may have a static route through this one. Its packets go to the upstream router,
 	// because passing both routers at once can exceed the recirculations of a host.
-	rules := []flow.Rule{deliver, {
-		Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific + 1,
-		Match: flow.Match{EthType: flow.EthTypeIPv4, Registers: l.network().And(regNextHop, handlers.AddressBits(l.SNATIP), allBits), IPDst: prefix},
-		Goto:  flow.TableGwExternal,
-	}}
+	transit := nextHopIs(l.key, l.SNATIP)
+	transit.IPDst = prefix
+	rules := []flow.Rule{deliver, {Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific + 1, Match: transit, Goto: flow.TableGwExternal}}
 	for _, m := range handlers.Expired(flow.Match{Registers: l.network(), EthDst: l.ExternalMAC, IPDst: prefix}) {
 		rules = append(rules, flow.Rule{
 			Table: flow.TableGwTTL, Priority: flow.PriorityGeneral + 1, Match: m,
@@ -77,7 +75,7 @@ func (l link) hairpin(floating netip.Addr) flow.Rule {
 	}
 }
 
-var routesExternally = state.NewFact(func(db state.View, router string) bool {
+var routesExternally = state.NewFamilyFact(func(db state.View, router string) bool {
 	r := db.Router(router)
 	return r != nil && r.RouteExternal
 })
@@ -96,9 +94,12 @@ func (l link) spoofed(db state.View) (rules []flow.Rule) {
 
 // exposedPrefixes are the internal prefixes of a router that need that check: all if it has routeExternal, and else
 // those from which the VMs of another router can send.
-var exposedPrefixes = state.NewFact(func(db state.View, router string) (out []netip.Prefix) {
+var exposedPrefixes = state.NewFamilyFact(func(db state.View, router string) (out []netip.Prefix) {
 	table, all := handlers.RoutingTableOf(db, router), routesExternally.Of(db, router)
 	done := map[netip.Prefix]bool{}
+	if db.Family() == model.IPv6 {
+		out = append(out, model.LinkLocal)
+	}
 	for _, s := range table.Internal {
 		exposed := all || routedAddresses.Of(db, struct{}{}).OverlapsPrefix(s.Prefix)
 		if exposed && !done[s.Prefix] && !s.Prefix.Overlaps(table.External.Prefix) {
@@ -109,7 +110,7 @@ var exposedPrefixes = state.NewFact(func(db state.View, router string) (out []ne
 })
 
 // routedAddresses are those of all routers.
-var routedAddresses = state.NewFact(func(db state.View, _ struct{}) *netipx.IPSet {
+var routedAddresses = state.NewFamilyFact(func(db state.View, _ struct{}) *netipx.IPSet {
 	var all netipx.IPSetBuilder
 	for r := range db.RoutersWithRouteExternal() {
 		for _, s := range handlers.RoutingTableOf(db, r.Name).Routed {

@@ -1,4 +1,4 @@
-// Package icmp does what a router owes beyond forwarding (RFC 1812, RFC 5508). Its rules find the packets on
+// Package icmp does what a router owes beyond forwarding (RFC 1812, RFC 4443, RFC 5508). Its rules find the packets on
 // the gateway, and a service on the leader answers them with ICMP errors, fragments them, translates errors
 // for floating IPs, and resolves next hops.
 package icmp
@@ -17,7 +17,7 @@ const name = "icmp"
 
 // New makes the handler. It has an owner for each router.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(router)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(router)}}
 }
 
 func router(db state.View, r *model.Router, give handlers.Give) {
@@ -52,7 +52,7 @@ func expiry(table handlers.RoutingTable) (rules []flow.Rule) {
 	}
 	done := map[netip.Addr]bool{}
 	for _, s := range table.Internal {
-		if s.Gateway.Is4() && !done[s.Gateway] {
+		if model.FamilyOf(s.Prefix.Addr()).Has(s.Gateway) && !done[s.Gateway] {
 			done[s.Gateway] = true
 			rules = append(rules, flow.Rule{
 				Table: flow.TableGwTTL, Priority: flow.PriorityException,
@@ -102,9 +102,12 @@ func length(table handlers.RoutingTable, s handlers.Subnet, prefix netip.Prefix,
 		later.Actions, later.Goto = []flow.Action{report, deliver}, 0
 	}
 	later.Match.Fragment = flow.FragmentLater
-	return []flow.Rule{
+	rules := []flow.Rule{
 		rule(flow.TableGwDrop, flow.PriorityMTU, unchecked, flow.TableGwLength, handlers.SkipLengthCheck, s.CheckLength(handlers.RegRouterFlags)),
 		rule(flow.TableGwLength, flow.PrioritySpecific, handlers.RouterFlag(handlers.FlagTooLarge, true), flow.TableGwMetered, punt...),
-		later,
 	}
+	if prefix.Addr().Is6() { // no router fragments IPv6
+		return rules
+	}
+	return append(rules, later)
 }

@@ -13,6 +13,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 )
@@ -38,7 +39,7 @@ type Service struct {
 type punted struct {
 	handlers.Punt
 	sw model.DPID
-	ip header.IPv4
+	ip ipPacket
 }
 
 // NewService makes a Service.
@@ -46,15 +47,16 @@ func NewService(db *state.DB, s Sender, log *slog.Logger) *Service {
 	return &Service{db: db, sender: s, log: log, queue: make(chan punted, queueLen), failures: rate.Sometimes{Interval: 10 * time.Second}}
 }
 
-// HandlePacketIn takes a packet that a rule has sent. It never blocks, and frame is not used afterwards.
-func (s *Service) HandlePacketIn(sw model.DPID, _ uint32, frame []byte) {
-	punt, ok := handlers.ParsePunt(frame)
-	ip, valid := datagramIn(frame)
+// HandlePacket takes a packet that a rule has sent. It never blocks, and its frame is not used afterwards.
+func (s *Service) HandlePacket(p desired.Packet) {
+	punt, ok := handlers.ParsePunt(p.Frame)
+	ip, valid := packetIn(p.Frame)
 	if !ok || !valid {
 		return // anybody may send anything
 	}
+	punt.IP = p.Address(ip.family())
 	select {
-	case s.queue <- punted{punt, sw, slices.Clone(ip)}:
+	case s.queue <- punted{punt, p.Switch, slices.Clone(ip)}:
 	default:
 	}
 }
@@ -83,6 +85,7 @@ type output struct {
 
 // handle returns what a router sends because of a packet.
 func (s *Service) handle(db state.View, p punted, now time.Time) []output {
+	db = db.In(p.ip.family())
 	r := db.RouterByMAC(p.Router)
 	if r == nil {
 		return nil
@@ -91,19 +94,19 @@ func (s *Service) handle(db state.View, p punted, now time.Time) []output {
 	if site.Integration != p.sw {
 		return nil // the router has moved on
 	}
-	src, dst := address(p.ip.SourceAddressSlice()), address(p.ip.DestinationAddressSlice())
+	src, dst := p.ip.ends()
 	switch p.Reason {
 	case handlers.PuntExpiredInside:
-		return inward(site, timeExceeded(p.ip, gatewayTowards(handlers.RoutingTableOf(db, r.Name), src)))
+		return inward(site, p.ip.expired(gatewayTowards(handlers.RoutingTableOf(db, r.Name), src)))
 	case handlers.PuntExpiredOutside:
 		if _, routed := handlers.RoutingTableOf(db, r.Name).RoutedWith(dst); routed {
-			return outward(site, site.ExternalMAC, timeExceeded(p.ip, site.SNATIP))
+			return outward(site, site.ExternalMAC, p.ip.expired(site.SNATIP))
 		}
-		return outward(site, externalMAC(db, site, dst), timeExceeded(p.ip, dst))
+		return outward(site, externalMAC(db, site, dst), p.ip.expired(dst))
 	case handlers.PuntErrorInbound:
-		return inward(site, translateInbound(p.ip, p.Address()))
+		return inward(site, translateInbound(header.IPv4(p.ip), p.Address()))
 	case handlers.PuntErrorOutbound:
-		return outward(site, externalMAC(db, site, p.Address()), translateOutbound(p.ip, p.Address()))
+		return outward(site, externalMAC(db, site, p.Address()), translateOutbound(header.IPv4(p.ip), p.Address()))
 	case handlers.PuntUnresolved:
 		return resolve(site, src, p.Address())
 	case handlers.PuntTooLargeInside, handlers.PuntTooLargeOutside:
@@ -115,20 +118,20 @@ func (s *Service) handle(db state.View, p punted, now time.Time) []output {
 // tooLarge fragments a packet, or tells its sender the MTU if it must not be.
 func (s *Service) tooLarge(db state.View, site handlers.Site, p punted, now time.Time) []output {
 	mtu, _ := p.MTU()
-	if p.ip.Flags()&header.IPv4FlagDontFragment != 0 {
+	src, dst := p.ip.ends()
+	if !p.ip.mayFragment() {
 		if len(p.ip) <= int(mtu) {
 			return nil
 		}
-		src, dst := address(p.ip.SourceAddressSlice()), address(p.ip.DestinationAddressSlice())
 		if gateway, ok := untranslated(db, handlers.RoutingTableOf(db, site.Router), src, dst); ok {
-			return inward(site, fragmentationNeeded(p.ip, gateway, mtu))
+			return inward(site, p.ip.tooBig(gateway, mtu))
 		}
-		return asReceiver(db, site, p, fragmentationNeeded(p.ip, dst, mtu))
+		return asReceiver(db, site, p, p.ip.tooBig(dst, mtu))
 	}
 	if p.Reason == handlers.PuntTooLargeOutside {
-		return outward(site, externalMAC(db, site, address(p.ip.SourceAddressSlice())), fragment(p.ip, mtu)...)
+		return outward(site, externalMAC(db, site, src), fragment(header.IPv4(p.ip), mtu)...)
 	}
-	return inward(site, fragment(s.partial.add(p.Router, p.ip, mtu, now), mtu)...)
+	return inward(site, fragment(s.partial.add(p.Router, header.IPv4(p.ip), mtu, now), mtu)...)
 }
 
 // untranslated returns the gateway address of the sender, if a packet is between two internal networks and no
@@ -140,16 +143,16 @@ func untranslated(db state.View, table handlers.RoutingTable, src, dst netip.Add
 		return gateway, false
 	}
 	for lb := range db.LoadBalancersByNetwork(to.ID) {
-		if slices.Contains(lb.Members, dst) {
+		if db.ListedAs(lb, dst).IsValid() {
 			return gateway, false
 		}
 	}
-	return from.Gateway, from.Gateway.Is4()
+	return from.Gateway, db.Family().Has(from.Gateway)
 }
 
 // asReceiver sends an error about a packet as if its receiver had. The router has translated the packet
 // already, and so translates the error back, whether that was SNAT, a floating IP or a balancer.
-func asReceiver(db state.View, site handlers.Site, p punted, ip header.IPv4) []output {
+func asReceiver(db state.View, site handlers.Site, p punted, ip []byte) []output {
 	if p.Reason == handlers.PuntTooLargeOutside {
 		link := packet.Ethernet{Src: site.PeerMAC, Dst: site.ExternalMAC, VLAN: site.ExternalTag}
 		port := db.SwitchPort(site.Integration, site.Patch)
@@ -159,7 +162,8 @@ func asReceiver(db state.View, site handlers.Site, p punted, ip header.IPv4) []o
 		return frames(link, []flow.Action{flow.ResubmitFrom{Port: flow.NumberedPort(port.Number), Table: flow.TableGwEntry}}, ip)
 	}
 	_, tag := p.MTU()
-	link, receiver := packet.Ethernet{Src: site.ExternalMAC, Dst: site.MAC, VLAN: tag}, address(p.ip.DestinationAddressSlice())
+	_, receiver := p.ip.ends()
+	link := packet.Ethernet{Src: site.ExternalMAC, Dst: site.MAC, VLAN: tag}
 	if subnet, ok := handlers.RoutingTableOf(db, site.Router).SubnetWith(receiver); ok {
 		if port := db.HolderOfAddress(subnet.ID, receiver); port != nil {
 			link.Src = port.MAC
@@ -192,19 +196,19 @@ func externalMAC(db state.View, site handlers.Site, ip netip.Addr) model.MAC {
 }
 
 // inward delivers datagrams into the router's internal networks.
-func inward(site handlers.Site, datagrams ...header.IPv4) []output {
+func inward[D ~[]byte](site handlers.Site, datagrams ...D) []output {
 	return frames(packet.Ethernet{Src: site.MAC}, []flow.Action{handlers.PastHairpin, handlers.SkipLengthCheck, flow.Resubmit{Table: flow.TableGwDrop}}, datagrams...)
 }
 
 // outward sends datagrams into the external network.
-func outward(site handlers.Site, from model.MAC, datagrams ...header.IPv4) []output {
+func outward[D ~[]byte](site handlers.Site, from model.MAC, datagrams ...D) []output {
 	return frames(packet.Ethernet{Src: from, Dst: site.PeerMAC}, append([]flow.Action{handlers.SkipLengthCheck}, site.Leave()...), datagrams...)
 }
 
 // frames wraps the datagrams that aren't nil.
-func frames(link packet.Ethernet, actions []flow.Action, datagrams ...header.IPv4) (out []output) {
+func frames[D ~[]byte](link packet.Ethernet, actions []flow.Action, datagrams ...D) (out []output) {
 	for _, ip := range datagrams {
-		if frame, err := link.WrapIPv4(ip); ip != nil && err == nil {
+		if frame, err := link.WrapIP(ip); ip != nil && err == nil {
 			out = append(out, output{actions, frame})
 		}
 	}
@@ -216,6 +220,6 @@ func resolve(site handlers.Site, source, nextHop netip.Addr) []output {
 	if site.SNATIP.IsValid() {
 		source = site.SNATIP
 	}
-	request := packet.RequestFrame(site.ExternalMAC, source, nextHop)
+	request := packet.ResolveFrame(site.ExternalMAC, source, nextHop)
 	return []output{{[]flow.Action{handlers.SubjectOf(site.MAC).Load(), flow.Resubmit{Table: flow.TableGwExternal}}, request}}
 }

@@ -3,6 +3,7 @@ package icmp
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -17,6 +18,7 @@ import (
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -48,22 +50,26 @@ func withMTU(reason handlers.PuntReason) handlers.Punt {
 }
 
 // frameOf returns what the switch sends after the actions of a Punt.
-func frameOf(p handlers.Punt, ip []byte) []byte {
+func frameOf(p handlers.Punt, ip []byte) (out desired.Packet) {
 	macs := map[flow.Field]model.MAC{}
 	for _, a := range p.Actions() {
 		if set, ok := a.(flow.SetMAC); ok {
 			macs[set.Field] = set.MAC
+		} else if load, _ := a.(flow.Load); load.Field == flow.FieldReg11 {
+			binary.BigEndian.PutUint32(out.Register[12:], uint32(load.Value))
 		}
 	}
 	dst, src := macs[flow.FieldEthDst], macs[flow.FieldEthSrc]
-	return slices.Concat(dst[:], src[:], []byte{8, 0}, ip)
+	out.Switch, out.Frame = gw1, slices.Concat(dst[:], src[:], []byte{8, 0}, ip)
+	return out
 }
 
 // responses passes frames through a service, as Run does.
-func responses(db *state.DB, sw model.DPID, frames ...[]byte) (out []output) {
+func responses(db *state.DB, sw model.DPID, frames ...desired.Packet) (out []output) {
 	s := NewService(db, nil, slog.New(slog.DiscardHandler))
 	for _, frame := range frames {
-		s.HandlePacketIn(sw, 0, frame)
+		frame.Switch = sw
+		s.HandlePacket(frame)
 	}
 	for len(s.queue) > 0 {
 		out = append(out, s.handle(db.Snapshot().View, <-s.queue, start)...)
@@ -185,8 +191,8 @@ func TestAFloodNeitherBlocksTheSwitchNorChangesWaitingPackets(t *testing.T) {
 	s := NewService(newLab(t).DB, sent, slog.New(slog.DiscardHandler))
 	for range 2 * queueLen {
 		frame := frameOf(punt(handlers.PuntExpiredInside), about)
-		s.HandlePacketIn(gw1, 0, frame)
-		clear(frame)
+		s.HandlePacket(frame)
+		clear(frame.Frame)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -204,11 +210,15 @@ func TestAFloodNeitherBlocksTheSwitchNorChangesWaitingPackets(t *testing.T) {
 // Two frames, so that fragments can meet.
 func FuzzAnyFramesCauseOnlyWellFormedPackets(f *testing.F) {
 	for _, c := range serviceCases() {
-		f.Add(frameOf(c.punt, c.ip), frameOf(c.punt, last(7, 1480, 100)))
+		first := frameOf(c.punt, c.ip)
+		f.Add(first.Frame, frameOf(c.punt, last(7, 1480, 100)).Frame, binary.BigEndian.Uint32(first.Register[12:]))
 	}
-	f.Fuzz(func(t *testing.T, a, b []byte) {
+	f.Fuzz(func(t *testing.T, a, b []byte, address uint32) {
 		before := slices.Concat(a, b)
-		for _, o := range responses(newLab(t).DB, gw1, a, b) {
+		var register [16]byte
+		binary.BigEndian.PutUint32(register[12:], address)
+		for _, o := range responses(newLab(t).DB, gw1,
+			desired.Packet{Frame: a, Register: register}, desired.Packet{Frame: b, Register: register}) {
 			if bytes.Equal(o.frame[12:14], []byte{8, 6}) {
 				continue
 			}

@@ -7,6 +7,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 )
 
 var broadcast = model.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
@@ -25,6 +26,11 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		rules = appendDirectARP(append(rules, reserveMAC(db, p, attachments)...), db, p, attachments)
 	}
 	give.Emit(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, missing)
+	if len(attachments) > 0 {
+		handlers.IfIPv6(db, p, give, func(db state.View, p *model.Port, give handlers.Give) {
+			give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: appendDirectARP(nil, db, p, attachments)}, nil)
+		})
+	}
 }
 
 // classify recognises the port by its interface, or by its MAC on unbound interfaces with the right tag.
@@ -144,13 +150,17 @@ func untag(tag uint16) []flow.Action {
 }
 
 // appendDirectARP turns a broadcast request for the address of a port of a tunnel network into a unicast, so that
-// it isn't flooded. The port's own probes and gratuitous ARP are.
+// it isn't flooded. The port's own probes and gratuitous ARP are. It does the same for neighbour solicitations.
 func appendDirectARP(rules []flow.Rule, db state.View, p *model.Port, attachments []handlers.Attachment) []flow.Rule {
 	ip, segment := handlers.OwnAddress(db, p), attachments[0].Segment
 	if !segment.IsTunnel() || !ip.IsValid() {
 		return rules
 	}
 	request := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeARP, EthDst: broadcast, ARPOp: flow.ARPRequest, ARPTPA: flow.Host(ip)}
+	if ip.Is6() {
+		request = handlers.ICMPv6(flow.NeighbourSolicitation)
+		request.Registers, request.EthDst, request.NDTarget = segment.Exactly(), packet.MulticastMAC(packet.SolicitedNode(ip)), flow.Host(ip)
+	}
 	toPort := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}}
 	switches := handlers.SwitchesOf(db, p.NetworkID)
 	rules = slices.Grow(rules, len(switches)+len(attachments))

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/mdlayher/ndp"
+
 	"kvnet/handlers"
 	"kvnet/handlers/internal/portlimit"
 	"kvnet/model"
@@ -16,7 +18,7 @@ import (
 
 // Recorder stores who holds a virtual address.
 type Recorder interface {
-	// Announced says that the VM of a port has sent ARP from an address.
+	// Announced says that the VM of a port has claimed an address.
 	Announced(ctx context.Context, mac model.MAC, ip netip.Addr) error
 }
 
@@ -52,22 +54,37 @@ func NewListener(db *state.DB, r Recorder, log *slog.Logger) *Listener {
 // HandlePacketIn takes a packet that the handler's rules have sent. It never blocks, and frame is not used
 // afterwards.
 func (l *Listener) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
-	arp, err := packet.ParseARP(frame)
-	if err != nil {
+	claim, ok := claimIn(frame)
+	if !ok {
 		return // a guest may send anything
 	}
 	db := l.db.Snapshot()
-	p := db.Port(arp.SenderMAC)
-	if p == nil || model.MAC(frame[6:12]) != p.MAC || len(decide.Announced(db, p.MAC, arp.SenderIP)) == 0 {
+	p := db.Port(claim.mac)
+	if p == nil || model.MAC(frame[6:12]) != p.MAC || len(decide.Announced(db, p.MAC, claim.ip)) == 0 {
 		return
 	}
 	if !handlers.SentBy(db.View, p, sw, inPort) || !l.limits.Allow(sw, inPort, time.Now()) {
 		return
 	}
 	select {
-	case l.queue <- announcement{p.MAC, arp.SenderIP}:
+	case l.queue <- claim:
 	default:
 	}
+}
+
+// claimIn returns the address that the sender of a frame says it has.
+func claimIn(frame []byte) (announcement, bool) {
+	if arp, err := packet.ParseARP(frame); err == nil {
+		return announcement{arp.SenderMAC, arp.SenderIP}, true
+	}
+	d, _ := packet.ParseIP(frame)
+	switch m := d.ND().(type) {
+	case *ndp.NeighborSolicitation:
+		return announcement{d.Link.Src, d.Src}, true
+	case *ndp.NeighborAdvertisement:
+		return announcement{d.Link.Src, m.TargetAddress}, true
+	}
+	return announcement{}, false
 }
 
 // Run records announcements until ctx ends.

@@ -1,5 +1,5 @@
 // Package virtualip follows virtual addresses, such as those of VRRP: an address within a port's allowed
-// addresses belongs to the port that last sent ARP from it.
+// addresses belongs to the port that last claimed it, by ARP or neighbour discovery.
 package virtualip
 
 import (
@@ -13,23 +13,39 @@ const name = "virtualip"
 
 // New makes the handler. It has an owner for each port with allowed addresses.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(port)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port)}}
 }
 
-// port sends the controller a copy of each ARP packet from one of a port's allowed addresses.
+// port sends the controller a copy of each claim to one of a port's allowed addresses.
 func port(db state.View, p *model.Port, give handlers.Give) {
-	prefixes := handlers.AllowedPrefixes(p)
+	prefixes := handlers.AllowedPrefixesIn(db.Family(), p)
 	if len(prefixes) == 0 {
 		return
 	}
 	rules := []flow.Rule{handlers.ToController(0, p.MAC, flow.Match{EthType: flow.EthTypeARP})}
-	for _, a := range prefixes {
+	if db.Family() == model.IPv6 {
+		rules[0] = handlers.IPv6ToController(0, p.MAC)
+	}
+	report := func(table, next uint8, m flow.Match) {
 		rules = append(rules, flow.Rule{
-			Table: flow.TableClaims, Priority: flow.PrioritySpecific,
-			Match: handlers.SubjectOf(p.MAC).Match(flow.Match{EthType: flow.EthTypeARP, ARPSPA: handlers.MatchPrefix(a)}),
+			Table: table, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(m),
 			// The frame goes on first: a meter that refuses it ends what follows.
-			Actions: []flow.Action{flow.Clone{flow.Resubmit{Table: flow.TableServices}}}, Goto: flow.TableMetered,
+			Actions: []flow.Action{flow.Clone{flow.Resubmit{Table: next}}}, Goto: flow.TableMetered,
 		})
+	}
+	solicitation, advertisement := handlers.ICMPv6(flow.NeighbourSolicitation), handlers.ICMPv6(flow.NeighbourAdvertisement)
+	for _, a := range prefixes {
+		a = handlers.MatchPrefix(a)
+		switch solicitation.IPSrc, advertisement.NDTarget = a, a; {
+		case db.Family() == model.IPv4:
+			report(flow.TableClaims, flow.TableServices, flow.Match{EthType: flow.EthTypeARP, ARPSPA: a})
+		case db.Policy().Guarded():
+			report(flow.TableClaims, flow.TableMessages, solicitation)
+			report(flow.TableTargets, flow.TableServices, advertisement)
+		default: // only port security has those two tables
+			report(flow.TableClaims, flow.TableServices, solicitation)
+			report(flow.TableClaims, flow.TableServices, advertisement)
+		}
 	}
 	var set flow.Set
 	for _, b := range handlers.BridgesOf(db, p) {

@@ -1,0 +1,160 @@
+package dhcp
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/gopacket/gopacket/layers"
+	"github.com/insomniacslk/dhcp/dhcpv6"
+	"github.com/insomniacslk/dhcp/iana"
+	"github.com/insomniacslk/dhcp/rfc1035label"
+	"github.com/mdlayher/ndp"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
+)
+
+// serverID is the same on all servers, so that any of them renews a lease.
+var serverID = &dhcpv6.DUIDLL{HWType: iana.HWTypeEthernet, LinkLayerAddr: serverMAC[:]}
+
+// respond6 returns the response to a router solicitation or a DHCPv6 request of a port of the IPv6 view, or nil.
+func respond6(db state.View, p *model.Port, d packet.Datagram, times LeaseTimes) ([]byte, error) {
+	if _, ok := d.ND().(*ndp.RouterSolicitation); ok {
+		return advertisementFrame(db, p, d.Link.VLAN), nil
+	}
+	udp, n := d.UDP(), db.Network(p.NetworkID)
+	if udp == nil || udp.DstPort != dhcpv6.DefaultServerPort || !n.ServesDHCP() {
+		return nil, nil
+	}
+	request, ok := parseRequest6(udp.Payload)
+	if !ok {
+		return nil, nil // a guest may send anything
+	}
+	reply := lease6{handlers.OwnAddress(db, p), n, p.HostName(), times}.reply(request)
+	if reply == nil {
+		return nil, nil
+	}
+	return packet.IP{
+		Link: packet.Ethernet{Src: serverMAC, Dst: p.MAC, VLAN: d.Link.VLAN},
+		Src:  handlers.LinkLocalGateway(db, n.ID), Dst: d.Src, Protocol: flow.ProtoUDP, TTL: ttl,
+	}.Frame(&layers.UDP{SrcPort: dhcpv6.DefaultServerPort, DstPort: dhcpv6.DefaultClientPort}, reply.ToBytes())
+}
+
+// lease6 is what DHCPv6 tells the VM of a port.
+type lease6 struct {
+	ip       netip.Addr // invalid: another port has it
+	network  *model.Network
+	hostName string
+	times    LeaseTimes
+}
+
+// reply returns the response to a request, as RFC 8415 says in section 18.3; nil: there is none.
+func (l lease6) reply(request request6) *dhcpv6.Message {
+	stateless := request.kind == dhcpv6.MessageTypeInformationRequest
+	stateful := request.client != nil && l.ip.IsValid() && l.network.Addressing6().Mode == model.ModeDHCPv6
+	if !stateless && !stateful || !request.forThisServer() {
+		return nil
+	}
+	reply := &dhcpv6.Message{MessageType: dhcpv6.MessageTypeReply, TransactionID: request.transaction}
+	reply.AddOption(dhcpv6.OptServerID(serverID))
+	if request.client != nil {
+		reply.AddOption(&dhcpv6.OptionGeneric{OptionCode: dhcpv6.OptionClientID, OptionData: request.client})
+	}
+	switch request.kind {
+	case dhcpv6.MessageTypeInformationRequest:
+		l.addOptions(reply, request)
+		return reply
+	case dhcpv6.MessageTypeRelease, dhcpv6.MessageTypeDecline:
+		reply.AddOption(&dhcpv6.OptStatusCode{StatusCode: iana.StatusSuccess})
+		return reply
+	case dhcpv6.MessageTypeConfirm:
+		if request.association == nil || len(request.association.addresses) == 0 {
+			return nil
+		}
+		status := iana.StatusSuccess
+		if len(l.stale(request.association)) > 0 { // the client then asks anew
+			status = iana.StatusNotOnLink
+		}
+		reply.AddOption(&dhcpv6.OptStatusCode{StatusCode: status})
+		return reply
+	case dhcpv6.MessageTypeSolicit:
+		if request.rapidCommit {
+			reply.AddOption(&dhcpv6.OptionGeneric{OptionCode: dhcpv6.OptionRapidCommit})
+		} else {
+			const highest = 255 // the client need not wait for other servers
+			reply.MessageType = dhcpv6.MessageTypeAdvertise
+			reply.AddOption(dhcpv6.OptPreference(highest))
+		}
+	}
+	if request.association == nil { // it wants a prefix or temporary addresses
+		return nil
+	}
+	reply.AddOption(l.assign(request.association, request.kind == dhcpv6.MessageTypeRenew || request.kind == dhcpv6.MessageTypeRebind))
+	l.addOptions(reply, request)
+	return reply
+}
+
+// stale returns the addresses of an association that are not the port's.
+func (l lease6) stale(a *association) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(a.addresses), func(ip netip.Addr) bool { return ip == l.ip })
+}
+
+// assign gives an association the port's address. A renewal also ends the addresses that the client had.
+func (l lease6) assign(requested *association, renewal bool) *dhcpv6.OptIANA {
+	lifetime, renew, rebind := l.times.timers()
+	a := &dhcpv6.OptIANA{IaId: requested.id, T1: renew, T2: rebind}
+	a.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: l.ip.AsSlice(), PreferredLifetime: lifetime, ValidLifetime: lifetime})
+	if renewal {
+		for _, old := range l.stale(requested) {
+			a.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: old.AsSlice()})
+		}
+	}
+	return a
+}
+
+func (l lease6) addOptions(reply *dhcpv6.Message, request request6) {
+	var servers []net.IP
+	for _, ip := range nameServers6(l.network) {
+		servers = append(servers, ip.AsSlice())
+	}
+	if len(servers) > 0 {
+		reply.AddOption(dhcpv6.OptDNS(servers...))
+	}
+	options := l.network.DHCPOptions
+	domains := options.SearchDomains
+	if len(domains) == 0 && options.DomainName != "" {
+		domains = []string{options.DomainName}
+	}
+	if len(domains) > 0 {
+		reply.AddOption(dhcpv6.OptDomainSearchList(&rfc1035label.Labels{Labels: domains}))
+	}
+	const maxName = 253
+	name := l.hostName + "." + options.DomainName
+	if request.wantsFQDN && options.HostName && l.hostName != "" && options.DomainName != "" && len(name) <= maxName {
+		const noDNSUpdate = 1 << 2 // RFC 4704
+		reply.AddOption(&dhcpv6.OptFQDN{Flags: noDNSUpdate, DomainName: &rfc1035label.Labels{Labels: []string{name}}})
+	}
+}
+
+// describe6 lists what a port of the IPv6 view is told.
+func describe6(db state.View, mac model.MAC) (out []string) {
+	p := db.Port(mac)
+	if p == nil || !db.Addressing6(p.NetworkID).Served() || !handlers.OwnAddress(db, p).IsValid() {
+		return nil
+	}
+	n := db.Network(p.NetworkID)
+	out = append(out, fmt.Sprintf("IPv6 address %s/%d by %s", p.IP, model.Prefix6Bits, n.Addressing6().Mode))
+	if a := advertisements.Of(db, n.ID); a.message.RouterLifetime != 0 {
+		out = append(out, "IPv6 gateway "+a.source.String())
+	}
+	if servers := nameServers6(n); len(servers) > 0 {
+		out = append(out, "IPv6 DNS servers "+strings.Trim(fmt.Sprint(servers), "[]"))
+	}
+	return out
+}

@@ -1,0 +1,157 @@
+package guard
+
+import (
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/internal/dedup"
+	"kvnet/internal/ipam"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
+)
+
+// IPv6 has no ARP beside it: neighbour discovery is IP, and makes its claims in other fields than the source address.
+// So the packets of a dual-stack port pass three checks: of the source, of the kind of message, and of the address that
+// an advertisement is about. Ports of other networks skip the last two.
+
+var (
+	unspecified   = flow.Host(netip.IPv6Unspecified())
+	anyIPv6       = flow.Match{EthType: flow.EthTypeIPv6}
+	solicitation  = handlers.ICMPv6(flow.NeighbourSolicitation)
+	advertisement = handlers.ICMPv6(flow.NeighbourAdvertisement)
+)
+
+// priorityLinkLocal is for the few messages that may come from any link-local address.
+const priorityLinkLocal = flow.PriorityGeneral + 2
+
+func from(m flow.Match, source netip.Prefix) flow.Match {
+	m.IPSrc = handlers.MatchPrefix(source)
+	return m
+}
+
+func about(m flow.Match, target netip.Prefix) flow.Match {
+	m.NDTarget = handlers.MatchPrefix(target)
+	return m
+}
+
+func naming(m flow.Match, mac model.MAC) flow.Match {
+	m.NDLinkAddress = flow.MAC(mac)
+	return m
+}
+
+var udp6 = flow.Match{EthType: flow.EthTypeIPv6, IPProto: flow.ProtoUDP}
+
+// forbidden matches what no port may send.
+func forbidden() []flow.Match {
+	fromServer := udp6
+	fromServer.TPSrc = handlers.DHCPv6Request.TPDst
+	const noNextHeader = 59
+	return []flow.Match{
+		handlers.ICMPv6(flow.RouterAdvertisement), handlers.ICMPv6(flow.Redirect), handlers.DHCPv6Response, fromServer,
+		// No match sees the type of a fragment. Only with this hop limit could it be neighbour discovery (RFC 6980).
+		{EthType: flow.EthTypeIPv6, IPProto: flow.ProtoICMPv6, IPTTL: flow.Uint8(packet.NDHopLimit), Fragment: flow.FragmentFirst},
+		// A first fragment may end before its last header, and so hide what it is (RFC 7112). Then the userspace
+		// datapath reports a hop limit of 0, and Linux no next header.
+		{EthType: flow.EthTypeIPv6, IPTTL: flow.Uint8(0)}, {EthType: flow.EthTypeIPv6, IPProto: noNextHeader},
+		// The switch shows no target for a message with an option twice.
+		about(solicitation, unspecified), about(advertisement, unspecified),
+	}
+}
+
+// udpFragments drop the first fragment of a datagram to a DHCPv6 client, or one that ends before the UDP header. An
+// action can read the port that a match cannot.
+func udpFragments() []flow.Rule {
+	first := udp6
+	first.Fragment = flow.FragmentFirst
+	rules := []flow.Rule{
+		{Table: flow.TableMessages, Priority: flow.PrioritySpecific, Match: first, Goto: flow.TableTargets,
+			Actions: []flow.Action{flow.Move{From: flow.FieldUDPDst, To: handlers.Field(handlers.RegFragmentPort), Bits: 16}}},
+		{Table: flow.TableTargets, Priority: flow.PriorityGeneral, Match: udp6, Goto: flow.TableServices,
+			Actions: []flow.Action{handlers.Load(handlers.RegFragmentPort, 0)}},
+	}
+	for _, port := range []uint16{0, handlers.DHCPv6Response.TPDst.Value} {
+		m := udp6
+		m.Registers = flow.Register(handlers.RegFragmentPort, uint32(port))
+		rules = append(rules, flow.Rule{Table: flow.TableTargets, Priority: flow.PrioritySpecific, Match: m})
+	}
+	return rules
+}
+
+// messageChecks computes the rules that all dual-stack ports of a worker share.
+func messageChecks(db state.View, n *model.Node, give handlers.Give) {
+	switches := handlers.SwitchesOn(db, n.Hostname)
+	if len(switches) == 0 {
+		return
+	}
+	rules := []flow.Rule{
+		{Table: flow.TableClaims, Priority: flow.PriorityFallback, Match: anyIPv6, Goto: flow.TableMessages},
+		{Table: flow.TableMessages, Goto: flow.TableServices},
+		{Table: flow.TableTargets},
+	}
+	rules = append(rules, udpFragments()...)
+	check := func(priority uint16, next uint8, matches ...flow.Match) {
+		for _, m := range matches {
+			rules = append(rules, flow.Rule{Table: flow.TableMessages, Priority: priority, Match: m, Goto: next})
+		}
+	}
+	toRouters := handlers.ICMPv6(flow.RouterSolicitation)
+	check(flow.PriorityException, 0, forbidden()...)
+	check(flow.PriorityGeneral, 0, solicitation, advertisement, toRouters)
+	check(flow.PrioritySpecific, flow.TableServices, naming(solicitation, model.MAC{}), from(toRouters, model.LinkLocal), from(toRouters, unspecified))
+	check(flow.PrioritySpecific, flow.TableTargets, naming(advertisement, model.MAC{}))
+	var set flow.Set
+	for _, s := range switches {
+		set.Rules = handlers.AppendOn(set.Rules, s.DPID, rules...)
+	}
+	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
+}
+
+// allowedIPv6 are the rules for what a dual-stack port may send. own is invalid if it has no address that it can use.
+func allowedIPv6(db state.View, p *model.Port, own netip.Addr) (rules []flow.Rule) {
+	add := func(table uint8, priority uint16, m flow.Match, next uint8, actions ...flow.Action) {
+		if table == flow.TablePortSecurity && next != 0 {
+			m.VLAN, m.EthSrc = flow.NoVLAN, p.MAC
+		}
+		rules = append(rules, flow.Rule{Table: table, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Actions: actions, Goto: next})
+	}
+	add(flow.TablePortSecurity, priorityAddressed, anyIPv6, 0)
+	add(flow.TablePortSecurity, priorityOwn, flow.Match{EthType: flow.EthTypeIPv6, IPProto: flow.ProtoICMPv6, IPSrc: unspecified}, flow.TableMessages)
+	add(flow.TableMessages, flow.PrioritySpecific, naming(solicitation, p.MAC), flow.TableServices)
+	add(flow.TableMessages, flow.PrioritySpecific, naming(advertisement, p.MAC), flow.TableTargets)
+	for _, ip := range []netip.Addr{own, p.LinkLocalAddress()} {
+		if ip.IsValid() {
+			add(flow.TablePortSecurity, priorityOwn, from(anyIPv6, flow.Host(ip)), flow.TableMessages)
+			add(flow.TableTargets, flow.PriorityException+1, about(advertisement, flow.Host(ip)), flow.TableServices)
+		}
+	}
+
+	// Many guests choose a random link-local address. A tunnel network has one tenant, and so lets them.
+	others := handlers.AllowedPrefixesIn(model.IPv6, p)
+	if handlers.TunnelOf(db, p.NetworkID) != (handlers.Tunnel{}) {
+		others = append(others, model.LinkLocal)
+	}
+	for _, a := range others {
+		add(flow.TablePortSecurity, priorityAllowed, from(anyIPv6, a), flow.TableClaims)
+		add(flow.TableTargets, flow.PriorityGeneral, about(advertisement, a), flow.TableServices)
+	}
+	if slices.ContainsFunc(others, func(a netip.Prefix) bool { return ipam.Covers(a, model.LinkLocal) }) {
+		return dedup.By(rules, flow.Rule.Key)
+	}
+
+	// Elsewhere it may be the router's or another tenant's. So it serves only for messages from which nobody learns a
+	// neighbour, and solicitations go on from the port's own address.
+	harmless := []flow.Match{handlers.ICMPv6(handlers.MulticastListenerTypes[1]), handlers.ICMPv6(handlers.MulticastListenerTypes[3])}
+	if !handlers.ForwardsDHCP(db, p) {
+		harmless = append(harmless, handlers.ICMPv6(flow.RouterSolicitation), handlers.DHCPv6Request)
+	}
+	for _, m := range harmless {
+		add(flow.TablePortSecurity, priorityLinkLocal, from(m, model.LinkLocal), flow.TableMessages)
+	}
+	if own.IsValid() {
+		add(flow.TablePortSecurity, priorityLinkLocal, from(solicitation, model.LinkLocal), flow.TableMessages, flow.SetIP{Field: flow.FieldIPv6Src, IP: own})
+	}
+	return dedup.By(rules, flow.Rule.Key)
+}

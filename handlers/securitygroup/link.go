@@ -1,0 +1,67 @@
+package securitygroup
+
+import (
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
+)
+
+// network computes what passes all groups in a dual-stack network, as ARP does.
+func network(db state.View, n *model.Network, give handlers.Give) { handlers.IfIPv6(db, n, give, link) }
+
+func link(db state.View, n *model.Network, give handlers.Give) {
+	zone := handlers.ZoneOf(db, n.ID)
+	if _, on := policyOf(db); !on || zone == 0 {
+		return
+	}
+	segment := handlers.InVLAN(n.VLAN())
+	if t := handlers.TunnelOf(db, n.ID); t != (handlers.Tunnel{}) {
+		segment = handlers.TunnelSegment(t.Segment).Exactly()
+	}
+	rules := []flow.Rule{trackFloods(flow.Match{EthType: flow.EthTypeIPv6, Registers: segment})}
+	for _, m := range linkMessages(db, n) {
+		m.Registers = m.Registers.And(handlers.RegZone, uint32(zone), allBits)
+		rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PriorityGeneral, Match: m, Goto: flow.TableGroupAllowed})
+	}
+	var set flow.Set
+	for _, s := range handlers.SwitchesOf(db, n.ID) {
+		set.Rules = handlers.AppendOn(set.Rules, s.DPID, rules...)
+	}
+	give(handlers.OwnerOf(name, "network", n.ID), set, nil)
+}
+
+var linkMulticast = netip.MustParsePrefix("ff02::/16")
+
+// linkMessages matches what IPv6 needs to work on a link. Hop limit and destination keep all of it on that link.
+func linkMessages(db state.View, n *model.Network) (all []flow.Match) {
+	discovery := func(icmpType uint8, direction flow.Registers, destinations ...netip.Prefix) {
+		m := handlers.ICMPv6(icmpType)
+		m.IPTTL, m.Registers = flow.Uint8(packet.NDHopLimit), direction
+		for _, m.IPDst = range destinations {
+			all = append(all, m)
+		}
+	}
+	discovery(flow.NeighbourSolicitation, flow.Registers{}, linkMulticast, model.LinkLocal, n.Prefix())
+	discovery(flow.NeighbourAdvertisement, flow.Registers{}, linkMulticast, model.LinkLocal, n.Prefix())
+	for _, icmpType := range handlers.MulticastListenerTypes {
+		m := handlers.ICMPv6(icmpType)
+		m.IPTTL, m.IPDst = flow.Uint8(1), netip.MustParsePrefix("ff00::/8")
+		all = append(all, m)
+	}
+	arriving := flow.Registers{}.And(handlers.RegDirection, handlers.DirectionIngress, handlers.DirectionIngress)
+	if handlers.HasExternalRouter(db, n.ID) {
+		discovery(flow.RouterSolicitation, egress, linkMulticast)
+		discovery(flow.RouterAdvertisement, arriving, linkMulticast, model.LinkLocal)
+	}
+	if !n.ServesDHCP() {
+		request, response := handlers.DHCPv6Request, handlers.DHCPv6Response
+		request.Registers, request.IPDst = egress, linkMulticast
+		response.Registers, response.IPDst = arriving, model.LinkLocal
+		all = append(all, request, response)
+	}
+	return all
+}
