@@ -87,7 +87,7 @@ build-nogeneration build-together: build-%:
 	$(GOBUILD) -tags nomsgpack,kvnet_$* -o bin/kvnet-$* ./cmd/kvnet
 
 .PHONY: generate
-generate: ## Regenerate API descriptions, CRDs and tables in the docs
+generate: ## Regenerate API descriptions and CRDs
 	$(GO) generate ./...
 
 .PHONY: clean

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cmd/internal/operands"
 	"kvnet/cmd/internal/usage"
 	"kvnet/northbound/cli"
 )
@@ -19,7 +20,7 @@ differences, 1 with differences, and 2 after any error.`,
 	})
 	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
-		m, err := c.manifest(*files, args)
+		m, err := operands.Manifest(c.Command, *files, args)
 		differs := false
 		if err == nil {
 			differs, err = s.Diff(ctx, m)

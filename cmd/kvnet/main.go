@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvnet/cmd/internal/cni"
+	"kvnet/cmd/internal/contexts"
+	"kvnet/cmd/internal/schema"
 	"kvnet/cmd/internal/settings"
 	"kvnet/cmd/internal/usage"
 	"kvnet/handlers"
@@ -53,6 +55,7 @@ func root() *cobra.Command {
 	}
 	cmd.AddCommand(serverCommand(), agentCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand(), hostCommand(),
 		getCommand(), describeCommand(), applyCommand(), diffCommand(), deleteCommand(), waitCommand(), versionCommand(), traceCommand(), checkCommand(), supportBundleCommand())
+	cmd.AddCommand(editCommand(), schema.Command(), contexts.Command())
 	cmd.InitDefaultCompletionCmd() // a group, too
 	usage.RefuseMistakes(cmd)
 	settings.ReadDecimal(cmd)

@@ -1,10 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -13,22 +10,23 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"kvnet/cmd/internal/contexts"
+	"kvnet/cmd/internal/operands"
 	"kvnet/cmd/internal/usage"
 	"kvnet/internal/jsonpath"
 	"kvnet/northbound/cli"
-	"kvnet/northbound/client"
 )
 
 // sessionCommand is a command that package cli carries out.
 type sessionCommand struct {
 	*cobra.Command
-	client  client.Client
+	target  *contexts.Target
 	format  string
 	formats []string
 	filter  cli.Filter
-	dryRun  string
 
-	noHeaders, ignoreNotFound bool
+	dryRun, namespace                        string
+	noHeaders, ignoreNotFound, allNamespaces bool
 }
 
 var allFormats = []cli.Format{cli.Table, cli.Wide, cli.JSON, cli.YAML, cli.Name, cli.JSONPath}
@@ -37,14 +35,12 @@ var allFormats = []cli.Format{cli.Table, cli.Wide, cli.JSON, cli.YAML, cli.Name,
 const callTimeout = 80 * time.Second
 
 func newSessionCommand(cmd *cobra.Command, formats ...cli.Format) *sessionCommand {
-	c := &sessionCommand{Command: cmd, dryRun: "none", client: client.Client{Password: os.Getenv("KVNET_PASSWORD"), Timeout: callTimeout}}
-	cmd.Flags().StringVar(&c.client.URL, "url", cmp.Or(os.Getenv("KVNET_URL"), "http://127.0.0.1:8181"), "address of a server's REST, or several separated by commas for fail-over; KVNET_URL changes the default")
-	cmd.Flags().StringVar(&c.client.User, "user", cmp.Or(os.Getenv("KVNET_USER"), "onos"), "account; KVNET_USER changes the default, and its password is taken from KVNET_PASSWORD")
+	c := &sessionCommand{Command: cmd, dryRun: "none", target: contexts.NewTarget(cmd)}
 	for _, f := range formats {
 		c.formats = append(c.formats, string(f))
 	}
 	if len(formats) > 0 {
-		cmd.Flags().StringVarP(&c.format, "output", "o", c.formats[0], "format: "+strings.Replace(strings.Join(c.formats, ", "), "jsonpath", "jsonpath=TEMPLATE", 1))
+		cmd.Flags().StringVarP(&c.format, "output", "o", c.formats[0], "output format: "+strings.Replace(strings.Join(c.formats, ", "), "jsonpath", "jsonpath=TEMPLATE", 1))
 		c.completes("output", cobra.FixedCompletions(c.formats, cobra.ShellCompDirectiveNoFileComp))
 	}
 	return c
@@ -57,27 +53,16 @@ func (c *sessionCommand) runs(run func(ctx context.Context, s cli.Session, args 
 		if err != nil {
 			return err
 		}
-		return hinted(run(cmd.Context(), s, args), c.client.User)
+		return c.target.Explain(run(cmd.Context(), s, args))
 	}
 	return c.Command
-}
-
-// hinted says which credentials the server has refused.
-func hinted(err error, user string) error {
-	if !client.Refused(err, http.StatusUnauthorized) {
-		return err
-	}
-	if os.Getenv("KVNET_PASSWORD") == "" {
-		return fmt.Errorf("%w; the user is %q, and KVNET_PASSWORD, which has the password, is empty", err, user)
-	}
-	return fmt.Errorf("%w; the user is %q (--user or KVNET_USER)", err, user)
 }
 
 func (c *sessionCommand) session() (s cli.Session, err error) {
 	format, template, _ := strings.Cut(c.format, "=")
 	s = cli.Session{Out: c.OutOrStdout(), Err: c.ErrOrStderr(), Format: cli.Format(format), Filter: c.filter, NoHeaders: c.noHeaders, IgnoreNotFound: c.ignoreNotFound}
 	if len(c.formats) > 0 && (!slices.Contains(c.formats, format) || format != c.format && s.Format != cli.JSONPath) {
-		return s, usage.Errorf("--output: %q is none of %s", c.format, strings.Join(c.formats, ", "))
+		return s, usage.Errorf("--output: %q is not one of %s", c.format, strings.Join(c.formats, ", "))
 	}
 	if s.Format == cli.JSONPath {
 		if s.Template, err = jsonpath.Parse(template); err != nil {
@@ -91,16 +76,18 @@ func (c *sessionCommand) session() (s cli.Session, err error) {
 	case string(cli.DryRunClient):
 		s.DryRun = cli.DryRunClient
 	default:
-		return s, usage.Errorf("--dry-run: %q is none of server, client and none", c.dryRun)
+		return s, usage.Errorf("--dry-run: %q is not one of server, client, none", c.dryRun)
 	}
-	urls := strings.Split(c.client.URL, ",")
-	for i := range urls {
-		urls[i] = strings.TrimSpace(urls[i])
-		if err := usage.CheckURL(urls[i]); err != nil {
-			return s, usage.Errorf("--url: %w", err)
-		}
+	if s.AllNamespaces = c.allNamespaces; !s.AllNamespaces { // as in kubectl, -A wins
+		s.Namespace = c.namespace
 	}
-	s.Client = c.client.WithServers(urls...)
+	if c.Flags().Changed("namespace") && c.namespace == "" {
+		return s, usage.Errorf("--namespace is empty")
+	}
+	if s.Client, err = c.target.Client(s.Err); err != nil {
+		return s, err
+	}
+	s.Client.Timeout = callTimeout
 	if f, ok := s.Err.(*os.File); ok && term.IsTerminal(int(f.Fd())) && os.Getenv("TERM") != "dumb" {
 		s.Terminal = f
 	}
@@ -110,6 +97,16 @@ func (c *sessionCommand) session() (s cli.Session, err error) {
 func (c *sessionCommand) dryRunFlag(help string) {
 	c.Flags().StringVar(&c.dryRun, "dry-run", "none", help)
 	c.Flags().Lookup("dry-run").NoOptDefVal = string(cli.DryRunServer)
+}
+
+func (c *sessionCommand) namespaceFlags() {
+	c.Flags().StringVarP(&c.namespace, "namespace", "n", "", "only objects in this namespace; their names need no NAMESPACE/ prefix")
+	c.Flags().BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "objects in all namespaces and in none; get adds a NAMESPACE column")
+}
+
+// allKinds returns the kinds that "all" stands for. With --namespace, those are the namespaced ones.
+func (c *sessionCommand) allKinds() []*cli.Kind {
+	return slices.DeleteFunc(cli.WritableKinds(), func(k *cli.Kind) bool { return c.namespace != "" && !k.Namespaced() })
 }
 
 func (c *sessionCommand) completes(flag string, f cobra.CompletionFunc) {
@@ -154,26 +151,11 @@ func beginningWith(words []string, prefix string) []string {
 	return slices.DeleteFunc(words, func(w string) bool { return !strings.HasPrefix(w, prefix) })
 }
 
-// kindAndNames reads the arguments KIND [NAME...], or KIND/NAME... as -o name prints them.
+// kindAndNames reads the arguments KIND [NAME...], and warns if --namespace has no effect on the kind.
 func (c *sessionCommand) kindAndNames(args []string) (*cli.Kind, []string, error) {
-	if len(args) == 0 {
-		return nil, nil, usage.Arguments("KIND")(c.Command, args)
+	k, names, err := operands.KindAndNames(c.Command, args)
+	if err == nil && c.namespace != "" && !k.Namespaced() {
+		c.PrintErrf("Warning: %s have no namespace, so --namespace is ignored\n", k.Plural)
 	}
-	word, _, joined := strings.Cut(args[0], "/")
-	k, err := cli.KindNamed(word)
-	if err != nil {
-		return nil, nil, usage.Wrap(err)
-	}
-	if !joined {
-		return k, args[1:], nil
-	}
-	var names []string
-	for _, arg := range args {
-		name, ok := strings.CutPrefix(arg, word+"/")
-		if !ok {
-			return nil, nil, usage.Errorf("%q is not of the form %s/NAME; a call is about one kind", arg, word)
-		}
-		names = append(names, name)
-	}
-	return k, names, nil
+	return k, names, err
 }

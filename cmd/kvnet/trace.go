@@ -15,25 +15,28 @@ func traceCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "trace --from X --to Y [--tcp PORT | --udp PORT | --icmp]",
 		Short: "Show the path of a packet, and where it is dropped",
-		Long: `Follow the first packet of a connection, and its answer, through the rules that kvnet
-wants on all switches. Nothing is sent. -o wide shows every rule.
+		Long: `Follow the first packet of a connection, and its reply, through the desired rules
+of all switches. Nothing is sent. -o wide shows every rule.
 
-With --live the trace uses the rules that the switches really hold. Then it sends a real
-packet in the name of the sender, and says how far that and its answer come.`,
+With --live the trace uses the rules that are installed on the switches. Then it injects
+a real packet on behalf of the sender, and reports how far it and its reply get.`,
 		Example: `  kvnet trace --from vm1 --to 203.0.113.5 --tcp 443
   kvnet trace --from outside --to 172.16.0.150 --tcp 80 --live
-  kvnet trace --from vm1 --to 255.255.255.255 --udp 67`,
+  kvnet trace --from vm1 --to vm2 -6
+  kvnet trace --from vm1 --to 255.255.255.255 --udp 67
+  kvnet trace --from vm1 --to ff02::1:2 --udp 547`,
 		Args: usage.Arguments(),
 	}, cli.Table, cli.Wide, cli.JSON, cli.YAML)
 	q := api.TraceQuery{Protocol: model.ProtocolICMP}
 	f := c.Flags()
-	f.StringVar(&q.From, "from", "", `name of a VM, MAC of a port, IPv4 address, or "outside"`)
-	f.StringVar(&q.To, "to", "", "IPv4 address, or name of a VM, a load balancer or a floating IP")
-	f.Uint16Var(&q.Port, "tcp", 0, "a TCP packet to this `port`")
-	f.Uint16Var(&q.Port, "udp", 0, "a UDP packet to this `port`")
-	f.Bool("icmp", false, "a ping; this is the default")
+	f.StringVar(&q.From, "from", "", `name of a VM, MAC of a port, IP address, or "outside"`)
+	f.StringVar(&q.To, "to", "", "IP address, or name of a VM, a load balancer or a floating IP")
+	f.Uint16Var(&q.Port, "tcp", 0, "trace a TCP packet to this `port`")
+	f.Uint16Var(&q.Port, "udp", 0, "trace a UDP packet to this `port`")
+	f.Bool("icmp", false, "trace a ping (the default)")
 	f.Uint16Var(&q.SourcePort, "source-port", 0, "source `port` of TCP or UDP")
-	f.BoolVar(&q.Live, "live", false, "use the real switches and a real packet")
+	ipv6 := f.BoolP("ipv6", "6", false, "use the IPv6 addresses of ends that are given by name; an IPv6 address implies it")
+	f.BoolVar(&q.Live, "live", false, "use the installed rules, and send a real packet")
 	c.completes("from", c.namesOf("ports"))
 	c.completes("to", c.namesOf("ports", "loadbalancers", "floating-ips"))
 	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error {
@@ -52,6 +55,9 @@ packet in the name of the sender, and says how far that and its answer come.`,
 			return usage.Errorf("0 is not a port from 1 to 65535")
 		case !model.HasPorts(q.Protocol) && q.SourcePort != 0:
 			return usage.Errorf("--source-port needs --tcp or --udp")
+		}
+		if *ipv6 {
+			q.Family = model.IPv6
 		}
 		return s.Trace(ctx, q)
 	})

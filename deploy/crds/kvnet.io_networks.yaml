@@ -38,6 +38,10 @@ spec:
     - jsonPath: .status.poolUsage[0].free
       name: Free
       type: integer
+    - jsonPath: .status.cidr6
+      name: CIDR6
+      priority: 1
+      type: string
     - jsonPath: .status.segmentID
       name: Segment
       priority: 1
@@ -110,6 +114,23 @@ spec:
                     <= 30'
                 - message: is immutable
                   rule: self == oldSelf
+              cidr6:
+                description: 'Adds IPv6: a /64, or auto for a unique local one. A
+                  change renumbers the VMs.'
+                maxLength: 49
+                type: string
+                x-kubernetes-validations:
+                - message: must be auto or an IPv6 prefix of 64 bits without host
+                    bits, such as 2001:db8:1::/64
+                  rule: self == 'auto' || isCIDR(self) && cidr(self).ip().family()
+                    == 6 && cidr(self).prefixLength() == 64 && cidr(self) == cidr(self).masked()
+              cidr6From:
+                description: Adds IPv6 with a free /64 from the routedPrefixes of
+                  this external ProviderNetwork. The Network keeps it until the field
+                  changes.
+                maxLength: 253
+                pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                type: string
               defaultRoute:
                 description: Whether DHCP announces the gateway as the default route.
                   Defaults to true.
@@ -158,12 +179,14 @@ spec:
                     type: array
                 type: object
               dnsServers:
-                description: The DNS servers that DHCP announces. At most 8. The default
-                  is 8.8.8.8 and 8.8.4.4.
+                description: The DNS servers that VMs are told, of either family.
+                  At most 8. The default is 8.8.8.8 and 8.8.4.4.
                 items:
-                  format: ipv4
-                  maxLength: 15
+                  maxLength: 45
                   type: string
+                  x-kubernetes-validations:
+                  - message: must be an IP address
+                    rule: isIP(self)
                 maxItems: 8
                 type: array
               gateway:
@@ -175,6 +198,13 @@ spec:
                 x-kubernetes-validations:
                 - message: is immutable
                   rule: self == oldSelf
+              ipv6Mode:
+                description: How VMs get their IPv6 addresses. Defaults to DHCPv6,
+                  which keeps an address when the MAC changes.
+                enum:
+                - DHCPv6
+                - SLAAC
+                type: string
               mtu:
                 description: The MTU of VMs. It must be 50 less than that between
                   the nodes. Defaults to 1450 or to what fits the nodes if that is
@@ -256,6 +286,12 @@ spec:
             - cidr
             type: object
             x-kubernetes-validations:
+            - fieldPath: .cidr6From
+              message: excludes cidr6
+              rule: '!has(self.cidr6From) || !has(self.cidr6)'
+            - fieldPath: .ipv6Mode
+              message: needs cidr6 or cidr6From
+              rule: '!has(self.ipv6Mode) || has(self.cidr6) || has(self.cidr6From)'
             - fieldPath: .gateway
               message: is immutable
               rule: has(self.gateway) == has(oldSelf.gateway)
@@ -269,6 +305,10 @@ spec:
           status:
             description: What kvnet has chosen, and whether the network works.
             properties:
+              cidr6:
+                description: The IPv6 prefix.
+                maxLength: 49
+                type: string
               conditions:
                 description: The condition Ready says whether the object works, and
                   if not, why.
@@ -321,6 +361,10 @@ spec:
                 description: The gateway address.
                 format: ipv4
                 maxLength: 15
+                type: string
+              gatewayIp6:
+                description: The IPv6 gateway address.
+                maxLength: 45
                 type: string
               mtu:
                 description: The MTU of VMs.

@@ -40,6 +40,10 @@ spec:
     - jsonPath: .status.securityGroups
       name: Security-Groups
       type: string
+    - jsonPath: .status.addresses[1]
+      name: Address6
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       priority: 1
@@ -71,7 +75,8 @@ spec:
             description: The addresses, and what uses them.
             properties:
               addresses:
-                description: The addresses in the network.
+                description: 'The addresses in the network: that of IPv4, and then
+                  that of IPv6.'
                 items:
                   maxLength: 45
                   type: string

@@ -107,6 +107,16 @@ spec:
                     <= 30'
                 - message: is immutable
                   rule: self == oldSelf
+              cidr6:
+                description: 'Adds IPv6: the network''s /64. A change renumbers its
+                  VMs and routers.'
+                maxLength: 49
+                type: string
+                x-kubernetes-validations:
+                - message: must be an IPv6 prefix of 64 bits without host bits, such
+                    as 2001:db8:1::/64
+                  rule: isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength()
+                    == 64 && cidr(self) == cidr(self).masked()
               defaultRoute:
                 description: Whether DHCP announces the gateway as the default route.
                   Defaults to true.
@@ -155,12 +165,14 @@ spec:
                     type: array
                 type: object
               dnsServers:
-                description: The DNS servers that DHCP announces. At most 8. The default
-                  is 8.8.8.8 and 8.8.4.4.
+                description: The DNS servers that VMs are told, of either family.
+                  At most 8. The default is 8.8.8.8 and 8.8.4.4.
                 items:
-                  format: ipv4
-                  maxLength: 15
+                  maxLength: 45
                   type: string
+                  x-kubernetes-validations:
+                  - message: must be an IP address
+                    rule: isIP(self)
                 maxItems: 8
                 type: array
               external:
@@ -180,6 +192,20 @@ spec:
                 x-kubernetes-validations:
                 - message: is immutable
                   rule: self == oldSelf
+              gatewayIp6:
+                description: The IPv6 gateway. Defaults to the first address of cidr6.
+                  With ipv6Mode External it may be link-local.
+                format: ipv6
+                maxLength: 45
+                type: string
+              ipv6Mode:
+                description: How VMs get their IPv6 addresses. Defaults to DHCPv6.
+                  With External, the network's own router advertises cidr6.
+                enum:
+                - DHCPv6
+                - SLAAC
+                - External
+                type: string
               mtu:
                 description: The MTU. Defaults to 1500.
                 format: int32
@@ -315,6 +341,12 @@ spec:
               message: 'needs external: true'
               rule: '!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 ||
                 self.external'
+            - fieldPath: .gatewayIp6
+              message: needs cidr6
+              rule: '!has(self.gatewayIp6) || has(self.cidr6)'
+            - fieldPath: .ipv6Mode
+              message: needs cidr6
+              rule: '!has(self.ipv6Mode) || has(self.cidr6)'
             - fieldPath: .gateway
               message: is immutable
               rule: has(self.gateway) == has(oldSelf.gateway)
@@ -328,6 +360,10 @@ spec:
           status:
             description: What kvnet has chosen, and whether the network works.
             properties:
+              cidr6:
+                description: The IPv6 prefix.
+                maxLength: 49
+                type: string
               conditions:
                 description: The condition Ready says whether the object works, and
                   if not, why.
@@ -380,6 +416,10 @@ spec:
                 description: The gateway address.
                 format: ipv4
                 maxLength: 15
+                type: string
+              gatewayIp6:
+                description: The IPv6 gateway address.
+                maxLength: 45
                 type: string
               mtu:
                 description: The MTU of VMs.

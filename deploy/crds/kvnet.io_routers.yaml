@@ -94,25 +94,31 @@ spec:
                 description: Routes the Networks that lie inside the external network's
                   routedPrefixes without NAT. The others keep SNAT.
                 type: boolean
+              routeExternal6:
+                description: Routes the IPv6 prefixes that lie inside the external
+                  network's routedPrefixes. IPv6 has no NAT, so the others stay internal.
+                type: boolean
               routes:
                 description: Static routes. At most 64.
                 items:
                   description: Route is a static route.
                   properties:
                     destination:
-                      description: An IPv4 prefix outside the router's networks.
-                      maxLength: 18
+                      description: A prefix outside the router's networks.
+                      maxLength: 49
                       type: string
                       x-kubernetes-validations:
-                      - message: must be an IPv4 prefix without host bits, such as
-                          10.10.0.0/24
-                        rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self)
-                          == cidr(self).masked()
+                      - message: must be a prefix without host bits, such as 10.10.0.0/24
+                          or 2001:db8::/64
+                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
                     nextHop:
-                      description: An address in one of the router's Networks.
-                      format: ipv4
-                      maxLength: 15
+                      description: An address of the same family in one of the router's
+                        Networks.
+                      maxLength: 45
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be an IP address
+                        rule: isIP(self)
                   required:
                   - destination
                   - nextHop
@@ -129,6 +135,9 @@ spec:
             - fieldPath: .routeExternal
               message: needs external
               rule: '!has(self.routeExternal) || !self.routeExternal || has(self.external)'
+            - fieldPath: .routeExternal6
+              message: needs external
+              rule: '!has(self.routeExternal6) || !self.routeExternal6 || has(self.external)'
           status:
             description: What kvnet has chosen, and whether the router works.
             properties:
@@ -199,6 +208,11 @@ spec:
                 format: ipv4
                 maxLength: 15
                 type: string
+              externalAddress6:
+                description: 'With routeExternal6: the IPv6 address in the external
+                  network.'
+                maxLength: 45
+                type: string
               gatewayNode:
                 description: The node that serves the router.
                 maxLength: 253
@@ -212,9 +226,14 @@ spec:
                 format: ipv4
                 maxLength: 15
                 type: string
+              nextHop6:
+                description: 'With routeExternal6: the IPv6 address of the upstream
+                  router.'
+                maxLength: 45
+                type: string
               upstreamRoutes:
-                description: 'With routeExternal: the routes that the upstream router
-                  needs, one for each prefix that is routed.'
+                description: 'With routeExternal or routeExternal6: the routes that
+                  the upstream router needs, one for each prefix that is routed.'
                 items:
                   description: UpstreamRoute is a route to a Router, of either family.
                   properties:

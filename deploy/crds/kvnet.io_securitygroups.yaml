@@ -70,14 +70,14 @@ spec:
                     network and securityGroup it applies to every peer.
                   properties:
                     cidr:
-                      description: The peers' IPv4 prefix.
-                      maxLength: 18
+                      description: The peers' prefix. Its family is the rule's, whatever
+                        ipFamilies says.
+                      maxLength: 49
                       type: string
                       x-kubernetes-validations:
-                      - message: must be an IPv4 prefix without host bits, such as
-                          10.10.0.0/24
-                        rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self)
-                          == cidr(self).masked()
+                      - message: must be a prefix without host bits, such as 10.10.0.0/24
+                          or 2001:db8::/64
+                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
                     endPort:
                       description: The end of a range that starts at port.
                       format: int32
@@ -130,14 +130,14 @@ spec:
                     network and securityGroup it applies to every peer.
                   properties:
                     cidr:
-                      description: The peers' IPv4 prefix.
-                      maxLength: 18
+                      description: The peers' prefix. Its family is the rule's, whatever
+                        ipFamilies says.
+                      maxLength: 49
                       type: string
                       x-kubernetes-validations:
-                      - message: must be an IPv4 prefix without host bits, such as
-                          10.10.0.0/24
-                        rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self)
-                          == cidr(self).masked()
+                      - message: must be a prefix without host bits, such as 10.10.0.0/24
+                          or 2001:db8::/64
+                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
                     endPort:
                       description: The end of a range that starts at port.
                       format: int32
@@ -182,6 +182,17 @@ spec:
                       + (has(self.securityGroup) ? 1 : 0) <= 1'
                 maxItems: 64
                 type: array
+              ipFamilies:
+                description: The families of the rules that have no cidr. Defaults
+                  to IPv4 alone.
+                items:
+                  enum:
+                  - IPv4
+                  - IPv6
+                  type: string
+                maxItems: 2
+                type: array
+                x-kubernetes-list-type: set
               vmSelector:
                 description: VMs of this namespace, by the labels of their instance
                   or else their template. {} selects all.

@@ -56,6 +56,12 @@ spec:
               type: object
             spec:
               properties:
+                derivedIp6:
+                  anyOf:
+                    - format: ipv4
+                    - format: ipv6
+                  description: 'Responses repeat vip6 here if kvnet derived it. A request in which both are equal keeps it derived. ONOS has no such field. Example: 2001:db8::c000:2f0'
+                  x-kubernetes-int-or-string: true
                 description:
                   description: 'Example: the shop'
                   x-kubernetes-int-or-string: true
@@ -128,7 +134,7 @@ spec:
                   description: 'For how many seconds after its last packet a client keeps its member. Absent or 0: each connection gets a member of its own. ONOS has no such field. Example: 600'
                   x-kubernetes-int-or-string: true
                 sourceRanges:
-                  description: 'The IPv4 prefixes of the clients that may connect, at most 64. Absent: all. ONOS has no such field. Example: ["198.51.100.0/24"]'
+                  description: 'The prefixes of the clients that may connect, at most 64. Absent: all. A family without a prefix in the list is closed. ONOS has no such field. Example: ["198.51.100.0/24"]'
                   items:
                     format: cidr
                     x-kubernetes-int-or-string: true
@@ -138,6 +144,9 @@ spec:
                     - format: ipv4
                     - format: ipv6
                   description: 'The virtual address, at which the VMs are reached. Example: 192.0.2.100'
+                  x-kubernetes-int-or-string: true
+                vip6:
+                  description: 'Adds IPv6: an address in the network''s cidr6, or "auto" for cidr6 followed by vip. Members serve it at their ports'' IPv6 addresses. ONOS has no such field. Example: 2001:db8::100'
                   x-kubernetes-int-or-string: true
               required:
                 - name

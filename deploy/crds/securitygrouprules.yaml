@@ -67,7 +67,7 @@ spec:
                   description: 'ingress or egress. Example: ingress'
                   x-kubernetes-int-or-string: true
                 etherType:
-                  description: 'IPv4 or IPv6. Example: IPv4'
+                  description: 'IPv4 or IPv6: the one family that the rule allows. If absent, that of remoteIpPrefix, else IPv4. Example: IPv4'
                   x-kubernetes-int-or-string: true
                 id:
                   description: 'Example: rule-1'

@@ -101,6 +101,12 @@ spec:
                         - format: ipv6
                       description: 'Without it the whole peer is ignored. Example: 203.0.113.1'
                       x-kubernetes-int-or-string: true
+                    ip6:
+                      anyOf:
+                        - format: ipv4
+                        - format: ipv6
+                      description: 'With routeExternal6: the IPv6 next hop, by default the external network''s IPv6 gateway. It may be link-local. ONOS has no such field. Example: 2001:db8:f::1'
+                      x-kubernetes-int-or-string: true
                     mac:
                       description: 'A unicast address. kvnet asks for it by ARP if it is left out. Example: 02:00:00:00:01:FE'
                       format: mac
@@ -110,19 +116,22 @@ spec:
                 routeExternal:
                   description: 'Routes the internal networks to the external one without NAT. enableSnat then concerns only those that cannot be routed. ONOS has no such field. Example: false'
                   x-kubernetes-preserve-unknown-fields: true
+                routeExternal6:
+                  description: 'Routes the cidr6 of the internal networks to the external one, which needs a cidr6 too. IPv6 has no NAT. ONOS has no such field. Example: false'
+                  x-kubernetes-preserve-unknown-fields: true
                 routes:
                   description: Up to 256 static routes, each destination once. The longest prefix wins. ONOS has no such field.
                   items:
                     properties:
                       destination:
-                        description: 'An IPv4 prefix without host bits, outside the router''s own networks. Example: 198.51.100.0/24'
+                        description: 'An IPv4 or IPv6 prefix without host bits, outside the router''s own networks. Example: 198.51.100.0/24'
                         format: cidr
                         x-kubernetes-int-or-string: true
                       nexthop:
                         anyOf:
                           - format: ipv4
                           - format: ipv6
-                        description: 'The IPv4 address of a host in an internal or the external network of the router. Example: 203.0.113.2'
+                        description: 'The address, of the same family, of a host in an internal or the external network of the router. Example: 203.0.113.2'
                         x-kubernetes-int-or-string: true
                     required:
                       - destination

@@ -87,6 +87,24 @@ export async function createShop() {
   await create('floating-ip', { ...floating, id: 'shop/admin', floatingIp: '172.16.0.151', fixedIp: '10.2.0.20', vmName: 'admin' });
 }
 
+/** Creates 60 VMs in four networks behind the router acme/edge, and two load balancers with four members each. */
+export async function createSixty() {
+  const roles = ['frontend', 'api', 'postgres', 'build-runner'];
+  await create('security-group', group('acme/all', 80));
+  for (const [i, role] of roles.entries()) await create('network', network(`acme/${role}`, 200 + i, `10.20.${i}`));
+  await create('router', router('acme/edge', 13, roles.map((role) => `acme/${role}`)));
+  for (const [i, role] of roles.entries()) {
+    const networkId = `acme/${role}`;
+    for (let n = 1; n <= 15; n++) {
+      await create('port', { vmName: `${role}-${n}`, networkId, macAddress: `fa:16:3e:02:0${i}:${10 + n}`, ipAddress: `10.20.${i}.${100 + n}`, securityGroups: ['acme/all'] });
+    }
+    if (i >= 2) continue;
+    const members = [101, 102, 107, 108].map((host) => `10.20.${i}.${host}`);
+    await create('loadbalancer', { name: `acme/${role}-lb`, networkId, vip: `10.20.${i}.5`, members, rules: [{ protocol: 'TCP', portRangeMin: 80, portRangeMax: 80 }] });
+  }
+  await create('floating-ip', { id: 'acme/www', routerName: 'acme/edge', networkName: 'outside', floatingIp: '172.16.0.160', fixedIp: '10.20.0.5' });
+}
+
 /** Creates 40 networks of 250 ports behind the router bulk/edge. One VM in ten has a worker. */
 export async function createBulk() {
   const workers = (await nodesComplete()).filter((n) => n.type === 'WORKER');

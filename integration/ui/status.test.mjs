@@ -37,7 +37,8 @@ test('a wrong password is refused, and a viewer gets in', async () => {
 test('every view says that nothing is stored', async () => {
   for (const [name, hash, text] of [
     ['overview', '#/', 'There are no nodes'], ['topology', '#/topology', 'no networks to draw'], ['search', '#/search', 'Nothing is stored yet'],
-    ['trace', '#/trace', 'Choose two ends'], ['object', '#/router/r1', 'there is no router "r1"'], ['unknown', '#/%', 'no such page'],
+    ['trace', '#/trace', 'Choose a source'], ['events', '#/events?kind=port', 'No events'],
+    ['object', '#/router/r1', 'there is no router "r1"'], ['unknown', '#/%', 'no such page'],
   ]) {
     await status.go(hash);
     await status.sees(text);
@@ -98,12 +99,72 @@ test('the page of an object says what describe says', async () => {
     await status.go(`#/${kind}/${key}`);
     await eventually(async () => {
       const story = await read(`/kvnet/v1/describe/${kind}/${encodeURIComponent(key)}`);
-      assert.deepEqual(await status.region('Decided and seen').locator('dt, dd').allTextContents(), story.decided.flatMap((d) => [d.name, d.value]));
-      assert.deepEqual(await status.region('Written by REST').locator(':scope > dl > dt').allTextContents(), Object.keys(story.object));
+      assert.deepEqual(await status.region('Status').locator('dt, dd').allTextContents(), story.decided.flatMap((d) => [d.name, d.value]));
+      assert.deepEqual(await status.region('Spec').locator(':scope > dl > dt').allTextContents(), Object.keys(story.spec).filter((name) => kind !== 'security-group' || name !== 'rules'));
     });
-    if (kind === 'port') await status.region('Rules').locator('summary').nth(1).click();
+    if (kind === 'port') await status.region('OpenFlow rules').locator('summary').nth(1).click();
+    if (kind === 'port') assert.doesNotMatch(await status.region('OpenFlow rules').locator('.bridge').allTextContents().then(String), /of:/);
+    if (kind === 'node') assert.doesNotMatch(await status.region('Spec').textContent(), /COMPLETE/);
     await status.picture(`object-${kind}`);
   }
+});
+
+test('a packet that a security group drops shows on its port, with the reason', async () => {
+  const paths = new Set();
+  const record = (request) => paths.add(decodeURIComponent(new URL(request.url()).pathname));
+  await status.go('#/port/fa:16:3e:00:02:11');
+  page.on('request', record);
+  const drops = (reason) => row('Traffic', reason).getByRole('cell').nth(1);
+  await showsTexts(drops('security group, ingress'), ['0']);
+  await eventually(async () => {
+    await assert.rejects(act('connect', { from: 'web-1', to: '10.2.0.11:80' })); // db-1 listens there
+    assert.match(await drops('security group, ingress').textContent(), /^[1-9]/);
+    assert.ok(await row('Traffic', 'security group, ingress').locator('.rates path').getAttribute('d'), 'the graph is empty');
+  });
+  await showsTexts(drops('security group, egress'), ['0']);
+  await showsTexts(status.region('Security rules').locator('tbody tr'), ['ingressIPv4TCP22from anywhereshop/db', 'egressIPv4anyallto anywhereshop/db']);
+  await status.picture('port-drops');
+  page.off('request', record);
+  paths.delete('/kvnet/v1/events');
+  paths.add('/kvnet/v1/describe/port/fa:16:3e:00:02:11'); // it may not have been repeated yet
+  assert.deepEqual([...paths].sort(), ['describe', 'traffic'].map((route) => `/kvnet/v1/${route}/port/fa:16:3e:00:02:11`));
+});
+
+test('traffic is drawn, and read only while its view is open', async () => {
+  for (const [kind, key, label, from, to] of [
+    ['router', 'shop/edge', 'Between its networks', 'admin', '10.1.0.11:80'],
+    ['floating-ip', 'shop/www', 'From the external network', 'ext', '172.16.0.150:80'],
+    ['loadbalancer', 'shop/www', 'Requests to members', 'admin', '10.1.0.5:80'],
+  ]) {
+    await status.go(`#/${kind}/${key}`);
+    await eventually(async () => {
+      await act('connect', { from, to });
+      assert.ok(await page.getByRole('group', { name: label }).locator('path').getAttribute('d'), `the graph of the ${kind} is empty`);
+    });
+    await status.picture(`traffic-${kind}`);
+  }
+  await row('Traffic', '10.1.0.13').waitFor();
+
+  await status.go('#/');
+  const urls = [];
+  const record = (request) => urls.push(request.url());
+  page.on('request', record);
+  await eventually(() => assert.ok(urls.filter((url) => url.endsWith('/members')).length >= 2)); // longer than the period of traffic
+  page.off('request', record);
+  assert.deepEqual(urls.filter((url) => url.includes('/traffic')), []);
+});
+
+test('the list of events has old and new values', async () => {
+  await page.getByRole('link', { name: 'Events', exact: true }).click();
+  await replace('security-group', 'shop/web', group('shop/web', 80, 443));
+  await replace('network', 'shop/back', { ...network('shop/back', 101, '10.2.0'), mtu: 1380 });
+  const changes = (name) => row('Events', name).first().locator('.change');
+  await showsTexts(changes('Network shop/back'), ['mtu 1400 → 1380']);
+  await status.sees(/rules\[tcp-443\] .*portRangeMin: 443/, changes('Security group shop/web'));
+  await status.picture('events');
+  await page.getByRole('link', { name: 'VM ports' }).click();
+  await row('Events', 'VM port db-1').getByRole('link').first().click();
+  await heading('db-1');
 });
 
 test('a trace finds a missing rule, and passes once it is added', async () => {
@@ -142,7 +203,10 @@ test('a gateway dies, and the page shows it without a reload', async () => {
   await eventually(async () => {
     const { findings: [first] } = await read('/kvnet/v1/check');
     assert.equal(first.severity, 'problem');
-    assert.equal(await page.locator('.finding').first().textContent(), `problem${first.subject}: ${first.found}What to do: ${first.cure}`);
+    assert.deepEqual(await page.locator('.finding').first().locator('p').allTextContents(),
+      [`${first.subject}: ${first.found}`, first.affects && `Affects: ${first.affects}`, `kvnet's action: ${first.action}`, `What to do: ${first.cure}`].filter(Boolean));
+    assert.match(first.action, new RegExp(`shop/edge.* ${other}`));
+    assert.equal(await page.locator('.finding .badge.problem').count(), 1);
   });
   await status.region('Findings').getByRole('link', { name: `node ${gateway}` }).first().waitFor();
   await status.picture('overview-gateway-dead');
@@ -163,7 +227,7 @@ test('a name with HTML in it stays text in every view', async () => {
   await create('router', router(name, 12, [name]));
   await create('port', { vmName: name, networkId: name, macAddress: mac, ipAddress: '10.9.0.10', securityGroups: [name] });
   for (const [view, hash] of [['overview', '#/'], ['search', `#/search?q=${id}`], ['network', `#/network/${id}`], ['port', `#/port/${mac}`],
-    ['trace', `#/trace?from=${id}&to=10.1.0.11`], ['topology', `#/topology?router=${id}`]]) {
+    ['events', '#/events'], ['trace', `#/trace?from=${id}&to=10.1.0.11`], ['topology', `#/topology?router=${id}`]]) {
     await status.go(hash);
     await status.sees(name, page.locator('.live .card'));
     await status.picture(`html-${view}`);
@@ -171,7 +235,7 @@ test('a name with HTML in it stays text in every view', async () => {
   }
   await page.locator('.vertex.router').click();
   await heading(name);
-  await status.region('Decided and seen').waitFor();
+  await status.region('Status').waitFor();
   await assert.rejects(page.evaluate(() => { document.createElement('p').innerHTML = 'text'; }), /TrustedHTML/);
   await eventually(() => assert.match(status.faults.join(), /TrustedHTML/));
   status.faults.length = 0;
@@ -221,7 +285,7 @@ test('a follower behind a proxy serves the page, which says when it is disconnec
   await follower.sees('Live', follower.page.locator('header'));
   await follower.go('#/network/shop%2Ffront');
   await follower.page.reload();
-  await follower.sees('installed', follower.region('Rules'));
+  await follower.sees('installed', follower.region('OpenFlow rules'));
   await follower.go('#/topology?router=shop/edge');
   await follower.sees('web-3');
 

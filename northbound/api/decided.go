@@ -21,7 +21,7 @@ func keepRouter(old, next *model.Router) {
 	for _, r := range []*model.Router{&was, &is} {
 		r.Meta, r.Written, r.Gateway, r.GatewayWrite = model.Meta{}, model.Written{}, "", 0
 		if r.Peer != nil {
-			r.Peer = &model.PeerRouter{IP: r.Peer.IP}
+			r.Peer = &model.PeerRouter{IP: r.Peer.IP, IP6: r.Peer.IP6}
 		}
 	}
 	if reflect.DeepEqual(was, is) {

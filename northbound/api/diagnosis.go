@@ -15,29 +15,31 @@ type TraceQuery struct {
 	Protocol         string // one of the protocols of package model
 	Port, SourcePort uint16 // 0 for ICMP; kvnet chooses a source port that is 0
 	Live             bool
+	// Family selects the addresses of ends that are given by name. An IPv6 address at either end implies IPv6.
+	Family model.Family
 }
 
-// Trace is the way of a packet, and that of its answer.
+// Trace is the path of a packet, and that of its reply.
 type Trace struct {
-	// Whether the packet arrives, and its answer too. Of a load balancer: by each member.
+	// Whether the packet arrives, and its reply too. For a load balancer: via every member.
 	Works   bool `json:"works" validate:"required"`
 	Request Way  `json:"request" validate:"required"`
-	// It is absent if nobody gets the request, or if a switch answers it.
+	// The reply. It is absent if the request does not arrive, or if a switch replies to it.
 	Answer *Way `json:"answer,omitempty"`
-	// What else may matter.
+	// Assumptions of the trace, and problems on the path.
 	Notes []string `json:"notes,omitempty"`
-	// What became of a real packet, and where the switches differ from the wanted rules.
+	// How far a real packet got, and where the installed rules differ from the desired ones.
 	Live []string `json:"live,omitempty"`
 } // @name Trace
 
-// Way is the way of one packet.
+// Way is the path of one packet.
 type Way struct {
 	Sender string `json:"sender" validate:"required" example:"VM vm1"`
 	Packet string `json:"packet" validate:"required" example:"TCP 10.0.0.5:40000 > 203.0.113.5:443"`
 	Steps  []Step `json:"steps,omitempty"`
-	// Whether the packet comes to its receiver, or leaves kvnet's switches towards it.
+	// Whether the packet reaches its receiver, or leaves kvnet's switches towards it.
 	Arrives bool `json:"arrives" validate:"required"`
-	// Where the way ends, and why.
+	// Where the path ends, and why.
 	End string `json:"end" validate:"required" example:"dropped on w1, table 71 (ingress groups): no rule of security group web lets TCP 81 in"`
 	// The source and the destination that the packet has at the end.
 	Source      string `json:"source" validate:"required" example:"172.16.0.100:40000"`
@@ -105,6 +107,12 @@ type PastEvent struct {
 	Event    string     `json:"event" validate:"required" example:"KUBEVIRT_ROUTER_UPDATED"`
 	Kind     model.Kind `json:"kind" validate:"required" swaggertype:"string" example:"router"`
 	Key      string     `json:"key" validate:"required" example:"edge"`
+	// What happened to the object. It is absent for RESYNC.
+	Type string `json:"type,omitempty" enums:"created,updated,deleted"`
+	// The VM of a port.
+	VM string `json:"vm,omitempty" example:"blue/web-1"`
+	// The fields that an update has changed.
+	Changes []FieldChange `json:"changes,omitempty"`
 	// The object before and after; absent where there is none.
 	Old json.RawMessage `json:"old,omitempty" swaggertype:"object"`
 	New json.RawMessage `json:"new,omitempty" swaggertype:"object"`

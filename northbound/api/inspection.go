@@ -74,14 +74,36 @@ const RulesUnknown = "its rules are not known: "
 type Story struct {
 	// The object as GET shows it.
 	Object json.RawMessage `json:"object" validate:"required" swaggertype:"object"`
-	// Who has written it.
+	// The object without the fields that only responses have.
+	Spec json.RawMessage `json:"spec,omitempty" swaggertype:"object"`
+	// Where the spec comes from: REST, or an object of Kubernetes.
 	Origin string `json:"origin" validate:"required" example:"REST"`
-	// What the leader has decided or seen, and what belongs to the object.
+	// The status: what kvnet has chosen or observed, and related objects.
 	Decided []Detail `json:"decided,omitempty"`
 	// What of the object has no effect.
 	Warnings []string      `json:"warnings,omitempty"`
 	Waiting  []WaitingView `json:"waiting,omitempty"`
 	Flows    []FlowView    `json:"flows,omitempty"`
+	// Node and bridge of the switches in flows, by datapath id.
+	Switches map[string]string `json:"switches,omitempty"`
+	// The rules of a security group, or of a port's groups.
+	SecurityRules []SecurityRuleSummary `json:"securityRules,omitempty"`
 	// Its latest events, the oldest first.
 	Events []PastEvent `json:"events,omitempty"`
 } // @name Story
+
+// SecurityRuleSummary is what a rule of a security group allows, as a row of a table.
+type SecurityRuleSummary struct {
+	Group     string `json:"group" validate:"required" example:"web"`
+	ID        string `json:"id" validate:"required" example:"http"`
+	Direction string `json:"direction" validate:"required" example:"ingress"`
+	Family    string `json:"family" validate:"required" enums:"IPv4,IPv6"`
+	Protocol  string `json:"protocol" validate:"required" example:"TCP"`
+	// Ports, or the type and code of ICMP. Absent: all.
+	Ports string `json:"ports,omitempty" example:"8000-8080"`
+	// The other end. If both are absent, it may have any address.
+	RemotePrefix string `json:"remotePrefix,omitempty" example:"198.51.100.0/24"`
+	RemoteGroup  string `json:"remoteGroup,omitempty"`
+	// Why the rule has no effect.
+	NoEffect string `json:"noEffect,omitempty"`
+} // @name SecurityRuleSummary

@@ -12,6 +12,10 @@ type LoadBalancer struct {
 	Name *string `json:"name" validate:"required,key" example:"web" minLength:"1" maxLength:"4096"`
 	// The virtual address, at which the VMs are reached.
 	VIP *string `json:"vip" validate:"required,host" example:"192.0.2.100" format:"ip"`
+	// Adds IPv6: an address in the network's cidr6, or "auto" for cidr6 followed by vip. Members serve it at their ports' IPv6 addresses. ONOS has no such field.
+	VIP6 *string `json:"vip6,omitempty" read:"exact" validate:"omitempty,hostorauto" example:"2001:db8::100" format:"ip" extensions:"x-or-auto" onos:"-"`
+	// Responses repeat vip6 here if kvnet derived it. A request in which both are equal keeps it derived. ONOS has no such field.
+	DerivedIP6 *string `json:"derivedIp6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::c000:2f0" format:"ip" onos:"-"`
 	// The networkId of the network that the VIP is in.
 	NetworkID   *string `json:"networkId" validate:"required" example:"net-1"`
 	Description *string `json:"description,omitempty" example:"the shop"`
@@ -22,7 +26,7 @@ type LoadBalancer struct {
 	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535" onos:"-" wide:"AFFINITY"`
 	// How the members are checked. Absent: they are not. ONOS has no such field.
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty" onos:"-"`
-	// The IPv4 prefixes of the clients that may connect, at most 64. Absent: all. ONOS has no such field.
+	// The prefixes of the clients that may connect, at most 64. Absent: all. A family without a prefix in the list is closed. ONOS has no such field.
 	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24" format:"cidr" onos:"-" restricts:"true"`
 	// Members see clients in their own tunnel network with their addresses, and workers balance those connections. Absent or false: they see the gateway address. ONOS has no such field.
 	PreserveClientAddress *bool `json:"preserveClientAddress,omitempty" example:"true" onos:"-"`
@@ -86,6 +90,7 @@ func (l *LoadBalancer) convert() *model.LoadBalancer {
 		Name:        *l.Name,
 		Description: l.Description,
 		VIP:         address(l.VIP),
+		VIP6:        l.vip6(),
 		NetworkID:   *l.NetworkID,
 		Members:     sortedAddresses(l.Members),
 		HealthCheck: l.HealthCheck.convert(),
@@ -139,8 +144,12 @@ func LoadBalancerOf(l *model.LoadBalancer) *LoadBalancer {
 	out := &LoadBalancer{
 		Name:        &l.Name,
 		VIP:         addressText(l.VIP),
+		VIP6:        addressText(l.VIP6),
 		NetworkID:   &l.NetworkID,
 		Description: l.Description,
+	}
+	if l.VIP6 == model.DerivedVIP6 {
+		out.VIP6 = new(autoAddress)
 	}
 	for _, m := range l.Members {
 		out.Members = append(out.Members, m.String())

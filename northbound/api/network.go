@@ -17,6 +17,12 @@ type Network struct {
 	GatewayIP    *string `json:"gatewayIp" validate:"required,address" example:"192.0.2.1" format:"ip"`
 	DefaultRoute *bool   `json:"defaultRoute" validate:"required" example:"true"`
 	CIDR         *string `json:"cidr" validate:"required,network" example:"192.0.2.0/24" format:"cidr"`
+	// Adds IPv6: a /64, or "auto", which keeps the stored prefix or chooses a unique local one. ONOS has no such field.
+	CIDR6 *string `json:"cidr6,omitempty" read:"exact" validate:"omitempty,networkorauto" example:"2001:db8::/64" format:"cidr" extensions:"x-or-auto" onos:"-"`
+	// The IPv6 gateway, by default the first address of cidr6. With ipv6Mode External it may be link-local. ONOS has no such field.
+	GatewayIP6 *string `json:"gatewayIp6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::1" format:"ip" onos:"-"`
+	// How VMs get their IPv6 addresses, by default DHCPv6. With External, the router of a FLAT or VLAN network advertises cidr6. ONOS has no such field.
+	IPv6Mode *string `json:"ipv6Mode,omitempty" read:"exact" validate:"omitempty,oneof=DHCPv6 SLAAC External" example:"DHCPv6" onos:"-"`
 	// What tells networks apart on the wire: 1 to 16777215 for VXLAN, GRE, GENEVE and
 	// STT, the VLAN id (1 to 4094) for VLAN; these types need it. FLAT has none.
 	SegmentID  *string     `json:"segmentId,omitempty" example:"100" format:"number"`
@@ -54,7 +60,13 @@ type HostRoute struct {
 func (*Network) Entity() string { return "KubevirtNetwork" }
 
 // Check implements Body.
-func (n *Network) Check(f *model.Faults) { n.convert().Validate(f) }
+func (n *Network) Check(f *model.Faults) {
+	if text(n.CIDR6) == autoAddress && n.GatewayIP6 != nil {
+		f.Add("gatewayIp6 needs a prefix in cidr6, not auto")
+		return
+	}
+	n.convert().Validate(f)
+}
 
 // Key implements Object.
 func (n *Network) Key() string { return *n.NetworkID }
@@ -76,6 +88,9 @@ func (n *Network) convert() *model.Network {
 		DedicatedBridge: n.DedicatedBridge,
 		DHCP:            n.DHCP,
 		DHCPOptions:     n.DHCPOptions.convert(),
+		CIDR6:           n.cidr6(),
+		GatewayIP6:      address(n.GatewayIP6),
+		IPv6Mode:        model.IPv6Mode(text(n.IPv6Mode)),
 	}
 	if out.Type != model.NetworkFLAT { // as in ONOS
 		out.SegmentID = text(n.SegmentID)
@@ -99,6 +114,7 @@ func (n *Network) Apply(old model.Object) model.Object {
 	out := n.convert()
 	stored, _ := old.(*model.Network)
 	out.Strict = stored == nil || stored.Strict
+	n.keepCIDR6(stored, out)
 	out.DHCPOptions.SearchDomains, out.DHCPOptions.NTPServers = unique(out.DHCPOptions.SearchDomains), unique(out.DHCPOptions.NTPServers)
 	out.HostRoutes, out.DNSes = unique(out.HostRoutes), unique(out.DNSes)
 	return out
@@ -122,6 +138,11 @@ func NetworkOf(n *model.Network) *Network {
 		DedicatedBridge: n.DedicatedBridge,
 		DHCP:            n.DHCP,
 		DHCPOptions:     dhcpOptionsOf(n.DHCPOptions),
+		GatewayIP6:      addressText(n.GatewayIP6),
+		IPv6Mode:        textOrNil(string(n.IPv6Mode)),
+	}
+	if n.CIDR6.IsValid() {
+		out.CIDR6 = new(n.CIDR6.String())
 	}
 	for _, p := range n.RoutedPrefixes {
 		out.RoutedPrefixes = append(out.RoutedPrefixes, p.String())

@@ -43,6 +43,9 @@ func addressHint(value string) string {
 	if strings.EqualFold(value, autoAddress) {
 		return "kvnet does not allocate this one, so write the address"
 	}
+	if strings.Contains(value, ":") && !strings.Contains(value, ".") {
+		return "write an IPv6 address without a zone, such as 2001:db8::5"
+	}
 	return "write four numbers from 0 to 255 without leading zeros, such as 10.1.0.5"
 }
 

@@ -18,6 +18,10 @@ type Port struct {
 	MAC *string `json:"macAddress" validate:"required,mac48" example:"02:00:00:00:00:11" format:"mac"`
 	// An IP address, or "auto" for a free one of the network's ipPool.
 	IP *string `json:"ipAddress,omitempty" validate:"omitempty,hostorauto" example:"192.0.2.10" format:"ip" restricts:"true"`
+	// An address in the network's cidr6. If absent, it is cidr6 followed by ipAddress, or with SLAAC by the MAC's EUI-64. ONOS has no such field.
+	IP6 *string `json:"ipAddress6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::10" format:"ip" onos:"-"`
+	// Responses repeat ipAddress6 here if kvnet derived it. A request in which both are equal keeps it derived. ONOS has no such field.
+	DerivedIP6 *string `json:"derivedIp6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::c000:2f0" format:"ip" onos:"-"`
 	// The integration bridge of the worker that runs the VM.
 	DeviceID *string `json:"deviceId,omitempty" validate:"omitempty,device" example:"of:0000000000000001" format:"device"`
 	// An unsigned number of 32 bits in decimal, hexadecimal (0x) or octal (0).
@@ -88,6 +92,7 @@ func (p *Port) Apply(old model.Object) model.Object {
 		NetworkID:        *p.NetworkID,
 		MAC:              mac(p.MAC),
 		IP:               address(p.IP),
+		IP6:              chosen6(p.IP6, p.DerivedIP6),
 		DeviceID:         model.DeviceID(text(p.DeviceID)),
 		PortNumber:       number,
 		SecurityGroups:   sortedSet(p.SecurityGroups),
@@ -110,7 +115,7 @@ func (p *Port) Apply(old model.Object) model.Object {
 	return out
 }
 
-// PortOf returns a port as clients see it.
+// PortOf returns a port as it was written. Responses use PortIn.
 func PortOf(p *model.Port) *Port {
 	out := &Port{
 		VMName:         &p.VMName,
@@ -118,6 +123,7 @@ func PortOf(p *model.Port) *Port {
 		NetworkID:      &p.NetworkID,
 		MAC:            upperMAC(p.MAC),
 		IP:             addressText(p.IP),
+		IP6:            addressText(p.IP6),
 		DeviceID:       textOrNil(string(p.DeviceID)),
 		SecurityGroups: p.SecurityGroups,
 		Bandwidth:      bandwidthOf(p.Bandwidth),

@@ -8,9 +8,9 @@ import (
 
 // Route is a static route of a router.
 type Route struct {
-	// An IPv4 prefix without host bits, outside the router's own networks.
+	// An IPv4 or IPv6 prefix without host bits, outside the router's own networks.
 	Destination *string `json:"destination" validate:"required,network" example:"198.51.100.0/24" format:"cidr"`
-	// The IPv4 address of a host in an internal or the external network of the router.
+	// The address, of the same family, of a host in an internal or the external network of the router.
 	Nexthop *string `json:"nexthop" validate:"required,host" example:"203.0.113.2" format:"ip"`
 } // @name KubevirtRoute
 

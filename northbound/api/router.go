@@ -29,7 +29,9 @@ type Router struct {
 	Routes []Route `json:"routes,omitempty" validate:"dive" onos:"-"`
 	// Routes the internal networks to the external one without NAT. enableSnat then concerns only those that cannot be routed. ONOS has no such field.
 	RouteExternal *bool `json:"routeExternal,omitempty" read:"exact" example:"false" onos:"-" wide:"ROUTE-EXTERNAL"`
-	// With routeExternal: the routes that the upstream router needs, one for each prefix that is routed. It is not read in requests. ONOS has no such field.
+	// Routes the cidr6 of the internal networks to the external one, which needs a cidr6 too. IPv6 has no NAT. ONOS has no such field.
+	RouteExternal6 *bool `json:"routeExternal6,omitempty" read:"exact" example:"false" onos:"-"`
+	// With routeExternal or routeExternal6: the routes that the upstream router needs, one for each prefix that is routed. It is not read in requests. ONOS has no such field.
 	UpstreamRoutes []Route `json:"upstreamRoutes,omitempty" read:"-" readonly:"true" onos:"-"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
 	Gateway *string `json:"gateway,omitempty" example:"gateway-1"`
@@ -41,6 +43,10 @@ type RouterExternal struct {
 	IP *string `json:"ip" validate:"required,host" example:"203.0.113.10" format:"ip"`
 	// The networkId of the network outside.
 	Network *string `json:"network" validate:"required" example:"outside"`
+	// With routeExternal6: the router's IPv6 address, by default that network's cidr6 followed by ip. ONOS has no such field.
+	IP6 *string `json:"ip6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8:f::10" format:"ip" onos:"-"`
+	// Responses repeat ip6 here if kvnet derived it. A request in which both are equal keeps it derived. ONOS has no such field.
+	DerivedIP6 *string `json:"derivedIp6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::c000:2f0" format:"ip" onos:"-"`
 } // @name KubevirtRouterExternal
 
 // RouterExternals is read from a list or from one object.
@@ -51,6 +57,8 @@ type PeerRouter struct {
 	IP *string `json:"ip" validate:"omitempty,host" example:"203.0.113.1" format:"ip"`
 	// A unicast address. kvnet asks for it by ARP if it is left out.
 	MAC *string `json:"mac,omitempty" validate:"omitempty,mac48" example:"02:00:00:00:01:FE" format:"mac"`
+	// With routeExternal6: the IPv6 next hop, by default the external network's IPv6 gateway. It may be link-local. ONOS has no such field.
+	IP6 *string `json:"ip6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8:f::1" format:"ip" onos:"-"`
 } // @name KubevirtPeerRouter
 
 func (l *RouterExternals) decode(d *decoder, raw json.RawMessage, path string) {
@@ -95,10 +103,12 @@ func (r *Router) Apply(before model.Object) model.Object {
 		Peer:         r.peer(old.Peer),
 		Routes:       modelRoutes(r.Routes),
 
-		RouteExternal: r.RouteExternal != nil && *r.RouteExternal,
+		RouteExternal:  r.RouteExternal != nil && *r.RouteExternal,
+		RouteExternal6: r.RouteExternal6 != nil && *r.RouteExternal6,
 	}
 	if len(r.External) == 1 {
-		out.External = &model.External{IPText: text(r.External[0].IP), NetworkID: *r.External[0].Network}
+		e := r.External[0]
+		out.External = &model.External{IPText: text(e.IP), NetworkID: *e.Network, IP6: chosen6(e.IP6, e.DerivedIP6)}
 	}
 	if text(r.Gateway) != "" {
 		out.Gateway = *r.Gateway
@@ -117,7 +127,7 @@ func (r *Router) peer(old *model.PeerRouter) *model.PeerRouter {
 	if old == nil {
 		old = &model.PeerRouter{}
 	}
-	out := &model.PeerRouter{IP: address(r.Peer.IP), MAC: mac(r.Peer.MAC), Write: old.Write + 1}
+	out := &model.PeerRouter{IP: address(r.Peer.IP), IP6: address(r.Peer.IP6), MAC: mac(r.Peer.MAC), Write: old.Write + 1}
 	if r.Peer.MAC == nil && out.IP == old.IP && !old.MAC.IsMulticast() {
 		out.MAC, out.Write = old.MAC, old.Write
 	}
@@ -140,11 +150,14 @@ func RouterOf(r *model.Router, gateway string, peerMAC model.MAC) *Router {
 	if r.RouteExternal {
 		out.RouteExternal = &r.RouteExternal
 	}
+	if r.RouteExternal6 {
+		out.RouteExternal6 = &r.RouteExternal6
+	}
 	if r.External != nil {
-		out.External = RouterExternals{{&r.External.IPText, &r.External.NetworkID}}
+		out.External = RouterExternals{{IP: &r.External.IPText, Network: &r.External.NetworkID, IP6: addressText(r.External.IP6)}}
 	}
 	if r.Peer != nil {
-		out.Peer = &PeerRouter{addressText(r.Peer.IP), upperMAC(peerMAC)}
+		out.Peer = &PeerRouter{IP: addressText(r.Peer.IP), MAC: upperMAC(peerMAC), IP6: addressText(r.Peer.IP6)}
 	}
 	return out
 }

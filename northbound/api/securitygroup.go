@@ -19,7 +19,7 @@ type SecurityGroupRule struct {
 	SecurityGroupID *string `json:"securityGroupId" validate:"required" example:"sg-1"`
 	// ingress or egress.
 	Direction *string `json:"direction" validate:"required" example:"ingress"`
-	// IPv4 or IPv6.
+	// IPv4 or IPv6: the one family that the rule allows. If absent, that of remoteIpPrefix, else IPv4.
 	EtherType *string `json:"etherType,omitempty" example:"IPv4"`
 	PortMax   *int32  `json:"portRangeMax,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
 	PortMin   *int32  `json:"portRangeMin,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`

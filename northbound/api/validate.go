@@ -16,14 +16,15 @@ import (
 
 // The validations of kvnet, by the names that the tags of the types for bodies use.
 const (
-	tagAddress = "address"
-	tagHost    = "host"
-	tagAuto    = "hostorauto"
-	tagPrefix  = "prefix"
-	tagCIDR    = "network"
-	tagMAC     = "mac48"
-	tagDevice  = "device"
-	tagKey     = "key"
+	tagAddress  = "address"
+	tagHost     = "host"
+	tagAuto     = "hostorauto"
+	tagPrefix   = "prefix"
+	tagCIDR     = "network"
+	tagCIDRAuto = "networkorauto"
+	tagMAC      = "mac48"
+	tagDevice   = "device"
+	tagKey      = "key"
 )
 
 // MaxKey is how many bytes the key of an object may have. Longer ones could not be
@@ -44,14 +45,15 @@ func newValidator() *validator.Validate {
 		return func(fl validator.FieldLevel) bool { return ok(fl.Field().String()) }
 	}
 	for tag, f := range map[string]validator.Func{
-		tagAddress: each(func(s string) bool { _, err := parseAddress(s); return err == nil }),
-		tagPrefix:  each(func(s string) bool { _, err := parsePrefix(s); return err == nil }),
-		tagCIDR:    each(func(s string) bool { _, err := parsePrefix(s); return err == nil }),
-		tagHost:    each(isHost),
-		tagAuto:    each(func(s string) bool { return s == autoAddress || isHost(s) }),
-		tagMAC:     each(func(s string) bool { m, err := model.ParseMAC(s); return err == nil && macFault(m) == "" }),
-		tagKey:     each(func(s string) bool { return len(s) <= MaxKey }),
-		tagDevice:  each(func(s string) bool { return deviceIDFault(s) == "" }),
+		tagAddress:  each(func(s string) bool { _, err := parseAddress(s); return err == nil }),
+		tagPrefix:   each(func(s string) bool { _, err := parsePrefix(s); return err == nil }),
+		tagCIDR:     each(func(s string) bool { _, err := parsePrefix(s); return err == nil }),
+		tagCIDRAuto: each(func(s string) bool { _, err := parsePrefix(s); return err == nil || s == autoAddress }),
+		tagHost:     each(isHost),
+		tagAuto:     each(func(s string) bool { return s == autoAddress || isHost(s) }),
+		tagMAC:      each(func(s string) bool { m, err := model.ParseMAC(s); return err == nil && macFault(m) == "" }),
+		tagKey:      each(func(s string) bool { return len(s) <= MaxKey }),
+		tagDevice:   each(func(s string) bool { return deviceIDFault(s) == "" }),
 	} {
 		if err := v.RegisterValidation(tag, f); err != nil {
 			panic("northbound/api: validation " + tag + ": " + err.Error())
@@ -102,6 +104,8 @@ func sentence(entity, path string, fe validator.FieldError) string {
 			`"x.x.x.x/y" or "xxxx:xxxx:xxxx:xxxx:xxxx:xxxx:xxxx:xxxx/y"`
 	case tagCIDR:
 		return path + " " + quoted(value) + " is not an IP prefix of the form address/length"
+	case tagCIDRAuto:
+		return path + " " + quoted(value) + " is neither auto nor an IPv6 prefix such as 2001:db8:1::/64"
 	case tagMAC:
 		if m, err := model.ParseMAC(value); err == nil {
 			return path + " " + quoted(value) + " is " + macFault(m) + ", which no interface has"

@@ -69,6 +69,9 @@ func (r *Router) warn(w *warnings) {
 	if r.Peer != nil && r.Peer.IP == nil && r.Peer.MAC != nil {
 		w.add("peerRouter.mac %s is ignored without peerRouter.ip", *r.Peer.MAC)
 	}
+	if r.Peer != nil && r.Peer.IP == nil && r.Peer.IP6 != nil {
+		w.add("peerRouter.ip6 %s is ignored without peerRouter.ip", *r.Peer.IP6)
+	}
 }
 
 func (g *SecurityGroup) warn(w *warnings) {

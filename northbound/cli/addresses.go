@@ -90,7 +90,11 @@ func readHolders(ctx context.Context, c client.Client) (x holders, err error) {
 	}
 	x.db, x.uses = db.Snapshot().View, map[string][]addressUser{}
 	for _, o := range objects {
-		for _, h := range x.db.AddressesOf(o) {
+		held := x.db.AddressesOf(o)
+		if h, ok := decide.IPv6Address(x.db, o); ok {
+			held = append(held, h)
+		}
+		for _, h := range held {
 			name := holderNames[h.Role] + h.Key
 			if h.Role == ipam.Gateway {
 				name = "gateway"
@@ -113,7 +117,7 @@ func (x holders) usersIn(n *model.Network) map[netip.Addr][]string {
 	for _, id := range space {
 		for _, u := range x.uses[id] {
 			// The networkName of a floating IP may be that of its VM.
-			if n.Prefix().Contains(u.Addr) || id == n.ID && u.Role != ipam.Floating {
+			if n.Prefix().Contains(u.Addr) || n.CIDR6.Contains(u.Addr) || id == n.ID && u.Role != ipam.Floating {
 				users[u.Addr] = append(users[u.Addr], u.name)
 			}
 		}

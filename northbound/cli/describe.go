@@ -40,7 +40,10 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 	if s.Format.structured() {
 		return s.printDocument(story)
 	}
-	object, err := YAML.encode(story.Object)
+	if story.Spec == nil { // an older server, or a kind that nobody writes
+		story.Spec = story.Object
+	}
+	object, err := YAML.encode(story.Spec)
 	if err != nil {
 		return err
 	}
@@ -49,9 +52,9 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 		p.line("")
 	}
 	p.line("%s/%s", k.Singular, r.key)
-	title := "Seen"
+	title := "Status"
 	if story.Origin != "" {
-		title = "Written by " + story.Origin
+		title = "Spec (from " + story.Origin + ")"
 	}
 	p.sentences(title, strings.Split(strings.TrimSpace(string(object)), "\n"))
 	var decided, waiting [][]string
@@ -61,9 +64,9 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 	for _, w := range story.Waiting {
 		waiting = append(waiting, []string{w.For, "(" + w.Owner + ")"})
 	}
-	p.section("Decided and seen", decided)
+	p.section("Status", decided)
 	p.sentences("Warnings", story.Warnings)
-	p.section("Waits for", waiting)
+	p.section("Waiting for", waiting)
 	rules, err := s.flowRows(ctx, story.Flows)
 	if err != nil {
 		return err
@@ -99,7 +102,7 @@ func (p *page) rules(rows []row, f Format) {
 		return
 	}
 	if f == Wide {
-		p.section("Rules", flows.lines(Table, rows))
+		p.section("OpenFlow rules", flows.lines(Table, rows))
 		return
 	}
 	counts := map[[3]string]int{}
@@ -111,5 +114,5 @@ func (p *page) rules(rows []row, f Format) {
 	for _, k := range slices.SortedFunc(maps.Keys(counts), func(a, b [3]string) int { return slices.Compare(a[:], b[:]) }) {
 		lines = append(lines, []string{k[0], fmt.Sprint(counts[k], " ", k[1]), k[2]})
 	}
-	p.section("Rules (-o wide lists them)", lines)
+	p.section("OpenFlow rules (-o wide lists them)", lines)
 }

@@ -1,13 +1,9 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -33,23 +29,14 @@ func eventRows(list []api.PastEvent) (rows []row) {
 	return rows
 }
 
-// changeText names the fields that an event has changed, with their values if these are short.
+// changeText names the fields that an event has changed, with their values.
 func changeText(e api.PastEvent) string {
-	var before, after map[string]json.RawMessage
-	if json.Unmarshal(e.Old, &before) != nil || json.Unmarshal(e.New, &after) != nil {
-		return "" // the object is new or gone, as the event's name says
-	}
-	all := maps.Clone(before)
-	maps.Copy(all, after)
-	shown := func(v json.RawMessage) string { return cmp.Or(strings.ReplaceAll(string(v), `"`, ""), none) }
 	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		switch was, is := before[name], after[name]; {
-		case bytes.Equal(was, is):
-		case len(was)+len(is) > 80:
-			parts = append(parts, name)
-		default:
-			parts = append(parts, fmt.Sprintf("%s: %s -> %s", name, shown(was), shown(is)))
+	for _, c := range api.ChangesBetween(e.Old, e.New) { // an older server sends no e.Changes
+		if c.Old == "" && c.New == "" {
+			parts = append(parts, c.Field)
+		} else {
+			parts = append(parts, fmt.Sprintf("%s: %s -> %s", c.Field, cmp.Or(c.Old, none), cmp.Or(c.New, none)))
 		}
 	}
 	return strings.Join(parts, "; ")

@@ -35,6 +35,10 @@ func (s *Session) Resolve(ctx context.Context, k *Kind, names []string) error {
 
 func (s Session) keyOf(ctx context.Context, k *Kind, name string) (string, error) {
 	rows, err := s.findEach(ctx, k, []string{name})
+	if err != nil && s.scope(k) != "" { // a namespace's ports may be in a shared network
+		s.Namespace = ""
+		rows, err = s.findEach(ctx, k, []string{name})
+	}
 	if err != nil {
 		return "", err
 	}
@@ -44,6 +48,9 @@ func (s Session) keyOf(ctx context.Context, k *Kind, name string) (string, error
 // Get prints the things of a kind that some names mean, or all.
 func (s Session) Get(ctx context.Context, k *Kind, names []string) error {
 	rows, err := s.find(ctx, k, names)
+	if err == nil {
+		err = s.sort(k, rows)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -58,14 +65,14 @@ func (s Session) Get(ctx context.Context, k *Kind, names []string) error {
 	case s.Format == Name:
 		return s.print(k.names(rows))
 	case len(rows) == 0:
-		s.notef("No %s found.\n", k.Plural)
+		s.notef("No %s found%s.\n", k.Plural, s.scope(k))
 		return nil
 	}
 	return s.print(s.table(k, rows))
 }
 
 func (s Session) table(k *Kind, rows []row) string {
-	lines := k.lines(s.Format, rows)
+	lines := s.lines(k, rows)
 	if s.NoHeaders {
 		lines = lines[1:]
 	}
@@ -79,6 +86,9 @@ func (s Session) GetKinds(ctx context.Context, kinds []*Kind) error {
 	var parts []string
 	for _, k := range kinds {
 		rows, err := s.rows(ctx, k)
+		if err == nil {
+			err = s.sort(k, rows)
+		}
 		switch {
 		case err != nil:
 			return err

@@ -19,6 +19,11 @@ type Session struct {
 	Out, Err io.Writer
 	Format   Format
 	Filter   Filter
+	// Namespace narrows the lists of namespaced kinds. AllNamespaces adds a column for it to their tables.
+	Namespace     string
+	AllNamespaces bool
+	// SortBy selects the value by which lists are sorted. It may be nil.
+	SortBy Template
 	// Template is that of the format JSONPath.
 	Template Template
 	// NoHeaders leaves out the headings of tables.
@@ -57,6 +62,7 @@ type row struct {
 	aliases []string // by which people may name it, too
 	cells   []string
 	value   any
+	sortKey string
 }
 
 // Writable reports whether clients write objects of the kind.
@@ -101,7 +107,7 @@ func (s Session) rows(ctx context.Context, k *Kind) ([]row, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", k.Plural, err)
 	}
-	return rows, nil
+	return s.inNamespace(k, rows), nil
 }
 
 // named returns the rows that a name means. A key goes before all aliases. A MAC may have any form that
@@ -130,7 +136,7 @@ func (s Session) find(ctx context.Context, k *Kind, names []string) (out []row, 
 	for _, name := range names {
 		found := named(rows, name)
 		if len(found) == 0 && !s.IgnoreNotFound {
-			return nil, notFound(k, name)
+			return nil, s.notFound(k, name)
 		}
 		out = append(out, found...)
 	}
@@ -141,7 +147,7 @@ func (s Session) find(ctx context.Context, k *Kind, names []string) (out []row, 
 func (s Session) findEach(ctx context.Context, k *Kind, names []string) ([]row, error) {
 	s.IgnoreNotFound = false
 	rows, err := s.find(ctx, k, names)
-	if len(rows) > len(names) {
+	if len(names) > 0 && len(rows) > len(names) {
 		return nil, ambiguous(k, strings.Join(names, ", "), rows)
 	}
 	return rows, err
@@ -149,9 +155,13 @@ func (s Session) findEach(ctx context.Context, k *Kind, names []string) ([]row, 
 
 func notFound(k *Kind, name string) error { return fmt.Errorf("there is no %s", objectID{k, name}) }
 
+func (s Session) notFound(k *Kind, name string) error {
+	return fmt.Errorf("%w%s", notFound(k, name), s.scope(k))
+}
+
 func ambiguous(k *Kind, name string, rows []row) error {
 	keys := joined(rows, func(r row) string { return printable(model.Shown(r.key)) })
-	return fmt.Errorf("%s means %d %s; name them one by one: %s", printable(name), len(rows), k.Plural, keys)
+	return fmt.Errorf("%s matches %d %s; use one of these names: %s", printable(name), len(rows), k.Plural, keys)
 }
 
 // Names returns the names that a shell may offer for a kind: keys, and the first alias of each row.

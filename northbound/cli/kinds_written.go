@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"net/netip"
 	"strings"
 
 	"kvnet/model"
@@ -22,7 +23,7 @@ var networks = &Kind{
 	list: listOf(client.Networks, func(n api.Network) row {
 		pool := cmp.Or(n.IPPool, &api.IPPool{})
 		return row{key: text(n.NetworkID), aliases: []string{text(n.Name)}, cells: []string{
-			text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), text(n.CIDR), text(n.GatewayIP), text(n.MTU), text(pool.Start) + "-" + text(pool.End), commas(n.DNSes)}}
+			text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), bothFamilies(n.CIDR, n.CIDR6), bothFamilies(n.GatewayIP, gateway6(n)), text(n.MTU), text(pool.Start) + "-" + text(pool.End), commas(n.DNSes)}}
 	}, nil),
 }
 
@@ -34,8 +35,8 @@ var ports = &Kind{
 	list: withBindings(listOf(client.Ports, func(p api.Port) row {
 		mac := strings.ToLower(text(p.MAC))
 		path := defaults.VMPath(text(p.VMNamespace), text(p.VMName), text(p.NetworkID))
-		return row{key: mac, aliases: []string{path, text(p.VMName), text(p.IP), strings.ToUpper(mac)}, cells: []string{
-			p.QualifiedVMName(), text(p.NetworkID), mac, text(p.IP), commas(p.SecurityGroups), text(p.DeviceID), commas(p.AllowedAddresses)}}
+		return row{key: mac, aliases: []string{path, text(p.VMName), text(p.IP), text(p.IP6), strings.ToUpper(mac)}, cells: []string{
+			p.QualifiedVMName(), text(p.NetworkID), mac, bothFamilies(p.IP, p.IP6), commas(p.SecurityGroups), text(p.DeviceID), commas(p.AllowedAddresses)}}
 	}, func(p api.Port, f Filter) bool { return picks(f.Network, text(p.NetworkID)) })),
 }
 
@@ -67,9 +68,19 @@ var routers = &Kind{
 	columns: []string{"NAME", "SNAT", "INTERNAL", "EXTERNAL", "EXTERNAL-IP", "GATEWAY", "", "MAC", "PEER-IP", "PEER-MAC", "ROUTES"},
 	list: listOf(client.Routers, func(r api.Router) row {
 		external, peer := externalOf(r), cmp.Or(r.Peer, &api.PeerRouter{})
-		return row{key: text(r.Name), cells: []string{text(r.Name), text(r.EnableSNAT), commas(r.Internal), text(external.Network), text(external.IP), text(r.Gateway),
-			strings.ToLower(text(r.MAC)), text(peer.IP), strings.ToLower(text(peer.MAC)), routesText(r.Routes)}}
+		return row{key: text(r.Name), cells: []string{text(r.Name), text(r.EnableSNAT), commas(r.Internal), text(external.Network), bothFamilies(external.IP, external.IP6), text(r.Gateway),
+			strings.ToLower(text(r.MAC)), bothFamilies(peer.IP, peer.IP6), strings.ToLower(text(peer.MAC)), routesText(r.Routes)}}
 	}, nil),
+}
+
+// bothFamilies writes a value, and that of IPv6 if there is one, as one cell.
+func bothFamilies(ipv4, ipv6 *string) string { return strings.Trim(text(ipv4)+","+text(ipv6), ",") }
+
+func gateway6(n api.Network) *string {
+	if p, err := netip.ParsePrefix(text(n.CIDR6)); err == nil && n.GatewayIP6 == nil {
+		return new((&model.Network{CIDR6: p}).Gateway6().String())
+	}
+	return n.GatewayIP6
 }
 
 // routesText writes each route as destination=nexthop.
@@ -111,8 +122,8 @@ var loadBalancers = &Kind{
 		if l.HealthCheck != nil {
 			members = joined(l.MemberStates, func(m api.MemberState) string { return text(m.IP) + "(" + text(m.State) + ")" })
 		}
-		return row{key: text(l.Name), aliases: []string{text(l.VIP)}, cells: []string{
-			text(l.Name), text(l.NetworkID), text(l.VIP), served, members, text(cmp.Or(l.HealthCheck, &api.HealthCheck{}).Type)}}
+		return row{key: text(l.Name), aliases: []string{text(l.VIP), text(l.VIP6)}, cells: []string{
+			text(l.Name), text(l.NetworkID), bothFamilies(l.VIP, l.VIP6), served, members, text(cmp.Or(l.HealthCheck, &api.HealthCheck{}).Type)}}
 	}, func(l api.LoadBalancer, f Filter) bool { return picks(f.Network, text(l.NetworkID)) }),
 }
 
@@ -130,7 +141,7 @@ func service(protocol *string, low, high *int32) string {
 
 // allowedService is service for a security rule. It shows what the rule allows, where that is not what its numbers suggest.
 func allowedService(r api.SecurityGroupRule) string {
-	rule := model.SecurityGroupRule{Protocol: r.Protocol, PortRangeMin: r.PortMin, PortRangeMax: r.PortMax}
+	rule := model.SecurityGroupRule{EtherType: r.EtherType, Protocol: r.Protocol, PortRangeMin: r.PortMin, PortRangeMax: r.PortMax}
 	number, known := rule.ProtocolNumber()
 	switch use := lint.PortUseOf(text(r.Protocol)); {
 	case rule.HasPortsWithoutProtocol():
@@ -152,7 +163,11 @@ var securityGroups = &Kind{
 	list: listOf(client.SecurityGroups, func(g api.SecurityGroup) row {
 		allows := joined(g.Rules, func(r api.SecurityGroupRule) string {
 			remote := cmp.Or(text(r.RemoteGroupID), text(r.RemoteIPPrefix))
-			return strings.TrimSuffix(text(r.Direction)+":"+allowedService(r)+":"+remote, ":")
+			direction := text(r.Direction)
+			if strings.EqualFold(text(r.EtherType), model.IPv6.String()) {
+				direction += "6"
+			}
+			return strings.TrimSuffix(direction+":"+allowedService(r)+":"+remote, ":")
 		})
 		return row{key: text(g.ID), aliases: []string{text(g.Name)}, cells: []string{text(g.ID), text(g.Name), fmt.Sprint(len(g.Rules)), allows}}
 	}, nil),

@@ -10,8 +10,12 @@ import (
 // The functions of this file return an object as the server would show it after a write. A value that
 // the server has yet to allocate is shown as "auto".
 
-func previewNetwork(n, _ *api.Network) *api.Network {
-	out := api.NetworkOf(n.Apply(nil).(*model.Network))
+func previewNetwork(n, stored *api.Network) *api.Network {
+	var old model.Object
+	if stored != nil {
+		old = stored.Apply(nil)
+	}
+	out := api.NetworkOf(n.Apply(old).(*model.Network))
 	if api.Unallocated(n) != nil {
 		out.SegmentID = new(autoAddress)
 	}

@@ -36,7 +36,7 @@ func TestVMsAndIDsAreShownAndFoundByNamespaceAndName(t *testing.T) {
 	if err := s.Get(t.Context(), ports, []string{"red/db"}); err == nil {
 		t.Error("a VM of a namespace without VMs was found")
 	}
-	if err := s.Describe(t.Context(), networks, []string{"green/app"}); err != nil || !strings.Contains(out.String(), "Written by Kubernetes, Network.kvnet.io green/app") {
+	if err := s.Describe(t.Context(), networks, []string{"green/app"}); err != nil || !strings.Contains(out.String(), "Spec (from Kubernetes, Network.kvnet.io green/app") {
 		t.Errorf("describe: %v\n%s", err, out)
 	}
 }

@@ -32,6 +32,8 @@ type store interface {
 	get(ctx context.Context, c client.Client, key string) (any, error)
 	// plan compares an object with the stored one, which may be nil.
 	plan(o object, stored any, refs references) (change, error)
+	// sameSpec reports whether the value of a row and a stored object differ at most in their status.
+	sameSpec(listed, stored any) bool
 	DeleteRequest(key string) api.WriteRequest
 }
 
@@ -183,6 +185,11 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 		}
 	}
 	return c, r.doubt
+}
+
+func (s typedStore[T]) sameSpec(listed, stored any) bool {
+	before, now := listed.(T), stored.(*T)
+	return reflect.DeepEqual(s.preview(&before, now), s.preview(now, now))
 }
 
 func decodeNode(body []byte, o api.Options) (*api.Node, []string, error) {

@@ -20,7 +20,7 @@ func (s Session) Trace(ctx context.Context, q api.TraceQuery) error {
 	p.way("Packet", t.Request, s.Format == Wide)
 	if t.Answer != nil {
 		p.line("")
-		p.way("Answer", *t.Answer, s.Format == Wide)
+		p.way("Reply", *t.Answer, s.Format == Wide)
 	}
 	p.sentences("Notes", t.Notes)
 	p.sentences("Live", t.Live)
@@ -29,9 +29,9 @@ func (s Session) Trace(ctx context.Context, q api.TraceQuery) error {
 	case t.Works && q.Live:
 		p.line("Result: it works.")
 	case t.Works:
-		p.line("Result: the wanted rules let it pass. --live tries a real packet.")
+		p.line("Result: the desired rules let it pass. Use --live to test with a real packet.")
 	case t.Request.Arrives && (t.Answer == nil || t.Answer.Arrives):
-		p.line("Result: the rules above let it pass, but it was not seen to work.")
+		p.line("Result: the rules above let it pass, but the live test did not confirm it.")
 	default:
 		p.line("Result: it does not work.")
 	}

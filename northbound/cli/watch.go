@@ -88,6 +88,11 @@ func (w *watcher) look(ctx context.Context) error {
 			rows = append(rows, named(all, name)...)
 		}
 	}
+	if !w.begun {
+		if err := w.sort(w.kind, rows); err != nil {
+			return err
+		}
+	}
 	err = w.show(w.changes(rows))
 	w.last, w.begun = rows, true
 	return err
@@ -133,7 +138,7 @@ func (w *watcher) show(rows []row, happened []string) error {
 		}
 		return nil
 	}
-	lines := w.kind.lines(w.Format, rows)
+	lines := w.lines(w.kind, rows)
 	for i, h := range append([]string{"EVENT   "}, happened...) {
 		if !w.kind.log {
 			lines[i] = slices.Insert(lines[i], 0, h)

@@ -113,11 +113,38 @@ func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
 		case len(rows) > 1:
 			return ambiguous(k, name, rows)
 		case len(rows) == 0 && !s.IgnoreNotFound:
-			return notFound(k, name)
+			return s.notFound(k, name)
 		case len(rows) == 1:
 			ids = append(ids, objectID{k, rows[0].key})
 		}
 	}
+	return s.deleteEach(ctx, ids)
+}
+
+// DeleteKinds deletes all objects of some kinds, those that refer to others first. Objects in a namespace
+// are deleted only if the session names it, or asks for all namespaces.
+func (s Session) DeleteKinds(ctx context.Context, kinds []*Kind) error {
+	var ids []objectID
+	for _, k := range slices.Backward(Kinds) {
+		if !slices.Contains(kinds, k) {
+			continue
+		}
+		rows, err := s.rows(ctx, k)
+		if err != nil {
+			return err
+		}
+		for _, r := range rows {
+			id := objectID{k, r.key}
+			if s.Namespace == "" && !s.AllNamespaces && k.Namespaced() && r.namespace() != "" {
+				return nothingChanged(fmt.Errorf("%s is in namespace %s: add -n NAMESPACE, or -A to delete in all namespaces", id, printable(r.namespace())))
+			}
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		s.notef("No objects found.\n")
+	}
+	s.IgnoreNotFound = true
 	return s.deleteEach(ctx, ids)
 }
 

@@ -20,6 +20,8 @@ type Client struct {
 	URL, User, Password string
 	// Timeout bounds each call of Get, Ask and Write; 0: only the context does.
 	Timeout time.Duration
+	// SameOriginAuth stops at a redirect to another scheme, host or port, so that the password goes only to URL.
+	SameOriginAuth bool
 
 	servers *servers // nil: URL is the only one
 }
@@ -62,7 +64,7 @@ func (c Client) open(ctx context.Context, method, path string, body []byte) (*ht
 		req.Header.Set("Content-Type", "application/json")
 	}
 	req.SetBasicAuth(c.User, c.Password)
-	resp, err := send(req)
+	resp, err := send(req, c.SameOriginAuth)
 	if err != nil {
 		return nil, err
 	}

@@ -38,6 +38,9 @@ func (c Client) Trace(ctx context.Context, q api.TraceQuery) (out api.Trace, err
 	if q.SourcePort != 0 {
 		query.Set("sourcePort", fmt.Sprint(q.SourcePort))
 	}
+	if q.Family == model.IPv6 {
+		query.Set("ipv6", "true")
+	}
 	err = c.Ask(ctx, methodOf(q.Live), ownPath+"/trace?"+query.Encode(), nil, &out)
 	return out, err
 }

@@ -16,9 +16,17 @@ var addressFields = map[ipam.Role]string{
 
 // addressConflicts warns of each address of an object that an older object holds in its address space.
 func addressConflicts(db state.Snapshot, o model.Object) (out []string) {
+	_, chosen := chosenIPv6(o)
 	for _, h := range db.AddressesOf(o) {
+		if h.Addr == chosen {
+			continue // see ipv6Conflict
+		}
+		field := addressFields[h.Role]
+		if n, ok := o.(*model.Network); ok && h.Addr == n.Gateway6() {
+			field = "gatewayIp6"
+		}
 		other, holder := oldestRival(db, o, h)
-		switch start := fmt.Sprintf("%s %s is", addressFields[h.Role], h.Addr); {
+		switch start := fmt.Sprintf("%s %s is", field, h.Addr); {
 		case holder == nil:
 		case other.Role == ipam.Node:
 			out = append(out, fmt.Sprintf("%s that of node %s: change it, unless the network is separate from the nodes' own", start, model.Shown(holder.Key())))

@@ -131,7 +131,13 @@ func TestPortWarnings(t *testing.T) {
 	allowing := func(prefix string) *model.Port {
 		return with(func(p *model.Port) { p.AllowedAddresses = []netip.Prefix{netip.MustParsePrefix(prefix)} })
 	}
-	expect(t, plain, with(func(p *model.Port) { p.DeviceID = "" }), "recognised by its MAC on all workers")
+	unplaced, w1 := with(func(p *model.Port) { p.DeviceID = "" }), nodeWith("w1", model.NodeWorker, "lan")
+	workerWith := func(unbound ...model.UnboundInterface) *model.NodeStatus {
+		return &model.NodeStatus{Hostname: "w1", Life: 2, InterfacesKnown: true, Unbound: unbound} // w1 is the second object
+	}
+	expect(t, snapshotOf(t, n, w1), unplaced, "recognised by its MAC on all workers")
+	expect(t, snapshotOf(t, n, w1, workerWith(model.UnboundInterface{Name: "tap1", Bridge: "br-int", Tag: 7})), unplaced, "recognised by its MAC on all workers")
+	expect(t, snapshotOf(t, n, w1, workerWith()), unplaced, "")
 	expect(t, plain, with(func(p *model.Port) { p.IP = netip.Addr{} }), "go to a server in the network")
 	expect(t, plain, allowing("10.0.0.1/32"), "")
 	expect(t, routed, allowing("10.0.0.1/32"), "which its router keeps")

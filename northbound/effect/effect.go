@@ -16,7 +16,7 @@ const maxWarnings = 8
 // Warnings returns a sentence for each part of an object that has no effect, or that can't be
 // right beside what is stored.
 func Warnings(db state.Snapshot, o model.Object) []string {
-	return bounded(slices.Concat(warnings(db, o), portConflicts(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db))))
+	return bounded(slices.Concat(warnings(db, o), portConflicts(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db))))
 }
 
 func existsIn(db state.Snapshot) func(model.Kind, string) bool {
@@ -36,7 +36,7 @@ func warnings(db state.Snapshot, o model.Object) []string {
 	case *model.Router:
 		out = append(out, routerWarnings(db, withAge(db, x))...)
 	case *model.Port:
-		out = append(out, portWarnings(db, withAge(db, x))...)
+		out = slices.Concat(out, portWarnings(db, withAge(db, x)), closedToIPv6(db, x))
 	case *model.SecurityGroup:
 		out = append(out, groupWarnings(db, x)...)
 	case *model.LoadBalancer:
@@ -54,7 +54,7 @@ func warnings(db state.Snapshot, o model.Object) []string {
 	case *model.FloatingIP:
 		out = append(out, floatingIPWarnings(db, withAge(db, x))...)
 	}
-	return slices.Concat(out, addressConflicts(db, o), lint.UnusableAddresses(o, db.Network))
+	return slices.Concat(out, addressConflicts(db, o), ipv6Conflict(db, o), lint.UnusableAddresses(o, db.Network), lint.IPv6(o, db.Network))
 }
 
 func bounded(out []string) []string {

@@ -109,8 +109,8 @@ func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []
 
 // workerWarnings says that the worker of a FLAT or VLAN port is not known, or lacks the network's uplink.
 func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []string {
-	// At the write, an interface that names the port is not bound to it yet.
-	if handlers.MayBeAnywhere(db.View, p) && len(decide.InterfacesOf(db, p)) == 0 {
+	// At the write, an interface that names the port is not bound to it yet. Without an unbound interface, nobody can pose as it.
+	if handlers.MayBeAnywhere(db.View, p) && len(decide.InterfacesOf(db, p)) == 0 && len(handlers.FallbackSwitches(db.View)) > 0 {
 		return []string{PortOnAnyWorker}
 	}
 	if namesNoNode(db, p) {

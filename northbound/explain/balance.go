@@ -13,18 +13,18 @@ func (f *fabric) balanceStep(s trace.Step, after trace.Packet) string {
 	switch {
 	case s.Rule.Priority == 0:
 	case s.Table == flow.TableBalanceRecord && after.Src != s.Packet.Src:
-		return "the member is its own client, so it sees the source " + after.Source()
+		return "the member connects to itself, so the source changes to " + after.Source()
 	case s.Table == flow.TableBalanceRecord:
-		return "records that the connection arrives balanced by a worker"
+		return "records that a worker has load-balanced the connection"
 	case s.Table == flow.TableBalanceReply:
 		return "updates the client's connection to the load balancer"
 	case s.Table == flow.TableRouteTracked && after.Source() != s.Packet.Source():
-		return "the connection was balanced on workers, so the reply gets the source " + after.Source()
+		return "workers have load-balanced the connection, so the reply gets the source " + after.Source()
 	case lb == nil:
 	case s.Table == flow.TableBalanceClient && s.Rule.Priority == flow.PrioritySpecific:
-		return fmt.Sprintf("looks up whether the connection has a member of load balancer %s", lb.Name)
+		return fmt.Sprintf("checks whether load balancer %s has already chosen a member for the connection", lb.Name)
 	case s.Table == flow.TableGwSlots:
-		return "chooses the member of the client's slot"
+		return "chooses a member by the client's address"
 	case s.Table == flow.TableBalanceCommit:
 		return "records the member for the connection"
 	case s.Table == flow.TableBalanceForward && s.Rule.Goto == 0:
@@ -32,7 +32,7 @@ func (f *fabric) balanceStep(s trace.Step, after trace.Packet) string {
 		if vm := f.DB.Port(after.EthDst); vm != nil {
 			member = "member " + vmName(vm)
 		}
-		return fmt.Sprintf("routes it to %s, still with the VIP, decrements the TTL", member)
+		return fmt.Sprintf("routes it to %s, still with the VIP, decrements the %s", member, ttlName(after))
 	case s.Table == flow.TableArrival && s.Rule.Match.IPDst == flow.Host(lb.VIP) && after.Dst == lb.VIP:
 		return fmt.Sprintf("looks up the connection to load balancer %s", lb.Name)
 	case after.Dst != lb.VIP:
@@ -46,9 +46,9 @@ func (f *fabric) memberStep(s trace.Step, after trace.Packet) string {
 	switch {
 	case s.Rule.Priority == 0:
 	case s.Table == flow.TableForward && s.Rule.Goto == flow.TableRouteMember:
-		return "it is between a load balancer's member and its own network"
+		return "it is traffic between a load balancer member and its own network"
 	case s.Table == flow.TableArrival:
-		return "records that this connection to a load balancer's member is direct"
+		return "records that the connection goes to the member directly, not through its load balancer"
 	case s.Table == flow.TableRouteTracked:
 		return f.balanceStep(s, after)
 	}

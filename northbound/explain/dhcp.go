@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kvnet/handlers/dhcp"
+	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
@@ -13,13 +14,27 @@ import (
 const (
 	dhcpServerPort = 67
 	dhcpClientPort = 68
+
+	dhcpv6ServerPort = 547
+	dhcpv6ClientPort = 546
 )
 
-var limitedBroadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
+// dhcpClientPorts has the client's port for each server port.
+var dhcpClientPorts = map[uint16]uint16{dhcpServerPort: dhcpClientPort, dhcpv6ServerPort: dhcpv6ClientPort}
+
+// The addresses to which clients send their first request.
+var (
+	limitedBroadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
+	allDHCPv6Servers = netip.MustParseAddr("ff02::1:2")
+)
 
 // isDHCPRequest reports whether a packet goes from a DHCP client to a server.
 func isDHCPRequest(p trace.Packet) bool {
-	return p.Protocol == flow.ProtoUDP && p.SrcPort == dhcpClientPort && p.DstPort == dhcpServerPort
+	server := uint16(dhcpServerPort)
+	if p.Family() == model.IPv6 {
+		server = dhcpv6ServerPort
+	}
+	return p.Protocol == flow.ProtoUDP && p.DstPort == server && p.SrcPort == dhcpClientPorts[server]
 }
 
 // answerDHCP completes the trace of a DHCP request that the rules send to kvnet.
@@ -28,9 +43,9 @@ func (f *fabric) answerDHCP(out *api.Trace, request leg) {
 	if request.stuck != "" || request.path.End != trace.Controller || port == nil || !isDHCPRequest(request.packet) {
 		return
 	}
-	lease := dhcp.Describe(f.DB.View, port.MAC)
+	lease := dhcp.DescribeIn(viewOf(f.DB, request.packet.Dst), port.MAC)
 	if lease == nil {
-		out.Request.End += ", and has no lease for the port"
+		out.Request.End += ", but has no lease for the port"
 		return
 	}
 	out.Request.Arrives, out.Works = true, out.Live == nil // a live trace sends no valid request

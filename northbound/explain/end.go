@@ -32,31 +32,31 @@ func (f *fabric) end(l leg, request trace.Packet) string {
 	switch l.path.End {
 	case trace.Arrived:
 		if l.astray {
-			return fmt.Sprintf("%s as %s, but the sender waits for %s", last.Hop.Text, p, request.Answer())
+			return fmt.Sprintf("%s as %s, but the sender expects %s", last.Hop.Text, p, request.Answer())
 		}
 		return fmt.Sprintf("%s as %s", last.Hop.Text, p)
 	case trace.Lost:
 		return fmt.Sprintf("lost after %s: %s", bridgeName(last.Bridge), last.Hop.Text)
 	case trace.Controller:
 		if lb := f.balancer(p); lb != nil {
-			return fmt.Sprintf("refused %sload balancer %s has no member that can be reached", at, lb.Name)
+			return fmt.Sprintf("rejected %sload balancer %s has no reachable member", at, lb.Name)
 		}
-		return "ends " + at + "kvnet itself gets the packet"
+		return "ends " + at + "the kvnet server gets the packet"
 	case trace.NoPort:
 		return fmt.Sprintf("dropped %s%s has no port %s", at, last.Bridge.Name, portName(l.path.Port))
 	case trace.OtherVLAN:
-		return fmt.Sprintf("dropped %sport %s has %s, and the packet has %s", at, portName(l.path.Port), tagName(l.path.Port.Tag), tagName(p.VLAN))
+		return fmt.Sprintf("dropped %s%s has %s, but the packet has %s", at, f.interfaceName(last.Bridge, l.path.Port), tagName(l.path.Port.Tag), tagName(p.VLAN))
 	case trace.Loop:
-		return "dropped " + at + "the rules lead in a circle"
+		return "dropped " + at + "the rules form a loop"
 	}
-	return "dropped " + at + cmp.Or(f.whyDropped(l), "no rule sends it on")
+	return "dropped " + at + cmp.Or(f.whyDropped(l), "no rule forwards it")
 }
 
 // whyDropped says what a drop means for who wrote the objects; empty: that is not known.
 func (f *fabric) whyDropped(l leg) string {
 	switch last := l.path.Last(); {
 	case last.Rule != nil && last.Rule.Owner == foreign:
-		return "a rule that kvnet doesn't want takes it: " + last.Rule.String()
+		return "it matches a rule that kvnet did not install: " + last.Rule.String()
 	case last.Bridge.Name == model.BridgeTunnel:
 		return f.whyNotTunneled(l)
 	case !f.routes(last.Bridge):
@@ -64,7 +64,7 @@ func (f *fabric) whyDropped(l leg) string {
 	case last.Table == flow.TableClassify:
 		return f.whyNotAdmitted(l)
 	case last.Table == flow.TableForwarding:
-		return fmt.Sprintf("no port of %s leads to MAC %s", last.Bridge.Name, l.path.Packet.EthDst)
+		return fmt.Sprintf("%s has no port for MAC %s", last.Bridge.Name, l.path.Packet.EthDst)
 	}
 	return f.whyNotRouted(l)
 }
@@ -78,7 +78,7 @@ func (f *fabric) whyNotRouted(l leg) string {
 	}
 	if lb := f.balancer(p); lb != nil {
 		if r := l.path.Last().Rule; r != nil && r.Priority == flow.PriorityLB {
-			return fmt.Sprintf("load balancer %s has no member that can be reached", lb.Name)
+			return fmt.Sprintf("load balancer %s has no reachable member", lb.Name)
 		}
 		if len(lb.SourceRanges) > 0 && !slices.ContainsFunc(lb.SourceRanges, func(r netip.Prefix) bool { return r.Contains(p.Src) }) {
 			return fmt.Sprintf("%s is in none of the sourceRanges of load balancer %s", p.Src, lb.Name)
@@ -94,11 +94,14 @@ func (f *fabric) whyNotRouted(l leg) string {
 	}
 	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
 		if asked == nil {
-			return cmp.Or(effect.Unused(f.DB, fip), fmt.Sprintf("floating IP %s leads to nobody", fip.ID))
+			return cmp.Or(effect.Unused(f.DB, fip), fmt.Sprintf("floating IP %s is not associated with a VM or a load balancer", fip.ID))
 		}
 	}
 	if r := routerOutside(f.DB, p.Dst); r != nil && r.SNATIP() == p.Dst {
-		return fmt.Sprintf("%s is the SNAT address of router %s, which lets only answers in", p.Dst, r.Name)
+		if p.Dst.Is6() {
+			return fmt.Sprintf("router %s responds only to pings", r.Name)
+		}
+		return fmt.Sprintf("%s is the SNAT address of router %s, which accepts only replies", p.Dst, r.Name)
 	}
 	if r := cmp.Or(asked, f.DB.RouterByMAC(p.EthSrc)); r != nil {
 		if route, ok := f.staticRoute(r, l.path.Last()); ok {
@@ -110,37 +113,50 @@ func (f *fabric) whyNotRouted(l leg) string {
 }
 
 func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {
+	db := viewOf(f.DB, p.Dst)
+	if isLinkLocal6(p.Dst) {
+		return fmt.Sprintf("router %s responds only to pings", r.Name)
+	} else if isLinkLocal6(p.Src) {
+		return fmt.Sprintf("the source %s is link-local, so no router forwards the packet", p.Src)
+	}
 	for _, id := range r.Internal {
-		n := f.DB.Network(id)
+		n := db.Network(id)
 		if n == nil || !n.Prefix().Contains(p.Dst) {
 			continue
 		}
-		if vm := f.DB.HolderOfAddress(id, p.Dst); vm != nil {
+		if p.Dst.Is6() && n.IPv6Mode == model.ModeExternal {
+			return fmt.Sprintf("router %s does not route IPv6 to network %s, which has ipv6Mode %s", r.Name, id, n.IPv6Mode)
+		}
+		if vm := db.HolderOfAddress(id, p.Dst); vm != nil {
 			why := f.plugTrouble(vm.MAC)
-			if _, missing := handlers.SiteOf(f.DB.View, r.Name).DeliveryIn(f.DB.View, id); missing != nil {
+			if _, missing := handlers.SiteOf(db, r.Name).DeliveryIn(db, id); missing != nil {
 				why = "it " + missing.Error()
 			}
-			return strings.TrimSuffix(fmt.Sprintf("router %s has no way to %s: %s", r.Name, vmName(vm), why), ": ")
+			return strings.TrimSuffix(fmt.Sprintf("router %s cannot reach %s: %s", r.Name, vmName(vm), why), ": ")
 		}
 		if p.Dst == n.GatewayIP {
-			return fmt.Sprintf("router %s answers nothing but pings", r.Name)
+			return fmt.Sprintf("router %s responds only to pings", r.Name)
 		}
 		return f.unowned(id, p.Dst)
 	}
-	if _, routed := handlers.RoutingTableOf(f.DB.View, r.Name).RoutedWith(p.Src); r.RouteExternal && !r.EnableSNAT && !routed {
+	switch _, routed := handlers.RoutingTableOf(db, r.Name).RoutedWith(p.Src); {
+	case p.Dst.Is6():
+		if why := f.whyNotRouted6(r, p.Src); why != "" {
+			return why
+		}
+	case r.RouteExternal && !r.EnableSNAT && !routed:
 		return fmt.Sprintf("router %s does not route %s to the external network, and enableSnat is false", r.Name, p.Src)
+	case !r.EnableSNAT && !r.RouteExternal:
+		return fmt.Sprintf("router %s cannot reach the external network: enableSnat is false", r.Name)
 	}
-	if !r.EnableSNAT && !r.RouteExternal {
-		return fmt.Sprintf("router %s has no way to the outside: enableSnat is false", r.Name)
-	}
-	site := handlers.SiteOf(f.DB.View, r.Name)
+	site := handlers.SiteOf(db, r.Name)
 	if missing := site.Check(handlers.RequireSNATIP, handlers.RequireExternalTag, handlers.RequirePatch, handlers.RequirePeer); len(missing) > 0 {
-		return fmt.Sprintf("router %s has no way to the outside: it waits for %s", r.Name, missing[0].Message)
+		return fmt.Sprintf("router %s cannot reach the external network: it waits for %s", r.Name, missing[0].Message)
 	}
 	return ""
 }
 
-// balancer returns the balancer that a packet on a gateway is for, or nil.
+// balancer returns the balancer that a packet on a gateway is for, in the view of its family, or nil.
 func (f *fabric) balancer(p trace.Packet) *model.LoadBalancer {
 	vip, r := p.Dst, cmp.Or(f.DB.RouterByMAC(p.EthDst), f.DB.RouterByMAC(p.EthSrc))
 	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
@@ -150,8 +166,9 @@ func (f *fabric) balancer(p trace.Packet) *model.LoadBalancer {
 			return lb
 		}
 	}
-	for name := range f.DB.LoadBalancersByVIP(vip) {
-		if lb := f.DB.LoadBalancer(name); r != nil && slices.Contains(r.Internal, lb.NetworkID) {
+	db := viewOf(f.DB, vip)
+	for name := range db.LoadBalancersByVIP(vip) {
+		if lb := db.LoadBalancer(name); r != nil && slices.Contains(r.Internal, lb.NetworkID) {
 			return lb
 		}
 	}

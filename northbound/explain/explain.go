@@ -37,8 +37,8 @@ const (
 // Trace traces the first packet of a connection, and its answer. The error is a *model.InvalidError
 // if the query names nobody.
 func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) {
-	if q.Protocol == model.ProtocolUDP && q.Port == dhcpServerPort {
-		q.SourcePort = cmp.Or(q.SourcePort, dhcpClientPort)
+	if q.Protocol == model.ProtocolUDP {
+		q.SourcePort = cmp.Or(q.SourcePort, dhcpClientPorts[q.Port])
 	}
 	if q.Live { // conntrack may still know an earlier trace
 		q.SourcePort = cmp.Or(q.SourcePort, uint16(61000+rand.IntN(4000)))
@@ -121,7 +121,7 @@ func (f *fabric) exchanges(from machine, p trace.Packet) (all []exchange) {
 			x = append(x, answer)
 		}
 		if all, buckets = append(all, x), t.Buckets; buckets > maxMembers {
-			f.note("The balancer has %d members in use. The first %d were traced.", buckets, maxMembers)
+			f.note("The load balancer has %d active members. Only the first %d were traced.", buckets, maxMembers)
 		}
 	}
 	return all
@@ -167,9 +167,9 @@ func (f *fabric) report(all []exchange, x exchange) api.Trace {
 		switch member := o[0].path.Packet.Dst; {
 		case len(all) == 1:
 		case o.works():
-			f.note("By member %s the rules let the packet and its answer pass.", member)
+			f.note("Via member %s: the rules let the packet and its reply pass.", member)
 		default:
-			f.note("By member %s: %s.", member, f.end(o[len(o)-1], o[0].packet))
+			f.note("Via member %s: %s.", member, f.end(o[len(o)-1], o[0].packet))
 		}
 	}
 	f.noteNextHop(x[0])

@@ -22,12 +22,19 @@ type fabric struct {
 	notes   []string
 	// sender is the port that begins the exchange being traced, or nil.
 	sender *model.Port
+	// assumedPorts are the interfaces that the trace has picked for unbound ports. They may be those of other VMs.
+	assumedPorts map[bridgePort]bool
 	// readsSwitches says that the rules are those that the switches hold, with what they have learned.
 	readsSwitches bool
 }
 
+type bridgePort struct {
+	bridge *trace.Bridge
+	name   string
+}
+
 func newFabric(ctx context.Context, s Sources) *fabric {
-	f := &fabric{Sources: s, ctx: ctx, bridges: map[model.DPID]*trace.Bridge{}}
+	f := &fabric{Sources: s, ctx: ctx, bridges: map[model.DPID]*trace.Bridge{}, assumedPorts: map[bridgePort]bool{}}
 	f.rules = func(b *trace.Bridge) {
 		b.Groups = s.Engine.WantedShared(b.DPID, func(r flow.Rule, o flow.Owner, others []flow.Owner) {
 			b.Rules = append(b.Rules, trace.Rule{Rule: r, Owner: o, SharedWith: others})

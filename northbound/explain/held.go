@@ -15,7 +15,7 @@ import (
 
 // Owners of rules that a switch holds and no handler wants.
 const (
-	foreign flow.Owner = "(not kvnet's)"
+	foreign flow.Owner = "(not installed by kvnet)"
 	learned flow.Owner = "(learned by the switch)"
 )
 
@@ -29,7 +29,7 @@ func (f *fabric) held() *fabric {
 	h.rules = func(b *trace.Bridge) {
 		f.rules(b)
 		if err := h.read(b); err != nil {
-			h.note("The rules of %s can't be read, so the trace shows the wanted ones: %v.", bridgeName(b), err)
+			h.note("The installed rules of %s cannot be read, so the trace shows the desired ones: %v.", bridgeName(b), err)
 		}
 	}
 	return h
@@ -70,7 +70,7 @@ func (f *fabric) read(b *trace.Bridge) error {
 		case tap.Owns(e.Cookie):
 			continue
 		case e.DecodeErr != nil:
-			f.note("%s has a rule in table %d with priority %d that kvnet can't read. The trace leaves it out.", bridgeName(b), e.Table, e.Priority)
+			f.note("%s has a rule in table %d with priority %d that kvnet cannot decode. The trace ignores it.", bridgeName(b), e.Table, e.Priority)
 			continue
 		case ok && withLimit(w.Rule, meters).SameEffect(r.Rule):
 			r.Owner, r.SharedWith = w.Owner, w.SharedWith
@@ -119,7 +119,7 @@ func (f *fabric) differences(wanted, held []exchange) (out []string) {
 	for _, l := range slices.Concat(held...) {
 		for _, s := range l.path.Steps {
 			if s.Rule != nil && s.Rule.Owner == foreign {
-				out = appendNew(out, "%s has a rule that kvnet doesn't want: %s", bridgeName(s.Bridge), s.Rule)
+				out = appendNew(out, "%s has a rule that kvnet did not install: %s", bridgeName(s.Bridge), s.Rule)
 			}
 		}
 	}
@@ -131,13 +131,13 @@ func (f *fabric) differences(wanted, held []exchange) (out []string) {
 			}
 			key := numbered(b, s.Rule.Rule).Key()
 			if i := slices.IndexFunc(b.Rules, func(r trace.Rule) bool { return r.Owner == s.Rule.Owner && numbered(b, r.Rule).Key() == key }); i < 0 {
-				out = appendNew(out, "%s lacks a rule of %s: %s", bridgeName(b), s.Rule.Owner, s.Rule)
+				out = appendNew(out, "%s is missing a rule of %s: %s", bridgeName(b), s.Rule.Owner, s.Rule)
 			} else if has, wants := limitOf(b.Rules[i].Rule), limitOf(s.Rule.Rule); has != wants {
-				out = appendNew(out, "The bandwidth on %s is %s, but %s wants %s.", bridgeName(b), has, s.Rule.Owner, wants)
+				out = appendNew(out, "The bandwidth limit on %s is %s, but should be %s (%s).", bridgeName(b), has, wants, s.Rule.Owner)
 			}
 			for a := range flow.Deep(s.Rule.Actions) {
 				if g, ok := a.(flow.ToGroup); ok && b.Groups[g.ID].String() != s.Bridge.Groups[g.ID].String() {
-					out = appendNew(out, "%s has another group %d than %s wants.", bridgeName(b), g.ID, s.Rule.Owner)
+					out = appendNew(out, "OpenFlow group %d on %s differs from the desired one (%s).", g.ID, bridgeName(b), s.Rule.Owner)
 				}
 			}
 		}

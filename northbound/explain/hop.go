@@ -15,7 +15,7 @@ import (
 
 // stray returns a hop to a physical network or an interface where the receiver is not.
 func stray(mac model.MAC, where string) trace.Hop {
-	return trace.Hop{Lost: true, Stray: true, Text: fmt.Sprintf("nobody has MAC %s %s", mac, where)}
+	return trace.Hop{Lost: true, Stray: true, Text: fmt.Sprintf("no host has MAC %s %s", mac, where)}
 }
 
 func lost(format string, args ...any) trace.Hop {
@@ -32,7 +32,7 @@ func enter(b *trace.Bridge, port string, p trace.Packet, by string) trace.Hop {
 	if !slices.Contains(tunnelPorts, port) {
 		p.TunID, p.TunSrc = 0, netip.Addr{}
 	}
-	return trace.Hop{Bridge: b, In: in, Packet: p, Text: fmt.Sprintf("goes by %s to %s", by, bridgeName(b))}
+	return trace.Hop{Bridge: b, In: in, Packet: p, Text: fmt.Sprintf("goes via %s to %s", by, bridgeName(b))}
 }
 
 // Follow implements trace.Network. Ports are known by their names.
@@ -97,7 +97,7 @@ func (f *fabric) atTarget(b *trace.Bridge, mac model.MAC) bool {
 func (f *fabric) deliver(b *trace.Bridge, out trace.Port, p trace.Packet) trace.Hop {
 	to := f.behind(b, out, p.EthDst)
 	if to == nil {
-		return stray(p.EthDst, "behind interface "+portName(out))
+		return stray(p.EthDst, "behind "+f.interfaceName(b, out))
 	}
 	switch trouble := f.plugOf(to).trouble; {
 	case trouble != "":
@@ -124,7 +124,7 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 		name += fmt.Sprintf(", VLAN %d,", p.VLAN)
 	}
 	p.PktMark = 0
-	if r := routerOutside(f.DB, p.Dst); w.external && r != nil && p.EthDst != strangerMAC && !f.isUpstream(p.EthDst) {
+	if r := routerOutside(f.DB, p.Dst); w.external && r != nil && p.EthDst != strangerMAC && !f.isUpstream(p) {
 		return f.toGateway(r, p, name) // a floating IP has the MAC of its VM
 	}
 	var to *trace.Bridge
@@ -142,7 +142,7 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 		case x.trouble != "":
 			return lost("%s", x.trouble)
 		case !w.external:
-			return trace.Hop{Text: fmt.Sprintf("leaves by %s for %s", name, vmName(vm))}
+			return trace.Hop{Text: fmt.Sprintf("leaves via %s for %s", name, vmName(vm))}
 		}
 	}
 	where := "in " + strings.TrimSuffix(name, ",")
@@ -162,15 +162,17 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 // leave follows a packet to a machine that has no port.
 func (f *fabric) leave(name string, external bool, p trace.Packet) trace.Hop {
 	switch {
-	case external && !f.isUpstream(p.EthDst):
-		return trace.Hop{Text: fmt.Sprintf("leaves by %s for a host of the external network", name)}
+	case external && !f.isUpstream(p):
+		return trace.Hop{Text: fmt.Sprintf("leaves via %s for a host in the external network", name)}
 	case external && routerOutside(f.DB, p.Dst) != nil:
-		f.note("The upstream router has to send the packet back into the network that it came from.")
+		f.note("The trace assumes that the upstream router sends the packet back into the external network.")
 		return f.fromOutside(p)
+	case external && p.Dst.Is6():
+		return trace.Hop{Text: fmt.Sprintf("leaves via %s for the next hop", name)}
 	case p.EthDst == strangerMAC:
-		return trace.Hop{Text: fmt.Sprintf("leaves by %s for a machine that kvnet doesn't know", name)}
+		return trace.Hop{Text: fmt.Sprintf("leaves via %s for a host that kvnet does not manage", name)}
 	}
-	return trace.Hop{Text: fmt.Sprintf("leaves by %s for the upstream router %s", name, p.EthDst)}
+	return trace.Hop{Text: fmt.Sprintf("leaves via %s for the upstream router %s", name, p.EthDst)}
 }
 
 // uplink returns the port of a br-int or br-gw that is in a physical network, or "". Nodes may have different
@@ -219,7 +221,7 @@ func (f *fabric) uplinkDown(n *model.Node, patch string) string {
 	for _, p := range n.PhysIntfs {
 		for i := range f.DB.InterfacesByHost(n.Hostname) {
 			if model.PatchPort(p.Network) == asIntegrationPort(patch) && i.Name == p.Intf && !i.Up {
-				return fmt.Sprintf("interface %s of %s to physical network %s is down", i.Name, n.Hostname, p.Network)
+				return fmt.Sprintf("interface %s of %s, the uplink to physical network %s, is down", i.Name, n.Hostname, p.Network)
 			}
 		}
 	}

@@ -36,10 +36,10 @@ func (f *fabric) live(wanted []exchange) api.Trace {
 	text, works := w.verdict(seen)
 	out.Works, out.Live = out.Works && works, append(differences, text...)
 	if from := w.exchange[0].sender; from.port != nil {
-		out.Live = append(out.Live, fmt.Sprintf("Kvnet sent the packet in the name of %s, so that VM itself was not tested.", from))
+		out.Live = append(out.Live, fmt.Sprintf("The packet was injected on behalf of %s, so the guest itself was not tested.", from))
 	}
 	if len(all) > 1 {
-		out.Live = append(out.Live, "The real packet tried one member. Repeat the trace to meet the others.")
+		out.Live = append(out.Live, "The real packet went to one member. Repeat the trace to test the others.")
 	}
 	return out
 }
@@ -79,7 +79,7 @@ func (f *fabric) try(all []exchange) (watch, tap.Seen, error) {
 	if err != nil {
 		return watch{}, nil, err
 	}
-	x := tap.Experiment{Probes: []tap.Probe{probe}, Wait: liveWait}
+	x := tap.Experiment{Probes: []tap.Probe{probe}, Wait: liveWait, SwitchName: func(d model.DPID) string { return bridgeName(f.bridges[d]) }}
 	var watches []watch
 	for _, e := range all {
 		w, err := f.watch(e, &x)
@@ -108,16 +108,16 @@ func (f *fabric) try(all []exchange) (watch, tap.Seen, error) {
 // probeOf returns the probe that puts a packet into its first bridge, as if its sender had sent it.
 func (f *fabric) probeOf(l leg) (tap.Probe, error) {
 	if l.stuck != "" {
-		return tap.Probe{}, errors.New("it comes to no bridge")
+		return tap.Probe{}, errors.New("it would not reach any bridge")
 	}
 	first := l.path.Steps[0]
 	switch {
 	case first.Packet.EthSrc == strangerMAC || first.Packet.EthDst == strangerMAC:
-		return tap.Probe{}, errors.New("kvnet doesn't know the MAC of the machine in the physical network")
+		return tap.Probe{}, errors.New("kvnet does not know the MAC of the host in the physical network")
 	case first.In.Number == 0 && first.In.Tag != 0:
-		return tap.Probe{}, fmt.Errorf("only the interface of %s gives the packet its VLAN tag, and kvnet doesn't see which that is", l.sender)
+		return tap.Probe{}, fmt.Errorf("kvnet does not know the interface of %s, which adds the VLAN tag", l.sender)
 	case l.sender.port != nil && f.plugOf(l.sender.port).guessed:
-		return tap.Probe{}, fmt.Errorf("kvnet doesn't know the interface of %s, and the switches would learn a wrong one from the packet", l.sender)
+		return tap.Probe{}, fmt.Errorf("kvnet does not know the interface of %s, and the switches would learn a wrong one from the packet", l.sender)
 	}
 	frame, err := tap.Frame(first.Packet, nil)
 	probe := tap.Probe{Switch: first.Bridge.DPID, InPort: first.In.Number, Actions: []flow.Action{flow.Output{Port: flow.Table}}, Frame: frame}
@@ -195,14 +195,14 @@ func tapOf(s trace.Step) flow.Rule {
 	}
 	t.Switch = s.Bridge.DPID
 	m, p := &t.Match, s.Packet
-	m.InPort, m.EthType, m.IPProto, m.IPSrc, m.IPDst = flow.NumberedPort(s.In.Number), flow.EthTypeIPv4, p.Protocol, flow.Host(p.Src), flow.Host(p.Dst)
+	m.InPort, m.EthType, m.IPProto, m.IPSrc, m.IPDst = flow.NumberedPort(s.In.Number), p.EthType(), p.Protocol, flow.Host(p.Src), flow.Host(p.Dst)
 	if m.VLAN = flow.NoVLAN; p.VLAN != 0 {
 		m.VLAN = flow.VLANID(p.VLAN)
 	}
 	if !s.In.MAC.IsZero() {
 		m.EthSrc = p.EthSrc
 	}
-	if p.Protocol == flow.ProtoICMP {
+	if p.IsICMP() {
 		m.ICMPType = flow.Uint8(p.ICMPType)
 	} else {
 		m.TPSrc, m.TPDst = flow.ExactPort(p.SrcPort), flow.ExactPort(p.DstPort)
@@ -216,19 +216,19 @@ func (w watch) verdict(seen tap.Seen) (text []string, works bool) {
 	for i, p := range w.posts {
 		what := "packet"
 		if p.answer {
-			what = "answer"
+			what = "reply"
 		}
 		switch first := p.answer && p.hop == ""; {
 		case p.frame(seen) == nil && first:
 			return append(text, w.silence()), false
 		case p.frame(seen) == nil && i == 0:
-			return []string{fmt.Sprintf("The real packet was NOT seen at %s, where it was put in.", bridgeName(p.bridge))}, false
+			return []string{fmt.Sprintf("The real packet was NOT seen at %s, where it was injected.", bridgeName(p.bridge))}, false
 		case p.frame(seen) == nil && p.bridge == w.posts[i-1].bridge:
-			return append(text, fmt.Sprintf("The real %s has left %s, and the upstream router has NOT sent it back.", what, bridgeName(p.bridge))), false
+			return append(text, fmt.Sprintf("The real %s left %s, but the upstream router did NOT send it back.", what, bridgeName(p.bridge))), false
 		case p.frame(seen) == nil:
-			return append(text, fmt.Sprintf("The real %s was NOT seen at %s. It is lost after %s, where it %s.", what, bridgeName(p.bridge), bridgeName(w.posts[i-1].bridge), p.hop)), false
+			return append(text, fmt.Sprintf("The real %s was NOT seen at %s. It was lost after %s, where it %s.", what, bridgeName(p.bridge), bridgeName(w.posts[i-1].bridge), p.hop)), false
 		case first && isReset(p.frame(seen)):
-			text, works = append(text, fmt.Sprintf("The real answer is a reset: nothing listens at %s (%s).", w.exchange[1].packet.Source(), w.exchange[1].sender)), false
+			text, works = append(text, fmt.Sprintf("The real reply is a TCP reset: nothing listens at %s (%s).", w.exchange[1].packet.Source(), w.exchange[1].sender)), false
 		}
 		text = append(text, fmt.Sprintf("The real %s was seen at %s.", what, bridgeName(p.bridge)))
 	}
@@ -238,14 +238,14 @@ func (w watch) verdict(seen tap.Seen) (text []string, works bool) {
 // silence says what it may mean that no answer has come.
 func (w watch) silence() string {
 	answer := w.exchange[1]
-	text := fmt.Sprintf("NO answer came from %s (%s). ", answer.packet.Source(), answer.sender)
+	text := fmt.Sprintf("NO reply came from %s (%s). ", answer.packet.Source(), answer.sender)
 	if answer.sender.port != nil {
-		text += "Look inside the VM: does it run, with this address and a route back, and does its firewall allow the packet?"
+		text += "Check that the VM is running, has this address and a route back, and that its firewall allows the packet."
 	} else {
-		text += fmt.Sprintf("Look outside: has the upstream router the MAC %s and the same VLAN, and does the server run?", w.exchange[0].path.Packet.EthDst)
+		text += fmt.Sprintf("Check that the next hop has MAC %s and is in the same VLAN, and that the server is running.", w.exchange[0].path.Packet.EthDst)
 	}
 	if answer.packet.Protocol == flow.ProtoUDP {
-		text += " Many servers of UDP don't answer an empty datagram."
+		text += " Many UDP servers do not reply to an empty datagram."
 	}
 	return text
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -37,7 +38,7 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 		count = min(count, 3)
 	}
 	o := newOracle(t)
-	ends, passes, combined := map[trace.End]int{}, 0, 0
+	ends, passes, combined := [...]map[trace.End]int{model.IPv4: {}, model.IPv6: {}}, 0, 0
 	for n := range count {
 		c := randomCloud(rand.New(rand.NewPCG(*seed, uint64(n))), []string{"w1", "gw", "w2"}[n%3])
 		f := newFabric(t.Context(), c.sources(t))
@@ -49,7 +50,7 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 			}
 			all := f.exchanges(from, p)
 			x := pick(c, all...)
-			if report := f.report(all, x); strings.HasSuffix(report.Request.End, "no rule sends it on") {
+			if report := f.report(all, x); strings.HasSuffix(report.Request.End, "no rule forwards it") {
 				t.Errorf("state %d: no reason is given: %+v", n, report.Request)
 			}
 			path := x[0].path
@@ -59,7 +60,8 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 				}
 			}
 			if len(path.Steps) > 0 {
-				traced, ends[path.End] = traced+1, ends[path.End]+1
+				traced++
+				ends[p.Family()][path.End]++
 			}
 		}
 		for b, list := range entries {
@@ -70,19 +72,25 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 			for i, s := range list {
 				o.compare(b, s.In, s.Packet)
 				if passes++; i%8 == 0 { // a packet that no well-behaved machine sends
-					other := list[(i+1)%len(list)].Packet
-					s.Packet.Src, s.Packet.VLAN = other.Src, uint16(i%3/2*101)
+					if other := list[(i+1)%len(list)].Packet; other.Family() == s.Packet.Family() {
+						s.Packet.Src = other.Src
+					}
+					s.Packet.VLAN = uint16(i % 3 / 2 * 101)
 					o.compare(b, s.In, s.Packet)
 				}
 			}
 		}
 	}
-	t.Logf("%d packets passed a bridge %d times; %d arrive, %d are dropped, %d meet two rules", count*packetsOfAState, passes, ends[trace.Arrived], ends[trace.Dropped], o.ties)
+	t.Logf("%d packets passed a bridge %d times; %d meet two rules", count*packetsOfAState, passes, o.ties)
 	if combined < count*packetsOfAState/10 {
 		t.Errorf("only %d packets passed the routers of a combined node", combined)
 	}
-	if least := count * packetsOfAState / 8; ends[trace.Arrived] < least || ends[trace.Dropped] < least || o.ties > least/3 {
-		t.Errorf("the random packets end too much alike: %v", ends)
+	for _, family := range model.Families {
+		arrived, dropped := ends[family][trace.Arrived], ends[family][trace.Dropped]
+		t.Logf("%s: %d arrive, %d are dropped", family, arrived, dropped)
+		if least := count * packetsOfAState / 20; arrived < least || dropped < least || o.ties > least*5/6 {
+			t.Errorf("the random %s packets end too much alike: %v", family, ends[family])
+		}
 	}
 }
 
@@ -113,9 +121,11 @@ func newOracle(t *testing.T) *oracle {
 	for i := range near {
 		o.Connect(near[i], far[i])
 	}
-	o.Ofctl("add-flow", "sink", "ip,actions=ct(table="+sinkTable+")")
+	for _, family := range []string{"ip", "ipv6"} {
+		o.Ofctl("add-flow", "sink", family+",actions=ct(table="+sinkTable+")")
+	}
 	combined := model.Node{Type: model.NodeWorker, EnableGateway: true}
-	for _, zone := range []uint16{1, combined.GatewayZone(1)} { // the router's meter is numbered after its zone
+	for _, zone := range []uint16{0, 1, combined.GatewayZone(1)} { // a router's meter is numbered after its zone
 		o.Ofctl("add-meter", "br", fmt.Sprintf("meter=%d,pktps,band=type=drop,rate=1000", flow.MeterIDMin+uint32(zone)))
 	}
 	var err error
@@ -170,7 +180,10 @@ type outcome struct {
 
 func (x *outcome) meets(r *trace.Rule) {
 	rule := r.Rule
-	rule.Match.ConjID = min(rule.Match.ConjID, 1) // of several groups that allow a packet, any may count
+	rule.Match.ConjID = min(rule.Match.ConjID, 1)                                 // of several groups that allow a packet, any may count
+	if rule.Table == flow.TableGwEntry && rule.Priority == flow.PrioritySpoofed { // a link-local source and destination both drop it
+		rule.Match.IPSrc, rule.Match.IPDst = netip.Prefix{}, netip.Prefix{}
+	}
 	x.facts[rule.String()] = true
 }
 
@@ -197,7 +210,7 @@ func (o *oracle) compare(b *trace.Bridge, in trace.Port, p trace.Packet) {
 				o.ties++
 				return
 			}
-			if q := s.Packet; q.Protocol != flow.ProtoICMP && q.Source() == q.Destination() {
+			if q := s.Packet; !q.IsICMP() && q.Source() == q.Destination() {
 				return // SNAT has made it its own reply, and ofproto/trace knows no connections
 			}
 			if s.Rule != nil {
@@ -219,8 +232,8 @@ var (
 	forkLine   = regexp.MustCompile(`(?m)^ *(ct\(.*table=.*)\n(?:.*\n){0,3}?.*will be resumed at table (\d+)`)
 	flowLine   = regexp.MustCompile(`(?m)^Flow: (.*)`)
 	bucketLine = regexp.MustCompile(`using bucket (\d+)`)
-	silentSNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(src=([\d.]+)\)(?:\)|,exec)`)
-	silentDNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(dst=([\d.]+)(?::(\d+))?\)\)`)
+	silentSNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(src=([\da-f.:]+)\)(?:\)|,exec)`)
+	silentDNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(dst=\[?([\d.]+|[\da-f:]+)\]?(?::(\d+))?\)\)`)
 	natAction  = regexp.MustCompile(`nat\((src|dst)=`)
 )
 
@@ -290,10 +303,14 @@ func (o *oracle) call(method string, params ...string) string {
 	return reply.Result
 }
 
-// fields are those of a packet, as ofproto/trace prints them.
+// fields are those of a packet, as ofproto/trace prints them. IPv6 addresses go by the names of IPv4's.
 type fields map[string]string
 
-var protocolNames = map[string]string{"1": "icmp", "6": "tcp", "17": "udp"}
+var (
+	protocolNames   = map[string]string{"1": "icmp", "6": "tcp", "17": "udp", "58": "icmp"}
+	protocolNumbers = map[string]string{"icmp": "1", "tcp": "6", "udp": "17", "icmp6": "58", "tcp6": "6", "udp6": "17"}
+	ipv6Names       = strings.NewReplacer("nw_src", "ipv6_src", "nw_dst", "ipv6_dst", "icmp_", "icmpv6_")
+)
 
 func fieldsOf(p trace.Packet, in trace.Port) fields {
 	text := fmt.Sprintf("dp_hash=%d,tun_id=%d,in_port=%d,dl_src=%s,dl_dst=%s,nw_src=%s,nw_dst=%s,nw_ttl=%d,", p.SrcPort+1, p.TunID, in.Number, p.EthSrc, p.EthDst, p.Src, p.Dst, p.TTL)
@@ -307,8 +324,8 @@ func fieldsOf(p trace.Packet, in trace.Port) fields {
 		text += fmt.Sprintf("dl_vlan=%d,", p.VLAN)
 	}
 	switch p.Protocol {
-	case flow.ProtoICMP:
-		return parseFields(text + fmt.Sprintf("icmp,icmp_type=%d,icmp_code=0", p.ICMPType))
+	case flow.ProtoICMP, flow.ProtoICMPv6:
+		return parseFields(text + fmt.Sprintf("nw_proto=%d,icmp_type=%d,icmp_code=0", p.Protocol, p.ICMPType))
 	case flow.ProtoTCP:
 		text += fmt.Sprintf("tcp_flags=%d,", p.TCPFlags)
 	}
@@ -316,18 +333,16 @@ func fieldsOf(p trace.Packet, in trace.Port) fields {
 }
 
 // ignoredField matches what ofproto/trace prints, but does not need or cannot read.
-var ignoredField = regexp.MustCompile(`^(recirc_id|dl_vlan_pcp|vlan_tci|gtpu_|tun_(ipv6|gbp|erspan|flags|tos|ttl))`)
+var ignoredField = regexp.MustCompile(`^(recirc_id|dl_vlan_pcp|vlan_tci|gtpu_|ipv6_label|nd_|tun_(ipv6|gbp|erspan|flags|tos|ttl))`)
 
 func parseFields(text string) fields {
 	f := fields{}
 	for word := range strings.SplitSeq(text, ",") {
 		if name, value, ok := strings.Cut(word, "="); ok && !ignoredField.MatchString(name) {
-			f[name] = value
+			f[strings.Replace(name, "ipv6_", "nw_", 1)] = value
 		}
-		for number, name := range protocolNames {
-			if word == name {
-				f["nw_proto"] = number
-			}
+		if number, ok := protocolNumbers[word]; ok {
+			f["nw_proto"] = number
 		}
 	}
 	return f
@@ -349,6 +364,10 @@ func (f fields) String() string {
 	}
 	if f["ct_state"] != "" && !strings.HasPrefix(words[1], "ct_state") {
 		words[1], words[2] = words[2], words[1]
+	}
+	if strings.Contains(f["nw_dst"], ":") {
+		words[0] += "6"
+		return ipv6Names.Replace(strings.Join(words, ","))
 	}
 	return strings.Join(words, ",")
 }

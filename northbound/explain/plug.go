@@ -21,6 +21,8 @@ type plug struct {
 	others []trace.Port
 	// guessed says that the VM may be on another interface or worker.
 	guessed bool
+	// assumed says that nothing ties the VM to port: it is only an unbound interface that fits.
+	assumed bool
 	// trouble says why no packet passes, and unbound why the interface that names the port is not bound to it.
 	trouble, unbound string
 }
@@ -38,7 +40,7 @@ func (f *fabric) plugOf(p *model.Port) plug {
 	named := decide.InterfacesOf(f.DB, p)
 	switch {
 	case len(attachments) == 0 && missing != nil:
-		return plug{trouble: fmt.Sprintf("the port of %s has no effect: it waits for %s", vmName(p), missing.Message)}
+		return plug{trouble: fmt.Sprintf("the port of %s is not ready: it waits for %s", vmName(p), missing.Message)}
 	case len(attachments) > 0 && attachments[0].Interface != "":
 		a := attachments[0]
 		x := plug{bridge: f.bridgeOf(a.Switch)}
@@ -64,7 +66,7 @@ func (f *fabric) needsNoRules(p *model.Port) bool {
 }
 
 func unplaced(p *model.Port) string {
-	return fmt.Sprintf("kvnet doesn't know where %s runs: no interface is marked with its MAC %s, and its deviceId names no worker", vmName(p), p.MAC)
+	return fmt.Sprintf("kvnet does not know where %s runs: no interface has its MAC %s as attached-mac, and its deviceId names no worker", vmName(p), p.MAC)
 }
 
 // misplugged is the plug of an unbound port on an interface that names it.
@@ -105,17 +107,20 @@ func (f *fabric) assumed(p *model.Port, attachments []handlers.Attachment) plug 
 		for _, name := range f.unboundFor(a) {
 			b := f.bridgeOf(a.Switch)
 			switch port, _ := b.Port(flow.NamedPort(name)); {
-			case hasLearned(b, p.MAC, port):
+			case slices.Contains(learnedOn(b, port), p.MAC):
 				return plug{bridge: b, port: port}
 			case sender.at(b, port):
 			case first.bridge == nil:
-				first = plug{bridge: b, port: port}
+				first = plug{bridge: b, port: port, assumed: true, guessed: len(learnedOn(b, port)) > 0}
 			case first.bridge == b:
 				first.guessed, first.others = true, append(first.others, port)
 			default:
 				first.guessed = true
 			}
 		}
+	}
+	if first.assumed {
+		f.assumedPorts[bridgePort{first.bridge, first.port.Name}] = true
 	}
 	if first.bridge == nil && !anywhere {
 		a := attachments[0]
@@ -145,12 +150,29 @@ func (f *fabric) unboundFor(a handlers.Attachment) (names []string) {
 	return names
 }
 
-// hasLearned reports whether a bridge has learned that a MAC is behind a port.
-func hasLearned(b *trace.Bridge, mac model.MAC, port trace.Port) bool {
-	return slices.ContainsFunc(b.Rules, func(r trace.Rule) bool {
-		return r.Table == flow.TableLearned && r.Match.EthDst == mac && slices.ContainsFunc(r.Actions, func(a flow.Action) bool {
-			o, ok := a.(flow.Output)
-			return ok && o.Port == flow.NumberedPort(port.Number)
-		})
-	})
+// learnedOn returns the MACs that a bridge has learned on a port.
+func learnedOn(b *trace.Bridge, port trace.Port) (macs []model.MAC) {
+	toPort := func(a flow.Action) bool {
+		o, ok := a.(flow.Output)
+		return ok && o.Port == flow.NumberedPort(port.Number)
+	}
+	for _, r := range b.Rules {
+		if r.Table == flow.TableLearned && slices.ContainsFunc(r.Actions, toPort) {
+			macs = append(macs, r.Match.EthDst)
+		}
+	}
+	return macs
+}
+
+// isAssumed reports whether the trace has only picked an interface for a VM. Its name could be another VM's, so no text shows it.
+func (f *fabric) isAssumed(b *trace.Bridge, p trace.Port) bool {
+	return f.assumedPorts[bridgePort{b, p.Name}] || p.Name == "" && p.Number == 0
+}
+
+// interfaceName names the interface of a VM in a sentence.
+func (f *fabric) interfaceName(b *trace.Bridge, p trace.Port) string {
+	if f.isAssumed(b, p) {
+		return "the VM's interface"
+	}
+	return "interface " + portName(p)
 }

@@ -18,6 +18,7 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
+	"kvnet/southbound/trace"
 )
 
 // cloud is a random state. Its pools are small, so that packets often meet rules.
@@ -91,7 +92,48 @@ func randomCloud(r *rand.Rand, gateway string) *cloud {
 			o.Bandwidth = limit
 		}
 	}
+	c.addIPv6()
 	return c
+}
+
+// addIPv6 makes most objects dual-stack.
+func (c *cloud) addIPv6() {
+	c.senders = append(c.senders, "2001:db8::5", "fd00:a:1::99", "fd00:ac:1000::50", "fd00:77::5", "fe80::ff:fe00:10b")
+	c.services = append(c.services, "2001:db8::5", "fd00:a:1::1", "fd00:a:2::1", "fd00:a:2::99", "fd00:ac:1000::50", "fd00:77::5", "fe80::ff:fe00:10c", "fe80::a00:101")
+	var router *model.Router
+	for _, o := range c.objects {
+		switch o := o.(type) {
+		case *model.Network:
+			if o.ID == "ext" {
+				o.RoutedPrefixes = []netip.Prefix{netip.MustParsePrefix("fd00:a::/32")}
+			}
+			if o.ID != "n2" || c.usually() {
+				o.CIDR6, o.IPv6Mode = cidr6Of(o.Prefix()), pick(c, model.ModeDHCPv6, model.ModeDHCPv6, model.ModeSLAAC)
+			}
+			if o.CIDR6.IsValid() && !o.Type.IsTunnel() && !c.usually() {
+				o.IPv6Mode = model.ModeExternal
+			}
+		case *model.Router:
+			router = o
+			o.Routes = append(o.Routes, route("fd00:77::/64", netip.MustParseAddr(pick(c, "fd00:a:2::a00:20c", "fd00:ac:1000::50"))))
+		case *model.RouterStatus:
+			if c.usually() {
+				connect6(router, o, netip.MustParsePrefix("fd00:a:1::/64"), netip.MustParsePrefix("fd00:a:2::/64"))
+			}
+		case *model.LoadBalancer:
+			o.VIP6 = model.DerivedVIP6
+		case *model.SecurityGroup:
+			for _, r := range o.Rules {
+				if r.EtherType = new("IPv6"); r.RemoteIPPrefix.IsValid() {
+					r.RemoteIPPrefix = cidr6Of(r.RemoteIPPrefix)
+				}
+				if r.PortRangeMin != nil && *r.PortRangeMin == 8 {
+					r.PortRangeMin = new(int32(trace.EchoRequest6))
+				}
+				o.Rules = append(o.Rules, r)
+			}
+		}
+	}
 }
 
 func (c *cloud) addGroup(n int) {
@@ -170,7 +212,7 @@ func (c *cloud) addBalancer(n int) {
 }
 
 func (c *cloud) query() api.TraceQuery {
-	return api.TraceQuery{From: pick(c, c.senders...), To: pick(c, c.services...), Protocol: pick(c, "TCP", "TCP", "UDP", "ICMP"),
+	return api.TraceQuery{From: pick(c, c.senders...), To: pick(c, c.services...), Protocol: pick(c, "TCP", "TCP", "UDP", "ICMP"), Family: pick(c, model.IPv4, model.IPv4, model.IPv6),
 		Port: pick[uint16](c, 79, 80, 80, 80, 81, 8080), SourcePort: pick(c, 80, 600, uint16(1024+c.IntN(60000)), uint16(1024+c.IntN(60000)))}
 }
 

@@ -68,7 +68,7 @@ func TestTraceSaysWhereAPacketEndsAndWhy(t *testing.T) {
 		want   string
 	}{
 		{"tunnel network on br-int", vxlan, func(*site) {}, "b", true, "patch port tun-to-int to br-int of w2"},
-		{"two unbound ports on a worker", vlan, func(s *site) { s.unbind(0, 0, 101); s.unbind(1, 0, 101) }, "b", true, "behind tap-b on w1"},
+		{"two unbound ports on a worker", vlan, func(s *site) { s.unbind(0, 0, 101); s.unbind(1, 0, 101) }, "b", true, "behind an unbound interface of w1"},
 		{"unbound port of a tunnel network", vxlan, func(s *site) { s.unbind(1, 1, 0) }, "b", true, "arrives at VM b on w2"},
 		{"no interface with the tag", vlan, func(s *site) { s.unbind(1, 1, 102) }, "b", false, "br-int of w2 has no interface for VM b"},
 		{"learning bridges", vlan, func(s *site) {
@@ -81,7 +81,7 @@ func TestTraceSaysWhereAPacketEndsAndWhy(t *testing.T) {
 			s.bound[1].Targets = []model.Plug{{DeviceID: device(0xa1), Interface: "tap-b", Bridge: model.BridgeIntegration}}
 		}, "b", true, "arrives at VM b on w2"},
 		{"virtual address", vxlan, func(s *site) { virtual(s); s.bound[1].VirtualIPs = []netip.Addr{ip(10, 0, 1, 100)} }, "10.0.1.100", true, "arrives at VM b"},
-		{"unannounced virtual address", vxlan, virtual, "10.0.1.100", false, "VM b is allowed it, but has not announced it"},
+		{"unannounced virtual address", vxlan, virtual, "10.0.1.100", false, "VM b has it in allowedAddresses, but has not announced it"},
 		{"substitute MAC", vlan, func(s *site) { s.add(&model.Router{Name: "older", MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}}) }, "10.0.1.1", true, "Router r uses the MAC 6a:"},
 		{"taken address", vlan, func(s *site) { s.add(&model.Port{NetworkID: "n", MAC: model.MAC{2}, IP: s.a.IP}) }, "b", false, "(port security): VM a may not send from 10.0.1.11"},
 		{"egress group", vlan, func(s *site) { s.a.SecurityGroups = []string{"none"} }, "b", false, "(egress groups): no rule of security group none lets ICMP out"},
@@ -133,8 +133,8 @@ func TestOnlyLocalVMsReachACombinedNodeWhoseUplinkIsDown(t *testing.T) {
 	sources.DB = db.Snapshot()
 	for _, c := range [][3]string{
 		{"a", "10.0.1.1", "arrives at VM a"},
-		{"a", "b", "interface eth1 of w1 to physical network lan is down"},
-		{"b", "10.0.1.1", "interface eth1 of w1 to physical network lan is down"},
+		{"a", "b", "interface eth1 of w1, the uplink to physical network lan, is down"},
+		{"b", "10.0.1.1", "interface eth1 of w1, the uplink to physical network lan, is down"},
 	} {
 		got, err := Trace(t.Context(), sources, api.TraceQuery{From: c[0], To: c[1], Protocol: model.ProtocolICMP})
 		if err != nil || !strings.Contains(got.Request.End, c[2]) {

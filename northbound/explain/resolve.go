@@ -29,7 +29,7 @@ func (m machine) String() string {
 	case m.port != nil:
 		return vmName(m.port)
 	case m.network != nil:
-		return "a machine in network " + m.network.ID
+		return "a host in network " + m.network.ID
 	}
 	return outside
 }
@@ -37,8 +37,8 @@ func (m machine) String() string {
 // outside is the name of a sender that has the address of the upstream router.
 const outside = "outside"
 
-// anybody is its address if there is no upstream router (RFC 5737).
-var anybody = netip.MustParseAddr("198.51.100.99")
+// anybody is its address in each family if there is no upstream router (RFC 5737, RFC 3849).
+var anybody = [...]netip.Addr{netip.MustParseAddr("198.51.100.99"), netip.MustParseAddr("2001:db8:ffff::99")}
 
 func vmName(p *model.Port) string { return "VM " + cmp.Or(p.QualifiedVMName(), p.Key()) }
 
@@ -48,93 +48,135 @@ func invalid(format string, args ...any) error {
 
 // resolve returns the sender and the packet that a query means.
 func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet, err error) {
+	family, err := familyOf(q)
+	if err != nil {
+		return from, p, err
+	}
 	p = trace.Packet{Protocol: flow.ProtoUDP, SrcPort: cmp.Or(q.SourcePort, usualSourcePort), DstPort: q.Port}
 	switch q.Protocol {
 	case model.ProtocolTCP:
 		p.Protocol, p.TCPFlags = flow.ProtoTCP, flow.TCPSyn
 	case model.ProtocolICMP:
-		p = trace.Packet{Protocol: flow.ProtoICMP, ICMPType: trace.EchoRequest}
+		p = trace.Ping(family)
 	}
-	if from, p.Src, err = sender(db, q.From); err != nil {
+	if from, p.Src, err = sender(db, q.From, family); err != nil {
 		return from, p, err
 	}
-	if from.port != nil && isDHCPRequest(p) && q.To == limitedBroadcast.String() {
-		if handlers.ForwardsDHCP(db.View, from.port) {
+	if p.Dst = parseAddress(q.To); from.port != nil && isDHCPRequest(p) && (p.Dst == limitedBroadcast || p.Dst == allDHCPv6Servers) {
+		if view := db.In(family); view.Port(from.port.MAC) != nil && handlers.ForwardsDHCP(view, from.port) {
 			return from, p, invalid("to: kvnet floods the DHCP requests of %s to a server in its network: trace to that server's address", from)
 		}
-		p.Src, p.Dst = netip.IPv4Unspecified(), limitedBroadcast
+		if p.Src = netip.IPv4Unspecified(); family == model.IPv6 {
+			p.Src = from.port.LinkLocalAddress()
+		}
 		return from, p, nil
 	}
 	var network string
-	if p.Dst, network, err = destination(db, q.To); err != nil {
+	if p.Dst, network, err = destination(db, q.To, family); err != nil {
+		return from, p, err
+	}
+	if err := linkLocalSource(from, &p); err != nil {
 		return from, p, err
 	}
 	if from == (machine{}) {
 		if vm := forwarder(db, p.Src, p.Dst); vm != nil {
-			from = machine{vm, db.Network(vm.NetworkID)}
+			from = machine{db.Port(vm.MAC), db.Network(vm.NetworkID)}
 		} else {
 			p.Dst = publicAddress(db, network, p.Dst)
 		}
 	}
 	if !p.Src.IsValid() {
-		p.Src = anybody
-		if r := routerOutside(db, p.Dst); r != nil && r.Peer != nil && r.Peer.IP.Is4() {
+		p.Src = anybody[family]
+		if r := routerOutside(db, p.Dst); r != nil && r.Peer != nil && family.Has(r.Peer.IP) && !isLinkLocal6(r.Peer.IP) {
 			p.Src = r.Peer.IP
 		}
 	}
 	if p.Src == p.Dst {
-		return from, p, invalid("to: %s is the sender's own address, so the packet comes to no switch", p.Dst)
+		return from, p, invalid("to: %s is the sender's own address, so the packet never reaches a switch", p.Dst)
 	}
 	return from, p, nil
 }
 
-func sender(db state.Snapshot, name string) (machine, netip.Addr, error) {
+// familyOf returns the family of a query's packet.
+func familyOf(q api.TraceQuery) (model.Family, error) {
+	from, to := parseAddress(q.From), parseAddress(q.To)
+	switch {
+	case q.Family == model.IPv4 && !from.Is6() && !to.Is6():
+		return model.IPv4, nil
+	case from.Is4():
+		return 0, invalid("from: %s is an IPv4 address, but the trace is for IPv6", from)
+	case to.Is4():
+		return 0, invalid("to: %s is an IPv4 address, but the trace is for IPv6", to)
+	}
+	return model.IPv6, nil
+}
+
+// parseAddress returns an invalid address for a name.
+func parseAddress(text string) netip.Addr {
+	ip, _ := netip.ParseAddr(text)
+	return ip.WithZone("").Unmap()
+}
+
+func sender(db state.Snapshot, name string, family model.Family) (machine, netip.Addr, error) {
 	if name == outside {
 		return machine{}, netip.Addr{}, nil
 	}
-	ip, _ := netip.ParseAddr(name)
-	ports := portsNamed(db, name)
-	if ip.Is4() {
-		for n := range db.Networks() {
-			if p := db.HolderOfAddress(n.ID, ip); p != nil {
-				ports = append(ports, handlers.WithAddress(p, ip))
+	ip, ports, view := parseAddress(name), portsNamed(db, name), db.In(family)
+	if p := withLinkLocal(db, ip); p != nil {
+		ports = append(ports, p)
+	} else if ip.IsValid() {
+		for n := range view.Networks() {
+			if p := view.HolderOfAddress(n.ID, ip); p != nil {
+				ports = append(ports, db.Port(p.MAC))
 			}
 		}
 	}
 	switch {
 	case len(ports) > 0:
 		p, err := onePort("from", name, ports)
+		if err == nil && !ip.IsValid() {
+			ip, err = addressOf(db, "from", p, family)
+		}
 		if err != nil {
 			return machine{}, ip, err
 		}
-		return machine{db.Port(p.MAC), db.Network(p.NetworkID)}, p.IP, nil
-	case !ip.IsGlobalUnicast() || !ip.Is4():
-		return machine{}, ip, invalid("from: %q is not a VM, the MAC of a port, a unicast IPv4 address or the word %s", model.Shown(name), outside)
+		return machine{p, db.Network(p.NetworkID)}, ip, nil
+	case isLinkLocal6(ip):
+		return machine{}, ip, invalid("from: %s is not the link-local address that follows from the MAC of a port", ip)
+	case !ip.IsGlobalUnicast():
+		return machine{}, ip, invalid("from: %q is not a VM, the MAC of a port, a unicast IP address or the word %s", model.Shown(name), outside)
 	}
-	for n := range db.Networks() {
+	for n := range view.Networks() {
 		if n.Type.IsTunnel() && n.Prefix().Contains(ip) {
-			return machine{}, ip, invalid("from: %s is in network %s, and no port has it", ip, n.ID)
+			return machine{}, ip, invalid("from: %s is in network %s, but no port has that address", ip, n.ID)
 		}
 	}
 	return machine{network: providerNetwork(db, ip)}, ip, nil
 }
 
 // destination returns the address that a name stands for, and the network of a VM or a balancer.
-func destination(db state.Snapshot, name string) (ip netip.Addr, network string, err error) {
-	ip, _ = netip.ParseAddr(name)
+func destination(db state.Snapshot, name string, family model.Family) (ip netip.Addr, network string, err error) {
+	ip = parseAddress(name)
 	if ports := portsNamed(db, name); len(ports) > 0 {
 		p, err := onePort("to", name, ports)
+		if err == nil {
+			ip, err = addressOf(db, "to", p, family)
+		}
 		if err != nil {
 			return ip, "", err
 		}
-		ip, network = p.IP, p.NetworkID
-	} else if lb := db.LoadBalancer(name); lb != nil {
+		network = p.NetworkID
+	} else if lb := db.In(family).LoadBalancer(name); lb != nil {
 		ip, network = lb.VIP, lb.NetworkID
+	} else if lb := db.LoadBalancer(name); lb != nil {
+		return ip, "", invalid("to: load balancer %s has no IPv6 address: %s", lb.Name, whyNoVIP6(db, lb))
 	} else if f := db.FloatingIP(name); f != nil {
-		ip = f.FloatingIP
+		if ip = f.FloatingIP; family == model.IPv6 {
+			return ip, "", invalid("to: floating IP %s has no IPv6 address: IPv6 is routed without NAT, so trace to the VM or the load balancer", f.ID)
+		}
 	}
-	if !ip.Is4() || !ip.IsGlobalUnicast() && !ip.IsLinkLocalUnicast() {
-		return ip, "", invalid("to: %q is not a VM, a load balancer, a floating IP or a unicast IPv4 address", model.Shown(name))
+	if !family.Has(ip) || !ip.IsGlobalUnicast() && !ip.IsLinkLocalUnicast() {
+		return ip, "", invalid("to: %q is not a VM, a load balancer, a floating IP or a unicast IP address", model.Shown(name))
 	}
 	return ip, network, nil
 }
@@ -142,7 +184,7 @@ func destination(db state.Snapshot, name string) (ip netip.Addr, network string,
 // publicAddress returns the floating IP of an address in a network, or the address if it has none.
 func publicAddress(db state.Snapshot, network string, ip netip.Addr) netip.Addr {
 	for f := range db.FloatingIPsByFixed(ip.String()) {
-		if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, network) && f.FloatingIP.Is4() {
+		if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, network) && f.FloatingIP.Is4() && ip.Is4() {
 			return f.FloatingIP
 		}
 	}
@@ -177,28 +219,39 @@ func onePort(field, name string, ports []*model.Port) (*model.Port, error) {
 			}
 			choices = append(choices, choice)
 		}
-		return nil, invalid("%s: %q means %d ports; name one %s: %s", field, model.Shown(name), len(ports), ways, strings.Join(choices, ", "))
-	}
-	if !ports[0].IP.Is4() {
-		return nil, invalid("%s: port %s of %s has no IPv4 address", field, ports[0].MAC, vmName(ports[0]))
+		return nil, invalid("%s: %q matches %d ports; name one %s: %s", field, model.Shown(name), len(ports), ways, strings.Join(choices, ", "))
 	}
 	return ports[0], nil
 }
 
+// addressOf returns the address of a port in a family.
+func addressOf(db state.Snapshot, field string, p *model.Port, family model.Family) (netip.Addr, error) {
+	switch in := db.In(family).Port(p.MAC); {
+	case in == nil:
+		return netip.Addr{}, invalid("%s: %s has no IPv6 address: network %s has no cidr6", field, vmName(p), p.NetworkID)
+	case !family.Has(in.IP):
+		return netip.Addr{}, invalid("%s: port %s of %s has no IPv4 address", field, p.MAC, vmName(p))
+	default:
+		return in.IP, nil
+	}
+}
+
 // providerNetwork returns a FLAT or VLAN network that has an address and is not outside, or nil.
 func providerNetwork(db state.Snapshot, ip netip.Addr) *model.Network {
-	for n := range db.Networks() {
+	for n := range viewOf(db, ip).Networks() {
 		if !n.Type.IsTunnel() && n.Prefix().Contains(ip) && len(slices.Collect(db.RoutersByExternal(n.ID))) == 0 {
-			return n
+			return db.Network(n.ID)
 		}
 	}
 	return nil
 }
 
 // routerOutside returns the router that has an address as a floating IP, for SNAT or in a routed prefix, or nil.
-func routerOutside(db state.Snapshot, ip netip.Addr) *model.Router {
+// It is the router in the view of the address's family.
+func routerOutside(snapshot state.Snapshot, ip netip.Addr) *model.Router {
+	db := viewOf(snapshot, ip)
 	for r := range db.Routers() {
-		if r.SNATIP() == ip && handlers.CheckSNATAddress(db.View, r) == nil {
+		if r.SNATIP() == ip && handlers.CheckSNATAddress(db, r) == nil {
 			return r
 		}
 	}
@@ -211,9 +264,9 @@ func routerOutside(db state.Snapshot, ip netip.Addr) *model.Router {
 }
 
 // routerRouting returns the router that routes an address without NAT, or nil.
-func routerRouting(db state.Snapshot, ip netip.Addr) *model.Router {
+func routerRouting(db state.View, ip netip.Addr) *model.Router {
 	for r := range db.RoutersWithRouteExternal() {
-		if _, ok := handlers.RoutingTableOf(db.View, r.Name).RoutedWith(ip); ok {
+		if _, ok := handlers.RoutingTableOf(db, r.Name).RoutedWith(ip); ok {
 			return r
 		}
 	}
@@ -221,7 +274,7 @@ func routerRouting(db state.Snapshot, ip netip.Addr) *model.Router {
 }
 
 // routerOf returns the router of a network, or nil.
-func routerOf(db state.Snapshot, network string) *model.Router {
+func routerOf(db state.View, network string) *model.Router {
 	for r := range db.RoutersByInternal(network) {
 		return r
 	}

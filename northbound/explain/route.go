@@ -43,9 +43,9 @@ func (f *fabric) workerStep(s trace.Step, after trace.Packet) string {
 		}
 		return "the destination runs on this node"
 	case s.Table == flow.TableArrival && !s.Rule.Match.EthSrc.IsZero() && s.Rule.Match.EthSrc == handlers.GatewayMarker(after.EthSrc):
-		return "it is marked as sent by a gateway, and gets the router's MAC back"
+		return "it comes from a gateway, restores the router's MAC as the source"
 	case s.Table == flow.TableArrival && len(s.Rule.Actions) > 0:
-		return "records whether this connection to a balancer's member came through a gateway"
+		return "records whether this connection to a load balancer member came through a gateway"
 	case r == nil:
 		return ""
 	case s.Table == flow.TableForward && s.Rule.Goto == flow.TableOutput:
@@ -53,7 +53,7 @@ func (f *fabric) workerStep(s trace.Step, after trace.Packet) string {
 	case slices.Equal(s.Rule.Actions, handlers.ToGateway) && s.Table == flow.TableRouteTracked:
 		return "the connection did not arrive directly, so the reply returns through the gateway of router " + r.Name
 	case slices.Equal(s.Rule.Actions, handlers.ToGateway):
-		return "leaves it to the gateway of router " + r.Name
+		return "passes it to the gateway of router " + r.Name
 	case s.Table == flow.TableRouteTracked:
 		return "the connection arrived directly, so the reply needs no gateway"
 	case s.Table != flow.TableRoute:
@@ -66,7 +66,7 @@ func (f *fabric) workerStep(s trace.Step, after trace.Packet) string {
 	if route, ok := f.staticRoute(r, s); ok {
 		text += " by " + routeName(route)
 	}
-	return text + ", decrements the TTL"
+	return text + ", decrements the " + ttlName(after)
 }
 
 // gatewayStep is routeStep for the bridge that runs routers.
@@ -74,7 +74,7 @@ func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
 	switch s.Table {
 	case flow.TableGwTTL:
 		if after.TTL < s.Packet.TTL {
-			return "decrements the TTL"
+			return "decrements the " + ttlName(after)
 		}
 	case flow.TableGwRoutes:
 		if route, ok := f.staticRoute(f.DB.RouterByMAC(s.Packet.EthDst), s); ok {
@@ -87,20 +87,20 @@ func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
 		case flow.PriorityRoutedInbound:
 			return fmt.Sprintf("accepts it for the routed prefix %s, without NAT", s.Rule.Match.IPDst)
 		case flow.PriorityRoutedHairpin:
-			return "it is for a floating IP of the same router, so it passes SNAT"
+			return "it is for a floating IP of the same router, so SNAT applies"
 		case flow.PriorityWithinNetwork:
 			return "routes it back into the network that it came from"
 		}
 	case flow.TableGwSNATPort:
 		if s.Rule.Priority == flow.PriorityException {
-			return "checks with a copy whether SNAT has kept the source port"
+			return "checks whether SNAT has kept the source port"
 		}
 	case flow.TableGwNextHop:
 		switch {
-		case s.Rule.Goto == flow.TableGwExternal:
+		case s.Rule.Goto == flow.TableGwExternal, after.Dst.Is6() && s.Rule.Priority == flow.PriorityFallback:
 			return "the next hop is the upstream router"
 		case s.Rule.Match.IPDst.IsValid():
-			return fmt.Sprintf("%s is in the external network, so it is its own next hop", s.Packet.Dst)
+			return fmt.Sprintf("%s is in the external network, so it is reached directly", s.Packet.Dst)
 		case s.Rule.Goto == flow.TableGwNeighbour:
 			return "the next hop is that of the static route"
 		}
@@ -114,16 +114,16 @@ func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
 		}
 	case flow.TableGwLearned:
 		if after.EthDst == strangerMAC {
-			f.note("The trace assumes that the next hop in the external network answers ARP. Until it has, packets go to the upstream router.")
+			f.note("The trace assumes that the next hop in the external network responds to %s. Until it has, packets go to the upstream router.", resolution(after.Dst))
 			return "addresses it to the MAC that the gateway learns from the next hop"
 		}
 		return fmt.Sprintf("addresses it to %s, which the gateway has learned from the next hop", after.EthDst)
 	case flow.TableGwResolved:
 		if s.Rule.Goto == flow.TableGwMetered {
-			return "the next hop's MAC is not known yet: kvnet asks for it, and this packet goes to the upstream router"
+			return "the next hop's MAC is not known yet: kvnet resolves it, and this packet goes to the upstream router"
 		}
 	case flow.TableGwReenter:
-		return "takes it in again as if it came from the external network"
+		return "loops it back as if it came from the external network"
 	}
 	return ""
 }
@@ -142,7 +142,7 @@ func checksLength(r *trace.Rule) string {
 // staticRoute returns the route of a router that the rule of a step was made from. r may be nil.
 func (f *fabric) staticRoute(r *model.Router, s trace.Step) (handlers.Route, bool) {
 	if r != nil && s.Rule != nil {
-		for _, route := range handlers.RoutingTableOf(f.DB.View, r.Name).Routes {
+		for _, route := range handlers.RoutingTableOf(viewOf(f.DB, s.Packet.Dst), r.Name).Routes {
 			if s.Rule.Priority == flow.PriorityRoute(route.Destination.Bits()) && s.Rule.Match.IPDst == handlers.MatchPrefix(route.Destination) {
 				return route, true
 			}
@@ -158,35 +158,36 @@ func routeName(r handlers.Route) string {
 // whyNoNextHop says why a static route of a router drops a packet.
 func (f *fabric) whyNoNextHop(r *model.Router, route handlers.Route) string {
 	why := fmt.Sprintf("router %s has %s, but ", r.Name, routeName(route))
-	switch vm := f.DB.HolderOfAddress(route.Via, route.Nexthop); {
+	switch vm := viewOf(f.DB, route.Nexthop).HolderOfAddress(route.Via, route.Nexthop); {
 	case route.Via == "":
 		return why + "none of its networks has that address"
 	case route.External:
-		return why + "only packets from inside follow it"
+		return why + "that route applies only to packets from its internal networks"
 	case vm == nil:
 		return why + f.unowned(route.Via, route.Nexthop)
 	default:
-		return why + "no path to " + vmName(vm)
+		return why + "cannot reach " + vmName(vm)
 	}
 }
 
 // noteNextHop notes that a request ends at a VM that is only the next hop of a static route.
 func (f *fabric) noteNextHop(request leg) {
 	vm, dst := f.receiver(request.path).port, request.path.Packet.Dst
-	if !request.arrives() || vm == nil || vm.IP == dst {
+	if !request.arrives() || vm == nil || vm.IP == dst || isLinkLocal6(dst) {
 		return
 	}
-	if n := f.DB.Network(vm.NetworkID); n != nil && !n.Prefix().Contains(dst) {
-		f.note("%s is the next hop to %s. The trace assumes that it forwards the packet, and that the answer returns through it.", vmName(vm), dst)
+	if n := viewOf(f.DB, dst).Network(vm.NetworkID); n != nil && !n.Prefix().Contains(dst) {
+		f.note("%s is the next hop to %s. The trace assumes that it forwards the packet, and that the reply returns through it.", vmName(vm), dst)
 	}
 }
 
 // forwarder returns the VM that forwards packets from src to dst, because a static route leads through it
 // to src. It returns nil if there is none, or if routers disagree.
-func forwarder(db state.Snapshot, src, dst netip.Addr) *model.Port {
+func forwarder(snapshot state.Snapshot, src, dst netip.Addr) *model.Port {
+	db := viewOf(snapshot, dst)
 	var others []*model.Port
 	for r := range db.Routers() {
-		table := handlers.RoutingTableOf(db.View, r.Name)
+		table := handlers.RoutingTableOf(db, r.Name)
 		var best *handlers.Route
 		for i, route := range table.Routes {
 			if route.Destination.Contains(src) && (best == nil || route.Destination.Bits() > best.Destination.Bits()) {
@@ -204,18 +205,23 @@ func forwarder(db state.Snapshot, src, dst netip.Addr) *model.Port {
 			others = append(others, vm)
 		}
 	}
-	if len(others) != 1 || routerOutside(db, dst) != nil {
+	if len(others) != 1 || routerOutside(snapshot, dst) != nil {
 		return nil
 	}
 	return others[0]
 }
 
-// isUpstream reports whether a MAC is that of the upstream router of some router.
-func (f *fabric) isUpstream(mac model.MAC) bool {
-	for r := range f.DB.Routers() {
-		if handlers.SiteOf(f.DB.View, r.Name).PeerMAC == mac {
+// isUpstream reports whether a packet is addressed to the upstream router of some router. Only the switches know the
+// MAC of an IPv6 next hop, so there it is any packet that is neither for a gateway nor for an external network itself.
+func (f *fabric) isUpstream(p trace.Packet) bool {
+	db := viewOf(f.DB, p.Dst)
+	for r := range db.Routers() {
+		switch site := handlers.SiteOf(db, r.Name); {
+		case p.Dst.Is4() && site.PeerMAC == p.EthDst:
 			return true
+		case p.Dst.Is6() && (site.ExternalMAC == p.EthDst || handlers.RoutingTableOf(db, r.Name).External.Prefix.Contains(p.Dst)):
+			return false
 		}
 	}
-	return false
+	return p.Dst.Is6()
 }

@@ -65,8 +65,8 @@ func TestTraceFollowsARouter(t *testing.T) {
 			balanced(s)
 			lb, _ := s.objects[len(s.objects)-2].(*model.LoadBalancer)
 			lb.PreserveClientAddress = true
-		}, "b", "lb", true, "the member is its own client, so it sees the source 10.0.2.1:"},
-		{"a load balancer with another MTU", func(s *site) { balanced(s); s.setMTU("m", 9000) }, "a", "lb", false, "workers do not balance this packet"},
+		}, "b", "lb", true, "the member connects to itself, so the source changes to 10.0.2.1:"},
+		{"a load balancer with another MTU", func(s *site) { balanced(s); s.setMTU("m", 9000) }, "a", "lb", false, "load balancer lb needs one for this packet"},
 		{"outside", func(*site) {}, "a", "203.0.113.5", true, "the next hop is the upstream router"},
 		{"out without NAT", routed, "b", "203.0.113.5", true, "routes 10.0.2.0/24 to the external network without NAT"},
 		{"in without NAT", routed, "outside", "b", true, "accepts it for the routed prefix 10.0.2.0/24"},
@@ -74,18 +74,18 @@ func TestTraceFollowsARouter(t *testing.T) {
 		{"a routed VM to its router's floating IP", func(s *site) {
 			routed(s)
 			s.add(&model.FloatingIP{ID: "f", RouterName: "r", FloatingIP: ip(172, 16, 0, 12), VMName: new("a"), FixedIP: s.a.IP})
-		}, "b", "f", true, "so it passes SNAT"},
+		}, "b", "f", true, "so SNAT applies"},
 		{"smaller MTU", func(s *site) { s.network.MTU = 1400; s.setMTU("m", 9000) }, "b", "a", true, "fits the next network's MTU of 1400"},
-		{"external host", func(s *site) { floating(s, "r") }, "b", "172.16.0.50", true, "for a host of the external network"},
+		{"external host", func(s *site) { floating(s, "r") }, "b", "172.16.0.50", true, "for a host in the external network"},
 		{"from an external host", func(s *site) { floating(s, "r") }, "172.16.0.50", "b", true, "arrives at VM b"},
-		{"floating IP of the same gateway", func(s *site) { floating(s, "r") }, "a", "f", true, "takes it in again"},
+		{"floating IP of the same gateway", func(s *site) { floating(s, "r") }, "a", "f", true, "loops it back"},
 		{"floating IP of another gateway", func(s *site) {
 			s.router.Internal = []string{"n"}
 			r, st := &model.Router{Name: "s", MAC: model.MAC{0xfa, 0, 0, 0, 0, 2}, Internal: []string{"m"}}, &model.RouterStatus{Name: "s", Life: 1, Gateway: "gw2", Zone: 2}
 			connect(r, st, "172.16.0.101")
 			s.add(r, st, &model.Node{Hostname: "gw2", Type: model.NodeGateway, DataIP: ip(192, 0, 2, 9), IntegrationBridge: device(0xa9), TunnelBridge: device(0xb9), GatewayBridgeName: new("wan")})
 			floating(s, "s")
-		}, "a", "f", true, "goes by physical network wan to br-int of gw2"},
+		}, "a", "f", true, "goes via physical network wan to br-int of gw2"},
 		{"outside the source ranges", func(s *site) {
 			s.add(&model.LoadBalancer{Name: "lb", NetworkID: "m", VIP: ip(10, 0, 2, 100), Members: []netip.Addr{s.b.IP},
 				Rules:        []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))}},

@@ -27,7 +27,8 @@ const (
 var stages = map[uint8]string{
 	flow.TableClassify: stageClassify, flow.TableClassifyMAC: stageClassify, flow.TableTunnelSource: stageClassify,
 	flow.TablePortSecurity: stagePortSecurity, flow.TableClaims: stagePortSecurity,
-	flow.TableServices: stageServices, flow.TableMetered: stageServices,
+	flow.TableMessages: stagePortSecurity, flow.TableTargets: stagePortSecurity,
+	flow.TableServices: stageServices, flow.TableMetered: stageServices, flow.TableAdvertise: stageServices, flow.TableAdvertised: stageServices,
 	flow.TableEgress:  stageEgress,
 	flow.TableForward: stageForward, flow.TableNotLocal: stageForward, flow.TableFloodTrack: stageForward, flow.TableFlood: stageForward,
 	flow.TableRouteDestination: stageRoute, flow.TableRouteMember: stageRoute, flow.TableRouteTracked: stageRoute, flow.TableRoute: stageRoute,
@@ -86,26 +87,26 @@ func (f *fabric) purpose(s trace.Step) string {
 	switch s.Table {
 	case flow.TableClassify:
 		if vm := f.DB.Port(s.In.MAC); vm != nil {
-			return fmt.Sprintf("interface %s is bound to %s", portName(s.In), vmName(vm))
+			return fmt.Sprintf("%s is bound to %s", f.interfaceName(s.Bridge, s.In), vmName(vm))
 		}
 		if r.Goto == flow.TableClassifyMAC {
-			return fmt.Sprintf("interface %s is bound to no port", portName(s.In))
+			return f.interfaceName(s.Bridge, s.In) + " is not bound to a port"
 		}
 	case flow.TableClassifyMAC:
 		if from != nil && r.Goto == flow.TablePortSecurity {
 			return fmt.Sprintf("recognises %s by its MAC", vmName(from))
 		}
 	case flow.TableTunnelSource:
-		return fmt.Sprintf("the tunnel's source %s is a node", s.Packet.TunSrc)
+		return fmt.Sprintf("the tunnel's source %s is a known node", s.Packet.TunSrc)
 	case flow.TablePortSecurity:
-		return "accepts the MAC and the address of the sender"
+		return "allows the source MAC and address"
 	case flow.TableForward:
 		if to != nil && s.Bridge.Name != model.BridgeTunnel {
 			return "the destination is " + vmName(to)
 		}
 	case flow.TableUnbound:
 		if to != nil && r.Goto == 0 {
-			return fmt.Sprintf("%s is unbound: the switch learns its interface, and until then tries all that fit", vmName(to))
+			return fmt.Sprintf("%s is unbound: the switch learns its interface, and until then floods to the unbound interfaces", vmName(to))
 		}
 	}
 	return ""

@@ -21,12 +21,10 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	case from == machine{}:
 		return f.fromOutside(p)
 	case from.network == nil:
-		return lost("there is no network %s, which the port of %s names", from.port.NetworkID, from)
+		return lost("network %s of %s does not exist", from.port.NetworkID, from)
 	}
 	var trouble string
-	if p.Dst == limitedBroadcast {
-		p.EthDst = packet.Broadcast
-	} else if p.EthDst, trouble = f.neighbour(from.network, nextHop(from.network, p.Dst)); trouble != "" {
+	if p.EthDst, trouble = f.destinationMAC(from.network, p.Dst); trouble != "" {
 		return lost("%s", trouble)
 	}
 	if p.EthSrc = strangerMAC; from.port != nil {
@@ -47,10 +45,30 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	if hop := f.cross(w, p); hop.Bridge != nil || hop.Lost {
 		return hop
 	}
-	return lost("neither %s nor %s is on a known worker, so the packet passes no rules of kvnet", p.Src, p.Dst)
+	return lost("neither %s nor %s is on a known worker, so the packet does not pass through kvnet", p.Src, p.Dst)
 }
 
-// nextHop returns whom a machine sends a packet to, by the routes that DHCP gives.
+// destinationMAC returns the MAC to which a machine in a network sends a packet, or why it finds none.
+func (f *fabric) destinationMAC(stored *model.Network, dst netip.Addr) (mac model.MAC, trouble string) {
+	n := viewOf(f.DB, dst).Network(stored.ID)
+	switch vm := withLinkLocal(f.DB, dst); {
+	case dst == limitedBroadcast:
+		return packet.Broadcast, ""
+	case dst.IsMulticast():
+		return packet.MulticastMAC(dst), ""
+	case vm != nil && vm.NetworkID == stored.ID:
+		return vm.MAC, ""
+	case n == nil:
+		return mac, fmt.Sprintf("network %s has no cidr6", stored.ID)
+	case dst == stored.LinkLocalGateway():
+		return f.neighbour(n, n.GatewayIP)
+	case isLinkLocal6(dst):
+		return f.neighbour(n, dst)
+	}
+	return f.neighbour(n, nextHop(n, dst))
+}
+
+// nextHop returns whom a machine sends a packet to, by the routes that DHCP or router advertisements give.
 func nextHop(n *model.Network, dst netip.Addr) netip.Addr {
 	next, bits := n.GatewayIP, -1
 	for _, r := range append([]model.HostRoute{{Destination: n.Prefix()}}, n.HostRoutes...) {
@@ -63,32 +81,36 @@ func nextHop(n *model.Network, dst netip.Addr) netip.Addr {
 	return next
 }
 
-// neighbour returns the MAC that ARP finds for an address of a network, or why it finds none.
+// neighbour returns the MAC that ARP or neighbour discovery finds for an address, or why it finds none. n is in the
+// view of the address's family.
 func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trouble string) {
-	r := routerOf(f.DB, n.ID)
+	db := viewOf(f.DB, ip)
+	r := routerOf(db, n.ID)
 	balanced, preserved := false, false
-	for lb := range f.DB.LoadBalancersByNetwork(n.ID) {
+	for lb := range db.LoadBalancersByNetwork(n.ID) {
 		if lb.VIP == ip {
-			balanced, preserved = true, lb.PreserveClientAddress && loadbalancer.WhyNotPreserved(f.DB.View, lb) == ""
+			balanced, preserved = true, lb.PreserveClientAddress && loadbalancer.WhyNotPreserved(db, lb) == ""
 		}
 	}
 	if r != nil && (balanced || ip == n.GatewayIP) {
-		if onWorkers := n.Type.IsTunnel() && (!balanced || preserved); !onWorkers && handlers.SiteOf(f.DB.View, r.Name).Hostname == "" {
-			return mac, fmt.Sprintf("nobody answers ARP for %s: router %s has no gateway", ip, r.Name)
+		if onWorkers := n.Type.IsTunnel() && (!balanced || preserved); !onWorkers && handlers.SiteOf(db, r.Name).Hostname == "" {
+			return mac, fmt.Sprintf("nothing responds to %s for %s: router %s has no gateway", resolution(ip), ip, r.Name)
 		}
 		return f.DB.RouterMAC(r), ""
 	}
-	if p := f.DB.HolderOfAddress(n.ID, ip); p != nil {
+	if p := db.HolderOfAddress(n.ID, ip); p != nil {
 		return p.MAC, ""
 	}
 	trouble = f.unowned(n.ID, ip)
-	if balanced || ip == n.GatewayIP {
+	if ip.Is6() && ip == n.GatewayIP && n.IPv6Mode == model.ModeExternal {
+		trouble = fmt.Sprintf("network %s has ipv6Mode %s", n.ID, n.IPv6Mode)
+	} else if balanced || ip == n.GatewayIP {
 		trouble = fmt.Sprintf("no router has network %s among its internal networks", n.ID)
 	}
 	if balanced || n.Type.IsTunnel() {
-		return mac, fmt.Sprintf("nobody answers ARP for %s: %s", ip, trouble)
+		return mac, fmt.Sprintf("nothing responds to %s for %s: %s", resolution(ip), ip, trouble)
 	}
-	f.note("A machine in the physical network has to answer for %s, because %s.", ip, trouble)
+	f.note("The trace assumes that a host in the physical network has %s, because %s.", ip, trouble)
 	return strangerMAC, ""
 }
 
@@ -97,7 +119,7 @@ func (f *fabric) unowned(network string, ip netip.Addr) string {
 	text := fmt.Sprintf("no port of network %s has address %s", network, ip)
 	for p := range f.DB.PortsWithOtherAddresses(network) {
 		if p.Allows(ip) && !p.Addressless() {
-			return fmt.Sprintf("%s: %s is allowed it, but has not announced it by ARP", text, vmName(p))
+			return fmt.Sprintf("%s: %s has it in allowedAddresses, but has not announced it", text, vmName(p))
 		}
 	}
 	return text
@@ -107,15 +129,19 @@ func (f *fabric) unowned(network string, ip netip.Addr) string {
 // router, unless its source is another host of the external network.
 func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 	r := routerOutside(f.DB, p.Dst)
-	if r == nil {
-		return lost("%s is no floating IP, SNAT address or routed address of a router, so no gateway takes it from outside", p.Dst)
+	switch {
+	case r == nil && p.Dst.Is6():
+		return lost("%s", f.whyUnreachable6(p.Dst))
+	case r == nil:
+		return lost("%s is not a floating IP, SNAT address or routed address of any router, so no gateway accepts it from outside", p.Dst)
 	}
-	if routerRouting(f.DB, p.Dst) == r {
+	db := viewOf(f.DB, p.Dst)
+	if routing := routerRouting(db, p.Dst); routing != nil && routing.Name == r.Name {
 		f.note("The trace assumes that %s is routed to %s in the external network.", p.Dst, r.SNATIP())
 	}
-	site, by := handlers.SiteOf(f.DB.View, r.Name), "the upstream router"
+	site, by := handlers.SiteOf(db, r.Name), "the upstream router"
 	p.EthSrc, p.EthDst, p.VLAN = site.PeerMAC, site.ExternalMAC, site.ExternalTag
-	if p.Src != site.PeerIP && handlers.RoutingTableOf(f.DB.View, r.Name).External.Prefix.Contains(p.Src) && routerOutside(f.DB, p.Src) == nil {
+	if p.Src != site.PeerIP && handlers.RoutingTableOf(db, r.Name).External.Prefix.Contains(p.Src) && routerOutside(f.DB, p.Src) == nil {
 		p.EthSrc, by = strangerMAC, "the external network"
 	}
 	return f.toGateway(r, p, by)
@@ -123,9 +149,9 @@ func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 
 // toGateway returns the hop from the external network to the gateway of a router.
 func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop {
-	site := handlers.SiteOf(f.DB.View, r.Name)
+	site := handlers.SiteOf(viewOf(f.DB, p.Dst), r.Name)
 	if missing := site.Check(handlers.RequireGateway, handlers.RequirePatch, handlers.RequirePeer); len(missing) > 0 {
-		return lost("nobody answers ARP for %s: router %s waits for %s", p.Dst, r.Name, missing[0].Message)
+		return lost("no gateway accepts packets for %s: router %s waits for %s", p.Dst, r.Name, missing[0].Message)
 	}
 	n := f.DB.Node(site.Hostname)
 	if down := f.uplinkDown(n, site.Patch); down != "" {

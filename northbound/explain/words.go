@@ -36,7 +36,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		default:
 			step.Table, step.Owner, step.Rule = new(s.Table), string(f.ownerOf(s)), s.Rule.String()
 			step.Does, step.Minor = f.does(s, after, len(rest) > 0 && rest[0].Hop == nil)
-			step.Minor = step.Minor || s.Table == flow.TableUntag
+			step.Minor = step.Minor || s.Table == flow.TableUntag || isFallbackLookup(l.path.Steps[:i+1])
 		}
 		if stage := f.stageOf(l.path.Steps[:i+1]); s.Hop == nil && stage != "" {
 			step.Does = stage + ": " + step.Does
@@ -44,6 +44,12 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		w.Steps = append(w.Steps, step)
 	}
 	return w
+}
+
+// isFallbackLookup reports whether the last step looks up the upstream router's MAC, in case the next hop's is unknown.
+func isFallbackLookup(steps []trace.Step) bool {
+	n := len(steps)
+	return n > 1 && steps[n-1].Table == flow.TableGwLearned && steps[n-2].Table == flow.TableGwNextHop
 }
 
 // ownerOf returns the owner of a step's rule. Of several, it is the one that belongs to a router, port or
@@ -92,14 +98,14 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 		switch a := a.(type) {
 		case flow.CT:
 			if a.Commit {
-				tracking = append(tracking, "remembers the connection")
+				tracking = append(tracking, "records the connection")
 			} else {
 				tracking = append(tracking, "looks up the connection")
 			}
 		case flow.ToGroup:
 			sending = append(sending, "chooses a member")
 		case flow.Output:
-			text := sends(s.Bridge, a.Port)
+			text := f.sends(s.Bridge, a.Port)
 			if stays {
 				text = strings.Replace(text, " it ", " a copy ", 1)
 			}
@@ -125,12 +131,12 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 	if purpose := f.purpose(s); purpose != "" {
 		return purpose, false
 	}
-	return fmt.Sprintf("goes on in table %d", next), r.Owner != foreign
+	return fmt.Sprintf("continues in table %d", next), r.Owner != foreign
 }
 
 func (f *fabric) changes(before, after trace.Packet) (out []string) {
 	if after.ICMPType != before.ICMPType {
-		return []string{"answers the ping"}
+		return []string{"replies to the ping"}
 	}
 	if after.Source() != before.Source() {
 		out = append(out, "changes the source to "+after.Source())
@@ -139,7 +145,7 @@ func (f *fabric) changes(before, after trace.Packet) (out []string) {
 		out = append(out, "changes the destination to "+after.Destination())
 	}
 	if r := f.DB.RouterByMAC(after.EthSrc); r != nil && after.EthSrc != before.EthSrc && len(out) == 0 {
-		out = append(out, "hands it to router "+r.Name)
+		out = append(out, "passes it to router "+r.Name)
 	}
 	if p := f.DB.Port(after.EthDst); p != nil && after.EthDst != before.EthDst {
 		out = append(out, "addresses it to "+vmName(p))
@@ -154,7 +160,7 @@ func (f *fabric) changes(before, after trace.Packet) (out []string) {
 	return out
 }
 
-func sends(b *trace.Bridge, to flow.Port) string {
+func (f *fabric) sends(b *trace.Bridge, to flow.Port) string {
 	switch to {
 	case flow.Normal:
 		return "forwards it by its MAC"
@@ -163,9 +169,12 @@ func sends(b *trace.Bridge, to flow.Port) string {
 	case flow.InPort:
 		return "sends it back"
 	case flow.Controller:
-		return "hands it to kvnet"
+		return "sends it to the kvnet server"
 	}
 	p, _ := b.Port(to)
+	if f.isAssumed(b, p) {
+		return "sends it to " + f.interfaceName(b, p)
+	}
 	return "sends it to port " + portName(p)
 }
 

@@ -70,7 +70,13 @@ func (m *mirror) availableAllowed(r *portRequest, allowed []netip.Prefix) []neti
 		if !p.IsSingleIP() {
 			return false
 		}
-		for other := range db.AddressConflicts(r.holder(p.Addr(), ipam.Allowed)) {
+		others := slices.Collect(db.AddressConflicts(r.holder(p.Addr(), ipam.Allowed)))
+		for _, other := range decide.IPv6Holders(db, r.attachment.network, p.Addr()) {
+			if other.Network != r.attachment.network && r.holder(p.Addr(), ipam.Allowed).Conflicts(other) {
+				others = append(others, other)
+			}
+		}
+		for _, other := range others {
 			if !r.owns(other) && (!stored[p] || r.lostTo(db, other)) {
 				r.note("allowedAddresses: %s is refused: it is %s", p.Addr(), r.describe(db, other))
 				return true
@@ -83,10 +89,10 @@ func (m *mirror) availableAllowed(r *portRequest, allowed []netip.Prefix) []neti
 // checkAddress refuses the address of a port if something else holds it, or if a guest in the network may
 // not choose it. It clears an allocated address that is to be replaced.
 func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
-	if !next.IP.IsValid() {
-		return nil
-	}
 	db := m.db.Snapshot().View
+	if err := r.checkIPv6(db, next); err != nil || !next.IP.IsValid() {
+		return err
+	}
 	n := db.Network(next.NetworkID)
 	if current := r.current(); current != nil && current.IP == next.IP {
 		return r.checkStoredAddress(db, n, next)
@@ -103,6 +109,29 @@ func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
 	for other := range db.AddressHolders(n.ID, next.IP) {
 		if !r.owns(other) {
 			return fmt.Errorf("its address %s is reserved in network %s, which does not belong to this namespace", next.IP, n.ID)
+		}
+	}
+	return nil
+}
+
+// checkIPv6 refuses a new MAC or address that yields the IPv6 address of another holder, if the VM is a guest in the
+// network. No team chooses an IPv6 address itself.
+func (r *portRequest) checkIPv6(db state.View, next *model.Port) error {
+	a, current := db.Network(next.NetworkID).Addressing6(), r.current()
+	if !a.Prefix.IsValid() || current != nil && current.IP == next.IP && current.MAC == next.MAC {
+		return nil
+	}
+	if next.IP.Is6() && !r.attachment.legacy {
+		return fmt.Errorf("ipAddress %s is not an IPv4 address, from which the IPv6 address follows", next.IP)
+	}
+	if !r.attachment.confined {
+		return nil
+	}
+	for _, ip := range []netip.Addr{a.OfPort(next), next.LinkLocalAddress()} {
+		for _, other := range decide.IPv6Holders(db, next.NetworkID, ip) {
+			if !r.owns(other) {
+				return fmt.Errorf("its IPv6 address %s is reserved in network %s, which does not belong to this namespace", ip, next.NetworkID)
+			}
 		}
 	}
 	return nil

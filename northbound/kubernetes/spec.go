@@ -87,7 +87,7 @@ func (r router) Apply(before model.Object) model.Object {
 		out.GatewayWrite = old.GatewayWrite
 	}
 	if out.Peer != nil && old.Peer != nil && out.Peer.IP == old.Peer.IP && out.Peer.MAC == old.Peer.MAC {
-		out.Peer = old.Peer
+		out.Peer.Write = old.Peer.Write
 	}
 	return out
 }

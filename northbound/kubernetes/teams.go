@@ -176,7 +176,7 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	if err != nil {
 		return &refusal{o, err}
 	}
-	t.record(ref, &outcome{source.UID, source.Generation, result.Problems, result.Warnings, result.Internal}, starved)
+	t.record(ref, &outcome{source.UID, source.Generation, result.Problems, result.Warnings, result.Exposure}, starved)
 	var errs []error
 	for _, p := range result.Problems {
 		if !p.Code.Waits() && source.Err == nil { // those get their events elsewhere

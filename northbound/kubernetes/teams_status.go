@@ -23,7 +23,7 @@ type outcome struct {
 	generation int64
 	problems   []*model.Problem
 	warnings   []string
-	internal   bool
+	exposure   team.Exposure
 }
 
 // record keeps the outcome of an object, or forgets it for nil. starved is the address that it waits for.
@@ -72,7 +72,7 @@ func (t *teams) status(o *object, in statusInput) (any, *metav1.Condition) {
 	}
 	_ = json.Unmarshal(o.rawStatus, &present) // what cannot be read is overwritten
 	setCondition(&present.Conditions, c)
-	next := team.Status(in.db.View, source.Ref, last.internal, present.Conditions)
+	next := team.Status(in.db.View, source.Ref, last.exposure, present.Conditions)
 	if !patchChanges(o.rawStatus, next) {
 		return nil, &c
 	}
@@ -106,7 +106,7 @@ func (t *teams) condition(ref team.Ref, last *outcome, in statusInput) (reason, 
 	var notes []*model.Problem
 	for _, key := range ref.Keys() {
 		o := in.db.Get(key.Kind, key.ID)
-		if o == nil && (key.Kind == model.KindSecurityGroup && ref.Kind == team.KindProviderNetwork || key.Kind == model.KindFloatingIP && last.internal) {
+		if o == nil && (key.Kind == model.KindSecurityGroup && ref.Kind == team.KindProviderNetwork || key.Kind == model.KindFloatingIP && !last.exposure.HasFloatingIP()) {
 			continue
 		}
 		if o == nil || originOf(o).UID != string(last.uid) {

@@ -121,6 +121,10 @@ func (v *views) addPortViews(c model.Change) {
 		for _, p := range model.Versions[*model.Port](c) {
 			v.addViewOf(p)
 		}
+	case model.KindNetwork:
+		if old, next := model.OldNew[*model.Network](c); old.Addressing6() != next.Addressing6() {
+			v.addViewsIn(db, c.Key)
+		}
 	case model.KindLoadBalancer:
 		v.addServiceView(c.Key)
 		old, next := model.OldNew[*model.LoadBalancer](c)
@@ -144,14 +148,18 @@ func (v *views) addPortViews(c model.Change) {
 		// The snapshot may no longer have the floating IPs that the router had, so all of its networks are queued.
 		for _, r := range model.Versions[*model.Router](c) {
 			for _, network := range r.Internal {
-				for p := range db.PortsByNetwork(network) {
-					v.addViewOf(p)
-				}
-				for lb := range db.LoadBalancersByNetwork(network) {
-					v.addServiceView(lb.Name)
-				}
+				v.addViewsIn(db, network)
 			}
 		}
+	}
+}
+
+func (v *views) addViewsIn(db state.View, network string) {
+	for p := range db.PortsByNetwork(network) {
+		v.addViewOf(p)
+	}
+	for lb := range db.LoadBalancersByNetwork(network) {
+		v.addServiceView(lb.Name)
 	}
 }
 

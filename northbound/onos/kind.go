@@ -139,6 +139,11 @@ func merged(onos, present any) any {
 		}
 		if o.Peer != nil && o.Peer.MAC == nil && p.Peer != nil && *p.Peer.IP == *o.Peer.IP {
 			out.Peer = p.Peer
+		} else if o.Peer != nil && p.Peer != nil {
+			out.Peer = fields.WithExtensions(o.Peer, p.Peer)
+		}
+		if len(o.External) == 1 && len(p.External) == 1 && *o.External[0].Network == *p.External[0].Network {
+			out.External = api.RouterExternals{*fields.WithExtensions(&o.External[0], &p.External[0])}
 		}
 		return &out
 	case *api.Port:

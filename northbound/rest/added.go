@@ -11,6 +11,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
+	"kvnet/northbound/rest/internal/view"
 )
 
 // resource is a kind of object with the calls that kvnet adds to ONOS's: POST to
@@ -172,7 +173,7 @@ func (s *Server) checkRoutes(o, stored model.Object) error {
 // the answer shows it.
 func (s *Server) answerWrite(c *gin.Context, status int, o model.Object) error {
 	if p, ok := o.(*model.Port); ok {
-		return s.answer(c, status, api.PortOf(p))
+		return s.answer(c, status, view.Port(s.db.Snapshot(), p))
 	}
 	empty(c, status)
 	return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 
 	"github.com/gin-gonic/gin"
@@ -126,16 +127,42 @@ const maxPastEvents = 1000
 //
 // @ID          listEvents
 // @Summary     The latest events
-// @Description Up to 1000 of those that this server has seen since its start, the oldest first.
+// @Description The events that this server has seen since its start and still holds, the oldest first.
 // @Tags        inspection
 // @Produce     json
+// @Param       kind    query string  false "only events about this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,api-config)
+// @Param       offset  query integer false "the number of latest events to skip" minimum(0) maximum(1073741824)
+// @Param       limit   query integer false "the size of the page" minimum(0) maximum(1000) default(1000)
+// @Param       objects query bool    false "false leaves out old and new, the whole objects" default(true)
 // @Success     200 {object} object{events=[]api.PastEvent} "the events"
+// @Failure     400
 // @x-added     true
 // @Router      /kvnet/v1/events/latest [get]
 func (s *Server) pastEvents(c *gin.Context) error {
-	list, err := s.feed.Latest("", "", maxPastEvents)
+	kind := model.Kind(c.Query("kind"))
+	if kind != "" && !slices.Contains(model.WantedKinds, kind) {
+		return badRequest("kind: there is no kind %q", model.Shown(string(kind)))
+	}
+	offset, err := queryCount(c, "offset", 0, maxSearchOffset)
 	if err != nil {
 		return err
+	}
+	limit, err := queryCount(c, "limit", maxPastEvents, maxPastEvents)
+	if err != nil {
+		return err
+	}
+	objects, err := strconv.ParseBool(c.DefaultQuery("objects", "true"))
+	if err != nil {
+		return badRequest("objects: %q is neither true nor false", model.Shown(c.Query("objects")))
+	}
+	list, err := s.feed.Page(kind, offset, limit)
+	if err != nil {
+		return err
+	}
+	if !objects {
+		for i := range list {
+			list[i].Old, list[i].New = nil, nil
+		}
 	}
 	return s.answer(c, http.StatusOK, map[string]any{"events": list})
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/northbound/rest/internal/userstest"
 )
 
@@ -195,6 +196,41 @@ func TestSecretsAreInNoEvent(t *testing.T) {
 	l.must(201, "POST", nodePath+"/api-config", `{"scheme":"HTTP","ipAddress":"192.0.2.250","port":6443,"token":"s3cret","clientKeyData":"s3cret"}`)
 	if e := r.next(); e.name != "KUBEVIRT_API_CONFIG_CREATED" || e.content(t).New["port"] != 6443.0 || strings.Contains(e.data, "s3cret") {
 		t.Errorf("event %+v", e)
+	}
+}
+
+func TestPastEventsArePagedAndHaveChangedValuesButNoSecrets(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	r := l.listen("").placed()
+	l.must(201, "POST", nodePath+"/api-config", `{"scheme":"HTTP","ipAddress":"192.0.2.250","port":6443,"token":"s3cret","clientKeyData":"s3cret"}`)
+	r.next()
+	l.must(201, "POST", networkingPath+"/security-group", `{"id":"g","name":"a"}`)
+	r.next()
+	l.must(200, "PUT", networkingPath+"/security-group/g", `{"id":"g","name":"b"}`)
+	r.next()
+	for query, want := range map[string]string{
+		"":                         "created api-config [] true; created security-group [] true; updated security-group [{name a b}] true",
+		"?limit=1&offset=1":        "created security-group [] true",
+		"?kind=api-config&limit=1": "created api-config [] true",
+		"?limit=1&objects=false":   "updated security-group [{name a b}] false",
+		"?offset=3":                "",
+	} {
+		body := l.must(200, "GET", ownPath+"/events/latest"+query, "").body
+		var list struct{ Events []api.PastEvent }
+		if err := json.Unmarshal(body, &list); err != nil || strings.Contains(string(body), "s3cret") {
+			t.Fatalf("%v: %s", err, body)
+		}
+		var got []string
+		for _, e := range list.Events {
+			got = append(got, fmt.Sprintf("%s %s %v %t", e.Type, e.Kind, e.Changes, e.New != nil))
+		}
+		if strings.Join(got, "; ") != want {
+			t.Errorf("%q: got %q, want %s", query, got, want)
+		}
+	}
+	for _, query := range []string{"kind=pod", "limit=1001", "offset=-1", "objects=some"} {
+		l.must(400, "GET", ownPath+"/events/latest?"+query, "")
 	}
 }
 

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"fmt"
 	"sync"
 
 	"kvnet/model"
@@ -33,9 +34,10 @@ type list struct {
 
 // shownFrom are the kinds, besides its own, that the JSON of an object depends on.
 var shownFrom = map[model.Kind][]model.Kind{
-	model.KindRouter:       {model.KindRouterStatus, model.KindNode, model.KindNodeStatus},
+	model.KindRouter:       {model.KindRouterStatus, model.KindNode, model.KindNodeStatus, model.KindNetwork},
+	model.KindPort:         {model.KindNetwork},
 	model.KindNode:         {model.KindNodeStatus},
-	model.KindLoadBalancer: {model.KindLoadBalancerStatus},
+	model.KindLoadBalancer: {model.KindLoadBalancerStatus, model.KindNetwork, model.KindPort},
 }
 
 // subject names a stored object.
@@ -55,16 +57,24 @@ type form struct {
 type decided struct {
 	status  model.Object // what is decided about it
 	gateway string       // of a router
+	ipv6    model.Addressing6
+	members string // of a load balancer that checks them in both families
 }
 
 func decidedAbout(db state.Snapshot, o model.Object) decided {
 	switch x := o.(type) {
+	case *model.Port:
+		return decided{ipv6: view.Addressing6(db, x)}
 	case *model.Router:
-		return decided{status: db.RouterStatus(x.Name), gateway: view.Gateway(db, x)}
+		return decided{status: db.RouterStatus(x.Name), gateway: view.Gateway(db, x), ipv6: view.Addressing6(db, x)}
 	case *model.Node:
 		return decided{status: db.NodeStatus(x.Hostname)}
 	case *model.LoadBalancer:
-		return decided{status: db.LoadBalancerStatus(x.Name)}
+		d := decided{status: db.LoadBalancerStatus(x.Name), ipv6: view.Addressing6(db, x)}
+		if x.HealthCheck != nil && x.VIP6.IsValid() {
+			d.members = fmt.Sprint(db.WithAllMembers(x).Members)
+		}
+		return d
 	}
 	return decided{}
 }

@@ -140,7 +140,7 @@ func instanceList(db state.Snapshot) []any {
 			byName[p.VMName] = vm
 			list = append(list, vm)
 		}
-		vm.Ports = append(vm.Ports, api.PortOf(p))
+		vm.Ports = append(vm.Ports, view.Port(db, p))
 	}
 	return list
 }

@@ -44,7 +44,7 @@ func TestInvalidStaticRoutesAreRefusedWithFieldAndReason(t *testing.T) {
 		"routes[0].nexthop is required":                                  routerBody("r", `,"routes":[{"destination":"192.168.0.0/16"}]`),
 		"routes[0]":                                                      routerBody("r", `,"routes":[null]`),
 		"is not an IP prefix":                                            routerWithRoutes("192.168.0.0 10.0.0.7"),
-		"routes[0].destination fd00::/64 is not an IPv4 prefix":          routerWithRoutes("fd00::/64 10.0.0.7"),
+		"routes[0].nexthop 10.0.0.7 is not an IPv6 address":              routerWithRoutes("fd00::/64 10.0.0.7"),
 		"routes[0].destination 192.168.0.1/16 has host bits":             routerWithRoutes("192.168.0.1/16 10.0.0.7"),
 		"routes[0].destination 10.0.0.0/24 is inside network in":         routerWithRoutes("10.0.0.0/24 10.0.0.7"),
 		"routes[0].destination 172.16.0.8/32 is inside network out":      routerWithRoutes("172.16.0.8/32 10.0.0.7"),

@@ -12,7 +12,7 @@ func TestTheStatusPageIsPublicAndHasAStrictPolicy(t *testing.T) {
 	if r := l.send("GET", "/ui", nil, nil); r.status != http.StatusTemporaryRedirect || r.header.Get("Location") != "ui/" {
 		t.Errorf("without the slash: %d to %q, want 307 to ui/", r.status, r.header.Get("Location"))
 	}
-	for _, path := range []string{"/ui/", "/ui/main.js", "/ui/dagre.esm.js"} {
+	for _, path := range []string{"/ui/", "/ui/main.js", "/ui/page.css"} {
 		r := l.send("GET", path, nil, nil)
 		policy := r.header.Get("Content-Security-Policy")
 		if r.status != http.StatusOK || !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {

@@ -47,11 +47,11 @@ func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {
 func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	switch x := o.(type) {
 	case *model.Network:
-		d.add("bridge of its VMs", x.Bridge())
+		d.add("bridge", x.Bridge())
 		d.uplinks(db, x)
 		d.add("free addresses", fmt.Sprint(decide.AddressPoolOf(db.View, x).Free()))
 		d.add("VMs", shownNames(db.PortsByNetwork(x.ID))...)
-		d.add("behind router", shownNames(db.RoutersByInternal(x.ID))...)
+		d.add("router", shownNames(db.RoutersByInternal(x.ID))...)
 		d.add("external network of", shownNames(db.RoutersByExternal(x.ID))...)
 		d.add("load balancers", shownNames(db.LoadBalancersByNetwork(x.ID))...)
 	case *model.Port:
@@ -67,7 +67,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		}
 		for n := range db.Gateways() {
 			for _, fault := range decide.GatewayFaults(db, x, n) {
-				d.add("fault of gateway "+n.Hostname, fault.Message)
+				d.add("problem of gateway "+n.Hostname, fault.Message)
 			}
 		}
 		d.add("floating IPs", shownNames(db.FloatingIPsByRouter(x.Name))...)
@@ -75,7 +75,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	case *model.FloatingIP:
 		d.site(db, x.RouterName)
 		if p := db.PortOfFloatingIP(x); p != nil {
-			d.add("leads to port", p.Key())
+			d.add("forwards to port", p.Key())
 		} else {
 			r := db.Router(x.RouterName)
 			ofAnotherRouter := func(name string) bool {
@@ -88,7 +88,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.balancer(db, x)
 	case *model.SecurityGroup:
 		d.add("VMs", shownNames(db.PortsByGroup(x.ID))...)
-		d.add("remote group in", shownNames(db.SecurityGroupsByRemote(x.ID))...)
+		d.add("used as remote group by", shownNames(db.SecurityGroupsByRemote(x.ID))...)
 	case *model.Node:
 		d.node(db, x)
 	}
@@ -117,12 +117,12 @@ func (d *details) uplinks(db state.Snapshot, n *model.Network) {
 }
 
 func (d *details) site(db state.Snapshot, router string) {
-	site, peer := handlers.SiteOf(db.View, router), "not known"
+	site, peer := handlers.SiteOf(db.View, router), "not resolved"
 	if !site.PeerMAC.IsZero() {
 		peer = site.PeerMAC.String()
 	}
 	d.add("gateway", site.Hostname)
-	d.add("MAC of the upstream router", peer)
+	d.add("next hop MAC", peer)
 	if site.Zone != 0 {
 		d.add("conntrack zone", fmt.Sprint(site.Zone))
 	}
@@ -132,7 +132,7 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	places := handlers.PlacesOf(db.View, p)
 	d.add("node", places[0].Worker)
 	for _, to := range places[1:] {
-		d.add("also attached, as during a migration, on", to.Worker)
+		d.add("migration target", to.Worker)
 	}
 	var plugs, floating []string
 	for _, i := range decide.InterfacesOf(db, p) {
@@ -147,7 +147,7 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 		}
 	}
 	d.add("binding", bindingOf(db, p))
-	d.add("interfaces seen", plugs...)
+	d.add("interfaces", plugs...)
 	d.bandwidth("bandwidth", p.Bandwidth, model.BandwidthOf(db.Network(p.NetworkID)))
 	if len(p.AllowedAddresses) > 0 || p.Addressless() {
 		d.add("virtual addresses", virtual...)
@@ -247,23 +247,30 @@ func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {
 	}
 	d.add("router", routers...)
 	d.add("floating IPs", floating...)
-	for _, ip := range lb.Members {
+	for _, ip := range db.WithAllMembers(lb).Members {
 		health := "not checked"
 		if h := db.LoadBalancerStatus(lb.Name).HealthOf(ip); lb.HealthCheck != nil {
 			health = strings.TrimSuffix(string(h.State)+": "+h.Reason, ": ")
 		}
-		d.add("member "+ip.String(), cmp.Or(strings.Join(shownNames(db.PortsByAddress(lb.NetworkID, ip)), ", "), "no port"), health)
+		ports := slices.Collect(db.PortsByAddress(lb.NetworkID, ip))
+		if p := db.In(model.IPv6).PortByAddress(lb.NetworkID, ip); p != nil {
+			ports = []*model.Port{p}
+		}
+		d.add("member "+ip.String(), cmp.Or(strings.Join(shownNames(slices.Values(ports)), ", "), "no port"), health)
 	}
 }
 
 func (d *details) node(db state.Snapshot, n *model.Node) {
 	d.add("state", strings.TrimSuffix(string(db.NodeState(n.Hostname))+": "+db.NodeReason(n.Hostname), ": "))
+	if n.Drained {
+		d.add("drained", "yes: routers avoid this gateway")
+	}
 	if n.IsCombined() {
 		d.add("roles", "worker, gateway")
 	}
 	if n.IsGateway() {
 		d.add("routers", slices.Sorted(db.RoutersByGateway(n.Hostname))...)
-		d.add("MAC outside", handlers.ExternalMAC(db.View, n).String())
+		d.add("external MAC", handlers.ExternalMAC(db.View, n).String())
 	}
 	if h := db.Host(n.Hostname); h != nil {
 		d.host(h)
@@ -279,7 +286,7 @@ func (d *details) node(db state.Snapshot, n *model.Node) {
 				ports = append(ports, fmt.Sprintf("%s (%d%s)", p.Name, p.Number, map[bool]string{false: ", down"}[p.Enabled]))
 			}
 		}
-		bridges.add(b.Name, id.String(), cmp.Or(effect.Uncontrolled(db.Switch(id)), "connected"))
+		bridges.add(b.Name, cmp.Or(effect.Uncontrolled(db.Switch(id)), "connected"), "datapath id "+id.String())
 		bridges.add(b.Name+" ports", ports...)
 	}
 	slices.SortFunc(bridges, func(a, b api.Detail) int { return strings.Compare(a.Name, b.Name) })
@@ -296,7 +303,7 @@ func (d *details) host(h *model.Host) {
 		return
 	}
 	d.add("agent", r.Version)
-	d.add("agent's problems", r.Problems...)
+	d.add("agent problems", r.Problems...)
 	if !r.CertificateExpiry.IsZero() {
 		d.add("certificate valid until", r.CertificateExpiry.Format(time.RFC3339))
 	}

@@ -15,16 +15,17 @@ import (
 // trace is what `kvnet trace` calls.
 //
 // @ID          trace
-// @Summary     Why does this packet arrive, or not?
-// @Description The first packet of a connection and its answer are followed through the wanted rules of all switches. Nothing is sent.
+// @Summary     Trace the path of a packet
+// @Description Follows the first packet of a connection, and its reply, through the desired rules of all switches. Nothing is sent.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       from query string true "the name of a VM, the MAC of a port, an IPv4 address, or the word outside" extensions(x-example=vm1)
-// @Param       to   query string true "an IPv4 address, or the name of a VM, a load balancer or a floating IP" extensions(x-example=203.0.113.5)
-// @Param       tcp  query integer false "the destination port of TCP; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
-// @Param       udp  query integer false "the destination port of UDP" minimum(1) maximum(65535)
+// @Param       from query string true "the name of a VM, the MAC of a port, an IP address, or the word outside" extensions(x-example=vm1)
+// @Param       to   query string true "an IP address, or the name of a VM, a load balancer or a floating IP" extensions(x-example=203.0.113.5)
+// @Param       tcp  query integer false "the TCP destination port; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
+// @Param       udp  query integer false "the UDP destination port" minimum(1) maximum(65535)
 // @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)
-// @Success     200 {object} api.Trace "the ways of the packet and of its answer"
+// @Param       ipv6 query boolean false "use the IPv6 addresses of ends that are given by name; an IPv6 address implies it"
+// @Success     200 {object} api.Trace "the paths of the packet and of its reply"
 // @Failure     400
 // @x-added     true
 // @Router      /kvnet/v1/trace [get]
@@ -33,16 +34,17 @@ func (s *Server) trace(c *gin.Context) error { return s.answerTrace(c, false) }
 // traceLive is what `kvnet trace --live` calls.
 //
 // @ID          traceLive
-// @Summary     Send a packet, and see how far it comes
-// @Description As GET, with the rules that the switches hold. Then a real packet is sent in the name of the sender, and looked for at each bridge.
+// @Summary     Trace a real packet
+// @Description Like GET, but with the rules that are installed on the switches. Then injects a real packet on behalf of the sender, and watches for it on each bridge.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       from query string true "the name of a VM, the MAC of a port, an IPv4 address, or the word outside" extensions(x-example=vm1)
-// @Param       to   query string true "an IPv4 address, or the name of a VM, a load balancer or a floating IP" extensions(x-example=203.0.113.5)
-// @Param       tcp  query integer false "the destination port of TCP; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
-// @Param       udp  query integer false "the destination port of UDP" minimum(1) maximum(65535)
+// @Param       from query string true "the name of a VM, the MAC of a port, an IP address, or the word outside" extensions(x-example=vm1)
+// @Param       to   query string true "an IP address, or the name of a VM, a load balancer or a floating IP" extensions(x-example=203.0.113.5)
+// @Param       tcp  query integer false "the TCP destination port; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
+// @Param       udp  query integer false "the UDP destination port" minimum(1) maximum(65535)
 // @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)
-// @Success     200 {object} api.Trace "the ways of the packet and of its answer"
+// @Param       ipv6 query boolean false "use the IPv6 addresses of ends that are given by name; an IPv6 address implies it"
+// @Success     200 {object} api.Trace "the paths of the packet and of its reply"
 // @Failure     400
 // @x-added     true
 // @Router      /kvnet/v1/trace [post]
@@ -61,7 +63,7 @@ func (s *Server) answerTrace(c *gin.Context, live bool) error {
 	if _, invalid := errors.AsType[*model.InvalidError](err); invalid {
 		return err
 	} else if err != nil {
-		return unavailable("nothing is traced", err)
+		return unavailable("cannot trace", err)
 	}
 	return s.answer(c, http.StatusOK, out)
 }
@@ -76,6 +78,13 @@ func traceQuery(c *gin.Context) (q api.TraceQuery, err error) {
 		return uint16(n)
 	}
 	q = api.TraceQuery{From: c.Query("from"), To: c.Query("to"), Protocol: model.ProtocolICMP, SourcePort: port("sourcePort")}
+	if text, given := c.GetQuery("ipv6"); given {
+		if ipv6, failure := strconv.ParseBool(text); failure != nil {
+			err = badRequest("ipv6: %q is not true or false", model.Shown(text))
+		} else if ipv6 {
+			q.Family = model.IPv6
+		}
+	}
 	switch tcp, udp := port("tcp"), port("udp"); {
 	case err != nil:
 	case q.From == "" || q.To == "":

@@ -47,7 +47,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	services = s.services.ForTerm(ctx, all.Leader{
 		DB: s.db, Logger: s.log, Recorder: decider, Sender: sender{s}, NextHopSender: peerSender{sender{s}}, HeardElsewhere: s.heardElsewhere,
 		DHCP: s.c.DHCP, Declines: decider,
-		Subscribe: func(r all.Receiver, handlers ...string) { engine.Subscribe(r, handlers...) },
+		SubscribePackets: engine.SubscribePackets,
 	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,

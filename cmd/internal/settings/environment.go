@@ -18,7 +18,8 @@ func variable(fl *pflag.Flag) string {
 
 // notSettings are variables of clients, tests and tools, which a server may find in
 // its environment.
-var notSettings = []string{"KVNET_PASSWORD", "KVNET_USER", "KVNET_URL", "KVNET_PROXY_URL", "KVNET_K8S", "KVNET_KERNEL"}
+var notSettings = []string{"KVNET_PASSWORD", "KVNET_USER", "KVNET_URL", "KVNET_CONTEXT", "KVNET_CONTEXT_FILE", "KVNET_EDITOR",
+	"KVNET_PROXY_URL", "KVNET_K8S", "KVNET_KERNEL"}
 
 // foreign are the variables of tests and tools that have a family of names, and those
 // that Kubernetes puts into every container when there is a Service "kvnet" or "kvnet-…".
@@ -40,5 +41,5 @@ func CheckEnvironment(f *pflag.FlagSet, environ []string) error {
 		return nil
 	}
 	slices.Sort(unknown)
-	return fmt.Errorf("the environment has %s, and there is no such setting; --help lists them", strings.Join(unknown, ", "))
+	return fmt.Errorf("unknown setting in the environment: %s; --help lists the settings", strings.Join(unknown, ", "))
 }

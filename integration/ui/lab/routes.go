@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"sync"
+	"time"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
@@ -19,6 +20,12 @@ type vm struct {
 	Address                 netip.Prefix
 	// Listen is a TCP port on which the VM accepts connections; 0: none.
 	Listen uint16
+}
+
+// connection is the body of POST /lab/connect, which fails if the VM gets no response within a second.
+type connection struct {
+	From string
+	To   netip.AddrPort
 }
 
 // routes serves the first server at the root, each server below /servers/NAME/, and the actions
@@ -44,6 +51,16 @@ func routes(hosts *lab.Bare, servers []*server.Server) http.Handler {
 	}
 	action("register-nodes", func(ctx context.Context, _ *http.Request) error {
 		return servers[0].Write(ctx, http.MethodPost, server.NodePath, hosts.NodeBody())
+	})
+	action("connect", func(ctx context.Context, r *http.Request) error {
+		var c connection
+		if err := json.NewDecoder(r.Body).Decode(&c); err != nil {
+			return fmt.Errorf("read the connection: %w", err)
+		}
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, err := probe.AskTCP(ctx, hosts.Host(c.From).NS, 0, c.To)
+		return err
 	})
 	for _, name := range hosts.Gateways {
 		action(name+"/kill", func(context.Context, *http.Request) error { return hosts.Node(name).KillSwitch() })

@@ -143,10 +143,17 @@ func Router(id string, internal []string, external *model.Network) *model.Router
 }
 
 // Groups returns the default security groups of a network. One accepts traffic from the network itself,
-// and the other lets a VM send anywhere.
+// and the other lets a VM send anywhere. They cover IPv6 if the network has it.
 func Groups(n *model.Network) (ingress, egress *model.SecurityGroup) {
-	return Group(IngressGroupID(n.ID), model.SecurityGroupRule{Direction: Ingress, RemoteIPPrefix: n.Prefix()}),
-		Group(EgressGroupID(n.ID), model.SecurityGroupRule{Direction: Egress})
+	in, out := []model.SecurityGroupRule{{Direction: Ingress, RemoteIPPrefix: n.Prefix()}}, []model.SecurityGroupRule{{Direction: Egress}}
+	if ipv6 := new(model.IPv6.String()); n.CIDR6.IsValid() {
+		in = append(in, model.SecurityGroupRule{Direction: Ingress, EtherType: ipv6, RemoteIPPrefix: n.CIDR6})
+		if n.Type.IsTunnel() { // elsewhere, other networks may share the link
+			in = append(in, model.SecurityGroupRule{Direction: Ingress, EtherType: ipv6, RemoteIPPrefix: model.LinkLocal})
+		}
+		out = append(out, model.SecurityGroupRule{Direction: Egress, EtherType: ipv6})
+	}
+	return Group(IngressGroupID(n.ID), in...), Group(EgressGroupID(n.ID), out...)
 }
 
 // The directions of security group rules.

@@ -120,7 +120,7 @@ func TestWhatNeedsAGatewayIsMarkedWithoutOne(t *testing.T) {
 		"blue/spare":   "",
 		"green/inner":  "",
 		"green/www":    "router green/inner has no gateway",
-		"green/nas-lb": "no router has network kvnet.io/lan",
+		"green/nas-lb": "no router is attached to network kvnet.io/lan",
 	} {
 		got := Search(db, Query{Text: key, Limit: 1}).Objects[0]
 		if isProblem := got.Severity == api.SeverityProblem; got.Key != key || isProblem != (want != "") || isProblem && got.Reason != want {
@@ -181,18 +181,78 @@ func TestWhatIsWrongIsShownAmongTenThousandPorts(t *testing.T) {
 		t.Errorf("search: %+v", got)
 	}
 	for scope, wants := range map[api.Scope][]string{
-		{Network: "bulk/net-39"}: {"bulk/net-39 > " + faulty, "bulk/net-39 > 240 more of kind port"},
+		{Network: "bulk/net-39"}: {"bulk/net-39 > " + faulty, "bulk/net-39 > 154 more of kind port"},
 		{Router: "bulk/edge"}:    {"bulk/net-39 > " + faulty, "bulk/edge > 28 more of kind network"},
 		{Namespace: "bulk"}:      {"bulk/net-39 > " + faulty},
 	} {
 		g := Topology(db, scope)
-		if len(g.Vertices) > 60 {
+		if len(g.Vertices) > 130 {
 			t.Errorf("%+v has %d vertices", scope, len(g.Vertices))
 		}
 		for _, want := range wants {
 			if edges := edgesOf(g); !slices.Contains(edges, want) {
 				t.Errorf("%+v lacks %q: %q", scope, want, edges)
 			}
+		}
+	}
+}
+
+func TestSixtyVMsAreAllDrawnHoweverTheyAreSpread(t *testing.T) {
+	for _, sizes := range [][]int{{15, 15, 15, 15}, {57, 1, 1, 1}} {
+		var objects []model.Object
+		for n, size := range sizes {
+			id := fmt.Sprint("red/net-", n)
+			objects = append(objects, network(id, 100+n, fmt.Sprintf("10.100.%d.0/24", n)))
+			for host := range size {
+				objects = append(objects, port(256*(n+1)+host, "red", fmt.Sprint("vm-", n, "-", host), id, fmt.Sprintf("10.100.%d.%d", n, 10+host)))
+			}
+		}
+		if edges := edgesOf(Topology(example(t, objects...), api.Scope{Namespace: "red"})); len(edges) != 60 {
+			t.Errorf("%v: %d edges: %q", sizes, len(edges), edges)
+		}
+	}
+}
+
+func TestIPv6AddressesAreShownAndFound(t *testing.T) {
+	n := network("red/app", 100, "10.3.0.0/24")
+	n.CIDR6 = netip.MustParsePrefix("fd00:3::/64")
+	db := example(t, n, port(100, "red", "a", n.ID, "10.3.0.11"), port(101, "red", "b", n.ID, "10.3.0.12"),
+		&model.LoadBalancer{Name: "red/www", NetworkID: n.ID, VIP: ip("10.3.0.5"), VIP6: model.DerivedVIP6, Members: []netip.Addr{ip("10.3.0.11"), ip("fd00:3::a03:c")}})
+	var got []string
+	for _, o := range Search(db, Query{Text: "FD00:3:0:0:0:0:0A03:000B", Limit: 10}).Objects {
+		got = append(got, fmt.Sprint(o.Name, o.Addresses))
+	}
+	if want := []string{"red/a[10.3.0.11 fd00:3::a03:b]", "red/www[10.3.0.5 fd00:3::a03:5]", "red/app[10.3.0.0/24 fd00:3::/64]"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if edges := edgesOf(Topology(db, api.Scope{Network: n.ID})); !slices.Contains(edges, "red/www > red/b UNKNOWN") {
+		t.Errorf("the member that is listed by its IPv6 address has no edge: %q", edges)
+	}
+}
+
+func TestSecurityRulesSayWhatTheyAllow(t *testing.T) {
+	rule := func(direction, protocol string, low, high int32) model.SecurityGroupRule {
+		return model.SecurityGroupRule{Direction: direction, Protocol: &protocol, PortRangeMin: &low, PortRangeMax: &high}
+	}
+	for _, c := range []struct {
+		rule model.SecurityGroupRule
+		onos bool
+		want string
+	}{
+		{model.SecurityGroupRule{Direction: "EGRESS"}, false, "egress IPv4 any"},
+		{model.SecurityGroupRule{Direction: "ingress", RemoteIPPrefix: netip.MustParsePrefix("fd00::1/64")}, false, "ingress IPv6 any fd00::/64"},
+		{model.SecurityGroupRule{Direction: "ingress", RemoteGroupID: new("db"), RemoteIPPrefix: netip.MustParsePrefix("10.0.0.0/8")}, false, "ingress IPv4 any db"},
+		{rule("ingress", "6", 80, 80), false, "ingress IPv4 TCP 80"},
+		{rule("ingress", "udp", 0, 0), false, "ingress IPv4 UDP"},
+		{rule("ingress", "", 53, 54), false, "ingress IPv4 TCP, UDP 53-54"},
+		{rule("egress", "tcp", 80, 80), true, "egress IPv4 TCP source 80"},
+		{rule("ingress", "icmp", 8, 0), false, "ingress IPv4 ICMP type 8 code 0"},
+		{rule("ingress", "icmp", 0, 8), true, "ingress IPv4 ICMP type 8 code 0"},
+		{rule("up", "47", 0, 0), false, "up IPv4 47 direction up is neither ingress nor egress"},
+	} {
+		s := ruleSummary("g", &c.rule, c.onos)
+		if got := strings.Join(strings.Fields(fmt.Sprintln(s.Direction, s.Family, s.Protocol, s.Ports, s.RemotePrefix, s.RemoteGroup, s.NoEffect)), " "); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
 }

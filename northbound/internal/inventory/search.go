@@ -37,6 +37,9 @@ func Search(db state.Snapshot, q Query) api.SearchResult {
 	text := strings.ToLower(strings.TrimSpace(q.Text))
 	mac, _ := net.ParseMAC(text)   // with dashes or dots, too; most texts are no MAC
 	ip, _ := netip.ParseAddr(text) // most texts are no address
+	if ip.IsValid() {
+		text = ip.String() // IPv6 has many spellings
+	}
 	var found []entry
 	for _, k := range kinds {
 		if q.Kind != "" && q.Kind != k {
@@ -81,7 +84,7 @@ func match(db state.Snapshot, o model.Object, text string, ip netip.Addr) int {
 	if ip.IsValid() && usesAddress(db, o, ip) {
 		best = matchAddressUse
 	}
-	for _, term := range termsOf(o) {
+	for _, term := range termsOf(db, o) {
 		switch term = strings.ToLower(term); {
 		case term == text:
 			return matchExact
@@ -95,8 +98,8 @@ func match(db state.Snapshot, o model.Object, text string, ip netip.Addr) int {
 }
 
 // termsOf returns the texts by which an object is found.
-func termsOf(o model.Object) []string {
-	terms := append(addressesOf(o), o.Key())
+func termsOf(db state.Snapshot, o model.Object) []string {
+	terms := append(addressesOf(db, o), o.Key())
 	switch x := o.(type) {
 	case *model.Network:
 		return append(terms, x.Name)
@@ -114,9 +117,9 @@ func termsOf(o model.Object) []string {
 func usesAddress(db state.Snapshot, o model.Object, ip netip.Addr) bool {
 	switch x := o.(type) {
 	case *model.Network:
-		return x.Prefix().Contains(ip)
+		return x.Prefix().Contains(ip) || x.CIDR6.Contains(ip)
 	case *model.LoadBalancer:
-		return slices.Contains(x.Members, ip)
+		return slices.Contains(x.Members, ip) || x.VIP6.IsValid() && ip.Is6() && db.In(model.IPv6).ListedAs(x, ip).IsValid()
 	case *model.Port:
 		st := db.PortStatus(x)
 		return st != nil && slices.Contains(st.VirtualIPs, ip)

@@ -75,7 +75,7 @@ func leadingDigits(s string) (n int) {
 func (e entry) summary(db state.Snapshot) api.ObjectSummary {
 	return api.ObjectSummary{
 		Kind: e.object.Kind(), Key: e.object.Key(), Name: e.name, Severity: e.severity, Reason: e.reason,
-		Addresses: addressesOf(e.object), Details: slices.DeleteFunc(detailsOf(db, e.object), func(d string) bool { return d == "" }),
+		Addresses: addressesOf(db, e.object), Details: slices.DeleteFunc(detailsOf(db, e.object), func(d string) bool { return d == "" }),
 	}
 }
 
@@ -87,19 +87,25 @@ func nameOf(o model.Object) string {
 }
 
 // addressesOf returns the addresses of an object, the one by which it is best known first.
-func addressesOf(o model.Object) (out []string) {
+func addressesOf(db state.Snapshot, o model.Object) (out []string) {
 	var addresses []netip.Addr
 	switch x := o.(type) {
 	case *model.Network:
+		if x.CIDR6.IsValid() {
+			return []string{x.CIDR, x.CIDR6.String()}
+		}
 		return []string{x.CIDR}
 	case *model.Port:
-		addresses = []netip.Addr{x.IP}
+		addresses = []netip.Addr{x.IP, db.Addressing6(x.NetworkID).OfPort(x)}
 	case *model.Router:
 		addresses = []netip.Addr{x.SNATIP()}
+		if x.External != nil {
+			addresses = append(addresses, db.Addressing6(x.External.NetworkID).OfRouter(x))
+		}
 	case *model.FloatingIP:
 		addresses = []netip.Addr{x.FloatingIP, x.FixedIP}
 	case *model.LoadBalancer:
-		addresses = []netip.Addr{x.VIP}
+		addresses = []netip.Addr{x.VIP, db.Addressing6(x.NetworkID).OfLoadBalancer(x)}
 	case *model.Node:
 		addresses = []netip.Addr{x.ManagementIP, x.DataIP}
 	}
@@ -176,7 +182,7 @@ func problemOf(db state.Snapshot, o model.Object) string {
 
 // routerProblem says why no gateway serves a network.
 func routerProblem(db state.Snapshot, network string) string {
-	problem := "no router has network " + network
+	problem := "no router is attached to network " + network
 	for r := range db.RoutersByInternal(network) {
 		if problem = gatewayProblem(db, r.Name, "router "+r.Name); problem == "" {
 			break

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"sort"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -16,9 +17,9 @@ const (
 	maxNetworks    = 12
 	maxFloatingIPs = 3 // of a router, that lead nowhere
 
-	// The networks of a graph share these equally, up to their own limit.
-	maxPorts, maxPortsPerNetwork         = 24, 10
-	maxBalancers, maxBalancersPerNetwork = 12, 4
+	// The networks of a graph share these.
+	maxPorts     = 96
+	maxBalancers = 16
 )
 
 // Topology returns the graph of the router, the network or the namespace that a scope names. It has
@@ -31,9 +32,7 @@ func Topology(db state.Snapshot, scope api.Scope) api.Topology {
 	for _, r := range routers {
 		g.connectRouter(r.(*model.Router), omittedNetworks)
 	}
-	for _, n := range networks {
-		g.fillNetwork(n.(*model.Network), len(networks))
-	}
+	g.fillNetworks(networks)
 	for _, r := range routers {
 		g.addFloatingIPs(r.(*model.Router))
 	}
@@ -157,30 +156,55 @@ func (g *graph) connectRouter(r *model.Router, omitted int) {
 	}
 }
 
-// fillNetwork adds the load balancers and ports of a network that is one of so many.
-func (g *graph) fillNetwork(n *model.Network, networks int) {
-	scope := api.Scope{Network: n.ID}
-	if namespaceOf(g.db, n) != g.scope.Namespace { // other namespaces use it too
-		scope.Namespace = g.scope.Namespace
-	}
-	balancers := g.add(entries(g.db, g.db.LoadBalancersByNetwork(n.ID), func(lb *model.LoadBalancer) bool { return inScope(g.db, lb, scope) }),
-		min(maxBalancersPerNetwork, maxBalancers/networks), g.index[n], scope)
-
-	ports := entries(g.db, g.db.PortsByNetwork(n.ID), func(p *model.Port) bool { return inScope(g.db, p, scope) })
-	for i, e := range ports { // those with more to show go first
-		ip := e.object.(*model.Port).IP
-		if isEmpty(g.db.LoadBalancersByMember(n.ID, ip)) && isEmpty(g.db.FloatingIPsByFixed(ip.String())) {
-			ports[i].rank = 1
+// fillNetworks adds the load balancers and ports of networks.
+func (g *graph) fillNetworks(networks []model.Object) {
+	scopes, balancers, ports := make([]api.Scope, len(networks)), make([][]entry, len(networks)), make([][]entry, len(networks))
+	for i, n := range networks {
+		scopes[i].Network = n.Key()
+		if namespaceOf(g.db, n) != g.scope.Namespace { // other namespaces use it too
+			scopes[i].Namespace = g.scope.Namespace
+		}
+		balancers[i] = entries(g.db, g.db.LoadBalancersByNetwork(n.Key()), func(lb *model.LoadBalancer) bool { return inScope(g.db, lb, scopes[i]) })
+		ports[i] = entries(g.db, g.db.PortsByNetwork(n.Key()), func(p *model.Port) bool { return inScope(g.db, p, scopes[i]) })
+		for j, e := range ports[i] { // those with more to show go first
+			ip := e.object.(*model.Port).IP
+			if isEmpty(g.db.LoadBalancersByMember(n.Key(), ip)) && isEmpty(g.db.FloatingIPsByFixed(ip.String())) {
+				ports[i][j].rank = 1
+			}
 		}
 	}
-	g.add(ports, min(maxPortsPerNetwork, maxPorts/networks), g.index[n], scope)
+	balancerLimit, portLimit := fairShare(balancers, maxBalancers), fairShare(ports, maxPorts)
+	for i, n := range networks {
+		shown := g.add(balancers[i], balancerLimit, g.index[n], scopes[i])
+		g.add(ports[i], portLimit, g.index[n], scopes[i])
+		for _, lb := range shown {
+			g.connectMembers(lb.(*model.LoadBalancer))
+		}
+	}
+}
 
-	for _, o := range balancers {
-		lb := o.(*model.LoadBalancer)
-		for _, ip := range lb.Members {
-			if i, ok := g.index[g.db.HolderOfAddress(n.ID, ip)]; ok {
-				g.Edges = append(g.Edges, api.Edge{From: g.index[lb], To: i, Member: g.db.LoadBalancerStatus(lb.Name).HealthOf(ip).State})
-			}
+// fairShare returns the highest limit for each list with which all have at most total entries.
+func fairShare(lists [][]entry, total int) int {
+	return sort.Search(total, func(limit int) bool {
+		sum := 0
+		for _, list := range lists {
+			sum += min(len(list), limit+1)
+		}
+		return sum > total
+	})
+}
+
+func (g *graph) connectMembers(lb *model.LoadBalancer) {
+	for _, ip := range lb.Members {
+		p := g.db.HolderOfAddress(lb.NetworkID, ip)
+		if p == nil && ip.Is6() {
+			p = g.db.In(model.IPv6).HolderOfAddress(lb.NetworkID, ip)
+		}
+		if p == nil {
+			continue
+		}
+		if i, ok := g.index[g.db.Port(p.MAC)]; ok { // the IPv6 view has copies
+			g.Edges = append(g.Edges, api.Edge{From: g.index[lb], To: i, Member: g.db.LoadBalancerStatus(lb.Name).HealthOf(ip).State})
 		}
 	}
 }

@@ -22,7 +22,7 @@ const (
 func PortUseOf(protocol string) PortUse {
 	const icmp, tcp, udp, sctp = 1, 6, 17, 132
 	switch number, known := (&model.SecurityGroupRule{Protocol: &protocol}).ProtocolNumber(); {
-	case known && number == icmp:
+	case known && number == icmp, number == protoICMPv6:
 		return TypeAndCode
 	case known && (number == tcp || number == udp || number == sctp):
 		return Ports
@@ -30,7 +30,10 @@ func PortUseOf(protocol string) PortUse {
 	return NoPorts
 }
 
-const maxPort = 65535
+const (
+	maxPort     = 65535
+	protoICMPv6 = 58
+)
 
 // ruleSlips warns of a 0 that makes a rule allow more, as a template writes it for an unset number, and of
 // ports that restrict nothing.
@@ -57,7 +60,7 @@ func ruleSlips(g *model.SecurityGroup) (out []string) {
 			warn("%s is 0, which allows all ports: write a port, or leave the range out if that is meant", field)
 		case use == Ports && r.PortRangeMin != nil && low == 0 && high < maxPort:
 			warn("portRangeMin is 0, which allows all ports up to %d: write the first port, or 1 if that is meant", high)
-		case use == NoPorts && (low != 0 || high != 0):
+		case (use == NoPorts || number == protoICMPv6 && r.Family() == model.IPv4) && (low != 0 || high != 0):
 			warn("%s has no effect: protocol %d has no ports, so the rule allows all of its packets", field, number)
 		}
 	}

@@ -1,5 +1,4 @@
-// Package statuspage embeds the files of the status page: plain ES modules that need no build step,
-// and a copy of the layout library dagre, which the script update-dagre replaces.
+// Package statuspage embeds the files of the status page: plain ES modules that need no build step.
 package statuspage
 
 import (
@@ -15,7 +14,7 @@ import (
 const Policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-//go:embed static dagre/dagre.esm.js dagre/dagre.esm.js.LEGAL.txt
+//go:embed static
 var files embed.FS
 
 // contentTypes does not depend on the host's MIME tables: browsers refuse a module of another type.
@@ -23,7 +22,6 @@ var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".js":   "text/javascript; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
-	".txt":  "text/plain; charset=utf-8",
 	".svg":  "image/svg+xml",
 }
 
@@ -37,11 +35,10 @@ type File struct {
 
 // Lookup returns the file with a name. All files are served from one directory.
 func Lookup(name string) (File, bool) {
-	for _, dir := range []string{"static/", "dagre/"} {
-		if content, err := fs.ReadFile(files, dir+name); err == nil {
-			sum := sha256.Sum256(content)
-			return File{content, contentTypes[path.Ext(name)], `"` + hex.EncodeToString(sum[:12]) + `"`}, true
-		}
+	content, err := fs.ReadFile(files, "static/"+name)
+	if err != nil {
+		return File{}, false
 	}
-	return File{}, false
+	sum := sha256.Sum256(content)
+	return File{content, contentTypes[path.Ext(name)], `"` + hex.EncodeToString(sum[:12]) + `"`}, true
 }

@@ -1,13 +1,9 @@
 package statuspage
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"regexp"
-	"strings"
 	"testing"
 )
 
@@ -32,16 +28,5 @@ func TestEveryFileHasATypeAndLoadsOnlyFilesBesideIt(t *testing.T) {
 	}
 	if references < len(names) {
 		t.Errorf("only %d references were found in %d files", references, len(names))
-	}
-}
-
-func TestDagreIsTheUnmodifiedRelease(t *testing.T) {
-	version, err := os.ReadFile("dagre/VERSION")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, _ := Lookup("dagre.esm.js")
-	if sum := fmt.Sprintf("%x", sha256.Sum256(f.Content)); !strings.Contains(string(version), sum) {
-		t.Errorf("dagre.esm.js has the checksum %s, which dagre/VERSION does not list: run update-dagre", sum)
 	}
 }

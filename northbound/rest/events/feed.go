@@ -36,6 +36,8 @@ type Feed struct {
 	batches []*batch
 	first   uint64 // the place of batches[0] among all batches ever
 	size    int
+	// bySubject has the events of each object, the oldest first.
+	bySubject map[subject][]held
 	// revision is the one that the feed has reached. Batches after floor are
 	// held without a gap.
 	revision, floor int64
@@ -67,7 +69,7 @@ type subject struct {
 func NewFeed(db *state.DB, changed func([]model.Change), l Limits, made *prometheus.CounterVec, log *slog.Logger) *Feed {
 	return &Feed{
 		db: db, changed: changed, log: log, made: made, limits: l.WithDefaults(),
-		begun: make(chan struct{}), done: make(chan struct{}), wake: make(chan struct{}),
+		begun: make(chan struct{}), done: make(chan struct{}), wake: make(chan struct{}), bySubject: map[subject][]held{},
 	}
 }
 
@@ -133,6 +135,7 @@ func (f *Feed) add(revision int64, events []event) {
 		}
 	}
 	f.batches, f.size = append(f.batches, b), f.size+b.size
+	f.index(b)
 	// The newest stays, however large: nobody could have read it yet.
 	drop := 0
 	for size := f.size; drop < len(f.batches)-1 && (size > f.limits.Keep || len(f.batches)-drop > maxBatches); drop++ {
@@ -149,6 +152,7 @@ const maxBatches = 16384
 // drop forgets the n oldest batches; called with f.mu held.
 func (f *Feed) drop(n int) {
 	for i, b := range f.batches[:n] {
+		f.unindex(b)
 		f.size -= b.size
 		f.floor = max(f.floor, b.revision)
 		f.batches[i] = nil

@@ -180,3 +180,21 @@ func TestEventsAreHeldUpToALimitButTheNewestAlways(t *testing.T) {
 		t.Errorf("data that events share counts %d bytes", f.size)
 	}
 }
+
+func TestTheEventsOfAnObjectAreForgottenWithTheirBatches(t *testing.T) {
+	made := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "events"}, []string{"event"})
+	f := NewFeed(nil, nil, Limits{Keep: 6}, made, slog.New(slog.DiscardHandler)) // three events
+	for i, key := range []string{"a", "b", "c", "b", "b"} {
+		f.add(int64(i+1), []event{{"CHANGED", []byte("{}"), subject{model.KindRouter, key}}})
+	}
+	for key, want := range map[string][]int64{"a": nil, "b": {4, 5}, "c": {3}} {
+		list, err := f.Latest(model.KindRouter, key, 10)
+		var got []int64
+		for _, e := range list {
+			got = append(got, e.Revision)
+		}
+		if err != nil || !slices.Equal(got, want) || len(f.bySubject) != 2 {
+			t.Errorf("%s: revisions %v, want %v; %d objects are indexed; %v", key, got, want, len(f.bySubject), err)
+		}
+	}
+}

@@ -103,6 +103,9 @@ func (m models) schema(from map[string]any) map[string]any {
 		if from["minLength"] != nil {
 			out["minLength"] = from["minLength"]
 		}
+		if from["x-or-auto"] != nil { // no format accepts that word
+			break
+		}
 		switch from["format"] {
 		case "ip":
 			out["anyOf"] = []any{map[string]any{"format": "ipv4"}, map[string]any{"format": "ipv6"}}

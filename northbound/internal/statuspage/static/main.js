@@ -1,6 +1,7 @@
 // The frame of the page: sign-in, navigation, the search field, the theme and the connection state.
 import { session, signedIn, signIn, signOut } from './api.js';
 import { badge, clock, h, present } from './dom.js';
+import { eventsView } from './events.js';
 import { kinds, viewURL } from './kinds.js';
 import { followEvents } from './live.js';
 import { objectView } from './object.js';
@@ -15,7 +16,7 @@ const searchField = $('#search input');
 
 /** A view takes a route and a signal that ends it, and returns {title, content}. */
 const views = new Map([
-  ['', overviewView], ['topology', topologyView], ['search', searchView], ['trace', traceView],
+  ['', overviewView], ['topology', topologyView], ['search', searchView], ['events', eventsView], ['trace', traceView],
   ...[...kinds.keys()].map((kind) => [kind, objectView]),
 ]);
 

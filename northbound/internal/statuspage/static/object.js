@@ -1,44 +1,53 @@
 // The page of one object: what kvnet describe prints.
 import { get } from './api.js';
-import { badge, card, clock, counted, disclosure, empty, h, muted, number, table } from './dom.js';
+import { badge, card, counted, disclosure, empty, h, muted, number, table, update } from './dom.js';
+import { eventsTable } from './events.js';
 import { icon, kinds, objectLink, viewURL } from './kinds.js';
 import { live } from './live.js';
+import { trafficPanel } from './traffic.js';
 
 const firstRows = 6;
+const firstSecurityRules = 20;
 const mostRows = 200;
 
 /** The kinds that fields and details refer to, by their names. */
 const references = new Map([
   ['networkId', 'network'], ['networkName', 'network'], ['internal', 'network'], ['external.network', 'network'],
-  ['routerName', 'router'], ['router', 'router'], ['behind router', 'router'], ['external network of', 'router'],
-  ['securityGroups', 'security-group'], ['rules.remoteGroupId', 'security-group'], ['remote group in', 'security-group'],
-  ['load balancers', 'loadbalancer'], ['member of', 'loadbalancer'], ['leads to load balancer', 'loadbalancer'],
-  ['routers', 'router'], ['gateway', 'node'], ['node', 'node'], ['leads to port', 'port'],
+  ['routerName', 'router'], ['router', 'router'], ['external network of', 'router'],
+  ['securityGroups', 'security-group'], ['used as remote group by', 'security-group'],
+  ['load balancers', 'loadbalancer'], ['member of', 'loadbalancer'], ['forwards to load balancer', 'loadbalancer'],
+  ['routers', 'router'], ['gateway', 'node'], ['node', 'node'], ['migration target', 'node'], ['forwards to port', 'port'],
 ]);
 
 export function objectView({ view: kind, key }, signal) {
   const heading = h('h1', {}, key);
   const actions = h('div.actions');
+  // Warnings go above the traffic, which has its own requests.
+  const warnings = h('div.warnings');
   async function load() {
-    const [story, { switches }] = await Promise.all([
-      get(`kvnet/v1/describe/${kind}/${encodeURIComponent(key)}`, signal),
-      get('kvnet/v1/switches', signal, { leader: true }),
-    ]);
-    return { ...story, switchNames: switches.filter((s) => s.bridge).map((s) => [s.id, `${s.node}/${s.bridge}`]) };
+    try {
+      return await get(`kvnet/v1/describe/${kind}/${encodeURIComponent(key)}`, signal);
+    } catch (error) {
+      if (error.status === 404) warnings.replaceChildren();
+      throw error;
+    }
   }
   function render(story) {
     if (kind === 'port') heading.textContent = [story.object.vmNamespace, story.object.vmName || key].filter(Boolean).join('/');
     if (!actions.hasChildNodes()) actions.append(...actionsOf(kind, key, story.object).map(([text, href]) => h('a.button', { href }, text)));
-    return [
-      troubleCard(story),
-      h('div.columns', {}, card(`Written by ${story.origin}`, null, fields(story.object)), h('div.stack', {}, decidedCard(story), eventsCard(story))),
-      rulesCard(story),
-    ];
+    update(warnings, troubleCard(story));
+    const spec = { ...story.spec ?? story.object }; // the leader may be of an older version
+    if (story.securityRules) delete spec.rules;
+    const columns = h('div.columns', {}, card('Spec', muted(`From ${story.origin}`), fields(spec)), statusCard(story));
+    const rules = securityRulesCard(kind, story);
+    return [kind === 'port' ? [columns, rules] : [rules, columns], eventsCard(story), flowsCard(story)];
   }
   return {
     title: `${kinds.get(kind).one} ${key}`,
     content: [
       h('div.title', {}, h('div', {}, h('p.label', {}, icon(kind), kinds.get(kind).one), heading), actions),
+      warnings,
+      trafficPanel(kind, key, signal),
       live(signal, load, render),
     ],
   };
@@ -59,7 +68,7 @@ function actionsOf(kind, key, object) {
 }
 
 function troubleCard({ warnings = [], waiting = [] }) {
-  const items = [...warnings.map((text) => ['warning', text]), ...waiting.map((w) => ['waits for', [w.for, ' ', muted(`(${w.owner})`)]])];
+  const items = [...warnings.map((text) => ['warning', text]), ...waiting.map((w) => ['waiting for', h('span', { title: `OpenFlow rules of ${w.owner}` }, w.for)])];
   const item = ([label, text]) => h('article.finding', {}, badge('warning', label), h('p', {}, text));
   return items.length > 0 && h('section.card', { 'aria-label': 'Warnings' }, shortened('warnings', items, item));
 }
@@ -98,16 +107,34 @@ function detailValue({ name, value }) {
   return value.split(', ').map((text, i) => [i > 0 && ', ', link(text)]);
 }
 
-const decidedCard = ({ decided = [] }) => decided.length > 0 && card('Decided and seen', null, pairs(decided.map((d) => [d.name, detailValue(d)])));
+const statusCard = ({ decided = [] }) => decided.length > 0 && card('Status', null, pairs(decided.map((d) => [d.name, detailValue(d)])));
 
-function rulesCard({ flows = [], switchNames }) {
+function securityRulesCard(kind, { securityRules: rules = [] }) {
+  if (kind !== 'security-group' && rules.length === 0) return false;
+  const headings = ['Direction', 'Family', 'Protocol', 'Ports', 'Remote', kind === 'port' ? 'Group' : 'Rule'];
+  const row = (r) => [
+    r.direction, r.family, r.protocol, r.ports ? h('code', {}, r.ports) : muted('all'),
+    [
+      muted(r.direction === 'egress' ? 'to ' : 'from '),
+      (r.remoteGroup && ['group ', objectLink('security-group', r.remoteGroup)]) || (r.remotePrefix && h('code', {}, r.remotePrefix)) || 'anywhere',
+      r.noEffect && h('p.reason', {}, badge('warning', 'no effect'), ' ', r.noEffect),
+    ],
+    kind === 'port' ? objectLink('security-group', r.group) : muted(r.id),
+  ];
+  const sorted = rules.toSorted((a, b) => b.direction.localeCompare(a.direction)); // ingress first
+  const rest = sorted.slice(firstSecurityRules);
+  return card('Security rules', muted('Rules allow connections and their replies'),
+    rules.length === 0 ? empty('The group has no rules, so it allows nothing.') : table(headings, sorted.slice(0, firstSecurityRules).map(row)),
+    rest.length > 0 && disclosure('security rules', `${number(rest.length)} more`, () => table(headings, rest.map(row))));
+}
+
+function flowsCard({ flows = [], switches = {} }) {
   if (flows.length === 0) return false;
-  const names = new Map(switchNames);
-  const bridge = (flow) => names.get(flow.switch) ?? flow.switch;
+  const bridge = (flow) => switches[flow.switch] ?? flow.switch;
   const tones = { installed: 'ok', pending: 'neutral' };
   const groups = [...Map.groupBy(flows, (f) => `${bridge(f)} ${f.state} ${f.reason}`)]
     .sort(([a, [x]], [b, [y]]) => (x.state === 'installed') - (y.state === 'installed') || a.localeCompare(b));
-  return card('Rules', muted(counted(flows.length, 'rule')), shortened('rules', groups, ([key, list]) => {
+  return card('OpenFlow rules', muted(counted(flows.length, 'rule')), shortened('rules', groups, ([key, list]) => {
     const { state, reason } = list[0];
     return disclosure(key, [h('code.bridge', {}, bridge(list[0])), ' ', badge(tones[state] ?? 'problem', `${number(list.length)} ${state}`), ' ', reason], () => [
       h('ul.rules', {}, list.slice(0, mostRows).map((f) => h('li', {}, muted(f.owner), h('code', {}, f.rule)))),
@@ -116,13 +143,4 @@ function rulesCard({ flows = [], switchNames }) {
   }));
 }
 
-function changedFields({ old: before, new: after }) {
-  if (!before || !after) return '';
-  return Object.keys({ ...before, ...after }).filter((name) => JSON.stringify(before[name]) !== JSON.stringify(after[name])).join(', ');
-}
-
-const eventsCard = ({ events = [] }) => events.length > 0 &&
-  card('Events', muted('newest first'),
-    table(['Time', 'Event', 'Changed'], events.toReversed().map((e) => [
-      h('time.muted', { datetime: e.time, title: new Date(e.time).toString() }, clock(e.time)), h('code', {}, e.event), muted(changedFields(e)),
-    ])));
+const eventsCard = ({ events = [] }) => events.length > 0 && card('Events', muted('Newest first'), eventsTable(events, false));

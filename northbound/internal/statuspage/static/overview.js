@@ -60,13 +60,13 @@ function byCheck(findings) {
   });
 }
 
-function finding({ severity, subject, found, cure }) {
-  const [, kind, key] = /^(port) (\S+) \(VM /.exec(subject) ?? /^(\S+) (.+)$/s.exec(subject) ?? [];
+function finding({ severity, subject, found, affects, action, cure, kind, key }) {
+  const line = (label, text) => Boolean(text) && h('p.remedy', {}, h('span', {}, `${label}: `), text);
   return h('article.finding', {},
     badge(severity === 'skipped' ? 'neutral' : severity, severity),
     h('div', {},
       h('p', {}, h('strong', {}, kinds.has(kind) ? objectLink(kind, key, subject) : subject), ': ', found),
-      h('p.remedy', {}, h('span', {}, 'What to do: '), cure)));
+      line('Affects', affects), line("kvnet's action", action), line('What to do', cure)));
 }
 
 /** A card with a table whose rows are {healthy, cells}. Unhealthy ones come first. */
@@ -99,7 +99,7 @@ const gatewaysCard = ({ gateways }) =>
         g.routers.length > firstRouters && muted(` and ${number(g.routers.length - firstRouters)} more`),
       ],
     ],
-  })), 'There is no gateway. Outside access and load balancers need a worker with enableGateway, or a node of type GATEWAY.');
+  })), 'There is no gateway. External traffic and load balancers need one: set enableGateway on a worker, or add a node of type GATEWAY.');
 
 const nodesCard = ({ nodes }) =>
   healthCard('Nodes', ['Name', 'State', 'Type', 'Address'], nodes.map((n) => {

@@ -1,14 +1,13 @@
-// The topology of a router, a namespace or a network. The server selects the vertices, and dagre places them.
+// The topology of a router, a namespace or a network. The server selects the vertices, CSS places them, and the lines follow.
 import { get } from './api.js';
-import { Graph, layout } from './dagre.esm.js';
-import { counted, empty, h, svg } from './dom.js';
+import { empty, h, muted, number, svg } from './dom.js';
 import { icon, kinds, objectURL, viewURL } from './kinds.js';
 import { live } from './live.js';
 
-/** In pixels. page.css sets the same line height. */
-const box = { width: 200, padding: 14, line: 18 };
-const turnHeight = 24;
-const fewVertices = 16;
+/** With more ports than this, their boxes are small. */
+const fewPorts = 16;
+/** Where lines run, in pixels from the boxes. page.css leaves room for them. */
+const lane = { network: 7, member: 4, trunk: 6 };
 const mostRouters = 1000;
 
 export function topologyView({ parameters }, signal) {
@@ -64,13 +63,20 @@ function picker(choices, chosen) {
   return select;
 }
 
-function objectBox({ object, external, floatingIps = [] }) {
+/** A small box has only the name and one address. The rest is in its tooltip. */
+function objectBox({ object, external, floatingIps = [] }, small, namespace) {
   const { kind, key, name, addresses = [], details = [], severity = '', reason } = object;
-  const facts = [addresses[0], details[0]].filter((text) => text && !(kind === 'port' && text.startsWith('network ')));
-  const lines = [
+  const detail = details[0]?.startsWith('network ') ? '' : details[0];
+  const ipv6 = addresses.slice(1).filter((address) => address.includes(':'));
+  // A prefix leaves no room for the type of the network beside it.
+  const facts = kind === 'network' ? [addresses[0], ...ipv6, detail] : [[addresses[0], detail].filter(Boolean).join(' · '), ...ipv6];
+  const shortName = namespace && name.startsWith(namespace) ? name.slice(namespace.length) : name;
+  const lines = small ? [
+    h('strong', {}, kind !== 'port' && icon(kind), h('span', {}, shortName), reason && h('b.why', {}, '!')),
+    h('span.floating', {}, muted(addresses[0] ?? 'no address'), floatingIps.length > 0 && icon('floating-ip')),
+  ] : [
     h('strong', {}, icon(external ? 'outside' : kind), h('span', {}, name)),
-    // A prefix leaves no room for the type of the network beside it.
-    (kind === 'network' ? facts : [facts.join(' · ')]).map((text) => h('span.muted', {}, text)),
+    facts.filter(Boolean).map((text) => muted(text)),
     floatingIps.length > 0 && h('span.floating', {}, icon('floating-ip'), floatingIps[0], floatingIps.length > 1 && ` +${floatingIps.length - 1}`),
     reason && h('span.why', {}, reason),
   ];
@@ -81,63 +87,89 @@ function objectBox({ object, external, floatingIps = [] }) {
 
 function omittedBox({ kind, count, severity = '', scope }) {
   const { one, many } = kinds.get(kind);
-  const lower = (text) => text.replace(/^[A-Z](?=[a-z])/, (c) => c.toLowerCase());
-  return h(`a.vertex.omitted.${severity}`, { href: viewURL('search', { kind, ...scope }) },
-    h('strong', {}, icon(kind), h('span', {}, counted(count, `more ${lower(one)}`, `more ${lower(many)}`))),
-    severity && h('span.why', {}, `some with a ${severity}`));
+  const noun = (count === 1 ? one : many).replace(/^[A-Z](?=[a-z])/, (c) => c.toLowerCase());
+  const title = `${number(count)} more ${noun}${severity && `, some with a ${severity}`}`;
+  return h(`a.vertex.omitted.${severity}`, { href: viewURL('search', { kind, ...scope }), title, 'aria-label': title },
+    h('strong', {}, h('span', {}, `${number(count)} more`), severity && h('b.why', {}, '!')), muted(noun));
 }
 
-/** A curve from the right side of one box to the left side of another, through dagre's bend points. */
-function curve(from, to, bends) {
-  const points = [{ x: from.x + from.width / 2, y: from.y }];
-  for (const { x, y } of bends) points.push({ x: x - box.width / 2, y }, { x: x + box.width / 2, y });
-  points.push({ x: to.x - to.width / 2, y: to.y });
-  return points.map(({ x, y }, i) => {
-    if (i === 0) return `M${x},${y}`;
-    const start = points[i - 1];
-    const middle = (start.x + x) / 2;
-    // The turns have a limited height, so the long lines of one box share a vertical trunk.
-    const turn = Math.sign(y - start.y) * Math.min(turnHeight, Math.abs(y - start.y) / 2);
-    return `Q${middle},${start.y} ${middle},${start.y + turn}V${y - turn}Q${middle},${y} ${x},${y}`;
-  }).join('');
+/**
+ * Arranges vertices, by their indexes, in groups: routers on the left, and beside them a band for each of their
+ * networks. The hosts of a band are its load balancers, each followed by its members, and then its other ports.
+ */
+function arrange(vertices, edges) {
+  const kindOf = (i) => (vertices[i].object ?? vertices[i].omitted).kind;
+  const ofKind = (list, ...wanted) => list.filter((i) => wanted.includes(kindOf(i)));
+  const children = (i) => edges.filter((e) => e.from === i).map((e) => e.to);
+  const hostsOf = (network) => {
+    const hosts = ofKind(children(network), 'loadbalancer', 'port');
+    return [...new Set(hosts.flatMap((i) => [i, ...children(i).sort((a, b) => a - b)]))];
+  };
+  const placed = new Set();
+  const place = (list) => list.filter((i) => !placed.has(i) && placed.add(i));
+  const bands = (list) => place(list).map((network) => ({ network, hosts: hostsOf(network) }));
+
+  const all = [...vertices.keys()];
+  const networks = ofKind(all, 'network');
+  const external = networks.filter((i) => vertices[i].external && hostsOf(i).length === 0);
+  const groups = ofKind(all, 'router').map((router) => ({
+    left: place([...external.filter((i) => children(i).includes(router)), router, ...ofKind(children(router), 'floating-ip')]),
+    bands: bands(ofKind(children(router), 'network').sort((a, b) => a - b)),
+  }));
+  return [...groups, { left: [], bands: bands(networks) }].filter((group) => group.left.length + group.bands.length > 0);
 }
 
-function draw({ vertices, edges: allEdges }) {
-  // A member is in the network of its load balancer, so a line from the network would add only clutter.
-  const members = new Set(allEdges.filter((e) => e.member).map((e) => e.to));
-  const edges = allEdges.filter((e) => e.member || !members.has(e.to)).sort((a, b) => a.to - b.to);
-  const boxes = vertices.map((v) => (v.object ? objectBox(v) : omittedBox(v.omitted)));
-  // In a tall graph, a router centred on its networks would be below the first screen.
-  const align = vertices.length > fewVertices ? 'UL' : undefined;
-  const graph = new Graph().setGraph({ rankdir: 'LR', align, nodesep: 10, edgesep: 8, ranksep: 44, marginx: 16, marginy: 20 });
-  boxes.forEach((element, i) => graph.setNode(String(i), { width: box.width, height: box.padding + box.line * element.children.length }));
-  for (const { from, to } of edges) graph.setEdge(String(from), String(to), {});
-  // The graph is nearly a tree. Reordering would save few crossings, and lose the order by name.
-  layout(graph, { disableOptimalOrderHeuristic: true });
+function draw({ vertices, edges }) {
+  const small = vertices.filter((v) => v.object?.kind === 'port').length > fewPorts;
+  const boxes = [];
+  const box = (i, ...style) => (boxes[i] = vertices[i].object ? objectBox(vertices[i], ...style) : omittedBox(vertices[i].omitted));
+  const band = ({ network, hosts }) => {
+    const namespace = /^.*\//s.exec(vertices[network].object?.key)?.[0];
+    return h('div.band', {}, box(network), h(`div.hosts.${small ? 'small' : ''}`, {}, hosts.map((i) => box(i, small, namespace))));
+  };
+  const groups = arrange(vertices, edges);
+  const hasLeft = groups.some(({ left }) => left.length > 0);
+  const paths = edges.map(({ member }) => svg('path', { class: member ? `member ${member}` : 'link' }));
+  const graph = h('div.graph', {}, svg('svg', { 'aria-hidden': 'true' }, paths),
+    groups.map(({ left, bands }) => h('div.group', {}, hasLeft && h('div.routers', {}, left.map((i) => box(i))), h('div.bands', {}, bands.map(band)))));
 
-  const columns = new Set(graph.nodes().map((id) => Math.round(graph.node(id).x)));
-  const paths = edges.map(({ from, to, member }) => {
-    const bends = graph.edge(String(from), String(to)).points.slice(1, -1).filter((p) => columns.has(Math.round(p.x)));
-    return svg('path', { class: member ? `member ${member}` : 'link', d: curve(graph.node(String(from)), graph.node(String(to)), bends) });
-  });
   boxes.forEach((element, i) => {
-    const { x, y, width, height } = graph.node(String(i));
-    Object.assign(element.style, { left: `${x - width / 2}px`, top: `${y - height / 2}px`, width: `${width}px`, height: `${height}px` });
     const highlight = (on) => () => edges.forEach((e, j) => paths[j].classList.toggle('active', on && (e.from === i || e.to === i)));
     for (const type of ['pointerenter', 'focus']) element.addEventListener(type, highlight(true));
     for (const type of ['pointerleave', 'blur']) element.addEventListener(type, highlight(false));
   });
+  const resized = new ResizeObserver(() => {
+    if (!graph.isConnected) resized.disconnect();
+    else edges.forEach((e, j) => paths[j].setAttribute('d', line(boxes[e.from], boxes[e.to], e)));
+  });
+  resized.observe(graph);
+  return h('section.card', { 'aria-label': 'Topology' }, h('div.scroll.canvas', {}, graph), legend(edges));
+}
 
-  // The Tab key visits the boxes column by column.
-  const place = (element) => graph.node(String(boxes.indexOf(element)));
-  const ordered = boxes.toSorted((a, b) => place(a).x - place(b).x || place(a).y - place(b).y);
-  const { width, height } = graph.graph();
-  return h('section.card', { 'aria-label': 'Topology' },
-    h('div.scroll.canvas', {}, h('div.graph', {}, svg('svg', { width, height, 'aria-hidden': 'true' }, paths), ordered)),
-    legend(edges));
+function sides({ offsetLeft: left, offsetTop: top, offsetWidth: width, offsetHeight: height }) {
+  return { left, top, right: left + width, bottom: top + height, x: left + width / 2, y: top + height / 2 };
+}
+
+/** The path of an edge, which runs only through the gaps between boxes. */
+function line(from, to, edge) {
+  const [a, b] = [sides(from), sides(to)];
+  const trunk = to.parentElement.offsetLeft - lane.trunk;
+  if (edge.member) { // below the row
+    const [start, end] = [a.bottom + lane.member, b.bottom + lane.member];
+    return `M${a.x},${a.bottom}V${start}${start === end ? '' : `H${trunk + lane.trunk / 2}V${end}`}H${b.x}V${b.bottom}`;
+  }
+  if (to.parentElement.matches('.hosts')) { // above the row, as on a bus
+    return `M${a.right},${a.y}H${trunk}V${b.top - lane.network}H${b.x}V${b.top}`;
+  }
+  if (from.nextElementSibling === to) return `M${a.x},${a.bottom}V${b.top}`;
+  // The trunks of different boxes run side by side.
+  const shift = lane.trunk + 4 * (edge.from % 4);
+  if (a.left === b.left) return `M${a.left},${a.y}H${a.left - shift}V${b.y}H${b.left}`;
+  const [router, network] = a.left < b.left ? [a, b] : [b, a];
+  return `M${router.right},${router.y}H${router.right + shift}V${network.y}H${network.left}`;
 }
 
 const legend = (edges) => h('p.footnote.legend', {},
   h('span', {}, icon('outside'), 'External network'),
   ['router', 'network', 'loadbalancer', 'port', 'floating-ip'].map((kind) => h('span', {}, icon(kind), kinds.get(kind).one)),
-  edges.some((e) => e.member) && h('span', {}, svg('svg', { width: 24, height: 2, 'aria-hidden': 'true' }, svg('path', { class: 'member', d: 'M0,1H24' })), 'Member'));
+  edges.some((e) => e.member) && h('span', {}, svg('svg', { width: 24, height: 2, 'aria-hidden': 'true' }, svg('path', { class: 'member', d: 'M0,1H24' })), 'Load balancer member'));

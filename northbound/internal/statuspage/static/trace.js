@@ -8,32 +8,35 @@ const suggestionCount = 12;
 const typingPause = 150;
 
 export function traceView({ parameters }, signal) {
-  const { from, to, tcp, udp } = parameters;
+  const { from, to, tcp, udp, ipv6 } = parameters;
   return {
     title: 'Trace',
     content: [
       h('div.title', {}, h('h1', {}, 'Trace')),
       form(parameters, signal),
-      from && to ? live(signal, () => get('kvnet/v1/trace', signal, { from, to, tcp, udp }), result, { period: 30_000, loading: 'Tracing…' })
-        : h('div.card', {}, empty('Choose two ends. kvnet follows the first packet and its reply through the rules of every switch. Nothing is sent.')),
+      from && to ? live(signal, () => get('kvnet/v1/trace', signal, { from, to, tcp, udp, ipv6 }), result, { period: 30_000, loading: 'Tracing…' })
+        : h('div.card', {}, empty('Choose a source and a destination. kvnet follows a packet and its reply through the OpenFlow rules of each switch. No packet is sent.')),
     ],
   };
 }
 
-function form({ from, to, tcp, udp }, signal) {
+function form({ from, to, tcp, udp, ipv6 }, signal) {
   const initial = (udp && 'udp') || (from && to && !tcp ? 'icmp' : 'tcp');
   const port = h('input', { name: 'port', type: 'number', min: 1, max: 65535, required: true, value: tcp ?? udp ?? 80, disabled: initial === 'icmp' });
   const protocol = h('select', { name: 'protocol', onchange: () => { port.disabled = protocol.value === 'icmp'; } },
     [['tcp', 'TCP'], ['udp', 'UDP'], ['icmp', 'Ping']].map(([value, text]) => h('option', { value, selected: value === initial }, text)));
+  const family = h('select', { title: 'For ends that are given by name' },
+    h('option', { value: '' }, 'IPv4'), h('option', { value: 'true', selected: ipv6 === 'true' }, 'IPv6'));
   function onsubmit(event) {
     event.preventDefault();
     const fields = event.target.elements;
-    location.assign(viewURL('trace', { from: fields.from.value.trim(), to: fields.to.value.trim(), [protocol.value]: !port.disabled && port.value }));
+    const ends = { from: fields.from.value.trim(), to: fields.to.value.trim() };
+    location.assign(viewURL('trace', { ...ends, [protocol.value]: !port.disabled && port.value, ipv6: family.value }));
   }
   return h('form.card.trace-form', { onsubmit },
     endField('From', from, 'VM, MAC, address or “outside”', ['port'], ['outside'], signal),
     endField('To', to, 'VM, load balancer, floating IP or address', ['loadbalancer', 'floating-ip', 'port'], [], signal),
-    h('label', {}, 'Protocol', protocol), h('label', {}, 'Port', port), h('button.primary', {}, 'Trace'));
+    h('label', {}, 'Family', family), h('label', {}, 'Protocol', protocol), h('label', {}, 'Port', port), h('button.primary', {}, 'Trace'));
 }
 
 /** A field for one end, which suggests objects of some kinds and fixed words. */
@@ -104,7 +107,7 @@ function path(way, visits, receiver = '') {
     { kind: endIcon(way.sender), name: way.sender, detail: 'sender' },
     ...visits.map(({ node, steps }) => ({
       kind: 'node', name: node, detail: [...new Set(steps.map((s) => s.bridge))].join(' → '),
-      link: isLink(steps.at(-1)) && /^goes by (.+?)(?: \(.*\))?,? to \S+ of /.exec(steps.at(-1).does)?.[1],
+      link: isLink(steps.at(-1)) && /^goes (?:by|via) (.+?)(?: \(.*\))?,? to \S+ of /.exec(steps.at(-1).does)?.[1],
     })),
   ];
   if (way.arrives) hops.push({ kind: endIcon(receiver), name: receiver || way.destination, detail: receiver ? way.destination : 'receiver' });

@@ -1,9 +1,11 @@
 package team
 
 import (
+	"net/netip"
 	"slices"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 )
 
 // This file says which translations read an object, so that a change repeats only those. What changes
@@ -18,10 +20,10 @@ func (t Translator) refs(namespace string, kinds ...Kind) (out []Ref) {
 	return out
 }
 
-// UsersOfExternal returns the objects of a namespace that may have an external address. The empty namespace
+// UsersOfExternal returns the objects of a namespace that may have an external address, or wait for a prefix. The empty namespace
 // stands for all.
 func (t Translator) UsersOfExternal(namespace string) []Ref {
-	return t.refs(namespace, KindRouter, KindFloatingIP, KindService)
+	return append(t.refs(namespace, KindRouter, KindFloatingIP, KindService), t.awaitingPrefix(namespace)...)
 }
 
 // AffectedByObject returns the objects to translate again after the spec of one has changed.
@@ -77,11 +79,19 @@ func (t Translator) AffectedByPort(p *model.Port, labels Labels) []Ref {
 
 // AffectedByStored returns the objects to translate again after a change of a stored object other than a port.
 func (t Translator) AffectedByStored(c model.Change) []Ref {
+	if old, next := model.OldNew[*model.RouterStatus](c); next != nil && (old == nil || !slices.Equal(old.Routed, next.Routed)) {
+		if namespace := defaults.Namespace(c.Key); namespace != "" && slices.ContainsFunc(next.Routed, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+			return t.refs(namespace, KindService) // they warn of an IPv6 VIP that is not routed
+		}
+	}
 	ref, ok := RefOf(Key{c.Kind, c.Key})
 	if !ok {
 		return nil
 	}
 	out := []Ref{ref}
+	if old, next := model.OldNew[*model.Network](c); old != nil && old.CIDR6.IsValid() && (next == nil || next.CIDR6 != old.CIDR6) {
+		out = append(out, t.awaitingPrefix("")...)
+	}
 	switch c.Kind {
 	case model.KindNetwork, model.KindRouter:
 		if out = append(out, t.UsersOfExternal(ref.Namespace)...); ref.Kind == KindNetwork {

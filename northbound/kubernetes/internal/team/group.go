@@ -17,8 +17,11 @@ func (s *SecurityGroupSpec) directions() iter.Seq2[string, []Rule] {
 }
 
 // withoutPeer translates all of a rule but Network and SecurityGroup.
-func (r Rule) withoutPeer(direction string) model.SecurityGroupRule {
+func (r Rule) withoutPeer(direction string, f model.Family) model.SecurityGroupRule {
 	rule := model.SecurityGroupRule{Direction: direction, RemoteIPPrefix: r.CIDR}
+	if f == model.IPv6 {
+		rule.EtherType = new(f.String())
+	}
 	if r.Protocol != "" {
 		rule.Protocol = &r.Protocol
 	}
@@ -33,17 +36,21 @@ func (s *SecurityGroupSpec) withoutPeers() *model.SecurityGroup {
 	g := &model.SecurityGroup{}
 	for direction, rules := range s.directions() {
 		for _, r := range rules {
-			g.Rules = append(g.Rules, r.withoutPeer(direction))
+			for _, f := range model.Families {
+				if s.appliesTo(r, f) {
+					g.Rules = append(g.Rules, r.withoutPeer(direction, f))
+				}
+			}
 		}
 	}
 	return g
 }
 
 func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec) {
-	var rules []model.SecurityGroupRule
+	var rules, rules6 []model.SecurityGroupRule // the IPv4 rules keep their numbers when IPv6 is added
 	for direction, written := range spec.directions() {
 		for i, w := range written {
-			rule := w.withoutPeer(direction)
+			rule, rule6 := w.withoutPeer(direction, model.IPv4), w.withoutPeer(direction, model.IPv6)
 			var peer Ref
 			found := true
 			switch {
@@ -51,22 +58,31 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 				peer = Ref{KindNetwork, o.Namespace, w.Network}
 				n := stored[*model.Network](t.DB, peer.ID())
 				if found = n != nil; found {
-					rule.RemoteIPPrefix = n.Prefix()
+					rule.RemoteIPPrefix, rule6.RemoteIPPrefix = n.Prefix(), n.CIDR6
 				}
 			case w.SecurityGroup != "":
 				peer = Ref{KindSecurityGroup, o.Namespace, w.SecurityGroup}
 				found = peer == o.Ref || stored[*model.SecurityGroup](t.DB, peer.ID()) != nil
-				rule.RemoteGroupID = new(peer.ID())
+				rule.RemoteGroupID, rule6.RemoteGroupID = new(peer.ID()), new(peer.ID())
 			}
-			if found {
-				rules = append(rules, rule)
-			} else {
+			if !found {
 				r.Problems = append(r.Problems,
 					&model.Problem{Code: model.CodeWaiting, Part: fmt.Sprintf("%s[%d]", direction, i), Message: peer.String()})
+				continue
+			}
+			if spec.appliesTo(w, model.IPv4) {
+				rules = append(rules, rule)
+			}
+			switch {
+			case !spec.appliesTo(w, model.IPv6):
+			case w.Network == "" || rule6.RemoteIPPrefix.IsValid():
+				rules6 = append(rules6, rule6)
+			case !spec.appliesTo(w, model.IPv4):
+				r.warn("%s[%d] allows nothing: %s has no cidr6", direction, i, peer)
 			}
 		}
 	}
-	r.store(defaults.Group(o.ID(), rules...))
+	r.store(defaults.Group(o.ID(), append(rules, rules6...)...))
 	if t.Cluster.VMsListed() {
 		t.warnOfEmptyGroups(r, o, spec)
 	}

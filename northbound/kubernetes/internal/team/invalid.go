@@ -43,7 +43,7 @@ func readableSpec(kind Kind, raw []byte) Spec {
 			p.RouterBandwidth.Ingress = "unreadable" // which is no valid rate either
 		}
 		if s.RoutedPrefixes != nil && json.Unmarshal(s.RoutedPrefixes, &p.RoutedPrefixes) != nil {
-			p.RoutedPrefixes = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0)} // which revokes no IPv4 prefix
+			p.RoutedPrefixes = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)} // which revokes nothing
 		}
 		return p
 	case KindSecurityGroup:
@@ -108,7 +108,7 @@ func (t Translator) standIn(o *Object) *Object {
 	out := *o
 	out.Spec = nil
 	if r := stored[*model.Router](t.DB, o.ID()); o.Kind == KindRouter && r != nil {
-		spec := &RouterSpec{External: nameOf(externalOf(r)), RouteExternal: r.RouteExternal}
+		spec := &RouterSpec{External: nameOf(externalOf(r)), RouteExternal: r.RouteExternal, RouteExternal6: r.RouteExternal6}
 		for _, route := range r.Routes {
 			spec.Routes = append(spec.Routes, Route(route))
 		}
@@ -120,7 +120,7 @@ func (t Translator) standIn(o *Object) *Object {
 	if lb, written := stored[*model.LoadBalancer](t.DB, o.ID()), specOf[*ServiceSpec](o); written != nil && lb != nil {
 		spec := *written
 		address := stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID()))
-		spec.Network, spec.Internal, spec.ShareKey = nameOf(lb.NetworkID), address == nil, cmp.Or(address, &model.FloatingIP{}).ShareKey
+		spec.Network, spec.Internal, spec.ShareKey = nameOf(lb.NetworkID), address == nil && (written.Internal || !written.wantsOnlyIPv6() || !lb.VIP6.IsValid()), cmp.Or(address, &model.FloatingIP{}).ShareKey
 		spec.HealthCheck, spec.PreserveClientAddress = new(lb.HealthCheck != nil), lb.PreserveClientAddress
 		out.Spec = &spec
 	}

@@ -42,6 +42,7 @@ type ProviderNetwork struct {
 // +kubebuilder:printcolumn:name=Gateway,type=string,JSONPath=`.status.gateway`
 // +kubebuilder:printcolumn:name=Used,type=integer,JSONPath=`.status.poolUsage[0].used`
 // +kubebuilder:printcolumn:name=Free,type=integer,JSONPath=`.status.poolUsage[0].free`
+// +kubebuilder:printcolumn:name=CIDR6,type=string,JSONPath=`.status.cidr6`,priority=1
 // +kubebuilder:printcolumn:name=Segment,type=integer,JSONPath=`.status.segmentID`,priority=1
 // +kubebuilder:printcolumn:name=MTU,type=integer,JSONPath=`.status.mtu`,priority=1
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
@@ -129,6 +130,7 @@ type SecurityGroup struct {
 // +kubebuilder:printcolumn:name=MAC,type=string,JSONPath=`.status.mac`
 // +kubebuilder:printcolumn:name=Node,type=string,JSONPath=`.status.node`
 // +kubebuilder:printcolumn:name="Security-Groups",type=string,JSONPath=`.status.securityGroups`
+// +kubebuilder:printcolumn:name=Address6,type=string,JSONPath=`.status.addresses[1]`,priority=1
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`,priority=1
 type Port struct {
 	metav1.TypeMeta   `json:",inline"`

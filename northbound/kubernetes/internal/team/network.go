@@ -44,7 +44,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	case *ProviderNetworkSpec:
 		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(spec.MTU, old))
 		if err == nil {
-			n.RoutedPrefixes = spec.RoutedPrefixes
+			n.RoutedPrefixes, err = spec.RoutedPrefixes, spec.addIPv6(n)
 		}
 		if hasVMs = !spec.External; !hasVMs && !spec.DHCPOptions.model().IsZero() {
 			r.warn("dhcpOptions have no effect: an external network has no VMs")
@@ -69,6 +69,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		if err == nil && t.hostNameByDefault(old) {
 			n.HostNameByDefault, n.DHCPOptions.HostName = true, spec.DHCPOptions.HostName == nil || *spec.DHCPOptions.HostName
 		}
+		if err == nil {
+			err = spec.addIPv6(n)
+		}
 	}
 	if err == nil {
 		n.Bandwidth, err = bandwidth.limits("bandwidth")
@@ -78,9 +81,16 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		r.fail(model.CodeInvalid, "%v", err)
 		return
 	}
+	if spec := specOf[*NetworkSpec](o); spec != nil {
+		t.claimPrefix(r, o, spec, n, old)
+	}
 	r.store(n)
 	if hasVMs {
-		ingress, egress := defaults.Groups(n)
+		covered := *n
+		if n.CIDR6From != "" && !n.CIDR6.IsValid() && old != nil { // it keeps its prefix until the store has allocated the next
+			covered.CIDR6 = old.CIDR6
+		}
+		ingress, egress := defaults.Groups(&covered)
 		r.store(ingress)
 		r.store(egress)
 	}

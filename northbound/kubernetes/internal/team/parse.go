@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -106,7 +107,10 @@ func (s Selector) Selects(vm Labels) bool { return s.compiled != nil && vm.match
 // The API server checks all of this too, unless a cluster has definitions of its own.
 
 func (s *NetworkSpec) validate() error {
-	_, err := defaults.TunnelNetwork("-", s.subnet(s.MTU, nil))
+	n, err := defaults.TunnelNetwork("-", s.subnet(s.MTU, nil))
+	if err == nil {
+		err = s.addIPv6(n)
+	}
 	return cmp.Or(err, s.Bandwidth.validate("bandwidth"))
 }
 
@@ -121,13 +125,19 @@ func (s *ProviderNetworkSpec) validate() error {
 	if err := faults.Err(); err != nil {
 		return err
 	}
-	_, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU, nil))
+	n, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU, nil))
+	if err == nil {
+		err = s.addIPv6(n)
+	}
 	return cmp.Or(err, s.Bandwidth.validate("bandwidth"), s.RouterBandwidth.validate("routerBandwidth"))
 }
 
 func (s *RouterSpec) validate() error {
 	if s.RouteExternal && s.External == "" {
 		return errors.New("routeExternal needs external")
+	}
+	if s.RouteExternal6 && s.External == "" {
+		return errors.New("routeExternal6 needs external")
 	}
 	r := defaults.Router("-", nil, nil)
 	for _, route := range s.Routes {
@@ -147,6 +157,9 @@ func (s *FloatingIPSpec) validate() error {
 }
 
 func (s *SecurityGroupSpec) validate() error {
+	if slices.ContainsFunc(s.IPFamilies, func(f string) bool { return f != model.IPv4.String() && f != model.IPv6.String() }) {
+		return errors.New("ipFamilies may list IPv4 and IPv6")
+	}
 	for direction, rules := range s.directions() {
 		for i, r := range rules {
 			if err := r.validate(); err != nil {
@@ -168,8 +181,8 @@ func (r Rule) validate() error {
 		return errors.New("port and endPort must be a range within 1 to 65535")
 	case r.CIDR.IsValid() && (r.Network != "" || r.SecurityGroup != ""), r.Network != "" && r.SecurityGroup != "":
 		return errors.New("set at most one of cidr, network and securityGroup")
-	case r.CIDR.IsValid() && (!r.CIDR.Addr().Is4() || r.CIDR != r.CIDR.Masked()):
-		return errors.New("cidr must be an IPv4 prefix without host bits")
+	case r.CIDR.IsValid() && (r.CIDR.Addr().Is4In6() || r.CIDR != r.CIDR.Masked()):
+		return errors.New("cidr must be a prefix without host bits")
 	}
 	return cmp.Or(localNames("network", r.Network), localNames("securityGroup", r.SecurityGroup))
 }

@@ -19,7 +19,7 @@ func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {
 	build := func(external *model.Network) *model.Router {
 		next := defaults.Router(o.ID(), internal, external)
 		next.MAC, next.Gateway, next.GatewayWrite = old.MAC, old.Gateway, old.GatewayWrite
-		next.RouteExternal = spec.RouteExternal && external != nil
+		next.RouteExternal, next.RouteExternal6 = spec.RouteExternal && external != nil, spec.RouteExternal6 && external != nil
 		if external != nil && externalOf(old) == external.ID {
 			if decide.Usable(external, old.SNATIP()) {
 				next.External = old.External
@@ -111,7 +111,10 @@ func (t Translator) routes(r *Result, spec *RouterSpec, router *model.Router) (o
 	check := decide.RouteChecker(t.DB, router)
 	for i := range spec.Routes {
 		route := model.Route(spec.Routes[i])
-		if !slices.ContainsFunc(router.Internal, func(id string) bool { return t.DB.Network(id).Prefix().Contains(route.Nexthop) }) {
+		if !slices.ContainsFunc(router.Internal, func(id string) bool {
+			n := t.DB.Network(id)
+			return n.Prefix().Contains(route.Nexthop) || n.CIDR6.Contains(route.Nexthop)
+		}) {
 			r.fail(model.CodeInvalid, "routes[%d].nexthop %s is in none of the attached networks", i, route.Nexthop)
 		} else if p := check(i, route); p != nil {
 			r.Problems = append(r.Problems, p)

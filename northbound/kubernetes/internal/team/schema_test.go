@@ -107,7 +107,9 @@ func TestSchemasAreCurrentDescribedAndBounded(t *testing.T) {
 }
 
 // relaxedRules maps a CEL rule to the released one that it replaces, and whose objects it still accepts.
-var relaxedRules = map[string]string{}
+var relaxedRules = map[string]string{
+	"isCIDR(self) && cidr(self) == cidr(self).masked()": "isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",
+}
 
 // restrictions says where next may refuse, prune or change what released accepts.
 func restrictions(path string, released, next *schema) (out []string) {
@@ -143,6 +145,7 @@ func restrictions(path string, released, next *schema) (out []string) {
 	}
 	for _, r := range next.Rules {
 		kept := slices.ContainsFunc(released.Rules, func(old struct{ Rule string }) bool { return old.Rule == r.Rule || old.Rule == relaxedRules[r.Rule] })
+		kept = kept || r.Rule == "isIP(self)" && released.Keywords["format"] == "ipv4"
 		for name := range next.Properties { // a rule about a new field passes without that field
 			kept = kept || released.Properties[name] == nil && strings.HasPrefix(r.Rule, "!has(self."+name+") || ")
 		}

@@ -50,12 +50,13 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	}
 	network := t.serviceNetwork(r, o, spec, old.NetworkID, backends)
 	r.Internal = spec.Internal || network != nil && t.staysInside(o.Namespace, network.ID)
+	dualStack := t.servesIPv6(r, o, spec, network)
 	requested := spec.requestedAddress(r)
 	var targets []target
 	if network != nil && network.ID == old.NetworkID && !decide.Usable(network, old.VIP) {
 		r.dropUnusable(old.VIP, network.ID)
 	} else if network != nil {
-		lb := spec.balancer(r, o.ID(), old)
+		lb := spec.balancer(r, o.ID(), old, dualStack)
 		if lb.NetworkID = network.ID; old.NetworkID == network.ID {
 			lb.VIP = old.VIP
 			targets = []target{{network: network.ID, address: lb.VIP}}
@@ -63,7 +64,13 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		// A Service that an earlier release stored is checked only if its annotation says so.
 		lb.CheckedByDefault = old.CheckedByDefault || old.Origin.UID != string(o.UID)
 		spec.addHealthCheck(r, lb)
-		t.warnOfClosedPorts(r, lb, addMembers(r, lb, old, backends))
+		members := addMembers(r, lb, old, backends)
+		if !r.IPv6Only {
+			t.warnOfClosedPorts(r, lb, members, model.IPv4)
+		}
+		if dualStack {
+			t.warnOfClosedPorts(r, lb, members, model.IPv6)
+		}
 		switch {
 		case !selected && len(spec.Selector) > 0:
 			r.fail(model.CodeWaiting, "a ready VM: the selector %s selects no VM of the namespace", labels.Set(spec.Selector))
@@ -78,9 +85,9 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		}
 		r.store(lb)
 	}
-	if !r.Internal {
+	if r.HasFloatingIP() {
 		t.floatingIP(r, o.Namespace, defaults.ServiceAddressID(o.ID()), requested, spec.ShareKey, targets)
-	} else if spec.ShareKey != "" {
+	} else if r.Internal && spec.ShareKey != "" {
 		r.warn("annotation %s has no effect: the Service has no external address", shareAnnotation)
 	}
 }
@@ -141,9 +148,12 @@ func (s *ServiceSpec) requestedAddress(r *Result) netip.Addr {
 }
 
 // balancer returns the load balancer of a Service, without network, VIP and members.
-func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer) *model.LoadBalancer {
+func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer, dualStack bool) *model.LoadBalancer {
 	lb := &model.LoadBalancer{Name: id, Rules: s.rules(r), PreserveClientAddress: s.PreserveClientAddress}
-	lb.SourceRanges = s.sourceRanges(r, room(lb, model.MaxSourceRanges, model.MaxSourceRangePortMasks, len(old.SourceRanges)*len(old.Rules)))
+	if dualStack {
+		lb.VIP6 = model.DerivedVIP6
+	}
+	lb.SourceRanges = s.sourceRanges(r, dualStack, room(lb, model.MaxSourceRanges, model.MaxSourceRangePortMasks, len(old.SourceRanges)*len(old.Rules)))
 	if len(s.LoadBalancerSourceRanges) > 0 && len(lb.SourceRanges) == 0 {
 		lb.Rules = nil // no ranges would admit everybody
 	}
@@ -159,9 +169,6 @@ func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer) *m
 	}
 	if len(s.Selector) == 0 {
 		r.warn("a Service without a selector has no members: EndpointSlices are not read")
-	}
-	if slices.Contains(s.IPFamilies, "IPv6") {
-		r.warn("IPv6 is not supported: the Service gets an IPv4 address")
 	}
 	if len(s.ExternalIPs) > 0 {
 		r.warn("kvnet does not serve externalIPs: request an address with loadBalancerIP")
@@ -201,14 +208,16 @@ func (s *ServiceSpec) rules(r *Result) (out []model.LoadBalancerRule) {
 	return out
 }
 
-func (s *ServiceSpec) sourceRanges(r *Result, limit int) (out []netip.Prefix) {
+func (s *ServiceSpec) sourceRanges(r *Result, dualStack bool, limit int) (out []netip.Prefix) {
 	for _, text := range s.LoadBalancerSourceRanges {
 		switch p, err := netip.ParsePrefix(strings.TrimSpace(text)); {
 		case len(out) == limit:
 			r.warn("source range %s and later ones admit nobody: a Service with these ports may have %d", model.Shown(text), limit)
 			return out
-		case err != nil || !p.Addr().Is4():
-			r.warn("source range %s admits nobody: it is not an IPv4 prefix", model.Shown(text))
+		case err != nil || p.Addr().Is4In6():
+			r.warn("source range %s admits nobody: it is not an IP prefix", model.Shown(text))
+		case p.Addr().Is6() && !dualStack:
+			r.warn("source range %s admits nobody: the Service has no IPv6 address", model.Shown(text))
 		case !slices.Contains(out, p.Masked()):
 			out = append(out, p.Masked())
 		}

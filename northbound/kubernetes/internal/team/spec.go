@@ -5,6 +5,8 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"kvnet/model"
 )
 
 // The name of another object.
@@ -90,11 +92,11 @@ type SubnetSpec struct {
 	Pool Pool `json:"pool"`
 	// The limits of each VM interface. A VM's annotation interfaces overrides them; if the network is not its namespace's, only with lower ones.
 	Bandwidth Bandwidth `json:"bandwidth"`
-	// The DNS servers that DHCP announces. At most 8. The default is 8.8.8.8 and 8.8.4.4.
+	// The DNS servers that VMs are told, of either family. At most 8. The default is 8.8.8.8 and 8.8.4.4.
 	// +kubebuilder:validation:MaxItems=8
 	// +kubebuilder:validation:items:Type=string
-	// +kubebuilder:validation:items:Format=ipv4
-	// +kubebuilder:validation:items:MaxLength=15
+	// +kubebuilder:validation:items:MaxLength=45
+	// +kubebuilder:validation:items:XValidation:rule="isIP(self)",message="must be an IP address"
 	DNSServers []netip.Addr `json:"dnsServers"`
 	// Whether DHCP announces the gateway as the default route. Defaults to true.
 	DefaultRoute *bool `json:"defaultRoute"`
@@ -136,8 +138,20 @@ type DHCPOptions struct {
 }
 
 // NetworkSpec is the spec of a Network.
+//
+// +kubebuilder:validation:XValidation:rule="!has(self.cidr6From) || !has(self.cidr6)",message="excludes cidr6",fieldPath=".cidr6From"
+// +kubebuilder:validation:XValidation:rule="!has(self.ipv6Mode) || has(self.cidr6) || has(self.cidr6From)",message="needs cidr6 or cidr6From",fieldPath=".ipv6Mode"
 type NetworkSpec struct {
 	SubnetSpec `json:",inline"`
+	// Adds IPv6: a /64, or auto for a unique local one. A change renumbers the VMs.
+	// +kubebuilder:validation:MaxLength=49
+	// +kubebuilder:validation:XValidation:rule="self == 'auto' || isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength() == 64 && cidr(self) == cidr(self).masked()",message="must be auto or an IPv6 prefix of 64 bits without host bits, such as 2001:db8:1::/64"
+	CIDR6 string `json:"cidr6"`
+	// Adds IPv6 with a free /64 from the routedPrefixes of this external ProviderNetwork. The Network keeps it until the field changes.
+	CIDR6From objectName `json:"cidr6From"`
+	// How VMs get their IPv6 addresses. Defaults to DHCPv6, which keeps an address when the MAC changes.
+	// +kubebuilder:validation:Enum=DHCPv6;SLAAC
+	IPv6Mode model.IPv6Mode `json:"ipv6Mode"`
 	// The MTU of VMs. It must be 50 less than that between the nodes. Defaults to 1450 or to what fits the nodes if that is less.
 	// +kubebuilder:validation:Minimum=576
 	// +kubebuilder:validation:Maximum=9166
@@ -150,8 +164,23 @@ type NetworkSpec struct {
 //
 // +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
 // +kubebuilder:validation:XValidation:rule="!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".routedPrefixes"
+// +kubebuilder:validation:XValidation:rule="!has(self.gatewayIp6) || has(self.cidr6)",message="needs cidr6",fieldPath=".gatewayIp6"
+// +kubebuilder:validation:XValidation:rule="!has(self.ipv6Mode) || has(self.cidr6)",message="needs cidr6",fieldPath=".ipv6Mode"
 type ProviderNetworkSpec struct {
 	SubnetSpec `json:",inline"`
+	// Adds IPv6: the network's /64. A change renumbers its VMs and routers.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=49
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength() == 64 && cidr(self) == cidr(self).masked()",message="must be an IPv6 prefix of 64 bits without host bits, such as 2001:db8:1::/64"
+	CIDR6 netip.Prefix `json:"cidr6"`
+	// The IPv6 gateway. Defaults to the first address of cidr6. With ipv6Mode External it may be link-local.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv6
+	// +kubebuilder:validation:MaxLength=45
+	GatewayIP6 netip.Addr `json:"gatewayIp6"`
+	// How VMs get their IPv6 addresses. Defaults to DHCPv6. With External, the network's own router advertises cidr6.
+	// +kubebuilder:validation:Enum=DHCPv6;SLAAC;External
+	IPv6Mode model.IPv6Mode `json:"ipv6Mode"`
 	// The name of the nodes' uplink that carries the network. Immutable.
 	// +required
 	// +kubebuilder:validation:MinLength=1
@@ -188,6 +217,7 @@ type ProviderNetworkSpec struct {
 // RouterSpec is the spec of a Router.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.routeExternal) || !self.routeExternal || has(self.external)",message="needs external",fieldPath=".routeExternal"
+// +kubebuilder:validation:XValidation:rule="!has(self.routeExternal6) || !self.routeExternal6 || has(self.external)",message="needs external",fieldPath=".routeExternal6"
 type RouterSpec struct {
 	// Networks of this namespace, at most 64. They must not overlap each other or the external network, and each belongs to one router.
 	// +required
@@ -198,6 +228,8 @@ type RouterSpec struct {
 	External objectName `json:"external"`
 	// Routes the Networks that lie inside the external network's routedPrefixes without NAT. The others keep SNAT.
 	RouteExternal bool `json:"routeExternal"`
+	// Routes the IPv6 prefixes that lie inside the external network's routedPrefixes. IPv6 has no NAT, so the others stay internal.
+	RouteExternal6 bool `json:"routeExternal6"`
 	// Static routes. At most 64.
 	// +listType=map
 	// +listMapKey=destination
@@ -207,17 +239,17 @@ type RouterSpec struct {
 
 // Route is a static route.
 type Route struct {
-	// An IPv4 prefix outside the router's networks.
+	// A prefix outside the router's networks.
 	// +required
 	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:MaxLength=18
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",message="must be an IPv4 prefix without host bits, such as 10.10.0.0/24"
+	// +kubebuilder:validation:MaxLength=49
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
 	Destination netip.Prefix `json:"destination"`
-	// An address in one of the router's Networks.
+	// An address of the same family in one of the router's Networks.
 	// +required
 	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:Format=ipv4
-	// +kubebuilder:validation:MaxLength=15
+	// +kubebuilder:validation:MaxLength=45
+	// +kubebuilder:validation:XValidation:rule="isIP(self)",message="must be an IP address"
 	Nexthop netip.Addr `json:"nextHop"`
 }
 
@@ -247,6 +279,11 @@ type SecurityGroupSpec struct {
 	// VMs of this namespace, by the labels of their instance or else their template. {} selects all.
 	// +required
 	VMSelector Selector `json:"vmSelector"`
+	// The families of the rules that have no cidr. Defaults to IPv4 alone.
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=2
+	// +kubebuilder:validation:items:Enum=IPv4;IPv6
+	IPFamilies []string `json:"ipFamilies"`
 	// What the VMs accept, in at most 64 rules. A VM none of whose groups has this field accepts everything from its own network.
 	// +kubebuilder:validation:MaxItems=64
 	Ingress []Rule `json:"ingress"`
@@ -275,10 +312,10 @@ type Rule struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=65535
 	EndPort int32 `json:"endPort"`
-	// The peers' IPv4 prefix.
+	// The peers' prefix. Its family is the rule's, whatever ipFamilies says.
 	// +kubebuilder:validation:Type=string
-	// +kubebuilder:validation:MaxLength=18
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",message="must be an IPv4 prefix without host bits, such as 10.10.0.0/24"
+	// +kubebuilder:validation:MaxLength=49
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
 	CIDR netip.Prefix `json:"cidr"`
 	// A Network of this namespace whose addresses are the peers.
 	Network objectName `json:"network"`

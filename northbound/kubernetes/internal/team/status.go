@@ -61,6 +61,14 @@ type NetworkStatus struct {
 	// +kubebuilder:validation:Format=ipv4
 	// +kubebuilder:validation:MaxLength=15
 	Gateway *netip.Addr `json:"gateway"`
+	// The IPv6 prefix.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=49
+	CIDR6 *netip.Prefix `json:"cidr6"`
+	// The IPv6 gateway address.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=45
+	GatewayIP6 *netip.Addr `json:"gatewayIp6"`
 	// The addresses that kvnet allocates.
 	Pool *Pool `json:"pool"`
 	// True if DHCP gives VMs their host names.
@@ -87,9 +95,17 @@ type RouterStatus struct {
 	// +kubebuilder:validation:Format=ipv4
 	// +kubebuilder:validation:MaxLength=15
 	NextHop *netip.Addr `json:"nextHop"`
+	// With routeExternal6: the IPv6 address in the external network.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=45
+	ExternalAddress6 *netip.Addr `json:"externalAddress6"`
+	// With routeExternal6: the IPv6 address of the upstream router.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=45
+	NextHop6 *netip.Addr `json:"nextHop6"`
 	// The limits of the router's external traffic, from routerBandwidth of the ProviderNetwork.
 	Bandwidth *BandwidthStatus `json:"bandwidth"`
-	// With routeExternal: the routes that the upstream router needs, one for each prefix that is routed.
+	// With routeExternal or routeExternal6: the routes that the upstream router needs, one for each prefix that is routed.
 	// +kubebuilder:validation:MaxItems=128
 	UpstreamRoutes []UpstreamRoute `json:"upstreamRoutes"`
 	// The node that serves the router.
@@ -150,8 +166,8 @@ type Ingress struct {
 // the VIP may be the address of anything in the cluster.
 const ipModeProxy = "Proxy"
 
-// Status returns the status of an object from what is stored for it. internal is that of its Result.
-func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition) any {
+// Status returns the status of an object from what is stored for it. exposure is that of its Result.
+func Status(db state.View, ref Ref, exposure Exposure, conditions []metav1.Condition) any {
 	var common CommonStatus
 	for _, c := range conditions {
 		common.Conditions = append(common.Conditions, Condition(c))
@@ -162,6 +178,7 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 		if n := stored[*model.Network](db, id); n != nil {
 			segment, _ := n.Segment()
 			s.SegmentID, s.MTU, s.Gateway, s.Pool = orNil(segment), &n.MTU, &n.GatewayIP, new(Pool(n.IPPool))
+			s.CIDR6, s.GatewayIP6 = orNil(n.CIDR6), orNil(n.Gateway6())
 			s.PoolUsage, s.DHCPHostName = []PoolUsage{UsageOf(db, n)}, orNil(n.DHCPOptions.HostName)
 		}
 		return s
@@ -170,6 +187,9 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 		if r := stored[*model.Router](db, id); r != nil {
 			if s.MAC, s.ExternalAddress = &r.MAC, orNil(r.SNATIP()); r.Peer != nil {
 				s.NextHop = &r.Peer.IP
+			}
+			if r6 := db.In(model.IPv6).Router(id); r6 != nil && r6.External != nil {
+				s.ExternalAddress6, s.NextHop6 = orNil(r6.SNATIP()), orNil(r6.Peer.IP)
 			}
 			s.Bandwidth = bandwidthStatus(r.Bandwidth.Rates())
 			for _, route := range decide.UpstreamRoutes(db, r) {
@@ -191,8 +211,11 @@ func Status(db state.View, ref Ref, internal bool, conditions []metav1.Condition
 		s := ServiceStatus{CommonStatus: common}
 		if f := stored[*model.FloatingIP](db, defaults.ServiceAddressID(id)); f != nil {
 			s.LoadBalancer.Ingress = []Ingress{{f.FloatingIP, ipModeProxy}}
-		} else if lb := stored[*model.LoadBalancer](db, id); lb != nil && internal {
+		} else if lb := stored[*model.LoadBalancer](db, id); lb != nil && exposure.Internal {
 			s.LoadBalancer.Ingress = []Ingress{{lb.VIP, ipModeProxy}}
+		}
+		if lb := stored[*model.LoadBalancer](db, id); lb != nil && vip6(db, lb).IsValid() && (exposure.Internal || routed6(db, lb.NetworkID)) {
+			s.LoadBalancer.Ingress = append(s.LoadBalancer.Ingress, Ingress{vip6(db, lb), ipModeProxy})
 		}
 		return s
 	}

@@ -33,9 +33,19 @@ type Result struct {
 	Problems []*model.Problem
 	// Warnings name what has no effect.
 	Warnings []string
+	Exposure
+}
+
+// Exposure says at which addresses a Service is published. By default it has a floating IP.
+type Exposure struct {
 	// Internal says that a Service is published with its VIP.
 	Internal bool
+	// IPv6Only says that it is published only with its routed IPv6 VIP.
+	IPv6Only bool
 }
+
+// HasFloatingIP reports whether the Service needs a floating IP.
+func (e Exposure) HasFloatingIP() bool { return !e.Internal && !e.IPv6Only }
 
 func (r *Result) store(o model.Object) { r.Objects[Key{o.Kind(), o.Key()}] = o }
 

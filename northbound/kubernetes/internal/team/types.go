@@ -38,6 +38,7 @@ type ServiceSpec struct {
 	LoadBalancerSourceRanges []string          `json:"loadBalancerSourceRanges"`
 	PublishNotReadyAddresses bool              `json:"publishNotReadyAddresses"`
 	IPFamilies               []string          `json:"ipFamilies"`
+	IPFamilyPolicy           string            `json:"ipFamilyPolicy"`
 	ExternalIPs              []string          `json:"externalIPs"`
 	SessionAffinity          string            `json:"sessionAffinity"`
 	SessionAffinityConfig    struct {

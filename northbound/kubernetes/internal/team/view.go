@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"go4.org/netipx"
+
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -44,7 +46,7 @@ type PortStatus struct {
 	// Stopped, Starting, Running, Migrating, LinkDown or Unbound for a VM, and VIP for a Service. A stopped VM keeps its addresses.
 	// +kubebuilder:validation:MaxLength=63
 	State PortState `json:"state"`
-	// The addresses in the network.
+	// The addresses in the network: that of IPv4, and then that of IPv6.
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=45
@@ -86,6 +88,7 @@ func VMPort(db state.View, p *model.Port) PortStatus {
 	if db.PortStatus(p).Declines(p) {
 		s.DeclinedAddresses = s.Addresses
 	}
+	s.Addresses = withValid(s.Addresses, db.Network(p.NetworkID).Addressing6().OfPort(p))
 	for _, id := range p.SecurityGroups[:min(len(p.SecurityGroups), maxShown)] {
 		switch owner, name, _, _ := defaults.SplitID(id); {
 		case id == defaults.IngressGroupID(p.NetworkID):
@@ -108,7 +111,7 @@ func ServicePortStatus(db state.View, service *Object) (s PortStatus, ok bool) {
 	}
 	return PortStatus{
 		Service: service.Name, Network: networkName(service.Namespace, lb.NetworkID), State: PortVIP,
-		Addresses: []netip.Addr{lb.VIP}, ExternalAddresses: ExternalAddresses(db, lb.NetworkID, lb.VIP),
+		Addresses: withValid([]netip.Addr{lb.VIP}, vip6(db, lb)), ExternalAddresses: ExternalAddresses(db, lb.NetworkID, lb.VIP),
 	}, true
 }
 
@@ -219,5 +222,13 @@ func (t Translator) Available(namespace, name string, usedPercent int) (s Availa
 	if spec == nil || n == nil || !known || !spec.NamespaceSelector.Matches(labels) {
 		return s, false
 	}
-	return AvailableNetworkStatus{spec.External, n.MTU, []AvailableSubnet{{n.Prefix(), n.GatewayIP, AvailablePool(n.IPPool), usedPercent}}, n.RoutedPrefixes}, true
+	subnets := []AvailableSubnet{{n.Prefix(), n.GatewayIP, AvailablePool(n.IPPool), usedPercent}}
+	if a := n.Addressing6(); a.Prefix.IsValid() { // each port, VIP and router has an address of both families, so they run out together
+		pool := AvailablePool{model.WithIPv4(a.Prefix, n.IPPool.Start), model.WithIPv4(a.Prefix, n.IPPool.End)}
+		if a.Mode != model.ModeDHCPv6 && !spec.External {
+			pool = AvailablePool{a.Prefix.Addr().Next(), netipx.PrefixLastIP(a.Prefix)}
+		}
+		subnets = append(subnets, AvailableSubnet{a.Prefix, n.Gateway6(), pool, usedPercent})
+	}
+	return AvailableNetworkStatus{spec.External, n.MTU, subnets, n.RoutedPrefixes}, true
 }

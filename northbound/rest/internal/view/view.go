@@ -15,9 +15,9 @@ func Object(db state.Snapshot, o model.Object) any {
 	case *model.Network:
 		return api.NetworkOf(x)
 	case *model.Port:
-		return api.PortOf(x)
+		return Port(db, x)
 	case *model.Router:
-		out := api.RouterOf(x, Gateway(db, x), decide.PeerMAC(x, db.RouterStatus(x.Name)))
+		out := api.RouterIn(Addressing6(db, x), x, Gateway(db, x), decide.PeerMAC(x, db.RouterStatus(x.Name)))
 		out.UpstreamRoutes = api.RoutesOf(decide.UpstreamRoutes(db.View, x))
 		return out
 	case *model.FloatingIP:
@@ -25,8 +25,8 @@ func Object(db state.Snapshot, o model.Object) any {
 	case *model.SecurityGroup:
 		return api.SecurityGroupOf(x)
 	case *model.LoadBalancer:
-		out := api.LoadBalancerOf(x)
-		out.MemberStates = api.MemberStatesOf(x, db.LoadBalancerStatus(x.Name))
+		out := api.LoadBalancerIn(Addressing6(db, x), x)
+		out.MemberStates = api.MemberStatesOf(db.WithAllMembers(x), db.LoadBalancerStatus(x.Name))
 		return out
 	case *model.Node:
 		return api.NodeOf(x, db.NodeState(x.Hostname), db.NodeReason(x.Hostname))
@@ -34,6 +34,25 @@ func Object(db state.Snapshot, o model.Object) any {
 		return api.APIConfigOf(x)
 	}
 	return nil
+}
+
+// Port returns a port with the addresses that it has.
+func Port(db state.Snapshot, p *model.Port) *api.Port { return api.PortIn(Addressing6(db, p), p) }
+
+// Addressing6 returns what the IPv6 address of an object follows from.
+func Addressing6(db state.Snapshot, o model.Object) model.Addressing6 {
+	var n *model.Network
+	switch x := o.(type) {
+	case *model.Port:
+		n = db.Network(x.NetworkID)
+	case *model.LoadBalancer:
+		n = db.Network(x.NetworkID)
+	case *model.Router:
+		if x.External != nil {
+			n = db.Network(x.External.NetworkID)
+		}
+	}
+	return n.Addressing6()
 }
 
 // Gateway is the gateway that clients see: a written one that can serve

@@ -1,0 +1,109 @@
+// Package recovery has the commands that build a new cluster from a backup or from a surviving server's data.
+package recovery
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"kvnet/cluster/store"
+	"kvnet/cmd/internal/usage"
+)
+
+// offline are the settings of commands that work on a data directory while no
+// server uses it.
+type offline struct{ dataDir, name string }
+
+func (o *offline) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&o.dataDir, "data-dir", "", "directory of the store; no server may be using it")
+	cmd.Flags().StringVar(&o.name, "name", "", "name of the server; default: the one that the data has, or the host's")
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if o.dataDir == "" {
+			return usage.Errorf("--data-dir is needed; see %s --help", cmd.CommandPath())
+		}
+		return run(cmd, args)
+	}
+}
+
+// server is the name of the server that the directory is for.
+func (o *offline) server() string {
+	if o.name != "" {
+		return o.name
+	}
+	if id, err := store.ReadIdentity(o.dataDir); err == nil && id.Name != "" {
+		return id.Name
+	}
+	host, _ := os.Hostname()
+	return host
+}
+
+func quiet() *slog.Logger {
+	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+}
+
+// RestoreCommand returns `kvnet cluster restore`.
+func RestoreCommand() *cobra.Command {
+	var o offline
+	cmd := &cobra.Command{
+		Use:   "restore FILE --data-dir DIR",
+		Short: "Create the store of a new cluster from a backup",
+		Long: `It is a cluster of one server, with another id and a later epoch, so that switches
+obey it and servers of the old cluster don't mix with it. Start the server on the
+directory; others join it with empty directories (--join).`,
+		Args: usage.Arguments("FILE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f, err := os.Open(args[0])
+			if err != nil {
+				return fmt.Errorf("restore: %w", err)
+			}
+			defer func() { _ = f.Close() }()
+			r, err := store.Restore(cmd.Context(), f, store.RestoreConfig{Dir: o.dataDir, Name: o.server(), Logger: quiet()})
+			if err != nil {
+				return fmt.Errorf("restore %s: %w", args[0], err)
+			}
+			return printRestored(cmd.OutOrStdout(), r)
+		},
+	}
+	o.flags(cmd)
+	return cmd
+}
+
+// RecoverCommand returns `kvnet cluster recover`.
+func RecoverCommand() *cobra.Command {
+	var o offline
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "recover --force-new --data-dir DIR",
+		Short: "Start a one-server cluster from a surviving server's data",
+		Long: `The last resort when most servers are gone for good. Writes that this server had not
+heard of are lost. The other servers can't come back: they have to be emptied and
+join again. Take the server that had the least lag. The old data stays in the directory
+as etcd.replaced-….`,
+		Args: usage.Arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !force {
+				return usage.Errorf("the other servers' data is given up by this; say so with --force-new")
+			}
+			r, err := store.Recover(cmd.Context(), store.Config{Dir: o.dataDir, Name: o.server(), Logger: quiet()})
+			if err != nil {
+				return fmt.Errorf("recover: %w", err)
+			}
+			return printRestored(cmd.OutOrStdout(), r)
+		},
+	}
+	o.flags(cmd)
+	cmd.Flags().BoolVar(&force, "force-new", false, "give up what the other servers have")
+	return cmd
+}
+
+// printRestored reports the result of a restore.
+func printRestored(out io.Writer, r store.Restored) error {
+	_, err := fmt.Fprintf(out, "A new cluster %s with epoch %d, from the data of cluster %s at revision %d (%s). Start the server on it.\n",
+		r.ClusterID, r.Epoch, r.Backup.ClusterID, r.Backup.Revision, r.Backup.Time.Format(time.RFC3339))
+	return err
+}

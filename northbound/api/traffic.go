@@ -1,0 +1,54 @@
+package api
+
+import "time"
+
+// TrafficCounter counts Ethernet frames.
+type TrafficCounter struct {
+	Packets uint64 `json:"packets" validate:"required" example:"1200"`
+	Bytes   uint64 `json:"bytes" validate:"required" example:"1480000"`
+} // @name TrafficCounter
+
+// Drops counts the packets that were dropped for one reason.
+type Drops struct {
+	// Ingress is towards the port or router, and egress from it.
+	Reason string `json:"reason" validate:"required" enums:"portSecurity,securityGroupEgress,securityGroupIngress,noRoute,bandwidthEgress,bandwidthIngress" example:"securityGroupIngress"`
+	// Description is the reason in words.
+	Description string `json:"description" validate:"required" example:"security group, ingress"`
+	Packets     uint64 `json:"packets" validate:"required" example:"3"`
+} // @name Drops
+
+// MemberTraffic is what a load balancer has forwarded to one member, and the member's replies.
+type MemberTraffic struct {
+	Address  string         `json:"address" validate:"required" example:"10.0.0.5"`
+	Sent     TrafficCounter `json:"sent" validate:"required"`
+	Received TrafficCounter `json:"received" validate:"required"`
+} // @name MemberTraffic
+
+// Traffic has the counters of one object, for IPv4 and IPv6 together. They are kept by the switches, and start
+// again when the object moves to another node.
+type Traffic struct {
+	Kind string `json:"kind" validate:"required" enums:"port,router,floating-ip,loadbalancer" example:"port"`
+	Key  string `json:"key" validate:"required" example:"52:54:00:00:00:05"`
+	// Name is the VM of a port, or the address of a floating IP.
+	Name string `json:"name,omitempty" example:"team-a/vm1"`
+	// Time is when the switches were read.
+	Time time.Time `json:"time" validate:"required" example:"2026-01-01T00:00:00Z"`
+	// Sent is what a port's VM has sent, what has left for the external network through a router or floating IP,
+	// or the replies of a load balancer's members.
+	Sent TrafficCounter `json:"sent" validate:"required"`
+	// Received is the opposite direction.
+	Received TrafficCounter `json:"received" validate:"required"`
+	// Routed is what a router has forwarded between its internal networks.
+	Routed *TrafficCounter `json:"routed,omitempty"`
+	// Drops has every reason that applies to the kind, always in the same order.
+	Drops []Drops `json:"drops,omitempty"`
+	// Members are those of a load balancer.
+	Members []MemberTraffic `json:"members,omitempty"`
+	// Unread names the switches that did not respond. Their share is missing from the counters.
+	Unread []string `json:"unread,omitempty" example:"worker-1/br-int"`
+} // @name Traffic
+
+// TrafficList has the counters of several objects of one kind, sorted by key.
+type TrafficList struct {
+	Items []Traffic `json:"items" validate:"required"`
+} // @name TrafficList

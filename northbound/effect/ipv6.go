@@ -1,0 +1,83 @@
+package effect
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"kvnet/internal/ipam"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+)
+
+// chosenIPv6 returns the field that sets an object's IPv6 address, and its value.
+func chosenIPv6(o model.Object) (field string, ip netip.Addr) {
+	switch x := o.(type) {
+	case *model.Port:
+		return "ipAddress6", x.IP6
+	case *model.LoadBalancer:
+		return "vip6", x.VIP6
+	case *model.Router:
+		if x.External != nil {
+			return "external.ip6", x.External.IP6
+		}
+	}
+	return "", ip
+}
+
+// ipv6Conflict warns of an IPv6 address that another object holds. Of a chosen and a derived one, the chosen one is at fault.
+func ipv6Conflict(db state.Snapshot, o model.Object) []string {
+	h, ok := decide.IPv6Address(db.View, o)
+	if !ok {
+		return nil
+	}
+	field, chosen := chosenIPv6(o)
+	stored := db.Get(o.Kind(), o.Key())
+	for _, other := range decide.IPv6Holders(db.View, h.Network, h.Addr) {
+		holder := db.HolderObject(other)
+		_, theirs := chosenIPv6(holder)
+		switch {
+		case model.RefOf(holder) == model.RefOf(o), other.Role == ipam.Allowed, other.Role == ipam.VIP && h.Role == ipam.VIP:
+		case other.Role == ipam.Gateway:
+			return []string{fmt.Sprintf("%s %s is the IPv6 gateway of network %s: choose another address", field, h.Addr, model.Shown(other.Network))}
+		case chosen == h.Addr && (theirs != h.Addr || stored == nil || model.Older(holder, stored)):
+			return []string{fmt.Sprintf("%s %s is in use by %s %s: choose another address", field, h.Addr, holder.Kind(), model.Shown(holder.Key()))}
+		}
+	}
+	return nil
+}
+
+func allowsIPv6(r model.SecurityGroupRule) bool {
+	_, noEffect := r.List()
+	return noEffect == "" && r.Family() == model.IPv6
+}
+
+// closedToIPv6 warns of a dual-stack port whose security groups have no IPv6 rule.
+func closedToIPv6(db state.Snapshot, p *model.Port) []string {
+	if _, ok := decide.IPv6Address(db.View, p); !ok || !db.Policy().Enforced() || len(p.SecurityGroups) == 0 {
+		return nil
+	}
+	for _, id := range p.SecurityGroups {
+		if g := db.SecurityGroup(id); g == nil || slices.ContainsFunc(g.Rules, allowsIPv6) {
+			return nil
+		}
+	}
+	return []string{"no security group of the port has an IPv6 rule, so its VM gets an IPv6 address and no IPv6 traffic: add rules with etherType IPv6"}
+}
+
+// idleIPv6Rules warns at the write of a group that has IPv6 rules, and ports of which none has IPv6. It is no standing
+// warning, because the group holds as it is written.
+func idleIPv6Rules(db state.Snapshot, o model.Object) (out []string) {
+	g, ok := o.(*model.SecurityGroup)
+	if !ok || !slices.ContainsFunc(g.Rules, allowsIPv6) {
+		return nil
+	}
+	for p := range db.PortsByGroup(g.ID) {
+		if _, ok := decide.IPv6Address(db.View, p); ok {
+			return nil
+		}
+		out = []string{"the IPv6 rules have no effect yet: no port of the group is in a network with cidr6"}
+	}
+	return out
+}

@@ -1,0 +1,126 @@
+package lint
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"kvnet/model"
+)
+
+// IPv6 warns of the IPv6 values of an object that have no effect in its networks.
+func IPv6(o model.Object, network func(id string) *model.Network) []string {
+	switch x := o.(type) {
+	case *model.Network:
+		if i := slices.IndexFunc(x.DNSes, netip.Addr.Is6); i >= 0 && x.Prefix().Addr().Is4() && !x.CIDR6.IsValid() {
+			return []string{fmt.Sprintf("the DNS server %s has no effect without cidr6", x.DNSes[i])}
+		}
+	case *model.Port:
+		if n := network(x.NetworkID); n != nil {
+			return portIPv6(x, n)
+		}
+	case *model.LoadBalancer:
+		if n := network(x.NetworkID); n != nil {
+			return loadBalancerIPv6(x, n)
+		}
+	case *model.Router:
+		return append(externalIPv6(x, network), overlappingIPv6(x, network)...)
+	case *model.FloatingIP:
+		if x.FloatingIP.Is6() || x.FixedIP.Is6() {
+			return []string{"the floating IP has no effect: IPv6 has no NAT, and a router with routeExternal6 makes VMs reachable at their own addresses"}
+		}
+	}
+	return nil
+}
+
+// notInNetwork warns of an address that is set, and is not in a network's cidr6.
+func notInNetwork(field string, ip netip.Addr, n *model.Network) []string {
+	switch {
+	case !ip.IsValid():
+	case !n.CIDR6.IsValid():
+		return []string{fmt.Sprintf("%s has no effect: network %s has no cidr6", field, model.Shown(n.ID))}
+	case ip != model.DerivedVIP6 && !n.CIDR6.Contains(ip):
+		return []string{fmt.Sprintf("%s has no effect: %s is outside of network %s, %s", field, ip, model.Shown(n.ID), n.CIDR6)}
+	}
+	return nil
+}
+
+func portIPv6(p *model.Port, n *model.Network) []string {
+	out := notInNetwork("ipAddress6", p.IP6, n)
+	if a := n.Addressing6(); a.Prefix.Contains(p.IP6) && a.Mode != model.ModeDHCPv6 && p.IP6 != model.WithMAC(a.Prefix, p.MAC) {
+		out = append(out, fmt.Sprintf("ipAddress6 %s must be configured in the guest: network %s has ipv6Mode %s, so kvnet leases no IPv6 address", p.IP6, model.Shown(n.ID), a.Mode))
+	}
+	if i := slices.IndexFunc(p.AllowedAddresses, isIPv6); i >= 0 && !n.CIDR6.IsValid() {
+		out = append(out, notInNetwork(fmt.Sprintf("allowedAddresses[%d]", i), p.AllowedAddresses[i].Addr(), n)...)
+	}
+	return out
+}
+
+func isIPv6(p netip.Prefix) bool { return p.Addr().Is6() }
+
+func loadBalancerIPv6(l *model.LoadBalancer, n *model.Network) []string {
+	if !l.VIP6.IsValid() {
+		if i := slices.IndexFunc(l.Members, netip.Addr.Is6); i >= 0 && l.VIP.Is4() {
+			return []string{fmt.Sprintf("members: %s has no effect without vip6", l.Members[i])}
+		}
+		return nil
+	}
+	out := notInNetwork("vip6", l.VIP6, n)
+	if out != nil {
+		return out
+	}
+	if n.IPv6Mode == model.ModeExternal {
+		return []string{fmt.Sprintf("vip6 has no effect: network %s has ipv6Mode %s, so no router of kvnet serves its IPv6", model.Shown(n.ID), n.IPv6Mode)}
+	}
+	if i := slices.IndexFunc(l.Members, func(ip netip.Addr) bool { return ip.Is6() && !n.CIDR6.Contains(ip) }); i >= 0 {
+		out = notInNetwork("a member", l.Members[i], n)
+	}
+	for _, f := range model.Families {
+		if len(l.SourceRanges) > 0 && !slices.ContainsFunc(l.SourceRanges, func(p netip.Prefix) bool { return f.Has(p.Addr()) }) {
+			out = append(out, fmt.Sprintf("sourceRanges has no %s prefix, so no %s client may connect", f, f))
+		}
+	}
+	return out
+}
+
+func externalIPv6(r *model.Router, network func(id string) *model.Network) (out []string) {
+	if r.External == nil {
+		return nil
+	}
+	n := network(r.External.NetworkID)
+	check := func(field string, ip netip.Addr) {
+		switch {
+		case !ip.IsValid():
+		case !r.RouteExternal6:
+			out = append(out, field+" has no effect without routeExternal6")
+		case n != nil && n.CIDR6.IsValid() && !model.LinkLocal.Contains(ip):
+			out = append(out, notInNetwork(field, ip, n)...)
+		}
+	}
+	if check("external.ip6", r.External.IP6); r.Peer != nil {
+		check("peerRouter.ip6", r.Peer.IP6)
+	}
+	return out
+}
+
+// overlappingIPv6 compares whole prefixes, because all have one length.
+func overlappingIPv6(r *model.Router, network func(id string) *model.Network) (out []string) {
+	ids := r.Internal
+	if r.External != nil && r.RouteExternal6 {
+		ids = append(slices.Clip(ids), r.External.NetworkID)
+	}
+	first := map[netip.Prefix]string{}
+	for _, id := range ids {
+		n := network(id)
+		if n == nil || !n.CIDR6.IsValid() {
+			continue
+		}
+		if other, ok := first[n.CIDR6]; !ok {
+			first[n.CIDR6] = id
+		} else if other != id {
+			out = append(out, fmt.Sprintf("networks %s and %s both have %s, so the router cannot tell them apart: give one another cidr6",
+				model.Shown(other), model.Shown(id), n.CIDR6))
+		}
+	}
+	return out
+}

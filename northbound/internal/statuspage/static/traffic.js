@@ -1,0 +1,101 @@
+// The traffic of one object. The server has only totals, so the graphs begin when the view is opened.
+import { get } from './api.js';
+import { card, h, muted, number, svg, table } from './dom.js';
+import { viewURL } from './kinds.js';
+import { live } from './live.js';
+
+/** In milliseconds. Switches update their counters twice a second, so closer samples would give erratic rates. */
+const period = 2_000;
+const shortestInterval = 1_500;
+const shownTime = 120_000;
+
+/** The counters that each kind has, with their labels. */
+const counters = new Map([
+  ['port', { sent: 'Sent by the VM', received: 'Received by the VM' }],
+  ['router', { sent: 'To the external network', received: 'From the external network', routed: 'Between its networks' }],
+  ['floating-ip', { sent: 'To the external network', received: 'From the external network' }],
+  ['loadbalancer', { received: 'Requests to members', sent: 'Replies from members' }],
+]);
+
+export function trafficPanel(kind, key, signal) {
+  if (!counters.has(kind)) return false;
+  let samples = [];
+  async function load() {
+    const sample = await get(`kvnet/v1/traffic/${kind}/${encodeURIComponent(key)}`, signal).catch((error) => {
+      if (error.status !== 404) throw error; // the rest of the view says that the object is gone
+    });
+    if (!sample) return [];
+    sample.at = Date.parse(sample.time);
+    samples = samples.filter(({ at }) => sample.at - shownTime <= at && at <= sample.at);
+    if (samples.length === 0 || sample.at - samples.at(-1).at >= shortestInterval) samples.push(sample);
+    return samples;
+  }
+  return live(signal, load, (list) => list.length > 0 && trafficCard(counters.get(kind), list), { period, loading: 'Reading counters…' });
+}
+
+/** The rate per second in each interval. It is unknown if a counter has restarted or a switch was not read. */
+function rates(samples, counterOf) {
+  return samples.slice(1).map((sample, i) => {
+    const before = samples[i];
+    const growth = counterOf(sample) - counterOf(before);
+    const known = growth >= 0 && !sample.unread && !before.unread;
+    return { from: before.at, to: sample.at, rate: known ? (1000 * growth) / (sample.at - before.at) : null };
+  });
+}
+
+function scaled(value, unit) {
+  if (value == null) return '–';
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, value * 1.0005)) / 3));
+  return `${Number((value / 1000 ** power).toPrecision(3))} ${['', 'k', 'M', 'G', 'T'][power]}${unit}`;
+}
+
+const packetRate = (intervals) => {
+  const rate = intervals.at(-1)?.rate;
+  return `${rate == null ? '–' : rate.toLocaleString('en', { maximumFractionDigits: rate < 10 ? 1 : 0 })} packets/s`;
+};
+const peak = (intervals) => Math.max(0, ...intervals.map(({ rate }) => rate));
+
+/** A bar for each interval. The present is at the right edge. */
+function graph(intervals, tone = '') {
+  const [end, top] = [intervals.at(-1)?.to, peak(intervals)];
+  const x = (time) => 100 - (100 * (end - time)) / shownTime;
+  const bars = intervals.filter(({ rate }) => rate > 0).map(({ from, to, rate }) => `M${x(from)},100V${Math.min(96, 100 - (100 * rate) / top)}H${x(to)}V100z`);
+  return svg('svg', { class: `rates ${tone}`, viewBox: '0 0 100 100', preserveAspectRatio: 'none', 'aria-hidden': 'true' }, svg('path', { d: bars.join('') }));
+}
+
+const bitRates = (samples, counterOf) => rates(samples, (s) => 8 * counterOf(s)?.bytes);
+const totals = ({ bytes, packets }) => `${scaled(bytes, 'B')} in ${number(packets)} ${packets === 1 ? 'packet' : 'packets'}`;
+
+function tile(label, samples, counterOf) {
+  const bits = bitRates(samples, counterOf);
+  return h('div.tile', { role: 'group', 'aria-label': label },
+    h('p.label', {}, label),
+    h('p', {}, h('strong', {}, scaled(bits.at(-1)?.rate, 'bit/s')), ' ', muted(packetRate(rates(samples, (s) => counterOf(s)?.packets)))),
+    graph(bits),
+    h('p.totals', {}, h('span', {}, 'Total ', totals(counterOf(samples.at(-1)))), h('span', {}, 'Peak ', scaled(peak(bits), 'bit/s'))));
+}
+
+const dropsTable = (samples) => h('div.drops', { role: 'group', 'aria-label': 'Dropped packets' },
+  table(['Dropped by', 'Packets', 'Rate'], samples.at(-1).drops.map(({ reason, description, packets }) => {
+    if (packets === 0) return [muted(description), muted('0'), ''];
+    const intervals = rates(samples, (s) => s.drops.find((d) => d.reason === reason)?.packets);
+    return [h('strong.why.problem', {}, description), h('strong', {}, number(packets)), [graph(intervals, 'problem'), muted(packetRate(intervals))]];
+  })));
+
+const membersTable = (samples) => table(['Member', 'Requests', 'Total', 'Replies', 'Total'], samples.at(-1).members.map((member) => [
+  h('a', { href: viewURL('search', { q: member.address, kind: 'port' }) }, h('code', {}, member.address)),
+  ...['received', 'sent'].flatMap((direction) => {
+    const bits = bitRates(samples, (s) => s.members?.find((m) => m.address === member.address)?.[direction]);
+    return [[graph(bits), scaled(bits.at(-1)?.rate, 'bit/s')], muted(totals(member[direction]))];
+  }),
+]));
+
+function trafficCard(labels, samples) {
+  const latest = samples.at(-1);
+  return card('Traffic', muted('Graphs show up to 2 minutes, since this view was opened'),
+    latest.unread && h('p.footnote.why.warning', {}, `The counters are incomplete: no response from ${latest.unread.join(', ')}.`),
+    h('div.traffic', {},
+      Object.entries(labels).map(([name, label]) => Boolean(latest[name]) && tile(label, samples, (s) => s[name])),
+      latest.drops && dropsTable(samples)),
+    latest.members && membersTable(samples));
+}
