@@ -1,6 +1,7 @@
 package doctest
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
 	"path"
@@ -55,19 +56,23 @@ func anchors(text string) (out []string) {
 	return out
 }
 
+// checkLink checks a link in the file source, which is relative to dir.
+func checkLink(t *testing.T, source, dir, link string) {
+	t.Helper()
+	file, anchor, _ := strings.Cut(link, "#")
+	target := source
+	if file != "" {
+		target = path.Join(dir, file)
+	}
+	if _, err := fs.Stat(repository, target); err != nil {
+		t.Errorf("%s links to %s: %v", source, link, err)
+	} else if anchor != "" && !slices.Contains(anchors(prose(t, target)), anchor) {
+		t.Errorf("%s links to %s: no such heading", source, link)
+	}
+}
+
 func TestLinksResolve(t *testing.T) {
-	eachReference(t, localLink, func(page, link string) {
-		file, anchor, _ := strings.Cut(link, "#")
-		target := page
-		if file != "" {
-			target = path.Join(path.Dir(page), file)
-		}
-		if _, err := fs.Stat(repository, target); err != nil {
-			t.Errorf("%s links to %s: %v", page, link, err)
-		} else if anchor != "" && !slices.Contains(anchors(prose(t, target)), anchor) {
-			t.Errorf("%s links to %s: no such heading", page, link)
-		}
-	})
+	eachReference(t, localLink, func(page, link string) { checkLink(t, page, path.Dir(page), link) })
 }
 
 func TestNamedPathsExist(t *testing.T) {
@@ -85,4 +90,34 @@ func TestNamedMakeTargetsExist(t *testing.T) {
 			t.Errorf("%s: the Makefile has no target %s", page, target)
 		}
 	})
+}
+
+// Messages and comments name pages, headings and rows of the manual too.
+func TestReferencesInCodeResolve(t *testing.T) {
+	var (
+		page       = regexp.MustCompile(`docs/[a-z-]+\.md(#[\w-]+)?`)
+		row        = regexp.MustCompile(`\brows? ([A-Z]-\w+) of docs/deviations`)
+		deviations = prose(t, "docs/deviations.md")
+	)
+	err := fs.WalkDir(repository, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".go" {
+			return err
+		}
+		code, err := fs.ReadFile(repository, name)
+		if err != nil || !bytes.Contains(code, []byte("docs/")) {
+			return err
+		}
+		for _, link := range page.FindAllString(string(code), -1) {
+			checkLink(t, name, ".", link)
+		}
+		for _, m := range row.FindAllStringSubmatch(string(code), -1) {
+			if !regexp.MustCompile(`(?m)^\| ([^|]*, )?` + m[1] + `(,| \|)`).MatchString(deviations) {
+				t.Errorf("%s: docs/deviations.md has no row %s", name, m[1])
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }
