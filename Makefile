@@ -362,6 +362,14 @@ bench: build ## Run the benchmarks
 bench-bandwidth: root deps build ## Measure how close one TCP stream comes to its bandwidth limit
 	$(GOTEST) -v ./integration/tenants -run '^TestRateOfOneTCPStream$$' -rates $(TESTFLAGS)
 
+# The last commit without IPv6.
+BASELINE ?= 348663c8
+
+.PHONY: bench-ipv6
+bench-ipv6: root deps build ## Compare IPv6 with IPv4, and IPv4 with an earlier kvnet (BASELINE=COMMIT)
+	@set -e; earlier=$$(GO='$(GO)' .ci/earlier $(BASELINE)); \
+		$(GO) run ./integration/cmd/benchovn -binary bin/kvnet -earlier "$$earlier" -only ipv6,earlier $(BENCHFLAGS)
+
 .PHONY: bench-ovn
 bench-ovn: root deps build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths')
 	@.ci/deps ovn-northd ovn-controller

@@ -1,5 +1,5 @@
 // Command benchovn measures kvnet and OVN on the same topology, and prints the comparison of
-// docs/benchmarks.md.
+// docs/benchmarks.md. It also compares IPv6 with IPv4, and kvnet with an earlier binary.
 package main
 
 import (
@@ -44,6 +44,10 @@ func main() {
 	testns.Enter()
 	c := measure.Config{Networks: []int{10, 500}, Ports: []int{2000}, Progress: os.Stderr}
 	flag.StringVar(&c.Binary, "binary", "bin/kvnet", "the kvnet binary to measure")
+	flag.Func("earlier", "the kvnet binary that the part 'earlier' compares with", func(path string) (err error) {
+		c.Earlier, err = filepath.Abs(path)
+		return err
+	})
 	flag.Var((*sizes)(&c.Networks), "networks", "numbers of networks, ascending")
 	flag.Var((*sizes)(&c.Ports), "ports", "numbers of ports in one security group, ascending")
 	flag.StringVar(&c.Path, "path", "", "measure only the paths with this text in their name")
@@ -51,7 +55,7 @@ func main() {
 	flag.IntVar(&c.Samples, "samples", 5, "samples of each change and transfer; three times as many where there is a goal")
 	flag.IntVar(&c.Megabytes, "mb", 10, "size of a transfer in MB")
 	flag.StringVar(&c.DumpDir, "dump", "", "a directory for the megaflows of each path")
-	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure")
+	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure; there are also ipv6 and earlier, which need no OVN")
 	timeout := flag.Duration("timeout", time.Hour, "give up after this time")
 	flag.Parse()
 	c.Parts = strings.Split(*only, ",")

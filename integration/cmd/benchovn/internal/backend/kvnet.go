@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"strconv"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
+	"kvnet/model"
 )
 
 // writers is the number of concurrent requests in a batch. The REST API has no batch request.
@@ -20,11 +22,12 @@ type object = map[string]any
 type kvnet struct {
 	server *server.Server
 	// internal holds the networks of each router, because a PUT replaces the list.
-	internal map[tenant][]string
+	internal  map[tenant][]string
+	dualStack bool
 }
 
 // StartKvnet starts a server, which stops with the lab, and registers the nodes.
-func StartKvnet(ctx context.Context, l *lab.Bare, binary string) (Backend, error) {
+func StartKvnet(ctx context.Context, l *lab.Bare, binary string, dualStack bool) (Backend, error) {
 	bed, err := testbed.OnBare(ctx, l, server.Config{Binary: binary, Name: "bench", SecurityGroups: server.Default}, 0)
 	if err != nil {
 		return nil, err
@@ -32,8 +35,8 @@ func StartKvnet(ctx context.Context, l *lab.Bare, binary string) (Backend, error
 	if err := bed.Register(ctx, nodeBody(l)); err != nil {
 		return nil, err
 	}
-	k := &kvnet{bed.Servers[0], map[tenant][]string{}}
-	return k, k.post(ctx, "network", testbed.External.Body())
+	k := &kvnet{bed.Servers[0], map[tenant][]string{}, dualStack}
+	return k, k.post(ctx, "network", k.withIPv6(network6(PeerIP6, model.ModeExternal), testbed.External.Body()))
 }
 
 func nodeBody(l *lab.Bare) lab.NodeBody {
@@ -84,7 +87,7 @@ func (k *kvnet) Create(ctx context.Context, o Objects) error {
 		}
 	}
 	if o.Members != nil {
-		return k.post(ctx, "loadbalancer", balancerBody(o.Members))
+		return k.post(ctx, "loadbalancer", k.balancerBody(o.Members))
 	}
 	return nil
 }
@@ -96,22 +99,22 @@ func (k *kvnet) createNetworks(ctx context.Context, networks []Network) error {
 		t := n.tenant()
 		changed[t] = changed[t] || n.first()
 		k.internal[t] = append(k.internal[t], n.name())
-		bodies = append(bodies, object{
+		bodies = append(bodies, k.withIPv6(network6(n.Gateway6(), model.ModeDHCPv6), object{
 			"networkId": n.name(), "name": n.name(), "type": "GENEVE", "segmentId": strconv.Itoa(1000 + int(n)), "dedicatedBridge": false,
 			"mtu": MTU, "cidr": n.cidr(), "gatewayIp": n.gatewayIP(), "defaultRoute": true,
 			"ipPool": object{"start": n.address(10), "end": n.address(10 + MaxPortsPerNetwork)},
-		})
+		}))
 	}
 	if err := k.post(ctx, "network", bodies...); err != nil {
 		return err
 	}
 	for t, isNew := range changed {
-		router := object{
+		router := k.withIPv6(object{"routeExternal6": true}, object{
 			"name": t.router(), "mac": t.mac(), "enableSnat": true, "internal": k.internal[t],
 			"external": object{"ip": t.snatIP(), "network": "external"}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC},
-		}
+		})
 		if isNew {
-			groups, routers = append(groups, groupBody(t.group())), append(routers, router)
+			groups, routers = append(groups, k.groupBody(t.group())), append(routers, router)
 		} else if err := k.server.Write(ctx, http.MethodPut, server.ObjectPath("router", t.router()), router); err != nil {
 			return err
 		}
@@ -123,23 +126,30 @@ func (k *kvnet) createNetworks(ctx context.Context, networks []Network) error {
 }
 
 func (k *kvnet) SetMembers(ctx context.Context, members []Port) error {
-	return k.server.Write(ctx, http.MethodPut, server.ObjectPath("loadbalancer", "web"), balancerBody(members))
+	return k.server.Write(ctx, http.MethodPut, server.ObjectPath("loadbalancer", "web"), k.balancerBody(members))
 }
 
-func groupBody(id string) object {
-	return testbed.GroupBody(id,
-		object{"direction": "egress"},
-		object{"direction": "ingress", "remoteGroupId": id},
-		object{"direction": "ingress", "protocol": "TCP", "portRangeMin": ServicePort, "portRangeMax": ServicePort})
+func (k *kvnet) groupBody(id string) object {
+	rules := []object{
+		{"direction": "egress"},
+		{"direction": "ingress", "remoteGroupId": id},
+		{"direction": "ingress", "protocol": "TCP", "portRangeMin": ServicePort, "portRangeMax": ServicePort},
+	}
+	if k.dualStack {
+		for _, r := range rules {
+			rules = append(rules, k.withIPv6(object{"etherType": "IPv6"}, maps.Clone(r)))
+		}
+	}
+	return testbed.GroupBody(id, rules...)
 }
 
-func balancerBody(members []Port) object {
+func (k *kvnet) balancerBody(members []Port) object {
 	var addresses []string
 	for _, m := range members {
 		addresses = append(addresses, m.IP().String())
 	}
-	return object{
+	return k.withIPv6(object{"vip6": "auto"}, object{
 		"name": "web", "vip": VIP, "networkId": vipNetwork.name(), "members": addresses,
 		"rules": []object{{"protocol": "TCP", "portRangeMin": ServicePort, "portRangeMax": ServicePort}},
-	}
+	})
 }

@@ -1,4 +1,4 @@
-// Package measure builds one lab for kvnet and one for OVN, and samples them in turn.
+// Package measure builds two labs, such as one for kvnet and one for OVN, and samples them in turn.
 package measure
 
 import (
@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
@@ -16,19 +17,19 @@ import (
 
 	"kvnet/integration/cmd/benchovn/internal/backend"
 	"kvnet/integration/cmd/benchovn/internal/report"
-	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 )
 
 // goalFactor multiplies the number of samples where the goals are close to the noise.
 const goalFactor = 3
 
-// Parts lists the parts of a run. Each gets new labs.
+// Parts lists the parts of the comparison with OVN. Each gets new labs.
 var Parts = []string{"paths", "small", "networks", "ports", "gateways"}
 
 // Config selects what is measured.
 type Config struct {
 	Binary          string // of kvnet
+	Earlier         string // the binary for the part "earlier"
 	Parts           []string
 	Path            string // selects the paths whose name contains it
 	Measure         string // selects the measurements whose name contains it
@@ -42,9 +43,12 @@ type Config struct {
 // Validate checks the parts and sizes.
 func (c Config) Validate() error {
 	for _, part := range c.Parts {
-		if !slices.Contains(Parts, part) {
-			return fmt.Errorf("unknown part %q: choose from %s", part, strings.Join(Parts, ", "))
+		if _, ok := c.parts()[part]; !ok {
+			return fmt.Errorf("unknown part %q: choose from %s", part, strings.Join(slices.Sorted(maps.Keys(c.parts())), ", "))
 		}
+	}
+	if slices.Contains(c.Parts, "earlier") != (c.Earlier != "") {
+		return errors.New(`-earlier and the part "earlier" in -only need each other`)
 	}
 	if len(c.selectedPaths()) == 0 {
 		return fmt.Errorf("no path has %q in its name", c.Path)
@@ -73,24 +77,37 @@ func checkSizes(flag string, sizes []int, lowest, step, highest int) error {
 	return nil
 }
 
-// Run measures the selected parts and adds their figures to a report.
-func Run(ctx context.Context, c Config, r *report.Report) error {
-	parts := map[string]struct {
-		gateways int
-		run      func(*comparison, context.Context) error
-	}{
-		"paths": {1, (*comparison).paths}, "networks": {1, (*comparison).networks}, "ports": {1, (*comparison).ports},
-		"small": {1, (*comparison).smallSites}, "gateways": {2, (*comparison).twoGateways},
+// part is one comparison of a run.
+type part struct {
+	sides    [2]side // subject and baseline
+	gateways int
+	run      func(*comparison, context.Context) error
+}
+
+func (c Config) parts() map[string]part {
+	kvnet := side{name: "kvnet", binary: c.Binary}
+	withOVN := [2]side{kvnet, {name: "OVN"}}
+	return map[string]part{
+		"paths":    {withOVN, 1, (*comparison).paths},
+		"small":    {withOVN, 1, (*comparison).smallSites},
+		"networks": {withOVN, 1, (*comparison).networks},
+		"ports":    {withOVN, 1, (*comparison).ports},
+		"gateways": {withOVN, 2, (*comparison).twoGateways},
+		"ipv6":     {[2]side{{name: "IPv6", binary: c.Binary, ipv6: true}, {name: "IPv4", binary: c.Binary}}, 1, (*comparison).families},
+		"earlier":  {[2]side{kvnet, {name: "earlier", binary: c.Earlier}}, 1, (*comparison).versions},
 	}
-	var err error
-	if r.Setup, err = describeSetup(ctx, c.Binary); err != nil {
+}
+
+// Run measures the selected parts and adds their figures to a report.
+func Run(ctx context.Context, c Config, r *report.Report) (err error) {
+	if r.Setup, err = c.describeSetup(ctx); err != nil {
 		return err
 	}
 	for _, name := range c.Parts {
-		p := &comparison{Config: c, report: r, began: time.Now()}
-		err := p.start(ctx, parts[name].gateways)
+		part, p := c.parts()[name], &comparison{Config: c, report: r, began: time.Now()}
+		err := p.start(ctx, part)
 		if err == nil {
-			err = parts[name].run(p, ctx)
+			err = part.run(p, ctx)
 		}
 		if err := errors.Join(err, p.close()); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -100,17 +117,27 @@ func Run(ctx context.Context, c Config, r *report.Report) error {
 }
 
 // describeSetup names the versions that are compared, and the datapath.
-func describeSetup(ctx context.Context, binary string) (string, error) {
-	var versions []any
-	for _, command := range [][]string{{binary, "version", "--client"}, {"ovn-northd", "--version"}, {"ovs-vswitchd", "--version"}} {
-		out, err := exec.CommandContext(ctx, command[0], command[1:]...).Output()
-		if err != nil {
-			return "", fmt.Errorf("read the version of %s: %w", command[0], err)
+func (c Config) describeSetup(ctx context.Context) (text string, err error) {
+	add := func(label, program string, args ...string) {
+		out, failure := exec.CommandContext(ctx, program, args...).Output()
+		if failure != nil {
+			err = errors.Join(err, fmt.Errorf("read the version of %s: %w", program, failure))
 		}
 		line, _, _ := strings.Cut(string(out), "\n")
-		versions = append(versions, line[strings.LastIndex(line, " ")+1:])
+		text += label + line[strings.LastIndex(line, " ")+1:]
 	}
-	return fmt.Sprintf("kvnet %s and OVN %s, both on Open vSwitch %s with the userspace datapath.", versions...), nil
+	add("kvnet ", c.Binary, "version", "--client")
+	if slices.Contains(c.Parts, "earlier") {
+		add(" and the earlier ", c.Earlier, "version", "--client")
+	}
+	if slices.ContainsFunc(c.Parts, func(name string) bool { return slices.Contains(Parts, name) }) {
+		add(" and OVN ", "ovn-northd", "--version")
+	}
+	add(", on Open vSwitch ", "ovs-vswitchd", "--version")
+	if err != nil {
+		return "", err
+	}
+	return text + " with the userspace datapath.", nil
 }
 
 // comparison is two labs with the same objects. Their samples alternate, so that both see the same
@@ -119,24 +146,20 @@ type comparison struct {
 	Config
 	report *report.Report
 	began  time.Time
-	sites  []*site // kvnet, OVN
+	sites  []*site // subject, baseline
 	// table and column say where figures are recorded.
 	table, column string
 	// portCounts holds the number of ports of each network.
 	portCounts []int
 }
 
-func (c *comparison) start(ctx context.Context, gateways int) error {
+func (c *comparison) start(ctx context.Context, p part) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for _, s := range []*site{
-		{name: "kvnet", startBackend: func(ctx context.Context, l *lab.Bare) (backend.Backend, error) {
-			return backend.StartKvnet(ctx, l, c.Binary)
-		}},
-		{name: "OVN", startBackend: backend.StartOVN},
-	} {
+	for _, side := range p.sides {
+		s := &site{side: side}
 		c.sites = append(c.sites, s)
-		if err := s.start(ctx, gateways); err != nil {
+		if err := s.start(ctx, p.gateways); err != nil {
 			return fmt.Errorf("start %s: %w", s.name, err)
 		}
 	}
@@ -215,7 +238,8 @@ func (c *comparison) sampleWith(ctx context.Context, atOnce, n int, take sampler
 	}
 	for r, row := range rows {
 		c.report.Figures = append(c.report.Figures, report.Figure{
-			Table: c.table, Case: c.column, Measure: row.name, Kvnet: samples[r][0], OVN: samples[r][1], Goal: row.goal, YesNo: row.yesNo,
+			Table: c.table, Case: c.column, Measure: row.name, Goal: row.goal, YesNo: row.yesNo,
+			Sides: report.Sides{c.sites[0].name, c.sites[1].name}, Subject: samples[r][0], Baseline: samples[r][1],
 		})
 	}
 	load, err := readNumber("/proc/loadavg", "")

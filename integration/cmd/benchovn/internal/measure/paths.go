@@ -54,22 +54,26 @@ const switchCPU = "switch CPU, ms/MB"
 func (c *comparison) paths(ctx context.Context) error {
 	c.table = "Paths"
 	for _, p := range c.selectedPaths() {
-		c.column = p.name
-		samples := c.Samples
-		if p.cpu != nil {
-			samples *= goalFactor
-		}
-		if err := c.sample(ctx, samples, c.transfer(p), row{name: switchCPU, goal: p.cpu}, row{name: "Mbit/s"}); err != nil {
-			return err
-		}
-		if err := c.sample(ctx, 1, countHops(p), row{name: "tunnels crossed", goal: p.tunnels}, row{name: "datapath passes"}); err != nil {
-			return err
-		}
-		if err := c.sample(ctx, 1, c.countMegaflows(p), row{name: "megaflows", goal: p.megaflows}); err != nil {
+		if err := c.measurePath(ctx, p); err != nil {
 			return err
 		}
 	}
 	return c.withoutGateway(ctx)
+}
+
+func (c *comparison) measurePath(ctx context.Context, p path) error {
+	c.column = p.name
+	samples := c.Samples
+	if p.cpu != nil {
+		samples *= goalFactor
+	}
+	if err := c.sample(ctx, samples, c.transfer(p), row{name: switchCPU, goal: p.cpu}, row{name: "Mbit/s"}); err != nil {
+		return err
+	}
+	if err := c.sample(ctx, 1, countHops(p), row{name: "tunnels crossed", goal: p.tunnels}, row{name: "datapath passes"}); err != nil {
+		return err
+	}
+	return c.sample(ctx, 1, c.countMegaflows(p), row{name: "megaflows", goal: p.megaflows})
 }
 
 // transfer samples the CPU time of all switches for a megabyte, and the throughput.
@@ -139,7 +143,7 @@ func packetsSent(ns *netns.NS) (float64, error) {
 	return numberAfter(fields[txPackets], "")
 }
 
-// countMegaflows samples the IPv4 megaflows on all nodes after 100 short connections.
+// countMegaflows samples the megaflows of the site's family on all nodes after 100 short connections.
 func (c *comparison) countMegaflows(p path) sampler {
 	return func(ctx context.Context, s *site, _ int) ([]float64, error) {
 		for _, n := range s.nodes {
@@ -166,7 +170,11 @@ func (c *comparison) countMegaflows(p path) sampler {
 				return nil, err
 			}
 		}
-		return []float64{float64(strings.Count(dump.String(), "eth_type(0x0800)"))}, nil
+		family := "eth_type(0x0800)"
+		if s.ipv6 {
+			family = "eth_type(0x86dd)"
+		}
+		return []float64{float64(strings.Count(dump.String(), family))}, nil
 	}
 }
 

@@ -39,12 +39,33 @@ var (
 	internet       = netip.MustParseAddr(lab.InternetIP)
 )
 
+// side says what runs in a lab.
+type side struct {
+	name   string
+	binary string // of kvnet; empty: OVN
+	ipv6   bool   // the networks are dual-stack, and requests use IPv6
+}
+
+func (s side) startBackend(ctx context.Context, l *lab.Bare) (backend.Backend, error) {
+	if s.binary == "" {
+		return backend.StartOVN(ctx, l)
+	}
+	return backend.StartKvnet(ctx, l, s.binary, s.ipv6)
+}
+
+// tcp names the network of requests for package net.
+func (s side) tcp() string {
+	if s.ipv6 {
+		return "tcp6"
+	}
+	return "tcp4"
+}
+
 // site is a lab with gateways, two workers and one of the controllers.
 type site struct {
 	*lab.Bare
 	backend.Backend
-	name         string
-	startBackend func(context.Context, *lab.Bare) (backend.Backend, error)
+	side
 
 	nodes       []*lab.Node
 	switches    map[string]process // by node
@@ -69,6 +90,11 @@ func (s *site) start(ctx context.Context, gateways int) (err error) {
 	vms := []backend.Port{client, floating, local, remote, routedLocal, routedRemote, twins[routedLocal.Name()], twins[routedRemote.Name()]}
 	for _, p := range vms {
 		if err := s.addGuest(ctx, p); err != nil {
+			return err
+		}
+	}
+	if s.ipv6 {
+		if err := s.configureIPv6(ctx, vms); err != nil {
 			return err
 		}
 	}

@@ -199,13 +199,18 @@ func (c *comparison) idle(ctx context.Context, g goals) error {
 		row{name: "idle controllers, % of a core", goal: g.idleControllers})
 }
 
+// countRules counts those of all bridges of a node.
+func (s *site) countRules(ctx context.Context, node string) (float64, error) {
+	stats, err := s.Node(node).Appctl(ctx, "memory/show")
+	if err != nil {
+		return 0, err
+	}
+	return numberAfter(stats, "rules:")
+}
+
 // footprint samples a worker's rules, the controllers' memory, and the memory and descriptors of a worker's switch.
 func footprint(ctx context.Context, s *site, _ int) ([]float64, error) {
-	stats, err := s.Node(backend.Worker1).Appctl(ctx, "memory/show")
-	if err != nil {
-		return nil, err
-	}
-	rules, err := numberAfter(stats, "rules:")
+	rules, err := s.countRules(ctx, backend.Worker1)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ const (
 func (s *site) serve(h *lab.Host, name string) error {
 	var listener net.Listener
 	if err := h.Do(func() (err error) {
-		listener, err = net.Listen("tcp4", fmt.Sprint(":", backend.ServicePort))
+		listener, err = net.Listen(s.tcp(), fmt.Sprint(":", backend.ServicePort))
 		return err
 	}); err != nil {
 		return fmt.Errorf("listen on %s: %w", h.Name, err)
@@ -76,9 +76,12 @@ func paced(w io.Writer) error {
 
 // request sends a request to a service, and checks which server responds.
 func (s *site) request(ctx context.Context, from backend.Port, to netip.Addr, server string, write payload) error {
+	if s.ipv6 {
+		to = backend.IPv6(to)
+	}
 	var conn *net.TCPConn
 	if err := s.guest(from).Do(func() (err error) {
-		conn, err = new(net.Dialer).DialTCP(ctx, "tcp4", netip.AddrPort{}, netip.AddrPortFrom(to, backend.ServicePort))
+		conn, err = new(net.Dialer).DialTCP(ctx, s.tcp(), netip.AddrPort{}, netip.AddrPortFrom(to, backend.ServicePort))
 		return err
 	}); err != nil {
 		return err

@@ -1,4 +1,4 @@
-// Package report judges measurements of kvnet and OVN against goals, and prints them as Markdown.
+// Package report judges measurements of a subject and a baseline against goals, and prints them as Markdown.
 package report
 
 import (
@@ -25,26 +25,37 @@ func (s Samples) withRange() string {
 	return fmt.Sprintf("%s (%s–%s)", number(s.median()), number(slices.Min(s)), number(slices.Max(s)))
 }
 
-// Goal is a condition on kvnet's samples.
+// Goal is a condition on the subject's samples.
 type Goal struct {
 	text string
-	met  func(kvnet, ovn Samples) bool
+	met  func(subject, baseline Samples) bool
 }
 
-// AtMost limits kvnet's median.
+// AtMost limits the subject's median.
 func AtMost(limit float64) *Goal {
-	return &Goal{"≤ " + number(limit), func(kvnet, _ Samples) bool { return kvnet.median() <= limit }}
+	return &Goal{"≤ " + number(limit), func(subject, _ Samples) bool { return subject.median() <= limit }}
 }
 
-// RatioAtMost limits the ratio of kvnet's median to OVN's.
+// RatioAtMost limits the ratio of the subject's median to the baseline's.
 func RatioAtMost(limit float64) *Goal {
-	return &Goal{fmt.Sprintf("ratio ≤ %.2g", limit), func(kvnet, ovn Samples) bool { return kvnet.median() <= limit*ovn.median() }}
+	return &Goal{fmt.Sprintf("ratio ≤ %.2g", limit), func(subject, baseline Samples) bool { return subject.median() <= limit*baseline.median() }}
 }
+
+// WithinSpread limits the subject's median to the highest sample of the baseline.
+func WithinSpread() *Goal {
+	return &Goal{"within the spread", func(subject, baseline Samples) bool { return subject.median() <= slices.Max(baseline) }}
+}
+
+// Sides names the subject and the baseline.
+type Sides [2]string
+
+func (s Sides) String() string { return s[0] + " / " + s[1] }
 
 // Figure is one quantity in one case, such as a path or a size.
 type Figure struct {
 	Table, Case, Measure string
-	Kvnet, OVN           Samples
+	Sides                Sides
+	Subject, Baseline    Samples
 	// YesNo says that the value is 1 for yes and 0 for no.
 	YesNo bool
 	Goal  *Goal // nil: none
@@ -53,9 +64,9 @@ type Figure struct {
 func (f Figure) cell() string {
 	if f.YesNo {
 		words := map[float64]string{0: "no", 1: "yes"}
-		return words[f.Kvnet.median()] + " / " + words[f.OVN.median()]
+		return words[f.Subject.median()] + " / " + words[f.Baseline.median()]
 	}
-	return number(f.Kvnet.median()) + " / " + number(f.OVN.median())
+	return number(f.Subject.median()) + " / " + number(f.Baseline.median())
 }
 
 // Report collects the figures of a run.
@@ -67,13 +78,15 @@ type Report struct {
 	Load Samples
 }
 
-// Markdown formats the figures with a goal as one table, and then all figures by their Table.
+// Markdown formats the figures with a goal by their Sides, and then all figures by their Table.
 func (r *Report) Markdown() string {
 	var b strings.Builder
 	if r.Setup != "" {
 		b.WriteString(r.Setup + "\n\n")
 	}
-	r.writeGoals(&b)
+	for _, sides := range distinct(r.Figures, func(f Figure) Sides { return f.Sides }) {
+		r.writeGoals(&b, sides)
+	}
 	for _, table := range distinct(r.Figures, func(f Figure) string { return f.Table }) {
 		writeTable(&b, table, slices.DeleteFunc(slices.Clone(r.Figures), func(f Figure) bool { return f.Table != table }))
 	}
@@ -83,25 +96,25 @@ func (r *Report) Markdown() string {
 	return b.String()
 }
 
-func (r *Report) writeGoals(b *strings.Builder) {
-	figures := slices.DeleteFunc(slices.Clone(r.Figures), func(f Figure) bool { return f.Goal == nil })
+func (r *Report) writeGoals(b *strings.Builder, sides Sides) {
+	figures := slices.DeleteFunc(slices.Clone(r.Figures), func(f Figure) bool { return f.Goal == nil || f.Sides != sides })
 	if len(figures) == 0 {
 		return
 	}
-	writeHeader(b, "Measure", "Case", "kvnet", "OVN", "Ratio", "Goal", "Met")
+	writeHeader(b, "Measure", "Case", sides[0], sides[1], "Ratio", "Goal", "Met")
 	for _, measure := range distinct(figures, func(f Figure) string { return f.Measure }) {
 		for _, f := range figures {
 			if f.Measure != measure {
 				continue
 			}
 			ratio, met := "", "**no**"
-			if f.OVN.median() != 0 {
-				ratio = fmt.Sprintf("%.2f", f.Kvnet.median()/f.OVN.median())
+			if f.Baseline.median() != 0 {
+				ratio = fmt.Sprintf("%.2f", f.Subject.median()/f.Baseline.median())
 			}
-			if f.Goal.met(f.Kvnet, f.OVN) {
+			if f.Goal.met(f.Subject, f.Baseline) {
 				met = "yes"
 			}
-			writeRow(b, f.Measure, f.Case, f.Kvnet.withRange(), f.OVN.withRange(), ratio, f.Goal.text, met)
+			writeRow(b, f.Measure, f.Case, f.Subject.withRange(), f.Baseline.withRange(), ratio, f.Goal.text, met)
 		}
 	}
 	b.WriteString("\n")
@@ -110,7 +123,7 @@ func (r *Report) writeGoals(b *strings.Builder) {
 // writeTable writes a column for each case, and a row for each measure.
 func writeTable(b *strings.Builder, title string, figures []Figure) {
 	cases := distinct(figures, func(f Figure) string { return f.Case })
-	writeHeader(b, append([]string{title + ": kvnet / OVN"}, cases...)...)
+	writeHeader(b, append([]string{title + ": " + figures[0].Sides.String()}, cases...)...)
 	for _, measure := range distinct(figures, func(f Figure) string { return f.Measure }) {
 		cells := make([]string, len(cases))
 		for _, f := range figures {
@@ -133,8 +146,8 @@ func writeRow(b *strings.Builder, cells ...string) {
 }
 
 // distinct returns the keys in the order of their first appearance.
-func distinct(figures []Figure, key func(Figure) string) []string {
-	var keys []string
+func distinct[K comparable](figures []Figure, key func(Figure) K) []K {
+	var keys []K
 	for _, f := range figures {
 		if !slices.Contains(keys, key(f)) {
 			keys = append(keys, key(f))
