@@ -11,7 +11,7 @@ const (
 	RegDirection = 1 // which end security groups evaluate
 	RegUnbound   = 2 // 1: unbound interfaces get the frame
 	RegMark      = 3 // the conntrack mark that is still to be committed
-	RegFragmentPort = 3 // before that, in port security: the UDP destination port of a first fragment
+	RegFragmentPort = 3 // before that, in port security: the UDP destination port or ICMPv6 type of a first fragment
 	RegSegment   = 4 // the Segment; on br-tun too
 	RegMulticast = 5 // 1: the destination MAC is multicast; on br-tun too
 	RegZone      = 6 // the conntrack zone of the network of the evaluated port

@@ -27,6 +27,12 @@ var (
 // priorityLinkLocal is for the few messages that may come from any link-local address.
 const priorityLinkLocal = flow.PriorityGeneral + 2
 
+// Priorities below those of the rules for one type of message.
+const (
+	priorityFragment    = flow.PriorityFallback
+	priorityUnspecified = flow.PriorityFallback + 1
+)
+
 func from(m flow.Match, source netip.Prefix) flow.Match {
 	m.IPSrc = handlers.MatchPrefix(source)
 	return m
@@ -42,7 +48,12 @@ func naming(m flow.Match, mac model.MAC) flow.Match {
 	return m
 }
 
-var udp6 = flow.Match{EthType: flow.EthTypeIPv6, IPProto: flow.ProtoUDP}
+var (
+	udp6  = flow.Match{EthType: flow.EthTypeIPv6, IPProto: flow.ProtoUDP}
+	icmp6 = flow.Match{EthType: flow.EthTypeIPv6, IPProto: flow.ProtoICMPv6}
+
+	listenerReports = []flow.Match{handlers.ICMPv6(handlers.MulticastListenerTypes[1]), handlers.ICMPv6(handlers.MulticastListenerTypes[3])}
+)
 
 // forbidden matches what no port may send.
 func forbidden() []flow.Match {
@@ -61,21 +72,18 @@ func forbidden() []flow.Match {
 	}
 }
 
-// udpFragments drop the first fragment of a datagram to a DHCPv6 client, or one that ends before the UDP header. An
-// action can read the port that a match cannot.
-func udpFragments() []flow.Rule {
-	first := udp6
-	first.Fragment = flow.FragmentFirst
+// firstFragments drop those of a protocol that have one of some values in a field of its header. An action can read
+// the field, although a match cannot. It reads 0 if the fragment ends before that header.
+func firstFragments(m flow.Match, read flow.Move, dropped ...uint16) []flow.Rule {
+	m.Fragment, read.To = flow.FragmentFirst, handlers.Field(handlers.RegFragmentPort)
 	rules := []flow.Rule{
-		{Table: flow.TableMessages, Priority: flow.PrioritySpecific, Match: first, Goto: flow.TableTargets,
-			Actions: []flow.Action{flow.Move{From: flow.FieldUDPDst, To: handlers.Field(handlers.RegFragmentPort), Bits: 16}}},
-		{Table: flow.TableTargets, Priority: flow.PriorityGeneral, Match: udp6, Goto: flow.TableServices,
+		{Table: flow.TableMessages, Priority: priorityFragment, Match: m, Actions: []flow.Action{read}, Goto: flow.TableTargets},
+		{Table: flow.TableTargets, Priority: priorityFragment, Match: m, Goto: flow.TableServices,
 			Actions: []flow.Action{handlers.Load(handlers.RegFragmentPort, 0)}},
 	}
-	for _, port := range []uint16{0, handlers.DHCPv6Response.TPDst.Value} {
-		m := udp6
-		m.Registers = flow.Register(handlers.RegFragmentPort, uint32(port))
-		rules = append(rules, flow.Rule{Table: flow.TableTargets, Priority: flow.PrioritySpecific, Match: m})
+	for _, value := range dropped {
+		m.Registers = flow.Register(handlers.RegFragmentPort, uint32(value))
+		rules = append(rules, flow.Rule{Table: flow.TableTargets, Priority: priorityFragment + 1, Match: m})
 	}
 	return rules
 }
@@ -91,7 +99,9 @@ func messageChecks(db state.View, n *model.Node, give handlers.Give) {
 		{Table: flow.TableMessages, Goto: flow.TableServices},
 		{Table: flow.TableTargets},
 	}
-	rules = append(rules, udpFragments()...)
+	rules = slices.Concat(rules,
+		firstFragments(udp6, flow.Move{From: flow.FieldUDPDst, Bits: 16}, 0, handlers.DHCPv6Response.TPDst.Value),
+		firstFragments(icmp6, flow.Move{From: flow.FieldICMPv6Type, Bits: 8}, 0))
 	check := func(priority uint16, next uint8, matches ...flow.Match) {
 		for _, m := range matches {
 			rules = append(rules, flow.Rule{Table: flow.TableMessages, Priority: priority, Match: m, Goto: next})
@@ -99,6 +109,10 @@ func messageChecks(db state.View, n *model.Node, give handlers.Give) {
 	}
 	toRouters := handlers.ICMPv6(flow.RouterSolicitation)
 	check(flow.PriorityException, 0, forbidden()...)
+	// Without an address, a guest only solicits and joins multicast groups.
+	check(priorityUnspecified, 0, from(icmp6, unspecified))
+	check(flow.PriorityException, 0, from(advertisement, unspecified))
+	check(flow.PrioritySpecific, flow.TableServices, listenerReports...)
 	check(flow.PriorityGeneral, 0, solicitation, advertisement, toRouters)
 	check(flow.PrioritySpecific, flow.TableServices, naming(solicitation, model.MAC{}), from(toRouters, model.LinkLocal), from(toRouters, unspecified))
 	check(flow.PrioritySpecific, flow.TableTargets, naming(advertisement, model.MAC{}))
@@ -118,7 +132,7 @@ func allowedIPv6(db state.View, p *model.Port, own netip.Addr) (rules []flow.Rul
 		rules = append(rules, flow.Rule{Table: table, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Actions: actions, Goto: next})
 	}
 	add(flow.TablePortSecurity, priorityAddressed, anyIPv6, 0)
-	add(flow.TablePortSecurity, priorityOwn, flow.Match{EthType: flow.EthTypeIPv6, IPProto: flow.ProtoICMPv6, IPSrc: unspecified}, flow.TableMessages)
+	add(flow.TablePortSecurity, priorityOwn, from(icmp6, unspecified), flow.TableMessages)
 	add(flow.TableMessages, flow.PrioritySpecific, naming(solicitation, p.MAC), flow.TableServices)
 	add(flow.TableMessages, flow.PrioritySpecific, naming(advertisement, p.MAC), flow.TableTargets)
 	for _, ip := range []netip.Addr{own, p.LinkLocalAddress()} {
@@ -143,7 +157,7 @@ func allowedIPv6(db state.View, p *model.Port, own netip.Addr) (rules []flow.Rul
 
 	// Elsewhere it may be the router's or another tenant's. So it serves only for messages from which nobody learns a
 	// neighbour, and solicitations go on from the port's own address.
-	harmless := []flow.Match{handlers.ICMPv6(handlers.MulticastListenerTypes[1]), handlers.ICMPv6(handlers.MulticastListenerTypes[3])}
+	harmless := slices.Clone(listenerReports)
 	if !handlers.ForwardsDHCP(db, p) {
 		harmless = append(harmless, handlers.ICMPv6(flow.RouterSolicitation), handlers.DHCPv6Request)
 	}

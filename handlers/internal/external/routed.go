@@ -92,13 +92,16 @@ func (l link) spoofed(db state.View) (rules []flow.Rule) {
 	return rules
 }
 
+// unroutable are the IPv6 sources that a guest takes for a neighbour's.
+var unroutable = []netip.Prefix{netip.MustParsePrefix("fe80::/10"), flow.Host(netip.IPv6Unspecified())}
+
 // exposedPrefixes are the internal prefixes of a router that need that check: all if it has routeExternal, and else
 // those from which the VMs of another router can send.
 var exposedPrefixes = state.NewFamilyFact(func(db state.View, router string) (out []netip.Prefix) {
 	table, all := handlers.RoutingTableOf(db, router), routesExternally.Of(db, router)
 	done := map[netip.Prefix]bool{}
 	if db.Family() == model.IPv6 {
-		out = append(out, model.LinkLocal)
+		out = append(out, unroutable...)
 	}
 	for _, s := range table.Internal {
 		exposed := all || routedAddresses.Of(db, struct{}{}).OverlapsPrefix(s.Prefix)
