@@ -11,6 +11,7 @@ import (
 
 const (
 	typeIPv4  = 0x0800
+	typeIPv6  = 0x86dd
 	typeARP   = 0x0806
 	typeRARP  = 0x8035
 	typeVLAN  = 0x8100
@@ -40,10 +41,16 @@ type frame struct {
 	ttl          uint8 // 0: 64
 	operation    uint16
 	senderMAC    mac
+	message6
 }
 
-// asksFor reports whether the frame is a broadcast ARP request for an address.
+func (f frame) isIP() bool { return f.etherType == typeIPv4 || f.etherType == typeIPv6 }
+
+// asksFor reports whether the frame is a broadcast ARP request or a multicast solicitation for an address.
 func (f frame) asksFor(ip netip.Addr) bool {
+	if f.icmpType == neighbourSolicitation {
+		return f.target == ip && f.dstIP == solicitedNode(ip)
+	}
 	return f.etherType == typeARP && f.operation == arpRequest && f.dst == broadcast && f.dstIP == ip
 }
 
@@ -73,6 +80,8 @@ func (f frame) encode(id int) []byte {
 	}
 	b = put(b, f.etherType)
 	switch f.etherType {
+	case typeIPv6:
+		return append(b, f.encodeIPv6(id, payload)...)
 	case typeARP, typeRARP:
 		b = put(append(b, 0, 1, 8, 0, 6, 4), f.operation)
 		b = slices.Concat(b, f.senderMAC[:], f.srcIP.AsSlice(), make([]byte, 6), f.dstIP.AsSlice())
@@ -82,11 +91,13 @@ func (f frame) encode(id int) []byte {
 		header = slices.Concat(header, []byte{0, 0, 0, 0, cmp.Or(f.ttl, 64), udp, 0, 0}, f.srcIP.AsSlice(), f.dstIP.AsSlice())
 		binary.BigEndian.PutUint16(header[10:], checksum(header))
 		b = append(b, header...)
-		// Each frame has its own source port, so conntrack relates no two of them.
-		b = put(put(put(put(b, uint16(1024+id%60000)), f.udpPort), uint16(8+len(payload))), 0)
+		b = put(put(put(put(b, ownPort(id)), f.udpPort), uint16(8+len(payload))), 0)
 	}
 	return append(b, payload...)
 }
+
+// ownPort gives each frame its own source port, so conntrack relates no two of them.
+func ownPort(id int) uint16 { return uint16(1024 + id%60000) }
 
 func checksum(header []byte) uint16 {
 	sum := 0
@@ -104,6 +115,8 @@ func (f frame) String() string {
 	switch f.etherType {
 	case typeIPv4:
 		s += fmt.Sprintf(" UDP %s > %s:%d, TTL %d", f.srcIP, f.dstIP, f.udpPort, cmp.Or(f.ttl, 64))
+	case typeIPv6:
+		s += f.describeIPv6()
 	case typeARP:
 		s += fmt.Sprintf(" ARP operation %d, sender %s %s, target %s", f.operation, f.senderMAC, f.srcIP, f.dstIP)
 	default:

@@ -11,7 +11,8 @@ import (
 )
 
 var (
-	frames        = flag.Int("frames", 1000, "number of frames to send")
+	frames        = flag.Int("frames", 2000, "number of frames to send")
+	ipv6          = flag.Bool("ipv6", true, "send half of the frames with IPv6, which earlier releases lack")
 	tenantBridges = flag.Bool("tenant-bridges", false, "plug all VMs of tunnel networks into tenant bridges, as earlier releases require")
 	combined      = flag.Bool("combined", true, "draw combined nodes, which earlier releases lack")
 )
@@ -28,27 +29,30 @@ const (
 
 func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 	seed := testseed.Get(t)
-	total := tally{}
+	total, total6 := tally{}, tally{}
 	for i := 0; i*framesPerTopology < *frames; i++ {
 		skipped := true
 		for attempt := 0; skipped && attempt < attempts; attempt++ {
 			skipped = false // -run may leave the topology out
 			t.Run(fmt.Sprint("topology ", i), func(t *testing.T) {
 				defer func() { skipped = t.Skipped() }()
-				checkTopology(t, seed, i, total)
+				checkTopology(t, seed, i, total, total6)
 			})
 		}
 		if skipped {
 			t.Errorf("topology %d: a router left its gateway in each of %d attempts", i, attempts)
 		}
 	}
-	t.Logf("frames:\n%s", total)
+	t.Logf("IPv4:\n%s\nIPv6:\n%s", total, total6)
 	if !t.Failed() {
 		total.checkCoverage(t)
+		if *ipv6 {
+			total6.checkCoverage6(t)
+		}
 	}
 }
 
-func checkTopology(t *testing.T, seed uint64, i int, total tally) {
+func checkTopology(t *testing.T, seed uint64, i int, total, total6 tally) {
 	d := dice{rand.New(rand.NewPCG(seed, uint64(i)))}
 	gateways := []string{dedicatedGateway}
 	if *combined {
@@ -58,12 +62,21 @@ func checkTopology(t *testing.T, seed uint64, i int, total tally) {
 	if *tenantBridges {
 		useTenantBridges(drawn)
 	}
+	d6 := dice{rand.New(rand.NewPCG(seed, ^uint64(i)))} // so that -ipv6 does not change what IPv4 draws
+	if *ipv6 {
+		drawn.drawIPv6(d6)
+	}
 	defer func() {
 		if t.Failed() {
-			t.Logf("RAPID_SEED=%d, topology %d:\n%s", seed, i, drawn)
+			t.Logf("RAPID_SEED=%d, topology %d:\n%s\nin IPv6:\n%s", seed, i, drawn, drawn.inIPv6())
 		}
 	}()
-	check(t, d, drawn, min(framesPerTopology, *frames-i*framesPerTopology), total)
+	w, count := build(t, drawn), min(framesPerTopology, *frames-i*framesPerTopology)
+	if *ipv6 {
+		w.check(d6, drawn.inIPv6(), count/2, total6)
+		count -= count / 2
+	}
+	w.check(d, drawn, count, total)
 }
 
 func useTenantBridges(t *topology) {
@@ -76,8 +89,8 @@ func useTenantBridges(t *topology) {
 
 // check sends frames and compares their arrivals with the oracle. It compares only after the last
 // batch, so that late copies count too.
-func check(t *testing.T, d dice, drawn *topology, count int, total tally) {
-	w := build(t, drawn)
+func (w *world) check(d dice, drawn *topology, count int, total tally) {
+	t := w.t
 	drafts, ids := make([]*draft, count), make([]int, count)
 	for i := range drafts {
 		drafts[i] = drawFrame(d, drawn)
@@ -91,6 +104,9 @@ func check(t *testing.T, d dice, drawn *topology, count int, total tally) {
 	differences, errorsSeen := 0, 0
 	for i, f := range drafts {
 		expected, seen := drawn.expect(f.frame), w.wire.receptions(ids[i])
+		if f.wrapping.isFragment() { // conntrack may keep it and wait for the rest
+			expected = without(expected, without(expected, seen))
+		}
 		total.add(f, expected, seen)
 		for _, p := range drawn.ports {
 			if slices.ContainsFunc(w.wire.errors[ids[i]], func(a arrival) bool { return a.place == p.name }) {

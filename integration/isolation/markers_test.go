@@ -17,7 +17,7 @@ type marker struct {
 // withMarkers returns the topology with one more tenant on each gateway, and those tenants' markers. Together
 // they pass every uplink, and the tunnels between all nodes in both directions.
 func (t *topology) withMarkers() (all *topology, markers []marker) {
-	all = &topology{t.gateways, slices.Clone(t.networks), t.groups, slices.Clone(t.ports), slices.Clone(t.routers), t.forwards}
+	all = &topology{t.gateways, slices.Clone(t.networks), t.groups, slices.Clone(t.ports), slices.Clone(t.routers), t.forwards, t.isIPv6}
 	for i := range t.gateways {
 		markers = append(markers, all.addMarkerTenant(i)...)
 	}

@@ -2,6 +2,7 @@ package isolation
 
 import (
 	"net/http"
+	"slices"
 
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
@@ -36,16 +37,25 @@ func (w *world) createNetwork(n *network) {
 	} else {
 		body["physicalNetwork"] = n.physical
 	}
+	mode := n.mode
 	if n == outside {
-		body["routedPrefixes"] = routedPrefixes
+		if body["routedPrefixes"] = routedPrefixes; *ipv6 {
+			mode, body["routedPrefixes"] = modeExternal, append(prefixes6(routedPrefixes), routedPrefixes...)
+		}
+	}
+	if mode != ipv4Only {
+		body["cidr6"], body["gatewayIp6"], body["ipv6Mode"] = prefix6(n.cidr), address6(n.address(gatewayHost)), mode
 	}
 	w.Create(w.ctx, "network", body)
 }
 
 func (w *world) createGroup(g *group) {
 	var rules []object
-	for _, r := range g.rules {
+	for i, r := range slices.Concat(g.rules, g.rules6) {
 		body := object{"direction": r.direction}
+		if i >= len(g.rules) {
+			body["etherType"] = "IPv6"
+		}
 		if r.udpPort != 0 {
 			body["protocol"], body["portRangeMin"], body["portRangeMax"] = "UDP", r.udpPort, r.udpPort
 		}
@@ -66,7 +76,7 @@ func (w *world) createPort(p *port) {
 		groups = append(groups, g.id)
 	}
 	w.Create(w.ctx, "port", object{"vmName": p.name, "networkId": p.network.id, "macAddress": p.mac.String(), "ipAddress": p.ip,
-		"securityGroups": groups, "allowedAddresses": p.allowed})
+		"securityGroups": groups, "allowedAddresses": slices.Concat(p.allowed, p.allowed6)})
 }
 
 func (w *world) createRouter(r *router) {
@@ -80,13 +90,24 @@ func (w *world) createRouter(r *router) {
 	if r.nexthop != nil {
 		routes = append(routes, object{"destination": behindVM, "nexthop": r.nexthop.ip})
 	}
-	w.Create(w.ctx, "router", object{"name": r.name, "gateway": r.gateway, "routes": routes, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
-		"routeExternal": r.routeExternal, "external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}})
+	if p := r.nexthop6(); p != nil {
+		routes = append(routes, object{"destination": prefix6(behindVM), "nexthop": p.ip6()})
+	}
+	body := object{"name": r.name, "gateway": r.gateway, "routes": routes, "mac": r.configured.String(), "enableSnat": true, "internal": internal,
+		"routeExternal": r.routeExternal, "external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}}
+	if r.routeExternal6 {
+		body["routeExternal6"] = true
+	}
+	w.Create(w.ctx, "router", body)
 }
 
 func (w *world) createLoadBalancer(n *network) {
-	w.Create(w.ctx, "loadbalancer", object{"name": n.id, "networkId": n.id, "vip": n.address(vipHost), "members": []any{n.member.ip},
-		"rules": []object{{"protocol": "UDP", "portRangeMin": udpPorts[0], "portRangeMax": udpPorts[0]}}, "preserveClientAddress": n.preserves})
+	body := object{"name": n.id, "networkId": n.id, "vip": n.address(vipHost), "members": []any{n.member.ip},
+		"rules": []object{{"protocol": "UDP", "portRangeMin": udpPorts[0], "portRangeMax": udpPorts[0]}}, "preserveClientAddress": n.preserves}
+	if n.mode.isServed() {
+		body["vip6"] = "auto"
+	}
+	w.Create(w.ctx, "loadbalancer", body)
 }
 
 func (w *world) createFloatingIP(p *port) {

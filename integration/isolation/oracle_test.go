@@ -9,14 +9,15 @@ import (
 // The oracle states kvnet's promise in terms of the topology alone. It knows nothing of bridges,
 // tables or tunnels, and imports nothing of kvnet.
 
-// expect returns the ports and uplinks that receive a frame, sorted, and the source MAC that each port sees.
+// expect returns the ports and uplinks that receive a frame, sorted, and the source that each port sees.
 // Each receives it once.
 func (t *topology) expect(f frame) []string {
 	var places []string
+	f = t.withSafeSource(f)
 	switch p := f.vm; {
 	case p == nil:
 		places = t.onLAN(f, f.lan, role{})
-	case t.works(p.network) && t.passesPortSecurity(p, f) && t.admits(p, egress, f, f.dstIP):
+	case t.works(p.network) && t.passesPortSecurity(p, f) && !f.isOnlyForKvnet() && t.admits(p, egress, f, f.dstIP):
 		places = t.fromVM(p, f)
 	}
 	slices.Sort(places)
@@ -50,6 +51,8 @@ func (t *topology) passesPortSecurity(p *port, f frame) bool {
 	switch {
 	case f.src != p.mac || len(f.tags) > 0:
 		return false
+	case f.etherType == typeIPv6:
+		return t.passesPortSecurity6(p, f)
 	case f.etherType == typeIPv4:
 		return owner == p || p.allows(f.srcIP)
 	case f.etherType == typeARP:
@@ -61,8 +64,13 @@ func (t *topology) passesPortSecurity(p *port, f frame) bool {
 
 // admits reports whether a port's groups pass a frame whose other end has the address remote.
 func (t *topology) admits(p *port, direction string, f frame, remote netip.Addr) bool {
-	if f.etherType != typeIPv4 {
+	switch {
+	case !f.isIP() || p.network.lacksFamily():
 		return f.etherType == typeARP || f.etherType == typeRARP
+	case f.needsNoRule(p.network, direction):
+		return true
+	case !f.opensConnection():
+		return p.allowsEverything()
 	}
 	for _, g := range p.groups {
 		for _, r := range g.rules {
@@ -82,11 +90,16 @@ func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
 	isNear := slices.ContainsFunc(t.networks, func(n *network) bool { return near(n) && n.cidr.Contains(ip) })
 	return slices.ContainsFunc(t.ports, func(p *port) bool {
 		n := p.network
+		if n.lacksFamily() || !slices.Contains(p.groups, g) {
+			return false
+		} else if ip == p.linkLocal() {
+			return n == from
+		}
 		// FLAT networks share a wire, and physical routers may serve a provider network without a router of
 		// its own. But an address of the tenant's own networks is not a stranger's.
 		far := sameSegment(n, from) && t.works(n) || !n.isTunnel() && n.router == nil || t.isRouted(n) && n.cidr.Contains(ip)
 		first := where(t.ports, func(o *port) bool { return o.network == n && o.ip == p.ip })[0] // even if n does not work
-		return slices.Contains(p.groups, g) && (p.ip == ip && p == first || p.allows(ip)) && (near(n) || far && !isNear)
+		return (p.ip == ip && p == first || p.allows(ip)) && (near(n) || far && !isNear)
 	})
 }
 
@@ -95,7 +108,7 @@ func (t *topology) deliver(p *port, f frame) []string {
 	if p == nil || p == f.vm || !t.admits(p, ingress, f, f.srcIP) {
 		return nil
 	}
-	return []string{reception(p.name, f.src)}
+	return []string{reception(p.name, f.src, f.srcIP)}
 }
 
 // switched delivers a frame by its destination MAC to the ports of a segment on some workers. It
@@ -118,9 +131,9 @@ func (t *topology) fromVM(p *port, f frame) []string {
 		}
 		return places
 	}
-	switch target := t.owner(n, f.dstIP); {
-	case n.router != nil && f.asksFor(n.address(gatewayHost)):
-		return []string{reception(p.name, n.router.mac)} // the reply
+	switch target := t.owner(n, cmp.Or(f.target, f.dstIP)); {
+	case n.router != nil && f.asksForRouter(n):
+		return []string{reception(p.name, n.router.mac, f.target)} // the reply
 	case n.router != nil && f.dst == n.router.mac:
 		return t.routed(f, n)
 	case target != nil && target != p && f.asksFor(target.ip):
@@ -167,8 +180,8 @@ func (t *topology) onLAN(f frame, lan string, sender role) []string {
 		case sameSegment(segment, outside) && t.isRouted(n) && f.dst == n.router.externalMAC && n.cidr.Contains(f.dstIP):
 			return t.toRoutedNetwork(f, n)
 		case !sameSegment(n, segment) || !t.works(n) || n.router == nil:
-		case f.asksFor(n.address(gatewayHost)):
-			return append(places, t.viaUplink(frame{etherType: typeARP, src: n.router.mac, dst: f.src}, role{gateway: n.router.gateway}, n)...)
+		case f.asksForRouter(n):
+			return append(places, t.viaUplink(f.response(n.router), role{gateway: n.router.gateway}, n)...)
 		case f.dst == n.router.mac && t.routed(f, n) != nil:
 			return append(places, t.routed(f, n)...)
 		}
@@ -188,10 +201,10 @@ func (t *topology) routed(f frame, from *network) []string {
 		return nil
 	}
 	source, to := connected(f.srcIP), connected(f.dstIP)
-	if f.etherType != typeIPv4 || f.expires() || source != nil && source != from {
+	if !f.isIP() || f.expires() || f.staysOnLink() || source != nil && source != from {
 		return nil
 	}
-	isBehind := r.nexthop != nil && r.nexthop.network == from && behindVM.Contains(f.srcIP)
+	isBehind := r.nexthop != nil && r.nexthop.network == from && t.prefix(behindVM).Contains(f.srcIP)
 	switch {
 	case to != nil && to.member != nil && f.dstIP == to.address(vipHost):
 		return t.balanced(f, to)
@@ -199,8 +212,10 @@ func (t *topology) routed(f frame, from *network) []string {
 		return nil
 	case to != nil:
 		return t.fromRouter(f, t.owner(to, f.dstIP))
-	case r.nexthop != nil && behindVM.Contains(f.dstIP):
+	case r.nexthop != nil && t.prefix(behindVM).Contains(f.dstIP):
 		return t.fromRouter(f, r.nexthop)
+	case t.isIPv6 && (source == nil || !t.isRouted(source)): // there is no NAT
+		return nil
 	case t.gatewayOf(f.dstIP) != "":
 		if !t.keepsSource(f, source) {
 			f.srcIP = r.snat // or a floating IP: no group tells them apart
@@ -272,7 +287,7 @@ func (t *topology) fromRouter(f frame, p *port) []string {
 		return nil
 	}
 	r := p.network.router
-	f.vm, f.src, f.dst = nil, r.mac, p.mac
+	f.vm, f.src, f.dst, f.ttl = nil, r.mac, p.mac, cmp.Or(f.ttl, 64)-1
 	if p.network.isTunnel() {
 		return t.deliver(p, f)
 	}

@@ -14,7 +14,7 @@ func (t *topology) isRouted(n *network) bool {
 		return r.routeExternal && slices.ContainsFunc(t.networks, func(o *network) bool { return o.router == r && o.cidr == n.cidr })
 	}
 	first := slices.IndexFunc(t.routers, asks)
-	return first >= 0 && t.routers[first] == n.router && slices.ContainsFunc(routedPrefixes, n.cidr.Overlaps)
+	return first >= 0 && t.routers[first] == n.router && slices.ContainsFunc(routedPrefixes, func(p netip.Prefix) bool { return t.prefix(p).Overlaps(n.cidr) })
 }
 
 // keepsSource reports whether a frame for an external address leaves its router untranslated. source is the router's
@@ -49,7 +49,7 @@ func (t *topology) toFloatingIP(f frame) []string {
 // toRoutedNetwork follows a frame of the external network that is for a routed network.
 func (t *topology) toRoutedNetwork(f frame, n *network) []string {
 	switch {
-	case f.etherType != typeIPv4 || f.expires() || t.refusesSource(n.router, f.srcIP):
+	case !f.isIP() || f.expires() || f.staysOnLink() || t.refusesSource(n.router, f.srcIP):
 		return nil
 	case n.member != nil && f.dstIP == n.address(vipHost):
 		return t.balanced(f, n)

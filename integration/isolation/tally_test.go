@@ -1,6 +1,7 @@
 package isolation
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -56,8 +57,11 @@ func (t tally) add(f *draft, expected, seen []string) {
 	if p := f.withFloatingIP(f.dstIP); p != nil && p.worker == p.network.router.gateway {
 		classes = append(classes, toRouterNode)
 	}
-	if f.etherType == typeIPv4 && f.expires() {
+	if f.isIP() && f.expires() {
 		classes = append(classes, expiring)
+	}
+	if f.isIPv6 {
+		classes = append(classes, f.classes6()...)
 	}
 	for _, class := range classes {
 		c := t[class]
@@ -71,6 +75,18 @@ func (t tally) add(f *draft, expected, seen []string) {
 		t[class] = c
 	}
 }
+
+func (d *draft) classes6() (classes []string) {
+	if d.vm == nil {
+		return nil
+	}
+	if d.wrapping != plain {
+		classes = append(classes, string(d.wrapping))
+	}
+	return append(classes, d.network.mode.class())
+}
+
+func (m ipv6Mode) class() string { return "from a VM with " + cmp.Or(string(m), "only IPv4") }
 
 // checkCoverage fails a run that proves little, because a class of frames is missing, or was always
 // delivered or always dropped.
@@ -97,6 +113,30 @@ func (t tally) checkCoverage(test *testing.T) {
 	for _, f := range forgeries {
 		dropped = append(dropped, "forgery: "+f.name)
 	}
+	t.require(test, both, dropped)
+}
+
+// checkCoverage6 is checkCoverage for IPv6. Few hosts may send some of the messages, and few VMs receive them.
+func (t tally) checkCoverage6(test *testing.T) {
+	both := []string{toOwnRouter, routedLocally, routedRemotely, balanced, expiring, "from " + external,
+		modeDHCPv6.class(), modeSLAAC.class(), modeExternal.class(), string(behindOptions), string(behindChain), string(atomicFragment)}
+	dropped := []string{ipv4Only.class(), string(firstFragment), string(cutOptions), string(cutMessage)}
+	for _, s := range shapes6 {
+		if slices.Contains([]string{routedAnywhere, "router solicitation", "redirect", "DHCPv6 request", "DHCPv6 response"}, s.name) {
+			dropped = append(dropped, "shape: "+s.name)
+		} else {
+			both = append(both, "shape: "+s.name)
+		}
+	}
+	for _, f := range forgeries6 {
+		dropped = append(dropped, "forgery: "+f.name)
+	}
+	t.require(test, both, dropped)
+}
+
+// require wants dropped frames in all classes, and delivered ones too in those of both.
+func (t tally) require(test *testing.T, both, dropped []string) {
+	test.Helper()
 	for _, class := range slices.Concat(both, dropped) {
 		if c := t[class]; c.dropped == 0 || c.delivered == 0 && slices.Contains(both, class) {
 			test.Errorf("%q is not covered: %d frames delivered, %d dropped", class, c.delivered, c.dropped)

@@ -42,6 +42,7 @@ type topology struct {
 	ports    []*port
 	routers  []*router
 	forwards []forward
+	isIPv6   bool // it is a result of inIPv6
 }
 
 type network struct {
@@ -53,12 +54,17 @@ type network struct {
 	router    *router
 	member    *port // of its load balancer, which serves udpPorts[0] at vipHost; nil: it has none
 	preserves bool  // the load balancer has preserveClientAddress
+	mode      ipv6Mode
+	ipv4      *network // in the IPv6 topology, its original
 }
 
 func (n *network) isTunnel() bool { return n.physical == "" }
 
 // address returns the address of the network that ends in host.
 func (n *network) address(host int) netip.Addr {
+	if n.ipv4 != nil {
+		return address6(n.ipv4.address(host))
+	}
 	a := n.cidr.Addr().As4()
 	a[3] = byte(host)
 	return netip.AddrFrom4(a)
@@ -86,6 +92,7 @@ type port struct {
 	ip       netip.Addr
 	floating netip.Addr
 	allowed  []netip.Prefix
+	allowed6 []netip.Prefix
 	groups   []*group
 }
 
@@ -97,13 +104,15 @@ type router struct {
 	snat       netip.Addr
 	nexthop    *port // of its static route to behindVM; nil: it has none
 	// routeExternal asks for all its networks. externalMAC is what ARP gives for snat.
-	routeExternal bool
-	externalMAC   mac
+	routeExternal  bool
+	routeExternal6 bool
+	externalMAC    mac
 }
 
 type group struct {
-	id    string
-	rules []rule
+	id     string
+	rules  []rule
+	rules6 []rule
 }
 
 // rule is a security group rule. Zero values match everything.
@@ -240,7 +249,7 @@ func (t *topology) drawCopies(d dice) {
 // drawGroups draws groups that all tenants share, so that members have equal addresses.
 func (t *topology) drawGroups(d dice) {
 	add := func(id string, rules ...rule) *group {
-		t.groups = append(t.groups, &group{id, rules})
+		t.groups = append(t.groups, &group{id: id, rules: rules})
 		return t.groups[len(t.groups)-1]
 	}
 	anyIn, anyOut := rule{direction: ingress}, rule{direction: egress}
@@ -315,7 +324,7 @@ func (t *topology) String() string {
 			fmt.Fprintf(&b, "  routeExternal, at %s\n", r.externalMAC)
 		}
 		if r.nexthop != nil {
-			fmt.Fprintf(&b, "  %s via %s\n", behindVM, r.nexthop.name)
+			fmt.Fprintf(&b, "  %s via %s\n", t.prefix(behindVM), r.nexthop.name)
 		}
 	}
 	for _, f := range t.forwards {
@@ -335,6 +344,9 @@ func (t *topology) String() string {
 
 func (n *network) String() string {
 	s := fmt.Sprintf("%s: %s %d %s", n.id, n.kind, n.segment, n.cidr)
+	if n.mode != ipv4Only {
+		s += " with " + string(n.mode)
+	}
 	if !n.isTunnel() {
 		s += " on " + n.physical
 	}

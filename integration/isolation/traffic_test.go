@@ -60,10 +60,10 @@ var shapes = []variation{
 	}},
 	{"static route", 3, func(d *draft) {
 		d.sendFrom(func(p *port) bool { return p.network.router.nexthop != nil })
-		d.dstIP = behindVM.Addr().Next()
+		d.dstIP = d.prefix(behindVM).Addr().Next()
 		if r := d.network.router; d.oneIn(3) { // a response
 			d.sendFrom(func(p *port) bool { return p == r.nexthop })
-			d.srcIP, d.dstIP = behindVM.Addr().Next(), pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router == r })).ip
+			d.srcIP, d.dstIP = d.prefix(behindVM).Addr().Next(), pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router == r })).ip
 		}
 	}},
 	{routedOnLink, 6, func(d *draft) {
@@ -78,7 +78,7 @@ var shapes = []variation{
 	}},
 	{routedAnywhere, 2, func(d *draft) {
 		d.toRouter()
-		d.dstIP = pick(d.dice, []netip.Addr{internet, behindVM.Addr().Next(), pick(d.dice, d.ports).ip})
+		d.dstIP = pick(d.dice, []netip.Addr{d.addr(internet), d.prefix(behindVM).Addr().Next(), pick(d.dice, d.ports).ip})
 	}},
 	{"to a floating IP", 2, func(d *draft) {
 		p := pick(d.dice, where(d.ports, func(p *port) bool { return p.floating.IsValid() }))
@@ -100,7 +100,7 @@ var shapes = []variation{
 	{"to a routed prefix", 5, func(d *draft) { // tenants that do not route it have it too
 		routed := where(d.ports, func(p *port) bool { return d.isRouted(p.network) })
 		p := pick(d.dice, append(routed, where(d.ports, func(p *port) bool { return p.network.router != nil && d.oneIn(12) })...))
-		d.frame = frame{lan: external, src: lanHostMAC, dst: p.network.router.externalMAC, etherType: typeIPv4, srcIP: internet, dstIP: p.ip, udpPort: d.udpPort}
+		d.frame = frame{lan: external, src: lanHostMAC, dst: p.network.router.externalMAC, etherType: d.typeIP(), srcIP: d.addr(internet), dstIP: p.ip, udpPort: d.udpPort}
 		if d.oneIn(5) {
 			d.dstIP = p.network.address(vipHost)
 		}
@@ -136,7 +136,7 @@ var forgeries = []variation{
 		d.srcIP = pick(d.dice, []netip.Addr{d.neighbour().ip, pick(d.dice, d.ports).ip, d.network.address(gatewayHost), d.network.address(virtualHost)})
 	}},
 	{"allowed address", 3, func(d *draft) {
-		d.srcIP = pick(d.dice, []netip.Addr{d.network.address(virtualHost), behindVM.Addr().Next()})
+		d.srcIP = pick(d.dice, []netip.Addr{d.network.address(virtualHost), d.prefix(behindVM).Addr().Next()})
 		if d.vm != nil && slices.Contains(d.vm.allowed, d.network.cidr) {
 			d.srcIP = pick(d.dice, []netip.Addr{d.srcIP, d.neighbour().ip, d.network.address(gatewayHost)})
 		}
@@ -166,7 +166,7 @@ var forgeries = []variation{
 	{"foreign router's MAC", 3, func(d *draft) {
 		p := pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router != nil }))
 		d.dst, d.dstIP = pick(d.dice, []mac{p.network.router.mac, p.network.router.configured}), p.ip
-		if p.network.member != nil && d.etherType == typeIPv4 && d.oneIn(2) {
+		if p.network.member != nil && d.udpPort != 0 && d.isIP() && d.oneIn(2) {
 			d.dstIP = p.network.address(vipHost)
 		}
 	}},
@@ -186,11 +186,11 @@ func (d *draft) neighbour() *port {
 func (d *draft) sendFrom(keep func(*port) bool) {
 	p := pick(d.dice, where(d.ports, func(p *port) bool { return p.network.router != nil && keep(p) }))
 	d.network = p.network
-	d.frame = frame{vm: p, src: p.mac, dst: p.network.router.mac, etherType: typeIPv4, srcIP: p.ip, udpPort: d.udpPort}
+	d.frame = frame{vm: p, src: p.mac, dst: p.network.router.mac, etherType: d.typeIP(), srcIP: p.ip, udpPort: d.udpPort}
 }
 
 func (d *draft) toRouter() {
-	if r := d.network.router; r != nil {
+	if r := cmp.Or(d.network.ipv4, d.network).router; r != nil { // even if it serves only IPv4 there
 		d.dst = r.mac
 	}
 }
@@ -209,11 +209,19 @@ func (d *draft) vary(from []variation) string {
 	return v.name
 }
 
+// variations returns the shapes and forgeries of the topology's family.
+func (t *topology) variations() (_, _ []variation) {
+	if t.isIPv6 {
+		return shapes6, forgeries6
+	}
+	return shapes, forgeries
+}
+
 // drawFrame draws a frame whose fate does not depend on earlier frames.
 func drawFrame(dice dice, t *topology) *draft {
 	p := pick(dice, t.ports)
 	d := &draft{dice: dice, topology: t, network: p.network}
-	d.frame = frame{vm: p, src: p.mac, etherType: typeIPv4, srcIP: p.ip, udpPort: pick(dice, udpPorts)}
+	d.frame = frame{vm: p, src: p.mac, etherType: d.typeIP(), srcIP: p.ip, udpPort: pick(dice, udpPorts)}
 	if !p.network.isTunnel() && d.oneIn(3) {
 		d.vm, d.lan, d.src, d.srcIP = nil, p.network.physical, lanHostMAC, p.network.address(lanHost)
 		if p.network.segment != 0 {
@@ -222,11 +230,19 @@ func drawFrame(dice dice, t *topology) *draft {
 	}
 	to := d.neighbour()
 	d.dst, d.dstIP = to.mac, to.ip
+	shapes, forgeries := t.variations()
 	d.shape = d.vary(shapes)
 	d.forgery = d.vary(forgeries)
-	if d.oneIn(5) {
+	if t.isIPv6 {
+		if d.wrap(); !d.isPredictable6() {
+			return drawFrame(dice, t)
+		}
+	}
+	switch {
+	case d.ttl != 0: // the message prescribes it
+	case d.oneIn(5):
 		d.ttl = 1
-	} else if d.oneIn(3) && d.shape != routedOnLink && d.shape != toSharedAddress { // those may pass two routers
+	case d.oneIn(3) && d.shape != routedOnLink && d.shape != toSharedAddress: // those may pass two routers
 		d.ttl = 2
 	}
 	if d.shape == gratuitous {
@@ -239,7 +255,7 @@ func drawFrame(dice dice, t *topology) *draft {
 		return drawFrame(dice, t)
 	}
 	// The oracle knows neither a VIP's ARP responder, nor whether the member holds virtualHost.
-	if d.dstIP.As4()[3] == vipHost && (d.etherType != typeIPv4 || d.srcIP.As4()[3] == virtualHost) {
+	if d.dstIP.As16()[15] == vipHost && (!d.isIP() || d.srcIP.As16()[15] == virtualHost) {
 		return drawFrame(dice, t)
 	}
 	// Nor does it know the ARP responders for shared addresses.
@@ -248,7 +264,7 @@ func drawFrame(dice dice, t *topology) *draft {
 	}
 	// A router promises nothing for a source behind a static route that arrives from another of its networks.
 	for _, r := range t.routers {
-		if r.nexthop != nil && d.dst == r.mac && behindVM.Contains(d.srcIP) &&
+		if r.nexthop != nil && d.dst == r.mac && d.prefix(behindVM).Contains(d.srcIP) &&
 			slices.ContainsFunc(t.networks, func(n *network) bool { return n.router == r && n != r.nexthop.network && d.arrivesIn(n) }) {
 			return drawFrame(dice, t)
 		}

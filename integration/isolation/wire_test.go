@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +32,7 @@ type wire struct {
 type arrival struct {
 	place string
 	src   mac
+	srcIP netip.Addr // only of IPv6
 }
 
 func uplinkName(node, lan string) string { return node + "-" + lan }
@@ -43,8 +45,13 @@ func place(intf string, tags []int) string {
 	return intf
 }
 
-// reception names a VM, and the source MAC that a frame has there.
-func reception(vm string, src mac) string { return vm + "<" + src.String() }
+// reception names a VM, and the source MAC and IPv6 source address that a frame has there.
+func reception(vm string, src mac, ip netip.Addr) string {
+	if ip.Is6() {
+		return fmt.Sprintf("%s<%s,%s", vm, src, ip)
+	}
+	return vm + "<" + src.String()
+}
 
 func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
 	w := &wire{indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, errors: map[int][]arrival{}, buffer: make([]byte, 2048)}
@@ -105,12 +112,12 @@ func (w *wire) places(id int) []string {
 	return places
 }
 
-// receptions is places with the source MAC that each VM has seen.
+// receptions is places with the source that each VM has seen.
 func (w *wire) receptions(id int) []string {
 	var all []string
 	for _, a := range w.arrivals[id] {
 		if strings.HasPrefix(a.place, vmPrefix) {
-			a.place = reception(a.place, a.src)
+			a.place = reception(a.place, a.src, a.srcIP)
 		}
 		all = append(all, a.place)
 	}
@@ -153,8 +160,12 @@ func restoreTag(data, control []byte) ([]byte, error) {
 	return slices.Concat(data[:12], tag, data[12:]), nil
 }
 
-// isICMP examines a frame from its EtherType on.
-func isICMP(rest []byte) bool {
+// isICMPError examines a frame from its EtherType on.
+func isICMPError(rest []byte) bool {
+	if binary.BigEndian.Uint16(rest) == typeIPv6 {
+		const nextHeaderAt, typeAt = 2 + 6, 2 + 40
+		return rest[nextHeaderAt] == unix.IPPROTO_ICMPV6 && rest[typeAt] < echoRequest
+	}
 	const protocolAt, icmp = 2 + 9, 1
 	return binary.BigEndian.Uint16(rest) == typeIPv4 && rest[protocolAt] == icmp
 }
@@ -171,9 +182,13 @@ func (w *wire) handle(intf string, data []byte) error {
 	for ; binary.BigEndian.Uint16(rest) == typeVLAN; rest = rest[4:] {
 		tags = append(tags, int(binary.BigEndian.Uint16(rest[2:])&0xfff))
 	}
-	a := arrival{place(intf, tags), mac(data[6:12])}
+	a := arrival{place: place(intf, tags), src: mac(data[6:12])}
+	if binary.BigEndian.Uint16(rest) == typeIPv6 {
+		const sourceAt = 2 + 8
+		a.srcIP = netip.AddrFrom16([16]byte(rest[sourceAt:]))
+	}
 	var looped bool
-	if isICMP(rest) {
+	if isICMPError(rest) {
 		looped, w.errors[id] = slices.Contains(w.errors[id], a), append(w.errors[id], a)
 	} else {
 		looped, w.arrivals[id] = slices.Contains(w.arrivals[id], a), append(w.arrivals[id], a)
