@@ -21,7 +21,7 @@ func readFile(t *testing.T, path string) string {
 func tablesOf(t *testing.T, file string) map[string]uint8 {
 	t.Helper()
 	tables := map[string]uint8{}
-	for _, m := range regexp.MustCompile(`(?m)^\t(Table\w+)\s+uint8 = (\d+)`).FindAllStringSubmatch(readFile(t, "../southbound/flow/"+file), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^(?:\t|const )(Table\w+)\s+uint8 = (\d+)`).FindAllStringSubmatch(readFile(t, "../southbound/flow/"+file), -1) {
 		n, err := strconv.ParseUint(m[2], 10, 8)
 		if err != nil {
 			t.Fatal(err)

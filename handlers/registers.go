@@ -36,7 +36,7 @@ const (
 	RegSlot     = 3
 )
 
-// Registers on a gateway. From flow.TableGwLeave on, the metadata is the router's Subject.
+// Registers on a gateway. The metadata is AdmittedBy a router, and from flow.TableGwLeave on the router's Subject.
 const (
 	RegPastHairpin  = 0 // 1: the packet needs no translation to return into its own network
 	RegFloatingIP   = 2 // the AddressBits of the floating IP whose fragment passes conntrack
@@ -62,6 +62,8 @@ const (
 	DirectionIngress = 2
 	// DirectionStateless is ingress for a packet that counts as the first of its connection.
 	DirectionStateless = 3
+	// DirectionForged tells flow.TableDrops that port security has dropped the packet.
+	DirectionForged = 4
 )
 
 // Flags in RegRouterFlags.

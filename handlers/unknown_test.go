@@ -90,7 +90,8 @@ func sending(t *testing.T, db state.Snapshot) map[string]bool {
 // sendsNothing reports whether a rule drops packets, has kvnet refuse them, only chooses which rule
 // for a member of a balancer sends them, or narrows an ARP broadcast to one receiver.
 func sendsNothing(r flow.Rule) bool {
-	return len(r.Actions) == 0 && r.Goto == 0 || r.Table == flow.TableGwSlots || r.Table == flow.TableServices && r.Goto == flow.TableEgress && r.Match.ARPTPA.IsValid() ||
+	return len(r.Actions) == 0 && r.Goto == 0 || r.Goto == flow.TableDrops || r.Table == flow.TableDrops ||
+		r.Table == flow.TableGwSlots || r.Table == flow.TableServices && r.Goto == flow.TableEgress && r.Match.ARPTPA.IsValid() ||
 		r.Goto == flow.TableGwMetered && slices.Contains(r.Actions, flow.Action(flow.Load{Field: flow.FieldReg1, Value: 1}))
 }
 

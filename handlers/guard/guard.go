@@ -43,8 +43,20 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityAddressed, Match: flow.Match{EthType: flow.EthTypeIPv4}},
 			flow.Rule{Table: flow.TablePortSecurity, Priority: priorityAddressed, Match: flow.Match{EthType: flow.EthTypeARP}})...)
 	}
-	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
+	give(handlers.OwnerOf(name, "node", n.Hostname), counted(set), nil)
 	handlers.IfIPv6(db, n, give, messageChecks)
+}
+
+var markForged = []flow.Action{handlers.Load(handlers.RegDirection, handlers.DirectionForged)}
+
+// counted changes the rules of a set that drop in the port security stage, so that they count for the sender.
+func counted(set flow.Set) flow.Set {
+	for i := range set.Rules {
+		if r := &set.Rules[i]; len(r.Actions) == 0 && r.Goto == 0 && r.Table >= flow.TablePortSecurity && r.Table < flow.TableServices {
+			r.Actions, r.Goto = markForged, flow.TableDrops
+		}
+	}
+	return set
 }
 
 // port computes what the VM of a port may send, and keeps others from claiming its address.
@@ -64,7 +76,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	for _, b := range handlers.BridgesOf(db, p) {
 		set.Rules = handlers.AppendOn(set.Rules, b, rules...)
 	}
-	give.Emit(handlers.OwnerOf(name, "port", p.Key()), set, handlers.CheckAddress(db, p))
+	give.Emit(handlers.OwnerOf(name, "port", p.Key()), counted(set), handlers.CheckAddress(db, p))
 }
 
 // unset is the source address of DHCP discovery and ARP probes.

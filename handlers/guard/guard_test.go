@@ -36,7 +36,7 @@ func TestAVMSpeaksWithItsOwnMACAndAddress(t *testing.T) {
 		BRIDGE table=10,priority=300,udp,FROM,tp_src=68,tp_dst=67,actions=goto_table:15
 		BRIDGE table=10,priority=100,FROM,actions=goto_table:15`))
 	for _, rest := range []string{"priority=101,ip", "priority=101,arp", "priority=10"} {
-		l.Has("the rest", w1Net1+" table=10,"+rest+",actions=drop")
+		l.Has("the rest", w1Net1+" table=10,"+rest+",actions=load:0x4->NXM_NX_REG1[],goto_table:248")
 	}
 }
 
@@ -68,7 +68,7 @@ func TestAnAllowedPrefixDoesNotCoverTheAddressesOfOthers(t *testing.T) {
 	p.AllowedAddresses = []netip.Prefix{netip.MustParsePrefix("10.10.0.0/24")}
 	l.Put(p)
 	for whose, ip := range map[string]string{"the router's": "10.10.0.1", "a VIP": "10.10.0.200", "a port's on another worker": "10.10.0.12"} {
-		l.Has(whose, w1Net1+" table=11,priority=300,arp,reg4=0x400003e8,arp_spa="+ip+",actions=drop")
+		l.Has(whose, w1Net1+" table=11,priority=300,arp,reg4=0x400003e8,arp_spa="+ip+",actions=load:0x4->NXM_NX_REG1[],goto_table:248")
 	}
 }
 

@@ -120,7 +120,7 @@ func messageChecks(db state.View, n *model.Node, give handlers.Give) {
 	for _, s := range switches {
 		set.Rules = handlers.AppendOn(set.Rules, s.DPID, rules...)
 	}
-	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
+	give(handlers.OwnerOf(name, "node", n.Hostname), counted(set), nil)
 }
 
 // allowedIPv6 are the rules for what a dual-stack port may send. own is invalid if it has no address that it can use.

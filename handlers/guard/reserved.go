@@ -31,7 +31,7 @@ func network(db state.View, n *model.Network, give handlers.Give) {
 			set.Rules = append(set.Rules, reserve(db, n.ID, vip)...)
 		}
 	}
-	give(handlers.OwnerOf(name, "network", n.ID), set, nil)
+	give(handlers.OwnerOf(name, "network", n.ID), counted(set), nil)
 }
 
 // reserve drops claims to an address of a network, unless it is the sender's own.

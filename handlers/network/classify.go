@@ -88,7 +88,11 @@ func inFamily(db state.View, priority uint16, m flow.Match) (uint16, flow.Match)
 func classify(db state.View, site handlers.Site, priority uint16, from flow.Match, next uint8) flow.Rule {
 	priority, from = inFamily(db, priority, from)
 	from.EthDst = site.MAC
-	return flow.Rule{Switch: site.Integration, Table: flow.TableClassify, Priority: priority, Match: from, Goto: next}
+	r := flow.Rule{Switch: site.Integration, Table: flow.TableClassify, Priority: priority, Match: from, Goto: next}
+	if next != 0 {
+		r.Actions = []flow.Action{handlers.AdmittedBy(site.MAC).Load()}
+	}
+	return r
 }
 
 func fromTunnel(db state.View, site handlers.Site, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {

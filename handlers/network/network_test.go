@@ -21,8 +21,8 @@ func responders(sw, ip string, from ...string) string {
 	rules := fmt.Sprintf(sw+" "+echo, ip)
 	prefix := netip.MustParsePrefix(ip + "/24").Masked()
 	for _, m := range from {
-		rules += fmt.Sprintf("\n%s table=0,priority=202,ip,%s,dl_dst=fa:00:00:00:00:0a,nw_src=%s,actions=goto_table:5", sw, m, prefix)
-		rules += fmt.Sprintf("\n%s table=0,priority=200,%s,dl_dst=fa:00:00:00:00:0a,actions=goto_table:5", sw, m) +
+		rules += fmt.Sprintf("\n%s table=0,priority=202,ip,%s,dl_dst=fa:00:00:00:00:0a,nw_src=%s,actions=set_field:0x2fa000000000a->metadata,goto_table:5", sw, m, prefix)
+		rules += fmt.Sprintf("\n%s table=0,priority=200,%s,dl_dst=fa:00:00:00:00:0a,actions=set_field:0x2fa000000000a->metadata,goto_table:5", sw, m) +
 			fmt.Sprintf("\n"+sw+" table=31,priority=41000,arp,"+m+",arp_tpa=%[1]s,arp_op=1,"+respond, ip)
 	}
 	return rules

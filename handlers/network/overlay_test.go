@@ -19,7 +19,7 @@ func atGateway(n int) string {
 		b%[1]d table=0,priority=200,tun_id=0x3e8,in_port="vxlan",actions=load:0x400003e8->NXM_NX_REG4[],goto_table:3
 		b%[1]d table=81,priority=200,reg4=0x400003e8,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=output:"tun-to-int"
 		b%[1]d table=81,priority=202,ip,reg4=0x400003e8,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,nw_src=10.10.0.0/24,actions=output:"tun-to-int"
-		a%[1]d table=0,priority=202,in_port="int-to-tun",dl_dst=fa:00:00:00:00:0a,actions=goto_table:5
+		a%[1]d table=0,priority=202,in_port="int-to-tun",dl_dst=fa:00:00:00:00:0a,actions=set_field:0x2fa000000000a->metadata,goto_table:5
 		a%[1]d table=31,priority=43000,icmp,dl_dst=fa:00:00:00:00:0a,nw_dst=10.10.0.1,icmp_type=8,icmp_code=0,actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_OF_IP_SRC[]->NXM_OF_IP_DST[],load:0xff->NXM_NX_IP_TTL[],load:0->NXM_OF_ICMP_TYPE[],set_field:10.10.0.1->ip_src,set_field:fa:00:00:00:00:0a->eth_src,IN_PORT`, n)
 }
 

@@ -31,6 +31,7 @@ func stages(s handlers.Switch, policy *model.Policy, uplinks []string) []flow.Ru
 		{Table: flow.TableForward, Actions: []flow.Action{handlers.LoadMulticast}, Goto: flow.TableNotLocal},
 		{Table: flow.TableFloodTrack, Goto: flow.TableFlood},
 		{Table: flow.TableIngress, Goto: flow.TableOutput},
+		handlers.CountPortDrops(),
 		{
 			Table: flow.TableOutput, Priority: flow.PrioritySpecific, Match: handlers.UnboundPorts.Match(flow.Match{}),
 			Actions: []flow.Action{handlers.Load(handlers.RegUnbound, 1)},

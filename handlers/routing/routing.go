@@ -20,7 +20,7 @@ const name = "routing"
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
 		handlers.ForFamilies(router), handlers.ForFamilies(within), handlers.ForFamilies(port), handlers.ForFamilies(static),
-		handlers.ForFamilies(distributed), handlers.ForFamilies(distributedPort),
+		handlers.ForFamilies(distributed), handlers.ForFamilies(distributedPort), handlers.ForFamilies(unrouted),
 	}}
 }
 

@@ -43,7 +43,7 @@ func staticRules(db state.View, site handlers.Site, table handlers.RoutingTable)
 	undelivered := func(to netip.Prefix) flow.Rule {
 		return flow.Rule{
 			Switch: site.Integration, Table: flow.TableGwDrop, Priority: flow.PriorityRoute(to.Bits()),
-			Match: flow.Match{EthType: flow.EthTypeIPv4, EthSrc: site.MAC, IPDst: handlers.MatchPrefix(to)},
+			Match: flow.Match{EthType: flow.EthTypeIPv4, EthSrc: site.MAC, IPDst: handlers.MatchPrefix(to)}, Goto: flow.TableDrops,
 		}
 	}
 	for _, s := range table.Connected() {

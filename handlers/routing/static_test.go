@@ -45,7 +45,7 @@ func TestARouteWithoutItsNextHopDropsAndDoesNotLeaveBySNAT(t *testing.T) {
 		route(l, "10.8.0.0/16", hop)
 		l.Has(hop, waits)
 		l.Has(hop, "nw_dst=10.8.0.0/16,actions=load:0x4->NXM_NX_REG4[],goto_table:10")
-		l.Has(hop, delivery+"drop")
+		l.Has(hop, delivery+"goto_table:248")
 	}
 }
 

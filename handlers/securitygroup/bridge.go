@@ -40,7 +40,7 @@ func trackFloods(m flow.Match) flow.Rule {
 // stages let ARP and RARP pass, and drop what no rule allows.
 func stages() []flow.Rule {
 	rules := []flow.Rule{
-		{Table: flow.TableGroupRules},
+		{Table: flow.TableGroupRules, Goto: flow.TableDrops},
 		{Table: flow.TableIngress, Priority: priorityStateless, Match: handlers.UnboundPorts.Match(ipv4), Goto: flow.TableGroupRules},
 		{Table: flow.TableIngress, Priority: priorityOther, Match: handlers.UnboundPorts.Match(flow.Match{})},
 	}

@@ -64,7 +64,7 @@ func TestAVMWithoutGroupIsClosed(t *testing.T) {
 	l := cloud(t, on)
 	has(t, l, "its packets meet the lists", tracked)
 	l.HasNot("none of which is about it", "conjunction(")
-	l.Has("so they are dropped", w1Net1+" table=71,priority=0,actions=drop")
+	l.Has("so they are dropped", w1Net1+" table=71,priority=0,actions=goto_table:248")
 }
 
 // want compares rules whose text may have the fields of a match in another order.

@@ -175,13 +175,16 @@ func (p Port) add(bridge string) []string {
 	return args
 }
 
-// Flows returns the rules of a bridge, without the markers of empty conntrack zones, which come and go in the background.
+// Flows returns the rules of a bridge, without the markers of empty conntrack zones and the learned drop counters,
+// which come and go in the background.
 func (i *Instance) Flows(ctx context.Context, bridge string) ([]Flow, error) {
 	flows, err := i.AllFlows(ctx, bridge)
-	return slices.DeleteFunc(flows, func(f Flow) bool { return f.Table == int(flow.TableGwEmptyZones) }), err
+	return slices.DeleteFunc(flows, func(f Flow) bool {
+		return f.Table == int(flow.TableGwEmptyZones) || f.Table == int(flow.TableDrops) && f.Priority > 0
+	}), err
 }
 
-// AllFlows returns the rules of a bridge, including those markers.
+// AllFlows returns the rules of a bridge, including those.
 func (i *Instance) AllFlows(ctx context.Context, bridge string) ([]Flow, error) {
 	out, err := i.Ofctl(ctx, []string{"--no-names"}, "dump-flows", bridge)
 	if err != nil {

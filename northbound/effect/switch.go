@@ -23,5 +23,5 @@ func Uncontrolled(sw *model.Switch) string {
 
 // Learned reports whether a switch writes rules into a table by itself.
 func Learned(table uint8) bool {
-	return table == flow.TableGwAffinity || table == flow.TableGwLearned || table == flow.TableLearned || table == flow.TableMigrated
+	return table == flow.TableGwAffinity || table == flow.TableGwLearned || table == flow.TableLearned || table == flow.TableMigrated || table == flow.TableDrops
 }

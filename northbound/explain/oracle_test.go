@@ -179,6 +179,9 @@ type outcome struct {
 }
 
 func (x *outcome) meets(r *trace.Rule) {
+	if r.Table == flow.TableDrops { // a trace ends before the counters
+		return
+	}
 	rule := r.Rule
 	rule.Match.ConjID = min(rule.Match.ConjID, 1)                                 // of several groups that allow a packet, any may count
 	if rule.Table == flow.TableGwEntry && rule.Priority == flow.PrioritySpoofed { // a link-local source and destination both drop it

@@ -125,7 +125,7 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 	switch all := append(append(tracking, f.changes(s.Packet, after)...), sending...); {
 	case len(all) > 0:
 		return strings.Join(all, ", "), stays && s.Table == flow.TableInterface
-	case next == 0:
+	case next == 0, next == flow.TableDrops:
 		return "drops it", false
 	}
 	if purpose := f.purpose(s); purpose != "" {

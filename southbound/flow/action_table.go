@@ -140,6 +140,17 @@ func actionTable() []*actionInfo {
 			encode: func(b []byte, a LearnNeighbour) ([]byte, error) { return appendLearnNeighbour(b, a), nil },
 			decode: decodeLimitedLearn,
 		}.info(),
+		actionRow[LearnCounter]{
+			syntax: syntax{
+				"learn(*," + CountByRegisters.specs() + ")":  CountByRegisters.parse,
+				"learn(*," + CountByIPv4Source.specs() + ")": CountByIPv4Source.parse,
+				"learn(*," + CountByIPv6Source.specs() + ")": CountByIPv6Source.parse,
+			},
+			check:  actionCheck.learnCounter,
+			code:   nicira(ofwire.NiciraLearn2),
+			encode: func(b []byte, a LearnCounter) ([]byte, error) { return appendLearnCounter(b, a), nil },
+			decode: decodeLimitedLearn,
+		}.info(),
 		actionRow[Learn]{
 			syntax: syntax{"learn(*)": parseLearn},
 			check:  actionCheck.learn,

@@ -9,11 +9,12 @@ import (
 	"kvnet/southbound/internal/ofwire"
 )
 
-// learnHeader is what precedes the specs in LearnPort and LearnNeighbour.
+// learnHeader is what precedes the specs in LearnPort, LearnNeighbour and LearnCounter.
 type learnHeader struct {
-	table       uint8
-	hardTimeout uint16
-	cookie      uint64
+	table   uint8
+	timeout uint16
+	idle    bool // the timeout counts from the last packet that matched
+	cookie  uint64
 }
 
 const (
@@ -24,14 +25,22 @@ const (
 // text writes the whole action.
 func (h learnHeader) text(specs string) string {
 	timeout := ""
-	if h.hardTimeout != 0 {
-		timeout = fmt.Sprintf("hard_timeout=%d,", h.hardTimeout)
+	if h.timeout != 0 {
+		timeout = fmt.Sprintf("%s=%d,", h.timeoutName(), h.timeout)
 	}
 	return fmt.Sprintf("learn(table=%d,%spriority=%d,delete_learned,cookie=%s,limit=%d,%s)",
 		h.table, timeout, learnPriority, hex(h.cookie), learnLimit, specs)
 }
 
-func parseLearnHeader(in string) (h learnHeader, err error) {
+func (h learnHeader) timeoutName() string {
+	if h.idle {
+		return "idle_timeout"
+	}
+	return "hard_timeout"
+}
+
+// parse reads a header with the same kind of timeout as h.
+func (h learnHeader) parse(in string) (_ learnHeader, err error) {
 	fixed := map[string]bool{}
 	for word := range strings.SplitSeq(in, ",") {
 		switch name, value, _ := strings.Cut(word, "="); {
@@ -39,8 +48,8 @@ func parseLearnHeader(in string) (h learnHeader, err error) {
 			fixed[name] = true
 		case name == "table":
 			h.table, err = number[uint8](value)
-		case name == "hard_timeout":
-			h.hardTimeout, err = number[uint16](value)
+		case name == h.timeoutName():
+			h.timeout, err = number[uint16](value)
 		case name == "cookie":
 			h.cookie, err = number[uint64](value)
 		default:
@@ -69,8 +78,11 @@ func (c actionCheck) learnHeader(h learnHeader) error {
 }
 
 func (h learnHeader) append(b []byte) []byte {
-	b = be.AppendUint16(b, 0) // no idle timeout
-	b = be.AppendUint16(be.AppendUint16(b, h.hardTimeout), learnPriority)
+	idle, hard := uint16(0), h.timeout
+	if h.idle {
+		idle, hard = hard, idle
+	}
+	b = be.AppendUint16(be.AppendUint16(be.AppendUint16(b, idle), hard), learnPriority)
 	b = be.AppendUint16(be.AppendUint64(b, h.cookie), ofwire.LearnDelete)
 	b = append(b, h.table, 0, 0, 0, 0, 0)                     // no FIN timeouts
 	return append(be.AppendUint32(b, learnLimit), 0, 0, 0, 0) // no result field
@@ -80,8 +92,7 @@ func (h learnHeader) append(b []byte) []byte {
 func decodeLimitedLearn(body *ofwire.Reader) Action {
 	all := body.Data
 	var h learnHeader
-	body.Skip(2)
-	h.hardTimeout = body.U16()
+	h.timeout = max(body.U16(), body.U16()) // idle and hard
 	body.Skip(2)
 	h.cookie = body.U64()
 	body.Skip(2)
@@ -98,6 +109,11 @@ func decodeLimitedLearn(body *ofwire.Reader) Action {
 	}
 	for _, variant := range [...]LearnNeighbour{{}, {FromARP: true}, {IPv6: true}} {
 		if a := variant.with(h); equals(appendLearnNeighbour(nil, a)) {
+			return a
+		}
+	}
+	for key := range counterKeys {
+		if a := key.with(h); equals(appendLearnCounter(nil, a)) {
 			return a
 		}
 	}

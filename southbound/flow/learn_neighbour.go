@@ -22,10 +22,12 @@ type LearnNeighbour struct {
 
 func (LearnNeighbour) action() {}
 
-func (a LearnNeighbour) header() learnHeader { return learnHeader{a.Table, a.HardTimeout, a.Cookie} }
+func (a LearnNeighbour) header() learnHeader {
+	return learnHeader{table: a.Table, timeout: a.HardTimeout, cookie: a.Cookie}
+}
 
 func (a LearnNeighbour) with(h learnHeader) LearnNeighbour {
-	return LearnNeighbour{h.table, h.hardTimeout, h.cookie, a.FromARP, a.IPv6}
+	return LearnNeighbour{h.table, h.timeout, h.cookie, a.FromARP, a.IPv6}
 }
 
 // fields returns the field with the address to learn, and the one in which the rule matches it.
@@ -55,7 +57,7 @@ func (a LearnNeighbour) String() string { return a.header().text(a.specs()) }
 
 // parse reads the arguments of learn that precede the specs into a.
 func (a LearnNeighbour) parse(in string) (Action, error) {
-	h, err := parseLearnHeader(in)
+	h, err := a.header().parse(in)
 	return a.with(h), err
 }
 

@@ -22,10 +22,12 @@ const (
 
 func (LearnPort) action() {}
 
-func (a LearnPort) header() learnHeader { return learnHeader{a.Table, a.HardTimeout, a.Cookie} }
+func (a LearnPort) header() learnHeader {
+	return learnHeader{table: a.Table, timeout: a.HardTimeout, cookie: a.Cookie}
+}
 
 func (a LearnPort) with(h learnHeader) LearnPort {
-	return LearnPort{h.table, h.hardTimeout, h.cookie, a.ByMetadata}
+	return LearnPort{h.table, h.timeout, h.cookie, a.ByMetadata}
 }
 
 // String implements Action.
@@ -38,7 +40,7 @@ func (a LearnPort) String() string {
 
 // parse reads the arguments of learn that precede the specs into a.
 func (a LearnPort) parse(in string) (Action, error) {
-	h, err := parseLearnHeader(in)
+	h, err := a.header().parse(in)
 	return a.with(h), err
 }
 

@@ -225,6 +225,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 	if m != nil {
 		// ovs-ofctl cannot parse check_pkt_larger in a bucket.
 		choices = append(choices, CheckLength{rapid.Uint16().Draw(t, "length"), rapid.SampledFrom([]Field{FieldReg0, FieldReg7}).Draw(t, "length into")})
+		choices = append(choices, LearnCounter{Table: 248, IdleTimeout: rapid.Uint16().Draw(t, "counter timeout"), Cookie: 1})
 		choices = append(choices, LearnPort{rapid.Uint8Max(254).Draw(t, "learn table"), rapid.Uint16().Draw(t, "hard"), rapid.Uint64Range(1, 1<<48-1).Draw(t, "learn cookie"), rapid.Bool().Draw(t, "by metadata")})
 	}
 	if m != nil && (m.EthType == EthTypeIPv4 || m.EthType == EthTypeARP) {
@@ -258,6 +259,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 		}
 		choices = append(choices, DecTTL{}, tracked, SetIP{FieldIPv6Src, ip}, SetIP{FieldAddress, ip}, Move{From: FieldIPv6Dst, To: FieldAddress},
 			Move{From: FieldIPv6Src, To: FieldReg3, Bits: 6}, LearnNeighbour{Table: 95, Cookie: 1, IPv6: true},
+			LearnCounter{Table: 248, IdleTimeout: 60, Cookie: 1, Key: CountByIPv6Source},
 			Learn{Table: 39, Priority: 41500, IdleTimeout: 1, Cookie: 1, If: Load{FieldReg1, 1}, Then: Load{FieldReg2, 2}, IPv6: true})
 		if m.ICMPType == Uint8(NeighbourAdvertisement) {
 			choices = append(choices, Move{From: FieldEthSrc, To: FieldNDTLL}, Move{From: FieldNDTarget, To: FieldIPv6Src}, Load{FieldICMPv6Type, 129},

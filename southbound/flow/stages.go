@@ -80,6 +80,9 @@ const (
 	TableGwEmptyZones uint8 = 249
 )
 
+// TableDrops drops every packet, and counts some in rules that the switch learns.
+const TableDrops uint8 = 248
+
 // Tables with a rule for each bandwidth limit. Rules resubmit to them, so a missing rule means no limit. They
 // are last for the reason given at TableGwMetered.
 const (

@@ -262,8 +262,7 @@ func (s *Session) GroupStats(ctx context.Context) ([]GroupStats, error) {
 
 // PortStats reads the counters of all ports.
 func (s *Session) PortStats(ctx context.Context) ([]PortStats, error) {
-	body := append(u32(wire.AnyPort), 0, 0, 0, 0)
-	return query(ctx, s, "the statistics of ports", wire.MultipartPortStats, body, wire.DecodePortStats)
+	return s.PortStatsOf(ctx, wire.AnyPort)
 }
 
 // TableStats reads the counters of all tables.

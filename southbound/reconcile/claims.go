@@ -75,7 +75,10 @@ func (e *Engine) computeAll(ctx context.Context, units []*unit, b *batch) {
 
 // claim makes the claims of a unit's owners equal to what compute gives.
 func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give)) (changed bool) {
+	e.objects.mu.Lock()
+	defer e.objects.mu.Unlock()
 	before := u.Data
+	defer e.objects.update(u, before != nil)
 	u.Data = nil
 	last := &u.Data
 	take := func(o flow.Owner) *owned {

@@ -74,6 +74,7 @@ type Engine struct {
 	announcer *announcer
 	receivers []subscription // not changed once switches come
 	waves     pendingWaves
+	objects   objectIndex
 
 	complete atomic.Bool // the snapshot was complete once
 	planned  atomic.Bool // the first plan is made
@@ -110,6 +111,7 @@ func New(c Config) *Engine {
 		budget: semaphore.NewWeighted(transferBudget), audits: semaphore.NewWeighted(auditBudget),
 		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]*model.Problem{},
 		units: desired.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
+	e.objects.units = map[string][]*unit{}
 	e.Receive(desired.ProbeHandler, e.hearRival)
 	return e
 }

@@ -81,6 +81,10 @@ func (e *Engine) Rules(f Filter) []RuleView {
 			t.view(f, &out)
 		}
 	}
+	return sortedRules(out)
+}
+
+func sortedRules(out []RuleView) []RuleView {
 	slices.SortFunc(out, func(a, b RuleView) int {
 		return cmp.Or(cmp.Compare(a.Switch, b.Switch), cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Rule, b.Rule))
 	})
@@ -122,6 +126,10 @@ func (e *Engine) Problems(f Filter) []OwnerProblem {
 			out = append(out, t.waitingToBeHeard(f)...)
 		}
 	}
+	return sortedProblems(out)
+}
+
+func sortedProblems(out []OwnerProblem) []OwnerProblem {
 	compare := func(a, b OwnerProblem) int {
 		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Problem.Message, b.Problem.Message))
 	}

@@ -84,7 +84,8 @@ func (t *Tracer) tableFrom(c *cursor, in Port, table uint8) {
 	if r == nil {
 		return
 	}
-	if t.apply(c, r.Actions) && r.Goto != 0 {
+	// A path ends at the rule that decides to drop, not at the one that counts.
+	if t.apply(c, r.Actions) && r.Goto != 0 && r.Goto != flow.TableDrops {
 		t.table(c, r.Goto)
 	}
 }

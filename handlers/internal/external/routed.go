@@ -23,7 +23,7 @@ func (l link) routed(db state.View, r *model.Router, table handlers.RoutingTable
 		return nil
 	}
 	if !r.EnableSNAT {
-		rules = append(rules, flow.Rule{Table: flow.TableGwEntry, Priority: flow.PriorityNoSNAT, Match: l.untranslated()})
+		rules = append(rules, flow.Rule{Table: flow.TableGwEntry, Priority: flow.PriorityNoSNAT, Match: l.untranslated(), Goto: flow.TableDrops})
 	}
 	for _, s := range table.Routed {
 		rules = slices.Concat(rules, l.inbound(s.Prefix), l.limitArrivals(s.Prefix), []flow.Rule{l.outbound(s)})

@@ -65,3 +65,33 @@ func DecodeMeters(b []byte) ([]MeterConfig, error) {
 	}
 	return out, nil
 }
+
+// MeterDrops is how many packets have exceeded the bands of a meter.
+type MeterDrops struct {
+	ID      uint32
+	Packets uint64
+}
+
+// DecodeMeterDrops decodes the body of a METER reply.
+func DecodeMeterDrops(b []byte) ([]MeterDrops, error) {
+	r := &reader{Data: b}
+	var out []MeterDrops
+	for r.More() {
+		m := MeterDrops{ID: r.U32()}
+		body := r.Sub(int(r.U16()) - 6)
+		body.Skip(34) // padding, rule count, input counters and duration
+		for body.More() {
+			m.Packets += body.U64()
+			body.Skip(8) // bytes
+		}
+		if body.Err != nil {
+			r.Fail("%w", body.Err)
+			break
+		}
+		out = append(out, m)
+	}
+	if r.Err != nil {
+		return nil, fmt.Errorf("decode the statistics of meters: %w", r.Err)
+	}
+	return out, nil
+}

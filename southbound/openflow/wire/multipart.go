@@ -19,6 +19,7 @@ const (
 	MultipartPortStats   uint16 = 4
 	MultipartGroupStats  uint16 = 6
 	MultipartGroupDesc   uint16 = 7
+	MultipartMeterStats  uint16 = 9
 	MultipartMeterConfig uint16 = 10
 	MultipartPortDesc    uint16 = 13
 )
