@@ -370,6 +370,10 @@ bench-ipv6: root deps build ## Compare IPv6 with IPv4, and IPv4 with an earlier 
 	@set -e; earlier=$$(GO='$(GO)' .ci/earlier $(BASELINE)); \
 		$(GO) run ./integration/cmd/benchovn -binary bin/kvnet -earlier "$$earlier" -only ipv6,earlier $(BENCHFLAGS)
 
+.PHONY: bench-page
+bench-page: root deps build ## Compare the cost of a port's page among 10,000 ports and among 100
+	$(GOTEST) -v ./integration/tenants -run '^TestCostOfAPortsPage$$' -page-ports 10000 $(TESTFLAGS)
+
 .PHONY: bench-ovn
 bench-ovn: root deps build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths')
 	@.ci/deps ovn-northd ovn-controller

@@ -61,6 +61,9 @@ func (w *world) setup(env *testscript.Env) error {
 // varying matches what differs from run to run.
 var varying = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 
+// counted matches the traffic counters of a description.
+var counted = regexp.MustCompile(`(?m)(?:[\d.]+[kMG]?B in )?\d+ packets?$`)
+
 // run runs a program, and returns what it prints and its exit code.
 func run(ts *testscript.TestScript, args []string) (stdout, stderr string, code int) {
 	err := ts.Exec(args[0], args[1:]...)
@@ -68,7 +71,8 @@ func run(ts *testscript.TestScript, args []string) (stdout, stderr string, code 
 		code, err = exit.ExitCode(), nil
 	}
 	ts.Check(err)
-	return varying.ReplaceAllString(ts.ReadFile("stdout"), "YYYY-MM-DDThh:mm:ssZ"), ts.ReadFile("stderr"), code
+	stdout = counted.ReplaceAllString(ts.ReadFile("stdout"), "N packets")
+	return varying.ReplaceAllString(stdout, "YYYY-MM-DDThh:mm:ssZ"), ts.ReadFile("stderr"), code
 }
 
 func show(ts *testscript.TestScript, stdout, stderr string) {

@@ -1,6 +1,13 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"kvnet/model"
+)
+
+// TrafficKinds are the kinds of objects that have traffic counters.
+var TrafficKinds = []model.Kind{model.KindPort, model.KindRouter, model.KindFloatingIP, model.KindLoadBalancer}
 
 // TrafficCounter counts Ethernet frames.
 type TrafficCounter struct {
@@ -17,7 +24,8 @@ type Drops struct {
 	Packets     uint64 `json:"packets" validate:"required" example:"3"`
 } // @name Drops
 
-// MemberTraffic is what a load balancer has forwarded to one member, and the member's replies.
+// MemberTraffic is what a load balancer has forwarded to one member, and the member's replies. It includes the
+// member's other traffic through the gateway.
 type MemberTraffic struct {
 	Address  string         `json:"address" validate:"required" example:"10.0.0.5"`
 	Sent     TrafficCounter `json:"sent" validate:"required"`

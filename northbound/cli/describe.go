@@ -67,6 +67,7 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 	p.section("Status", decided)
 	p.sentences("Warnings", story.Warnings)
 	p.section("Waiting for", waiting)
+	s.describeTraffic(ctx, &p, k, r.key)
 	rules, err := s.flowRows(ctx, story.Flows)
 	if err != nil {
 		return err

@@ -62,6 +62,8 @@ type Config struct {
 	Cluster Cluster
 	// Diagnoser traces and checks; nil: there are no such calls.
 	Diagnoser Diagnoser
+	// Traffic reads counters; nil: there are no such routes and metrics.
+	Traffic TrafficReader
 	// Leader takes the calls that only the leader can answer; nil: none is passed on.
 	Leader Leader
 	// ManagesBridges says that kvnet makes the bridges of nodes.

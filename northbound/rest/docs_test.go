@@ -65,7 +65,7 @@ func descriptions(l *lab) []*described {
 
 func withAllCalls(c *Config) {
 	c.Epochs, c.Adopter, c.Members, c.Cluster = &epochs{}, &adopter{}, fixedMembers{}, &keeper{}
-	c.Diagnoser = namedServer("")
+	c.Diagnoser, c.Traffic = namedServer(""), fakeTraffic
 }
 
 var (

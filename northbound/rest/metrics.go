@@ -89,16 +89,17 @@ func (m *metrics) observe(route, method string, status int, d time.Duration) {
 	m.latency.WithLabelValues(route, method, strconv.Itoa(status)).Observe(d.Seconds())
 }
 
-// metricsHandler serves the registry at /metrics and nothing else.
-func metricsHandler(r *prometheus.Registry) http.Handler {
+// metricsHandler serves the registry at /metrics, and the traffic metrics.
+func metricsHandler(r *prometheus.Registry, traffic http.Handler) http.Handler {
 	metrics := promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: 8, Timeout: 10 * time.Second})
+	paths := map[string]http.Handler{"/metrics": metrics, trafficMetricsPath: traffic}
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if req.URL.Path == "/metrics" && (req.Method == http.MethodGet || req.Method == http.MethodHead) {
-			metrics.ServeHTTP(w, req)
+		if paths[req.URL.Path] != nil && (req.Method == http.MethodGet || req.Method == http.MethodHead) {
+			paths[req.URL.Path].ServeHTTP(w, req)
 			return
 		}
 		e := refuse(http.StatusNotFound, "there is nothing at %s; the metrics are at /metrics", model.Shown(req.URL.Path))
-		if req.URL.Path == "/metrics" {
+		if paths[req.URL.Path] != nil {
 			e = refuse(http.StatusMethodNotAllowed, "%s can't be done here", model.Shown(req.Method))
 			w.Header().Set("Allow", "GET, HEAD")
 		}

@@ -81,6 +81,7 @@ func (s *Server) table() []route {
 		s.gatewayRoutes(),
 		s.eventRoutes(),
 		s.diagnoseRoutes(),
+		s.trafficRoutes(),
 		s.inventoryRoutes(),
 		statusPageRoutes(),
 		s.profileRoutes(),

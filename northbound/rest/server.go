@@ -37,6 +37,7 @@ type Server struct {
 	members        Members
 	keeper         Cluster
 	diagnoser      Diagnoser
+	traffic        TrafficReader
 	leader         Leader
 	feed           *events.Feed
 	auth           authenticator
@@ -105,7 +106,7 @@ func New(c Config) (*Server, error) {
 	kept := newForms(c.DB)
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
-		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, leader: c.Leader,
+		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, leader: c.Leader,
 		requiresAgents: c.RequiresAgents,
 		costly:         make(chan struct{}, maxCostly),
 		feed:           events.NewFeed(c.DB, kept.forget, c.Limits.Events, m.events, c.Logger),
@@ -127,7 +128,7 @@ func New(c Config) (*Server, error) {
 			"give a certificate and its key (--rest-tls-cert, --rest-tls-key)", "listen", c.Listen)
 	}
 	if c.MetricsListen != "-" {
-		if s.stats, err = s.listen(c.MetricsListen, metricsHandler(c.Registry)); err != nil {
+		if s.stats, err = s.listen(c.MetricsListen, metricsHandler(c.Registry, trafficMetrics{c.DB, c.Traffic, maxExported}.handler())); err != nil {
 			return nil, errors.Join(fmt.Errorf("listen for metrics on %s: %w", c.MetricsListen, err), s.Close())
 		}
 	}

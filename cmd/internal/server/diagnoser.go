@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"kvnet/cmd/internal/traffic"
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/northbound/api"
@@ -38,8 +39,20 @@ func (d diagnoser) RulesOf(kind model.Kind, key string) (rest.FlowsReport, error
 	if err != nil {
 		return rest.FlowsReport{}, err
 	}
+	if kind == model.KindPort { // other kinds also have rules that are computed for their ports or networks
+		rules, problems := l.engine.Object(key, all.OwnersOf(kind, key))
+		return flowsReport(rules, effect.Waits(problems)), nil
+	}
 	f := reconcile.Filter{Picks: all.OwnersOf(kind, key), WithoutRemovals: true}
 	return flowsReport(l.engine.Rules(f), effect.Waits(l.engine.Problems(f))), nil
+}
+
+func (d diagnoser) traffic(ctx context.Context, objects []model.Object) ([]api.Traffic, error) {
+	l, err := d.leader()
+	if err != nil {
+		return nil, err
+	}
+	return traffic.Read(ctx, traffic.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session}, objects), nil
 }
 
 func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error) {

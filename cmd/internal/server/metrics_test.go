@@ -54,7 +54,7 @@ func TestThePageOfMetricsNamesThemAll(t *testing.T) {
 		}
 	}
 	for n := range described {
-		if !published[n] {
+		if !published[n] && !strings.HasPrefix(n, "kvnet_traffic_") { // package rest has those
 			t.Errorf("the page has %s, which does not exist", n)
 		}
 	}

@@ -82,7 +82,7 @@ const dropsTable = (samples) => h('div.drops', { role: 'group', 'aria-label': 'D
     return [h('strong.why.problem', {}, description), h('strong', {}, number(packets)), [graph(intervals, 'problem'), muted(packetRate(intervals))]];
   })));
 
-const membersTable = (samples) => table(['Member', 'Requests', 'Total', 'Replies', 'Total'], samples.at(-1).members.map((member) => [
+const membersTable = (samples) => table(['Member', 'To it', 'Total', 'From it', 'Total'], samples.at(-1).members.map((member) => [
   h('a', { href: viewURL('search', { q: member.address, kind: 'port' }) }, h('code', {}, member.address)),
   ...['received', 'sent'].flatMap((direction) => {
     const bits = bitRates(samples, (s) => s.members?.find((m) => m.address === member.address)?.[direction]);
@@ -97,5 +97,6 @@ function trafficCard(labels, samples) {
     h('div.traffic', {},
       Object.entries(labels).map(([name, label]) => Boolean(latest[name]) && tile(label, samples, (s) => s[name])),
       latest.drops && dropsTable(samples)),
-    latest.members && membersTable(samples));
+    latest.members && membersTable(samples),
+    latest.members && h('p.footnote', {}, 'A member’s counters include its other traffic through the gateway, such as SNAT.'));
 }

@@ -1,0 +1,94 @@
+package traffic
+
+import (
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/handlers/all"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/reconcile"
+)
+
+// The reasons for drops.
+var (
+	portSecurity     = api.Drops{Reason: "portSecurity", Description: "port security"}
+	groupEgress      = api.Drops{Reason: "securityGroupEgress", Description: "security group, egress"}
+	groupIngress     = api.Drops{Reason: "securityGroupIngress", Description: "security group, ingress"}
+	noRoute          = api.Drops{Reason: "noRoute", Description: "no route"}
+	bandwidthEgress  = api.Drops{Reason: "bandwidthEgress", Description: "bandwidth limit, egress"}
+	bandwidthIngress = api.Drops{Reason: "bandwidthIngress", Description: "bandwidth limit, ingress"}
+)
+
+// plan says which counters of the switches add up to the traffic of one object.
+type plan struct {
+	db     state.View
+	engine *reconcile.Engine
+	out    *api.Traffic
+	terms  map[term]struct{} // a set, because several owners may have one rule
+}
+
+// term is a counter with the sums that it is a part of.
+type term struct {
+	sw             model.DPID
+	counter        counter
+	packets, bytes *uint64 // drops have no bytes
+}
+
+func (t term) add(c api.TrafficCounter) {
+	if *t.packets += c.Packets; t.bytes != nil {
+		*t.bytes += c.Bytes
+	}
+}
+
+func (p *plan) object(o model.Object) {
+	p.out.Kind, p.out.Key, p.terms = string(o.Kind()), o.Key(), map[term]struct{}{}
+	switch o := o.(type) {
+	case *model.Port:
+		p.port(o)
+	case *model.Router:
+		p.router(o)
+	case *model.FloatingIP:
+		p.floatingIP(o)
+	case *model.LoadBalancer:
+		p.loadBalancer(o)
+	}
+}
+
+// rules returns an object's own rules in some tables.
+func (p *plan) rules(o model.Object, tables ...uint8) []reconcile.OwnedRule {
+	return p.engine.RulesIn(o.Key(), all.OwnersOf(o.Kind(), o.Key()), tables...)
+}
+
+func (p *plan) count(sum *api.TrafficCounter, sw model.DPID, c counter) {
+	p.terms[term{sw, c, &sum.Packets, &sum.Bytes}] = struct{}{}
+}
+
+func (p *plan) countRule(sum *api.TrafficCounter, r reconcile.OwnedRule) {
+	p.count(sum, r.Switch, counterOf(r))
+}
+
+func (p *plan) countDrops(reason api.Drops, sw model.DPID, c counter) {
+	p.terms[term{sw, c, &p.out.Drops[slices.Index(p.out.Drops, reason)].Packets, nil}] = struct{}{}
+}
+
+// countLimits counts the drops of the bandwidth limits of a port or router.
+func (p *plan) countLimits(o model.Object) {
+	for _, r := range p.rules(o, flow.TableEgressLimit, flow.TableIngressLimit) {
+		reason := bandwidthEgress
+		if r.Table == flow.TableIngressLimit {
+			reason = bandwidthIngress
+		}
+		if m, ok := r.Actions[0].(flow.Meter); ok {
+			p.countDrops(reason, r.Switch, counter{query: query{kind: meterStats, id: uint64(m.ID)}})
+		}
+	}
+}
+
+func counterOf(r reconcile.OwnedRule) counter {
+	return counter{query: query{ruleStats, r.Table, r.Cookie}}
+}
+
+func dropsOf(s handlers.Subject) query { return query{kind: dropStats, id: uint64(s)} }

@@ -1,0 +1,117 @@
+package tenants
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/server"
+	"kvnet/northbound/api"
+)
+
+var pagePorts = flag.Int("page-ports", 0, "compare the cost of a port's page among this many ports with that among 100")
+
+// TestCostOfAPortsPage is a benchmark, and needs an idle machine. Two sites take turns, and the median round counts.
+func TestCostOfAPortsPage(t *testing.T) {
+	if *pagePorts == 0 {
+		t.Skip("it runs with -page-ports")
+	}
+	const rounds, pages, tolerance = 9, 500, 1.25
+	costs := [2]map[string][]float64{{}, {}}
+	sites := [2]crowdedSite{newCrowdedSite(t, 100), newCrowdedSite(t, *pagePorts)}
+	for range rounds {
+		for i, s := range sites {
+			before := s.usage()
+			for range pages {
+				s.write(http.MethodGet, "/kvnet/v1/describe/port/"+s.port, nil)
+				s.write(http.MethodGet, "/kvnet/v1/traffic/port/"+s.port, nil)
+			}
+			for name, total := range s.usage() {
+				costs[i][name] = append(costs[i][name], (total-before[name])/pages)
+			}
+		}
+	}
+	for _, name := range []string{"ms", "ms of server CPU", "kB allocated", "ms of switch CPU"} {
+		slices.Sort(costs[0][name])
+		slices.Sort(costs[1][name])
+		few, many := costs[0][name][rounds/2], costs[1][name][rounds/2]
+		t.Logf("%-17s %7.2f among 100 ports, %7.2f among %d: %.2f times", name, few, many, *pagePorts, many/few)
+		if many > tolerance*few {
+			t.Errorf("%s: more than %.2f times", name, tolerance)
+		}
+	}
+}
+
+// crowdedSite has one VM with drops and a bandwidth limit. The other ports share its network, security group and router,
+// and half of them its bridge. They have rules, but no interfaces.
+type crowdedSite struct {
+	*site
+	port string
+}
+
+func newCrowdedSite(t *testing.T, ports int) crowdedSite {
+	s := newSite(t, "--audit-interval=2h", "--full-audit-interval=2h")
+	n := s.addNetwork("crowd", vxlan, firstSubnet, object{"cidr": firstSubnet + ".0/16"})
+	r := s.addRouter("crowd", s.newMAC(), n)
+	vm := s.addQuietVM("vm", n, w1, 11, limited(object{egressKbps: fastKbps}))
+	s.settle()
+	drops := dropCounts{}
+	s.expectDropsCounted(vm.udpAs(endpoint{vm.mac, n.address(12)}, broadcast), vm, drops, "portSecurity")
+	s.expectDropsCounted(vm.udpTo(endpoint{r.mac, n.address(12)}), vm, drops, "noRoute")
+
+	mac := func(i int) string { return fmt.Sprintf("02:00:00:00:%02x:%02x", i/256, i%256) }
+	var g errgroup.Group
+	g.SetLimit(16)
+	for i := 1; i < ports; i++ {
+		body := testbed.PortBody(fmt.Sprint("crowd", i), n.id, mac(i), fmt.Sprintf("10.10.%d.%d", 1+i/256, i%256), []string{w1, w2}[i%2], allowAll)
+		g.Go(func() error { return s.Write(s.ctx, http.MethodPost, server.NetworkingPath+"/port", body) })
+	}
+	s.must(g.Wait())
+	t.Cleanup(func() {
+		for i := 1; i < ports; i++ {
+			g.Go(func() error { return s.Write(s.ctx, http.MethodDelete, server.ObjectPath("port", mac(i)), nil) })
+		}
+		s.must(g.Wait())
+	})
+	for i := ports - 1; i > 0; i -= 49 {
+		harness.Eventually(t, 10*time.Minute, "the rules of all ports are installed", func() error {
+			var story api.Story
+			err := s.Read(s.ctx, "/kvnet/v1/describe/port/"+mac(i), &story)
+			if len(story.Flows) == 0 || slices.ContainsFunc(story.Flows, func(f api.FlowView) bool { return f.State != "installed" }) {
+				return errors.Join(err, fmt.Errorf("port %s waits for %v", mac(i), story.Waiting))
+			}
+			return nil
+		})
+	}
+	s.expectDrops("port", vm.mac, drops)
+	return crowdedSite{s, vm.mac.String()}
+}
+
+// usage returns what has been used so far, by unit.
+func (s crowdedSite) usage() map[string]float64 {
+	metric := func(name string) float64 {
+		value, ok, err := s.Metric(s.ctx, name)
+		if !ok {
+			s.t.Fatalf("read metric %s: %v", name, err)
+		}
+		return value
+	}
+	var switches time.Duration
+	for _, node := range s.Nodes() {
+		used, err := s.Node(node).SwitchTime()
+		s.must(err)
+		switches += used
+	}
+	return map[string]float64{
+		"ms": float64(time.Now().UnixMilli()), "ms of switch CPU": 1000 * switches.Seconds(),
+		"ms of server CPU": 1000 * metric("process_cpu_seconds_total"), "kB allocated": metric("go_memstats_alloc_bytes_total") / 1000,
+	}
+}

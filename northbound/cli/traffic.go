@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// HasTraffic reports whether objects of the kind have traffic counters.
+func (k *Kind) HasTraffic() bool { return slices.Contains(api.TrafficKinds, model.Kind(k.Singular)) }
+
+// describeTraffic adds the counters of an object. The rest of a description is useful without them.
+func (s Session) describeTraffic(ctx context.Context, p *page, k *Kind, key string) {
+	if !k.HasTraffic() {
+		return
+	}
+	t, err := s.Client.Traffic(ctx, model.Kind(k.Singular), key)
+	if err != nil {
+		p.sentences("Traffic", []string{"unavailable: " + err.Error()})
+		return
+	}
+	sent, received := "to the external network:", "from the external network:"
+	switch k {
+	case ports:
+		sent, received = "sent by the VM:", "received by the VM:"
+	case loadBalancers:
+		sent, received = "replies:", "requests:"
+	}
+	lines := [][]string{{received, totals(t.Received)}, {sent, totals(t.Sent)}}
+	if t.Routed != nil {
+		lines = append(lines, []string{"between its networks:", totals(*t.Routed)})
+	}
+	for _, m := range t.Members {
+		lines = append(lines, []string{"to member " + m.Address + ":", totals(m.Received)}, []string{"from member " + m.Address + ":", totals(m.Sent)})
+	}
+	if len(t.Unread) > 0 {
+		lines = append(lines, []string{"incomplete:", "no response from " + strings.Join(t.Unread, ", ")})
+	}
+	p.section("Traffic", lines)
+	lines = nil
+	for _, d := range t.Drops {
+		lines = append(lines, []string{d.Description + ":", packets(d.Packets)})
+	}
+	p.section("Dropped", lines)
+}
+
+func totals(c api.TrafficCounter) string {
+	return scaled(float64(c.Bytes), "B") + " in " + packets(c.Packets)
+}
+
+func packets(n uint64) string {
+	if n == 1 {
+		return "1 packet"
+	}
+	return fmt.Sprint(n, " packets")
+}
+
+// scaled writes a value with three digits and an SI prefix.
+func scaled(value float64, unit string) string {
+	prefixes := []string{"", "k", "M", "G", "T", "P", "E"}
+	for value >= 999.5 && len(prefixes) > 1 {
+		value, prefixes = value/1000, prefixes[1:]
+	}
+	return fmt.Sprintf("%.3g%s%s", value, prefixes[0], unit)
+}

@@ -1,0 +1,104 @@
+package rest
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/gin-gonic/gin"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// TrafficReader reads the counters of objects from the switches, within a deadline of its own. The error says why this
+// server cannot.
+type TrafficReader func(ctx context.Context, objects []model.Object) ([]api.Traffic, error)
+
+func (s *Server) trafficRoutes() []route {
+	if s.traffic == nil {
+		return nil
+	}
+	return []route{
+		{method: http.MethodGet, path: ownPath + "/traffic/:kind", output: true, by: leaderOnly, costly: true, handle: s.listTraffic},
+		{method: http.MethodGet, path: ownPath + "/traffic/:kind/:key", output: true, by: leaderOnly, handle: s.getTraffic},
+	}
+}
+
+// listTraffic is what `kvnet top` calls.
+//
+// @ID          listTraffic
+// @Summary     Get the traffic and drops of all objects of a kind
+// @Description The leader reads the counters from the switches for each request. For rates, subtract two responses.
+// @Tags        diagnosis
+// @Produce     json
+// @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer)
+// @Success     200 {object} api.TrafficList "the counters"
+// @Failure     400,404
+// @x-added     true
+// @Router      /kvnet/v1/traffic/{kind} [get]
+func (s *Server) listTraffic(c *gin.Context) error {
+	kind, err := trafficKind(c)
+	if err != nil {
+		return err
+	}
+	objects := slices.SortedFunc(s.db.Snapshot().Objects(kind), func(a, b model.Object) int { return strings.Compare(a.Key(), b.Key()) })
+	items, err := s.readTraffic(c, objects...)
+	if err != nil {
+		return err
+	}
+	return s.answer(c, http.StatusOK, api.TrafficList{Items: items})
+}
+
+// getTraffic is what `kvnet describe` and the status page call.
+//
+// @ID          getTraffic
+// @Summary     Get the traffic and drops of an object
+// @Description The leader reads the counters from the switches for each request. For rates, subtract two responses.
+// @Tags        diagnosis
+// @Produce     json
+// @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer)
+// @Param       key  path string true "the name or id, or a port's MAC" extensions(x-example=edge)
+// @Success     200 {object} api.Traffic "the counters"
+// @Failure     400,404
+// @x-added     true
+// @Router      /kvnet/v1/traffic/{kind}/{key} [get]
+func (s *Server) getTraffic(c *gin.Context) error {
+	kind, err := trafficKind(c)
+	if err != nil {
+		return err
+	}
+	key, err := param(c, "key")
+	if err != nil {
+		return err
+	}
+	if mac, err := model.ParseMAC(key); err == nil && kind == model.KindPort {
+		key = mac.String()
+	}
+	o := s.db.Snapshot().Get(kind, key)
+	if o == nil {
+		return refuse(http.StatusNotFound, "%s %q not found", kind, model.Shown(key))
+	}
+	items, err := s.readTraffic(c, o)
+	if err != nil {
+		return err
+	}
+	return s.answer(c, http.StatusOK, items[0])
+}
+
+func trafficKind(c *gin.Context) (model.Kind, error) {
+	kind := model.Kind(c.Param("kind"))
+	if !slices.Contains(api.TrafficKinds, kind) {
+		return "", refuse(http.StatusNotFound, "kind %q has no traffic counters: use port, router, floating-ip or loadbalancer", model.Shown(string(kind)))
+	}
+	return kind, nil
+}
+
+func (s *Server) readTraffic(c *gin.Context, objects ...model.Object) ([]api.Traffic, error) {
+	items, err := s.traffic(c.Request.Context(), objects)
+	if err != nil {
+		return nil, unavailable("the counters cannot be read until a leader is ready", err)
+	}
+	return items, nil
+}
