@@ -19,7 +19,8 @@ func topCommand() *cobra.Command {
 		Long: `Show current traffic and drop rates, busiest first. "kvnet describe" shows the totals.
 
 Kinds: ports (the default), routers, floating-ips (fip), loadbalancers (lb).
-SENT is what a VM or load balancer member sends, or what leaves for the external network.`,
+SENT is what a VM or load balancer member sends, or what leaves for the external network.
+A member's rates include its other traffic through the gateway, such as SNAT and health checks.`,
 		Example: "  kvnet top\n  kvnet top ports -n team-a --sort-by drops\n  kvnet top lb shop --interval 10s",
 	}, cli.Table, cli.JSON, cli.YAML, cli.JSONPath)
 	c.ValidArgsFunction = func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {

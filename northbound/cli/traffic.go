@@ -34,13 +34,15 @@ func (s Session) describeTraffic(ctx context.Context, p *page, k *Kind, key stri
 	if t.Routed != nil {
 		lines = append(lines, []string{"between its networks:", totals(*t.Routed)})
 	}
-	for _, m := range t.Members {
-		lines = append(lines, []string{"to member " + m.Address + ":", totals(m.Received)}, []string{"from member " + m.Address + ":", totals(m.Sent)})
-	}
 	if len(t.Unread) > 0 {
 		lines = append(lines, []string{"incomplete:", "no response from " + strings.Join(t.Unread, ", ")})
 	}
 	p.section("Traffic", lines)
+	lines = nil
+	for _, m := range t.Members {
+		lines = append(lines, []string{"to " + m.Address + ":", totals(m.Received)}, []string{"from " + m.Address + ":", totals(m.Sent)})
+	}
+	p.section("Member traffic (includes SNAT and health checks)", lines)
 	lines = nil
 	for _, d := range t.Drops {
 		lines = append(lines, []string{d.Description + ":", packets(d.Packets)})

@@ -98,5 +98,5 @@ function trafficCard(labels, samples) {
       Object.entries(labels).map(([name, label]) => Boolean(latest[name]) && tile(label, samples, (s) => s[name])),
       latest.drops && dropsTable(samples)),
     latest.members && membersTable(samples),
-    latest.members && h('p.footnote', {}, 'A member’s counters include its other traffic through the gateway, such as SNAT.'));
+    latest.members && h('p.footnote', {}, 'A member’s counters include its other traffic through the gateway, such as SNAT and health checks.'));
 }
