@@ -100,7 +100,7 @@ func messageChecks(db state.View, n *model.Node, give handlers.Give) {
 		{Table: flow.TableTargets},
 	}
 	rules = slices.Concat(rules,
-		firstFragments(udp6, flow.Move{From: flow.FieldUDPDst, Bits: 16}, 0, handlers.DHCPv6Response.TPDst.Value),
+		firstFragments(udp6, flow.Move{From: flow.FieldUDPDst, Bits: 16}, 0, handlers.DHCPv6Response.TPDst.Value, handlers.DHCPv6Request.TPDst.Value),
 		firstFragments(icmp6, flow.Move{From: flow.FieldICMPv6Type, Bits: 8}, 0))
 	check := func(priority uint16, next uint8, matches ...flow.Match) {
 		for _, m := range matches {

@@ -42,7 +42,7 @@ func (t *topology) withSafeSource(f frame) frame {
 // passesPortSecurity6 is for a frame with the port's MAC. Extension headers change nothing.
 func (t *topology) passesPortSecurity6(p *port, f frame) bool {
 	switch {
-	case f.icmpType == routerAdvertisement, f.icmpType == redirect, f.udpPort == dhcpClientPort,
+	case f.icmpType == routerAdvertisement, f.icmpType == redirect, f.udpPort == dhcpClientPort, f.sourcePort == dhcpServerPort,
 		f.wrapping.hidesMessage(),
 		f.wrapping.isFragment() && f.ttl == onLinkHopLimit,
 		len(f.linkAddrs) > 0 && !slices.Equal(f.linkAddrs, []mac{p.mac}),

@@ -68,6 +68,9 @@ var messages = []variation{
 		if d.udpPort = dhcpClientPort; d.vm == nil || d.oneIn(2) { // clients accept any source port
 			d.sourcePort = dhcpServerPort
 		}
+		if d.vm != nil && d.oneIn(3) { // through a relay
+			d.sourcePort, d.udpPort = dhcpServerPort, dhcpServerPort
+		}
 	}},
 	{"echo request", 4, func(d *draft) {
 		d.icmpType, d.udpPort = echoRequest, 0
