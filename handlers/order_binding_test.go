@@ -160,7 +160,8 @@ func isClause(r flow.Rule) bool {
 // isForRouter reports whether a rule answers for a router. Two routers of one network both want to, and the
 // reconciler reports the conflict.
 func isForRouter(r flow.Rule) bool {
-	return r.Table == flow.TableServices && slices.Contains(r.Actions, flow.Action(flow.Output{Port: flow.InPort}))
+	return r.Table == flow.TableServices && (slices.Contains(r.Actions, flow.Action(flow.Output{Port: flow.InPort})) ||
+		slices.Contains(r.Actions, flow.Action(flow.Resubmit{Table: flow.TableAdvertise})))
 }
 
 // The property tests say nothing about rules that their states never have.
