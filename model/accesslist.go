@@ -72,9 +72,9 @@ func (r *SecurityGroupRule) List() (l AccessList, why string) {
 	case !known && strings.Contains(strings.ToUpper(*r.Protocol), "V6"):
 		return l, "protocol " + Shown(*r.Protocol) + " needs etherType IPv6"
 	case !known:
-		return l, "protocol " + Shown(*r.Protocol) + " is neither TCP, UDP, ICMP, SCTP, ANY nor a number"
+		return l, "protocol " + Shown(*r.Protocol) + " is not TCP, UDP, ICMP, SCTP, ANY or a number"
 	case r.isICMP() && (above(r.PortRangeMin, 255) || above(r.PortRangeMax, 255)):
-		return l, "types and codes of ICMP end at 255"
+		return l, "ICMP types and codes must be at most 255"
 	case r.hasEmptyPortRange():
 		return l, "portRangeMin is greater than portRangeMax"
 	case strings.EqualFold(r.Direction, "egress"):

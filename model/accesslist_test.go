@@ -49,7 +49,7 @@ func TestARuleWithoutEffectSaysWhy(t *testing.T) {
 		{model.SecurityGroupRule{Direction: "both"}, `direction both`},
 		{model.SecurityGroupRule{Direction: "ingress", Protocol: new("HTTP")}, `protocol HTTP`},
 		{model.SecurityGroupRule{Direction: "ingress", Protocol: new("256")}, `protocol 256`},
-		{model.SecurityGroupRule{Direction: "ingress", Protocol: new("icmp"), PortRangeMin: new(int32(256))}, `ICMP end at 255`},
+		{model.SecurityGroupRule{Direction: "ingress", Protocol: new("icmp"), PortRangeMin: new(int32(256))}, `must be at most 255`},
 		{model.SecurityGroupRule{Direction: "ingress", EtherType: new("IPv4"), RemoteIPPrefix: netip.MustParsePrefix("fd00::/8")}, `remoteIpPrefix fd00::/8`},
 	} {
 		g := &model.SecurityGroup{ID: "g", Rules: []model.SecurityGroupRule{c.rule}}

@@ -49,7 +49,7 @@ func (o DHCPOptions) Validate(f *Faults) {
 		size += len(name) + 2
 	}
 	if size > MaxSearchListBytes {
-		f.Add("dhcpOptions.searchDomains takes %d bytes in a lease, of at most %d: each domain takes 2 more than its length", size, MaxSearchListBytes)
+		f.Add("dhcpOptions.searchDomains takes %d bytes in a lease, but the limit is %d: each domain takes 2 more than its length", size, MaxSearchListBytes)
 	}
 	for i, ip := range o.NTPServers {
 		if !isServerAddress(ip) {
@@ -60,7 +60,7 @@ func (o DHCPOptions) Validate(f *Faults) {
 		f.Add("dhcpOptions.bootServer %s is not a unicast IPv4 address", o.BootServer)
 	}
 	if n := len(o.BootFile); n > MaxBootFile {
-		f.Add("dhcpOptions.bootFile has %d bytes, of at most %d", n, MaxBootFile)
+		f.Add("dhcpOptions.bootFile has %d bytes, but the limit is %d", n, MaxBootFile)
 	} else if strings.ContainsFunc(o.BootFile, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		f.Add("dhcpOptions.bootFile %q has a space, or a character that is not printable ASCII", Shown(o.BootFile))
 	}
@@ -77,7 +77,7 @@ func domainFault(name string) string {
 	case name == "":
 		return "it is empty"
 	case len(name) > maxDomainName:
-		return fmt.Sprintf("it has %d bytes, of at most %d", len(name), maxDomainName)
+		return fmt.Sprintf("it has %d bytes, but the limit is %d", len(name), maxDomainName)
 	case slices.Contains(labels, ""):
 		return "it begins or ends with a dot, or has two in a row"
 	}
@@ -86,7 +86,7 @@ func domainFault(name string) string {
 		case strings.ContainsFunc(label, func(r rune) bool { return !isLabelRune(r) }):
 			return "only ASCII letters, digits, hyphens and dots are allowed"
 		case len(label) > maxLabel:
-			return fmt.Sprintf("a label has %d bytes, of at most %d", len(label), maxLabel)
+			return fmt.Sprintf("a label has %d bytes, but the limit is %d", len(label), maxLabel)
 		case strings.Trim(label, "-") != label:
 			return "a label begins or ends with a hyphen"
 		}

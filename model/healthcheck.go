@@ -116,7 +116,7 @@ func (l *LoadBalancer) validateCheck(f *Faults) {
 	}
 	switch {
 	case h.Type == CheckPing && h.Port != nil:
-		f.Add("healthCheck.port has no meaning for the type PING")
+		f.Add("healthCheck.port does not apply to the type PING")
 	case h.Type != CheckPing && h.Port == nil && l.firstTarget() == 0:
 		f.Add("healthCheck.port is required in a load balancer without a rule for TCP")
 	}
@@ -125,11 +125,11 @@ func (l *LoadBalancer) validateCheck(f *Faults) {
 		_, err := url.ParseRequestURI(*h.Path)
 		switch {
 		case h.Type != CheckHTTP:
-			f.Add("healthCheck.path has no meaning for the type %s", h.Type)
+			f.Add("healthCheck.path does not apply to the type %s", h.Type)
 		case err != nil || !strings.HasPrefix(*h.Path, "/"):
 			f.Add("healthCheck.path %q is not the path of a URL, which begins with /", Shown(*h.Path))
 		case len(*h.Path) > maxPath:
-			f.Add("healthCheck.path has %d bytes, of at most %d", len(*h.Path), maxPath)
+			f.Add("healthCheck.path has %d bytes, but the limit is %d", len(*h.Path), maxPath)
 		}
 	}
 	ok := true

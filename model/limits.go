@@ -59,7 +59,7 @@ type LimitError struct {
 
 // Error implements error.
 func (e *LimitError) Error() string {
-	text := fmt.Sprintf("%s has %d %s, of at most %d", e.Field, e.Count, e.Unit, e.Limit)
+	text := fmt.Sprintf("%s has %d %s, but the limit is %d", e.Field, e.Count, e.Unit, e.Limit)
 	if e.Stored > 0 {
 		text += fmt.Sprintf("; the %d that are stored may stay, but not grow", e.Stored)
 	}

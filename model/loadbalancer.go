@@ -96,7 +96,7 @@ func (l *LoadBalancer) Validate(f *Faults) {
 		f.Add("members: %d different addresses, a load balancer can have at most %d", n, MaxMembers)
 	}
 	if n := len(l.SourceRanges); n > MaxSourceRanges {
-		f.Add("sourceRanges has %d entries, of at most %d", n, MaxSourceRanges)
+		f.Add("sourceRanges has %d entries, but the limit is %d", n, MaxSourceRanges)
 	}
 	for i, p := range l.SourceRanges {
 		switch {
@@ -193,7 +193,7 @@ func (r *LoadBalancerRule) validate(f *Faults, path string, targets map[string]i
 	case port == *r.PortRangeMax:
 		service := fmt.Sprintf("%s port %d", strings.ToUpper(r.Protocol), port)
 		if other, ok := targets[service]; ok && other != target {
-			f.Add("%s.targetPort is %d, but another rule leads %s to port %d", path, target, service, other)
+			f.Add("%s.targetPort is %d, but another rule forwards %s to port %d", path, target, service, other)
 		}
 		targets[service] = target
 	case r.TargetPort != nil:
@@ -212,7 +212,7 @@ func (l *LoadBalancer) Warnings() (out []string) {
 		if seen[r.Protocol] = true; len(seen) > maxWarnings {
 			return append(out, "more rules have no effect for the same reason")
 		}
-		out = append(out, fmt.Sprintf("rules[%d] is stored but has no effect: its protocol %q is none of TCP, UDP and ICMP", i, Shown(r.Protocol)))
+		out = append(out, fmt.Sprintf("rules[%d] is stored but has no effect: its protocol %q is not TCP, UDP or ICMP", i, Shown(r.Protocol)))
 	}
 	return out
 }

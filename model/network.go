@@ -188,7 +188,7 @@ func (n *Network) Warnings() (out []string) {
 		out = append(out, "mtu is not positive")
 	}
 	if n.Type == NetworkSTT {
-		out = append(out, "Open vSwitch has no tunnels of type STT any more: VMs on different nodes don't reach each other")
+		out = append(out, "Open vSwitch no longer supports STT tunnels: VMs on different nodes cannot reach each other")
 	}
 	p := n.Prefix()
 	if !p.Contains(n.GatewayIP) {

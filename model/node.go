@@ -233,5 +233,5 @@ func noSwitch(field string, id DeviceID) string {
 	if _, ok := id.DPID(); ok || id == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s %q names no switch: it is not of: and 16 hexadecimal digits", field, Shown(string(id)))
+	return fmt.Sprintf(`%s %q is not a datapath id: expected "of:" and 16 hexadecimal digits`, field, Shown(string(id)))
 }

@@ -149,11 +149,11 @@ func (p *Port) Validate(f *Faults) {
 		f.Add("networkId is empty: Kubevirt port network ID cannot be null")
 	}
 	if p.MAC.IsMulticast() {
-		f.Add("macAddress %q is the address of a group, which no interface has", p.MAC)
+		f.Add("macAddress %q is a multicast address, which no interface has", p.MAC)
 	}
 	validateHost6(f, "ipAddress6", p.IP6)
 	if p.IP6.IsValid() && p.IP.Is6() {
-		f.Add("ipAddress %s must be an IPv4 address beside ipAddress6", p.IP)
+		f.Add("ipAddress %s must be an IPv4 address when ipAddress6 is set", p.IP)
 	}
 	p.Bandwidth.Validate(f)
 }

@@ -150,7 +150,7 @@ func (r *Router) Validate(f *Faults) {
 	if r.External != nil && r.External.IP6.IsValid() {
 		validateHost6(f, "external.ip6", r.External.IP6)
 		if strings.Contains(r.External.IPText, ":") {
-			f.Add("external.ip %s must be an IPv4 address beside external.ip6", r.External.IPText)
+			f.Add("external.ip %s must be an IPv4 address when external.ip6 is set", r.External.IPText)
 		}
 	}
 	if r.Peer != nil && !LinkLocal.Contains(r.Peer.IP6) {
@@ -164,7 +164,7 @@ const MaxRoutes = 256
 // validateRoutes checks what does not depend on the router's networks.
 func (r *Router) validateRoutes(f *Faults) {
 	if len(r.Routes) > MaxRoutes {
-		f.Add("routes has %d entries, of at most %d", len(r.Routes), MaxRoutes)
+		f.Add("routes has %d entries, but the limit is %d", len(r.Routes), MaxRoutes)
 		return
 	}
 	first := map[netip.Prefix]int{}
@@ -193,16 +193,16 @@ func (r *Router) validateRoutes(f *Faults) {
 // so that such a router is stored.
 func (r *Router) Warnings() (out []string) {
 	if r.MAC.IsMulticast() {
-		out = append(out, fmt.Sprintf("mac %s is the address of a group: the router gets no rules before it has a unicast address", r.MAC))
+		out = append(out, fmt.Sprintf("mac %s is a multicast address: the router gets no rules until it has a unicast address", r.MAC))
 	}
 	if r.Peer != nil && r.Peer.MAC.IsMulticast() {
-		out = append(out, fmt.Sprintf("peerRouter.mac %s is the address of a group: nothing is sent there; leave it out, and kvnet asks for the right one", r.Peer.MAC))
+		out = append(out, fmt.Sprintf("peerRouter.mac %s is a multicast address: nothing is sent to it; omit it, and kvnet resolves it by ARP", r.Peer.MAC))
 	}
 	if r.Bandwidth.Rates() != (Rates{}) && r.External == nil && r.Peer == nil {
 		out = append(out, "bandwidth has no effect: it limits external traffic, and the router has no external network")
 	}
 	if r.UsesExternalAddress() && r.SNATIP().IsValid() && (r.Peer == nil || !r.Peer.IP.IsValid()) {
-		out = append(out, "peerRouter.ip is missing: VMs don't reach the outside before the upstream router is known")
+		out = append(out, "peerRouter.ip is missing: VMs have no external access until the upstream router is set")
 	}
 	return out
 }

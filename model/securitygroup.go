@@ -119,7 +119,7 @@ func (g *SecurityGroup) Warnings() (out []string) {
 			out = append(out, fmt.Sprintf("rules[%d] has ports and no protocol, so it applies to TCP and UDP: set its protocol", i))
 		}
 		if l.Group != "" && r.RemoteIPPrefix.IsValid() {
-			out = append(out, fmt.Sprintf("rules[%d].remoteIpPrefix has no effect beside remoteGroupId", i))
+			out = append(out, fmt.Sprintf("rules[%d].remoteIpPrefix has no effect when remoteGroupId is set", i))
 		}
 	}
 	return out

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrBadBackup says that a file is not a backup, or is cut or changed.
-var ErrBadBackup = errors.New("this is not a whole backup of kvnet")
+var ErrBadBackup = errors.New("this is not a complete kvnet backup")
 
 // BackupInfo is what a backup says about itself.
 type BackupInfo struct {
@@ -92,7 +92,7 @@ func receive(r *bufio.Reader, f *os.File) (BackupInfo, error) {
 		return BackupInfo{}, fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	if info.Schema > backupSchema {
-		return BackupInfo{}, fmt.Errorf("%w: the backup's form is version %d, this kvnet knows %d", ErrNewer, info.Schema, backupSchema)
+		return BackupInfo{}, fmt.Errorf("%w: the backup's format is version %d, this kvnet supports %d", ErrNewer, info.Schema, backupSchema)
 	}
 	if info.ClusterID == "" {
 		return BackupInfo{}, fmt.Errorf("%w: it names no cluster", ErrBadBackup)
@@ -104,7 +104,7 @@ func receive(r *bufio.Reader, f *os.File) (BackupInfo, error) {
 	}
 	body := n - sha256.Size
 	if body <= 0 {
-		return BackupInfo{}, fmt.Errorf("%w: it is cut", ErrBadBackup)
+		return BackupInfo{}, fmt.Errorf("%w: it is truncated", ErrBadBackup)
 	}
 	if _, err := io.Copy(sum, io.NewSectionReader(f, 0, body)); err != nil {
 		return BackupInfo{}, fmt.Errorf("read the backup: %w", err)
@@ -114,7 +114,7 @@ func receive(r *bufio.Reader, f *os.File) (BackupInfo, error) {
 		return BackupInfo{}, fmt.Errorf("read the backup: %w", err)
 	}
 	if !bytes.Equal(want, sum.Sum(nil)) {
-		return BackupInfo{}, fmt.Errorf("%w: its contents don't fit the sum at its end", ErrBadBackup)
+		return BackupInfo{}, fmt.Errorf("%w: checksum mismatch", ErrBadBackup)
 	}
 	return info, f.Truncate(body)
 }
@@ -124,11 +124,11 @@ func readLine(r io.Reader) ([]byte, error) {
 	var line []byte
 	for b := make([]byte, 1); len(line) < maxHeader; line = append(line, b[0]) {
 		if _, err := io.ReadFull(r, b); err != nil {
-			return nil, fmt.Errorf("%w: it is cut", ErrBadBackup)
+			return nil, fmt.Errorf("%w: it is truncated", ErrBadBackup)
 		}
 		if b[0] == '\n' {
 			return line, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: its description has no end", ErrBadBackup)
+	return nil, fmt.Errorf("%w: its header is not terminated", ErrBadBackup)
 }

@@ -40,9 +40,9 @@ func checkFiles(c Config, id Identity) ([]membership.Member, error) {
 	}
 	// A kill at the wrong moment of the very first start. etcd would wait for
 	// ever for a leader among no members.
-	c.Logger.Info("the making of the store was interrupted; beginning again", "dir", c.Dir)
+	c.Logger.Info("store initialization was interrupted; starting over", "dir", c.Dir)
 	if err := os.RemoveAll(engineDir(c)); err != nil {
-		return nil, fmt.Errorf("remove the beginnings of a store: %w", err)
+		return nil, fmt.Errorf("remove the incomplete store: %w", err)
 	}
 	return nil, os.MkdirAll(engineDir(c), 0o700)
 }

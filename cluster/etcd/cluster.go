@@ -96,12 +96,12 @@ func (c Config) checkPeers() error {
 		return nil
 	}
 	if _, _, err := net.SplitHostPort(c.Listen); err != nil {
-		return fmt.Errorf("the store's address to listen on: %q is not of the form host:port", c.Listen)
+		return fmt.Errorf("the store's listen address: %q is not of the form host:port", c.Listen)
 	}
 	if c.onLoopback() {
 		return nil
 	}
-	return fmt.Errorf("the store's address to listen on, %s, can be reached from other machines: that needs TLS between members, or the explicit permission to do without", c.Listen)
+	return fmt.Errorf("the store's listen address %s is reachable from other machines, which needs TLS between members unless plaintext is explicitly allowed", c.Listen)
 }
 
 // onLoopback reports whether only this machine reaches the member's port.

@@ -56,13 +56,13 @@ type Server struct {
 // when it can't go on later.
 func Start(ctx context.Context, c Config, fail func(error)) (*Server, error) {
 	if c.Dir == "" {
-		return nil, errors.New("a directory for the data is needed")
+		return nil, errors.New("a data directory is required")
 	}
 	if err := c.checkPeers(); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(engineDir(c), 0o700); err != nil {
-		return nil, fmt.Errorf("make the data directory: %w", err)
+		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	lock, err := lockDir(c.Dir)
 	if err != nil {
@@ -101,7 +101,7 @@ func (e *Server) guard(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-e.etcd.Server.StopNotify():
-		e.fail(errors.New("the engine has stopped by itself"))
+		e.fail(errors.New("embedded etcd stopped unexpectedly"))
 	}
 }
 
@@ -150,7 +150,7 @@ func (e *Server) start(ctx context.Context, c Config, cfg *embed.Config, member 
 	started := make(chan result, 1)
 	go func() {
 		// If the engine dies, by a panic or as fatalHook makes it, this is why.
-		r := result{err: fmt.Errorf("%w: the engine could not read its files", ErrDamaged)}
+		r := result{err: fmt.Errorf("%w: embedded etcd could not read its files", ErrDamaged)}
 		defer func() {
 			if p := recover(); p != nil {
 				r.err = fmt.Errorf("%w (%v)", r.err, p)
@@ -176,7 +176,7 @@ func (e *Server) start(ctx context.Context, c Config, cfg *embed.Config, member 
 		return causeOfDeath(err)
 	case <-ctx.Done():
 		e.abandon(started, c.Logger)
-		return fmt.Errorf("%w: the engine did not start in time: %w", ErrUnavailable, context.Cause(ctx))
+		return fmt.Errorf("%w: embedded etcd did not start in time: %w", ErrUnavailable, context.Cause(ctx))
 	}
 	var local <-chan time.Time
 	e.mayReadAlone = member && c.LocalAfter >= 0 && e.identity.Started && e.identity.Previous == ""
@@ -188,7 +188,7 @@ func (e *Server) start(ctx context.Context, c Config, cfg *embed.Config, member 
 	select {
 	case <-e.etcd.Server.ReadyNotify():
 	case <-local:
-		c.Logger.Warn("the other members can't be reached; what is stored here can be read, nothing can be written", "at", e.peerAddresses())
+		c.Logger.Warn("the other members are unreachable; the store is read-only", "at", e.peerAddresses())
 	case err := <-e.etcd.Err():
 		return err
 	case err := <-died:
@@ -205,9 +205,9 @@ func (e *Server) start(ctx context.Context, c Config, cfg *embed.Config, member 
 			return causeOfDeath(err)
 		default:
 		}
-		return fmt.Errorf("%w: the engine stopped while it was starting", ErrUnavailable)
+		return fmt.Errorf("%w: embedded etcd stopped while it was starting", ErrUnavailable)
 	case <-ctx.Done():
-		return fmt.Errorf("%w: the engine was not in touch with the quorum in time: %w", ErrUnavailable, context.Cause(ctx))
+		return fmt.Errorf("%w: embedded etcd did not reach a quorum in time: %w", ErrUnavailable, context.Cause(ctx))
 	}
 	e.client = newClient(e.etcd.Server, c.FenceKey, c.LeaderTimeout)
 	return nil
@@ -226,7 +226,7 @@ func (e *Server) ReadOptions(latest bool) []clientv3.OpOption {
 // replica until Maintain, if the replica is fit for that.
 func (e *Server) AllowStaleReads() {
 	if e.mayReadAlone && !e.readsAlone.Swap(true) {
-		e.log.Warn("the other members are gone again; what is stored here can be read, nothing can be written", "at", e.peerAddresses())
+		e.log.Warn("the other members are unreachable again; the store is read-only", "at", e.peerAddresses())
 	}
 }
 
@@ -289,7 +289,7 @@ func (e *Server) Stop() error {
 		case <-done:
 		case <-t.C:
 			// Its files stay locked until the process ends.
-			return fmt.Errorf("%w: the engine did not stop in %s", ErrUnavailable, patience)
+			return fmt.Errorf("%w: embedded etcd did not stop in %s", ErrUnavailable, patience)
 		}
 	}
 	if e.lock != nil {

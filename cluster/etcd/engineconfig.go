@@ -21,7 +21,7 @@ func engineConfig(c Config, id Identity, members int) (*embed.Config, error) {
 	cfg := embed.NewConfig()
 	listen, err := peerURL(c.scheme(), c.Listen)
 	if err != nil {
-		return nil, fmt.Errorf("the store's address to listen on: %w", err)
+		return nil, fmt.Errorf("the store's listen address: %w", err)
 	}
 	own := c.Advertise
 	if planned, ok := id.Cluster.Members[c.Name]; ok && members == 0 {

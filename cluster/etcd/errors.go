@@ -18,7 +18,7 @@ var (
 	ErrNewer       = errors.New("the value was written by a newer version of kvnet")
 	ErrDamaged     = errors.New("the stored data is damaged")
 	ErrLocked      = errors.New("the data directory is in use by another process")
-	ErrRemoved     = errors.New("this server was removed from the cluster; it can join again as a new one, after its data directory has been emptied")
+	ErrRemoved     = errors.New("this server was removed from the cluster; empty its data directory before it rejoins")
 )
 
 // Classify turns an error of the engine into one of this package's, keeping the

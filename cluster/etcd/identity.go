@@ -42,7 +42,7 @@ const lockFile = "lock"
 
 // ErrOtherCluster says that the data directory, or the store that was met, is
 // another cluster's.
-var ErrOtherCluster = errors.New("this is another cluster's")
+var ErrOtherCluster = errors.New("cluster id mismatch")
 
 // ReadIdentity reads what a data directory says about itself. The error is
 // fs.ErrNotExist for an empty directory and for one that a version of kvnet
@@ -58,7 +58,7 @@ func ReadIdentity(dir string) (Identity, error) {
 		return Identity{}, fmt.Errorf("%w: read %q: %w", ErrDamaged, path, err)
 	}
 	if id.Schema > identitySchema {
-		return Identity{}, fmt.Errorf("read %q: %w: its form is version %d, this kvnet knows %d", path, ErrNewer, id.Schema, identitySchema)
+		return Identity{}, fmt.Errorf("read %q: %w: its format is version %d, this kvnet supports %d", path, ErrNewer, id.Schema, identitySchema)
 	}
 	if id.Cluster.ID == "" {
 		return Identity{}, fmt.Errorf("%w: read %q: there is no cluster id", ErrDamaged, path)
@@ -121,14 +121,14 @@ func identify(c Config) (Identity, error) {
 	case data && !known:
 		return Identity{Name: c.Name}, nil
 	case known && !data && stored.Started:
-		return Identity{}, fmt.Errorf("%w: %q says that this server is a member of cluster %s, but the data is gone; "+
-			"remove the file to begin again, and this member from the cluster if there are others",
+		return Identity{}, fmt.Errorf("%w: %q says that this server is a member of cluster %s, but the data is gone; to start over, "+
+			"delete the file, and remove this member from the cluster if there are others",
 			ErrDamaged, filepath.Join(c.Dir, identityFile), stored.Cluster.ID)
 	case known && c.Cluster.ID != "" && c.Cluster.ID != stored.Cluster.ID && data:
-		return Identity{}, fmt.Errorf("%w: the data is of cluster %s, not of %s", ErrOtherCluster, stored.Cluster.ID, c.Cluster.ID)
+		return Identity{}, fmt.Errorf("%w: the data belongs to cluster %s, not to %s", ErrOtherCluster, stored.Cluster.ID, c.Cluster.ID)
 	case known && (data || c.Cluster.ID == ""):
 		if stored.Name != "" && stored.Name != c.Name {
-			c.Logger.Warn("this server had another name when it was started last on this data; to the others it has that name no more",
+			c.Logger.Warn("this server's name has changed since its last start with this data",
 				"name", c.Name, "before", stored.Name)
 		}
 		return stored, nil
@@ -162,7 +162,7 @@ func (e *Server) Bind(stored string, adopt func(Identity) error) error {
 	switch {
 	case id.Cluster.ID == "": // made by a version without clusters
 		if planned := e.c.Cluster.ID; planned != "" && planned != stored {
-			return fmt.Errorf("%w: the data is of cluster %s, not of %s", ErrOtherCluster, stored, planned)
+			return fmt.Errorf("%w: the data belongs to cluster %s, not to %s", ErrOtherCluster, stored, planned)
 		}
 		id.Cluster.ID = stored
 	case id.Previous != "":
@@ -171,7 +171,7 @@ func (e *Server) Bind(stored string, adopt func(Identity) error) error {
 		}
 		id.Previous, id.Epoch = "", 0
 	case id.Cluster.ID != stored:
-		return fmt.Errorf("%w: the members are of cluster %s, this server was to be of %s", ErrOtherCluster, stored, id.Cluster.ID)
+		return fmt.Errorf("%w: the members belong to cluster %s, but this server expects %s", ErrOtherCluster, stored, id.Cluster.ID)
 	case id.Started && id.Name == e.c.Name:
 		return nil
 	}

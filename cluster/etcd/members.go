@@ -81,7 +81,7 @@ func (e *Server) announceAddress(ctx context.Context) {
 			}
 			_, err = e.client.MemberUpdate(ctx, uint64(own), []string{want.String()})
 			if err == nil {
-				e.log.Info("told the other members the new address", "address", want.Host, "before", list.Members[i].PeerURLs)
+				e.log.Info("advertised the new address to the other members", "address", want.Host, "before", list.Members[i].PeerURLs)
 			}
 			return err
 		}()
@@ -89,7 +89,7 @@ func (e *Server) announceAddress(ctx context.Context) {
 			return
 		}
 		if wait >= maxBackoff {
-			e.log.Warn("could not tell the other members the address of this one; trying again", "address", want.Host, "err", err)
+			e.log.Warn("cannot advertise this member's address; retrying", "address", want.Host, "err", err)
 		}
 		if !pause.For(ctx, wait) {
 			return

@@ -37,7 +37,7 @@ func (e *Server) boundSilence(ctx context.Context) {
 	for pause.For(ctx, pause.Aligned(socketsEvery)) {
 		if err := boundSockets(e.peerPorts()); err != nil && !warned {
 			warned = true
-			e.log.Warn("connections with the stores of other servers may hang for long after a failure of the network", "err", err)
+			e.log.Warn("etcd peer connections may be slow to time out after a network failure", "err", err)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func boundSockets(p ports) error {
 	}
 	files, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return fmt.Errorf("look for connections: %w", err)
+		return fmt.Errorf("list connections: %w", err)
 	}
 	var errs []error
 	for _, f := range files {
@@ -113,7 +113,7 @@ func boundSocket(fd int) error {
 			return nil // it has ended meanwhile
 		}
 		if err != nil {
-			return fmt.Errorf("bound the silence of a connection: %w", err)
+			return fmt.Errorf("set the timeout of a connection: %w", err)
 		}
 	}
 	return nil

@@ -143,10 +143,10 @@ func unpack(file, path string, c RestoreConfig, id Identity) (err error) {
 // user.
 func openDir(dir string) (unlock func() error, err error) {
 	if dir == "" {
-		return nil, errors.New("a directory for the data is needed")
+		return nil, errors.New("a data directory is required")
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the data directory: %w", err)
+		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	lock, err := lockDir(dir)
 	if err != nil {

@@ -105,7 +105,7 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 		}
 	}
 	if err != nil {
-		e.log.Warn("could not drop old revisions to make room", "err", err)
+		e.log.Warn("cannot compact the store to free space", "err", err)
 		return
 	}
 	backend := e.etcd.Server.Backend()
@@ -113,11 +113,11 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 	if e.size() >= hard-hard/10 && e.used() < hard-hard/5 {
 		free, ok := e.c.free()
 		if ok && free < e.used()+segment {
-			e.log.Warn("the disk is too full to shrink the store's file", "free", free, "needed", e.used()+segment)
+			e.log.Warn("the disk is too full to defragment the store", "free", free, "needed", e.used()+segment)
 			return
 		}
 		if err := backend.Defrag(); err != nil {
-			e.log.Warn("could not shrink the store's file", "err", err)
+			e.log.Warn("cannot defragment the store", "err", err)
 			return
 		}
 	}
@@ -125,11 +125,11 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 		for _, id := range alarms {
 			_, err := e.client.AlarmDisarm(ctx, &clientv3.AlarmMember{MemberID: id, Alarm: etcdserverpb.AlarmType_NOSPACE})
 			if err != nil {
-				e.log.Warn("could not let the store write again after room was made", "err", err)
+				e.log.Warn("cannot clear the store's space alarm", "err", err)
 				return
 			}
 		}
-		e.log.Info("the store has room again", "used", e.used())
+		e.log.Info("the store has free space again", "used", e.used())
 	}
 }
 

@@ -36,7 +36,7 @@ func (e *Server) Succeed(ctx context.Context, dead string, turn int) error {
 	own := uint64(server.MemberID())
 	err := server.Process(ctx, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: &led, To: &own})
 	if err != nil {
-		return fmt.Errorf("stand for the store's leader after member %q: %w", dead, err)
+		return fmt.Errorf("campaign to replace etcd leader %q: %w", dead, err)
 	}
 	return nil
 }

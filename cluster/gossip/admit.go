@@ -54,12 +54,12 @@ func admit(self, address, cluster string, view []Member, a applicant) error {
 		return &RefusedError{Name: a.name, Address: a.address, Reason: r, Text: fmt.Sprintf(format, args...)}
 	}
 	if a.minProtocol > protocolVersion || a.maxProtocol < protocolVersion {
-		return refuse(OtherProtocol, "it speaks the versions %d to %d of the protocol, this server speaks version %d",
+		return refuse(OtherProtocol, "it supports protocol versions %d to %d, but this server uses version %d",
 			a.minProtocol, a.maxProtocol, protocolVersion)
 	}
 	if a.name == self {
 		if address != "" && a.address != address {
-			return refuse(NameTaken, "this server at %s has the same name; if it was there itself before, the others forget that within seconds", address)
+			return refuse(NameTaken, "this server at %s has the same name; if it has only changed its address, this clears within seconds", address)
 		}
 		return nil // news of this server, or of an earlier life of it
 	}

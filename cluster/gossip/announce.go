@@ -65,7 +65,7 @@ func (g *Gossip) announceMembers(known map[string]Member, members []Member) {
 		case m.State == Alive && ok && old.State == Alive:
 			l.Info("a member has been restarted")
 		case m.State == Alive:
-			l.Info("a member is there", "version", m.Meta.Version)
+			l.Info("a member has joined", "version", m.Meta.Version)
 		case m.State == Failed:
 			l.Warn("a member has failed")
 		case m.State == Left:

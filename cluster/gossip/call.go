@@ -15,11 +15,11 @@ type Handler func(ctx context.Context, from Member, payload []byte) ([]byte, err
 // The errors of Call.
 var (
 	// ErrBusy says that too many calls are under way.
-	ErrBusy = errors.New("too many calls are under way")
+	ErrBusy = errors.New("too many concurrent requests")
 	// ErrNoMember says that there is no live member of the name.
 	ErrNoMember = errors.New("no live member has this name")
 	// ErrClosed says that the gossip has been closed.
-	ErrClosed = errors.New("the gossip is closed")
+	ErrClosed = errors.New("gossip has stopped")
 )
 
 // CallError is an error that the other member's handler returned.

@@ -28,7 +28,7 @@ func (g *Gossip) Close(ctx context.Context) error {
 	case <-g.closed:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("close the gossip: %w", context.Cause(ctx))
+		return fmt.Errorf("stop gossip: %w", context.Cause(ctx))
 	}
 }
 
@@ -67,7 +67,7 @@ func (g *Gossip) leave() {
 func (g *Gossip) shutdown() {
 	g.stop(ErrClosed)
 	if err := g.ml.Shutdown(); err != nil && !errors.Is(err, net.ErrClosed) {
-		g.c.Logger.Warn("the gossip has not been closed properly", "err", err)
+		g.c.Logger.Warn("gossip did not stop cleanly", "err", err)
 	}
 	g.wg.Wait()
 }

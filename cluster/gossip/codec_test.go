@@ -179,7 +179,7 @@ func TestCheckKey(t *testing.T) {
 
 func TestConfigRefused(t *testing.T) {
 	for says, c := range map[string]Config{
-		"needs one":             {},
+		"must not be empty":     {},
 		"at most":               {Name: strings.Repeat("x", maxName+1)},
 		"characters":            {Name: "a\nb"},
 		"neither":               {Name: "a", Preset: "wan"},

@@ -130,11 +130,11 @@ func (c Config) withDefaults() (Config, error) {
 func CheckName(name string) error {
 	switch {
 	case name == "":
-		return errors.New("a server needs one")
+		return errors.New("must not be empty")
 	case len(name) > maxName:
 		return fmt.Errorf("it has %d bytes; at most %d are possible", len(name), maxName)
 	case !printable(name) || strings.ContainsAny(name, "/"):
-		return fmt.Errorf("%q has characters that no server's name can have: all but / and control characters are possible", name)
+		return fmt.Errorf("%q must not contain / or control characters", name)
 	}
 	return nil
 }

@@ -19,10 +19,10 @@ func assembled(expect int, members []Member) ([]string, error) {
 	for _, m := range alive(members) {
 		switch {
 		case m.Meta.HasData:
-			return nil, fmt.Errorf("server %q has data already: no cluster is founded beside it", m.Name)
+			return nil, fmt.Errorf("server %q has data already, so no new cluster is bootstrapped", m.Name)
 		case m.Meta.Expect == 0:
 		case m.Meta.Expect != expect:
-			return nil, fmt.Errorf("server %q expects %d servers, this one expects %d: no cluster is founded", m.Name, m.Meta.Expect, expect)
+			return nil, fmt.Errorf("server %q expects %d servers, this one expects %d: no cluster is bootstrapped", m.Name, m.Meta.Expect, expect)
 		default:
 			names = append(names, m.Name)
 		}
@@ -30,9 +30,9 @@ func assembled(expect int, members []Member) ([]string, error) {
 	slices.Sort(names)
 	switch {
 	case len(names) < expect:
-		return nil, waiting(fmt.Sprintf("%d of %d servers are here: %s", len(names), expect, strings.Join(names, ", ")))
+		return nil, waiting(fmt.Sprintf("%d of %d servers are present: %s", len(names), expect, strings.Join(names, ", ")))
 	case len(names) > expect:
-		return nil, fmt.Errorf("%d servers are here and %d are expected: no cluster is founded among %s",
+		return nil, fmt.Errorf("%d servers are present but %d are expected: no cluster is bootstrapped from %s",
 			len(names), expect, strings.Join(names, ", "))
 	}
 	return names, nil
@@ -80,7 +80,7 @@ func decide(self StoreMember, expect int, rec Record, answers []answer) (decisio
 			return decision{}, fmt.Errorf("server %q expects %d servers, this one expects %d", a.Self.Name, a.Expect, expect)
 		}
 		if !slices.Equal(a.Sees, here) {
-			return decision{}, waiting(fmt.Sprintf("server %q has not met all of them yet; it sees %s", a.Self.Name, cmp.Or(strings.Join(a.Sees, ", "), "too few or too many")))
+			return decision{}, waiting(fmt.Sprintf("server %q has not discovered all servers yet; it sees %s", a.Self.Name, cmp.Or(strings.Join(a.Sees, ", "), "too few or too many")))
 		}
 		if a.Committed {
 			return decision{}, waiting(fmt.Sprintf("server %q belongs to the cluster %q already", a.Self.Name, a.Plan.ClusterID))
@@ -88,7 +88,7 @@ func decide(self StoreMember, expect int, rec Record, answers []answer) (decisio
 	}
 	mine := rec.Plan
 	if mine != nil && mine.founder() != self.Name {
-		return decision{}, waiting(fmt.Sprintf("this server has promised the plan %q of server %q, which must withdraw it first", mine.ClusterID, mine.founder()))
+		return decision{}, waiting(fmt.Sprintf("this server has accepted the bootstrap plan %q of server %q, which must withdraw it first", mine.ClusterID, mine.founder()))
 	}
 	if mine != nil && !slices.Equal(mine.Members, all) {
 		return decision{giveUp: true}, nil
@@ -100,7 +100,7 @@ func decide(self StoreMember, expect int, rec Record, answers []answer) (decisio
 			continue
 		}
 		if q.founder() != self.Name {
-			return decision{}, waiting(fmt.Sprintf("server %q has promised the plan %q of server %q, which must withdraw it first", a.Self.Name, q.ClusterID, q.founder()))
+			return decision{}, waiting(fmt.Sprintf("server %q has accepted the bootstrap plan %q of server %q, which must withdraw it first", a.Self.Name, q.ClusterID, q.founder()))
 		}
 		same := slices.Equal(q.Members, all)
 		switch {
@@ -111,8 +111,8 @@ func decide(self StoreMember, expect int, rec Record, answers []answer) (decisio
 			// Given up, or known to be committed by none of its members.
 			d.stale[a.Self.Name] = q.ClusterID
 		default:
-			return decision{}, fmt.Errorf("server %q has promised the plan %q for %s, which this server doesn't remember to have made: "+
-				"start these servers, or remove the plan there", a.Self.Name, q.ClusterID, strings.Join(q.names(), ", "))
+			return decision{}, fmt.Errorf("server %q has accepted the bootstrap plan %q for %s, of which this server has "+
+				"no record: start those servers, or remove the plan there", a.Self.Name, q.ClusterID, strings.Join(q.names(), ", "))
 		}
 	}
 	if d.propose == nil {
@@ -134,7 +134,7 @@ func promise(self StoreMember, expect int, rec Record, from string, p *Plan) err
 	}
 	switch {
 	case p.founder() != from:
-		return fmt.Errorf("the plan is that of server %q", p.founder())
+		return fmt.Errorf("the plan belongs to server %q", p.founder())
 	case len(p.Members) != expect:
 		return fmt.Errorf("the plan has %d members, this server expects %d", len(p.Members), expect)
 	case !slices.Contains(p.Members, self):
@@ -142,7 +142,7 @@ func promise(self StoreMember, expect int, rec Record, from string, p *Plan) err
 	case rec.Plan == nil:
 		return nil
 	case rec.Plan.ClusterID != p.ClusterID || !slices.Equal(rec.Plan.Members, p.Members):
-		return fmt.Errorf("this server has promised the plan %q of server %q", rec.Plan.ClusterID, rec.Plan.founder())
+		return fmt.Errorf("this server has accepted the bootstrap plan %q of server %q", rec.Plan.ClusterID, rec.Plan.founder())
 	}
 	return nil
 }

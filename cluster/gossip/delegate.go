@@ -31,7 +31,7 @@ func (d delegate) NodeMeta(int) []byte {
 func (d delegate) NotifyMsg(b []byte) {
 	f, err := decodeFrame(b)
 	if err != nil {
-		d.g.log("a message of another member can't be read", "err", err)
+		d.g.log("cannot decode a message from another member", "err", err)
 		return
 	}
 	if f.kind == frameLeave {
@@ -39,7 +39,7 @@ func (d delegate) NotifyMsg(b []byte) {
 		return
 	}
 	if d.g.calls.received(f) {
-		d.g.log("a request of another member is dropped: too many wait already", "member", f.from, "kind", f.method)
+		d.g.log("dropped a request from another member: the queue is full", "member", f.from, "kind", f.method)
 	}
 }
 

@@ -30,7 +30,7 @@ type FormConfig struct {
 }
 
 // ErrHasData says that a server with data was to found or join a cluster.
-var ErrHasData = errors.New("this server has data already: it can neither found nor join another cluster")
+var ErrHasData = errors.New("this server has data already: it can neither bootstrap nor join another cluster")
 
 // The kinds of requests for founding a cluster.
 const (
@@ -66,25 +66,25 @@ func (g *Gossip) Form(ctx context.Context, c FormConfig) (Plan, error) {
 		return Plan{}, ErrHasData
 	}
 	if c.Self.Name != g.c.Name {
-		return Plan{}, fmt.Errorf("found a cluster: %q is not the name of this server, %q", c.Self.Name, g.c.Name)
+		return Plan{}, fmt.Errorf("bootstrap a cluster: %q is not the name of this server, %q", c.Self.Name, g.c.Name)
 	}
 	if err := checkMember(c.Self); err != nil {
-		return Plan{}, fmt.Errorf("found a cluster: %w", err)
+		return Plan{}, fmt.Errorf("bootstrap a cluster: %w", err)
 	}
 	f := &formation{g: g, c: c}
 	var err error
 	if f.rec, err = c.Records.Load(); err != nil {
-		return Plan{}, fmt.Errorf("found a cluster: %w", err)
+		return Plan{}, fmt.Errorf("bootstrap a cluster: %w", err)
 	}
 	if f.rec.Committed {
 		return *f.rec.Plan, g.SetCluster(f.rec.Plan.ClusterID)
 	}
 	if id := g.ClusterID(); id != "" {
-		return Plan{}, fmt.Errorf("found a cluster: this server belongs to the cluster %q", id)
+		return Plan{}, fmt.Errorf("bootstrap a cluster: this server belongs to the cluster %q", id)
 	}
 	err = g.UpdateMeta(func(m *Meta) { m.Expect, m.HasData, m.PeerURL = c.Expect, false, c.Self.PeerURL })
 	if err != nil {
-		return Plan{}, fmt.Errorf("found a cluster: %w", err)
+		return Plan{}, fmt.Errorf("bootstrap a cluster: %w", err)
 	}
 	for kind, h := range map[string]Handler{askKind: f.ask, promiseKind: f.promise, withdrawKind: f.withdraw} {
 		g.Handle(kind, h)
@@ -135,7 +135,7 @@ func (f *formation) step(ctx context.Context) (*Plan, error) {
 		return plan, err
 	}
 	if f.c.Expect == 0 {
-		return nil, waiting("no member of a cluster has been met, and this server expects none to found one with")
+		return nil, waiting("no cluster member was discovered, and --bootstrap-expect is not set")
 	}
 	names, err := assembled(f.c.Expect, members)
 	if err != nil {
@@ -147,7 +147,7 @@ func (f *formation) step(ctx context.Context) (*Plan, error) {
 		if rec := f.record(); rec.Plan != nil && rec.Plan.founder() == f.c.Self.Name {
 			return nil, f.giveUp(ctx, rec, names)
 		}
-		return nil, waiting("server " + names[0] + " is to found the cluster")
+		return nil, waiting("server " + names[0] + " will bootstrap the cluster")
 	}
 	answers, err := f.askAll(ctx, names[1:])
 	if err != nil {
@@ -189,13 +189,13 @@ func (f *formation) meet(members []Member) (*Plan, error) {
 	case slices.Contains(names, p.founder()):
 		rec.Plan = nil // its founder would not be in another cluster if it had committed it
 	default:
-		return nil, fmt.Errorf("members of the cluster %q are here, but this server has promised the plan %q of server %q, which is not in that cluster",
+		return nil, fmt.Errorf("members of the cluster %q are present, but this server has accepted the bootstrap plan %q of server %q, which is not in that cluster",
 			cluster, p.ClusterID, p.founder())
 	}
 	if err := f.replace(p, rec, true); err != nil {
 		return nil, err
 	}
-	f.g.c.Logger.Info("a cluster to join has been found", "cluster", cluster, "members", strings.Join(names, ", "))
+	f.g.c.Logger.Info("discovered a cluster to join", "cluster", cluster, "members", strings.Join(names, ", "))
 	return &Plan{ClusterID: cluster, Joining: true, Ask: names}, nil
 }
 
@@ -245,7 +245,7 @@ func (f *formation) commit(p *Plan) (*Plan, error) {
 	if f.died("committed") {
 		return nil, errDied
 	}
-	f.g.c.Logger.Info("a cluster has been founded", "cluster", p.ClusterID, "members", strings.Join(p.names(), ", "))
+	f.g.c.Logger.Info("cluster bootstrapped", "cluster", p.ClusterID, "members", strings.Join(p.names(), ", "))
 	return p, f.g.SetCluster(p.ClusterID)
 }
 
@@ -261,7 +261,7 @@ func (f *formation) giveUp(ctx context.Context, rec Record, names []string) erro
 			_, _ = f.call(ctx, name, withdrawKind, []byte(p.ClusterID))
 		}
 	}
-	return waiting(fmt.Sprintf("the plan for %s has been withdrawn: other servers are here now", strings.Join(p.names(), ", ")))
+	return waiting(fmt.Sprintf("the plan for %s has been withdrawn: the set of servers has changed", strings.Join(p.names(), ", ")))
 }
 
 var errDied = errors.New("the server ends here")

@@ -101,7 +101,7 @@ func TestThreeFound(t *testing.T) {
 		var ds [4]disk
 		a, b := w.form(1, 3, &ds[1], nil, 1, 2, 3), w.form(2, 3, &ds[2], nil, 1, 2, 3)
 		nothing(t, 10*time.Second, a, b)
-		a.says("2 of 3 servers are here: n1, n2")
+		a.says("2 of 3 servers are present: n1, n2")
 		c := w.form(3, 3, &ds[3], nil, 1, 2, 3)
 		p := founds(t, a, b, c)
 		if got := p.names(); !slices.Equal(got, []string{"n1", "n2", "n3"}) || len(p.ClusterID) != 32 {
@@ -143,7 +143,7 @@ func TestFourDontFoundThree(t *testing.T) {
 		}
 		wg.Wait()
 		for _, f := range fs {
-			f.says("4 servers are here and 3 are expected")
+			f.says("4 servers are present but 3 are expected")
 		}
 	})
 }
@@ -155,7 +155,7 @@ func TestNoFounding(t *testing.T) {
 	}{
 		"data":      {func(c *Config) { c.Meta.HasData = true }, "has data already"},
 		"disagree":  {func(c *Config) { c.Meta.Expect = 5 }, "expects 5 servers, this one expects 2"},
-		"no expect": {func(c *Config) { c.Meta.Expect = 0 }, "1 of 2 servers are here"},
+		"no expect": {func(c *Config) { c.Meta.Expect = 0 }, "1 of 2 servers are present"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -275,7 +275,7 @@ func TestForgottenPlan(t *testing.T) {
 		d := &disk{rec: Record{Plan: old}}
 		a, b, c := w.form(1, 3, &disk{}, nil), w.form(2, 3, d, nil, 1), w.form(3, 3, &disk{}, nil, 1)
 		nothing(t, 10*time.Second, a, b, c)
-		a.says("start these servers, or remove the plan there")
+		a.says("start those servers, or remove the plan there")
 	})
 }
 

@@ -71,7 +71,7 @@ func Start(ctx context.Context, c Config) (*Gossip, error) {
 	g.calls = newCalls(g.id, g.view, g.send)
 	if c.SeedFile != "" {
 		if g.seeds, err = readSeeds(c.SeedFile); err != nil {
-			c.Logger.Warn("the addresses of other servers that were remembered can't be read", "err", err)
+			c.Logger.Warn("cannot read the saved addresses of other servers", "err", err)
 		}
 	}
 
@@ -98,7 +98,7 @@ func Start(ctx context.Context, c Config) (*Gossip, error) {
 	t.start(
 		func(conn net.Conn) { g.sessions.accept(g.closing, conn) },
 		func(addr string) {
-			g.refuse(&RefusedError{Address: addr, Reason: TooManyStrangers, Text: "too many connections have not said anything yet"})
+			g.refuse(&RefusedError{Address: addr, Reason: TooManyStrangers, Text: "too many connections are waiting for a handshake"})
 		},
 	)
 	mc.Transport = t
@@ -131,7 +131,7 @@ func (g *Gossip) listen(ctx context.Context, mc *memberlist.Config) (t *transpor
 	listen, err := netip.ParseAddr(host)
 	if err == nil && advertised == "" {
 		if listen.IsUnspecified() && !listen.Is4() {
-			return nil, fmt.Errorf("gossip on %s: it must be told by which host the others reach this server (advertise)", g.c.Listen)
+			return nil, fmt.Errorf("gossip on %s: set --advertise to the host at which other servers reach this one", g.c.Listen)
 		}
 		if !listen.IsUnspecified() {
 			advertised = host

@@ -86,7 +86,7 @@ func (m Meta) encode() ([]byte, error) {
 	b = binary.BigEndian.AppendUint64(b, m.Instance)
 	for i, s := range m.strings() {
 		if len(*s) > maxMetaString || !printable(*s) {
-			return nil, fmt.Errorf("%s: %d bytes that can't be told to others", metaNames[i], len(*s))
+			return nil, fmt.Errorf("%s: %d bytes cannot be advertised", metaNames[i], len(*s))
 		}
 		b = append(append(b, byte(len(*s))), *s...)
 	}

@@ -141,7 +141,7 @@ func (f RecordFile) Save(r Record) error {
 		err = writeFile(string(f), append(b, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("keep the plan of the cluster: %w", err)
+		return fmt.Errorf("save the plan of the cluster: %w", err)
 	}
 	return nil
 }

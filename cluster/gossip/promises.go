@@ -84,7 +84,7 @@ func (f *formation) withdraw(_ context.Context, from Member, id []byte) ([]byte,
 	case f.rec.Committed:
 		return nil, errors.New("the plan is committed")
 	case p.founder() != from.Name:
-		return nil, fmt.Errorf("the plan is that of server %q", p.founder())
+		return nil, fmt.Errorf("the plan belongs to server %q", p.founder())
 	}
 	rec := f.rec
 	rec.Plan = nil
@@ -102,7 +102,7 @@ func (f *formation) replace(old *Plan, rec Record, over bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.rec.Plan != old {
-		return waiting("another plan has been promised meanwhile")
+		return waiting("another plan has been accepted meanwhile")
 	}
 	if err := f.saveLocked(rec); err != nil {
 		return err

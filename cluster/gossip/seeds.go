@@ -85,7 +85,7 @@ func (g *Gossip) keepSeeds(kept []string, members []Member) []string {
 		return kept
 	}
 	if err := writeFile(g.c.SeedFile, []byte(strings.Join(now, "\n")+"\n")); err != nil {
-		g.log("the addresses of the other servers can't be remembered", "err", err)
+		g.log("cannot save the addresses of other servers", "err", err)
 		return kept
 	}
 	return now

@@ -100,7 +100,7 @@ func TestStrangers(t *testing.T) {
 			open = append(open, c)
 		}
 		synctest.Wait()
-		n1.says("have not said anything yet")
+		n1.says("waiting for a handshake")
 		forged, err := foe.DialTimeout(addr(2), time.Second)
 		if err != nil {
 			t.Fatal(err)

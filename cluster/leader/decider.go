@@ -553,7 +553,7 @@ func (d *Decider) write(ctx context.Context, ds []store.Decision) (again bool, e
 	case errors.Is(err, store.ErrNotLeader):
 		return false, err
 	case !errors.Is(err, store.ErrConflict):
-		d.c.Logger.Error("decisions not written, trying again", "decisions", len(ds), "error", err)
+		d.c.Logger.Error("cannot write object status; retrying", "decisions", len(ds), "error", err)
 	}
 	for _, x := range ds {
 		o := x.New
@@ -603,7 +603,7 @@ func (d *Decider) OtherPortsChanged(ctx context.Context, router string, change f
 		return !slices.Equal(old, st.OtherPorts)
 	})
 	if err != nil {
-		return fmt.Errorf("store ports of connections of router %q: %w", router, err)
+		return fmt.Errorf("store remapped SNAT ports of router %q: %w", router, err)
 	}
 	return nil
 }

@@ -118,10 +118,10 @@ func (d *Decider) Heard(ctx context.Context, mac model.MAC, sw model.DPID, port 
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("store the place of the VM %s: %w", mac, err)
+		return fmt.Errorf("store the port binding of VM %s: %w", mac, err)
 	}
 	if len(changed) > 0 {
-		d.c.Logger.Info("a VM has moved", "port", mac, "to", changed[0].DeviceID)
+		d.c.Logger.Info("a VM has migrated", "port", mac, "to", changed[0].DeviceID)
 	}
 	return nil
 }

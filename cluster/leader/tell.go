@@ -18,7 +18,7 @@ func (d *Decider) tell(ds []store.Decision) {
 		case *model.RouterStatus:
 			old, _ := x.Old.(*model.RouterStatus)
 			if old == nil && now.Gateway != "" || old != nil && old.Gateway != now.Gateway {
-				d.c.Logger.Info("router has another gateway", "router", now.Name, "gateway", now.Gateway)
+				d.c.Logger.Info("router changed its gateway", "router", now.Name, "gateway", now.Gateway)
 			}
 		case *model.LoadBalancerStatus:
 			old, _ := x.Old.(*model.LoadBalancerStatus)
@@ -27,7 +27,7 @@ func (d *Decider) tell(ds []store.Decision) {
 			d.c.Logger.Info("the policy for VMs has changed", "security_groups", now.SecurityGroups, "guard", now.Guard, "conntrack_helpers", now.UsesHelpers())
 			switch {
 			case !now.Enforced():
-				d.c.Logger.Warn("all traffic of VMs passes, because --security-groups is false")
+				d.c.Logger.Warn("all VM traffic is allowed, because --security-groups is false")
 			case now.Inherited:
 				d.c.Logger.Warn("ports without a security group stay open, because this store had ports before security groups had an effect; --security-groups=true closes them")
 			}

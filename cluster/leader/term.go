@@ -147,7 +147,7 @@ func (l *Leadership) Run(ctx context.Context) error {
 		}
 		switch {
 		case errors.Is(err, store.ErrConflict):
-			l.c.Logger.Info("another server was faster to take the lead", "err", err)
+			l.c.Logger.Info("another server won the election", "err", err)
 			backoff = minBackoff
 		case err != nil:
 			if errors.Is(err, store.ErrUnavailable) {
@@ -155,7 +155,7 @@ func (l *Leadership) Run(ctx context.Context) error {
 			}
 			if time.Since(lastLogged) > logOutageEvery {
 				lastLogged = time.Now()
-				l.c.Logger.Warn("no term to lead under; trying again and again", "err", err)
+				l.c.Logger.Warn("cannot acquire leadership; retrying", "err", err)
 			}
 		default:
 			began := time.Now()
@@ -171,7 +171,7 @@ func (l *Leadership) Run(ctx context.Context) error {
 			if time.Since(began) > maxBackoff {
 				backoff = minBackoff
 			}
-			l.c.Logger.Warn("this server leads no longer; standing again", "term", t.Term, "in", backoff, "err", why)
+			l.c.Logger.Warn("leadership lost; campaigning again", "term", t.Term, "in", backoff, "err", why)
 		}
 		if !pause.For(ctx, backoff) {
 			return context.Cause(ctx)
@@ -188,10 +188,10 @@ func (l *Leadership) take(ctx context.Context) (store.Term, error) {
 }
 
 // errLease ends a term that the store has not confirmed for too long.
-var errLease = errors.New("the store has not confirmed the term for too long")
+var errLease = errors.New("timed out confirming the term with the store")
 
 // errRenew ends a term that Renew gave up.
-var errRenew = errors.New("a later term is wanted")
+var errRenew = errors.New("a new term was requested")
 
 // lead holds the term t, which was in force at some moment after confirmed, until
 // it is lost, and returns why. Its context ends with the lease on the monotonic
@@ -202,7 +202,7 @@ func (l *Leadership) lead(ctx context.Context, t store.Term, confirmed time.Time
 	lease := time.AfterFunc(time.Until(confirmed.Add(patience)), func() { cancel(errLease) })
 	defer lease.Stop()
 	l.set(t, true, confirmed.Add(patience))
-	l.c.Logger.Info("this server leads", "term", t.Term, "epoch", t.Epoch)
+	l.c.Logger.Info("this server is now the leader", "term", t.Term, "epoch", t.Epoch)
 	if l.c.OnElected != nil {
 		l.c.OnElected(ctx, t)
 	}
@@ -220,7 +220,7 @@ func (l *Leadership) lead(ctx context.Context, t store.Term, confirmed time.Time
 		seen, changed := l.c.Store.Leader()
 		// A term of ours that the watch hasn't seen yet is no other's.
 		if seen.Generation() > t.Generation() {
-			return fmt.Errorf("%w: %q leads under term %d", store.ErrNotLeader, seen.Name, seen.Term)
+			return fmt.Errorf("%w: %q is the leader in term %d", store.ErrNotLeader, seen.Name, seen.Term)
 		}
 		select {
 		case <-ctx.Done():
@@ -238,7 +238,7 @@ func (l *Leadership) lead(ctx context.Context, t store.Term, confirmed time.Time
 			case err != nil: // until the lease ends
 				last = err
 			case now != t:
-				return fmt.Errorf("%w: %q leads under term %d", store.ErrNotLeader, now.Name, now.Term)
+				return fmt.Errorf("%w: %q is the leader in term %d", store.ErrNotLeader, now.Name, now.Term)
 			case !lease.Stop():
 				return errLease // it ended while the answer was on its way
 			default:

@@ -56,7 +56,7 @@ func (n *Node) waitForCandidacy(ctx context.Context) error {
 			return nil
 		}
 		if !logged {
-			n.log.Error("a server that this one doesn't know leads on the same external store; this one doesn't lead before the gossip knows it: start all with --join and --bootstrap-expect", "leader", stranger)
+			n.log.Error("an unknown server is the leader on the same external store; this one will not campaign until gossip discovers it: start all servers with --join and --bootstrap-expect", "leader", stranger)
 		}
 		if !pause.For(ctx, candidacyCheck) {
 			return context.Cause(ctx)
@@ -73,7 +73,7 @@ func (n *Node) awaitReadable(ctx context.Context) error {
 			return nil
 		}
 		if !logged {
-			n.log.Error("this server does not take the lead", "reason", unknownText(unknown))
+			n.log.Error("this server cannot become the leader", "reason", unknownText(unknown))
 		}
 		if !pause.For(ctx, candidacyCheck) {
 			return context.Cause(ctx)
@@ -267,7 +267,7 @@ func (n *Node) serveTakeOver(ctx context.Context, from gossip.Member, payload []
 	// A sender of an older version does not know what servers can write. Unless it stays, it is no alternative.
 	for _, m := range n.betterWriters() {
 		if m.Name != from.Name || r.Switches {
-			return nil, fmt.Errorf("%q can write more than %q", m.Name, n.c.Name)
+			return nil, fmt.Errorf("%q has a healthier store than %q", m.Name, n.c.Name)
 		}
 	}
 	asked := false
@@ -277,9 +277,9 @@ func (n *Node) serveTakeOver(ctx context.Context, from gossip.Member, payload []
 		case asked && t.Name == n.c.Name && t.Generation() > r.Generation:
 			return nil, nil
 		case t.Generation() > r.Generation:
-			return nil, fmt.Errorf("%q leads under a later term", t.Name)
+			return nil, fmt.Errorf("%q is the leader in a later term", t.Name)
 		case t.Generation() == r.Generation && t.Name != from.Name:
-			return nil, fmt.Errorf("%q leads, so %q can't give the lead away", t.Name, from.Name)
+			return nil, fmt.Errorf("%q is the leader, so %q cannot transfer leadership", t.Name, from.Name)
 		case t.Generation() == r.Generation && !asked:
 			asked = true
 			if r.Switches {
@@ -317,10 +317,10 @@ func (n *Node) handOver() {
 		for _, m := range n.successors() {
 			err := n.askToTakeOver(ctx, m.Name, takeOverRequest{Generation: t.Generation()})
 			if err == nil {
-				n.log.Info("another server leads from now on", "name", m.Name, "took", time.Since(began))
+				n.log.Info("leadership transferred", "name", m.Name, "took", time.Since(began))
 				break
 			}
-			n.log.Warn("another server could not take the lead", "name", m.Name, "error", err)
+			n.log.Warn("cannot transfer leadership", "name", m.Name, "error", err)
 			if ctx.Err() != nil {
 				break
 			}

@@ -44,11 +44,11 @@ func (c *Config) clustered() bool { return len(c.Join) > 0 || c.BootstrapExpect 
 func (c *Config) Check() error {
 	switch {
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > maxExpected:
-		return fmt.Errorf("--bootstrap-expect: a cluster is founded by 1 to %d servers, not by %d", maxExpected, c.BootstrapExpect)
+		return fmt.Errorf("--bootstrap-expect: must be 1 to %d servers, not %d", maxExpected, c.BootstrapExpect)
 	case c.BootstrapExpect == 1 && len(c.Join) > 0:
-		return errors.New("--bootstrap-expect 1 founds a cluster at once, and --join looks for one: only one of them can be meant")
+		return errors.New("--bootstrap-expect 1 creates a new cluster, so it cannot be used with --join")
 	case (c.StorePeerCert == "") != (c.StorePeerKey == "") || (c.StorePeerCert == "") != (c.StorePeerCA == ""):
-		return errors.New("--store-peer-cert, --store-peer-key and --store-peer-ca need each other")
+		return errors.New("--store-peer-cert, --store-peer-key and --store-peer-ca must be set together")
 	}
 	if _, err := c.externalStore(); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (c *Config) Check() error {
 	}
 	if c.Advertise != "" {
 		if _, _, err := net.SplitHostPort(c.Advertise); err == nil {
-			return fmt.Errorf("--advertise: %q has a port; only the host is wanted", c.Advertise)
+			return fmt.Errorf("--advertise: %q has a port; give only the host", c.Advertise)
 		}
 	}
 	if c.GossipKeyFile == "" {
@@ -69,7 +69,7 @@ func (c *Config) Check() error {
 		}
 	}
 	if len(c.StoreEndpoints) == 0 && !hostport.OnLoopback(c.StoreListen) && c.GossipKeyFile == "" && c.StorePeerCert == "" {
-		return fmt.Errorf("--store-listen: other machines reach %s, so the servers have to prove who they are: give them a key with --gossip-key-file, or certificates with --store-peer-cert, --store-peer-key and --store-peer-ca", c.StoreListen)
+		return fmt.Errorf("--store-listen: other machines reach %s, so the servers must authenticate each other: give them a key with --gossip-key-file, or certificates with --store-peer-cert, --store-peer-key and --store-peer-ca", c.StoreListen)
 	}
 	if c.clustered() && len(c.StoreEndpoints) == 0 && hostport.OnLoopback(c.StoreListen) && !hostport.OnLoopback(c.GossipListen) {
 		return fmt.Errorf("--store-listen: other servers can't reach %s; give an address that they reach, as with --gossip-listen", c.StoreListen)

@@ -27,7 +27,7 @@ const foundingTimeout = 10 * time.Minute
 // and opens the store.
 func (n *Node) findCluster(ctx context.Context, restAddr net.Addr) error {
 	if err := os.MkdirAll(n.c.DataDir, 0o700); err != nil {
-		return fmt.Errorf("make the data directory: %w", err)
+		return fmt.Errorf("create the data directory: %w", err)
 	}
 	start := func(clusterID string, hasData bool) error {
 		return n.startGossip(ctx, clusterID, hasData, restAddr.String())
@@ -54,7 +54,7 @@ func (n *Node) findCluster(ctx context.Context, restAddr net.Addr) error {
 	if err != nil {
 		return err
 	}
-	n.phase.set("the store of this server is waiting for those of the others")
+	n.phase.set("this server's store is waiting for its peers")
 	founding, cancel := context.WithTimeout(ctx, foundingTimeout)
 	defer cancel()
 	err = n.open(founding, plan)
@@ -78,7 +78,7 @@ func (n *Node) findCluster(ctx context.Context, restAddr net.Addr) error {
 	// The data says from now on which cluster it is. A promise that outlives the
 	// data would let an empty server go on as one that has voted.
 	if err := os.Remove(string(n.records())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("forget the plan of the cluster: %w", err)
+		return fmt.Errorf("delete the plan of the cluster: %w", err)
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (n *Node) join(ctx context.Context, cluster string) (store.Cluster, error) 
 	if err != nil {
 		return store.Cluster{}, err
 	}
-	n.phase.set("the cluster is taking this server in")
+	n.phase.set("this server is joining the cluster")
 	var logged string
 	for {
 		for _, m := range g.Members() {
@@ -160,7 +160,7 @@ func (n *Node) join(ctx context.Context, cluster string) (store.Cluster, error) 
 			}
 			plan, err := n.askToJoin(ctx, m.Name, cluster, payload)
 			if err == nil {
-				n.log.Info("the cluster takes this server in", "cluster", cluster, "member", m.Name)
+				n.log.Info("joining the cluster", "cluster", cluster, "member", m.Name)
 				return plan, nil
 			}
 			if ctx.Err() != nil {
@@ -169,7 +169,7 @@ func (n *Node) join(ctx context.Context, cluster string) (store.Cluster, error) 
 			if text := err.Error(); text != logged {
 				logged = text
 				n.log.Warn("this server could not join the cluster yet; trying again", "error", err)
-				n.phase.set("the cluster has not taken this server in yet: " + text)
+				n.phase.set("the cluster has not admitted this server yet: " + text)
 			}
 		}
 		if !pause.For(ctx, time.Second) {
@@ -256,7 +256,7 @@ func (n *Node) Leave() error {
 // waiting says why this server can't serve clients yet.
 func (n *Node) waiting() string {
 	if n.opened.Load() != nil {
-		return "this server has not read yet what is stored"
+		return "this server has not loaded the store yet"
 	}
 	if why := n.phase.get(); why != "" {
 		return why
@@ -273,11 +273,11 @@ func (n *Node) waiting() string {
 	expect := n.c.BootstrapExpect
 	switch missing := expect - len(here); {
 	case expect < 2:
-		return "this server is waiting for a cluster that it can join: no member of one answers at the addresses of --join"
+		return "this server is waiting for a cluster to join: no member responds at the --join addresses"
 	case missing == 1:
-		return fmt.Sprintf("this server is waiting for 1 more server to found a cluster of %d; here are: %s", expect, strings.Join(here, ", "))
+		return fmt.Sprintf("this server is waiting for 1 more server to bootstrap a cluster of %d; present: %s", expect, strings.Join(here, ", "))
 	case missing > 1:
-		return fmt.Sprintf("this server is waiting for %d more servers to found a cluster of %d; here are: %s", missing, expect, strings.Join(here, ", "))
+		return fmt.Sprintf("this server is waiting for %d more servers to bootstrap a cluster of %d; present: %s", missing, expect, strings.Join(here, ", "))
 	}
-	return fmt.Sprintf("the servers %s are about to agree on a cluster of %d; if that takes long, the log says why", strings.Join(here, ", "), expect)
+	return fmt.Sprintf("the servers %s are bootstrapping a cluster of %d; if that takes long, see the log", strings.Join(here, ", "), expect)
 }

@@ -63,9 +63,9 @@ func (c *Config) checkCredentialFlags(endpoints []string) error {
 	}
 	switch {
 	case (c.StoreCert == "") != (c.StoreKey == ""):
-		return errors.New("--store-cert and --store-key need each other")
+		return errors.New("--store-cert and --store-key must be set together")
 	case (c.StoreUser == "") != (c.StorePasswordFile == ""):
-		return errors.New("--store-user and --store-password-file need each other")
+		return errors.New("--store-user and --store-password-file must be set together")
 	}
 	return nil
 }

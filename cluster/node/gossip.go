@@ -134,7 +134,7 @@ func (n *Node) serveJoin(ctx context.Context, from gossip.Member, payload []byte
 	if err != nil {
 		return nil, err
 	}
-	n.log.Info("a server has been taken in; it has no vote yet", "member", from.Name, "address", r.Address)
+	n.log.Info("a server joined as a non-voting member", "member", from.Name, "address", r.Address)
 	return json.Marshal(plan)
 }
 
@@ -147,7 +147,7 @@ func (n *Node) servePromote(ctx context.Context, from gossip.Member, _ []byte) (
 	if err := st.Promote(ctx, from.Name); err != nil {
 		return nil, err
 	}
-	n.log.Info("a server has a vote now", "member", from.Name)
+	n.log.Info("a server was promoted to a voting member", "member", from.Name)
 	return nil, nil
 }
 
@@ -201,7 +201,7 @@ func (n *Node) seekVote(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		n.log.Warn("this server could not tell the others which cluster it belongs to; trying again", "error", err)
+		n.log.Warn("cannot advertise this server's cluster id; retrying", "error", err)
 		if !pause.For(ctx, time.Second) {
 			return
 		}

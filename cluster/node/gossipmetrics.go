@@ -21,13 +21,13 @@ type clusterMetrics struct {
 
 func newClusterMetrics(r prometheus.Registerer) *clusterMetrics {
 	m := &clusterMetrics{
-		members:   prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "kvnet_gossip_members", Help: "Servers that the gossip knows, by state, this one too."}, []string{"state"}),
-		refused:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_gossip_refused_total", Help: "Servers that the gossip refused, by reason."}, []string{"reason"}),
+		members:   prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "kvnet_gossip_members", Help: "Gossip members including this server, by state."}, []string{"state"}),
+		refused:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_gossip_refused_total", Help: "Servers rejected by gossip, by reason."}, []string{"reason"}),
 		rejoins:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_gossip_rejoins_total", Help: "Attempts to reach missing servers, by result."}, []string{"result"}),
-		sessions:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_gossip_sessions_lost_total", Help: "Sessions with other servers that ended; dead: nobody listened there any more."}, []string{"dead"}),
-		calls:     prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "kvnet_gossip_call_seconds", Help: "Time that requests to other servers took, by kind and result.", Buckets: prometheus.ExponentialBuckets(0.0005, 4, 9)}, []string{"kind", "result"}),
-		elections: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_elections_won_total", Help: "Terms that this server has taken."}),
-		lost:      prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_terms_ended_total", Help: "Terms of this server that have ended."}),
+		sessions:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_gossip_sessions_lost_total", Help: "Closed sessions with other servers; dead means that the peer was no longer listening."}, []string{"dead"}),
+		calls:     prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "kvnet_gossip_call_seconds", Help: "Duration of requests to other servers, by kind and result.", Buckets: prometheus.ExponentialBuckets(0.0005, 4, 9)}, []string{"kind", "result"}),
+		elections: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_elections_won_total", Help: "Leadership terms that this server has started."}),
+		lost:      prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_terms_ended_total", Help: "Leadership terms of this server that have ended."}),
 	}
 	r.MustRegister(m.members, m.refused, m.rejoins, m.sessions, m.calls, m.elections, m.lost)
 	for _, reason := range gossip.Refusals {

@@ -79,7 +79,7 @@ func (n *Node) lead(ctx context.Context, work Work) error {
 			return nil
 		case e := <-n.elected:
 			if err := n.runTerm(e.ctx, e.term, work); err != nil && e.ctx.Err() == nil {
-				n.log.Warn("the work of the leader ended; a new term is taken", "term", e.term.Term, "error", err)
+				n.log.Warn("a leader task stopped; starting a new term", "term", e.term.Term, "error", err)
 				n.Renew()
 			}
 			n.storeFailed.Store(true) // a read that hangs on the disk ends the lease, but never returns an error

@@ -72,9 +72,9 @@ func (n *Node) watchReach(ctx context.Context, t store.Term) error {
 			continue
 		}
 		n.handedOver.Store(time.Now().UnixNano())
-		n.log.Warn("another server reaches more switches than this one and gets the lead", "name", name, "its_switches", switches[name], "own", own)
+		n.log.Warn("transferring leadership to a server that reaches more switches", "name", name, "its_switches", switches[name], "own", own)
 		if err := n.askToTakeOver(ctx, name, takeOverRequest{Generation: t.Generation(), Switches: true}); err != nil && ctx.Err() == nil {
-			n.log.Warn("another server could not take the lead", "name", name, "error", err)
+			n.log.Warn("cannot transfer leadership", "name", name, "error", err)
 		}
 	}
 }

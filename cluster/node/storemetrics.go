@@ -13,7 +13,7 @@ type storeMetrics struct{ seconds *prometheus.HistogramVec }
 
 func newStoreMetrics(r prometheus.Registerer) storeMetrics {
 	m := storeMetrics{prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "kvnet_store_operation_seconds", Help: "Time that operations of the store took, by kind and result.",
+		Name: "kvnet_store_operation_seconds", Help: "Duration of store operations, by kind and result.",
 		Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
 	}, []string{"operation", "result"})}
 	r.MustRegister(m.seconds)

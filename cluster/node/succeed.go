@@ -20,7 +20,7 @@ func (n *Node) replaceStoreLeader(ctx context.Context) error {
 			leader, _ := n.store.Leader()
 			if turn, ok := successionTurn(g.Members(), g.ClusterID(), n.c.Name, h.Leader, leader.Name, h.Voters); ok {
 				if err := n.store.Succeed(ctx, h.Leader, turn); err != nil && ctx.Err() == nil {
-					n.log.Warn("could not stand for the store's leader; the store will elect one", "dead", h.Leader, "error", err)
+					n.log.Warn("cannot campaign for etcd leader; waiting for etcd's own election", "dead", h.Leader, "error", err)
 				}
 			}
 		}

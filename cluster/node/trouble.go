@@ -59,11 +59,11 @@ func noMajority(self string, voters []store.Member, members []gossip.Member) str
 		case known:
 			missing = append(missing, v.Name+" ("+at+")")
 		default:
-			missing = append(missing, v.Name+" (not met)")
+			missing = append(missing, v.Name+" (never seen)")
 		}
 	}
 	if len(missing) == 0 {
-		return "the majority of the cluster's stores is not in touch with this one"
+		return "this server's store cannot reach a majority of the cluster"
 	}
 	slices.Sort(missing)
 	return fmt.Sprintf("the majority of the cluster is missing: %s", strings.Join(missing, ", "))
@@ -92,7 +92,7 @@ func (n *Node) NotLeading() error {
 	if err := n.LedElsewhere(); err != nil {
 		return err
 	}
-	return notLeader("this server does not lead at the moment")
+	return notLeader("this server is not the leader at the moment")
 }
 
 // notLeader is a sentence about who leads in place of this server.
@@ -115,7 +115,7 @@ func (n *Node) LedElsewhere() error {
 	t, _ := st.Leader()
 	if t.Name == "" || t.Name == n.c.Name {
 		if unknown := st.Unknown(); len(unknown) > 0 {
-			return notLeader("no server leads: " + unknownText(unknown))
+			return notLeader("there is no leader: " + unknownText(unknown))
 		}
 		return nil
 	}
@@ -128,10 +128,10 @@ func leaderAmong(name string, members []gossip.Member) error {
 		switch {
 		case m.Name != name:
 		case m.State == gossip.Alive:
-			return notLeader(fmt.Sprintf("this server does not lead; ask %q, its REST is at %s", name, m.Meta.REST))
+			return notLeader(fmt.Sprintf("this server is not the leader; use %q, whose REST API is at %s", name, m.Meta.REST))
 		default:
 			return notLeader(fmt.Sprintf("this server knows of no leader: the last one, %q, has %s", name, m.State))
 		}
 	}
-	return notLeader(fmt.Sprintf("this server knows of no leader: the last one, %q, is not there", name))
+	return notLeader(fmt.Sprintf("this server knows of no leader: the last one, %q, is unreachable", name))
 }

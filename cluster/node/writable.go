@@ -115,13 +115,13 @@ func (n *Node) probeWrites(ctx context.Context) (err error) {
 
 func (n *Node) publishWrites(g *gossip.Gossip, w gossip.Writes, cause error) {
 	if err := g.UpdateMeta(func(m *gossip.Meta) { m.Writes = w }); err != nil && !errors.Is(err, gossip.ErrClosed) {
-		n.log.Warn("could not tell the other servers what this one can write", "error", err)
+		n.log.Warn("cannot advertise whether this server's store is writable", "error", err)
 	}
 	n.writes.Store(uint32(w))
 	if cause == nil {
 		n.log.Info("this server can write again")
 	} else {
-		n.log.Warn("this server leads only if no other can write more", "writes", w, "error", cause)
+		n.log.Warn("this server's store has limited writes, so it leads only as a last resort", "writes", w, "error", cause)
 	}
 }
 
@@ -158,11 +158,11 @@ func (n *Node) yield(ctx context.Context) bool {
 	for _, m := range better {
 		err := n.askToTakeOver(ctx, m.Name, takeOverRequest{Generation: t.Generation()})
 		if err == nil {
-			n.log.Warn("another server can write more than this one and leads from now on", "name", m.Name)
+			n.log.Warn("leadership transferred to a server with a healthier store", "name", m.Name)
 			return true
 		}
 		if ctx.Err() == nil {
-			n.log.Warn("another server could not take the lead", "name", m.Name, "error", err)
+			n.log.Warn("cannot transfer leadership", "name", m.Name, "error", err)
 		}
 	}
 	return len(better) == 0

@@ -88,7 +88,7 @@ func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, gua
 			return next, rev, err
 		}
 		if !s.retry(ctx, err, attempt) {
-			return nil, 0, fmt.Errorf("%w, again and again until the deadline", err)
+			return nil, 0, fmt.Errorf("%w; retried until the deadline", err)
 		}
 	}
 }

@@ -95,7 +95,7 @@ type claimedError struct {
 
 func (e *claimedError) Error() string {
 	kind, key := parseClaimant(lastSegment(e.key))
-	return fmt.Sprintf("%s is that of %s %s", e.what, kind, key)
+	return fmt.Sprintf("%s is used by %s %s", e.what, kind, key)
 }
 
 func (e *claimedError) Is(target error) bool { return target == ErrConflict }

@@ -380,7 +380,7 @@ func TestTheOthersMayGoWhileAStoreIsOpened(t *testing.T) {
 			}
 			var back sync.WaitGroup
 			c.Logger = slog.New(told{c.Logger.Handler(), func(r slog.Record) {
-				if comeBack && strings.Contains(r.Message, "asking again") {
+				if comeBack && strings.Contains(r.Message, "while opening; retrying") {
 					back.Go(func() { fs["b"] = open(t, cs["b"]) })
 				}
 			}})

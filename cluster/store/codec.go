@@ -72,7 +72,7 @@ func decodeValue(b []byte, v any) error {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if e.Version > schemaVersion {
-		return fmt.Errorf("%w: its version is %d, this kvnet knows %d", ErrNewer, e.Version, schemaVersion)
+		return fmt.Errorf("%w: its version is %d, this kvnet supports %d", ErrNewer, e.Version, schemaVersion)
 	}
 	if e.Version < 1 || len(e.Value) == 0 {
 		return fmt.Errorf("%w: the value has no version or no content", ErrDamaged)

@@ -71,11 +71,11 @@ func (d Decision) kind() model.Kind {
 // notLeader says who leads instead.
 func notLeader(kv *mvccpb.KeyValue) error {
 	if kv == nil {
-		return fmt.Errorf("%w: nobody leads", ErrNotLeader)
+		return fmt.Errorf("%w: there is no leader", ErrNotLeader)
 	}
 	var t Term
 	if err := decodeValue(kv.Value, &t); err != nil {
 		return fmt.Errorf("%w: and the leader's key can't be read: %w", ErrNotLeader, err)
 	}
-	return fmt.Errorf("%w: %q leads under term %d of epoch %d", ErrNotLeader, t.Name, t.Term, t.Epoch)
+	return fmt.Errorf("%w: %q is the leader in term %d of epoch %d", ErrNotLeader, t.Name, t.Term, t.Epoch)
 }

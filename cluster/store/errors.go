@@ -18,7 +18,7 @@ var (
 	// ErrInUse says that another object still needs the one to be deleted.
 	ErrInUse = errors.New("the object is still in use")
 	// ErrConflict says that somebody else wrote first: read again and repeat.
-	ErrConflict = errors.New("the object was changed by somebody else meanwhile")
+	ErrConflict = errors.New("the object was modified concurrently")
 	// ErrTooLarge says that the write is over a limit of the storage engine.
 	// Nothing of it is stored.
 	ErrTooLarge = etcd.ErrTooLarge
@@ -29,9 +29,9 @@ var (
 	ErrUnavailable = etcd.ErrUnavailable
 	// ErrNoQuorum is an ErrUnavailable: this server isn't in touch with the majority
 	// of the members, and nothing was tried.
-	ErrNoQuorum = fmt.Errorf("%w: the majority of the members is not in touch", ErrUnavailable)
+	ErrNoQuorum = fmt.Errorf("%w: a majority of the members is unreachable", ErrUnavailable)
 	// ErrNotLeader says that the term of the writer is not in force (any more).
-	ErrNotLeader = errors.New("this server does not lead under that term")
+	ErrNotLeader = errors.New("this server is not the leader of that term")
 	// ErrNewer says that a value was written by a newer version of kvnet in a
 	// form that this version can't read.
 	ErrNewer = etcd.ErrNewer

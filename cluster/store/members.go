@@ -130,7 +130,7 @@ func (s *Store) planFor(ctx context.Context, members []Member) (Cluster, error) 
 // Promote gives a learner its vote, once it has caught up. It waits for that
 // until ctx ends. For a member that votes already it does nothing.
 func (s *Store) Promote(ctx context.Context, name string) error {
-	return s.changeMembers(ctx, fmt.Sprintf("give member %q a vote", name), func(ctx context.Context) (bool, error) {
+	return s.changeMembers(ctx, fmt.Sprintf("promote member %q", name), func(ctx context.Context) (bool, error) {
 		members, err := s.members(ctx)
 		if err != nil {
 			return true, err

@@ -87,7 +87,7 @@ func (s *Store) adoptMeta(ctx context.Context, id Identity) error {
 			return nil
 		case id.Previous:
 		default:
-			return fmt.Errorf("%w: the members are of cluster %s, this server was restored for %s", ErrOtherCluster, m.ClusterID, id.Cluster.ID)
+			return fmt.Errorf("%w: the members belong to cluster %s, this server was restored for %s", ErrOtherCluster, m.ClusterID, id.Cluster.ID)
 		}
 		m.ClusterID = id.Cluster.ID
 		p := s.newPlan()
@@ -120,7 +120,7 @@ func decodeMeta(kv *mvccpb.KeyValue) (meta, error) {
 	var m meta
 	err := decodeValue(kv.Value, &m)
 	if err == nil && m.Schema > schemaVersion {
-		err = fmt.Errorf("%w: its layout is version %d, this kvnet knows %d", ErrNewer, m.Schema, schemaVersion)
+		err = fmt.Errorf("%w: its layout is version %d, this kvnet supports %d", ErrNewer, m.Schema, schemaVersion)
 	}
 	if err != nil {
 		return m, fmt.Errorf("read the value of key %q: %w", metaKey, err)
@@ -161,7 +161,7 @@ func (s *Store) ClusterID(ctx context.Context) (id string, err error) {
 
 // Created is when the store was made.
 func (s *Store) Created(ctx context.Context) (created time.Time, err error) {
-	_, err = s.op(ctx, OpRead, "read when the store was made", func(ctx context.Context) (int64, error) {
+	_, err = s.op(ctx, OpRead, "read the store's creation time", func(ctx context.Context) (int64, error) {
 		m, _, err := s.readMeta(ctx)
 		created = time.Unix(m.Created, 0)
 		return 0, err

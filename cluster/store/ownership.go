@@ -88,7 +88,7 @@ func (s *Store) AdoptEpochs(ctx context.Context, epochs ...uint32) error {
 // changeOwnership stores what change makes of the ownership. change may be called
 // several times.
 func (s *Store) changeOwnership(ctx context.Context, change func(Ownership) Ownership) error {
-	_, err := s.op(ctx, OpTerm, "store which switches are this cluster's", func(ctx context.Context) (int64, error) {
+	_, err := s.op(ctx, OpTerm, "store the ownership of switches", func(ctx context.Context) (int64, error) {
 		for attempt := 0; ; attempt++ {
 			m, _, err := s.readMeta(ctx)
 			if err != nil {

@@ -68,7 +68,7 @@ func Recover(ctx context.Context, c Config) (Restored, error) {
 	backup := func(dir, file string) (BackupInfo, error) { return backupAlone(ctx, c, dir, file) }
 	out, err := etcd.Recover(ctx, c.embedded(), backup, firstEpoch)
 	if err != nil {
-		return Restored{}, fmt.Errorf("make a cluster of one out of the data in %q: %w", c.Dir, err)
+		return Restored{}, fmt.Errorf("recover a one-server cluster from the data in %q: %w", c.Dir, err)
 	}
 	return out, nil
 }

@@ -104,7 +104,7 @@ func (s *Store) begin(ctx context.Context) (revision int64, err error) {
 			return revision, err
 		}
 		if !asked {
-			s.log.Info("the store did not answer while it was opened; asking again", "reason", err)
+			s.log.Info("the store did not respond while opening; retrying", "reason", err)
 		}
 		if time.Now().After(local) {
 			s.engine.AllowStaleReads()
@@ -145,7 +145,7 @@ func (s *Store) Err() error {
 
 // Revision asks the store, not the local copy, for its present revision.
 func (s *Store) Revision(ctx context.Context) (int64, error) {
-	return s.op(ctx, OpRead, "ask for the revision", s.revision)
+	return s.op(ctx, OpRead, "read the revision", s.revision)
 }
 
 // Linearizable returns a revision that contains every write that was
@@ -153,12 +153,12 @@ func (s *Store) Revision(ctx context.Context) (int64, error) {
 // snapshot that has reached it (state.DB.WaitRevision) is as good as one from
 // the store itself.
 func (s *Store) Linearizable(ctx context.Context) (int64, error) {
-	return s.op(ctx, OpRead, "ask which writes are in force", s.revision)
+	return s.op(ctx, OpRead, "read the committed revision", s.revision)
 }
 
 // Ping returns nil if the store answers with what is in force.
 func (s *Store) Ping(ctx context.Context) error {
-	_, err := s.op(ctx, OpRead, "ask the store", s.revision)
+	_, err := s.op(ctx, OpRead, "query the store", s.revision)
 	return err
 }
 
@@ -172,9 +172,9 @@ func (s *Store) fail(err error) {
 			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
 		if errors.Is(err, ErrRemoved) {
-			s.log.Error("the store has ended", "err", err)
+			s.log.Error("the store has stopped", "err", err)
 		} else {
-			s.log.Error("the store has failed; kvnet must be started again", "err", err)
+			s.log.Error("the store has failed; restart kvnet", "err", err)
 		}
 		s.end(fmt.Errorf("%w: %w", ErrUnavailable, err))
 		close(s.failed)

@@ -52,7 +52,7 @@ func (s *Store) takeTerm(ctx context.Context, name, instance string, after *Term
 			return 0, err
 		}
 		if after != nil && last != *after && last.Instance != instance {
-			return 0, fmt.Errorf("%w: %q leads under term %d", ErrConflict, last.Name, last.Term)
+			return 0, fmt.Errorf("%w: %q is the leader in term %d", ErrConflict, last.Name, last.Term)
 		}
 		kvs := resp.Responses[1].GetResponseRange().GetKvs()
 		if len(kvs) == 0 {

@@ -46,7 +46,7 @@ func (s *Store) PutUnder(ctx context.Context, t Term, changes []Write) (int64, e
 				return rev, err
 			}
 			if !s.retry(ctx, err, attempt) {
-				return 0, fmt.Errorf("%w, again and again until the deadline", err)
+				return 0, fmt.Errorf("%w; retried until the deadline", err)
 			}
 		}
 	})

@@ -52,7 +52,7 @@ type unreadable struct {
 }
 
 func (s *Store) markUnreadable(kv *mvccpb.KeyValue, err error) {
-	s.log.Error("a stored value can't be read; if an earlier version of the object is known, that stays in force. Delete the object to get rid of it",
+	s.log.Error("a stored value can't be read; if an earlier version of the object is known, that stays in effect. Delete the object to remove the value",
 		"key", string(kv.Key), "revision", kv.ModRevision, "err", err)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -35,7 +35,7 @@ func (s *Store) follow(ctx context.Context, revision int64) {
 		}
 		s.watchesLost.Add(1)
 		if errors.Is(err, rpctypes.ErrCompacted) || errors.Is(err, errRewound) || errors.Is(err, errApply) {
-			s.log.Info("the watch can't go on where it was; reading everything again", "revision", revision, "why", err)
+			s.log.Info("cannot resume the store watch; reloading all objects", "revision", revision, "why", err)
 			var now int64
 			if now, err = s.reload(ctx); err == nil {
 				revision = now
@@ -61,7 +61,7 @@ func (s *Store) reload(ctx context.Context) (int64, error) {
 }
 
 // errApply says that events couldn't be brought into the tables.
-var errApply = errors.New("events of the store don't fit the tables")
+var errApply = errors.New("cannot apply store events to the cache")
 
 // watch applies events after revision until the watch is lost. It returns the
 // last revision that it has applied.
@@ -203,7 +203,7 @@ func (s *Store) load(ctx context.Context, strict bool) (int64, error) {
 		}
 		s.setLeader(leader)
 		if err := s.db.Replace(revision, objects); err != nil {
-			return 0, fmt.Errorf("bring what is stored at revision %d into the tables: %w", revision, err)
+			return 0, fmt.Errorf("load revision %d into the cache: %w", revision, err)
 		}
 		return revision, nil
 	}

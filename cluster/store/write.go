@@ -42,7 +42,7 @@ func (s *Store) Create(ctx context.Context, obj model.Object) (int64, error) {
 			}
 			port.IP = netip.Addr{}
 			if !s.retry(ctx, err, attempt) {
-				return 0, fmt.Errorf("%w, again and again until the deadline", err)
+				return 0, fmt.Errorf("%w; retried until the deadline", err)
 			}
 		}
 	})
@@ -235,7 +235,7 @@ func (s *Store) swap(ctx context.Context, kind model.Kind, key string, f func(*m
 			return rev, err
 		}
 		if !s.retry(ctx, err, attempt) {
-			return 0, fmt.Errorf("%w, again and again until the deadline", err)
+			return 0, fmt.Errorf("%w; retried until the deadline", err)
 		}
 	}
 }

@@ -15,33 +15,29 @@ import (
 func adoptCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "adopt [--cookie VALUE/MASK]",
-		Short: "Take over switches of another kvnet or of ONOS",
-		Long: `Where another kvnet or ONOS has controlled a switch, kvnet writes nothing before it is
-told to. This shows what a take-over does to each connected switch: how many rules the
-former controller has there, how many of them one of kvnet's replaces and how many go,
-how many groups go with them, how many rules kvnet adds, and which rules go. With --yes
-it is done.
+		Short: "Take over switches from ONOS or another kvnet cluster",
+		Long: `Take over switches from ONOS or another kvnet cluster. kvnet does not program such a switch
+until it is adopted. Without --yes this is a dry run, which shows the rules and groups that
+would be replaced, removed and added on each connected switch.
 
-Without --cookie, switches are taken over that another kvnet controls, or one whose data
-is lost. If this server was only started with the wrong --data-dir, start it with the
-right one instead.
+Without --cookie, it adopts the switches of another kvnet cluster, or of one whose data is
+lost. If this server was started with the wrong --data-dir, correct that instead.
 
-With --cookie, rules of ONOS are taken over: on each switch in one step, kvnet's own
-rules first, so that no packet is lost. Stop ONOS before, or it writes its rules again.
-ONOS's cookies have the application's id in the upper 16 bits:
+With --cookie, it replaces ONOS's rules on each switch in one step, adding kvnet's rules
+first so that no packet is lost. Stop ONOS first, or it reinstalls its rules.
+The upper 16 bits of an ONOS cookie are the application id:
   kvnet adopt --cookie 0x00b5000000000000/0xffff000000000000
-Rules of a purpose that kvnet doesn't know are removed only with
---remove-unsupported; without it such a switch is left as it is.
-The password is taken from KVNET_PASSWORD.`,
+A switch with rules for a feature that kvnet does not support is skipped, unless you pass
+--remove-unsupported.`,
 		Args: usage.Arguments(),
 	})
 	var a client.Adoption
 	f := c.Flags()
 	f.StringVar(&a.Cookie, "cookie", "", "cookie and mask of ONOS's rules, VALUE/MASK; default: switches of another kvnet")
-	f.StringVar(&a.Switch, "switch", "", "only this switch (of:…); default: all that are connected")
-	yes := f.Bool("yes", false, "do it, rather than only show what would be done")
-	f.BoolVar(&a.RemoveUnsupported, "remove-unsupported", false, "also remove rules that do what kvnet can't do yet")
-	f.BoolVar(&a.WithoutVMs, "without-vms", false, "take over rules of ONOS although kvnet knows no port of a VM")
+	f.StringVar(&a.Switch, "switch", "", "only this switch (of:…); default: all connected switches")
+	yes := f.Bool("yes", false, "apply the changes; without it, only show them")
+	f.BoolVar(&a.RemoveUnsupported, "remove-unsupported", false, "also remove rules for features that kvnet does not support")
+	f.BoolVar(&a.WithoutVMs, "without-vms", false, "replace ONOS's rules even if kvnet has no VM ports")
 	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error {
 		if _, _, err := api.ParseCookie(a.Cookie); a.Cookie != "" && err != nil {
 			return usage.Errorf("--cookie: %w", err)

@@ -29,7 +29,7 @@ func adopt(t *testing.T, args ...string) (string, error) {
 func TestAdoptRefusesCookiesThatAreNotOfAFormerController(t *testing.T) {
 	url := "http://" + start(t, t.TempDir()).restListen
 	for cookie, part := range map[string]string{
-		"0/0":                                   "everybody",
+		"0/0":                                   "all rules",
 		"0x6b00000000000000/0xff00000000000000": "own mark",
 		"ONOS":                                  "64-bit number",
 	} {

@@ -34,7 +34,13 @@ func agentCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agent",
 		Short: "Prepare this host: TLS for Open vSwitch, CNI plugin, tunnel filter and conntrack limits",
-		Args:  usage.Arguments(),
+		Long: `Run the node agent, as root. It sets up TLS for Open vSwitch, the CNI plugin, uplinks, the
+tunnel filter and conntrack limits. It needs --server, and either --join-token-file or
+--service-account-token-file.
+
+Each flag can also be set by an environment variable, such as KVNET_LOG_LEVEL for --log-level,
+or by a key in the --config file. Flags override the environment, which overrides the file.`,
+		Args: usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := c.load(cmd.Flags()); err != nil {
 				return err
@@ -103,9 +109,9 @@ func (c *agentFlags) load(f *pflag.FlagSet) error {
 func (c *agentFlags) checkComplete() error {
 	switch {
 	case len(c.Servers) == 0:
-		return usage.Errorf("--server is needed; see kvnet agent --help")
+		return usage.Errorf("--server is required; see kvnet agent --help")
 	case (c.JoinTokenFile == "") == (c.ServiceAccountTokenFile == ""):
-		return usage.Errorf("either --join-token-file or --service-account-token-file is needed, and not both")
+		return usage.Errorf("exactly one of --join-token-file and --service-account-token-file is required")
 	case c.JoinTokenFile != "" && (c.Kubeconfig != "" || c.CAConfigMap != defaultCAConfigMap):
 		return usage.Errorf("--kubeconfig and --ca-configmap have no effect with --join-token-file")
 	case !filepath.IsAbs(c.StateDir):
@@ -119,7 +125,7 @@ func agentCheckCommand() *cobra.Command {
 	var uplinks []string
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Check what kvnet needs of this host, and change nothing",
+		Short: "Check this host's prerequisites without changing anything",
 		Long: `Check kernel, modules, Open vSwitch, ports and uplinks, as the agent does. Run it as root.
 It takes the agent's settings, but needs none. The exit code is 1 if a check has failed.
 Warnings and unknown results don't count.`,
@@ -149,13 +155,14 @@ func agentTokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token NODE --gossip-key-file FILE",
 		Short: "Print a join token for one node",
-		Long: `Run it on any server's host. With the token, the agent of the node with that hostname
-gets its first certificate and verifies the servers. Keep the token secret until it expires.`,
+		Long: `Print a join token for one node. Run it on any server's host. The agent of the node with that
+hostname uses the token to get its first certificate and to verify the servers. Keep the token
+secret until it expires.`,
 		Args: usage.Arguments("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case keyFile == "":
-				return usage.Errorf("--gossip-key-file is needed; see %s --help", cmd.CommandPath())
+				return usage.Errorf("--gossip-key-file is required; see %s --help", cmd.CommandPath())
 			case ttl < time.Second:
 				return usage.Errorf("--ttl: %s is less than 1s", ttl)
 			case args[0] == "" || len(args[0]) > pki.MaxNodeName:
@@ -184,10 +191,12 @@ func agentCleanupCommand() *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "cleanup",
-		Short: "Remove what kvnet has made on this host",
-		Long: `This disconnects the host's VMs. It removes kvnet's bridges and ports, which frees the
-uplinks, and the agent's OVSDB listener, TLS settings, conntrack limits, tunnel filter, CNI
-plugin and state. Stop the agent first. It needs no server, and may be repeated.`,
+		Short: "Remove kvnet's bridges and settings from this host",
+		Long: `Remove kvnet's bridges and settings from this host. This disconnects the host's VMs.
+
+It removes the bridges and ports, which frees the uplinks, and the agent's OVSDB listener, TLS
+settings, conntrack limits, tunnel filter, CNI plugin and state. Stop the agent first.
+It needs no server, and is safe to repeat.`,
 		Args: usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := agent.Cleanup(cmd.Context(), paths, cmd.OutOrStdout()); err != nil {

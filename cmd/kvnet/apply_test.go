@@ -93,7 +93,7 @@ func TestTheShortFileOfTheManual(t *testing.T) {
 
 	u.expect(0, short, "wait -f - --for create", "router/edge condition met")
 	u.expect(0, "", "wait network blue --for jsonpath={.mtu}=1400", "network/blue condition met")
-	u.expect(1, "", "wait network blue --for jsonpath={.mtu}=1450 --timeout 0", `the path gives "1400"`)
+	u.expect(1, "", "wait network blue --for jsonpath={.mtu}=1450 --timeout 0", `the JSONPath value is "1400"`)
 	u.expect(1, "", "wait nodes --all --timeout 0", `node "w1": it is [A-Z]+`)
 	u.expect(1, "", "wait port vm1 --for delete --timeout 0", "it still exists")
 

@@ -19,12 +19,12 @@ func clusterCommand() *cobra.Command {
 func raiseEpochCommand() *cobra.Command {
 	return newSessionCommand(&cobra.Command{
 		Use:   "raise-epoch",
-		Short: "Let this cluster lead switches that remember a newer leader",
-		Long: `A switch remembers the highest generation of a leader until ovs-vswitchd is
-started again, and refuses older ones. After a store was lost and made again, its
-generations may be older than what switches remember. This raises the epoch above
-the present time, so that the switches accept the leader again. Do it only when no
-other kvnet cluster is to control these switches. The leader has to be asked.`,
+		Short: "Make switches accept this cluster's leader after a loss of data",
+		Long: `Make switches accept this cluster's leader after its store was recreated or rolled back.
+
+A switch remembers the highest OpenFlow generation id until ovs-vswitchd restarts, and rejects
+leaders with a lower one. This command raises the cluster's epoch, and with it the generation id.
+Run it only if no other kvnet cluster should control these switches.`,
 		Args: usage.Arguments(),
 	}).runs(func(ctx context.Context, s cli.Session, _ []string) error { return s.RaiseEpoch(ctx) })
 }
@@ -41,10 +41,11 @@ func removeCommand() *cobra.Command {
 	return newSessionCommand(&cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove a server from the cluster permanently",
-		Long: `The cluster counts a server that has failed or was stopped among its members until
-it comes back or is removed. A removed server ends; its data directory has to be
-emptied before it can join again. A removal that would cost the quorum is refused.
-A server that lost its data and joins again under its name needs no removal.`,
+		Long: `Remove a server from the cluster permanently. A failed or stopped server remains a member
+until it is removed. A removal that would lose the quorum is refused.
+
+The removed server exits, and can rejoin only with an empty data directory. You need not
+remove a server that lost its data and rejoins under the same name.`,
 		Args: usage.Arguments("NAME"),
 	}).runs(func(ctx context.Context, s cli.Session, args []string) error { return s.RemoveMember(ctx, args[0]) })
 }
@@ -53,9 +54,9 @@ func backupCommand() *cobra.Command {
 	return newSessionCommand(&cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up the store to a file",
-		Long: `The file contains every write that was acknowledged before the call, secrets among
-them; only its owner can read it. A file that exists is not overwritten. For - it goes
-to the standard output.`,
+		Long: `Back up the store to FILE, or to standard output if FILE is -. An existing file is not
+overwritten. The backup contains every acknowledged write, including secrets, so only its
+owner can read it. Restore it with "kvnet cluster restore".`,
 		Args: usage.Arguments("FILE"),
 	}).runs(func(ctx context.Context, s cli.Session, args []string) error { return s.Backup(ctx, args[0]) })
 }

@@ -333,7 +333,7 @@ func passOn(t *testing.T, servers []*process, args []string, leader *process) (s
 	if err := next.end(syscall.SIGTERM); err != nil {
 		t.Errorf("the server that was told to stop ended with %v", err)
 	}
-	if !strings.Contains(next.log.String(), "another server leads from now on") {
+	if !strings.Contains(next.log.String(), "leadership transferred") {
 		t.Error("the lead was not handed over")
 	}
 	last = agreed(t, without(servers, next), 3, next.name)
@@ -433,7 +433,7 @@ func TestAServerThatOnlyJoinsFoundsNothing(t *testing.T) {
 	for _, p := range []*process{lonely, stranger} {
 		eventually(t, p.name+" waits", func() bool {
 			code, _, body := p.get("/readyz")
-			return code == http.StatusServiceUnavailable && strings.Contains(body, "waiting for a cluster that it can join")
+			return code == http.StatusServiceUnavailable && strings.Contains(body, "waiting for a cluster to join")
 		})
 	}
 	eventually(t, "the stranger knows why", func() bool {
@@ -510,7 +510,7 @@ func TestABackupBecomesAClusterAndAMemberIsRemoved(t *testing.T) {
 	}
 	select {
 	case <-b.done:
-		if log := b.log.String(); !strings.Contains(log, "was removed from the cluster") || strings.Contains(log, "must be started again") {
+		if log := b.log.String(); !strings.Contains(log, "was removed from the cluster") || strings.Contains(log, "restart kvnet") {
 			t.Errorf("b ended without saying why, or says that it has to be started again")
 		}
 	case <-time.After(20 * time.Second):

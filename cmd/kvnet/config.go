@@ -67,7 +67,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.StoreUser, "store-user", "", "user name for the external etcd")
 	f.StringVar(&c.StorePasswordFile, "store-password-file", "", "file with one line: the password of --store-user")
 	f.StringVar(&c.UsersFile, "users-file", "", "file of accounts: name:bcrypt-hash:role[,role] per line")
-	f.BoolVar(&c.AllowDefaultAccounts, "allow-default-accounts", false, "accept onos:rocks and guest:guest also where REST listens beyond loopback")
+	f.BoolVar(&c.AllowDefaultAccounts, "allow-default-accounts", false, "accept the default accounts onos:rocks and guest:guest even if REST listens beyond loopback")
 	f.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig file; default: the pod's service account, else the API configuration in REST")
 	c.kubernetesFlags(f)
 	c.bridgeFlags(f)
@@ -78,7 +78,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.DurationVar(&c.FullAuditInterval, "full-audit-interval", 5*time.Minute, "interval between audits of each switch's complete rules")
 	f.Uint16Var(&c.SNATZoneBase, "snat-zone-base", 0, "allocate SNAT conntrack zones above this number, up to 16383")
 	f.StringVar(&c.SecurityGroups, "security-groups", "", "enforce security groups: true, false or onos; default: true, but ports without a group stay open in a store that predates enforcement")
-	f.BoolVar(&c.Guard, "guard", true, "port security: check the source MAC and IPv4 address of packets from VMs; default: true, but false in a store that had ports before port security existed")
+	f.BoolVar(&c.Guard, "guard", true, "port security: check the source MAC and IP address of packets from VMs; default: true, but false in a store that had ports before port security existed")
 	f.Lookup("guard").DefValue = "" // the default depends on the store, so help must not print "true"
 	f.BoolVar(&c.helpers, "conntrack-helpers", true, "let FTP and TFTP data connections pass SNAT and security groups")
 	f.StringVar(&c.GossipPreset, "gossip-preset", "lan", "failure detection timers: lan or rack")
@@ -126,13 +126,13 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	}
 	switch {
 	case strings.HasPrefix(c.DataDir, "~"):
-		return usage.Errorf("--data-dir: %q is not a path: only a shell knows home directories by ~; a directory of that name is ./%s", c.DataDir, c.DataDir)
+		return usage.Errorf("--data-dir: %q is not a path: only a shell expands ~; for a directory of that name, write ./%s", c.DataDir, c.DataDir)
 	case c.AuditInterval < minAuditInterval:
 		return usage.Errorf("--audit-interval: %s is less than %s", c.AuditInterval, minAuditInterval)
 	case c.FullAuditInterval < minAuditInterval:
 		return usage.Errorf("--full-audit-interval: %s is less than %s", c.FullAuditInterval, minAuditInterval)
 	case !slices.Contains([]model.SecurityGroupMode{"", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS}, model.SecurityGroupMode(c.SecurityGroups)):
-		return usage.Errorf("--security-groups: %q is neither true, false nor onos", c.SecurityGroups)
+		return usage.Errorf("--security-groups: %q is not one of true, false, onos", c.SecurityGroups)
 	case c.DHCP.Lease != 0 && (c.DHCP.Lease < time.Minute || c.DHCP.Lease >= dhcp.InfiniteLease):
 		return usage.Errorf("--dhcp-lease-time: %s is not between 1m and 136 years; 0 means infinite", c.DHCP.Lease)
 	case c.DHCP.Renew < 10*time.Second:
@@ -142,7 +142,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	case c.SNATZoneBase == math.MaxUint16:
 		return usage.Errorf("--snat-zone-base: no zone is left above %d; the last one for SNAT is %d", c.SNATZoneBase, model.ZoneSNATMax)
 	case (c.RESTTLSCert == "") != (c.RESTTLSKey == ""):
-		return usage.Errorf("--rest-tls-cert and --rest-tls-key need each other")
+		return usage.Errorf("--rest-tls-cert and --rest-tls-key must be set together")
 	}
 	c.GuardGiven, c.NoHelpers = f.Changed("guard"), !c.helpers
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
@@ -171,7 +171,7 @@ func (c *serverFlags) checkOpenFlow() error {
 	case c.OpenFlowTLSListen != "" && files < 3:
 		return errors.New("--openflow-tls-listen needs --openflow-tls-cert, --openflow-tls-key and --openflow-tls-ca")
 	case c.OpenFlowTLSListen == "" && files > 0:
-		return errors.New("--openflow-tls-cert, --openflow-tls-key and --openflow-tls-ca are for --openflow-tls-listen, which is missing")
+		return errors.New("--openflow-tls-cert, --openflow-tls-key and --openflow-tls-ca have no effect without --openflow-tls-listen")
 	case c.OpenFlowTLSListen == "" && c.OpenFlowListen == "-" && c.Agents.Listen == "" && c.plaintext:
 		return errors.New("--openflow-listen -: switches can't connect without --openflow-tls-listen or --agent-listen")
 	}

@@ -30,16 +30,16 @@ var datapathTypes = regexp.MustCompile(`^[a-z0-9_-]*$`)
 // checkBridges refuses settings that can't work, in words.
 func (c *serverFlags) checkBridges() error {
 	if c.OVSDBPort == 0 {
-		return errors.New("--ovsdb-port: databases can't listen at port 0")
+		return errors.New("--ovsdb-port: 0 is not a valid port")
 	}
 	if p := c.TunnelPorts; p.VXLAN == 0 || p.Geneve == 0 || p.VXLAN == p.Geneve {
 		return fmt.Errorf("--vxlan-port %d and --geneve-port %d must differ from 0 and from each other", p.VXLAN, p.Geneve)
 	}
 	if !datapathTypes.MatchString(c.DatapathType) {
-		return fmt.Errorf("--datapath-type: %q is not the name of a type, such as system or netdev", c.DatapathType)
+		return fmt.Errorf("--datapath-type: %q is not a datapath type, such as system or netdev", c.DatapathType)
 	}
 	if _, _, err := net.SplitHostPort(c.OpenFlowAdvertise); err == nil {
-		return fmt.Errorf("--openflow-advertise: %q has a port; only the host is wanted", c.OpenFlowAdvertise)
+		return fmt.Errorf("--openflow-advertise: %q has a port; give only the host", c.OpenFlowAdvertise)
 	}
 	files := 0
 	for _, f := range []string{c.OVSDBTLSCert, c.OVSDBTLSKey, c.OVSDBTLSCA} {
@@ -48,7 +48,7 @@ func (c *serverFlags) checkBridges() error {
 		}
 	}
 	if files != 0 && files != 3 {
-		return errors.New("--ovsdb-tls-cert, --ovsdb-tls-key and --ovsdb-tls-ca need each other")
+		return errors.New("--ovsdb-tls-cert, --ovsdb-tls-key and --ovsdb-tls-ca must be set together")
 	}
 	return nil
 }

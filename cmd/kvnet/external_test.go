@@ -110,7 +110,7 @@ func TestServersThatDoNotKnowEachOtherDoNotFight(t *testing.T) {
 		return len(m) == 1 && !m[0].Leader && m[0].Term == 2
 	})
 	eventually(t, "a says why it does not lead", func() bool {
-		return strings.Contains(a.log.String(), "a server that this one doesn't know leads")
+		return strings.Contains(a.log.String(), "an unknown server is the leader")
 	})
 	for i := range 30 {
 		a.write(fmt.Sprint("a", i))

@@ -20,18 +20,16 @@ func drainCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "drain NODE",
 		Short: "Move all routers off a gateway, for example before a reboot",
-		Long: `The gateway's routers move to other gateways one after the other, and none comes to it
-before "kvnet gateway undrain", also if kvnet is started again. The command ends when the
-gateway serves nothing any more. A router whose "gateway" names this one moves, too: that
-counts only at the moment in which it is written. On a worker with enableGateway, the VMs stay
-and keep their traffic.
+		Long: `Move all routers off a gateway, one at a time, and wait until none is left. The gateway stays
+drained until "kvnet gateway undrain", even across restarts of kvnet. Routers whose "gateway"
+field names this node move too. VMs on the node are not affected.
 
-It is refused if no other gateway can serve. With --force the wish is stored all the same,
-and the routers leave as soon as there is another gateway.`,
+The command fails if no other gateway is available. With --force the gateway is marked as
+drained anyway, and its routers move as soon as another one is available.`,
 		Args: usage.Arguments("NODE"),
 	})
-	force := c.Flags().Bool("force", false, "do it although no other gateway can serve")
-	timeout := c.Flags().Duration("timeout", 10*time.Minute, "how long to wait until the gateway serves nothing")
+	force := c.Flags().Bool("force", false, "drain even if no other gateway is available")
+	timeout := c.Flags().Duration("timeout", 10*time.Minute, "how long to wait for the routers to move")
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
 		ctx, cancel := context.WithTimeout(ctx, *timeout)
 		defer cancel()
@@ -42,8 +40,8 @@ and the routers leave as soon as there is another gateway.`,
 func undrainCommand() *cobra.Command {
 	return newSessionCommand(&cobra.Command{
 		Use:   "undrain NODE",
-		Short: "Let a drained gateway serve again",
-		Long:  `Routers may come to the gateway again. None moves back by itself.`,
+		Short: "Allow routers on a drained gateway again",
+		Long:  `Allow routers on a drained gateway again. Routers do not move back automatically.`,
 		Args:  usage.Arguments("NODE"),
 	}).runs(func(ctx context.Context, s cli.Session, args []string) error { return s.Undrain(ctx, args[0]) })
 }

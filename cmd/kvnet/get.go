@@ -13,7 +13,8 @@ import (
 
 const kindsHelp = `Kinds: nodes, networks, security-groups (sg), routers, ports, loadbalancers (lb),
 floating-ips (fip), gateways, addresses, switches, flows, members, events, api-configs.
-Name a port by its VM, MAC or IP address, and a switch as NODE/BRIDGE.`
+NAME is a name or id. A port may be named by its VM, MAC or IP address, a load balancer or
+floating IP by its address, a switch as NODE/BRIDGE, and an object's events as KIND/NAME.`
 
 func getCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
@@ -23,6 +24,7 @@ func getCommand() *cobra.Command {
 		Example: `  kvnet get ports --network blue
   kvnet get ports -n team-a --sort-by .ipAddress
   kvnet get router edge -o yaml
+  kvnet get ports -o jsonpath='{.items[*].ipAddress}'
   kvnet get flows --switch gw1/br-int --owner snat/edge
   kvnet get events --watch`,
 	}, allFormats...)

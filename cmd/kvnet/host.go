@@ -13,19 +13,20 @@ func hostCommand() *cobra.Command {
 	cmd.AddCommand(&cobra.Command{
 		Use:   "save FILE",
 		Short: "Save the bridges that ONOS controls on this host",
-		Long: `Run it as root on each host, while ONOS still controls it. It writes the protocols,
-controllers, groups and rules of every bridge that has a controller to a new file, and fails
-if a bridge would lose its rules when ONOS stops. See docs/moving-from-onos.md.`,
+		Long: `Save the protocols, controllers, groups and rules of every bridge that has a controller to a
+new file. Run it as root on each host, while ONOS still controls it. It fails if a bridge would
+lose its rules when ONOS stops. See docs/moving-from-onos.md.`,
 		Args: usage.Arguments("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return rollback.Save(c.Context(), runDir, args[0], c.OutOrStdout())
 		},
 	}, &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Give this host back to ONOS",
-		Long: `Stop all kvnet servers, and run it as root on each host. It removes kvnet's rules, ports,
-bridges and marks, and restores what "kvnet host save" has saved. It changes nothing if the
-file does not fit the host or kvnet is still connected, and may be repeated.`,
+		Short: "Roll this host back to ONOS",
+		Long: `Roll this host back to ONOS: remove kvnet's rules, ports, bridges and OVSDB keys, and restore
+the file from "kvnet host save". Stop all kvnet servers, then run it as root on each host.
+It changes nothing if the file does not match the host or kvnet is still connected, and is
+safe to repeat.`,
 		Args: usage.Arguments("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return rollback.Restore(c.Context(), runDir, args[0], c.OutOrStdout())

@@ -17,40 +17,38 @@ func importCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "import --from URL",
 		Short: "Import the objects of a running ONOS",
-		Long: `This compares the networks, security groups, routers, load balancers and floating IPs
-of a running ONOS with those of kvnet, and shows what would be written. With --yes it is
-done. ONOS isn't changed. A warning follows if ONOS would delete its rules after a rollback.
+		Long: `Import the networks, security groups, routers, load balancers and floating IPs of a running
+ONOS. Without --yes this is a dry run. ONOS is not changed. The command warns if ONOS would
+delete its rules after a rollback.
 
-ONOS's REST tells neither nodes nor ports. If kvnet watches Kubernetes they come from
-there; else give the lists that ONOS's shell prints:
+ONOS's REST API does not list nodes or ports. If kvnet watches Kubernetes, it gets them from
+there. Otherwise export them from the ONOS shell, and pass them with --nodes and --ports:
   ssh -p 8101 onos@ONOS kubevirt-nodes -j > nodes.json
   ssh -p 8101 onos@ONOS kubevirt-ports -j > ports.json
 
-What kvnet has already stays as it is, but for what traffic depends on: the gateway of a
-router, the MAC of its upstream router and the address of a port are ONOS's afterwards.
-With --replace everything else that differs becomes as in ONOS, too.
+Objects that already exist in kvnet take only the fields that running traffic depends on:
+a router's gateway, its upstream router's MAC, and a port's address. --replace overwrites
+the other fields too.
 
-A second call writes what the first one couldn't. With --save everything that was read is
-kept in a file, which --from takes in the place of ONOS's address: so it can be called
-when ONOS is stopped. docs/moving-from-onos.md says when to do what.
+Repeat the command to resume an incomplete import. To import after ONOS has stopped, write
+a file with --save and pass it to --from. See docs/moving-from-onos.md for the procedure.
 
-Kvnet's password is taken from KVNET_PASSWORD, that of ONOS from ONOS_PASSWORD; it is
-"rocks" if there is none.`,
+The password for ONOS comes from ONOS_PASSWORD, and defaults to "rocks".`,
 		Args: usage.Arguments(),
 	})
 	i := cli.Import{ONOS: client.Client{Password: cmp.Or(os.Getenv("ONOS_PASSWORD"), "rocks"), Timeout: callTimeout}}
 	f := c.Flags()
-	from := f.String("from", "", "address of ONOS's REST, such as http://onos:8181, or a file that --save has written")
-	f.StringVar(&i.ONOS.User, "from-user", "onos", "account of ONOS; its password is taken from ONOS_PASSWORD")
-	f.StringVar(&i.Nodes, "nodes", "", "file with what `kubevirt-nodes -j` prints")
-	f.StringVar(&i.Ports, "ports", "", "file with what `kubevirt-ports -j` prints")
-	f.StringVar(&i.Save, "save", "", "write what was read to this file")
-	f.BoolVar(&i.Replace, "replace", false, "also replace what is otherwise in kvnet than in ONOS")
-	f.BoolVar(&i.Write, "yes", false, "do it, rather than only show what would be done")
+	from := f.String("from", "", "URL of ONOS's REST API, such as http://onos:8181, or a file written by --save")
+	f.StringVar(&i.ONOS.User, "from-user", "onos", "ONOS account name; the password comes from ONOS_PASSWORD")
+	f.StringVar(&i.Nodes, "nodes", "", `file with the output of "kubevirt-nodes -j" in the ONOS shell`)
+	f.StringVar(&i.Ports, "ports", "", `file with the output of "kubevirt-ports -j" in the ONOS shell`)
+	f.StringVar(&i.Save, "save", "", "save the objects read from ONOS to this file")
+	f.BoolVar(&i.Replace, "replace", false, "overwrite existing objects that differ from those in ONOS")
+	f.BoolVar(&i.Write, "yes", false, "apply the changes; without it, only show them")
 	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error {
 		switch err := usage.CheckURL(*from); {
 		case *from == "":
-			return usage.Errorf("--from is needed: the address of ONOS's REST, such as http://onos:8181")
+			return usage.Errorf("--from is required: the URL of ONOS's REST API, such as http://onos:8181")
 		case err == nil:
 			i.ONOS.URL = *from
 		case strings.Contains(*from, "://"):

@@ -192,7 +192,7 @@ func TestKvnetKnowsWhatONOSDidAfterAnImport(t *testing.T) {
 		}
 	}
 	again, _ := imports(t, c, "--from", saved, "--yes", "--replace")
-	if strings.Contains(again, "Created") || strings.Contains(again, "Replaced") || strings.Contains(again, "As in ONOS now") {
+	if strings.Contains(again, "Created") || strings.Contains(again, "Replaced") || strings.Contains(again, "Updated from ONOS") {
 		t.Errorf("a second import writes again:\n%s", again)
 	}
 }
@@ -285,8 +285,8 @@ func TestWhatKvnetHasStaysUnlessItIsToBeReplaced(t *testing.T) {
 		whose    string
 		expected string
 	}{
-		{nil, "kvnet's", `peerRouter.mac is absent, "02:00:00:00:00:FE" in ONOS; what differs besides stays: description is "kvnet's", "ONOS's" in ONOS`},
-		{nil, "kvnet's", "left alone without --replace"},
+		{nil, "kvnet's", `peerRouter.mac is absent, "02:00:00:00:00:FE" in ONOS; other differences are kept: description is "kvnet's", "ONOS's" in ONOS`},
+		{nil, "kvnet's", "kept without --replace"},
 		{[]string{"--replace"}, "ONOS's", `description is "kvnet's", "ONOS's" in ONOS`},
 		{[]string{"--replace"}, "ONOS's", "EQUAL"},
 	} {
@@ -331,7 +331,7 @@ func TestAnImportThatBreaksOffGoesOnWhenItIsRepeated(t *testing.T) {
 	}))
 	t.Cleanup(kvnet.Close)
 	out, err := command(t, "import", "--url", kvnet.URL, "--from", onos, "--yes")
-	if err == nil || !strings.Contains(err.Error(), "write network n2: the server answers 503 Service Unavailable: the store has no quorum") ||
+	if err == nil || !strings.Contains(err.Error(), "write network n2: the server responded with 503 Service Unavailable: the store has no quorum") ||
 		!strings.Contains(out, "Created:\n  network n0\n  network n1\n") || !strings.Contains(out, "Not done:\n  network n2\n  network n3\n") {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -348,10 +348,10 @@ func TestAnImportSaysWhatItCannotRead(t *testing.T) {
 		args []string
 		want string
 	}{
-		{nil, "--from is needed"},
+		{nil, "--from is required"},
 		{[]string{"--from", "ftp://onos"}, "http://HOST:PORT"},
 		{[]string{"--from", "missing.json"}, "no such file"},
-		{[]string{"--from", onos, "--from-user", "guest"}, "read the networks of ONOS: the server answers"},
+		{[]string{"--from", onos, "--from-user", "guest"}, "read the networks of ONOS: the server responded with"},
 		{[]string{"--from", onos, "--ports", saveText(t, `{"error":"no"}`)}, "`kubevirt-ports -j`"},
 		{[]string{"--from", other}, "--from"},
 	} {
@@ -359,7 +359,7 @@ func TestAnImportSaysWhatItCannotRead(t *testing.T) {
 			t.Errorf("%v: %v, want something about %q\n%s", x.args, err, x.want, out)
 		}
 	}
-	if out, err := imports(t, c, "--from", onos); err != nil || !strings.Contains(out, "ports are missing") || !strings.Contains(out, "ONOS has nothing") {
+	if out, err := imports(t, c, "--from", onos); err != nil || !strings.Contains(out, "ports are missing") || !strings.Contains(out, "ONOS has no objects") {
 		t.Errorf("an empty ONOS: %v\n%s", err, out)
 	}
 }

@@ -76,7 +76,7 @@ func TestServersThatHaveAllMovedReadWhatTheyHave(t *testing.T) {
 		if err := p.end(syscall.SIGTERM); err != nil {
 			t.Errorf("%s ended with %v", p.name, err)
 		}
-		if log := p.log.String(); !strings.Contains(log, "the other members can't be reached") || !strings.Contains(log, servers[2].name+" at https://127.0.0.1:") {
+		if log := p.log.String(); !strings.Contains(log, "the other members are unreachable") || !strings.Contains(log, servers[2].name+" at https://127.0.0.1:") {
 			t.Errorf("the log of %s does not say where it looked for the others", p.name)
 		}
 	}

@@ -21,8 +21,13 @@ func serverCommand() *cobra.Command {
 	c := &serverFlags{}
 	cmd := &cobra.Command{
 		Use:   "server",
-		Short: "Run the server: REST, store and the southbound to the switches",
-		Args:  usage.Arguments(),
+		Short: "Run a kvnet server",
+		Long: `Run a kvnet server. It stores the objects, serves the REST API and the status page, and
+programs the switches while it is the leader.
+
+Each flag can also be set by an environment variable, such as KVNET_LOG_LEVEL for --log-level,
+or by a key in the --config file. Flags override the environment, which overrides the file.`,
+		Args: usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := c.load(cmd); err != nil {
 				return err
@@ -33,7 +38,7 @@ func serverCommand() *cobra.Command {
 				return usage.Wrap(err)
 			}
 			if c.dataDirHere {
-				log.Warn("the data in the working directory is used, because --data-dir is not given; started elsewhere, this server would not find it", "data", c.DataDir)
+				log.Warn("using the data in the working directory; set --data-dir so that the server finds it from any directory", "data", c.DataDir)
 			}
 			if first := leader.FirstZone(c.SNATZoneBase); first <= c.SNATZoneBase {
 				log.Warn("--snat-zone-base leaves no zone in the SNAT range; existing routers keep their zones, new routers get lower ones",
@@ -52,7 +57,7 @@ func serverCommand() *cobra.Command {
 func newLogger(w io.Writer, level string) (*slog.Logger, error) {
 	var l slog.Level
 	if err := l.UnmarshalText([]byte(level)); err != nil {
-		return nil, fmt.Errorf("--log-level: %q is none of debug, info, warn, error", level)
+		return nil, fmt.Errorf("--log-level: %q is not one of debug, info, warn, error", level)
 	}
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: l})), nil
 }
@@ -64,7 +69,7 @@ func warnOfOpenKey(file string, log *slog.Logger) {
 		return
 	}
 	if st, err := os.Stat(file); err == nil && st.Mode().Perm()&0o077 != 0 {
-		log.Warn("other accounts of this machine can read the gossip key: take the right from them (chmod 600)", "file", file, "mode", st.Mode().Perm())
+		log.Warn("other users can read the gossip key; run chmod 600 on it", "file", file, "mode", st.Mode().Perm())
 	}
 }
 

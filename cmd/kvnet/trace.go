@@ -16,7 +16,8 @@ func traceCommand() *cobra.Command {
 		Use:   "trace --from X --to Y [--tcp PORT | --udp PORT | --icmp]",
 		Short: "Show the path of a packet, and where it is dropped",
 		Long: `Follow the first packet of a connection, and its reply, through the desired rules
-of all switches. Nothing is sent. -o wide shows every rule.
+of all switches. Nothing is sent. -o wide shows every rule. From outside, the name of a
+VM or load balancer means its floating IP. The exit code is 0 even for a dropped packet.
 
 With --live the trace uses the rules that are installed on the switches. Then it injects
 a real packet on behalf of the sender, and reports how far it and its reply get.`,
@@ -35,7 +36,7 @@ a real packet on behalf of the sender, and reports how far it and its reply get.
 	f.Uint16Var(&q.Port, "udp", 0, "trace a UDP packet to this `port`")
 	f.Bool("icmp", false, "trace a ping (the default)")
 	f.Uint16Var(&q.SourcePort, "source-port", 0, "source `port` of TCP or UDP")
-	ipv6 := f.BoolP("ipv6", "6", false, "use the IPv6 addresses of ends that are given by name; an IPv6 address implies it")
+	ipv6 := f.BoolP("ipv6", "6", false, "trace IPv6; implied by an IPv6 address in --from or --to")
 	f.BoolVar(&q.Live, "live", false, "use the installed rules, and send a real packet")
 	c.completes("from", c.namesOf("ports"))
 	c.completes("to", c.namesOf("ports", "loadbalancers", "floating-ips"))
@@ -50,7 +51,7 @@ a real packet on behalf of the sender, and reports how far it and its reply get.
 		case q.From == "" || q.To == "":
 			return usage.Arguments("--from", "--to")(c.Command, nil)
 		case given > 1:
-			return usage.Errorf("--tcp, --udp and --icmp exclude each other")
+			return usage.Errorf("--tcp, --udp and --icmp cannot be used together")
 		case model.HasPorts(q.Protocol) && q.Port == 0:
 			return usage.Errorf("0 is not a port from 1 to 65535")
 		case !model.HasPorts(q.Protocol) && q.SourcePort != 0:

@@ -15,7 +15,7 @@ func versionCommand() *cobra.Command {
 		Short: "Print the versions of this program and of the servers",
 		Args:  usage.Arguments(),
 	}, cli.Table, cli.JSON, cli.YAML)
-	clientOnly := c.Flags().Bool("client", false, "do not ask the servers")
+	clientOnly := c.Flags().Bool("client", false, "print only the client's version")
 	return c.runs(func(ctx context.Context, s cli.Session, _ []string) error {
 		return s.Version(ctx, version, *clientOnly)
 	})

@@ -20,11 +20,11 @@ spec:
         - jsonPath: .status.conditions[?(@.type=="Ready")].status
           name: Ready
           type: string
-        - description: The address outside.
+        - description: The external address.
           jsonPath: .spec.floatingIp
           name: Floating-IP
           type: string
-        - description: The address that it leads to.
+        - description: The address that it forwards to.
           jsonPath: .spec.fixedIp
           name: Fixed-IP
           type: string
@@ -48,7 +48,7 @@ spec:
       name: v1
       schema:
         openAPIV3Schema:
-          description: A FloatingIP is an address outside that leads to a VM or to a load balancer.
+          description: A FloatingIP is an external address that forwards to a VM or to a load balancer.
           properties:
             apiVersion:
               type: string
@@ -62,32 +62,32 @@ spec:
                   anyOf:
                     - format: ipv4
                     - format: ipv6
-                  description: 'The address of the VM, or of a load balancer, that the floating IP leads to. Example: 192.0.2.10'
+                  description: 'The address of the VM, or the VIP of the load balancer, that the floating IP forwards to. Example: 192.0.2.10'
                   x-kubernetes-int-or-string: true
                 floatingIp:
                   anyOf:
                     - format: ipv4
                     - format: ipv6
-                  description: 'The address outside. Example: 203.0.113.20'
+                  description: 'The external address. Example: 203.0.113.20'
                   x-kubernetes-int-or-string: true
                 id:
-                  description: 'Example: fip-1'
+                  description: 'The unique id of the floating IP. Example: fip-1'
                   minLength: 1
                   x-kubernetes-int-or-string: true
                 networkName:
-                  description: 'The networkId of the network outside. Example: outside'
+                  description: 'The networkId of the external network. Example: outside'
                   x-kubernetes-int-or-string: true
                 podName:
-                  description: 'Example: virt-launcher-vm1'
+                  description: 'The name of the VM''s pod. It does not affect forwarding. Example: virt-launcher-vm1'
                   x-kubernetes-int-or-string: true
                 routerName:
-                  description: 'The router behind which the VM or the load balancer is. Example: edge'
+                  description: 'The router of the VM''s or load balancer''s network. Example: edge'
                   x-kubernetes-int-or-string: true
                 shareAddress:
                   description: 'Forward only the ports of the load balancer at fixedIp. Floating IPs of one router that all set this may have the same address, also the router''s external one. A port goes to the oldest that wants it. ONOS has no such field. Example: false'
                   x-kubernetes-preserve-unknown-fields: true
                 vmName:
-                  description: 'Example: vm1'
+                  description: 'The VM that has fixedIp. Omit it for a load balancer. Example: vm1'
                   x-kubernetes-int-or-string: true
               required:
                 - floatingIp
@@ -97,10 +97,10 @@ spec:
               type: object
               x-kubernetes-preserve-unknown-fields: true
             status:
-              description: What kvnet says about the object.
+              description: The observed state of the object.
               properties:
                 conditions:
-                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  description: The condition Ready says whether the object works, and if not, why.
                   items:
                     properties:
                       lastTransitionTime:

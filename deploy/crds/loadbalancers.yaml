@@ -27,7 +27,7 @@ spec:
         - jsonPath: .spec.networkId
           name: Network
           type: string
-        - description: The addresses of the VMs that serve.
+        - description: The addresses of the backend VMs.
           jsonPath: .spec.members
           name: Members
           priority: 1
@@ -63,29 +63,29 @@ spec:
                   description: 'Responses repeat vip6 here if kvnet derived it. A request in which both are equal keeps it derived. ONOS has no such field. Example: 2001:db8::c000:2f0'
                   x-kubernetes-int-or-string: true
                 description:
-                  description: 'Example: the shop'
+                  description: 'Free text for your own use. Example: the shop'
                   x-kubernetes-int-or-string: true
                 healthCheck:
                   description: 'How the members are checked. Absent: they are not. ONOS has no such field.'
                   properties:
                     healthyAfter:
-                      description: 'How many have to succeed until it is UP again, by default 2. Example: 2'
+                      description: 'The consecutive successful checks after which a member is UP again, by default 2. Example: 2'
                       x-kubernetes-int-or-string: true
                     interval:
                       description: 'The seconds from one check of a member to the next, by default 5. Example: 5'
                       x-kubernetes-int-or-string: true
                     path:
-                      description: 'What HTTP asks for, by default /. Example: /healthy'
+                      description: 'The path of the HTTP request, by default /. Example: /healthy'
                       minLength: 1
                       x-kubernetes-int-or-string: true
                     port:
-                      description: 'The port of the members that is checked, by default that of the first rule for TCP. Example: 8080'
+                      description: 'The member port to check, by default that of the first TCP rule. Example: 8080'
                       x-kubernetes-int-or-string: true
                     timeout:
                       description: 'The seconds that a member has to answer, by default 2, and never more than the interval. Example: 2'
                       x-kubernetes-int-or-string: true
                     type:
-                      description: 'TCP: the member takes a connection. HTTP: it answers a GET with a status from 200 to 399. PING: it answers a ping. Example: HTTP'
+                      description: 'TCP: the member accepts a connection. HTTP: it responds to a GET with a status from 200 to 399. PING: it replies to a ping. Example: HTTP'
                       x-kubernetes-int-or-string: true
                     unhealthyAfter:
                       description: 'How many checks in a row have to fail until a member is DOWN, by default 3. Example: 3'
@@ -95,7 +95,7 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 members:
-                  description: 'The addresses of the VMs that serve. Example: ["192.0.2.11","192.0.2.12"]'
+                  description: 'The addresses of the backend VMs. Example: ["192.0.2.11","192.0.2.12"]'
                   items:
                     anyOf:
                       - format: ipv4
@@ -103,7 +103,7 @@ spec:
                     x-kubernetes-int-or-string: true
                   type: array
                 name:
-                  description: 'Example: web'
+                  description: 'The unique name of the load balancer. Example: web'
                   minLength: 1
                   x-kubernetes-int-or-string: true
                 networkId:
@@ -113,25 +113,26 @@ spec:
                   description: 'Members see clients in their own tunnel network with their addresses, and workers balance those connections. Absent or false: they see the gateway address. ONOS has no such field. Example: true'
                   x-kubernetes-preserve-unknown-fields: true
                 rules:
+                  description: The protocols and ports that are balanced.
                   items:
                     properties:
                       portRangeMax:
-                        description: 'TCP and UDP need both ports; other protocols have none. Example: 80'
+                        description: 'The last port of the range. TCP and UDP need both ends; other protocols have no ports. Example: 80'
                         x-kubernetes-int-or-string: true
                       portRangeMin:
-                        description: 'Example: 80'
+                        description: 'The first port of the range. Example: 80'
                         x-kubernetes-int-or-string: true
                       protocol:
-                        description: 'TCP, UDP or ICMP, in any case of letters. Rules of other protocols are stored and have no effect. Example: TCP'
+                        description: 'TCP, UDP or ICMP, case-insensitive. Rules of other protocols are stored but have no effect. Example: TCP'
                         x-kubernetes-int-or-string: true
                       targetPort:
-                        description: 'The port of the members, if it is another one. Only TCP and UDP have it, and only if portRangeMin is portRangeMax. ONOS has no such field. Example: 8080'
+                        description: 'The port on the members, if it differs. Only for TCP and UDP rules with a single port. ONOS has no such field. Example: 8080'
                         x-kubernetes-int-or-string: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   type: array
                 sessionAffinity:
-                  description: 'For how many seconds after its last packet a client keeps its member. Absent or 0: each connection gets a member of its own. ONOS has no such field. Example: 600'
+                  description: 'The seconds after its last packet for which a client keeps its member. Absent or 0: each connection is balanced separately. ONOS has no such field. Example: 600'
                   x-kubernetes-int-or-string: true
                 sourceRanges:
                   description: 'The prefixes of the clients that may connect, at most 64. Absent: all. A family without a prefix in the list is closed. ONOS has no such field. Example: ["198.51.100.0/24"]'
@@ -143,7 +144,7 @@ spec:
                   anyOf:
                     - format: ipv4
                     - format: ipv6
-                  description: 'The virtual address, at which the VMs are reached. Example: 192.0.2.100'
+                  description: 'The virtual IP address that clients connect to. Example: 192.0.2.100'
                   x-kubernetes-int-or-string: true
                 vip6:
                   description: 'Adds IPv6: an address in the network''s cidr6, or "auto" for cidr6 followed by vip. Members serve it at their ports'' IPv6 addresses. ONOS has no such field. Example: 2001:db8::100'
@@ -155,10 +156,10 @@ spec:
               type: object
               x-kubernetes-preserve-unknown-fields: true
             status:
-              description: What kvnet says about the object.
+              description: The observed state of the object.
               properties:
                 conditions:
-                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  description: The condition Ready says whether the object works, and if not, why.
                   items:
                     properties:
                       lastTransitionTime:

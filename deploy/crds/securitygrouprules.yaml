@@ -35,7 +35,7 @@ spec:
         - jsonPath: .spec.portRangeMax
           name: To-Port
           type: string
-        - description: The addresses of those at the other end.
+        - description: The allowed peers.
           jsonPath: .spec.remoteIpPrefix
           name: Remote
           type: string
@@ -53,7 +53,7 @@ spec:
       name: v1
       schema:
         openAPIV3Schema:
-          description: A SecurityGroupRule is a rule of a SecurityGroup that is an object of its own.
+          description: A SecurityGroupRule adds one rule to a SecurityGroup.
           properties:
             apiVersion:
               type: string
@@ -70,22 +70,22 @@ spec:
                   description: 'IPv4 or IPv6: the one family that the rule allows. If absent, that of remoteIpPrefix, else IPv4. Example: IPv4'
                   x-kubernetes-int-or-string: true
                 id:
-                  description: 'Example: rule-1'
+                  description: 'The id of the rule. Example: rule-1'
                   x-kubernetes-int-or-string: true
                 portRangeMax:
-                  description: 'Example: 80'
+                  description: 'The last destination port; for ICMP, the code. Example: 80'
                   x-kubernetes-int-or-string: true
                 portRangeMin:
-                  description: 'Example: 80'
+                  description: 'The first destination port; for ICMP, the type. Without a range, all are allowed. Example: 80'
                   x-kubernetes-int-or-string: true
                 protocol:
-                  description: 'Example: TCP'
+                  description: 'TCP, UDP, SCTP, ICMP, ANY or an IP protocol number. Example: TCP'
                   x-kubernetes-int-or-string: true
                 remoteGroupId:
-                  description: 'Or the security group that the ports at the other end have. Example: sg-2'
+                  description: 'The id of a security group whose ports are the allowed peers. It overrides remoteIpPrefix. Example: sg-2'
                   x-kubernetes-int-or-string: true
                 remoteIpPrefix:
-                  description: 'The addresses of those at the other end. Example: 198.51.100.0/24'
+                  description: 'The allowed peers: the sources of an ingress rule, or the destinations of an egress rule. Example: 198.51.100.0/24'
                   format: cidr
                   x-kubernetes-int-or-string: true
                 securityGroupId:
@@ -98,10 +98,10 @@ spec:
               type: object
               x-kubernetes-preserve-unknown-fields: true
             status:
-              description: What kvnet says about the object.
+              description: The observed state of the object.
               properties:
                 conditions:
-                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  description: The condition Ready says whether the object works, and if not, why.
                   items:
                     properties:
                       lastTransitionTime:

@@ -41,7 +41,7 @@ spec:
       name: v1
       schema:
         openAPIV3Schema:
-          description: A SecurityGroup says which packets the VMs that have it may get and send.
+          description: A SecurityGroup defines the traffic that its VMs may receive and send.
           properties:
             apiVersion:
               type: string
@@ -52,16 +52,17 @@ spec:
             spec:
               properties:
                 description:
-                  description: 'Example: lets the web in'
+                  description: 'Free text for your own use. Example: lets the web in'
                   x-kubernetes-int-or-string: true
                 id:
-                  description: 'Example: sg-1'
+                  description: 'The unique id, by which ports and rules refer to the group. Example: sg-1'
                   minLength: 1
                   x-kubernetes-int-or-string: true
                 name:
-                  description: 'Example: web'
+                  description: 'The name of the group. Example: web'
                   x-kubernetes-int-or-string: true
                 rules:
+                  description: The traffic that the group allows. Replies need no rule.
                   items:
                     properties:
                       direction:
@@ -71,22 +72,22 @@ spec:
                         description: 'IPv4 or IPv6: the one family that the rule allows. If absent, that of remoteIpPrefix, else IPv4. Example: IPv4'
                         x-kubernetes-int-or-string: true
                       id:
-                        description: 'Example: rule-1'
+                        description: 'The id of the rule. Example: rule-1'
                         x-kubernetes-int-or-string: true
                       portRangeMax:
-                        description: 'Example: 80'
+                        description: 'The last destination port; for ICMP, the code. Example: 80'
                         x-kubernetes-int-or-string: true
                       portRangeMin:
-                        description: 'Example: 80'
+                        description: 'The first destination port; for ICMP, the type. Without a range, all are allowed. Example: 80'
                         x-kubernetes-int-or-string: true
                       protocol:
-                        description: 'Example: TCP'
+                        description: 'TCP, UDP, SCTP, ICMP, ANY or an IP protocol number. Example: TCP'
                         x-kubernetes-int-or-string: true
                       remoteGroupId:
-                        description: 'Or the security group that the ports at the other end have. Example: sg-2'
+                        description: 'The id of a security group whose ports are the allowed peers. It overrides remoteIpPrefix. Example: sg-2'
                         x-kubernetes-int-or-string: true
                       remoteIpPrefix:
-                        description: 'The addresses of those at the other end. Example: 198.51.100.0/24'
+                        description: 'The allowed peers: the sources of an ingress rule, or the destinations of an egress rule. Example: 198.51.100.0/24'
                         format: cidr
                         x-kubernetes-int-or-string: true
                       securityGroupId:
@@ -105,10 +106,10 @@ spec:
               type: object
               x-kubernetes-preserve-unknown-fields: true
             status:
-              description: What kvnet says about the object.
+              description: The observed state of the object.
               properties:
                 conditions:
-                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  description: The condition Ready says whether the object works, and if not, why.
                   items:
                     properties:
                       lastTransitionTime:

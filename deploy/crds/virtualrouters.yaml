@@ -24,7 +24,7 @@ spec:
           jsonPath: .status.gateway
           name: Gateway
           type: string
-        - description: The router's address outside.
+        - description: The router's external address.
           jsonPath: .spec.external..ip
           name: External
           type: string
@@ -68,13 +68,13 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 description:
-                  description: 'Example: the way out'
+                  description: 'Free text for your own use. Example: the way out'
                   x-kubernetes-int-or-string: true
                 enableSnat:
-                  description: 'Whether VMs speak to the outside with the router''s address there. Example: true'
+                  description: 'Whether VMs reach the external network through SNAT to the router''s external address. Example: true'
                   x-kubernetes-preserve-unknown-fields: true
                 external:
-                  description: 'The router''s address in the network outside: at most one. It is written as a list; in a body one object {"ip":…,"network":…} in the place of the list is read as well, which is the form that ONOS wants.'
+                  description: The router's external network and address, as a list of at most one. Requests may also give a single object {"ip":…,"network":…}, as ONOS requires.
                   x-kubernetes-preserve-unknown-fields: true
                 gateway:
                   description: 'The hostname of the gateway node. kvnet elects one if it is left out. Example: gateway-1'
@@ -85,21 +85,21 @@ spec:
                     x-kubernetes-int-or-string: true
                   type: array
                 mac:
-                  description: 'A unicast address. That of a group is stored, with a Warning, and the router gets no rules. Example: 02:00:00:00:01:01'
+                  description: 'The router''s unicast MAC. A multicast MAC is stored with a Warning, and the router gets no rules. Example: 02:00:00:00:01:01'
                   format: mac
                   x-kubernetes-int-or-string: true
                 name:
-                  description: 'Example: edge'
+                  description: 'The unique name of the router. Example: edge'
                   minLength: 1
                   x-kubernetes-int-or-string: true
                 peerRouter:
-                  description: The next router outside.
+                  description: 'The upstream router: the default next hop in the external network.'
                   properties:
                     ip:
                       anyOf:
                         - format: ipv4
                         - format: ipv6
-                      description: 'Without it the whole peer is ignored. Example: 203.0.113.1'
+                      description: 'The upstream router''s IPv4 address. Without it, peerRouter is ignored. Example: 203.0.113.1'
                       x-kubernetes-int-or-string: true
                     ip6:
                       anyOf:
@@ -108,7 +108,7 @@ spec:
                       description: 'With routeExternal6: the IPv6 next hop, by default the external network''s IPv6 gateway. It may be link-local. ONOS has no such field. Example: 2001:db8:f::1'
                       x-kubernetes-int-or-string: true
                     mac:
-                      description: 'A unicast address. kvnet asks for it by ARP if it is left out. Example: 02:00:00:00:01:FE'
+                      description: 'The upstream router''s unicast MAC. If absent, kvnet resolves it by ARP. Example: 02:00:00:00:01:FE'
                       format: mac
                       x-kubernetes-int-or-string: true
                   type: object
@@ -145,10 +145,10 @@ spec:
               type: object
               x-kubernetes-preserve-unknown-fields: true
             status:
-              description: What kvnet says about the router.
+              description: The observed state of the router.
               properties:
                 conditions:
-                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  description: The condition Ready says whether the object works, and if not, why.
                   items:
                     properties:
                       lastTransitionTime:

@@ -40,7 +40,7 @@ type Config struct {
 // that is nil.
 func NewMetrics(r prometheus.Registerer) *prometheus.CounterVec {
 	m := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_unknown_connections_total",
-		Help: "Connections that a gateway did not know, by what came of the question whose they are."}, []string{"result"})
+		Help: "Recovery attempts for connections unknown to a gateway, by result."}, []string{"result"})
 	if r != nil {
 		r.MustRegister(m)
 	}

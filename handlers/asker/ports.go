@@ -89,7 +89,7 @@ func (x *ports) flush(ctx context.Context) {
 		err := x.config.Learner.OtherPortsChanged(ctx, router, func(old []model.OtherPort) []model.OtherPort { return after(old, list) })
 		if err != nil {
 			if ctx.Err() == nil {
-				x.failure.Do(func() { x.config.Logger.Warn("ports of connections are not stored yet", "error", err) })
+				x.failure.Do(func() { x.config.Logger.Warn("remapped SNAT ports are not stored yet", "error", err) })
 			}
 			continue
 		}

@@ -37,7 +37,7 @@ func (s segment) otherPort() model.OtherPort {
 	return model.OtherPort{VM: s.origin, Far: s.to, Port: s.far.Port()}
 }
 
-var errNoSegment = errors.New("the frame holds no segment of TCP")
+var errNoSegment = errors.New("the frame has no TCP segment")
 
 // parse reads a frame, of which the end may be missing.
 func parse(b []byte) (s segment, err error) {

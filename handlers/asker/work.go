@@ -326,7 +326,7 @@ func (w *work) send(p packet, site handlers.Site, frameOf func(segment) ([]byte,
 	}
 	if err != nil {
 		w.failure.Do(func() {
-			w.config.Logger.Warn("segment about an unknown connection not sent", "router", site.Router, "switch", p.sw, "error", err)
+			w.config.Logger.Warn("cannot send a connection recovery probe", "router", site.Router, "switch", p.sw, "error", err)
 		})
 	}
 }

@@ -39,7 +39,7 @@ type Config struct {
 // NewMetrics makes the counter of checks, and publishes it in r unless that is nil.
 func NewMetrics(r prometheus.Registerer) *prometheus.CounterVec {
 	m := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_member_checks_total",
-		Help: "Health checks of members of balancers, by how they ended."}, []string{"result"})
+		Help: "Health checks of load balancer members, by result."}, []string{"result"})
 	if r != nil {
 		r.MustRegister(m)
 	}

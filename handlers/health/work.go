@@ -242,7 +242,7 @@ func (w *work) excuse(r result) string {
 	case from != r.from:
 		return "its router has moved"
 	case sw == nil || !sw.Connected || sw.Silent:
-		return fmt.Sprintf("switch %s is not heard", r.from.Switch)
+		return fmt.Sprintf("switch %s is unresponsive", r.from.Switch)
 	case r.cutOff: // workers still reach the member, and would reset its connections if it were DOWN
 		return "its gateway reaches no worker through the tunnels"
 	}
@@ -314,7 +314,7 @@ func (w *work) store() {
 func (w *work) recorded(err error) {
 	w.storing = false
 	if err != nil && w.ctx.Err() == nil {
-		w.config.Logger.Warn("states of members of balancers not stored", "error", err)
+		w.config.Logger.Warn("cannot store the health of load balancer members", "error", err)
 	}
 	w.store()
 }

@@ -177,7 +177,7 @@ func TestWhatCannotBeCheckedIsNotDown(t *testing.T) {
 		w.find(second, errors.New("no answer"))
 		w.DB.SwitchDisconnected(0xa1, "a test")
 		w.expect("the switch is away for a moment", 2*time.Second, up(first), up(second))
-		w.expect("and longer", time.Second, unknown(first, "the switch is not connected"), unknown(second, "switch of:00000000000000a1 is not heard"))
+		w.expect("and longer", time.Second, unknown(first, "the switch is not connected"), unknown(second, "switch of:00000000000000a1 is unresponsive"))
 		w.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" })
 		w.expect("without a gateway", time.Second, unknown(first, "waits for gateway for router r1"), unknown(second, "waits for gateway for router r1"))
 		if n := testutil.ToFloat64(w.checker.config.Metrics.WithLabelValues(failed)); n != 0 {

@@ -148,7 +148,7 @@ func (p *Prober) askOthers(ctx context.Context, gateway *model.Node, out map[str
 		}
 		return
 	}
-	p.config.Logger.Warn("a gateway is not heard, and does not answer on the wire for all its routers", "gateway", gateway.Hostname, "served", served, "not_served", failed)
+	p.config.Logger.Warn("a gateway is unresponsive, and does not reply to probes for all its routers", "gateway", gateway.Hostname, "served", served, "not_served", failed)
 }
 
 // ask asks from one gateway and returns which questions were not answered. ok is false
@@ -188,7 +188,7 @@ func (p *Prober) ask(ctx context.Context, db state.Snapshot, asker *model.Node, 
 	}
 	if !wait(ctx, i.works, echoTimeout) {
 		if ctx.Err() == nil {
-			p.config.Logger.Warn("a gateway can't ask others: answers don't come to this server", "gateway", asker.Hostname)
+			p.config.Logger.Warn("a gateway cannot probe others: replies do not reach this server", "gateway", asker.Hostname)
 		}
 		return nil, false
 	}

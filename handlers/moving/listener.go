@@ -66,7 +66,7 @@ func (l *Listener) Run(ctx context.Context) error {
 			err := l.mover.Heard(store, x.mac, x.sw, x.port)
 			cancel()
 			if err != nil && ctx.Err() == nil {
-				l.log.Error("the new place of a VM is not stored", "port", x.mac, "error", err)
+				l.log.Error("cannot store the port binding of a migrated VM", "port", x.mac, "error", err)
 			}
 		case <-ctx.Done():
 			return nil

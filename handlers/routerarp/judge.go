@@ -93,10 +93,10 @@ func (w *work) learned(r result) {
 	p := r.probe
 	p.learning = false
 	if r.err == nil {
-		w.log.Info("MAC of a peer router learned", "router", p.router, "peer", p.target.ip, "mac", r.mac)
+		w.log.Info("learned the MAC of an upstream router", "router", p.router, "peer", p.target.ip, "mac", r.mac)
 		return
 	}
-	w.log.Warn("MAC of a peer router not stored", "router", p.router, "peer", p.target.ip, "mac", r.mac, "error", r.err)
+	w.log.Warn("cannot store the MAC of an upstream router", "router", p.router, "peer", p.target.ip, "mac", r.mac, "error", r.err)
 	if !p.ended && p.ready {
 		w.plan(p, time.Now().Add(learnAgain))
 	}

@@ -211,7 +211,7 @@ func (w *work) request(p *probe) bool {
 	frame := arp.Tagged(arp.RequestFrame(p.target.mac, p.target.snat, p.target.ip), p.target.vlan)
 	if err := w.config.Sender.PacketOut(ctx, p.target.sw, p.target.port, frame); err != nil {
 		if w.ctx.Err() == nil {
-			w.log.Warn("ARP request for a peer router not sent", "router", p.router, "peer", p.target.ip, "switch", p.target.sw, "error", err)
+			w.log.Warn("cannot send an ARP request to an upstream router", "router", p.router, "peer", p.target.ip, "switch", p.target.sw, "error", err)
 		}
 		return false
 	}

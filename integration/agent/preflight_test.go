@@ -103,7 +103,7 @@ func TestFailedChecksReachTheServerAndStopNoAgent(t *testing.T) {
 	s.waitComplete(s.nodes()...)
 	for node, a := range s.agents {
 		a.waitPage("/metrics", `kvnet_agent_task_failing{task="preflight"} 0`)
-		s.waitCheck(node, nil, 0, `ok +ovsdb-port +ovsdb-server listens`, `ok +openflow`, `ok +owner +Open vSwitch is kvnet's`, `ok +tls-files +the agent's`)
+		s.waitCheck(node, nil, 0, `ok +ovsdb-port +ovsdb-server listens`, `ok +openflow`, `ok +owner +Open vSwitch is managed by kvnet`, `ok +tls-files +the agent's`)
 	}
 }
 

@@ -144,7 +144,8 @@ func TestAWriteIsAcceptedAtEachLimitAndRefusedAtTenTimesThat(t *testing.T) {
 		}
 		a := l.send(http.MethodPut, path, last(c.objects(10*c.limit)))
 		named := slices.ContainsFunc(strings.Split(c.field, " × "), func(field string) bool { return strings.Contains(a.text, field) })
-		if a.status != http.StatusBadRequest || a.changes != 0 || !named || !strings.Contains(a.text, "at most") || len(a.text) > 200 {
+		statesLimit := strings.Contains(a.text, "the limit is") || strings.Contains(a.text, "at most")
+		if a.status != http.StatusBadRequest || a.changes != 0 || !named || !statesLimit || len(a.text) > 200 {
 			t.Errorf("ten times %s: status %d, %d changes: %.300s", c, a.status, a.changes, a.text)
 		}
 	}

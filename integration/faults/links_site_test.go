@@ -169,7 +169,7 @@ func (s linkSite) moves(v routedVM) (count int) {
 		log, err := os.ReadFile(server.LogFile())
 		s.must(err)
 		for line := range strings.Lines(string(log)) {
-			if strings.Contains(line, "router has another gateway") && strings.Contains(line, v.router) {
+			if strings.Contains(line, "router changed its gateway") && strings.Contains(line, v.router) {
 				count++
 			}
 		}

@@ -67,7 +67,7 @@ func (s linkSite) waitRepaired() {
 		}
 		err := s.Read(s.ctx, "/kvnet/v1/switches?leader=true", &report)
 		for _, sw := range report.Switches {
-			if strings.Contains(sw.LastError, "silent") {
+			if strings.Contains(sw.LastError, "unresponsive") {
 				err = fmt.Errorf("%s: %s", sw.ID, sw.LastError)
 			}
 		}

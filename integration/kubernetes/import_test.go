@@ -52,7 +52,7 @@ func TestAnImportFromONOSLeavesObjectsToKubernetes(t *testing.T) {
 	cmd := exec.CommandContext(w.ctx, binary, "import", "--url", "http://"+w.kvnet.REST, "--from", file, "--yes")
 	cmd.Env = append(os.Environ(), "KVNET_PASSWORD=rocks")
 	out, err := cmd.CombinedOutput()
-	for _, text := range []string{"Kvnet watches Kubernetes at https://", "Created:\n  network by-rest\n", "router router-1: peerRouter.mac is absent",
+	for _, text := range []string{"kvnet watches Kubernetes at https://", "Created:\n  network by-rest\n", "router router-1: peerRouter.mac is absent",
 		"Left out:\n  port 02:00:00:00:02:01: VM gone of Kubernetes"} {
 		if err != nil || !strings.Contains(string(out), text) {
 			t.Errorf("import: %v\n%s\nwant %q", err, out, text)

@@ -315,7 +315,7 @@ func aMigrationLogsNoConflict(n tenant) {
 	n.run(v.Migrate("w2"))
 	n.settled(v, "moved")
 	n.reachable("web")
-	n.neverLogged("two owners want different")
+	n.neverLogged("two owners have conflicting")
 }
 
 func aStoppedVMsFloatingIPIsNotReady(n tenant) {

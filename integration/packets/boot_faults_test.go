@@ -43,7 +43,7 @@ func TestWhatIsWrongWithAHostIsSaidAndMended(t *testing.T) {
 	b.WaitNode(ctx, "w3", "INIT", "br-int was not made by kvnet and has the datapath id of:0000000000000bad instead of "+lab.BridgeDPID("w3", lab.BrInt).String()+
 		", so the host is left alone: if the bridge is meant for kvnet, make that id the node's integrationBridge")
 	b.WaitNode(ctx, "w4", "DEVICE_CREATED", "bridge br-flt: port eth7: could not open network device eth7 (No such device)")
-	b.WaitNode(ctx, "w5", "INIT", "managementIp 192.0.2.14 is that of node w4 already")
+	b.WaitNode(ctx, "w5", "INIT", "managementIp 192.0.2.14 is already used by node w4")
 	wantColumn(t, ctx, b.Node("w3"), "interface", "mine", "options:peer", "other")
 	var answer struct {
 		Switches []struct{ Node, LastError string }

@@ -53,7 +53,7 @@ func TestBridgesOfATunnelNetworkComeAndGoWithIt(t *testing.T) {
 		return nil
 	})
 	b.WaitBridge(ctx, "w2", tenant, false)
-	b.WaitNode(ctx, "w1", "COMPLETE", fmt.Sprintf("bridge %s: it isn't wanted any more and stays because of port %s, which kvnet has not made", tenant, vm.Tap))
+	b.WaitNode(ctx, "w1", "COMPLETE", fmt.Sprintf("bridge %s: it is no longer needed, but is kept because of port %s, which kvnet did not create", tenant, vm.Tap))
 	vsctl(t, ctx, b.Node("w1"), "del-port", vm.Tap)
 	b.WaitBridge(ctx, "w1", tenant, false)
 	b.WaitNode(ctx, "w1", "COMPLETE", "")

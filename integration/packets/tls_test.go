@@ -160,7 +160,7 @@ func (w *tlsWorld) refusals(s *server.Server) (out []string) {
 		w.t.Fatal(err)
 	}
 	for line := range strings.Lines(string(log)) {
-		if strings.Contains(line, "over TLS refused") && strings.Contains(line, "unknown authority") {
+		if strings.Contains(line, "refused a switch's TLS connection") && strings.Contains(line, "unknown authority") {
 			out = append(out, line)
 		}
 	}

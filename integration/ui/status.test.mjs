@@ -27,7 +27,7 @@ const showsTexts = (locator, want) => eventually(async () => assert.deepEqual(aw
 
 test('a wrong password is refused, and a viewer gets in', async () => {
   await status.signIn('wrong');
-  await status.sees('the name or the password is wrong', page.getByRole('alert'));
+  await status.sees('wrong user name or password', page.getByRole('alert'));
   await status.picture('sign-in');
   await status.signIn();
   await status.sees('Live', page.locator('header'));

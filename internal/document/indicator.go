@@ -44,7 +44,7 @@ func unquoted(text []byte, from int, cause error) error {
 			if character[0] == '"' || character[0] == '\'' {
 				return Errorf(at, "text follows the closing %s: put quotes around the whole value", character)
 			}
-			return Errorf(at, "a text that starts with %s needs quotes, because YAML takes that character for syntax", character)
+			return Errorf(at, "a string that starts with %s needs quotes, because YAML takes that character for syntax", character)
 		}
 		if suspects++; suspects == maxSuspects {
 			break

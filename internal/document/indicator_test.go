@@ -25,7 +25,7 @@ func TestATextThatStartsWithAnIndicatorIsToldToUseQuotes(t *testing.T) {
 			mistake := fmt.Sprintf(form, text)
 			// The mistake is repeated, and the first is reported.
 			file := before + mistake + "\nz" + mistake + "\n"
-			want := fmt.Sprintf("line %d: a text that starts with %c needs quotes", 6+strings.Count(form, "\n"), text[0])
+			want := fmt.Sprintf("line %d: a string that starts with %c needs quotes", 6+strings.Count(form, "\n"), text[0])
 			if _, err := document.Parse([]byte(file)); err == nil || !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("%q: %v; want %s", mistake, err, want)
 			}

@@ -77,7 +77,7 @@ func (p *jsonParser) token() (json.Token, error) {
 	if strings.ContainsRune(s, utf8.RuneError) {
 		raw := bytes.ToLower(p.text[from:p.offset])
 		if strings.Count(s, "\uFFFD") > bytes.Count(raw, []byte("\uFFFD"))+bytes.Count(raw, []byte(`\ufffd`)) {
-			return nil, Errorf(p.line, "a text has half of a surrogate pair, which is not a character")
+			return nil, Errorf(p.line, "a string has half of a surrogate pair, which is not a character")
 		}
 	}
 	return t, nil

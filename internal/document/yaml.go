@@ -96,7 +96,7 @@ func explain(text []byte, err error) error {
 	message := quote.Short(m[2])
 	if name := undefined.FindStringSubmatch(m[2]); name != nil {
 		line = lineAt(text, max(bytes.Index(text, []byte("*"+name[1])), 0))
-		return Errorf(line, "*%s is an alias without an anchor: quote a text that starts with *", quote.Short(name[1]))
+		return Errorf(line, "*%s is an alias without an anchor: quote a string that starts with *", quote.Short(name[1]))
 	}
 	if structural.MatchString(message) {
 		line++
@@ -126,7 +126,7 @@ func explain(text []byte, err error) error {
 	}
 	switch {
 	case strings.Contains(message, "mapping values are not allowed"):
-		message += `: check the indentation, and quote a text that contains ": "`
+		message += `: check the indentation, and quote a string that contains ": "`
 	case strings.Contains(message, "found unexpected end of stream"):
 		message += ": a quote is not closed"
 	}
@@ -210,7 +210,7 @@ func (c *converter) value(y *yaml.Node, depth int) (*Node, error) {
 	n, tag := &Node{Line: y.Line}, y.ShortTag()
 	switch {
 	case !strings.HasPrefix(tag, "!!"):
-		return nil, Errorf(y.Line, "the tag %q is not supported: quote a text that starts with !", quote.Short(tag))
+		return nil, Errorf(y.Line, "the tag %q is not supported: quote a string that starts with !", quote.Short(tag))
 	case y.Kind != yaml.ScalarNode && depth == MaxDepth:
 		return nil, tooDeep(y.Line)
 	case y.Kind == yaml.MappingNode:
@@ -259,7 +259,7 @@ func (c *converter) fields(n *Node, y *yaml.Node, depth int) error {
 			key = key.Alias
 		}
 		if key.Kind != yaml.ScalarNode {
-			return Errorf(line, "a field's name must be a text; is a {{ template }} left unfilled?")
+			return Errorf(line, "a field's name must be a string; is a {{ template }} left unfilled?")
 		}
 		if err := cmp.Or(checkEdges(key), seen.add(key.Value, line), c.count(line, size{text: len(key.Value)})); err != nil {
 			return err

@@ -19,7 +19,7 @@ type Files struct{ Cert, Key, CA string }
 // the settings of one side. what names the peers, as in "switches".
 func (f Files) Follow(what string, log *slog.Logger, settings func(tls.Certificate, *x509.CertPool) *tls.Config) (*reread.Value[*tls.Config], error) {
 	if f.Cert == "" || f.Key == "" || f.CA == "" {
-		return nil, errors.New("TLS for " + what + " needs a certificate, its key and an authority")
+		return nil, errors.New("TLS for " + what + " needs a certificate, its key and a CA")
 	}
 	load := func() (*tls.Config, error) {
 		pair, err := KeyPair(f.Cert, f.Key)
@@ -56,7 +56,7 @@ func CertPool(file string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s: there is no certificate of an authority in it (PEM)", file)
+		return nil, fmt.Errorf("%s: it contains no CA certificate (PEM)", file)
 	}
 	return pool, nil
 }

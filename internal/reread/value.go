@@ -58,14 +58,14 @@ func (v *Value[T]) Get() T {
 	if err == nil && !now.same(v.current.Load().of) && !now.same(v.failed) {
 		if err = v.read(now); err == nil {
 			v.failed, v.logged = nil, ""
-			v.log.Info(v.what+" was read again", "files", v.paths)
+			v.log.Info(v.what+" was reloaded", "files", v.paths)
 		} else {
 			v.failed = now
 		}
 	}
 	if err != nil && err.Error() != v.logged {
 		v.logged = err.Error()
-		v.log.Error(v.what+" can't be used as it is now, the former one stays", "error", err)
+		v.log.Error(v.what+" cannot be reloaded; keeping the previous version", "error", err)
 	}
 	return v.current.Load().value
 }

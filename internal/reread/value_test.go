@@ -56,7 +56,7 @@ func TestFilesThatFitCountAndOthersLeaveTheFormerValue(t *testing.T) {
 				t.Errorf("%q, want %q", got, value)
 			}
 		}
-		if e, n := strings.Count(log.String(), "level=ERROR"), strings.Count(log.String(), "read again"); e != errors || n != news {
+		if e, n := strings.Count(log.String(), "level=ERROR"), strings.Count(log.String(), "was reloaded"); e != errors || n != news {
 			t.Errorf("%d errors and %d times read again, want %d and %d:\n%s", e, n, errors, news, log.String())
 		}
 	}

@@ -11,10 +11,9 @@ import (
 // AdoptReport is the answer of POST /kvnet/v1/adopt.
 type AdoptReport struct {
 	Switches []AdoptView `json:"switches" validate:"required"`
-	// Waiting says whose rules are not whole yet, and so not among those that
-	// are added.
+	// The owners with missing dependencies, whose rules are not added yet.
 	Waiting []WaitingView `json:"waiting" validate:"required"`
-	// Warnings say which VMs lose their traffic, and which bridges are left out.
+	// The VMs that would lose connectivity, and the bridges that are skipped.
 	Warnings []string `json:"warnings,omitempty"`
 } // @name AdoptionReport
 
@@ -27,18 +26,17 @@ type AdoptView struct {
 	Removed  int    `json:"removed" validate:"required"`
 	Groups   int    `json:"groups" validate:"required"`
 	Added    int    `json:"added" validate:"required"`
-	// RemovedRules are the rules that are removed.
+	// The rules that are removed.
 	RemovedRules []RemovedRule `json:"removedRules" validate:"required"`
-	// Error says why nothing, or not everything, was done; empty: all is well.
+	// Why the adoption failed or is incomplete; empty on success.
 	Error string `json:"error" validate:"required"`
 } // @name AdoptedSwitch
 
 // RemovedRule is a rule that an adoption removes.
 type RemovedRule struct {
-	// Rule is the rule as ovs-ofctl writes it.
+	// The rule in ovs-ofctl syntax.
 	Rule string `json:"rule" validate:"required"`
-	// Unsupported says what the rule is for, if kvnet has no handler for that; empty: it
-	// has one.
+	// The rule's purpose if kvnet does not support it; otherwise empty.
 	Unsupported string `json:"unsupported" validate:"required"`
 } // @name RemovedRule
 

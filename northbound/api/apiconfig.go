@@ -7,23 +7,26 @@ import (
 // APIConfig is ONOS's form of the configuration of the Kubernetes API. The
 // state is written and never read.
 type APIConfig struct {
-	Scheme    *string `json:"scheme" validate:"required,oneof=HTTP HTTPS" example:"HTTPS"`
+	// The protocol of the API server.
+	Scheme *string `json:"scheme" validate:"required,oneof=HTTP HTTPS" example:"HTTPS"`
+	// The address of the API server.
 	IPAddress *string `json:"ipAddress" validate:"required,address" example:"192.0.2.250" format:"ip"`
-	Port      *int32  `json:"port" validate:"required" example:"6443" minimum:"1" maximum:"65535"`
-	// Written, never read.
+	// The TCP port of the API server.
+	Port *int32 `json:"port" validate:"required" example:"6443" minimum:"1" maximum:"65535"`
+	// The current state. Read-only.
 	State        *string `json:"state" read:"-" readonly:"true" enums:"CONNECTED,DISCONNECTED" example:"DISCONNECTED"`
 	DatacenterID *string `json:"datacenterId" example:"one" extensions:"x-nullable"` // null if unset, as in ONOS
 	ClusterID    *string `json:"clusterId" example:"one" extensions:"x-nullable"`
-	// HTTPS needs the three certificates and keys, unless a token takes the place of
-	// the client's. They are base64 of PEM.
-	CACertData     *string `json:"caCertData,omitempty" example:"LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0t"`
+	// The CA certificate, as base64 of PEM. HTTPS needs it, and either a token or a client certificate and key.
+	CACertData *string `json:"caCertData,omitempty" example:"LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0t"`
+	// The client certificate, as base64 of PEM.
 	ClientCertData *string `json:"clientCertData,omitempty" example:"LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0t"`
-	// Read, never shown.
+	// A credential. It is write-only.
 	ClientKeyData *string `json:"clientKeyData,omitempty" example:"LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0t"`
-	// Read, never shown.
+	// A credential. It is write-only.
 	Token       *string `json:"token,omitempty" example:""`
 	ServiceFQDN *string `json:"serviceFqdn,omitempty" example:"kubernetes.example.org"`
-	// A name of the API server. It is looked up once, when the configuration is stored.
+	// The DNS name of the API server. It is resolved once, when the configuration is stored.
 	APIServerFQDN *string `json:"apiServerFqdn,omitempty" example:""`
 	ControllerIP  *string `json:"controllerIp,omitempty" validate:"omitempty,address" example:"192.0.2.251" format:"ip"`
 } // @name KubevirtApiConfig
@@ -59,7 +62,7 @@ func (a *APIConfig) checkCredentials(f *model.Faults) {
 	}{{"caCertData", a.CACertData}, {"clientCertData", a.ClientCertData}, {"clientKeyData", a.ClientKeyData}} {
 		switch {
 		case p.value == nil:
-			f.Add("%s is required in %s for the scheme HTTPS, unless a token takes the place of the client certificate", p.name, a.Entity())
+			f.Add("%s is required in %s for the scheme HTTPS, unless a token replaces the client certificate", p.name, a.Entity())
 		case *p.value == "":
 			f.Add("%s is empty: API Config %s cannot be null", p.name, p.name)
 		}

@@ -85,7 +85,7 @@ func jsonKind(raw json.RawMessage) string {
 	case '[':
 		return "an array"
 	case '"':
-		return "a text"
+		return "a string"
 	case 't', 'f':
 		return "a boolean"
 	case 'n':

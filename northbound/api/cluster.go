@@ -5,22 +5,19 @@ import "kvnet/model"
 // Member is a server of the cluster in the answer of GET /kvnet/v1/members.
 type Member struct {
 	Name string `json:"name"`
-	// Address is host:port of its gossip; empty if this server has not met it.
+	// The member's gossip address as host:port; empty if this server has never seen it.
 	Address string `json:"address"`
-	// State is alive, failed (it doesn't answer) or left (it was stopped).
+	// alive, failed (unresponsive) or left (stopped).
 	State  string `json:"state"`
 	Leader bool   `json:"leader"`
-	// Voter is false for a server that has not caught up yet, or is not among the
-	// members of the store.
+	// False if the server has not caught up yet, or is not a member of the store.
 	Voter bool `json:"voter"`
-	// Term is the newest term that the member knows; absent while it doesn't say so.
+	// The newest term that the member knows; absent if unknown.
 	Term    *uint32 `json:"term,omitempty"`
 	Version string  `json:"version"`
-	// Lag is by how many revisions of the store the member's snapshot is behind;
-	// absent while it doesn't say so.
+	// The number of store revisions that the member is behind; absent if unknown.
 	Lag *int64 `json:"lag,omitempty"`
-	// Switches is the number of switches that are connected to it; absent while it
-	// doesn't say so.
+	// The number of switches connected to the member; absent if unknown.
 	Switches *int `json:"switches,omitempty"`
 } // @name rest.Member
 
@@ -28,11 +25,11 @@ type Member struct {
 type GatewayView struct {
 	Hostname string `json:"hostname" validate:"required" example:"gateway-1"`
 	State    string `json:"state" validate:"required" enums:"PRE_ON_BOARD,ON_BOARDED,INIT,DEVICE_CREATED,COMPLETE,INCOMPLETE" example:"COMPLETE"`
-	// Drained says whether routers leave the gateway and none come to it.
+	// Whether the gateway is drained.
 	Drained bool `json:"drained" validate:"required" example:"false"`
-	// Routers are those that it serves, by name.
+	// The names of the routers on the gateway.
 	Routers []string `json:"routers" validate:"required" example:"r1"`
-	// RunVMs says that it is a worker too. It is absent for a dedicated gateway.
+	// True if the node is also a worker. Absent for a dedicated gateway.
 	RunVMs bool `json:"runVMs,omitempty" example:"true"`
 } // @name Gateway
 

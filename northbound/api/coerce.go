@@ -32,7 +32,7 @@ func (d *decoder) text(raw json.RawMessage, path string) (string, bool) {
 	case 't', 'f':
 		return string(raw), true
 	case '{', '[':
-		d.Add("%s is %s, a text is needed", path, jsonKind(raw))
+		d.Add("%s is %s, a string is needed", path, jsonKind(raw))
 		return "", false
 	}
 	s := numberText(string(raw))

@@ -191,7 +191,7 @@ func (d *decoder) hasType(raw json.RawMessage, t reflect.Type, path string) bool
 		d.each(raw, path, func(x json.RawMessage, path string) { d.hasType(x, t.Elem(), path) })
 		return len(d.Faults) == before
 	case reflect.String:
-		ok, needed = raw[0] == '"', "a text"
+		ok, needed = raw[0] == '"', "a string"
 	case reflect.Bool:
 		ok, needed = raw[0] == 't' || raw[0] == 'f', "true or false"
 	case reflect.Int32:
@@ -232,7 +232,7 @@ func (d *decoder) value(raw json.RawMessage, v reflect.Value, path string, addre
 	case *[]string:
 		d.each(raw, path, func(x json.RawMessage, path string) {
 			if isNull(x) && !addresses {
-				d.Add("%s is null, a text is needed", path)
+				d.Add("%s is null, a string is needed", path)
 				return
 			}
 			if s, ok := d.text(x, path); ok {

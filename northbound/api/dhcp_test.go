@@ -37,20 +37,20 @@ func TestBadDHCPOptionsAreRefusedWithFieldAndCause(t *testing.T) {
 	label := strings.Repeat("a", 63)
 	for options, want := range map[string]string{
 		`true`:                                      "dhcpOptions is a boolean, an object is needed",
-		`{"hostName":"vm1"}`:                        "dhcpOptions.hostName is a text, true or false is needed",
+		`{"hostName":"vm1"}`:                        "dhcpOptions.hostName is a string, true or false is needed",
 		`{"domainName":"a;reboot"}`:                 `dhcpOptions.domainName "a;reboot" is not a domain name: only ASCII letters`,
 		`{"domainName":"a.test."}`:                  "ends with a dot",
 		`{"domainName":"-a.test"}`:                  "a label begins or ends with a hyphen",
-		`{"domainName":"a` + label + `"}`:           "a label has 64 bytes, of at most 63",
-		`{"searchDomains":"a.test"}`:                "dhcpOptions.searchDomains is a text, an array is needed",
-		`{"searchDomains":["a",5]}`:                 "dhcpOptions.searchDomains[1] is a number, a text is needed",
+		`{"domainName":"a` + label + `"}`:           "a label has 64 bytes, but the limit is 63",
+		`{"searchDomains":"a.test"}`:                "dhcpOptions.searchDomains is a string, an array is needed",
+		`{"searchDomains":["a",5]}`:                 "dhcpOptions.searchDomains[1] is a number, a string is needed",
 		`{"searchDomains":["a",""]}`:                `dhcpOptions.searchDomains[1] "" is not a domain name: it is empty`,
-		`{"searchDomains":` + times(4, label) + `}`: "dhcpOptions.searchDomains takes 260 bytes in a lease, of at most 255",
+		`{"searchDomains":` + times(4, label) + `}`: "dhcpOptions.searchDomains takes 260 bytes in a lease, but the limit is 255",
 		`{"ntpServers":["pool.ntp.test"]}`:          "dhcpOptions.ntpServers[0]",
 		`{"ntpServers":["2001:db8::1"]}`:            "dhcpOptions.ntpServers[0] 2001:db8::1 is not a unicast IPv4 address",
 		`{"bootServer":"255.255.255.255"}`:          "dhcpOptions.bootServer 255.255.255.255 is not a unicast IPv4 address",
 		`{"bootFile":"a\nb"}`:                       "not printable ASCII",
-		`{"bootFile":"aa` + label + label + `"}`:    "dhcpOptions.bootFile has 128 bytes, of at most 127",
+		`{"bootFile":"aa` + label + label + `"}`:    "dhcpOptions.bootFile has 128 bytes, but the limit is 127",
 	} {
 		if _, err := Decode[Network](networkWithOptions(options)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", options, err, want)

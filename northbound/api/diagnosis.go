@@ -53,7 +53,7 @@ type Step struct {
 	// It is absent for a hop.
 	Table *uint8 `json:"table,omitempty" example:"31"`
 	Owner string `json:"owner,omitempty" example:"snat/r1"`
-	// The rule as ovs-ofctl writes it.
+	// The rule in ovs-ofctl syntax.
 	Rule string `json:"rule,omitempty"`
 	Does string `json:"does" validate:"required" example:"changes the source to 172.16.0.100:40000"`
 	// The step only leads to the next table.
@@ -122,7 +122,7 @@ type PastEvent struct {
 type Internals struct {
 	Name    string `json:"name" validate:"required"`
 	Version string `json:"version" validate:"required"`
-	// Settings name the files of secrets, and hold none.
+	// The server's settings. Secrets appear only as file names.
 	Settings []Detail `json:"settings,omitempty"`
 	// The end of the log.
 	Log        string `json:"log" validate:"required"`

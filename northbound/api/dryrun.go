@@ -50,7 +50,7 @@ func ReadDryRun(body []byte) ([]WriteRequest, error) {
 	requests := make([]WriteRequest, len(items))
 	for i, item := range items {
 		if json.Unmarshal(item, &requests[i]) != nil {
-			return nil, invalid("requests[%d] %s is not an object with the texts method and path", i, model.Shown(string(item)))
+			return nil, invalid("requests[%d] %s is not an object with the strings method and path", i, model.Shown(string(item)))
 		}
 	}
 	return requests, nil

@@ -6,16 +6,19 @@ import (
 
 // FloatingIP is ONOS's form of a floating IP.
 type FloatingIP struct {
+	// The unique id of the floating IP.
 	ID *string `json:"id" validate:"required,key" example:"fip-1" minLength:"1" maxLength:"4096"`
-	// The router behind which the VM or the load balancer is.
+	// The router of the VM's or load balancer's network.
 	RouterName *string `json:"routerName" validate:"required" example:"edge"`
-	// The networkId of the network outside.
+	// The networkId of the external network.
 	NetworkName *string `json:"networkName" validate:"required" example:"outside"`
-	// The address outside.
+	// The external address.
 	FloatingIP *string `json:"floatingIp" validate:"required,host" example:"203.0.113.20" format:"ip"`
-	PodName    *string `json:"podName,omitempty" example:"virt-launcher-vm1" wide:"POD"`
-	VMName     *string `json:"vmName,omitempty" example:"vm1"`
-	// The address of the VM, or of a load balancer, that the floating IP leads to.
+	// The name of the VM's pod. It does not affect forwarding.
+	PodName *string `json:"podName,omitempty" example:"virt-launcher-vm1" wide:"POD"`
+	// The VM that has fixedIp. Omit it for a load balancer.
+	VMName *string `json:"vmName,omitempty" example:"vm1"`
+	// The address of the VM, or the VIP of the load balancer, that the floating IP forwards to.
 	FixedIP *string `json:"fixedIp,omitempty" validate:"omitempty,host" example:"192.0.2.10" format:"ip"`
 	// Forward only the ports of the load balancer at fixedIp. Floating IPs of one router that all set this may have the same address,
 	// also the router's external one. A port goes to the oldest that wants it. ONOS has no such field.

@@ -16,9 +16,9 @@ type FlowsReport struct {
 type FlowView struct {
 	Switch string `json:"switch" validate:"required"`
 	Owner  string `json:"owner" validate:"required"`
-	// Rule is the rule as ovs-ofctl writes it.
+	// The rule in ovs-ofctl syntax.
 	Rule string `json:"rule" validate:"required"`
-	// State is installed, pending, refused or conflict; Reason says more.
+	// installed, pending, refused or conflict; see reason for details.
 	State  string `json:"state" validate:"required" enums:"installed,pending,refused,conflict"`
 	Reason string `json:"reason" validate:"required"`
 } // @name Flow
@@ -40,27 +40,27 @@ type SwitchView struct {
 	Groups     int        `json:"groups" validate:"required"`
 	LastError  string     `json:"lastError" validate:"required"`
 	Connected  bool       `json:"connected" validate:"required"`
-	// TLS says whether the switch is connected over TLS.
+	// Whether the switch is connected over TLS.
 	TLS bool `json:"tls" validate:"required"`
-	// Bridge is its name on the node, if a node names it.
+	// The name of the bridge, if it belongs to a known node.
 	Bridge string `json:"bridge,omitempty"`
 } // @name Switch
 
 // KubernetesReport is the answer of GET /kvnet/v1/kubernetes.
 type KubernetesReport struct {
-	// The URL of the API server; empty if nobody has told where one is.
+	// The URL of the API server; empty if none is configured.
 	Server string `json:"server" validate:"required" example:"https://192.0.2.250:6443"`
-	// Whether it can be read. While it can't, what came from there stays as it is.
+	// Whether the API server is reachable. While it is not, the last known objects are kept.
 	Connected bool `json:"connected" validate:"required"`
 	// Why it can't be read.
 	Reason string `json:"reason" validate:"required" example:""`
-	// What objects of Kubernetes want and can't have, and what doesn't fit about them.
+	// Errors and warnings about Kubernetes objects.
 	Refused []RefusedView `json:"refused" validate:"required"`
 } // @name Kubernetes
 
 // RefusedView is something that Kubernetes wants and can't have.
 type RefusedView struct {
-	// The object of Kubernetes, or what it wants.
+	// The Kubernetes object, or the kvnet object that it defines.
 	Object string `json:"object" validate:"required" example:"VirtualRouter edge"`
 	Reason string `json:"reason" validate:"required" example:"spec: mac is required in KubevirtRouter"`
 	// Whether the entry is only a warning, which does not keep the object from taking effect.
@@ -80,7 +80,7 @@ type Story struct {
 	Origin string `json:"origin" validate:"required" example:"REST"`
 	// The status: what kvnet has chosen or observed, and related objects.
 	Decided []Detail `json:"decided,omitempty"`
-	// What of the object has no effect.
+	// The settings of the object that have no effect.
 	Warnings []string      `json:"warnings,omitempty"`
 	Waiting  []WaitingView `json:"waiting,omitempty"`
 	Flows    []FlowView    `json:"flows,omitempty"`

@@ -5,9 +5,9 @@ import "kvnet/model"
 // ObjectSummary is one line about an object, for people.
 type ObjectSummary struct {
 	Kind model.Kind `json:"kind" validate:"required" swaggertype:"string" enums:"router,network,port,floating-ip,security-group,loadbalancer,node" example:"port"`
-	// What describe takes: the name or id; of a port the MAC.
+	// The key for describe: the name or id; for a port, its MAC.
 	Key string `json:"key" validate:"required" example:"fa:16:3e:00:00:01"`
-	// The key; of a port the name of its VM.
+	// The display name: the key; for a port, the name of its VM.
 	Name      string   `json:"name" validate:"required" example:"blue/web-1"`
 	Addresses []string `json:"addresses,omitempty" example:"10.1.0.10"`
 	Details   []string `json:"details,omitempty" example:"on worker-1"`
@@ -43,7 +43,7 @@ type Vertex struct {
 	Object *ObjectSummary `json:"object,omitempty"`
 	// The object is the external network of a router in the graph.
 	External bool `json:"external,omitempty"`
-	// The floating IPs that lead to the object.
+	// The floating IPs that forward to the object.
 	FloatingIPs []string `json:"floatingIps,omitempty" example:"203.0.113.20"`
 	Omitted     *Omitted `json:"omitted,omitempty"`
 } // @name Vertex

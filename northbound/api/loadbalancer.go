@@ -9,20 +9,23 @@ import (
 
 // LoadBalancer is ONOS's form of a load balancer.
 type LoadBalancer struct {
+	// The unique name of the load balancer.
 	Name *string `json:"name" validate:"required,key" example:"web" minLength:"1" maxLength:"4096"`
-	// The virtual address, at which the VMs are reached.
+	// The virtual IP address that clients connect to.
 	VIP *string `json:"vip" validate:"required,host" example:"192.0.2.100" format:"ip"`
 	// Adds IPv6: an address in the network's cidr6, or "auto" for cidr6 followed by vip. Members serve it at their ports' IPv6 addresses. ONOS has no such field.
 	VIP6 *string `json:"vip6,omitempty" read:"exact" validate:"omitempty,hostorauto" example:"2001:db8::100" format:"ip" extensions:"x-or-auto" onos:"-"`
 	// Responses repeat vip6 here if kvnet derived it. A request in which both are equal keeps it derived. ONOS has no such field.
 	DerivedIP6 *string `json:"derivedIp6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::c000:2f0" format:"ip" onos:"-"`
 	// The networkId of the network that the VIP is in.
-	NetworkID   *string `json:"networkId" validate:"required" example:"net-1"`
+	NetworkID *string `json:"networkId" validate:"required" example:"net-1"`
+	// Free text for your own use.
 	Description *string `json:"description,omitempty" example:"the shop"`
-	// The addresses of the VMs that serve.
-	Members []string           `json:"members,omitempty" validate:"dive,host" example:"192.0.2.11,192.0.2.12" format:"ip"`
-	Rules   []LoadBalancerRule `json:"rules,omitempty" validate:"dive"`
-	// For how many seconds after its last packet a client keeps its member. Absent or 0: each connection gets a member of its own. ONOS has no such field.
+	// The addresses of the backend VMs.
+	Members []string `json:"members,omitempty" validate:"dive,host" example:"192.0.2.11,192.0.2.12" format:"ip"`
+	// The protocols and ports that are balanced.
+	Rules []LoadBalancerRule `json:"rules,omitempty" validate:"dive"`
+	// The seconds after its last packet for which a client keeps its member. Absent or 0: each connection is balanced separately. ONOS has no such field.
 	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535" onos:"-" wide:"AFFINITY"`
 	// How the members are checked. Absent: they are not. ONOS has no such field.
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty" onos:"-"`
@@ -30,31 +33,31 @@ type LoadBalancer struct {
 	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24" format:"cidr" onos:"-" restricts:"true"`
 	// Members see clients in their own tunnel network with their addresses, and workers balance those connections. Absent or false: they see the gateway address. ONOS has no such field.
 	PreserveClientAddress *bool `json:"preserveClientAddress,omitempty" example:"true" onos:"-"`
-	// What the checks say of each member, if there is a healthCheck. It is not read in requests.
+	// The health of each member, if there is a healthCheck. Read-only.
 	MemberStates []MemberState `json:"memberStates,omitempty" read:"-" readonly:"true"`
 } // @name KubevirtLoadBalancer
 
 // LoadBalancerRule is a protocol with its ports. ONOS keeps ports for TCP and
 // UDP only.
 type LoadBalancerRule struct {
-	// TCP, UDP or ICMP, in any case of letters. Rules of other protocols are stored
-	// and have no effect.
+	// TCP, UDP or ICMP, case-insensitive. Rules of other protocols are stored but have no effect.
 	Protocol *string `json:"protocol" example:"TCP"`
-	// TCP and UDP need both ports; other protocols have none.
+	// The last port of the range. TCP and UDP need both ends; other protocols have no ports.
 	PortMax *int32 `json:"portRangeMax,omitempty" example:"80" minimum:"1" maximum:"65535"`
+	// The first port of the range.
 	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"1" maximum:"65535"`
-	// The port of the members, if it is another one. Only TCP and UDP have it, and only if portRangeMin is portRangeMax. ONOS has no such field.
+	// The port on the members, if it differs. Only for TCP and UDP rules with a single port. ONOS has no such field.
 	TargetPort *int32 `json:"targetPort,omitempty" example:"8080" minimum:"1" maximum:"65535" onos:"-"`
 } // @name KubevirtLoadBalancerRule
 
 // HealthCheck says how the members of a load balancer are checked. A member that is DOWN gets no
 // new connections, unless all are.
 type HealthCheck struct {
-	// TCP: the member takes a connection. HTTP: it answers a GET with a status from 200 to 399. PING: it answers a ping.
+	// TCP: the member accepts a connection. HTTP: it responds to a GET with a status from 200 to 399. PING: it replies to a ping.
 	Type *string `json:"type" validate:"required,oneof=TCP HTTP PING" example:"HTTP"`
-	// The port of the members that is checked, by default that of the first rule for TCP.
+	// The member port to check, by default that of the first TCP rule.
 	Port *int32 `json:"port,omitempty" example:"8080" minimum:"1" maximum:"65535"`
-	// What HTTP asks for, by default /.
+	// The path of the HTTP request, by default /.
 	Path *string `json:"path,omitempty" example:"/healthy" minLength:"1" maxLength:"2048"`
 	// The seconds from one check of a member to the next, by default 5.
 	Interval *int32 `json:"interval,omitempty" example:"5" minimum:"1" maximum:"3600"`
@@ -62,14 +65,15 @@ type HealthCheck struct {
 	Timeout *int32 `json:"timeout,omitempty" example:"2" minimum:"1" maximum:"60"`
 	// How many checks in a row have to fail until a member is DOWN, by default 3.
 	UnhealthyAfter *int32 `json:"unhealthyAfter,omitempty" example:"3" minimum:"1" maximum:"100"`
-	// How many have to succeed until it is UP again, by default 2.
+	// The consecutive successful checks after which a member is UP again, by default 2.
 	HealthyAfter *int32 `json:"healthyAfter,omitempty" example:"2" minimum:"1" maximum:"100"`
 } // @name KubevirtHealthCheck
 
 // MemberState is what health checks say of a member of a load balancer.
 type MemberState struct {
+	// The address of the member.
 	IP *string `json:"ipAddress" validate:"required" example:"192.0.2.11" format:"ip"`
-	// UNKNOWN: it could not be checked, which takes no connections away from it.
+	// UNKNOWN means that the member could not be checked, which does not take it out of service.
 	State *string `json:"state" validate:"required" enums:"UP,DOWN,UNKNOWN" example:"DOWN"`
 	// Why it is not UP.
 	Reason *string `json:"reason,omitempty" example:"connection refused"`

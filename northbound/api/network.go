@@ -8,27 +8,34 @@ import (
 
 // Network is ONOS's form of a network.
 type Network struct {
+	// The unique id, by which other objects refer to the network.
 	NetworkID *string `json:"networkId" validate:"required,key" example:"net-1" minLength:"1" maxLength:"4096"`
-	Type      *string `json:"type" validate:"required,oneof=VXLAN GRE GENEVE STT FLAT VLAN" example:"VXLAN"`
-	Name      *string `json:"name" validate:"required" example:"net-1"`
-	// Should be positive.
+	// VXLAN, GRE and GENEVE are tunnel networks; FLAT and VLAN use a physical network. STT does not work between nodes.
+	Type *string `json:"type" validate:"required,oneof=VXLAN GRE GENEVE STT FLAT VLAN" example:"VXLAN"`
+	// The name of the network.
+	Name *string `json:"name" validate:"required" example:"net-1"`
+	// The MTU that DHCP announces to VMs. It should be positive.
 	MTU *int32 `json:"mtu" validate:"required" example:"1450" format:"int32"`
-	// Should be in cidr.
-	GatewayIP    *string `json:"gatewayIp" validate:"required,address" example:"192.0.2.1" format:"ip"`
-	DefaultRoute *bool   `json:"defaultRoute" validate:"required" example:"true"`
-	CIDR         *string `json:"cidr" validate:"required,network" example:"192.0.2.0/24" format:"cidr"`
+	// The gateway address of the VMs. It should be in cidr.
+	GatewayIP *string `json:"gatewayIp" validate:"required,address" example:"192.0.2.1" format:"ip"`
+	// Whether VMs get the gateway as their default route.
+	DefaultRoute *bool `json:"defaultRoute" validate:"required" example:"true"`
+	// The network's IPv4 prefix.
+	CIDR *string `json:"cidr" validate:"required,network" example:"192.0.2.0/24" format:"cidr"`
 	// Adds IPv6: a /64, or "auto", which keeps the stored prefix or chooses a unique local one. ONOS has no such field.
 	CIDR6 *string `json:"cidr6,omitempty" read:"exact" validate:"omitempty,networkorauto" example:"2001:db8::/64" format:"cidr" extensions:"x-or-auto" onos:"-"`
 	// The IPv6 gateway, by default the first address of cidr6. With ipv6Mode External it may be link-local. ONOS has no such field.
 	GatewayIP6 *string `json:"gatewayIp6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::1" format:"ip" onos:"-"`
 	// How VMs get their IPv6 addresses, by default DHCPv6. With External, the router of a FLAT or VLAN network advertises cidr6. ONOS has no such field.
 	IPv6Mode *string `json:"ipv6Mode,omitempty" read:"exact" validate:"omitempty,oneof=DHCPv6 SLAAC External" example:"DHCPv6" onos:"-"`
-	// What tells networks apart on the wire: 1 to 16777215 for VXLAN, GRE, GENEVE and
-	// STT, the VLAN id (1 to 4094) for VLAN; these types need it. FLAT has none.
-	SegmentID  *string     `json:"segmentId,omitempty" example:"100" format:"number"`
+	// The tunnel id (1 to 16777215) for VXLAN, GRE, GENEVE and STT, or the VLAN id (1 to 4094) for VLAN. Required except for FLAT, which has none.
+	SegmentID *string `json:"segmentId,omitempty" example:"100" format:"number"`
+	// Static routes that are announced to VMs.
 	HostRoutes []HostRoute `json:"hostRoutes,omitempty" validate:"dive"`
-	IPPool     *IPPool     `json:"ipPool" validate:"required"`
-	DNSes      []string    `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip"`
+	// The range from which kvnet allocates addresses.
+	IPPool *IPPool `json:"ipPool" validate:"required"`
+	// The DNS servers that are announced to VMs.
+	DNSes []string `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip"`
 	// The limits of each port that has none of its own. ONOS has no such field.
 	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`
 	// For FLAT and VLAN: the entry of the nodes' phyIntfs that carries the network. If absent, each node uses the entry with the network's id or name, else its only candidate. ONOS has no such field.
@@ -39,21 +46,25 @@ type Network struct {
 	DedicatedBridge *bool `json:"dedicatedBridge,omitempty" read:"exact" example:"true" onos:"-" wide:"DEDICATED-BRIDGE"`
 	// With false, kvnet does not answer DHCP requests and forwards them to a server in the network. Absent means true. ONOS has no such field.
 	DHCP *bool `json:"dhcp,omitempty" read:"exact" example:"true" onos:"-" wide:"DHCP"`
-	// What leases say besides addresses, routes and name servers. ONOS has no such field.
+	// DHCP options besides the address, routes and DNS servers. ONOS has no such field.
 	DHCPOptions *DHCPOptions `json:"dhcpOptions,omitempty" onos:"-"`
 } // @name KubevirtNetwork
 
 // IPPool is the range that a network's addresses are taken from, both ends
 // included.
 type IPPool struct {
+	// The first address.
 	Start *string `json:"start" validate:"required,address" example:"192.0.2.10" format:"ip"`
-	End   *string `json:"end" validate:"required,address" example:"192.0.2.99" format:"ip"`
+	// The last address.
+	End *string `json:"end" validate:"required,address" example:"192.0.2.99" format:"ip"`
 } // @name KubevirtIpPool
 
 // HostRoute is a route that VMs of the network get.
 type HostRoute struct {
+	// The destination prefix.
 	Destination *string `json:"destination" validate:"required,prefix" example:"198.51.100.0/24" format:"cidr"`
-	Nexthop     *string `json:"nexthop,omitempty" validate:"omitempty,address" example:"192.0.2.2" format:"ip"`
+	// The address of the next hop.
+	Nexthop *string `json:"nexthop,omitempty" validate:"omitempty,address" example:"192.0.2.2" format:"ip"`
 } // @name KubevirtHostRoute
 
 // Entity implements Body.

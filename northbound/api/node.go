@@ -13,23 +13,27 @@ type Nodes struct {
 
 // Node is ONOS's form of a node. The state is written and never read.
 type Node struct {
+	// The unique name of the node.
 	Hostname *string `json:"hostname" validate:"required,key" example:"worker-1" minLength:"1" maxLength:"4096"`
-	Type     *string `json:"type" validate:"required,oneof=MASTER WORKER GATEWAY OTHER" example:"WORKER"`
-	// Written, never read.
+	// A WORKER runs VMs, and a GATEWAY runs routers. For both, use WORKER with enableGateway.
+	Type *string `json:"type" validate:"required,oneof=MASTER WORKER GATEWAY OTHER" example:"WORKER"`
+	// The current state. Read-only.
 	State *string `json:"state" read:"-" readonly:"true" enums:"PRE_ON_BOARD,ON_BOARDED,INIT,DEVICE_CREATED,COMPLETE,INCOMPLETE" example:"COMPLETE"`
-	// Why the node isn't COMPLETE, or what is wrong with one that is. Written, never read.
+	// Why the node is not COMPLETE, or a problem of a COMPLETE node. Read-only.
 	Reason *string `json:"reason,omitempty" read:"-" readonly:"true" example:"ovsdb at 192.0.2.201:6650 refused the connection"`
-	// Whether the gateway is drained. Written, never read: there are calls for it.
-	Drained      *bool   `json:"drained,omitempty" read:"-" readonly:"true" example:"true"`
+	// Whether the gateway is drained. Read-only: use drain and undrain to change it.
+	Drained *bool `json:"drained,omitempty" read:"-" readonly:"true" example:"true"`
+	// The address at which the servers reach the node's OVSDB.
 	ManagementIP *string `json:"managementIp" validate:"required,address" example:"192.0.2.201" format:"ip"`
-	// The datapath ids of the node's bridges. Made from the host's name if they are
-	// left out.
+	// The datapath id of br-int. By default it is derived from the hostname.
 	IntegrationBridge *string `json:"integrationBridge,omitempty" validate:"omitempty,device" example:"of:0000000000000001" format:"device"`
-	TunnelBridge      *string `json:"tunnelBridge,omitempty" validate:"omitempty,device" example:"of:0000000000000002" format:"device"`
-	// The node's end of tunnels.
-	DataIP    *string             `json:"dataIp,omitempty" validate:"omitempty,host" example:"198.51.100.201" format:"ip"`
+	// The datapath id of br-tun. By default it is derived from the hostname.
+	TunnelBridge *string `json:"tunnelBridge,omitempty" validate:"omitempty,device" example:"of:0000000000000002" format:"device"`
+	// The node's tunnel endpoint address.
+	DataIP *string `json:"dataIp,omitempty" validate:"omitempty,host" example:"198.51.100.201" format:"ip"`
+	// The node's physical networks and their uplinks.
 	PhysIntfs []PhysicalInterface `json:"phyIntfs,omitempty" validate:"dive"`
-	// The network of phyIntfs that leads a gateway node to the outside.
+	// The physical network in phyIntfs that connects a gateway to external networks.
 	GatewayBridgeName *string `json:"gatewayBridgeName,omitempty" example:"external"`
 	// Makes a WORKER a gateway too. A PUT that leaves it out keeps the stored value, unless it changes the type or
 	// removes gatewayBridgeName. Responses have it only if it is true.
@@ -38,9 +42,11 @@ type Node struct {
 
 // PhysicalInterface is an interface of a node in a provider network.
 type PhysicalInterface struct {
+	// The name of the physical network.
 	Network *string `json:"network" validate:"required" example:"physnet1"`
-	Intf    *string `json:"intf" validate:"required" example:"eth1"`
-	// Made from the other two and the host's name if it is left out.
+	// The uplink: a NIC or a bridge of the host.
+	Intf *string `json:"intf" validate:"required" example:"eth1"`
+	// The datapath id of the physical network's bridge. By default it is derived from network, intf and the hostname.
 	PhysBridge *string `json:"physBridgeId,omitempty" validate:"omitempty,device" example:"of:0000000000000003" format:"device"`
 } // @name KubevirtPhyInterface
 

@@ -10,11 +10,13 @@ import (
 
 // Port is ONOS's form of a port.
 type Port struct {
+	// The name of the VM.
 	VMName *string `json:"vmName" validate:"required" example:"vm1"`
-	// The namespace of the VM, if the port comes from Kubernetes. Written, never read. ONOS has no such field.
+	// The namespace of the VM, if the port comes from Kubernetes. Read-only. ONOS has no such field.
 	VMNamespace *string `json:"vmNamespace,omitempty" read:"-" readonly:"true" example:"default" onos:"-"`
-	NetworkID   *string `json:"networkId" validate:"required" example:"net-1" minLength:"1"`
-	// A unicast address.
+	// The id of the port's network.
+	NetworkID *string `json:"networkId" validate:"required" example:"net-1" minLength:"1"`
+	// The unicast MAC of the VM's interface. It identifies the port.
 	MAC *string `json:"macAddress" validate:"required,mac48" example:"02:00:00:00:00:11" format:"mac"`
 	// An IP address, or "auto" for a free one of the network's ipPool.
 	IP *string `json:"ipAddress,omitempty" validate:"omitempty,hostorauto" example:"192.0.2.10" format:"ip" restricts:"true"`
@@ -22,11 +24,11 @@ type Port struct {
 	IP6 *string `json:"ipAddress6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::10" format:"ip" onos:"-"`
 	// Responses repeat ipAddress6 here if kvnet derived it. A request in which both are equal keeps it derived. ONOS has no such field.
 	DerivedIP6 *string `json:"derivedIp6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::c000:2f0" format:"ip" onos:"-"`
-	// The integration bridge of the worker that runs the VM.
+	// The datapath id of br-int on the worker that runs the VM.
 	DeviceID *string `json:"deviceId,omitempty" validate:"omitempty,device" example:"of:0000000000000001" format:"device"`
-	// An unsigned number of 32 bits in decimal, hexadecimal (0x) or octal (0).
+	// The OpenFlow port number: 32 bits, in decimal, hexadecimal (0x) or octal (0).
 	PortNumber *string `json:"portNumber,omitempty" example:"17" format:"number"`
-	// The ids of the security groups that hold for the port.
+	// The ids of the port's security groups.
 	SecurityGroups []string `json:"securityGroups" example:"sg-1"`
 	// Prefixes from which the VM may send besides ipAddress, for example for an address that it shares with others. ONOS has no such field.
 	AllowedAddresses []string `json:"allowedAddresses,omitempty" validate:"dive,prefix" example:"192.0.2.100/32" format:"cidr" onos:"-"`
@@ -47,7 +49,7 @@ func (p *Port) Check(f *model.Faults) {
 	p.Apply(nil).(*model.Port).Validate(f)
 	for i, text := range p.AllowedAddresses {
 		if a, err := netip.ParsePrefix(text); err == nil && a != a.Masked() {
-			f.Add("allowedAddresses[%d] %s names an address and a network: write %s/%d for the one or %s for the other", i, a, a.Addr(), a.Addr().BitLen(), a.Masked())
+			f.Add("allowedAddresses[%d] %s has host bits: write %s/%d for the address or %s for the prefix", i, a, a.Addr(), a.Addr().BitLen(), a.Masked())
 		}
 	}
 	if _, ok := portNumber(p.PortNumber); !ok {

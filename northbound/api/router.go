@@ -10,20 +10,19 @@ import (
 // Router is ONOS's form of a router. ONOS writes `external` as a list and
 // reads it as one object; kvnet reads both (row C1 of the quirks).
 type Router struct {
+	// The unique name of the router.
 	Name *string `json:"name" validate:"required,key" example:"edge" minLength:"1" maxLength:"4096"`
-	// Whether VMs speak to the outside with the router's address there.
+	// Whether VMs reach the external network through SNAT to the router's external address.
 	EnableSNAT *bool `json:"enableSnat" example:"true"`
-	// A unicast address. That of a group is stored, with a Warning, and the router gets no
-	// rules.
-	MAC         *string `json:"mac" validate:"required,mac48" example:"02:00:00:00:01:01" format:"mac"`
+	// The router's unicast MAC. A multicast MAC is stored with a Warning, and the router gets no rules.
+	MAC *string `json:"mac" validate:"required,mac48" example:"02:00:00:00:01:01" format:"mac"`
+	// Free text for your own use.
 	Description *string `json:"description,omitempty" example:"the way out"`
 	// The networkIds of the networks that the router connects.
 	Internal []string `json:"internal,omitempty" example:"net-1"`
-	// The router's address in the network outside: at most one. It is written as a
-	// list; in a body one object {"ip":…,"network":…} in the place of the list is read
-	// as well, which is the form that ONOS wants.
+	// The router's external network and address, as a list of at most one. Requests may also give a single object {"ip":…,"network":…}, as ONOS requires.
 	External RouterExternals `json:"external,omitempty" validate:"dive" extensions:"x-or-object"`
-	// The next router outside.
+	// The upstream router: the default next hop in the external network.
 	Peer *PeerRouter `json:"peerRouter,omitempty"`
 	// Up to 256 static routes, each destination once. The longest prefix wins. ONOS has no such field.
 	Routes []Route `json:"routes,omitempty" validate:"dive" onos:"-"`
@@ -31,7 +30,7 @@ type Router struct {
 	RouteExternal *bool `json:"routeExternal,omitempty" read:"exact" example:"false" onos:"-" wide:"ROUTE-EXTERNAL"`
 	// Routes the cidr6 of the internal networks to the external one, which needs a cidr6 too. IPv6 has no NAT. ONOS has no such field.
 	RouteExternal6 *bool `json:"routeExternal6,omitempty" read:"exact" example:"false" onos:"-"`
-	// With routeExternal or routeExternal6: the routes that the upstream router needs, one for each prefix that is routed. It is not read in requests. ONOS has no such field.
+	// With routeExternal or routeExternal6: the routes that the upstream router needs, one for each prefix that is routed. Read-only. ONOS has no such field.
 	UpstreamRoutes []Route `json:"upstreamRoutes,omitempty" read:"-" readonly:"true" onos:"-"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
 	Gateway *string `json:"gateway,omitempty" example:"gateway-1"`
@@ -40,8 +39,9 @@ type Router struct {
 } // @name KubevirtRouter
 
 type RouterExternal struct {
+	// The router's IPv4 address in the external network, which SNAT uses.
 	IP *string `json:"ip" validate:"required,host" example:"203.0.113.10" format:"ip"`
-	// The networkId of the network outside.
+	// The networkId of the external network.
 	Network *string `json:"network" validate:"required" example:"outside"`
 	// With routeExternal6: the router's IPv6 address, by default that network's cidr6 followed by ip. ONOS has no such field.
 	IP6 *string `json:"ip6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8:f::10" format:"ip" onos:"-"`
@@ -53,9 +53,9 @@ type RouterExternal struct {
 type RouterExternals []RouterExternal
 
 type PeerRouter struct {
-	// Without it the whole peer is ignored.
+	// The upstream router's IPv4 address. Without it, peerRouter is ignored.
 	IP *string `json:"ip" validate:"omitempty,host" example:"203.0.113.1" format:"ip"`
-	// A unicast address. kvnet asks for it by ARP if it is left out.
+	// The upstream router's unicast MAC. If absent, kvnet resolves it by ARP.
 	MAC *string `json:"mac,omitempty" validate:"omitempty,mac48" example:"02:00:00:00:01:FE" format:"mac"`
 	// With routeExternal6: the IPv6 next hop, by default the external network's IPv6 gateway. It may be link-local. ONOS has no such field.
 	IP6 *string `json:"ip6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8:f::1" format:"ip" onos:"-"`

@@ -7,13 +7,18 @@ import (
 
 // SecurityGroup is ONOS's form of a security group.
 type SecurityGroup struct {
-	ID          *string             `json:"id" validate:"required,key" example:"sg-1" minLength:"1" maxLength:"4096"`
-	Name        *string             `json:"name" validate:"required" example:"web"`
-	Description *string             `json:"description,omitempty" example:"lets the web in" wide:"DESCRIPTION"`
-	Rules       []SecurityGroupRule `json:"rules,omitempty" validate:"dive"`
+	// The unique id, by which ports and rules refer to the group.
+	ID *string `json:"id" validate:"required,key" example:"sg-1" minLength:"1" maxLength:"4096"`
+	// The name of the group.
+	Name *string `json:"name" validate:"required" example:"web"`
+	// Free text for your own use.
+	Description *string `json:"description,omitempty" example:"lets the web in" wide:"DESCRIPTION"`
+	// The traffic that the group allows. Replies need no rule.
+	Rules []SecurityGroupRule `json:"rules,omitempty" validate:"dive"`
 } // @name KubevirtSecurityGroup
 
 type SecurityGroupRule struct {
+	// The id of the rule.
 	ID *string `json:"id" validate:"required" example:"rule-1"`
 	// The id of the group that the rule belongs to.
 	SecurityGroupID *string `json:"securityGroupId" validate:"required" example:"sg-1"`
@@ -21,12 +26,15 @@ type SecurityGroupRule struct {
 	Direction *string `json:"direction" validate:"required" example:"ingress"`
 	// IPv4 or IPv6: the one family that the rule allows. If absent, that of remoteIpPrefix, else IPv4.
 	EtherType *string `json:"etherType,omitempty" example:"IPv4"`
-	PortMax   *int32  `json:"portRangeMax,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
-	PortMin   *int32  `json:"portRangeMin,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
-	Protocol  *string `json:"protocol,omitempty" example:"TCP" restricts:"true"`
-	// The addresses of those at the other end.
+	// The last destination port; for ICMP, the code.
+	PortMax *int32 `json:"portRangeMax,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
+	// The first destination port; for ICMP, the type. Without a range, all are allowed.
+	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
+	// TCP, UDP, SCTP, ICMP, ANY or an IP protocol number.
+	Protocol *string `json:"protocol,omitempty" example:"TCP" restricts:"true"`
+	// The allowed peers: the sources of an ingress rule, or the destinations of an egress rule.
 	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,prefix" example:"198.51.100.0/24" format:"cidr" restricts:"true"`
-	// Or the security group that the ports at the other end have.
+	// The id of a security group whose ports are the allowed peers. It overrides remoteIpPrefix.
 	RemoteGroupID *string `json:"remoteGroupId,omitempty" example:"sg-2" restricts:"true"`
 } // @name KubevirtSecurityGroupRule
 

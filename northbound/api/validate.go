@@ -89,9 +89,9 @@ func sentence(entity, path string, fe validator.FieldError) string {
 	case "oneof":
 		// STT is accepted as in ONOS, but does not work, so it is not offered.
 		offered := slices.DeleteFunc(strings.Fields(fe.Param()), func(v string) bool { return v == string(model.NetworkSTT) })
-		return path + " " + quoted(value) + " is none of " + strings.Join(offered, ", ")
+		return path + " " + quoted(value) + " is not one of " + strings.Join(offered, ", ")
 	case tagKey:
-		return fmt.Sprintf("%s has %d bytes, of at most %d", path, valueLen(fe), MaxKey)
+		return fmt.Sprintf("%s has %d bytes, but the limit is %d", path, valueLen(fe), MaxKey)
 	case tagHost, tagAuto:
 		if a, err := parseAddress(value); err == nil {
 			return path + " " + quoted(value) + " is " + hostFault(a) + ", which no host has"
@@ -144,7 +144,7 @@ func hostFault(a netip.Addr) string {
 	case a.IsUnspecified():
 		return "the unspecified address"
 	case a.IsMulticast():
-		return "the address of a group"
+		return "a multicast address"
 	case a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 		return "the broadcast address"
 	}

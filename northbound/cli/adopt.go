@@ -25,7 +25,7 @@ func showAdoption(out io.Writer, a client.Adoption, r api.AdoptReport) error {
 	var b bytes.Buffer
 	switch {
 	case len(r.Switches) == 0 && a.Cookie == "":
-		fmt.Fprintln(&b, "No switch of another kvnet is connected. Rules of ONOS are taken over with --cookie.")
+		fmt.Fprintln(&b, "No switch of another kvnet is connected. To replace ONOS's rules, use --cookie.")
 		_, err := out.Write(b.Bytes())
 		return err
 	case len(r.Switches) == 0:
@@ -42,7 +42,7 @@ func showAdoption(out io.Writer, a client.Adoption, r api.AdoptReport) error {
 	}
 	unsupported := showRemoved(&b, a, r.Switches)
 	for _, x := range r.Waiting {
-		fprintf(&b, "%s waits for %s: its rules are not among those that are added.\n", x.Owner, x.For)
+		fprintf(&b, "%s waits for %s: its rules are not added yet.\n", x.Owner, x.For)
 	}
 	for _, w := range r.Warnings {
 		fprintf(&b, "Warning: %s.\n", w)
@@ -54,16 +54,16 @@ func showAdoption(out io.Writer, a client.Adoption, r api.AdoptReport) error {
 		}
 	}
 	if unsupported && a.DryRun && !a.RemoveUnsupported {
-		fmt.Fprintln(&b, "Switches with rules that do what kvnet can't do yet are left as they are, unless --remove-unsupported is given.")
+		fmt.Fprintln(&b, "Switches with unsupported rules are skipped, unless you pass --remove-unsupported.")
 	}
 	if a.DryRun {
-		fmt.Fprintln(&b, "Nothing was changed: this was a dry run. Do it with --yes.")
+		fmt.Fprintln(&b, "Nothing was changed: this was a dry run. Use --yes to apply it.")
 	}
 	if _, err := out.Write(b.Bytes()); err != nil {
 		return fmt.Errorf("adopt: print: %w", err)
 	}
 	if failed > 0 {
-		return fmt.Errorf("adopt: %d of %d switches are not taken over", failed, len(r.Switches))
+		return fmt.Errorf("adopt: %d of %d switches were not taken over", failed, len(r.Switches))
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func showRemoved(out io.Writer, a client.Adoption, switches []api.AdoptView) (un
 		for _, r := range s.RemovedRules {
 			if r.Unsupported != "" {
 				unsupported = true
-				fprintf(out, "  %s  <- %s: kvnet can't do that yet\n", r.Rule, r.Unsupported)
+				fprintf(out, "  %s  <- %s: not supported by kvnet\n", r.Rule, r.Unsupported)
 			}
 		}
 		for _, r := range s.RemovedRules {

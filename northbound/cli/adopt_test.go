@@ -28,7 +28,7 @@ func TestAdoptShowsTheRulesThatGo(t *testing.T) {
 		call client.Adoption
 		want []string
 	}{
-		{client.Adoption{Cookie: "1", DryRun: true}, []string{"To be removed from of:1", "  table=40,actions=drop  <- an unknown purpose", "  table=31,actions=drop", "unless --remove-unsupported", "dry run"}},
+		{client.Adoption{Cookie: "1", DryRun: true}, []string{"To be removed from of:1", "  table=40,actions=drop  <- an unknown purpose", "  table=31,actions=drop", "unless you pass --remove-unsupported", "dry run"}},
 		{client.Adoption{Cookie: "1", RemoveUnsupported: true}, []string{"Removed from of:1", "<- an unknown purpose", "table=31"}},
 	} {
 		var out bytes.Buffer

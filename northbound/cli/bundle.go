@@ -48,7 +48,7 @@ func (s Session) SaveSupportBundle(ctx context.Context, file string) error {
 	if err := errors.Join(s.SupportBundle(ctx, f), f.Close()); err != nil {
 		return fmt.Errorf("write the support bundle: %w", errors.Join(err, os.Remove(file)))
 	}
-	return s.printf("%s is written. It holds names and addresses, and no secrets.\n", file)
+	return s.printf("Wrote %s. It contains names and addresses, but no secrets.\n", file)
 }
 
 type bundle struct {

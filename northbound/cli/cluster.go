@@ -30,7 +30,7 @@ func (s Session) RaiseEpoch(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("raise the epoch: %w", err)
 	}
-	return s.printf("The epoch is %d now; switches are asked again.\n", epoch)
+	return s.printf("The epoch is now %d. The leader is reclaiming the switches.\n", epoch)
 }
 
 // Members prints the servers of the cluster with their roles.
@@ -69,7 +69,7 @@ func (s Session) RemoveMember(ctx context.Context, name string) error {
 	if err := s.clientWithin(removeTimeout).RemoveMember(ctx, name); err != nil {
 		return fmt.Errorf("remove the member %q: %w", name, err)
 	}
-	return s.printf("%s is not a member any more.\n", name)
+	return s.printf("%s was removed from the cluster.\n", name)
 }
 
 // Backup writes a backup of the store to a new file, or to s.Out if file is "-".
@@ -87,5 +87,5 @@ func (s Session) Backup(ctx context.Context, file string) error {
 	}); err != nil {
 		return fmt.Errorf("back up to %s: %w", file, err)
 	}
-	return s.printf("%s has %d bytes.\n", file, size)
+	return s.printf("Wrote %s (%d bytes).\n", file, size)
 }

@@ -101,7 +101,7 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 	gateway, _ := netip.ParseAddr(text(n.GatewayIP)) // validation refuses what is no address
 	complete, err := defaults.TunnelNetwork("", defaults.Subnet{CIDR: cidr, Gateway: gateway})
 	if err != nil {
-		return fmt.Errorf("%w, so gatewayIp and ipPool have no defaults: correct it, or write both", err)
+		return fmt.Errorf("cannot derive gatewayIp and ipPool: %w; correct that, or set both", err)
 	}
 	fillAddresses(n, api.NetworkOf(complete))
 	return nil

@@ -29,7 +29,7 @@ func (s Session) try(ctx context.Context, changes []change) error {
 		return nil
 	}
 	if len(requests) > api.MaxDryRunRequests {
-		s.warnUntried(fmt.Errorf("they are more than %d", api.MaxDryRunRequests))
+		s.warnUntried(fmt.Errorf("there are more than %d", api.MaxDryRunRequests))
 		return nil
 	}
 	results, err := s.Client.DryRun(ctx, requests)
@@ -57,7 +57,7 @@ func (s Session) untried(err error) error {
 	switch {
 	case r.Status == http.StatusNotFound, r.Status == http.StatusMethodNotAllowed, r.Status == http.StatusNotImplemented:
 		if s.DryRun != "" {
-			s.warnUntried(errors.New("it has no dry runs; upgrade it"))
+			s.warnUntried(errors.New("it does not support dry runs; upgrade it"))
 		}
 	case r.Status == http.StatusRequestEntityTooLarge, r.Status == http.StatusServiceUnavailable && s.DryRun == "":
 		s.warnUntried(err)

@@ -167,7 +167,7 @@ func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 	t.Parallel()
 	l, r := startServer(t), rand.New(rand.NewPCG(testseed.Get(t), 0))
 	causes := map[string]int{
-		"still in use": 0, "is inside network": 0, "pool": 0, "of at most": 0, "is a bridge of node": 0, "insufficient privilege": 0,
+		"still in use": 0, "is inside network": 0, "pool": 0, "but the limit is": 0, "is a bridge of node": 0, "insufficient privilege": 0,
 	}
 	steps := 1000
 	if testing.Short() {

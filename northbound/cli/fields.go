@@ -218,7 +218,7 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 		v.SetInt(i)
 	default:
 		if n.Kind != document.Scalar {
-			return mismatch("a text")
+			return mismatch("a string")
 		}
 		v.SetString(f.normalize(n.Text))
 	}

@@ -67,7 +67,7 @@ func (s Session) fetchFixedIP(ctx context.Context, c *change) error {
 	}
 	p, err := client.Ports.Get(ctx, s.Client, c.addressOf)
 	if err == nil && (p == nil || p.IP == nil) {
-		err = errors.New("it is gone or has none; run the command again")
+		err = errors.New("the port was deleted or has no address; run the command again")
 	}
 	if err != nil {
 		return fmt.Errorf("read the address of port %s: %w", c.addressOf, err)

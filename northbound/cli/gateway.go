@@ -33,7 +33,7 @@ func (s Session) Drain(ctx context.Context, node string, force bool) error {
 	if g.RunVMs {
 		return s.printf("%s runs no router until \"kvnet gateway undrain %s\". Its VMs stay there.\n", printable(node), quote.Operand(node))
 	}
-	return s.printf("%s serves nothing, until \"kvnet gateway undrain %s\" lets routers come to it again.\n", printable(node), quote.Operand(node))
+	return s.printf("%s runs no router until \"kvnet gateway undrain %s\".\n", printable(node), quote.Operand(node))
 }
 
 func awaitDrained(ctx context.Context, c client.Client, node string, g api.GatewayView) error {
@@ -54,10 +54,10 @@ func awaitDrained(ctx context.Context, c client.Client, node string, g api.Gatew
 			return nil
 		}
 		if !slices.ContainsFunc(all, api.GatewayView.Serves) {
-			return fmt.Errorf("it goes on serving %s until another gateway can", quote.Message(strings.Join(g.Routers, ", ")))
+			return fmt.Errorf("it keeps serving %s until another gateway is available", quote.Message(strings.Join(g.Routers, ", ")))
 		}
 	}
-	return fmt.Errorf("it still serves %s; they go on leaving it", quote.Message(strings.Join(g.Routers, ", ")))
+	return fmt.Errorf("it still serves %s; the drain continues in the background", quote.Message(strings.Join(g.Routers, ", ")))
 }
 
 // Undrain lets a drained gateway serve routers again.
@@ -65,5 +65,5 @@ func (s Session) Undrain(ctx context.Context, node string) error {
 	if err := s.clientWithin(shortTimeout).Undrain(ctx, node); err != nil {
 		return fmt.Errorf("undrain gateway %q: %w", node, err)
 	}
-	return s.printf("Routers may come to %s again.\n", printable(node))
+	return s.printf("%s can run routers again.\n", printable(node))
 }

@@ -22,9 +22,9 @@ func TestDrainEndsWhenTheGatewayServesNothingOrSaysWhyNot(t *testing.T) {
 		out   string
 		err   string
 	}{
-		"emptied":             {[]api.GatewayView{empty, other}, "gw1 serves nothing", ""},
+		"emptied":             {[]api.GatewayView{empty, other}, "gw1 runs no router", ""},
 		"slow":                {[]api.GatewayView{full, other}, "", "it still serves r1, r2"},
-		"no other gateway":    {[]api.GatewayView{full}, "", "until another gateway can"},
+		"no other gateway":    {[]api.GatewayView{full}, "", "until another gateway is available"},
 		"undrained meanwhile": {[]api.GatewayView{undrained, other}, "", "undrained or deleted"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -109,11 +109,11 @@ var sections = []struct {
 	before, after string
 }{
 	{onos.Create, "To be created", "Created"},
-	{onos.Carry, "To be as in ONOS, because traffic depends on it", "As in ONOS now, because traffic depends on it"},
+	{onos.Carry, "To be updated from ONOS, because traffic depends on it", "Updated from ONOS, because traffic depends on it"},
 	{onos.Replace, "To be replaced", "Replaced"},
-	{onos.Differs, "Otherwise in kvnet, and left alone without --replace", "Otherwise in kvnet, and left alone without --replace"},
+	{onos.Differs, "Different in kvnet, and kept without --replace", "Different in kvnet, and kept without --replace"},
 	{onos.Skip, "Left out", "Left out"},
-	{onos.Refuse, "Can't be had", "Couldn't be had"},
+	{onos.Refuse, "Cannot be imported", "Could not be imported"},
 }
 
 // show prints what is to be done, or was done. It fails if kvnet can't have everything.
@@ -142,16 +142,16 @@ func (i Import) show(out io.Writer, plan *onos.Plan, remarks []string) error {
 	}
 	if left > 0 {
 		showItems(&b, "Not done", plan, func(x *onos.Item) bool { return x.Action.Writes() && !x.Done })
-		fmt.Fprintln(&b, "The same command goes on from here.")
+		fmt.Fprintln(&b, "Run the same command again to resume.")
 	}
 	if !i.Write {
-		fmt.Fprintln(&b, "Nothing was changed: this was a dry run. Do it with --yes.")
+		fmt.Fprintln(&b, "Nothing was changed: this was a dry run. Use --yes to apply it.")
 	}
 	if _, err := out.Write(b.Bytes()); err != nil {
 		return fmt.Errorf("import: print: %w", err)
 	}
 	if refused > 0 {
-		return fmt.Errorf("import: kvnet can't have %d of %d objects", refused, len(plan.Items))
+		return fmt.Errorf("import: %d of %d objects cannot be imported", refused, len(plan.Items))
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (i Import) showTable(out io.Writer, plan *onos.Plan) {
 		count[x.Kind][x.Action]++
 	}
 	if len(kinds) == 0 {
-		fmt.Fprintln(out, "ONOS has nothing.")
+		fmt.Fprintln(out, "ONOS has no objects.")
 		return
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)

@@ -214,7 +214,7 @@ func writableKind(word string, line int) (*Kind, error) {
 		return nil, document.Errorf(line, "there is no kind %q%s", model.Shown(word), hint)
 	}
 	if !k.Writable() {
-		return nil, document.Errorf(line, "%s can't be written", k.Plural)
+		return nil, document.Errorf(line, "%s are read-only", k.Plural)
 	}
 	return k, nil
 }
@@ -223,7 +223,7 @@ func writableKind(word string, line int) (*Kind, error) {
 func kindOf(n *document.Node, given *Kind) (*Kind, error) {
 	switch name := n.Get("kind"); {
 	case !n.Get("apiVersion").Absent():
-		return nil, document.Errorf(n.Line, "it is an object of Kubernetes: apply it with kubectl")
+		return nil, document.Errorf(n.Line, "it is a Kubernetes object: apply it with kubectl")
 	case name != nil:
 		return writableKind(name.Text, name.Line)
 	case given != nil:
@@ -243,7 +243,7 @@ func kindOf(n *document.Node, given *Kind) (*Kind, error) {
 		}
 	}
 	if best == nil || tie {
-		return nil, document.Errorf(n.Line, `its fields don't tell its kind; add one, such as "kind: router"`)
+		return nil, document.Errorf(n.Line, `its kind cannot be inferred from its fields; add one, such as "kind: router"`)
 	}
 	return best, nil
 }
@@ -258,7 +258,7 @@ func (m *Manifest) addObject(file string, n *document.Node, kind *Kind) error {
 		return locate(n, kind.Singular, err)
 	}
 	if first, twice := m.byID[o.objectID]; twice {
-		return document.Errorf(n.Line, "%s is there twice: the first is at line %d of %s", o, first.node.Line, printable(model.Shown(first.file)))
+		return document.Errorf(n.Line, "%s is defined twice: the first is at line %d of %s", o, first.node.Line, printable(model.Shown(first.file)))
 	}
 	if m.byID == nil {
 		m.byID = map[objectID]object{}

@@ -147,7 +147,7 @@ func (s Session) unmet(ctx context.Context, k *Kind, r row, c Condition) (string
 		if err := c.Path.Execute(&got, r.value); err != nil || got.String() == want && want != "" || want == "" && got.Len() > 0 {
 			return "", err
 		}
-		return fmt.Sprintf("the path gives %q", model.Shown(got.String())), nil
+		return fmt.Sprintf("the JSONPath value is %q", model.Shown(got.String())), nil
 	case Ready:
 		if n, ok := r.value.(api.Node); ok && text(n.State) != string(model.NodeComplete) {
 			return strings.TrimSuffix("it is "+text(n.State)+": "+text(n.Reason), ": "), nil

@@ -35,7 +35,7 @@ type Refusal struct {
 
 // Error implements error.
 func (r *Refusal) Error() string {
-	text := fmt.Sprintf("the server answers %d %s", r.Status, http.StatusText(r.Status))
+	text := fmt.Sprintf("the server responded with %d %s", r.Status, http.StatusText(r.Status))
 	if r.Message != "" {
 		text += ": " + quote.Message(r.Message)
 	}
@@ -105,7 +105,7 @@ func (c Client) Ask(ctx context.Context, method, path string, body []byte, v any
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(v); err != nil {
-		return fmt.Errorf("read the answer: %w", err)
+		return fmt.Errorf("read the response: %w", err)
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func (c Client) attempt(ctx context.Context, method, path string, body []byte, l
 	ctx, cancel := context.WithCancelCause(ctx)
 	limit := time.AfterFunc(connectTimeout, func() {
 		if !last {
-			cancel(fmt.Errorf("no answer in time: %w", context.DeadlineExceeded))
+			cancel(fmt.Errorf("no response in time: %w", context.DeadlineExceeded))
 		}
 	})
 	defer limit.Stop()

@@ -129,7 +129,7 @@ func (c Client) DryRun(ctx context.Context, requests []api.WriteRequest) ([]api.
 		return nil, err
 	}
 	if len(report.Results) != len(requests) {
-		return nil, fmt.Errorf("the answer has %d results for %d requests", len(report.Results), len(requests))
+		return nil, fmt.Errorf("the response has %d results for %d requests", len(report.Results), len(requests))
 	}
 	return report.Results, nil
 }

@@ -17,7 +17,7 @@ const maxSilence = 45 * time.Second
 func (c Client) Watch(ctx context.Context, changed func()) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(maxSilence, func() { cancel(fmt.Errorf("the server has been silent for %s", maxSilence)) })
+	silence := time.AfterFunc(maxSilence, func() { cancel(fmt.Errorf("the server has sent nothing for %s", maxSilence)) })
 	defer silence.Stop()
 	resp, err := c.Open(ctx, http.MethodGet, ownPath+"/events", nil)
 	if err != nil {

@@ -48,7 +48,7 @@ func (f *fabric) whyNotClassified(s trace.Step) string {
 	case s.In.Name == flow.PortIntToTun || strings.HasPrefix(s.In.Name, model.TenantPatchPrefix):
 		return fmt.Sprintf("%s has no port in this tunnel network", bridgeName(s.Bridge))
 	case strings.HasPrefix(s.In.Name, model.PatchPortPrefix):
-		return fmt.Sprintf("%s is unused: only the first %d phyIntfs of node %s count", physicalName(s.In.Name), handlers.MaxUplinks, s.Bridge.Node)
+		return fmt.Sprintf("%s is unused: only the first %d phyIntfs of node %s are used", physicalName(s.In.Name), handlers.MaxUplinks, s.Bridge.Node)
 	case s.Table == flow.TableClassifyMAC:
 		return cmp.Or(f.plugTrouble(s.Packet.EthSrc), fmt.Sprintf("no unbound port with MAC %s may send on %s", s.Packet.EthSrc, f.interfaceName(s.Bridge, s.In)))
 	}

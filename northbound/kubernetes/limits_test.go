@@ -103,7 +103,7 @@ func tenantLists() map[string]tenantList {
 		return func(n int) string { return strings.Replace(manifest, "LIST", "["+repeat(n, entry)+"]", 1) }
 	}
 	entries := func(field string, limit int) string {
-		return fmt.Sprintf("%s has %d entries, of at most %d", field, 10*limit, limit)
+		return fmt.Sprintf("%s has %d entries, but the limit is %d", field, 10*limit, limit)
 	}
 	list := func(kind model.Kind, field string, limit int, manifest func(int) string) tenantList {
 		return tenantList{limit: limit, manifest: manifest, stored: longest(kind, field), refusal: entries(field, limit)}
@@ -133,12 +133,12 @@ func tenantLists() map[string]tenantList {
 			limit: maxInterfaces, refusal: entries("interfaces", maxInterfaces), writes: 1,
 			manifest: func(n int) string { return wideVM(n, "") }, stored: func(db state.Snapshot) int { return db.Len(model.KindPort) },
 		},
-		"VM pods": saying("of at most 64; delete the finished pods", list(model.KindPort, "interfaceIds", model.MaxInterfaceIDs, func(n int) string {
+		"VM pods": saying("but the limit is 64; delete the finished pods", list(model.KindPort, "interfaceIds", model.MaxInterfaceIDs, func(n int) string {
 			pods := repeat(n, func(i int) string { return named(i) + ": w1" })
 			return strings.Replace(annotatedVM("app", ""), "status: {", "status: {activePods: {"+pods+"}, ", 1)
 		})),
 		"groups of a VM": {
-			limit: team.MaxGroups, refusal: "SecurityGroups select the VM, of at most 30", writes: 1,
+			limit: team.MaxGroups, refusal: "SecurityGroups select the VM, but the limit is 30", writes: 1,
 			manifest: func(n int) string {
 				return annotatedVM("app", "") + "\n---\n" + documents(n, func(i int) string {
 					return teamYAML(team.KindSecurityGroup, fmt.Sprint("g", i), "{vmSelector: {}, ingress: [], egress: []}")
@@ -282,7 +282,7 @@ func TestAPortAboveTheLimitKeepsWorkingAndDoesNotGrow(t *testing.T) {
 	l.refused(fmt.Sprint(l.errs[subjectOf(&p)]), "<nil>")
 
 	l.apply("blue", onW2(vm("labels: {}", n+1)))
-	l.refused(l.events(), "allowedAddresses has 10001 entries, of at most 256")
+	l.refused(l.events(), "allowedAddresses has 10001 entries, but the limit is 256")
 	got := l.port("blue", "web-1")
 	if len(got.AllowedAddresses) != n || got.Allows(netip.MustParseAddr(strings.Trim(address(n), `"`))) ||
 		got.DeviceID != l.db.Snapshot().Node("w2").IntegrationBridge || slices.Contains(got.SecurityGroups, "blue/web") {

@@ -69,11 +69,11 @@ func TestNetworksAreReadAsLenientlyAsByONOS(t *testing.T) {
 
 func TestANetworkThatCannotBeHadIsRefusedWithFieldAndReason(t *testing.T) {
 	for fields, want := range map[string]string{
-		`,"type":"TOKENRING"`:     `type "TOKENRING" is none of`,
+		`,"type":"TOKENRING"`:     `type "TOKENRING" is not one of`,
 		`,"type":"VXLAN"`:         "segmentId is required",
 		`,"mtu":null`:             "mtu is required",
 		`,"gatewayIp":""`:         "gatewayIp is not an IP address",
-		`,"dhcp":"off"`:           "dhcp is a text, true or false is needed",
+		`,"dhcp":"off"`:           "dhcp is a string, true or false is needed",
 		`,"cidr":null`:            "cidr is required",
 		`,"ipPool":{"start":"x"}`: "ipPool.start is not an IP address",
 		`,`:                       "not the JSON that is expected",

@@ -35,7 +35,7 @@ func (r *reach) answered(k *kind, err error) {
 		case k.ifAbsent != "":
 			r.log.Warn(k.ifAbsent, "kind", k.originKind())
 		default:
-			r.log.Info("Kubernetes has no such kind, or does not let kvnet read it; kvnet waits for it", "kind", k.originKind())
+			r.log.Info("a Kubernetes resource is missing or forbidden; waiting for it", "kind", k.originKind())
 		}
 		r.fault[k], r.asked = notDefined, true
 		return
@@ -53,9 +53,9 @@ func (r *reach) answered(k *kind, err error) {
 	}
 	switch now := r.problem(); {
 	case now != "" && before == "":
-		r.log.Warn("Kubernetes can't be read; what came from there stays as it is", "error", now)
+		r.log.Warn("cannot read from Kubernetes; keeping the last known objects", "error", now)
 	case now == "" && before != "":
-		r.log.Info("Kubernetes can be read again")
+		r.log.Info("connection to Kubernetes restored")
 	}
 }
 

@@ -190,7 +190,7 @@ func (r *reporter) update(ctx context.Context, t *reported) {
 		return
 	}
 	if t.backoff == 0 {
-		r.log.Warn("the status of an object was not written; trying again", "object", o.String(), "error", sentence(err))
+		r.log.Warn("cannot write an object's status; retrying", "object", o.String(), "error", sentence(err))
 	}
 	t.backoff = min(max(2*t.backoff, reportInterval), maxStatusBackoff)
 	t.failed, t.retry = o.ResourceVersion, time.Now().Add(t.backoff)

@@ -190,7 +190,7 @@ func (s *session) changed(old, now any) {
 	was, _ := old.(*object)
 	is, _ := now.(*object)
 	if is != nil && is.complaint() != "" && (was == nil || was.complaint() != is.complaint()) {
-		s.log.Warn("an object of Kubernetes isn't as it should be", "object", is.String(), "error", is.complaint())
+		s.log.Warn("a Kubernetes object has a problem", "object", is.String(), "error", is.complaint())
 		s.events.add(is, complaintReason(is), is.complaint())
 	}
 	for _, o := range []*object{was, is} {
@@ -474,6 +474,6 @@ func (s *session) say(x subject, err error) {
 	}
 	s.mu.Unlock()
 	if news {
-		s.log.Warn("what Kubernetes wants can't be had; trying again", "what", x.String(), "error", f.text)
+		s.log.Warn("cannot apply changes from Kubernetes; retrying", "what", x.String(), "error", f.text)
 	}
 }

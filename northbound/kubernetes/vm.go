@@ -319,7 +319,7 @@ func (v *vm) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 			}
 		}
 		if len(i.Name) > maxVMInterfaceName {
-			v.ignore("interface %q gets no new port: its name has %d bytes, of at most %d", model.Shown(i.Name), len(i.Name), maxVMInterfaceName)
+			v.ignore("interface %q gets no new port: its name has %d bytes, but the limit is %d", model.Shown(i.Name), len(i.Name), maxVMInterfaceName)
 		}
 		v.interfaces = append(v.interfaces, x)
 	}

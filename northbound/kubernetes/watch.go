@@ -143,7 +143,7 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 		meta, err = metadata.NewForConfig(config)
 	}
 	if err != nil {
-		err = fmt.Errorf("the settings for Kubernetes can't be used: %w", err)
+		err = fmt.Errorf("invalid Kubernetes settings: %w", err)
 		if last := w.now.Swap(&attempt{problem: err}); last == nil || last.problem == nil || last.problem.Error() != err.Error() {
 			w.c.Logger.Error("Kubernetes is not watched", "error", err)
 		}

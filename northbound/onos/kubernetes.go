@@ -26,18 +26,18 @@ func AskKubernetes(ctx context.Context, kvnet client.Client) (k Kubernetes, err 
 // missing in s because ONOS's REST doesn't tell them.
 func (k Kubernetes) Remarks(s State) []string {
 	if k.Connected {
-		return []string{fmt.Sprintf("Kvnet watches Kubernetes at %s: networks, nodes, VMs and ONOS's own kinds come from there.", k.Server)}
+		return []string{fmt.Sprintf("kvnet watches Kubernetes at %s: networks, nodes, VMs and ONOS's own kinds come from there.", k.Server)}
 	}
 	var out []string
-	const later = "What is imported before it does is REST's, and stays so if Kubernetes has it, too."
+	const later = "Objects imported now are managed through REST, even if Kubernetes defines them later."
 	if k.Server == "" {
-		out = append(out, "Kvnet watches no Kubernetes (--kubeconfig). "+later)
+		out = append(out, "kvnet does not watch Kubernetes (--kubeconfig). "+later)
 	} else {
-		out = append(out, fmt.Sprintf("Kvnet can't read Kubernetes at %s: %s. %s", k.Server, k.Reason, later))
+		out = append(out, fmt.Sprintf("kvnet can't read Kubernetes at %s: %s. %s", k.Server, k.Reason, later))
 	}
 	for _, name := range []string{Nodes, Ports} {
 		if _, given := s[name]; !given {
-			out = append(out, fmt.Sprintf("The %ss are missing: ONOS's REST doesn't tell them. Give the list that `%s` prints in ONOS's shell by --%[1]ss.", name, kindOf(name).command))
+			out = append(out, fmt.Sprintf("The %ss are missing: ONOS's REST API does not list them. Run `%s` in the ONOS shell, and pass its output with --%[1]ss.", name, kindOf(name).command))
 		}
 	}
 	return out

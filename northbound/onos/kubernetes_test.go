@@ -11,7 +11,7 @@ import (
 )
 
 func TestRemarksSayWhereNodesAndPortsComeFrom(t *testing.T) {
-	const needed = "`kubevirt-nodes -j` prints"
+	const needed = "`kubevirt-nodes -j` in the ONOS shell"
 	for _, c := range []struct {
 		kubernetes string
 		state      State

@@ -142,7 +142,7 @@ func (i *Item) decide(onos, present any, o Options) error {
 	case decided != "":
 		i.Action, i.Reason, i.body = Carry, decided, part
 		if others != "" {
-			i.Reason += "; what differs besides stays: " + others
+			i.Reason += "; other differences are kept: " + others
 		}
 	case others != "":
 		i.Action, i.Reason = Differs, others

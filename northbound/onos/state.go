@@ -42,7 +42,7 @@ func (k *kind) read(ctx context.Context, c client.Client) ([]json.RawMessage, er
 	}
 	list, ok := answer[k.wrapper]
 	if !ok {
-		return nil, fmt.Errorf("the answer has no %s", k.wrapper)
+		return nil, fmt.Errorf("the response has no %s", k.wrapper)
 	}
 	return list, nil
 }
@@ -125,7 +125,7 @@ func Load(in io.Reader) (State, error) {
 	}
 	for _, f := range documents[0].Fields {
 		if kindOf(f.Name) == nil {
-			return nil, document.Errorf(f.Line, "%q is no kind of object", model.Shown(f.Name))
+			return nil, document.Errorf(f.Line, "%q is not a known kind", model.Shown(f.Name))
 		}
 		if err := needList(f.Name, f.Value); err != nil {
 			return nil, err

@@ -39,7 +39,7 @@ func (p *Plan) Do(ctx context.Context, kvnet client.Client) error {
 		if r, ok := i.body.(*api.Router); ok && r.Gateway != nil {
 			// Kvnet takes a gateway that is COMPLETE, and chooses another one otherwise.
 			if err := awaitNode(waiting, kvnet, *r.Gateway); err != nil && ctx.Err() == nil && waiting.Err() == nil {
-				return fmt.Errorf("look at gateway %s: %w", quote.Text(model.Shown(*r.Gateway)), err)
+				return fmt.Errorf("read gateway %s: %w", quote.Text(model.Shown(*r.Gateway)), err)
 			}
 		}
 		err := i.write(ctx, kvnet)

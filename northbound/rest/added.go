@@ -189,7 +189,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 		return err
 	}
 	if o.Key() != key {
-		return badRequest("%s %q is not %q of the path", r.keyName, model.Shown(o.Key()), model.Shown(key))
+		return badRequest("%s %q does not match %q in the path", r.keyName, model.Shown(o.Key()), model.Shown(key))
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()

@@ -14,9 +14,9 @@ import (
 
 // addressesJSON says who has which address of a network.
 type addressesJSON struct {
-	// The ports that have an address, in its order.
+	// The ports that have an address, sorted by address.
 	Addresses []addressJSON `json:"addresses" validate:"required"`
-	// How many addresses of the ipPool can still be given to ports.
+	// The number of free addresses in the ipPool.
 	Free uint64 `json:"free" validate:"required" example:"90"`
 } // @name Addresses
 
@@ -30,7 +30,7 @@ type addressJSON struct {
 // networkAddresses lists the addresses of a network's ports.
 //
 // @ID      networkAddresses
-// @Summary Who has which address of a network, and how many are free
+// @Summary List a network's allocated addresses, and count the free ones
 // @Tags    network
 // @Produce json
 // @Param   id path string true "networkId of the network" extensions(x-example=net-1)

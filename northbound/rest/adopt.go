@@ -41,19 +41,15 @@ func (s *Server) adoptRoutes() []route {
 }
 
 type adoptJSON struct {
-	// The rules with this cookie are meant. Behind a slash stands the mask: which bits
-	// of a cookie must be equal. If it is left out, switches are meant that another kvnet
-	// controls.
+	// VALUE/MASK of the cookies of the rules to replace. If absent, the switches of another kvnet cluster are adopted.
 	Cookie *string `json:"cookie" example:"0x00b5000000000000/0xffff000000000000"`
-	// The datapath id of the switch that is meant; all switches if it is left out.
+	// The datapath id of the switch to adopt. Absent: all switches.
 	Switch *string `json:"switch" example:"of:0000000000000001"`
-	// Only count.
+	// Report the changes without making them.
 	DryRun *bool `json:"dryRun" example:"true"`
-	// Also remove rules of a former controller for which kvnet has no handler. Without it
-	// a switch that holds some, which none of kvnet's rules replace, is left as it is.
+	// Also remove rules for features that kvnet does not support. Otherwise a switch with such rules is skipped, unless kvnet's rules replace them.
 	RemoveUnsupported *bool `json:"removeUnsupported" example:"false"`
-	// Go on although kvnet knows no port of a VM. Without it that is refused for rules of a
-	// former controller, because VMs would lose their traffic with them.
+	// Replace a former controller's rules even if kvnet has no VM ports, which disconnects any VMs.
 	WithoutVMs *bool `json:"withoutVMs" example:"false"`
 } // @name Adoption
 
@@ -84,12 +80,12 @@ func (a *adoptJSON) request(f *model.Faults) (r AdoptRequest) {
 // adopt is what `kvnet adopt` calls.
 //
 // @ID          adopt
-// @Summary     Take over switches that a former controller or another kvnet has controlled
-// @Description With a cookie, the rules of a former controller are taken over: kvnet's own rules go in, then the rules whose cookie is named go out, with the groups that only they use. No packet is lost. Without a cookie, switches are taken over that another kvnet controls, or has controlled: this one becomes their MASTER, and sends what differs. Try it with dryRun first.
+// @Summary     Take over switches from ONOS or another kvnet cluster
+// @Description With a cookie, kvnet installs its own rules, then deletes the rules with that cookie and the groups that only they use. No packet is lost. Without a cookie, it adopts the switches of another kvnet cluster: it becomes their MASTER and reconciles their rules. Try it with dryRun first.
 // @Tags        adoption
 // @Accept      json
 // @Produce     json
-// @Param       adoption body adoptJSON true "which rules"
+// @Param       adoption body adoptJSON true "the rules and switches to adopt"
 // @Success     200 {object} api.AdoptReport "what was done on each switch; with dryRun, what would be done"
 // @Failure     409
 // @x-added     true
@@ -102,7 +98,7 @@ func (s *Server) adopt(c *gin.Context) error {
 	var none model.Faults // api.Decode has found none
 	r := a.request(&none)
 	if withoutVMs := a.WithoutVMs != nil && *a.WithoutVMs; !r.Kvnet && !r.DryRun && !withoutVMs && s.db.Snapshot().Len(model.KindPort) == 0 {
-		return refuse(http.StatusConflict, "kvnet knows no port of a VM, so all VMs would lose their traffic with the old rules; bring the ports over first (kvnet import), or say that there are no VMs (--without-vms, withoutVMs)")
+		return refuse(http.StatusConflict, "kvnet has no VM ports, so removing the old rules would disconnect all VMs; import the ports first (kvnet import), or confirm that there are no VMs (--without-vms, withoutVMs)")
 	}
 	report, err := s.adopter.Adopt(c.Request.Context(), r)
 	var refusal AdoptRefusal

@@ -18,9 +18,9 @@ import (
 
 // errorJSON is ONOS's shape of an error.
 type errorJSON struct {
-	// The status of the answer.
+	// The HTTP status code.
 	Code int `json:"code" validate:"required" example:"404"`
-	// What is wrong, for people.
+	// A human-readable description of the error.
 	Message string `json:"message" validate:"required" example:"Network is not found for net-1"`
 } // @name Error
 
@@ -95,7 +95,7 @@ func (s *Server) fail(c *gin.Context, err error) {
 		}
 	}
 	if err := s.answer(c, e.code, errorJSON{e.code, message}); err != nil {
-		s.log.Error("REST answer can't be written", "error", err)
+		s.log.Error("cannot write a REST response", "error", err)
 	}
 	c.Abort()
 }

@@ -44,8 +44,8 @@ func (s *Server) apiConfigRoutes() []route {
 // getAPIConfig shows the configuration without its secrets.
 //
 // @ID          getAPIConfig
-// @Summary     How the Kubernetes API is reached
-// @Description The token and the client's key are left out. The leader says CONNECTED while it can read Kubernetes; /kvnet/v1/kubernetes says why it can't.
+// @Summary     Get the Kubernetes API configuration
+// @Description The token and the client key are omitted. The leader reports CONNECTED while it can read from Kubernetes; otherwise /kvnet/v1/kubernetes has the reason.
 // @Tags        api-config
 // @Produce     json
 // @Param       leader query bool false "with the state that the leader sees, if there is one"
@@ -71,8 +71,8 @@ var errAPIConfigUnique = badRequest("KubeVirt API config should be unique: there
 // createAPIConfig stores the configuration, of which there is one.
 //
 // @ID          createAPIConfig
-// @Summary     Say how the Kubernetes API is reached
-// @Description There is one configuration; another one is refused with 400. With apiServerFqdn, the address of that name and the port 443 are stored in the place of ipAddress and port. kvnet reads networks, nodes and VMs from there, unless it is started with --kubeconfig or runs in a pod with a service account.
+// @Summary     Create the Kubernetes API configuration
+// @Description Only one configuration can exist; a second is refused with 400. With apiServerFqdn, its resolved address and port 443 replace ipAddress and port. kvnet reads networks, nodes and VMs from that API server, unless it is started with --kubeconfig or runs in a pod with a service account.
 // @Tags        api-config
 // @Accept      json
 // @Produce     json
@@ -134,13 +134,13 @@ func (s *Server) resolveAPIServer(ctx context.Context, config *model.APIConfig) 
 // ONOS the answer is 304 only if there is none at all.
 //
 // @ID          deleteAPIConfig
-// @Summary     Forget how the Kubernetes API is reached
-// @Description A configuration of another endpoint is left alone; the answer is 204 all the same, as in ONOS, with a Warning header.
+// @Summary     Delete the Kubernetes API configuration
+// @Description If the endpoint does not match, nothing is deleted. The response is still 204, as in ONOS, with a Warning header.
 // @Tags        api-config
 // @Accept      json
 // @Produce     json
 // @Param       endpoint path string true "scheme://address:port in lower case, raw or escaped" extensions(x-example=https://192.0.2.250:6443)
-// @Success     204 "the configuration is deleted, or is that of another endpoint"
+// @Success     204 "the configuration is deleted, or the endpoint does not match"
 // @Success     304 "there is no configuration"
 // @Failure     400,409,507
 // @Router      /onos/kubevirtnode/api-config/{endpoint} [delete]

@@ -136,7 +136,7 @@ func TestAPIConfigFields(t *testing.T) {
 		{`{"scheme":"HTTP","ipAddress":"192.0.2.7","port":null}`, "port is required"},
 		{`{"scheme":"HTTP","ipAddress":"192.0.2.7","port":8080.9}`, ""},
 		{`{"scheme":"HTTP","ipAddress":"","port":1}`, "ipAddress is not an IP address"},
-		{`{"scheme":"","ipAddress":"192.0.2.7","port":1}`, `scheme "" is none of HTTP, HTTPS`},
+		{`{"scheme":"","ipAddress":"192.0.2.7","port":1}`, `scheme "" is not one of HTTP, HTTPS`},
 		{`{"scheme":"HTTP","ipAddress":"192.0.2.7","port":1,"controllerIp":""}`, "controllerIp is not an IP address"},
 		{`{"scheme":"HTTP","ipAddress":"192.0.2.7","port":1,"controllerIp":null,"token":null,"apiServerFqdn":null}`, ""},
 	} {

@@ -30,7 +30,7 @@ func TestBandwidthIsReadBackAndABadOneChangesNothing(t *testing.T) {
 			`{"ingressKbps":-1}`:         "bandwidth.ingressKbps -1 is not a rate from 1 to 1000000000 kbit/s",
 			`{"egressKbps":1000000001}`:  "bandwidth.egressKbps 1000000001 is not a rate",
 			`{"egressKbps":99999999999}`: "bandwidth.egressKbps",
-			`{"ingressKbps":"10M"}`:      "bandwidth.ingressKbps is a text, a whole number is needed",
+			`{"ingressKbps":"10M"}`:      "bandwidth.ingressKbps is a string, a whole number is needed",
 			`{"ingressKbps":0.5}`:        "a whole number is needed",
 			`1000`:                       "bandwidth",
 		} {

@@ -48,12 +48,12 @@ func (s *Server) clusterRoutes() []route {
 //
 // @ID          removeMember
 // @Summary     Remove a server from the cluster
-// @Description The server's data is of no use any more: it has to be emptied before it can join again. A removal that would cost the quorum is refused.
+// @Description The server can rejoin only with an empty data directory. A removal that would lose the quorum is refused.
 // @Tags        cluster
 // @Param       name path string true "name of the server" extensions(x-example=server-3)
-// @Success     204 "the server is not a member any more"
+// @Success     204 "the server is removed"
 // @Failure     400,404
-// @Failure     409 "the server is the only member, or the one that answers, or the store is an external etcd cluster"
+// @Failure     409 "the server is the only member or the one that received the request, or the store is an external etcd cluster"
 // @x-added     true
 // @Router      /kvnet/v1/cluster/members/{name} [delete]
 func (s *Server) removeMember(c *gin.Context) error {
@@ -72,10 +72,10 @@ func (s *Server) removeMember(c *gin.Context) error {
 	case errors.Is(err, store.ErrNotFound):
 		return refuse(http.StatusNotFound, "the cluster has no member %q", model.Shown(name))
 	case errors.Is(err, store.ErrNoQuorum):
-		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 5, cause: err, message: "the member was not removed, which takes a majority"}
+		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 5, cause: err, message: "the member was not removed, because that needs a majority"}
 	case errors.Is(err, store.ErrUnavailable):
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 5, cause: err,
-			message: "the member could not be removed now: there is no quorum, or there would be none without it, or the members have been in touch for too short a time"}
+			message: "the member could not be removed now: there is no quorum, or there would be none without it, or the members have only just connected"}
 	case err != nil:
 		return storeFault(err)
 	}
@@ -86,8 +86,8 @@ func (s *Server) removeMember(c *gin.Context) error {
 // backup is what `kvnet cluster backup` calls.
 //
 // @ID          backup
-// @Summary     A backup of everything that is stored
-// @Description The answer is a file for `kvnet cluster restore`. It contains every write that was acknowledged before the call, passwords of API servers among them.
+// @Summary     Back up the store
+// @Description The response is a file for `kvnet cluster restore`. It contains every acknowledged write, including Kubernetes credentials.
 // @Tags        cluster
 // @Produce     application/octet-stream,application/json
 // @Success     200 {file} file "the backup"
@@ -115,11 +115,11 @@ func (s *Server) backup(c *gin.Context) error {
 		return refuse(http.StatusConflict, "%s", refusal.Error())
 	case errors.Is(err, store.ErrUnavailable) && !c.Writer.Written():
 		c.Writer.Header().Del("Content-Disposition")
-		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "the store does not answer, so there is no backup", cause: err}
+		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "the store does not respond, so there is no backup", cause: err}
 	case !c.Writer.Written():
 		c.Writer.Header().Del("Content-Disposition")
 		return storeFault(err)
 	}
-	s.log.Warn("a backup ended too early", "error", err)
+	s.log.Warn("a backup was interrupted", "error", err)
 	panic(http.ErrAbortHandler) // so that the client sees that it isn't whole
 }

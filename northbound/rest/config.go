@@ -142,7 +142,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.Registry = prometheus.NewRegistry()
 	}
 	if c.Waiting == nil {
-		c.Waiting = func() string { return "this server has not read yet what is stored" }
+		c.Waiting = func() string { return "this server has not loaded the store yet" }
 	}
 	if c.Trouble == nil {
 		c.Trouble = func() string { return "" }

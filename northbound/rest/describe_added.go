@@ -4,28 +4,28 @@ package rest
 // kinds, so they can't stand there.
 
 // @ID      listRouters
-// @Summary All routers
+// @Summary List routers
 // @Tags    router
 // @Produce json
-// @Success 200 {object} object{routers=[]api.Router} "the routers, in no order that means something"
+// @Success 200 {object} object{routers=[]api.Router} "the routers, in no particular order"
 // @Router  /onos/kubevirtnetworking/router [get]
 
 // @ID          createRouter
 // @Summary     Create a router
-// @Description What the router refers to (networks, a gateway node) need not exist yet. A gateway that is written counts at once if its node is COMPLETE; without one, kvnet elects one. A static route whose next hop is outside the router's networks gets 400, or a Warning while one of them does not exist.
+// @Description The networks and the gateway node need not exist yet. A given gateway takes effect immediately if its node is COMPLETE; without one, kvnet elects one. A static route whose next hop is outside the router's networks gets 400, or a Warning while one of them does not exist.
 // @Tags        router
 // @Accept      json
 // @Produce     json
 // @Param       router body api.Router true "the router"
 // @Param       allocate query bool false "with true, the server allocates mac or external.ip if the body leaves it out"
 // @Success     201 "the router is stored"
-// @Failure     409 "there is a router of this name, or others kept changing the same objects"
+// @Failure     409 "a router with this name exists, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/router [post]
 
 // @ID      getRouter
-// @Summary One router
+// @Summary Get a router
 // @Tags    router
 // @Produce json
 // @Param   key path string true "name of the router" extensions(x-example=edge)
@@ -36,7 +36,7 @@ package rest
 
 // @ID          updateRouter
 // @Summary     Replace a router
-// @Description The body is the whole router; its name must be that of the path. A gateway that is left out stays as it is, and the peer's mac as long as its ip does.
+// @Description The body is the whole router; its name must match the path. An omitted gateway is kept, and so is peerRouter.mac while peerRouter.ip is unchanged.
 // @Tags        router
 // @Accept      json
 // @Produce     json
@@ -54,33 +54,33 @@ package rest
 // @Param   key path string true "name of the router" extensions(x-example=edge)
 // @Success 204 "the router is deleted"
 // @Failure 400,404,507
-// @Failure 409 "a floating IP still uses the router, or others kept changing the same objects"
+// @Failure 409 "a floating IP still uses the router, or concurrent changes kept conflicting"
 // @x-added true
 // @Router  /onos/kubevirtnetworking/router/{key} [delete]
 
 // @ID      listFloatingIPs
-// @Summary All floating IPs
+// @Summary List floating IPs
 // @Tags    floating-ip
 // @Produce json
-// @Success 200 {object} object{floating-ips=[]api.FloatingIP} "the floating IPs, in no order that means something"
+// @Success 200 {object} object{floating-ips=[]api.FloatingIP} "the floating IPs, in no particular order"
 // @Router  /onos/kubevirtnetworking/floating-ip [get]
 
 // @ID          createFloatingIP
 // @Summary     Create a floating IP
-// @Description What the floating IP refers to (a router, a network, a VM) need not exist yet. It stands for the load balancer with the VIP fixedIp, or for the VM vmName with that address. As long as it stands for nobody, a Warning header of the answer says why.
+// @Description The router, network and VM need not exist yet. The floating IP forwards to the load balancer whose VIP is fixedIp, or to the VM vmName with that address. If it has no target, a Warning header says why.
 // @Tags        floating-ip
 // @Accept      json
 // @Produce     json
 // @Param       floatingIp body api.FloatingIP true "the floating IP"
 // @Param       allocate query bool false "with true, the server allocates floatingIp if the body leaves it out"
 // @Success     201 "the floating IP is stored"
-// @Failure     409 "there is a floating IP of this id, or others kept changing the same objects"
+// @Failure     409 "a floating IP with this id exists, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/floating-ip [post]
 
 // @ID      getFloatingIP
-// @Summary One floating IP
+// @Summary Get a floating IP
 // @Tags    floating-ip
 // @Produce json
 // @Param   key path string true "id of the floating IP" extensions(x-example=fip-1)
@@ -91,7 +91,7 @@ package rest
 
 // @ID          updateFloatingIP
 // @Summary     Replace a floating IP
-// @Description The body is the whole floating IP; its id must be that of the path.
+// @Description The body is the whole floating IP; its id must match the path.
 // @Tags        floating-ip
 // @Accept      json
 // @Produce     json
@@ -113,28 +113,28 @@ package rest
 // @Router  /onos/kubevirtnetworking/floating-ip/{key} [delete]
 
 // @ID      listLoadBalancers
-// @Summary All load balancers
+// @Summary List load balancers
 // @Tags    loadbalancer
 // @Produce json
-// @Success 200 {object} object{loadBalancers=[]api.LoadBalancer} "the load balancers, in no order that means something"
+// @Success 200 {object} object{loadBalancers=[]api.LoadBalancer} "the load balancers, in no particular order"
 // @Router  /onos/kubevirtnetworking/loadbalancer [get]
 
 // @ID          createLoadBalancer
 // @Summary     Create a load balancer
-// @Description The network need not exist yet. A rule with a protocol that cannot be balanced is stored, and a Warning header of the answer says so.
+// @Description The network need not exist yet. A rule with a protocol that cannot be balanced is stored, and a Warning header says so.
 // @Tags        loadbalancer
 // @Accept      json
 // @Produce     json
 // @Param       loadbalancer body api.LoadBalancer true "the load balancer"
 // @Param       allocate query bool false "with true, the server allocates vip if the body leaves it out"
 // @Success     201 "the load balancer is stored"
-// @Failure     409 "there is a load balancer of this name, or others kept changing the same objects"
+// @Failure     409 "a load balancer with this name exists, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/loadbalancer [post]
 
 // @ID      getLoadBalancer
-// @Summary One load balancer
+// @Summary Get a load balancer
 // @Tags    loadbalancer
 // @Produce json
 // @Param   key path string true "name of the load balancer" extensions(x-example=web)
@@ -145,7 +145,7 @@ package rest
 
 // @ID          updateLoadBalancer
 // @Summary     Replace a load balancer
-// @Description The body is the whole load balancer; its name must be that of the path.
+// @Description The body is the whole load balancer; its name must match the path.
 // @Tags        loadbalancer
 // @Accept      json
 // @Produce     json
@@ -167,27 +167,27 @@ package rest
 // @Router  /onos/kubevirtnetworking/loadbalancer/{key} [delete]
 
 // @ID      listSecurityGroups
-// @Summary All security groups
+// @Summary List security groups
 // @Tags    security-group
 // @Produce json
-// @Success 200 {object} object{security-groups=[]api.SecurityGroup} "the security groups, in no order that means something"
+// @Success 200 {object} object{security-groups=[]api.SecurityGroup} "the security groups, in no particular order"
 // @Router  /onos/kubevirtnetworking/security-group [get]
 
 // @ID          createSecurityGroup
 // @Summary     Create a security group
-// @Description Ports name the security groups that hold for them. What no rule of theirs allows is dropped. A connection is judged by its first packet, so answers need no rule. A Warning header of the answer names rules that have no effect.
+// @Description Ports list their security groups. Traffic that no rule allows is dropped. Groups are stateful, so replies need no rule. A Warning header names rules that have no effect.
 // @Tags        security-group
 // @Accept      json
 // @Produce     json
 // @Param       securitygroup body api.SecurityGroup true "the security group"
 // @Success     201 "the security group is stored"
-// @Failure     409 "there is a security group of this id, or others kept changing the same objects"
+// @Failure     409 "a security group with this id exists, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/security-group [post]
 
 // @ID      getSecurityGroup
-// @Summary One security group
+// @Summary Get a security group
 // @Tags    security-group
 // @Produce json
 // @Param   key path string true "id of the security group" extensions(x-example=sg-1)
@@ -198,7 +198,7 @@ package rest
 
 // @ID          updateSecurityGroup
 // @Summary     Replace a security group
-// @Description The body is the whole security group; its id must be that of the path.
+// @Description The body is the whole security group; its id must match the path.
 // @Tags        security-group
 // @Accept      json
 // @Produce     json
@@ -219,10 +219,10 @@ package rest
 // @Router  /onos/kubevirtnetworking/security-group/{key} [delete]
 
 // @ID      listPorts
-// @Summary All ports
+// @Summary List ports
 // @Tags    port
 // @Produce json
-// @Success 200 {object} object{ports=[]api.Port} "the ports, in no order that means something"
+// @Success 200 {object} object{ports=[]api.Port} "the ports, in no particular order"
 // @x-added true
 // @Router  /onos/kubevirtnetworking/port [get]
 
@@ -234,13 +234,13 @@ package rest
 // @Produce     json
 // @Param       port body api.Port true "the port"
 // @Success     201 {object} api.Port "the port as it is stored"
-// @Failure     409 "there is a port of this macAddress, the ipPool has no free address, or others kept changing the same objects"
+// @Failure     409 "a port with this macAddress exists, the ipPool has no free address, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/port [post]
 
 // @ID      getPort
-// @Summary One port
+// @Summary Get a port
 // @Tags    port
 // @Produce json
 // @Param   key path string true "macAddress of the port" extensions(x-example=02:00:00:00:00:11)
@@ -251,7 +251,7 @@ package rest
 
 // @ID          updatePort
 // @Summary     Replace a port
-// @Description The body is the whole port; its macAddress must be that of the path. An ipAddress that kvnet has chosen stays if it is left out.
+// @Description The body is the whole port; its macAddress must match the path. An ipAddress that kvnet has chosen stays if it is left out.
 // @Tags        port
 // @Accept      json
 // @Produce     json

@@ -3,7 +3,7 @@ package rest
 // The descriptions of those calls in mm5.go that share a handler.
 
 // @ID      mm5ListNetworks
-// @Summary All networks
+// @Summary List networks
 // @Tags    api/mm5/v1
 // @Produce json
 // @Success 200 {object} object{networks=[]api.Network} "the networks"
@@ -11,7 +11,7 @@ package rest
 
 // @ID          mm5CreateNetwork
 // @Summary     Acknowledge a new network
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -20,7 +20,7 @@ package rest
 
 // @ID          mm5UpdateNetwork
 // @Summary     Acknowledge a changed network
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -30,7 +30,7 @@ package rest
 
 // @ID          mm5DeleteNetwork
 // @Summary     Acknowledge a deleted network
-// @Description The call is answered and nothing is changed, as in ONOS.
+// @Description The request is acknowledged and changes nothing, as in ONOS.
 // @Tags        api/mm5/v1
 // @Produce     json
 // @Param       networkName path string true "name of the network" extensions(x-example=example)
@@ -38,7 +38,7 @@ package rest
 // @Router      /onos/kubevirtnetworking/api/mm5/v1/network/{networkName} [delete]
 
 // @ID      mm5ListInstances
-// @Summary All VMs that have ports
+// @Summary List VMs that have ports
 // @Tags    api/mm5/v1
 // @Produce json
 // @Success 200 {object} object{instances=[]instanceJSON} "the VMs that have ports"
@@ -46,7 +46,7 @@ package rest
 
 // @ID          mm5CreateInstance
 // @Summary     Acknowledge a new VM
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -55,7 +55,7 @@ package rest
 
 // @ID          mm5UpdateInstance
 // @Summary     Acknowledge a changed VM
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -65,7 +65,7 @@ package rest
 
 // @ID          mm5DeleteInstance
 // @Summary     Acknowledge a deleted VM
-// @Description The call is answered and nothing is changed, as in ONOS.
+// @Description The request is acknowledged and changes nothing, as in ONOS.
 // @Tags        api/mm5/v1
 // @Produce     json
 // @Param       instanceName path string true "name of the VM" extensions(x-example=example)
@@ -73,7 +73,7 @@ package rest
 // @Router      /onos/kubevirtnetworking/api/mm5/v1/instance/{instanceName} [delete]
 
 // @ID      mm5ListRouters
-// @Summary All routers
+// @Summary List routers
 // @Tags    api/mm5/v1
 // @Produce json
 // @Success 200 {object} object{virtualRouters=[]api.Router} "the routers"
@@ -81,7 +81,7 @@ package rest
 
 // @ID          mm5CreateRouter
 // @Summary     Acknowledge a new router
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -90,7 +90,7 @@ package rest
 
 // @ID          mm5UpdateRouter
 // @Summary     Acknowledge a changed router
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -100,7 +100,7 @@ package rest
 
 // @ID          mm5DeleteRouter
 // @Summary     Acknowledge a deleted router
-// @Description The call is answered and nothing is changed, as in ONOS.
+// @Description The request is acknowledged and changes nothing, as in ONOS.
 // @Tags        api/mm5/v1
 // @Produce     json
 // @Param       vrName path string true "name of the router" extensions(x-example=example)
@@ -108,7 +108,7 @@ package rest
 // @Router      /onos/kubevirtnetworking/api/mm5/v1/vr/{vrName} [delete]
 
 // @ID      mm5ListFloatingIPs
-// @Summary All floating IPs
+// @Summary List floating IPs
 // @Tags    api/mm5/v1
 // @Produce json
 // @Success 200 {object} object{floatingIps=[]api.FloatingIP} "the floating IPs"
@@ -116,7 +116,7 @@ package rest
 
 // @ID          mm5CreateFloatingIP
 // @Summary     Acknowledge a new floating IP
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -125,7 +125,7 @@ package rest
 
 // @ID          mm5UpdateFloatingIP
 // @Summary     Acknowledge a changed floating IP
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -135,7 +135,7 @@ package rest
 
 // @ID          mm5DeleteFloatingIP
 // @Summary     Acknowledge a deleted floating IP
-// @Description The call is answered and nothing is changed, as in ONOS.
+// @Description The request is acknowledged and changes nothing, as in ONOS.
 // @Tags        api/mm5/v1
 // @Produce     json
 // @Param       fipName path string true "name of the floating IP" extensions(x-example=example)
@@ -143,7 +143,7 @@ package rest
 // @Router      /onos/kubevirtnetworking/api/mm5/v1/fip/{fipName} [delete]
 
 // @ID      mm5ListLoadBalancers
-// @Summary All load balancers
+// @Summary List load balancers
 // @Tags    api/mm5/v1
 // @Produce json
 // @Success 200 {object} object{loadBalancers=[]api.LoadBalancer} "the load balancers"
@@ -151,7 +151,7 @@ package rest
 
 // @ID          mm5CreateLoadBalancer
 // @Summary     Acknowledge a new load balancer
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -160,7 +160,7 @@ package rest
 
 // @ID          mm5UpdateLoadBalancer
 // @Summary     Acknowledge a changed load balancer
-// @Description The call is answered and nothing is changed, as in ONOS. A body is not read; it may be left out.
+// @Description The request is acknowledged and changes nothing, as in ONOS. The body is optional and ignored.
 // @Tags        api/mm5/v1
 // @Accept      json
 // @Produce     json
@@ -170,7 +170,7 @@ package rest
 
 // @ID          mm5DeleteLoadBalancer
 // @Summary     Acknowledge a deleted load balancer
-// @Description The call is answered and nothing is changed, as in ONOS.
+// @Description The request is acknowledged and changes nothing, as in ONOS.
 // @Tags        api/mm5/v1
 // @Produce     json
 // @Param       lbName path string true "name of the load balancer" extensions(x-example=example)
@@ -178,8 +178,8 @@ package rest
 // @Router      /onos/kubevirtnetworking/api/mm5/v1/lb/{lbName} [delete]
 
 // @ID          mm5GetGatewayState
-// @Summary     Can a gateway node serve?
-// @Description The same as ONOS's PUT of this path, which reads only.
+// @Summary     Get the state of a gateway node
+// @Description Equivalent to ONOS's read-only PUT on this path.
 // @Tags        api/mm5/v1
 // @Produce     json
 // @Param       nodeName path string true "hostname of the node" extensions(x-example=gateway-1)

@@ -8,7 +8,7 @@ package rest
 // @Tags    node
 // @Produce json
 // @Param   hostname path string true "hostname of the node" extensions(x-example=worker-1)
-// @Success 200 {object} object "the node goes through its bootstrap again"
+// @Success 200 {object} object "the node is bootstrapped again"
 // @Failure 400,404,409,507
 // @x-added true
 // @Router  /onos/kubevirtnode/node/init/{hostname} [post]
@@ -17,7 +17,7 @@ package rest
 // @Summary Bootstrap all nodes again
 // @Tags    node
 // @Produce json
-// @Success 200 {object} object "the nodes go through their bootstrap again"
+// @Success 200 {object} object "the nodes are bootstrapped again"
 // @Failure 409,507
 // @x-added true
 // @Router  /onos/kubevirtnode/node/init/all [post]
@@ -26,13 +26,13 @@ package rest
 // @Summary Bootstrap all nodes that aren't COMPLETE again
 // @Tags    node
 // @Produce json
-// @Success 200 {object} object "these nodes go through their bootstrap again"
+// @Success 200 {object} object "these nodes are bootstrapped again"
 // @Failure 409,507
 // @x-added true
 // @Router  /onos/kubevirtnode/node/init/incomplete [post]
 
 // @ID         postSyncRules
-// @Summary    Make the rules of all COMPLETE nodes again
+// @Summary    Resynchronize the rules of all COMPLETE nodes
 // @Tags       node
 // @Produce    json
 // @x-optional ["failed"]

@@ -44,11 +44,11 @@ func (s *Server) diagnoseRoutes() []route {
 // check is what `kvnet check --passive` calls.
 //
 // @ID          check
-// @Summary     Look at what usually goes wrong
+// @Summary     Check for common problems
 // @Description Servers, nodes, switches, ports and objects are checked. Each finding says what to do.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       hosts query bool false "ask the databases of the hosts although kvnet doesn't manage their bridges"
+// @Param       hosts query bool false "query the hosts' OVSDB even if kvnet does not manage their bridges"
 // @Success     200 {object} api.Checkup "the findings, the worst first"
 // @Failure     400
 // @x-added     true
@@ -58,11 +58,11 @@ func (s *Server) check(c *gin.Context) error { return s.answerCheck(c, false) }
 // checkLive is what `kvnet check` calls.
 //
 // @ID          checkLive
-// @Summary     Look at what usually goes wrong, with test packets
-// @Description As GET. Test packets also show tunnels that are blocked or too narrow, and other servers of DHCP. That takes some seconds.
+// @Summary     Check for common problems, with test packets
+// @Description Like GET, but also sends test packets to detect blocked tunnels, MTU problems and other DHCP servers. This takes a few seconds.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       hosts query bool false "ask the databases of the hosts although kvnet doesn't manage their bridges"
+// @Param       hosts query bool false "query the hosts' OVSDB even if kvnet does not manage their bridges"
 // @Success     200 {object} api.Checkup "the findings, the worst first"
 // @Failure     400
 // @x-added     true
@@ -86,10 +86,10 @@ func (s *Server) answerCheck(c *gin.Context, probe bool) error {
 //
 // @ID          getInternals
 // @Summary     Settings, log, metrics and goroutines of a server
-// @Description What kvnet support-bundle adds to the lists. It holds no secrets and changes nothing.
+// @Description Used by kvnet support-bundle. The response contains no secrets, and nothing is changed.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       leader query bool false "of the leader, if there is one"
+// @Param       leader query bool false "return the leader's data, if there is a leader"
 // @Success     200 {object} api.Internals "the server"
 // @Failure     400
 // @x-added     true

@@ -37,7 +37,7 @@ func (s *Server) docsRoutes() []route {
 // toDocs leads a browser from the server's address to the page.
 //
 // @ID       getRoot
-// @Summary  The way to these pages
+// @Summary  Redirect to the API reference
 // @Tags     docs
 // @Produce  text/html,application/json
 // @Success  200 {file} file "the page, for a client that follows the redirection"
@@ -56,7 +56,7 @@ func toDocs(c *gin.Context) error {
 // has to be asked for with the slash at the end.
 //
 // @ID       getDocs
-// @Summary  The page that shows the descriptions
+// @Summary  The API reference (Swagger UI)
 // @Tags     docs
 // @Produce  text/html,application/json
 // @Success  200 {file} file "the page"
@@ -120,7 +120,7 @@ func sendPageFile(c *gin.Context, name string) error {
 // listAPIs lists the titles of the descriptions, as ONOS does.
 //
 // @ID       listAPIs
-// @Summary  Titles of the descriptions
+// @Summary  List the API documents
 // @Tags     docs
 // @Produce  json
 // @Success  200 {object} object{apis=[]string} "the titles"
@@ -139,7 +139,7 @@ func (s *Server) listAPIs(c *gin.Context) error {
 // describeAPI is a description, by the context path of what it describes.
 //
 // @ID          getAPI
-// @Summary     A description, in the form of Swagger 2.0
+// @Summary     Get an API document in Swagger 2.0 format
 // @Description There are onos/kubevirtnetworking, onos/kubevirtnode and kvnet/v1.
 // @Tags        docs
 // @Produce     json

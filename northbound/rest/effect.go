@@ -30,7 +30,7 @@ func (s *Server) warnOfNodes(c *gin.Context, nodes []*model.Node) {
 		all = append(all, effect.Warnings(db, n)...)
 		for o := range db.Nodes() {
 			if o.Hostname != n.Hostname && o.DataIP == n.DataIP && n.DataIP.IsValid() {
-				all = append(all, fmt.Sprintf("dataIp %s of node %s is that of node %s, too: tunnels lead to one of the two", n.DataIP, model.Shown(n.Hostname), model.Shown(o.Hostname)))
+				all = append(all, fmt.Sprintf("dataIp %s of node %s is also used by node %s: tunnels reach only one of them", n.DataIP, model.Shown(n.Hostname), model.Shown(o.Hostname)))
 				break
 			}
 		}
@@ -64,8 +64,8 @@ func (s *Server) warnOfNewUplinks(c *gin.Context, before state.Snapshot, hostnam
 		}
 	}
 	if len(unchecked) > 0 {
-		warn(c, "phyIntfs: without kvnet agent, a host loses the addresses of an uplink that is not an Open vSwitch bridge; "+
-			"see that an agent runs, or that there is no address on "+firstOf(unchecked))
+		warn(c, "phyIntfs: without kvnet agent, a host loses the addresses of an uplink that is not an Open "+
+			"vSwitch bridge; check that an agent runs, or that there is no address on "+firstOf(unchecked))
 	}
 }
 
@@ -93,7 +93,7 @@ func (s *Server) warnOfUsers(c *gin.Context, id string) {
 		users = append(users[:maxWarnings], fmt.Sprintf("%d more", more))
 	}
 	if len(users) > 0 {
-		warn(c, fmt.Sprintf("still in the network, and without it now: %s", strings.Join(users, ", ")))
+		warn(c, fmt.Sprintf("these objects still refer to the deleted network: %s", strings.Join(users, ", ")))
 	}
 }
 
@@ -155,7 +155,7 @@ func (s *Server) warnOfMembers(c *gin.Context, id string) {
 		ports++
 	}
 	if ports > 0 {
-		warn(c, fmt.Sprintf("the security group is still named by %s: what only its rules allowed is closed now", countOfPorts(ports)))
+		warn(c, fmt.Sprintf("the security group is still used by %s: traffic that only its rules allowed is now dropped", countOfPorts(ports)))
 	}
 }
 
@@ -169,7 +169,7 @@ func (s *Server) warnOfPlugged(c *gin.Context, n *model.Node) {
 		ports++
 	}
 	if ports > 0 {
-		warn(c, fmt.Sprintf("the node still has %s: its VMs have no traffic until the node is there again", countOfPorts(ports)))
+		warn(c, fmt.Sprintf("the node still has %s: its VMs have no traffic until the node is recreated", countOfPorts(ports)))
 	}
 }
 

@@ -144,7 +144,7 @@ func TestTwoNodesWithOneDataAddressAreSaidSo(t *testing.T) {
 	if w := l.must(201, "POST", nodesPath, node("1", "198.51.100.1")).header.Get("Warning"); w != "" {
 		t.Errorf("the first node: Warning %q", w)
 	}
-	if w := l.must(201, "POST", nodesPath, node("2", "198.51.100.1")).header.Get("Warning"); !strings.Contains(w, "is that of node w1, too") {
+	if w := l.must(201, "POST", nodesPath, node("2", "198.51.100.1")).header.Get("Warning"); !strings.Contains(w, "is also used by node w1") {
 		t.Errorf("the second node: Warning %q", w)
 	}
 }

@@ -27,7 +27,7 @@ func (s *Server) epochRoutes() []route {
 //
 // @ID          raiseEpoch
 // @Summary     Raise the epoch of the cluster
-// @Description Switches refuse a controller whose generation is older than one that they have seen. After a store was made again, for example from a backup, this makes the cluster's generations the newest.
+// @Description Switches reject a controller whose generation id is lower than one they have seen. After the store was recreated or rolled back, this raises the cluster's generation id.
 // @Tags        cluster
 // @Produce     json
 // @Success     200 {object} object{epoch=integer} "the new epoch"

@@ -48,5 +48,5 @@ func asAPIError(err error) *apiError {
 	if errors.As(err, &invalid) {
 		return badRequest("%s", invalid.Message)
 	}
-	return &apiError{code: http.StatusInternalServerError, message: "an error inside kvnet; its log says more", cause: err}
+	return &apiError{code: http.StatusInternalServerError, message: "internal error; see the server's log", cause: err}
 }

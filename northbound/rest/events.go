@@ -34,19 +34,19 @@ func (s *Server) eventRoutes() []route {
 // a revision gets all of it again.
 //
 // @ID          streamEvents
-// @Summary     What changes, as it changes
-// @Description Server-sent events. event is ONOS's name of the change, data its object before and after (null where there is none), id the revision up to which everything has been sent; of the events of one revision only the last has it. After a RESYNC event, whose data is a revision and a reason, events are missing: list everything again. The stream has no end, so this page can't try it out: use curl -N, or kvnet get events --watch.
+// @Summary     Watch events
+// @Description Server-sent events. event is ONOS's name for the change, and data has the object before and after it (null if absent). id is the last complete revision, and is set only on a revision's last event. A RESYNC event, whose data is a revision and a reason, means that events were missed: list everything again. The stream never ends, so try it with curl -N or kvnet get events --watch instead of this page.
 // @Tags        inspection
 // @Produce     text/event-stream,application/json
-// @Param       since         query  integer false "send what changed after this revision first" minimum(0)
-// @Param       Last-Event-ID header string  false "the same; an EventSource sends it when it connects again"
+// @Param       since         query  integer false "first replay the events after this revision" minimum(0)
+// @Param       Last-Event-ID header string  false "like since; an EventSource sends it when it reconnects"
 // @Success     200 {object} api.Event "the events; this is the data of one"
 // @Failure     400,406
 // @x-added     true
 // @Router      /kvnet/v1/events [get]
 func (s *Server) events(c *gin.Context) error {
 	if !accepts(c.Request, streamType, "text/*") {
-		return refuse(http.StatusNotAcceptable, "the answer is %s, which the Accept header %q excludes",
+		return refuse(http.StatusNotAcceptable, "the response is %s, which the Accept header %q excludes",
 			streamType, model.Shown(c.Request.Header.Get("Accept")))
 	}
 	since, resume, err := sinceOf(c)
@@ -63,7 +63,7 @@ func (s *Server) events(c *gin.Context) error {
 		defer func() { <-s.streams }()
 	default:
 		s.metrics.refused.WithLabelValues("streams").Inc()
-		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 5, message: "too many streams of events are open"}
+		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 5, message: "too many event streams are open"}
 	}
 	if err := s.awaitFeed(c.Request.Context()); err != nil {
 		return err
@@ -111,14 +111,14 @@ func (s *Server) awaitFeed(ctx context.Context) error {
 // cut says that a stream ended before its time. A client that goes is no news.
 func (s *Server) cut(c *gin.Context, err error) {
 	if errors.Is(err, events.ErrRevoked) {
-		s.log.Info("stream of events ended: the account may not sign in any more", "user", accountOf(c).Name, "from", c.Request.RemoteAddr)
+		s.log.Info("event stream closed: the account is no longer authorized", "user", accountOf(c).Name, "from", c.Request.RemoteAddr)
 		return
 	}
 	if !errors.Is(err, events.ErrSlow) && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return
 	}
 	s.metrics.cutStreams.Inc()
-	s.log.Warn("stream of events cut off: the client reads too slowly", "user", accountOf(c).Name, "from", c.Request.RemoteAddr)
+	s.log.Warn("event stream closed: the client reads too slowly", "user", accountOf(c).Name, "from", c.Request.RemoteAddr)
 }
 
 const maxPastEvents = 1000
@@ -126,8 +126,8 @@ const maxPastEvents = 1000
 // pastEvents is what `kvnet get events` calls.
 //
 // @ID          listEvents
-// @Summary     The latest events
-// @Description The events that this server has seen since its start and still holds, the oldest first.
+// @Summary     List recent events
+// @Description The recent events that this server has seen since it started, oldest first.
 // @Tags        inspection
 // @Produce     json
 // @Param       kind    query string  false "only events about this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,api-config)

@@ -417,7 +417,7 @@ func TestASlowClientIsCutOffAndHoldsNobodyUp(t *testing.T) {
 	long := `,"internal":[` + strings.Join(networks, ",") + `]`
 	l.must(201, "POST", routersPath, routerBody("r", long))
 	quick.next()
-	for i, end := 0, time.Now().Add(time.Minute); !strings.Contains(text.String(), "cut off"); i++ {
+	for i, end := 0, time.Now().Add(time.Minute); !strings.Contains(text.String(), "reads too slowly"); i++ {
 		if time.Now().After(end) {
 			t.Fatal("a client that reads nothing is not cut off")
 		}

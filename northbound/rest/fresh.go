@@ -48,7 +48,7 @@ func (s *Server) freshen(c *gin.Context, r *route) error {
 	}
 	if err != nil {
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, cause: err,
-			message: "this server can't find out now whether it has everything that is stored; without consistent=true it shows what it has"}
+			message: "this server cannot confirm that it is up to date; omit consistent=true to read possibly stale data"}
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func (s *Server) gatewayRoutes() []route {
 // listGateways lists the gateways.
 //
 // @ID      listGateways
-// @Summary Gateways, and the routers that they serve
+// @Summary List gateways and their routers
 // @Tags    gateways
 // @Produce json
 // @Success 200 {object} object{gateways=[]api.GatewayView} "the gateways, by name"
@@ -46,15 +46,15 @@ func (s *Server) listGateways(c *gin.Context) error {
 // drain is what `kvnet gateway drain` calls.
 //
 // @ID          drainGateway
-// @Summary     Have all routers leave a gateway
-// @Description They move to other gateways one after the other, after the answer, and none comes to this one until undrain. That is stored, and refused if no other gateway could serve them.
+// @Summary     Drain a gateway
+// @Description The routers move to other gateways one at a time, after the response. The gateway stays drained until undrain. The request is refused if no other gateway is available.
 // @Tags        gateways
 // @Produce     json
 // @Param       hostname path string true "hostname of the gateway" extensions(x-example=gateway-1)
-// @Param       force query bool false "do it although no other gateway can serve: routers leave as soon as one can"
+// @Param       force query bool false "drain even if no other gateway is available; the routers move as soon as one is"
 // @Success     200 {object} api.GatewayView "the gateway, and the routers that are still there"
 // @Failure     400,404,507
-// @Failure     409 "no other gateway can serve, or the node is not a gateway"
+// @Failure     409 "no other gateway is available, or the node is not a gateway"
 // @x-added     true
 // @Router      /kvnet/v1/gateways/{hostname}/drain [post]
 func (s *Server) drain(c *gin.Context) error {
@@ -68,8 +68,8 @@ func (s *Server) drain(c *gin.Context) error {
 // undrain is what `kvnet gateway undrain` calls.
 //
 // @ID          undrainGateway
-// @Summary     Let a gateway serve again
-// @Description Routers may come to it again. None moves back by itself.
+// @Summary     Undrain a gateway
+// @Description Allows routers on the gateway again. They do not move back automatically.
 // @Tags        gateways
 // @Produce     json
 // @Param       hostname path string true "hostname of the gateway" extensions(x-example=gateway-1)

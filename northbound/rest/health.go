@@ -29,9 +29,9 @@ func (s *Server) healthRoutes() []route {
 // live says that the process answers.
 //
 // @ID       livez
-// @Summary  Does the process answer?
+// @Summary  Liveness probe
 // @Tags     health
-// @Success  200 {object} object{status=string} "it does"
+// @Success  200 {object} object{status=string} "the process is alive"
 // @x-public true
 // @x-added  true
 // @Router   /livez [get]
@@ -43,10 +43,10 @@ func (s *Server) live(c *gin.Context) error {
 // the store takes more, and not all switches refuse this server.
 //
 // @ID          readyz
-// @Summary     Can this server serve clients?
-// @Description It can't, and says why, as long as it has not read what is stored, the store does not answer, or switches are connected and all of them belong to another kvnet or know a newer leader: then this server was probably started with the wrong data directory. Other calls are answered nevertheless.
+// @Summary     Readiness probe
+// @Description The server is not ready, and says why, while it has not loaded the store, the store does not respond, or all connected switches belong to another kvnet or know a newer leader. The last usually means a wrong data directory. Other requests are still served.
 // @Tags     health
-// @Success  200 {object} object{status=string} "it can"
+// @Success  200 {object} object{status=string} "the server is ready"
 // @Failure  503
 // @x-public true
 // @x-added  true
@@ -58,7 +58,7 @@ func (s *Server) ready(c *gin.Context) error {
 	ctx, cancel := context.WithTimeout(c.Request.Context(), readyTimeout)
 	defer cancel()
 	if err := s.store.Ping(ctx); err != nil {
-		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "the store does not answer", cause: err}
+		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "the store does not respond", cause: err}
 	}
 	if why := s.refused(); why != "" {
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, expected: true, message: why}
@@ -85,7 +85,7 @@ func (s *Server) notYet() *apiError {
 // ONOS also compares its workers with those of Kubernetes.
 //
 // @ID          nodeHealthz
-// @Summary     Can the Kubernetes API be used?
+// @Summary     Check the connection to the Kubernetes API
 // @Tags        node
 // @Produce     json
 // @Success     200 {object} object{apiConfig=string} "apiConfig is ok or error"

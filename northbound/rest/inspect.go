@@ -22,8 +22,8 @@ func (s *Server) inspectRoutes() []route {
 // flows lists the rules that kvnet wants on the switches, and who waits for what.
 //
 // @ID          listFlows
-// @Summary     Rules on the switches
-// @Description Every rule that kvnet wants, by owner, with what became of it on each switch; and the owners whose rules can't be made yet, with what they wait for. Only the leader knows; another server asks it.
+// @Summary     List OpenFlow rules
+// @Description The desired OpenFlow rules by owner, with their state on each switch, and the owners with missing dependencies. The request is forwarded to the leader.
 // @Tags        inspection
 // @Produce     json
 // @Param       switch query string false "only the switch of this datapath id, such as of:0000000000000001"
@@ -62,8 +62,8 @@ func (s *Server) flows(c *gin.Context) error {
 // switches lists the switches that have been connected, and those that should be.
 //
 // @ID          listSwitches
-// @Summary     Switches
-// @Description The switches as the server that is asked sees them: each server has connections and roles of its own. Rules and groups are counted by the leader only; another server shows 0. If kvnet makes the bridges, those that nodes must have and that have never been connected are listed, too; lastError says why.
+// @Summary     List switches
+// @Description Each server reports its own connections and roles. Only the leader counts rules and groups; other servers show 0. Managed bridges that have never connected are listed too, with the reason in lastError.
 // @Tags        inspection
 // @Produce     json
 // @Param       leader query bool false "as the leader sees them, if there is one"
@@ -85,7 +85,7 @@ type memberJSON struct {
 	IP      string `json:"ip" validate:"required" example:"192.0.2.251"`
 	TCPPort int    `json:"tcpPort" validate:"required" example:"7946"`
 	Status  string `json:"status" validate:"required" enums:"READY,ACTIVE,INACTIVE" example:"READY"`
-	// LastUpdate is the time in milliseconds, as text.
+	// The time in milliseconds, as a string.
 	LastUpdate string `json:"lastUpdate" validate:"required" example:"1767225600000"`
 } // @name ClusterNode
 

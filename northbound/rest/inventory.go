@@ -43,7 +43,7 @@ func (s *Server) inventory(c *gin.Context) error {
 //
 // @ID          search
 // @Summary     Find objects by name, address or MAC
-// @Description The best matches come first, and among equal ones those with something wrong. A whole IP address also finds the networks that contain it and the load balancers that have it as a member.
+// @Description The best matches come first, and among equal ones those with problems. A whole IP address also finds the networks that contain it and the load balancers that have it as a member.
 // @Tags        inspection
 // @Produce     json
 // @Param       q         query string  false "a part of a name, an address or a MAC; case is ignored"
@@ -75,7 +75,7 @@ func (s *Server) search(c *gin.Context) (err error) {
 //
 // @ID          getTopology
 // @Summary     The graph of a router, a network or a namespace
-// @Description Give exactly one parameter. The graph has external networks, routers, networks, load balancers and ports. Its size is bounded: what has no room is counted, and objects with something wrong are the last to be left out.
+// @Description Give exactly one parameter. The graph has external networks, routers, networks, load balancers and ports. Its size is bounded: omitted objects are counted, and objects with problems are omitted last.
 // @Tags        inspection
 // @Produce     json
 // @Param       router    query string false "the name of a router" extensions(x-example=edge)
@@ -98,7 +98,7 @@ func (s *Server) topology(c *gin.Context) error {
 	case api.Scope{Namespace: scope.Namespace}:
 		kind, name = "network, router or VM in namespace", scope.Namespace
 	default:
-		return badRequest("router, network and namespace exclude each other")
+		return badRequest("router, network and namespace cannot be used together")
 	}
 	graph := inventory.Topology(s.db.Snapshot(), scope)
 	if len(graph.Vertices) == 0 {

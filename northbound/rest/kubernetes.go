@@ -9,8 +9,8 @@ import (
 // kubernetes tells how the leader gets on with Kubernetes.
 //
 // @ID          getKubernetes
-// @Summary     What is read from Kubernetes
-// @Description Whether the API server can be read, and what its objects want and can't have. Only the leader knows; another server asks it.
+// @Summary     Get the status of the Kubernetes watch
+// @Description Whether the API server is reachable, and which of its objects cannot be applied. The request is forwarded to the leader.
 // @Tags        inspection
 // @Produce     json
 // @Success     200 {object} api.KubernetesReport "the watch"

@@ -22,10 +22,10 @@ func (s *Server) readBody(c *gin.Context, r *route) (taken int64, err error) {
 		s.metrics.refused.WithLabelValues("bodies").Inc()
 		c.Header("Connection", "close")
 		return taken, &apiError{code: http.StatusServiceUnavailable, retryAfter: 1,
-			message: "too much is being sent to this server at a time"}
+			message: "the server is receiving too much data at once"}
 	case err != nil:
 		c.Header("Connection", "close")
-		return taken, &apiError{code: http.StatusBadRequest, message: "the body did not arrive as a whole", cause: err}
+		return taken, &apiError{code: http.StatusBadRequest, message: "the request body is incomplete", cause: err}
 	}
 	callOf(c).body = body
 	return taken, nil
@@ -70,7 +70,7 @@ func (s *Server) turn(c *gin.Context, places chan struct{}) error {
 	case <-c.Request.Context().Done():
 	}
 	s.metrics.refused.WithLabelValues("concurrent").Inc()
-	return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "too many requests at a time"}
+	return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "too many concurrent requests"}
 }
 
 // release gives the place of a request back. It happens before the answer is
@@ -86,5 +86,5 @@ func release(c *gin.Context) {
 func (s *Server) outboxFull() error {
 	s.metrics.refused.WithLabelValues("answers").Inc()
 	return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1,
-		message: "too many long answers have not been taken by their clients yet"}
+		message: "too many large responses are waiting for slow clients"}
 }

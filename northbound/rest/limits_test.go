@@ -99,7 +99,7 @@ func TestFaultsNameFieldAndValue(t *testing.T) {
 		{routersPath, `{"name":"r","mac":"00:00:00:00:00:00"}`, []string{"mac", "zero"}},
 		{routersPath, `{"name":"r","mac":"fe:00:00:00:00:01","external":[{"ip":"10.0.0.1","network":"a"},{"ip":"10.0.0.2","network":"b"}]}`, []string{"external", "2"}},
 		{routersPath, `{"name":"r","mac":"fe:00:00:00:00:01","external":{"ip":"10.0.0"}}`, []string{"external[0].network is required", "external[0].ip", "10.0.0"}},
-		{routersPath, `{"name":"r","mac":"fe:00:00:00:00:01","external":"x"}`, []string{"external is a text"}},
+		{routersPath, `{"name":"r","mac":"fe:00:00:00:00:01","external":"x"}`, []string{"external is a string"}},
 		{routersPath, `{"name":"r","mac":"fe:00:00:00:00:01","peerRouter":{"ip":"nowhere"}}`, []string{"peerRouter.ip", "nowhere"}},
 		{routersPath, `{"name":"r","mac":"fe:00:00:00:00:01","internal":[null]}`, []string{"internal[0] is null"}},
 		{networkingPath + "/port", `{"vmName":"v","networkId":"n","macAddress":"fe:00:00:00:00:01","portNumber":"LOCAL"}`, []string{"portNumber", "LOCAL"}},

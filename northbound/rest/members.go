@@ -21,7 +21,7 @@ func (s *Server) memberRoutes() []route {
 // listMembers lists the servers of the cluster.
 //
 // @ID      listMembers
-// @Summary Servers of the cluster
+// @Summary List the servers of the cluster
 // @Tags    inspection
 // @Produce json
 // @Success 200 {object} object{members=[]api.Member} "the servers"

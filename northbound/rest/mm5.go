@@ -63,7 +63,7 @@ func (s *Server) acknowledge(c *gin.Context) error {
 // routerStatus says which gateway serves a router.
 //
 // @ID      mm5RouterStatus
-// @Summary Which gateway serves a router?
+// @Summary Get the gateway of a router
 // @Tags    api/mm5/v1
 // @Produce json
 // @Param   vrName path string true "name of the router" extensions(x-example=edge)
@@ -85,7 +85,7 @@ func (s *Server) routerStatus(c *gin.Context) error {
 		// The gateway's hostname, or none.
 		MerName string `json:"merName" validate:"required" example:"gateway-1"`
 		Status  string `json:"status" validate:"required" enums:"up,down" example:"up"`
-		// The time of the answer, in milliseconds.
+		// The time of the response, in milliseconds.
 		TimeUpdated int64 `json:"timeUpdated" validate:"required" example:"1767225600000"`
 	} // @name Mm5RouterStatus
 	out := status{name, "none", "down", time.Now().UnixMilli()}
@@ -98,8 +98,8 @@ func (s *Server) routerStatus(c *gin.Context) error {
 // gatewayState says whether a node is a gateway that can serve.
 //
 // @ID          mm5GatewayState
-// @Summary     Can a gateway node serve?
-// @Description Reads only, though ONOS made it a PUT. A node that doesn't exist, is not a gateway or isn't COMPLETE is INACTIVE.
+// @Summary     Get the state of a gateway node
+// @Description Read-only, although ONOS defines it as a PUT. A node that does not exist, is not a gateway or is not COMPLETE is INACTIVE.
 // @Tags        api/mm5/v1
 // @Produce     json
 // @Param       nodeName path string true "hostname of the node" extensions(x-example=gateway-1)

@@ -30,10 +30,10 @@ func (s *Server) networkRoutes() []route {
 // listNetworks lists all networks.
 //
 // @ID      listNetworks
-// @Summary All networks
+// @Summary List networks
 // @Tags    network
 // @Produce json
-// @Success 200 {object} object{networks=[]api.Network} "the networks, in no order that means something"
+// @Success 200 {object} object{networks=[]api.Network} "the networks, in no particular order"
 // @Router  /onos/kubevirtnetworking/network [get]
 func (s *Server) listNetworks(c *gin.Context) error {
 	return s.answerList(c, "networks", model.KindNetwork)
@@ -42,7 +42,7 @@ func (s *Server) listNetworks(c *gin.Context) error {
 // getNetwork shows one network.
 //
 // @ID      getNetwork
-// @Summary One network
+// @Summary Get a network
 // @Tags    network
 // @Produce json
 // @Param   id path string true "networkId of the network" extensions(x-example=net-1)
@@ -74,8 +74,8 @@ func (s *Server) networkOf(c *gin.Context) (state.Snapshot, *model.Network, erro
 // networkExists says whether there is a network of an id.
 //
 // @ID          networkExists
-// @Summary     Is there a network of this id?
-// @Description The answer is 200 in both cases.
+// @Summary     Check whether a network exists
+// @Description The status is 200 in both cases.
 // @Tags        network
 // @Param       id path string true "networkId of the network" extensions(x-example=net-1)
 // @Success     200 {object} object{result=bool} "whether it exists"
@@ -93,7 +93,7 @@ func (s *Server) networkExists(c *gin.Context) error {
 //
 // @ID          createNetwork
 // @Summary     Create a network
-// @Description A network whose values hardly work together (a gateway address outside of cidr, say) is stored, and a Warning header of the answer says so. A networkId that exists already is refused with 400, as in ONOS.
+// @Description A network with inconsistent values, such as a gatewayIp outside cidr, is stored with a Warning header. An existing networkId is refused with 400, as in ONOS.
 // @Tags        network
 // @Accept      json
 // @Produce     json
@@ -128,7 +128,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 //
 // @ID          updateNetwork
 // @Summary     Replace a network
-// @Description The body is the whole network; its networkId must be that of the path. A network that doesn't exist is refused with 400, as in ONOS.
+// @Description The body is the whole network; its networkId must match the path. A network that doesn't exist is refused with 400, as in ONOS.
 // @Tags        network
 // @Accept      json
 // @Produce     json
@@ -169,7 +169,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 //
 // @ID          deleteNetwork
 // @Summary     Delete a network
-// @Description As in ONOS a network that doesn't exist is refused with 400, and what refers to a network doesn't keep it: a Warning header of the answer names it. The bridge of a tunnel network stays on nodes where VMs are still plugged into it, and a Warning header says so.
+// @Description As in ONOS, a network that does not exist is refused with 400, and a network in use is deleted; a Warning header names the objects that use it. The bridge of a tunnel network stays on nodes where VMs are still attached to it, and a Warning header says so.
 // @Tags        network
 // @Param       id path string true "networkId of the network" extensions(x-example=net-1)
 // @Success     204 "the network is deleted"

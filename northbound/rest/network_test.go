@@ -38,9 +38,9 @@ func TestOptionalNetworkFieldsOfAWrongTypeAreRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for field, want := range map[string]string{
-		`"physicalNetwork":7`:       "physicalNetwork is a number, a text is needed",
-		`"physicalNetwork":["lan"]`: "physicalNetwork is an array, a text is needed",
-		`"dedicatedBridge":"no"`:    "dedicatedBridge is a text, true or false is needed",
+		`"physicalNetwork":7`:       "physicalNetwork is a number, a string is needed",
+		`"physicalNetwork":["lan"]`: "physicalNetwork is an array, a string is needed",
+		`"dedicatedBridge":"no"`:    "dedicatedBridge is a string, true or false is needed",
 		`"dhcp":0`:                  "dhcp is a number, true or false is needed",
 	} {
 		if r := l.must(400, "POST", networksPath, networkWithFields("VLAN", ","+field)); !strings.Contains(string(r.body), want) {

@@ -32,10 +32,10 @@ func (s *Server) nodeRoutes() []route {
 // listNodes lists all nodes. ONOS has no such call.
 //
 // @ID      listNodes
-// @Summary All nodes
+// @Summary List nodes
 // @Tags    node
 // @Produce json
-// @Success 200 {object} object{nodes=[]api.Node} "the nodes, in no order that means something"
+// @Success 200 {object} object{nodes=[]api.Node} "the nodes, in no particular order"
 // @x-added true
 // @Router  /onos/kubevirtnode/node [get]
 func (s *Server) listNodes(c *gin.Context) error {
@@ -45,7 +45,7 @@ func (s *Server) listNodes(c *gin.Context) error {
 // getNode shows one node. ONOS has no such call.
 //
 // @ID      getNode
-// @Summary One node
+// @Summary Get a node
 // @Tags    node
 // @Produce json
 // @Param   hostname path string true "hostname of the node" extensions(x-example=worker-1)
@@ -69,8 +69,8 @@ func (s *Server) getNode(c *gin.Context) error {
 // nodeState says in which state a node is.
 //
 // @ID          nodeState
-// @Summary     State of a node
-// @Description The answer is 200 for a node that doesn't exist, too: its state is "Not exist".
+// @Summary     Get the state of a node
+// @Description A node that does not exist also gets 200, with the state "Not exist".
 // @Tags        node
 // @Produce     json
 // @Param       hostname path string true "hostname of the node" extensions(x-example=worker-1)
@@ -95,7 +95,7 @@ func (s *Server) nodeState(c *gin.Context) error {
 //
 // @ID          createNodes
 // @Summary     Create nodes
-// @Description All nodes are stored, or none. A node that exists already is left as it is, and a Warning header of the answer says so. Bridges that are left out get the ids that ONOS would give them. A bridge that belongs to another node is refused with 400.
+// @Description All nodes are stored, or none. A node that exists already is left as it is, and a Warning header says so. Bridges that are left out get the ids that ONOS would give them. A bridge that belongs to another node is refused with 400.
 // @Tags        node
 // @Accept      json
 // @Produce     json
@@ -134,7 +134,7 @@ func (s *Server) createNodes(c *gin.Context) error {
 	s.warnOfNodes(c, body.Models())
 	s.warnOfNewUplinks(c, before, body.Hostnames())
 	for _, host := range present {
-		warn(c, fmt.Sprintf("node %q exists already and was left as it is", model.Shown(host)))
+		warn(c, fmt.Sprintf("node %q exists already and was not changed", model.Shown(host)))
 	}
 	var segments []string
 	if list := *body.Nodes; len(list) == 1 {
@@ -153,7 +153,7 @@ var errNodeAbsent = errors.New("a node does not exist")
 //
 // @ID          updateNodes
 // @Summary     Replace nodes
-// @Description All nodes are replaced, or none. A node that changes goes through its bootstrap again. Bridges that are left out stay, and so does enableGateway. Turning that on is refused with 409 while an older server is in the cluster.
+// @Description All nodes are replaced, or none. A node that changes is bootstrapped again. Bridges that are left out stay, and so does enableGateway. Turning that on is refused with 409 while an older server is in the cluster.
 // @Tags        node
 // @Accept      json
 // @Produce     json
@@ -284,7 +284,7 @@ func sameBridge(id model.DeviceID) model.DeviceID {
 //
 // @ID      deleteNode
 // @Summary Delete a node
-// @Description Its switches lose kvnet's rules, and the host the bridges that kvnet has made. If ports are plugged into them, a Warning header of the answer says how many.
+// @Description Removes kvnet's rules from the node's switches, and the bridges that kvnet created. If ports are still attached, a Warning header says how many.
 // @Tags    node
 // @Accept  json
 // @Produce json
@@ -292,7 +292,7 @@ func sameBridge(id model.DeviceID) model.DeviceID {
 // @Success 204 "the node is deleted"
 // @Success 304 "there is no such node"
 // @Failure 400,409,507
-// @Failure 405 {object} errorJSON "a node that is named healthz can't be deleted, because that path is another call"
+// @Failure 405 {object} errorJSON "a node named healthz cannot be deleted, because that path is another endpoint"
 // @Router  /onos/kubevirtnode/node/{hostname} [delete]
 func (s *Server) deleteNode(c *gin.Context) error {
 	host, err := param(c, "hostname")

@@ -33,11 +33,11 @@ func (s *Server) initRoutes() []route {
 //
 // @ID          initNode
 // @Summary     Bootstrap a node again
-// @Description A GET that changes something, as in ONOS.
+// @Description This GET has side effects, as in ONOS.
 // @Tags        node
 // @Produce     json
 // @Param       hostname path string true "hostname of the node" extensions(x-example=worker-1)
-// @Success     200 {object} object "the node goes through its bootstrap again"
+// @Success     200 {object} object "the node is bootstrapped again"
 // @Failure     400,404,409,507
 // @Router      /onos/kubevirtnode/node/init/{hostname} [get]
 func (s *Server) initNode(c *gin.Context) error {
@@ -61,10 +61,10 @@ func (s *Server) initNode(c *gin.Context) error {
 //
 // @ID          initAllNodes
 // @Summary     Bootstrap all nodes again
-// @Description A GET that changes something, as in ONOS.
+// @Description This GET has side effects, as in ONOS.
 // @Tags        node
 // @Produce     json
-// @Success     200 {object} object "the nodes go through their bootstrap again"
+// @Success     200 {object} object "the nodes are bootstrapped again"
 // @Failure     409,507
 // @Router      /onos/kubevirtnode/node/init/all [get]
 func (s *Server) initAll(c *gin.Context) error {
@@ -75,10 +75,10 @@ func (s *Server) initAll(c *gin.Context) error {
 //
 // @ID          initIncompleteNodes
 // @Summary     Bootstrap all nodes that aren't COMPLETE again
-// @Description A GET that changes something, as in ONOS.
+// @Description This GET has side effects, as in ONOS.
 // @Tags        node
 // @Produce     json
-// @Success     200 {object} object "these nodes go through their bootstrap again"
+// @Success     200 {object} object "these nodes are bootstrapped again"
 // @Failure     409,507
 // @Router      /onos/kubevirtnode/node/init/incomplete [get]
 func (s *Server) initIncomplete(c *gin.Context) error {
@@ -143,8 +143,8 @@ func (s *Server) requestInits(ctx context.Context, pick func(model.NodeState) bo
 // nodes that didn't make it are named in a key of their own.
 //
 // @ID          syncRules
-// @Summary     Make the rules of all COMPLETE nodes again
-// @Description Every COMPLETE node goes through its bootstrap again, and the call waits until they are COMPLETE again, for 15 seconds at most. A GET that changes something, as in ONOS.
+// @Summary     Resynchronize the rules of all COMPLETE nodes
+// @Description Bootstraps every COMPLETE node again, and waits up to 15 seconds for them to become COMPLETE. This GET has side effects, as in ONOS.
 // @Tags        node
 // @Produce     json
 // @x-optional  ["failed"]

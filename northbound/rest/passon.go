@@ -82,7 +82,7 @@ func (s *Server) passOn(c *gin.Context, r *route) (passed bool, err error) {
 	defer cancel()
 	answer, err := s.askLeader(ctx, c, r.method, c.Request.URL.RequestURI())
 	if err != nil {
-		return true, unavailable("the call was passed on to the leader, and no answer came back", err)
+		return true, unavailable("the request was forwarded to the leader, which did not respond", err)
 	}
 	maps.Copy(c.Writer.Header(), answer.Headers)
 	return true, s.write(c, answer.Status, answer.Body)

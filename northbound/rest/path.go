@@ -65,7 +65,7 @@ func param(c *gin.Context, name string) (string, error) {
 	s, err := url.PathUnescape(c.Param(name))
 	switch {
 	case err != nil:
-		return "", badRequest("the path has an escape that is none")
+		return "", badRequest("the path has an invalid percent escape")
 	case !utf8.ValidString(s):
 		return "", badRequest("the path is not valid UTF-8")
 	case strings.IndexByte(s, 0) >= 0:

@@ -49,7 +49,7 @@ func TestInvalidStaticRoutesAreRefusedWithFieldAndReason(t *testing.T) {
 		"routes[0].destination 10.0.0.0/24 is inside network in":         routerWithRoutes("10.0.0.0/24 10.0.0.7"),
 		"routes[0].destination 172.16.0.8/32 is inside network out":      routerWithRoutes("172.16.0.8/32 10.0.0.7"),
 		"routes[1].destination 192.168.0.0/16 is also that of routes[0]": routerWithRoutes("192.168.0.0/16 10.0.0.7", "192.168.0.0/16 10.0.0.8"),
-		"routes has 257 entries, of at most 256":                         routerWithRoutes(manyRoutes(257)...),
+		"routes has 257 entries, but the limit is 256":                   routerWithRoutes(manyRoutes(257)...),
 	}
 	try := func(method, path string) {
 		for want, body := range refused {

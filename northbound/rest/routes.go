@@ -157,11 +157,11 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 	}
 	hasBody := c.Request.ContentLength != 0
 	if (r.input || r.typed && hasBody) && !sendsJSON(c.Request) {
-		return refuse(http.StatusUnsupportedMediaType, "the content type %q can't be read here, only %s",
+		return refuse(http.StatusUnsupportedMediaType, "the content type %q is not supported, only %s",
 			model.Shown(c.Request.Header.Get("Content-Type")), jsonType)
 	}
 	if r.output && !acceptsJSON(c.Request) {
-		return refuse(http.StatusNotAcceptable, "the answer is %s, which the Accept header %q excludes",
+		return refuse(http.StatusNotAcceptable, "the response is %s, which the Accept header %q excludes",
 			jsonType, model.Shown(c.Request.Header.Get("Accept")))
 	}
 	if r.writes() && accountOf(c).Role < gate.RoleAdmin {

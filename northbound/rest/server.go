@@ -124,8 +124,7 @@ func New(c Config) (*Server, error) {
 		return nil, fmt.Errorf("listen for REST on %s: %w", c.Listen, err)
 	}
 	if s.rest.server.TLSConfig = secure; secure == nil && !gate.IsLoopback(c.Listen) {
-		s.log.Warn("REST speaks HTTP on an address that others can reach: passwords pass in clear; "+
-			"give a certificate and its key (--rest-tls-cert, --rest-tls-key)", "listen", c.Listen)
+		s.log.Warn("REST uses plain HTTP on a non-loopback address, so passwords are sent unencrypted; set --rest-tls-cert and --rest-tls-key", "listen", c.Listen)
 	}
 	if c.MetricsListen != "-" {
 		if s.stats, err = s.listen(c.MetricsListen, metricsHandler(c.Registry, trafficMetrics{c.DB, c.Traffic, maxExported}.handler())); err != nil {
@@ -266,7 +265,7 @@ func (s *Server) methodNotAllowed(c *gin.Context) {
 	}
 	allow := s.allow(c.Request.URL.EscapedPath())
 	c.Header("Allow", allow)
-	s.fail(c, refuse(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed: %s knows only %s", model.Shown(c.Request.URL.Path), allow))
+	s.fail(c, refuse(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed: %s allows only %s", model.Shown(c.Request.URL.Path), allow))
 }
 
 // authenticateUnknown asks for credentials also where there is no call, as ONOS

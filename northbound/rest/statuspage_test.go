@@ -47,7 +47,7 @@ func TestTheDataOfTheStatusPageNeedsAnAccountAndValidParameters(t *testing.T) {
 		{"/topology?namespace=blue", 200, `"key":"blue/edge"`},
 		{"/topology?router=edge", 404, "there is no router"},
 		{"/topology", 400, "is required"},
-		{"/topology?router=a&network=b", 400, "exclude each other"},
+		{"/topology?router=a&network=b", 400, "cannot be used together"},
 	} {
 		if r := l.call("GET", ownPath+c.path, ""); r.status != c.status || !strings.Contains(string(r.body), c.part) {
 			t.Errorf("%s: %d %s, want %d with %s", c.path, r.status, r.body, c.status, c.part)

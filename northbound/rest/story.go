@@ -31,7 +31,7 @@ const storyEvents = 10
 // @Tags        diagnosis
 // @Produce     json
 // @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node)
-// @Param       key  path string true "the name or id; of a port the MAC" extensions(x-example=edge)
+// @Param       key  path string true "the name or id; for a port, its MAC" extensions(x-example=edge)
 // @Success     200 {object} api.Story "the description"
 // @Failure     400,404
 // @x-added     true

@@ -31,7 +31,7 @@ func newTLS(c TLSConfig, log *slog.Logger) (*tls.Config, error) {
 		}
 		return &pair, nil
 	}
-	cert, err := reread.New("the certificate of REST", log, load, c.CertFile, c.KeyFile)
+	cert, err := reread.New("the REST certificate", log, load, c.CertFile, c.KeyFile)
 	if err != nil {
 		return nil, err
 	}

@@ -192,7 +192,7 @@ func TestPasswordsInClearAreWarnedOf(t *testing.T) {
 			cfg.Listen, cfg.TLS, cfg.Accounts.AllowDefaults = c.listen, c.tls, true
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		})
-		if n := strings.Count(log.String(), "in clear"); n != c.want {
+		if n := strings.Count(log.String(), "sent unencrypted"); n != c.want {
 			t.Errorf("%s %+v: %d warnings\n%s", c.listen, c.tls, n, log.String())
 		}
 	}

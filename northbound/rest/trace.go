@@ -24,7 +24,7 @@ import (
 // @Param       tcp  query integer false "the TCP destination port; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
 // @Param       udp  query integer false "the UDP destination port" minimum(1) maximum(65535)
 // @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)
-// @Param       ipv6 query boolean false "use the IPv6 addresses of ends that are given by name; an IPv6 address implies it"
+// @Param       ipv6 query boolean false "trace IPv6; implied by an IPv6 address in from or to"
 // @Success     200 {object} api.Trace "the paths of the packet and of its reply"
 // @Failure     400
 // @x-added     true
@@ -43,7 +43,7 @@ func (s *Server) trace(c *gin.Context) error { return s.answerTrace(c, false) }
 // @Param       tcp  query integer false "the TCP destination port; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
 // @Param       udp  query integer false "the UDP destination port" minimum(1) maximum(65535)
 // @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)
-// @Param       ipv6 query boolean false "use the IPv6 addresses of ends that are given by name; an IPv6 address implies it"
+// @Param       ipv6 query boolean false "trace IPv6; implied by an IPv6 address in from or to"
 // @Success     200 {object} api.Trace "the paths of the packet and of its reply"
 // @Failure     400
 // @x-added     true
@@ -90,7 +90,7 @@ func traceQuery(c *gin.Context) (q api.TraceQuery, err error) {
 	case q.From == "" || q.To == "":
 		err = badRequest("from and to are required")
 	case tcp != 0 && udp != 0:
-		err = badRequest("tcp and udp exclude each other")
+		err = badRequest("tcp and udp cannot be used together")
 	case tcp != 0:
 		q.Protocol, q.Port = model.ProtocolTCP, tcp
 	case udp != 0:

@@ -13,14 +13,12 @@ import (
 type unreadableJSON struct {
 	// The key in the store.
 	Key string `json:"key" validate:"required" example:"/kvnet/v1/router/edge"`
-	// What the value is about; empty if kvnet can't have written the key.
+	// The kind of the object; empty if the key is not one of kvnet's.
 	Kind string `json:"kind" validate:"required" example:"router"`
 	Name string `json:"name" validate:"required" example:"edge"`
-	// The path that deletes the object with DELETE. It is empty for what the leader has
-	// decided: the leader replaces it.
+	// The path that deletes the object with DELETE. It is empty for status values, which the leader replaces.
 	Path string `json:"path" validate:"required" example:"/onos/kubevirtnetworking/router/edge"`
-	// Whether an earlier version is known, which stays in force. If not, the server
-	// doesn't take the lead.
+	// Whether an earlier version is known, which stays in effect. If not, the server cannot become the leader.
 	InForce bool   `json:"inForce" validate:"required" example:"false"`
 	Reason  string `json:"reason" validate:"required" example:"the stored data is damaged: unexpected end of JSON input"`
 } // @name Unreadable

@@ -24,13 +24,13 @@ func TestAddressesAndKeysThatAreNoneAreRefused(t *testing.T) {
 		{"no router has the zero MAC", "/router", router("00:00:00:00:00:00", "172.16.0.9", good), "the zero MAC address"},
 		{"no peer has the zero MAC", "/router", router(good, "172.16.0.9", "00:00:00:00:00:00"), "the zero MAC address"},
 		{"no VM has the zero MAC", "/port", `{"vmName":"v","networkId":"n","macAddress":"00:00:00:00:00:00"}`, "the zero MAC address"},
-		{"no VM has the MAC of a group", "/port", `{"vmName":"v","networkId":"n","macAddress":"01:00:5E:00:00:01"}`, "is the address of a group, which no interface has"},
+		{"no VM has the MAC of a group", "/port", `{"vmName":"v","networkId":"n","macAddress":"01:00:5E:00:00:01"}`, "is a multicast address, which no interface has"},
 		{"no router has the unspecified address", "/router", router(good, "0.0.0.0", good), "the unspecified address"},
-		{"no router has a group's address", "/router", router(good, "224.0.0.1", good), "the address of a group"},
+		{"no router has a group's address", "/router", router(good, "224.0.0.1", good), "a multicast address"},
 		{"no router has the broadcast address", "/router", router(good, "255.255.255.255", good), "the broadcast address"},
 		{"no VM has the unspecified address", "/port", `{"vmName":"v","networkId":"n","macAddress":"` + good + `","ipAddress":"0.0.0.0"}`, "the unspecified address"},
 		{"no balancer has the unspecified address", "/loadbalancer", `{"name":"l","vip":"0.0.0.0","networkId":"n"}`, "the unspecified address"},
-		{"a key has an end", "/router", `{"name":"` + strings.Repeat("x", api.MaxKey+1) + `","mac":"` + good + `"}`, "name has 4097 bytes, of at most 4096"},
+		{"a key has an end", "/router", `{"name":"` + strings.Repeat("x", api.MaxKey+1) + `","mac":"` + good + `"}`, "name has 4097 bytes, but the limit is 4096"},
 	}
 	for _, c := range cases {
 		t.Run(c.law, func(t *testing.T) {

@@ -30,7 +30,7 @@ func (s *Server) settle(c *gin.Context, revision int64) {
 	defer cancel()
 	if s.db.WaitRevision(ctx, revision) != nil {
 		s.metrics.lateReads.Inc()
-		warn(c, "this is stored, but this server may not show it yet")
+		warn(c, "the change is stored, but this server may not show it yet")
 	}
 }
 
@@ -56,7 +56,7 @@ func storeFault(err error) error {
 		return refuse(http.StatusConflict, "%s", upgrade.Error())
 	case errors.As(err, &unreadable):
 		return &apiError{code: http.StatusConflict, cause: err,
-			message: fmt.Sprintf("what is stored of %s %q can't be read: %s; delete it and create it again", unreadable.Kind, model.Shown(unreadable.Name), unreadable.Err)}
+			message: fmt.Sprintf("the stored %s %q can't be read: %s; delete it and create it again", unreadable.Kind, model.Shown(unreadable.Name), unreadable.Err)}
 	case errors.As(err, &known): // a refusal of the handler's own
 		return known
 	case errors.As(err, &taken):
@@ -70,15 +70,15 @@ func storeFault(err error) error {
 	case errors.As(err, &none):
 		return badRequest("ipAddress: %s", none.Error())
 	case errors.Is(err, store.ErrTooLarge):
-		return &apiError{code: http.StatusRequestEntityTooLarge, message: "the store takes no writes of this size; nothing was stored", cause: err}
+		return &apiError{code: http.StatusRequestEntityTooLarge, message: "the write is too large for the store; nothing was stored", cause: err}
 	case errors.Is(err, store.ErrNoSpace):
 		return &apiError{code: http.StatusInsufficientStorage, message: "the store has no space left; nothing was stored", cause: err}
 	case errors.Is(err, store.ErrConflict):
-		return &apiError{code: http.StatusConflict, retryAfter: 1, message: "somebody else changed the same objects at the same time, again and again; nothing was stored", cause: err}
+		return &apiError{code: http.StatusConflict, retryAfter: 1, message: "repeated conflicts with concurrent changes to the same objects; nothing was stored", cause: err}
 	case errors.Is(err, ErrNotOpen):
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "the store is not open yet; nothing was stored", cause: err}
 	case errors.Is(err, store.ErrUnavailable):
-		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "the store does not answer; whether the write was stored is not known", cause: err}
+		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "the store does not respond; whether the write was stored is not known", cause: err}
 	}
-	return &apiError{code: http.StatusInternalServerError, message: "the store failed; its log says more", cause: err}
+	return &apiError{code: http.StatusInternalServerError, message: "the store failed; see the server's log", cause: err}
 }

@@ -62,7 +62,7 @@ func OfNode(n *model.Node, networks []*model.Network, s Settings) ([]Bridge, []P
 	}
 	if g := n.GatewayBridgeName; n.IsGateway() && g != nil && *g != "" &&
 		!slices.ContainsFunc(n.PhysIntfs, func(p model.PhysicalIntf) bool { return p.Network == *g }) {
-		b.problem("gatewayBridgeName %s is not a network of phyIntfs: kvnet makes no way to the outside", *g)
+		b.problem("gatewayBridgeName %s is not a network of phyIntfs: the gateway has no external uplink", *g)
 	}
 	if n.RunsVMs() {
 		for _, network := range tunnels {

@@ -149,7 +149,7 @@ func TestWhatCantBeIsNamedAndTheRestStays(t *testing.T) {
 			n.Type, n.GatewayBridgeName = model.NodeGateway, new(string)
 			*n.GatewayBridgeName = "ext"
 		}, nil,
-			"gatewayBridgeName ext is not a network of phyIntfs: kvnet makes no way to the outside", []string{"br-int", "br-tun"}},
+			"gatewayBridgeName ext is not a network of phyIntfs: the gateway has no external uplink", []string{"br-int", "br-tun"}},
 		{"a physical network named gw keeps its bridge", func(n *model.Node) {
 			*n = *node(model.NodeWorker, "gw=eth1")
 			n.EnableGateway = true

@@ -53,7 +53,7 @@ func (d datapathIDs) claim(a netip.Addr, n *model.Node, all []bridges.Bridge, cr
 		if b.DPID != 0 {
 			first := d.add(b.DPID, claim{a, n.Hostname, b.Name, max(n.Created, created[b.Name])}, changed)
 			if first.host != a {
-				taken = append(taken, fmt.Sprintf("bridge %s can't be made: its datapath id %s is that of bridge %s of node %s", b.Name, b.DPID, first.bridge, first.node))
+				taken = append(taken, fmt.Sprintf("bridge %s cannot be created: its datapath id %s is used by bridge %s of node %s", b.Name, b.DPID, first.bridge, first.node))
 				continue
 			}
 		}

@@ -35,7 +35,7 @@ func TestADatapathIDBelongsToWhoWantedItFirst(t *testing.T) {
 			t.Errorf("%s: %v are looked at again", order, changed)
 		}
 		own, taken := claim("a")
-		if want := "bridge second can't be made: its datapath id of:0000000000000007 is that of bridge first of node b"; len(own) > 0 || !slices.Equal(taken, []string{want}) {
+		if want := "bridge second cannot be created: its datapath id of:0000000000000007 is used by bridge first of node b"; len(own) > 0 || !slices.Equal(taken, []string{want}) {
 			t.Errorf("%s: a has %v, %q", order, own, taken)
 		}
 		if own, taken := claim("b"); len(own) != 1 || len(taken) > 0 {

@@ -386,7 +386,7 @@ func (m *Manager) heard() {
 			m.changedHost(h.address)
 		}
 		if h.leaving && h.left() {
-			m.c.Logger.Info("what kvnet has made on a host is gone", "host", h.address)
+			m.c.Logger.Info("removed kvnet's bridges and ports from a host", "host", h.address)
 			m.forget(h)
 			continue
 		}

@@ -20,7 +20,7 @@ func (m *Manager) observation(name string) (o state.Observation, known bool) {
 	}
 	o.Host = &model.Host{Hostname: name, InitRequest: n.InitRequest}
 	if first := m.owner(n.ManagementIP); first != n {
-		o.Host.Reason = fmt.Sprintf("managementIp %s is that of node %s already", n.ManagementIP, first.Hostname)
+		o.Host.Reason = fmt.Sprintf("managementIp %s is already used by node %s", n.ManagementIP, first.Hostname)
 		return o, true
 	}
 	h := m.hosts[n.ManagementIP]

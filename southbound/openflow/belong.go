@@ -115,7 +115,7 @@ func (s *Session) judge(signs Signs) {
 	switch {
 	case foreign != "":
 		if foreign != before {
-			s.log.Warn("the switch is left alone", "reason", foreign)
+			s.log.Warn("the switch is not programmed", "reason", foreign)
 		}
 		s.announce(foreign)
 	case stale:

@@ -207,7 +207,7 @@ func (s *Session) await(ctx context.Context, answered <-chan struct{}) error {
 	case <-answered:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("wait for an answer: %w", ctx.Err())
+		return fmt.Errorf("wait for a reply: %w", ctx.Err())
 	case <-s.done:
 		select {
 		case <-answered:

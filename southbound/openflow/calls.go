@@ -174,7 +174,7 @@ func (s *Session) request(ctx context.Context, k *call, frame func(xid uint32) [
 			}
 			done = true
 		case <-ctx.Done():
-			return fmt.Errorf("wait for an answer of switch %s: %w", s.dpid, ctx.Err())
+			return fmt.Errorf("wait for a reply from switch %s: %w", s.dpid, ctx.Err())
 		case <-s.done:
 			return s.closedErr()
 		}

@@ -91,7 +91,7 @@ func (s *Session) handleFeatures(msg []byte) error {
 	}
 	s.log = s.log.With("switch", s.dpid.String())
 	if old != nil {
-		old.close(errors.New("the switch has made another connection"))
+		old.close(errors.New("the switch has reconnected"))
 		if err := s.waitFor(old); err != nil {
 			return err
 		}

@@ -81,7 +81,7 @@ func startTLS(t *testing.T, ln net.Listener, f tlstest.Files, change func(*openf
 }
 
 // refusals are the lines about connections that were refused.
-func (l *logged) refusals() []string { return l.lines("TLS refused") }
+func (l *logged) refusals() []string { return l.lines("refused a switch's TLS connection") }
 
 func TestEverySwitchConnectsToAllServersOverTLS(t *testing.T) {
 	t.Parallel()
@@ -184,7 +184,7 @@ func TestCertificatesAreReplacedWhileRunning(t *testing.T) {
 	}
 	s.Close("test")
 	eventually(t, "the switch doesn't trust the new server", func() bool { return len(log.refusals()) > 0 })
-	if n := len(log.lines("read again")); n != 1 {
+	if n := len(log.lines("was reloaded")); n != 1 {
 		t.Errorf("the files were read again %d times", n)
 	}
 	p.sw.Put(t, next.switches.Issue("switch"), next.controllers) // Open vSwitch looks by itself

@@ -23,7 +23,7 @@ func hello(xid uint32) []byte {
 // helloFailed says that there is no common version.
 func helloFailed(xid uint32) []byte {
 	body := append(u16(wire.ErrorHelloFailed), u16(wire.CodeHelloIncompatible)...)
-	return newMessage(wire.TypeError, xid, append(body, "only OpenFlow 1.3 is spoken here"...))
+	return newMessage(wire.TypeError, xid, append(body, "only OpenFlow 1.3 is supported"...))
 }
 
 // setConfig asks for whole packets and leaves fragments alone.

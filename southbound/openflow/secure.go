@@ -39,7 +39,7 @@ func (s *Server) secure(ctx context.Context, conn *tls.Conn) bool {
 	if subject != "" {
 		log = log.With("certificate", subject)
 	}
-	log.Log(ctx, level, "connection of a switch over TLS refused")
+	log.Log(ctx, level, "refused a switch's TLS connection")
 	s.tlsFailures.Add(1) // after the log: who sees the count finds the line
 	return false
 }
@@ -64,7 +64,7 @@ func tlsReason(err error) (reason, subject string) {
 	case errors.As(err, &noTLS):
 		reason = "it doesn't speak TLS"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		reason = "it took too long for the TLS handshake"
+		reason = "the TLS handshake timed out"
 	case errors.Is(err, io.EOF):
 		reason = "it closed the connection in the TLS handshake"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert != nil:
@@ -76,7 +76,7 @@ func tlsReason(err error) (reason, subject string) {
 	case errors.As(err, &network) && strings.HasSuffix(network.Err.Error(), "bad record MAC"):
 		// OpenSSL says in clear, in the middle of what is encrypted, that it doesn't
 		// trust a certificate (TLS 1.3).
-		reason = "it broke off the TLS handshake; probably it doesn't trust this server's certificate (" + network.Err.Error() + ")"
+		reason = "it aborted the TLS handshake; probably it doesn't trust this server's certificate (" + network.Err.Error() + ")"
 	case errors.As(err, &network):
 		// Without the addresses, of which the port is another one each time.
 		reason = network.Op + ": " + network.Err.Error()

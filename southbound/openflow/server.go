@@ -111,7 +111,7 @@ func (s *Server) serve(ctx context.Context, conn net.Conn, authorize Authorizer)
 	}
 	ses := newSession(s, conn)
 	ses.authorize = authorize
-	stop := context.AfterFunc(ctx, func() { ses.close(errors.New("this server stops")) })
+	stop := context.AfterFunc(ctx, func() { ses.close(errors.New("this server is shutting down")) })
 	defer stop()
 	ses.run()
 }

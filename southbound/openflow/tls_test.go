@@ -88,7 +88,7 @@ func TestWhoIsRefusedOverTLS(t *testing.T) {
 			}
 		}
 	}
-	const tooLong = "too long"
+	const tooLong = "handshake timed out"
 	for name, test := range map[string]struct {
 		do   func(net.Conn)
 		want string
@@ -203,7 +203,7 @@ func TestFilesForTLSThatCannotWorkAreRefused(t *testing.T) {
 		{openflow.TLSFiles{Cert: good.Cert, Key: good.Key, CA: absent}, absent},
 		{openflow.TLSFiles{Cert: good.Cert, Key: other.Key, CA: good.CA}, other.Key},
 		{openflow.TLSFiles{Cert: good.Cert, Key: good.Key, CA: empty}, empty},
-		{openflow.TLSFiles{Cert: good.Cert, Key: good.Key, CA: good.Key}, "no certificate of an authority"},
+		{openflow.TLSFiles{Cert: good.Cert, Key: good.Key, CA: good.Key}, "no CA certificate"},
 	} {
 		if _, err := openflow.NewTLS(c.files, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: error %v, want %s", fmt.Sprint(c.files), err, c.want)

@@ -67,7 +67,7 @@ func (w *watch) check(now time.Time) ([]byte, error) {
 	}
 	switch {
 	case !w.echo.IsZero() && now.Sub(w.echo) > limit:
-		return nil, fmt.Errorf("the switch gave no sign of life for %s", now.Sub(read).Round(time.Millisecond))
+		return nil, fmt.Errorf("the switch has not responded for %s", now.Sub(read).Round(time.Millisecond))
 	case w.echo.IsZero() && now.Sub(read) > w.quiet():
 		w.echo = now
 		return newMessage(wire.TypeEchoRequest, w.s.calls.newXID(), nil), nil
@@ -98,9 +98,9 @@ func (w *watch) tell(now, read time.Time) {
 	}
 	w.silent = silent
 	if silent {
-		w.s.log.Warn("switch has fallen silent", "for", now.Sub(read).Round(time.Millisecond))
+		w.s.log.Warn("switch is unresponsive", "for", now.Sub(read).Round(time.Millisecond))
 	} else {
-		w.s.log.Info("switch speaks again")
+		w.s.log.Info("switch is responsive again")
 	}
 	w.s.cfg.Observer.SwitchChanged(w.s.dpid, func(sw *model.Switch) { sw.Silent = silent })
 }

@@ -83,7 +83,7 @@ func (s *Session) farewell(b []byte) {
 	<-s.done
 }
 
-var errFarewell = errors.New("this server has taken its leave")
+var errFarewell = errors.New("this server has closed the session")
 
 // deadlineWriter gives each write to the connection its deadline.
 type deadlineWriter struct {

@@ -91,7 +91,7 @@ func TestNonsenseEndsTheSessionWithTheReason(t *testing.T) {
 		{"a change of a missing row", update(`{"00000000-0000-0000-0000-000000000002":{"modify":{}}}`), "changes a row that isn't there"},
 		{"a deletion of a missing row", update(`{"00000000-0000-0000-0000-000000000002":{"delete":null}}`), "deletes a row that isn't there"},
 		{"a row without a UUID", update(`{"x":{"insert":{}}}`), "that is not a UUID"},
-		{"an empty change", update(`{"` + row1 + `":{}}`), "it says nothing"},
+		{"an empty change", update(`{"` + row1 + `":{}}`), "the update is empty"},
 		{"an end in the middle", `{"id":`, "unexpected EOF"},
 		{"echo requests whose answers aren't read", strings.Repeat(`{"id":1,"method":"echo","params":[]}`, 100_000), "doesn't read the answers"},
 	} {

@@ -147,7 +147,7 @@ func decodeResults(b json.RawMessage, ops []Operation) ([]Result, error) {
 		if r == nil || r.Error == "" {
 			continue
 		}
-		operation := "what the transaction leads to"
+		operation := "the result of the transaction"
 		if i < len(ops) {
 			operation = ops[i].String()
 		}

@@ -231,7 +231,7 @@ func TestSessionOverTCPAndTLS(t *testing.T) {
 		if _, err := Dial(t.Context(), r, Config{TLS: settings}); err == nil || !strings.Contains(err.Error(), "certificate is refused") {
 			t.Errorf("a host with a certificate of somebody else: %v", err)
 		}
-		if _, err := Dial(t.Context(), r, Config{}); err == nil || !strings.Contains(err.Error(), "no certificate to show") {
+		if _, err := Dial(t.Context(), r, Config{}); err == nil || !strings.Contains(err.Error(), "no client certificate") {
 			t.Errorf("without certificates: %v", err)
 		}
 	})

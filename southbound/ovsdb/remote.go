@@ -69,7 +69,7 @@ func (r Remote) dial(ctx context.Context, config *tls.Config) (net.Conn, error) 
 	}
 	if config == nil {
 		conn.Close()
-		return nil, errors.New("there is no certificate to show to it")
+		return nil, errors.New("no client certificate is configured")
 	}
 	secured := tls.Client(conn, config)
 	if err := secured.HandshakeContext(ctx); err != nil {
@@ -100,7 +100,7 @@ func (e *Error) Error() string {
 	case errors.Is(e.Err, context.DeadlineExceeded), errors.Is(e.Err, os.ErrDeadlineExceeded), errors.Is(e.Err, syscall.ETIMEDOUT):
 		return at + "doesn't answer"
 	case errors.Is(e.Err, syscall.ENOENT):
-		return at + "isn't there"
+		return at + "does not exist"
 	case errors.As(e.Err, &noTLS):
 		return at + "doesn't speak TLS"
 	case errors.As(e.Err, &network):

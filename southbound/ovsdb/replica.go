@@ -156,7 +156,7 @@ func (r *Replica) applyRow(txn *part.Txn[*Record], t *Tables, table, id string, 
 			u.Modify = u.Initial
 		}
 		if u.Modify == nil {
-			return errors.New("it says nothing")
+			return errors.New("the update is empty")
 		}
 	}
 	row, err := old.with(UUID(id), u.Modify, r.types[table])

@@ -36,7 +36,7 @@ func NewTLS(f TLSFiles, log *slog.Logger) (func() *tls.Config, error) {
 // verify checks that the authority has signed the server's certificate.
 func verify(s tls.ConnectionState, pool *x509.CertPool) error {
 	if len(s.PeerCertificates) == 0 {
-		return errors.New("it shows no certificate")
+		return errors.New("it presents no certificate")
 	}
 	between := x509.NewCertPool()
 	for _, c := range s.PeerCertificates[1:] {

@@ -42,7 +42,7 @@ var ErrAdoption = errors.New("the adoption is refused")
 func (a Adoption) Validate() error {
 	switch {
 	case a.Mask == 0:
-		return fmt.Errorf("%w: the mask 0 matches the rules of everybody; name the bits that only the former controller's cookies have", ErrAdoption)
+		return fmt.Errorf("%w: the mask 0 matches all rules; name the bits that only the former controller's cookies have", ErrAdoption)
 	case a.Cookie&^a.Mask != 0:
 		return fmt.Errorf("%w: the cookie 0x%016x has bits outside of the mask 0x%016x", ErrAdoption, a.Cookie, a.Mask)
 	case (a.Cookie^flow.CookieMark)&a.Mask&flow.CookieMask == 0:
@@ -65,7 +65,7 @@ const adoptTimeout = 25 * time.Second
 
 var (
 	errNotConnected = errors.New("the switch is not connected")
-	errStopped      = errors.New("this server leads no longer")
+	errStopped      = errors.New("this server is no longer the leader")
 	errIncomplete   = errors.New("kvnet's own rules are not complete yet: ports or bridges of the node are still awaited; nothing is changed, try again")
 )
 
@@ -117,7 +117,7 @@ func (t *target) adopt(ctx context.Context, a Adoption) AdoptView {
 			case !t.withdraw(x):
 				v = <-x.answer // it is being carried out, within the limits of the worker
 			case v.Err == nil:
-				v.Err = fmt.Errorf("the switch has not been asked in time, nothing is changed: %w", ctx.Err())
+				v.Err = fmt.Errorf("timed out waiting for the switch, nothing is changed: %w", ctx.Err())
 			}
 		}
 		if !errors.Is(v.Err, errIncomplete) || ctx.Err() != nil {
@@ -254,7 +254,7 @@ func (t *target) carryOut(ctx context.Context, s Session, a Adoption) (AdoptView
 		}
 	}
 	t.mu.Unlock()
-	t.e.log.Info("rules of a former controller are taken over", "switch", t.dpid,
+	t.e.log.Info("adopted the rules of a former controller", "switch", t.dpid,
 		"cookie", fmt.Sprintf("0x%016x/0x%016x", a.Cookie, a.Mask),
 		"replaced", v.Replaced, "removed", v.Removed, "groups", v.Groups, "added", v.Added)
 	return v, nil
@@ -313,7 +313,7 @@ func (t *target) sendTakeover(ctx context.Context, s Session, ops []op, msgs []o
 func refusal(ops []op, be *openflow.BundleError, sent int) error {
 	what := "nothing is changed"
 	if sent > 0 {
-		what = "only some of kvnet's rules are in, and none is deleted"
+		what = "only some of kvnet's rules are installed, and none is deleted"
 	}
 	for _, r := range be.Refused {
 		if r.Index >= 0 && r.Index < len(ops) && ops[r.Index].owner != "" {

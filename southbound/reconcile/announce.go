@@ -208,7 +208,7 @@ func (t *target) announcement(a *flow.Announcement) []openflow.Message {
 	}
 	m, err := openflow.PacketThrough(a.Actions, []byte(a.Frame))
 	if err != nil {
-		t.e.log.Error("announcement can't be encoded", "switch", t.dpid, "address", a.Address, "error", err)
+		t.e.log.Error("cannot encode a gratuitous ARP or neighbour advertisement", "switch", t.dpid, "address", a.Address, "error", err)
 		return nil
 	}
 	return []openflow.Message{m}
@@ -223,7 +223,7 @@ func (t *target) leave(a *flow.Announcement, frame []byte) (msgs []openflow.Mess
 		}
 		m, err := openflow.PacketOut(p, frame)
 		if err != nil {
-			t.e.log.Error("announcement can't be encoded", "switch", t.dpid, "address", a.Address, "error", err)
+			t.e.log.Error("cannot encode a gratuitous ARP or neighbour advertisement", "switch", t.dpid, "address", a.Address, "error", err)
 			continue
 		}
 		msgs = append(msgs, m)

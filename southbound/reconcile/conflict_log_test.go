@@ -15,7 +15,7 @@ import (
 type conflictCounter struct{ atomic.Int32 }
 
 func (c *conflictCounter) Write(line []byte) (int, error) {
-	c.Add(int32(bytes.Count(line, []byte("two owners want different"))))
+	c.Add(int32(bytes.Count(line, []byte("two owners have conflicting"))))
 	return len(line), nil
 }
 

@@ -177,10 +177,10 @@ func TestOfTwoClaimsTheSmallerOwnersStands(t *testing.T) {
 			}
 			return b.String()
 		}
-		until(t, "the conflict shows", func() bool { return view() == "w/a installed ; w/b conflict the rule of w/a stands; " })
+		until(t, "the conflict shows", func() bool { return view() == "w/a installed ; w/b conflict the rule of w/a takes precedence; " })
 		w.want("c", rule(t, 1, pass)) // agrees with what stands
 		until(t, "agreement shows", func() bool {
-			return view() == "w/a installed ; w/b conflict the rule of w/a stands; w/c installed ; "
+			return view() == "w/a installed ; w/b conflict the rule of w/a takes precedence; w/c installed ; "
 		})
 		w.want("a")
 		holds(t, s, drop1)

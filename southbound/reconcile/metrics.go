@@ -23,17 +23,17 @@ type Metrics struct {
 func NewMetrics(r prometheus.Registerer) *Metrics {
 	m := &Metrics{
 		messages: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_messages_total",
-			Help: "Messages that switches have put in force, by kind."}, []string{"kind"}),
+			Help: "OpenFlow messages applied by switches, by kind."}, []string{"kind"}),
 		bundles: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "kvnet_bundle_seconds",
 			Help: "Time from the opening of a bundle to the reply to its commit.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)}),
 		refused: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_refusals_total",
 			Help: "Messages that switches have refused."}),
 		repairs: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_audit_repairs_total",
-			Help: "Differences that audits and removal reports found on switches and that were put right."}),
+			Help: "Differences on switches that were repaired after an audit or a flow-removed message."}),
 		recomputed: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_owners_computed_total",
 			Help: "Owners whose rules were computed."}),
 		differences: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_recompute_differences",
-			Help: "Owners for which the full recompute found something else than the incremental one. It must stay 0."}),
+			Help: "Owners whose full and incremental recomputations differed. It must stay 0."}),
 		waves: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_waves_total",
 			Help: "Changes over several switches, by whether all switches answered in time."}, []string{"result"}),
 	}
@@ -60,11 +60,11 @@ func (m *Metrics) sent(n [opKinds]int) {
 func (m *Metrics) bundle(d time.Duration) { m.bundles.Observe(d.Seconds()) }
 
 var (
-	rulesDesc     = prometheus.NewDesc("kvnet_rules", "Rules of kvnet's that a switch holds.", []string{"switch"}, nil)
-	tablesDesc    = prometheus.NewDesc("kvnet_table_rules", "Rules of kvnet's that a switch holds, by table.", []string{"switch", "table"}, nil)
-	groupsDesc    = prometheus.NewDesc("kvnet_groups", "Groups of kvnet's that a switch holds.", []string{"switch"}, nil)
-	conflictsDesc = prometheus.NewDesc("kvnet_conflicts", "Claims that lose against the claim of another owner for the same rule.", []string{"switch"}, nil)
-	waitingDesc   = prometheus.NewDesc("kvnet_waiting_owners", "Owners that wait for something before all their rules exist.", nil, nil)
+	rulesDesc     = prometheus.NewDesc("kvnet_rules", "kvnet rules installed on a switch.", []string{"switch"}, nil)
+	tablesDesc    = prometheus.NewDesc("kvnet_table_rules", "kvnet rules installed on a switch, by table.", []string{"switch", "table"}, nil)
+	groupsDesc    = prometheus.NewDesc("kvnet_groups", "kvnet groups installed on a switch.", []string{"switch"}, nil)
+	conflictsDesc = prometheus.NewDesc("kvnet_conflicts", "Rules overridden by another owner's rule with the same match.", []string{"switch"}, nil)
+	waitingDesc   = prometheus.NewDesc("kvnet_waiting_owners", "Rule owners with a missing dependency.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

@@ -59,14 +59,14 @@ func (b *batch) logConflicts() {
 	for c, rule := range b.contested {
 		for i := range c.claimCount() {
 			if c.conflict(i) {
-				c.t.e.log.Warn("two owners want different rules", "switch", c.t.dpid, "owner", c.claim(i).owner, "winner", c.claim(0).owner, "rule", rule.String())
+				c.t.e.log.Warn("two owners have conflicting rules", "switch", c.t.dpid, "owner", c.claim(i).owner, "winner", c.claim(0).owner, "rule", rule.String())
 				break
 			}
 		}
 	}
 	for g := range b.contestedGroups {
 		if g.conflicts() > 0 {
-			g.t.e.log.Warn("two owners want different groups", "switch", g.t.dpid, "winner", g.claims[0].owner, "group", g.id)
+			g.t.e.log.Warn("two owners have conflicting groups", "switch", g.t.dpid, "winner", g.claims[0].owner, "group", g.id)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 	for _, r := range refused.Refused {
 		reason[r.Index] = r.Text
 		if i := r.Index - meterMods; i >= 0 && i < len(flush) {
-			t.e.log.Warn("switch doesn't forget old connections", "switch", t.dpid, "zone", flush[i], "reason", r.Text)
+			t.e.log.Warn("cannot flush old conntrack entries on a switch", "switch", t.dpid, "zone", flush[i], "reason", r.Text)
 		}
 	}
 	for i := range meters {

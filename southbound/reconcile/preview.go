@@ -13,7 +13,7 @@ import (
 func (e *Engine) Preview(ctx context.Context, s Session) AdoptView {
 	v := AdoptView{DPID: s.DPID()}
 	if !e.planned.Load() {
-		v.Err = fmt.Errorf("it is not known yet what the switch should hold")
+		v.Err = fmt.Errorf("the switch's desired rules are not computed yet")
 		return v
 	}
 	t := e.target(s.DPID())

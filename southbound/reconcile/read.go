@@ -182,7 +182,7 @@ func (t *target) audit(ctx context.Context, s Session, full bool) error {
 	x.repairs += t.takeInGroups(groups) + meters
 	if x.repairs > 0 {
 		t.e.metrics.repairs.Add(float64(x.repairs))
-		t.e.log.Warn("audit found a switch changed by others", "switch", t.dpid, "differences", x.repairs)
+		t.e.log.Warn("audit found external changes on a switch", "switch", t.dpid, "differences", x.repairs)
 	}
 	return nil
 }
@@ -232,7 +232,7 @@ func (t *target) heal(ctx context.Context, s Session) error {
 		}
 		t.mu.Lock()
 		if len(found) == 0 && t.session == s && c.have && c.haveCookie == q.Cookie {
-			t.e.log.Warn("rule was removed by others and is put back", "switch", t.dpid, "owner", c.haveOwner())
+			t.e.log.Warn("restoring a rule that was removed externally", "switch", t.dpid, "owner", c.haveOwner())
 			t.absent(c)
 			t.dirty.mark(c)
 			t.e.metrics.repairs.Inc()
@@ -304,10 +304,10 @@ func (t *target) checkOriginal(flows []openflow.FlowStats) {
 		for _, id := range slices.Sorted(maps.Keys(apps)) {
 			ids = append(ids, fmt.Sprintf("0x%04x", id))
 		}
-		t.blocked = fmt.Sprintf("the switch holds %d rules of ONOS (cookies with the application id %s); nothing is written before they are adopted (kvnet adopt)", n, strings.Join(ids, ", "))
+		t.blocked = fmt.Sprintf("the switch holds %d rules of ONOS (cookies with the application id %s); it is not programmed until they are adopted (kvnet adopt)", n, strings.Join(ids, ", "))
 	}
 	if t.blocked != "" && was == "" {
-		t.e.log.Warn("switch is left alone", "switch", t.dpid, "reason", t.blocked)
+		t.e.log.Warn("switch is not programmed", "switch", t.dpid, "reason", t.blocked)
 	}
 }
 
@@ -334,7 +334,7 @@ func (t *target) warnForeign(flows []openflow.FlowStats) {
 	}
 	for _, r := range foreign {
 		if c := keys[r.Key()]; c != nil {
-			t.e.log.Warn("rule of somebody else is replaced", "switch", t.dpid, "owner", c.winner().owner, "rule", r.String())
+			t.e.log.Warn("replacing a foreign rule", "switch", t.dpid, "owner", c.winner().owner, "rule", r.String())
 		}
 	}
 }

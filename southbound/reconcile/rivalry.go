@@ -206,7 +206,7 @@ func (e *Engine) hearRival(d model.DPID, _ uint32, frame []byte) {
 		return
 	}
 	if first {
-		e.log.Warn("another machine answers for an address of a gateway, which announces it", "switch", d, "address", a.SenderIP, "mac", a.SenderMAC)
+		e.log.Warn("address conflict: another host claims a gateway's address; announcing it again", "switch", d, "address", a.SenderIP, "mac", a.SenderMAC)
 	}
 	responders := e.announcer.responders(d)
 	t.mu.Lock()

@@ -109,5 +109,5 @@ func (v AdoptView) checkSupported() error {
 	for _, k := range slices.SortedFunc(maps.Keys(n), func(a, b string) int { return cmp.Or(n[b]-n[a], cmp.Compare(a, b)) }) {
 		kinds = append(kinds, fmt.Sprintf("%s (%d)", k, n[k]))
 	}
-	return fmt.Errorf("nothing is changed: rules would be removed that do what kvnet can't do yet: %s; --remove-unsupported removes them, and what they do ends", strings.Join(kinds, ", "))
+	return fmt.Errorf("nothing is changed: rules for unsupported features would be removed: %s; --remove-unsupported removes them, which disables those features", strings.Join(kinds, ", "))
 }

@@ -130,7 +130,7 @@ func (t *target) ruleState(c *cell, i int) (s RuleState, reason, of string) {
 	}
 	switch a := t.backoffs[owner]; {
 	case c.conflict(i):
-		return StateConflict, "the rule of %s stands", string(c.claim(0).owner)
+		return StateConflict, "the rule of %s takes precedence", string(c.claim(0).owner)
 	case a != nil && (!c.have || c.want != c.haveCookie):
 		return StateRefused, a.reason, ""
 	case c.missing:
@@ -149,7 +149,7 @@ func (t *target) ruleState(c *cell, i int) (s RuleState, reason, of string) {
 func (t *target) groupState(g *groupCell, i int) (s RuleState, reason, of string) {
 	switch a := t.backoffs[g.claims[i].owner]; {
 	case i > 0 && !g.claims[i].group.Equal(g.claims[0].group):
-		return StateConflict, "the group of %s stands", string(g.claims[0].owner)
+		return StateConflict, "the group of %s takes precedence", string(g.claims[0].owner)
 	case g.missing != "":
 		return StatePending, "the switch has no port %s", g.missing
 	case a != nil:

@@ -162,7 +162,7 @@ func (e *Engine) lag(answers map[*target]<-chan struct{}) bool {
 		t.mu.Lock()
 		t.lagging = true
 		t.mu.Unlock()
-		e.log.Warn("switch does not answer in time, the others go on", "switch", t.dpid)
+		e.log.Warn("switch did not respond in time; continuing with the others", "switch", t.dpid)
 	}
 	return true
 }

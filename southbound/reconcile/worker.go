@@ -303,7 +303,7 @@ func (t *target) announceDue(ctx context.Context, s Session) (next time.Time) {
 	t.mu.Unlock()
 	for _, m := range msgs {
 		if err := s.Send(ctx, m); err != nil {
-			t.e.log.Warn("announcement not sent", "switch", t.dpid, "error", err)
+			t.e.log.Warn("cannot send a gratuitous ARP or neighbour advertisement", "switch", t.dpid, "error", err)
 			break
 		}
 	}

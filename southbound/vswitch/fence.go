@@ -37,7 +37,7 @@ func (f fence) standing(root *ovsdb.Record) (standing, string) {
 	former, _ := root.Key("external_ids", keyFormer)
 	text, _ := root.Key("external_ids", keyTerm)
 	if owner != "" && owner != f.cluster {
-		return fenceForeign, fmt.Sprintf("the host belongs to the kvnet cluster %s. If that is over, run there: ovs-vsctl remove open_vswitch . external_ids %s %s",
+		return fenceForeign, fmt.Sprintf("the host belongs to the kvnet cluster %s. If that cluster no longer exists, run on the host: ovs-vsctl remove open_vswitch . external_ids %s %s",
 			owner, keyCluster, keyTerm)
 	}
 	if owner == "" && former != f.cluster {

@@ -132,7 +132,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			wait = k.cfg.RetryMin
 		}
 		if err.Error() != k.host.Reason {
-			k.log.Warn("the database of a host is not connected", "error", err)
+			k.log.Warn("OVSDB is not connected", "error", err)
 		}
 		h := k.host
 		h.Connected, h.Settled, h.Reason = false, false, err.Error()
@@ -162,7 +162,7 @@ func (k *Keeper) session(ctx context.Context) (lasted bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	k.log.Debug("the database of a host is connected")
+	k.log.Debug("OVSDB connected")
 	k.firstApplied = nil
 	for {
 		again, err := k.reconcile(ctx, s, replica)

@@ -122,7 +122,7 @@ func TestWhatOthersMadeStays(t *testing.T) {
 
 	// Deleting the node takes away what kvnet has made, but for a bridge with a VM.
 	h = k.settle(nil)
-	if text := "bridge br-int: it isn't wanted any more and stays because of port vm1, which kvnet has not made"; !hasProblem(h, text) {
+	if text := "bridge br-int: it is no longer needed, but is kept because of port vm1, which kvnet did not create"; !hasProblem(h, text) {
 		t.Errorf("problems %q", h.Problems)
 	}
 	for _, i := range h.Interfaces {
@@ -257,7 +257,7 @@ func TestHostOfAnotherClusterIsLeftAlone(t *testing.T) {
 	if !strings.HasPrefix(h.Reason, "the host belongs to the kvnet cluster c1.") || contents(t, ovs) != before {
 		t.Errorf("reason %q, and the host has\n%s", h.Reason, contents(t, ovs))
 	}
-	_, command, _ := strings.Cut(h.Reason, "run there: ovs-vsctl ")
+	_, command, _ := strings.Cut(h.Reason, "run on the host: ovs-vsctl ")
 	ovs.Vsctl(append([]string{"--no-wait"}, strings.Fields(command)...)...)
 	other.await("take-over", func(h Host) bool { return h.Reason == "" })
 }
@@ -320,7 +320,7 @@ func TestHangingSwitchDaemonIsNamed(t *testing.T) {
 	resume := ovs.Pause()
 	k.Want(want(t, worker(), vxlan("1")))
 	h := k.await("reason", func(h Host) bool { return h.Reason != "" })
-	if h.Reason != "ovs-vswitchd doesn't do what the database says: does it run?" || h.Settled || !h.Connected {
+	if h.Reason != "ovs-vswitchd has not applied the OVSDB configuration: is it running?" || h.Settled || !h.Connected {
 		t.Errorf("the host is %+v", h)
 	}
 	resume()
@@ -356,7 +356,7 @@ func TestRefusedBridgeIsNamedAndTheOthersAreMade(t *testing.T) {
 	all[0].Ports = []bridges.Port{{Name: "twice", Type: "patch"}, {Name: "twice", Type: "patch"}}
 	k.Want(all)
 	h := k.await("problem", func(h Host) bool { return len(h.Problems) > 0 && strings.Contains(contents(t, ovs), "br-tun ") })
-	if text := h.Problems[0].String(); !strings.HasPrefix(text, "bridge br-int: the database refused what the transaction leads to: constraint violation") {
+	if text := h.Problems[0].String(); !strings.HasPrefix(text, "bridge br-int: the database refused the result of the transaction: constraint violation") {
 		t.Errorf("problems %q", h.Problems)
 	}
 	k.settle(want(t, worker(), vxlan("1")))

@@ -96,7 +96,7 @@ func (p *planner) taken(b bridges.Bridge) string {
 	case b.DPID:
 		return ""
 	case 0:
-		return "it was not made by kvnet, and Open vSwitch hasn't said its datapath id yet"
+		return "it was not made by kvnet, and Open vSwitch has not reported its datapath id yet"
 	default:
 		return fmt.Sprintf("it was not made by kvnet and has the datapath id %s instead of %s, so it is left alone", d, b.DPID)
 	}
@@ -153,7 +153,7 @@ func (p *planner) unwanted(row *ovsdb.Record) {
 	if p.made(row) {
 		for _, port := range p.rows(row, "ports", tablePort) {
 			if !p.made(port) && name(port) != name(row) {
-				p.problem(name(row), "it isn't wanted any more and stays because of port %s, which kvnet has not made", name(port))
+				p.problem(name(row), "it is no longer needed, but is kept because of port %s, which kvnet did not create", name(port))
 				return
 			}
 		}

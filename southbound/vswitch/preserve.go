@@ -57,7 +57,7 @@ func (k *Keeper) preserve(ctx context.Context, s *ovsdb.Session, replica *ovsdb.
 		return err
 	}
 	rules = keep(rules)
-	k.log.Info("the rules of a bridge are put back, because its controllers have changed", "bridge", name(bridge), "rules", rules.Len())
+	k.log.Info("restoring a bridge's rules after its controllers changed", "bridge", name(bridge), "rules", rules.Len())
 	return c.Restore(rules)
 }
 
@@ -143,7 +143,7 @@ func (k *Keeper) awaitApplied(ctx context.Context, s *ovsdb.Session, replica *ov
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-deadline:
-			return errors.New("ovs-vswitchd doesn't do what the database says")
+			return errors.New("ovs-vswitchd has not applied the OVSDB configuration")
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 	steps, refusals, again := k.withoutRefused(steps)
 	h.Problems = sortProblems(slices.Concat(problems, unattached, refusals, v.defects(want)))
 	if late, left := k.late(v); late {
-		h.Reason = "ovs-vswitchd doesn't do what the database says: does it run?"
+		h.Reason = "ovs-vswitchd has not applied the OVSDB configuration: is it running?"
 	} else if left > 0 && (again == 0 || left < again) {
 		again = left
 	}
@@ -134,7 +134,7 @@ func nextConfiguration() ovsdb.Operation {
 }
 
 // errOvertaken says that another leader has taken the fence.
-var errOvertaken = errors.New("another leader was faster")
+var errOvertaken = errors.New("another leader claimed the host first")
 
 // transact runs a transaction that begins, or ends, with a wait for the fence.
 func (k *Keeper) transact(ctx context.Context, s *ovsdb.Session, ops ...ovsdb.Operation) error {
@@ -189,7 +189,7 @@ func (k *Keeper) writeAlone(ctx context.Context, s *ovsdb.Session, replica *ovsd
 		return err
 	}
 	// Nobody wants the bridge any more, so it doesn't wait for better times.
-	k.log.Warn("the rules of a bridge that kvnet gives back may be lost", "bridge", x.bridge, "error", err)
+	k.log.Warn("the rules of a bridge that kvnet releases may be lost", "bridge", x.bridge, "error", err)
 	return change()
 }
 
@@ -206,7 +206,7 @@ func (k *Keeper) writeTogether(ctx context.Context, s *ovsdb.Session, steps []st
 	var refused *ovsdb.RefusedError
 	switch {
 	case err == nil:
-		k.log.Info("bridges of a host were written", "bridges", names)
+		k.log.Info("updated a host's bridges", "bridges", names)
 		return nil
 	case !errors.As(err, &refused):
 		return err

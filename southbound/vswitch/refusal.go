@@ -33,7 +33,7 @@ func (k *Keeper) refuse(s step, err error) {
 	if r == nil || !r.of(s) {
 		r = &refusal{operations: s.operations, first: s.first != nil, wait: refusedMin / 2}
 		k.refused[s.bridge] = r
-		k.log.Warn("a bridge of a host can't be written", "bridge", s.bridge, "error", err)
+		k.log.Warn("cannot configure a host's bridge", "bridge", s.bridge, "error", err)
 	}
 	r.text = err.Error()
 	r.wait = min(2*r.wait, refusedMax)

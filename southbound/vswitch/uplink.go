@@ -138,8 +138,8 @@ func (r *uplinkResolver) refusal(intf string) string {
 	case reported:
 		return fmt.Sprintf("uplink %s is neither a device nor a bridge that can be attached", intf)
 	}
-	return fmt.Sprintf("uplink %s waits until the host's agent (version %s) reports that the host has no address on it: "+
-		"see that the agent runs, and is as new as the servers", intf, clip(version))
+	return fmt.Sprintf("uplink %s waits until the host's agent (version %s) reports that the host has no "+
+		"address on it: check that the agent runs, and is as new as the servers", intf, clip(version))
 }
 
 func (r *uplinkResolver) refuse(b *bridges.Bridge, intf, reason string) {

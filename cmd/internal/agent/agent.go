@@ -120,7 +120,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	})
 	g.Go(func() error {
 		if err := a.watchLinks(ctx); err != nil {
-			log.Warn("a lost carrier is noticed late", "within", checkInterval, "error", err)
+			log.Warn("cannot watch links, so a lost carrier is detected late", "within", checkInterval, "error", err)
 		}
 		return nil
 	})

@@ -48,7 +48,7 @@ func connect(ctx context.Context, remote string) (*database, error) {
 	}
 	s, err := ovsdb.DialUnix(ctx, socket)
 	if err != nil {
-		return nil, errorf(types.ErrTryAgainLater, "%v: does Open vSwitch run on this node?", err)
+		return nil, errorf(types.ErrTryAgainLater, "%v: is Open vSwitch running on this node?", err)
 	}
 	replica, err := s.Monitor(ctx, map[string][]string{
 		tableBridge:    {"name", "datapath_type", "external_ids", "controller"},
@@ -157,7 +157,7 @@ func (d *database) waitAttached(ctx context.Context, a attachment) error {
 		case <-d.session.Done():
 			return errorf(types.ErrTryAgainLater, "%v", d.session.Err())
 		case <-ctx.Done():
-			return errorf(types.ErrTryAgainLater, "ovs-vswitchd has not opened port %s in time: does it run?", a.hostName())
+			return errorf(types.ErrTryAgainLater, "ovs-vswitchd has not opened port %s in time: is it running?", a.hostName())
 		}
 	}
 }

@@ -70,9 +70,9 @@ func (d *database) checkLeader(bridge *ovsdb.Record, initial *ovsdb.Tables) erro
 		connected = true
 	}
 	if connected {
-		return errorf(types.ErrTryAgainLater, "the kvnet servers that are connected to br-int of this node have no leader: do most of the servers run?")
+		return errorf(types.ErrTryAgainLater, "the kvnet servers that are connected to br-int of this node have no leader: is a majority of the servers running?")
 	}
-	return errorf(types.ErrTryAgainLater, "no kvnet server is connected to br-int of this node: do the servers and ovs-vswitchd run?")
+	return errorf(types.ErrTryAgainLater, "no kvnet server is connected to br-int of this node: are the servers and ovs-vswitchd running?")
 }
 
 // refreshed reports whether ovs-vswitchd has published a controller's status between two versions of its row.

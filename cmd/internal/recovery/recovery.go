@@ -20,11 +20,11 @@ type offline struct{ dataDir, name string }
 
 func (o *offline) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.dataDir, "data-dir", "", "directory of the store; no server may be using it")
-	cmd.Flags().StringVar(&o.name, "name", "", "name of the server; default: the one that the data has, or the host's")
+	cmd.Flags().StringVar(&o.name, "name", "", "name of the server; default: the name stored in the data, else the hostname")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.dataDir == "" {
-			return usage.Errorf("--data-dir is needed; see %s --help", cmd.CommandPath())
+			return usage.Errorf("--data-dir is required; see %s --help", cmd.CommandPath())
 		}
 		return run(cmd, args)
 	}
@@ -52,9 +52,11 @@ func RestoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR",
 		Short: "Create the store of a new cluster from a backup",
-		Long: `It is a cluster of one server, with another id and a later epoch, so that switches
-obey it and servers of the old cluster don't mix with it. Start the server on the
-directory; others join it with empty directories (--join).`,
+		Long: `Create the store of a new one-server cluster from a file written by "kvnet cluster backup".
+
+The cluster gets a new id, so that servers of the old cluster cannot join it, and a higher
+epoch, so that switches accept it. Then start a server with this --data-dir, and add the
+others with --join and empty data directories.`,
 		Args: usage.Arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])
@@ -80,14 +82,16 @@ func RecoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover --force-new --data-dir DIR",
 		Short: "Start a one-server cluster from a surviving server's data",
-		Long: `The last resort when most servers are gone for good. Writes that this server had not
-heard of are lost. The other servers can't come back: they have to be emptied and
-join again. Take the server that had the least lag. The old data stays in the directory
-as etcd.replaced-….`,
+		Long: `Create a one-server cluster from a surviving server's data. This is the last resort when a
+majority of the servers is permanently lost.
+
+Writes that had not reached this server are lost, so choose the server with the least lag.
+The other servers can rejoin only with empty data directories. The old data is kept in the
+directory as etcd.replaced-*.`,
 		Args: usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !force {
-				return usage.Errorf("the other servers' data is given up by this; say so with --force-new")
+				return usage.Errorf("this discards the other servers' data; confirm with --force-new")
 			}
 			r, err := store.Recover(cmd.Context(), store.Config{Dir: o.dataDir, Name: o.server(), Logger: quiet()})
 			if err != nil {
@@ -97,13 +101,13 @@ as etcd.replaced-….`,
 		},
 	}
 	o.flags(cmd)
-	cmd.Flags().BoolVar(&force, "force-new", false, "give up what the other servers have")
+	cmd.Flags().BoolVar(&force, "force-new", false, "confirm that the other servers' data is discarded")
 	return cmd
 }
 
 // printRestored reports the result of a restore.
 func printRestored(out io.Writer, r store.Restored) error {
-	_, err := fmt.Fprintf(out, "A new cluster %s with epoch %d, from the data of cluster %s at revision %d (%s). Start the server on it.\n",
+	_, err := fmt.Fprintf(out, "Created cluster %s with epoch %d, from the data of cluster %s at revision %d (%s). Start the server with this --data-dir.\n",
 		r.ClusterID, r.Epoch, r.Backup.ClusterID, r.Backup.Revision, r.Backup.Time.Format(time.RFC3339))
 	return err
 }

@@ -94,7 +94,7 @@ func readFile(name string) (savedHost, error) {
 }
 
 func parse(text []byte) (h savedHost, err error) {
-	const foreign = "it is not a file of kvnet host save"
+	const foreign = "it was not written by kvnet host save"
 	documents, err := document.ParseJSON(text)
 	if err != nil {
 		return h, fmt.Errorf("%s: %w", foreign, err)

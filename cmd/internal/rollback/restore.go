@@ -46,7 +46,7 @@ func Restore(ctx context.Context, runDir, file string, out io.Writer) error {
 	// A step that fails does not stop the next: every bridge that gets its rules brings VMs back.
 	removed, cleanupErr := vswitch.Cleanup(ctx, h.socket("db.sock"))
 	if cleanupErr != nil {
-		cleanupErr = fmt.Errorf("remove what kvnet has made: %w", cleanupErr)
+		cleanupErr = fmt.Errorf("remove kvnet's bridges and ports: %w", cleanupErr)
 	}
 	for _, bridge := range slices.Sorted(slices.Values(removed)) {
 		_, _ = fmt.Fprintln(out, "removed bridge", quote.Message(bridge))
@@ -84,7 +84,7 @@ func (h *host) checkBridge(b savedBridge) error {
 	}
 	switch id := ovsdb.Atom[string](row, "datapath_id"); {
 	case id == "":
-		return errors.New("it has no datapath id: does ovs-vswitchd run?")
+		return errors.New("it has no datapath id: is ovs-vswitchd running?")
 	case !strings.EqualFold(id, b.DatapathID):
 		return fmt.Errorf("its datapath id is %s, and %q in the file: is that another host's?", id, quote.Short(b.DatapathID))
 	}

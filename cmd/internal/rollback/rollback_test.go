@@ -107,11 +107,11 @@ func TestRestoreChangesNothingIfTheFileDoesNotFit(t *testing.T) {
 	before := f.state()
 	replace := func(pattern, by string) string { return regexp.MustCompile(pattern).ReplaceAllString(text, by) }
 	for _, c := range [][2]string{
-		{"", "not a file of kvnet host save"},
-		{"ovs-ofctl -O OpenFlow14 add-tlv-map br-int ''", "not a file of kvnet host save"},
-		{`{"network":[]}`, "not a file of kvnet host save"},
-		{text[:len(text)/2], "not a file of kvnet host save"},
-		{text + text, "not a file of kvnet host save"},
+		{"", "not written by kvnet host save"},
+		{"ovs-ofctl -O OpenFlow14 add-tlv-map br-int ''", "not written by kvnet host save"},
+		{`{"network":[]}`, "not written by kvnet host save"},
+		{text[:len(text)/2], "not written by kvnet host save"},
+		{text + text, "not written by kvnet host save"},
 		{`{"kvnetHostFormat":1}`, "it has no bridges"},
 		{replace(`Format": 1`, `Format": 2`), "line 2: kvnetHostFormat is"},
 		{replace(`"protocols"`, `"protocol"`), `unknown field "protocol"`},
@@ -146,7 +146,7 @@ func TestRestoreNamesABridgeThatRejectsRulesAndRestoresTheOthers(t *testing.T) {
 	f.Vsctl("--", "--id=@t", "create", "flow_table", "flow_limit=0", "--", "set", "bridge", "br-int", "flow_tables:0=@t")
 	err := f.restore(text)
 	f.expectError(err, "only partly restored")
-	f.expectError(err, "bridge br-int: put back the rules of the bridge: 1 of 3 failed")
+	f.expectError(err, "bridge br-int: restore the rules of the bridge: 1 of 3 failed")
 	if len(f.Flows("br-tun")) != 1 {
 		t.Errorf("br-tun has %q, want its rule", f.Flows("br-tun"))
 	}

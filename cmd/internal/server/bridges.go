@@ -17,7 +17,7 @@ func (s *server) makeBridges(ctx context.Context, t store.Term) error {
 	}
 	id, err := s.node.Store().ClusterID(ctx)
 	for err != nil {
-		s.log.Warn("the cluster's id can't be read, so no bridges are made yet; trying again", "error", err)
+		s.log.Warn("cannot read the cluster id, so no bridges are created yet; retrying", "error", err)
 		if !pause.For(ctx, time.Second) {
 			return nil
 		}

@@ -75,7 +75,7 @@ func (i inspector) Switches() []rest.SwitchView {
 		case k.Blocked != "":
 			v.LastError = k.Blocked
 		case sw.Silent:
-			v.LastError = "the switch is silent"
+			v.LastError = "the switch is unresponsive"
 		case v.LastError == "":
 			v.LastError = k.LastError
 		}

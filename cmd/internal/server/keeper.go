@@ -15,7 +15,7 @@ import (
 type clusterKeeper struct{ s *server }
 
 // errExternal is about what only the store's own servers can do.
-const errExternal = rest.ClusterRefusal("the store is an external etcd cluster, which has tools of its own for its members and for backups")
+const errExternal = rest.ClusterRefusal("the store is an external etcd cluster; use etcdctl for its members and backups")
 
 func (k clusterKeeper) RemoveMember(ctx context.Context, name string) error {
 	st, err := lateStore(k).now()
@@ -33,12 +33,12 @@ func (k clusterKeeper) RemoveMember(ctx context.Context, name string) error {
 	case name == k.s.c.Name && len(members) == 1:
 		return rest.ClusterRefusal("this server is the only member")
 	case name == k.s.c.Name:
-		return rest.ClusterRefusal("a server can't remove itself: ask another one, or stop this one before")
+		return rest.ClusterRefusal("a server can't remove itself: send the request to another server")
 	}
 	if err := st.RemoveMember(ctx, name); err != nil {
 		return err
 	}
-	k.s.log.Info("a server is not a member of the cluster any more", "member", name)
+	k.s.log.Info("server removed from the cluster", "member", name)
 	if g := k.s.node.Gossip(); g != nil {
 		g.Forget(name)
 	}

@@ -60,9 +60,9 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	defer s.askSlave(t, true)
 
 	parts := []part{
-		{"keep rules on switches", engine.Run},
-		{"decide about objects", decider.Run},
-		{"make the bridges of nodes", func(ctx context.Context) error { return s.makeBridges(ctx, t) }},
+		{"reconcile switch rules", engine.Run},
+		{"update object status", decider.Run},
+		{"manage node bridges", func(ctx context.Context) error { return s.makeBridges(ctx, t) }},
 		{"read counters of switches", counters.Run},
 		{"watch Kubernetes", watcher.Run},
 		{"watch for switches with a newer leader", func(ctx context.Context) error { return s.watchStale(ctx, t) }},
@@ -94,7 +94,7 @@ func (s *server) watchStale(ctx context.Context, t store.Term) error {
 			if gen < t.Generation() {
 				continue
 			}
-			s.log.Error("a switch knows a newer leader of this cluster; if the data was put back to an earlier state, run `kvnet cluster raise-epoch`",
+			s.log.Error("a switch knows a newer leader of this cluster; if the data was rolled back, run `kvnet cluster raise-epoch`",
 				"switch_generation", gen, "generation", t.Generation())
 		}
 	}

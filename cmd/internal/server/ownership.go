@@ -47,7 +47,7 @@ func (a *adopted) has(d model.DPID, generation uint64) bool {
 func (s *server) foreign(d model.DPID, signs openflow.Signs) string {
 	st := s.node.Store()
 	if st == nil {
-		return "it is not known yet whose the switch is: the store is not open"
+		return "the switch's owner is not known yet: the store is not open"
 	}
 	if l := s.leading.Load(); l != nil && l.term.Generation() > signs.Generation && s.adopted.has(d, signs.Generation) {
 		return "" // before this server has such a term, the switch would refuse it
@@ -57,7 +57,7 @@ func (s *server) foreign(d model.DPID, signs openflow.Signs) string {
 		if o.Has(epoch) {
 			return ""
 		}
-		return fmt.Sprintf("the switch was last controlled by another kvnet, under the epoch %d, which this store has never had; nothing is written before it is adopted (kvnet adopt)", epoch)
+		return fmt.Sprintf("the switch was last controlled by another kvnet (epoch %d); it is not programmed until it is adopted (kvnet adopt)", epoch)
 	}
 	switch {
 	case o.Restarted == store.ThisCluster:
@@ -66,14 +66,14 @@ func (s *server) foreign(d model.DPID, signs openflow.Signs) string {
 		if !s.amongForeign(d) {
 			return ""
 		}
-		return "it is not known whose the switch is: it knows no leader, and all others that are connected belong to another kvnet; nothing is written before it is adopted (kvnet adopt)"
+		return "the switch's owner is unknown: it has had no leader, and all other connected switches belong to another kvnet; it is not programmed until it is adopted (kvnet adopt)"
 	case o.Restarted == store.NotDecided && !s.metRestarted.Load():
 		if holdsObjects(s.db.Snapshot()) {
 			return ""
 		}
 		s.metRestarted.Store(true)
 	}
-	return fmt.Sprintf("the switch holds %d rules of a kvnet, and this store had never held an object when it met such a switch; nothing is written before it is adopted (kvnet adopt)", signs.Rules)
+	return fmt.Sprintf("the switch holds %d rules of a kvnet, but this store was empty when the first such switch connected; it is not programmed until it is adopted (kvnet adopt)", signs.Rules)
 }
 
 // amongForeign reports whether another kvnet controls all other switches that are
@@ -133,7 +133,7 @@ func (s *server) watchOwnership(ctx context.Context) error {
 			owner = store.AnotherOne
 		}
 		if err := s.node.Store().DecideRestarted(ctx, owner); err != nil && ctx.Err() == nil {
-			s.log.Warn("could not store whose restarted switches are; trying again", "error", err)
+			s.log.Warn("cannot store the ownership of restarted switches; retrying", "error", err)
 		}
 	}
 }
@@ -160,12 +160,12 @@ func (s *server) refused() string {
 	}
 	switch {
 	case foreign > 0:
-		return fmt.Sprintf("no switch obeys this server: %d of the %d that are connected belong to another kvnet, and nothing is written there. "+
-			"If this server was started with the wrong --data-dir, stop it and start it with the right one; "+
-			"if it is to take the switches over, run `kvnet adopt`; GET /kvnet/v1/switches says more", foreign, foreign+stale)
+		return fmt.Sprintf("no switch accepts this server: %d of the %d connected switches belong to another kvnet, and are not "+
+			"programmed. If this server was started with the wrong --data-dir, restart it with the right one. To take "+
+			"the switches over, run `kvnet adopt`. For details, run `kvnet get switches`", foreign, foreign+stale)
 	case stale > 0:
-		return "no switch obeys this server: all that are connected know a newer leader of this cluster. " +
-			"If the data directory was put back to an earlier state, run `kvnet cluster raise-epoch`"
+		return "no switch accepts this server: all connected switches know a newer leader of this cluster. " +
+			"If the data directory was rolled back, run `kvnet cluster raise-epoch`"
 	}
 	return ""
 }

@@ -40,7 +40,7 @@ func (l toLeader) Ask(ctx context.Context, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { // a leader that has failed will never answer
-		defer cancel(errors.New("it leads no longer"))
+		defer cancel(errors.New("it is no longer the leader"))
 		for changed := g.Changes(); ctx.Err() == nil && l.name() == name; changed = g.Changes() {
 			select {
 			case <-changed:

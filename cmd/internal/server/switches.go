@@ -53,7 +53,7 @@ func listenForSwitches(ctx context.Context, c *Config, log *slog.Logger) (l swit
 		}
 	}
 	if l.secure != nil && l.plain != nil && !hostport.OnLoopback(c.OpenFlowListen) {
-		log.Warn("switches are accepted without TLS, too, on an address that others can reach; --openflow-listen - ends that", "listen", c.OpenFlowListen)
+		log.Warn("switches are also accepted without TLS on a non-loopback address; disable that with --openflow-listen -", "listen", c.OpenFlowListen)
 	}
 	return l, nil
 }

@@ -57,7 +57,7 @@ func (s *server) takeSwitches(ctx context.Context, l *leading, found []*openflow
 	for _, x := range found {
 		_, g := x.Role()
 		s.adopted.add(x.DPID(), g)
-		s.log.Warn("a switch of another kvnet is taken over", "switch", x.DPID(), "its_generation", g)
+		s.log.Warn("adopted a switch of another kvnet", "switch", x.DPID(), "its_generation", g)
 		newest = max(newest, g)
 		if epoch := uint32(g >> 32); epoch != 0 {
 			epochs = append(epochs, epoch)

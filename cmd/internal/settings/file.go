@@ -100,10 +100,9 @@ func settingTexts(fl *pflag.Flag, f document.Field) (texts []string, err error) 
 	for _, v := range values {
 		switch {
 		case v.Absent():
-			return nil, document.Errorf(f.Line, `%s has no value: remove the line to get the default, or write "" for an empty text; `+
-				"a text that starts with #, & or ! needs quotes", model.Shown(f.Name))
+			return nil, document.Errorf(f.Line, `%s has no value: remove the line to get the default, or write "" for an empty string; a string that starts with #, & or ! needs quotes`, model.Shown(f.Name))
 		case v.Kind != document.Scalar:
-			return nil, document.Errorf(f.Line, "%s must be a text, a number or a list of them", model.Shown(f.Name))
+			return nil, document.Errorf(f.Line, "%s must be a string, a number or a list of them", model.Shown(f.Name))
 		}
 		texts = append(texts, v.Text)
 	}

@@ -48,8 +48,8 @@ func TestASettingOfTheFileWithoutAValueIsRefused(t *testing.T) {
 		"data-dir: null":       "line 1: data-dir has no value",
 		"join: [a, ]\njoin: b": "already defined",
 		"join: [a, ~]":         "line 1: join has no value",
-		"\njoin: {a: b}":       "line 2: join must be a text",
-		"join: [[a]]":          "join must be a text",
+		"\njoin: {a: b}":       "line 2: join must be a string",
+		"join: [[a]]":          "join must be a string",
 		"- a":                  "not a list",
 	} {
 		if settings, err := firstTexts(text); err == nil || !strings.Contains(err.Error(), want) {

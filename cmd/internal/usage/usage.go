@@ -114,7 +114,7 @@ func WrongValue(fl *pflag.Flag, value string) string {
 	if kind, ok := kinds[fl.Value.Type()]; ok {
 		return fmt.Sprintf("%q is %s", value, kind)
 	}
-	return fmt.Sprintf("%q can't be its value", value)
+	return fmt.Sprintf("%q is not a valid value", value)
 }
 
 // CheckURL refuses what is not an address of a server of HTTP.

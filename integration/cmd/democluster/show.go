@@ -36,7 +36,7 @@ controllers, each through a relay that records what passes.
 }
 
 func (d *demo) startServers(ctx context.Context) error {
-	d.Say("Start three servers that found a cluster", "")
+	d.Say("Start three servers that bootstrap a cluster", "")
 	began := time.Now()
 	if err := d.world.Found(ctx, 3); err != nil {
 		return err

@@ -92,7 +92,7 @@ func (d describer) encode(db state.Snapshot, o model.Object) (json.RawMessage, e
 }
 
 func (d describer) failed(err error) {
-	d.log.Error("an event can't be written", "kind", d.data.Kind, "key", d.data.Key, "error", err)
+	d.log.Error("cannot encode an event", "kind", d.data.Kind, "key", d.data.Key, "error", err)
 }
 
 // names are the names of the change; none for kinds that clients don't see.

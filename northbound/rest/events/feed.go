@@ -118,10 +118,10 @@ func (f *Feed) add(revision int64, events []event) {
 	if revision < f.revision || revision == f.revision && len(events) > 0 {
 		// The store was put back to an earlier state. Its revisions up to the
 		// one that was reached before are ambiguous now.
-		f.log.Info("the store has gone back; readers of events have to list again", "revision", revision, "was", f.revision)
+		f.log.Info("the store was rolled back; event clients must list again", "revision", revision, "was", f.revision)
 		f.drop(len(f.batches))
 		f.floor = max(f.floor, f.revision)
-		events = []event{resync(revision, "the store was put back to an earlier state")}
+		events = []event{resync(revision, "the store was rolled back")}
 	}
 	f.revision = revision
 	if len(events) == 0 {

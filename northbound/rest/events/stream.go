@@ -25,7 +25,7 @@ type Stream struct {
 func Open(w http.ResponseWriter, timeout time.Duration) (*Stream, error) {
 	s := &Stream{w: w, control: http.NewResponseController(w), timeout: timeout}
 	if err := s.control.SetReadDeadline(time.Time{}); err != nil {
-		return nil, fmt.Errorf("open a stream of events: %w", err)
+		return nil, fmt.Errorf("open an event stream: %w", err)
 	}
 	h := s.w.Header()
 	h.Set("Content-Type", ContentType)
@@ -77,8 +77,8 @@ func (s *Stream) batch(b *batch) error {
 
 // Why a stream is cut off.
 var (
-	ErrSlow    = errors.New("the client reads too slowly: the next events are held no longer")
-	ErrRevoked = errors.New("the account may not sign in any more")
+	ErrSlow    = errors.New("the client reads too slowly: the next events are no longer available")
+	ErrRevoked = errors.New("the account is no longer authorized")
 )
 
 // Follow sends events until the client goes, is too slow, may not read any more, or
@@ -89,7 +89,7 @@ func (f *Feed) Follow(ctx context.Context, st *Stream, since int64, resume bool,
 	if resume {
 		var held bool
 		if place, revision, held = f.join(since); !held {
-			if err := st.event(resync(revision, "events after revision "+strconv.FormatInt(since, 10)+" are not held"), revision); err != nil {
+			if err := st.event(resync(revision, "events after revision "+strconv.FormatInt(since, 10)+" are not available"), revision); err != nil {
 				return err
 			}
 		}

@@ -87,8 +87,7 @@ type accounts struct {
 func newAccounts(c AccountsConfig, listen string, log *slog.Logger) (*accounts, error) {
 	a := &accounts{file: c.UsersFile, defaults: c.AllowDefaults || c.UsersFile == ""}
 	if a.file == "" && !c.AllowDefaults && !IsLoopback(listen) {
-		return nil, fmt.Errorf("REST would listen on %s, which others can reach, with the accounts that everybody knows: "+
-			"give a users file (--users-file), or allow them (--allow-default-accounts)", listen)
+		return nil, fmt.Errorf("REST would listen on the non-loopback address %s with the default accounts: set --users-file, or --allow-default-accounts", listen)
 	}
 	var files []string
 	if a.file != "" {
@@ -99,7 +98,7 @@ func newAccounts(c AccountsConfig, listen string, log *slog.Logger) (*accounts, 
 		return nil, err
 	}
 	if a.defaults && !IsLoopback(listen) {
-		log.Warn("the accounts that everybody knows (onos, guest) are allowed on an address that others can reach", "listen", listen)
+		log.Warn("the default accounts (onos, guest) are enabled on a non-loopback address", "listen", listen)
 	}
 	return a, nil
 }
@@ -158,12 +157,12 @@ func parseUsers(b []byte) (map[string]*Account, error) {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
 		if out[acc.Name] != nil {
-			return nil, fmt.Errorf("line %d: the name stands there a second time", n)
+			return nil, fmt.Errorf("line %d: duplicate account name", n)
 		}
 		out[acc.Name] = acc
 	}
 	if len(out) == 0 {
-		return nil, errors.New("there is no account in it")
+		return nil, errors.New("it has no accounts")
 	}
 	return out, nil
 }
@@ -185,7 +184,7 @@ func parseUser(line string) (*Account, error) {
 		return nil, errors.New("the second part is not a bcrypt hash")
 	}
 	if !bcryptHash.Match(acc.hash) {
-		return nil, errors.New("the bcrypt hash is cut short or damaged: it needs 53 characters after its last $")
+		return nil, errors.New("the bcrypt hash is truncated or damaged: it needs 53 characters after its last $")
 	}
 	if strings.ContainsFunc(acc.Name, func(r rune) bool { return r == '\u200b' || r == '\ufeff' || quote.IsControl(r) }) {
 		return nil, errors.New("the name has an invisible character")

@@ -44,9 +44,9 @@ const maxCredentials = 1024
 
 // The errors of Authenticator.Request.
 var (
-	errUnauthorized = errors.New("the name or the password is wrong")
-	ErrThrottled    = errors.New("too many wrong passwords from here; wait a second")
-	ErrBusy         = errors.New("too many sign-ins at a time; wait a second")
+	errUnauthorized = errors.New("wrong user name or password")
+	ErrThrottled    = errors.New("too many wrong passwords from this address; wait a second")
+	ErrBusy         = errors.New("too many concurrent sign-ins; wait a second")
 )
 
 // NewAuthenticator reads the accounts for a server on the address listen.
@@ -75,7 +75,7 @@ func NewAuthenticator(c AccountsConfig, listen string, log *slog.Logger) (*Authe
 func (a *Authenticator) Request(r *http.Request) (*Account, error) {
 	name, password, ok := r.BasicAuth()
 	if !ok {
-		return nil, errors.New("this needs a name and a password (HTTP Basic)")
+		return nil, errors.New("a user name and password are required (HTTP Basic)")
 	}
 	return a.check(r.Context(), name, password, r.RemoteAddr)
 }

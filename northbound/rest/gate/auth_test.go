@@ -61,8 +61,8 @@ func TestUsersFileLines(t *testing.T) {
 	}{
 		{"# comment\n\n a:" + h + ":viewer \nb:" + h + ":admin\nc:" + h + ":viewer, admin\n", ""},
 		{"a : " + h + " : Viewer\nb:" + h + ":ADMIN\nc:" + h + ":admin\n# Zo\xeb", ""},
-		{"\na:" + h[:59] + ":viewer", "line 2: the bcrypt hash is cut short"},
-		{"a:" + h[:40] + " " + h[41:] + ":viewer", "line 1: the bcrypt hash is cut short or damaged"},
+		{"\na:" + h[:59] + ":viewer", "line 2: the bcrypt hash is truncated"},
+		{"a:" + h[:40] + " " + h[41:] + ":viewer", "line 1: the bcrypt hash is truncated or damaged"},
 		{"\u200ba:" + h + ":viewer", "line 1: the name has an invisible character"},
 		{"", "no account"},
 		{"# only a comment", "no account"},

@@ -9,7 +9,7 @@ import (
 // The errors of Budget.Read.
 var (
 	ErrBodyTooLong = errors.New("the body is too long")
-	ErrBodiesFull  = errors.New("the bodies of all requests are too long together")
+	ErrBodiesFull  = errors.New("the total size of concurrent request bodies is too large")
 )
 
 // Budget bounds the memory of the bodies of all requests.

@@ -14,7 +14,7 @@
       additionalPrinterColumns:
       - &ready {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
       - {name: Gateway, type: string, jsonPath: .status.gateway, description: The node that is the router's gateway now.}
-      - {name: External, type: string, jsonPath: .spec.external..ip, description: The router's address outside.}
+      - {name: External, type: string, jsonPath: .spec.external..ip, description: The router's external address.}
       - {name: Internal, type: string, jsonPath: .spec.internal, description: The networks that the router connects.}
       - &reason {name: Reason, type: string, priority: 1, jsonPath: '.status.conditions[?(@.type=="Ready")].reason'}
       - &message {name: Message, type: string, priority: 1, jsonPath: '.status.conditions[?(@.type=="Ready")].message'}
@@ -30,13 +30,13 @@
             metadata: {type: object}
             spec: {$ref: KubevirtRouter}
             status:
-              description: What kvnet says about the router.
+              description: The observed state of the router.
               type: object
               properties:
                 gateway: {type: string, description: The node that is the router's gateway now.}
                 peerMAC: {type: string, description: The MAC address of the upstream router.}
                 conditions: &conditions
-                  description: The condition Ready says whether the switches do what the object wants, and else why not.
+                  description: The condition Ready says whether the object works, and if not, why.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -65,8 +65,8 @@
       subresources: {status: {}}
       additionalPrinterColumns:
       - *ready
-      - {name: Floating-IP, type: string, jsonPath: .spec.floatingIp, description: The address outside.}
-      - {name: Fixed-IP, type: string, jsonPath: .spec.fixedIp, description: The address that it leads to.}
+      - {name: Floating-IP, type: string, jsonPath: .spec.floatingIp, description: The external address.}
+      - {name: Fixed-IP, type: string, jsonPath: .spec.fixedIp, description: The address that it forwards to.}
       - {name: Router, type: string, jsonPath: .spec.routerName}
       - {name: VM, type: string, jsonPath: .spec.vmName}
       - *reason
@@ -74,7 +74,7 @@
       - *age
       schema:
         openAPIV3Schema:
-          description: A FloatingIP is an address outside that leads to a VM or to a load balancer.
+          description: A FloatingIP is an external address that forwards to a VM or to a load balancer.
           type: object
           required: [spec]
           properties:
@@ -83,7 +83,7 @@
             metadata: {type: object}
             spec: {$ref: KubevirtFloatingIp}
             status: &status
-              description: What kvnet says about the object.
+              description: The observed state of the object.
               type: object
               properties: {conditions: *conditions}
 
@@ -103,7 +103,7 @@
       - *ready
       - {name: VIP, type: string, jsonPath: .spec.vip, description: The virtual address.}
       - {name: Network, type: string, jsonPath: .spec.networkId}
-      - {name: Members, type: string, jsonPath: .spec.members, description: The addresses of the VMs that serve., priority: 1}
+      - {name: Members, type: string, jsonPath: .spec.members, description: The addresses of the backend VMs., priority: 1}
       - *reason
       - *message
       - *age
@@ -140,7 +140,7 @@
       - *age
       schema:
         openAPIV3Schema:
-          description: A SecurityGroup says which packets the VMs that have it may get and send.
+          description: A SecurityGroup defines the traffic that its VMs may receive and send.
           type: object
           required: [spec]
           properties:
@@ -169,13 +169,13 @@
       - {name: Protocol, type: string, jsonPath: .spec.protocol}
       - {name: From-Port, type: string, jsonPath: .spec.portRangeMin}
       - {name: To-Port, type: string, jsonPath: .spec.portRangeMax}
-      - {name: Remote, type: string, jsonPath: .spec.remoteIpPrefix, description: The addresses of those at the other end.}
+      - {name: Remote, type: string, jsonPath: .spec.remoteIpPrefix, description: The allowed peers.}
       - *reason
       - *message
       - *age
       schema:
         openAPIV3Schema:
-          description: A SecurityGroupRule is a rule of a SecurityGroup that is an object of its own.
+          description: A SecurityGroupRule adds one rule to a SecurityGroup.
           type: object
           required: [spec]
           properties:

@@ -10,15 +10,15 @@ import (
 
 // sentences are the usual meanings of statuses.
 var sentences = map[int]string{
-	http.StatusBadRequest:            "the path, a parameter or the body can't be meant; the message names the field and the reason",
-	http.StatusUnauthorized:          "the name or the password is missing or wrong",
-	http.StatusForbidden:             "the account may read only",
-	http.StatusNotFound:              "there is nothing of this name",
+	http.StatusBadRequest:            "the path, a parameter or the body is invalid; the message names the field and the reason",
+	http.StatusUnauthorized:          "the user name or password is missing or wrong",
+	http.StatusForbidden:             "the account is read-only",
+	http.StatusNotFound:              "not found",
 	http.StatusNotAcceptable:         "the Accept header excludes JSON",
-	http.StatusConflict:              "others kept changing the same objects at the same time; nothing was stored",
-	http.StatusRequestEntityTooLarge: "the body is longer than 4 MiB, or more than the store takes at once; nothing was stored",
+	http.StatusConflict:              "concurrent changes kept conflicting; nothing was stored",
+	http.StatusRequestEntityTooLarge: "the body exceeds 4 MiB or the store's transaction limit; nothing was stored",
 	http.StatusUnsupportedMediaType:  "the content type of the body is not JSON",
-	http.StatusServiceUnavailable:    "this server or its store can't serve at the moment; Retry-After says when to try again",
+	http.StatusServiceUnavailable:    "the server or its store is unavailable; Retry-After says when to retry",
 	http.StatusInsufficientStorage:   "the store has no space left; nothing was stored",
 }
 
@@ -53,7 +53,7 @@ func complete(method string, op *spec.Operation) error {
 		}
 		for status, r := range statuses {
 			if status < http.StatusBadRequest {
-				r.AddHeader("X-Kvnet-Revision", header("the revision of the store that the answer is about: a read contains it, a write is in force at it"))
+				r.AddHeader("X-Kvnet-Revision", header("the store revision that a read reflects, or at which a write took effect"))
 				statuses[status] = r
 			}
 		}
@@ -79,8 +79,8 @@ var ofThisServer = []string{"diagnosis", "inspection", "cluster", "docs", "healt
 // consistent is the parameter of every call that reads what is stored.
 func consistent() *spec.Parameter {
 	p := spec.QueryParam("consistent").Typed("boolean", "")
-	p.Description = "true: the answer contains every write that any server had acknowledged when it was asked, or is 503 without a quorum. " +
-		"Otherwise the server shows what it has, which may be a moment old"
+	p.Description = "true: the response reflects every write that any server has acknowledged, or is 503 without a quorum. " +
+		"Otherwise it may be slightly stale"
 	return p
 }
 
@@ -97,12 +97,12 @@ func completeAnswer(status int, r *spec.Response) error {
 	}
 	switch status {
 	case http.StatusCreated:
-		r.AddHeader("Location", header("where the new object is"))
-		r.AddHeader("Warning", header("what about the object hardly works, if anything"))
+		r.AddHeader("Location", header("the URL of the new object"))
+		r.AddHeader("Warning", header("a likely misconfiguration of the object, if any"))
 	case http.StatusUnauthorized:
 		r.AddHeader("WWW-Authenticate", header(`Basic realm="karaf"`))
 	case http.StatusServiceUnavailable:
-		r.AddHeader("Retry-After", header("the seconds after which trying again makes sense"))
+		r.AddHeader("Retry-After", header("seconds to wait before retrying"))
 	}
 	return nil
 }

@@ -28,15 +28,15 @@ var documents = []document{
 	},
 	{
 		file: "kvnet.json", title: "kvnet API", basePath: "/",
-		description: "The calls that kvnet adds to ONOS's: writing what ONOS's apps only read, and looking at what kvnet is doing.\n\n" + signIn,
+		description: "The endpoints that kvnet adds to ONOS's API: writes for objects that are read-only in ONOS, status and diagnosis.\n\n" + signIn,
 	},
 }
 
 // signIn is what every reader has to know first.
 const signIn = "- **Authorize** takes a name and a password for *Try it out*; they are forgotten when the page is left. " +
 	"Reading needs the role viewer, POST, PUT and DELETE need the role admin.\n" +
-	"- A refused call has a body of the form `{\"code\":404,\"message\":\"what is wrong\"}`. A status of 500 is a fault in kvnet.\n" +
-	"- Each path also answers OPTIONS, and HEAD where it answers GET."
+	"- An error response has a body of the form `{\"code\":404,\"message\":\"what is wrong\"}`. A status of 500 is a bug in kvnet.\n" +
+	"- Each path also supports OPTIONS, and HEAD if it supports GET."
 
 // documentOf picks the document of a call, and the call's path in it.
 func documentOf(path string, added bool) (document, string) {
@@ -59,7 +59,7 @@ func (d document) empty() *spec.Swagger {
 	out.Paths = &spec.Paths{Paths: map[string]spec.PathItem{}}
 	out.Definitions = spec.Definitions{}
 	out.SecurityDefinitions = spec.SecurityDefinitions{basic: &spec.SecurityScheme{
-		SecuritySchemeProps: spec.SecuritySchemeProps{Type: "basic", Description: "As shipped, onos with the password rocks may do everything, and guest with guest may read."},
+		SecuritySchemeProps: spec.SecuritySchemeProps{Type: "basic", Description: "The default accounts are onos:rocks (admin) and guest:guest (viewer)."},
 	}}
 	out.Security = []map[string][]string{{basic: {}}}
 	return out
@@ -72,19 +72,19 @@ const (
 
 // tags says what the groups of calls are, in the order in which they are shown.
 var tags = []spec.Tag{
-	spec.NewTag("network", "Networks that VMs are in", nil),
+	spec.NewTag("network", "Networks for VMs", nil),
 	spec.NewTag("router", "Routers between networks, and to the outside", nil),
-	spec.NewTag("floating-ip", "Outside addresses that lead to a VM or a load balancer", nil),
-	spec.NewTag("loadbalancer", "Virtual addresses that several VMs serve", nil),
-	spec.NewTag("security-group", "What packets VMs may send and get", nil),
+	spec.NewTag("floating-ip", "External addresses that forward to a VM or a load balancer", nil),
+	spec.NewTag("loadbalancer", "Virtual IP addresses backed by several VMs", nil),
+	spec.NewTag("security-group", "Firewall rules for VMs", nil),
 	spec.NewTag("port", "Network interfaces of VMs", nil),
-	spec.NewTag("api/mm5/v1", "What a MEC orchestrator asks for", nil),
+	spec.NewTag("api/mm5/v1", "The interface for MEC orchestrators", nil),
 	spec.NewTag("node", "Hosts with their bridges", nil),
 	spec.NewTag("api-config", "How to reach the Kubernetes API", nil),
-	spec.NewTag("diagnosis", "Why a packet doesn't arrive, and what to do", nil),
-	spec.NewTag("inspection", "What kvnet is doing", nil),
+	spec.NewTag("diagnosis", "Traces and checks", nil),
+	spec.NewTag("inspection", "Switches, rules and status", nil),
 	spec.NewTag("cluster", "Members of the cluster", nil),
 	spec.NewTag("adoption", "Moving from another controller", nil),
-	spec.NewTag("health", "Whether this server works", nil),
+	spec.NewTag("health", "Liveness and readiness probes", nil),
 	spec.NewTag("docs", "These pages", nil),
 }

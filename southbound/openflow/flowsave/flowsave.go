@@ -36,7 +36,7 @@ func Open(conn net.Conn) (*Conn, error) {
 	}
 	h, _, err := c.reader.Next()
 	if err != nil {
-		return nil, fmt.Errorf("read the greeting of the bridge: %w", err)
+		return nil, fmt.Errorf("read the OpenFlow hello of the bridge: %w", err)
 	}
 	if h.Type != wire.TypeHello || h.Version < wire.Version {
 		return nil, fmt.Errorf("the bridge doesn't speak OpenFlow 1.3, but version %d", h.Version)
@@ -193,27 +193,27 @@ func (c *Conn) Restore(r *Rules) error {
 		be.PutUint32(batch[len(batch)-len(m)+4:], c.xid)
 		if len(batch) >= 64<<10 || i == r.Len()-1 {
 			if _, err := c.conn.Write(batch); err != nil {
-				return fmt.Errorf("put back the rules of the bridge: %w", err)
+				return fmt.Errorf("restore the rules of the bridge: %w", err)
 			}
 			batch = batch[:0]
 		}
 	}
 	if err := c.send(wire.TypeBarrierRequest, nil); err != nil {
-		return fmt.Errorf("put back the rules of the bridge: %w", err)
+		return fmt.Errorf("restore the rules of the bridge: %w", err)
 	}
 	refused, reason := 0, errors.New("")
 	for {
 		h, b, err := c.reader.Next()
 		switch {
 		case err != nil:
-			return fmt.Errorf("put back the rules of the bridge: %w", err)
+			return fmt.Errorf("restore the rules of the bridge: %w", err)
 		case h.Type == wire.TypeError && h.XID >= first && h.XID <= c.xid:
 			if refused++; refused == 1 {
 				reason = refusal(b)
 			}
 		case h.Type == wire.TypeBarrierReply && h.XID == c.xid:
 			if refused > 0 {
-				return fmt.Errorf("put back the rules of the bridge: %d of %d failed, the first one because %w", refused, r.Len(), reason)
+				return fmt.Errorf("restore the rules of the bridge: %d of %d failed, the first one because %w", refused, r.Len(), reason)
 			}
 			return nil
 		}

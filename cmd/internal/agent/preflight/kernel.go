@@ -134,7 +134,7 @@ func (k Kernel) feature(check Check, status Status, consequence string, modules 
 		return Result{check, status, fmt.Sprintf("the kernel lacks %s, so %s", list, consequence),
 			fmt.Sprintf("install the modules of Linux %s, then run: modprobe -a %s", k.release, strings.Join(names, " "))}
 	case hidden:
-		return Result{check, Unknown, list + ": not seen to be loaded, and /lib/modules is not visible", ""}
+		return Result{check, Unknown, list + ": not detected, and /lib/modules is not visible", ""}
 	case loadable:
 		return Result{check, OK, list + ": loadable", ""}
 	}

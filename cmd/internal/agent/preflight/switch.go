@@ -90,7 +90,7 @@ func (s *Switch) Owner() Result {
 	const found, remedy = "Open vSwitch belongs to another CNI and is left alone: ", "use a host with another pod network; if this is a leftover, run: "
 	switch {
 	case s.Root.HasExternalID(externalids.Cluster):
-		return Result{CheckOwner, OK, "Open vSwitch is kvnet's", ""}
+		return Result{CheckOwner, OK, "Open vSwitch is managed by kvnet", ""}
 	case s.Root.HasExternalID("ovn-remote"):
 		return Result{CheckOwner, Failed, found + "OVN has set external_ids:ovn-remote", remedy + "ovs-vsctl remove open_vswitch . external_ids ovn-remote"}
 	case s.find("Interface", "antrea-gw0") != nil:

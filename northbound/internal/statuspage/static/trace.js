@@ -25,7 +25,7 @@ function form({ from, to, tcp, udp, ipv6 }, signal) {
   const port = h('input', { name: 'port', type: 'number', min: 1, max: 65535, required: true, value: tcp ?? udp ?? 80, disabled: initial === 'icmp' });
   const protocol = h('select', { name: 'protocol', onchange: () => { port.disabled = protocol.value === 'icmp'; } },
     [['tcp', 'TCP'], ['udp', 'UDP'], ['icmp', 'Ping']].map(([value, text]) => h('option', { value, selected: value === initial }, text)));
-  const family = h('select', { title: 'For ends that are given by name' },
+  const family = h('select', { title: 'Applies when both endpoints are names' },
     h('option', { value: '' }, 'IPv4'), h('option', { value: 'true', selected: ipv6 === 'true' }, 'IPv6'));
   function onsubmit(event) {
     event.preventDefault();

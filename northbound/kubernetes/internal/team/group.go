@@ -177,7 +177,7 @@ func (t Translator) groupsOf(namespace string, vm VM, network string, current []
 		case len(out.IDs) < max(model.MaxPortSecurityGroups, len(current)):
 			out.IDs = append(out.IDs, defaultID[direction])
 		default:
-			out.Refused = append(out.Refused, fmt.Errorf("%d SecurityGroups select the VM, of at most %d, so it does not get the default for %s",
+			out.Refused = append(out.Refused, fmt.Errorf("%d SecurityGroups select the VM, but the limit is %d, so it does not get the default for %s",
 				len(out.IDs), MaxGroups, direction))
 		}
 	}
@@ -189,7 +189,7 @@ func (t Translator) groupsOf(namespace string, vm VM, network string, current []
 func (g *Groups) join(groups []*Object) {
 	slices.SortFunc(groups, compareAge)
 	if room := max(MaxGroups-len(g.IDs), 0); len(groups) > room {
-		g.Refused = append(g.Refused, fmt.Errorf("%d SecurityGroups select the VM, of at most %d: it does not join %s or a younger one",
+		g.Refused = append(g.Refused, fmt.Errorf("%d SecurityGroups select the VM, but the limit is %d: it does not join %s or a younger one",
 			len(g.IDs)+len(groups), MaxGroups, groups[room].Ref))
 		groups = groups[:room]
 	}
