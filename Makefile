@@ -35,10 +35,10 @@ LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 deps:
 	@.ci/deps $(LAB) dhclient gcc git keepalived mount openssl time
 
-# The long cases boot guests in QEMU, one by PXE.
+# The long cases boot guests in QEMU, one by PXE, and run DHCPv6 clients. Debian installs systemd-networkd disabled.
 .PHONY: guest
 guest:
-	@.ci/deps dnsmasq ipxe qemu-system-x86_64
+	@.ci/deps dnsmasq ipxe qemu-system-x86_64 systemd-networkd
 	@integration/guest/build bin/guest
 
 ##@ Build
@@ -192,7 +192,7 @@ test-overlay: root deps build ## Run the packet tests on tunnel networks (OVERLA
 
 .PHONY: test-tenants
 test-tenants: root deps guest build ## Run all cases of tenant networks, with keepalived
-	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants -skip '^TestRouter' $(TESTFLAGS)
+	$(GOTEST) -timeout 60m -v -parallel 1 ./integration/tenants -skip '^TestRouter' $(TESTFLAGS)
 
 .PHONY: test-router
 test-router: root deps build ## Run all cases of routers: TTL, MTU, static routes, FTP
@@ -308,6 +308,13 @@ test-guest-kernel: kernel guest ## Migrate a QEMU guest that is a client and a m
 .PHONY: test-router-kernel
 test-router-kernel: kernel ## Run the short cases of test-router
 	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.timeout 3h -test.run '^TestRouter' $(TESTFLAGS)
+
+IPV6_CASES ?= dhclient|the switch answers|security|routing|load balancer|LAN
+
+.PHONY: test-ipv6-kernel
+test-ipv6-kernel: kernel ## Run a case of each IPv6 feature, in one layout (IPV6_CASES=regexp)
+	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.timeout 3h \
+		-test.run '^TestIPv6$$/($(IPV6_CASES))/^(VXLAN and GENEVE on br-int|FLAT)$$' $(TESTFLAGS)
 
 .PHONY: test-agent-kernel
 test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack limits, uplinks and cleanup

@@ -43,3 +43,30 @@ func (s *site) startDaemon(h *host, name string, args ...string) (kill func()) {
 	})
 	return kill
 }
+
+// confine runs a command with the folders of $1 in the place of the machine's. A read-only /sys also tells network managers
+// not to wait for udev. The shell stays the first process, so that its death ends those that change their user.
+const confine = `
+for dir in etc var/lib run; do mount -n --bind "$1/$dir" "/$dir"; done
+for dir in / /sys; do mount -n -o remount,bind,ro $dir; done
+shift
+"$@" &
+wait $!`
+
+// startConfined is startDaemon for a program that configures its machine. It gets its own host name, processes, /run and
+// /var/lib, an /etc with only the given files, and a read-only root. Its folders are under the returned one.
+func (s *site) startConfined(h *host, etc map[string]string, command ...string) (root string) {
+	s.t.Helper()
+	root = filepath.Join(s.Lab.Dir, h.name+".root")
+	for _, dir := range []string{"etc", "var/lib", "run/systemd"} {
+		s.must(os.MkdirAll(filepath.Join(root, dir), 0o755))
+	}
+	for name, content := range etc {
+		path := filepath.Join(root, "etc", name)
+		s.must(os.MkdirAll(filepath.Dir(path), 0o755))
+		s.must(os.WriteFile(path, []byte(content), 0o755)) // some are scripts
+	}
+	s.output(h, "chmod", "-R", "a+rX", root) // whatever the umask is
+	s.startDaemon(h, "unshare", append([]string{"--mount", "--uts", "--ipc", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", confine, "confine", root}, command...)...)
+	return root
+}

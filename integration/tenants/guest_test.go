@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -32,59 +33,74 @@ func TestBalancedGuestMigrates(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	red := s.addTenant("red", vxlanOnBrInt)
-	balance := func(n *network, last int) netip.AddrPort {
-		name, vip := s.newName("lb"), n.address(200+last)
-		s.create("loadbalancer", name, object{
-			"name": name, "vip": vip, "networkId": n.id, "members": []netip.Addr{n.address(last)}, "preserveClientAddress": true,
-			"rules": []object{{"protocol": "TCP", "portRangeMin": otherTCPPort, "portRangeMax": otherTCPPort, "targetPort": echoPort}},
-		})
-		return netip.AddrPortFrom(vip, otherTCPPort)
-	}
-	mac, ip, guestVIP := s.newMAC(), red.first.address(11), balance(red.first, 11)
+	mac, ip, guestVIP := s.newMAC(), red.first.address(11), s.balanceEcho(red.first, 11)
 	s.create("port", mac.String(), portBody("guest", red.first, mac, ip))
 	peers := map[*host]netip.AddrPort{}
 	for _, n := range []*network{red.first, red.second} {
 		for i, worker := range []string{w1, w2} {
-			peers[s.addVM("peer", n, worker, 21+i)] = balance(n, 21+i)
+			peers[s.addVM("peer", n, worker, 21+i)] = s.balanceEcho(n, 21+i)
 		}
 	}
-	source, stop := s.startGuest(w1, red.first, qemu.Guest{MAC: mac.String()})
-	harness.Eventually(t, guestTimeout, "the guest boots", source.Booted)
-	harness.Eventually(t, guestTimeout, "the guest has a lease", func() error {
-		_, err := source.Exec("cat /tmp/lease")
-		return err
-	})
+	source, stop := s.bootGuest(w1, red.first, mac)
 	s.settle()
 
 	held := map[string]net.Conn{}
 	for peer, vip := range peers {
 		where := fmt.Sprintf("%s on %s", peer.ip, peer.worker)
-		conn, err := peer.Dial(s.within(guestTimeout), "tcp4", guestVIP.String())
-		s.must(err)
-		held["from "+where], held["to "+where] = conn, s.acceptFromGuest(source, ip, peer, vip)
+		held["from "+where], held["to "+where] = s.dialGuest(peer, guestVIP), s.acceptFromGuest(source, ip, peer, vip)
 	}
-	expectEchoes := func(when string) {
-		for name, conn := range held {
-			_, err := io.WriteString(conn, when)
-			got := make([]byte, len(when))
-			s.must(errors.Join(err, conn.SetReadDeadline(time.Now().Add(guestTimeout))))
-			if _, err := io.ReadFull(conn, got); err != nil || string(got) != when {
-				t.Fatalf("%s, the connection %s echoes %q: %v", when, name, got, err)
-			}
+	s.migrateGuest(source, stop, red.first, mac, held)
+}
+
+// balanceEcho creates a load balancer for the echo port of the address that ends in last.
+func (s *site) balanceEcho(n *network, last int) netip.AddrPort {
+	s.t.Helper()
+	name := s.newName("lb")
+	body := object{
+		"name": name, "networkId": n.id, "members": []netip.Addr{n.address4(last)}, "preserveClientAddress": true,
+		"rules": []object{{"protocol": "TCP", "portRangeMin": otherTCPPort, "portRangeMax": otherTCPPort, "targetPort": echoPort}},
+	}
+	maps.Copy(body, n.vipFields(200+last))
+	s.create("loadbalancer", name, body)
+	return netip.AddrPortFrom(n.address(200+last), otherTCPPort)
+}
+
+// expectEchoes checks that a guest echoes on each of its connections.
+func (s *site) expectEchoes(when string, held map[string]net.Conn) {
+	s.t.Helper()
+	for name, conn := range held {
+		_, err := io.WriteString(conn, when)
+		got := make([]byte, len(when))
+		s.must(errors.Join(err, conn.SetReadDeadline(time.Now().Add(guestTimeout))))
+		if _, err := io.ReadFull(conn, got); err != nil || string(got) != when {
+			s.t.Fatalf("%s, the connection %s echoes %q: %v", when, name, got, err)
 		}
 	}
-	for _, conn := range held {
-		defer conn.Close()
-	}
-	expectEchoes("before the migration")
+}
 
-	target, _ := s.startGuest(w2, red.first, qemu.Guest{MAC: mac.String(), Incoming: true})
+// migrateGuest moves a guest to w2, and checks its connections after each step.
+func (s *site) migrateGuest(source *qemu.Process, stopSource func(), n *network, mac net.HardwareAddr, held map[string]net.Conn) {
+	s.t.Helper()
+	s.expectEchoes("before the migration", held)
+	target, _ := s.startGuest(w2, n, qemu.Guest{MAC: mac.String(), Incoming: true})
 	s.settle()
 	s.must(source.Migrate(target))
-	expectEchoes("after the migration")
-	stop()
+	s.expectEchoes("after the migration", held)
+	stopSource()
 	s.settle()
-	expectEchoes("without the source")
+	s.expectEchoes("without the source", held)
+}
+
+// bootGuest is startGuest, and waits for the guest's IPv4 lease.
+func (s *site) bootGuest(worker string, n *network, mac net.HardwareAddr) (_ *qemu.Process, stop func()) {
+	s.t.Helper()
+	guest, stop := s.startGuest(worker, n, qemu.Guest{MAC: mac.String()})
+	harness.Eventually(s.t, guestTimeout, "the guest boots", guest.Booted)
+	harness.Eventually(s.t, guestTimeout, "the guest has a lease", func() error {
+		_, err := guest.Exec("cat /tmp/lease")
+		return err
+	})
+	return guest, stop
 }
 
 // startGuest runs QEMU on a worker, with a tap in the bridge of a network. stop ends it, and removes the tap.
@@ -96,7 +112,7 @@ func (s *site) startGuest(worker string, n *network, g qemu.Guest) (_ *qemu.Proc
 	s.must(os.Mkdir(q.Dir, 0o700))
 	s.must(node.NS.IP(s.ctx, "tuntap", "add", g.Tap, "mode", "tap"))
 	s.must(node.NS.IP(s.ctx, "link", "set", g.Tap, "up"))
-	s.must(node.AddPort(s.ctx, n.bridge, ovs.Port{Name: g.Tap, AttachedMAC: g.MAC, InterfaceID: "default/guest/eth0"}))
+	s.must(node.AddPort(s.ctx, n.bridge, ovs.Port{Name: g.Tap, Tag: n.tag, AttachedMAC: g.MAC, InterfaceID: "default/guest/eth0"}))
 	kill := s.startDaemon(&host{Host: &lab.Host{NS: node.NS}, name: name}, qemu.Program, q.Args(g)...)
 	harness.Eventually(s.t, guestTimeout, "QEMU listens", func() error {
 		socket := "qmp"
@@ -112,12 +128,21 @@ func (s *site) startGuest(worker string, n *network, g qemu.Guest) (_ *qemu.Proc
 	}
 }
 
-// acceptFromGuest has the guest connect to a VIP and echo, and returns the member's end.
+// dialGuest opens a connection that lasts until the test ends.
+func (s *site) dialGuest(from *host, to netip.AddrPort) net.Conn {
+	s.t.Helper()
+	conn, err := from.Dial(s.within(guestTimeout), "tcp", to.String())
+	s.must(err)
+	s.t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// acceptFromGuest has the guest connect to a member or its VIP and echo, and returns the member's end.
 func (s *site) acceptFromGuest(guest *qemu.Process, ip netip.Addr, member *host, vip netip.AddrPort) net.Conn {
 	s.t.Helper()
 	var listener *net.TCPListener
 	s.must(member.Do(func() (err error) {
-		listener, err = net.ListenTCP("tcp4", &net.TCPAddr{Port: echoPort})
+		listener, err = net.ListenTCP("tcp", &net.TCPAddr{Port: echoPort})
 		return err
 	}))
 	defer listener.Close()
@@ -125,6 +150,7 @@ func (s *site) acceptFromGuest(guest *qemu.Process, ip netip.Addr, member *host,
 	s.must(errors.Join(err, listener.SetDeadline(time.Now().Add(guestTimeout))))
 	conn, err := listener.Accept()
 	s.must(err)
+	s.t.Cleanup(func() { _ = conn.Close() })
 	if seen := netip.MustParseAddrPort(conn.RemoteAddr().String()).Addr(); seen != ip {
 		s.t.Errorf("%s sees the guest as %s, want %s", member.name, seen, ip)
 	}

@@ -37,6 +37,7 @@ func TestIPv6(t *testing.T) {
 		short   bool
 		layouts []layoutPair
 	}{
+		{"dhclient", dhclient6, short, all},
 		{"port security", portSecurity6, short, all},
 		{"security groups", securityGroups6, short, all},
 		{"routing", routing6, short, all},
