@@ -461,6 +461,9 @@ func TestEveryRuleOfARandomStateIsValidAndSaidOnceByItsOwner(t *testing.T) {
 				if err := r.Validate(); err != nil || r.Switch == 0 {
 					t.Fatalf("%s: switch %s: %v", o, r.Switch, err)
 				}
+				if m := r.Match; (m.NDTarget.IsValid() || m.NDLinkAddress != flow.OptMAC{}) && !m.ICMPCode.Set {
+					t.Fatalf("%s: without an ICMP code, the kernel datapath ignores the neighbour discovery fields of %s", o, r)
+				}
 				key := fmt.Sprint(r.Switch, r.Key())
 				if seen[key] {
 					t.Fatalf("%s says %s twice", o, r)

@@ -52,6 +52,7 @@ func (a ARPResponder) Rule() flow.Rule {
 func (a ARPResponder) neighbourRule() flow.Rule {
 	m := a.From
 	m.EthType, m.IPProto, m.ICMPType, m.NDTarget = flow.EthTypeIPv6, flow.ProtoICMPv6, flow.Uint8(flow.NeighbourSolicitation), flow.Host(a.IP)
+	m.ICMPCode = flow.Uint8(0) // see ICMPv6
 	return flow.Rule{Switch: a.Switch, Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: m, Actions: []flow.Action{
 		flow.Move{From: flow.FieldEthSrc, To: flow.FieldEthDst},
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: a.MAC},

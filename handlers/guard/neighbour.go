@@ -43,6 +43,11 @@ func about(m flow.Match, target netip.Prefix) flow.Match {
 	return m
 }
 
+func anyCode(m flow.Match) flow.Match {
+	m.ICMPCode = flow.OptUint8{}
+	return m
+}
+
 func naming(m flow.Match, mac model.MAC) flow.Match {
 	m.NDLinkAddress = flow.MAC(mac)
 	return m
@@ -113,7 +118,7 @@ func messageChecks(db state.View, n *model.Node, give handlers.Give) {
 	check(priorityUnspecified, 0, from(icmp6, unspecified))
 	check(flow.PriorityException, 0, from(advertisement, unspecified))
 	check(flow.PrioritySpecific, flow.TableServices, listenerReports...)
-	check(flow.PriorityGeneral, 0, solicitation, advertisement, toRouters)
+	check(flow.PriorityGeneral, 0, anyCode(solicitation), anyCode(advertisement), toRouters)
 	check(flow.PrioritySpecific, flow.TableServices, naming(solicitation, model.MAC{}), from(toRouters, model.LinkLocal), from(toRouters, unspecified))
 	check(flow.PrioritySpecific, flow.TableTargets, naming(advertisement, model.MAC{}))
 	var set flow.Set

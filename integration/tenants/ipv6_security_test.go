@@ -41,6 +41,11 @@ func (s *site) disguises(h *host, m message6) map[string]sender {
 	return map[string]sender{
 		"plainly":        h.icmp6(m),
 		"behind options": h.behindOptions(m),
+		"with another code": func(payload []byte) error {
+			data := m.serialize(payload)
+			data[1] = 1 // no switch verifies the checksum
+			return h.sendIPv6(m.from, m.to, layers.IPProtocolICMPv6, data)
+		},
 		"as an atomic fragment": func(payload []byte) error {
 			data := m.serialize(payload)
 			return h.inFragments(m.from, m.to, uint32(s.next()), layers.IPProtocolICMPv6, data, len(data))
@@ -83,6 +88,7 @@ func portSecurity6(s *site, l layoutPair) {
 	own, local, victim := rogue.endpoint(), endpoint{rogue.mac, rogue.linkLocal()}, victims[0]
 	s.expectDelivery("an advertisement of its own address", rogue.advertise(own, own), victims, strangers)
 	s.expectDelivery("of its link-local address", rogue.advertise(local, local), victims, strangers)
+	s.expectDelivery("a solicitation", rogue.icmp6(solicitation(own, own, victims[1].ip)), victims, strangers)
 	s.expectDelivery("multicast", rogue.udpTo(allNodes), victims, strangers)
 
 	gateway := model.WithIPv4(model.LinkLocal, red.first.address4(1))

@@ -28,6 +28,7 @@ func (l link) arrivals6(prefix netip.Prefix) []flow.Rule {
 	learn := func(priority uint16, from netip.Prefix, stale uint16) {
 		solicitation := l.fromUplink(flow.EthTypeIPv6)
 		solicitation.IPProto, solicitation.IPTTL = flow.ProtoICMPv6, flow.Uint8(packet.NDHopLimit)
+		solicitation.ICMPCode = flow.Uint8(0) // see handlers.ICMPv6
 		advertisement := solicitation
 		solicitation.ICMPType, solicitation.IPSrc = flow.Uint8(flow.NeighbourSolicitation), from
 		advertisement.ICMPType, advertisement.NDTarget = flow.Uint8(flow.NeighbourAdvertisement), from
