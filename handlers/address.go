@@ -49,7 +49,7 @@ func CheckAddress(db state.View, p *model.Port) *model.Problem {
 		return nil
 	}
 	if holder := db.HolderOfAddress(p.NetworkID, p.IP); holder != nil && holder.MAC != p.MAC {
-		return waitfor.Another(model.KindPort, p.Key(), db.Family().Field("ipAddress"), "another address for port %s, because the older port %s has %s", p.MAC, holder.MAC, p.IP)
+		return waitfor.Another(model.KindPort, p.Key(), db.Family().Field("ipAddress"), "another address for port %s, because the older %s has %s", p.MAC, model.NameFor(p, holder), p.IP)
 	}
 	for _, s := range services.Of(db, p.NetworkID) {
 		if s.ip == p.IP && s.created < p.Created {

@@ -112,7 +112,7 @@ func (d Delivery) Rules(db state.View, p *model.Port) (rules []flow.Rule, missin
 func CheckPort(p *model.Port) *model.Problem {
 	switch {
 	case !p.IP.IsValid():
-		return waitfor.Field(model.KindPort, p.Key(), "ipAddress", "address of port %s", p.MAC)
+		return waitfor.Field(model.KindPort, p.Key(), "ipAddress", "an ipAddress on port %s", p.MAC)
 	case p.MAC.IsMulticast():
 		return waitfor.UnicastMAC(p.MAC)
 	}
@@ -123,7 +123,7 @@ func CheckPort(p *model.Port) *model.Problem {
 // hold the router to it, and all who use that.
 func CheckMAC(db state.View, p *model.Port) *model.Problem {
 	if name := routersByMAC.Of(db, p.MAC); name != "" {
-		return waitfor.Another(model.KindPort, p.Key(), "macAddress", "another MAC for port %s, which is that of router %s", p.MAC, name)
+		return waitfor.Another(model.KindPort, p.Key(), "macAddress", "another MAC for port %s, which is in use by router %s", p.MAC, name)
 	}
 	return nil
 }

@@ -16,14 +16,14 @@ import (
 func ElectedGateway(db state.Snapshot, router string) (*model.Node, Waiting) {
 	st := db.RouterStatus(router)
 	if st == nil || st.Gateway == "" {
-		return nil, Waitf("gateway for router %s", router)
+		return nil, Waitf("a gateway node to run router %s", router)
 	}
 	n := db.Node(st.Gateway)
 	if n == nil {
 		return nil, Waitf("node %s", st.Gateway)
 	}
 	if n.IntegrationDPID() == 0 {
-		return nil, Waitf("integration bridge of node %s", n.Hostname)
+		return nil, Waitf("a valid integrationBridge on node %s", n.Hostname)
 	}
 	return n, ""
 }

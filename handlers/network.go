@@ -59,7 +59,7 @@ func VLANTag(db state.View, network string) (id uint16, missing *model.Problem) 
 	}
 	s, ok := n.Segment()
 	if !ok || s < 1 || s > 4094 {
-		return 0, waitfor.Field(model.KindNetwork, network, "segmentId", "VLAN id of network %s", network)
+		return 0, waitfor.Field(model.KindNetwork, network, "segmentId", "a VLAN id in segmentId of network %s", network)
 	}
 	return uint16(s), nil
 }

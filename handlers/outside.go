@@ -86,12 +86,12 @@ func CheckSNATAddress(db state.View, r *model.Router) *model.Problem {
 		return nil
 	}
 	if first := db.RouterBySNAT(r.External.NetworkID, ip); first != nil && first.Name != r.Name {
-		return waitfor.Another(model.KindRouter, r.Name, db.Family().Field("external.ip"), "another external address for router %s, because the older router %s has %s", r.Name, first.Name, ip)
+		return waitfor.Another(model.KindRouter, r.Name, db.Family().Field("external.ip"), "another external address for router %s, because the older %s has %s", r.Name, model.NameFor(r, first), ip)
 	}
 	for f := range db.FloatingIPsByAddress(ip) {
 		other := db.Router(f.RouterName)
 		if other != nil && other.Name != r.Name && other.External != nil && other.External.NetworkID == r.External.NetworkID && model.Older(f, r) {
-			return waitfor.Another(model.KindRouter, r.Name, "external.ip", "another external address for router %s, because the older floating IP %s has %s", r.Name, f.ID, ip)
+			return waitfor.Another(model.KindRouter, r.Name, "external.ip", "another external address for router %s, because the older %s has %s", r.Name, model.NameFor(r, f), ip)
 		}
 	}
 	return nil
@@ -99,19 +99,27 @@ func CheckSNATAddress(db state.View, r *model.Router) *model.Problem {
 
 // outsider is an address that somebody else has in an external network.
 type outsider struct {
-	ip     netip.Addr
-	owner  string
-	router string // whose SNAT address it is; empty: nobody's
+	ip                netip.Addr
+	router, namespace string
+	upstream          bool // it is the address of the router's upstream router, and not its SNAT address
+}
+
+func (o outsider) nameFor(f *model.FloatingIP) string {
+	name := model.Ref{Kind: model.KindRouter, Key: o.router}.NameFor(f, o.namespace)
+	if o.upstream {
+		return "the upstream router of " + name
+	}
+	return name
 }
 
 // outsiders are the routers of an external network, and their upstream routers.
 var outsiders = state.NewFact(func(db state.View, external string) (out []outsider) {
 	for r := range db.RoutersByExternal(external) {
 		if CheckSNATAddress(db, r) == nil {
-			out = append(out, outsider{r.SNATIP(), "router " + r.Name, r.Name})
+			out = append(out, outsider{r.SNATIP(), r.Name, r.Origin.Namespace, false})
 		}
 		if r.Peer != nil {
-			out = append(out, outsider{ip: r.Peer.IP, owner: "the peer router of router " + r.Name})
+			out = append(out, outsider{r.Peer.IP, r.Name, r.Origin.Namespace, true})
 		}
 	}
 	return out
@@ -121,13 +129,13 @@ var outsiders = state.NewFact(func(db state.View, external string) (out []outsid
 // floating IP that stands for somebody and comes first. Those that it shares the address with do not count.
 func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 	if !f.FloatingIP.Is4() {
-		return waitfor.Field(model.KindFloatingIP, f.ID, "floatingIp", "IPv4 address of floating IP %s", f.ID)
+		return waitfor.Field(model.KindFloatingIP, f.ID, "floatingIp", "an IPv4 floatingIp on floating IP %s", f.ID)
 	}
 	site := SiteOf(db, f.RouterName)
 	external := site.External
 	for _, o := range outsiders.Of(db, external) {
-		if o.ip == f.FloatingIP && (!f.ShareAddress || o.router != f.RouterName) {
-			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is that of %s", f.FloatingIP, o.owner)
+		if o.ip == f.FloatingIP && (!f.ShareAddress || o.upstream || o.router != f.RouterName) {
+			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is in use by %s", f.FloatingIP, o.nameFor(f))
 		}
 	}
 	if f.ShareAddress {
@@ -136,12 +144,12 @@ func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 		if o == nil || site.SNATIP == f.FloatingIP || !o.Before(f) || f.SharesWith(o) || o.RouterName == f.RouterName && o.FixedIP == f.FixedIP {
 			return nil
 		}
-		return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is that of floating IP %s", f.FloatingIP, o.ID)
+		return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is in use by %s", f.FloatingIP, model.NameFor(f, o))
 	}
 	for o := range db.FloatingIPsByAddress(f.FloatingIP) {
 		same := o.RouterName == f.RouterName && o.FixedIP == f.FixedIP // they have the same rules
 		if o.Before(f) && !same && SiteOf(db, o.RouterName).External == external && FloatingIPStands(db, o) {
-			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is that of floating IP %s", f.FloatingIP, o.ID)
+			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is in use by %s", f.FloatingIP, model.NameFor(f, o))
 		}
 	}
 	return nil

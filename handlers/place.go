@@ -88,9 +88,9 @@ func CheckWorker(db state.View, p *model.Port) *model.Problem {
 	case device == "":
 		return waitfor.Worker(p.MAC)
 	case !h.tenants:
-		return waitfor.Any(model.KindNode, "worker with integration bridge %s", device)
+		return waitfor.Any(model.KindNode, "a worker whose integrationBridge is %s", device)
 	case len(plugsOf(db, p)) == 0:
-		return waitfor.Decision(model.KindPort, p.Key(), "binding of port %s in its new network", p.MAC)
+		return waitfor.Decision(model.KindPort, p.Key(), "port %s to be bound in its new network", p.MAC)
 	case !h.data.Is4():
 		return waitfor.DataAddress(h.name)
 	}

@@ -104,7 +104,7 @@ func siteOf(db state.View, router string) Site {
 		switch {
 		case s.Patch != "":
 		case n.ExternalPatchPort() == "":
-			s.noPatch = waitfor.Field(model.KindNode, n.Hostname, "gatewayBridgeName", "gatewayBridgeName of node %s", n.Hostname)
+			s.noPatch = waitfor.Field(model.KindNode, n.Hostname, "gatewayBridgeName", "a gatewayBridgeName on node %s", n.Hostname)
 		default:
 			s.noPatch = waitfor.Field(model.KindNode, n.Hostname, "phyIntfs",
 				"the physical network of network %s in phyIntfs of node %s", s.External, n.Hostname)
@@ -175,7 +175,7 @@ func (s Site) requireField(ok bool, field, what string) *model.Problem {
 	if ok {
 		return nil
 	}
-	return waitfor.Field(model.KindRouter, s.Router, field, "%s of router %s", what, s.Router)
+	return waitfor.Field(model.KindRouter, s.Router, field, "%s on router %s", what, s.Router)
 }
 
 // RequireGateway is met if the gateway is elected, and its br-int is a switch.
@@ -187,17 +187,17 @@ func RequirePatch(s Site) *model.Problem { return s.noPatch }
 // RequireMAC is met if the router has a MAC, and not that of a group, which clients of ONOS give
 // too. A rule for one would take everybody's broadcasts.
 func RequireMAC(s Site) *model.Problem {
-	return cmp.Or(s.requireField(!s.MAC.IsZero(), "mac", "MAC"), s.requireField(!s.MAC.IsMulticast(), "mac", "unicast MAC"))
+	return cmp.Or(s.requireField(!s.MAC.IsZero(), "mac", "a mac"), s.requireField(!s.MAC.IsMulticast(), "mac", "a unicast mac"))
 }
 
 // RequireSNATIP is met if the router has an IPv4 address outside.
 func RequireSNATIP(s Site) *model.Problem {
-	return cmp.Or(s.noSNAT, s.requireField(s.SNATIP.IsValid(), "external.ip", "external IPv4 address"))
+	return cmp.Or(s.noSNAT, s.requireField(s.SNATIP.IsValid(), "external.ip", "an IPv4 external.ip"))
 }
 
 // RequireExternal is met if an external network is named.
 func RequireExternal(s Site) *model.Problem {
-	return s.requireField(s.External != "", "external.network", "external network")
+	return s.requireField(s.External != "", "external.network", "an external.network")
 }
 
 // RequireExternalTag is met if the tag of the external network is known, if one is named.
@@ -207,11 +207,11 @@ func RequireExternalTag(s Site) *model.Problem { return s.noTag }
 func RequirePeer(s Site) *model.Problem {
 	switch {
 	case !s.PeerIP.IsValid():
-		return s.requireField(false, "peerRouter.ip", "IPv4 address of the peer router")
+		return s.requireField(false, "peerRouter.ip", "an IPv4 peerRouter.ip")
 	case s.PeerMAC.IsZero():
-		return model.Problemf(model.CodeNoNextHop, model.Ref{Kind: model.KindRouter, Key: s.Router}, "MAC of peer router %s", s.PeerIP)
+		return model.Problemf(model.CodeNoNextHop, model.Ref{Kind: model.KindRouter, Key: s.Router}, "an ARP reply from upstream router %s", s.PeerIP)
 	case s.PeerMAC.IsMulticast():
-		return waitfor.Field(model.KindRouter, s.Router, "peerRouter.mac", "unicast MAC of peer router %s", s.PeerIP)
+		return waitfor.Field(model.KindRouter, s.Router, "peerRouter.mac", "a unicast peerRouter.mac for %s", s.PeerIP)
 	}
 	return nil
 }
@@ -221,5 +221,5 @@ func RequireZone(s Site) *model.Problem {
 	if s.Zone != 0 {
 		return nil
 	}
-	return cmp.Or(s.noZone, waitfor.Decision(model.KindRouter, s.Router, "conntrack zone of router %s", s.Router))
+	return cmp.Or(s.noZone, waitfor.Decision(model.KindRouter, s.Router, "the leader to assign a conntrack zone to router %s", s.Router))
 }

@@ -40,10 +40,10 @@ var tunnels = state.NewFact(func(db state.View, id string) Tunnel {
 		setID:  flow.SetUint{Field: flow.FieldTunID, Value: uint64(segment)},
 		output: flow.Output{Port: flow.NamedPort(port)}}
 	if !ok {
-		t.Problem = waitfor.Field(model.KindNetwork, id, "segmentId", "segment id of network %s", id)
+		t.Problem = waitfor.Field(model.KindNetwork, id, "segmentId", "a valid segmentId on network %s", id)
 	} else if first := db.NetworkBySegment(segment); first != n {
 		t.Problem = waitfor.Another(model.KindNetwork, id, "segmentId",
-			"another segment id for network %s, because the older network %s has %d", id, first.ID, segment)
+			"another segment id for network %s, because the older %s has %d", id, model.NameFor(n, first), segment)
 	}
 	t.Missing = messageOf(t.Problem)
 	return t

@@ -43,7 +43,7 @@ func checkUnprotectedMAC(db state.View, hostname string, p *model.Port) *model.P
 		return nil
 	}
 	if node := nodeByMAC.Of(db, p.MAC); node != "" {
-		return waitfor.Another(model.KindPort, p.Key(), "macAddress", "another MAC for port %s, which is that of node %s", p.MAC, node)
+		return waitfor.Another(model.KindPort, p.Key(), "macAddress", "another MAC for port %s, which is in use by node %s", p.MAC, node)
 	}
 	return nil
 }

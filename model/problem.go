@@ -19,6 +19,26 @@ var nouns = map[Kind]string{KindFloatingIP: "floating IP", KindLoadBalancer: "lo
 // String returns the object's name in a sentence, such as "load balancer web".
 func (r Ref) String() string { return cmp.Or(nouns[r.Kind], string(r.Kind)) + " " + Shown(r.Key) }
 
+// NamespaceOf returns the Kubernetes namespace that an object comes from, or "".
+func NamespaceOf(o Object) string {
+	if w, ok := o.(interface{ WrittenBy() *Origin }); ok {
+		return w.WrittenBy().Namespace
+	}
+	return ""
+}
+
+// NameFor names other in a message about subject. Such a message becomes a condition or an event in the
+// namespace of subject, so an object of another namespace stays anonymous.
+func NameFor(subject, other Object) string { return RefOf(other).NameFor(subject, NamespaceOf(other)) }
+
+// NameFor is like the function NameFor, for an object in a namespace.
+func (r Ref) NameFor(subject Object, namespace string) string {
+	if own := NamespaceOf(subject); own != "" && namespace != "" && own != namespace {
+		r.Key = "of another namespace"
+	}
+	return r.String()
+}
+
 // ProblemCode is the class of a Problem.
 type ProblemCode string
 
@@ -33,7 +53,7 @@ const (
 	CodeNoNextHop     ProblemCode = "NoNextHop"     // the upstream router of Cause has not answered ARP
 	CodeNoWorker      ProblemCode = "NoWorker"      // the port Cause is on no known worker
 	CodeNoMember      ProblemCode = "NoMember"      // no member of the load balancer Cause can serve
-	CodeNoSwitchPort  ProblemCode = "NoSwitchPort"  // the switch Cause lacks a port
+	CodeNoSwitchPort  ProblemCode = "NoSwitchPort"  // the switch Cause lacks the port Field
 	CodeSwitchOffline ProblemCode = "SwitchOffline" // the switch Cause was connected, and is not now
 	CodeWaiting       ProblemCode = "Waiting"       // anything else
 )

@@ -116,6 +116,8 @@ type RouterStatus struct {
 	PeerWrite uint64     `json:"peerWrite,omitempty"`
 	// Zone is the conntrack zone of the router on its gateway; 0: none yet.
 	Zone uint16 `json:"zone,omitempty"`
+	// FailedGateway is the gateway that the router last failed over from, until that has recovered. Only reports read it.
+	FailedGateway string `json:"failedGateway,omitempty" rules:"-"`
 	// Moves counts how often the router has changed its gateway.
 	Moves uint64 `json:"moves,omitempty"`
 	// OtherPorts are the latest connections by SNAT that have another port than the VM's, the

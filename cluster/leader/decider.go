@@ -419,7 +419,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 		d.allGateways = false
 		gateways := d.gateways(snap)
 		for r := range snap.Routers() {
-			if gateways.Moves(snap, r) {
+			if gateways.Moves(snap, r) || gateways.Recovered(snap, r, snap.RouterStatus(r.Name)) {
 				d.routers[r.Name] = struct{}{}
 			}
 		}

@@ -48,19 +48,19 @@ func lacks(db state.View, f *model.FloatingIP) (missing []*model.Problem) {
 		return append(missing, waitfor.Field(model.KindFloatingIP, f.ID, "fixedIp", "fixedIp of floating IP %s: the address of VM %s", f.ID, *f.VMName))
 	}
 	if !f.FixedIP.Is4() {
-		return append(missing, waitfor.Field(model.KindFloatingIP, f.ID, "fixedIp", "IPv4 address as fixedIp of floating IP %s", f.ID))
+		return append(missing, waitfor.Field(model.KindFloatingIP, f.ID, "fixedIp", "an IPv4 fixedIp on floating IP %s", f.ID))
 	}
 	port := db.PortOfFloatingIP(f)
 	if port == nil {
-		return append(missing, waitfor.Any(model.KindPort, "port of VM %s with address %s behind router %s", *f.VMName, f.FixedIP, f.RouterName))
+		return append(missing, waitfor.Any(model.KindPort, "a port of VM %s with address %s behind router %s", *f.VMName, f.FixedIP, f.RouterName))
 	}
 	for name := range db.LoadBalancersByVIP(f.FixedIP) {
 		if lb := db.LoadBalancer(name); lb != nil && lb.NetworkID == port.NetworkID { // row F-6
-			missing = append(missing, waitfor.Another(model.KindFloatingIP, f.ID, "fixedIp", "load balancer %s to lose VIP %s", lb.Name, lb.VIP))
+			missing = append(missing, waitfor.Another(model.KindFloatingIP, f.ID, "fixedIp", "load balancer %s to release VIP %s", lb.Name, lb.VIP))
 		}
 	}
 	if first := handlers.FirstFloatingIP(db, f); first != nil {
-		missing = append(missing, waitfor.Another(model.KindFloatingIP, f.ID, "fixedIp", "VM %s to lose floating IP %s (%s), because answers leave with one address", *f.VMName, first.ID, first.FloatingIP))
+		missing = append(missing, waitfor.Another(model.KindFloatingIP, f.ID, "fixedIp", "VM %s to release floating IP %s (%s), because a fixed IP can have only one", *f.VMName, first.ID, first.FloatingIP))
 	}
 	return missing
 }

@@ -104,17 +104,17 @@ func TestAFloatingIPHasAllRulesOrNone(t *testing.T) {
 	l := newLab(t)
 	const of = "fip/f1"
 	l.Put(floating("f1", "172.16.0.151", "f", "192.168.10.99"))
-	l.Want("another address", of, "waits for port of VM f with address 192.168.10.99 behind router r1")
+	l.Want("another address", of, "waits for a port of VM f with address 192.168.10.99 behind router r1")
 	l.Put(floating("f1", "172.16.0.151", "f", "fd00::31"))
-	l.Want("an IPv6 address", of, "waits for IPv4 address as fixedIp of floating IP f1")
+	l.Want("an IPv6 address", of, "waits for an IPv4 fixedIp on floating IP f1")
 	l.Put(floating("f1", "172.16.0.151", "f", "192.168.10.31"))
 	l.Decide("r1", func(s *model.RouterStatus) { s.PeerMAC = model.MAC{} })
-	l.Want("no upstream router", of, "waits for MAC of peer router 172.16.0.1")
+	l.Want("no upstream router", of, "waits for an ARP reply from upstream router 172.16.0.1")
 	l.Complete("r1", "gw2", 1)
 	l.Has("another gateway", "a2 table=31,priority=40800")
 	l.HasNot("another gateway", "a1 table")
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"net1"} })
-	l.Want("the network leaves the router", of, "waits for port of VM f with address 192.168.10.31 behind router r1")
+	l.Want("the network leaves the router", of, "waits for a port of VM f with address 192.168.10.31 behind router r1")
 	l.Delete(model.KindRouter, "r1")
 	l.Want("the router goes", of, "waits for router r1")
 }
@@ -123,11 +123,11 @@ func TestAFloatingIPHasAllRulesOrNone(t *testing.T) {
 func TestF6AnAddressStandsForABalancerOrAVM(t *testing.T) {
 	l := newLab(t)
 	l.Put(floating("f1", "172.16.0.151", "f", "192.168.10.31"), &model.LoadBalancer{Name: "web", NetworkID: "flat1", VIP: netip.MustParseAddr("192.168.10.31")})
-	l.Want("a balancer has the address", "fip/f1", "waits for load balancer web to lose VIP 192.168.10.31")
+	l.Want("a balancer has the address", "fip/f1", "waits for load balancer web to release VIP 192.168.10.31")
 	l.Delete(model.KindLoadBalancer, "web")
 	l.Put(floating("f2", "172.16.0.152", "f", "192.168.10.31"))
 	l.Has("the first of two", "172.16.0.151")
-	l.Want("the second of two", "fip/f2", "waits for VM f to lose floating IP f1 (172.16.0.151), because answers leave with one address")
+	l.Want("the second of two", "fip/f2", "waits for VM f to release floating IP f1 (172.16.0.151), because a fixed IP can have only one")
 	l.Delete(model.KindFloatingIP, "f1")
 	l.Has("it is the only one now", "172.16.0.152")
 }
@@ -143,14 +143,14 @@ func TestFloatingIPsOfOthersHaveNoRulesHere(t *testing.T) {
 func TestATakenAddressStandsForNobodyElse(t *testing.T) {
 	l := newLab(t)
 	for ip, want := range map[string]string{
-		"172.16.0.100": "waits for address 172.16.0.100, which is that of router r1",
-		"172.16.0.1":   "waits for address 172.16.0.1, which is that of the peer router of router r1",
+		"172.16.0.100": "waits for address 172.16.0.100, which is in use by router r1",
+		"172.16.0.1":   "waits for address 172.16.0.1, which is in use by the upstream router of router r1",
 	} {
 		l.Put(floating("f1", ip, "f", "192.168.10.31"))
 		l.Want(ip, "fip/f1", want)
 	}
 	l.Put(floating("f1", "172.16.0.151", "f", "192.168.10.31"), floating("f2", "172.16.0.151", "a", "10.10.0.11"))
-	l.Want("that of another floating IP", "fip/f2", "waits for address 172.16.0.151, which is that of floating IP f1")
+	l.Want("that of another floating IP", "fip/f2", "waits for address 172.16.0.151, which is in use by floating IP f1")
 	l.Put(floating("f1", "172.16.0.151", "nobody", "192.168.10.31"))
 	l.Has("the other one stands for nobody", "nw_src=10.10.0.11,actions=")
 	l.Put(floating("f3", "172.16.0.152", "f", "192.168.10.31"))

@@ -169,7 +169,7 @@ func TestWhatCannotBeCheckedIsNotDown(t *testing.T) {
 		w.expect("all is well", 2*time.Second, up(first), up(second))
 		port := w.DB.Snapshot().Port(model.MAC{0xfa, 0x16, 0x3e, 0, 0, 0x12})
 		w.Delete(model.KindPort, port.Key())
-		w.expect("without a port", time.Second, up(first), unknown(second, "waits for port with address 10.10.0.12 in network net1"))
+		w.expect("without a port", time.Second, up(first), unknown(second, "waits for a port with address 10.10.0.12 in network net1"))
 		w.Put(port)
 		w.expect("with it", time.Second, up(first), up(second))
 
@@ -179,7 +179,7 @@ func TestWhatCannotBeCheckedIsNotDown(t *testing.T) {
 		w.expect("the switch is away for a moment", 2*time.Second, up(first), up(second))
 		w.expect("and longer", time.Second, unknown(first, "the switch is not connected"), unknown(second, "switch of:00000000000000a1 is unresponsive"))
 		w.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" })
-		w.expect("without a gateway", time.Second, unknown(first, "waits for gateway for router r1"), unknown(second, "waits for gateway for router r1"))
+		w.expect("without a gateway", time.Second, unknown(first, "waits for a gateway node to run router r1"), unknown(second, "waits for a gateway node to run router r1"))
 		if n := testutil.ToFloat64(w.checker.config.Metrics.WithLabelValues(failed)); n != 0 {
 			t.Errorf("%v checks have failed", n)
 		}

@@ -28,7 +28,7 @@ const icmpEchoRequest = 8
 // rules are the groups of a balancer, the ways to it, and what its members share.
 func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	for _, p := range f.others {
-		waiting = append(waiting, waitfor.Field(model.KindLoadBalancer, f.name, "rules", "protocol TCP, UDP or ICMP in a rule of balancer %s instead of %q", f.name, p))
+		waiting = append(waiting, waitfor.Field(model.KindLoadBalancer, f.name, "rules", "protocol TCP, UDP or ICMP in a rule of load balancer %s instead of %q", f.name, p))
 	}
 	served, lost := f.atVIP(db)
 	waiting = append(waiting, lost...)

@@ -49,9 +49,9 @@ func ProbeSource(db state.View, lb string, member netip.Addr) (s Source, missing
 	p := portOf(db, f.network, member)
 	switch {
 	case len(f.returning()) == 0:
-		return s, waitfor.Field(model.KindNetwork, f.network, "gatewayIp", "IPv4 gateway address and prefix of network %s", f.network)
+		return s, waitfor.Field(model.KindNetwork, f.network, "gatewayIp", "an IPv4 gatewayIp and cidr on network %s", f.network)
 	case p == nil:
-		return s, waitfor.Any(model.KindPort, "port with address %s in network %s", member, f.network)
+		return s, waitfor.Any(model.KindPort, "a port with address %s in network %s", member, f.network)
 	case f.undelivered != nil:
 		return s, f.undelivered
 	}

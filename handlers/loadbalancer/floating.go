@@ -27,7 +27,7 @@ func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []*mod
 		return flow.Set{}, f.wait()
 	}
 	if f.router != r.Name {
-		return flow.Set{}, []*model.Problem{waitfor.Field(model.KindFloatingIP, fip.ID, "routerName", "router %s to serve balancer %s instead of router %s", r.Name, lb, f.router)}
+		return flow.Set{}, []*model.Problem{waitfor.Field(model.KindFloatingIP, fip.ID, "routerName", "router %s to serve load balancer %s instead of router %s", r.Name, lb, f.router)}
 	}
 	o := outside{f, handlers.SiteOf(db, r.Name), fip}
 	missing := o.site.Check(handlers.RequirePatch, handlers.RequirePeer, handlers.RequireExternalTag)

@@ -53,12 +53,12 @@ func TestAllFloatingIPsOfAnAddressMustShareIt(t *testing.T) {
 	l.Put(whole)
 	share(l, 1, address, tcp(81, 81))
 	wantPorts(l, "f1", "")
-	l.Has("after one that does not share", "address 172.16.0.150, which is that of floating IP whole")
+	l.Has("after one that does not share", "address 172.16.0.150, which is in use by floating IP whole")
 
 	l.Delete(model.KindFloatingIP, "whole")
 	l.Put(floatingIP("late", "r1", address, "10.10.0.200"))
 	share(l, 2, address, tcp(82, 82))
-	l.Has("before one that does not share", "address 172.16.0.150, which is that of floating IP f1")
+	l.Has("before one that does not share", "address 172.16.0.150, which is in use by floating IP f1")
 	wantPorts(l, "f1", "TCP 81")
 	wantPorts(l, "f2", "TCP 82")
 }

@@ -51,7 +51,7 @@ var configs = state.NewFamilyFact(func(db state.View, name string) config {
 		f.clients = []netip.Prefix{{}}
 	}
 	if !f.family.Has(lb.VIP) {
-		f.missing = append(f.missing, waitfor.Field(model.KindLoadBalancer, name, "vip", "IPv4 address as VIP of balancer %s", name))
+		f.missing = append(f.missing, waitfor.Field(model.KindLoadBalancer, name, "vip", "an IPv4 vip on load balancer %s", name))
 	}
 	tag, missing := handlers.VLANTag(db, lb.NetworkID)
 	if missing != nil {
@@ -66,10 +66,10 @@ var configs = state.NewFamilyFact(func(db state.View, name string) config {
 		}
 	}
 	if f.group == 0 {
-		f.missing = append(f.missing, waitfor.Decision(model.KindLoadBalancer, name, "group id of balancer %s", name))
+		f.missing = append(f.missing, waitfor.Decision(model.KindLoadBalancer, name, "the leader to assign an OpenFlow group to load balancer %s", name))
 	}
 	if f.router == "" {
-		f.missing = append(f.missing, waitfor.Any(model.KindRouter, "router with network %s", lb.NetworkID))
+		f.missing = append(f.missing, waitfor.Any(model.KindRouter, "a router attached to network %s", lb.NetworkID))
 		return f
 	}
 	site := handlers.SiteOf(db, f.router)
@@ -114,7 +114,7 @@ func (f front) wait() []*model.Problem {
 	if len(f.missing) == 0 {
 		return nil
 	}
-	return []*model.Problem{waitfor.Ready(model.KindLoadBalancer, f.name, "balancer %s", f.name)}
+	return []*model.Problem{waitfor.Ready(model.KindLoadBalancer, f.name, "load balancer %s to be ready", f.name)}
 }
 
 // routers are the routers that serve balancers: of those that have a balancer's network

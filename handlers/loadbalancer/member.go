@@ -17,7 +17,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*mo
 	}
 	p := portOf(db, f.network, ip)
 	if p == nil {
-		return flow.Set{}, []*model.Problem{waitfor.Any(model.KindPort, "port with address %s in network %s", ip, f.network)}
+		return flow.Set{}, []*model.Problem{waitfor.Any(model.KindPort, "a port with address %s in network %s", ip, f.network)}
 	}
 	set.Rules = append(append(f.resuming(db, p), f.upstream(p)), f.ownClient(db, ip)...)
 	way, missing := []flow.Rule(nil), f.undelivered

@@ -49,8 +49,8 @@ func TestL3OtherProtocolsGiveNoRulesAndAReason(t *testing.T) {
 	l.Want("only ICMP is served", "lb/lb1", groups(1, groupID, "10.10.0.11")+lbD(1, vip, groupID, "icmp")+
 		ways(1, vip, groupID)+vipT(1000, vip, "w1", "w2")+
 		lbU(1, vmA, "10.10.0.11", groupID)+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+lbN(1, "10.10.0.11", groupID)+`
-		waits for protocol TCP, UDP or ICMP in a rule of balancer lb1 instead of "SCTP"
-		waits for protocol TCP, UDP or ICMP in a rule of balancer lb1 instead of ""`)
+		waits for protocol TCP, UDP or ICMP in a rule of load balancer lb1 instead of "SCTP"
+		waits for protocol TCP, UDP or ICMP in a rule of load balancer lb1 instead of ""`)
 }
 
 func TestL4AMemberWithoutAWorkerLeavesTheOthersWhole(t *testing.T) {
@@ -60,12 +60,12 @@ func TestL4AMemberWithoutAWorkerLeavesTheOthersWhole(t *testing.T) {
 		reason string
 	}{
 		{"the port has no place", func(l *handlertest.Lab) { l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "")) }, "the worker of port " + vmA},
-		{"the worker is gone", func(l *handlertest.Lab) { l.Delete(model.KindNode, "w1") }, "worker with integration bridge of:00000000000000c1"},
+		{"the worker is gone", func(l *handlertest.Lab) { l.Delete(model.KindNode, "w1") }, "a worker whose integrationBridge is of:00000000000000c1"},
 		{"the worker has no data address", func(l *handlertest.Lab) {
 			w := handlertest.Node(model.NodeWorker, "w1", 1)
 			w.DataIP = netip.Addr{}
 			l.Put(w)
-		}, "IPv4 data address of node w1"},
+		}, "an IPv4 dataIp on node w1"},
 	} {
 		l := newLab(t)
 		c.take(l)
@@ -101,7 +101,7 @@ func TestL6TheGroupKeepsItsID(t *testing.T) {
 	l.Has("after any change", "a1 group_id=1795162113,type=select,"+bucket("10.10.0.12"))
 	l.Delete(model.KindLoadBalancer, "lb1")
 	l.Put(balancer("lb1", "net1", vip, []string{"10.10.0.11"}, tcp(80, 80)))
-	l.Want("an earlier life's id is not used", "lb/lb1", "waits for group id of balancer lb1\nwaits for balancer lb1")
+	l.Want("an earlier life's id is not used", "lb/lb1", "waits for the leader to assign an OpenFlow group to load balancer lb1\nwaits for load balancer lb1 to be ready")
 }
 
 // A member that is removed keeps its rules as long as its VM is there, so its connections go on.
@@ -133,7 +133,7 @@ func TestL9MembersFollowTheirPorts(t *testing.T) {
 	l.Want("deleted", "lb/lb1", groups(1, groupID, "10.10.0.12")+lbD(1, vip, groupID, "tcp 80")+
 		ways(1, vip, groupID)+vipT(1000, vip, "w2")+memberB(1)+
 		"\na1 table=32,priority=41502,ct_state=+trk+dnat,tcp,dl_src="+routerMAC+",nw_dst=10.10.0.11,tp_dst=80,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250"+
-		"\nwaits for port with address 10.10.0.11 in network net1")
+		"\nwaits for a port with address 10.10.0.11 in network net1")
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c1"))
 	l.Want("created", "lb/lb1", lb1Rules(1))
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c2"))
@@ -387,7 +387,7 @@ func TestL25OverlappingPortsAreLeftToTheFirst(t *testing.T) {
 			}
 		}
 		if c.waits != "" {
-			l.Has(c.name, "waits for balancer lb2 to leave what it serves of "+c.waits)
+			l.Has(c.name, "waits for load balancer lb2 to release its share of "+c.waits)
 		} else {
 			l.HasNot(c.name, "waits for")
 		}
@@ -418,8 +418,8 @@ func TestL16AnyOrderOfNetworkRouterAndBalancer(t *testing.T) {
 		reason     string
 	}{
 		{"network", func() { l.Delete(model.KindNetwork, "net1") }, func() { l.Put(handlertest.Network(model.NetworkVXLAN, "net1", "1000", "10.10.0.0/24")) }, "network net1"},
-		{"network detached", func() { l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1"} }) }, func() { l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "net1"} }) }, "router with network net1"},
-		{"gateway", func() { l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" }) }, func() { l.Complete("r1", "gw1", 1) }, "gateway for router r1"},
+		{"network detached", func() { l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1"} }) }, func() { l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "net1"} }) }, "a router attached to network net1"},
+		{"gateway", func() { l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" }) }, func() { l.Complete("r1", "gw1", 1) }, "a gateway node to run router r1"},
 	} {
 		c.take()
 		for _, line := range l.Lines("") {
@@ -432,7 +432,7 @@ func TestL16AnyOrderOfNetworkRouterAndBalancer(t *testing.T) {
 		l.Want(c.name+" back", "", all)
 	}
 	l.Delete(model.KindRouter, "r1")
-	l.Has("router", "waits for router with network net1")
+	l.Has("router", "waits for a router attached to network net1")
 	l.HasNot("router", "table=")
 	l.Put(handlertest.Router("r1", "flat1", "net1"))
 	l.Complete("r1", "gw1", 1)
@@ -443,7 +443,7 @@ func TestL17MissingNodesAndPeersAreNoFault(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
 	l.Edit("r1", func(r *model.Router) { r.Peer = nil })
-	l.Want("no peer", "lb/lb1", lb1Rules(1)+"\nwaits for IPv4 address of the peer router of router r1")
+	l.Want("no peer", "lb/lb1", lb1Rules(1)+"\nwaits for an IPv4 peerRouter.ip on router r1")
 	l.Edit("r1", func(r *model.Router) { r.Peer = &model.PeerRouter{IP: handlertest.PeerIP} })
 	l.Delete(model.KindNode, "gw1")
 	l.HasNot("no node", "table=")
@@ -454,13 +454,13 @@ func TestL18FloatingRulesWaitForThePeersMAC(t *testing.T) {
 	l := newLab(t)
 	fip1(l)
 	l.Decide("r1", func(s *model.RouterStatus) { s.PeerMAC = model.MAC{} })
-	l.Want("none without it", "lb/lb1", lb1Rules(1)+"\nwaits for MAC of peer router 172.16.0.1")
+	l.Want("none without it", "lb/lb1", lb1Rules(1)+"\nwaits for an ARP reply from upstream router 172.16.0.1")
 	l.Complete("r1", "gw1", 1)
 	l.Want("all with it", "lb/lb1", lb1Rules(1)+fip1Rules(1))
 	gw := handlertest.Node(model.NodeGateway, "gw1", 1)
 	gw.GatewayBridgeName = nil
 	l.Put(gw)
-	l.Want("nor without the way out", "lb/lb1", lb1Rules(1)+"\nwaits for gatewayBridgeName of node gw1")
+	l.Want("nor without the way out", "lb/lb1", lb1Rules(1)+"\nwaits for a gatewayBridgeName on node gw1")
 }
 
 func TestL19AllMovesToTheNewGatewayAndIsAnnouncedThere(t *testing.T) {
@@ -509,7 +509,7 @@ func TestS3TagsOfVLANNetworks(t *testing.T) {
 	}
 	l.Put(handlertest.Network(model.NetworkVLAN, "net1", "x", "10.10.0.0/24"))
 	l.HasNot("without a VLAN id", "table=")
-	l.Has("without a VLAN id", "waits for VLAN id of network net1")
+	l.Has("without a VLAN id", "waits for a VLAN id in segmentId of network net1")
 }
 
 func TestAnotherPeersMACIsFollowed(t *testing.T) {
@@ -527,7 +527,7 @@ func TestAFloatingIPOfARouterThatDoesNotServeTheBalancerWaits(t *testing.T) {
 	l := newLab(t)
 	l.Put(handlertest.Router("r2", "net1"), floatingIP("f1", "r2", fip, vip))
 	l.Complete("r2", "gw2", 2)
-	l.Want("another router of the network", "lb/lb1", lb1Rules(1)+"\nwaits for router r2 to serve balancer lb1 instead of router r1")
+	l.Want("another router of the network", "lb/lb1", lb1Rules(1)+"\nwaits for router r2 to serve load balancer lb1 instead of router r1")
 	l.Put(floatingIP("f1", "r3", fip, vip))
 	l.Want("no router at all", "lb/lb1", lb1Rules(1)+"\nwaits for router r3")
 }
@@ -542,7 +542,7 @@ func TestIPv6IsIgnored(t *testing.T) {
 	l.Put(&st)
 	l.Want("one that is down", "lb/lb1", lb1Rules(1))
 	put(l, balancer("lb1", "net1", "fd00::200", nil, tcp(80, 80)), groupID)
-	l.Want("a VIP", "lb/lb1", "waits for IPv4 address as VIP of balancer lb1")
+	l.Want("a VIP", "lb/lb1", "waits for an IPv4 vip on load balancer lb1")
 }
 
 // TestTheLargestGroupFitsIntoAMessage: REST refuses balancers with more members.

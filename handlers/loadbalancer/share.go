@@ -120,7 +120,7 @@ func (f config) after(before []config) (left []service, lost []*model.Problem) {
 		for _, x := range left {
 			parts := x.without(index.overlapping(x, nil))
 			if !slices.Equal(parts, []service{x}) {
-				lost = append(lost, waitfor.Another(model.KindLoadBalancer, f.name, "rules", "balancer %s to leave what it serves of %s", o.name, x))
+				lost = append(lost, waitfor.Another(model.KindLoadBalancer, f.name, "rules", "load balancer %s to release its share of %s", o.name, x))
 			}
 			rest = append(rest, parts...)
 		}

@@ -108,7 +108,7 @@ func TestWhatIsMissingIsWaitedFor(t *testing.T) {
 	l.Put(handlertest.Router("r1", "later", "vlan1"))
 	l.Want("nothing decided", "", `
 		waits for network later
-		waits for gateway for router r1`)
+		waits for a gateway node to run router r1`)
 	l.Complete("r1", "gw3", 1)
 	l.Want("the gateway's node is not written yet", "network/r1/vlan1", "waits for node gw3")
 	l.Put(handlertest.Node(model.NodeGateway, "gw3", 3))
@@ -116,11 +116,11 @@ func TestWhatIsMissingIsWaitedFor(t *testing.T) {
 	l.Put(handlertest.Network(model.NetworkFLAT, "later", "", "192.168.9.0/24"))
 	l.Want("the network comes", "network/r1/later", responders("a3", "192.168.9.1", "vlan_tci=0x0000/0x1fff"))
 	l.Edit("r1", func(r *model.Router) { r.MAC = model.MAC{} })
-	l.Want("no router MAC", "network/r1/later", "waits for MAC of router r1")
+	l.Want("no router MAC", "network/r1/later", "waits for a mac on router r1")
 	for _, segment := range []string{"", "0", "4095", "70000"} {
 		l.Edit("r1", func(r *model.Router) { r.MAC = handlertest.RouterMAC })
 		l.Put(handlertest.Network(model.NetworkVLAN, "vlan1", segment, "192.168.11.0/24"))
-		l.Want("VLAN id "+segment, "network/r1/vlan1", "waits for VLAN id of network vlan1")
+		l.Want("VLAN id "+segment, "network/r1/vlan1", "waits for a VLAN id in segmentId of network vlan1")
 	}
 }
 

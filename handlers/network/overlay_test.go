@@ -65,7 +65,7 @@ func TestAGatewayOfATunnelNetworkNeedsADataAddress(t *testing.T) {
 	gw := handlertest.Node(model.NodeGateway, "gw1", 1)
 	gw.DataIP = netip.Addr{}
 	l.Put(gw)
-	l.Has("no path there", "waits for IPv4 data address of node gw1")
+	l.Has("no path there", "waits for an IPv4 dataIp on node gw1")
 	l.HasNot("no path there", "tun_id")
 	l.Has("workers still answer", w1Net1+" table=15,priority=300,arp,reg4=0x400003e8,arp_tpa=10.10.0.1,")
 }

@@ -78,7 +78,7 @@ func TestANodeWhoseBridgeIsNoSwitchWaits(t *testing.T) {
 	worker := handlertest.Node(model.NodeWorker, "w1", 1)
 	worker.IntegrationBridge = "ovsdb:10.0.0.1"
 	l.Put(worker)
-	l.Want("no OpenFlow device", "", "waits for integration bridge of node w1")
+	l.Want("no OpenFlow device", "", "waits for a valid integrationBridge on node w1")
 }
 
 // uplinked is the worker w1 with an uplink.

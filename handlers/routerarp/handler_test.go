@@ -58,7 +58,7 @@ func TestTheRulesMoveWithTheGatewayAndEndWithTheRouter(t *testing.T) {
 	l.Delete(model.KindNode, "gw2")
 	l.Want("the node is gone", "", "waits for node gw2")
 	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" })
-	l.Want("no gateway", "", "waits for gateway for router r1")
+	l.Want("no gateway", "", "waits for a gateway node to run router r1")
 	l.Delete(model.KindRouter, "r1")
 	l.Want("the router is gone", "", "")
 }
@@ -68,7 +68,7 @@ func TestAGatewayWithoutAWayOutWaits(t *testing.T) {
 	gw := handlertest.Node(model.NodeGateway, "gw1", 1)
 	gw.GatewayBridgeName = nil
 	l.Put(gw)
-	l.Want("answers can come, gratuitous ARP can't", "", arpP+"\nwaits for gatewayBridgeName of node gw1")
+	l.Want("answers can come, gratuitous ARP can't", "", arpP+"\nwaits for a gatewayBridgeName on node gw1")
 }
 
 func TestN3ALongOuterNetworkIsCutAsItsPort(t *testing.T) {

@@ -26,7 +26,7 @@ func TestARouterWaitsForAGatewayOnlyIfItsTrafficNeedsOne(t *testing.T) {
 			l.Put(&n)
 		}
 	}
-	const gateway = "gateway for router r1"
+	const gateway = "a gateway node to run router r1"
 	for name, c := range map[string]struct {
 		change func(*handlertest.Lab)
 		want   string // empty: nothing waits

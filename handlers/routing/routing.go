@@ -124,7 +124,7 @@ var ways = state.NewFamilyFact(func(db state.View, id string) (out []way) {
 		}
 		w := way{router: r.Name, optional: !used}
 		if site := handlers.SiteOf(db, r.Name); len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
-			w.missing = waitfor.Ready(model.KindRouter, r.Name, "router %s", r.Name)
+			w.missing = waitfor.Ready(model.KindRouter, r.Name, "router %s to be ready", r.Name)
 		} else {
 			w.delivery, w.missing = site.DeliveryIn(db, id)
 		}

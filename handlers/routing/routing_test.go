@@ -127,7 +127,7 @@ func TestAVMCostsOneRuleForAllOtherNetworks(t *testing.T) {
 	l.Want("SNAT has it", "snat/r1/port/"+vmF, strings.Replace(want, "40499", "40500", 1))
 	l.Want("SNAT has it", "routing/r1/port/"+vmF, "")
 	l.Decide("r1", func(s *model.RouterStatus) { s.PeerMAC = model.MAC{} })
-	l.Want("SNAT waits for its peer", "snat/r1/port/"+vmF, "waits for SNAT of router r1")
+	l.Want("SNAT waits for its peer", "snat/r1/port/"+vmF, "waits for SNAT of router r1 to be ready")
 	l.Want("SNAT waits for its peer", "routing/r1/port/"+vmF, want)
 }
 
@@ -143,8 +143,8 @@ func TestWhatIsMissingIsWaitedFor(t *testing.T) {
 	l := newLab(t)
 	l.Edit("r1", func(r *model.Router) { r.EnableSNAT = false })
 	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" })
-	l.Want("a gateway", "routing/r1/port/"+vmF, "waits for router r1")
+	l.Want("a gateway", "routing/r1/port/"+vmF, "waits for router r1 to be ready")
 	l.Complete("r1", "gw1", 1)
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", ""))
-	l.Want("a place", "routing/r1/port/"+vmA, "waits for the worker of port "+vmA)
+	l.Want("a place", "routing/r1/port/"+vmA, "waits for port "+vmA+" to be bound to a worker")
 }

@@ -94,7 +94,7 @@ func missingNextHop(db state.View, router string, route handlers.Route) *model.P
 	case route.Via == "":
 		return waitfor.Field(model.KindRouter, router, "routes", "a network of router %s with next hop %s", router, route.Nexthop)
 	case nextHop(db, route) == nil:
-		return waitfor.Any(model.KindPort, "port with address %s in network %s, the next hop to %s", route.Nexthop, route.Via, route.Destination)
+		return waitfor.Any(model.KindPort, "a port with address %s in network %s, the next hop to %s", route.Nexthop, route.Via, route.Destination)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func TestTheLongestRouteWinsOnTheGatewayAndOnWorkers(t *testing.T) {
 
 func TestARouteWithoutItsNextHopDropsAndDoesNotLeaveBySNAT(t *testing.T) {
 	for hop, waits := range map[string]string{
-		"10.20.0.99": "waits for port with address 10.20.0.99 in network net2, the next hop to 10.8.0.0/16",
+		"10.20.0.99": "waits for a port with address 10.20.0.99 in network net2, the next hop to 10.8.0.0/16",
 		"10.30.0.1":  "waits for a network of router r1 with next hop 10.30.0.1",
 	} {
 		l := tunnelLab(t)

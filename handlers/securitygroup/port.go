@@ -38,7 +38,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 	own, unbound := []flow.Rule(nil), []flow.Rule{bypassIngress(unboundPorts(zone, flow.Match{}))}
 	if judged {
 		if zone == 0 {
-			waiting = append(waiting, waitfor.Decision(model.KindNetwork, p.NetworkID, "conntrack zone of network %s", p.NetworkID))
+			waiting = append(waiting, waitfor.Decision(model.KindNetwork, p.NetworkID, "the leader to assign a conntrack zone to network %s", p.NetworkID))
 		}
 		own, unbound = append(make([]flow.Rule, 0, usualRules), tracked(p.MAC, zone)...), nil
 		ip := handlers.OwnAddress(db, p)

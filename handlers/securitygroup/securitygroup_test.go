@@ -205,5 +205,5 @@ func TestG9WithoutAZoneNothingPasses(t *testing.T) {
 	l.Delete(model.KindNetworkStatus, "net1")
 	l.Has("dropped", w1Net1+" table=20,priority=100,metadata=0xfa163e000011,actions=drop")
 	l.HasNot("IPv4 too", "table=20,priority=200,ip,metadata=0xfa163e000011")
-	l.Has("and told", "waits for conntrack zone of network net1")
+	l.Has("and told", "waits for the leader to assign a conntrack zone to network net1")
 }

@@ -27,7 +27,7 @@ var exits = state.NewFact(func(db state.View, network string) (out []exit) {
 			x.delivery, x.missing = handlers.SiteOf(db, r.Name).DeliveryIn(db, network)
 		} else {
 			// What the router lacks is told once, by its own owner.
-			x.missing = waitfor.Ready(model.KindRouter, r.Name, "SNAT of router %s", r.Name)
+			x.missing = waitfor.Ready(model.KindRouter, r.Name, "SNAT of router %s to be ready", r.Name)
 		}
 		out = append(out, x)
 	}

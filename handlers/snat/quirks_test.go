@@ -65,7 +65,7 @@ func TestS3TagsArePoppedAndPushed(t *testing.T) {
 	l.Put(vlan("vlan1", "x"))
 	l.HasNot("no VLAN id, no way out", "nat(src=")
 	l.HasNot("nor back", "nw_dst=192.168.11.41")
-	l.Has("and it says so", "waits for VLAN id of network vlan1")
+	l.Has("and it says so", "waits for a VLAN id in segmentId of network vlan1")
 	l.Put(vlan("vlan1", "101"))
 	l.Has("the id comes", tagged)
 	l.Has("the id comes", toVM)
@@ -94,7 +94,7 @@ func TestS4DownstreamOfAVLANMatchesIPAndPopsTheTag(t *testing.T) {
 	l.Has("HEAD's form", "a1 table=31,priority=40500,ip,in_port=\"int-to-external\",dl_vlan=100,nw_dst=172.16.0.100,actions=pop_vlan,set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=1,nat)")
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "x", "172.16.0.0/24"))
 	l.HasNot("no VLAN id", "nw_dst=172.16.0.100")
-	l.Has("no VLAN id", "waits for VLAN id of network ext-net")
+	l.Has("no VLAN id", "waits for a VLAN id in segmentId of network ext-net")
 }
 
 func TestS5WhatIsBehindTheRouterDoesNotLeave(t *testing.T) {
@@ -164,7 +164,7 @@ func TestS10WhatLacksAnAddressOrDoesNotExistIsNoFault(t *testing.T) {
 	l.Put(handlertest.Port(0x15, "net1", "", "c1"))
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "later", "net1"} })
 	l.Want("the rest is there", "snat/r1", r1Rules(1)+portRules(1)+`
-		waits for address of port fa:16:3e:00:00:15
+		waits for an ipAddress on port fa:16:3e:00:00:15
 		waits for network later`)
 }
 
@@ -203,7 +203,7 @@ func TestS13TheWayOutIsNamedAndWaitedFor(t *testing.T) {
 	gw := handlertest.Node(model.NodeGateway, "gw1", 1)
 	gw.GatewayBridgeName = nil
 	l.Put(gw)
-	l.Has("no outer network", "waits for gatewayBridgeName of node gw1")
+	l.Has("no outer network", "waits for a gatewayBridgeName on node gw1")
 	l.HasNot("no outer network", "table=")
 	l.Put(handlertest.Node(model.NodeGateway, "gw1", 1))
 	l.Want("it comes", "snat/r1", r1Rules(1)+portRules(1))

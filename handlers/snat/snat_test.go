@@ -33,7 +33,7 @@ func TestRulesAppearWhenWhatTheyNeedAppears(t *testing.T) {
 		give    func(l *handlertest.Lab)
 	}{
 		"gateway": {
-			func(l *handlertest.Lab) { l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" }) }, "gateway for router r1",
+			func(l *handlertest.Lab) { l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" }) }, "a gateway node to run router r1",
 			func(l *handlertest.Lab) { l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "gw1" }) },
 		},
 		"gateway's node": {
@@ -45,27 +45,27 @@ func TestRulesAppearWhenWhatTheyNeedAppears(t *testing.T) {
 				n := handlertest.Node(model.NodeGateway, "gw1", 1)
 				n.IntegrationBridge = "x"
 				l.Put(n)
-			}, "integration bridge of node gw1",
+			}, "a valid integrationBridge on node gw1",
 			func(l *handlertest.Lab) { l.Put(handlertest.Node(model.NodeGateway, "gw1", 1)) },
 		},
 		"MAC of the peer": {
 			func(l *handlertest.Lab) {
 				l.Decide("r1", func(s *model.RouterStatus) { s.PeerMAC = model.MAC{} })
-			}, "MAC of peer router 172.16.0.1",
+			}, "an ARP reply from upstream router 172.16.0.1",
 			func(l *handlertest.Lab) { l.Complete("r1", "gw1", 1) },
 		},
 		"MAC of this peer, not of the one before": {
 			func(l *handlertest.Lab) {
 				l.Decide("r1", func(s *model.RouterStatus) { s.PeerIP = handlertest.SNATIP })
-			}, "MAC of peer router 172.16.0.1",
+			}, "an ARP reply from upstream router 172.16.0.1",
 			func(l *handlertest.Lab) { l.Complete("r1", "gw1", 1) },
 		},
 		"zone": {
-			func(l *handlertest.Lab) { l.Decide("r1", func(s *model.RouterStatus) { s.Zone = 0 }) }, "conntrack zone of router r1",
+			func(l *handlertest.Lab) { l.Decide("r1", func(s *model.RouterStatus) { s.Zone = 0 }) }, "the leader to assign a conntrack zone to router r1",
 			func(l *handlertest.Lab) { l.Complete("r1", "gw1", 1) },
 		},
 		"peer": {
-			func(l *handlertest.Lab) { l.Edit("r1", func(r *model.Router) { r.Peer = nil }) }, "IPv4 address of the peer router of router r1",
+			func(l *handlertest.Lab) { l.Edit("r1", func(r *model.Router) { r.Peer = nil }) }, "an IPv4 peerRouter.ip on router r1",
 			func(l *handlertest.Lab) {
 				l.Edit("r1", func(r *model.Router) { r.Peer = &model.PeerRouter{IP: handlertest.PeerIP} })
 			},
@@ -73,7 +73,7 @@ func TestRulesAppearWhenWhatTheyNeedAppears(t *testing.T) {
 		"external address": {
 			func(l *handlertest.Lab) {
 				l.Edit("r1", func(r *model.Router) { r.External = &model.External{IPText: "x", NetworkID: "ext-net"} })
-			}, "external IPv4 address of router r1",
+			}, "an IPv4 external.ip on router r1",
 			func(l *handlertest.Lab) {
 				l.Edit("r1", func(r *model.Router) { r.External = handlertest.Router("r1").External })
 			},
@@ -81,22 +81,22 @@ func TestRulesAppearWhenWhatTheyNeedAppears(t *testing.T) {
 		"external network's id": {
 			func(l *handlertest.Lab) {
 				l.Edit("r1", func(r *model.Router) { r.External = &model.External{IPText: handlertest.SNATIP.String()} })
-			}, "external network of router r1",
+			}, "an external.network on router r1",
 			func(l *handlertest.Lab) {
 				l.Edit("r1", func(r *model.Router) { r.External = handlertest.Router("r1").External })
 			},
 		},
 		"MAC of the router": {
-			func(l *handlertest.Lab) { l.Edit("r1", func(r *model.Router) { r.MAC = model.MAC{} }) }, "MAC of router r1",
+			func(l *handlertest.Lab) { l.Edit("r1", func(r *model.Router) { r.MAC = model.MAC{} }) }, "a mac on router r1",
 			func(l *handlertest.Lab) { l.Edit("r1", func(r *model.Router) { r.MAC = handlertest.RouterMAC }) },
 		},
 	} {
 		l := newLab(t)
 		c.take(l)
 		l.Want(name+" missing", "snat/r1", "waits for "+c.waiting+`
-			waits for SNAT of router r1
-			waits for SNAT of router r1
-			waits for SNAT of router r1`)
+			waits for SNAT of router r1 to be ready
+			waits for SNAT of router r1 to be ready
+			waits for SNAT of router r1 to be ready`)
 		c.give(l)
 		l.Want(name+" back", "snat/r1", r1Rules(1)+portRules(1))
 	}
@@ -129,22 +129,22 @@ func TestWhatIsNotKnownGetsNoPackets(t *testing.T) {
 
 	l = newLab(t)
 	l.Delete(model.KindNode, "w1")
-	l.Want("the worker", "snat/r1/port/"+vmA, "waits for worker with integration bridge of:00000000000000c1")
+	l.Want("the worker", "snat/r1/port/"+vmA, "waits for a worker whose integrationBridge is of:00000000000000c1")
 	l.Want("a FLAT network needs none", "snat/r1/port/"+vmF, snatP(1, "192.168.10.31", vmF))
 	w := handlertest.Node(model.NodeWorker, "w1", 1)
 	w.DataIP = model.Node{}.DataIP
 	l.Put(w)
-	l.Want("its data address", "snat/r1/port/"+vmA, "waits for IPv4 data address of node w1")
+	l.Want("its data address", "snat/r1/port/"+vmA, "waits for an IPv4 dataIp on node w1")
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", ""))
-	l.Want("the port's place", "snat/r1/port/"+vmA, "waits for the worker of port "+vmA)
+	l.Want("the port's place", "snat/r1/port/"+vmA, "waits for port "+vmA+" to be bound to a worker")
 
 	l = newLab(t)
 	l.Put(handlertest.Network(model.NetworkVXLAN, "net1", "", "10.10.0.0/24"))
-	l.Want("the segment id", "snat/r1/port/"+vmA, "waits for segment id of network net1")
+	l.Want("the segment id", "snat/r1/port/"+vmA, "waits for a valid segmentId on network net1")
 	gw := handlertest.Node(model.NodeGateway, "gw1", 1)
 	gw.TunnelBridge = ""
 	l.Put(gw, handlertest.Network(model.NetworkVXLAN, "net1", "1000", "10.10.0.0/24"))
-	l.Want("the tunnel bridge", "snat/r1/port/"+vmA, "waits for tunnel bridge of node gw1")
+	l.Want("the tunnel bridge", "snat/r1/port/"+vmA, "waits for a valid tunnelBridge on node gw1")
 }
 
 func TestPortsComeAndGo(t *testing.T) {

@@ -117,7 +117,7 @@ func TestOnlyWorkersWithAPortOfTheNetworkKnowWhereItsVMsAre(t *testing.T) {
 func TestT2AWorkerThatComesLateReachesAllVMs(t *testing.T) {
 	l := handlertest.NewCloud(t, tenant.New())
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c3"))
-	l.Want("its worker isn't written yet", "tenant/port/"+vmC, "waits for worker with integration bridge of:00000000000000c3")
+	l.Want("its worker isn't written yet", "tenant/port/"+vmC, "waits for a worker whose integrationBridge is of:00000000000000c3")
 	l.Put(handlertest.Node(model.NodeWorker, "w3", 3))
 	for _, rules := range []string{
 		forward("d3", vmA, "10.0.0.1"), forward("d3", vmB, "10.0.0.2"), forward("d1", vmC, "10.0.0.3"), forward("d2", vmC, "10.0.0.3"),
@@ -151,7 +151,7 @@ func TestT4AWorkerWithoutDataAddressKeepsNobodyElseBack(t *testing.T) {
 	w1 := handlertest.Node(model.NodeWorker, "w1", 1)
 	w1.DataIP = w1.ManagementIP
 	l.Put(w1)
-	l.Has("its VMs", "waits for IPv4 data address of node w1")
+	l.Has("its VMs", "waits for an IPv4 dataIp on node w1")
 	l.HasNot("its VMs", "dl_dst="+vmA+",actions=set_field")
 	l.Want("those of others", "tenant/port/"+vmB, forward("d2", vmB, here)+forward("d1", vmB, "10.0.0.2"))
 }
@@ -175,9 +175,9 @@ func TestWhatIsMissingIsWaitedFor(t *testing.T) {
 	l.Put(handlertest.Port(0x13, "net1", "", "c1"))
 	l.Want("no address is needed", "tenant/port/"+vmC, forward("d1", vmC, here)+forward("d2", vmC, "10.0.0.1"))
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", ""))
-	l.Want("a place", "tenant/port/"+vmC, "waits for the worker of port fa:16:3e:00:00:13")
+	l.Want("a place", "tenant/port/"+vmC, "waits for port fa:16:3e:00:00:13 to be bound to a worker")
 	l.Put(handlertest.Network(model.NetworkGRE, "net3", "", "10.30.0.0/24"))
-	l.Want("a segment id", "tenant/network/net3", "waits for segment id of network net3")
+	l.Want("a segment id", "tenant/network/net3", "waits for a valid segmentId on network net3")
 }
 
 // The workers of a small network are found in another way than those of a large one.

@@ -98,7 +98,7 @@ func (f *field) deafFor(node string, d time.Duration) error {
 	}
 	if err := cluster.Await(f.ctx, soon, "the change to wait for the gateway", func() error {
 		_, waiting, err := f.leader.Flows(f.ctx, "", "snat/"+cluster.Router)
-		if err == nil && !slices.ContainsFunc(waiting, func(w server.Waiting) bool { return strings.Contains(w.For, "to be heard again") }) {
+		if err == nil && !slices.ContainsFunc(waiting, func(w server.Waiting) bool { return strings.Contains(w.For, "to reconnect") }) {
 			err = fmt.Errorf("what waits is %v", waiting)
 		}
 		return err

@@ -83,10 +83,7 @@ func nodeIs(ctx context.Context, b *harness.Bare, node, state, reason string) er
 	return err
 }
 
-func missingBridges(worker string) string {
-	return fmt.Sprintf("bridge br-int (%s) is not connected by OpenFlow; bridge br-tun (%s) is not connected by OpenFlow",
-		lab.BridgeDPID(worker, lab.BrInt), lab.BridgeDPID(worker, lab.BrTun))
-}
+const missingBridges = "bridge br-int is not connected by OpenFlow; bridge br-tun is not connected by OpenFlow"
 
 func vsctl(t *testing.T, ctx context.Context, n *lab.Node, args ...string) {
 	t.Helper()
@@ -158,7 +155,7 @@ func TestANodeSurvivesRestartsOfItsOpenVSwitch(t *testing.T) {
 	}{
 		{"OVSDB can't be reached, OpenFlow can", func() func() { return cut("6650") }, "COMPLETE",
 			"kvnet doesn't manage the bridges: ovsdb at 192.0.2.11:6650 refused the connection"},
-		{"OpenFlow can't be reached, OVSDB can", func() func() { return cut("6653") }, "INCOMPLETE", missingBridges("w1")},
+		{"OpenFlow can't be reached, OVSDB can", func() func() { return cut("6653") }, "INCOMPLETE", missingBridges},
 		{"ovs-vswitchd is started again", func() func() {
 			if err := w.KillSwitch(); err != nil {
 				t.Fatal(err)
@@ -168,7 +165,7 @@ func TestANodeSurvivesRestartsOfItsOpenVSwitch(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-		}, "INCOMPLETE", missingBridges("w1")},
+		}, "INCOMPLETE", missingBridges},
 		{"ovsdb-server is started again", func() func() {
 			if err := w.KillDatabase(); err != nil {
 				t.Fatal(err)

@@ -34,7 +34,7 @@ func look(db state.Snapshot, n *model.Node, graceOver bool) bootstrap {
 			b.missing = append(b.missing, fmt.Sprintf("%s %q is not the id of an OpenFlow switch", r.field, model.Shown(string(r.id))))
 			b.lost = true
 		case sw == nil || !sw.Connected:
-			b.missing = append(b.missing, fmt.Sprintf("bridge %s (%s) is not connected by OpenFlow", model.Shown(r.name), r.dpid))
+			b.missing = append(b.missing, fmt.Sprintf("bridge %s is not connected by OpenFlow", model.Shown(r.name)))
 			b.lost = b.lost || sw != nil || graceOver
 		default:
 			continue

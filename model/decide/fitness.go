@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -183,28 +184,54 @@ func (g Gateways) fitnessFor(db state.Snapshot, r *model.Router) func(gateway st
 	}
 }
 
-// GatewayFaults lists what a gateway does not reach of all that a router needs.
-func GatewayFaults(db state.Snapshot, r *model.Router, gateway *model.Node) (out []*model.Problem) {
-	add := func(format string, args ...any) {
-		out = append(out, model.Problemf(model.CodeWarning, model.RefOf(gateway), format, args...))
+// GatewayFault is something that a router needs and a gateway does not reach.
+type GatewayFault struct {
+	// Network is nil for the tunnels.
+	Network *model.Network
+	// Uplinks are the gateway's interfaces to Network.
+	Uplinks []model.PhysicalIntf
+	// NextHop does not respond. If it is nil, the uplink is missing or down.
+	NextHop *model.NextHop
+}
+
+// String returns a sentence about the gateway.
+func (f GatewayFault) String() string {
+	switch {
+	case f.Network == nil:
+		return "it reaches no worker through its tunnels"
+	case f.NextHop == nil && len(f.Uplinks) == 0:
+		return "it has no uplink for network " + model.Shown(f.Network.ID)
+	case f.NextHop == nil:
+		return fmt.Sprintf("its uplink for network %s is down", model.Shown(f.Network.ID))
+	case f.NextHop.IP.IsValid():
+		return fmt.Sprintf("upstream router %s does not respond to it in network %s", f.NextHop.IP, model.Shown(f.Network.ID))
 	}
+	return "it receives nothing from the workers in network " + model.Shown(f.Network.ID)
+}
+
+// FaultsOn lists what a gateway does not reach of all that a router needs.
+func FaultsOn(db state.Snapshot, r *model.Router, gateway *model.Node) (out []GatewayFault) {
 	for _, x := range needsOf(db, r) {
-		switch h := x.nextHop; {
-		case h == nil:
-			if _, missing := uplinksOf(gateway, x.network, x.external); missing {
-				add("it has no uplink for network %s", model.Shown(x.network.ID))
-			} else if LacksCarrier(db, gateway, x.network, x.external) {
-				add("its uplink for network %s is down", model.Shown(x.network.ID))
-			}
-		case !slices.Contains(h.Unreachable, gateway.Hostname):
-		case h.IP.IsValid():
-			add("upstream router %s does not respond to it in network %s", h.IP, model.Shown(h.NetworkID))
-		case len(h.Reachable) == 0: // the workers may be at fault
-		case x.network == nil:
-			add("it reaches no worker through its tunnels")
-		default:
-			add("it receives nothing from the workers in network %s", model.Shown(h.NetworkID))
+		f, failed := GatewayFault{Network: x.network, NextHop: x.nextHop}, false
+		if x.network != nil {
+			f.Uplinks, failed = uplinksOf(gateway, x.network, x.external || x.nextHop != nil && x.nextHop.IP.IsValid())
 		}
+		if h := x.nextHop; h == nil {
+			failed = failed || LacksCarrier(db, gateway, x.network, x.external)
+		} else { // if no gateway reaches the workers, those may be at fault
+			failed = slices.Contains(h.Unreachable, gateway.Hostname) && (h.IP.IsValid() || len(h.Reachable) > 0)
+		}
+		if failed {
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+// GatewayFaults returns FaultsOn as problems.
+func GatewayFaults(db state.Snapshot, r *model.Router, gateway *model.Node) (out []*model.Problem) {
+	for _, f := range FaultsOn(db, r, gateway) {
+		out = append(out, model.Problemf(model.CodeWarning, model.RefOf(gateway), "%s", f))
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
@@ -135,6 +136,18 @@ func (g Gateways) Moves(db state.Snapshot, r *model.Router) bool {
 	return st == nil || g.elect(db, r, st.Gateway) != st.Gateway
 }
 
+// Recovered reports whether a status has a FailedGateway that could serve the router again, or is deleted.
+func (g Gateways) Recovered(db state.Snapshot, r *model.Router, st *model.RouterStatus) bool {
+	if st == nil || st.FailedGateway == "" {
+		return false
+	}
+	if n := db.Node(st.FailedGateway); n == nil || !n.IsGateway() || st.FailedGateway == st.Gateway {
+		return true
+	}
+	rate := g.fitnessFor(db, r)
+	return slices.Contains(g.Able, st.FailedGateway) && rate(st.FailedGateway).noWorse(rate(st.Gateway))
+}
+
 func (g Gateways) ableIf(ok func(gateway string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(g.Able), func(h string) bool { return !ok(h) })
 }
@@ -206,6 +219,10 @@ func Router(db state.Snapshot, r *model.Router, gateways Gateways, zones Numbers
 	next.Gateway = gateways.elect(db, r, next.Gateway)
 	if next.Gateway != before {
 		next.Moves++
+		next.FailedGateway = cmp.Or(before, next.FailedGateway)
+	}
+	if gateways.Recovered(db, r, &next) {
+		next.FailedGateway = ""
 	}
 
 	switch {

@@ -77,11 +77,11 @@ func externalOwner(db state.View, r *model.Router, ip netip.Addr) string {
 		return ""
 	}
 	if other := db.In(model.FamilyOf(ip)).RouterBySNAT(r.External.NetworkID, ip); other != nil && !other.RouteExternal {
-		return "router " + model.Shown(other.Name)
+		return model.NameFor(r, other)
 	}
 	for f := range db.FloatingIPsByAddress(ip) {
 		if other := db.Router(f.RouterName); other != nil && other.External != nil && other.External.NetworkID == r.External.NetworkID {
-			return "floating IP " + model.Shown(f.ID)
+			return model.NameFor(r, f)
 		}
 	}
 	return ""

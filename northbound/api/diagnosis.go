@@ -84,13 +84,21 @@ func (c *Checkup) Sort() {
 	c.Findings = slices.Compact(c.Findings)
 }
 
-// Finding is something that is wrong, with its cure.
+// Finding is one cause of trouble, with its effects and its remedy.
 type Finding struct {
 	Severity string `json:"severity" validate:"required" enums:"problem,warning,skipped"`
 	Check    string `json:"check" validate:"required" example:"fail-mode"`
 	Subject  string `json:"subject" validate:"required" example:"br-int of w1"`
 	Found    string `json:"found" validate:"required" example:"the bridge is in standalone mode"`
 	Cure     string `json:"cure" validate:"required" example:"on w1: ovs-vsctl set-fail-mode br-int secure"`
+	// What does not work, or is at risk, because of it.
+	Affects string `json:"affects,omitempty" example:"VM web1, VM web2"`
+	// What kvnet has done about it.
+	Action string `json:"action,omitempty" example:"router edge moved to gw2"`
+	// The kind of the subject, if that is a stored object.
+	Kind model.Kind `json:"kind,omitempty" swaggertype:"string" example:"node"`
+	// The key of that object.
+	Key string `json:"key,omitempty" example:"w1"`
 } // @name Finding
 
 // Detail is a named value, for people.

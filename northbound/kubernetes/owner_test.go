@@ -351,7 +351,7 @@ func TestDeletingWhatIsInUseShowsOnWhatDependsOnIt(t *testing.T) {
 	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), patience: time.Millisecond})
 	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for VM default/vm1 to run")
 	s.apply(file(t, "vmi/2-running.yaml"))
-	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for gateway for router router-1")
+	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for a gateway node to run router router-1")
 	electGateway(t, "router-1")
 	s.untilReady(floatingIPs, "fip-vm1", "True Ready")
 

@@ -45,7 +45,7 @@ func TestTwoTeamsApplyTheSameFile(t *testing.T) {
 		}
 		wantEqual(t, "definition", l.objects[networkDefinitions].at(ns+"/app").plugin.text, `{"cniVersion":"1.0.0","name":"app","type":"kvnet","mtu":1450}`)
 		l.wantStatus(team.KindNetwork, ns+"/app", `"status":"True"`, `"observedGeneration"`, `"segmentID":`+app.SegmentID, `"gateway":"10.10.0.1"`)
-		l.wantStatus(team.KindRouter, ns+"/edge", `"status":"False"`, "waits for gateway", router.SNATIP().String(), router.MAC.String())
+		l.wantStatus(team.KindRouter, ns+"/edge", `"status":"False"`, "waits for a gateway node", router.SNATIP().String(), router.MAC.String())
 		l.wantStatus(team.KindFloatingIP, ns+"/web-1", floating.FloatingIP.String(), web1.IP.String(), `"router":"edge"`)
 		l.wantStatus(team.KindService, ns+"/web", fmt.Sprintf(`[{"ip":"%s","ipMode":"Proxy"}]`, service.FloatingIP))
 	}

@@ -117,7 +117,7 @@ func TestPortsAreFollowedByName(t *testing.T) {
 		holds(t, s, drop1) // adding doesn't wait for what others lack
 		until(t, "the missing port shows", func() bool {
 			ws := w.engine.Waiting(Filter{})
-			return len(ws) == 1 && ws[0].Owner == "w/a" && ws[0].For == "port p2 on of:0000000000000001"
+			return len(ws) == 1 && ws[0].Owner == "w/a" && ws[0].For == "port p2 on switch of:0000000000000001"
 		})
 		s.AddPort(7, "p2", true)
 		holds(t, s, drop1, "table=0,priority=5,in_port=7,actions=output:1")

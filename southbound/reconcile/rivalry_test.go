@@ -138,7 +138,7 @@ func TestAnnouncementOfAMovedResponderDoesNotWaitForASilentSwitch(t *testing.T) 
 		w.db.SwitchChanged(1, func(sw *model.Switch) { sw.Silent = true })
 		until(t, "announced from the second", func() bool { return s2.Counts().PacketOuts == 3 })
 		waiting := w.engine.Waiting(Filter{})
-		if len(waiting) != 1 || waiting[0].For != "switch of:0000000000000001 to be heard again" {
+		if len(waiting) != 1 || waiting[0].For != "switch of:0000000000000001 to reconnect" {
 			t.Errorf("what waits is %v", waiting)
 		}
 		w.want("b", rule(t, 1, drop1))

@@ -37,7 +37,7 @@ func (t *target) waitingToBeHeard(f Filter) (out []OwnerProblem) {
 		}
 	}, nil)
 	for o := range owners {
-		out = append(out, OwnerProblem{o, model.Problemf(model.CodeSwitchOffline, t.ref(), "switch %s to be heard again", t.dpid)})
+		out = append(out, OwnerProblem{o, model.Problemf(model.CodeSwitchOffline, t.ref(), "switch %s to reconnect", t.dpid)})
 	}
 	return out
 }

@@ -188,7 +188,9 @@ func (t *target) waitingForPorts(f Filter) (out []OwnerProblem) {
 		}
 	}, nil)
 	for l := range lacks {
-		out = append(out, OwnerProblem{l.owner, model.Problemf(model.CodeNoSwitchPort, t.ref(), "port %s on %s", l.port, t.dpid)})
+		p := model.Problemf(model.CodeNoSwitchPort, t.ref(), "port %s on switch %s", l.port, t.dpid)
+		p.Field = l.port
+		out = append(out, OwnerProblem{l.owner, p})
 	}
 	return out
 }

@@ -35,5 +35,5 @@ func TestTheExampleFollowsTheGateway(t *testing.T) {
 	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "gw2" })
 	l.Want("on another gateway", "ping/r1", "a2"+answer)
 	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway = "" })
-	l.Want("on none", "ping/r1", "waits for gateway for router r1")
+	l.Want("on none", "ping/r1", "waits for a gateway node to run router r1")
 }

@@ -140,7 +140,7 @@ func TestAPortWithTheMACOfAnOlderRouterHasNoRules(t *testing.T) {
 	p := handlertest.Port(0, "net1", "10.10.0.99", "c1")
 	p.MAC = handlertest.RouterMAC
 	l.Put(p)
-	l.Want("it waits", "switching/port/"+p.Key(), "waits for another MAC for port "+p.Key()+", which is that of router r1")
+	l.Want("it waits", "switching/port/"+p.Key(), "waits for another MAC for port "+p.Key()+", which is in use by router r1")
 }
 
 func TestVMOfATeamIsNotRecognisedByItsMAC(t *testing.T) {
@@ -166,6 +166,6 @@ func TestAPortWithANodesMACIsNotAttachedToASharedUplink(t *testing.T) {
 	l.Put(&model.NodeStatus{Hostname: "w2", Life: db.Node("w2").Created, HostMACs: []model.MAC{db.PortByKey(vmA).MAC, db.PortByKey(vmV).MAC}})
 	l.Has("on a spare NIC", `in_port="tap41"`)
 	l.Put(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, InterfacesKnown: true, SharedUplink: true})
-	l.Want("in a VLAN network", "switching/port/"+vmV, "waits for another MAC for port "+vmV+", which is that of node w2")
+	l.Want("in a VLAN network", "switching/port/"+vmV, "waits for another MAC for port "+vmV+", which is in use by node w2")
 	l.Has("in a tunnel network", `in_port="tap11"`)
 }

@@ -40,32 +40,32 @@ func Decision(kind model.Kind, key, format string, args ...any) *model.Problem {
 
 // Gateway says that a router runs on no gateway.
 func Gateway(router string) *model.Problem {
-	return problem(model.CodeNoGateway, model.KindRouter, router, "", "gateway for router %s", router)
+	return problem(model.CodeNoGateway, model.KindRouter, router, "", "a gateway node to run router %s", router)
 }
 
 // IntegrationBridge says that a node names no usable br-int.
 func IntegrationBridge(hostname string) *model.Problem {
-	return Field(model.KindNode, hostname, "integrationBridge", "integration bridge of node %s", hostname)
+	return Field(model.KindNode, hostname, "integrationBridge", "a valid integrationBridge on node %s", hostname)
 }
 
 // TunnelBridge says that a node names no usable br-tun.
 func TunnelBridge(hostname string) *model.Problem {
-	return Field(model.KindNode, hostname, "tunnelBridge", "tunnel bridge of node %s", hostname)
+	return Field(model.KindNode, hostname, "tunnelBridge", "a valid tunnelBridge on node %s", hostname)
 }
 
 // DataAddress says that a node has no IPv4 address for tunnels.
 func DataAddress(hostname string) *model.Problem {
-	return Field(model.KindNode, hostname, "dataIp", "IPv4 data address of node %s", hostname)
+	return Field(model.KindNode, hostname, "dataIp", "an IPv4 dataIp on node %s", hostname)
 }
 
 // UnicastMAC says that a port has a multicast MAC.
 func UnicastMAC(port model.MAC) *model.Problem {
-	return Field(model.KindPort, port.String(), "macAddress", "unicast MAC of port %s", port)
+	return Field(model.KindPort, port.String(), "macAddress", "a unicast macAddress on port %s", port)
 }
 
 // Worker says that the worker of a port is unknown.
 func Worker(port model.MAC) *model.Problem {
-	return problem(model.CodeNoWorker, model.KindPort, port.String(), "", "the worker of port %s", port)
+	return problem(model.CodeNoWorker, model.KindPort, port.String(), "", "port %s to be bound to a worker", port)
 }
 
 // All returns the problems that are not nil.
