@@ -154,7 +154,7 @@ ports:
 	u.expect(0, "{name: web tier, cidr: 10.1.0.0/24, mtu: 15}", "apply -f -", "mtu 15 cannot work")
 	eventually(t, "a suggestion that a shell can run", func() bool {
 		out, _ := u.run("", "check", "--passive")
-		return strings.Contains(out, "kvnet describe network 'web tier' shows it")
+		return strings.Contains(out, "kvnet edit network 'web tier'")
 	})
 
 	empty := file(t, "{}")

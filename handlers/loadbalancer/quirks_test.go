@@ -59,7 +59,7 @@ func TestL4AMemberWithoutAWorkerLeavesTheOthersWhole(t *testing.T) {
 		take   func(*handlertest.Lab)
 		reason string
 	}{
-		{"the port has no place", func(l *handlertest.Lab) { l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "")) }, "the worker of port " + vmA},
+		{"the port has no place", func(l *handlertest.Lab) { l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "")) }, "port " + vmA + " to be bound to a worker"},
 		{"the worker is gone", func(l *handlertest.Lab) { l.Delete(model.KindNode, "w1") }, "a worker whose integrationBridge is of:00000000000000c1"},
 		{"the worker has no data address", func(l *handlertest.Lab) {
 			w := handlertest.Node(model.NodeWorker, "w1", 1)

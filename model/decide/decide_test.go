@@ -98,6 +98,22 @@ func TestRoutersDontMoveToGatewaysOfAnotherKvnet(t *testing.T) {
 	}
 }
 
+func TestFailedGatewayIsRememberedUntilItRecovers(t *testing.T) {
+	db, zones, r := state.New(), decide.NewAllocator(1, 100), &model.Router{Name: "r1"}
+	apply(t, db, r)
+	apply(t, db, &model.Node{Hostname: "gw1", Type: model.NodeGateway})
+	for i, step := range []struct {
+		able   []string
+		failed string
+	}{{[]string{"gw1"}, ""}, {nil, "gw1"}, {[]string{"gw2"}, "gw1"}, {[]string{"gw1", "gw2"}, ""}} {
+		st := decide.Router(db.Snapshot(), r, decide.Gateways{Able: step.able}, zones)
+		if st.FailedGateway != step.failed {
+			t.Fatalf("step %d: %+v", i, st)
+		}
+		apply(t, db, st)
+	}
+}
+
 func TestWrittenGatewayCountsAtTheWriteOnly(t *testing.T) {
 	db := state.New()
 	zones := decide.NewAllocator(1, 100)

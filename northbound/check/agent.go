@@ -13,16 +13,18 @@ const (
 	fullConntrack     = 80 // percent
 )
 
-// agentReport checks what the agent of a node reports. Its problems are part of the reason only if the node is COMPLETE.
+// agentReport checks what the agent of a node reports.
 func (c *checker) agentReport(n *model.Node, now time.Time) {
 	h := c.DB.Host(n.Hostname)
 	if h == nil || h.Agent.Version == "" {
 		return
 	}
-	subject, r := "node "+n.Hostname, &h.Agent
-	if c.DB.NodeState(n.Hostname) != model.NodeComplete {
-		for _, text := range r.Problems {
-			c.add(problem, "node", subject, text, on(n.Hostname, "fix that; kvnet agent check shows the result"))
+	subject, r := model.RefOf(n), &h.Agent
+	for _, text := range r.Problems {
+		f := c.addFor(warning, "node", subject, text, on(n.Hostname, "kvnet agent check")).
+			causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname)).withEvidence("its agent reports: " + text)
+		if c.DB.NodeState(n.Hostname) != model.NodeComplete {
+			f.Severity = problem
 		}
 	}
 	if end := r.CertificateExpiry; !end.IsZero() && end.Sub(now) < agentRenewsBefore {
@@ -30,10 +32,10 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 		if now.After(end) {
 			severity = problem
 		}
-		c.add(severity, "certificate", subject, "its certificate is valid until "+end.Format(time.RFC3339), "see that kvnet agent runs there and reaches a server")
+		c.addFor(severity, "certificate", subject, "its certificate is valid until "+end.Format(time.RFC3339), on(n.Hostname, "kvnet agent check; the agent must run and reach a server to renew it"))
 	}
 	if r.ConntrackPercent >= fullConntrack {
-		c.add(problem, "conntrack", subject, fmt.Sprintf("its conntrack table is %d%% full", r.ConntrackPercent),
+		c.addFor(problem, "conntrack", subject, fmt.Sprintf("its conntrack table is %d%% full", r.ConntrackPercent),
 			on(n.Hostname, "raise net.netfilter.nf_conntrack_max (with kube-proxy: its conntrack.min), or for the userspace datapath: ovs-appctl dpctl/ct-set-maxconns"))
 	}
 	var tooLarge []string
@@ -43,9 +45,10 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 			tooLarge, need = append(tooLarge, network.ID), max(need, int(network.MTU)+kind.overhead)
 		}
 	}
-	if len(tooLarge) > 0 {
-		c.add(problem, "mtu", subject, fmt.Sprintf("its tunnels use %s, whose MTU %d is too small for the networks %s", r.DataInterface, have, some(tooLarge)),
-			on(n.Hostname, "ip link set %s mtu %d; or lower the networks' mtu", r.DataInterface, need))
+	if len(tooLarge) > 0 { // nodes with the same MTU share the finding
+		c.add(problem, "mtu", "tunnel interfaces", fmt.Sprintf("MTU %d is too small for the networks %s", have, some(tooLarge)),
+			fmt.Sprintf("on each affected node: ip link set INTERFACE mtu %d; or lower the networks' mtu", need)).
+			establishes(faultMTU.on(n.Hostname)).affects(r.DataInterface + " of " + n.Hostname)
 	}
 }
 

@@ -24,7 +24,7 @@ func TestAgentReportIsChecked(t *testing.T) {
 		}}}})
 		c := &checker{Sources: Sources{DB: db.Snapshot()}}
 		c.agentReport(n, now)
-		expect(t, c.list, want...)
+		expect(t, c.rootCauses(), want...)
 	}
 	findings(1500, 70, 15*24*time.Hour)
 	findings(1499, 80, time.Hour, "warning certificate: valid until", "problem conntrack: 80%", "problem mtu: too small for the networks red")
@@ -42,14 +42,14 @@ func TestUnsupportedNodeHasOneFinding(t *testing.T) {
 	expect(t, got, "problem node: cannot serve it: load the kernel module")
 }
 
-func TestAgentProblemsAreListedWhereTheReasonLacksThem(t *testing.T) {
+func TestAgentProblemsAreWarningsOnACompleteNode(t *testing.T) {
 	n := &model.Node{Meta: model.Meta{Created: 1}, Hostname: "w1", Type: model.NodeWorker}
-	for nodeState, want := range map[model.NodeState][]string{model.NodeInit: {"problem node: old kernel"}, model.NodeComplete: nil} {
+	for nodeState, want := range map[model.NodeState][]string{model.NodeInit: {"problem node: old kernel"}, model.NodeComplete: {"warning node: old kernel"}} {
 		db := state.New()
 		must(t, db.Replace(1, []model.Object{n, &model.NodeStatus{Hostname: "w1", Life: 1, State: nodeState}}))
 		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: model.AgentReport{Version: "v1", Problems: []string{"old kernel"}}}}})
 		c := &checker{Sources: Sources{DB: db.Snapshot()}}
 		c.agentReport(n, time.Now())
-		expect(t, c.list, want...)
+		expect(t, c.rootCauses(), want...)
 	}
 }

@@ -43,7 +43,7 @@ const (
 	atOnce = 32
 )
 
-// Network checks objects, hosts, switches and the ways between them.
+// Network checks objects, hosts, switches and the paths between them. It reports each cause once.
 func Network(ctx context.Context, s Sources) []api.Finding {
 	c := &checker{Sources: s, bridges: handlers.Bridges(s.DB.View)}
 	var g errgroup.Group
@@ -60,43 +60,26 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 		do(func() { c.foreignRules(ctx, d) })
 	}
 	c.nodes()
-	for n := range s.DB.Gateways() {
-		c.gatewayFaults(n)
-	}
+	c.gateways()
 	c.switches()
 	c.objects()
 	c.policy()
 	c.bindings()
 	c.learningBridges()
 	_ = g.Wait() // what fails is a finding
-	return c.list
+	return c.rootCauses()
 }
 
 type checker struct {
 	Sources
 	findings
 	bridges map[model.DPID]handlers.Bridge
+
+	locatePorts sync.Once
+	portsByNode map[string][]*model.Port
 }
 
 func (c *checker) controls(d model.DPID) bool { return effect.Uncontrolled(c.DB.Switch(d)) == "" }
-
-// findings collects the findings of several goroutines.
-type findings struct {
-	mu   sync.Mutex
-	list []api.Finding
-}
-
-func (f *findings) add(severity, check, subject, found, cure string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.list = append(f.list, api.Finding{Severity: severity, Check: check, Subject: subject, Found: found, Cure: cure})
-}
-
-const (
-	problem = api.SeverityProblem
-	warning = api.SeverityWarning
-	skipped = api.SeveritySkipped
-)
 
 // on returns the remedy that is a command on a host. Strings in args are names, and are quoted for the shell.
 func on(host, format string, args ...any) string {

@@ -32,7 +32,7 @@ func expect(t *testing.T, got []api.Finding, want ...string) {
 	ok := len(got) == len(want)
 	for i := 0; ok && i < len(want); i++ {
 		kind, part, _ := strings.Cut(want[i], ": ")
-		ok = got[i].Severity+" "+got[i].Check == kind && strings.Contains(got[i].Found, part) && got[i].Cure != ""
+		ok = got[i].Severity+" "+got[i].Check == kind && strings.Contains(got[i].Found+" | "+got[i].Affects, part) && got[i].Cure != ""
 	}
 	if !ok {
 		t.Errorf("found %+v, want %q", got, want)
@@ -66,7 +66,7 @@ func TestEachCertificateOfAChainIsFoundBeforeItEnds(t *testing.T) {
 		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
 	must(t, os.WriteFile(file, chain, 0o600))
-	expect(t, Certificates("a", now, "", file, file+".gone"), "warning certificate: ends on 2030-01-30", "problem certificate: ended on 2029-12-31", "problem certificate: no such file")
+	expect(t, Certificates("a", now, "", file, file+".gone"), "warning certificate: expires on 2030-01-30", "problem certificate: expired on 2029-12-31", "problem certificate: no such file")
 }
 
 func TestAConntrackTableIsFoundBeforeItIsFull(t *testing.T) {
@@ -104,7 +104,7 @@ func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
 		return vswitch.Inspect(t.Context(), remote, ovsdb.Config{})
 	}}}
 	c.host(t.Context(), n)
-	expect(t, c.list, "problem fail-mode: standalone", "problem controller: doesn't reach the controller tcp:127.0.0.1:1",
+	expect(t, c.rootCauses(), "problem fail-mode: standalone", "problem controller: switches cannot connect to it",
 		"warning plug: no port has that MAC", "problem plug: plugged into br-int-000002, but network n is on br-int-000001",
 		"warning plug: no VM's port names it (pod UID and interface 1234/net1)")
 }
@@ -115,18 +115,11 @@ func TestAGatewayWithoutControlIsFoundWithItsRouters(t *testing.T) {
 		&model.Node{Meta: life, Hostname: "gw1", Type: model.NodeGateway, IntegrationBridge: "of:00000000000000a1"},
 		&model.Router{Meta: life, Name: "edge"}, &model.RouterStatus{Name: "edge", Life: 1, Gateway: "gw1"},
 	}))
-	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	c := &checker{Sources: Sources{DB: db.Snapshot()}, bridges: handlers.Bridges(db.Snapshot().View)}
 	c.nodes()
-	expect(t, c.list, "problem node: not connected", "problem gateway: its routers: edge")
-}
-
-func TestOwnersThatWaitForALostSwitchAreOneFinding(t *testing.T) {
 	lost := &model.Problem{Code: model.CodeSwitchOffline, Cause: model.Ref{Kind: model.KindSwitch, Key: "of:00000000000000a1"}}
-	c := &checker{bridges: map[model.DPID]handlers.Bridge{0xa1: {Node: "gw1", Name: "br-int"}}}
 	c.allWaiting([]reconcile.OwnerProblem{{Owner: "fip/web", Problem: lost}, {Owner: "external/fip/web", Problem: lost}})
-	if expect(t, c.list, "warning waiting: (owners: 2)"); c.list[0].Subject != "br-int of gw1" {
-		t.Errorf("the subject is %q", c.list[0].Subject)
-	}
+	expect(t, c.rootCauses(), "problem node: no OpenFlow response from br-int | router edge")
 }
 
 func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
@@ -150,9 +143,6 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 	stopped := noWorker("02:00:00:00:00:01")
 	c.allWaiting(effect.Waits(append(list, reconcile.OwnerProblem{Owner: "lb/web/member/10.0.0.1", Problem: stopped},
 		reconcile.OwnerProblem{Owner: "snat/r1/port/02:00:00:00:00:01", Problem: stopped}))) // no fault of the router
-	expect(t, c.list, "warning waiting: 10.0.0.1 waits for a worker to run port 02:00:00:00:00:01 (VM vm1)",
-		"warning waiting: waiting for network n: 02:00:00:00:00:07 (VM vm7), 02:00:00:00:00:08 (VM vm8)", "warning waiting: (VM vm3) and 3 more")
-	if last := c.list[len(c.list)-1]; last.Subject != "7 ports" || !strings.Contains(last.Found, "worker") {
-		t.Errorf("%+v", last)
-	}
+	expect(t, c.rootCauses(), "warning waiting: bound to a worker | 10.0.0.1 of load balancer web, VM vm0, VM vm1, VM vm2 and 4 more",
+		"warning waiting: it does not exist | VM vm7, VM vm8")
 }

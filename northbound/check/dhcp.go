@@ -39,7 +39,7 @@ func (c *checker) dhcp(ctx context.Context) error {
 	mac := probeMAC(0)
 	discover, err := dhcpv4.NewDiscovery(mac[:])
 	if err != nil {
-		return fmt.Errorf("make a request of DHCP: %w", err)
+		return fmt.Errorf("build a DHCP request: %w", err)
 	}
 	x := tap.Experiment{Wait: dhcpWait}
 	var segments []segment
@@ -63,8 +63,8 @@ func (c *checker) dhcp(ctx context.Context) error {
 		for _, frame := range frames {
 			if p := gopacket.NewPacket(frame, layers.LayerTypeEthernet, gopacket.Lazy); p.LinkLayer() != nil && p.NetworkLayer() != nil {
 				c.add(warning, "dhcp", segments[i].String(),
-					fmt.Sprintf("a second DHCP server answers at %s (MAC %s); it may give the addresses of VMs to other machines", p.NetworkLayer().NetworkFlow().Src(), p.LinkLayer().LinkFlow().Src()),
-					"stop it, or keep its range apart from the ipPool and the ports of the networks there")
+					fmt.Sprintf("a second DHCP server answers at %s (MAC %s); it may lease the addresses of VMs to other machines", p.NetworkLayer().NetworkFlow().Src(), p.LinkLayer().LinkFlow().Src()),
+					"stop it, or exclude the networks' ipPool and the ports' ipAddress from its range")
 			}
 		}
 	}

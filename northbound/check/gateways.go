@@ -1,28 +1,118 @@
 package check
 
 import (
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/model/decide"
 )
 
+// gateways checks that each gateway could run each router, and that there is a standby.
+func (c *checker) gateways() {
+	serving := 0
+	for n := range c.DB.Gateways() {
+		c.gatewayFaults(n)
+		if n.Drained {
+			c.addFor(warning, "gateway", model.RefOf(n), "the gateway is drained", "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
+		} else if c.DB.NodeState(n.Hostname) == model.NodeComplete {
+			serving++
+		}
+	}
+	if serving == 1 && c.DB.Len(model.KindRouter) > 0 {
+		c.add(warning, "gateway", "all routers", "only one gateway is available, so routers cannot fail over",
+			"give another worker enableGateway and gatewayBridgeName, or add a node of type GATEWAY").
+			causedBy(c.gatewayOutages()...).affects("gateway redundancy")
+	}
+}
+
+// gatewayOutages returns the faults that would take a gateway out of service.
+func (c *checker) gatewayOutages() (faults []fault) {
+	for n := range c.DB.Gateways() {
+		faults = append(faults, faultControl.on(n.Hostname), faultNotReady.on(n.Hostname))
+	}
+	return faults
+}
+
 // gatewayFaults reports what a gateway does not reach of all that routers need. That is a problem if one of
-// those routers runs there. Otherwise it only keeps them from failing over.
+// those routers runs there or had to leave. Otherwise it only keeps them from failing over.
 func (c *checker) gatewayFaults(gateway *model.Node) {
-	running, standby := map[string][]string{}, map[string][]string{} // routers by fault
+	byLink, texts := map[gatewayLink]*finding{}, map[gatewayLink][]string{}
 	for r := range c.DB.Routers() {
-		routers := standby
-		if st := c.DB.RouterStatus(r.Name); st != nil && st.Gateway == gateway.Hostname {
-			routers = running
+		for _, x := range decide.FaultsOn(c.DB, r, gateway) {
+			link := linkOf(x)
+			if byLink[link] == nil {
+				byLink[link] = c.gatewayFinding(gateway.Hostname, x)
+			}
+			if !link.upstream.IsValid() {
+				texts[link] = append(texts[link], x.String())
+			}
+			f, moved := byLink[link], c.failover(r, gateway.Hostname)
+			switch st := c.DB.RouterStatus(r.Name); {
+			case st != nil && st.Gateway == gateway.Hostname:
+				f.affects("router " + r.Name).Severity = problem
+			case link.upstream.IsValid():
+			case len(moved) > 0:
+				f.handledBy(moved...).Severity = problem
+			default:
+				f.affects("failover of router " + r.Name)
+			}
 		}
-		for _, fault := range decide.GatewayFaults(c.DB, r, gateway) {
-			routers[fault.Message] = append(routers[fault.Message], r.Name)
-		}
 	}
-	const remedy = "check the node's dataIp and phyIntfs, their cables, and the VLANs of their ports on the physical switches"
-	for fault, routers := range running {
-		c.add(problem, "gateway", "node "+gateway.Hostname, fault+"; these routers run there and need that: "+some(routers), remedy)
+	for link, list := range texts {
+		byLink[link].Found = some(sortedSet(list))
 	}
-	for fault, routers := range standby {
-		c.add(warning, "gateway", "node "+gateway.Hostname, fault+"; these routers would need that after a failover: "+some(routers), remedy)
+}
+
+// gatewayLink is what the faults of a gateway share if they have one cause. The zero value is the tunnels.
+type gatewayLink struct {
+	physical string
+	network  string     // if the gateway names no uplink for it
+	upstream netip.Addr // if no gateway reaches it
+}
+
+func linkOf(x decide.GatewayFault) gatewayLink {
+	switch {
+	case x.Network == nil:
+		return gatewayLink{}
+	case x.NextHop != nil && len(x.NextHop.Reachable) == 0:
+		return gatewayLink{network: x.Network.ID, upstream: x.NextHop.IP}
+	case len(x.Uplinks) == 0:
+		return gatewayLink{network: x.Network.ID}
 	}
+	return gatewayLink{physical: strings.Join(physicalOf(x), ",")}
+}
+
+func physicalOf(x decide.GatewayFault) (names []string) {
+	for _, p := range x.Uplinks {
+		names = append(names, p.Network)
+	}
+	return names
+}
+
+func (c *checker) gatewayFinding(gateway string, x decide.GatewayFault) (f *finding) {
+	add := func(remedy string) *finding {
+		return c.addFor(warning, "gateway", nodeRef(gateway), x.String(), remedy)
+	}
+	switch {
+	case x.Network == nil:
+		f = add("check the node's dataIp and the link that has it; kvnet check without --passive tests each tunnel").
+			causedBy(faultTunnels.on(gateway)).establishes(faultTunnels.on(gateway))
+	case linkOf(x).upstream.IsValid():
+		f = c.silentUpstream(warning, x.Network.ID, x.NextHop.IP)
+	case len(x.Uplinks) == 0:
+		f = add("name the uplink in the node's phyIntfs, and an external one also in gatewayBridgeName: kvnet edit node "+quote.Operand(gateway)).
+			establishes(fault{faultField, nodeRef(gateway), "phyIntfs"}, fault{faultField, nodeRef(gateway), "gatewayBridgeName"})
+	default:
+		f = add(on(gateway, "ip -s link show %s; check its cable, and the VLANs of its port on the physical switch", x.Uplinks[0].Intf)).
+			establishes(faultUplink.onUplinks(gateway, physicalOf(x)...)...)
+	}
+	return f.causedBy(faultControl.on(gateway)).causedBy(faultCarrier.onUplinks(gateway, physicalOf(x)...)...)
+}
+
+func (c *checker) silentUpstream(severity, network string, ip netip.Addr) *finding {
+	return c.addFor(severity, "gateway", model.Ref{Kind: model.KindNetwork, Key: network}, fmt.Sprintf("upstream router %s does not respond to ARP", ip),
+		"check that it is up and that the gateways' uplinks reach it; or correct peerRouter.ip of the routers, or the network's segmentId")
 }

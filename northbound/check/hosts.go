@@ -18,8 +18,8 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 		return
 	}
 	if c.Inventory == nil {
-		c.add(skipped, "hosts", "all nodes", "fail modes, controllers and VLAN tags are not checked, because kvnet doesn't manage the bridges",
-			"if the databases of the hosts listen: kvnet check --hosts")
+		c.add(skipped, "hosts", "all nodes", "fail modes, controllers and VLAN tags are not checked, because kvnet does not manage the bridges",
+			"if the hosts' OVSDB is reachable: kvnet check --hosts")
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -27,7 +27,7 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 	inventory, err := c.Inventory(ctx, n)
 	if err != nil {
 		c.add(skipped, "hosts", "node "+n.Hostname, "fail modes, controllers and VLAN tags are not checked: "+err.Error(),
-			on(n.Hostname, "ovs-vsctl get-manager; the database has to listen at %s", n.ManagementIP))
+			reachOVSDB(n)).causedBy(faultControl.on(n.Hostname), faultOVSDB.on(n.Hostname))
 		return
 	}
 	for _, b := range inventory.Bridges {
@@ -54,7 +54,8 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 			on(host, "ovs-vsctl set-fail-mode %s secure (that empties the bridge until kvnet has written its rules again)", b.Name))
 	}
 	if len(b.Controllers) == 0 {
-		c.add(problem, "controller", subject, "the bridge has no controller", on(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name))
+		c.add(problem, "controller", subject, "the bridge has no controller", on(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name)).
+			establishes(faultNoController.on(host))
 	}
 	for _, x := range b.Controllers {
 		severity := problem
@@ -65,8 +66,10 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 		if x.Connected || severity == warning && (len(b.Controllers) == 1 || x.LastError == "") {
 			continue
 		}
-		c.add(severity, "controller", "node "+host, strings.TrimSuffix(fmt.Sprintf("it doesn't reach the controller %s: %s", x.Target, x.LastError), ": "),
-			"look at that server, and at routes and firewalls on the way; if the address is wrong, give the server the right one with --openflow-advertise")
+		c.add(severity, "controller", "controller "+x.Target, strings.TrimSuffix("switches cannot connect to it: "+x.LastError, ": "),
+			"check that this server runs, and that routes and firewalls allow the connection; if the address is wrong, set its --openflow-advertise").
+			affects("node " + host).causedBy(faultControl.on(host)).
+			withEvidence(strings.TrimSuffix(fmt.Sprintf("no connection to %s: %s", x.Target, x.LastError), ": "))
 	}
 }
 
@@ -76,22 +79,26 @@ func (c *checker) plug(host string, i vswitch.PortSettings) {
 	var ports []*model.Port
 	if mac, err := model.ParseMAC(i.AttachedMAC); err != nil {
 		if ports = slices.Collect(c.DB.PortsByInterface(i.ID)); len(ports) == 0 && i.Plugin {
-			c.add(warning, "plug", subject, fmt.Sprintf("it passes nothing, because no VM's port names it (pod UID and interface %s)", i.ID),
-				"nothing, if the VM is starting; else see the VM's events. A pod without a VM gets no port")
+			c.add(warning, "plug", subject, fmt.Sprintf("its traffic is dropped, because no VM's port names it (pod UID and interface %s)", i.ID),
+				"nothing, if the VM is starting; else kubectl describe vm shows its events. A pod without a VM gets no port")
 		}
 	} else if p := c.DB.Port(mac); p != nil {
 		ports = append(ports, p)
 	} else if _, ours := c.bridges[i.Switch]; ours {
-		c.add(warning, "plug", subject, fmt.Sprintf("a VM with MAC %s is plugged in, and no port has that MAC", mac), "write its port, or correct the macAddress: kvnet get ports")
+		c.add(warning, "plug", subject, fmt.Sprintf("a VM with MAC %s is plugged in, and no port has that MAC", mac), "create its port, or correct the macAddress: kvnet get ports")
 	}
 	for _, p := range ports {
 		if n := c.DB.Network(p.NetworkID); n != nil {
-			c.plugInto(n, host, fmt.Sprintf("%s (VM %s)", subject, p.QualifiedVMName()), i)
+			c.plugInto(p, n, host, i)
 		}
 	}
 }
 
-func (c *checker) plugInto(n *model.Network, host, subject string, i vswitch.PortSettings) {
+func (c *checker) plugInto(p *model.Port, n *model.Network, host string, i vswitch.PortSettings) {
+	report := func(check, found, remedy string) {
+		c.add(problem, check, fmt.Sprintf("interface %s of %s (%s)", i.Name, host, vmName(p)), found, remedy).
+			about(model.RefOf(p)).establishes(fault{kind: faultInterface, object: model.RefOf(p)})
+	}
 	bridge := n.Bridge()
 	tag, _ := handlers.VLANTag(c.DB.View, n.ID)
 	retag := on(host, `ovs-vsctl set port %s tag=%d vlan_mode=access; with ovs-cni, put "vlan": %d into the network's definition`, i.Name, tag, tag)
@@ -101,17 +108,17 @@ func (c *checker) plugInto(n *model.Network, host, subject string, i vswitch.Por
 	}
 	switch {
 	case !n.AttachesTo(i.Bridge):
-		c.add(problem, "plug", subject, fmt.Sprintf("it is plugged into %s, but network %s is on %s", i.Bridge, n.ID, bridge), "plug the VM into "+bridge+", or correct networkId of its port")
+		report("plug", fmt.Sprintf("it is plugged into %s, but network %s is on %s", i.Bridge, n.ID, bridge), "plug the VM into "+bridge+", or correct networkId of its port")
 	case !i.Up:
-		c.add(problem, "plug", subject, "its link is down", "look whether the VM runs, and "+on(host, "ip link show %s", i.Name))
+		report("plug", "its link is down", "check that the VM runs; "+on(host, "ip link show %s", i.Name))
 	case i.Plugin, known && i.Bridge != model.BridgeIntegration: // only NORMAL reads the tag there
 	case i.Tag == 0 && tag != 0:
-		c.add(problem, "vlan", subject, fmt.Sprintf("the port is in trunk mode, but network %s is VLAN %d%s", n.ID, tag, result), retag)
+		report("vlan", fmt.Sprintf("the port is in trunk mode, but network %s is VLAN %d%s", n.ID, tag, result), retag)
 	case i.Tag != 0 && tag == 0:
-		c.add(problem, "vlan", subject, fmt.Sprintf("the port has VLAN tag %d, but network %s has none%s", i.Tag, n.ID, result), on(host, "ovs-vsctl clear port %s tag", i.Name))
+		report("vlan", fmt.Sprintf("the port has VLAN tag %d, but network %s has none%s", i.Tag, n.ID, result), on(host, "ovs-vsctl clear port %s tag", i.Name))
 	case i.Tag != tag:
-		c.add(problem, "vlan", subject, fmt.Sprintf("the port has VLAN tag %d, but network %s is VLAN %d%s", i.Tag, n.ID, tag, result), retag)
+		report("vlan", fmt.Sprintf("the port has VLAN tag %d, but network %s is VLAN %d%s", i.Tag, n.ID, tag, result), retag)
 	case n.Type == model.NetworkFLAT && !c.DB.Policy().Guarded():
-		c.add(warning, "vlan", "network "+n.ID, "its VMs have ports in trunk mode and the guard is off, so they can send into every VLAN", "start the servers with --guard=true")
+		c.add(warning, "vlan", "network "+n.ID, "its VMs have ports in trunk mode and port security is off, so they can send into every VLAN", "start the servers with --guard=true")
 	}
 }

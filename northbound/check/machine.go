@@ -27,7 +27,7 @@ func Clock(subject, other string, shown, from, to time.Time) []api.Finding {
 // Certificates checks when the certificates in some files of PEM end. It passes over empty names.
 func Certificates(subject string, now time.Time, files ...string) []api.Finding {
 	var f findings
-	const cure = "put a valid certificate into the file"
+	const cure = "replace the file with a valid certificate; openssl x509 -noout -dates -in FILE shows its dates"
 	for _, file := range files {
 		if file == "" {
 			continue
@@ -44,13 +44,13 @@ func Certificates(subject string, now time.Time, files ...string) []api.Finding 
 			case err != nil:
 				f.add(problem, "certificate", subject, fmt.Sprintf("%s: %v", file, err), cure)
 			case now.After(c.NotAfter):
-				f.add(problem, "certificate", subject, fmt.Sprintf("%s in %s ended on %s", c.Subject, file, c.NotAfter.Format(time.DateOnly)), cure)
+				f.add(problem, "certificate", subject, fmt.Sprintf("%s in %s expired on %s", c.Subject, file, c.NotAfter.Format(time.DateOnly)), cure)
 			case now.Add(renewBefore).After(c.NotAfter):
-				f.add(warning, "certificate", subject, fmt.Sprintf("%s in %s ends on %s", c.Subject, file, c.NotAfter.Format(time.DateOnly)), cure)
+				f.add(warning, "certificate", subject, fmt.Sprintf("%s in %s expires on %s", c.Subject, file, c.NotAfter.Format(time.DateOnly)), cure)
 			}
 		}
 	}
-	return f.list
+	return f.rootCauses()
 }
 
 // Disk checks the space that is left for the store in a directory.
@@ -58,15 +58,15 @@ func Disk(subject, dir string) []api.Finding {
 	var f findings
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
-		f.add(problem, "disk", subject, fmt.Sprintf("%s: %v", dir, err), "look at the disk with the server's --data-dir")
+		f.add(problem, "disk", subject, fmt.Sprintf("%s: %v", dir, err), "check the disk with the server's --data-dir")
 	} else if free := st.Bavail * uint64(st.Bsize); free < littleSpace {
 		severity := warning
 		if free < noSpace {
 			severity = problem
 		}
-		f.add(severity, "disk", subject, fmt.Sprintf("%d MiB are free in %s", free>>20, dir), fmt.Sprintf("make room; below %d MiB the store refuses writes", noSpace>>20))
+		f.add(severity, "disk", subject, fmt.Sprintf("%d MiB are free in %s", free>>20, dir), fmt.Sprintf("free space on the disk of --data-dir; below %d MiB the store refuses writes", noSpace>>20))
 	}
-	return f.list
+	return f.rootCauses()
 }
 
 // Conntrack checks the conntrack table of the kernel whose /proc is given.

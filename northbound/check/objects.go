@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"kvnet/handlers"
-	"kvnet/internal/quote"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/defaults"
 	"kvnet/southbound/reconcile"
@@ -15,30 +15,60 @@ import (
 func (c *checker) objects() {
 	for _, kind := range model.WantedKinds {
 		for o := range c.DB.Objects(kind) {
-			subject := fmt.Sprintf("%s %s", kind, o.Key())
-			remedy := fmt.Sprintf("correct the object; kvnet describe %s %s shows it", kind, quote.Operand(o.Key()))
-			if p, ok := o.(*model.Port); ok {
-				subject += " (VM " + p.QualifiedVMName() + ")"
-			}
-			for _, p := range effect.Individual(c.DB, o) {
-				c.add(warning, "object", subject, p.Message, remedy)
-			}
+			c.warnings(o)
 		}
 	}
+	for n := range c.DB.Networks() {
+		c.pool(n)
+	}
 	for lb := range c.DB.LoadBalancers() {
-		// The members of a Service without a health check follow the readiness of their VMs.
-		if lb.HealthCheck == nil && len(lb.Members) > 0 && lb.Origin.Kind != defaults.ServiceOrigin {
-			c.add(skipped, "member", "loadbalancer "+lb.Name, "it has no healthCheck, so a dead member goes unnoticed and still gets connections",
-				"give it a healthCheck, or try each member with kvnet trace --live")
-		}
-		for _, p := range effect.DownMembers(c.DB, lb) {
-			c.add(problem, "member", "loadbalancer "+lb.Name, p.Message, remedyOf(p))
-		}
+		c.members(lb)
 	}
 	for r := range c.DB.Routers() {
 		c.flooding(r)
 	}
-	c.allWaiting(effect.Waits(c.Engine.Problems(reconcile.Filter{})))
+	c.allWaiting(effect.Causes(c.DB, c.Engine.Problems(reconcile.Filter{})))
+}
+
+func (c *checker) warnings(o model.Object) {
+	for _, p := range effect.Individual(c.DB, o) {
+		f := c.addFor(warning, "object", p.Object, p.Message, "correct it: "+command("edit", p.Object)).causedBy(fault{faultField, p.Cause, p.Field})
+		if port, ok := o.(*model.Port); ok {
+			f.Subject += " (" + vmName(port) + ")"
+		}
+		if p.Cause != p.Object && p.Cause.Kind == model.KindNode && p.Field == "" {
+			f.causedBy(faultControl.on(p.Cause.Key))
+		}
+	}
+}
+
+// pool reports a network that has no address left. A pool of one address is a placeholder, since ONOS requires the field.
+func (c *checker) pool(n *model.Network) {
+	if first, last := decide.PoolRange(n); first != last && decide.AddressPoolOf(c.DB.View, n).Free() == 0 {
+		c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its address pool %s-%s is exhausted", first, last),
+			"delete unused ports and floating IPs, or widen ipPool: "+command("edit", model.RefOf(n))).
+			affects("new VMs and other objects that need an address in it")
+	}
+}
+
+// members reports the members of a load balancer that fail their health check.
+func (c *checker) members(lb *model.LoadBalancer) {
+	ref := model.RefOf(lb)
+	// The members of a Service without a health check follow the readiness of their VMs.
+	if lb.HealthCheck == nil && len(lb.Members) > 0 && lb.Origin.Kind != defaults.ServiceOrigin {
+		c.addFor(skipped, "member", ref, "it has no healthCheck, so a dead member goes unnoticed and still gets connections",
+			"give it a healthCheck, or try each member with kvnet trace --live")
+	}
+	for _, p := range effect.DownMembers(c.DB, lb) {
+		f := c.addFor(problem, "member", ref, p.Message, "start the VM and its service, or remove it from members: "+command("edit", ref)).
+			affects(p.Part + " of " + ref.String())
+		if port, ok := c.DB.Get(model.KindPort, p.Cause.Key).(*model.Port); ok {
+			f.causedBy(fault{kind: faultInterface, object: p.Cause}).causedBy(c.pathFaults(handlers.PlaceOf(c.DB.View, port).Worker, lb.NetworkID)...)
+		}
+		for r := range c.DB.RoutersByInternal(lb.NetworkID) {
+			f.causedBy(c.pathFaults(handlers.SiteOf(c.DB.View, r.Name).Hostname, lb.NetworkID)...)
+		}
+	}
 }
 
 // flooding checks whether the gateway of a router knows the ports to its provider networks.
@@ -46,7 +76,7 @@ func (c *checker) flooding(r *model.Router) {
 	site := handlers.SiteOf(c.DB.View, r.Name)
 	for _, id := range r.Internal {
 		if d, missing := site.DeliveryIn(c.DB.View, id); site.Hostname != "" && missing == nil && d.Learns() {
-			c.add(warning, "flooding", "network "+id, fmt.Sprintf("gateway %s sends packets for its VMs into all its physical networks, because its phyIntfs name no uplink for it", site.Hostname),
+			c.addFor(warning, "flooding", model.Ref{Kind: model.KindNetwork, Key: id}, fmt.Sprintf("gateway %s sends packets for its VMs into all its physical networks, because its phyIntfs name no uplink for it", site.Hostname),
 				"add the physical network to the gateway's phyIntfs, and name it in the network's physicalNetwork")
 		}
 	}

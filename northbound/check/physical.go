@@ -18,7 +18,7 @@ import (
 // physical sends a packet with the tag of each provider network around the nodes that need the network.
 func (c *checker) physical(ctx context.Context) error {
 	x := tap.Experiment{Wait: crossingWait, Enough: allSeen}
-	var ways []string
+	var ways []path
 	var networks []*model.Network
 	for n := range c.DB.Networks() {
 		ring := c.endpointsOf(n)
@@ -47,25 +47,59 @@ func (c *checker) physical(ctx context.Context) error {
 				arrival.InPort = flow.NumberedPort(ports[0].Number)
 			}
 			x.Probes, x.Taps = append(x.Probes, probe), append(x.Taps, flow.Rule{Switch: to.dpid(), Match: arrival})
-			ways, networks = append(ways, fmt.Sprintf("from %s to %s", from, to)), append(networks, n)
+			ways, networks = append(ways, path{from.node.Hostname, to.node.Hostname}), append(networks, n)
 		}
 	}
 	seen, err := c.run(ctx, x)
-	broken := map[*model.Network][]string{}
+	results := map[*model.Network]map[path]bool{}
 	for i, frames := range seen {
-		if len(frames) == 0 {
-			broken[networks[i]] = append(broken[networks[i]], ways[i])
+		if results[networks[i]] == nil {
+			results[networks[i]] = map[path]bool{}
 		}
+		results[networks[i]][ways[i]] = len(frames) > 0
 	}
-	for n, list := range broken {
-		what := "packets without a tag"
-		if n.Type == model.NetworkVLAN {
-			what = "VLAN " + n.SegmentID
-		}
-		c.add(problem, "physical", "network "+n.ID, fmt.Sprintf("the physical network doesn't carry %s %s", what, some(list)),
-			"look at phyIntfs of these nodes, at their cables, and at the VLANs of their ports on the physical switches")
-	}
+	c.brokenSegments(results)
 	return err
+}
+
+// brokenSegments reports where each physical network loses frames, with all VLANs that this concerns.
+func (c *checker) brokenSegments(results map[*model.Network]map[path]bool) {
+	type link struct {
+		at       location
+		physical string
+	}
+	losses := map[link]loss{}
+	for n, arrived := range results {
+		frames := "untagged frames"
+		if n.Type == model.NetworkVLAN {
+			frames = "VLAN " + n.SegmentID
+		}
+		for at, paths := range locate(arrived) {
+			x := link{at, cmp.Or(c.physicalNetworks(at.nodes(paths)[0], n.ID)...)}
+			losses[x] = losses[x].with(paths, frames, n.ID)
+		}
+	}
+	for x, l := range losses {
+		f := c.addLoss("physical", x.at, l, fmt.Sprintf("the physical network does not carry %s %s", some(sortedSet(l.packets)), l.where()),
+			"check the nodes' phyIntfs, their cables, and the VLANs of their ports on the physical switches")
+		nodes := x.at.nodes(l.paths)
+		for _, node := range nodes {
+			f.establishes(faultSegment.onUplinks(node, x.physical)...).causedBy(faultUplink.onUplinks(node, x.physical)...)
+			if alone := faultEndpoint.onUplinks(node, x.physical); len(nodes) == 1 {
+				f.establishes(alone...)
+			} else { // a network with more nodes may show which one it is
+				f.causedBy(alone...)
+			}
+		}
+	}
+}
+
+// lacksCarrier reports whether all uplinks of a node to a network are down. That has a finding of its own.
+func (c *checker) lacksCarrier(node *model.Node, n *model.Network) bool {
+	physical := c.physicalNetworks(node.Hostname, n.ID)
+	return len(physical) > 0 && !slices.ContainsFunc(node.PhysIntfs, func(p model.PhysicalIntf) bool {
+		return slices.Contains(physical, p.Network) && !c.isDown(node, p)
+	})
 }
 
 // endpoint is a bridge at which a provider network ends: that of a node's routers, or else its br-int.
@@ -106,7 +140,7 @@ func (c *checker) endpointsOf(n *model.Network) (ends []endpoint) {
 		}
 	}
 	for e := range found {
-		if c.controls(e.dpid()) && (len(e.node.PhysIntfs) == 0 || len(handlers.UplinksOf(c.DB.View, e.node.Hostname, n.ID).Names) > 0) {
+		if c.controls(e.dpid()) && !c.lacksCarrier(e.node, n) && (len(e.node.PhysIntfs) == 0 || len(handlers.UplinksOf(c.DB.View, e.node.Hostname, n.ID).Names) > 0) {
 			ends = append(ends, e)
 		}
 	}

@@ -15,6 +15,8 @@ const (
 	dhcpWait     = 4 * time.Second
 )
 
+const retry = "run kvnet check again"
+
 // probeMAC returns the nth MAC of test packets.
 func probeMAC(n int) model.MAC {
 	return model.MAC{0x02, 0x6b, 0x77, byte(n >> 16), byte(n >> 8), byte(n)}
@@ -23,13 +25,13 @@ func probeMAC(n int) model.MAC {
 // probe does the checks that send test packets.
 func (c *checker) probe(ctx context.Context) {
 	if c.Taps == nil {
-		c.add(skipped, "test-packets", "all nodes", "the ways between nodes, their MTU and other servers of DHCP are not checked, because no test packets were sent",
+		c.add(skipped, "test-packets", "all nodes", "tunnels, VLANs, path MTU and rogue DHCP servers are not checked, because no test packets were sent",
 			"run kvnet check as an admin, without --passive")
 		return
 	}
 	for name, check := range map[string]func(context.Context) error{"tunnel": c.tunnels, "physical": c.physical, "dhcp": c.dhcp} {
 		if err := check(ctx); err != nil {
-			c.add(skipped, name, "all nodes", err.Error(), "try again")
+			c.add(skipped, name, "all nodes", err.Error(), retry)
 		}
 	}
 }
@@ -38,6 +40,7 @@ func (c *checker) run(ctx context.Context, x tap.Experiment) (tap.Seen, error) {
 	if len(x.Probes) == 0 {
 		return nil, nil
 	}
+	x.SwitchName = c.name
 	return c.Taps.Run(ctx, x)
 }
 

@@ -106,10 +106,10 @@ func (c *checker) learningBridges() {
 	}
 	report := func(list []string, why, remedy string) {
 		if len(list) > 0 {
-			c.add(warning, "learning", some(list), "a learning bridge delivers by learned MACs and floods, which isolates VMs less than explicit output; it is one because "+why, remedy)
+			c.add(warning, "learning", some(list), "a learning bridge delivers by learned MACs and floods, which isolates VMs less than explicit output; it learns because "+why, remedy)
 		}
 	}
-	report(unknown, "kvnet doesn't know its interfaces", "start the servers with --manage-bridges, and let them reach the OVSDB of the hosts")
+	report(unknown, "kvnet does not know its interfaces", "start the servers with --manage-bridges, and let them reach the OVSDB of the hosts")
 	report(unguarded, "port security is off", "start all servers with --guard=true")
 	report(handMade, "its node has no phyIntfs, so an interface that names no VM may be an uplink", "name the uplinks in the node's phyIntfs")
 }

@@ -37,7 +37,7 @@ func TestWeakPoliciesAreFound(t *testing.T) {
 	} {
 		c := checkerOf(t, &policy, portIn("n", 1, ""))
 		c.policy()
-		expect(t, c.list, want...)
+		expect(t, c.rootCauses(), want...)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestUnboundPortsAreSummarised(t *testing.T) {
 	}
 	c := checkerOf(t, objects...)
 	c.bindings()
-	expect(t, c.list, "warning binding: can forge: 02:00:00:00:00:02 (VM vm2)", "warning binding: (VM vm13) and 2 more", "warning binding: VLAN tag: 02:00:00:00:00:03 (VM vm3) on w1")
+	expect(t, c.rootCauses(), "warning binding: can forge: 02:00:00:00:00:02 (VM vm2)", "warning binding: (VM vm13) and 2 more", "warning binding: VLAN tag: 02:00:00:00:00:03 (VM vm3) on w1")
 }
 
 func TestLearningBridgesAreFoundWithTheirReason(t *testing.T) {
@@ -73,7 +73,7 @@ func TestLearningBridgesAreFoundWithTheirReason(t *testing.T) {
 		c := checkerOf(t, &model.Policy{Guard: x.guard}, worker(x.uplinks...),
 			&model.NodeStatus{Hostname: "w1", Life: 1, InterfacesKnown: x.known, Unbound: []model.UnboundInterface{{Name: "eth1", Bridge: "br-int"}}})
 		c.learningBridges()
-		expect(t, c.list, x.want...)
+		expect(t, c.rootCauses(), x.want...)
 	}
 }
 

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -31,6 +32,9 @@ const (
 	longest    = 9216
 )
 
+// maxMesh is the largest number of nodes that all probe each other. A short ring cannot tell two faults apart.
+const maxMesh = 6
+
 // usualMTUs are tried too, so that a finding can say what fits.
 var usualMTUs = []int{1280, 1350, 1400, 1450, 1500}
 
@@ -42,7 +46,7 @@ type crossing struct {
 }
 
 // tunnels sends packets through each type of tunnel that is in use: a short one, and one with the MTU
-// of each network. The nodes form a ring, so the work grows with their number and not with its square.
+// of each network. More than maxMesh nodes form a ring, so the work grows with their number and not with its square.
 func (c *checker) tunnels(ctx context.Context) error {
 	crossings := c.crossings()
 	x := tap.Experiment{Wait: crossingWait, Enough: allSeen}
@@ -58,34 +62,82 @@ func (c *checker) tunnels(ctx context.Context) error {
 		return err
 	}
 	var working []crossing
-	tooLong, open := map[crossing][]string{}, false
-	for i, way := range crossings { // the shortest packet of each way comes first
-		switch arrived := len(seen[i]) > 0; {
-		case way.length == shortest:
-			if open = arrived; !open {
-				c.add(problem, "tunnel", way.String(), fmt.Sprintf("no %s packet arrives at %s", way.kind, way.to.DataIP),
-					"look at dataIp of both nodes, at the route between them, and whether firewalls allow "+c.outer(way.kind))
-			} else {
-				working = append(working, way)
+	results, open := map[probeType]map[path]bool{}, false
+	for i, x := range crossings { // the shortest packet of each path comes first
+		arrived, t := len(seen[i]) > 0, probeType{x.kind, x.length}
+		if x.length == shortest {
+			if open = arrived; open {
+				working = append(working, x)
 			}
-		case open && !arrived:
-			size := crossing{kind: way.kind, length: way.length}
-			tooLong[size] = append(tooLong[size], way.String())
+		} else if !open {
+			continue
+		}
+		if results[t] == nil {
+			results[t] = map[path]bool{}
+		}
+		results[t][path{x.from.Hostname, x.to.Hostname}] = arrived
+	}
+	networks := map[probeType][]string{}
+	for n := range c.DB.Networks() {
+		for _, t := range []probeType{{n.Type, shortest}, {n.Type, probeLength(n)}} {
+			networks[t] = append(networks[t], n.ID)
 		}
 	}
-	for n := range c.DB.Networks() {
-		if ways := tooLong[crossing{kind: n.Type, length: probeLength(n)}]; len(ways) > 0 {
-			overhead, fits := tunnelKinds[n.Type].overhead, shortest
+	c.blockedTunnels(results, networks)
+	c.narrowTunnels(results, networks)
+	return c.tunnelSources(ctx, working)
+}
+
+// probeType is a tunnel type and a packet length.
+type probeType struct {
+	kind   model.NetworkType
+	length int
+}
+
+// blockedTunnels reports where even the shortest packets are lost.
+func (c *checker) blockedTunnels(results map[probeType]map[path]bool, networks map[probeType][]string) {
+	losses := map[location]loss{}
+	for kind := range tunnelKinds {
+		t := probeType{kind, shortest}
+		for at, paths := range locate(results[t]) {
+			losses[at] = losses[at].with(paths, fmt.Sprintf("%s (%s)", kind, c.outer(kind)), networks[t]...)
+		}
+	}
+	for at, l := range losses {
+		f := c.addLoss("tunnel", at, l, fmt.Sprintf("%s is blocked %s", some(sortedSet(l.packets)), l.where()),
+			"allow it in the firewalls (nft list ruleset), and check the nodes' dataIp and the links and routes between them")
+		for _, node := range at.nodes(l.paths) {
+			f.establishes(faultTunnels.on(node)).causedBy(faultTunnelSource.on(node))
+		}
+	}
+}
+
+// narrowTunnels reports where packets of a network's MTU are lost.
+func (c *checker) narrowTunnels(results map[probeType]map[path]bool, networks map[probeType][]string) {
+	losses, needed, fitting := map[location]loss{}, map[location]int{}, map[location]int{}
+	for t, ids := range networks {
+		if t.length == shortest {
+			continue
+		}
+		for at, paths := range locate(results[t]) {
+			fits := shortest
 			for _, mtu := range usualMTUs {
-				if mtu < probeLength(n) && tooLong[crossing{kind: n.Type, length: mtu}] == nil {
+				if mtu < t.length && !slices.ContainsFunc(paths, func(p path) bool { return !results[probeType{t.kind, mtu}][p] }) {
 					fits = mtu
 				}
 			}
-			c.add(problem, "mtu", "network "+n.ID, fmt.Sprintf("packets of its mtu %d don't fit through the tunnel %s; %d bytes do", n.MTU, some(ways), fits),
-				fmt.Sprintf("give the interfaces with the nodes' dataIp, and all between them, an MTU of %d; or make the network's mtu %d less than theirs", int(n.MTU)+overhead, overhead))
+			losses[at] = losses[at].with(paths, fmt.Sprint(t.length), ids...)
+			needed[at], fitting[at] = max(needed[at], t.length+tunnelKinds[t.kind].overhead), min(cmp.Or(fitting[at], fits), fits)
 		}
 	}
-	return c.tunnelSources(ctx, working)
+	for at, l := range losses {
+		f := c.addLoss("mtu", at, l,
+			fmt.Sprintf("the underlay MTU is too small: packets of %s bytes are lost in the tunnels %s; %d bytes pass", some(sortedSet(l.packets)), l.where(), fitting[at]),
+			fmt.Sprintf("ip link set INTERFACE mtu %d, for the interfaces with the nodes' dataIp and all links between them; or lower the networks' mtu", needed[at]))
+		for _, node := range at.nodes(l.paths) {
+			f.causedBy(faultMTU.on(node))
+		}
+	}
 }
 
 // tunnelProbe returns a test packet for a MAC, and the tap that sees it arrive.
@@ -131,22 +183,14 @@ func (c *checker) tunnelSources(ctx context.Context, ways []crossing) error {
 	}
 	for i, ok := range accepted(seen) {
 		if way := ways[i]; !ok {
-			c.add(problem, "tunnel", way.String(),
-				fmt.Sprintf("%s packets arrive from neither the dataIp %s nor the managementIp of %s, so they are dropped", way.kind, way.from.DataIP, way.from.Hostname),
-				on(way.from.Hostname, "ip route get %s; make its source address the node's dataIp, and let no NAT change it", way.to.DataIP))
+			node := way.from.Hostname
+			c.addFor(problem, "tunnel", nodeRef(node),
+				fmt.Sprintf("its tunnel packets come from neither its dataIp %s nor its managementIp, so other nodes drop them", way.from.DataIP),
+				on(node, "ip route get PEER; make the source address the node's dataIp, and exempt it from NAT")).
+				establishes(faultTunnelSource.on(node), faultTunnels.on(node)).affects("the tunnel to " + way.to.Hostname)
 		}
 	}
 	return nil
-}
-
-func (x crossing) String() string { return "from " + x.from.Hostname + " to " + x.to.Hostname }
-
-func some(list []string) string {
-	const most = 4
-	if len(list) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
-	}
-	return strings.Join(list, ", ")
 }
 
 func probeLength(n *model.Network) int { return min(max(int(n.MTU), shortest), longest) }
@@ -171,10 +215,14 @@ func (c *checker) crossings() (out []crossing) {
 		ring := slices.DeleteFunc(slices.Collect(c.DB.Nodes()), func(n *model.Node) bool {
 			return !n.DataIP.Is4() || !c.controls(n.TunnelDPID()) || c.tunnelPort(n, kind) == nil
 		})
+		peers := 1
+		if len(ring) <= maxMesh {
+			peers = len(ring) - 1
+		}
 		for i, from := range ring {
-			for _, length := range list {
-				if to := ring[(i+1)%len(ring)]; to != from {
-					out = append(out, crossing{kind, from, to, length})
+			for step := range peers {
+				for _, length := range list {
+					out = append(out, crossing{kind, from, ring[(i+step+1)%len(ring)], length})
 				}
 			}
 		}

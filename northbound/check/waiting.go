@@ -1,53 +1,38 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
+	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/internal/quote"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
 )
 
-// allWaiting reports what rules wait for. Those that wait for a lost switch are summarised: nothing is wrong
-// with their objects, which may have moved to another gateway. So are ports that wait for the same thing.
+// allWaiting reports each thing that rules wait for once. It is a problem if a whole router, load balancer
+// or floating IP waits for it.
 func (c *checker) allWaiting(list []reconcile.OwnerProblem) {
-	bySwitch := map[model.Ref]int{}
-	vmsByProblem := map[model.Problem][]string{}
-	var withoutWorker []string
+	byCause := map[model.Problem]*finding{}
 	for _, w := range list {
-		p := *w.Problem
-		switch port := c.portOf(w.Owner); {
-		case p.Code == model.CodeSwitchOffline:
-			bySwitch[p.Cause]++
-		case port == nil:
-			c.waiting(w.Owner, w.Problem)
-		default:
-			if p.Code == model.CodeNoWorker && p.Cause == model.RefOf(port) {
-				withoutWorker = append(withoutWorker, vmOf(port))
-			} else {
-				vmsByProblem[p] = append(vmsByProblem[p], vmOf(port))
-			}
+		p, cause := w.Problem, *w.Problem
+		cause.Object, cause.Part = model.Ref{}, ""
+		if byCause[cause] == nil {
+			byCause[cause] = c.awaited(p)
 		}
-	}
-	for sw, owners := range bySwitch {
-		d, _ := model.DeviceID(sw.Key).DPID()
-		c.add(warning, "waiting", c.name(d), fmt.Sprintf("changes to its rules wait until it is connected again (owners: %d)", owners),
-			"reconnect the switch; kvnet then updates it by itself")
-	}
-	summarise := func(vms []string, found string, p *model.Problem) {
-		vms = slices.Compact(slices.Sorted(slices.Values(vms)))
-		c.add(warning, "waiting", ports(len(vms)), found+": "+some(vms), remedyOf(p))
-	}
-	for _, p := range slices.SortedFunc(maps.Keys(vmsByProblem), func(a, b model.Problem) int { return cmp.Compare(a.Message, b.Message) }) {
-		summarise(vmsByProblem[p], "waiting for "+p.Message, &p)
-	}
-	if len(withoutWorker) > 0 {
-		summarise(withoutWorker, "no traffic until kvnet knows the VM's worker", &model.Problem{Code: model.CodeNoWorker})
+		switch f, port := byCause[cause], c.portOf(w.Owner); {
+		case p.Code == model.CodeSwitchOffline: // the object may have moved to another gateway
+		case port != nil:
+			f.affects(vmName(port))
+		case p.Object.Kind == "":
+		case p.Part != "":
+			f.affects(p.Part + " of " + p.Object.String())
+		default:
+			f.affects(p.Object.String()).establishes(fault{kind: faultNotReady, object: p.Object}).Severity = problem
+		}
 	}
 }
 
@@ -64,40 +49,74 @@ func (c *checker) portOf(o flow.Owner) *model.Port {
 	return nil
 }
 
-// waiting reports one problem of an owner.
-func (c *checker) waiting(owner flow.Owner, p *model.Problem) {
-	subject, cause := fmt.Sprintf("%s %s", p.Object.Kind, p.Object.Key), p.Message
-	if p.Code == model.CodeNoWorker {
-		if port, ok := c.DB.Get(model.KindPort, p.Cause.Key).(*model.Port); ok {
-			cause = "a worker to run port " + vmOf(port)
+// awaited adds a warning about the cause of a problem.
+func (c *checker) awaited(p *model.Problem) *finding {
+	found, field := "waiting for "+p.Message, fault{faultField, p.Cause, p.Field}
+	switch p.Code {
+	case model.CodeNoGateway:
+		return c.add(warning, "gateway", "all routers", "no gateway node is available",
+			"give a worker enableGateway and gatewayBridgeName, or add a node of type GATEWAY; kvnet get gateways must show it as COMPLETE").
+			causedBy(c.gatewayOutages()...)
+	case model.CodeNoNextHop:
+		return c.unresolvedUpstream(p.Cause.Key)
+	case model.CodeNoWorker:
+		f := c.add(warning, "waiting", "unbound ports", "a VM has no traffic until its port is bound to a worker",
+			"nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac")
+		return f.causedBy(fault{kind: faultInterface, object: p.Cause})
+	case model.CodeSwitchOffline, model.CodeNoSwitchPort:
+		d, _ := model.DeviceID(p.Cause.Key).DPID()
+		node, remedy := c.bridges[d].Node, "nothing, if its node or network was deleted; else: kvnet get switches"
+		if node != "" {
+			remedy = inspectHost(node)
 		}
+		return c.add(warning, "waiting", c.name(d), found, remedy).causedBy(faultControl.on(node), faultSetup.on(node))
+	case model.CodeNotFound:
+		if p.Cause.Key != "" {
+			return c.missing(p.Cause)
+		}
+		return c.add(warning, "waiting", "missing "+string(p.Cause.Kind), found,
+			fmt.Sprintf("create it with kvnet apply, or correct the reference to it; kvnet get %s lists those that exist", p.Cause.Kind))
+	case model.CodeIncomplete, model.CodeTaken, model.CodeInvalid:
+		if !p.Code.Waits() {
+			found = p.Message
+		}
+		f := c.addFor(warning, "waiting", p.Cause, found, fmt.Sprintf("correct %s: %s", p.Field, command("edit", p.Cause)))
+		if p.Cause.Kind == model.KindNode { // the checks of nodes and gateways say more
+			return f.causedBy(field)
+		}
+		return f.establishes(field)
+	case model.CodeBlocked:
+		return c.addFor(warning, "waiting", p.Cause, found, command("describe", p.Cause)+" says why").
+			causedBy(fault{kind: faultNotReady, object: p.Cause}, fault{kind: faultOVSDB, object: p.Cause})
 	}
-	switch {
-	case p.Object.Kind == "":
-		c.add(warning, "waiting", string(owner), "it waits for "+cause, remedyOf(p))
-	case p.Part == "":
-		c.add(problem, "waiting", subject, "it waits for "+cause, remedyOf(p))
-	default:
-		c.add(warning, "waiting", subject, p.Part+" waits for "+cause, remedyOf(p))
+	const report = "if it lasts, report it with kvnet support-bundle"
+	if p.Cause.Key == "" {
+		return c.add(warning, "waiting", "rules", found, report)
 	}
+	return c.addFor(warning, "waiting", p.Cause, found, report)
 }
 
-func remedyOf(p *model.Problem) string {
-	switch p.Code {
-	case model.CodeNoNextHop:
-		return "the upstream router doesn't answer ARP: look at peerRouter.ip, at the VLAN of the external network, and at the gateway's cable"
-	case model.CodeNoGateway:
-		return "give a worker enableGateway and gatewayBridgeName, or add a node of type GATEWAY; it has to be COMPLETE: kvnet get gateways"
-	case model.CodeNoWorker:
-		return "nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac"
-	case model.CodeMemberDown:
-		return "look at the VM and its service, or take it out of members"
-	case model.CodeIncomplete:
-		return fmt.Sprintf("set or correct %s of %s", p.Field, p.Cause)
-	case model.CodeTaken:
-		return fmt.Sprintf("change %s of %s", p.Field, p.Cause)
-	case model.CodeBlocked:
-		return fmt.Sprintf("fix %s first", p.Cause)
+// missing adds the warning that an object does not exist, although others refer to it.
+func (c *checker) missing(o model.Ref) *finding {
+	return c.add(warning, "waiting", subjectOf(o), "it does not exist", "create it with kvnet apply, or correct the affected objects with kvnet edit").
+		establishes(fault{kind: faultField, object: o})
+}
+
+// unresolvedUpstream adds the warning that a router does not know the MAC of its upstream router.
+func (c *checker) unresolvedUpstream(router string) *finding {
+	site := handlers.SiteOf(c.DB.View, router)
+	f := c.silentUpstream(warning, site.External, site.PeerIP).causedBy(faultControl.on(site.Hostname), faultSetup.on(site.Hostname))
+	if gateway := c.DB.Node(site.Hostname); gateway != nil {
+		for _, x := range decide.FaultsOn(c.DB, c.DB.Router(router), gateway) {
+			if x.Network != nil && x.Network.ID == site.External {
+				f.causedBy(faultCarrier.onUplinks(site.Hostname, physicalOf(x)...)...).causedBy(faultUplink.onUplinks(site.Hostname, physicalOf(x)...)...)
+			}
+		}
 	}
-	return "write what is missing, or correct the object that names it"
+	return f
+}
+
+// command returns a kvnet command about an object.
+func command(verb string, o model.Ref) string {
+	return fmt.Sprintf("kvnet %s %s %s", verb, o.Kind, quote.Operand(o.Key))
 }

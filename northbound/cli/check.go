@@ -55,6 +55,12 @@ func findingsText(list []api.Finding) string {
 	for _, f := range list {
 		count[f.Severity]++
 		p.line("%s [%s] %s: %s", strings.ToUpper(f.Severity), f.Check, f.Subject, f.Found)
+		if f.Affects != "" {
+			p.line("  Affects: %s", f.Affects)
+		}
+		if f.Action != "" {
+			p.line("  kvnet's action: %s", f.Action)
+		}
 		p.line("  What to do: %s", f.Cure)
 		p.line("")
 	}

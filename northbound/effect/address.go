@@ -15,7 +15,7 @@ var addressFields = map[ipam.Role]string{
 }
 
 // addressConflicts warns of each address of an object that an older object holds in its address space.
-func addressConflicts(db state.Snapshot, o model.Object) (out []string) {
+func addressConflicts(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	_, chosen := chosenIPv6(o)
 	for _, h := range db.AddressesOf(o) {
 		if h.Addr == chosen {
@@ -26,19 +26,21 @@ func addressConflicts(db state.Snapshot, o model.Object) (out []string) {
 			field = "gatewayIp6"
 		}
 		other, holder := oldestRival(db, o, h)
-		switch start := fmt.Sprintf("%s %s is", field, h.Addr); {
+		add := func(format string, args ...any) {
+			out = append(out, warnOf(model.RefOf(o), field, fmt.Sprintf("%s %s is in use by ", field, h.Addr)+fmt.Sprintf(format, args...))...)
+		}
+		switch {
 		case holder == nil:
 		case other.Role == ipam.Node:
-			out = append(out, fmt.Sprintf("%s that of node %s: change it, unless the network is separate from the nodes' own", start, model.Shown(holder.Key())))
+			add("node %s: change it, unless the network is separate from the nodes' own", model.Shown(holder.Key()))
 		case other.Network != h.Network:
-			out = append(out, fmt.Sprintf("%s in use by the older %s %s in network %s, which shares the physical network: "+
+			add("the older %s in network %s, which shares the physical network: "+
 				"both may answer for it; change the address, or set physicalNetwork if the networks are separate",
-				start, holder.Kind(), model.Shown(holder.Key()), model.Shown(other.Network)))
+				model.NameFor(o, holder), model.Shown(other.Network))
 		case h.Role == ipam.Port && other.Role == ipam.Port:
-			out = append(out, fmt.Sprintf("%s that of the older port %s: this port cannot use the address", start, holder.Key()))
+			add("the older %s: this port cannot use the address", model.NameFor(o, holder))
 		default:
-			out = append(out, fmt.Sprintf("%s in use by the older %s %s: both may answer for it; change the address",
-				start, holder.Kind(), model.Shown(holder.Key())))
+			add("the older %s: both may answer for it; change the address", model.NameFor(o, holder))
 		}
 		if len(out) > maxWarnings {
 			break

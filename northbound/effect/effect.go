@@ -16,63 +16,61 @@ const maxWarnings = 8
 // Warnings returns a sentence for each part of an object that has no effect, or that can't be
 // right beside what is stored.
 func Warnings(db state.Snapshot, o model.Object) []string {
-	return bounded(slices.Concat(warnings(db, o), portConflicts(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db))))
+	atWrite := warn(portConflicts(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
+	return messages(bounded(append(warnings(db, o), atWrite...)))
 }
 
 func existsIn(db state.Snapshot) func(model.Kind, string) bool {
 	return func(kind model.Kind, key string) bool { return db.Get(kind, key) != nil }
 }
 
-func warnings(db state.Snapshot, o model.Object) []string {
-	var out []string
+func warnings(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	if w, ok := o.(model.Warner); ok {
-		out = w.Warnings()
+		out = warn(w.Warnings())
 	}
 	switch x := o.(type) {
 	case *model.Network:
-		out = slices.Concat(out, lint.MTU(x), segmentWarnings(db, x), uplinkWarnings(db, withAge(db, x)))
+		out = slices.Concat(out, warn(lint.MTU(x)), warnOf(model.RefOf(x), "segmentId", segmentWarnings(db, x)...), warn(uplinkWarnings(db, withAge(db, x))))
 	case *model.Node:
-		out = slices.Concat(out, unusedUplinks(db, x), networksOnNode(db, x))
+		out = append(out, warn(unusedUplinks(db, x), networksOnNode(db, x))...)
 	case *model.Router:
 		out = append(out, routerWarnings(db, withAge(db, x))...)
 	case *model.Port:
-		out = slices.Concat(out, portWarnings(db, withAge(db, x)), closedToIPv6(db, x))
+		out = slices.Concat(out, portWarnings(db, withAge(db, x)), warn(closedToIPv6(db, x)))
 	case *model.SecurityGroup:
-		out = append(out, groupWarnings(db, x)...)
+		out = append(out, warn(groupWarnings(db, x))...)
 	case *model.LoadBalancer:
-		if n := db.Network(x.NetworkID); n != nil && x.VIP.IsValid() && x.VIP == n.GatewayIP {
-			out = append(out, fmt.Sprintf("vip %s is the gateway of network %s: only one of the two can answer", x.VIP, model.Shown(n.ID)))
-		} else if n != nil && x.VIP.Is4() && n.Prefix().IsValid() && !n.Prefix().Contains(x.VIP) {
-			out = append(out, fmt.Sprintf("vip %s is outside of network %s, %s", x.VIP, model.Shown(n.ID), n.Prefix()))
-		}
-		if why := loadbalancer.WhyNotPreserved(db.View, x); why != "" {
-			out = append(out, "preserveClientAddress has no effect: "+why)
-		}
-		for _, name := range loadbalancer.NoLongerPreserved(db.View, x) {
-			out = append(out, fmt.Sprintf("preserveClientAddress is missing, which turns it off for load balancer %s with the same VIP too", model.Shown(name)))
-		}
+		out = append(out, warn(loadBalancerWarnings(db, x))...)
 	case *model.FloatingIP:
-		out = append(out, floatingIPWarnings(db, withAge(db, x))...)
+		out = append(out, warnOf(model.RefOf(x), "floatingIp", floatingIPWarnings(db, withAge(db, x))...)...)
 	}
-	return slices.Concat(out, addressConflicts(db, o), ipv6Conflict(db, o), lint.UnusableAddresses(o, db.Network), lint.IPv6(o, db.Network))
+	field6, _ := chosenIPv6(o)
+	return slices.Concat(out, addressConflicts(db, o), warnOf(model.RefOf(o), field6, ipv6Conflict(db, o)...),
+		warn(lint.UnusableAddresses(o, db.Network), lint.IPv6(o, db.Network)))
 }
 
-func bounded(out []string) []string {
+func loadBalancerWarnings(db state.Snapshot, lb *model.LoadBalancer) (out []string) {
+	if n := db.Network(lb.NetworkID); n != nil && lb.VIP.IsValid() && lb.VIP == n.GatewayIP {
+		out = append(out, fmt.Sprintf("vip %s is the gateway of network %s: only one of the two can answer", lb.VIP, model.Shown(n.ID)))
+	} else if n != nil && lb.VIP.Is4() && n.Prefix().IsValid() && !n.Prefix().Contains(lb.VIP) {
+		out = append(out, fmt.Sprintf("vip %s is outside of network %s, %s", lb.VIP, model.Shown(n.ID), n.Prefix()))
+	}
+	if why := loadbalancer.WhyNotPreserved(db.View, lb); why != "" {
+		out = append(out, "preserveClientAddress has no effect: "+why)
+	}
+	for _, name := range loadbalancer.NoLongerPreserved(db.View, lb) {
+		out = append(out, fmt.Sprintf("preserveClientAddress is missing, which turns it off for load balancer %s with the same VIP too", model.Shown(name)))
+	}
+	return out
+}
+
+func bounded(out []*model.Problem) []*model.Problem {
 	if more := len(out) - maxWarnings; more > 1 {
-		out = append(out[:maxWarnings], fmt.Sprintf("%d more warnings", more))
+		out = append(out[:maxWarnings], model.Problemf(model.CodeWarning, model.Ref{}, "%d more warnings", more))
 	}
 	return out
 }
 
 // Standing is like Warnings for an object that was written some time ago. The gateway that a router
 // names counts only at the write, and what it lacks is reported by the rules that wait for it.
-func Standing(db state.Snapshot, o model.Object) []string {
-	if n, ok := o.(*model.Node); ok { // its networks have their own warnings
-		return append(n.Warnings(), unusedUplinks(db, n)...)
-	}
-	if r, ok := o.(*model.Router); ok {
-		later := *r
-		later.Gateway, o = "", &later
-	}
-	return bounded(warnings(db, o))
-}
+func Standing(db state.Snapshot, o model.Object) []string { return messages(Problems(db, o)) }

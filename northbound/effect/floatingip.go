@@ -27,7 +27,7 @@ func Unused(db state.Snapshot, f *model.FloatingIP) string {
 	ofVM := f.VMName != nil && *f.VMName != ""
 	if !ofVM && !f.FixedIP.IsValid() {
 		if f.PodName != nil && *f.PodName != "" {
-			return "the floating IP is stored but has no effect: pods have none"
+			return "the floating IP is stored but has no effect: pods cannot have floating IPs"
 		}
 		return "" // it waits for somebody
 	}
@@ -36,13 +36,13 @@ func Unused(db state.Snapshot, f *model.FloatingIP) string {
 	}
 	switch {
 	case f.ShareAddress:
-		return fmt.Sprintf("the floating IP has no effect before a load balancer has the VIP %s: shareAddress forwards to load balancers only", f.FixedIP)
+		return fmt.Sprintf("the floating IP has no effect until a load balancer has the VIP %s: shareAddress forwards to load balancers only", f.FixedIP)
 	case !ofVM:
-		return fmt.Sprintf("the floating IP has no effect before a load balancer has the VIP %s, or vmName names the VM with that address", f.FixedIP)
+		return fmt.Sprintf("the floating IP has no effect until a load balancer has the VIP %s, or vmName names the VM with that address", f.FixedIP)
 	case !f.FixedIP.IsValid():
 		return "the floating IP has no effect without fixedIp, the address of the VM"
 	case db.PortOfFloatingIP(f) == nil:
-		return fmt.Sprintf("the floating IP has no effect before VM %s has a port with address %s behind router %s, as ipAddress or in allowedAddresses", model.Shown(*f.VMName), f.FixedIP, model.Shown(f.RouterName))
+		return fmt.Sprintf("the floating IP has no effect until VM %s has a port with address %s behind router %s, as ipAddress or in allowedAddresses", model.Shown(*f.VMName), f.FixedIP, model.Shown(f.RouterName))
 	}
 	return ""
 }
@@ -62,15 +62,15 @@ func holderWarning(db state.Snapshot, f *model.FloatingIP) string {
 		switch o := db.HolderObject(h).(type) {
 		case *model.Router:
 			if h.Role == ipam.NextHop {
-				return fmt.Sprintf("the floating IP has no effect: %s is the address of the peer router of router %s", h.Addr, model.Shown(o.Name))
+				return fmt.Sprintf("the floating IP has no effect: %s is the address of the upstream router of %s", h.Addr, model.NameFor(f, o))
 			}
 			if !f.SharesWith(o) && handlers.CheckSNATAddress(db.View, o) == nil {
-				return fmt.Sprintf("the floating IP has no effect: %s is the address of router %s%s", h.Addr, model.Shown(o.Name), howToShare(f, o.Name))
+				return fmt.Sprintf("the floating IP has no effect: %s is the address of %s%s", h.Addr, model.NameFor(f, o), howToShare(f, o.Name))
 			}
 		case *model.FloatingIP:
 			if older == "" && o.ID != f.ID && o.Before(f) && !f.SharesWith(o) && (!f.ShareAddress || o.Before(oldestSharer(db, f))) {
-				older = fmt.Sprintf("floatingIp %s is that of the older floating IP %s: this one has no effect while that one is in use%s",
-					h.Addr, model.Shown(o.ID), howToShare(f, o.RouterName))
+				older = fmt.Sprintf("floatingIp %s is in use by the older %s: this one has no effect while that one is in use%s",
+					h.Addr, model.NameFor(f, o), howToShare(f, o.RouterName))
 			}
 		}
 	}

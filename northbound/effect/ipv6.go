@@ -42,7 +42,7 @@ func ipv6Conflict(db state.Snapshot, o model.Object) []string {
 		case other.Role == ipam.Gateway:
 			return []string{fmt.Sprintf("%s %s is the IPv6 gateway of network %s: choose another address", field, h.Addr, model.Shown(other.Network))}
 		case chosen == h.Addr && (theirs != h.Addr || stored == nil || model.Older(holder, stored)):
-			return []string{fmt.Sprintf("%s %s is in use by %s %s: choose another address", field, h.Addr, holder.Kind(), model.Shown(holder.Key()))}
+			return []string{fmt.Sprintf("%s %s is in use by %s: choose another address", field, h.Addr, model.NameFor(o, holder))}
 		}
 	}
 	return nil

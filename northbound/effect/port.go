@@ -42,7 +42,12 @@ func accessWarnings(db state.Snapshot, p *model.Port) (out []string) {
 	default:
 		out = append(out, PortStaysOpen)
 	}
-	out = append(out, lint.MissingGroups(p, existsIn(db))...)
+	return out
+}
+
+// sourceWarnings says where port security does not treat the addresses of a port as they are written.
+func sourceWarnings(db state.Snapshot, p *model.Port) (out []string) {
+	policy := db.Policy()
 	if p.IP.Is6() && policy.Guarded() {
 		out = append(out, fmt.Sprintf("ipAddress %s is not IPv4: the VM gets no DHCP lease, and may send IPv4 only from allowedAddresses", p.IP))
 	}
@@ -53,23 +58,30 @@ func accessWarnings(db state.Snapshot, p *model.Port) (out []string) {
 }
 
 // portWarnings says why a written port can't work as it is written.
-func portWarnings(db state.Snapshot, p *model.Port) []string {
-	out := accessWarnings(db, p)
+func portWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
+	out := warn(accessWarnings(db, p))
+	for _, id := range p.SecurityGroups {
+		if db.SecurityGroup(id) == nil {
+			out = append(out, warnOf(model.Ref{Kind: model.KindSecurityGroup, Key: id}, "", lint.MissingGroup(id))...)
+		}
+	}
+	out = append(out, warn(sourceWarnings(db, p))...)
+	add := func(field, sentence string) { out = append(out, warnOf(model.RefOf(p), field, sentence)...) }
 	n := db.Network(p.NetworkID)
 	if n == nil {
-		out = append(out, lint.MissingNetwork(p))
+		out = append(out, warnOf(model.Ref{Kind: model.KindNetwork, Key: p.NetworkID}, "", lint.MissingNetwork(p))...)
 	}
 	if r := db.RouterByMAC(p.MAC); r != nil {
-		out = append(out, fmt.Sprintf("macAddress %s is that of the older router %s: the port has no effect", p.MAC, model.Shown(r.Name)))
+		add("macAddress", fmt.Sprintf("macAddress %s is in use by the older %s: the port has no effect", p.MAC, model.NameFor(p, r)))
 	}
 	if p.Addressless() && (n == nil || n.ServesDHCP()) {
-		out = append(out, `the port has no ipAddress, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
+		add("", `the port has no ipAddress, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
 	}
 	if w := DeclinedAddress(db.View, p); w != "" {
-		out = append(out, w)
+		add("ipAddress", w)
 	}
 	if n != nil {
-		out = append(append(out, addressWarnings(db, p, n)...), workerWarnings(db, p, n)...)
+		out = append(out, warn(addressWarnings(db, p, n), workerWarnings(db, p, n))...)
 	}
 	return out
 }

@@ -1,26 +1,59 @@
 package effect
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
+	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
 )
 
-// Problems returns the warnings of Standing as values.
+// Problems returns the warnings of Standing as values. Cause and Field say what to correct, where that is known.
 func Problems(db state.Snapshot, o model.Object) (out []*model.Problem) {
-	ref := model.RefOf(o)
-	for _, w := range Standing(db, o) {
-		p := &model.Problem{Code: model.CodeWarning, Object: ref, Cause: ref, Message: w}
-		switch w {
+	switch x := o.(type) {
+	case *model.Node: // its networks have their own warnings
+		out = warn(x.Warnings(), unusedUplinks(db, x))
+	case *model.Router:
+		later := *x
+		later.Gateway = ""
+		out = bounded(warnings(db, &later))
+	default:
+		out = bounded(warnings(db, o))
+	}
+	for _, p := range out {
+		p.Object = model.RefOf(o)
+		p.Cause = cmp.Or(p.Cause, p.Object)
+		switch p.Message {
 		case PortStaysOpen:
 			p.Code, p.Field = model.CodePortOpen, "securityGroups"
 		case PortOnAnyWorker:
 			p.Code, p.Field = model.CodePortUnbound, "deviceId"
 		}
-		out = append(out, p)
+	}
+	return out
+}
+
+// warn turns sentences about an object into warnings.
+func warn(sentences ...[]string) []*model.Problem {
+	return warnOf(model.Ref{}, "", slices.Concat(sentences...)...)
+}
+
+// warnOf is warn with a known cause. Without a field, the cause is missing or unreachable.
+func warnOf(cause model.Ref, field string, sentences ...string) (out []*model.Problem) {
+	for _, s := range sentences {
+		out = append(out, &model.Problem{Code: model.CodeWarning, Cause: cause, Field: field, Message: s})
+	}
+	return out
+}
+
+func messages(problems []*model.Problem) (out []string) {
+	for _, p := range problems {
+		out = append(out, p.Message)
 	}
 	return out
 }
@@ -35,16 +68,27 @@ func Individual(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	return out
 }
 
-// DownMembers returns a problem for each member of a load balancer that fails its health check.
+// DownMembers returns a problem for each member of a load balancer that fails its health check, with its port as
+// the cause. A member's IPv6 address is reported only if its IPv4 address is not.
 func DownMembers(db state.Snapshot, lb *model.LoadBalancer) (out []*model.Problem) {
-	for _, ip := range lb.Members {
-		if h := db.LoadBalancerStatus(lb.Name).HealthOf(ip); h.State == model.MemberDown {
-			message := fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason)
-			if lb.HealthCheck != nil && lb.HealthCheck.Type != model.CheckPing {
-				message += fmt.Sprintf(" (health check of TCP port %d)", *lb.Checks().Port)
-			}
-			out = append(out, &model.Problem{Code: model.CodeMemberDown, Object: model.RefOf(lb), Part: ip.String(), Message: message})
+	status := db.LoadBalancerStatus(lb.Name)
+	for _, listed := range lb.Members {
+		ip := listed
+		if lb.VIP6.IsValid() && status.HealthOf(ip).State != model.MemberDown {
+			ip = db.In(model.IPv6).MemberAddress(lb.NetworkID, listed)
 		}
+		h := status.HealthOf(ip)
+		if h.State != model.MemberDown {
+			continue
+		}
+		p := &model.Problem{Code: model.CodeMemberDown, Object: model.RefOf(lb), Part: ip.String(), Message: fmt.Sprintf("member %s is DOWN: %s", ip, h.Reason)}
+		if lb.HealthCheck != nil && lb.HealthCheck.Type != model.CheckPing {
+			p.Message += fmt.Sprintf(" (health check of TCP port %d)", *lb.Checks().Port)
+		}
+		if port := db.In(model.FamilyOf(listed)).HolderOfAddress(lb.NetworkID, listed); port != nil {
+			p.Cause = model.RefOf(port)
+		}
+		out = append(out, p)
 	}
 	return out
 }
@@ -61,4 +105,35 @@ func Waits(problems []reconcile.OwnerProblem) (out []reconcile.OwnerProblem) {
 		}
 	}
 	return out
+}
+
+// Causes is Waits with named switches, and with causes in the place of their symptoms.
+func Causes(db state.Snapshot, problems []reconcile.OwnerProblem) (out []reconcile.OwnerProblem) {
+	waits := Waits(NameSwitches(db, problems))
+	explained := map[model.Ref]bool{}
+	for _, w := range waits {
+		if w.Problem.Part == "" && w.Problem.Code != model.CodeBlocked {
+			explained[w.Problem.Object] = true
+		}
+	}
+	seen := map[flow.Owner][]model.Problem{}
+	for _, w := range waits {
+		p := *w.Problem
+		if p.Code == model.CodeNoNextHop {
+			if missing := cannotSendARP(handlers.SiteOf(db.View, p.Cause.Key)); missing != nil {
+				p.Code, p.Cause, p.Field, p.Message = missing.Code, missing.Cause, missing.Field, missing.Message
+			}
+		}
+		if p.Code == model.CodeBlocked && p.Cause == p.Object && explained[p.Object] || slices.Contains(seen[w.Owner], p) {
+			continue
+		}
+		seen[w.Owner] = append(seen[w.Owner], p)
+		out = append(out, reconcile.OwnerProblem{Owner: w.Owner, Problem: &p})
+	}
+	return out
+}
+
+// cannotSendARP says why a router cannot even ask for the MAC of its upstream router, or returns nil.
+func cannotSendARP(s handlers.Site) *model.Problem {
+	return cmp.Or(s.Check(handlers.RequireGateway, handlers.RequireExternal, handlers.RequireExternalTag, handlers.RequirePatch, handlers.RequireSNATIP)...)
 }

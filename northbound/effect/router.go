@@ -31,27 +31,31 @@ func segmentWarnings(db state.Snapshot, n *model.Network) []string {
 		return nil
 	}
 	if first := db.NetworkBySegment(segment); first != nil && first.ID != n.ID {
-		return []string{fmt.Sprintf("the network has no effect as long as the older network %s has segmentId %d, too", model.Shown(first.ID), segment)}
+		return []string{fmt.Sprintf("the network has no effect as long as the older %s has segmentId %d, too", model.NameFor(n, first), segment)}
 	}
 	return nil
 }
 
 // routerWarnings says what of a written router can't be as it is written.
-func routerWarnings(db state.Snapshot, r *model.Router) (out []string) {
-	out = slices.Concat(macWarnings(db, r), externalAddressWarnings(db, r), gatewayUplinkWarnings(db, r), decide.RouteWarnings(db.View, r),
-		decide.RouteExternalWarnings(db.View, r))
+func routerWarnings(db state.Snapshot, r *model.Router) []*model.Problem {
+	ref, gateway := model.RefOf(r), model.Ref{Kind: model.KindNode}
+	if st := db.RouterStatus(r.Name); st != nil {
+		gateway.Key = st.Gateway
+	}
+	out := slices.Concat(warnOf(ref, "mac", macWarnings(db, r)...), warnOf(ref, "external.ip", externalAddressWarnings(db, r)...),
+		warnOf(gateway, "phyIntfs", gatewayUplinkWarnings(db, r)...), warn(decide.RouteWarnings(db.View, r), decide.RouteExternalWarnings(db.View, r)))
 	if w := deafGateway(db, r.Name); w != "" {
-		out = append(out, w)
+		out = append(out, warnOf(gateway, "", w)...)
 	}
 	if r.Gateway != "" {
 		if why := unfit(db, r); why != "" {
-			out = append(out, fmt.Sprintf("gateway %s has no effect: %s", model.Shown(r.Gateway), why))
+			out = append(out, warnOf(ref, "gateway", fmt.Sprintf("gateway %s has no effect: %s", model.Shown(r.Gateway), why))...)
 		}
 	}
 	for _, id := range r.Internal {
 		for other := range db.RoutersByInternal(id) {
 			if other.Name != r.Name {
-				out = append(out, lint.SharedNetwork(id, other.Name))
+				out = append(out, warnOf(ref, "internal", lint.SharedNetwork(id, other.Name))...)
 				break
 			}
 		}
@@ -70,7 +74,7 @@ func macWarnings(db state.Snapshot, r *model.Router) []string {
 	if used.IsZero() {
 		result = fmt.Sprintf("this router has no effect, because its substitute %s is taken too", r.SubstituteMAC())
 	}
-	return []string{fmt.Sprintf("mac %s is that of the older %s %s: %s", r.MAC, holder.Kind(), model.Shown(holder.Key()), result)}
+	return []string{fmt.Sprintf("mac %s is in use by the older %s: %s", r.MAC, model.NameFor(r, holder), result)}
 }
 
 // externalAddressWarnings says that an older router or floating IP has a router's external address, or
@@ -88,7 +92,7 @@ func externalAddressWarnings(db state.Snapshot, r *model.Router) (out []string) 
 			continue // the floating IP came later, and has the warning
 		}
 		if own := db.Router(f.RouterName); own != nil && own.External != nil && own.External.NetworkID == r.External.NetworkID && !f.SharesWith(r) {
-			out = append(out, fmt.Sprintf("external.ip %s is also the address of floating IP %s of router %s, which so has no effect",
+			out = append(out, fmt.Sprintf("external.ip %s is also the address of floating IP %s of router %s, which therefore has no effect",
 				r.SNATIP(), model.Shown(f.ID), model.Shown(f.RouterName)))
 		}
 	}
@@ -130,5 +134,5 @@ func deafGateway(db state.Snapshot, router string) string {
 	if n == nil || db.Switch(n.GatewayDPID()) == nil || decide.Heard(db, n) {
 		return ""
 	}
-	return fmt.Sprintf("the change waits for gateway %q, which is not connected; writing another gateway moves the router", model.Shown(n.Hostname))
+	return fmt.Sprintf("the change waits for gateway %q, which is not connected; to move the router, set its gateway field", model.Shown(n.Hostname))
 }

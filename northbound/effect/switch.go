@@ -2,9 +2,14 @@ package effect
 
 import (
 	"cmp"
+	"slices"
+	"sync"
 
+	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/reconcile"
 )
 
 // Uncontrolled says why the leader's rules don't reach a switch; empty: they do. A nil switch has
@@ -14,7 +19,7 @@ func Uncontrolled(sw *model.Switch) string {
 	case sw == nil || !sw.Connected:
 		return "the switch is not connected"
 	case sw.Silent:
-		return "the switch is silent"
+		return "the switch does not respond"
 	case sw.Foreign || sw.Role != model.RoleMaster:
 		return cmp.Or(sw.LastError, "the switch has another master")
 	}
@@ -24,4 +29,36 @@ func Uncontrolled(sw *model.Switch) string {
 // Learned reports whether a switch writes rules into a table by itself.
 func Learned(table uint8) bool {
 	return table == flow.TableGwAffinity || table == flow.TableGwLearned || table == flow.TableLearned || table == flow.TableMigrated || table == flow.TableDrops
+}
+
+// SwitchName names a switch by bridge and node, or by its address if it belongs to no node.
+func SwitchName(db state.Snapshot, bridges map[model.DPID]handlers.Bridge, d model.DPID) string {
+	if b, ok := bridges[d]; ok {
+		return b.String()
+	}
+	if sw := db.Switch(d); sw != nil && sw.Address != "" {
+		return "the switch at " + sw.Address
+	}
+	return "a removed bridge"
+}
+
+// NameSwitches rewrites the reconciler's problems about switches, which it knows only by datapath id.
+func NameSwitches(db state.Snapshot, problems []reconcile.OwnerProblem) []reconcile.OwnerProblem {
+	bridges := sync.OnceValue(func() map[model.DPID]handlers.Bridge { return handlers.Bridges(db.View) })
+	out := slices.Clone(problems)
+	for i, w := range out {
+		if w.Problem.Cause.Kind != model.KindSwitch {
+			continue
+		}
+		p := *w.Problem
+		d, _ := model.DeviceID(p.Cause.Key).DPID()
+		switch name := SwitchName(db, bridges(), d); p.Code {
+		case model.CodeSwitchOffline:
+			p.Message = name + " to reconnect"
+		case model.CodeNoSwitchPort:
+			p.Message = "port " + p.Field + " on " + name
+		}
+		out[i].Problem = &p
+	}
+	return out
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -124,7 +125,7 @@ func (r *reporter) reportNodes(track func(*object) *reported) {
 		if s.Reason == "" {
 			continue
 		}
-		faults := []string{s.Reason}
+		faults := []string{s.Reason + failovers(db, s.Hostname)}
 		if h := db.Host(s.Hostname); h != nil && !s.Unsupported {
 			// The reason has only the first cause, or else too many for one event.
 			faults = append(faults, h.Agent.Problems...)
@@ -137,6 +138,21 @@ func (r *reporter) reportNodes(track func(*object) *reported) {
 			r.remind(o, reason, track(o), faults...)
 		}
 	}
+}
+
+// failovers ends an event about a node with where its routers went. It does not name them, because the events
+// of nodes are in the namespace default, which may be a team's.
+func failovers(db state.Snapshot, node string) string {
+	targets := map[string]bool{}
+	for r := range db.Routers() {
+		if st := db.RouterStatus(r.Name); st != nil && st.FailedGateway == node && st.Gateway != "" {
+			targets[st.Gateway] = true
+		}
+	}
+	if len(targets) == 0 {
+		return ""
+	}
+	return "; its routers moved to " + strings.Join(slices.Sorted(maps.Keys(targets)), ", ")
 }
 
 func (r *reporter) queueStatuses(track func(*object) *reported) {

@@ -46,7 +46,7 @@ func TestObjectsSayHowTheyFare(t *testing.T) {
 	s.untilReady(routers, "a", "False Waiting waits for a gateway")
 	s.untilReady(loadBalancers, "web", "True Ready member 10.10.0.31 waits for its worker")
 	s.untilReady(floatingIPs, "f", "True Ready")
-	s.untilReady(floatingIPs, "g", "False NoEffect the floating IP has no effect before a load balancer has the VIP 10.10.0.7, or vmName names the VM with that address")
+	s.untilReady(floatingIPs, "g", "False NoEffect the floating IP has no effect until a load balancer has the VIP 10.10.0.7, or vmName names the VM with that address")
 	s.untilReady(securityGroupRules, "r", "False Waiting waits for security group sg")
 
 	lacks.Store(new([]Lack))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"kvnet/model/state"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/reconcile"
@@ -25,7 +26,7 @@ func (a adopter) Adopt(ctx context.Context, r rest.AdoptRequest) (out rest.Adopt
 	if r.Kvnet {
 		out, err = a.adoptSwitches(ctx, l, r)
 		if err == nil {
-			out.Waiting = waiting(l, r)
+			out.Waiting = waiting(a.s.db.Snapshot(), l, r)
 		}
 		return out, err
 	}
@@ -39,7 +40,7 @@ func (a adopter) Adopt(ctx context.Context, r rest.AdoptRequest) (out rest.Adopt
 	for _, v := range views {
 		out.Switches = append(out.Switches, adoptView(v))
 	}
-	out.Waiting, out.Warnings = waiting(l, r), effect.OfAdoption(a.s.db.Snapshot())
+	out.Waiting, out.Warnings = waiting(a.s.db.Snapshot(), l, r), effect.OfAdoption(a.s.db.Snapshot())
 	return out, nil
 }
 
@@ -56,9 +57,9 @@ func adoptView(v reconcile.AdoptView) rest.AdoptView {
 }
 
 // waiting lists whose rules are not whole yet.
-func waiting(l *leading, r rest.AdoptRequest) (out []rest.WaitingView) {
-	for _, w := range l.engine.Waiting(reconcile.Filter{Switch: r.Switch}) {
-		out = append(out, rest.WaitingView{Owner: string(w.Owner), For: w.For})
+func waiting(db state.Snapshot, l *leading, r rest.AdoptRequest) (out []rest.WaitingView) {
+	for _, w := range effect.NameSwitches(db, l.engine.Problems(reconcile.Filter{Switch: r.Switch})) {
+		out = append(out, rest.WaitingView{Owner: string(w.Owner), For: w.Problem.Message})
 	}
 	return out
 }

@@ -44,7 +44,7 @@ func (d diagnoser) RulesOf(kind model.Kind, key string) (rest.FlowsReport, error
 		return flowsReport(rules, effect.Waits(problems)), nil
 	}
 	f := reconcile.Filter{Picks: all.OwnersOf(kind, key), WithoutRemovals: true}
-	return flowsReport(l.engine.Rules(f), effect.Waits(l.engine.Problems(f))), nil
+	return flowsReport(l.engine.Rules(f), effect.Causes(d.s.db.Snapshot(), l.engine.Problems(f))), nil
 }
 
 func (d diagnoser) traffic(ctx context.Context, objects []model.Object) ([]api.Traffic, error) {
@@ -68,14 +68,16 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 	l, err := d.leader()
 	if err != nil {
 		return append(out, api.Finding{Severity: api.SeverityProblem, Check: "cluster", Subject: "server " + d.s.c.Name,
-			Found: "nodes and objects are not checked: " + err.Error(), Cure: "most of the servers have to run and reach each other; see docs/cluster.md"})
+			Found: "nodes and objects are not checked: " + err.Error(), Cure: "start a majority of the servers and let them reach each other: kvnet cluster members"})
 	}
 	k := l.kubernetes.Report()
 	if !k.Connected && (k.Server != "" || d.s.c.Kubeconfig != "") {
-		out = append(out, api.Finding{Severity: api.SeverityProblem, Check: "kubernetes", Subject: "the API server", Found: k.Reason, Cure: "see docs/kubernetes.md; nothing is deleted meanwhile"})
+		out = append(out, api.Finding{Severity: api.SeverityProblem, Check: "kubernetes", Subject: "the API server", Found: k.Reason,
+			Affects: "changes to Kubernetes objects", Action: "it keeps all objects and retries",
+			Cure: "check the API server with kubectl get --raw /readyz, and the servers' --kubeconfig or the api-config"})
 	}
 	for _, r := range k.Refused {
-		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: "correct the object with kubectl"})
+		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: "correct the object with kubectl edit"})
 	}
 	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts}
 	if probe {

@@ -7,6 +7,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/effect"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
@@ -29,7 +30,7 @@ func (i inspector) Flows(switchID, owner string) (rest.FlowsReport, error) {
 		}
 		f.Switch = d
 	}
-	return flowsReport(l.engine.Rules(f), l.engine.Problems(f)), nil
+	return flowsReport(l.engine.Rules(f), effect.NameSwitches(i.s.db.Snapshot(), l.engine.Problems(f))), nil
 }
 
 func flowsReport(rules []reconcile.RuleView, problems []reconcile.OwnerProblem) (r rest.FlowsReport) {

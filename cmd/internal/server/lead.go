@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/state"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/flow"
@@ -52,7 +53,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
 		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, ServersBefore: s.node.ServersBefore,
-		Problems: func() []*model.Problem { return problems(engine) }})
+		Problems: func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 
 	s.leading.Store(&leading{t, engine, watcher})
 	defer s.leading.Store(nil)
@@ -74,8 +75,8 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 }
 
 // problems lists what objects wait for. Old rules on a lost switch do not keep an object from working.
-func problems(e *reconcile.Engine) (out []*model.Problem) {
-	for _, w := range effect.Waits(e.Problems(reconcile.Filter{WithoutRemovals: true})) {
+func problems(db state.Snapshot, e *reconcile.Engine) (out []*model.Problem) {
+	for _, w := range effect.Causes(db, e.Problems(reconcile.Filter{WithoutRemovals: true})) {
 		if w.Problem.Object.Kind != "" {
 			out = append(out, w.Problem)
 		}

@@ -22,7 +22,7 @@ func Object(o model.Object, network func(id string) *model.Network, exists func(
 	if n, ok := o.(*model.Network); ok {
 		out = append(out, MTU(n)...)
 	}
-	out = slices.Concat(out, Slips(o, network), UnusableAddresses(o, network))
+	out = slices.Concat(out, Slips(o, network), UnusableAddresses(o, network), IPv6(o, network))
 	if exists == nil {
 		return out
 	}
@@ -82,11 +82,16 @@ func MissingNetwork(p *model.Port) string {
 	return fmt.Sprintf("networkId: there is no network %s yet", model.Shown(p.NetworkID))
 }
 
+// MissingGroup is the warning for a port whose security group does not exist.
+func MissingGroup(id string) string {
+	return fmt.Sprintf("securityGroups: there is no security group %s yet", model.Shown(id))
+}
+
 // MissingGroups warns of the security groups of a port that do not exist.
 func MissingGroups(p *model.Port, exists func(model.Kind, string) bool) (out []string) {
 	for _, id := range p.SecurityGroups {
 		if !exists(model.KindSecurityGroup, id) {
-			out = append(out, fmt.Sprintf("securityGroups: there is no security group %s yet", model.Shown(id)))
+			out = append(out, MissingGroup(id))
 		}
 	}
 	return out

@@ -25,7 +25,7 @@ type Result struct {
 // Ready reports whether the object works, if only in part.
 func (r Result) Ready() bool { return len(r.Blocking) == 0 }
 
-// Of evaluates an object. waits are what its rules wait for, from effect.Waits.
+// Of evaluates an object. waits are what its rules wait for, from effect.Causes.
 func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 	var whole, parts []*model.Problem
 	for _, p := range waits {
@@ -53,11 +53,15 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 	case *model.LoadBalancer:
 		parts = append(parts, idleMembers(db, x)...)
 		if !hasWorkingMember(db, x, parts) {
-			return Result{[]*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a member that can serve")}, parts}
+			return Result{[]*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a healthy member")}, parts}
 		}
 	case *model.Router:
 		if why := routesNothing(db, x); len(why) > 0 {
 			return Result{Blocking: why}
+		}
+		if st := db.RouterStatus(x.Name); st != nil && st.FailedGateway != "" && st.Gateway != "" {
+			failed := model.Ref{Kind: model.KindNode, Key: st.FailedGateway}
+			parts = append(parts, model.Problemf(model.CodeWarning, failed, "gateway %s has failed; the router moved to %s", failed.Key, st.Gateway))
 		}
 	case *model.SecurityGroup: // one that does not hold as written must not look ready
 		return Result{Blocking: warnings}
@@ -74,7 +78,7 @@ func routesNothing(db state.Snapshot, r *model.Router) (problems []*model.Proble
 		problems = append(problems, &model.Problem{Code: model.CodeNoEffect, Cause: model.RefOf(r), Field: "routeExternal", Message: why})
 	}
 	if len(problems) == 0 {
-		problems = append(problems, model.Problemf(model.CodePending, model.RefOf(r), "the routed prefixes of %s", model.RefOf(r)))
+		problems = append(problems, model.Problemf(model.CodePending, model.RefOf(r), "the leader to assign the routed prefixes of %s", model.RefOf(r)))
 	}
 	return problems
 }
@@ -125,7 +129,7 @@ func missingDependencies(db state.Snapshot, o model.Object) (out []*model.Proble
 			}
 		} else if b := loadBalancerBehind(db, x); b != nil {
 			if network(b.NetworkID); !hasWorkingMember(db, b, idleMembers(db, b)) {
-				out = append(out, model.Problemf(model.CodeNoMember, model.RefOf(b), "a member of %s that can serve", model.RefOf(b)))
+				out = append(out, model.Problemf(model.CodeNoMember, model.RefOf(b), "a healthy member of %s", model.RefOf(b)))
 			}
 		}
 	}

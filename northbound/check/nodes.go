@@ -1,0 +1,154 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"kvnet/internal/quote"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/northbound/effect"
+)
+
+// nodes checks the control connections, bridges and uplinks of all nodes.
+func (c *checker) nodes() {
+	uncontrolled := map[string][]model.DPID{}
+	for d, b := range c.bridges {
+		if !c.controls(d) {
+			uncontrolled[b.Node] = append(uncontrolled[b.Node], d)
+		}
+	}
+	for n := range c.DB.Nodes() {
+		switch name := n.Hostname; {
+		case !n.HasRole():
+		case c.unsupported(name):
+			c.outage(name, c.addFor(problem, "node", nodeRef(name), "kvnet cannot serve it: "+c.DB.NodeReason(name),
+				`see "Unsupported hosts" in docs/troubleshooting.md, or: kvnet delete node `+quote.Operand(name)))
+		default:
+			host := cmp.Or(c.DB.Host(name), &model.Host{})
+			slices.Sort(uncontrolled[name])
+			c.disconnected(n, host, uncontrolled[name])
+			c.takenOver(name, uncontrolled[name])
+			c.setup(n, host)
+			c.carriers(n)
+		}
+	}
+}
+
+// outage marks a finding as the reason why kvnet cannot program a node.
+func (c *checker) outage(node string, f *finding) {
+	f.about(nodeRef(node)).establishes(faultControl.on(node)).affects(c.workloadsOn(node)...).handledBy(c.failovers(node)...)
+}
+
+// disconnected reports the bridges of a node that do not respond. OVSDB tells a dead host from a dead switch.
+func (c *checker) disconnected(n *model.Node, host *model.Host, uncontrolled []model.DPID) {
+	var names []string
+	for _, d := range uncontrolled {
+		if !decide.Responds(c.DB, d) {
+			names = append(names, c.bridges[d].Name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	found := "no OpenFlow response from " + some(sortedSet(names))
+	remedy := on(n.Hostname, "ovs-appctl version; if that fails, start Open vSwitch; else let the host reach the controllers that ovs-vsctl show lists")
+	switch {
+	case host.LockedOut, len(host.Faults) > 0: // their findings add the reason
+		remedy = inspectHost(n.Hostname)
+	case host.Reason != "":
+		found = "the host is down or unreachable: " + found
+		remedy = fmt.Sprintf("ping %s, its managementIp; then %s", n.ManagementIP, remedy)
+	case !decide.AnyConnected(c.DB, n, true):
+		found = "ovs-vswitchd is down or cannot reach the servers: " + found
+	}
+	if !host.Managed {
+		remedy += "; the node's integrationBridge and tunnelBridge must be the bridges' datapath ids"
+	}
+	c.outage(n.Hostname, c.addFor(problem, "node", model.RefOf(n), found, remedy).causedBy(faultNoController.on(n.Hostname)))
+}
+
+// takenOver reports the bridges of a node that respond, and have another master.
+func (c *checker) takenOver(node string, uncontrolled []model.DPID) {
+	var names []string
+	var sw *model.Switch
+	for _, d := range uncontrolled {
+		if decide.Responds(c.DB, d) {
+			names, sw = append(names, c.bridges[d].Name), cmp.Or(sw, c.DB.Switch(d))
+		}
+	}
+	if sw == nil {
+		return
+	}
+	reclaim := "kvnet cluster raise-epoch"
+	if sw.Foreign {
+		reclaim = "kvnet adopt --yes --switch " + sw.DPID.String()
+	}
+	c.outage(node, c.add(problem, "switch", some(names)+" of "+node, "another controller has taken it: "+effect.Uncontrolled(sw),
+		on(node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", names[0])+reclaim))
+}
+
+func inspectHost(node string) string {
+	return on(node, "ovs-vsctl show; correct the host, or the node's bridges and phyIntfs: kvnet edit node ") + quote.Operand(node)
+}
+
+// setup reports what keeps kvnet from configuring a node's bridges.
+func (c *checker) setup(n *model.Node, host *model.Host) {
+	name, nodeState := n.Hostname, c.DB.NodeState(n.Hostname)
+	report := func(severity, found, remedy string) *finding {
+		return c.addFor(severity, "node", nodeRef(name), found, remedy).causedBy(faultControl.on(name))
+	}
+	switch unmanaged := "kvnet does not manage its bridges: " + host.Reason; {
+	case host.LockedOut:
+		report(problem, unmanaged, on(name, `ovs-vsctl get open_vswitch . external_ids shows the owner; see "Switch ownership" in docs/cluster.md`)).withEvidence(host.Reason)
+	case host.Reason != "":
+		report(warning, unmanaged, reachOVSDB(n)).withEvidence(host.Reason).establishes(faultOVSDB.on(name))
+	}
+	for _, text := range host.Faults {
+		report(warning, text, inspectHost(name)).withEvidence(text).establishes(faultSetup.on(name))
+	}
+	for _, text := range host.OtherFaults {
+		if !slices.Contains(host.Agent.Problems, text) { // see agentReport
+			report(warning, text, inspectHost(name)).withEvidence(text)
+		}
+	}
+	if nodeState != model.NodeComplete { // this makes its cause a problem
+		found := fmt.Sprintf("it is %s: %s", nodeState, cmp.Or(c.DB.NodeReason(name), "its bridges are not connected"))
+		f := report(problem, found, inspectHost(name)).causedBy(faultSetup.on(name)).establishes(faultNotReady.on(name))
+		for _, p := range n.PhysIntfs {
+			if n.IsGateway() {
+				f.causedBy(faultCarrier.onUplinks(name, p.Network)...)
+			}
+		}
+	}
+}
+
+func reachOVSDB(n *model.Node) string {
+	return on(n.Hostname, "ovs-vsctl get-manager; ovsdb-server must run, and listen at the node's managementIp %s", n.ManagementIP)
+}
+
+// carriers reports the uplinks of a node that are down. That is a warning on a worker where no VM uses them.
+func (c *checker) carriers(n *model.Node) {
+	for _, p := range n.PhysIntfs {
+		if !c.isDown(n, p) {
+			continue
+		}
+		severity, vms := warning, c.vmsBehind(n.Hostname, p.Network)
+		if len(vms) > 0 {
+			severity = problem
+		}
+		c.addFor(severity, "node", model.RefOf(n), fmt.Sprintf("interface %s to physical network %s is down", p.Intf, p.Network),
+			on(n.Hostname, "ip link set %s up; if it has no carrier, check its cable and its port on the physical switch", p.Intf)).
+			establishes(faultCarrier.onUplinks(n.Hostname, p.Network)...).affects(vms...).
+			causedBy(faultSetup.on(n.Hostname)) // an interface that does not exist is down too
+	}
+}
+
+func (c *checker) isDown(n *model.Node, p model.PhysicalIntf) bool {
+	if n.IsGateway() {
+		return decide.Carrier(c.DB.View, n, p) == decide.ConditionFailed
+	}
+	i := c.DB.Interface(n.Hostname, p.Intf)
+	return i != nil && !i.Up
+}
