@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/server"
 	"kvnet/northbound/api"
 )
@@ -47,15 +49,14 @@ var plantedFaults = []plantedFault{
 		s.addObject("router", "lost", body)
 	}},
 	{name: "a wrong VLAN tag", want: `VM provider.: the port has VLAN tag 141, but network provider is VLAN 140`, plant: func(s linkSite, _ string) {
-		s.change("w1", "ovs-vsctl set port tap-provider tag=141", "ovs-vsctl set port tap-provider tag=140")
+		s.must(s.Node("w1").Vsctl(s.ctx, "set", "port", "tap-provider", "tag=141"))
+		s.t.Cleanup(func() { s.must(s.Node("w1").Vsctl(s.ctx, "set", "port", "tap-provider", "tag=140")) })
 	}},
 	{name: "a VM's link down", want: `VM overlay.: its link is down \| 192.168.30.11 of load balancer web`, plant: func(s linkSite, _ string) {
-		s.change("w1", "ip link set tap-overlay down", "ip link set tap-overlay up")
+		s.change(s.Node("w1").NS, "ip link set tap-overlay down", "ip link set tap-overlay up")
 	}},
 	{name: "a dead member", want: `loadbalancer web: member 192.168.30.11 is DOWN`, plant: func(s linkSite, _ string) {
-		guest := s.Lab.Host(overlayNetwork.ID).NS
-		s.must(guest.Command(s.ctx, "sysctl", "-q", "net.ipv4.icmp_echo_ignore_all=1").Run())
-		s.t.Cleanup(func() { s.must(guest.Command(s.ctx, "sysctl", "-q", "net.ipv4.icmp_echo_ignore_all=0").Run()) })
+		s.change(s.Lab.Host(overlayNetwork.ID).NS, "sysctl net.ipv4.icmp_echo_ignore_all=1", "sysctl net.ipv4.icmp_echo_ignore_all=0")
 	}},
 	{name: "a worker's dead uplink", live: true, want: `node w1: interface eth1 to physical network flt is down \| VM provider`,
 		plant: func(s linkSite, _ string) { s.breakLink("w1", lab.SegmentProvider, "down") }},
@@ -75,8 +76,8 @@ var plantedFaults = []plantedFault{
 	{name: "a blocked tunnel port", live: true, want: `node ACTIVE: VXLAN .UDP port 4789. is blocked.*network overlay.*r-overlay moved to STANDBY`,
 		plant: func(s linkSite, active string) { s.block(active, lab.SegmentTunnels, "udp dport 4789") }},
 	{name: "a blocked OpenFlow port", want: `node w2: .*cannot reach the servers: no OpenFlow response from br-int.*br-tun`, plant: func(s linkSite, _ string) {
-		s.change("w2", `nft 'add table inet f; add chain inet f out { type filter hook output priority 0; }; add rule inet f out tcp dport 6653 reject with tcp reset'
-			ovs-appctl -t "$OVS_RUNDIR"/vswitchd.ctl bridge/reconnect`, "nft delete table inet f")
+		s.change(s.Node("w2").NS, "nft 'add table inet f; add chain inet f out { type filter hook output priority 0; }; add rule inet f out tcp dport 6653 drop'",
+			"nft delete table inet f")
 	}},
 	{name: "a gateway's dead switch", short: true, want: `node ACTIVE: ovs-vswitchd is down.*r-overlay moved to STANDBY`, plant: linkSite.killSwitch},
 	{name: "a worker's dead switch", want: `node w1: ovs-vswitchd is down.*VM overlay, VM provider`,
@@ -98,21 +99,20 @@ var plantedFaults = []plantedFault{
 		s.addObject("router", "new", testbed.RouterBody("new", "fa:00:00:00:02:01", testbed.External.ID, "172.16.0.120"))
 	}},
 	{name: "a dead upstream router", want: `network external: upstream router \S+ does not respond to ARP \| router r-overlay, router r-provider`, plant: func(s linkSite, _ string) {
-		upstream := s.Lab.Host(lab.External).NS
-		s.must(upstream.IP(s.ctx, "link", "set", "eth0", "arp", "off"))
-		s.t.Cleanup(func() { s.must(upstream.IP(s.ctx, "link", "set", "eth0", "arp", "on")) })
+		s.change(s.Lab.Host(lab.External).NS, "ip link set eth0 arp off", "ip link set eth0 arp on")
 	}},
 }
 
 func TestEachFaultIsOneProblemThatNamesItsCause(t *testing.T) {
 	t.Parallel()
 	site := newLinkSite(t, 2, 0, overlayVM, providerVM)
+	for _, v := range []routedVM{overlayVM, providerVM} {
+		site.must(site.Node("w1").Vsctl(site.ctx, "set", "interface", "tap-"+v.network.ID, fmt.Sprintf("external_ids:attached-mac=fa:16:3e:00:01:%02x", v.number)))
+	}
 	// These fail with the router, its gateway and the VM, and must not become problems of their own.
 	member := overlayNetwork.Address(11).String()
-	site.Must(site.ctx, http.MethodPut, server.NetworkingPath+"/security-group/open",
-		testbed.GroupBody("open", testbed.Object{"direction": "egress"}, testbed.Object{"direction": "ingress"}))
 	site.Create(site.ctx, "loadbalancer", testbed.Object{"name": "web", "networkId": overlayNetwork.ID, "vip": "192.168.30.100", "members": []string{member},
-		"rules": []testbed.Object{{"protocol": "ICMP"}}, "healthCheck": testbed.Object{"type": "PING"}})
+		"rules": []testbed.Object{{"protocol": "ICMP"}}, "healthCheck": testbed.Object{"type": "PING", "interval": 1, "unhealthyAfter": 2, "healthyAfter": 1}})
 	site.Create(site.ctx, "floating-ip", testbed.Object{"id": "public", "routerName": overlayVM.router, "networkName": testbed.External.ID,
 		"floatingIp": "172.16.0.150", "fixedIp": member, "vmName": overlayNetwork.ID})
 	for _, f := range plantedFaults {
@@ -136,6 +136,7 @@ func (s linkSite) waitProblems(live bool, patterns ...string) {
 		method = http.MethodPost
 	}
 	var report api.Checkup
+	lastMismatch := time.Now()
 	s.Eventually(fmt.Sprintf("the problems %q", patterns), func() error {
 		_, body, err := s.Server.Do(s.ctx, method, "/kvnet/v1/check", nil)
 		if err != nil {
@@ -149,7 +150,11 @@ func (s linkSite) waitProblems(live bool, patterns ...string) {
 		if report.Time.IsZero() || !slices.EqualFunc(problems, patterns, func(f api.Finding, pattern string) bool {
 			return regexp.MustCompile(pattern).MatchString(findingText(f)) && !strings.Contains(findingText(f), "of:0")
 		}) {
+			lastMismatch = time.Now()
 			return fmt.Errorf("it reports %s", body)
+		}
+		if len(patterns) > 0 && !testing.Short() && time.Since(lastMismatch) < longerThanAnyReaction {
+			return fmt.Errorf("symptoms may still follow %s", body)
 		}
 		return nil
 	})
@@ -179,11 +184,12 @@ func (s linkSite) killSwitch(node string) {
 	s.t.Cleanup(func() { s.must(s.Node(node).StartSwitch(s.ctx)) })
 }
 
-// change runs a script on a node, and another when the test ends.
-func (s linkSite) change(node, do, undo string) {
+// change runs a script in a network namespace, and another when the test ends.
+func (s linkSite) change(ns *netns.NS, do, undo string) {
 	run := func(script string) {
-		_, err := s.Node(node).Shell(s.ctx, script)
-		s.must(err)
+		if out, err := ns.Command(s.ctx, "sh", "-ec", script).CombinedOutput(); err != nil {
+			s.t.Fatalf("%s: %v: %s", script, err, out)
+		}
 	}
 	run(do)
 	s.t.Cleanup(func() { run(undo) })
@@ -192,11 +198,6 @@ func (s linkSite) change(node, do, undo string) {
 // block makes the physical switch drop the packets from a node that match an nftables expression.
 func (s linkSite) block(node, segment, match string) {
 	ns, port := s.SegmentPort(node, segment)
-	nft := func(script string) {
-		if out, err := ns.Command(s.ctx, "nft", script).CombinedOutput(); err != nil {
-			s.t.Fatalf("nft %s: %v: %s", script, err, out)
-		}
-	}
-	nft(fmt.Sprintf("add table netdev f; add chain netdev f in { type filter hook ingress device %q priority 0; }; add rule netdev f in %s drop", port, match))
-	s.t.Cleanup(func() { nft("delete table netdev f") })
+	s.change(ns, fmt.Sprintf("nft 'add table netdev f; add chain netdev f in { type filter hook ingress device %q priority 0; }; add rule netdev f in %s drop'", port, match),
+		"nft delete table netdev f")
 }

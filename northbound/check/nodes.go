@@ -138,9 +138,10 @@ func (c *checker) carriers(n *model.Node) {
 		if len(vms) > 0 {
 			severity = problem
 		}
-		c.addFor(severity, "node", model.RefOf(n), fmt.Sprintf("interface %s to physical network %s is down", p.Intf, p.Network),
+		found := fmt.Sprintf("interface %s to physical network %s is down", p.Intf, p.Network)
+		c.addFor(severity, "node", model.RefOf(n), found,
 			on(n.Hostname, "ip link set %s up; if it has no carrier, check its cable and its port on the physical switch", p.Intf)).
-			establishes(faultCarrier.onUplinks(n.Hostname, p.Network)...).affects(vms...).
+			establishes(faultCarrier.onUplinks(n.Hostname, p.Network)...).affects(vms...).withEvidence(found).
 			causedBy(faultSetup.on(n.Hostname)) // an interface that does not exist is down too
 	}
 }

@@ -27,7 +27,8 @@ func (c *checker) policy() {
 	}
 	const closePorts = "give each port a security group, then start all servers with --security-groups=true"
 	if !policy.Enforced() {
-		c.add(warning, "open-ports", "all ports", "security groups are off, so all ports are open: --security-groups is false", closePorts)
+		c.add(warning, "open-ports", "all ports", "security groups are off, so all ports are open: --security-groups is false", closePorts).
+			establishes(fault{faultField, model.Ref{Kind: model.KindPolicy}, "securityGroups"})
 		return
 	}
 	var open []string

@@ -66,7 +66,7 @@ func TestLearningBridgesAreFoundWithTheirReason(t *testing.T) {
 		want         []string
 	}{
 		{true, true, lan, nil},
-		{false, true, lan, []string{"warning learning: doesn't know its interfaces"}},
+		{false, true, lan, []string{"warning learning: does not know its interfaces"}},
 		{true, false, lan, []string{"warning learning: port security is off"}},
 		{true, true, nil, []string{"warning learning: has no phyIntfs"}},
 	} {

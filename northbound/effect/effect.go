@@ -38,7 +38,7 @@ func warnings(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	case *model.Port:
 		out = slices.Concat(out, portWarnings(db, withAge(db, x)), warn(closedToIPv6(db, x)))
 	case *model.SecurityGroup:
-		out = append(out, warn(groupWarnings(db, x))...)
+		out = append(out, groupWarnings(db, x)...)
 	case *model.LoadBalancer:
 		out = append(out, warn(loadBalancerWarnings(db, x))...)
 	case *model.FloatingIP:

@@ -20,29 +20,29 @@ const (
 )
 
 // groupWarnings says why a written security group doesn't hold, or not as it is written.
-func groupWarnings(db state.Snapshot, g *model.SecurityGroup) (out []string) {
-	if !db.Policy().Enforced() {
-		out = append(out, "the security group has no effect: --security-groups is false")
+func groupWarnings(db state.Snapshot, g *model.SecurityGroup) []*model.Problem {
+	return append(ifGroupsOff(db, "the security group has no effect"), warn(lint.MissingRemoteGroups(g, existsIn(db)))...)
+}
+
+func ifGroupsOff(db state.Snapshot, result string) []*model.Problem {
+	if db.Policy().Enforced() {
+		return nil
 	}
-	return append(out, lint.MissingRemoteGroups(g, existsIn(db))...)
+	return warnOf(model.Ref{Kind: model.KindPolicy}, "securityGroups", result+": --security-groups is false")
 }
 
 // accessWarnings says what the security groups of a port mean for its VM, where that may
 // surprise.
-func accessWarnings(db state.Snapshot, p *model.Port) (out []string) {
-	policy := db.Policy()
-	switch {
-	case !policy.Enforced():
-		if len(p.SecurityGroups) > 0 {
-			out = append(out, "securityGroups have no effect: --security-groups is false")
-		}
+func accessWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
+	switch policy := db.Policy(); {
 	case len(p.SecurityGroups) > 0:
+		return ifGroupsOff(db, "securityGroups have no effect")
+	case !policy.Enforced():
+		return nil
 	case policy.Closed():
-		out = append(out, "the port has no security group, so its VM has no traffic but DHCP and ARP")
-	default:
-		out = append(out, PortStaysOpen)
+		return warnOf(model.RefOf(p), "securityGroups", "the port has no security group, so its VM has no traffic but DHCP and ARP")
 	}
-	return out
+	return warnOf(model.RefOf(p), "securityGroups", PortStaysOpen)
 }
 
 // sourceWarnings says where port security does not treat the addresses of a port as they are written.
@@ -59,7 +59,7 @@ func sourceWarnings(db state.Snapshot, p *model.Port) (out []string) {
 
 // portWarnings says why a written port can't work as it is written.
 func portWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
-	out := warn(accessWarnings(db, p))
+	out := accessWarnings(db, p)
 	for _, id := range p.SecurityGroups {
 		if db.SecurityGroup(id) == nil {
 			out = append(out, warnOf(model.Ref{Kind: model.KindSecurityGroup, Key: id}, "", lint.MissingGroup(id))...)

@@ -27,10 +27,10 @@ func TestConflictsNameNoObjectOfAnotherNamespace(t *testing.T) {
 	ip := netip.MustParseAddr
 	for namespace, named := range map[string]bool{"red": false, "blue": true, "": true} {
 		own, other := model.Written{Origin: model.Origin{Namespace: namespace}}, model.Written{Origin: model.Origin{Namespace: "blue"}}
-		external := &model.External{NetworkID: "ext", IP: ip("172.16.0.5")}
+		external := &model.External{NetworkID: "ext", IPText: "172.16.0.5"}
 		r := &model.Router{Written: own, Name: "r", MAC: model.MAC{2, 1}, External: external,
 			Routes: []model.Route{{Destination: netip.MustParsePrefix("10.8.0.0/16"), Nexthop: ip("172.16.0.6")}}}
-		f := &model.FloatingIP{Written: own, ID: "f", RouterName: "r", FloatingIP: external.IP}
+		f := &model.FloatingIP{Written: own, ID: "f", RouterName: "r", FloatingIP: external.IP()}
 		db := storing(t, &model.Network{ID: "ext", CIDR: "172.16.0.0/24"},
 			&model.Router{Written: other, Name: "secret", MAC: r.MAC, External: external},
 			&model.FloatingIP{Written: other, ID: "secret", RouterName: "secret", FloatingIP: ip("172.16.0.6")}, r, f)

@@ -7,6 +7,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/readiness"
 )
 
 func TestEachProblemOfAnAgentIsOneNodeEvent(t *testing.T) {
@@ -40,5 +41,18 @@ func TestEachProblemOfAnAgentIsOneNodeEvent(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("events %q, want %q", got, want)
 		}
+	}
+}
+
+func TestAFailoverShowsInTheNodesEventAndTheRoutersCondition(t *testing.T) {
+	db, r := state.New(), &model.Router{Meta: model.Meta{Created: 1}, Name: "blue/edge", MAC: model.MAC{2}}
+	if err := db.Replace(1, []model.Object{r, &model.RouterStatus{Name: r.Name, Life: 1, Gateway: "gw2", FailedGateway: "gw1"}}); err != nil {
+		t.Fatal(err)
+	}
+	if failed, other := failovers(db.Snapshot(), "gw1"), failovers(db.Snapshot(), "gw2"); failed != "; its routers moved to gw2" || other != "" {
+		t.Errorf("the events end with %q and %q", failed, other)
+	}
+	if reason, message := condition(readiness.Of(db.Snapshot(), r, nil)); reason != reasonReady || message != "gateway gw1 has failed; the router moved to gw2" {
+		t.Errorf("the condition is %s: %s", reason, message)
 	}
 }
