@@ -82,7 +82,7 @@ var plantedFaults = []plantedFault{
 	{name: "a gateway's dead switch", short: true, want: `node ACTIVE: ovs-vswitchd is down.*r-overlay moved to STANDBY`, plant: linkSite.killSwitch},
 	{name: "a worker's dead switch", want: `node w1: ovs-vswitchd is down.*VM overlay, VM provider`,
 		plant: func(s linkSite, _ string) { s.killSwitch("w1") }},
-	{name: "a dead host", live: true, want: `node w2: the host is down or unreachable`, plant: func(s linkSite, _ string) {
+	{name: "a dead host", live: true, want: `node w2: the host or its Open vSwitch is down or unreachable`, plant: func(s linkSite, _ string) {
 		s.killSwitch("w2")
 		s.must(s.Node("w2").KillDatabase())
 		s.t.Cleanup(func() { s.must(s.Node("w2").StartDatabase(s.ctx)) })

@@ -58,12 +58,12 @@ func (c *checker) disconnected(n *model.Node, host *model.Host, uncontrolled []m
 	case host.LockedOut, len(host.Faults) > 0: // their findings add the reason
 		remedy = inspectHost(n.Hostname)
 	case host.Reason != "":
-		found = "the host is down or unreachable: " + found
+		found = "the host or its Open vSwitch is down or unreachable: " + found
 		remedy = fmt.Sprintf("ping %s, its managementIp; then %s", n.ManagementIP, remedy)
 	case !decide.AnyConnected(c.DB, n, true):
 		found = "ovs-vswitchd is down or cannot reach the servers: " + found
 	}
-	if !host.Managed {
+	if !host.Managed && c.DB.NodeState(n.Hostname) == model.NodeInit {
 		remedy += "; the node's integrationBridge and tunnelBridge must be the bridges' datapath ids"
 	}
 	c.outage(n.Hostname, c.addFor(problem, "node", model.RefOf(n), found, remedy).causedBy(faultNoController.on(n.Hostname)))
