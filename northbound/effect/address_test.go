@@ -26,7 +26,7 @@ func TestTheYoungerHolderOfAnAddressOnAWireGetsAWarning(t *testing.T) {
 				base := []model.Object{vlanNetwork("a", "7", "lan"), vlanNetwork("b", "7", physical), older}
 				for _, stored := range [][]model.Object{base, append(base, younger)} {
 					db := snapshotOf(t, stored...)
-					got, want := strings.Join(Warnings(db, younger), "\n"), "the older "+string(older.Kind())+" "+older.Key()+" in network a"
+					got, want := strings.Join(Warnings(db, younger), "\n"), "the older "+model.RefOf(older).String()+" in network a"
 					if strings.Contains(got, want) != shared || len(addressConflicts(db, older)) > 0 {
 						t.Errorf("a %s after a %s, on %s: %q, and %q for the older", younger.Kind(), older.Kind(), physical, got, addressConflicts(db, older))
 					}
