@@ -195,7 +195,7 @@ func TestFilesForTLSThatCannotWorkAreRefused(t *testing.T) {
 		files openflow.TLSFiles
 		want  string
 	}{
-		{openflow.TLSFiles{Cert: good.Cert, Key: good.Key}, "authority"},
+		{openflow.TLSFiles{Cert: good.Cert, Key: good.Key}, "and a CA"},
 		{openflow.TLSFiles{Cert: good.Cert, CA: good.CA}, "key"},
 		{openflow.TLSFiles{Key: good.Key, CA: good.CA}, "certificate"},
 		{openflow.TLSFiles{Cert: absent, Key: good.Key, CA: good.CA}, absent},
