@@ -71,7 +71,7 @@ func vlanConflict(db state.Snapshot, n *model.Network, nodes []*model.Node) []st
 	if len(nodes) == 0 {
 		for other := range db.NetworksByVLAN(n.VLAN()) {
 			if n.VLAN() != 0 && other.ID != n.ID && other.PhysicalNetwork == n.PhysicalNetwork && model.Older(other, n) {
-				return []string{sharedVLAN(n, other.ID, "")}
+				return []string{sharedVLAN(n, other, "")}
 			}
 		}
 	}
@@ -85,16 +85,16 @@ func vlanConflict(db state.Snapshot, n *model.Network, nodes []*model.Node) []st
 	if len(shared) == 0 {
 		return nil
 	}
-	return []string{sharedVLAN(n, older, " of "+someNodes(shared))}
+	return []string{sharedVLAN(n, db.Network(older), " of "+someNodes(shared))}
 }
 
-func sharedVLAN(n *model.Network, older, where string) string {
+func sharedVLAN(n, older *model.Network, where string) string {
 	result := "the two are one broadcast domain there"
 	if n.Strict {
 		result = "this network has no effect there"
 	}
-	return fmt.Sprintf("segmentId %d is the VLAN id of the older network %s on the same physical network%s: %s; change segmentId or physicalNetwork",
-		n.VLAN(), model.Shown(older), where, result)
+	return fmt.Sprintf("segmentId %d is the VLAN id of the older %s on the same physical network%s: %s; change segmentId or physicalNetwork",
+		n.VLAN(), model.NameFor(n, older), where, result)
 }
 
 func someNodes(hostnames []string) string {

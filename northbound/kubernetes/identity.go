@@ -24,7 +24,7 @@ func (m *mirror) claimMAC(ctx context.Context, r *portRequest) (bool, error) {
 	switch {
 	case p == nil:
 		if holder := m.infrastructureWith(db, r); holder != "" {
-			return false, fmt.Errorf("its MAC %s is that of %s", r.mac, holder)
+			return false, fmt.Errorf("its MAC %s is in use by %s", r.mac, holder)
 		}
 		return true, nil
 	case p.Origin == model.Origin{}:
@@ -41,9 +41,9 @@ func (m *mirror) claimMAC(ctx context.Context, r *portRequest) (bool, error) {
 	case m.sharesMAC(r.vm, holder):
 		return false, nil
 	case p.Origin.Namespace != r.vm.Namespace && !m.sharesNames(r, p):
-		return false, fmt.Errorf("its MAC %s is that of a VM in another namespace", p.MAC)
+		return false, fmt.Errorf("its MAC %s is in use by a VM in another namespace", p.MAC)
 	}
-	return false, fmt.Errorf("its MAC %s is that of VM %q", p.MAC, nameFor(r.vm, p))
+	return false, fmt.Errorf("its MAC %s is in use by VM %q", p.MAC, nameFor(r.vm, p))
 }
 
 // sharesNames reports whether a VM may learn the name of another namespace's VM that has a port. As under ONOS, it

@@ -28,7 +28,7 @@ func TestAMigrationBetweenNamespacesHandsThePortOver(t *testing.T) {
 			source, receiver := webWith(t, "blue", "default/office", onW1), webWith(t, "green", "default/office", onW2)
 			c.refused(c.apply(machine(source), source))
 			ip := c.db.Snapshot().PortByKey(macOf(1)).IP
-			c.refused(c.apply(receiver), `is that of VM "blue/web"`)
+			c.refused(c.apply(receiver), `is in use by VM "blue/web"`)
 			state := func(more string) string {
 				return fmt.Sprintf(", migrationState: {targetNode: w2, targetState: {virtualMachineInstanceUID: %q}%s}", receiver.UID, more)
 			}
@@ -58,7 +58,7 @@ func TestAReceiverCannotClaimThePortOfAnotherTeam(t *testing.T) {
 	c.apply(appIn(t, "blue", 1, `,"sharedWith":["*"]`), machine(source), source)
 	c.apply(receiver)
 	c.delete(source)
-	c.refused(c.apply(withStatus(t, receiver, fmt.Sprintf("migrationState: {completed: true, targetState: {virtualMachineInstanceUID: %q}}", receiver.UID))), "that of a VM in another namespace")
+	c.refused(c.apply(withStatus(t, receiver, fmt.Sprintf("migrationState: {completed: true, targetState: {virtualMachineInstanceUID: %q}}", receiver.UID))), "in use by a VM in another namespace")
 	if p := c.db.Snapshot().PortByKey(macOf(1)); p.Origin.Namespace != "blue" {
 		t.Errorf("port %+v", p)
 	}

@@ -144,7 +144,7 @@ func (m *mirror) wantedOf(ctx context.Context, k *kind, key string, old model.Ob
 	if old != nil && originOf(old).Kind != k.name {
 		why := errByREST
 		if origin := originOf(old); origin != (model.Origin{}) {
-			why = fmt.Errorf("%s %q is that of %s %s", k.makes, key, origin.Kind, origin.Path())
+			why = fmt.Errorf("%s %q is in use by %s %s", k.makes, key, origin.Kind, origin.Path())
 		}
 		var errs []error
 		for _, o := range all.by(byKey, key) {

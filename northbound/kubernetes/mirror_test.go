@@ -339,7 +339,7 @@ metadata:
 	mtu := func() int32 { return c.db.Snapshot().Network("n").MTU }
 	first := network("z", 1400)
 	c.refused(c.apply(first))
-	c.refused(c.apply(network("a", 1500)), `NetworkAttachmentDefinition a/n: network "n" is that of NetworkAttachmentDefinition z/n, which is older`)
+	c.refused(c.apply(network("a", 1500)), `NetworkAttachmentDefinition a/n: network "n" is in use by NetworkAttachmentDefinition z/n, which is older`)
 	if mtu() != 1400 {
 		t.Errorf("mtu %d, want that of the older one", mtu())
 	}

@@ -68,10 +68,12 @@ func (m *mirror) claim(k *kind, key string, stored model.Object) (winner *object
 			}
 		case o.path() == winner.path():
 		case k == networkDefinitions && o.copies(winner) && winner.sharesWith(o.Namespace):
+		case o.Namespace != "" && o.Namespace != winner.Namespace && !m.legacy.has(o.Namespace):
+			refused = append(refused, &refusal{o, fmt.Errorf("the name %q is in use by a %s of another namespace", key, k.makes)})
 		case compare(winner, o) < 0:
-			refused = append(refused, &refusal{o, fmt.Errorf("%s %q is that of %s, which is older", k.makes, key, winner)})
+			refused = append(refused, &refusal{o, fmt.Errorf("%s %q is in use by %s, which is older", k.makes, key, winner)})
 		default:
-			refused = append(refused, &refusal{o, fmt.Errorf("%s %q is that of %s, which had it first", k.makes, key, winner)})
+			refused = append(refused, &refusal{o, fmt.Errorf("%s %q is in use by %s, which had it first", k.makes, key, winner)})
 		}
 	}
 	return winner, valid, refused
@@ -108,7 +110,7 @@ func (m *mirror) admitNetwork(o *object, stored *model.Network, holds bool) erro
 	// Of two networks with one segment the older works, so an edit could take it from a younger one.
 	for _, rival := range m.onSegmentOf(next) {
 		if rival.Origin.Namespace != o.Namespace || isTeams(rival) {
-			return fmt.Errorf("segmentId %s is that of network %s", next.SegmentID, rival.ID)
+			return fmt.Errorf("segmentId %s is in use by a network of another namespace or of kvnet.io", next.SegmentID)
 		}
 	}
 	return nil

@@ -229,13 +229,13 @@ func TestAGuestInANetworkCannotChooseWhatOthersDependOn(t *testing.T) {
 	c.byREST(&model.FloatingIP{ID: "f", RouterName: "r", FloatingIP: netip.MustParseAddr("10.1.0.15")})
 	c.byREST(&model.LoadBalancer{Name: "l", NetworkID: "app", VIP: netip.MustParseAddr("10.1.0.16")})
 	for ip, want := range map[string]string{
-		"10.1.0.1": "outside of the pool", "192.0.2.1": "outside of the pool", "10.1.0.11": "that of a VM in another namespace", "10.1.0.12": "is reserved",
+		"10.1.0.1": "outside of the pool", "192.0.2.1": "outside of the pool", "10.1.0.11": "in use by a VM in another namespace", "10.1.0.12": "is reserved",
 		"10.1.0.13": "the external address of a router", "10.1.0.14": "is reserved", "10.1.0.15": "a floating IP", "10.1.0.16": "the VIP",
 	} {
 		c.refused(c.apply(webIn(t, "green", "blue/app", 2, askingFor(ip))), want)
 		c.has(model.KindPort, macOf(1))
 	}
-	for n, want := range map[int]string{1: "that of a VM in another namespace", 9: "that of a router"} {
+	for n, want := range map[int]string{1: "in use by a VM in another namespace", 9: "that of a router"} {
 		c.refused(c.apply(webIn(t, "green", "blue/app", n, "")), want)
 		c.wantPorts("web", "app "+macOf(1)+" 10.1.0.11 nowhere")
 	}
@@ -259,11 +259,11 @@ func TestONOSStyleObjectsDoNotReachIntoTeams(t *testing.T) {
 	c.apply(appIn(t, "green", 1, ""))
 	const mac = `mac: "fe:00:00:00:00:01"`
 	for text, want := range map[string]string{
-		`kind: VirtualRouter, spec: {name: blue/x, ` + mac + `}`:                                     `router "blue/x" is that of Router.kvnet.io blue/x`,
+		`kind: VirtualRouter, spec: {name: blue/x, ` + mac + `}`:                                     `router "blue/x" is in use by Router.kvnet.io blue/x`,
 		`kind: VirtualRouter, spec: {name: r, internal: [blue/x], ` + mac + `}`:                      "internal: network blue/x belongs to namespace blue",
 		`kind: FloatingIP, spec: {id: f, routerName: blue/x, networkName: n, floatingIp: 192.0.2.1}`: "routerName: router blue/x belongs to namespace blue",
 		`kind: LoadBalancer, spec: {name: l, networkId: blue/x, vip: 10.0.0.9}`:                      "networkId: network blue/x belongs to namespace blue",
-		`kind: SecurityGroup, spec: {id: blue/x, name: g}`:                                           "is that of SecurityGroup.kvnet.io blue/x",
+		`kind: SecurityGroup, spec: {id: blue/x, name: g}`:                                           "is in use by SecurityGroup.kvnet.io blue/x",
 		`kind: SecurityGroupRule, spec: {id: r, securityGroupId: blue/x, direction: ingress}`:        "security group blue/x belongs to namespace blue",
 	} {
 		o, before := one(t, "{metadata: {name: o}, "+text+"}"), c.writes
@@ -284,10 +284,10 @@ func TestASegmentThatIsUsedTwiceIsReportedAndNotTakenAway(t *testing.T) {
 	c := newCluster(t)
 	c.refused(c.apply(appIn(t, "blue", 1, "")))
 	c.refused(c.apply(one(t, definitionText("green", "mine", 1, "", "kvnet")), webIn(t, "green", "mine", 1, "")),
-		"green/mine: the network has no effect as long as the older network app has segmentId 1", `green/web: interface "i": network mine: the network has no effect`)
+		"green/mine: the network has no effect as long as the older network of another namespace has segmentId 1", `green/web: interface "i": network mine: the network has no effect`)
 	c.delete(webIn(t, "green", "mine", 1, "")) // its address is not in the next prefix
 	c.refused(c.apply(one(t, definitionText("green", "mine", 2, "", "kvnet"))))
-	c.refused(c.apply(appIn(t, "blue", 2, "")), "blue/app: segmentId 2 is that of network mine")
+	c.refused(c.apply(appIn(t, "blue", 2, "")), "blue/app: segmentId 2 is in use by a network of another namespace")
 	if n := c.db.Snapshot().NetworkBySegment(2); n.ID != "mine" {
 		t.Errorf("segment 2 is that of %s", n.ID)
 	}

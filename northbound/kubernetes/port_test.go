@@ -202,7 +202,7 @@ func TestAMACBelongsToTheVMThatHadItFirst(t *testing.T) {
 	first := instance(t, "default", "v", "office 02:00:00:00:00:01")
 	c.apply(first)
 	c.refused(c.apply(instance(t, "default", "clone", "office 02:00:00:00:00:01")),
-		`VirtualMachineInstance default/clone: interface "i0": its MAC 02:00:00:00:00:01 is that of VM "v"`)
+		`VirtualMachineInstance default/clone: interface "i0": its MAC 02:00:00:00:00:01 is in use by VM "v"`)
 	c.refused(c.delete(first))
 	if got := c.ports("clone"); !strings.HasPrefix(got, "office 02:00:00:00:00:01") {
 		t.Errorf("ports of the clone: %s", got)

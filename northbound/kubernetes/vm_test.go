@@ -239,7 +239,7 @@ func TestAVMWithTheMACOfAnotherTeamIsUnboundAndLearnsNoName(t *testing.T) {
 	l.populate("blue", 1)
 	l.apply("red", example(t, "team.yaml"), instanceYAML("thief", "app", "02:00:00:00:02:09", true, ""))
 	l.apply("red", strings.Replace(instanceYAML("thief", "app", "02:00:00:00:01:03", true, ""), "nodeName", "phase: Running, nodeName", 1))
-	if events := l.events(); !strings.Contains(events, "is that of a VM in another namespace") || strings.Contains(events, "blue/db-1") {
+	if events := l.events(); !strings.Contains(events, "is in use by a VM in another namespace") || strings.Contains(events, "blue/db-1") {
 		t.Errorf("events: %s", events)
 	}
 	if port := l.shownPort("red/thief.net"); !strings.Contains(port, "Unbound") {
@@ -289,7 +289,7 @@ func TestTheVMsOfAMigrationBetweenNamespacesShareAMAC(t *testing.T) {
 				}
 			}
 			c.refused(c.delete(source))
-			c.refused(c.apply(source), "is that of VM") // started again, it is in conflict
+			c.refused(c.apply(source), "is in use by VM") // started again, it is in conflict
 		})
 	}
 }
