@@ -192,7 +192,7 @@ func (w *world) checkReservation() {
 	w.until(networking+"/port", `"10.10.0.31"`)
 	w.createStopped("blue", stoppedVM{name: "later", address: "10.10.0.31"})
 	w.run(w.vm("blue", "later").Start("w1"))
-	w.prints(eventsOf("later"), `its address 10.10.0.31 is that of VM "first"`)
+	w.prints(eventsOf("later"), `its address 10.10.0.31 is in use by VM "first"`)
 	first := w.vm("blue", "first")
 	w.run(first.Start("w1"))
 	w.until(networking+"/port/"+first.MAC("app"), `"10.10.0.31"`)

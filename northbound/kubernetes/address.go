@@ -52,9 +52,9 @@ func (r *portRequest) describe(db state.View, h ipam.Holder) string {
 	}
 	p := db.PortByKey(h.Key)
 	if r.attachment.confined && p.Origin.Namespace != r.vm.Namespace {
-		return "that of a VM in another namespace"
+		return "in use by a VM in another namespace"
 	}
-	return fmt.Sprintf("that of VM %q", nameFor(r.vm, p))
+	return fmt.Sprintf("in use by VM %q", nameFor(r.vm, p))
 }
 
 // availableAllowed returns allowed addresses without the new single ones that are in use in another network

@@ -235,7 +235,7 @@ func TestAGuestInANetworkCannotChooseWhatOthersDependOn(t *testing.T) {
 		c.refused(c.apply(webIn(t, "green", "blue/app", 2, askingFor(ip))), want)
 		c.has(model.KindPort, macOf(1))
 	}
-	for n, want := range map[int]string{1: "in use by a VM in another namespace", 9: "that of a router"} {
+	for n, want := range map[int]string{1: "in use by a VM in another namespace", 9: "in use by a router"} {
 		c.refused(c.apply(webIn(t, "green", "blue/app", n, "")), want)
 		c.wantPorts("web", "app "+macOf(1)+" 10.1.0.11 nowhere")
 	}
@@ -320,7 +320,7 @@ func TestVMsThatAskForOneAddressAtOnceGetItOnce(t *testing.T) {
 	holder := slices.Collect(engine.db.Snapshot().Ports())[0]
 	for i := range n {
 		if name := fmt.Sprint("web", i); name != holder.VMName {
-			s.untilTold(name, fmt.Sprintf("its address 10.1.0.11 is that of VM %q, so the interface has no port", holder.VMName))
+			s.untilTold(name, fmt.Sprintf("its address 10.1.0.11 is in use by VM %q, so the interface has no port", holder.VMName))
 		}
 	}
 	if ports := engine.db.Snapshot().Keys(model.KindPort); len(ports) != 1 {

@@ -213,7 +213,7 @@ func TestTheSecondVMWithAnAddressGetsItOnlyAfterTheFirst(t *testing.T) {
 	c := withNetworks(t)
 	c.refused(c.apply(recorded(t, "vm.yaml")...))
 	second := strings.NewReplacer("vm1", "vm2", "fa:16:3e:00:00:31", "fa:16:3e:00:00:32")
-	c.refused(c.apply(one(t, second.Replace(file(t, "vm.yaml")))), `VirtualMachine default/vm2: interface "tenant-a-net": its address 10.10.0.31 is that of VM "vm1", so the interface has no port`)
+	c.refused(c.apply(one(t, second.Replace(file(t, "vm.yaml")))), `VirtualMachine default/vm2: interface "tenant-a-net": its address 10.10.0.31 is in use by VM "vm1", so the interface has no port`)
 	c.wantPorts("vm2", "")
 	c.refused(c.delete(recorded(t, "vm.yaml")...))
 	c.wantPorts("vm2", "tenant-a fa:16:3e:00:00:32 10.10.0.31 nowhere")

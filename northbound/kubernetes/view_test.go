@@ -210,7 +210,7 @@ func TestAVMWithoutAMACReservesItsAddress(t *testing.T) {
 	auto := guest{name: "auto", network: "app"}
 	l.apply("blue", first.machine(), auto.machine())
 	l.apply("blue", later.instance(runningOn("w1", "02:00:00:00:00:02")))
-	l.refused(l.events(), `its address 10.10.0.7 is that of VM "first"`)
+	l.refused(l.events(), `its address 10.10.0.7 is in use by VM "first"`)
 
 	l.apply("blue", auto.instance("phase: Scheduled, nodeName: w1, activePods: {pod: w1}"))
 	reserved := l.port("blue", "auto")
