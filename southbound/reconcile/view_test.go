@@ -160,7 +160,7 @@ func TestOwnersThatWaitForAPortAreListed(t *testing.T) {
 		t.Errorf("without a connection the ports are not known, yet it says %s", got)
 	}
 	e.MasterUp(newFake(1))
-	const sw = " on of:0000000000000001"
+	const sw = " on switch of:0000000000000001"
 	if got, want := waiting(), "w/group: port p2"+sw+"; w/in: port p1"+sw+"; w/out: port p1"+sw+"; w/to: port p2"+sw; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
