@@ -31,6 +31,9 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 		return
 	}
 	rules := []flow.Rule{classify(db, site, priorityForeign, flow.Match{}, 0)}
+	if len(r.Internal) > 0 {
+		rules = handlers.AppendOn(rules, site.Integration, handlers.CountUnrouted(db.Family(), site.MAC))
+	}
 	tunnels := site.Tunnel != 0 && slices.ContainsFunc(r.Internal, func(id string) bool { return handlers.TunnelOf(db, id) != handlers.Tunnel{} })
 	if tunnels && site.Combined || site.Tunnel != 0 && db.Family() == model.IPv6 {
 		rules = append(rules, fromTunnel(db, site, priorityForeign, flow.Match{}))

@@ -26,7 +26,7 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 	case n.HasRole() && n.IntegrationDPID() == 0:
 		waiting = waitfor.All(waitfor.IntegrationBridge(n.Hostname))
 	case n.IsGateway():
-		set.Rules = gatewayBase(db, n)
+		set.Rules = handlers.On(n.GatewayDPID(), gatewayRules...)
 	}
 	if n.IsDedicatedGateway() {
 		set.Rules = append(set.Rules, physicalBridges(n)...)
@@ -41,13 +41,9 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 // gatewayIPv6 repeats the base rules for IP on a gateway with a dual-stack router.
 func gatewayIPv6(db state.View, n *model.Node, give handlers.Give) {
 	if n.IsGateway() && n.IntegrationDPID() != 0 && handlers.HostsRouters(db, n.Hostname) {
-		rules := slices.DeleteFunc(gatewayBase(db, n), func(r flow.Rule) bool { return r.Match.EthType == 0 })
+		rules := slices.DeleteFunc(handlers.On(n.GatewayDPID(), gatewayRules...), func(r flow.Rule) bool { return r.Match.EthType == 0 })
 		give(handlers.OwnerOf(name, n.Hostname), flow.Set{Rules: rules}, nil)
 	}
-}
-
-func gatewayBase(db state.View, n *model.Node) []flow.Rule {
-	return handlers.AppendOn(handlers.On(n.GatewayDPID(), gatewayRules...), n.GatewayDPID(), handlers.CountUnrouted(db.Family()))
 }
 
 // gatewayRules are Flow-GW-1 to Flow-GW-10. Those from Flow-GW-5 on are kvnet's own: what the

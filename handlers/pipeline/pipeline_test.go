@@ -22,7 +22,6 @@ const gatewayLines = `
 		a1 table=31,priority=0,actions=goto_table:32
 		a1 table=31,priority=1,ip,actions=goto_table:248
 		a1 table=32,priority=0,actions=goto_table:248
-		a1 table=248,priority=0,ip,metadata=0x2000000000000/0x2000000000000,actions=learn(table=248,idle_timeout=3600,priority=1,delete_learned,cookie=0x2,limit=8192,OXM_OF_METADATA[],eth_type=0x800,NXM_OF_IP_SRC[])
 		a1 table=33,priority=0,actions=resubmit(,31)
 		a1 table=36,priority=0,ct_state=-inv+trk,actions=resubmit(,34)
 		a1 table=80,priority=10000,actions=NORMAL`

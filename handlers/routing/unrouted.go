@@ -24,7 +24,7 @@ func unrouted(db state.View, r *model.Router, give handlers.Give) {
 			Actions: []flow.Action{handlers.AdmittedBy(table.MAC).Load()}, Goto: flow.TableDrops,
 		}
 		for _, e := range handlers.EndpointsOf(db, s.ID) {
-			rules = handlers.AppendOn(rules, e.DPID, drop, handlers.CountUnrouted(db.Family()))
+			rules = handlers.AppendOn(rules, e.DPID, drop, handlers.CountUnrouted(db.Family(), table.MAC))
 		}
 	}
 	if len(rules) > 0 {

@@ -13,6 +13,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/northbound/api"
+	"kvnet/southbound/flow"
 )
 
 func TestCounters(t *testing.T) {
@@ -20,6 +21,7 @@ func TestCounters(t *testing.T) {
 	s := newRouterSite(t)
 	s.runCounterCases()
 	s.run("a port's page lists all its rules", true, describedRules)
+	s.run("a tenant cannot use up the counters of another", false, countersPerRouter)
 	s.run("without a gateway", false, countedWithoutGateway)
 }
 
@@ -260,4 +262,22 @@ func countedWithoutGateway(s *site) {
 		}
 		return nil
 	})
+}
+
+func countersPerRouter(s *site) {
+	blue, red := s.addTenant("blue", vxlan), s.addTenant("red", vxlan)
+	vm, scanner := s.addQuietVM("vm", blue.first, w1, 11), s.addQuietVM("scanner", red.first, w1, 11, allowed("0.0.0.0/0"))
+	s.settle()
+	source, limit := netip.MustParseAddr("100.64.0.0"), uint64(flow.CountByIPv4Source.Limit())
+	s.eventually("the scanner's router has all its counters", func() error {
+		for range 100 {
+			source = source.Next()
+			s.must(scanner.udpAs(endpoint{scanner.mac, source}, endpoint{red.mac, red.second.address(99)})(nil))
+		}
+		if drops := s.traffic("router", red.name).Drops[0]; drops.Packets != limit {
+			return fmt.Errorf("it has %v, want %d", drops, limit)
+		}
+		return nil
+	})
+	s.expectDropsCounted(vm.udpTo(endpoint{blue.mac, blue.second.address(99)}), vm, dropCounts{}, "noRoute")
 }

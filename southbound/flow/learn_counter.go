@@ -7,7 +7,7 @@ import (
 )
 
 // LearnCounter has the switch add a rule without actions (NXAST_LEARN2), which counts the later packets with this
-// packet's metadata and Key. Cookie and limit are as for LearnPort.
+// packet's metadata and Key. Cookie is as for LearnPort.
 type LearnCounter struct {
 	Table       uint8
 	IdleTimeout uint16 // in seconds; 0: none
@@ -25,6 +25,14 @@ const (
 	CountByIPv6Source
 	counterKeys
 )
+
+// Limit is how many counters a switch learns with one cookie. A sender can choose its source, so those are fewer.
+func (k CounterKey) Limit() uint32 {
+	if k == CountByRegisters {
+		return learnLimit
+	}
+	return 1024
+}
 
 func (k CounterKey) specs() string {
 	switch k {
@@ -50,7 +58,7 @@ func (k CounterKey) fields() (fields []Field, ethType uint16) {
 func (LearnCounter) action() {}
 
 func (a LearnCounter) header() learnHeader {
-	return learnHeader{table: a.Table, timeout: a.IdleTimeout, idle: true, cookie: a.Cookie}
+	return learnHeader{table: a.Table, timeout: a.IdleTimeout, idle: true, cookie: a.Cookie, limit: a.Key.Limit()}
 }
 
 func (k CounterKey) with(h learnHeader) LearnCounter {
@@ -62,7 +70,7 @@ func (a LearnCounter) String() string { return a.header().text(a.Key.specs()) }
 
 // parse reads the arguments of learn that precede the specs.
 func (k CounterKey) parse(in string) (Action, error) {
-	h, err := learnHeader{idle: true}.parse(in)
+	h, err := LearnCounter{Key: k}.header().parse(in)
 	return k.with(h), err
 }
 

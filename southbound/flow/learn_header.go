@@ -2,6 +2,7 @@ package flow
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,12 +16,15 @@ type learnHeader struct {
 	timeout uint16
 	idle    bool // the timeout counts from the last packet that matched
 	cookie  uint64
+	limit   uint32 // of the rules with the cookie; 0: learnLimit
 }
 
 const (
 	learnPriority = 1
 	learnLimit    = 8192
 )
+
+func (h learnHeader) maxRules() uint32 { return cmp.Or(h.limit, learnLimit) }
 
 // text writes the whole action.
 func (h learnHeader) text(specs string) string {
@@ -29,7 +33,7 @@ func (h learnHeader) text(specs string) string {
 		timeout = fmt.Sprintf("%s=%d,", h.timeoutName(), h.timeout)
 	}
 	return fmt.Sprintf("learn(table=%d,%spriority=%d,delete_learned,cookie=%s,limit=%d,%s)",
-		h.table, timeout, learnPriority, hex(h.cookie), learnLimit, specs)
+		h.table, timeout, learnPriority, hex(h.cookie), h.maxRules(), specs)
 }
 
 func (h learnHeader) timeoutName() string {
@@ -39,12 +43,12 @@ func (h learnHeader) timeoutName() string {
 	return "hard_timeout"
 }
 
-// parse reads a header with the same kind of timeout as h.
+// parse reads a header with the same limit and kind of timeout as h.
 func (h learnHeader) parse(in string) (_ learnHeader, err error) {
 	fixed := map[string]bool{}
 	for word := range strings.SplitSeq(in, ",") {
 		switch name, value, _ := strings.Cut(word, "="); {
-		case word == "delete_learned", word == fmt.Sprint("priority=", learnPriority), word == fmt.Sprint("limit=", learnLimit):
+		case word == "delete_learned", word == fmt.Sprint("priority=", learnPriority), word == fmt.Sprint("limit=", h.maxRules()):
 			fixed[name] = true
 		case name == "table":
 			h.table, err = number[uint8](value)
@@ -60,7 +64,7 @@ func (h learnHeader) parse(in string) (_ learnHeader, err error) {
 		}
 	}
 	if len(fixed) != 3 {
-		return h, fmt.Errorf("learning needs priority=%d, delete_learned and limit=%d", learnPriority, learnLimit)
+		return h, fmt.Errorf("learning needs priority=%d, delete_learned and limit=%d", learnPriority, h.maxRules())
 	}
 	return h, nil
 }
@@ -84,8 +88,8 @@ func (h learnHeader) append(b []byte) []byte {
 	}
 	b = be.AppendUint16(be.AppendUint16(be.AppendUint16(b, idle), hard), learnPriority)
 	b = be.AppendUint16(be.AppendUint64(b, h.cookie), ofwire.LearnDelete)
-	b = append(b, h.table, 0, 0, 0, 0, 0)                     // no FIN timeouts
-	return append(be.AppendUint32(b, learnLimit), 0, 0, 0, 0) // no result field
+	b = append(b, h.table, 0, 0, 0, 0, 0)                       // no FIN timeouts
+	return append(be.AppendUint32(b, h.maxRules()), 0, 0, 0, 0) // no result field
 }
 
 // decodeLimitedLearn reads the header, and finds the action whose encoding equals the body.
