@@ -110,7 +110,7 @@ test: root test-unit test-integration ## Run unit, wire, golden, packet and comp
 test-unit test-integration vet: export GOGC ?= 400
 
 .PHONY: test-unit
-test-unit: deps ## Run the part of test that is outside integration/
+test-unit: build-race ## Run the part of test that is outside integration/
 	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -vE '/integration|$(HEAVY)'); first=$$?; \
 	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(HEAVY)') && exit $$first
 

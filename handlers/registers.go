@@ -7,16 +7,16 @@ import "kvnet/southbound/flow"
 
 // Registers on the bridges of VMs. The metadata is the Subject.
 const (
-	RegOrigin    = 0 // OriginVM, or 0 for a frame from an uplink, a tunnel or the controller
-	RegDirection = 1 // which end security groups evaluate
-	RegUnbound   = 2 // 1: unbound interfaces get the frame
-	RegMark      = 3 // the conntrack mark that is still to be committed
+	RegOrigin       = 0 // OriginVM, or 0 for a frame from an uplink, a tunnel or the controller
+	RegDirection    = 1 // which end security groups evaluate
+	RegUnbound      = 2 // 1: unbound interfaces get the frame
+	RegMark         = 3 // the conntrack mark that is still to be committed
 	RegFragmentPort = 3 // before that, in port security: the UDP destination port or ICMPv6 type of a first fragment
-	RegSegment   = 4 // the Segment; on br-tun too
-	RegMulticast = 5 // 1: the destination MAC is multicast; on br-tun too
-	RegZone      = 6 // the conntrack zone of the network of the evaluated port
-	RegExempt    = 7 // 1: the source port may use its address although a node has it too
-	RegTracked   = 7 // in tunnel networks: MarkDirect once a member's packet has left the forward stage to be tracked
+	RegSegment      = 4 // the Segment; on br-tun too
+	RegMulticast    = 5 // 1: the destination MAC is multicast; on br-tun too
+	RegZone         = 6 // the conntrack zone of the network of the evaluated port
+	RegExempt       = 7 // 1: the source port may use its address although a node has it too
+	RegTracked      = 7 // in tunnel networks: MarkDirect once a member's packet has left the forward stage to be tracked
 )
 
 // Registers on a worker's br-tun.

@@ -20,6 +20,7 @@ func fullMatch() flow.Match {
 		CTState: flow.Masked32{Value: 14, Mask: 15}, Metadata: flow.Masked64{Value: 16, Mask: 17}, ConjID: 18,
 		Connection: true, TCPFlags: flow.Masked16{Value: 19, Mask: 20}, Fragment: 21, Registers: flow.Register(0, 0),
 		TunSrc: netip.MustParsePrefix("23.0.0.0/8"), PktMark: flow.Masked32{Value: 24, Mask: 25}, CTMark: flow.Masked32{Mask: 26},
+		NDLinkAddress: flow.MAC(model.MAC{}), NDTarget: netip.MustParsePrefix("fd00:28::/64"), Address: netip.MustParseAddr("fd00::29"),
 	}
 }
 
