@@ -267,12 +267,13 @@ func countedWithoutGateway(s *site) {
 func countersPerRouter(s *site) {
 	blue, red := s.addTenant("blue", vxlan), s.addTenant("red", vxlan)
 	vm, scanner := s.addQuietVM("vm", blue.first, w1, 11), s.addQuietVM("scanner", red.first, w1, 11, allowed("0.0.0.0/0"))
+	s.updateRouter(red, object{"enableSnat": false})
 	s.settle()
 	source, limit := netip.MustParseAddr("100.64.0.0"), uint64(flow.CountByIPv4Source.Limit())
 	s.eventually("the scanner's router has all its counters", func() error {
 		for range 100 {
 			source = source.Next()
-			s.must(scanner.udpAs(endpoint{scanner.mac, source}, endpoint{red.mac, red.second.address(99)})(nil))
+			s.must(scanner.udpAs(endpoint{scanner.mac, source}, endpoint{red.mac, s.ext.ip})(nil))
 		}
 		if drops := s.traffic("router", red.name).Drops[0]; drops.Packets != limit {
 			return fmt.Errorf("it has %v, want %d", drops, limit)
