@@ -30,7 +30,7 @@ type LoadBalancer struct {
 	// How the members are checked. Absent: they are not. ONOS has no such field.
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty" onos:"-"`
 	// The prefixes of the clients that may connect, at most 64. Absent: all. A family without a prefix in the list is closed. ONOS has no such field.
-	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24" format:"cidr" onos:"-" restricts:"true"`
+	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24,2001:db8:100::/48" format:"cidr" onos:"-" restricts:"true"`
 	// Members see clients in their own tunnel network with their addresses, and workers balance those connections. Absent or false: they see the gateway address. ONOS has no such field.
 	PreserveClientAddress *bool `json:"preserveClientAddress,omitempty" example:"true" onos:"-"`
 	// The health of each member, if there is a healthCheck. Read-only.

@@ -165,7 +165,7 @@ func TestDescribedExamplesAreAccepted(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				r := l.must(http.StatusCreated, "POST", strings.TrimSuffix(d.BasePath, "/")+path, string(body))
+				r := newLab(t).must(http.StatusCreated, "POST", strings.TrimSuffix(d.BasePath, "/")+path, string(body))
 				w := slices.DeleteFunc(r.header.Values("Warning"), func(w string) bool {
 					// Whatever the body is, or because its neighbours aren't stored.
 					return strings.Contains(w, "no effect") || strings.HasSuffix(w, ` yet"`)
