@@ -82,7 +82,7 @@ for (const { name, base, id, balancer } of places) {
       await docs.choose((await docs.descriptions())[2]);
       assert.equal((await docs.tryOut('listFlows')).url, `${base}/kvnet/v1/flows`);
       const traced = await docs.tryOut('trace', { parameters: { from: 'outside' } });
-      assert.match(traced.body, /no gateway takes it/);
+      assert.match(traced.body, /no gateway accepts it/);
       await docs.picture('trace');
       const stream = docs.page.locator('#operations-inspection-streamEvents');
       await stream.locator('.opblock-summary-control').click();

@@ -63,14 +63,15 @@ test('the topology leads from the external network to the VMs', async () => {
     await status.sees('172.16.0.150', vertex('shop/www'));
     await status.sees('on w2', vertex('admin'));
     await eventually(async () => {
-      const boxes = await Promise.all(['outside', 'shop/edge', 'shop/front', 'shop/www', 'web-1'].map((name) => vertex(name).boundingBox()));
+      const [outside, ...boxes] = await Promise.all(['outside', 'shop/edge', 'shop/front', 'shop/www', 'web-1'].map((name) => vertex(name).boundingBox()));
+      assert.ok(boxes[0].y > outside.y + outside.height, 'the router is not below its external network');
       boxes.slice(1).forEach((box, i) => assert.ok(box.x > boxes[i].x + boxes[i].width, `box ${i + 1} is not right of box ${i}`));
     });
   }
   await page.locator('path.member.UP').nth(2).waitFor({ state: 'attached' });
   await status.picture('topology');
   await page.setViewportSize({ width: 1280 - 15, height: 768 }); // less a scroll bar
-  assert.ok(await page.locator('.canvas').evaluate((canvas) => canvas.scrollWidth <= canvas.clientWidth), 'five columns do not fit a small laptop');
+  assert.ok(await page.locator('.canvas').evaluate((canvas) => canvas.scrollWidth <= canvas.clientWidth), 'the topology does not fit a small laptop');
   await page.setViewportSize({ width: 1366, height: 768 });
   await vertex('shop/back').click();
   await heading('shop/back');

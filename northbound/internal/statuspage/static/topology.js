@@ -125,7 +125,10 @@ function draw({ vertices, edges }) {
   const box = (i, ...style) => (boxes[i] = vertices[i].object ? objectBox(vertices[i], ...style) : omittedBox(vertices[i].omitted));
   const band = ({ network, hosts }) => {
     const namespace = /^.*\//s.exec(vertices[network].object?.key)?.[0];
-    return h('div.band', {}, box(network), h(`div.hosts.${small ? 'small' : ''}`, {}, hosts.map((i) => box(i, small, namespace))));
+    const grid = h(`div.hosts.${small ? 'small' : ''}`, {}, hosts.map((i) => box(i, small, namespace)));
+    // Names often differ only at their end, so the columns grow with them.
+    grid.style.setProperty('--longest-name', Math.max(0, ...[...grid.querySelectorAll('strong')].map((name) => name.textContent.length)));
+    return h('div.band', {}, box(network), grid);
   };
   const groups = arrange(vertices, edges);
   const hasLeft = groups.some(({ left }) => left.length > 0);
