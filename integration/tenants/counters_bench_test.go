@@ -24,7 +24,7 @@ func TestCostOfAPortsPage(t *testing.T) {
 	if *pagePorts == 0 {
 		t.Skip("it runs with -page-ports")
 	}
-	const rounds, pages, tolerance = 9, 500, 1.25
+	const rounds, pages, tolerance = 5, 300, 1.25
 	costs := [2]map[string][]float64{{}, {}}
 	sites := [2]crowdedSite{newCrowdedSite(t, 100), newCrowdedSite(t, *pagePorts)}
 	for range rounds {

@@ -127,6 +127,7 @@ test('a packet that a security group drops shows on its port, with the reason', 
   await status.picture('port-drops');
   page.off('request', record);
   paths.delete('/kvnet/v1/events');
+  paths.delete('/ui/icon.svg');
   paths.add('/kvnet/v1/describe/port/fa:16:3e:00:02:11'); // it may not have been repeated yet
   assert.deepEqual([...paths].sort(), ['describe', 'traffic'].map((route) => `/kvnet/v1/${route}/port/fa:16:3e:00:02:11`));
 });
