@@ -80,7 +80,7 @@ func TestCombinedNodesAreGateways(t *testing.T) {
 		},
 		"br-gw goes": func(u uplinked) {
 			u.db.SwitchDisconnected(combinedNode(1).GatewayDPID(), "deleted")
-			u.expectState("gw1", model.NodeIncomplete, "bridge br-gw")
+			u.expectState("gw1", model.NodeIncomplete, "from br-gw")
 			u.wire.say(decide.Fails)
 			u.expect(time.Millisecond, "gw2")
 		},

@@ -83,7 +83,7 @@ func nodeIs(ctx context.Context, b *harness.Bare, node, state, reason string) er
 	return err
 }
 
-const missingBridges = "bridge br-int is not connected by OpenFlow; bridge br-tun is not connected by OpenFlow"
+const missingBridges = "no OpenFlow connection from br-int, br-tun"
 
 func vsctl(t *testing.T, ctx context.Context, n *lab.Node, args ...string) {
 	t.Helper()

@@ -27,6 +27,7 @@ type bootstrap struct {
 
 func look(db state.Snapshot, n *model.Node, graceOver bool) bootstrap {
 	b := bootstrap{host: db.Host(n.Hostname), basic: true, connected: true}
+	var disconnected []string
 	for i, r := range requiredBridges(n) {
 		sw := db.Switch(r.dpid)
 		switch {
@@ -34,13 +35,16 @@ func look(db state.Snapshot, n *model.Node, graceOver bool) bootstrap {
 			b.missing = append(b.missing, fmt.Sprintf("%s %q is not the id of an OpenFlow switch", r.field, model.Shown(string(r.id))))
 			b.lost = true
 		case sw == nil || !sw.Connected:
-			b.missing = append(b.missing, fmt.Sprintf("bridge %s is not connected by OpenFlow", model.Shown(r.name)))
+			disconnected = append(disconnected, model.Shown(r.name))
 			b.lost = b.lost || sw != nil || graceOver
 		default:
 			continue
 		}
 		b.connected = false
 		b.basic = b.basic && i > 1
+	}
+	if len(disconnected) > 0 {
+		b.missing = append(b.missing, "no OpenFlow connection from "+strings.Join(disconnected, ", "))
 	}
 	for _, p := range n.PhysIntfs {
 		if n.IsGateway() {

@@ -29,8 +29,8 @@ func TestLifeOfANode(t *testing.T) {
 		steps []step
 	}{
 		{"kvnet makes the bridges", []step{
-			{known{}, model.NodeInit, "bridge br-int is not connected by OpenFlow; bridge br-tun is not connected by OpenFlow; bridge br-out is not connected by OpenFlow"},
-			{known{host: managed(false), switches: all[:2]}, model.NodeDeviceCreated, "bridge br-out is not connected by OpenFlow"},
+			{known{}, model.NodeInit, "no OpenFlow connection from br-int, br-tun, br-out"},
+			{known{host: managed(false), switches: all[:2]}, model.NodeDeviceCreated, "no OpenFlow connection from br-out"},
 			{known{host: managed(false), switches: all}, model.NodeDeviceCreated, "the bridges are being made"},
 			{known{host: managed(true), switches: all}, model.NodeComplete, ""},
 			{known{host: managed(false), switches: all}, model.NodeComplete, ""},
@@ -49,7 +49,7 @@ func TestLifeOfANode(t *testing.T) {
 		}},
 		{"OpenFlow goes and the database stays", []step{
 			{known{host: managed(true), switches: all}, model.NodeComplete, ""},
-			{known{host: managed(true), switches: all[1:]}, model.NodeIncomplete, "bridge br-int is not connected by OpenFlow"},
+			{known{host: managed(true), switches: all[1:]}, model.NodeIncomplete, "no OpenFlow connection from br-int"},
 		}},
 		{"an interface to the outside goes down", []step{
 			{known{switches: all}, model.NodeComplete, ""},

@@ -81,7 +81,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 			ofAnotherRouter := func(name string) bool {
 				return r == nil || !slices.Contains(r.Internal, db.LoadBalancer(name).NetworkID)
 			}
-			d.add("leads to load balancer", slices.DeleteFunc(slices.Collect(db.LoadBalancersByVIP(x.FixedIP)), ofAnotherRouter)...)
+			d.add("forwards to load balancer", slices.DeleteFunc(slices.Collect(db.LoadBalancersByVIP(x.FixedIP)), ofAnotherRouter)...)
 		}
 		d.forwardedPorts(db, x.RouterName, x.FloatingIP)
 	case *model.LoadBalancer:
