@@ -95,3 +95,5 @@ metrics:
   podMonitor: {enabled: false, labels: {}}
   alerts: {enabled: false, labels: {}}
   dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}
+  # The PodMonitor also scrapes the traffic and drops of each object. Each scrape reads the switches.
+  traffic: false

@@ -20,6 +20,14 @@ spec:
     relabelings:
     - {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_name], targetLabel: job}
     - {sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: instance}
+  {{- if $metrics.traffic }}
+  - port: metrics
+    path: /metrics/traffic
+    relabelings:
+    - {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_name], regex: kvnet, action: keep}
+    - {replacement: kvnet-traffic, targetLabel: job}
+    - {sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: instance}
+  {{- end }}
 {{- end }}
 
 {{- if $metrics.alerts.enabled }}

@@ -1,6 +1,7 @@
 package kubelets
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -21,10 +22,8 @@ type monitoring struct {
 		Selector            struct{ MatchLabels map[string]string }
 		PodMetricsEndpoints []struct {
 			Port        string
-			Relabelings []struct {
-				SourceLabels []string
-				TargetLabel  string
-			}
+			Path        string
+			Relabelings json.RawMessage
 		}
 	}
 	ruleFile  json.RawMessage
@@ -39,7 +38,7 @@ type alert struct{ Alert, Expr string }
 func renderMonitoring(t *testing.T, s testcluster.Shell) (m monitoring) {
 	t.Helper()
 	rendered := s.Run(t, "helm template kvnet deploy/chart -n kvnet -s templates/monitoring.yaml "+
-		"--set metrics.podMonitor.enabled=true,metrics.alerts.enabled=true,metrics.dashboard.enabled=true")
+		"--set metrics.podMonitor.enabled=true,metrics.alerts.enabled=true,metrics.dashboard.enabled=true,metrics.traffic=true")
 	for _, document := range strings.Split(rendered, "\n---\n") {
 		var o struct {
 			Kind string
@@ -59,11 +58,13 @@ func renderMonitoring(t *testing.T, s testcluster.Shell) (m monitoring) {
 			t.Fatal(err)
 		}
 	}
-	if len(m.podMonitor.PodMetricsEndpoints) != 1 || len(m.rules.Groups) != 1 || len(m.dashboard.Panels) == 0 {
+	if len(m.podMonitor.PodMetricsEndpoints) != 2 || len(m.rules.Groups) != 1 || len(m.dashboard.Panels) == 0 {
 		t.Fatalf("incomplete monitoring objects:\n%s", rendered)
 	}
 	return m
 }
+
+var snakeCase = strings.NewReplacer("sourceLabels", "source_labels", "targetLabel", "target_label")
 
 // prometheusConfig translates the PodMonitor as the Prometheus Operator does. Debian's Prometheus
 // has no Kubernetes discovery, so kubectl lists the targets.
@@ -78,16 +79,10 @@ func (m monitoring) prometheusConfig(t *testing.T, c *testcluster.Cluster) strin
 		{{- if eq .name %q}}{targets: ["{{$pod.status.podIP}}:{{.containerPort}}"], labels: {__meta_kubernetes_pod_node_name: {{$pod.spec.nodeName}},
 		{{- ""}} __meta_kubernetes_pod_label_app_kubernetes_io_name: {{index $pod.metadata.labels "app.kubernetes.io/name"}} } },{{end}}{{end}}{{end}}'`,
 		strings.Join(labels, ","), endpoint.Port))
-	config := fmt.Sprintf(`
-global: {scrape_interval: 2s, evaluation_interval: 2s}
-rule_files: [rules.yaml]
-scrape_configs:
-- job_name: podMonitor/kvnet/kvnet/0
-  static_configs: [%s]
-  relabel_configs:
-`, targets)
-	for _, r := range endpoint.Relabelings {
-		config += fmt.Sprintf("  - {source_labels: [%s], target_label: %s}\n", strings.Join(r.SourceLabels, ","), r.TargetLabel)
+	config := "global: {scrape_interval: 2s, evaluation_interval: 2s}\nrule_files: [rules.yaml]\nscrape_configs:\n"
+	for i, e := range m.podMonitor.PodMetricsEndpoints {
+		config += fmt.Sprintf("- {job_name: podMonitor/kvnet/kvnet/%d, metrics_path: %s, static_configs: [%s], relabel_configs: %s}\n",
+			i, cmp.Or(e.Path, "/metrics"), targets, snakeCase.Replace(string(e.Relabelings)))
 	}
 	return config
 }
@@ -132,6 +127,8 @@ func testMonitoring(t *testing.T, c *testcluster.Cluster) {
 	returnsData(fmt.Sprint(`sum(up{job="kvnet-agent"}) == `, len(c.Nodes)))
 	// The histograms need observations after the first scrape.
 	red.start(t, c)
+	returnsData(`kvnet_traffic_packets_total{job="kvnet-traffic",kind="port"}`)
+	returnsData(`min(up{job="kvnet-traffic"}) == 1`)
 	for _, panel := range m.dashboard.Panels {
 		for _, target := range panel.Targets {
 			returnsData(strings.ReplaceAll(target.Expr, "$__rate_interval", "10m"))
