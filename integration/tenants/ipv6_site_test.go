@@ -21,7 +21,6 @@ import (
 var (
 	internetIP6 = ipv6Of(netip.MustParseAddr(lab.InternetIP))
 	allNodes    = endpoint{net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}, netip.IPv6LinkLocalAllNodes()}
-	allRouters  = endpoint{net.HardwareAddr{0x33, 0x33, 0, 0, 0, 2}, netip.IPv6LinkLocalAllRouters()}
 )
 
 // ipv6Of returns the IPv6 address that goes with a.b.c.d. Each /24 has a /64, and each /16 a /48.

@@ -26,7 +26,7 @@ func Example() {
 		IPPool: &api.IPPool{Start: new("10.0.0.10"), End: new("10.0.0.99")},
 	})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	for _, w := range warnings {
 		log.Print("warning: ", w)
@@ -35,16 +35,16 @@ func Example() {
 	// An update replaces the whole object. Get returns nil if there is none.
 	blue, err := client.Networks.Get(ctx, c, "blue")
 	if err != nil || blue == nil {
-		log.Fatal("get blue: ", err)
+		log.Panic("get blue: ", err)
 	}
 	blue.MTU = new(int32(1400))
 	if _, err := client.Networks.Update(ctx, c, "blue", blue); err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 
 	networks, err := client.Networks.List(ctx, c)
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	for _, n := range networks {
 		fmt.Println(*n.NetworkID, *n.CIDR, *n.MTU)
@@ -56,7 +56,7 @@ func Example() {
 	fmt.Println("rejected:", client.Refused(err, http.StatusBadRequest))
 
 	if _, err := client.Networks.Delete(ctx, c, "blue"); err != nil && !client.Gone(err) {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	// Output:
 	// blue 10.0.0.0/24 1400
