@@ -87,7 +87,7 @@ func (r *SecurityGroupRule) List() (l AccessList, why string) {
 		l.Group = *r.RemoteGroupID
 	case !r.RemoteIPPrefix.IsValid():
 	case !r.Family().Has(r.RemoteIPPrefix.Addr()):
-		return l, "remoteIpPrefix " + r.RemoteIPPrefix.String() + " is not of " + r.Family().String()
+		return l, "remoteIpPrefix " + r.RemoteIPPrefix.String() + " is not an " + r.Family().String() + " prefix"
 	case r.RemoteIPPrefix.Bits() > 0:
 		l.Prefix = r.RemoteIPPrefix.Masked()
 	}

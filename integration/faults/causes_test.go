@@ -52,7 +52,7 @@ var plantedFaults = []plantedFault{
 		s.must(s.Node("w1").Vsctl(s.ctx, "set", "port", "tap-provider", "tag=141"))
 		s.t.Cleanup(func() { s.must(s.Node("w1").Vsctl(s.ctx, "set", "port", "tap-provider", "tag=140")) })
 	}},
-	{name: "a VM's link down", want: `VM overlay.: its link is down \| 192.168.30.11 of load balancer web`, plant: func(s linkSite, _ string) {
+	{name: "a VM's link down", want: `VM overlay.: its link is down \| member 192.168.30.11 of load balancer web`, plant: func(s linkSite, _ string) {
 		s.change(s.Node("w1").NS, "ip link set tap-overlay down", "ip link set tap-overlay up")
 	}},
 	{name: "a dead member", want: `loadbalancer web: member 192.168.30.11 is DOWN`, plant: func(s linkSite, _ string) {

@@ -21,7 +21,7 @@ func RoutedPrefixes(db state.View, r *model.Router) (out []netip.Prefix) {
 	}
 	if st := db.RouterStatus(r.Name); st != nil {
 		for _, p := range st.Routed {
-			if networkAround(db, r, p) != nil && whyNotRoutable(db, r, p) == "" {
+			if networkAround(db, r, p) != nil && WhyNotRoutable(db, r, p) == "" {
 				out = append(out, p)
 			}
 		}
@@ -68,8 +68,8 @@ func externalNetwork(db state.View, r *model.Router) *model.Network {
 	return db.Network(r.External.NetworkID)
 }
 
-// whyNotRoutable says why a router may not route a prefix, whatever other routers do; empty: it may.
-func whyNotRoutable(db state.View, r *model.Router, p netip.Prefix) string {
+// WhyNotRoutable says why a router may not route a prefix, whatever other routers do; empty: it may.
+func WhyNotRoutable(db state.View, r *model.Router, p netip.Prefix) string {
 	external := externalNetwork(db, r)
 	switch {
 	case external == nil:
@@ -136,7 +136,7 @@ func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.P
 	}
 	var wanted []netip.Prefix
 	for _, id := range r.Internal {
-		if n := db.Network(id); n != nil && whyNotRoutable(db, r, n.Prefix()) == "" && c.holder(r, n.Prefix()).router == nil {
+		if n := db.Network(id); n != nil && WhyNotRoutable(db, r, n.Prefix()) == "" && c.holder(r, n.Prefix()).router == nil {
 			wanted = append(wanted, n.Prefix())
 		}
 	}
@@ -194,7 +194,7 @@ func unrouted(db state.View, r *model.Router) (out []string) {
 		if n == nil || slices.ContainsFunc(routed, func(p netip.Prefix) bool { return ipam.Covers(p, n.Prefix()) }) {
 			continue
 		}
-		why := whyNotRoutable(db, r, n.Prefix())
+		why := WhyNotRoutable(db, r, n.Prefix())
 		if other := claims.holder(r, n.Prefix()); why == "" && r.IsTeams() { // a team does not see the names of others
 			why = fmt.Sprintf("another router routes %s", other.prefix)
 		} else if why == "" {

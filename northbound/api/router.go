@@ -29,7 +29,7 @@ type Router struct {
 	// Routes the internal networks to the external one without NAT. enableSnat then concerns only those that cannot be routed. ONOS has no such field.
 	RouteExternal *bool `json:"routeExternal,omitempty" read:"exact" example:"false" onos:"-" wide:"ROUTE-EXTERNAL"`
 	// Routes the cidr6 of the internal networks to the external one, which needs a cidr6 too. IPv6 has no NAT. ONOS has no such field.
-	RouteExternal6 *bool `json:"routeExternal6,omitempty" read:"exact" example:"false" onos:"-"`
+	RouteExternal6 *bool `json:"routeExternal6,omitempty" read:"exact" example:"false" onos:"-" wide:"ROUTE-EXTERNAL6"`
 	// With routeExternal or routeExternal6: the routes that the upstream router needs, one for each prefix that is routed. Read-only. ONOS has no such field.
 	UpstreamRoutes []Route `json:"upstreamRoutes,omitempty" read:"-" readonly:"true" onos:"-"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.

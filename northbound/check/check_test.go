@@ -132,7 +132,7 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 		p := &model.Port{VMName: fmt.Sprint("vm", i), NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, byte(i)}}
 		cause := noWorker(p.Key())
 		if i > 6 {
-			cause = model.NotFound(model.KindNetwork, "n")
+			p.NetworkID, cause = "gone", model.NotFound(model.KindNetwork, "gone")
 		}
 		objects = append(objects, p)
 		for _, handler := range []string{"tenant", "switching"} {
@@ -143,6 +143,6 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 	stopped := noWorker("02:00:00:00:00:01")
 	c.allWaiting(effect.Waits(append(list, reconcile.OwnerProblem{Owner: "lb/web/member/10.0.0.1", Problem: stopped},
 		reconcile.OwnerProblem{Owner: "snat/r1/port/02:00:00:00:00:01", Problem: stopped}))) // no fault of the router
-	expect(t, c.rootCauses(), "warning waiting: bound to a worker | 10.0.0.1 of load balancer web, VM vm0, VM vm1, VM vm2 and 4 more",
+	expect(t, c.rootCauses(), "warning waiting: bound to a worker | VM vm0, VM vm1, VM vm2, VM vm3 and 4 more",
 		"warning waiting: it does not exist | VM vm7, VM vm8")
 }

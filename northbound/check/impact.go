@@ -6,6 +6,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/northbound/effect"
 )
 
 // portsOn returns the ports whose VMs run on a node.
@@ -50,7 +51,7 @@ func (c *checker) physicalNetworks(hostname, network string) []string {
 	return handlers.UplinksOf(c.DB.View, hostname, network).Names
 }
 
-func vmName(p *model.Port) string { return "VM " + p.QualifiedVMName() }
+func vmName(p *model.Port) string { return "VM " + effect.VMName(p) }
 
 // failovers says where the routers of a failed gateway are now.
 func (c *checker) failovers(gateway string) (actions []string) {

@@ -125,7 +125,8 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 }
 
 func reachOVSDB(n *model.Node) string {
-	return on(n.Hostname, "ovs-vsctl get-manager; ovsdb-server must run, and listen at the node's managementIp %s", n.ManagementIP)
+	return on(n.Hostname, "ovs-vsctl get-manager; ovsdb-server must run, and listen at the node's managementIp %s; "+
+		"start the agent, or run ovs-vsctl set-manager as in docs/server.md", n.ManagementIP)
 }
 
 // carriers reports the uplinks of a node that are down. That is a warning on a worker where no VM uses them.

@@ -1,13 +1,16 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/lint"
 	"kvnet/southbound/reconcile"
 )
 
@@ -23,6 +26,7 @@ func (c *checker) objects() {
 	}
 	for lb := range c.DB.LoadBalancers() {
 		c.members(lb)
+		c.blockedMembers(lb)
 	}
 	for r := range c.DB.Routers() {
 		c.flooding(r)
@@ -60,13 +64,39 @@ func (c *checker) members(lb *model.LoadBalancer) {
 			"give it a healthCheck, or try each member with kvnet trace --live")
 	}
 	for _, p := range effect.DownMembers(c.DB, lb) {
-		f := c.addFor(problem, "member", ref, p.Message, "start the VM and its service, or remove it from members: "+command("edit", ref)).
-			affects(p.Part + " of " + ref.String())
+		f := c.addFor(problem, "member", ref, p.Message, "check that the VM runs, has this address and listens on it, or remove it from members: "+command("edit", ref)).
+			affects(partOf(p))
 		if port, ok := c.DB.Get(model.KindPort, p.Cause.Key).(*model.Port); ok {
 			f.causedBy(fault{kind: faultInterface, object: p.Cause}).causedBy(c.pathFaults(handlers.PlaceOf(c.DB.View, port).Worker, lb.NetworkID)...)
 		}
 		for r := range c.DB.RoutersByInternal(lb.NetworkID) {
 			f.causedBy(c.pathFaults(handlers.SiteOf(c.DB.View, r.Name).Hostname, lb.NetworkID)...)
+		}
+	}
+}
+
+// blockedMembers warns of members whose security groups admit no client. They pass the health check, which all groups
+// admit. A Service has such a warning of its own.
+func (c *checker) blockedMembers(lb *model.LoadBalancer) {
+	if !c.DB.Policy().Enforced() || lb.Origin.Kind == defaults.ServiceOrigin {
+		return
+	}
+	for _, m := range lb.MembersByFamily() {
+		port := c.DB.In(model.FamilyOf(m.Listed)).HolderOfAddress(lb.NetworkID, m.Listed)
+		if port == nil || len(port.SecurityGroups) == 0 || c.DB.In(m.Family).As(lb) == nil {
+			continue
+		}
+		for _, rule := range lb.Rules {
+			mayAdmit := func(id string) bool {
+				g := c.DB.SecurityGroup(id)
+				return g == nil || !lint.BlocksTarget(g, rule, m.Family)
+			}
+			if !slices.ContainsFunc(port.SecurityGroups, mayAdmit) {
+				c.addFor(warning, "member", model.RefOf(lb),
+					fmt.Sprintf("members' security groups allow no %s client to %s %d", m.Family, rule.Protocol, *cmp.Or(rule.TargetPort, rule.PortRangeMin)),
+					"add an ingress rule: "+command("edit", model.Ref{Kind: model.KindSecurityGroup, Key: port.SecurityGroups[0]})).affects(vmName(port))
+				break
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"kvnet/handlers"
@@ -29,11 +30,18 @@ func (c *checker) allWaiting(list []reconcile.OwnerProblem) {
 			f.affects(vmName(port))
 		case p.Object.Kind == "":
 		case p.Part != "":
-			f.affects(p.Part + " of " + p.Object.String())
+			f.affects(partOf(p))
 		default:
 			f.affects(p.Object.String()).establishes(fault{kind: faultNotReady, object: p.Object}).Severity = problem
 		}
 	}
+}
+
+func partOf(p *model.Problem) string {
+	if _, err := netip.ParseAddr(p.Part); err == nil && p.Object.Kind == model.KindLoadBalancer {
+		return "member " + p.Part + " of " + p.Object.String()
+	}
+	return p.Part + " of " + p.Object.String()
 }
 
 // portOf returns the port for which an owner exists, or nil if there is none or it belongs to another object.
@@ -98,8 +106,21 @@ func (c *checker) awaited(p *model.Problem) *finding {
 
 // missing adds the warning that an object does not exist, although others refer to it.
 func (c *checker) missing(o model.Ref) *finding {
-	return c.add(warning, "waiting", subjectOf(o), "it does not exist", "create it with kvnet apply, or correct the affected objects with kvnet edit").
+	f := c.add(warning, "waiting", subjectOf(o), "it does not exist", "create it with kvnet apply, or correct the affected objects with kvnet edit").
 		establishes(fault{kind: faultField, object: o})
+	if o.Kind == model.KindNetwork {
+		for p := range c.DB.PortsByNetwork(o.Key) {
+			f.affects(vmName(p))
+		}
+	}
+	if o.Kind == model.KindSecurityGroup {
+		for p := range c.DB.PortsByGroup(o.Key) {
+			if len(p.SecurityGroups) == 1 { // it has no traffic at all
+				f.Severity = problem
+			}
+		}
+	}
+	return f
 }
 
 // unresolvedUpstream adds the warning that a router does not know the MAC of its upstream router.

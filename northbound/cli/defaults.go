@@ -95,6 +95,8 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 		return errors.New("cidr is required: write the network's prefix, such as 10.1.0.0/24")
 	case err != nil:
 		return fmt.Errorf("cidr %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", model.Shown(*n.CIDR))
+	case cidr.Addr().Is6():
+		return fmt.Errorf("cidr %s is IPv6: write it as cidr6, beside an IPv4 cidr", cidr)
 	case cidr != cidr.Masked():
 		return fmt.Errorf("cidr %s has host bits: write %s", cidr, cidr.Masked())
 	}

@@ -160,7 +160,12 @@ func (s Session) notFound(k *Kind, name string) error {
 }
 
 func ambiguous(k *Kind, name string, rows []row) error {
-	keys := joined(rows, func(r row) string { return printable(model.Shown(r.key)) })
+	keys := joined(rows, func(r row) string {
+		if qualified := r.namespace() + "/" + name; slices.Contains(r.aliases, qualified) && len(named(rows, qualified)) == 1 {
+			return printable(model.Shown(qualified))
+		}
+		return printable(model.Shown(r.key))
+	})
 	return fmt.Errorf("%s matches %d %s; use one of these names: %s", printable(name), len(rows), k.Plural, keys)
 }
 

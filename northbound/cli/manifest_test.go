@@ -209,7 +209,7 @@ var mistakes = map[string]string{
 	"nodes:\n- hostname: w\n  type: WORKER\n  managementIp: x":               "line 4: node: managementIp \"x\" is not an IP address",
 	portText + "---\n" + portText:                                            `line 6: port "fa:16:3e:00:00:01" is defined twice: the first is at line 1`,
 	strings.Repeat(portText, 1000):                                           `line 5: "vmName" is already defined at line 1`,
-	"{name: n, cidr: 'fd00::/64'}":                                           "cannot derive gatewayIp and ipPool",
+	"{name: n, cidr: 'fd00::/64'}":                                           "write it as cidr6",
 	"{name: n, cidr: 10.0.0.0/24, type: VLAN}":                               "segmentId is required for type VLAN: write the VLAN id",
 	"name: r\nexternal: outsdie":                                             `line 2: router "r": external: there is no network "outsdie"`,
 	"{vmName: vm, routerName: r}":                                            "networkName has no default",

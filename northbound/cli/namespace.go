@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -70,4 +71,14 @@ func (s Session) lines(k *Kind, rows []row) [][]string {
 		}
 	}
 	return lines
+}
+
+// qualifiedEnd adds the session's namespace to an end of a trace that is a name without one.
+func (s Session) qualifiedEnd(end string) string {
+	_, notIP := netip.ParseAddr(end)
+	_, notMAC := model.ParseMAC(end)
+	if s.Namespace == "" || notIP == nil || notMAC == nil || end == "outside" || strings.Contains(end, "/") {
+		return end
+	}
+	return defaults.ID(s.Namespace, end)
 }

@@ -9,6 +9,7 @@ import (
 
 // Trace prints the way of a packet and of its answer.
 func (s Session) Trace(ctx context.Context, q api.TraceQuery) error {
+	q.From, q.To = s.qualifiedEnd(q.From), s.qualifiedEnd(q.To)
 	t, err := s.Client.Trace(ctx, q)
 	if err != nil {
 		return fmt.Errorf("trace: %w", err)

@@ -129,6 +129,9 @@ func (s Session) look(ctx context.Context, t *target, c Condition) (unmet, err e
 				return fmt.Errorf("%s: %s", id, printable(why)), nil
 			}
 		}
+		if len(found) == 1 && found[0].key == s.Namespace+"/"+id.key {
+			id.key = found[0].key
+		}
 		if err := s.print(id.name() + " condition met\n"); err != nil {
 			return nil, err
 		}

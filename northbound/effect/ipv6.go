@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
 )
 
 // chosenIPv6 returns the field that sets an object's IPv6 address, and its value.
@@ -80,4 +81,29 @@ func idleIPv6Rules(db state.Snapshot, o model.Object) (out []string) {
 		out = []string{"the IPv6 rules have no effect yet: no port of the group is in a network with cidr6"}
 	}
 	return out
+}
+
+// ChangedIPv6 says what a new cidr6 or ipv6Mode of a network does to the objects that use it.
+func ChangedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) (out []string) {
+	if before == n.Addressing6() {
+		return nil
+	}
+	for p := range db.PortsByNetwork(n.ID) {
+		if had := before.OfPort(p); had.IsValid() && had != n.Addressing6().OfPort(p) {
+			out = append(out, "the IPv6 addresses of its VMs stop working: renew the leases of running guests")
+			break
+		}
+	}
+	add := func(user model.Object) {
+		for _, warning := range lint.IPv6(user, db.Network) {
+			out = append(out, model.RefOf(user).String()+": "+warning)
+		}
+	}
+	for r := range db.RoutersByInternal(n.ID) {
+		add(r)
+	}
+	for lb := range db.LoadBalancersByNetwork(n.ID) {
+		add(lb)
+	}
+	return messages(bounded(warn(out)))
 }

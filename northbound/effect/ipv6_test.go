@@ -2,6 +2,8 @@ package effect
 
 import (
 	"net/netip"
+	"regexp"
+	"strings"
 	"testing"
 
 	"kvnet/model"
@@ -22,6 +24,25 @@ func TestGroupsAndPortsOfDifferentFamiliesGetAWarning(t *testing.T) {
 		}
 		if port, group := closedToIPv6(db.Snapshot(), p), idleIPv6Rules(db.Snapshot(), g); len(port) != c.port || len(group) != c.group {
 			t.Errorf("%+v: the port has %q, and the group %q", c, port, group)
+		}
+	}
+}
+
+func TestAChangeOfCIDR6WarnsOfWhatItBreaks(t *testing.T) {
+	before := model.Addressing6{Prefix: netip.MustParsePrefix("fd00::/64"), Mode: model.ModeDHCPv6}
+	for cidr6, want := range map[string]string{
+		"fd00::/64": "^$", "fd01::/64": "running guests$", "fd02::/64": "router r: .* both have", "": "balancer l: vip6 has no effect",
+	} {
+		n, db := &model.Network{ID: "n"}, state.New()
+		n.CIDR6, _ = netip.ParsePrefix(cidr6)
+		if err := db.Replace(1, []model.Object{
+			n, &model.Network{ID: "m", CIDR6: netip.MustParsePrefix("fd02::/64")}, &model.Port{MAC: model.MAC{2, 1}, NetworkID: "n"},
+			&model.Router{Name: "r", Internal: []string{"m", "n"}}, &model.LoadBalancer{Name: "l", NetworkID: "n", VIP6: model.DerivedVIP6},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(ChangedIPv6(db.Snapshot(), before, n), "; "); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("cidr6 %q: got %q, want %s", cidr6, got, want)
 		}
 	}
 }

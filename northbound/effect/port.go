@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
 
@@ -146,3 +147,6 @@ func namesNoNode(db state.Snapshot, p *model.Port) bool {
 	}
 	return false
 }
+
+// VMName returns the name of a port's VM with its namespace, if it or its network has one.
+func VMName(p *model.Port) string { return defaults.VMPath(p.Origin.Namespace, p.VMName, p.NetworkID) }

@@ -88,8 +88,12 @@ func (f *fabric) whyRefused(l leg, stage string) string {
 	case len(vm.SecurityGroups) == 0:
 		return fmt.Sprintf("%s has no security group, so no traffic is allowed %s", vmName(vm), way)
 	}
+	rule := "rule"
+	if p.Family() == model.IPv6 {
+		rule = "IPv6 rule"
+	}
 	return cmp.Or(f.whyNoIPv6(p, vm), f.whyNoIPv6Rule(p, vm, direction),
-		fmt.Sprintf("no rule of security group %s lets %s %s (%s, %s)", strings.Join(vm.SecurityGroups, " or "), p.Service(), way, vmName(vm), far))
+		fmt.Sprintf("no %s of security group %s lets %s %s (%s, %s)", rule, strings.Join(vm.SecurityGroups, " or "), p.Service(), way, vmName(vm), far))
 }
 
 // whyNotDelivered says why a bridge with VMs has neither an interface nor an uplink for a packet.

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"kvnet/handlers"
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -108,8 +107,10 @@ func (f *fabric) whyNotRouted6(r *model.Router, internal netip.Addr) string {
 	}
 	why := fmt.Sprintf("router %s does not route %s to or from the external network", r.Name, internal)
 	prefix := netip.PrefixFrom(internal, model.Prefix6Bits).Masked()
-	if n := f.DB.Network(r.External.NetworkID); n != nil && !slices.ContainsFunc(n.RoutedPrefixes, func(p netip.Prefix) bool { return ipam.Covers(p, prefix) }) {
-		return fmt.Sprintf("%s: %s is not in the routedPrefixes of network %s", why, prefix, n.ID)
+	if db := f.DB.In(model.IPv6); db.RouterAs(r) != nil {
+		if cause := decide.WhyNotRoutable(db, db.RouterAs(r), prefix); cause != "" {
+			return why + ": " + cause
+		}
 	}
 	if other := routerRouting(f.DB.In(model.IPv6), internal); other != nil {
 		return fmt.Sprintf("%s: router %s already routes %s", why, other.Name, prefix)

@@ -74,13 +74,15 @@ func TestTraceFollowsIPv6AndNamesItsCauses(t *testing.T) {
 		{"inbound", same, "outside", "b", true, "accepts it for the routed prefix fd00:a:2::/64"},
 		{"no IPv6 egress rule", func(s dualSite) { s.group.Rules = s.group.Rules[:2] }, "a", "b", false, "VM a has no IPv6 egress rule in security group all"},
 		{"no IPv6 ingress rule", func(s dualSite) { s.group.Rules = s.group.Rules[:3] }, "a", "b", false, "VM b has no IPv6 ingress rule in security group all"},
-		{"another IPv6 rule", func(s dualSite) { s.group.Rules[3].Protocol = new("UDP") }, "a", "b", false, "no rule of security group all lets TCP 80 in"},
+		{"another IPv6 rule", func(s dualSite) { s.group.Rules[3].Protocol = new("UDP") }, "a", "b", false, "no IPv6 rule of security group all lets TCP 80 in"},
 		{"unused address", same, "a", "fd00:a:2::99", false, "no port of network m has address fd00:a:2::99"},
 		{"unused neighbour", same, "a", "fd00:a:1::99", false, "nothing responds to neighbour solicitations for fd00:a:1::99"},
 		{"outbound without routeExternal6", notRouted, "a", internet, false, "routeExternal6 is not set"},
 		{"inbound without routeExternal6", notRouted, internet, "b", false, "routeExternal6 is not set"},
 		{"external network without cidr6", noCIDR6("ext"), "a", internet, false, "the external network ext has no cidr6"},
-		{"no grant", func(s dualSite) { s.networks["ext"].RoutedPrefixes, s.status.Routed = nil, nil }, "a", internet, false, "fd00:a:1::/64 is not in the routedPrefixes of network ext"},
+		{"no grant", func(s dualSite) {
+			s.networks["ext"].RoutedPrefixes, s.status.Routed = []netip.Prefix{netip.MustParsePrefix("fd00:b::/32")}, nil
+		}, "a", internet, false, "it is not inside the routedPrefixes of network ext"},
 		{"link-local without cidr6", func(s dualSite) { oneNetwork(s); noCIDR6("n")(s) }, "fe80::ff:fe00:101", "fe80::ff:fe00:102", false, "network n of VM a has no cidr6"},
 		{"sender without cidr6", noCIDR6("n"), "a", "b", false, "from: VM a has no IPv6 address: network n has no cidr6"},
 		{"receiver without cidr6", noCIDR6("m"), "a", "b", false, "to: VM b has no IPv6 address: network m has no cidr6"},

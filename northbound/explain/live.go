@@ -242,7 +242,7 @@ func (w watch) silence() string {
 	if answer.sender.port != nil {
 		text += "Check that the VM is running, has this address and a route back, and that its firewall allows the packet."
 	} else {
-		text += fmt.Sprintf("Check that the next hop has MAC %s and is in the same VLAN, and that the server is running.", w.exchange[0].path.Packet.EthDst)
+		text += fmt.Sprintf("Check that the next hop has MAC %s, is in the same VLAN and has a route back, and that the server is running.", w.exchange[0].path.Packet.EthDst)
 	}
 	if answer.packet.Protocol == flow.ProtoUDP {
 		text += " Many UDP servers do not reply to an empty datagram."

@@ -33,9 +33,9 @@ func keptBridges(db state.Snapshot, n *model.Network) string {
 		}
 		return fmt.Sprintf("bridge %s stays as long as VMs are plugged into it: port %s", bridge, strings.Join(ports, ", "))
 	}
-	if !seen {
+	if !seen && n.HasDedicatedBridge() {
 		for range db.PortsByNetwork(n.ID) {
-			return fmt.Sprintf("ports of the network are left; bridge %s stays on nodes where VMs are plugged into it", bridge)
+			return fmt.Sprintf("the network still has ports; bridge %s stays on nodes where VMs are plugged into it", bridge)
 		}
 	}
 	return ""

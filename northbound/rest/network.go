@@ -10,6 +10,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
 )
 
 const networksPath = networkingPath + "/network"
@@ -152,7 +153,11 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	stored, rev, err := s.update(ctx, model.KindNetwork, n, func(_, _ model.Object) error { return nil })
+	var before model.Addressing6
+	stored, rev, err := s.update(ctx, model.KindNetwork, n, func(_, old model.Object) error {
+		before = old.(*model.Network).Addressing6()
+		return nil
+	})
 	if errors.Is(err, store.ErrNotFound) {
 		return badRequest("%s does not exist", model.Shown(id))
 	} else if err != nil {
@@ -161,6 +166,9 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	s.settle(c, rev)
 	s.warnOf(c, stored)
 	s.warnOfOutsiders(c, stored.(*model.Network))
+	for _, message := range effect.ChangedIPv6(s.db.Snapshot(), before, stored.(*model.Network)) {
+		warn(c, message)
+	}
 	empty(c, http.StatusOK)
 	return nil
 }

@@ -97,6 +97,8 @@ func (t *Target) applyContext(c *client.Client, warnings io.Writer) error {
 		}
 	} else if c.Password == "" {
 		t.passwordNote += fmt.Sprintf(", and context %q has no password for that user", name)
+	} else if e.Password != "" && t.user == e.user() {
+		t.passwordNote = fmt.Sprintf("KVNET_PASSWORD overrides the password of context %q", name)
 	}
 	return nil
 }

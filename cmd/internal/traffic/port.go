@@ -4,6 +4,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
 )
@@ -15,7 +16,7 @@ var reasons = map[uint32]api.Drops{
 }
 
 func (p *plan) port(port *model.Port) {
-	p.out.Name = port.QualifiedVMName()
+	p.out.Name = effect.VMName(port)
 	p.out.Drops = []api.Drops{portSecurity, groupEgress, groupIngress, noRoute, bandwidthEgress, bandwidthIngress}
 	for _, r := range p.rules(port, flow.TableClassify, flow.TableClassifyMAC, flow.TableEgress) {
 		switch {

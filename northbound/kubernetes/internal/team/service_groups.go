@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/lint"
 )
 
 // warnOfClosedPorts says if the security groups of a member admit nobody to a target port. The health check does
@@ -49,11 +50,7 @@ func admittedTargets(g *model.SecurityGroup, rules []model.LoadBalancerRule, f m
 		return math.MaxUint64
 	}
 	for i, rule := range rules {
-		port := targetPort(rule)
-		if slices.ContainsFunc(g.Rules, func(x model.SecurityGroupRule) bool {
-			return x.Direction == defaults.Ingress && x.Family() == f && (x.Protocol == nil || *x.Protocol == rule.Protocol) &&
-				(x.PortRangeMin == nil || *x.PortRangeMin <= port && port <= *x.PortRangeMax)
-		}) {
+		if !lint.BlocksTarget(g, rule, f) {
 			set |= 1 << i
 		}
 	}

@@ -1,0 +1,31 @@
+package check
+
+import (
+	"net/netip"
+	"testing"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
+	ip, http := netip.MustParseAddr("10.0.0.5"), new(int32(80))
+	lb := &model.LoadBalancer{
+		Name: "web", NetworkID: "red/app", VIP: ip.Next(), VIP6: model.DerivedVIP6, Members: []netip.Addr{ip},
+		Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: http, PortRangeMax: http}},
+	}
+	db := state.New()
+	if err := db.Replace(1, []model.Object{
+		lb, &model.Policy{SecurityGroups: model.SecurityGroupsONOS}, &model.Network{ID: "red/app", CIDR6: netip.MustParsePrefix("fd00::/64")},
+		&model.Port{VMName: "vm", MAC: model.MAC{2, 1}, IP: ip, NetworkID: "red/app", SecurityGroups: []string{"g"}},
+		&model.SecurityGroup{ID: "g", Rules: []model.SecurityGroupRule{
+			{Direction: "ingress", Protocol: new("tcp"), PortRangeMin: http, PortRangeMax: http},
+			{Direction: "ingress", Protocol: new("UDP"), EtherType: new("IPv6")}, {Direction: "egress", EtherType: new("IPv6")},
+		}},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	c.blockedMembers(lb)
+	expect(t, c.rootCauses(), "warning member: no IPv6 client to TCP 80 | VM red/vm")
+}
