@@ -100,7 +100,9 @@ func TestRollbackWithTheRulesSavedForV030(t *testing.T) {
 	for _, node := range s.Nodes() {
 		n := s.Node(node)
 		run(n, recipe[1])
-		s.must(errors.Join(n.KillSwitch(), n.StartSwitch(s.ctx), n.Vsctl(s.ctx, "init"))) // which waits for the bridges
+		s.must(errors.Join(n.KillSwitch(), n.StartSwitch(s.ctx)))
+		// ovs-vsctl waits for the bridges only if it changes something.
+		run(n, "ovs-vsctl set Open_vSwitch . external_ids:restarted=1; ovs-vsctl remove Open_vSwitch . external_ids restarted")
 		run(n, recipe[2])
 	}
 	s.expectState(before)
