@@ -89,15 +89,16 @@ func (t *Target) applyContext(c *client.Client, warnings io.Writer) error {
 	if !t.given("user", "KVNET_USER") {
 		t.user = e.user()
 	}
-	if c.Password == "" && e.Password != "" && t.user == e.user() {
+	switch stored := e.Password != "" && t.user == e.user(); {
+	case c.Password == "" && stored:
 		c.Password, c.SameOriginAuth = e.Password, true
 		t.passwordNote = fmt.Sprintf("the password is from context %q", name)
 		if f.exposed {
 			fmt.Fprintf(warnings, "Warning: other accounts have access to the passwords in %s; run chmod 600 on it\n", f.path)
 		}
-	} else if c.Password == "" {
+	case c.Password == "":
 		t.passwordNote += fmt.Sprintf(", and context %q has no password for that user", name)
-	} else if e.Password != "" && t.user == e.user() {
+	case stored:
 		t.passwordNote = fmt.Sprintf("KVNET_PASSWORD overrides the password of context %q", name)
 	}
 	return nil
