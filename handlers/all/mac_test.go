@@ -47,7 +47,7 @@ func TestNoRuleWritesTheMACOfAGroup(t *testing.T) {
 			if name == "router" {
 				l.HasNot(name, "dl_dst="+group.String())
 			}
-			l.Has(name, "unicast MAC of "+name)
+			l.Has(name, "a unicast "+map[string]string{"router": "mac on router", "peer router": "peerRouter.mac", "port": "macAddress"}[name])
 		})
 	}
 }
