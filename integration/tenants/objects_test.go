@@ -94,8 +94,11 @@ func (s *site) newMAC() net.HardwareAddr {
 }
 
 func (s *site) newExternalIP() netip.Addr {
-	s.lastIP++
-	return netip.AddrFrom4([4]byte{172, 16, 0, byte(10 + s.lastIP%240)})
+	const first, last, ofSite = 10, 249, 4 // the site's own routers keep theirs throughout
+	if s.lastIP++; first+s.lastIP > last {
+		s.lastIP = ofSite + 1
+	}
+	return netip.AddrFrom4([4]byte{172, 16, 0, byte(first + s.lastIP)})
 }
 
 // addNetwork creates a network. The fields override those of its body. A provider network has the
