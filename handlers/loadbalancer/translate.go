@@ -54,7 +54,12 @@ func (w worker) memberStages() []flow.Rule {
 
 // restoring returns the rules that undo the NAT of some zones for the replies that match m.
 func (w worker) restoring(m flow.Match, zones ...uint16) []flow.Rule {
-	m.CTState = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}
+	// The client's reset of a second copy (unknown.go) can spoil the TCP window in the arrival zone. The userspace
+	// datapath then finds replies invalid there, but still has their mark, and the NAT zone has not seen the reset.
+	m.CTState = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk}
+	if slices.Contains(zones, w.zones.arrival) {
+		m.CTState.Mask |= flow.CTInv
+	}
 	other := w.rule(flow.TableRouteTracked, flow.PrioritySpecific, m)
 	m.IPProto = flow.ProtoICMP
 	icmp := w.rule(flow.TableRouteTracked, flow.PrioritySpecific+1, m)
