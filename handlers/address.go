@@ -29,9 +29,9 @@ var gatewayAddresses = state.NewFamilyFact(func(db state.View, network string) n
 // also the link-local one.
 func GatewayAddressesOf(db state.View, n *model.Network) []netip.Addr {
 	switch {
-	case db.Family() == model.IPv6:
+	case db.Family() == model.IPv6 && LinkLocalGateway(db, n.ID).IsValid():
 		return []netip.Addr{n.GatewayIP, LinkLocalGateway(db, n.ID)}
-	case n.GatewayIP.Is4():
+	case db.Family().Has(n.GatewayIP):
 		return []netip.Addr{n.GatewayIP}
 	}
 	return nil

@@ -40,7 +40,7 @@ var faults = []struct {
 var edits = []struct{ file, right, wrong string }{
 	{"view.go", "v.record.read(t.reads, key)\n\to, ok := t.get(v.txn, key)\n",
 		"o, ok := t.get(v.txn, key)\nif fault != 1 && (ok || fault != 2) {\nv.record.read(t.reads, key)\n}\n"},
-	{"view.go", "v.record.read(by.reads, key)\n\treturn statedb", "if fault != 3 {\nv.record.read(by.reads, key)\n}\nreturn statedb"},
+	{"view.go", "v.record.read(by.reads, key)\n\treturn inFamily", "if fault != 3 {\nv.record.read(by.reads, key)\n}\nreturn inFamily"},
 	{"view.go", "v.record.read(t.whole, \"\")\n", "if fault != 4 {\nv.record.read(t.whole, \"\")\n}\n"},
 	{"read.go", "for _, k := range left {\n", "for _, k := range left {\nif fault == 5 {\nbreak\n}\n"},
 	{"graph.go", "f := g.facts[id]\n", "f := g.facts[id]\nif fault == 6 && r&factRead != 0 {\nreturn true\n}\n"},

@@ -183,8 +183,9 @@ func (x *outcome) meets(r *trace.Rule) {
 		return
 	}
 	rule := r.Rule
-	rule.Match.ConjID = min(rule.Match.ConjID, 1)                                 // of several groups that allow a packet, any may count
-	if rule.Table == flow.TableGwEntry && rule.Priority == flow.PrioritySpoofed { // a link-local source and destination both drop it
+	rule.Match.ConjID = min(rule.Match.ConjID, 1) // of several groups that allow a packet, any may count
+	// A link-local source and destination both drop a packet, and both ends track one between two members.
+	if rule.Table == flow.TableGwEntry && rule.Priority == flow.PrioritySpoofed || rule.Table == flow.TableForward && rule.Goto == flow.TableRouteMember {
 		rule.Match.IPSrc, rule.Match.IPDst = netip.Prefix{}, netip.Prefix{}
 	}
 	x.facts[rule.String()] = true
