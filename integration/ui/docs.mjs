@@ -94,6 +94,7 @@ export class Docs {
   async tryOut(id, { parameters = {}, body } = {}) {
     const call = this.page.locator(`.opblock[id$="-${id}"]`);
     if (!(await call.locator('.opblock-body').count())) await call.locator('.opblock-summary-control').click();
+    await call.locator('.try-out__btn').first().waitFor(); // the operation loads after it opens
     const start = call.locator('.try-out__btn:not(.cancel)');
     if (await start.count()) await start.click();
     for (const [name, value] of Object.entries(parameters)) {
