@@ -290,21 +290,29 @@ func (s *site) expectONOSAccepted() {
 	defer l.Close()
 	deadline := time.Now().Add(ovs.Patience(harness.Timeout))
 	s.must(l.SetDeadline(deadline))
-	for range switches {
+	for accepted := 0; accepted < switches; {
 		conn, err := l.Accept()
 		s.must(err)
 		defer conn.Close() // a switch that keeps its connection is accepted only once
 		s.must(conn.SetDeadline(deadline))
-		_, err = conn.Write(append([]byte{wire.Version, wire.TypeHello, 0, 8, 0, 0, 0, 1,
-			wire.Version, wire.TypeRoleRequest, 0, 24, 0, 0, 0, 2, 0, 0, 0, byte(wire.RoleMaster)}, make([]byte, 12)...))
-		s.must(err)
-		var h wire.Header
-		for r := wire.NewReader(conn); h.XID != 2 || h.Type != wire.TypeRoleReply; {
-			h, _, err = r.Next()
-			s.must(err)
-			if h.Type == wire.TypeError {
-				s.t.Fatalf("the switch at %s rejects ONOS as its master", conn.RemoteAddr())
-			}
+		if err := s.requestMaster(conn); err != nil { // a switch abandons a slow handshake, and connects again
+			s.t.Logf("the switch at %s: %v", conn.RemoteAddr(), err)
+			continue
+		}
+		accepted++
+	}
+}
+
+// requestMaster fails the test if a switch refuses the role. It returns errors of the connection.
+func (s *site) requestMaster(conn net.Conn) error {
+	s.t.Helper()
+	_, err := conn.Write(append([]byte{wire.Version, wire.TypeHello, 0, 8, 0, 0, 0, 1,
+		wire.Version, wire.TypeRoleRequest, 0, 24, 0, 0, 0, 2, 0, 0, 0, byte(wire.RoleMaster)}, make([]byte, 12)...))
+	var h wire.Header
+	for r := wire.NewReader(conn); err == nil && (h.XID != 2 || h.Type != wire.TypeRoleReply); {
+		if h, _, err = r.Next(); err == nil && h.Type == wire.TypeError {
+			s.t.Fatalf("the switch at %s rejects ONOS as its master", conn.RemoteAddr())
 		}
 	}
+	return err
 }
