@@ -24,7 +24,7 @@ var SkipLengthCheck = Load(RegRouterFlags, FlagLengthChecked)
 // PuntReason says why a router hands a packet to the controller.
 type PuntReason uint8
 
-// The reasons, and what a Punt holds for each.
+// The reasons, and what Punt.Argument holds for each.
 const (
 	PuntExpiredInside   PuntReason = iota + 1 // its TTL has run out
 	PuntExpiredOutside                        // likewise, and it is from the external network
@@ -32,24 +32,23 @@ const (
 	PuntTooLargeOutside                       // the MTU of the external network
 	PuntErrorInbound                          // an ICMP error for a floating IP: the fixed address
 	PuntErrorOutbound                         // an ICMP error from the VM of a floating IP: that address
-	PuntUnresolved                            // the address of a next hop whose MAC is unknown
+	PuntUnresolved                            // nothing: the next hop whose MAC is unknown is in the address register
 )
 
-// Punt is what the rules tell the controller about a packet. IP is in the address register. The rest replaces the
-// packet's MAC addresses, which the router has no more use for.
+// Punt is what the rules tell the controller about a packet. It replaces the packet's MAC addresses, which
+// the router has no more use for.
 type Punt struct {
 	Router   model.MAC
 	Reason   PuntReason
 	Argument [4]byte
-	IP       netip.Addr
 }
 
 // puntMarker is the first byte of the destination MAC of a punted packet.
 const puntMarker = 0x06
 
-// PuntAddress returns a Punt about an IPv4 address.
+// PuntAddress returns a Punt whose argument is an IPv4 address.
 func PuntAddress(router model.MAC, reason PuntReason, ip netip.Addr) Punt {
-	return Punt{Router: router, Reason: reason, IP: ip}
+	return Punt{router, reason, ip.As4()}
 }
 
 // PuntMTU returns a Punt whose argument is an MTU and a VLAN id.
@@ -59,7 +58,7 @@ func PuntMTU(router model.MAC, reason PuntReason, mtu, tag uint16) Punt {
 	return p
 }
 
-// ParsePunt reads the Punt in the MAC addresses of a frame, which lacks IP.
+// ParsePunt reads the Punt in the MAC addresses of a frame.
 func ParsePunt(frame []byte) (p Punt, ok bool) {
 	if len(frame) < 12 || frame[0] != puntMarker {
 		return p, false
@@ -68,7 +67,7 @@ func ParsePunt(frame []byte) (p Punt, ok bool) {
 }
 
 // Address returns the argument of PuntAddress.
-func (p Punt) Address() netip.Addr { return p.IP }
+func (p Punt) Address() netip.Addr { return netip.AddrFrom4(p.Argument) }
 
 // MTU returns the arguments of PuntMTU.
 func (p Punt) MTU() (mtu, tag uint16) {
@@ -82,15 +81,11 @@ func (p Punt) Actions() []flow.Action {
 		flag = FlagPuntBulk
 	}
 	a := p.Argument
-	actions := []flow.Action{
+	return []flow.Action{
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: p.Router},
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: model.MAC{puntMarker, byte(p.Reason), a[0], a[1], a[2], a[3]}},
 		Load(RegRouterFlags, flag),
 	}
-	if p.IP.Is4() {
-		actions = append(actions, flow.Load{Field: flow.FieldReg11, Value: uint64(AddressBits(p.IP))})
-	}
-	return actions
 }
 
 // AddressBits returns the number that stands for an address in a register: an IPv4 address itself, or a hash of an

@@ -40,6 +40,8 @@ type punted struct {
 	handlers.Punt
 	sw model.DPID
 	ip ipPacket
+	// nextHop is set for handlers.PuntUnresolved.
+	nextHop netip.Addr
 }
 
 // NewService makes a Service.
@@ -54,9 +56,8 @@ func (s *Service) HandlePacket(p desired.Packet) {
 	if !ok || !valid {
 		return // anybody may send anything
 	}
-	punt.IP = p.Address(ip.family())
 	select {
-	case s.queue <- punted{punt, p.Switch, slices.Clone(ip)}:
+	case s.queue <- punted{punt, p.Switch, slices.Clone(ip), p.Address(ip.family())}:
 	default:
 	}
 }
@@ -108,7 +109,7 @@ func (s *Service) handle(db state.View, p punted, now time.Time) []output {
 	case handlers.PuntErrorOutbound:
 		return outward(site, externalMAC(db, site, p.Address()), translateOutbound(header.IPv4(p.ip), p.Address()))
 	case handlers.PuntUnresolved:
-		return resolve(site, src, p.Address())
+		return resolve(site, src, p.nextHop)
 	case handlers.PuntTooLargeInside, handlers.PuntTooLargeOutside:
 		return s.tooLarge(db, site, p, now)
 	}

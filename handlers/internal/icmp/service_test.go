@@ -55,9 +55,10 @@ func frameOf(p handlers.Punt, ip []byte) (out desired.Packet) {
 	for _, a := range p.Actions() {
 		if set, ok := a.(flow.SetMAC); ok {
 			macs[set.Field] = set.MAC
-		} else if load, _ := a.(flow.Load); load.Field == flow.FieldReg11 {
-			binary.BigEndian.PutUint32(out.Register[12:], uint32(load.Value))
 		}
+	}
+	if p.Reason == handlers.PuntUnresolved {
+		copy(out.Register[12:], p.Argument[:])
 	}
 	dst, src := macs[flow.FieldEthDst], macs[flow.FieldEthSrc]
 	out.Switch, out.Frame = gw1, slices.Concat(dst[:], src[:], []byte{8, 0}, ip)
