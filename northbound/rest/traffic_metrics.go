@@ -57,60 +57,86 @@ func (trafficMetrics) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m trafficMetrics) Collect(ch chan<- prometheus.Metric) {
-	const memberKind = "member"
-	db, omitted := m.db.Snapshot(), map[string]int{memberKind: 0}
+	db, omitted := m.db.Snapshot(), map[string]int{}
 	var objects []model.Object
 	for _, kind := range api.TrafficKinds {
 		all := slices.SortedFunc(db.Objects(kind), oldestFirst)
-		n := min(len(all), m.limit)
-		objects, omitted[string(kind)] = append(objects, all[:n]...), len(all)-n
+		kept := fairShare(all, m.limit, model.NamespaceOf)
+		objects, omitted[string(kind)] = append(objects, kept...), len(all)-len(kept)
 	}
 	items, err := m.read(context.Background(), objects)
 	if err != nil {
 		return // not the leader
 	}
-	members := 0
+	var members []memberTraffic
 	for _, t := range items {
 		if len(t.Unread) > 0 { // a partial sum would look like a reset
 			omitted[t.Kind]++
 			continue
 		}
-		n := min(len(t.Members), m.limit-members)
-		omitted[memberKind] += len(t.Members) - n
-		t.Members, members = t.Members[:n], members+n
 		collectTraffic(ch, t)
+		for _, member := range t.Members {
+			members = append(members, memberTraffic{member, db.Get(model.Kind(t.Kind), t.Key)})
+		}
+	}
+	kept := fairShare(members, m.limit, func(t memberTraffic) string { return model.NamespaceOf(t.balancer) })
+	omitted["member"] = len(members) - len(kept)
+	for _, t := range kept {
+		t.collect(ch)
 	}
 	for kind, n := range omitted {
 		ch <- prometheus.MustNewConstMetric(trafficOmitted, prometheus.GaugeValue, float64(n), kind)
 	}
 }
 
-// oldestFirst keeps new objects from displacing the series of others.
+// fairShare returns at most limit items. Namespaces take turns, each in the given order, so that none crowds out another.
+func fairShare[T any](items []T, limit int, namespace func(T) string) []T {
+	var rounds [][]T
+	turns := map[string]int{}
+	for _, item := range items {
+		ns := namespace(item)
+		if turns[ns] == len(rounds) {
+			rounds = append(rounds, nil)
+		}
+		rounds[turns[ns]] = append(rounds[turns[ns]], item)
+		turns[ns]++
+	}
+	return slices.Concat(rounds...)[:min(len(items), limit)]
+}
+
+// oldestFirst keeps new objects from displacing the series of their namespace.
 func oldestFirst(a, b model.Object) int {
 	return cmp.Or(cmp.Compare(a.Revisions().Created, b.Revisions().Created), strings.Compare(a.Key(), b.Key()))
 }
 
-func collectTraffic(ch chan<- prometheus.Metric, t api.Traffic) {
-	emit := func(d *prometheus.Desc, value uint64, labels ...string) {
-		metric, err := prometheus.NewConstMetric(d, prometheus.CounterValue, float64(value), labels...)
-		if err != nil {
-			metric = prometheus.NewInvalidMetric(d, err)
-		}
-		ch <- metric
+func emitCounter(ch chan<- prometheus.Metric, d *prometheus.Desc, value uint64, labels ...string) {
+	metric, err := prometheus.NewConstMetric(d, prometheus.CounterValue, float64(value), labels...)
+	if err != nil {
+		metric = prometheus.NewInvalidMetric(d, err)
 	}
+	ch <- metric
+}
+
+func collectTraffic(ch chan<- prometheus.Metric, t api.Traffic) {
 	for direction, c := range map[string]*api.TrafficCounter{"sent": &t.Sent, "received": &t.Received, "routed": t.Routed} {
 		if c != nil {
-			emit(trafficBytes, c.Bytes, t.Kind, t.Key, t.Name, direction)
-			emit(trafficPackets, c.Packets, t.Kind, t.Key, t.Name, direction)
+			emitCounter(ch, trafficBytes, c.Bytes, t.Kind, t.Key, t.Name, direction)
+			emitCounter(ch, trafficPackets, c.Packets, t.Kind, t.Key, t.Name, direction)
 		}
 	}
 	for _, d := range t.Drops {
-		emit(trafficDrops, d.Packets, t.Kind, t.Key, t.Name, d.Reason)
+		emitCounter(ch, trafficDrops, d.Packets, t.Kind, t.Key, t.Name, d.Reason)
 	}
-	for _, m := range t.Members {
-		for direction, c := range map[string]api.TrafficCounter{"sent": m.Sent, "received": m.Received} {
-			emit(memberBytes, c.Bytes, t.Key, m.Address, direction)
-			emit(memberPackets, c.Packets, t.Key, m.Address, direction)
-		}
+}
+
+type memberTraffic struct {
+	api.MemberTraffic
+	balancer model.Object
+}
+
+func (t memberTraffic) collect(ch chan<- prometheus.Metric) {
+	for direction, c := range map[string]api.TrafficCounter{"sent": t.Sent, "received": t.Received} {
+		emitCounter(ch, memberBytes, c.Bytes, t.balancer.Key(), t.Address, direction)
+		emitCounter(ch, memberPackets, c.Packets, t.balancer.Key(), t.Address, direction)
 	}
 }

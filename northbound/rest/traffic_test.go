@@ -92,3 +92,26 @@ func TestTrafficMetricsAreBoundedAndDocumented(t *testing.T) {
 		t.Errorf("a follower exports %s", text)
 	}
 }
+
+func TestTrafficMetricsShareTheLimitAmongNamespaces(t *testing.T) {
+	t.Parallel()
+	var balancers []model.Object
+	for i, name := range []string{"red1", "red2", "red3", "blue1"} {
+		lb := &model.LoadBalancer{Name: name, Meta: model.Meta{Created: int64(i + 1), Modified: int64(i + 1)}}
+		lb.Origin.Namespace = name[:len(name)-1]
+		balancers = append(balancers, lb)
+	}
+	db := state.New()
+	if err := db.Replace(9, balancers); err != nil {
+		t.Fatal(err)
+	}
+	w := httptest.NewRecorder()
+	trafficMetrics{db, fakeTraffic, 2}.handler().ServeHTTP(w, httptest.NewRequest("GET", trafficMetricsPath, nil))
+	for name, want := range map[string]bool{"red1": true, "red2": false, "red3": false, "blue1": true} {
+		for _, label := range []string{"key", "loadbalancer"} {
+			if got := strings.Contains(w.Body.String(), label+`="`+name+`"`); got != want {
+				t.Errorf("series with %s=%s: %t, want %t", label, name, got, want)
+			}
+		}
+	}
+}
