@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"kvnet/cmd/internal/usage"
+	"kvnet/internal/document"
 	"kvnet/internal/quote"
 	"kvnet/internal/textfile"
 )
@@ -34,6 +35,7 @@ sent only to the URL of its context, and is never printed.`,
   kvnet get nodes --context lab`,
 	}
 	cmd.AddCommand(setCommand(),
+		subcommand("view", "Print the context file, without passwords", view),
 		subcommand("get-contexts", "List the contexts", list),
 		subcommand("current-context", "Print the name of the current context", current),
 		subcommand("use-context NAME", "Make a context the current one", use),
@@ -70,6 +72,19 @@ func (f *file) saveAndReport(cmd *cobra.Command, format string, args ...any) err
 		return err
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), format+"\n", args...)
+	return err
+}
+
+func view(cmd *cobra.Command, f *file, _ string) error {
+	for i, e := range f.Contexts {
+		if e.Password != "" {
+			f.Contexts[i].Password = "REDACTED"
+		}
+	}
+	text, err := document.EncodeYAML(f)
+	if err == nil {
+		_, err = cmd.OutOrStdout().Write(text)
+	}
 	return err
 }
 
