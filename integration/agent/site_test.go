@@ -69,8 +69,7 @@ func (s *site) within(d time.Duration) context.Context { return harness.Context(
 // shell runs a script in a node's namespace, with the tools of Open vSwitch set to that node.
 func (s *site) shell(node, script string) string {
 	s.t.Helper()
-	n := s.Node(node)
-	out, err := n.Shell(s.ctx, "ip netns exec "+n.NS.Name+" sh -es <<'END'\n"+script+"\nEND")
+	out, err := s.Node(node).Shell(s.ctx, script)
 	s.must(err)
 	return strings.TrimSpace(out)
 }

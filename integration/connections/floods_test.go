@@ -160,7 +160,7 @@ func (w *world) cost() (c cost, err error) {
 	serves, _ := w.gateway()
 	gateway, count := w.Node(serves), "ovs-appctl -t $OVS_RUNDIR/vswitchd.ctl dpctl/ct-get-nconns"
 	if ovs.InKernel() {
-		count = "ip netns exec " + gateway.NS.Name + " cat /proc/sys/net/netfilter/nf_conntrack_count"
+		count = "cat /proc/sys/net/netfilter/nf_conntrack_count"
 	}
 	out, err := gateway.Shell(w.ctx, count)
 	if err == nil {

@@ -88,7 +88,7 @@ func TestRollbackWithTheRulesSavedForV030(t *testing.T) {
 	s.must(err)
 	run := func(n *lab.Node, script string) {
 		s.shell(n, strings.NewReplacer("/var/tmp/onos", n.Dir, "tcp:192.0.2.1:6653", onosTarget, "kvnet agent cleanup",
-			fmt.Sprintf("ip netns exec %s %s agent cleanup --ovs-run-dir %s --state-dir %[3]s/state", n.NS.Name, binary, n.Dir)).Replace(script))
+			fmt.Sprintf("%s agent cleanup --ovs-run-dir %s --state-dir %[2]s/state", binary, n.Dir)).Replace(script))
 	}
 	before := s.state()
 	for _, node := range s.Nodes() {

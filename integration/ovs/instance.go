@@ -164,10 +164,10 @@ func (i *Instance) Ofctl(ctx context.Context, options []string, command, bridge 
 	return i.output(ctx, "ovs-ofctl", append(all, args...)...)
 }
 
-// Shell runs a script of a shell in which the tools of Open vSwitch mean this instance. It
+// Shell runs a script in the instance's namespace, where the tools of Open vSwitch use this instance. It
 // ends at the first command that fails.
 func (i *Instance) Shell(ctx context.Context, script string) (string, error) {
-	return i.output(ctx, "bash", "-euc", script)
+	return i.output(ctx, "ip", "netns", "exec", i.NS.Name, "bash", "-euc", script)
 }
 
 func (i *Instance) path(name string) string { return filepath.Join(i.Dir, name) }
