@@ -14,9 +14,11 @@ type APIConfig struct {
 	// The TCP port of the API server.
 	Port *int32 `json:"port" validate:"required" example:"6443" minimum:"1" maximum:"65535"`
 	// The current state. Read-only.
-	State        *string `json:"state" read:"-" readonly:"true" enums:"CONNECTED,DISCONNECTED" example:"DISCONNECTED"`
-	DatacenterID *string `json:"datacenterId" example:"one" extensions:"x-nullable"` // null if unset, as in ONOS
-	ClusterID    *string `json:"clusterId" example:"one" extensions:"x-nullable"`
+	State *string `json:"state" read:"-" readonly:"true" enums:"CONNECTED,DISCONNECTED" example:"DISCONNECTED"`
+	// A label for the data center, or null. It has no effect.
+	DatacenterID *string `json:"datacenterId" example:"one" extensions:"x-nullable"`
+	// A label for the cluster, or null. It has no effect.
+	ClusterID *string `json:"clusterId" example:"one" extensions:"x-nullable"`
 	// The CA certificate, as base64 of PEM. HTTPS needs it, and either a token or a client certificate and key.
 	CACertData *string `json:"caCertData,omitempty" example:"LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0t"`
 	// The client certificate, as base64 of PEM.
@@ -24,11 +26,13 @@ type APIConfig struct {
 	// A credential. It is write-only.
 	ClientKeyData *string `json:"clientKeyData,omitempty" example:"LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0t"`
 	// A credential. It is write-only.
-	Token       *string `json:"token,omitempty" example:""`
+	Token *string `json:"token,omitempty" example:""`
+	// The DNS name of ONOS's Service. It has no effect.
 	ServiceFQDN *string `json:"serviceFqdn,omitempty" example:"kubernetes.example.org"`
 	// The DNS name of the API server. It is resolved once, when the configuration is stored.
 	APIServerFQDN *string `json:"apiServerFqdn,omitempty" example:""`
-	ControllerIP  *string `json:"controllerIp,omitempty" validate:"omitempty,address" example:"192.0.2.251" format:"ip"`
+	// ONOS's controller address. It has no effect: switches connect to the addresses that the servers advertise.
+	ControllerIP *string `json:"controllerIp,omitempty" validate:"omitempty,address" example:"192.0.2.251" format:"ip"`
 } // @name KubevirtApiConfig
 
 // The states of the connection to the Kubernetes API.

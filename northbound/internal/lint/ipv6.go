@@ -118,7 +118,7 @@ func overlappingIPv6(r *model.Router, network func(id string) *model.Network) (o
 		if other, ok := first[n.CIDR6]; !ok {
 			first[n.CIDR6] = id
 		} else if other != id {
-			out = append(out, fmt.Sprintf("networks %s and %s both have %s, so the router cannot tell them apart: give one another cidr6",
+			out = append(out, fmt.Sprintf("networks %s and %s both have %s, so the router cannot tell them apart: give one another cidr6, or remove it from the router",
 				model.Shown(other), model.Shown(id), n.CIDR6))
 		}
 	}

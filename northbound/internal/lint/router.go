@@ -47,6 +47,6 @@ func routerSlips(r *model.Router, network func(id string) *model.Network) (out [
 }
 
 func overlap(field string, a, b *model.Network) string {
-	return fmt.Sprintf("%s: networks %s (%s) and %s (%s) overlap, so the router cannot tell them apart: give one another cidr",
+	return fmt.Sprintf("%s: networks %s (%s) and %s (%s) overlap, so the router cannot tell them apart: give one another cidr, or remove it from the router",
 		field, model.Shown(a.ID), a.Prefix(), model.Shown(b.ID), b.Prefix())
 }
