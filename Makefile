@@ -114,11 +114,11 @@ test-unit: build-race ## Run the part of test that is outside integration/
 	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -vE '/integration|$(HEAVY)'); first=$$?; \
 	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(HEAVY)') && exit $$first
 
-# packets takes longest, so it starts first. The three servers of faults get the machine to themselves.
+# tenants and packets take longest, so they start first. The three servers of faults get the machine to themselves.
 .PHONY: test-integration
 test-integration: root build-race ## Run the part of test that is in integration/
-	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/packets \
-		$$($(GO) list ./integration/... | grep -vE '/(packets|faults)$$'); first=$$?; \
+	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/tenants ./integration/packets \
+		$$($(GO) list ./integration/... | grep -vE '/(tenants|packets|faults)$$'); first=$$?; \
 	$(RACETEST) $(SHORT) -timeout 30m $(TESTFLAGS) ./integration/faults && exit $$first
 
 TARGETS ?= demo test
