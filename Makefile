@@ -100,7 +100,7 @@ clean: ## Remove what the targets built
 PARALLEL ?= -p 2 -parallel 4
 SHORT    := -short
 # The race detector slows these packages most, so only test-long runs them with it.
-HEAVY     := ^kvnet/(cluster/(store|gossip)|cmd/kvnet|handlers|northbound/(rest|explain)|southbound/trace)$$
+HEAVY     := ^kvnet/(cluster/(store|gossip)|cmd/kvnet|handlers|integration/(bench|commands|tenants)|northbound/(cli|rest|explain)|southbound/trace)$$
 HEAVYTEST := $(GOTEST)
 
 .PHONY: test
@@ -112,14 +112,15 @@ test-unit test-integration vet: export GOGC ?= 400
 .PHONY: test-unit
 test-unit: build-race ## Run the part of test that is outside integration/
 	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -vE '/integration|$(HEAVY)'); first=$$?; \
-	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(HEAVY)') && exit $$first
+	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -v /integration | grep -E '$(HEAVY)') && exit $$first
 
-# tenants and packets take longest, so they start first. The three servers of faults get the machine to themselves.
+# packets takes longest, so it starts first. The three servers of faults get the machine to themselves.
 .PHONY: test-integration
-test-integration: root build-race ## Run the part of test that is in integration/
-	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/tenants ./integration/packets \
-		$$($(GO) list ./integration/... | grep -vE '/(tenants|packets|faults)$$'); first=$$?; \
-	$(RACETEST) $(SHORT) -timeout 30m $(TESTFLAGS) ./integration/faults && exit $$first
+test-integration: root build build-race ## Run the part of test that is in integration/
+	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/packets \
+		$$($(GO) list ./integration/... | grep -vE '/(packets|faults)$$|$(HEAVY)'); status=$$?; \
+	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) $$($(GO) list ./integration/... | grep -E '$(HEAVY)') || status=$$?; \
+	$(RACETEST) $(SHORT) -timeout 30m $(TESTFLAGS) ./integration/faults && exit $$status
 
 TARGETS ?= demo test
 
