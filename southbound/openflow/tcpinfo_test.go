@@ -31,9 +31,12 @@ func TestOnlyALostHostLeavesDataUnacknowledged(t *testing.T) {
 		return time.Now()
 	}
 
-	written := write()
+	var timer ackTimer
+	timer.start(conn, time.Now())
+	write()
 	time.Sleep(4 * maxACKDelay)
-	if unacknowledged(conn, time.Since(written)) {
+	unchecked := timer
+	if timer.expired(conn, time.Now()) {
 		t.Error("a host counts as lost whose process does not read")
 	}
 
@@ -44,11 +47,11 @@ func TestOnlyALostHostLeavesDataUnacknowledged(t *testing.T) {
 		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
 	}))
 	must(err)
-	written = write()
-	if unacknowledged(conn, 0) {
-		t.Error("a host counts as lost before it had time")
+	written := write()
+	if timer.expired(conn, written) || unchecked.expired(conn, written) {
+		t.Error("a host counts as lost before it had time for the second write")
 	}
-	for !unacknowledged(conn, time.Since(written)) {
+	for !timer.expired(conn, time.Now()) {
 		if time.Since(written) > time.Minute {
 			t.Fatal("a host that drops everything does not count as lost")
 		}

@@ -20,6 +20,7 @@ type watch struct {
 	awake    time.Time // since when checks have come in time
 	silent   bool      // Observer was told so
 	cutOff   bool      // only because its host acknowledges nothing
+	ack      ackTimer
 }
 
 // urgentInterval is the time between two checks of an urgent switch.
@@ -70,6 +71,9 @@ func (w *watch) check(now time.Time) ([]byte, error) {
 		return nil, fmt.Errorf("the switch has not responded for %s", now.Sub(read).Round(time.Millisecond))
 	case w.echo.IsZero() && now.Sub(read) > w.quiet():
 		w.echo = now
+		if w.attended {
+			w.ack.start(w.s.conn, now)
+		}
 		return newMessage(wire.TypeEchoRequest, w.s.calls.newXID(), nil), nil
 	}
 	return nil, nil
@@ -92,7 +96,7 @@ func (w *watch) tell(now, read time.Time) {
 	// Linux may delay that by up to 0.2 s, so a late acknowledgement ends the suspicion.
 	waiting := w.attended && read.Before(w.echo)
 	silent = silent || waiting && w.silent && !w.cutOff
-	w.cutOff = !silent && waiting && (w.urgent || w.cutOff) && unacknowledged(w.s.conn, now.Sub(w.echo))
+	w.cutOff = !silent && waiting && (w.urgent || w.cutOff) && w.ack.expired(w.s.conn, now)
 	if silent = silent || w.cutOff; silent == w.silent {
 		return
 	}
