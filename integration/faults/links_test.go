@@ -60,7 +60,16 @@ func (s linkSite) waitRepaired() {
 	for _, gateway := range s.GatewayNodes() {
 		s.waitBFD(gateway)
 	}
-	// TCP backs off, so a control connection recovers seconds after its link.
+	// TCP backs off, so a control connection recovers seconds after its link, and each direction at its own time.
+	for _, server := range s.Servers {
+		s.Eventually("no control connection retransmits", func() error {
+			out, err := server.NS.Command(s.ctx, "ss", "-Hti", "state", "established", "sport", "6653").Output()
+			if strings.Contains(string(out), "backoff:") {
+				err = fmt.Errorf("server %s has:\n%s", server.Name, out)
+			}
+			return err
+		})
+	}
 	s.Eventually("all switches respond", func() error {
 		var report struct {
 			Switches []struct{ ID, LastError string }
