@@ -51,14 +51,15 @@ func withMTU(reason handlers.PuntReason) handlers.Punt {
 
 // frameOf returns what the switch sends after the actions of a Punt.
 func frameOf(p handlers.Punt, ip []byte) (out desired.Packet) {
+	if p.Reason == handlers.PuntUnresolved {
+		copy(out.Register[12:], p.Argument[:])
+		p.Argument = [4]byte{}
+	}
 	macs := map[flow.Field]model.MAC{}
 	for _, a := range p.Actions() {
 		if set, ok := a.(flow.SetMAC); ok {
 			macs[set.Field] = set.MAC
 		}
-	}
-	if p.Reason == handlers.PuntUnresolved {
-		copy(out.Register[12:], p.Argument[:])
 	}
 	dst, src := macs[flow.FieldEthDst], macs[flow.FieldEthSrc]
 	out.Switch, out.Frame = gw1, slices.Concat(dst[:], src[:], []byte{8, 0}, ip)
