@@ -49,6 +49,9 @@ If any of those objects is in a namespace, -n or -A is required.`,
 	c.Flags().BoolVar(&c.ignoreNotFound, "ignore-not-found", false, "skip objects that do not exist")
 	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
+		if c.allNamespaces && c.namespace != "" {
+			return usage.Errorf("use either --namespace or --all-namespaces")
+		}
 		if *all {
 			kinds, err := operands.KindsToDelete(c.Command, args)
 			if err != nil {

@@ -98,6 +98,8 @@ func TestTheShortFileOfTheManual(t *testing.T) {
 	u.expect(1, "", "wait port vm1 --for delete --timeout 0", "it still exists")
 
 	u.expect(0, more, "delete -f - --dry-run", `floating-ip/vm1 deleted \(dry run\)`)
+	u.expect(2, "", "delete all --all -n red -A", "either --namespace or --all-namespaces")
+	u.expect(0, "", "get all -n red -A -o name", "node/w1")
 	u.expect(1, "", "delete fip vm1 nobody", `^there is no floating-ip "nobody"$`)
 	u.expect(0, "", "delete fip vm1 nobody --ignore-not-found", "^floating-ip/vm1 deleted\n$")
 	u.expect(0, more+"\n---\n"+short, "delete -f - --ignore-not-found", "node/w1 deleted")

@@ -106,7 +106,7 @@ func (c *sessionCommand) namespaceFlags() {
 
 // allKinds returns the kinds that "all" stands for. With --namespace, those are the namespaced ones.
 func (c *sessionCommand) allKinds() []*cli.Kind {
-	return slices.DeleteFunc(cli.WritableKinds(), func(k *cli.Kind) bool { return c.namespace != "" && !k.Namespaced() })
+	return slices.DeleteFunc(cli.WritableKinds(), func(k *cli.Kind) bool { return c.namespace != "" && !c.allNamespaces && !k.Namespaced() })
 }
 
 func (c *sessionCommand) completes(flag string, f cobra.CompletionFunc) {
