@@ -23,6 +23,14 @@ func (s Session) describeTraffic(ctx context.Context, p *page, k *Kind, key stri
 		p.sentences("Traffic", []string{"unavailable: " + err.Error()})
 		return
 	}
+	p.traffic(k, t)
+}
+
+func (p *page) traffic(k *Kind, t api.Traffic) {
+	var incomplete string
+	if len(t.Unread) > 0 {
+		incomplete = " (incomplete: no response from " + strings.Join(t.Unread, ", ") + ")"
+	}
 	sent, received := "to the external network:", "from the external network:"
 	switch k {
 	case ports:
@@ -34,20 +42,17 @@ func (s Session) describeTraffic(ctx context.Context, p *page, k *Kind, key stri
 	if t.Routed != nil {
 		lines = append(lines, []string{"between its networks:", totals(*t.Routed)})
 	}
-	if len(t.Unread) > 0 {
-		lines = append(lines, []string{"incomplete:", "no response from " + strings.Join(t.Unread, ", ")})
-	}
-	p.section("Traffic", lines)
+	p.section("Traffic"+incomplete, lines)
 	lines = nil
 	for _, m := range t.Members {
 		lines = append(lines, []string{"to " + m.Address + ":", totals(m.Received)}, []string{"from " + m.Address + ":", totals(m.Sent)})
 	}
-	p.section("Member traffic (includes SNAT and health checks)", lines)
+	p.section("Member traffic (includes SNAT and health checks)"+incomplete, lines)
 	lines = nil
 	for _, d := range t.Drops {
 		lines = append(lines, []string{d.Description + ":", packets(d.Packets)})
 	}
-	p.section("Dropped", lines)
+	p.section("Dropped"+incomplete, lines)
 }
 
 func totals(c api.TrafficCounter) string {
