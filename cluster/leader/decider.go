@@ -141,6 +141,15 @@ func (d *Decider) Run(ctx context.Context) error {
 	settled := time.NewTimer(time.Hour)
 	defer settled.Stop()
 	started := false
+	refresh := func() {
+		var changes []model.Change
+		snap, changes = sub.Take()
+		if started {
+			for _, c := range changes {
+				d.changed(snap, c)
+			}
+		}
+	}
 	answered := d.hear()
 	for {
 		if snap.Complete() && !started {
@@ -169,16 +178,11 @@ func (d *Decider) Run(ctx context.Context) error {
 		case <-lost.C:
 			d.forgetLost(snap)
 		case <-sub.C():
-			var changes []model.Change
-			snap, changes = sub.Take()
-			if started {
-				for _, c := range changes {
-					d.changed(snap, c)
-				}
-			}
+			refresh()
 		case <-answered:
 			before := d.answers
 			answered = d.hear()
+			refresh() // the results of a gateway disappear when it reconnects, so the state must be as new
 			d.newAnswers(snap, before)
 		case <-grace.C:
 			// What has not come yet may be gone now.
@@ -272,6 +276,9 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 				}
 				if n.IsGateway() && decide.Heard(snap, n) {
 					d.allGateways = true
+					if sw.DPID == n.GatewayDPID() {
+						d.restartGraces(n.Hostname)
+					}
 				}
 			}
 		}
