@@ -197,6 +197,19 @@ func TestFaultsThatMoveNoRouter(t *testing.T) {
 		s.waitOutside(v)
 		s.repair(active, lab.SegmentManagement)
 	})
+	run("the control link, until its connections time out", func(s linkSite, active, _ string) {
+		s.setLink(active, lab.SegmentManagement, "down")
+		s.Eventually(active+" INCOMPLETE", func() error {
+			n, err := s.Servers[0].ReadNode(s.ctx, active)
+			if err == nil && n.State != "INCOMPLETE" {
+				err = fmt.Errorf("it is %s", n.State)
+			}
+			return err
+		})
+		time.Sleep(2 * longerThanAnyReaction)
+		s.waitOutside(v)
+		s.repair(active, lab.SegmentManagement)
+	})
 	run("a stalled switch", func(s linkSite, active, _ string) {
 		began := time.Now()
 		s.must(s.Node(active).PauseSwitch())
