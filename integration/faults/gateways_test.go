@@ -21,6 +21,7 @@ var gatewayFaults = []fault{
 	{name: "gateway: all cables out", own: true, inject: func(f *field) error { return allCablesOut(f, false) }},
 	{name: "gateway: all cables out with the leader", own: true, inject: func(f *field) error { return allCablesOut(f, true) }},
 	{name: "gateway: br-int late after a restart", own: true, inject: lateBridge},
+	{name: "gateway: br-int reconnects first", own: true, inject: integrationBridgeFirst},
 }
 
 const (
@@ -239,5 +240,38 @@ func lateBridge(f *field) error {
 		made, failed := calls.Stop()
 		f.note("%d new connections", made)
 		return errors.Join(err, failed)
+	})
+}
+
+// After an outage of the control link that outlasts every grace, br-int reconnects before the other bridges.
+func integrationBridgeFirst(f *field) error {
+	return f.own(1, false, func() error {
+		relay, bridges := f.leader.Relay, f.bridgesOf(lab.Gateway)
+		relay.Hold(bridges...)
+		defer relay.Admit(bridges...)
+		if err := rest(f, 10*time.Second); err != nil {
+			return err
+		}
+		if err := cluster.Await(f.ctx, soon, "every bridge to dial", func() error {
+			for _, bridge := range bridges {
+				if relay.Waiting(bridge) == 0 {
+					return fmt.Errorf("%s has no connection", bridge)
+				}
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+		relay.Admit(lab.Gateway + "/" + lab.BrInt)
+		err := rest(f, 500*time.Millisecond)
+		relay.Admit(bridges...)
+		if err := errors.Join(err, f.WaitNodes(f.ctx, f.leader)); err != nil {
+			return err
+		}
+		gateway, err := f.gatewayOf()
+		if err == nil && gateway != lab.Gateway {
+			err = fmt.Errorf("the router has moved to %s", gateway)
+		}
+		return err
 	})
 }
