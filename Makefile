@@ -2,7 +2,7 @@
 
 GO        ?= go
 TESTFLAGS ?=
-VERSION   ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION   ?= $(shell .ci/version)
 
 # Every go command gets the same flags, so that all share one build cache. nomsgpack drops a codec
 # of gin that kvnet does not use. Stamping from git fails in a clone that another user owns.

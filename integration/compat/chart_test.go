@@ -11,6 +11,18 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
+func TestChartsHaveTheLastReleasesVersion(t *testing.T) {
+	all := releases(t)
+	want := all[len(all)-1].String()
+	for _, file := range []string{"../../deploy/chart/Chart.yaml", "../../deploy/cleanup/Chart.yaml"} {
+		var chart struct{ Version string }
+		check(t, yaml.Unmarshal(readFile(t, file), &chart))
+		if "v"+chart.Version != want {
+			t.Errorf("%s has version %s, but the last release is %s", file, chart.Version, want)
+		}
+	}
+}
+
 // chartValues returns the values of the Helm charts in the source tree at root: those of a chart's schema, or else those with a default.
 func chartValues(t *testing.T, root string) surface {
 	files, err := filepath.Glob(filepath.Join(root, "deploy/*/values.yaml"))

@@ -31,6 +31,10 @@ func TestReleasedNamesRemain(t *testing.T) {
 	for _, r := range releases(t) {
 		report(t, compareSurface(t, r, func(line string) bool { return m.keeps(current, line) }, "go", "metric", "crd", "chart"))
 	}
+	t.Run("and new ones have a reason", func(t *testing.T) {
+		all := releases(t)
+		report(t, unexplainedNames(current, all[len(all)-1].surface(t), readLines(t, "added.txt")))
+	})
 }
 
 func TestReleasedCommandsRemain(t *testing.T) {

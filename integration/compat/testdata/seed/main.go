@@ -13,6 +13,7 @@ import (
 	_ "embed"
 	"encoding/json"
 	"log"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -55,10 +56,8 @@ func main() {
 		stored[string(o.Kind())+"/"+o.Key()] = o
 		markFields(set, reflect.ValueOf(o))
 	}
-	for field, ok := range set {
-		if !ok {
-			log.Fatalf("no object in objects.json sets %s", field)
-		}
+	if maps.DeleteFunc(set, func(_ string, ok bool) bool { return ok }); len(set) > 0 {
+		log.Fatalf("no object in objects.json sets %s", slices.Sorted(maps.Keys(set)))
 	}
 
 	var backup bytes.Buffer
