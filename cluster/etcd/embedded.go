@@ -28,6 +28,11 @@ const (
 	stopTimeoutDead = time.Second
 	// segment is the size of the pieces in which the engine allocates its log.
 	segment = 64 << 20
+
+	// The database is synced after this time or this many operations. Writes are durable before that, in the
+	// log. The limit bounds the buffer that each read after a write copies.
+	batchInterval = time.Second
+	batchLimit    = 1000
 )
 
 // Server is an etcd server in this process.
@@ -41,7 +46,6 @@ type Server struct {
 	lock     *os.File
 	identity Identity
 	dead     atomic.Bool // it has met an error that it can't handle
-	idle     atomic.Bool // Raft's clock is slowed
 	removed  atomic.Bool // the others say that it is not a member any more
 	// mayReadAlone tells that what is stored here may be read without the others,
 	// readsAlone that the store does so while it opens, although it had met them.
@@ -91,7 +95,7 @@ func (e *Server) MaxRequest() int { return maxRequest }
 // until ctx ends. The caller waits for them before Stop.
 func (e *Server) Maintain(ctx context.Context, tasks *sync.WaitGroup) {
 	e.readsAlone.Store(false)
-	for _, task := range []func(context.Context){e.upkeep, e.guard, e.announceAddress, e.boundSilence, e.nudge, e.idleAlone} {
+	for _, task := range []func(context.Context){e.upkeep, e.guard, e.announceAddress, e.boundSilence, e.nudge} {
 		tasks.Go(func() { task(ctx) })
 	}
 }

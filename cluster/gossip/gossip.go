@@ -11,12 +11,9 @@ import (
 	"net/netip"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
-
-	"kvnet/cluster/internal/tickers"
 )
 
 // Gossip is this server's part in the gossip.
@@ -32,7 +29,6 @@ type Gossip struct {
 	seeds    []string // remembered from earlier lives
 
 	gossipInterval time.Duration
-	idle           atomic.Bool   // memberlist's tickers are slowed
 	publishing     chan struct{} // full while the others are told of this server
 
 	closing context.Context
@@ -107,8 +103,6 @@ func Start(ctx context.Context, c Config) (*Gossip, error) {
 		return nil, fmt.Errorf("start the gossip: %w", err)
 	}
 	g.wg.Go(g.announce)
-	running := tickers.In(g.ml, "tickers") // before Close can clear the field
-	g.wg.Go(func() { g.idleAlone(g.closing, running, mc.ProbeInterval) })
 	g.wg.Go(func() { g.calls.run(g.closing) })
 	if !c.tuning.noSessions {
 		g.wg.Go(func() { g.sessions.run(g.closing) })
