@@ -49,6 +49,7 @@ func TestIPv6(t *testing.T) {
 		{"a network gets IPv6 when its owner asks", optInToIPv6, long, common},
 		{"a router takes IPv6 only from dual-stack networks", onlyFromDualStack, long, []layoutPair{{flat, vxlan}, {flat, vlan}}},
 		{"the switch answers solicitations", solicitationsWithoutServer, long, common},
+		{"the switch follows no option's length", solicitationWithLongOption, short, []layoutPair{{vxlanOnBrInt, vxlanOnBrInt}}},
 		{"the server answers for a switch that cannot", solicitationsByServer, long, []layoutPair{{vxlanOnBrInt, vlan}}},
 	} {
 		s.run(c.name, c.short, func(s *site) {

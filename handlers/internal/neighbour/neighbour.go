@@ -66,15 +66,24 @@ func advertise() []flow.Rule {
 	toSender := flow.Move{From: flow.FieldIPv6Src, To: flow.FieldIPv6Dst}
 	duplicateCheck, withoutOption := solicitation, solicitation
 	duplicateCheck.IPSrc, withoutOption.NDLinkAddress = flow.Host(netip.IPv6Unspecified()), flow.MAC(model.MAC{})
+	withOption := rule(flow.PriorityGeneral, solicitation, flagSolicited, toSender)
+	withOption.Actions = append(withOption.Actions,
+		handlers.Load(handlers.RegScratch, optionTargetLinkAddress), flow.Move{From: scratch, To: flow.FieldNDOptionType, Bits: 8})
+	advertisement := handlers.ICMPv6(flow.NeighbourAdvertisement)
+	hasOption := advertisement
+	hasOption.Registers = flow.Register(handlers.RegScratch, optionTargetLinkAddress)
+	respond := flow.Output{Port: flow.InPort}
 	return []flow.Rule{
-		rule(flow.PriorityGeneral, solicitation, flagSolicited, toSender,
-			handlers.Load(handlers.RegScratch, optionTargetLinkAddress), flow.Move{From: scratch, To: flow.FieldNDOptionType, Bits: 8}),
+		withOption,
 		rule(flow.PrioritySpecific, withoutOption, flagSolicited, toSender),
 		rule(flow.PriorityException, duplicateCheck, 0,
 			flow.SetMAC{Field: flow.FieldEthDst, MAC: packet.MulticastMAC(packet.AllNodes)}, flow.SetIP{Field: flow.FieldIPv6Dst, IP: packet.AllNodes}),
+		{Table: flow.TableAdvertised, Priority: flow.PriorityGeneral, Match: advertisement, Actions: []flow.Action{respond}},
+		// To write a link-layer address, many releases of Open vSwitch follow the options' lengths unchecked until they meet
+		// one, also out of the packet's buffer. So it is written only if the parser, which does check, has found one.
 		{
-			Table: flow.TableAdvertised, Priority: flow.PriorityGeneral, Match: handlers.ICMPv6(flow.NeighbourAdvertisement),
-			Actions: []flow.Action{flow.Move{From: flow.FieldEthSrc, To: flow.FieldNDTLL}, flow.Output{Port: flow.InPort}},
+			Table: flow.TableAdvertised, Priority: flow.PrioritySpecific, Match: hasOption,
+			Actions: []flow.Action{flow.Move{From: flow.FieldEthSrc, To: flow.FieldNDTLL}, respond},
 		},
 	}
 }
