@@ -185,6 +185,7 @@ func (d *Decider) Run(ctx context.Context) error {
 			refresh() // the results of a gateway disappear when it reconnects, so the state must be as new
 			d.newAnswers(snap, before)
 		case <-grace.C:
+			d.allGateways = true
 			// What has not come yet may be gone now.
 			for n := range snap.Nodes() {
 				d.nodes[n.Hostname] = struct{}{}
@@ -373,11 +374,12 @@ func (d *Decider) routedChanged(snap state.Snapshot, c model.Change) {
 	}
 }
 
-// nextHopChanged marks the routers that use a next hop, if it is or was unreachable for a gateway.
+// nextHopChanged marks the routers that use a next hop, if it is or was unreachable for a gateway. A new
+// leader also waits to learn that it is reachable.
 func (d *Decider) nextHopChanged(snap state.Snapshot, versions []*model.NextHop) {
 	for _, h := range versions {
 		switch {
-		case len(h.Unreachable) == 0:
+		case len(h.Unreachable) == 0 && !d.starting():
 		case h.IP.IsValid():
 			d.markEach(snap.RoutersByPeer(h.IP.String()))
 		case h.NetworkID != "":

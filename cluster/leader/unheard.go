@@ -41,9 +41,12 @@ func (d *Decider) late(snap state.Snapshot, n *model.Node) bool {
 	return since >= d.c.PartGrace || since >= d.c.Grace && !decide.AnyConnected(snap, n, true)
 }
 
+// starting reports whether switches may still be on their way to this leader.
+func (d *Decider) starting() bool { return time.Since(d.began) < d.c.Grace }
+
 // gateways are those that routers may be on.
 func (d *Decider) gateways(snap state.Snapshot) decide.Gateways {
-	out := decide.Gateways{Unheard: map[string]decide.Unheard{}, Carriers: d.settledCarriers()}
+	out := decide.Gateways{Unheard: map[string]decide.Unheard{}, Carriers: d.settledCarriers(), Starting: d.starting()}
 	for n := range snap.Gateways() {
 		if n.Drained {
 			out.Drained = append(out.Drained, n.Hostname)

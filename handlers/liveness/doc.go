@@ -4,5 +4,6 @@
 // A gateway that is only silent forwards as before, so moving its routers would have
 // two gateways answer for them. It is therefore asked on the wire: the prober has
 // another gateway send ARP requests for the addresses of the routers, and the handler
-// lets the answers come to the controller.
+// lets the answers come to the controller. A missing response counts only if the
+// gateway that sent the request is known to reach that network.
 package liveness

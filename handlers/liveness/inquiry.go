@@ -2,6 +2,7 @@ package liveness
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,8 @@ const (
 	// that is tried.
 	sendAgain = 5 * time.Millisecond
 	sendTries = 20
+	// maxAttempts bounds the gateways that wait for missing responses, one after the other, until one has a working path.
+	maxAttempts = 3
 )
 
 // inquiry is one asking of a gateway, from another one.
@@ -44,6 +47,9 @@ func (i *inquiry) answered(s sign) {
 		default:
 			close(i.works)
 		}
+		return
+	}
+	if _, ok := i.open[s]; !ok {
 		return
 	}
 	if delete(i.open, s); len(i.open) == 0 {
@@ -83,26 +89,61 @@ func (p *Prober) inquire(ctx context.Context, db state.Snapshot, gateway *model.
 	}
 	elsewhere, stop := p.askServers(ctx, gateway)
 	defer stop()
+	// A bridge that has yet to connect to a new leader may be fine, and always have lacked one network.
+	awaited := db.Switch(gateway.GatewayDPID()) == nil && db.NodeStatus(gateway.Hostname).Operable()
+	open, attempts := maps.Clone(routers), 0
 	for _, asker := range askers(db, gateway.Hostname) {
-		silent, ok := p.ask(ctx, db, asker, routers, interval)
+		if len(open) == 0 || attempts == maxAttempts {
+			break
+		}
+		silent, ok := p.ask(ctx, db, asker, open, interval)
 		if !ok {
 			continue
 		}
-		for name, voices := range routers {
-			out[name] = decide.Mute
-			for _, v := range voices {
-				if q, ok := questionFor(db, asker, v); ok && out[name] != decide.Fails {
-					out[name] = decide.Serves
-					if silent[q.sign] {
-						out[name] = decide.Fails
-					}
-				}
+		if len(silent) > 0 {
+			attempts++
+		}
+		for name, voices := range open {
+			answer, unsettled := evaluate(db, asker, voices, silent)
+			switch {
+			case answer == decide.Fails && awaited && len(unsettled) > 0:
+				answer, unsettled = decide.Inconclusive, voices
+			case answer == decide.Fails:
+				unsettled = nil
+			}
+			if slices.Index(byWeight, answer) > slices.Index(byWeight, out[name]) {
+				out[name] = answer
+			}
+			if open[name] = unsettled; len(unsettled) == 0 {
+				delete(open, name)
 			}
 		}
-		break
 	}
 	p.askOthers(ctx, gateway, out, elsewhere)
 	return out
+}
+
+// byWeight orders the results of a router's probes: the last one that any of them has is the router's.
+var byWeight = []decide.Answer{decide.NotKnown, decide.Mute, decide.Inconclusive, decide.Serves, decide.Fails}
+
+// evaluate returns what one gateway's probes show of a router, and the addresses of which they show nothing.
+func evaluate(db state.Snapshot, asker *model.Node, voices []voice, silent map[sign]bool) (_ decide.Answer, unsettled []voice) {
+	weight := slices.Index(byWeight, decide.Mute)
+	for _, v := range voices {
+		var answer decide.Answer
+		switch q, sent := questionFor(db, asker, v); {
+		case !sent:
+			answer, unsettled = decide.Mute, append(unsettled, v)
+		case !silent[q.sign]:
+			answer = decide.Serves
+		case pathWorks(db, asker, v, silent):
+			answer = decide.Fails
+		default:
+			answer, unsettled = decide.Inconclusive, append(unsettled, v)
+		}
+		weight = max(weight, slices.Index(byWeight, answer))
+	}
+	return byWeight[weight], unsettled
 }
 
 // askServers starts to ask the other servers whether they hear a gateway, so that this takes no time of
@@ -135,7 +176,7 @@ func (p *Prober) askOthers(ctx context.Context, gateway *model.Node, out map[str
 		switch a {
 		case decide.Serves:
 			served++
-		case decide.Fails, decide.Mute:
+		case decide.Fails, decide.Mute, decide.Inconclusive:
 			failed++
 		}
 	}
@@ -158,6 +199,9 @@ func (p *Prober) ask(ctx context.Context, db state.Snapshot, asker *model.Node, 
 	for _, voices := range routers {
 		for _, v := range voices {
 			if q, ok := questionFor(db, asker, v); ok {
+				i.open[q.sign] = q
+			}
+			if q, ok := witnessFor(db, asker, v); ok {
 				i.open[q.sign] = q
 			}
 		}
@@ -232,27 +276,20 @@ func (p *Prober) send(ctx context.Context, frame func() error) bool {
 func (p *Prober) begin(i *inquiry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for s := range i.open {
-		p.pending[s] = i
-	}
+	p.running[i] = struct{}{}
 }
 
 func (p *Prober) expect(i *inquiry, e question) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i.echo[e.sign] = struct{}{}
-	p.pending[e.sign] = i
 }
 
 // end forgets an inquiry.
 func (p *Prober) end(i *inquiry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for s, other := range p.pending {
-		if other == i {
-			delete(p.pending, s)
-		}
-	}
+	delete(p.running, i)
 }
 
 func (p *Prober) unanswered(i *inquiry) (out []question) {

@@ -47,6 +47,8 @@ const (
 	unconfirmedWait = 2 * time.Second
 	// elsewhereTimeout bounds the wait for other servers.
 	elsewhereTimeout = 200 * time.Millisecond
+	// pathsKnownAfter is how long a new leader takes to learn which paths work. A switch reconnects within 8 s.
+	pathsKnownAfter = 10 * time.Second
 )
 
 // Prober asks gateways that this server doesn't hear, while Run runs.
@@ -55,7 +57,7 @@ type Prober struct {
 	echoes atomic.Uint32 // answers of gateways to themselves so far
 
 	mu      sync.Mutex
-	pending map[sign]*inquiry
+	running map[*inquiry]struct{}               // several may wait for one upstream router
 	answers map[string]map[string]decide.Answer // by gateway and router; never changed
 	changed chan struct{}                       // closed with the next change of answers
 }
@@ -65,7 +67,7 @@ func NewProber(c Config) *Prober {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	return &Prober{config: c, pending: map[sign]*inquiry{}, answers: map[string]map[string]decide.Answer{}, changed: make(chan struct{})}
+	return &Prober{config: c, running: map[*inquiry]struct{}{}, answers: map[string]map[string]decide.Answer{}, changed: make(chan struct{})}
 }
 
 // Answers returns what the gateways that aren't heard last answered about their
@@ -103,8 +105,7 @@ func (p *Prober) HandlePacketIn(sw model.DPID, _ uint32, frame []byte) {
 	s := sign{sw, a.SenderIP, a.SenderMAC, a.VLAN}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := p.pending[s]; i != nil {
-		delete(p.pending, s)
+	for i := range p.running {
 		i.answered(s)
 	}
 }
@@ -121,6 +122,7 @@ func (p *Prober) Run(ctx context.Context) error {
 			end()
 		}
 	}()
+	pathsKnown := time.Now().Add(pathsKnownAfter)
 	look := func(db state.Snapshot, hostname string) {
 		n := db.Node(hostname)
 		unheard := n != nil && n.IsGateway() && n.GatewayDPID() != 0 && !decide.Heard(db, n)
@@ -128,7 +130,8 @@ func (p *Prober) Run(ctx context.Context) error {
 		case unheard && end == nil:
 			life, end := context.WithCancel(ctx)
 			stop[hostname] = end
-			asking.Go(func() { p.follow(life, db, hostname) })
+			before := snap
+			asking.Go(func() { p.follow(life, before, db, hostname, pathsKnown) })
 		case !unheard && end != nil:
 			end()
 			delete(stop, hostname)
@@ -160,13 +163,14 @@ func (p *Prober) Run(ctx context.Context) error {
 				}
 			}
 		}
+		snap = next
 	}
 }
 
 // follow asks a gateway again and again until ctx ends: it is heard again then, or gone.
 // db is the state in which it fell silent: what was changed since can't have reached it,
-// so it is asked for what it had then.
-func (p *Prober) follow(ctx context.Context, db state.Snapshot, gateway string) {
+// so it is asked for what it had then. The state before that has what was known of its paths.
+func (p *Prober) follow(ctx context.Context, before, db state.Snapshot, gateway string, pathsKnown time.Time) {
 	defer p.set(gateway, nil)
 	n := db.Node(gateway)
 	if db.Switch(n.GatewayDPID()) == nil && !pause.For(ctx, comeWithin) {
@@ -175,7 +179,7 @@ func (p *Prober) follow(ctx context.Context, db state.Snapshot, gateway string) 
 	voices := map[string][]voice{}
 	for name := range db.RoutersByGateway(gateway) {
 		if r := db.Router(name); r != nil {
-			voices[name] = voicesOf(db.View, r, n)
+			voices[name] = voicesOf(before.View, db.View, r, n)
 		}
 	}
 	interval, confirmed := roundPause, time.Now()
@@ -197,6 +201,16 @@ func (p *Prober) follow(ctx context.Context, db state.Snapshot, gateway string) 
 		if len(answers) == 0 {
 			try = min(2*try, again)
 			rest = try
+		}
+		others := askers(now, gateway)
+		for name, a := range answers {
+			switch {
+			case a == decide.Serves || a == decide.Fails:
+			case allCutOff(now.View, others, still[name]):
+				answers[name] = decide.Inconclusive
+			case time.Now().After(pathsKnown):
+				answers[name] = decide.Mute // no witness will come, as if the upstream router ignores probes
+			}
 		}
 		if time.Now().Before(confirmed) {
 			maps.DeleteFunc(answers, func(_ string, a decide.Answer) bool { return a == decide.Mute })

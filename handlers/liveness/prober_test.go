@@ -50,6 +50,8 @@ type lab struct {
 	deaf    bool // answers don't come from gw2 to the server
 	fail    int  // packets that can't be sent
 	others  bool // another server hears gw1
+	// noWitness says that the upstream router's response does not reach gw2.
+	noWitness bool
 }
 
 func (l *lab) PacketOut(_ context.Context, sw model.DPID, port string, frame []byte) error {
@@ -62,6 +64,12 @@ func (l *lab) PacketOut(_ context.Context, sw model.DPID, port string, frame []b
 	a, err := arp.Parse(frame)
 	if err != nil || sw != asking || a.Op != arp.Request || a.SenderMAC != askingMAC || a.SenderIP != netip.IPv4Unspecified() {
 		l.t.Errorf("asked %+v by switch %s, %v", a, sw, err)
+	}
+	if a.TargetIP == upstreamIP {
+		if port == outer && model.MAC(frame[:6]) == upstreamMAC && !l.noWitness {
+			go l.arrive(arp.ReplyFrame(arp.Packet{SenderMAC: upstreamMAC, SenderIP: upstreamIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}))
+		}
+		return nil
 	}
 	if want := map[string]model.MAC{outer: oldMAC, inner: routerMAC}[port]; model.MAC(frame[:6]) != want {
 		l.t.Errorf("the question by %s goes to %x, not %s", port, frame[:6], want)
@@ -156,6 +164,7 @@ func newLab(t *testing.T, change func(map[string]model.Object)) *lab {
 		t.Fatal(err)
 	}
 	l.connect(asking)
+	l.db.NextHopObserved(model.NextHop{NetworkID: "inside", Reachable: []string{"gw1", "gw2"}})
 	l.prober = NewProber(Config{DB: l.db, Sender: l, HeardElsewhere: func(context.Context, model.DPID) bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()

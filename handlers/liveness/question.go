@@ -21,18 +21,19 @@ type voice struct {
 	ip       netip.Addr
 	mac      model.MAC // with which it answers
 	tag      uint16    // of the VLAN; 0: none
+	path     path
 }
 
-// voicesOf lists the addresses of a router on its gateway gw.
-func voicesOf(db state.View, r *model.Router, gw *model.Node) (out []voice) {
-	if ip, tag, ok := snat.Answers(db, r); ok {
-		out = append(out, voice{external: r.External.NetworkID, ip: ip, mac: handlers.ExternalMAC(db, gw), tag: tag})
-	}
+// voicesOf lists the addresses of a router on its gateway gw. before is the last state in which gw responded.
+func voicesOf(before, db state.View, r *model.Router, gw *model.Node) (out []voice) {
 	site := handlers.SiteOf(db, r.Name)
+	if ip, tag, ok := snat.Answers(db, r); ok {
+		out = append(out, voice{external: r.External.NetworkID, ip: ip, mac: handlers.ExternalMAC(db, gw), tag: tag, path: externalPath(before, site)})
+	}
 	for _, id := range r.Internal {
 		n := db.Network(id)
 		if tag, ok := network.Answers(db, site, n); ok {
-			out = append(out, voice{network: n, ip: n.GatewayIP, mac: site.MAC, tag: tag})
+			out = append(out, voice{network: n, ip: n.GatewayIP, mac: site.MAC, tag: tag, path: internalPath(before, db, gw, id)})
 		}
 	}
 	return out
@@ -54,10 +55,13 @@ type question struct {
 }
 
 // questionFor is the question for v that the gateway asker can ask; ok is false if it
-// has no way to the network, or that is down.
+// has no way to the network, or that is down or on another wire.
 func questionFor(snap state.Snapshot, asker *model.Node, v voice) (q question, ok bool) {
 	db := snap.View
 	if n := cmp.Or(v.network, db.Network(v.external)); n != nil && decide.LacksCarrier(snap, asker, n, v.network == nil) {
+		return q, false
+	}
+	if v.path.onOtherWire(db, asker) {
 		return q, false
 	}
 	ports := []flow.Port{flow.NamedPort(handlers.ExternalPatch(db, asker, v.external))}

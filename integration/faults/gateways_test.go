@@ -22,6 +22,10 @@ var gatewayFaults = []fault{
 	{name: "gateway: all cables out with the leader", own: true, inject: func(f *field) error { return allCablesOut(f, true) }},
 	{name: "gateway: br-int late after a restart", own: true, inject: lateBridge},
 	{name: "gateway: br-int reconnects first", own: true, inject: integrationBridgeFirst},
+	{name: "gateway: restart, equal uplinks", own: true, inject: restartWith(func(*field) error { return nil })},
+	{name: "gateway: restart, standby has one uplink", own: true, inject: restartWith(standbyHasOneUplink)},
+	{name: "gateway: restart, standby's LAN is dead", own: true, inject: restartWith(deadOnStandby(lab.BrFlt))},
+	{name: "gateway: restart, standby's WAN is dead", own: true, inject: restartWith(deadOnStandby(lab.BrExternal))},
 }
 
 const (

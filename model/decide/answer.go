@@ -16,10 +16,12 @@ const (
 	// Serves: it answers on all networks where it speaks for the router, or another
 	// server hears it.
 	Serves
-	// Fails: it doesn't answer on one of them at least.
+	// Fails: it doesn't answer on one of them at least, over a path that is known to work.
 	Fails
 	// Mute: it speaks for the router on no network on which it can be asked.
 	Mute
+	// Inconclusive: it does not respond, but the gateways that probe it may be at fault. The router stays.
+	Inconclusive
 )
 
 // Heard reports whether this server hears the switch of a node that has all that a router needs:

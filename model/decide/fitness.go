@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -34,13 +35,22 @@ func Carrier(db state.View, gateway *model.Node, p model.PhysicalIntf) Condition
 		if port := db.SwitchPort(d, p.Intf); port != nil {
 			down = !port.Enabled
 		}
-	} else if h := db.Host(gateway.Hostname); gateway.IsCombined() && i == nil && h != nil && !h.Managed {
+	} else if i == nil && awaitsInterfaces(db, gateway) {
 		return ConditionUnknown
 	}
 	if down {
 		return ConditionFailed
 	}
 	return ConditionWorking
+}
+
+// awaitsInterfaces reports whether a host's database could tell of its interfaces, but has not told this leader.
+func awaitsInterfaces(db state.View, gateway *model.Node) bool {
+	if h := db.Host(gateway.Hostname); h != nil {
+		return gateway.IsCombined() && !h.Managed
+	}
+	st := db.NodeStatus(gateway.Hostname)
+	return st != nil && st.InterfacesKnown
 }
 
 // need is one thing that a router needs of its gateway: an uplink with a carrier, or a next hop that responds.
@@ -50,11 +60,11 @@ type need struct {
 	nextHop  *model.NextHop // nil: the need is the uplink
 }
 
-// needsOf lists what a router needs. Next hops that nobody has probed are left out.
+// needsOf lists what a router needs. The tunnels are left out unless they fail, since only then are they probed.
 func needsOf(db state.Snapshot, r *model.Router) (out []need) {
 	addNextHop := func(n *model.Network, h *model.NextHop) {
-		if h != nil {
-			out = append(out, need{network: n, nextHop: h})
+		if h != nil || n != nil {
+			out = append(out, need{network: n, nextHop: cmp.Or(h, &model.NextHop{})})
 		}
 	}
 	tunnels := false
@@ -153,6 +163,16 @@ func (f fitness) faults() (count int) {
 func (f fitness) noWorse(other fitness) bool {
 	for i, c := range f {
 		if c == ConditionFailed && other[i] != ConditionFailed {
+			return false
+		}
+	}
+	return true
+}
+
+// knownNoWorse reports whether all works in f that does not fail in other.
+func (f fitness) knownNoWorse(other fitness) bool {
+	for i, c := range f {
+		if c != ConditionWorking && other[i] != ConditionFailed {
 			return false
 		}
 	}

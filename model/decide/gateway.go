@@ -65,6 +65,9 @@ type Gateways struct {
 	Lost []string
 	// Carriers are the conditions of the uplinks.
 	Carriers map[Uplink]Condition
+	// Starting says that the leader is new, and learns of the gateways' faults one by one. A router
+	// then leaves a running gateway only for one that is known to be no worse.
+	Starting bool
 }
 
 // Unheard is what is known of a gateway that the leader doesn't hear.
@@ -84,7 +87,7 @@ type Unheard struct {
 func (g Gateways) stays(router, present string) bool {
 	if u, ok := g.Unheard[present]; ok {
 		switch u.Answers[router] {
-		case Serves:
+		case Serves, Inconclusive:
 			return true
 		case Fails:
 			return len(g.Able) == 0 && slices.Contains(g.Lost, present)
@@ -105,14 +108,16 @@ func (g Gateways) stays(router, present string) bool {
 func (g Gateways) elect(db state.Snapshot, r *model.Router, present string) string {
 	rate := g.fitnessFor(db, r)
 	here := rate(present)
-	noWorse := func(h string) bool { return rate(h).noWorse(here) }
 	able, stays := slices.Contains(g.Able, present), g.stays(r.Name, present)
+	noWorse := func(h string) bool {
+		return rate(h).noWorse(here) && (!able || !g.Starting || rate(h).knownNoWorse(here))
+	}
 	var candidates []string
 	switch unheard := g.Unheard[present]; {
 	case able && r.Name == g.Leaving:
 		candidates = g.ableIf(func(h string) bool { return !g.avoided(h) && noWorse(h) })
 	case able || stays:
-		candidates = g.ableIf(func(h string) bool { return !slices.Contains(g.Foreign, h) && rate(h).better(here) })
+		candidates = g.ableIf(func(h string) bool { return !slices.Contains(g.Foreign, h) && rate(h).better(here) && noWorse(h) })
 	case len(g.Able) == 0:
 		return Elect(r.Name, present, g.unheardComplete())
 	case unheard.Answers[r.Name] != Fails && (unheard.Complete || slices.Contains(g.Lost, present)):

@@ -93,7 +93,7 @@ func networkTrial(db state.Snapshot, n *model.Network) trial {
 			gateways[d], t.subjects[g.Hostname] = g.Hostname, subject{node: g, loopback: d}
 		}
 	}
-	if len(gateways) < 2 {
+	if len(gateways) == 0 { // one suffices: its probes of an unresponsive gateway count only if its path works
 		return trial{}
 	}
 	for w := range db.Workers() {

@@ -57,7 +57,7 @@ type report struct {
 	failed  map[string]time.Time // when each gateway was last unreachable
 }
 
-// publish replaces the report. Since that matters only while a gateway is unreachable, it is empty otherwise.
+// publish replaces the report. The tunnels are probed only on suspicion, so theirs is empty unless a gateway is unreachable.
 func (p *Prober) publish(r *report, res result) {
 	if r.failed == nil {
 		r.failed = map[string]time.Time{}
@@ -66,10 +66,11 @@ func (p *Prober) publish(r *report, res result) {
 		r.failed[h] = time.Now()
 	}
 	next := model.NextHop{NetworkID: r.network, Unreachable: res.unreachable}
-	if len(res.unreachable) > 0 {
+	if len(res.unreachable) > 0 || r.network != "" {
 		next.Reachable = slices.DeleteFunc(res.reachable, func(h string) bool { return time.Since(r.failed[h]) < holdDown })
 	}
-	if old := p.db.Snapshot().NextHop(r.network, netip.Addr{}); len(next.Reachable) > 0 && (old == nil || len(old.Reachable) == 0) {
+	differ := func(h *model.NextHop) bool { return h != nil && len(h.Reachable) > 0 && len(h.Unreachable) > 0 }
+	if differ(&next) && !differ(p.db.Snapshot().NextHop(r.network, netip.Addr{})) {
 		if r.network == "" {
 			p.log.Warn("gateways reach no worker through their tunnels", "gateways", next.Unreachable)
 		} else {

@@ -1,6 +1,7 @@
 package reach
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -148,7 +149,7 @@ func (l *lab) expectNoDifference(d time.Duration) {
 	l.t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		for _, network := range []string{"", "lan"} {
-			if h := l.db.Snapshot().NextHop(network, netip.Addr{}); h != nil && len(h.Reachable) > 0 {
+			if h := l.db.Snapshot().NextHop(network, netip.Addr{}); h != nil && len(h.Reachable) > 0 && len(h.Unreachable) > 0 {
 				l.t.Fatalf("network %q: %v are reachable and %v are not", network, h.Reachable, h.Unreachable)
 			}
 		}
@@ -163,7 +164,16 @@ func TestABrokenLinkIsReportedUntilItWorks(t *testing.T) {
 		l.expect(2400*time.Millisecond, "lan", "[gw2] [gw1]")
 		l.setBroken("gw1", false)
 		l.expect(0, "", "")
-		l.expect(3*time.Second, "lan", "")
+		l.expect(3*time.Second, "lan", "[gw2] []")
+		l.expect(holdDown, "lan", "[gw1 gw2] []")
+	})
+}
+
+func TestTheOnlyResponsiveGatewayIsStillProbed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "gw1", "gw2")
+		l.db.SwitchDisconnected(l.nodes["gw1"].GatewayDPID(), "cut off")
+		l.expect(3*time.Second, "lan", "[gw2] []")
 	})
 }
 
@@ -243,10 +253,13 @@ func TestAThirdNodeTellsWhichEndHasFailed(t *testing.T) {
 				l := newLabOf(t, strings.Fields(c.nodes)...)
 				l.setBroken(c.broken, true)
 				l.expect(100*time.Millisecond, "", c.want)
-				l.expect(2400*time.Millisecond, "lan", c.want)
+				l.expect(2400*time.Millisecond, "lan", cmp.Or(c.want, "[c1 c2] []"))
 				l.setBroken(c.broken, false)
 				l.expect(0, "", "")
-				l.expect(3*time.Second, "lan", "")
+				time.Sleep(3 * time.Second)
+				if got := l.report("lan"); !strings.HasSuffix(got, "] []") {
+					t.Errorf("after the repair: %q", got)
+				}
 			})
 		})
 	}
