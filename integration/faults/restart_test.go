@@ -21,25 +21,15 @@ func standbyHasOneUplink(f *field) error {
 		return err
 	}
 	body := f.NodeBody()
-	type uplink struct {
-		Network string `json:"network"`
-		Intf    string `json:"intf"`
-	}
-	var nodes []map[string]any
-	for i, uplinks := range [][]uplink{{{"external", "eth1"}, {"flt", "eth2"}}, {{"external", "eth1"}}} {
-		n := body.Nodes[i]
-		nodes = append(nodes, map[string]any{
-			"hostname": n.Hostname, "type": n.Type, "managementIp": n.ManagementIP, "dataIp": n.DataIP, "gatewayBridgeName": n.GatewayBridgeName,
-			"integrationBridge": n.IntegrationBridge, "tunnelBridge": n.TunnelBridge, "phyIntfs": uplinks,
-		})
-	}
-	return f.leader.Write(f.ctx, http.MethodPut, server.NodePath, map[string]any{"nodes": nodes})
+	body.Nodes = body.Nodes[1:2]
+	body.Nodes[0].PhysIntfs = body.Nodes[0].PhysIntfs[:1]
+	return f.leader.Write(f.ctx, http.MethodPut, server.NodePath, body)
 }
 
 // deadOnStandby has one of the standby's uplinks pass nothing.
 func deadOnStandby(bridge string) func(*field) error {
 	return func(f *field) error {
-		_, err := f.Node(standbyGateway).Ofctl(f.ctx, nil, "add-flow", bridge, "priority=1000,actions=drop")
+		_, err := f.Node(standbyGateway).Ofctl(f.ctx, nil, "add-flow", bridge, "priority=65000,actions=drop")
 		return err
 	}
 }
@@ -48,7 +38,11 @@ func deadOnStandby(bridge string) func(*field) error {
 // No packet may be lost, no router move and no rule be written.
 func restartWith(prepare func(*field) error) func(*field) error {
 	return func(f *field) (err error) {
-		if f.World, err = started(f.ctx, 1, false); err != nil {
+		usual := cluster.LabConfig
+		cluster.LabConfig.ControlledPhysical = true // so that the nodes name their uplinks
+		f.World, err = started(f.ctx, 1, false)
+		cluster.LabConfig = usual
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, f.Close()) }()
