@@ -43,7 +43,7 @@ func accessWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
 	case policy.Closed():
 		return warnOf(model.RefOf(p), "securityGroups", "the port has no security group, so its VM has no traffic but DHCP and ARP")
 	}
-	return warnOf(model.RefOf(p), "securityGroups", PortStaysOpen)
+	return []*model.Problem{{Code: model.CodePortOpen, Cause: model.RefOf(p), Field: "securityGroups", Message: PortStaysOpen}}
 }
 
 // sourceWarnings says where port security does not treat the addresses of a port as they are written.
@@ -82,7 +82,7 @@ func portWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
 		add("ipAddress", w)
 	}
 	if n != nil {
-		out = append(out, warn(addressWarnings(db, p, n), workerWarnings(db, p, n))...)
+		out = slices.Concat(out, warn(addressWarnings(db, p, n)), workerWarnings(db, p, n))
 	}
 	return out
 }
@@ -121,17 +121,19 @@ func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []
 }
 
 // workerWarnings says that the worker of a FLAT or VLAN port is not known, or lacks the network's uplink.
-func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []string {
+func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []*model.Problem {
 	// At the write, an interface that names the port is not bound to it yet. Without an unbound interface, nobody can pose as it.
 	if handlers.MayBeAnywhere(db.View, p) && len(decide.InterfacesOf(db, p)) == 0 && len(handlers.FallbackSwitches(db.View)) > 0 {
-		return []string{PortOnAnyWorker}
+		return []*model.Problem{{Code: model.CodePortUnbound, Field: "deviceId", Message: PortOnAnyWorker}}
 	}
 	if namesNoNode(db, p) {
-		return []string{fmt.Sprintf("deviceId %s is no node's integrationBridge, so the VM has no traffic: correct it, or leave it out", p.DeviceID)}
+		return warnOf(model.Ref{}, "",
+			fmt.Sprintf("deviceId %s is no node's integrationBridge, so the VM has no traffic: correct it, or leave it out", p.DeviceID))
 	}
 	if node := db.Node(handlers.PlaceOf(db.View, p).Worker); node != nil && lacksUplink(node, n) {
-		return []string{fmt.Sprintf("worker %s does not have physicalNetwork %s of network %s in its phyIntfs: the VM reaches only VMs on that worker",
-			model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID))}
+		return warnOf(model.Ref{}, "",
+			fmt.Sprintf("worker %s does not have physicalNetwork %s of network %s in its phyIntfs: the VM reaches only VMs on that worker",
+				model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID)))
 	}
 	return nil
 }

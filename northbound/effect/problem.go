@@ -28,12 +28,6 @@ func Problems(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	for _, p := range out {
 		p.Object = model.RefOf(o)
 		p.Cause = cmp.Or(p.Cause, p.Object)
-		switch p.Message {
-		case PortStaysOpen:
-			p.Code, p.Field = model.CodePortOpen, "securityGroups"
-		case PortOnAnyWorker:
-			p.Code, p.Field = model.CodePortUnbound, "deviceId"
-		}
 	}
 	return out
 }
