@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,16 +19,16 @@ import (
 	"kvnet/model/state"
 )
 
-// How much is done at once. A check of a member that is dead takes as long as its time-out, so one
-// balancer, or those of one namespace, must not take all places.
+// How much is done at once. A check of a member that is dead takes as long as its time-out, so no
+// share may take all slots: it starts a check only while it holds fewer than ofBalancer, and fewer than are free.
 const (
 	atOnce       = 512
 	ofBalancer   = 128
-	busyPause    = 100 * time.Millisecond // until a check is tried again that found no place
 	storeTimeout = 5 * time.Second
 	// The checks of all members are spread over their interval, but nobody waits longer for the first.
 	firstWithin = time.Minute
 	// A member that waits for its first success is checked at once, and so many times at a short interval.
+	startupWithin   = 100 * time.Millisecond
 	startupChecks   = 60
 	startupInterval = time.Second
 )
@@ -38,9 +39,11 @@ type work struct {
 	ctx context.Context
 	*Checker
 	units   *state.Follower[*member]
-	due     *btree.BTreeG[*member] // those that are not being checked, the next one first
+	due     *btree.BTreeG[*member] // those whose time has not come, the next one first
 	timer   *time.Timer
-	running map[share]int // checks
+	ready   map[share][]*member // those that wait for a slot, in order
+	turns   []share             // the keys of ready, the next to be served first
+	running map[share]int       // checks
 	total   int
 	results chan result
 	// changed are states that are not stored yet.
@@ -63,7 +66,7 @@ type member struct {
 	how      model.HealthCheck
 	next     time.Time // the time of its next check
 	number   uint64    // parts those with equal times
-	busy     bool      // it is being checked
+	busy     bool      // it is being checked, or waits for a slot
 	gone     bool
 	port     uint16 // with which it was checked last
 	// How its last checks ended, in a row.
@@ -76,7 +79,8 @@ func newWork(ctx context.Context, c *Checker) *work {
 		due: btree.NewG(32, func(a, b *member) bool {
 			return a.next.Before(b.next) || a.next.Equal(b.next) && a.number < b.number
 		}),
-		timer: time.NewTimer(time.Hour), running: map[share]int{}, results: make(chan result), changed: States{}, stored: make(chan error),
+		timer: time.NewTimer(time.Hour), ready: map[share][]*member{}, running: map[share]int{},
+		results: make(chan result), changed: States{}, stored: make(chan error),
 	}
 }
 
@@ -117,7 +121,7 @@ func (w *work) refresh(units []*state.Unit[*member]) {
 			m = &member{balancer: u.Key, share: in, ip: ip, instance: instance, how: *how, number: rand.Uint64(), port: nextPort(uint16(rand.Uint32()))}
 			within := min(m.interval(), firstWithin)
 			if w.healthOf(m).AwaitsFirstSuccess() {
-				m.startup, within = startupChecks, busyPause
+				m.startup, within = startupChecks, startupWithin
 			}
 			u.Data = m
 			w.plan(m, time.Now().Add(rand.N(within)))
@@ -148,25 +152,37 @@ func (w *work) plan(m *member, at time.Time) {
 	w.due.ReplaceOrInsert(m)
 }
 
-// start begins the checks whose time has come, and sets the timer for the next one.
+// start begins the checks whose time has come, one of each share in turn, and sets the timer for the next one.
 func (w *work) start() {
 	now := time.Now()
-	for w.total < atOnce {
-		m, ok := w.due.Min()
-		if !ok || m.next.After(now) {
-			break
-		}
+	for m, ok := w.due.Min(); ok && !m.next.After(now); m, ok = w.due.Min() {
 		w.due.Delete(m)
-		if w.running[m.share] >= ofBalancer {
-			w.plan(m, now.Add(busyPause))
+		if len(w.ready[m.share]) == 0 {
+			w.turns = append(w.turns, m.share)
+		}
+		m.busy, w.ready[m.share] = true, append(w.ready[m.share], m)
+	}
+	for i := 0; i < len(w.turns) && w.total < atOnce; {
+		s := w.turns[i]
+		if w.running[s] >= min(ofBalancer, atOnce-w.total) {
+			i++ // it keeps its position
 			continue
 		}
-		w.begin(m, now)
+		m := w.ready[s][0]
+		w.turns = slices.Delete(w.turns, i, i+1)
+		if w.ready[s] = w.ready[s][1:]; len(w.ready[s]) > 0 {
+			w.turns = append(w.turns, s)
+		} else {
+			delete(w.ready, s)
+		}
+		if m.busy = false; !m.gone {
+			w.begin(m, now)
+		}
 	}
-	if m, ok := w.due.Min(); ok && w.total < atOnce {
+	if m, ok := w.due.Min(); ok {
 		w.timer.Reset(time.Until(m.next))
 	} else {
-		w.timer.Stop() // the end of a check comes first
+		w.timer.Stop()
 	}
 }
 
