@@ -16,22 +16,57 @@ import (
 )
 
 // memoryKV is the part of etcd's key-value service that writes of objects use: reads of the latest
-// revision, and transactions with conditions on revisions and values. It is for one goroutine.
+// revision, and transactions with conditions on revisions and values. It reads each range of keys from
+// its base when that is first needed, and keeps all writes to itself. It is for one goroutine.
 type memoryKV struct {
 	pb.KVClient // nil: the store makes no other call
 
+	base     rangeReader
+	loaded   map[[2]string]bool // ranges, by key and end
 	keys     *btree.BTreeG[*mvccpb.KeyValue]
 	revision int64
 	// committed takes the place of a watch.
 	committed func(revision int64, events []*clientv3.Event) error
 }
 
-func newMemoryKV(revision int64, committed func(int64, []*clientv3.Event) error) *memoryKV {
+// rangeReader returns one key, or with an end those before it, always at the same revision.
+type rangeReader func(ctx context.Context, key, end []byte) ([]*mvccpb.KeyValue, error)
+
+func newMemoryKV(revision int64, base rangeReader, committed func(int64, []*clientv3.Event) error) *memoryKV {
 	byKey := func(a, b *mvccpb.KeyValue) bool { return bytes.Compare(a.Key, b.Key) < 0 }
-	return &memoryKV{keys: btree.NewG(32, byKey), revision: revision, committed: committed}
+	return &memoryKV{base: base, loaded: map[[2]string]bool{}, keys: btree.NewG(32, byKey), revision: revision, committed: committed}
 }
 
-func (m *memoryKV) add(kv *mvccpb.KeyValue) { m.keys.ReplaceOrInsert(kv) }
+// load reads a range from the base. A key that was loaded before may have been written or deleted since, and stays as it is.
+func (m *memoryKV) load(ctx context.Context, key, end []byte) error {
+	if m.loaded[[2]string{string(key), string(end)}] {
+		return nil
+	}
+	kvs, err := m.base(ctx, key, end)
+	if err != nil {
+		return err
+	}
+	for _, kv := range kvs {
+		if single := [2]string{string(kv.Key)}; !m.loaded[single] {
+			m.loaded[single] = true
+			m.keys.ReplaceOrInsert(kv)
+		}
+	}
+	m.loaded[[2]string{string(key), string(end)}] = true
+	return nil
+}
+
+// loadOps loads the keys that operations read or write.
+func (m *memoryKV) loadOps(ctx context.Context, ops []*pb.RequestOp) error {
+	for _, op := range ops {
+		get, put, del := op.GetRequestRange(), op.GetRequestPut(), op.GetRequestDeleteRange() // two are nil
+		key, end := slices.Concat(get.GetKey(), put.GetKey(), del.GetKey()), slices.Concat(get.GetRangeEnd(), del.GetRangeEnd())
+		if err := m.load(ctx, key, end); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // each iterates over one key, or with an end over those before it.
 func (m *memoryKV) each(key, end []byte) iter.Seq[*mvccpb.KeyValue] {
@@ -58,7 +93,10 @@ func (m *memoryKV) get(r *pb.RangeRequest) *pb.RangeResponse {
 }
 
 // Range implements pb.KVClient.
-func (m *memoryKV) Range(_ context.Context, r *pb.RangeRequest, _ ...grpc.CallOption) (*pb.RangeResponse, error) {
+func (m *memoryKV) Range(ctx context.Context, r *pb.RangeRequest, _ ...grpc.CallOption) (*pb.RangeResponse, error) {
+	if err := m.load(ctx, r.Key, r.RangeEnd); err != nil {
+		return nil, err
+	}
 	return m.get(r), nil
 }
 
@@ -98,14 +136,20 @@ func (m *memoryKV) holds(c *pb.Compare) (bool, error) {
 }
 
 // Txn implements pb.KVClient.
-func (m *memoryKV) Txn(_ context.Context, r *pb.TxnRequest, _ ...grpc.CallOption) (*pb.TxnResponse, error) {
+func (m *memoryKV) Txn(ctx context.Context, r *pb.TxnRequest, _ ...grpc.CallOption) (*pb.TxnResponse, error) {
 	out, ops := &pb.TxnResponse{Succeeded: true}, r.Success
 	for _, c := range r.Compare {
+		if err := m.load(ctx, c.Key, c.RangeEnd); err != nil {
+			return nil, err
+		}
 		if ok, err := m.holds(c); err != nil {
 			return nil, err
 		} else if !ok {
 			out.Succeeded, ops = false, r.Failure
 		}
+	}
+	if err := m.loadOps(ctx, ops); err != nil { // before any write, so that a failure changes nothing
+		return nil, err
 	}
 	var events []*clientv3.Event
 	for _, op := range ops {

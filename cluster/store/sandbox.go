@@ -4,69 +4,48 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"kvnet/cluster/etcd"
-	"kvnet/model"
 	"kvnet/model/state"
 )
 
-// Sandbox returns a private copy of the store in memory, and its tables. Writes to the copy run the same
-// code as real ones, so they allocate the same values and get the same errors. The copy can only read and
-// write objects, and is not closed.
+// Sandbox returns a private view of the store as it is now, and its tables. Writes to it stay in memory, over
+// the real data, so its cost does not depend on the size of the store. They run the same code as real ones, so they
+// allocate the same values and get the same errors. A sandbox can only read and write objects, and is not closed.
+// It fails once its revision has been compacted, which takes some minutes.
 func (s *Store) Sandbox(ctx context.Context) (*Store, *state.DB, error) {
-	db := state.New()
+	_, err := s.op(ctx, OpRead, "copy the store", func(ctx context.Context) (int64, error) {
+		err := s.catchUp(ctx)
+		return s.db.Snapshot().Revision(), err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	snapshot := s.db.Snapshot()
+	db := snapshot.Fork()
 	sandbox := &Store{
 		c: s.c, log: slog.New(slog.DiscardHandler), db: db, engine: &sandboxEngine{engine: s.engine},
 		life: s.life, unreadable: map[string]unreadable{},
 	}
 	sandbox.c.Observer = nil
-	_, err := s.op(ctx, OpRead, "copy the store", func(ctx context.Context) (int64, error) {
-		latest, err := s.revision(ctx)
+	base := func(ctx context.Context, key, end []byte) ([]*mvccpb.KeyValue, error) {
+		opts := append(s.engine.ReadOptions(false), clientv3.WithRev(snapshot.Revision()))
+		if len(end) > 0 { // to an embedded etcd, an empty end means all further keys
+			opts = append(opts, clientv3.WithRange(string(end)))
+		}
+		response, err := s.client.Get(ctx, string(key), opts...)
 		if err != nil {
-			return 0, err
+			return nil, fmt.Errorf("%w: read revision %d: %w", ErrUnavailable, snapshot.Revision(), err)
 		}
-		if err := s.db.WaitRevision(ctx, latest); err != nil {
-			return 0, etcd.Classify(err)
-		}
-		snapshot := s.db.Snapshot()
-		keys := newMemoryKV(snapshot.Revision(), func(revision int64, events []*clientv3.Event) error {
-			return db.Apply(revision, sandbox.read(events))
-		})
-		sandbox.client = &clientv3.Client{KV: clientv3.NewKVFromKVClient(keys, nil)}
-		if err := s.eachKey(ctx, snapshot.Revision(), keys.add); err != nil {
-			return 0, err
-		}
-		var objects []model.Object
-		for _, kind := range slices.Concat(model.WantedKinds, model.DecidedKinds) {
-			objects = slices.AppendSeq(objects, snapshot.Objects(kind))
-		}
-		return snapshot.Revision(), db.Replace(snapshot.Revision(), objects)
+		return response.Kvs, nil
+	}
+	keys := newMemoryKV(snapshot.Revision(), base, func(revision int64, events []*clientv3.Event) error {
+		return db.Apply(revision, sandbox.read(events))
 	})
-	if err != nil {
-		return nil, nil, err
-	}
+	sandbox.client = &clientv3.Client{KV: clientv3.NewKVFromKVClient(keys, nil)}
 	return sandbox, db, nil
-}
-
-// eachKey calls f for every key that the store had at a revision.
-func (s *Store) eachKey(ctx context.Context, revision int64, f func(*mvccpb.KeyValue)) error {
-	for from, limit := prefix, s.c.tuning.listLimit; ; {
-		page, err := s.client.Get(ctx, from, clientv3.WithRange(prefixEnd(prefix)), clientv3.WithLimit(limit), clientv3.WithRev(revision))
-		if err != nil {
-			return fmt.Errorf("list the keys from %q on: %w", from, etcd.Classify(err))
-		}
-		for _, kv := range page.Kvs {
-			f(kv)
-		}
-		if !page.More {
-			return nil
-		}
-		from, limit = string(page.Kvs[len(page.Kvs)-1].Key)+"\x00", nextPageSize(page.Kvs, s.c.tuning.listLimit)
-	}
 }
 
 // sandboxEngine admits a write if the real engine has room for it and for the sandbox's earlier ones.

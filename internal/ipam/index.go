@@ -3,6 +3,7 @@ package ipam
 import (
 	"iter"
 	"net/netip"
+	"sync"
 
 	"github.com/google/btree"
 	"go4.org/netipx"
@@ -16,20 +17,22 @@ const degree = 6
 type Index struct {
 	holders *btree.BTreeG[Holder]
 	blocks  *btree.BTreeG[block]
+	cloning sync.Mutex // Clone writes to its source
 }
 
 // NewIndex returns an empty Index.
 func NewIndex() *Index {
-	return &Index{btree.NewG(degree, Holder.less), btree.NewG(degree, block.less)}
+	return &Index{holders: btree.NewG(degree, Holder.less), blocks: btree.NewG(degree, block.less)}
 }
 
-// Update returns an Index without the released holders and with the added ones. Only one goroutine at a
-// time may call it.
+// Update returns an Index without the released holders and with the added ones.
 func (x *Index) Update(released, added []Holder) *Index {
 	if len(released)+len(added) == 0 {
 		return x
 	}
-	next := &Index{x.holders.Clone(), x.blocks.Clone()}
+	x.cloning.Lock()
+	next := &Index{holders: x.holders.Clone(), blocks: x.blocks.Clone()}
+	x.cloning.Unlock()
 	for _, h := range released {
 		next.holders.Delete(h)
 	}

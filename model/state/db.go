@@ -16,6 +16,8 @@ import (
 type DB struct {
 	db *statedb.DB
 	t  opaqueTables
+	// fork is set if the DB was made by Snapshot.Fork. mu guards what it points to.
+	fork *overlay
 
 	// mu orders writes, and the publication of a snapshot with the delivery of
 	// its changes. It is held over memory operations only.
@@ -102,6 +104,11 @@ func (d *DB) apply(txn statedb.WriteTxn, e Event, ch *[]model.Change) error {
 	if !ok {
 		return fmt.Errorf("state has no table for objects of kind %q", e.Kind)
 	}
+	if d.fork != nil {
+		if err := d.fork.copyUp(txn, t, e); err != nil {
+			return fmt.Errorf("copy %s %q into a fork of the state: %w", e.Kind, e.Key, err)
+		}
+	}
 	var old model.Object
 	var err error
 	if e.Object == nil {
@@ -133,6 +140,9 @@ func (d *DB) write(kinds []model.Kind, f func(statedb.WriteTxn, *[]model.Change)
 	}
 	next := d.Snapshot()
 	next.txn = txn.Commit()
+	if d.fork != nil {
+		next.txn = overlay{next.txn, d.fork.base, d.fork.hidden}
+	}
 	next.addresses = reindexAddresses(d.Snapshot().View, next.View, changes)
 	if publish != nil {
 		publish(&next)
