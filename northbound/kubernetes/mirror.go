@@ -89,7 +89,9 @@ func (o *object) subjects() []subject {
 func (m *mirror) look(ctx context.Context, s subject) error {
 	switch s.kind {
 	case model.KindPort:
-		if err := m.lookAtPorts(ctx, s.key); err != nil {
+		err := m.lookAtPorts(ctx, s.key)
+		m.teams.waiters.set(s, awaitedByPort(err))
+		if err != nil {
 			return errors.Join(err, m.teams.updateAccess(ctx, s.key))
 		}
 		return nil

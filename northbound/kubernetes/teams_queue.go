@@ -122,7 +122,7 @@ func (t *teams) portsOfGroup(id string) (out []subject) {
 // stored returns what to reconcile after a change in the store.
 func (t *teams) stored(c model.Change) []subject {
 	translator := t.translator()
-	refs := append(translator.AffectedByStored(c), t.waitersFor(c)...)
+	refs := translator.AffectedByStored(c)
 	for _, p := range model.Versions[*model.Port](c) {
 		var labels team.Labels
 		if o := t.vmOf(p); o != nil && o.vm != nil {
@@ -130,7 +130,7 @@ func (t *teams) stored(c model.Change) []subject {
 		}
 		refs = append(refs, translator.AffectedByPort(p, labels)...)
 	}
-	out := teamSubjects(refs)
+	out := append(teamSubjects(refs), t.waitersFor(c)...)
 	switch ref, ok := team.RefOf(team.Key{Kind: c.Kind, ID: c.Key}); {
 	case !ok:
 	case c.Kind == model.KindNetwork:

@@ -28,7 +28,7 @@ type outcome struct {
 
 // record keeps the outcome of an object, or forgets it for nil. starved is the address that it waits for.
 func (t *teams) record(ref team.Ref, o *outcome, starved awaited) {
-	t.waiters.set(ref, starved)
+	t.waiters.set(teamSubject(ref), starved)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.outcomes, ref)

@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"container/list"
+	"errors"
 	"net/netip"
 	"sync"
 
@@ -29,12 +30,20 @@ func awaitedBy(db state.View, o model.Object, refused *store.AllocationError) aw
 	return awaited{network: refused.Network}
 }
 
+// awaitedByPort returns the pool that was empty when the ports of a VM were reconciled with that error, which may be nil.
+func awaitedByPort(err error) awaited {
+	if none, ok := errors.AsType[*store.NoAddressError](err); ok && none.Full {
+		return awaited{network: none.Network}
+	}
+	return awaited{}
+}
+
 // addressWaiters queues the objects that wait for an address, so that a released address reconciles one of
 // them and not all. If that one no longer takes it, the others find it at their next retry.
 type addressWaiters struct {
 	mu     sync.Mutex
-	queues map[awaited]*list.List // of team.Ref, the longest waiting first
-	places map[team.Ref]waiterPlace
+	queues map[awaited]*list.List // of subject, the longest waiting first
+	places map[subject]waiterPlace
 }
 
 type waiterPlace struct {
@@ -43,31 +52,31 @@ type waiterPlace struct {
 }
 
 func newAddressWaiters() *addressWaiters {
-	return &addressWaiters{queues: map[awaited]*list.List{}, places: map[team.Ref]waiterPlace{}}
+	return &addressWaiters{queues: map[awaited]*list.List{}, places: map[subject]waiterPlace{}}
 }
 
 // set records what an object waits for. It keeps its place if that is unchanged.
-func (w *addressWaiters) set(ref team.Ref, a awaited) {
+func (w *addressWaiters) set(waiter subject, a awaited) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.places[ref].awaited == a {
+	if w.places[waiter].awaited == a {
 		return
 	}
-	if w.remove(ref); a.network == "" {
+	if w.remove(waiter); a.network == "" {
 		return
 	}
 	if w.queues[a] == nil {
 		w.queues[a] = list.New()
 	}
-	w.places[ref] = waiterPlace{a, w.queues[a].PushBack(ref)}
+	w.places[waiter] = waiterPlace{a, w.queues[a].PushBack(waiter)}
 }
 
-func (w *addressWaiters) remove(ref team.Ref) {
-	place, ok := w.places[ref]
+func (w *addressWaiters) remove(waiter subject) {
+	place, ok := w.places[waiter]
 	if !ok {
 		return
 	}
-	delete(w.places, ref)
+	delete(w.places, waiter)
 	queue := w.queues[place.awaited]
 	if queue.Remove(place.element); queue.Len() == 0 {
 		delete(w.queues, place.awaited)
@@ -81,19 +90,19 @@ func (w *addressWaiters) has(a awaited) bool {
 }
 
 // pop removes and returns the first waiter for an address.
-func (w *addressWaiters) pop(a awaited) (ref team.Ref, ok bool) {
+func (w *addressWaiters) pop(a awaited) (waiter subject, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if queue := w.queues[a]; queue != nil {
-		ref, ok = queue.Front().Value.(team.Ref)
-		w.remove(ref)
+		waiter, ok = queue.Front().Value.(subject)
+		w.remove(waiter)
 	}
-	return ref, ok
+	return waiter, ok
 }
 
 // waitersFor returns a waiting object for each address that a change releases. One that has requested
 // the address comes first.
-func (t *teams) waitersFor(c model.Change) (out []team.Ref) {
+func (t *teams) waitersFor(c model.Change) (out []subject) {
 	db := t.db.Snapshot().View
 	for _, h := range db.AddressesGained(c.New, c.Old) {
 		n := db.Network(h.Network)
@@ -108,21 +117,21 @@ func (t *teams) waitersFor(c model.Change) (out []team.Ref) {
 				requests, pools = append(requests, awaited{id, h.Addr}), append(pools, awaited{network: id})
 			}
 		}
-		if ref, ok := t.firstWaiter(append(requests, pools...)); ok {
-			out = append(out, ref)
+		if waiter, ok := t.firstWaiter(append(requests, pools...)); ok {
+			out = append(out, waiter)
 		}
 	}
 	return out
 }
 
 // firstWaiter pops the queues of some addresses until it finds an object that still exists.
-func (t *teams) firstWaiter(addresses []awaited) (team.Ref, bool) {
+func (t *teams) firstWaiter(addresses []awaited) (subject, bool) {
 	for _, a := range addresses {
-		for ref, ok := t.waiters.pop(a); ok; ref, ok = t.waiters.pop(a) {
-			if (teamCluster{t.mirror}).Get(ref) != nil {
-				return ref, true
+		for waiter, ok := t.waiters.pop(a); ok; waiter, ok = t.waiters.pop(a) {
+			if waiter.kind == model.KindPort || t.objects[teamKinds[team.Kind(waiter.kind)]].at(waiter.key) != nil {
+				return waiter, true
 			}
 		}
 	}
-	return team.Ref{}, false
+	return subject{}, false
 }
