@@ -134,13 +134,13 @@ func siteInIPv6(db state.View, r *model.Router) Site {
 // zoneOn returns the SNAT zone of a router on a gateway. It has none if another router's workers use that there:
 // the two would share connections.
 func zoneOn(db state.View, gateway *model.Node, st *model.RouterStatus) (zone uint16, missing *model.Problem) {
-	zone = gateway.GatewayZone(st.Zone)
+	zone = st.ZoneOn(gateway)
 	if zone == st.Zone {
 		return zone, nil
 	}
 	taken := zone == 0
-	for range db.RoutersByZone(zone) {
-		taken = true
+	for name := range db.RoutersByZone(zone) {
+		taken = taken || name != st.Name
 	}
 	if taken {
 		return 0, waitfor.Decision(model.KindRouter, st.Name, "another conntrack zone for router %s, because zone %d has no free counterpart on the combined node %s; recreate the router",

@@ -116,6 +116,8 @@ type RouterStatus struct {
 	PeerWrite uint64     `json:"peerWrite,omitempty"`
 	// Zone is the conntrack zone of the router on its gateway; 0: none yet.
 	Zone uint16 `json:"zone,omitempty"`
+	// CombinedZone replaces Node.GatewayZone on combined nodes. It is allocated with Zone, if that would wrap below the zone base.
+	CombinedZone uint16 `json:"combinedZone,omitempty" since:"18"`
 	// FailedGateway is the gateway that the router last failed over from, until that has recovered. Only reports read it.
 	FailedGateway string `json:"failedGateway,omitempty" rules:"-"`
 	// Moves counts how often the router has changed its gateway.

@@ -40,11 +40,20 @@ func RouterZones(snat uint16) []uint16 {
 // GatewayZone returns the SNAT zone of a router on the gateway n, given the stored one; 0: it has none there.
 // The stored zones belong to the worker role of a combined node, so its gateway role uses those of the number
 // half a range further on. Numbers are given out in order, so up to 8,191 routers leave that one free.
+// A router with a CombinedZone uses that instead: see RouterStatus.ZoneOn.
 func (n *Node) GatewayZone(stored uint16) uint16 {
 	if !n.IsCombined() {
 		return stored
 	}
 	return rotateZone(stored, ZoneSNATMax/2)
+}
+
+// ZoneOn returns the SNAT zone of the router on a gateway; 0: it has none there.
+func (s *RouterStatus) ZoneOn(gateway *Node) uint16 {
+	if s.CombinedZone != 0 && gateway.IsCombined() {
+		return s.CombinedZone
+	}
+	return gateway.GatewayZone(s.Zone)
 }
 
 // ClashingZones returns the two numbers that share zones with a router's on a combined node.

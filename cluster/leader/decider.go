@@ -82,6 +82,8 @@ type Decider struct {
 	groups *numbers // by balancer
 	macs   *numbers // by node
 	tracks *numbers // by network, conntrack zones too
+	// combinedZones are the second numbers of routers. They share the allocator of zones, where routers wait for both.
+	combinedZones *numbers
 
 	nodes, routers, balancers, ports, networks map[string]struct{}           // to be decided again
 	policy                                     bool                          // so is the policy
@@ -117,8 +119,10 @@ func NewDecider(c DeciderConfig) *Decider {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	return &Decider{c: c, lost: map[string]loss{}, carriers: map[string]map[string]carrier{},
-		zones:  newNumbers(decide.NewAllocator(uint32(FirstZone(c.ZoneBase)), uint32(model.ZoneSNATMax))),
+	zones := newNumbers(decide.NewAllocator(uint32(FirstZone(c.ZoneBase)), uint32(model.ZoneSNATMax)))
+	combinedZones := newNumbers(zones.Allocator)
+	combinedZones.freed = zones.freed
+	return &Decider{c: c, lost: map[string]loss{}, carriers: map[string]map[string]carrier{}, zones: zones, combinedZones: combinedZones,
 		groups: newNumbers(decide.NewAllocator(flow.GroupIDMin, model.IPv6Group(flow.GroupIDMin)-1)),
 		macs:   newNumbers(decide.NewExternalMACs()),
 		tracks: newNumbers(decide.NewAllocator(uint32(model.ZoneNetworks), math.MaxUint16)),
@@ -165,7 +169,7 @@ func (d *Decider) Run(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if again {
+			if again || d.macs.due() || d.zones.due() || d.groups.due() || d.tracks.due() {
 				retry.Reset(retryAfter)
 			}
 		}
@@ -219,6 +223,7 @@ func (d *Decider) begin(snap state.Snapshot) {
 	}
 	for st := range snap.RouterStatuses() {
 		d.zones.Use(uint32(model.ZoneNumber(st.Zone)))
+		d.combinedZones.Use(uint32(st.CombinedZone))
 		d.tracks.Use(uint32(st.Zone)) // an earlier release may have chosen one in the range of networks
 		d.routers[st.Name] = struct{}{}
 	}
@@ -241,6 +246,7 @@ func (d *Decider) begin(snap state.Snapshot) {
 	}
 	d.policy = true
 	d.tellStoredPolicy(snap)
+	d.warnOfLowZones(snap)
 }
 
 // changed marks what a change concerns.
@@ -252,6 +258,13 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		d.noteDrained(snap, c.Key)
 		d.noteCarriers(snap, c.Key)
 		d.gatewayChanged(snap, c.Key)
+		old, now := model.OldNew[*model.Node](c)
+		switch was, is := old != nil && old.IsCombined(), now != nil && now.IsCombined(); {
+		case was && !is:
+			d.zones.retry = true // without combined nodes, more numbers are usable
+		case is && !was:
+			d.warnOfLowZones(snap)
+		}
 	case model.KindNodeStatus:
 		st := snap.NodeStatus(c.Key)
 		follow(d.macs, c, func(s *model.NodeStatus) uint32 { return decide.ExternalMACNumber(s.ExternalMAC) }, st != nil && !st.ExternalMAC.IsZero())
@@ -310,6 +323,7 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		d.routers[c.Key] = struct{}{}
 	case model.KindRouterStatus:
 		follow(d.zones, c, func(s *model.RouterStatus) uint32 { return uint32(model.ZoneNumber(s.Zone)) }, snap.RouterStatus(c.Key) != nil)
+		follow(d.combinedZones, c, func(s *model.RouterStatus) uint32 { return uint32(s.CombinedZone) }, snap.RouterStatus(c.Key) != nil)
 		follow(d.tracks, c, func(s *model.RouterStatus) uint32 { return uint32(s.Zone) }, false)
 		d.routers[c.Key] = struct{}{}
 		d.routedChanged(snap, c)
@@ -317,6 +331,11 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		d.networks[c.Key] = struct{}{}
 		d.markEach(snap.RoutersByInternal(c.Key))
 		d.markEach(snap.RoutersByExternal(c.Key))
+		if old, _ := model.OldNew[*model.Network](c); old != nil && old.CIDR6From != "" { // others may wait for its prefix
+			for n := range snap.NetworksByCIDR6(old.CIDR6) {
+				d.markEach(snap.RoutersByInternal(n.ID))
+			}
+		}
 		for l := range snap.LoadBalancersByNetwork(c.Key) {
 			d.markDualStack(snap, l.Name)
 		}
@@ -399,6 +418,10 @@ func (d *Decider) markEach(routers iter.Seq[*model.Router]) {
 // decide computes and writes what is marked. again tells that something is left
 // to be tried later.
 func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, err error) {
+	d.macs.serve(snap, model.KindNode, d.nodes, d.macs.of)
+	d.zones.serve(snap, model.KindRouter, d.routers, func(name string) decide.Numbers { return d.zonesOf(snap, name) })
+	d.groups.serve(snap, model.KindLoadBalancer, d.balancers, d.groups.of)
+	d.tracks.serve(snap, model.KindNetwork, d.networks, func(id string) decide.Numbers { return d.tracks.rested(id, nil) })
 	var ds []store.Decision
 	for _, h := range byAge(snap, model.KindNode, d.nodes) {
 		ds = d.add(ds, snap, model.KindNodeStatus, h, func() model.Object {
@@ -414,6 +437,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			}
 			st.PluginInterfaces = !d.c.UnmanagedBridges && decide.HasPluginInterfaces(snap, n)
 			if n.IsGateway() && st.ExternalMAC.IsZero() {
+				d.macs.waiting[h] = struct{}{}
 				d.c.Logger.Error("no external MAC is free", "node", h)
 			}
 			return st
@@ -444,11 +468,14 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 				r := snap.Router(name)
 				if r == nil {
 					d.zones.release(name)
+					d.combinedZones.release(name)
 					return nil
 				}
-				st := decide.Router(snap, r, gateways, d.zones.zoneOf(snap, name))
+				st := decide.Router(snap, r, gateways, d.zonesOf(snap, name))
+				st.CombinedZone = cmp.Or(st.CombinedZone, uint16(d.combinedZones.chosen[name]))
 				st.Routed = prefixes.Claim(r)
 				if st.Zone == 0 {
+					d.zones.waiting[name] = struct{}{}
 					d.c.Logger.Error("no conntrack zone is free", "router", name)
 				}
 				if old := snap.RouterStatus(name); old != nil && old.Moves != st.Moves && d.c.OtherPorts != nil {
@@ -468,6 +495,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			}
 			st := decide.LoadBalancer(snap, l, d.groups.of(name))
 			if st == nil {
+				d.groups.waiting[name] = struct{}{}
 				d.c.Logger.Error("no group id is free", "loadbalancer", name)
 				return nil
 			}
@@ -485,6 +513,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			}
 			st := decide.Network(snap, n, d.tracks.rested(id, nil))
 			if st.Zone == 0 {
+				d.tracks.waiting[id] = struct{}{}
 				d.c.Logger.Error("no conntrack zone is free", "network", id)
 			}
 			return st

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -18,11 +17,35 @@ type numbers struct {
 	chosen map[string]uint32 // by key of the object, not seen stored yet
 	// freed says when each number last lost its holder.
 	freed map[uint32]time.Time
+	// waiting are the keys of the objects that got no number. retry says that one may have become available since.
+	waiting map[string]struct{}
+	retry   bool
 }
 
 func newNumbers(a *decide.Allocator) *numbers {
-	return &numbers{a, map[string]uint32{}, map[uint32]time.Time{}}
+	return &numbers{Allocator: a, chosen: map[string]uint32{}, freed: map[uint32]time.Time{}, waiting: map[string]struct{}{}}
 }
+
+// serve reserves available numbers for the objects that wait, oldest first, and marks those to be decided again.
+func (n *numbers) serve(db state.Snapshot, kind model.Kind, marked map[string]struct{}, of func(key string) decide.Numbers) {
+	if !n.retry {
+		return
+	}
+	for _, key := range byAge(db, kind, n.waiting) {
+		if db.Get(kind, key) == nil {
+			continue // release removes it
+		}
+		if _, ok := of(key).Next(); !ok {
+			break
+		}
+		marked[key] = struct{}{}
+		delete(n.waiting, key)
+	}
+	n.retry = false
+}
+
+// due reports whether serve may have work.
+func (n *numbers) due() bool { return n.retry && len(n.waiting) > 0 }
 
 // zoneRest is how long the zones of a deleted router or network are avoided. Switches flush them in the background,
 // which would also remove the connections of their next holder.
@@ -31,15 +54,58 @@ const zoneRest = time.Minute
 // of gives out the number of one object.
 func (n *numbers) of(key string) decide.Numbers { return numberOf{n: n, key: key} }
 
-// zoneOf gives out the zone number of a router. With combined nodes, that is none whose zones another
-// router uses there.
-func (n *numbers) zoneOf(db state.Snapshot, router string) decide.Numbers {
-	combinedNodes := sync.OnceValue(func() bool { return slices.ContainsFunc(slices.Collect(db.Gateways()), (*model.Node).IsCombined) })
+// routerZones gives out the zone number of a router. With combined nodes, that is none whose zones another
+// router uses there. If its counterpart there would be below the zone base, the router gets a second number.
+type routerZones struct {
+	*Decider
+	router   string
+	combined func() *model.Node
+}
+
+func (d *Decider) zonesOf(db state.Snapshot, router string) routerZones {
+	return routerZones{d, router, sync.OnceValue(func() *model.Node { return anyCombinedNode(db) })}
+}
+
+// Next implements decide.Numbers.
+func (z routerZones) Next() (uint32, bool) {
 	clashes := func(x uint32) bool {
 		others := model.ClashingZones(uint16(x))
-		return (n.Used(uint32(others[0])) || n.Used(uint32(others[1]))) && combinedNodes()
+		return (z.zones.Used(uint32(others[0])) || z.zones.Used(uint32(others[1]))) && z.combined() != nil
 	}
-	return n.rested(router, clashes)
+	x, ok := z.zones.rested(z.router, clashes).Next()
+	if !ok || z.combined() == nil || z.combined().GatewayZone(uint16(x)) >= FirstZone(z.c.ZoneBase) {
+		return x, ok
+	}
+	if _, ok := z.combinedZones.rested(z.router, clashes).Next(); !ok {
+		z.zones.Free(x)
+		delete(z.zones.chosen, z.router)
+		return 0, false
+	}
+	return x, true
+}
+
+func anyCombinedNode(db state.Snapshot) *model.Node {
+	for n := range db.Gateways() {
+		if n.IsCombined() {
+			return n
+		}
+	}
+	return nil
+}
+
+// warnOfLowZones names the routers that use a zone below the base. They keep it, because they have connections there.
+func (d *Decider) warnOfLowZones(db state.Snapshot) {
+	first, combined := FirstZone(d.c.ZoneBase), anyCombinedNode(db)
+	var routers []string
+	for st := range db.RouterStatuses() {
+		if st.Zone != 0 && (st.Zone < first || combined != nil && st.ZoneOn(combined) < first) {
+			routers = append(routers, st.Name)
+		}
+	}
+	if len(routers) > 0 {
+		d.c.Logger.Warn("routers keep conntrack zones that --snat-zone-base leaves to other software; create them again to move them",
+			"count", len(routers), "routers", routers[:min(len(routers), 10)])
+	}
 }
 
 // rested gives out a zone that skip, which may be nil, does not exclude. It is one that has just been freed only if no other is free.
@@ -64,8 +130,11 @@ func (p preferring) Next() (uint32, bool) {
 // release drops the reservation for key, because its number is stored now or the object
 // was deleted.
 func (n *numbers) release(key string) {
-	n.Free(n.chosen[key])
+	x := n.chosen[key]
+	n.Free(x)
+	n.retry = n.retry || x != 0 && !n.Used(x)
 	delete(n.chosen, key)
+	delete(n.waiting, key)
 }
 
 // follow counts the number in a stored decision that has changed. stored reports whether the
@@ -80,8 +149,8 @@ func follow[T interface {
 		n.Use(number(now))
 	}
 	if old != none {
-		if n.Free(number(old)); !n.Used(number(old)) {
-			n.freed[number(old)] = time.Now()
+		if n.Free(number(old)); number(old) != 0 && !n.Used(number(old)) {
+			n.freed[number(old)], n.retry = time.Now(), true
 		}
 	}
 	if stored {

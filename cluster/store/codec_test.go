@@ -142,7 +142,7 @@ func full() []model.Object {
 			PhysIntfs: []model.PhysicalIntf{{Network: "p", Intf: "eth0", PhysBridge: "of:3"}}, GatewayBridgeName: &text, EnableGateway: true, InitRequest: 3, Drained: true},
 		&model.APIConfig{Scheme: model.SchemeHTTPS, IPAddress: ip, Port: 6443, DatacenterID: &text, ClusterID: &text, CACertData: &text,
 			ClientCertData: &text, ClientKeyData: "key", Token: "token", ServiceFQDN: &text, APIServerFQDN: &text, ControllerIP: ip},
-		&model.RouterStatus{Name: "r", Life: 1 << 62, Gateway: "g", FailedGateway: "f", GatewayWrite: 2, PeerIP: ip, PeerMAC: mac, PeerWrite: 3, Zone: 65535, Moves: 4,
+		&model.RouterStatus{Name: "r", Life: 1 << 62, Gateway: "g", FailedGateway: "f", GatewayWrite: 2, PeerIP: ip, PeerMAC: mac, PeerWrite: 3, Zone: 65535, CombinedZone: 7, Moves: 4,
 			Routed:     []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")},
 			OtherPorts: []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8}}},
 		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r", Instance: "i", Passed: true}}},

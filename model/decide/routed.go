@@ -86,6 +86,21 @@ func WhyNotRoutable(db state.View, r *model.Router, p netip.Prefix) string {
 	return ""
 }
 
+// whyNotClaimable is WhyNotRoutable for a network that is not routed yet. A team may have written a prefix while it had
+// no access to the provider, which has allocated it since. That belongs to its new network, even before it has a router.
+func whyNotClaimable(db state.View, r *model.Router, n *model.Network) string {
+	why := WhyNotRoutable(db, r, n.Prefix())
+	if why != "" || db.Family() != model.IPv6 || n.Origin.Namespace == "" || n.CIDR6From != "" {
+		return why
+	}
+	for other := range db.NetworksByCIDR6(n.CIDR6) {
+		if other.CIDR6From != "" && other.Origin.Namespace != n.Origin.Namespace {
+			return "it is allocated to a Network of another namespace"
+		}
+	}
+	return ""
+}
+
 // PrefixClaims decides which prefixes routers route. One value serves all routers that are decided on one snapshot.
 type PrefixClaims struct {
 	db     state.View
@@ -136,7 +151,7 @@ func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.P
 	}
 	var wanted []netip.Prefix
 	for _, id := range r.Internal {
-		if n := db.Network(id); n != nil && WhyNotRoutable(db, r, n.Prefix()) == "" && c.holder(r, n.Prefix()).router == nil {
+		if n := db.Network(id); n != nil && whyNotClaimable(db, r, n) == "" && c.holder(r, n.Prefix()).router == nil {
 			wanted = append(wanted, n.Prefix())
 		}
 	}
@@ -194,7 +209,7 @@ func unrouted(db state.View, r *model.Router) (out []string) {
 		if n == nil || slices.ContainsFunc(routed, func(p netip.Prefix) bool { return ipam.Covers(p, n.Prefix()) }) {
 			continue
 		}
-		why := WhyNotRoutable(db, r, n.Prefix())
+		why := whyNotClaimable(db, r, n)
 		if other := claims.holder(r, n.Prefix()); why == "" && r.IsTeams() { // a team does not see the names of others
 			why = fmt.Sprintf("another router routes %s", other.prefix)
 		} else if why == "" {

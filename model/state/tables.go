@@ -175,6 +175,13 @@ var (
 		return one(segmentKey(uint32(n.VLAN())))
 	})
 
+	networkByCIDR6 = by("cidr6", func(n *model.Network) []string {
+		if !n.CIDR6.IsValid() {
+			return nil
+		}
+		return one(n.CIDR6.String())
+	})
+
 	routerByInternal = by("internal", func(r *model.Router) []string { return r.Internal })
 	routerByExternal = by("external", func(r *model.Router) []string {
 		if r.External == nil {
@@ -203,7 +210,12 @@ var (
 		return addressKeys(r.External.NetworkID, r.SNATIP(), r.External.IP6)
 	})
 	routerStatusByGateway = byNames("gateway", func(s *model.RouterStatus) []string { return one(s.Gateway) })
-	routerStatusByZone    = byNames("zone", func(s *model.RouterStatus) []string { return one(zoneKey(s.Zone)) })
+	routerStatusByZone    = byNames("zone", func(s *model.RouterStatus) []string {
+		if s.CombinedZone != 0 {
+			return []string{zoneKey(s.Zone), zoneKey(s.CombinedZone)}
+		}
+		return one(zoneKey(s.Zone))
+	})
 
 	portByNetwork = by("network", func(p *model.Port) []string { return one(p.NetworkID) })
 	portByDevice  = by("device", func(p *model.Port) []string {
@@ -443,7 +455,7 @@ func row[T model.Object](o T) []string { return []string{o.Key()} }
 
 func newTables(db *statedb.DB) *tables {
 	t := &tables{
-		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN, networkByTag),
+		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN, networkByTag, networkByCIDR6),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
 		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),

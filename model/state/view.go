@@ -116,6 +116,11 @@ func (v View) NetworksByVLAN(id uint16) iter.Seq[*model.Network] {
 	return list(v, typed(v.t).networks, networkByVLAN, segmentKey(uint32(id)))
 }
 
+// NetworksByCIDR6 iterates over the networks with an IPv6 prefix.
+func (v View) NetworksByCIDR6(p netip.Prefix) iter.Seq[*model.Network] {
+	return list(v, typed(v.t).networks, networkByCIDR6, p.String())
+}
+
 // Router returns a router by its name, or nil.
 func (v View) Router(name string) *model.Router { return get(v, typed(v.t).routers, name) }
 
@@ -170,7 +175,7 @@ func (v View) RoutersByGateway(hostname string) iter.Seq[string] {
 	return names(v, typed(v.t).routerStatuses, routerStatusByGateway, hostname)
 }
 
-// RoutersByZone iterates over the names of routers whose stored zone has the number of a zone.
+// RoutersByZone iterates over the names of routers of which a stored zone has the number of a zone.
 func (v View) RoutersByZone(zone uint16) iter.Seq[string] {
 	return names(v, typed(v.t).routerStatuses, routerStatusByZone, zoneKey(zone))
 }

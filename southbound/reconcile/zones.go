@@ -148,7 +148,7 @@ func (zs *zones) free(id uint16) {
 
 // gatewayZones returns the zones of a router on a gateway.
 func gatewayZones(gateway *model.Node, r *model.RouterStatus) []uint16 {
-	if snat := gateway.GatewayZone(r.Zone); snat != 0 {
+	if snat := r.ZoneOn(gateway); snat != 0 {
 		return model.RouterZones(snat)
 	}
 	return nil
@@ -158,7 +158,7 @@ func gatewayZones(gateway *model.Node, r *model.RouterStatus) []uint16 {
 func (zs *zones) place(r *model.RouterStatus, gateway *model.Node, created bool) {
 	for _, id := range gatewayZones(gateway, r) {
 		z := zs.change(id)
-		z.forSNAT = id == gateway.GatewayZone(r.Zone)
+		z.forSNAT = id == r.ZoneOn(gateway)
 		z.ofRouter, z.elsewhere = true, r.Gateway != "" && r.Gateway != gateway.Hostname
 		switch {
 		case z.content == zoneEmpty || z.content == zoneStale:

@@ -14,7 +14,7 @@ import (
 func zonesOn(db state.View, n *model.Node) (zones []uint16) {
 	if n.IsGateway() {
 		for _, stored := range routerZones.Of(db, struct{}{}) {
-			if zone := n.GatewayZone(stored); zone != 0 {
+			if zone := stored.ZoneOn(n); zone != 0 {
 				zones = append(zones, model.RouterZones(zone)...)
 			}
 		}
@@ -28,11 +28,11 @@ func zonesOn(db state.View, n *model.Node) (zones []uint16) {
 	return slices.Compact(zones)
 }
 
-// routerZones are the stored zones of all routers.
-var routerZones = state.NewFact(func(db state.View, _ struct{}) (zones []uint16) {
+// routerZones are the stored zones of all routers, without the rest of their statuses.
+var routerZones = state.NewFact(func(db state.View, _ struct{}) (zones []model.RouterStatus) {
 	for r := range db.RouterStatuses() {
 		if r.Zone != 0 {
-			zones = append(zones, r.Zone)
+			zones = append(zones, model.RouterStatus{Zone: r.Zone, CombinedZone: r.CombinedZone})
 		}
 	}
 	return zones
