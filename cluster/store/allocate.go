@@ -43,13 +43,21 @@ func (e *AllocationError) Error() string { return e.Reason }
 // balancer, or the salt of a security group. An address that w.New has and w.Old had not must be a free one
 // of its network's pool, or one that it may share. The transaction requires all new values to be unused. w.New is not modified.
 func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
+	return s.AllocateAmong(ctx, t, w, everyNamespace)
+}
+
+func everyNamespace(string) bool { return true }
+
+// AllocateAmong is Allocate for a caller that knows which namespaces may use the network that w.New takes its
+// prefix from. What other namespaces have written into their own networks does not exhaust that pool.
+func (s *Store) AllocateAmong(ctx context.Context, t Term, w Write, granted func(namespace string) bool) (int64, error) {
 	doing := fmt.Sprintf("write %s %q under term %d", w.New.Kind(), w.New.Key(), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
 		mine, err := encodeValue(t)
 		if err != nil {
 			return 0, err
 		}
-		_, rev, err := s.allocate(ctx, w, w.Old, func(p *plan) { p.requireValue(leaderKey, string(mine), notLeader) })
+		_, rev, err := s.allocate(ctx, w, w.Old, granted, func(p *plan) { p.requireValue(leaderKey, string(mine), notLeader) })
 		return rev, err
 	})
 }
@@ -58,21 +66,22 @@ func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
 // that w.New already has are stored as Put stores them: they need not be free or in a pool.
 func (s *Store) PutAllocating(ctx context.Context, w Write) (stored model.Object, revision int64, err error) {
 	revision, err = s.op(ctx, OpPut, fmt.Sprintf("write %s %q", w.New.Kind(), w.New.Key()), func(ctx context.Context) (rev int64, err error) {
-		stored, rev, err = s.allocate(ctx, w, w.New, func(*plan) {})
+		stored, rev, err = s.allocate(ctx, w, w.New, everyNamespace, func(*plan) {})
 		return rev, err
 	})
 	return stored, revision, err
 }
 
 // allocate completes and stores w.New. The values that trusted has are not checked. guard adds conditions.
-func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, guard func(*plan)) (model.Object, int64, error) {
+func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, granted func(string) bool,
+	guard func(*plan)) (model.Object, int64, error) {
 	for attempt := 0; ; attempt++ {
-		next, err := complete(s.db.Snapshot().View, Write{Old: trusted, New: w.New})
+		next, err := complete(s.db.Snapshot().View, Write{Old: trusted, New: w.New}, granted)
 		if err != nil { // the tables may not know yet what was freed
 			if err := s.catchUp(ctx); err != nil {
 				return nil, 0, err
 			}
-			if next, err = complete(s.db.Snapshot().View, Write{Old: trusted, New: w.New}); err != nil {
+			if next, err = complete(s.db.Snapshot().View, Write{Old: trusted, New: w.New}, granted); err != nil {
 				return nil, 0, err
 			}
 		}
@@ -119,7 +128,7 @@ func (p *plan) requireExclusive(old, next model.Object) {
 // complete returns a copy of w.New with the values that it lacks. The search for each starts at a place
 // that follows from the object's key: concurrent writers seldom want the same value, and an object that
 // is created again gets its former one if that is free.
-func complete(db state.View, w Write) (model.Object, error) {
+func complete(db state.View, w Write, granted func(namespace string) bool) (model.Object, error) {
 	sum := sha256.Sum256([]byte(claimant(w.New.Kind(), w.New.Key())))
 	from := binary.BigEndian.Uint64(sum[:])
 	address := func(network string, ip netip.Addr) (netip.Addr, error) {
@@ -136,7 +145,7 @@ func complete(db state.View, w Write) (model.Object, error) {
 			n.SegmentID, err = freeSegment(db, from)
 		}
 		if err == nil && n.CIDR6From != "" && !n.CIDR6.IsValid() {
-			n.CIDR6, err = freePrefix(db, &n)
+			n.CIDR6, err = freePrefix(db, &n, granted)
 		}
 		return &n, err
 	case *model.Router:
@@ -194,22 +203,40 @@ func freeSegment(db state.View, from uint64) (string, error) {
 	return "", &AllocationError{Exhausted: true, Reason: "all segment ids are in use"}
 }
 
-// freePrefix returns a cidr6 inside the routedPrefixes of n.CIDR6From that no other network has.
-func freePrefix(db state.View, n *model.Network) (netip.Prefix, error) {
+// freePrefix returns a cidr6 inside the routedPrefixes of n.CIDR6From that no other network has. If there is none, it
+// returns one that only private networks have, which cannot be routed there. decide.PrefixClaims keeps it that way.
+func freePrefix(db state.View, n *model.Network, granted func(namespace string) bool) (netip.Prefix, error) {
 	provider := db.Network(n.CIDR6From)
 	if provider == nil {
 		return netip.Prefix{}, &AllocationError{Network: n.CIDR6From, Reason: fmt.Sprintf("network %s does not exist", n.CIDR6From)}
 	}
-	var used []netip.Prefix
+	var used, routable []netip.Prefix
 	for other := range db.Networks() {
-		if other.CIDR6.IsValid() && other.ID != n.ID {
-			used = append(used, other.CIDR6)
+		if !other.CIDR6.IsValid() || other.ID == n.ID {
+			continue
+		}
+		used = append(used, other.CIDR6)
+		if other.CIDR6From != "" || other.Origin.Namespace == "" || granted(other.Origin.Namespace) || hasRouterFor6(db, other) {
+			routable = append(routable, other.CIDR6)
 		}
 	}
-	if p, ok := ipam.FreePrefix(provider.RoutedPrefixes, used, model.Prefix6Bits); ok {
-		return p, nil
+	for _, avoided := range [][]netip.Prefix{used, routable} {
+		if p, ok := ipam.FreePrefix(provider.RoutedPrefixes, avoided, model.Prefix6Bits); ok {
+			return p, nil
+		}
 	}
 	return netip.Prefix{}, &AllocationError{provider.ID, true, fmt.Sprintf("the routedPrefixes of network %s have no free IPv6 /64", provider.ID)}
+}
+
+// hasRouterFor6 reports whether a router of a network may route its cidr6, to any external network.
+func hasRouterFor6(db state.View, n *model.Network) bool {
+	db = db.In(model.IPv6)
+	for r := range db.RoutersByInternal(n.ID) {
+		if decide.WhyNotRoutable(db, r, n.CIDR6) == "" {
+			return true
+		}
+	}
+	return false
 }
 
 // freeMAC returns a locally administered unicast address that no port or router has.

@@ -31,7 +31,7 @@ func allocated(db state.View, obj model.Object) (model.Object, error) {
 		port.IP, err = freeAddress(db, p)
 		return &port, err
 	}
-	return complete(db, Write{New: obj})
+	return complete(db, Write{New: obj}, everyNamespace)
 }
 
 func TestNoKindIsAllocatedTheAddressOfAnotherOnItsWire(t *testing.T) {

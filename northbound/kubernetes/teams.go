@@ -55,7 +55,7 @@ func teamObject(o *object) *team.Object {
 
 // allocator stores an object with the segment id, MAC or address that it lacks. *store.Store implements it.
 type allocator interface {
-	Allocate(ctx context.Context, t store.Term, w store.Write) (int64, error)
+	AllocateAmong(ctx context.Context, t store.Term, w store.Write, granted func(namespace string) bool) (int64, error)
 }
 
 // teams reconciles the kinds of kvnet.io and Services. Their objects depend on each other, so no pure function of one
@@ -225,7 +225,8 @@ func (t *teams) allocate(ctx context.Context, old, next model.Object) error {
 	if !ok {
 		return fmt.Errorf("the store %T cannot allocate", t.store)
 	}
-	revision, err := a.Allocate(ctx, t.term, store.Write{Old: old, New: next})
+	granted := func(namespace string) bool { return t.translator().MayUsePoolOf(next, namespace) }
+	revision, err := a.AllocateAmong(ctx, t.term, store.Write{Old: old, New: next}, granted)
 	if err != nil {
 		return err
 	}

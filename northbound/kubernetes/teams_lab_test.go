@@ -24,9 +24,9 @@ import (
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
-// Allocate implements allocator.
-func (c *cluster) Allocate(ctx context.Context, t store.Term, w store.Write) (int64, error) {
-	revision, err := engine.Allocate(ctx, t, w)
+// AllocateAmong implements allocator.
+func (c *cluster) AllocateAmong(ctx context.Context, t store.Term, w store.Write, granted func(string) bool) (int64, error) {
+	revision, err := engine.AllocateAmong(ctx, t, w, granted)
 	if err == nil {
 		c.writes++
 	}

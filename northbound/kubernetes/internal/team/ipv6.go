@@ -78,12 +78,23 @@ func (t Translator) claimPrefix(r *Result, o *Object, spec *NetworkSpec, n, old 
 // allocatedElsewhere reports whether another namespace has a prefix from a provider. The first router to route a prefix
 // keeps it, so a team could otherwise take it before its owner has a Router.
 func (t Translator) allocatedElsewhere(namespace string, prefix netip.Prefix) bool {
-	for n := range t.DB.Networks() {
-		if n.CIDR6From != "" && n.CIDR6 == prefix && n.Origin.Namespace != namespace {
+	for n := range t.DB.NetworksByCIDR6(prefix) {
+		if n.CIDR6From != "" && n.Origin.Namespace != namespace {
 			return true
 		}
 	}
 	return false
+}
+
+// MayUsePoolOf reports whether a namespace may use the provider from which an object takes its prefix. While that is
+// unknown, it may.
+func (t Translator) MayUsePoolOf(o model.Object, namespace string) bool {
+	n, ok := o.(*model.Network)
+	if !ok {
+		return true
+	}
+	provider, ok := RefOf(Key{model.KindNetwork, n.CIDR6From})
+	return !ok || t.access(provider, namespace, forRouters, true) == nil
 }
 
 // awaitingPrefix returns the Networks of a namespace, or of all, that have yet to get their prefix from a provider.
