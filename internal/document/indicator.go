@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // indicator matches the start of a value that YAML takes for syntax, though it was probably meant as text.
