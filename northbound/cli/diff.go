@@ -1,13 +1,12 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
-	"strings"
 
-	"github.com/pmezard/go-difflib/difflib"
+	"github.com/rogpeppe/go-internal/diff"
 
 	"kvnet/northbound/client"
 )
@@ -27,24 +26,25 @@ func (s Session) Diff(ctx context.Context, m Manifest) (differs bool, err error)
 			continue
 		}
 		differs = true
-		d := difflib.UnifiedDiff{FromFile: "live/" + c.name(), ToFile: "file/" + c.name(), Context: 3}
-		if d.A, err = yamlLines(c.before); err == nil {
-			d.B, err = yamlLines(c.after)
-		}
-		if err == nil {
-			err = difflib.WriteUnifiedDiff(s.Out, d)
-		}
-		if err != nil {
+		if err := s.printDiff(c); err != nil {
 			return differs, fmt.Errorf("compare %s: %w", c.objectID, err)
 		}
 	}
 	return differs, nil
 }
 
-func yamlLines(o any) ([]string, error) {
-	if o == nil {
-		return nil, nil
+func (s Session) printDiff(c change) (err error) {
+	var texts [2][]byte
+	for i, o := range []any{c.before, c.after} {
+		if o == nil {
+			continue
+		}
+		if texts[i], err = YAML.encode(o); err != nil {
+			return err
+		}
 	}
-	text, err := YAML.encode(o)
-	return slices.Collect(strings.Lines(string(text))), err
+	// The library begins with a line "diff OLD NEW", which scripts do not expect.
+	from, to := "live/"+c.name(), "file/"+c.name()
+	_, err = s.Out.Write(bytes.TrimPrefix(diff.Diff(from, texts[0], to, texts[1]), fmt.Appendf(nil, "diff %s %s\n", from, to)))
+	return err
 }
