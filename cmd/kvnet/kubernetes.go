@@ -13,7 +13,7 @@ import (
 
 func (c *serverFlags) kubernetesFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.LegacyNamespaces, "legacy-namespaces", []string{"*"}, "namespaces that may define ONOS-style networks; * means all; existing networks are kept")
-	settings.StructureVar(f, &c.nodeRoles, "node-roles",
+	settings.StructureVar[kubernetes.NodeRoles](f, &c.nodeRoles, "node-roles",
 		"gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, runVMs, uplinks}")
 }
 

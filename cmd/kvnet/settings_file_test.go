@@ -3,11 +3,13 @@ package main
 import (
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"sigs.k8s.io/yaml"
 
 	"kvnet/cmd/internal/settings"
 	"kvnet/internal/textfile/textfiletest"
@@ -93,6 +95,69 @@ func TestNodeRolesAreAListOrItsText(t *testing.T) {
 	}
 	if c, err := loaded(t, "--config", file(t, "node-roles: []")); err != nil || len(c.NodeRoles) > 0 {
 		t.Errorf("an empty list: %+v, %v", c.NodeRoles, err)
+	}
+}
+
+func TestEveryFieldOfANodeRoleMeansTheSameInAFileAsInTheFlag(t *testing.T) {
+	for _, run := range []string{"runVMs: true", "runVMs: yes", "runVMs: On", "runVMs: false", "runVMs: null", "runvms: true"} {
+		text := "[{nodes: [a], nodeSelector: {runVMs: 'yes'}, gateway: 'true', uplinks: {'true': 'on'}, " + run + "}]"
+		flag, err := loaded(t, "--node-roles", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		role := reflect.ValueOf(flag.NodeRoles[0])
+		for f, v := range role.Fields() {
+			if v.IsZero() && run == "runVMs: true" {
+				t.Errorf("this test does not set %s", f.Name)
+			}
+		}
+		for _, form := range []string{text, strings.ReplaceAll(text, "'", "")} {
+			if c, err := loaded(t, "--config", file(t, "node-roles: "+form)); err != nil || !reflect.DeepEqual(c.NodeRoles, flag.NodeRoles) {
+				t.Errorf("%s: %+v, %v, want %+v", form, c.NodeRoles, err, flag.NodeRoles)
+			}
+		}
+	}
+	if _, err := loaded(t, "--config", file(t, "node-roles: [{runVMs: maybe}]")); err == nil || !strings.Contains(err.Error(), "runVMs") {
+		t.Errorf("runVMs: maybe: %v", err)
+	}
+}
+
+// The chart passes a string as it is, and a number or a boolean as JSON. TestChartSchemaListsAllFlags keeps its names complete.
+func TestAFileAcceptsWhatTheFlagOrTheChartAccepts(t *testing.T) {
+	texts := []string{"", "-", "*", "a,b", `"a,b",c`, "[::1]:1", "true", "F", "0", "7", "0x10", "65_535", "90s", "1h30m", "20%", "a: b", "# a", "null"}
+	chart := []string{"true", "false", "yes", "Off", "0", "6650", "6650.0", "1e4", "65_535", "0x100", "0.0", "1.5", "90s", "20%", "a,b"}
+	for _, command := range []func() *cobra.Command{serverCommand, agentCommand} {
+		command().Flags().VisitAll(func(f *pflag.Flag) {
+			accepted := 0
+			compare := func(argument, inFile string, sameText bool) {
+				byFlag, byFile := command().Flags(), command().Flags()
+				if f.Name == "config" || byFlag.Set(f.Name, argument) != nil {
+					return
+				}
+				accepted++
+				name := file(t, f.Name+": "+inFile)
+				err := settings.Load(byFile, &name)
+				got, want := byFile.Lookup(f.Name).Value.String(), byFlag.Lookup(f.Name).Value.String()
+				// A string stays as it was typed in a file, and security-groups reads any boolean.
+				isText := strings.HasPrefix(f.Value.Type(), "string")
+				if err != nil || !strings.EqualFold(got, want) && (sameText || !isText) && f.Name != "security-groups" {
+					t.Errorf("%s: %s is %q, %v, but the flag is %q", f.Name, inFile, got, err, want)
+				}
+			}
+			for _, text := range texts {
+				compare(text, strconv.Quote(text), true)
+			}
+			for _, value := range chart {
+				passed, err := yaml.YAMLToJSON([]byte(value)) // as Helm reads it
+				if err != nil {
+					t.Fatal(err)
+				}
+				compare(strings.Trim(string(passed), `"`), value, false)
+			}
+			if accepted == 0 && f.Name != "config" {
+				t.Errorf("add a value that --%s accepts", f.Name)
+			}
+		})
 	}
 }
 

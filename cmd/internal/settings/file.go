@@ -90,7 +90,7 @@ func parseSettings(file []byte) (settings []document.Field, err error) {
 // settingTexts returns a text for each time that the flag would be given.
 func settingTexts(fl *pflag.Flag, f document.Field) (texts []string, err error) {
 	if isStructure(fl, f.Value) {
-		text, err := structureText(f)
+		text, err := structureText(fl, f)
 		return []string{text}, err
 	}
 	values := []*document.Node{f.Value}
@@ -118,7 +118,7 @@ func settingText(fl *pflag.Flag, text string) string {
 		return strconv.FormatBool(b)
 	}
 	switch {
-	case isInteger(fl):
+	case !strings.HasPrefix(fl.Value.Type(), "string"): // a limit or a duration may be a number too
 		return decimalText(text)
 	case slices.Contains(keywordSettings, fl.Name):
 		return strings.ToLower(text)
@@ -133,6 +133,9 @@ func isInteger(fl *pflag.Flag) bool {
 // decimalText removes the leading zeros for which pflag would read a number as octal.
 func decimalText(text string) string {
 	if n, ok := document.Int(text); ok {
+		return strconv.FormatInt(n, 10)
+	}
+	if n, err := strconv.ParseInt(text, 0, 64); err == nil { // 65_536 or 0x100
 		return strconv.FormatInt(n, 10)
 	}
 	return text
