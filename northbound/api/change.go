@@ -50,7 +50,7 @@ func decodeFields(object json.RawMessage) (fields map[string]any) {
 }
 
 func appendChanges(out []FieldChange, path string, old, now any) []FieldChange {
-	if reflect.DeepEqual(old, now) {
+	if reflect.DeepEqual(old, now) || path == "electedGatewayHash" || path == "peerRouter.learnedMacHash" { // these follow another field
 		return out
 	}
 	if before, after := partsOf(path, old), partsOf(path, now); before != nil && after != nil {

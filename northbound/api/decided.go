@@ -1,11 +1,26 @@
 package api
 
 import (
+	"fmt"
+	"hash/crc32"
 	"net/netip"
 	"reflect"
 
 	"kvnet/model"
 )
+
+// statusHash marks a value of a response as status, so that a request which returns it is recognised, even after the
+// status has changed. A copy of the value would not do: a search and replace would change both, and be ignored.
+func statusHash(value string) string {
+	return fmt.Sprintf("crc32-%08x", crc32.ChecksumIEEE([]byte(value)))
+}
+
+// MarkElected says in a response that the router runs on its gateway.
+func (r *Router) MarkElected() {
+	if r.Gateway != nil {
+		r.ElectedGatewayHash = new(statusHash(*r.Gateway))
+	}
+}
 
 // A client may write what kvnet decides otherwise, and nothing else, about an object of
 // Kubernetes: that moves a router to another gateway, or gives a port an address. The object
@@ -14,9 +29,6 @@ import (
 // keepRouter gives a router the origin of old if the client has changed nothing but its gateway
 // and the MAC of its upstream router.
 func keepRouter(old, next *model.Router) {
-	if old.GatewayWrite == next.GatewayWrite && (old.Peer == nil || next.Peer == nil || old.Peer.Write == next.Peer.Write) {
-		return // it says nothing about them
-	}
 	was, is := *old, *next
 	for _, r := range []*model.Router{&was, &is} {
 		r.Meta, r.Written, r.Gateway, r.GatewayWrite = model.Meta{}, model.Written{}, "", 0

@@ -48,11 +48,14 @@ func LoadBalancerIn(a model.Addressing6, l *model.LoadBalancer) *LoadBalancer {
 	return out
 }
 
-// RouterIn is RouterOf with the IPv6 address that the router has in its external network.
+// RouterIn is RouterOf with the IPv6 address that the router has in its external network, and with learnedMacHash.
 func RouterIn(external model.Addressing6, r *model.Router, gateway string, peerMAC model.MAC) *Router {
 	out := RouterOf(r, gateway, peerMAC)
 	if ip := external.OfRouter(r); ip.IsValid() {
 		out.External[0].IP6, out.External[0].DerivedIP6 = shown6(ip, r.External.IP6)
+	}
+	if r.Peer != nil && !peerMAC.IsZero() && peerMAC != r.Peer.MAC {
+		out.Peer.LearnedMACHash = new(statusHash(peerMAC.String()))
 	}
 	return out
 }

@@ -28,7 +28,7 @@ func plainSentence(path string, fe validator.FieldError) string {
 			return fmt.Sprintf("%s %s has no prefix length: write %s/%d for that one address", path, value, address, address.BitLen())
 		}
 		return fmt.Sprintf("%s %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", path, value)
-	case tagMAC:
+	case tagMAC, tagMACAuto:
 		if _, err := model.ParseMAC(value); err != nil {
 			return fmt.Sprintf("%s %q is not a MAC address: write six pairs of hexadecimal digits, such as 02:00:00:00:00:01", path, value)
 		}

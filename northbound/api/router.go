@@ -34,6 +34,8 @@ type Router struct {
 	UpstreamRoutes []Route `json:"upstreamRoutes,omitempty" read:"-" readonly:"true" onos:"-"`
 	// The hostname of the gateway node. kvnet elects one if it is left out.
 	Gateway *string `json:"gateway,omitempty" example:"gateway-1"`
+	// Responses have it once the router runs on gateway. An update that returns both unchanged does not move the router. ONOS has no such field.
+	ElectedGatewayHash *string `json:"electedGatewayHash,omitempty" read:"exact" example:"crc32-5d1a09c2" onos:"-"`
 	// Limits of the sum of all traffic with the external network. ONOS has no such field.
 	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`
 } // @name KubevirtRouter
@@ -55,8 +57,10 @@ type RouterExternals []RouterExternal
 type PeerRouter struct {
 	// The upstream router's IPv4 address. Without it, peerRouter is ignored.
 	IP *string `json:"ip" validate:"omitempty,host" example:"203.0.113.1" format:"ip"`
-	// The upstream router's unicast MAC. If absent, kvnet resolves it by ARP.
-	MAC *string `json:"mac,omitempty" validate:"omitempty,mac48" example:"02:00:00:00:01:FE" format:"mac"`
+	// The upstream router's unicast MAC. With "auto", kvnet learns it by ARP. If absent, a MAC that was written for the same ip stays, else it is learned.
+	MAC *string `json:"mac,omitempty" validate:"omitempty,mac48orauto" example:"02:00:00:00:01:FE" format:"mac" extensions:"x-or-auto"`
+	// Responses have it if kvnet learned mac. A request that returns both unchanged counts as one without mac. ONOS has no such field.
+	LearnedMACHash *string `json:"learnedMacHash,omitempty" read:"exact" example:"crc32-c41f7be0" onos:"-"`
 	// With routeExternal6: the IPv6 next hop, by default the external network's IPv6 gateway. It may be link-local. ONOS has no such field.
 	IP6 *string `json:"ip6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8:f::1" format:"ip" onos:"-"`
 } // @name KubevirtPeerRouter
@@ -85,7 +89,7 @@ func (r *Router) Check(f *model.Faults) {
 func (r *Router) Key() string { return *r.Name }
 
 // Apply makes the router that is stored. What a client leaves out of a PUT of
-// what the leader decides (the gateway, the peer's MAC) stays as it is.
+// what the leader decides (the gateway, the peer's MAC) stays as it is, and so does what it repeats from a response.
 func (r *Router) Apply(before model.Object) model.Object {
 	old, _ := before.(*model.Router)
 	if old == nil {
@@ -110,11 +114,13 @@ func (r *Router) Apply(before model.Object) model.Object {
 		e := r.External[0]
 		out.External = &model.External{IPText: text(e.IP), NetworkID: *e.Network, IP6: chosen6(e.IP6, e.DerivedIP6)}
 	}
-	if text(r.Gateway) != "" {
+	if text(r.Gateway) != "" && (before == nil || statusHash(*r.Gateway) != text(r.ElectedGatewayHash)) {
 		out.Gateway = *r.Gateway
 		out.GatewayWrite++
 	}
-	keepRouter(old, out)
+	if text(r.Gateway) != "" || r.Peer != nil && r.Peer.MAC != nil {
+		keepRouter(old, out)
+	}
 	return out
 }
 
@@ -128,7 +134,14 @@ func (r *Router) peer(old *model.PeerRouter) *model.PeerRouter {
 		old = &model.PeerRouter{}
 	}
 	out := &model.PeerRouter{IP: address(r.Peer.IP), IP6: address(r.Peer.IP6), MAC: mac(r.Peer.MAC), Write: old.Write + 1}
-	if r.Peer.MAC == nil && out.IP == old.IP && !old.MAC.IsMulticast() {
+	if statusHash(out.MAC.String()) == text(r.Peer.LearnedMACHash) {
+		out.MAC = model.MAC{}
+	}
+	switch {
+	case !out.MAC.IsZero() || out.IP != old.IP || old.MAC.IsMulticast():
+	case text(r.Peer.MAC) == autoAddress: // the MAC in use counts as learned from now on, so traffic continues
+		out.Write = old.Write
+	default:
 		out.MAC, out.Write = old.MAC, old.Write
 	}
 	return out

@@ -23,6 +23,7 @@ const (
 	tagCIDR     = "network"
 	tagCIDRAuto = "networkorauto"
 	tagMAC      = "mac48"
+	tagMACAuto  = "mac48orauto"
 	tagDevice   = "device"
 	tagKey      = "key"
 )
@@ -51,7 +52,8 @@ func newValidator() *validator.Validate {
 		tagCIDRAuto: each(func(s string) bool { _, err := parsePrefix(s); return err == nil || s == autoAddress }),
 		tagHost:     each(isHost),
 		tagAuto:     each(func(s string) bool { return s == autoAddress || isHost(s) }),
-		tagMAC:      each(func(s string) bool { m, err := model.ParseMAC(s); return err == nil && macFault(m) == "" }),
+		tagMAC:      each(isMAC),
+		tagMACAuto:  each(func(s string) bool { return s == autoAddress || isMAC(s) }),
 		tagKey:      each(func(s string) bool { return len(s) <= MaxKey }),
 		tagDevice:   each(func(s string) bool { return deviceIDFault(s) == "" }),
 	} {
@@ -106,7 +108,7 @@ func sentence(entity, path string, fe validator.FieldError) string {
 		return path + " " + quoted(value) + " is not an IP prefix of the form address/length"
 	case tagCIDRAuto:
 		return path + " " + quoted(value) + " is neither auto nor an IPv6 prefix such as 2001:db8:1::/64"
-	case tagMAC:
+	case tagMAC, tagMACAuto:
 		if m, err := model.ParseMAC(value); err == nil {
 			return path + " " + quoted(value) + " is " + macFault(m) + ", which no interface has"
 		}
@@ -245,4 +247,9 @@ func text(s *string) string {
 		return ""
 	}
 	return *s
+}
+
+func isMAC(s string) bool {
+	m, err := model.ParseMAC(s)
+	return err == nil && macFault(m) == ""
 }

@@ -22,7 +22,7 @@ func previewNetwork(n, stored *api.Network) *api.Network {
 	return out
 }
 
-// previewRouter keeps what the leader decides, if the file leaves it out.
+// previewRouter keeps the gateway and a written MAC of the upstream router, if the file leaves them out. It omits a learned MAC.
 func previewRouter(r, stored *api.Router) *api.Router {
 	var old model.Object
 	if stored != nil {

@@ -1,6 +1,7 @@
 package onos
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -39,7 +40,7 @@ var kinds = []*kind{
 	{name: networks, path: networking + "network", wrapper: "networks", parse: parser[api.Network](api.NetworkOf), warnings: warningsOf[api.Network]},
 	{name: "security-group", path: networking + "security-group", wrapper: "security-groups", parse: parseSecurityGroup, warnings: warningsOf[api.SecurityGroup]},
 	{name: Ports, path: networking + "port", wrapper: "ports", command: "kubevirt-ports -j", parse: parser[api.Port](api.PortOf), warnings: warningsOf[api.Port]},
-	{name: "router", path: networking + "router", wrapper: "routers", parse: parser[api.Router](routerOf), warnings: warningsOf[api.Router]},
+	{name: "router", path: networking + "router", wrapper: "routers", parse: parseRouter, warnings: warningsOf[api.Router]},
 	{name: "loadbalancer", path: networking + "loadbalancer", wrapper: "loadBalancers", parse: parser[api.LoadBalancer](api.LoadBalancerOf), warnings: warningsOf[api.LoadBalancer]},
 	{name: "floating-ip", path: networking + "floating-ip", wrapper: "floating-ips", parse: parser[api.FloatingIP](api.FloatingIPOf), warnings: warningsOf[api.FloatingIP]},
 }
@@ -92,12 +93,19 @@ func nodeWarnings(raw json.RawMessage) []string {
 	return warnings
 }
 
-func routerOf(r *model.Router) *api.Router {
-	var peer model.MAC
-	if r.Peer != nil {
-		peer = r.Peer.MAC
+// parseRouter keeps what kvnet has elected or learned marked as such, so that a write leaves it as it is.
+func parseRouter(raw json.RawMessage) (string, any, error) {
+	body, err := api.Decode[api.Router](raw)
+	if err != nil {
+		return "", nil, err
 	}
-	return api.RouterOf(r, r.Gateway, peer)
+	r := body.Apply(nil).(*model.Router)
+	form := api.RouterOf(r, r.Gateway, cmp.Or(r.Peer, &model.PeerRouter{}).MAC)
+	form.ElectedGatewayHash = body.ElectedGatewayHash
+	if form.Peer != nil && body.Peer.LearnedMACHash != nil {
+		form.Peer.MAC, form.Peer.LearnedMACHash = body.Peer.MAC, body.Peer.LearnedMACHash
+	}
+	return r.Name, form, nil
 }
 
 // parseNode reads a node, which REST knows as an element of a list only.

@@ -17,7 +17,11 @@ func Object(db state.Snapshot, o model.Object) any {
 	case *model.Port:
 		return Port(db, x)
 	case *model.Router:
-		out := api.RouterIn(Addressing6(db, x), x, Gateway(db, x), decide.PeerMAC(x, db.RouterStatus(x.Name)))
+		st, gateway := db.RouterStatus(x.Name), Gateway(db, x)
+		out := api.RouterIn(Addressing6(db, x), x, gateway, decide.PeerMAC(x, st))
+		if st != nil && st.Gateway == gateway {
+			out.MarkElected()
+		}
 		out.UpstreamRoutes = api.RoutesOf(decide.UpstreamRoutes(db.View, x))
 		return out
 	case *model.FloatingIP:
