@@ -209,12 +209,15 @@ func TestBackupIsPostedBackUnchanged(t *testing.T) {
 	}
 	peer := netip.MustParseAddr("203.0.113.1")
 	learned := model.MAC{0, 0, 0x5e, 0, 0x53, 0x99}
-	if err := a.decider.Learned(t.Context(), "r1", peer, learned); err != nil {
-		t.Fatal(err)
+	learn := func(c *cloud) {
+		if err := c.decider.Learned(t.Context(), "r1", peer, learned); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the learned MAC is seen", func() bool {
+			return strings.Contains(string(c.must(200, "GET", routersPath+"/r1", "").body), `"mac":"00:00:5E:00:53:99"`)
+		})
 	}
-	eventually(t, "the learned MAC is seen", func() bool {
-		return strings.Contains(string(a.must(200, "GET", routersPath+"/r1", "").body), `"mac":"00:00:5E:00:53:99"`)
-	})
+	learn(a)
 	backup := a.backup()
 
 	b := newCloud(t)
@@ -223,6 +226,15 @@ func TestBackupIsPostedBackUnchanged(t *testing.T) {
 	for r, gw := range gateways {
 		b.waitForGateway(r, gw)
 	}
+	eventually(t, "the leader has decided about the routers", func() bool {
+		db := b.db.Snapshot()
+		return db.Len(model.KindRouterStatus) == len(gateways) && db.RouterStatus("r1").Gateway == gateways["r1"] &&
+			db.RouterStatus("r/2").Gateway == gateways["r/2"] && db.RouterStatus("r3").Gateway == gateways["r3"]
+	})
+	if mac := b.router("r1").Peer.MAC; !mac.IsZero() {
+		t.Errorf("the learned MAC %s was restored as a fixed one", mac)
+	}
+	learn(b)
 	for path, was := range backup {
 		if is := string(b.must(200, "GET", path, "").body); is != was {
 			t.Errorf("GET %s\nwas %s\n is %s", path, was, is)
