@@ -351,13 +351,13 @@ floating-ips:
 			l.expect(l.diff(text), "^$")
 		}
 
-		l.expect(l.apply(`{vmName: vm, networkId: in, macAddress: "02:00:00:00:00:02", ipAddress: 10.0.0.1}`), "created")
+		l.expect(l.apply(`{vmName: vm, networkId: in, macAddress: "02:00:00:00:00:02", ipAddress: 10.0.0.2}`), "created")
 		l.expect(l.apply(file), `^(\S+ unchanged\n)+$`)
 		l.expect(l.apply("{id: x, vmName: vm, routerName: r, fixedIp: auto}"), `VM "vm" has 2 ports behind router "r"`)
 		l.expect(l.apply("{vmName: other, routerName: r, fixedIp: auto}"), `VM "other" has no port with an ipAddress`)
 		l.expect(func(s Session) error { return s.Delete(t.Context(), ports, []string{"02:00:00:00:00:02"}) }, "deleted")
-		l.expect(l.apply(strings.Replace(file, "ipAddress: auto", "ipAddress: 10.0.0.1", 1)), "floating-ip/vm configured")
-		if now := address(); now != "10.0.0.1" {
+		l.expect(l.apply(strings.Replace(file, "ipAddress: auto", "ipAddress: 10.0.0.2", 1)), "floating-ip/vm configured")
+		if now := address(); now != "10.0.0.2" {
 			t.Errorf("fixedIp was %s and is %s", first, now)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/reserved"
 )
 
 // This file decides which addresses VMs and ONOS-style objects get on request, and when a VM loses its own.
@@ -58,7 +59,7 @@ func (r *portRequest) describe(db state.View, h ipam.Holder) string {
 }
 
 // availableAllowed returns allowed addresses without the new single ones that are in use in another network
-// of the address space, and notes those.
+// of the address space or for which kvnet responds, and notes those.
 func (m *mirror) availableAllowed(r *portRequest, allowed []netip.Prefix) []netip.Prefix {
 	db, stored := m.db.Snapshot().View, map[netip.Prefix]bool{}
 	if current := r.current(); current != nil {
@@ -75,6 +76,9 @@ func (m *mirror) availableAllowed(r *portRequest, allowed []netip.Prefix) []neti
 			if other.Network != r.attachment.network && r.holder(p.Addr(), ipam.Allowed).Conflicts(other) {
 				others = append(others, other)
 			}
+		}
+		if h, ok := reserved.Holder(db, r.attachment.network, p.Addr()); ok && !stored[p] {
+			others = append(others, h)
 		}
 		for _, other := range others {
 			if !r.owns(other) && (!stored[p] || r.lostTo(db, other)) {
@@ -110,6 +114,18 @@ func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
 		if !r.owns(other) {
 			return fmt.Errorf("its address %s is reserved in network %s, which does not belong to this namespace", next.IP, n.ID)
 		}
+	}
+	return nil
+}
+
+// checkReserved refuses a new address for which kvnet itself responds. One that the port has already stays, with a note.
+func (r *portRequest) checkReserved(db state.View, next *model.Port) error {
+	for _, c := range reserved.OfPort(db, next, r.old) {
+		err := fmt.Errorf("its address %s is %s, and kvnet responds for it", c.Addr, c.Describe(next.NetworkID))
+		if !c.Stored {
+			return err
+		}
+		r.note("%w; give the VM another address", err)
 	}
 	return nil
 }

@@ -243,7 +243,10 @@ func (m *mirror) port(ctx context.Context, r *portRequest) error {
 	if err != nil {
 		return err
 	}
-	if err := m.checkAddress(r, next); err != nil {
+	if err = m.checkAddress(r, next); err == nil {
+		err = r.checkReserved(m.db.Snapshot().View, next)
+	}
+	if err != nil {
 		current := r.current()
 		if current == nil || !current.IP.IsValid() || current.IP == next.IP || !r.vm.vm.running {
 			return errors.Join(fmt.Errorf("%w, so the interface has no port", err), m.deletePort(ctx, r.old))

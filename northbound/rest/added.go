@@ -11,6 +11,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/rest/internal/view"
 )
 
@@ -141,7 +142,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	obj := o.Apply(nil)
-	if err := s.checkRoutes(obj, nil); err != nil {
+	if err := cmp.Or(s.checkRoutes(obj, nil), s.checkAddresses(obj, nil)); err != nil {
 		return err
 	}
 	obj, rev, err := s.create(ctx, o, obj)
@@ -165,6 +166,23 @@ func (s *Server) checkRoutes(o, stored model.Object) error {
 	old, _ := stored.(*model.Router)
 	if err := decide.RouteFaults(s.db.Snapshot().View, r, old).Err(); err != nil {
 		return asAPIError(err)
+	}
+	return nil
+}
+
+// checkAddresses refuses a port with a new address for which kvnet itself responds. stored may be nil.
+func (s *Server) checkAddresses(o, stored model.Object) error {
+	p, ok := o.(*model.Port)
+	if !ok {
+		return nil
+	}
+	db := s.db.Snapshot()
+	old, _ := stored.(*model.Port)
+	for _, c := range reserved.OfPort(db.View, p, old) {
+		// Until there are nodes, other networks may turn out to be on other physical networks.
+		if !c.Stored && (c.Network == p.NetworkID || db.Len(model.KindNode) > 0) {
+			return badRequest("%s %s is %s, and kvnet responds for it: choose another address", c.Field, c.Addr, c.Describe(p.NetworkID))
+		}
 	}
 	return nil
 }
@@ -200,7 +218,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
 		}
 		oldRouter, _ = old.(*model.Router)
-		return cmp.Or(check(old), s.checkRoutes(next, old))
+		return cmp.Or(check(old), s.checkRoutes(next, old), s.checkAddresses(next, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return r.absent(key)

@@ -10,15 +10,22 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/reserved"
 )
 
 // maxWarnings is how many Warning headers an answer has for one object.
 const maxWarnings = 8
 
-// warnOf adds Warning headers that say what of a stored object has no effect.
+// warnOf adds Warning headers that say what of a stored object has no effect, and which VMs have one of its addresses.
 func (s *Server) warnOf(c *gin.Context, o model.Object) {
-	for _, message := range effect.Warnings(s.db.Snapshot(), o) {
-		warn(c, message)
+	db := s.db.Snapshot()
+	warnAll(c, effect.Warnings(db, o))
+	var vms []string
+	for _, p := range reserved.Ports(db.View, o) {
+		vms = append(vms, fmt.Sprintf("%s (%s)", model.Shown(p.QualifiedVMName()), p.MAC))
+	}
+	if len(vms) > 0 {
+		warn(c, "these VMs need other addresses, because kvnet responds for theirs: "+firstOf(vms))
 	}
 }
 

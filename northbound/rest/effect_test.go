@@ -66,7 +66,6 @@ func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
 		{"/port", port("02:00:00:00:00:02", "10.0.0.5"), "is in use by the older port 02:00:00:00:00:01"},
 		{"/port", port("02:00:00:00:00:04", "10.0.9.5"), "is outside of network n, 10.0.0.0/24"},
 		{"/router", router("r1", ""), ""},
-		{"/port", port("02:00:00:00:00:03", "10.0.0.1"), "is the gateway of network n"},
 		{"/router", router("r2", ""), "network n is behind router r1, too"},
 		{"/router", router("r3", `,"gateway":"nowhere"`), "gateway nowhere has no effect: there is no such node"},
 		{"/router", router("r4", `,"enableSnat":true,"external":[{"ip":"172.16.0.9","network":"x"}]`), "peerRouter.ip is missing"},
@@ -81,7 +80,7 @@ func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
 		}
 	}
 	got := strings.Join(l.must(204, "DELETE", networkingPath+"/network/n", "").header.Values("Warning"), "\n")
-	for _, user := range []string{"router r1", "load balancer a", "6 ports"} {
+	for _, user := range []string{"router r1", "load balancer a", "5 ports"} {
 		if !strings.Contains(got, user) {
 			t.Errorf("DELETE of a used network: Warning %q doesn't name %s", got, user)
 		}

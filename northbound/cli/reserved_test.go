@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const reservingFile = `
+nodes: [{hostname: w, managementIp: 192.0.2.1, phyIntfs: [{network: lan, intf: eth1}]}]
+networks:
+- {name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64"}
+- {name: own, cidr: 10.1.0.0/24, cidr6: "fd01::/64"}
+- {name: out, physicalNetwork: lan, cidr: 203.0.113.0/24, cidr6: "2001:db8::/64"}
+- {name: direct, physicalNetwork: lan, cidr: 203.0.113.0/24}
+routers: [{name: r, internal: [in], external: {network: out, ip: 203.0.113.9}, peerRouter: {ip: 203.0.113.1}, enableSnat: true, routeExternal6: true}]
+loadbalancers: [{name: a, networkId: in, vip: 10.0.0.100, vip6: auto}, {name: b, networkId: in, vip: 10.0.0.101, vip6: "fd00::a00:7"}]
+floating-ips: [{id: f, routerName: r, floatingIp: 203.0.113.20}]
+`
+
+func portFile(n int, fields string) string {
+	return fmt.Sprintf(`ports: [{vmName: vm%d, macAddress: "02:00:00:00:00:%02x", networkId: %s}]`, n, n, fields)
+}
+
+func TestNoPortGetsAnAddressForWhichKvnetResponds(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	l.expect(l.apply(reservingFile), "floating-ip/f created")
+	l.expect(l.apply(portFile(1, "in, ipAddress: 10.0.0.5")), "created")
+	before := strings.Join(l.spec(), "\n")
+	for fields, want := range map[string]string{
+		`in, ipAddress: 10.0.0.1`:                                 "ipAddress 10.0.0.1 is reserved for a gateway",
+		`in, ipAddress: auto, ipAddress6: "fd00::1"`:              "ipAddress6 fd00::1 is reserved for a gateway",
+		`in, ipAddress: "fd00::1"`:                                "ipAddress fd00::1 is reserved for a gateway",
+		`own, ipAddress: "fe80::a01:1"`:                           "ipAddress fe80::a01:1 is reserved for a gateway",
+		`in, ipAddress: 10.0.0.100`:                               "ipAddress 10.0.0.100 is the VIP",
+		`in, ipAddress: 10.0.0.6, ipAddress6: "fd00::a00:64"`:     "ipAddress6 fd00::a00:64 is the VIP",
+		`in, ipAddress: 10.0.0.7`:                                 "ipAddress6 fd00::a00:7 is the VIP",
+		`out, ipAddress: 203.0.113.9`:                             "ipAddress 203.0.113.9 is the external address of a router",
+		`out, ipAddress: auto, ipAddress6: "2001:db8::cb00:7109"`: "ipAddress6 2001:db8::cb00:7109 is the external address of a router",
+		`direct, ipAddress: 203.0.113.20`:                         "ipAddress 203.0.113.20 is a floating IP in another network",
+	} {
+		for _, port := range []int{1, 2} { // an update and a creation
+			l.expect(l.apply(portFile(port, fields)), "(?s)error: .*"+regexp.QuoteMeta(want))
+		}
+	}
+	if after := strings.Join(l.spec(), "\n"); after != before {
+		t.Errorf("the store has\n%s\nwant\n%s", after, before)
+	}
+}
+
+func TestAPortKeepsAnAddressThatKvnetTakesLaterAndIsNamed(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	l.expect(l.apply(reservingFile), "floating-ip/f created")
+	const gatewayVM = `own, ipAddress: 10.1.0.1, ipAddress6: "fd01::1"`
+	l.expect(l.apply(portFile(1, gatewayVM)), "created") // no router has the network
+	l.expect(l.apply(portFile(2, "in, ipAddress: 10.0.0.5")), "created")
+	for _, c := range [][2]string{
+		{`routers: [{name: late, internal: [own]}]`, "vm1"},
+		{`networks: [{name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64", gatewayIp: 10.0.0.5}]`, "vm2"},
+		{`networks: [{name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64", gatewayIp: 10.0.0.1, gatewayIp6: "fd00::a00:5"}]`, "vm2"},
+		{`loadbalancers: [{name: late, networkId: in, vip: 10.0.0.5}]`, "vm2"},
+	} {
+		l.expect(l.apply(c[0]), "kvnet responds for theirs: "+c[1]+` \(\S+\)\n`)
+	}
+	l.expect(l.apply(portFile(1, gatewayVM+", bandwidth: {egressKbps: 1000}")), "configured")
+}
