@@ -70,6 +70,9 @@ spec:
                 description:
                   description: 'Free text for your own use. Example: the way out'
                   x-kubernetes-int-or-string: true
+                electedGatewayHash:
+                  description: 'Responses have it once the router runs on gateway. An update that returns both unchanged does not move the router. ONOS has no such field. Example: crc32-5d1a09c2'
+                  x-kubernetes-int-or-string: true
                 enableSnat:
                   description: 'Whether VMs reach the external network through SNAT to the router''s external address. Example: true'
                   x-kubernetes-preserve-unknown-fields: true
@@ -107,9 +110,11 @@ spec:
                         - format: ipv6
                       description: 'With routeExternal6: the IPv6 next hop, by default the external network''s IPv6 gateway. It may be link-local. ONOS has no such field. Example: 2001:db8:f::1'
                       x-kubernetes-int-or-string: true
+                    learnedMacHash:
+                      description: 'Responses have it if kvnet learned mac. A request that returns both unchanged counts as one without mac. ONOS has no such field. Example: crc32-c41f7be0'
+                      x-kubernetes-int-or-string: true
                     mac:
-                      description: 'The upstream router''s unicast MAC. If absent, kvnet resolves it by ARP. Example: 02:00:00:00:01:FE'
-                      format: mac
+                      description: 'The upstream router''s unicast MAC. With "auto", kvnet learns it by ARP. If absent, a MAC that was written for the same ip stays, else it is learned. Example: 02:00:00:00:01:FE'
                       x-kubernetes-int-or-string: true
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
