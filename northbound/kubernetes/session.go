@@ -25,6 +25,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/reserved"
 )
 
 // How many subjects are reconciled at the same time: in all, and of one namespace. The store batches
@@ -301,6 +302,9 @@ func (s *session) followState(ctx context.Context, sub *state.Subscription) {
 func (s *session) stateChanged(c model.Change) {
 	s.add(s.teams.stored(c)...)
 	s.views.storeChanged(c)
+	if c.New != nil {
+		s.addPorts(slices.Values(reserved.Ports(s.db.Snapshot().View, c.New))) // whose VMs get an event
+	}
 	switch c.Kind {
 	case model.KindNetwork:
 		for _, n := range model.Versions[*model.Network](c) {
