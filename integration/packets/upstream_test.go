@@ -3,6 +3,7 @@ package packets
 import (
 	"flag"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/integration/server"
 	"kvnet/model"
 )
 
@@ -102,6 +104,28 @@ func TestAConfiguredUpstreamMACStays(t *testing.T) {
 		w.expectUpstream("r1", w.replaceUpstream(i))
 	}
 	w.expectUpstream("configured", peerMAC)
+}
+
+func TestARouterThatWasWrittenBackOrSetToAutoFollowsItsUpstream(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	w := newSNATWorld(t, vmA)
+	w.expectUpstream("r1", peerMAC)
+	var shown map[string]any
+	if err := w.Server.Read(w.ctx, server.ObjectPath("router", "r1"), &shown); err != nil {
+		t.Fatal(err)
+	}
+	shown["description"] = "edited"
+	w.Must(w.ctx, http.MethodPut, server.ObjectPath("router", "r1"), shown)
+	mac := w.replaceUpstream(0)
+	w.expectUpstream("r1", mac)
+	w.expectOutside(vmA)
+
+	for _, written := range []string{mac.String(), "auto"} {
+		w.updateRouter(map[string]any{"peerRouter": map[string]any{"ip": lab.PeerIP, "mac": written}})
+	}
+	w.expectUpstream("r1", w.replaceUpstream(1))
+	w.expectOutside(vmA)
 }
 
 // Both gateways probe from their own MACs and without an address, so the upstream router learns nothing.
