@@ -124,7 +124,8 @@ func TestEveryFieldOfANodeRoleMeansTheSameInAFileAsInTheFlag(t *testing.T) {
 
 // The chart passes a string as it is, and a number or a boolean as JSON. TestChartSchemaListsAllFlags keeps its names complete.
 func TestAFileAcceptsWhatTheFlagOrTheChartAccepts(t *testing.T) {
-	texts := []string{"", "-", "*", "a,b", `"a,b",c`, "[::1]:1", "true", "F", "0", "7", "0x10", "65_535", "90s", "1h30m", "20%", "a: b", "# a", "null"}
+	texts := []string{"", "-", "*", "a,b", `"a,b",c`, "[::1]:1", "true", "F", "0", "7", "0x10", "65_535",
+		"90s", "1h30m", "20%", "a: b", "# a", "null"}
 	chart := []string{"true", "false", "yes", "Off", "0", "6650", "6650.0", "1e4", "65_535", "0x100", "0.0", "1.5", "90s", "20%", "a,b"}
 	for _, command := range []func() *cobra.Command{serverCommand, agentCommand} {
 		command().Flags().VisitAll(func(f *pflag.Flag) {

@@ -49,7 +49,8 @@ func (l *liveServer) decide(gateway, peerMAC string) {
 	l.check(err)
 	r := db.Router("r")
 	revision, err := l.store.Decide(ctx, term, []kvstore.Decision{{Old: db.Get(model.KindRouterStatus, "r"), New: &model.RouterStatus{
-		Name: "r", Life: r.Created, Gateway: gateway, GatewayWrite: r.GatewayWrite, PeerIP: r.Peer.IP, PeerMAC: mac, PeerWrite: r.Peer.Write}}})
+		Name: "r", Life: r.Created, Gateway: gateway, GatewayWrite: r.GatewayWrite,
+		PeerIP: r.Peer.IP, PeerMAC: mac, PeerWrite: r.Peer.Write}}})
 	l.check(err)
 	l.check(l.db.WaitRevision(ctx, revision))
 }
@@ -162,7 +163,8 @@ func TestAGatewayAndAMACThatAUserWritesCount(t *testing.T) {
 		t.Helper()
 		db := l.db.Snapshot()
 		r := db.Router("r")
-		if got := decide.PeerMAC(r, db.RouterStatus("r")); !strings.EqualFold(r.Peer.MAC.String(), written) || !strings.EqualFold(got.String(), inUse) {
+		got := decide.PeerMAC(r, db.RouterStatus("r"))
+		if !strings.EqualFold(r.Peer.MAC.String(), written) || !strings.EqualFold(got.String(), inUse) {
 			t.Errorf("%s: %s is written and %s in use, want %s and %s", when, r.Peer.MAC, got, written, inUse)
 		}
 	}

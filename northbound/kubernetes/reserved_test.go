@@ -10,7 +10,8 @@ func TestNoVMGetsTheAddressOfItsRouter(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
 	l.apply("blue", flatYAML("flat", 100, 103))
-	l.apply("", `{apiVersion: kubevirt.io/v1, kind: VirtualRouter, metadata: {name: r}, spec: {name: r, mac: "fa:00:00:00:00:01", internal: [flat]}}`)
+	l.apply("", `{apiVersion: kubevirt.io/v1, kind: VirtualRouter, metadata: {name: r},
+  spec: {name: r, mac: "fa:00:00:00:00:01", internal: [flat]}}`)
 	for network, gateway := range map[string]string{"app": "10.10.0.1", "flat": "203.0.113.1"} {
 		l.apply("blue", vmYAML("vm", network, 99, asksFor(gateway)))
 		l.refused(l.events(), "its address "+gateway+" is reserved for a gateway, and kvnet responds for it, so the interface has no port")

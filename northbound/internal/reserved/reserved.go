@@ -12,10 +12,17 @@ import (
 	"kvnet/model/state"
 )
 
+func holders(db state.View, network string, ip netip.Addr) []ipam.Holder {
+	if ip.Is6() {
+		return decide.IPv6Holders(db, network, ip)
+	}
+	return slices.Collect(db.AddressHolders(network, ip))
+}
+
 // Holder returns the use for which kvnet responds at an address in the address space of a network. A gateway address
 // counts only if a router has its network, because otherwise a VM may be the gateway.
 func Holder(db state.View, network string, ip netip.Addr) (holder ipam.Holder, ok bool) {
-	for _, h := range append(slices.Collect(db.AddressHolders(network, ip)), decide.IPv6Holders(db, network, ip)...) {
+	for _, h := range holders(db, network, ip) {
 		switch h.Role {
 		case ipam.SNAT, ipam.VIP, ipam.Floating:
 			return h, true
@@ -73,7 +80,7 @@ func Ports(db state.View, o model.Object) (out []*model.Port) {
 		if _, ok := Holder(db, claim.Network, claim.Addr); !ok {
 			continue
 		}
-		for _, h := range append(slices.Collect(db.AddressHolders(claim.Network, claim.Addr)), decide.IPv6Holders(db, claim.Network, claim.Addr)...) {
+		for _, h := range holders(db, claim.Network, claim.Addr) {
 			if p := db.PortByKey(h.Key); h.Role == ipam.Port && !slices.Contains(out, p) {
 				out = append(out, p)
 			}
