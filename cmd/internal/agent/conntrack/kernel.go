@@ -18,6 +18,7 @@ const (
 
 // entry is what the guard reads of a conntrack entry. Its slices are valid until the next one.
 type entry struct {
+	family    uint8
 	zone      uint16
 	closed    bool
 	tuple, id []byte
@@ -47,6 +48,9 @@ func attribute(b []byte, kind uint16) []byte {
 }
 
 func parseEntry(message []byte) (e entry) {
+	if len(message) > 0 {
+		e.family = message[0]
+	}
 	for kind, value := range attributes(message[min(nl.SizeofNfgenmsg, len(message)):]) {
 		switch {
 		case kind == nl.CTA_TUPLE_ORIG:
@@ -69,9 +73,9 @@ func request(command, flags int, family uint8) *nl.NetlinkRequest {
 	return r
 }
 
-// eachEntry streams the kernel's IPv4 entries. kvnet's rules track nothing else.
+// eachEntry streams the kernel's entries. IPv4 and IPv6 share the table and its zones.
 func eachEntry(f func(entry)) error {
-	err := request(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP, unix.AF_INET).ExecuteIter(unix.NETLINK_NETFILTER, 0, func(message []byte) bool {
+	err := request(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP, unix.AF_UNSPEC).ExecuteIter(unix.NETLINK_NETFILTER, 0, func(message []byte) bool {
 		f(parseEntry(message))
 		return true
 	})
@@ -111,7 +115,7 @@ func deleteClosed(zones map[uint16]bool) error {
 			return
 		}
 		// The kernel has done it when Send returns. Its only response would be that the entry is gone.
-		r := request(nl.IPCTNL_MSG_CT_DELETE, 0, unix.AF_INET)
+		r := request(nl.IPCTNL_MSG_CT_DELETE, 0, e.family)
 		r.AddData(nl.NewRtAttr(nl.CTA_TUPLE_ORIG|unix.NLA_F_NESTED, e.tuple))
 		r.AddData(nl.NewRtAttr(nl.CTA_ZONE, binary.BigEndian.AppendUint16(nil, e.zone)))
 		r.AddData(nl.NewRtAttr(nl.CTA_ID, e.id)) // spares a new connection with the same ports

@@ -29,13 +29,13 @@ func TestOnlyClosedConnectionsOfTheNamedZonesAreDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := exec.Command("nft", `add table ip t; add chain ip t zones { type filter hook output priority raw; }
-		add rule ip t zones tcp sport 7 ct zone set 7; add rule ip t zones tcp dport 7 ct zone set 7
-		add rule ip t zones tcp sport 8 ct zone set 8; add rule ip t zones tcp dport 8 ct zone set 8
-		add chain ip t track { type filter hook output priority filter; }; add rule ip t track ct state new`).CombinedOutput(); err != nil {
+	if out, err := exec.Command("nft", `add table inet t; add chain inet t zones { type filter hook output priority raw; }
+		add rule inet t zones tcp sport 7 ct zone set 7; add rule inet t zones tcp dport 7 ct zone set 7
+		add rule inet t zones tcp sport 8 ct zone set 8; add rule inet t zones tcp dport 8 ct zone set 8
+		add chain inet t track { type filter hook output priority filter; }; add rule inet t track ct state new`).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, address := range []string{"127.0.0.1:7", "127.0.0.1:8"} {
+	for _, address := range []string{"127.0.0.1:7", "127.0.0.1:8", "[::1]:7", "[::1]:8"} {
 		l, err := net.Listen("tcp", address)
 		must(err)
 		defer l.Close()
@@ -66,10 +66,10 @@ func TestOnlyClosedConnectionsOfTheNamedZonesAreDeleted(t *testing.T) {
 			}
 		}
 	}
-	expect(7, count{all: 300, closed: 200})
+	expect(7, count{all: 600, closed: 400})
 	must(deleteClosed(map[uint16]bool{7: true}))
-	expect(7, count{all: 100})
-	expect(8, count{all: 300, closed: 200})
+	expect(7, count{all: 200})
+	expect(8, count{all: 600, closed: 400})
 }
 
 func tcpEntry(state byte) []byte {
