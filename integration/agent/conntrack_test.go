@@ -24,6 +24,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
@@ -94,19 +95,27 @@ func TestConntrackIsFlushedWhereARouterLeavesAndNotWhereItComes(t *testing.T) {
 func TestConntrackEntriesOfADeletedNetworkAreFlushed(t *testing.T) {
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1)
+	s.dualStack = true
 	s.waitComplete(s.nodes()...)
+	entry := func(f model.Family, segment int) string {
+		return fmt.Sprintf("dst=%s,sport=[0-9]*,dport=%d)", inFamily(f, vm2IP), 80+segment)
+	}
 	for segment := 1; segment <= 2; segment++ {
 		tenant := s.addTenant(segment)
-		service := harness.ServeTCP(t, tenant.vm2.NS, netip.AddrPortFrom(vm2IP, uint16(80+segment)))
-		connection, err := probe.OpenTCP(s.within(timeout), tenant.vm1.NS, service.Address)
-		s.must(err)
-		defer connection.Close()
+		for _, f := range model.Families {
+			service := harness.ServeTCP(t, tenant.vm2.NS, netip.AddrPortFrom(inFamily(f, vm2IP), uint16(80+segment)))
+			connection, err := probe.OpenTCP(s.within(timeout), tenant.vm1.NS, service.Address)
+			s.must(err)
+			defer connection.Close()
+			s.waitEntries(w1, entry(f, segment), true)
+		}
 	}
-	s.waitEntries(w1, "dport=81)", true)
 	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("network", "net1"), nil)
 	for _, worker := range s.nodes() {
-		s.waitEntries(worker, "dport=81)", false)
-		s.waitEntries(worker, "dport=82)", true)
+		for _, f := range model.Families {
+			s.waitEntries(worker, entry(f, 1), false)
+			s.waitEntries(worker, entry(f, 2), true)
+		}
 	}
 }
 
@@ -171,7 +180,22 @@ func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
 	if n, err := strconv.Atoi(strings.TrimSpace(string(size))); !ovs.InKernel() || err != nil || n > 5000 {
 		t.Skip("needs the kernel datapath with a small table: make test-agent-kernel")
 	}
+	t.Run("IPv4", func(t *testing.T) { floodKernelTable(t, model.IPv4) })
+	t.Run("IPv6", func(t *testing.T) { floodKernelTable(t, model.IPv6) })
+}
+
+// waitFinding waits until kvnet check has a text.
+func (s *site) waitFinding(want string) {
+	s.t.Helper()
+	s.eventually("a finding of kvnet check", func() error {
+		_, body, err := s.Server.Do(s.ctx, http.MethodGet, "/kvnet/v1/check", nil)
+		return errors.Join(err, contains(string(body), want))
+	})
+}
+
+func floodKernelTable(t *testing.T, family model.Family) {
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
+	s.dualStack = family == model.IPv6
 	s.must(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 1 << 16, Max: 1 << 16}))
 	s.startAgents(s.nodes())
 	s.waitComplete(s.nodes()...)
@@ -181,7 +205,7 @@ func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
 	for _, a := range s.agents {
 		a.waitPage("/metrics", fmt.Sprintf(`zone="49153"} %d`, share))
 	}
-	ofTenant := harness.ServeTCP(t, other.vm2.NS, netip.AddrPortFrom(vm2IP, 80))
+	ofTenant := harness.ServeTCP(t, other.vm2.NS, netip.AddrPortFrom(inFamily(family, vm2IP), 80))
 	ofHost := harness.ServeTCP(t, s.Node(w2).NS, netip.MustParseAddrPort("10.0.0.12:80"))
 	s.serveSilently(greedy.vm2.NS, ofTenant.Address.String())
 	// With the openvswitch module every namespace tracks its connections, so the guests' own tables would fill too.
@@ -228,6 +252,7 @@ func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
 	held := make(chan net.Conn, 2*table)
 	run("long", func(c net.Conn) { held <- c })
 	s.waitOutput(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems", fmt.Sprintf("limit of %d entries", share))
+	s.waitFinding("beyond which new connections fail; it belongs to network net1")
 	s.waitOutput(w1, zoneLimits, "limits=1.")
 	if entries := s.shell(w1, "ovs-appctl dpctl/dump-conntrack | grep dport=4789 || true"); entries != "" {
 		t.Errorf("tunnel packets have left entries in the host's zone:\n%s", entries)

@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/model"
 )
 
 // addPod adds a namespace that a node routes for, as a pod network does.
@@ -111,7 +112,14 @@ func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 		t.Skip("see TestAConntrackFloodLeavesRoomInTheKernelsTable")
 	}
 	harness.Long(t)
+	t.Run("IPv4", func(t *testing.T) { floodUserspaceTable(t, model.IPv4) })
+	t.Run("IPv6", func(t *testing.T) { floodUserspaceTable(t, model.IPv6) })
+}
+
+func floodUserspaceTable(t *testing.T, family model.Family) {
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
+	s.dualStack = family == model.IPv6
+	target := inFamily(family, vm2IP)
 	// The default of 20% applies: to the small table, and after a restart to the standard one.
 	const tableSize, limitAfterRestart = 1000, 600000
 	s.startAgents(s.nodes())
@@ -122,7 +130,7 @@ func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 		s.shell(node, fmt.Sprint("ovs-appctl dpctl/ct-set-maxconns ", tableSize))
 		s.waitOutput(node, limits+" | grep limit=200, | wc -l", "2")
 	}
-	service, err := probe.ServeTCP(other.vm2.NS, netip.AddrPortFrom(vm2IP, 80))
+	service, err := probe.ServeTCP(other.vm2.NS, netip.AddrPortFrom(target, 80))
 	s.must(err)
 	defer service.Close()
 
@@ -131,7 +139,7 @@ func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 	flood := func() {
 		for range 50 {
 			port++
-			s.sendUDP(greedy.vm1.NS, fmt.Sprintf("%s:%d", vm2IP, port), []byte("x"))
+			s.sendUDP(greedy.vm1.NS, netip.AddrPortFrom(target, uint16(port)).String(), []byte("x"))
 		}
 	}
 	for port < 1024+3*tableSize {
@@ -143,6 +151,7 @@ func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
 		flood()
 		return contains(s.shell(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems"), "limit of 200 entries")
 	})
+	s.waitFinding("it belongs to network net1")
 	var entries int
 	for line := range strings.Lines(s.shell(w1, "ovs-appctl dpctl/dump-conntrack")) {
 		if strings.HasPrefix(line, "udp,") && strings.Contains(line, "zone=") {

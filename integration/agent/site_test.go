@@ -39,6 +39,8 @@ type site struct {
 	t      *testing.T
 	ctx    context.Context
 	agents map[string]*agentProcess
+	// dualStack gives later tenants IPv6 too.
+	dualStack bool
 }
 
 // newSite starts servers with further flags, and creates the nodes. It starts no agent.
@@ -143,6 +145,18 @@ var (
 	vm2IP = netip.MustParseAddr("10.10.0.12")
 )
 
+const tenantPrefix6 = "2001:db8:1::/64"
+
+// inFamily returns the address of a family that the VM with an IPv4 address has.
+func inFamily(f model.Family, ip netip.Addr) netip.Addr {
+	if f == model.IPv4 {
+		return ip
+	}
+	b := netip.MustParsePrefix(tenantPrefix6).Addr().As16()
+	copy(b[12:], ip.AsSlice())
+	return netip.AddrFrom16(b)
+}
+
 func (t tenant) mac(vm int) string { return fmt.Sprintf("fa:16:3e:00:%02x:%02x", t.segment, vm) }
 
 func tenantNetwork(id string, segment int) testbed.Network {
@@ -152,17 +166,28 @@ func tenantNetwork(id string, segment int) testbed.Network {
 func (s *site) addTenant(segment int) tenant {
 	s.t.Helper()
 	t, n := tenant{segment: segment}, tenantNetwork(fmt.Sprint("net", segment), segment)
-	s.Create(s.ctx, "network", n.Body())
-	s.Create(s.ctx, "security-group", testbed.GroupBody(n.ID, testbed.Object{"direction": "ingress"}, testbed.Object{"direction": "egress"}))
+	body, rules := n.Body(), []testbed.Object{{"direction": "ingress"}, {"direction": "egress"}}
+	if s.dualStack {
+		body["cidr6"] = tenantPrefix6
+		rules = append(rules, []testbed.Object{{"direction": "ingress", "etherType": "IPv6"}, {"direction": "egress", "etherType": "IPv6"}}...)
+	}
+	s.Create(s.ctx, "network", body)
+	s.Create(s.ctx, "security-group", testbed.GroupBody(n.ID, rules...))
 	addVM := func(number int, worker string, ip netip.Addr) *lab.Host {
 		c := n.Guest(fmt.Sprintf("vm%d-%d", segment, number), t.mac(number), ip.String())
 		c.InterfaceID = c.Name
 		vm := s.PlugVM(s.ctx, worker, n.Bridge(), c)
 		s.Create(s.ctx, "port", testbed.PortBody(c.Name, n.ID, c.MAC, ip.String(), "", n.ID))
+		if s.dualStack {
+			s.must(vm.NS.IP(s.ctx, "address", "add", inFamily(model.IPv6, ip).String()+"/64", "dev", "eth0", "nodad"))
+		}
 		return vm
 	}
 	t.vm1, t.vm2 = addVM(1, w1, vm1IP), addVM(2, w2, vm2IP)
 	s.must(probe.Ping(s.within(timeout), t.vm1.NS, vm2IP))
+	if s.dualStack {
+		s.must(probe.Ping(s.within(timeout), t.vm1.NS, inFamily(model.IPv6, vm2IP)))
+	}
 	return t
 }
 

@@ -43,3 +43,7 @@ const (
 	AgentAddressed      = Agent + "-addressed"
 	AgentMACs           = Agent + "-macs"
 )
+
+// FullZone is the format with which a line of AgentProblems about a conntrack zone begins. Servers read the number from it, also
+// from agents of earlier releases, so it must not change.
+const FullZone = "conntrack zone %d"

@@ -2,8 +2,10 @@ package check
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
+	"kvnet/internal/externalids"
 	"kvnet/model"
 )
 
@@ -21,7 +23,12 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 	}
 	subject, r := model.RefOf(n), &h.Agent
 	for _, text := range r.Problems {
-		f := c.addFor(warning, "node", subject, text, on(n.Hostname, "kvnet agent check")).
+		message, remedy := text, "kvnet agent check"
+		if owners := c.ownersOfFullZone(n, text); len(owners) > 0 {
+			message += "; it belongs to " + some(owners)
+			remedy = "raise the agent's --conntrack-zone-limit, unless a VM opens too many connections; kvnet top shows the busiest"
+		}
+		f := c.addFor(warning, "node", subject, message, on(n.Hostname, remedy)).
 			causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname)).withEvidence("its agent reports: " + text)
 		if c.DB.NodeState(n.Hostname) != model.NodeComplete {
 			f.Severity = problem
@@ -50,6 +57,26 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 			fmt.Sprintf("on each affected node: ip link set INTERFACE mtu %d; or lower the networks' mtu", need)).
 			establishes(faultMTU.on(n.Hostname)).affects(r.DataInterface + " of " + n.Hostname)
 	}
+}
+
+// ownersOfFullZone names the networks and routers that use a conntrack zone on a node, if its agent's problem is about one.
+func (c *checker) ownersOfFullZone(n *model.Node, problem string) (owners []string) {
+	var zone uint16
+	if _, err := fmt.Sscanf(problem, externalids.FullZone, &zone); err != nil {
+		return nil
+	}
+	for st := range c.DB.NetworkStatuses() {
+		if st.Zone == zone {
+			owners = append(owners, model.Ref{Kind: model.KindNetwork, Key: st.ID}.String())
+		}
+	}
+	for st := range c.DB.RouterStatuses() {
+		// A combined node has a router's stored zones as a worker, and others as a gateway.
+		if st.Zone != 0 && slices.Contains(slices.Concat(model.RouterZones(st.Zone), model.RouterZones(n.GatewayZone(st.Zone))), zone) {
+			owners = append(owners, model.Ref{Kind: model.KindRouter, Key: st.Name}.String())
+		}
+	}
+	return owners
 }
 
 // unsupported reports whether kvnet cannot serve a node. That is the one finding about it: all others would

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -51,5 +52,26 @@ func TestAgentProblemsAreWarningsOnACompleteNode(t *testing.T) {
 		c := &checker{Sources: Sources{DB: db.Snapshot()}}
 		c.agentReport(n, time.Now())
 		expect(t, c.rootCauses(), want...)
+	}
+}
+
+func TestAFullConntrackZoneIsNamedByItsOwner(t *testing.T) {
+	db := state.New()
+	n := &model.Node{Hostname: "w1", Type: model.NodeWorker, EnableGateway: true}
+	must(t, db.Replace(1, []model.Object{
+		n, &model.Network{ID: "red"}, &model.NetworkStatus{ID: "red", Zone: 49152}, &model.Network{ID: "blue"}, &model.NetworkStatus{ID: "blue", Zone: 49153},
+		&model.Router{Name: "edge"}, &model.RouterStatus{Name: "edge", Zone: 1},
+	}))
+	for zone, owner := range map[int]string{49152: "network red", 49153: "network blue", 16385: "router edge", 8192: "router edge", 2: ""} {
+		// Released agents send this text.
+		text := fmt.Sprintf("conntrack zone %d is at or near its limit of 400 entries, beyond which new connections fail", zone)
+		report := model.AgentReport{Version: "v1", Problems: []string{text}}
+		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: report}}})
+		c := &checker{Sources: Sources{DB: db.Snapshot()}}
+		c.agentReport(n, time.Now())
+		if owner != "" {
+			text += "; it belongs to " + owner
+		}
+		expect(t, c.rootCauses(), "problem node: "+text+" |")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/internal/externalids"
 )
 
 // nearlyFull is the percentage from which a zone or a table is reported.
@@ -122,8 +123,7 @@ func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, da
 		if u.Limit != limit {
 			wrong = append(wrong, zone)
 		} else if u.Entries > 0 {
-			number := strconv.Itoa(int(zone))
-			observe(number, "conntrack zone "+number, u)
+			observe(strconv.Itoa(int(zone)), fmt.Sprintf(externalids.FullZone, zone), u)
 		}
 	}
 	return vswitchd.SetLimits(ctx, datapath, wrong, limit)
