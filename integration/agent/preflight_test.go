@@ -12,6 +12,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
+	"kvnet/integration/server"
 )
 
 // waitCheck waits until `kvnet agent check` on a node has an exit code, and output that matches all patterns.
@@ -86,10 +87,7 @@ func TestFailedChecksReachTheServerAndStopNoAgent(t *testing.T) {
 
 	s.waitReason(w1, "TCP port 6651 is in use, and not by the agent's OVSDB manager (remedy: stop")
 	s.waitReason(w2, "ovsdb-server does not listen on TCP port 6651")
-	s.eventually("kvnet check names the closed OpenFlow port", func() error {
-		_, body, err := s.Server.Do(s.ctx, http.MethodGet, "/kvnet/v1/check", nil)
-		return errors.Join(err, contains(string(body), "let the host reach TCP port 6654 of the servers"))
-	})
+	s.waitFinding("let the host reach TCP port 6654 of the servers")
 	s.waitCheck(w2, nil, 1, `FAILED +ovsdb-port .*does not listen`)
 	s.waitCheck(w3, nil, 1, `FAILED +openflow .*refused`)
 	for _, a := range s.agents {
@@ -121,4 +119,26 @@ func TestABridgeThatDropsFramesOfVMsIsANodesReason(t *testing.T) {
 	s.waitCheck(w1, nil, 1, `FAILED +uplinks .*br_netfilter`)
 	s.waitReason(w1, "br_netfilter")
 	s.agents[w1].waitPage("/readyz", "")
+}
+
+func TestABridgeThatDropsIPv6FailsOnlyWhileANetworkNeedsIt(t *testing.T) {
+	harness.Long(t)
+	if _, err := os.Stat("/proc/sys/net/bridge"); err != nil {
+		t.Skip("the kernel has no br_netfilter")
+	}
+	s := newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen, tlsOnly)
+	s.shell(w1, `ip link set eth1 down; ip link set eth1 name nic up; ip link add eth1 up type bridge; ip link set nic master eth1
+		echo 1 >/proc/sys/net/bridge/bridge-nf-call-ip6tables
+		nft add table ip6 filter
+		nft add chain ip6 filter FORWARD '{ type filter hook forward priority 0; policy drop; }'`)
+	s.startAgents([]string{w1})
+	const warning = `warning +uplinks .*IPv6 packets.*\n +Remedy: .*ip6tables -I FORWARD`
+	s.waitCheck(w1, nil, 0, warning)
+	network := flatNetwork.Body()
+	network["cidr6"] = tenantPrefix6
+	s.Create(s.ctx, "network", network)
+	s.waitCheck(w1, nil, 1, `FAILED +uplinks .*IPv6 packets`)
+	s.waitFinding("ip6tables -I FORWARD")
+	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("network", flatNetwork.ID), nil)
+	s.waitCheck(w1, nil, 0, warning)
 }

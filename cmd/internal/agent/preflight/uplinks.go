@@ -18,7 +18,7 @@ func (h Host) uplinks() (results Results) {
 	for _, u := range all {
 		for _, f := range u.Findings {
 			if !f.Refused || !h.ForReport {
-				results = append(results, Result{CheckUplinks, Failed, f.Cause, f.Remedy})
+				results = append(results, Result{CheckUplinks, failedIf(!f.OnlyIPv6 || h.Settings.UplinkIPv6), f.Cause, f.Remedy})
 			}
 		}
 		switch port := h.Switch.find("Port", u.Name); {

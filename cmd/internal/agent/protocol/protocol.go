@@ -49,6 +49,8 @@ type Settings struct {
 	ManagementIP netip.Addr `json:"managementIp,omitzero"`
 	DataIP       netip.Addr `json:"dataIp,omitzero"`
 	Uplinks      []string   `json:"uplinks,omitempty"`
+	// UplinkIPv6 says that a FLAT or VLAN network is dual-stack, so uplinks must forward IPv6.
+	UplinkIPv6 bool `json:"uplinkIpv6,omitempty"`
 
 	// OVSDBPort is the port to open with TLS.
 	OVSDBPort uint16 `json:"ovsdbPort"`

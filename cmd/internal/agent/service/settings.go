@@ -60,13 +60,17 @@ func (s *Service) watchState(ctx context.Context) {
 func affectsSettings(c model.Change) bool {
 	switch c.Kind {
 	case model.KindNetwork:
-		return slices.ContainsFunc(model.Versions[*model.Network](c), func(n *model.Network) bool { return n.Type == model.NetworkSTT })
+		return slices.ContainsFunc(model.Versions[*model.Network](c), func(n *model.Network) bool {
+			return n.Type == model.NetworkSTT || usesUplinkIPv6(n)
+		})
 	case model.KindNode:
 		return true
 	default:
 		return false
 	}
 }
+
+func usesUplinkIPv6(n *model.Network) bool { return !n.Type.IsTunnel() && n.CIDR6.IsValid() }
 
 func (s *Service) sharedOf(snap state.Snapshot) protocol.Settings {
 	var addresses []netip.Addr
@@ -80,8 +84,9 @@ func (s *Service) sharedOf(snap state.Snapshot) protocol.Settings {
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	settings := s.c.Settings
 	settings.NodeAddresses = slices.Compact(addresses)
-	// Masquerading may choose STT's port for an ordinary connection, so it is filtered only when in use.
 	for n := range snap.Networks() {
+		settings.UplinkIPv6 = settings.UplinkIPv6 || usesUplinkIPv6(n)
+		// Masquerading may choose STT's port for an ordinary connection, so it is filtered only when in use.
 		if n.Type == model.NetworkSTT {
 			settings.TunnelTCPPorts = []uint16{sttPort}
 		}

@@ -31,20 +31,36 @@ func (h *Host) vlanFiltering(link netlink.Link) []Finding {
 	}}
 }
 
-func bridgesUseNetfilter() bool {
-	setting, _ := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-iptables") // absent without br_netfilter
+// bridgesCall reports whether br_netfilter passes bridged packets to the hooks of iptables or ip6tables, which nftables shares.
+func bridgesCall(tool string) bool {
+	setting, _ := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-" + tool) // absent without br_netfilter
 	return strings.TrimSpace(string(setting)) == "1"
 }
+
+func bridgesUseNetfilter() bool { return bridgesCall("iptables") || bridgesCall("ip6tables") }
 
 // forwardPolicy warns of a firewall chain that drops what a Linux bridge forwards. It does not see
 // iptables-legacy, and finds nothing on a host without nftables.
 func forwardPolicy(bridge string) (out []Finding) {
-	if !bridgesUseNetfilter() {
-		return nil
-	}
 	c := &nftables.Conn{}
-	for family, word := range map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyINet: "inet"} {
-		chains, _ := c.ListChainsOfTableFamily(family)
+	ipv4, ipv6 := bridgesCall("iptables"), bridgesCall("ip6tables")
+	for _, f := range []struct {
+		family     nftables.TableFamily
+		word, tool string
+		ipv4, ipv6 bool // which bridged packets its chains see
+	}{
+		{nftables.TableFamilyIPv4, "ip", "iptables", ipv4, false},
+		{nftables.TableFamilyIPv6, "ip6", "ip6tables", false, ipv6},
+		{nftables.TableFamilyINet, "inet", "", ipv4, ipv6},
+	} {
+		if !f.ipv4 && !f.ipv6 {
+			continue
+		}
+		frames := "frames"
+		if !f.ipv4 {
+			frames = "IPv6 packets"
+		}
+		chains, _ := c.ListChainsOfTableFamily(f.family)
 		for _, chain := range chains {
 			if chain.Hooknum == nil || *chain.Hooknum != *nftables.ChainHookForward || chain.Policy == nil || *chain.Policy != nftables.ChainPolicyDrop {
 				continue
@@ -53,13 +69,14 @@ func forwardPolicy(bridge string) (out []Finding) {
 			if slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return accepts(r, bridge) }) {
 				continue
 			}
-			command := fmt.Sprintf("nft insert rule %s %s %s iifname %s oifname %[4]s accept", word, chain.Table.Name, chain.Name, bridge)
-			if chain.Table.Name == "filter" && chain.Name == "FORWARD" {
-				command = fmt.Sprintf("iptables -I FORWARD -i %s -o %[1]s -j ACCEPT", bridge)
+			command := fmt.Sprintf("nft insert rule %s %s %s iifname %s oifname %[4]s accept", f.word, chain.Table.Name, chain.Name, bridge)
+			if f.tool != "" && chain.Table.Name == "filter" && chain.Name == "FORWARD" {
+				command = fmt.Sprintf("%s -I FORWARD -i %s -o %[2]s -j ACCEPT", f.tool, bridge)
 			}
 			out = append(out, Finding{
-				Cause: fmt.Sprintf("uplink %s drops the frames of VMs, because br_netfilter passes them to the chain %s of the table %s %s, whose policy is drop",
-					bridge, chain.Name, word, chain.Table.Name),
+				OnlyIPv6: !f.ipv4,
+				Cause: fmt.Sprintf("uplink %s drops the %s of VMs, because br_netfilter passes them to the chain %s of the table %s %s, whose policy is drop",
+					bridge, frames, chain.Name, f.word, chain.Table.Name),
 				Remedy: "add to the host's firewall: " + command,
 			})
 		}

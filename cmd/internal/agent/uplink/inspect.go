@@ -35,7 +35,9 @@ type Uplink struct {
 // Finding is a fault of an uplink.
 type Finding struct {
 	// Refused says that kvnet does not attach the uplink. Other findings are warnings.
-	Refused       bool
+	Refused bool
+	// OnlyIPv6 says that IPv4 is not affected.
+	OnlyIPv6      bool
 	Cause, Remedy string
 }
 

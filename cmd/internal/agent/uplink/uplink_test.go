@@ -84,30 +84,49 @@ func TestFindings(t *testing.T) {
 	}
 }
 
+// callNetfilter chooses the one tool, if any, to whose hooks br_netfilter passes bridged packets.
+func callNetfilter(t *testing.T, tool string) {
+	t.Helper()
+	for _, name := range []string{"iptables", "ip6tables"} {
+		value := "0"
+		if name == tool {
+			value = "1"
+		}
+		if err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-"+name, []byte(value), 0); err != nil {
+			t.Skip("br_netfilter is not loaded:", err)
+		}
+	}
+}
+
 func TestRemedyClearsADroppingForwardPolicy(t *testing.T) {
-	for name, script := range map[string]string{
-		"nft":      "nft add table inet wall; nft add chain inet wall through '{ type filter hook forward priority 0; policy drop; }'; nft add rule inet wall through iifname br1 accept",
-		"iptables": "iptables-nft -P FORWARD DROP",
+	chain := func(table, name string) string {
+		return fmt.Sprintf(`nft add table %s; nft add chain %[1]s %s '{ type filter hook forward priority 0; policy drop; }'
+			nft add rule %[1]s %[2]s iifname br1 accept`, table, name)
+	}
+	for _, c := range []struct{ name, script, hooks, otherHooks, remedy string }{
+		{"ip", chain("ip wall", "through"), "iptables", "ip6tables", "nft insert rule ip "},
+		{"ip6", chain("ip6 wall", "through"), "ip6tables", "iptables", "nft insert rule ip6 "},
+		{"inet for IPv4", chain("inet wall", "through"), "iptables", "", "nft insert rule inet "},
+		{"inet for IPv6", chain("inet filter", "FORWARD"), "ip6tables", "", "nft insert rule inet "},
+		{"iptables", "iptables-nft -P FORWARD DROP", "iptables", "ip6tables", "iptables "},
+		{"ip6tables", "ip6tables-nft -P FORWARD DROP", "ip6tables", "iptables", "ip6tables "},
 	} {
-		t.Run(name, func(t *testing.T) {
-			if _, err := exec.LookPath(strings.Fields(script)[0]); err != nil {
+		t.Run(c.name, func(t *testing.T) {
+			if _, err := exec.LookPath(strings.Fields(c.script)[0]); err != nil {
 				t.Skip(err)
 			}
 			newHost(t)
-			const setting = "/proc/sys/net/bridge/bridge-nf-call-iptables"
-			if err := os.WriteFile(setting, []byte("0"), 0); err != nil {
-				t.Skip("br_netfilter is not loaded:", err)
-			}
-			run(t, "ip link add br0 type bridge\n"+script)
+			callNetfilter(t, c.otherHooks)
+			run(t, "ip link add br0 type bridge\n"+c.script)
 			if got := findings(t, "br0", Switch{}); got != "" {
-				t.Fatalf("without br_netfilter: %s", got)
+				t.Fatalf("while the chain sees no bridged packets: %s", got)
 			}
-			run(t, "echo 1 >"+setting)
-			_, remedy, found := strings.Cut(findings(t, "br0", Switch{}), "add to the host's firewall: ")
-			if !found || !strings.HasPrefix(remedy, name) {
-				t.Fatalf("the remedy is %q", remedy)
+			callNetfilter(t, c.hooks)
+			cause, remedy, found := strings.Cut(findings(t, "br0", Switch{}), "add to the host's firewall: ")
+			if !found || !strings.HasPrefix(remedy, c.remedy) || strings.Contains(cause, "IPv6") != (c.hooks == "ip6tables") {
+				t.Fatalf("the cause is %q, and the remedy %q", cause, remedy)
 			}
-			run(t, strings.Replace(remedy, "iptables", "iptables-nft", 1))
+			run(t, strings.Replace(remedy, "tables ", "tables-nft ", 1))
 			if got := findings(t, "br0", Switch{}); got != "" {
 				t.Errorf("after the remedy: %s", got)
 			}
@@ -204,13 +223,19 @@ func addTap(t *testing.T, name string) int {
 	return fd
 }
 
-// send sends an IPv4 packet, whose id tells it from others. from and to are the last bytes of the MACs.
-func send(t *testing.T, fd int, from, to, id byte) {
+// send sends a packet, whose id or flow label tells it from others. from and to are the last bytes of the MACs.
+func send(t *testing.T, fd int, ipv6 bool, from, to, id byte) {
 	t.Helper()
+	ethernet := &layers.Ethernet{SrcMAC: []byte{2, 0, 0, 0, 0, from}, DstMAC: []byte{2, 0, 0, 0, 0, to}, EthernetType: layers.EthernetTypeIPv4}
+	var ip gopacket.SerializableLayer = &layers.IPv4{
+		Version: 4, TTL: 64, Id: uint16(id), Protocol: 253, SrcIP: []byte{192, 0, 2, from}, DstIP: []byte{192, 0, 2, to},
+	}
+	if ipv6 {
+		ethernet.EthernetType = layers.EthernetTypeIPv6
+		ip = &layers.IPv6{Version: 6, HopLimit: 64, FlowLabel: uint32(id), NextHeader: 253, SrcIP: []byte{0xfd, 15: from}, DstIP: []byte{0xfd, 15: to}}
+	}
 	frame := gopacket.NewSerializeBuffer()
-	err := gopacket.SerializeLayers(frame, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true},
-		&layers.Ethernet{SrcMAC: []byte{2, 0, 0, 0, 0, from}, DstMAC: []byte{2, 0, 0, 0, 0, to}, EthernetType: layers.EthernetTypeIPv4},
-		&layers.IPv4{Version: 4, TTL: 64, Id: uint16(id), Protocol: 253, SrcIP: []byte{192, 0, 2, from}, DstIP: []byte{192, 0, 2, to}})
+	err := gopacket.SerializeLayers(frame, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}, ethernet, ip, gopacket.Payload("data"))
 	if err == nil {
 		_, err = unix.Write(fd, frame.Bytes())
 	}
@@ -220,24 +245,29 @@ func send(t *testing.T, fd int, from, to, id byte) {
 }
 
 func TestOnlyFramesBetweenTheVethAndTheNICAreUntracked(t *testing.T) {
+	t.Run("IPv4", func(t *testing.T) { checkUntracked(t, "iptables", "ip id") })
+	t.Run("IPv6", func(t *testing.T) { checkUntracked(t, "ip6tables", "ip6 flowlabel") })
+}
+
+// checkUntracked sends the packets of one tool's family. idField is the match for their ids.
+func checkUntracked(t *testing.T, tool, idField string) {
 	newHost(t)
-	if !bridgesUseNetfilter() {
-		t.Skip("br_netfilter is not loaded")
-	}
+	callNetfilter(t, tool)
+	ipv6 := tool == "ip6tables"
 	const host, macvlan, early, late, neighbour, vm = 1, 2, 3, 4, 5, 6 // the last bytes of MACs
 	run(t, `ip link add br0 address 02:00:00:00:00:01 type bridge; ip link set eth0 master br0; ip link set br0 up
-		nft add table ip host; nft add chain ip host pre '{ type filter hook prerouting priority 0; }'`)
+		nft add table inet host; nft add chain inet host pre '{ type filter hook prerouting priority 0; }'`)
 	var id byte
 	expect := func(tracked bool, fd int, from, to byte) {
 		t.Helper()
 		id++
-		run(t, fmt.Sprintf(`nft flush chain ip host pre
-			nft add rule ip host pre ip id %d ct state untracked counter comment false
-			nft add rule ip host pre ip id %[1]d ct state != untracked counter comment true`, id))
+		run(t, fmt.Sprintf(`nft flush chain inet host pre
+			nft add rule inet host pre %s %d ct state untracked counter comment false
+			nft add rule inet host pre %[1]s %[2]d ct state != untracked counter comment true`, idField, id))
 		counted := regexp.MustCompile(`packets [1-9].* comment "(\w+)"`)
 		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
-			send(t, fd, from, to, id) // a new port does not forward at once
-			if got := counted.FindStringSubmatch(run(t, "nft list chain ip host pre")); got != nil {
+			send(t, fd, ipv6, from, to, id) // a new port does not forward at once
+			if got := counted.FindStringSubmatch(run(t, "nft list chain inet host pre")); got != nil {
 				if got[1] != fmt.Sprint(tracked) {
 					t.Errorf("from %d to %d: tracked is %s", from, to, got[1])
 				}
@@ -259,7 +289,7 @@ func TestOnlyFramesBetweenTheVethAndTheNICAreUntracked(t *testing.T) {
 	// These come while the agent is away.
 	run(t, "ip link add m0 link br0 address 02:00:00:00:00:02 type macvlan; ip link set m0 up")
 	expect(true, addTap(t, "late"), late, neighbour)
-	send(t, sender(t, "m0"), macvlan, neighbour, 0)
+	send(t, sender(t, "m0"), ipv6, macvlan, neighbour, 0)
 	for _, local := range []byte{late, macvlan} {
 		expect(true, wire, neighbour, local)
 		expect(true, veth, vm, local)
