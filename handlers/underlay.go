@@ -13,18 +13,21 @@ import (
 	"kvnet/model/state"
 )
 
-// ProtectedPrefixes returns the fewest prefixes that cover the IPv4 addresses of all nodes, if a node
-// shares an uplink with its host. Switches accept tunnel packets from these addresses, so the node's
-// VMs and routers must not use them there.
+// ProtectedPrefixes returns the fewest prefixes that cover the addresses of all nodes in the view's family, if a node
+// shares an uplink with its host. Switches accept tunnel packets from these addresses, and servers connect to them, so
+// the node's VMs and routers must not use them there.
 func ProtectedPrefixes(db state.View, hostname string) []netip.Prefix {
 	if !sharesUplink.Of(db, hostname) {
 		return nil
 	}
-	return nodePrefixes.Of(db, struct{}{})
+	return nodePrefixes.Of(db, db.Family())
 }
 
-// IsProtected reports whether an address is in ProtectedPrefixes.
+// IsProtected reports whether an address is in the ProtectedPrefixes of its family.
 func IsProtected(db state.View, hostname string, ip netip.Addr) bool {
+	if ip.Is6() {
+		db = db.In(model.IPv6)
+	}
 	return slices.ContainsFunc(ProtectedPrefixes(db, hostname), func(p netip.Prefix) bool { return p.Contains(ip) })
 }
 
@@ -70,11 +73,11 @@ var sharesUplink = state.NewFact(func(db state.View, hostname string) bool {
 })
 
 // nodePrefixes cover more than the sources that br-tun accepts: a node without tunnels needs its address too.
-var nodePrefixes = state.NewFact(func(db state.View, _ struct{}) []netip.Prefix {
+var nodePrefixes = state.NewFact(func(db state.View, family model.Family) []netip.Prefix {
 	var all netipx.IPSetBuilder
 	for n := range db.Nodes() {
 		for _, ip := range []netip.Addr{n.DataIP, n.ManagementIP} {
-			if ip.Is4() {
+			if family.Has(ip) {
 				all.Add(ip)
 			}
 		}

@@ -15,7 +15,7 @@ const name = "guard"
 // New makes the handler. It has owners for each worker, network and port.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.For(node), handlers.ForFamilies(network), handlers.ForFamilies(port), handlers.For(exemptPort),
+		handlers.For(node), handlers.ForFamilies(network), handlers.ForFamilies(port), handlers.ForFamilies(exemptPort),
 	}}
 }
 

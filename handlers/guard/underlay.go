@@ -2,6 +2,7 @@ package guard
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -14,8 +15,13 @@ const priorityUnderlay = flow.PriorityException + 1
 // notExempt matches frames that no rule of exemptPort has passed.
 var notExempt = handlers.InProviderNetwork.And(handlers.RegExempt, 0, 1)
 
-// sentFrom matches IPv4 and ARP from a prefix, unless they are exempt.
+// sentFrom matches IP packets from a prefix, and the ARP and neighbour advertisements that claim it, unless they are exempt.
 func sentFrom(prefix netip.Prefix) []flow.Match {
+	if prefix.Addr().Is6() {
+		source, claim := from(anyIPv6, prefix), about(advertisement, prefix)
+		source.Registers, claim.Registers = notExempt, notExempt
+		return []flow.Match{source, claim}
+	}
 	return []flow.Match{
 		{Registers: notExempt, EthType: flow.EthTypeIPv4, IPSrc: prefix},
 		{Registers: notExempt, EthType: flow.EthTypeARP, ARPSPA: prefix},
@@ -36,7 +42,8 @@ var hiddenSource = []flow.Match{
 
 // underlay drops what VMs of FLAT and VLAN networks send from a node's address or MAC, whatever their ports allow.
 func underlay(db state.View, n *model.Node) (rules []flow.Rule) {
-	prefixes := handlers.ProtectedPrefixes(db, n.Hostname)
+	ipv6 := handlers.ProtectedPrefixes(db.In(model.IPv6), n.Hostname)
+	prefixes := slices.Concat(handlers.ProtectedPrefixes(db, n.Hostname), ipv6)
 	if !n.RunsVMs() || n.IntegrationDPID() == 0 || len(prefixes) == 0 {
 		return nil
 	}
@@ -47,6 +54,11 @@ func underlay(db state.View, n *model.Node) (rules []flow.Rule) {
 	}
 	// This is the first table that all their frames pass, also without port security.
 	drop(flow.TableServices, priorityUnderlay, hiddenSource...)
+	if len(ipv6) > 0 { // the switch shows no target for an advertisement with an option twice, which Linux accepts
+		hidden := about(advertisement, unspecified)
+		hidden.Registers = handlers.InProviderNetwork
+		drop(flow.TableServices, priorityUnderlay, hidden)
+	}
 	for _, prefix := range prefixes {
 		drop(flow.TableServices, priorityUnderlay, sentFrom(prefix)...)
 	}
@@ -69,7 +81,7 @@ func underlay(db state.View, n *model.Node) (rules []flow.Rule) {
 // exemptPort lets a port of a VLAN network use its own address although a node has it too. A separate VLAN may
 // reuse the nodes' prefix, and only an administrator or an earlier release gives a port such an address.
 func exemptPort(db state.View, p *model.Port, give handlers.Give) {
-	if n := handlers.NetworkOf(db, p.NetworkID); n == nil || n.Type != model.NetworkVLAN || !p.IP.Is4() {
+	if n := handlers.NetworkOf(db, p.NetworkID); n == nil || n.Type != model.NetworkVLAN || !db.Family().Has(p.IP) {
 		return
 	}
 	var rules []flow.Rule

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -22,6 +23,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/integration/server"
 	"kvnet/internal/pause"
 	"kvnet/model"
 )
@@ -233,4 +235,42 @@ func TestUnderlayStaysUntrackedAfterAVMHasUsedManyMACs(t *testing.T) {
 	p.vms[0] = u.addVM(w1, flatNetwork.Guest("later", "fa:16:3e:03:00:00", p.addresses[0].String()))
 	u.ping(p)
 	u.requireUntracked(p)
+}
+
+func TestUnderlayProtectsTheIPv6AddressesOfNodes(t *testing.T) {
+	harness.Long(t)
+	u := newUnderlay(t, lab.BareConfig{Workers: 2}, "--guard=false", "--security-groups=false")
+	node, free := netip.MustParseAddr("2001:db8::13"), netip.MustParseAddr("2001:db8::14")
+	u.Must(u.ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{{"hostname": "third", "type": "OTHER", "managementIp": node}}})
+	u.WaitInstalled(u.ctx)
+	for i := range 2 {
+		vm := u.guest(i)
+		passes := func(from netip.Addr, next layers.IPProtocol, payload []byte) bool {
+			// The text that send appends completes an experimental option, because br_netfilter trims what follows the packet.
+			packet, err := probe.Serialize(
+				&layers.IPv6{Version: 6, HopLimit: 255, NextHeader: next, SrcIP: from.AsSlice(), DstIP: net.IPv6linklocalallnodes},
+				gopacket.Payload(slices.Concat(payload, []byte{253, 2, 0, 0}, make([]byte, textLength))))
+			u.must(err)
+			packet = packet[:len(packet)-textLength]
+			return u.reachesWire(vm.Capture, vm, ethernet(model.MAC{0x33, 0x33, 0, 0, 0, 1}, vm.mac, packet, 0x86dd))
+		}
+		advertises := func(target netip.Addr, options int) bool {
+			header, option := []byte{layers.ICMPv6TypeNeighborAdvertisement, 0, 0, 0, 0x20, 0, 0, 0}, append([]byte{2, 1}, vm.mac[:]...)
+			return passes(free, layers.IPProtocolICMPv6, slices.Concat(header, target.AsSlice(), slices.Repeat(option, options)))
+		}
+		u.eventually("packets from and about other addresses", func() error {
+			if !passes(free, 253, []byte("data")) || !passes(netip.IPv6Unspecified(), 253, []byte("data")) || !advertises(free, 1) {
+				return errors.New("they are dropped")
+			}
+			return nil
+		})
+		if passes(node, 253, []byte("data")) {
+			t.Errorf("VM %d sends from a node's address", i)
+		}
+		for options := range 3 {
+			if advertises(node, options) {
+				t.Errorf("VM %d advertises a node's address with %d options", i, options)
+			}
+		}
+	}
 }
