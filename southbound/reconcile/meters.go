@@ -177,6 +177,10 @@ func (t *target) hasOutdatedMeteredRules() bool {
 		slices.ContainsFunc(t.dirty.all(), func(c *cell) bool { return c.have && c.spec.key.table >= flow.TableMetered })
 }
 
+// meterRemedy is for a bug of Open vSwitch, the usual cause of refused meters.
+const meterRemedy = "if ovs-vswitchd has crashed, reboot the node, and install Open vSwitch 3.3.7, 3.4.5, 3.5.3, 3.6.1 or later " +
+	"(docs/bandwidth.md#refused-meters)"
+
 // limitState returns the state of a rule with a bandwidth limit that is not in force. ok is false for all other rules.
 func (t *target) limitState(w *ruleSpec) (s RuleState, reason string, ok bool) {
 	m, _ := meterOf(w.actions)
@@ -184,7 +188,7 @@ func (t *target) limitState(w *ruleSpec) (s RuleState, reason string, ok bool) {
 	case m.Kbps == 0:
 		return "", "", false
 	case t.meterless:
-		return StateRefused, "the switch refuses meters, so the bandwidth limit has no effect", true
+		return StateRefused, "the switch refuses meters, so the bandwidth limit has no effect; " + meterRemedy, true
 	}
 	return StatePending, t.pendingReason(), t.meters.byID[m.ID].have != openflow.ConfigOf(m)
 }

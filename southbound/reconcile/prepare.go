@@ -69,7 +69,8 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 	}
 	for i := range meters {
 		if _, ok := reason[2*i+1]; ok { // neither added nor modified
-			t.e.log.Warn("switch refuses meters, so nothing limits bandwidth or the packets that it sends to the controller", "switch", t.dpid, "reason", reason[2*i])
+			t.e.log.Warn("switch refuses meters, so nothing limits bandwidth or the packets that it sends to the controller",
+				"switch", t.dpid, "reason", reason[2*i], "remedy", meterRemedy)
 			t.withoutMeters()
 			return errMeterless
 		}

@@ -24,6 +24,7 @@ const (
 	CheckKernel      Check = "kernel"
 	CheckDatabase    Check = "ovsdb-server"
 	CheckSwitch      Check = "ovs-vswitchd"
+	CheckMeters      Check = "meters"
 	CheckOwner       Check = "owner"
 	CheckTLS         Check = "tls-files"
 	CheckOVSDBPort   Check = "ovsdb-port"
@@ -41,7 +42,7 @@ const (
 	OK Status = "ok"
 	// Unknown means that the answer is not visible from here, or not yet.
 	Unknown Status = "unknown"
-	// Warning is about something that is not in use, or has a substitute.
+	// Warning is about something that is not in use, has a substitute, or may fail later.
 	Warning Status = "warning"
 	Failed  Status = "FAILED"
 )
@@ -120,6 +121,7 @@ func Run(ctx context.Context, h Host) Results {
 	results := append(Results{h.Kernel.version()}, h.features()...)
 	if s := h.Switch; s != nil {
 		results = append(results, s.database(), s.vswitchd())
+		results = append(results, s.meters()...)
 		if s.Tables != nil {
 			results = append(results, s.Owner(), s.tlsFiles(), h.openFlow())
 		}

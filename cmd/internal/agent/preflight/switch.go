@@ -84,6 +84,30 @@ func (s *Switch) vswitchd() Result {
 	return Result{CheckSwitch, Failed, "the switch does not respond: " + s.VersionErr.Error(), "start ovs-vswitchd with --pidfile, as ovs-ctl does"}
 }
 
+// meterProbeFixed are the first releases, by branch, that find the kernel's meters usable after a crash that has left more than 1,017 of them.
+var meterProbeFixed = map[[2]int]int{{3, 3}: 7, {3, 4}: 5, {3, 5}: 3, {3, 6}: 1}
+
+func mayLoseMeters(version string) bool {
+	var major, minor, patch int
+	if _, err := fmt.Sscanf(version, "%d.%d.%d", &major, &minor, &patch); err != nil {
+		return false
+	}
+	if first, ok := meterProbeFixed[[2]int{major, minor}]; ok {
+		return patch < first
+	}
+	return slices.Compare([]int{major, minor}, []int{3, 7}) < 0
+}
+
+// meters never fails, because a distribution may have backported the fix.
+func (s *Switch) meters() Results {
+	if s.datapath() != "system" || !mayLoseMeters(s.Version) {
+		return nil
+	}
+	return Results{{CheckMeters, Warning,
+		"Open vSwitch " + s.Version + " may be affected by a bug: after a crash with more than 1,017 meters it refuses all, which ends bandwidth limits",
+		"install 3.3.7, 3.4.5, 3.5.3, 3.6.1 or a later release of these branches, or 3.7; see docs/bandwidth.md#refused-meters"}}
+}
+
 // Owner fails if another CNI uses Open vSwitch. That would pick up the agent's TLS settings, and has
 // conntrack zones with the same numbers.
 func (s *Switch) Owner() Result {
