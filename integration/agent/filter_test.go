@@ -71,7 +71,14 @@ type path struct {
 // arrives sends a packet, and then a marker to a port that is no tunnel's, on the same way.
 func (n network) arrives(p path) bool {
 	n.t.Helper()
-	host, _, _ := strings.Cut(p.destination, ":")
+	host, _, err := net.SplitHostPort(p.destination)
+	if err != nil {
+		host = p.destination // of GRE
+	}
+	udp := "udp4"
+	if strings.Contains(host, ":") {
+		udp = "udp6"
+	}
 	listen := func(protocol, address string) (conn net.PacketConn) {
 		n.must(p.to.Do(func() (err error) {
 			conn, err = net.ListenPacket(protocol, address)
@@ -99,12 +106,12 @@ func (n network) arrives(p path) bool {
 		_, _, err := conn.ReadFrom(make([]byte, 100))
 		return err == nil
 	}
-	target, marker := listen(p.protocol, p.listen), listen("udp4", ":7")
+	target, marker := listen(p.protocol, p.listen), listen(udp, ":7")
 	defer target.Close()
 	defer marker.Close()
 	for range 3 {
 		send(p.protocol, p.destination)
-		send("udp4", host+":7")
+		send(udp, net.JoinHostPort(host, "7"))
 		if !received(marker, harness.Timeout) {
 			n.t.Fatalf("the marker to %s did not arrive", host)
 		}
@@ -118,7 +125,7 @@ type filterCase struct {
 	dropped bool
 }
 
-// checkFilter sends each packet without the filter and then with it. The nodes are 10.0.X.1 to 10.0.X.100.
+// checkFilter sends each packet without the filter and then with it. The nodes are 10.0.X.1 to 10.0.X.100, and 2001:db8::1 to ::4.
 func (n network) checkFilter(dropDNAT bool, cases []filterCase) {
 	n.t.Helper()
 	for _, c := range cases {
@@ -126,7 +133,10 @@ func (n network) checkFilter(dropDNAT bool, cases []filterCase) {
 			n.t.Fatalf("%s does not arrive even without the filter", c.name)
 		}
 	}
-	rules := filter.Rules{UDPPorts: []uint16{4790}, TCPPorts: []uint16{7471}, DropDNAT: dropDNAT, Nodes: []netip.Addr{netip.MustParseAddr("2001:db8::1")}}
+	rules := filter.Rules{UDPPorts: []uint16{4790}, TCPPorts: []uint16{7471}, DropDNAT: dropDNAT}
+	for i := range 4 {
+		rules.Nodes = append(rules.Nodes, netip.MustParseAddr(fmt.Sprint("2001:db8::", 1+i)))
+	}
 	for i := range 5000 { // a large cluster
 		rules.Nodes = append(rules.Nodes, netip.MustParseAddr(fmt.Sprintf("10.0.%d.%d", i/100, 1+i%100)))
 	}
@@ -153,6 +163,39 @@ func (n network) podCases() []filterCase {
 		{"a node to a node", path{n.a, n.b, "udp4", "", "10.0.0.2:4790", ":4790"}, false},
 		{"the same with GRE", path{n.a, n.b, "ip4:47", "", "10.0.0.4", ""}, false}, // the pod's NAT entry has 10.0.0.2
 	}
+}
+
+// addIPv6 gives the network the same layout in IPv6.
+func (n network) addIPv6() {
+	const addresses = `add() { dev=$1; shift; echo 0 >/proc/sys/net/ipv6/conf/$dev/accept_dad; echo 0 >/proc/sys/net/ipv6/conf/$dev/disable_ipv6
+		for a; do ip address add $a dev $dev nodad; done; }
+		`
+	n.shell(n.pod, addresses+`add eth0 fd00::2/64; add lo "2001:db8::3/128 preferred_lft 0"; ip -6 route add default via fd00::1`)
+	n.shell(n.a, addresses+`add pod0 fd00::1/64; add eth0 2001:db8::1/64
+		echo 1 >/proc/sys/net/ipv6/conf/all/forwarding
+		nft add table ip6 pods
+		nft add chain ip6 pods out '{ type nat hook postrouting priority srcnat; }'
+		nft add rule ip6 pods out ip6 saddr fd00::/64 masquerade`)
+	n.shell(n.b, addresses+`add eth0 2001:db8::2/64 2001:db8::4/64 2001:db8::200/128
+		nft add table ip6 services
+		nft add chain ip6 services in '{ type nat hook prerouting priority dstnat; }'
+		nft add rule ip6 services in udp dport 30000 dnat to '[2001:db8::2]:4790'`)
+}
+
+func TestFilterCoversIPv6(t *testing.T) {
+	harness.Long(t)
+	n := newNetwork(t)
+	n.addIPv6()
+	n.checkFilter(true, []filterCase{
+		{"a masqueraded pod to a node", path{n.pod, n.b, "udp6", "", "[2001:db8::2]:4790", ":4790"}, true},
+		{"the same with GRE", path{n.pod, n.b, "ip6:47", "", "2001:db8::2", ""}, true},
+		{"the same to a virtual IP of the node", path{n.pod, n.b, "udp6", "", "[2001:db8::200]:4790", ":4790"}, true},
+		{"the same through a node port", path{n.pod, n.b, "udp6", "", "[2001:db8::2]:30000", ":4790"}, true},
+		{"a pod with a node's address to another node", path{n.pod, n.b, "udp6", "2001:db8::3", "[2001:db8::2]:4790", ":4790"}, true},
+		{"a pod with a node's address to its own node", path{n.pod, n.a, "udp6", "2001:db8::3", "[2001:db8::1]:4790", ":4790"}, true},
+		{"a pod to another port", path{n.pod, n.b, "udp6", "", "[2001:db8::2]:4789", ":4789"}, false},
+		{"a node to a node", path{n.a, n.b, "udp6", "", "[2001:db8::2]:4790", ":4790"}, false},
+	})
 }
 
 // needSysctl skips a test unless the kernel has a feature's settings.

@@ -65,6 +65,29 @@ func TestBandwidthOnALearningBridge(t *testing.T) {
 	portLimits(newSite(t, "--guard=false"), vlan)
 }
 
+// TestBandwidthOverIPv6 also shows that both families share each limit.
+func TestBandwidthOverIPv6(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newSiteOf(t, lab.BareConfig{Gateways: 1, Workers: 2}).overIPv6()
+	for _, l := range []layout{vxlan, vlan} {
+		s.run(l.String(), true, func(s *site) {
+			red := s.addTenant("red", l)
+			vm, near, far := s.addVM("vm", red.first, w1, 11), s.addVM("near", red.first, w1, 12), s.addVM("far", red.second, w2, 13)
+			s.routeExternal6(red)
+			s.settle()
+			routed := s.stream("to another network", vm, endpoint{red.mac, far.ip}, far)
+			external := s.stream("to the internet", vm, endpoint{red.mac, internetIP6}, s.ext)
+			snat := s.stream("through SNAT", vm.v4, endpoint{red.mac, internetIP}, s.ext.v4)
+			s.checkDirections(func(b object) { s.updatePort(vm, object{"bandwidth": b}) },
+				[]stream{s.stream("from a neighbour", near, vm.endpoint(), vm), s.replies(routed), s.replies(external), s.replies(snat)},
+				[]stream{s.stream("to a neighbour", vm, near.endpoint(), near), routed, external, snat})
+			s.checkDirections(func(b object) { s.updateRouter(red, object{"bandwidth": b}) },
+				[]stream{s.replies(external), s.replies(snat)}, []stream{external, snat}, routed)
+		})
+	}
+}
+
 // stream is a way to send datagrams to a host.
 type stream struct {
 	name string
