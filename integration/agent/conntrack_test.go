@@ -254,7 +254,7 @@ func floodKernelTable(t *testing.T, family model.Family) {
 	s.waitOutput(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems", fmt.Sprintf("limit of %d entries", share))
 	s.waitFinding("beyond which new connections fail; it belongs to network net1")
 	s.waitOutput(w1, zoneLimits, "limits=1.")
-	if entries := s.shell(w1, "ovs-appctl dpctl/dump-conntrack | grep dport=4789 || true"); entries != "" {
+	if entries := s.shell(w1, "ovs-appctl dpctl/dump-conntrack | grep -w dport=4789 || true"); entries != "" {
 		t.Errorf("tunnel packets have left entries in the host's zone:\n%s", entries)
 	}
 

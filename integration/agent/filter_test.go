@@ -167,8 +167,7 @@ func (n network) podCases() []filterCase {
 
 // addIPv6 gives the network the same layout in IPv6.
 func (n network) addIPv6() {
-	const addresses = `add() { dev=$1; shift; echo 0 >/proc/sys/net/ipv6/conf/$dev/accept_dad; echo 0 >/proc/sys/net/ipv6/conf/$dev/disable_ipv6
-		for a; do ip address add $a dev $dev nodad; done; }
+	const addresses = `add() { dev=$1; shift; for a; do ip address add $a dev $dev nodad; done; }
 		`
 	n.shell(n.pod, addresses+`add eth0 fd00::2/64; add lo "2001:db8::3/128 preferred_lft 0"; ip -6 route add default via fd00::1`)
 	n.shell(n.a, addresses+`add pod0 fd00::1/64; add eth0 2001:db8::1/64

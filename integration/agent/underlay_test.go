@@ -241,7 +241,8 @@ func TestUnderlayProtectsTheIPv6AddressesOfNodes(t *testing.T) {
 	harness.Long(t)
 	u := newUnderlay(t, lab.BareConfig{Workers: 2}, "--guard=false", "--security-groups=false")
 	node, free := netip.MustParseAddr("2001:db8::13"), netip.MustParseAddr("2001:db8::14")
-	u.Must(u.ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{{"hostname": "third", "type": "OTHER", "managementIp": node}}})
+	third := testbed.Object{"hostname": "third", "type": "OTHER", "managementIp": node}
+	u.Must(u.ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{third}})
 	u.WaitInstalled(u.ctx)
 	for i := range 2 {
 		vm := u.guest(i)

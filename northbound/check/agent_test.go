@@ -59,7 +59,8 @@ func TestAFullConntrackZoneIsNamedByItsOwner(t *testing.T) {
 	db := state.New()
 	n := &model.Node{Hostname: "w1", Type: model.NodeWorker, EnableGateway: true}
 	must(t, db.Replace(1, []model.Object{
-		n, &model.Network{ID: "red"}, &model.NetworkStatus{ID: "red", Zone: 49152}, &model.Network{ID: "blue"}, &model.NetworkStatus{ID: "blue", Zone: 49153},
+		n, &model.Network{ID: "red"}, &model.NetworkStatus{ID: "red", Zone: 49152},
+		&model.Network{ID: "blue"}, &model.NetworkStatus{ID: "blue", Zone: 49153},
 		&model.Router{Name: "edge"}, &model.RouterStatus{Name: "edge", Zone: 1},
 	}))
 	for zone, owner := range map[int]string{49152: "network red", 49153: "network blue", 16385: "router edge", 8192: "router edge", 2: ""} {

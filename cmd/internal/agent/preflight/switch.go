@@ -84,7 +84,7 @@ func (s *Switch) vswitchd() Result {
 	return Result{CheckSwitch, Failed, "the switch does not respond: " + s.VersionErr.Error(), "start ovs-vswitchd with --pidfile, as ovs-ctl does"}
 }
 
-// meterProbeFixed are the first releases, by branch, that find the kernel's meters usable after a crash that has left more than 1,017 of them.
+// meterProbeFixed are the first releases, by branch, whose probe for meters does not collide with those that a crash left in the kernel.
 var meterProbeFixed = map[[2]int]int{{3, 3}: 7, {3, 4}: 5, {3, 5}: 3, {3, 6}: 1}
 
 func mayLoseMeters(version string) bool {
@@ -104,7 +104,8 @@ func (s *Switch) meters() Results {
 		return nil
 	}
 	return Results{{CheckMeters, Warning,
-		"Open vSwitch " + s.Version + " may be affected by a bug: after a crash with more than 1,017 meters it refuses all, which ends bandwidth limits",
+		"Open vSwitch " + s.Version + " may be affected by a bug: " +
+			"after a crash with more than 1,017 meters it refuses all, which ends bandwidth limits",
 		"install 3.3.7, 3.4.5, 3.5.3, 3.6.1 or a later release of these branches, or 3.7; see docs/bandwidth.md#refused-meters"}}
 }
 

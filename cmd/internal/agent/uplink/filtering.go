@@ -75,7 +75,8 @@ func forwardPolicy(bridge string) (out []Finding) {
 			}
 			out = append(out, Finding{
 				OnlyIPv6: !f.ipv4,
-				Cause: fmt.Sprintf("uplink %s drops the %s of VMs, because br_netfilter passes them to the chain %s of the table %s %s, whose policy is drop",
+				Cause: fmt.Sprintf("uplink %s drops the %s of VMs, "+
+					"because br_netfilter passes them to the chain %s of the table %s %s, whose policy is drop",
 					bridge, frames, chain.Name, f.word, chain.Table.Name),
 				Remedy: "add to the host's firewall: " + command,
 			})

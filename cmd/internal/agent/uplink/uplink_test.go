@@ -232,10 +232,13 @@ func send(t *testing.T, fd int, ipv6 bool, from, to, id byte) {
 	}
 	if ipv6 {
 		ethernet.EthernetType = layers.EthernetTypeIPv6
-		ip = &layers.IPv6{Version: 6, HopLimit: 64, FlowLabel: uint32(id), NextHeader: 253, SrcIP: []byte{0xfd, 15: from}, DstIP: []byte{0xfd, 15: to}}
+		ip = &layers.IPv6{
+			Version: 6, HopLimit: 64, FlowLabel: uint32(id), NextHeader: 253, SrcIP: []byte{0xfd, 15: from}, DstIP: []byte{0xfd, 15: to},
+		}
 	}
 	frame := gopacket.NewSerializeBuffer()
-	err := gopacket.SerializeLayers(frame, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}, ethernet, ip, gopacket.Payload("data"))
+	err := gopacket.SerializeLayers(frame, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true},
+		ethernet, ip, gopacket.Payload("data"))
 	if err == nil {
 		_, err = unix.Write(fd, frame.Bytes())
 	}
