@@ -149,35 +149,42 @@ func (v View) routerInIPv6(stored *model.Router) model.Object {
 	return &r
 }
 
-// portByAddress6 prefers the port whose IPv4 address or MAC yields ip to one that was given it.
+// portByAddress6 prefers the port whose IPv4 address or MAC yields ip to one that was given it. The holder of that IPv4
+// address may have another IPv6 one. Then the ports that duplicate it come last, so that only one of them uses ip.
 func (v View) portByAddress6(networkID string, ip netip.Addr) *model.Port {
 	if !ip.Is6() {
 		return nil
 	}
-	a := v.Addressing6(networkID)
+	a, ip4 := v.Addressing6(networkID), model.EmbeddedIPv4(ip)
+	has := func(p *model.Port) bool { return p != nil && p.IP == ip && p.NetworkID == networkID }
 	var derived *model.Port
-	if ip4 := model.EmbeddedIPv4(ip); model.WithIPv4(a.Prefix, ip4) == ip {
+	if model.WithIPv4(a.Prefix, ip4) == ip {
 		derived = oldest(v.PortsByAddress(networkID, ip4))
 	} else if mac := model.EmbeddedMAC(ip); model.WithMAC(a.Prefix, mac) == ip {
 		derived = v.Port(mac)
 	}
-	if derived != nil && derived.IP == ip && derived.NetworkID == networkID {
+	if has(derived) {
 		return derived
 	}
-	if p := oldest(v.PortsByAddress(networkID, ip)); p != nil && p.IP == ip {
-		return p
-	}
-	return nil
+	return cmp.Or(oldestWhere(v.PortsByAddress(networkID, ip), has), oldestWhere(v.PortsByAddress(networkID, ip4), has))
 }
 
 // routerByAddress6 is like portByAddress6.
 func (v View) routerByAddress6(networkID string, ip netip.Addr) *model.Router {
-	for _, key := range addressKeys(networkID, model.EmbeddedIPv4(ip), ip) {
-		if r := oldest(list(v, typed(v.t).routers, routerBySNAT, key)); r != nil && r.SNATIP() == ip {
-			return r
-		}
+	has := func(r *model.Router) bool { return r != nil && r.SNATIP() == ip }
+	with := func(ip netip.Addr) iter.Seq[*model.Router] {
+		return list(v, typed(v.t).routers, routerBySNAT, addressKey(networkID, ip))
 	}
-	return nil
+	ip4 := model.EmbeddedIPv4(ip)
+	if derived := oldest(with(ip4)); has(derived) {
+		return derived
+	}
+	return cmp.Or(oldestWhere(with(ip), has), oldestWhere(with(ip4), has))
+}
+
+// oldestWhere returns the oldest of the objects that keep accepts.
+func oldestWhere[T model.Object](objects iter.Seq[T], keep func(T) bool) T {
+	return oldest(slices.Values(slices.DeleteFunc(slices.Collect(objects), func(o T) bool { return !keep(o) })))
 }
 
 func (v View) loadBalancersByVIP6(vip netip.Addr) iter.Seq[string] {
