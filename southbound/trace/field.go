@@ -10,6 +10,9 @@ import (
 	"kvnet/southbound/internal/ofwire"
 )
 
+// fragmentBits are the values of flow.FieldFragment.
+var fragmentBits = map[flow.Fragment]uint64{flow.FragmentFirst: 1, flow.FragmentLater: 3}
+
 // Get implements flow.Headers. A field that was never written is 0. Of a 128-bit field it returns the low half.
 func (c *cursor) Get(f flow.Field) uint64 {
 	switch f {
@@ -17,11 +20,11 @@ func (c *cursor) Get(f flow.Field) uint64 {
 		return ofwire.Uint(c.EthSrc[:])
 	case flow.FieldEthDst:
 		return ofwire.Uint(c.EthDst[:])
-	case flow.FieldIPSrc:
+	case flow.FieldIPSrc, flow.FieldARPSPA:
 		return ofwire.Uint(c.Src.AsSlice())
-	case flow.FieldIPDst:
+	case flow.FieldIPDst, flow.FieldARPTPA:
 		return ofwire.Uint(c.Dst.AsSlice())
-	case flow.FieldIPv6Src, flow.FieldIPv6Dst, flow.FieldCTIPv6Src, flow.FieldCTIPv6Dst, flow.FieldAddress:
+	case flow.FieldIPv6Src, flow.FieldIPv6Dst, flow.FieldCTIPv6Src, flow.FieldCTIPv6Dst, flow.FieldAddress, flow.FieldNDTarget:
 		b := c.Address(f).As16()
 		return binary.BigEndian.Uint64(b[8:])
 	case flow.FieldTCPSrc, flow.FieldUDPSrc, flow.FieldSCTPSrc:
@@ -55,6 +58,12 @@ func (c *cursor) Get(f flow.Field) uint64 {
 		return uint64(c.TCPFlags)
 	case flow.FieldICMPType, flow.FieldICMPv6Type:
 		return uint64(c.ICMPType)
+	case flow.FieldICMPCode, flow.FieldICMPv6Code, flow.FieldARPOp:
+		return uint64(c.Code)
+	case flow.FieldARPSHA, flow.FieldNDSLL, flow.FieldNDTLL:
+		return ofwire.Uint(c.LinkAddress[:])
+	case flow.FieldFragment:
+		return fragmentBits[c.Fragment]
 	case flow.FieldTunID:
 		return c.TunID
 	case flow.FieldTunSrc:
@@ -78,9 +87,9 @@ func (c *cursor) Set(f flow.Field, v uint64) {
 		c.EthDst = mac
 	case flow.FieldVLANVID:
 		c.VLAN, _ = flow.VLAN(v).ID()
-	case flow.FieldIPSrc:
+	case flow.FieldIPSrc, flow.FieldARPSPA:
 		c.Src = ip
-	case flow.FieldIPDst:
+	case flow.FieldIPDst, flow.FieldARPTPA:
 		c.Dst = ip
 	case flow.FieldTCPSrc, flow.FieldUDPSrc, flow.FieldSCTPSrc:
 		c.SrcPort = uint16(v)
@@ -90,6 +99,10 @@ func (c *cursor) Set(f flow.Field, v uint64) {
 		c.TTL = uint8(v)
 	case flow.FieldICMPType, flow.FieldICMPv6Type:
 		c.ICMPType = uint8(v)
+	case flow.FieldARPOp:
+		c.Code = uint8(v)
+	case flow.FieldARPSHA, flow.FieldNDTLL:
+		c.LinkAddress = mac
 	case flow.FieldTunID:
 		c.TunID = v
 	case flow.FieldTunDst:
@@ -116,6 +129,8 @@ func (c *cursor) Address(f flow.Field) netip.Addr {
 		return c.Src
 	case flow.FieldIPv6Dst:
 		return c.Dst
+	case flow.FieldNDTarget:
+		return c.NDTarget
 	case flow.FieldCTIPv6Src:
 		return c.ct.original.src.Addr()
 	case flow.FieldCTIPv6Dst:

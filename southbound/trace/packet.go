@@ -18,7 +18,7 @@ const (
 	EchoReply6   uint8 = 129
 )
 
-// Packet holds the headers of a whole IP packet of TCP, UDP, ICMP or ICMPv6.
+// Packet holds the headers of a frame. Unless it says otherwise, that is a whole IP packet of TCP, UDP, ICMP or ICMPv6.
 type Packet struct {
 	EthSrc, EthDst   model.MAC
 	VLAN             uint16 // 0: no tag
@@ -38,6 +38,15 @@ type Packet struct {
 	TunSrc netip.Addr
 	// PktMark survives patch ports. A Network clears it on tunnels and wires.
 	PktMark uint32
+
+	// EtherType is 0 for IP. For ARP, Src and Dst are the addresses of sender and target.
+	EtherType uint16
+	// Code is the ICMP code, or the ARP operation.
+	Code     uint8
+	Fragment flow.Fragment // flow.FragmentFirst or flow.FragmentLater; 0: the packet is whole
+	NDTarget netip.Addr
+	// LinkAddress is the sender's MAC in ARP, or the link-layer address option of neighbour discovery.
+	LinkAddress model.MAC
 }
 
 // Ping returns an echo request without addresses.
@@ -54,9 +63,9 @@ func (p Packet) Family() model.Family { return model.FamilyOf(p.Dst) }
 // EthType returns the packet's EtherType.
 func (p Packet) EthType() uint16 {
 	if p.Dst.Is6() {
-		return flow.EthTypeIPv6
+		return cmp.Or(p.EtherType, flow.EthTypeIPv6)
 	}
-	return flow.EthTypeIPv4
+	return cmp.Or(p.EtherType, flow.EthTypeIPv4)
 }
 
 // IsICMP reports whether p is an ICMP or ICMPv6 message.

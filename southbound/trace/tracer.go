@@ -79,6 +79,9 @@ func (t *Tracer) tableFrom(c *cursor, in Port, table uint8) {
 	}
 	key := *c
 	key.in = in
+	if c.Fragment != 0 { // only actions can read these, even in the first fragment
+		key.SrcPort, key.DstPort, key.ICMPType, key.Code = 0, 0, 0, 0
+	}
 	r, tied := c.bridge.lookup(table, &key)
 	c.steps = append(slices.Clip(c.steps), Step{Bridge: c.bridge, In: c.in, Packet: c.Packet, Table: table, Rule: r, Tied: tied})
 	if r == nil {
