@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -53,7 +54,7 @@ type Endpoint struct {
 }
 
 // EndpointsOf returns the br-tun of each worker with a port of a tunnel network. Only they need to know
-// where its VMs and its gateway are.
+// where its VMs and its gateway are. Of several workers that name one bridge, only the first counts.
 func EndpointsOf(db state.View, network string) []Endpoint { return endpoints.Of(db, network) }
 
 var endpoints = state.NewFact(func(db state.View, network string) (out []Endpoint) {
@@ -62,7 +63,7 @@ var endpoints = state.NewFact(func(db state.View, network string) (out []Endpoin
 			out = append(out, Endpoint{w.hostname, w.tunnel})
 		}
 	}
-	return out
+	return dedup.By(out, func(e Endpoint) model.DPID { return e.DPID })
 })
 
 type worker struct {

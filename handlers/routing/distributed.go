@@ -50,7 +50,7 @@ func distributed(db state.View, r *model.Router, give handlers.Give) {
 	}
 	for _, s := range dedup.By(table.Tunnels(), func(s handlers.Subnet) string { return s.ID }) {
 		entry := distinct(sources(db.Family(), table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s)))
-		for _, w := range distinctBridges(handlers.EndpointsOf(db, s.ID)) {
+		for _, w := range handlers.EndpointsOf(db, s.ID) {
 			parts = append(parts, handlers.On(w.DPID, entry...))
 		}
 	}
