@@ -72,7 +72,7 @@ func (c *checker) ownersOfFullZone(n *model.Node, problem string) (owners []stri
 	}
 	for st := range c.DB.RouterStatuses() {
 		// A combined node has a router's stored zones as a worker, and others as a gateway.
-		if st.Zone != 0 && slices.Contains(slices.Concat(model.RouterZones(st.Zone), model.RouterZones(n.GatewayZone(st.Zone))), zone) {
+		if st.Zone != 0 && slices.Contains(slices.Concat(model.RouterZones(st.Zone), model.RouterZones(st.ZoneOn(n))), zone) {
 			owners = append(owners, model.Ref{Kind: model.KindRouter, Key: st.Name}.String())
 		}
 	}
