@@ -96,6 +96,7 @@ func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	w.Servers[0] = w.Server
 	saved := filepath.Join(w.Dir, "onos.json")
 	plan := w.kvnet("import", "--from", "http://"+onos.REST, "--nodes", nodes, "--ports", ports, "--save", saved)
+	removeStatusHashes(t, saved)
 
 	if err := onos.Kill(); err != nil {
 		t.Fatal(err)
@@ -233,5 +234,18 @@ func TestBridgesThatObeyKvnetAreTakenOverWithoutAPacketLost(t *testing.T) {
 	}
 	if r := pings.Stop(); r.Err != nil || len(r.Lost) > 0 {
 		t.Errorf("pings during the take-over: %s", r)
+	}
+}
+
+// removeStatusHashes makes a dump of the stand-in for ONOS like one of ONOS, which does not mark a MAC as learned.
+func removeStatusHashes(t *testing.T, path string) {
+	t.Helper()
+	const field = `"(learnedMacHash|electedGatewayHash)":\s*"[^"]*"`
+	dump, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path, regexp.MustCompile(`,\s*`+field+`|`+field+`,`).ReplaceAll(dump, nil), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }
