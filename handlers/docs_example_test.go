@@ -134,6 +134,7 @@ func guardedPageState(t *testing.T) *handlertest.Lab {
 
 	put(l, snap.LoadBalancer("xweb"), func(lb *model.LoadBalancer) { lb.PreserveClientAddress, lb.VIP6 = true, model.DerivedVIP6 })
 	put(l, snap.Network("vx1"), func(n *model.Network) { n.CIDR6 = netip.MustParsePrefix("2001:db8:12::/64") })
+	put(l, snap.Network("flat2"), func(n *model.Network) { n.CIDR6 = netip.MustParsePrefix("2001:db8:20::/64") })
 
 	l.Put(handlertest.Port(0x52, "vx1", "192.168.12.52", "cb"))
 	l.KnowInterfaces("w1", model.UnboundInterface{Name: "veth61", Bridge: model.BridgeIntegration})

@@ -15,6 +15,7 @@ import (
 	"kvnet/handlers/health"
 	"kvnet/handlers/internal/external"
 	"kvnet/handlers/internal/icmp"
+	"kvnet/handlers/internal/mld"
 	"kvnet/handlers/internal/neighbour"
 	"kvnet/handlers/internal/reach"
 	"kvnet/handlers/internal/switching"
@@ -197,6 +198,14 @@ var features = []feature{
 		owners: []owner{{kind: model.KindNode, pattern: "="}},
 		service: func(e env) service {
 			return service{receive: neighbour.NewResponder(e.sendToPort, e.Logger).HandlePacket, alsoFrom: []string{dhcp.Name}}
+		},
+	},
+	{
+		rules:  mld.New,
+		owners: []owner{{kind: model.KindRouter, pattern: "="}},
+		service: func(e env) service {
+			r := mld.NewReporter(e.DB, e.sendToPort, e.Logger)
+			return service{receive: frames(r.HandlePacketIn), loops: []Loop{{"report multicast groups", r.Run}}}
 		},
 	},
 	{

@@ -1,0 +1,77 @@
+// Package mld makes gateways listeners (RFC 2710, RFC 3810) of the solicited-node group of each IPv6 address that they
+// answer for in a physical network. A switch that snoops forwards neighbour solicitations only to listeners.
+package mld
+
+import (
+	"fmt"
+	"hash/crc32"
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/internal/dedup"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+const name = "mld"
+
+// New makes the handler of the rules that send queries to the controller. It has an owner for each dual-stack router.
+func New() handlers.Handler {
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(func(db state.View, r *model.Router, give handlers.Give) {
+		handlers.IfIPv6(db, r, give, router)
+	})}}
+}
+
+// attachment is a physical network in which a router answers for addresses.
+type attachment struct {
+	internal  *model.Network // nil: it is the external network
+	tag       uint16
+	arrivals  []flow.Match
+	addresses []netip.Addr
+}
+
+// attachmentsOf takes the IPv6 view.
+func attachmentsOf(db state.View, r *model.Router, site handlers.Site) (out []attachment) {
+	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
+		return nil
+	}
+	if len(site.Check(handlers.RequireSNATIP, handlers.RequirePatch, handlers.RequireExternalTag)) == 0 {
+		from := flow.Match{InPort: flow.NamedPort(site.Patch), VLAN: flow.NoVLAN}
+		if site.ExternalTag != 0 {
+			from.VLAN = flow.VLANID(site.ExternalTag)
+		}
+		out = append(out, attachment{tag: site.ExternalTag, arrivals: []flow.Match{from}, addresses: []netip.Addr{site.SNATIP}})
+	}
+	for _, s := range handlers.RoutingTableOf(db, r.Name).Internal {
+		if !s.Tunnel {
+			n := handlers.NetworkOf(db, s.ID)
+			arrivals, _ := site.IngressMatches(db, s.ID, s.Tag) // package network says what is missing
+			out = append(out, attachment{n, s.Tag, arrivals, slices.Concat(handlers.GatewayAddressesOf(db, n), handlers.VIPsOf(db, s.ID))})
+		}
+	}
+	return out
+}
+
+// router gives each uplink and VLAN its own meter, so that a VM that floods does not hide the queries of other networks.
+func router(db state.View, r *model.Router, give handlers.Give) {
+	const meters, wholeFrame = 1 << 12, 0xffff
+	site := handlers.SiteOf(db, r.Name)
+	var rules []flow.Rule
+	for _, a := range attachmentsOf(db, r, site) {
+		for _, from := range a.arrivals {
+			query, priority := handlers.ICMPv6(handlers.MulticastListenerTypes[0]), flow.PriorityException+2
+			query.InPort, query.VLAN = from.InPort, from.VLAN
+			if from.InPort.IsZero() {
+				priority--
+			}
+			meter := flow.Meter{ID: flow.MeterIDPorts + crc32.ChecksumIEEE(fmt.Append(nil, from.InPort.Name, a.tag))%meters}
+			punt := []flow.Action{meter, flow.Output{Port: flow.Controller, MaxLen: wholeFrame}}
+			rules = append(rules,
+				flow.Rule{Table: flow.TableClassify, Priority: priority, Match: query, Goto: flow.TableGwMetered},
+				flow.Rule{Table: flow.TableGwMetered, Priority: priority, Match: query, Actions: punt})
+		}
+	}
+	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, dedup.By(rules, flow.Rule.Key)...)}, nil)
+}
