@@ -12,6 +12,7 @@ const (
 	RegUnbound      = 2 // 1: unbound interfaces get the frame
 	RegMark         = 3 // the conntrack mark that is still to be committed
 	RegFragmentPort = 3 // before that, in port security: the UDP destination port or ICMPv6 type of a first fragment
+	RegVRRPSource   = 3 // likewise: what is known of the source of a VRRP advertisement
 	RegSegment      = 4 // the Segment; on br-tun too
 	RegMulticast    = 5 // 1: the destination MAC is multicast; on br-tun too
 	RegZone         = 6 // the conntrack zone of the network of the evaluated port

@@ -104,7 +104,7 @@ func messageChecks(db state.View, n *model.Node, give handlers.Give) {
 		{Table: flow.TableMessages, Goto: flow.TableServices},
 		{Table: flow.TableTargets},
 	}
-	rules = slices.Concat(rules,
+	rules = slices.Concat(rules, vrrpChecks(),
 		firstFragments(udp6, flow.Move{From: flow.FieldUDPDst, Bits: 16}, 0, handlers.DHCPv6Response.TPDst.Value, handlers.DHCPv6Request.TPDst.Value),
 		firstFragments(icmp6, flow.Move{From: flow.FieldICMPv6Type, Bits: 8}, 0))
 	check := func(priority uint16, next uint8, matches ...flow.Match) {
@@ -168,6 +168,9 @@ func allowedIPv6(db state.View, p *model.Port, own netip.Addr) (rules []flow.Rul
 	}
 	for _, m := range harmless {
 		add(flow.TablePortSecurity, priorityLinkLocal, from(m, model.LinkLocal), flow.TableMessages)
+	}
+	if len(others) > 0 {
+		add(flow.TablePortSecurity, priorityLinkLocal, from(vrrp, model.LinkLocal), flow.TableClaims, markUnchecked...)
 	}
 	if own.IsValid() {
 		add(flow.TablePortSecurity, priorityLinkLocal, from(solicitation, model.LinkLocal), flow.TableMessages, flow.SetIP{Field: flow.FieldIPv6Src, IP: own})

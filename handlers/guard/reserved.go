@@ -31,6 +31,9 @@ func network(db state.View, n *model.Network, give handlers.Give) {
 			set.Rules = append(set.Rules, reserve(db, n.ID, vip)...)
 		}
 	}
+	if db.Family() == model.IPv6 {
+		set.Rules = append(set.Rules, reserveForVRRP(db, n)...)
+	}
 	give(handlers.OwnerOf(name, "network", n.ID), counted(set), nil)
 }
 

@@ -1,0 +1,78 @@
+package guard
+
+import (
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/internal/dedup"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// VRRP speaks from the guest's link-local address, which is often random. Its checksum covers that address, so no rule can
+// replace it. In FLAT and VLAN networks, a port with allowed IPv6 addresses may therefore send VRRP advertisements from any
+// link-local address that cannot be another's: it is not formed from a MAC, is no small number such as routers have, and is
+// no other port's allowed address. No receiver learns a neighbour from them.
+
+const (
+	protoVRRP = 112
+	// Bits of handlers.RegVRRPSource: the source is still to be checked, and it is formed from a MAC.
+	unchecked, fromMAC = 1 << 16, 0xfffe
+)
+
+var (
+	vrrp = flow.Match{EthType: flow.EthTypeIPv6, IPProto: protoVRRP, IPDst: netip.MustParsePrefix("ff02::12/128")}
+	// markUnchecked also copies the middle of the source's interface identifier.
+	markUnchecked = []flow.Action{
+		handlers.Load(handlers.RegVRRPSource, unchecked),
+		flow.Move{From: flow.FieldIPv6Src, FromBit: 24, Bits: 16, To: handlers.Field(handlers.RegVRRPSource)},
+	}
+)
+
+// refuseVRRP drops the marked advertisements from a prefix.
+func refuseVRRP(registers flow.Registers, source netip.Prefix) flow.Rule {
+	m := from(vrrp, source)
+	m.Registers = registers.And(handlers.RegVRRPSource, unchecked, unchecked)
+	return flow.Rule{Table: flow.TableClaims, Priority: flow.PriorityGeneral + 1, Match: m}
+}
+
+// vrrpChecks are the rules that all ports of a bridge share.
+func vrrpChecks() []flow.Rule {
+	eui64 := vrrp
+	eui64.Registers = flow.Register(handlers.RegVRRPSource, unchecked|fromMAC)
+	unmark := []flow.Action{handlers.Load(handlers.RegVRRPSource, 0)}
+	return []flow.Rule{
+		refuseVRRP(flow.Registers{}, netip.MustParsePrefix("fe80::/96")),
+		{Table: flow.TableClaims, Priority: flow.PriorityGeneral + 1, Match: eui64},
+		{Table: flow.TableClaims, Priority: flow.PriorityGeneral, Match: vrrp, Actions: unmark, Goto: flow.TableMessages},
+	}
+}
+
+// reserveForVRRP protects the allowed link-local addresses of a network's ports in all networks that may share its wire.
+func reserveForVRRP(db state.View, n *model.Network) (rules []flow.Rule) {
+	if n.Type.IsTunnel() || len(allowedLinkLocal.Of(db, n.ID)) == 0 {
+		return nil
+	}
+	var bridges []claimant
+	for other := range db.Networks() {
+		if !other.Type.IsTunnel() && other.VLAN() == n.VLAN() {
+			bridges = append(bridges, claimants.Of(db, other.ID)...)
+		}
+	}
+	for _, c := range dedup.List(bridges) {
+		for _, a := range allowedLinkLocal.Of(db, n.ID) {
+			rules = handlers.AppendOn(rules, c.bridge, refuseVRRP(c.segment.Exactly(), a))
+		}
+	}
+	return rules
+}
+
+// allowedLinkLocal are the allowed addresses of a network's ports that are a part of the link-local prefix.
+var allowedLinkLocal = state.NewFact(state.NewUnion(state.WithOtherAddresses,
+	func(_ state.View, _ string, p *model.Port) []netip.Prefix {
+		return slices.DeleteFunc(handlers.AllowedPrefixesIn(model.IPv6, p), func(a netip.Prefix) bool {
+			return a.Bits() <= model.LinkLocal.Bits() || !model.LinkLocal.Contains(a.Addr())
+		})
+	}, netip.Prefix.Compare).Of)
