@@ -160,7 +160,10 @@ var features = []feature{
 		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
 		service: func(e env) service {
 			l := virtualip.NewListener(e.DB, e.Recorder, e.Logger)
-			return service{receive: frames(l.HandlePacketIn), loops: []Loop{{"follow virtual addresses", l.Run}}}
+			return service{receive: frames(l.HandlePacketIn), loops: []Loop{
+				{"follow virtual addresses", l.Run},
+				{"solicit virtual addresses", func(ctx context.Context) error { return l.Solicit(ctx, e.Sender) }},
+			}}
 		},
 	},
 	{

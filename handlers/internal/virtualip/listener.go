@@ -39,28 +39,44 @@ type Listener struct {
 	log      *slog.Logger
 	limits   *portlimit.Limits
 	queue    chan announcement
+	searches chan search
 }
 
 type announcement struct {
 	mac model.MAC
 	ip  netip.Addr
+	// tentative says that the guest only checks whether the address is free. That takes it from no holder.
+	tentative bool
 }
 
 // NewListener makes a Listener. It records while Run runs.
 func NewListener(db *state.DB, r Recorder, log *slog.Logger) *Listener {
-	return &Listener{db: db, recorder: r, log: log, limits: portlimit.New(changesPerSecond, changesAtOnce), queue: make(chan announcement, queueLen)}
+	return &Listener{
+		db: db, recorder: r, log: log, limits: portlimit.New(changesPerSecond, changesAtOnce),
+		queue: make(chan announcement, queueLen), searches: make(chan search, queueLen),
+	}
 }
 
 // HandlePacketIn takes a packet that the handler's rules have sent. It never blocks, and frame is not used
 // afterwards.
 func (l *Listener) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
+	db := l.db.Snapshot()
+	if d, ok := packet.ParseIP(frame); ok && d.Dst.Is6() && db.RouterByMAC(d.Link.Src) != nil {
+		select {
+		case l.searches <- search{sw, d.Link.Src, d.Dst}:
+		default:
+		}
+		return
+	}
 	claim, ok := claimIn(frame)
 	if !ok {
 		return // a guest may send anything
 	}
-	db := l.db.Snapshot()
 	p := db.Port(claim.mac)
 	if p == nil || model.MAC(frame[6:12]) != p.MAC || len(decide.Announced(db, p.MAC, claim.ip)) == 0 {
+		return
+	}
+	if claim.tentative && db.In(model.IPv6).HolderOfAddress(p.NetworkID, claim.ip) != nil {
 		return
 	}
 	if !handlers.SentBy(db.View, p, sw, inPort) || !l.limits.Allow(sw, inPort, time.Now()) {
@@ -75,14 +91,17 @@ func (l *Listener) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 // claimIn returns the address that the sender of a frame says it has.
 func claimIn(frame []byte) (announcement, bool) {
 	if arp, err := packet.ParseARP(frame); err == nil {
-		return announcement{arp.SenderMAC, arp.SenderIP}, true
+		return announcement{mac: arp.SenderMAC, ip: arp.SenderIP}, true
 	}
 	d, _ := packet.ParseIP(frame)
 	switch m := d.ND().(type) {
 	case *ndp.NeighborSolicitation:
-		return announcement{d.Link.Src, d.Src}, true
+		if d.Src.IsUnspecified() {
+			return announcement{mac: d.Link.Src, ip: m.TargetAddress, tentative: true}, true
+		}
+		return announcement{mac: d.Link.Src, ip: d.Src}, true
 	case *ndp.NeighborAdvertisement:
-		return announcement{d.Link.Src, m.TargetAddress}, true
+		return announcement{mac: d.Link.Src, ip: m.TargetAddress}, true
 	}
 	return announcement{}, false
 }

@@ -3,7 +3,10 @@
 package virtualip
 
 import (
+	"net/netip"
+
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -27,27 +30,38 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		rules[0] = handlers.IPv6ToController(0, p.MAC)
 	}
 	report := func(table, next uint8, m flow.Match) {
+		priority := flow.PrioritySpecific
+		if table == flow.TableMessages { // it replaces a rule of port security
+			priority++
+		}
 		rules = append(rules, flow.Rule{
-			Table: table, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(m),
+			Table: table, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m),
 			// The frame goes on first: a meter that refuses it ends what follows.
 			Actions: []flow.Action{flow.Clone{flow.Resubmit{Table: next}}}, Goto: flow.TableMetered,
 		})
 	}
 	solicitation, advertisement := handlers.ICMPv6(flow.NeighbourSolicitation), handlers.ICMPv6(flow.NeighbourAdvertisement)
+	duplicateCheck := solicitation
+	duplicateCheck.IPSrc, duplicateCheck.NDLinkAddress = flow.Host(netip.IPv6Unspecified()), flow.MAC(model.MAC{})
 	for _, a := range prefixes {
 		a = handlers.MatchPrefix(a)
-		switch solicitation.IPSrc, advertisement.NDTarget = a, a; {
+		switch solicitation.IPSrc, advertisement.NDTarget, duplicateCheck.NDTarget = a, a, a; {
 		case db.Family() == model.IPv4:
 			report(flow.TableClaims, flow.TableServices, flow.Match{EthType: flow.EthTypeARP, ARPSPA: a})
 		case db.Policy().Guarded():
 			report(flow.TableClaims, flow.TableMessages, solicitation)
 			report(flow.TableTargets, flow.TableServices, advertisement)
-		default: // only port security has those two tables
+			report(flow.TableMessages, flow.TableServices, duplicateCheck)
+		default: // only port security has those tables
 			report(flow.TableClaims, flow.TableServices, solicitation)
 			report(flow.TableClaims, flow.TableServices, advertisement)
+			report(flow.TableClaims, flow.TableServices, duplicateCheck)
 		}
 	}
 	var set flow.Set
+	if db.Family() == model.IPv6 {
+		set.Rules = dedup.By(unheld(db, p, prefixes), flow.Rule.Key)
+	}
 	for _, b := range handlers.BridgesOf(db, p) {
 		set.Rules = append(set.Rules, handlers.On(b, rules...)...)
 	}
