@@ -399,6 +399,8 @@ func (d *Decider) nextHopChanged(snap state.Snapshot, versions []*model.NextHop)
 	for _, h := range versions {
 		switch {
 		case len(h.Unreachable) == 0 && !d.starting():
+		case h.IP.Is6():
+			d.markEach(snap.RoutersByExternal(h.NetworkID))
 		case h.IP.IsValid():
 			d.markEach(snap.RoutersByPeer(h.IP.String()))
 		case h.NetworkID != "":

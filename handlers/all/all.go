@@ -56,8 +56,11 @@ var features = []feature{
 		},
 	},
 	{
-		rules:  routerarp.New,
-		owners: []owner{{kind: model.KindRouter, pattern: "=", reported: true}},
+		rules: routerarp.New,
+		owners: []owner{
+			{kind: model.KindNode, pattern: "*/=/" + handlers.IPv6Owner},
+			{kind: model.KindRouter, pattern: "=", reported: true},
+		},
 		service: func(e env) service {
 			p := routerarp.NewProber(routerarp.ProberConfig{DB: e.DB, Sender: e.NextHopSender, Tables: e.Sender, Learner: e.Recorder, Logger: e.Logger})
 			return service{receive: frames(p.HandlePacketIn), alsoFrom: []string{liveness.Name}, loops: []Loop{{"find MACs of upstream routers", p.Run}}}

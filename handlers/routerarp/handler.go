@@ -12,10 +12,10 @@ import (
 // Name is the name of the handler.
 const Name = "routerarp"
 
-// New makes the handler of the rules that bring ARP packets of upstream routers to the
-// controller.
+// New makes the handler of the rules that bring ARP packets and neighbour advertisements of upstream
+// routers to the controller.
 func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(router)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(router), handlers.For(gateway)}}
 }
 
 // router computes the rules of one router. They stay when the MAC is known, so that a

@@ -30,11 +30,12 @@ type nextHop struct {
 	dropped uint64    // packets that the prober had dropped by then
 }
 
-// member is what the prober knows of a router.
+// member is what the prober knows of a router in one family.
 type member struct {
 	hop     *nextHop // nil: it has no upstream router or no gateway
 	gateway string
-	probe   *probe // nil: it has no address to ask from
+	probe   *probe     // nil: it has no address to ask from, or is of IPv6
+	address netip.Addr // its external one
 }
 
 // path leads from one gateway to an upstream router.
@@ -88,20 +89,21 @@ type usage struct {
 	hopKey
 	gateway string
 	uplinks []uplink
+	address netip.Addr
 }
 
 func usageOf(db state.View, router string) usage {
 	site := handlers.SiteOf(db, router)
-	if !site.PeerIP.IsValid() || site.External == "" || site.Hostname == "" {
+	if !site.PeerIP.IsValid() || site.External == "" || site.Hostname == "" || site.PeerIP.Is6() && !routesIPv6(db, router) {
 		return usage{}
 	}
-	return usage{hopKey{site.External, site.PeerIP}, site.Hostname, uplinksOf.Of(db, site.External)}
+	return usage{hopKey{site.External, site.PeerIP}, site.Hostname, uplinksOf.Of(db, site.External), site.SNATIP}
 }
 
 // use moves a router to its upstream router and gateway.
 func (w *work) use(m *member, u usage) {
 	old, oldGateway := m.hop, m.gateway
-	m.hop, m.gateway = w.hopOf(u.hopKey), u.gateway
+	m.hop, m.gateway, m.address = w.hopOf(u.hopKey), u.gateway, u.address
 	if m.hop != nil {
 		w.setUplinks(m.hop, u.uplinks)
 	}

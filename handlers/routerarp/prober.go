@@ -95,8 +95,8 @@ func (p *Prober) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	if !p.running.Load() {
 		return
 	}
-	a, err := arp.Parse(frame)
-	if err != nil {
+	a, ok := parseReply(frame)
+	if !ok {
 		return
 	}
 	select {

@@ -1,6 +1,7 @@
 package routerarp
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -43,6 +44,7 @@ type reachability struct {
 	// probed and looped say what this round has sent: a probe, and a frame that the switch returns.
 	probed, looped bool
 	gotReply       bool // since the last round ended, however late
+	hasMissed      bool // in any round
 
 	last   outcome
 	streak int // of rounds that ended like the last
@@ -82,24 +84,35 @@ func (w *work) startRound(h *nextHop, now time.Time) {
 	h.began, h.dropped = now, w.dropped.Load()
 	inUse := h.inUse()
 	for _, p := range h.paths {
-		to := p.responder
-		if to.IsZero() {
-			to = frames.Broadcast
-		}
 		// What cannot be sent leaves the outcome unknown.
-		p.probed = inUse && p.live && w.config.Sender.PacketOut(ctx, p.sw, p.port, frames.Tagged(frames.ProbeFrame(p.mac, to, h.ip), p.vlan)) == nil
-		p.looped = p.last != replied && w.config.Tables.PacketIntoTables(ctx, p.sw, loopFrame(p.mac)) == nil
+		p.probed = inUse && p.live
+		for _, frame := range p.probes() {
+			p.probed = p.probed && w.config.Sender.PacketOut(ctx, p.sw, p.port, frames.Tagged(frame, p.vlan)) == nil
+		}
+		p.looped = p.last != replied && w.config.Tables.PacketIntoTables(ctx, p.sw, p.loopFrame()) == nil
 	}
 }
 
+func (p *path) probes() [][]byte {
+	if p.hop.ip.Is6() {
+		return p.solicitations()
+	}
+	return [][]byte{frames.ProbeFrame(p.mac, cmp.Or(p.responder, frames.Broadcast), p.hop.ip)}
+}
+
+func (p *path) returnPath() returnPath { return returnPath{p.sw, model.FamilyOf(p.hop.ip)} }
+
 // loopFrame looks like the reply to a gateway's probe. If it comes back, so would a real one.
-func loopFrame(gateway model.MAC) []byte {
-	return frames.ReplyFrame(frames.ARP{SenderIP: netip.IPv4Unspecified(), TargetMAC: gateway, TargetIP: netip.IPv4Unspecified()})
+func (p *path) loopFrame() []byte {
+	if p.hop.ip.Is6() {
+		return frames.AdvertisementFrame(frames.Ethernet{Dst: p.mac}, netip.IPv6Unspecified(), model.WithMAC(model.LinkLocal, p.mac))
+	}
+	return frames.ReplyFrame(frames.ARP{SenderIP: netip.IPv4Unspecified(), TargetMAC: p.mac, TargetIP: netip.IPv4Unspecified()})
 }
 
 // probeReply takes in a reply to any probe of a gateway, or its loopFrame.
 func (w *work) probeReply(pk packet) {
-	w.returned[pk.sw] = time.Now()
+	w.returned[returnPath{pk.sw, model.FamilyOf(pk.arp.TargetIP)}] = time.Now()
 	mac := pk.arp.SenderMAC
 	for _, p := range w.paths[peerKey{pk.sw, pk.arp.SenderIP}] {
 		if mac.IsZero() || mac.IsMulticast() || !w.cameBy(pk, p.port, p.vlan) {
@@ -122,7 +135,7 @@ func (w *work) outcome(p *path) outcome {
 	switch {
 	case p.probed && p.gotReply:
 		return replied
-	case p.probed && p.looped && !w.returned[p.sw].Before(p.hop.began) && w.dropped.Load() == p.hop.dropped:
+	case p.probed && p.looped && !w.returned[p.returnPath()].Before(p.hop.began) && w.dropped.Load() == p.hop.dropped:
 		return missed
 	}
 	return unknown
@@ -136,10 +149,11 @@ func (w *work) endRound(h *nextHop) {
 			p.last, p.streak = o, 0
 		}
 		p.streak = min(p.streak+1, roundsToDecide)
+		p.hasMissed = p.hasMissed || o == missed
 		if o != replied {
 			p.responder = model.MAC{}
 		}
-		if !p.live && !w.returned[p.sw].Before(p.since) {
+		if !p.live && !w.returned[p.returnPath()].Before(p.since) {
 			p.live, p.streak = true, 0
 			w.checkSoon(p)
 		}
@@ -158,7 +172,7 @@ func (w *work) endRound(h *nextHop) {
 	case !settled:
 		w.roundBy(h, time.Now())
 	case h.outage() && len(h.paths) == 1 && h.paths[0].canAsk(): // the reply to a router ends the pause
-	case h.outage():
+	case h.outage() && h.ip.Is4():
 		w.roundBy(h, began.Add(outageInterval))
 	case len(h.paths) > 1:
 		w.roundBy(h, began.Add(roundInterval))

@@ -22,7 +22,7 @@ type work struct {
 
 	begun   bool
 	snap    state.Snapshot
-	routers *state.Follower[member]
+	routers *state.Follower[dualStack]
 	// byPeer finds the probes that a packet may concern.
 	byPeer map[peerKey]map[*probe]struct{}
 	due    schedule
@@ -30,12 +30,21 @@ type work struct {
 
 	hops     map[hopKey]*nextHop
 	paths    map[peerKey][]*path
-	returned map[model.DPID]time.Time // when a switch last delivered the reply to a probe, or a loopFrame
+	returned map[returnPath]time.Time // when a switch last delivered the reply to a probe, or a loopFrame
 	dropped  *atomic.Uint64           // packets that found the queue full
 
 	results chan result
 	slots   chan struct{}
 	storing sync.WaitGroup
+}
+
+// dualStack is a router in both families.
+type dualStack struct{ v4, v6 member }
+
+// returnPath leads from a switch to the prober. Each family has its own rules for it.
+type returnPath struct {
+	sw     model.DPID
+	family model.Family
 }
 
 type peerKey struct {
@@ -55,8 +64,8 @@ func newWork(ctx context.Context, c ProberConfig, dropped *atomic.Uint64) *work 
 	t.Stop()
 	return &work{
 		ctx: ctx, config: c, log: c.Logger,
-		routers: state.NewFollower[member](state.Objects(model.KindRouter)), byPeer: map[peerKey]map[*probe]struct{}{}, timer: t,
-		hops: map[hopKey]*nextHop{}, paths: map[peerKey][]*path{}, returned: map[model.DPID]time.Time{}, dropped: dropped,
+		routers: state.NewFollower[dualStack](state.Objects(model.KindRouter)), byPeer: map[peerKey]map[*probe]struct{}{}, timer: t,
+		hops: map[hopKey]*nextHop{}, paths: map[peerKey][]*path{}, returned: map[returnPath]time.Time{}, dropped: dropped,
 		results: make(chan result), slots: make(chan struct{}, learnersAtOnce),
 	}
 }
@@ -83,18 +92,19 @@ func (w *work) follow(db state.Snapshot, changes []model.Change) {
 }
 
 // refresh brings the probes of routers in line with the snapshot.
-func (w *work) refresh(routers []*state.Unit[member]) {
+func (w *work) refresh(routers []*state.Unit[dualStack]) {
 	for _, r := range routers {
 		var seen sight
-		var uses usage
+		var uses, uses6 usage
 		ok := false
 		if !r.Gone() {
 			w.routers.Run(r, func(db state.View) {
 				seen, ok = look(db, r.Key)
-				uses = usageOf(db, r.Key)
+				uses, uses6 = usageOf(db, r.Key), usageOf(db.In(model.IPv6), r.Key)
 			})
 		}
-		m := &r.Data
+		w.use(&r.Data.v6, uses6)
+		m := &r.Data.v4
 		w.use(m, uses)
 		if m.probe != nil && (!ok || m.probe.target != seen.target) {
 			w.forget(m.probe)

@@ -87,6 +87,9 @@ func needsOf(db state.Snapshot, r *model.Router) (out []need) {
 		if r.Peer != nil && r.Peer.IP.IsValid() {
 			addNextHop(n, db.NextHop(n.ID, r.Peer.IP))
 		}
+		if r6 := db.In(model.IPv6).RouterAs(r); r6 != nil && len(RoutedPrefixes(db.In(model.IPv6), r6)) > 0 {
+			addNextHop(n, db.NextHop(n.ID, r6.Peer.IP))
+		}
 	}
 	return out
 }

@@ -113,6 +113,11 @@ func (c *checker) gatewayFinding(gateway string, x decide.GatewayFault) (f *find
 }
 
 func (c *checker) silentUpstream(severity, network string, ip netip.Addr) *finding {
-	return c.addFor(severity, "gateway", model.Ref{Kind: model.KindNetwork, Key: network}, fmt.Sprintf("upstream router %s does not respond to ARP", ip),
-		"check that it is up and that the gateways' uplinks reach it; or correct peerRouter.ip of the routers, or the network's segmentId")
+	probes, fields := "ARP", "peerRouter.ip of the routers, or the network's segmentId"
+	if ip.Is6() {
+		probes, fields = "neighbour solicitations", "peerRouter.ip6 of the routers, or the network's gatewayIp6"
+	}
+	return c.addFor(severity, "gateway", model.Ref{Kind: model.KindNetwork, Key: network},
+		fmt.Sprintf("upstream router %s does not respond to %s", ip, probes),
+		"check that it is up and that the gateways' uplinks reach it; or correct "+fields)
 }

@@ -138,6 +138,7 @@ func (f *fabric) send(t *trace.Tracer, from machine, p trace.Packet) leg {
 	l.path = slices.MaxFunc(t.Trace(first.Bridge, first.In, first.Packet), func(a, b trace.Path) int {
 		return cmp.Or(cmp.Compare(f.nearness(a), f.nearness(b)), cmp.Compare(len(a.Steps), len(b.Steps)))
 	})
+	l.path = f.withNeighbours(l.path)
 	return l
 }
 
