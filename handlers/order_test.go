@@ -133,6 +133,9 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 	for _, destination := range some(t, "IPv6 routes", destinations6) {
 		r.Routes = append(r.Routes, model.Route{Destination: netip.MustParsePrefix(destination), Nexthop: pick(t, "next hop", addresses6[1:])})
 	}
+	for i := range r.Routes {
+		r.Routes[i].RouteExternal = rapid.Bool().Draw(t, "routed behind a VM")
+	}
 	r.RouteExternal6 = rapid.Bool().Draw(t, "routes IPv6")
 	r.RouteExternal = rapid.Bool().Draw(t, "routes without NAT")
 	r.External = usually(t, "external", r.External, nil)

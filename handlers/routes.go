@@ -39,6 +39,7 @@ type RoutingTable struct {
 	External Subnet // its ID is empty if there is none
 	Routes   []Route
 	// Routed are the internal networks that reach the external one without NAT. Prefix may be a part of the network.
+	// Then follow the destinations of static routes that do, each with the network of its next hop.
 	Routed []Subnet
 }
 
@@ -59,7 +60,8 @@ var routingTables = state.NewFamilyFact(func(db state.View, router string) (t Ro
 	if r.External != nil {
 		t.External, _ = subnetOf(db, r.External.NetworkID)
 	}
-	for _, p := range decide.RoutedPrefixes(db, r) {
+	routed := decide.RoutedPrefixes(db, r)
+	for _, p := range routed {
 		if i := slices.IndexFunc(t.Internal, func(s Subnet) bool { return ipam.Covers(s.Prefix, p) }); i >= 0 {
 			t.Routed = append(t.Routed, t.Internal[i])
 			t.Routed[len(t.Routed)-1].Prefix = p
@@ -74,6 +76,15 @@ var routingTables = state.NewFamilyFact(func(db state.View, router string) (t Ro
 		}
 		if db.Family().Has(route.Destination.Addr()) && !t.connects(route.Destination) {
 			t.Routes = append(t.Routes, x)
+		}
+	}
+	for _, route := range t.Routes {
+		covers := func(o Route) bool {
+			return o.RouteExternal && ipam.Covers(o.Destination, route.Destination) && slices.Contains(routed, o.Destination)
+		}
+		if s, ok := t.SubnetWith(route.Nexthop); ok && len(routed) > 0 && slices.ContainsFunc(t.Routes, covers) {
+			s.Prefix = route.Destination
+			t.Routed = append(t.Routed, s)
 		}
 	}
 	return t

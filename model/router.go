@@ -38,6 +38,8 @@ type Router struct {
 type Route struct {
 	Destination netip.Prefix `json:"destination"` // without host bits
 	Nexthop     netip.Addr   `json:"nexthop"`
+	// RouteExternal routes Destination to the external network as the router's field of that family does an internal network.
+	RouteExternal bool `json:"routeExternal,omitempty" since:"18"`
 }
 
 // External is a router's attachment to an external network.

@@ -384,6 +384,11 @@ func (d *Decider) routedChanged(snap state.Snapshot, c model.Change) {
 			continue
 		}
 		for r := range snap.RoutersWithRouteExternal() {
+			for _, route := range r.Routes {
+				if route.RouteExternal && slices.ContainsFunc(st.Routed, route.Destination.Overlaps) {
+					d.routers[r.Name] = struct{}{}
+				}
+			}
 			for _, id := range r.Internal {
 				if n := snap.Network(id); n != nil && (slices.ContainsFunc(st.Routed, n.Prefix().Overlaps) || slices.ContainsFunc(st.Routed, n.CIDR6.Overlaps)) {
 					d.routers[r.Name] = struct{}{}

@@ -220,6 +220,11 @@ func freePrefix(db state.View, n *model.Network, granted func(namespace string) 
 			routable = append(routable, other.CIDR6)
 		}
 	}
+	for r := range db.RoutersWithRouteExternal() { // static routes have prefixes too
+		if st := db.RouterStatus(r.Name); st != nil {
+			used, routable = append(used, st.Routed...), append(routable, st.Routed...)
+		}
+	}
 	for _, avoided := range [][]netip.Prefix{used, routable} {
 		if p, ok := ipam.FreePrefix(provider.RoutedPrefixes, avoided, model.Prefix6Bits); ok {
 			return p, nil

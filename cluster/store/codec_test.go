@@ -126,7 +126,7 @@ func full() []model.Object {
 			DHCPOptions:    model.DHCPOptions{HostName: true, DomainName: "d", SearchDomains: []string{"s"}, NTPServers: []netip.Addr{ip}, BootServer: ip, BootFile: "f"}},
 		&model.Router{Name: "r", Description: &text, EnableSNAT: true, RouteExternal: true, RouteExternal6: true, MAC: mac, Internal: []string{"a"}, Bandwidth: bandwidth,
 			External: &model.External{IPText: "x", NetworkID: "n", IP6: ip6}, Peer: &model.PeerRouter{IP: ip, IP6: ip6, MAC: mac, Write: 1 << 63},
-			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip}}},
+			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip, RouteExternal: true}}},
 		&model.Port{VMName: "v", NetworkID: "n", MAC: mac, IP: ip, IP6: ip6, IPGiven: true, DeviceID: "of:1", PortNumber: &port, SecurityGroups: []string{"s"},
 			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}, NetworkNamespace: "team", Bandwidth: bandwidth},
 		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true, ShareAddress: true, ShareKey: text},

@@ -20,8 +20,9 @@ func RoutedPrefixes(db state.View, r *model.Router) (out []netip.Prefix) {
 		return nil
 	}
 	if st := db.RouterStatus(r.Name); st != nil {
+		static := staticPrefixes(db, r)
 		for _, p := range st.Routed {
-			if networkAround(db, r, p) != nil && WhyNotRoutable(db, r, p) == "" {
+			if (networkAround(db, r, p) != nil || slices.Contains(static, p)) && WhyNotRoutable(db, r, p) == "" {
 				out = append(out, p)
 			}
 		}
@@ -136,12 +137,25 @@ func (c *PrefixClaims) holder(r *model.Router, p netip.Prefix) (first prefixClai
 	return first
 }
 
+// whyTaken names the router other than r that routes an address of p; empty: there is none.
+func (c *PrefixClaims) whyTaken(r *model.Router, p netip.Prefix) string {
+	switch other := c.holder(r, p); {
+	case other.router == nil:
+		return ""
+	case r.IsTeams(): // a team does not see the names of others
+		return fmt.Sprintf("another router routes %s", other.prefix)
+	default:
+		return fmt.Sprintf("router %s routes %s", model.Shown(other.router.Name), other.prefix)
+	}
+}
+
 // Claim returns the prefixes that a router's status should have, in order. If a widened network cannot be routed
 // as a whole, the part that was routed stays.
 func (c *PrefixClaims) Claim(r *model.Router) (routed []netip.Prefix) {
 	for db, r := range inEachFamily(c.db, r) {
-		routed = append(routed, c.claimIn(db, r)...)
+		routed = slices.Concat(routed, c.claimIn(db, r), c.claimStatic(db, r))
 	}
+	slices.SortFunc(routed, netip.Prefix.Compare)
 	return routed
 }
 
@@ -157,7 +171,7 @@ func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.P
 	}
 	for _, p := range RoutedPrefixes(db, r) {
 		// Two routers have one prefix only if a write took effect although it was reported as failed.
-		if other := c.holder(r, p).router; other == nil || model.Older(r, other) {
+		if other := c.holder(r, p).router; networkAround(db, r, p) != nil && (other == nil || model.Older(r, other)) {
 			wanted = append(wanted, p)
 		}
 	}
@@ -171,11 +185,11 @@ func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.P
 	return routed
 }
 
-// RouteExternalWarnings names the internal networks that a router with routeExternal does not route. It does not
+// RouteExternalWarnings names the internal networks and static routes that a router does not route. It does not
 // depend on whether the leader has decided yet.
 func RouteExternalWarnings(db state.View, r *model.Router) (out []string) {
 	for db, r := range inEachFamily(db, r) {
-		out = append(out, unrouted(db, r)...)
+		out = slices.Concat(out, unrouted(db, r), unroutedStatic(db, r))
 	}
 	if why := WhyNoExternalIPv6(db, r); why != "" {
 		out = append(out, "routeExternal6 has no effect: "+why)
@@ -210,10 +224,8 @@ func unrouted(db state.View, r *model.Router) (out []string) {
 			continue
 		}
 		why := whyNotClaimable(db, r, n)
-		if other := claims.holder(r, n.Prefix()); why == "" && r.IsTeams() { // a team does not see the names of others
-			why = fmt.Sprintf("another router routes %s", other.prefix)
-		} else if why == "" {
-			why = fmt.Sprintf("router %s routes %s", model.Shown(other.router.Name), other.prefix)
+		if why == "" {
+			why = claims.whyTaken(r, n.Prefix())
 		}
 		result := "is not routed, and does not reach the external network"
 		if i := slices.IndexFunc(routed, n.Prefix().Overlaps); i >= 0 {

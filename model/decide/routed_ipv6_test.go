@@ -41,7 +41,7 @@ func TestOneRouterClaimsAGrantedIPv6Prefix(t *testing.T) {
 			t.Errorf("%+v: routes %s, with the warnings %q", c, routed, warnings)
 		}
 	}
-	if got := fmt.Sprint(UpstreamRoutes(db, db.Router("r0"))); got != "[{2001:db8:0:1::/64 2001:db8::c000:20a}]" {
+	if got := fmt.Sprint(UpstreamRoutes(db, db.Router("r0"))); got != "[{2001:db8:0:1::/64 2001:db8::c000:20a false}]" {
 		t.Errorf("the upstream routes are %s", got)
 	}
 }

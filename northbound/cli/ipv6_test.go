@@ -15,7 +15,7 @@ networks:
 - {name: out, type: FLAT, cidr: 203.0.113.0/24, cidr6: "2001:db8::/64"}
 routers:
 - {name: r, internal: [in, ula], routeExternal6: true, external: {network: out, ip: 203.0.113.9}, peerRouter: {ip: 203.0.113.1, ip6: "fe80::1"},
-   routes: [{destination: "fd09::/48", nexthop: "fd00::6"}]}
+   routes: [{destination: "fd09::/48", nexthop: "fd00::6", routeExternal: true}]}
 ports:
 - {vmName: a, networkId: in, macAddress: "02:00:00:00:00:01", ipAddress: 10.0.0.5}
 - {vmName: b, networkId: in, macAddress: "02:00:00:00:00:02", ipAddress: 10.0.0.6, ipAddress6: "FD00::6"}

@@ -104,8 +104,8 @@ func TestAServiceGetsTheFamiliesThatItAsksFor(t *testing.T) {
 
 	l.apply("blue", teamYAML(team.KindSecurityGroup, "shop", "{vmSelector: {}, ingress: [{}]}"))
 	l.refused(l.events(), "TCP 8080, over IPv6")
-	l.apply("blue", teamYAML(team.KindRouter, "shop", "{networks: [shop], external: outside, routes: [{destination: 'fd09::/48', nextHop: '2001:db8:100::9'}]}"))
-	wantEqual(t, "routes", l.db.Snapshot().Router("blue/shop").Routes, "[{fd09::/48 2001:db8:100::9}]")
+	l.apply("blue", teamYAML(team.KindRouter, "shop", "{networks: [shop], external: outside, routes: [{destination: 'fd09::/48', nextHop: '2001:db8:100::9', routeExternal: true}]}"))
+	wantEqual(t, "routes", l.db.Snapshot().Router("blue/shop").Routes, "[{fd09::/48 2001:db8:100::9 true}]")
 	wantEqual(t, "without routeExternal6", published("shop"), "[IPv4]")
 }
 

@@ -140,7 +140,7 @@ func TestARouterLeavesOutNetworksThatOverlapOrAreTaken(t *testing.T) {
 		  routes: [{destination: 10.9.0.0/16, nextHop: 10.20.0.9}, {destination: 10.8.0.0/16, nextHop: 203.0.113.7}]}`),
 		teamYAML(team.KindRouter, "another", "{networks: [app]}"))
 	edge := l.db.Snapshot().Router("blue/edge")
-	wantEqual(t, "edge", fmt.Sprint(edge.Internal, edge.Routes), "[blue/app blue/db] [{10.9.0.0/16 10.20.0.9}]")
+	wantEqual(t, "edge", fmt.Sprint(edge.Internal, edge.Routes), "[blue/app blue/db] [{10.9.0.0/16 10.20.0.9 false}]")
 	l.wantStatus(team.KindRouter, "blue/edge", "Conflict", "overlaps 10.10.0.0/24 of network blue/app", "overlaps 203.0.113.0/24", "routes[1]")
 	l.wantStatus(team.KindRouter, "blue/another", "belongs to the older Router edge")
 	l.delete(teamKinds[team.KindRouter], "blue/edge")

@@ -103,7 +103,7 @@ var exposedPrefixes = state.NewFamilyFact(func(db state.View, router string) (ou
 	if db.Family() == model.IPv6 {
 		out = append(out, unroutable...)
 	}
-	for _, s := range table.Internal {
+	for _, s := range slices.Concat(table.Internal, behindVMs(table)) {
 		exposed := all || routedAddresses.Of(db, struct{}{}).OverlapsPrefix(s.Prefix)
 		if exposed && !done[s.Prefix] && !s.Prefix.Overlaps(table.External.Prefix) {
 			done[s.Prefix], out = true, append(out, s.Prefix)
@@ -111,6 +111,13 @@ var exposedPrefixes = state.NewFamilyFact(func(db state.View, router string) (ou
 	}
 	return out
 })
+
+// behindVMs returns the routed prefixes that belong to static routes.
+func behindVMs(table handlers.RoutingTable) []handlers.Subnet {
+	return slices.DeleteFunc(slices.Clone(table.Routed), func(s handlers.Subnet) bool {
+		return !slices.ContainsFunc(table.Routes, func(r handlers.Route) bool { return r.Destination == s.Prefix })
+	})
+}
 
 // routedAddresses are those of all routers.
 var routedAddresses = state.NewFamilyFact(func(db state.View, _ struct{}) *netipx.IPSet {

@@ -251,6 +251,9 @@ type Route struct {
 	// +kubebuilder:validation:MaxLength=45
 	// +kubebuilder:validation:XValidation:rule="isIP(self)",message="must be an IP address"
 	Nexthop netip.Addr `json:"nextHop"`
+	// Routes the destination to the external network without NAT, if it lies inside that network's routedPrefixes.
+	// The Router needs routeExternal, or routeExternal6 for IPv6.
+	RouteExternal bool `json:"routeExternal"`
 }
 
 // FloatingIPSpec is the spec of a FloatingIP.

@@ -106,7 +106,7 @@ type RouterStatus struct {
 	// The limits of the router's external traffic, from routerBandwidth of the ProviderNetwork.
 	Bandwidth *BandwidthStatus `json:"bandwidth"`
 	// With routeExternal or routeExternal6: the routes that the upstream router needs, one for each prefix that is routed.
-	// +kubebuilder:validation:MaxItems=128
+	// +kubebuilder:validation:MaxItems=192
 	UpstreamRoutes []UpstreamRoute `json:"upstreamRoutes"`
 	// The node that serves the router.
 	// +kubebuilder:validation:MaxLength=253
@@ -115,7 +115,7 @@ type RouterStatus struct {
 
 // UpstreamRoute is a route to a Router, of either family.
 type UpstreamRoute struct {
-	// The prefix of a Network.
+	// The prefix of a Network, or the destination of a static route.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49
 	Destination netip.Prefix `json:"destination"`
@@ -193,7 +193,7 @@ func Status(db state.View, ref Ref, exposure Exposure, conditions []metav1.Condi
 			}
 			s.Bandwidth = bandwidthStatus(r.Bandwidth.Rates())
 			for _, route := range decide.UpstreamRoutes(db, r) {
-				s.UpstreamRoutes = append(s.UpstreamRoutes, UpstreamRoute(route))
+				s.UpstreamRoutes = append(s.UpstreamRoutes, UpstreamRoute{route.Destination, route.Nexthop})
 			}
 			if st := db.RouterStatus(id); st != nil {
 				s.GatewayNode = orNil(st.Gateway)
