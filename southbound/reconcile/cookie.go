@@ -3,6 +3,7 @@ package reconcile
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
@@ -20,6 +21,15 @@ func cookieOf(e openflow.EncodedRule) uint64 {
 	b = append(append(b, e.Match...), e.Instructions...)
 	sum := sha256.Sum256(b)
 	return flow.CookieMark | binary.BigEndian.Uint64(sum[:8])>>8
+}
+
+// cookie is the cookie of the rule of s, which is encoded as e. The announcement of an IPv6 rule says more than the rule
+// does, so its frame counts too: a new frame replaces the rule and is sent with it, also by a leader that takes over.
+func (s *ruleSpec) cookie(e openflow.EncodedRule) uint64 {
+	if s.announce != nil && s.key.match().EthType == flow.EthTypeIPv6 {
+		e.Instructions = slices.Concat(e.Instructions, []byte(s.announce.Frame))
+	}
+	return cookieOf(e)
 }
 
 // own reports whether a cookie has kvnet's mark.

@@ -400,10 +400,10 @@ func (t *target) encode(c *cell) (e openflow.EncodedRule, err error) {
 		return e, err
 	}
 	if c.want == 0 {
-		t.setWant(c, cookieOf(e))
+		t.setWant(c, w.cookie(e))
 	}
 	if shared {
-		w.keep(numbers, e, cookieOf(e))
+		w.keep(numbers, e, w.cookie(e))
 	}
 	return e, nil
 }

@@ -248,6 +248,35 @@ func TestAnotherMACOfAResponderIsAnnounced(t *testing.T) {
 	})
 }
 
+func TestANewFrameOfAnUnchangedIPv6RuleIsAnnounced(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		s := w.connect(oftest.New(1, "p1"))
+		want := func(letter string) {
+			r := rule(t, 1, "table=15,priority=200,ipv6,actions=drop")
+			r.Announce = &flow.Announcement{Scope: "n", Ports: []flow.Port{flow.NamedPort("p1")}, Frame: strings.Repeat(letter, 42)}
+			w.want("a", r)
+		}
+		expect := func(total int, letter string) {
+			t.Helper()
+			until(t, "three announcements of "+letter, func() bool { return s.Counts().PacketOuts == total })
+			time.Sleep(recent)
+			quiet(t, s, total)
+			if frame := string(s.PacketOuts()[total-3].Frame); frame != strings.Repeat(letter, 42) {
+				t.Errorf("announced %s, want %s", frame, letter)
+			}
+		}
+		want("a")
+		expect(3, "a")
+		want("b")
+		expect(6, "b")
+		w.end()
+		want("c") // while nobody leads
+		w.takeOver()
+		expect(9, "c")
+	})
+}
+
 func TestNewLeaderRepeatsTheAnnouncementsOfRecentResponders(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
 		w := newWorld(t, nil)
