@@ -44,6 +44,9 @@ type Network struct {
 	HostRoutes   []HostRoute  `json:"hostRoutes,omitempty"`
 	IPPool       IPPool       `json:"ipPool"`
 	DNSes        []netip.Addr `json:"dnses,omitempty"`
+	// NoDefaultDNS says that DNSes has only IPv6 servers, and that DHCP adds none. See DecideDefaultDNS. It has no
+	// tag since, because no client sets it: a write must not fail for it during an upgrade.
+	NoDefaultDNS bool `json:"noDefaultDns,omitempty" rules:"-"`
 	// CIDR6 makes the network dual-stack. Gateway6 has the default of GatewayIP6.
 	CIDR6      netip.Prefix `json:"cidr6,omitzero" since:"16"`
 	GatewayIP6 netip.Addr   `json:"gatewayIp6,omitzero" since:"16"`
@@ -82,6 +85,16 @@ func (n *Network) IsTeams() bool { return n.Origin.isTeams() }
 
 // ServesDHCP reports whether kvnet answers DHCP requests in the network.
 func (n *Network) ServesDHCP() bool { return n.DHCP == nil || *n.DHCP }
+
+// DecideDefaultDNS sets NoDefaultDNS in a network that replaces stored, which may be nil. Earlier releases add default
+// servers to a list without an IPv4 address, and guests may depend on them. So those stay until the list changes.
+func (n *Network) DecideDefaultDNS(stored *Network) {
+	if stored != nil && slices.Equal(stored.DNSes, n.DNSes) {
+		n.NoDefaultDNS = stored.NoDefaultDNS
+		return
+	}
+	n.NoDefaultDNS = len(n.DNSes) > 0 && !slices.ContainsFunc(n.DNSes, netip.Addr.Is4)
+}
 
 // HostRoute is a route that DHCP hands to the VMs of a network. Nexthop is
 // invalid if there is none.

@@ -75,6 +75,8 @@ type NetworkStatus struct {
 	Life int64  `json:"life"` // Created of the network that this is about
 	// Zone is where the connections of the network's VMs are tracked; 0: none was free.
 	Zone uint16 `json:"zone"`
+	// Advertisement is nil if the network neither advertises nor withdraws anything.
+	Advertisement *Advertisement `json:"advertisement,omitempty" since:"18"`
 }
 
 // Kind implements Object.

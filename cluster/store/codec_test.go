@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/model"
 )
@@ -120,7 +121,8 @@ func full() []model.Object {
 	objects := []model.Object{
 		&model.Network{ID: "n", Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true, Bandwidth: bandwidth,
 			CIDR: "10.0.0.0/24", HostRoutes: []model.HostRoute{{Destination: netip.MustParsePrefix("10.0.0.0/8"), Nexthop: ip}, {}},
-			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, Strict: true,
+			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, NoDefaultDNS: true,
+			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, Strict: true,
 			CIDR6: netip.MustParsePrefix("2001:db8::/64"), GatewayIP6: ip6, IPv6Mode: model.ModeSLAAC, CIDR6From: "p",
 			RoutedPrefixes: []netip.Prefix{netip.MustParsePrefix("2001:db8::/48")},
 			DHCPOptions:    model.DHCPOptions{HostName: true, DomainName: "d", SearchDomains: []string{"s"}, NTPServers: []netip.Addr{ip}, BootServer: ip, BootFile: "f"}},
@@ -150,7 +152,8 @@ func full() []model.Object {
 			Unsupported: true, Degraded: true, PluginInterfaces: true, OnlyExternalUplink: true, SharedUplink: true, HostMACs: []model.MAC{mac}, InterfacesKnown: true, Unbound: []model.UnboundInterface{{Name: "tap", Bridge: "br-int", Tag: 5, HasMAC: true, HasID: true}}},
 		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Interface: "tap", Bridge: "br-int",
 			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int"}}, VirtualIPs: []netip.Addr{ip}, Declined: ip},
-		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535},
+		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535, Advertisement: &model.Advertisement{Entries: []model.AdvertisedEntry{
+			{Kind: model.AdvertisedRoute, Prefix: netip.MustParsePrefix("::/0"), Router: ip6, WithdrawnUntil: time.Unix(1<<31, 0).UTC()}}}},
 		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true},
 	}
 	for _, o := range objects {

@@ -1,6 +1,11 @@
 package decide
 
 import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -12,4 +17,68 @@ func Network(db state.Snapshot, n *model.Network, zones Numbers) *model.NetworkS
 	}
 	zone, _ := zones.Next()
 	return &model.NetworkStatus{ID: n.ID, Life: n.Created, Zone: uint16(zone)}
+}
+
+const (
+	// withdrawFor outlasts the default route of a guest that hears nothing, and many renewals of a lease.
+	withdrawFor = 24 * time.Hour
+	// These keep a router advertisement within the smallest MTU. An entry takes at most 32 bytes.
+	maxAdvertisedRoutes, maxAdvertisedEntries = 17, 36
+)
+
+// Advertisement decides what the router advertisements of a network say, or returns nil. It withdraws the stored
+// entries that no longer hold, and forgets those whose withdrawal has ended or finds no room.
+func Advertisement(db state.View, n *model.Network, now time.Time) *model.Advertisement {
+	present := advertised(db, n)
+	entries := slices.Clip(present)
+	if old := db.NetworkStatus(n.ID); old != nil && old.Advertisement != nil {
+		for _, e := range old.Advertisement.Entries {
+			until := e.WithdrawnUntil
+			if !e.Withdrawn() {
+				until = now.Add(withdrawFor).UTC().Truncate(time.Second)
+			}
+			e.WithdrawnUntil = time.Time{}
+			if until.After(now) && !slices.Contains(present, e) && len(entries) < maxAdvertisedEntries {
+				e.WithdrawnUntil = until
+				entries = append(entries, e)
+			}
+		}
+	}
+	if len(entries) == 0 {
+		return nil
+	}
+	return &model.Advertisement{Entries: entries}
+}
+
+// advertised returns the entries that follow from a network and its routers.
+func advertised(db state.View, n *model.Network) []model.AdvertisedEntry {
+	a := n.Addressing6()
+	if !a.Served() {
+		return nil
+	}
+	entries := []model.AdvertisedEntry{{Kind: model.AdvertisedKind(a.Mode), Prefix: a.Prefix}}
+	routed := false
+	for r := range db.RoutersByInternal(n.ID) {
+		routed = routed || !r.MAC.IsZero() && !r.MAC.IsMulticast()
+	}
+	route := func(to netip.Prefix) {
+		if routed {
+			entries = append(entries, model.AdvertisedEntry{Kind: model.AdvertisedRoute, Prefix: to, Router: n.LinkLocalGateway()})
+		}
+	}
+	if n.DefaultRoute {
+		route(netip.PrefixFrom(netip.IPv6Unspecified(), 0))
+	}
+	for _, ip := range n.DNSServers6() {
+		entries = append(entries, model.AdvertisedEntry{Kind: model.AdvertisedDNSServer, Prefix: netip.PrefixFrom(ip, ip.BitLen())})
+	}
+	routes := slices.DeleteFunc(slices.Clone(n.HostRoutes), func(r model.HostRoute) bool { return !n.AdvertisesRoute(r) })
+	for _, r := range routes[:min(len(routes), maxAdvertisedRoutes)] {
+		if r.Nexthop.IsValid() {
+			route(r.Destination.Masked())
+		} else {
+			entries = append(entries, model.AdvertisedEntry{Kind: model.AdvertisedOnLink, Prefix: r.Destination.Masked()})
+		}
+	}
+	return dedup.List(entries)
 }

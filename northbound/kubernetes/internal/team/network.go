@@ -84,6 +84,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	if spec := specOf[*NetworkSpec](o); spec != nil {
 		t.claimPrefix(r, o, spec, n, old)
 	}
+	n.DecideDefaultDNS(old)
 	r.store(n)
 	if hasVMs {
 		covered := *n
