@@ -144,6 +144,8 @@ func (d *Decider) Run(ctx context.Context) error {
 	defer lost.Stop()
 	settled := time.NewTimer(time.Hour)
 	defer settled.Stop()
+	withdrawals := time.NewTicker(time.Hour)
+	defer withdrawals.Stop()
 	started := false
 	refresh := func() {
 		var changes []model.Change
@@ -199,6 +201,12 @@ func (d *Decider) Run(ctx context.Context) error {
 			}
 			if left := d.c.PartGrace - time.Since(d.began); left > 0 {
 				grace.Reset(left)
+			}
+		case <-withdrawals.C: // some may have ended
+			for st := range snap.NetworkStatuses() {
+				if st.Advertisement != nil {
+					d.networks[st.ID] = struct{}{}
+				}
 			}
 		case <-retry.C:
 		case <-settled.C:
@@ -321,6 +329,11 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		d.nextHopChanged(snap, model.Versions[*model.NextHop](c))
 	case model.KindRouter:
 		d.routers[c.Key] = struct{}{}
+		for _, r := range model.Versions[*model.Router](c) {
+			for _, id := range r.Internal { // they advertise it
+				d.networks[id] = struct{}{}
+			}
+		}
 	case model.KindRouterStatus:
 		follow(d.zones, c, func(s *model.RouterStatus) uint32 { return uint32(model.ZoneNumber(s.Zone)) }, snap.RouterStatus(c.Key) != nil)
 		follow(d.combinedZones, c, func(s *model.RouterStatus) uint32 { return uint32(s.CombinedZone) }, snap.RouterStatus(c.Key) != nil)
@@ -518,12 +531,13 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 				d.tracks.release(id)
 				return nil
 			}
-			st := decide.Network(snap, n, d.tracks.rested(id, nil))
+			st := *decide.Network(snap, n, d.tracks.rested(id, nil))
+			st.Meta, st.Advertisement = model.Meta{}, decide.Advertisement(snap.View, n, time.Now())
 			if st.Zone == 0 {
 				d.tracks.waiting[id] = struct{}{}
 				d.c.Logger.Error("no conntrack zone is free", "network", id)
 			}
-			return st
+			return &st
 		})
 	}
 	clear(d.networks)

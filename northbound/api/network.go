@@ -128,6 +128,7 @@ func (n *Network) Apply(old model.Object) model.Object {
 	n.keepCIDR6(stored, out)
 	out.DHCPOptions.SearchDomains, out.DHCPOptions.NTPServers = unique(out.DHCPOptions.SearchDomains), unique(out.DHCPOptions.NTPServers)
 	out.HostRoutes, out.DNSes = unique(out.HostRoutes), unique(out.DNSes)
+	out.DecideDefaultDNS(stored)
 	return out
 }
 
