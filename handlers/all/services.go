@@ -102,6 +102,7 @@ type env struct {
 	Leader
 	metrics    *prometheus.CounterVec
 	sendToPort func(sw model.DPID, port uint32, frame []byte) error
+	send       func(sw model.DPID, actions []flow.Action, frame []byte) error
 	out        *Term
 }
 
@@ -124,14 +125,17 @@ func NewServices(r prometheus.Registerer) *Services {
 // ForTerm creates the services and subscribes their receivers. ctx ends with the term.
 func (s *Services) ForTerm(ctx context.Context, l Leader) Term {
 	var t Term
-	send := func(sw model.DPID, port uint32, frame []byte) error {
-		return l.Sender.PacketThrough(ctx, sw, []flow.Action{flow.Output{Port: flow.NumberedPort(port)}}, frame)
+	send := func(sw model.DPID, actions []flow.Action, frame []byte) error {
+		return l.Sender.PacketThrough(ctx, sw, actions, frame)
+	}
+	sendToPort := func(sw model.DPID, port uint32, frame []byte) error {
+		return send(sw, []flow.Action{flow.Output{Port: flow.NumberedPort(port)}}, frame)
 	}
 	for i, f := range features {
 		if f.service == nil {
 			continue
 		}
-		svc := f.service(env{Leader: l, metrics: s.metrics[i], sendToPort: send, out: &t})
+		svc := f.service(env{Leader: l, metrics: s.metrics[i], send: send, sendToPort: sendToPort, out: &t})
 		if svc.receive != nil {
 			l.subscribe(svc.receive, append([]string{f.rules().Name}, svc.alsoFrom...)...)
 		}

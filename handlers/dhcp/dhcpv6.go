@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gopacket/gopacket/layers"
 	"github.com/insomniacslk/dhcp/dhcpv6"
@@ -23,20 +24,25 @@ import (
 // serverID is the same on all servers, so that any of them renews a lease.
 var serverID = &dhcpv6.DUIDLL{HWType: iana.HWTypeEthernet, LinkLayerAddr: serverMAC[:]}
 
-// respond6 returns the response to a router solicitation or a DHCPv6 request of a port of the IPv6 view, or nil.
+// respond6 returns the response to a router solicitation or a DHCPv6 request of a port, or nil.
 func respond6(db state.View, p *model.Port, d packet.Datagram, times LeaseTimes) ([]byte, error) {
-	if _, ok := d.ND().(*ndp.RouterSolicitation); ok {
-		return advertisementFrame(db, p, d.Link.VLAN), nil
+	network := advertisements.Of(db, p.NetworkID)
+	if _, ok := d.ND().(*ndp.RouterSolicitation); ok && network.served {
+		return network.messages[0].frame(p.MAC, d.Link.VLAN), nil
 	}
 	udp, n := d.UDP(), db.Network(p.NetworkID)
-	if udp == nil || udp.DstPort != dhcpv6.DefaultServerPort || !n.ServesDHCP() {
+	if udp == nil || udp.DstPort != dhcpv6.DefaultServerPort || !network.served && !network.endsLeases {
 		return nil, nil
 	}
 	request, ok := parseRequest6(udp.Payload)
 	if !ok {
 		return nil, nil // a guest may send anything
 	}
-	reply := lease6{handlers.OwnAddress(db, p), n, p.HostName(), times}.reply(request)
+	l := lease6{network: n, hostName: p.HostName(), times: times}
+	if p6 := db.In(model.IPv6).Port(p.MAC); p6 != nil {
+		l.ip = handlers.OwnAddress(db.In(model.IPv6), p6)
+	}
+	reply := l.reply(request)
 	if reply == nil {
 		return nil, nil
 	}
@@ -48,7 +54,7 @@ func respond6(db state.View, p *model.Port, d packet.Datagram, times LeaseTimes)
 
 // lease6 is what DHCPv6 tells the VM of a port.
 type lease6 struct {
-	ip       netip.Addr // invalid: another port has it
+	ip       netip.Addr // invalid: the network has no IPv6, or another port has the address
 	network  *model.Network
 	hostName string
 	times    LeaseTimes
@@ -56,11 +62,13 @@ type lease6 struct {
 
 // reply returns the response to a request, as RFC 8415 says in section 18.3; nil: there is none.
 func (l lease6) reply(request request6) *dhcpv6.Message {
-	stateless := request.kind == dhcpv6.MessageTypeInformationRequest
-	stateful := request.client != nil && l.ip.IsValid() && l.network.Addressing6().Mode == model.ModeDHCPv6
-	if !stateless && !stateful || !request.forThisServer() {
+	served := l.network.Addressing6().Served()
+	anonymous := request.client == nil && request.kind != dhcpv6.MessageTypeInformationRequest
+	// Of the messages in a network that kvnet no longer serves, only a renewal is surely not for another server.
+	if anonymous || !request.forThisServer() || !served && request.kind != dhcpv6.MessageTypeRenew {
 		return nil
 	}
+	assigns := l.leases() && request.association != nil
 	reply := &dhcpv6.Message{MessageType: dhcpv6.MessageTypeReply, TransactionID: request.transaction}
 	reply.AddOption(dhcpv6.OptServerID(serverID))
 	if request.client != nil {
@@ -68,6 +76,9 @@ func (l lease6) reply(request request6) *dhcpv6.Message {
 	}
 	switch request.kind {
 	case dhcpv6.MessageTypeInformationRequest:
+		const soonest, byDefault = 10 * time.Minute, 24 * time.Hour // RFC 8415, section 7.6
+		_, renew, _ := l.times.timers()
+		reply.AddOption(dhcpv6.OptInformationRefreshTime(min(max(renew, soonest), byDefault)))
 		l.addOptions(reply, request)
 		return reply
 	case dhcpv6.MessageTypeRelease, dhcpv6.MessageTypeDecline:
@@ -84,7 +95,7 @@ func (l lease6) reply(request request6) *dhcpv6.Message {
 		reply.AddOption(&dhcpv6.OptStatusCode{StatusCode: status})
 		return reply
 	case dhcpv6.MessageTypeSolicit:
-		if request.rapidCommit {
+		if assigns && request.rapidCommit {
 			reply.AddOption(&dhcpv6.OptionGeneric{OptionCode: dhcpv6.OptionRapidCommit})
 		} else {
 			const highest = 255 // the client need not wait for other servers
@@ -92,12 +103,26 @@ func (l lease6) reply(request request6) *dhcpv6.Message {
 			reply.AddOption(dhcpv6.OptPreference(highest))
 		}
 	}
-	if request.association == nil { // it wants a prefix or temporary addresses
+	renewal := request.kind == dhcpv6.MessageTypeRenew || request.kind == dhcpv6.MessageTypeRebind
+	if assigns || renewal && request.association != nil && len(l.stale(request.association)) > 0 {
+		reply.AddOption(l.assign(request.association, renewal))
+	} else if request.delegation == nil {
 		return nil
 	}
-	reply.AddOption(l.assign(request.association, request.kind == dhcpv6.MessageTypeRenew || request.kind == dhcpv6.MessageTypeRebind))
-	l.addOptions(reply, request)
+	if request.delegation != nil {
+		refusal := &dhcpv6.OptIAPD{IaId: *request.delegation}
+		refusal.Options.Add(&dhcpv6.OptStatusCode{StatusCode: iana.StatusNoPrefixAvail})
+		reply.AddOption(refusal)
+	}
+	if served {
+		l.addOptions(reply, request)
+	}
 	return reply
+}
+
+// leases reports whether the port gets its address by DHCPv6.
+func (l lease6) leases() bool {
+	return l.ip.IsValid() && l.network.Addressing6().Mode == model.ModeDHCPv6
 }
 
 // stale returns the addresses of an association that are not the port's.
@@ -105,11 +130,15 @@ func (l lease6) stale(a *association) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(a.addresses), func(ip netip.Addr) bool { return ip == l.ip })
 }
 
-// assign gives an association the port's address. A renewal also ends the addresses that the client had.
+// assign gives an association the port's address, if that is leased. A renewal also ends the other addresses that the
+// client had.
 func (l lease6) assign(requested *association, renewal bool) *dhcpv6.OptIANA {
-	lifetime, renew, rebind := l.times.timers()
-	a := &dhcpv6.OptIANA{IaId: requested.id, T1: renew, T2: rebind}
-	a.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: l.ip.AsSlice(), PreferredLifetime: lifetime, ValidLifetime: lifetime})
+	a := &dhcpv6.OptIANA{IaId: requested.id}
+	if l.leases() {
+		var valid time.Duration
+		valid, a.T1, a.T2 = l.times.timers()
+		a.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: l.ip.AsSlice(), PreferredLifetime: valid, ValidLifetime: valid})
+	}
 	if renewal {
 		for _, old := range l.stale(requested) {
 			a.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: old.AsSlice()})
@@ -120,7 +149,7 @@ func (l lease6) assign(requested *association, renewal bool) *dhcpv6.OptIANA {
 
 func (l lease6) addOptions(reply *dhcpv6.Message, request request6) {
 	var servers []net.IP
-	for _, ip := range nameServers6(l.network) {
+	for _, ip := range l.network.DNSServers6() {
 		servers = append(servers, ip.AsSlice())
 	}
 	if len(servers) > 0 {
@@ -150,10 +179,10 @@ func describe6(db state.View, mac model.MAC) (out []string) {
 	}
 	n := db.Network(p.NetworkID)
 	out = append(out, fmt.Sprintf("IPv6 address %s/%d by %s", p.IP, model.Prefix6Bits, n.Addressing6().Mode))
-	if a := advertisements.Of(db, n.ID); a.message.RouterLifetime != 0 {
-		out = append(out, "IPv6 gateway "+a.source.String())
+	if all := advertisements.Of(db, n.ID).messages; len(all) > 0 && all[0].message.RouterLifetime != 0 {
+		out = append(out, "IPv6 gateway "+all[0].source.String())
 	}
-	if servers := nameServers6(n); len(servers) > 0 {
+	if servers := n.DNSServers6(); len(servers) > 0 {
 		out = append(out, "IPv6 DNS servers "+strings.Trim(fmt.Sprint(servers), "[]"))
 	}
 	return out

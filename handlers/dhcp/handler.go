@@ -14,16 +14,17 @@ const Name = "dhcp"
 
 // New makes the handler. It has an owner for each port that kvnet serves.
 func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.ForFamilies(requests)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(requests)}}
 }
 
 // requests sends a port's DHCP requests to the controller, and nowhere else: no other server can answer them.
 func requests(db state.View, p *model.Port, give handlers.Give) {
-	if handlers.ForwardsDHCP(db, p) {
-		return
+	owner := handlers.OwnerOf(Name, "port", p.Key())
+	if a := advertisements.Of(db, p.NetworkID); len(a.messages) > 0 { // also after the network has lost its IPv6
+		_, give6 := handlers.InFamily(db, model.IPv6, give)
+		give6(owner, flow.Set{Rules: requests6(db, p, a)}, nil)
 	}
-	if db.Family() == model.IPv6 {
-		give(handlers.OwnerOf(Name, "port", p.Key()), flow.Set{Rules: requests6(db, p)}, nil)
+	if handlers.ForwardsDHCP(db, p) {
 		return
 	}
 	var set flow.Set
@@ -32,29 +33,45 @@ func requests(db state.View, p *model.Port, give handlers.Give) {
 			Switch: b, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(handlers.DHCPRequest), Goto: flow.TableMetered,
 		})
 	}
-	give(handlers.OwnerOf(Name, "port", p.Key()), set, nil)
+	give(owner, set, nil)
 }
 
-// requests6 sends router solicitations and DHCPv6 to the controller. The rule for solicitations carries the port's
-// advertisement, so a guest gets it when it is attached and whenever it changes.
-func requests6(db state.View, p *model.Port) (rules []flow.Rule) {
-	toController := func(m flow.Match) flow.Rule {
-		return flow.Rule{Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: flow.TableMetered}
+// requests6 sends router solicitations and DHCPv6 to the controller. Its rules carry the port's advertisements, so a
+// guest gets them when it is attached and whenever they change.
+func requests6(db state.View, p *model.Port, network advertising) (rules []flow.Rule) {
+	rule := func(m flow.Match, next uint8, actions ...flow.Action) flow.Rule {
+		m = handlers.SubjectOf(p.MAC).Match(m)
+		return flow.Rule{Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: m, Actions: actions, Goto: next}
 	}
-	solicitation := toController(handlers.ICMPv6(flow.RouterSolicitation))
-	if handlers.HasExternalRouter(db, p.NetworkID) { // that one gets it too, from an address that is surely the port's
-		solicitation.Actions = []flow.Action{flow.Clone{flow.SetIP{Field: flow.FieldIPv6Src, IP: p.LinkLocalAddress()}, flow.Resubmit{Table: flow.TableEgress}}}
+	forward := flow.Resubmit{Table: flow.TableEgress}
+	var carriers, others []flow.Rule // a carrier for each advertisement
+	for _, m := range network.messages {
+		forged := handlers.ICMPv6(flow.RouterAdvertisement) // no port sends it, so the rule only carries
+		forged.IPSrc = flow.Host(m.source)
+		carriers = append(carriers, rule(forged, 0))
 	}
-	frame := advertisementFrame(db, p, 0)
+	switch {
+	case network.served:
+		carriers[0] = rule(handlers.ICMPv6(flow.RouterSolicitation), flow.TableMetered)
+		if handlers.HasExternalRouter(db.In(model.IPv6), p.NetworkID) { // that one gets it too, from an address that is surely the port's
+			carriers[0].Actions = []flow.Action{flow.Clone{flow.SetIP{Field: flow.FieldIPv6Src, IP: p.LinkLocalAddress()}, forward}}
+		}
+		others = []flow.Rule{handlers.IPv6ToController(0, p.MAC), rule(handlers.DHCPv6Request, flow.TableMetered)}
+	case network.endsLeases: // another server may have taken over, so the controller gets a copy
+		others = []flow.Rule{handlers.IPv6ToController(0, p.MAC), rule(handlers.DHCPv6Request, flow.TableMetered, flow.Clone{forward})}
+	}
 	attachments, _ := handlers.Attachments(db, p)
 	for _, a := range attachments {
-		solicitation.Announce = nil
-		if frame != nil && !a.Target {
-			solicitation.Announce = &flow.Announcement{
-				Scope: fmt.Sprintf("router advertisement to %s on %s", p.MAC, a.DPID), Frame: string(frame), Actions: toPort(a, p.MAC),
+		for i, r := range carriers {
+			if m := network.messages[i]; !a.Target {
+				r.Announce = &flow.Announcement{
+					Scope: fmt.Sprintf("router advertisement from %s to %s on %s", m.source, p.MAC, a.DPID),
+					Frame: string(m.frame(p.MAC, 0)), Actions: toPort(a, p.MAC),
+				}
 			}
+			rules = handlers.AppendOn(rules, a.DPID, r)
 		}
-		rules = handlers.AppendOn(rules, a.DPID, handlers.IPv6ToController(0, p.MAC), solicitation, toController(handlers.DHCPv6Request))
+		rules = handlers.AppendOn(rules, a.DPID, others...)
 	}
 	return rules
 }

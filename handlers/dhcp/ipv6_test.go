@@ -21,6 +21,7 @@ import (
 	"kvnet/handlers/dhcp"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 )
@@ -154,6 +155,9 @@ func (l *lab) ask6(message []byte) string {
 			add("%s for %s", address.IPv6Addr, address.ValidLifetime)
 		}
 	}
+	for _, a := range m.Options.IAPD() {
+		add("prefix %s", a.Options.Status().StatusCode)
+	}
 	if servers := m.Options.DNS(); servers != nil {
 		add("DNS %s", servers)
 	}
@@ -180,18 +184,27 @@ func (l *lab) solicit() string {
 	}
 	text := []string{fmt.Sprintf("managed %t, other %t, default route %t", a.ManagedConfiguration, a.OtherConfiguration, a.RouterLifetime > 0)}
 	add := func(format string, args ...any) { text = append(text, fmt.Sprintf(format, args...)) }
+	ended := func(lifetime time.Duration, word string) {
+		if lifetime == 0 {
+			text[len(text)-1] += " " + word
+		}
+	}
 	for _, o := range a.Options {
 		switch o := o.(type) {
 		case *ndp.PrefixInformation:
 			add("%s/%d on-link %t SLAAC %t", o.Prefix, o.PrefixLength, o.OnLink, o.AutonomousAddressConfiguration)
+			ended(o.PreferredLifetime, "deprecated")
+			ended(o.ValidLifetime, "withdrawn")
 		case *ndp.MTU:
 			add("MTU %d", o.MTU)
 		case *ndp.RecursiveDNSServer:
 			add("DNS %s", o.Servers)
+			ended(o.Lifetime, "withdrawn")
 		case *ndp.LinkLayerAddress:
 			add("at %s", o.Addr)
 		case *ndp.RouteInformation:
 			add("route %s/%d", o.Prefix, o.PrefixLength)
+			ended(o.RouteLifetime, "withdrawn")
 		}
 	}
 	return strings.Join(text, ", ")
@@ -206,21 +219,22 @@ func TestRouterAdvertisementSaysWhatTheNetworkDoes(t *testing.T) {
 			{Destination: netip.MustParsePrefix("fd00:4::/48"), Nexthop: netip.MustParseAddr(other6)},
 		}
 	}
-	const prefix, onLink = "fd00:1::/64 on-link true SLAAC false, MTU 1400", ", fd00:2::/48 on-link true SLAAC false"
+	const prefix, onLink = "fd00:1::/64 on-link true SLAAC false", ", fd00:2::/48 on-link true SLAAC false"
 	const routed = "managed true, other true, default route true, " + prefix
-	at := ", at " + handlertest.RouterMAC.String()
+	const mtu = ", MTU 1400"
+	at := mtu + ", at " + handlertest.RouterMAC.String()
 	for name, c := range map[string]struct {
 		change   func(*model.Network)
 		noRouter bool
 		want     string
 	}{
-		"DNS servers":      {change: withDNS, want: routed + ", DNS [fd00::53]" + at},
-		"SLAAC":            {change: inMode(model.ModeSLAAC), want: "managed false, other true, default route true, fd00:1::/64 on-link true SLAAC true, MTU 1400" + at},
+		"DNS servers":      {change: withDNS, want: routed + at + ", DNS [fd00::53]"},
+		"SLAAC":            {change: inMode(model.ModeSLAAC), want: "managed false, other true, default route true, fd00:1::/64 on-link true SLAAC true" + at},
 		"External":         {change: inMode(model.ModeExternal)},
 		"no cidr6":         {change: func(n *model.Network) { n.CIDR6 = netip.Prefix{} }},
 		"no default route": {change: func(n *model.Network) { n.DefaultRoute = false }, want: "managed true, other true, default route false, " + prefix + at},
-		"host routes":      {change: routes, want: routed + at + onLink + ", route fd00:3::/48"},
-		"no router":        {change: routes, noRouter: true, want: "managed true, other true, default route false, " + prefix + onLink},
+		"host routes":      {change: routes, want: routed + onLink + at + ", route fd00:3::/48"},
+		"no router":        {change: routes, noRouter: true, want: "managed true, other true, default route false, " + prefix + onLink + mtu},
 	} {
 		l := newDualStackLab(t, c.change)
 		if c.noRouter {
@@ -241,7 +255,8 @@ const (
 // exchanges6 are DHCPv6 messages, and their responses in a network withDNS.
 func exchanges6() map[string]exchange6 {
 	const lease, dns = "association 7 renew 1h0m0s rebind 1h30m0s, " + vmF6 + " for 24h0m0s, ", "DNS [fd00::53]"
-	const expired = other6 + " for 0s, "
+	const expired, noPrefix = other6 + " for 0s, ", "prefix NoPrefixAvail, "
+	prefix := option6(dhcpv6.OptionIAPD, make([]byte, 12))
 	empty, own, former := association(), association(vmF6), association(other6)
 	return map[string]exchange6{
 		"solicit":                      {message6(solicit6, clientID, empty), "ADVERTISE, " + lease + dns},
@@ -257,11 +272,12 @@ func exchanges6() map[string]exchange6 {
 		"confirm a former address":     {message6(confirm6, clientID, association(vmF6, other6)), "REPLY, NotOnLink"},
 		"release":                      {message6(release6, clientID, ourID, own), "REPLY, Success"},
 		"decline":                      {message6(decline6, clientID, ourID, own), "REPLY, Success"},
+		"solicit only a prefix":        {message6(solicit6, clientID, prefix, rapidCommit), "ADVERTISE, " + noPrefix + dns},
+		"request a prefix too":         {message6(request6, clientID, ourID, own, prefix), "REPLY, " + lease + noPrefix + dns},
 		"information":                  {message6(information6, clientID), "REPLY, " + dns},
 		"information without a client": {message6(information6), "REPLY, " + dns},
 
 		"confirm nothing":                 {message: message6(confirm6, clientID, empty)},
-		"solicit only a prefix":           {message: message6(solicit6, clientID, option6(dhcpv6.OptionIAPD, make([]byte, 12)))},
 		"solicit without a client":        {message: message6(solicit6, empty)},
 		"solicit that names a server":     {message: message6(solicit6, clientID, ourID, empty)},
 		"request without a server":        {message: message6(request6, clientID, own)},
@@ -285,14 +301,100 @@ type exchange6 struct {
 }
 
 func TestDHCPv6RespondsAsRFC8415Says(t *testing.T) {
-	for _, mode := range []model.IPv6Mode{"", model.ModeDHCPv6, model.ModeSLAAC, model.ModeExternal} {
+	for _, mode := range []model.IPv6Mode{"", model.ModeDHCPv6, model.ModeExternal} {
 		for name, c := range exchanges6() {
-			if mode == model.ModeExternal || mode == model.ModeSLAAC && c.message[0] != byte(information6) {
+			if mode == model.ModeExternal {
 				c.response = ""
 			}
 			if got := newDualStackLab(t, withDNS, inMode(mode)).ask6(c.message); got != c.response {
 				t.Errorf("mode %q, %s:\n got %s\nwant %s", mode, name, got, c.response)
 			}
+		}
+	}
+}
+
+// change changes flat1 as the leader sees it: it decides before and after.
+func (l *lab) change(change func(*model.Network)) {
+	for _, step := range []func(*model.Network){func(*model.Network) {}, change} {
+		l.network(step)
+		db := l.DB.Snapshot()
+		n := db.Network("flat1")
+		l.Put(&model.NetworkStatus{ID: n.ID, Life: n.Created, Advertisement: decide.Advertisement(db.View, n, time.Now())})
+	}
+}
+
+func TestDHCPv6EndsLeasesThatNoLongerHold(t *testing.T) {
+	const ended = "REPLY, association 7 renew 0s rebind 0s, " + vmF6 + " for 0s"
+	own, all := association(vmF6), exchanges6()
+	messages := [][]byte{
+		message6(renew6, clientID, ourID, own), message6(rebind6, clientID, own), message6(confirm6, clientID, own),
+		all["solicit only a prefix"].message, all["information"].message,
+		all["solicit"].message, all["request"].message, all["renew at another server"].message,
+	}
+	for name, c := range map[string]struct {
+		change func(*model.Network)
+		want   [8]string
+	}{
+		"SLAAC":    {inMode(model.ModeSLAAC), [8]string{ended, ended, "REPLY, NotOnLink", "ADVERTISE, prefix NoPrefixAvail", "REPLY"}},
+		"External": {inMode(model.ModeExternal), [8]string{ended}},
+		"no cidr6": {func(n *model.Network) { n.CIDR6 = netip.Prefix{} }, [8]string{ended}},
+	} {
+		l := newDualStackLab(t)
+		l.change(c.change)
+		for i, m := range messages {
+			if got := l.ask6(m); got != c.want[i] {
+				t.Errorf("%s, message %d:\n got %s\nwant %s", name, i, got, c.want[i])
+			}
+		}
+	}
+}
+
+func TestInformationIsRefreshedWithTheLeases(t *testing.T) {
+	ip := newDualStackLab(t).exchange6(frame6(t, packet.Ethernet{Src: macF}, message6(information6)))
+	if want := option6(dhcpv6.OptionInformationRefreshTime, binary.BigEndian.AppendUint32(nil, 3600)); !bytes.Contains(ip.Payload, want) {
+		t.Errorf("%x is not in %x", want, ip.Payload)
+	}
+}
+
+func TestRouterAdvertisementWithdrawsWhatWasRemoved(t *testing.T) {
+	at := ", MTU 1400, at " + handlertest.RouterMAC.String()
+	l := newDualStackLab(t, withDNS, inMode(model.ModeSLAAC))
+	for _, c := range []struct {
+		change func(*model.Network)
+		want   string
+	}{
+		{inMode(model.ModeDHCPv6), "managed true, other true, default route true, fd00:1::/64 on-link true SLAAC true deprecated" + at + ", DNS [fd00::53]"},
+		{inMode(model.ModeSLAAC), "managed false, other true, default route true, fd00:1::/64 on-link true SLAAC true" + at + ", DNS [fd00::53]"},
+		{
+			func(n *model.Network) {
+				n.CIDR6, n.DNSes, n.DefaultRoute = netip.MustParsePrefix("fd00:2::/64"), nil, false
+			},
+			"managed false, other true, default route false, fd00:2::/64 on-link true SLAAC true, " +
+				"fd00:1::/64 on-link true SLAAC true deprecated withdrawn" + at + ", DNS [fd00::53] withdrawn",
+		},
+	} {
+		l.change(c.change)
+		if got := l.solicit(); got != c.want {
+			t.Errorf("\n got %s\nwant %s", got, c.want)
+		}
+	}
+}
+
+func TestDefaultDNSServersStayUntilTheListChanges(t *testing.T) {
+	only6 := []netip.Addr{netip.MustParseAddr("fd00::53")}
+	l := newDualStackLab(t, func(n *model.Network) { n.DNSes = only6 }) // as an earlier release stored it
+	other := []netip.Addr{netip.MustParseAddr("fd00::54")}
+	for i, c := range []struct {
+		dnses     []netip.Addr
+		byDefault bool
+	}{{only6, true}, {other, false}, {other, false}, {nil, true}} {
+		stored := l.DB.Snapshot().Network("flat1")
+		l.network(func(n *model.Network) {
+			n.DNSes, n.NoDefaultDNS = c.dnses, false
+			n.DecideDefaultDNS(stored)
+		})
+		if got := fmt.Sprint(dhcp.Describe(l.DB.Snapshot().View, macF)); strings.Contains(got, "8.8.8.8") != c.byDefault {
+			t.Errorf("write %d, of %s: %s", i, c.dnses, got)
 		}
 	}
 }
@@ -338,8 +440,12 @@ func TestDHCPv6GivesNames(t *testing.T) {
 
 func TestIPv6ResponsesFitTheSmallestMTU(t *testing.T) {
 	l := newDualStackLab(t, withLongestOptions)
+	l.change(func(n *model.Network) { // as much is withdrawn as holds
+		n.DNSes, n.HostRoutes = n.DNSes[len(n.DNSes)/2:], n.HostRoutes[len(n.HostRoutes)/2:]
+	})
 	l.editPortF(func(p *model.Port) { p.VMName = "web" })
-	longest := message6(renew6, option6(dhcpv6.OptionClientID, make([]byte, 130)), ourID, wantsFQDN, association(slices.Repeat([]string{other6}, 40)...))
+	longest := message6(renew6, option6(dhcpv6.OptionClientID, make([]byte, 130)), ourID, wantsFQDN, option6(dhcpv6.OptionIAPD, make([]byte, 12)),
+		association(slices.Repeat([]string{other6}, 40)...))
 	if l.solicit() == "" || l.exchange6(frame6(t, packet.Ethernet{Src: macF}, longest)) == nil {
 		t.Error("a response is missing")
 	}

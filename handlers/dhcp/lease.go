@@ -43,6 +43,9 @@ func leaseOf(db state.View, mac model.MAC) (l lease, ok bool) {
 		return lease{}, false
 	}
 	l = lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: n.DNSes, routes: n.HostRoutes, defaultRoute: n.DefaultRoute}
+	if !n.NoDefaultDNS && !slices.ContainsFunc(n.DNSes, netip.Addr.Is4) {
+		l.dnses = publicDNSes
+	}
 	if l.options = n.DHCPOptions; l.options.HostName {
 		l.hostName = p.HostName()
 	}
@@ -72,11 +75,10 @@ func (l lease) appendTo(options []dhcpv4.Option, room int) []dhcpv4.Option {
 	}
 	dnses := l.nameServers(valueRoom(room) / 4)
 	room -= optionHead*(len(dnses)*4/maxOption+1) + len(dnses)*4
-	options = append(options,
-		dhcpv4.OptSubnetMask(l.mask()),
-		dhcpv4.OptBroadcastAddress(l.broadcast()),
-		dhcpv4.OptDNS(dnses...),
-	)
+	options = append(options, dhcpv4.OptSubnetMask(l.mask()), dhcpv4.OptBroadcastAddress(l.broadcast()))
+	if len(dnses) > 0 {
+		options = append(options, dhcpv4.OptDNS(dnses...))
+	}
 	if l.mtu > 0 && l.mtu <= math.MaxUint16 {
 		options = append(options, dhcpv4.OptGeneric(dhcpv4.OptionInterfaceMTU, dhcpv4.Uint16(l.mtu).ToBytes()))
 	}
@@ -100,11 +102,6 @@ func valueRoom(room int) int {
 func (l lease) nameServers(n int) (out []net.IP) {
 	for _, d := range l.dnses {
 		if d.Is4() && len(out) < n {
-			out = append(out, d.AsSlice())
-		}
-	}
-	if len(out) == 0 {
-		for _, d := range publicDNSes {
 			out = append(out, d.AsSlice())
 		}
 	}

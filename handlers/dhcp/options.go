@@ -76,7 +76,9 @@ func DescribeIn(db state.View, mac model.MAC) []string {
 	if l.defaultRoute {
 		out = append(out, "gateway "+l.server.String())
 	}
-	out = append(out, "DNS servers "+strings.Trim(fmt.Sprint(l.nameServers(len(l.dnses))), "[]"))
+	if servers := l.nameServers(len(l.dnses)); len(servers) > 0 {
+		out = append(out, "DNS servers "+strings.Trim(fmt.Sprint(servers), "[]"))
+	}
 	for _, o := range l.configured() {
 		out = append(out, o.text)
 	}

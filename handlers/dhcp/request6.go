@@ -15,6 +15,7 @@ type request6 struct {
 	transaction    dhcpv6.TransactionID
 	client, server []byte       // DUIDs; nil: absent
 	association    *association // the first for non-temporary addresses; nil: none
+	delegation     *[4]byte     // the id of the first association for prefixes; nil: none
 	rapidCommit    bool
 	wantsFQDN      bool
 }
@@ -58,6 +59,10 @@ func parseRequest6(b []byte) (q request6, ok bool) {
 			if q.association == nil {
 				q.association = parseAssociation(o.ToBytes())
 				ok = ok && q.association != nil
+			}
+		case dhcpv6.OptionIAPD:
+			if value := o.ToBytes(); q.delegation == nil && len(value) >= len(q.delegation) {
+				q.delegation = (*[4]byte)(value)
 			}
 		}
 	}

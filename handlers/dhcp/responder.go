@@ -1,6 +1,7 @@
 package dhcp
 
 import (
+	"errors"
 	"log/slog"
 	"strings"
 	"time"
@@ -27,9 +28,11 @@ const (
 type ResponderConfig struct {
 	DB *state.DB
 	// Send sends a frame out of a port of a switch. It must not block.
-	Send   func(sw model.DPID, port uint32, frame []byte) error
-	Logger *slog.Logger
-	Times  LeaseTimes
+	Send func(sw model.DPID, port uint32, frame []byte) error
+	// SendThrough does actions with a frame on a switch. It must not block. Nil: no router of a LAN is solicited.
+	SendThrough func(sw model.DPID, actions []flow.Action, frame []byte) error
+	Logger      *slog.Logger
+	Times       LeaseTimes
 }
 
 // Responder answers DHCP requests. It keeps nothing but how much each port has asked.
@@ -102,7 +105,7 @@ func (r *Responder) handleIPv6(sw model.DPID, inPort uint32, d packet.Datagram) 
 	if !solicitation && d.Protocol != flow.ProtoUDP || !r.limits.Allow(sw, inPort, time.Now()) {
 		return
 	}
-	db := r.config.DB.Snapshot().In(model.IPv6)
+	db := r.config.DB.Snapshot().View
 	p := db.Port(d.Link.Src)
 	if p == nil || !handlers.SentBy(db, p, sw, inPort) || fromOtherBridge(db, sw, inPort) {
 		return
@@ -110,6 +113,10 @@ func (r *Responder) handleIPv6(sw model.DPID, inPort uint32, d packet.Datagram) 
 	response, err := respond6(db, p, d, r.config.Times)
 	if response != nil {
 		err = r.config.Send(sw, inPort, response)
+	}
+	missesLAN := solicitation && d.Src != p.LinkLocalAddress() && handlers.HasExternalRouter(db.In(model.IPv6), p.NetworkID)
+	if missesLAN && response != nil && r.config.SendThrough != nil {
+		err = errors.Join(err, r.solicitLAN(db, p, sw))
 	}
 	if err != nil {
 		r.failures.Do(func() {

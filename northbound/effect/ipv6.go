@@ -83,6 +83,19 @@ func idleIPv6Rules(db state.Snapshot, o model.Object) (out []string) {
 	return out
 }
 
+// renumbering says how running guests get rid of their addresses, and come to new ones.
+func renumbering(before, now model.Addressing6) string {
+	switch {
+	case before.Mode == model.ModeDHCPv6:
+		return "renew the leases of running guests"
+	case before.Mode == model.ModeExternal && before.Prefix != now.Prefix:
+		return "have the LAN's router withdraw " + before.Prefix.String()
+	case now.Mode == model.ModeDHCPv6:
+		return "running guests need a DHCPv6 client to get new ones"
+	}
+	return "their connections end, and kvnet tells running guests to stop using them"
+}
+
 // ChangedIPv6 says what a new cidr6 or ipv6Mode of a network does to the objects that use it.
 func ChangedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) (out []string) {
 	if before == n.Addressing6() {
@@ -90,7 +103,7 @@ func ChangedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) 
 	}
 	for p := range db.PortsByNetwork(n.ID) {
 		if had := before.OfPort(p); had.IsValid() && had != n.Addressing6().OfPort(p) {
-			out = append(out, "the IPv6 addresses of its VMs stop working: renew the leases of running guests")
+			out = append(out, "the IPv6 addresses of its VMs stop working: "+renumbering(before, n.Addressing6()))
 			break
 		}
 	}

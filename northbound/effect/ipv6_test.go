@@ -46,3 +46,15 @@ func TestAChangeOfCIDR6WarnsOfWhatItBreaks(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAdviceAfterAChangeOfCIDR6FitsTheMode(t *testing.T) {
+	for modes, want := range map[[2]model.IPv6Mode]string{
+		{model.ModeDHCPv6, model.ModeSLAAC}: "renew", {model.ModeSLAAC, model.ModeSLAAC}: "tells running guests",
+		{model.ModeSLAAC, model.ModeDHCPv6}: "DHCPv6 client", {model.ModeExternal, model.ModeExternal}: "LAN's router",
+	} {
+		before := model.Addressing6{Prefix: netip.MustParsePrefix("fd00::/64"), Mode: modes[0]}
+		if got := renumbering(before, model.Addressing6{Prefix: netip.MustParsePrefix("fd01::/64"), Mode: modes[1]}); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q in it", modes, got, want)
+		}
+	}
+}
