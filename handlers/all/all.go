@@ -189,7 +189,7 @@ var features = []feature{
 		rules:  dhcp.New,
 		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
 		service: func(e env) service {
-			r := dhcp.NewResponder(dhcp.ResponderConfig{DB: e.DB, Logger: e.Logger, Send: e.sendToPort, Times: e.DHCP})
+			r := dhcp.NewResponder(dhcp.ResponderConfig{DB: e.DB, Logger: e.Logger, Send: e.sendToPort, SendThrough: e.send, Times: e.DHCP})
 			svc := service{receive: frames(r.HandlePacketIn), loops: []Loop{
 				{"repeat router advertisements", func(ctx context.Context) error { return r.Advertise(ctx, e.Sender) }},
 			}}
