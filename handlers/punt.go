@@ -33,6 +33,7 @@ const (
 	PuntErrorInbound                          // an ICMP error for a floating IP: the fixed address
 	PuntErrorOutbound                         // an ICMP error from the VM of a floating IP: that address
 	PuntUnresolved                            // nothing: the next hop whose MAC is unknown is in the address register
+	PuntNoRoute                               // nothing: it is IPv6 from an internal network
 )
 
 // Punt is what the rules tell the controller about a packet. It replaces the packet's MAC addresses, which

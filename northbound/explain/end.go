@@ -38,6 +38,9 @@ func (f *fabric) end(l leg, request trace.Packet) string {
 	case trace.Lost:
 		return fmt.Sprintf("lost after %s: %s", bridgeName(last.Bridge), last.Hop.Text)
 	case trace.Controller:
+		if r := f.routerWithoutRoute(p); r != nil {
+			return "rejected " + at + cmp.Or(f.whyNoRoute(r, p), fmt.Sprintf("router %s has no route to %s", r.Name, p.Dst))
+		}
 		if lb := f.balancer(p); lb != nil {
 			return fmt.Sprintf("rejected %sload balancer %s has no reachable member", at, lb.Name)
 		}
@@ -110,6 +113,14 @@ func (f *fabric) whyNotRouted(l leg) string {
 		return f.whyNoRoute(r, p)
 	}
 	return ""
+}
+
+// routerWithoutRoute returns the router that has handed a packet to the server because it has no route, or nil.
+func (f *fabric) routerWithoutRoute(p trace.Packet) *model.Router {
+	if punt, ok := handlers.ParsePunt(slices.Concat(p.EthDst[:], p.EthSrc[:])); ok && punt.Reason == handlers.PuntNoRoute {
+		return f.DB.RouterByMAC(punt.Router)
+	}
+	return nil
 }
 
 func (f *fabric) whyNoRoute(r *model.Router, p trace.Packet) string {

@@ -81,6 +81,9 @@ func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
 			return "follows " + routeName(route)
 		}
 	case flow.TableGwEntry:
+		if f.routerWithoutRoute(after) != nil {
+			return `finds no route, so the sender gets "destination unreachable"`
+		}
 		switch s.Rule.Priority {
 		case flow.PriorityRoutedOutbound:
 			return fmt.Sprintf("routes %s to the external network without NAT", s.Rule.Match.IPSrc)

@@ -26,7 +26,11 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 		return
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
-	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, slices.Concat(meters(site), expiry(table), lengths(table, site.Combined))...)}, nil)
+	rules := slices.Concat(meters(site), expiry(table), lengths(table, site.Combined))
+	if db.Family() == model.IPv6 {
+		rules = append(rules, noRoute(site.MAC))
+	}
+	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, rules...)}, nil)
 }
 
 // meters bound what the controller gets for the router.

@@ -8,9 +8,22 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 )
+
+// noRoute reports the IPv6 packets from inside that no route takes, and counts them as dropped. Guests prefer IPv6,
+// and without an error they would wait for a timeout before they try IPv4.
+func noRoute(router model.MAC) flow.Rule {
+	punt := handlers.Punt{Router: router, Reason: handlers.PuntNoRoute}.Actions()
+	report, _ := flow.CloneOf(append(punt, flow.Resubmit{Table: flow.TableGwMetered}))
+	return flow.Rule{
+		Table: flow.TableGwEntry, Priority: flow.PriorityNoSNAT + 1, // below all routes
+		Match: flow.Match{EthType: flow.EthTypeIPv6, EthDst: router}, Actions: []flow.Action{report}, Goto: flow.TableDrops,
+	}
+}
 
 // ipPacket is a whole IP packet of either family.
 type ipPacket []byte
@@ -57,6 +70,11 @@ func (d ipPacket) tooBig(from netip.Addr, mtu uint16) []byte {
 		return errorAbout6(d, from, header.ICMPv6PacketTooBig, mtu)
 	}
 	return fragmentationNeeded(header.IPv4(d), from, mtu)
+}
+
+// unroutable returns the error that no route leads to the destination of an IPv6 packet, or nil.
+func (d ipPacket) unroutable(from netip.Addr) []byte {
+	return errorAbout6(d, from, header.ICMPv6DstUnreachable, 0)
 }
 
 // errorAbout6 makes an ICMPv6 error. There is none about an error, or a packet that is not between two hosts (RFC 4443, 2.4).
