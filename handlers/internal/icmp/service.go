@@ -99,6 +99,8 @@ func (s *Service) handle(db state.View, p punted, now time.Time) []output {
 	switch p.Reason {
 	case handlers.PuntExpiredInside:
 		return inward(site, p.ip.expired(gatewayTowards(handlers.RoutingTableOf(db, r.Name), src)))
+	case handlers.PuntNoRoute:
+		return inward(site, p.ip.unroutable(gatewayTowards(handlers.RoutingTableOf(db, r.Name), src)))
 	case handlers.PuntExpiredOutside:
 		if _, routed := handlers.RoutingTableOf(db, r.Name).RoutedWith(dst); routed {
 			return outward(site, site.ExternalMAC, p.ip.expired(site.SNATIP))
