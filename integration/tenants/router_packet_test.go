@@ -174,6 +174,7 @@ func icmpv6Error(packet gopacket.Packet, to netip.Addr, quote []byte) (icmpError
 		layers.CreateICMPv6TypeCode(layers.ICMPv6TypeTimeExceeded, layers.ICMPv6CodeHopLimitExceeded):          ttlExceededAt(source),
 		layers.CreateICMPv6TypeCode(layers.ICMPv6TypePacketTooBig, 0):                                          tooLargeAt(source, binary.BigEndian.Uint16(icmp.Payload[2:])),
 		layers.CreateICMPv6TypeCode(layers.ICMPv6TypeDestinationUnreachable, layers.ICMPv6CodePortUnreachable): portUnreachableAt(source),
+		layers.CreateICMPv6TypeCode(layers.ICMPv6TypeDestinationUnreachable, layers.ICMPv6CodeNoRouteToDst):    noRouteAt(source),
 	}[icmp.TypeCode]
 	return e, ok && checksumIsRight(slices.Concat(pseudoHeader, ip.Payload))
 }
