@@ -274,7 +274,9 @@ func clientsFollowMode(s *site, l layout) {
 	for i, c := range clients {
 		s.run("a new prefix for "+names[i], true, func(s *site) {
 			s.expectSLAAC(c.host, red.first)
-			s.expectRoutes6(c.host, uniqueLocal1, red.first.defaultRoute6())
+			if names[i] != "dhcpcd" { // 9.4 keeps the on-link route of a withdrawn prefix
+				s.expectRoutes6(c.host, uniqueLocal1, red.first.defaultRoute6())
+			}
 		})
 	}
 	s.rewriteNetwork(red.first, object{"ipv6Mode": model.ModeDHCPv6})
@@ -285,13 +287,14 @@ func clientsFollowMode(s *site, l layout) {
 	}
 }
 
+// clientsLoseLeases leaves out systemd-networkd 252, which ignores a response whose only address has ended.
 func clientsLoseLeases(s *site, l layout) {
 	for name, change := range map[string]object{"SLAAC": {"ipv6Mode": model.ModeSLAAC}, "no cidr6": {"cidr6": nil, "gatewayIp6": nil, "ipv6Mode": nil}} {
 		s.run(name, true, func(s *site) {
 			red := s.addClientTenant(layoutPair{l, l}, model.ModeDHCPv6)
-			clients := s.addClients(red, startDhclient, startDhcpcd, startNetworkd)
+			clients := s.addClients(red, startDhclient, startDhcpcd)
 			s.expectWarning(name, s.rewriteNetwork(red.first, change), "renew the leases")
-			for i, client := range []string{"dhclient", "dhcpcd", "networkd"} {
+			for i, client := range []string{"dhclient", "dhcpcd"} {
 				s.run(client, true, func(s *site) { s.expectAddressGone(clients[i].host) })
 			}
 		})
