@@ -186,7 +186,11 @@ func (c choice) choose(protocol uint8) (way []flow.Action, table uint8) {
 	}
 	n := c.slotBits()
 	if c.affinity != 0 {
-		return []flow.Action{c.speaks(), flow.Move{From: flow.FieldIPSrc, To: slotRegister, Bits: n}, flow.Resubmit{Table: flow.TableGwAffinity}}, flow.TableGwSlots
+		var slot flow.Action = flow.Move{From: flow.FieldIPSrc, To: slotRegister, Bits: n}
+		if c.family == model.IPv6 { // its clients may differ in any part of the address
+			slot = flow.HashSource{Max: 1<<n - 1, Into: slotRegister}
+		}
+		return []flow.Action{c.speaks(), slot, flow.Resubmit{Table: flow.TableGwAffinity}}, flow.TableGwSlots
 	}
 	// The lowest bit of a port is nearly always 0 in Linux.
 	const ofAddress = 3

@@ -94,6 +94,12 @@ func actionTable() []*actionInfo {
 			check:  actionCheck.checkLength,
 			code:   nicira(ofwire.NiciraCheckLength), encode: appendCheckLength, decode: decodeCheckLength,
 		}.info(),
+		actionRow[HashSource]{
+			syntax: syntax{"multipath(nw_src,0,modulo_n,*)": parseHashSource},
+			check:  actionCheck.hashSource,
+			code:   nicira(ofwire.NiciraMultipath), encode: appendHashSource, decode: decodeHashSource,
+			rewrite: rewriteHashSource,
+		}.info(),
 		actionRow[Conjunction]{
 			syntax: syntax{"conjunction(*)": parseConjunction},
 			check:  actionCheck.conjunction,

@@ -258,6 +258,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 			tracked.NAT.IPMin, tracked.NAT.IPMax = ip, ip
 		}
 		choices = append(choices, DecTTL{}, tracked, SetIP{FieldIPv6Src, ip}, SetIP{FieldAddress, ip}, Move{From: FieldIPv6Dst, To: FieldAddress},
+			HashSource{rapid.Uint16().Draw(t, "hash"), FieldReg3},
 			Move{From: FieldIPv6Src, To: FieldReg3, Bits: 6}, LearnNeighbour{Table: 95, Cookie: 1, IPv6: true},
 			LearnCounter{Table: 248, IdleTimeout: 60, Cookie: 1, Key: CountByIPv6Source},
 			Learn{Table: 39, Priority: 41500, IdleTimeout: 1, Cookie: 1, If: Load{FieldReg1, 1}, Then: Load{FieldReg2, 2}, IPv6: true})

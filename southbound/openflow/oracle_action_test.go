@@ -65,7 +65,8 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 		return ofp.NewNXActionResubmitTableAction(uint16(a.Port.Number), a.Table), nil
 	case flow.DecTTL:
 		return ofp.NewActionDecNwTtl(), nil
-	case flow.ClearCT, flow.Clone, flow.Learn, flow.LearnPort, flow.LearnNeighbour, flow.LearnCounter, flow.CheckLength: // unknown to the library
+	case flow.ClearCT, flow.Clone, flow.Learn, flow.LearnPort, flow.LearnNeighbour, flow.LearnCounter, flow.CheckLength,
+		flow.HashSource: // unknown to the library
 		b, err := flow.AppendActions(nil, []flow.Action{a})
 		return encoded{value: b}, err
 	case flow.Conjunction:

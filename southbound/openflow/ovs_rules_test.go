@@ -176,6 +176,7 @@ func ruleKinds() map[string]flow.Rule {
 		"ct_clear":         {ip(flow.Match{}), []flow.Action{flow.ClearCT{}, output(1)}},
 		"dec_ttl":          {ip(flow.Match{}), []flow.Action{flow.DecTTL{}, output(1)}},
 		"check length":     {flow.Match{}, []flow.Action{flow.CheckLength{Max: 1514, Into: flow.FieldReg3}, output(1)}},
+		"hash of source":   {flow.Match{EthType: flow.EthTypeIPv6}, []flow.Action{flow.HashSource{Max: 63, Into: flow.FieldReg3}, output(1)}},
 		"resubmit from":    {flow.Match{}, []flow.Action{flow.ResubmitFrom{Port: flow.NumberedPort(0xfeff), Table: 254}, flow.ResubmitFrom{Port: flow.Local}, flow.ResubmitFrom{Port: flow.Controller, Table: 1}}},
 		"ct ftp":           {proto(flow.ProtoTCP, flow.Match{}), []flow.Action{flow.CT{Commit: true, Table: 200, NAT: ranged(flow.NATSource), MarkFrom: flow.FieldReg0, Helper: flow.HelperFTP}}},
 		"ct tftp":          {proto(flow.ProtoUDP, flow.Match{}), []flow.Action{flow.CT{Commit: true, Helper: flow.HelperTFTP}}},

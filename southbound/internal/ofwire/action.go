@@ -30,6 +30,7 @@ const (
 	NiciraCTClear  uint16 = 43
 	NiciraLearn2   uint16 = 45 // with a limit
 
+	NiciraMultipath   uint16 = 10
 	NiciraCheckLength uint16 = 49
 
 	CTCommit   uint16 = 1
