@@ -67,6 +67,7 @@ func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 		return // the balancer and its member say what they wait for
 	}
 	f := frontOf(db, lb)
+	request := m
 	m.EthDst, m.IPSrc, m.IPDst = s.Router, flow.Host(ip), flow.Host(s.IP)
 	if m.IPProto == flow.ProtoICMP {
 		m.ICMPType = flow.Uint8(icmpEchoReply)
@@ -79,9 +80,56 @@ func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	}
 	answer := f.rule(flow.TableGwMembers, flow.PriorityLBCheck, m)
 	answer.Goto = flow.TableGwMetered
-	give(handlers.OwnerOf(ChecksName, lb, "member", ip.String()), flow.Set{Rules: []flow.Rule{answer,
+	give(handlers.OwnerOf(ChecksName, lb, "member", ip.String()), flow.Set{Rules: append(pastLimits(db, s, ip, request, m), answer,
 		f.rule(flow.TableGwMetered, flow.PriorityLBCheck, m, flow.Meter{ID: checkMeter(s.Network, ip)}, flow.Output{Port: flow.Controller, MaxLen: length}),
-	}}, nil)
+	)}, nil)
+}
+
+// Checks have allowances of their own beside a member's bandwidth limits, in kbit/s. What resembles a response of TCP
+// reaches nobody but the leader. Pings and address resolution look like those of tenants, so they get little.
+const (
+	allowanceTCP   = 1000
+	allowanceOther = 64
+	// allowanceMeters is how many meters there are for each allowance and direction, from firstAllowance on.
+	allowanceMeters, firstAllowance = 1 << 19, flow.MeterIDMin + 1<<21
+)
+
+// pastLimits returns the rules that keep a member's load from failing its checks, and its resolution of their source.
+func pastLimits(db state.View, s Source, ip netip.Addr, request, response flow.Match) (rules []flow.Rule) {
+	p := portOf(db, s.Network, ip)
+	rates := handlers.RatesOf(db, p)
+	if rates == (model.Rates{}) {
+		return nil
+	}
+	request.IPSrc, request.IPDst, request.Fragment, response.Fragment = flow.Host(s.IP), flow.Host(ip), flow.FragmentNo, flow.FragmentNo
+	if request.IPProto == flow.ProtoICMP {
+		request.ICMPType = flow.Uint8(icmpEchoRequest)
+	}
+	solicitation := flow.Match{EthType: flow.EthTypeARP, ARPOp: flow.ARPRequest, ARPTPA: flow.Host(s.IP)}
+	advertisement := flow.Match{EthType: flow.EthTypeARP, ARPOp: flow.ARPReply, ARPSPA: flow.Host(s.IP)}
+	if ip.Is6() {
+		solicitation, advertisement = handlers.ICMPv6(flow.NeighbourSolicitation), handlers.ICMPv6(flow.NeighbourAdvertisement)
+		solicitation.NDTarget, advertisement.NDTarget = flow.Host(s.IP), flow.Host(s.IP)
+	}
+	add := func(table uint8, limit model.Kbps, first uint32, matches ...flow.Match) {
+		for _, m := range matches {
+			meter := flow.Meter{ID: first + hashOf(p.Key())%allowanceMeters, Kbps: allowanceOther}
+			if m.IPProto == flow.ProtoTCP {
+				meter.ID, meter.Kbps = meter.ID+allowanceMeters, allowanceTCP
+			}
+			if limit != 0 {
+				m = handlers.SubjectOf(p.MAC).Match(m)
+				rules = append(rules, flow.Rule{Table: table, Priority: flow.PriorityException, Match: m, Actions: []flow.Action{meter}})
+			}
+		}
+	}
+	add(flow.TableIngressLimit, rates.Ingress, firstAllowance, request, advertisement)
+	add(flow.TableEgressLimit, rates.Egress, firstAllowance+2*allowanceMeters, response, solicitation)
+	var all []flow.Rule
+	for _, sw := range handlers.BridgesOf(db, p) {
+		all = append(all, handlers.On(sw, rules...)...)
+	}
+	return all
 }
 
 const (
@@ -94,9 +142,13 @@ const (
 // checkMeter is the meter of a member. Its number follows from the member; it does no harm if two
 // have the same.
 func checkMeter(network string, ip netip.Addr) uint32 {
+	return flow.MeterIDMin + checkMeters + hashOf(network+"/"+ip.String())%checkMeters // those of routers are below
+}
+
+func hashOf(text string) uint32 {
 	h := fnv.New32a()
-	h.Write([]byte(network + "/" + ip.String()))
-	return flow.MeterIDMin + checkMeters + h.Sum32()%checkMeters // those of routers are below
+	h.Write([]byte(text))
+	return h.Sum32()
 }
 
 // Checked matches the checks of a balancer's members, but for the addresses. ok is false if they are
