@@ -33,6 +33,7 @@ const (
 	PuntErrorInbound                          // an ICMP error for a floating IP: the fixed address
 	PuntErrorOutbound                         // an ICMP error from the VM of a floating IP: that address
 	PuntUnresolved                            // nothing: the next hop whose MAC is unknown is in the address register
+	PuntStale                                 // the conntrack zone whose entry for the packet is to be deleted
 	PuntNoRoute                               // nothing: it is IPv6 from an internal network
 )
 
@@ -78,7 +79,7 @@ func (p Punt) MTU() (mtu, tag uint16) {
 // Actions write p into a packet, which then goes on in flow.TableGwMetered.
 func (p Punt) Actions() []flow.Action {
 	flag := uint32(FlagPunt)
-	if p.Reason == PuntTooLargeInside || p.Reason == PuntTooLargeOutside {
+	if p.Reason == PuntTooLargeInside || p.Reason == PuntTooLargeOutside || p.Reason == PuntStale {
 		flag = FlagPuntBulk
 	}
 	a := p.Argument

@@ -112,7 +112,9 @@ var features = []feature{
 		owners: []owner{{kind: model.KindRouter, pattern: "="}},
 		service: func(e env) service {
 			s := icmp.NewService(e.DB, e.Sender, e.Logger)
-			return service{receive: s.HandlePacket, loops: []Loop{{"send ICMP errors and fragments", s.Run}}}
+			return service{
+				receive: s.HandlePacket, alsoFrom: []string{loadbalancer.RoutersName}, loops: []Loop{{"send ICMP errors and fragments", s.Run}},
+			}
 		},
 	},
 	{
