@@ -2,6 +2,7 @@ package floatingip
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/icmp"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -25,7 +26,8 @@ func (b binding) icmpErrors() (rules []flow.Rule) {
 }
 
 // fragments are translated by conntrack first. The userspace datapath corrupts later fragments when a rule
-// changes their address. The usual actions follow, and change only what conntrack has left.
+// changes their address. The usual actions follow, and change only what conntrack has left. An entry that
+// translates to another address is from an earlier floating IP, and is deleted.
 func (b binding) fragments() (rules []flow.Rule) {
 	_, zone := model.ZonesOfBalancers(b.Zone)
 	id := handlers.AddressBits(b.floating.FloatingIP)
@@ -39,12 +41,25 @@ func (b binding) fragments() (rules []flow.Rule) {
 		}
 		after.EthType, after.Registers = flow.EthTypeIPv4, flow.Register(handlers.RegFloatingIP, id)
 		r.Match.Fragment = flow.FragmentYes
+		right, stale := after, after
+		if nat.Kind == flow.NATSource {
+			right.IPSrc, stale.CTState.Value = flow.Host(nat.IPMin), flow.CTTrk|flow.CTSNAT
+		} else {
+			right.IPDst, stale.CTState.Value = flow.Host(nat.IPMin), flow.CTTrk|flow.CTDNAT
+		}
+		stale.CTState.Mask = stale.CTState.Value | flow.CTInv
+		next := func(priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
+			return flow.Rule{Switch: b.Integration, Table: flow.TableGwFragments, Priority: priority, Match: m, Actions: actions}
+		}
+		// Force turns a response into a request.
+		evict := next(flow.PrioritySpecific+1, stale, append([]flow.Action{flow.CT{Commit: true, Force: true, Zone: zone}}, icmp.Evict(b.MAC, zone)...)...)
+		evict.Goto = flow.TableGwMetered
 		rules = append(rules,
 			b.entry(r.Priority+2, r.Match, tag, []flow.Action{
 				handlers.Load(handlers.RegFloatingIP, id), flow.SetMAC{Field: flow.FieldEthSrc, MAC: after.EthSrc},
 				flow.CT{Commit: true, Zone: zone, Table: flow.TableGwFragments, NAT: nat},
 			}),
-			flow.Rule{Switch: b.Integration, Table: flow.TableGwFragments, Priority: flow.PrioritySpecific, Match: after, Actions: actions})
+			next(flow.PriorityException, right, actions...), evict, next(flow.PrioritySpecific, after, actions...))
 	}
 	add(b.upstream(), b.tag, flow.Match{EthSrc: b.port.MAC}, flow.NAT{Kind: flow.NATSource, IPMin: b.floating.FloatingIP, IPMax: b.floating.FloatingIP})
 	add(b.downstream(), b.ExternalTag, flow.Match{EthSrc: b.MAC}, flow.NAT{Kind: flow.NATDestination, IPMin: b.port.IP, IPMax: b.port.IP})

@@ -55,7 +55,7 @@ var notResumed = flow.Register(handlers.RegBalancer, 0)
 // Values of register 1 that are the number of no group.
 const (
 	toNobody  = 1 // no member can take the packet
-	committed = 2 // the packet is an error that has met Lb-E
+	committed = 2 // the packet is an error that has met Lb-E, or may not leave from a forwarded port
 )
 
 func (f config) speaks() flow.Action {

@@ -34,11 +34,12 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	waiting = append(waiting, lost...)
 	c := f.choice(db)
 	set.Groups = []flow.Group{c.selecting(), f.asking(db)}
-	set.Rules = f.fromNetworks(db, flow.PriorityLB, flow.Match{IPDst: flow.Host(f.vip)}, f.track()) // L-1
+	enter, checked := f.entering(db)
+	set.Rules = append(f.fromNetworks(db, flow.PriorityLB, flow.Match{IPDst: flow.Host(f.vip)}, enter...), checked...) // L-1
 	set.Rules = append(set.Rules, f.question())
-	set.Rules = append(append(set.Rules, f.repliesInside(db)...), f.routedVIP(db)...)
+	set.Rules = append(append(set.Rules, f.repliesInside(db)...), f.routedVIP(db, enter)...)
 	set.Rules = append(append(set.Rules, f.toMembers(c, f.vip, served)...), f.clientErrors(f.vip))
-	set.Rules = append(set.Rules, c.slots()...)
+	set.Rules = slices.Concat(set.Rules, c.slots(), f.flowChecks(), f.addressChecks(f.vip, served))
 	set.Rules = append(set.Rules, f.rule(flow.TableGwMetered, flow.PriorityLB, flow.Match{EthSrc: f.mac, Registers: f.speaksFor()},
 		flow.Meter{ID: f.meter}, flow.ToGroup{ID: model.AskingGroup(f.group)}))
 	set.Rules = append(set.Rules, f.refused())

@@ -20,12 +20,15 @@ const (
 	priorityOwnNetwork = flow.PriorityException + 2
 )
 
+// recalled reads the member that a connection has.
+var recalled = flow.Move{From: flow.FieldCTMark, To: memberRegister}
+
 // clientStages are the rules of a client's worker that all load balancers of a router share.
 func (w worker) clientStages() []flow.Rule {
 	record := flow.CT{Commit: true, Zone: w.zones.choice, MarkFrom: memberRegister}
 	rules := []flow.Rule{
 		{Table: flow.TableBalanceClient, Actions: handlers.ToGateway},
-		{Table: flow.TableBalance, Actions: []flow.Action{flow.Move{From: flow.FieldCTMark, To: memberRegister}}, Goto: flow.TableBalanceForward},
+		{Table: flow.TableBalance, Actions: []flow.Action{recalled}, Goto: flow.TableBalanceForward},
 		{Table: flow.TableGwMember, Goto: flow.TableBalanceCommit},
 		then(w.rule(flow.TableBalanceCommit, flow.PrioritySpecific, flow.Match{EthDst: w.mac}, record), flow.TableBalanceForward),
 		{Table: flow.TableBalanceForward, Actions: handlers.ToGateway},
@@ -53,7 +56,7 @@ func (w worker) clientNetwork(db state.View, s handlers.Subnet) []flow.Rule {
 func (w worker) choosing(db state.View, c choice) []flow.Rule {
 	served, _ := w.atVIP(db) // the owner on the gateway reports what is lost
 	request := flow.Match{Registers: flow.Registers{}.And(handlers.RegCentral, 0, 1), EthDst: w.mac, IPDst: flow.Host(w.vip)}
-	rules := slices.Concat(c.begin(w.vip, served), c.slots(), []flow.Rule{
+	rules := slices.Concat(c.begin(w.vip, served), c.slots(), w.clientChecks(served), []flow.Rule{
 		w.rule(flow.TableForward, priorityVIP, request, handlers.Load(handlers.RegMemberMTU, uint32(w.mtu)), flow.Resubmit{Table: flow.TableBalanceClient}),
 		then(w.rule(flow.TableArrival, priorityReply, flow.Match{EthSrc: w.mac, IPSrc: flow.Host(w.vip)}), flow.TableBalanceReply),
 		w.refused(),

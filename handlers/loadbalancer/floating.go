@@ -41,6 +41,7 @@ func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []*mod
 		share = forwardings.Of(db, forwarder{fip.ID, lb})
 	}
 	rules := []flow.Rule{o.leave(), o.site.AnswerOutside(fip.FloatingIP, o.site.ExternalMAC)} // the second is Lb-FA
+	rules = append(rules, f.addressChecks(fip.FloatingIP, share.served)...)
 	requests := []flow.Match{{}}
 	if fip.FloatingIP == o.site.SNATIP && snat.Delivers(db, r) {
 		requests = requests[:0]
@@ -84,10 +85,14 @@ func (o outside) answer() flow.Match {
 
 // leave is Lb-FU: an answer with the floating IP leaves.
 func (o outside) leave() flow.Rule {
-	return o.untagged(flow.PriorityLBAnswer, o.answer(), o.tag, append([]flow.Action{
+	return o.untagged(flow.PriorityLBAnswer, o.answer(), o.tag, o.toUpstream()...)
+}
+
+func (o outside) toUpstream() []flow.Action {
+	return append([]flow.Action{
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: o.site.PeerMAC},
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: o.site.ExternalMAC},
-	}, o.site.Leave()...)...)
+	}, o.site.Leave()...)
 }
 
 // fromInside are Lb-F1 to Lb-F4, for clients behind the router. They leave by SNAT and come in

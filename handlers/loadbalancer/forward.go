@@ -162,6 +162,7 @@ func (o outside) besideSNAT(db state.View, r *model.Router, f forwarding) (rules
 	for _, x := range f.served {
 		if x.protocol == flow.ProtoUDP && len(c.members) == 1 { // the client's SNAT may have taken the group's recirculation
 			rules = append(rules, c.fromClients(c.unknownTo(o.fip.FloatingIP, x), flow.TableGwMember, c.speaks(), toMember(c.members[0]))...)
+			rules = append(rules, o.fromOwnPort(db, x, c.members[0])...)
 		} else {
 			rules = append(rules, o.toMembers(c, o.fip.FloatingIP, []service{x})...)
 		}

@@ -192,5 +192,28 @@ func (f front) fromRouter(actions ...flow.Action) []flow.Action {
 // track looks up the connection of a packet to the balancer. If it is known, the packet comes
 // out with the address of its member.
 func (f front) track() flow.Action {
-	return flow.CT{Zone: f.zone, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}}
+	return flow.CT{Zone: f.zone, Table: flow.TableFlowService, NAT: flow.NAT{Kind: flow.NATKnown}}
 }
+
+// entering returns the actions that track a packet for the VIP, and the rules that they need. The length of IPv6 is
+// checked first, so that "packet too big" needs no translation: the userspace conntrack would corrupt it.
+func (f front) entering(db state.View) (actions []flow.Action, rules []flow.Rule) {
+	s := narrowSubnets.Of(db, f.name)
+	if s.MTU == 0 {
+		return []flow.Action{f.track()}, nil
+	}
+	fits := flow.Match{Registers: handlers.RouterFlag(handlers.FlagTooLarge, false), EthSrc: f.mac, IPDst: flow.Host(f.vip)}
+	return []flow.Action{handlers.SkipLengthCheck, s.CheckLength(handlers.RegRouterFlags), flow.Resubmit{Table: flow.TableGwLength}},
+		[]flow.Rule{f.rule(flow.TableGwLength, flow.PriorityLB, fits, f.track())}
+}
+
+// narrowSubnets has the network of a load balancer's IPv6 VIP, if its router has another with a larger MTU.
+var narrowSubnets = state.NewFamilyFact(func(db state.View, name string) handlers.Subnet {
+	if c := configs.Of(db, name); c.family == model.IPv6 {
+		table := handlers.RoutingTableOf(db, c.router)
+		if s, ok := table.SubnetWith(c.vip); ok && s.ID == c.network && table.Narrows(s) {
+			return s
+		}
+	}
+	return handlers.Subnet{}
+})

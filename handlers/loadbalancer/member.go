@@ -20,6 +20,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*mo
 		return flow.Set{}, []*model.Problem{waitfor.Any(model.KindPort, "a port with address %s in network %s", ip, f.network)}
 	}
 	set.Rules = append(append(f.resuming(db, p), f.upstream(p)), f.ownClient(db, ip)...)
+	set.Rules = append(set.Rules, f.memberCheck(db, ip, flow.PrioritySpecific, flow.Match{IPDst: flow.Host(ip)}, flow.TableGwDrop)...)
 	way, missing := []flow.Rule(nil), f.undelivered
 	if missing == nil {
 		way, missing = f.delivery.Rules(db, p)
@@ -49,7 +50,7 @@ func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 // upstream is Lb-U: what a member sends to the router may be an answer for the balancer.
 func (f front) upstream(p *model.Port) flow.Rule {
 	return f.rule(flow.TableGwMembers, flow.PriorityLB, flow.Match{EthSrc: p.MAC, EthDst: f.mac, IPSrc: flow.Host(p.IP)},
-		flow.CT{Zone: f.zone, Table: flow.TableGwEntry, NAT: flow.NAT{Kind: flow.NATKnown}})
+		flow.CT{Zone: f.zone, Table: flow.TableFlowResponse, NAT: flow.NAT{Kind: flow.NATKnown}})
 }
 
 // direct is Lb-N: a connection to the member itself, past the balancer, is tracked too. So its

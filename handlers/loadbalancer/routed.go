@@ -33,7 +33,7 @@ func (f front) repliesInside(db state.View) (rules []flow.Rule) {
 
 // routedVIP are the rules for clients in the external network. A connection that a member continues gets the VIP,
 // unless the load balancer has a floating IP too.
-func (f front) routedVIP(db state.View) []flow.Rule {
+func (f front) routedVIP(db state.View, enter []flow.Action) []flow.Rule {
 	if !f.hasRoutedVIP(db) {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (f front) routedVIP(db state.View) []flow.Rule {
 		return nil
 	}
 	m := flow.Match{InPort: flow.NamedPort(site.Patch), EthDst: site.ExternalMAC, IPDst: flow.Host(f.vip)}
-	rules := []flow.Rule{f.untagged(flow.PriorityLB, m, site.ExternalTag, f.fromRouter(f.track())...)}
+	rules := []flow.Rule{f.untagged(flow.PriorityLB, m, site.ExternalTag, f.fromRouter(enter...)...)}
 	for _, s := range f.sources() {
 		rules = append(rules, s.rule(flow.PriorityLBResumed-2, netip.Prefix{}, s.as(f.vip)))
 	}

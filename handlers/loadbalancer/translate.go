@@ -27,8 +27,7 @@ const (
 
 // Priorities in flow.TableBalanceNAT.
 const (
-	priorityStale = flow.PrioritySpecific + iota
-	priorityKnown
+	priorityKnown = flow.PrioritySpecific + 1 + iota
 	priorityStaleSYN
 	priorityCheckedSYN
 	priorityNew
@@ -47,9 +46,7 @@ func (w worker) memberStages() []flow.Rule {
 	}
 	record := w.rule(flow.TableBalanceRecord, flow.PrioritySpecific, flow.Match{EthSrc: w.mac},
 		handlers.Load(handlers.RegDirect, handlers.MarkBalanced), w.recordArrival())
-	return append(rules, then(record, flow.TableOutput),
-		w.evict(priorityStale, flow.ProtoUDP, flow.FieldUDPSrc, flow.FieldUDPDst),
-		w.evict(priorityStaleSYN, flow.ProtoTCP, flow.FieldTCPSrc, flow.FieldTCPDst))
+	return append(rules, then(record, flow.TableOutput), w.evictSYN())
 }
 
 // restoring returns the rules that undo the NAT of some zones for the replies that match m.
@@ -72,15 +69,15 @@ func (w worker) restoring(m flow.Match, zones ...uint16) []flow.Rule {
 	return []flow.Rule{other, icmp}
 }
 
-// evict deletes a stale NAT entry and drops the packet; the client's next one gets through. Conntrack deletes an
+// evictSYN deletes a stale NAT entry and drops the SYN; the client's next one gets through. Conntrack deletes an
 // entry when a reply is committed by force, so the translated packet is turned into one.
-func (w worker) evict(priority uint16, protocol uint8, srcPort, dstPort flow.Field) flow.Rule {
-	const portBits = 16
+func (w worker) evictSYN() flow.Rule {
+	const portBits, srcPort, dstPort = 16, flow.FieldTCPSrc, flow.FieldTCPDst
 	address := memberRegister
 	if w.family == model.IPv6 {
 		address = flow.FieldAddress
 	}
-	return w.rule(flow.TableBalanceNAT, priority, flow.Match{CTState: translatedDestination, EthSrc: w.mac, IPProto: protocol},
+	return w.rule(flow.TableBalanceNAT, priorityStaleSYN, flow.Match{CTState: translatedDestination, EthSrc: w.mac, IPProto: flow.ProtoTCP},
 		flow.Move{From: flow.FieldIPSrc, To: address},
 		flow.Move{From: flow.FieldIPDst, To: flow.FieldIPSrc},
 		flow.Move{From: address, To: flow.FieldIPDst},
@@ -101,7 +98,7 @@ func (w worker) translation(db state.View, p *model.Port) (rules []flow.Rule) {
 		return flow.CT{Commit: true, Zone: w.zones.nat, NAT: flow.NAT{Kind: flow.NATDestination, IPMin: p.IP, IPMax: p.IP, PortMin: port, PortMax: port}}
 	}
 	request := flow.Match{Registers: w.segment.Exactly(), EthSrc: w.mac, EthDst: memberMAC(db, p), IPDst: flow.Host(w.vip)}
-	rules = append(rules, w.rule(flow.TableArrival, priorityLookUp, request, flow.CT{Zone: w.zones.nat, Table: flow.TableBalanceNAT, NAT: flow.NAT{Kind: flow.NATKnown}}))
+	rules = append(rules, w.rule(flow.TableArrival, priorityLookUp, request, flow.CT{Zone: w.zones.nat, Table: flow.TableFlowService, NAT: flow.NAT{Kind: flow.NATKnown}}))
 
 	later, unknown, related := request, request, request
 	later.IPProto, later.TCPFlags, later.Fragment = flow.ProtoTCP, flow.Masked16{Mask: flow.TCPSyn}, flow.FragmentNo

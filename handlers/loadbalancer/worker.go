@@ -149,9 +149,9 @@ func (w worker) choosers(db state.View) (out []handlers.Endpoint) {
 // RoutersName is the name of the handler that NewRouters makes.
 const RoutersName = "lb-router"
 
-// NewRouters makes the handler of the rules on workers that all load balancers of a router share.
+// NewRouters makes the handler of the rules that all load balancers of a router share, most of them on workers.
 func NewRouters() handlers.Handler {
-	return handlers.Handler{Name: RoutersName, Each: []handlers.Each{handlers.ForFamilies(routerOnWorkers)}}
+	return handlers.Handler{Name: RoutersName, Each: []handlers.Each{handlers.ForFamilies(routerOnWorkers), handlers.For(ownPortExceptions)}}
 }
 
 // onWorkers are the load balancers of a router that have rules on workers, by name.
@@ -202,8 +202,9 @@ func routerOnWorkers(db state.View, r *model.Router, give handlers.Give) {
 			add(bridges, w.clientNetwork(db, s))
 		}
 	}
-	add(ofClients, w.clientStages())
-	add(ofMembers, slices.Concat(w.memberStages(), w.unknownPath(db)))
+	add(ofClients, slices.Concat(w.clientStages(), w.choiceChecks()))
+	add(ofMembers, slices.Concat(w.memberStages(), w.unknownPath(db), w.requestChecks(w.zones.nat, flow.TableBalanceNAT)))
+	add(slices.Concat(ofClients, ofMembers), []flow.Rule{w.evictions()})
 	give(handlers.OwnerOf(RoutersName, r.Name), set, nil)
 }
 
@@ -223,6 +224,11 @@ func balancerOnWorkers(db state.View, lb *model.LoadBalancer, give handlers.Give
 	for _, e := range choosers {
 		group.Switch = e.DPID
 		set.Rules, set.Groups = append(set.Rules, handlers.On(e.DPID, rules...)...), append(set.Groups, group)
+	}
+	served, _ := w.atVIP(db)
+	checks := w.serviceChecks(w.vip, served, []netip.Prefix{{}}) // the client's worker has checked the source
+	for _, e := range handlers.EndpointsOf(db, w.network) {
+		set.Rules = append(set.Rules, handlers.On(e.DPID, checks...)...)
 	}
 	give(handlers.OwnerOf(Name, lb.Name, "workers"), set, nil)
 }
@@ -244,7 +250,8 @@ func formerMemberOnWorkers(db state.View, lb string, ip netip.Addr, give handler
 
 // member returns the rules for a present or former member. The workers of clients get onChoosers too.
 func (w worker) member(db state.View, ip netip.Addr, onChoosers []flow.Rule) (rules []flow.Rule) {
-	choosers := w.choosers(db)
+	choosers, chosen := w.choosers(db), flow.Match{CTMark: marked(handlers.AddressBits(ip)), EthDst: w.mac}
+	onChoosers = append(onChoosers, w.memberCheck(db, ip, flow.PriorityException, chosen, flow.TableBalanceForward)...)
 	for _, e := range choosers {
 		rules = append(rules, handlers.On(e.DPID, onChoosers...)...)
 	}
@@ -255,6 +262,7 @@ func (w worker) member(db state.View, ip netip.Addr, onChoosers []flow.Rule) (ru
 	own := w.arrivals(ip)
 	if w.balanced && w.prefix.Contains(ip) && w.reaches(db, ip) {
 		own = append(own, w.translation(db, p)...)
+		own = append(own, w.memberCheck(db, ip, flow.PrioritySpecific, flow.Match{EthSrc: w.mac, IPDst: flow.Host(ip)}, flow.TableBalanceNAT)...)
 		rules = append(rules, w.forwarding(db, p, choosers)...)
 		if w.preserves {
 			own = append(own, w.fromItself(db, p)...)

@@ -92,6 +92,9 @@ func (s *Service) handle(db state.View, p punted, now time.Time) []output {
 		return nil
 	}
 	site := handlers.SiteOf(db, r.Name)
+	if p.Reason == handlers.PuntStale {
+		return evict(db, site, p)
+	}
 	if site.Integration != p.sw {
 		return nil // the router has moved on
 	}

@@ -1,0 +1,162 @@
+package tenants
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/server"
+)
+
+// TestChangedBalancers combines load balancers with bandwidth limits, smaller MTUs and IPv6 clients.
+func TestChangedBalancers(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	l := layoutPair{vxlan, geneveBrInt}
+	s := newRouterSite(t)
+	s.run("limit", true, func(s *site) { checksPassLimits(s, l) })
+	s.overIPv6()
+	s.run("limit6", true, func(s *site) { checksPassLimits(s, l) })
+	s.run("too big", true, func(s *site) { tooBigForVIP6(s, l) })
+	s.run("affinity", true, func(s *site) { affinityOfPrefixes(s, l) })
+}
+
+// checksPassLimits keeps both limits of a member used up.
+func checksPassLimits(s *site, l layoutPair) {
+	const httpPort = 8080
+	b := s.newBalancer("red", l)
+	member := s.addVM("member", b.members, w2, 21, limited(object{egressKbps: slowKbps, ingressKbps: slowKbps}))
+	neighbour := s.addVM("near", b.members, w1, 22)
+	s.serveHTTP(member, httpPort)
+	s.setMembers(b, member)
+	out, in := s.newDatagram(member, neighbour.endpoint()), s.newDatagram(neighbour, member.endpoint())
+	for range 3 {
+		for range 30 {
+			s.must(errors.Join(out.withDF(1300).send(nil), in.withDF(1300).send(nil)))
+		}
+		s.sendMarkers()
+	}
+	ctx, stop := context.WithCancel(s.ctx)
+	var flood sync.WaitGroup
+	defer func() { stop(); flood.Wait() }()
+	flood.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+			if err := errors.Join(out.send(nil), in.send(nil)); err != nil {
+				s.t.Error(err)
+				return
+			}
+		}
+	})
+
+	path := server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"]))
+	for _, check := range []object{{"type": "HTTP", "port": httpPort, "path": "/"}, {"type": "PING"}} {
+		maps.Copy(check, object{"interval": 2, "timeout": 2})
+		s.writeBalancer(b, object{"healthCheck": nil})
+		s.ip(member, "neigh", "flush", "all") // it has to resolve the gateway address too
+		s.writeBalancer(b, object{"healthCheck": check})
+		s.eventually(fmt.Sprint("the member passes its check by ", check["type"]), func() error {
+			body := s.request(http.MethodGet, path, nil).body
+			if !strings.Contains(body, `"UP"`) || strings.Contains(body, `"DOWN"`) || strings.Contains(body, `"UNKNOWN"`) {
+				return errors.New(body)
+			}
+			return nil
+		})
+		// Packets like those of checks stay limited between VMs.
+		for _, pair := range []hosts{{member, neighbour}, {neighbour, member}} {
+			s.expectDrop("from "+pair[0].name, pair[0].likeCheck(pair[1], httpPort, pair[0] == member), pair[1])
+		}
+	}
+}
+
+// likeCheck sends a large TCP segment with the ports of a check, or of its response.
+func (h *host) likeCheck(to *host, port layers.TCPPort, response bool) sender {
+	return func(payload []byte) error {
+		tcp, padded := &layers.TCP{SrcPort: 600, DstPort: port, SYN: true}, gopacket.Payload(append(make([]byte, 1200), payload...))
+		if response {
+			tcp.SrcPort, tcp.DstPort = tcp.DstPort, tcp.SrcPort
+		}
+		if h.ip.Is6() {
+			ethernet, ip := headers6(h.endpoint(), to.endpoint(), layers.IPProtocolTCP)
+			return errors.Join(tcp.SetNetworkLayerForChecksum(ip), h.sendLayers(ethernet, ip, tcp, padded))
+		}
+		ethernet, ip := headers(h.endpoint(), to.endpoint(), layers.IPProtocolTCP)
+		return errors.Join(tcp.SetNetworkLayerForChecksum(ip), h.sendLayers(ethernet, ip, tcp, padded))
+	}
+}
+
+// serveHTTP responds with more than slowKbps passes before a check times out.
+func (s *site) serveHTTP(h *host, port uint16) {
+	s.t.Helper()
+	service := &http.Server{ReadHeaderTimeout: timeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Padding", strings.Repeat("x", 1000))
+	})}
+	var serving sync.WaitGroup
+	s.t.Cleanup(func() { _ = service.Close(); serving.Wait() })
+	for _, network := range []string{"tcp4", "tcp6"} {
+		s.must(h.Do(func() error {
+			listener, err := net.Listen(network, fmt.Sprint(":", port))
+			if err == nil {
+				serving.Go(func() { _ = service.Serve(listener) })
+			}
+			return err
+		}))
+	}
+}
+
+func tooBigForVIP6(s *site, l layoutPair) {
+	const mtu = 1400
+	b := s.newBalancer("red", l)
+	member := s.addMember(b, w2, 21)
+	s.routeExternal6(b.tenant)
+	s.setMembers(b, member)
+	for _, length := range []int{1440, 3000} {
+		s.run(fmt.Sprint(length), true, func(s *site) {
+			s.ip(s.ext, "-6", "route", "flush", "cache")
+			f := s.openFlow(s.ext, b.at(udpPort), 0)
+			s.expectFlows("a small datagram", member, f) // in userspace, the first must fit in one packet
+			f.length = length
+			s.expectFlows("a large datagram", member, f)
+			if route := s.output(s.ext, "ip", "route", "get", b.vip.String()); !strings.Contains(route, fmt.Sprint("mtu ", mtu)) {
+				s.t.Errorf("the client's route is %q, want MTU %d; the last error is %s", route, mtu, lastICMP(s.ext.capture))
+			}
+		})
+	}
+}
+
+// affinityOfPrefixes has clients that differ only in their subnet, or only in their site.
+func affinityOfPrefixes(s *site, l layoutPair) {
+	b := s.newBalancer("red", l)
+	members := hosts{s.addMember(b, w1, 21), s.addMember(b, w2, 22)}
+	s.routeExternal6(b.tenant)
+	b.body["sessionAffinity"] = 3600
+	s.setMembers(b, members...)
+	for _, pattern := range []string{"2001:db8:f:%x::1", "2001:db8:f%02x::1"} {
+		clients := map[*host]int{}
+		for n := range 16 {
+			client := netip.MustParseAddr(fmt.Sprintf(pattern, n))
+			s.addAddress(s.ext, client)
+			f, token := s.openFlow(&host{Host: s.ext.Host, name: s.ext.name, ip: client}, b.at(udpPort), 0), s.newToken()
+			s.soon(f.name, func() error { return errors.Join(f.send(token), f.awaitResponse(token)) })
+			for _, m := range members {
+				if m.saw(token) {
+					clients[m]++
+				}
+			}
+		}
+		if clients[members[0]] < 4 || clients[members[1]] < 4 {
+			s.t.Errorf("of the clients %s the members get %d and %d", pattern, clients[members[0]], clients[members[1]])
+		}
+	}
+}
