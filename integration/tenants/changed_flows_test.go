@@ -309,7 +309,14 @@ func changedRules(s *site, c *flowScene, flows []*steadyFlow) {
 			before = []string{}
 		}
 		s.writeBalancer(c.balancer, object{field: before})
-		s.expectFlows("with the former "+field, c.former, flows...)
+		s.expectFlows("with the former "+field, c.former, withoutPings(flows)...)
+		// The userspace conntrack frees the tuple of a deleted entry at its next sweep, and cannot remap a ping.
+		for _, f := range flows {
+			s.eventually(f.name, func() error {
+				token := s.newToken()
+				return errors.Join(f.send(token), f.awaitResponse(token))
+			})
+		}
 	}
 }
 
