@@ -51,7 +51,11 @@ a1 table=31,priority=40801,icmp,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=F
 a1 table=31,priority=40702,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,nw_frag=yes,actions=load:0xac100097->NXM_NX_REG2[],set_field:fa:00:00:00:00:0a->eth_src,ct(commit,table=39,zone=32769,nat(dst=FIXED))
 a1 table=31,priority=40802,ip,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,nw_frag=yes,actions=POPload:0xac100097->NXM_NX_REG2[],set_field:MAC->eth_src,ct(commit,table=39,zone=32769,nat(src=172.16.0.151))
 a1 table=39,priority=200,ip,reg2=0xac100097,dl_src=fa:00:00:00:00:0a,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:FIXED->ip_dst,resubmit(,32)
-a1 table=39,priority=200,ip,reg2=0xac100097,dl_src=MAC,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:MAC->eth_src,set_field:172.16.0.151->ip_src,set_field:0xfa000000000a->metadata,resubmit(,88)`
+a1 table=39,priority=200,ip,reg2=0xac100097,dl_src=MAC,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:MAC->eth_src,set_field:172.16.0.151->ip_src,set_field:0xfa000000000a->metadata,resubmit(,88)
+a1 table=39,priority=201,ct_state=-inv+trk+dnat,ip,reg2=0xac100097,dl_src=fa:00:00:00:00:0a,actions=ct(commit,force,zone=32769),set_field:fa:00:00:00:00:0a->eth_src,set_field:06:08:80:01:00:00->eth_dst,load:0x10->NXM_NX_REG4[],goto_table:250
+a1 table=39,priority=201,ct_state=-inv+trk+snat,ip,reg2=0xac100097,dl_src=MAC,actions=ct(commit,force,zone=32769),set_field:fa:00:00:00:00:0a->eth_src,set_field:06:08:80:01:00:00->eth_dst,load:0x10->NXM_NX_REG4[],goto_table:250
+a1 table=39,priority=300,ip,reg2=0xac100097,dl_src=fa:00:00:00:00:0a,nw_dst=FIXED,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:FIXED->ip_dst,resubmit(,32)
+a1 table=39,priority=300,ip,reg2=0xac100097,dl_src=MAC,nw_src=172.16.0.151,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:MAC->eth_src,set_field:172.16.0.151->ip_src,set_field:0xfa000000000a->metadata,resubmit(,88)`
 	bytes := net.HardwareAddr(netip.MustParseAddr(fixed).AsSlice()).String()
 	return strings.NewReplacer("BYTES", bytes, "MAC", mac, "HEX", strings.ReplaceAll(mac, ":", ""), "FIXED", fixed, "TAG", tag, "POP", pop).Replace(errors + fragments + `
 a1 announces 172.16.0.151 of ext-net on "int-to-external": ffffffffffffHEX08060001080006040002HEXac100097ffffffffffffac100097

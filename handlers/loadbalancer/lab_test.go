@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -94,24 +95,65 @@ func lbD(n int, address string, group uint32, matches ...string) string {
 		case "tcp":
 			rules += rule + fmt.Sprintf(",tcp_flags=+syn-ack,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group) + rule + fmt.Sprintf(",tcp_flags=-syn-rst,actions=load:%#x->NXM_NX_REG1[],goto_table:250", group)
 		case "icmp":
-			rules += rule + fmt.Sprintf(",icmp_type=8,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group)
+			rules += rule + fmt.Sprintf(",icmp_type=8,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group) + flowService(n, address, group, "")
 		default:
-			rules += rule + fmt.Sprintf(",actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group)
+			rules += rule + fmt.Sprintf(",actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group) + flowService(n, address, group, port)
 		}
 	}
 	return rules
+}
+
+// The states and senders of the packets whose flows are checked.
+const (
+	request, ofRouter  = "ct_state=-rel-rpl-inv+trk+dnat", "dl_src=" + routerMAC + ",nw_frag=no"
+	response, toRouter = "ct_state=-rel+rpl-inv+trk+snat", "dl_dst=" + routerMAC + ",nw_frag=no"
+)
+
+// staleFlows are the rules that punt the flows which fail a check.
+func staleFlows(n int) string {
+	const (
+		punt  = "set_field:" + routerMAC + "->eth_src,set_field:06:08:40:01:00:00->eth_dst,load:0x10->NXM_NX_REG4[],goto_table:250"
+		force = "load:0x1->NXM_NX_REG2[],ct(commit,force,zone=16385,exec(move:NXM_NX_REG2[]->NXM_NX_CT_MARK[])),"
+	)
+	rules := fmt.Sprintf("\na%d table=25,priority=0,ip,actions=goto_table:31\na%[1]d table=26,priority=0,ip,actions=goto_table:32", n)
+	for _, protocol := range []string{"icmp", "udp"} {
+		rules += fmt.Sprintf("\na%d table=25,priority=100,%s,%s,%s,actions=%s", n, response, protocol, toRouter, force+punt)
+		rules += fmt.Sprintf("\na%d table=26,priority=300,ct_state=-rel-inv+trk,ct_mark=0x1,%s,dl_src=%s,actions=%s", n, protocol, routerMAC, force+punt)
+		for _, table := range []int{26, 27, 28} {
+			rules += fmt.Sprintf("\na%d table=%d,priority=100,%s,%s,%s,actions=%s", n, table, request, protocol, ofRouter, punt)
+		}
+	}
+	return rules
+}
+
+// flowService are the checks of a UDP port, or without one of pings.
+func flowService(n int, address string, group uint32, port string) string {
+	priority, id, service, protocol, target := 200, "0", "ct_nw_proto=1", "icmp", ""
+	if number, err := strconv.Atoi(port); err == nil {
+		priority, id, service, protocol, target = 216, fmt.Sprintf("%#xffff", number), "ct_nw_proto=17,ct_tp_dst="+port, "udp", ",tp_dst="+port
+	}
+	service = "ct_nw_dst=" + address + "," + service + ",ip"
+	return fmt.Sprintf("\na%d table=25,priority=200,%s,%s,%s,actions=goto_table:31", n, response, service, toRouter) +
+		fmt.Sprintf("\na%d table=26,priority=%d,%s,%s,%s,", n, priority, request, service, ofRouter) +
+		fmt.Sprintf("actions=load:%#x->NXM_NX_REG1[],load:%s->NXM_NX_REG3[],goto_table:27", group, id) +
+		fmt.Sprintf("\na%d table=27,priority=200,%s,reg1=%#x,reg3=%s%s,actions=load:0->NXM_NX_REG3[],goto_table:28", n, protocol, group, id, target)
+}
+
+// flowMember lets a member keep its flows.
+func flowMember(n int, ip string, group uint32) string {
+	return fmt.Sprintf("\na%d table=28,priority=200,ip,reg1=%#x,nw_dst=%s,actions=load:0->NXM_NX_REG1[],goto_table:32", n, group, ip)
 }
 
 const fromRouter = "actions=set_field:" + routerMAC + "->eth_src,load:0xffff->NXM_OF_IN_PORT[],"
 
 // wayIn is L-1, a rule of kvnet's own (row L-1 of docs/deviations.md).
 func wayIn(n int, vip string) string {
-	return fmt.Sprintf("\na%d table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=%s,nw_dst=%s,%sct(table=32,zone=16385,nat)", n, routerMAC, vip, fromRouter)
+	return fmt.Sprintf("\na%d table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=%s,nw_dst=%s,%sct(table=26,zone=16385,nat)", n, routerMAC, vip, fromRouter)
 }
 
 // ways are what the members of a balancer in net1 share.
 func ways(n int, vip string, group uint32) string {
-	rules := wayIn(n, vip) + strings.ReplaceAll(strings.ReplaceAll(`
+	rules := wayIn(n, vip) + staleFlows(n) + strings.ReplaceAll(strings.ReplaceAll(`
 A table=30,priority=41600,ip,dl_dst=R,nw_dst=VIP,actions=goto_table:31
 A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=VIP,`+fromRouter+`load:0x1->NXM_NX_REG0[],goto_table:32
 A table=32,priority=40650,ip,reg0=0,dl_src=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.0/24,actions=clone(load:0x1->NXM_NX_REG0[],ct(commit,table=32,zone=32769,nat(src=10.10.0.1)))
@@ -144,7 +186,7 @@ func vipT(segment uint32, vip string, workers ...string) (rules string) {
 
 // lbU is the way back from a member.
 func lbU(n int, mac, ip string, group uint32, ports ...string) string {
-	rules := fmt.Sprintf("\na%d table=30,priority=41500,ip,dl_src=%s,dl_dst=%s,nw_src=%s,actions=ct(table=31,zone=16385,nat)", n, mac, routerMAC, ip)
+	rules := fmt.Sprintf("\na%d table=30,priority=41500,ip,dl_src=%s,dl_dst=%s,nw_src=%s,actions=ct(table=25,zone=16385,nat)", n, mac, routerMAC, ip)
 	for _, port := range ports {
 		rules += fmt.Sprintf("\na%d table=31,priority=41400,ct_state=+new+trk,tcp,reg1=0,dl_src=%s,dl_dst=%s,nw_src=%s,tp_src=%s,actions=", n, mac, routerMAC, ip, port)
 		if group == 0 {
@@ -170,14 +212,14 @@ func lbT(n int, mac, ip, segment, data, port string, served ...string) (rules st
 // lbF are the rules of a floating IP of lb1 with the announcement.
 func lbF(n int, ip, hexIP string, group uint32, matches ...string) string {
 	rules := `
-A table=31,priority=41500,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=FIP,` + fromRouter + `ct(table=32,zone=16385,nat)
-A table=31,priority=41600,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,` + fromRouter + `ct(commit,zone=1,nat(src=172.16.0.100)),ct(table=32,zone=16385,nat)
+A table=31,priority=41500,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=FIP,` + fromRouter + `ct(table=26,zone=16385,nat)
+A table=31,priority=41600,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,` + fromRouter + `ct(commit,zone=1,nat(src=172.16.0.100)),ct(table=26,zone=16385,nat)
 A table=31,priority=41601,tcp,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,tcp_flags=+rst,` + fromRouter + `ct(table=33,zone=1,nat)
 A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)
 A table=31,priority=41701,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,nw_dst=172.16.0.100,` + fromRouter + `ct(table=32,zone=1,nat)
 A table=33,priority=41400,tcp,reg1=GROUP,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=FIP))
 A table=33,priority=41600,ip,dl_src=R,nw_dst=FIP,actions=drop
-A table=33,priority=41601,ct_state=+trk+snat,ip,dl_src=R,nw_dst=FIP,actions=ct(table=32,zone=16385,nat)`
+A table=33,priority=41601,ct_state=+trk+snat,ip,dl_src=R,nw_dst=FIP,actions=ct(table=26,zone=16385,nat)`
 	rules = strings.NewReplacer("FIP", ip, "\nA ", fmt.Sprintf("\na%d ", n), "=R,", "="+routerMAC+",", "GROUP", fmt.Sprintf("%#x", group)).Replace(rules)
 	return rules + lbD(n, ip, group, matches...) +
 		fmt.Sprintf("\na%d table=31,priority=41000,arp,in_port=\"int-to-external\",arp_tpa=%s,arp_op=1,", n, ip) + fmt.Sprintf(answer, "fe:00:00:00:00:02", ip) +

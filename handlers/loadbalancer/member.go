@@ -50,7 +50,7 @@ func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 // upstream is Lb-U: what a member sends to the router may be an answer for the balancer.
 func (f front) upstream(p *model.Port) flow.Rule {
 	return f.rule(flow.TableGwMembers, flow.PriorityLB, flow.Match{EthSrc: p.MAC, EthDst: f.mac, IPSrc: flow.Host(p.IP)},
-		flow.CT{Zone: f.zone, Table: flow.TableFlowResponse, NAT: flow.NAT{Kind: flow.NATKnown}})
+		flow.CT{Zone: f.zone, Table: flow.TableGwResponse, NAT: flow.NAT{Kind: flow.NATKnown}})
 }
 
 // direct is Lb-N: a connection to the member itself, past the balancer, is tracked too. So its

@@ -46,7 +46,7 @@ func TestL2TheVIPIsAnsweredInItsNetwork(t *testing.T) {
 func TestL3OtherProtocolsGiveNoRulesAndAReason(t *testing.T) {
 	l := newLab(t)
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11"}, other("SCTP"), other("icmp"), other("")), groupID)
-	l.Want("only ICMP is served", "lb/lb1", groups(1, groupID, "10.10.0.11")+lbD(1, vip, groupID, "icmp")+
+	l.Want("only ICMP is served", "lb/lb1", groups(1, groupID, "10.10.0.11")+lbD(1, vip, groupID, "icmp")+flowMember(1, "10.10.0.11", groupID)+
 		ways(1, vip, groupID)+vipT(1000, vip, "w1", "w2")+
 		lbU(1, vmA, "10.10.0.11", groupID)+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+lbN(1, "10.10.0.11", groupID)+`
 		waits for protocol TCP, UDP or ICMP in a rule of load balancer lb1 instead of "SCTP"
@@ -221,7 +221,7 @@ func TestL15EqualVIPsOfTwoRoutersOnOneGatewayAreKeptApart(t *testing.T) {
 	}
 	keys := map[string]string{}
 	for _, line := range append(l.Lines("lb/lb0"), l.Lines("lb/lb1")...) {
-		if match, _, ok := strings.Cut(line, "actions="); ok && keys[match] != "" {
+		if match, _, ok := strings.Cut(line, "actions="); ok && keys[match] != "" && !strings.Contains(match, "priority=0,") {
 			t.Errorf("both at one place:\n%s\n%s", keys[match], line)
 		} else if ok {
 			keys[match] = line
@@ -235,7 +235,7 @@ func TestBalancersOfOneRouterMayShareAVIP(t *testing.T) {
 	put(l, balancer("lb2", "net1", vip, []string{"10.10.0.11"}, udp(53, 53)), groupID+1)
 	l.Want("each has its group", "lb/lb2", groups(1, groupID+1, "10.10.0.11")+lbD(1, vip, groupID+1, "udp 53")+
 		ways(1, vip, groupID+1)+vipT(1000, vip, "w1", "w2")+lbU(1, vmA, "10.10.0.11", groupID+1)+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+lbN(1, "10.10.0.11", groupID+1)+
-		lbF(1, fip, fipHex, groupID+1, "udp 53"))
+		lbF(1, fip, fipHex, groupID+1, "udp 53")+flowMember(1, "10.10.0.11", groupID+1))
 }
 
 // A client of a balancer without members needn't wait: kvnet resets its connection.

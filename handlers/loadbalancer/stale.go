@@ -105,8 +105,8 @@ func (f front) flowChecks() []flow.Rule {
 	left := flow.Match{CTState: flowState(0, 0), CTMark: marked(markStale), EthSrc: f.mac} // the leader has missed it
 	return slices.Concat(f.requestChecks(f.zone, flow.TableGwDrop),
 		f.evicting(flow.TableFlowService, flow.PriorityException, left, f.zone, force...),
-		f.evicting(flow.TableFlowResponse, flow.PriorityGeneral, f.toRouter(flowState(flow.CTSNAT|flow.CTRpl, 0)), f.zone, force...),
-		[]flow.Rule{then(f.rule(flow.TableFlowResponse, 0, flow.Match{}), flow.TableGwEntry)})
+		f.evicting(flow.TableGwResponse, flow.PriorityGeneral, f.toRouter(flowState(flow.CTSNAT|flow.CTRpl, 0)), f.zone, force...),
+		[]flow.Rule{then(f.rule(flow.TableGwResponse, 0, flow.Match{}), flow.TableGwEntry)})
 }
 
 // addressChecks are the gateway's checks of both directions for an address of the load balancer.
@@ -115,7 +115,7 @@ func (f front) addressChecks(address netip.Addr, served []service) []flow.Rule {
 	for _, x := range flowServices(served) {
 		m := f.toRouter(flowState(flow.CTSNAT|flow.CTRpl, 0))
 		m.Connection, m.IPDst, m.IPProto, m.TPDst = true, flow.Host(address), x.protocol, x.ports
-		rules = append(rules, then(f.rule(flow.TableFlowResponse, flow.PrioritySpecific, m), flow.TableGwEntry))
+		rules = append(rules, then(f.rule(flow.TableGwResponse, flow.PrioritySpecific, m), flow.TableGwEntry))
 	}
 	return rules
 }

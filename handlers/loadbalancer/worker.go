@@ -202,9 +202,9 @@ func routerOnWorkers(db state.View, r *model.Router, give handlers.Give) {
 			add(bridges, w.clientNetwork(db, s))
 		}
 	}
+	add(slices.Concat(ofClients, ofMembers), []flow.Rule{w.evictions()}) // first, because add compacts its list in place
 	add(ofClients, slices.Concat(w.clientStages(), w.choiceChecks()))
 	add(ofMembers, slices.Concat(w.memberStages(), w.unknownPath(db), w.requestChecks(w.zones.nat, flow.TableBalanceNAT)))
-	add(slices.Concat(ofClients, ofMembers), []flow.Rule{w.evictions()})
 	give(handlers.OwnerOf(RoutersName, r.Name), set, nil)
 }
 

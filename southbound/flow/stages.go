@@ -83,10 +83,10 @@ const (
 // Tables that check, after conntrack, whether a UDP flow or ping still has the destination that its load balancer
 // allows. Gateways have all of them, and br-tun all but the first.
 const (
-	TableFlowResponse uint8 = 25 // does the service of a member's response still exist?
-	TableFlowService  uint8 = 26 // does that of a request, for this client?
-	TableFlowPort     uint8 = 27 // has it been translated to the service's target port?
-	TableFlowMember   uint8 = 28 // may its member keep it?
+	TableGwResponse  uint8 = 25 // does the service of a member's response still exist?
+	TableFlowService uint8 = 26 // does that of a request, for this client?
+	TableFlowPort    uint8 = 27 // has it been translated to the service's target port?
+	TableFlowMember  uint8 = 28 // may its member keep it?
 )
 
 // TableDrops drops every packet, and counts some in rules that the switch learns.
