@@ -219,7 +219,7 @@ func (n *Node) open(ctx context.Context, plan store.Cluster) error {
 		n.log.Warn("the password of --store-user is sent unencrypted; use https:// in --store-endpoints")
 	}
 	sc.Name, sc.Dir, sc.Logger, sc.Observer = c.Name, c.DataDir, n.log, n.storeStats
-	sc.ServersBefore = n.ServersBefore
+	sc.ServersBefore, sc.AddressHolder = n.ServersBefore, n.host.AddressHolder
 	sc.Listen, sc.Advertise, sc.Cluster = c.StoreListen, c.storeAdvertise(host), plan
 	sc.PeerCertFile, sc.PeerKeyFile, sc.PeerCAFile = c.StorePeerCert, c.StorePeerKey, c.StorePeerCA
 	if key, err := n.gossipKey(); err != nil {

@@ -9,6 +9,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
+	"kvnet/model"
 	"kvnet/model/state"
 )
 
@@ -32,6 +34,8 @@ type Host struct {
 	Controllers Controllers
 	// Handlers serve the server's own kinds of requests from other members.
 	Handlers map[string]gossip.Handler
+	// AddressHolder is that of store.Config.
+	AddressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC
 }
 
 // Controllers holds the OpenFlow addresses of the cluster's servers.

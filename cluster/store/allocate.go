@@ -76,12 +76,12 @@ func (s *Store) PutAllocating(ctx context.Context, w Write) (stored model.Object
 func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, granted func(string) bool,
 	guard func(*plan)) (model.Object, int64, error) {
 	for attempt := 0; ; attempt++ {
-		next, err := complete(s.db.Snapshot().View, Write{Old: trusted, New: w.New}, granted)
+		next, err := s.completeProbed(ctx, Write{Old: trusted, New: w.New}, granted)
 		if err != nil { // the tables may not know yet what was freed
 			if err := s.catchUp(ctx); err != nil {
 				return nil, 0, err
 			}
-			if next, err = complete(s.db.Snapshot().View, Write{Old: trusted, New: w.New}, granted); err != nil {
+			if next, err = s.completeProbed(ctx, Write{Old: trusted, New: w.New}, granted); err != nil {
 				return nil, 0, err
 			}
 		}
@@ -128,14 +128,14 @@ func (p *plan) requireExclusive(old, next model.Object) {
 // complete returns a copy of w.New with the values that it lacks. The search for each starts at a place
 // that follows from the object's key: concurrent writers seldom want the same value, and an object that
 // is created again gets its former one if that is free.
-func complete(db state.View, w Write, granted func(namespace string) bool) (model.Object, error) {
+func complete(db state.View, w Write, granted func(namespace string) bool, inUse ...netip.Addr) (model.Object, error) {
 	sum := sha256.Sum256([]byte(claimant(w.New.Kind(), w.New.Key())))
 	from := binary.BigEndian.Uint64(sum[:])
 	address := func(network string, ip netip.Addr) (netip.Addr, error) {
 		if ip.IsValid() && slices.Contains(claimsOf(w.Old), addressClaim(network, ip)) {
 			return ip, nil
 		}
-		return poolAddress(db, w.New, network, ip, from)
+		return poolAddress(db, w.New, network, ip, from, inUse)
 	}
 	var err error
 	switch o := w.New.(type) {
@@ -255,7 +255,7 @@ func freeMAC(db state.View, from uint64) model.MAC {
 }
 
 // poolAddress returns an address of a network's pool that is free for obj: the requested one, if that is valid.
-func poolAddress(db state.View, obj model.Object, network string, requested netip.Addr, from uint64) (netip.Addr, error) {
+func poolAddress(db state.View, obj model.Object, network string, requested netip.Addr, from uint64, inUse []netip.Addr) (netip.Addr, error) {
 	refuse := func(exhausted bool, format string, args ...any) error {
 		return &AllocationError{network, exhausted, fmt.Sprintf(format, args...)}
 	}
@@ -265,7 +265,7 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		return netip.Addr{}, refuse(false, "network %s does not exist", network)
 	case !requested.IsValid():
 		pool := decide.AddressPoolOf(db, n)
-		for _, ip := range peersOf(obj) {
+		for _, ip := range slices.Concat(peersOf(obj), inUse) {
 			pool.Use(ip)
 		}
 		if ip, ok := pool.Next(from); ok {

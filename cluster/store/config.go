@@ -2,11 +2,14 @@ package store
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"kvnet/cluster/etcd"
+	"kvnet/model"
 )
 
 // Config says where the store is. With Endpoints it is an external etcd
@@ -53,6 +56,9 @@ type Config struct {
 	// ServersBefore names the servers whose rules version is lower than the given one. A write that sets a field
 	// which they do not know is refused. It must not block; nil: there are none.
 	ServersBefore func(rulesVersion int) []string
+	// AddressHolder returns the MAC of the host that uses an address of an external network, or zero. Such an
+	// address is not allocated. Nil: addresses are not probed.
+	AddressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC
 
 	// Endpoints are the URLs of an external etcd cluster.
 	Endpoints []string

@@ -29,7 +29,7 @@ func (s *Store) Sandbox(ctx context.Context) (*Store, *state.DB, error) {
 		c: s.c, log: slog.New(slog.DiscardHandler), db: db, engine: &sandboxEngine{engine: s.engine},
 		life: s.life, unreadable: map[string]unreadable{},
 	}
-	sandbox.c.Observer = nil
+	sandbox.c.Observer, sandbox.c.AddressHolder = nil, nil
 	base := func(ctx context.Context, key, end []byte) ([]*mvccpb.KeyValue, error) {
 		opts := append(s.engine.ReadOptions(false), clientv3.WithRev(snapshot.Revision()))
 		if len(end) > 0 { // to an embedded etcd, an empty end means all further keys

@@ -71,7 +71,7 @@ var features = []feature{
 		owners: []owner{{kind: model.KindNode, pattern: "="}},
 		service: func(e env) service {
 			p := liveness.NewProber(liveness.Config{DB: e.DB, Sender: e.Sender, HeardElsewhere: e.HeardElsewhere, Logger: e.Logger})
-			e.out.Answers = p.Answers
+			e.out.Answers, e.out.AddressHolder = p.Answers, p.AddressHolder
 			return service{receive: frames(p.HandlePacketIn), loops: []Loop{{"probe unresponsive gateways", p.Run}}}
 		},
 	},

@@ -3,6 +3,7 @@ package all
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -72,6 +73,8 @@ type Term struct {
 	// Answers and OtherPorts are inputs of the decider; see leader.DeciderConfig.
 	Answers    func() (map[string]map[string]decide.Answer, <-chan struct{})
 	OtherPorts func(router string, stored []model.OtherPort) []model.OtherPort
+	// AddressHolder is an input of the allocator; see store.Config.
+	AddressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC
 }
 
 // service is the part of a feature that runs on the leader. All fields are optional.

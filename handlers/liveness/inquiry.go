@@ -36,6 +36,15 @@ type inquiry struct {
 	echo  map[sign]struct{} // the same of the asking gateway's answers to itself
 	ended chan struct{}     // closed when open is empty
 	works chan struct{}     // closed with the first answer to itself
+	// responder has answered a question for anyMAC.
+	responder model.MAC
+}
+
+// anyMAC in a sign stands for whichever host responds.
+var anyMAC model.MAC
+
+func newInquiry() *inquiry {
+	return &inquiry{open: map[sign]question{}, echo: map[sign]struct{}{}, ended: make(chan struct{}), works: make(chan struct{})}
 }
 
 // answered is called with Prober.mu held.
@@ -50,7 +59,12 @@ func (i *inquiry) answered(s sign) {
 		return
 	}
 	if _, ok := i.open[s]; !ok {
-		return
+		responder := s.mac
+		s.mac = anyMAC
+		if _, ok := i.open[s]; !ok {
+			return
+		}
+		i.responder = responder
 	}
 	if delete(i.open, s); len(i.open) == 0 {
 		close(i.ended)
@@ -195,7 +209,7 @@ func (p *Prober) askOthers(ctx context.Context, gateway *model.Node, out map[str
 // ask asks from one gateway and returns which questions were not answered. ok is false
 // if answers don't reach this server from there.
 func (p *Prober) ask(ctx context.Context, db state.Snapshot, asker *model.Node, routers map[string][]voice, interval time.Duration) (silent map[sign]bool, ok bool) {
-	i := &inquiry{open: map[sign]question{}, echo: map[sign]struct{}{}, ended: make(chan struct{}), works: make(chan struct{})}
+	i := newInquiry()
 	for _, voices := range routers {
 		for _, v := range voices {
 			if q, ok := questionFor(db, asker, v); ok {

@@ -19,6 +19,7 @@ import (
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/tap"
+	"kvnet/southbound/trace"
 	"kvnet/southbound/vswitch"
 )
 
@@ -45,7 +46,7 @@ const (
 
 // Network checks objects, hosts, switches and the paths between them. It reports each cause once.
 func Network(ctx context.Context, s Sources) []api.Finding {
-	c := &checker{Sources: s, bridges: handlers.Bridges(s.DB.View)}
+	c := &checker{Sources: s, bridges: handlers.Bridges(s.DB.View), classifiers: map[model.DPID]*trace.Bridge{}}
 	var g errgroup.Group
 	g.SetLimit(atOnce)
 	do := func(f func()) { g.Go(func() error { f(); return nil }) }
@@ -74,6 +75,8 @@ type checker struct {
 	Sources
 	findings
 	bridges map[model.DPID]handlers.Bridge
+	// classifiers have the first table of switches. Only the goroutine that sends test packets uses them.
+	classifiers map[model.DPID]*trace.Bridge
 
 	locatePorts sync.Once
 	portsByNode map[string][]*model.Port

@@ -49,14 +49,11 @@ func (c *checker) dhcp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		offers := flow.Match{InPort: flow.NumberedPort(uplink.Number), VLAN: flow.NoVLAN, EthType: flow.EthTypeIPv4, IPProto: flow.ProtoUDP,
+		offers := flow.Match{InPort: flow.NumberedPort(uplink.Number), VLAN: matchVLAN(s.tag), EthType: flow.EthTypeIPv4, IPProto: flow.ProtoUDP,
 			TPSrc: flow.ExactPort(dhcpv4.ServerPort), TPDst: flow.ExactPort(dhcpv4.ClientPort)}
-		if s.tag != 0 {
-			offers.VLAN = flow.VLANID(s.tag)
-		}
 		segments = append(segments, s)
 		x.Probes = append(x.Probes, tap.Probe{Switch: uplink.DPID, Actions: []flow.Action{flow.Output{Port: offers.InPort}}, Frame: frame})
-		x.Taps = append(x.Taps, c.passingTap(uplink, offers, s.tag))
+		x.Taps = append(x.Taps, c.passingTap(uplink, offers, trace.Packet{VLAN: s.tag, Protocol: flow.ProtoUDP}))
 	}
 	seen, err := c.run(ctx, x)
 	for i, frames := range seen {
@@ -71,17 +68,21 @@ func (c *checker) dhcp(ctx context.Context) error {
 	return err
 }
 
-// passingTap returns a tap on an uplink that classifies frames as the wanted rules do, so that VMs still get
-// the offers that are for them.
-func (c *checker) passingTap(uplink *model.SwitchPort, m flow.Match, tag uint16) flow.Rule {
-	var b trace.Bridge
-	c.Engine.Wanted(uplink.DPID, func(r flow.Rule, _ flow.Owner) {
-		if r.Table == flow.TableClassify {
-			b.Rules = append(b.Rules, trace.Rule{Rule: r})
-		}
-	})
+// passingTap returns a tap on an uplink that classifies frames as the wanted rules do a packet, so that VMs still get
+// what is for them.
+func (c *checker) passingTap(uplink *model.SwitchPort, m flow.Match, p trace.Packet) flow.Rule {
+	b := c.classifiers[uplink.DPID]
+	if b == nil {
+		b = &trace.Bridge{}
+		c.Engine.Wanted(uplink.DPID, func(r flow.Rule, _ flow.Owner) {
+			if r.Table == flow.TableClassify {
+				b.Rules = append(b.Rules, trace.Rule{Rule: r})
+			}
+		})
+		c.classifiers[uplink.DPID] = b
+	}
 	t := flow.Rule{Switch: uplink.DPID, Match: m}
-	if r := b.First(trace.Port{Name: uplink.Name, Number: uplink.Number}, trace.Packet{VLAN: tag, Protocol: flow.ProtoUDP}); r != nil {
+	if r := b.First(trace.Port{Name: uplink.Name, Number: uplink.Number}, p); r != nil {
 		t.Actions, t.Goto = r.Actions, r.Goto
 	}
 	return t

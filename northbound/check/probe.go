@@ -29,7 +29,7 @@ func (c *checker) probe(ctx context.Context) {
 			"run kvnet check as an admin, without --passive")
 		return
 	}
-	for name, check := range map[string]func(context.Context) error{"tunnel": c.tunnels, "physical": c.physical, "dhcp": c.dhcp} {
+	for name, check := range map[string]func(context.Context) error{"tunnel": c.tunnels, "physical": c.physical, "dhcp": c.dhcp, "address": c.addresses} {
 		if err := check(ctx); err != nil {
 			c.add(skipped, name, "all nodes", err.Error(), retry)
 		}

@@ -65,7 +65,9 @@ func (f *fabric) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 	case !isLink(out):
 		return f.deliver(b, out, p)
 	}
-	external := f.routes(b) && (out.Name == n.ExternalPatchPort() || p.EthSrc == handlers.ExternalMAC(f.DB.View, n))
+	// Internal networks may share the external uplink. Only there do frames come from a router's own MAC.
+	onExternalUplink := out.Name == n.ExternalPatchPort() && f.DB.RouterByMAC(p.EthSrc) == nil
+	external := f.routes(b) && (onExternalUplink || p.EthSrc == handlers.ExternalMAC(f.DB.View, n))
 	hop := f.cross(wire{from: b, patch: asIntegrationPort(out.Name), external: external}, p)
 	if down := f.uplinkDown(n, out.Name); down != "" && !sameNode(b, hop.Bridge) {
 		return lost("%s", down)

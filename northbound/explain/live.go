@@ -13,6 +13,7 @@ import (
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/guest"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/tap"
 	"kvnet/southbound/trace"
@@ -34,14 +35,54 @@ func (f *fabric) live(wanted []exchange) api.Trace {
 	}
 	out := h.report(all, w.exchange)
 	text, works := w.verdict(seen)
+	from := w.exchange[0].sender
+	for i, l := range w.exchange {
+		if i > 0 && works {
+			break // the receiver has responded
+		}
+		mismatch, silence := f.testGuest(l)
+		if mismatch != "" {
+			// That replaces the guesses about a missing reply.
+			text = append(slices.DeleteFunc(text, func(line string) bool { return i == 0 && len(w.exchange) > 1 && line == w.silence() }), mismatch+".")
+			works = false
+			break
+		}
+		if silence != "" {
+			text = append(text, silence+". Check that it is running and has this address.")
+		}
+	}
 	out.Works, out.Live = out.Works && works, append(differences, text...)
-	if from := w.exchange[0].sender; from.port != nil {
-		out.Live = append(out.Live, fmt.Sprintf("The packet was injected on behalf of %s, so the guest itself was not tested.", from))
+	if from.port != nil {
+		out.Live = append(out.Live, fmt.Sprintf("The packet was injected on behalf of %s, so the guest's routes and firewall were not tested.", from))
 	}
 	if len(all) > 1 {
 		out.Live = append(out.Live, "The real packet went to one member. Repeat the trace to test the others.")
 	}
 	return out
+}
+
+// guestWait covers the second after which a guest repeats its ARP request.
+const guestWait = 1500 * time.Millisecond
+
+// testGuest says why the sender of a packet, if that is a VM, does not respond for its address: it uses another, or is silent.
+func (f *fabric) testGuest(l leg) (mismatch, silence string) {
+	if l.sender.port == nil {
+		return "", ""
+	}
+	x := tap.Experiment{Wait: guestWait}
+	t, ok := guest.Add(&x, f.DB.View, l.sender.port, model.FamilyOf(l.packet.Src))
+	if !ok {
+		return "", ""
+	}
+	x.Enough = func(seen tap.Seen) bool { return t.Responds(seen) }
+	seen, err := f.Taps.Run(f.ctx, x)
+	if err != nil {
+		return "", fmt.Sprintf("%s was not tested: %v", l.sender, err)
+	}
+	if t.Responds(seen) {
+		return "", ""
+	}
+	return t.Mismatch(seen), t.Silence()
 }
 
 // watch is an exchange with the places where its packets have to be seen.

@@ -45,7 +45,7 @@ func Owns(cookie uint64) bool { return cookie&markMask == cookieMark }
 
 // Experiment is a set of packets to send, and of places to look for them.
 type Experiment struct {
-	// Taps are rules for table 0 with different matches, and with ports by number. Their actions
+	// Taps are rules with different matches, and with ports by number. Their actions
 	// say what happens to a packet after it has been seen.
 	Taps   []flow.Rule
 	Probes []Probe
@@ -114,7 +114,7 @@ func (r *Runner) Run(ctx context.Context, x Experiment) (_ Seen, err error) {
 			return nil, fmt.Errorf("build a capture rule for %s: %w", x.name(t.Switch), err)
 		}
 		add[t.Switch] = append(add[t.Switch], openflow.AddFlowFor(e, cookie|uint64(i), lifetime))
-		remove[t.Switch] = []openflow.Message{openflow.DeleteFlows(0, cookieMark, markMask)}
+		remove[t.Switch] = []openflow.Message{openflow.DeleteFlows(0xff, cookieMark, markMask)}
 	}
 	for _, p := range x.Probes {
 		m, err := openflow.PacketFrom(cmp.Or(p.InPort, flow.Controller.Number), p.Actions, p.Frame)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"kvnet/cluster/leader"
@@ -26,6 +27,8 @@ type leading struct {
 	term       store.Term
 	engine     *reconcile.Engine
 	kubernetes *kubernetes.Watcher
+
+	addressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC
 }
 
 // work leads under a term until ctx ends, which it does with the term, or a part fails.
@@ -55,7 +58,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, ServersBefore: s.node.ServersBefore,
 		Problems: func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 
-	s.leading.Store(&leading{t, engine, watcher})
+	s.leading.Store(&leading{t, engine, watcher, services.AddressHolder})
 	defer s.leading.Store(nil)
 	s.askMaster(t)
 	defer s.askSlave(t, true)

@@ -91,7 +91,10 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		DB: s.db, Logger: log, Registry: registry, Controllers: s.controllers,
 		Switches: func() int { return len(s.of.Sessions()) },
 		Leading:  func() bool { return s.leading.Load() != nil },
-		Handlers: map[string]gossip.Handler{hearsKind: s.serveHears, passedKind: s.servePassed, selfCheckKind: s.serveSelfCheck},
+		Handlers: map[string]gossip.Handler{
+			hearsKind: s.serveHears, passedKind: s.servePassed, selfCheckKind: s.serveSelfCheck, addressProbeKind: s.serveAddressProbe,
+		},
+		AddressHolder: s.addressHolder,
 	})
 	s.gauges = stats.NewGauges(s.db)
 	registry.MustRegister(collector{s}, s.gauges)

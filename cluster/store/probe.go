@@ -1,0 +1,63 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	"kvnet/model"
+)
+
+// maxProbes bounds the addresses in use that one allocation passes.
+const maxProbes = 256
+
+// completeProbed is complete, but passes over external addresses that hosts of the physical network have.
+func (s *Store) completeProbed(ctx context.Context, w Write, granted func(namespace string) bool) (model.Object, error) {
+	var (
+		first   model.Object
+		inUse   []netip.Addr
+		holder  model.MAC
+		several bool // hosts have responded
+	)
+	for len(inUse) < maxProbes {
+		next, err := complete(s.db.Snapshot().View, w, granted, inUse...)
+		if err != nil && first == nil {
+			return nil, err
+		}
+		if err != nil {
+			break
+		}
+		_, written := externalAddress(w.New)
+		network, ip := externalAddress(next)
+		if written.IsValid() || !ip.IsValid() || s.c.AddressHolder == nil {
+			return next, nil
+		}
+		mac := s.c.AddressHolder(ctx, network, ip)
+		if mac.IsZero() {
+			return next, nil
+		}
+		if first == nil {
+			first, holder = next, mac
+		}
+		inUse, several = append(inUse, ip), several || mac != holder
+	}
+	if len(inUse) > 1 && !several {
+		return first, nil // a router with proxy ARP responds for every address
+	}
+	network, ip := externalAddress(first)
+	return nil, &AllocationError{network, true,
+		fmt.Sprintf("other hosts use the free addresses in the pool of network %s: the one with MAC %s has %s", network, holder, ip)}
+}
+
+// externalAddress returns the address that a router or floating IP has in an external network.
+func externalAddress(o model.Object) (network string, ip netip.Addr) {
+	switch o := o.(type) {
+	case *model.Router:
+		if o.External != nil {
+			return o.External.NetworkID, o.SNATIP()
+		}
+	case *model.FloatingIP:
+		return o.NetworkName, o.FloatingIP
+	}
+	return "", netip.Addr{}
+}

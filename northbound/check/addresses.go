@@ -1,0 +1,193 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/northbound/internal/guest"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
+	"kvnet/southbound/tap"
+	"kvnet/southbound/trace"
+)
+
+const (
+	// addressWait covers the second after which a guest repeats its ARP request.
+	addressWait = 1500 * time.Millisecond
+	// maxGuests bounds the guests that one check tests.
+	maxGuests = 1000
+)
+
+// evaluation turns what an experiment has seen into findings.
+type evaluation func(tap.Seen)
+
+// addresses tests what other machines believe of kvnet's addresses: guests, LAN hosts and upstream routers.
+func (c *checker) addresses(ctx context.Context) error {
+	x := tap.Experiment{Wait: addressWait}
+	var evaluations []evaluation
+	for _, p := range c.portsWithDrops(ctx) {
+		evaluations = append(evaluations, c.guestAddress(&x, p))
+	}
+	for r := range c.DB.Routers() {
+		site := handlers.SiteOf(c.DB.View, r.Name)
+		if uplink := c.DB.SwitchPort(site.Integration, site.Patch); uplink != nil && c.controls(site.Integration) {
+			evaluations = append(evaluations, c.addressConflicts(&x, site, uplink))
+			evaluations = append(evaluations, c.returnPaths(&x, r, uplink)...)
+		}
+	}
+	seen, err := c.run(ctx, x)
+	if err != nil || len(x.Probes) == 0 {
+		return err
+	}
+	for _, evaluate := range evaluations {
+		evaluate(seen)
+	}
+	return nil
+}
+
+// portsWithDrops returns the ports that have a counter of port security, which a switch learns with the first drop.
+func (c *checker) portsWithDrops(ctx context.Context) (ports []*model.Port) {
+	var mu sync.Mutex
+	found := map[model.MAC]bool{}
+	var g errgroup.Group
+	g.SetLimit(atOnce)
+	for d, b := range c.bridges {
+		s := c.Session(d)
+		if s == nil || !c.controls(d) || b.Name == model.BridgeTunnel {
+			continue
+		}
+		g.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, askTimeout)
+			defer cancel()
+			counters, _ := s.FlowsWithin(ctx, flow.TableDrops, guest.Dropped) // foreignRules reports a switch that cannot be read
+			mu.Lock()
+			defer mu.Unlock()
+			for _, e := range counters {
+				p := c.DB.Port(handlers.Subject(e.WithoutTimeouts().Rule.Match.Metadata.Value).MAC())
+				if p != nil && !found[p.MAC] && len(ports) < maxGuests {
+					found[p.MAC], ports = true, append(ports, p)
+				}
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // none fails
+	return ports
+}
+
+func (c *checker) guestAddress(x *tap.Experiment, p *model.Port) evaluation {
+	t, ok := guest.Add(x, c.DB.View, p, model.IPv4)
+	return func(seen tap.Seen) {
+		if !ok {
+			return
+		}
+		const remedy = "let the guest use DHCP and its port's MAC; or correct the port, or add the address to its allowedAddresses"
+		switch mismatch := t.Mismatch(seen); {
+		case mismatch != "" && t.Responds(seen):
+			c.addFor(warning, "guest", model.RefOf(p), mismatch, remedy)
+		case mismatch != "":
+			c.addFor(problem, "guest", model.RefOf(p), mismatch, remedy)
+		case !t.Responds(seen):
+			c.addFor(warning, "guest", model.RefOf(p), t.Silence()+", and port security has dropped packets of it within the last hour", remedy)
+		}
+	}
+}
+
+// addressConflicts asks the external network who has a router's addresses. Its gateway does not get its own requests.
+func (c *checker) addressConflicts(x *tap.Experiment, site handlers.Site, uplink *model.SwitchPort) evaluation {
+	holders := map[netip.Addr]model.Ref{}
+	for f := range c.DB.FloatingIPsByRouter(site.Router) {
+		holders[f.FloatingIP] = model.RefOf(f)
+	}
+	for _, f := range []model.Family{model.IPv4, model.IPv6} {
+		holders[handlers.SiteOf(c.DB.In(f), site.Router).SNATIP] = model.Ref{Kind: model.KindRouter, Key: site.Router}
+	}
+	delete(holders, netip.Addr{})
+	port, taps := flow.NumberedPort(uplink.Number), map[netip.Addr]int{}
+	// Each address has its own requester, so that the responses for one do not crowd out those for others.
+	for ip := range holders {
+		taps[ip] = len(x.Taps)
+		mac := probeMAC(len(x.Taps))
+		x.Taps = append(x.Taps, flow.Rule{Switch: uplink.DPID, Match: flow.Match{InPort: port, EthDst: mac}})
+		x.Probes = append(x.Probes, sendFrom(uplink, packet.Tagged(guest.Request(mac, ip), site.ExternalTag)))
+	}
+	return func(seen tap.Seen) {
+		for ip, i := range taps {
+			for _, frame := range seen[i] {
+				if mac, _ := guest.Source(frame); mac != site.ExternalMAC {
+					c.addFor(problem, "address", holders[ip], fmt.Sprintf("the host with MAC %s in network %s also has address %s", mac, site.External, ip),
+						"give one of them another address, and keep that host's address out of the network's ipPool")
+				}
+			}
+		}
+	}
+}
+
+func sendFrom(uplink *model.SwitchPort, frame []byte) tap.Probe {
+	return tap.Probe{Switch: uplink.DPID, Actions: []flow.Action{flow.Output{Port: flow.NumberedPort(uplink.Number)}}, Frame: frame}
+}
+
+// returnPaths tests the upstream router's route for each routed prefix, with a ping from the prefix and a packet to it.
+// A firewall may drop either, so a route is missing only if neither comes back while a ping from the router's own address does.
+func (c *checker) returnPaths(x *tap.Experiment, r *model.Router, uplink *model.SwitchPort) (out []evaluation) {
+	witnesses := map[netip.Addr]int{}
+	for _, route := range decide.UpstreamRoutes(c.DB.View, r) {
+		inside := route.Destination.Addr()
+		if !route.Destination.IsSingleIP() {
+			inside = inside.Next()
+		}
+		site := handlers.SiteOf(c.DB.In(model.FamilyOf(inside)), r.Name)
+		if site.PeerMAC.IsZero() || !site.PeerIP.IsValid() || !site.SNATIP.IsValid() {
+			continue
+		}
+		if _, sent := witnesses[site.SNATIP]; !sent {
+			witnesses[site.SNATIP] = c.ping(x, site, uplink, site.SNATIP, site.PeerIP)
+		}
+		witness := witnesses[site.SNATIP]
+		response, returned := c.ping(x, site, uplink, inside, site.PeerIP), c.ping(x, site, uplink, site.SNATIP, inside)
+		out = append(out, func(seen tap.Seen) {
+			if len(seen[witness]) > 0 && len(seen[response])+len(seen[returned]) == 0 {
+				c.addFor(problem, "route", model.RefOf(r), fmt.Sprintf("upstream router %s sends nothing for %s back to the router", site.PeerIP, route.Destination),
+					fmt.Sprintf("on the upstream router, add the route %s via %s", route.Destination, route.Nexthop))
+			}
+		})
+	}
+	return out
+}
+
+// ping sends an echo request through a router's upstream router. It returns the index of the tap for that router's
+// response or, if the request is for another machine, for the request itself.
+func (c *checker) ping(x *tap.Experiment, site handlers.Site, uplink *model.SwitchPort, from, to netip.Addr) int {
+	p := trace.Ping(model.FamilyOf(from))
+	p.EthSrc, p.EthDst, p.VLAN, p.Src, p.Dst = site.ExternalMAC, site.PeerMAC, site.ExternalTag, from, to
+	frame, _ := tap.Frame(p, nil) // it fails only for addresses of two families
+	x.Probes = append(x.Probes, sendFrom(uplink, frame))
+	if to == site.PeerIP {
+		p = p.Answer()
+		p.EthSrc, p.EthDst, p.VLAN = site.PeerMAC, site.ExternalMAC, site.ExternalTag
+	}
+	t := flow.Rule{Switch: uplink.DPID, Match: flow.Match{
+		InPort: flow.NumberedPort(uplink.Number), VLAN: matchVLAN(p.VLAN), EthType: p.EthType(), IPProto: p.Protocol,
+		ICMPType: flow.Uint8(p.ICMPType), IPSrc: flow.Host(p.Src), IPDst: flow.Host(p.Dst),
+	}}
+	if to == site.PeerIP { // VMs may wait for such responses too
+		t = c.passingTap(uplink, t.Match, p)
+	}
+	x.Taps = append(x.Taps, t)
+	return len(x.Taps) - 1
+}
+
+func matchVLAN(tag uint16) flow.VLAN {
+	if tag == 0 {
+		return flow.NoVLAN
+	}
+	return flow.VLANID(tag)
+}
