@@ -1,0 +1,5 @@
+package changes
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }
