@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/announce"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -137,6 +138,9 @@ func (f front) vipResponders(db state.View) (rules []flow.Rule) {
 		for _, from := range arrivals {
 			rules = append(rules, handlers.ARPResponder{Switch: f.gateway.Integration, From: from, IP: f.vip, MAC: f.mac}.Rule())
 		}
+		if len(rules) > 0 { // it leaves by all uplinks
+			rules[0].Announce = announce.OnGateway(db, handlers.SiteOf(db, f.router), handlers.NetworkOf(db, f.network), f.vip, f.tag)
+		}
 		return rules
 	}
 	return f.tunnelResponders(db)
@@ -145,7 +149,9 @@ func (f front) vipResponders(db state.View) (rules []flow.Rule) {
 func (f config) tunnelResponders(db state.View) (rules []flow.Rule) {
 	segment := handlers.TunnelSegment(handlers.TunnelOf(db, f.network).Segment)
 	for _, s := range handlers.SwitchesOf(db, f.network) {
-		rules = append(rules, handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: f.vip, MAC: f.mac}.Rule()))
+		responder := handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: f.vip, MAC: f.mac}.Rule())
+		responder.Announce = announce.OnWorker(s, segment, f.mac, f.network, f.vip)
+		rules = append(rules, responder)
 	}
 	return rules
 }

@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/southbound/packet"
 )
 
 const (
@@ -180,6 +181,9 @@ func vipA(n int, from, vip string) string {
 func vipT(segment uint32, vip string, workers ...string) (rules string) {
 	for _, w := range workers {
 		rules += fmt.Sprintf("\n%x table=15,priority=300,arp,reg4=%#x,arp_tpa=%s,arp_op=1,", uint64(model.TenantDPID(w, segment)), 1<<30|segment, vip) + fmt.Sprintf(answer, routerMAC, vip)
+		rules += fmt.Sprintf("\n%x announces %s of net1 on %s of %s by [load:%#x->NXM_NX_REG4[] resubmit(,60)]: %x",
+			uint64(model.TenantDPID(w, segment)), vip, model.TenantBridge(segment), w, 1<<30|segment,
+			packet.AnnouncementFrame(model.MAC{0xfa, 0, 0, 0, 0, 0x0a}, netip.MustParseAddr(vip)))
 	}
 	return rules
 }

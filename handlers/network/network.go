@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/announce"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -80,7 +81,7 @@ func provider(db state.View, site handlers.Site, n *model.Network) (rules []flow
 		for i, from := range arrivals {
 			responder := handlers.ARPResponder{Switch: site.Integration, From: from, IP: ip, MAC: site.MAC, SourceLast: true}.Rule()
 			if i == 0 { // it leaves by all uplinks
-				responder.Announce = announcement(db, site, n, ip, tag)
+				responder.Announce = announce.OnGateway(db, site, n, ip, tag)
 			}
 			rules = append(rules, responder)
 		}

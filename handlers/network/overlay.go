@@ -4,11 +4,11 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/announce"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
-	"kvnet/southbound/packet"
 )
 
 // overlay connects a tunnel network to the gateway of its router.
@@ -67,10 +67,7 @@ func onWorkers(db state.View, mac model.MAC, n *model.Network) (rules []flow.Rul
 // there when the address comes to a router with another MAC.
 func responders(s handlers.Switch, segment handlers.Segment, mac model.MAC, network string, ip netip.Addr) []flow.Rule {
 	responder := handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: ip, MAC: mac, SourceLast: true}.Rule())
-	responder.Announce = &flow.Announcement{ // each bridge answers by itself, so each has a scope
-		Address: ip, Scope: network + " on " + s.Name + " of " + s.Worker, Frame: string(packet.AnnouncementFrame(mac, ip)),
-		Actions: []flow.Action{segment.Load(), flow.Resubmit{Table: flow.TableForward}},
-	}
+	responder.Announce = announce.OnWorker(s, segment, mac, network, ip)
 	echo := handlers.InSegment(segment, handlers.EchoResponder(s.DPID, mac, ip))
 	echo.Match.EthDst = model.MAC{}
 	return []flow.Rule{responder, echo}
