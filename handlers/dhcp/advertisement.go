@@ -1,6 +1,7 @@
 package dhcp
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net/netip"
@@ -91,7 +92,8 @@ func lifetime(e model.AdvertisedEntry, full time.Duration) time.Duration {
 }
 
 // prefixOptions has one option for each prefix, because some clients keep no more. So a prefix that stays on-link
-// without SLAAC remains autonomous, and is no longer preferred.
+// without SLAAC remains autonomous, and is no longer preferred. Such options come first: Linux deprecates addresses in
+// the background after each option, and may overlook one for two minutes if that has already begun.
 func prefixOptions(n *model.Network, entries []model.AdvertisedEntry) (options []ndp.Option) {
 	byPrefix := map[netip.Prefix]*ndp.PrefixInformation{}
 	for _, e := range entries {
@@ -111,6 +113,9 @@ func prefixOptions(n *model.Network, entries []model.AdvertisedEntry) (options [
 			o.AutonomousAddressConfiguration, o.PreferredLifetime = true, lifetime(e, preferredLifetime)
 		}
 	}
+	slices.SortStableFunc(options, func(a, b ndp.Option) int {
+		return cmp.Compare(a.(*ndp.PrefixInformation).PreferredLifetime, b.(*ndp.PrefixInformation).PreferredLifetime)
+	})
 	return options
 }
 

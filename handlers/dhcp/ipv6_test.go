@@ -369,8 +369,8 @@ func TestRouterAdvertisementWithdrawsWhatWasRemoved(t *testing.T) {
 			func(n *model.Network) {
 				n.CIDR6, n.DNSes, n.DefaultRoute = netip.MustParsePrefix("fd00:2::/64"), nil, false
 			},
-			"managed false, other true, default route false, fd00:2::/64 on-link true SLAAC true, " +
-				"fd00:1::/64 on-link true SLAAC true deprecated withdrawn" + at + ", DNS [fd00::53] withdrawn",
+			"managed false, other true, default route false, fd00:1::/64 on-link true SLAAC true deprecated withdrawn, " +
+				"fd00:2::/64 on-link true SLAAC true" + at + ", DNS [fd00::53] withdrawn",
 		},
 	} {
 		l.change(c.change)

@@ -152,6 +152,15 @@ func routeFact(to netip.Prefix, via netip.Addr) string {
 	return fmt.Sprint("route ", to, " via ", via)
 }
 
+// checkLifetimes makes the kernel do now what it does every two minutes. It can miss a prefix that is withdrawn while it checks another.
+func (g *guest) checkLifetimes() error {
+	lo, err := g.netlink.LinkByName("lo")
+	if err != nil {
+		return err
+	}
+	return g.netlink.AddrReplace(lo, &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(netip.IPv6Loopback(), 128))})
+}
+
 // configuration lists what a guest uses. That excludes deprecated addresses, which no advertisement can remove (RFC 4862, 5.5.3).
 func (g *guest) configuration() ([]string, error) {
 	addresses, err := g.netlink.AddrList(g.eth0, netlink.FAMILY_ALL)
@@ -165,6 +174,9 @@ func (g *guest) configuration() ([]string, error) {
 	heard := g.heard()
 	facts := []string{fmt.Sprint("IPv4 MTU ", g.lease4.mtu)}
 	for _, a := range addresses {
+		if a.PreferedLft == 0 && a.Flags&unix.IFA_F_DEPRECATED == 0 {
+			return nil, errors.Join(fmt.Errorf("%s has yet to deprecate %s", g.name, a.IP), g.checkLifetimes())
+		}
 		if ip := addrOf(a.IP); ip.IsGlobalUnicast() && a.Flags&unix.IFA_F_DEPRECATED == 0 {
 			facts = append(facts, fmt.Sprint("address ", ip))
 			if ip.Is6() {
