@@ -22,7 +22,7 @@ func (l link) routed(db state.View, r *model.Router, table handlers.RoutingTable
 	if !r.RouteExternal || db.Family() == model.IPv4 && !snat.Delivers(db, r) {
 		return nil
 	}
-	if !r.EnableSNAT {
+	if !r.EnableSNAT && db.Family() == model.IPv4 { // package icmp rejects IPv6
 		rules = append(rules, flow.Rule{Table: flow.TableGwEntry, Priority: flow.PriorityNoSNAT, Match: l.untranslated(), Goto: flow.TableDrops})
 	}
 	for _, s := range table.Routed {

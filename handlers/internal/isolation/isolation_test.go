@@ -107,6 +107,15 @@ func (x *exchange) stops(what string, f frame, except ...string) trace.Packet {
 	return first.Packet
 }
 
+// rejects sends a forged frame for which a router has no route. The leader gets one of IPv6, to respond with an error.
+func (x *exchange) rejects(what string, f frame) {
+	if x.family == model.IPv6 {
+		x.stops(what, f, leader)
+	} else {
+		x.stops(what, f)
+	}
+}
+
 func expect[T comparable](x *exchange, what string, got, want T) {
 	if got != want {
 		x.failf("%s is %v, want %v", what, got, want)
@@ -222,14 +231,15 @@ var notForIsolation = []string{
 	"pipeline table=5,priority=100,", // the TTL has expired
 	"lb table=31,priority=41400,",    // two load balancers of one tenant could resume the connection
 	"lb table=33,priority=41600,",    // a reset that answers a probe of connection recovery
+	"icmp table=31,",                 // no route: its packets reach the leader, which scenarios check
+	"virtualip table=32,",            // an allowed address without a holder
 	"lb-router table=78,",            // a reset of the second copy after a migration
 }
 
 // secondDefences are the kinds of rules whose packets a later table drops too.
 var secondDefences = []string{
-	"reach table=0,",                         // no port has the MAC of probes
-	"network table=81,priority=300,",         // nor that of a router
-	"switching table=63,",                    // an empty flood list
-	"external table=31,priority=40615,ipv6,", // IPv6 has no SNAT to fall back to
-	"routing table=32,",                      // the default rule of that table
+	"reach table=0,",                 // no port has the MAC of probes
+	"network table=81,priority=300,", // nor that of a router
+	"switching table=63,",            // an empty flood list
+	"routing table=32,",              // the default rule of that table
 }

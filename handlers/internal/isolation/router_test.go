@@ -24,7 +24,7 @@ var routers = []scenario{
 		x.stops("through the other tenant's router", f.toMAC(x.mac("blue")))
 		x.stops("from an address of another network of the router", f.from(x.ip("10.0.3.31")))
 		x.stops("from an address of the receiver's network", f.from(x.ip("10.0.2.22")))
-		x.stops("from an address of no network", f.from(x.ip("192.0.2.77")))
+		x.rejects("from an address of no network", f.from(x.ip("192.0.2.77")))
 		x.stops("to an address that no port has", x.tcp("red/appliance", "10.0.2.99"))
 	}},
 	{name: "admission from tunnels", run: func(x *exchange) {
@@ -73,9 +73,9 @@ var routers = []scenario{
 	{name: "sources that leave a routed prefix", with: withoutSNAT, run: func(x *exchange) {
 		f := x.tcp("red/public-appliance", "192.0.2.9")
 		expect(x, "the source outside", x.delivers(f, external).Src, f.Src)
-		x.stops("from the other tenant's prefix", f.from(x.ip("203.0.113.41")))
-		x.stops("from the other tenant's external address", f.from(x.ip("172.16.0.20")))
-		x.stops("from a network that is not routed", x.tcp("red/client", "192.0.2.9"))
+		x.rejects("from the other tenant's prefix", f.from(x.ip("203.0.113.41")))
+		x.rejects("from the other tenant's external address", f.from(x.ip("172.16.0.20")))
+		x.rejects("from a network that is not routed", x.tcp("red/client", "192.0.2.9"))
 		x.stops("from there with a routed source", x.tcp("red/appliance", "192.0.2.9").from(f.Src))
 	}},
 	{name: "sources that enter a routed prefix", run: func(x *exchange) {

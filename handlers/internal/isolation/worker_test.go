@@ -205,6 +205,13 @@ var portSecurity = []scenario{
 		got := x.stops("a solicitation from it", x.solicit("red/flat", "10.0.4.52").from(random), "blue/flat")
 		expect(x, "the source of that solicitation", got.Src, shared.Src)
 	}},
+	{name: "VRRP in a shared network", only: "IPv6", with: withVirtualAddress, run: func(x *exchange) {
+		f := x.tcp("red/vlan1", "10.0.3.32").ports(0, 0).withFlags(0).to(ip("ff02::12")).with(func(f *frame) { f.Protocol = 112 })
+		x.delivers(f.from(ip("fe80::1:2:3:4")), "red/vlan2", lan)
+		x.stops("from the link-local address of a LAN host", f.from(model.WithMAC(model.LinkLocal, hostMAC(99))))
+		x.stops("from another port's link-local address", f.from(x.port("red/vlan2").LinkLocalAddress()))
+		x.stops("from one that a router may have", f.from(ip("fe80::1")))
+	}},
 	{name: "messages of routers and servers", only: "IPv6", run: func(x *exchange) {
 		message := func(icmpType uint8) frame {
 			return x.icmp("red/flat", "10.0.4.52", icmpType).from(x.port("red/flat").LinkLocalAddress())
@@ -222,7 +229,7 @@ var portSecurity = []scenario{
 		solicitation, unspecified := x.solicit("red/appliance", "10.0.1.11"), netip.IPv6Unspecified()
 		advertisement := x.advertise("red/appliance", "10.0.1.11", solicitation.Src)
 		toRouters := x.icmp("red/appliance", "10.0.1.11", flow.RouterSolicitation)
-		x.delivers(solicitation.from(unspecified).namingMAC(model.MAC{}), "red/client")
+		x.delivers(solicitation.from(unspecified).namingMAC(model.MAC{}), "red/client", leader)
 		x.delivers(toRouters.from(unspecified), leader)
 		x.stops("a solicitation without a target", solicitation.about(unspecified))
 		x.stops("an advertisement without a target", advertisement.about(unspecified))
@@ -244,6 +251,10 @@ var portSecurity = []scenario{
 		x.stops("one that ends in an extension header, in userspace", udp.withTTL(0))
 		x.stops("the same in the kernel", udp.with(func(f *frame) { f.Protocol = 59 }))
 	}},
+}
+
+func withVirtualAddress(c *cluster) {
+	edit(c, c.port("red/vlan1"), func(p *model.Port) { p.AllowedAddresses = bothFamilies("10.0.3.100/32") })
 }
 
 func withAllowedAddresses(c *cluster) {
