@@ -119,6 +119,11 @@ spec:
                       x-kubernetes-validations:
                       - message: must be an IP address
                         rule: isIP(self)
+                    routeExternal:
+                      description: |-
+                        Routes the destination to the external network without NAT, if it lies inside that network's routedPrefixes.
+                        The Router needs routeExternal, or routeExternal6 for IPv6.
+                      type: boolean
                   required:
                   - destination
                   - nextHop
@@ -238,7 +243,8 @@ spec:
                   description: UpstreamRoute is a route to a Router, of either family.
                   properties:
                     destination:
-                      description: The prefix of a Network.
+                      description: The prefix of a Network, or the destination of
+                        a static route.
                       maxLength: 49
                       type: string
                     nextHop:
@@ -246,7 +252,7 @@ spec:
                       maxLength: 45
                       type: string
                   type: object
-                maxItems: 128
+                maxItems: 192
                 type: array
             type: object
         required:

@@ -138,6 +138,9 @@ spec:
                           - format: ipv6
                         description: 'The address, of the same family, of a host in an internal or the external network of the router. Example: 203.0.113.2'
                         x-kubernetes-int-or-string: true
+                      routeExternal:
+                        description: 'Routes the destination, which lies behind a VM, to the external network without NAT. The router needs routeExternal, or routeExternal6 for IPv6. ONOS has no such field. Example: false'
+                        x-kubernetes-preserve-unknown-fields: true
                     required:
                       - destination
                       - nexthop
