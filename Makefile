@@ -38,7 +38,7 @@ deps:
 # The long cases boot guests in QEMU, one by PXE, and run DHCPv6 clients. Debian installs systemd-networkd disabled.
 .PHONY: guest
 guest:
-	@.ci/deps dnsmasq ipxe qemu-system-x86_64 systemd-networkd
+	@.ci/deps dnsmasq ipxe radvd qemu-system-x86_64 systemd-networkd
 	@integration/guest/build bin/guest
 
 ##@ Build
@@ -100,7 +100,7 @@ clean: ## Remove what the targets built
 PARALLEL ?= -p 2 -parallel 4
 SHORT    := -short
 # The race detector slows these packages most, so only test-long runs them with it.
-HEAVY     := ^kvnet/(cluster/(store|gossip)|cmd/kvnet|handlers|integration/(bench|commands|tenants)|northbound/(cli|rest|explain)|southbound/trace)$$
+HEAVY     := ^kvnet/(cluster/(store|gossip)|cmd/kvnet|handlers|integration/(bench|changes|commands|tenants)|northbound/(cli|rest|explain)|southbound/trace)$$
 HEAVYTEST := $(GOTEST)
 
 .PHONY: test
@@ -173,6 +173,13 @@ FRAMES ?= 50000
 .PHONY: test-isolation
 test-isolation: root deps build ## Compare where random frames arrive with an oracle (FRAMES=50000)
 	$(GOTEST) -timeout 60m -v ./integration/isolation -frames $(FRAMES) $(TESTFLAGS)
+
+CHANGES ?= 500
+SEEDS   ?= 1,2,3
+
+.PHONY: test-changes
+test-changes: root deps build ## Make random changes under running guests and flows (CHANGES=500, SEEDS=1,2,3)
+	$(GOTEST) -timeout 60m -v -parallel 3 ./integration/changes -changes $(CHANGES) -seed $(SEEDS) $(TESTFLAGS)
 
 STATES ?= 27
 
