@@ -40,7 +40,7 @@ func (f front) returning() []flow.Rule {
 	}
 	out, _ := flow.CloneOf([]flow.Action{
 		handlers.PastHairpin,
-		flow.CT{Commit: true, Zone: f.hairpin, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATSource, IPMin: f.gateIP, IPMax: f.gateIP}},
+		flow.CT{Commit: true, Zone: f.hairpin, Table: flow.TableGwResponse, NAT: flow.NAT{Kind: flow.NATSource, IPMin: f.gateIP, IPMax: f.gateIP}},
 	})
 	return []flow.Rule{
 		f.rule(flow.TableGwDrop, flow.PriorityLBHairpin, flow.Match{Registers: handlers.BeforeHairpin, EthSrc: f.mac, IPSrc: f.prefix, IPDst: f.prefix}, out),

@@ -46,6 +46,7 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	set.Rules = append(set.Rules, f.refused())
 	set.Rules = append(set.Rules, f.resumed(db)...)
 	set.Rules = append(set.Rules, f.returning()...)
+	set.Rules = append(set.Rules, f.hairpinChecks()...)
 	set.Rules = append(set.Rules, f.notChosen()...)
 	set.Rules = append(set.Rules, f.keepingSource(db)...)
 	set.Rules = append(set.Rules, f.vipResponders(db)...)

@@ -49,7 +49,7 @@ func TestMembersThatAreDownGetNoNewConnections(t *testing.T) {
 
 func TestAnswersToHealthChecksComeToTheController(t *testing.T) {
 	const apart = "a1 table=32,priority=40651,tcp,reg0=0,dl_src=fa:00:00:00:00:0a,nw_src=10.10.0.0/24,nw_dst=10.10.0.0/24,tp_src=0x200/0xfe00," +
-		"actions=clone(load:0x1->NXM_NX_REG0[],ct(commit,table=32,zone=32769,nat(src=10.10.0.1:1024-65535)))"
+		"actions=clone(load:0x1->NXM_NX_REG0[],ct(commit,table=25,zone=32769,nat(src=10.10.0.1:1024-65535)))"
 	l := newLab(t)
 	l.Want("no health check", "health/lb1/member", "")
 	l.Want("no health check", "health/lb1", "")

@@ -157,7 +157,11 @@ func ways(n int, vip string, group uint32) string {
 	rules := wayIn(n, vip) + staleFlows(n) + strings.ReplaceAll(strings.ReplaceAll(`
 A table=30,priority=41600,ip,dl_dst=R,nw_dst=VIP,actions=goto_table:31
 A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=VIP,`+fromRouter+`load:0x1->NXM_NX_REG0[],goto_table:32
-A table=32,priority=40650,ip,reg0=0,dl_src=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.0/24,actions=clone(load:0x1->NXM_NX_REG0[],ct(commit,table=32,zone=32769,nat(src=10.10.0.1)))
+A table=32,priority=40650,ip,reg0=0,dl_src=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.0/24,actions=clone(load:0x1->NXM_NX_REG0[],ct(commit,table=25,zone=32769,nat(src=10.10.0.1)))
+A table=25,priority=300,ip,reg0=0x1,dl_src=R,actions=goto_table:32
+A table=25,priority=302,ip,reg0=0x1,dl_src=R,nw_src=10.10.0.1,nw_dst=10.10.0.0/24,actions=goto_table:32
+A table=25,priority=301,ct_state=-rel-rpl-inv+trk+snat,icmp,reg0=0x1,dl_src=R,nw_frag=no,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:06:08:80:01:00:00->eth_dst,load:0x10->NXM_NX_REG4[],goto_table:250
+A table=25,priority=301,ct_state=-rel-rpl-inv+trk+snat,udp,reg0=0x1,dl_src=R,nw_frag=no,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:06:08:80:01:00:00->eth_dst,load:0x10->NXM_NX_REG4[],goto_table:250
 A table=10,priority=41500,ip,dl_dst=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.1,actions=ct(table=30,zone=32769,nat)
 A table=33,priority=41500,tcp,reg1=GROUP,tcp_flags=+syn-ack,actions=ct(commit,zone=16385),resubmit(,31)
 A table=33,priority=41700,tcp,reg1=GROUP,nw_dst=10.10.0.1,tcp_flags=-syn-rst,actions=set_field:`+routerMAC+`->eth_src,set_field:VIP->ip_src,goto_table:250

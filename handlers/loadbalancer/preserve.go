@@ -154,7 +154,7 @@ func (f front) keepingSource(db state.View) []flow.Rule {
 	if !workers.Of(db, f.name).preserves || len(f.returning()) == 0 {
 		return nil
 	}
-	lookUp := flow.Clone{handlers.PastHairpin, flow.CT{Zone: f.hairpin, Table: flow.TableGwDrop, NAT: flow.NAT{Kind: flow.NATKnown}}}
+	lookUp := flow.Clone{handlers.PastHairpin, flow.CT{Zone: f.hairpin, Table: flow.TableGwResponse, NAT: flow.NAT{Kind: flow.NATKnown}}}
 	known, unknown := f.returning()[0].Match, f.recovering()
 	known.IPProto, known.TCPFlags, known.CTState = unknown.IPProto, unknown.TCPFlags, translatedDestination
 	return []flow.Rule{f.rule(flow.TableGwDrop, priorityKeepSource, known, lookUp), f.rule(flow.TableGwDrop, priorityKeepSource, unknown, lookUp)}

@@ -120,6 +120,20 @@ func (f front) addressChecks(address netip.Addr, served []service) []flow.Rule {
 	return rules
 }
 
+// hairpinChecks follow the translation of a client to the gateway address, which may have changed since its first packet.
+func (f front) hairpinChecks() []flow.Rule {
+	if len(f.returning()) == 0 {
+		return nil
+	}
+	passed := flow.Match{Registers: flow.Register(handlers.RegPastHairpin, 1), EthSrc: f.mac}
+	current, stale := passed, passed
+	current.IPSrc, current.IPDst = flow.Host(f.gateIP), f.prefix
+	stale.CTState, stale.Fragment = flowState(flow.CTSNAT, flow.CTRpl), flow.FragmentNo
+	return append(f.evicting(flow.TableGwResponse, flow.PriorityException+1, stale, f.hairpin),
+		then(f.rule(flow.TableGwResponse, flow.PriorityException+2, current), flow.TableGwDrop),
+		then(f.rule(flow.TableGwResponse, flow.PriorityException, passed), flow.TableGwDrop))
+}
+
 // choiceChecks are the rules that a router's load balancers share on a client's worker, where the mark is the member.
 func (w worker) choiceChecks() []flow.Rule {
 	known, unknown := w.toRouter(flowState(0, 0)), flow.Match{CTMark: marked(0), EthDst: w.mac}

@@ -83,7 +83,7 @@ const (
 // Tables that check, after conntrack, whether a UDP flow or ping still has the destination that its load balancer
 // allows. Gateways have all of them, and br-tun all but the first.
 const (
-	TableGwResponse  uint8 = 25 // does the service of a member's response still exist?
+	TableGwResponse  uint8 = 25 // does the service of a member's response still exist, or the gateway address of a hairpin?
 	TableFlowService uint8 = 26 // does that of a request, for this client?
 	TableFlowPort    uint8 = 27 // has it been translated to the service's target port?
 	TableFlowMember  uint8 = 28 // may its member keep it?
