@@ -23,9 +23,9 @@ var errMeterless = errors.New("the switch refuses meters")
 // prepare does on a switch what a bundle needs. A meter that exists gets the present rate.
 func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 	t.mu.Lock()
-	flush, unmark := t.zones.flush, t.zones.unmark // only this goroutine changes them
+	flush, unmark, reminders := t.zones.flush, t.zones.unmark, t.zones.reminders // only this goroutine changes them
 	t.mu.Unlock()
-	if len(flush)+len(unmark)+len(n.meters) == 0 {
+	if len(flush)+len(unmark)+len(reminders)+len(n.meters) == 0 {
 		return nil
 	}
 	var msgs []openflow.Message
@@ -44,6 +44,17 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 		}
 		msgs = append(msgs, openflow.DeleteStrict(e))
 	}
+	for z, wanted := range reminders {
+		e, err := openflow.EncodeRule(reminder(z))
+		switch {
+		case err != nil:
+			return err
+		case wanted:
+			msgs = append(msgs, openflow.AddFlow(e, cookieOf(e)))
+		default:
+			msgs = append(msgs, openflow.DeleteStrict(e))
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, ioTimeout)
 	defer cancel()
 	err := s.SendAll(ctx, msgs)
@@ -53,6 +64,7 @@ func (t *target) prepare(ctx context.Context, s Session, n needs) error {
 	}
 	t.mu.Lock()
 	t.zones.flush, t.zones.unmark = nil, nil
+	clear(t.zones.reminders)
 	for _, m := range meters {
 		t.meters.hold(m.ID, openflow.ConfigOf(m))
 	}

@@ -99,6 +99,9 @@ func (t *target) sweepZone(ctx context.Context, s Session, id uint16) error {
 			z.content = zoneEmpty
 		}
 	}
+	if z.reminded {
+		z.reminded, zs.reminders[id] = false, false
+	}
 	if !z.ofRouter {
 		if z.content == zoneEmpty {
 			zs.unmark = append(zs.unmark, id)

@@ -21,6 +21,7 @@ import (
 //   - A gateway then gets a marker rule for the zone, from which later leaders know that it is empty.
 //   - The first rule that uses a zone removes the marker, or flushes the zone if it has none.
 //   - A router's SNAT zone is also flushed after its address has changed, or busy flows would keep the old one.
+//     Until then it has a reminder rule, in case the leader changes first.
 
 // content is what a conntrack zone of a switch may hold.
 type content uint8
@@ -46,6 +47,8 @@ type zone struct {
 	// forSNAT says that the zone translates to one address, and source is the one that its rules had last.
 	forSNAT bool
 	source  netip.Addr
+	// reminded says that the switch has a reminder, or is about to get it.
+	reminded bool
 }
 
 // zones are the conntrack zones of a switch. target.mu guards them.
@@ -55,11 +58,13 @@ type zones struct {
 	todo   map[uint16]struct{} // for the sweep
 	// The next bundle must be preceded by these flushes and removals of markers.
 	flush, unmark []uint16
-	pausedUntil   time.Time // of the sweep
+	// Likewise, these zones get a reminder (true) or lose it.
+	reminders   map[uint16]bool
+	pausedUntil time.Time // of the sweep
 }
 
 func newZones() zones {
-	return zones{all: map[uint16]*zone{}, claims: map[uint16]int{}, todo: map[uint16]struct{}{}}
+	return zones{all: map[uint16]*zone{}, claims: map[uint16]int{}, todo: map[uint16]struct{}{}, reminders: map[uint16]bool{}}
 }
 
 // zonesOf yields the zones that actions use.
@@ -76,6 +81,13 @@ func zonesOf(actions []flow.Action) iter.Seq[uint16] {
 // marker is the rule that says that a zone is empty. No packet reaches its table.
 func marker(id uint16) flow.Rule {
 	return flow.Rule{Table: flow.TableGwEmptyZones, Match: flow.Match{Metadata: flow.Masked64{Value: uint64(id), Mask: ^uint64(0)}}}
+}
+
+// reminder is the rule that says that a zone is still to be flushed although it is in use.
+func reminder(id uint16) flow.Rule {
+	r := marker(id)
+	r.Priority++
+	return r
 }
 
 // count adds n to the claims of the zones that a cell's rule uses.
@@ -131,7 +143,7 @@ func (zs *zones) followSource(actions []flow.Action) {
 		}
 		if z.source.IsValid() && z.source != ct.NAT.IPMin {
 			zs.change(ct.Zone)
-			z.freed, z.flushAt = true, time.Time{}
+			z.freed, z.flushAt, z.reminded, zs.reminders[ct.Zone] = true, time.Time{}, true, true
 		}
 		z.source = ct.NAT.IPMin
 	}
@@ -193,8 +205,12 @@ func (t *target) readZones(flows []openflow.FlowStats) {
 		switch {
 		case !own(f.Cookie):
 		case f.Table == flow.TableGwEmptyZones:
-			if r, ok := decodeRule(f); ok {
-				marked[uint16(r.Match.Metadata.Value)] = true
+			r, ok := decodeRule(f)
+			if id := uint16(r.Match.Metadata.Value); ok && r.Priority == reminder(id).Priority {
+				z := zs.change(id)
+				z.freed, z.reminded = true, true
+			} else if ok {
+				marked[id] = true
 			}
 		default:
 			actions := t.actionsOf(f)

@@ -332,3 +332,22 @@ func TestAChangedSNATAddressFlushesItsZone(t *testing.T) {
 		})
 	}
 }
+
+func TestALeaderFlushesTheZoneWhoseAddressItsPredecessorChanged(t *testing.T) {
+	runZoneWorld(t, func(w *zoneWorld) {
+		w.start()
+		w.translate("192.0.2.1", "192.0.2.100")
+		w.rest()
+		w.translate("192.0.2.2", "192.0.2.100")
+		w.settled()
+		w.expect("before the leader ends", 1)
+		w.end()
+		w.takeOver()
+		w.rest()
+		w.expect("under the next leader", 1, 1)
+		w.end()
+		w.takeOver()
+		w.rest()
+		w.expect("under a third", 1)
+	})
+}
