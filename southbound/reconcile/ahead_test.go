@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -67,12 +68,10 @@ func TestALargePlanBeginsToSendBeforeItEnds(t *testing.T) {
 		until(t, "the adds so far", func() bool { return len(s.Rules()) == maxBundle+1 })
 		close(g.open)
 		w.settled()
-		until(t, "the deletion", func() bool { return len(s.Rules()) == maxBundle+1 })
-		for _, r := range s.Rules() {
-			if r.String() == drop1 {
-				t.Error("the rule that nobody wants is still there")
-			}
-		}
+		until(t, "the deletion", func() bool {
+			rules := s.Rules()
+			return len(rules) == maxBundle+1 && !slices.ContainsFunc(rules, func(r flow.Rule) bool { return r.String() == drop1 })
+		})
 	})
 }
 
