@@ -86,6 +86,8 @@ func (t Test) Mismatch(seen tap.Seen) string {
 		switch own := t.db.In(model.FamilyOf(ip)).Port(t.port.MAC); {
 		case !ip.IsValid():
 			continue
+		case mac != t.port.MAC && ip.Is6() && !ip.IsGlobalUnicast() && t.Responds(seen):
+			continue // the pod's own interfaces solicit routers and report their groups
 		case mac != t.port.MAC:
 			sends, has = mac, t.port.MAC
 		case ip.IsUnspecified() || ip.IsLinkLocalUnicast() || t.port.Allows(ip) || own == nil || !own.IP.IsValid() || ip == own.IP:
