@@ -50,11 +50,28 @@ func (p *planner) controllersOf(b bridges.Bridge, row *ovsdb.Record, s *step) re
 		there[target] = true
 		columns := p.new(controllerSettings()).row()
 		columns["target"] = ovsdb.Of(target)
+		if p.usesServiceControllers(row) {
+			columns["type"] = ovsdb.Of(typeService)
+		}
 		id := p.name(s)
 		s.operations = append(s.operations, ovsdb.Insert(tableController, string(id), columns))
 		out.come = append(out.come, id)
 	}
 	return out
+}
+
+const typeService = "service"
+
+// usesServiceControllers reports whether the controllers of a bridge, which may be nil, get the type service. Only then
+// does a restarted switch keep the rules that were restored. A bridge with a primary controller gets more of those,
+// because it would drop its rules with the last one.
+func (p *planner) usesServiceControllers(bridge *ovsdb.Record) bool {
+	if bridge == nil {
+		return true
+	}
+	controllers := p.activeControllers(bridge)
+	primary := slices.ContainsFunc(controllers, func(c *ovsdb.Record) bool { return ovsdb.Atom[string](c, "type") != typeService })
+	return !primary && (p.made(bridge) || len(controllers) > 0)
 }
 
 // flushed notes whether the change of its controllers makes Open vSwitch drop the rules

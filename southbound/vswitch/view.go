@@ -26,7 +26,7 @@ var columns = map[string][]string{
 		"other_config", "external_ids"},
 	tablePort:       {"name", "interfaces", "tag", "vlan_mode", "protected", "external_ids"},
 	tableInterface:  {"name", "type", "options", "bfd", "external_ids", "ofport", "link_state", "mac_in_use", "error"},
-	tableController: {"target", "connection_mode", "max_backoff", "inactivity_probe", "is_connected", "external_ids"},
+	tableController: {"target", "type", "connection_mode", "max_backoff", "inactivity_probe", "is_connected", "external_ids"},
 }
 
 // view finds the rows of a database by their names. Every port in it is in a bridge, and
