@@ -20,6 +20,7 @@ import (
 	"kvnet/cmd/internal/settings"
 	"kvnet/cmd/internal/usage"
 	"kvnet/internal/pki"
+	"kvnet/model"
 )
 
 // agentFlags are the settings of `kvnet agent`. Like the server's, they may also come from the
@@ -60,9 +61,13 @@ or by a key in the --config file. Flags override the environment, which override
 	return cmd
 }
 
-func pathFlags(f *pflag.FlagSet, p *agent.Paths) {
+func ovsPathFlags(f *pflag.FlagSet, p *agent.Paths) {
 	f.StringVar(&p.StateDir, "state-dir", "/var/lib/openvswitch/kvnet", "directory of the node's key and certificate; Open vSwitch must see it at the same path")
 	f.StringVar(&p.OVSRunDir, "ovs-run-dir", "/var/run/openvswitch", "directory of the sockets and pid files of Open vSwitch")
+}
+
+func pathFlags(f *pflag.FlagSet, p *agent.Paths) {
+	ovsPathFlags(f, p)
 	f.StringVar(&p.CNIBinDir, "cni-bin-dir", "", "directory of CNI plugins, such as /opt/cni/bin; default: no plugin")
 }
 
@@ -77,6 +82,7 @@ func (c *agentFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.CAConfigMap, "ca-configmap", defaultCAConfigMap, "ConfigMap with the server CA, in the pod's namespace")
 	f.Var(&c.ZoneLimit, "conntrack-zone-limit", "entries in each of kvnet's conntrack zones: a number, or a percentage of the table; 0: no limit")
 	f.BoolVar(&c.TunnelFilter, "tunnel-filter", true, "drop tunnel packets that pods send to nodes")
+	f.BoolVar(&c.NodeEgress, "node-egress", false, "create and masquerade the bridge "+model.NodeEgress+", if the node has it as an uplink")
 	f.StringVar(&c.MetricsListen, "metrics-listen", "127.0.0.1:9301", "listen address for /metrics, /livez and /readyz; - disables it")
 	f.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
 }

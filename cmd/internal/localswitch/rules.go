@@ -1,0 +1,100 @@
+package localswitch
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+
+	"github.com/google/renameio/v2"
+
+	"kvnet/southbound/openflow/flowsave"
+	"kvnet/southbound/ovsdb"
+)
+
+// saved is what a switch had when it was stopped.
+type saved struct {
+	// Ports are the OpenFlow numbers by interface name.
+	Ports map[string]int64           `json:"ports"`
+	Rules map[string]*flowsave.Rules `json:"rules"` // by bridge
+}
+
+func (d *daemons) ports() map[string]int64 {
+	numbers := map[string]int64{}
+	for i := range d.replica.Tables().All("Interface") {
+		if number := ovsdb.Atom[int64](i, "ofport"); number > 0 {
+			numbers[ovsdb.Atom[string](i, "name")] = number
+		}
+	}
+	return numbers
+}
+
+func (d *daemons) withBridge(ctx context.Context, bridge string, use func(*flowsave.Conn) error) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", d.path(bridge+".mgmt"))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	c, err := flowsave.Open(conn)
+	if err == nil {
+		err = use(c)
+	}
+	if err != nil {
+		return fmt.Errorf("bridge %s: %w", bridge, err)
+	}
+	return nil
+}
+
+// save writes the rules, groups and meters of the bridges that respond.
+func (d *daemons) save() error {
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	s := saved{Ports: d.ports(), Rules: map[string]*flowsave.Rules{}}
+	for _, bridge := range d.bridges() {
+		err := d.withBridge(ctx, bridge, func(c *flowsave.Conn) error {
+			rules, err := c.Snapshot()
+			if err == nil {
+				s.Rules[bridge] = rules
+			}
+			return err
+		})
+		if err != nil {
+			d.log.Warn("a bridge will have no rules until the leader installs them", "bridge", bridge, "error", err)
+		}
+	}
+	text, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	d.log.Info("saving rules", "bridges", len(s.Rules))
+	return renameio.WriteFile(d.path(savedFile), text, 0o600, renameio.WithTempDir(d.RunDir))
+}
+
+// restore uses the saved rules once: after a later crash they would be outdated.
+func (d *daemons) restore(ctx context.Context) error {
+	text, err := os.ReadFile(d.path(savedFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var s saved
+	if err = errors.Join(err, os.Remove(d.path(savedFile)), json.Unmarshal(text, &s)); err != nil {
+		return fmt.Errorf("read %s: %w", d.path(savedFile), err)
+	}
+	// The rules of one VM must not apply to another.
+	for name, number := range d.ports() {
+		if s.Ports[name] != number {
+			return fmt.Errorf("port %s has another OpenFlow number than before, so no rule is restored", name)
+		}
+	}
+	for bridge, rules := range s.Rules {
+		if rules != nil {
+			d.log.Info("restoring rules", "bridge", bridge, "rules", rules.Len())
+			err = errors.Join(err, d.withBridge(ctx, bridge, func(c *flowsave.Conn) error { return c.Restore(rules) }))
+		}
+	}
+	return err
+}

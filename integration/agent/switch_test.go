@@ -1,0 +1,159 @@
+package agent
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+)
+
+// allRules lists the rules, groups and meters of a host.
+const allRules = `for bridge in $(ovs-vsctl list-br); do
+	ovs-ofctl -O OpenFlow13 --no-stats dump-flows $bridge | grep -v idle_timeout || true
+	ovs-ofctl -O OpenFlow13 dump-groups $bridge | sed 1d; ovs-ofctl -O OpenFlow13 dump-meters $bridge | sed 1d
+done | sort`
+
+// asPrimary gives a host's controllers the type that v0.4.0 wrote, and toService is the manual's command for the way back.
+const (
+	asPrimary = `for c in $(ovs-vsctl --bare --columns=_uuid list controller); do ovs-vsctl clear controller $c type; done`
+	toService = `for c in $(ovs-vsctl --bare --columns=_uuid find controller 'external_ids:kvnet!=none'); do ovs-vsctl set controller $c type=service; done`
+)
+
+// newSwitchSite has a tenant with a bandwidth limit and a router, which runs on w1.
+func newSwitchSite(t *testing.T) (*site, tenant) {
+	t.Helper()
+	s := newSite(t, lab.BareConfig{Workers: 2, Combined: 1}, 1, agentListen)
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	s.waitTLSOnly(w1)
+	red := s.addTenant(1)
+	s.addRouter(red)
+	port := testbed.PortBody(red.vm1.Name, "net1", red.mac(1), vm1IP.String(), "", "net1")
+	port["bandwidth"] = testbed.Object{"egressKbps": 100000}
+	s.Must(s.ctx, http.MethodPut, server.ObjectPath("port", red.mac(1)), port)
+	s.waitOutput(w1, allRules, "type=drop")
+	return s, red
+}
+
+// startSwitch runs `kvnet switch` on w1 until the result is called, and waits for a line of its log.
+func (s *site) startSwitch(line string) (stop func()) {
+	s.t.Helper()
+	log, err := os.CreateTemp(s.Node(w1).Dir, "switch-*.log")
+	s.must(err)
+	defer log.Close()
+	node := s.Node(w1)
+	cmd := node.NS.Command(s.ctx, "setpriv", "--bounding-set=-all,+net_admin,+net_raw,+sys_nice,+dac_override", // as in the chart
+		s.Binary, "switch", "--state-dir", s.agents[w1].path("agent"), "--ovs-run-dir", node.Dir)
+	cmd.Stdout, cmd.Stderr = log, log
+	s.must(netns.Spawn(cmd))
+	s.t.Cleanup(func() {
+		_ = cmd.Process.Kill() // it may have been stopped
+		_ = cmd.Wait()
+		if text, _ := os.ReadFile(log.Name()); s.t.Failed() {
+			s.t.Logf("log of kvnet switch:\n%s", text)
+		}
+	})
+	s.waitLog(log.Name(), line)
+	return func() {
+		s.t.Helper()
+		s.must(cmd.Process.Signal(syscall.SIGTERM))
+		s.must(cmd.Wait())
+	}
+}
+
+// requireSurvives restarts w1's switch while no server runs. The gap is a measurement, not a condition.
+func (s *site) requireSurvives(red tenant, restart func()) {
+	s.t.Helper()
+	s.WaitInstalled(s.ctx)
+	s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
+	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+	s.must(s.Kill())
+	before := s.shell(w1, allRules)
+	web := harness.ServeTCP(s.t, s.Lab.Host(lab.External).NS, netip.AddrPortFrom(internet, 80))
+	defer web.Close()
+	held, err := probe.OpenTCP(s.ctx, red.vm1.NS, web.Address)
+	s.must(err)
+	defer held.Close()
+	streams := map[netip.Addr]*probe.Stream{vm2IP: nil, internet: nil}
+	for to := range streams {
+		streams[to], err = probe.StartPing(red.vm1.NS, to, 20*time.Millisecond)
+		s.must(err)
+	}
+	flowing := func() {
+		for to, stream := range streams {
+			enough := stream.Answered() + 50
+			s.eventually("responses of "+to.String(), func() error {
+				if got := stream.Answered(); got < enough {
+					return fmt.Errorf("%d of %d", got, enough)
+				}
+				return nil
+			})
+		}
+	}
+	flowing()
+	restart()
+	flowing()
+	for to, stream := range streams {
+		s.t.Logf("pings of %s: %s", to, stream.Stop())
+	}
+	if ovs.InKernel() { // the userspace datapath loses its connections
+		s.must(held.Echo("still there", timeout))
+	}
+	_, err = probe.AskTCP(s.within(timeout), red.vm2.NS, 0, web.Address)
+	s.must(err)
+	if after := s.shell(w1, allRules); after != before {
+		s.t.Errorf("rules after the restart:\n%s\nand before:\n%s", after, before)
+	}
+	s.must(s.Start(s.ctx))
+	s.waitComplete(w1)
+}
+
+func TestSwitchRestartsWithItsRules(t *testing.T) {
+	t.Parallel()
+	s, red := newSwitchSite(t)
+	const running = "Open vSwitch is running"
+	node := s.Node(w1)
+	requireNoLoss := s.startTraffic(red)
+	s.startSwitch("the host's ovsdb-server is running")()
+	requireNoLoss()
+	s.must(node.Stop())
+	s.startSwitch("the host has the database")()
+
+	// The lab's database has the bridges for tunnels and VMs, so the switch gets it as its own.
+	s.must(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
+	stop := s.startSwitch(running)
+	s.waitOutput(w1, allRules, "type=drop")
+	s.startSwitch("another kvnet switch is running")()
+	s.shell(w1, asPrimary)
+	s.requireSurvives(red, func() {
+		stop()
+		time.Sleep(3 * time.Second) // about what a kubelet takes to replace a pod
+		s.startSwitch(running)
+	})
+}
+
+func TestTheHostsSwitchRestartsWithItsRules(t *testing.T) {
+	if !ovs.InKernel() {
+		t.Skip("ovs-ctl needs the kernel module")
+	}
+	const ovsCtl = "OVS_SYSCONFDIR=$OVS_RUNDIR /usr/share/openvswitch/scripts/ovs-ctl --no-ovsdb-server --no-monitor --no-mlockall >>$OVS_RUNDIR/ovs-ctl.log 2>&1 "
+	s, red := newSwitchSite(t)
+	defer s.shell(w1, ovsCtl+"stop")
+	s.requireSurvives(red, func() { s.shell(w1, ovsCtl+"restart") })
+
+	s.shell(w1, asPrimary+"\n"+ovsCtl+"restart")
+	s.waitOutput(w1, allRules, "type=drop")
+	s.requireSurvives(red, func() { s.shell(w1, toService+"\n"+ovsCtl+"restart") })
+}
