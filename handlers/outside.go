@@ -133,6 +133,9 @@ func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 	}
 	site := SiteOf(db, f.RouterName)
 	external := site.External
+	if onNodeEgress.Of(db, external) && db.PortOfFloatingIP(f) != nil { // no zone would limit the VM's entries in the host's conntrack
+		return waitfor.Field(model.KindRouter, f.RouterName, "external", "another external network than %s, in which VMs have no floating IPs", external)
+	}
 	for _, o := range outsiders.Of(db, external) {
 		if o.ip == f.FloatingIP && (!f.ShareAddress || o.upstream || o.router != f.RouterName) {
 			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is in use by %s", f.FloatingIP, o.nameFor(f))
@@ -154,6 +157,8 @@ func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 	}
 	return nil
 }
+
+var onNodeEgress = state.NewFact(func(db state.View, network string) bool { return db.Network(network).IsNodeEgress() })
 
 type externalAddress struct {
 	network string

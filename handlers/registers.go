@@ -46,7 +46,7 @@ const (
 	RegNextHop      = 5 // the AddressBits of a static route's next hop in the external network; 0: none
 	RegExternal     = 6 // the key of the external network
 	RegSNATMark     = 7 // the mark to commit in the SNAT zone
-	RegNeighbourKey = 7 // from flow.TableGwLeave on: the IPv4 next hop
+	RegNeighbourKey = 7 // from flow.TableGwLeave on: the list of blocked destinations, and then the IPv4 next hop
 )
 
 // RegScratch holds a value between two actions of a neighbour advertisement, after which the packet leaves the bridge.

@@ -17,7 +17,8 @@ const (
 	MaxHostRoutes = 256 // of a network
 	MaxDNSServers = 64  // of a network
 
-	MaxRoutedPrefixes = 256 // of a network
+	MaxRoutedPrefixes  = 256 // of a network
+	MaxBlockedPrefixes = 256 // of a network, and as many allowed ones
 
 	MaxAllowedAddresses   = 256 // of a port
 	MaxPortSecurityGroups = 32  // of a port
@@ -99,6 +100,8 @@ func Sizes(o Object) (sizes []Size) {
 	switch o := o.(type) {
 	case *Network:
 		list("routedPrefixes", len(o.RoutedPrefixes), MaxRoutedPrefixes)
+		list("blockedPrefixes", len(o.BlockedPrefixes), MaxBlockedPrefixes)
+		list("allowedPrefixes", len(o.AllowedPrefixes), MaxBlockedPrefixes)
 		list("hostRoutes", len(o.HostRoutes), MaxHostRoutes)
 		list("dnses", len(o.DNSes), MaxDNSServers)
 		list("dhcpOptions.searchDomains", len(o.DHCPOptions.SearchDomains), MaxSearchDomains)

@@ -61,6 +61,12 @@ type Network struct {
 	// RoutedPrefixes are what routers with this external network may route without NAT. If it is empty, the routers
 	// of teams may route nothing, and the others anything.
 	RoutedPrefixes []netip.Prefix `json:"routedPrefixes,omitempty" since:"16"`
+	// BlockedPrefixes are destinations that the VMs of routers with this external network do not reach, and
+	// AllowedPrefixes are exceptions. See Blocked.
+	BlockedPrefixes []netip.Prefix `json:"blockedPrefixes,omitempty" since:"18"`
+	AllowedPrefixes []netip.Prefix `json:"allowedPrefixes,omitempty" since:"18"`
+	// ClusterPrefixes are the addresses of Kubernetes' nodes and pods, in a network on NodeEgress.
+	ClusterPrefixes []netip.Prefix `json:"clusterPrefixes,omitempty" since:"18"`
 	// DedicatedBridge false gives a tunnel network no bridge of its own: its VMs attach to br-int.
 	DedicatedBridge *bool `json:"dedicatedBridge,omitempty"`
 	// DHCP false leaves DHCP requests to a server in the network.
@@ -151,6 +157,7 @@ func (n *Network) Validate(f *Faults) {
 	n.DHCPOptions.Validate(f)
 	n.validateIPv6(f)
 	ValidateRoutedPrefixes(n.RoutedPrefixes, f)
+	n.validateEgress(f)
 	if n.IPPool.Start.Is4() != n.IPPool.End.Is4() {
 		f.Add("ipPool goes from %s to %s: both must be IPv4 or both IPv6", n.IPPool.Start, n.IPPool.End)
 	}
@@ -168,12 +175,16 @@ func (n *Network) Validate(f *Faults) {
 
 // ValidateRoutedPrefixes checks Network.RoutedPrefixes.
 func ValidateRoutedPrefixes(prefixes []netip.Prefix, f *Faults) {
+	validatePrefixes("routedPrefixes", prefixes, f)
+}
+
+func validatePrefixes(field string, prefixes []netip.Prefix, f *Faults) {
 	for i, p := range prefixes {
 		switch {
 		case !p.IsValid() || p.Addr().Is4In6():
-			f.Add("routedPrefixes[%d] is not an IPv4 or IPv6 prefix", i)
+			f.Add("%s[%d] is not an IPv4 or IPv6 prefix", field, i)
 		case p != p.Masked():
-			f.Add("routedPrefixes[%d] %s has host bits: write %s", i, p, p.Masked())
+			f.Add("%s[%d] %s has host bits: write %s", field, i, p, p.Masked())
 		}
 	}
 }
@@ -219,7 +230,7 @@ func (n *Network) Warnings() (out []string) {
 	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))
 	}
-	return slices.Concat(out, n.dhcpWarnings(), n.ipv6Warnings())
+	return slices.Concat(out, n.dhcpWarnings(), n.ipv6Warnings(), n.egressWarnings())
 }
 
 // Bridge returns the name of the bridge that the network's VMs are plugged into.

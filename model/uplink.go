@@ -9,7 +9,7 @@ import "slices"
 func (n *Node) UplinksFor(network *Network) []string {
 	var all, internal []string
 	for _, p := range n.PhysIntfs {
-		if slices.Contains(all, p.Network) {
+		if slices.Contains(all, p.Network) || p.Network == NodeEgress && !network.IsNodeEgress() {
 			continue
 		}
 		all = append(all, p.Network)

@@ -76,6 +76,17 @@ spec:
           spec:
             description: The network, and who may use it.
             properties:
+              allowedPrefixes:
+                description: Exceptions to what an external network blocks. The longest
+                  prefix decides. At most 256.
+                items:
+                  maxLength: 49
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                maxItems: 256
+                type: array
               bandwidth:
                 description: The limits of each VM interface. A VM's annotation interfaces
                   overrides them; if the network is not its namespace's, only with
@@ -94,6 +105,18 @@ spec:
                     pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
                     type: string
                 type: object
+              blockedPrefixes:
+                description: 'For an external network: destinations that no VM reaches
+                  through it. Its own dnsServers stay reachable on port 53. At most
+                  256.'
+                items:
+                  maxLength: 49
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                maxItems: 256
+                type: array
               cidr:
                 description: The network's IPv4 prefix, of 8 to 30 bits. Immutable.
                 maxLength: 18
@@ -341,6 +364,14 @@ spec:
               message: 'needs external: true'
               rule: '!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 ||
                 self.external'
+            - fieldPath: .blockedPrefixes
+              message: 'needs external: true'
+              rule: '!has(self.blockedPrefixes) || size(self.blockedPrefixes) == 0
+                || self.external'
+            - fieldPath: .allowedPrefixes
+              message: 'needs external: true'
+              rule: '!has(self.allowedPrefixes) || size(self.allowedPrefixes) == 0
+                || self.external'
             - fieldPath: .gatewayIp6
               message: needs cidr6
               rule: '!has(self.gatewayIp6) || has(self.cidr6)'

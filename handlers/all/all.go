@@ -105,6 +105,7 @@ var features = []feature{
 		owners: []owner{
 			{kind: model.KindRouter, pattern: "router/="},
 			{kind: model.KindFloatingIP, pattern: "fip/="},
+			{kind: model.KindNetwork, pattern: "network/="},
 		},
 	},
 	{

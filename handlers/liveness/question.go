@@ -27,7 +27,7 @@ type voice struct {
 // voicesOf lists the addresses of a router on its gateway gw. before is the last state in which gw responded.
 func voicesOf(before, db state.View, r *model.Router, gw *model.Node) (out []voice) {
 	site := handlers.SiteOf(db, r.Name)
-	if ip, tag, ok := snat.Answers(db, r); ok {
+	if ip, tag, ok := snat.Answers(db, r); ok && !db.Network(site.External).IsNodeEgress() { // there, gateways share no wire
 		out = append(out, voice{external: r.External.NetworkID, ip: ip, mac: handlers.ExternalMAC(db, gw), tag: tag, path: externalPath(before, site)})
 	}
 	for _, id := range r.Internal {

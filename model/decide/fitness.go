@@ -100,7 +100,7 @@ func uplinksOf(gateway *model.Node, n *model.Network, external bool) (intfs []mo
 	var names []string
 	switch {
 	case external && (n.PhysicalNetwork == "" || len(gateway.PhysIntfs) == 0):
-		if missing = gateway.ExternalPatchPort() == ""; !missing {
+		if missing = gateway.ExternalPatchPort() == "" || *gateway.GatewayBridgeName == model.NodeEgress; !missing {
 			names = []string{*gateway.GatewayBridgeName}
 		}
 	case len(gateway.PhysIntfs) > 0:

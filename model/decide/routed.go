@@ -75,6 +75,8 @@ func WhyNotRoutable(db state.View, r *model.Router, p netip.Prefix) string {
 	switch {
 	case external == nil:
 		return "the router has no external network"
+	case external.IsNodeEgress():
+		return fmt.Sprintf("network %s leaves with the addresses of nodes", model.Shown(external.ID))
 	case !db.Family().Has(p.Addr()) || p.Bits() == 0:
 		return "it needs an IPv4 cidr"
 	case p.Overlaps(external.Prefix()):

@@ -42,6 +42,10 @@ type Network struct {
 	PhysicalNetwork *string `json:"physicalNetwork,omitempty" read:"exact" validate:"omitempty,key" example:"physnet1" maxLength:"4096" onos:"-" wide:"PHYSICAL-NETWORK"`
 	// For an external network: up to 256 prefixes, inside which its routers with routeExternal may route. If absent, the routers of teams route nothing, and the others anything. ONOS has no such field.
 	RoutedPrefixes []string `json:"routedPrefixes,omitempty" read:"exact" validate:"dive,network" example:"198.51.100.0/24" format:"cidr" onos:"-" restricts:"true"`
+	// For an external network: up to 256 destinations of either family that no VM reaches through it. Its own dnses stay reachable on port 53. ONOS has no such field.
+	BlockedPrefixes []string `json:"blockedPrefixes,omitempty" read:"exact" validate:"dive,network" example:"192.0.2.128/25" format:"cidr" onos:"-" restricts:"true"`
+	// Up to 256 exceptions to what an external network blocks. The longest prefix decides. ONOS has no such field.
+	AllowedPrefixes []string `json:"allowedPrefixes,omitempty" read:"exact" validate:"dive,network" example:"192.0.2.200/32" format:"cidr" onos:"-"`
 	// For tunnel networks: false creates no bridge for the network, and its VMs attach to br-int. Absent means true. ONOS has no such field.
 	DedicatedBridge *bool `json:"dedicatedBridge,omitempty" read:"exact" example:"true" onos:"-" wide:"DEDICATED-BRIDGE"`
 	// With false, kvnet does not answer DHCP requests and forwards them to a server in the network. Absent means true. ONOS has no such field.
@@ -106,10 +110,8 @@ func (n *Network) convert() *model.Network {
 	if out.Type != model.NetworkFLAT { // as in ONOS
 		out.SegmentID = text(n.SegmentID)
 	}
-	for _, text := range n.RoutedPrefixes {
-		p, _ := netip.ParsePrefix(text) // host bits stay, so that Validate refuses them
-		out.RoutedPrefixes = append(out.RoutedPrefixes, p)
-	}
+	out.RoutedPrefixes = exactPrefixes(n.RoutedPrefixes)
+	out.BlockedPrefixes, out.AllowedPrefixes = exactPrefixes(n.BlockedPrefixes), exactPrefixes(n.AllowedPrefixes)
 	for _, r := range n.HostRoutes {
 		out.HostRoutes = append(out.HostRoutes, model.HostRoute{Destination: prefix(r.Destination), Nexthop: address(r.Nexthop)})
 	}
@@ -156,14 +158,29 @@ func NetworkOf(n *model.Network) *Network {
 	if n.CIDR6.IsValid() {
 		out.CIDR6 = new(n.CIDR6.String())
 	}
-	for _, p := range n.RoutedPrefixes {
-		out.RoutedPrefixes = append(out.RoutedPrefixes, p.String())
-	}
+	out.RoutedPrefixes = prefixTexts(n.RoutedPrefixes)
+	out.BlockedPrefixes, out.AllowedPrefixes = prefixTexts(n.BlockedPrefixes), prefixTexts(n.AllowedPrefixes)
 	for _, r := range n.HostRoutes {
 		out.HostRoutes = append(out.HostRoutes, HostRoute{new(r.Destination.String()), addressText(r.Nexthop)})
 	}
 	for _, d := range n.DNSes {
 		out.DNSes = append(out.DNSes, d.String())
+	}
+	return out
+}
+
+// exactPrefixes keeps host bits, so that Validate refuses them.
+func exactPrefixes(texts []string) (out []netip.Prefix) {
+	for _, text := range texts {
+		p, _ := netip.ParsePrefix(text)
+		out = append(out, p)
+	}
+	return out
+}
+
+func prefixTexts(prefixes []netip.Prefix) (out []string) {
+	for _, p := range prefixes {
+		out = append(out, p.String())
 	}
 	return out
 }

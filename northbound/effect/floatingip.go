@@ -13,6 +13,16 @@ import (
 
 // floatingIPWarnings says that a floating IP stands for nothing yet.
 func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
+	if n := db.Network(handlers.SiteOf(db.View, f.RouterName).External); n.IsNodeEgress() {
+		if f.Origin.Kind == "Service.kvnet.io" { // which has the warning
+			return nil
+		}
+		result := "only the router's gateway reaches the floating IP"
+		if db.PortOfFloatingIP(f) != nil {
+			result = "the floating IP of a VM has no effect"
+		}
+		return []string{fmt.Sprintf("%s: nobody outside can reach network %s", result, model.Shown(n.ID))}
+	}
 	if w := cmp.Or(holderWarning(db, f), Unused(db, f)); w != "" {
 		return []string{w}
 	}

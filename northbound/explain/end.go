@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/handlers/all"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/northbound/effect"
@@ -79,6 +80,9 @@ func (f *fabric) whyNotRouted(l leg) string {
 	if r := l.path.Last().Rule; r != nil && r.Table == flow.TableGwDrop && r.Priority == flow.PrioritySpoofed {
 		return fmt.Sprintf("it comes from the external network, but %s is in an internal network of the router", p.Src)
 	}
+	if last := l.path.Last(); last.Table == flow.TableGwBlocked && last.Rule != nil {
+		return f.whyBlocked(last, p.Dst)
+	}
 	if lb := f.balancer(p); lb != nil {
 		if r := l.path.Last().Rule; r != nil && r.Priority == flow.PriorityLB {
 			return fmt.Sprintf("load balancer %s has no reachable member", lb.Name)
@@ -111,6 +115,20 @@ func (f *fabric) whyNotRouted(l leg) string {
 			return f.whyNoNextHop(r, route)
 		}
 		return f.whyNoRoute(r, p)
+	}
+	return ""
+}
+
+// whyBlocked names the network whose rule has dropped a packet for a blocked destination.
+func (f *fabric) whyBlocked(s trace.Step, to netip.Addr) string {
+	for n := range f.DB.Networks() {
+		switch {
+		case !n.Blocks() || !all.OwnersOf(model.KindNetwork, n.ID)(s.Rule.Owner):
+		case n.IsNodeEgress() && !slices.ContainsFunc(n.BlockedPrefixes, func(p netip.Prefix) bool { return p.Contains(to) }):
+			return fmt.Sprintf("network %s blocks %s, as it does all nodes, pods and private addresses outside its allowedPrefixes", n.ID, to)
+		default:
+			return fmt.Sprintf("%s is in the blockedPrefixes of network %s", to, n.ID)
+		}
 	}
 	return ""
 }

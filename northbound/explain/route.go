@@ -98,6 +98,10 @@ func (f *fabric) gatewayStep(s trace.Step, after trace.Packet) string {
 		if s.Rule.Priority == flow.PriorityException {
 			return "checks whether SNAT has kept the source port"
 		}
+	case flow.TableGwBlocked:
+		if s.Rule.Goto == flow.TableGwNextHop {
+			return "the destination is not blocked"
+		}
 	case flow.TableGwNextHop:
 		switch {
 		case s.Rule.Goto == flow.TableGwExternal, after.Dst.Is6() && s.Rule.Priority == flow.PriorityFallback:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -37,6 +38,8 @@ type object struct {
 	status status
 	// plugin is what a NetworkAttachmentDefinition says in spec.config.
 	plugin cniConfig
+	// prefixes are the addresses of a Node and its pods.
+	prefixes []netip.Prefix
 	// spec and rawStatus are set for the kinds of teams.
 	spec      *team.Object
 	rawStatus json.RawMessage
@@ -69,6 +72,9 @@ func (k *kind) read(raw []byte) (*object, error) {
 	}
 	if o.vm != nil {
 		o.misfits = o.vm.ignored
+	}
+	if k == nodes {
+		o.prefixes = readNodePrefixes(raw)
 	}
 	var configErr error
 	if k == networkDefinitions {

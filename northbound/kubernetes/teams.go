@@ -149,7 +149,7 @@ func (t *teams) known(list ...*kind) bool {
 // canTranslate reports whether everything has been listed that the translation of a kind reads.
 func (t *teams) canTranslate(k team.Kind) bool {
 	return t.objects[teamKinds[k]].synced() && t.known(namespaceKind, teamKinds[team.KindProviderNetwork], teamKinds[team.KindRouter]) &&
-		(k != team.KindService || t.known(machines, instances))
+		(k != team.KindService || t.known(machines, instances)) && (k != team.KindProviderNetwork || t.known(nodes))
 }
 
 // look reconciles a subject whose kind is not one of the model. An error is retried.
@@ -168,6 +168,9 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	source := teamObject(o)
 	if source == nil {
 		t.record(ref, nil, awaited{})
+		if ref == defaultEgress {
+			return errors.Join(t.remove(ctx, ref), t.offerEgress(ctx))
+		}
 		return t.remove(ctx, ref)
 	}
 	translator := t.translator()

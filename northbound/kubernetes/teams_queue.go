@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"maps"
 	"reflect"
+	"slices"
 
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -33,6 +34,8 @@ func (t *teams) changed(was, is *object) (out []subject) {
 			for _, provider := range translator.Cluster.List(team.KindProviderNetwork, "") {
 				out = append(out, definitionSubject(o.Name, provider.Name))
 			}
+		case o.kind == nodes:
+			out = append(out, t.egressProviders()...)
 		case o.kind == networkDefinitions:
 			out = append(out, definitionSubject(o.Namespace, o.Name))
 		case o.vm != nil:
@@ -51,6 +54,8 @@ func sameForTeams(a, b *object) bool {
 	switch {
 	case a.kind == namespaceKind:
 		return maps.Equal(a.Labels, b.Labels)
+	case a.kind == nodes:
+		return slices.Equal(a.prefixes, b.prefixes)
 	case a.vm != nil && b.vm != nil:
 		return reflect.DeepEqual(teamVM(a), teamVM(b))
 	case a.kind.resource.Group == team.Group:
@@ -131,6 +136,10 @@ func (t *teams) stored(c model.Change) []subject {
 		refs = append(refs, translator.AffectedByPort(p, labels)...)
 	}
 	out := append(teamSubjects(refs), t.waitersFor(c)...)
+	if slices.ContainsFunc(model.Versions[*model.Node](c), (*model.Node).HasNodeEgress) ||
+		slices.ContainsFunc(model.Versions[*model.Network](c), (*model.Network).IsNodeEgress) {
+		out = append(out, teamSubject(defaultEgress))
+	}
 	switch ref, ok := team.RefOf(team.Key{Kind: c.Kind, ID: c.Key}); {
 	case !ok:
 	case c.Kind == model.KindNetwork:
@@ -146,9 +155,10 @@ func (t *teams) stored(c model.Change) []subject {
 
 // listed returns what to reconcile after the first list of a kind, or when it turns out to be absent.
 func (t *teams) listed(k *kind) (out []subject) {
-	if k.parse == nil && k != networkDefinitions && k.makes != model.KindPort {
+	if k.parse == nil && k != networkDefinitions && k.makes != model.KindPort && k != nodes {
 		return nil
 	}
+	out = []subject{teamSubject(defaultEgress)}
 	translator := t.translator()
 	for name := range teamKinds {
 		for _, o := range translator.Cluster.List(name, "") {

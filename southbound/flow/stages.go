@@ -68,6 +68,7 @@ const (
 	TableGwLength    uint8 = 38 // after the MTU of an internal network was checked
 	TableGwFragments uint8 = 39 // fragments through floating IPs, after conntrack
 	TableGwLeave     uint8 = 88 // checks the MTU of the external network
+	TableGwBlocked   uint8 = 89 // drops what is for its blocked destinations
 	TableGwNextHop   uint8 = 90 // chooses the next hop there
 	TableGwNeighbour uint8 = 91 // finds its MAC
 	TableGwResolved  uint8 = 92 // asks for it if that failed

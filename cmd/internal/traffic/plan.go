@@ -18,6 +18,7 @@ var (
 	groupEgress      = api.Drops{Reason: "securityGroupEgress", Description: "security group, egress"}
 	groupIngress     = api.Drops{Reason: "securityGroupIngress", Description: "security group, ingress"}
 	noRoute          = api.Drops{Reason: "noRoute", Description: "no route"}
+	blockedPrefix    = api.Drops{Reason: "blockedPrefix", Description: "blocked destination"}
 	bandwidthEgress  = api.Drops{Reason: "bandwidthEgress", Description: "bandwidth limit, egress"}
 	bandwidthIngress = api.Drops{Reason: "bandwidthIngress", Description: "bandwidth limit, ingress"}
 )

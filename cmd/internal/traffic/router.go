@@ -1,6 +1,8 @@
 package traffic
 
 import (
+	"slices"
+
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/northbound/api"
@@ -10,12 +12,17 @@ import (
 
 func (p *plan) router(router *model.Router) {
 	p.out.Routed, p.out.Drops = &api.TrafficCounter{}, []api.Drops{noRoute, bandwidthEgress, bandwidthIngress}
+	if router.External != nil && p.db.Network(router.External.NetworkID).Blocks() {
+		p.out.Drops = append(p.out.Drops, blockedPrefix)
+	}
 	unrouted := counter{query: dropsOf(handlers.AdmittedBy(p.db.RouterMAC(router)))}
 	if gateway := handlers.SiteOf(p.db, router.Name).Integration; gateway != 0 {
 		p.countDrops(noRoute, gateway, unrouted)
 	}
 	for _, r := range p.rules(router, flow.TableGwEntry, flow.TableGwNextHop, flow.TableRouteDestination, flow.TableDrops) {
 		switch {
+		case r.Table == flow.TableDrops && len(r.Actions) == 0 && slices.Contains(p.out.Drops, blockedPrefix):
+			p.countDrops(blockedPrefix, r.Switch, counterOf(r))
 		case r.Table == flow.TableDrops:
 			p.countDrops(noRoute, r.Switch, unrouted)
 		case r.Table == flow.TableGwNextHop && r.Goto != flow.TableGwMetered:

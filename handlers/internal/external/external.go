@@ -16,9 +16,11 @@ import (
 
 const name = "external"
 
-// New makes the handler. It has an owner for each router and each floating IP.
+// New makes the handler. It has an owner for each router, each floating IP, and each network with blocked destinations.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(router), handlers.For(floatingIP)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{
+		handlers.ForFamilies(router), handlers.For(floatingIP), handlers.ForFamilies(blocked),
+	}}
 }
 
 const allBits = 1<<32 - 1
@@ -28,14 +30,17 @@ type link struct {
 	handlers.Site
 	// key identifies the network in handlers.RegExternal, by its uplink and tag. The gateway cannot tell networks apart
 	// that have both in common. Their routers share what is learned.
-	key   uint32
-	rates model.Rates
+	key       uint32
+	rates     model.Rates
+	blockList uint32 // 0: the network blocks nothing
 }
 
 // linkOf returns the link of a router. ok is false if nothing can leave by it; others say why.
 func linkOf(db state.View, router string) (l link, ok bool) {
 	site := handlers.SiteOf(db, router)
-	return link{site, crc32.Update(uint32(site.ExternalTag), crc32.IEEETable, []byte(site.Patch)), ratesOf.Of(db, router)}, site.Router != "" && len(site.Check(handlers.RequireGateway, handlers.RequireMAC, handlers.RequirePatch, handlers.RequireExternalTag)) == 0
+	key := crc32.Update(uint32(site.ExternalTag), crc32.IEEETable, []byte(site.Patch))
+	l = link{site, key, ratesOf.Of(db, router), blockLists.Of(db, site.External)}
+	return l, site.Router != "" && len(site.Check(handlers.RequireGateway, handlers.RequireMAC, handlers.RequirePatch, handlers.RequireExternalTag)) == 0
 }
 
 func router(db state.View, r *model.Router, give handlers.Give) {
@@ -52,7 +57,7 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 		}
 		neighbours = l.neighbours6
 	}
-	rules := handlers.On(l.Integration, slices.Concat(neighbours(db, table), l.length(table), l.resolution(db.Family()), l.outputs())...)
+	rules := handlers.On(l.Integration, slices.Concat(neighbours(db, table), l.length(table), l.blocking(), l.resolution(db.Family()), l.outputs())...)
 	rules = append(rules, handlers.On(l.Integration, append(l.routed(db, r, table), l.spoofed(db)...)...)...)
 	if r.UsesExternalAddress() && l.SNATIP.IsValid() {
 		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC, reenterTracked)...)
@@ -168,7 +173,7 @@ func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.
 		}
 		rules = append(rules, r)
 	}
-	rules = append(rules, l.limitArrivals(flow.Host(ip))...)
+	rules = slices.Concat(rules, l.limitArrivals(flow.Host(ip)), l.unblocked(ip))
 	if handlers.IsProtected(db, l.Hostname, ip) { // the nodes would take the router's packets for a node's
 		for _, prefix := range handlers.ProtectedPrefixes(db, l.Hostname) {
 			rules = append(rules, flow.Rule{Switch: l.Integration, Table: flow.TableGwExternal, Priority: flow.PriorityException, Match: l.own(flow.Match{IPDst: prefix})})

@@ -79,10 +79,10 @@ func (l link) length(table handlers.RoutingTable) []flow.Rule {
 		return rules
 	}
 	return append(rules,
-		flow.Rule{
+		l.checked(flow.Rule{
 			Table: flow.TableGwLeave, Priority: flow.PrioritySpecific, Match: l.own(flow.Match{Registers: handlers.RouterFlag(handlers.FlagLengthChecked, false)}),
 			Actions: []flow.Action{table.External.CheckLength(handlers.RegRouterFlags)}, Goto: flow.TableGwNextHop,
-		},
+		}),
 		flow.Rule{
 			Table: flow.TableGwNextHop, Priority: flow.PriorityException, Match: l.own(flow.Match{Registers: handlers.RouterFlag(handlers.FlagTooLarge, true)}),
 			Actions: handlers.PuntMTU(l.MAC, handlers.PuntTooLargeOutside, table.External.MTU, 0).Actions(), Goto: flow.TableGwMetered,

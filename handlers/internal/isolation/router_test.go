@@ -92,10 +92,31 @@ var routers = []scenario{
 			x.stops("from no address", f.from(netip.IPv6Unspecified()))
 		}
 	}},
+	{name: "blocked destinations", with: withBlockedPrefixes, run: func(x *exchange) {
+		senders := []string{"red/public", "blue/public"}
+		if x.family == model.IPv4 {
+			senders = append(senders, "red/client", "red/remote") // by SNAT and with a floating IP
+		}
+		for _, vm := range senders {
+			x.delivers(x.tcp(vm, "192.0.2.200"), external)
+			x.delivers(x.tcp(vm, "192.0.2.70"), external)
+			x.delivers(x.tcp(vm, "192.0.2.53").asUDP().ports(40000, 53), external)
+			x.stops("to a blocked address", x.tcp(vm, "192.0.2.9"))
+			x.stops("to the network's DNS server on another port", x.tcp(vm, "192.0.2.53"))
+			x.stops("to another DNS server", x.tcp(vm, "192.0.2.9").asUDP().ports(40000, 53))
+		}
+	}},
 	{name: "a router with a node's address", only: "IPv4", with: withNodeAtSNATAddress, run: func(x *exchange) {
 		x.delivers(x.tcp("red/client", "192.0.2.9").asUDP(), external)
 		x.stops("a tunnel packet to a node", x.tcp("red/client", "10.0.0.2").asUDP().ports(40000, 4789))
 	}},
+}
+
+func withBlockedPrefixes(c *cluster) {
+	edit(c, c.DB.Snapshot().Network("ext-net"), func(n *model.Network) {
+		n.BlockedPrefixes, n.AllowedPrefixes = bothFamilies("192.0.2.0/25"), bothFamilies("192.0.2.64/26")
+		n.DNSes = []netip.Addr{ip("192.0.2.53"), in6(ip("192.0.2.53"))}
+	})
 }
 
 func withoutSNAT(c *cluster) { c.Edit("red", func(r *model.Router) { r.EnableSNAT = false }) }

@@ -101,6 +101,14 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 			next.NetworkName = t.onlyExternalNetwork(namespace)
 		}
 	}
+	if t.DB.Network(next.NetworkName).IsNodeEgress() {
+		if ref, _ := RefOf(Key{model.KindFloatingIP, id}); ref.Kind == KindFloatingIP {
+			r.Problems = []*model.Problem{problem(model.CodeNotAllowed,
+				"nobody outside can reach ProviderNetwork %s, so it has no FloatingIPs: see docs/node-egress.md#ssh", nameOf(next.NetworkName))}
+			return
+		}
+		r.warn("only the Router's node reaches the external address: nobody outside can reach ProviderNetwork %s", nameOf(next.NetworkName))
+	}
 	// Without a router nobody knows whose address it will share, and the pool may have no other.
 	if next.NetworkName == "" || next.RouterName == "" && next.ShareAddress && (shareKey == shareWithRouter || old.ID == "") {
 		return

@@ -44,7 +44,13 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	case *ProviderNetworkSpec:
 		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(spec.MTU, old))
 		if err == nil {
+			n.BlockedPrefixes, n.AllowedPrefixes = spec.BlockedPrefixes, spec.AllowedPrefixes
 			n.RoutedPrefixes, err = spec.RoutedPrefixes, spec.addIPv6(n)
+		}
+		if n.IsNodeEgress() {
+			n.ClusterPrefixes = t.Cluster.Prefixes()
+		} else if len(spec.AllowedPrefixes) > 0 && len(spec.BlockedPrefixes) == 0 {
+			r.warn("allowedPrefixes has no effect: it lists exceptions to blockedPrefixes, which is empty")
 		}
 		if hasVMs = !spec.External; !hasVMs && !spec.DHCPOptions.model().IsZero() {
 			r.warn("dhcpOptions have no effect: an external network has no VMs")

@@ -122,12 +122,16 @@ func (s *ProviderNetworkSpec) validate() error {
 	if model.ValidateRoutedPrefixes(s.RoutedPrefixes, &faults); len(s.RoutedPrefixes) > 0 && !s.External {
 		faults.Add("routedPrefixes needs external: true")
 	}
+	if !s.External && (len(s.BlockedPrefixes)+len(s.AllowedPrefixes) > 0 || s.PhysicalNetwork == model.NodeEgress) {
+		faults.Add("blockedPrefixes, allowedPrefixes and the physicalNetwork %s need external: true", model.NodeEgress)
+	}
 	if err := faults.Err(); err != nil {
 		return err
 	}
 	n, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU, nil))
 	if err == nil {
-		err = s.addIPv6(n)
+		n.BlockedPrefixes, n.AllowedPrefixes = s.BlockedPrefixes, s.AllowedPrefixes
+		err = cmp.Or(s.addIPv6(n), faultsOf(n))
 	}
 	return cmp.Or(err, s.Bandwidth.validate("bandwidth"), s.RouterBandwidth.validate("routerBandwidth"))
 }

@@ -164,6 +164,8 @@ type NetworkSpec struct {
 //
 // +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
 // +kubebuilder:validation:XValidation:rule="!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".routedPrefixes"
+// +kubebuilder:validation:XValidation:rule="!has(self.blockedPrefixes) || size(self.blockedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".blockedPrefixes"
+// +kubebuilder:validation:XValidation:rule="!has(self.allowedPrefixes) || size(self.allowedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".allowedPrefixes"
 // +kubebuilder:validation:XValidation:rule="!has(self.gatewayIp6) || has(self.cidr6)",message="needs cidr6",fieldPath=".gatewayIp6"
 // +kubebuilder:validation:XValidation:rule="!has(self.ipv6Mode) || has(self.cidr6)",message="needs cidr6",fieldPath=".ipv6Mode"
 type ProviderNetworkSpec struct {
@@ -205,6 +207,18 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:validation:items:MaxLength=49
 	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
 	RoutedPrefixes []netip.Prefix `json:"routedPrefixes"`
+	// For an external network: destinations that no VM reaches through it. Its own dnsServers stay reachable on port 53. At most 256.
+	// +kubebuilder:validation:MaxItems=256
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=49
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
+	BlockedPrefixes []netip.Prefix `json:"blockedPrefixes"`
+	// Exceptions to what an external network blocks. The longest prefix decides. At most 256.
+	// +kubebuilder:validation:MaxItems=256
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=49
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
+	AllowedPrefixes []netip.Prefix `json:"allowedPrefixes"`
 	// The MTU. Defaults to 1500.
 	// +kubebuilder:validation:Minimum=576
 	// +kubebuilder:validation:Maximum=9216

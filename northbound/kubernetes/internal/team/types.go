@@ -1,6 +1,8 @@
 package team
 
 import (
+	"net/netip"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
@@ -99,4 +101,6 @@ type Cluster interface {
 	VMs(namespace string) []VM
 	// VMsListed reports whether VMs returns all that there are.
 	VMsListed() bool
+	// Prefixes returns the IPv4 addresses of all Nodes and their pods, sorted.
+	Prefixes() []netip.Prefix
 }

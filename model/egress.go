@@ -1,0 +1,86 @@
+package model
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+)
+
+// NodeEgress names the physical network that ends in each gateway's own host, which masquerades it, and the host's
+// bridge to it. All these bridges have the same address and MAC, and share no wire.
+const NodeEgress = "kvnet-egress"
+
+// IsNodeEgress reports whether n is a network on NodeEgress. n may be nil.
+func (n *Network) IsNodeEgress() bool {
+	return n != nil && n.PhysicalNetwork == NodeEgress && !n.Type.IsTunnel()
+}
+
+// HasNodeEgress reports whether the node has an uplink to NodeEgress.
+func (n *Node) HasNodeEgress() bool {
+	return slices.ContainsFunc(n.PhysIntfs, func(p PhysicalIntf) bool { return p.Network == NodeEgress })
+}
+
+// privateRanges have the pods, Services and metadata servers of nearly all clusters, whose CNIs need not publish them.
+var privateRanges = []netip.Prefix{
+	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"),
+	netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("169.254.0.0/16"), netip.MustParsePrefix("172.16.0.0/12"),
+	netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("198.18.0.0/15"), netip.MustParsePrefix("224.0.0.0/3"),
+	netip.MustParsePrefix("168.63.129.16/32"), // Azure's metadata server
+}
+
+// Blocked returns the destinations that no VM reaches through an external network. The longest prefix decides, and of
+// two equal ones the allowed. nodes are the addresses of kvnet's nodes, which count only on NodeEgress.
+func (n *Network) Blocked(nodes []netip.Addr) []netip.Prefix {
+	type entry struct {
+		netip.Prefix
+		allowed bool
+	}
+	var entries []entry
+	add := func(allowed bool, prefixes ...netip.Prefix) {
+		for _, p := range prefixes {
+			entries = append(entries, entry{p, allowed})
+		}
+	}
+	add(false, n.BlockedPrefixes...)
+	if n.IsNodeEgress() {
+		add(false, slices.Concat(privateRanges, n.ClusterPrefixes, []netip.Prefix{n.Prefix()})...)
+		for _, ip := range nodes {
+			add(false, netip.PrefixFrom(ip, ip.BitLen()))
+		}
+	}
+	add(true, n.AllowedPrefixes...)
+	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.Bits(), b.Bits()) })
+	var blocked netipx.IPSetBuilder
+	for _, e := range entries {
+		if e.allowed {
+			blocked.RemovePrefix(e.Prefix)
+		} else {
+			blocked.AddPrefix(e.Prefix)
+		}
+	}
+	set, _ := blocked.IPSet() // it only leaves out invalid prefixes
+	return set.Prefixes()
+}
+
+// Blocks reports whether an external network may have blocked destinations. n may be nil.
+func (n *Network) Blocks() bool { return n != nil && len(n.BlockedPrefixes) > 0 || n.IsNodeEgress() }
+
+func (n *Network) validateEgress(f *Faults) {
+	validatePrefixes("blockedPrefixes", n.BlockedPrefixes, f)
+	validatePrefixes("allowedPrefixes", n.AllowedPrefixes, f)
+	if n.IsNodeEgress() && (n.Type != NetworkFLAT || n.CIDR6.IsValid()) {
+		f.Add("physicalNetwork %s carries neither VLANs nor IPv6", NodeEgress)
+	}
+}
+
+func (n *Network) egressWarnings() []string {
+	switch {
+	case len(n.BlockedPrefixes) > 0 && n.Type.IsTunnel():
+		return []string{"blockedPrefixes has no effect: a " + string(n.Type) + " network cannot be a router's external network"}
+	case len(n.AllowedPrefixes) > 0 && !n.Blocks():
+		return []string{"allowedPrefixes has no effect: it lists exceptions to blockedPrefixes, which is empty"}
+	}
+	return nil
+}

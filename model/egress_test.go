@@ -1,0 +1,36 @@
+package model
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+)
+
+func TestTheLongestPrefixDecidesWhatIsBlocked(t *testing.T) {
+	prefixes := func(texts ...string) (out []netip.Prefix) {
+		for _, text := range texts {
+			out = append(out, netip.MustParsePrefix(text))
+		}
+		return out
+	}
+	n := &Network{
+		Type:            NetworkFLAT,
+		BlockedPrefixes: prefixes("198.51.100.0/24", "10.20.9.0/24", "192.0.2.7/32", "2001:db8::/32"),
+		AllowedPrefixes: prefixes("198.51.100.128/25", "10.20.0.0/16", "192.0.2.7/32", "2001:db8:1::/48", "203.0.113.0/24", "203.0.113.12/32"),
+		ClusterPrefixes: prefixes("10.20.1.0/24"),
+	}
+	nodes := []netip.Addr{netip.MustParseAddr("203.0.113.11"), netip.MustParseAddr("203.0.113.12"), {}}
+	for text, want := range map[string]struct{ elsewhere, onNodeEgress bool }{
+		"198.51.100.1": {true, true}, "198.51.100.129": {}, "192.0.2.7": {}, "192.0.2.8": {},
+		"2001:db8::1": {true, true}, "2001:db8:1::1": {},
+		"10.20.9.1": {true, true}, "10.20.8.1": {}, "10.20.1.1": {false, true}, "10.21.0.1": {false, true}, "169.254.7.7": {false, true},
+		"203.0.113.11": {false, true}, "203.0.113.12": {},
+	} {
+		for physical, blocked := range map[string]bool{"lan": want.elsewhere, NodeEgress: want.onNodeEgress} {
+			n.PhysicalNetwork = physical
+			if got := slices.ContainsFunc(n.Blocked(nodes), func(p netip.Prefix) bool { return p.Contains(netip.MustParseAddr(text)) }); got != blocked {
+				t.Errorf("%s on %s: blocked is %t, want %t", text, physical, got, blocked)
+			}
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package kubernetes
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// defaultEgress is the ProviderNetwork that kvnet creates when nodes have model.NodeEgress and no ProviderNetwork uses it.
+// A chart cannot, because it installs the CRD at the same time.
+var defaultEgress = team.Ref{Kind: team.KindProviderNetwork, Name: "node-egress"}
+
+// defaultEgressCIDR has room for the most routers, and avoids the link-local addresses of clouds and other CNIs.
+const defaultEgressCIDR = "169.254.192.0/18"
+
+// egressProviders returns the ProviderNetworks on model.NodeEgress.
+func (t *teams) egressProviders() (out []subject) {
+	for _, o := range (teamCluster{t.mirror}).List(team.KindProviderNetwork, "") {
+		spec, _ := o.Spec.(*team.ProviderNetworkSpec)
+		if spec != nil && spec.PhysicalNetwork == model.NodeEgress || t.db.Snapshot().Network(o.ID()).IsNodeEgress() {
+			out = append(out, teamSubject(o.Ref))
+		}
+	}
+	return out
+}
+
+// offerEgress creates defaultEgress if it is needed.
+func (t *teams) offerEgress(ctx context.Context) error {
+	if len(t.egressProviders()) > 0 || !slices.ContainsFunc(slices.Collect(t.db.Snapshot().Nodes()), (*model.Node).HasNodeEgress) {
+		return nil
+	}
+	k := teamKinds[defaultEgress.Kind]
+	u := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{
+		"physicalNetwork": model.NodeEgress, "cidr": defaultEgressCIDR, "external": true, "namespaceSelector": map[string]any{},
+	}}}
+	u.SetGroupVersionKind(k.resource.GroupVersion().WithKind(k.name))
+	u.SetName(defaultEgress.Name)
+	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
+	defer cancel()
+	_, err := t.client.Resource(k.resource).Create(ctx, u, metav1.CreateOptions{FieldManager: "kvnet"})
+	if err != nil && !apierrors.IsAlreadyExists(err) {
+		return fmt.Errorf("create %s: %w", defaultEgress, err)
+	}
+	return nil
+}
+
+// readNodePrefixes returns the IPv4 addresses of a Node and of its pods.
+func readNodePrefixes(raw []byte) (out []netip.Prefix) {
+	var node struct {
+		Spec   struct{ PodCIDRs []string }
+		Status struct{ Addresses []struct{ Address string } }
+	}
+	_ = json.Unmarshal(raw, &node) // nodeOf reports that
+	for _, a := range node.Status.Addresses {
+		node.Spec.PodCIDRs = append(node.Spec.PodCIDRs, a.Address+"/32")
+	}
+	for _, text := range node.Spec.PodCIDRs {
+		if p, err := netip.ParsePrefix(text); err == nil && p.Addr().Is4() {
+			out = append(out, p.Masked())
+		}
+	}
+	return out
+}
+
+func (c teamCluster) Prefixes() (out []netip.Prefix) {
+	for _, o := range c.objects[nodes].in("") {
+		out = append(out, o.prefixes...)
+	}
+	slices.SortFunc(out, netip.Prefix.Compare)
+	return slices.Compact(out)
+}
