@@ -45,7 +45,7 @@ type Config struct {
 	JoinTokenFile, ServiceAccountTokenFile string
 	Kubeconfig, CAConfigMap                string
 	ZoneLimit                              conntrack.Limit
-	TunnelFilter                           bool
+	TunnelFilter, NodeEgress               bool
 	MetricsListen                          string
 	Version                                string
 }
@@ -64,6 +64,8 @@ type agent struct {
 	changed     chan struct{}
 	// uplinksChanged is also signalled for changes of the host's interfaces.
 	uplinksChanged chan struct{}
+	// egress is as installed, or nil. It belongs to the goroutine of the uplinks.
+	egress *filter.Egress
 
 	// The remaining fields belong to the goroutine that changes the host.
 	database  database

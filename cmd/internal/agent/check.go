@@ -31,6 +31,7 @@ func Check(ctx context.Context, c Config, uplinks []string) preflight.Results {
 		results = append(results, preflight.Result{Check: "settings", Status: preflight.Unknown, Found: "using the defaults: " + err.Error()})
 	}
 	h := preflight.Host{Root: hostRoot, Kernel: preflight.ReadKernel(hostRoot), TunnelFilter: c.TunnelFilter, Servers: c.Servers}
+	h.SharedCNIBinDir = c.sharedCNIBinDir()
 	if stored != nil {
 		h.Settings = *stored
 	} else {
@@ -44,6 +45,14 @@ func Check(ctx context.Context, c Config, uplinks []string) preflight.Results {
 		h.Switch = db.inspect(ctx)
 	}
 	return append(results, preflight.Run(ctx, h)...)
+}
+
+// sharedCNIBinDir is the CNI directory in Kubernetes, where Multus and the pod network must have their plugins too.
+func (c Config) sharedCNIBinDir() string {
+	if c.ServiceAccountTokenFile == "" {
+		return ""
+	}
+	return c.CNIBinDir
 }
 
 // inspect returns the state of Open vSwitch.
@@ -76,6 +85,7 @@ func (a *agent) preflight(ctx context.Context, s *protocol.Settings) error {
 		a.kernel, a.kernelRead = preflight.ReadKernel(hostRoot), time.Now()
 	}
 	h := preflight.Host{Root: hostRoot, Kernel: a.kernel, TunnelFilter: a.c.TunnelFilter, ForReport: true}
+	h.SharedCNIBinDir = a.c.sharedCNIBinDir()
 	if s != nil && s.ManagementIP.IsValid() {
 		if !a.kernelDatapath && time.Since(a.kernelProbed) > kernelInterval {
 			_, err := netlink.GenlFamilyGet("ovs_datapath") // runs modprobe

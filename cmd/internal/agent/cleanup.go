@@ -16,8 +16,10 @@ import (
 
 	"kvnet/cmd/internal/agent/conntrack"
 	"kvnet/cmd/internal/agent/uplink"
+	"kvnet/cmd/internal/localswitch"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/externalids"
+	"kvnet/model"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/vswitch"
 )
@@ -48,13 +50,22 @@ func Cleanup(ctx context.Context, p Paths, out io.Writer) error {
 	if err := c.removeVeths(); err != nil {
 		return err
 	}
-	switch removed, err := filter.Remove(); {
-	case removed:
-		c.removed("the tunnel filter")
-	case err != nil && !errors.Is(err, syscall.EPROTONOSUPPORT) && !errors.Is(err, syscall.EINVAL): // no nftables
-		return err
+	for _, item := range []struct {
+		what   string
+		remove func() (bool, error)
+	}{
+		{"bridge " + model.NodeEgress, uplink.RemoveEgress},
+		{"the nftables table inet " + model.NodeEgress, filter.RemoveEgress},
+		{"the tunnel filter", filter.Remove},
+	} {
+		switch removed, err := item.remove(); {
+		case removed:
+			c.removed(item.what)
+		case err != nil && !errors.Is(err, syscall.EPROTONOSUPPORT) && !errors.Is(err, syscall.EINVAL): // no nftables
+			return err
+		}
 	}
-	for _, name := range []string{keyPairFile, serverCAFile, settingsFile, zonesFile} {
+	for _, name := range []string{keyPairFile, serverCAFile, settingsFile, zonesFile, localswitch.OtherSwitchFile} {
 		if err := c.removeFile(c.state.path(name)); err != nil {
 			return err
 		}

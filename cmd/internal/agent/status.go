@@ -27,6 +27,7 @@ const (
 	taskPlugin      task = "plugin"
 	taskConntrack   task = "conntrack"
 	taskUplinks     task = "uplinks"
+	taskEgress      task = "egress"
 	taskReport      task = "report"
 )
 
@@ -41,6 +42,7 @@ var goals = map[task]string{
 	taskPlugin:      "install the CNI plugin",
 	taskConntrack:   "limit conntrack zones",
 	taskUplinks:     "prepare the uplinks",
+	taskEgress:      "prepare the node egress",
 	taskReport:      "inspect the host",
 }
 

@@ -72,6 +72,7 @@ func (a *agent) checkUplinks(ctx context.Context, db *database) error {
 	if s == nil {
 		return nil
 	}
+	a.status.record(taskEgress, a.maintainEgress(s))
 	tables, root, err := db.read(ctx)
 	if err != nil || (&preflight.Switch{Tables: tables, Root: root}).Owner().Status == preflight.Failed {
 		return nil //nolint:nilerr // the preflight checks report it

@@ -75,13 +75,7 @@ func Apply(r Rules) error {
 		// br_netfilter calls it with the bridge as interface, also for a macvlan or VLAN device above it.
 		err = apply(r, true)
 	}
-	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		err = errno // the kernel repeats it for each rule
-	}
-	if err != nil {
-		return fmt.Errorf("write the nftables table %s: %w", table.Name, err)
-	}
-	return nil
+	return writeError(table, err)
 }
 
 func apply(r Rules, routeInPrerouting bool) error {
@@ -189,11 +183,15 @@ func addNodes(c *nftables.Conn, f family, nodes []netip.Addr) (*nftables.Set, er
 			elements = append(elements, nftables.SetElement{Key: key})
 		}
 	}
+	return set, addSet(c, set, elements)
+}
+
+func addSet(c *nftables.Conn, set *nftables.Set, elements []nftables.SetElement) error {
 	err := c.AddSet(set, nil)
 	for chunk := range slices.Chunk(elements, elementsPerMessage) {
 		err = errors.Join(err, c.SetAddElements(set, chunk))
 	}
-	return set, err
+	return err
 }
 
 func equals(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
@@ -224,11 +222,14 @@ func foreignSource() []expr.Any {
 	}
 }
 
-func wasDNAT() []expr.Any {
+func wasDNAT() []expr.Any { return hasBits(expr.CtKeySTATUS, ctStatusDNAT) }
+
+// hasBits matches if a property of the connection has one of some bits.
+func hasBits(key expr.CtKey, bits uint32) []expr.Any {
 	zero := make([]byte, 4)
 	return []expr.Any{
-		&expr.Ct{Register: 1, Key: expr.CtKeySTATUS},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binaryutil.NativeEndian.PutUint32(ctStatusDNAT), Xor: zero},
+		&expr.Ct{Register: 1, Key: key},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binaryutil.NativeEndian.PutUint32(bits), Xor: zero},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: zero},
 	}
 }
@@ -236,7 +237,7 @@ func wasDNAT() []expr.Any {
 // Status reports whether the table is installed, and how many packets it has dropped since Apply.
 func Status() (installed bool, packets uint64, err error) {
 	c := &nftables.Conn{}
-	if exists, err := tableExists(c); !exists {
+	if exists, err := tableExists(c, table); !exists {
 		return false, 0, err
 	}
 	rules, err := c.GetRules(table, &nftables.Chain{Name: "forward"})
@@ -250,7 +251,7 @@ func Status() (installed bool, packets uint64, err error) {
 	return err == nil, packets, err
 }
 
-func tableExists(c *nftables.Conn) (bool, error) {
+func tableExists(c *nftables.Conn, table *nftables.Table) (bool, error) {
 	tables, err := c.ListTablesOfFamily(table.Family)
 	if err != nil {
 		return false, fmt.Errorf("list the nftables tables: %w", err)
@@ -259,9 +260,11 @@ func tableExists(c *nftables.Conn) (bool, error) {
 }
 
 // Remove deletes the table, and reports whether it existed.
-func Remove() (bool, error) {
+func Remove() (bool, error) { return remove(table) }
+
+func remove(table *nftables.Table) (bool, error) {
 	c := &nftables.Conn{}
-	if exists, err := tableExists(c); !exists {
+	if exists, err := tableExists(c, table); !exists {
 		return false, err
 	}
 	c.DelTable(table)

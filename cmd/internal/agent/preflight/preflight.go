@@ -32,6 +32,7 @@ const (
 	CheckOpenFlow    Check = "openflow"
 	CheckServers     Check = "servers"
 	CheckUplinks     Check = "uplinks"
+	CheckPlugins     Check = "cni-directory"
 )
 
 // Status is the outcome of a check.
@@ -95,6 +96,8 @@ type Host struct {
 	Settings protocol.Settings
 	// TunnelFilter says that the agent installs the filter.
 	TunnelFilter bool
+	// SharedCNIBinDir is a directory that must have other CNI plugins than kvnet; empty: there is none.
+	SharedCNIBinDir string
 	// Switch is nil for a host that is no node, and so needs only the filter.
 	Switch *Switch
 	// Servers are dialled. They are of the form HOST:PORT.
@@ -129,7 +132,7 @@ func Run(ctx context.Context, h Host) Results {
 		if !h.ForReport {
 			results = append(results, h.tunnelPorts()...)
 		}
-		results = append(results, h.uplinks()...)
+		results = slices.Concat(results, h.uplinks(), h.plugins())
 	}
 	return append(results, dialServers(ctx, h.Servers)...)
 }

@@ -61,7 +61,8 @@ func (s *Switch) manager(port uint16) *ovsdb.Record {
 	return nil
 }
 
-const startSwitch = "install and start Open vSwitch (openvswitch-switch or openvswitch), or correct --ovs-run-dir"
+const startSwitch = "install and start Open vSwitch (openvswitch-switch or openvswitch), or correct --ovs-run-dir; " +
+	"in Kubernetes, set the chart's openvswitch.enabled=true, or read the log of this node's kvnet-switch pod"
 
 func (s *Switch) database() Result {
 	switch err := s.DatabaseErr; {

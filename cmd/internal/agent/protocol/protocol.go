@@ -4,6 +4,8 @@ package protocol
 import (
 	"net/netip"
 	"time"
+
+	"kvnet/internal/agent/filter"
 )
 
 const (
@@ -51,6 +53,8 @@ type Settings struct {
 	Uplinks      []string   `json:"uplinks,omitempty"`
 	// UplinkIPv6 says that a FLAT or VLAN network is dual-stack, so uplinks must forward IPv6.
 	UplinkIPv6 bool `json:"uplinkIpv6,omitempty"`
+	// Egress is for a node with the uplink model.NodeEgress, once a network uses that.
+	Egress *filter.Egress `json:"egress,omitempty"`
 
 	// OVSDBPort is the port to open with TLS.
 	OVSDBPort uint16 `json:"ovsdbPort"`

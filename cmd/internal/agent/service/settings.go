@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/internal/agent/filter"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -61,7 +62,7 @@ func affectsSettings(c model.Change) bool {
 	switch c.Kind {
 	case model.KindNetwork:
 		return slices.ContainsFunc(model.Versions[*model.Network](c), func(n *model.Network) bool {
-			return n.Type == model.NetworkSTT || usesUplinkIPv6(n)
+			return n.Type == model.NetworkSTT || usesUplinkIPv6(n) || n.IsNodeEgress()
 		})
 	case model.KindNode:
 		return true
@@ -84,14 +85,35 @@ func (s *Service) sharedOf(snap state.Snapshot) protocol.Settings {
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	settings := s.c.Settings
 	settings.NodeAddresses = slices.Compact(addresses)
+	var egress *model.Network // a host has one bridge, so the oldest counts
 	for n := range snap.Networks() {
+		if n.IsNodeEgress() && (egress == nil || model.Older(n, egress)) {
+			egress = n
+		}
 		settings.UplinkIPv6 = settings.UplinkIPv6 || usesUplinkIPv6(n)
 		// Masquerading may choose STT's port for an ordinary connection, so it is filtered only when in use.
 		if n.Type == model.NetworkSTT {
 			settings.TunnelTCPPorts = []uint16{sttPort}
 		}
 	}
+	if egress != nil && egress.GatewayIP.Is4() && egress.Prefix().Contains(egress.GatewayIP) {
+		settings.Egress = egressOf(egress, settings.NodeAddresses)
+	}
 	return settings
+}
+
+func egressOf(n *model.Network, nodes []netip.Addr) *filter.Egress {
+	e := &filter.Egress{
+		Address:    netip.PrefixFrom(n.GatewayIP, n.Prefix().Bits()),
+		Blocked:    slices.DeleteFunc(n.Blocked(nodes), func(p netip.Prefix) bool { return !p.Addr().Is4() }),
+		DNSServers: slices.DeleteFunc(slices.Clone(n.DNSes), netip.Addr.Is6),
+	}
+	for _, p := range n.AllowedPrefixes {
+		if p.Addr().Is4() && p.IsSingleIP() {
+			e.Allowed = append(e.Allowed, p.Addr())
+		}
+	}
+	return e
 }
 
 func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
@@ -144,6 +166,9 @@ func withNode(settings protocol.Settings, n *model.Node) protocol.Settings {
 		for _, p := range n.PhysIntfs {
 			settings.Uplinks = append(settings.Uplinks, p.Intf)
 		}
+	}
+	if n == nil || !n.HasNodeEgress() {
+		settings.Egress = nil
 	}
 	return settings
 }

@@ -1,5 +1,5 @@
 // Package uplink inspects and prepares the interfaces that a node's phyIntfs name. It never adds,
-// moves or removes an address. The leader attaches the interfaces to Open vSwitch.
+// moves or removes an address, except on its own bridge for the node egress. The leader attaches the interfaces to Open vSwitch.
 package uplink
 
 import (
@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"kvnet/internal/uplinks"
+	"kvnet/model"
 )
 
 // Switch is what the host's OVSDB holds. It is zero if Open vSwitch is not running.
@@ -66,6 +67,9 @@ func Inspect(names []string, s Switch) ([]Uplink, error) {
 		case uplinks.LinuxBridge:
 			u.Carrier = h.bridgeCarrier(link)
 			u.Findings = slices.Concat(u.Findings, h.vlanFiltering(link), forwardPolicy(name))
+			if name == model.NodeEgress {
+				u.Findings = append(u.Findings, forwardingOff()...)
+			}
 		}
 		out = append(out, u)
 	}
@@ -144,6 +148,9 @@ func (h *Host) unfit(name string) (f Finding, unfit bool) {
 		return Finding{Refused: true, Cause: "uplink " + name + " " + cause, Remedy: remedy}, true
 	}
 	kind, link := h.kind(name), h.link(name)
+	if kind == uplinks.Missing && name == model.NodeEgress {
+		return refuse("does not exist", "start the agent with --node-egress")
+	}
 	if kind == uplinks.Missing {
 		return refuse("does not exist", "name an interface that `ip link` lists on the host")
 	}
