@@ -4,6 +4,7 @@
 //
 // The image has the binary, the small CNI plugin, the licence files and nothing else. All certificates that
 // kvnet needs are files that its settings name, and it writes to its data directory only.
+// With -openvswitch it also has Debian's Open vSwitch, for `kvnet switch`.
 //
 // The same binary gives the same image: nothing in it depends on time or place.
 package main
@@ -36,6 +37,7 @@ type options struct {
 	name, out             string
 	licenses              string // the directory with licenseFiles
 	push                  bool
+	lock, mirror          string // of Debian's packages; no lock file: the image has none
 }
 
 // licenseFiles must accompany the binary (Apache-2.0, section 4).
@@ -51,6 +53,8 @@ func main() {
 	flag.StringVar(&o.out, "out", "", "the archive to write")
 	flag.StringVar(&o.licenses, "licenses", ".", "the directory with LICENSE and NOTICE")
 	flag.BoolVar(&o.push, "push", false, "also push the image, with the credentials of docker login or podman login")
+	flag.StringVar(&o.lock, "openvswitch", "", "add the packages in this lock file, and -openvswitch to the repository's name")
+	flag.StringVar(&o.mirror, "mirror", "http://deb.debian.org/debian", "where to download those packages")
 	flag.Parse()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	err := run(ctx, o)
@@ -69,7 +73,12 @@ func run(ctx context.Context, o options) error {
 	if registry := tag.RegistryStr(); o.push && (registry == "" || registry == "localhost") {
 		return fmt.Errorf("name %q has no registry to push to: use the form registry.example.net/kvnet:TAG", o.name)
 	}
-	img, err := build(o)
+	if o.lock != "" {
+		if tag, err = name.NewTag(tag.Context().Name()+"-openvswitch:"+tag.TagStr(), name.WithDefaultRegistry("")); err != nil {
+			return fmt.Errorf("name %q: %w", o.name, err)
+		}
+	}
+	img, err := build(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -85,24 +94,31 @@ func run(ctx context.Context, o options) error {
 	return nil
 }
 
-func build(o options) (v1.Image, error) {
+func build(ctx context.Context, o options) (v1.Image, error) {
 	files, err := archive(o)
 	if err != nil {
 		return nil, err
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil })
-	if err != nil {
-		return nil, fmt.Errorf("pack %s: %w", o.binary, err)
+	archives, config := [][]byte{files}, v1.Config{Entrypoint: []string{"/kvnet"}, Env: []string{"PATH=/"}, Labels: map[string]string{
+		"org.opencontainers.image.title": "kvnet", "org.opencontainers.image.version": o.version,
+		"org.opencontainers.image.licenses": "Apache-2.0",
+	}}
+	if o.lock != "" {
+		if files, err = debianArchive(ctx, o); err != nil {
+			return nil, err
+		}
+		archives, config.Env = append(archives, files), []string{switchPath}
+		delete(config.Labels, "org.opencontainers.image.licenses") // /usr/share/doc has those of the packages
 	}
-	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
-		OS: "linux", Architecture: o.arch, RootFS: v1.RootFS{Type: "layers"},
-		Config: v1.Config{Entrypoint: []string{"/kvnet"}, Env: []string{"PATH=/"}, Labels: map[string]string{
-			"org.opencontainers.image.title": "kvnet", "org.opencontainers.image.version": o.version,
-			"org.opencontainers.image.licenses": "Apache-2.0",
-		}},
-	})
-	if err == nil {
-		img, err = mutate.AppendLayers(img, layer)
+	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: "linux", Architecture: o.arch, RootFS: v1.RootFS{Type: "layers"}, Config: config})
+	for _, files := range archives {
+		var layer v1.Layer
+		if err == nil {
+			layer, err = tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil })
+		}
+		if err == nil {
+			img, err = mutate.AppendLayers(img, layer)
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("make the image: %w", err)

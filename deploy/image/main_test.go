@@ -144,7 +144,7 @@ func TestThePluginIsBesideTheBinary(t *testing.T) {
 	if err := os.WriteFile(o.plugin, []byte("small"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	img, err := build(o)
+	img, err := build(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
