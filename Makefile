@@ -53,12 +53,15 @@ build: ## Build the static binaries bin/kvnet and bin/kvnet-cni
 
 ARCH  ?= $(shell $(GO) env GOARCH)
 IMAGE ?= localhost/kvnet:latest
+MAKEIMAGE = $(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -plugin bin/$(ARCH)/kvnet-cni -arch $(ARCH) -version '$(VERSION)' \
+	-name '$(IMAGE)' -push=$(or $(PUSH),false)
 
 .PHONY: image
-image: ## Build a reproducible container image in bin/ (ARCH=arm64, IMAGE=name:tag, PUSH=1)
+image: ## Build reproducible container images in bin/, one with Open vSwitch (ARCH=arm64, IMAGE=name:tag, PUSH=1)
 	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/ $(COMMANDS)
-	$(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -plugin bin/$(ARCH)/kvnet-cni -arch $(ARCH) -version '$(VERSION)' \
-		-out bin/kvnet-image-$(ARCH).tar -name '$(IMAGE)' -push=$(or $(PUSH),false)
+	$(MAKEIMAGE) -out bin/kvnet-image-$(ARCH).tar
+	$(MAKEIMAGE) -out bin/kvnet-openvswitch-image-$(ARCH).tar -openvswitch deploy/image/openvswitch.lock $(if $(MIRROR),-mirror '$(MIRROR)') || \
+		echo 'WARNING: the image with Open vSwitch is missing. Only the chart value openvswitch.enabled needs it.' >&2
 
 PREFIX     ?= /usr/local
 SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/etc
@@ -244,7 +247,7 @@ test-apiserver: root kubernetes build ## Test against a real kube-apiserver
 
 .PHONY: kubelets
 kubelets: root deps image
-	@.ci/deps iptables qemu-system-x86_64
+	@.ci/deps iptables qemu-system-x86_64 ssh sshd
 	@integration/kubernetes/build nodes
 
 # The last release without the chart. A test moves its deploy/base to the chart.
@@ -255,6 +258,9 @@ test-kubelets: kubelets ## Test the Helm chart under real kubelets
 	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
 		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
 	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin
+	last=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && \
+		$(GO) run ./deploy/image -binary $$last -arch $(ARCH) -name localhost/kvnet:released -out bin/kvnet-image-released.tar
+	git -c safe.directory='$(CURDIR)' archive --prefix released/ $$(awk '/^[0-9a-f]/ {last = $$1} END {print last}' integration/compat/releases.txt) deploy | tar -x -C bin
 	$(GOTEST) -timeout 90m -v ./integration/kubernetes/kubelets -kubelets $(TESTFLAGS)
 
 .PHONY: test-install
@@ -325,9 +331,9 @@ test-ipv6-kernel: kernel ## Run a case of each IPv6 feature, in one layout (IPV6
 		-test.run '^TestIPv6$$/($(IPV6_CASES))/^(VXLAN and GENEVE on br-int|FLAT)$$' $(TESTFLAGS)
 
 .PHONY: test-agent-kernel
-test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack limits, uplinks and cleanup
+test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack limits, uplinks, node egress, switch restarts and cleanup
 	cd integration/agent && $(KERNEL) sh -ec 'sysctl -w net.netfilter.nf_conntrack_max=2000; exec "$$@"' - \
-		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup|Uplink' $(TESTFLAGS)
+		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch' $(TESTFLAGS)
 
 .PHONY: test-filter-kernel
 test-filter-kernel: kernel ## Test the tunnel filter with IPVS and br_netfilter, also on Linux 5.10

@@ -6,6 +6,22 @@ image:
   # Names of Secrets in the release's namespace.
   pullSecrets: []
 
+# Run Open vSwitch on the nodes that have none. Beside a host's own, the pod stays idle. Once installed, the DaemonSet
+# stays until you delete it, and a switch restarts only when you delete its pod.
+openvswitch:
+  enabled: false
+  # By default image.repository with "-openvswitch", and image.tag, as `make image` names it.
+  image: {repository: "", tag: ""}
+  # By default agents.nodeSelector.
+  nodeSelector: {}
+  # By default it requests 100m and 128Mi, and has no limit.
+  resources: {}
+
+# Let VMs reach the outside with the address of their router's node. Routers name the ProviderNetwork node-egress.
+nodeEgress: false
+# The nodes that run those routers, and VMs too. By default agents.nodeSelector.
+nodeEgressSelector: {}
+
 # Nodes that run routers, selected by `nodes`, `nodeSelector` or both. With `runVMs` they run VMs too.
 # `network` names the physical network. `interface` leads there: a bridge of the host, which may have
 # the node's address, or a spare interface without an address.

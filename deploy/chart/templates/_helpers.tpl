@@ -45,6 +45,12 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{/* The value of --node-roles. */}}
 {{- define "kvnet.nodeRoles" -}}
 {{- $roles := list }}
+{{- if .Values.nodeEgress }}
+{{- $selector := .Values.nodeEgressSelector | default .Values.agents.nodeSelector | default dict }}
+{{- $roles = list (dict "nodeSelector" $selector "gateway" "kvnet-egress" "runVMs" true "uplinks" (dict "kvnet-egress" "kvnet-egress")) }}
+{{- else if .Values.nodeEgressSelector }}
+{{- fail "nodeEgressSelector has no effect without nodeEgress=true" }}
+{{- end }}
 {{- range .Values.uplinks }}
 {{- $roles = append $roles (merge (pick . "nodes" "nodeSelector") (dict "uplinks" (dict .network .interface))) }}
 {{- end }}

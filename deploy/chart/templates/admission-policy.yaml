@@ -2,7 +2,7 @@
 pods past port security and into any VLAN. CEL cannot parse JSON, so the rules match the text. */ -}}
 {{- $exempt := include "kvnet.legacyNamespaces" . | fromJsonArray }}
 {{- if and .Values.admissionPolicy.enabled (not (has "*" $exempt)) }}
-{{- $devices := list "br-int(-[^\"]*)?" "br-tun" "br-gw" "kvv[01]-[^\"]*" }}
+{{- $devices := list "br-int(-[^\"]*)?" "br-tun" "br-gw" "kvv[01]-[^\"]*" "((br|kv)-)?kvnet-egress" }}
 {{- range concat .Values.gateways .Values.uplinks }}
 {{- $devices = concat $devices (list (regexQuoteMeta .network | printf "(br|kv)-%s") (regexQuoteMeta .interface)) }}
 {{- end }}

@@ -6,6 +6,9 @@
   "ovs-run-dir" "/host/ovs"
   "cni-bin-dir" "/host/cni"
   "metrics-listen" (printf "%s:%v" (include "kvnet.metricsHost" .) .Values.ports.agentMetrics) }}
+{{- if .Values.nodeEgress }}
+{{- $_ := set $settings "node-egress" true }}
+{{- end }}
 {{- range $flag, $_ := $agents.settings }}
 {{- if hasKey $settings $flag }}
 {{- fail (printf "agents.settings.%s: the chart sets this flag from other values" $flag) }}

@@ -35,6 +35,12 @@ rules:
 - apiGroups: [kubevirt.io]
   resources: [virtualrouters/status, floatingips/status, loadbalancers/status, securitygroups/status, securitygrouprules/status]
   verbs: [update, patch]
+{{- if .Values.nodeEgress }}
+# To create the ProviderNetwork node-egress.
+- apiGroups: [kvnet.io]
+  resources: [providernetworks]
+  verbs: [create]
+{{- end }}
 # To tell a deleted object from a deleted CRD.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]

@@ -22,6 +22,8 @@ func TestBadValuesAreRefused(t *testing.T) {
 		`--set-json 'gateways=[{"nodes":["a"],"network":"a","interface":"b","runVMs":"no"}]'`: "/gateways/0/runVMs",
 		"--set servers.settings.log-levl=debug":                                               "log-levl",
 		"--set agents.settings.guard=true":                                                    "guard",
+		"--set nodeEgressSelector.role=edge":                                                  "without nodeEgress",
+		"--set openvswitch.enable=true":                                                       "enable",
 		"--set servers.dataDir=/var":                                                          "/servers/dataDir",
 		"--set servers.settings.plaintext=true":                                               "servers.settings.plaintext",
 		"--set agents.settings.state-dir=/tmp":                                                "agents.settings.state-dir",
@@ -45,6 +47,8 @@ func TestValuesReachTheManifests(t *testing.T) {
 		{"--set existingSecret=mine,rest.existingSecret=tls", `secretName: "mine"`, "kind: Secret "},
 		{"--set rest.tls=false", "value: http://127.0.0.1:8181", "kvnet-rest"},
 		{"--set metrics.expose=false", `"127.0.0.1:9300"`, "name: metrics"},
+		{"--set nodeEgress=true,nodeEgressSelector.role=edge", `\"nodeSelector\":{\"role\":\"edge\"}`, "kvnet-switch"},
+		{"--set openvswitch.enabled=true,image.tag=v1", `image: "localhost/kvnet-openvswitch:v1"`, "KVNET_NODE_EGRESS"},
 		{"--set crds.enabled=false", "kind: DaemonSet", "kind: CustomResourceDefinition"},
 	} {
 		got := strings.Join(strings.Fields(tools.Run(t, render+c.flags)), " ")

@@ -33,7 +33,8 @@ type Cluster struct {
 	// Dir holds the files and logs of the cluster.
 	Dir string
 	// Nodes are the node names. Those that start with cp have a control plane's label and taint. If they start
-	// with node, all have only the label, and one interface in the Linux bridge br0.
+	// with node, all have only the label, and one interface in the Linux bridge br0. Those that start with bare have
+	// the label, a plain interface, and no Open vSwitch.
 	Nodes []string
 	// External is the hub's network namespace, which acts as a host outside the cluster.
 	External *netns.NS
@@ -121,6 +122,9 @@ func (c *Cluster) do(t testing.TB, args ...string) string {
 	return out
 }
 
+// SwitchImage is the archive of `make image` that has Open vSwitch.
+const SwitchImage = "bin/kvnet-openvswitch-image-" + runtime.GOARCH + ".tar"
+
 // Import imports an image archive, named relative to the repository, on all nodes.
 func (c *Cluster) Import(t testing.TB, archive string) {
 	t.Helper()
@@ -150,7 +154,7 @@ func (c *Cluster) combined() bool { return strings.HasPrefix(c.Nodes[0], "node")
 // NodeIP returns a node's InternalIP.
 func (c *Cluster) NodeIP(node string) netip.Addr {
 	host := byte(11 + slices.Index(c.Nodes, node))
-	if c.combined() {
+	if c.combined() || strings.HasPrefix(node, "bare") {
 		return netip.AddrFrom4([4]byte{203, 0, 113, host})
 	}
 	return netip.AddrFrom4([4]byte{10, 88, 0, host})

@@ -1,0 +1,262 @@
+package kubelets
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/kubernetes/internal/testcluster"
+	"kvnet/integration/netns"
+	"kvnet/integration/probe"
+)
+
+const (
+	switchPods = "-n kvnet -l app.kubernetes.io/name=kvnet-switch"
+	// bareHost prints what kvnet may add to a host.
+	bareHost = `ip -o link | cut -d: -f2 | cut -d@ -f1 | grep -vE 'veth|pods' | sort; ip -4 -o address show eth0 | cut -d: -f2; ip route show default
+		nft list tables | grep kvnet || true; pgrep -l '^ovs(db-server|-vswitchd)' || true
+		find /var/lib/kvnet /var/lib/openvswitch /run/openvswitch /opt/cni/bin -name '*kvnet*' 2>/dev/null || true`
+)
+
+// bareCluster has two teams that have applied the README's file, on nodes that had nothing prepared.
+type bareCluster struct {
+	*testcluster.Cluster
+	outside netip.AddrPort
+	vms     map[string]*testcluster.VM // by namespace
+}
+
+func switchLog(node string) string {
+	return "kubectl -n kvnet logs $(kubectl get pods -o name " + switchPods + " --field-selector spec.nodeName=" + node + ")"
+}
+
+// fromManual returns the part of a page that a pattern captures.
+func fromManual(t *testing.T, page, pattern string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../../" + page)
+	match := regexp.MustCompile(pattern).FindSubmatch(text)
+	if match == nil {
+		t.Fatalf("%s has nothing that matches %s: %v", page, pattern, err)
+	}
+	return string(match[1])
+}
+
+// The subtests share one installation.
+func TestTheREADMEOnBareNodes(t *testing.T) {
+	c := &bareCluster{Cluster: testcluster.Start(t, "bare1", "bare2", "bare3"), vms: map[string]*testcluster.VM{}}
+	c.Import(t, testcluster.SwitchImage)
+	c.outside = serveTCP(t, c.Cluster)
+	before := map[string]string{}
+	for _, node := range c.Nodes {
+		before[node] = c.Node(node).Run(t, bareHost)
+	}
+	install := fromManual(t, "README.md", `(?s)(helm install .*?)\nkubectl apply`)
+	start := time.Now()
+	c.Run(t, strings.NewReplacer("registry.example.net", "localhost", "tag=v1", "tag=latest").Replace(install))
+	for i, name := range []string{"blue", "red"} {
+		c.Run(t, "kubectl create namespace "+name+"; "+fromManual(t, "README.md", `(kubectl apply -f \S+)`)+" -n "+name)
+		c.vms[name] = c.StartVM(t, name, "vm1", c.Nodes[i])
+		testcluster.Ping(t, c.vms[name].NS, testcluster.ExternalIP)
+		t.Logf("%s's first packet left %s after helm install began", name, time.Since(start).Round(time.Second))
+	}
+	c.WaitComplete(t)
+	c.Run(t, "kubectl wait -A kvnet-team --all --for condition=Ready --timeout 3m")
+	c.Until(t, testcluster.Kvnet+"check")
+
+	t.Run("VMs reach the outside and nothing else", c.testIsolation)
+	t.Run("SSH", c.testSSH)
+	t.Run("a switch's pod is replaced", c.testSwitchRestart)
+	t.Run("a gateway loses power", c.testPowerLoss)
+
+	for _, vm := range c.vms {
+		vm.Stop(t)
+	}
+	for _, node := range c.Nodes {
+		c.Node(node).Run(t, "ovs-vsctl del-br br-phy") // the cluster script's
+	}
+	c.Run(t, uninstall)
+	cleanup := fromManual(t, "docs/kubernetes.md", "(?s)(helm install kvnet-cleanup .*?)kubectl delete namespace")
+	c.Run(t, strings.ReplaceAll(cleanup, "-f values.yaml", ""))
+	for _, node := range c.Nodes {
+		if after := c.Node(node).Run(t, bareHost); after != before[node] {
+			t.Errorf("%s after the cleanup:\n%s\nand before:\n%s", node, after, before[node])
+		}
+	}
+}
+
+func (c *bareCluster) gateway(t *testing.T, namespace string) string {
+	t.Helper()
+	return c.Until(t, routerNode+" -n "+namespace, "bare")
+}
+
+// waitSource waits until a team's VM leaves with the address of its router's node.
+func (c *bareCluster) waitSource(t *testing.T, namespace string) {
+	t.Helper()
+	testcluster.Eventually(t, namespace+" leaves with its gateway's address", func() error {
+		seen, err := probe.AskTCP(harness.Context(t, 3*time.Second), c.vms[namespace].NS, 0, c.outside)
+		if want := c.NodeIP(c.gateway(t, namespace)); err == nil && seen.Addr() != want {
+			err = fmt.Errorf("it has %s, want %s", seen.Addr(), want)
+		}
+		return err
+	})
+}
+
+func (c *bareCluster) testIsolation(t *testing.T) {
+	const port = 8080
+	everywhere := netip.AddrPortFrom(netip.IPv4Unspecified(), port)
+	address := func(script string) netip.AddrPort {
+		return netip.AddrPortFrom(netip.MustParseAddr(c.Until(t, script, ".")), port)
+	}
+	for namespace, vm := range c.vms {
+		c.waitSource(t, namespace)
+		gateway := c.gateway(t, namespace)
+		pod := c.StartPod(t, namespace, gateway)
+		harness.ServeTCP(t, pod.NS, everywhere)
+		c.Run(t, fmt.Sprintf("kubectl -n %s label pod %s app=pod; kubectl -n %[1]s expose pod %[2]s --port %[3]d", namespace, pod.Name, port))
+		closed := []netip.AddrPort{
+			address(fmt.Sprintf("kubectl -n %s get pod %s -o 'jsonpath={.status.podIP}'", namespace, pod.Name)),
+			address(fmt.Sprintf("kubectl -n %s get service %s -o 'jsonpath={.spec.clusterIP}'", namespace, pod.Name)),
+		}
+		for _, node := range c.Nodes {
+			closed = append(closed, netip.AddrPortFrom(c.NodeIP(node), kubeletPort))
+		}
+		for _, to := range closed {
+			testcluster.Eventually(t, fmt.Sprint(gateway, " connects to ", to), func() error {
+				_, err := c.Node(gateway).Try(fmt.Sprintf("timeout 3 bash -c '</dev/tcp/%s/%d'", to.Addr(), to.Port()))
+				return err
+			})
+			c.requireClosed(t, vm.NS, to)
+		}
+	}
+
+	// Each team forwards a port of its router's address, to which only that router's node can connect.
+	for namespace, vm := range c.vms {
+		c.Run(t, "kubectl apply -f deploy/examples/first-vm-ssh.yaml -n "+namespace)
+		ssh := harness.ServeTCP(t, vm.NS, netip.AddrPortFrom(vm.IP, 22))
+		forwarded := netip.AddrPortFrom(address("kubectl get krouter edge -o 'jsonpath={.status.externalAddress}' -n "+namespace).Addr(), 2222)
+		host := c.NodeNS(t, c.gateway(t, namespace))
+		testcluster.Eventually(t, "the forwarded port", func() error {
+			_, err := probe.AskTCP(harness.Context(t, 3*time.Second), host, 0, forwarded)
+			return err
+		})
+		for other, stranger := range c.vms {
+			if other != namespace {
+				c.requireClosed(t, stranger.NS, forwarded)
+			}
+		}
+		ssh.Close()
+	}
+
+	c.Apply(t, "{apiVersion: kvnet.io/v1alpha1, kind: FloatingIP, metadata: {name: vm1, namespace: red}, spec: {vm: vm1}}")
+	c.Until(t, "kubectl -n red describe kfip vm1", "nobody outside can reach")
+	c.Run(t, "kubectl -n red delete kfip vm1")
+}
+
+const kubeletPort = 10250
+
+func (c *bareCluster) requireClosed(t *testing.T, from *netns.NS, to netip.AddrPort) {
+	t.Helper()
+	if connected, err := probe.ConnectsBefore(from, to, func() { connect(t, from, c.outside) }); connected || err != nil {
+		t.Errorf("a VM connects to %s: %t, %v", to, connected, err)
+	}
+}
+
+// testSSH runs the manual's commands against OpenSSH in the VM's namespace.
+func (c *bareCluster) testSSH(t *testing.T) {
+	key := filepath.Join(c.Dir, "ssh-key")
+	c.Run(t, "ssh-keygen -q -N '' -t ed25519 -f "+key)
+	sshd := c.vms["blue"].NS.Command(t.Context(), "unshare", "--mount", "sh", "-ec", fmt.Sprintf(`mount -t tmpfs none /run; mkdir /run/sshd
+		exec /usr/sbin/sshd -D -f /dev/null -h %s -o AuthorizedKeysFile=%[1]s.pub -o StrictModes=no -o UsePAM=yes`, key))
+	if err := netns.Spawn(sshd); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = sshd.Wait() }) // the context kills it
+	commands := strings.NewReplacer("--image busybox", "--image localhost/busybox:1",
+		"fedora@vm1", "-i "+key+" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null root@vm1 ip -br address",
+	).Replace(fromManual(t, "docs/node-egress.md", "(?s)## SSH.*?```sh\n(.*?)```"))
+	const inBlue = `mkdir -p $RUN/blue; printf '#!/bin/sh\nexec %s -n blue "$@"\n' "$(PATH=${PATH#$RUN/blue:} command -v kubectl)" >$RUN/blue/kubectl
+		chmod +x $RUN/blue/kubectl; PATH=$RUN/blue:$PATH; kubectl delete pod jump --ignore-not-found --now
+		`
+	c.Until(t, inBlue+commands, c.vms["blue"].IP.String()+"/24")
+}
+
+func (c *bareCluster) testSwitchRestart(t *testing.T) {
+	vm := c.vms["blue"]
+	node := vm.Simulated.Node()
+	c.Run(t, "kubectl delete pod "+switchPods+" --field-selector spec.nodeName="+node)
+	c.Until(t, switchLog(node), "restoring rules", "Open vSwitch is running")
+	c.waitSource(t, "blue")
+	c.WaitComplete(t)
+}
+
+func (c *bareCluster) testPowerLoss(t *testing.T) {
+	victim := c.Nodes[2] // it has no VM
+	moveRouters := func() {
+		for _, command := range []string{"drain --timeout 3m ", "undrain "} {
+			for _, other := range slices.Delete(slices.Clone(c.Nodes), 2, 3) {
+				c.Until(t, testcluster.Kvnet+"gateway "+command+other)
+			}
+		}
+		for namespace := range c.vms {
+			c.Until(t, routerNode+" -n "+namespace, victim)
+			c.waitSource(t, namespace)
+		}
+	}
+	moveRouters()
+	c.PowerOff(t, victim)
+	func() {
+		defer c.PowerOn(t, victim)
+		for namespace := range c.vms {
+			c.waitSource(t, namespace)
+		}
+	}()
+	c.Until(t, "curl -fsS --max-time 10 --cacert <("+restCA+") "+restAt(c.Cluster, victim)+"/readyz")
+	c.WaitComplete(t)
+	moveRouters()
+}
+
+// The Makefile puts the last release's image and chart into bin/.
+func TestUpgradeOfTheLastReleaseBesideTheHostsSwitch(t *testing.T) {
+	c := testcluster.Start(t, "node1", "node2", "node3")
+	c.Import(t, "bin/kvnet-image-released.tar")
+	c.Run(t, `helm install kvnet bin/released/deploy/chart -n kvnet --create-namespace --wait --timeout 5m \
+		-f integration/kubernetes/values-combined.yaml --set image.tag=released`)
+	c.WaitComplete(t)
+	c.Run(t, "kubectl apply -f "+providerFile)
+	blue := startTeam(t, c, "blue", [3]string(c.Nodes))
+	streams := []*testcluster.Traffic{
+		testcluster.StartTraffic(t, blue.db.NS, blue.web1.IP),
+		testcluster.StartTraffic(t, blue.db.NS, testcluster.ExternalIP),
+		testcluster.StartTraffic(t, c.External, blue.floatingIP),
+	}
+	change := func(values string) {
+		c.Run(t, "helm upgrade kvnet deploy/chart -n kvnet --reuse-values --wait --timeout 8m --set "+values)
+		c.Run(t, "kubectl -n kvnet rollout status daemonset/kvnet daemonset/kvnet-agent --timeout 8m")
+		c.WaitComplete(t)
+	}
+	change("image.tag=latest")
+	if pods := c.Run(t, "kubectl get pods -o name "+switchPods); pods != "" {
+		t.Errorf("the upgrade has added %s", pods)
+	}
+
+	c.Import(t, testcluster.SwitchImage)
+	change("openvswitch.enabled=true,nodeEgress=true")
+	for _, node := range c.Nodes {
+		c.Until(t, switchLog(node), "the host's ovsdb-server is running")
+	}
+	c.Run(t, "kubectl create namespace red; kubectl apply -n red -f deploy/examples/first-vm.yaml")
+	vm, outside := c.StartVM(t, "red", "vm1", c.Nodes[0]), serveTCP(t, c)
+	testcluster.Ping(t, vm.NS, testcluster.ExternalIP)
+	if seen, want := connect(t, vm.NS, outside), c.NodeIP(c.Run(t, routerNode+" -n red")); seen != want {
+		t.Errorf("red leaves with %s, want %s", seen, want)
+	}
+	for _, s := range streams {
+		s.RequireNoLoss(t)
+	}
+}
