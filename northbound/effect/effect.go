@@ -16,7 +16,7 @@ const maxWarnings = 8
 // Warnings returns a sentence for each part of an object that has no effect, or that can't be
 // right beside what is stored.
 func Warnings(db state.Snapshot, o model.Object) []string {
-	atWrite := warn(portConflicts(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
+	atWrite := warn(displaced(db, o), portConflicts(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
 	return messages(bounded(append(warnings(db, o), atWrite...)))
 }
 

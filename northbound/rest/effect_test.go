@@ -166,3 +166,30 @@ func TestARuleThatWouldAllowMoreThanItSaysIsRefused(t *testing.T) {
 		l.must(204, "DELETE", networkingPath+"/security-group/g", "")
 	}
 }
+
+func TestAnEditThatTakesFromAYoungerObjectNamesIt(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	router := func(name, mac, ip string) string {
+		return `{"name":"` + name + `","mac":"fa:00:00:00:00:0` + mac + `","enableSnat":true,"peerRouter":{"ip":"10.0.0.1"},` +
+			`"external":[{"ip":"10.0.0.` + ip + `","network":"n"}]}`
+	}
+	floating := func(id, ip string) string {
+		return `{"id":"` + id + `","routerName":"` + id + `","networkName":"n","floatingIp":"10.0.0.` + ip + `"}`
+	}
+	l.must(201, "POST", networkingPath+"/network", `{"networkId":"n","name":"n","type":"FLAT","mtu":1500,"gatewayIp":"10.0.0.1",`+
+		`"cidr":"10.0.0.0/24","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}}`)
+	l.must(201, "POST", networkingPath+"/router", router("a", "1", "2"))
+	l.must(201, "POST", networkingPath+"/router", router("b", "2", "3"))
+	l.must(201, "POST", networkingPath+"/floating-ip", floating("a", "4"))
+	l.must(201, "POST", networkingPath+"/floating-ip", floating("b", "5"))
+	for _, c := range []struct{ path, body, want string }{
+		{"/router/a", router("a", "2", "2"), "is also that of the younger router b"},
+		{"/router/a", router("a", "1", "3"), "is also the address of the younger router b"},
+		{"/floating-ip/a", floating("a", "5"), "is also the address of the younger floating IP b"},
+	} {
+		if got := strings.Join(l.must(200, "PUT", networkingPath+c.path, c.body).header.Values("Warning"), "\n"); !strings.Contains(got, c.want) {
+			t.Errorf("PUT %s %s: Warning %q, want %q", c.path, c.body, got, c.want)
+		}
+	}
+}
