@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -82,5 +83,22 @@ func (n *Network) egressWarnings() []string {
 	case len(n.AllowedPrefixes) > 0 && !n.Blocks():
 		return []string{"allowedPrefixes has no effect: it lists exceptions to blockedPrefixes, which is empty"}
 	}
-	return nil
+	return n.ExceptionWarnings()
+}
+
+// ExceptionWarnings names the AllowedPrefixes of a network on NodeEgress that open more or less than they seem to.
+func (n *Network) ExceptionWarnings() (out []string) {
+	for _, p := range n.AllowedPrefixes {
+		inside := func(q netip.Prefix) bool { return q.Bits() > p.Bits() && p.Overlaps(q) }
+		switch {
+		case !n.IsNodeEgress():
+		case p.Overlaps(n.Prefix()) && p.Bits() >= n.Prefix().Bits() && !p.IsSingleIP():
+			out = append(out, fmt.Sprintf("allowedPrefixes %s lets VMs reach the routers of other tenants", p))
+		case slices.Contains(privateRanges, p) && !slices.ContainsFunc(n.BlockedPrefixes, inside):
+			out = append(out, fmt.Sprintf("allowedPrefixes %s also opens the pods and Services in it: add their ranges to blockedPrefixes", p))
+		case slices.ContainsFunc(privateRanges, inside):
+			out = append(out, fmt.Sprintf("allowedPrefixes %s does not open the private ranges in it: list those that VMs should reach", p))
+		}
+	}
+	return out
 }

@@ -3,6 +3,7 @@ package model
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -31,6 +32,18 @@ func TestTheLongestPrefixDecidesWhatIsBlocked(t *testing.T) {
 			if got := slices.ContainsFunc(n.Blocked(nodes), func(p netip.Prefix) bool { return p.Contains(netip.MustParseAddr(text)) }); got != blocked {
 				t.Errorf("%s on %s: blocked is %t, want %t", text, physical, got, blocked)
 			}
+		}
+	}
+}
+
+func TestSurprisingExceptionsWarn(t *testing.T) {
+	n := &Network{Type: NetworkFLAT, PhysicalNetwork: NodeEgress, CIDR: "169.254.192.0/18"}
+	for allowed, want := range map[string]string{
+		"10.0.0.0/8": "pods and Services", "0.0.0.0/0": "does not open", "169.254.192.0/18": "other tenants", "10.20.0.0/16": "",
+	} {
+		n.AllowedPrefixes = []netip.Prefix{netip.MustParsePrefix(allowed)}
+		if got := strings.Join(n.egressWarnings(), "; "); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: the warnings are %q, want %q", allowed, got, want)
 		}
 	}
 }

@@ -152,6 +152,7 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 	t.Parallel()
 	s, _ := newEgressSite(t)
 	const private, linkLocal, listed, resolver, service, unknown = "10.244.0.5", "169.254.7.7", "198.51.100.7", "10.53.0.53", "203.0.113.99", "198.51.100.99"
+	const clusterDNS, clusterIP = "10.96.0.10", "10.96.0.80"
 	for _, ip := range []string{private, linkLocal, listed, resolver} {
 		s.must(s.listeners[lab.External].IP(s.ctx, "address", "add", ip+"/32", "dev", "eth0"))
 	}
@@ -159,16 +160,18 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 		s.shell(node, fmt.Sprintf(`ip address add %s/32 dev lo; nft add table ip proxy
 			for hook in prerouting output; do
 				nft add chain ip proxy $hook "{ type nat hook $hook priority -100; }"; nft add rule ip proxy $hook ip daddr %s dnat to %s
-			done`, unknown, service, private))
+				nft add rule ip proxy $hook ip daddr { %s, %s } ip protocol tcp dnat to %s:80
+			done`, unknown, service, private, clusterDNS, clusterIP, linkLocal))
 	}
 	at := func(ip string, port uint16) netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr(ip), port) }
 	closed := map[string]netip.AddrPort{
 		"a pod": at(private, 80), "a link-local address": at(linkLocal, 80), "a listed prefix": at(listed, 80),
 		"a Service with a public address": at(service, 80), "an address of the host that kvnet does not know": at(unknown, 80),
 		"the bridge": at("169.254.192.1", 80), "the DNS server on another port": at(resolver, 80), "another DNS server": at(private, 53),
-		"w1": at("192.0.2.11", 80), "w2": at("192.0.2.12", 80), "the tunnel endpoint of w1": at("10.0.0.11", 80), "that of w2": at("10.0.0.12", 80),
+		"a Service": at(clusterIP, 80),
+		"w1":        at("192.0.2.11", 80), "w2": at("192.0.2.12", 80), "the tunnel endpoint of w1": at("10.0.0.11", 80), "that of w2": at("10.0.0.12", 80),
 	}
-	lists := testbed.Object{"dnses": []string{resolver}, "blockedPrefixes": []string{"198.51.100.0/28"}}
+	lists := testbed.Object{"dnses": []string{resolver, clusterDNS}, "blockedPrefixes": []string{"198.51.100.0/28"}}
 	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", egressNetwork.ID), egressBody(lists))
 	s.WaitInstalled(s.ctx)
 
@@ -183,6 +186,7 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 	clients := []*netns.NS{direct, red.vm1.NS, s.tenants[1].vm2.NS}
 	for _, from := range clients {
 		s.waitConnects(from, at(resolver, 53))
+		s.waitConnects(from, at(clusterDNS, 53))
 	}
 	for what, to := range closed {
 		s.waitConnects(s.Node(w1).NS, to)
@@ -213,10 +217,10 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 		return err
 	})
 
-	lists["allowedPrefixes"] = []string{"10.244.0.0/24", listed + "/32", "192.0.2.0/24", "10.0.0.11/32"}
+	lists["allowedPrefixes"] = []string{"10.244.0.0/24", listed + "/32", "192.0.2.0/24", "10.0.0.11/32", clusterIP + "/32"}
 	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", egressNetwork.ID), egressBody(lists))
 	for _, from := range clients {
-		for _, what := range []string{"a pod", "a listed prefix", "a Service with a public address", "the tunnel endpoint of w1"} {
+		for _, what := range []string{"a pod", "a listed prefix", "a Service", "a Service with a public address", "the tunnel endpoint of w1"} {
 			s.waitConnects(from, closed[what])
 		}
 		for _, what := range []string{"w1", "w2", "that of w2", "the bridge"} { // a wider exception opens no node

@@ -20,7 +20,10 @@ func uplinkWarnings(db state.Snapshot, n *model.Network) (out []string) {
 	for node := range db.Nodes() {
 		named = named || len(node.UplinksFor(n)) > 0
 	}
-	if n.PhysicalNetwork != "" && !named {
+	if n.IsNodeEgress() && !named {
+		out = append(out, fmt.Sprintf("physicalNetwork: no node has %s, so VMs reach nothing outside: "+
+			"in Kubernetes, check the chart's nodeEgress and nodeEgressSelector", model.NodeEgress))
+	} else if n.PhysicalNetwork != "" && !named {
 		out = append(out, fmt.Sprintf("physicalNetwork: no node has %s in its phyIntfs, so the network has no uplink", model.Shown(n.PhysicalNetwork)))
 	}
 	return append(out, uplinkConflicts(db, n, carriers(db, n))...)

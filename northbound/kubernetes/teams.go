@@ -169,7 +169,8 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	if source == nil {
 		t.record(ref, nil, awaited{})
 		if ref == defaultEgress {
-			return errors.Join(t.remove(ctx, ref), t.offerEgress(ctx))
+			deleted := t.db.Snapshot().Network(ref.ID()) != nil
+			return errors.Join(t.remove(ctx, ref), t.offerEgress(ctx, deleted))
 		}
 		return t.remove(ctx, ref)
 	}

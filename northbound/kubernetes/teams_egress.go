@@ -33,14 +33,17 @@ func (t *teams) egressProviders() (out []subject) {
 	return out
 }
 
-// offerEgress creates defaultEgress if it is needed.
-func (t *teams) offerEgress(ctx context.Context) error {
+// offerEgress creates defaultEgress if it is needed. One that was deleted may have had restrictions, so it comes back closed.
+func (t *teams) offerEgress(ctx context.Context, deleted bool) error {
 	if len(t.egressProviders()) > 0 || !slices.ContainsFunc(slices.Collect(t.db.Snapshot().Nodes()), (*model.Node).HasNodeEgress) {
 		return nil
 	}
-	k := teamKinds[defaultEgress.Kind]
+	k, selector := teamKinds[defaultEgress.Kind], map[string]any{}
+	if deleted {
+		selector["matchLabels"] = map[string]any{"kvnet.io/node-egress": "true"}
+	}
 	u := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{
-		"physicalNetwork": model.NodeEgress, "cidr": defaultEgressCIDR, "external": true, "namespaceSelector": map[string]any{},
+		"physicalNetwork": model.NodeEgress, "cidr": defaultEgressCIDR, "external": true, "namespaceSelector": selector,
 	}}}
 	u.SetGroupVersionKind(k.resource.GroupVersion().WithKind(k.name))
 	u.SetName(defaultEgress.Name)

@@ -73,6 +73,14 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	t.Run("SSH", c.testSSH)
 	t.Run("a switch's pod is replaced", c.testSwitchRestart)
 	t.Run("a gateway loses power", c.testPowerLoss)
+	t.Run("mistakes", func(t *testing.T) {
+		c.Until(t, "helm upgrade kvnet deploy/chart -n kvnet --reuse-values --dry-run=server --set nodeEgressSelector.a=typo", "selects no node")
+		c.Run(t, "kubectl delete kpnet node-egress")
+		c.Until(t, "kubectl get kpnet node-egress -o 'jsonpath={.spec.namespaceSelector}'", "kvnet.io/node-egress")
+		c.Run(t, "kubectl label namespace blue kvnet.io/node-egress=true")
+		c.waitSource(t, "blue")
+		c.Until(t, "kubectl -n red get krouter edge -o 'jsonpath={.status.conditions[0].status}'", "False")
+	})
 
 	for _, vm := range c.vms {
 		vm.Stop(t)

@@ -21,7 +21,7 @@ type Egress struct {
 	// Address is that of the bridge.
 	Address netip.Prefix   `json:"address,omitzero"`
 	Blocked []netip.Prefix `json:"blocked,omitempty"`
-	// Allowed are the addresses at which the host itself may be reached.
+	// Allowed are single addresses that may be reached, also if they are the host's own or those of a Service.
 	Allowed []netip.Addr `json:"allowed,omitempty"`
 	// DNSServers may be reached on port 53.
 	DNSServers []netip.Addr `json:"dnsServers,omitempty"`
@@ -69,9 +69,12 @@ func ApplyEgress(e Egress) error {
 		const reply = 1                                                            // IP_CT_DIR_REPLY
 		add(check, accept, ipv4.prefix(ipv4.destination, expr.CmpOpEq, netip.PrefixFrom(e.Address.Addr(), 32)),
 			[]expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDIRECTION}, equals(reply)})
+		for _, ip := range e.Allowed {
+			add(check, accept, openedTo(ip))
+		}
 		for _, server := range e.DNSServers {
-			for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} { // the server may be a Service
-				add(check, accept, port{protocol, 53}.destination(), []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDST}, equals(server.AsSlice()...)})
+			for _, number := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
+				add(check, accept, openedTo(server), protocol(number), []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyPROTODST}, equals(0, 53)})
 			}
 		}
 		add(check, drop, ipv4.address(ipv4.destination, blocked, true))
@@ -94,6 +97,11 @@ func viaBridge(key expr.MetaKey, op expr.CmpOp) []expr.Any {
 	name := make([]byte, unix.IFNAMSIZ)
 	copy(name, model.NodeEgress)
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: op, Register: 1, Data: name}}
+}
+
+// openedTo matches the destination before DNAT, which may be a Service.
+func openedTo(ip netip.Addr) []expr.Any {
+	return []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDST}, equals(ip.AsSlice()...)}
 }
 
 func inState(bits uint32) []expr.Any { return hasBits(expr.CtKeySTATE, bits) }

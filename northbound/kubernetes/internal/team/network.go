@@ -49,6 +49,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		}
 		if n.IsNodeEgress() {
 			n.ClusterPrefixes = t.Cluster.Prefixes()
+			for _, w := range n.ExceptionWarnings() {
+				r.warn("%s", w)
+			}
 		} else if len(spec.AllowedPrefixes) > 0 && len(spec.BlockedPrefixes) == 0 {
 			r.warn("allowedPrefixes has no effect: it lists exceptions to blockedPrefixes, which is empty")
 		}
