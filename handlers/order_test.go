@@ -113,6 +113,7 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 	}
 	if id == "ext" && rapid.Bool().Draw(t, "has the upstream router") {
 		n.CIDR, n.RoutedPrefixes = "172.16.0.0/24", usually(t, "grants", nil, routedBy["r1"])
+		n.BlockedPrefixes = usually(t, "blocked", nil, routedBy["r2"], routedBy["r1"])
 	}
 	if n.Prefix().Addr().Is4() && n.GatewayIP.Is4() && rapid.Bool().Draw(t, "is dual-stack") {
 		n.CIDR6, n.IPv6Mode = pick(t, "cidr6", cidrs6), usually(t, "ipv6Mode", "", model.ModeSLAAC, model.ModeExternal)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -24,12 +25,6 @@ const allRules = `for bridge in $(ovs-vsctl list-br); do
 	ovs-ofctl -O OpenFlow13 --no-stats dump-flows $bridge | grep -v idle_timeout || true
 	ovs-ofctl -O OpenFlow13 dump-groups $bridge | sed 1d; ovs-ofctl -O OpenFlow13 dump-meters $bridge | sed 1d
 done | sort`
-
-// asPrimary gives a host's controllers the type that v0.4.0 wrote, and toService is the manual's command for the way back.
-const (
-	asPrimary = `for c in $(ovs-vsctl --bare --columns=_uuid list controller); do ovs-vsctl clear controller $c type; done`
-	toService = `for c in $(ovs-vsctl --bare --columns=_uuid find controller 'external_ids:kvnet!=none'); do ovs-vsctl set controller $c type=service; done`
-)
 
 // newSwitchSite has a tenant with a bandwidth limit and a router, which runs on w1.
 func newSwitchSite(t *testing.T) (*site, tenant) {
@@ -136,7 +131,7 @@ func TestSwitchRestartsWithItsRules(t *testing.T) {
 	stop := s.startSwitch(running)
 	s.waitOutput(w1, allRules, "type=drop")
 	s.startSwitch("another kvnet switch is running")()
-	s.shell(w1, asPrimary)
+	s.shell(w1, "for c in $(ovs-vsctl --bare --columns=_uuid list controller); do ovs-vsctl clear controller $c type; done") // as on new bridges
 	s.requireSurvives(red, func() {
 		stop()
 		time.Sleep(3 * time.Second) // about what a kubelet takes to replace a pod
@@ -144,16 +139,20 @@ func TestSwitchRestartsWithItsRules(t *testing.T) {
 	})
 }
 
-func TestTheHostsSwitchRestartsWithItsRules(t *testing.T) {
+// The manual says so. Some of its rules without the others could let packets pass that must not.
+func TestTheHostsSwitchRestartsEmpty(t *testing.T) {
 	if !ovs.InKernel() {
 		t.Skip("ovs-ctl needs the kernel module")
 	}
 	const ovsCtl = "OVS_SYSCONFDIR=$OVS_RUNDIR /usr/share/openvswitch/scripts/ovs-ctl --no-ovsdb-server --no-monitor --no-mlockall >>$OVS_RUNDIR/ovs-ctl.log 2>&1 "
-	s, red := newSwitchSite(t)
+	s := newSite(t, lab.BareConfig{Workers: 2}, 1)
 	defer s.shell(w1, ovsCtl+"stop")
-	s.requireSurvives(red, func() { s.shell(w1, ovsCtl+"restart") })
-
-	s.shell(w1, asPrimary+"\n"+ovsCtl+"restart")
-	s.waitOutput(w1, allRules, "type=drop")
-	s.requireSurvives(red, func() { s.shell(w1, toService+"\n"+ovsCtl+"restart") })
+	red := s.addTenant(1)
+	s.must(s.Kill())
+	s.shell(w1, ovsCtl+"restart")
+	if left := s.shell(w1, allRules); strings.Contains(left, "cookie=0x6b") {
+		t.Errorf("after the restart, the switch has:\n%s", left)
+	}
+	s.must(s.Start(s.ctx))
+	s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
 }

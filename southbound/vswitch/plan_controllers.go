@@ -62,16 +62,14 @@ func (p *planner) controllersOf(b bridges.Bridge, row *ovsdb.Record, s *step) re
 
 const typeService = "service"
 
-// usesServiceControllers reports whether the controllers of a bridge, which may be nil, get the type service. Only then
-// does a restarted switch keep the rules that were restored. A bridge with a primary controller gets more of those,
-// because it would drop its rules with the last one.
+// usesServiceControllers reports whether `kvnet switch` has converted the controllers of a bridge, which may be nil.
+// The bridge would then drop its rules for a primary one.
 func (p *planner) usesServiceControllers(bridge *ovsdb.Record) bool {
 	if bridge == nil {
-		return true
+		return false
 	}
 	controllers := p.activeControllers(bridge)
-	primary := slices.ContainsFunc(controllers, func(c *ovsdb.Record) bool { return ovsdb.Atom[string](c, "type") != typeService })
-	return !primary && (p.made(bridge) || len(controllers) > 0)
+	return len(controllers) > 0 && !slices.ContainsFunc(controllers, func(c *ovsdb.Record) bool { return ovsdb.Atom[string](c, "type") != typeService })
 }
 
 // flushed notes whether the change of its controllers makes Open vSwitch drop the rules

@@ -156,7 +156,7 @@ func (d *daemons) connect(ctx context.Context) (*ovsdb.Session, error) {
 	return session, nil
 }
 
-// serviceControllers converts the controllers of earlier releases. A bridge drops its rules when it gets a primary
+// serviceControllers converts kvnet's controllers. A bridge drops its rules when it gets a primary
 // controller, which it does only after they have been restored.
 func (d *daemons) serviceControllers() []ovsdb.Operation {
 	ops := []ovsdb.Operation{ovsdb.Comment("kvnet switch")}
