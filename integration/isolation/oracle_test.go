@@ -278,7 +278,8 @@ func (t *topology) withFloatingIP(ip netip.Addr) *port {
 // none has to arrive.
 func (t *topology) mayGetError(p *port, f frame) bool {
 	r := p.network.router
-	return f.expires() && r != nil && f.dst == r.mac && (t.owner(p.network, f.srcIP) == p || p.allows(f.srcIP))
+	noRoute := f.srcIP.Is6() && len(t.expect(f)) == 0
+	return (f.expires() || noRoute) && r != nil && f.dst == r.mac && (t.owner(p.network, f.srcIP) == p || p.allows(f.srcIP))
 }
 
 // fromRouter follows a frame that a router sends to a port, which may be nil.
