@@ -13,21 +13,29 @@ func displaced(db state.Snapshot, o model.Object) (out []string) {
 	switch o := o.(type) {
 	case *model.Router:
 		o = withAge(db, o)
+		stored := db.Router(o.Name)
+		if stored == nil || stored.Modified == stored.Created && o.Modified != 0 || o.IsTeams() { // a new one takes nothing
+			return nil
+		}
 		for r := range db.Routers() {
-			if o.IsTeams() || r.Name == o.Name || !model.Older(o, r) {
+			if r.Name == o.Name || !model.Older(o, r) {
 				continue
 			}
-			if r.MAC == o.MAC && !o.MAC.IsZero() {
+			later := stored.Modified < r.Created // what r has got since then is its own mistake
+			if r.MAC == o.MAC && !o.MAC.IsZero() && (!later || stored.MAC != o.MAC) {
 				out = append(out, fmt.Sprintf("mac %s is also that of the younger %s, which therefore gets another one", o.MAC, model.NameFor(o, r)))
 			}
-			if o.SNATIP().IsValid() && r.SNATIP() == o.SNATIP() && r.External.NetworkID == o.External.NetworkID {
+			if ip := o.SNATIP(); ip.IsValid() && r.SNATIP() == ip && r.External.NetworkID == o.External.NetworkID && (!later || stored.SNATIP() != ip) {
 				out = append(out, fmt.Sprintf("external.ip %s is also the address of the younger %s, which therefore does no SNAT", o.SNATIP(), model.NameFor(o, r)))
 			}
 		}
 	case *model.FloatingIP:
 		o = withAge(db, o)
-		external := handlers.SiteOf(db.View, o.RouterName).External
+		external, stored := handlers.SiteOf(db.View, o.RouterName).External, db.FloatingIP(o.ID)
 		for f := range db.FloatingIPsByAddress(o.FloatingIP) {
+			if stored == nil || stored.FloatingIP == o.FloatingIP && stored.Modified < f.Created {
+				continue
+			}
 			if f.ID != o.ID && o.Before(f) && !f.SharesWith(o) && external != "" && handlers.SiteOf(db.View, f.RouterName).External == external {
 				out = append(out, fmt.Sprintf("floatingIp %s is also the address of the younger %s, which has no effect while this one is in use",
 					o.FloatingIP, model.NameFor(o, f)))
