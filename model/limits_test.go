@@ -50,6 +50,9 @@ func eachField(t reflect.Type, path string, at func(reflect.Value) reflect.Value
 func TestEveryListAndTextHasALimitThatStoredObjectsMayExceed(t *testing.T) {
 	for _, kind := range limitedKinds() {
 		eachField(reflect.TypeOf(New(kind)).Elem(), "", reflect.Value.Elem, func(path string, at func(reflect.Value) reflect.Value) {
+			if path == "clusterPrefixes" { // nobody writes it: it has the addresses of the nodes
+				return
+			}
 			sized := func(n int) Object {
 				o := New(kind)
 				if v := at(reflect.ValueOf(o)); v.Kind() == reflect.String {

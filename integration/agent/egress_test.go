@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
@@ -26,13 +27,15 @@ var (
 	outsideWeb   = netip.AddrPortFrom(internet, 80)
 )
 
+// attempt limits a connection that is tried again if it fails.
+const attempt = 3 * time.Second
+
 // egressSite has two combined nodes whose routers leave with the hosts' addresses, and two tenants with equal addresses.
 type egressSite struct {
 	*site
 	tenants []tenant
 	// listeners are on the hosts and on the external host. Each accepts connections to all its addresses on ports 53 and 80.
 	listeners map[string]*netns.NS
-	outside   *probe.Service
 }
 
 const egressState = `nft list ruleset; ip -o link | grep -c kvnet-egress || true; ip -br address show eth2; ip route`
@@ -47,11 +50,9 @@ func newEgressSite(t *testing.T) (s *egressSite, before map[string]string) {
 			ip address add %s/24 dev eth2; ip route add default via %s`, ip, lab.PeerIP))
 		before[node], s.listeners[node] = s.shell(node, egressState), s.Node(node).NS
 	}
-	for name, ns := range s.listeners {
+	for _, ns := range s.listeners {
 		harness.ServeTCP(t, ns, netip.AddrPortFrom(netip.IPv4Unspecified(), 53))
-		if web := harness.ServeTCP(t, ns, netip.AddrPortFrom(netip.IPv4Unspecified(), 80)); name == lab.External {
-			s.outside = web
-		}
+		harness.ServeTCP(t, ns, netip.AddrPortFrom(netip.IPv4Unspecified(), 80))
 	}
 	nodes := s.NodeBody()
 	for i := range nodes.Nodes {
@@ -90,7 +91,7 @@ func (s *egressSite) gateway(t tenant) string {
 func (s *egressSite) waitConnects(from *netns.NS, to netip.AddrPort) {
 	s.t.Helper()
 	s.eventually(fmt.Sprintf("a connection from %s to %s", from.Name, to), func() error {
-		_, err := probe.AskTCP(s.within(timeout/10), from, 0, to)
+		_, err := probe.AskTCP(s.within(attempt), from, 0, to)
 		return err
 	})
 }
@@ -103,14 +104,16 @@ func (s *egressSite) connects(from *netns.NS, to netip.AddrPort) bool {
 	return connected
 }
 
-// requireSource checks that a VM leaves with the address of its router's host.
-func (s *egressSite) requireSource(t tenant, vm *lab.Host) {
+// requireSource waits until a VM leaves with the address of its router's host, which is none of some.
+func (s *egressSite) requireSource(t tenant, vm *lab.Host, dead ...string) {
 	s.t.Helper()
-	s.waitConnects(vm.NS, outsideWeb)
-	peers := s.outside.Peers()
-	if got, want := peers[len(peers)-1].Addr().Unmap(), nicAddresses[s.gateway(t)]; got != want {
-		s.t.Errorf("%s leaves with %s, want %s", vm.Name, got, want)
-	}
+	s.eventually(vm.Name+" leaves with its gateway's address", func() error {
+		seen, err := probe.AskTCP(s.within(attempt), vm.NS, 0, outsideWeb)
+		if gateway := s.gateway(t); err == nil && (seen.Addr().Unmap() != nicAddresses[gateway] || slices.Contains(dead, gateway)) {
+			err = fmt.Errorf("it leaves with %s, and its router is on %s", seen, gateway)
+		}
+		return err
+	})
 }
 
 func TestNodeEgressFollowsItsRouterAndIsCleanedUp(t *testing.T) {
@@ -131,10 +134,7 @@ func TestNodeEgressFollowsItsRouterAndIsCleanedUp(t *testing.T) {
 		survivor = red.vm2
 	}
 	s.must(s.Node(dead).KillSwitch())
-	s.requireSource(red, survivor)
-	if s.gateway(red) == dead {
-		t.Errorf("the router is still on %s", dead)
-	}
+	s.requireSource(red, survivor, dead)
 	s.must(s.Node(dead).StartSwitch(s.ctx))
 	s.requireSource(red, red.vm1)
 	s.requireSource(red, red.vm2)

@@ -122,6 +122,12 @@ type wire struct {
 // MACs and carries all VLANs.
 func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 	name := physicalName(w.patch)
+	for n := range f.DB.Nodes() { // a patch port has only the start of a long name
+		if i := slices.IndexFunc(n.PhysIntfs, func(p model.PhysicalIntf) bool { return model.PatchPort(p.Network) == asIntegrationPort(w.patch) }); i >= 0 {
+			name = physicalName(n.PhysIntfs[i].Network)
+			break
+		}
+	}
 	if p.VLAN != 0 {
 		name += fmt.Sprintf(", VLAN %d,", p.VLAN)
 	}

@@ -55,7 +55,7 @@ func Cleanup(ctx context.Context, p Paths, out io.Writer) error {
 		remove func() (bool, error)
 	}{
 		{"bridge " + model.NodeEgress, uplink.RemoveEgress},
-		{"the nftables table inet " + model.NodeEgress, filter.RemoveEgress},
+		{"the nftables table inet " + filter.EgressName, filter.RemoveEgress},
 		{"the tunnel filter", filter.Remove},
 	} {
 		switch removed, err := item.remove(); {

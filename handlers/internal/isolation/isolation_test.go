@@ -232,6 +232,7 @@ var notForIsolation = []string{
 	"lb table=31,priority=41400,",    // two load balancers of one tenant could resume the connection
 	"lb table=33,priority=41600,",    // a reset that answers a probe of connection recovery
 	"icmp table=31,",                 // no route: its packets reach the leader, which scenarios check
+	"external table=248,",            // counts what table 89 has blocked
 	"virtualip table=32,",            // an allowed address without a holder
 	"lb-router table=78,",            // a reset of the second copy after a migration
 }

@@ -238,33 +238,37 @@ func TestUpgradeOfTheLastReleaseBesideTheHostsSwitch(t *testing.T) {
 	c.WaitComplete(t)
 	c.Run(t, "kubectl apply -f "+providerFile)
 	blue := startTeam(t, c, "blue", [3]string(c.Nodes))
-	streams := []*testcluster.Traffic{
-		testcluster.StartTraffic(t, blue.db.NS, blue.web1.IP),
-		testcluster.StartTraffic(t, blue.db.NS, testcluster.ExternalIP),
-		testcluster.StartTraffic(t, c.External, blue.floatingIP),
-	}
 	change := func(values string) {
 		c.Run(t, "helm upgrade kvnet deploy/chart -n kvnet --reuse-values --wait --timeout 8m --set "+values)
 		c.Run(t, "kubectl -n kvnet rollout status daemonset/kvnet daemonset/kvnet-agent --timeout 8m")
 		c.WaitComplete(t)
 	}
-	change("image.tag=latest")
+	changeWithoutLoss := func(values string) {
+		for _, pings := range []*testcluster.Traffic{
+			testcluster.StartTraffic(t, blue.db.NS, blue.web1.IP),
+			testcluster.StartTraffic(t, blue.db.NS, testcluster.ExternalIP),
+			testcluster.StartTraffic(t, c.External, blue.floatingIP),
+		} {
+			defer pings.RequireNoLoss(t)
+		}
+		change(values)
+	}
+	changeWithoutLoss("image.tag=latest")
 	if pods := c.Run(t, "kubectl get pods -o name "+switchPods); pods != "" {
 		t.Errorf("the upgrade has added %s", pods)
 	}
 
 	c.Import(t, testcluster.SwitchImage)
-	change("openvswitch.enabled=true,nodeEgress=true")
+	changeWithoutLoss("openvswitch.enabled=true")
 	for _, node := range c.Nodes {
 		c.Until(t, switchLog(node), "the host's ovsdb-server is running")
 	}
+	change("nodeEgress=true") // routers pause while their nodes get the uplink
+	connect(t, c.External, blue.service())
 	c.Run(t, "kubectl create namespace red; kubectl apply -n red -f deploy/examples/first-vm.yaml")
 	vm, outside := c.StartVM(t, "red", "vm1", c.Nodes[0]), serveTCP(t, c)
 	testcluster.Ping(t, vm.NS, testcluster.ExternalIP)
 	if seen, want := connect(t, vm.NS, outside), c.NodeIP(c.Run(t, routerNode+" -n red")); seen != want {
 		t.Errorf("red leaves with %s, want %s", seen, want)
-	}
-	for _, s := range streams {
-		s.RequireNoLoss(t)
 	}
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/google/nftables/expr"
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
-
-	"kvnet/model"
 )
 
-// Egress says what routers may reach through the host's bridge model.NodeEgress. The zero value lets nothing pass.
+// EgressName is that of the bridge, as model.NodeEgress, and of the table.
+const EgressName = "kvnet-egress"
+
+// Egress says what routers may reach through the host's bridge EgressName. The zero value lets nothing pass.
 // A table of its own masquerades them. It checks destinations after DNAT, so no Service leads past it.
 type Egress struct {
 	// Address is that of the bridge.
@@ -27,7 +28,7 @@ type Egress struct {
 	DNSServers []netip.Addr `json:"dnsServers,omitempty"`
 }
 
-var egressTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: model.NodeEgress}
+var egressTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: EgressName}
 
 // Masquerading uses Linux's ephemeral ports, so that no VM sends from a privileged port or a NodePort of the host.
 const firstMasqueradePort, lastMasqueradePort = 32768, 60999
@@ -95,7 +96,7 @@ func ApplyEgress(e Egress) error {
 
 func viaBridge(key expr.MetaKey, op expr.CmpOp) []expr.Any {
 	name := make([]byte, unix.IFNAMSIZ)
-	copy(name, model.NodeEgress)
+	copy(name, EgressName)
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: op, Register: 1, Data: name}}
 }
 
