@@ -332,8 +332,11 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 func (m *Manager) first(h *host) *host {
 	first, node := h, m.owner(h.address)
 	for a, o := range m.hosts {
+		if o.report.Database != h.report.Database {
+			continue
+		}
 		n := m.owner(a)
-		if n == nil || o.report.Database != h.report.Database {
+		if n == nil {
 			continue
 		}
 		if node == nil || n.Created < node.Created || n.Created == node.Created && n.Hostname < node.Hostname {
@@ -375,9 +378,12 @@ func (m *Manager) forget(h *host) {
 func (m *Manager) heard() {
 	for h, r := range m.reports.take() {
 		if r.Database != h.report.Database {
-			m.all()
-			for a := range m.hosts {
-				m.pending[a] = struct{}{} // former hosts of nodes, too
+			for a, o := range m.hosts {
+				// It concerns the hosts that are or were the same machine, and the former hosts of nodes.
+				same := o.report.Database != "" && (o.report.Database == r.Database || o.report.Database == h.report.Database)
+				if o == h || same || len(m.at[a]) == 0 {
+					m.changedHost(a)
+				}
 			}
 		}
 		h.report, h.heard = r, true
