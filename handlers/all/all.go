@@ -149,6 +149,7 @@ var features = []feature{
 			{kind: model.KindNode, pattern: "network/*/="},
 			{kind: model.KindNode, pattern: "node/="},
 			{kind: model.KindNode, pattern: "sources/="},
+			{kind: model.KindNode, pattern: "source/="},
 			{kind: model.KindPort, pattern: "port/="},
 		},
 	},

@@ -97,18 +97,13 @@ func (w worker) availability(db state.View, ip netip.Addr) (rules []flow.Rule) {
 }
 
 // forwarding are the rules by which the workers of clients send a member's packets to its worker.
-func (w worker) forwarding(db state.View, p *model.Port, choosers []handlers.Endpoint) (rules []flow.Rule) {
+func (w worker) forwarding(db state.View, p *model.Port) []flow.Rule {
 	to, places := *p, handlers.PlacesOf(db, p)
 	to.MAC = memberMAC(db, p)
-	remote := handlers.RouteToPort(db, w.mac, &to, places, "")
-	for _, e := range choosers {
-		r := w.rule(flow.TableBalanceForward, flow.PrioritySpecific, w.toMemberOf(p.IP), remote...)
-		if r.Switch = e.DPID; handlers.IsOn(places, e.Worker) {
-			r.Actions = handlers.RouteToPort(db, w.mac, &to, places, e.Worker)
-		}
-		rules = append(rules, r)
-	}
-	return rules
+	r := w.rule(flow.TableBalanceForward, flow.PrioritySpecific, w.toMemberOf(p.IP))
+	return choosingTunnels.AppendToPort(nil, db, w.choosers(), r, places, func(worker string) []flow.Action {
+		return handlers.RouteToPort(db, w.mac, &to, places, worker)
+	})
 }
 
 // memberMAC is the destination MAC that tells a member's worker which member was chosen. A port may hold several

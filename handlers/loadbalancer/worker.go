@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -133,18 +134,35 @@ var clientWorkers = state.NewFamilyFact(func(db state.View, k clientGroup) (out 
 	return out
 })
 
-// choosers returns the workers with a client whose connections they balance.
-func (w worker) choosers(db state.View) (out []handlers.Endpoint) {
-	if !w.balanced {
+// choosers names the workers with a client whose connections they balance. The zero value has none.
+type choosers struct {
+	clientGroup
+	outside string // a network whose clients do not count
+}
+
+func (w worker) choosers() choosers {
+	switch {
+	case !w.balanced:
+		return choosers{}
+	case w.preserves:
+		return choosers{clientGroup: clientGroup{w.router, w.mtu}}
+	}
+	return choosers{clientGroup{w.router, w.mtu}, w.network}
+}
+
+func (c choosers) bridges(db state.View) (out []model.DPID) {
+	if c.router == "" {
 		return nil
 	}
-	for _, x := range clientWorkers.Of(db, clientGroup{w.router, w.mtu}) {
-		if w.preserves || x.only != w.network {
-			out = append(out, x.Endpoint)
+	for _, x := range clientWorkers.Of(db, c.clientGroup) {
+		if c.outside == "" || x.only != c.outside {
+			out = append(out, x.DPID)
 		}
 	}
 	return out
 }
+
+var choosingTunnels = shared.NewScopes(func(db state.View, c choosers) []model.DPID { return c.bridges(db) })
 
 // RoutersName is the name of the handler that NewRouters makes.
 const RoutersName = "lb-router"
@@ -211,8 +229,8 @@ func routerOnWorkers(db state.View, r *model.Router, give handlers.Give) {
 // balancerOnWorkers computes how the workers of clients choose a member.
 func balancerOnWorkers(db state.View, lb *model.LoadBalancer, give handlers.Give) {
 	w := workers.Of(db, lb.Name)
-	choosers := w.choosers(db)
-	if len(choosers) == 0 {
+	bridges := w.choosers().bridges(db)
+	if len(bridges) == 0 {
 		return
 	}
 	c := choice{w.location, inUse.Of(db, lb.Name)}
@@ -221,9 +239,8 @@ func balancerOnWorkers(db state.View, lb *model.LoadBalancer, give handlers.Give
 	if w.preserves { // its clients need no gateway, whose owner has the same rules
 		set.Rules = w.tunnelResponders(db)
 	}
-	for _, e := range choosers {
-		group.Switch = e.DPID
-		set.Rules, set.Groups = append(set.Rules, handlers.On(e.DPID, rules...)...), append(set.Groups, group)
+	for _, group.Switch = range bridges {
+		set.Rules, set.Groups = append(set.Rules, handlers.On(group.Switch, rules...)...), append(set.Groups, group)
 	}
 	served, _ := w.atVIP(db)
 	checks := w.serviceChecks(w.vip, served, []netip.Prefix{{}}) // the client's worker has checked the source
@@ -250,10 +267,10 @@ func formerMemberOnWorkers(db state.View, lb string, ip netip.Addr, give handler
 
 // member returns the rules for a present or former member. The workers of clients get onChoosers too.
 func (w worker) member(db state.View, ip netip.Addr, onChoosers []flow.Rule) (rules []flow.Rule) {
-	choosers, chosen := w.choosers(db), flow.Match{CTMark: marked(handlers.AddressBits(ip)), EthDst: w.mac}
+	chosen := flow.Match{CTMark: marked(handlers.AddressBits(ip)), EthDst: w.mac}
 	onChoosers = append(onChoosers, w.memberCheck(db, ip, flow.PriorityException, chosen, flow.TableBalanceForward)...)
-	for _, e := range choosers {
-		rules = append(rules, handlers.On(e.DPID, onChoosers...)...)
+	for _, r := range onChoosers {
+		rules = choosingTunnels.Append(rules, db, w.choosers(), r)
 	}
 	p := portOf(db, w.network, ip)
 	if p == nil {
@@ -263,7 +280,7 @@ func (w worker) member(db state.View, ip netip.Addr, onChoosers []flow.Rule) (ru
 	if w.balanced && w.prefix.Contains(ip) && w.reaches(db, ip) {
 		own = append(own, w.translation(db, p)...)
 		own = append(own, w.memberCheck(db, ip, flow.PrioritySpecific, flow.Match{EthSrc: w.mac, IPDst: flow.Host(ip)}, flow.TableBalanceNAT)...)
-		rules = append(rules, w.forwarding(db, p, choosers)...)
+		rules = append(rules, w.forwarding(db, p)...)
 		if w.preserves {
 			own = append(own, w.fromItself(db, p)...)
 			for _, sw := range dedup.List(handlers.BridgesOf(db, p)) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -42,11 +43,11 @@ func distributed(db state.View, r *model.Router, give handlers.Give) {
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
 	mtus := mtusOf(table)
-	shared := distinct(slices.Concat(defaults(db.Family()), destinations(db, table), narrower(db.Family(), table, mtus)))
+	common := distinct(slices.Concat(defaults(db.Family()), destinations(db, table), narrower(db.Family(), table, mtus)))
 	var parts [][]flow.Rule // no two have a rule with one key for one switch
 	hops := nextHops(db, table)
 	for _, w := range distinctBridges(workers) {
-		parts = append(parts, handlers.On(w.DPID, shared...), handlers.On(w.DPID, distinct(staticOn(db, table, hops, w.Worker))...))
+		parts = append(parts, handlers.On(w.DPID, common...), handlers.On(w.DPID, distinct(staticOn(db, table, hops, w.Worker))...))
 	}
 	for _, s := range dedup.By(table.Tunnels(), func(s handlers.Subnet) string { return s.ID }) {
 		entry := distinct(sources(db.Family(), table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s)))
@@ -232,11 +233,12 @@ func reachable(db state.View, p *model.Port) bool {
 
 // routerOnWorkers is a router that workers route for.
 type routerOnWorkers struct {
-	name    string
-	mac     model.MAC
-	prefix  netip.Prefix // of the network
-	workers []handlers.Endpoint
+	name   string
+	mac    model.MAC
+	prefix netip.Prefix // of the network
 }
+
+var routerTunnels = shared.NewScopes(func(db state.View, router string) []model.DPID { return shared.Bridges(workersOf.Of(db, router)) })
 
 // routersOf are those of a tunnel network. All its ports read them. Where two networks of a router overlap, two
 // ports may have one address, and only the gateway chooses between them.
@@ -245,7 +247,7 @@ var routersOf = state.NewFamilyFact(func(db state.View, network string) (out []r
 		table := handlers.RoutingTableOf(db, r.Name)
 		for _, s := range table.Tunnels() {
 			if s.ID == network && !table.Overlaps(s) {
-				out = append(out, routerOnWorkers{r.Name, table.MAC, s.Prefix, workersOf.Of(db, r.Name)})
+				out = append(out, routerOnWorkers{r.Name, table.MAC, s.Prefix})
 			}
 		}
 	}
@@ -263,20 +265,13 @@ func distributedPort(db state.View, p *model.Port, give handlers.Give) {
 		addresses = append(addresses, ip)
 	}
 	for _, router := range routers {
-		set := flow.Set{Rules: slices.Grow([]flow.Rule(nil), len(router.workers)*len(addresses))}
-		remote := handlers.RouteToPort(db, router.mac, p, places, "")
-		for _, w := range router.workers {
-			actions := remote
-			if handlers.IsOn(places, w.Worker) {
-				actions = handlers.RouteToPort(db, router.mac, p, places, w.Worker)
-			}
-			for _, ip := range addresses {
-				if !router.prefix.Contains(ip) {
-					continue
-				}
+		var set flow.Set
+		route := func(worker string) []flow.Action { return handlers.RouteToPort(db, router.mac, p, places, worker) }
+		for _, ip := range addresses {
+			if router.prefix.Contains(ip) {
 				r := toPrefix(flow.TableRoute, router.mac, flow.Host(ip))
-				r.Switch, r.Priority, r.Actions = w.DPID, priorityHost(db.Family()), actions
-				set.Rules = append(set.Rules, r)
+				r.Priority = priorityHost(db.Family())
+				set.Rules = routerTunnels.AppendToPort(set.Rules, db, router.name, r, places, route)
 			}
 		}
 		give(handlers.OwnerOf(name, router.name, "workers", p.Key()), set, nil)

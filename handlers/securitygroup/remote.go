@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
+	"kvnet/internal/dedup"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -24,43 +26,76 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 	if db.Family() == model.IPv6 { // VRRP and routing protocols speak from there
 		addresses = append(addresses, flow.Host(p.LinkLocalAddress()))
 	}
-	// Groups that share a bridge share the match for an address, so clauses are collected by bridge.
-	byBridge := map[model.DPID]*clauses{}
-	add := func(l list, u use) {
+	// Lists of one group share the match for an address, so clauses are collected by group and network.
+	var users []groupInNetwork
+	byUser := map[groupInNetwork]*clauses{}
+	add := func(l list, u groupInNetwork) {
 		from := reach.Of(db, path{p.NetworkID, u.network})
 		for _, a := range addresses {
 			if !from.carries(db, a) || model.LinkLocal.Overlaps(a) && u.network != p.NetworkID {
 				continue
 			}
-			if byBridge[u.bridge] == nil {
-				byBridge[u.bridge] = &clauses{}
+			if byUser[u] == nil {
+				users, byUser[u] = append(users, u), &clauses{}
 			}
 			m := l.remote(a)
-			m.Registers = flow.Register(handlers.RegZone, uint32(u.zone))
-			byBridge[u.bridge].add(l, endRemote, m)
+			m.Registers = flow.Register(handlers.RegZone, uint32(handlers.ZoneOf(db, u.network)))
+			byUser[u].add(l, endRemote, m)
 		}
 	}
 	for _, id := range p.SecurityGroups {
 		for _, l := range remotes.Of(db, id) {
-			for _, u := range networksOf.Of(db, l.user) {
-				add(l.list, u)
+			for _, network := range networksOf.Of(db, l.user) {
+				add(l.list, groupInNetwork{l.user, network})
 			}
 		}
 	}
-	set.Rules = slices.Grow(set.Rules, len(byBridge))
-	for _, b := range slices.Sorted(maps.Keys(byBridge)) {
-		set.Rules = handlers.AppendOn(set.Rules, b, byBridge[b].rules...)
+	for _, u := range users {
+		for _, r := range byUser[u].rules {
+			set.Rules = userBridges.Append(set.Rules, db, u, r)
+		}
+	}
+	if len(users) > 1 && !db.SharesRules() {
+		set.Rules = mergeClauses(set.Rules)
 	}
 	return set
 }
 
-// networksOf is usesOf without what changes whenever a port is bound, which would recompute every member.
-var networksOf = state.NewFamilyFact(func(db state.View, group string) (out []use) {
-	for _, u := range usesOf.Of(db, group) {
-		u.unbound = false
-		out = append(out, u)
+// mergeClauses makes one rule of those with the same key on a bridge, as the engine does for shared ones.
+func mergeClauses(rules []flow.Rule) (out []flow.Rule) {
+	type onBridge struct {
+		bridge model.DPID
+		flow.Key
+	}
+	index := map[onBridge]int{}
+	for _, r := range rules {
+		if i, ok := index[onBridge{r.Switch, r.Key()}]; ok {
+			out[i].Actions = dedup.List(slices.Concat(out[i].Actions, r.Actions))
+		} else {
+			index[onBridge{r.Switch, r.Key()}], out = len(out), append(out, r)
+		}
 	}
 	return out
+}
+
+type groupInNetwork struct{ group, network string }
+
+// userBridges are the bridges on which a port of a network has a group.
+var userBridges = shared.NewScopes(func(db state.View, k groupInNetwork) []model.DPID {
+	return bridgesByNetwork.Of(db, k.group)[k.network]
+})
+
+var bridgesByNetwork = state.NewFamilyFact(func(db state.View, group string) map[string][]model.DPID {
+	out := map[string][]model.DPID{}
+	for _, u := range usesOf.Of(db, group) {
+		out[u.network] = append(out[u.network], u.bridge)
+	}
+	return out
+})
+
+// networksOf are the networks in which a port has a group.
+var networksOf = state.NewFamilyFact(func(db state.View, group string) []string {
+	return slices.Sorted(maps.Keys(bridgesByNetwork.Of(db, group)))
 })
 
 // path is a pair of networks: that of a remote group's member, and that of a port with a rule about it.

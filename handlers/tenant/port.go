@@ -1,9 +1,8 @@
 package tenant
 
 import (
-	"slices"
-
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -20,16 +19,18 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	var set flow.Set
 	if places[0] != (handlers.Place{}) {
 		m := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), EthDst: p.MAC}
-		remote := t.ToPlaces(db, "", places)
-		endpoints := handlers.EndpointsOf(db, p.NetworkID)
-		set.Rules = make([]flow.Rule, 0, len(endpoints))
-		for _, e := range endpoints {
-			actions := remote
-			if slices.ContainsFunc(places, func(x handlers.Place) bool { return x.Worker == e.Worker }) {
-				actions = append([]flow.Action{toLocalBridges}, t.ToPlaces(db, e.Worker, places)...)
+		r := flow.Rule{Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: m}
+		set.Rules = networkTunnels.AppendToPort(nil, db, p.NetworkID, r, places, func(worker string) []flow.Action {
+			if worker == "" {
+				return t.ToPlaces(db, "", places)
 			}
-			set.Rules = append(set.Rules, flow.Rule{Switch: e.DPID, Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: m, Actions: actions})
-		}
+			return append([]flow.Action{toLocalBridges}, t.ToPlaces(db, worker, places)...)
+		})
 	}
 	give.Emit(handlers.OwnerOf(Name, "port", p.Key()), set, handlers.CheckWorker(db, p))
 }
+
+// networkTunnels are the br-tuns of the workers with a port of a network.
+var networkTunnels = shared.NewScopes(func(db state.View, network string) []model.DPID {
+	return shared.Bridges(handlers.EndpointsOf(db, network))
+})

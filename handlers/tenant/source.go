@@ -1,40 +1,79 @@
 package tenant
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
+	"sort"
 
 	"go4.org/netipx"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
 // sources lets tunnel packets from other nodes pass. They go to local bridges only, never into another tunnel.
+// A prefix's rule is shared by all nodes outside it, and each node inside leaves its own addresses out.
 func sources(db state.View, n *model.Node, give handlers.Give) {
-	if n.TunnelDPID() == 0 || !usesTunnels.Of(db, n.Hostname) {
-		return
+	own, sw := nodeAddresses.Of(db, struct{}{})[n.Hostname], n.TunnelDPID()
+	if sw != 0 && usesTunnels.Of(db, n.Hostname) {
+		rules := []flow.Rule{{Table: flow.TableTunnelSource}}
+		if !n.IsDedicatedGateway() {
+			rules = append(rules, flow.Rule{Table: flow.TableArrival, Goto: flow.TableOutput})
+		}
+		for _, s := range own {
+			for _, prefix := range without([]netip.Prefix{s.prefix}, n.DataIP, n.ManagementIP) {
+				rules = append(rules, s.accept(prefix, n.IsDedicatedGateway()))
+			}
+		}
+		give(handlers.OwnerOf(Name, "sources", n.Hostname), flow.Set{Rules: handlers.On(sw, rules...)}, nil)
 	}
-	rules := []flow.Rule{{Switch: n.TunnelDPID(), Table: flow.TableTunnelSource}}
-	next := flow.TableOutput
-	if !n.IsDedicatedGateway() {
-		next = flow.TableArrival
-		rules = append(rules, flow.Rule{Switch: n.TunnelDPID(), Table: flow.TableArrival, Goto: flow.TableOutput})
-	}
-	accept := func(from []netip.Prefix, actions []flow.Action) {
-		for _, prefix := range without(from, n.DataIP, n.ManagementIP) {
-			rules = append(rules, flow.Rule{
-				Switch: n.TunnelDPID(), Table: flow.TableTunnelSource, Priority: flow.PrioritySpecific,
-				Match: flow.Match{TunSrc: prefix}, Actions: actions, Goto: next,
-			})
+	var others flow.Set
+	for _, s := range own {
+		for _, dedicated := range []bool{false, true} {
+			if s.first == n.Hostname {
+				others.Rules = receivers.Append(others.Rules, db, dedicated, s.accept(s.prefix, dedicated), s.inside...)
+			}
 		}
 	}
-	nodes := nodeAddresses.Of(db, struct{}{})
-	accept(nodes.gateways, nil)
-	accept(nodes.workers, direct)
-	give(handlers.OwnerOf(Name, "sources", n.Hostname), flow.Set{Rules: rules}, nil)
+	if len(others.Rules) > 0 {
+		give(handlers.OwnerOf(Name, "source", n.Hostname), others, nil)
+	}
+}
+
+// receivers are the br-tuns that get tunnel packets: of dedicated gateways, or of the other nodes.
+var receivers = shared.NewScopes(func(db state.View, dedicated bool) (out []model.DPID) {
+	taken := map[model.DPID]bool{0: true} // two nodes may name one bridge
+	for n := range db.Nodes() {
+		if sw := n.TunnelDPID(); !taken[sw] && usesTunnels.Of(db, n.Hostname) {
+			if taken[sw] = true; n.IsDedicatedGateway() == dedicated {
+				out = append(out, sw)
+			}
+		}
+	}
+	return out
+})
+
+// source is one of the fewest prefixes that cover the nodes' addresses and no other.
+type source struct {
+	prefix  netip.Prefix
+	gateway bool         // its nodes are dedicated gateways
+	first   string       // the node that gives its shared rule
+	inside  []model.DPID // the br-tuns of the nodes with an address in it
+}
+
+func (s *source) accept(from netip.Prefix, onDedicated bool) flow.Rule {
+	r := flow.Rule{Table: flow.TableTunnelSource, Priority: flow.PrioritySpecific, Match: flow.Match{TunSrc: from}, Goto: flow.TableArrival}
+	if !s.gateway {
+		r.Actions = direct
+	}
+	if onDedicated {
+		r.Goto = flow.TableOutput
+	}
+	return r
 }
 
 // usesTunnels reports whether a node has a port of a tunnel network, or is a gateway that may get a router of one.
@@ -50,9 +89,9 @@ var usesTunnels = state.NewFact(func(db state.View, hostname string) bool {
 	return slices.ContainsFunc(handlers.NetworksOn(db, hostname), func(id string) bool { return handlers.TunnelOf(db, id) != handlers.Tunnel{} })
 })
 
-// nodeAddresses are the addresses that tunnel packets may come from. A host's routes choose the source, so
-// one with two addresses may send from either.
-var nodeAddresses = state.NewFact(func(db state.View, _ struct{}) addresses {
+// nodeAddresses are the prefixes that tunnel packets may come from, by the nodes in them. A host's routes choose
+// the source, so one with two addresses may send from either.
+var nodeAddresses = state.NewFact(func(db state.View, _ struct{}) map[string][]*source {
 	var gateways, workers netipx.IPSetBuilder
 	seen := map[netip.Addr]bool{} // the first node with an address keeps it
 	for n := range db.Nodes() {
@@ -70,14 +109,25 @@ var nodeAddresses = state.NewFact(func(db state.View, _ struct{}) addresses {
 			}
 		}
 	}
-	return addresses{gateways: prefixes(&gateways), workers: prefixes(&workers)}
+	var all []*source
+	for _, set := range []*netipx.IPSetBuilder{&gateways, &workers} {
+		for _, p := range prefixes(set) {
+			all = append(all, &source{prefix: p, gateway: set == &gateways})
+		}
+	}
+	slices.SortFunc(all, func(a, b *source) int { return a.prefix.Addr().Compare(b.prefix.Addr()) })
+	byNode := map[string][]*source{}
+	for n := range db.Nodes() {
+		for _, ip := range []netip.Addr{n.DataIP, n.ManagementIP} {
+			i := sort.Search(len(all), func(i int) bool { return ip.Less(all[i].prefix.Addr()) }) - 1
+			if i >= 0 && all[i].prefix.Contains(ip) && !slices.Contains(byNode[n.Hostname], all[i]) {
+				s := all[i]
+				s.first, s.inside, byNode[n.Hostname] = cmp.Or(s.first, n.Hostname), append(s.inside, n.TunnelDPID()), append(byNode[n.Hostname], s)
+			}
+		}
+	}
+	return byNode
 })
-
-// addresses are the fewest prefixes that cover the nodes' addresses and no other. A rule for each node
-// on each node would grow with the square of the fleet.
-type addresses struct {
-	gateways, workers []netip.Prefix
-}
 
 // without returns the prefixes that cover all addresses of from but some.
 func without(from []netip.Prefix, removed ...netip.Addr) []netip.Prefix {

@@ -3,6 +3,7 @@ package tenant_test
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -61,7 +62,7 @@ func TestTunnelPacketsAreAcceptedOnlyFromOtherNodesAndGoIntoNoTunnel(t *testing.
 	w3 := handlertest.Node(model.NodeWorker, "w3", 3)
 	w3.ManagementIP = netip.MustParseAddr("10.9.0.3")
 	l.Put(w3, handlertest.Node(model.NodeMaster, "m1", 4))
-	l.Want("w1", "tenant/sources/w1", `
+	wantSourcesOfW1(t, l, `
 		d1 table=3,priority=0,actions=drop
 		d1 table=3,priority=200,tun_src=10.0.0.2,actions=goto_table:79
 		d1 table=3,priority=200,tun_src=10.0.0.3,actions=load:0x1->NXM_NX_REG3[],goto_table:79
@@ -75,7 +76,7 @@ func TestAdjacentNodesShareARuleThatCoversNoOtherAddress(t *testing.T) {
 		l.Put(handlertest.Node(model.NodeWorker, fmt.Sprint("w", host), host))
 	}
 	const accept = ",actions=load:0x1->NXM_NX_REG3[],goto_table:79"
-	l.Want("w1", "tenant/sources/w1", `
+	wantSourcesOfW1(t, l, `
 		d1 table=3,priority=0,actions=drop
 		d1 table=3,priority=200,tun_src=10.0.0.2,actions=goto_table:79
 		d1 table=3,priority=200,tun_src=10.0.0.3`+accept+`
@@ -190,5 +191,16 @@ func TestBroadcastFollowsThePortsOfANetworkOfAnySize(t *testing.T) {
 		l.Has(fmt.Sprint(i, " more ports"), "10.0.0.3->tun_dst")
 		l.Delete(model.KindPort, vmC)
 		l.HasNot(fmt.Sprint(i, " more ports"), "10.0.0.3->tun_dst")
+	}
+}
+
+// wantSourcesOfW1 compares the rules by which the br-tun of w1 accepts tunnel packets, in any order.
+func wantSourcesOfW1(t *testing.T, l *handlertest.Lab, text string) {
+	t.Helper()
+	want := strings.Split(strings.TrimSpace(strings.ReplaceAll(text, "\t", "")), "\n")
+	slices.Sort(want)
+	got := slices.DeleteFunc(l.Lines("tenant/source"), func(line string) bool { return !strings.HasPrefix(line, "d1 ") })
+	if !slices.Equal(got, want) {
+		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

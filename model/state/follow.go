@@ -14,7 +14,11 @@ type Subjects struct {
 	// changed returns the parts that only one version of an object has. A version
 	// that doesn't exist is nil.
 	changed func(old, new model.Object) (gone, came []any)
+	whole   bool
 }
+
+// AreObjects reports whether s comes from Objects, for a kind.
+func (s Subjects) AreObjects(k model.Kind) bool { return s.whole && s.kind == k }
 
 // Objects are the objects of a kind.
 func Objects(k model.Kind) Subjects {
@@ -27,7 +31,7 @@ func Objects(k model.Kind) Subjects {
 			return whole, nil
 		}
 		return nil, nil
-	}}
+	}, true}
 }
 
 // Parts are the parts of the objects of a kind, for example the members of balancers.
@@ -59,7 +63,7 @@ func Parts[T model.Object, P comparable](parts func(T) []P) Subjects {
 			}
 		}
 		return gone, came
-	}}
+	}, false}
 }
 
 // In iterates over the subjects that exist in a state.
@@ -145,13 +149,24 @@ func (f *Follower[D]) Renew(db View) []*Unit[D] {
 			exist[u] = true
 		}
 		for u := range f.Units() {
-			if !exist[u] {
+			if u.Source == watched {
+				out = append(out, u)
+			} else if !exist[u] {
 				out = append(out, f.drop(u))
 			}
 		}
 	}
 	return out
 }
+
+// watched is the Source of the units of Watch.
+const watched = -1
+
+// Watch adds a unit for something that is no object, which becomes its Part. It lasts until Unwatch.
+func (f *Follower[D]) Watch(part any) *Unit[D] { return f.add(Subject{Source: watched, Part: part}) }
+
+// Unwatch removes a unit of Watch.
+func (f *Follower[D]) Unwatch(u *Unit[D]) { f.drop(u) }
 
 func (f *Follower[D]) change(out []*Unit[D], i int, key string, old, new model.Object) []*Unit[D] {
 	gone, came := f.subjects[i].changed(old, new)

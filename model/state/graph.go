@@ -94,6 +94,10 @@ func (g *graph) run(n *node, f func(View)) {
 	v := g.view
 	v.record = r
 	f(v)
+	if n.id&unitBit != 0 { // only a fact needs their order
+		slices.Sort(r.reads)
+		r.reads = slices.Compact(r.reads)
+	}
 	g.link(n, r.reads)
 	r.reads = r.reads[:0]
 	g.records = append(g.records, r)

@@ -123,3 +123,19 @@ func (d *DB) dropPorts(txn statedb.WriteTxn, id model.DPID, ch *[]model.Change) 
 	}
 	return nil
 }
+
+// ForgetSwitches removes the switches that disconnected before a time, unless they are the br-int, br-tun or br-gw of a node.
+func (d *DB) ForgetSwitches(before time.Time) {
+	db := d.Snapshot()
+	for sw := range db.Switches() {
+		if sw.Connected || !sw.Since.Before(before) || db.NodeByBridge(sw.DPID) != nil {
+			continue
+		}
+		d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
+			if now, ok := typed(d.t).switches.get(txn, sw.Key()); !ok || now.Connected {
+				return nil
+			}
+			return d.apply(txn, Event{Kind: model.KindSwitch, Key: sw.Key()}, ch)
+		})
+	}
+}

@@ -24,7 +24,17 @@ type View struct {
 	record    *record    // nil: nothing is remembered
 	cache     *factCache // nil: without a record, every read of a fact computes it
 	family    model.Family
+	shares    bool
 }
+
+// SharingRules returns a view in which handlers may give a rule once for many switches.
+func (v View) SharingRules() View {
+	v.shares = true
+	return v
+}
+
+// SharesRules reports whether the view comes from SharingRules.
+func (v View) SharesRules() bool { return v.shares }
 
 // Every read must be recorded in v.record. get, all, list and names do so.
 

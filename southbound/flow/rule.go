@@ -23,6 +23,8 @@ type Rule struct {
 	// Announce is set on the ARP responder of an address: what to send when the
 	// responder comes to this switch. It is not part of the rule on the wire.
 	Announce *Announcement
+	// Shared takes the place of Switch. Handlers set it only in a view that shares rules.
+	Shared *Sharing
 }
 
 // Key identifies a rule on its switch: rules with equal keys replace each other.

@@ -48,6 +48,14 @@ func (t *target) done(ops []op) (came, went []responder) {
 				delete(t.groups, o.g.id)
 			}
 		}
+		if len(t.sets) > 0 && (o.kind == opFlowDelete || o.kind == opFlowClean || o.kind == opOrphan) {
+			if t.deleted == nil {
+				t.deleted = map[uint64]struct{}{}
+			}
+			t.deleted[o.cookie] = struct{}{}
+		} else if o.kind == opFlowAdd {
+			delete(t.deleted, o.cookie)
+		}
 		sent[o.kind]++
 	}
 	t.e.metrics.sent(sent)

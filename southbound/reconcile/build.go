@@ -170,11 +170,11 @@ func (t *target) buildStrays(out *outgoing) {
 // wanted are the cells whose rules should be on the switch, by their keys there.
 func (t *target) wanted() map[flow.Key]*cell {
 	out := map[flow.Key]*cell{}
-	t.all(func(c *cell) {
+	for _, c := range t.everyCell(anyOwner) {
 		if c.winner() != nil && !c.missing {
 			out[t.keyThere(c)] = c
 		}
-	})
+	}
 	return out
 }
 

@@ -13,6 +13,8 @@ type claim struct {
 	owner    flow.Owner
 	actions  []flow.Action
 	gotoTo   uint8
+	foldable bool   // see isFoldable
+	set      uint32 // the id of its ruleSet; 0: it is not shared
 	announce *flow.Announcement
 }
 
@@ -224,17 +226,18 @@ func (c *cell) moreConflicts(before, removed, added *ruleSpec) (n int) {
 	return n
 }
 
-// find returns where an owner's claim is, or would be.
-func (c *cell) find(o flow.Owner) (int, bool) {
-	switch {
-	case !c.claimed || o < c.spec.owner:
+// find returns where an owner's claim is, or would be. It may have one of its own, and one from each set.
+func (c *cell) find(o flow.Owner, set uint32) (int, bool) {
+	if !c.claimed {
 		return 0, false
-	case o == c.spec.owner:
-		return 0, true
 	}
-	i, ok := slices.BinarySearchFunc(c.others(), o, func(x *ruleSpec, o flow.Owner) int {
-		return strings.Compare(string(x.owner), string(o))
-	})
+	compare := func(x *ruleSpec, o flow.Owner) int {
+		return cmp.Or(strings.Compare(string(x.owner), string(o)), cmp.Compare(x.set, set))
+	}
+	if order := compare(c.spec, o); order >= 0 {
+		return 0, order == 0
+	}
+	i, ok := slices.BinarySearchFunc(c.others(), o, compare)
 	return i + 1, ok
 }
 

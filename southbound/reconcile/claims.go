@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"slices"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -16,6 +17,7 @@ type unit = state.Unit[*owned]
 type owned struct {
 	owner  flow.Owner
 	cells  []*cell
+	shared []*sharedClaim
 	groups *[]*groupCell // nil: none, as nearly all owners have
 	waits  bool          // it is in Engine.waiting
 	next   *owned        // of the same unit
@@ -24,6 +26,9 @@ type owned struct {
 // compute makes the claims of a unit's owners equal to what its handler says. It
 // reports whether anything changed.
 func (e *Engine) compute(u *unit, b *batch) (changed bool) {
+	if s, ok := u.Part.(*ruleSet); ok {
+		return !u.Gone() && e.follow(s, b)
+	}
 	return e.claim(u, b, func(give desired.Give) { e.units.Compute(u, give) })
 }
 
@@ -97,7 +102,7 @@ func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give)) (changed b
 			if e.replace(x, set, desired.ProblemsOf(set, waiting), b) {
 				changed = true
 			}
-			if len(x.cells) != 0 || x.groups != nil || x.waits {
+			if len(x.cells)+len(x.shared) != 0 || x.groups != nil || x.waits {
 				x.next, *last = nil, x
 				last = &x.next
 			}
@@ -132,9 +137,11 @@ func (e *Engine) replace(x *owned, set flow.Set, waiting []*model.Problem, b *ba
 	e.round++
 	c := claimer{e: e, b: b, owner: x.owner, changed: &changed}
 	oldGroups := x.groups
-	e.specs = internerFor(set.Rules)
-	x.cells, x.groups = c.rules(set.Rules, x.cells), nil
+	own, shared := splitShared(set.Rules)
+	e.specs = internerFor(own)
+	x.cells, x.groups = c.rules(own, x.cells), nil
 	e.specs = interner{}
+	x.shared = c.shared(shared, x.shared)
 	if groups := c.groups(set.Groups); len(groups) > 0 {
 		some := groups // only this one needs a place of its own
 		x.groups = &some
@@ -144,6 +151,26 @@ func (e *Engine) replace(x *owned, set flow.Set, waiting []*model.Problem, b *ba
 	}
 	c.unlock()
 	return changed
+}
+
+// splitShared returns the rules that name their switch, and the others.
+func splitShared(rules []flow.Rule) (own, shared []flow.Rule) {
+	isShared := func(r flow.Rule) bool { return r.Shared != nil }
+	first := slices.IndexFunc(rules, isShared)
+	if first < 0 {
+		return rules, nil
+	}
+	if !slices.ContainsFunc(rules[first:], func(r flow.Rule) bool { return r.Shared == nil }) {
+		return rules[:first], rules[first:]
+	}
+	for _, r := range rules {
+		if isShared(r) {
+			shared = append(shared, r)
+		} else {
+			own = append(own, r)
+		}
+	}
+	return own, shared
 }
 
 // claimer changes the claims of one owner.
@@ -204,7 +231,7 @@ func (c *claimer) rules(rules []flow.Rule, old []*cell) (out []*cell) {
 	for _, x := range old {
 		if x != nil && !again[x] {
 			c.enter(x.t)
-			x.t.dropClaim(x, c.owner)
+			x.t.dropClaim(x, c.owner, 0)
 			c.change()
 			c.b.cells = append(c.b.cells, x)
 		}
@@ -218,7 +245,7 @@ func (c *claimer) keeps(old *cell, d model.DPID, k key, x claim) bool {
 	if old.t.dpid != d {
 		return false
 	}
-	i, ok := old.find(c.owner)
+	i, ok := old.find(c.owner, 0)
 	return ok && old.claim(i).is(k, x) && c.e.specs.adopt(old.claim(i))
 }
 
@@ -272,4 +299,24 @@ func (c *claimer) dropGroups(old []*groupCell) {
 			c.b.groups = append(c.b.groups, x)
 		}
 	}
+}
+
+// oneUnitPerPort runs all functions for a port together. They read much the same, which is then recorded once.
+func oneUnitPerPort(handlers []desired.Handler) []desired.Handler {
+	var others, ofPorts []desired.Each
+	for _, h := range handlers {
+		for _, e := range h.Each {
+			if e.Subjects.AreObjects(model.KindPort) {
+				ofPorts = append(ofPorts, e)
+			} else {
+				others = append(others, e)
+			}
+		}
+	}
+	all := desired.Each{Subjects: state.Objects(model.KindPort), Compute: func(db state.View, s state.Subject, give desired.Give) {
+		for _, e := range ofPorts {
+			e.Compute(db, s, give)
+		}
+	}}
+	return []desired.Handler{{Each: append(others, all)}}
 }

@@ -26,6 +26,13 @@ func (x *cookieIndex) grow(cells int) {
 	x.installed.Grow(cells)
 }
 
+// shrink gives back the room that grow has made for pending cookies.
+func (x *cookieIndex) shrink() {
+	if x.pending.Len() == 0 {
+		x.pending = newCookieIndex().pending
+	}
+}
+
 // holder returns the cell whose rule the switch holds with this cookie, or nil.
 func (x *cookieIndex) holder(cookie uint64) *cell {
 	return x.installed.Find(cookie, func(c *cell) bool { return c.haveCookie == cookie })

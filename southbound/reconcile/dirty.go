@@ -15,6 +15,9 @@ func (d *dirtyCells) mark(c *cell) {
 		d.n++
 	}
 	if !c.listed {
+		if len(d.list) > 2*d.n+portion { // nobody looks while the switch is away
+			d.all()
+		}
 		c.listed = true
 		d.list = append(d.list, c)
 	}

@@ -11,11 +11,18 @@ import (
 
 // ruleID identifies a rule among those of all switches.
 type ruleID struct {
-	dpid model.DPID
-	key  key
+	dpid  model.DPID
+	scope flow.Scope
+	key   key
 }
 
-func ruleIDOf(r *flow.Rule) ruleID { return ruleID{r.Switch, packKey(r.Table, r.Priority, &r.Match)} }
+func ruleIDOf(r *flow.Rule) ruleID {
+	id := ruleID{dpid: r.Switch, key: packKey(r.Table, r.Priority, &r.Match)}
+	if r.Shared != nil {
+		id.scope = r.Shared.Scope
+	}
+	return id
+}
 
 // mergeDuplicates returns an owner's set with one rule for each match and one group for each id.
 // Duplicates are treated like the claims of two owners: equal ones agree, and conjunctions add up.

@@ -24,6 +24,8 @@ type Config struct {
 	Handlers []desired.Handler
 	Logger   *slog.Logger
 	Metrics  *Metrics // nil: the counters are not published
+	// ShareRules lets handlers give a rule once for many switches. One that wraps others must then keep flow.Rule.Shared.
+	ShareRules bool
 
 	// AuditInterval is the time between two comparisons of cookies and groups of
 	// a switch, FullAuditInterval between two comparisons of what the rules do
@@ -98,6 +100,8 @@ type Engine struct {
 	units *desired.Follower[*owned]
 	round uint32   // of replace
 	specs interner // of that round
+	sets  ruleSets
+	leads bool // false while it only keeps the plan up to date
 	snap  state.Snapshot
 	queue []*unit // of the full recompute that is under way
 	// cached is snap with the facts that the full recompute has computed from it; nil: none yet.
@@ -107,11 +111,15 @@ type Engine struct {
 // New makes an Engine. It does nothing before Run.
 func New(c Config) *Engine {
 	c.defaults()
+	if c.ShareRules {
+		c.Handlers = oneUnitPerPort(c.Handlers)
+	}
 	e := &Engine{cfg: c, db: c.DB, log: c.Logger, metrics: c.Metrics, announcer: newAnnouncer(),
 		budget: semaphore.NewWeighted(transferBudget), audits: semaphore.NewWeighted(auditBudget),
 		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]*model.Problem{},
 		units: desired.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
 	e.objects.units = map[string][]*unit{}
+	e.sets = ruleSets{byScope: map[flow.Scope]*ruleSet{}, byKey: map[uint32][]*sharedClaim{}}
 	e.Receive(desired.ProbeHandler, e.hearRival)
 	return e
 }
@@ -124,14 +132,15 @@ func spread(d time.Duration) *time.Timer {
 
 // Run works until ctx ends. It may be called once.
 func (e *Engine) Run(ctx context.Context) error {
+	now := make(chan struct{})
+	close(now)
+	return e.RunFrom(ctx, now)
+}
+
+// RunFrom is Run that only plans until lead is closed, so that a new leader has its rules ready.
+func (e *Engine) RunFrom(ctx context.Context, lead <-chan struct{}) error {
 	sub, snap := e.db.Subscribe()
 	defer sub.Close()
-	e.mu.Lock()
-	e.ctx, e.since = ctx, time.Now()
-	for _, t := range e.targets {
-		e.start(t)
-	}
-	e.mu.Unlock()
 	defer func() {
 		e.mu.Lock()
 		e.ctx = nil // no worker starts any more
@@ -147,9 +156,22 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 	e.complete.Store(true)
 	// The changes that are still to be taken are those after this snapshot.
-	if e.first(ctx, snap); !e.planned.Load() {
+	if e.first(ctx, snap); ctx.Err() != nil {
 		return nil
 	}
+	for leads := false; !leads; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-sub.C():
+		case <-lead:
+			leads = true
+		}
+		// Also at the end: an older plan would undo the last changes of the former leader.
+		snap, changes := sub.Take()
+		e.plan(ctx, snap, changes)
+	}
+	e.lead(ctx)
 
 	full := spread(e.cfg.FullAuditInterval)
 	defer full.Stop()
@@ -184,9 +206,10 @@ func (e *Engine) Run(ctx context.Context) error {
 func (e *Engine) first(ctx context.Context, snap state.Snapshot) {
 	e.snap = snap
 	b := newBatch()
-	if e.computeAll(ctx, e.units.Renew(snap.View), b); ctx.Err() != nil {
+	if e.computeAll(ctx, e.units.Renew(e.view()), b); ctx.Err() != nil {
 		return
 	}
+	e.settleSets(b)
 	for sw := range snap.Switches() {
 		if sw.Silent {
 			e.announcer.silence(sw.DPID, true)
@@ -197,21 +220,38 @@ func (e *Engine) first(ctx context.Context, snap state.Snapshot) {
 			}
 		}
 	}
-	e.planned.Store(true)
 	b.unstage()
+}
+
+// lead starts the workers of the switches.
+func (e *Engine) lead(ctx context.Context) {
+	e.leads = true
 	e.mu.Lock()
+	e.ctx, e.since = ctx, time.Now()
+	e.planned.Store(true)
 	for _, t := range e.targets {
+		e.start(t)
 		t.wake()
 	}
 	e.mu.Unlock()
-	e.log.Info("leading: rules computed", "objects", e.units.Len(), "revision", snap.Revision())
+	e.log.Info("leading: rules computed", "objects", e.units.Len(), "revision", e.snap.Revision())
+}
+
+// view is the state as handlers get it.
+func (e *Engine) view() state.View {
+	if e.cfg.ShareRules {
+		return e.snap.SharingRules()
+	}
+	return e.snap.View
 }
 
 // plan takes in changes of the state.
 func (e *Engine) plan(ctx context.Context, snap state.Snapshot, changes []model.Change) {
 	e.snap, e.cached = snap, nil
 	b := newBatch()
-	e.followZones(changes, b)
+	if e.leads { // else the leader of that time flushes them, and a later flush would end new connections
+		e.followZones(changes, b)
+	}
 	for _, c := range changes {
 		if c.Kind == model.KindSwitchPort {
 			if p := model.Versions[*model.SwitchPort](c); len(p) > 0 {
@@ -233,7 +273,7 @@ func (e *Engine) plan(ctx context.Context, snap state.Snapshot, changes []model.
 			}
 		}
 	}
-	for _, u := range e.units.Update(snap.View, changes) {
+	for _, u := range e.units.Update(e.view(), changes) {
 		e.compute(u, b)
 	}
 	e.send(ctx, b)
@@ -379,7 +419,9 @@ func (e *Engine) FlowRemoved(s Session, cookie uint64, groupGone bool) {
 	// The report of a rule that was just added may overtake the worker that
 	// learns that it was.
 	c := t.cookies.wanting(cookie)
-	if t.session != s || t.cookies.holder(cookie) == nil && (c == nil || !c.inflight) {
+	_, deleted := t.deleted[cookie]
+	if t.session != s || t.cookies.holder(cookie) == nil && (c == nil || !c.inflight) && (deleted || len(t.sets) == 0) {
+		delete(t.deleted, cookie)
 		return
 	}
 	t.suspects[cookie] = struct{}{}

@@ -35,7 +35,7 @@ func (x *objectIndex) owners(key string, f Filter) (out []owned) {
 	for _, u := range x.units[key] {
 		for o := u.Data; o != nil; o = o.next {
 			if f.owner(o.owner) {
-				out = append(out, owned{owner: o.owner, cells: slices.Clone(o.cells)})
+				out = append(out, owned{owner: o.owner, cells: slices.Clone(o.cells), shared: slices.Clone(o.shared)})
 			}
 		}
 	}
@@ -48,15 +48,43 @@ func claimsOf(owners []owned) iter.Seq2[*cell, int] {
 		for _, o := range owners {
 			for _, c := range o.cells {
 				c.t.mu.Lock()
-				i, claimed := c.find(o.owner)
+				i, claimed := c.find(o.owner, 0)
 				more := !claimed || yield(c, i)
 				c.t.mu.Unlock()
 				if !more {
 					return
 				}
 			}
+			for _, x := range o.shared {
+				x.set.mu.RLock()
+				targets := x.set.targets // it is replaced, not modified
+				x.set.mu.RUnlock()
+				if slices.ContainsFunc(targets, func(t *target) bool { return !t.yieldShared(x, yield) }) {
+					return
+				}
+			}
 		}
 	}
+}
+
+func (t *target) yieldShared(x *sharedClaim, yield func(*cell, int) bool) (more bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, included := t.sets[x.set]
+	x.set.mu.RLock()
+	applies := included && x.appliesTo(t)
+	x.set.mu.RUnlock()
+	if !applies {
+		return true
+	}
+	c := t.findCell(x.spec)
+	if c == nil {
+		c = t.standIn(x)
+		_, c.want = t.encodeFolded(x)
+		c.haveCookie = c.want
+	}
+	i, claimed := c.find(x.spec.owner, x.spec.set)
+	return !claimed || yield(c, i)
 }
 
 // Object is Rules and Problems for the picked owners among those computed for the objects with a key. It lists no groups

@@ -73,6 +73,6 @@ func (e *Engine) receiversOf(d model.DPID, cookie uint64) []func(desired.Packet)
 // claimedBelow reports whether an owner whose name begins with prefix has a claim. It
 // looks at few of the claims, since they are in order.
 func (c *cell) claimedBelow(prefix string) bool {
-	i, _ := c.find(flow.Owner(prefix))
+	i, _ := c.find(flow.Owner(prefix), 0)
 	return i < c.claimCount() && strings.HasPrefix(string(c.claim(i).owner), prefix)
 }

@@ -16,6 +16,8 @@ type batch struct {
 	last    *target      // the last one that was touched
 	cells   []*cell      // of which it has dropped claims
 	groups  []*groupCell // likewise
+	sets    []*ruleSet   // that it has made or emptied
+	deletes bool         // it has taken a set from a switch
 	// These had conflicting claims during the plan. Owners change what they share one after the other, so only a
 	// conflict that is left at the end is one.
 	contested       map[*cell]*flow.Rule
@@ -95,6 +97,7 @@ func (b *batch) hold() {
 // send lets the touched switches be brought up to date: on one switch at once, over
 // several in a wave.
 func (e *Engine) send(ctx context.Context, b *batch) {
+	e.settleSets(b)
 	var live []*target
 	for t := range b.targets {
 		t.mu.Lock()
@@ -115,7 +118,7 @@ func (e *Engine) send(ctx context.Context, b *batch) {
 	for t := range b.targets {
 		t.wake()
 	}
-	if deletes {
+	if deletes || b.deletes {
 		for t := range b.targets {
 			e.forget(t.dpid)
 		}
@@ -125,7 +128,7 @@ func (e *Engine) send(ctx context.Context, b *batch) {
 // beginFull starts a recompute of everything.
 func (e *Engine) beginFull() {
 	if len(e.queue) == 0 {
-		e.queue = e.units.Renew(e.snap.View)
+		e.queue = e.units.Renew(e.view())
 	}
 }
 
@@ -134,7 +137,7 @@ func (e *Engine) beginFull() {
 func (e *Engine) someOfFull(ctx context.Context) {
 	if e.cached == nil {
 		// Otherwise each port would compute the facts of its whole network again.
-		e.cached = new(e.snap.CacheFacts())
+		e.cached = new(e.view().CacheFacts())
 	}
 	b := newBatch()
 	until := time.Now().Add(2 * time.Millisecond)
@@ -142,7 +145,7 @@ func (e *Engine) someOfFull(ctx context.Context) {
 		u := e.queue[0]
 		e.queue[0] = nil
 		e.queue = e.queue[1:]
-		if e.claim(u, b, func(give desired.Give) { e.units.Recompute(*e.cached, u, give) }) {
+		if e.recompute(u, b) {
 			e.metrics.differences.Inc()
 			e.log.Error("full recompute differs from the incremental one", "object", u.Key)
 			e.compute(u, b) // and remember what it depends on
@@ -152,6 +155,14 @@ func (e *Engine) someOfFull(ctx context.Context) {
 		e.cached = nil
 	}
 	e.send(ctx, b)
+}
+
+// recompute is compute that uses nothing of what is remembered.
+func (e *Engine) recompute(u *unit, b *batch) (changed bool) {
+	if s, ok := u.Part.(*ruleSet); ok {
+		return !u.Gone() && e.include(s, s.scope.Switches(*e.cached), b)
+	}
+	return e.claim(u, b, func(give desired.Give) { e.units.Recompute(*e.cached, u, give) })
 }
 
 // forget removes the target of a switch that is not connected and on which nothing
@@ -164,7 +175,7 @@ func (e *Engine) forget(d model.DPID) {
 		return
 	}
 	t.mu.Lock()
-	empty := t.session == nil && t.claims == 0
+	empty := t.session == nil && t.claims == 0 && len(t.sets) == 0
 	t.mu.Unlock()
 	if empty {
 		e.targetsMu.Lock()

@@ -22,11 +22,10 @@ var (
 // the difference is sent.
 func (t *target) sync(ctx context.Context, s Session) error {
 	t.mu.Lock()
-	expected := t.cells.Len()
+	expected := t.size()
 	t.mu.Unlock()
-	var room reservation
-	defer room.release()
-	err := t.reserve(ctx, &room, expected, readCost)
+	room := &t.room // flush releases it, so that few switches have their missing rules unfolded at once
+	err := t.reserve(ctx, room, expected, readCost)
 	if err != nil {
 		return err
 	}
@@ -102,6 +101,7 @@ func (t *target) begin(flows []openflow.FlowStats, groups []openflow.GroupEntry,
 	for i := range flows {
 		r.rule(&flows[i])
 	}
+	t.unfoldUnseen()
 	t.all(r.rest)
 	r.repairs += t.takeInGroups(groups)
 	if t.blocked == "" {
@@ -109,7 +109,7 @@ func (t *target) begin(flows []openflow.FlowStats, groups []openflow.GroupEntry,
 	}
 	t.readZones(flows)
 	clear(t.suspects)
-	t.synced, t.recheck = true, false
+	t.synced, t.recheck, t.wasRead, t.expected = true, false, true, nil
 	t.rivalry.stale = t.unwanted()
 	t.e.log.Debug("switch read", "switch", t.dpid, "rules", len(flows), "groups", len(groups), "to_repair", r.repairs)
 	return r
@@ -169,6 +169,10 @@ func (t *target) audit(ctx context.Context, s Session, full bool) error {
 	if err != nil {
 		return err
 	}
+	t.mu.Lock()
+	t.unfoldUnseen()
+	t.expected = nil
+	t.mu.Unlock()
 	inTurns(&t.mu, cellsIn(t.cells), func(_ uint64, c *cell) {
 		if t.session == s {
 			x.rest(c)
@@ -207,6 +211,7 @@ func (t *target) readOwn(ctx context.Context, s Session, x *reading) error {
 // heal looks after own rules that the switch reported as removed.
 func (t *target) heal(ctx context.Context, s Session) error {
 	t.mu.Lock()
+	t.unfoldRemoved()
 	var ask []*cell
 	for k := range t.suspects {
 		if c := t.cookies.holder(k); c != nil {

@@ -33,13 +33,14 @@ type readResponder struct {
 func (t *target) beginReading(full bool) *reading {
 	t.strays = nil
 	t.readings++
+	t.expectFolded()
 	return &reading{t: t, number: t.readings, full: full}
 }
 
 // rule takes in a rule that was read.
 func (r *reading) rule(f *openflow.FlowStats) {
 	t := r.t
-	if !own(f.Cookie) || f.Table == flow.TableGwEmptyZones { // see readZones
+	if !own(f.Cookie) || f.Table == flow.TableGwEmptyZones || r.confirmsFolded(f) { // for that table, see readZones
 		return
 	}
 	c := t.cookies.wanting(f.Cookie)

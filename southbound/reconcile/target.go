@@ -52,6 +52,14 @@ type target struct {
 	otherClaims map[*cell][]*ruleSpec // of cells with several claims: all but the first
 	outdated    map[*cell]*ruleSpec   // what the switch has acknowledged, where it is not cell.spec
 
+	sets     map[*ruleSet]struct{}  // whose rules the switch gets
+	step     uint64                 // see sharedClaim
+	wasRead  bool                   // in any session, so folded rules are installed
+	unfolded int                    // cells that shared rules have got since the last fold
+	expected map[uint64]expectation // of the present reading
+	deleted  map[uint64]struct{}    // cookies that were deleted since the last reading: their reports concern no folded rule
+	room     reservation            // belongs to the worker
+
 	dirty       dirtyCells
 	dirtyGroups map[*groupCell]struct{}
 	byPort      map[string]*table.Index[cell] // cells that name a port
@@ -138,7 +146,7 @@ func newTarget(e *Engine, d model.DPID) *target {
 	return &target{
 		e: e, dpid: d, signal: make(chan struct{}, 1),
 		cells: table.NewIndex(keyHash), groups: map[uint32]*groupCell{}, cookies: newCookieIndex(),
-		otherClaims: map[*cell][]*ruleSpec{}, dirtyGroups: map[*groupCell]struct{}{},
+		otherClaims: map[*cell][]*ruleSpec{}, sets: map[*ruleSet]struct{}{}, dirtyGroups: map[*groupCell]struct{}{},
 		byPort: map[string]*table.Index[cell]{}, groupByPort: map[string]map[*groupCell]struct{}{},
 		byGroup: map[uint32]*table.Index[cell]{},
 		ports:   ports{}, orphans: map[orphan]struct{}{}, orphanGrp: map[uint32]flow.Group{},
@@ -153,13 +161,21 @@ func (t *target) wake() {
 	}
 }
 
-// cellFor returns the cell with the key of s, which it makes if there is none.
+// findCell returns the cell with the key of s, or nil.
+func (t *target) findCell(s *ruleSpec) *cell {
+	return t.cells.Find(uint64(s.hash), func(c *cell) bool { return c.spec.key == s.key })
+}
+
+// cellFor returns the cell with the key of s, which it makes if there is none. Only the planner may call it.
 func (t *target) cellFor(s *ruleSpec) *cell {
-	c := t.cells.Find(uint64(s.hash), func(c *cell) bool { return c.spec.key == s.key })
-	if c == nil {
-		c = &cell{t: t, spec: s}
-		t.cells.Add(c)
+	if c := t.findCell(s); c != nil {
+		return c
 	}
+	if x := t.foldedAt(s); x != nil {
+		return t.unfold(x)
+	}
+	c := &cell{t: t, spec: s}
+	t.cells.Add(c)
 	return c
 }
 
@@ -221,9 +237,12 @@ func (t *target) all(f func(*cell)) {
 // setClaim records what an owner wants at a key and returns its cell, and whether
 // anything changed. It is called by the engine with t.mu held.
 func (t *target) setClaim(k key, x claim) (c *cell, changed, conflict bool) {
-	s := t.e.specs.spec(k, x)
-	c = t.cellFor(s)
-	i, ok := c.find(x.owner)
+	return t.setSpec(t.e.specs.spec(k, x))
+}
+
+func (t *target) setSpec(s *ruleSpec) (c *cell, changed, conflict bool) {
+	c, x := t.cellFor(s), s.claim
+	i, ok := c.find(x.owner, x.set)
 	if ok && c.claim(i).equal(x) {
 		// The new spec replaces the equal one: switches that get the rule only now share it with those that have it.
 		t.lookupMu.Lock()
@@ -251,8 +270,8 @@ func (t *target) setClaim(k key, x claim) (c *cell, changed, conflict bool) {
 }
 
 // dropClaim removes an owner's claim.
-func (t *target) dropClaim(c *cell, o flow.Owner) {
-	i, ok := c.find(o)
+func (t *target) dropClaim(c *cell, o flow.Owner, set uint32) {
+	i, ok := c.find(o, set)
 	if !ok {
 		return
 	}
@@ -308,14 +327,16 @@ func removeCell[K comparable](sets map[K]*table.Index[cell], k K, c *cell) {
 }
 
 func (t *target) eachPort(c *cell, f func(string)) {
-	w := c.winner()
-	if w == nil {
-		return
+	if w := c.winner(); w != nil {
+		w.eachPort(f)
 	}
-	if n := c.spec.key.inPort().Name; n != "" {
+}
+
+func (s *ruleSpec) eachPort(f func(string)) {
+	if n := s.key.inPort().Name; n != "" {
 		f(n)
 	}
-	for a := range flow.Deep(w.actions) {
+	for a := range flow.Deep(s.actions) {
 		if name := flow.PortOf(a).Name; name != "" {
 			f(name)
 		}
@@ -378,34 +399,44 @@ func (t *target) renew(c *cell) {
 // nothing to install: no claim, or a port is missing. It is valid until the next
 // call, and must not be changed: other switches may use the same bytes.
 func (t *target) encode(c *cell) (e openflow.EncodedRule, err error) {
-	w := c.winner()
-	if w == nil || c.missing {
+	if !c.claimed || c.missing {
 		return e, nil
 	}
+	e, cookie, err := t.encoding(c)
+	if err == nil {
+		t.setWant(c, cookie)
+	}
+	return e, err
+}
+
+// encoding is encode for a claimed cell, which it does not change. The cookie is 0 if a port is missing.
+func (t *target) encoding(c *cell) (e openflow.EncodedRule, cookie uint64, err error) {
+	w := c.spec
 	// The rule is the same on other switches, unless further owners add conjunctions to it
 	// or it has to do without its meter.
 	shared := w.isShared() && (!c.multiple || !w.shares()) && !t.meterless
 	numbers := make([]uint32, 0, 8) // on the stack
 	if shared {
-		t.eachPort(c, func(name string) { numbers = append(numbers, t.ports[name]) })
+		w.eachPort(func(name string) { numbers = append(numbers, t.ports[name]) })
 		if known := w.encoded(numbers); known != nil {
-			t.setWant(c, known.cookie)
-			return known.rule, nil
+			return known.rule, known.cookie, nil
 		}
 	}
-	r := c.stands()
+	r, missing := c.stands(), ""
 	r.Match.InPort, _ = t.ports.resolve(r.Match.InPort)
-	r.Actions, _ = t.ports.actions(r.Actions)
-	if e, err = t.encoder.Rule(r); err != nil {
-		return e, err
+	if r.Actions, missing = t.ports.actions(r.Actions); missing != "" {
+		return e, 0, nil
 	}
-	if c.want == 0 {
-		t.setWant(c, w.cookie(e))
+	if e, err = t.encoder.Rule(r); err != nil {
+		return e, 0, err
+	}
+	if cookie = c.want; cookie == 0 || shared {
+		cookie = w.cookie(e)
 	}
 	if shared {
-		w.keep(numbers, e, w.cookie(e))
+		w.keep(numbers, e, cookie)
 	}
-	return e, nil
+	return e, cookie, nil
 }
 
 // setPort says that a port has this number, or is gone (present false). It reports
@@ -415,6 +446,7 @@ func (t *target) setPort(name string, number uint32, present bool) (touched bool
 	if had == present && (!present || old == number) {
 		return false
 	}
+	t.unfoldPort(name)
 	if present {
 		t.ports[name] = number
 	} else {

@@ -77,7 +77,7 @@ func (t *target) view(f Filter, out *[]RuleView) {
 		clear(seen)
 		seen = seen[:0]
 	}
-	inTurns(&t.mu, cellsIn(t.cells), func(_ uint64, c *cell) {
+	inTurns(&t.mu, t.everyCell(func(o flow.Owner) bool { return !f.Failed && f.owner(o) }), func(_ uint64, c *cell) {
 		for i := range c.claimCount() {
 			if w := c.claim(i); f.owner(w.owner) {
 				s := seenClaim{owner: w.owner, rule: w}

@@ -23,7 +23,7 @@ func (e *Engine) WantedShared(d model.DPID, rule func(r flow.Rule, first flow.Ow
 	var rules []flow.Rule
 	var owners []flow.Owner
 	var others [][]flow.Owner
-	inTurns(&t.mu, cellsIn(t.cells), func(_ uint64, c *cell) {
+	inTurns(&t.mu, t.everyCell(anyOwner), func(_ uint64, c *cell) {
 		if w := c.winner(); w != nil {
 			var sharing []flow.Owner
 			for _, x := range c.others() {

@@ -97,6 +97,7 @@ func (t *target) work(ctx context.Context, wantAudit, wantFull bool) (next time.
 		return time.Time{}, false
 	}
 	var err error
+	defer t.room.release()
 	switch {
 	case !synced:
 		err = t.sync(ctx, s)
@@ -150,12 +151,12 @@ func (t *target) lost(s Session, err error) {
 // flush sends what differs until nothing is left that may be sent.
 func (t *target) flush(ctx context.Context, s Session) error {
 	out := &outgoing{s: s}
-	var room reservation
+	room := &t.room
 	defer room.release()
 	for {
 		// A bundle that has begun doesn't wait: the switch would drop it after a while.
 		if len(out.ops) == 0 {
-			if err := t.reserve(ctx, &room, t.backlog(), sendCost); err != nil {
+			if err := t.reserve(ctx, room, t.backlog(), sendCost); err != nil {
 				return err
 			}
 		}
@@ -189,6 +190,7 @@ func (t *target) flush(ctx context.Context, s Session) error {
 				t.forgive(now)
 				t.answered(requested)
 				confirmed := t.cleaned()
+				t.fold()
 				t.mu.Unlock()
 				if confirmed {
 					t.e.announceOnceMore(t)

@@ -272,6 +272,9 @@ func (t *target) actionsOf(f *openflow.FlowStats) []flow.Action {
 	if c := t.cookies.wanting(f.Cookie); c != nil && c.claimed {
 		return c.spec.actions
 	}
+	if x, folded := t.expected[f.Cookie]; folded {
+		return x.claim.spec.actions
+	}
 	r, _ := decodeRule(f)
 	return r.Actions
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"sync"
 	"time"
 
 	"kvnet/cluster/leader"
@@ -31,12 +32,48 @@ type leading struct {
 	addressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC
 }
 
-// work leads under a term until ctx ends, which it does with the term, or a part fails.
-func (s *server) work(ctx context.Context, t store.Term) error {
-	engine := reconcile.New(reconcile.Config{
-		DB: s.db, Handlers: all.Handlers(), Logger: s.log, Metrics: s.metrics,
+// standby is the engine of this server's next term. Until then it keeps its plan up to date.
+type standby struct {
+	engine *reconcile.Engine
+	lead   chan struct{}
+	stop   func() // waits for the engine
+}
+
+func (s *server) newStandby(life context.Context) *standby {
+	ctx, cancel := context.WithCancel(life)
+	var running sync.WaitGroup
+	b := &standby{lead: make(chan struct{}), stop: func() { cancel(); running.Wait() }, engine: reconcile.New(reconcile.Config{
+		DB: s.db, Handlers: all.Handlers(), Logger: s.log, Metrics: s.metrics, ShareRules: true,
 		AuditInterval: s.c.AuditInterval, FullAuditInterval: s.c.FullAuditInterval,
+	})}
+	running.Go(func() { _ = b.engine.RunFrom(ctx, b.lead) }) // it ends only with ctx
+	return b
+}
+
+// run lets the engine write to switches until ctx ends.
+func (b *standby) run(ctx context.Context) error {
+	close(b.lead)
+	<-ctx.Done()
+	b.stop()
+	return nil
+}
+
+// takePart follows and leads in turns, until life ends or leave is closed.
+func (s *server) takePart(life context.Context, leave <-chan struct{}) error {
+	next := s.newStandby(life)
+	defer func() { next.stop() }()
+	return s.node.Run(life, leave, func(ctx context.Context, t store.Term) error {
+		defer func() {
+			next.stop()
+			next = s.newStandby(life)
+		}()
+		return s.work(ctx, t, next)
 	})
+}
+
+// work leads under a term until ctx ends, which it does with the term, or a part fails.
+func (s *server) work(ctx context.Context, t store.Term, planner *standby) error {
+	engine := planner.engine
 	// The decider and the services call each other, but not before they run.
 	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
@@ -64,7 +101,7 @@ func (s *server) work(ctx context.Context, t store.Term) error {
 	defer s.askSlave(t, true)
 
 	parts := []part{
-		{"reconcile switch rules", engine.Run},
+		{"reconcile switch rules", planner.run},
 		{"update object status", decider.Run},
 		{"manage node bridges", func(ctx context.Context) error { return s.makeBridges(ctx, t) }},
 		{"read counters of switches", counters.Run},

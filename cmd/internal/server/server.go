@@ -8,8 +8,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"regexp"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -18,6 +20,7 @@ import (
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/node"
 	"kvnet/handlers/all"
+	"kvnet/internal/pause"
 	"kvnet/model/state"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/openflow"
@@ -64,7 +67,9 @@ func Run(ctx context.Context, c *Config, log *slog.Logger) error {
 
 // runWith is Run with the metrics in a registry of the caller's.
 func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometheus.Registry) error {
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	garbage := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:|^/cpu/classes/gc/total:`)}
+	registry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(garbage)),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s := &server{
 		c: c, log: log, db: state.New(), metrics: reconcile.NewMetrics(registry), services: all.NewServices(registry),
 		stale: make(chan uint64, 1),
@@ -151,8 +156,15 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 	g.Go(func() error { return s.followTerm(life) })
 	g.Go(func() error { return s.watchOwnership(life) })
 	g.Go(func() error {
+		const remembered = 10 * time.Minute // long enough to find out why a switch has gone
+		for pause.For(life, time.Minute) {
+			s.db.ForgetSwitches(time.Now().Add(-remembered))
+		}
+		return nil
+	})
+	g.Go(func() error {
 		defer stop()
-		return s.node.Run(life, ctx.Done(), s.work)
+		return s.takePart(life, ctx.Done())
 	})
 	if err := g.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -162,15 +163,19 @@ func appendDirectARP(rules []flow.Rule, db state.View, p *model.Port, attachment
 		request.Registers, request.EthDst, request.NDTarget = segment.Exactly(), packet.MulticastMAC(packet.SolicitedNode(ip)), flow.Host(ip)
 	}
 	toPort := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}}
-	switches := handlers.SwitchesOf(db, p.NetworkID)
-	rules = slices.Grow(rules, len(switches)+len(attachments))
-	for _, s := range switches {
-		rules = append(rules, flow.Rule{Switch: s.DPID, Table: flow.TableServices, Priority: flow.PriorityGeneral, Match: request, Actions: toPort, Goto: flow.TableEgress})
-	}
 	for _, a := range attachments {
 		rules = append(rules, flow.Rule{
 			Switch: a.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(request), Goto: flow.TableEgress,
 		})
 	}
-	return rules
+	return networkBridges.Append(rules, db, p.NetworkID,
+		flow.Rule{Table: flow.TableServices, Priority: flow.PriorityGeneral, Match: request, Actions: toPort, Goto: flow.TableEgress})
 }
+
+// networkBridges are the bridges with a port of a network.
+var networkBridges = shared.NewScopes(func(db state.View, network string) (out []model.DPID) {
+	for _, s := range handlers.SwitchesOf(db, network) {
+		out = append(out, s.DPID)
+	}
+	return out
+})

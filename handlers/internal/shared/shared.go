@@ -1,0 +1,90 @@
+// Package shared gives a rule once for many switches. Its handler then does not run again when they change.
+package shared
+
+import (
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// Scopes has a set of switches for each key and family.
+type Scopes[K comparable] struct {
+	switches *state.Fact[K, []model.DPID]
+	has      *state.Fact[member[K], bool]
+}
+
+type member[K comparable] struct {
+	key K
+	sw  model.DPID
+}
+
+// NewScopes makes Scopes of a pure function.
+func NewScopes[K comparable](switches func(db state.View, key K) []model.DPID) *Scopes[K] {
+	s := &Scopes[K]{switches: state.NewFamilyFact(func(db state.View, key K) []model.DPID {
+		return slices.Compact(slices.Sorted(slices.Values(switches(db, key))))
+	})}
+	s.has = state.NewFamilyFact(func(db state.View, m member[K]) bool {
+		_, found := slices.BinarySearch(s.switches.Of(db, m.key), m.sw)
+		return found
+	})
+	return s
+}
+
+// Bridges returns the br-tuns of some workers.
+func Bridges(workers []handlers.Endpoint) []model.DPID {
+	out := make([]model.DPID, len(workers))
+	for i, w := range workers {
+		out[i] = w.DPID
+	}
+	return out
+}
+
+type scope[K comparable] struct {
+	of     *Scopes[K]
+	key    K
+	family model.Family
+}
+
+func (s scope[K]) Switches(db state.View) []model.DPID {
+	return s.of.switches.Of(db.In(s.family), s.key)
+}
+
+// Append appends a rule for the switches of a key, except some. It appends copies unless the view shares rules.
+func (s *Scopes[K]) Append(rules []flow.Rule, db state.View, key K, r flow.Rule, except ...model.DPID) []flow.Rule {
+	if db.SharesRules() {
+		r.Shared = &flow.Sharing{Scope: scope[K]{s, key, db.Family()}, Except: except}
+		return append(rules, r)
+	}
+	for _, r.Switch = range s.switches.Of(db, key) {
+		if !slices.Contains(except, r.Switch) {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+// AppendToPort is Append for a rule on br-tuns that leads to a port. Its actions are those for a worker of the port,
+// or for "" on all others.
+func (s *Scopes[K]) AppendToPort(
+	rules []flow.Rule, db state.View, key K, r flow.Rule, places []handlers.Place, actions func(worker string) []flow.Action,
+) []flow.Rule {
+	var own []model.DPID
+	for _, p := range places {
+		if sw := tunnelBridge.Of(db, p.Worker); !slices.Contains(own, sw) && s.has.Of(db, member[K]{key, sw}) {
+			r.Switch, r.Actions = sw, actions(p.Worker)
+			rules, own = append(rules, r), append(own, sw)
+		}
+	}
+	r.Switch, r.Actions = 0, actions("")
+	return s.Append(rules, db, key, r, own...)
+}
+
+var tunnelBridge = state.NewFact(func(db state.View, worker string) model.DPID {
+	if n := db.Node(worker); n != nil {
+		return n.TunnelDPID()
+	}
+	return 0
+})
