@@ -4,6 +4,10 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
@@ -23,4 +27,26 @@ func limitMemory(cgroup memlimit.Provider, log *slog.Logger) {
 	case limit != math.MaxInt64:
 		log.Info("the Go memory limit is set", "mib", limit>>20)
 	}
+}
+
+// Go lets the heap grow to twice what is live. A large fleet's may grow by less, at the price of more collections.
+const (
+	maxHeapGrowth    = 400 << 20 // bytes
+	minGrowthPercent = 30
+)
+
+// growthPercent is the GOGC for a live heap.
+func growthPercent(live uint64) int {
+	return int(min(100, max(minGrowthPercent, 100*maxHeapGrowth/max(live, 1))))
+}
+
+// paceCollector applies growthPercent now and after each collection, unless GOGC is set.
+func paceCollector() {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	debug.SetGCPercent(growthPercent(live[0].Value.Uint64()))
+	runtime.AddCleanup(new(*int), func(struct{}) { paceCollector() }, struct{}{})
 }

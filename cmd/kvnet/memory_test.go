@@ -31,3 +31,11 @@ func TestMemoryLimitFollowsTheCgroupUnlessItIsSet(t *testing.T) {
 		}
 	}
 }
+
+func TestALargeHeapGrowsByLess(t *testing.T) {
+	for live, want := range map[uint64]int{0: 100, 100 << 20: 100, 800 << 20: 50, 8 << 30: minGrowthPercent} {
+		if got := growthPercent(live); got != want {
+			t.Errorf("with %d bytes live, GOGC is %d, want %d", live, got, want)
+		}
+	}
+}

@@ -45,6 +45,7 @@ or by a key in the --config file. Flags override the environment, which override
 					"base", c.SNATZoneBase, "first", first, "last", model.ZoneSNATMax)
 			}
 			limitMemory(memlimit.FromCgroup, log)
+			paceCollector()
 			c.Shown = settingsOf(cmd.Flags())
 			warnOfOpenKey(c.GossipKeyFile, log)
 			return server.Run(cmd.Context(), &c.Config, log)
