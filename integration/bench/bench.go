@@ -28,7 +28,7 @@ type Bench struct {
 }
 
 // Parts names the figures, in the order in which they are measured.
-const Parts = "abcdefghijklmnopqstr"
+const Parts = "abcdefghijklmnopqstru"
 
 // Run measures the parts of which the letters are in parts.
 func (b *Bench) Run(ctx context.Context, parts string) error {
@@ -59,6 +59,7 @@ func (b *Bench) Run(ctx context.Context, parts string) error {
 		{wants("s"), func(ctx context.Context) ([]figure, error) { return one(b.measureLimits(ctx)) }},
 		{wants("t"), func(ctx context.Context) ([]figure, error) { return one(b.measureLargeGroup(ctx)) }},
 		{wants("r"), func(ctx context.Context) ([]figure, error) { return one(b.measureGrowth(ctx)) }},
+		{wants("u"), func(ctx context.Context) ([]figure, error) { return one(b.measureRoutedFleet(ctx)) }},
 	} {
 		if !s.wanted {
 			continue

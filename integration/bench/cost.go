@@ -29,6 +29,7 @@ type simulation struct {
 var simulatedBridges = map[string]func(worker string) []*oftest.Switch{
 	"workers":        bridgesOfOneNetwork,
 	"shared-workers": bridgesOfManyNetworks,
+	"routed-workers": bridgesOfRoutedFleet,
 }
 
 // cost is what a server needs to program empty switches, to audit them, and to take them over after a restart.

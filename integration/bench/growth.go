@@ -71,11 +71,16 @@ func writeManyNetworks(ctx context.Context, s *server.Server, workers int) error
 			return err
 		}
 	}
-	err := writePorts(ctx, s, networks*portsPerNetwork, func(i int) map[string]any {
-		id := networkID(i / portsPerNetwork)
-		return map[string]any{"vmName": fmt.Sprintf("vm-%d", i), "networkId": id, "macAddress": mac(0x02, i).String(),
-			"ipAddress": fmt.Sprintf("10.1.0.%d", 10+i%portsPerNetwork), "deviceId": lab.BridgeDPID(worker(i%workers), lab.BrInt).String(),
-			"securityGroups": []string{id}}
+	return writeBoundPorts(ctx, s, workers, 1)
+}
+
+// writeBoundPorts writes the ports of case r or u. A tenant has some consecutive networks, and a group with the id of its first.
+func writeBoundPorts(ctx context.Context, s *server.Server, workers, networksPerTenant int) error {
+	err := writePorts(ctx, s, workers*networksPerWorker*portsPerNetwork, func(i int) map[string]any {
+		n := i / portsPerNetwork
+		return map[string]any{"vmName": fmt.Sprintf("vm-%d", i), "networkId": networkID(n), "macAddress": mac(0x02, i).String(),
+			"ipAddress": fmt.Sprintf("10.1.%d.%d", n%networksPerTenant, 10+i%portsPerNetwork),
+			"deviceId":  lab.BridgeDPID(worker(i%workers), lab.BrInt).String(), "securityGroups": []string{networkID(n - n%networksPerTenant)}}
 	})
 	if err != nil {
 		return err

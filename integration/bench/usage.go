@@ -15,15 +15,21 @@ import (
 type usage struct {
 	cpu  float64 // seconds
 	peak int64   // bytes of resident memory
+	live float64 // bytes of the heap after the last collection
+	gc   float64 // seconds of cpu that the garbage collector has taken
 }
 
 func (u usage) String() string {
-	return fmt.Sprintf("%.1f s of CPU, %d MiB at peak", u.cpu, u.peak>>20)
+	return fmt.Sprintf("%.1f s of CPU (%.0f %% for the collector), %d MiB at peak, %.0f MiB live", u.cpu, 100*u.gc/u.cpu, u.peak>>20, u.live/(1<<20))
 }
 
 func usageOf(ctx context.Context, s *server.Server) (u usage, err error) {
-	if u.cpu, err = metricOf(ctx, s, "process_cpu_seconds_total"); err != nil {
-		return u, err
+	for name, to := range map[string]*float64{
+		"process_cpu_seconds_total": &u.cpu, "go_gc_heap_live_bytes": &u.live, "go_cpu_classes_gc_total_cpu_seconds_total": &u.gc,
+	} {
+		if *to, err = metricOf(ctx, s, name); err != nil {
+			return u, err
+		}
 	}
 	dir, err := procDirOf(s)
 	if err != nil {

@@ -25,9 +25,9 @@ const limit = 30 * time.Minute
 func main() {
 	testns.Enter()
 	binary := flag.String("binary", "bin/kvnet", "the kvnet binary to measure")
-	only := flag.String("only", strings.TrimSuffix(bench.Parts, "r"), "letters of the figures to measure; r is the slowest")
+	only := flag.String("only", strings.TrimSuffix(bench.Parts, "ru"), "letters of the figures to measure; r and u are the slowest")
 	child := flag.Bool("child", false, "measure what the arguments say in this process and print it as JSON (used by this program)")
-	workers := flag.Int("workers", bench.DefaultWorkers, "simulated workers of case q")
+	workers := flag.Int("workers", bench.DefaultWorkers, "simulated workers of cases q and u")
 	ports := flag.Int("ports", bench.DefaultPorts, "ports of case q")
 	flag.Parse()
 	if err := run(*binary, *only, *workers, *ports, *child, flag.Args()); err != nil {
