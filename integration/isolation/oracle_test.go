@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // The oracle states kvnet's promise in terms of the topology alone. It knows nothing of bridges,
@@ -278,7 +279,7 @@ func (t *topology) withFloatingIP(ip netip.Addr) *port {
 // none has to arrive.
 func (t *topology) mayGetError(p *port, f frame) bool {
 	r := p.network.router
-	noRoute := f.srcIP.Is6() && len(t.expect(f)) == 0
+	noRoute := f.srcIP.Is6() && !slices.ContainsFunc(t.expect(f), func(place string) bool { return strings.Contains(place, "<") }) // no router forwards it
 	return (f.expires() || noRoute) && r != nil && f.dst == r.mac && (t.owner(p.network, f.srcIP) == p || p.allows(f.srcIP))
 }
 

@@ -51,6 +51,8 @@ func (t *topology) toRoutedNetwork(f frame, n *network) []string {
 	switch {
 	case !f.isIP() || f.expires() || f.staysOnLink() || t.refusesSource(n.router, f.srcIP):
 		return nil
+	case f.vm == nil && f.icmpType == neighbourAdvertisement: // the gateway takes those for its MAC
+		return nil
 	case n.member != nil && f.dstIP == n.address(vipHost):
 		return t.balanced(f, n)
 	}

@@ -74,7 +74,7 @@ func (f *fabric) testGuest(l leg) (mismatch, silence string) {
 	if !ok {
 		return "", ""
 	}
-	x.Enough = func(seen tap.Seen) bool { return t.Responds(seen) }
+	x.Enough = t.Responds
 	seen, err := f.Taps.Run(f.ctx, x)
 	if err != nil {
 		return "", fmt.Sprintf("%s was not tested: %v", l.sender, err)

@@ -27,7 +27,7 @@ const (
 	savedFile    = "kvnet-rules.json"
 )
 
-// OtherSwitchFile, in the agent's state directory, records that the host has had another Open vSwitch. After a reboot
+// OtherSwitchFile records in the agent's state directory that the host has had another Open vSwitch. After a reboot
 // that one may start later.
 const OtherSwitchFile = "other-switch"
 
