@@ -34,8 +34,8 @@ func services(lb *model.LoadBalancer) (served []service, others []string) {
 			if t := r.TargetPort; t != nil && m.Mask == 0xffff && *t != int32(m.Value) {
 				x.target = uint16(*t)
 			}
-			if !seen[x] {
-				seen[x] = true
+			if !seen[x.withoutTarget()] {
+				seen[x.withoutTarget()] = true
 				served = append(served, x)
 			}
 		}
@@ -54,6 +54,9 @@ func services(lb *model.LoadBalancer) (served []service, others []string) {
 	}
 	return served, others
 }
+
+// withoutTarget is what clients see of x. Of two services that look the same to them, the first counts.
+func (x service) withoutTarget() service { return service{protocol: x.protocol, ports: x.ports} }
 
 // portMasks are the ports of a rule (row L-12 of docs/deviations.md). A rule
 // without a range of ports has none.

@@ -124,7 +124,7 @@ func (f config) after(before []config) (left []service, lost []*model.Problem) {
 			}
 			rest = append(rest, parts...)
 		}
-		left = dedup.List(rest)
+		left = dedup.By(rest, service.withoutTarget)
 	}
 	return left, lost
 }

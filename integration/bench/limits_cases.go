@@ -159,6 +159,16 @@ func limitCases(seed uint64) []limitCase {
 			network.RoutedPrefixes = prefixes(n)
 			return only(network)
 		}},
+		{model.KindNetwork, "blockedPrefixes", entries, model.MaxBlockedPrefixes, func(n int) []model.Object {
+			network := sceneNetwork(0)
+			network.BlockedPrefixes = prefixes(n)
+			return only(network)
+		}},
+		{model.KindNetwork, "allowedPrefixes", entries, model.MaxBlockedPrefixes, func(n int) []model.Object {
+			network := sceneNetwork(0)
+			network.AllowedPrefixes = prefixes(n)
+			return only(network)
+		}},
 		{model.KindNetwork, "dhcpOptions.searchDomains", entries, model.MaxSearchDomains, func(n int) []model.Object {
 			network := sceneNetwork(0)
 			network.DHCPOptions.SearchDomains = listOf(n, func(i int) string { return fmt.Sprintf("d%d.test", i) })
