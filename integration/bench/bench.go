@@ -23,12 +23,16 @@ type Bench struct {
 	// Child makes a command that runs this program again and has it print what it
 	// measures as JSON, by RunChild with these arguments.
 	Child func(ctx context.Context, args ...string) *exec.Cmd
-	// Workers and Ports are the size of case q. 0: DefaultWorkers and DefaultPorts.
+	// Workers is the size of cases q, u and v, Ports that of case q. 0: the case's default.
 	Workers, Ports int
+	// Profiles is a directory for the servers' profiles in cases q, r, u, v and w. Empty: none are saved.
+	Profiles string
+	// Churn is the duration of case w, in whole minutes. 0: an hour.
+	Churn time.Duration
 }
 
 // Parts names the figures, in the order in which they are measured.
-const Parts = "abcdefghijklmnopqstru"
+const Parts = "abcdefghijklmnopqstvruw"
 
 // Run measures the parts of which the letters are in parts.
 func (b *Bench) Run(ctx context.Context, parts string) error {
@@ -58,8 +62,10 @@ func (b *Bench) Run(ctx context.Context, parts string) error {
 		{wants("q"), func(ctx context.Context) ([]figure, error) { return one(b.measureSizing(ctx)) }},
 		{wants("s"), func(ctx context.Context) ([]figure, error) { return one(b.measureLimits(ctx)) }},
 		{wants("t"), func(ctx context.Context) ([]figure, error) { return one(b.measureLargeGroup(ctx)) }},
+		{wants("v"), func(ctx context.Context) ([]figure, error) { return one(b.measureFairness(ctx)) }},
 		{wants("r"), func(ctx context.Context) ([]figure, error) { return one(b.measureGrowth(ctx)) }},
 		{wants("u"), func(ctx context.Context) ([]figure, error) { return one(b.measureRoutedFleet(ctx)) }},
+		{wants("w"), func(ctx context.Context) ([]figure, error) { return one(b.measureChurn(ctx)) }},
 	} {
 		if !s.wanted {
 			continue
@@ -208,13 +214,6 @@ func RunChild(ctx context.Context, out io.Writer, args []string) error {
 		return serveSwitch(args[1])
 	case len(args) == 2 && args[0] == "fleet":
 		return serveFleet(args[1])
-	case len(args) == 3 && simulatedBridges[args[0]] != nil:
-		var workers int
-		if _, err := fmt.Sscan(args[2], &workers); err != nil {
-			return fmt.Errorf("number of workers %q: %w", args[2], err)
-		}
-		serveWorkers(ctx, args[1], workers, simulatedBridges[args[0]])
-		return nil
 	case len(args) == 2 && args[0] == "port-change":
 		var ports int
 		if _, err := fmt.Sscan(args[1], &ports); err != nil {

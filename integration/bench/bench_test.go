@@ -17,9 +17,9 @@ func TestCasesThatWaitForRulesComplete(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const cases = "klmop"
+	const cases = "klmopv"
 	var out strings.Builder
-	if err := (&Bench{Out: &out, Binary: binary}).Run(harness.Context(t, 10*time.Minute), cases); err != nil {
+	if err := (&Bench{Out: &out, Binary: binary, Workers: 3}).Run(harness.Context(t, 10*time.Minute), cases); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range cases {

@@ -2,125 +2,102 @@ package bench
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"net"
-	"os"
-	"strconv"
 	"time"
 
+	"kvnet/integration/bench/internal/sim"
 	"kvnet/integration/server"
-	"kvnet/southbound/openflow/oftest"
 )
 
 // auditPeriod is long enough for a server with default settings to audit each switch.
 const auditPeriod = 35 * time.Second
 
-// simulation is a set of objects, and the simulated switches that they are for.
+// simulation is a set of objects, and the switches without OVSDB that they are for.
 type simulation struct {
+	name     string // begins the names of profiles
 	write    func(context.Context, *server.Server) error
-	child    string // the key of simulatedBridges
+	bridges  func(worker string) []*sim.Switch
 	workers  int
-	switches int
 	minRules int // fewer rules mean that the server has not finished
-}
-
-// simulatedBridges make the switches of one worker, for each kind of simulation.
-var simulatedBridges = map[string]func(worker string) []*oftest.Switch{
-	"workers":        bridgesOfOneNetwork,
-	"shared-workers": bridgesOfManyNetworks,
-	"routed-workers": bridgesOfRoutedFleet,
 }
 
 // cost is what a server needs to program empty switches, to audit them, and to take them over after a restart.
 type cost struct {
-	rules                          int
-	programmed, audited, takenOver usage
-	programming, takeOver          time.Duration
-	bundles                        float64 // sent by the take-over
+	rules               int
+	programmed, audited usage
+	restart             takeover
 }
 
-func (c cost) peak() int64 { return max(c.audited.peak, c.takenOver.peak) }
+func (c cost) peak() int64 { return max(c.audited.peak, c.restart.usage.peak) }
 
-func (c cost) details() []string {
-	return []string{
-		fmt.Sprintf("objects written and empty switches programmed: %s; %s after the first switch connects", c.programmed, short(c.programming)),
-		fmt.Sprintf("%s of audits: %.1f s of CPU, %d MiB at peak", auditPeriod, c.audited.cpu-c.programmed.cpu, c.audited.peak>>20),
-		fmt.Sprintf("take-over after a restart: %s; %s, %.0f bundles sent", c.takenOver, short(c.takeOver), c.bundles),
-	}
-}
-
-func (b *Bench) measureCost(ctx context.Context, sim simulation) (c cost, err error) {
-	s, _, stop, err := b.startServer(ctx, server.Default)
-	if err != nil {
-		return c, err
-	}
-	defer func() { err = errors.Join(err, stop()) }()
-	if err := sim.write(ctx, s); err != nil {
-		return c, err
-	}
-
-	switches := b.Child(ctx, sim.child, s.OpenFlow, strconv.Itoa(sim.workers))
-	switches.Stderr = os.Stderr
-	switches.Env = append(os.Environ(), "GOMEMLIMIT=off") // a limit is meant for the server
-	began := time.Now()
-	if err := switches.Start(); err != nil {
-		return c, fmt.Errorf("start the switches: %w", err)
-	}
-	defer func() {
-		_ = switches.Process.Kill()
-		_ = switches.Wait() // it was ended
-	}()
-	var settled time.Time
-	if c.rules, settled, err = settledRules(ctx, s, sim.switches, sim.minRules); err != nil {
-		return c, err
-	}
-	c.programming = settled.Sub(began)
-	if c.programmed, err = usageOf(ctx, s); err != nil {
-		return c, err
-	}
-	if err := pause(ctx, auditPeriod); err != nil {
-		return c, err
-	}
-	if c.audited, err = usageOf(ctx, s); err != nil {
-		return c, err
-	}
-
-	if err := s.Stop(); err != nil {
-		return c, err
-	}
-	began = time.Now()
-	if err := s.Start(ctx); err != nil {
-		return c, err
-	}
-	if _, settled, err = settledRules(ctx, s, sim.switches, c.rules); err != nil {
-		return c, err
-	}
-	c.takeOver = settled.Sub(began)
-	if c.takenOver, err = usageOf(ctx, s); err != nil {
-		return c, err
-	}
-	c.bundles, err = metricOf(ctx, s, "kvnet_bundle_seconds_count")
+func (b *Bench) simulate(ctx context.Context, of simulation) (c cost, err error) {
+	err = b.withSite(func(s *site) error {
+		if err := s.startAlone(ctx); err != nil {
+			return err
+		}
+		if err := of.write(ctx, s.leader); err != nil {
+			return err
+		}
+		c, err = s.measureCost(ctx, of.name, of.minRules, func() error {
+			s.connectSwitches(ctx, of.workers, of.bridges)
+			return nil
+		})
+		return err
+	})
 	return c, err
 }
 
-// serveWorkers plays the bridges of some workers until ctx ends. Like real switches they keep
-// their rules and connect again when the server restarts.
-func serveWorkers(ctx context.Context, address string, workers int, bridges func(worker string) []*oftest.Switch) {
-	keep := func(s *oftest.Switch) {
-		for {
-			if c, err := net.Dial("tcp", address); err == nil {
-				_ = s.Serve(c) // until the server stops
-			}
-			if pause(ctx, time.Second) != nil {
-				return
-			}
+// measureCost measures the only server, which has all objects. connect brings it together with the switches.
+func (s *site) measureCost(ctx context.Context, name string, minRules int, connect func() error) (c cost, err error) {
+	var programmed, audited totals
+	began := time.Now()
+	c.programmed, err = s.measurePhase(ctx, name+"-program", s.servers, func() (err error) {
+		if err = connect(); err == nil {
+			programmed, err = s.settle(ctx, minRules, settleTime)
 		}
+		return err
+	})
+	if err != nil {
+		return c, err
 	}
-	for w := range workers {
-		for _, s := range bridges(worker(w)) {
-			go keep(s)
+	s.report("empty switches programmed in %s: %d rules, %d flow-mods; %s",
+		short(programmed.written.Sub(began)), programmed.rules, programmed.flowMods, c.programmed)
+
+	before, err := usageOf(ctx, s.leader)
+	if err != nil {
+		return c, err
+	}
+	c.audited, err = s.measurePhase(ctx, name+"-audit", s.servers, func() (err error) {
+		if err = pause(ctx, auditPeriod); err == nil {
+			audited, err = s.settle(ctx, minRules, settleTime)
 		}
+		return err
+	})
+	if err != nil {
+		return c, err
 	}
-	<-ctx.Done()
+	c.rules = audited.rules
+	s.report("%s of audits: %d flow-mods; %s", auditPeriod, audited.flowMods-programmed.flowMods, c.audited.since(before))
+
+	if err := s.leader.Stop(); err != nil {
+		return c, err
+	}
+	if c.restart, err = s.measureTakeover(ctx, name+"-restart", s.servers, s.leader.Launch); err != nil {
+		return c, err
+	}
+	s.report("takeover after a restart: %s", c.restart)
+	return c, nil
+}
+
+// measurePhase calls f while it profiles the servers that may lead, and returns the leader's usage at its end.
+func (s *site) measurePhase(ctx context.Context, name string, servers []*server.Server, f func() error) (u usage, err error) {
+	err = s.profiled(ctx, name, servers, func() (err error) {
+		if err = f(); err == nil {
+			u, err = usageOf(ctx, s.leader)
+		}
+		return err
+	})
+	if err == nil {
+		u.live, err = s.liveHeap(ctx, name, s.leader)
+	}
+	return u, err
 }

@@ -79,7 +79,7 @@ func (b *Bench) measureFleet(ctx context.Context) (f figure, err error) {
 		_ = fleet.Process.Kill()
 		_ = fleet.Wait() // it was ended
 	}()
-	rules, at, err := settledRules(ctx, s, fleetWorkers*(fleetNetworks+2), 0)
+	rules, at, err := settledRules(ctx, s, fleetWorkers*(fleetNetworks+2))
 	if err != nil {
 		return f, err
 	}
@@ -132,9 +132,9 @@ func fleetPort(i int) map[string]any {
 		"ipAddress": address(10<<24, (n+1)<<16+10+i/fleetNetworks).String(), "deviceId": lab.BridgeDPID(worker(w), lab.BrInt).String()}
 }
 
-// settledRules waits until so many switches are connected, have atLeast rules and get no more.
+// settledRules waits until so many switches are connected and get no more rules.
 // It returns how many they have, and since when.
-func settledRules(ctx context.Context, s *server.Server, switches, atLeast int) (rules int, since time.Time, err error) {
+func settledRules(ctx context.Context, s *server.Server, switches int) (rules int, since time.Time, err error) {
 	const quietTime = 5 * time.Second
 	for {
 		var answer struct {
@@ -155,7 +155,7 @@ func settledRules(ctx context.Context, s *server.Server, switches, atLeast int) 
 			}
 		}
 		switch now := time.Now(); {
-		case n != rules || n < atLeast || connected < switches:
+		case n != rules || connected < switches:
 			rules, since = n, now
 		case now.Sub(since) > quietTime:
 			return rules, since, nil

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"kvnet/cluster/store"
+	"kvnet/integration/bench/internal/sim"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
-	"kvnet/southbound/openflow/oftest"
 )
 
 // The fleet of case r. Each network has its ports on as many different workers, which is the worst
@@ -32,23 +32,22 @@ func (b *Bench) measureGrowth(ctx context.Context) (figure, error) {
 	var costs []cost
 	for _, workers := range []int{largeFleet / 10, largeFleet} {
 		ports := workers * networksPerWorker * portsPerNetwork
-		c, err := b.measureCost(ctx, simulation{
+		fmt.Fprintf(b.Out, "(r) %d workers, %d networks, %d ports:\n", workers, workers*networksPerWorker, ports)
+		c, err := b.simulate(ctx, simulation{
+			name:     fmt.Sprint("r", workers),
 			write:    func(ctx context.Context, s *server.Server) error { return writeManyNetworks(ctx, s, workers) },
-			child:    "shared-workers",
+			bridges:  bridgesOfManyNetworks,
 			workers:  workers,
-			switches: 2 * workers,
 			minRules: rulesOfPort * portsPerNetwork * ports,
 		})
 		if err != nil {
 			return f, fmt.Errorf("%d workers: %w", workers, err)
 		}
 		costs = append(costs, c)
-		f.details = append(f.details, fmt.Sprintf("%d workers, %d networks, %d ports: %d rules", workers, workers*networksPerWorker, ports, c.rules))
-		f.details = append(f.details, c.details()...)
 	}
 	tenth, whole := costs[0], costs[1]
 	f.ratio = fmt.Sprintf("%d workers need %d MiB at peak (goal 1536); %.1f times the CPU time of a tenth (goal 12); takeover in %s (goal 30 s)",
-		largeFleet, whole.peak()>>20, whole.programmed.cpu/tenth.programmed.cpu, short(whole.takeOver))
+		largeFleet, whole.peak()>>20, whole.programmed.cpu/tenth.programmed.cpu, short(whole.restart.switches))
 	return f, nil
 }
 
@@ -71,16 +70,16 @@ func writeManyNetworks(ctx context.Context, s *server.Server, workers int) error
 			return err
 		}
 	}
-	return writeBoundPorts(ctx, s, workers, 1)
+	return writeBoundPorts(ctx, s, workers)
 }
 
-// writeBoundPorts writes the ports of case r or u. A tenant has some consecutive networks, and a group with the id of its first.
-func writeBoundPorts(ctx context.Context, s *server.Server, workers, networksPerTenant int) error {
+// writeBoundPorts writes the ports of case r.
+func writeBoundPorts(ctx context.Context, s *server.Server, workers int) error {
 	err := writePorts(ctx, s, workers*networksPerWorker*portsPerNetwork, func(i int) map[string]any {
 		n := i / portsPerNetwork
 		return map[string]any{"vmName": fmt.Sprintf("vm-%d", i), "networkId": networkID(n), "macAddress": mac(0x02, i).String(),
-			"ipAddress": fmt.Sprintf("10.1.%d.%d", n%networksPerTenant, 10+i%portsPerNetwork),
-			"deviceId":  lab.BridgeDPID(worker(i%workers), lab.BrInt).String(), "securityGroups": []string{networkID(n - n%networksPerTenant)}}
+			"ipAddress": fmt.Sprintf("10.1.0.%d", 10+i%portsPerNetwork),
+			"deviceId":  lab.BridgeDPID(worker(i%workers), lab.BrInt).String(), "securityGroups": []string{networkID(n)}}
 	})
 	if err != nil {
 		return err
@@ -96,7 +95,7 @@ func writeBoundPorts(ctx context.Context, s *server.Server, workers, networksPer
 }
 
 // storeBindings writes into the store of a stopped server what a leader learns from the workers' OVSDB,
-// which is not simulated. A leader keeps these bindings for as long as it cannot reach the workers.
+// which case r lacks. A leader keeps these bindings for as long as it cannot reach the workers.
 func storeBindings(ctx context.Context, s *server.Server) (err error) {
 	db := state.New()
 	st, err := store.Open(ctx, store.Config{Dir: s.DataDir(), Name: s.Name, Listen: s.Store, OpTimeout: time.Minute, Logger: slog.New(slog.DiscardHandler)}, db)
@@ -131,13 +130,13 @@ func storeBindings(ctx context.Context, s *server.Server) (err error) {
 func tapName(i int) string { return "tap" + strconv.Itoa(i) }
 
 // bridgesOfManyNetworks are the switches of a worker in case r.
-func bridgesOfManyNetworks(worker string) []*oftest.Switch {
+func bridgesOfManyNetworks(worker string) []*sim.Switch {
 	ports := []string{flow.PortIntToTun}
 	for i := range networksPerWorker * portsPerNetwork {
 		ports = append(ports, tapName(i))
 	}
-	return []*oftest.Switch{
-		oftest.New(lab.BridgeDPID(worker, lab.BrInt), ports...),
-		oftest.New(lab.BridgeDPID(worker, lab.BrTun), tunnelName, flow.PortTunToInt),
+	return []*sim.Switch{
+		sim.NewSwitch(lab.BridgeDPID(worker, lab.BrInt), ports...),
+		sim.NewSwitch(lab.BridgeDPID(worker, lab.BrTun), tunnelName, flow.PortTunToInt),
 	}
 }

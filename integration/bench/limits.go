@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -50,7 +48,7 @@ func (b *Bench) onStage(ctx context.Context, f func(*stage) error) (err error) {
 		s.switches = append(s.switches, oftest.New(d, ports...))
 	}
 	for w := range sceneWorkers {
-		s.switches = append(s.switches, bridgesOfOneNetwork(worker(w))...)
+		s.switches = append(s.switches, bridgesOfOneNetwork(oftest.New, worker(w))...)
 	}
 	for _, sw := range s.switches {
 		c, err := net.Dial("tcp", s.OpenFlow)
@@ -91,37 +89,15 @@ func (s *stage) rules() (n int) {
 	return n
 }
 
-// cpuTime is that of all threads of the server. Its metric has steps of 10 ms, and costs time itself.
-func (s *stage) cpuTime() (sum time.Duration, err error) {
-	dir, err := procDirOf(s.Server)
-	if err != nil {
-		return 0, err
-	}
-	files, _ := filepath.Glob(dir + "/task/*/schedstat") // the pattern is valid
-	for _, file := range files {
-		var ns int64
-		if text, err := os.ReadFile(file); err == nil { // a thread may have ended
-			if _, err := fmt.Sscan(string(text), &ns); err != nil {
-				return 0, fmt.Errorf("read %s: %w", file, err)
-			}
-		}
-		sum += time.Duration(ns)
-	}
-	if sum == 0 {
-		return 0, errors.New("the kernel does not tell the CPU time of threads")
-	}
-	return sum, nil
-}
-
 // idle waits until the server and the switches have stopped working, and returns the server's CPU time at that point.
 func (s *stage) idle(ctx context.Context) (time.Duration, error) {
 	const window, noise = 400 * time.Millisecond, 10 * time.Millisecond
 	rules := -1
-	before, err := s.cpuTime()
+	before, err := cpuTimeOf(s.Server)
 	for err == nil {
 		var now time.Duration
 		if err = pause(ctx, window); err == nil {
-			now, err = s.cpuTime()
+			now, err = cpuTimeOf(s.Server)
 		}
 		if s.lost.Load() {
 			return 0, errors.New("a simulated switch has lost its connection")
@@ -137,7 +113,7 @@ func (s *stage) idle(ctx context.Context) (time.Duration, error) {
 
 // cost returns the server's CPU time for some writes, until it is idle again, less what it uses in that time without them.
 func (s *stage) cost(ctx context.Context, write func() error) (time.Duration, error) {
-	before, err := s.cpuTime()
+	before, err := cpuTimeOf(s.Server)
 	if err != nil {
 		return 0, err
 	}

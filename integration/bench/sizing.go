@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"net/http"
 
+	"kvnet/integration/bench/internal/sim"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/model"
-	"kvnet/southbound/openflow/oftest"
 )
 
 // The default size of case q. Its rules grow with the product of both.
@@ -17,9 +17,6 @@ const (
 	DefaultWorkers = 50
 	DefaultPorts   = 1000
 )
-
-// bridgesOfWorker are br-int, br-tun and the bridge of the network.
-const bridgesOfWorker = 3
 
 // rulesOfPort are the rules that each port has on each worker: for ARP, the tunnel and the group.
 const rulesOfPort = 3
@@ -30,18 +27,18 @@ func (b *Bench) measureSizing(ctx context.Context) (figure, error) {
 	if workers < 1 || ports < workers || ports > 65000 {
 		return figure{}, fmt.Errorf("%d ports on %d workers: each worker needs a port, and the network has room for 65000", ports, workers)
 	}
-	c, err := b.measureCost(ctx, simulation{
+	fmt.Fprintf(b.Out, "(q) one network with %d ports on %d workers:\n", ports, workers)
+	c, err := b.simulate(ctx, simulation{
+		name:     "q",
 		write:    func(ctx context.Context, s *server.Server) error { return writeOneNetwork(ctx, s, workers, ports) },
-		child:    "workers",
+		bridges:  func(worker string) []*sim.Switch { return bridgesOfOneNetwork(sim.NewSwitch, worker) },
 		workers:  workers,
-		switches: bridgesOfWorker * workers,
 		minRules: rulesOfPort * workers * ports,
 	})
 	if err != nil {
 		return figure{}, err
 	}
-	return figure{part: "q", details: c.details(),
-		ratio: fmt.Sprintf("one network with %d ports on %d workers: %d rules, %d MiB resident at peak", ports, workers, c.rules, c.peak()>>20)}, nil
+	return figure{part: "q", ratio: fmt.Sprintf("%d rules, %d MiB resident at peak", c.rules, c.peak()>>20)}, nil
 }
 
 // writeOneNetwork writes the objects of case q.
@@ -66,12 +63,12 @@ func writeOneNetwork(ctx context.Context, s *server.Server, workers, ports int) 
 	})
 }
 
-// bridgesOfOneNetwork are the switches of a worker in case q.
-func bridgesOfOneNetwork(worker string) []*oftest.Switch {
-	return []*oftest.Switch{
-		oftest.New(lab.BridgeDPID(worker, lab.BrInt)),
-		oftest.New(model.TenantDPID(worker, firstSegment), model.TenantPatchPort(firstSegment)),
-		oftest.New(lab.BridgeDPID(worker, lab.BrTun), tunnelName, model.TunnelPatchPort(firstSegment)),
+// bridgesOfOneNetwork are the switches of a worker in cases q and s.
+func bridgesOfOneNetwork[S any](newSwitch func(model.DPID, ...string) S, worker string) []S {
+	return []S{
+		newSwitch(lab.BridgeDPID(worker, lab.BrInt)),
+		newSwitch(model.TenantDPID(worker, firstSegment), model.TenantPatchPort(firstSegment)),
+		newSwitch(lab.BridgeDPID(worker, lab.BrTun), tunnelName, model.TunnelPatchPort(firstSegment)),
 	}
 }
 

@@ -2,11 +2,12 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"kvnet/integration/server"
 )
@@ -24,18 +25,19 @@ func (u usage) String() string {
 }
 
 func usageOf(ctx context.Context, s *server.Server) (u usage, err error) {
+	cpu, err := cpuTimeOf(s) // first, because the metrics of many switches cost time
+	if err != nil {
+		return u, err
+	}
+	u.cpu = cpu.Seconds()
 	for name, to := range map[string]*float64{
-		"process_cpu_seconds_total": &u.cpu, "go_gc_heap_live_bytes": &u.live, "go_cpu_classes_gc_total_cpu_seconds_total": &u.gc,
+		"go_gc_heap_live_bytes": &u.live, "go_cpu_classes_gc_total_cpu_seconds_total": &u.gc,
 	} {
 		if *to, err = metricOf(ctx, s, name); err != nil {
 			return u, err
 		}
 	}
-	dir, err := procDirOf(s)
-	if err != nil {
-		return u, err
-	}
-	status, err := os.ReadFile(dir + "/status")
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))
 	if err != nil {
 		return u, fmt.Errorf("read the server's peak memory: %w", err)
 	}
@@ -59,16 +61,29 @@ func metricOf(ctx context.Context, s *server.Server, name string) (value float64
 	return value, err
 }
 
-// procDirOf finds the directory in /proc of a server that this process has started.
-func procDirOf(s *server.Server) (string, error) {
-	lists, _ := filepath.Glob("/proc/self/task/*/children") // the pattern is valid
-	for _, list := range lists {
-		children, _ := os.ReadFile(list) // a thread or child may have ended
-		for pid := range strings.FieldsSeq(string(children)) {
-			if args, _ := os.ReadFile("/proc/" + pid + "/cmdline"); strings.Contains(string(args), s.DataDir()) {
-				return "/proc/" + pid, nil
-			}
-		}
+// since leaves out the CPU time up to an earlier usage.
+func (u usage) since(earlier usage) usage {
+	u.cpu -= earlier.cpu
+	u.gc -= earlier.gc
+	return u
+}
+
+// cpuTimeOf reads the CPU clock of a server, which costs the server nothing.
+func cpuTimeOf(s *server.Server) (time.Duration, error) {
+	var t unix.Timespec
+	clock := int32(^s.PID()<<3 | 2) // as clock_getcpuclockid(3) computes it
+	if err := unix.ClockGettime(clock, &t); err != nil {
+		return 0, fmt.Errorf("read the CPU time of %s: %w", s.Name, err)
 	}
-	return "", errors.New("the server is not among the children of this process")
+	return time.Duration(t.Nano()), nil
+}
+
+// reportOwnUsage prints what this process has taken from the machine that it shares with the servers.
+func (s *site) reportOwnUsage() error {
+	var u unix.Rusage
+	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
+		return fmt.Errorf("read the benchmark's own usage: %w", err)
+	}
+	s.report("the benchmark with its simulated hosts: %s of CPU, %d MiB at peak", short(time.Duration(u.Utime.Nano()+u.Stime.Nano())), u.Maxrss>>10)
+	return nil
 }

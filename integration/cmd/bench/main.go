@@ -19,33 +19,40 @@ import (
 	"kvnet/internal/testns"
 )
 
-// limit is the time after which the measurement gives up.
+// limit is the time after which the measurement gives up. The duration of case w is added to it.
 const limit = 30 * time.Minute
 
 func main() {
 	testns.Enter()
 	binary := flag.String("binary", "bin/kvnet", "the kvnet binary to measure")
-	only := flag.String("only", strings.TrimSuffix(bench.Parts, "ru"), "letters of the figures to measure; r and u are the slowest")
+	only := flag.String("only", strings.TrimSuffix(bench.Parts, "ruw"), "letters of the figures to measure; r, u and w are the slowest")
 	child := flag.Bool("child", false, "measure what the arguments say in this process and print it as JSON (used by this program)")
-	workers := flag.Int("workers", bench.DefaultWorkers, "simulated workers of cases q and u")
-	ports := flag.Int("ports", bench.DefaultPorts, "ports of case q")
+	b := &bench.Bench{Out: os.Stdout}
+	flag.IntVar(&b.Workers, "workers", 0, "simulated workers of cases q and u (default 50), and v (default 100)")
+	flag.IntVar(&b.Ports, "ports", bench.DefaultPorts, "ports of case q")
+	flag.StringVar(&b.Profiles, "profiles", "", "`directory` for the servers' CPU and heap profiles in cases q, r, u, v and w")
+	flag.DurationVar(&b.Churn, "churn", time.Hour, "duration of case w, in whole minutes")
 	flag.Parse()
-	if err := run(*binary, *only, *workers, *ports, *child, flag.Args()); err != nil {
+	if err := run(b, *binary, *only, *child, flag.Args()); err != nil {
 		fmt.Fprintf(os.Stderr, "The benchmark failed: %v\n", err)
 		os.Exit(1)
 	}
 }
 
-func run(binary, only string, workers, ports int, child bool, args []string) error {
+func run(b *bench.Bench, binary, only string, child bool, args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	timeout := limit
+	if strings.Contains(only, "w") {
+		timeout += b.Churn
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if child {
 		return bench.RunChild(ctx, os.Stdout, args)
 	}
-	if unknown := strings.Trim(only, bench.Parts); unknown != "" || len(args) > 0 {
-		return fmt.Errorf("usage: bench [-binary file] [-only letters of %s] [-workers n] [-ports n]", bench.Parts)
+	if unknown := strings.Trim(only, bench.Parts); unknown != "" || len(args) > 0 || b.Churn < time.Minute {
+		return fmt.Errorf("usage: bench [-binary file] [-only letters of %s] [-workers n] [-ports n] [-profiles directory] [-churn 1m or more]", bench.Parts)
 	}
 	binary, err := filepath.Abs(binary)
 	if err != nil {
@@ -55,9 +62,10 @@ func run(binary, only string, workers, ports int, child bool, args []string) err
 	if err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	b := bench.Bench{Out: os.Stdout, Binary: binary, Workers: workers, Ports: ports, Child: func(ctx context.Context, args ...string) *exec.Cmd {
+	b.Binary = binary
+	b.Child = func(ctx context.Context, args ...string) *exec.Cmd {
 		return exec.CommandContext(ctx, self, append([]string{"-child"}, args...)...)
-	}}
+	}
 	began, before := time.Now(), load()
 	if err := b.Run(ctx, only); err != nil {
 		return err
