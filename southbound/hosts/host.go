@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strconv"
 	"sync"
+	"time"
 
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
@@ -32,6 +33,7 @@ type host struct {
 	wanted   []bridges.Bridge
 	revision uint64 // of the Keeper; 0: nothing is wanted of it yet
 	leaving  bool   // all that kvnet has made is to be taken away
+	leftAt   time.Time
 
 	report vswitch.Host
 	heard  bool            // report is by the present Keeper
@@ -116,6 +118,13 @@ func (r *reports) expect(h *host, k *vswitch.Keeper) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.keepers[h] = k
+	delete(r.waiting, h)
+}
+
+func (r *reports) forget(h *host) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.keepers, h)
 	delete(r.waiting, h)
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"kvnet/model"
@@ -364,12 +365,35 @@ func (m *Manager) part(h *host) {
 			return
 		}
 	}
+	if !h.leaving {
+		h.leftAt = time.Now()
+	}
 	h.leave()
+	m.abandon()
+}
+
+// maxUnreachable bounds the hosts of deleted nodes that are dialled in order to clean them up.
+const maxUnreachable = 32
+
+// abandon forgets the oldest of those hosts beyond the bound.
+func (m *Manager) abandon() {
+	var unreachable []*host
+	for a, h := range m.hosts {
+		if h.leaving && !h.report.Connected && len(m.at[a]) == 0 {
+			unreachable = append(unreachable, h)
+		}
+	}
+	slices.SortFunc(unreachable, func(a, b *host) int { return b.leftAt.Compare(a.leftAt) })
+	for _, h := range unreachable[min(len(unreachable), maxUnreachable):] {
+		m.c.Logger.Warn("the host of a deleted node is unreachable, and keeps kvnet's bridges", "host", h.address, "node", h.node)
+		m.forget(h)
+	}
 }
 
 // forget leaves a host as it is.
 func (m *Manager) forget(h *host) {
 	h.stop()
+	m.reports.forget(h)
 	delete(m.hosts, h.address)
 	delete(m.refresh, h.address)
 }
