@@ -189,41 +189,59 @@ var onWorkers = state.NewFamilyFact(func(db state.View, router string) (names []
 	return slices.Compact(names)
 })
 
+// balancedNetworks returns those of a router's networks whose clients workers balance, and those with members.
+func balancedNetworks(db state.View, router string) (clients, members []string) {
+	balancedMTUs := map[uint16]bool{}
+	for _, name := range onWorkers.Of(db, router) {
+		w := workers.Of(db, name)
+		members, balancedMTUs[w.mtu] = append(members, w.network), balancedMTUs[w.mtu] || w.balanced
+	}
+	for id, s := range distinctSubnets.Of(db, router) {
+		if balancedMTUs[s.MTU] {
+			clients = append(clients, id)
+		}
+	}
+	slices.Sort(clients)
+	return clients, dedup.List(members)
+}
+
+// balancingWorkers names the workers with a port in some of a router's balancedNetworks.
+type balancingWorkers struct {
+	router           string
+	clients, members bool
+}
+
+var balancingTunnels = shared.NewScopes(func(db state.View, k balancingWorkers) (out []model.DPID) {
+	clients, members := balancedNetworks(db, k.router)
+	if !k.clients {
+		clients = nil
+	}
+	if !k.members {
+		members = nil
+	}
+	for _, id := range slices.Concat(clients, members) {
+		out = append(out, shared.Bridges(handlers.EndpointsOf(db, id))...)
+	}
+	return out
+})
+
 // routerOnWorkers computes the shared rules, so that no rule names a pair of a load balancer and a network.
 func routerOnWorkers(db state.View, r *model.Router, give handlers.Give) {
-	var w worker // any of them
-	withMembers, balancedMTUs := map[string]bool{}, map[uint16]bool{}
-	for _, name := range onWorkers.Of(db, r.Name) {
-		w = workers.Of(db, name)
-		withMembers[w.network], balancedMTUs[w.mtu] = true, balancedMTUs[w.mtu] || w.balanced
-	}
-	if w.name == "" {
+	names := onWorkers.Of(db, r.Name)
+	if len(names) == 0 {
 		return
 	}
-	var set flow.Set
-	var ofMembers, ofClients []model.DPID
-	add := func(bridges []model.DPID, rules []flow.Rule) {
-		for _, sw := range dedup.List(bridges) {
-			set.Rules = append(set.Rules, handlers.On(sw, rules...)...)
-		}
+	w := workers.Of(db, names[len(names)-1]) // any of them
+	rules := balancingTunnels.Append(nil, db, balancingWorkers{router: r.Name, clients: true, members: true}, w.evictions())
+	rules = balancingTunnels.AppendAll(rules, db, balancingWorkers{router: r.Name, clients: true},
+		slices.Concat(w.clientStages(), w.choiceChecks()))
+	rules = balancingTunnels.AppendAll(rules, db, balancingWorkers{router: r.Name, members: true},
+		slices.Concat(w.memberStages(), w.unknownPath(db), w.requestChecks(w.zones.nat, flow.TableBalanceNAT)))
+	clients, _ := balancedNetworks(db, r.Name)
+	for _, id := range clients {
+		rules = shared.NetworkTunnels.AppendAll(rules, db, id, w.clientNetwork(db, distinctSubnets.Of(db, r.Name)[id]))
 	}
-	for _, id := range dedup.List(slices.Clone(r.Internal)) {
-		var bridges []model.DPID
-		for _, e := range handlers.EndpointsOf(db, id) {
-			bridges = append(bridges, e.DPID)
-		}
-		if withMembers[id] {
-			ofMembers = append(ofMembers, bridges...)
-		}
-		if s, distinct := distinctSubnets.Of(db, r.Name)[id]; distinct && balancedMTUs[s.MTU] {
-			ofClients = append(ofClients, bridges...)
-			add(bridges, w.clientNetwork(db, s))
-		}
-	}
-	add(slices.Concat(ofClients, ofMembers), []flow.Rule{w.evictions()}) // first, because add compacts its list in place
-	add(ofClients, slices.Concat(w.clientStages(), w.choiceChecks()))
-	add(ofMembers, slices.Concat(w.memberStages(), w.unknownPath(db), w.requestChecks(w.zones.nat, flow.TableBalanceNAT)))
-	give(handlers.OwnerOf(RoutersName, r.Name), set, nil)
+	give(handlers.OwnerOf(RoutersName, r.Name), flow.Set{Rules: rules}, nil)
 }
 
 // balancerOnWorkers computes how the workers of clients choose a member.
@@ -239,14 +257,13 @@ func balancerOnWorkers(db state.View, lb *model.LoadBalancer, give handlers.Give
 	if w.preserves { // its clients need no gateway, whose owner has the same rules
 		set.Rules = w.tunnelResponders(db)
 	}
+	set.Rules = choosingTunnels.AppendAll(set.Rules, db, w.choosers(), rules)
 	for _, group.Switch = range bridges {
-		set.Rules, set.Groups = append(set.Rules, handlers.On(group.Switch, rules...)...), append(set.Groups, group)
+		set.Groups = append(set.Groups, group)
 	}
 	served, _ := w.atVIP(db)
 	checks := w.serviceChecks(w.vip, served, []netip.Prefix{{}}) // the client's worker has checked the source
-	for _, e := range handlers.EndpointsOf(db, w.network) {
-		set.Rules = append(set.Rules, handlers.On(e.DPID, checks...)...)
-	}
+	set.Rules = shared.NetworkTunnels.AppendAll(set.Rules, db, w.network, checks)
 	give(handlers.OwnerOf(Name, lb.Name, "workers"), set, nil)
 }
 
@@ -269,9 +286,7 @@ func formerMemberOnWorkers(db state.View, lb string, ip netip.Addr, give handler
 func (w worker) member(db state.View, ip netip.Addr, onChoosers []flow.Rule) (rules []flow.Rule) {
 	chosen := flow.Match{CTMark: marked(handlers.AddressBits(ip)), EthDst: w.mac}
 	onChoosers = append(onChoosers, w.memberCheck(db, ip, flow.PriorityException, chosen, flow.TableBalanceForward)...)
-	for _, r := range onChoosers {
-		rules = choosingTunnels.Append(rules, db, w.choosers(), r)
-	}
+	rules = choosingTunnels.AppendAll(rules, db, w.choosers(), onChoosers)
 	p := portOf(db, w.network, ip)
 	if p == nil {
 		return rules

@@ -43,19 +43,18 @@ func distributed(db state.View, r *model.Router, give handlers.Give) {
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
 	mtus := mtusOf(table)
-	common := distinct(slices.Concat(defaults(db.Family()), destinations(db, table), narrower(db.Family(), table, mtus)))
-	var parts [][]flow.Rule // no two have a rule with one key for one switch
+	var rules []flow.Rule
 	hops := nextHops(db, table)
 	for _, w := range distinctBridges(workers) {
-		parts = append(parts, handlers.On(w.DPID, common...), handlers.On(w.DPID, distinct(staticOn(db, table, hops, w.Worker))...))
+		rules = handlers.AppendOn(rules, w.DPID, distinct(staticOn(db, table, hops, w.Worker))...)
 	}
+	common := distinct(slices.Concat(defaults(db.Family()), destinations(db, table), narrower(db.Family(), table, mtus)))
+	rules = routerTunnels.AppendAll(rules, db, r.Name, common)
 	for _, s := range dedup.By(table.Tunnels(), func(s handlers.Subnet) string { return s.ID }) {
 		entry := distinct(sources(db.Family(), table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s)))
-		for _, w := range handlers.EndpointsOf(db, s.ID) {
-			parts = append(parts, handlers.On(w.DPID, entry...))
-		}
+		rules = shared.NetworkTunnels.AppendAll(rules, db, s.ID, entry)
 	}
-	give(handlers.OwnerOf(name, r.Name, "workers"), flow.Set{Rules: slices.Concat(parts...)}, nil)
+	give(handlers.OwnerOf(name, r.Name, "workers"), flow.Set{Rules: rules}, nil)
 }
 
 // distinctBridges keeps the first of the workers that name one bridge.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/handlers/snat"
 	"kvnet/internal/dedup"
@@ -19,7 +20,7 @@ const name = "routing"
 // each port that a router leads to without SNAT or on workers.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.ForFamilies(router), handlers.ForFamilies(within), handlers.ForFamilies(port), handlers.ForFamilies(static),
+		handlers.ForFamilies(router), handlers.ForFamilies(within), shared.OnGateway(handlers.ForFamilies(port)), handlers.ForFamilies(static),
 		handlers.ForFamilies(distributed), handlers.ForFamilies(distributedPort), handlers.ForFamilies(unrouted),
 	}}
 }

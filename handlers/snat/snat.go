@@ -2,6 +2,7 @@ package snat
 
 import (
 	"kvnet/handlers"
+	sharing "kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -13,7 +14,7 @@ const Name = "snat"
 // New makes the handler of SNAT. A router has one owner for the rules that all its VMs
 // share, and one for each port of its internal networks.
 func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(router), handlers.For(port)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(router), sharing.OnGateway(handlers.For(port))}}
 }
 
 // wanted reports whether a router translates addresses. One that only routes does so for its own floating IPs.

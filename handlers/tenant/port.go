@@ -20,7 +20,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	if places[0] != (handlers.Place{}) {
 		m := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), EthDst: p.MAC}
 		r := flow.Rule{Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: m}
-		set.Rules = networkTunnels.AppendToPort(nil, db, p.NetworkID, r, places, func(worker string) []flow.Action {
+		set.Rules = shared.NetworkTunnels.AppendToPort(nil, db, p.NetworkID, r, places, func(worker string) []flow.Action {
 			if worker == "" {
 				return t.ToPlaces(db, "", places)
 			}
@@ -29,8 +29,3 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 	give.Emit(handlers.OwnerOf(Name, "port", p.Key()), set, handlers.CheckWorker(db, p))
 }
-
-// networkTunnels are the br-tuns of the workers with a port of a network.
-var networkTunnels = shared.NewScopes(func(db state.View, network string) []model.DPID {
-	return shared.Bridges(handlers.EndpointsOf(db, network))
-})

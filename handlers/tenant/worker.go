@@ -10,6 +10,8 @@ import (
 // toLocalBridges sends a frame to the worker's bridges with ports of its network, but the one that it came from.
 var toLocalBridges flow.Action = flow.Resubmit{Table: flow.TableOutput}
 
+var toIntegration = handlers.SegmentAcross(flow.PortTunToInt)
+
 // worker computes, for each tunnel network with a port on a worker, how its frames enter and leave br-tun.
 func worker(db state.View, n *model.Node, give handlers.Give) {
 	if n.TunnelDPID() == 0 {
@@ -43,7 +45,7 @@ func localBridges(t handlers.Tunnel, bridges []uint32) (rules []flow.Rule) {
 	output := flow.Rule{Table: flow.TableOutput, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: segment.Exactly()}}
 	for _, tenant := range bridges {
 		if tenant == 0 {
-			output.Actions = append(output.Actions, handlers.SegmentAcross(flow.PortTunToInt))
+			output.Actions = append(output.Actions, toIntegration)
 			continue
 		}
 		patch := flow.NamedPort(model.TunnelPatchPort(tenant))

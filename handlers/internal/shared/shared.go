@@ -42,6 +42,15 @@ func Bridges(workers []handlers.Endpoint) []model.DPID {
 	return out
 }
 
+// NetworkTunnels are the br-tuns of the workers with a port of a network.
+var NetworkTunnels = NewScopes(func(db state.View, network string) []model.DPID { return Bridges(handlers.EndpointsOf(db, network)) })
+
+// OnGateway keeps a function for ports out of the unit that the others share, so that a failover reruns it alone.
+func OnGateway(e handlers.Each) handlers.Each {
+	e.Subjects = state.Parts(func(*model.Port) []struct{} { return []struct{}{{}} })
+	return e
+}
+
 type scope[K comparable] struct {
 	of     *Scopes[K]
 	key    K
@@ -62,6 +71,14 @@ func (s *Scopes[K]) Append(rules []flow.Rule, db state.View, key K, r flow.Rule,
 		if !slices.Contains(except, r.Switch) {
 			rules = append(rules, r)
 		}
+	}
+	return rules
+}
+
+// AppendAll is Append for several rules.
+func (s *Scopes[K]) AppendAll(rules []flow.Rule, db state.View, key K, more []flow.Rule) []flow.Rule {
+	for _, r := range more {
+		rules = s.Append(rules, db, key, r)
 	}
 	return rules
 }
