@@ -221,6 +221,13 @@ func (f *Follower[D]) Run(u *Unit[D], compute func(db View)) {
 	f.graph.run(&u.node, compute)
 }
 
+// Postpone makes Update return a unit again if what it has read changes before it is Run.
+func (u *Unit[D]) Postpone() {
+	if u.mark == stale {
+		u.mark = current
+	}
+}
+
 // Len is the number of units.
 func (f *Follower[D]) Len() int { return len(f.graph.units) - len(f.graph.free[1]) }
 

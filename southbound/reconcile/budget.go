@@ -3,8 +3,12 @@ package reconcile
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
+
+	"kvnet/internal/pause"
+	"kvnet/model"
 )
 
 // A rule takes several times more memory while it is sent or read than while it is stored. So
@@ -21,6 +25,8 @@ const (
 	// slowTransfer is how long an exchange with a switch counts against the budget. After that
 	// the switch is too slow for others to wait for it.
 	slowTransfer = 5 * time.Second
+	// gatewayHeadStart is short because a gateway may have died with the former leader, and workers must then learn of its successor.
+	gatewayHeadStart = time.Second
 
 	// Periodic audits have a budget of their own, which they hold to their end. They are slow when the
 	// server is overloaded too, and to admit more of them then would add to the overload.
@@ -43,6 +49,33 @@ func (t *target) costOf(rules, each int) int64 {
 		return 0 // it may be taking over routers
 	}
 	return min(int64(rules)*int64(each), maxReservation)
+}
+
+// gatewaysFirst holds the whole budget until a new leader has read the connected gateways, at most for gatewayHeadStart.
+func (e *Engine) gatewaysFirst(ctx context.Context) {
+	var unread []*target
+	for n := range e.snap.Nodes() {
+		for _, d := range []model.DPID{n.GatewayDPID(), n.TunnelDPID()} {
+			if sw := e.snap.Switch(d); n.IsGateway() && sw != nil && sw.Connected {
+				unread = append(unread, e.target(d))
+			}
+		}
+	}
+	if len(unread) == 0 || !e.budget.TryAcquire(transferBudget) {
+		return
+	}
+	e.wg.Go(func() {
+		defer e.budget.Release(transferBudget)
+		ctx, cancel := context.WithTimeout(ctx, gatewayHeadStart)
+		defer cancel()
+		for len(unread) > 0 && pause.For(ctx, 5*time.Millisecond) {
+			unread = slices.DeleteFunc(unread, func(t *target) bool {
+				t.mu.Lock()
+				defer t.mu.Unlock()
+				return t.synced
+			})
+		}
+	})
 }
 
 // reserve waits until there is room for a transfer of so many rules, unless r has been granted

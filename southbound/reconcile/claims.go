@@ -41,8 +41,16 @@ type output struct {
 
 // computed is a unit with all that its handler gave.
 type computed struct {
-	unit    *unit
-	outputs []output
+	unit      *unit
+	outputs   []output
+	unchanged []flow.Owner // whose outputs are left out
+}
+
+// replay gives the outputs again.
+func (c computed) replay(give desired.Give) {
+	for _, o := range c.outputs {
+		give(o.owner, o.set, o.waiting)
+	}
 }
 
 // computeAll is compute for units without claims, until ctx ends. Handlers take as long as claims do, so they
@@ -69,17 +77,13 @@ func (e *Engine) computeAll(ctx context.Context, units []*unit, b *batch) {
 	}()
 	for some := range portions {
 		for _, c := range some {
-			e.claim(c.unit, b, func(give desired.Give) {
-				for _, o := range c.outputs {
-					give(o.owner, o.set, o.waiting)
-				}
-			})
+			e.claim(c.unit, b, c.replay)
 		}
 	}
 }
 
-// claim makes the claims of a unit's owners equal to what compute gives.
-func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give)) (changed bool) {
+// claim makes the claims of a unit's owners equal to what compute gives, except for those that are known to be unchanged.
+func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give), unchanged ...flow.Owner) (changed bool) {
 	e.objects.mu.Lock()
 	defer e.objects.mu.Unlock()
 	before := u.Data
@@ -96,6 +100,11 @@ func (e *Engine) claim(u *unit, b *batch, compute func(desired.Give)) (changed b
 		return &owned{owner: o}
 	}
 	if !u.Gone() {
+		for _, o := range unchanged {
+			x := take(o)
+			x.next, *last = nil, x
+			last = &x.next
+		}
 		compute(func(o flow.Owner, set flow.Set, waiting []desired.Waiting) {
 			e.metrics.recomputed.Inc()
 			x := take(o)
@@ -151,6 +160,22 @@ func (e *Engine) replace(x *owned, set flow.Set, waiting []*model.Problem, b *ba
 	}
 	c.unlock()
 	return changed
+}
+
+// holds reports whether the owner claims exactly these rules, in this order, and neither has groups nor waits.
+func (x *owned) holds(rules []flow.Rule) bool {
+	own, shared := splitShared(rules)
+	is := func(s *ruleSpec, r *flow.Rule) bool {
+		return s.is(packKey(r.Table, r.Priority, &r.Match), claim{actions: r.Actions, gotoTo: r.Goto, announce: r.Announce})
+	}
+	sameOwn := func(c *cell, r flow.Rule) bool {
+		i, ok := c.find(x.owner, 0)
+		return ok && c.t.dpid == r.Switch && is(c.claim(i), &r)
+	}
+	sameShared := func(s *sharedClaim, r flow.Rule) bool {
+		return s.set.scope == r.Shared.Scope && slices.Equal(s.except, r.Shared.Except) && is(s.spec, &r)
+	}
+	return x.groups == nil && !x.waits && slices.EqualFunc(x.cells, own, sameOwn) && slices.EqualFunc(x.shared, shared, sameShared)
 }
 
 // splitShared returns the rules that name their switch, and the others.
@@ -255,6 +280,7 @@ func (c *claimer) rule(r *flow.Rule, k key, x claim) *cell {
 		c.unlock() // before Engine.mu
 		c.enter(c.e.target(r.Switch))
 	}
+	c.e.zoneUsers.add(r.Switch, r.Actions)
 	at, changed, conflict := c.at.setClaim(k, x)
 	if changed {
 		c.change()

@@ -101,11 +101,13 @@ type Engine struct {
 	round uint32   // of replace
 	specs interner // of that round
 	sets  ruleSets
-	leads bool // false while it only keeps the plan up to date
+	jobs  []*job // unfinished, in the order of their turns
+	leads bool   // false while it only keeps the plan up to date
 	snap  state.Snapshot
 	queue []*unit // of the full recompute that is under way
 	// cached is snap with the facts that the full recompute has computed from it; nil: none yet.
-	cached *state.View
+	cached    *state.View
+	zoneUsers zoneUsers
 }
 
 // New makes an Engine. It does nothing before Run.
@@ -118,6 +120,7 @@ func New(c Config) *Engine {
 		budget: semaphore.NewWeighted(transferBudget), audits: semaphore.NewWeighted(auditBudget),
 		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]*model.Problem{},
 		units: desired.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
+	e.zoneUsers = zoneUsers{}
 	e.objects.units = map[string][]*unit{}
 	e.sets = ruleSets{byScope: map[flow.Scope]*ruleSet{}, byKey: map[uint32][]*sharedClaim{}}
 	e.Receive(desired.ProbeHandler, e.hearRival)
@@ -194,9 +197,14 @@ func (e *Engine) RunFrom(ctx context.Context, lead <-chan struct{}) error {
 			e.beginFull()
 			full.Reset(jitter(e.cfg.FullAuditInterval))
 		case <-tick.C:
-			e.someOfFull(ctx)
+			if len(e.jobs) == 0 { // else it would find their changes as differences
+				e.someOfFull(ctx)
+			}
 		}
-		if len(e.queue) > 0 {
+		e.nextTurn(ctx)
+		if len(e.jobs) > 0 {
+			tick.Reset(0)
+		} else if len(e.queue) > 0 {
 			tick.Reset(5 * time.Millisecond)
 		}
 	}
@@ -226,6 +234,7 @@ func (e *Engine) first(ctx context.Context, snap state.Snapshot) {
 // lead starts the workers of the switches.
 func (e *Engine) lead(ctx context.Context) {
 	e.leads = true
+	e.gatewaysFirst(ctx)
 	e.mu.Lock()
 	e.ctx, e.since = ctx, time.Now()
 	e.planned.Store(true)
@@ -249,9 +258,6 @@ func (e *Engine) view() state.View {
 func (e *Engine) plan(ctx context.Context, snap state.Snapshot, changes []model.Change) {
 	e.snap, e.cached = snap, nil
 	b := newBatch()
-	if e.leads { // else the leader of that time flushes them, and a later flush would end new connections
-		e.followZones(changes, b)
-	}
 	for _, c := range changes {
 		if c.Kind == model.KindSwitchPort {
 			if p := model.Versions[*model.SwitchPort](c); len(p) > 0 {
@@ -266,16 +272,8 @@ func (e *Engine) plan(ctx context.Context, snap state.Snapshot, changes []model.
 				announceRemaining(e.announcer.silence(now.DPID, now.Silent), time.Now())
 			}
 		}
-		if c.Kind == model.KindNodeStatus {
-			// A node that has become complete ends the hold on its switches.
-			if _, now := model.OldNew[*model.NodeStatus](c); now.Operable() {
-				e.wakeNode(now.Hostname)
-			}
-		}
 	}
-	for _, u := range e.units.Update(e.view(), changes) {
-		e.compute(u, b)
-	}
+	e.advance(e.newJob(changes), b)
 	e.send(ctx, b)
 }
 

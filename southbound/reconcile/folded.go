@@ -1,28 +1,37 @@
 package reconcile
 
 import (
-	"bytes"
+	"cmp"
+	"hash/maphash"
 	"iter"
+	"maps"
 	"slices"
+	"sync/atomic"
 
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
+	"kvnet/southbound/openflow/wire"
+	"kvnet/southbound/reconcile/internal/table"
 )
 
 // A shared rule is folded on a switch where it needs no attention: it has no cell there. It is then the only claim at
 // its key, and the switch holds it, unless the switch has never been read. Whatever concerns it first unfolds it into
 // an ordinary cell, and the worker folds that again later. All methods in this file are called with t.mu held.
 
-// isFoldable reports whether nothing but the switch needs to know where a rule is installed.
+// isFoldable reports whether nothing but the switch needs to know where a rule is installed, and it names at most one port.
+// Only gateway bridges count the users of conntrack zones, and they share no such rule.
 func isFoldable(r *flow.Rule) bool {
+	named := ""
 	for a := range flow.Deep(r.Actions) {
 		switch a.(type) {
-		case flow.Meter, flow.ToGroup, flow.CT:
+		case flow.Meter, flow.ToGroup:
 			return false
 		}
-		if flow.PortOf(a) == flow.Controller {
+		p := flow.PortOf(a)
+		if p == flow.Controller || named != "" && p.Name != "" && p.Name != named {
 			return false
 		}
+		named = cmp.Or(named, p.Name)
 	}
 	return r.Announce == nil && r.Match.InPort == flow.Port{}
 }
@@ -33,7 +42,8 @@ func (t *target) folded(s *ruleSet) iter.Seq[*sharedClaim] {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		for _, x := range s.claims {
-			if x.appliesTo(t) && t.findCell(x.spec) == nil && !yield(x) {
+			hasKey := func(c *cell) bool { return c.spec.key == x.spec.key }
+			if x.appliesTo(t) && t.cells.Find(uint64(x.hash), hasKey) == nil && !yield(x) {
 				return
 			}
 		}
@@ -53,11 +63,34 @@ func (t *target) foldedAt(s *ruleSpec) *sharedClaim {
 	return nil
 }
 
-// encodeFolded returns the rule of a folded claim, as encode does. The cookie is 0 if it cannot be installed.
-func (t *target) encodeFolded(x *sharedClaim) (openflow.EncodedRule, uint64) {
-	c := cell{t: t, spec: x.spec, claimed: true}
-	e, cookie, _ := t.encoding(&c) // its cell will report the error
-	return e, cookie
+// fingerprint identifies the rule of a folded claim on all switches where its port has one number. With it, reading a switch
+// touches neither the rule's match nor its actions.
+type fingerprint struct {
+	cookie uint64 // 0: the rule cannot be installed
+	port   uint32
+	digest atomic.Uint32 // the ruleDigest of a rule that was read and found right; 0: none yet
+	next   *fingerprint  // for other port numbers
+}
+
+// fingerprint returns that of a folded claim on this switch.
+func (t *target) fingerprint(x *sharedClaim) *fingerprint {
+	first, port, n := x.fingerprints.Load(), t.ports[x.port], 0
+	for p := first; p != nil; p, n = p.next, n+1 {
+		if p.port == port {
+			return p
+		}
+	}
+	p := &fingerprint{port: port, next: first}
+	_, p.cookie, _ = t.encoding(&cell{t: t, spec: x.spec, claimed: true}) // its cell will report the error
+	if n < maxEncodings {
+		x.fingerprints.CompareAndSwap(first, p)
+	}
+	return p
+}
+
+// ruleDigest hashes all of a rule that was read. It is never 0.
+func ruleDigest(f *openflow.FlowStats) uint32 {
+	return matchDigest(f, uint32(maphash.Bytes(hashSeed, f.InstructionBytes)))
 }
 
 // unfold makes the cell of a folded claim.
@@ -67,7 +100,7 @@ func (t *target) unfold(x *sharedClaim) *cell {
 	t.index(c)
 	t.claims++
 	t.unfolded++
-	_, cookie := t.encodeFolded(x)
+	cookie := t.fingerprint(x).cookie
 	seen := t.expected[cookie].seen
 	delete(t.expected, cookie)
 	if !t.wasRead && !seen {
@@ -106,7 +139,7 @@ func (t *target) unfoldRemoved() {
 		}
 		for s := range t.sets {
 			for x := range t.folded(s) {
-				_, cookie := t.encodeFolded(x)
+				cookie := t.fingerprint(x).cookie
 				if _, removed := t.suspects[cookie]; removed {
 					t.unfold(x)
 				}
@@ -122,17 +155,25 @@ func (t *target) fold() {
 	if 8*t.unfolded <= t.cells.Len() {
 		return
 	}
+	folded := make(map[*cell]bool, min(t.unfolded, t.cells.Len()))
 	t.unfolded = 0
 	t.lookupMu.Lock()
 	defer t.lookupMu.Unlock()
-	t.all(func(c *cell) {
+	t.cookies.installed.RemoveFunc(func(c *cell) bool {
 		settled := c.have && c.current && !c.dirty && !c.inflight && !c.missing && c.want == c.haveCookie
-		if settled && c.claimed && c.spec.foldable && !c.multiple && t.cookies.holder(c.want) == c {
-			t.unindex(c)
-			t.cookies.installed.Remove(c)
-			t.cells.Remove(c)
-			t.claims--
+		if !settled || !c.claimed || !c.spec.foldable || c.multiple {
+			return false
 		}
+		folded[c] = true
+		t.zones.count(c, -1)
+		t.claims--
+		return true
+	})
+	isFolded := func(c *cell) bool { return folded[c] }
+	t.cells.RemoveFunc(isFolded)
+	maps.DeleteFunc(t.byPort, func(_ string, cells *table.Index[cell]) bool {
+		cells.RemoveFunc(isFolded)
+		return cells.Len() == 0
 	})
 	t.cookies.shrink()
 }
@@ -178,8 +219,9 @@ func anyOwner(flow.Owner) bool { return true }
 
 // expectation is a folded claim during a reading.
 type expectation struct {
-	claim *sharedClaim
-	seen  bool
+	claim  *sharedClaim
+	digest uint32 // of its fingerprint
+	seen   bool
 }
 
 // expectFolded lists the folded claims by cookie, so that a reading needs no cells for those that it finds.
@@ -190,8 +232,8 @@ func (t *target) expectFolded() {
 	}
 	for s := range t.sets {
 		for x := range t.folded(s) {
-			if _, cookie := t.encodeFolded(x); cookie != 0 {
-				t.expected[cookie] = expectation{claim: x}
+			if p := t.fingerprint(x); p.cookie != 0 {
+				t.expected[p.cookie] = expectation{claim: x, digest: p.digest.Load()}
 			} else {
 				t.unfold(x)
 			}
@@ -206,13 +248,12 @@ func (r *reading) confirmsFolded(f *openflow.FlowStats) bool {
 	if !ok {
 		return false
 	}
-	e, _ := t.encodeFolded(x.claim)
-	if x.seen || f.Idle != 0 || f.Hard != 0 || matchDigest(f, 0) != x.claim.spec.verified.Load() ||
-		r.full && !bytes.Equal(e.Instructions, f.InstructionBytes) {
+	if x.seen || f.Idle != 0 || f.Hard != 0 || ruleDigest(f) != x.digest && !r.verify(x.claim, f) {
 		t.unfold(x.claim)
 		return false
 	}
-	t.expected[f.Cookie] = expectation{x.claim, true}
+	x.seen = true
+	t.expected[f.Cookie] = x
 	if !t.wasRead {
 		t.installed++
 		t.byTable[f.Table]++
@@ -220,8 +261,28 @@ func (r *reading) confirmsFolded(f *openflow.FlowStats) bool {
 	return true
 }
 
+// verify compares a rule that was read with a folded claim, and spares later readings that work.
+func (r *reading) verify(x *sharedClaim, f *openflow.FlowStats) bool {
+	t, p := r.t, r.t.fingerprint(x)
+	if p.digest.Load() == ruleDigest(f) { // another switch was read meanwhile
+		return true
+	}
+	c := &cell{t: t, spec: x.spec, claimed: true, want: p.cookie}
+	if wire.DecodeMatchInto(&r.match, f.MatchBytes) != nil || !t.sameKey(c, f, &r.match) || !t.sameEffect(c, f) {
+		return false
+	}
+	p.digest.Store(ruleDigest(f))
+	return true
+}
+
 // unfoldUnseen unfolds what a reading has not found.
 func (t *target) unfoldUnseen() {
+	if t.installed == 0 { // an empty switch needs a cell for every rule
+		t.cells.Grow(t.size())
+		t.lookupMu.Lock()
+		t.cookies.grow(t.size())
+		t.lookupMu.Unlock()
+	}
 	for _, x := range t.expected {
 		if !x.seen {
 			t.unfold(x.claim)

@@ -80,7 +80,7 @@ func (t *target) yieldShared(x *sharedClaim, yield func(*cell, int) bool) (more 
 	c := t.findCell(x.spec)
 	if c == nil {
 		c = t.standIn(x)
-		_, c.want = t.encodeFolded(x)
+		c.want = t.fingerprint(x).cookie
 		c.haveCookie = c.want
 	}
 	i, claimed := c.find(x.spec.owner, x.spec.set)

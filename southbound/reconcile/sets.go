@@ -3,6 +3,7 @@ package reconcile
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -29,7 +30,11 @@ type sharedClaim struct {
 	spec   *ruleSpec
 	set    *ruleSet
 	except []model.DPID
-	index  int // in set.claims
+	index  int32  // in set.claims
+	hash   uint32 // of its key
+	port   string // the one that a foldable rule names, if any
+
+	fingerprints atomic.Pointer[fingerprint]
 	// The planner visits one target after another. A claim is in force on those whose step is from since and before until.
 	since, until uint64
 }
@@ -58,7 +63,12 @@ func (c *claimer) shared(rules []flow.Rule, old []*sharedClaim) (out []*sharedCl
 			out, old[i] = append(out, old[i]), nil
 			continue
 		}
-		x := &sharedClaim{spec: new(interner).spec(k, want).share(), set: set, except: r.Shared.Except}
+		x := &sharedClaim{spec: new(interner).spec(k, want), set: set, except: r.Shared.Except}
+		x.hash = x.spec.hash
+		x.spec.eachPort(func(name string) { x.port = name })
+		if !want.foldable { // else it is encoded only to be sent
+			x.spec.share()
+		}
 		out, came = append(out, x), append(came, x)
 	}
 	for _, x := range old {
@@ -99,7 +109,7 @@ func (c *claimer) publish(x *sharedClaim) {
 	all.step++
 	all.byKey[x.spec.hash] = append(all.byKey[x.spec.hash], x)
 	s.mu.Lock()
-	x.since, x.until, x.index = all.step, ^uint64(0), len(s.claims)
+	x.since, x.until, x.index = all.step, ^uint64(0), int32(len(s.claims))
 	s.claims = append(s.claims, x)
 	s.countPorts(x, 1)
 	s.mu.Unlock()
@@ -143,6 +153,7 @@ func (c *claimer) addShared(x *sharedClaim) {
 	if slices.Contains(x.except, t.dpid) {
 		return
 	}
+	c.e.zoneUsers.add(t.dpid, x.spec.actions)
 	if !t.wasRead && x.spec.foldable && len(c.e.sets.byKey[x.spec.hash]) == 1 && t.findCell(x.spec) == nil {
 		return // it starts folded
 	}

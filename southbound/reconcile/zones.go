@@ -272,8 +272,8 @@ func (t *target) actionsOf(f *openflow.FlowStats) []flow.Action {
 	if c := t.cookies.wanting(f.Cookie); c != nil && c.claimed {
 		return c.spec.actions
 	}
-	if x, folded := t.expected[f.Cookie]; folded {
-		return x.claim.spec.actions
+	if _, folded := t.expected[f.Cookie]; folded {
+		return nil // see isFoldable
 	}
 	r, _ := decodeRule(f)
 	return r.Actions
@@ -281,7 +281,7 @@ func (t *target) actionsOf(f *openflow.FlowStats) []flow.Action {
 
 // followZones tells the switches of freed zones and of routers that have moved, before any rule changes.
 func (e *Engine) followZones(changes []model.Change, b *batch) {
-	var onWorkers []uint16
+	var onWorkers, assigned []uint16
 	var deleted []*model.RouterStatus
 	type placed struct {
 		router  *model.RouterStatus
@@ -291,8 +291,13 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 	for _, c := range changes {
 		switch c.Kind {
 		case model.KindNetworkStatus:
-			if old, now := model.OldNew[*model.NetworkStatus](c); old != nil && old.Zone != 0 && (now == nil || now.Life != old.Life || now.Zone != old.Zone) {
+			old, now := model.OldNew[*model.NetworkStatus](c)
+			replaced := old == nil || now == nil || now.Life != old.Life || now.Zone != old.Zone
+			if replaced && old != nil && old.Zone != 0 {
 				onWorkers = append(onWorkers, old.Zone)
+			}
+			if replaced && now != nil && now.Zone != 0 {
+				assigned = append(assigned, now.Zone)
 			}
 		case model.KindRouterStatus:
 			old, now := model.OldNew[*model.RouterStatus](c)
@@ -300,12 +305,16 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 			if replaced && old != nil && old.Zone != 0 {
 				deleted, onWorkers = append(deleted, old), append(onWorkers, model.RouterZones(old.Zone)...)
 			}
+			if replaced && now != nil && now.Zone != 0 {
+				assigned = append(assigned, model.RouterZones(now.Zone)...)
+			}
 			if now != nil && (replaced || now.Gateway != old.Gateway) {
 				routers = append(routers, placed{now, replaced})
 			}
 		}
 	}
-	if len(onWorkers)+len(routers) > 0 {
+	e.freeOnWorkers(onWorkers, assigned, b)
+	if len(deleted)+len(routers) > 0 {
 		for n := range e.snap.Nodes() {
 			if n.IsGateway() {
 				e.changeZones(n.GatewayDPID(), b, func(zs *zones) {
@@ -316,13 +325,6 @@ func (e *Engine) followZones(changes []model.Change, b *batch) {
 					}
 					for _, r := range routers {
 						zs.place(r.router, n, r.created)
-					}
-				})
-			}
-			if !n.IsDedicatedGateway() && len(onWorkers) > 0 {
-				e.changeZones(n.IntegrationDPID(), b, func(zs *zones) {
-					for _, id := range onWorkers {
-						zs.free(id)
 					}
 				})
 			}

@@ -262,6 +262,13 @@ func TestTheGatewayRoleFlushesNoZoneOfTheWorkerRole(t *testing.T) {
 func TestAFreedZoneIsFlushedBeforeItsNextHolderUsesIt(t *testing.T) {
 	runZoneWorld(t, func(w *zoneWorld) {
 		w.start()
+		var tracking []flow.Action
+		for _, id := range model.RouterZones(1) {
+			tracking = append(tracking, flow.CT{Commit: true, Zone: id})
+		}
+		w.want("member", flow.Rule{Switch: 3, Table: 40, Match: flow.Match{EthType: flow.EthTypeIPv4}, Actions: tracking})
+		w.settled()
+		w.want("member")
 		w.route(2, 1)
 		w.expect("another router gets the zone at once", 1, 1)
 		w.rest()
@@ -350,4 +357,29 @@ func TestALeaderFlushesTheZoneWhoseAddressItsPredecessorChanged(t *testing.T) {
 		w.rest()
 		w.expect("under a third", 1)
 	})
+}
+
+func TestADeletedNetworkIsFlushedOnlyWhereItMayHaveBeen(t *testing.T) {
+	for name, newLeader := range map[string]bool{"same leader": false, "new leader": true} {
+		t.Run(name, func(t *testing.T) {
+			runZoneWorld(t, func(w *zoneWorld) {
+				other := &model.Node{Hostname: "w4", Type: model.NodeWorker, IntegrationBridge: model.DeviceID(model.DPID(4).String())}
+				w.store(state.Event{Kind: model.KindNode, Key: other.Hostname, Object: other})
+				w.switches[4] = oftest.New(4)
+				w.reconnect(4)
+				w.attach(1)
+				w.holdRules(flow.Set{})
+				var unknown []uint16
+				if newLeader {
+					w.takeOver()
+					unknown = []uint16{networkZone}
+				}
+				w.rest()
+				w.hold(state.Event{Kind: model.KindNetworkStatus, Key: "n"}, 0, 0, 0)
+				w.rest()
+				w.expect("its VM has left", 3, networkZone)
+				w.expect("it never had a VM", 4, unknown...)
+			})
+		})
+	}
 }

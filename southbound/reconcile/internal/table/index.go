@@ -79,6 +79,20 @@ func (x *Index[T]) Remove(v *T) bool {
 	return true
 }
 
+// RemoveFunc removes the entries that match. For many that is cheaper than Remove, which hashes their neighbours.
+func (x *Index[T]) RemoveFunc(matches func(*T) bool) {
+	before := x.n
+	for i, v := range x.slots {
+		if v != nil && matches(v) {
+			x.slots[i] = nil
+			x.n--
+		}
+	}
+	if x.n < before {
+		x.resize(x.n*3/2 + 1)
+	}
+}
+
 // All lists the entries that are there when the iteration begins. The index may change meanwhile.
 // A nil index is empty.
 func (x *Index[T]) All() iter.Seq[*T] {
