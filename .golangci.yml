@@ -14,7 +14,7 @@ linters:
     - unconvert
     - unparam
   settings:
-    # Which package may import what (docs/architecture.md).
+    # Which package may import what (docs/develop/architecture.md).
     depguard:
       rules:
         libopenflow:

@@ -157,7 +157,7 @@ fuzz: deps ## Run property tests with a new seed, then each fuzzer (FUZZTIME=1m)
 		$(GO) test -run '^$$' -fuzz "^$${fuzz#func }$$" -fuzztime $(FUZZTIME) "$$(dirname "$$file")"; \
 	done
 
-##@ Suites for one subject (see docs/testing.md)
+##@ Suites for one subject (see docs/develop/testing.md)
 
 FROM ?= $(RELEASES)
 

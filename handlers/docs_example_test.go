@@ -30,7 +30,7 @@ func withRouting(l *handlertest.Lab) {
 	})
 }
 
-// pageState is the example of docs/pipeline.md without a policy, and with learning bridges.
+// pageState is the example of docs/develop/pipeline.md without a policy, and with learning bridges.
 func pageState(t *testing.T) *handlertest.Lab {
 	l := handlertest.New(t)
 	gw1 := handlertest.Node(model.NodeGateway, "gw1", 1)

@@ -35,7 +35,7 @@ func tablesOf(t *testing.T, file string) map[string]uint8 {
 }
 
 func TestThePipelinePagesNameEachTable(t *testing.T) {
-	text := readFile(t, "../docs/pipeline.md") + readFile(t, "../docs/pipeline-worker.md") + readFile(t, "../docs/pipeline-gateway.md")
+	text := readFile(t, "../docs/develop/pipeline.md") + readFile(t, "../docs/develop/pipeline-worker.md") + readFile(t, "../docs/develop/pipeline-gateway.md")
 	tables := tablesOf(t, "stages.go")
 	for name, n := range tablesOf(t, "pipeline.go") {
 		if regexp.MustCompile(`^TableGw`).MatchString(name) { // the others are those of ONOS's workers

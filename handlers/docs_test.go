@@ -35,7 +35,7 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 	}
 	for file, names := range map[string]*regexp.Regexp{
 		"docs/deviations.md": regexp.MustCompile("`(Test\\w+)`"),
-		"docs/port-map.md":   regexp.MustCompile("`(?:[a-zA-Z]+\\.|\\(\\*[a-zA-Z]+\\)\\.)([A-Za-z]+)`"),
+		"docs/develop/port-map.md":   regexp.MustCompile("`(?:[a-zA-Z]+\\.|\\(\\*[a-zA-Z]+\\)\\.)([A-Za-z]+)`"),
 	} {
 		text, err := os.ReadFile(filepath.Join(root, file))
 		if err != nil {

@@ -84,7 +84,7 @@ func TestEveryListAndTextHasALimitThatStoredObjectsMayExceed(t *testing.T) {
 }
 
 func TestTheManualListsEveryLimit(t *testing.T) {
-	page, err := os.ReadFile("../docs/limits.md")
+	page, err := os.ReadFile("../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestTheManualListsEveryLimit(t *testing.T) {
 	}
 	for _, row := range rows {
 		if !strings.Contains(strings.ReplaceAll(string(page), ",", ""), row) {
-			t.Errorf("docs/limits.md lacks the row %s", row)
+			t.Errorf("docs/reference/limits.md lacks the row %s", row)
 		}
 	}
 }

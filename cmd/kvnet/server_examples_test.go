@@ -45,7 +45,7 @@ func shellBlocks(t *testing.T, page string) string {
 // call must succeed.
 func TestExamplesOfThePages(t *testing.T) {
 	const shipped = "http://127.0.0.1:8181"
-	for page, calls := range map[string]int{"docs/rest.md": 10} {
+	for page, calls := range map[string]int{"docs/reference/rest.md": 10} {
 		t.Run(page, func(t *testing.T) {
 			script := shellBlocks(t, page)
 			if n := strings.Count(script, "$C "); n < calls || !strings.Contains(script, shipped) {

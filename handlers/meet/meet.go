@@ -9,7 +9,7 @@ import (
 )
 
 // Pair are two rules of one table and priority that may match the same packet and do
-// different things with it. A kind is the name that docs/port-map.md has for a rule.
+// different things with it. A kind is the name that docs/develop/port-map.md has for a rule.
 type Pair struct {
 	Kinds [2]string
 	Rules [2]flow.Rule

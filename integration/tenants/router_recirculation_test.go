@@ -133,7 +133,7 @@ type pathTrial struct {
 	port uint16 // of the client; 0: any
 	to   pathDestination
 	tcp  *probe.Connection
-	// fragmentsAreNew says that fragments get another source address than whole datagrams (docs/port-forwarding.md).
+	// fragmentsAreNew says that fragments get another source address than whole datagrams (docs/reference/port-forwarding.md).
 	fragmentsAreNew bool
 }
 

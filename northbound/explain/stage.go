@@ -10,7 +10,7 @@ import (
 	"kvnet/southbound/trace"
 )
 
-// The stages of a worker's bridges, as docs/pipeline.md names them.
+// The stages of a worker's bridges, as docs/develop/pipeline.md names them.
 const (
 	stageClassify     = "classify"
 	stagePortSecurity = "port security"

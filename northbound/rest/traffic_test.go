@@ -64,7 +64,7 @@ func TestTrafficMetricsAreBoundedAndDocumented(t *testing.T) {
 	for i, name := range []string{"old", "lost", "newer", "a-newest"} {
 		routers = append(routers, &model.Router{Name: name, Meta: model.Meta{Created: int64(i + 1), Modified: int64(i + 1)}})
 	}
-	manual, err := os.ReadFile("../../docs/metrics.md")
+	manual, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err = errors.Join(err, db.Replace(9, routers)); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestTrafficMetricsAreBoundedAndDocumented(t *testing.T) {
 	}
 	for _, m := range regexp.MustCompile(`# TYPE (\w+)`).FindAllStringSubmatch(text, -1) {
 		if !strings.Contains(string(manual), "`"+m[1]+"`") {
-			t.Errorf("docs/metrics.md lacks %s", m[1])
+			t.Errorf("docs/reference/metrics.md lacks %s", m[1])
 		}
 	}
 	if text := scrape(notLeading); text != "" {

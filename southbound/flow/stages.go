@@ -1,7 +1,7 @@
 package flow
 
 // Tables of the bridges that VMs attach to: br-int of a worker, and tenant bridges. A worker's br-tun
-// uses those with the same purpose. docs/pipeline.md describes them.
+// uses those with the same purpose. docs/develop/pipeline.md describes them.
 const (
 	TableClassify     uint8 = 0  // by the port that a frame entered
 	TableClassifyMAC  uint8 = 2  // by source MAC, for unbound interfaces

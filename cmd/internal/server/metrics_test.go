@@ -37,7 +37,7 @@ func TestThePageOfMetricsNamesThemAll(t *testing.T) {
 			published[m[1]] = true
 		}
 	}
-	text, err := os.ReadFile("../../../docs/metrics.md")
+	text, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-// Command bench measures kvnet and prints the figures of docs/benchmarks.md, as
+// Command bench measures kvnet and prints the figures of docs/develop/benchmarks.md, as
 // ratios within one run.
 package main
 

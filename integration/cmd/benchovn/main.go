@@ -1,5 +1,5 @@
 // Command benchovn measures kvnet and OVN on the same topology, and prints the comparison of
-// docs/benchmarks.md. It also compares IPv6 with IPv4, and kvnet with an earlier binary.
+// docs/develop/benchmarks.md. It also compares IPv6 with IPv4, and kvnet with an earlier binary.
 package main
 
 import (

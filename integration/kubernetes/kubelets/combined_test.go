@@ -165,7 +165,7 @@ func (c *combinedCluster) testPowerLoss(t *testing.T) {
 	victim := leader(t, c.Cluster)
 	i := slices.Index(c.Nodes, victim)
 	c.blue.vms()[i].Migrate(t, c.without(victim)[0])
-	// A direct connection to a port of the Service would survive only if its client sent first (docs/connections.md).
+	// A direct connection to a port of the Service would survive only if its client sent first (docs/reference/connections.md).
 	const sshPort = 22
 	c.blue.admin.Apply(t, fmt.Sprintf(`
 apiVersion: kvnet.io/v1alpha1
