@@ -1,0 +1,128 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    controller-gen.kubebuilder.io/version: v0.23.0
+  name: availablenetworks.kvnet.io
+spec:
+  group: kvnet.io
+  names:
+    categories:
+    - kvnet-status
+    kind: AvailableNetwork
+    listKind: AvailableNetworkList
+    plural: availablenetworks
+    shortNames:
+    - kanet
+    singular: availablenetwork
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.subnets[0].cidr
+      name: CIDR
+      type: string
+    - jsonPath: .status.subnets[0].gateway
+      name: Gateway
+      type: string
+    - jsonPath: .status.external
+      name: External
+      type: boolean
+    - jsonPath: .status.subnets[0].pool.start
+      name: Pool-Start
+      type: string
+    - jsonPath: .status.subnets[0].pool.end
+      name: Pool-End
+      type: string
+    - jsonPath: .status.subnets[0].usedPercent
+      name: Used%
+      type: integer
+    - jsonPath: .status.mtu
+      name: MTU
+      priority: 1
+      type: integer
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      priority: 1
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: AvailableNetwork is the ProviderNetwork of this name, which the
+          namespace may use. kvnet writes it, and undoes any edit.
+        properties:
+          apiVersion:
+            description: |-
+              APIVersion defines the versioned schema of this representation of an object.
+              Servers should convert recognized schemas to the latest internal value, and
+              may reject unrecognized values.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            type: string
+          kind:
+            description: |-
+              Kind is a string value representing the REST resource this object represents.
+              Servers may infer this from the endpoint the client submits requests to.
+              Cannot be updated.
+              In CamelCase.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            type: string
+          metadata:
+            type: object
+          status:
+            description: The network, and how full it is.
+            properties:
+              external:
+                description: If true, a Router can name the network as external. Otherwise
+                  VMs can name it as networkName.
+                type: boolean
+              mtu:
+                description: The MTU.
+                format: int32
+                type: integer
+              routedPrefixes:
+                description: The prefixes, inside which a Router with routeExternal
+                  may route Networks without NAT.
+                items:
+                  maxLength: 49
+                  type: string
+                maxItems: 256
+                type: array
+              subnets:
+                description: The network's prefixes.
+                items:
+                  description: AvailableSubnet is a prefix of an AvailableNetwork.
+                  properties:
+                    cidr:
+                      description: The prefix.
+                      maxLength: 49
+                      type: string
+                    gateway:
+                      description: The gateway address.
+                      maxLength: 45
+                      type: string
+                    pool:
+                      description: The addresses that kvnet allocates, to all namespaces
+                        that may use the network.
+                      properties:
+                        end:
+                          description: The last address.
+                          maxLength: 45
+                          type: string
+                        start:
+                          description: The first address.
+                          maxLength: 45
+                          type: string
+                      type: object
+                    usedPercent:
+                      description: How full the pool is, rounded down to a multiple
+                        of ten. It is 100 only if no address is free.
+                      format: int32
+                      type: integer
+                  type: object
+                maxItems: 2
+                type: array
+            type: object
+        type: object
+    served: true
+    storage: true
+    subresources: {}

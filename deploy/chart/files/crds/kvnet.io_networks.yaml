@@ -1,0 +1,424 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    controller-gen.kubebuilder.io/version: v0.23.0
+  name: networks.kvnet.io
+spec:
+  group: kvnet.io
+  names:
+    categories:
+    - kvnet
+    - kvnet-team
+    kind: Network
+    listKind: NetworkList
+    plural: networks
+    shortNames:
+    - knet
+    singular: network
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .spec.cidr
+      name: CIDR
+      type: string
+    - jsonPath: .status.gateway
+      name: Gateway
+      type: string
+    - jsonPath: .status.poolUsage[0].used
+      name: Used
+      type: integer
+    - jsonPath: .status.poolUsage[0].free
+      name: Free
+      type: integer
+    - jsonPath: .status.cidr6
+      name: CIDR6
+      priority: 1
+      type: string
+    - jsonPath: .status.segmentID
+      name: Segment
+      priority: 1
+      type: integer
+    - jsonPath: .status.mtu
+      name: MTU
+      priority: 1
+      type: integer
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Network is an isolated network for VMs. kvnet creates a NetworkAttachmentDefinition
+          of the same name.
+        properties:
+          apiVersion:
+            description: |-
+              APIVersion defines the versioned schema of this representation of an object.
+              Servers should convert recognized schemas to the latest internal value, and
+              may reject unrecognized values.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            type: string
+          kind:
+            description: |-
+              Kind is a string value representing the REST resource this object represents.
+              Servers may infer this from the endpoint the client submits requests to.
+              Cannot be updated.
+              In CamelCase.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: The network's addresses.
+            properties:
+              bandwidth:
+                description: The limits of each VM interface. A VM's annotation interfaces
+                  overrides them; if the network is not its namespace's, only with
+                  lower ones.
+                properties:
+                  egress:
+                    description: Bits per second from a VM or a router, from 1k to
+                      1T.
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                  ingress:
+                    description: Bits per second towards a VM or a router, from 1k
+                      to 1T.
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                type: object
+              cidr:
+                description: The network's IPv4 prefix, of 8 to 30 bits. Immutable.
+                maxLength: 18
+                type: string
+                x-kubernetes-validations:
+                - message: must be an IPv4 prefix without host bits, such as 10.10.0.0/24
+                  rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self)
+                    == cidr(self).masked()
+                - message: must have 8 to 30 bits
+                  rule: '!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength()
+                    <= 30'
+                - message: is immutable
+                  rule: self == oldSelf
+              cidr6:
+                description: 'Adds IPv6: a /64, or auto for a unique local one. A
+                  change renumbers the VMs.'
+                maxLength: 49
+                type: string
+                x-kubernetes-validations:
+                - message: must be auto or an IPv6 prefix of 64 bits without host
+                    bits, such as 2001:db8:1::/64
+                  rule: self == 'auto' || isCIDR(self) && cidr(self).ip().family()
+                    == 6 && cidr(self).prefixLength() == 64 && cidr(self) == cidr(self).masked()
+              cidr6From:
+                description: Adds IPv6 with a free /64 from the routedPrefixes of
+                  this external ProviderNetwork. The Network keeps it until the field
+                  changes.
+                maxLength: 253
+                pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                type: string
+              defaultRoute:
+                description: Whether DHCP announces the gateway as the default route.
+                  Defaults to true.
+                type: boolean
+              dhcpOptions:
+                description: What else DHCP announces. Running guests get a change
+                  when they renew their lease.
+                properties:
+                  bootFile:
+                    description: The file that guests boot by PXE, or a URL for iPXE.
+                    maxLength: 127
+                    pattern: ^[!-~]*$
+                    type: string
+                  bootServer:
+                    description: The TFTP server that has bootFile.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  domainName:
+                    description: The domain of the VMs.
+                    maxLength: 253
+                    pattern: ^[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*$
+                    type: string
+                  hostName:
+                    description: |-
+                      Whether each VM gets its name, up to the first dot, as host name. Defaults to true for a Network that was
+                      created since this field exists, and otherwise to false.
+                    type: boolean
+                  ntpServers:
+                    description: The NTP servers. At most 8.
+                    items:
+                      format: ipv4
+                      maxLength: 15
+                      type: string
+                    maxItems: 8
+                    type: array
+                  searchDomains:
+                    description: The domains in which short names are looked up. At
+                      most 8, whose lengths, plus 2 for each, add up to at most 255.
+                    items:
+                      description: A domain name.
+                      maxLength: 253
+                      pattern: ^[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*$
+                      type: string
+                    maxItems: 8
+                    type: array
+                type: object
+              dnsServers:
+                description: The DNS servers that VMs are told, of either family.
+                  At most 8. The default is 8.8.8.8 and 8.8.4.4.
+                items:
+                  maxLength: 45
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be an IP address
+                    rule: isIP(self)
+                maxItems: 8
+                type: array
+              gateway:
+                description: The gateway address. Defaults to the first host address.
+                  Immutable.
+                format: ipv4
+                maxLength: 15
+                type: string
+                x-kubernetes-validations:
+                - message: is immutable
+                  rule: self == oldSelf
+              ipv6Mode:
+                description: How VMs get their IPv6 addresses. Defaults to DHCPv6,
+                  which keeps an address when the MAC changes.
+                enum:
+                - DHCPv6
+                - SLAAC
+                type: string
+              mtu:
+                description: The MTU of VMs. It must be 50 less than that between
+                  the nodes. Defaults to 1450 or to what fits the nodes if that is
+                  less.
+                format: int32
+                maximum: 9166
+                minimum: 576
+                type: integer
+              namespaceSelector:
+                description: Other namespaces whose VMs may attach. {} selects all.
+                  Defaults to none.
+                properties:
+                  matchExpressions:
+                    description: Requirements that must all hold. At most 16.
+                    items:
+                      description: Requirement tests one label.
+                      properties:
+                        key:
+                          description: The label.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        operator:
+                          description: How the label is tested.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
+                          type: string
+                        values:
+                          description: The values for In and NotIn. At most 64.
+                          items:
+                            description: The value of a label.
+                            maxLength: 63
+                            type: string
+                          maxItems: 64
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-validations:
+                      - message: In and NotIn need values, and the other operators
+                          have none
+                        rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                          && size(self.values) > 0)
+                    maxItems: 16
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      description: The value of a label.
+                      maxLength: 63
+                      type: string
+                    description: Labels that must all be present. At most 16.
+                    maxProperties: 16
+                    type: object
+                type: object
+                x-kubernetes-map-type: atomic
+              pool:
+                description: The addresses that kvnet allocates. Defaults to all host
+                  addresses. A change takes no address away.
+                properties:
+                  end:
+                    description: The last address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  start:
+                    description: The first address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                required:
+                - end
+                - start
+                type: object
+            required:
+            - cidr
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .cidr6From
+              message: excludes cidr6
+              rule: '!has(self.cidr6From) || !has(self.cidr6)'
+            - fieldPath: .ipv6Mode
+              message: needs cidr6 or cidr6From
+              rule: '!has(self.ipv6Mode) || has(self.cidr6) || has(self.cidr6From)'
+            - fieldPath: .gateway
+              message: is immutable
+              rule: has(self.gateway) == has(oldSelf.gateway)
+            - fieldPath: .gateway
+              message: must be within cidr
+              rule: '!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.gateway)'
+            - fieldPath: .pool
+              message: must be within cidr
+              rule: '!has(self.pool) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.pool.start)
+                && cidr(self.cidr).containsIP(self.pool.end)'
+          status:
+            description: What kvnet has chosen, and whether the network works.
+            properties:
+              cidr6:
+                description: The IPv6 prefix.
+                maxLength: 49
+                type: string
+              conditions:
+                description: The condition Ready says whether the object works, and
+                  if not, why.
+                items:
+                  description: Condition is one aspect of an object's state.
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      format: date-time
+                      type: string
+                    message:
+                      description: The cause in a sentence.
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      description: The generation that the condition is about.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: The cause in one word.
+                      maxLength: 1024
+                      type: string
+                    status:
+                      description: Whether the condition holds.
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      description: The name of the condition.
+                      maxLength: 316
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              dhcpHostName:
+                description: True if DHCP gives VMs their host names.
+                type: boolean
+              gateway:
+                description: The gateway address.
+                format: ipv4
+                maxLength: 15
+                type: string
+              gatewayIp6:
+                description: The IPv6 gateway address.
+                maxLength: 45
+                type: string
+              mtu:
+                description: The MTU of VMs.
+                format: int32
+                type: integer
+              pool:
+                description: The addresses that kvnet allocates.
+                properties:
+                  end:
+                    description: The last address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  start:
+                    description: The first address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                required:
+                - end
+                - start
+                type: object
+              poolUsage:
+                description: How full the pool of each prefix is. The gateway address
+                  is not counted.
+                items:
+                  description: PoolUsage counts the addresses of one pool. The gateway's
+                    is neither used nor free.
+                  properties:
+                    cidr:
+                      description: The prefix.
+                      maxLength: 49
+                      type: string
+                    free:
+                      description: The addresses that can still be allocated.
+                      format: int64
+                      type: integer
+                    used:
+                      description: The addresses that are allocated or reserved, also
+                        in other networks of the address space.
+                      format: int64
+                      type: integer
+                  type: object
+                maxItems: 2
+                type: array
+              segmentID:
+                description: The VXLAN or VLAN id.
+                format: int32
+                type: integer
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,142 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    controller-gen.kubebuilder.io/version: v0.23.0
+  name: ports.kvnet.io
+spec:
+  group: kvnet.io
+  names:
+    categories:
+    - kvnet-status
+    kind: Port
+    listKind: PortList
+    plural: ports
+    shortNames:
+    - kport
+    singular: port
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.network
+      name: Network
+      type: string
+    - jsonPath: .status.state
+      name: State
+      type: string
+    - jsonPath: .status.addresses[0]
+      name: Address
+      type: string
+    - jsonPath: .status.externalAddresses[0]
+      name: External-Address
+      type: string
+    - jsonPath: .status.mac
+      name: MAC
+      type: string
+    - jsonPath: .status.node
+      name: Node
+      type: string
+    - jsonPath: .status.securityGroups
+      name: Security-Groups
+      type: string
+    - jsonPath: .status.addresses[1]
+      name: Address6
+      priority: 1
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      priority: 1
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Port is an interface of a VM, named VM.INTERFACE, or the VIP
+          of a Service, named like it. kvnet writes it, and undoes any edit.
+        properties:
+          apiVersion:
+            description: |-
+              APIVersion defines the versioned schema of this representation of an object.
+              Servers should convert recognized schemas to the latest internal value, and
+              may reject unrecognized values.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            type: string
+          kind:
+            description: |-
+              Kind is a string value representing the REST resource this object represents.
+              Servers may infer this from the endpoint the client submits requests to.
+              Cannot be updated.
+              In CamelCase.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            type: string
+          metadata:
+            type: object
+          status:
+            description: The addresses, and what uses them.
+            properties:
+              addresses:
+                description: 'The addresses in the network: that of IPv4, and then
+                  that of IPv6.'
+                items:
+                  maxLength: 45
+                  type: string
+                maxItems: 64
+                type: array
+              declinedAddresses:
+                description: The addresses that the VM has declined by DHCP, because
+                  another machine in the network uses them.
+                items:
+                  maxLength: 45
+                  type: string
+                maxItems: 2
+                type: array
+              externalAddresses:
+                description: The floating IPs that are forwarded to the addresses.
+                items:
+                  maxLength: 45
+                  type: string
+                maxItems: 64
+                type: array
+              interface:
+                description: The name of the VM's interface.
+                maxLength: 4096
+                type: string
+              mac:
+                description: The MAC. Without macAddress, KubeVirt chooses one at
+                  each start.
+                maxLength: 17
+                type: string
+              network:
+                description: The network, as in networkName.
+                maxLength: 4096
+                type: string
+              node:
+                description: The node that runs the VM.
+                maxLength: 253
+                type: string
+              securityGroups:
+                description: The groups that apply. default:ingress and default:egress
+                  are the defaults that no group has replaced.
+                items:
+                  maxLength: 4096
+                  type: string
+                maxItems: 64
+                type: array
+              service:
+                description: The Service whose VIP this is.
+                maxLength: 63
+                type: string
+              state:
+                description: Stopped, Starting, Running, Migrating, LinkDown or Unbound
+                  for a VM, and VIP for a Service. A stopped VM keeps its addresses.
+                maxLength: 63
+                type: string
+              vm:
+                description: The VirtualMachine or VirtualMachineInstance.
+                maxLength: 253
+                type: string
+            type: object
+        type: object
+    served: true
+    storage: true
+    subresources: {}

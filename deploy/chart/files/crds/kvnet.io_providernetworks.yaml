@@ -1,0 +1,510 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    controller-gen.kubebuilder.io/version: v0.23.0
+  name: providernetworks.kvnet.io
+spec:
+  group: kvnet.io
+  names:
+    categories:
+    - kvnet
+    kind: ProviderNetwork
+    listKind: ProviderNetworkList
+    plural: providernetworks
+    shortNames:
+    - kpnet
+    singular: providernetwork
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .spec.cidr
+      name: CIDR
+      type: string
+    - jsonPath: .spec.physicalNetwork
+      name: Physical-Network
+      type: string
+    - jsonPath: .spec.vlan
+      name: VLAN
+      type: integer
+    - jsonPath: .spec.external
+      name: External
+      type: boolean
+    - jsonPath: .status.poolUsage[0].used
+      name: Used
+      type: integer
+    - jsonPath: .status.poolUsage[0].free
+      name: Free
+      type: integer
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: ProviderNetwork is a physical network or one of its VLANs, which
+          the administrator offers to namespaces.
+        properties:
+          apiVersion:
+            description: |-
+              APIVersion defines the versioned schema of this representation of an object.
+              Servers should convert recognized schemas to the latest internal value, and
+              may reject unrecognized values.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            type: string
+          kind:
+            description: |-
+              Kind is a string value representing the REST resource this object represents.
+              Servers may infer this from the endpoint the client submits requests to.
+              Cannot be updated.
+              In CamelCase.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: The network, and who may use it.
+            properties:
+              allowedPrefixes:
+                description: Exceptions to what an external network blocks. The longest
+                  prefix decides. At most 256.
+                items:
+                  maxLength: 49
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                maxItems: 256
+                type: array
+              bandwidth:
+                description: The limits of each VM interface. A VM's annotation interfaces
+                  overrides them; if the network is not its namespace's, only with
+                  lower ones.
+                properties:
+                  egress:
+                    description: Bits per second from a VM or a router, from 1k to
+                      1T.
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                  ingress:
+                    description: Bits per second towards a VM or a router, from 1k
+                      to 1T.
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                type: object
+              blockedPrefixes:
+                description: 'For an external network: destinations that no VM reaches
+                  through it. Its own dnsServers stay reachable on port 53. At most
+                  256.'
+                items:
+                  maxLength: 49
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                maxItems: 256
+                type: array
+              cidr:
+                description: The network's IPv4 prefix, of 8 to 30 bits. Immutable.
+                maxLength: 18
+                type: string
+                x-kubernetes-validations:
+                - message: must be an IPv4 prefix without host bits, such as 10.10.0.0/24
+                  rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self)
+                    == cidr(self).masked()
+                - message: must have 8 to 30 bits
+                  rule: '!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength()
+                    <= 30'
+                - message: is immutable
+                  rule: self == oldSelf
+              cidr6:
+                description: 'Adds IPv6: the network''s /64. A change renumbers its
+                  VMs and routers.'
+                maxLength: 49
+                type: string
+                x-kubernetes-validations:
+                - message: must be an IPv6 prefix of 64 bits without host bits, such
+                    as 2001:db8:1::/64
+                  rule: isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength()
+                    == 64 && cidr(self) == cidr(self).masked()
+              defaultRoute:
+                description: Whether DHCP announces the gateway as the default route.
+                  Defaults to true.
+                type: boolean
+              dhcpOptions:
+                description: What else DHCP announces. Running guests get a change
+                  when they renew their lease.
+                properties:
+                  bootFile:
+                    description: The file that guests boot by PXE, or a URL for iPXE.
+                    maxLength: 127
+                    pattern: ^[!-~]*$
+                    type: string
+                  bootServer:
+                    description: The TFTP server that has bootFile.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  domainName:
+                    description: The domain of the VMs.
+                    maxLength: 253
+                    pattern: ^[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*$
+                    type: string
+                  hostName:
+                    description: |-
+                      Whether each VM gets its name, up to the first dot, as host name. Defaults to true for a Network that was
+                      created since this field exists, and otherwise to false.
+                    type: boolean
+                  ntpServers:
+                    description: The NTP servers. At most 8.
+                    items:
+                      format: ipv4
+                      maxLength: 15
+                      type: string
+                    maxItems: 8
+                    type: array
+                  searchDomains:
+                    description: The domains in which short names are looked up. At
+                      most 8, whose lengths, plus 2 for each, add up to at most 255.
+                    items:
+                      description: A domain name.
+                      maxLength: 253
+                      pattern: ^[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*$
+                      type: string
+                    maxItems: 8
+                    type: array
+                type: object
+              dnsServers:
+                description: The DNS servers that VMs are told, of either family.
+                  At most 8. The default is 8.8.8.8 and 8.8.4.4.
+                items:
+                  maxLength: 45
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be an IP address
+                    rule: isIP(self)
+                maxItems: 8
+                type: array
+              external:
+                default: false
+                description: If true, routers and floating IPs use the network, and
+                  its gateway is their next hop. Otherwise VMs attach to it. Immutable.
+                type: boolean
+                x-kubernetes-validations:
+                - message: is immutable
+                  rule: self == oldSelf
+              gateway:
+                description: The gateway address. Defaults to the first host address.
+                  Immutable.
+                format: ipv4
+                maxLength: 15
+                type: string
+                x-kubernetes-validations:
+                - message: is immutable
+                  rule: self == oldSelf
+              gatewayIp6:
+                description: The IPv6 gateway. Defaults to the first address of cidr6.
+                  With ipv6Mode External it may be link-local.
+                format: ipv6
+                maxLength: 45
+                type: string
+              ipv6Mode:
+                description: How VMs get their IPv6 addresses. Defaults to DHCPv6.
+                  With External, the network's own router advertises cidr6.
+                enum:
+                - DHCPv6
+                - SLAAC
+                - External
+                type: string
+              mtu:
+                description: The MTU. Defaults to 1500.
+                format: int32
+                maximum: 9216
+                minimum: 576
+                type: integer
+              namespaceSelector:
+                description: The namespaces that may use the network. {} selects all.
+                  A namespace that is no longer selected loses its ports and addresses.
+                properties:
+                  matchExpressions:
+                    description: Requirements that must all hold. At most 16.
+                    items:
+                      description: Requirement tests one label.
+                      properties:
+                        key:
+                          description: The label.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        operator:
+                          description: How the label is tested.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
+                          type: string
+                        values:
+                          description: The values for In and NotIn. At most 64.
+                          items:
+                            description: The value of a label.
+                            maxLength: 63
+                            type: string
+                          maxItems: 64
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-validations:
+                      - message: In and NotIn need values, and the other operators
+                          have none
+                        rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                          && size(self.values) > 0)
+                    maxItems: 16
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      description: The value of a label.
+                      maxLength: 63
+                      type: string
+                    description: Labels that must all be present. At most 16.
+                    maxProperties: 16
+                    type: object
+                type: object
+                x-kubernetes-map-type: atomic
+              physicalNetwork:
+                description: The name of the nodes' uplink that carries the network.
+                  Immutable.
+                maxLength: 63
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: is immutable
+                  rule: self == oldSelf
+              pool:
+                description: The addresses that kvnet allocates. Defaults to all host
+                  addresses. A change takes no address away.
+                properties:
+                  end:
+                    description: The last address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  start:
+                    description: The first address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                required:
+                - end
+                - start
+                type: object
+              routedPrefixes:
+                description: 'For an external network: the prefixes, inside which
+                  Routers with routeExternal may route their Networks without NAT.
+                  At most 256. Defaults to none.'
+                items:
+                  maxLength: 49
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                maxItems: 256
+                type: array
+              routerBandwidth:
+                description: 'For an external network: the limits of each Router''s
+                  traffic with it, which a team cannot change.'
+                properties:
+                  egress:
+                    description: Bits per second from a VM or a router, from 1k to
+                      1T.
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                  ingress:
+                    description: Bits per second towards a VM or a router, from 1k
+                      to 1T.
+                    maxLength: 24
+                    pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
+                    type: string
+                type: object
+              vlan:
+                description: The VLAN id. Without one the network is untagged. Immutable.
+                format: int32
+                maximum: 4094
+                minimum: 1
+                type: integer
+                x-kubernetes-validations:
+                - message: is immutable
+                  rule: self == oldSelf
+            required:
+            - cidr
+            - namespaceSelector
+            - physicalNetwork
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .vlan
+              message: is immutable
+              rule: has(self.vlan) == has(oldSelf.vlan)
+            - fieldPath: .routedPrefixes
+              message: 'needs external: true'
+              rule: '!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 ||
+                self.external'
+            - fieldPath: .blockedPrefixes
+              message: 'needs external: true'
+              rule: '!has(self.blockedPrefixes) || size(self.blockedPrefixes) == 0
+                || self.external'
+            - fieldPath: .allowedPrefixes
+              message: 'needs external: true'
+              rule: '!has(self.allowedPrefixes) || size(self.allowedPrefixes) == 0
+                || self.external'
+            - fieldPath: .gatewayIp6
+              message: needs cidr6
+              rule: '!has(self.gatewayIp6) || has(self.cidr6)'
+            - fieldPath: .ipv6Mode
+              message: needs cidr6
+              rule: '!has(self.ipv6Mode) || has(self.cidr6)'
+            - fieldPath: .gateway
+              message: is immutable
+              rule: has(self.gateway) == has(oldSelf.gateway)
+            - fieldPath: .gateway
+              message: must be within cidr
+              rule: '!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.gateway)'
+            - fieldPath: .pool
+              message: must be within cidr
+              rule: '!has(self.pool) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.pool.start)
+                && cidr(self.cidr).containsIP(self.pool.end)'
+          status:
+            description: What kvnet has chosen, and whether the network works.
+            properties:
+              cidr6:
+                description: The IPv6 prefix.
+                maxLength: 49
+                type: string
+              conditions:
+                description: The condition Ready says whether the object works, and
+                  if not, why.
+                items:
+                  description: Condition is one aspect of an object's state.
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      format: date-time
+                      type: string
+                    message:
+                      description: The cause in a sentence.
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      description: The generation that the condition is about.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: The cause in one word.
+                      maxLength: 1024
+                      type: string
+                    status:
+                      description: Whether the condition holds.
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      description: The name of the condition.
+                      maxLength: 316
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              dhcpHostName:
+                description: True if DHCP gives VMs their host names.
+                type: boolean
+              gateway:
+                description: The gateway address.
+                format: ipv4
+                maxLength: 15
+                type: string
+              gatewayIp6:
+                description: The IPv6 gateway address.
+                maxLength: 45
+                type: string
+              mtu:
+                description: The MTU of VMs.
+                format: int32
+                type: integer
+              pool:
+                description: The addresses that kvnet allocates.
+                properties:
+                  end:
+                    description: The last address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  start:
+                    description: The first address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                required:
+                - end
+                - start
+                type: object
+              poolUsage:
+                description: How full the pool of each prefix is. The gateway address
+                  is not counted.
+                items:
+                  description: PoolUsage counts the addresses of one pool. The gateway's
+                    is neither used nor free.
+                  properties:
+                    cidr:
+                      description: The prefix.
+                      maxLength: 49
+                      type: string
+                    free:
+                      description: The addresses that can still be allocated.
+                      format: int64
+                      type: integer
+                    used:
+                      description: The addresses that are allocated or reserved, also
+                        in other networks of the address space.
+                      format: int64
+                      type: integer
+                  type: object
+                maxItems: 2
+                type: array
+              segmentID:
+                description: The VXLAN or VLAN id.
+                format: int32
+                type: integer
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,160 @@
+# Made by `make generate` of openapi/internal/crd/kinds.yaml and the types of northbound/api.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: securitygroups.kubevirt.io
+spec:
+  group: kubevirt.io
+  names:
+    categories:
+      - kvnet
+    kind: SecurityGroup
+    listKind: SecurityGroupList
+    plural: securitygroups
+    shortNames:
+      - sg
+    singular: securitygroup
+  scope: Cluster
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: .status.conditions[?(@.type=="Ready")].status
+          name: Ready
+          type: string
+        - jsonPath: .spec.name
+          name: Group
+          type: string
+        - jsonPath: .spec.description
+          name: Description
+          priority: 1
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+          name: Reason
+          priority: 1
+          type: string
+        - jsonPath: .status.conditions[?(@.type=="Ready")].message
+          name: Message
+          priority: 1
+          type: string
+        - jsonPath: .metadata.creationTimestamp
+          name: Age
+          type: date
+      name: v1
+      schema:
+        openAPIV3Schema:
+          description: A SecurityGroup defines the traffic that its VMs may receive and send.
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              properties:
+                description:
+                  description: 'Free text for your own use. Example: lets the web in'
+                  x-kubernetes-int-or-string: true
+                id:
+                  description: 'The unique id, by which ports and rules refer to the group. Example: sg-1'
+                  minLength: 1
+                  x-kubernetes-int-or-string: true
+                name:
+                  description: 'The name of the group. Example: web'
+                  x-kubernetes-int-or-string: true
+                rules:
+                  description: The traffic that the group allows. Replies need no rule.
+                  items:
+                    properties:
+                      direction:
+                        description: 'ingress or egress. Example: ingress'
+                        x-kubernetes-int-or-string: true
+                      etherType:
+                        description: 'IPv4 or IPv6: the one family that the rule allows. If absent, that of remoteIpPrefix, else IPv4. Example: IPv4'
+                        x-kubernetes-int-or-string: true
+                      id:
+                        description: 'The id of the rule. Example: rule-1'
+                        x-kubernetes-int-or-string: true
+                      portRangeMax:
+                        description: 'The last destination port; for ICMP, the code. Example: 80'
+                        x-kubernetes-int-or-string: true
+                      portRangeMin:
+                        description: 'The first destination port; for ICMP, the type. Without a range, all are allowed. Example: 80'
+                        x-kubernetes-int-or-string: true
+                      protocol:
+                        description: 'TCP, UDP, SCTP, ICMP, ANY or an IP protocol number. Example: TCP'
+                        x-kubernetes-int-or-string: true
+                      remoteGroupId:
+                        description: 'The id of a security group whose ports are the allowed peers. It overrides remoteIpPrefix. Example: sg-2'
+                        x-kubernetes-int-or-string: true
+                      remoteIpPrefix:
+                        description: 'The allowed peers: the sources of an ingress rule, or the destinations of an egress rule. Example: 198.51.100.0/24'
+                        format: cidr
+                        x-kubernetes-int-or-string: true
+                      securityGroupId:
+                        description: 'The id of the group that the rule belongs to. Example: sg-1'
+                        x-kubernetes-int-or-string: true
+                    required:
+                      - direction
+                      - id
+                      - securityGroupId
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  type: array
+              required:
+                - id
+                - name
+              type: object
+              x-kubernetes-preserve-unknown-fields: true
+            status:
+              description: The observed state of the object.
+              properties:
+                conditions:
+                  description: The condition Ready says whether the object works, and if not, why.
+                  items:
+                    properties:
+                      lastTransitionTime:
+                        description: When the status changed last.
+                        format: date-time
+                        type: string
+                      message:
+                        description: The reason in a sentence.
+                        maxLength: 32768
+                        type: string
+                      observedGeneration:
+                        description: The metadata.generation that the condition is about.
+                        format: int64
+                        minimum: 0
+                        type: integer
+                      reason:
+                        description: The reason in one word.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      status:
+                        enum:
+                          - "True"
+                          - "False"
+                          - Unknown
+                        type: string
+                      type:
+                        maxLength: 316
+                        type: string
+                    required:
+                      - type
+                      - status
+                      - lastTransitionTime
+                      - reason
+                      - message
+                    type: object
+                  type: array
+                  x-kubernetes-list-map-keys:
+                    - type
+                  x-kubernetes-list-type: map
+              type: object
+          required:
+            - spec
+          type: object
+      served: true
+      storage: true
+      subresources:
+        status: {}
