@@ -43,9 +43,15 @@ guest:
 
 ##@ Build
 
+# The targets that help lists first.
+EVERYDAY := build demo test-unit test lint generate test-long test-kubernetes image clean
+
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^##@/ {print gap substr($$0, 5); gap = "\n"} /^[a-z-]+:.*## / {printf "  %-24s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' -v everyday='$(EVERYDAY)' ' \
+		/^##@/ {rest = rest "\n" substr($$0, 5) "\n"} \
+		/^[a-z-]+:.*## / {line[$$1] = sprintf("  %-24s %s\n", $$1, $$2); if (!index(" " everyday " ", " " $$1 " ")) rest = rest line[$$1]} \
+		END {print "Start here"; n = split(everyday, name, " "); for (i = 1; i <= n; i++) printf "%s", line[name[i]]; printf "%s", rest}' Makefile
 
 .PHONY: build
 build: ## Build the static binaries bin/kvnet and bin/kvnet-cni
@@ -90,8 +96,9 @@ build-nogeneration build-together: build-%:
 	$(GOBUILD) -tags nomsgpack,kvnet_$* -o bin/kvnet-$* ./cmd/kvnet
 
 .PHONY: generate
-generate: ## Regenerate API descriptions and CRDs
+generate: ## Regenerate API descriptions, CRDs and the manual's reference
 	$(GO) generate ./...
+	$(GO) test -vet=off ./internal/doctest ./cmd/kvnet -run '^TestGenerated' -update
 
 .PHONY: clean
 clean: ## Remove what the targets built

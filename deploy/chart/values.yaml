@@ -1,7 +1,9 @@
 image:
   # `make image` builds this name; `make image IMAGE=REGISTRY/kvnet:TAG PUSH=1` pushes another.
   repository: localhost/kvnet
+  # The tag of that image.
   tag: latest
+  # When the kubelets pull it.
   pullPolicy: IfNotPresent
   # Names of Secrets in the release's namespace.
   pullSecrets: []
@@ -9,6 +11,7 @@ image:
 # Run Open vSwitch on the nodes that have none. Beside a host's own, the pod stays idle. Once installed, the DaemonSet
 # stays until you delete it, and a switch restarts only when you delete its pod.
 openvswitch:
+  # Create the DaemonSet kvnet-switch.
   enabled: false
   # By default image.repository with "-openvswitch", and image.tag, as `make image` names it.
   image: {repository: "", tag: ""}
@@ -62,38 +65,52 @@ servers:
   dataDir: /var/lib/kvnet
   # Flags of `kvnet server`, such as {log-level: debug}.
   settings: {}
+  # The taints that the servers tolerate.
   tolerations:
   - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
   - {key: CriticalAddonsOnly, operator: Exists}
   - {key: kvnet.io/gateway, operator: Exists, effect: NoSchedule}
+  # For a large cluster, see docs/sizing.md.
   resources:
     requests: {cpu: 200m, memory: 256Mi}
     limits: {memory: 2Gi}
 
 agents:
-  # Host directories: Open vSwitch's sockets, the node's key and certificate, and the CNI plugins.
+  # The host's directory with Open vSwitch's sockets.
   ovsRunDir: /var/run/openvswitch
+  # The host's directory for the node's key and certificate.
   stateDir: /var/lib/openvswitch/kvnet
+  # The host's directory in which Multus looks for CNI plugins.
   cniBinDir: /opt/cni/bin
   # Flags of `kvnet agent`, such as {conntrack-zone-limit: "10%"}.
   settings: {}
-  # Pods on a node without an agent can send packets to the tunnel endpoints.
+  # The nodes that get an agent. Pods on a node without an agent can send packets to the tunnel endpoints.
   nodeSelector: {kubernetes.io/os: linux}
+  # The taints that the agents tolerate.
   tolerations:
   - {operator: Exists}
+  # The resources of each agent.
   resources:
     requests: {cpu: 10m, memory: 48Mi}
     limits: {memory: 256Mi}
 
 # Ports on the nodes. Gossip and store avoid those of MetalLB and of Kubernetes' etcd.
 ports:
+  # REST and the status page.
   rest: 8181
+  # Gossip between servers, over TCP and UDP.
   gossip: 8182
+  # etcd between servers.
   store: 8183
+  # Where agents request their certificates.
   enrollment: 8184
+  # OVSDB on each node.
   ovsdb: 6651
+  # OpenFlow on the servers.
   openflow: 6654
+  # The servers' metrics.
   serverMetrics: 9300
+  # The agents' metrics and probes.
   agentMetrics: 9301
 
 crds:
@@ -107,9 +124,11 @@ admissionPolicy:
 metrics:
   # Serve metrics on the nodes' addresses, without authentication. If false, only on loopback.
   expose: true
-  # A PodMonitor and a PrometheusRule for the Prometheus Operator, and a ConfigMap for Grafana's dashboard sidecar.
+  # A PodMonitor for the Prometheus Operator.
   podMonitor: {enabled: false, labels: {}}
+  # A PrometheusRule with alerts.
   alerts: {enabled: false, labels: {}}
+  # A ConfigMap for Grafana's dashboard sidecar.
   dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}
   # The PodMonitor also scrapes the traffic and drops of each object. Each scrape reads the switches.
   traffic: false

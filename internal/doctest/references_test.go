@@ -1,7 +1,6 @@
 package doctest
 
 import (
-	"bytes"
 	"io/fs"
 	"os"
 	"path"
@@ -22,20 +21,25 @@ var (
 	makeTarget  = regexp.MustCompile("`make ([a-z][a-z-]*)[ `]")
 )
 
-// prose reads a file of the repository without its fenced code blocks.
-func prose(t *testing.T, name string) string {
+func read(t *testing.T, name string) string {
 	t.Helper()
 	text, err := fs.ReadFile(repository, name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return codeBlock.ReplaceAllString(string(text), "")
+	return string(text)
+}
+
+// prose reads a file of the repository without its fenced code blocks.
+func prose(t *testing.T, name string) string {
+	t.Helper()
+	return codeBlock.ReplaceAllString(read(t, name), "")
 }
 
 // eachReference calls check with the first group of every match in every page.
 func eachReference(t *testing.T, reference *regexp.Regexp, check func(page, target string)) {
 	t.Helper()
-	for _, pattern := range []string{"*.md", "docs/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
 		pages, err := fs.Glob(repository, pattern)
 		if err != nil || len(pages) == 0 {
 			t.Fatalf("no page matches %s: %v", pattern, err)
@@ -75,6 +79,17 @@ func TestLinksResolve(t *testing.T) {
 	eachReference(t, localLink, func(page, link string) { checkLink(t, page, path.Dir(page), link) })
 }
 
+func TestTheIndexListsEveryPage(t *testing.T) {
+	const index = "docs/README.md"
+	text := prose(t, index)
+	eachReference(t, regexp.MustCompile(`(?m)^# (.*)`), func(page, _ string) {
+		name, inManual := strings.CutPrefix(page, "docs/")
+		if inManual && page != index && !strings.Contains(text, "]("+name+")") {
+			t.Errorf("%s does not link to %s", index, name)
+		}
+	})
+}
+
 func TestNamedPathsExist(t *testing.T) {
 	eachReference(t, sourcePath, func(page, name string) {
 		if _, err := fs.Stat(repository, path.Clean(name)); err != nil {
@@ -92,25 +107,35 @@ func TestNamedMakeTargetsExist(t *testing.T) {
 	})
 }
 
-// Messages and comments name pages, headings and rows of the manual too.
+// Messages, comments, the chart and the packages name pages, headings and rows of the manual too.
 func TestReferencesInCodeResolve(t *testing.T) {
 	var (
-		page       = regexp.MustCompile(`docs/[a-z-]+\.md(#[\w-]+)?`)
+		page       = regexp.MustCompile(`docs/[\w/-]+\.md(#[\w-]+)?`)
+		section    = regexp.MustCompile(`"([A-Z][^"\n]+)" (?:in|of) (?:kvnet's )?(docs/[\w/-]+\.md)`)
 		row        = regexp.MustCompile(`\brows? ([A-Z]-\w+) of docs/deviations`)
 		deviations = prose(t, "docs/deviations.md")
 	)
-	err := fs.WalkDir(repository, ".", func(name string, _ fs.DirEntry, err error) error {
-		if err != nil || path.Ext(name) != ".go" {
+	err := fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
 			return err
 		}
-		code, err := fs.ReadFile(repository, name)
-		if err != nil || !bytes.Contains(code, []byte("docs/")) {
-			return err
+		if entry.IsDir() && slices.Contains([]string{".git", ".venv", "bin", "node_modules", "testdata"}, entry.Name()) {
+			return fs.SkipDir
 		}
-		for _, link := range page.FindAllString(string(code), -1) {
+		if !entry.Type().IsRegular() {
+			return nil
+		}
+		text := read(t, name)
+		if !strings.Contains(text, "docs/") || strings.Contains(text, "\x00") {
+			return nil
+		}
+		for _, link := range page.FindAllString(text, -1) {
 			checkLink(t, name, ".", link)
 		}
-		for _, m := range row.FindAllStringSubmatch(string(code), -1) {
+		for _, m := range section.FindAllStringSubmatch(text, -1) {
+			checkLink(t, name, ".", m[2]+"#"+anchors("# " + m[1])[0])
+		}
+		for _, m := range row.FindAllStringSubmatch(text, -1) {
 			if !regexp.MustCompile(`(?m)^\| ([^|]*, )?` + m[1] + `(,| \|)`).MatchString(deviations) {
 				t.Errorf("%s: docs/deviations.md has no row %s", name, m[1])
 			}
