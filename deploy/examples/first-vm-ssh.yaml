@@ -1,4 +1,4 @@
-# Forwards port 2222 of the router's address to SSH on the VM of first-vm.yaml. See docs/node-egress.md#ssh.
+# Forwards port 2222 of the router's address to SSH on the VM of first-vm.yaml. See docs/tasks/ssh.md.
 apiVersion: kvnet.io/v1alpha1
 kind: SecurityGroup
 metadata: {name: ssh}

@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/server"
 )
 
-func TestTheFirstNetworkOfTheREADMEWorks(t *testing.T) {
+func TestTheFirstNetworkOfTheManualWorks(t *testing.T) {
 	t.Parallel()
 	must := func(err error) {
 		t.Helper()
@@ -21,7 +21,7 @@ func TestTheFirstNetworkOfTheREADMEWorks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	readme, err := os.ReadFile("../../README.md")
+	page, err := os.ReadFile("../../docs/tasks/first-network.md")
 	must(err)
 	binary, err := server.Binary()
 	must(err)
@@ -38,15 +38,15 @@ again() { for try in $(seq 30); do "$@" && return; sleep 1; done; false; }
 kvnet() { GORACE=atexit_sleep_ms=0 again %q "$@"; }
 ip() { again command ip "$@"; }
 `, binary)
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(readme, -1) {
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(page, -1) {
 		script += string(block[1])
 	}
 	cmd := n.NS.Command(ctx, "bash", "-euc", script)
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "OVS_RUNDIR="+n.Dir)
 	out, err := cmd.CombinedOutput()
-	shown := regexp.MustCompile("=> dropped .*").Find(readme)
+	shown := regexp.MustCompile("=> dropped .*").Find(page)
 	if err != nil || shown == nil {
-		t.Fatalf("%v, and the README shows %q:\n%s", err, shown, out)
+		t.Fatalf("%v, and the page shows %q:\n%s", err, shown, out)
 	}
 	// The outside has no route to the VMs, so its replies prove the translation.
 	for _, want := range []string{string(shown), "hello from vm2", "bytes from 203.0.113.1:", "bytes from 203.0.113.150:"} {

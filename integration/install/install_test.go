@@ -69,12 +69,12 @@ func find(t *testing.T, page, pattern string) string {
 
 const shellBlocks = "(?s)```sh\n(.*?)```"
 
-// firstNetwork runs the README's example between two scripts.
+// firstNetwork runs the manual's example between two scripts.
 func firstNetwork(t *testing.T, before, after string) {
 	t.Helper()
-	server := "command " + find(t, "README.md", `(?m)^(kvnet server.*)$`) + ` >"$SCRATCH/server.log" 2>&1 &`
-	out := run(t, strings.Join([]string{before, server, find(t, "README.md", shellBlocks), after}, "\n"))
-	for _, want := range []string{find(t, "README.md", "(=> dropped .*)"), "bytes from 203.0.113.1:", "bytes from 203.0.113.150:"} {
+	server := "command " + find(t, "docs/tasks/first-network.md", `(?m)^(kvnet server.*)$`) + ` >"$SCRATCH/server.log" 2>&1 &`
+	out := run(t, strings.Join([]string{before, server, find(t, "docs/tasks/first-network.md", shellBlocks), after}, "\n"))
+	for _, want := range []string{find(t, "docs/tasks/first-network.md", "(=> dropped .*)"), "bytes from 203.0.113.1:", "bytes from 203.0.113.150:"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}

@@ -187,7 +187,7 @@ func (c *bareCluster) testSSH(t *testing.T) {
 	t.Cleanup(func() { _ = sshd.Wait() }) // the context kills it
 	commands := strings.NewReplacer("--image busybox", "--image localhost/busybox:1",
 		"fedora@vm1", "-i "+key+" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null root@vm1 ip -br address",
-	).Replace(fromManual(t, "docs/node-egress.md", "(?s)## SSH.*?```sh\n(.*?)```"))
+	).Replace(fromManual(t, "docs/tasks/ssh.md", "(?s)## Through a node.*?```sh\n(.*?)```"))
 	const inBlue = `mkdir -p $RUN/blue; printf '#!/bin/sh\nexec %s -n blue "$@"\n' "$(PATH=${PATH#$RUN/blue:} command -v kubectl)" >$RUN/blue/kubectl
 		chmod +x $RUN/blue/kubectl; PATH=$RUN/blue:$PATH; kubectl delete pod jump --ignore-not-found --now
 		`

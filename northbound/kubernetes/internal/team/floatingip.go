@@ -104,7 +104,7 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 	if t.DB.Network(next.NetworkName).IsNodeEgress() {
 		if ref, _ := RefOf(Key{model.KindFloatingIP, id}); ref.Kind == KindFloatingIP {
 			r.Problems = []*model.Problem{problem(model.CodeNotAllowed,
-				"nobody outside can reach ProviderNetwork %s, so it has no FloatingIPs: see docs/node-egress.md#ssh", nameOf(next.NetworkName))}
+				"nobody outside can reach ProviderNetwork %s, so it has no FloatingIPs: see docs/tasks/ssh.md", nameOf(next.NetworkName))}
 			return
 		}
 		r.warn("only the Router's node reaches the external address: nobody outside can reach ProviderNetwork %s", nameOf(next.NetworkName))
