@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ func startClusterWith(ctx context.Context, t *testing.T, c Config) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Folder, c.Binary, c.Lab = ".", binary, lab.BareConfig{Gateways: 1, Workers: 2}
+	c.Folder, c.Binary, c.Lab = ".", binary, cmp.Or(c.Lab, lab.BareConfig{Gateways: 1, Workers: 2})
 	k, err := StartCluster(ctx, c)
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,215 @@
+package kubernetes
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/kubernetes/internal/kubevirt"
+	"kvnet/integration/lab"
+)
+
+// TestTheTasksOfTheManualWork follows each page of docs/tasks, starting from the README's VM.
+func TestTheTasksOfTheManualWork(t *testing.T) {
+	// The last page of each entry is the task, and the others are what it builds on. remove-node loses a node, so it is last.
+	tasks := [][]string{
+		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "ssh", "diagnose"},
+		{"fixed-address"}, {"security-groups"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"}, {"lan", "remove-node"},
+	}
+	followed := append(slices.Concat(tasks...), "first-network") // integration/commands follows that one
+	pages, err := os.ReadDir("../../docs/tasks")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range pages {
+		if !slices.Contains(followed, strings.TrimSuffix(page.Name(), ".md")) {
+			t.Errorf("no test follows %s", page.Name())
+		}
+	}
+
+	ctx := harness.Context(t, 30*time.Minute)
+	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true, Lab: lab.BareConfig{Workers: 2, Combined: 2}})
+	k.must(t, ctx, fmt.Sprintf(`kubectl annotate nodes --all 'sonaproject.github.io/gateway-config={"gatewayBridgeName":"outside","runVMs":true}' \
+		'sonaproject.github.io/physnet-config=[{"network":"outside","interface":%q},{"network":"lan","interface":%q}]'`, lab.IntfExternal, lab.IntfFlat))
+	office, err := k.AddLANHost(ctx, lab.HostConfig{Name: "office", MAC: "02:00:00:00:64:01", Address: "198.51.100.1/24", VLAN: 100})
+	if err != nil {
+		t.Fatal(err)
+	}
+	here, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, pages := range tasks {
+		t.Run(pages[len(pages)-1], func(t *testing.T) {
+			r := &taskRun{Cluster: k, dir: t.TempDir(), vms: map[string]*kubevirt.VM{}}
+			r.prelude = fmt.Sprintf("cd %q; export KVNET_URL=http://%s; binary=%q external=%q office=%q\n%s",
+				r.dir, k.Servers[0].REST, k.Servers[0].Binary, k.Host(lab.External).NS.Name, office.NS.Name, taskCommands)
+			defer r.deleteAll(ctx, t)
+			r.run(ctx, t, fmt.Sprintf("ln -s %q/../../deploy .", here))
+			r.run(ctx, t, "kubectl apply -f deploy/examples/first-vm.yaml")
+			for _, page := range pages {
+				r.follow(ctx, t, page)
+			}
+		})
+	}
+}
+
+// taskCommands adapts the pages' commands to the lab. Its nodes have their uplinks already, so helm only checks the
+// values. Its guests run no real servers, so ssh and curl only connect and wait for a response.
+const taskCommands = `
+kvnet() { KVNET_PASSWORD=rocks "$binary" "$@"; }
+helm() { command helm template $(sed 's/^upgrade//; s/--reuse-values//' <<<"$*") --kube-version 1.34.0 --set existingSecret=x >/dev/null; }
+connect() { echo | ip netns exec "$external" timeout 5 busybox nc "$1" "${2:-80}" | grep .; }
+ssh() { connect "${1#*@}" 22; }
+curl() { connect $(tr :/ ' ' <<<"${1#http:}"); }
+ping() { ip netns exec "$office" ping -W 2 "$@"; }
+chown() { test -d "$3"; }
+`
+
+// taskRun is one reader's way through some pages.
+type taskRun struct {
+	*Cluster
+	dir, prelude string
+	vms          map[string]*kubevirt.VM
+	// typed has all files and commands so far.
+	typed string
+}
+
+// follow saves each yaml block under the name in its first line, and runs each command of an sh block once. It repeats
+// a command of a console block until it prints what the page shows.
+func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
+	raw, err := os.ReadFile("../../docs/tasks/" + name + ".md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, _, _ := strings.Cut(string(raw), "## Through a node") // needs a kubelet: TestTheREADMEOnBareNodes
+	server := r.Servers[0]
+	page = strings.NewReplacer("\\\n", "", "--name node1", "--name "+server.Name, "node1", "w1", "node2", "w2", "/var/lib/kvnet", server.DataDir()).Replace(page)
+	for _, block := range codeBlock.FindAllStringSubmatch(page, -1) {
+		switch language, text := block[1], block[2]; language {
+		case "yaml":
+			r.typed += text
+			if err := os.WriteFile(filepath.Join(r.dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		case "sh":
+			r.typed += text
+			for line := range strings.Lines(text) {
+				r.run(ctx, t, strings.TrimSpace(line))
+			}
+		case "console":
+			for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
+				command, shown, _ := strings.Cut(step, "\n")
+				r.expect(ctx, t, command, shown)
+			}
+		default:
+			t.Fatalf("%s has a block that cannot be tested:\n%s", name, text)
+		}
+	}
+}
+
+// run runs a command, and does what KubeVirt and systemd would.
+func (r *taskRun) run(ctx context.Context, t *testing.T, command string) {
+	if strings.HasPrefix(command, "address=") { // each command has its own shell
+		r.prelude += r.must(t, ctx, r.prelude+command+"; declare -p address") + "\n"
+		return
+	}
+	var err error
+	switch command {
+	case "virtctl restart vm1":
+		finish(ctx, t, r.vms["vm1"].Stop())
+		boot(ctx, t, r.vms["vm1"], "w1")
+	case "virtctl migrate vm1", "kubectl drain w1 --ignore-daemonsets --delete-emptydir-data":
+		finish(ctx, t, r.vms["vm1"].Migrate("w2"))
+	case "systemctl stop kvnet-server":
+		err = r.Servers[0].Stop()
+	case "systemctl start kvnet-server":
+		err = r.Servers[0].Start(ctx)
+	default:
+		t.Logf("$ %s\n%s", command, r.must(t, ctx, r.prelude+command))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.HasPrefix(command, "kubectl apply") {
+		r.bootNewVMs(ctx, t)
+	}
+}
+
+func (r *taskRun) bootNewVMs(ctx context.Context, t *testing.T) {
+	for name := range strings.FieldsSeq(r.must(t, ctx, "kubectl get virtualmachines -o 'jsonpath={.items[*].metadata.name}'")) {
+		if r.vms[name] != nil {
+			continue
+		}
+		v := r.vm(ctx, t, "default", name)
+		ip := boot(ctx, t, v, "w1")
+		r.vms[name] = v
+		harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 22))
+		harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 8080))
+	}
+}
+
+func (r *taskRun) expect(ctx context.Context, t *testing.T, command, shown string) {
+	harness.Eventually(t, time.Minute, command, func() error {
+		out, err := r.Sh(ctx, r.prelude+"out=$("+command+`) && echo "$out" || { echo "$out" >&2; false; }`)
+		if err != nil {
+			t.Log(strings.TrimPrefix(err.Error(), r.prelude))
+			return err
+		}
+		for line := range strings.Lines(shown) {
+			if !r.pattern(line).MatchString(out) {
+				return fmt.Errorf("the page shows %q, but the output is\n%s", line, out)
+			}
+		}
+		t.Logf("$ %s\n%s", command, out)
+		return nil
+	})
+}
+
+// pattern matches a line of output. An ellipsis stands for any text, and an address that kvnet chose for any in its /24.
+func (r *taskRun) pattern(line string) *regexp.Regexp {
+	var words []string
+	for word := range strings.FieldsSeq(line) {
+		if ip, err := netip.ParseAddr(word); err == nil && ip.Is4() && !strings.Contains(r.typed, word) {
+			word = strings.TrimRight(word, "0123456789") + "…"
+		}
+		words = append(words, strings.ReplaceAll(regexp.QuoteMeta(word), "…", ".*"))
+	}
+	return regexp.MustCompile(`(?m)^ *` + strings.Join(words, " +") + ` *$`)
+}
+
+func (r *taskRun) deleteAll(ctx context.Context, t *testing.T) {
+	for _, v := range r.vms {
+		finish(ctx, t, v.Stop())
+	}
+	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet --all; kubectl delete service web --ignore-not-found")
+	r.expect(ctx, t, "kvnet get networks,ports,routers 2>&1", "No objects found.")
+}
+
+// Outside the tasks, examples stand alone. The API server or the chart must accept each.
+func TestTheObjectsAndValuesOfTheManualAreAccepted(t *testing.T) {
+	ctx := harness.Context(t, 10*time.Minute)
+	k := startClusterWith(ctx, t, Config{Teams: true})
+	k.must(t, ctx, "kubectl create namespace blue")
+	for _, block := range codeBlock.FindAllStringSubmatch(k.must(t, ctx, "cd ../..; cat README.md docs/*.md docs/reference/*.md"), -1) {
+		for start, command := range map[string]string{
+			"apiVersion:":   "kubectl -n blue apply --dry-run=server --validate=strict -f -",
+			"# values.yaml": "helm template ../../deploy/chart --kube-version 1.34.0 --set existingSecret=x -f -",
+		} {
+			if !strings.HasPrefix(block[2], start) {
+				continue
+			}
+			if _, err := k.Feed(ctx, block[2], command); err != nil {
+				t.Errorf("%v\n%s", err, block[2])
+			}
+		}
+	}
+}
