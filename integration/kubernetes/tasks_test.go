@@ -158,7 +158,8 @@ func (r *taskRun) bootNewVMs(ctx context.Context, t *testing.T) {
 }
 
 func (r *taskRun) expect(ctx context.Context, t *testing.T, command, shown string) {
-	harness.Eventually(t, time.Minute, command, func() error {
+	// kvnet deletes nothing in the first minute of a CRD, and the first cleanup must outlast that.
+	harness.Eventually(t, 3*time.Minute, command, func() error {
 		out, err := r.Sh(ctx, r.prelude+"out=$("+command+`) && echo "$out" || { echo "$out" >&2; false; }`)
 		if err != nil {
 			t.Log(strings.TrimPrefix(err.Error(), r.prelude))
