@@ -139,7 +139,7 @@ type NodeStatus struct {
 	Reason string `json:"reason,omitempty" rules:"-"`
 	// Unsupported says that kvnet cannot serve the host. Reason says why.
 	Unsupported bool `json:"unsupported,omitempty" rules:"-"`
-	// Degraded says that nothing but uplinks without a carrier keeps a gateway from being COMPLETE.
+	// Degraded says that nothing but uplinks without a carrier, or an edit that is not yet applied, keeps a gateway from being COMPLETE.
 	Degraded bool `json:"degraded,omitempty" rules:"-"`
 	// ExternalMAC is the address with which a gateway speaks to the outside, from
 	// when the node is first a gateway to the end of its life.

@@ -16,6 +16,8 @@ type bootstrap struct {
 	basic, connected bool
 	// lost: a bridge is disconnected, and not just unknown yet.
 	lost bool
+	// coreLost is lost without the physical bridges.
+	coreLost bool
 	// unmade: kvnet makes the bridges, and they are not as they are wanted yet.
 	unmade bool
 	// missing and down are sentences about bridges that are not connected, and about a
@@ -39,6 +41,9 @@ func look(db state.Snapshot, n *model.Node, graceOver bool) bootstrap {
 			b.lost = b.lost || sw != nil || graceOver
 		default:
 			continue
+		}
+		if !r.physical { // those come last
+			b.coreLost = b.lost
 		}
 		b.connected = false
 		b.basic = b.basic && i > 1
@@ -67,12 +72,15 @@ func uplinkDown(p model.PhysicalIntf) string {
 
 // advance sets the state that follows on the stored one, and whether the node is degraded.
 func (b bootstrap) advance(st *model.NodeStatus) {
-	operable := st.Operable()
-	if st.Degraded && b.lost {
+	operable, lost := st.Operable(), b.lost
+	if st.State == model.NodeInit || st.State == model.NodeDeviceCreated {
+		lost = b.coreLost // the bridge of a new uplink has yet to connect
+	}
+	if st.Degraded && lost {
 		st.State = model.NodeIncomplete
 	}
 	st.State = b.next(st.State)
-	st.Degraded = st.State != model.NodeComplete && (operable && !b.lost || b.connected && !b.unmade)
+	st.Degraded = st.State != model.NodeComplete && (operable && !lost || b.connected && !b.unmade)
 }
 
 // next is the state that follows on another one.

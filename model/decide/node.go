@@ -13,6 +13,7 @@ type required struct {
 	name, field string // of the bridge, and of the node's field that names the switch
 	id          model.DeviceID
 	dpid        model.DPID // 0: id is not that of an OpenFlow switch
+	physical    bool
 }
 
 // requiredBridges are br-int, br-tun, a combined node's br-gw, and the physical bridges that a
@@ -28,7 +29,7 @@ func requiredBridges(n *model.Node) []required {
 	if n.IsDedicatedGateway() {
 		for _, p := range n.PhysIntfs {
 			if p.PhysBridge != "" {
-				out = append(out, required{name: model.PhysicalBridge(p.Network), field: "physBridgeId", id: p.PhysBridge})
+				out = append(out, required{name: model.PhysicalBridge(p.Network), field: "physBridgeId", id: p.PhysBridge, physical: true})
 			}
 		}
 	}
@@ -75,12 +76,14 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	if old := db.NodeStatus(n.Hostname); old != nil {
 		next = *old
 	}
+	b := look(db, n, graceOver)
 	if next.InitRequest != n.InitRequest {
 		// The bootstrap starts again; it is over at once if all is in place.
 		next.InitRequest = n.InitRequest
-		next.State, next.Degraded = model.NodeInit, false
+		// A working gateway keeps its routers meanwhile. Each leaves only if an uplink that it needs fails.
+		working := n.IsGateway() && !next.ExternalMAC.IsZero() && next.Operable() && !b.coreLost
+		next.State, next.Degraded = model.NodeInit, working
 	}
-	b := look(db, n, graceOver)
 	b.advance(&next)
 	next.Reason = b.reason(next.State)
 	next.Unsupported = b.host != nil && b.host.Unsupported

@@ -1,0 +1,52 @@
+package agent
+
+import (
+	"net/http"
+	"testing"
+
+	"kvnet/integration/lab"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+	"kvnet/model"
+)
+
+func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]lab.BareConfig{
+		"dedicated gateway": {Gateways: 1, Workers: 2},
+		"combined nodes":    {Workers: 2, Combined: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, config, 1, agentListen, tlsOnly)
+			s.startAgents(s.nodes())
+			s.waitComplete(s.nodes()...)
+			red := s.addTenant(1)
+			s.addRouter(red)
+			s.WaitInstalled(s.ctx)
+			requireNoLoss := s.startTraffic(red)
+
+			body := s.NodeBody()
+			for i := range body.Nodes {
+				n := &body.Nodes[i]
+				uplink := n.PhysIntfs[0]
+				uplink.Network, uplink.Intf = model.NodeEgress, model.NodeEgress
+				uplink.PhysBridge = lab.BridgeDPID(n.Hostname, model.NodeEgress).String()
+				n.PhysIntfs = append(n.PhysIntfs, uplink)
+			}
+			s.Must(s.ctx, http.MethodPut, server.NodePath, body)
+			// As in a rollout, the uplink is missing until the agents have their flag.
+			for _, node := range s.nodes() {
+				s.waitReason(node, "--node-egress")
+			}
+			s.must(probe.Ping(s.within(timeout), red.vm2.NS, internet))
+			for _, node := range s.nodes() {
+				s.agents[node].kill()
+			}
+			s.startAgents(s.nodes(), "--node-egress")
+			s.waitComplete(s.nodes()...)
+			s.WaitInstalled(s.ctx)
+			requireNoLoss()
+		})
+	}
+}
