@@ -20,7 +20,7 @@ import (
 const (
 	switchPods = "-n kvnet -l app.kubernetes.io/name=kvnet-switch"
 	// bareHost prints what kvnet may add to a host.
-	bareHost = `ip -o link | cut -d: -f2 | cut -d@ -f1 | grep -vE 'veth|pods' | sort; ip -4 -o address show eth0 | cut -d: -f2; ip route show default
+	bareHost = `ip -o link | cut -d: -f2 | cut -d@ -f1 | grep -vE 'veth|pods' | sort; { ip -4 -br address; ip route; } | grep -v pods | sed s/@if[0-9]*// | tr -s " "
 		nft list tables | grep kvnet || true; pgrep -l '^ovs(db-server|-vswitchd)' || true
 		find /var/lib/kvnet /var/lib/openvswitch /run/openvswitch /opt/cni/bin -name '*kvnet*' 2>/dev/null || true`
 )
@@ -54,6 +54,9 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	c.outside = serveTCP(t, c.Cluster)
 	before := map[string]string{}
 	for _, node := range c.Nodes {
+		if got := strings.Fields(c.Node(node).Run(t, "ls /sys/class/net; pgrep -l ^ovs || true")); !slices.Equal(got, []string{"eth0", "lo"}) {
+			t.Fatalf("%s is not bare: it has %s", node, got)
+		}
 		before[node] = c.Node(node).Run(t, bareHost)
 	}
 	install := fromManual(t, "README.md", `(?s)(helm install .*?)\nkubectl apply`)
@@ -70,6 +73,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	c.Until(t, testcluster.Kvnet+"check")
 
 	t.Run("VMs reach the outside and nothing else", c.testIsolation)
+	t.Run("a VM is reached by its own team only", c.testTeams)
 	t.Run("SSH", c.testSSH)
 	t.Run("a switch's pod is replaced", c.testSwitchRestart)
 	t.Run("a gateway loses power", c.testPowerLoss)
@@ -86,7 +90,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 		vm.Stop(t)
 	}
 	for _, node := range c.Nodes {
-		c.Node(node).Run(t, "ovs-vsctl del-br br-phy") // the cluster script's
+		c.Node(node).Run(t, "ovs-vsctl del-br br-phy; ip link delete eth2") // the cluster script's
 	}
 	c.Run(t, uninstall)
 	cleanup := fromManual(t, "docs/kubernetes.md", "(?s)(helm install kvnet-cleanup .*?)kubectl delete namespace")
@@ -166,6 +170,21 @@ func (c *bareCluster) testIsolation(t *testing.T) {
 	c.Run(t, "kubectl -n red delete kfip vm1")
 }
 
+// testTeams gives each team in turn a second VM on the other's node, because their first VMs may have equal addresses.
+func (c *bareCluster) testTeams(t *testing.T) {
+	for namespace, other := range map[string]string{"blue": "red", "red": "blue"} {
+		c.Run(t, "sed s/vm1/vm2/ deploy/examples/first-vm.yaml | kubectl apply -f - -n "+namespace)
+		vm := c.StartVM(t, namespace, "vm2", c.vms[other].Simulated.Node())
+		web := harness.ServeTCP(t, vm.NS, netip.AddrPortFrom(vm.IP, 80))
+		testcluster.Ping(t, c.vms[namespace].NS, vm.IP)
+		connect(t, c.vms[namespace].NS, web.Address)
+		c.requireClosed(t, c.vms[other].NS, web.Address)
+		web.Close()
+		vm.Stop(t)
+		c.Run(t, "kubectl delete virtualmachine vm2 -n "+namespace)
+	}
+}
+
 const kubeletPort = 10250
 
 func (c *bareCluster) requireClosed(t *testing.T, from *netns.NS, to netip.AddrPort) {
@@ -238,37 +257,36 @@ func TestUpgradeOfTheLastReleaseBesideTheHostsSwitch(t *testing.T) {
 	c.WaitComplete(t)
 	c.Run(t, "kubectl apply -f "+providerFile)
 	blue := startTeam(t, c, "blue", [3]string(c.Nodes))
+	streams := []*testcluster.Traffic{
+		testcluster.StartTraffic(t, blue.db.NS, blue.web1.IP),
+		testcluster.StartTraffic(t, blue.db.NS, testcluster.ExternalIP),
+		testcluster.StartTraffic(t, c.External, blue.floatingIP),
+	}
+	start := time.Now()
 	change := func(values string) {
+		t.Logf("setting %s after %s of pings", values, time.Since(start).Round(time.Second))
 		c.Run(t, "helm upgrade kvnet deploy/chart -n kvnet --reuse-values --wait --timeout 8m --set "+values)
 		c.Run(t, "kubectl -n kvnet rollout status daemonset/kvnet daemonset/kvnet-agent --timeout 8m")
 		c.WaitComplete(t)
 	}
-	changeWithoutLoss := func(values string) {
-		for _, pings := range []*testcluster.Traffic{
-			testcluster.StartTraffic(t, blue.db.NS, blue.web1.IP),
-			testcluster.StartTraffic(t, blue.db.NS, testcluster.ExternalIP),
-			testcluster.StartTraffic(t, c.External, blue.floatingIP),
-		} {
-			defer pings.RequireNoLoss(t)
-		}
-		change(values)
-	}
-	changeWithoutLoss("image.tag=latest")
+	change("image.tag=latest")
 	if pods := c.Run(t, "kubectl get pods -o name "+switchPods); pods != "" {
 		t.Errorf("the upgrade has added %s", pods)
 	}
 
 	c.Import(t, testcluster.SwitchImage)
-	changeWithoutLoss("openvswitch.enabled=true")
+	change("openvswitch.enabled=true,nodeEgress=true")
 	for _, node := range c.Nodes {
 		c.Until(t, switchLog(node), "the host's ovsdb-server is running")
 	}
-	change("nodeEgress=true") // routers pause while their nodes get the uplink
 	connect(t, c.External, blue.service())
 	c.Run(t, "kubectl create namespace red; kubectl apply -n red -f deploy/examples/first-vm.yaml")
 	vm, outside := c.StartVM(t, "red", "vm1", c.Nodes[0]), serveTCP(t, c)
 	testcluster.Ping(t, vm.NS, testcluster.ExternalIP)
 	if seen, want := connect(t, vm.NS, outside), c.NodeIP(c.Run(t, routerNode+" -n red")); seen != want {
 		t.Errorf("red leaves with %s, want %s", seen, want)
+	}
+	for _, s := range streams {
+		s.RequireNoLoss(t)
 	}
 }
