@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"kvnet/internal/testseed"
 )
 
 var updates = flag.Int("updates", 30, "number of random updates of security groups under traffic")
@@ -32,7 +34,8 @@ func updatesChangeNothingElse(t *testing.T, w1 *worker) {
 		return x
 	}
 	sent := map[bool]int{}
-	for seed := range rounds {
+	first := (int(testseed.Get(t)) - 1) * rounds
+	for seed := first; seed < first+rounds; seed++ {
 		u := rapid.Custom(func(t *rapid.T) update { return drawUpdate(t, before) }).Example(seed)
 		var old, more []packet // of connections that exist when the update begins, and of others
 		for _, x := range u.connections {
