@@ -49,53 +49,35 @@ func (p *plan) put(key string, value []byte) {
 
 func (p *plan) delete(key string) { p.ops = append(p.ops, clientv3.OpDelete(key)) }
 
-// requireAbsent demands that there is no such key.
-func (p *plan) requireAbsent(key string, broken func(*mvccpb.KeyValue) error) {
-	p.require(condition{
-		cmp:   clientv3.Compare(clientv3.CreateRevision(key), "=", 0),
-		probe: clientv3.OpGet(key),
-		broken: func(kvs []*mvccpb.KeyValue) error {
-			if len(kvs) == 0 {
-				return nil
-			}
-			return broken(kvs[0])
-		},
-	})
+// requireKey demands a comparison of one key, which holds repeats. Both functions get nil if there is no such key.
+func (p *plan) requireKey(cmp clientv3.Cmp, holds func(*mvccpb.KeyValue) bool, broken func(*mvccpb.KeyValue) error) {
+	p.require(condition{cmp: cmp, probe: clientv3.OpGet(string(cmp.KeyBytes())), broken: func(kvs []*mvccpb.KeyValue) error {
+		var kv *mvccpb.KeyValue
+		if len(kvs) > 0 {
+			kv = kvs[0]
+		}
+		if holds(kv) {
+			return nil
+		}
+		return broken(kv)
+	}})
 }
 
-// requireRevision demands that the key was last written at that revision. broken
-// gets nil if the key is gone.
+// requireAbsent demands that there is no such key.
+func (p *plan) requireAbsent(key string, broken func(*mvccpb.KeyValue) error) {
+	p.requireKey(clientv3.Compare(clientv3.CreateRevision(key), "=", 0), func(kv *mvccpb.KeyValue) bool { return kv == nil }, broken)
+}
+
+// requireRevision demands that the key was last written at that revision.
 func (p *plan) requireRevision(key string, revision int64, broken func(*mvccpb.KeyValue) error) {
-	p.require(condition{
-		cmp:   clientv3.Compare(clientv3.ModRevision(key), "=", revision),
-		probe: clientv3.OpGet(key),
-		broken: func(kvs []*mvccpb.KeyValue) error {
-			switch {
-			case len(kvs) == 0:
-				return broken(nil)
-			case kvs[0].ModRevision != revision:
-				return broken(kvs[0])
-			}
-			return nil
-		},
-	})
+	holds := func(kv *mvccpb.KeyValue) bool { return kv != nil && kv.ModRevision == revision }
+	p.requireKey(clientv3.Compare(clientv3.ModRevision(key), "=", revision), holds, broken)
 }
 
 // requireValue demands that the key has that value.
 func (p *plan) requireValue(key, value string, broken func(*mvccpb.KeyValue) error) {
-	p.require(condition{
-		cmp:   clientv3.Compare(clientv3.Value(key), "=", value),
-		probe: clientv3.OpGet(key),
-		broken: func(kvs []*mvccpb.KeyValue) error {
-			switch {
-			case len(kvs) == 0:
-				return broken(nil)
-			case string(kvs[0].Value) != value:
-				return broken(kvs[0])
-			}
-			return nil
-		},
-	})
+	holds := func(kv *mvccpb.KeyValue) bool { return kv != nil && string(kv.Value) == value }
+	p.requireKey(clientv3.Compare(clientv3.Value(key), "=", value), holds, broken)
 }
 
 // requireUnused demands that no floating IP uses the router.
