@@ -24,8 +24,8 @@ var (
 	advertisement = handlers.ICMPv6(flow.NeighbourAdvertisement)
 )
 
-// priorityLinkLocal is for the few messages that may come from any link-local address.
-const priorityLinkLocal = flow.PriorityGeneral + 2
+// Priorities for any link-local source or target. Above them, other ports' allowed addresses are dropped, and above that the port's own pass.
+const priorityLinkLocal, priorityLinkLocalTarget = flow.PriorityGeneral + 2, flow.PriorityGeneral - 2
 
 // Priorities below those of the rules for one type of message.
 const (
@@ -147,14 +147,16 @@ func allowedIPv6(db state.View, p *model.Port, own netip.Addr) (rules []flow.Rul
 		}
 	}
 
-	// Many guests choose a random link-local address. A tunnel network has one tenant, and so lets them.
 	others := handlers.AllowedPrefixesIn(model.IPv6, p)
-	if handlers.TunnelOf(db, p.NetworkID) != (handlers.Tunnel{}) {
-		others = append(others, model.LinkLocal)
-	}
 	for _, a := range others {
 		add(flow.TablePortSecurity, priorityAllowed, from(anyIPv6, a), flow.TableClaims)
 		add(flow.TableTargets, flow.PriorityGeneral, about(advertisement, a), flow.TableServices)
+	}
+	// Many guests choose a random link-local address. A tunnel network has one tenant, and so lets them.
+	if handlers.TunnelOf(db, p.NetworkID) != (handlers.Tunnel{}) {
+		add(flow.TablePortSecurity, priorityLinkLocal, from(anyIPv6, model.LinkLocal), flow.TableClaims)
+		add(flow.TableTargets, priorityLinkLocalTarget, about(advertisement, model.LinkLocal), flow.TableServices)
+		others = append(others, model.LinkLocal)
 	}
 	if slices.ContainsFunc(others, func(a netip.Prefix) bool { return ipam.Covers(a, model.LinkLocal) }) {
 		return dedup.By(rules, flow.Rule.Key)

@@ -32,7 +32,7 @@ func network(db state.View, n *model.Network, give handlers.Give) {
 		}
 	}
 	if db.Family() == model.IPv6 {
-		set.Rules = append(set.Rules, reserveForVRRP(db, n)...)
+		set.Rules = append(set.Rules, reserveLinkLocal(db, n)...)
 	}
 	give(handlers.OwnerOf(name, "network", n.ID), counted(set), nil)
 }

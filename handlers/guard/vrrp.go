@@ -31,39 +31,46 @@ var (
 	}
 )
 
-// refuseVRRP drops the marked advertisements from a prefix.
-func refuseVRRP(registers flow.Registers, source netip.Prefix) flow.Rule {
-	m := from(vrrp, source)
-	m.Registers = registers.And(handlers.RegVRRPSource, unchecked, unchecked)
-	return flow.Rule{Table: flow.TableClaims, Priority: flow.PriorityGeneral + 1, Match: m}
-}
-
 // vrrpChecks are the rules that all ports of a bridge share.
 func vrrpChecks() []flow.Rule {
-	eui64 := vrrp
+	small, eui64 := from(vrrp, netip.MustParsePrefix("fe80::/96")), vrrp
+	small.Registers = flow.Registers{}.And(handlers.RegVRRPSource, unchecked, unchecked)
 	eui64.Registers = flow.Register(handlers.RegVRRPSource, unchecked|fromMAC)
 	unmark := []flow.Action{handlers.Load(handlers.RegVRRPSource, 0)}
 	return []flow.Rule{
-		refuseVRRP(flow.Registers{}, netip.MustParsePrefix("fe80::/96")),
+		{Table: flow.TableClaims, Priority: flow.PriorityGeneral + 1, Match: small},
 		{Table: flow.TableClaims, Priority: flow.PriorityGeneral + 1, Match: eui64},
 		{Table: flow.TableClaims, Priority: flow.PriorityGeneral, Match: vrrp, Actions: unmark, Goto: flow.TableMessages},
 	}
 }
 
-// reserveForVRRP protects the allowed link-local addresses of a network's ports in all networks that may share its wire.
-func reserveForVRRP(db state.View, n *model.Network) (rules []flow.Rule) {
-	if n.Type.IsTunnel() || len(allowedLinkLocal.Of(db, n.ID)) == 0 {
+// reserveLinkLocal keeps the allowed link-local addresses of a network's ports from other ports on its wire.
+func reserveLinkLocal(db state.View, n *model.Network) (rules []flow.Rule) {
+	if len(allowedLinkLocal.Of(db, n.ID)) == 0 {
 		return nil
 	}
 	var bridges []claimant
-	for other := range db.Networks() {
-		if !other.Type.IsTunnel() && other.VLAN() == n.VLAN() {
-			bridges = append(bridges, claimants.Of(db, other.ID)...)
+	drop := func(table uint8, priority uint16, m flow.Match) {
+		for _, c := range dedup.List(bridges) {
+			m.Registers = c.segment.Exactly()
+			rules = append(rules, flow.Rule{Switch: c.bridge, Table: table, Priority: priority, Match: m})
 		}
 	}
-	for _, c := range dedup.List(bridges) {
-		for _, a := range allowedLinkLocal.Of(db, n.ID) {
-			rules = handlers.AppendOn(rules, c.bridge, refuseVRRP(c.segment.Exactly(), a))
+	if n.Type.IsTunnel() {
+		bridges = claimantsOf(db, n.ID, model.LinkLocal.Addr())
+	} else {
+		for other := range db.Networks() {
+			if !other.Type.IsTunnel() && other.VLAN() == n.VLAN() {
+				bridges = append(bridges, claimants.Of(db, other.ID)...)
+			}
+		}
+	}
+	for _, a := range allowedLinkLocal.Of(db, n.ID) {
+		if !n.Type.IsTunnel() {
+			drop(flow.TablePortSecurity, priorityLinkLocal+1, from(vrrp, a))
+		} else if a.IsSingleIP() { // a prefix may contain the random addresses of other guests
+			drop(flow.TablePortSecurity, priorityLinkLocal+1, from(anyIPv6, a))
+			drop(flow.TableTargets, priorityLinkLocalTarget+1, about(advertisement, a))
 		}
 	}
 	return rules

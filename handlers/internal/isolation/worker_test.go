@@ -212,6 +212,22 @@ var portSecurity = []scenario{
 		x.stops("from another port's link-local address", f.from(x.port("red/vlan2").LinkLocalAddress()))
 		x.stops("from one that a router may have", f.from(ip("fe80::1")))
 	}},
+	{name: "another port's allowed link-local address", only: "IPv6", with: withAllowedLinkLocal, run: func(x *exchange) {
+		vrrp := func(from, to string) frame {
+			return x.tcp(from, to).ports(0, 0).withFlags(0).from(listedLinkLocal).with(func(f *frame) { f.Protocol = 112 })
+		}
+		for _, allowed := range []string{"red/remote", "red/appliance"} {
+			x.delivers(vrrp(allowed, "10.0.1.12"), "red/peer")
+			x.delivers(x.advertise(allowed, "10.0.1.12", listedLinkLocal), "red/peer", leader)
+		}
+		x.delivers(vrrp("red/client", "10.0.1.12").from(listedLinkLocal.Next()), "red/peer")
+		x.delivers(vrrp("blue/client", "10.0.1.12"), "blue/peer")
+		x.stops("VRRP from it", vrrp("red/client", "10.0.1.12"))
+		x.stops("a solicitation from it", x.solicit("red/client", "10.0.1.12").from(listedLinkLocal))
+		x.stops("an advertisement for it", x.advertise("red/client", "10.0.1.12", listedLinkLocal))
+		x.stops("VRRP from it in a shared network", vrrp("red/vlan1", "10.0.3.32").to(ip("ff02::12")))
+		x.stops("an advertisement for it there", x.advertise("red/vlan1", "10.0.3.32", listedLinkLocal))
+	}},
 	{name: "messages of routers and servers", only: "IPv6", run: func(x *exchange) {
 		message := func(icmpType uint8) frame {
 			return x.icmp("red/flat", "10.0.4.52", icmpType).from(x.port("red/flat").LinkLocalAddress())
@@ -255,6 +271,15 @@ var portSecurity = []scenario{
 
 func withVirtualAddress(c *cluster) {
 	edit(c, c.port("red/vlan1"), func(p *model.Port) { p.AllowedAddresses = bothFamilies("10.0.3.100/32") })
+}
+
+var listedLinkLocal = ip("fe80::5:6:7:8")
+
+func withAllowedLinkLocal(c *cluster) {
+	withVirtualAddress(c)
+	for _, name := range []string{"red/remote", "red/vlan2"} {
+		edit(c, c.port(name), func(p *model.Port) { p.AllowedAddresses = []netip.Prefix{flow.Host(listedLinkLocal)} })
+	}
 }
 
 func withAllowedAddresses(c *cluster) {
