@@ -51,7 +51,7 @@ var routingTables = state.NewFamilyFact(func(db state.View, router string) (t Ro
 	if r == nil {
 		return t
 	}
-	t.MAC = db.RouterMAC(r)
+	t.MAC = db.ActiveRouterMAC(r)
 	for _, id := range r.Internal {
 		if s, ok := subnetOf(db, id); ok {
 			t.Internal = append(t.Internal, s)

@@ -69,7 +69,7 @@ func siteOf(db state.View, router string) Site {
 	if db.Family() == model.IPv6 {
 		return siteInIPv6(db, r)
 	}
-	s := Site{Router: r.Name, MAC: db.RouterMAC(r), SNATIP: r.SNATIP()}
+	s := Site{Router: r.Name, MAC: db.ActiveRouterMAC(r), SNATIP: r.SNATIP()}
 	if s.noSNAT = CheckSNATAddress(db, r); s.noSNAT != nil {
 		s.SNATIP = netip.Addr{}
 	}

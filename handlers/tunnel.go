@@ -44,6 +44,8 @@ var tunnels = state.NewFact(func(db state.View, id string) Tunnel {
 	} else if first := db.NetworkBySegment(segment); first != n {
 		t.Problem = waitfor.Another(model.KindNetwork, id, "segmentId",
 			"another segment id for network %s, because the older %s has %d", id, model.NameFor(n, first), segment)
+	} else if db.SegmentHeldDown(n, func(*model.Network) bool { return true }) {
+		t.Problem = waitfor.HoldDown(n)
 	}
 	t.Missing = messageOf(t.Problem)
 	return t

@@ -59,19 +59,24 @@ var uplinks = state.NewFact(func(db state.View, k networkOnNode) Uplinks {
 	if n.VLAN() == 0 {
 		return u
 	}
-	for other := range db.NetworksByVLAN(n.VLAN()) {
+	sameWire := func(other *model.Network) bool {
 		theirs := chosenUplinks(node, other)
-		shared := slices.ContainsFunc(theirs, func(name string) bool { return slices.Contains(u.Names, name) }) ||
+		return slices.ContainsFunc(theirs, func(name string) bool { return slices.Contains(u.Names, name) }) ||
 			len(theirs)+len(u.Names) == 0 && other.PhysicalNetwork == n.PhysicalNetwork
-		if !shared || !model.Older(other, n) {
+	}
+	for other := range db.NetworksByVLAN(n.VLAN()) {
+		if !sameWire(other) || !model.Older(other, n) {
 			continue
 		}
 		if u.SharedWith = other.ID; n.Strict {
 			u.Names, u.Problem = nil, waitfor.Another(model.KindNetwork, n.ID, "segmentId", "another VLAN id for network %s, because the older network %s has %d on the same physical network", n.ID, other.ID, n.VLAN())
-			u.Missing = messageOf(u.Problem)
 		}
 		break
 	}
+	if n.Strict && u.Problem == nil && db.SegmentHeldDown(n, sameWire) {
+		u.Names, u.Problem = nil, waitfor.HoldDown(n)
+	}
+	u.Missing = messageOf(u.Problem)
 	return u
 })
 

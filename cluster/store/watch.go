@@ -20,6 +20,9 @@ import (
 // maxBackoff bounds the pause between two attempts to get the watch back.
 const maxBackoff = 5 * time.Second
 
+// holdDownTime outlasts the former rules for a MAC or segment id, whose deletion the reconciler delays by up to 1 s.
+const holdDownTime = 3 * time.Second
+
 // errRewound says that the store has gone back to an earlier revision.
 var errRewound = errors.New("the store is at an earlier revision than before, as after a restored backup")
 
@@ -111,7 +114,11 @@ func (s *Store) apply(revision int64, resp clientv3.WatchResponse) (int64, error
 		if n < 0 {
 			n = len(events)
 		}
-		if err := s.db.Apply(rev, s.read(events[:n])); err != nil {
+		changes := s.read(events[:n])
+		for _, e := range changes {
+			s.db.HoldDown(e, holdDownTime)
+		}
+		if err := s.db.Apply(rev, changes); err != nil {
 			return revision, fmt.Errorf("%w: revision %d: %w", errApply, rev, err)
 		}
 		revision, events = rev, events[n:]

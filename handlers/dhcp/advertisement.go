@@ -161,7 +161,7 @@ func addRoutes(m *ndp.RouterAdvertisement, router netip.Addr, entries []model.Ad
 // routerMAC returns the MAC of the first router of a network that can work, or zero.
 func routerMAC(db state.View, network string) model.MAC {
 	for r := range db.RoutersByInternal(network) {
-		if mac := db.RouterMAC(r); !mac.IsZero() && !mac.IsMulticast() {
+		if mac := db.ActiveRouterMAC(r); !mac.IsZero() && !mac.IsMulticast() {
 			return mac
 		}
 	}

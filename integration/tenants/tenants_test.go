@@ -17,6 +17,8 @@ func TestTenants(t *testing.T) {
 		{"a copied router is separate from the original", copiedRouter, short, []layout{vxlan, vxlanOnBrInt, vlan}},
 		{"a router accepts packets only from its networks", routerMACFromOutside, short, []layout{vxlan, vlan}},
 		{"a duplicate segment id does not harm the older network", duplicateSegment, short, []layout{vlan, vxlan, vxlanOnBrInt}},
+		{"a router MAC changes hands without a leak", routerMACChangesHands, long, []layout{vxlanOnBrInt}},
+		{"a segment id changes hands without a leak", segmentChangesHands, long, []layout{vxlanOnBrInt, vlan}},
 		{"a duplicate address does not harm the older port", duplicateAddress, long, []layout{vxlan, vlan}},
 
 		{"a guest cannot pose as its neighbour", spoofedNeighbour, short, []layout{vlan, flat, vxlan, vxlanOnBrInt}},

@@ -24,11 +24,19 @@ func oldest[T model.Object](objects iter.Seq[T]) (first T) {
 // RouterMAC returns the MAC that a router uses in its networks: its own, or its substitute while an
 // older router or port has that. No two routers use one MAC, so on a gateway it identifies the
 // router. It is zero if the router has none, or if both are taken.
-func (v View) RouterMAC(r *model.Router) model.MAC {
+func (v View) RouterMAC(r *model.Router) model.MAC { return v.routerMAC(r, false) }
+
+// ActiveRouterMAC is RouterMAC for rules: it also avoids a MAC that is held down for another router.
+func (v View) ActiveRouterMAC(r *model.Router) model.MAC { return v.routerMAC(r, true) }
+
+func (v View) routerMAC(r *model.Router, active bool) model.MAC {
 	if r.MAC.IsZero() || r.MAC.IsMulticast() {
 		return r.MAC
 	}
 	for _, mac := range []model.MAC{r.MAC, r.SubstituteMAC()} {
+		if former := v.reservedFor(mac.String()); active && len(former) > 0 && former[0].Key() != r.Name {
+			continue
+		}
 		if holder := v.HolderOfMAC(mac); holder == nil || !model.Older(holder, r) {
 			return mac
 		}
@@ -52,7 +60,7 @@ func (v View) HolderOfMAC(mac model.MAC) (holder model.Object) {
 
 // RouterByMAC returns the router that uses a MAC in its networks, or nil.
 func (v View) RouterByMAC(mac model.MAC) *model.Router {
-	if r, ok := v.HolderOfMAC(mac).(*model.Router); ok && v.RouterMAC(r) == mac {
+	if r, ok := v.HolderOfMAC(mac).(*model.Router); ok && v.ActiveRouterMAC(r) == mac {
 		return v.Router(r.Name)
 	}
 	return nil

@@ -29,15 +29,15 @@ var _ Observer = (*DB)(nil)
 var observedKinds = []model.Kind{model.KindSwitch, model.KindSwitchPort}
 
 // observe runs f; tables of observed objects can't fail to take them.
-func (d *DB) observe(f func(txn statedb.WriteTxn, ch *[]model.Change) error) {
-	if err := d.write(observedKinds, f, nil); err != nil {
+func (d *DB) observe(kinds []model.Kind, f func(txn statedb.WriteTxn, ch *[]model.Change) error) {
+	if err := d.write(kinds, f, nil); err != nil {
 		panic("model/state: " + err.Error())
 	}
 }
 
 // SwitchConnected implements Observer.
 func (d *DB) SwitchConnected(sw model.Switch, ports []model.SwitchPort) {
-	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
 		if err := d.dropPorts(txn, sw.DPID, ch); err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (d *DB) SwitchConnected(sw model.Switch, ports []model.SwitchPort) {
 
 // SwitchChanged implements Observer.
 func (d *DB) SwitchChanged(id model.DPID, change func(*model.Switch)) {
-	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
 		old, ok := typed(d.t).switches.get(txn, id.String())
 		if !ok {
 			return nil
@@ -73,7 +73,7 @@ func (d *DB) SwitchChanged(id model.DPID, change func(*model.Switch)) {
 
 // SwitchPortChanged implements Observer.
 func (d *DB) SwitchPortChanged(p model.SwitchPort) {
-	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
 		if old, ok := typed(d.t).switchPorts.get(txn, p.Key()); ok && *old == p {
 			return nil
 		}
@@ -84,7 +84,7 @@ func (d *DB) SwitchPortChanged(p model.SwitchPort) {
 // SwitchPortRemoved implements Observer. A port of that name that has another
 // number by now stays.
 func (d *DB) SwitchPortRemoved(id model.DPID, name string, number uint32) {
-	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
 		p := model.SwitchPort{DPID: id, Name: name}
 		if old, ok := typed(d.t).switchPorts.get(txn, p.Key()); !ok || old.Number != number {
 			return nil
@@ -95,7 +95,7 @@ func (d *DB) SwitchPortRemoved(id model.DPID, name string, number uint32) {
 
 // SwitchDisconnected implements Observer.
 func (d *DB) SwitchDisconnected(id model.DPID, reason string) {
-	d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
 		old, ok := typed(d.t).switches.get(txn, id.String())
 		if !ok || !old.Connected {
 			return nil
@@ -131,7 +131,7 @@ func (d *DB) ForgetSwitches(before time.Time) {
 		if sw.Connected || !sw.Since.Before(before) || db.NodeByBridge(sw.DPID) != nil {
 			continue
 		}
-		d.observe(func(txn statedb.WriteTxn, ch *[]model.Change) error {
+		d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
 			if now, ok := typed(d.t).switches.get(txn, sw.Key()); !ok || now.Connected {
 				return nil
 			}

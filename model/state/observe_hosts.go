@@ -21,17 +21,14 @@ var hostKinds = []model.Kind{model.KindHost, model.KindInterface}
 
 // HostsObserved takes in what is known of some nodes.
 func (d *DB) HostsObserved(all []Observation) {
-	err := d.write(hostKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(hostKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
 		for _, o := range all {
 			if err := d.hostObserved(txn, o, ch); err != nil {
 				return err
 			}
 		}
 		return nil
-	}, nil)
-	if err != nil { // tables of observed objects can't fail to take them
-		panic("model/state: " + err.Error())
-	}
+	})
 }
 
 func (d *DB) hostObserved(txn statedb.WriteTxn, o Observation, ch *[]model.Change) error {

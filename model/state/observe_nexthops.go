@@ -25,10 +25,7 @@ func (d *DB) NextHopObserved(h model.NextHop) {
 	if len(h.Reachable)+len(h.Unreachable) > 0 {
 		e.Object = &h
 	}
-	err := d.write(nextHopKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error { return d.apply(txn, e, ch) }, nil)
-	if err != nil { // tables of observed objects can't fail to take them
-		panic("model/state: " + err.Error())
-	}
+	d.observe(nextHopKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error { return d.apply(txn, e, ch) })
 }
 
 // NextHop returns what is known of a next hop, or nil.

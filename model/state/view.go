@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"iter"
 	"net/netip"
 	"slices"
@@ -113,12 +112,7 @@ func (v View) Networks() iter.Seq[*model.Network] { return all(v, typed(v.t).net
 // NetworkBySegment returns the tunnel network that has a segment id. Of several networks with
 // it the oldest has it. nil: none has.
 func (v View) NetworkBySegment(segment uint32) (first *model.Network) {
-	for n := range list(v, typed(v.t).networks, tunnelBySegment, segmentKey(segment)) {
-		if first == nil || cmp.Or(cmp.Compare(n.Created, first.Created), cmp.Compare(n.ID, first.ID)) < 0 {
-			first = n
-		}
-	}
-	return first
+	return oldest(list(v, typed(v.t).networks, tunnelBySegment, segmentKey(segment)))
 }
 
 // NetworksByVLAN iterates over the VLAN networks with an id.

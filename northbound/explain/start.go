@@ -96,7 +96,7 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 		if onWorkers := n.Type.IsTunnel() && (!balanced || preserved); !onWorkers && handlers.SiteOf(db, r.Name).Hostname == "" {
 			return mac, fmt.Sprintf("nothing responds to %s for %s: router %s has no gateway", resolution(ip), ip, r.Name)
 		}
-		return f.DB.RouterMAC(r), ""
+		return f.DB.ActiveRouterMAC(r), ""
 	}
 	if p := db.HolderOfAddress(n.ID, ip); p != nil {
 		return p.MAC, ""

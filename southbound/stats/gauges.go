@@ -94,7 +94,7 @@ func (g *Gauges) Collect(ch chan<- prometheus.Metric) {
 			continue
 		}
 		labels := []string{r.Name, r.SNATIP().String(), r.gateway.Hostname}
-		collect(ch, snatTX, read.snatUp, db.RouterMAC(r.Router), labels)
+		collect(ch, snatTX, read.snatUp, db.ActiveRouterMAC(r.Router), labels)
 		collect(ch, snatRX, read.snatDown, r.SNATIP(), labels)
 	}
 	for f := range floatingIPs(db) {

@@ -38,6 +38,11 @@ func Decision(kind model.Kind, key, format string, args ...any) *model.Problem {
 	return problem(model.CodePending, kind, key, "", format, args...)
 }
 
+// HoldDown says that switches may still have the rules of another network for the segment id of n.
+func HoldDown(n *model.Network) *model.Problem {
+	return Decision(model.KindNetwork, n.ID, "the rules of the previous network with segmentId %s to be removed", n.SegmentID)
+}
+
 // Gateway says that a router runs on no gateway.
 func Gateway(router string) *model.Problem {
 	return problem(model.CodeNoGateway, model.KindRouter, router, "", "a gateway node to run router %s", router)
