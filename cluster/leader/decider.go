@@ -393,18 +393,15 @@ func (d *Decider) routedChanged(snap state.Snapshot, c model.Change) {
 		return
 	}
 	for _, st := range model.Versions[*model.RouterStatus](c) {
-		if len(st.Routed) == 0 {
-			continue
-		}
-		for r := range snap.RoutersWithRouteExternal() {
-			for _, route := range r.Routes {
-				if route.RouteExternal && slices.ContainsFunc(st.Routed, route.Destination.Overlaps) {
-					d.routers[r.Name] = struct{}{}
-				}
+		for _, p := range st.Routed {
+			for r := range snap.RoutersNear(p) {
+				d.routers[r.Name] = struct{}{}
 			}
-			for _, id := range r.Internal {
-				if n := snap.Network(id); n != nil && (slices.ContainsFunc(st.Routed, n.Prefix().Overlaps) || slices.ContainsFunc(st.Routed, n.CIDR6.Overlaps)) {
-					d.routers[r.Name] = struct{}{}
+			for n := range snap.NetworksNear(p) {
+				for r := range snap.RoutersByInternal(n.ID) {
+					if r.RouteExternal && p.Overlaps(n.Prefix()) || r.RouteExternal6 && p.Overlaps(n.CIDR6) {
+						d.routers[r.Name] = struct{}{}
+					}
 				}
 			}
 		}

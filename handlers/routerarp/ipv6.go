@@ -22,8 +22,8 @@ func routesIPv6(db state.View, router string) bool {
 }
 
 var anyRoutesIPv6 = state.NewFact(func(db state.View, _ struct{}) bool {
-	for r := range db.RoutersWithRouteExternal() {
-		if routesIPv6(db, r.Name) {
+	for st := range db.RouterStatusesNear(netip.PrefixFrom(netip.IPv6Unspecified(), 0)) {
+		if routesIPv6(db, st.Name) {
 			return true
 		}
 	}

@@ -95,11 +95,48 @@ func (b *Bench) measurePosts(ctx context.Context) (f figure, err error) {
 		}
 		writes, posts = append(writes, w...), append(posts, p...)
 	}
+	flat, tunnel, err := postAmongFlat(ctx, keepAlive, s.REST)
+	if err != nil {
+		return f, err
+	}
 	return figure{part: "c", ratio: fmt.Sprintf("POST p50 is %.1f times that of a bare create-if-absent transaction, %d clients each", over(posts.median(), writes.median()), clients),
 		details: []string{
 			"POST of a network, until the answer: " + posts.percentiles(),
 			"bare transaction with a value of that size, in process: " + writes.percentiles(),
+			fmt.Sprintf("among %d FLAT networks, POST p50 of another is %.1f times that of a VXLAN network", len(posts), over(flat.median(), tunnel.median())),
+			"POST of a FLAT network: " + flat.percentiles(),
+			"POST of a VXLAN network: " + tunnel.percentiles(),
 		}}, nil
+}
+
+// postAmongFlat creates FLAT networks, half of them with one prefix. Then a single client times further ones and
+// VXLAN networks in turn, so that both meet the same load and neither waits for the other.
+func postAmongFlat(ctx context.Context, client *http.Client, address string) (flat, tunnel times, err error) {
+	var last atomic.Uint32
+	postFlat := func(int, int) error {
+		i, subnet := last.Add(1), "192.168.10"
+		if i%2 == 0 {
+			subnet = fmt.Sprintf("10.%d.%d", i>>8, i&0xff)
+		}
+		return create(ctx, client, address, "network", network(fmt.Sprint("flat-", i), subnet))
+	}
+	for range postRounds {
+		if _, err := together(postFlat); err != nil {
+			return nil, nil, err
+		}
+	}
+	for n := range postsOfClient {
+		began := time.Now()
+		if err := postFlat(0, n); err != nil {
+			return nil, nil, err
+		}
+		between := time.Now()
+		if err := create(ctx, client, address, "network", tenantNetwork(fmt.Sprint("tunnel-", n))); err != nil {
+			return nil, nil, err
+		}
+		flat, tunnel = append(flat, between.Sub(began)), append(tunnel, time.Since(between))
+	}
+	return flat, tunnel, nil
 }
 
 // create creates an object by REST, over connections that are kept.

@@ -87,3 +87,7 @@ func (h Holder) less(other Holder) bool {
 	}
 	return cmp.Or(h.Addr.Compare(other.Addr), cmp.Compare(h.Role, other.Role), cmp.Compare(h.Key, other.Key)) < 0
 }
+
+func (h Holder) lessByAddress(other Holder) bool {
+	return cmp.Or(h.Addr.Compare(other.Addr), cmp.Compare(h.Role, other.Role), cmp.Compare(h.Network, other.Network), cmp.Compare(h.Key, other.Key)) < 0
+}

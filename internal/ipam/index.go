@@ -3,6 +3,7 @@ package ipam
 import (
 	"iter"
 	"net/netip"
+	"slices"
 	"sync"
 
 	"github.com/google/btree"
@@ -15,14 +16,15 @@ const degree = 6
 // Index maps a network and an address to their holders. It never changes, and any number of goroutines
 // may read it. An address space is a list of networks, so that nothing is reindexed when a network moves.
 type Index struct {
-	holders *btree.BTreeG[Holder]
-	blocks  *btree.BTreeG[block]
-	cloning sync.Mutex // Clone writes to its source
+	holders   *btree.BTreeG[Holder]
+	byAddress *btree.BTreeG[Holder] // the same in another order
+	blocks    *btree.BTreeG[block]
+	cloning   sync.Mutex // Clone writes to its source
 }
 
 // NewIndex returns an empty Index.
 func NewIndex() *Index {
-	return &Index{holders: btree.NewG(degree, Holder.less), blocks: btree.NewG(degree, block.less)}
+	return &Index{holders: btree.NewG(degree, Holder.less), byAddress: btree.NewG(degree, Holder.lessByAddress), blocks: btree.NewG(degree, block.less)}
 }
 
 // Update returns an Index without the released holders and with the added ones.
@@ -31,13 +33,15 @@ func (x *Index) Update(released, added []Holder) *Index {
 		return x
 	}
 	x.cloning.Lock()
-	next := &Index{holders: x.holders.Clone(), blocks: x.blocks.Clone()}
+	next := &Index{holders: x.holders.Clone(), byAddress: x.byAddress.Clone(), blocks: x.blocks.Clone()}
 	x.cloning.Unlock()
 	for _, h := range released {
 		next.holders.Delete(h)
+		next.byAddress.Delete(h)
 	}
 	for _, h := range added {
 		next.holders.ReplaceOrInsert(h)
+		next.byAddress.ReplaceOrInsert(h)
 		next.mark(h, true)
 	}
 	for _, h := range released {
@@ -60,13 +64,13 @@ func (x *Index) mark(h Holder, used bool) {
 	}
 }
 
-// Holders iterates over the holders of an address in the networks of a space, by network and then by role.
-func (x *Index) Holders(space []string, ip netip.Addr) iter.Seq[Holder] {
+// Holders iterates over the holders of an address in the networks of a space, by network and then by role, up to last.
+func (x *Index) Holders(space []string, ip netip.Addr, last Role) iter.Seq[Holder] {
 	return func(yield func(Holder) bool) {
 		more := true
 		for i := 0; more && i < len(space); i++ {
 			x.holders.AscendGreaterOrEqual(Holder{Network: space[i], Addr: ip}, func(h Holder) bool {
-				if h.Network != space[i] || h.Addr != ip {
+				if h.Network != space[i] || h.Addr != ip || h.Role > last {
 					return false
 				}
 				more = yield(h)
@@ -74,6 +78,16 @@ func (x *Index) Holders(space []string, ip netip.Addr) iter.Seq[Holder] {
 			})
 		}
 	}
+}
+
+// NetworksAt returns the networks in which an address has a holder with a role up to last, ascending.
+func (x *Index) NetworksAt(ip netip.Addr, last Role) (ids []string) {
+	x.byAddress.AscendRange(Holder{Addr: ip}, Holder{Addr: ip, Role: last + 1}, func(h Holder) bool {
+		ids = append(ids, h.Network)
+		return true
+	})
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // Uses reports whether any address of a range has a holder in a network.

@@ -98,7 +98,7 @@ func TestEveryVersionOfAnIndexAgreesWithAList(t *testing.T) {
 			start := offset % uint64(len(span))
 			var free []netip.Addr
 			for _, ip := range slices.Concat(span[start:], span[:start]) {
-				if got := slices.Collect(x.Holders(space, ip)); len(got) != holders[ip] {
+				if got := slices.Collect(x.Holders(space, ip, Node)); len(got) != holders[ip] {
 					t.Fatalf("%s has the holders %v, want %d", ip, got, holders[ip])
 				}
 				if holders[ip] == 0 && ip != excluded && ip != addr("255.255.255.255") {
@@ -160,4 +160,16 @@ func BenchmarkFillAPool(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(took[1])/float64(took[0]), "large/small")
+}
+
+func TestOverlappingPrefixesShareAKey(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		size := rapid.SampledFrom([]int{4, 16}).Draw(t, "size")
+		ip, _ := netip.AddrFromSlice(rapid.SliceOfN(rapid.Byte(), size, size).Draw(t, "address"))
+		bits := rapid.IntRange(0, 8*size)
+		stored, asked := netip.PrefixFrom(ip, bits.Draw(t, "stored")).Masked(), netip.PrefixFrom(ip, bits.Draw(t, "asked")).Masked()
+		if !slices.ContainsFunc(OverlapKeys(asked), func(key string) bool { return slices.Contains(PrefixKeys(stored), key) }) {
+			t.Fatalf("%s does not find %s", asked, stored)
+		}
+	})
 }

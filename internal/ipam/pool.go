@@ -7,6 +7,8 @@ import (
 	"net/netip"
 
 	"go4.org/netipx"
+
+	"kvnet/internal/dedup"
 )
 
 // Hosts returns the addresses of a prefix that a host can have: all but the first, which is the network
@@ -152,6 +154,25 @@ func mask(base netip.Addr, r netipx.IPRange) uint64 {
 // Covers reports whether outer contains all of inner.
 func Covers(outer, inner netip.Prefix) bool {
 	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
+}
+
+// PrefixKeys returns the keys under which an index keeps prefixes.
+func PrefixKeys(list ...netip.Prefix) []string { return prefixKeys(list, "<", "=") }
+
+// OverlapKeys returns the keys under which such an index has all that overlap p, and some of their neighbours.
+func OverlapKeys(p netip.Prefix) []string { return prefixKeys([]netip.Prefix{p}, "=", "<") }
+
+// prefixKeys rounds each prefix to whole bytes. It marks that with last, and it and all shorter ones with each.
+func prefixKeys(list []netip.Prefix, each, last string) (keys []string) {
+	for _, p := range list {
+		for n := 0; 8*n <= p.Bits(); n++ {
+			outer := netip.PrefixFrom(p.Addr(), 8*n).Masked().String()
+			if keys = append(keys, each+outer); n == p.Bits()/8 {
+				keys = append(keys, last+outer)
+			}
+		}
+	}
+	return dedup.List(keys)
 }
 
 // FreePrefix returns the first prefix of a length that lies inside one of the granted ones and overlaps none that is used.

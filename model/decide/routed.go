@@ -107,8 +107,7 @@ func whyNotClaimable(db state.View, r *model.Router, n *model.Network) string {
 // PrefixClaims decides which prefixes routers route. One value serves all routers that are decided on one snapshot.
 type PrefixClaims struct {
 	db     state.View
-	read   bool
-	claims []prefixClaim
+	claims map[string][]prefixClaim // those made here, by ipam.PrefixKeys
 }
 
 type prefixClaim struct {
@@ -117,21 +116,29 @@ type prefixClaim struct {
 }
 
 // NewPrefixClaims starts from the stored statuses.
-func NewPrefixClaims(db state.View) *PrefixClaims { return &PrefixClaims{db: db.In(model.IPv4)} }
+func NewPrefixClaims(db state.View) *PrefixClaims {
+	return &PrefixClaims{db.In(model.IPv4), map[string][]prefixClaim{}}
+}
+
+func (c *PrefixClaims) add(r *model.Router, p netip.Prefix) {
+	for _, key := range ipam.PrefixKeys(p) {
+		c.claims[key] = append(c.claims[key], prefixClaim{p, r})
+	}
+}
 
 // holder returns the claim of a router other than r that overlaps p, the oldest router's if there are several.
 func (c *PrefixClaims) holder(r *model.Router, p netip.Prefix) (first prefixClaim) {
-	if !c.read {
-		c.read = true
-		for other := range c.db.RoutersWithRouteExternal() {
-			if st := c.db.RouterStatus(other.Name); st != nil {
-				for _, held := range st.Routed {
-					c.claims = append(c.claims, prefixClaim{held, other})
-				}
-			}
+	var near []prefixClaim
+	for st := range c.db.RouterStatusesNear(p) {
+		i, other := slices.IndexFunc(st.Routed, p.Overlaps), c.db.Router(st.Name)
+		if i >= 0 && c.db.RouterStatus(st.Name) != nil && (other.RouteExternal || other.RouteExternal6) {
+			near = append(near, prefixClaim{st.Routed[i], other})
 		}
 	}
-	for _, x := range c.claims {
+	for _, key := range ipam.OverlapKeys(p) {
+		near = append(near, c.claims[key]...)
+	}
+	for _, x := range near {
 		if x.prefix.Overlaps(p) && x.router.Name != r.Name && (first.router == nil || model.Older(x.router, first.router)) {
 			first = x
 		}
@@ -181,7 +188,8 @@ func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.P
 	slices.SortFunc(wanted, netip.Prefix.Compare)
 	for _, p := range wanted {
 		if len(routed) == 0 || !routed[len(routed)-1].Overlaps(p) {
-			routed, c.claims = append(routed, p), append(c.claims, prefixClaim{p, r})
+			routed = append(routed, p)
+			c.add(r, p)
 		}
 	}
 	return routed

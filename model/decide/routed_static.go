@@ -36,7 +36,8 @@ func (c *PrefixClaims) claimStatic(db state.View, r *model.Router) (routed []net
 	for _, p := range staticPrefixes(db, r) {
 		other := c.holder(r, p).router
 		if slices.Contains(held, p) && (other == nil || model.Older(r, other)) || other == nil && whyNotStatic(db, r, p) == "" {
-			routed, c.claims = append(routed, p), append(c.claims, prefixClaim{p, r})
+			routed = append(routed, p)
+			c.add(r, p)
 		}
 	}
 	return routed
@@ -50,7 +51,7 @@ func whyNotStatic(db state.View, r *model.Router, p netip.Prefix) string {
 	if why := WhyNotRoutable(db, r, p); why != "" || !r.IsTeams() || p.Addr().Is4() {
 		return why
 	}
-	for n := range db.Networks() {
+	for n := range db.NetworksNear(p) {
 		if n.CIDR6From != "" && n.Origin.Namespace != r.Origin.Namespace && n.CIDR6.Overlaps(p) {
 			return "it overlaps a prefix that is allocated to a Network of another namespace"
 		}

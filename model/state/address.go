@@ -5,8 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"go4.org/netipx"
-
 	"kvnet/internal/ipam"
 	"kvnet/model"
 )
@@ -86,9 +84,8 @@ func externalOf(r *model.Router) string {
 	return r.External.NetworkID
 }
 
-// reindexAddresses returns the address index of after, whose tables differ from those of before by changes.
-func reindexAddresses(before, after View, changes []model.Change) *ipam.Index {
-	var released, added []ipam.Holder
+// addressChanges returns how the holders differ between two views, whose tables differ by changes.
+func addressChanges(before, after View, changes ...model.Change) (released, added []ipam.Holder) {
 	compare := func(kind model.Kind, key string) {
 		was, is := Changed(before.AddressesOf(before.Get(kind, key)), after.AddressesOf(after.Get(kind, key)))
 		released, added = append(released, was...), append(added, is...)
@@ -104,51 +101,63 @@ func reindexAddresses(before, after View, changes []model.Change) *ipam.Index {
 			}
 		}
 	}
-	return before.addresses.Update(released, added)
+	return released, added
 }
 
-// readAddresses returns the index. It records a read of all objects that may hold an address, which is why
-// handlers use the indexes of the tables instead.
-func (v View) readAddresses() *ipam.Index {
-	if v.record != nil {
-		for _, kind := range addressKinds {
-			v.record.read(typed(v.t).byKind[kind].every(), "")
+// Reads of the index are recorded by network, with or without an address. The empty network stands for all.
+var (
+	holderReads     = sourceOf("address", "holders")
+	nonRoutingReads = sourceOf("address", "non-routing holders")
+)
+
+// touchAddresses tells a graph of the reads of the index that a change may have altered.
+func (g *graph) touchAddresses(c model.Change) {
+	for _, h := range slices.Concat(addressChanges(g.previous, g.view, c)) {
+		for _, network := range []string{h.Network, ""} {
+			g.changed(holderReads, network)
+			g.changed(holderReads, addressKey(network, h.Addr))
+			if !h.Role.IsRouting() {
+				g.changed(nonRoutingReads, addressKey(network, h.Addr))
+			}
 		}
 	}
-	return v.addresses
 }
 
-// spaceUsing returns a network, and the others of its address space that use any address of a range.
-func (v View) spaceUsing(n *model.Network, r netipx.IPRange) []string {
-	space := v.AddressSpace(n, func(other *model.Network) bool { return v.readAddresses().Uses(other.ID, r) })
-	if isPhysical(n) && v.readAddresses().Uses(ipam.Underlay, r) {
-		space = append(space, ipam.Underlay)
+// spaceAt returns a network, which need not exist, and the others of its address space in which an address
+// may have a holder with a role up to last.
+func (v View) spaceAt(networkID string, ip netip.Addr, last ipam.Role, reads source) []string {
+	n, space := v.Network(networkID), []string{networkID}
+	if n == nil || !isPhysical(n) {
+		v.record.read(reads, addressKey(networkID, ip))
+		return space
 	}
-	return space
-}
-
-// spaceAt is spaceUsing for one address of a network that need not exist.
-func (v View) spaceAt(networkID string, ip netip.Addr) []string {
-	if n := v.Network(networkID); n != nil {
-		return v.spaceUsing(n, netipx.IPRangeFrom(ip, ip))
+	v.record.read(reads, addressKey("", ip))
+	for _, id := range v.addresses.NetworksAt(ip, last) {
+		if other := v.Network(id); other != nil && id != n.ID && isPhysical(other) && other.VLAN() == n.VLAN() && v.shareUplink(n, other) {
+			space = append(space, id)
+		}
 	}
-	return []string{networkID}
+	return append(space, ipam.Underlay)
 }
 
 // AddressHolders iterates over the holders of an address in the address space of a network, beginning
 // with those in the network itself, which need not exist.
 func (v View) AddressHolders(networkID string, ip netip.Addr) iter.Seq[ipam.Holder] {
-	return v.readAddresses().Holders(v.spaceAt(networkID, ip), ip)
+	return v.addresses.Holders(v.spaceAt(networkID, ip, ipam.Node, holderReads), ip, ipam.Node)
 }
 
 // AddressConflicts iterates over the holders that exclude h, which need not be stored.
 func (v View) AddressConflicts(h ipam.Holder) iter.Seq[ipam.Holder] {
 	return func(yield func(ipam.Holder) bool) {
-		space := v.spaceAt(h.Network, h.Addr)
+		last, reads := ipam.Node, holderReads
+		if h.Role.IsRouting() { // thousands of routers may have one next hop, and do not concern each other
+			last, reads = ipam.Floating, nonRoutingReads
+		}
+		space := v.spaceAt(h.Network, h.Addr, last, reads)
 		if h.Role == ipam.Allowed {
 			space = space[1:] // any number of ports of its own network may share it
 		}
-		for other := range v.readAddresses().Holders(space, h.Addr) {
+		for other := range v.addresses.Holders(space, h.Addr, last) {
 			if h.Conflicts(other) && !yield(other) {
 				return
 			}
@@ -161,5 +170,11 @@ func (v View) HolderObject(h ipam.Holder) model.Object { return v.Get(addressKin
 
 // FreeIn returns a pool of a network without the addresses that have a holder in its address space.
 func (v View) FreeIn(n *model.Network, pool ipam.Pool) ipam.Pool {
-	return pool.In(v.readAddresses(), v.spaceUsing(n, pool.Range()))
+	space := v.AddressSpace(n, func(other *model.Network) bool { return v.addresses.Uses(other.ID, pool.Range()) })
+	v.record.read(holderReads, n.ID)
+	if isPhysical(n) {
+		v.record.read(holderReads, "")
+		space = append(space, ipam.Underlay)
+	}
+	return pool.In(v.addresses, space)
 }

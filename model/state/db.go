@@ -143,7 +143,7 @@ func (d *DB) write(kinds []model.Kind, f func(statedb.WriteTxn, *[]model.Change)
 	if d.fork != nil {
 		next.txn = overlay{next.txn, d.fork.base, d.fork.hidden}
 	}
-	next.addresses = reindexAddresses(d.Snapshot().View, next.View, changes)
+	next.addresses = d.Snapshot().addresses.Update(addressChanges(d.Snapshot().View, next.View, changes...))
 	if publish != nil {
 		publish(&next)
 	}

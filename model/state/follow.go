@@ -168,6 +168,14 @@ func (f *Follower[D]) Watch(part any) *Unit[D] { return f.add(Subject{Source: wa
 // Unwatch removes a unit of Watch.
 func (f *Follower[D]) Unwatch(u *Unit[D]) { f.drop(u) }
 
+// ReadInput records that a unit has read something outside the state. A fact must not.
+func (v View) ReadInput(name model.Ref) { v.record.read(sourceOf(name.Kind, "input"), name.Key) }
+
+// InputChanged makes the next Update return the units that have called ReadInput with a name.
+func (f *Follower[D]) InputChanged(name model.Ref) {
+	f.graph.changed(sourceOf(name.Kind, "input"), name.Key)
+}
+
 func (f *Follower[D]) change(out []*Unit[D], i int, key string, old, new model.Object) []*Unit[D] {
 	gone, came := f.subjects[i].changed(old, new)
 	for _, p := range gone {

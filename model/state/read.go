@@ -54,6 +54,9 @@ func (t table[T]) touched(old, new model.Object, g *graph) {
 	}
 	g.changed(t.reads, present.Key())
 	g.changed(t.whole, "")
+	if g.reads(holderReads) || g.reads(nonRoutingReads) {
+		g.touchAddresses(model.Change{Kind: present.Kind(), Key: present.Key(), Old: old, New: new})
+	}
 	for _, by := range t.secondary {
 		t.touchedGroups(by, old, new, g)
 		if !g.reads(by.reads) {

@@ -1,8 +1,11 @@
 package state
 
 import (
+	"iter"
+	"net/netip"
 	"slices"
 
+	"kvnet/internal/ipam"
 	"kvnet/model"
 )
 
@@ -56,4 +59,31 @@ func (v View) physicalNetworksOf(n *model.Network) (names []string) {
 		}
 	}
 	return names
+}
+
+// NetworksNear iterates over the networks whose prefix may overlap p. Some come more than once.
+func (v View) NetworksNear(p netip.Prefix) iter.Seq[*model.Network] {
+	return near(v, typed(v.t).networks, networkByPrefix, p)
+}
+
+// RoutersNear is NetworksNear for the static routes that routers ask to route externally.
+func (v View) RoutersNear(p netip.Prefix) iter.Seq[*model.Router] {
+	return near(v, typed(v.t).routers, routerByRouteExternal, p)
+}
+
+// RouterStatusesNear is NetworksNear for routed prefixes, also those of deleted routers.
+func (v View) RouterStatusesNear(p netip.Prefix) iter.Seq[*model.RouterStatus] {
+	return near(v, typed(v.t).routerStatuses, routerStatusByPrefix, p)
+}
+
+func near[T model.Object](v View, t table[T], by *secondary[T], p netip.Prefix) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for _, key := range ipam.OverlapKeys(p) {
+			for o := range list(v, t, by, key) {
+				if !yield(o) {
+					return
+				}
+			}
+		}
+	}
 }

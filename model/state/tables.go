@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"iter"
 	"net/netip"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/cilium/statedb/index"
 
 	"kvnet/internal/dedup"
+	"kvnet/internal/ipam"
 	"kvnet/model"
 )
 
@@ -150,6 +152,14 @@ func one(s string) []string {
 	return []string{s}
 }
 
+func ifValid[T netip.Addr | netip.Prefix](x T) []string {
+	var zero T
+	if x == zero {
+		return nil
+	}
+	return []string{fmt.Sprint(x)}
+}
+
 func zoneKey(zone uint16) string { return strconv.Itoa(int(model.ZoneNumber(zone))) }
 
 // The secondary indexes, by which a View finds objects other than by key.
@@ -161,13 +171,6 @@ var (
 		return nil
 	})
 
-	networkByVLAN = by("vlan", func(n *model.Network) []string {
-		if n.VLAN() == 0 {
-			return nil
-		}
-		return one(segmentKey(uint32(n.VLAN())))
-	})
-
 	networkByTag = by("tag", func(n *model.Network) []string {
 		if !isPhysical(n) {
 			return nil
@@ -175,25 +178,23 @@ var (
 		return one(segmentKey(uint32(n.VLAN())))
 	})
 
-	networkByCIDR6 = by("cidr6", func(n *model.Network) []string {
-		if !n.CIDR6.IsValid() {
-			return nil
-		}
-		return one(n.CIDR6.String())
+	networkByPrefix = by("prefix", func(n *model.Network) []string {
+		return append(ipam.PrefixKeys(n.Prefix(), n.CIDR6), ifValid(n.CIDR6)...)
 	})
 
-	routerByInternal = by("internal", func(r *model.Router) []string { return r.Internal })
-	routerByExternal = by("external", func(r *model.Router) []string {
-		if r.External == nil {
-			return nil
-		}
-		return one(r.External.NetworkID)
-	})
+	routerByInternal      = by("internal", func(r *model.Router) []string { return r.Internal })
+	routerByExternal      = by("external", func(r *model.Router) []string { return one(externalOf(r)) })
 	routerByRouteExternal = by("route-external", func(r *model.Router) []string {
 		if !r.RouteExternal && !r.RouteExternal6 {
 			return nil
 		}
-		return one("true")
+		var static []netip.Prefix
+		for _, route := range r.Routes {
+			if route.RouteExternal {
+				static = append(static, route.Destination)
+			}
+		}
+		return append(ipam.PrefixKeys(static...), "true")
 	})
 	routerByPeer = by("peer", func(r *model.Router) []string {
 		if r.Peer == nil || !r.Peer.IP.IsValid() {
@@ -209,6 +210,7 @@ var (
 		}
 		return addressKeys(r.External.NetworkID, r.SNATIP(), r.External.IP6)
 	})
+	routerStatusByPrefix  = by("prefix", func(s *model.RouterStatus) []string { return ipam.PrefixKeys(s.Routed...) })
 	routerStatusByGateway = byNames("gateway", func(s *model.RouterStatus) []string { return one(s.Gateway) })
 	routerStatusByZone    = byNames("zone", func(s *model.RouterStatus) []string {
 		if s.CombinedZone != 0 {
@@ -253,13 +255,8 @@ var (
 		}
 		return out
 	}).grouped(deviceOfPlace)
-	portStatusByVirtualIP = byNames("virtual", func(s *model.PortStatus) (out []string) {
-		for _, ip := range s.VirtualIPs {
-			out = append(out, addressKey(s.NetworkID, ip))
-		}
-		return out
-	})
-	portByUnchecked = by("unchecked", func(p *model.Port) []string {
+	portStatusByVirtualIP = byNames("virtual", func(s *model.PortStatus) []string { return addressKeys(s.NetworkID, s.VirtualIPs...) })
+	portByUnchecked       = by("unchecked", func(p *model.Port) []string {
 		if p.IP.IsValid() && len(p.AllowedAddresses) == 0 {
 			return nil
 		}
@@ -275,18 +272,8 @@ var (
 	portByVM    = by("vm", func(p *model.Port) []string { return one(p.VMName) })
 
 	floatingIPByRouter  = by("router", func(f *model.FloatingIP) []string { return one(f.RouterName) })
-	floatingIPByAddress = by("address", func(f *model.FloatingIP) []string {
-		if !f.FloatingIP.IsValid() {
-			return nil
-		}
-		return one(f.FloatingIP.String())
-	})
-	floatingIPByFixed = by("fixed", func(f *model.FloatingIP) []string {
-		if !f.FixedIP.IsValid() {
-			return nil
-		}
-		return one(f.FixedIP.String())
-	})
+	floatingIPByAddress = by("address", func(f *model.FloatingIP) []string { return ifValid(f.FloatingIP) })
+	floatingIPByFixed   = by("fixed", func(f *model.FloatingIP) []string { return ifValid(f.FixedIP) })
 
 	securityGroupByRemote = by("remote", func(g *model.SecurityGroup) (out []string) {
 		for _, l := range g.Lists() {
@@ -314,13 +301,7 @@ var (
 		return one(l.VIP.String())
 	})
 
-	loadBalancerByMember = byNames("member", func(l *model.LoadBalancer) []string {
-		out := make([]string, len(l.Members))
-		for i, ip := range l.Members {
-			out[i] = addressKey(l.NetworkID, ip)
-		}
-		return out
-	})
+	loadBalancerByMember       = byNames("member", func(l *model.LoadBalancer) []string { return addressKeys(l.NetworkID, l.Members...) })
 	loadBalancerStatusByMember = byNames("member", func(s *model.LoadBalancerStatus) []string {
 		out := make([]string, len(s.Members))
 		for i, ip := range s.Members {
@@ -390,21 +371,14 @@ func statusBridges(s *model.PortStatus) (out []model.DPID) {
 // NodeBridges are the switches that n names: br-int, br-tun, physical bridges.
 func NodeBridges(n *model.Node) []model.DPID {
 	var out []model.DPID
-	add := func(id model.DeviceID) {
-		if d, ok := id.DPID(); ok {
-			for _, x := range out {
-				if x == d {
-					return
-				}
-			}
+	ids := []model.DeviceID{n.IntegrationBridge, n.TunnelBridge, n.GatewayDevice()}
+	for _, p := range n.PhysIntfs {
+		ids = append(ids, p.PhysBridge)
+	}
+	for _, id := range ids {
+		if d, ok := id.DPID(); ok && !slices.Contains(out, d) {
 			out = append(out, d)
 		}
-	}
-	add(n.IntegrationBridge)
-	add(n.TunnelBridge)
-	add(n.GatewayDevice())
-	for _, p := range n.PhysIntfs {
-		add(p.PhysBridge)
 	}
 	return out
 }
@@ -455,7 +429,7 @@ func row[T model.Object](o T) []string { return []string{o.Key()} }
 
 func newTables(db *statedb.DB) *tables {
 	t := &tables{
-		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByVLAN, networkByTag, networkByCIDR6),
+		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByTag, networkByPrefix),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
 		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
@@ -463,7 +437,7 @@ func newTables(db *statedb.DB) *tables {
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
 		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType, nodeByRole),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),
-		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary, routerStatusByZone.secondary),
+		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary, routerStatusByZone.secondary, routerStatusByPrefix),
 		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses", loadBalancerStatusByMember.secondary),
 		nodeStatuses:         newTable[*model.NodeStatus](db, "node-statuses"),
 		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary, portStatusByVirtualIP.secondary, portStatusByList),

@@ -123,12 +123,15 @@ func (v View) NetworkBySegment(segment uint32) (first *model.Network) {
 
 // NetworksByVLAN iterates over the VLAN networks with an id.
 func (v View) NetworksByVLAN(id uint16) iter.Seq[*model.Network] {
-	return list(v, typed(v.t).networks, networkByVLAN, segmentKey(uint32(id)))
+	if id == 0 { // the tag of FLAT networks
+		return func(func(*model.Network) bool) {}
+	}
+	return list(v, typed(v.t).networks, networkByTag, segmentKey(uint32(id)))
 }
 
 // NetworksByCIDR6 iterates over the networks with an IPv6 prefix.
 func (v View) NetworksByCIDR6(p netip.Prefix) iter.Seq[*model.Network] {
-	return list(v, typed(v.t).networks, networkByCIDR6, p.String())
+	return list(v, typed(v.t).networks, networkByPrefix, p.String())
 }
 
 // Router returns a router by its name, or nil.

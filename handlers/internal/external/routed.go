@@ -4,8 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"go4.org/netipx"
-
 	"kvnet/handlers"
 	"kvnet/handlers/snat"
 	"kvnet/model"
@@ -104,7 +102,7 @@ var exposedPrefixes = state.NewFamilyFact(func(db state.View, router string) (ou
 		out = append(out, unroutable...)
 	}
 	for _, s := range slices.Concat(table.Internal, behindVMs(table)) {
-		exposed := all || routedAddresses.Of(db, struct{}{}).OverlapsPrefix(s.Prefix)
+		exposed := all || overlapsRouted.Of(db, s.Prefix)
 		if exposed && !done[s.Prefix] && !s.Prefix.Overlaps(table.External.Prefix) {
 			done[s.Prefix], out = true, append(out, s.Prefix)
 		}
@@ -119,14 +117,12 @@ func behindVMs(table handlers.RoutingTable) []handlers.Subnet {
 	})
 }
 
-// routedAddresses are those of all routers.
-var routedAddresses = state.NewFamilyFact(func(db state.View, _ struct{}) *netipx.IPSet {
-	var all netipx.IPSetBuilder
-	for r := range db.RoutersWithRouteExternal() {
-		for _, s := range handlers.RoutingTableOf(db, r.Name).Routed {
-			all.AddPrefix(s.Prefix)
+// overlapsRouted reports whether any router routes an address of a prefix.
+var overlapsRouted = state.NewFamilyFact(func(db state.View, p netip.Prefix) bool {
+	for st := range db.RouterStatusesNear(p) {
+		if slices.ContainsFunc(handlers.RoutingTableOf(db, st.Name).Routed, func(s handlers.Subnet) bool { return s.Prefix.Overlaps(p) }) {
+			return true
 		}
 	}
-	set, _ := all.IPSet() // it fails only for invalid prefixes
-	return set
+	return false
 })
