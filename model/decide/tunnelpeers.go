@@ -5,6 +5,7 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
+	"sort"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -16,7 +17,11 @@ const MaxTunnelPeers = 3
 // TunnelPeers are the nodes that check the tunnels between them: each gateway with each worker but itself.
 // All gateways have the same workers, so a worker's own fault looks alike from all of them. A combined node
 // may be in both lists.
-type TunnelPeers struct{ Gateways, Workers []*model.Node }
+type TunnelPeers struct {
+	Gateways, Workers []*model.Node
+	// ring has all COMPLETE workers, in the order of their hashes.
+	ring []*model.Node
+}
 
 // TunnelPeersOf chooses the peers, COMPLETE workers first. There are none unless the result matters: a router could
 // move for the sake of its tunnels, which takes two gateways and a tunnel network, or health checks depend on them.
@@ -38,13 +43,13 @@ func TunnelPeersOf(db state.View) TunnelPeers {
 	for _, n := range workers {
 		if db.NodeState(n.Hostname) != model.NodeComplete {
 			others = append(others, n)
-		} else if complete = append(complete, n); len(complete) == MaxTunnelPeers {
-			break
+		} else {
+			complete = append(complete, n)
 		}
 	}
 	workers = slices.Concat(complete, others)[:min(len(workers), MaxTunnelPeers)]
 	slices.SortFunc(workers, func(a, b *model.Node) int { return cmp.Compare(a.Hostname, b.Hostname) })
-	return TunnelPeers{gateways, workers}
+	return TunnelPeers{gateways, workers, complete}
 }
 
 // Pairs iterates over each gateway with each worker that checks it.
@@ -60,12 +65,20 @@ func (p TunnelPeers) Pairs() iter.Seq2[*model.Node, *model.Node] {
 	}
 }
 
-// ByNode returns the peers of each node that has some, in either role.
+// ByNode returns the BFD peers of each node that has some, in either role. Sessions cost CPU all the time, so each
+// gateway has them with the workers that follow it on a hash ring. They only start the probes between Pairs.
 func (p TunnelPeers) ByNode() map[string][]*model.Node {
 	out := map[string][]*model.Node{}
-	for g, w := range p.Pairs() {
-		if !slices.Contains(out[g.Hostname], w) { // two combined nodes check each other
-			out[g.Hostname], out[w.Hostname] = append(out[g.Hostname], w), append(out[w.Hostname], g)
+	for _, g := range p.Gateways {
+		own := score("", g.Hostname)
+		next := sort.Search(len(p.ring), func(i int) bool { return score("", p.ring[i].Hostname) > own })
+		for i, w := range p.Workers {
+			if len(p.ring) > MaxTunnelPeers {
+				w = p.ring[(next+i)%len(p.ring)]
+			}
+			if g.Hostname != w.Hostname && !slices.Contains(out[g.Hostname], w) { // two combined nodes check each other
+				out[g.Hostname], out[w.Hostname] = append(out[g.Hostname], w), append(out[w.Hostname], g)
+			}
 		}
 	}
 	return out

@@ -66,3 +66,34 @@ func TestASingleGatewayHasPeersOnlyForHealthChecksInTunnelNetworks(t *testing.T)
 		}
 	}
 }
+
+func TestBFDSessionsAreSpreadAndStayWhenNodesComeAndGo(t *testing.T) {
+	for _, combined := range []bool{false, true} {
+		db := state.New()
+		apply(t, db, &model.Network{ID: "overlay", Type: model.NetworkVXLAN, SegmentID: "1"})
+		var before map[string][]*model.Node
+		for i := range 200 {
+			n := &model.Node{Hostname: fmt.Sprint("n", i), Type: model.NodeWorker, EnableGateway: combined,
+				DataIP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), TunnelBridge: model.DeviceID(model.DPID(i + 1).String())}
+			if !combined && i%4 == 0 {
+				n.Type = model.NodeGateway
+			}
+			apply(t, db, n)
+			apply(t, db, &model.NodeStatus{Hostname: n.Hostname, Life: n.Created, State: model.NodeComplete})
+			peers := decide.TunnelPeersOf(db.Snapshot().View)
+			after := peers.ByNode()
+			for _, g := range peers.Gateways {
+				added := slices.DeleteFunc(slices.Clone(after[g.Hostname]), func(w *model.Node) bool { return w == n || slices.Contains(before[g.Hostname], w) })
+				if i > 8 && (g != n && len(added) > 0 || len(after[g.Hostname]) < decide.MaxTunnelPeers) {
+					t.Fatalf("with %s, %s has %d sessions, and %d new ones with other nodes", n.Hostname, g.Hostname, len(after[g.Hostname]), len(added))
+				}
+			}
+			before = after
+		}
+		for name, sessions := range before {
+			if len(sessions) > 3*decide.MaxTunnelPeers {
+				t.Errorf("combined %t: %s has %d sessions", combined, name, len(sessions))
+			}
+		}
+	}
+}

@@ -304,3 +304,55 @@ func FuzzTokenOf(f *testing.F) {
 		}
 	})
 }
+
+// spreadLab has the sessions of an earlier release, all with the same three workers. They are no longer the chosen ones.
+func spreadLab(t *testing.T) *lab {
+	names := []string{"gw1", "gw2"}
+	for i := range 14 {
+		names = append(names, fmt.Sprint("w", i))
+	}
+	l := newLabOf(t, names...)
+	var events []state.Event
+	for _, name := range names {
+		events = append(events, state.Event{Kind: model.KindNodeStatus, Key: name, Object: &model.NodeStatus{Hostname: name, State: model.NodeComplete}})
+	}
+	if err := l.db.Apply(2, events); err != nil {
+		t.Fatal(err)
+	}
+	peers := decide.TunnelPeersOf(l.db.Snapshot().View)
+	if slices.ContainsFunc(peers.ByNode()["gw1"], func(w *model.Node) bool { return slices.Contains(peers.Workers, w) }) {
+		t.Fatal("gw1 has kept a session")
+	}
+	return l
+}
+
+func TestNewBFDPeersMoveNoRouter(t *testing.T) {
+	for _, silent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := spreadLab(t)
+			l.db.SwitchChanged(l.nodes["gw1"].IntegrationDPID(), func(sw *model.Switch) { sw.Silent = silent })
+			l.expectNoDifference(5 * time.Second)
+			l.bfd("gw2", true)
+			l.bfd("gw1", false)
+			l.expectNoDifference(2 * configureWithin)
+		})
+	}
+}
+
+func TestAGatewayIsBlamedForItsOwnTunnelsAndNotForItsBFDPeers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := spreadLab(t)
+		l.bfd("gw1", true)
+		l.bfd("gw2", true)
+		for _, broken := range []bool{true, false} {
+			for _, w := range decide.TunnelPeersOf(l.db.Snapshot().View).ByNode()["gw1"] {
+				l.setBroken(w.Hostname, broken)
+			}
+			l.expectNoDifference(10 * time.Second)
+		}
+		l.stall("gw1", time.Minute)
+		l.db.SwitchChanged(l.nodes["gw1"].IntegrationDPID(), func(sw *model.Switch) { sw.Silent = true })
+		l.setBroken("gw1", true)
+		l.expect(200*time.Millisecond, "", "[gw2] [gw1]")
+	})
+}

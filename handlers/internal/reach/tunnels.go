@@ -27,8 +27,8 @@ type tunnels struct {
 	peers decide.TunnelPeers
 	// down are the gateways without a BFD session that is up, also those that run no BFD.
 	down []string
-	// configured says from when the gateway's end of a session is taken to exist: since it was up, or
-	// configureWithin after the worker's end was first seen.
+	// configured says from when a gateway is taken to return a worker's probes: since one of its BFD sessions
+	// was up, or configureWithin after the other end of one was first seen.
 	configured map[session]time.Time
 }
 
@@ -86,19 +86,21 @@ func (t *tunnels) readBFD(db state.Snapshot) (more bool) {
 	configured, now := map[session]time.Time{}, time.Now()
 	peers := t.peers.ByNode()
 	for _, g := range t.peers.Gateways {
-		up := false
+		var up, exists, confirmed bool
 		for _, w := range peers[g.Hostname] {
 			// The workers' ends also tell of a gateway without a control connection, and the gateway's of a dead worker.
 			theirs, own := db.SwitchPort(w.TunnelDPID(), bridges.BFDPort(g.DataIP)), db.SwitchPort(g.TunnelDPID(), bridges.BFDPort(w.DataIP))
 			live := theirs != nil && theirs.Live && (own == nil || own.Live)
-			if port := tunnelPort(db, w); port != nil && theirs != nil {
+			up, exists, confirmed = up || live, exists || theirs != nil, confirmed || live && own != nil
+		}
+		for _, w := range t.peers.Workers {
+			if port := tunnelPort(db, w); port != nil && exists {
 				s := session{g.Hostname, w.Hostname, port.Name}
 				configured[s] = cmp.Or(t.configured[s], now.Add(configureWithin))
-				if live && own != nil {
+				if confirmed {
 					configured[s] = now
 				}
 			}
-			up = up || live
 		}
 		if !up {
 			down, more = append(down, g.Hostname), more || !slices.Contains(t.down, g.Hostname)
