@@ -8,7 +8,6 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -43,20 +42,15 @@ func (t *teams) lookAtDefinition(ctx context.Context, namespace, name string) er
 	}
 	ref, n := t.translator().Definition(namespace, name, present != nil)
 	owner := teamCluster{t.mirror}.object(ref)
-	client := t.client.Resource(networkDefinitions.resource).Namespace(namespace)
 	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
 	defer cancel()
 	var err error
 	switch {
 	case n == nil && present != nil:
-		err = client.Delete(ctx, name, *metav1.NewRVDeletionPrecondition(present.ResourceVersion))
-	case n == nil || owner == nil:
-	case present == nil:
-		_, err = client.Create(ctx, generatedDefinition(namespace, owner, n), metav1.CreateOptions{FieldManager: "kvnet"})
-	case !isCurrent(present, owner, n):
-		next := generatedDefinition(namespace, owner, n)
-		next.SetResourceVersion(present.ResourceVersion)
-		_, err = client.Update(ctx, next, metav1.UpdateOptions{FieldManager: "kvnet"})
+		err = t.send(ctx, networkDefinitions, namespace, name, present, nil)
+	case n != nil && owner != nil && (present == nil || !isCurrent(present, owner, n)):
+		want := &view{owner: owner, labels: map[string]string{generatedLabel: "true"}, spec: map[string]any{"config": pluginConfig(name, n)}}
+		err = t.send(ctx, networkDefinitions, namespace, name, present, want)
 	}
 	if err == nil || apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
 		return nil // the informer brings what has changed
@@ -76,14 +70,4 @@ func pluginConfig(name string, n *model.Network) string {
 func isCurrent(definition, owner *object, n *model.Network) bool {
 	return definition.plugin.text == pluginConfig(owner.Name, n) && definition.wanted == nil && definition.err == nil &&
 		slices.ContainsFunc(definition.OwnerReferences, func(r metav1.OwnerReference) bool { return r.UID == owner.UID })
-}
-
-func generatedDefinition(namespace string, owner *object, n *model.Network) *unstructured.Unstructured {
-	u := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"config": pluginConfig(owner.Name, n)}}}
-	u.SetGroupVersionKind(networkDefinitions.resource.GroupVersion().WithKind(networkDefinitions.name))
-	u.SetNamespace(namespace)
-	u.SetName(owner.Name)
-	u.SetLabels(map[string]string{generatedLabel: "true"})
-	u.SetOwnerReferences([]metav1.OwnerReference{controllerReference(owner)})
-	return u
 }

@@ -52,6 +52,7 @@ type view struct {
 	owner  *object
 	labels map[string]string
 	status any
+	spec   any // in the place of the status, for a NetworkAttachmentDefinition
 }
 
 // views reconciles the read-only kinds.
@@ -132,7 +133,9 @@ func (v *views) publish(ctx context.Context, k *kind, namespace, name string, wa
 	case v.objects[k].absent():
 		return errViewPending
 	}
-	err := v.send(ctx, k, namespace, name, present, want)
+	request, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	err := v.send(request, k, namespace, name, present, want)
 	if err == nil || apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || present != nil && apierrors.IsNotFound(err) ||
 		apierrors.HasStatusCause(err, namespaceTerminating) {
 		return nil // the informer brings what has changed
@@ -146,19 +149,23 @@ func (v *views) publish(ctx context.Context, k *kind, namespace, name string, wa
 	return errViewPending
 }
 
-func (v *views) send(ctx context.Context, k *kind, namespace, name string, present *object, want *view) error {
-	client := v.client.Resource(k.resource).Namespace(namespace)
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+func (m *mirror) send(ctx context.Context, k *kind, namespace, name string, present *object, want *view) error {
+	client := m.client.Resource(k.resource).Namespace(namespace)
 	if want == nil {
 		return client.Delete(ctx, name, *metav1.NewRVDeletionPrecondition(present.ResourceVersion))
 	}
 	u := &unstructured.Unstructured{Object: map[string]any{"status": want.status}}
+	if want.spec != nil {
+		u.Object = map[string]any{"spec": want.spec}
+	}
 	u.SetGroupVersionKind(k.resource.GroupVersion().WithKind(k.name))
 	u.SetNamespace(namespace)
 	u.SetName(name)
 	u.SetLabels(want.labels)
-	u.SetOwnerReferences([]metav1.OwnerReference{controllerReference(want.owner)})
+	owner := want.owner
+	u.SetOwnerReferences([]metav1.OwnerReference{{
+		APIVersion: owner.kind.resource.GroupVersion().String(), Kind: owner.kind.name, Name: owner.Name, UID: owner.UID, Controller: new(true),
+	}})
 	var err error
 	if present == nil {
 		_, err = client.Create(ctx, u, metav1.CreateOptions{FieldManager: "kvnet"})
@@ -183,10 +190,4 @@ func (w *view) equals(o *object) bool {
 	var present, wanted any
 	raw, err := json.Marshal(w.status)
 	return err == nil && json.Unmarshal(raw, &wanted) == nil && json.Unmarshal(o.rawStatus, &present) == nil && reflect.DeepEqual(present, wanted)
-}
-
-func controllerReference(owner *object) metav1.OwnerReference {
-	return metav1.OwnerReference{
-		APIVersion: owner.kind.resource.GroupVersion().String(), Kind: owner.kind.name, Name: owner.Name, UID: owner.UID, Controller: new(true),
-	}
 }
