@@ -14,6 +14,7 @@ func (m *mirror) deletedDependencies(db state.Snapshot, o *object) []*model.Prob
 	if !ok {
 		return nil
 	}
+	db.ReadInput(subject{model.KindRouter, f.RouterName}.input())
 	r := db.Router(f.RouterName)
 	if r == nil || r.Origin.Kind != routers.name || !m.objects[routers].synced() || m.holder(routers, r) != nil {
 		return m.unreachableVM(db, f)
@@ -26,11 +27,12 @@ func (m *mirror) deletedDependencies(db state.Snapshot, o *object) []*model.Prob
 // VM keeps its port.
 func (m *mirror) unreachableVM(db state.Snapshot, f *model.FloatingIP) []*model.Problem {
 	p := db.PortOfFloatingIP(f)
-	if p == nil || !m.objects[instances].synced() {
+	if p == nil {
 		return nil
 	}
+	db.ReadInput(subjectOf(p).input())
 	switch o := m.vmOf(p); {
-	case o == nil || o.err != nil:
+	case o == nil || o.err != nil || !m.objects[instances].synced():
 	case o.vm.node == "" || o.vm.phase == phaseSucceeded || o.vm.phase == phaseFailed:
 		return []*model.Problem{model.Problemf(model.CodeNoWorker, model.RefOf(p), "VM %s to run", p.QualifiedVMName())}
 	case slices.ContainsFunc(o.vm.interfaces, func(i vmInterface) bool { return i.name == p.Origin.Part && i.down }):

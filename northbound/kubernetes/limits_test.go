@@ -202,10 +202,10 @@ func (l *teamLab) output() (events []note, statusBytes int) {
 	for _, t := range l.session.events.tenants {
 		events = append(events, t.waiting...)
 	}
-	r, refusals := &reporter{session: l.session}, l.session.refusals()
+	r := &reporter{session: l.session}
 	for _, k := range kinds {
 		for _, o := range l.objects[k].in("") {
-			if in := (statusInput{db: l.db.Snapshot(), refusal: refusals[o.UID]}); k.reports {
+			if in := (statusInput{db: l.db.Snapshot(), refusal: r.refusalOf(state.View{}, o)}); k.reports {
 				if o.err != nil {
 					in.refusal = o.err.Error()
 				}

@@ -203,9 +203,11 @@ func TestANodeEventSaysWhyAHostIsNotServed(t *testing.T) {
 	if err := s.db.Replace(1, []model.Object{stored, &model.NodeStatus{Hostname: "w1", Life: 1, Reason: why, Unsupported: true}}); err != nil {
 		t.Fatal(err)
 	}
-	r := &reporter{session: s}
+	s.changed(nil, node)
+	r := reporterOf(t, s)
+	r.round()
 	for range 3 {
-		r.round()
+		r.evaluate(r.tracked[node.UID])
 	}
 	if got := s.events.tenants[node.tenant()].waiting; len(got) != 1 || got[0] != (note{node, reasonUnsupported, why}) {
 		t.Errorf("events %+v", got)

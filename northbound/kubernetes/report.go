@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -17,12 +16,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"kvnet/model/state"
-
+	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/state"
 )
 
-// reportInterval is how often the statuses of all objects are compared with how they fare. What an
+// reportInterval is how often the statuses that changes concern are computed again. What an
 // object waits for changes with the switches, faster than anybody reads.
 const reportInterval = time.Second
 
@@ -42,14 +41,18 @@ const (
 // maxStatusBackoff is the longest pause before a failed write of a status is retried.
 const maxStatusBackoff = time.Minute
 
-// reporter writes the statuses of objects. A round only queues them, and waits for none.
+// reporter writes the statuses of objects. A round only queues those whose inputs have changed, and waits for none.
 type reporter struct {
 	*session
 	statuses *fairQueue[*reported]
-	// last has the objects of the last round. Only rounds use it.
-	last map[types.UID]*reported
-	// computing keeps the writers to one core together, so that they do not slow down the computation of rules.
+	changes  *state.Subscription
+	// polls says that an object has had a status. Until then, nobody pays for the list of waits.
+	polls bool
+	// computing guards the next fields, and keeps the writers to one core together, so that they do not slow down rules.
 	computing sync.Mutex
+	follower  *state.Follower[struct{}]
+	tracked   map[types.UID]*reported
+	in        statusInput
 	// withoutStatus has a time.Time for each *kind whose CRD has no status: that of the next attempt.
 	withoutStatus sync.Map
 }
@@ -57,87 +60,116 @@ type reporter struct {
 // reported is what the reporter knows of an object.
 type reported struct {
 	owner string
-	// job is what the last round has found. The rest belongs to the worker that has the object.
-	job atomic.Pointer[statusJob]
+	unit  *state.Unit[struct{}]
+	// object is what the last round has found; computing guards it and unit. The rest belongs to the worker that has it.
+	object *object
 
 	// due has what the object waits for, and when an event is to say so.
 	due map[string]time.Time
 	// written is a hash of the last patch that was accepted.
 	written [sha256.Size]byte
-	// After a failed write, the version failed of the object is not written before retry.
-	failed  string
-	retry   time.Time
+	// backoff is the pause after the last write, if that failed.
 	backoff time.Duration
 }
 
 func (r *reported) tenant() string { return r.owner }
 
-type statusJob struct {
-	object *object
-	in     statusInput
-}
+// input names a subject for View.ReadInput. It changes whenever the subject has been reconciled, and so with its
+// Kubernetes objects. That of a stored object also changes with its waits.
+func (s subject) input() model.Ref { return model.Ref{Kind: s.kind, Key: s.key} }
 
 func newReporter(s *session) *reporter {
-	return &reporter{session: s, statuses: newFairQueue[*reported](namespaceStatusWriters)}
+	changes, _ := s.db.Subscribe()
+	return &reporter{
+		session: s, statuses: newFairQueue[*reported](namespaceStatusWriters), changes: changes,
+		follower: state.NewFollower[struct{}](), tracked: map[types.UID]*reported{},
+	}
 }
 
 // report keeps the statuses true until ctx is done.
 func (s *session) report(ctx context.Context) {
 	r := newReporter(s)
+	defer r.changes.Close()
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	writers.Go(func() { serve(ctx, r.statuses, statusWriters, func(t *reported) { r.update(ctx, t) }) })
-	t := time.NewTicker(reportInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-			r.round()
-		}
+	for pause.For(ctx, reportInterval) {
+		r.round()
 	}
 }
 
-// round queues all objects that have a status.
+// round queues the objects whose status or events may have changed.
 func (r *reporter) round() {
-	next := make(map[types.UID]*reported, len(r.last))
-	track := func(o *object) *reported {
-		if next[o.UID] = r.last[o.UID]; next[o.UID] == nil {
-			next[o.UID] = &reported{owner: o.tenant()}
-		}
-		return next[o.UID]
-	}
-	r.reportNodes(track)
-	r.queueStatuses(track)
-	for uid, t := range r.last {
-		if next[uid] == nil {
-			t.job.Store(nil) // it may still be queued
+	r.computing.Lock()
+	defer r.computing.Unlock()
+	r.mu.Lock()
+	for uid, k := range r.touched {
+		if r.objects[k].synced() {
+			r.track(uid, r.objects[k].uid(string(uid)))
+			delete(r.touched, uid)
 		}
 	}
-	r.last = next
+	for x := range r.reconciled {
+		r.follower.InputChanged(x.input())
+	}
+	r.reconciled = map[subject]bool{}
+	r.mu.Unlock()
+	db, changes := r.changes.Take()
+	waits := map[model.Ref][]*model.Problem{}
+	if r.polls {
+		for _, p := range r.waits() {
+			waits[p.Object] = append(waits[p.Object], p)
+		}
+	}
+	for _, either := range []map[model.Ref][]*model.Problem{r.in.waits, waits} {
+		for ref := range either {
+			if !slices.EqualFunc(r.in.waits[ref], waits[ref], func(a, b *model.Problem) bool { return *a == *b }) {
+				r.follower.InputChanged(ref)
+			}
+		}
+	}
+	r.in = statusInput{db: db, waits: waits}
+	// A follower ignores an update of fields that no rule reads, so each becomes a deletion and a creation.
+	var split []model.Change
+	for _, c := range changes {
+		split = append(split, model.Change{Kind: c.Kind, Key: c.Key, Old: c.Old}, model.Change{Kind: c.Kind, Key: c.Key, New: c.New})
+	}
+	for _, u := range r.follower.Update(db.View, split) {
+		r.statuses.Add(u.Part.(*reported))
+	}
 }
 
-// reportNodes writes events about the nodes that kvnet cannot serve, or not fully.
-func (r *reporter) reportNodes(track func(*object) *reported) {
-	db := r.db.Snapshot()
-	for s := range db.NodeStatuses() {
-		if s.Reason == "" {
-			continue
-		}
-		faults := []string{s.Reason + failovers(db, s.Hostname)}
-		if h := db.Host(s.Hostname); h != nil && !s.Unsupported {
-			// The reason has only the first cause, or else too many for one event.
-			faults = append(faults, h.Agent.Problems...)
-		}
-		if o := r.objects[nodes].at(s.Hostname); o != nil {
-			reason := reasonNodeFault
-			if s.Unsupported {
-				reason = reasonUnsupported
-			}
-			r.remind(o, reason, track(o), faults...)
-		}
+// track queues the present version of an object, or forgets it for nil.
+func (r *reporter) track(uid types.UID, o *object) {
+	t := r.tracked[uid]
+	if t == nil && o != nil {
+		t = &reported{owner: o.tenant()}
+		t.unit, r.tracked[uid] = r.follower.Watch(t), t
 	}
+	if o != nil {
+		t.object, r.polls = o, r.polls || o.kind.reports
+		r.statuses.Add(t)
+	} else if t != nil {
+		r.follower.Unwatch(t.unit)
+		delete(r.tracked, uid)
+	}
+}
+
+// nodeFaults returns the events about a node that kvnet cannot serve, or not fully.
+func nodeFaults(db state.Snapshot, hostname string) (reason string, faults []string) {
+	s := db.NodeStatus(hostname)
+	if s == nil || s.Reason == "" {
+		return "", nil
+	}
+	faults = []string{s.Reason + failovers(db, hostname)}
+	if s.Unsupported {
+		return reasonUnsupported, faults
+	}
+	if h := db.Host(hostname); h != nil {
+		// The reason has only the first cause, or else too many for one event.
+		faults = append(faults, h.Agent.Problems...)
+	}
+	return reasonNodeFault, faults
 }
 
 // failovers ends an event about a node with where its routers went. It does not name them, because the events
@@ -155,49 +187,36 @@ func failovers(db state.Snapshot, node string) string {
 	return "; its routers moved to " + strings.Join(slices.Sorted(maps.Keys(targets)), ", ")
 }
 
-func (r *reporter) queueStatuses(track func(*object) *reported) {
-	var all []*object
-	for _, k := range kinds {
-		if k.reports && r.objects[k].synced() {
-			all = append(all, r.objects[k].in("")...)
+// evaluate queues the events of an object, and returns it with a patch for its status, or nil. It records what it reads.
+func (r *reporter) evaluate(t *reported) (o *object, patch any) {
+	r.computing.Lock()
+	defer r.computing.Unlock()
+	if t.unit.Gone() {
+		return nil, nil
+	}
+	o, in := t.object, r.in
+	r.follower.Run(t.unit, func(db state.View) {
+		in.db.View, in.refusal = db, r.refusalOf(db, o)
+		var ready *metav1.Condition
+		if o.kind == nodes {
+			reason, faults := nodeFaults(in.db, o.Name)
+			r.remind(o, reason, t, faults...)
+		} else {
+			patch, ready = r.statusPatch(o, in)
 		}
-	}
-	if len(all) == 0 {
-		return // who has none of these kinds doesn't pay for them
-	}
-	in := statusInput{db: r.db.Snapshot(), waits: map[model.Ref][]*model.Problem{}}
-	for _, p := range r.waits() {
-		in.waits[p.Object] = append(in.waits[p.Object], p)
-	}
-	refusals := r.refusals()
-	for _, o := range all {
-		if in.refusal = refusals[o.UID]; o.err != nil {
-			in.refusal = o.complaint()
+		if ready != nil && (ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect) {
+			r.remind(o, reasonWaiting, t, ready.Message)
+		} else if ready != nil {
+			t.due = nil
 		}
-		t := track(o)
-		t.job.Store(&statusJob{o, in})
-		r.statuses.Add(t)
-	}
+	})
+	return o, patch
 }
 
 // update writes the status of an object if it is no longer true.
 func (r *reporter) update(ctx context.Context, t *reported) {
-	job := t.job.Swap(nil)
-	if job == nil {
-		return
-	}
-	o := job.object
-	r.computing.Lock()
-	patch, ready := r.statusPatch(o, job.in)
-	r.computing.Unlock()
-	if ready != nil {
-		var waiting []string
-		if ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect {
-			waiting = []string{ready.Message}
-		}
-		r.remind(o, reasonWaiting, t, waiting...)
-	}
-	if patch == nil || t.failed == o.ResourceVersion && time.Now().Before(t.retry) {
+	o, patch := r.evaluate(t)
+	if patch == nil {
 		return
 	}
 	err := r.write(ctx, o, patch, t)
@@ -209,7 +228,7 @@ func (r *reporter) update(ctx context.Context, t *reported) {
 		r.log.Warn("cannot write an object's status; retrying", "object", o.String(), "error", sentence(err))
 	}
 	t.backoff = min(max(2*t.backoff, reportInterval), maxStatusBackoff)
-	t.failed, t.retry = o.ResourceVersion, time.Now().Add(t.backoff)
+	r.statuses.AddAfter(t, t.backoff)
 }
 
 // setCondition sets a condition of a status. The API server rejects a status with too long a message.
@@ -256,14 +275,16 @@ func (r *reporter) remind(o *object, reason string, t *reported, waiting ...stri
 	for _, text := range waiting {
 		switch due, known := t.due[text]; {
 		case text == "":
+			continue
 		case !known:
 			if t.due == nil {
 				t.due = map[string]time.Time{}
 			}
 			t.due[text] = time.Now().Add(r.patience)
-		case time.Now().After(due) && r.events.add(o, reason, text):
+		case !time.Now().Before(due) && r.events.add(o, reason, text):
 			t.due[text] = time.Now().Add(repetition)
 		}
+		r.statuses.AddAfter(t, max(time.Until(t.due[text]), reportInterval))
 	}
 }
 
@@ -271,6 +292,7 @@ func (r *reporter) remind(o *object, reason string, t *reported, waiting ...stri
 func (r *reporter) write(ctx context.Context, o *object, fields any, t *reported) error {
 	retry, warned := r.withoutStatus.Load(o.kind)
 	if warned && time.Now().Before(retry.(time.Time)) {
+		r.statuses.AddAfter(t, time.Until(retry.(time.Time)))
 		return nil
 	}
 	// With the version, nothing that somebody else has written meanwhile is overwritten.
@@ -296,6 +318,9 @@ func (r *reporter) write(ctx context.Context, o *object, fields any, t *reported
 		if _, warned := r.withoutStatus.Swap(o.kind, time.Now().Add(statusProbeInterval)); !warned {
 			r.log.Warn("no statuses are written for a kind, because its CRD has no status subresource", "kind", o.kind.name)
 		}
+		fallthrough
+	default:
+		r.statuses.AddAfter(t, statusProbeInterval)
 	}
 	return nil
 }

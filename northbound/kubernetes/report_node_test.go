@@ -30,9 +30,11 @@ func TestEachProblemOfAnAgentIsOneNodeEvent(t *testing.T) {
 		s.db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{
 			Hostname: "w1", Agent: model.AgentReport{Version: "v1", Problems: []string{"old kernel", "closed port"}},
 		}}})
-		r := &reporter{session: s}
+		s.changed(nil, node)
+		r := reporterOf(t, s)
+		r.round()
 		for range 3 {
-			r.round()
+			r.evaluate(r.tracked[node.UID])
 		}
 		var got []string
 		for _, n := range s.events.tenants[node.tenant()].waiting {

@@ -74,13 +74,15 @@ func TestARejectedStatusBacksOffAloneAndIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		client := &recordingClient{count: map[string]int{}}
-		s := sessionFor(mirror{db: state.New(), objects: c.objects, client: client, log: slog.New(slog.NewTextHandler(&log, nil))})
+		s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: slog.New(slog.NewTextHandler(&log, nil))})
 		t.Cleanup(s.shutDown)
 		s.waits = Config{}.problems
 		add := func(name string) {
-			if err := s.objects[routers].Add(one(t, fmt.Sprintf("{kind: VirtualRouter, metadata: {name: %s, uid: %[1]s}}", name))); err != nil {
+			o := one(t, fmt.Sprintf("{kind: VirtualRouter, metadata: {name: %s, uid: %[1]s}}", name))
+			if err := s.objects[routers].Add(o); err != nil {
 				t.Fatal(err)
 			}
+			s.changed(o, o) // which does not log that it is invalid
 		}
 		add("rejected")
 		inBackground(t, s.report)

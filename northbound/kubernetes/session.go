@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -60,6 +59,9 @@ type session struct {
 	mu    sync.Mutex
 	said  map[subject]failure               // what was last logged about a subject
 	noted map[subject]map[noteKey]time.Time // when each event about it is due
+	// touched and reconciled are what the next round of the reporter takes.
+	touched    map[types.UID]*kind
+	reconciled map[subject]bool
 }
 
 // failure is why a subject is not as it is wanted.
@@ -91,6 +93,7 @@ func sessionFor(m mirror) *session {
 		events: newEventWriter(m.client, m.term.Name, m.log),
 		queue:  newFairQueue[subject](namespaceWorkers), definitionQueue: newFairQueue[subject](namespaceDefinitionWorkers),
 		said: map[subject]failure{}, noted: map[subject]map[noteKey]time.Time{},
+		touched: map[types.UID]*kind{}, reconciled: map[subject]bool{},
 	}
 	s.views = newViews(s)
 	return s
@@ -198,9 +201,17 @@ func (s *session) changed(old, now any) {
 		if o == nil {
 			continue
 		}
+		if o.kind.reports || o.kind == nodes {
+			s.mu.Lock()
+			s.touched[o.UID] = o.kind
+			s.mu.Unlock()
+		}
 		if s.add(o.subjects()...); was != is { // a resync changes nothing
 			s.addDependents(o)
 		}
+	}
+	if was != nil && was.err != nil && was.kind.reports && was.kind.want != nil && (is == nil || is.err == nil) {
+		s.listed(was.kind) // an invalid object does not name what was kept for it
 	}
 	s.add(s.teams.changed(was, is)...)
 	s.views.objectChanged(was, is)
@@ -233,19 +244,9 @@ func (s *session) addDependents(o *object) {
 }
 
 // addVMs queues the ports of the VMs that an index has under a key.
-func (s *session) addVMs(index, key string) {
-	for _, k := range []*kind{machines, instances} {
-		for _, o := range s.objects[k].by(index, key) {
-			s.add(o.subjects()...)
-		}
-	}
-}
+func (s *session) addVMs(index, key string) { s.add(s.teams.portsWhere(index, key, nil)...) }
 
-func (s *session) addPorts(ports iter.Seq[*model.Port]) {
-	for p := range ports {
-		s.add(subjectOf(p))
-	}
-}
+func (s *session) addPorts(ports iter.Seq[*model.Port]) { s.add(portSubjects(ports)...) }
 
 func (s *session) add(list ...subject) {
 	for _, x := range list {
@@ -409,15 +410,22 @@ func sentence(err error) string {
 	return truncate(strings.ReplaceAll(err.Error(), "\n", "; "), maxMessage)
 }
 
-// refusals are the reasons why objects can't have what they want, by UID.
-func (s *session) refusals() map[types.UID]string {
+// refusalOf returns why an object is invalid or was refused, or "". It makes the object's subjects inputs of its status.
+func (s *session) refusalOf(db state.View, o *object) (why string) {
+	subjects := o.subjects()
+	if o.spec != nil {
+		subjects = []subject{teamSubject(o.spec.Ref), definitionSubject(o.Namespace, o.Name)}
+	}
+	if o.err != nil {
+		why = o.complaint()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := map[types.UID]string{}
-	for _, f := range s.said {
-		maps.Copy(out, f.refusals)
+	for _, x := range subjects {
+		db.ReadInput(x.input())
+		why = cmp.Or(why, s.said[x].refusals[o.UID])
 	}
-	return out
+	return why
 }
 
 // settling is how long a transient reason must last to become an event.
@@ -433,8 +441,13 @@ type noteKey struct {
 	text string
 }
 
-// say logs why something isn't as it is wanted and writes events about it, each once.
+// say logs why something isn't as it is wanted and writes events about it, each once. Then statuses follow.
 func (s *session) say(x subject, err error) {
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.reconciled[x] = true
+	}()
 	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, errUnsynced) || errors.Is(err, errViewPending) {
 		return // the next attempt will tell
 	}

@@ -44,6 +44,8 @@ type teamLab struct {
 	errs    map[subject]error
 	// viewLooks and viewWrites count for the read-only kinds, and looks and writes for the others.
 	viewLooks, viewWrites int
+	// whole passes the results on to events and statuses.
+	whole bool
 }
 
 // newTeamLab returns a cluster with the example's ProviderNetwork and the namespaces blue and red.
@@ -183,6 +185,9 @@ func (l *teamLab) drain() {
 		}
 		if l.errs[s] = l.session.look(l.t.Context(), s); errors.Is(l.errs[s], store.ErrConflict) {
 			l.t.Fatalf("%s: %v", s, l.errs[s])
+		}
+		if l.whole {
+			l.session.say(s, l.errs[s])
 		}
 		queue.Done(s)
 	}

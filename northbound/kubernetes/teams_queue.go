@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"iter"
 	"maps"
 	"reflect"
 	"slices"
@@ -70,7 +71,7 @@ func (t *teams) usersOf(o *team.Object) []subject {
 	case team.KindNetwork, team.KindProviderNetwork:
 		return t.usersOfNetwork(o.Ref)
 	case team.KindSecurityGroup:
-		out := t.portsOfGroup(o.ID())
+		out := portSubjects(t.db.Snapshot().PortsByGroup(o.ID()))
 		if spec, ok := o.Spec.(*team.SecurityGroupSpec); ok {
 			out = append(out, t.portsWhere(byNamespace, o.Namespace, func(v *vm) bool { return spec.VMSelector.Selects(v.labels) })...)
 		}
@@ -83,9 +84,7 @@ func (t *teams) usersOfNetwork(ref team.Ref) []subject {
 	out := t.portsWhere(byNetwork, ref.Name, func(v *vm) bool {
 		return ref.Kind == team.KindProviderNetwork || v.attachesIn(ref.Namespace)
 	})
-	for p := range t.db.Snapshot().PortsByNetwork(ref.ID()) { // also those of invalid VMs
-		out = append(out, subjectOf(p))
-	}
+	out = append(out, portSubjects(t.db.Snapshot().PortsByNetwork(ref.ID()))...) // also those of invalid VMs
 	if ref.Kind == team.KindNetwork {
 		return append(out, definitionSubject(ref.Namespace, ref.Name))
 	}
@@ -117,8 +116,8 @@ func (t *teams) portsWhere(index, key string, filter func(*vm) bool) (out []subj
 	return out
 }
 
-func (t *teams) portsOfGroup(id string) (out []subject) {
-	for p := range t.db.Snapshot().PortsByGroup(id) {
+func portSubjects(ports iter.Seq[*model.Port]) (out []subject) {
+	for p := range ports {
 		out = append(out, subjectOf(p))
 	}
 	return out
@@ -145,7 +144,7 @@ func (t *teams) stored(c model.Change) []subject {
 	case c.Kind == model.KindNetwork:
 		out = append(out, t.usersOfNetwork(ref)...)
 	case ref.Kind == team.KindSecurityGroup && (c.Old == nil || c.New == nil):
-		out = append(out, t.portsOfGroup(c.Key)...)
+		out = append(out, portSubjects(t.db.Snapshot().PortsByGroup(c.Key))...)
 		if o := translator.Cluster.Get(ref); o != nil {
 			out = append(out, t.usersOf(o)...)
 		}

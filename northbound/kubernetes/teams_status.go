@@ -112,6 +112,7 @@ func (t *teams) condition(ref team.Ref, last *outcome, in statusInput) (reason, 
 		if o == nil || originOf(o).UID != string(last.uid) {
 			return "", ""
 		}
+		in.db.ReadInput(model.RefOf(o))
 		waits := in.waits[model.RefOf(o)]
 		if f, ok := o.(*model.FloatingIP); ok {
 			if cause := t.unreachableVM(in.db, f); cause != nil { // the port's worker follows from it

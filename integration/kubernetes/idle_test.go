@@ -1,0 +1,75 @@
+package kubernetes
+
+import (
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+)
+
+var (
+	idleRouters = flag.Int("idle-routers", 0, "measure the CPU of an idle server with so many routed Routers")
+	idleProfile = flag.String("idle-profile", "", "write a CPU profile of that server to this file")
+)
+
+// TestIdleCPU is a benchmark: make test-apiserver TESTFLAGS='-run IdleCPU -idle-routers 2000'.
+func TestIdleCPU(t *testing.T) {
+	if *idleRouters == 0 {
+		t.Skip("-idle-routers runs this")
+	}
+	ctx := harness.Context(t, 30*time.Minute)
+	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	cpu := func() float64 {
+		seconds, _, err := k.Servers[0].Metric(ctx, "process_cpu_seconds_total")
+		must(err)
+		return seconds
+	}
+	measure := func(routers int) {
+		time.Sleep(10 * time.Second)
+		before, began := cpu(), time.Now()
+		time.Sleep(30 * time.Second)
+		t.Logf("%d routed Routers: %.1f s of CPU to get there, then %.1f %% of a core", routers, before, 100*(cpu()-before)/time.Since(began).Seconds())
+	}
+	measure(0)
+
+	manifests := []string{teamManifest("ProviderNetwork", outside, fmt.Sprintf(
+		"{physicalNetwork: %s, cidr: 203.0.0.0/16, gateway: %s, external: true, routedPrefixes: [10.128.0.0/9], namespaceSelector: {}}", outside, PeerIP))}
+	must(k.Host(lab.External).IP(ctx, "route", "add", "203.0.0.0/16", "dev", "eth0"))
+	const perTeam = 10
+	for i := range *idleRouters {
+		if i%perTeam == 0 {
+			manifests = append(manifests, fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: t%d}}", i/perTeam))
+		}
+		head := fmt.Sprintf("apiVersion: kvnet.io/v1alpha1, metadata: {namespace: t%d, name: n%d}", i/perTeam, i)
+		manifests = append(manifests, fmt.Sprintf("{%s, kind: Network, spec: {cidr: 10.%d.%d.0/24}}", head, 128+i>>8, i&0xff),
+			fmt.Sprintf("{%s, kind: Router, spec: {networks: [n%d], external: %s, routeExternal: true}}", head, i, outside))
+	}
+	_, err := k.Feed(ctx, "---\n"+strings.Join(manifests, "\n---\n"), "kubectl create --validate=false -f -")
+	must(err)
+	harness.Eventually(t, 5*time.Minute, "ready Routers", func() error {
+		time.Sleep(5 * time.Second) // the list is expensive
+		out, err := k.Sh(ctx, `kubectl get krouter -A -o jsonpath='{range .items[*]}{.status.conditions[0].reason}:{.status.conditions[0].message}{"\n"}{end}'`)
+		if n := strings.Count(out, "Ready:"); err == nil && n != *idleRouters {
+			err = fmt.Errorf("%d are ready: %.500s", n, out)
+		}
+		return err
+	})
+	measure(*idleRouters)
+	if *idleProfile != "" {
+		_, profile, err := k.Servers[0].Do(ctx, http.MethodPost, "/kvnet/v1/profiles/cpu", nil)
+		must(err)
+		must(os.WriteFile(*idleProfile, profile, 0o600))
+	}
+}
