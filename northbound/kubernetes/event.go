@@ -20,6 +20,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/util/workqueue"
+
+	"kvnet/northbound/kubernetes/internal/queue"
 )
 
 // refusal says why an object can't have what it wants.
@@ -142,7 +144,7 @@ func (w *eventWriter) prune() {
 
 // run writes events until ctx is done.
 func (w *eventWriter) run(ctx context.Context) {
-	serve(ctx, w.queue, eventWriters, func(tenant string) {
+	queue.Serve(ctx, w.queue, eventWriters, func(tenant string) {
 		t, n := w.take(tenant)
 		if t == nil {
 			return

@@ -58,7 +58,7 @@ func (s subject) String() string {
 	return fmt.Sprintf("%s %q", s.kind, s.key)
 }
 
-func (s subject) tenant() string {
+func (s subject) Tenant() string {
 	if namespace, _, ok := strings.Cut(s.key, "/"); ok {
 		return namespace
 	}

@@ -19,6 +19,7 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/queue"
 )
 
 // reportInterval is how often the statuses that changes concern are computed again. What an
@@ -44,7 +45,7 @@ const maxStatusBackoff = time.Minute
 // reporter writes the statuses of objects. A round only queues those whose inputs have changed, and waits for none.
 type reporter struct {
 	*session
-	statuses *fairQueue[*reported]
+	statuses *queue.Fair[*reported]
 	changes  *state.Subscription
 	// polls says that an object has had a status. Until then, nobody pays for the list of waits.
 	polls bool
@@ -72,7 +73,7 @@ type reported struct {
 	backoff time.Duration
 }
 
-func (r *reported) tenant() string { return r.owner }
+func (r *reported) Tenant() string { return r.owner }
 
 // input names a subject for View.ReadInput. It changes whenever the subject has been reconciled, and so with its
 // Kubernetes objects. That of a stored object also changes with its waits.
@@ -81,7 +82,7 @@ func (s subject) input() model.Ref { return model.Ref{Kind: s.kind, Key: s.key} 
 func newReporter(s *session) *reporter {
 	changes, _ := s.db.Subscribe()
 	return &reporter{
-		session: s, statuses: newFairQueue[*reported](namespaceStatusWriters), changes: changes,
+		session: s, statuses: queue.NewFair[*reported](namespaceStatusWriters), changes: changes,
 		follower: state.NewFollower[struct{}](), tracked: map[types.UID]*reported{},
 	}
 }
@@ -92,7 +93,7 @@ func (s *session) report(ctx context.Context) {
 	defer r.changes.Close()
 	var writers sync.WaitGroup
 	defer writers.Wait()
-	writers.Go(func() { serve(ctx, r.statuses, statusWriters, func(t *reported) { r.update(ctx, t) }) })
+	writers.Go(func() { queue.Serve(ctx, r.statuses, statusWriters, func(t *reported) { r.update(ctx, t) }) })
 	for pause.For(ctx, reportInterval) {
 		r.round()
 	}

@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/queue"
 )
 
 // recordingClient counts patches by name and events by namespace. It rejects the patches of the object "rejected".
@@ -146,7 +147,7 @@ func TestAnObjectWithTheLongestNameGetsEvents(t *testing.T) {
 }
 
 func TestAFairQueueServesNamespacesInTurnAndWithinTheirShare(t *testing.T) {
-	q := newFairQueue[subject](2)
+	q := queue.NewFair[subject](2)
 	defer q.ShutDown()
 	for _, key := range []string{"red/1", "red/2", "red/3", "red/4", "blue/1", "green/1"} {
 		q.Add(subject{key: key})

@@ -25,6 +25,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/reserved"
+	"kvnet/northbound/kubernetes/internal/queue"
 )
 
 // How many subjects are reconciled at the same time: in all, and of one namespace. The store batches
@@ -54,7 +55,7 @@ type session struct {
 	events    *eventWriter
 	views     *views
 
-	queue, definitionQueue *fairQueue[subject]
+	queue, definitionQueue *queue.Fair[subject]
 
 	mu    sync.Mutex
 	said  map[subject]failure               // what was last logged about a subject
@@ -91,7 +92,7 @@ func sessionFor(m mirror) *session {
 	s := &session{
 		mirror: m, reach: &reach{log: m.log, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{},
 		events: newEventWriter(m.client, m.term.Name, m.log),
-		queue:  newFairQueue[subject](namespaceWorkers), definitionQueue: newFairQueue[subject](namespaceDefinitionWorkers),
+		queue:  queue.NewFair[subject](namespaceWorkers), definitionQueue: queue.NewFair[subject](namespaceDefinitionWorkers),
 		said: map[subject]failure{}, noted: map[subject]map[noteKey]time.Time{},
 		touched: map[types.UID]*kind{}, reconciled: map[subject]bool{},
 	}
@@ -99,7 +100,7 @@ func sessionFor(m mirror) *session {
 	return s
 }
 
-func (s *session) queueOf(x subject) *fairQueue[subject] {
+func (s *session) queueOf(x subject) *queue.Fair[subject] {
 	if x.kind == definitionKind || x.kind == portViewKind || x.kind == providerViewKind {
 		return s.definitionQueue
 	}
@@ -125,8 +126,8 @@ func (s *session) run(ctx context.Context) error {
 	all.Go(func() { s.events.run(ctx) })
 	all.Go(func() { s.report(ctx) })
 	reconcile := func(x subject) { s.reconcile(ctx, x, stop) }
-	all.Go(func() { serve(ctx, s.queue, workers, reconcile) })
-	all.Go(func() { serve(ctx, s.definitionQueue, definitionWorkers, reconcile) })
+	all.Go(func() { queue.Serve(ctx, s.queue, workers, reconcile) })
+	all.Go(func() { queue.Serve(ctx, s.definitionQueue, definitionWorkers, reconcile) })
 	s.followState(ctx, changes)
 	stop(nil)
 	all.Wait()

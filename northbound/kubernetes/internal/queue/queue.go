@@ -1,4 +1,5 @@
-package kubernetes
+// Package queue shares workers fairly between namespaces.
+package queue
 
 import (
 	"context"
@@ -14,25 +15,25 @@ const (
 	lastRetry  = 30 * time.Second
 )
 
-// tenantItem is an item of a fairQueue.
+// tenantItem is an item of a Fair queue.
 type tenantItem interface {
 	comparable
-	// tenant is the item's namespace, or its kind if it has none.
-	tenant() string
+	// Tenant is the item's namespace, or its kind if it has none.
+	Tenant() string
 }
 
-// fairQueue is a work queue that serves tenants in turn, and gives each only a share of the workers. So neither
+// Fair is a work queue that serves tenants in turn, and gives each only a share of the workers. So neither
 // the number of a tenant's items nor their duration delays other tenants. Len counts the tenants whose turn it can be.
-type fairQueue[T tenantItem] struct {
+type Fair[T tenantItem] struct {
 	workqueue.TypedRateLimitingInterface[T]
 	turns *roundRobin[T]
 }
 
-// newFairQueue returns a queue that hands out at most share items of one tenant at a time.
-func newFairQueue[T tenantItem](share int) *fairQueue[T] {
+// NewFair returns a queue that hands out at most share items of one tenant at a time.
+func NewFair[T tenantItem](share int) *Fair[T] {
 	turns := &roundRobin[T]{share: share, tenants: map[string]*backlog[T]{}}
 	items := workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[T]{Queue: turns})
-	return &fairQueue[T]{turns: turns, TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(
+	return &Fair[T]{turns: turns, TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(
 		workqueue.NewTypedItemExponentialFailureRateLimiter[T](firstRetry, lastRetry),
 		workqueue.TypedRateLimitingQueueConfig[T]{
 			DelayingQueue: workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[T]{Queue: items}),
@@ -40,13 +41,13 @@ func newFairQueue[T tenantItem](share int) *fairQueue[T] {
 }
 
 // Done ends the work on an item. The caller must call Get again: no other worker is woken for the tenant's next item.
-func (q *fairQueue[T]) Done(item T) {
-	q.turns.release(item.tenant())
+func (q *Fair[T]) Done(item T) {
+	q.turns.release(item.Tenant())
 	q.TypedRateLimitingInterface.Done(item)
 }
 
-// serve has workers handle the items of a queue until ctx is done, and then shuts the queue down.
-func serve[T comparable](ctx context.Context, q workqueue.TypedInterface[T], workers int, handle func(T)) {
+// Serve has workers handle the items of a queue until ctx is done, and then shuts the queue down.
+func Serve[T comparable](ctx context.Context, q workqueue.TypedInterface[T], workers int, handle func(T)) {
 	var all sync.WaitGroup
 	for range workers {
 		all.Go(func() {
@@ -61,7 +62,7 @@ func serve[T comparable](ctx context.Context, q workqueue.TypedInterface[T], wor
 	all.Wait()
 }
 
-// roundRobin holds the items of a fairQueue.
+// roundRobin holds the items of a Fair queue.
 type roundRobin[T tenantItem] struct {
 	share int
 
@@ -85,10 +86,10 @@ func (r *roundRobin[T]) Touch(T) {}
 func (r *roundRobin[T]) Push(item T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	b := r.tenants[item.tenant()]
+	b := r.tenants[item.Tenant()]
 	if b == nil {
 		b = &backlog[T]{}
-		r.tenants[item.tenant()] = b
+		r.tenants[item.Tenant()] = b
 	}
 	b.items = append(b.items, item)
 	r.schedule(b)
