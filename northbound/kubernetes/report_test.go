@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/queue"
 )
 
 // recordingClient counts patches by name and events by namespace. It rejects the patches of the object "rejected".
@@ -74,13 +75,15 @@ func TestARejectedStatusBacksOffAloneAndIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		client := &recordingClient{count: map[string]int{}}
-		s := sessionFor(mirror{db: state.New(), objects: c.objects, client: client, log: slog.New(slog.NewTextHandler(&log, nil))})
+		s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: slog.New(slog.NewTextHandler(&log, nil))})
 		t.Cleanup(s.shutDown)
 		s.waits = Config{}.problems
 		add := func(name string) {
-			if err := s.objects[routers].Add(one(t, fmt.Sprintf("{kind: VirtualRouter, metadata: {name: %s, uid: %[1]s}}", name))); err != nil {
+			o := one(t, fmt.Sprintf("{kind: VirtualRouter, metadata: {name: %s, uid: %[1]s}}", name))
+			if err := s.objects[routers].Add(o); err != nil {
 				t.Fatal(err)
 			}
+			s.changed(o, o) // which does not log that it is invalid
 		}
 		add("rejected")
 		inBackground(t, s.report)
@@ -144,7 +147,7 @@ func TestAnObjectWithTheLongestNameGetsEvents(t *testing.T) {
 }
 
 func TestAFairQueueServesNamespacesInTurnAndWithinTheirShare(t *testing.T) {
-	q := newFairQueue[subject](2)
+	q := queue.NewFair[subject](2)
 	defer q.ShutDown()
 	for _, key := range []string{"red/1", "red/2", "red/3", "red/4", "blue/1", "green/1"} {
 		q.Add(subject{key: key})
