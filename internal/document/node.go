@@ -49,14 +49,16 @@ type Field struct {
 type Error struct {
 	Line    int
 	Message string
+	// Question follows Message and suggests a correction, such as "; did you mean cidr?".
+	Question string
 }
 
 // Error implements error.
-func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Message) }
+func (e *Error) Error() string { return fmt.Sprintf("line %d: %s%s", e.Line, e.Message, e.Question) }
 
 // Errorf returns an *Error.
 func Errorf(line int, format string, args ...any) error {
-	return &Error{line, fmt.Sprintf(format, args...)}
+	return &Error{Line: line, Message: fmt.Sprintf(format, args...)}
 }
 
 // Absent reports whether n is nil, Blank or Null.

@@ -259,7 +259,7 @@ func (c *converter) fields(n *Node, y *yaml.Node, depth int) error {
 			key = key.Alias
 		}
 		if key.Kind != yaml.ScalarNode {
-			return Errorf(line, "a field's name must be a string; is a {{ template }} left unfilled?")
+			return &Error{Line: line, Message: "a field's name must be a string", Question: "; is a {{ template }} left unfilled?"}
 		}
 		if err := cmp.Or(checkEdges(key), seen.add(key.Value, line), c.count(line, size{text: len(key.Value)})); err != nil {
 			return err

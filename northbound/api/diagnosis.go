@@ -44,6 +44,8 @@ type Way struct {
 	// The source and the destination that the packet has at the end.
 	Source      string `json:"source" validate:"required" example:"172.16.0.100:40000"`
 	Destination string `json:"destination" validate:"required" example:"203.0.113.5:443"`
+	// Whether the sender is a VM.
+	FromVM bool `json:"fromVm,omitempty"`
 } // @name Way
 
 // Step is a lookup in a table, or a hop to the next bridge.
@@ -58,6 +60,8 @@ type Step struct {
 	Does string `json:"does" validate:"required" example:"changes the source to 172.16.0.100:40000"`
 	// The step only leads to the next table.
 	Minor bool `json:"minor,omitempty"`
+	// The tunnel, physical network or port that a hop takes.
+	Via string `json:"via,omitempty" example:"VXLAN tunnel 100"`
 } // @name Step
 
 // The severities of findings.
@@ -105,7 +109,15 @@ type Finding struct {
 type Detail struct {
 	Name  string `json:"name" validate:"required" example:"gateway"`
 	Value string `json:"value" validate:"required" example:"gw1"`
+	// The parts of value, in the status of an object.
+	List *DetailList `json:"list,omitempty"`
 } // @name Detail
+
+// DetailList has the first values of a Detail, and counts the rest.
+type DetailList struct {
+	Items   []string `json:"items,omitempty" example:"gw1"`
+	Omitted int      `json:"omitted,omitempty"`
+} // @name DetailList
 
 // PastEvent is an event that a server still holds.
 type PastEvent struct {

@@ -84,6 +84,8 @@ type Story struct {
 	Warnings []string      `json:"warnings,omitempty"`
 	Waiting  []WaitingView `json:"waiting,omitempty"`
 	Flows    []FlowView    `json:"flows,omitempty"`
+	// Why flows and waiting could not be read. A warning repeats it.
+	RulesError string `json:"rulesError,omitempty"`
 	// Node and bridge of the switches in flows, by datapath id.
 	Switches map[string]string `json:"switches,omitempty"`
 	// The rules of a security group, or of a port's groups.

@@ -15,6 +15,8 @@ type ObjectSummary struct {
 	Severity string `json:"severity,omitempty" enums:"problem,warning"`
 	// What is wrong.
 	Reason string `json:"reason,omitempty"`
+	// The worker of a port, if it is known.
+	Node string `json:"node,omitempty" example:"worker-1"`
 } // @name ObjectSummary
 
 // SearchResult is one page of the objects that match a query.

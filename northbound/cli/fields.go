@@ -84,7 +84,7 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 		case f.ReadOnly, path == "kind":
 		case !known && isRule && (rule.Ignores(member.Name) || value.Kind == document.Null):
 		case !known:
-			return document.Errorf(member.Line, "there is no field %s%s", path, hint)
+			return &document.Error{Line: member.Line, Message: "there is no field " + path, Question: hint}
 		case value.Absent() && path == "segmentId" && n.Get("type").Absent() && !n.Get("physicalNetwork").Absent():
 			return document.Errorf(member.Line, "segmentId has no value, which would put the network on the untagged wire: %s", giveVLAN)
 		case member.Name == "sessionAffinity" && isFalse(value):

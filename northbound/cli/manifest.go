@@ -67,7 +67,7 @@ func ReadManifest(files []string, stdin io.Reader, kind *Kind) (m Manifest, err 
 }
 
 func nothingChanged(err error) error {
-	if strings.HasSuffix(err.Error(), "?") {
+	if e, ok := errors.AsType[*document.Error](err); ok && e.Question != "" {
 		return fmt.Errorf("%w (nothing was changed)", err)
 	}
 	return fmt.Errorf("%w; nothing was changed", err)
@@ -210,8 +210,11 @@ func writableKind(word string, line int) (*Kind, error) {
 		for _, k := range WritableKinds() {
 			known = append(known, k.Plural)
 		}
-		hint := cmp.Or(spelling.Hint(word, slices.Values(known)), "; there are: "+strings.Join(known, ", "))
-		return nil, document.Errorf(line, "there is no kind %q%s", model.Shown(word), hint)
+		err := &document.Error{Line: line, Message: fmt.Sprintf("there is no kind %q", model.Shown(word))}
+		if err.Question = spelling.Hint(word, slices.Values(known)); err.Question == "" {
+			err.Message += "; there are: " + strings.Join(known, ", ")
+		}
+		return nil, err
 	}
 	if !k.Writable() {
 		return nil, document.Errorf(line, "%s are read-only", k.Plural)
@@ -280,7 +283,7 @@ func locate(n *document.Node, subject string, err error) error {
 	if len(message) > maxMessage {
 		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
 	}
-	return document.Errorf(e.Line, "%s: %s", subject, strings.TrimSuffix(message, "."))
+	return &document.Error{Line: e.Line, Message: subject + ": " + strings.TrimSuffix(message, "."), Question: e.Question}
 }
 
 func lineOf(n *document.Node, message string) int {

@@ -163,10 +163,9 @@ func (s Session) unmet(ctx context.Context, k *Kind, r row, c Condition) (string
 
 func notReady(k *Kind, story api.Story) string {
 	pending := slices.IndexFunc(story.Flows, func(f api.FlowView) bool { return f.State != "installed" })
-	unknown := slices.IndexFunc(story.Warnings, func(w string) bool { return strings.HasPrefix(w, api.RulesUnknown) })
 	switch {
-	case unknown >= 0:
-		return story.Warnings[unknown]
+	case story.RulesError != "":
+		return api.RulesUnknown + story.RulesError
 	case len(story.Waiting) > 0:
 		return "it waits for " + story.Waiting[0].For
 	case pending >= 0:

@@ -9,12 +9,13 @@ import (
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
 )
 
 // floatingIPWarnings says that a floating IP stands for nothing yet.
 func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
 	if n := db.Network(handlers.SiteOf(db.View, f.RouterName).External); n.IsNodeEgress() {
-		if f.Origin.Kind == "Service.kvnet.io" { // which has the warning
+		if f.Origin.Kind == defaults.ServiceOrigin { // which has the warning
 			return nil
 		}
 		result := "only the router's gateway reaches the floating IP"

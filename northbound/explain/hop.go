@@ -32,7 +32,7 @@ func enter(b *trace.Bridge, port string, p trace.Packet, by string) trace.Hop {
 	if !slices.Contains(tunnelPorts, port) {
 		p.TunID, p.TunSrc = 0, netip.Addr{}
 	}
-	return trace.Hop{Bridge: b, In: in, Packet: p, Text: fmt.Sprintf("goes via %s to %s", by, bridgeName(b))}
+	return trace.Hop{Bridge: b, In: in, Packet: p, Via: strings.TrimSuffix(by, ","), Text: fmt.Sprintf("goes via %s to %s", by, bridgeName(b))}
 }
 
 // Follow implements trace.Network. Ports are known by their names.
@@ -58,7 +58,10 @@ func (f *fabric) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 		for to := range f.DB.Nodes() {
 			if to.DataIP == p.TunDst {
 				p.TunSrc, p.PktMark = n.DataIP, 0
-				return enter(f.tunnel(to), out.Name, p, fmt.Sprintf("%s tunnel %d (%s)", strings.ToUpper(out.Name), p.TunID, p.TunDst))
+				tunnel := fmt.Sprintf("%s tunnel %d", strings.ToUpper(out.Name), p.TunID)
+				hop := enter(f.tunnel(to), out.Name, p, fmt.Sprintf("%s (%s)", tunnel, p.TunDst))
+				hop.Via = tunnel
+				return hop
 			}
 		}
 		return lost("no node has the dataIp %s", p.TunDst)

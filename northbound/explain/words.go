@@ -17,6 +17,7 @@ import (
 func (f *fabric) way(l leg, request trace.Packet) api.Way {
 	last := l.path.Packet
 	w := api.Way{Sender: l.sender.String(), Packet: l.packet.String(), Arrives: l.arrives(), End: f.end(l, request), Source: last.Source(), Destination: last.Destination()}
+	w.FromVM = l.sender.port != nil
 	for i, s := range l.path.Steps {
 		step, after := api.Step{Node: s.Bridge.Node, Bridge: s.Bridge.Name}, last
 		rest := l.path.Steps[i+1:]
@@ -30,7 +31,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		case s.Hop != nil && s.Hop.Bridge == nil:
 			continue // the end says it
 		case s.Hop != nil:
-			step.Does = s.Hop.Text
+			step.Does, step.Via = s.Hop.Text, s.Hop.Via
 		case s.Rule == nil:
 			step.Table, step.Does, step.Minor = new(s.Table), "no rule matches", len(rest) > 0
 		default:

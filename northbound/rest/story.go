@@ -64,7 +64,8 @@ func (s *Server) story(c *gin.Context) error {
 	}
 	rules, err := s.diagnoser.RulesOf(kind, key)
 	if err != nil {
-		out.Warnings = append(out.Warnings, api.RulesUnknown+err.Error())
+		out.RulesError = err.Error()
+		out.Warnings = append(out.Warnings, api.RulesUnknown+out.RulesError)
 	}
 	out.Flows, out.Waiting, out.Switches = rules.Flows, rules.Waiting, switchNames(db, o, rules.Flows)
 	return s.answer(c, http.StatusOK, out)

@@ -25,10 +25,13 @@ type details []api.Detail
 // add adds a detail with any number of values. Of many it shows the first.
 func (d *details) add(name string, values ...string) {
 	const most = 20
-	if more := len(values) - most; more > 0 {
-		values = append(values[:most:most], fmt.Sprintf("and %d more", more))
+	values = slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
+	list := &api.DetailList{Items: values[:min(len(values), most)], Omitted: max(len(values)-most, 0)}
+	text := cmp.Or(strings.Join(list.Items, ", "), "none")
+	if list.Omitted > 0 {
+		text += fmt.Sprintf(", and %d more", list.Omitted)
 	}
-	*d = append(*d, api.Detail{Name: name, Value: cmp.Or(strings.Join(values, ", "), "none")})
+	*d = append(*d, api.Detail{Name: name, Value: text, List: list})
 }
 
 func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {

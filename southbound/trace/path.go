@@ -14,6 +14,7 @@ type Hop struct {
 	Lost   bool   // the way ends, and nobody gets the packet
 	Stray  bool   // it is lost on a link where the receiver is not
 	Text   string // the hop in words
+	Via    string // the name of the link to Bridge
 }
 
 // Step is a lookup in a table, or a hop.

@@ -73,10 +73,14 @@ func leadingDigits(s string) (n int) {
 }
 
 func (e entry) summary(db state.Snapshot) api.ObjectSummary {
-	return api.ObjectSummary{
+	s := api.ObjectSummary{
 		Kind: e.object.Kind(), Key: e.object.Key(), Name: e.name, Severity: e.severity, Reason: e.reason,
 		Addresses: addressesOf(db, e.object), Details: slices.DeleteFunc(detailsOf(db, e.object), func(d string) bool { return d == "" }),
 	}
+	if p, ok := e.object.(*model.Port); ok {
+		s.Node = handlers.PlaceOf(db.View, p).Worker
+	}
+	return s
 }
 
 func nameOf(o model.Object) string {

@@ -96,15 +96,14 @@ function fieldValue(name, value) {
   return h('code', {}, references.has(name) && value ? objectLink(references.get(name), value) : String(value));
 }
 
-/** A detail is a list for people: names with commas between them, "none", or "and 3 more" at the end. */
-function detailValue({ name, value }) {
-  if (value === 'none') return muted(value);
+function detailValue({ name, value, list }) {
+  if (!list) return value; // the leader is of an older version
+  if (!list.items) return muted(value);
   const link = (text) => {
-    if (/^and \d+ more$/.test(text)) return muted(text);
     if (references.has(name)) return objectLink(references.get(name), text);
     return ['VMs', 'floating IP', 'floating IPs'].includes(name) ? h('a', { href: viewURL('search', { q: text }) }, text) : text;
   };
-  return value.split(', ').map((text, i) => [i > 0 && ', ', link(text)]);
+  return [list.items.map((text, i) => [i > 0 && ', ', link(text)]), list.omitted > 0 && muted(`, and ${list.omitted} more`)];
 }
 
 const statusCard = ({ decided = [] }) => decided.length > 0 && card('Status', null, pairs(decided.map((d) => [d.name, detailValue(d)])));

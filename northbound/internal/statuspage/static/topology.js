@@ -66,7 +66,7 @@ function picker(choices, chosen) {
 /** A small box has only the name and one address. The rest is in its tooltip. */
 function objectBox({ object, external, floatingIps = [] }, small, namespace) {
   const { kind, key, name, addresses = [], details = [], severity = '', reason } = object;
-  const detail = details[0]?.startsWith('network ') ? '' : details[0];
+  const detail = kind === 'port' ? object.node && `on ${object.node}` : details[0];
   const ipv6 = addresses.slice(1).filter((address) => address.includes(':'));
   // A prefix leaves no room for the type of the network beside it.
   const facts = kind === 'network' ? [addresses[0], ...ipv6, detail] : [[addresses[0], detail].filter(Boolean).join(' · '), ...ipv6];

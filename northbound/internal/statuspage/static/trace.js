@@ -73,8 +73,8 @@ function result({ works, request, answer: reply, notes = [] }) {
   return [
     h('section.card', { 'aria-label': 'Result' },
       h(`div.verdict.${works ? 'ok' : 'problem'}`, { role: 'status' }, h('div', {}, h('h2', {}, verdict), failed && h('p', {}, failed.end)))),
-    wayCard('Packet', request, reply?.sender),
-    reply && wayCard('Reply', reply, request.sender),
+    wayCard('Packet', request, reply),
+    reply && wayCard('Reply', reply, request),
     notes.length > 0 && card('Notes', null, h('ul.notes', {}, notes.map((note) => h('li', {}, note)))),
   ];
 }
@@ -91,26 +91,28 @@ function visitsOf(steps) {
 
 const isLink = (step) => step.table === undefined;
 
-function wayCard(title, way, receiver) {
+function wayCard(title, way, opposite) {
   const visits = visitsOf(way.steps ?? []);
   return card(title, h('code.muted', {}, way.packet),
-    h('div.scroll.canvas', {}, path(way, visits, receiver)),
+    h('div.scroll.canvas', {}, path(way, visits, opposite)),
     h('div.steps', {}, visits.map((visit, i) => stepList(visit, !way.arrives && i === visits.length - 1))),
     way.arrives && h('p.ending', {}, way.end),
     visits.length > 0 && disclosure(title, 'OpenFlow rules of all steps', () =>
       h('ul.rules', {}, way.steps.filter((s) => s.rule).map((s) => h('li', {}, muted(`${s.node}/${s.bridge} · ${s.owner}`), h('code', {}, s.rule))))));
 }
 
-function path(way, visits, receiver = '') {
-  const endIcon = (name) => (name.startsWith('VM ') ? 'port' : 'outside');
+/** The receiver is the sender of the opposite direction, which may be absent. */
+function path(way, visits, opposite) {
+  const receiver = opposite?.sender;
+  const endIcon = (direction) => (direction?.fromVm ? 'port' : 'outside');
   const hops = [
-    { kind: endIcon(way.sender), name: way.sender, detail: 'sender' },
+    { kind: endIcon(way), name: way.sender, detail: 'sender' },
     ...visits.map(({ node, steps }) => ({
       kind: 'node', name: node, detail: [...new Set(steps.map((s) => s.bridge))].join(' → '),
-      link: isLink(steps.at(-1)) && /^goes (?:by|via) (.+?)(?: \(.*\))?,? to \S+ of /.exec(steps.at(-1).does)?.[1],
+      link: steps.at(-1).via,
     })),
   ];
-  if (way.arrives) hops.push({ kind: endIcon(receiver), name: receiver || way.destination, detail: receiver ? way.destination : 'receiver' });
+  if (way.arrives) hops.push({ kind: endIcon(opposite), name: receiver || way.destination, detail: receiver ? way.destination : 'receiver' });
   const last = hops.at(-1);
   return h('ol.path', {}, hops.map((hop) => {
     const outcome = hop === last ? (way.arrives && 'ok') || 'problem' : '';
