@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
@@ -71,6 +72,9 @@ func (r *SecurityGroupRule) List() (l AccessList, why string) {
 	switch {
 	case !known && strings.Contains(strings.ToUpper(*r.Protocol), "V6"):
 		return l, "protocol " + Shown(*r.Protocol) + " needs etherType IPv6"
+	case !known && CanonicalProtocol(*r.Protocol) != *r.Protocol:
+		return l, "protocol " + Shown(*r.Protocol) + " is not TCP, UDP, ICMP, SCTP, ANY or a number: write " +
+			CanonicalProtocol(*r.Protocol) + ", as kvnet apply does"
 	case !known:
 		return l, "protocol " + Shown(*r.Protocol) + " is not TCP, UDP, ICMP, SCTP, ANY or a number"
 	case r.isICMP() && (above(r.PortRangeMin, 255) || above(r.PortRangeMax, 255)):
@@ -124,6 +128,17 @@ const (
 
 	protoICMPv6 = 58
 )
+
+var protocolAliases = map[string]string{
+	"all": "ANY", "icmp6": "ICMPv6", "igmp": "2", "ipip": "4", "egp": "8", "dccp": "33", "rsvp": "46", "gre": "47", "esp": "50", "ah": "51",
+	"eigrp": "88", "ospf": "89", "pim": "103", "vrrp": "112", "carp": "112", "pgm": "113", "l2tp": "115", "udplite": "136",
+}
+
+// CanonicalProtocol returns what to store in a security rule for a usual name of a protocol, and other text unchanged.
+// ProtocolNumber must not learn these names, or an upgrade would give stored rules an effect.
+func CanonicalProtocol(name string) string {
+	return cmp.Or(protocolAliases[strings.ToLower(name)], name)
+}
 
 // ProtocolNumber is the IP protocol of a rule; 0: any. ok is false if it has an unknown name.
 func (r *SecurityGroupRule) ProtocolNumber() (n uint8, ok bool) {

@@ -216,6 +216,9 @@ func (n *Node) Warnings() (out []string) {
 	for i, p := range n.PhysIntfs {
 		add(fmt.Sprintf("phyIntfs[%d].physBridgeId", i), p.PhysBridge)
 	}
+	if n.DataIP.Is6() && n.HasRole() {
+		out = append(out, fmt.Sprintf("dataIp %s of node %q is not IPv4: tunnels over IPv6 are not supported", n.DataIP, Shown(n.Hostname)))
+	}
 	switch name := Shown(n.Hostname); {
 	case n.EnableGateway && !n.RunsVMs():
 		out = append(out, fmt.Sprintf("enableGateway of node %q has no effect on type %s: a node that runs both VMs and routers has type WORKER", name, n.Type))

@@ -13,13 +13,13 @@ type FloatingIP struct {
 	// The networkId of the external network.
 	NetworkName *string `json:"networkName" validate:"required" example:"outside"`
 	// The external address.
-	FloatingIP *string `json:"floatingIp" validate:"required,host" example:"203.0.113.20" format:"ip"`
+	FloatingIP *string `json:"floatingIp" validate:"required,host" example:"203.0.113.20" format:"ip" teams:"externalAddress"`
 	// The name of the VM's pod. It does not affect forwarding.
 	PodName *string `json:"podName,omitempty" example:"virt-launcher-vm1" wide:"POD"`
 	// The VM that has fixedIp. Omit it for a load balancer.
-	VMName *string `json:"vmName,omitempty" example:"vm1"`
+	VMName *string `json:"vmName,omitempty" example:"vm1" teams:"vm"`
 	// The address of the VM, or the VIP of the load balancer, that the floating IP forwards to.
-	FixedIP *string `json:"fixedIp,omitempty" validate:"omitempty,host" example:"192.0.2.10" format:"ip"`
+	FixedIP *string `json:"fixedIp,omitempty" validate:"omitempty,host" example:"192.0.2.10" format:"ip" teams:"address"`
 	// Forward only the ports of the load balancer at fixedIp. Floating IPs of one router that all set this may have the same address,
 	// also the router's external one. A port goes to the oldest that wants it. ONOS has no such field.
 	ShareAddress *bool `json:"shareAddress,omitempty" example:"false" read:"exact" onos:"-"`

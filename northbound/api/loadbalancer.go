@@ -18,19 +18,19 @@ type LoadBalancer struct {
 	// Responses repeat vip6 here if kvnet derived it. A request in which both are equal keeps it derived. ONOS has no such field.
 	DerivedIP6 *string `json:"derivedIp6,omitempty" read:"exact" validate:"omitempty,host" example:"2001:db8::c000:2f0" format:"ip" onos:"-"`
 	// The networkId of the network that the VIP is in.
-	NetworkID *string `json:"networkId" validate:"required" example:"net-1"`
+	NetworkID *string `json:"networkId" validate:"required" example:"net-1" teams:"network"`
 	// Free text for your own use.
 	Description *string `json:"description,omitempty" example:"the shop"`
 	// The addresses of the backend VMs.
-	Members []string `json:"members,omitempty" validate:"dive,host" example:"192.0.2.11,192.0.2.12" format:"ip"`
+	Members []string `json:"members,omitempty" validate:"dive,host" example:"192.0.2.11,192.0.2.12" format:"ip" teams:"selector"`
 	// The protocols and ports that are balanced.
-	Rules []LoadBalancerRule `json:"rules,omitempty" validate:"dive"`
+	Rules []LoadBalancerRule `json:"rules,omitempty" validate:"dive" teams:"ports"`
 	// The seconds after its last packet for which a client keeps its member. Absent or 0: each connection is balanced separately. ONOS has no such field.
-	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535" onos:"-" wide:"AFFINITY"`
+	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535" onos:"-" wide:"AFFINITY" unit:"s"`
 	// How the members are checked. Absent: they are not. ONOS has no such field.
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty" onos:"-"`
 	// The prefixes of the clients that may connect, at most 64. Absent: all. A family without a prefix in the list is closed. ONOS has no such field.
-	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24,2001:db8:100::/48" format:"cidr" onos:"-" restricts:"true"`
+	SourceRanges []string `json:"sourceRanges,omitempty" validate:"dive,prefix" example:"198.51.100.0/24,2001:db8:100::/48" format:"cidr" onos:"-" restricts:"true" teams:"loadBalancerSourceRanges"`
 	// Members see clients in their own tunnel network with their addresses, and workers balance those connections. Absent or false: they see the gateway address. ONOS has no such field.
 	PreserveClientAddress *bool `json:"preserveClientAddress,omitempty" example:"true" onos:"-"`
 	// The health of each member, if there is a healthCheck. Read-only.
@@ -45,7 +45,7 @@ type LoadBalancerRule struct {
 	// The last port of the range. TCP and UDP need both ends; other protocols have no ports.
 	PortMax *int32 `json:"portRangeMax,omitempty" example:"80" minimum:"1" maximum:"65535"`
 	// The first port of the range.
-	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"1" maximum:"65535"`
+	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"1" maximum:"65535" teams:"port"`
 	// The port on the members, if it differs. Only for TCP and UDP rules with a single port. ONOS has no such field.
 	TargetPort *int32 `json:"targetPort,omitempty" example:"8080" minimum:"1" maximum:"65535" onos:"-"`
 } // @name KubevirtLoadBalancerRule
@@ -60,9 +60,9 @@ type HealthCheck struct {
 	// The path of the HTTP request, by default /.
 	Path *string `json:"path,omitempty" example:"/healthy" minLength:"1" maxLength:"2048"`
 	// The seconds from one check of a member to the next, by default 5.
-	Interval *int32 `json:"interval,omitempty" example:"5" minimum:"1" maximum:"3600"`
+	Interval *int32 `json:"interval,omitempty" example:"5" minimum:"1" maximum:"3600" unit:"s"`
 	// The seconds that a member has to answer, by default 2, and never more than the interval.
-	Timeout *int32 `json:"timeout,omitempty" example:"2" minimum:"1" maximum:"60"`
+	Timeout *int32 `json:"timeout,omitempty" example:"2" minimum:"1" maximum:"60" unit:"s"`
 	// How many checks in a row have to fail until a member is DOWN, by default 3.
 	UnhealthyAfter *int32 `json:"unhealthyAfter,omitempty" example:"3" minimum:"1" maximum:"100"`
 	// The consecutive successful checks after which a member is UP again, by default 2.

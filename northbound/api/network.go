@@ -17,7 +17,7 @@ type Network struct {
 	// The MTU that DHCP announces to VMs. It should be positive.
 	MTU *int32 `json:"mtu" validate:"required" example:"1450" format:"int32"`
 	// The gateway address of the VMs. It should be in cidr.
-	GatewayIP *string `json:"gatewayIp" validate:"required,address" example:"192.0.2.1" format:"ip"`
+	GatewayIP *string `json:"gatewayIp" validate:"required,address" example:"192.0.2.1" format:"ip" teams:"gateway"`
 	// Whether VMs get the gateway as their default route.
 	DefaultRoute *bool `json:"defaultRoute" validate:"required" example:"true"`
 	// The network's IPv4 prefix.
@@ -29,13 +29,13 @@ type Network struct {
 	// How VMs get their IPv6 addresses, by default DHCPv6. With External, the router of a FLAT or VLAN network advertises cidr6. ONOS has no such field.
 	IPv6Mode *string `json:"ipv6Mode,omitempty" read:"exact" validate:"omitempty,oneof=DHCPv6 SLAAC External" example:"DHCPv6" onos:"-"`
 	// The tunnel id (1 to 16777215) for VXLAN, GRE, GENEVE and STT, or the VLAN id (1 to 4094) for VLAN. Required except for FLAT, which has none.
-	SegmentID *string `json:"segmentId,omitempty" example:"100" format:"number"`
+	SegmentID *string `json:"segmentId,omitempty" example:"100" format:"number" teams:"vlan"`
 	// Static routes that are announced to VMs.
 	HostRoutes []HostRoute `json:"hostRoutes,omitempty" validate:"dive"`
 	// The range from which kvnet allocates addresses.
-	IPPool *IPPool `json:"ipPool" validate:"required"`
+	IPPool *IPPool `json:"ipPool" validate:"required" teams:"pool"`
 	// The DNS servers that are announced to VMs.
-	DNSes []string `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip"`
+	DNSes []string `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip" teams:"dnsServers"`
 	// The limits of each port that has none of its own. ONOS has no such field.
 	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`
 	// For FLAT and VLAN: the entry of the nodes' phyIntfs that carries the network. If absent, each node uses the entry with the network's id or name, else its only candidate. ONOS has no such field.

@@ -40,6 +40,12 @@ func addressHint(value string) string {
 	if p, err := netip.ParsePrefix(value); err == nil {
 		return fmt.Sprintf("write %s without the length", p.Addr())
 	}
+	if a, err := parseAddress(strings.Trim(value, "[]")); err == nil {
+		return fmt.Sprintf("write %s without the brackets", a)
+	}
+	if a, err := netip.ParseAddrPort(value); err == nil {
+		return fmt.Sprintf("write %s without the port", a.Addr())
+	}
 	if strings.EqualFold(value, autoAddress) {
 		return "kvnet does not allocate this one, so write the address"
 	}

@@ -19,7 +19,7 @@ type Router struct {
 	// Free text for your own use.
 	Description *string `json:"description,omitempty" example:"the way out"`
 	// The networkIds of the networks that the router connects.
-	Internal []string `json:"internal,omitempty" example:"net-1"`
+	Internal []string `json:"internal,omitempty" example:"net-1" teams:"networks"`
 	// The router's external network and address, as a list of at most one. Requests may also give a single object {"ip":…,"network":…}, as ONOS requires.
 	External RouterExternals `json:"external,omitempty" validate:"dive" extensions:"x-or-object"`
 	// The upstream router: the default next hop in the external network.
@@ -37,7 +37,7 @@ type Router struct {
 	// Responses have it once the router runs on gateway. An update that returns both unchanged does not move the router. ONOS has no such field.
 	ElectedGatewayHash *string `json:"electedGatewayHash,omitempty" read:"exact" example:"crc32-5d1a09c2" onos:"-"`
 	// Limits of the sum of all traffic with the external network. ONOS has no such field.
-	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`
+	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-" teams:"routerBandwidth"`
 } // @name KubevirtRouter
 
 type RouterExternal struct {

@@ -14,7 +14,7 @@ type SecurityGroup struct {
 	// Free text for your own use.
 	Description *string `json:"description,omitempty" example:"lets the web in" wide:"DESCRIPTION"`
 	// The traffic that the group allows. Replies need no rule.
-	Rules []SecurityGroupRule `json:"rules,omitempty" validate:"dive"`
+	Rules []SecurityGroupRule `json:"rules,omitempty" validate:"dive" teams:"ingress egress"`
 } // @name KubevirtSecurityGroup
 
 type SecurityGroupRule struct {
@@ -25,17 +25,17 @@ type SecurityGroupRule struct {
 	// ingress or egress.
 	Direction *string `json:"direction" validate:"required" example:"ingress"`
 	// IPv4 or IPv6: the one family that the rule allows. If absent, that of remoteIpPrefix, else IPv4.
-	EtherType *string `json:"etherType,omitempty" example:"IPv4"`
+	EtherType *string `json:"etherType,omitempty" example:"IPv4" teams:"ipFamilies"`
 	// The last destination port; for ICMP, the code.
-	PortMax *int32 `json:"portRangeMax,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
+	PortMax *int32 `json:"portRangeMax,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true" teams:"endPort"`
 	// The first destination port; for ICMP, the type. Without a range, all are allowed.
-	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true"`
+	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true" teams:"port"`
 	// TCP, UDP, SCTP, ICMP, ANY or an IP protocol number.
 	Protocol *string `json:"protocol,omitempty" example:"TCP" restricts:"true"`
 	// The allowed peers: the sources of an ingress rule, or the destinations of an egress rule.
-	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,prefix" example:"198.51.100.0/24" format:"cidr" restricts:"true"`
+	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,prefix" example:"198.51.100.0/24" format:"cidr" restricts:"true" teams:"cidr network"`
 	// The id of a security group whose ports are the allowed peers. It overrides remoteIpPrefix.
-	RemoteGroupID *string `json:"remoteGroupId,omitempty" example:"sg-2" restricts:"true"`
+	RemoteGroupID *string `json:"remoteGroupId,omitempty" example:"sg-2" restricts:"true" teams:"securityGroup"`
 } // @name KubevirtSecurityGroupRule
 
 // Entity implements Body.

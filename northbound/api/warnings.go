@@ -3,11 +3,10 @@ package api
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/netip"
 
-	"kvnet/internal/spelling"
 	"kvnet/model"
+	"kvnet/northbound/internal/fields"
 )
 
 // maxWarnings bounds the warnings about one body.
@@ -37,7 +36,7 @@ func (w *warnings) all() []string {
 func (w *warnings) unknownField(path, name string, info *typeInfo) {
 	hint := ""
 	if len(w.list) < maxWarnings {
-		hint = spelling.Hint(name, maps.Keys(info.named))
+		hint = fields.Hint(info.fields, name)
 	}
 	w.add("%s is not a field and is ignored%s", joinPath(path, model.Shown(name)), hint)
 }

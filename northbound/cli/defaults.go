@@ -22,8 +22,8 @@ type references interface {
 	portsOf(vm string) ([]*api.Port, error)
 }
 
-// clearAuto turns "auto" into an absent field, which keeps its stored value or has one allocated. A port's
-// ipAddress stays, because REST knows the word there.
+// clearAuto turns "auto" into an absent field, which keeps its stored value or has one allocated or derived.
+// A port's ipAddress stays, because REST knows the word there.
 func clearAuto(body any) error {
 	var fields []**string
 	switch o := body.(type) {
@@ -32,11 +32,13 @@ func clearAuto(body any) error {
 		if physical && text(o.SegmentID) == autoAddress {
 			return errors.New("segmentId is auto, which only a tunnel network allows: " + giveVLAN)
 		}
-		fields = append(fields, &o.SegmentID)
+		fields = append(fields, &o.SegmentID, &o.GatewayIP6)
+	case *api.Port:
+		fields = append(fields, &o.IP6)
 	case *api.Router:
-		fields = append(fields, &o.MAC)
+		fields = append(fields, &o.MAC, &cmp.Or(o.Peer, &api.PeerRouter{}).IP6)
 		for i := range o.External {
-			fields = append(fields, &o.External[i].IP)
+			fields = append(fields, &o.External[i].IP, &o.External[i].IP6)
 		}
 	case *api.LoadBalancer:
 		fields = append(fields, &o.VIP)
@@ -119,10 +121,14 @@ func fillAddresses(n, from *api.Network) {
 func fillRouter(r, stored *api.Router, refs references) error {
 	stored = cmp.Or(stored, &api.Router{})
 	r.MAC = cmp.Or(r.MAC, stored.MAC)
-	if len(r.External) != 1 || r.External[0].IP != nil || r.External[0].Network == nil || refs == nil {
+	if len(r.External) != 1 || r.External[0].IP != nil || r.External[0].Network == nil {
 		return nil
 	}
 	external, peer := &r.External[0], cmp.Or(r.Peer, &api.PeerRouter{})
+	if refs == nil {
+		peer.IP = cmp.Or(peer.IP, new("240.0.0.1")) // a reserved address stands for the default, so that the other fields count
+		return nil
+	}
 	if old := externalOf(*stored); text(old.Network) == *external.Network {
 		external.IP, peer.IP = old.IP, cmp.Or(peer.IP, cmp.Or(stored.Peer, &api.PeerRouter{}).IP)
 	}
@@ -196,6 +202,9 @@ func fillSecurityGroup(g, stored *api.SecurityGroup, _ references) error {
 		}
 		r := &g.Rules[i]
 		r.ID, r.SecurityGroupID = cmp.Or(r.ID, &id), cmp.Or(r.SecurityGroupID, g.ID)
+		if r.Protocol != nil {
+			r.Protocol = new(model.CanonicalProtocol(*r.Protocol))
+		}
 	}
 	return nil
 }

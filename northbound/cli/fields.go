@@ -1,17 +1,19 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
-	"iter"
 	"math"
 	"net"
+	"net/netip"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"kvnet/internal/document"
-	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/fields"
@@ -29,17 +31,6 @@ func fieldNamed(t reflect.Type, name string) (field, bool) {
 		}
 	}
 	return field{}, false
-}
-
-// fieldNames yields the names of the fields of the struct t.
-func fieldNames(t reflect.Type) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, f := range fields.Of(t) {
-			if !yield(f.Name) {
-				return
-			}
-		}
-	}
 }
 
 // maxFileWarnings bounds what a fieldReader says about one object.
@@ -76,15 +67,11 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 			value = &document.Node{Kind: document.Blank, Line: value.Line} // "" is no number or address either
 			member.Value = value
 		}
-		hint := ""
-		if !known {
-			hint = spelling.Hint(member.Name, fieldNames(v.Type()))
-		}
 		switch {
 		case f.ReadOnly, path == "kind":
 		case !known && isRule && (rule.Ignores(member.Name) || value.Kind == document.Null):
 		case !known:
-			return &document.Error{Line: member.Line, Message: "there is no field " + path, Question: hint}
+			return &document.Error{Line: member.Line, Message: "there is no field " + path, Question: fields.Hint(fields.Of(v.Type()), member.Name)}
 		case value.Absent() && path == "segmentId" && n.Get("type").Absent() && !n.Get("physicalNetwork").Absent():
 			return document.Errorf(member.Line, "segmentId has no value, which would put the network on the untagged wire: %s", giveVLAN)
 		case member.Name == "sessionAffinity" && isFalse(value):
@@ -209,9 +196,9 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 		}
 		v.SetBool(b)
 	case reflect.Int32:
-		i, ok := document.Int(n.Text)
+		i, ok := f.number(n.Text)
 		if !ok {
-			return mismatch("a whole number")
+			return mismatch("a whole number" + unitHints[f.Unit])
 		} else if i < math.MinInt32 || i > math.MaxInt32 {
 			return mismatch("a whole number that fits in 32 bits")
 		}
@@ -223,6 +210,24 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 		v.SetString(f.normalize(n.Text))
 	}
 	return nil
+}
+
+var (
+	unitHints = map[string]string{"s": " of seconds, or a duration such as 10m", "kbit/s": " of kbit/s, or a rate such as 100Mbit"}
+	// bitRate requires a unit of bits: 100k may mean 100 or 100000 kbit/s, and 100MB/s counts bytes.
+	bitRate = regexp.MustCompile(`^(\d+(?:\.\d\d?)?) ?([kKmMgGtT])(?:[bB]it(?:/s)?|bps|b/s)$`)
+)
+
+// number reads a whole number of the field's unit.
+func (f field) number(text string) (int64, bool) {
+	text = strings.TrimSpace(text)
+	if d, err := time.ParseDuration(text); err == nil && f.Unit == "s" {
+		return int64(d / time.Second), d%time.Second == 0
+	}
+	if m := bitRate.FindStringSubmatch(text); m != nil && f.Unit == "kbit/s" {
+		text = fmt.Sprintf("%se%d", m[1], 3*strings.Index("kmgt", strings.ToLower(m[2])))
+	}
+	return document.Int(text)
 }
 
 const aList = `a list (each item after "- ", or all in [ ])`
@@ -238,12 +243,15 @@ func externalList(n *document.Node) *document.Node {
 	return n
 }
 
-// normalize returns a keyword or an address as REST spells it. Other text stays as it was typed.
+// normalize returns a keyword, a domain or an address as REST spells it. Other text stays as it was typed.
 func (f field) normalize(text string) string {
 	trimmed := strings.TrimSpace(text)
 	keywords := f.Keywords()
 	if i := slices.IndexFunc(keywords, func(k string) bool { return strings.EqualFold(k, trimmed) }); i >= 0 {
 		return keywords[i]
+	}
+	if f.Name == "domainName" || f.Name == "searchDomains" {
+		return cmp.Or(strings.TrimSuffix(trimmed, "."), text)
 	}
 	switch f.Format {
 	case "mac":
@@ -257,6 +265,11 @@ func (f field) normalize(text string) string {
 		}
 		if n, ok := document.Int(trimmed); ok && f.Format == "number" && strings.Contains(trimmed, ".") { // 100.0, from a spreadsheet
 			return strconv.FormatInt(n, 10)
+		}
+		// An address that ends in 0 is more likely a prefix whose length was forgotten.
+		a, err := netip.ParseAddr(trimmed)
+		if err == nil && f.Format == "cidr" && f.Name != "cidr" && f.Name != "cidr6" && a.As16()[15] != 0 {
+			return fmt.Sprintf("%s/%d", a, a.BitLen())
 		}
 		return trimmed
 	}

@@ -13,6 +13,7 @@ import (
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
+	"kvnet/northbound/internal/fields"
 )
 
 // store reads the objects of one kind from files, and writes them to a server.
@@ -63,8 +64,8 @@ func (s typedStore[T]) recognizes(n *document.Node) bool {
 }
 
 func (typedStore[T]) knownFields(n *document.Node) (count int) {
-	for name := range fieldNames(reflect.TypeFor[T]()) {
-		if n.Get(name) != nil {
+	for _, f := range fields.Of(reflect.TypeFor[T]()) {
+		if n.Get(f.Name) != nil {
 			count++
 		}
 	}

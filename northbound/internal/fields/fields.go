@@ -4,8 +4,11 @@ package fields
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
+
+	"kvnet/internal/spelling"
 )
 
 // Field describes a field of a REST body.
@@ -25,6 +28,10 @@ type Field struct {
 	Restricts bool
 	// Column (wide:"HEADING") is the field's heading in `kvnet get -o wide`.
 	Column string
+	// Unit (unit:"s" or unit:"kbit/s") is that of a number, which a file may write with another unit.
+	Unit string
+	// Teams (teams:"NAME NAME") has the field's other names in the teams' kinds.
+	Teams []string
 }
 
 // Required reports whether a request must have the field.
@@ -53,10 +60,23 @@ func Of(t reflect.Type) []Field {
 			Name: name, Index: f.Index[0], Validate: f.Tag.Get("validate"), Format: f.Tag.Get("format"),
 			ReadOnly: f.Tag.Get("read") == "-", Exact: f.Tag.Get("read") == "exact",
 			Extension: f.Tag.Get("onos") == "-", Restricts: f.Tag.Get("restricts") == "true", Column: f.Tag.Get("wide"),
+			Unit: f.Tag.Get("unit"), Teams: strings.Fields(f.Tag.Get("teams")),
 		})
 	}
 	byType.Store(t, all)
 	return all
+}
+
+// Hint returns "; did you mean NAME?" for a name that is misspelt or belongs to the teams' kinds, or "".
+func Hint(known []Field, name string) string {
+	var names []string
+	for _, f := range known {
+		names = append(names, f.Name)
+		if slices.Contains(f.Teams, name) {
+			name = f.Name
+		}
+	}
+	return spelling.Hint(name, slices.Values(names))
 }
 
 // WithExtensions returns a copy of body in which the fields that ONOS lacks have their values from other. Both point
