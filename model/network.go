@@ -92,6 +92,11 @@ func (n *Network) IsTeams() bool { return n.Origin.isTeams() }
 // ServesDHCP reports whether kvnet answers DHCP requests in the network.
 func (n *Network) ServesDHCP() bool { return n.DHCP == nil || *n.DHCP }
 
+// DefaultDNSServers returns the name servers of a network that names none, as in ONOS.
+func DefaultDNSServers() []netip.Addr {
+	return []netip.Addr{netip.AddrFrom4([4]byte{8, 8, 8, 8}), netip.AddrFrom4([4]byte{8, 8, 4, 4})}
+}
+
 // DecideDefaultDNS sets NoDefaultDNS in a network that replaces stored, which may be nil. Earlier releases add default
 // servers to a list without an IPv4 address, and guests may depend on them. So those stay until the list changes.
 func (n *Network) DecideDefaultDNS(stored *Network) {

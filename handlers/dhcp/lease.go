@@ -28,9 +28,6 @@ type lease struct {
 	hostName     string // empty: none
 }
 
-// publicDNSes are the name servers of a network that names none, as in ONOS.
-var publicDNSes = []netip.Addr{netip.AddrFrom4([4]byte{8, 8, 8, 8}), netip.AddrFrom4([4]byte{8, 8, 4, 4})}
-
 // leaseOf returns the lease of the port with that MAC. ok is false if there is none: the
 // port isn't known, has no IPv4 address, or its network can't say what else a VM needs.
 func leaseOf(db state.View, mac model.MAC) (l lease, ok bool) {
@@ -44,7 +41,7 @@ func leaseOf(db state.View, mac model.MAC) (l lease, ok bool) {
 	}
 	l = lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: n.DNSes, routes: n.HostRoutes, defaultRoute: n.DefaultRoute}
 	if !n.NoDefaultDNS && !slices.ContainsFunc(n.DNSes, netip.Addr.Is4) {
-		l.dnses = publicDNSes
+		l.dnses = model.DefaultDNSServers()
 	}
 	if l.options = n.DHCPOptions; l.options.HostName {
 		l.hostName = p.HostName()

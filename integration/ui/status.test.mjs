@@ -169,6 +169,27 @@ test('the list of events has old and new values', async () => {
   await heading('db-1');
 });
 
+test('members that are DOWN show on the page of their load balancer, in its events and on lines of its own', async () => {
+  await create('loadbalancer', {
+    name: 'shop/api', networkId: 'shop/front', vip: '10.1.0.6', members: ['10.1.0.11', '10.1.0.13'],
+    rules: [{ protocol: 'TCP', portRangeMin: 81, portRangeMax: 81 }], healthCheck: { type: 'TCP', interval: 1 },
+  });
+  await status.go('#/loadbalancer/shop/api');
+  await status.sees(/10.1.0.11 is DOWN.*VM web-1/, status.region('Warnings'));
+  await status.sees(/10.1.0.13 is DOWN.*VM web-3/, status.region('Warnings'));
+  await status.region('Events').locator('ins.problem', { hasText: 'DOWN' }).first().waitFor();
+  await status.picture('members-down');
+
+  await status.go('#/topology?namespace=shop');
+  await eventually(async () => {
+    const [up, down] = await Promise.all(['UP', 'DOWN'].map((state) => page.locator(`path.member.${state}`)
+      .evaluateAll((paths) => paths.flatMap((path) => path.getAttribute('d').match(/V[\d.]+(?=H)/g)))));
+    assert.ok(up.length > 0 && down.length > 0 && !up.some((height) => down.includes(height)), `lines at ${up} and ${down}`);
+  });
+  await status.picture('topology-two-balancers');
+  await remove('loadbalancer', 'shop/api');
+});
+
 test('a trace finds a missing rule, and passes once it is added', async () => {
   await page.getByRole('link', { name: 'Trace', exact: true }).click();
   await page.getByLabel('From').fill('web');

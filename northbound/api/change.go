@@ -85,7 +85,7 @@ func partsOf(path string, value any) map[string]any {
 	case []any:
 		for _, item := range v {
 			fields, _ := item.(map[string]any)
-			for _, name := range []string{"id", "address", "destination"} {
+			for _, name := range []string{"id", "address", "ipAddress", "destination"} {
 				if id, ok := fields[name].(string); ok {
 					parts[path+"["+id+"]"] = item
 					break

@@ -136,6 +136,8 @@ type PastEvent struct {
 	// The object before and after; absent where there is none.
 	Old json.RawMessage `json:"old,omitempty" swaggertype:"object"`
 	New json.RawMessage `json:"new,omitempty" swaggertype:"object"`
+	// The account that made the change, if it sent its request to the server that responds.
+	Account string `json:"account,omitempty" example:"onos"`
 } // @name PastEvent
 
 // Internals is what a maintainer wants to know of one server.

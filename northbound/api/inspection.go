@@ -80,6 +80,8 @@ type Story struct {
 	Origin string `json:"origin" validate:"required" example:"REST"`
 	// The status: what kvnet has chosen or observed, and related objects.
 	Decided []Detail `json:"decided,omitempty"`
+	// What keeps the object, or members of it, from carrying traffic.
+	Problems []string `json:"problems,omitempty"`
 	// The settings of the object that have no effect.
 	Warnings []string      `json:"warnings,omitempty"`
 	Waiting  []WaitingView `json:"waiting,omitempty"`

@@ -1,14 +1,26 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 
+	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/northbound/internal/fields"
 )
 
 // taggedColumns returns the headings and the cells of those fields of a REST body that have the tag wide.
 func taggedColumns(body any) (headings, cells []string) {
+	switch o := body.(type) { // an absent flag shows the default that applies
+	case api.Network:
+		o.DHCP = cmp.Or(o.DHCP, new(true))
+		o.DedicatedBridge = cmp.Or(o.DedicatedBridge, new(model.NetworkType(text(o.Type)).IsTunnel()))
+		body = o
+	case api.Router:
+		o.RouteExternal, o.RouteExternal6 = cmp.Or(o.RouteExternal, new(false)), cmp.Or(o.RouteExternal6, new(false))
+		body = o
+	}
 	v := reflect.ValueOf(body)
 	for _, f := range fields.Of(v.Type()) {
 		if f.Column != "" {

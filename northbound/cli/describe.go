@@ -65,6 +65,7 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 		waiting = append(waiting, []string{w.For, "(" + w.Owner + ")"})
 	}
 	p.section("Status", decided)
+	p.sentences("Problems", story.Problems)
 	p.sentences("Warnings", story.Warnings)
 	p.section("Waiting for", waiting)
 	s.describeTraffic(ctx, &p, k, r.key)

@@ -13,7 +13,7 @@ import (
 
 var events = &Kind{
 	Singular: "event", Plural: "events", wrapper: client.Events.Wrapper, log: true,
-	columns: []string{"TIME", "EVENT", "OBJECT", "CHANGE", "", "REVISION"},
+	columns: []string{"TIME", "EVENT", "OBJECT", "CHANGE", "", "REVISION", "ACCOUNT"},
 	list: func(ctx context.Context, s Session) ([]row, error) {
 		list, err := client.Events.List(ctx, s.Client)
 		return eventRows(list), err
@@ -24,7 +24,7 @@ func eventRows(list []api.PastEvent) (rows []row) {
 	for _, e := range list {
 		object := string(e.Kind) + "/" + e.Key
 		rows = append(rows, row{key: fmt.Sprint(e.Revision, " ", e.Event, " ", object), aliases: []string{object, e.Key}, value: e,
-			cells: []string{e.Time.UTC().Format(time.RFC3339), e.Event, object, changeText(e), fmt.Sprint(e.Revision)}})
+			cells: []string{e.Time.UTC().Format(time.RFC3339), e.Event, object, changeText(e), fmt.Sprint(e.Revision), e.Account}})
 	}
 	return rows
 }

@@ -22,8 +22,12 @@ var networks = &Kind{
 	columns: []string{"ID", "NAME", "TYPE", "SEGMENT", "CIDR", "GATEWAY", "", "MTU", "POOL", "DNS"},
 	list: listOf(client.Networks, func(n api.Network) row {
 		pool := cmp.Or(n.IPPool, &api.IPPool{})
+		dns := commas(n.DNSes)
+		if dns == "" && (n.DHCP == nil || *n.DHCP) {
+			dns = joined(model.DefaultDNSServers(), netip.Addr.String)
+		}
 		return row{key: text(n.NetworkID), aliases: []string{text(n.Name)}, cells: []string{
-			text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), bothFamilies(n.CIDR, n.CIDR6), bothFamilies(n.GatewayIP, gateway6(n)), text(n.MTU), text(pool.Start) + "-" + text(pool.End), commas(n.DNSes)}}
+			text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), bothFamilies(n.CIDR, n.CIDR6), bothFamilies(n.GatewayIP, gateway6(n)), text(n.MTU), text(pool.Start) + "-" + text(pool.End), dns}}
 	}, nil),
 }
 

@@ -11,10 +11,11 @@ import (
 
 // call is what becomes known about a request on its way.
 type call struct {
-	account *gate.Account // nil: the client has not signed in
-	body    []byte        // nil: none was read
-	object  string        // the keys of what the body is about
-	places  chan struct{} // where the request has a place; nil: nowhere
+	account  *gate.Account // nil: the client has not signed in
+	body     []byte        // nil: none was read
+	object   string        // the keys of what the body is about
+	places   chan struct{} // where the request has a place; nil: nowhere
+	revision int64         // of the store, before the request wrote to it
 }
 
 const callKey = "kvnet.call"

@@ -53,6 +53,7 @@ func (s *Server) story(c *gin.Context) error {
 		return refuse(http.StatusNotFound, "there is no %s %q", kind, model.Shown(key))
 	}
 	out := Story{Origin: originOf(o), Decided: detailsOf(db, o), Warnings: effect.Standing(db, o), SecurityRules: inventory.SecurityRules(db, o)}
+	out.Problems = inventory.Problems(db, o)
 	if out.Object, err = s.forms.of(db, o); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 // storeContext is the context of a write. A write that has begun isn't given up
 // when its client goes away: its outcome is known to the log then.
 func (s *Server) storeContext(c *gin.Context) (context.Context, context.CancelFunc) {
+	callOf(c).revision = s.db.Snapshot().Revision()
 	return context.WithTimeout(context.WithoutCancel(c.Request.Context()), s.limits.Store)
 }
 
@@ -23,6 +24,10 @@ func (s *Server) storeContext(c *gin.Context) (context.Context, context.CancelFu
 // same: the write has happened.
 func (s *Server) settle(c *gin.Context, revision int64) {
 	showRevision(c, revision)
+	// A dry run has no account, and a write that changes nothing has the revision of an earlier one.
+	if call := callOf(c); call.account != nil && revision > call.revision {
+		s.feed.Attribute(revision, call.account.Name)
+	}
 	if s.db.Snapshot().Revision() >= revision {
 		return
 	}

@@ -17,6 +17,7 @@ var (
 	portSecurity     = api.Drops{Reason: "portSecurity", Description: "port security"}
 	groupEgress      = api.Drops{Reason: "securityGroupEgress", Description: "security group, egress"}
 	groupIngress     = api.Drops{Reason: "securityGroupIngress", Description: "security group, ingress"}
+	otherProtocol    = api.Drops{Reason: "otherProtocol", Description: "IPv6 without cidr6, or not IP"}
 	noRoute          = api.Drops{Reason: "noRoute", Description: "no route"}
 	blockedPrefix    = api.Drops{Reason: "blockedPrefix", Description: "blocked destination"}
 	bandwidthEgress  = api.Drops{Reason: "bandwidthEgress", Description: "bandwidth limit, egress"}

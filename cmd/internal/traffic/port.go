@@ -17,13 +17,13 @@ var reasons = map[uint32]api.Drops{
 
 func (p *plan) port(port *model.Port) {
 	p.out.Name = effect.VMName(port)
-	p.out.Drops = []api.Drops{portSecurity, groupEgress, groupIngress, noRoute, bandwidthEgress, bandwidthIngress}
+	p.out.Drops = []api.Drops{portSecurity, groupEgress, groupIngress, noRoute, bandwidthEgress, bandwidthIngress, otherProtocol}
 	for _, r := range p.rules(port, flow.TableClassify, flow.TableClassifyMAC, flow.TableEgress) {
 		switch {
 		case r.Goto == flow.TablePortSecurity:
 			p.attachment(port, r)
 		case r.Table == flow.TableEgress && len(r.Actions) == 0 && r.Goto == 0: // a protocol that no group can allow
-			p.countDrops(groupEgress, r.Switch, counterOf(r))
+			p.countDrops(otherProtocol, r.Switch, counterOf(r))
 		}
 	}
 	p.countLimits(port)

@@ -27,7 +27,7 @@ type entry struct {
 
 func entryOf(db state.Snapshot, o model.Object) entry {
 	e := entry{object: o, name: nameOf(o)}
-	if e.reason = problemOf(db, o); e.reason != "" {
+	if e.reason = cmp.Or(Problems(db, o)...); e.reason != "" {
 		e.severity = api.SeverityProblem
 	} else if e.reason = warningOf(db, o); e.reason != "" {
 		e.severity = api.SeverityWarning
@@ -156,7 +156,19 @@ func counted(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// problemOf says what keeps an object from carrying traffic, as far as the stored state shows it.
+// Problems says what keeps an object, or members of it, from carrying traffic, as far as the stored state shows it.
+func Problems(db state.Snapshot, o model.Object) (out []string) {
+	if problem := problemOf(db, o); problem != "" {
+		return []string{problem}
+	}
+	if lb, ok := o.(*model.LoadBalancer); ok {
+		for _, p := range effect.DownMembers(db, lb) {
+			out = append(out, p.Message)
+		}
+	}
+	return out
+}
+
 func problemOf(db state.Snapshot, o model.Object) string {
 	switch x := o.(type) {
 	case *model.Node:
@@ -174,12 +186,7 @@ func problemOf(db state.Snapshot, o model.Object) string {
 			return gatewayProblem(db, x.RouterName, "router "+x.RouterName)
 		}
 	case *model.LoadBalancer:
-		if problem := routerProblem(db, x.NetworkID); problem != "" {
-			return problem
-		}
-		if down := effect.DownMembers(db, x); len(down) > 0 {
-			return down[0].Message
-		}
+		return routerProblem(db, x.NetworkID)
 	}
 	return ""
 }

@@ -77,8 +77,14 @@ func (d describer) events(out []event, old, now model.Object) []event {
 		d.failed(err)
 		return out
 	}
+	var written int64
+	if now != nil && now.Revisions().Modified > d.prev.Revision() {
+		written = now.Revisions().Modified
+	} else if now == nil && d.next.Revision() == d.prev.Revision()+1 {
+		written = d.next.Revision()
+	}
 	for _, n := range names {
-		out = append(out, event{string(n), data, subject{d.data.Kind, d.data.Key}})
+		out = append(out, event{string(n), data, subject{d.data.Kind, d.data.Key}, written})
 	}
 	return out
 }

@@ -42,6 +42,20 @@ type Feed struct {
 	// held without a gap.
 	revision, floor int64
 	wake            chan struct{} // closed and replaced when there is a batch
+	// authors has the latest writes through this server, by revision modulo its length.
+	authors [maxBatches]author
+}
+
+type author struct {
+	revision int64
+	account  string
+}
+
+// Attribute records the account that has written a revision.
+func (f *Feed) Attribute(revision int64, account string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.authors[revision%maxBatches] = author{revision, account}
 }
 
 // batch is what changed together.
@@ -57,6 +71,8 @@ type event struct {
 	name  string
 	data  []byte
 	about subject
+	// written is the revision of the write that caused it, or 0 for a change of status and if it is not known.
+	written int64
 }
 
 // subject is the object that an event is about.
@@ -120,6 +136,7 @@ func (f *Feed) add(revision int64, events []event) {
 		// one that was reached before are ambiguous now.
 		f.log.Info("the store was rolled back; event clients must list again", "revision", revision, "was", f.revision)
 		f.drop(len(f.batches))
+		clear(f.authors[:])
 		f.floor = max(f.floor, f.revision)
 		events = []event{resync(revision, "the store was rolled back")}
 	}

@@ -24,7 +24,7 @@ func (f *Feed) Latest(kind model.Kind, key string, n int) ([]api.PastEvent, erro
 	list := f.bySubject[subject{kind, key}]
 	list = slices.Clone(list[max(0, len(list)-n):])
 	f.mu.Unlock()
-	return decode(list)
+	return f.decode(list)
 }
 
 // Page skips the latest events about a kind, or about all if it is empty, and returns up to n before them, the oldest first.
@@ -44,7 +44,7 @@ func (f *Feed) Page(kind model.Kind, skip, n int) ([]api.PastEvent, error) {
 		}
 	}
 	slices.Reverse(list)
-	return decode(list)
+	return f.decode(list)
 }
 
 // index and unindex keep bySubject equal to the batches. They are called with f.mu held, unindex for the oldest batch.
@@ -64,13 +64,18 @@ func (f *Feed) unindex(b *batch) {
 	}
 }
 
-func decode(list []held) ([]api.PastEvent, error) {
+func (f *Feed) decode(list []held) ([]api.PastEvent, error) {
 	out := []api.PastEvent{}
 	for _, e := range list {
 		past := api.PastEvent{Time: e.time, Revision: e.revision, Event: e.name}
 		if err := json.Unmarshal(e.data, &past); err != nil {
 			return nil, fmt.Errorf("read event %s of revision %d: %w", e.name, e.revision, err)
 		}
+		f.mu.Lock()
+		if a := f.authors[e.written%maxBatches]; a.revision == e.written {
+			past.Account = a.account
+		}
+		f.mu.Unlock()
 		latest := past.New
 		switch {
 		case string(past.Old) == "null":

@@ -6,6 +6,8 @@ import { live } from './live.js';
 
 const pageSize = 100;
 const tones = { created: 'ok', updated: 'neutral', deleted: 'warning' };
+/** Only the states of members and nodes are good or bad. */
+const stateTones = new Map([['UP', 'ok'], ['COMPLETE', 'ok'], ['DOWN', 'problem'], ['INCOMPLETE', 'problem']]);
 
 export function eventsView({ parameters }, signal) {
   const { kind } = parameters;
@@ -35,7 +37,8 @@ export function eventsTable(events, withObjects) {
     return [
       time(new Date(e.time)),
       withObjects && [subject(e)],
-      h('span', { title: same.map(({ event }) => event).join('\n') }, e.type ? badge(tones[e.type], e.type) : h('code', {}, e.event)),
+      h('span', { title: same.map(({ event }) => event).join('\n') }, e.type ? badge(tones[e.type], e.type) : h('code', {}, e.event),
+        e.account && muted(` by ${e.account}`)),
       (e.changes ?? []).map(change),
     ].filter(Boolean);
   })));
@@ -53,4 +56,4 @@ function subject({ kind, key, vm, type }) {
 }
 
 const change = ({ field, old: before, new: after }) => h('p.change', {},
-  muted(field), before && [' ', h('del.problem', {}, before)], before && after && ' →', after && [' ', h('ins.ok', {}, after)]);
+  muted(field), before && [' ', h('del.neutral', {}, before)], before && after && ' →', after && [' ', h(`ins.${stateTones.get(after) ?? 'neutral'}`, {}, after)]);

@@ -67,9 +67,13 @@ function actionsOf(kind, key, object) {
   }
 }
 
-function troubleCard({ warnings = [], waiting = [] }) {
-  const items = [...warnings.map((text) => ['warning', text]), ...waiting.map((w) => ['waiting for', h('span', { title: `OpenFlow rules of ${w.owner}` }, w.for)])];
-  const item = ([label, text]) => h('article.finding', {}, badge('warning', label), h('p', {}, text));
+function troubleCard({ problems = [], warnings = [], waiting = [] }) {
+  const items = [
+    ...problems.map((text) => ['problem', text, 'problem']),
+    ...warnings.map((text) => ['warning', text]),
+    ...waiting.map((w) => ['waiting for', h('span', { title: `OpenFlow rules of ${w.owner}` }, w.for)]),
+  ];
+  const item = ([label, text, tone = 'warning']) => h('article.finding', {}, badge(tone, label), h('p', {}, text));
   return items.length > 0 && h('section.card', { 'aria-label': 'Warnings' }, shortened('warnings', items, item));
 }
 

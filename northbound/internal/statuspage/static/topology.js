@@ -122,12 +122,16 @@ function arrange(vertices, edges) {
 function draw({ vertices, edges }) {
   const small = vertices.filter((v) => v.object?.kind === 'port').length > fewPorts;
   const boxes = [];
+  const memberLanes = new Map(); // how far the lines of each load balancer are from those of the first in its network
   const box = (i, ...style) => (boxes[i] = vertices[i].object ? objectBox(vertices[i], ...style) : omittedBox(vertices[i].omitted));
   const band = ({ network, hosts }) => {
     const namespace = /^.*\//s.exec(vertices[network].object?.key)?.[0];
     const grid = h(`div.hosts.${small ? 'small' : ''}`, {}, hosts.map((i) => box(i, small, namespace)));
     // Names often differ only at their end, so the columns grow with them.
     grid.style.setProperty('--longest-name', Math.max(0, ...[...grid.querySelectorAll('strong')].map((name) => name.textContent.length)));
+    const balancers = hosts.filter((i) => edges.some((e) => e.member && e.from === i));
+    balancers.forEach((i, n) => memberLanes.set(i, n * lane.member));
+    grid.style.setProperty('--member-lanes', `${Math.max(0, balancers.length - 1) * lane.member}px`);
     return h('div.band', {}, box(network), grid);
   };
   const groups = arrange(vertices, edges);
@@ -143,7 +147,7 @@ function draw({ vertices, edges }) {
   });
   const resized = new ResizeObserver(() => {
     if (!graph.isConnected) resized.disconnect();
-    else edges.forEach((e, j) => paths[j].setAttribute('d', line(boxes[e.from], boxes[e.to], e)));
+    else edges.forEach((e, j) => paths[j].setAttribute('d', line(boxes[e.from], boxes[e.to], e, memberLanes.get(e.from))));
   });
   resized.observe(graph);
   return h('section.card', { 'aria-label': 'Topology' }, h('div.scroll.canvas', {}, graph), legend(edges));
@@ -154,12 +158,12 @@ function sides({ offsetLeft: left, offsetTop: top, offsetWidth: width, offsetHei
 }
 
 /** The path of an edge, which runs only through the gaps between boxes. */
-function line(from, to, edge) {
+function line(from, to, edge, offset = 0) {
   const [a, b] = [sides(from), sides(to)];
   const trunk = to.parentElement.offsetLeft - lane.trunk;
   if (edge.member) { // below the row
-    const [start, end] = [a.bottom + lane.member, b.bottom + lane.member];
-    return `M${a.x},${a.bottom}V${start}${start === end ? '' : `H${trunk + lane.trunk / 2}V${end}`}H${b.x}V${b.bottom}`;
+    const [start, end] = [a.bottom + lane.member + offset, b.bottom + lane.member + offset];
+    return `M${a.x},${a.bottom}V${start}${start === end ? '' : `H${trunk + lane.trunk / 2 + offset}V${end}`}H${b.x + offset}V${b.bottom}`;
   }
   if (to.parentElement.matches('.hosts')) { // above the row, as on a bus
     return `M${a.right},${a.y}H${trunk}V${b.top - lane.network}H${b.x}V${b.top}`;

@@ -79,6 +79,8 @@ const dropsTable = (samples) => h('div.drops', { role: 'group', 'aria-label': 'D
   table(['Dropped by', 'Packets', 'Rate'], samples.at(-1).drops.map(({ reason, description, packets }) => {
     if (packets === 0) return [muted(description), muted('0'), ''];
     const intervals = rates(samples, (s) => s.drops.find((d) => d.reason === reason)?.packets);
+    // A healthy guest tries IPv6 in every network.
+    if (reason === 'otherProtocol') return [muted(description), muted(number(packets)), [graph(intervals), muted(packetRate(intervals))]];
     return [h('strong.why.problem', {}, description), h('strong', {}, number(packets)), [graph(intervals, 'problem'), muted(packetRate(intervals))]];
   })));
 
