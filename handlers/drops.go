@@ -1,9 +1,19 @@
 package handlers
 
 import (
+	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
+
+// Counter says what some rules of an object count for its traffic.
+type Counter struct {
+	Kind  model.Kind
+	Table uint8
+	As    counted.As
+	// If selects among the object's rules in the table.
+	If func(flow.Rule) bool
+}
 
 // A rule whose drops are counted goes to flow.TableDrops. There the first packet of a port and reason makes the switch
 // learn a rule, which counts the later ones. So a port that drops nothing costs no rule, and a stream of drops changes none.

@@ -4,6 +4,7 @@ package all
 
 import (
 	"context"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -247,3 +248,6 @@ func Handlers() []handlers.Handler {
 	}
 	return out
 }
+
+// Counters are those of all handlers. The first that selects a rule applies.
+var Counters = slices.Concat(external.Counters, routing.Counters, switching.Counters, securitygroup.Counters, loadbalancer.Counters)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -106,4 +107,20 @@ func floatingIP(db state.View, fip *model.FloatingIP, give handlers.Give) {
 		set, missing := floating(db, lb, fip)
 		give.Emit(handlers.OwnerOf(Name, lb, "fip", fip.ID), set, missing...)
 	}
+}
+
+// Counters count requests and replies. A gateway's rules for a member also carry its other traffic through the
+// router, so there the total comes from the rules for the VIP and the floating IPs.
+var Counters = []handlers.Counter{
+	counter(counted.Received|counted.ToMember, flow.TableBalanceForward, flow.PrioritySpecific),
+	counter(counted.Sent|counted.FromMember, flow.TableRouteMember, flow.PrioritySpecific),
+	counter(counted.ToMember, flow.TableGwDrop, flow.PriorityStatefulSNAT),
+	counter(counted.FromMember, flow.TableGwMembers, flow.PriorityLB),
+	counter(counted.Received, flow.TableGwEntry, flow.PriorityLB, flow.PriorityLBInside, flow.PriorityLBReset),
+	counter(counted.Sent, flow.TableGwEntry, flow.PriorityLBAnswer, flow.PriorityLBToSNAT),
+}
+
+func counter(as counted.As, table uint8, priorities ...uint16) handlers.Counter {
+	selects := func(r flow.Rule) bool { return slices.Contains(priorities, r.Priority) }
+	return handlers.Counter{Kind: model.KindLoadBalancer, Table: table, As: as, If: selects}
 }

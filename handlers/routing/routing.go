@@ -7,6 +7,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/handlers/snat"
+	"kvnet/internal/counted"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -169,4 +170,15 @@ func (w way) toVM(db state.View, p *model.Port) (rules []flow.Rule, missing *mod
 		}
 	}
 	return rules, missing
+}
+
+// Counters count what a router forwards between its networks, or has no route for.
+var Counters = []handlers.Counter{
+	{Kind: model.KindRouter, Table: flow.TableDrops, As: counted.Unrouted, If: func(r flow.Rule) bool { return len(r.Actions) > 0 }},
+	{Kind: model.KindRouter, Table: flow.TableGwEntry, As: counted.Routed, If: forwardsToVM},
+	{Kind: model.KindRouter, Table: flow.TableRouteDestination, As: counted.Routed, If: forwardsToVM},
+}
+
+func forwardsToVM(r flow.Rule) bool {
+	return r.Goto == flow.TableGwDrop || r.Goto == flow.TableRouteMember
 }

@@ -2,8 +2,10 @@ package securitygroup
 
 import (
 	"kvnet/handlers"
+	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/flow"
 )
 
 const name = "securitygroup"
@@ -35,4 +37,11 @@ var policies = state.NewFact(func(db state.View, _ struct{}) policy {
 func policyOf(db state.View) (p policy, on bool) {
 	p = policies.Of(db, struct{}{})
 	return p, p.mode != model.SecurityGroupsOff
+}
+
+// Counters count what a VM sends of protocols that no group can allow.
+var Counters = []handlers.Counter{
+	{Kind: model.KindPort, Table: flow.TableEgress, As: counted.OtherProtocol, If: func(r flow.Rule) bool {
+		return len(r.Actions) == 0 && r.Goto == 0
+	}},
 }

@@ -4,31 +4,33 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
-	"kvnet/handlers/all"
 	"kvnet/handlers/loadbalancer"
+	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/southbound/flow"
-	"kvnet/southbound/reconcile"
 )
 
 func (p *plan) loadBalancer(lb *model.LoadBalancer) {
-	members := p.members(lb)
-	rules := p.rules(lb, flow.TableGwMembers, flow.TableGwEntry, flow.TableGwDrop, flow.TableBalanceForward, flow.TableRouteMember)
+	members, rules := p.members(lb), p.rules(lb, lb.Name)
 	for f := range p.db.FloatingIPsByFixed(lb.VIP.String()) {
-		rules = append(rules, p.engine.RulesIn(f.ID, all.OwnersOf(lb.Kind(), lb.Name), flow.TableGwEntry)...)
+		for as, list := range p.rules(lb, f.ID) {
+			rules[as] = append(rules[as], list...)
+		}
 	}
-	for _, r := range rules {
-		parts, ok := handlers.OwnerParts(loadbalancer.Name, r.Owner)
-		if !ok {
-			continue // a health check
-		}
-		member := &api.MemberTraffic{} // a former one counts only in the total
-		if len(parts) > 2 && members[parts[2]] != nil {
-			member = members[parts[2]]
-		}
-		for _, sum := range p.sumsOf(r, member) {
-			p.countRule(sum, r)
+	for as, list := range rules {
+		for _, r := range list {
+			parts, balances := handlers.OwnerParts(loadbalancer.Name, r.Owner) // else it is a health check
+			member := &api.MemberTraffic{}                                     // a former one counts only in the total
+			if len(parts) > 2 && members[parts[2]] != nil {
+				member = members[parts[2]]
+			}
+			for name, sum := range map[counted.As]*api.TrafficCounter{
+				counted.Sent: &p.out.Sent, counted.Received: &p.out.Received, counted.FromMember: &member.Sent, counted.ToMember: &member.Received,
+			} {
+				if balances && as&name != 0 {
+					p.countRules(sum, r)
+				}
+			}
 		}
 	}
 }
@@ -47,28 +49,4 @@ func (p *plan) members(lb *model.LoadBalancer) map[string]*api.MemberTraffic {
 		}
 	}
 	return byAddress
-}
-
-// sumsOf returns what a rule of a load balancer counts for. A gateway's rules for a member also carry its other traffic
-// through the router, so there the total comes from the rules for the VIP and the floating IPs.
-func (p *plan) sumsOf(r reconcile.OwnedRule, member *api.MemberTraffic) []*api.TrafficCounter {
-	type place struct {
-		table    uint8
-		priority uint16
-	}
-	switch (place{r.Table, r.Priority}) {
-	case place{flow.TableBalanceForward, flow.PrioritySpecific}:
-		return []*api.TrafficCounter{&p.out.Received, &member.Received}
-	case place{flow.TableRouteMember, flow.PrioritySpecific}:
-		return []*api.TrafficCounter{&p.out.Sent, &member.Sent}
-	case place{flow.TableGwDrop, flow.PriorityStatefulSNAT}:
-		return []*api.TrafficCounter{&member.Received}
-	case place{flow.TableGwMembers, flow.PriorityLB}:
-		return []*api.TrafficCounter{&member.Sent}
-	case place{flow.TableGwEntry, flow.PriorityLB}, place{flow.TableGwEntry, flow.PriorityLBInside}, place{flow.TableGwEntry, flow.PriorityLBReset}:
-		return []*api.TrafficCounter{&p.out.Received}
-	case place{flow.TableGwEntry, flow.PriorityLBAnswer}, place{flow.TableGwEntry, flow.PriorityLBToSNAT}:
-		return []*api.TrafficCounter{&p.out.Sent}
-	}
-	return nil
 }

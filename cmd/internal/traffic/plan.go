@@ -5,6 +5,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -59,17 +60,32 @@ func (p *plan) object(o model.Object) {
 	}
 }
 
-// rules returns an object's own rules in some tables.
-func (p *plan) rules(o model.Object, tables ...uint8) []reconcile.OwnedRule {
-	return p.engine.RulesIn(o.Key(), all.OwnersOf(o.Kind(), o.Key()), tables...)
+// rules returns an object's rules by what they count. Their owners have key in their names.
+func (p *plan) rules(o model.Object, key string) map[counted.As][]reconcile.OwnedRule {
+	var tables []uint8
+	for _, c := range all.Counters {
+		if c.Kind == o.Kind() {
+			tables = append(tables, c.Table)
+		}
+	}
+	out := map[counted.As][]reconcile.OwnedRule{}
+	for _, r := range p.engine.RulesIn(key, all.OwnersOf(o.Kind(), o.Key()), tables...) {
+		selects := func(c handlers.Counter) bool { return c.Kind == o.Kind() && c.Table == r.Table && c.If(r.Rule) }
+		if i := slices.IndexFunc(all.Counters, selects); i >= 0 {
+			out[all.Counters[i].As] = append(out[all.Counters[i].As], r)
+		}
+	}
+	return out
 }
 
 func (p *plan) count(sum *api.TrafficCounter, sw model.DPID, c counter) {
 	p.terms[term{sw, c, &sum.Packets, &sum.Bytes}] = struct{}{}
 }
 
-func (p *plan) countRule(sum *api.TrafficCounter, r reconcile.OwnedRule) {
-	p.count(sum, r.Switch, counterOf(r))
+func (p *plan) countRules(sum *api.TrafficCounter, rules ...reconcile.OwnedRule) {
+	for _, r := range rules {
+		p.count(sum, r.Switch, counterOf(r))
+	}
 }
 
 func (p *plan) countDrops(reason api.Drops, sw model.DPID, c counter) {
@@ -78,7 +94,7 @@ func (p *plan) countDrops(reason api.Drops, sw model.DPID, c counter) {
 
 // countLimits counts the drops of the bandwidth limits of a port or router.
 func (p *plan) countLimits(o model.Object) {
-	for _, r := range p.rules(o, flow.TableEgressLimit, flow.TableIngressLimit) {
+	for _, r := range p.engine.RulesIn(o.Key(), all.OwnersOf(o.Kind(), o.Key()), flow.TableEgressLimit, flow.TableIngressLimit) {
 		reason := bandwidthEgress
 		if r.Table == flow.TableIngressLimit {
 			reason = bandwidthIngress

@@ -2,11 +2,11 @@ package traffic
 
 import (
 	"kvnet/handlers"
+	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
-	"kvnet/southbound/reconcile"
 )
 
 // reasons are those of a port's learned counters, by handlers.RegDirection.
@@ -18,13 +18,26 @@ var reasons = map[uint32]api.Drops{
 func (p *plan) port(port *model.Port) {
 	p.out.Name = effect.VMName(port)
 	p.out.Drops = []api.Drops{portSecurity, groupEgress, groupIngress, noRoute, bandwidthEgress, bandwidthIngress, otherProtocol}
-	for _, r := range p.rules(port, flow.TableClassify, flow.TableClassifyMAC, flow.TableEgress) {
-		switch {
-		case r.Goto == flow.TablePortSecurity:
-			p.attachment(port, r)
-		case r.Table == flow.TableEgress && len(r.Actions) == 0 && r.Goto == 0: // a protocol that no group can allow
-			p.countDrops(otherProtocol, r.Switch, counterOf(r))
+	rules := p.rules(port, port.Key())
+	for _, r := range rules[counted.Interface] {
+		p.learnedDrops(port, r.Switch)
+		if intf := p.db.SwitchPort(r.Switch, r.Match.InPort.Name); intf != nil {
+			q := query{kind: portStats, id: uint64(intf.Number)}
+			p.count(&p.out.Sent, r.Switch, counter{query: q})
+			p.count(&p.out.Received, r.Switch, counter{query: q, transmitted: true})
 		}
+	}
+	for _, sent := range rules[counted.Sent] { // where its interface is not known
+		p.learnedDrops(port, sent.Switch)
+		p.countRules(&p.out.Sent, sent)
+		for _, r := range rules[counted.Received] {
+			if r.Switch == sent.Switch {
+				p.countRules(&p.out.Received, r)
+			}
+		}
+	}
+	for _, r := range rules[counted.OtherProtocol] {
+		p.countDrops(otherProtocol, r.Switch, counterOf(r))
 	}
 	p.countLimits(port)
 	for r := range p.db.RoutersByInternal(port.NetworkID) {
@@ -32,24 +45,11 @@ func (p *plan) port(port *model.Port) {
 	}
 }
 
-// attachment counts on one bridge of a port, where the rule classify recognises it.
-func (p *plan) attachment(port *model.Port, classify reconcile.OwnedRule) {
-	sw := classify.Switch
+// learnedDrops counts the drops of a port on one of its bridges.
+func (p *plan) learnedDrops(port *model.Port, sw model.DPID) {
 	for direction, reason := range reasons {
 		registers := flow.Register(handlers.RegDirection, direction).And(handlers.RegMulticast, 0, ^uint32(0))
 		p.countDrops(reason, sw, counter{query: dropsOf(handlers.SubjectOf(port.MAC)), registers: registers})
-	}
-	if classify.Table == flow.TableClassifyMAC { // its interface is not known
-		p.countRule(&p.out.Sent, classify)
-		for _, r := range p.rules(port, flow.TableForward) {
-			if r.Switch == sw && r.Goto == flow.TableIngress {
-				p.countRule(&p.out.Received, r)
-			}
-		}
-	} else if intf := p.db.SwitchPort(sw, classify.Match.InPort.Name); intf != nil {
-		q := query{kind: portStats, id: uint64(intf.Number)}
-		p.count(&p.out.Sent, sw, counter{query: q})
-		p.count(&p.out.Received, sw, counter{query: q, transmitted: true})
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -206,3 +207,17 @@ func (l link) own(m flow.Match) flow.Match {
 	m.EthType = flow.EthTypeIPv4
 	return handlers.SubjectOf(l.MAC).Match(m)
 }
+
+// Counters count the traffic with the external network.
+var Counters = []handlers.Counter{
+	{Kind: model.KindRouter, Table: flow.TableDrops, As: counted.Blocked, If: func(r flow.Rule) bool { return len(r.Actions) == 0 }},
+	{Kind: model.KindRouter, Table: flow.TableGwNextHop, As: counted.Sent, If: func(r flow.Rule) bool { return r.Goto != flow.TableGwMetered }},
+	{Kind: model.KindRouter, Table: flow.TableGwEntry, As: counted.Received, If: isInbound},
+	{Kind: model.KindFloatingIP, Table: flow.TableGwEntry, As: counted.Received, If: isInbound},
+	{Kind: model.KindFloatingIP, Table: flow.TableGwEntry, As: counted.Sent, If: func(r flow.Rule) bool {
+		return !r.Match.EthSrc.IsZero() || r.Priority == flow.PriorityLBAnswer
+	}},
+}
+
+// isInbound reports whether a rule takes packets from the external uplink for an address or prefix of a router.
+func isInbound(r flow.Rule) bool { return r.Match.InPort.Name != "" && r.Match.IPDst.IsValid() }

@@ -2,7 +2,12 @@
 // segment a frame is from, and which ports and uplinks get it.
 package switching
 
-import "kvnet/handlers"
+import (
+	"kvnet/handlers"
+	"kvnet/internal/counted"
+	"kvnet/model"
+	"kvnet/southbound/flow"
+)
 
 const name = "switching"
 
@@ -10,3 +15,12 @@ const name = "switching"
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(port), handlers.For(node)}}
 }
+
+// Counters count a port's traffic: on its interface if that is known, and else by its MAC.
+var Counters = []handlers.Counter{
+	{Kind: model.KindPort, Table: flow.TableClassify, As: counted.Interface, If: recognisesPort},
+	{Kind: model.KindPort, Table: flow.TableClassifyMAC, As: counted.Sent, If: recognisesPort},
+	{Kind: model.KindPort, Table: flow.TableForward, As: counted.Received, If: func(r flow.Rule) bool { return r.Goto == flow.TableIngress }},
+}
+
+func recognisesPort(r flow.Rule) bool { return r.Goto == flow.TablePortSecurity }
