@@ -9,7 +9,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/reserved"
 )
 
@@ -19,7 +19,7 @@ const maxWarnings = 8
 // warnOf adds Warning headers that say what of a stored object has no effect, and which VMs have one of its addresses.
 func (s *Server) warnOf(c *gin.Context, o model.Object) {
 	db := s.db.Snapshot()
-	warnAll(c, effect.Warnings(db, o))
+	warnAll(c, diagnosis.Warnings(db, o))
 	var vms []string
 	for _, p := range reserved.Ports(db.View, o) {
 		vms = append(vms, fmt.Sprintf("%s (%s)", model.Shown(p.QualifiedVMName()), p.MAC))
@@ -34,7 +34,7 @@ func (s *Server) warnOfNodes(c *gin.Context, nodes []*model.Node) {
 	var all []string
 	db := s.db.Snapshot()
 	for _, n := range nodes {
-		all = append(all, effect.Warnings(db, n)...)
+		all = append(all, diagnosis.Warnings(db, n)...)
 		for o := range db.Nodes() {
 			if o.Hostname != n.Hostname && o.DataIP == n.DataIP && n.DataIP.IsValid() {
 				all = append(all, fmt.Sprintf("dataIp %s of node %s is also used by node %s: tunnels reach only one of them", n.DataIP, model.Shown(n.Hostname), model.Shown(o.Hostname)))

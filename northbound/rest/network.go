@@ -10,7 +10,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 const networksPath = networkingPath + "/network"
@@ -166,7 +166,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	s.settle(c, rev)
 	s.warnOf(c, stored)
 	s.warnOfOutsiders(c, stored.(*model.Network))
-	for _, message := range effect.ChangedIPv6(s.db.Snapshot(), before, stored.(*model.Network)) {
+	for _, message := range diagnosis.ChangedIPv6(s.db.Snapshot(), before, stored.(*model.Network)) {
 		warn(c, message)
 	}
 	empty(c, http.StatusOK)

@@ -15,7 +15,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/fields"
 	"kvnet/northbound/internal/inventory"
 	"kvnet/northbound/rest/internal/view"
@@ -52,7 +52,7 @@ func (s *Server) story(c *gin.Context) error {
 	if o == nil {
 		return refuse(http.StatusNotFound, "there is no %s %q", kind, model.Shown(key))
 	}
-	out := Story{Origin: originOf(o), Decided: detailsOf(db, o), Warnings: effect.Standing(db, o), SecurityRules: inventory.SecurityRules(db, o)}
+	out := Story{Origin: originOf(o), Decided: detailsOf(db, o), Warnings: diagnosis.Standing(db, o), SecurityRules: inventory.SecurityRules(db, o)}
 	out.Problems = inventory.Problems(db, o)
 	if out.Object, err = s.forms.of(db, o); err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 type details []api.Detail
@@ -289,7 +289,7 @@ func (d *details) node(db state.Snapshot, n *model.Node) {
 				ports = append(ports, fmt.Sprintf("%s (%d%s)", p.Name, p.Number, map[bool]string{false: ", down"}[p.Enabled]))
 			}
 		}
-		bridges.add(b.Name, cmp.Or(effect.Uncontrolled(db.Switch(id)), "connected"), "datapath id "+id.String())
+		bridges.add(b.Name, cmp.Or(diagnosis.Uncontrolled(db.Switch(id)), "connected"), "datapath id "+id.String())
 		bridges.add(b.Name+" ports", ports...)
 	}
 	slices.SortFunc(bridges, func(a, b api.Detail) int { return strings.Compare(a.Name, b.Name) })

@@ -10,7 +10,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 	"kvnet/southbound/tap"
@@ -95,12 +95,12 @@ func (t Test) Mismatch(seen tap.Seen) string {
 		default:
 			sends, has = ip, own.IP
 		}
-		return fmt.Sprintf("VM %s sends from %s, but its port has %s, so port security drops the packets", effect.VMName(t.port), sends, has)
+		return fmt.Sprintf("VM %s sends from %s, but its port has %s, so port security drops the packets", diagnosis.VMName(t.port), sends, has)
 	}
 	return ""
 }
 
 // Silence says that the guest does not respond.
 func (t Test) Silence() string {
-	return fmt.Sprintf("VM %s does not respond to a request for the MAC of %s", effect.VMName(t.port), t.ip)
+	return fmt.Sprintf("VM %s does not respond to a request for the MAC of %s", diagnosis.VMName(t.port), t.ip)
 }

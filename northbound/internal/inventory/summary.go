@@ -13,7 +13,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 // entry is an object with what lists of objects are sorted by.
@@ -162,7 +162,7 @@ func Problems(db state.Snapshot, o model.Object) (out []string) {
 		return []string{problem}
 	}
 	if lb, ok := o.(*model.LoadBalancer); ok {
-		for _, p := range effect.DownMembers(db, lb) {
+		for _, p := range diagnosis.DownMembers(db, lb) {
 			out = append(out, p.Message)
 		}
 	}
@@ -219,7 +219,7 @@ func nodeProblem(db state.Snapshot, hostname string) string {
 
 // warningOf returns the first warning that kvnet check lists for an object.
 func warningOf(db state.Snapshot, o model.Object) string {
-	if problems := effect.Individual(db, o); len(problems) > 0 {
+	if problems := diagnosis.Individual(db, o); len(problems) > 0 {
 		return problems[0].Message
 	}
 	return ""

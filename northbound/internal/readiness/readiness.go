@@ -11,7 +11,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 // Result says how an object works.
@@ -25,7 +25,7 @@ type Result struct {
 // Ready reports whether the object works, if only in part.
 func (r Result) Ready() bool { return len(r.Blocking) == 0 }
 
-// Of evaluates an object. waits are what its rules wait for, from effect.Causes.
+// Of evaluates an object. waits are what its rules wait for, from diagnosis.Causes.
 func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 	var whole, parts []*model.Problem
 	for _, p := range waits {
@@ -48,7 +48,7 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 	if p := missingUplink(db, o); p != nil {
 		return Result{Blocking: []*model.Problem{p}}
 	}
-	warnings := effect.Problems(db, o)
+	warnings := diagnosis.Problems(db, o)
 	switch x := o.(type) {
 	case *model.LoadBalancer:
 		parts = append(parts, idleMembers(db, x)...)
@@ -92,7 +92,7 @@ func noEffect(db state.Snapshot, o model.Object) *model.Problem {
 			why = "the load balancer has no members"
 		}
 	case *model.FloatingIP:
-		if why = effect.Unused(db, x); why == "" && !x.FixedIP.IsValid() {
+		if why = diagnosis.Unused(db, x); why == "" && !x.FixedIP.IsValid() {
 			why = "the floating IP is only reserved: it has no fixedIp"
 		}
 	}
@@ -175,7 +175,7 @@ func loadBalancerBehind(db state.Snapshot, f *model.FloatingIP) *model.LoadBalan
 
 // idleMembers returns a problem for each member that fails its health check, or has yet to pass the first.
 func idleMembers(db state.Snapshot, b *model.LoadBalancer) []*model.Problem {
-	out := effect.DownMembers(db, b)
+	out := diagnosis.DownMembers(db, b)
 	for _, ip := range b.Members {
 		if db.LoadBalancerStatus(b.Name).HealthOf(ip).State != model.MemberDown && loadbalancer.AwaitsCheck(db.View, b.Name, ip) {
 			out = append(out, &model.Problem{Code: model.CodeWaiting, Object: model.RefOf(b), Part: ip.String(),

@@ -1,0 +1,3 @@
+// Package diagnosis finds the problems of stored objects for REST, Kubernetes statuses, check and the status page.
+// It includes those of package lint, which a client finds without a server.
+package diagnosis
