@@ -1,0 +1,93 @@
+// Package describe collects what kvnet describe and the status page show of one object.
+package describe
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/internal/inventory"
+)
+
+// Object returns the description of o, without events. body is its REST form, and text the JSON of that.
+func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, rules api.FlowsReport) (api.Story, error) {
+	spec, err := specOf(body, text)
+	return api.Story{
+		Object: text, Spec: spec, Origin: originOf(o), Decided: detailsOf(db, o), SecurityRules: inventory.SecurityRules(db, o),
+		Problems: inventory.Problems(db, o), Warnings: diagnosis.Standing(db, o),
+		Flows: rules.Flows, Waiting: rules.Waiting, Switches: switchNames(db, o, rules.Flows),
+	}, err
+}
+
+// specOf returns text, the JSON of body, without the read-only fields. The others keep their order.
+func specOf(body any, text json.RawMessage) (json.RawMessage, error) {
+	var values map[string]json.RawMessage
+	if err := json.Unmarshal(text, &values); err != nil {
+		return nil, fmt.Errorf("separate spec and status: %w", err)
+	}
+	var spec []string
+	for _, f := range fields.Of(reflect.Indirect(reflect.ValueOf(body)).Type()) {
+		if value, ok := values[f.Name]; ok && !f.ReadOnly {
+			spec = append(spec, fmt.Sprintf("%q:%s", f.Name, value))
+		}
+	}
+	return json.RawMessage("{" + strings.Join(spec, ",") + "}"), nil
+}
+
+// switchNames returns node/bridge by datapath id for the switches of an object's rules.
+func switchNames(db state.Snapshot, o model.Object, flows []api.FlowView) map[string]string {
+	var bridges map[model.DPID]handlers.Bridge
+	if p, ok := o.(*model.Port); ok {
+		bridges = bridgesNear(db, p)
+	} else {
+		bridges = handlers.Bridges(db.View)
+	}
+	names := map[string]string{}
+	for _, f := range flows {
+		id, _ := model.ParseDPID(f.Switch) // an invalid one has no bridge
+		if b, ok := bridges[id]; ok {
+			names[f.Switch] = b.Node + "/" + b.Name
+		}
+	}
+	return names
+}
+
+// bridgesNear returns the bridges on which a port may have rules. Unlike handlers.Bridges, it reads no other ports.
+func bridgesNear(db state.Snapshot, p *model.Port) map[model.DPID]handlers.Bridge {
+	networks := []string{p.NetworkID}
+	for r := range db.RoutersByInternal(p.NetworkID) {
+		networks = append(networks, r.Internal...)
+	}
+	out := map[model.DPID]handlers.Bridge{}
+	for n := range db.Nodes() {
+		add := func(id model.DPID, name string) { out[id] = handlers.Bridge{Node: n.Hostname, Name: name} }
+		for _, id := range networks {
+			if network := db.Network(id); network != nil && network.Type.IsTunnel() {
+				segment, _ := network.Segment()
+				add(model.TenantDPID(n.Hostname, segment), model.TenantBridge(segment))
+			}
+		}
+		add(n.TunnelDPID(), model.BridgeTunnel)
+		add(n.IntegrationDPID(), model.BridgeIntegration)
+		if n.IsCombined() {
+			add(n.GatewayDPID(), model.BridgeGateway)
+		}
+	}
+	return out
+}
+
+func originOf(o model.Object) string {
+	if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok && w.WrittenBy().Kind != "" {
+		origin := w.WrittenBy()
+		return "Kubernetes, " + origin.Kind + " " + cmp.Or(origin.Path(), origin.UID) // earlier releases stored no name
+	}
+	return "REST"
+}
