@@ -1,9 +1,7 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -81,22 +79,15 @@ func (c *checker) blockedMembers(lb *model.LoadBalancer) {
 	if !c.DB.Policy().Enforced() || lb.Origin.Kind == defaults.ServiceOrigin {
 		return
 	}
+	blocked := lint.BlockedTargets(lb, c.DB.SecurityGroup)
 	for _, m := range lb.MembersByFamily() {
 		port := c.DB.In(model.FamilyOf(m.Listed)).HolderOfAddress(lb.NetworkID, m.Listed)
 		if port == nil || len(port.SecurityGroups) == 0 || c.DB.In(m.Family).As(lb) == nil {
 			continue
 		}
-		for _, rule := range lb.Rules {
-			mayAdmit := func(id string) bool {
-				g := c.DB.SecurityGroup(id)
-				return g == nil || !lint.BlocksTarget(g, rule, m.Family)
-			}
-			if !slices.ContainsFunc(port.SecurityGroups, mayAdmit) {
-				c.addFor(warning, "member", model.RefOf(lb),
-					fmt.Sprintf("members' security groups allow no %s client to %s %d", m.Family, rule.Protocol, *cmp.Or(rule.TargetPort, rule.PortRangeMin)),
-					"add an ingress rule: "+command("edit", model.Ref{Kind: model.KindSecurityGroup, Key: port.SecurityGroups[0]})).affects(vmName(port))
-				break
-			}
+		if target := blocked(port, m.Family); target != "" {
+			c.addFor(warning, "member", model.RefOf(lb), fmt.Sprintf("members' security groups allow no %s client to %s", m.Family, target),
+				"add an ingress rule: "+command("edit", model.Ref{Kind: model.KindSecurityGroup, Key: port.SecurityGroups[0]})).affects(vmName(port))
 		}
 	}
 }

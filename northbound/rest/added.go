@@ -11,6 +11,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/rest/internal/view"
 )
@@ -152,7 +153,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOf(c, obj)
+	warnOf(c, diagnosis.Written(s.db.Snapshot(), obj))
 	c.Header("Location", location(c.Request, r.path, o.Key()))
 	return s.answerWrite(c, http.StatusCreated, obj)
 }
@@ -212,12 +213,12 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	var takeover string
-	var oldRouter *model.Router
+	var former model.Object
 	obj, rev, err := s.update(ctx, r.kind, o, func(next, old model.Object) error {
 		if p, ok := o.(*api.Port); ok {
 			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
 		}
-		oldRouter, _ = old.(*model.Router)
+		former = old
 		return cmp.Or(check(old), s.checkRoutes(next, old), s.checkAddresses(next, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
@@ -226,14 +227,14 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOfBalancers(c, oldRouter)
+	warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), former))
 	if takeover != "" {
 		warn(c, takeover)
 	}
 	if api.Unallocated(o) != nil {
-		s.warnOf(c, obj)
+		warnOf(c, diagnosis.Written(s.db.Snapshot(), obj))
 	} else {
-		s.warnOf(c, o.Apply(nil))
+		warnOf(c, diagnosis.Written(s.db.Snapshot(), o.Apply(nil)))
 	}
 	return s.answerWrite(c, http.StatusOK, obj)
 }
@@ -245,7 +246,7 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	oldRouter, _ := s.db.Snapshot().Get(r.kind, key).(*model.Router)
+	former := s.db.Snapshot().Get(r.kind, key)
 	rev, err := s.store.Delete(ctx, r.kind, key)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
@@ -256,10 +257,7 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOfBalancers(c, oldRouter)
-	if r.kind == model.KindSecurityGroup {
-		s.warnOfMembers(c, key)
-	}
+	warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), former))
 	empty(c, http.StatusNoContent)
 	return nil
 }

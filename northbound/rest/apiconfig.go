@@ -15,6 +15,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 const apiConfigPath = nodePath + "/api-config"
@@ -104,7 +105,7 @@ func (s *Server) createAPIConfig(c *gin.Context) error {
 	if warning != "" {
 		warn(c, warning)
 	}
-	s.warnOf(c, config)
+	warnOf(c, diagnosis.Written(s.db.Snapshot(), config))
 	c.Header("Location", location(c.Request, apiConfigPath))
 	empty(c, http.StatusCreated)
 	return nil

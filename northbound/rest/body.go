@@ -33,6 +33,13 @@ func decodeWith[B any](c *gin.Context, read func([]byte, api.Options) (B, []stri
 	return body, err
 }
 
+// warnOf adds a Warning header for each problem.
+func warnOf(c *gin.Context, problems []*model.Problem) {
+	for _, p := range problems {
+		warn(c, p.Message)
+	}
+}
+
 func warnAll(c *gin.Context, messages []string) {
 	for _, message := range messages {
 		warn(c, message)

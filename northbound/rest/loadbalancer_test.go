@@ -29,6 +29,7 @@ func TestRulesWithoutEffectAreStoredWithAWarning(t *testing.T) {
 		many = append(many, fmt.Sprintf(`{"protocol":"p%d"}`, i))
 	}
 	r = l.must(200, "PUT", path+"/web", body(strings.Join(many, ",")))
+	const maxWarnings = 8
 	if got := r.header.Values("Warning"); len(got) != maxWarnings+1 {
 		t.Errorf("%d warnings", len(got))
 	}

@@ -118,8 +118,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOf(c, stored)
-	s.warnOfOutsiders(c, stored.(*model.Network))
+	warnOf(c, diagnosis.Written(s.db.Snapshot(), stored))
 	c.Header("Location", location(c.Request, networksPath, n.Key()))
 	empty(c, http.StatusCreated)
 	return nil
@@ -164,11 +163,8 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOf(c, stored)
-	s.warnOfOutsiders(c, stored.(*model.Network))
-	for _, message := range diagnosis.ChangedIPv6(s.db.Snapshot(), before, stored.(*model.Network)) {
-		warn(c, message)
-	}
+	warnOf(c, diagnosis.Written(s.db.Snapshot(), stored))
+	warnAll(c, diagnosis.ChangedIPv6(s.db.Snapshot(), before, stored.(*model.Network)))
 	empty(c, http.StatusOK)
 	return nil
 }
@@ -199,11 +195,9 @@ func (s *Server) deleteNetwork(c *gin.Context) error {
 	}
 	s.settle(c, rev)
 	if n := db.Network(id); n != nil && s.managesBridges {
-		if kept := keptBridges(db, n); kept != "" {
-			warn(c, kept)
-		}
+		warnOf(c, diagnosis.KeptBridges(db, n))
 	}
-	s.warnOfUsers(c, id)
+	warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), &model.Network{ID: id}))
 	empty(c, http.StatusNoContent)
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 const nodesPath = nodePath + "/node"
@@ -131,8 +132,7 @@ func (s *Server) createNodes(c *gin.Context) error {
 		return err
 	}
 	s.settle(c, rev)
-	s.warnOfNodes(c, body.Models())
-	s.warnOfNewUplinks(c, before, body.Hostnames())
+	s.warnOfNodes(c, before, body.Models(), body.Hostnames())
 	for _, host := range present {
 		warn(c, fmt.Sprintf("node %q exists already and was not changed", model.Shown(host)))
 	}
@@ -200,8 +200,7 @@ func (s *Server) updateNodes(c *gin.Context) error {
 	for i, n := range written {
 		written[i] = cmp.Or(db.Node(n.Hostname), n) // it has the fields that the body left out
 	}
-	s.warnOfNodes(c, written)
-	s.warnOfNewUplinks(c, before, body.Hostnames())
+	s.warnOfNodes(c, before, written, body.Hostnames())
 	empty(c, http.StatusOK)
 	return nil
 }
@@ -314,7 +313,9 @@ func (s *Server) deleteNode(c *gin.Context) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOfPlugged(c, node)
+	if node != nil {
+		warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), node))
+	}
 	empty(c, http.StatusNoContent)
 	return nil
 }
@@ -328,4 +329,11 @@ func (s *Server) requestInit(ctx context.Context, host string) (request uint64, 
 		return &n, nil
 	})
 	return request, revision, err
+}
+
+func (s *Server) warnOfNodes(c *gin.Context, before state.Snapshot, written []*model.Node, hostnames []string) {
+	warnOf(c, diagnosis.WrittenNodes(s.db.Snapshot(), written))
+	if s.managesBridges && !s.requiresAgents {
+		warnOf(c, diagnosis.NewUplinks(before, s.db.Snapshot(), hostnames))
+	}
 }

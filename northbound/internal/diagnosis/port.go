@@ -127,13 +127,11 @@ func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []*model
 		return []*model.Problem{{Code: model.CodePortUnbound, Field: "deviceId", Message: PortOnAnyWorker}}
 	}
 	if namesNoNode(db, p) {
-		return warnOf(model.Ref{}, "",
-			fmt.Sprintf("deviceId %s is no node's integrationBridge, so the VM has no traffic: correct it, or leave it out", p.DeviceID))
+		return warnf("deviceId %s is no node's integrationBridge, so the VM has no traffic: correct it, or leave it out", p.DeviceID)
 	}
 	if node := db.Node(handlers.PlaceOf(db.View, p).Worker); node != nil && lacksUplink(node, n) {
-		return warnOf(model.Ref{}, "",
-			fmt.Sprintf("worker %s does not have physicalNetwork %s of network %s in its phyIntfs: the VM reaches only VMs on that worker",
-				model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID)))
+		return warnf("worker %s does not have physicalNetwork %s of network %s in its phyIntfs: the VM reaches only VMs on that worker",
+			model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID))
 	}
 	return nil
 }
@@ -144,10 +142,7 @@ func namesNoNode(db state.Snapshot, p *model.Port) bool {
 	if !isSwitch || !db.Policy().Closed() || handlers.PlaceOf(db.View, p).Worker != "" || len(decide.InterfacesOf(db, p)) > 0 {
 		return false
 	}
-	for range db.Nodes() {
-		return true
-	}
-	return false
+	return exists(db.Nodes())
 }
 
 // VMName returns the name of a port's VM with its namespace, if it or its network has one.

@@ -37,6 +37,10 @@ func warn(sentences ...[]string) []*model.Problem {
 	return warnOf(model.Ref{}, "", slices.Concat(sentences...)...)
 }
 
+func warnf(format string, args ...any) []*model.Problem {
+	return warnOf(model.Ref{}, "", fmt.Sprintf(format, args...))
+}
+
 // warnOf is warn with a known cause. Without a field, the cause is missing or unreachable.
 func warnOf(cause model.Ref, field string, sentences ...string) (out []*model.Problem) {
 	for _, s := range sentences {
@@ -53,13 +57,8 @@ func messages(problems []*model.Problem) (out []string) {
 }
 
 // Individual returns the Problems of an object without those that many ports share, which callers summarise.
-func Individual(db state.Snapshot, o model.Object) (out []*model.Problem) {
-	for _, p := range Problems(db, o) {
-		if p.Code == model.CodeWarning {
-			out = append(out, p)
-		}
-	}
-	return out
+func Individual(db state.Snapshot, o model.Object) []*model.Problem {
+	return slices.DeleteFunc(Problems(db, o), func(p *model.Problem) bool { return p.Code != model.CodeWarning })
 }
 
 // DownMembers returns a problem for each member of a load balancer that fails its health check, with its port as

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -109,15 +108,11 @@ func someNodes(hostnames []string) string {
 
 // list joins the first few names.
 func list(names []string) string {
-	const most = 4
 	var shown []string
-	for _, name := range names[:min(len(names), most)] {
+	for _, name := range names {
 		shown = append(shown, model.Shown(name))
 	}
-	if more := len(names) - most; more > 0 {
-		shown = append(shown, fmt.Sprintf("%d more", more))
-	}
-	return strings.Join(shown, " and ")
+	return joinFirst(shown, 4, " and ")
 }
 
 // unusedUplinks says which of a worker's physical networks are beyond the limit.

@@ -15,9 +15,11 @@ const maxWarnings = 8
 
 // Warnings returns a sentence for each part of an object that has no effect, or that can't be
 // right beside what is stored.
-func Warnings(db state.Snapshot, o model.Object) []string {
-	atWrite := warn(displaced(db, o), portConflicts(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
-	return messages(bounded(append(warnings(db, o), atWrite...)))
+func Warnings(db state.Snapshot, o model.Object) []string { return messages(atWrite(db, o)) }
+
+func atWrite(db state.Snapshot, o model.Object) []*model.Problem {
+	once := warn(displaced(db, o), portConflicts(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
+	return bounded(append(warnings(db, o), once...))
 }
 
 func existsIn(db state.Snapshot) func(model.Kind, string) bool {

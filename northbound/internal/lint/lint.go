@@ -28,7 +28,11 @@ func Object(o model.Object, network func(id string) *model.Network, exists func(
 	}
 	switch x := o.(type) {
 	case *model.Port:
-		out = append(out, MissingGroups(x, exists)...)
+		for _, id := range x.SecurityGroups {
+			if !exists(model.KindSecurityGroup, id) {
+				out = append(out, MissingGroup(id))
+			}
+		}
 		if n := network(x.NetworkID); n != nil {
 			return append(out, OutsideNetwork(x, n)...)
 		}
@@ -85,16 +89,6 @@ func MissingNetwork(p *model.Port) string {
 // MissingGroup is the warning for a port whose security group does not exist.
 func MissingGroup(id string) string {
 	return fmt.Sprintf("securityGroups: there is no security group %s yet", model.Shown(id))
-}
-
-// MissingGroups warns of the security groups of a port that do not exist.
-func MissingGroups(p *model.Port, exists func(model.Kind, string) bool) (out []string) {
-	for _, id := range p.SecurityGroups {
-		if !exists(model.KindSecurityGroup, id) {
-			out = append(out, MissingGroup(id))
-		}
-	}
-	return out
 }
 
 // MissingRemoteGroups warns of the security groups that a group's rules name and that do not exist.

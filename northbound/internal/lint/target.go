@@ -2,13 +2,42 @@ package lint
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"kvnet/model"
 )
 
-// BlocksTarget reports whether a group admits no client of a family to any target port of a load balancer's rule.
-func BlocksTarget(g *model.SecurityGroup, rule model.LoadBalancerRule, f model.Family) bool {
+// BlockedTargets returns a function that names the first target port of a load balancer, such as "TCP 80", to which
+// the groups of a member admit no client, or returns "". A group that is not stored yet may admit all.
+func BlockedTargets(lb *model.LoadBalancer, group func(id string) *model.SecurityGroup) func(*model.Port, model.Family) string {
+	type key struct {
+		group  string
+		family model.Family
+	}
+	blocks := map[key][]bool{} // by rule; members mostly share their groups
+	return func(member *model.Port, f model.Family) string {
+		admitted := make([]bool, len(lb.Rules))
+		for _, id := range member.SecurityGroups {
+			g, known := group(id), blocks[key{id, f}]
+			for i, rule := range lb.Rules {
+				if i == len(known) {
+					known = append(known, g != nil && blocksTarget(g, rule, f))
+				}
+				admitted[i] = admitted[i] || !known[i]
+			}
+			blocks[key{id, f}] = known
+		}
+		if i := slices.Index(admitted, false); i >= 0 {
+			rule := lb.Rules[i]
+			return fmt.Sprintf("%s %d", rule.Protocol, *cmp.Or(rule.TargetPort, rule.PortRangeMin))
+		}
+		return ""
+	}
+}
+
+// blocksTarget reports whether a group admits no client of a family to any target port of a load balancer's rule.
+func blocksTarget(g *model.SecurityGroup, rule model.LoadBalancerRule, f model.Family) bool {
 	first, last := cmp.Or(rule.TargetPort, rule.PortRangeMin), cmp.Or(rule.TargetPort, rule.PortRangeMax, rule.PortRangeMin)
 	served, _ := (&model.SecurityGroupRule{Protocol: &rule.Protocol}).ProtocolNumber()
 	return first != nil && !slices.ContainsFunc(g.Rules, func(r model.SecurityGroupRule) bool {
