@@ -214,6 +214,10 @@ func countedDrops(s *site, l layout) {
 	s.expectDropsCounted(vm.udpAs(twin.endpoint(), closed.endpoint()), vm, ofVM, "portSecurity")
 	s.expectDropsCounted(vm.udpTo(closed.endpoint()), closed, ofClosed, "securityGroupIngress")
 	s.expectDropsCounted(closed.udpTo(vm.endpoint()), closed, ofClosed, "securityGroupEgress")
+	if vm.ip.Is4() {
+		from, to := endpoint{vm.mac, netip.MustParseAddr("fe80::11")}, endpoint{closed.mac, netip.MustParseAddr("fe80::12")}
+		s.expectDropsCounted(vm.udpAs(from, to), vm, ofVM, "otherProtocol")
+	}
 	s.expectDropsCounted(vm.udpTo(endpoint{red.mac, red.second.address(99)}), vm, ofVM, "noRoute")
 	s.expectDropsCounted(vm.udpTo(endpoint{red.mac, s.ext.ip}), vm, ofVM, "noRoute")
 	s.expectDrops("router", red.name, dropCounts{"noRoute": ofVM["noRoute"]})

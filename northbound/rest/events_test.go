@@ -234,6 +234,21 @@ func TestPastEventsArePagedAndHaveChangedValuesButNoSecrets(t *testing.T) {
 	}
 }
 
+func TestPastEventsNameTheAccount(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	r := l.listen("").placed()
+	l.must(201, "POST", networkingPath+"/security-group", `{"id":"g","name":"a"}`)
+	r.next()
+	l.must(200, "PUT", networkingPath+"/security-group/g", `{"id":"g","name":"b"}`)
+	r.next()
+	l.must(204, "DELETE", networkingPath+"/security-group/g", "")
+	r.next()
+	if body := l.must(200, "GET", ownPath+"/events/latest", "").body; strings.Count(string(body), `"account":"onos"`) != 3 {
+		t.Errorf("not all three events have the account: %s", body)
+	}
+}
+
 func TestAStreamGoesOnWhereTheClientWasWithoutAGap(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

@@ -39,7 +39,7 @@ func examined(node ast.Node) []ast.Expr {
 
 // A message is for people, and may be reworded. Code reads Problem.Code.
 func TestNoCodeReadsAMessage(t *testing.T) {
-	repository, files := os.DirFS("../.."), token.NewFileSet()
+	repository, files := os.DirFS("../../.."), token.NewFileSet()
 	err := fs.WalkDir(repository, ".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || readsForeignMessages[path] != "" {
 			return err
