@@ -176,7 +176,7 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 		return r.value(n, v.Elem(), f, path)
 	case reflect.Struct:
 		if n.Kind != document.Object {
-			return mismatch("an object")
+			return document.Errorf(n.Line, "%s needs an object, not %s: write fields such as %s", path, n, fields.Of(v.Type())[0].Name)
 		}
 		return r.object(n, v, path+".")
 	case reflect.Slice:

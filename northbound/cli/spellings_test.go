@@ -60,6 +60,7 @@ func TestARefusalSaysWhatToWrite(t *testing.T) {
 		{portText + "ipAddress6: '%s'", "[2001:db8:1::a]", "write 2001:db8:1::a without the brackets"},
 		{balancerText + "members: ['%s']", "10.10.0.7:80", "write 10.10.0.7 without the port"},
 		{physicalText + "%s: x", "dnsServers", "did you mean dnses? (nothing was changed)"},
+		{physicalText + "bandwidth: %s", "100M", "write fields such as ingressKbps"},
 		{physicalText + "%s: x", "vlan", "did you mean segmentId?"},
 		{physicalText + "%s: x", "pool", "did you mean ipPool?"},
 		{physicalText + "bandwidth: {%s: x}", "egress", "did you mean egressKbps?"},

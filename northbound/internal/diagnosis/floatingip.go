@@ -42,7 +42,7 @@ func Unused(db state.Snapshot, f *model.FloatingIP) string {
 		}
 		return "" // it waits for somebody
 	}
-	for range db.LoadBalancersByVIP(f.FixedIP) {
+	if exists(db.LoadBalancersByVIP(f.FixedIP)) {
 		return ""
 	}
 	switch {

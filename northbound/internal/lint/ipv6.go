@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -31,6 +32,30 @@ func IPv6(o model.Object, network func(id string) *model.Network) []string {
 		}
 	}
 	return nil
+}
+
+// misplacedIPv6 warns of IPv6 addresses in the fields that are for IPv4.
+func misplacedIPv6(o model.Object) (out []string) {
+	check := func(field string, ip netip.Addr) {
+		if ip.Is6() {
+			out = append(out, fmt.Sprintf("%s %s has no effect: write an IPv4 address there, and this one as %[1]s6", field, ip))
+		}
+	}
+	switch x := o.(type) {
+	case *model.LoadBalancer:
+		check("vip", x.VIP)
+	case *model.Router:
+		external, _ := netip.ParseAddr(cmp.Or(x.External, &model.External{}).IPText) // it is empty until it is allocated
+		check("external.ip", external.Unmap())
+		check("peerRouter.ip", cmp.Or(x.Peer, &model.PeerRouter{}).IP)
+	case *model.Network:
+		for i, r := range x.HostRoutes {
+			if isIPv6(r.Destination) && !x.CIDR6.IsValid() || !isIPv6(r.Destination) && r.Nexthop.Is6() {
+				return []string{fmt.Sprintf("hostRoutes[%d] has no effect: an IPv6 route needs cidr6, and an IPv4 route an IPv4 nexthop", i)}
+			}
+		}
+	}
+	return out
 }
 
 // notInNetwork warns of an address that is set, and is not in a network's cidr6.

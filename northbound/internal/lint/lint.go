@@ -46,7 +46,7 @@ func Object(o model.Object, network func(id string) *model.Network, exists func(
 // Slips warns of values that are valid, but allow more or do less than their author is likely to mean. They are
 // reported when an object is written, and not afterwards.
 func Slips(o model.Object, network func(id string) *model.Network) []string {
-	out := TemplateSlips(o)
+	out := append(TemplateSlips(o), misplacedIPv6(o)...)
 	switch x := o.(type) {
 	case *model.SecurityGroup:
 		out = append(out, ruleSlips(x)...)
