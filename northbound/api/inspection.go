@@ -80,10 +80,14 @@ type Story struct {
 	Origin string `json:"origin" validate:"required" example:"REST"`
 	// The status: what kvnet has chosen or observed, and related objects.
 	Decided []Detail `json:"decided,omitempty"`
+	// What keeps the object, or members of it, from carrying traffic.
+	Problems []string `json:"problems,omitempty"`
 	// The settings of the object that have no effect.
 	Warnings []string      `json:"warnings,omitempty"`
 	Waiting  []WaitingView `json:"waiting,omitempty"`
 	Flows    []FlowView    `json:"flows,omitempty"`
+	// Why flows and waiting could not be read. A warning repeats it.
+	RulesError string `json:"rulesError,omitempty"`
 	// Node and bridge of the switches in flows, by datapath id.
 	Switches map[string]string `json:"switches,omitempty"`
 	// The rules of a security group, or of a port's groups.

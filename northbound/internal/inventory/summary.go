@@ -13,7 +13,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 // entry is an object with what lists of objects are sorted by.
@@ -27,7 +27,7 @@ type entry struct {
 
 func entryOf(db state.Snapshot, o model.Object) entry {
 	e := entry{object: o, name: nameOf(o)}
-	if e.reason = problemOf(db, o); e.reason != "" {
+	if e.reason = cmp.Or(Problems(db, o)...); e.reason != "" {
 		e.severity = api.SeverityProblem
 	} else if e.reason = warningOf(db, o); e.reason != "" {
 		e.severity = api.SeverityWarning
@@ -73,10 +73,14 @@ func leadingDigits(s string) (n int) {
 }
 
 func (e entry) summary(db state.Snapshot) api.ObjectSummary {
-	return api.ObjectSummary{
+	s := api.ObjectSummary{
 		Kind: e.object.Kind(), Key: e.object.Key(), Name: e.name, Severity: e.severity, Reason: e.reason,
 		Addresses: addressesOf(db, e.object), Details: slices.DeleteFunc(detailsOf(db, e.object), func(d string) bool { return d == "" }),
 	}
+	if p, ok := e.object.(*model.Port); ok {
+		s.Node = handlers.PlaceOf(db.View, p).Worker
+	}
+	return s
 }
 
 func nameOf(o model.Object) string {
@@ -152,7 +156,19 @@ func counted(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// problemOf says what keeps an object from carrying traffic, as far as the stored state shows it.
+// Problems says what keeps an object, or members of it, from carrying traffic, as far as the stored state shows it.
+func Problems(db state.Snapshot, o model.Object) (out []string) {
+	if problem := problemOf(db, o); problem != "" {
+		return []string{problem}
+	}
+	if lb, ok := o.(*model.LoadBalancer); ok {
+		for _, p := range diagnosis.DownMembers(db, lb) {
+			out = append(out, p.Message)
+		}
+	}
+	return out
+}
+
 func problemOf(db state.Snapshot, o model.Object) string {
 	switch x := o.(type) {
 	case *model.Node:
@@ -170,12 +186,7 @@ func problemOf(db state.Snapshot, o model.Object) string {
 			return gatewayProblem(db, x.RouterName, "router "+x.RouterName)
 		}
 	case *model.LoadBalancer:
-		if problem := routerProblem(db, x.NetworkID); problem != "" {
-			return problem
-		}
-		if down := effect.DownMembers(db, x); len(down) > 0 {
-			return down[0].Message
-		}
+		return routerProblem(db, x.NetworkID)
 	}
 	return ""
 }
@@ -208,7 +219,7 @@ func nodeProblem(db state.Snapshot, hostname string) string {
 
 // warningOf returns the first warning that kvnet check lists for an object.
 func warningOf(db state.Snapshot, o model.Object) string {
-	if problems := effect.Individual(db, o); len(problems) > 0 {
+	if problems := diagnosis.Individual(db, o); len(problems) > 0 {
 		return problems[0].Message
 	}
 	return ""

@@ -67,9 +67,13 @@ function actionsOf(kind, key, object) {
   }
 }
 
-function troubleCard({ warnings = [], waiting = [] }) {
-  const items = [...warnings.map((text) => ['warning', text]), ...waiting.map((w) => ['waiting for', h('span', { title: `OpenFlow rules of ${w.owner}` }, w.for)])];
-  const item = ([label, text]) => h('article.finding', {}, badge('warning', label), h('p', {}, text));
+function troubleCard({ problems = [], warnings = [], waiting = [] }) {
+  const items = [
+    ...problems.map((text) => ['problem', text, 'problem']),
+    ...warnings.map((text) => ['warning', text]),
+    ...waiting.map((w) => ['waiting for', h('span', { title: `OpenFlow rules of ${w.owner}` }, w.for)]),
+  ];
+  const item = ([label, text, tone = 'warning']) => h('article.finding', {}, badge(tone, label), h('p', {}, text));
   return items.length > 0 && h('section.card', { 'aria-label': 'Warnings' }, shortened('warnings', items, item));
 }
 
@@ -96,15 +100,14 @@ function fieldValue(name, value) {
   return h('code', {}, references.has(name) && value ? objectLink(references.get(name), value) : String(value));
 }
 
-/** A detail is a list for people: names with commas between them, "none", or "and 3 more" at the end. */
-function detailValue({ name, value }) {
-  if (value === 'none') return muted(value);
+function detailValue({ name, value, list }) {
+  if (!list) return value; // the leader is of an older version
+  if (!list.items) return muted(value);
   const link = (text) => {
-    if (/^and \d+ more$/.test(text)) return muted(text);
     if (references.has(name)) return objectLink(references.get(name), text);
     return ['VMs', 'floating IP', 'floating IPs'].includes(name) ? h('a', { href: viewURL('search', { q: text }) }, text) : text;
   };
-  return value.split(', ').map((text, i) => [i > 0 && ', ', link(text)]);
+  return [list.items.map((text, i) => [i > 0 && ', ', link(text)]), list.omitted > 0 && muted(`, and ${list.omitted} more`)];
 }
 
 const statusCard = ({ decided = [] }) => decided.length > 0 && card('Status', null, pairs(decided.map((d) => [d.name, detailValue(d)])));

@@ -1,4 +1,4 @@
-package rest
+package describe
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 type details []api.Detail
@@ -25,10 +25,13 @@ type details []api.Detail
 // add adds a detail with any number of values. Of many it shows the first.
 func (d *details) add(name string, values ...string) {
 	const most = 20
-	if more := len(values) - most; more > 0 {
-		values = append(values[:most:most], fmt.Sprintf("and %d more", more))
+	values = slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
+	list := &api.DetailList{Items: values[:min(len(values), most)], Omitted: max(len(values)-most, 0)}
+	text := cmp.Or(strings.Join(list.Items, ", "), "none")
+	if list.Omitted > 0 {
+		text += fmt.Sprintf(", and %d more", list.Omitted)
 	}
-	*d = append(*d, api.Detail{Name: name, Value: cmp.Or(strings.Join(values, ", "), "none")})
+	*d = append(*d, api.Detail{Name: name, Value: text, List: list})
 }
 
 func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {
@@ -286,7 +289,7 @@ func (d *details) node(db state.Snapshot, n *model.Node) {
 				ports = append(ports, fmt.Sprintf("%s (%d%s)", p.Name, p.Number, map[bool]string{false: ", down"}[p.Enabled]))
 			}
 		}
-		bridges.add(b.Name, cmp.Or(effect.Uncontrolled(db.Switch(id)), "connected"), "datapath id "+id.String())
+		bridges.add(b.Name, cmp.Or(diagnosis.Uncontrolled(db.Switch(id)), "connected"), "datapath id "+id.String())
 		bridges.add(b.Name+" ports", ports...)
 	}
 	slices.SortFunc(bridges, func(a, b api.Detail) int { return strings.Compare(a.Name, b.Name) })
