@@ -24,7 +24,7 @@ type framer struct {
 	inString, escaped bool
 }
 
-const readSize = 16 << 10
+const readSize = 4 << 10
 
 // read returns the next message. It is valid until the next call.
 func (f *framer) read() ([]byte, error) {
@@ -55,7 +55,7 @@ func (f *framer) fill() error {
 	// What remains is the beginning of the next message. A large buffer isn't kept for
 	// small messages.
 	rest := f.buf[f.start:]
-	if cap(f.buf) > 16*readSize && len(rest) < readSize {
+	if cap(f.buf) > 4*readSize && len(rest) < readSize {
 		f.buf = make([]byte, 0, 2*readSize)
 	}
 	f.buf = append(f.buf[:0], rest...)

@@ -33,6 +33,8 @@ const (
 	auditBudget = 16 << 20 // bytes
 	// auditRetry is how long an audit is postponed if there is no room for it.
 	auditRetry = time.Second
+	// rulesPerAudit is how many rules of all switches are read in one interval. More would keep a core busy.
+	rulesPerAudit = 3_000_000
 )
 
 // reservation is a worker's part of the budget. The zero value holds nothing.
@@ -95,7 +97,12 @@ func (t *target) reserve(ctx context.Context, r *reservation, rules, each int) e
 	return nil
 }
 
-// auditIfRoom does a periodic audit unless auditBudget is used up. It does not wait for room,
+// stretch returns an audit interval with jitter, and longer in proportion for a fleet with more than rulesPerAudit.
+func (e *Engine) stretch(d time.Duration) time.Duration {
+	return jitter(max(d, d/rulesPerAudit*time.Duration(e.installed.Load())))
+}
+
+// auditIfRoom does a periodic audit unless auditBudget is used up or transfers wait. It does not wait for room,
 // which would keep the worker from sending changes.
 func (t *target) auditIfRoom(ctx context.Context, s Session, full bool) (postponed bool, err error) {
 	t.mu.Lock()
@@ -105,7 +112,8 @@ func (t *target) auditIfRoom(ctx context.Context, s Session, full bool) (postpon
 	}
 	t.mu.Unlock()
 	if size := min(t.costOf(rules, auditCost), auditBudget/4); size > 0 {
-		if !t.e.audits.TryAcquire(size) {
+		transfersWait := !t.e.budget.TryAcquire(0)
+		if transfersWait || !t.e.audits.TryAcquire(size) {
 			return true, nil
 		}
 		defer t.e.audits.Release(size)

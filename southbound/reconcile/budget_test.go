@@ -149,3 +149,30 @@ func TestANewLeaderReadsGatewaysFirstUnlessTheyHang(t *testing.T) {
 		expect("after the head start", 2)
 	})
 }
+
+func TestAuditsOfALargeFleetAreRarerAndYieldToTransfers(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, func(c *Config) { c.AuditInterval = time.Minute })
+		s := w.connect(oftest.New(1))
+		w.want("a", rulesOf(t, 40, portion)...)
+		w.settled()
+		audits := func(d time.Duration) int {
+			before := s.Counts().FlowQueries
+			time.Sleep(d)
+			return s.Counts().FlowQueries - before
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		w.engine.budget.TryAcquire(1)
+		go func() { _ = w.engine.budget.Acquire(ctx, transferBudget) }()
+		if n := audits(5 * time.Minute); n != 0 {
+			t.Errorf("%d audits while a transfer waits", n)
+		}
+		if n := w.engine.installed.Swap(4 * rulesPerAudit); n != portion {
+			t.Errorf("%d rules are counted, want %d", n, portion)
+		}
+		cancel()
+		if n := audits(10 * time.Minute); n != 3 {
+			t.Errorf("%d audits in ten intervals with four times the rules, want 3", n)
+		}
+	})
+}

@@ -82,8 +82,9 @@ type Engine struct {
 	planned  atomic.Bool // the first plan is made
 	since    time.Time   // of the take-over; set before the first target runs
 
-	budget *semaphore.Weighted // of large transfers
-	audits *semaphore.Weighted // of large periodic audits
+	budget    *semaphore.Weighted // of large transfers
+	audits    *semaphore.Weighted // of large periodic audits
+	installed atomic.Int64        // rules on all switches
 
 	wg sync.WaitGroup
 
@@ -195,7 +196,7 @@ func (e *Engine) RunFrom(ctx context.Context, lead <-chan struct{}) error {
 		case <-full.C:
 			e.prune()
 			e.beginFull()
-			full.Reset(jitter(e.cfg.FullAuditInterval))
+			full.Reset(e.stretch(e.cfg.FullAuditInterval))
 		case <-tick.C:
 			if len(e.jobs) == 0 { // else it would find their changes as differences
 				e.someOfFull(ctx)

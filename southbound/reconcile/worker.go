@@ -42,6 +42,8 @@ func (t *target) run(ctx context.Context) {
 	defer audit.Stop()
 	defer full.Stop()
 	defer alarm.Stop()
+	counted := 0 // in Engine.installed
+	defer func() { t.e.installed.Add(int64(-counted)) }()
 	for {
 		wantFull, wantAudit := false, false
 		select {
@@ -55,12 +57,16 @@ func (t *target) run(ctx context.Context) {
 		case <-alarm.C:
 		case <-audit.C:
 			wantAudit = true
-			audit.Reset(jitter(t.e.cfg.AuditInterval))
+			audit.Reset(t.e.stretch(t.e.cfg.AuditInterval))
 		case <-full.C:
 			wantFull = true
-			full.Reset(jitter(t.e.cfg.FullAuditInterval))
+			full.Reset(t.e.stretch(t.e.cfg.FullAuditInterval))
 		}
 		next, postponed := t.work(ctx, wantAudit, wantFull)
+		t.mu.Lock()
+		t.e.installed.Add(int64(t.installed - counted))
+		counted = t.installed
+		t.mu.Unlock()
 		switch {
 		case postponed && wantFull:
 			full.Reset(jitter(auditRetry))
