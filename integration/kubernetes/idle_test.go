@@ -16,6 +16,7 @@ import (
 var (
 	idleRouters = flag.Int("idle-routers", 0, "measure the CPU of an idle server with so many routed Routers")
 	idleProfile = flag.String("idle-profile", "", "write a CPU profile of that server to this file")
+	idleFor     = flag.Duration("idle-for", 30*time.Second, "how long to measure")
 )
 
 // TestIdleCPU is a benchmark: make test-apiserver TESTFLAGS='-run IdleCPU -idle-routers 2000'.
@@ -37,9 +38,9 @@ func TestIdleCPU(t *testing.T) {
 		return seconds
 	}
 	measure := func(routers int) {
-		time.Sleep(10 * time.Second)
+		time.Sleep(4 * time.Second)
 		before, began := cpu(), time.Now()
-		time.Sleep(30 * time.Second)
+		time.Sleep(*idleFor)
 		t.Logf("%d routed Routers: %.1f s of CPU to get there, then %.1f %% of a core", routers, before, 100*(cpu()-before)/time.Since(began).Seconds())
 	}
 	measure(0)

@@ -144,7 +144,7 @@ func (r *reporter) round() {
 func (r *reporter) track(uid types.UID, o *object) {
 	t := r.tracked[uid]
 	if t == nil && o != nil {
-		t = &reported{owner: o.tenant()}
+		t = &reported{owner: o.tenant(), due: map[string]time.Time{}}
 		t.unit, r.tracked[uid] = r.follower.Watch(t), t
 	}
 	if o != nil {
@@ -208,7 +208,7 @@ func (r *reporter) evaluate(t *reported) (o *object, patch any) {
 		if ready != nil && (ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect) {
 			r.remind(o, reasonWaiting, t, ready.Message)
 		} else if ready != nil {
-			t.due = nil
+			clear(t.due)
 		}
 	})
 	return o, patch
@@ -278,9 +278,6 @@ func (r *reporter) remind(o *object, reason string, t *reported, waiting ...stri
 		case text == "":
 			continue
 		case !known:
-			if t.due == nil {
-				t.due = map[string]time.Time{}
-			}
 			t.due[text] = time.Now().Add(r.patience)
 		case !time.Now().Before(due) && r.events.add(o, reason, text):
 			t.due[text] = time.Now().Add(repetition)

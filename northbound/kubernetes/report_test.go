@@ -165,3 +165,24 @@ func TestAFairQueueServesNamespacesInTurnAndWithinTheirShare(t *testing.T) {
 	q.Done(subject{key: "red/1"})
 	wantEqual(t, "after red's", available(), "[red/3]")
 }
+
+func TestAnObjectThatGoesOnWaitingGetsEventsWithoutAnyChange(t *testing.T) {
+	c := newCluster(t)
+	synctest.Test(t, func(t *testing.T) {
+		client := &recordingClient{count: map[string]int{}}
+		s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: c.log})
+		t.Cleanup(s.shutDown)
+		s.patience, s.waits = patience, Config{}.problems
+		o := one(t, ruleYAML(1))
+		if err := s.objects[o.kind].Add(o); err != nil {
+			t.Fatal(err)
+		}
+		s.changed(nil, o)
+		inBackground(t, s.report)
+		inBackground(t, s.events.run)
+		for want, wait := range []time.Duration{patience, 2 * reportInterval, repetition} {
+			time.Sleep(wait)
+			wantEqual(t, "events", client.counted(metav1.NamespaceDefault), fmt.Sprint(want))
+		}
+	})
+}
