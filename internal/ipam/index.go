@@ -64,8 +64,13 @@ func (x *Index) mark(h Holder, used bool) {
 	}
 }
 
-// Holders iterates over the holders of an address in the networks of a space, by network and then by role, up to last.
-func (x *Index) Holders(space []string, ip netip.Addr, last Role) iter.Seq[Holder] {
+// Holders iterates over the holders of an address in the networks of a space, by network and then by role.
+func (x *Index) Holders(space []string, ip netip.Addr) iter.Seq[Holder] {
+	return HoldersUpTo(x, space, ip, Node)
+}
+
+// HoldersUpTo is Holders for the roles up to last. As a method it would join the public API, through state.View.FreeIn.
+func HoldersUpTo(x *Index, space []string, ip netip.Addr, last Role) iter.Seq[Holder] {
 	return func(yield func(Holder) bool) {
 		more := true
 		for i := 0; more && i < len(space); i++ {
@@ -81,7 +86,7 @@ func (x *Index) Holders(space []string, ip netip.Addr, last Role) iter.Seq[Holde
 }
 
 // NetworksAt returns the networks in which an address has a holder with a role up to last, ascending.
-func (x *Index) NetworksAt(ip netip.Addr, last Role) (ids []string) {
+func NetworksAt(x *Index, ip netip.Addr, last Role) (ids []string) {
 	x.byAddress.AscendRange(Holder{Addr: ip}, Holder{Addr: ip, Role: last + 1}, func(h Holder) bool {
 		ids = append(ids, h.Network)
 		return true

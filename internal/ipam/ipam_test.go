@@ -98,7 +98,7 @@ func TestEveryVersionOfAnIndexAgreesWithAList(t *testing.T) {
 			start := offset % uint64(len(span))
 			var free []netip.Addr
 			for _, ip := range slices.Concat(span[start:], span[:start]) {
-				if got := slices.Collect(x.Holders(space, ip, Node)); len(got) != holders[ip] {
+				if got := slices.Collect(x.Holders(space, ip)); len(got) != holders[ip] {
 					t.Fatalf("%s has the holders %v, want %d", ip, got, holders[ip])
 				}
 				if holders[ip] == 0 && ip != excluded && ip != addr("255.255.255.255") {

@@ -132,7 +132,7 @@ func (v View) spaceAt(networkID string, ip netip.Addr, last ipam.Role, reads sou
 		return space
 	}
 	v.record.read(reads, addressKey("", ip))
-	for _, id := range v.addresses.NetworksAt(ip, last) {
+	for _, id := range ipam.NetworksAt(v.addresses, ip, last) {
 		if other := v.Network(id); other != nil && id != n.ID && isPhysical(other) && other.VLAN() == n.VLAN() && v.shareUplink(n, other) {
 			space = append(space, id)
 		}
@@ -143,7 +143,7 @@ func (v View) spaceAt(networkID string, ip netip.Addr, last ipam.Role, reads sou
 // AddressHolders iterates over the holders of an address in the address space of a network, beginning
 // with those in the network itself, which need not exist.
 func (v View) AddressHolders(networkID string, ip netip.Addr) iter.Seq[ipam.Holder] {
-	return v.addresses.Holders(v.spaceAt(networkID, ip, ipam.Node, holderReads), ip, ipam.Node)
+	return v.addresses.Holders(v.spaceAt(networkID, ip, ipam.Node, holderReads), ip)
 }
 
 // AddressConflicts iterates over the holders that exclude h, which need not be stored.
@@ -157,7 +157,7 @@ func (v View) AddressConflicts(h ipam.Holder) iter.Seq[ipam.Holder] {
 		if h.Role == ipam.Allowed {
 			space = space[1:] // any number of ports of its own network may share it
 		}
-		for other := range v.addresses.Holders(space, h.Addr, last) {
+		for other := range ipam.HoldersUpTo(v.addresses, space, h.Addr, last) {
 			if h.Conflicts(other) && !yield(other) {
 				return
 			}

@@ -64,7 +64,7 @@ func TestReadsOfAddressesEqualAScanAndFollowChanges(t *testing.T) {
 			if n := db.Network("a"); n != nil && isPhysical(n) {
 				space = append(db.AddressSpace(n, func(*model.Network) bool { return true }), ipam.Underlay)
 			}
-			all := slices.Collect(db.addresses.Holders(space, ip, ipam.Node))
+			all := slices.Collect(db.addresses.Holders(space, ip))
 			conflicts := slices.DeleteFunc(slices.Clone(all), func(h ipam.Holder) bool { return !gateway.Conflicts(h) })
 			want := []string{fmt.Sprint(all), fmt.Sprint(conflicts), reads[2](db.View)}
 			for u := range f.Units() {

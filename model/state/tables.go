@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"net/netip"
@@ -196,12 +197,7 @@ var (
 		}
 		return append(ipam.PrefixKeys(static...), "true")
 	})
-	routerByPeer = by("peer", func(r *model.Router) []string {
-		if r.Peer == nil || !r.Peer.IP.IsValid() {
-			return nil
-		}
-		return one(r.Peer.IP.String())
-	})
+	routerByPeer       = by("peer", func(r *model.Router) []string { return ifValid(cmp.Or(r.Peer, &model.PeerRouter{}).IP) })
 	routerByMAC        = by("mac", func(r *model.Router) []string { return one(r.MAC.String()) })
 	routerBySubstitute = by("substitute", func(r *model.Router) []string { return one(r.SubstituteMAC().String()) })
 	routerBySNAT       = by("snat", func(r *model.Router) []string {
