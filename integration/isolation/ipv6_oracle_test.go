@@ -81,7 +81,7 @@ func (f frame) needsNoRule(n *network, direction string) bool {
 	case f.icmpType == routerAdvertisement:
 		return onLink && n.hasLANRouter() && (toGroup || toLinkLocal)
 	}
-	return f.sourcePort == dhcpServerPort && toLinkLocal && n.mode == modeExternal
+	return f.udpPort == dhcpClientPort && toLinkLocal && n.mode == modeExternal // a server may send from any port
 }
 
 // opensConnection reports whether the rules of groups apply to a frame. Others pass only a port that allows everything.

@@ -25,18 +25,33 @@ const (
 	maxPrinted = 25
 	// attempts is how often a topology is built before a router that leaves its gateway fails the test.
 	attempts = 3
+	// extraTopologies are drawn at most, while a class of frames is not covered.
+	extraTopologies = 3
 )
 
 func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 	seed := testseed.Get(t)
 	total, total6 := tally{}, tally{}
-	for i := 0; i*framesPerTopology < *frames; i++ {
+	gaps := func() []string {
+		if !*ipv6 {
+			return total.gaps()
+		}
+		return append(total.gaps(), total6.gaps6()...)
+	}
+	for i := 0; (i-extraTopologies)*framesPerTopology < *frames; i++ {
+		left := *frames - i*framesPerTopology
+		if left <= 0 {
+			if t.Failed() || len(gaps()) == 0 {
+				break
+			}
+			left = *frames
+		}
 		skipped := true
 		for attempt := 0; skipped && attempt < attempts; attempt++ {
 			skipped = false // -run may leave the topology out
 			t.Run(fmt.Sprint("topology ", i), func(t *testing.T) {
 				defer func() { skipped = t.Skipped() }()
-				checkTopology(t, seed, i, total, total6)
+				checkTopology(t, seed, i, min(left, framesPerTopology), total, total6)
 			})
 		}
 		if skipped {
@@ -45,14 +60,13 @@ func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 	}
 	t.Logf("IPv4:\n%s\nIPv6:\n%s", total, total6)
 	if !t.Failed() {
-		total.checkCoverage(t)
-		if *ipv6 {
-			total6.checkCoverage6(t)
+		for _, gap := range gaps() {
+			t.Error(gap)
 		}
 	}
 }
 
-func checkTopology(t *testing.T, seed uint64, i int, total, total6 tally) {
+func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally) {
 	d := dice{rand.New(rand.NewPCG(seed, uint64(i)))}
 	gateways := []string{dedicatedGateway}
 	if *combined {
@@ -71,7 +85,7 @@ func checkTopology(t *testing.T, seed uint64, i int, total, total6 tally) {
 			t.Logf("RAPID_SEED=%d, topology %d:\n%s\nin IPv6:\n%s", seed, i, drawn, drawn.inIPv6())
 		}
 	}()
-	w, count := build(t, drawn), min(framesPerTopology, *frames-i*framesPerTopology)
+	w := build(t, drawn)
 	if *ipv6 {
 		w.check(d6, drawn.inIPv6(), count/2, total6)
 		count -= count / 2

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"testing"
 )
 
 // tally counts what became of the frames of each class. A frame is in several classes.
@@ -88,9 +87,9 @@ func (d *draft) classes6() (classes []string) {
 
 func (m ipv6Mode) class() string { return "from a VM with " + cmp.Or(string(m), "only IPv4") }
 
-// checkCoverage fails a run that proves little, because a class of frames is missing, or was always
+// gaps describes the classes of frames that prove little, because they are missing, or were always
 // delivered or always dropped.
-func (t tally) checkCoverage(test *testing.T) {
+func (t tally) gaps() []string {
 	both := []string{toOwnRouter, routedLocally, routedRemotely, balanced, expiring, "forgery: " + honest, "forgery: allowed address", "from FLAT", "from VLAN", "from " + external}
 	if *combined {
 		both = append(both, fromRouterNode, toRouterNode, twoGateways)
@@ -113,11 +112,11 @@ func (t tally) checkCoverage(test *testing.T) {
 	for _, f := range forgeries {
 		dropped = append(dropped, "forgery: "+f.name)
 	}
-	t.require(test, both, dropped)
+	return t.require(both, dropped)
 }
 
-// checkCoverage6 is checkCoverage for IPv6. Few hosts may send some of the messages, and few VMs receive them.
-func (t tally) checkCoverage6(test *testing.T) {
+// gaps6 is gaps for IPv6. Few hosts may send some of the messages, and few VMs receive them.
+func (t tally) gaps6() []string {
 	both := []string{toOwnRouter, routedLocally, routedRemotely, balanced, expiring, "from " + external,
 		modeDHCPv6.class(), modeSLAAC.class(), modeExternal.class(), string(behindOptions), string(behindChain), string(atomicFragment)}
 	dropped := []string{ipv4Only.class(), string(firstFragment), string(cutOptions), string(cutMessage)}
@@ -131,17 +130,17 @@ func (t tally) checkCoverage6(test *testing.T) {
 	for _, f := range forgeries6 {
 		dropped = append(dropped, "forgery: "+f.name)
 	}
-	t.require(test, both, dropped)
+	return t.require(both, dropped)
 }
 
 // require wants dropped frames in all classes, and delivered ones too in those of both.
-func (t tally) require(test *testing.T, both, dropped []string) {
-	test.Helper()
+func (t tally) require(both, dropped []string) (gaps []string) {
 	for _, class := range slices.Concat(both, dropped) {
 		if c := t[class]; c.dropped == 0 || c.delivered == 0 && slices.Contains(both, class) {
-			test.Errorf("%q is not covered: %d frames delivered, %d dropped", class, c.delivered, c.dropped)
+			gaps = append(gaps, fmt.Sprintf("%q is not covered: %d frames delivered, %d dropped", class, c.delivered, c.dropped))
 		}
 	}
+	return gaps
 }
 
 func (t tally) String() string {

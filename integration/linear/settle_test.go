@@ -13,16 +13,18 @@ import (
 func TestSettlingDoesntChangeWhatFits(t *testing.T) {
 	fits, fitsNot := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
-		history := anyHistory(t)
-		want := porcupine.CheckOperations(Model, history)
-		settled := Of(history, true)
-		if got := porcupine.CheckOperations(Model, settled); got != want {
-			t.Fatalf("it fits: %v, settled: %v\n%v\n%v", want, got, texts(history), texts(settled))
-		}
-		if want {
-			fits++
-		} else {
-			fitsNot++
+		for range 10 { // few histories do not fit, and a short run makes only 20 checks
+			history := anyHistory(t)
+			want := porcupine.CheckOperations(Model, history)
+			settled := Of(history, true)
+			if got := porcupine.CheckOperations(Model, settled); got != want {
+				t.Fatalf("it fits: %v, settled: %v\n%v\n%v", want, got, texts(history), texts(settled))
+			}
+			if want {
+				fits++
+			} else {
+				fitsNot++
+			}
 		}
 	})
 	if fits == 0 || fitsNot == 0 {
