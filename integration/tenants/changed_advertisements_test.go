@@ -94,16 +94,18 @@ func (s *site) expectAdvertisements(h *host, count int) {
 	})
 }
 
-// addSLAACGuest adds a VM whose kernel configures it. The repeats of its first advertisement are over, so that none of
-// them carries a later change.
+// addSLAACGuest adds a VM whose kernel configures it. The repeats of its first advertisement are over and its
+// solicitation is answered, so that none of them carries a later change.
 func (s *site) addSLAACGuest(n *network, worker string, last int) *host {
 	s.t.Helper()
 	vm := s.addVM("guest", n, worker, last, unconfigured)
 	s.settle()
 	s.expectAdvertisements(vm, 3)
+	unsolicited := len(vm.routerAdvertisements())
 	s.setIPv6Option(vm, "conf/eth0/accept_ra", "1")
 	s.setIPv6Option(vm, "conf/eth0/accept_ra_rt_info_max_plen", "128")
 	s.setIPv6Option(vm, "conf/eth0/addr_gen_mode", "0") // with its link-local address, it solicits a router
+	s.expectAdvertisements(vm, unsolicited+1)
 	return s.servingIPv6(vm, s.expectSLAAC(vm, n))
 }
 
