@@ -50,3 +50,19 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEditThatBreaksAnUplinkMovesItsRouters(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, lab.BareConfig{Workers: 2, Combined: 2}, 1, agentListen, tlsOnly)
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	red := s.addTenant(1)
+	s.addRouter(red)
+	router, err := s.Router(s.ctx, "router")
+	s.must(err)
+
+	s.putNodes(http.MethodPut, "external", map[string]string{router.Gateway: "typo"}, false)
+	s.waitReason(router.Gateway, "does not exist")
+	s.waitOutput(router.Gateway, "ovs-vsctl port-to-br "+lab.IntfExternal+" || echo detached", "detached")
+	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+}
