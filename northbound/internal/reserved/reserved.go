@@ -77,6 +77,9 @@ func Ports(db state.View, o model.Object) (out []*model.Port) {
 		}
 	}
 	for _, claim := range claims {
+		if claim.Role == ipam.NextHop || claim.Role == ipam.Gateway && claim.Addr.Is4() && !handlers.GatewayAddress(db, claim.Network).IsValid() {
+			continue // it reserves nothing, and thousands of objects may share it
+		}
 		if _, ok := Holder(db, claim.Network, claim.Addr); !ok {
 			continue
 		}
