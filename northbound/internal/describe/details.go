@@ -108,8 +108,10 @@ func (d *details) uplinks(db state.Snapshot, n *model.Network) {
 		u, name := handlers.UplinksOf(db.View, node.Hostname, n.ID), "no uplink"
 		if len(u.Names) > 0 {
 			name = "uplink " + strings.Join(u.Names, " and ")
-		} else if u.Missing != "" {
+		} else if u.Missing != "" && u.SharedWith != "" {
 			name = "VLAN id in use by network " + model.Shown(u.SharedWith)
+		} else if u.Missing != "" {
+			name = "waiting for " + string(u.Missing)
 		}
 		nodes[name] = append(nodes[name], node.Hostname)
 	}
