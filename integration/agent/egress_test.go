@@ -208,6 +208,10 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 		_, trace, err := s.Do(s.ctx, http.MethodGet, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=80", red.mac(1), ip), nil)
 		s.must(errors.Join(err, contains(string(trace), want)))
 	}
+	translated := closed["a Service with a public address"]
+	_, live, err := s.Do(s.ctx, http.MethodPost,
+		fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=%d", red.mac(1), translated.Addr(), translated.Port()), nil)
+	s.must(errors.Join(err, contains(string(live), "host also filters the node egress")))
 	s.eventually("the router counts the drops", func() error {
 		var traffic api.Traffic
 		err := s.Read(s.ctx, "/kvnet/v1/traffic/router/router1", &traffic)

@@ -104,6 +104,7 @@ func (c cleanup) cleanOVS(ctx context.Context) error {
 			_, _ = fmt.Fprintln(c.out, "skipped Open vSwitch:", err)
 			return nil
 		}
+		return fmt.Errorf("clean up Open vSwitch: %w; start it, and clean up again", err)
 	}
 	if err != nil {
 		return fmt.Errorf("clean up Open vSwitch: %w", err)

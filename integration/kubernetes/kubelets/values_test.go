@@ -24,6 +24,7 @@ func TestBadValuesAreRefused(t *testing.T) {
 		"--set agents.settings.guard=true":                                                    "guard",
 		"--set nodeEgressSelector.role=edge":                                                  "without nodeEgress",
 		"--set openvswitch.enable=true":                                                       "enable",
+		"--set image.repository=registry.example.net/kvnet:v1":                                "/image/repository",
 		"--set servers.dataDir=/var":                                                          "/servers/dataDir",
 		"--set servers.settings.plaintext=true":                                               "servers.settings.plaintext",
 		"--set agents.settings.state-dir=/tmp":                                                "agents.settings.state-dir",
