@@ -106,11 +106,12 @@ func (d *details) uplinks(db state.Snapshot, n *model.Network) {
 	nodes := map[string][]string{}
 	for node := range db.Nodes() {
 		u, name := handlers.UplinksOf(db.View, node.Hostname, n.ID), "no uplink"
-		if len(u.Names) > 0 {
+		switch {
+		case len(u.Names) > 0:
 			name = "uplink " + strings.Join(u.Names, " and ")
-		} else if u.Missing != "" && u.SharedWith != "" {
+		case u.Missing != "" && u.SharedWith != "":
 			name = "VLAN id in use by network " + model.Shown(u.SharedWith)
-		} else if u.Missing != "" {
+		case u.Missing != "":
 			name = "waiting for " + string(u.Missing)
 		}
 		nodes[name] = append(nodes[name], node.Hostname)
