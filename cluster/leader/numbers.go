@@ -130,11 +130,16 @@ func (p preferring) Next() (uint32, bool) {
 // release drops the reservation for key, because its number is stored now or the object
 // was deleted.
 func (n *numbers) release(key string) {
-	x := n.chosen[key]
-	n.Free(x)
-	n.retry = n.retry || x != 0 && !n.Used(x)
+	n.drop(n.chosen[key]) // it may have been stored and removed before the decider saw it
 	delete(n.chosen, key)
 	delete(n.waiting, key)
+}
+
+// drop takes one holder from a number.
+func (n *numbers) drop(x uint32) {
+	if n.Free(x); x != 0 && !n.Used(x) {
+		n.freed[x], n.retry = time.Now(), true
+	}
 }
 
 // follow counts the number in a stored decision that has changed. stored reports whether the
@@ -149,9 +154,7 @@ func follow[T interface {
 		n.Use(number(now))
 	}
 	if old != none {
-		if n.Free(number(old)); number(old) != 0 && !n.Used(number(old)) {
-			n.freed[number(old)], n.retry = time.Now(), true
-		}
+		n.drop(number(old))
 	}
 	if stored {
 		n.release(c.Key)

@@ -138,3 +138,29 @@ func TestNoRouterGetsTheZonesOfAnotherOnCombinedNodes(t *testing.T) {
 		}
 	}
 }
+
+// deletingLedger deletes a router as soon as its status is stored, so the decider gets neither change of the status.
+type deletingLedger struct {
+	*ledger
+	router string
+}
+
+func (l deletingLedger) Decide(ctx context.Context, term store.Term, ds []store.Decision) (int64, error) {
+	rev, err := l.ledger.Decide(ctx, term, ds)
+	if l.db.Snapshot().RouterStatus(l.router) != nil {
+		l.remove(model.KindRouter, l.router)
+		l.remove(model.KindRouterStatus, l.router)
+	}
+	return rev, err
+}
+
+func TestTheZoneOfAShortLivedRouterIsNotReusedAtOnce(t *testing.T) {
+	l, _, _ := decider(t, func(c *leader.DeciderConfig) { c.Store = deletingLedger{c.Store.(*ledger), "brief"} })
+	l.client(&model.Router{Name: "brief"})
+	eventually(t, l.db, "the deletion", func(s state.Snapshot) bool { return s.Router("brief") == nil })
+	l.client(&model.Router{Name: "next"})
+	eventually(t, l.db, "a zone", func(s state.Snapshot) bool { return s.RouterStatus("next") != nil })
+	if zone := l.db.Snapshot().RouterStatus("next").Zone; zone != 2 {
+		t.Errorf("the next router has zone %d, want 2", zone)
+	}
+}
