@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -45,7 +46,7 @@ func TestANamespaceWhoseRequestsHangDelaysNoOther(t *testing.T) {
 	for i := range 3 * workers {
 		s.applyIn("red", teamYAML(team.KindNetwork, fmt.Sprint("n", i), "{cidr: 10.0.0.0/24}"))
 	}
-	for i := range maxNotes + 100 {
+	for i := range kubeevent.MaxQueued + 100 {
 		s.applyIn("red", teamYAML(team.KindSecurityGroup, fmt.Sprint("g", i), badSelector))
 	}
 	watching(t, s.kubeconfig())
@@ -71,7 +72,7 @@ func TestALongMessageIsTruncatedAndKeepsItsCause(t *testing.T) {
 	groups := teamKinds[team.KindSecurityGroup]
 	eventually(t, "a status and an event", func() bool { return s.ready(groups, "blue:long") != "" && len(s.told("long")) > 0 })
 	for message, limit := range map[string]int{
-		strings.TrimPrefix(s.ready(groups, "blue:long"), "False Invalid "): maxMessage, s.told("long")[0]: maxEventMessage,
+		strings.TrimPrefix(s.ready(groups, "blue:long"), "False Invalid "): maxMessage, s.told("long")[0]: kubeevent.MaxMessage,
 	} {
 		if len(message) > limit || !strings.Contains(message, "label selector") || !strings.Contains(message, "name part must") {
 			t.Errorf("%d bytes, of at most %d: %.2000s", len(message), limit, message)

@@ -14,6 +14,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -195,13 +196,11 @@ func tenantLists() map[string]tenantList {
 }
 
 // output returns the events of the last reconciliations, and the size of the largest status.
-func (l *teamLab) output() (events []note, statusBytes int) {
+func (l *teamLab) output() (events []kubeevent.Event, statusBytes int) {
 	for s, err := range l.errs {
 		l.session.say(s, err)
 	}
-	for _, t := range l.session.events.tenants {
-		events = append(events, t.waiting...)
-	}
+	events = l.session.events.Queued()
 	r := &reporter{session: l.session}
 	for _, k := range kinds {
 		for _, o := range l.objects[k].in("") {
@@ -233,18 +232,18 @@ func TestEveryListWorksAtItsLimitAndIsRefusedAtTenTimesThat(t *testing.T) {
 				stored, writes := list.stored(l.db.Snapshot()), l.writes-before
 				perObject, eventBytes := map[types.UID]int{}, 0
 				for _, e := range events {
-					perObject[e.object.UID]++
-					eventBytes += len(e.text)
-					if perObject[e.object.UID] > maxReasons+1 || len(e.text) > maxEventMessage {
-						t.Fatalf("event %d of %s has %d bytes", perObject[e.object.UID], e.object, len(e.text))
+					perObject[e.UID]++
+					eventBytes += len(e.Text)
+					if perObject[e.UID] > maxReasons+1 || len(e.Text) > kubeevent.MaxMessage {
+						t.Fatalf("event %d of %s has %d bytes", perObject[e.UID], e.Name, len(e.Text))
 					}
 				}
 				t.Logf("%d stored, %d writes, %d events of %d bytes, status of %d bytes", stored, writes, len(events), eventBytes, statusBytes)
-				refused := slices.ContainsFunc(events, func(e note) bool { return strings.Contains(e.text, list.refusal) })
+				refused := slices.ContainsFunc(events, func(e kubeevent.Event) bool { return strings.Contains(e.Text, list.refusal) })
 				if stored > list.limit || n == list.limit && stored != n || refused != (n > list.limit) {
 					t.Errorf("%d are stored, and the refusal %q is in an event: %t\n%.2000s", stored, list.refusal, refused, l.events())
 				}
-				if writes > 4+list.writes*n || len(events) > maxNotes || statusBytes > maxMessage+1024 {
+				if writes > 4+list.writes*n || len(events) > kubeevent.MaxQueued || statusBytes > maxMessage+1024 {
 					t.Error("too much")
 				}
 				wantEqual(t, "writes of a new leader", l.restart(), "0")

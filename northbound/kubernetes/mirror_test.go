@@ -104,7 +104,9 @@ func (c *cluster) newSession() *session {
 func (s *session) shutDown() {
 	s.queue.ShutDown()
 	s.definitionQueue.ShutDown()
-	s.events.queue.ShutDown()
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	s.events.Run(ended) // which shuts its queue down
 }
 
 // unsynced is the cluster before the first list of a kind.

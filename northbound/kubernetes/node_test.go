@@ -209,7 +209,7 @@ func TestANodeEventSaysWhyAHostIsNotServed(t *testing.T) {
 	for range 3 {
 		r.evaluate(r.tracked[node.UID])
 	}
-	if got := s.events.tenants[node.tenant()].waiting; len(got) != 1 || got[0] != (note{node, reasonUnsupported, why}) {
+	if got := s.events.Queued(); len(got) != 1 || got[0] != node.event(reasonUnsupported, why) {
 		t.Errorf("events %+v", got)
 	}
 }

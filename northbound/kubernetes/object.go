@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -97,9 +98,9 @@ func (k *kind) read(raw []byte) (*object, error) {
 // complaint is what is to be said about the object itself; empty: nothing.
 func (o *object) complaint() string {
 	if o.err != nil {
-		return truncate(o.err.Error(), maxMessage)
+		return kubeevent.Truncate(o.err.Error(), maxMessage)
 	}
-	return truncate(strings.Join(o.misfits, "; "), maxMessage)
+	return kubeevent.Truncate(strings.Join(o.misfits, "; "), maxMessage)
 }
 
 // tenant is the namespace of the object, or its kind if it has none.
@@ -108,6 +109,12 @@ func (o *object) tenant() string {
 		return "kind " + o.kind.name
 	}
 	return o.Namespace
+}
+
+// event returns an event about the object.
+func (o *object) event(reason, text string) kubeevent.Event {
+	return kubeevent.Event{Tenant: o.tenant(), APIVersion: o.kind.resource.GroupVersion().String(), Kind: o.kind.name,
+		Namespace: o.Namespace, Name: o.Name, UID: o.UID, Reason: reason, Text: text}
 }
 
 // origin is the origin of the objects that o wants.

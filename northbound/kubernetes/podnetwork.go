@@ -43,7 +43,7 @@ func (v *views) adviseOfPodNetwork(db state.View, path string, o *object, ports 
 	if advised || o == nil || o.vm == nil || !o.vm.podNetwork || !slices.ContainsFunc(ports, func(p *model.Port) bool { return hasRemoteClients(db, p) }) {
 		return nil
 	}
-	if !v.events.add(o, reasonAsymmetricRouting, podNetworkAdvice) {
+	if !v.events.Add(o.event(reasonAsymmetricRouting, podNetworkAdvice)) {
 		return errViewPending
 	}
 	v.mu.Lock()

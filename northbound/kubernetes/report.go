@@ -19,6 +19,7 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/queue"
 )
 
@@ -38,6 +39,9 @@ const (
 	statusWriters          = 64
 	namespaceStatusWriters = 4
 )
+
+// requestTimeout bounds the write of a status or a view.
+const requestTimeout = 5 * time.Second
 
 // maxStatusBackoff is the longest pause before a failed write of a status is retried.
 const maxStatusBackoff = time.Minute
@@ -234,7 +238,7 @@ func (r *reporter) update(ctx context.Context, t *reported) {
 
 // setCondition sets a condition of a status. The API server rejects a status with too long a message.
 func setCondition(conditions *[]metav1.Condition, c metav1.Condition) {
-	c.Message = truncate(c.Message, maxMessage)
+	c.Message = kubeevent.Truncate(c.Message, maxMessage)
 	meta.SetStatusCondition(conditions, c)
 }
 
@@ -279,7 +283,7 @@ func (r *reporter) remind(o *object, reason string, t *reported, waiting ...stri
 			continue
 		case !known:
 			t.due[text] = time.Now().Add(r.patience)
-		case !time.Now().Before(due) && r.events.add(o, reason, text):
+		case !time.Now().Before(due) && r.events.Add(o.event(reason, text)):
 			t.due[text] = time.Now().Add(repetition)
 		}
 		r.statuses.AddAfter(t, max(time.Until(t.due[text]), reportInterval))

@@ -37,8 +37,8 @@ func TestEachProblemOfAnAgentIsOneNodeEvent(t *testing.T) {
 			r.evaluate(r.tracked[node.UID])
 		}
 		var got []string
-		for _, n := range s.events.tenants[node.tenant()].waiting {
-			got = append(got, n.text)
+		for _, n := range s.events.Queued() {
+			got = append(got, n.Text)
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("events %q, want %q", got, want)

@@ -16,7 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/model/state"
@@ -106,46 +105,6 @@ func TestARejectedStatusBacksOffAloneAndIsLogged(t *testing.T) {
 	})
 }
 
-func TestEventsAreLimitedForEachObjectAndNamespace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := &recordingClient{count: map[string]int{}}
-		w := newEventWriter(client, "test", slog.New(slog.DiscardHandler))
-		add := func(namespace string, n int) bool {
-			return w.add(&object{kind: machines, ObjectMeta: metav1.ObjectMeta{Namespace: namespace, UID: types.UID(fmt.Sprint(namespace, n))}}, "r", "x")
-		}
-		for i := range 10 * maxNotes {
-			add("many", i)
-			add("one", 0)
-		}
-		if !add("quiet", 0) {
-			t.Error("the event of another namespace is refused")
-		}
-		inBackground(t, w.run)
-		synctest.Wait()
-		wantEqual(t, "events at once", []int{client.counted("many"), client.counted("one"), client.counted("quiet")}, fmt.Sprint([]int{namespaceBurst, objectBurst, 1}))
-		time.Sleep(objectInterval)
-		if n := client.counted("many") - namespaceBurst; n > 60*namespaceRate || n < 50*namespaceRate {
-			t.Errorf("%d events in a minute", n)
-		}
-		if first, second := add("one", 0), add("one", 0); !first || second {
-			t.Errorf("after a minute the object's events are accepted: %t, %t", first, second)
-		}
-		time.Sleep(time.Hour)
-		synctest.Wait()
-		if add("quiet", 0); client.counted("many") != maxNotes || len(w.objects) != 1 || len(w.tenants) != 1 {
-			t.Errorf("%d events, and budgets of %d objects and %d namespaces", client.counted("many"), len(w.objects), len(w.tenants))
-		}
-	})
-}
-
-func TestAnObjectWithTheLongestNameGetsEvents(t *testing.T) {
-	for _, name := range []string{strings.Repeat("a", 253), strings.Repeat("a-", 126) + "a", strings.Repeat("a.", 126) + "a"} {
-		if faults := validation.IsDNS1123Subdomain(eventName(&object{ObjectMeta: metav1.ObjectMeta{Name: name}}, "x")); len(faults) > 0 {
-			t.Errorf("%s: %v", name, faults)
-		}
-	}
-}
-
 func TestAFairQueueServesNamespacesInTurnAndWithinTheirShare(t *testing.T) {
 	q := queue.NewFair[subject](2)
 	defer q.ShutDown()
@@ -179,7 +138,7 @@ func TestAnObjectThatGoesOnWaitingGetsEventsWithoutAnyChange(t *testing.T) {
 		}
 		s.changed(nil, o)
 		inBackground(t, s.report)
-		inBackground(t, s.events.run)
+		inBackground(t, s.events.Run)
 		for want, wait := range []time.Duration{patience, 2 * reportInterval, repetition} {
 			time.Sleep(wait)
 			wantEqual(t, "events", client.counted(metav1.NamespaceDefault), fmt.Sprint(want))

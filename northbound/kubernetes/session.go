@@ -25,6 +25,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/reserved"
+	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/queue"
 )
 
@@ -52,7 +53,7 @@ type session struct {
 	waits     func() []*model.Problem
 	reach     *reach
 	informers map[*kind]cache.SharedIndexInformer
-	events    *eventWriter
+	events    *kubeevent.Writer
 	views     *views
 
 	queue, definitionQueue *queue.Fair[subject]
@@ -91,7 +92,7 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 func sessionFor(m mirror) *session {
 	s := &session{
 		mirror: m, reach: &reach{log: m.log, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{},
-		events: newEventWriter(m.client, m.term.Name, m.log),
+		events: kubeevent.NewWriter(m.client, m.term.Name, m.log),
 		queue:  queue.NewFair[subject](namespaceWorkers), definitionQueue: queue.NewFair[subject](namespaceDefinitionWorkers),
 		said: map[subject]failure{}, noted: map[subject]map[noteKey]time.Time{},
 		touched: map[types.UID]*kind{}, reconciled: map[subject]bool{},
@@ -123,7 +124,7 @@ func (s *session) run(ctx context.Context) error {
 			}
 		})
 	}
-	all.Go(func() { s.events.run(ctx) })
+	all.Go(func() { s.events.Run(ctx) })
 	all.Go(func() { s.report(ctx) })
 	reconcile := func(x subject) { s.reconcile(ctx, x, stop) }
 	all.Go(func() { queue.Serve(ctx, s.queue, workers, reconcile) })
@@ -196,7 +197,7 @@ func (s *session) changed(old, now any) {
 	is, _ := now.(*object)
 	if is != nil && is.complaint() != "" && (was == nil || was.complaint() != is.complaint()) {
 		s.log.Warn("a Kubernetes object has a problem", "object", is.String(), "error", is.complaint())
-		s.events.add(is, complaintReason(is), is.complaint())
+		s.events.Add(is.event(complaintReason(is), is.complaint()))
 	}
 	for _, o := range []*object{was, is} {
 		if o == nil {
@@ -408,7 +409,7 @@ func (s *session) refused() (out []Refused) {
 
 // sentence is the text of an error, which may be several of errors.Join.
 func sentence(err error) string {
-	return truncate(strings.ReplaceAll(err.Error(), "\n", "; "), maxMessage)
+	return kubeevent.Truncate(strings.ReplaceAll(err.Error(), "\n", "; "), maxMessage)
 }
 
 // refusalOf returns why an object is invalid or was refused, or "". It makes the object's subjects inputs of its status.
@@ -479,7 +480,7 @@ func (s *session) say(x subject, err error) {
 				early = true
 				s.queueOf(x).AddAfter(x, wait)
 			}
-		} else if s.events.add(r.object, refusalReason(r), key.text) {
+		} else if s.events.Add(r.object.event(refusalReason(r), key.text)) {
 			due = now.Add(repetition)
 		}
 		noted[key] = due

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -137,7 +138,7 @@ func (v *views) publish(ctx context.Context, k *kind, namespace, name string, wa
 	defer cancel()
 	err := v.send(request, k, namespace, name, present, want)
 	if err == nil || apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || present != nil && apierrors.IsNotFound(err) ||
-		apierrors.HasStatusCause(err, namespaceTerminating) {
+		apierrors.HasStatusCause(err, kubeevent.NamespaceTerminating) {
 		return nil // the informer brings what has changed
 	}
 	if ctx.Err() == nil {

@@ -255,11 +255,9 @@ func TestAVMThatCannotStartGetsAnEventBeforeItHasAMAC(t *testing.T) {
 func TestAVMThatMayRespondByThePodNetworkGetsOneEvent(t *testing.T) {
 	l := newTeamLab(t)
 	advised := func() (names []string) {
-		if events := l.session.events.tenants["blue"]; events != nil {
-			for _, n := range events.waiting {
-				if n.reason == reasonAsymmetricRouting {
-					names = append(names, n.object.Name)
-				}
+		for _, n := range l.session.events.Queued() {
+			if n.Tenant == "blue" && n.Reason == reasonAsymmetricRouting {
+				names = append(names, n.Name)
 			}
 		}
 		return names

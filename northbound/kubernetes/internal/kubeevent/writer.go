@@ -1,4 +1,5 @@
-package kubernetes
+// Package kubeevent writes Kubernetes events, within limits for each object and namespace.
+package kubeevent
 
 import (
 	"context"
@@ -6,6 +7,7 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +18,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/dynamic"
@@ -24,62 +27,36 @@ import (
 	"kvnet/northbound/kubernetes/internal/queue"
 )
 
-// refusal says why an object can't have what it wants.
-type refusal struct {
-	object *object
-	err    error
-}
-
-// Error implements error.
-func (r *refusal) Error() string { return r.object.String() + ": " + r.err.Error() }
-
-// Unwrap returns the reason.
-func (r *refusal) Unwrap() error { return r.err }
-
-// refusals are the refusals in an error, which may hold several.
-func refusals(err error) (out []*refusal) {
-	switch x := err.(type) {
-	case *refusal:
-		return []*refusal{x}
-	case interface{ Unwrap() []error }:
-		for _, e := range x.Unwrap() {
-			out = append(out, refusals(e)...)
-		}
-	case interface{ Unwrap() error }:
-		return refusals(x.Unwrap())
-	}
-	return out
-}
-
-// note is an event that is to be written.
-type note struct {
-	object       *object
-	reason, text string
+// Event is a warning about an object.
+type Event struct {
+	// Tenant is the object's namespace, or its kind if it has none.
+	Tenant                            string
+	APIVersion, Kind, Namespace, Name string
+	UID                               types.UID
+	Reason, Text                      string
 }
 
 // The limits of events. What exceeds them is in the log and in the report only.
 const (
-	// maxEventMessage is the size of a message in bytes.
-	maxEventMessage = 1024
-	// maxReasons is how many reasons of one reconciliation become events of one object.
-	maxReasons = 10
+	// MaxMessage is the size of a message in bytes.
+	MaxMessage = 1024
 	// An object gets objectBurst events at once, and then one in each objectInterval.
 	objectBurst    = 25
 	objectInterval = time.Minute
-	// The events of a namespace are written namespaceBurst at once, and then namespaceRate in a second. maxNotes may wait.
+	// The events of a namespace are written namespaceBurst at once, and then namespaceRate in a second. MaxQueued may wait.
 	namespaceBurst = 100
 	namespaceRate  = 5
-	maxNotes       = 1000
+	MaxQueued      = 1000
 )
 
 // eventWriters is how many namespaces have an event written at the same time.
 const eventWriters = 32
 
-// requestTimeout bounds the write of an event or a status.
+// requestTimeout bounds the write of an event.
 const requestTimeout = 5 * time.Second
 
-// eventWriter writes events, which `kubectl describe` shows. Each namespace has a queue and a budget of its own.
-type eventWriter struct {
+// Writer writes events, which `kubectl describe` shows. Each namespace has a queue and a budget of its own.
+type Writer struct {
 	client   dynamic.Interface
 	instance string
 	log      *slog.Logger
@@ -93,30 +70,31 @@ type eventWriter struct {
 }
 
 type tenantEvents struct {
-	waiting []note
+	waiting []Event
 	budget  *rate.Limiter
 	// warned says that a failed write was logged.
 	warned atomic.Bool
 }
 
-func newEventWriter(client dynamic.Interface, instance string, log *slog.Logger) *eventWriter {
-	return &eventWriter{
+// NewWriter returns a Writer that reports as instance.
+func NewWriter(client dynamic.Interface, instance string, log *slog.Logger) *Writer {
+	return &Writer{
 		client: client, instance: instance, log: log, queue: workqueue.NewTypedDelayingQueue[string](),
 		tenants: map[string]*tenantEvents{}, objects: map[types.UID]*rate.Limiter{},
 	}
 }
 
-// add queues an event. It returns false if the object or its namespace has too many.
-func (w *eventWriter) add(o *object, reason, text string) bool {
+// Add queues an event. It returns false if the object or its namespace has too many.
+func (w *Writer) Add(o Event) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.prune()
-	t := w.tenants[o.tenant()]
+	t := w.tenants[o.Tenant]
 	if t == nil {
 		t = &tenantEvents{budget: rate.NewLimiter(namespaceRate, namespaceBurst)}
-		w.tenants[o.tenant()] = t
+		w.tenants[o.Tenant] = t
 	}
-	if len(t.waiting) == maxNotes {
+	if len(t.waiting) == MaxQueued {
 		return false
 	}
 	if w.objects[o.UID] == nil {
@@ -125,13 +103,24 @@ func (w *eventWriter) add(o *object, reason, text string) bool {
 	if !w.objects[o.UID].Allow() {
 		return false
 	}
-	t.waiting = append(t.waiting, note{o, reason, truncate(text, maxEventMessage)})
-	w.queue.Add(o.tenant())
+	o.Text = Truncate(o.Text, MaxMessage)
+	t.waiting = append(t.waiting, o)
+	w.queue.Add(o.Tenant)
 	return true
 }
 
+// Queued returns the events that wait to be written, those of one tenant in order.
+func (w *Writer) Queued() (events []Event) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, t := range w.tenants {
+		events = append(events, t.waiting...)
+	}
+	return events
+}
+
 // prune forgets the budgets that are full again. It is called with w.mu held.
-func (w *eventWriter) prune() {
+func (w *Writer) prune() {
 	if time.Since(w.pruned) < objectInterval {
 		return
 	}
@@ -142,8 +131,8 @@ func (w *eventWriter) prune() {
 	})
 }
 
-// run writes events until ctx is done.
-func (w *eventWriter) run(ctx context.Context) {
+// Run writes events until ctx is done.
+func (w *Writer) Run(ctx context.Context) {
 	queue.Serve(ctx, w.queue, eventWriters, func(tenant string) {
 		t, n := w.take(tenant)
 		if t == nil {
@@ -151,22 +140,22 @@ func (w *eventWriter) run(ctx context.Context) {
 		}
 		if err := w.write(ctx, n); err != nil && ctx.Err() == nil && !t.warned.Swap(true) {
 			w.log.Warn("an event was not written; further failures in its namespace may not be logged",
-				"object", n.object.String(), "error", sentence(err))
+				"object", n.Kind+" "+path.Join(n.Namespace, n.Name), "error", err)
 		}
 	})
 }
 
 // take returns the next event of a tenant, or nil if it has none or its budget is used up.
-func (w *eventWriter) take(tenant string) (*tenantEvents, note) {
+func (w *Writer) take(tenant string) (*tenantEvents, Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	t := w.tenants[tenant]
 	if t == nil || len(t.waiting) == 0 {
-		return nil, note{}
+		return nil, Event{}
 	}
 	if !t.budget.Allow() {
 		w.queue.AddAfter(tenant, time.Second/namespaceRate)
-		return nil, note{}
+		return nil, Event{}
 	}
 	n := t.waiting[0]
 	t.waiting = slices.Delete(t.waiting, 0, 1)
@@ -175,44 +164,43 @@ func (w *eventWriter) take(tenant string) (*tenantEvents, note) {
 }
 
 // eventName follows from the text, so another leader does not repeat the event.
-func eventName(o *object, text string) string {
+func eventName(o Event) string {
 	sum := fnv.New64a()
-	_, _ = fmt.Fprint(sum, o.UID, text)
+	_, _ = fmt.Fprint(sum, o.UID, o.Text)
 	const room = validation.DNS1123SubdomainMaxLength - len(".0123456789abcdef")
 	return fmt.Sprintf("%s.%x", strings.TrimRight(o.Name[:min(len(o.Name), room)], "-."), sum.Sum64())
 }
 
-func (w *eventWriter) write(ctx context.Context, n note) error {
-	o := n.object
+func (w *Writer) write(ctx context.Context, o Event) error {
 	namespace, now := o.Namespace, metav1.Now().UTC().Format(time.RFC3339)
 	if namespace == "" {
 		namespace = metav1.NamespaceDefault // as Kubernetes does it for nodes
 	}
 	event := &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": "v1", "kind": "Event",
-		"metadata": map[string]any{"name": eventName(o, n.text), "namespace": namespace},
+		"metadata": map[string]any{"name": eventName(o), "namespace": namespace},
 		"involvedObject": map[string]any{
-			"apiVersion": o.kind.resource.GroupVersion().String(), "kind": o.kind.name,
+			"apiVersion": o.APIVersion, "kind": o.Kind,
 			"name": o.Name, "namespace": o.Namespace, "uid": string(o.UID),
 		},
-		"type": "Warning", "reason": n.reason, "message": n.text,
+		"type": "Warning", "reason": o.Reason, "message": o.Text,
 		"source": map[string]any{"component": "kvnet"}, "reportingComponent": "kvnet", "reportingInstance": w.instance,
 		"firstTimestamp": now, "lastTimestamp": now, "count": int64(1),
 	}}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := w.client.Resource(resource("", "events")).Namespace(namespace).Create(ctx, event, metav1.CreateOptions{})
-	if apierrors.IsAlreadyExists(err) || apierrors.HasStatusCause(err, namespaceTerminating) {
+	_, err := w.client.Resource(schema.GroupVersionResource{Version: "v1", Resource: "events"}).Namespace(namespace).Create(ctx, event, metav1.CreateOptions{})
+	if apierrors.IsAlreadyExists(err) || apierrors.HasStatusCause(err, NamespaceTerminating) {
 		return nil
 	}
 	return err
 }
 
-// namespaceTerminating is the cause with which a namespace that is being deleted refuses new objects.
-const namespaceTerminating metav1.CauseType = "NamespaceTerminating"
+// NamespaceTerminating is the cause with which a namespace that is being deleted refuses new objects.
+const NamespaceTerminating metav1.CauseType = "NamespaceTerminating"
 
-// truncate cuts the middle out of a text that has more than limit bytes. Messages begin with a field and end with a cause.
-func truncate(text string, limit int) string {
+// Truncate cuts the middle out of a text that has more than limit bytes. Messages begin with a field and end with a cause.
+func Truncate(text string, limit int) string {
 	if len(text) <= limit {
 		return text
 	}

@@ -1,0 +1,31 @@
+package kubernetes
+
+// maxReasons is how many reasons of one reconciliation become events of one object.
+const maxReasons = 10
+
+// refusal says why an object can't have what it wants.
+type refusal struct {
+	object *object
+	err    error
+}
+
+// Error implements error.
+func (r *refusal) Error() string { return r.object.String() + ": " + r.err.Error() }
+
+// Unwrap returns the reason.
+func (r *refusal) Unwrap() error { return r.err }
+
+// refusals are the refusals in an error, which may hold several.
+func refusals(err error) (out []*refusal) {
+	switch x := err.(type) {
+	case *refusal:
+		return []*refusal{x}
+	case interface{ Unwrap() []error }:
+		for _, e := range x.Unwrap() {
+			out = append(out, refusals(e)...)
+		}
+	case interface{ Unwrap() error }:
+		return refusals(x.Unwrap())
+	}
+	return out
+}
