@@ -24,6 +24,10 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 			red := s.addTenant(1)
 			s.addRouter(red)
 			s.WaitInstalled(s.ctx)
+			// The agents will add links. The userspace datapath then reloads the host's routes, and drops tunnel packets meanwhile.
+			for _, node := range s.nodes() {
+				s.shell(node, "if ovs-vsctl br-exists br-phy; then ovs-appctl ovs/route/add 10.0.0.0/24 br-phy; fi")
+			}
 			requireNoLoss := s.startTraffic(red)
 
 			body := s.NodeBody()

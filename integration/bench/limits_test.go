@@ -116,6 +116,7 @@ func (l restLab) send(method, path string, o model.Object) answer {
 		l.t.Fatal(err)
 	}
 	_, changes := sub.Take()
+	changes = slices.DeleteFunc(changes, func(c model.Change) bool { return model.New(c.Kind) == nil }) // hold-downs are not stored
 	return answer{response.StatusCode, string(text), response.Header.Values("Warning"), len(changes)}
 }
 
