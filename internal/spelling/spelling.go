@@ -1,7 +1,8 @@
-// Package spelling suggests the name that a misspelt one was meant to be.
+// Package spelling suggests the name that a misspelt one was meant to be, and spells plurals.
 package spelling
 
 import (
+	"fmt"
 	"iter"
 	"strings"
 	"unicode"
@@ -57,4 +58,12 @@ func distance(a, b string) int {
 		}
 	}
 	return row[len(b)]
+}
+
+// Count returns a number with its noun, such as "1 port" or "2 ports".
+func Count[N int | uint64](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }

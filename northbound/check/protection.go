@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/effect"
@@ -38,18 +39,11 @@ func (c *checker) policy() {
 		}
 	}
 	if len(open) > 0 {
-		c.add(warning, "open-ports", ports(len(open)), "without a security group a port is open, because the store is from an earlier release: "+some(open), closePorts)
+		c.add(warning, "open-ports", spelling.Count(len(open), "port"), "without a security group a port is open, because the store is from an earlier release: "+some(open), closePorts)
 	}
 }
 
 func vmOf(p *model.Port) string { return fmt.Sprintf("%s (VM %s)", p.MAC, p.QualifiedVMName()) }
-
-func ports(n int) string {
-	if n == 1 {
-		return "1 port"
-	}
-	return fmt.Sprintf("%d ports", n)
-}
 
 // bindings reports the ports that are bound to no interface. Those that an interface names have a finding of
 // their own, if anything is wrong with it.
@@ -73,7 +67,7 @@ func (c *checker) bindings() {
 	}
 	report := func(list []string, found, remedy string) {
 		if len(list) > 0 {
-			c.add(warning, "binding", ports(len(list)), found+": "+some(list), remedy)
+			c.add(warning, "binding", spelling.Count(len(list), "port"), found+": "+some(list), remedy)
 		}
 	}
 	const bind = "on the VM's worker: ovs-vsctl set interface NAME external_ids:attached-mac=MAC; kvnet sees that unless --manage-bridges is false"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
@@ -50,20 +51,13 @@ func (p *page) traffic(k *Kind, t api.Traffic) {
 	p.section("Member traffic (includes SNAT and health checks)"+incomplete, lines)
 	lines = nil
 	for _, d := range t.Drops {
-		lines = append(lines, []string{d.Description + ":", packets(d.Packets)})
+		lines = append(lines, []string{d.Description + ":", spelling.Count(d.Packets, "packet")})
 	}
 	p.section("Dropped"+incomplete, lines)
 }
 
 func totals(c api.TrafficCounter) string {
-	return scaled(float64(c.Bytes), "B") + " in " + packets(c.Packets)
-}
-
-func packets(n uint64) string {
-	if n == 1 {
-		return "1 packet"
-	}
-	return fmt.Sprint(n, " packets")
+	return scaled(float64(c.Bytes), "B") + " in " + spelling.Count(c.Packets, "packet")
 }
 
 // scaled writes a value with three digits and an SI prefix.

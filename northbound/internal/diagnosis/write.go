@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/reserved"
@@ -150,8 +151,5 @@ func refs[T model.Object](objects iter.Seq[T]) (out []string) {
 }
 
 func countOf(ports iter.Seq[*model.Port]) string {
-	if n := len(slices.Collect(ports)); n != 1 {
-		return fmt.Sprintf("%d ports", n)
-	}
-	return "1 port"
+	return spelling.Count(len(slices.Collect(ports)), "port")
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -129,13 +130,13 @@ func detailsOf(db state.Snapshot, o model.Object) []string {
 	case *model.Port:
 		return []string{labeled("on", handlers.PlaceOf(db.View, x).Worker), labeled("network", x.NetworkID), x.Key()}
 	case *model.Router:
-		return []string{labeled("on", handlers.SiteOf(db.View, x.Name).Hostname), counted(len(x.Internal), "network")}
+		return []string{labeled("on", handlers.SiteOf(db.View, x.Name).Hostname), spelling.Count(len(x.Internal), "network")}
 	case *model.FloatingIP:
 		return []string{labeled("router", x.RouterName)}
 	case *model.LoadBalancer:
-		return []string{counted(len(x.Members), "member"), labeled("network", x.NetworkID)}
+		return []string{spelling.Count(len(x.Members), "member"), labeled("network", x.NetworkID)}
 	case *model.SecurityGroup:
-		return []string{counted(len(x.Rules), "rule")}
+		return []string{spelling.Count(len(x.Rules), "rule")}
 	case *model.Node:
 		return []string{api.RolesOf(x), string(db.NodeState(x.Hostname))}
 	}
@@ -147,13 +148,6 @@ func labeled(label, value string) string {
 		return ""
 	}
 	return label + " " + value
-}
-
-func counted(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // Problems says what keeps an object, or members of it, from carrying traffic, as far as the stored state shows it.

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/crypto/bcrypt"
 
+	"kvnet/internal/hostport"
 	"kvnet/internal/quote"
 	"kvnet/internal/reread"
 	"kvnet/internal/textfile"
@@ -104,17 +103,7 @@ func newAccounts(c AccountsConfig, listen string, log *slog.Logger) (*accounts, 
 }
 
 // IsLoopback reports whether only this host can reach the listen address.
-func IsLoopback(listen string) bool {
-	host, _, err := net.SplitHostPort(listen)
-	if err != nil {
-		return false
-	}
-	if host == "localhost" {
-		return true
-	}
-	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.Unmap().IsLoopback()
-}
+func IsLoopback(listen string) bool { return hostport.OnLoopback(listen) }
 
 // load makes the present version of the accounts.
 func (a *accounts) load() (*accountSet, error) {
