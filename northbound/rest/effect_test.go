@@ -183,7 +183,16 @@ func TestAnEditThatTakesFromAYoungerObjectNamesIt(t *testing.T) {
 	l.must(201, "POST", networkingPath+"/router", router("b", "2", "3"))
 	l.must(201, "POST", networkingPath+"/floating-ip", floating("a", "4"))
 	l.must(201, "POST", networkingPath+"/floating-ip", floating("b", "5"))
+	network := func(id, kind, segment string) string {
+		return `{"networkId":"` + id + `","name":"` + id + `","type":"` + kind + `","segmentId":"` + segment + `","mtu":1400,"gatewayIp":"10.1.0.1",` +
+			`"cidr":"10.1.0.0/24","defaultRoute":true,"ipPool":{"start":"10.1.0.2","end":"10.1.0.9"}}`
+	}
+	for _, n := range [][3]string{{"t1", "VXLAN", "1"}, {"t2", "GENEVE", "2"}, {"v1", "VLAN", "1"}, {"v2", "VLAN", "2"}} {
+		l.must(201, "POST", networkingPath+"/network", network(n[0], n[1], n[2]))
+	}
 	for _, c := range []struct{ path, body, want string }{
+		{"/network/t1", network("t1", "VXLAN", "2"), "is also that of the younger network t2"},
+		{"/network/v1", network("v1", "VLAN", "2"), "is also that of the younger network v2"},
 		{"/router/a", router("a", "2", "2"), "is also that of the younger router b"},
 		{"/router/a", router("a", "1", "3"), "is also the address of the younger router b"},
 		{"/floating-ip/a", floating("a", "5"), "is also the address of the younger floating IP b"},
@@ -191,5 +200,17 @@ func TestAnEditThatTakesFromAYoungerObjectNamesIt(t *testing.T) {
 		if got := strings.Join(l.must(200, "PUT", networkingPath+c.path, c.body).header.Values("Warning"), "\n"); !strings.Contains(got, c.want) {
 			t.Errorf("PUT %s %s: Warning %q, want %q", c.path, c.body, got, c.want)
 		}
+	}
+}
+
+func TestATunnelNetworkAsExternalNetworkGetsAWarning(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.must(201, "POST", networkingPath+"/network", `{"networkId":"n","name":"n","type":"VXLAN","segmentId":"1","mtu":1400,"gatewayIp":"10.0.0.1",`+
+		`"cidr":"10.0.0.0/24","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}}`)
+	r := l.must(201, "POST", networkingPath+"/router", `{"name":"r","mac":"fa:00:00:00:00:01","enableSnat":true,"peerRouter":{"ip":"10.0.0.1"},`+
+		`"external":[{"ip":"10.0.0.2","network":"n"}]}`)
+	if got := strings.Join(r.header.Values("Warning"), "\n"); !strings.Contains(got, "external.network has no effect: n is a VXLAN network") {
+		t.Errorf("Warning %q", got)
 	}
 }

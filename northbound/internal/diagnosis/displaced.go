@@ -8,9 +8,27 @@ import (
 	"kvnet/model/state"
 )
 
-// displaced names the younger objects that lose an address or a MAC to o, as after an edit of o.
+// displaced names the younger objects that lose an address, a MAC or a segment id to o, as after an edit of o.
 func displaced(db state.Snapshot, o model.Object) (out []string) {
 	switch o := o.(type) {
+	case *model.Network:
+		o = withAge(db, o)
+		segment, _ := o.Segment()
+		stored, users := db.Network(o.ID), db.NetworksByVLAN(o.VLAN())
+		if stored == nil || stored.Modified == stored.Created && o.Modified != 0 || o.IsTeams() || segment == 0 {
+			return nil
+		}
+		if o.Type.IsTunnel() {
+			users = db.Networks()
+		}
+		for n := range users {
+			theirs, _ := n.Segment()
+			sameWire := o.Type.IsTunnel() && n.Type.IsTunnel() || o.Type == n.Type && o.PhysicalNetwork == n.PhysicalNetwork
+			later := stored.Modified < n.Created && stored.SegmentID == o.SegmentID // then the younger one caused the conflict
+			if theirs == segment && sameWire && n.ID != o.ID && model.Older(o, n) && !later {
+				out = append(out, fmt.Sprintf("segmentId %d is also that of the younger %s, whose VMs may lose their network", segment, model.NameFor(o, n)))
+			}
+		}
 	case *model.Router:
 		o = withAge(db, o)
 		stored := db.Router(o.Name)

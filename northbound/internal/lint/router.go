@@ -38,6 +38,9 @@ func routerSlips(r *model.Router, network func(id string) *model.Network) (out [
 		return out
 	}
 	if external := network(r.External.NetworkID); external != nil {
+		if external.Type.IsTunnel() {
+			out = append(out, fmt.Sprintf("external.network has no effect: %s is a %s network; name a FLAT or VLAN network", model.Shown(external.ID), external.Type))
+		}
 		i := slices.IndexFunc(internal, func(n *model.Network) bool { return n.ID != external.ID && n.Prefix().Overlaps(external.Prefix()) })
 		if i >= 0 {
 			out = append(out, overlap("external.network", external, internal[i]))
