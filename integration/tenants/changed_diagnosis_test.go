@@ -153,4 +153,13 @@ func wrongAddresses(s *site) {
 			s.t.Errorf("a live trace from %s says:\n%s", ends[0].name, live)
 		}
 	}
+
+	// The receiver still knows the MAC, so it replies to the injected packet.
+	idle := s.addVM("idle", red.first, w1, 14)
+	s.settle()
+	s.expectReach(public.v4, idle.v4)
+	s.ip(idle, "-4", "address", "flush", "dev", "eth0")
+	if trace := s.trace(http.MethodPost, idle.mac, public.v4.ip); trace.Works || !strings.Contains(strings.Join(trace.Live, "\n"), "does not respond") {
+		s.t.Errorf("a live trace from a guest without its address: %+v", trace)
+	}
 }

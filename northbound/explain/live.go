@@ -61,7 +61,7 @@ func (f *fabric) live(wanted []exchange) api.Trace {
 			break
 		}
 		if silence != "" {
-			text = append(text, silence+". Check that it is running and has this address.")
+			text, works = append(text, silence+". Check that it is running and has this address."), false
 		}
 	}
 	if !works && f.leavesByNodeEgress(w.exchange) {

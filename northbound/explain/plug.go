@@ -72,6 +72,9 @@ func unplaced(p *model.Port) string {
 // misplugged is the plug of an unbound port on an interface that names it.
 func (f *fabric) misplugged(p *model.Port, i *model.Interface) plug {
 	n, node := f.DB.Network(p.NetworkID), f.DB.Node(i.Hostname)
+	if missing := handlers.TunnelOf(f.DB.View, n.ID).Problem; missing != nil {
+		return plug{trouble: fmt.Sprintf("the port of %s is not ready: it waits for %s", vmName(p), missing.Message)}
+	}
 	if !n.AttachesTo(i.Bridge) {
 		return plug{trouble: fmt.Sprintf("interface %s of %s is plugged into %s, but network %s is on %s", i.Name, vmName(p), i.Bridge, n.ID, n.Bridge())}
 	}
