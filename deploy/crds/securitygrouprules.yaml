@@ -76,7 +76,7 @@ spec:
                   description: 'The last destination port; for ICMP, the code. Example: 80'
                   x-kubernetes-int-or-string: true
                 portRangeMin:
-                  description: 'The first destination port; for ICMP, the type. Without a range, all are allowed. Example: 80'
+                  description: 'The first destination port, or the only one without portRangeMax; for ICMP, the type. If both are absent, all are allowed. Example: 80'
                   x-kubernetes-int-or-string: true
                 protocol:
                   description: 'TCP, UDP, SCTP, ICMP, ANY or an IP protocol number. Example: TCP'

@@ -28,7 +28,7 @@ type SecurityGroupRule struct {
 	EtherType *string `json:"etherType,omitempty" example:"IPv4" teams:"ipFamilies"`
 	// The last destination port; for ICMP, the code.
 	PortMax *int32 `json:"portRangeMax,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true" teams:"endPort"`
-	// The first destination port; for ICMP, the type. Without a range, all are allowed.
+	// The first destination port, or the only one without portRangeMax; for ICMP, the type. If both are absent, all are allowed.
 	PortMin *int32 `json:"portRangeMin,omitempty" example:"80" minimum:"0" maximum:"65535" restricts:"true" teams:"port"`
 	// TCP, UDP, SCTP, ICMP, ANY or an IP protocol number.
 	Protocol *string `json:"protocol,omitempty" example:"TCP" restricts:"true"`
