@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -111,10 +112,12 @@ func (o *object) tenant() string {
 	return o.Namespace
 }
 
-// event returns an event about the object.
+// event returns an event about the object. It is normal for a new object to wait, as for VMs that are being created.
 func (o *object) event(reason, text string) kubeevent.Event {
+	waits := reason == reasonWaiting || strings.Contains(text, team.SelectsNoVM)
 	return kubeevent.Event{Tenant: o.tenant(), APIVersion: o.kind.resource.GroupVersion().String(), Kind: o.kind.name,
-		Namespace: o.Namespace, Name: o.Name, UID: o.UID, Reason: reason, Text: text}
+		Namespace: o.Namespace, Name: o.Name, UID: o.UID, Reason: reason, Text: text,
+		Normal: waits && time.Since(o.CreationTimestamp.Time) < repetition}
 }
 
 // origin is the origin of the objects that o wants.

@@ -20,6 +20,7 @@ import (
 
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/queue"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // recordingClient counts patches by name and events by namespace. It rejects the patches of the object "rejected".
@@ -59,6 +60,8 @@ func (c *recordingClient) Patch(_ context.Context, name string, _ types.PatchTyp
 func (c *recordingClient) Create(_ context.Context, u *unstructured.Unstructured, _ metav1.CreateOptions,
 	_ ...string) (*unstructured.Unstructured, error) {
 	c.record(u.GetNamespace())
+	c.record(fmt.Sprint(u.Object["type"]))
+	c.record(u.GetName())
 	return u, nil
 }
 
@@ -142,6 +145,36 @@ func TestAnObjectThatGoesOnWaitingGetsEventsWithoutAnyChange(t *testing.T) {
 		for want, wait := range []time.Duration{patience, 2 * reportInterval, repetition} {
 			time.Sleep(wait)
 			wantEqual(t, "events", client.counted(metav1.NamespaceDefault), fmt.Sprint(want))
+		}
+	})
+}
+
+func TestANewObjectsWaitIsNormalUntilItLasts(t *testing.T) {
+	c := newCluster(t)
+	synctest.Test(t, func(t *testing.T) {
+		client := &recordingClient{count: map[string]int{}}
+		s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: c.log})
+		t.Cleanup(s.shutDown)
+		s.patience, s.waits = patience, Config{}.problems
+		o := one(t, ruleYAML(1))
+		o.CreationTimestamp = metav1.Now()
+		if o.event(reasonNotAsWanted, "is invalid").Normal || !o.event(reasonNotAsWanted, "vmSelector "+team.SelectsNoVM).Normal {
+			t.Error("of a new object's problems, only a selector without VMs is normal")
+		}
+		if err := s.objects[o.kind].Add(o); err != nil {
+			t.Fatal(err)
+		}
+		s.changed(nil, o)
+		inBackground(t, s.report)
+		inBackground(t, s.events.Run)
+		time.Sleep(patience + 2*reportInterval)
+		wantEqual(t, "normal events and warnings", fmt.Sprint(client.counted("Normal"), client.counted("Warning")), "1 0")
+		time.Sleep(repetition)
+		wantEqual(t, "normal events and warnings", fmt.Sprint(client.counted("Normal"), client.counted("Warning")), "1 1")
+		for name, n := range client.count {
+			if strings.HasPrefix(name, o.Name+".") && n > 1 {
+				t.Errorf("both events have the name %s", name)
+			}
 		}
 	})
 }

@@ -27,13 +27,14 @@ import (
 	"kvnet/northbound/kubernetes/internal/queue"
 )
 
-// Event is a warning about an object.
+// Event is a warning about an object, unless it is Normal.
 type Event struct {
 	// Tenant is the object's namespace, or its kind if it has none.
 	Tenant                            string
 	APIVersion, Kind, Namespace, Name string
 	UID                               types.UID
 	Reason, Text                      string
+	Normal                            bool
 }
 
 // The limits of events. What exceeds them is in the log and in the report only.
@@ -176,14 +177,18 @@ func (w *Writer) write(ctx context.Context, o Event) error {
 	if namespace == "" {
 		namespace = metav1.NamespaceDefault // as Kubernetes does it for nodes
 	}
+	name, severity := eventName(o), "Warning"
+	if o.Normal { // the warning that may follow must not have its name
+		name, severity = eventName(Event{Name: o.Name, UID: o.UID, Text: "Normal" + o.Text}), "Normal"
+	}
 	event := &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": "v1", "kind": "Event",
-		"metadata": map[string]any{"name": eventName(o), "namespace": namespace},
+		"metadata": map[string]any{"name": name, "namespace": namespace},
 		"involvedObject": map[string]any{
 			"apiVersion": o.APIVersion, "kind": o.Kind,
 			"name": o.Name, "namespace": o.Namespace, "uid": string(o.UID),
 		},
-		"type": "Warning", "reason": o.Reason, "message": o.Text,
+		"type": severity, "reason": o.Reason, "message": o.Text,
 		"source": map[string]any{"component": "kvnet"}, "reportingComponent": "kvnet", "reportingInstance": w.instance,
 		"firstTimestamp": now, "lastTimestamp": now, "count": int64(1),
 	}}

@@ -95,7 +95,7 @@ func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupS
 		return !slices.ContainsFunc(vms, func(vm VM) bool { return s.Selects(vm.Labels) })
 	}
 	if empty(spec.VMSelector) {
-		r.warn("vmSelector selects no VM of the namespace, so the group has no effect")
+		r.warn("vmSelector %s of the namespace, so the group has no effect", SelectsNoVM)
 		return
 	}
 	seen := map[string]bool{"": true, o.Name: true}
@@ -107,7 +107,7 @@ func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupS
 			seen[rule.SecurityGroup] = true
 			peer := t.Cluster.Get(Ref{KindSecurityGroup, o.Namespace, rule.SecurityGroup})
 			if s := specOf[*SecurityGroupSpec](peer); s != nil && t.fault(peer) == nil && empty(s.VMSelector) {
-				r.warn("%s[%d] allows nothing: %s selects no VM", direction, i, peer.Ref)
+				r.warn("%s[%d] allows nothing: %s %s", direction, i, peer.Ref, SelectsNoVM)
 			}
 		}
 	}

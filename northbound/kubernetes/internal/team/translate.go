@@ -55,6 +55,9 @@ func (r *Result) fail(code model.ProblemCode, format string, args ...any) {
 	r.Problems = append(r.Problems, problem(code, format, args...))
 }
 
+// SelectsNoVM is a part of the warnings that end when a VM is created.
+const SelectsNoVM = "selects no VM"
+
 func (r *Result) warn(format string, args ...any) {
 	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
 }
