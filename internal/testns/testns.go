@@ -40,7 +40,7 @@ func enter() error {
 		return err
 	}
 	if outer := os.Getenv(outerVariable); outer != "" && outer != current {
-		return loopbackUp()
+		return LoopbackUp()
 	}
 	// A Go program has several threads, and cannot move all of them by itself.
 	unshare, err := exec.LookPath("unshare")
@@ -61,7 +61,8 @@ func enter() error {
 	return syscall.Exec(unshare, append(append(args, "--", self), os.Args[1:]...), os.Environ())
 }
 
-func loopbackUp() error {
+// LoopbackUp brings up the loopback device of the thread's namespace.
+func LoopbackUp() error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open a socket: %w", err)

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"kvnet/internal/quote"
 )
 
 // secure completes the TLS handshake of a connection, in its own goroutine and in
@@ -87,13 +89,7 @@ func tlsReason(err error) (reason, subject string) {
 }
 
 // clip shortens a text that a stranger may have made as long as he likes.
-func clip(text string) string {
-	const limit = 300
-	if len(text) > limit {
-		text = text[:limit] + "…"
-	}
-	return text
-}
+func clip(text string) string { return quote.Truncate(text, 300) }
 
 // complaints remembers who was refused for which reason, so that a switch that
 // tries again every few seconds is complained of once.

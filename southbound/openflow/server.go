@@ -1,6 +1,7 @@
 package openflow
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -34,12 +35,12 @@ type Server struct {
 // NewServer makes a Server that has no role yet: its sessions stay EQUAL, write
 // nothing and ignore packets.
 func NewServer(c Config) *Server {
-	orElse(&c.EchoInterval, 5*time.Second)
-	orElse(&c.EchoTimeout, 10*time.Second)
-	orElse(&c.SilentAfter, 2*time.Second)
-	orElse(&c.WriteTimeout, 10*time.Second)
-	orElse(&c.HandshakeTimeout, 10*time.Second)
-	orElse(&c.QueueLen, 1024)
+	c.EchoInterval = cmp.Or(c.EchoInterval, 5*time.Second)
+	c.EchoTimeout = cmp.Or(c.EchoTimeout, 10*time.Second)
+	c.SilentAfter = cmp.Or(c.SilentAfter, 2*time.Second)
+	c.WriteTimeout = cmp.Or(c.WriteTimeout, 10*time.Second)
+	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, 10*time.Second)
+	c.QueueLen = cmp.Or(c.QueueLen, 1024)
 	if c.Attend == nil {
 		c.Attend = func(model.DPID) bool { return false }
 	}
@@ -47,13 +48,6 @@ func NewServer(c Config) *Server {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Server{cfg: c, sessions: map[model.DPID]*Session{}}
-}
-
-func orElse[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
 }
 
 // Serve accepts connections from ln until ctx ends, which ends all sessions that

@@ -1,6 +1,7 @@
 package ovsdb
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -31,18 +32,11 @@ type Config struct {
 }
 
 func (c *Config) complete() {
-	setDefault(&c.Database, "Open_vSwitch")
-	setDefault(&c.CallTimeout, 10*time.Second)
-	setDefault(&c.ProbeInterval, 5*time.Second)
-	setDefault(&c.MaxMessage, 16<<20)
-	setDefault(&c.MaxReplica, 64<<20)
-}
-
-func setDefault[T comparable](v *T, d T) {
-	var zero T
-	if *v == zero {
-		*v = d
-	}
+	c.Database = cmp.Or(c.Database, "Open_vSwitch")
+	c.CallTimeout = cmp.Or(c.CallTimeout, 10*time.Second)
+	c.ProbeInterval = cmp.Or(c.ProbeInterval, 5*time.Second)
+	c.MaxMessage = cmp.Or(c.MaxMessage, 16<<20)
+	c.MaxReplica = cmp.Or(c.MaxReplica, 64<<20)
 }
 
 // Bounds of the queues of a session. Callers wait for room in the first; the server

@@ -72,21 +72,6 @@ func enter(own, other string) (home int, err error) {
 	return home, nil
 }
 
-// loopbackUp brings up the loopback device of the thread's namespace.
-func loopbackUp() error {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	lo, err := unix.NewIfreq("lo")
-	if err != nil {
-		return err
-	}
-	lo.SetUint16(unix.IFF_UP | unix.IFF_RUNNING)
-	return unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, lo)
-}
-
 // AddDevice makes a network device where the switch is, such as one that a physical
 // port needs. It is up and has a peer of the same name with a "p" at its end.
 func (s *Switch) AddDevice(name string) {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/internal/testns"
 	"kvnet/model"
 )
 
@@ -54,7 +55,7 @@ func Start(t testing.TB) *Switch {
 	// The devices of bridges and of the datapath have fixed names and outlive the
 	// daemon; in a namespace of its own they are in nobody's way and go with it.
 	s.pid, _ = s.daemon("ovs-vswitchd", syscall.CLONE_NEWNET, "--disable-system", "unix:"+s.path("db.sock"))
-	if err := s.inNamespace(loopbackUp); err != nil {
+	if err := s.inNamespace(testns.LoopbackUp); err != nil {
 		t.Fatalf("bring up the loopback device of the switch: %v", err)
 	}
 	return s
