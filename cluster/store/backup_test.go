@@ -44,6 +44,9 @@ func wantRestored(t *testing.T, g *fixture, old string, term Term, now Restored)
 	if id, err := g.ClusterID(ctx(t)); err != nil || id == old || id != now.ClusterID {
 		t.Errorf("cluster id %s, %v; the old one was %s, promised was %s", id, err, old, now.ClusterID)
 	}
+	if id, err := g.FirstClusterID(ctx(t)); err != nil || id != old {
+		t.Errorf("first cluster id %s, %v; want %s", id, err, old)
+	}
 	next := takeTerm(g, "b", "1")
 	if next.Epoch <= term.Epoch || next.Generation() <= term.Generation() || next.Epoch < now.Epoch {
 		t.Errorf("term %+v after %+v; promised was epoch %d", next, term, now.Epoch)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ type meta struct {
 	Epoch     uint32 `json:"epoch"`
 	// Schema is the version of the layout of the keys.
 	Schema int `json:"schema"`
+	// FirstID is the ClusterID before the first restore or recovery.
+	FirstID string `json:"firstId,omitempty"`
 }
 
 // makeMeta makes the key that says what the store is, unless it is there.
@@ -89,7 +92,7 @@ func (s *Store) adoptMeta(ctx context.Context, id Identity) error {
 		default:
 			return fmt.Errorf("%w: the members belong to cluster %s, this server was restored for %s", ErrOtherCluster, m.ClusterID, id.Cluster.ID)
 		}
-		m.ClusterID = id.Cluster.ID
+		m.FirstID, m.ClusterID = cmp.Or(m.FirstID, m.ClusterID), id.Cluster.ID
 		p := s.newPlan()
 		if err := s.putEpoch(ctx, p, m, modified, max(id.Epoch, nextEpoch(m.Epoch, time.Unix(0, 0)))); err != nil {
 			return err
@@ -154,6 +157,16 @@ func (s *Store) ClusterID(ctx context.Context) (id string, err error) {
 	_, err = s.op(ctx, OpRead, "read the cluster id", func(ctx context.Context) (int64, error) {
 		m, _, err := s.readMeta(ctx)
 		id = m.ClusterID
+		return 0, err
+	})
+	return id, err
+}
+
+// FirstClusterID is the id that marks the cluster's hosts. Unlike ClusterID, it survives a restore.
+func (s *Store) FirstClusterID(ctx context.Context) (id string, err error) {
+	_, err = s.op(ctx, OpRead, "read the cluster id", func(ctx context.Context) (int64, error) {
+		m, _, err := s.readMeta(ctx)
+		id = cmp.Or(m.FirstID, m.ClusterID)
 		return 0, err
 	})
 	return id, err

@@ -15,13 +15,13 @@ func (s *server) makeBridges(ctx context.Context, t store.Term) error {
 	if !s.c.ManageBridges {
 		return nil
 	}
-	id, err := s.node.Store().ClusterID(ctx)
+	id, err := s.node.Store().FirstClusterID(ctx)
 	for err != nil {
 		s.log.Warn("cannot read the cluster id, so no bridges are created yet; retrying", "error", err)
 		if !pause.For(ctx, time.Second) {
 			return nil
 		}
-		id, err = s.node.Store().ClusterID(ctx)
+		id, err = s.node.Store().FirstClusterID(ctx)
 	}
 	return hosts.New(hosts.Config{
 		DB: s.db, Cluster: id, Generation: t.Generation(), Port: s.c.OVSDBPort, TLS: s.ovsdbTLS,
