@@ -39,8 +39,11 @@ func (s Session) SupportBundle(ctx context.Context, w io.Writer) error {
 	return errors.Join(b.failure, b.archive.Close(), z.Close())
 }
 
-// SaveSupportBundle writes the archive of SupportBundle to a new file.
+// SaveSupportBundle writes the archive of SupportBundle to a new file, or to s.Out if file is "-".
 func (s Session) SaveSupportBundle(ctx context.Context, file string) error {
+	if file == "-" {
+		return s.SupportBundle(ctx, s.Out)
+	}
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("write the support bundle: %w", err)
