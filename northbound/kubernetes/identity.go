@@ -101,6 +101,9 @@ func (m *mirror) addressesOf(r *portRequest) addressing {
 	if ip, err := netip.ParseAddr(asked.ip); err == nil && edited && current != nil && current.IP.IsValid() && current.IP != ip {
 		out.ip = current.IP.String()
 		r.note("ipAddress %s takes effect at the VM's next start; the running instance keeps %s", ip, current.IP)
+		if m.db.Snapshot().PortByAddress(current.NetworkID, ip) != nil {
+			r.note("ipAddress %s is in use by another VM: unless that changes, the interface has no port after the next start", ip)
+		}
 	}
 	return out
 }

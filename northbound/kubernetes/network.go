@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -93,7 +94,11 @@ func (o *object) copies(original *object) bool {
 func decodeJSON(text string, v any) error {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
-	if err := d.Decode(v); err != nil {
+	err := d.Decode(v)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Type.Kind() == reflect.Slice {
+		err = fmt.Errorf("found %s instead of a list in [brackets]", wrong.Value)
+	}
+	if err != nil {
 		return fmt.Errorf("not the JSON that is expected: %w", err)
 	}
 	return nil

@@ -288,6 +288,8 @@ spec:
 func TestAVMThatCannotBeReadIsRefusedWithFieldAndReason(t *testing.T) {
 	for text, want := range map[string]string{
 		`metadata: {annotations: {interfaces: '[{"network":"n"}]'}}`:                            "annotation interfaces: [0]: each element needs network and ipAddress",
+		`metadata: {annotations: {interfaces: '[{"network":"typo","ipAddress":"10.0.0.5"}]'}}`:  `network "typo" has no effect: the VM has no interface in it`,
+		`metadata: {annotations: {interfaces: '{"network":"n"}'}}`:                              "found object instead of a list",
 		`metadata: {annotations: {securityGroups: 'sg-1'}}`:                                     "annotation securityGroups: not the JSON",
 		`spec: {domain: {devices: {interfaces: [{name: a, macAddress: "02:00"}]}}}`:             `interface "a": macAddress "02:00" is not a MAC address`,
 		`spec: {domain: {devices: {interfaces: [{name: a, macAddress: "02-00-00-00-00-01"}]}}}`: "",
@@ -322,4 +324,14 @@ func TestAChangedAddressTakesEffectAtTheNextStart(t *testing.T) {
 		c.refused(c.apply(at(instances, "10.0.0.51")))
 		c.wantPorts("v", fmt.Sprintf(port, "10.0.0.52"))
 	}
+}
+
+func TestAChangeToAnotherVMsAddressIsReportedBeforeTheRestart(t *testing.T) {
+	at := func(k *kind, ip string) *object {
+		return annotated(t, k, "default", `[{"network":"n","ipAddress":"`+ip+`"}]`)
+	}
+	c := newCluster(t)
+	other := one(t, instanceYAML("other", "n", nthMAC(7), true, `namespace: default, annotations: {interfaces: '[{"network":"n","ipAddress":"10.0.0.51"}]'}`))
+	c.refused(c.apply(networkWith(t, ""), at(machines, "10.0.0.50"), at(instances, "10.0.0.50"), other))
+	c.refused(c.apply(at(machines, "10.0.0.51")), "ipAddress 10.0.0.51 is in use by another VM")
 }

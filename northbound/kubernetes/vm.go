@@ -232,6 +232,12 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 	}
 	out.readInterfaces(&spec, m.Namespace, &o.Status)
 	out.readAddresses(annotations[addressesAnnotation])
+	for _, network := range slices.Sorted(maps.Keys(out.addresses)) {
+		attached := slices.ContainsFunc(out.interfaces, func(i vmInterface) bool { return i.network == network })
+		if !attached && network != "" && o.Spec.Template != nil { // an instance keeps the annotation of an unplugged interface
+			out.ignore("annotation %s: network %q has no effect: the VM has no interface in it", addressesAnnotation, model.Shown(network))
+		}
+	}
 	if text, ok := annotations[securityGroupsAnnotation]; ok {
 		out.readGroups(text)
 	}
