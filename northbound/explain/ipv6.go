@@ -90,7 +90,11 @@ func (f *fabric) whyNoIPv6Rule(p trace.Packet, vm *model.Port, direction string)
 	if p.Family() == model.IPv4 || slices.ContainsFunc(vm.SecurityGroups, hasRule) {
 		return ""
 	}
-	return fmt.Sprintf("%s has no IPv6 %s rule in security group %s: add one with etherType IPv6", vmName(vm), direction, strings.Join(vm.SecurityGroups, " or "))
+	field := "etherType IPv6"
+	if n := f.DB.Network(vm.NetworkID); n != nil && n.IsTeams() {
+		field = "ipFamilies: [IPv6]"
+	}
+	return fmt.Sprintf("%s has no IPv6 %s rule in security group %s: add one with %s", vmName(vm), direction, strings.Join(vm.SecurityGroups, " or "), field)
 }
 
 // whyNotRouted6 says why a stored router does not exchange IPv6 between an internal address and the external
