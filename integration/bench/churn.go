@@ -19,8 +19,8 @@ const (
 	churnTenants  = 10
 	churnNetworks = 2
 	churnSpread   = 3
-	// churnInterval is the time between two writes.
-	churnInterval = 250 * time.Millisecond
+	// churnInterval is the pause after a write. It is short enough to fill the event history before baselineMinute.
+	churnInterval = 25 * time.Millisecond
 	// baselineMinute is when caches and the store's history have reached their size.
 	baselineMinute = 10
 )
