@@ -17,7 +17,7 @@ func (r *refusal) Unwrap() error { return r.err }
 
 // refusals are the refusals in an error, which may hold several.
 func refusals(err error) (out []*refusal) {
-	switch x := err.(type) {
+	switch x := err.(type) { //nolint:errorlint // it unwraps, to find all where errors.As finds the first
 	case *refusal:
 		return []*refusal{x}
 	case interface{ Unwrap() []error }:
