@@ -185,12 +185,14 @@ func (s *Store) read(events []*clientv3.Event) []state.Event {
 func (s *Store) checkRevision(ctx context.Context, revision int64) error {
 	ctx, cancel := deadline(ctx, s.c.OpTimeout)
 	defer cancel()
-	now, err := s.askRevision(ctx, s.engine.ReadOptions(false)...)
+	local := s.engine.ReadOptions(false)
+	now, err := s.askRevision(ctx, local...)
 	if err != nil {
 		// The watch itself tells when it is lost; a slow answer is no reason.
 		return nil
 	}
-	if now < revision {
+	// etcd tells its watchers of a write before a local read sees it.
+	if now < revision-1 || now < revision && local == nil {
 		return errRewound
 	}
 	return nil

@@ -377,3 +377,14 @@ func TestTheWatchEndsWithTheStore(t *testing.T) {
 		t.Fatal("the tables are gone with the store")
 	}
 }
+
+func TestAWatchThatIsOneWriteAheadOfReadsIsNoRollback(t *testing.T) {
+	t.Parallel()
+	f := open(t, config(t))
+	rev := f.at(f.Create(ctx(t), network("n"))).Revision()
+	for ahead, want := range []error{nil, nil, errRewound} {
+		if err := f.checkRevision(ctx(t), rev+int64(ahead)); !errors.Is(err, want) {
+			t.Errorf("%d revisions ahead: %v, want %v", ahead, err, want)
+		}
+	}
+}
