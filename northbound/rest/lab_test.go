@@ -108,6 +108,12 @@ func realStore(t testing.TB) (*store.Store, *state.DB) {
 			}
 		}
 	}
+	const holdDown = "hold-down" // the previous test's would keep MACs and segment ids from this one's objects
+	for _, key := range engine.db.Snapshot().Keys(holdDown) {
+		if err := engine.db.Apply(engine.db.Snapshot().Revision(), []state.Event{{Kind: holdDown, Key: key}}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	return engine.store, engine.db
 }
 
