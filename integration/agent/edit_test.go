@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/model"
@@ -19,15 +20,12 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, config, 1, agentListen, tlsOnly)
+			s.useStaticTunnelRoutes()
 			s.startAgents(s.nodes())
 			s.waitComplete(s.nodes()...)
 			red := s.addTenant(1)
 			s.addRouter(red)
 			s.WaitInstalled(s.ctx)
-			// The agents will add links. The userspace datapath then reloads the host's routes, and drops tunnel packets meanwhile.
-			for _, node := range s.nodes() {
-				s.shell(node, "if ovs-vsctl br-exists br-phy; then ovs-appctl ovs/route/add 10.0.0.0/24 br-phy; fi")
-			}
 			requireNoLoss := s.startTraffic(red)
 
 			body := s.NodeBody()
@@ -52,6 +50,21 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 			s.WaitInstalled(s.ctx)
 			requireNoLoss()
 		})
+	}
+}
+
+// useStaticTunnelRoutes keeps the userspace datapath from reloading the host's routes whenever a link appears. It drops tunnel packets meanwhile.
+func (s *site) useStaticTunnelRoutes() {
+	s.t.Helper()
+	if ovs.InKernel() {
+		return
+	}
+	for _, name := range s.nodes() {
+		node := s.Node(name)
+		node.SwitchArgs = []string{"--disable-system-route"}
+		s.must(node.KillSwitch())
+		s.must(node.StartSwitch(s.ctx))
+		s.waitOutput(name, "ovs-appctl ovs/route/add 10.0.0.0/24 br-phy || true", "OK")
 	}
 }
 

@@ -47,6 +47,8 @@ var vsctlTimeout = fmt.Sprintf("--timeout=%d", int(Patience(50*time.Second).Seco
 type Instance struct {
 	NS  *netns.NS
 	Dir string // sockets, database and logs
+	// SwitchArgs are further arguments of ovs-vswitchd, from its next start on.
+	SwitchArgs []string
 
 	database *process
 	vswitchd *process
@@ -98,7 +100,7 @@ func (i *Instance) StartSwitch(ctx context.Context) error {
 		args = append(args, "--disable-system")
 	}
 	var err error
-	if i.vswitchd, err = i.spawn("ovs-vswitchd", args...); err != nil {
+	if i.vswitchd, err = i.spawn("ovs-vswitchd", append(args, i.SwitchArgs...)...); err != nil {
 		return err
 	}
 	if err := i.waitFor(ctx, i.vswitchd, "vswitchd.ctl"); err != nil {
