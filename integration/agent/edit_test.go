@@ -61,7 +61,7 @@ func (s *site) useStaticTunnelRoutes() {
 	}
 	for _, name := range s.nodes() {
 		node := s.Node(name)
-		node.SwitchArgs = []string{"--disable-system-route"}
+		node.StaticRoutes = true
 		s.must(node.KillSwitch())
 		s.must(node.StartSwitch(s.ctx))
 		s.waitOutput(name, "ovs-appctl ovs/route/add 10.0.0.0/24 br-phy || true", "OK")

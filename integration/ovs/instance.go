@@ -47,8 +47,8 @@ var vsctlTimeout = fmt.Sprintf("--timeout=%d", int(Patience(50*time.Second).Seco
 type Instance struct {
 	NS  *netns.NS
 	Dir string // sockets, database and logs
-	// SwitchArgs are further arguments of ovs-vswitchd, from its next start on.
-	SwitchArgs []string
+	// StaticRoutes makes ovs-vswitchd ignore the host's routes, from its next start on.
+	StaticRoutes bool
 
 	database *process
 	vswitchd *process
@@ -99,8 +99,11 @@ func (i *Instance) StartSwitch(ctx context.Context) error {
 	if !InKernel() {
 		args = append(args, "--disable-system")
 	}
+	if i.StaticRoutes {
+		args = append(args, "--disable-system-route")
+	}
 	var err error
-	if i.vswitchd, err = i.spawn("ovs-vswitchd", append(args, i.SwitchArgs...)...); err != nil {
+	if i.vswitchd, err = i.spawn("ovs-vswitchd", args...); err != nil {
 		return err
 	}
 	if err := i.waitFor(ctx, i.vswitchd, "vswitchd.ctl"); err != nil {
