@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"slices"
 	"time"
+
+	"kvnet/internal/hostport"
 )
 
 // Cluster is a plan to found a cluster or to join one. It counts only until this
@@ -98,15 +100,8 @@ func (c Config) checkPeers() error {
 	if _, _, err := net.SplitHostPort(c.Listen); err != nil {
 		return fmt.Errorf("the store's listen address: %q is not of the form host:port", c.Listen)
 	}
-	if c.onLoopback() {
+	if hostport.OnLoopback(c.Listen) {
 		return nil
 	}
 	return fmt.Errorf("the store's listen address %s is reachable from other machines, which needs TLS between members unless plaintext is explicitly allowed", c.Listen)
-}
-
-// onLoopback reports whether only this machine reaches the member's port.
-func (c Config) onLoopback() bool {
-	host, _, err := net.SplitHostPort(c.Listen)
-	ip := net.ParseIP(host)
-	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
 }

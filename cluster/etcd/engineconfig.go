@@ -10,6 +10,8 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.etcd.io/etcd/server/v3/embed"
+
+	"kvnet/internal/hostport"
 )
 
 // engineDir is the engine's own directory.
@@ -52,7 +54,7 @@ func engineConfig(c Config, id Identity, members int) (*embed.Config, error) {
 	}
 	// The timers are read only here. A server that others can join has those of a
 	// cluster while it is alone, so that nothing is to be changed when they come.
-	if members > 1 || len(id.Cluster.Members) > 1 || !c.onLoopback() {
+	if members > 1 || len(id.Cluster.Members) > 1 || !hostport.OnLoopback(c.Listen) {
 		cfg.TickMs, cfg.ElectionMs = uint(c.Heartbeat.Milliseconds()), uint(c.Election.Milliseconds())
 	} else {
 		cfg.TickMs, cfg.ElectionMs = uint(aloneHeartbeat.Milliseconds()), uint(aloneElection.Milliseconds())

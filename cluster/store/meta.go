@@ -17,13 +17,12 @@ import (
 
 // meta is what is known of the store as a whole.
 type meta struct {
-	ClusterID string `json:"clusterId"` // random, made with the store
-	Created   int64  `json:"created"`   // Unix seconds
+	ClusterID string `json:"clusterId"`         // random, made with the store
+	FirstID   string `json:"firstId,omitempty"` // ClusterID before the first restore or recovery
+	Created   int64  `json:"created"`           // Unix seconds
 	Epoch     uint32 `json:"epoch"`
 	// Schema is the version of the layout of the keys.
 	Schema int `json:"schema"`
-	// FirstID is the ClusterID before the first restore or recovery.
-	FirstID string `json:"firstId,omitempty"`
 }
 
 // makeMeta makes the key that says what the store is, unless it is there.
@@ -152,34 +151,30 @@ func firstEpoch(clusterID string, old uint32, now time.Time) uint32 {
 	return epoch + min(h.Sum32()&0xffff, math.MaxUint32-epoch)
 }
 
-// ClusterID is the random id that was made with the store.
-func (s *Store) ClusterID(ctx context.Context) (id string, err error) {
-	_, err = s.op(ctx, OpRead, "read the cluster id", func(ctx context.Context) (int64, error) {
-		m, _, err := s.readMeta(ctx)
-		id = m.ClusterID
+func (s *Store) currentMeta(ctx context.Context, doing string) (m meta, err error) {
+	_, err = s.op(ctx, OpRead, doing, func(ctx context.Context) (_ int64, err error) {
+		m, _, err = s.readMeta(ctx)
 		return 0, err
 	})
-	return id, err
+	return m, err
+}
+
+// ClusterID is the random id that was made with the store.
+func (s *Store) ClusterID(ctx context.Context) (id string, err error) {
+	m, err := s.currentMeta(ctx, "read the cluster id")
+	return m.ClusterID, err
 }
 
 // FirstClusterID is the id that marks the cluster's hosts. Unlike ClusterID, it survives a restore.
 func (s *Store) FirstClusterID(ctx context.Context) (id string, err error) {
-	_, err = s.op(ctx, OpRead, "read the cluster id", func(ctx context.Context) (int64, error) {
-		m, _, err := s.readMeta(ctx)
-		id = cmp.Or(m.FirstID, m.ClusterID)
-		return 0, err
-	})
-	return id, err
+	m, err := s.currentMeta(ctx, "read the cluster id")
+	return cmp.Or(m.FirstID, m.ClusterID), err
 }
 
 // Created is when the store was made.
 func (s *Store) Created(ctx context.Context) (created time.Time, err error) {
-	_, err = s.op(ctx, OpRead, "read the store's creation time", func(ctx context.Context) (int64, error) {
-		m, _, err := s.readMeta(ctx)
-		created = time.Unix(m.Created, 0)
-		return 0, err
-	})
-	return created, err
+	m, err := s.currentMeta(ctx, "read the store's creation time")
+	return time.Unix(m.Created, 0), err
 }
 
 // RaiseEpoch makes sure that the epoch is at least atLeast and returns it. The
