@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"sync"
 	"time"
 )
 
@@ -50,8 +51,16 @@ func (s *Session) read() {
 	}
 }
 
+// decoding lets the large messages of all sessions take turns. A new leader gets them from all hosts
+// at once, and a thousand busy goroutines would keep it from confirming its term in time.
+var decoding sync.Mutex
+
 // handle handles a message. An error ends the session.
 func (s *Session) handle(b []byte) error {
+	if len(b) > 4<<10 {
+		decoding.Lock()
+		defer decoding.Unlock()
+	}
 	var m message
 	if err := json.Unmarshal(b, &m); err != nil {
 		return fmt.Errorf("it doesn't speak JSON-RPC: %w", err)
