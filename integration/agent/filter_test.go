@@ -80,10 +80,13 @@ func (n network) arrives(p path) bool {
 		udp = "udp6"
 	}
 	listen := func(protocol, address string) (conn net.PacketConn) {
-		n.must(p.to.Do(func() (err error) {
-			conn, err = net.ListenPacket(protocol, address)
-			return err
-		}))
+		// A process that another test starts holds the previous call's socket until its exec.
+		harness.Eventually(n.t, harness.Timeout, "listen on "+address, func() error {
+			return p.to.Do(func() (err error) {
+				conn, err = net.ListenPacket(protocol, address)
+				return err
+			})
+		})
 		return conn
 	}
 	send := func(protocol, address string) {
