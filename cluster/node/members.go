@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -76,6 +77,9 @@ func (n *Node) Members() []Member {
 			byName[x.Name] = self
 			continue
 		}
+		if _, stored := votes[x.Name]; x.State == gossip.Left && embedded && len(votes) > 0 && !stored {
+			continue // it was removed, and left the gossip only afterwards
+		}
 		peer := n.peers.get(x.Name)
 		v := Member{
 			Since: x.Since, Quorum: peer.Quorum,
@@ -93,10 +97,5 @@ func (n *Node) Members() []Member {
 		}
 		byName[x.Name] = v
 	}
-	var out []Member
-	for _, v := range byName {
-		out = append(out, v)
-	}
-	slices.SortFunc(out, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-	return out
+	return slices.SortedFunc(maps.Values(byName), func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 }
