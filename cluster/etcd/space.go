@@ -57,10 +57,7 @@ func (e *Server) size() int64 { return e.etcd.Server.Backend().Size() }
 
 // Reclaim asks the upkeep to make room.
 func (e *Server) Reclaim() {
-	select {
-	case e.kick <- struct{}{}:
-	default:
-	}
+	pause.Wake(e.kick)
 }
 
 // upkeep makes room when it is asked to, and looks now and then by itself.

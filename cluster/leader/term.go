@@ -124,10 +124,7 @@ func (l *Leadership) Term() (t store.Term, ok bool) {
 // Renew gives up the term and takes a later one, as is needed after the epoch
 // was raised.
 func (l *Leadership) Renew() {
-	select {
-	case l.renew <- struct{}{}:
-	default:
-	}
+	pause.Wake(l.renew)
 }
 
 // Run takes terms until ctx ends. It returns the context's cause.

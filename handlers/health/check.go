@@ -23,6 +23,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
@@ -94,10 +95,7 @@ func (c *Checker) ping(w *wire, at end) error {
 	}
 	answered := make(chan struct{}, 1)
 	id, done := c.answers.open(at, func(packet.Datagram) {
-		select {
-		case answered <- struct{}{}:
-		default:
-		}
+		pause.Wake(answered)
 	})
 	defer done()
 	ip := packet.IP{Link: w.link(), Src: w.from.IP, Dst: at.member, Protocol: at.protocol, TTL: 64}

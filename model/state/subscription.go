@@ -3,6 +3,7 @@ package state
 import (
 	"context"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 )
 
@@ -53,10 +54,7 @@ func (s *Subscription) add(changes []model.Change) {
 		s.changes = append(s.changes, c)
 	}
 	// Also without changes: a new revision or completeness is news.
-	select {
-	case s.signal <- struct{}{}:
-	default:
-	}
+	pause.Wake(s.signal)
 }
 
 // C is signalled when Take may have something.

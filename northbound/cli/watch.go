@@ -26,12 +26,7 @@ func (s Session) Watch(ctx context.Context, k *Kind, names []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	due := make(chan struct{}, 1)
-	wake := func() {
-		select {
-		case due <- struct{}{}:
-		default:
-		}
-	}
+	wake := func() { pause.Wake(due) }
 	listening.Go(func() {
 		for ok := true; ok; ok = pause.For(ctx, pollEvery) {
 			if !k.observed {

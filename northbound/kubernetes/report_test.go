@@ -128,20 +128,25 @@ func TestAFairQueueServesNamespacesInTurnAndWithinTheirShare(t *testing.T) {
 	wantEqual(t, "after red's", available(), "[red/3]")
 }
 
+// reportOn reports on one object until the test ends, and returns the client that gets its statuses and events.
+func reportOn(t *testing.T, c *cluster, o *object) *recordingClient {
+	client := &recordingClient{count: map[string]int{}}
+	s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: c.log})
+	t.Cleanup(s.shutDown)
+	s.patience, s.waits = patience, Config{}.problems
+	if err := s.objects[o.kind].Add(o); err != nil {
+		t.Fatal(err)
+	}
+	s.changed(nil, o)
+	inBackground(t, s.report)
+	inBackground(t, s.events.Run)
+	return client
+}
+
 func TestAnObjectThatGoesOnWaitingGetsEventsWithoutAnyChange(t *testing.T) {
 	c := newCluster(t)
 	synctest.Test(t, func(t *testing.T) {
-		client := &recordingClient{count: map[string]int{}}
-		s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: c.log})
-		t.Cleanup(s.shutDown)
-		s.patience, s.waits = patience, Config{}.problems
-		o := one(t, ruleYAML(1))
-		if err := s.objects[o.kind].Add(o); err != nil {
-			t.Fatal(err)
-		}
-		s.changed(nil, o)
-		inBackground(t, s.report)
-		inBackground(t, s.events.Run)
+		client := reportOn(t, c, one(t, ruleYAML(1)))
 		for want, wait := range []time.Duration{patience, 2 * reportInterval, repetition} {
 			time.Sleep(wait)
 			wantEqual(t, "events", client.counted(metav1.NamespaceDefault), fmt.Sprint(want))
@@ -152,21 +157,12 @@ func TestAnObjectThatGoesOnWaitingGetsEventsWithoutAnyChange(t *testing.T) {
 func TestANewObjectsWaitIsNormalUntilItLasts(t *testing.T) {
 	c := newCluster(t)
 	synctest.Test(t, func(t *testing.T) {
-		client := &recordingClient{count: map[string]int{}}
-		s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: c.log})
-		t.Cleanup(s.shutDown)
-		s.patience, s.waits = patience, Config{}.problems
 		o := one(t, ruleYAML(1))
 		o.CreationTimestamp = metav1.Now()
 		if o.event(reasonNotAsWanted, "is invalid").Normal || !o.event(reasonNotAsWanted, "vmSelector "+team.SelectsNoVM).Normal {
 			t.Error("of a new object's problems, only a selector without VMs is normal")
 		}
-		if err := s.objects[o.kind].Add(o); err != nil {
-			t.Fatal(err)
-		}
-		s.changed(nil, o)
-		inBackground(t, s.report)
-		inBackground(t, s.events.Run)
+		client := reportOn(t, c, o)
 		time.Sleep(patience + 2*reportInterval)
 		wantEqual(t, "normal events and warnings", fmt.Sprint(client.counted("Normal"), client.counted("Warning")), "1 0")
 		time.Sleep(repetition)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/vswitch"
@@ -135,10 +136,7 @@ func (r *reports) put(h *host, k *vswitch.Keeper, state vswitch.Host) {
 		return
 	}
 	r.waiting[h] = state
-	select {
-	case r.news <- struct{}{}:
-	default:
-	}
+	pause.Wake(r.news)
 }
 
 func (r *reports) take() map[*host]vswitch.Host {

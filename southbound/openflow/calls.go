@@ -7,6 +7,7 @@ import (
 	"iter"
 	"sync"
 
+	"kvnet/internal/pause"
 	"kvnet/southbound/openflow/wire"
 )
 
@@ -47,10 +48,7 @@ func (k *call) add(body []byte) {
 		room = longParts.Get().(*[wire.MaxLen]byte)[:0]
 	}
 	k.parts = append(k.parts, append(room, body...))
-	select {
-	case k.arrived <- struct{}{}:
-	default:
-	}
+	pause.Wake(k.arrived)
 }
 
 // take returns the next part; ok is false if there is none yet. last is the one before,

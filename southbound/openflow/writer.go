@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"kvnet/internal/pause"
 )
 
 // outbox is what waits to be written. All of it is bounded.
@@ -50,10 +52,7 @@ func (s *Session) sendUrgent(b []byte) {
 
 func (s *Session) sendRole(b []byte) {
 	s.out.role.Store(&b)
-	select {
-	case s.out.wake <- struct{}{}:
-	default:
-	}
+	pause.Wake(s.out.wake)
 }
 
 // Send queues a message, for example a packet-out. It doesn't wait: it fails if

@@ -3,6 +3,8 @@ package ovsdb
 import (
 	"encoding/json"
 	"fmt"
+
+	printable "kvnet/internal/quote"
 )
 
 // Row holds columns to write, by their names.
@@ -174,10 +176,4 @@ func decodeResults(b json.RawMessage, ops []Operation) ([]Result, error) {
 }
 
 // clip shortens a text that the server may have made as long as it likes.
-func clip(text string) string {
-	const limit = 500
-	if len(text) > limit {
-		return text[:limit] + "…"
-	}
-	return text
-}
+func clip(text string) string { return printable.Truncate(text, 500) }

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cilium/statedb/part"
+
+	"kvnet/internal/pause"
 )
 
 // Replica follows the rows of some tables.
@@ -127,10 +129,7 @@ func (r *Replica) apply(b json.RawMessage) error {
 		}
 	}
 	r.tables.Store(next)
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
+	pause.Wake(r.changed)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
@@ -154,12 +155,7 @@ func newTarget(e *Engine, d model.DPID) *target {
 	}
 }
 
-func (t *target) wake() {
-	select {
-	case t.signal <- struct{}{}:
-	default:
-	}
-}
+func (t *target) wake() { pause.Wake(t.signal) }
 
 // findCell returns the cell with the key of s, or nil.
 func (t *target) findCell(s *ruleSpec) *cell {

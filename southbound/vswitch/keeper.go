@@ -112,12 +112,7 @@ func (k *Keeper) Refresh() {
 	k.wake()
 }
 
-func (k *Keeper) wake() {
-	select {
-	case k.woken <- struct{}{}:
-	default:
-	}
-}
+func (k *Keeper) wake() { pause.Wake(k.woken) }
 
 // Run keeps the host as it is wanted until ctx ends. It connects again whenever the
 // connection is lost, reads everything and writes the difference.

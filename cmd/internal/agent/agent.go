@@ -22,6 +22,7 @@ import (
 	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/pause"
 )
 
 // checkInterval is how often the host is checked when nothing is known to have changed.
@@ -153,15 +154,8 @@ func (a *agent) loadState() {
 }
 
 func (a *agent) signalChange() {
-	signal(a.changed)
-	signal(a.uplinksChanged)
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	pause.Wake(a.changed)
+	pause.Wake(a.uplinksChanged)
 }
 
 // maintainHost keeps the host as the settings say until ctx ends.

@@ -63,7 +63,7 @@ func (a *agent) watchLinks(ctx context.Context) error {
 		case err != nil && !errors.Is(err, unix.ENOBUFS): // lost events are a change too
 			return err
 		}
-		signal(a.uplinksChanged)
+		pause.Wake(a.uplinksChanged)
 	}
 }
 

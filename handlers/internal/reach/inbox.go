@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 )
 
@@ -45,10 +46,7 @@ func (p *Prober) HandlePacketIn(sw model.DPID, _ uint32, frame []byte) {
 		if e.sender != "" {
 			e.inbox.got[e.round][e.sender] = true
 		}
-		select {
-		case e.inbox.news <- struct{}{}:
-		default:
-		}
+		pause.Wake(e.inbox.news)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvnet/internal/pause"
 	"kvnet/southbound/openflow/wire"
 )
 
@@ -91,10 +92,7 @@ func (c *conn) writeLoop() {
 // send queues a message. s.mu is held.
 func (c *conn) send(b []byte) {
 	c.out = append(c.out, b...)
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	pause.Wake(c.wake)
 }
 
 // broadcast tells the controllers, slaves or only the others. s.mu is held.

@@ -167,6 +167,9 @@ func (w *Writer) take(tenant string) (*tenantEvents, Event) {
 // eventName follows from the text, so another leader does not repeat the event.
 func eventName(o Event) string {
 	sum := fnv.New64a()
+	if o.Normal { // the warning that may follow needs another name
+		o.Text = "Normal" + o.Text
+	}
 	_, _ = fmt.Fprint(sum, o.UID, o.Text)
 	const room = validation.DNS1123SubdomainMaxLength - len(".0123456789abcdef")
 	return fmt.Sprintf("%s.%x", strings.TrimRight(o.Name[:min(len(o.Name), room)], "-."), sum.Sum64())
@@ -177,13 +180,13 @@ func (w *Writer) write(ctx context.Context, o Event) error {
 	if namespace == "" {
 		namespace = metav1.NamespaceDefault // as Kubernetes does it for nodes
 	}
-	name, severity := eventName(o), "Warning"
-	if o.Normal { // the warning that may follow must not have its name
-		name, severity = eventName(Event{Name: o.Name, UID: o.UID, Text: "Normal" + o.Text}), "Normal"
+	severity := "Warning"
+	if o.Normal {
+		severity = "Normal"
 	}
 	event := &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": "v1", "kind": "Event",
-		"metadata": map[string]any{"name": name, "namespace": namespace},
+		"metadata": map[string]any{"name": eventName(o), "namespace": namespace},
 		"involvedObject": map[string]any{
 			"apiVersion": o.APIVersion, "kind": o.Kind,
 			"name": o.Name, "namespace": o.Namespace, "uid": string(o.UID),
