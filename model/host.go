@@ -59,6 +59,8 @@ type Interface struct {
 	// unless it is bound. That of a pod has the ID that ovs-cni would give it and no AttachedMAC, because
 	// the pod's author chooses its MAC.
 	Plugin bool
+	// Pod is NAMESPACE/POD/INTERFACE if the plugin has created it for a pod. It is for messages, and binds nothing.
+	Pod string
 }
 
 // HasTagOf reports whether the interface's VLAN tag fits a network. On br-int any other tag puts it into

@@ -3,13 +3,17 @@ package kubernetes
 import (
 	"errors"
 	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/types"
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
-// This file warns of what goes wrong between a VM's pod network and its kvnet networks.
+// This file warns of what goes wrong between pods, their network and kvnet's networks.
 
 const reasonAsymmetricRouting = "AsymmetricRouting"
 
@@ -29,6 +33,17 @@ func (m *mirror) checkMultusDefault(i vmInterface) error {
 		return nil
 	}
 	return errMultusDefault
+}
+
+// warnPlainPod writes an event for a pod whose new interface has no port. A VM's pod gets none: its port may come later.
+func (s *session) warnPlainPod(i *model.Interface) {
+	path := strings.Split(i.Pod, "/")
+	if len(path) != 3 || strings.HasPrefix(path[1], "virt-launcher-") || len(slices.Collect(s.db.Snapshot().PortsByInterface(i.ID))) > 0 {
+		return
+	}
+	uid, name, _ := strings.Cut(i.ID, "/")
+	s.events.Add(kubeevent.Event{Tenant: path[0], APIVersion: "v1", Kind: "Pod", Namespace: path[0], Name: path[1], UID: types.UID(uid),
+		Reason: reasonNoEffect, Text: "interface " + name + " passes no traffic: only VMs can attach to a kvnet network"})
 }
 
 // adviseOfPodNetwork writes one event for a VM that may respond by the wrong interface. It is no refusal, because kvnet cannot

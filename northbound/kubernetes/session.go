@@ -309,6 +309,11 @@ func (s *session) stateChanged(c model.Change) {
 		s.addPorts(slices.Values(reserved.Ports(s.db.Snapshot().View, c.New))) // whose VMs get an event
 	}
 	switch c.Kind {
+	case model.KindInterface:
+		if old, next := model.OldNew[*model.Interface](c); old == nil && next != nil {
+			s.warnPlainPod(next)
+		}
+		return
 	case model.KindNetwork:
 		for _, n := range model.Versions[*model.Network](c) {
 			s.addVMs(byNetwork, n.ID) // teams.stored has queued those of a team's network

@@ -67,6 +67,8 @@ type Interface struct {
 	Tag uint16
 	// Plugin says that kvnet's CNI plugin has created it: see model.Interface.
 	Plugin bool
+	// Pod is NAMESPACE/POD/INTERFACE if the plugin has created it for a pod.
+	Pod string
 }
 
 // localPort is the number of a bridge's own port as the database has it, which is that
@@ -90,11 +92,13 @@ func (v *view) list() []Interface {
 			x.Number = uint32(n)
 		}
 		_, x.Plugin = i.Key("external_ids", externalids.Configuration)
+		id, _ := i.Key("external_ids", externalids.InterfaceID)
 		// A pod is known by its UID alone: its author chooses the MAC, and with ovs-cni the iface-id.
 		if x.ID = podInterface(i, externalids.PodUID, externalids.IfName); x.ID == "" {
 			x.AttachedMAC, _ = i.Key("external_ids", externalids.AttachedMAC)
-			id, _ := i.Key("external_ids", externalids.InterfaceID)
 			x.ID = cmp.Or(podInterface(port, "contPodUid", "contIface"), id)
+		} else {
+			x.Pod = id
 		}
 		out = append(out, x)
 	}

@@ -33,6 +33,15 @@ func TestTeams(t *testing.T) {
 
 	t.Run("only external addresses lead to the other team", func(t *testing.T) { testTeamsAreIsolated(t, blue, red) })
 
+	t.Run("a plain pod learns that its interface passes nothing", func(t *testing.T) {
+		pod := c.StartPod(t, "red", "w1")
+		c.Attach(t, pod, "app")
+		c.Until(t, "kubectl -n red describe pod "+pod.Name, "interface net1 passes no traffic")
+		if got := c.Run(t, "kubectl get events -A --field-selector involvedObject.kind=Pod,reason=NoEffect -o name | wc -l"); got != "1" {
+			t.Errorf("%s pods got the event, want no VM's", got)
+		}
+	})
+
 	t.Run("members follow readiness", func(t *testing.T) {
 		blue.web1.SetReady(t, false)
 		defer waitMembers(t, c, blue.service(), blue.servers...)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
 )
 
@@ -15,6 +16,8 @@ type Pod struct {
 	Namespace, Name, Node, UID string
 	// NS is its network namespace.
 	NS *netns.NS
+
+	sandbox string // the name of NS on its node
 }
 
 // object is a part of a Kubernetes manifest.
@@ -50,8 +53,26 @@ func (c *Cluster) StartPod(t testing.TB, namespace, node string) *Pod {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.NS = link(t, c.namespacePath(t, node, sandbox))
+	p.NS, p.sandbox = link(t, c.namespacePath(t, node, sandbox)), sandbox
 	return p
+}
+
+// Attach gives a pod the interface net1 in a network of its namespace, as Multus does. It is removed when the test ends.
+func (c *Cluster) Attach(t testing.TB, p *Pod, network string) {
+	t.Helper()
+	pod := &kubevirt.Pod{Namespace: p.Namespace, Name: p.Name, UID: p.UID, Node: p.Node}
+	n := nodes{c: c, sandboxes: map[*kubevirt.Pod]string{pod: p.sandbox}}
+	a := kubevirt.Attachment{Interface: "net1"}
+	a.Plugin.Type = "kvnet"
+	a.Config = c.Run(t, fmt.Sprintf("kubectl -n %s get net-attach-def %s -o 'jsonpath={.spec.config}'", p.Namespace, network))
+	if err := n.cni("ADD", pod, a); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := n.cni("DEL", pod, a); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // sandbox waits until a pod is ready, and returns the name of its network namespace on the node.
