@@ -176,7 +176,8 @@ func (b *Bench) measureLargeGroup(ctx context.Context) (figure, error) {
 			if _, err := s.cost(ctx, func() error { return s.create(ctx, sceneNetwork(0), admitsItself(sceneGroup)) }); err != nil {
 				return err
 			}
-			cost, err := s.cost(ctx, func() error { return s.create(ctx, listOf(ports, func(i int) model.Object { return scenePort(i) })...) })
+			create := func() error { return s.create(ctx, listOf(ports, func(i int) model.Object { return scenePort(i) })...) }
+			cost, err := s.cost(ctx, func() error { return b.profiled(ctx, fmt.Sprint("t-", ports), []*server.Server{s.Server}, create) })
 			costs = append(costs, cost)
 			f.details = append(f.details, fmt.Sprintf("%d ports on %d workers: %s for %d rules", ports, sceneWorkers, short(cost), s.rules()))
 			return err

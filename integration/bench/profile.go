@@ -14,7 +14,7 @@ import (
 )
 
 // saveProfile takes a profile, and writes it if the benchmark has a directory for profiles.
-func (s *site) saveProfile(ctx context.Context, of *server.Server, request, name string) error {
+func (b *Bench) saveProfile(ctx context.Context, of *server.Server, request, name string) error {
 	status, profile, err := of.Do(ctx, http.MethodPost, "/kvnet/v1/profiles/"+request, nil)
 	if err == nil && status != http.StatusOK {
 		err = fmt.Errorf("status %d: %s", status, profile)
@@ -22,19 +22,19 @@ func (s *site) saveProfile(ctx context.Context, of *server.Server, request, name
 	if err != nil {
 		return fmt.Errorf("take profile %s: %w", name, err)
 	}
-	if s.Profiles == "" {
+	if b.Profiles == "" {
 		return nil
 	}
-	if err := os.MkdirAll(s.Profiles, 0o755); err != nil {
+	if err := os.MkdirAll(b.Profiles, 0o755); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(s.Profiles, name+".pprof"), profile, 0o644)
+	return os.WriteFile(filepath.Join(b.Profiles, name+".pprof"), profile, 0o644)
 }
 
 // profiled calls f, and meanwhile saves CPU profiles of some servers. A profile's length is set when it starts, so
 // a phase has a series of short ones, which go tool pprof adds up. A missing one does not fail the measurement.
-func (s *site) profiled(ctx context.Context, phase string, servers []*server.Server, f func() error) error {
-	if s.Profiles == "" {
+func (b *Bench) profiled(ctx context.Context, phase string, servers []*server.Server, f func() error) error {
+	if b.Profiles == "" {
 		return f()
 	}
 	during, stop := context.WithCancel(ctx)
@@ -43,7 +43,7 @@ func (s *site) profiled(ctx context.Context, phase string, servers []*server.Ser
 	for i, m := range servers {
 		running.Go(func() {
 			for n := 0; during.Err() == nil; {
-				err := s.saveProfile(ctx, m, "cpu?seconds=5", fmt.Sprintf("%s-%s-cpu-%03d", phase, m.Name, n))
+				err := b.saveProfile(ctx, m, "cpu?seconds=5", fmt.Sprintf("%s-%s-cpu-%03d", phase, m.Name, n))
 				if err == nil {
 					n++
 					continue
@@ -59,7 +59,7 @@ func (s *site) profiled(ctx context.Context, phase string, servers []*server.Ser
 	stop()
 	running.Wait()
 	if gap := errors.Join(gaps...); gap != nil {
-		s.report("  the CPU profile has a gap: %v", gap)
+		b.report("  the CPU profile has a gap: %v", gap)
 	}
 	return err
 }

@@ -172,4 +172,4 @@ func (s *site) statuses() (all []sim.Status, err error) {
 }
 
 // report prints a detail at once, because these cases take minutes.
-func (s *site) report(format string, args ...any) { fmt.Fprintf(s.Out, "      "+format+"\n", args...) }
+func (b *Bench) report(format string, args ...any) { fmt.Fprintf(b.Out, "      "+format+"\n", args...) }

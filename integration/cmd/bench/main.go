@@ -30,7 +30,7 @@ func main() {
 	b := &bench.Bench{Out: os.Stdout}
 	flag.IntVar(&b.Workers, "workers", 0, "simulated workers of cases q and u (default 50), and v (default 100)")
 	flag.IntVar(&b.Ports, "ports", bench.DefaultPorts, "ports of case q")
-	flag.StringVar(&b.Profiles, "profiles", "", "`directory` for the servers' CPU and heap profiles in cases q, r, u, v and w")
+	flag.StringVar(&b.Profiles, "profiles", "", "`directory` for the servers' CPU and heap profiles in cases q, r, t, u, v and w")
 	flag.DurationVar(&b.Churn, "churn", time.Hour, "duration of case w, in whole minutes")
 	flag.Parse()
 	if err := run(b, *binary, *only, *child, flag.Args()); err != nil {
