@@ -260,14 +260,15 @@ kubelets: root deps image
 # The last release without the chart. A test moves its deploy/base to the chart.
 BEFORE_CHART := 5e669ac
 
+# The releases' manifests are unpacked without Go files, which ./... would take for packages of this module.
 .PHONY: test-kubelets
 test-kubelets: kubelets ## Test the Helm chart under real kubelets
 	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
 		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
-	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin
+	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin --exclude '*.go'
 	last=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && \
 		$(GO) run ./deploy/image -binary $$last -arch $(ARCH) -name localhost/kvnet:released -out bin/kvnet-image-released.tar
-	git -c safe.directory='$(CURDIR)' archive --prefix released/ $$(awk '/^[0-9a-f]/ {last = $$1} END {print last}' integration/compat/releases.txt) deploy | tar -x -C bin
+	git -c safe.directory='$(CURDIR)' archive --prefix released/ $$(awk '/^[0-9a-f]/ {last = $$1} END {print last}' integration/compat/releases.txt) deploy | tar -x -C bin --exclude '*.go'
 	$(GOTEST) -timeout 90m -v ./integration/kubernetes/kubelets -kubelets $(TESTFLAGS)
 
 .PHONY: test-install
