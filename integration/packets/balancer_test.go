@@ -236,7 +236,7 @@ func (w *balancerWorld) lb8() {
 
 // expectBack has the first floating IP pinged each millisecond. The balancer's rules may be
 // a moment behind the answers to its writes, so the first pings may be answered by those from
-// before it was deleted. Then there is one gap, and none after it.
+// before it was deleted. Then the gateway and the member's worker each have a gap, and there is none after them.
 func (w *balancerWorld) expectBack() {
 	w.t.Helper()
 	ping, err := probe.StartPing(w.ext.NS, firstFIP, time.Millisecond)
@@ -250,12 +250,14 @@ func (w *balancerWorld) expectBack() {
 		return nil
 	})
 	r := ping.Stop()
-	behind := 0
-	for behind < len(r.Lost) && r.Lost[behind] == r.Lost[0]+behind {
-		behind++
+	gaps := 0
+	for i, lost := range r.Lost {
+		if i == 0 || lost != r.Lost[i-1]+1 {
+			gaps++
+		}
 	}
-	w.t.Logf("the balancer was away for %d ms", behind)
-	if behind != len(r.Lost) || behind > 500 {
+	w.t.Logf("the balancer was away for %d ms", len(r.Lost))
+	if gaps > 2 || len(r.Lost) > 500 {
 		w.t.Errorf("%s", r)
 	}
 }
