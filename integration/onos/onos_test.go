@@ -37,6 +37,10 @@ func TestRollbackAfterStep8(t *testing.T) {
 	s.onHosts("save")
 	s.adopt()
 	s.finish()
+	s.Eventually("check passes again, although switches have learned the MACs of its test packets", func() error {
+		_, err := s.client("check")
+		return err
+	})
 	s.rollBack(before)
 	if testing.Short() {
 		return

@@ -23,17 +23,12 @@ func (c *checker) physical(ctx context.Context) error {
 	for n := range c.DB.Networks() {
 		ring := c.endpointsOf(n)
 		tag, _ := handlers.VLANTag(c.DB.View, n.ID)
-		vlan := flow.NoVLAN
-		if tag != 0 {
-			vlan = flow.VLANID(tag)
-		}
 		for i, from := range ring {
 			to, nobody := ring[(i+1)%len(ring)], netip.IPv4Unspecified()
 			if to == from {
 				break
 			}
-			// No switch knows the destination, so all flood the packet.
-			p := trace.Packet{EthSrc: probeMAC(2*len(ways) + 1), EthDst: probeMAC(2*len(ways) + 2), VLAN: tag, Protocol: flow.ProtoUDP, Src: nobody, Dst: nobody}
+			p := trace.Packet{EthSrc: probeMAC(len(ways) + 1), EthDst: floodedMAC(len(ways)), VLAN: tag, Protocol: flow.ProtoUDP, Src: nobody, Dst: nobody}
 			frame, err := tap.Frame(p, nil)
 			if err != nil {
 				return err
@@ -42,7 +37,7 @@ func (c *checker) physical(ctx context.Context) error {
 			for _, port := range c.uplinks(from, n) {
 				probe.Actions = append(probe.Actions, flow.Output{Port: flow.NumberedPort(port.Number)})
 			}
-			arrival := flow.Match{EthDst: p.EthDst, VLAN: vlan}
+			arrival := flow.Match{EthDst: p.EthDst, VLAN: matchVLAN(tag)}
 			if ports := c.uplinks(to, n); len(ports) == 1 {
 				arrival.InPort = flow.NumberedPort(ports[0].Number)
 			}

@@ -22,6 +22,9 @@ func probeMAC(n int) model.MAC {
 	return model.MAC{0x02, 0x6b, 0x77, byte(n >> 16), byte(n >> 8), byte(n)}
 }
 
+// floodedMAC returns the nth MAC that no test packet is sent from. No switch learns it, so all flood packets to it.
+func floodedMAC(n int) model.MAC { return probeMAC(1<<23 | n) }
+
 // probe does the checks that send test packets.
 func (c *checker) probe(ctx context.Context) {
 	if c.Taps == nil {
