@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/model"
@@ -20,7 +20,9 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, config, 1, agentListen, tlsOnly)
-			s.useStaticTunnelRoutes()
+			for _, node := range s.nodes() {
+				harness.UseStaticTunnelRoutes(s.ctx, t, s.Node(node))
+			}
 			s.startAgents(s.nodes())
 			s.waitComplete(s.nodes()...)
 			red := s.addTenant(1)
@@ -50,21 +52,6 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 			s.WaitInstalled(s.ctx)
 			requireNoLoss()
 		})
-	}
-}
-
-// useStaticTunnelRoutes keeps the userspace datapath from reloading the host's routes whenever a link appears. It drops tunnel packets meanwhile.
-func (s *site) useStaticTunnelRoutes() {
-	s.t.Helper()
-	if ovs.InKernel() {
-		return
-	}
-	for _, name := range s.nodes() {
-		node := s.Node(name)
-		node.StaticRoutes = true
-		s.must(node.KillSwitch())
-		s.must(node.StartSwitch(s.ctx))
-		s.waitOutput(name, "ovs-appctl ovs/route/add 10.0.0.0/24 br-phy || true", "OK")
 	}
 }
 

@@ -221,6 +221,9 @@ func TestGatewayRoleUnderTraffic(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSite(t)
+	for _, node := range s.Nodes() {
+		harness.UseStaticTunnelRoutes(s.ctx, t, s.Node(node))
+	}
 	red := s.addMixedTenant("red", layoutPair{vxlanOnBrInt, vxlan})
 	member, remoteMember := s.addVM("local", red.second, w1, 21), s.addVM("remote", red.second, w2, 22)
 	local, remote := s.addVM("local", red.first, w1, 11), s.addVM("remote", red.first, w2, 12)
