@@ -93,15 +93,22 @@ func TestEverySwitchConnectsToAllServersOverTLS(t *testing.T) {
 	b, _ := startTLS(t, ovs.Listen(), p.server, nil)
 	c, _ := startTLS(t, ovs.Listen(), p.server, nil)
 	c.SetRole(openflow.Role{Generation: 5})
-	enforcesTheNewestTerm(t, a, b, func() { ovs.SetControllerTLS("br0", a.addr, b.addr, c.addr) })
-	eventually(t, "the third server is a slave", func() bool {
+	thirdIsSlave := func() bool {
 		s := c.Session(0x42)
 		if s == nil {
 			return false
 		}
 		role, _ := s.Role()
 		return role == model.RoleSlave
+	}
+	enforcesTheNewestTerm(t, a, b, func() {
+		ovs.SetControllerTLS("br0", a.addr, b.addr, c.addr)
+		// The switch refuses generation 5 once it has seen a newer one.
+		eventually(t, "the third server is a slave", thirdIsSlave)
 	})
+	if !thirdIsSlave() {
+		t.Error("the third server lost its session or its role when the master changed")
+	}
 	if flows := ovs.Flows("br0"); len(flows) != 2 {
 		t.Errorf("the switch holds %q", flows)
 	}
