@@ -76,7 +76,14 @@ func TestEnableGatewayIsRefusedUntilTheLastServerIsUpgraded(t *testing.T) {
 	older.run(args...)
 	older.ready()
 	agreed(t, servers, 3, "")
-	if status, text := create(); status != http.StatusCreated {
+	// The new version arrives by gossip, which may be later than the agreement on a leader.
+	var status int
+	var text string
+	eventually(t, "the refusal ends", func() bool {
+		status, text = create()
+		return !strings.Contains(text, "field: c")
+	})
+	if status != http.StatusCreated {
 		t.Errorf("after the upgrade: %d %s", status, text)
 	}
 }
