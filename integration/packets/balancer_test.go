@@ -243,8 +243,14 @@ func (w *balancerWorld) expectBack() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	const enough = 50
+	defer func() {
+		if ping.Answered() < enough {
+			w.explainStall(ping)
+		}
+	}()
 	harness.Eventually(w.t, soon, "pings are answered", func() error {
-		if ping.Answered() < 50 {
+		if ping.Answered() < enough {
 			return fmt.Errorf("%d", ping.Answered())
 		}
 		return nil
@@ -260,6 +266,20 @@ func (w *balancerWorld) expectBack() {
 	if gaps > 2 || len(r.Lost) > 500 {
 		w.t.Errorf("%s", r)
 	}
+}
+
+// explainStall logs what each switch holds for a stream that gets no responses, and ends the stream. If purging a
+// switch's megaflows brings responses back, its cache was stale and its rules are right.
+func (w *balancerWorld) explainStall(stream *probe.Stream) {
+	w.t.Helper()
+	for _, node := range slices.Concat(w.Gateways, w.Workers) {
+		for _, command := range []string{"dpctl/dump-conntrack", "dpctl/dump-flows", "revalidator/purge", "revalidator/wait"} {
+			out, err := w.Node(node).Appctl(w.ctx, command)
+			w.t.Logf("%s, %s: %d responses so far, error: %v\n%s", node, command, stream.Answered(), err, out)
+		}
+	}
+	r := stream.Stop()
+	w.t.Logf("%d requests, %d responses, error: %v", r.Sent, r.Answered, r.Err)
 }
 
 // startOutside starts traffic from outside to the first floating IP.
