@@ -21,7 +21,7 @@ import (
 func TestTheTasksOfTheManualWork(t *testing.T) {
 	// The last page of each entry is the task, and the others are what it builds on. remove-node loses a node, so it is last.
 	tasks := [][]string{
-		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "ssh", "diagnose"},
+		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
 		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"}, {"lan", "remove-node"},
 	}
 	followed := append(slices.Concat(tasks...), "first-network") // integration/commands follows that one
