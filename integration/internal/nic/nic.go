@@ -21,12 +21,13 @@ type NIC struct {
 // Add makes a NIC that uses no link yet.
 func Add(ctx context.Context, ns *netns.NS, name, mac string) (*NIC, error) {
 	// Without a port that stays, the bridge would lose its carrier during a move, and the kernel forget its neighbours.
+	// That port's other end must not respond to ARP for the NIC's address, since it has another MAC.
 	return &NIC{ns: ns, name: name}, ns.Batch(ctx, fmt.Sprintf(`link add %[1]s address %[2]s type bridge
 		link set %[1]s addrgenmode none
 		link set %[1]s up
 		link add %[1]s-stays type veth peer name %[1]s-end
 		link set %[1]s-end addrgenmode none
-		link set %[1]s-end up
+		link set %[1]s-end arp off up
 		link set %[1]s-stays master %[1]s up
 `, name, mac))
 }
