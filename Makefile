@@ -16,7 +16,7 @@ export RAPID_SEED ?= 1
 GOBUILD  := $(GO) build -ldflags '-s -w -X main.version=$(VERSION)'
 COMMANDS := ./cmd/kvnet ./cmd/kvnet-cni
 GOTEST   := KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -vet=off -count 1
-RACETEST := CGO_ENABLED=1 KVNET_BINARY=$(CURDIR)/bin/kvnet-race $(GO) test -race -vet=off -count 1
+RACETEST := CGO_ENABLED=1 KVNET_BINARY=$(CURDIR)/bin/kvnet-race $(GO) test -race -exec $(CURDIR)/.ci/race-exec -vet=off -count 1
 # Runs a test binary in an emulated machine, on the kernel datapath. That machine has no compiler.
 KERNEL   := OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet $(CURDIR)/integration/kernel/run
 RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$2}' integration/compat/releases.txt)
