@@ -70,6 +70,12 @@ func TestAMistakeInTheSettingsIsNamedWithItsLine(t *testing.T) {
 		"name: a\nrest-listen: [::1]:8181":              "line 2: a string that starts with [ needs quotes",
 		"name: &a":                                      "starts with #, & or ! needs quotes",
 		"node-roles:\n- gateway: x\n  nodes:":           "line 3: nodes has no value",
+		"node-roles:\n- gateway: x\n  runVMs: maybe":    "line 3: runVMs must be true or false",
+		"node-roles:\n- nodes: a":                       "line 2: nodes must be a list",
+		"node-roles:\n- uplinks: [eth1]":                "line 2: uplinks must be a mapping",
+		"node-roles:\n- uplinks: {x: [eth1]}":           "line 2: x must be a single value",
+		"node-roles: {gateway: x}":                      "line 1: node-roles must be a list",
+		"node-roles:\n- interface: eth1":                `line 2: there is no field "interface"`,
 		"guard=false":                                   `line 1: settings are lines of "name: value"`,
 		"name: a\nguard: " + strings.Repeat("x", 1<<16): "line 2: guard:",
 	} {
@@ -116,9 +122,6 @@ func TestEveryFieldOfANodeRoleMeansTheSameInAFileAsInTheFlag(t *testing.T) {
 				t.Errorf("%s: %+v, %v, want %+v", form, c.NodeRoles, err, flag.NodeRoles)
 			}
 		}
-	}
-	if _, err := loaded(t, "--config", file(t, "node-roles: [{runVMs: maybe}]")); err == nil || !strings.Contains(err.Error(), "runVMs") {
-		t.Errorf("runVMs: maybe: %v", err)
 	}
 }
 
@@ -168,8 +171,8 @@ func TestEverySettingThatTakesYAMLTakesItInAFile(t *testing.T) {
 			if f.Name == "config" || !strings.Contains(f.Usage, "JSON") && !strings.Contains(f.Usage, "YAML") {
 				return
 			}
-			name := file(t, f.Name+":\n- a: [1]")
-			if err := settings.Load(cmd.Flags(), &name); err != nil || f.Value.String() != `[{"a":["1"]}]` {
+			name := file(t, f.Name+":\n- {}")
+			if err := settings.Load(cmd.Flags(), &name); err != nil || f.Value.String() != "[{}]" {
 				t.Errorf("--%s is %s, %v; define it with settings.StructureVar", f.Name, f.Value, err)
 			}
 		})

@@ -90,8 +90,7 @@ func parseSettings(file []byte) (settings []document.Field, err error) {
 // settingTexts returns a text for each time that the flag would be given.
 func settingTexts(fl *pflag.Flag, f document.Field) (texts []string, err error) {
 	if isStructure(fl, f.Value) {
-		text, err := structureText(fl, f)
-		return []string{text}, err
+		return structureTexts(fl, f)
 	}
 	values := []*document.Node{f.Value}
 	if f.Value.Kind == document.List {

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"encoding/json"
 	"reflect"
 	"strings"
@@ -31,56 +32,58 @@ func isStructure(fl *pflag.Flag, v *document.Node) bool {
 	return takes && (v.Kind == document.Object || v.Kind == document.List && (len(v.Items) != 1 || v.Items[0].Kind != document.Scalar))
 }
 
-func structureText(fl *pflag.Flag, f document.Field) (string, error) {
+func structureTexts(fl *pflag.Flag, f document.Field) ([]string, error) {
 	v, err := plain(f.Name, f.Value, fl.Value.(structure).target)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	text, err := json.Marshal(v)
-	return string(text), err
+	return []string{string(text)}, err
 }
 
 // plain converts n for encoding/json. It refuses a blank value: a selector that a template left empty would match everything.
 func plain(name string, n *document.Node, t reflect.Type) (v any, err error) {
-	switch n.Kind {
-	case document.Blank:
+	switch b, isBool := document.Bool(n.Text); {
+	case t == nil:
+		return nil, document.Errorf(n.Line, "there is no field %q", model.Shown(name))
+	case n.Kind == document.Blank:
 		return nil, document.Errorf(n.Line, "%s has no value: give it one, or remove it", model.Shown(name))
-	case document.Scalar:
-		if b, ok := document.Bool(n.Text); ok && t.Kind() == reflect.Bool {
-			return b, nil
-		}
+	case n.Kind == document.Null:
+		return nil, nil
+	case isBool && t.Kind() == reflect.Bool:
+		return b, nil
+	case n.Kind == document.Scalar && t.Kind() == reflect.String:
 		return n.Text, nil
-	case document.List:
+	case n.Kind == document.List && t.Kind() == reflect.Slice:
 		items := make([]any, len(n.Items))
 		for i, item := range n.Items {
-			if items[i], err = plain("an item of "+name, item, partType(t, "")); err != nil {
+			if items[i], err = plain("an item of "+name, item, t.Elem()); err != nil {
 				return nil, err
 			}
 		}
 		return items, nil
-	case document.Object:
+	case n.Kind == document.Object && (t.Kind() == reflect.Map || t.Kind() == reflect.Struct):
 		fields := map[string]any{}
 		for _, f := range n.Fields {
-			if fields[f.Name], err = plain(f.Name, f.Value, partType(t, f.Name)); err != nil {
+			if fields[f.Name], err = plain(f.Name, f.Value, memberType(t, f.Name)); err != nil {
 				return nil, err
 			}
 		}
 		return fields, nil
 	}
-	return nil, nil
+	shapes := map[reflect.Kind]string{reflect.String: "a single value", reflect.Bool: "true or false", reflect.Slice: "a list"}
+	return nil, document.Errorf(n.Line, "%s must be %s", model.Shown(name), cmp.Or(shapes[t.Kind()], "a mapping"))
 }
 
-// partType returns the type of t's elements, or of its field with a JSON name. An unknown part is a string, which the decoder refuses.
-func partType(t reflect.Type, name string) reflect.Type {
-	switch t.Kind() {
-	case reflect.Slice, reflect.Map:
+// memberType returns the type of a map's values, or of a struct's field with a JSON name. It is nil for an unknown field.
+func memberType(t reflect.Type, name string) reflect.Type {
+	if t.Kind() == reflect.Map {
 		return t.Elem()
-	case reflect.Struct:
-		for f := range t.Fields() {
-			if tag, _, _ := strings.Cut(f.Tag.Get("json"), ","); strings.EqualFold(tag, name) {
-				return f.Type
-			}
+	}
+	for f := range t.Fields() {
+		if tag, _, _ := strings.Cut(f.Tag.Get("json"), ","); strings.EqualFold(tag, name) {
+			return f.Type
 		}
 	}
-	return reflect.TypeFor[string]()
+	return nil
 }

@@ -107,7 +107,7 @@ func WrongValue(fl *pflag.Flag, value string) string {
 	kinds := map[string]string{
 		"bool":     "neither true nor false",
 		"duration": "not a duration such as 30s or 5m",
-		"limit":    "neither a number nor a percentage such as 20%",
+		"limit":    "neither a number nor a percentage up to 100%",
 		"int":      "not a whole number",
 		"uint16":   "not a whole number from 0 to 65535",
 	}

@@ -28,7 +28,7 @@ func (l *Limit) Set(text string) error {
 	digits, percent := strings.CutSuffix(text, "%")
 	value, err := strconv.ParseUint(digits, 10, 32)
 	if err != nil || percent && value > 100 {
-		return fmt.Errorf("%q is neither a number nor a percentage", text)
+		return fmt.Errorf("%q is neither a number nor a percentage up to 100%%", text)
 	}
 	*l = Limit{uint32(value), percent}
 	return nil
