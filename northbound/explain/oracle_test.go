@@ -137,7 +137,8 @@ func newOracle(t *testing.T) *oracle {
 	return o
 }
 
-// load gives the real bridge the rules and the VLANs of b. A rule's cookie is its index and one.
+// load gives the real bridge the rules and the VLANs of b. A rule's cookie is its index with kvnet's mark.
+// Without the mark it could equal a learn action's, and the switch would delete the rule as a learned one, or abort.
 func (o *oracle) load(b *trace.Bridge) {
 	var settings []string
 	for i := range b.Ports {
@@ -159,7 +160,7 @@ func (o *oracle) load(b *trace.Bridge) {
 			m, ok := a.(flow.Meter)
 			return ok && m.ID >= flow.MeterIDPorts
 		})
-		text = fmt.Appendf(text, "flow add cookie=%d,%s\n", i+1, numbered(b, r.Rule))
+		text = fmt.Appendf(text, "flow add cookie=%#x,%s\n", flow.CookieMark|uint64(i), numbered(b, r.Rule))
 	}
 	file := filepath.Join(filepath.Dir(o.Management("br")), "rules")
 	if err := os.WriteFile(file, text, 0o600); err != nil {
@@ -248,8 +249,8 @@ func (o *oracle) resume(f fields, table string, in trace.Port, x *outcome) {
 	first, rest, _ := strings.Cut(o.call("ofproto/trace-packet-out", "br", f.String(), "resubmit(,"+table+")"), "\n=====")
 	o.log.WriteString(first)
 	for _, m := range cookieLine.FindAllStringSubmatch(first, -1) {
-		n, _ := strconv.ParseUint(m[1], 0, 32)
-		x.meets(&x.bridge.Rules[n-1])
+		n, _ := strconv.ParseUint(m[1], 0, 64)
+		x.meets(&x.bridge.Rules[n&^flow.CookieMask])
 	}
 	if m := bucketLine.FindStringSubmatch(first); m != nil {
 		x.bucket, _ = strconv.Atoi(m[1])

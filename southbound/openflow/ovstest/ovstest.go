@@ -121,7 +121,7 @@ func (s *Switch) daemon(name string, cloneflags uintptr, args ...string) (pid in
 		stop()
 		if text, err := os.ReadFile(log); s.t.Failed() && err == nil {
 			for line := range strings.Lines(string(text)) {
-				if strings.Contains(line, "|WARN|") || strings.Contains(line, "|ERR|") {
+				if strings.Contains(line, "|WARN|") || strings.Contains(line, "|ERR|") || strings.Contains(line, "|EMER|") {
 					s.t.Logf("%s: %s", name, strings.TrimSpace(line))
 				}
 			}
