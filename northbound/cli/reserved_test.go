@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -66,4 +67,48 @@ func TestAPortKeepsAnAddressThatKvnetTakesLaterAndIsNamed(t *testing.T) {
 		l.expect(l.apply(c[0]), "kvnet responds for theirs: "+c[1]+` \(\S+\)\n`)
 	}
 	l.expect(l.apply(portFile(1, gatewayVM+", bandwidth: {egressKbps: 1000}")), "configured")
+}
+
+func TestAPortWithTheNextHopOfARouterGetsAWarning(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	l.expect(l.apply(reservingFile), "floating-ip/f created")
+	l.expect(l.apply(`routers: [{name: second, internal: [own], external: out, enableSnat: true}]`), "created") // the network's gateway
+	const warning = "ipAddress 203.0.113.1 is a router's peerRouter.ip"
+	for _, network := range []string{"direct", "out"} {
+		if out := l.output(portFile(1, network+", ipAddress: 203.0.113.1")); strings.Count(out, warning) != 1 {
+			t.Errorf("network %s: got\n%s\nwant one warning %q", network, out, warning)
+		}
+	}
+	l.output(`routers: [{name: second, internal: [own]}]`)
+	l.output(strings.Replace(reservingFile, "ip: 203.0.113.1}", `ip: 203.0.113.1, mac: "02:00:00:00:00:01"}`, 1))
+	if out := l.output(portFile(1, "direct, ipAddress: 203.0.113.1")); strings.Contains(out, warning) {
+		t.Errorf("the VM is the upstream router on purpose, and gets a warning:\n%s", out)
+	}
+}
+
+func TestAnAllowedAddressForWhichKvnetRespondsGetsAWarning(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	l.expect(l.apply(reservingFile), "floating-ip/f created")
+	allowing := func(list string) string { return portFile(1, "in, ipAddress: 10.0.0.5, allowedAddresses: ["+list+"]") }
+	for _, address := range []string{"10.0.0.1", "fd00::1", "fe80::a00:1"} {
+		l.expect(l.apply(allowing(strconv.Quote(address))), "allowedAddresses: "+address+" is [a-z ]+ gateway")
+	}
+	for _, address := range []string{"10.0.0.100", "fd00::a00:64"} {
+		l.expect(l.apply(allowing(strconv.Quote(address))), "allowedAddresses: "+address+" is the VIP")
+	}
+	if out := l.output(allowing("10.0.0.100/30, 10.0.0.9")); strings.Contains(out, "allowedAddresses") {
+		t.Errorf("a prefix and a free address get a warning:\n%s", out)
+	}
+}
+
+// output applies a file that must be accepted, and returns what the user sees.
+func (l *liveServer) output(file string) string {
+	l.t.Helper()
+	out, _, err := l.run(l.admin, "", l.apply(file))
+	if err != nil {
+		l.t.Fatalf("%s: %v", file, err)
+	}
+	return out
 }

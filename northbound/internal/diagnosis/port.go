@@ -5,12 +5,14 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/internal/reserved"
 )
 
 // Warnings that many ports may have, for callers that summarise them.
@@ -99,25 +101,31 @@ func DeclinedAddress(db state.View, p *model.Port) string {
 // addressWarnings compares the addresses of a port with those of its network. Without a router, a VM may
 // be the gateway.
 func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []string) {
+	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	gateway := handlers.GatewayAddress(db.View, n.ID)
-	if p.IP.IsValid() && p.IP == gateway {
-		out = append(out, fmt.Sprintf("ipAddress %s is the gateway of network %s, where its router answers", p.IP, model.Shown(n.ID)))
-	}
 	for h := range db.AddressHolders(n.ID, p.IP) {
-		if h.Role == ipam.Gateway && h.Network != n.ID && handlers.GatewayAddress(db.View, h.Network) == p.IP {
-			out = append(out, fmt.Sprintf("ipAddress %s is the gateway of network %s on the same physical network, where its router answers",
-				p.IP, model.Shown(h.Network)))
+		switch {
+		case h.Role == ipam.Gateway && h.Network == n.ID && gateway == p.IP:
+			add("ipAddress %s is the gateway of network %s, where its router answers", p.IP, model.Shown(n.ID))
+		case h.Role == ipam.Gateway && handlers.GatewayAddress(db.View, h.Network) == p.IP:
+			add("ipAddress %s is the gateway of network %s on the same physical network, where its router answers", p.IP, model.Shown(h.Network))
+		case h.Role == ipam.VIP && h.Network == n.ID && p.IP.Is4():
+			add("ipAddress %s is the VIP of a load balancer in network %s, where its router answers", p.IP, model.Shown(n.ID))
+		case h.Role == ipam.NextHop && db.Router(h.Key).Peer.MAC != p.MAC:
+			add("ipAddress %s is a router's peerRouter.ip, so the VM can receive that router's external traffic: "+
+				"choose another address or, if the VM is the upstream router, write its MAC as peerRouter.mac", p.IP)
 		}
-	}
-	if p.IP.IsValid() && slices.Contains(handlers.VIPsOf(db.View, n.ID), p.IP) {
-		out = append(out, fmt.Sprintf("ipAddress %s is the VIP of a load balancer in network %s, where its router answers", p.IP, model.Shown(n.ID)))
 	}
 	for _, a := range p.AllowedAddresses {
-		if a.IsSingleIP() && a.Addr() == gateway && db.Policy().Guarded() {
-			out = append(out, fmt.Sprintf("allowedAddresses: %s is the gateway of network %s, which its router keeps: ARP from the VM for it is dropped", gateway, model.Shown(n.ID)))
+		switch h, ok := reserved.Holder(db.View, n.ID, a.Addr()); {
+		case !a.IsSingleIP():
+		case a.Addr() == gateway && db.Policy().Guarded():
+			add("allowedAddresses: %s is the gateway of network %s, which its router keeps: ARP from the VM for it is dropped", gateway, model.Shown(n.ID))
+		case ok && h.Network == n.ID: // addressConflicts warns of other networks
+			add("allowedAddresses: %s is %s, and kvnet responds for it: remove it", a.Addr(), h.Role)
 		}
 	}
-	return append(out, lint.OutsideNetwork(p, n)...)
+	return append(dedup.List(out), lint.OutsideNetwork(p, n)...)
 }
 
 // workerWarnings says that the worker of a FLAT or VLAN port is not known, or lacks the network's uplink.
