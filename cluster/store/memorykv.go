@@ -8,7 +8,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -34,7 +34,7 @@ type rangeReader func(ctx context.Context, key, end []byte) ([]*mvccpb.KeyValue,
 
 func newMemoryKV(revision int64, base rangeReader, committed func(int64, []*clientv3.Event) error) *memoryKV {
 	byKey := func(a, b *mvccpb.KeyValue) bool { return bytes.Compare(a.Key, b.Key) < 0 }
-	return &memoryKV{base: base, loaded: map[[2]string]bool{}, keys: btree.NewG(32, byKey), revision: revision, committed: committed}
+	return &memoryKV{base: base, loaded: map[[2]string]bool{}, keys: btree.NewBTreeGOptions(byKey, btree.Options{NoLocks: true}), revision: revision, committed: committed}
 }
 
 // load reads a range from the base. A key that was loaded before may have been written or deleted since, and stays as it is.
@@ -49,7 +49,7 @@ func (m *memoryKV) load(ctx context.Context, key, end []byte) error {
 	for _, kv := range kvs {
 		if single := [2]string{string(kv.Key)}; !m.loaded[single] {
 			m.loaded[single] = true
-			m.keys.ReplaceOrInsert(kv)
+			m.keys.Set(kv)
 		}
 	}
 	m.loaded[[2]string{string(key), string(end)}] = true
@@ -74,7 +74,7 @@ func (m *memoryKV) each(key, end []byte) iter.Seq[*mvccpb.KeyValue] {
 		end = append(bytes.Clone(key), 0)
 	}
 	return func(yield func(*mvccpb.KeyValue) bool) {
-		m.keys.AscendRange(&mvccpb.KeyValue{Key: key}, &mvccpb.KeyValue{Key: end}, yield)
+		m.keys.Ascend(&mvccpb.KeyValue{Key: key}, func(kv *mvccpb.KeyValue) bool { return bytes.Compare(kv.Key, end) < 0 && yield(kv) })
 	}
 }
 
@@ -160,7 +160,7 @@ func (m *memoryKV) Txn(ctx context.Context, r *pb.TxnRequest, _ ...grpc.CallOpti
 		case *pb.RequestOp_RequestPut:
 			put, next := op.RequestPut, m.revision+1
 			kv := &mvccpb.KeyValue{Key: put.Key, Value: put.Value, CreateRevision: next, ModRevision: next}
-			if old, ok := m.keys.ReplaceOrInsert(kv); ok {
+			if old, ok := m.keys.Set(kv); ok {
 				kv.CreateRevision = old.CreateRevision
 			}
 			events = append(events, &clientv3.Event{Type: mvccpb.PUT, Kv: kv})

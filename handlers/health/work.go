@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
@@ -76,7 +76,7 @@ type member struct {
 func newWork(ctx context.Context, c *Checker) *work {
 	return &work{
 		ctx: ctx, Checker: c, units: state.NewFollower[*member](state.Parts((*model.LoadBalancer).MembersByFamily)),
-		due: btree.NewG(32, func(a, b *member) bool {
+		due: btree.NewBTreeG(func(a, b *member) bool {
 			return a.next.Before(b.next) || a.next.Equal(b.next) && a.number < b.number
 		}),
 		timer: time.NewTimer(time.Hour), ready: map[share][]*member{}, running: map[share]int{},
@@ -149,7 +149,7 @@ func (w *work) healthOf(m *member) model.MemberHealth {
 
 func (w *work) plan(m *member, at time.Time) {
 	m.next = at
-	w.due.ReplaceOrInsert(m)
+	w.due.Set(m)
 }
 
 // start begins the checks whose time has come, one of each share in turn, and sets the timer for the next one.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 	"go4.org/netipx"
 )
 
@@ -19,12 +19,16 @@ type Index struct {
 	holders   *btree.BTreeG[Holder]
 	byAddress *btree.BTreeG[Holder] // the same in another order
 	blocks    *btree.BTreeG[block]
-	cloning   sync.Mutex // Clone writes to its source
+	cloning   sync.Mutex // Copy writes to its source
 }
 
 // NewIndex returns an empty Index.
 func NewIndex() *Index {
-	return &Index{holders: btree.NewG(degree, Holder.less), byAddress: btree.NewG(degree, Holder.lessByAddress), blocks: btree.NewG(degree, block.less)}
+	return &Index{holders: newTree(Holder.less), byAddress: newTree(Holder.lessByAddress), blocks: newTree(block.less)}
+}
+
+func newTree[T Holder | block](less func(a, b T) bool) *btree.BTreeG[T] {
+	return btree.NewBTreeGOptions(less, btree.Options{Degree: degree, NoLocks: true})
 }
 
 // Update returns an Index without the released holders and with the added ones.
@@ -33,15 +37,15 @@ func (x *Index) Update(released, added []Holder) *Index {
 		return x
 	}
 	x.cloning.Lock()
-	next := &Index{holders: x.holders.Clone(), byAddress: x.byAddress.Clone(), blocks: x.blocks.Clone()}
+	next := &Index{holders: x.holders.Copy(), byAddress: x.byAddress.Copy(), blocks: x.blocks.Copy()}
 	x.cloning.Unlock()
 	for _, h := range released {
 		next.holders.Delete(h)
 		next.byAddress.Delete(h)
 	}
 	for _, h := range added {
-		next.holders.ReplaceOrInsert(h)
-		next.byAddress.ReplaceOrInsert(h)
+		next.holders.Set(h)
+		next.byAddress.Set(h)
 		next.mark(h, true)
 	}
 	for _, h := range released {
@@ -60,7 +64,7 @@ func (x *Index) mark(h Holder, used bool) {
 	if b.used == 0 {
 		x.blocks.Delete(b)
 	} else if b.used != old.used {
-		x.blocks.ReplaceOrInsert(b)
+		x.blocks.Set(b)
 	}
 }
 
@@ -74,7 +78,7 @@ func HoldersUpTo(x *Index, space []string, ip netip.Addr, last Role) iter.Seq[Ho
 	return func(yield func(Holder) bool) {
 		more := true
 		for i := 0; more && i < len(space); i++ {
-			x.holders.AscendGreaterOrEqual(Holder{Network: space[i], Addr: ip}, func(h Holder) bool {
+			x.holders.Ascend(Holder{Network: space[i], Addr: ip}, func(h Holder) bool {
 				if h.Network != space[i] || h.Addr != ip || h.Role > last {
 					return false
 				}
@@ -87,7 +91,10 @@ func HoldersUpTo(x *Index, space []string, ip netip.Addr, last Role) iter.Seq[Ho
 
 // NetworksAt returns the networks in which an address has a holder with a role up to last, ascending.
 func NetworksAt(x *Index, ip netip.Addr, last Role) (ids []string) {
-	x.byAddress.AscendRange(Holder{Addr: ip}, Holder{Addr: ip, Role: last + 1}, func(h Holder) bool {
+	x.byAddress.Ascend(Holder{Addr: ip}, func(h Holder) bool {
+		if h.Addr != ip || h.Role > last {
+			return false
+		}
 		ids = append(ids, h.Network)
 		return true
 	})
@@ -97,7 +104,7 @@ func NetworksAt(x *Index, ip netip.Addr, last Role) (ids []string) {
 
 // Uses reports whether any address of a range has a holder in a network.
 func (x *Index) Uses(network string, r netipx.IPRange) (found bool) {
-	x.holders.AscendGreaterOrEqual(Holder{Network: network, Addr: r.From()}, func(h Holder) bool {
+	x.holders.Ascend(Holder{Network: network, Addr: r.From()}, func(h Holder) bool {
 		found = h.Network == network && r.Contains(h.Addr)
 		return false
 	})

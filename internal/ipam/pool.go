@@ -91,7 +91,7 @@ func (p Pool) Free() uint64 {
 	used := maps.Clone(p.excluded)
 	first, _ := split(p.hosts.From())
 	for _, network := range p.space {
-		p.index.blocks.AscendGreaterOrEqual(block{network: network, base: first}, func(b block) bool {
+		p.index.blocks.Ascend(block{network: network, base: first}, func(b block) bool {
 			if b.network != network || p.hosts.To().Less(b.base) {
 				return false
 			}

@@ -194,7 +194,7 @@ func (f *Follower[D]) change(out []*Unit[D], i int, key string, old, new model.O
 func (f *Follower[D]) add(s Subject) *Unit[D] {
 	u := &Unit[D]{node: node{mark: stale}, Subject: s}
 	f.graph.add(u)
-	f.graph.readers.ReplaceOrInsert(edge(f.place(s), u.id))
+	f.graph.readers.Insert(edge(f.place(s), u.id))
 	return u
 }
 

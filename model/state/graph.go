@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"kvnet/model"
 )
@@ -20,7 +20,7 @@ type graph struct {
 
 	// readers holds a pair (read, reader) for each read, as one number. Of the
 	// readers of one read, facts come before units.
-	readers *btree.BTreeG[uint64]
+	readers btree.Set[uint64]
 	facts   []derived // by number; nil: free
 	units   []runner  // likewise
 	free    [2][]uint32
@@ -68,7 +68,7 @@ type derived interface {
 }
 
 func newGraph() *graph {
-	return &graph{readers: btree.NewOrderedG[uint64](32), values: map[any]any{}}
+	return &graph{values: map[any]any{}}
 }
 
 // record collects what one function reads.
@@ -120,7 +120,7 @@ func (g *graph) link(n *node, reads []read) {
 	}
 	old, came := Changed(n.reads, reads)
 	for _, r := range came {
-		g.readers.ReplaceOrInsert(edge(r, n.id))
+		g.readers.Insert(edge(r, n.id))
 	}
 	if len(old) > 0 {
 		kept := slices.Sorted(slices.Values(reads))
@@ -233,7 +233,7 @@ func (g *graph) suspect(f derived) {
 }
 
 func (g *graph) eachReader(r read, f func(id uint32) bool) {
-	g.readers.AscendGreaterOrEqual(edge(r, 0), func(e uint64) bool {
+	g.readers.Ascend(edge(r, 0), func(e uint64) bool {
 		return read(e>>32) == r && f(uint32(e))
 	})
 }
