@@ -15,7 +15,7 @@ import (
 )
 
 // planner is a leading engine whose turns the test gives. Each port has a fixed rule on switch 1, and one in the table of
-// its network that shows the network's MTU and the gateway of the router with the network's name.
+// its network that shows the network's MTU, the binding of its first port, and the MAC and gateway of the router with its name.
 type planner struct {
 	*Engine
 	t   *testing.T
@@ -32,6 +32,12 @@ func portRules(db state.View, p *model.Port, give desired.Give) {
 	r.Table, r.Priority = p.MAC[1], uint16(n.MTU)
 	if s := db.RouterStatus(n.ID); s != nil {
 		r.Priority += uint16(len(s.Gateway))
+	}
+	if s := db.PortStatus(jobPort(int(p.MAC[1]), 0)); s != nil {
+		r.Priority += uint16(len(s.DeviceID) + len(s.Targets))
+	}
+	if router := db.Router(n.ID); router != nil {
+		r.Priority += uint16(router.MAC[5])
 	}
 	shared := flow.Rule{Table: 101, Match: r.Match, Shared: &flow.Sharing{Scope: maskScope(n.ID)}}
 	give(desired.OwnerOf("port", p.Key()), flow.Set{Rules: []flow.Rule{r, shared}}, nil)
@@ -88,6 +94,13 @@ func (p planner) turns(n int) {
 	}
 }
 
+// turnsUntil stops as soon as a network's rules have a priority.
+func (p planner) turnsUntil(network int, priority uint16) {
+	for i := 0; i < 1000 && p.priorities()[network] != priority; i++ {
+		p.turns(1)
+	}
+}
+
 // priorities returns that of each network's rules, and fails if a network has half of a change.
 func (p planner) priorities() (out [3]uint16) {
 	p.t.Helper()
@@ -135,6 +148,33 @@ func TestAReleasedSegmentNeitherPassesNorIsPassed(t *testing.T) {
 	p.put(jobNetwork(0, 20))
 	p.remove(jobNetwork(1, 10))
 	p.expect("the deletion", [3]uint16{20})
+}
+
+func TestAMigrationIsNotDelayedByAnotherTenant(t *testing.T) {
+	mac := jobPort(1, 0).MAC
+	for name, binding := range map[string]*model.PortStatus{
+		"it begins": {MAC: mac, NetworkID: "1", Targets: []model.Plug{{DeviceID: "w"}}},
+		"it ends":   {MAC: mac, NetworkID: "1", DeviceID: "w"},
+	} {
+		p := newPlanner(t, 4*unitsPerTurn, 12*unitsPerTurn)
+		p.put(&model.PortStatus{MAC: mac, NetworkID: "1"})
+		p.turns(100)
+		p.put(jobNetwork(0, 20))
+		p.put(binding)
+		p.turnsUntil(1, 11)
+		p.expect(name, [3]uint16{10, 11})
+	}
+}
+
+func TestARouterMACHasNoOldRuleWhenItsNextOwnerGetsOne(t *testing.T) {
+	p := newPlanner(t, 12*unitsPerTurn, 1)
+	mac := model.MAC{2, 5: 1}
+	p.put(&model.Router{Name: "0", MAC: mac})
+	p.turnsUntil(0, 11)
+	p.put(&model.Router{Name: "0", MAC: model.MAC{2, 5: 2}})
+	p.put(&model.Router{Name: "1", MAC: mac})
+	p.turnsUntil(1, 11)
+	p.expect("the MAC has changed hands", [3]uint16{12, 11})
 }
 
 func TestSteadyChangesDoNotKeepAJobFromEnding(t *testing.T) {

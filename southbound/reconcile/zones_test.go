@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/internal/simtest"
+	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 )
 
@@ -382,4 +384,49 @@ func TestADeletedNetworkIsFlushedOnlyWhereItMayHaveBeen(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAFormerFollowerFlushesNothingThatItsLeaderHas(t *testing.T) {
+	runZoneWorld(t, func(w *zoneWorld) {
+		follower := New(w.cfg)
+		lead := make(chan struct{})
+		var running sync.WaitGroup
+		running.Go(func() { _ = follower.RunFrom(w.t.Context(), lead) })
+		w.t.Cleanup(running.Wait)
+		w.rest()
+		w.start()
+		w.route(2, 1) // another router gets the zone
+		w.rest()
+		w.seen[1] = len(w.switches[1].Flushed())
+
+		w.end()
+		w.mu.Lock()
+		w.engine = follower
+		w.mu.Unlock()
+		close(lead)
+		w.server.SetRole(openflow.Role{Master: true, Generation: w.gen + 1})
+		w.settled()
+		w.rest()
+		w.expect("the new router has connections by now", 1)
+	})
+}
+
+func TestADeletedNetworkIsFlushedOnEveryWorkerOfALargeFleet(t *testing.T) {
+	runZoneWorld(t, func(w *zoneWorld) {
+		var set flow.Set
+		for d := model.DPID(10); d < 310; d++ {
+			node := &model.Node{Hostname: d.String(), Type: model.NodeWorker, IntegrationBridge: model.DeviceID(d.String())}
+			w.store(state.Event{Kind: model.KindNode, Key: node.Hostname, Object: node})
+			w.switches[d] = oftest.New(d)
+			w.switches[d].Connect(w.t, w.addr)
+			set.Rules = append(set.Rules, rule(w.t, d, fmt.Sprintf("table=31,priority=1,ip,actions=ct(commit,zone=%d)", networkZone)))
+		}
+		w.holdRules(set, state.Event{Kind: model.KindNetworkStatus, Key: "n", Object: &model.NetworkStatus{ID: "n", Life: 1, Zone: networkZone}})
+		w.settled()
+		w.holdRules(flow.Set{}, state.Event{Kind: model.KindNetworkStatus, Key: "n"})
+		w.rest()
+		for _, r := range set.Rules {
+			w.expect("its network is deleted", r.Switch, networkZone)
+		}
+	})
 }

@@ -45,9 +45,15 @@ var vms = []struct {
 type layout struct {
 	name, gateway string
 	tenantBridges bool
+	sharedRules   bool // as in the server
 }
 
-var layouts = []layout{{"dedicated gateway", "gw", false}, {"combined node and tenant bridges", "combined", true}}
+var layouts = []layout{
+	{name: "dedicated gateway", gateway: "gw"},
+	{name: "dedicated gateway, shared rules", gateway: "gw", sharedRules: true},
+	{name: "combined node and tenant bridges", gateway: "combined", tenantBridges: true},
+	{name: "combined node and tenant bridges, shared rules", gateway: "combined", tenantBridges: true, sharedRules: true},
+}
 
 // cluster is the stored state.
 type cluster struct {

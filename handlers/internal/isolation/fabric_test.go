@@ -7,6 +7,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -66,12 +67,17 @@ func newFabric(c *cluster) *fabric {
 			}
 		}
 	}
+	if c.sharedRules {
+		db = db.SharingRules()
+	}
 	handlers.Compute(db, func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
 		if len(waiting) > 0 {
 			c.T.Errorf("%s waits for %v", o, waiting)
 		}
 		for _, r := range set.Rules {
-			f.bridges[r.Switch].Rules = append(f.bridges[r.Switch].Rules, trace.Rule{Rule: r, Owner: o})
+			for _, r.Switch = range switchesOf(db, r) {
+				f.bridges[r.Switch].Rules = append(f.bridges[r.Switch].Rules, trace.Rule{Rule: r, Owner: o})
+			}
 		}
 		for _, g := range set.Groups {
 			f.bridges[g.Switch].Groups[g.ID] = g
@@ -92,6 +98,13 @@ func newFabric(c *cluster) *fabric {
 		c.DB.SwitchConnected(model.Switch{DPID: b.DPID}, ports)
 	}
 	return f
+}
+
+func switchesOf(db state.View, r flow.Rule) []model.DPID {
+	if r.Shared == nil {
+		return []model.DPID{r.Switch}
+	}
+	return slices.DeleteFunc(slices.Clone(r.Shared.Scope.Switches(db)), func(d model.DPID) bool { return slices.Contains(r.Shared.Except, d) })
 }
 
 func (f *fabric) addBridges(n *model.Node) {
