@@ -15,10 +15,7 @@ export RAPID_SEED ?= 1
 
 GOBUILD  := $(GO) build -ldflags '-s -w -X main.version=$(VERSION)'
 COMMANDS := ./cmd/kvnet ./cmd/kvnet-cni
-GOTEST   := KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -vet=off -count 1
-RACETEST := CGO_ENABLED=1 KVNET_BINARY=$(CURDIR)/bin/kvnet-race $(GO) test -race -exec $(CURDIR)/.ci/race-exec -vet=off -count 1
-# Runs a test binary in an emulated machine, on the kernel datapath. That machine has no compiler.
-KERNEL   := OVS_DATAPATH=system KVNET_BINARY=$(CURDIR)/bin/kvnet $(CURDIR)/integration/kernel/run
+GOTEST   := KVNET_TEST_MODE=all KVNET_BINARY=$(CURDIR)/bin/kvnet $(GO) test -vet=off -count 1
 RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$2}' integration/compat/releases.txt)
 
 .DEFAULT_GOAL := build
@@ -33,7 +30,7 @@ root:
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) dhclient gcc git keepalived mount openssl time
+	@.ci/deps $(LAB) dhclient git iptables-nft keepalived mount openssl time
 
 # The long cases boot guests in QEMU, one by PXE, and run DHCPv6 clients. Debian installs systemd-networkd disabled.
 .PHONY: guest
@@ -50,7 +47,7 @@ EVERYDAY := build demo test-unit test lint generate test-long test-kubernetes im
 help: ## List the targets
 	@awk -F ':.*## ' -v everyday='$(EVERYDAY)' ' \
 		/^##@/ {rest = rest "\n" substr($$0, 5) "\n"} \
-		/^[a-z-]+:.*## / {line[$$1] = sprintf("  %-24s %s\n", $$1, $$2); if (!index(" " everyday " ", " " $$1 " ")) rest = rest line[$$1]} \
+		/^[a-z0-9-]+:.*## / {line[$$1] = sprintf("  %-24s %s\n", $$1, $$2); if (!index(" " everyday " ", " " $$1 " ")) rest = rest line[$$1]} \
 		END {print "Start here"; n = split(everyday, name, " "); for (i = 1; i <= n; i++) printf "%s", line[name[i]]; printf "%s", rest}' Makefile
 
 .PHONY: build
@@ -86,7 +83,8 @@ package: build ## Build a .deb and an .rpm in bin/ (ARCH=arm64)
 	GO='$(GO)' deploy/package/build $(ARCH)
 
 .PHONY: build-race
-build-race: deps
+build-race:
+	@.ci/deps gcc
 	CGO_ENABLED=1 $(GO) build -race -ldflags '-s -w' -o bin/kvnet-race ./cmd/kvnet
 
 # Servers with a deliberate weakness, for the fault tests: one sends no generation ids, the other
@@ -107,30 +105,26 @@ clean: ## Remove what the targets built
 ##@ Test (TESTFLAGS go to go test)
 
 # Most tests wait more than they compute, so more of them run at once than there are processors.
-PARALLEL ?= -p 2 -parallel 4
+PARALLEL ?= -p 4 -parallel 4
+RACE     ?= 0
 SHORT    := -short
-# The race detector slows these packages most, so only test-long runs them with it.
-HEAVY     := ^kvnet/(cluster/(store|gossip)|cmd/kvnet|handlers|integration/(bench|changes|commands|tenants)|northbound/(cli|rest|explain)|southbound/trace)$$
-HEAVYTEST := $(GOTEST)
-
-.PHONY: test
-test: root test-unit test-integration ## Run unit, wire, golden, packet and compatibility tests
+SUITE_RUN = GO='$(GO)' RACE='$(RACE)' PARALLEL='$(PARALLEL)' .ci/test
+BINARIES := build $(if $(filter-out 0,$(RACE)),build-race)
 
 # Fewer collections save time in the compiler, the linker and the tests.
-test-unit test-integration vet: export GOGC ?= 400
+test test-unit test-integration vet: export GOGC ?= 400
 
 .PHONY: test-unit
-test-unit: build-race ## Run the part of test that is outside integration/
-	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -vE '/integration|$(HEAVY)'); first=$$?; \
-	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 30m $(TESTFLAGS) $$($(GO) list ./... | grep -v /integration | grep -E '$(HEAVY)') && exit $$first
+test-unit: ## Run the tests that need only Go
+	@$(SUITE_RUN) unit "$$($(GO) list ./... | grep -v ^kvnet/integration)" $(SHORT) $(TESTFLAGS)
 
-# packets takes longest, so it starts first. The three servers of faults get the machine to themselves.
+.PHONY: test
+test: root deps $(BINARIES) ## Run those and the tests with real switches (RACE=1: with the race detector)
+	$(SUITE_RUN) all ./... $(SHORT) $(TESTFLAGS)
+
 .PHONY: test-integration
-test-integration: root build build-race ## Run the part of test that is in integration/
-	$(RACETEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) ./integration/packets \
-		$$($(GO) list ./integration/... | grep -vE '/(packets|faults)$$|$(HEAVY)'); status=$$?; \
-	$(HEAVYTEST) $(SHORT) $(PARALLEL) -timeout 60m $(TESTFLAGS) $$($(GO) list ./integration/... | grep -E '$(HEAVY)') || status=$$?; \
-	$(RACETEST) $(SHORT) -timeout 30m $(TESTFLAGS) ./integration/faults && exit $$status
+test-integration: root deps $(BINARIES) ## Run the part of test that is in integration/
+	$(SUITE_RUN) all ./integration/... $(SHORT) $(TESTFLAGS)
 
 TARGETS ?= demo test
 
@@ -141,9 +135,9 @@ test-bare: root ## Run demo and test in a new minimal Debian (SUITE=trixie, TARG
 
 .PHONY: test-long
 test-long: SHORT :=
-test-long: HEAVYTEST := $(RACETEST)
+test-long: RACE := all
 test-long: PARALLEL := -p 1 -parallel 3
-test-long: root guest vet test ## Run vet, and test with all cases and repetitions
+test-long: root guest vet build-race test ## Run vet, and test with all cases and repetitions
 
 .PHONY: vet
 vet: ## Run go vet
@@ -152,6 +146,10 @@ vet: ## Run go vet
 .PHONY: lint
 lint: vet ## Run vet, golangci-lint on new code, and the import rules
 	.ci/lint
+
+.PHONY: vulncheck
+vulncheck: ## Look for known vulnerabilities in what the binaries call (needs the internet)
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -tags nomsgpack $(COMMANDS)
 
 FUZZTIME ?= 1m
 
@@ -198,42 +196,8 @@ test-trace: deps ## Compare kvnet trace with ofproto/trace (STATES=27)
 	$(GOTEST) -timeout 60m -v ./northbound/explain -states $(STATES) $(TESTFLAGS)
 
 .PHONY: test-lb-minute
-test-lb-minute: root build-race ## Update load balancers under traffic for a minute
-	$(RACETEST) -timeout 30m -v ./integration/packets -run '^TestLB$$/.*/under_traffic' -updating 1m
-
-OVERLAYS ?= VXLAN GRE GENEVE
-
-.PHONY: test-overlay
-test-overlay: root deps build ## Run the packet tests on tunnel networks (OVERLAYS=GRE)
-	@set -e; for type in $(OVERLAYS); do echo "== $$type"; \
-		$(GOTEST) -timeout 30m ./integration/packets -run '^Test(Overlay|Routing|SNAT|LB|FIP|SecurityGroups)' -inside $$type $(TESTFLAGS); done
-
-.PHONY: test-tenants
-test-tenants: root deps guest build ## Run all cases of tenant networks, with keepalived
-	$(GOTEST) -timeout 60m -v -parallel 1 ./integration/tenants -skip '^TestRouter' $(TESTFLAGS)
-
-.PHONY: test-router
-test-router: root deps build ## Run all cases of routers: TTL, MTU, static routes, FTP
-	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants -run '^TestRouter' $(TESTFLAGS)
-
-FAULTS ?= all
-KILLS  ?= 5
-
-.PHONY: test-faults
-test-faults: root deps build build-nogeneration build-together ## Kill, pause and partition servers and switches (FAULTS=regexp)
-	@.ci/deps strace
-	KVNET_NOGENERATION_BINARY=$(CURDIR)/bin/kvnet-nogeneration KVNET_TOGETHER_BINARY=$(CURDIR)/bin/kvnet-together \
-		$(GOTEST) -timeout 60m -v ./integration/faults -faults '$(FAULTS)' -kills $(KILLS) $(TESTFLAGS)
-
-# BEFORE is the version that is upgraded while the connections are held.
-CONNECTIONS ?= 200
-BEFORE      ?= $(lastword $(RELEASES))
-
-.PHONY: test-connections
-test-connections: root deps build ## Hold TCP connections through failovers (CONNECTIONS=200)
-	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && KVNET_EARLIER_BINARY=$$earlier \
-		$(GOTEST) -timeout 2h -v ./integration/connections -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS) && \
-		KVNET_EARLIER_BINARY=$$earlier $(GOTEST) -v ./integration/packets -run 'SurvivesAnUpgrade'
+test-lb-minute: root deps build-race ## Update load balancers under traffic for a minute
+	GO='$(GO)' RACE=all .ci/test all ./integration/packets -run '^TestLBUnderTraffic$$/.*/under_traffic' -updating 1m
 
 DURATION ?= 10m
 
@@ -304,65 +268,99 @@ test-ui: browser ## Use Swagger UI and the status page in Chromium (PICTURES=dir
 picture: browser ## Retake the README's picture of the status page
 	$(UILAB) node integration/ui/picture.mjs docs/images/status-page.png
 
-##@ On the kernel datapath (QEMU without KVM, slow)
+##@ Suites for both datapaths (DATAPATH=kernel: in QEMU without KVM, slow, and with fewer cases)
+
+OVERLAYS ?= VXLAN GRE GENEVE
+
+.PHONY: test-overlay
+test-overlay: root deps build ## Run the packet tests on tunnel networks (OVERLAYS=GRE)
+	@set -e; for type in $(OVERLAYS); do echo "== $$type"; \
+		$(GOTEST) -timeout 30m ./integration/packets -run '^Test(Overlay|Routing|SNAT|LB|FIP|SecurityGroups)' -inside $$type $(DATAPATH_FLAGS) $(TESTFLAGS); done
+
+.PHONY: test-tenants
+test-tenants: root deps build ## Run all cases of tenant networks, with keepalived
+	$(GOTEST) -timeout 60m -v -parallel 1 ./integration/tenants -skip '^TestRouter' $(DATAPATH_FLAGS) $(TESTFLAGS)
+
+.PHONY: test-router
+test-router: root deps build ## Run all cases of routers: TTL, MTU, static routes, FTP
+	$(GOTEST) -timeout 30m -v -parallel 1 ./integration/tenants -run '^TestRouter' $(DATAPATH_FLAGS) $(TESTFLAGS)
+
+FAULTS ?= all
+KILLS  ?= 5
+
+.PHONY: test-faults
+test-faults: root deps build build-nogeneration build-together ## Kill, pause and partition servers and switches (FAULTS=regexp)
+	@.ci/deps strace
+	KVNET_NOGENERATION_BINARY=$(CURDIR)/bin/kvnet-nogeneration KVNET_TOGETHER_BINARY=$(CURDIR)/bin/kvnet-together \
+		$(GOTEST) -timeout 2h -v ./integration/faults -faults '$(FAULTS)' -kills $(KILLS) $(DATAPATH_FLAGS) $(TESTFLAGS)
+
+# BEFORE is the version that is upgraded while the connections are held.
+CONNECTIONS  ?= 200
+BEFORE       ?= $(lastword $(RELEASES))
+PACKET_CASES := SurvivesAnUpgrade
+
+.PHONY: test-connections
+test-connections: root deps build ## Hold TCP connections through failovers (CONNECTIONS=200)
+	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && KVNET_EARLIER_BINARY=$$earlier \
+		$(GOTEST) -timeout 2h -v ./integration/connections -connections $(CONNECTIONS) -crowd 1000 $(DATAPATH_FLAGS) $(TESTFLAGS) && \
+		KVNET_EARLIER_BINARY=$$earlier $(GOTEST) -v ./integration/packets -run '$(PACKET_CASES)' $(DATAPATH_FLAGS)
+
+.PHONY: test-guest
+test-guest: root deps guest build ## Migrate a QEMU guest that is a client and a member of load balancers
+	$(GOTEST) -timeout 30m -v ./integration/tenants -run '^TestBalancedGuestMigrates$$' $(DATAPATH_FLAGS) $(TESTFLAGS)
+
+.PHONY: test-ipv6
+test-ipv6: root deps build ## Run all cases of IPv6
+	$(GOTEST) -timeout 60m -v ./integration/tenants -run '^TestIPv6$$' $(DATAPATH_FLAGS) $(TESTFLAGS)
+
+.PHONY: test-agent
+test-agent: root deps build ## Test the agent: tunnel filter, conntrack limits, uplinks, node egress, switch restarts, cleanup
+	$(GOTEST) -timeout 60m -v ./integration/agent $(DATAPATH_FLAGS) $(TESTFLAGS)
+
+.PHONY: test-filter
+test-filter: root deps build ## Test the tunnel filter; in the kernel also with IPVS and br_netfilter, and on Linux 5.10
+	@.ci/deps ipvsadm
+	set -e; for suite in '' $(OLD_KERNEL); do \
+		KERNEL_SUITE=$$suite $(GOTEST) -v ./integration/agent -run '^TestFilter' $(DATAPATH_FLAGS) $(TESTFLAGS); done
+
+DATAPATH       ?= userspace
+BOTH_DATAPATHS := $(addprefix test-,overlay tenants router faults connections guest ipv6 agent filter)
+
+ifeq ($(DATAPATH),kernel)
+ifneq ($(filter-out $(BOTH_DATAPATHS) test-bare,$(filter test% demo% bench%,$(MAKECMDGOALS))),)
+$(error DATAPATH=kernel works with these targets: $(BOTH_DATAPATHS))
+endif
+ON_KERNEL  ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
+IPV6_CASES ?= dhclient|the switch answers|security|routing|load balancer|LAN
+OLD_KERNEL := bullseye
+# The emulated machine has a /tmp of its own, so the test binary is built in the checkout.
+GOTEST         := OVS_DATAPATH=system GOTMPDIR=$(CURDIR)/bin $(GOTEST) -v -exec $(CURDIR)/integration/kernel/run
+DATAPATH_FLAGS  = -parallel 1 -timeout 10h $(CASES)
+$(BOTH_DATAPATHS): kernel
+test-overlay: CASES = -run '$(ON_KERNEL)'
+test-tenants test-router: CASES = -short
+test-faults: CASES = -kills 0 -faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS),gateway: )'
+test-connections: PACKET_CASES = ^TestLB$$/^FLAT$$/^(client|long)
+test-guest: export KERNEL_SETUP = modprobe tun
+test-ipv6: CASES = -run '^TestIPv6$$/($(IPV6_CASES))/^(VXLAN and GENEVE on br-int|FLAT)$$'
+test-agent: CASES = -run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch'
+test-agent: export KERNEL_SETUP = sysctl -w net.netfilter.nf_conntrack_max=2000
+test-filter: export KERNEL_SETUP = modprobe -a br_netfilter ip_vs ip_vs_rr
+else ifeq ($(DATAPATH),userspace)
+test-ipv6 test-tenants: guest
+else
+$(error DATAPATH must be userspace or kernel, not $(DATAPATH))
+endif
 
 .PHONY: kernel
 kernel: root deps build
 	@.ci/deps qemu-system-x86_64 modprobe
-	$(GO) test -vet=off -c -o bin/ ./integration/packets ./integration/faults ./integration/connections ./integration/tenants ./integration/agent
 
-ON_KERNEL ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
-
-.PHONY: test-overlay-kernel
-test-overlay-kernel: kernel ## Run a part of test-overlay (ON_KERNEL=regexp)
-	@set -e; cd integration/packets; for type in $(OVERLAYS); do echo "== $$type"; \
-		$(KERNEL) $(CURDIR)/bin/packets.test -test.v -test.parallel 1 -test.timeout 3h -test.run '$(ON_KERNEL)' -inside $$type; done
-
-.PHONY: test-tenants-kernel
-test-tenants-kernel: kernel ## Run the short cases of test-tenants
-	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.parallel 1 -test.timeout 3h -test.skip '^TestRouter' $(TESTFLAGS)
-
-.PHONY: test-guest-kernel
-test-guest-kernel: kernel guest ## Migrate a QEMU guest that is a client and a member of load balancers
-	cd integration/tenants && $(KERNEL) sh -ec 'modprobe tun; exec "$$@"' - \
-		$(CURDIR)/bin/tenants.test -test.v -test.timeout 3h -test.run '^TestBalancedGuestMigrates$$' $(TESTFLAGS)
-
-.PHONY: test-router-kernel
-test-router-kernel: kernel ## Run the short cases of test-router
-	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.short -test.timeout 3h -test.run '^TestRouter' $(TESTFLAGS)
-
-IPV6_CASES ?= dhclient|the switch answers|security|routing|load balancer|LAN
-
-.PHONY: test-ipv6-kernel
-test-ipv6-kernel: kernel ## Run a case of each IPv6 feature, in one layout (IPV6_CASES=regexp)
-	cd integration/tenants && $(KERNEL) $(CURDIR)/bin/tenants.test -test.v -test.timeout 3h \
-		-test.run '^TestIPv6$$/($(IPV6_CASES))/^(VXLAN and GENEVE on br-int|FLAT)$$' $(TESTFLAGS)
-
-.PHONY: test-agent-kernel
-test-agent-kernel: kernel ## Run the agent's tests of tunnel filter, conntrack limits, uplinks, node egress, switch restarts and cleanup
-	cd integration/agent && $(KERNEL) sh -ec 'sysctl -w net.netfilter.nf_conntrack_max=2000; exec "$$@"' - \
-		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch' $(TESTFLAGS)
-
-.PHONY: test-filter-kernel
-test-filter-kernel: kernel ## Test the tunnel filter with IPVS and br_netfilter, also on Linux 5.10
-	@.ci/deps ipvsadm
-	cd integration/agent && for suite in '' bullseye; do KERNEL_SUITE=$$suite $(KERNEL) sh -ec 'modprobe -a br_netfilter ip_vs ip_vs_rr; exec "$$@"' - \
-		$(CURDIR)/bin/agent.test -test.v -test.parallel 1 -test.timeout 3h -test.run '^TestFilter' $(TESTFLAGS) || exit; done
-
-.PHONY: bench-kernel
-bench-kernel: kernel ## Measure what conntrack costs a takeover and a new connection
-	cd integration/agent && $(KERNEL) $(CURDIR)/bin/agent.test -test.v -test.timeout 3h -test.run '^TestCostOf' -costs $(TESTFLAGS)
-
-.PHONY: test-faults-kernel
-test-faults-kernel: kernel ## Run the gateway cases of test-faults
-	cd integration/faults && $(KERNEL) $(CURDIR)/bin/faults.test -test.v -test.parallel 1 -test.timeout 3h \
-		-faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS),gateway: )'
-
-.PHONY: test-connections-kernel
-test-connections-kernel: kernel ## Run test-connections
-	cd integration/packets && $(KERNEL) $(CURDIR)/bin/packets.test -test.v -test.parallel 1 -test.timeout 3h -test.run '^TestLB$$/^FLAT$$/^(client|long)'
-	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && cd integration/connections && KVNET_EARLIER_BINARY=$$earlier \
-		$(KERNEL) $(CURDIR)/bin/connections.test -test.v -test.parallel 1 -test.timeout 10h -connections $(CONNECTIONS) -crowd 1000 $(TESTFLAGS)
+# Released names.
+.PHONY: $(BOTH_DATAPATHS:=-kernel) bench-kernel
+$(BOTH_DATAPATHS:=-kernel): %-kernel:
+	@$(MAKE) --no-print-directory $* DATAPATH=kernel
+bench-kernel: bench-conntrack
 
 ##@ Demos and benchmarks
 
@@ -390,6 +388,10 @@ bench: build ## Run the benchmarks
 .PHONY: bench-bandwidth
 bench-bandwidth: root deps build ## Measure how close one TCP stream comes to its bandwidth limit
 	$(GOTEST) -v ./integration/tenants -run '^TestRateOfOneTCPStream$$' -rates $(TESTFLAGS)
+
+.PHONY: bench-conntrack
+bench-conntrack: ## Measure what the kernel's conntrack costs a takeover and a new connection
+	@$(MAKE) --no-print-directory test-agent DATAPATH=kernel KERNEL_SETUP= CASES='-run ^TestCostOf -costs'
 
 # The last commit without IPv6.
 BASELINE ?= 348663c8

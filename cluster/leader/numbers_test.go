@@ -7,10 +7,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -77,11 +77,7 @@ func TestNumberOfAWriteOfUnknownOutcomeIsGivenToNobodyElse(t *testing.T) {
 
 func waitFor(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
+	testenv.Until(t, what, ok)
 }
 
 // Earlier releases accepted bases up to 65534, and stored the zones above them.

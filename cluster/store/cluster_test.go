@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/pause"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -79,11 +79,7 @@ func closeAll(fs map[string]*fixture) {
 // until waits for what comes by itself.
 func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for c := ctx(t); !ok(); {
-		if !pause.For(c, 5*time.Millisecond) {
-			t.Fatalf("never: %s", what)
-		}
-	}
+	testenv.Until(t, what, ok)
 }
 
 // leader is the name of the member that leads etcd.

@@ -8,16 +8,18 @@ import (
 	"syscall"
 	"testing"
 
+	"kvnet/internal/testenv"
 	"kvnet/model/state"
 )
 
 // The reserve of Config.MinFree keeps it from coming to this, unless something
 // else fills the disk faster than it is looked at.
 func TestADiskThatIsReallyFullLosesNothing(t *testing.T) {
+	testenv.NeedRoot(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=160m"); err != nil {
 		if errors.Is(err, syscall.EPERM) {
-			t.Fatal("a small disk can be mounted by root only: run this test as root")
+			testenv.Missing(t, "the right to mount")
 		}
 		t.Fatal(err)
 	}

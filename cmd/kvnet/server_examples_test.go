@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvnet/internal/testenv"
 )
 
 // strict makes curl fail on answers that are errors.
@@ -44,6 +46,7 @@ func shellBlocks(t *testing.T, page string) string {
 // TestExamplesOfThePages runs what the pages show against a live server. Every
 // call must succeed.
 func TestExamplesOfThePages(t *testing.T) {
+	testenv.NeedPrograms(t, "curl")
 	const shipped = "http://127.0.0.1:8181"
 	for page, calls := range map[string]int{"docs/reference/rest.md": 10} {
 		t.Run(page, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -64,9 +65,7 @@ var bridges = []struct {
 const patchNumber = 1
 
 func startWorker(t *testing.T, bound bool) *worker {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root for network namespaces")
-	}
+	testenv.NeedSwitch(t)
 	ctx, l := t.Context(), harness.Lab(t)
 	var err error
 	w := &worker{Lab: cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}), lab: l, bound: bound, taps: map[string]tap{}}

@@ -23,7 +23,7 @@ var costs = flag.Bool("costs", false, "measure what conntrack costs on the kerne
 func needCosts(t *testing.T) {
 	t.Helper()
 	if !*costs || !ovs.InKernel() {
-		t.Skip("a benchmark: make bench-kernel")
+		t.Skip("a benchmark: make bench-conntrack")
 	}
 }
 

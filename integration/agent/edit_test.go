@@ -8,17 +8,17 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 )
 
 func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	for name, config := range map[string]lab.BareConfig{
 		"dedicated gateway": {Gateways: 1, Workers: 2},
 		"combined nodes":    {Workers: 2, Combined: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			s := newSite(t, config, 1, agentListen, tlsOnly)
 			for _, node := range s.nodes() {
 				harness.UseStaticTunnelRoutes(s.ctx, t, s.Node(node))

@@ -204,7 +204,7 @@ func TestFilterCoversIPv6(t *testing.T) {
 func (n network) needSysctl(name string) {
 	n.t.Helper()
 	if n.a.Command(n.ctx, "test", "-e", "/proc/sys/"+name).Run() != nil {
-		n.t.Skipf("the kernel has no %s; make test-filter-kernel runs this", name)
+		n.t.Skipf("the kernel has no %s; make test-filter DATAPATH=kernel runs this", name)
 	}
 }
 

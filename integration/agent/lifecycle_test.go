@@ -19,6 +19,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 // hostState lists everything on a host that kvnet might change.
@@ -91,6 +92,7 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 }
 
 func TestMoveFromPlaintextLosesNoPacket(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Gateways: 2, Workers: 2}, 3)
 	s.waitComplete(s.nodes()...)
@@ -164,6 +166,7 @@ func (s *site) countInLogs(text string) (n int) {
 }
 
 func TestRenewalExpiryAndAKilledAgentLoseNoPacket(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 1, agentListen, tlsOnly, shortLived)
 	s.startAgents(s.nodes())

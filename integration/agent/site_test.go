@@ -18,6 +18,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 )
 
@@ -204,6 +205,7 @@ func (s *site) addRouter(t tenant) {
 // startTraffic pings across the tunnel and through the router. The result checks that nothing was lost.
 func (s *site) startTraffic(t tenant) (requireNoLoss func()) {
 	s.t.Helper()
+	testenv.RequireAlone(s.t)
 	var streams []*probe.Stream
 	for _, target := range []netip.Addr{vm2IP, internet} {
 		stream, err := probe.StartPing(t.vm1.NS, target, 20*time.Millisecond)

@@ -18,6 +18,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 // allRules lists the rules, groups and meters of a host.
@@ -116,7 +117,7 @@ func (s *site) requireSurvives(red tenant, restart func()) {
 }
 
 func TestSwitchRestartsWithItsRules(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	s, red := newSwitchSite(t)
 	const running = "Open vSwitch is running"
 	node := s.Node(w1)

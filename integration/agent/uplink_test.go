@@ -21,6 +21,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 )
 
@@ -89,6 +90,7 @@ func (s *site) moveAddress(node, bridge string) {
 // watchAddress pings a node's management address. The result checks that nothing was lost.
 func (s *site) watchAddress(node string) (requireNoLoss func()) {
 	s.t.Helper()
+	testenv.RequireAlone(s.t)
 	s.must(probe.Ping(s.within(timeout), s.ServerNS, management[node]))
 	stream, err := probe.StartPing(s.ServerNS, management[node], ovs.Patience(20*time.Millisecond))
 	s.must(err)
@@ -199,7 +201,7 @@ nft list ruleset
 ip -br link show br0 | awk '{print $3}'; ip -br link show master br0; ip -o link show br0 | grep -o 'mtu [0-9]*'`
 
 func TestUplinkIsTheBridgeThatHasTheNodesAddress(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	s := newHosts(t, lab.BareConfig{Workers: 2})
 	s.shell(w1, "ip link set mgmt mtu 1460 address fe:00:00:00:00:11") // higher than most random MACs
 	s.addLinuxBridge(w1, "br0", "mgmt")
@@ -371,7 +373,7 @@ func (s *site) requireTunnelsClosedTo(p pair) {
 }
 
 func TestUplinkWithAnAddressIsRefusedAndAnotherIsSetUp(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	s := newHosts(t, lab.BareConfig{Workers: 2})
 	defer s.watchAddress(w1)()
 	s.shell(w2, "ip link set eth1 down")
@@ -427,7 +429,7 @@ func (s *site) addExternalHost() {
 }
 
 func TestUplinkOfACombinedNodeCarriesItsTunnelsToo(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	s := newHosts(t, lab.BareConfig{Workers: 2, Combined: 1})
 	for _, node := range s.nodes() {
 		s.addOVSBridge(node, "br0", "mgmt")
@@ -457,7 +459,7 @@ func TestUplinkOfACombinedNodeCarriesItsTunnelsToo(t *testing.T) {
 }
 
 func TestUplinkOfAGatewayWhoseAddressIsOnItsPhysicalBridge(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	harness.Long(t)
 	s := newHosts(t, lab.BareConfig{Gateways: 1, Workers: 2})
 	s.addOVSBridge(gw1, lab.BrExternal, "mgmt", fmt.Sprintf("other_config:datapath-id=%016x", uint64(lab.BridgeDPID(gw1, lab.BrExternal))))

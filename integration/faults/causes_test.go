@@ -15,6 +15,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/northbound/api"
 )
 
@@ -104,7 +105,7 @@ var plantedFaults = []plantedFault{
 }
 
 func TestEachFaultIsOneProblemThatNamesItsCause(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	site := newLinkSite(t, 2, 0, overlayVM, providerVM)
 	for _, v := range []routedVM{overlayVM, providerVM} {
 		site.must(site.Node("w1").Vsctl(site.ctx, "set", "interface", "tap-"+v.network.ID, fmt.Sprintf("external_ids:attached-mac=fa:16:3e:00:01:%02x", v.number)))

@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/southbound/packet"
 )
@@ -104,8 +105,8 @@ func (s dualStackSite) waitListener(gateway string) {
 }
 
 func TestChangedRouterFollowsItsIPv6NextHop(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	s, v := newDualStackSite(t), overlayVM
 	active, standby := s.gateways(v)
 	s.onSwitch("bridge link set dev %s isolated on", s.upstream.Tap)
@@ -149,8 +150,8 @@ func (s dualStackSite) externalMAC(gateway string) model.MAC {
 
 // The switch queries only once, so all later reports are unsolicited.
 func TestChangedGatewayAndLeaderReportGroups(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	s, v := newDualStackSite(t), overlayVM
 	s.onSwitch("ip addr add fe80::99/64 dev %s nodad", lab.SegmentExternal)
 	s.onSwitch("ip link set %s type bridge mcast_query_response_interval 10 mcast_startup_query_count 1 mcast_query_interval 360000", lab.SegmentExternal)

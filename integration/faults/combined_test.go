@@ -14,6 +14,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
+	"kvnet/internal/testenv"
 )
 
 var threeCombined = lab.BareConfig{Workers: 3, Combined: 3}
@@ -130,7 +131,7 @@ func (s combinedSite) expectNoGatewayRules(node string) {
 var numberedPort = regexp.MustCompile(`.*(in_port=|output:)\d.*`)
 
 func TestThreeCombinedNodes(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	cases, routers := combinedCases, []routedVM{overlayVM, providerVM}
 	if testing.Short() {
 		cases, routers = cases[:1], routers[:1]
@@ -148,8 +149,8 @@ func TestThreeCombinedNodes(t *testing.T) {
 
 // With one NIC for each node, the leader, its tunnels and its uplinks fail together.
 func TestTheLeadersCombinedNodeLosesPower(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	s := newCombinedSite(t, threeCombined, servers, overlayVM, providerVM)
 	s.waitRepaired()
 	i := s.leader()
@@ -184,8 +185,8 @@ func TestTheLeadersCombinedNodeLosesPower(t *testing.T) {
 }
 
 func TestRoutersMoveBetweenDedicatedGatewaysAndCombinedNodes(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	s := newCombinedSite(t, lab.BareConfig{Gateways: 1, Workers: 2, Combined: 1}, 0, overlayVM, providerVM)
 	s.waitBFD(lab.Gateway)
 	s.moveTo(lab.Gateway)
@@ -199,8 +200,8 @@ func TestRoutersMoveBetweenDedicatedGatewaysAndCombinedNodes(t *testing.T) {
 
 // Neither node can tell whose link it is.
 func TestTwoCombinedNodesMoveNothingForAFaultBetweenThem(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	s := newCombinedSite(t, lab.BareConfig{Workers: 2, Combined: 2}, 0, overlayVM, providerVM)
 	s.waitRepaired()
 	s.moveTo("w1")

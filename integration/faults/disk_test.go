@@ -12,6 +12,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
+	"kvnet/internal/testenv"
 )
 
 // The leader's disk is full: its writes fail or another server takes over, and
@@ -123,6 +124,7 @@ func leaderLowOnDisk(f *field) error {
 }
 
 func TestLeaderLowOnDiskHandsOver(t *testing.T) {
+	testenv.Alone(t)
 	if *which != "" || *kills > 0 {
 		t.Skip("it is among the other cases")
 	}

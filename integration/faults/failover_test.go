@@ -12,6 +12,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/relay"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 // failOver is a way in which a leader ends.
@@ -77,6 +78,7 @@ func median(of []time.Duration) time.Duration {
 // names, and prints how long it took until all switches had a new MASTER. Nothing may
 // be lost or written meanwhile.
 func TestFailOver(t *testing.T) {
+	testenv.Alone(t)
 	ways := failOvers
 	if *which != "" {
 		ways = chosen(t, ways, func(w failOver) string { return w.name })

@@ -15,7 +15,7 @@ import (
 )
 
 // gatewayFaults are the cases about gateways. They pass with bridges that forward in the
-// kernel, too (make test-faults-kernel).
+// kernel, too (make test-faults DATAPATH=kernel).
 var gatewayFaults = []fault{
 	{name: "gateway: control cable out", own: true, inject: controlCableOut},
 	{name: "gateway: all cables out", own: true, inject: func(f *field) error { return allCablesOut(f, false) }},

@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 )
 
@@ -32,6 +33,7 @@ func gapName(f linkFault) string { return "gap: " + f.name }
 // TestGaps injects each link fault that -faults names as often as -kills says, with one server and with
 // three, and prints the longest time without a reply to a ping through the router.
 func TestGaps(t *testing.T) {
+	testenv.Alone(t)
 	cases := linkFaults
 	if *which != "" {
 		cases = chosen(t, cases, gapName)
@@ -86,6 +88,7 @@ func (s linkSite) gap(f linkFault) time.Duration {
 
 // TestChurn creates and deletes networks, routers and ports for the time of -churn, on a busy machine.
 func TestChurn(t *testing.T) {
+	testenv.Alone(t)
 	if *churn == 0 {
 		t.Skip("-churn is 0")
 	}

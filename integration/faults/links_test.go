@@ -13,6 +13,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/testenv"
 )
 
 // linkFault is a failure of some links of a gateway.
@@ -87,7 +88,7 @@ func (s linkSite) waitRepaired() {
 
 // The router moves with its connections, and does not move back.
 func TestRouterLeavesAGatewayWhoseLinkFails(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	cases, vms := linkFaults, []routedVM{overlayVM, providerVM}
 	if testing.Short() {
 		cases, vms = cases[:1], vms[:1]
@@ -140,8 +141,8 @@ const bfdPort = 3784
 const longerThanAnyReaction = 4 * time.Second
 
 func TestFaultsThatMoveNoRouter(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	site, v := newLinkSite(t, 2, 0, overlayVM), overlayVM
 	run := func(name string, f func(s linkSite, active, standby string)) {
 		t.Run(name, func(t *testing.T) {
@@ -233,8 +234,8 @@ func TestFaultsThatMoveNoRouter(t *testing.T) {
 
 // Both gateways are INCOMPLETE, for a network that the router does not use.
 func TestASharedFaultDoesNotBlockFailover(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	s := newLinkSite(t, 1, 0, overlayVM)
 	active, standby := s.gateways(overlayVM)
 	for _, gateway := range s.Gateways {

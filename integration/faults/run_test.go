@@ -15,6 +15,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 var (
@@ -263,6 +264,7 @@ func chosen[T any](t *testing.T, all []T, name func(T) string) []T {
 // lost and the longest time between two answers, rules that differ afterwards,
 // servers that a switch obeyed at once, and messages that switches refused.
 func TestFaults(t *testing.T) {
+	testenv.Alone(t)
 	if *which == "" {
 		t.Skip("-faults names none")
 	}

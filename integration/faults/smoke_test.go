@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"kvnet/integration/harness"
+	"kvnet/internal/testenv"
 )
 
 // kill -9 of the leader while packets flow and clients write: nothing is lost, and
 // nothing is written to a switch that was right.
 func TestLeaderIsKilled(t *testing.T) {
+	testenv.Alone(t)
 	if *which != "" || *kills > 0 {
 		t.Skip("it is among the other cases")
 	}

@@ -15,6 +15,7 @@ import (
 	"kvnet/integration/cluster"
 	"kvnet/integration/harness"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 // tries is how often an upgrade is tried on a machine that loses packets by itself.
@@ -24,6 +25,7 @@ const tries = 3
 // place, one after the other and with the same data, while packets flow. No packet may
 // be lost (but see unexpectedLoss), and without managed bridges the rules may change at most once.
 func TestUpgrade(t *testing.T) {
+	testenv.Alone(t)
 	earlier := server.EarlierBinary()
 	if earlier == "" {
 		t.Skip("no earlier version is given: run make test-upgrade")

@@ -3,7 +3,6 @@ package harness
 import (
 	"cmp"
 	"context"
-	"os"
 	"testing"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/relay"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 // Timeout bounds the wait for something that must happen. It is generous for the sake of busy
@@ -31,12 +31,10 @@ func LongUnless(t testing.TB, representative bool) {
 	}
 }
 
-// NeedRoot fails a test that isn't run by root.
+// NeedRoot ends a test that cannot make network namespaces and switches.
 func NeedRoot(t testing.TB) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Fatal("this test makes network namespaces and switches, which needs root: run it as root")
-	}
+	testenv.NeedSwitch(t)
 }
 
 // Context is a context that ends with the test or after limit.
@@ -50,6 +48,7 @@ func Context(t testing.TB, limit time.Duration) context.Context {
 // Lab is an empty lab that ends with the test.
 func Lab(t testing.TB) *lab.Lab {
 	t.Helper()
+	NeedRoot(t)
 	l, err := lab.New()
 	check(t, err)
 	t.Cleanup(func() {
@@ -64,19 +63,7 @@ func Lab(t testing.TB) *lab.Lab {
 // with its last error when that takes longer than limit.
 func Eventually(t testing.TB, limit time.Duration, what string, check func() error) {
 	t.Helper()
-	began := time.Now()
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Since(began) > limit {
-			t.Fatalf("%s: not within %s: %v", what, limit, err)
-		}
-		// Many checks start a process, so a long wait polls less often.
-		waited := time.Since(began)
-		time.Sleep(min(20*time.Millisecond+waited/4, max(250*time.Millisecond, waited/10), 2*time.Second))
-	}
+	testenv.Within(t, limit, what, check)
 }
 
 // Options says how a rig's server is run.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvnet/internal/testenv"
 	"kvnet/internal/testseed"
 )
 
@@ -23,13 +24,12 @@ const (
 	framesPerBatch = 100
 	// maxPrinted limits the differences that are printed, each of another shape or forgery.
 	maxPrinted = 25
-	// attempts is how often a topology is built before a router that leaves its gateway fails the test.
-	attempts = 3
 	// extraTopologies are drawn at most, while a class of frames is not covered.
 	extraTopologies = 3
 )
 
 func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
+	testenv.Alone(t)
 	seed := testseed.Get(t)
 	total, total6 := tally{}, tally{}
 	gaps := func() []string {
@@ -46,17 +46,9 @@ func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 			}
 			left = *frames
 		}
-		skipped := true
-		for attempt := 0; skipped && attempt < attempts; attempt++ {
-			skipped = false // -run may leave the topology out
-			t.Run(fmt.Sprint("topology ", i), func(t *testing.T) {
-				defer func() { skipped = t.Skipped() }()
-				checkTopology(t, seed, i, min(left, framesPerTopology), total, total6)
-			})
-		}
-		if skipped {
-			t.Errorf("topology %d: a router left its gateway in each of %d attempts", i, attempts)
-		}
+		t.Run(fmt.Sprint("topology ", i), func(t *testing.T) {
+			checkTopology(t, seed, i, min(left, framesPerTopology), total, total6)
+		})
 	}
 	t.Logf("IPv4:\n%s\nIPv6:\n%s", total, total6)
 	if !t.Failed() {
@@ -113,7 +105,7 @@ func (w *world) check(d dice, drawn *topology, count int, total tally) {
 			w.drain()
 		}
 	}
-	w.skipIfRouterMoved()
+	w.failIfRouterMoved()
 	var printed []string
 	differences, errorsSeen := 0, 0
 	for i, f := range drafts {

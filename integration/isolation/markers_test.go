@@ -99,7 +99,7 @@ func (w *world) sendMarkers() {
 		if next == len(ids) {
 			return
 		}
-		w.skipIfRouterMoved()
+		w.failIfRouterMoved()
 		if time.Since(start) > ovs.Patience(harness.Timeout) {
 			w.t.Fatalf("marker %s did not reach %v", w.markers[next].frame, missing)
 		}

@@ -188,15 +188,15 @@ func (w *world) waitForRules() {
 	})
 }
 
-// skipIfRouterMoved gives a topology up if a router is not on its gateway. A switch that stalls for
+// failIfRouterMoved ends the test if a router is not on its gateway. A switch that stalls for
 // seconds on a busy machine loses its routers, because the wire passes no probes.
-func (w *world) skipIfRouterMoved() {
+func (w *world) failIfRouterMoved() {
 	w.t.Helper()
 	for _, r := range w.topology.routers {
 		read, err := w.Router(w.ctx, r.name)
 		w.must(err)
 		if read.Gateway != "" && read.Gateway != r.gateway {
-			w.t.Skipf("router %s is on %s instead of %s", r.name, read.Gateway, r.gateway)
+			w.t.Fatalf("router %s is on %s instead of %s", r.name, read.Gateway, r.gateway)
 		}
 	}
 }

@@ -11,11 +11,13 @@ import (
 
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
+	"kvnet/internal/testenv"
 )
 
 // A lab without a controller forwards nothing through br-int; with one rule that
 // says NORMAL a VM reaches the outside, which shows that all wires are right.
 func TestFlatLabForwardsAsItsRulesSay(t *testing.T) {
+	testenv.NeedSwitch(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -46,6 +48,7 @@ func TestFlatLabForwardsAsItsRulesSay(t *testing.T) {
 }
 
 func TestCloseLeavesNothing(t *testing.T) {
+	testenv.NeedSwitch(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -79,6 +82,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 // The hosts of a bare lab have no bridges of kvnet's, a database that kvnet can reach,
 // and addresses for tunnels to each other.
 func TestBareHostsHaveADatabaseAndReachEachOther(t *testing.T) {
+	testenv.NeedSwitch(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()

@@ -18,6 +18,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/southbound/flow"
 )
 
@@ -35,7 +36,7 @@ const onTheirWay = 5
 // Switches that ONOS has left, under traffic through SNAT and a balancer: the
 // take-over loses no packet and leaves nothing of ONOS's.
 func TestAdoptionLosesNoPacket(t *testing.T) {
-	parallelIfShort(t)
+	testenv.Alone(t)
 	w := newWorld(t, lab.FlatConfig{Workers: 2}, harness.Options{})
 	w.connect(vmA, vmB)
 	vip := netip.MustParseAddr("192.168.20.250")

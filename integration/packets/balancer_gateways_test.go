@@ -12,11 +12,12 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 // The cases with two gateways: LB-17, then LB-16, after which one of them is dead.
 func TestLBWithTwoGateways(t *testing.T) {
-	parallelIfShort(t)
+	testenv.Alone(t)
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network
@@ -28,7 +29,6 @@ func TestLBWithTwoGateways(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.LongUnless(t, name == "FLAT")
-			parallelIfShort(t)
 			plain := newGatewaysWorld(t, c.config, append(c.members[:len(c.members):len(c.members)], c.other), c.internal...)
 			w := newBalancerWorld(plain, c.members, c.other)
 			w.run("LB-17", (*balancerWorld).lb17)

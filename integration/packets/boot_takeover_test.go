@@ -12,13 +12,14 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/testenv"
 	"kvnet/southbound/flow"
 )
 
 // A host whose bridges somebody else has made, with a controller of theirs, becomes a node
 // while its VM is pinged.
 func TestBridgesAreTakenOverWithoutAPacketLost(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 1}, harness.Options{})
 	w := b.Node("w1")

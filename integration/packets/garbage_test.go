@@ -11,12 +11,13 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/relay"
+	"kvnet/internal/testenv"
 )
 
 // A switch that sends garbage loses its connection, nothing else.
 func TestGarbageEndsOnlyItsOwnConnection(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	w := newRestartWorld(t)
 	before, began := w.rulesByBridge(), time.Now()
 	traffic := w.startTraffic(vmA)

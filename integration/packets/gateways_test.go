@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 const (
@@ -98,7 +99,7 @@ func announcements(ip netip.Addr, mac fmt.Stringer) func(probe.ARP) bool {
 // connections work through the other one. When it comes back it takes nothing
 // back, and no rule of the router is on it.
 func TestSNAT8(t *testing.T) {
-	parallelIfShort(t)
+	testenv.Alone(t)
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network
@@ -109,7 +110,6 @@ func TestSNAT8(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.LongUnless(t, name == "VLAN")
-			parallelIfShort(t)
 			w := newGatewaysWorld(t, c.config, c.vms, c.internal...)
 			for _, v := range c.vms {
 				w.expectOutside(v)
@@ -194,8 +194,8 @@ func TestSNAT8(t *testing.T) {
 // the same, and the new gateway's announcements win. When the old one is back, the router's
 // rules on it go, and nothing is lost.
 func TestGatewayThatWasCutOffHasNoRulesOfTheRouterLeft(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	// Not parallel: the outcome depends on liveness timeouts.
 	w := newGatewaysWorld(t, lab.FlatConfig{}, []vm{vmB}, network{id: "flat2", subnet: "192.168.20"})
 	w.expectOutside(vmB)
 	cut := []string{gw1 + "/" + lab.BrInt, gw1 + "/" + lab.BrTun}
@@ -233,6 +233,7 @@ func hasBaseRules(rules []ovs.Flow) error {
 // expectGap ends the traffic, which may have stopped once, no longer than limit.
 func (x traffic) expectGap(t *testing.T, limit time.Duration) {
 	t.Helper()
+	testenv.RequireAlone(t)
 	x.waitFlowing(t)
 	limit = latencyGoal(limit)
 	for name, stream := range map[string]*probe.Stream{"ping": x.ping, "UDP": x.udp} {

@@ -20,6 +20,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model/decide"
 	"kvnet/southbound/openflow/flowsave"
 )
@@ -75,7 +76,7 @@ func (w *world) rulesWithCookies() map[string][]string {
 // A network moves as docs/moving-from-onos.md says, and back. A kvnet plays ONOS: it has the
 // same REST, and switches get ONOS's rules.
 func TestMovingFromONOSLosesNoPacket(t *testing.T) {
-	parallelIfShort(t)
+	testenv.Alone(t)
 	scripts := readGuide(t)
 	w := newWorld(t, lab.FlatConfig{Workers: 2, Gateways: 2}, harness.Options{})
 	gateway := w.Gateways[0]
@@ -180,8 +181,8 @@ func (w *world) printed(path, list string) (file string) {
 // Last of all, docs/moving-from-onos.md has kvnet make the bridges. Those of ONOS name kvnet as
 // their controller by then.
 func TestBridgesThatObeyKvnetAreTakenOverWithoutAPacketLost(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	ctx := harness.Context(t, 5*time.Minute)
 	b := harness.StartBare(t, ctx, lab.BareConfig{Workers: 1}, harness.Options{})
 	restart := func(manage bool) {

@@ -15,16 +15,16 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 )
 
 // A VM moves from worker to worker while it is pinged and has a connection. The kernel of
 // the pod that it moves to speaks with its MAC long before it runs there.
 func TestAVMThatMovesKeepsItsConnections(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	for _, n := range []testbed.Network{{Type: model.NetworkFLAT}, {Type: model.NetworkVXLAN, Segment: 1000}} {
 		t.Run(string(n.Type), func(t *testing.T) {
-			t.Parallel()
 			n.ID, n.CIDR = "flt", "192.168.10.0/24"
 			moveAVM(t, n)
 		})

@@ -11,6 +11,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
+	"kvnet/internal/testenv"
 )
 
 // A VM of a provider network finds its gateway's address at the elected gateway
@@ -51,8 +52,8 @@ func TestNET2(t *testing.T) {
 // A worker's pipeline survives a restart of the server: a VM and a machine on the
 // provider LAN lose nothing.
 func TestPIPE1(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	w := newSNATWorld(t, vmF)
 	lan := netip.MustParseAddr("192.168.10.200")
 	w.PlugLANHost(w.ctx, lab.HostConfig{Name: "lanhost", MAC: "52:54:00:aa:bb:09", Address: lan.String() + "/24"})

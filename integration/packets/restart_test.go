@@ -12,6 +12,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/relay"
+	"kvnet/internal/testenv"
 )
 
 // newRestartWorld is a gateway and a worker whose only bridges with a controller
@@ -72,6 +73,7 @@ func (x traffic) expectNoLoss(t *testing.T) {
 // expectLoss ends the traffic, of which each kind may have lost so many packets.
 func (x traffic) expectLoss(t *testing.T, most int) {
 	t.Helper()
+	testenv.RequireAlone(t)
 	for name, stream := range map[string]*probe.Stream{"ping": x.ping, "UDP": x.udp} {
 		if r := stream.Stop(); len(r.Lost) > most || r.Err != nil {
 			t.Errorf("%s lost packets: %s", name, r)
@@ -207,15 +209,15 @@ func (w *world) waitMaster(t *testing.T) {
 // lost, nothing is written, no rule is young again, also when the time is over
 // after which a new leader stops waiting for what is unknown (10 s).
 func TestKillWithSwitchesBackAtOnce(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	w := newRestartWorld(t)
 	w.restart(t, func() { w.letIn(w.names()...) }, 12*time.Second)
 }
 
 // The same with the switches let in one by one, 300 ms apart, in every order.
 func TestKillWithSwitchesBackInEveryOrder(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	w := newRestartWorld(t)
 	for n, order := range permutations(w.names()) {
 		t.Run(strings.NewReplacer("/", ".").Replace(strings.Join(order, " ")), func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 // This file keeps the tests independent of the machine's speed.
 
-// latencyGoal is the limit for a delay that a test measures. The short run shares its CPUs, so it
+// latencyGoal is the limit for a delay that a test measures. The short run may be on a busy machine, so it
 // only checks that the delay ends.
 func latencyGoal(goal time.Duration) time.Duration {
 	if testing.Short() {
@@ -23,20 +23,13 @@ func latencyGoal(goal time.Duration) time.Duration {
 	return goal
 }
 
-// lossGoal is the limit for the packets of a stream that an adoption may drop. On shared CPUs more
+// lossGoal is the limit for the packets of a stream that an adoption may drop. On a busy machine more
 // of them are in flight, so the short run allows those of half a second.
 func lossGoal(goal int) int {
 	if testing.Short() {
 		return int(500 * time.Millisecond / pulse)
 	}
 	return goal
-}
-
-// parallelIfShort is t.Parallel for a test with such a goal, which runs alone when the goal counts.
-func parallelIfShort(t *testing.T) {
-	if testing.Short() {
-		t.Parallel()
-	}
 }
 
 // waitFlowCache waits until packets follow the rules that a node lists, and not cached older ones.

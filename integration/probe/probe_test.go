@@ -7,11 +7,12 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/probe"
+	"kvnet/internal/testenv"
 )
 
 // Two hosts on one learning switch can do all that the probes know.
 func TestProbesWorkOverAnOrdinarySwitch(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	ctx := harness.Context(t, time.Minute)
 	l := harness.Lab(t)
 	a, b := twoHosts(ctx, t, l)
@@ -78,7 +79,7 @@ func TestProbesWorkOverAnOrdinarySwitch(t *testing.T) {
 }
 
 func TestStreamCountsWhatIsLost(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	ctx := harness.Context(t, time.Minute)
 	l := harness.Lab(t)
 	a, _ := twoHosts(ctx, t, l)

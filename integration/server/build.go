@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"kvnet/internal/testenv"
 )
 
 // The environment variables that hold the path of a binary to test instead of one
@@ -46,9 +48,13 @@ var TogetherBinary = sync.OnceValues(func() (string, error) {
 // binary is what the environment variable names, or is built now.
 func binary(variable, name string, flags ...string) (string, error) {
 	if path := os.Getenv(variable); path != "" {
-		return path, nil
+		_, err := os.Stat(path) // so that Go's test cache sees a new binary
+		return path, err
 	}
 	root, err := moduleRoot()
+	if err == nil {
+		err = testenv.DependOnSources(root)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -12,6 +12,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 )
 
@@ -61,7 +62,6 @@ func TestCombinedNode(t *testing.T) {
 
 		{"a copied router is separate from the original", first(copiedRouter), long, []layoutPair{dedicated, onBrInt, vlans}},
 		{"a router accepts packets only from its networks", first(routerMACFromOutside), long, common},
-		{"a VM migrates away from its router", first(migration), long, []layoutPair{dedicated, onBrInt, vlans}},
 	} {
 		s.run(c.name, c.short, func(s *site) {
 			for i, l := range c.layouts {
@@ -218,8 +218,8 @@ func checkedMembers(s *site, l layoutPair) {
 // TestGatewayRoleUnderTraffic makes w1 a combined node beside gw1, moves a router there and back, and takes the
 // role away again.
 func TestGatewayRoleUnderTraffic(t *testing.T) {
+	testenv.Alone(t)
 	harness.Long(t)
-	t.Parallel()
 	s := newSite(t)
 	for _, node := range s.Nodes() {
 		harness.UseStaticTunnelRoutes(s.ctx, t, s.Node(node))

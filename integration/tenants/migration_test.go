@@ -6,11 +6,31 @@ import (
 	"fmt"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
+	"kvnet/internal/testenv"
 )
+
+func TestAMigrationTargetReceivesOnlyAfterItsRARP(t *testing.T) {
+	testenv.Alone(t)
+	s := newSite(t)
+	for i, l := range []layout{vxlan, vxlanOnBrInt, vlan, flat} {
+		s.run(l.String(), i == 0, func(s *site) { migration(s, l) })
+	}
+}
+
+func TestAVMMigratesAwayFromItsRouter(t *testing.T) {
+	testenv.Alone(t)
+	harness.Long(t)
+	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
+	for _, l := range []layout{vxlan, vxlanOnBrInt, vlan} {
+		s.run(l.String(), false, func(s *site) { migration(s, l) })
+	}
+}
 
 func migration(s *site, l layout) {
 	red := s.addTenant("red", l)
@@ -76,6 +96,7 @@ func migration(s *site, l layout) {
 // expectNoLoss sends on all paths while during runs. Each packet must arrive once.
 func (s *site) expectNoLoss(paths map[string]sender, to *host, during func()) {
 	s.t.Helper()
+	testenv.RequireAlone(s.t)
 	series := s.newToken()
 	payload := func(path string, i int) []byte { return fmt.Appendf(nil, "%s %s %d.", series, path, i) }
 	ctx, stop := context.WithCancel(s.ctx)

@@ -51,7 +51,6 @@ func TestTenants(t *testing.T) {
 		{"a tunnel network needs no bridge", networkWithoutBridge, long, []layout{vxlanOnBrInt, geneveBrInt}},
 		{"both bridge layouts share a network", mixedBridges, short, []layout{vxlan, gre}},
 		{"the CNI plugin needs no bridge and no tag", pluginPort, short, []layout{vlan, vxlanOnBrInt, vxlan, flat}},
-		{"a migration target receives only after its RARP", migration, short, []layout{vxlan, vxlanOnBrInt, vlan, flat}},
 	} {
 		s.run(c.name, c.short, func(s *site) {
 			for i, l := range c.layouts {

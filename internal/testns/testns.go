@@ -10,6 +10,9 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"testing"
+
+	"kvnet/internal/testenv"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,6 +57,10 @@ func enter() error {
 	args := []string{"unshare", "--net"}
 	if os.Geteuid() != 0 {
 		args = append(args, "--map-current-user", "--keep-caps")
+	}
+	// Containers and some distributions forbid it.
+	if testing.Testing() && exec.Command(unshare, append(args[1:], "true")...).Run() != nil {
+		testenv.MissingForPackage("a network namespace")
 	}
 	if err := os.Setenv(outerVariable, current); err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -177,9 +177,5 @@ func (l *lab) decide(st model.Object) {
 // eventually waits until f holds.
 func eventually(t testing.TB, what string, f func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !f(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
+	testenv.Until(t, what, f)
 }

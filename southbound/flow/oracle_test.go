@@ -8,17 +8,16 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/testenv"
+
 	"pgregory.net/rapid"
 )
 
 // ofctl runs ovs-ofctl for OpenFlow 1.3. It needs no running switch.
 func ofctl(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	path, err := exec.LookPath("ovs-ofctl")
-	if err != nil {
-		t.Fatalf("this test compares with ovs-ofctl of Debian's openvswitch-switch (make test installs it): %v", err)
-	}
-	out, err := exec.Command(path, append([]string{"-O", "OpenFlow13"}, args...)...).CombinedOutput()
+	testenv.NeedPrograms(t, "ovs-ofctl")
+	out, err := exec.Command("ovs-ofctl", append([]string{"-O", "OpenFlow13"}, args...)...).CombinedOutput()
 	return string(out), err
 }
 

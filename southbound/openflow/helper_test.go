@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/openflow"
@@ -148,9 +149,5 @@ func until(t testing.TB) context.Context {
 // eventually polls for what no event tells.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain: %s", what)
-		}
-	}
+	testenv.Until(t, what, ok)
 }

@@ -17,6 +17,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/snat"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -137,11 +138,7 @@ func values(t *testing.T, g prometheus.Collector) map[string]float64 {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
+	testenv.Until(t, what, ok)
 }
 
 func become(t *testing.T, g *stats.Gauges, want map[string]float64) {

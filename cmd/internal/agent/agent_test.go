@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/testenv"
+
 	"github.com/google/renameio/v2"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -48,9 +50,7 @@ func TestOnlyTheServersPlaintextPortIsClosed(t *testing.T) {
 }
 
 func TestKeyIsReadableOnlyByTheUserOfOpenVSwitch(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give a file away")
-	}
+	testenv.NeedRoot(t) // to give a file away
 	dir := stateDir(t.TempDir())
 	for _, want := range []owner{self(), {uid: 1234, gid: 1235}} { // Open vSwitch starts after the agent
 		if err := dir.write(keyPairFile, []byte("key"), want); err != nil {

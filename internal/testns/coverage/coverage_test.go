@@ -8,12 +8,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"kvnet/internal/testenv"
 )
 
 func TestEveryTestThatCanStartAServerIsConfined(t *testing.T) {
 	list := exec.CommandContext(t.Context(), "go", "list", "-test", "-f",
 		`{{if eq .Name "main"}}{{.ImportPath}}|{{join .Deps " "}}{{end}}`, "./...")
 	list.Dir = "../../.."
+	if err := testenv.DependOnSources(list.Dir); err != nil {
+		t.Fatal(err)
+	}
 	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/internal/testenv"
 	"kvnet/internal/testns"
 	"kvnet/model"
 )
@@ -34,14 +35,7 @@ type Switch struct {
 // Start starts an Open vSwitch that ends with the test.
 func Start(t testing.TB) *Switch {
 	t.Helper()
-	for _, tool := range []string{"ovsdb-tool", "ovsdb-server", "ovs-vswitchd", "ovs-vsctl", "ovs-ofctl"} {
-		if _, err := lookPath(tool); err != nil {
-			t.Fatalf("%v: install the Debian package openvswitch-switch", err)
-		}
-	}
-	if os.Geteuid() != 0 {
-		t.Fatal("Open vSwitch needs root: run the tests as root")
-	}
+	testenv.NeedSwitch(t)
 	// Not t.TempDir: names of Unix sockets are short.
 	dir, err := os.MkdirTemp("", "ovs")
 	if err != nil {

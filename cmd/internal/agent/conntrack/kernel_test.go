@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os"
 	"os/exec"
 	"slices"
 	"testing"
@@ -14,15 +13,15 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"kvnet/internal/testenv"
 	"kvnet/internal/testns"
 )
 
 func TestMain(m *testing.M) { testns.Main(m) }
 
 func TestOnlyClosedConnectionsOfTheNamedZonesAreDeleted(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.NeedRoot(t)
+	testenv.NeedPrograms(t, "nft")
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"golang.org/x/sys/unix"
 
+	"kvnet/internal/testenv"
 	"kvnet/internal/testns"
 	"kvnet/internal/uplinks"
 )
@@ -25,6 +26,8 @@ func TestMain(m *testing.M) { testns.Main(m) }
 
 // newHost moves the test's thread to a new namespace that has the NIC eth0.
 func newHost(t *testing.T) {
+	testenv.NeedRoot(t)
+	testenv.NeedPrograms(t, "ip", "nft")
 	runtime.LockOSThread() // never unlocked, so that the thread ends with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal(err)
@@ -112,9 +115,7 @@ func TestRemedyClearsADroppingForwardPolicy(t *testing.T) {
 		{"ip6tables", "ip6tables-nft -P FORWARD DROP", "ip6tables", "iptables", "ip6tables "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if _, err := exec.LookPath(strings.Fields(c.script)[0]); err != nil {
-				t.Skip(err)
-			}
+			testenv.NeedPrograms(t, strings.Fields(c.script)[0])
 			newHost(t)
 			callNetfilter(t, c.otherHooks)
 			run(t, "ip link add br0 type bridge\n"+c.script)

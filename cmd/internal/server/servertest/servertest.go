@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"kvnet/integration/freeport"
+	"kvnet/internal/testenv"
 )
 
 // FreePort returns an unused loopback address.
@@ -25,11 +25,7 @@ func FreePort(t *testing.T) string {
 // Eventually polls ok, and fails the test if it is still false after a minute.
 func Eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
+	testenv.Until(t, what, ok)
 }
 
 // Call sends a REST request as the default admin and returns the status and the body.
