@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -68,4 +69,15 @@ func FuzzAPasswordIsReadAsItWasSaved(f *testing.F) {
 			t.Errorf("%q is saved as %s (%v)", password, text, err)
 		}
 	})
+}
+
+func TestAFileOfFormat1Opens(t *testing.T) {
+	t.Setenv("KVNET_CONTEXT_FILE", "testdata/format-1.yaml")
+	want := []entry{
+		{Name: "lab", URL: "http://127.0.0.1:8181"},
+		{Name: "site", URL: "https://a.example:8181,https://b.example:8181", User: "admin", Password: "007 #sample"},
+	}
+	if f, err := load(); err != nil || f.Current != "site" || !slices.Equal(f.Contexts, want) {
+		t.Errorf("file %+v, error %v", f, err)
+	}
 }

@@ -1,0 +1,57 @@
+package agent
+
+import (
+	"log/slog"
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+
+	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/internal/agent/filter"
+	"kvnet/internal/pki"
+)
+
+var settingsOfFormat1 = &protocol.Settings{
+	ManagementIP: netip.MustParseAddr("192.0.2.1"),
+	DataIP:       netip.MustParseAddr("198.51.100.1"),
+	Uplinks:      []string{"eth1", "kvnet-egress"},
+	UplinkIPv6:   true,
+	Egress: &filter.Egress{
+		Address:    netip.MustParsePrefix("169.254.192.1/18"),
+		Blocked:    []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
+		Allowed:    []netip.Addr{netip.MustParseAddr("10.0.0.7")},
+		DNSServers: []netip.Addr{netip.MustParseAddr("10.96.0.10")},
+	},
+	OVSDBPort:          6651,
+	PlaintextOVSDBPort: 6650,
+	TLSOnly:            true,
+	NodeAddresses:      []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")},
+	TunnelUDPPorts:     []uint16{4789, 6081},
+	TunnelTCPPorts:     []uint16{7471},
+	Zones:              []uint16{1, 49152},
+}
+
+func TestAStateDirectoryOfFormat1Opens(t *testing.T) {
+	a := &agent{state: "testdata/format-1", log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	a.loadState()
+	if got := a.settings.Load(); !reflect.DeepEqual(got, settingsOfFormat1) {
+		t.Errorf("settings %+v, want %+v", got, settingsOfFormat1)
+	}
+	var zones []uint16
+	if err := a.state.readJSON(zonesFile, &zones); err != nil || !slices.Equal(zones, settingsOfFormat1.Zones) {
+		t.Errorf("zones %d, error %v", zones, err)
+	}
+
+	ca, err := pki.NewAuthority(make([]byte, 32)) // the sample's cluster has this secret
+	stored := a.credentials.Load()
+	if err != nil || stored == nil {
+		t.Fatalf("no credentials, or no CA: %v", err)
+	}
+	if id, err := ca.VerifyNode(stored.Leaf, stored.Leaf.NotBefore); err != nil || id.Node != "w1" {
+		t.Errorf("the servers take the certificate for %+v: %v", id, err)
+	}
+	if pki.PinOf(stored.serverCA) != pki.PinOf(ca.ServerCA()) {
+		t.Error("the agent trusts another CA than the servers have")
+	}
+}
