@@ -51,6 +51,8 @@ type Network struct {
 	CIDR6      netip.Prefix `json:"cidr6,omitzero" since:"16"`
 	GatewayIP6 netip.Addr   `json:"gatewayIp6,omitzero" since:"16"`
 	IPv6Mode   IPv6Mode     `json:"ipv6Mode,omitempty" since:"16"`
+	// ExternalIPv4 says that the VMs of Kubernetes get an IPv4 address only on request, because they have their own.
+	ExternalIPv4 bool `json:"externalIpv4,omitempty" since:"19" rules:"-"`
 	// CIDR6From is the id of the network from whose RoutedPrefixes the store allocates CIDR6.
 	CIDR6From string `json:"cidr6From,omitempty" since:"16" rules:"-"`
 	// PhysicalNetwork names the entry of the nodes' PhysIntfs that carries a FLAT or VLAN network.

@@ -28,19 +28,19 @@ func (e *NoAddressError) Error() string {
 // giveAddress gives obj an address if it is a port that waits for one. It chooses from the
 // tables, which may be late. So the transaction that stores the port requires that nothing
 // else has the address; retry brings the tables up to date then.
-func (s *Store) giveAddress(ctx context.Context, obj model.Object) error {
+func (s *Store) giveAddress(ctx context.Context, obj model.Object, a Allocation) error {
 	p, ok := obj.(*model.Port)
 	if !ok || !p.AwaitsIP() {
 		return nil
 	}
 	var err error
-	if p.IP, err = freeAddress(s.db.Snapshot().View, p); err == nil {
+	if p.IP, err = freeAddress(s.db.Snapshot().View, p, a); err == nil {
 		return nil
 	}
 	if err := s.catchUp(ctx); err != nil {
 		return err
 	}
-	p.IP, err = freeAddress(s.db.Snapshot().View, p)
+	p.IP, err = freeAddress(s.db.Snapshot().View, p, a)
 	return err
 }
 
@@ -56,18 +56,20 @@ func (s *Store) catchUp(ctx context.Context) error {
 // freeAddress is a free address of the port's network. It begins to look at a place that
 // follows from the MAC: ports that are created at the same time seldom want the same one, and a
 // port that is created anew gets its former address if that is free.
-func freeAddress(db state.View, p *model.Port) (netip.Addr, error) {
+func freeAddress(db state.View, p *model.Port, a Allocation) (netip.Addr, error) {
 	n := db.Network(p.NetworkID)
 	if n == nil {
 		return netip.Addr{}, &NoAddressError{Network: p.NetworkID, Reason: "there is no such network"}
 	}
 	place := fnv.New64a()
 	_, _ = place.Write(p.MAC[:])
-	ip, size := decide.FreeAddress(db, n, p, place.Sum64())
-	if size == 0 {
+	pool := decide.AddressPoolOf(db, n)
+	pool.Reserve(p)
+	if pool.Size() == 0 {
 		return netip.Addr{}, &NoAddressError{Network: n.ID, Reason: "its ipPool has no IPv4 address inside of its cidr"}
 	}
-	if !ip.IsValid() {
+	ip, ok := a.chooseAddress(n.ID, pool, place.Sum64())
+	if !ok {
 		return netip.Addr{}, &NoAddressError{Network: n.ID, Full: true, Reason: fmt.Sprintf("all addresses of its ipPool, %s to %s, are taken", n.IPPool.Start, n.IPPool.End)}
 	}
 	return ip, nil

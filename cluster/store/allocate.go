@@ -43,21 +43,63 @@ func (e *AllocationError) Error() string { return e.Reason }
 // balancer, or the salt of a security group. An address that w.New has and w.Old had not must be a free one
 // of its network's pool, or one that it may share. The transaction requires all new values to be unused. w.New is not modified.
 func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
-	return s.AllocateAmong(ctx, t, w, everyNamespace)
+	return s.AllocateWith(ctx, t, w, Allocation{})
 }
 
-func everyNamespace(string) bool { return true }
+// Allocation is what the caller knows about a pool and the store does not.
+type Allocation struct {
+	// Granted is as for AllocateAmong; nil: every namespace is.
+	Granted func(namespace string) bool
+	// Avoid reports whether a free address or prefix of a network should be allocated last. It may be nil.
+	Avoid func(network string, value netip.Prefix) bool
+	// Restoring says that the object has had the values that it asks for, so they may have left their pool since.
+	Restoring bool
+}
+
+// maxAvoided bounds the values that one allocation passes, because tenants can name them.
+const maxAvoided = 1024
+
+func (a Allocation) grants(namespace string) bool { return a.Granted == nil || a.Granted(namespace) }
+
+// choose returns the first value from next that is not to be avoided, or else the very first. next returns each value once.
+func (a Allocation) choose(network string, next func() (netip.Prefix, bool)) (netip.Prefix, bool) {
+	first, ok := next()
+	value := first
+	for i := 0; ok && a.Avoid != nil && i < maxAvoided; i++ {
+		if !a.Avoid(network, value) {
+			return value, true
+		}
+		value, ok = next()
+	}
+	return first, first.IsValid()
+}
+
+func (a Allocation) chooseAddress(network string, pool decide.AddressPool, from uint64) (netip.Addr, bool) {
+	value, ok := a.choose(network, func() (netip.Prefix, bool) {
+		ip, ok := pool.Next(from)
+		if ok {
+			pool.Use(ip)
+		}
+		return netip.PrefixFrom(ip, ip.BitLen()), ok
+	})
+	return value.Addr(), ok
+}
 
 // AllocateAmong is Allocate for a caller that knows which namespaces may use the network that w.New takes its
 // prefix from. What other namespaces have written into their own networks does not exhaust that pool.
 func (s *Store) AllocateAmong(ctx context.Context, t Term, w Write, granted func(namespace string) bool) (int64, error) {
+	return s.AllocateWith(ctx, t, w, Allocation{Granted: granted})
+}
+
+// AllocateWith is Allocate with the caller's knowledge. A new cidr6 beside cidr6From must be a free one of that pool.
+func (s *Store) AllocateWith(ctx context.Context, t Term, w Write, a Allocation) (int64, error) {
 	doing := fmt.Sprintf("write %s %q under term %d", w.New.Kind(), w.New.Key(), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
 		mine, err := encodeValue(t)
 		if err != nil {
 			return 0, err
 		}
-		_, rev, err := s.allocate(ctx, w, w.Old, granted, func(p *plan) { p.requireValue(leaderKey, string(mine), notLeader) })
+		_, rev, err := s.allocate(ctx, w, w.Old, a, func(p *plan) { p.requireValue(leaderKey, string(mine), notLeader) })
 		return rev, err
 	})
 }
@@ -66,22 +108,21 @@ func (s *Store) AllocateAmong(ctx context.Context, t Term, w Write, granted func
 // that w.New already has are stored as Put stores them: they need not be free or in a pool.
 func (s *Store) PutAllocating(ctx context.Context, w Write) (stored model.Object, revision int64, err error) {
 	revision, err = s.op(ctx, OpPut, fmt.Sprintf("write %s %q", w.New.Kind(), w.New.Key()), func(ctx context.Context) (rev int64, err error) {
-		stored, rev, err = s.allocate(ctx, w, w.New, everyNamespace, func(*plan) {})
+		stored, rev, err = s.allocate(ctx, w, w.New, Allocation{}, func(*plan) {})
 		return rev, err
 	})
 	return stored, revision, err
 }
 
 // allocate completes and stores w.New. The values that trusted has are not checked. guard adds conditions.
-func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, granted func(string) bool,
-	guard func(*plan)) (model.Object, int64, error) {
+func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, a Allocation, guard func(*plan)) (model.Object, int64, error) {
 	for attempt := 0; ; attempt++ {
-		next, err := s.completeProbed(ctx, Write{Old: trusted, New: w.New}, granted)
+		next, err := s.completeProbed(ctx, Write{Old: trusted, New: w.New}, a)
 		if err != nil { // the tables may not know yet what was freed
 			if err := s.catchUp(ctx); err != nil {
 				return nil, 0, err
 			}
-			if next, err = s.completeProbed(ctx, Write{Old: trusted, New: w.New}, granted); err != nil {
+			if next, err = s.completeProbed(ctx, Write{Old: trusted, New: w.New}, a); err != nil {
 				return nil, 0, err
 			}
 		}
@@ -128,14 +169,14 @@ func (p *plan) requireExclusive(old, next model.Object) {
 // complete returns a copy of w.New with the values that it lacks. The search for each starts at a place
 // that follows from the object's key: concurrent writers seldom want the same value, and an object that
 // is created again gets its former one if that is free.
-func complete(db state.View, w Write, granted func(namespace string) bool, inUse ...netip.Addr) (model.Object, error) {
+func complete(db state.View, w Write, a Allocation, inUse ...netip.Addr) (model.Object, error) {
 	sum := sha256.Sum256([]byte(claimant(w.New.Kind(), w.New.Key())))
 	from := binary.BigEndian.Uint64(sum[:])
 	address := func(network string, ip netip.Addr) (netip.Addr, error) {
 		if ip.IsValid() && slices.Contains(claimsOf(w.Old), addressClaim(network, ip)) {
 			return ip, nil
 		}
-		return poolAddress(db, w.New, network, ip, from, inUse)
+		return poolAddress(db, w.New, network, ip, from, a, inUse)
 	}
 	var err error
 	switch o := w.New.(type) {
@@ -144,8 +185,10 @@ func complete(db state.View, w Write, granted func(namespace string) bool, inUse
 		if n.Type.IsTunnel() && n.SegmentID == "" {
 			n.SegmentID, err = freeSegment(db, from)
 		}
-		if err == nil && n.CIDR6From != "" && !n.CIDR6.IsValid() {
-			n.CIDR6, err = freePrefix(db, &n, granted)
+		old, _ := w.Old.(*model.Network)
+		keepsPrefix := n.CIDR6.IsValid() && old != nil && old.CIDR6 == n.CIDR6
+		if err == nil && n.CIDR6From != "" && !keepsPrefix {
+			n.CIDR6, err = freePrefix(db, &n, a)
 		}
 		return &n, err
 	case *model.Router:
@@ -205,7 +248,8 @@ func freeSegment(db state.View, from uint64) (string, error) {
 
 // freePrefix returns a cidr6 inside the routedPrefixes of n.CIDR6From that no other network has. If there is none, it
 // returns one that only private networks have, which cannot be routed there. decide.PrefixClaims keeps it that way.
-func freePrefix(db state.View, n *model.Network, granted func(namespace string) bool) (netip.Prefix, error) {
+// If n has a cidr6, no other will do.
+func freePrefix(db state.View, n *model.Network, a Allocation) (netip.Prefix, error) {
 	provider := db.Network(n.CIDR6From)
 	if provider == nil {
 		return netip.Prefix{}, &AllocationError{Network: n.CIDR6From, Reason: fmt.Sprintf("network %s does not exist", n.CIDR6From)}
@@ -216,7 +260,7 @@ func freePrefix(db state.View, n *model.Network, granted func(namespace string) 
 			continue
 		}
 		used = append(used, other.CIDR6)
-		if other.CIDR6From != "" || other.Origin.Namespace == "" || granted(other.Origin.Namespace) || hasRouterFor6(db, other) {
+		if other.CIDR6From != "" || other.Origin.Namespace == "" || a.grants(other.Origin.Namespace) || hasRouterFor6(db, other) {
 			routable = append(routable, other.CIDR6)
 		}
 	}
@@ -225,8 +269,20 @@ func freePrefix(db state.View, n *model.Network, granted func(namespace string) 
 			used, routable = append(used, st.Routed...), append(routable, st.Routed...)
 		}
 	}
-	for _, avoided := range [][]netip.Prefix{used, routable} {
-		if p, ok := ipam.FreePrefix(provider.RoutedPrefixes, avoided, model.Prefix6Bits); ok {
+	if n.CIDR6.IsValid() {
+		inPool := slices.ContainsFunc(provider.RoutedPrefixes, func(p netip.Prefix) bool { return p.Bits() <= n.CIDR6.Bits() && p.Overlaps(n.CIDR6) })
+		if !inPool && !a.Restoring || slices.ContainsFunc(routable, n.CIDR6.Overlaps) {
+			return netip.Prefix{}, &AllocationError{provider.ID, false, fmt.Sprintf("%s is not a free prefix in the routedPrefixes of network %s", n.CIDR6, provider.ID)}
+		}
+		return n.CIDR6, nil
+	}
+	for _, taken := range [][]netip.Prefix{used, routable} {
+		next := func() (netip.Prefix, bool) {
+			p, ok := ipam.FreePrefix(provider.RoutedPrefixes, taken, model.Prefix6Bits)
+			taken = append(taken, p)
+			return p, ok
+		}
+		if p, ok := a.choose(provider.ID, next); ok {
 			return p, nil
 		}
 	}
@@ -255,7 +311,7 @@ func freeMAC(db state.View, from uint64) model.MAC {
 }
 
 // poolAddress returns an address of a network's pool that is free for obj: the requested one, if that is valid.
-func poolAddress(db state.View, obj model.Object, network string, requested netip.Addr, from uint64, inUse []netip.Addr) (netip.Addr, error) {
+func poolAddress(db state.View, obj model.Object, network string, requested netip.Addr, from uint64, a Allocation, inUse []netip.Addr) (netip.Addr, error) {
 	refuse := func(exhausted bool, format string, args ...any) error {
 		return &AllocationError{network, exhausted, fmt.Sprintf(format, args...)}
 	}
@@ -268,10 +324,11 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		for _, ip := range slices.Concat(peersOf(obj), inUse) {
 			pool.Use(ip)
 		}
-		if ip, ok := pool.Next(from); ok {
+		if ip, ok := a.chooseAddress(network, pool, from); ok {
 			return ip, nil
 		}
 		return netip.Addr{}, refuse(true, "all addresses in the pool of network %s, %s to %s, are in use", network, n.IPPool.Start, n.IPPool.End)
+	case a.Restoring && decide.Usable(n, requested):
 	case !decide.InPool(n, requested):
 		return netip.Addr{}, refuse(false, "address %s is outside the pool of network %s, %s to %s", requested, network, n.IPPool.Start, n.IPPool.End)
 	}

@@ -123,7 +123,7 @@ func full() []model.Object {
 		&model.Network{ID: "n", Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true, Bandwidth: bandwidth,
 			CIDR: "10.0.0.0/24", HostRoutes: []model.HostRoute{{Destination: netip.MustParsePrefix("10.0.0.0/8"), Nexthop: ip}, {}},
 			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, NoDefaultDNS: true,
-			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, Strict: true,
+			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, ExternalIPv4: true, Strict: true,
 			CIDR6: netip.MustParsePrefix("2001:db8::/64"), GatewayIP6: ip6, IPv6Mode: model.ModeSLAAC, CIDR6From: "p",
 			RoutedPrefixes: prefixes, BlockedPrefixes: prefixes, AllowedPrefixes: prefixes, ClusterPrefixes: prefixes,
 			DHCPOptions: model.DHCPOptions{HostName: true, DomainName: "d", SearchDomains: []string{"s"}, NTPServers: []netip.Addr{ip}, BootServer: ip, BootFile: "f"}},

@@ -12,7 +12,7 @@ import (
 const maxProbes = 256
 
 // completeProbed is complete, but passes over external addresses that hosts of the physical network have.
-func (s *Store) completeProbed(ctx context.Context, w Write, granted func(namespace string) bool) (model.Object, error) {
+func (s *Store) completeProbed(ctx context.Context, w Write, a Allocation) (model.Object, error) {
 	var (
 		first   model.Object
 		inUse   []netip.Addr
@@ -20,7 +20,7 @@ func (s *Store) completeProbed(ctx context.Context, w Write, granted func(namesp
 		several bool // hosts have responded
 	)
 	for len(inUse) < maxProbes {
-		next, err := complete(s.db.Snapshot().View, w, granted, inUse...)
+		next, err := complete(s.db.Snapshot().View, w, a, inUse...)
 		if err != nil && first == nil {
 			return nil, err
 		}

@@ -15,6 +15,11 @@ import (
 // one may have its address. The error is ErrConflict if a change asks for an address that has a
 // rival (decide.AddressRival).
 func (s *Store) PutUnder(ctx context.Context, t Term, changes []Write) (int64, error) {
+	return s.PutWith(ctx, t, changes, Allocation{})
+}
+
+// PutWith is PutUnder with the caller's knowledge of the pool.
+func (s *Store) PutWith(ctx context.Context, t Term, changes []Write, a Allocation) (int64, error) {
 	doing := fmt.Sprintf("write %d objects under term %d", len(changes), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
 		mine, err := encodeValue(t)
@@ -28,7 +33,7 @@ func (s *Store) PutUnder(ctx context.Context, t Term, changes []Write) (int64, e
 		for attempt := 0; ; attempt++ {
 			if waits != nil {
 				waits.IP = netip.Addr{}
-				if err := s.giveAddress(ctx, waits); err != nil {
+				if err := s.giveAddress(ctx, waits, a); err != nil {
 					return 0, err
 				}
 			}

@@ -25,7 +25,7 @@ func (s *Store) Create(ctx context.Context, obj model.Object) (int64, error) {
 		port, _ := obj.(*model.Port)
 		waits := port != nil && port.AwaitsIP()
 		for attempt := 0; ; attempt++ {
-			if err := s.giveAddress(ctx, obj); err != nil {
+			if err := s.giveAddress(ctx, obj, Allocation{}); err != nil {
 				if s.db.Snapshot().Port(port.MAC) != nil {
 					err = existsError{} // perhaps this very port has the last address
 				}
@@ -68,7 +68,7 @@ func (s *Store) Update(ctx context.Context, kind model.Kind, key string, f func(
 			if next == nil || next.Kind() != kind || next.Key() != key {
 				return nil, fmt.Errorf("an update must keep the kind and the name of the object")
 			}
-			if err := s.giveAddress(ctx, next); err != nil {
+			if err := s.giveAddress(ctx, next, Allocation{}); err != nil {
 				return nil, err
 			}
 			// f may have changed the object that it was given.

@@ -92,7 +92,7 @@ func (c *checker) passingTap(uplink *model.SwitchPort, m flow.Match, p trace.Pac
 func (c *checker) segments() map[segment]*model.SwitchPort {
 	out := map[segment]*model.SwitchPort{}
 	for n := range c.DB.Networks() {
-		if !n.ServesDHCP() {
+		if !n.ServesDHCP() || n.ExternalIPv4 {
 			continue // it is meant to have another server
 		}
 		tag, _ := handlers.VLANTag(c.DB.View, n.ID)

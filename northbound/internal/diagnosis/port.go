@@ -77,7 +77,7 @@ func portWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
 	if r := db.RouterByMAC(p.MAC); r != nil {
 		add("macAddress", fmt.Sprintf("macAddress %s is in use by the older %s: the port has no effect", p.MAC, model.NameFor(p, r)))
 	}
-	if p.Addressless() && (n == nil || n.ServesDHCP()) {
+	if p.Addressless() && (n == nil || n.ServesDHCP() && !n.ExternalIPv4) {
 		add("", `the port has no ipAddress, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
 	}
 	if w := DeclinedAddress(db.View, p); w != "" {
