@@ -109,6 +109,8 @@ type Engine struct {
 	// cached is snap with the facts that the full recompute has computed from it; nil: none yet.
 	cached    *state.View
 	zoneUsers zoneUsers
+	// assignedZones has as keys the uint16 zones that were assigned under this leader. The workers read it.
+	assignedZones sync.Map
 }
 
 // New makes an Engine. It does nothing before Run.

@@ -47,9 +47,10 @@ func (t *target) sync(ctx context.Context, s Session) error {
 		return nil
 	}
 	r := t.begin(flows, groups, now)
+	reused, deletions := t.reusedZones(flows)
 	t.mu.Unlock()
 	t.announceRecent(r, now)
-	return nil
+	return t.vacateZones(ctx, s, reused, deletions)
 }
 
 // read reads and decodes all rules and groups of a switch, those of others too.

@@ -50,6 +50,7 @@ func (e *Engine) freeOnWorkers(freed, assigned []uint16, b *batch) {
 		delete(e.zoneUsers, id)
 	}
 	for _, id := range assigned {
+		e.assignedZones.Store(id, struct{}{})
 		if !slices.Contains(freed, id) { // else rules of its former holder may stay, and would not be recorded
 			e.zoneUsers[id] = map[model.DPID]struct{}{}
 		}

@@ -61,6 +61,8 @@ type zones struct {
 	// Likewise, these zones get a reminder (true) or lose it.
 	reminders   map[uint16]bool
 	pausedUntil time.Time // of the sweep
+	// vacated says that vacateZones has succeeded once. Only the worker uses it.
+	vacated bool
 }
 
 func newZones() zones {

@@ -430,3 +430,26 @@ func TestADeletedNetworkIsFlushedOnEveryWorkerOfALargeFleet(t *testing.T) {
 		}
 	})
 }
+
+func TestARebuiltStoreUsesAZoneOnlyAfterItsFormerRulesAndEntriesAreGone(t *testing.T) {
+	runZoneWorld(t, func(w *zoneWorld) {
+		w.attach(1)
+		w.rest()
+		worker := w.switches[3]
+		worker.Disconnect()
+		w.end()
+		w.holdRules(flow.Set{}, state.Event{Kind: model.KindNetworkStatus, Key: "n"})
+		w.takeOver()
+		w.rest()
+		w.attach(2)
+
+		worker.Connect(w.t, w.addr)
+		time.Sleep(flushDelay / 2)
+		if rules := worker.Rules(); len(rules) != 1 {
+			w.t.Errorf("while cached flows may remain, the switch has %v", rules)
+		}
+		w.expect("while cached flows may remain", 3)
+		w.settled()
+		w.expect("before the new rule", 3, networkZone)
+	})
+}
