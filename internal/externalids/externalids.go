@@ -27,6 +27,21 @@ const (
 	IfName = "kvnet-ifname"
 	// PodUID is absent if the container is not a pod's.
 	PodUID = "kvnet-pod-uid"
+	// MACRequest says that the plugin waits for a MACResponse. Its value is "true".
+	MACRequest = "kvnet-mac-request"
+	// MACResponse is the MAC that the leader has for the interface, or NoMAC.
+	MACResponse = "kvnet-mac"
+)
+
+// NoMAC is the MACResponse for an interface that may have any MAC.
+const NoMAC = "none"
+
+// Keys of the table Open_vSwitch that the leader writes.
+const (
+	// Term is the generation of the leader that may write.
+	Term = "kvnet-term"
+	// MACTerm is the Term of the last leader that responds to a MACRequest. One of an earlier release changes only Term.
+	MACTerm = "kvnet-mac-term"
 )
 
 // Keys of the table Open_vSwitch that hold the agent's report. docs/agent.md describes their values.

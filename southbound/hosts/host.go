@@ -6,10 +6,12 @@ import (
 	"net/netip"
 	"reflect"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/vswitch"
@@ -58,8 +60,22 @@ func (m *Manager) newHost(a netip.Addr) *host {
 		address: a, reports: m.reports, stop: func() {}, done: done,
 		config: vswitch.Config{
 			Remote: remote, OVSDB: ovsdb.Config{TLS: m.c.TLS}, Cluster: m.c.Cluster, Generation: m.c.Generation, Logger: m.c.Logger,
+			MACOf: m.macOf,
 		},
 	}
+}
+
+// macOf responds only for a bridge that obeys this leader, as the plugin expects. After a rebuild that
+// is so although the host's database still names the former cluster.
+func (m *Manager) macOf(i vswitch.Interface) (mac model.MAC, known bool) {
+	if sw := m.c.DB.Snapshot().Switch(i.Switch); sw == nil || !sw.Connected || sw.Role != model.RoleMaster {
+		return mac, false
+	}
+	if m.c.MACOf == nil {
+		return mac, true
+	}
+	namespace, _, _ := strings.Cut(i.Pod, "/")
+	return m.c.MACOf(namespace, i.ID)
 }
 
 // start begins with a new Keeper, which reads everything again, when the former one has

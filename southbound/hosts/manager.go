@@ -38,6 +38,8 @@ type Config struct {
 	Controllers Controllers
 	// Dial returns the ovsdb.Config.Dial for a node. It may be nil.
 	Dial func(node string) func(context.Context, ovsdb.Remote, ovsdb.Config) (*ovsdb.Session, error)
+	// MACOf is vswitch.Config.MACOf, by the namespace of the pod and the ID of the interface. It may be nil.
+	MACOf func(namespace, id string) (mac model.MAC, known bool)
 	// DatapathType is the type of new bridges: "" for any that a host has.
 	DatapathType string
 	TunnelPorts  bridges.UDPPorts

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strconv"
 
+	"kvnet/internal/externalids"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -35,7 +36,7 @@ func Cleanup(ctx context.Context, remote ovsdb.Remote) (removed []string, err er
 		err = wantNothing(ctx, Config{Remote: remote, Cluster: cluster, Generation: generation, Logger: slog.New(slog.DiscardHandler)})
 	}
 	if err == nil {
-		_, err = s.Transact(ctx, ovsdb.Mutate(tableRoot, []ovsdb.Mutation{{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(keyFormer, keyTerm)}}))
+		_, err = s.Transact(ctx, ovsdb.Mutate(tableRoot, []ovsdb.Mutation{{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(keyFormer, keyTerm, externalids.MACTerm)}}))
 	} else {
 		_, _ = s.Transact(ctx, ovsdb.Comment("kvnet cleanup")) // only brings the replica up to date
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"kvnet/internal/externalids"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -70,7 +71,7 @@ func insertIDs(ids map[string]string) ovsdb.Mutation {
 // said when standing was open. Of two leaders that do so at a time one fails and looks
 // again.
 func (f fence) take(root *ovsdb.Record) []ovsdb.Operation {
-	own := map[string]string{keyCluster: f.cluster, keyTerm: f.text()}
+	own := map[string]string{keyCluster: f.cluster, keyTerm: f.text(), externalids.MACTerm: f.text()}
 	there := map[string]string{}
 	for _, key := range []string{keyCluster, keyFormer, keyTerm} {
 		if v, ok := root.Key("external_ids", key); ok {
@@ -81,14 +82,14 @@ func (f fence) take(root *ovsdb.Record) []ovsdb.Operation {
 		// There is nothing to wait for. But an insert doesn't replace a key, so the fence
 		// is this leader's only if nobody else was faster.
 		return []ovsdb.Operation{
-			ovsdb.Mutate(tableRoot, []ovsdb.Mutation{insertIDs(own)}),
+			ovsdb.Mutate(tableRoot, []ovsdb.Mutation{{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(externalids.MACTerm)}, insertIDs(own)}),
 			ovsdb.WaitForAny(tableRoot, includes(own)),
 		}
 	}
 	return []ovsdb.Operation{
 		ovsdb.WaitForAny(tableRoot, includes(there)),
 		ovsdb.Mutate(tableRoot, []ovsdb.Mutation{
-			{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(keyCluster, keyFormer, keyTerm)}, insertIDs(own)}),
+			{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(keyCluster, keyFormer, keyTerm, externalids.MACTerm)}, insertIDs(own)}),
 	}
 }
 
@@ -96,6 +97,6 @@ func (f fence) take(root *ovsdb.Record) []ovsdb.Operation {
 // stays, so that a former leader of the cluster doesn't begin again.
 func (f fence) leave() ovsdb.Operation {
 	return ovsdb.Mutate(tableRoot, []ovsdb.Mutation{
-		{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(keyCluster)},
+		{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(keyCluster, externalids.MACTerm)},
 		insertIDs(map[string]string{keyFormer: f.cluster})})
 }

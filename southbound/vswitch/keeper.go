@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )
@@ -27,7 +28,10 @@ type Config struct {
 	// Changed is told when something that is known of the host has changed. It must not
 	// block.
 	Changed func(Host)
-	Logger  *slog.Logger
+	// MACOf returns the MAC for an interface whose CNI plugin asks for one, or zero if any will do. It is called
+	// until that is known, and must not block. If it is nil, any will do.
+	MACOf  func(Interface) (mac model.MAC, known bool)
+	Logger *slog.Logger
 	// BridgePort is the port at which a bridge of the host is made to listen for a moment
 	// if its rules have to be saved (6633).
 	BridgePort uint16
@@ -163,6 +167,13 @@ func (k *Keeper) session(ctx context.Context) (lasted bool, err error) {
 		again, err := k.reconcile(ctx, s, replica)
 		if err != nil {
 			return lasted, err
+		}
+		pending, err := k.respondWithMACs(ctx, s, replica.Tables())
+		if err != nil {
+			return lasted, err
+		}
+		if pending && (again == 0 || again > macRetry) {
+			again = macRetry
 		}
 		lasted = true
 		var timer <-chan time.Time

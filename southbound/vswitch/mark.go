@@ -15,7 +15,7 @@ const (
 	// keyAdopted marks what was there before kvnet. Its value says what the row held.
 	keyAdopted = externalids.Adopted
 	// keyTerm is the fence: the generation of the leader that may write.
-	keyTerm = "kvnet-term"
+	keyTerm = externalids.Term
 	// keyFormer names the cluster that has released the host. Its earlier leaders stay
 	// locked out.
 	keyFormer = "kvnet-former"

@@ -90,7 +90,7 @@ type pod struct {
 type request struct {
 	attachment
 	pod pod
-	mac net.HardwareAddr // nil: the kernel chooses
+	mac net.HardwareAddr // nil: the leader or the kernel chooses
 	mtu int
 }
 

@@ -14,6 +14,7 @@ import (
 
 // Tables of OVSDB.
 const (
+	tableRoot       = "Open_vSwitch"
 	tableBridge     = "Bridge"
 	tablePort       = "Port"
 	tableInterface  = "Interface"
@@ -39,6 +40,9 @@ type switchPort struct {
 	// number is the OpenFlow port number: 0 until ovs-vswitchd has seen the port, -1 if it has failed.
 	number  int64
 	failure string
+	// macResponse is empty until the leader has responded.
+	macResponse  string
+	macRequested bool
 }
 
 func connect(ctx context.Context, remote string) (*database, error) {
@@ -51,6 +55,7 @@ func connect(ctx context.Context, remote string) (*database, error) {
 		return nil, errorf(types.ErrTryAgainLater, "%v: is Open vSwitch running on this node?", err)
 	}
 	replica, err := s.Monitor(ctx, map[string][]string{
+		tableRoot:      {"external_ids"},
 		tableBridge:    {"name", "datapath_type", "external_ids", "controller"},
 		tablePort:      {"interfaces"},
 		tableInterface: {"name", "external_ids", "ofport", "error"},
@@ -102,6 +107,8 @@ func (d *database) ports(configuration string) (out []switchPort) {
 		port.configuration = configuration
 		port.containerID, _ = i.Key("external_ids", externalids.ContainerID)
 		port.ifName, _ = i.Key("external_ids", externalids.IfName)
+		port.macResponse, _ = i.Key("external_ids", externalids.MACResponse)
+		port.macRequested = i.HasExternalID(externalids.MACRequest)
 		out = append(out, port)
 	}
 	return out
@@ -125,6 +132,9 @@ func (d *database) addPort(ctx context.Context, bridge ovsdb.UUID, r *request, m
 	if r.pod != (pod{}) {
 		ids[externalids.InterfaceID] = r.pod.namespace + "/" + r.pod.name + "/" + r.ifName
 		ids[externalids.PodUID] = r.pod.uid
+	}
+	if r.needsMAC() && d.leaderAssignsMACs() {
+		ids[externalids.MACRequest] = "true"
 	}
 	name := ovsdb.Of(r.hostName())
 	_, err := d.session.Transact(ctx,

@@ -1,0 +1,71 @@
+package cni
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/containernetworking/cni/pkg/types"
+	"github.com/vishvananda/netlink"
+
+	"kvnet/internal/externalids"
+	"kvnet/model"
+	"kvnet/southbound/ovsdb"
+)
+
+// needsMAC reports whether KubeVirt will give a guest whatever MAC the container's interface has.
+func (r *request) needsMAC() bool {
+	return r.mac == nil && strings.HasPrefix(r.pod.name, "virt-launcher-")
+}
+
+// assignMAC gives the container's interface the MAC of its VM's port, so that the guest has the same at each start.
+// It does nothing unless addPort has requested one.
+func assignMAC(ctx context.Context, db *database, s *sandbox, a attachment, container netlink.Link) error {
+	port, err := db.waitMAC(ctx, a)
+	if err != nil || port.macResponse == "" || port.macResponse == externalids.NoMAC {
+		return err
+	}
+	mac, err := model.ParseMAC(port.macResponse)
+	if err == nil {
+		err = s.links.LinkSetHardwareAddr(container, mac[:])
+	}
+	if err != nil {
+		return fmt.Errorf("give interface %s the MAC %q: %w", a.ifName, model.Shown(port.macResponse), err)
+	}
+	container.Attrs().HardwareAddr = net.HardwareAddr(mac[:])
+	_, err = db.session.Transact(ctx, ovsdb.Mutate(tableInterface, []ovsdb.Mutation{
+		{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(externalids.AttachedMAC)},
+		{Column: "external_ids", Mutator: "insert", Value: ovsdb.Map{externalids.AttachedMAC: mac.String()}},
+	}, ovsdb.Condition{Column: "name", Function: "==", Value: ovsdb.Of(port.name)}))
+	return err
+}
+
+// waitMAC returns the switch port once the leader has responded, or is known not to.
+func (d *database) waitMAC(ctx context.Context, a attachment) (switchPort, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	for {
+		port, _ := d.port(a)
+		if !port.macRequested || port.macResponse != "" || !d.leaderAssignsMACs() {
+			return port, nil
+		}
+		select {
+		case <-d.replica.Changed():
+		case <-d.session.Done():
+			return port, errorf(types.ErrTryAgainLater, "%v", d.session.Err())
+		case <-ctx.Done():
+			return port, errorf(types.ErrTryAgainLater, "the kvnet leader has sent no MAC for interface %s: "+
+				"it must reach this node's OVSDB, and find the pod in a VirtualMachineInstance; see kvnet check", a.ifName)
+		}
+	}
+}
+
+func (d *database) leaderAssignsMACs() bool {
+	for root := range d.replica.Tables().All(tableRoot) {
+		term, _ := root.Key("external_ids", externalids.Term)
+		macTerm, _ := root.Key("external_ids", externalids.MACTerm)
+		return macTerm != "" && macTerm == term
+	}
+	return false
+}
