@@ -21,15 +21,16 @@ const trafficMetricsPath = "/metrics/traffic"
 // maxExported is how many objects of each kind have series, and how many members of all load balancers.
 const maxExported = 5000
 
+// The label tenant has the Kubernetes namespace. Prometheus sets the label namespace, to that of the server's pod.
 var (
-	objectLabels = []string{"kind", "key", "name", "direction"}
-	memberLabels = []string{"loadbalancer", "member", "direction"}
+	objectLabels = []string{"kind", "key", "name", "direction", "tenant"}
+	memberLabels = []string{"loadbalancer", "member", "direction", "tenant"}
 
 	trafficBytes   = prometheus.NewDesc("kvnet_traffic_bytes_total", "Bytes of a port, router, floating IP or load balancer.", objectLabels, nil)
 	trafficPackets = prometheus.NewDesc("kvnet_traffic_packets_total", "Packets of a port, router, floating IP or load balancer.", objectLabels, nil)
 	memberBytes    = prometheus.NewDesc("kvnet_traffic_member_bytes_total", "Bytes of a load balancer member.", memberLabels, nil)
 	memberPackets  = prometheus.NewDesc("kvnet_traffic_member_packets_total", "Packets of a load balancer member.", memberLabels, nil)
-	trafficDrops   = prometheus.NewDesc("kvnet_traffic_drops_total", "Dropped packets of a port or router.", []string{"kind", "key", "name", "reason"}, nil)
+	trafficDrops   = prometheus.NewDesc("kvnet_traffic_drops_total", "Dropped packets of a port or router.", []string{"kind", "key", "name", "reason", "tenant"}, nil)
 	trafficOmitted = prometheus.NewDesc("kvnet_traffic_omitted", "Objects without series: over the limit, or on a switch that did not respond.", []string{"kind"}, nil)
 )
 
@@ -74,9 +75,10 @@ func (m trafficMetrics) Collect(ch chan<- prometheus.Metric) {
 			omitted[t.Kind]++
 			continue
 		}
-		collectTraffic(ch, t)
+		object := db.Get(model.Kind(t.Kind), t.Key)
+		collectTraffic(ch, t, model.NamespaceOf(object))
 		for _, member := range t.Members {
-			members = append(members, memberTraffic{member, db.Get(model.Kind(t.Kind), t.Key)})
+			members = append(members, memberTraffic{member, object})
 		}
 	}
 	kept := fairShare(members, m.limit, func(t memberTraffic) string { return model.NamespaceOf(t.balancer) })
@@ -117,15 +119,15 @@ func emitCounter(ch chan<- prometheus.Metric, d *prometheus.Desc, value uint64, 
 	ch <- metric
 }
 
-func collectTraffic(ch chan<- prometheus.Metric, t api.Traffic) {
+func collectTraffic(ch chan<- prometheus.Metric, t api.Traffic, tenant string) {
 	for direction, c := range map[string]*api.TrafficCounter{"sent": &t.Sent, "received": &t.Received, "routed": t.Routed} {
 		if c != nil {
-			emitCounter(ch, trafficBytes, c.Bytes, t.Kind, t.Key, t.Name, direction)
-			emitCounter(ch, trafficPackets, c.Packets, t.Kind, t.Key, t.Name, direction)
+			emitCounter(ch, trafficBytes, c.Bytes, t.Kind, t.Key, t.Name, direction, tenant)
+			emitCounter(ch, trafficPackets, c.Packets, t.Kind, t.Key, t.Name, direction, tenant)
 		}
 	}
 	for _, d := range t.Drops {
-		emitCounter(ch, trafficDrops, d.Packets, t.Kind, t.Key, t.Name, d.Reason)
+		emitCounter(ch, trafficDrops, d.Packets, t.Kind, t.Key, t.Name, d.Reason, tenant)
 	}
 }
 
@@ -136,7 +138,7 @@ type memberTraffic struct {
 
 func (t memberTraffic) collect(ch chan<- prometheus.Metric) {
 	for direction, c := range map[string]api.TrafficCounter{"sent": t.Sent, "received": t.Received} {
-		emitCounter(ch, memberBytes, c.Bytes, t.balancer.Key(), t.Address, direction)
-		emitCounter(ch, memberPackets, c.Packets, t.balancer.Key(), t.Address, direction)
+		emitCounter(ch, memberBytes, c.Bytes, t.balancer.Key(), t.Address, direction, model.NamespaceOf(t.balancer))
+		emitCounter(ch, memberPackets, c.Packets, t.balancer.Key(), t.Address, direction, model.NamespaceOf(t.balancer))
 	}
 }
