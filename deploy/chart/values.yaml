@@ -119,6 +119,7 @@ crds:
 
 admissionPolicy:
   # Refuse NetworkAttachmentDefinitions outside the legacy namespaces that attach other plugins to kvnet's bridges.
+  # Also let kvnet write the annotation `kvnet.io/allocated`, and no other; without it, a restore by Velero changes addresses.
   enabled: true
 
 metrics:

@@ -97,6 +97,8 @@ spec:
               type: object
               x-kubernetes-preserve-unknown-fields: true
             status:
+              default:
+                observedGeneration: -1
               description: The observed state of the object.
               properties:
                 conditions:
@@ -141,6 +143,10 @@ spec:
                   x-kubernetes-list-map-keys:
                     - type
                   x-kubernetes-list-type: map
+                observedGeneration:
+                  description: The generation that the status describes. It is -1 until kvnet has seen the object.
+                  format: int64
+                  type: integer
               type: object
           required:
             - spec

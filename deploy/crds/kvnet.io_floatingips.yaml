@@ -100,6 +100,8 @@ spec:
             - message: set either vm, or network and address
               rule: 'has(self.vm) ? !has(self.address) : has(self.network) && has(self.address)'
           status:
+            default:
+              observedGeneration: -1
             description: What kvnet has chosen, and whether the floating IP works.
             properties:
               address:
@@ -157,10 +159,19 @@ spec:
                 format: ipv4
                 maxLength: 15
                 type: string
+              observedGeneration:
+                description: The generation that the status describes. It is -1 until
+                  kvnet has seen the object.
+                format: int64
+                type: integer
               router:
                 description: The Router that serves it.
                 maxLength: 253
                 type: string
+              vmStopped:
+                description: True while its VM is stopped. It is then not Ready, but
+                  nothing is wrong.
+                type: boolean
             type: object
         required:
         - spec

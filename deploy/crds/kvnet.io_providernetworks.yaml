@@ -221,6 +221,14 @@ spec:
                 format: ipv6
                 maxLength: 45
                 type: string
+              ipv4Mode:
+                description: |-
+                  How VMs get their IPv4 addresses. Defaults to DHCP, from kvnet. With External they have static ones, or get them from the network's own
+                  DHCP server, and can take the address of any host there. A VM that has or requests an address from kvnet keeps it, and is held to it.
+                enum:
+                - DHCP
+                - External
+                type: string
               ipv6Mode:
                 description: How VMs get their IPv6 addresses. Defaults to DHCPv6.
                   With External, the network's own router advertises cidr6.
@@ -357,6 +365,9 @@ spec:
             - physicalNetwork
             type: object
             x-kubernetes-validations:
+            - fieldPath: .ipv4Mode
+              message: 'is for VMs, and a network with external: true has none'
+              rule: '!has(self.ipv4Mode) || !self.external'
             - fieldPath: .vlan
               message: is immutable
               rule: has(self.vlan) == has(oldSelf.vlan)
@@ -389,6 +400,8 @@ spec:
               rule: '!has(self.pool) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.pool.start)
                 && cidr(self.cidr).containsIP(self.pool.end)'
           status:
+            default:
+              observedGeneration: -1
             description: What kvnet has chosen, and whether the network works.
             properties:
               cidr6:
@@ -455,6 +468,11 @@ spec:
               mtu:
                 description: The MTU of VMs.
                 format: int32
+                type: integer
+              observedGeneration:
+                description: The generation that the status describes. It is -1 until
+                  kvnet has seen the object.
+                format: int64
                 type: integer
               pool:
                 description: The addresses that kvnet allocates.

@@ -78,6 +78,13 @@ spec:
                 maxLength: 253
                 pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                 type: string
+              externalAddress:
+                description: 'The SNAT address: a free one of the external network''s
+                  pool. By default kvnet chooses one. A change ends the VMs'' external
+                  connections.'
+                format: ipv4
+                maxLength: 15
+                type: string
               networks:
                 description: Networks of this namespace, at most 64. They must not
                   overlap each other or the external network, and each belongs to
@@ -143,7 +150,12 @@ spec:
             - fieldPath: .routeExternal6
               message: needs external
               rule: '!has(self.routeExternal6) || !self.routeExternal6 || has(self.external)'
+            - fieldPath: .externalAddress
+              message: needs external
+              rule: '!has(self.externalAddress) || has(self.external)'
           status:
+            default:
+              observedGeneration: -1
             description: What kvnet has chosen, and whether the router works.
             properties:
               bandwidth:
@@ -236,6 +248,11 @@ spec:
                   router.'
                 maxLength: 45
                 type: string
+              observedGeneration:
+                description: The generation that the status describes. It is -1 until
+                  kvnet has seen the object.
+                format: int64
+                type: integer
               upstreamRoutes:
                 description: 'With routeExternal or routeExternal6: the routes that
                   the upstream router needs, one for each prefix that is routed.'

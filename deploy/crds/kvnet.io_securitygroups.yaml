@@ -248,6 +248,8 @@ spec:
             - vmSelector
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: Whether the group works.
             properties:
               conditions:
@@ -295,6 +297,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation that the status describes. It is -1 until
+                  kvnet has seen the object.
+                format: int64
+                type: integer
             type: object
         required:
         - spec

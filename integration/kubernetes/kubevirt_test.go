@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -206,6 +207,7 @@ spec: {physicalNetwork: flt, cidr: 198.51.100.0/24, namespaceSelector: {}}`)
 		test func(tenant)
 	}{
 		{"selectors", selectorsSeeTheLauncherPod}, {"booting", aBootingGuestGetsNoConnection}, {"links", onlyWorkingInterfacesAreMembers},
+		{"permanent", interfacesKeepTheirMACs},
 		{"migration", aMigrationRefusesNoConnection}, {"conflicts", aMigrationLogsNoConflict}, {"stopped", aStoppedVMsFloatingIPIsNotReady},
 		{"rename", aChangedNetworkNameAppliesOnAFormerNode}, {"handover", aSilentGuestIsFoundInAnotherNamespace}, {"mac", aReceiverIsInNoMACConflict},
 	} {
@@ -382,4 +384,16 @@ func aReceiverIsInNoMACConflict(n tenant) {
 	n.run(v.MigrateTo(receiver, "w2"))
 	other.settled(receiver, "received")
 	n.neverLogged("its MAC " + mac)
+}
+
+func interfacesKeepTheirMACs(n tenant) {
+	v, _ := n.start("web-1", "w1")
+	n.run(v.Hotplug("db", "db", "", "w2"))
+	before := v.NICs()
+	n.run(v.Stop())
+	n.run(v.Start("w1"))
+	n.serve(v)
+	if after := v.NICs(); !slices.Equal(after, before) {
+		n.t.Errorf("the guest had %v, and has %v after a restart", before, after)
+	}
 }

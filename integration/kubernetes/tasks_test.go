@@ -22,9 +22,11 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	// The last page of each entry is the task, and the others are what it builds on. remove-node loses a node, so it is last.
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
-		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"}, {"lan", "remove-node"},
+		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"},
+		{"import"}, {"gitops"}, {"lan", "remove-node"},
 	}
-	followed := append(slices.Concat(tasks...), "first-network") // integration/commands follows that one
+	// integration/commands follows the first of these, and package kubelets the second. restore_test.go makes Velero's writes.
+	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "velero")
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +68,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 // values. Its guests run no real servers, so ssh and curl only connect and wait for a response.
 const taskCommands = `
 kvnet() { KVNET_PASSWORD=rocks "$binary" "$@"; }
-helm() { command helm template $(sed 's/^upgrade//; s/--reuse-values//' <<<"$*") --kube-version 1.34.0 --set existingSecret=x >/dev/null; }
+helm() { [ "$1" != template ] || { command helm "$@"; return; }; command helm template $(sed 's/^upgrade//; s/--reuse-values//' <<<"$*") --kube-version 1.34.0 --set existingSecret=x >/dev/null; }
 connect() { echo | ip netns exec "$external" timeout 5 busybox nc "$1" "${2:-80}" | grep .; }
 ssh() { connect "${1#*@}" 22; }
 curl() { connect $(tr :/ ' ' <<<"${1#http:}"); }
@@ -91,6 +93,7 @@ func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 		t.Fatal(err)
 	}
 	page, _, _ := strings.Cut(string(raw), "## Through a node") // needs a kubelet: TestTheREADMEOnBareNodes
+	page, _, _ = strings.Cut(page, "## Argo CD")                // which does not run here, nor does Flux
 	server := r.Servers[0]
 	page = strings.NewReplacer("\\\n", "", "--name node1", "--name "+server.Name, "node1", "w1", "node2", "w2", "/var/lib/kvnet", server.DataDir()).Replace(page)
 	for _, block := range codeBlock.FindAllStringSubmatch(page, -1) {
@@ -150,8 +153,15 @@ func (r *taskRun) bootNewVMs(ctx context.Context, t *testing.T) {
 			continue
 		}
 		v := r.vm(ctx, t, "default", name)
-		ip := boot(ctx, t, v, "w1")
 		r.vms[name] = v
+		if name == "imported" { // its guest has a static address
+			finish(ctx, t, v.Start("w1"))
+			if err := v.NS().IP(ctx, "address", "add", "198.51.100.20/24", "dev", "eth0"); err != nil {
+				t.Fatal(err)
+			}
+			continue
+		}
+		ip := boot(ctx, t, v, "w1")
 		harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 22))
 		harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 8080))
 	}

@@ -115,12 +115,12 @@ func (w *world) checkPortLife() {
 	row := func(state string, where ...string) string {
 		return strings.Join(append(append([]string{"web-1.app app", state, "10.10.0.11", floating}, where...), groups), " ")
 	}
-	w.shows(dev+"get kport | sed 's/ *$//'", "NAME NETWORK STATE ADDRESS EXTERNAL-ADDRESS MAC NODE SECURITY-GROUPS", "web app VIP "+balancer.VIP+" "+service, row("Stopped"))
+	w.shows(dev+"get kport | sed 's/ *$//'", "NAME NETWORK STATE ADDRESS EXTERNAL-ADDRESS MAC NODE SECURITY-GROUPS", "web app VIP "+balancer.VIP+" "+service, row("Stopped", "*"))
 
 	v := w.vm("blue", "web-1")
 	start := v.Start("w1")
 	w.through(start, kubevirt.Scheduled)
-	w.shows(ports, row("Starting", "w1"))
+	w.shows(ports, row("Starting", "*", "w1"))
 	w.run(start)
 	mac := v.MAC("app")
 	w.shows(ports, row("Running", mac, "w1"))
@@ -137,7 +137,7 @@ func (w *world) checkPortLife() {
 	w.run(v.SetLink("app", "down"))
 	w.shows(ports, row("LinkDown", mac, "w2"))
 	w.run(v.Stop())
-	w.shows(ports, row("Stopped"))
+	w.shows(ports, row("Stopped", mac))
 	w.sh("kubectl -n blue delete virtualmachine web-1")
 	w.shows(ports)
 

@@ -81,13 +81,13 @@ type teamKind struct {
 
 var networkNames = map[string]string{
 	"gateway": "gatewayIp", "pool": "ipPool", "dnsServers": "dnses", "ingress": "ingressKbps", "egress": "egressKbps", "vlan": "segmentId",
-	"cidr6From": "", "namespaceSelector": "", "external": "", "routerBandwidth": "",
+	"cidr6From": "", "ipv4Mode": "", "namespaceSelector": "", "external": "", "routerBandwidth": "",
 }
 
 var teamKinds = []teamKind{
 	{"networks", "KubevirtNetwork", networkNames},
 	{"providernetworks", "KubevirtNetwork", networkNames},
-	{"routers", "KubevirtRouter", map[string]string{"networks": "internal", "external": "external.network", "nextHop": "nexthop"}},
+	{"routers", "KubevirtRouter", map[string]string{"networks": "internal", "external": "external.network", "externalAddress": "external.ip", "nextHop": "nexthop"}},
 	{"floatingips", "KubevirtFloatingIp", map[string]string{"vm": "vmName", "address": "fixedIp", "externalAddress": "floatingIp", "network": ""}},
 	{"securitygroups", "KubevirtSecurityGroup", map[string]string{
 		"ingress": "rules", "egress": "rules", "port": "portRangeMin", "endPort": "portRangeMax", "cidr": "remoteIpPrefix",

@@ -107,7 +107,8 @@ func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
 	if n == nil || !r.attachment.confined {
 		return nil
 	}
-	if !decide.InPool(n, next.IP) {
+	anywhere := (r.restoring || n.ExternalIPv4) && decide.Usable(n, next.IP)
+	if !anywhere && !decide.InPool(n, next.IP) {
 		return fmt.Errorf("its address %s is outside of the pool of network %s, which does not belong to this namespace", next.IP, n.ID)
 	}
 	for other := range db.AddressHolders(n.ID, next.IP) {
@@ -192,7 +193,7 @@ func (r *portRequest) checkStoredAddress(db state.View, n *model.Network, next *
 // time, and the VMs still reach each other.
 func (r *portRequest) replacesUnusable(n *model.Network, next *model.Port, allocated bool) bool {
 	first, _ := decide.PoolRange(n)
-	switch running := r.vm.vm.running || r.vm.kind == instances; {
+	switch running := r.vm.isStarted(); {
 	case !first.IsValid() || decide.Usable(n, next.IP):
 	case allocated && running && r.attachment.legacy:
 		r.note("its address %s is not usable in network %s (%s); it gets another one when the VM is stopped", next.IP, n.ID, n.Prefix())
@@ -202,4 +203,29 @@ func (r *portRequest) replacesUnusable(n *model.Network, next *model.Port, alloc
 		r.note("ipAddress %s is outside of network %s (%s): change or remove it", next.IP, n.ID, n.Prefix())
 	}
 	return false
+}
+
+// noteReportedAddresses notes the addresses that the guest has, as after an import, and that port security drops.
+func (m *mirror) noteReportedAddresses(r *portRequest, p *model.Port) {
+	db := m.db.Snapshot()
+	n := db.Network(p.NetworkID)
+	if policy := db.Policy(); n == nil || policy != nil && !policy.Guard {
+		return
+	}
+	for _, ip := range r.reported {
+		var remedy string
+		switch {
+		case ip == p.IP || ip == n.Addressing6().OfPort(p) || p.Allows(ip), ip.Is6() && !n.CIDR6.Contains(ip):
+			continue
+		case ip.Is6():
+			remedy = fmt.Sprintf("let it use only %s, or list the address in allowedAddresses of the annotation %s", n.Addressing6().OfPort(p), addressesAnnotation)
+		case !n.Prefix().Contains(ip):
+			remedy = fmt.Sprintf("let it use DHCP, or attach the VM to a network with that address; this one is %s", n.Prefix())
+		case r.attachment.confined && !n.ExternalIPv4 && !decide.InPool(n, ip):
+			remedy = "let it use DHCP, or ask the network's owner for a pool with that address, or on a ProviderNetwork for ipv4Mode: External; then request it as ipAddress"
+		default:
+			remedy = fmt.Sprintf(`let it use DHCP, or give the VM's template the annotation %s: '[{"network":%q,"ipAddress":"%s"}]' and restart the VM`, addressesAnnotation, r.network, ip)
+		}
+		r.notes = append(r.notes, transient{fmt.Errorf("the guest has the address %s, whose packets port security drops: %s", ip, remedy)})
+	}
 }

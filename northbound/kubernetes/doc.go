@@ -17,6 +17,10 @@
 //
 // Kinds whose objects depend on each other are reconciled in teams.go. view.go writes the read-only kinds.
 //
+// # What kvnet has chosen
+//
+// It outlives the store by statuses (restore.go), and a backup by an annotation (allocated.go). mac.go makes guests keep their MACs.
+//
 // # Who owns what
 //
 // ONOS-style names are global. owner.go decides which object has a name, attach.go which VMs may use a

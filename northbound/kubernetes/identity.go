@@ -26,6 +26,9 @@ func (m *mirror) claimMAC(ctx context.Context, r *portRequest) (bool, error) {
 		if holder := m.infrastructureWith(db, r); holder != "" {
 			return false, fmt.Errorf("its MAC %s is in use by %s", r.mac, holder)
 		}
+		if m.macAwaitsOtherVM(r) {
+			return false, fmt.Errorf("its MAC %s is in use by another VM", r.mac)
+		}
 		return true, nil
 	case p.Origin == model.Origin{}:
 		return false, fmt.Errorf("port %s: %w", p.MAC, errByREST)

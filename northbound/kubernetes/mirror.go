@@ -15,6 +15,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/kubeevent"
 )
 
 // Store is where the wanted objects are written. *store.Store implements it.
@@ -40,6 +41,7 @@ type mirror struct {
 	client      dynamic.Interface
 	legacy      legacyNamespaces
 	teams       *teams
+	events      *kubeevent.Writer
 	// serversBefore is Config.ServersBefore.
 	serversBefore func(rulesVersion int) []string
 }
@@ -198,7 +200,13 @@ func (m *mirror) write(ctx context.Context, old, next model.Object) error {
 
 // put waits until the snapshot has what it has written, so that nothing is written twice.
 func (m *mirror) put(ctx context.Context, w ...store.Write) error {
-	rev, err := m.store.PutUnder(ctx, m.term, w)
+	var rev int64
+	var err error
+	if a, ok := m.store.(allocator); ok {
+		rev, err = a.PutWith(ctx, m.term, w, store.Allocation{Avoid: m.teams.isClaimed})
+	} else {
+		rev, err = m.store.PutUnder(ctx, m.term, w)
+	}
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -65,13 +66,14 @@ func run(m *testing.M) (code int) {
 // cluster is a Kubernetes cluster as the mirror sees it, and the mirror.
 type cluster struct {
 	*mirror
-	t      testing.TB
-	writes int
-	gone   map[*kind]error // definitions
-	clock  time.Time       // of the last creation
+	t        testing.TB
+	writes   int
+	counting sync.Mutex      // a restore writes concurrently
+	gone     map[*kind]error // definitions
+	clock    time.Time       // of the last creation
 }
 
-func newCluster(t testing.TB) *cluster {
+func emptyStore(t testing.TB) {
 	ctx := t.Context()
 	for i := len(model.WantedKinds) - 1; i >= 0; i-- {
 		for _, key := range engine.db.Snapshot().Keys(model.WantedKinds[i]) {
@@ -84,6 +86,10 @@ func newCluster(t testing.TB) *cluster {
 			}
 		}
 	}
+}
+
+func newCluster(t testing.TB) *cluster {
+	emptyStore(t)
 	c := &cluster{t: t, gone: map[*kind]error{}, clock: time.Date(2026, 1, 15, 10, 0, 0, 0, time.UTC)}
 	c.mirror = &mirror{db: engine.db, store: c, term: engine.term, objects: map[*kind]*objects{}, definitions: c, log: slog.New(slog.DiscardHandler)}
 	for _, k := range kinds {
@@ -97,6 +103,7 @@ func newCluster(t testing.TB) *cluster {
 // newSession returns a session whose queues the test serves.
 func (c *cluster) newSession() *session {
 	s := sessionFor(*c.mirror)
+	c.events = s.events
 	c.t.Cleanup(s.shutDown)
 	return s
 }
@@ -116,11 +123,22 @@ func (c *cluster) unsynced(k *kind) {
 
 // PutUnder implements Store.
 func (c *cluster) PutUnder(ctx context.Context, t store.Term, changes []store.Write) (int64, error) {
-	rev, err := engine.PutUnder(ctx, t, changes)
+	return c.PutWith(ctx, t, changes, store.Allocation{})
+}
+
+// PutWith implements allocator.
+func (c *cluster) PutWith(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error) {
+	rev, err := engine.PutWith(ctx, t, changes, a)
 	if err == nil {
-		c.writes++
+		c.countWrite()
 	}
 	return rev, err
+}
+
+func (c *cluster) countWrite() {
+	c.counting.Lock()
+	defer c.counting.Unlock()
+	c.writes++
 }
 
 func (c *cluster) defined(_ context.Context, k *kind) error { return c.gone[k] }

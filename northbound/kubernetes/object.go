@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -45,6 +46,9 @@ type object struct {
 	// spec and rawStatus are set for the kinds of teams.
 	spec      *team.Object
 	rawStatus json.RawMessage
+	// allocated is what counts of team.AllocatedAnnotation, and allocatedSum the hash of its text.
+	allocated    team.Allocated
+	allocatedSum [sha256.Size]byte
 }
 
 // read makes an object of its JSON. If something about it can't be had, its err says so.
@@ -59,6 +63,7 @@ func (k *kind) read(raw []byte) (*object, error) {
 	m := &head.Metadata
 	o := &object{kind: k, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, UID: m.UID,
 		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp, DeletionTimestamp: m.DeletionTimestamp}}
+	o.readAllocated(m.Annotations)
 	if k.parse != nil {
 		o.Labels, o.OwnerReferences, o.rawStatus = m.Labels, m.OwnerReferences, head.Status
 		o.err = k.parse(o, raw)
@@ -94,6 +99,13 @@ func (k *kind) read(raw []byte) (*object, error) {
 		}
 	}
 	return o, nil
+}
+
+func (o *object) readAllocated(annotations map[string]string) {
+	if text, ok := annotations[team.AllocatedAnnotation]; ok {
+		o.allocated = team.ParseAllocated(text, o.kind.name, o.Namespace, o.Name)
+		o.allocatedSum = sha256.Sum256([]byte(text))
+	}
 }
 
 // complaint is what is to be said about the object itself; empty: nothing.

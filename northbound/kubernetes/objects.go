@@ -1,6 +1,11 @@
 package kubernetes
 
-import "k8s.io/client-go/tools/cache"
+import (
+	"maps"
+	"slices"
+
+	"k8s.io/client-go/tools/cache"
+)
 
 // objects are the objects of a kind, as the informer knows them.
 type objects struct {
@@ -19,8 +24,11 @@ const (
 
 	byNamespace = "namespace"
 	bySource    = "source" // of Ports: the VM or Service that they show
-	// These hold VMs: by the names of their networks, namespace/name of their definitions, their nodes, and the UID
+	byClaim     = "claim"  // in their annotation
+	// These hold VMs: by their MACs, the UIDs of their pods, the names of their networks, namespace/name of their definitions, their nodes, and the UID
 	// of their receiver.
+	byMAC        = "mac"
+	byPod        = "pod"
 	byNetwork    = "network"
 	byDefinition = "definition"
 	byNode       = "node"
@@ -44,6 +52,20 @@ var indexers = cache.Indexers{
 		}
 		return nil, nil
 	},
+	byClaim: func(x any) (out []string, _ error) {
+		for _, c := range x.(*object).allocated.Claims() {
+			out = append(out, c.String())
+		}
+		return out, nil
+	},
+	byMAC: vmIndex(func(v *vm) (out []string) {
+		for _, i := range v.interfaces {
+			if !i.mac.IsZero() {
+				out = append(out, i.mac.String())
+			}
+		}
+		return out
+	}),
 	byNetwork: vmIndex(func(v *vm) (out []string) {
 		for _, i := range v.interfaces {
 			out = append(out, i.network)
@@ -56,6 +78,7 @@ var indexers = cache.Indexers{
 		}
 		return out
 	}),
+	byPod:  vmIndex(func(v *vm) []string { return slices.Collect(maps.Keys(v.pods)) }),
 	byNode: vmIndex((*vm).hosts),
 	byReceiver: vmIndex(func(v *vm) []string {
 		if v.handover.target == "" {

@@ -14,6 +14,7 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // portRequest is an interface of a VM that is to have a port.
@@ -25,8 +26,10 @@ type portRequest struct {
 	index int
 	// old is the stored port of the interface, or nil.
 	old *model.Port
-	// reserving says that mac is a placeholder.
-	reserving bool
+	// former is what the interface has had. restoring says that its Port shows that, and not only the VM's annotation.
+	former    team.Interface
+	restoring bool
+	lost      []lostValue
 	// notes say what the VM asks for and does not get, although it has a port.
 	notes []error
 }
@@ -47,6 +50,11 @@ func (r *portRequest) note(format string, args ...any) {
 // VM and keeps its address for as long as the VM exists: while the VM is stopped, and when it
 // starts with another MAC.
 func (m *mirror) lookAtPorts(ctx context.Context, key string) error {
+	return m.reconcileVM(ctx, key, m.port)
+}
+
+// reconcileVM deletes the ports that a VM no longer has, and calls write for each of its interfaces.
+func (m *mirror) reconcileVM(ctx context.Context, key string, write func(context.Context, *portRequest) error) error {
 	if !m.objects[machines].synced() || !m.objects[instances].synced() || !m.objects[networkDefinitions].synced() {
 		return nil
 	}
@@ -85,7 +93,7 @@ func (m *mirror) lookAtPorts(ctx context.Context, key string) error {
 		errs = append(errs, m.unplugged(ctx, p))
 	}
 	for _, r := range requests {
-		err := m.port(ctx, r)
+		err := write(ctx, r)
 		report(r.vm, r.vmInterface, append(r.notes, err)...)
 	}
 	return errors.Join(errs...)
@@ -94,7 +102,7 @@ func (m *mirror) lookAtPorts(ctx context.Context, key string) error {
 // request resolves an interface of a VM. old is its stored port, or nil.
 func (m *mirror) request(o *object, i vmInterface, old *model.Port) (*portRequest, error) {
 	a, err := m.attach(o, i, old)
-	r := &portRequest{vm: o, vmInterface: i, attachment: a, old: old}
+	r := &portRequest{vm: o, vmInterface: i, attachment: a, old: old, former: o.allocated.Interfaces[i.name]}
 	if old == nil || a.network == "" || old.NetworkID == a.network || !o.vm.runsIn(old.InterfaceIDs) {
 		return r, err
 	}
@@ -143,13 +151,26 @@ func (m *mirror) portScope(key string) (vms []*object, ports []*model.Port) {
 		return m.vmsBy(byName, name), ports
 	}
 	ports = slices.DeleteFunc(ports, func(p *model.Port) bool { return p.Origin.Namespace+"/" != namespace })
-	if o := m.objects[machines].at(key); o != nil {
-		return []*object{m.withInstance(o)}, ports
-	}
-	if o := m.objects[instances].at(key); o != nil {
+	if o := m.vmAt(key); o != nil {
 		return []*object{o}, ports
 	}
 	return nil, ports
+}
+
+// vmAt returns the VirtualMachine with a namespace/name and what its instance says, or else the instance, or nil.
+func (m *mirror) vmAt(key string) *object {
+	if o := m.objects[machines].at(key); o != nil {
+		return m.withInstance(o)
+	}
+	return m.objects[instances].at(key)
+}
+
+// isStarted reports whether a result of vmAt has an instance.
+func (o *object) isStarted() bool { return o.kind == instances || o.vm != nil && o.vm.running }
+
+// isStopped is also true if that instance has ended.
+func (o *object) isStopped() bool {
+	return !o.isStarted() || o.vm != nil && (o.vm.phase == phaseSucceeded || o.vm.phase == phaseFailed)
 }
 
 // vmsIn returns the VMs of a namespace, the oldest first.
@@ -230,8 +251,11 @@ func (m *mirror) port(ctx context.Context, r *portRequest) error {
 		r.notes = append(r.notes, err)
 	}
 	m.noteHosts(r)
-	if r.mac.IsZero() && !m.standInMAC(r) {
-		return nil // KubeVirt is about to choose one
+	if r.mac.IsZero() {
+		if r.old == nil && !m.mayReserve(r) {
+			return nil // KubeVirt is about to report one
+		}
+		r.mac = m.chooseMAC(r)
 	}
 	if ok, err := m.claimMAC(ctx, r); !ok {
 		return err
@@ -242,6 +266,11 @@ func (m *mirror) port(ctx context.Context, r *portRequest) error {
 	next, err := m.wantedPort(r)
 	if err != nil {
 		return err
+	}
+	m.requestFormerAddress(r, next)
+	if r.restoring && (next.IP != r.former.Address || next.AwaitsIP()) {
+		m.reportLostValues(r)
+		return nil // another port may be about to take back what this one would get
 	}
 	if err = m.checkAddress(r, next); err == nil {
 		err = r.checkReserved(m.db.Snapshot().View, next)
@@ -255,7 +284,12 @@ func (m *mirror) port(ctx context.Context, r *portRequest) error {
 		next.IP, next.IPGiven = current.IP, current.IPGiven
 	}
 	m.noteObstacles(r, next)
-	return m.storePort(ctx, r, next)
+	if err := m.storePort(ctx, r, next); err != nil {
+		return err
+	}
+	m.reportLostValues(r)
+	m.noteReportedAddresses(r, next)
+	return nil
 }
 
 // wantedPort returns the port that a request describes.
@@ -265,7 +299,7 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	for _, p := range addresses.allowed {
 		body.AllowedAddresses = append(body.AllowedAddresses, p.String())
 	}
-	if n := m.db.Snapshot().Node(r.vm.vm.node); n != nil && !r.reserving {
+	if n := m.db.Snapshot().Node(r.vm.vm.node); n != nil {
 		body.DeviceID = new(string(n.IntegrationBridge))
 	} else if r.old != nil && r.old.DeviceID != "" {
 		body.DeviceID = new(string(r.old.DeviceID)) // a VM that is stopped has no other place
@@ -280,9 +314,10 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	if n := m.db.Snapshot().Network(next.NetworkID); n != nil && n.Origin.Kind == networkDefinitions.name {
 		next.NetworkNamespace = r.attachment.owner
 	}
-	if !r.reserving {
-		next.InterfaceIDs = r.usableIDs(slices.Concat(r.ids, m.receiverIDs(r)))
+	if n := m.db.Snapshot().Network(next.NetworkID); n != nil && n.ExternalIPv4 && next.AwaitsIP() {
+		next.IPGiven = false
 	}
+	next.InterfaceIDs = r.usableIDs(slices.Concat(r.ids, m.receiverIDs(r)))
 	return next, nil
 }
 

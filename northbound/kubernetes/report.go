@@ -267,7 +267,7 @@ func (r *reporter) statusPatch(o *object, in statusInput) (patch any, ready *met
 	if equality.Semantic.DeepEqual(s, o.status) {
 		return nil, ready
 	}
-	fields := map[string]any{"conditions": s.Conditions}
+	fields := map[string]any{"conditions": s.Conditions, "observedGeneration": s.ObservedGeneration}
 	if o.kind == routers {
 		fields["gateway"], fields["peerMAC"] = s.Gateway, s.PeerMAC
 	}

@@ -53,7 +53,7 @@ type session struct {
 	waits     func() []*model.Problem
 	reach     *reach
 	informers map[*kind]cache.SharedIndexInformer
-	events    *kubeevent.Writer
+	gate      restoreGate
 	views     *views
 
 	queue, definitionQueue *queue.Fair[subject]
@@ -85,15 +85,16 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 		s.informers[k], s.objects[k] = i, &objects{i.GetIndexer(), i.HasSynced, func() bool { return s.reach.absent(k) }}
 	}
 	s.teams = newTeams(&s.mirror)
+	s.gate.held = map[subject]bool{}
 	return s
 }
 
 // sessionFor returns a session without informers.
 func sessionFor(m mirror) *session {
+	m.events = kubeevent.NewWriter(m.client, m.term.Name, m.log)
 	s := &session{
 		mirror: m, reach: &reach{log: m.log, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{},
-		events: kubeevent.NewWriter(m.client, m.term.Name, m.log),
-		queue:  queue.NewFair[subject](namespaceWorkers), definitionQueue: queue.NewFair[subject](namespaceDefinitionWorkers),
+		queue: queue.NewFair[subject](namespaceWorkers), definitionQueue: queue.NewFair[subject](namespaceDefinitionWorkers),
 		said: map[subject]failure{}, noted: map[subject]map[noteKey]time.Time{},
 		touched: map[types.UID]*kind{}, reconciled: map[subject]bool{},
 	}
@@ -102,7 +103,7 @@ func sessionFor(m mirror) *session {
 }
 
 func (s *session) queueOf(x subject) *queue.Fair[subject] {
-	if x.kind == definitionKind || x.kind == portViewKind || x.kind == providerViewKind {
+	if x.kind == definitionKind || x.kind == portViewKind || x.kind == providerViewKind || x.kind == allocatedKind {
 		return s.definitionQueue
 	}
 	return s.queue
@@ -124,6 +125,11 @@ func (s *session) run(ctx context.Context) error {
 			}
 		})
 	}
+	all.Go(func() {
+		if err := s.restoreAndOpen(ctx); err != nil {
+			stop(err)
+		}
+	})
 	all.Go(func() { s.events.Run(ctx) })
 	all.Go(func() { s.report(ctx) })
 	reconcile := func(x subject) { s.reconcile(ctx, x, stop) }
@@ -368,6 +374,8 @@ func (s *session) look(ctx context.Context, x subject) error {
 		return s.views.reconcilePorts(ctx, x.key)
 	case providerViewKind:
 		return s.views.reconcileProvider(ctx, x.key)
+	case allocatedKind:
+		return s.views.reconcileAnnotations(ctx, x.key)
 	case poolKind:
 		s.views.reconcilePool(x.key)
 		return nil
@@ -377,6 +385,9 @@ func (s *session) look(ctx context.Context, x subject) error {
 
 // reconcile looks at a subject, and queues it again if that fails.
 func (s *session) reconcile(ctx context.Context, x subject, stop context.CancelCauseFunc) {
+	if s.gate.hold(x) {
+		return
+	}
 	err := s.look(ctx, x)
 	switch {
 	case ctx.Err() != nil:

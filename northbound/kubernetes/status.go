@@ -28,7 +28,8 @@ const (
 
 // status is what kvnet writes into the status of an object.
 type status struct {
-	Conditions []metav1.Condition `json:"conditions"`
+	ObservedGeneration int64              `json:"observedGeneration"`
+	Conditions         []metav1.Condition `json:"conditions"`
 	// Gateway and PeerMAC are what the leader has decided for a router.
 	Gateway string `json:"gateway"`
 	PeerMAC string `json:"peerMAC"`
@@ -38,6 +39,7 @@ type status struct {
 // it wants; empty: it can. ok is false as long as nobody knows.
 func statusOf(db state.Snapshot, o *object, present status, refusal string, waits []*model.Problem) (next status, ok bool) {
 	next = present
+	next.ObservedGeneration = o.Generation
 	next.Conditions = slices.Clone(present.Conditions)
 	c := metav1.Condition{Type: conditionReady, Status: metav1.ConditionFalse, Reason: reasonNotAsWanted, Message: refusal, ObservedGeneration: o.Generation}
 	if refusal == "" {

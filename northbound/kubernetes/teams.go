@@ -40,6 +40,7 @@ func teamKind(k team.Kind, resource schema.GroupVersionResource) *kind {
 			o.Labels, o.rawStatus = nil, nil // a Service of another class
 			return err
 		}
+		parsed.Allocated = o.allocated
 		o.spec = parsed
 		return parsed.Err
 	}}
@@ -55,7 +56,8 @@ func teamObject(o *object) *team.Object {
 
 // allocator stores an object with the segment id, MAC or address that it lacks. *store.Store implements it.
 type allocator interface {
-	AllocateAmong(ctx context.Context, t store.Term, w store.Write, granted func(namespace string) bool) (int64, error)
+	AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error)
+	PutWith(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error)
 }
 
 // teams reconciles the kinds of kvnet.io and Services. Their objects depend on each other, so no pure function of one
@@ -67,10 +69,11 @@ type teams struct {
 	outcomes map[team.Ref]*outcome
 
 	waiters *addressWaiters
+	history claimHistory
 }
 
 func newTeams(m *mirror) *teams {
-	return &teams{mirror: m, outcomes: map[team.Ref]*outcome{}, waiters: newAddressWaiters()}
+	return &teams{mirror: m, outcomes: map[team.Ref]*outcome{}, waiters: newAddressWaiters(), history: claimHistory{held: map[objectPath]heldClaims{}}}
 }
 
 func (t *teams) translator() team.Translator {
@@ -102,6 +105,8 @@ func (c teamCluster) NamespaceLabels(name string) (map[string]string, bool) {
 	return nil, false
 }
 
+func (c teamCluster) Namespaces() []string { return c.objects[namespaceKind].ListKeys() }
+
 func (c teamCluster) VMs(namespace string) (out []team.VM) {
 	for _, o := range c.vmsIn(namespace) {
 		if o.vm != nil {
@@ -116,6 +121,7 @@ func (c teamCluster) VMsListed() bool { return c.teams.known(machines, instances
 func teamVM(o *object) team.VM {
 	out := team.VM{Name: o.Name, Instance: o.vm.uid, Labels: o.vm.labels, Ready: o.vm.ready, AwaitsProbe: time.Now().Before(o.vm.probeDeadline)}
 	for _, i := range o.vm.interfaces {
+		out.Networks = append(out.Networks, i.definition())
 		if i.down {
 			out.Down = append(out.Down, i.name)
 		}
@@ -176,7 +182,7 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	}
 	translator := t.translator()
 	result := translator.Translate(source)
-	starved, err := t.apply(ctx, translator, ref, &result)
+	starved, err := t.apply(ctx, translator, o, &result)
 	if err != nil {
 		return &refusal{o, err}
 	}
@@ -195,14 +201,14 @@ func (t *teams) look(ctx context.Context, s subject) error {
 
 // apply writes a translation, and adds to its problems what could not be allocated. starved is the
 // address that it waits for.
-func (t *teams) apply(ctx context.Context, from team.Translator, ref team.Ref, r *team.Result) (starved awaited, err error) {
+func (t *teams) apply(ctx context.Context, from team.Translator, o *object, r *team.Result) (starved awaited, err error) {
 	if r.Keep {
 		return starved, nil
 	}
-	for _, key := range ref.Keys() {
+	for _, key := range o.spec.Keys() {
 		// The version that the translation saw: a write fails if there is a later one.
 		old, next := from.DB.Get(key.Kind, key.ID), r.Objects[key]
-		err := t.allocate(ctx, old, next)
+		err := t.allocateAsBefore(ctx, o, old, next)
 		if refused := (*store.AllocationError)(nil); errors.As(err, &refused) {
 			code := model.CodeAddressUnavailable
 			if refused.Exhausted {
@@ -222,6 +228,10 @@ func (t *teams) apply(ctx context.Context, from team.Translator, ref team.Ref, r
 
 // allocate is write for an object that may lack what the store allocates.
 func (t *teams) allocate(ctx context.Context, old, next model.Object) error {
+	return t.allocateWith(ctx, old, next, store.Allocation{Avoid: t.isClaimed})
+}
+
+func (t *teams) allocateWith(ctx context.Context, old, next model.Object, how store.Allocation) error {
 	if next == nil || same(old, next) {
 		return t.write(ctx, old, next)
 	}
@@ -229,8 +239,8 @@ func (t *teams) allocate(ctx context.Context, old, next model.Object) error {
 	if !ok {
 		return fmt.Errorf("the store %T cannot allocate", t.store)
 	}
-	granted := func(namespace string) bool { return t.translator().MayUsePoolOf(next, namespace) }
-	revision, err := a.AllocateAmong(ctx, t.term, store.Write{Old: old, New: next}, granted)
+	how.Granted = func(namespace string) bool { return t.translator().MayUsePoolOf(next, namespace) }
+	revision, err := a.AllocateWith(ctx, t.term, store.Write{Old: old, New: next}, how)
 	if err != nil {
 		return err
 	}
@@ -288,7 +298,7 @@ func (t *teams) attach(vm *object, i vmInterface) (attachment, bool, error) {
 	switch {
 	case problem == nil && ref.Kind == team.KindProviderNetwork && i.namespace != vm.Namespace:
 		// The other namespace could redirect the VM with a Network of that name.
-		return a, true, fmt.Errorf("%w: write networkName %s, without a namespace, for %s", errDenied, i.network, ref)
+		return a, true, fmt.Errorf("%w: write networkName %s, without a namespace, for %s; a tool that needs one must name %s/%s", errDenied, i.network, ref, vm.Namespace, i.network)
 	case problem == nil:
 		return a, true, nil
 	case ref.Kind == team.KindProviderNetwork && definition == nil && translator.DB.Network(i.network) != nil:
@@ -319,7 +329,9 @@ func (t *teams) updateAccess(ctx context.Context, key string) error {
 		if !ok || vm == nil || vm.vm == nil || !network.Owns(translator.DB.Get(model.KindNetwork, p.NetworkID)) {
 			continue
 		}
-		if groups, problem := translator.Attach(vm.Namespace, teamVM(vm), network, p); problem == nil {
+		if p.Addressless() && !translator.DB.Network(p.NetworkID).ExternalIPv4 {
+			errs = append(errs, t.write(ctx, p, nil)) // it could go on using any address
+		} else if groups, problem := translator.Attach(vm.Namespace, teamVM(vm), network, p); problem == nil {
 			next := *p
 			next.SecurityGroups = groups.IDs
 			errs = append(errs, t.write(ctx, p, &next))

@@ -87,7 +87,7 @@ func TestAServiceGetsTheFamiliesThatItAsksFor(t *testing.T) {
 		serviceYAML("only4", "", ports+"ipFamilies: [IPv4]"), serviceYAML("inside", "kvnet.io/internal: 'true'", ports+"ipFamilyPolicy: PreferDualStack"))
 	published := func(name string) (families []model.Family) {
 		o := teamObject(l.objects[teamKinds[team.KindService]].at("blue/" + name))
-		for _, i := range team.Status(l.routed(), o.Ref, l.teams.outcomeOf(o).exposure, nil).(team.ServiceStatus).LoadBalancer.Ingress {
+		for _, i := range team.Status(l.routed(), o, l.teams.outcomeOf(o).exposure, nil).(team.ServiceStatus).LoadBalancer.Ingress {
 			families = append(families, model.FamilyOf(i.IP))
 		}
 		return families

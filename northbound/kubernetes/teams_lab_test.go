@@ -24,11 +24,11 @@ import (
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
-// AllocateAmong implements allocator.
-func (c *cluster) AllocateAmong(ctx context.Context, t store.Term, w store.Write, granted func(string) bool) (int64, error) {
-	revision, err := engine.AllocateAmong(ctx, t, w, granted)
+// AllocateWith implements allocator.
+func (c *cluster) AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
+	revision, err := engine.AllocateWith(ctx, t, w, a)
 	if err == nil {
-		c.writes++
+		c.countWrite()
 	}
 	return revision, err
 }
@@ -46,11 +46,13 @@ type teamLab struct {
 	viewLooks, viewWrites int
 	// whole passes the results on to events and statuses.
 	whole bool
+	// annotations has what kvnet has written into team.AllocatedAnnotation, by kind and path.
+	annotations map[string]string
 }
 
 // newTeamLab returns a cluster with the example's ProviderNetwork and the namespaces blue and red.
 func newTeamLab(t testing.TB) *teamLab {
-	l := &teamLab{cluster: newCluster(t), errs: map[subject]error{}}
+	l := &teamLab{cluster: newCluster(t), errs: map[subject]error{}, annotations: map[string]string{}}
 	l.client = definitionClient{lab: l}
 	l.session = l.newSession()
 	l.changes, _ = l.db.Subscribe()
@@ -178,9 +180,11 @@ func (l *teamLab) drain() {
 			return
 		}
 		s, _ := queue.Get()
-		if s.kind == portViewKind || s.kind == providerViewKind || s.kind == poolKind {
+		switch s.kind {
+		case allocatedKind:
+		case portViewKind, providerViewKind, poolKind:
 			l.viewLooks++
-		} else {
+		default:
 			l.looks++
 		}
 		if l.errs[s] = l.session.look(l.t.Context(), s); errors.Is(l.errs[s], store.ErrConflict) {
@@ -307,4 +311,20 @@ func (c definitionClient) Delete(_ context.Context, name string, _ metav1.Delete
 	c.count()
 	c.lab.unset(c.lab.objects[c.kind].at(c.namespace + "/" + name))
 	return nil
+}
+
+func (c definitionClient) Patch(_ context.Context, name string, _ types.PatchType, data []byte, _ metav1.PatchOptions, _ ...string) (*unstructured.Unstructured, error) {
+	var patch metav1.PartialObjectMetadata
+	if err := json.Unmarshal(data, &patch); err != nil {
+		return nil, err
+	}
+	old := c.lab.objects[c.kind].at(strings.TrimPrefix(c.namespace+"/"+name, "/"))
+	o := *old
+	o.readAllocated(patch.Annotations)
+	if o.spec != nil {
+		o.spec = new(*o.spec)
+		o.spec.Allocated = o.allocated
+	}
+	c.lab.annotations[o.String()] = patch.Annotations[team.AllocatedAnnotation]
+	return nil, c.lab.objects[c.kind].Update(&o)
 }

@@ -34,6 +34,9 @@ func (t *teams) changed(was, is *object) (out []subject) {
 			out = append(append(out, teamSubjects(translator.UsersOfExternal(o.Name))...), t.portsWhere(byNamespace, o.Name, nil)...)
 			for _, provider := range translator.Cluster.List(team.KindProviderNetwork, "") {
 				out = append(out, definitionSubject(o.Name, provider.Name))
+				if n := translator.Provider(provider.Name); n != nil && n.ExternalIPv4 {
+					out = append(out, teamSubject(provider.Ref)) // it warns of several namespaces
+				}
 			}
 		case o.kind == nodes:
 			out = append(out, t.egressProviders()...)

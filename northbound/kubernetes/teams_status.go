@@ -12,6 +12,7 @@ import (
 
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/readiness"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -72,11 +73,26 @@ func (t *teams) status(o *object, in statusInput) (any, *metav1.Condition) {
 	}
 	_ = json.Unmarshal(o.rawStatus, &present) // what cannot be read is overwritten
 	setCondition(&present.Conditions, c)
-	next := team.Status(in.db.View, source.Ref, last.exposure, present.Conditions)
+	next := team.Status(in.db.View, source, last.exposure, present.Conditions)
+	if s, ok := next.(team.FloatingIPStatus); ok && c.Reason == reasonWaiting && t.leadsToStoppedVM(in.db, source.ID()) {
+		s.VMStopped = new(true)
+		next = s
+	}
 	if !patchChanges(o.rawStatus, next) {
 		return nil, &c
 	}
 	return next, &c
+}
+
+func (t *teams) leadsToStoppedVM(db state.Snapshot, floatingIP string) bool {
+	f := db.FloatingIP(floatingIP)
+	if f == nil || db.PortOfFloatingIP(f) == nil {
+		return false
+	}
+	p := db.PortOfFloatingIP(f)
+	db.ReadInput(subjectOf(p).input())
+	vm := t.vmOf(p)
+	return vm != nil && vm.isStopped()
 }
 
 // condition returns the reason and the message of the Ready condition. The reason is empty while the

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/time/rate"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -21,7 +22,7 @@ import (
 )
 
 // Views are the objects of the read-only kinds, which show a team its part of the store. kvnet creates, restores
-// and deletes them, and nothing depends on them. This file writes them; view_port.go and view_provider.go say
+// and deletes them, and reads them only after the store was lost (restore.go). This file writes them; view_port.go and view_provider.go say
 // which must exist.
 
 var (
@@ -67,10 +68,14 @@ type views struct {
 	usage map[string]int
 	// advised has the UID of each VM that has got the event about its pod network, by path.
 	advised map[string]types.UID
+	// forbidden has the namespaces in which kvnet was not allowed to annotate, and when.
+	forbidden        map[string]time.Time
+	forbiddenWarning sync.Once
 }
 
 func newViews(s *session) *views {
-	return &views{session: s, warning: rate.Sometimes{Interval: repetition}, usage: map[string]int{}, advised: map[string]types.UID{}}
+	return &views{session: s, warning: rate.Sometimes{Interval: repetition}, usage: map[string]int{}, advised: map[string]types.UID{},
+		forbidden: map[string]time.Time{}}
 }
 
 // objectChanged queues the views that depend on a watched object. was or is may be nil.
@@ -78,6 +83,9 @@ func (v *views) objectChanged(was, is *object) {
 	o := is
 	if o == nil {
 		o = was
+	}
+	if slices.Contains(annotatedKinds, o.kind) && (o.kind.parse == nil || o.spec != nil) {
+		v.add(subject{allocatedKind, o.path()})
 	}
 	switch o.kind {
 	case portViews:
@@ -105,6 +113,9 @@ func (v *views) objectChanged(was, is *object) {
 func (v *views) storeChanged(c model.Change) {
 	v.addPortViews(c)
 	v.addPools(c)
+	if ref, ok := team.RefOf(team.Key{Kind: c.Kind, ID: c.Key}); ok && c.Kind != model.KindSecurityGroup {
+		v.add(subject{allocatedKind, teamSubject(ref).key})
+	}
 }
 
 // kindListed queues what has waited for the first list of a kind.

@@ -46,10 +46,7 @@ func (v *views) reconcilePorts(ctx context.Context, key string) error {
 	}
 	namespace, name, _ := strings.Cut(key, "/")
 	db := v.db.Snapshot().View
-	owner := v.objects[instances].at(key)
-	if o := v.objects[machines].at(key); o != nil {
-		owner = v.withInstance(o)
-	}
+	owner := v.vmAt(key)
 	var ports []*model.Port
 	if owner != nil {
 		ports = v.portsOf(owner)
@@ -86,11 +83,11 @@ func vmPortView(db state.View, owner *object, p *model.Port) *view {
 	if i := slices.IndexFunc(machine.interfaces, func(i vmInterface) bool { return i.name == p.Origin.Part }); i >= 0 {
 		iface = machine.interfaces[i]
 	}
-	if iface.mac == p.MAC { // else the port has a placeholder, or the MAC of an earlier start
-		status.MAC = p.MAC
+	if p.Addressless() {
+		status.GuestAddresses = iface.reported
 	}
-	switch started := owner.kind == instances || machine.running; {
-	case !started || machine.phase == phaseSucceeded || machine.phase == phaseFailed:
+	switch {
+	case owner.isStopped():
 		status.State = team.PortStopped
 	case machine.phase != phaseRunning:
 		status.State = team.PortStarting
@@ -189,7 +186,7 @@ func (v *views) addViewsAt(db state.View, network string, addresses ...netip.Add
 
 func (v *views) addViewOf(p *model.Port) {
 	if p.Origin.Namespace != "" { // a port of an earlier release is about to get one
-		v.add(subject{portViewKind, p.QualifiedVMName()})
+		v.add(subject{portViewKind, p.QualifiedVMName()}, subject{allocatedKind, p.QualifiedVMName()})
 	}
 }
 

@@ -74,17 +74,19 @@ func TestAPortFollowsItsVM(t *testing.T) {
 	const mac = "02:00:00:00:00:07"
 	g := guest{name: "web-1", network: "app", meta: webLabel + ", " + requesting("app", "10.10.0.7")}
 	addresses := fmt.Sprintf("[10.10.0.7] [%s]", l.db.Snapshot().FloatingIP("blue/web-1").FloatingIP)
+	l.apply("blue", g.machine())
+	chosen := l.port("blue", "web-1").MAC.String()
 	down := g
 	down.iface = "state: down"
 	for _, step := range []struct{ manifest, state, where string }{
-		{g.machine(), "Stopped", "-"},
-		{g.instance("phase: Scheduled, nodeName: w1, activePods: {pod: w1}"), "Starting", "- w1"},
+		{g.machine(), "Stopped", chosen},
+		{g.instance("phase: Scheduled, nodeName: w1, activePods: {pod: w1}"), "Starting", chosen + " w1"},
 		{g.instance(runningOn("w1", mac)), "Running", mac + " w1"},
 		{g.instance(runningOn("w1", mac) + ", migrationState: {targetNode: w2}"), "Migrating", mac + " w1"},
 		{g.instance(runningOn("w1", mac) + ", migrationState: {targetNode: w2, failed: true}"), "Running", mac + " w1"},
 		{g.instance(runningOn("w2", mac) + ", migrationState: {targetNode: w2, completed: true}"), "Running", mac + " w2"},
 		{down.instance(runningOn("w2", mac)), "LinkDown", mac + " w2"},
-		{g.instance("phase: Succeeded, nodeName: w2"), "Stopped", "-"},
+		{g.instance("phase: Succeeded, nodeName: w2"), "Stopped", mac},
 	} {
 		l.apply("blue", step.manifest)
 		wantEqual(t, step.manifest, l.shownPort("blue/web-1.net"), fmt.Sprintf("app %s %s %s [default:egress web]", step.state, addresses, step.where))
@@ -92,7 +94,7 @@ func TestAPortFollowsItsVM(t *testing.T) {
 	l.delete(instances, "blue/web-1")
 	l.delete(teamKinds[team.KindFloatingIP], "blue/web-1")
 	l.delete(teamKinds[team.KindSecurityGroup], "blue/web")
-	wantEqual(t, "stopped", l.shownPort("blue/web-1.net"), "app Stopped [10.10.0.7] [] - [default:egress default:ingress]")
+	wantEqual(t, "stopped", l.shownPort("blue/web-1.net"), "app Stopped [10.10.0.7] [] "+mac+" [default:egress default:ingress]")
 	l.apply("blue", "{kind: VirtualMachine, metadata: {name: web-1}, spec: {template: {spec: {}}}}")
 	wantEqual(t, "unplugged", l.shownPort("blue/web-1.net"), "none")
 	l.apply("blue", g.machine())
@@ -214,7 +216,7 @@ func TestAVMWithoutAMACReservesItsAddress(t *testing.T) {
 
 	l.apply("blue", auto.instance("phase: Scheduled, nodeName: w1, activePods: {pod: w1}"))
 	reserved := l.port("blue", "auto")
-	if reserved == nil || !reserved.IP.IsValid() || len(reserved.InterfaceIDs) > 0 {
+	if reserved == nil || !reserved.IP.IsValid() || len(reserved.InterfaceIDs) != 1 {
 		t.Fatalf("the reservation is %+v", reserved)
 	}
 	l.apply("blue", auto.instance(runningOn("w1", "02:00:00:00:00:03")))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -119,6 +120,10 @@ type vmInterface struct {
 	name string
 	// mac is empty as long as nobody has chosen one.
 	mac model.MAC
+	// macRequested says that mac is from the spec.
+	macRequested bool
+	// reported are the addresses that the guest agent sees.
+	reported []netip.Addr
 	// badMAC says that mac is empty because macAddress is invalid.
 	badMAC bool
 	// ids are how the hosts' databases may name it: by each pod of the VM that is there.
@@ -187,11 +192,26 @@ type vmStatus struct {
 }
 
 type vmInterfaceStatus struct {
-	Name             string `json:"name"`
-	MAC              string `json:"mac"`
-	PodInterfaceName string `json:"podInterfaceName"`
-	LinkState        string `json:"linkState"`
-	InfoSource       string `json:"infoSource"`
+	Name             string   `json:"name"`
+	MAC              string   `json:"mac"`
+	PodInterfaceName string   `json:"podInterfaceName"`
+	LinkState        string   `json:"linkState"`
+	InfoSource       string   `json:"infoSource"`
+	IPAddresses      []string `json:"ipAddresses"`
+}
+
+// maxReported bounds what is kept of the addresses that a guest reports for an interface.
+const maxReported = 16
+
+// addresses returns those that are not link-local, IPv4 first.
+func (i vmInterfaceStatus) addresses() (out []netip.Addr) {
+	for _, text := range i.IPAddresses {
+		if ip, err := netip.ParseAddr(text); err == nil && ip.IsGlobalUnicast() && ip.Zone() == "" && len(out) < maxReported {
+			out = append(out, ip)
+		}
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return out
 }
 
 // unusable reports whether the link is down, or only the pod has the interface.
@@ -304,6 +324,8 @@ func (v *vm) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 			continue
 		}
 		x := vmInterface{name: i.Name, namespace: at, network: network, multusDefault: defaults[i.Name]}
+		x.macRequested = i.MACAddress != ""
+		x.reported = shown.addresses()
 		awaitsHotplug := !present && len(seen) > 0
 		x.down = i.State == "down" || i.State == "absent" || shown.unusable() || awaitsHotplug
 		hashed := hashedInterfaceName(i.Name)

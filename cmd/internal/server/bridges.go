@@ -6,12 +6,13 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/internal/pause"
+	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/hosts"
 )
 
 // makeBridges makes the bridges of all nodes under a term, until ctx ends. It does nothing
 // if others make them.
-func (s *server) makeBridges(ctx context.Context, t store.Term) error {
+func (s *server) makeBridges(ctx context.Context, t store.Term, watcher *kubernetes.Watcher) error {
 	if !s.c.ManageBridges {
 		return nil
 	}
@@ -26,5 +27,6 @@ func (s *server) makeBridges(ctx context.Context, t store.Term) error {
 	return hosts.New(hosts.Config{
 		DB: s.db, Cluster: id, Generation: t.Generation(), Port: s.c.OVSDBPort, TLS: s.ovsdbTLS,
 		Dial: s.ovsdbDialer, Controllers: s.controllers, DatapathType: s.c.DatapathType, TunnelPorts: s.c.TunnelPorts, Logger: s.log,
+		MACOf: watcher.MACOf,
 	}).Run(ctx)
 }

@@ -103,15 +103,22 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	parts := []part{
 		{"reconcile switch rules", planner.run},
 		{"update object status", decider.Run},
-		{"manage node bridges", func(ctx context.Context) error { return s.makeBridges(ctx, t) }},
+		{"manage node bridges", func(ctx context.Context) error { return s.makeBridges(ctx, t, watcher) }},
 		{"read counters of switches", counters.Run},
-		{"watch Kubernetes", watcher.Run},
+		{"watch Kubernetes", func(ctx context.Context) error { return s.watchKubernetes(ctx, watcher) }},
 		{"watch for switches with a newer leader", func(ctx context.Context) error { return s.watchStale(ctx, t) }},
 	}
 	for _, l := range services.Loops {
 		parts = append(parts, part{l.Does, l.Run})
 	}
 	return runAll(ctx, parts)
+}
+
+// watchKubernetes waits for the policy first. An empty store that got Kubernetes' ports before it would
+// count as one from before port security, and leave them open.
+func (s *server) watchKubernetes(ctx context.Context, watcher *kubernetes.Watcher) error {
+	_ = s.db.Wait(ctx, func(db state.Snapshot) bool { return db.Policy() != nil }) // it fails only with ctx, which ends the watcher too
+	return watcher.Run(ctx)
 }
 
 // problems lists what objects wait for. Old rules on a lost switch do not keep an object from working.

@@ -35,6 +35,18 @@ rules:
 - apiGroups: [kubevirt.io]
   resources: [virtualrouters/status, floatingips/status, loadbalancers/status, securitygroups/status, securitygrouprules/status]
   verbs: [update, patch]
+{{- if .Values.admissionPolicy.enabled }}
+# To write the annotation kvnet.io/allocated. The admission policy kvnet-allocated refuses any other change.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [patch]
+- apiGroups: [kvnet.io]
+  resources: [providernetworks, networks, routers, floatingips]
+  verbs: [patch]
+- apiGroups: [kubevirt.io]
+  resources: [virtualmachines, virtualmachineinstances]
+  verbs: [patch]
+{{- end }}
 {{- if .Values.nodeEgress }}
 # To create the ProviderNetwork node-egress.
 - apiGroups: [kvnet.io]

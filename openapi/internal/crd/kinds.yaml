@@ -32,7 +32,9 @@
             status:
               description: The observed state of the router.
               type: object
+              default: &unseen {observedGeneration: -1}
               properties:
+                observedGeneration: &generation {type: integer, format: int64, description: The generation that the status describes. It is -1 until kvnet has seen the object.}
                 gateway: {type: string, description: The node that is the router's gateway now.}
                 peerMAC: {type: string, description: The MAC address of the upstream router.}
                 conditions: &conditions
@@ -85,7 +87,8 @@
             status: &status
               description: The observed state of the object.
               type: object
-              properties: {conditions: *conditions}
+              default: *unseen
+              properties: {observedGeneration: *generation, conditions: *conditions}
 
 - apiVersion: apiextensions.k8s.io/v1
   kind: CustomResourceDefinition

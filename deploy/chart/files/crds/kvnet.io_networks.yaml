@@ -303,6 +303,8 @@ spec:
               rule: '!has(self.pool) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.pool.start)
                 && cidr(self.cidr).containsIP(self.pool.end)'
           status:
+            default:
+              observedGeneration: -1
             description: What kvnet has chosen, and whether the network works.
             properties:
               cidr6:
@@ -369,6 +371,11 @@ spec:
               mtu:
                 description: The MTU of VMs.
                 format: int32
+                type: integer
+              observedGeneration:
+                description: The generation that the status describes. It is -1 until
+                  kvnet has seen the object.
+                format: int64
                 type: integer
               pool:
                 description: The addresses that kvnet allocates.

@@ -40,6 +40,10 @@ spec:
     - jsonPath: .status.securityGroups
       name: Security-Groups
       type: string
+    - jsonPath: .status.guestAddresses[0]
+      name: Guest-Address
+      priority: 1
+      type: string
     - jsonPath: .status.addresses[1]
       name: Address6
       priority: 1
@@ -97,13 +101,21 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              guestAddresses:
+                description: The addresses that the guest agent reports, if the interface
+                  has no IPv4 address from kvnet.
+                items:
+                  maxLength: 45
+                  type: string
+                maxItems: 16
+                type: array
               interface:
                 description: The name of the VM's interface.
                 maxLength: 4096
                 type: string
               mac:
-                description: The MAC. Without macAddress, KubeVirt chooses one at
-                  each start.
+                description: The MAC. Without macAddress, kvnet chooses one, which
+                  the interface keeps.
                 maxLength: 17
                 type: string
               network:

@@ -153,6 +153,8 @@ spec:
               type: object
               x-kubernetes-preserve-unknown-fields: true
             status:
+              default:
+                observedGeneration: -1
               description: The observed state of the router.
               properties:
                 conditions:
@@ -200,6 +202,10 @@ spec:
                 gateway:
                   description: The node that is the router's gateway now.
                   type: string
+                observedGeneration:
+                  description: The generation that the status describes. It is -1 until kvnet has seen the object.
+                  format: int64
+                  type: integer
                 peerMAC:
                   description: The MAC address of the upstream router.
                   type: string

@@ -60,6 +60,9 @@ func (t Translator) servicesSelecting(namespace string, labels Labels) (out []Re
 // AffectedByPort returns the objects that lead to a port. labels are those of its VM.
 func (t Translator) AffectedByPort(p *model.Port, labels Labels) []Ref {
 	network, ok := RefOf(Key{model.KindNetwork, p.NetworkID})
+	if ok && p.Addressless() { // groups warn of such peers
+		return t.AffectedByVM(p.Origin.Namespace, labels)
+	}
 	if !ok || network.Kind != KindNetwork {
 		return nil
 	}

@@ -20,7 +20,7 @@ func (t Translator) translateFloatingIP(r *Result, o *Object, spec *FloatingIPSp
 	if len(targets) == 0 {
 		r.Problems = append(r.Problems, missing)
 	}
-	t.floatingIP(r, o.Namespace, o.ID(), spec.ExternalAddress, "", targets)
+	t.floatingIP(r, o, o.ID(), spec.ExternalAddress, "", targets)
 }
 
 // targets returns what a FloatingIP may lead to, and what it waits for if there is nothing.
@@ -72,7 +72,8 @@ func (t Translator) portsOf(namespace, vm string) (out []*model.Port) {
 
 // floatingIP stores a floating IP for one of the targets that is behind a router with an external network.
 // Without one the floating IP leads nowhere, but has its address. shareKey is that of a Service, or empty.
-func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.Addr, shareKey string, targets []target) {
+func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.Addr, shareKey string, targets []target) {
+	namespace := o.Namespace
 	old := stored[*model.FloatingIP](t.DB, id)
 	if old == nil {
 		old = &model.FloatingIP{}
@@ -98,7 +99,7 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 			r.fail(model.CodeWaiting, "a Router with an external address to attach Network %s", targets[0].network)
 		}
 		if next.NetworkName = old.NetworkName; !mayKeep {
-			next.NetworkName = t.onlyExternalNetwork(namespace)
+			next.NetworkName = t.networkWithoutTarget(o)
 		}
 	}
 	if t.DB.Network(next.NetworkName).IsNodeEgress() {
@@ -110,7 +111,7 @@ func (t Translator) floatingIP(r *Result, namespace, id string, requested netip.
 		r.warn("only the Router's node reaches the external address: nobody outside can reach ProviderNetwork %s", nameOf(next.NetworkName))
 	}
 	// Without a router nobody knows whose address it will share, and the pool may have no other.
-	if next.NetworkName == "" || next.RouterName == "" && next.ShareAddress && (shareKey == shareWithRouter || old.ID == "") {
+	if next.NetworkName == "" || next.RouterName == "" && next.ShareAddress && (shareKey == shareWithRouter || old.ID == "" && !o.Allocated.External.HasValue()) {
 		return
 	}
 	switch stays := next.NetworkName == old.NetworkName; {
@@ -165,6 +166,21 @@ func Detached(f *model.FloatingIP) *model.FloatingIP {
 func (t Translator) mayKeep(namespace, network string) bool {
 	provider, _ := RefOf(Key{model.KindNetwork, network})
 	return stored[*model.Network](t.DB, network) != nil && t.access(provider, namespace, forRouters, true) == nil
+}
+
+// networkWithoutTarget returns the external network for a floating IP that has neither a target nor an address, or "".
+// One that has had an address waits for that network, because a restore brings objects in any order.
+func (t Translator) networkWithoutTarget(o *Object) string {
+	provider, _ := RefOf(Key{model.KindNetwork, o.Allocated.External.Network})
+	switch {
+	case provider.Kind != KindProviderNetwork:
+		return t.onlyExternalNetwork(o.Namespace)
+	case t.Provider(provider.Name) == nil:
+		return ""
+	case t.access(provider, o.Namespace, forRouters, false) != nil:
+		return t.onlyExternalNetwork(o.Namespace)
+	}
+	return provider.ID()
 }
 
 // onlyExternalNetwork returns the external network of a namespace's routers, if they have exactly one.

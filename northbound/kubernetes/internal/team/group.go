@@ -98,7 +98,7 @@ func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupS
 		r.warn("vmSelector %s of the namespace, so the group has no effect", SelectsNoVM)
 		return
 	}
-	seen := map[string]bool{"": true, o.Name: true}
+	seen := map[string]bool{"": true}
 	for direction, rules := range spec.directions() {
 		for i, rule := range rules {
 			if seen[rule.SecurityGroup] {
@@ -106,11 +106,24 @@ func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupS
 			}
 			seen[rule.SecurityGroup] = true
 			peer := t.Cluster.Get(Ref{KindSecurityGroup, o.Namespace, rule.SecurityGroup})
+			if vm := t.memberWithoutAddress(defaults.ID(o.Namespace, rule.SecurityGroup)); vm != "" {
+				r.warn("%s[%d] does not match VM %s, which has no address from kvnet: use cidr, or give the VM its ipAddress in the annotation interfaces", direction, i, vm)
+			}
 			if s := specOf[*SecurityGroupSpec](peer); s != nil && t.fault(peer) == nil && empty(s.VMSelector) {
 				r.warn("%s[%d] allows nothing: %s %s", direction, i, peer.Ref, SelectsNoVM)
 			}
 		}
 	}
+}
+
+// memberWithoutAddress names a VM of a group that is in a network with ipv4Mode External, or returns "".
+func (t Translator) memberWithoutAddress(group string) string {
+	for p := range t.DB.PortsByGroup(group) {
+		if p.Addressless() {
+			return p.VMName
+		}
+	}
+	return ""
 }
 
 // MaxGroups is how many SecurityGroups can select a VM. It leaves room for the two default groups of a port.

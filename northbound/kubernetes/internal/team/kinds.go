@@ -29,6 +29,7 @@ type ProviderNetwork struct {
 	// +required
 	Spec ProviderNetworkSpec `json:"spec"`
 	// What kvnet has chosen, and whether the network works.
+	// +kubebuilder:default={"observedGeneration":-1}
 	Status NetworkStatus `json:"status"`
 }
 
@@ -54,6 +55,7 @@ type Network struct {
 	// +required
 	Spec NetworkSpec `json:"spec"`
 	// What kvnet has chosen, and whether the network works.
+	// +kubebuilder:default={"observedGeneration":-1}
 	Status NetworkStatus `json:"status"`
 }
 
@@ -76,6 +78,7 @@ type Router struct {
 	// +required
 	Spec RouterSpec `json:"spec"`
 	// What kvnet has chosen, and whether the router works.
+	// +kubebuilder:default={"observedGeneration":-1}
 	Status RouterStatus `json:"status"`
 }
 
@@ -98,6 +101,7 @@ type FloatingIP struct {
 	// +required
 	Spec FloatingIPSpec `json:"spec"`
 	// What kvnet has chosen, and whether the floating IP works.
+	// +kubebuilder:default={"observedGeneration":-1}
 	Status FloatingIPStatus `json:"status"`
 }
 
@@ -117,6 +121,7 @@ type SecurityGroup struct {
 	// +required
 	Spec SecurityGroupSpec `json:"spec"`
 	// Whether the group works.
+	// +kubebuilder:default={"observedGeneration":-1}
 	Status SecurityGroupStatus `json:"status"`
 }
 
@@ -130,6 +135,7 @@ type SecurityGroup struct {
 // +kubebuilder:printcolumn:name=MAC,type=string,JSONPath=`.status.mac`
 // +kubebuilder:printcolumn:name=Node,type=string,JSONPath=`.status.node`
 // +kubebuilder:printcolumn:name="Security-Groups",type=string,JSONPath=`.status.securityGroups`
+// +kubebuilder:printcolumn:name="Guest-Address",type=string,JSONPath=`.status.guestAddresses[0]`,priority=1
 // +kubebuilder:printcolumn:name=Address6,type=string,JSONPath=`.status.addresses[1]`,priority=1
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`,priority=1
 type Port struct {

@@ -1,22 +1,20 @@
 package team
 
 import (
+	"cmp"
 	"net/netip"
+	"slices"
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
 )
 
-// subnet returns the description of the network. Without an MTU it keeps that of old, which may be nil.
-func (s *SubnetSpec) subnet(mtu int32, old *model.Network) defaults.Subnet {
-	out := defaults.Subnet{
+// subnet returns the description of the network.
+func (s *SubnetSpec) subnet(mtu int32) defaults.Subnet {
+	return defaults.Subnet{
 		CIDR: s.CIDR, Gateway: s.Gateway, Pool: model.IPPool(s.Pool), MTU: mtu, DNSServers: s.DNSServers,
 		DefaultRoute: s.DefaultRoute == nil || *s.DefaultRoute, DHCPOptions: s.DHCPOptions.model(),
 	}
-	if old != nil && out.MTU == 0 {
-		out.MTU = old.MTU
-	}
-	return out
 }
 
 func (o DHCPOptions) model() model.DHCPOptions {
@@ -26,13 +24,23 @@ func (o DHCPOptions) model() model.DHCPOptions {
 	}
 }
 
-// hostNameByDefault reports whether a Network gives host names unless its spec says otherwise. A stored one keeps its
-// default. A new one must not have to wait for the end of an upgrade.
-func (t Translator) hostNameByDefault(old *model.Network) bool {
-	if old != nil {
-		return old.HostNameByDefault
+// networkDefaults returns the defaults that were decided for a network, or else those for a new one.
+func (t Translator) networkDefaults(o *Object) Allocated {
+	if decided, isStored := o.Allocated.WithStored(t.DB, o.Ref); isStored || !decided.IsZero() {
+		return decided
 	}
-	return t.ServersBefore == nil || model.CheckNewFields(nil, &model.Network{DHCPOptions: model.DHCPOptions{HostName: true}}, t.ServersBefore) == nil
+	// A new one must not have to wait for the end of an upgrade.
+	hostName := t.ServersBefore == nil || model.CheckNewFields(nil, &model.Network{DHCPOptions: model.DHCPOptions{HostName: true}}, t.ServersBefore) == nil
+	return Allocated{HostName: hostName, NoDefaultDNS: true}
+}
+
+// warnOfSharedExternalMode warns if the VMs of several namespaces can take each other's addresses.
+func (t Translator) warnOfSharedExternalMode(r *Result, provider Ref) {
+	served := slices.DeleteFunc(t.Cluster.Namespaces(), func(namespace string) bool { return t.access(provider, namespace, forVMs, false) != nil })
+	if len(served) > 1 {
+		r.warn("with ipv4Mode External, VMs can take each other's addresses, and namespaceSelector selects several namespaces: " +
+			"select one, or give each VM its ipAddress in the annotation interfaces")
+	}
 }
 
 func (t Translator) translateNetwork(r *Result, o *Object) {
@@ -40,12 +48,17 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	var err error
 	var bandwidth Bandwidth
 	old, hasVMs := stored[*model.Network](t.DB, o.ID()), true
+	decided := t.networkDefaults(o)
 	switch spec := o.Spec.(type) {
 	case *ProviderNetworkSpec:
-		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(spec.MTU, old))
+		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(cmp.Or(spec.MTU, decided.MTU)))
 		if err == nil {
 			n.BlockedPrefixes, n.AllowedPrefixes = spec.BlockedPrefixes, spec.AllowedPrefixes
+			n.ExternalIPv4 = spec.IPv4Mode == IPv4External
 			n.RoutedPrefixes, err = spec.RoutedPrefixes, spec.addIPv6(n)
+		}
+		if spec.IPv4Mode == IPv4External {
+			t.warnOfSharedExternalMode(r, o.Ref)
 		}
 		if n.IsNodeEgress() {
 			n.ClusterPrefixes = t.Cluster.Prefixes()
@@ -66,7 +79,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		}
 	case *NetworkSpec:
 		bandwidth = spec.Bandwidth
-		subnet := spec.subnet(spec.MTU, old)
+		subnet := spec.subnet(cmp.Or(spec.MTU, decided.MTU))
 		if subnet.MTU == 0 {
 			subnet.MTU = defaults.FittingTunnelMTU(t.DB)
 		} else if limit, known := defaults.MaxTunnelMTU(t.DB); known && subnet.MTU > limit {
@@ -75,7 +88,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		if n, err = defaults.TunnelNetwork(o.ID(), subnet); err == nil && old != nil {
 			n.SegmentID = old.SegmentID
 		}
-		if err == nil && t.hostNameByDefault(old) {
+		if err == nil && decided.HostName {
 			n.HostNameByDefault, n.DHCPOptions.HostName = true, spec.DHCPOptions.HostName == nil || *spec.DHCPOptions.HostName
 		}
 		if err == nil {
@@ -94,6 +107,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		t.claimPrefix(r, o, spec, n, old)
 	}
 	n.DecideDefaultDNS(old)
+	if old == nil && !decided.NoDefaultDNS {
+		n.NoDefaultDNS = false
+	}
 	r.store(n)
 	if hasVMs {
 		covered := *n

@@ -107,7 +107,7 @@ func (s Selector) Selects(vm Labels) bool { return s.compiled != nil && vm.match
 // The API server checks all of this too, unless a cluster has definitions of its own.
 
 func (s *NetworkSpec) validate() error {
-	n, err := defaults.TunnelNetwork("-", s.subnet(s.MTU, nil))
+	n, err := defaults.TunnelNetwork("-", s.subnet(s.MTU))
 	if err == nil {
 		err = s.addIPv6(n)
 	}
@@ -125,10 +125,13 @@ func (s *ProviderNetworkSpec) validate() error {
 	if !s.External && (len(s.BlockedPrefixes)+len(s.AllowedPrefixes) > 0 || s.PhysicalNetwork == model.NodeEgress) {
 		faults.Add("blockedPrefixes, allowedPrefixes and the physicalNetwork %s need external: true", model.NodeEgress)
 	}
+	if s.IPv4Mode != "" && (s.External || s.IPv4Mode != IPv4DHCP && s.IPv4Mode != IPv4External) {
+		faults.Add("ipv4Mode must be DHCP or External, and excludes external: true")
+	}
 	if err := faults.Err(); err != nil {
 		return err
 	}
-	n, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU, nil))
+	n, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU))
 	if err == nil {
 		n.BlockedPrefixes, n.AllowedPrefixes = s.BlockedPrefixes, s.AllowedPrefixes
 		err = cmp.Or(s.addIPv6(n), faultsOf(n))
@@ -142,6 +145,9 @@ func (s *RouterSpec) validate() error {
 	}
 	if s.RouteExternal6 && s.External == "" {
 		return errors.New("routeExternal6 needs external")
+	}
+	if s.ExternalAddress.IsValid() && (s.External == "" || !s.ExternalAddress.Is4()) {
+		return errors.New("externalAddress must be an IPv4 address, and needs external")
 	}
 	r := defaults.Router("-", nil, nil)
 	for _, route := range s.Routes {

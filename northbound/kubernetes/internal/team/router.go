@@ -39,6 +39,12 @@ func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {
 		inside.Routes = next.Routes
 		r.fallBackTo(inside)
 	}
+	if external != nil && spec.ExternalAddress.IsValid() {
+		if next.SNATIP().IsValid() {
+			r.fallBackTo(next)
+		}
+		r.store(WithClaim(next, Claim{Network: external.ID, Address: spec.ExternalAddress}))
+	}
 }
 
 // externalOf returns the id of a router's external network. It is empty for a nil router.

@@ -40,15 +40,22 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	}
 	backends := map[string][]backend{} // by network
 	selected := false
+	current := cmp.Or(old.NetworkID, o.Allocated.VIP.Network)
+	namesCurrent := false
 	for _, vm := range t.Cluster.VMs(o.Namespace) {
 		if spec.Selects(vm.Labels) {
 			selected, vm.Ready = true, vm.Ready || spec.PublishNotReadyAddresses
+			namesCurrent = namesCurrent || slices.Contains(vm.Networks, current)
 			for _, p := range t.portsOf(o.Namespace, vm.Name) {
 				backends[p.NetworkID] = append(backends[p.NetworkID], backend{p, vm})
 			}
 		}
 	}
-	network := t.serviceNetwork(r, o, spec, old.NetworkID, backends)
+	name := spec.Network
+	if name == "" && (namesCurrent || !selected) && t.awaitsNetwork(o.Namespace, current) {
+		name = nameOf(current)
+	}
+	network := t.serviceNetwork(r, o, name, current, backends)
 	r.Internal = spec.Internal || network != nil && t.staysInside(o.Namespace, network.ID)
 	dualStack := t.servesIPv6(r, o, spec, network)
 	requested := spec.requestedAddress(r)
@@ -63,6 +70,9 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		}
 		// A Service that an earlier release stored is checked only if its annotation says so.
 		lb.CheckedByDefault = old.CheckedByDefault || old.Origin.UID != string(o.UID)
+		if old.Name == "" && o.Allocated.VIP.HasValue() {
+			lb.CheckedByDefault = o.Allocated.HealthCheck
+		}
 		spec.addHealthCheck(r, lb)
 		members := addMembers(r, lb, old, backends)
 		if !r.IPv6Only {
@@ -86,17 +96,30 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		r.store(lb)
 	}
 	if r.HasFloatingIP() {
-		t.floatingIP(r, o.Namespace, defaults.ServiceAddressID(o.ID()), requested, spec.ShareKey, targets)
+		t.floatingIP(r, o, defaults.ServiceAddressID(o.ID()), requested, spec.ShareKey, targets)
 	} else if r.Internal && spec.ShareKey != "" {
 		r.warn("annotation %s has no effect: the Service has no external address", shareAnnotation)
 	}
 }
 
-// serviceNetwork returns the network of a Service's VIP, or nil. The current one stays unless the selected
+// awaitsNetwork reports whether a Network has a Router, or may yet get one. A Service then stays in it
+// while a restore, or a Network that is applied again, brings the parts one by one.
+func (t Translator) awaitsNetwork(namespace, id string) bool {
+	if defaults.Namespace(id) != namespace {
+		return false
+	}
+	routers := t.Cluster.List(KindRouter, namespace)
+	return len(routers) == 0 || slices.ContainsFunc(routers, func(o *Object) bool {
+		spec := specOf[*RouterSpec](t.inEffect(o))
+		return spec != nil && slices.Contains(spec.Networks, nameOf(id))
+	})
+}
+
+// serviceNetwork returns the network of a Service's VIP, or nil. Without a name, the current one stays unless the selected
 // VMs are all elsewhere.
-func (t Translator) serviceNetwork(r *Result, o *Object, spec *ServiceSpec, current string, backends map[string][]backend) *model.Network {
-	if spec.Network != "" {
-		ref := Ref{KindNetwork, o.Namespace, spec.Network}
+func (t Translator) serviceNetwork(r *Result, o *Object, name, current string, backends map[string][]backend) *model.Network {
+	if name != "" {
+		ref := Ref{KindNetwork, o.Namespace, name}
 		n := stored[*model.Network](t.DB, ref.ID())
 		if n == nil {
 			r.fail(model.CodeWaiting, "%s", ref)

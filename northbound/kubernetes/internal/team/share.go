@@ -73,3 +73,9 @@ func (t Translator) sharersOf(namespace string, c model.Change) (out []Ref) {
 	}
 	return out
 }
+
+// SharesAddress reports whether an object, which may be nil, is a Service with shareAnnotation.
+func SharesAddress(o *Object) bool {
+	spec := specOf[*ServiceSpec](o)
+	return spec != nil && spec.ShareKey != ""
+}

@@ -160,8 +160,18 @@ type NetworkSpec struct {
 	NamespaceSelector Selector `json:"namespaceSelector"`
 }
 
+// IPv4Mode says who gives VMs their IPv4 addresses.
+type IPv4Mode string
+
+// The modes.
+const (
+	IPv4DHCP     IPv4Mode = "DHCP"
+	IPv4External IPv4Mode = "External"
+)
+
 // ProviderNetworkSpec is the spec of a ProviderNetwork.
 //
+// +kubebuilder:validation:XValidation:rule="!has(self.ipv4Mode) || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".ipv4Mode"
 // +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
 // +kubebuilder:validation:XValidation:rule="!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".routedPrefixes"
 // +kubebuilder:validation:XValidation:rule="!has(self.blockedPrefixes) || size(self.blockedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".blockedPrefixes"
@@ -170,6 +180,10 @@ type NetworkSpec struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.ipv6Mode) || has(self.cidr6)",message="needs cidr6",fieldPath=".ipv6Mode"
 type ProviderNetworkSpec struct {
 	SubnetSpec `json:",inline"`
+	// How VMs get their IPv4 addresses. Defaults to DHCP, from kvnet. With External they have static ones, or get them from the network's own
+	// DHCP server, and can take the address of any host there. A VM that has or requests an address from kvnet keeps it, and is held to it.
+	// +kubebuilder:validation:Enum=DHCP;External
+	IPv4Mode IPv4Mode `json:"ipv4Mode"`
 	// Adds IPv6: the network's /64. A change renumbers its VMs and routers.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49
@@ -232,6 +246,7 @@ type ProviderNetworkSpec struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.routeExternal) || !self.routeExternal || has(self.external)",message="needs external",fieldPath=".routeExternal"
 // +kubebuilder:validation:XValidation:rule="!has(self.routeExternal6) || !self.routeExternal6 || has(self.external)",message="needs external",fieldPath=".routeExternal6"
+// +kubebuilder:validation:XValidation:rule="!has(self.externalAddress) || has(self.external)",message="needs external",fieldPath=".externalAddress"
 type RouterSpec struct {
 	// Networks of this namespace, at most 64. They must not overlap each other or the external network, and each belongs to one router.
 	// +required
@@ -240,6 +255,11 @@ type RouterSpec struct {
 	Networks []objectName `json:"networks"`
 	// An external ProviderNetwork. VMs reach it by SNAT from an address of its pool.
 	External objectName `json:"external"`
+	// The SNAT address: a free one of the external network's pool. By default kvnet chooses one. A change ends the VMs' external connections.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Format=ipv4
+	// +kubebuilder:validation:MaxLength=15
+	ExternalAddress netip.Addr `json:"externalAddress"`
 	// Routes the Networks that lie inside the external network's routedPrefixes without NAT. The others keep SNAT.
 	RouteExternal bool `json:"routeExternal"`
 	// Routes the IPv6 prefixes that lie inside the external network's routedPrefixes. IPv6 has no NAT, so the others stay internal.

@@ -42,6 +42,8 @@ type Condition struct {
 
 // CommonStatus is the part of a status that all kinds have.
 type CommonStatus struct {
+	// The generation that the status describes. It is -1 until kvnet has seen the object.
+	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// The condition Ready says whether the object works, and if not, why.
 	// +listType=map
 	// +listMapKey=type
@@ -141,6 +143,8 @@ type FloatingIPStatus struct {
 	// The Router that serves it.
 	// +kubebuilder:validation:MaxLength=253
 	Router *string `json:"router"`
+	// True while its VM is stopped. It is then not Ready, but nothing is wrong.
+	VMStopped *bool `json:"vmStopped"`
 }
 
 // SecurityGroupStatus is the status of a SecurityGroup.
@@ -167,12 +171,15 @@ type Ingress struct {
 const ipModeProxy = "Proxy"
 
 // Status returns the status of an object from what is stored for it. exposure is that of its Result.
-func Status(db state.View, ref Ref, exposure Exposure, conditions []metav1.Condition) any {
+func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Condition) any {
 	var common CommonStatus
+	if o.Kind != KindService { // whose status has no such field
+		common.ObservedGeneration = o.Generation
+	}
 	for _, c := range conditions {
 		common.Conditions = append(common.Conditions, Condition(c))
 	}
-	switch id := ref.ID(); ref.Kind {
+	switch id := o.ID(); o.Kind {
 	case KindNetwork, KindProviderNetwork:
 		s := NetworkStatus{CommonStatus: common}
 		if n := stored[*model.Network](db, id); n != nil {

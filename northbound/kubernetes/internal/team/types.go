@@ -25,6 +25,8 @@ type Object struct {
 	Spec Spec
 	// Err says why the object is invalid.
 	Err error
+	// Allocated is what kvnet has chosen for the object before. It counts where the store has nothing.
+	Allocated Allocated
 }
 
 // Spec is the spec of one of the kinds.
@@ -75,6 +77,8 @@ type VM struct {
 	AwaitsProbe bool
 	// Down names the interfaces whose link is down, or that are not plugged in.
 	Down []string
+	// Networks has namespace/name of the NetworkAttachmentDefinition of each interface.
+	Networks []string
 }
 
 // Labels are what selectors see of a VM.
@@ -97,6 +101,8 @@ type Cluster interface {
 	List(kind Kind, namespace string) []*Object
 	// NamespaceLabels returns the labels of a namespace. ok is false if it is not known.
 	NamespaceLabels(name string) (labels map[string]string, ok bool)
+	// Namespaces returns the names of all namespaces.
+	Namespaces() []string
 	// VMs returns the VMs of a namespace.
 	VMs(namespace string) []VM
 	// VMsListed reports whether VMs returns all that there are.

@@ -51,6 +51,11 @@ type PortStatus struct {
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=45
 	Addresses []netip.Addr `json:"addresses,omitempty"`
+	// The addresses that the guest agent reports, if the interface has no IPv4 address from kvnet.
+	// +kubebuilder:validation:MaxItems=16
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=45
+	GuestAddresses []netip.Addr `json:"guestAddresses,omitempty"`
 	// The addresses that the VM has declined by DHCP, because another machine in the network uses them.
 	// +kubebuilder:validation:MaxItems=2
 	// +kubebuilder:validation:items:Type=string
@@ -61,7 +66,7 @@ type PortStatus struct {
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=45
 	ExternalAddresses []netip.Addr `json:"externalAddresses,omitempty"`
-	// The MAC. Without macAddress, KubeVirt chooses one at each start.
+	// The MAC. Without macAddress, kvnet chooses one, which the interface keeps.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=17
 	MAC model.MAC `json:"mac,omitzero"`
@@ -77,10 +82,10 @@ type PortStatus struct {
 // maxShown is the length of a list in a Port. Only what was stored above a limit is longer.
 const maxShown = 64
 
-// VMPort returns what the store knows of a VM's interface. State, MAC and Node are left to the caller.
+// VMPort returns what the store knows of a VM's interface. State and Node are left to the caller.
 func VMPort(db state.View, p *model.Port) PortStatus {
 	namespace := p.Origin.Namespace
-	s := PortStatus{VM: p.VMName, Interface: p.Origin.Part, Network: networkName(namespace, p.NetworkID)}
+	s := PortStatus{VM: p.VMName, Interface: p.Origin.Part, MAC: p.MAC, Network: networkName(namespace, p.NetworkID)}
 	if p.IP.IsValid() {
 		s.Addresses = []netip.Addr{p.IP}
 		s.ExternalAddresses = ExternalAddresses(db, p.NetworkID, p.IP)
