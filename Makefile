@@ -220,6 +220,7 @@ test-apiserver: root kubernetes build ## Test against a real kube-apiserver
 kubelets: root deps image
 	@.ci/deps iptables qemu-system-x86_64 ssh sshd
 	@integration/kubernetes/build nodes
+	@integration/guest/cloud build
 
 # The last release without the chart. A test moves its deploy/base to the chart.
 BEFORE_CHART := 5e669ac

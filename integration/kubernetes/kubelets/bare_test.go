@@ -251,10 +251,7 @@ func (c *bareCluster) testPowerLoss(t *testing.T) {
 // The Makefile puts the last release's image and chart into bin/.
 func TestUpgradeOfTheLastReleaseBesideTheHostsSwitch(t *testing.T) {
 	c := testcluster.Start(t, "node1", "node2", "node3")
-	c.Import(t, "bin/kvnet-image-released.tar")
-	c.Run(t, `helm install kvnet bin/released/deploy/chart -n kvnet --create-namespace --wait --timeout 5m \
-		-f integration/kubernetes/values-combined.yaml --set image.tag=released`)
-	c.WaitComplete(t)
+	installLastRelease(t, c)
 	c.Run(t, "kubectl apply -f "+providerFile)
 	blue := startTeam(t, c, "blue", [3]string(c.Nodes))
 	streams := []*testcluster.Traffic{
@@ -265,9 +262,7 @@ func TestUpgradeOfTheLastReleaseBesideTheHostsSwitch(t *testing.T) {
 	start := time.Now()
 	change := func(values string) {
 		t.Logf("setting %s after %s of pings", values, time.Since(start).Round(time.Second))
-		c.Run(t, "helm upgrade kvnet deploy/chart -n kvnet --reuse-values --wait --timeout 8m --set "+values)
-		c.Run(t, "kubectl -n kvnet rollout status daemonset/kvnet daemonset/kvnet-agent --timeout 8m")
-		c.WaitComplete(t)
+		changeValues(t, c, values)
 	}
 	change("image.tag=latest")
 	if pods := c.Run(t, "kubectl get pods -o name "+switchPods); pods != "" {

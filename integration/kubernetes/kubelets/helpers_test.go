@@ -84,3 +84,16 @@ func tryEcho(conn net.Conn, text string) error {
 func agentOn(node string) string {
 	return "-n kvnet -l app.kubernetes.io/name=kvnet-agent --field-selector spec.nodeName=" + node
 }
+
+func installLastRelease(t *testing.T, c *testcluster.Cluster) {
+	c.Import(t, "bin/kvnet-image-released.tar")
+	c.Run(t, `helm install kvnet bin/released/deploy/chart -n kvnet --create-namespace --wait --timeout 5m \
+		-f integration/kubernetes/values-combined.yaml --set image.tag=released`)
+	c.WaitComplete(t)
+}
+
+func changeValues(t *testing.T, c *testcluster.Cluster, values string) {
+	c.Run(t, "helm upgrade kvnet deploy/chart -n kvnet --reuse-values --wait --timeout 8m --set "+values)
+	c.Run(t, "kubectl -n kvnet rollout status daemonset/kvnet daemonset/kvnet-agent --timeout 8m")
+	c.WaitComplete(t)
+}

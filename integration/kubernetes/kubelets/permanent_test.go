@@ -1,0 +1,124 @@
+package kubelets
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"kvnet/integration/kubernetes/internal/testcluster"
+)
+
+// cloudVM runs Debian's cloud-init and systemd-networkd, and keeps its files.
+type cloudVM struct {
+	*testcluster.VM
+	cluster  *testcluster.Cluster
+	name     string
+	disk     string
+	powerOff func()
+}
+
+func newCloudVM(t *testing.T, c *testcluster.Cluster, name, node string) *cloudVM {
+	c.Apply(t, testcluster.Manifest(name, "app", "{}"))
+	v := &cloudVM{cluster: c, name: name, disk: t.TempDir()}
+	v.boot(t, node)
+	return v
+}
+
+func (v *cloudVM) boot(t *testing.T, node string) {
+	t.Helper()
+	v.VM = v.cluster.BootVM(t, "default", v.name, node)
+	ctx, cancel := context.WithCancel(t.Context())
+	guest := v.NS.Command(ctx, "../../guest/cloud", "boot", v.disk)
+	guest.Stderr = t.Output()
+	v.powerOff = sync.OnceFunc(func() {
+		cancel()
+		_ = guest.Wait() // it is killed
+	})
+	t.Cleanup(v.powerOff)
+	if err := guest.Start(); err != nil {
+		t.Fatal(err)
+	}
+	testcluster.Eventually(t, v.name+" has configured its network", func() error {
+		return v.NS.IP(t.Context(), "route", "get", testcluster.ExternalIP.String())
+	})
+	testcluster.Ping(t, v.NS, testcluster.ExternalIP)
+	config, err := os.ReadFile(v.disk + "/changes/etc/systemd/network/10-cloud-init-eth0.network")
+	if !strings.Contains(string(config), "MACAddress="+v.MAC) {
+		t.Fatalf("the guest does not depend on its MAC %s: %v\n%s", v.MAC, err, config)
+	}
+}
+
+func (v *cloudVM) restart(t *testing.T, node string) {
+	t.Helper()
+	v.powerOff()
+	v.Stop(t)
+	v.boot(t, node)
+}
+
+func (v *cloudVM) migrate(t *testing.T, node string) {
+	t.Helper()
+	v.Migrate(t, node)
+	testcluster.Ping(t, v.NS, testcluster.ExternalIP)
+}
+
+func TestAGuestThatKeepsItsDiskKeepsItsNetwork(t *testing.T) {
+	c := testcluster.Start(t, "node1", "node2", "node3")
+	installLastRelease(t, c)
+	c.Run(t, "kubectl apply -f "+providerFile+" -f deploy/examples/team.yaml")
+	old := newCloudVM(t, c, "web-1", "node1")
+	old.migrate(t, "node2")
+
+	changeValues(t, c, "image.tag=latest")
+	testcluster.Ping(t, old.NS, testcluster.ExternalIP)
+	old.restart(t, "node3")
+	old.migrate(t, "node1")
+	backup := filepath.Join(t.TempDir(), "kvnet.backup")
+	c.Run(t, testcluster.Kvnet+"cluster backup - >"+backup) // which lacks the next VM
+	recent := newCloudVM(t, c, "web-2", "node1")
+	recent.restart(t, "node2")
+	recent.migrate(t, "node3")
+
+	const addresses = "kubectl get kport -o custom-columns=:.status.mac,:.status.addresses,:.status.externalAddresses"
+	before := c.Run(t, addresses)
+	for _, section := range []string{"From a backup", "Without a backup"} {
+		followRestore(t, c, section, filepath.Dir(backup))
+		c.WaitComplete(t)
+		old.restart(t, "node2")
+		recent.restart(t, "node1")
+		c.Until(t, addresses, before)
+	}
+}
+
+var pageBlock = regexp.MustCompile("(?s)```(yaml|sh|console)\n(.*?)```")
+
+// followRestore follows a section of docs/tasks/restore-chart.md in a directory. It repeats a console block until it lists the objects.
+func followRestore(t *testing.T, c *testcluster.Cluster, section, dir string) {
+	_, text, _ := strings.Cut(c.Run(t, "cat docs/tasks/restore-chart.md"), "## "+section)
+	text, _, _ = strings.Cut(text, "\n## ")
+	blocks := pageBlock.FindAllStringSubmatch(strings.ReplaceAll(text, "registry.example.net/kvnet:v1", "localhost/kvnet:latest"), -1)
+	if len(blocks) == 0 {
+		t.Fatalf("the section %q has no commands", section)
+	}
+	prelude := fmt.Sprintf(`kvnet() { %s "$@"; }; ln -sfn $PWD/deploy %s/deploy; cd %[2]s; `, testcluster.Kvnet, dir)
+	for _, block := range blocks {
+		switch language, text := block[1], block[2]; {
+		case language == "yaml":
+			if err := os.WriteFile(filepath.Join(dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		case strings.HasPrefix(text, "ovs-vsctl"):
+			for _, node := range c.Nodes {
+				c.Node(node).Run(t, text)
+			}
+		case language == "sh":
+			t.Log(c.Run(t, prelude+text))
+		default:
+			t.Log(c.Until(t, prelude+strings.ReplaceAll(text, "$ ", ""), "web-1", "web-2", "edge"))
+		}
+	}
+}
