@@ -111,7 +111,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 		r.warn("only the Router's node reaches the external address: nobody outside can reach ProviderNetwork %s", nameOf(next.NetworkName))
 	}
 	// Without a router nobody knows whose address it will share, and the pool may have no other.
-	if next.NetworkName == "" || next.RouterName == "" && next.ShareAddress && (shareKey == shareWithRouter || old.ID == "" && !o.Allocated.External.HasValue()) {
+	if next.NetworkName == "" || next.RouterName == "" && next.ShareAddress && (shareKey == shareWithRouter || old.ID == "") {
 		return
 	}
 	switch stays := next.NetworkName == old.NetworkName; {
