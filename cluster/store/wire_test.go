@@ -28,10 +28,10 @@ func allocated(db state.View, obj model.Object) (model.Object, error) {
 	if p, ok := obj.(*model.Port); ok {
 		port := *p
 		var err error
-		port.IP, err = freeAddress(db, p)
+		port.IP, err = freeAddress(db, p, Allocation{})
 		return &port, err
 	}
-	return complete(db, Write{New: obj}, everyNamespace)
+	return complete(db, Write{New: obj}, Allocation{})
 }
 
 func TestNoKindIsAllocatedTheAddressOfAnotherOnItsWire(t *testing.T) {
