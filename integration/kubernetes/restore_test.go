@@ -231,6 +231,9 @@ func (w *restoreWorld) forge() {
 		return w.sh("kubectl -n thief get events --field-selector reason=AllocationChanged -o 'jsonpath={.items[*].involvedObject.name}' | xargs -n1 | sort -u | xargs") == "app db edge vm2"
 	})
 	w.until(networking+"/port", `"clone"`)
+	testenv.Until(w.t, "the clone is told that its annotation had no effect", func() bool {
+		return strings.Contains(w.sh("kubectl -n a get events --field-selector involvedObject.name=clone"), "had no effect")
+	})
 }
 
 // emptyStore also removes the annotations, which an earlier release has not written.

@@ -10,6 +10,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/reserved"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // This file decides which addresses VMs and ONOS-style objects get on request, and when a VM loses its own.
@@ -104,8 +105,14 @@ func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
 	if rival, ok := decide.AddressRival(db, r.holder(next.IP, ipam.Port), r.owns); ok {
 		return fmt.Errorf("its address %s is %s", next.IP, r.describe(db, rival))
 	}
+	if err := m.teams.checkRequest(r.vm, team.Claim{Network: next.NetworkID, Address: next.IP}); err != nil {
+		return err
+	}
 	if n == nil || !r.attachment.confined {
 		return nil
+	}
+	if n.ExternalIPv4 && !decide.Usable(n, next.IP) {
+		return fmt.Errorf("its address %s is not a host address of network %s (%s), or is its gateway", next.IP, n.ID, n.Prefix())
 	}
 	anywhere := (r.restoring || n.ExternalIPv4) && decide.Usable(n, next.IP)
 	if !anywhere && !decide.InPool(n, next.IP) {
@@ -201,6 +208,8 @@ func (r *portRequest) replacesUnusable(n *model.Network, next *model.Port, alloc
 		return true
 	case !r.attachment.legacy && !n.Prefix().Contains(next.IP):
 		r.note("ipAddress %s is outside of network %s (%s): change or remove it", next.IP, n.ID, n.Prefix())
+	case !r.attachment.legacy && next.IP != n.GatewayIP:
+		r.note("ipAddress %s is not a host address of network %s (%s): change or remove it", next.IP, n.ID, n.Prefix())
 	}
 	return false
 }

@@ -7,12 +7,14 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -21,10 +23,16 @@ import (
 
 const reasonValueChanged = "AllocationChanged"
 
-var errStrongerClaim = errors.New("it is kept for another object that has had it")
+var errStrongerClaim = errors.New("it belongs to another object")
+
+// returnPeriod is how long a network that is created again keeps its addresses from the requests of others.
+const returnPeriod = time.Minute
 
 // reportLost writes the event about a former value that an object does not get.
 func (m *mirror) reportLost(o *object, value string, why error) {
+	if refused, ok := errors.AsType[*store.AllocationError](why); ok {
+		why = refused // without the store's context
+	}
 	m.events.Add(o.event(reasonValueChanged, fmt.Sprintf("its former %s cannot be kept: %v", value, why)))
 }
 
@@ -40,14 +48,26 @@ type objectPath struct {
 }
 
 type heldClaims struct {
-	uid    types.UID
-	claims []team.Claim
+	uid types.UID
+	// claims has the UID of the network in which each value was last held.
+	claims map[team.Claim]types.UID
 }
 
 // update notes the stored values of an object, and keeps those earlier ones that are still in its record.
-func (h *claimHistory) update(o *object, stored, record team.Allocated) {
-	held := stored.Claims()
-	held = slices.DeleteFunc(record.Claims(), func(c team.Claim) bool { return !slices.Contains(held, c) && !h.hasHeld(o, c) })
+func (h *claimHistory) update(db state.View, o *object, stored, record team.Allocated) {
+	held := map[team.Claim]types.UID{}
+	for _, c := range record.Claims() {
+		if network, ok := h.lookup(o, c); ok {
+			held[c] = network
+		}
+	}
+	for _, c := range stored.Claims() {
+		network := held[c]
+		if n := db.Network(c.Network); n != nil {
+			network = types.UID(n.Origin.UID)
+		}
+		held[c] = network
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.held[objectPath{o.kind, o.path()}] = heldClaims{o.UID, held}
@@ -60,10 +80,16 @@ func (h *claimHistory) forget(k *kind, path string) {
 }
 
 func (h *claimHistory) hasHeld(o *object, c team.Claim) bool {
+	_, ok := h.lookup(o, c)
+	return ok
+}
+
+func (h *claimHistory) lookup(o *object, c team.Claim) (network types.UID, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	held := h.held[objectPath{o.kind, o.path()}]
-	return held.uid == o.UID && slices.Contains(held.claims, c)
+	network, ok = held.claims[c]
+	return network, ok && held.uid == o.UID
 }
 
 // claimRank decides between objects whose annotations name the same free value. Among equals the first one gets it.
@@ -104,6 +130,25 @@ func (t *teams) isOutranked(o *object, c team.Claim) bool {
 	})
 }
 
+// checkRequest refuses an address that another object held until its network was deleted. Otherwise a request
+// that has been waiting for it would race with the holder when the network returns.
+func (t *teams) checkRequest(o *object, c team.Claim) error {
+	ref, ok := team.RefOf(team.Key{Kind: model.KindNetwork, ID: c.Network})
+	if !ok || !c.Address.IsValid() || t.history.hasHeld(o, c) {
+		return nil
+	}
+	network := teamCluster{t.mirror}.object(ref)
+	if network != nil && time.Since(network.CreationTimestamp.Time) > returnPeriod {
+		return nil
+	}
+	for _, other := range t.claimants(c) {
+		if heldIn, ok := t.history.lookup(other, c); ok && (network == nil || heldIn != network.UID) {
+			return &store.AllocationError{Network: c.Network, Reason: c.String() + " is reserved for the object that had it before the network was deleted"}
+		}
+	}
+	return nil
+}
+
 // isClaimed is store.Allocation.Avoid: a new object must not take what another one is about to get back.
 func (t *teams) isClaimed(network string, value netip.Prefix) bool {
 	if value.IsSingleIP() {
@@ -133,6 +178,11 @@ func (t *teams) formerValue(o *object, next model.Object) (team.Claim, *object) 
 // allocateAsBefore is allocate, with the object's former value if that is available.
 func (t *teams) allocateAsBefore(ctx context.Context, o *object, old, next model.Object) error {
 	needed := team.ClaimOf(next)
+	if needed != team.ClaimOf(old) {
+		if err := t.checkRequest(o, needed); err != nil {
+			return err
+		}
+	}
 	if needed.Network == "" || needed.HasValue() || needed.Network == team.ClaimOf(old).Network {
 		return t.allocate(ctx, old, next)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -118,6 +119,42 @@ func TestAnAnnotationGrantsNothingAndDisplacesNobody(t *testing.T) {
 		instanceYAML("thief", "app", victim.MAC.String(), true, ""))
 	l.apply("", officeYAML(""))
 	l.wantIdentity("its network is back", "blue", "vm", before)
+}
+
+func TestAWaitingRequestDoesNotWinWhenItsNetworkReturns(t *testing.T) {
+	for _, names := range [][2]string{{"blue", "red"}, {"red", "blue"}} {
+		holder, rival := names[0], names[1]
+		t.Run(holder, func(t *testing.T) {
+			l := newTeamLab(t)
+			l.apply("", officeYAML(""))
+			l.populate(holder, 1)
+			l.apply(holder, stoppedYAML("vm", "office"))
+			before := l.identity(holder, "vm")
+			external := l.db.Snapshot().FloatingIP(holder + "/web-1").FloatingIP
+			l.apply(rival, teamYAML(team.KindRouter, "edge", fmt.Sprintf("{networks: [], external: outside, externalAddress: %s}", external)),
+				instanceYAML("vm", "office", "02:00:00:00:00:09", true, addressAnnotation("office", l.port(holder, "vm").IP.String())))
+
+			l.delete(teamKinds[team.KindProviderNetwork], "office")
+			l.delete(teamKinds[team.KindProviderNetwork], "outside")
+			l.clock = time.Now().Add(time.Hour) // the networks stay new, however slow the test is
+			l.apply("", officeYAML(""), example(t, "provider-network.yaml"))
+			l.wantIdentity("its network is back", holder, "vm", before)
+			l.wantStatus(team.KindFloatingIP, holder+"/web-1", `"`+external.String()+`"`)
+		})
+	}
+}
+
+func addressAnnotation(network, ip string) string {
+	return fmt.Sprintf(`annotations: {interfaces: '[{"network":%q,"ipAddress":%q}]'}`, network, ip)
+}
+
+func TestAnAddressThatNoHostCanHaveGetsAnEvent(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("", officeYAML("ipv4Mode: External"))
+	l.apply("blue", example(t, "team.yaml"),
+		instanceYAML("own", "app", "02:00:00:00:00:01", true, addressAnnotation("app", "10.10.0.255")),
+		instanceYAML("guest", "office", "02:00:00:00:00:02", true, addressAnnotation("office", "198.51.100.255")))
+	l.refused(l.events(), "10.10.0.255 is not a host address", "198.51.100.255 is not a host address")
 }
 
 func TestARestoredVMGetsItsValuesAndACloneDoesNot(t *testing.T) {

@@ -40,7 +40,7 @@ func (v *views) reconcileAnnotations(ctx context.Context, path string) error {
 		}
 		stored, isStored := v.withStored(o, team.Allocated{})
 		record, _ := v.withStored(o, o.allocated)
-		v.teams.history.update(o, stored, record)
+		v.teams.history.update(v.db.Snapshot().View, o, stored, record)
 		if isStored {
 			errs = append(errs, v.annotate(ctx, o, record))
 		}
@@ -103,6 +103,9 @@ func (v *views) annotate(ctx context.Context, o *object, record team.Allocated) 
 	request, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	_, err = v.client.Resource(o.kind.resource).Namespace(o.Namespace).Patch(request, o.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: "kvnet"})
+	if err == nil && o.allocated.IsZero() && o.allocatedSum != [sha256.Size]byte{} {
+		v.events.Add(o.event(reasonValueChanged, "the annotation "+team.AllocatedAnnotation+" had no effect and is replaced: it was invalid, or named another object"))
+	}
 	warn := func() {
 		v.log.Warn("cannot write the annotation "+team.AllocatedAnnotation+", so a restore from a backup of Kubernetes would change addresses; "+
 			"further failures may not be logged", "object", o.String(), "error", sentence(err))

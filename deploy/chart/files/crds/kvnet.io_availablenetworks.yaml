@@ -75,6 +75,13 @@ spec:
                 description: If true, a Router can name the network as external. Otherwise
                   VMs can name it as networkName.
                 type: boolean
+              ipv4Mode:
+                description: 'If External, kvnet gives VMs no IPv4 addresses: they
+                  have static ones, or use the network''s own DHCP server.'
+                enum:
+                - DHCP
+                - External
+                type: string
               mtu:
                 description: The MTU.
                 format: int32

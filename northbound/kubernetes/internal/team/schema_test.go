@@ -127,6 +127,7 @@ func restrictions(path string, released, next *schema) (out []string) {
 		oldValues, _ := old.([]any)
 		switch {
 		case name == "description", reflect.DeepEqual(old, value):
+		case name == "default" && old == nil && strings.HasSuffix(path, ".yaml.status"): // no manifest sets a status
 		case bounded && strings.HasPrefix(name, "max") && is > was, bounded && strings.HasPrefix(name, "min") && is < was:
 		case name == "enum" && old != nil && !slices.ContainsFunc(oldValues, func(v any) bool { return !slices.Contains(value.([]any), v) }):
 		default:
