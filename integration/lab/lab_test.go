@@ -42,9 +42,10 @@ func TestFlatLabForwardsAsItsRulesSay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := vm.Command(ctx, "ping", "-c1", "-w50", lab.InternetIP).CombinedOutput(); err != nil {
-		t.Fatalf("no answer through all bridges: %v\n%s", err, out)
-	}
+	// ping -w gives up at the first error, and the ARP requests of the first ping may still time out.
+	testenv.Eventually(t, "a response through all bridges", func() error {
+		return vm.Command(ctx, "ping", "-c1", "-W5", lab.InternetIP).Run()
+	})
 }
 
 func TestCloseLeavesNothing(t *testing.T) {
