@@ -76,7 +76,7 @@ func TestTrafficMetricsAreBoundedAndDocumented(t *testing.T) {
 	text := scrape(fakeTraffic)
 	for part, want := range map[string]int{
 		`kvnet_traffic_bytes_total{direction="sent",key="old",kind="router",name="",tenant=""} 42`: 1,
-		`reason="noRoute"} 3`: 2, `"lost"`: 0, `"a-newest"`: 0, `member_bytes_total{direction="sent"`: 3,
+		`reason="noRoute",tenant=""} 3`: 2, `"lost"`: 0, `"a-newest"`: 0, `member_bytes_total{direction="sent"`: 3,
 		`omitted{kind="router"} 2`: 1, `omitted{kind="member"} 1`: 1,
 	} {
 		if got := strings.Count(text, part); got != want {
