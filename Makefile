@@ -105,7 +105,7 @@ clean: ## Remove what the targets built
 ##@ Test (TESTFLAGS go to go test)
 
 # Most tests wait more than they compute, so more of them run at once than there are processors.
-PARALLEL ?= -p 4 -parallel 4
+PARALLEL ?= -p 3 -parallel 3
 RACE     ?= 0
 SHORT    := -short
 SUITE_RUN = GO='$(GO)' RACE='$(RACE)' PARALLEL='$(PARALLEL)' .ci/test
