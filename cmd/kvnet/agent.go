@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,6 +29,7 @@ import (
 type agentFlags struct {
 	agent.Config
 	file, logLevel string
+	egressProbes   []string
 }
 
 func agentCommand() *cobra.Command {
@@ -83,6 +85,9 @@ func (c *agentFlags) flags(f *pflag.FlagSet) {
 	f.Var(&c.ZoneLimit, "conntrack-zone-limit", "entries in each of kvnet's conntrack zones: a number, or a percentage of the table; 0: no limit")
 	f.BoolVar(&c.TunnelFilter, "tunnel-filter", true, "drop tunnel packets that pods send to nodes")
 	f.BoolVar(&c.NodeEgress, "node-egress", false, "create and masquerade the bridge "+model.NodeEgress+", if the node has it as an uplink")
+	f.BoolVar(&c.OpenFirewall, "open-firewall", false, "add accept rules for the node egress to the host's firewall")
+	f.StringSliceVar(&c.egressProbes, "egress-probe", nil,
+		"outside IPv4 address to ping through the node egress; may be repeated, and routers leave a host on which none responds")
 	f.StringVar(&c.MetricsListen, "metrics-listen", "127.0.0.1:9301", "listen address for /metrics, /livez and /readyz; - disables it")
 	f.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
 }
@@ -105,6 +110,13 @@ func (c *agentFlags) load(f *pflag.FlagSet) error {
 		}
 		c.Servers[i] = net.JoinHostPort(host, port)
 	}
+	for _, text := range c.egressProbes {
+		ip, err := netip.ParseAddr(strings.TrimSpace(text))
+		if err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
+			return usage.Errorf("--egress-probe: %q is not the IPv4 address of an outside host", text)
+		}
+		c.EgressProbes = append(c.EgressProbes, ip)
+	}
 	if _, _, err := net.SplitHostPort(c.MetricsListen); err != nil && c.MetricsListen != "-" {
 		return usage.Errorf("--metrics-listen: %q is not an address of the form HOST:PORT", c.MetricsListen)
 	}
@@ -120,6 +132,8 @@ func (c *agentFlags) checkComplete() error {
 		return usage.Errorf("exactly one of --join-token-file and --service-account-token-file is required")
 	case c.JoinTokenFile != "" && (c.Kubeconfig != "" || c.CAConfigMap != defaultCAConfigMap):
 		return usage.Errorf("--kubeconfig and --ca-configmap have no effect with --join-token-file")
+	case !c.NodeEgress && (c.OpenFirewall || len(c.EgressProbes) > 0):
+		return usage.Errorf("--open-firewall and --egress-probe have no effect without --node-egress")
 	case !filepath.IsAbs(c.StateDir):
 		return usage.Errorf("--state-dir: %q is not an absolute path, which Open vSwitch needs", c.StateDir)
 	}

@@ -12,6 +12,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"sync/atomic"
 	"time"
@@ -49,6 +50,10 @@ type Config struct {
 	TunnelFilter, NodeEgress               bool
 	MetricsListen                          string
 	Version                                string
+	// OpenFirewall lets the agent add accept rules for the node egress to the host's own chains.
+	OpenFirewall bool
+	// EgressProbes are outside addresses that respond to pings.
+	EgressProbes []netip.Addr
 }
 
 type agent struct {
