@@ -14,15 +14,17 @@ func switchCommand() *cobra.Command {
 		Use:   "switch",
 		Short: "Run Open vSwitch on a host that has none, as the chart does",
 		Long: `Run ovsdb-server and ovs-vswitchd from PATH, as root. When it is stopped it saves the rules of
-all bridges, and its next start restores them, so a restart needs no server. On a host that has
-another Open vSwitch it only waits.`,
+all bridges, and its next start restores them, so a restart needs no server. It replaces a daemon
+that has ended or hangs, and a damaged database. On a host that has another Open vSwitch it
+only waits.`,
 		Args: usage.Arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			log, err := newLogger(cmd.ErrOrStderr(), "info")
 			if err != nil {
 				return err
 			}
-			return localswitch.Run(cmd.Context(), localswitch.Config{RunDir: paths.OVSRunDir, StateDir: paths.StateDir, Output: cmd.ErrOrStderr()}, log)
+			config := localswitch.Config{RunDir: paths.OVSRunDir, StateDir: paths.StateDir, Output: cmd.ErrOrStderr(), Version: version}
+			return localswitch.Run(cmd.Context(), config, log)
 		},
 	}
 	ovsPathFlags(cmd.Flags(), &paths)

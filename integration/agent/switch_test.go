@@ -119,7 +119,6 @@ func (s *site) requireSurvives(red tenant, restart func()) {
 func TestSwitchRestartsWithItsRules(t *testing.T) {
 	testenv.Alone(t)
 	s, red := newSwitchSite(t)
-	const running = "Open vSwitch is running"
 	node := s.Node(w1)
 	requireNoLoss := s.startTraffic(red)
 	s.startSwitch("the host's ovsdb-server is running")()
@@ -129,14 +128,14 @@ func TestSwitchRestartsWithItsRules(t *testing.T) {
 
 	// The lab's database has the bridges for tunnels and VMs, so the switch gets it as its own.
 	s.must(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
-	stop := s.startSwitch(running)
+	stop := s.startSwitch(switchRunning)
 	s.waitOutput(w1, allRules, "type=drop")
 	s.startSwitch("another kvnet switch is running")()
 	s.shell(w1, "for c in $(ovs-vsctl --bare --columns=_uuid list controller); do ovs-vsctl clear controller $c type; done") // as on new bridges
 	s.requireSurvives(red, func() {
 		stop()
 		time.Sleep(3 * time.Second) // about what a kubelet takes to replace a pod
-		s.startSwitch(running)
+		s.startSwitch(switchRunning)
 	})
 }
 

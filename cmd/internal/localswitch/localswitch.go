@@ -23,6 +23,8 @@ import (
 // Files in the run directory.
 const (
 	databaseFile = "kvnet-conf.db"
+	backupFile   = "kvnet-conf.backup"
+	versionFile  = "kvnet-version"
 	socketFile   = "db.sock"
 	savedFile    = "kvnet-rules.json"
 )
@@ -40,11 +42,26 @@ type Config struct {
 	StateDir string
 	// Output takes the logs of the daemons.
 	Output io.Writer
+	// Version is kvnet's.
+	Version string
 }
 
 func (c Config) path(name string) string { return filepath.Join(c.RunDir, name) }
 
-// Run runs Open vSwitch until ctx ends or a daemon exits. While the host has another one, it only waits.
+// Version returns the version of the `kvnet switch` that runs Open vSwitch in a directory, or "" if none does.
+func Version(runDir string) string {
+	c := Config{RunDir: runDir}
+	if !exists(c.path(databaseFile)) {
+		return ""
+	}
+	version, err := os.ReadFile(c.path(versionFile))
+	if err != nil {
+		return "v0.5.0" // the only release that writes none
+	}
+	return string(version)
+}
+
+// Run runs Open vSwitch until ctx ends or it cannot be started. While the host has another one, it only waits.
 func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	if err := os.MkdirAll(c.RunDir, 0o755); err != nil {
 		return fmt.Errorf("--ovs-run-dir: %w", err)
@@ -58,7 +75,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 		reason := "another kvnet switch is running"
 		if unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil {
 			if reason = c.otherSwitch(); reason == "" {
-				return (&daemons{Config: c, log: log}).run(ctx)
+				return (&daemons{Config: c, log: log}).supervise(ctx)
 			}
 		}
 		if reason != logged {

@@ -9,8 +9,6 @@ import (
 	"net"
 	"os"
 
-	"github.com/google/renameio/v2"
-
 	"kvnet/southbound/openflow/flowsave"
 	"kvnet/southbound/ovsdb"
 )
@@ -71,7 +69,7 @@ func (d *daemons) save() error {
 		return err
 	}
 	d.log.Info("saving rules", "bridges", len(s.Rules))
-	return renameio.WriteFile(d.path(savedFile), text, 0o600, renameio.WithTempDir(d.RunDir))
+	return d.writeFile(savedFile, text)
 }
 
 // restore uses the saved rules once: after a later crash they would be outdated.
@@ -84,11 +82,8 @@ func (d *daemons) restore(ctx context.Context) error {
 	if err = errors.Join(err, os.Remove(d.path(savedFile)), json.Unmarshal(text, &s)); err != nil {
 		return fmt.Errorf("read %s: %w", d.path(savedFile), err)
 	}
-	// The rules of one VM must not apply to another.
-	for name, number := range d.ports() {
-		if s.Ports[name] != number {
-			return fmt.Errorf("port %s has another OpenFlow number than before, so no rule is restored", name)
-		}
+	if err := s.checkPorts(d.ports()); err != nil {
+		return err
 	}
 	for bridge, rules := range s.Rules {
 		if rules != nil {
@@ -97,4 +92,21 @@ func (d *daemons) restore(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// checkPorts returns an error if the rules of one port would apply to another. A new port may have the number of one that is
+// still there, because they are then on different bridges.
+func (s saved) checkPorts(now map[string]int64) error {
+	freed := map[int64]bool{}
+	for name, number := range s.Ports {
+		if now[name] != number {
+			freed[number] = true
+		}
+	}
+	for name, number := range now {
+		if before, known := s.Ports[name]; known && before != number || !known && freed[number] {
+			return fmt.Errorf("port %s has another OpenFlow number than before, or that of a former port, so no rule is restored", name)
+		}
+	}
+	return nil
 }

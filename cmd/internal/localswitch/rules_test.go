@@ -58,3 +58,21 @@ func TestSavedRulesOfFormat1AreRestored(t *testing.T) {
 		t.Errorf("the bridge has\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestRulesAreRestoredUnlessANumberHasChangedItsPort(t *testing.T) {
+	s := saved{Ports: map[string]int64{"a": 1, "b": 2}}
+	for name, c := range map[string]struct {
+		now      map[string]int64
+		restored bool
+	}{
+		"a new port":                   {map[string]int64{"a": 1, "b": 2, "c": 3}, true},
+		"a new port on another bridge": {map[string]int64{"a": 1, "b": 2, "c": 2}, true},
+		"a deleted port":               {map[string]int64{"a": 1}, true},
+		"a reused number":              {map[string]int64{"a": 1, "c": 2}, false},
+		"swapped numbers":              {map[string]int64{"a": 2, "b": 1}, false},
+	} {
+		if err := s.checkPorts(c.now); (err == nil) != c.restored {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package agent
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/probe"
+	"kvnet/internal/testenv"
+)
+
+const (
+	switchRunning = "Open vSwitch is running"
+	switchPID     = "cat $OVS_RUNDIR/ovs-vswitchd.pid"
+)
+
+// newSupervisedSite runs the switch of w1 under `kvnet switch`.
+func newSupervisedSite(t *testing.T) (s *site, red tenant, stop func()) {
+	t.Helper()
+	s, red = newSwitchSite(t)
+	node := s.Node(w1)
+	s.must(node.Stop())
+	s.must(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
+	stop = s.startSwitch(switchRunning)
+	s.requireTraffic(red)
+	s.WaitInstalled(s.ctx)
+	return s, red, stop
+}
+
+func (s *site) requireTraffic(red tenant) {
+	s.t.Helper()
+	s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
+	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+}
+
+func TestSwitchKeepsItsRulesWithoutItsDatabase(t *testing.T) {
+	t.Parallel()
+	s, red, _ := newSupervisedSite(t)
+	s.must(s.Kill())
+	const state = switchPID + "; " + allRules
+	want := s.shell(w1, state)
+	for _, damage := range []string{"true", "echo damaged >$file", "printf XXXX | dd of=$file bs=1 seek=$(($(head -n 3 $file | wc -c) + 5)) conv=notrunc"} {
+		if damage != "true" {
+			s.waitOutput(w1, "ls $OVS_RUNDIR", "kvnet-conf.backup")
+		}
+		s.shell(w1, `file=$OVS_RUNDIR/kvnet-conf.db; pid=$(cat $OVS_RUNDIR/ovsdb-server.pid)
+			kill -STOP $pid; `+damage+`; kill -KILL $pid`)
+		// It returns when the switch has applied the change.
+		s.waitOutput(w1, "ovs-vsctl --timeout 5 set open_vswitch . other_config:test=$$ && echo applied || true", "applied")
+		if got := s.shell(w1, state); got != want {
+			t.Fatalf("after %s the switch has:\n%s\nand before:\n%s", damage, got, want)
+		}
+		s.requireTraffic(red)
+	}
+}
+
+func TestSwitchRestoresItsRulesBesideANewPort(t *testing.T) {
+	t.Parallel()
+	s, red, stop := newSupervisedSite(t)
+	s.must(s.Kill())
+	want := s.shell(w1, allRules)
+	stop()
+	s.shell(w1, `cd $OVS_RUNDIR; ovsdb-server kvnet-conf.db --remote=punix:early.sock \
+		--run 'ovs-vsctl --db=unix:early.sock --no-wait add-port br-int early -- set interface early type=internal'`)
+	s.startSwitch(switchRunning)
+	if got := s.shell(w1, allRules); got != want {
+		t.Fatalf("with a new port the switch has:\n%s\nand before:\n%s", got, want)
+	}
+	s.requireTraffic(red)
+}
+
+// A full disk leaves an empty file.
+func TestSwitchReplacesAnUnreadableDatabaseAndShowsItsVersion(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen, tlsOnly)
+	s.must(s.Node(w1).Stop())
+	s.shell(w1, "cd $OVS_RUNDIR; rm conf.db; touch kvnet-conf.db")
+	s.startAgents(s.nodes())
+	s.startSwitch(switchRunning)
+	s.waitOutput(w1, "ovs-vsctl list-br", "br-int")
+
+	s.waitFindings("kvnet switch runs", 0)
+	s.shell(w1, "rm -f $OVS_RUNDIR/kvnet-version") // as the last release
+	s.waitFindings("kvnet switch runs in version v0.5.0", 1)
+}
+
+func TestSwitchReplacesAHungDaemon(t *testing.T) {
+	harness.Long(t)
+	s, red, _ := newSupervisedSite(t)
+	hung := s.shell(w1, switchPID)
+	s.shell(w1, "kill -STOP "+hung)
+	defer s.shell(w1, "[ $("+switchPID+") != "+hung+" ] || kill -CONT "+hung)
+	s.eventually("the agent is not ready", func() error {
+		page, _ := s.agents[w1].get("/readyz")
+		return contains(page, "ovs-vswitchd")
+	})
+	testenv.Within(t, 3*time.Minute, "the daemon is replaced", func() error {
+		if s.shell(w1, switchPID) == hung {
+			return errors.New("it still hangs")
+		}
+		return nil
+	})
+	s.requireTraffic(red)
+}
