@@ -30,7 +30,7 @@ root:
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) dhclient git iptables-nft keepalived mount openssl time
+	@.ci/deps $(LAB) conntrack dhclient git iptables-nft keepalived mount openssl time
 
 # The long cases boot guests in QEMU, one by PXE, and run DHCPv6 clients. Debian installs systemd-networkd disabled.
 .PHONY: guest
@@ -318,6 +318,11 @@ test-ipv6: root deps build ## Run all cases of IPv6
 test-agent: root deps build ## Test the agent: tunnel filter, conntrack limits, uplinks, node egress, switch restarts, cleanup
 	$(GOTEST) -timeout 60m -v ./integration/agent $(DATAPATH_FLAGS) $(TESTFLAGS)
 
+.PHONY: test-firewalls
+test-firewalls: root deps build ## Test the node egress beside firewalld, ufw, nftables and both kinds of iptables
+	@integration/firewall/run build
+	$(GOTEST) -timeout 60m -v ./integration/agent -run '^TestBesideAFirewall$$' -firewalls $(DATAPATH_FLAGS) $(TESTFLAGS)
+
 .PHONY: test-filter
 test-filter: root deps build ## Test the tunnel filter; in the kernel also with IPVS and br_netfilter, and on Linux 5.10
 	@.ci/deps ipvsadm
@@ -325,7 +330,7 @@ test-filter: root deps build ## Test the tunnel filter; in the kernel also with 
 		KERNEL_SUITE=$$suite $(GOTEST) -v ./integration/agent -run '^TestFilter' $(DATAPATH_FLAGS) $(TESTFLAGS); done
 
 DATAPATH       ?= userspace
-BOTH_DATAPATHS := $(addprefix test-,overlay tenants router faults connections guest ipv6 agent filter)
+BOTH_DATAPATHS := $(addprefix test-,overlay tenants router faults connections guest ipv6 agent firewalls filter)
 
 ifeq ($(DATAPATH),kernel)
 ifneq ($(filter-out $(BOTH_DATAPATHS) test-bare,$(filter test% demo% bench%,$(MAKECMDGOALS))),)
@@ -344,8 +349,9 @@ test-faults: CASES = -kills 0 -faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS
 test-connections: PACKET_CASES = ^TestLB$$/^FLAT$$/^(client|long)
 test-guest: export KERNEL_SETUP = modprobe tun
 test-ipv6: CASES = -run '^TestIPv6$$/($(IPV6_CASES))/^(VXLAN and GENEVE on br-int|FLAT)$$'
-test-agent: CASES = -run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch'
+test-agent: CASES = -run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch|PodNetwork'
 test-agent: export KERNEL_SETUP = sysctl -w net.netfilter.nf_conntrack_max=2000
+test-firewalls: CASES = -run '^TestBesideAFirewall$$/ufw'
 test-filter: export KERNEL_SETUP = modprobe -a br_netfilter ip_vs ip_vs_rr
 else ifeq ($(DATAPATH),userspace)
 test-ipv6 test-tenants: guest

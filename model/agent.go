@@ -1,6 +1,9 @@
 package model
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // AgentReport is what only the agent on a host knows. It is zero for a host without one.
 type AgentReport struct {
@@ -17,12 +20,21 @@ type AgentReport struct {
 	DataInterface string
 	// ConntrackPercent says how full the fullest conntrack table is.
 	ConntrackPercent int
+	// AllowTunnels has the commands that open the host's firewall for tunnels, if it has one.
+	AllowTunnels string
+	// SwitchVersion is that of the `kvnet switch` that runs Open vSwitch, if one does.
+	SwitchVersion string
 }
 
 // TunnelDevice is a VXLAN or Geneve device of the kernel.
 type TunnelDevice struct {
 	Name    string
 	UDPPort uint16
+}
+
+// Conflict is the sentence for a device that has the port of one of kvnet's tunnels.
+func (d TunnelDevice) Conflict() string {
+	return fmt.Sprintf("UDP port %d is taken by the host's device %s", d.UDPPort, d.Name)
 }
 
 // InterfaceMTU is the MTU of a host's interface.

@@ -102,3 +102,9 @@ func (n *Network) ExceptionWarnings() (out []string) {
 	}
 	return out
 }
+
+// EgressFault says why a host does not forward NodeEgress to the outside. Both fields are for people.
+type EgressFault struct{ Cause, Remedy string }
+
+// IsZero reports whether there is no fault.
+func (f EgressFault) IsZero() bool { return f.Cause == "" }

@@ -18,6 +18,10 @@ type Host struct {
 	// Datapath is the datapath type of its bridges.
 	Datapath string      `rules:"-"`
 	Agent    AgentReport `rules:"-"`
+	// EgressFault is what the agent's probe has found.
+	EgressFault EgressFault
+	// TunnelPorts are the UDP ports of the tunnels that the switch has. It is nil until the database has been read.
+	TunnelPorts *TunnelPorts `rules:"-"`
 	// SharedUplink says that the host itself is on the network of an uplink.
 	SharedUplink bool `rules:"-"`
 	// MACs become NodeStatus.HostMACs.

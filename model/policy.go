@@ -12,7 +12,25 @@ type Policy struct {
 	Guard bool `json:"guard,omitempty"`
 	// NoHelpers says that conntrack does not follow FTP and TFTP to their data connections.
 	NoHelpers bool `json:"noHelpers,omitempty"`
+	// TunnelPorts are chosen once, and count unless flags set others. A store of v0.5.0 or earlier has none, and keeps the standard ports.
+	TunnelPorts TunnelPorts `json:"tunnelPorts,omitzero" rules:"-"`
+	// TunnelPortsPending says that they have yet to be chosen. No switch gets or loses a tunnel until then.
+	TunnelPortsPending bool `json:"tunnelPortsPending,omitempty" rules:"-"`
+	// NodeEgressUsed says that a network has been on NodeEgress, and so may have had restrictions.
+	NodeEgressUsed bool `json:"nodeEgressUsed,omitempty" rules:"-"`
 }
+
+// TunnelPorts are the UDP ports of tunnels; 0: none is known.
+type TunnelPorts struct {
+	VXLAN  uint16 `json:"vxlan,omitempty"`
+	Geneve uint16 `json:"geneve,omitempty"`
+}
+
+// The standard UDP ports.
+const (
+	VXLANPort  = 4789
+	GenevePort = 6081
+)
 
 // PolicyKey is the key of the one Policy.
 const PolicyKey = "policy"

@@ -3,6 +3,7 @@ package leader
 import (
 	"time"
 
+	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
 )
@@ -12,6 +13,8 @@ import (
 const (
 	carrierDownDelay = 250 * time.Millisecond
 	carrierUpDelay   = 5 * time.Second
+	// egressDownDelay lets all agents find a fault that their hosts share. Each probes once a second.
+	egressDownDelay = 2 * time.Second
 )
 
 // carrier is the last known condition of an uplink, and from when it counts; zero: it does.
@@ -33,10 +36,16 @@ func (d *Decider) noteCarriers(snap state.Snapshot, hostname string) {
 			continue
 		}
 		c := d.carriers[hostname][p.Network]
-		switch now := decide.Carrier(snap.View, n, p); {
+		now := decide.Carrier(snap.View, n, p)
+		downDelay := carrierDownDelay
+		if now == decide.ConditionWorking && p.Network == model.NodeEgress && !decide.EgressFault(snap.View, hostname).IsZero() {
+			now = decide.ConditionFailed
+			downDelay = egressDownDelay
+		}
+		switch {
 		case now == decide.ConditionUnknown || now == c.condition:
 		case now == decide.ConditionFailed:
-			c = carrier{now, time.Now().Add(carrierDownDelay)}
+			c = carrier{now, time.Now().Add(downDelay)}
 		case c.condition == decide.ConditionFailed:
 			c = carrier{now, time.Now().Add(carrierUpDelay)}
 		default:

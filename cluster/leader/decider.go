@@ -259,6 +259,7 @@ func (d *Decider) begin(snap state.Snapshot) {
 
 // changed marks what a change concerns.
 func (d *Decider) changed(snap state.Snapshot, c model.Change) {
+	d.policy = d.policy || d.concernsPolicy(snap.Policy(), c)
 	d.placesChanged(snap, c)
 	switch c.Kind {
 	case model.KindNode:
@@ -696,4 +697,16 @@ func (d *Decider) wantedPolicy(snap state.Snapshot) *model.Policy {
 	p := decide.Policy(snap, d.c.SecurityGroups, d.c.Guard)
 	p.NoHelpers = d.c.NoHelpers
 	return p
+}
+
+// concernsPolicy reports whether a change may settle what a policy decides once.
+func (d *Decider) concernsPolicy(p *model.Policy, c model.Change) bool {
+	if p == nil {
+		return false
+	}
+	choosing := p.TunnelPortsPending && !d.c.UnmanagedBridges
+	if n, ok := c.New.(*model.Network); ok {
+		return choosing && n.Type.IsTunnel() || !p.NodeEgressUsed && n.IsNodeEgress()
+	}
+	return choosing && (c.Kind == model.KindHost || c.Kind == model.KindNode)
 }

@@ -24,6 +24,13 @@ func (d *Decider) tell(ds []store.Decision) {
 			old, _ := x.Old.(*model.LoadBalancerStatus)
 			d.tellMembers(old, now)
 		case *model.Policy:
+			old, _ := x.Old.(*model.Policy)
+			if old != nil && old.TunnelPorts != now.TunnelPorts {
+				d.c.Logger.Info("chose the default UDP ports of tunnels", "vxlan", now.TunnelPorts.VXLAN, "geneve", now.TunnelPorts.Geneve)
+			}
+			if sameForVMs(old, now) {
+				continue
+			}
 			d.c.Logger.Info("the policy for VMs has changed", "security_groups", now.SecurityGroups, "guard", now.Guard, "conntrack_helpers", now.UsesHelpers())
 			switch {
 			case !now.Enforced():
@@ -36,10 +43,15 @@ func (d *Decider) tell(ds []store.Decision) {
 	}
 }
 
+// sameForVMs reports whether two policies have the same effect on VMs. old may be nil.
+func sameForVMs(old, now *model.Policy) bool {
+	return old != nil && old.SecurityGroups == now.SecurityGroups && old.Inherited == now.Inherited && old.Guard == now.Guard && old.NoHelpers == now.NoHelpers
+}
+
 // tellStoredPolicy repeats the warning about port security at the start of a term that keeps the stored
 // policy. A term that changes the policy warns when it has written it.
 func (d *Decider) tellStoredPolicy(snap state.Snapshot) {
-	if p := snap.Policy(); p != nil && same(p, d.wantedPolicy(snap)) {
+	if p := snap.Policy(); sameForVMs(p, d.wantedPolicy(snap)) {
 		d.warnOfGuard(p)
 	}
 }

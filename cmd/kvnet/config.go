@@ -151,6 +151,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	if err := errors.Join(c.Check(), c.checkAgents(f), c.checkOpenFlow(), c.checkBridges(), c.checkKubernetes()); err != nil {
 		return usage.Wrap(err)
 	}
+	c.keepGivenTunnelPorts(f)
 	var err error
 	if c.DataDir, c.dataDirHere, err = datadir.Find(c.DataDir, os.Geteuid()); err != nil {
 		return usage.Errorf("--data-dir: %w", err)

@@ -18,8 +18,8 @@ func (c *serverFlags) bridgeFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.OVSDBTLSKey, "ovsdb-tls-key", "", "key file of --ovsdb-tls-cert (PEM)")
 	f.StringVar(&c.OVSDBTLSCA, "ovsdb-tls-ca", "", "CA file that verifies OVSDB servers (PEM)")
 	f.StringVar(&c.DatapathType, "datapath-type", "", "datapath of new bridges: system or netdev; default: for each node system if it works there, else netdev")
-	f.Uint16Var(&c.TunnelPorts.VXLAN, "vxlan-port", bridges.UDPPorts{}.Of("vxlan"), "UDP port of VXLAN tunnels; must differ from the pod network's")
-	f.Uint16Var(&c.TunnelPorts.Geneve, "geneve-port", bridges.UDPPorts{}.Of("geneve"), "UDP port of Geneve tunnels; must differ from the pod network's")
+	f.Uint16Var(&c.TunnelPorts.VXLAN, "vxlan-port", bridges.UDPPorts{}.Of("vxlan"), "UDP port of VXLAN tunnels; unless it is set, a new cluster avoids the pod network's")
+	f.Uint16Var(&c.TunnelPorts.Geneve, "geneve-port", bridges.UDPPorts{}.Of("geneve"), "UDP port of Geneve tunnels; unless it is set, a new cluster avoids the pod network's")
 	f.StringVar(&c.OpenFlowAdvertise, "openflow-advertise", "", "host name or address at which switches reach this server; default: --advertise, else the local address towards each node")
 }
 
@@ -51,4 +51,14 @@ func (c *serverFlags) checkBridges() error {
 		return errors.New("--ovsdb-tls-cert, --ovsdb-tls-key and --ovsdb-tls-ca must be set together")
 	}
 	return nil
+}
+
+// keepGivenTunnelPorts leaves the other ports to the cluster's choice.
+func (c *serverFlags) keepGivenTunnelPorts(f *pflag.FlagSet) {
+	if !f.Changed("vxlan-port") {
+		c.TunnelPorts.VXLAN = 0
+	}
+	if !f.Changed("geneve-port") {
+		c.TunnelPorts.Geneve = 0
+	}
 }

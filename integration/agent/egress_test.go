@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
@@ -38,16 +39,22 @@ type egressSite struct {
 	listeners map[string]*netns.NS
 }
 
+// podNAT is the masquerading that every pod network has. With it, the host tracks all connections.
+const podNAT = `nft add table ip pods; nft add chain ip pods postrouting '{ type nat hook postrouting priority 100; }'
+	nft add rule ip pods postrouting ip saddr 10.244.0.0/16 masquerade`
+
 const egressState = `nft list ruleset; ip -o link | grep -c kvnet-egress || true; ip -br address show eth2; ip route`
 
-func newEgressSite(t *testing.T) (s *egressSite, before map[string]string) {
+func newEgressSite(t *testing.T, agentFlags ...string) (s *egressSite, before map[string]string) {
 	t.Helper()
+	testenv.NeedPrograms(t, "conntrack")
 	s = &egressSite{site: newHosts(t, lab.BareConfig{Workers: 2, Combined: 2})}
 	s.listeners = map[string]*netns.NS{lab.External: s.Lab.Host(lab.External).NS}
 	before = map[string]string{}
 	for node, ip := range nicAddresses {
 		s.shell(node, fmt.Sprintf(`ovs-vsctl del-manager; ip link set lo up; sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.eth2.disable_ipv6=1
-			ip address add %s/24 dev eth2; ip route add default via %s`, ip, lab.PeerIP))
+			ip address add %s/24 dev eth2; ip route add default via %s
+			%s`, ip, lab.PeerIP, podNAT))
 		before[node], s.listeners[node] = s.shell(node, egressState), s.Node(node).NS
 	}
 	for _, ns := range s.listeners {
@@ -61,7 +68,7 @@ func newEgressSite(t *testing.T) (s *egressSite, before map[string]string) {
 		n.GatewayBridgeName, n.PhysIntfs[0].Network, n.PhysIntfs[0].Intf = model.NodeEgress, model.NodeEgress, model.NodeEgress
 	}
 	s.Must(s.ctx, http.MethodPost, server.NodePath, nodes)
-	s.startAgents(s.nodes(), "--node-egress")
+	s.startAgents(s.nodes(), append(agentFlags, "--node-egress")...)
 	s.waitComplete(s.nodes()...)
 	s.Create(s.ctx, "network", egressBody(nil))
 	for segment := 1; segment <= 2; segment++ {
@@ -126,7 +133,7 @@ func TestNodeEgressFollowsItsRouterAndIsCleanedUp(t *testing.T) {
 	red := s.tenants[0]
 	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
 
-	s.shell(s.gateway(red), "nft flush ruleset") // as the restart of a firewall does
+	s.shell(s.gateway(red), "nft flush ruleset; "+podNAT) // as the restart of a firewall does
 	s.requireSource(red, red.vm1)
 
 	dead, survivor := s.gateway(red), red.vm1

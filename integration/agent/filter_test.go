@@ -144,7 +144,10 @@ func (n network) checkFilter(dropDNAT bool, cases []filterCase) {
 		rules.Nodes = append(rules.Nodes, netip.MustParseAddr(fmt.Sprintf("10.0.%d.%d", i/100, 1+i%100)))
 	}
 	for _, node := range []*netns.NS{n.a, n.b} {
-		n.must(node.Do(func() error { return filter.Apply(rules) }))
+		n.must(node.Do(func() error {
+			_, err := filter.Apply(rules)
+			return err
+		}))
 	}
 	for _, c := range cases {
 		if arrives := n.arrives(c.path); arrives == c.dropped {
@@ -279,9 +282,9 @@ func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
 	ctx, cancel := context.WithCancel(n.ctx)
 	defer cancel()
 	dropped := func() (packets uint64) {
-		n.must(n.a.Do(func() (err error) {
-			_, packets, err = filter.Status()
-			return err
+		n.must(n.a.Do(func() error {
+			packets = filter.Dropped()
+			return nil
 		}))
 		return packets
 	}
@@ -306,7 +309,10 @@ func TestTunnelPacketsBetweenNodesLeaveNoConntrackEntries(t *testing.T) {
 	rules := filter.Rules{UDPPorts: []uint16{4790}, Nodes: []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")}}
 	nodes := map[string]*netns.NS{"sender": n.a, "receiver": n.b}
 	for _, node := range nodes {
-		n.must(node.Do(func() error { return filter.Apply(rules) }))
+		n.must(node.Do(func() error {
+			_, err := filter.Apply(rules)
+			return err
+		}))
 		n.shell(node, `nft add table ip watch
 			nft add set ip watch tracked '{ type inet_service; flags dynamic; }'
 			for hook in input output; do

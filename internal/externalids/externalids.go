@@ -57,8 +57,14 @@ const (
 	AgentUplinks        = Agent + "-uplinks"
 	AgentAddressed      = Agent + "-addressed"
 	AgentMACs           = Agent + "-macs"
+	AgentEgressFault    = Agent + "-egress-fault"
+	AgentAllowTunnels   = Agent + "-allow-tunnels"
+	AgentSwitchVersion  = Agent + "-switch-version"
 )
 
 // FullZone is the format with which a line of AgentProblems about a conntrack zone begins. Servers read the number from it, also
 // from agents of earlier releases, so it must not change.
 const FullZone = "conntrack zone %d"
+
+// ExhaustedRouter is the same for a line about a router of the node egress, with its address.
+const ExhaustedRouter = "egress address %s"

@@ -44,6 +44,14 @@ func Carrier(db state.View, gateway *model.Node, p model.PhysicalIntf) Condition
 	return ConditionWorking
 }
 
+// EgressFault returns why a host does not forward the node egress to the outside, or zero.
+func EgressFault(db state.View, hostname string) model.EgressFault {
+	if h := db.Host(hostname); h != nil {
+		return h.EgressFault
+	}
+	return model.EgressFault{}
+}
+
 // awaitsInterfaces reports whether a host's database could tell of its interfaces, but has not told this leader.
 func awaitsInterfaces(db state.View, gateway *model.Node) bool {
 	if h := db.Host(gateway.Hostname); h != nil {
@@ -215,11 +223,15 @@ type GatewayFault struct {
 	Uplinks []model.PhysicalIntf
 	// NextHop does not respond. If it is nil, the uplink is missing or down.
 	NextHop *model.NextHop
+	// Egress is set if the uplink works, and the host does not forward it.
+	Egress model.EgressFault
 }
 
 // String returns a sentence about the gateway.
 func (f GatewayFault) String() string {
 	switch {
+	case !f.Egress.IsZero():
+		return "VMs have no way out through it: " + f.Egress.Cause
 	case f.Network == nil:
 		return "it reaches no worker through its tunnels"
 	case f.NextHop == nil && len(f.Uplinks) == 0:
@@ -241,6 +253,10 @@ func FaultsOn(db state.Snapshot, r *model.Router, gateway *model.Node) (out []Ga
 		}
 		if h := x.nextHop; h == nil {
 			failed = failed || LacksCarrier(db, gateway, x.network, x.external)
+			if !failed && x.network.IsNodeEgress() {
+				f.Egress = EgressFault(db.View, gateway.Hostname)
+				failed = !f.Egress.IsZero()
+			}
 		} else { // if no gateway reaches the workers, those may be at fault
 			failed = slices.Contains(h.Unreachable, gateway.Hostname) && (h.IP.IsValid() || len(h.Reachable) > 0)
 		}

@@ -14,6 +14,9 @@ func Policy(db state.Snapshot, asked model.SecurityGroupMode, guard *bool) *mode
 	next := &model.Policy{SecurityGroups: model.SecurityGroupsOn}
 	if old := db.Policy(); old != nil {
 		next.Inherited = old.Inherited
+		next.TunnelPorts = old.TunnelPorts
+		next.TunnelPortsPending = old.TunnelPortsPending
+		next.NodeEgressUsed = old.NodeEgressUsed
 	} else {
 		for range db.Ports() {
 			next.Inherited = true
@@ -29,5 +32,9 @@ func Policy(db state.Snapshot, asked model.SecurityGroupMode, guard *bool) *mode
 	if guard != nil {
 		next.Guard = *guard
 	}
+	if next.TunnelPortsPending {
+		next.TunnelPorts, next.TunnelPortsPending = chooseTunnelPorts(db)
+	}
+	next.NodeEgressUsed = next.NodeEgressUsed || hasNetwork(db, (*model.Network).IsNodeEgress)
 	return next
 }

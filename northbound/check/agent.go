@@ -28,11 +28,19 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 			message += "; it belongs to " + some(owners)
 			remedy = "raise the agent's --conntrack-zone-limit, unless a VM opens too many connections; kvnet top shows the busiest"
 		}
+		if router := c.exhaustedRouter(text); router != nil {
+			message += "; it belongs to " + model.RefOf(router).String()
+			remedy = "kvnet top shows the busiest VMs; docs/node-egress.md#limits describes the shares"
+		}
 		f := c.addFor(warning, "node", subject, message, on(n.Hostname, remedy)).
 			causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname)).withEvidence("its agent reports: " + text)
 		if c.DB.NodeState(n.Hostname) != model.NodeComplete {
 			f.Severity = problem
 		}
+	}
+	if r.SwitchVersion != "" && r.SwitchVersion != r.Version { // nodes with the same versions share the finding
+		c.add(warning, "node", "outdated switches", fmt.Sprintf("kvnet switch runs in version %s beside agents of version %s", r.SwitchVersion, r.Version),
+			"restart them with the new version, one node at a time: docs/open-vswitch.md#restarting-a-switch").affects("node " + n.Hostname)
 	}
 	if end := r.CertificateExpiry; !end.IsZero() && end.Sub(now) < agentRenewsBefore {
 		severity := warning
@@ -77,6 +85,20 @@ func (c *checker) ownersOfFullZone(n *model.Node, problem string) (owners []stri
 		}
 	}
 	return owners
+}
+
+// exhaustedRouter returns the router of the node egress that an agent's problem is about, or nil.
+func (c *checker) exhaustedRouter(problem string) *model.Router {
+	var address string
+	if _, err := fmt.Sscanf(problem, externalids.ExhaustedRouter, &address); err != nil {
+		return nil
+	}
+	for r := range c.DB.Routers() {
+		if r.External != nil && r.SNATIP().String() == address && c.DB.Network(r.External.NetworkID).IsNodeEgress() {
+			return r
+		}
+	}
+	return nil
 }
 
 // unsupported reports whether kvnet cannot serve a node. That is the one finding about it: all others would

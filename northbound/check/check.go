@@ -61,6 +61,7 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 		do(func() { c.foreignRules(ctx, d) })
 	}
 	c.nodes()
+	c.contestedPorts()
 	c.gateways()
 	c.switches()
 	c.objects()

@@ -37,6 +37,7 @@ const (
 	faultEndpoint                      // they are lost at this node, and not at its peer
 	faultTunnels                       // a node's tunnels drop everything
 	faultTunnelSource                  // a node sends tunnel packets from an unknown address
+	faultTunnelPort                    // another device of a node has the UDP port of a tunnel
 	faultMTU                           // a node's tunnel interface has too small an MTU
 	faultInterface                     // a port's interface is down or misconfigured
 	faultField                         // the field part of an object is unusable; without part, the object is missing

@@ -15,6 +15,9 @@ func (c *checker) gateways() {
 	serving := 0
 	for n := range c.DB.Gateways() {
 		c.gatewayFaults(n)
+		if fault := decide.EgressFault(c.DB.View, n.Hostname); !fault.IsZero() { // also before the first router
+			c.egressFinding(n.Hostname, fault)
+		}
 		if n.Drained {
 			c.addFor(warning, "gateway", model.RefOf(n), "the gateway is drained", "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
 		} else if c.DB.NodeState(n.Hostname) == model.NodeComplete {
@@ -100,6 +103,8 @@ func (c *checker) gatewayFinding(gateway string, x decide.GatewayFault) (f *find
 	case x.Network == nil:
 		f = add("check the node's dataIp and the link that has it; kvnet check without --passive tests each tunnel").
 			causedBy(faultTunnels.on(gateway)).establishes(faultTunnels.on(gateway))
+	case !x.Egress.IsZero():
+		f = c.egressFinding(gateway, x.Egress)
 	case linkOf(x).upstream.IsValid():
 		f = c.silentUpstream(warning, x.Network.ID, x.NextHop.IP)
 	case len(x.Uplinks) == 0:
@@ -110,6 +115,11 @@ func (c *checker) gatewayFinding(gateway string, x decide.GatewayFault) (f *find
 			establishes(faultUplink.onUplinks(gateway, physicalOf(x)...)...)
 	}
 	return f.causedBy(faultControl.on(gateway)).causedBy(faultCarrier.onUplinks(gateway, physicalOf(x)...)...)
+}
+
+func (c *checker) egressFinding(gateway string, fault model.EgressFault) *finding {
+	return c.addFor(warning, "gateway", nodeRef(gateway), decide.GatewayFault{Egress: fault}.String(), "on "+gateway+": "+fault.Remedy).
+		causedBy(faultControl.on(gateway))
 }
 
 func (c *checker) silentUpstream(severity, network string, ip netip.Addr) *finding {

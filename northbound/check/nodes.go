@@ -109,7 +109,7 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 		report(warning, text, inspectHost(name)).withEvidence(text).establishes(faultSetup.on(name))
 	}
 	for _, text := range host.OtherFaults {
-		if !slices.Contains(host.Agent.Problems, text) { // see agentReport
+		if !slices.Contains(host.Agent.Problems, text) && !isPortConflict(host, text) { // see agentReport
 			report(warning, text, inspectHost(name)).withEvidence(text)
 		}
 	}

@@ -22,7 +22,7 @@ func (c *checker) outer(kind model.NetworkType) string {
 	if kind == model.NetworkGRE {
 		return "IP protocol 47"
 	}
-	return fmt.Sprint("UDP port ", c.TunnelPorts.Of(strings.ToLower(string(kind))))
+	return fmt.Sprint("UDP port ", c.TunnelPorts.OrStored(c.DB.Policy()).Of(strings.ToLower(string(kind))))
 }
 
 // Lengths of test packets, from their IP header on.
@@ -105,9 +105,9 @@ func (c *checker) blockedTunnels(results map[probeType]map[path]bool, networks m
 	}
 	for at, l := range losses {
 		f := c.addLoss("tunnel", at, l, fmt.Sprintf("%s is blocked %s", some(sortedSet(l.packets)), l.where()),
-			"allow it in the firewalls (nft list ruleset), and check the nodes' dataIp and the links and routes between them")
+			"allow it in the firewalls (nft list ruleset), and check the nodes' dataIp and the links and routes between them"+c.firewallCommands(at.nodes(l.paths)))
 		for _, node := range at.nodes(l.paths) {
-			f.establishes(faultTunnels.on(node)).causedBy(faultTunnelSource.on(node))
+			f.establishes(faultTunnels.on(node)).causedBy(faultTunnelSource.on(node), faultTunnelPort.on(node))
 		}
 	}
 }

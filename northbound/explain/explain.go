@@ -56,7 +56,7 @@ func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) 
 		out = f.report(all, worst(all))
 	}
 	f.answerDHCP(&out, all[0][0])
-	if why := f.wrongReceiver(q.To, all[0][0]); why != "" {
+	if why := cmp.Or(f.wrongReceiver(q.To, all[0][0]), f.noWayOut(all[0])); why != "" {
 		out.Works, out.Request.Arrives, out.Answer = false, false, nil
 		out.Request.End += ", " + why
 	}

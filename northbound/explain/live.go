@@ -22,19 +22,6 @@ import (
 // liveWait is how long a real packet and its answer may take.
 const liveWait = 3 * time.Second
 
-// leavesByNodeEgress reports whether the switches pass a VM's request on to the host of its router.
-func (f *fabric) leavesByNodeEgress(x exchange) bool {
-	if len(x) < 2 || x[0].sender.port == nil || x[1].sender.port != nil {
-		return false
-	}
-	for r := range f.DB.RoutersByInternal(x[0].sender.port.NetworkID) {
-		if r.External != nil && r.SNATIP() == x[0].path.Packet.Src {
-			return f.DB.Network(r.External.NetworkID).IsNodeEgress()
-		}
-	}
-	return false
-}
-
 // live traces a packet through the rules that the switches hold, and then sends it.
 func (f *fabric) live(wanted []exchange) api.Trace {
 	h := f.held()
@@ -64,7 +51,7 @@ func (f *fabric) live(wanted []exchange) api.Trace {
 			text, works = append(text, silence+". Check that it is running and has this address."), false
 		}
 	}
-	if !works && f.leavesByNodeEgress(w.exchange) {
+	if !works && f.egressRouter(w.exchange) != nil {
 		text = append(text, "The router's host also filters the node egress, and blocks all its own addresses: see docs/node-egress.md.")
 	}
 	out.Works, out.Live = out.Works && works, append(differences, text...)

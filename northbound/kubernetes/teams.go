@@ -174,9 +174,8 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	source := teamObject(o)
 	if source == nil {
 		t.record(ref, nil, awaited{})
-		if ref == defaultEgress {
-			deleted := t.db.Snapshot().Network(ref.ID()) != nil
-			return errors.Join(t.remove(ctx, ref), t.offerEgress(ctx, deleted))
+		if ref.Kind == team.KindProviderNetwork {
+			return t.removeProvider(ctx, ref)
 		}
 		return t.remove(ctx, ref)
 	}

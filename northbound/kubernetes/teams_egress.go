@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -33,13 +34,35 @@ func (t *teams) egressProviders() (out []subject) {
 	return out
 }
 
-// offerEgress creates defaultEgress if it is needed. One that was deleted may have had restrictions, so it comes back closed.
-func (t *teams) offerEgress(ctx context.Context, deleted bool) error {
+// removeProvider removes the network of a ProviderNetwork that is gone, but not before the store knows that the node egress was in use.
+func (t *teams) removeProvider(ctx context.Context, ref team.Ref) error {
+	if db := t.db.Snapshot(); db.Network(ref.ID()).IsNodeEgress() && db.Policy() != nil && !db.Policy().NodeEgressUsed {
+		return errors.New("the leader has yet to record that the node egress was in use")
+	}
+	err := t.remove(ctx, ref)
+	if ref == defaultEgress {
+		err = errors.Join(err, t.offerEgress(ctx))
+	}
+	return err
+}
+
+// egressWasUsed reports whether a ProviderNetwork has been on the node egress. A new store does not know it, but Routers may show it.
+func (t *teams) egressWasUsed() bool {
+	if p := t.db.Snapshot().Policy(); p != nil && p.NodeEgressUsed {
+		return true
+	}
+	return slices.ContainsFunc(teamCluster{t.mirror}.List(team.KindRouter, ""), func(o *team.Object) bool {
+		return o.Allocated.External.Address.IsLinkLocalUnicast()
+	})
+}
+
+// offerEgress creates defaultEgress if it is needed. Only the first ever is open, because an earlier one may have had restrictions.
+func (t *teams) offerEgress(ctx context.Context) error {
 	if len(t.egressProviders()) > 0 || !slices.ContainsFunc(slices.Collect(t.db.Snapshot().Nodes()), (*model.Node).HasNodeEgress) {
 		return nil
 	}
 	k, selector := teamKinds[defaultEgress.Kind], map[string]any{}
-	if deleted {
+	if t.egressWasUsed() {
 		selector["matchLabels"] = map[string]any{"kvnet.io/node-egress": "true"}
 	}
 	u := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{

@@ -63,13 +63,21 @@ var TunnelTypes = []model.NetworkType{model.NetworkVXLAN, model.NetworkGRE, mode
 // UDPPorts are the UDP ports of tunnels. 0 means the standard one.
 type UDPPorts struct{ VXLAN, Geneve uint16 }
 
+// OrStored replaces the ports that are 0 by those of a policy, which may be nil.
+func (u UDPPorts) OrStored(p *model.Policy) UDPPorts {
+	if p == nil {
+		return u
+	}
+	return UDPPorts{VXLAN: cmp.Or(u.VXLAN, p.TunnelPorts.VXLAN), Geneve: cmp.Or(u.Geneve, p.TunnelPorts.Geneve)}
+}
+
 // Of returns the UDP port for a type of port, or 0 if that type has none.
 func (u UDPPorts) Of(portType string) uint16 {
 	switch portType {
 	case "vxlan":
-		return cmp.Or(u.VXLAN, 4789)
+		return cmp.Or(u.VXLAN, model.VXLANPort)
 	case "geneve":
-		return cmp.Or(u.Geneve, 6081)
+		return cmp.Or(u.Geneve, model.GenevePort)
 	}
 	return 0
 }

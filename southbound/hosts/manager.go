@@ -157,6 +157,8 @@ func (m *Manager) changed(snap state.Snapshot, c model.Change) {
 	switch c.Kind {
 	case model.KindNode:
 		m.nodeChanged(snap, c.Key)
+	case model.KindPolicy:
+		m.all()
 	case model.KindNetwork:
 		m.countTypes(model.OldNew[*model.Network](c))
 		for _, n := range model.Versions[*model.Network](c) {
@@ -315,9 +317,12 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		h.unmanaged = "the addresses of the servers are not known yet"
 		return
 	}
+	if m.awaitsTunnelPorts(snap.Policy()) {
+		return
+	}
 	m.tunnels.update(snap)
 	want, problems, err := bridges.OfNode(n, m.tunnels.forHost(h.inUse), bridges.Settings{
-		Controllers: controllers, DatapathType: m.c.DatapathType, TunnelPorts: m.c.TunnelPorts, BFDPeers: m.bfd.of[n.Hostname],
+		Controllers: controllers, DatapathType: m.c.DatapathType, TunnelPorts: m.c.TunnelPorts.OrStored(snap.Policy()), BFDPeers: m.bfd.of[n.Hostname],
 	})
 	if err != nil {
 		h.unmanaged = err.Error()
@@ -329,6 +334,11 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 	want, taken := m.ids.claim(a, n, want, m.tunnels.created, m.changedHost)
 	h.problems = append(h.problems, taken...)
 	h.want(want)
+}
+
+// awaitsTunnelPorts reports whether hosts need tunnels whose UDP ports the leader is about to choose.
+func (m *Manager) awaitsTunnelPorts(p *model.Policy) bool {
+	return p != nil && p.TunnelPortsPending && m.byType[model.NetworkVXLAN]+m.byType[model.NetworkGENEVE] > 0
 }
 
 // first returns the host whose node was there first, of all that are one machine with h.

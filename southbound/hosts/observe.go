@@ -36,6 +36,10 @@ func (m *Manager) observation(name string) (o state.Observation, known bool) {
 	o.Host.Managed = r.Connected && o.Host.Reason == ""
 	o.Host.Unsupported, o.Host.Datapath, o.Host.Agent = r.Connected && r.Unsupported, r.Datapath, r.Agent
 	o.Host.SharedUplink, o.Host.MACs = r.SharedUplink, r.MACs
+	o.Host.EgressFault = r.EgressFault
+	if r.Database != "" {
+		o.Host.TunnelPorts = new(r.TunnelPorts)
+	}
 	o.Host.LockedOut = r.Connected && r.LockedOut
 	o.Host.Settled = r.Settled && r.Revision == h.revision
 	for _, p := range r.Problems {

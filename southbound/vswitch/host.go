@@ -32,6 +32,10 @@ type Host struct {
 	Datapath string
 	// Agent is what the host's agent reports.
 	Agent model.AgentReport
+	// EgressFault is what the agent's probe has found.
+	EgressFault model.EgressFault
+	// TunnelPorts are the UDP ports of the tunnels that the switch has.
+	TunnelPorts model.TunnelPorts
 	// SharedUplink says that the host itself is on the network of an uplink.
 	SharedUplink bool
 	// MACs are those that the host uses on the underlay, sorted.

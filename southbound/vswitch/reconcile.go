@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )
@@ -29,6 +30,8 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 	}
 	standing, reason := k.fence.standing(v.root)
 	h := Host{Connected: true, Database: string(v.root.ID), Reason: reason, Revision: wanted.revision, Interfaces: v.list(), Agent: v.agent()}
+	h.EgressFault = v.egressFault()
+	h.TunnelPorts = model.TunnelPorts{VXLAN: udpPort("vxlan", v.interfaces["vxlan"]), Geneve: udpPort("geneve", v.interfaces["geneve"])}
 	h.LockedOut = standing == fenceLost || standing == fenceForeign
 	if wanted.revision == 0 || h.LockedOut {
 		k.publish(h)

@@ -24,6 +24,7 @@ func (v *view) agent() model.AgentReport {
 	r := model.AgentReport{
 		Version: clip(key(externalids.Agent)), DataInterface: clip(key(externalids.AgentDataInterface)),
 		NoKernelDatapath: key(externalids.AgentKernelDatapath) == "false", Problems: entries(key(externalids.AgentProblems), "\n"),
+		AllowTunnels: clip(key(externalids.AgentAllowTunnels)), SwitchVersion: clip(key(externalids.AgentSwitchVersion)),
 	}
 	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key(externalids.AgentCertExpiry))
 	r.ConntrackPercent, _ = strconv.Atoi(key(externalids.AgentConntrack))
@@ -40,6 +41,12 @@ func (v *view) agent() model.AgentReport {
 		}
 	}
 	return r
+}
+
+func (v *view) egressFault() model.EgressFault {
+	text, _ := v.root.Key("external_ids", externalids.AgentEgressFault)
+	cause, remedy, _ := strings.Cut(text, "\n")
+	return model.EgressFault{Cause: clip(cause), Remedy: clip(remedy)}
 }
 
 func entries(list, separator string) (out []string) {

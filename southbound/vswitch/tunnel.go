@@ -36,6 +36,18 @@ func bfdSettings(s settings, port bridges.Port, tunnel *ovsdb.Record) {
 	}
 }
 
+// udpPort returns the UDP port of a tunnel interface, or 0 if i is nil or its type has none.
+func udpPort(portType string, i *ovsdb.Record) uint16 {
+	if i == nil {
+		return 0
+	}
+	if text, ok := i.Key("options", "dst_port"); ok {
+		n, _ := strconv.ParseUint(text, 10, 16)
+		return uint16(n)
+	}
+	return bridges.UDPPorts{}.Of(portType)
+}
+
 // tunnelDefect says what is wrong with a tunnel interface, or returns "". If another device has its UDP
 // port, Open vSwitch reports an unsupported address family.
 func (v *view) tunnelDefect(port bridges.Port, i *ovsdb.Record) string {
@@ -43,15 +55,11 @@ func (v *view) tunnelDefect(port bridges.Port, i *ovsdb.Record) string {
 		return "" // it has the same cause
 	}
 	failure := ovsdb.Atom[string](i, "error")
-	number := bridges.UDPPorts{}.Of(port.Type)
-	if text, ok := i.Key("options", "dst_port"); ok {
-		n, _ := strconv.ParseUint(text, 10, 16)
-		number = uint16(n)
-	}
+	number := udpPort(port.Type, i)
 	fix := fmt.Sprintf("choose another with --%s-port", port.Type)
 	for _, device := range v.agent().TunnelDevices {
 		if device.UDPPort == number && number != 0 {
-			return fmt.Sprintf("UDP port %d is taken by the host's device %s: %s", number, device.Name, fix)
+			return device.Conflict() + ": " + fix
 		}
 	}
 	switch {

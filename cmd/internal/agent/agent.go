@@ -4,8 +4,8 @@
 // it stops; Cleanup does that.
 //
 // One goroutine gets the certificate and the settings from the servers (enrol.go). Another
-// compares the host with them, and changes it. The kernel's conntrack table and the uplinks
-// cannot wait for that one, and have their own.
+// compares the host with them, and changes it. The kernel's conntrack table, the uplinks and the
+// probe of the node egress cannot wait for that one, and have their own.
 package agent
 
 import (
@@ -20,10 +20,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/firewall"
 	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/agent/ruleset"
 	"kvnet/internal/pause"
+	"kvnet/model"
 )
 
 // checkInterval is how often the host is checked when nothing is known to have changed.
@@ -70,16 +73,25 @@ type agent struct {
 	changed     chan struct{}
 	// uplinksChanged is also signalled for changes of the host's interfaces.
 	uplinksChanged chan struct{}
-	// egress is as installed, or nil. It belongs to the goroutine of the uplinks.
-	egress *filter.Egress
+	// The goroutine of the uplinks writes egress, and that of the probe egressFault. Each is nil until it is known.
+	egress      atomic.Pointer[egressTable]
+	egressFault atomic.Pointer[model.EgressFault]
+	// firewall belongs to the goroutine of the uplinks.
+	firewall firewallState
 
 	// The remaining fields belong to the goroutine that changes the host.
-	database  database
-	filter    *filter.Rules // as installed; nil: not yet
-	dropped   uint64        // the filter's counter when it was last read
-	plugin    os.FileInfo   // as installed; nil: not yet
-	conntrack conntrackReport
-	links     map[string]string // the last result of reportLinks
+	database    database
+	filter      *filter.Rules // as installed; nil: not yet
+	filterTable *ruleset.Fingerprint
+	dropped     uint64      // the filter's counter when it was last read
+	plugin      os.FileInfo // as installed; nil: not yet
+	conntrack   conntrackReport
+	links       map[string]string // the last result of reportLinks
+
+	// tunnelPorts are the UDP ports of the switch's tunnels, when it was last seen.
+	tunnelPorts []uint16
+	// inputFirewalls are read with the kernel's modules.
+	inputFirewalls firewall.Firewalls
 
 	kernel         preflight.Kernel
 	kernelRead     time.Time
@@ -124,6 +136,10 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	})
 	g.Go(func() error {
 		a.maintainUplinks(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		a.probeEgress(ctx)
 		return nil
 	})
 	g.Go(func() error {

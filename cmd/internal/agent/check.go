@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/firewall"
 	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/southbound/bridges"
@@ -31,6 +32,7 @@ func Check(ctx context.Context, c Config, uplinks []string) preflight.Results {
 		results = append(results, preflight.Result{Check: "settings", Status: preflight.Unknown, Found: "using the defaults: " + err.Error()})
 	}
 	h := preflight.Host{Root: hostRoot, Kernel: preflight.ReadKernel(hostRoot), TunnelFilter: c.TunnelFilter, Servers: c.Servers}
+	h.Firewalls = firewall.Input()
 	h.SharedCNIBinDir = c.sharedCNIBinDir()
 	if stored != nil {
 		h.Settings = *stored
@@ -83,8 +85,9 @@ func (u unserved) Unwrap() error { return u.Result }
 func (a *agent) preflight(ctx context.Context, s *protocol.Settings) error {
 	if time.Since(a.kernelRead) > kernelInterval {
 		a.kernel, a.kernelRead = preflight.ReadKernel(hostRoot), time.Now()
+		a.inputFirewalls = firewall.Input()
 	}
-	h := preflight.Host{Root: hostRoot, Kernel: a.kernel, TunnelFilter: a.c.TunnelFilter, ForReport: true}
+	h := preflight.Host{Root: hostRoot, Kernel: a.kernel, Firewalls: a.inputFirewalls, TunnelFilter: a.c.TunnelFilter, ForReport: true}
 	h.SharedCNIBinDir = a.c.sharedCNIBinDir()
 	if s != nil && s.ManagementIP.IsValid() {
 		if !a.kernelDatapath && time.Since(a.kernelProbed) > kernelInterval {
@@ -93,6 +96,9 @@ func (a *agent) preflight(ctx context.Context, s *protocol.Settings) error {
 		}
 		h.Kernel.SetDatapath(a.kernelDatapath)
 		h.Settings, h.Switch = *s, a.database.inspect(ctx)
+		if h.Switch.Tables != nil {
+			a.tunnelPorts = h.Switch.TunnelPorts()
+		}
 	}
 	failures := preflight.Run(ctx, h).Failures()
 	if ctx.Err() == nil {

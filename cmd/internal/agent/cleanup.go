@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/firewall"
 	"kvnet/cmd/internal/agent/uplink"
 	"kvnet/cmd/internal/localswitch"
 	"kvnet/internal/agent/filter"
@@ -55,6 +56,7 @@ func Cleanup(ctx context.Context, p Paths, out io.Writer) error {
 		remove func() (bool, error)
 	}{
 		{"bridge " + model.NodeEgress, uplink.RemoveEgress},
+		{"the accept rules in the host's firewall", firewall.Close},
 		{"the nftables table inet " + filter.EgressName, filter.RemoveEgress},
 		{"the tunnel filter", filter.Remove},
 	} {

@@ -33,7 +33,7 @@ const (
 
 var monitored = map[string][]string{
 	tableRoot:       {"manager_options", "ssl", externalIDs},
-	tableManager:    {"target", externalIDs},
+	tableManager:    {"target", "is_connected", externalIDs},
 	tableSSL:        {"private_key", "certificate", "ca_cert", externalIDs},
 	tableController: {"target", "is_connected", externalIDs},
 	tableBridge:     {"name", "datapath_type"},

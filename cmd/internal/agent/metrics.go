@@ -16,7 +16,7 @@ import (
 
 type metrics struct {
 	registry                *prometheus.Registry
-	expiry                  prometheus.Gauge
+	expiry, egressFault     prometheus.Gauge
 	renewals, dropped       prometheus.Counter
 	failing, entries, limit *prometheus.GaugeVec
 }
@@ -29,6 +29,9 @@ func newMetrics() *metrics {
 		registry: registry,
 		expiry: with.NewGauge(prometheus.GaugeOpts{
 			Name: "kvnet_agent_certificate_expiry_timestamp_seconds", Help: "When the node's certificate expires; 0 before the first one.",
+		}),
+		egressFault: with.NewGauge(prometheus.GaugeOpts{
+			Name: "kvnet_agent_egress_fault", Help: "1 if the host does not forward the node egress to the outside.",
 		}),
 		renewals: with.NewCounter(prometheus.CounterOpts{
 			Name: "kvnet_agent_certificate_renewals_total", Help: "Certificates received.",
@@ -79,6 +82,9 @@ func (a *agent) ready() error {
 			return err
 		}
 		return errors.New("the certificate has expired")
+	}
+	if err := a.status.check(taskConntrack); errors.Is(err, context.DeadlineExceeded) { // ovs-vswitchd hangs
+		return err
 	}
 	err := a.status.check(taskState, taskPlugin, taskFilter, taskOVSDB)
 	if _, ok := errors.AsType[unserved](err); ok {

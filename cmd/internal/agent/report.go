@@ -11,8 +11,10 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"kvnet/cmd/internal/agent/firewall"
 	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/localswitch"
 	"kvnet/internal/externalids"
 )
 
@@ -40,7 +42,8 @@ func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]stri
 		keyKernelDatapath: strconv.FormatBool(a.kernelDatapath),
 		keyConntrack:      strconv.FormatUint(a.conntrack.percent/10*10, 10),
 	}
-	links, err := reportLinks(s)
+	report[externalids.AgentSwitchVersion] = localswitch.Version(a.c.OVSRunDir)
+	links, err := a.reportLinks(s)
 	a.status.record(taskReport, err)
 	if err == nil {
 		a.links = links
@@ -53,7 +56,7 @@ func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]stri
 }
 
 // reportLinks returns the keys of the report that describe network interfaces.
-func reportLinks(s *protocol.Settings) (map[string]string, error) {
+func (a *agent) reportLinks(s *protocol.Settings) (map[string]string, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return nil, fmt.Errorf("list the interfaces: %w", err)
@@ -63,9 +66,13 @@ func reportLinks(s *protocol.Settings) (map[string]string, error) {
 		return nil, fmt.Errorf("list the addresses: %w", err)
 	}
 	dataIndex := 0
+	var allowTunnels string
 	for _, address := range addresses {
 		if ip, _ := netip.AddrFromSlice(address.IP); ip.Unmap() == s.DataIP {
 			dataIndex = address.LinkIndex
+			if bits, _ := address.Mask.Size(); s.DataIP.Is4() {
+				allowTunnels = a.inputFirewalls.Allow(netip.PrefixFrom(s.DataIP, bits).Masked(), firewall.UDP, a.tunnelPorts...)
+			}
 		}
 	}
 	var dataInterface string
@@ -84,5 +91,8 @@ func reportLinks(s *protocol.Settings) (map[string]string, error) {
 	}
 	slices.Sort(mtus)
 	slices.Sort(ports)
-	return map[string]string{keyDataInterface: dataInterface, keyMTU: strings.Join(mtus, ","), keyUDPPorts: strings.Join(ports, ",")}, nil
+	return map[string]string{
+		keyDataInterface: dataInterface, keyMTU: strings.Join(mtus, ","), keyUDPPorts: strings.Join(ports, ","),
+		externalids.AgentAllowTunnels: allowTunnels,
+	}, nil
 }

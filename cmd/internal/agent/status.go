@@ -28,6 +28,7 @@ const (
 	taskConntrack   task = "conntrack"
 	taskUplinks     task = "uplinks"
 	taskEgress      task = "egress"
+	taskEgressProbe task = "egress-probe"
 	taskReport      task = "report"
 )
 
@@ -43,6 +44,7 @@ var goals = map[task]string{
 	taskConntrack:   "limit conntrack zones",
 	taskUplinks:     "prepare the uplinks",
 	taskEgress:      "prepare the node egress",
+	taskEgressProbe: "test the node egress",
 	taskReport:      "inspect the host",
 }
 

@@ -20,7 +20,7 @@ import (
 )
 
 // uplinkKeys are the keys of the host report that maintainUplinks writes.
-var uplinkKeys = []string{externalids.AgentUplinks, externalids.AgentAddressed, externalids.AgentMACs}
+var uplinkKeys = []string{externalids.AgentUplinks, externalids.AgentAddressed, externalids.AgentMACs, externalids.AgentEgressFault}
 
 // maintainUplinks prepares and reports the uplinks until ctx ends. It does not wait for the other
 // tasks, because a gateway's failover waits for its report of a lost carrier.
@@ -86,11 +86,25 @@ func (a *agent) checkUplinks(ctx context.Context, db *database) error {
 	if s.ManagementIP.IsValid() {
 		report[externalids.AgentUplinks], report[externalids.AgentAddressed] = reports.Encode(), strings.Join(host.Addressed(), " ")
 		report[externalids.AgentMACs] = strings.Join(host.MACs(s.Uplinks, s.ManagementIP, s.DataIP), " ")
+		report[externalids.AgentEgressFault] = a.egressReport(root)
 	}
 	if ops := append(keyOperations(root, uplinkKeys, report), a.rescueOperations(tables, host, s)...); len(ops) > 0 {
 		_, err = db.session.Transact(ctx, ops...)
 	}
 	return errors.Join(prepareErr, err)
+}
+
+// egressReport keeps the last agent's fault until the first probe, so that a restart attracts no router.
+func (a *agent) egressReport(root *ovsdb.Record) string {
+	switch fault := a.egressFault.Load(); {
+	case fault == nil:
+		previous, _ := root.Key(externalIDs, externalids.AgentEgressFault)
+		return previous
+	case fault.IsZero():
+		return ""
+	default:
+		return fault.Cause + "\n" + fault.Remedy
+	}
 }
 
 // rescueOperations take an uplink out of its bridge if the management address has come to it, as

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -63,7 +64,23 @@ func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 			return err
 		}
 	}
-	return a.state.writeJSON(zonesFile, slices.Concat(zones))
+	return errors.Join(a.reportEgress(&report), a.state.writeJSON(zonesFile, slices.Concat(zones)))
+}
+
+// reportEgress adds the routers that the node egress blocks.
+func (a *agent) reportEgress(report *conntrackReport) error {
+	exhausted, err := a.guard.Exhausted()
+	var problems []string
+	for _, e := range exhausted {
+		what := "conntrack table, so its new connections fail"
+		if e.Server.IsValid() {
+			what = fmt.Sprintf("source ports towards %s, so its new connections there fail", e.Server)
+		}
+		problems = append(problems, fmt.Sprintf(externalids.ExhaustedRouter+" has used its share of the host's %s", e.Router, what))
+	}
+	slices.Sort(problems)
+	report.problems = append(report.problems, slices.Compact(problems)...)
+	return err
 }
 
 // withEntries returns those of some limited zones that have entries. Such a zone keeps its limit when the servers no longer name it:

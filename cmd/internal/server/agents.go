@@ -47,8 +47,8 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 		DB: s.db, CertLifetime: c.CertLifetime, Logger: s.log, Registry: registry,
 		Settings: protocol.Settings{
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
-			TunnelUDPPorts: []uint16{s.c.TunnelPorts.Of("vxlan"), s.c.TunnelPorts.Of("geneve")},
 		},
+		TunnelPorts: s.c.TunnelPorts,
 	}
 	if config.Authority, err = pki.NewAuthority(key); err != nil {
 		return nil, err

@@ -2,15 +2,14 @@ package filter
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
+
+	"kvnet/internal/agent/ruleset"
 )
 
 // EgressName is that of the bridge, as model.NodeEgress, and of the table.
@@ -26,73 +25,77 @@ type Egress struct {
 	Allowed []netip.Addr `json:"allowed,omitempty"`
 	// DNSServers may be reached on port 53.
 	DNSServers []netip.Addr `json:"dnsServers,omitempty"`
+	// Helpers says that NAT follows FTP and TFTP to their data connections.
+	Helpers bool `json:"helpers,omitempty"`
 }
 
 var egressTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: EgressName}
 
-// Masquerading uses Linux's ephemeral ports, so that no VM sends from a privileged port or a NodePort of the host.
-const firstMasqueradePort, lastMasqueradePort = 32768, 60999
+var (
+	ipv4       = families[0]
+	fromBridge = viaBridge(expr.MetaKeyIIFNAME, expr.CmpOpEq)
+	toBridge   = viaBridge(expr.MetaKeyOIFNAME, expr.CmpOpEq)
+	toOutside  = viaBridge(expr.MetaKeyOIFNAME, expr.CmpOpNeq)
+)
 
-// ApplyEgress replaces the table in one transaction.
-func ApplyEgress(e Egress) error {
-	c := &nftables.Conn{}
-	c.DelTable(c.AddTable(egressTable)) // only one that exists can be deleted
-	c.AddTable(egressTable)
-	add := func(chain *nftables.Chain, verdict expr.Any, matches ...[]expr.Any) {
-		c.AddRule(&nftables.Rule{Table: egressTable, Chain: chain, Exprs: append(slices.Concat(matches...), verdict)})
-	}
-	hook := func(name string, kind nftables.ChainType, number *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
-		return c.AddChain(&nftables.Chain{Table: egressTable, Name: name, Type: kind, Hooknum: number, Priority: &priority})
-	}
-	check := c.AddChain(&nftables.Chain{Table: egressTable, Name: "from-routers"})
-	input := hook("input", nftables.ChainTypeFilter, nftables.ChainHookInput, afterDNAT)
-	forward := hook("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, afterDNAT)
-	accept, drop := &expr.Verdict{Kind: expr.VerdictAccept}, &expr.Verdict{Kind: expr.VerdictDrop}
-	jump := &expr.Verdict{Kind: expr.VerdictJump, Chain: check.Name}
-	fromBridge, toBridge := viaBridge(expr.MetaKeyIIFNAME, expr.CmpOpEq), viaBridge(expr.MetaKeyOIFNAME, expr.CmpOpEq)
-	ipv4 := families[0]
+// ApplyEgress replaces the table. Nothing passes unchecked meanwhile.
+func ApplyEgress(e Egress) (*ruleset.Fingerprint, error) {
+	w := replace(egressTable)
+	check := w.chain("from-routers")
+	input := w.hook("input", nftables.ChainHookInput, afterDNAT)
+	forward := w.hook("forward", nftables.ChainHookForward, afterDNAT)
 
-	add(forward, drop, toBridge, inState(expr.CtStateBitNEW|expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED))
-	add(forward, jump, fromBridge)
-	add(input, jump, fromBridge)
+	w.add(input, fromBridge, jump(check))
 	for _, ip := range e.Allowed {
-		add(input, accept, fromBridge, ipv4.prefix(ipv4.destination, expr.CmpOpEq, netip.PrefixFrom(ip, ip.BitLen())))
+		w.add(input, fromBridge, ipv4.is(ipv4.destination, ip), accept)
 	}
-	add(input, drop, fromBridge)
+	w.add(input, fromBridge, drop)
+	w.add(forward, toBridge, inState(expr.CtStateBitNEW|expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED), drop)
+	if !e.Address.IsValid() {
+		w.add(forward, fromBridge, drop)
+		return w.result(w.Flush())
+	}
 
-	var err error
-	if e.Address.IsValid() {
-		var blocked *nftables.Set
-		blocked, err = addRanges(c, e.Blocked)
-		add(check, drop, []expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{ipv4.protocol}}})
-		add(check, drop, ipv4.prefix(ipv4.source, expr.CmpOpNeq, e.Address))
-		add(check, drop, inState(expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED)) // they would leave without masquerading
-		const reply = 1                                                            // IP_CT_DIR_REPLY
-		add(check, accept, ipv4.prefix(ipv4.destination, expr.CmpOpEq, netip.PrefixFrom(e.Address.Addr(), 32)),
-			[]expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDIRECTION}, equals(reply)})
-		for _, ip := range e.Allowed {
-			add(check, accept, openedTo(ip))
-		}
-		for _, server := range e.DNSServers {
-			for _, number := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
-				add(check, accept, openedTo(server), protocol(number), []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyPROTODST}, equals(0, 53)})
-			}
-		}
-		add(check, drop, ipv4.address(ipv4.destination, blocked, true))
-		add(hook("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource-1),
-			&expr.Masq{ToPorts: true, RegProtoMin: 1, RegProtoMax: 2},
-			ipv4.prefix(ipv4.source, expr.CmpOpEq, e.Address), viaBridge(expr.MetaKeyOIFNAME, expr.CmpOpNeq), []expr.Any{
-				&expr.Immediate{Register: 1, Data: binaryutil.BigEndian.PutUint16(firstMasqueradePort)},
-				&expr.Immediate{Register: 2, Data: binaryutil.BigEndian.PutUint16(lastMasqueradePort)},
-			})
-	} else {
-		add(check, drop)
+	w.addProbeRules(forward, e.ProbeSource())
+	w.addMSSClamp(forward)
+	if e.Helpers {
+		w.addHelpers(forward)
 	}
-	if err == nil {
-		err = c.Flush()
+	w.add(forward, fromBridge, jump(check))
+	if err := w.addChecks(check, e); err != nil {
+		return w.result(err)
 	}
-	return writeError(egressTable, err)
+	return w.result(w.flushWithMasquerade(e.Address))
 }
+
+// addChecks adds the rules that decide what routers reach.
+func (w *writer) addChecks(check *nftables.Chain, e Egress) error {
+	blocked, err := addRanges(w.Conn, e.Blocked)
+	if err != nil {
+		return err
+	}
+	w.add(check, []expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, differs(ipv4.protocol)}, drop)
+	w.add(check, ipv4.prefix(ipv4.source, expr.CmpOpNeq, e.Address), drop)
+	// They would leave without masquerading.
+	w.add(check, inState(expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED), drop)
+	if err := w.addLimits(check); err != nil {
+		return err
+	}
+	const reply = 1 // IP_CT_DIR_REPLY
+	w.add(check, ipv4.is(ipv4.destination, e.Address.Addr()), []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDIRECTION}, equals(reply)}, accept)
+	for _, ip := range e.Allowed {
+		w.add(check, openedTo(ip), accept)
+	}
+	for _, server := range e.DNSServers {
+		for _, number := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
+			w.add(check, openedTo(server), protocol(number), []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyPROTODST}, equals(0, 53)}, accept)
+		}
+	}
+	w.add(check, ipv4.address(ipv4.destination, blocked, true), drop)
+	return nil
+}
+
+func differs(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: data} }
 
 func viaBridge(key expr.MetaKey, op expr.CmpOp) []expr.Any {
 	name := make([]byte, unix.IFNAMSIZ)
@@ -100,12 +103,17 @@ func viaBridge(key expr.MetaKey, op expr.CmpOp) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: op, Register: 1, Data: name}}
 }
 
-// openedTo matches the destination before DNAT, which may be a Service.
+// openedTo matches the destination before DNAT, which may be a Service. nft needs the family to print the address.
 func openedTo(ip netip.Addr) []expr.Any {
-	return []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDST}, equals(ip.AsSlice()...)}
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(ipv4.protocol), &expr.Ct{Register: 1, Key: expr.CtKeyDST}, equals(ip.AsSlice()...)}
 }
 
 func inState(bits uint32) []expr.Any { return hasBits(expr.CtKeySTATE, bits) }
+
+// is matches the address at an offset of the header.
+func (f family) is(offset uint32, ip netip.Addr) []expr.Any {
+	return f.prefix(offset, expr.CmpOpEq, netip.PrefixFrom(ip, ip.BitLen()))
+}
 
 // prefix compares the address at an offset of the header with a prefix.
 func (f family) prefix(offset uint32, op expr.CmpOp, p netip.Prefix) []expr.Any {
@@ -135,22 +143,5 @@ func addRanges(c *nftables.Conn, prefixes []netip.Prefix) (*nftables.Set, error)
 	return set, errors.Join(err, addSet(c, set, elements))
 }
 
-// HasEgress reports whether the table is installed, and has not been flushed.
-func HasEgress() bool {
-	rules, _ := new(nftables.Conn).GetRules(egressTable, &nftables.Chain{Name: "forward"}) // fails if there is no table
-	return len(rules) > 0
-}
-
 // RemoveEgress deletes the table, and reports whether it existed.
 func RemoveEgress() (bool, error) { return remove(egressTable) }
-
-// writeError names a table in the error of its transaction, which may be nil.
-func writeError(t *nftables.Table, err error) error {
-	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		err = errno // the kernel repeats it for each rule
-	}
-	if err != nil {
-		return fmt.Errorf("write the nftables table %s: %w", t.Name, err)
-	}
-	return nil
-}

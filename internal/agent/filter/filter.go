@@ -24,6 +24,8 @@ import (
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"kvnet/internal/agent/ruleset"
 )
 
 // Rules say which packets are tunnel packets, besides GRE, and which addresses are nodes.
@@ -35,10 +37,9 @@ type Rules struct {
 	DropDNAT bool
 }
 
-var (
-	table   = &nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet"}
-	dropped = &nftables.CounterObj{Table: table, Name: "dropped"}
-)
+var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet"}
+
+const droppedCounter = "dropped"
 
 // family describes the IPv4 or the IPv6 header.
 type family struct {
@@ -68,40 +69,30 @@ const (
 )
 
 // Apply replaces the table in one transaction.
-func Apply(r Rules) error {
-	err := apply(r, false)
+func Apply(r Rules) (*ruleset.Fingerprint, error) {
+	f, err := apply(r, false)
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		// Before Linux 5.19 only prerouting may look up the route to the source. That is the second choice:
 		// br_netfilter calls it with the bridge as interface, also for a macvlan or VLAN device above it.
-		err = apply(r, true)
+		return apply(r, true)
 	}
-	return writeError(table, err)
+	return f, err
 }
 
-func apply(r Rules, routeInPrerouting bool) error {
-	c := &nftables.Conn{}
-	c.AddTable(table) // so that the deletion succeeds
-	c.DelTable(table)
-	c.AddTable(table)
-	c.AddObj(dropped)
-	hook := func(name string, number *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
-		return c.AddChain(&nftables.Chain{Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: number, Priority: &priority})
-	}
-	add := func(chain *nftables.Chain, parts ...[]expr.Any) {
-		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(parts...)})
-	}
+func apply(r Rules, routeInPrerouting bool) (*ruleset.Fingerprint, error) {
+	w := replace(table)
 	// tunnelHook returns a chain that sees only the tunnel packets of a hook.
 	tunnelHook := func(name string, number *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
-		base, target := hook(name, number, priority), c.AddChain(&nftables.Chain{Table: table, Name: name + "-tunnel"})
-		jump := []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: target.Name}}
-		add(base, protocol(unix.IPPROTO_GRE), jump)
+		base := w.hook(name, number, priority)
+		target := w.chain(name + "-tunnel")
+		w.add(base, protocol(unix.IPPROTO_GRE), jump(target))
 		for _, port := range r.ports() {
-			add(base, port.destination(), jump)
+			w.add(base, port.destination(), jump(target))
 		}
 		return target
 	}
-	rawIn := hook("prerouting-raw", nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw)
-	rawOut := hook("output-raw", nftables.ChainHookOutput, *nftables.ChainPriorityRaw)
+	rawIn := w.hook("prerouting-raw", nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw)
+	rawOut := w.hook("output-raw", nftables.ChainHookOutput, *nftables.ChainPriorityRaw)
 	forward := tunnelHook("forward", nftables.ChainHookForward, afterDNAT)
 	input := tunnelHook("input", nftables.ChainHookInput, afterDNAT)
 	output := tunnelHook("output", nftables.ChainHookOutput, afterDNAT)
@@ -115,33 +106,33 @@ func apply(r Rules, routeInPrerouting bool) error {
 	}
 
 	notrack := []expr.Any{&expr.Notrack{}}
-	drop := []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: dropped.Name}, &expr.Verdict{Kind: expr.VerdictDrop}}
+	drop := slices.Concat(w.counter(droppedCounter), drop)
 	for _, f := range families {
-		nodes, err := addNodes(c, f, r.Nodes)
+		nodes, err := addNodes(w.Conn, f, r.Nodes)
 		if err != nil {
-			return err
+			return w.result(err)
 		}
 		fromNode, toNode, toOther := f.address(f.source, nodes, true), f.address(f.destination, nodes, true), f.address(f.destination, nodes, false)
 		for _, chain := range routeChains {
-			add(chain, fromNode, wrongInterface(), drop)
+			w.add(chain, fromNode, wrongInterface(), drop)
 		}
-		add(forward, toNode, f.address(f.source, nodes, false), drop)
-		add(input, fromNode, toOther, drop)
-		add(output, toNode, foreignSource(), drop)
+		w.add(forward, toNode, f.address(f.source, nodes, false), drop)
+		w.add(input, fromNode, toOther, drop)
+		w.add(output, toNode, foreignSource(), drop)
 		if r.DropDNAT {
-			add(input, fromNode, wasDNAT(), drop)
+			w.add(input, fromNode, wasDNAT(), drop)
 			for _, port := range r.ports() {
-				add(delivery, port.redirected(), fromNode, drop)
-				add(output, port.redirected(), toNode, drop)
+				w.add(delivery, port.redirected(), fromNode, drop)
+				w.add(output, port.redirected(), toNode, drop)
 			}
 		}
 		for _, number := range r.UDPPorts {
 			tunnel := slices.Concat(port{unix.IPPROTO_UDP, number}.destination(), fromNode, toNode)
-			add(rawIn, tunnel, notrack)
-			add(rawOut, tunnel, notrack)
+			w.add(rawIn, tunnel, notrack)
+			w.add(rawOut, tunnel, notrack)
 		}
 	}
-	return c.Flush()
+	return w.result(w.Flush())
 }
 
 // port is the destination port of a tunnel type.
@@ -234,22 +225,8 @@ func hasBits(key expr.CtKey, bits uint32) []expr.Any {
 	}
 }
 
-// Status reports whether the table is installed, and how many packets it has dropped since Apply.
-func Status() (installed bool, packets uint64, err error) {
-	c := &nftables.Conn{}
-	if exists, err := tableExists(c, table); !exists {
-		return false, 0, err
-	}
-	rules, err := c.GetRules(table, &nftables.Chain{Name: "forward"})
-	if err != nil || len(rules) == 0 {
-		return false, 0, err
-	}
-	object, err := c.GetObject(dropped)
-	if counter, ok := object.(*nftables.CounterObj); ok {
-		packets = counter.Packets
-	}
-	return err == nil, packets, err
-}
+// Dropped returns how many packets the table has dropped since Apply.
+func Dropped() uint64 { return packets(table, droppedCounter) }
 
 func tableExists(c *nftables.Conn, table *nftables.Table) (bool, error) {
 	tables, err := c.ListTablesOfFamily(table.Family)

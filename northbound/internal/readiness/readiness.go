@@ -59,6 +59,7 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 		if why := routesNothing(db, x); len(why) > 0 {
 			return Result{Blocking: why}
 		}
+		parts = append(parts, noWayOut(db, x)...)
 		if st := db.RouterStatus(x.Name); st != nil && st.FailedGateway != "" && st.Gateway != "" {
 			failed := model.Ref{Kind: model.KindNode, Key: st.FailedGateway}
 			parts = append(parts, model.Problemf(model.CodeWarning, failed, "gateway %s has failed; the router moved to %s", failed.Key, st.Gateway))
@@ -67,6 +68,20 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 		return Result{Blocking: warnings}
 	}
 	return Result{Notes: append(parts, warnings...)}
+}
+
+// noWayOut says that the host of a router on the node egress does not forward. The router still joins its networks.
+func noWayOut(db state.Snapshot, r *model.Router) []*model.Problem {
+	st := db.RouterStatus(r.Name)
+	if st == nil || r.External == nil || !db.Network(r.External.NetworkID).IsNodeEgress() {
+		return nil
+	}
+	fault := decide.EgressFault(db.View, st.Gateway)
+	if fault.IsZero() {
+		return nil
+	}
+	gateway := model.Ref{Kind: model.KindNode, Key: st.Gateway}
+	return []*model.Problem{model.Problemf(model.CodeWarning, gateway, "VMs have no way out through gateway %s: %s", st.Gateway, fault.Cause)}
 }
 
 // routesNothing says why a router with routeExternal routes none of its networks.

@@ -77,11 +77,14 @@ func (s Switch) Table(ctx context.Context, datapath string) (Usage, error) {
 	if err != nil {
 		return Usage{}, err
 	}
-	limit, err := read("dpctl/ct-get-maxconns", "nf_conntrack_max")
+	limit, err := read("dpctl/ct-get-maxconns", sysctlMax)
 	return Usage{entries, limit}, err
 }
 
-const sysctlCount = "nf_conntrack_count"
+const (
+	sysctlCount = "nf_conntrack_count"
+	sysctlMax   = "nf_conntrack_max"
+)
 
 func readSysctl(name string) (uint32, error) {
 	text, err := os.ReadFile("/proc/sys/net/netfilter/" + name)

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
+
+	"kvnet/internal/agent/filter"
 )
 
 const (
@@ -21,7 +25,8 @@ const (
 
 // Guard holds zones to a share of the kernel's table. A limit there makes each new connection walk
 // all others of its zone, and does not count closed ones. So a zone has none while it is below its
-// share. Near it, its closed connections are deleted; at it, new ones are refused.
+// share. Near it, its closed connections are deleted; at it, new ones are refused. It does the same
+// for the routers of the node egress, on both datapaths.
 type Guard struct {
 	Switch Switch
 
@@ -30,6 +35,11 @@ type Guard struct {
 	changed bool
 	counts  map[uint16]count
 	err     error
+
+	egress    Egress
+	stale     staleEntries
+	exhausted []filter.Exhausted
+	egressErr error
 }
 
 // guarded is what a Guard watches.
@@ -45,6 +55,45 @@ func (g *Guard) Watch(datapath string, zones []uint16, share uint32) {
 	defer g.mu.Unlock()
 	g.changed = g.changed || share != g.want.share || !slices.Equal(zones, g.want.zones)
 	g.want = guarded{datapath, slices.Clone(zones), share}
+}
+
+// WatchEgress replaces the description of the node egress.
+func (g *Guard) WatchEgress(e Egress) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if e.Routers == nil {
+		e.Routers = g.egress.Routers
+	}
+	for _, r := range g.egress.Routers {
+		if slices.Contains(e.Routers, r) {
+			continue
+		}
+		if g.stale.departed == nil {
+			g.stale.departed = map[netip.Addr]bool{}
+		}
+		g.stale.departed[r.Address] = true
+		g.changed = true
+	}
+	g.changed = g.changed || e.Address != g.egress.Address
+	g.egress = e
+}
+
+// EgressInstalled says that the table of the node egress is new, and may have been missing before.
+func (g *Guard) EgressInstalled() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.stale.untranslated = true
+	g.changed = true
+}
+
+// Exhausted returns the routers that the node egress blocks, and what has failed at the last count.
+func (g *Guard) Exhausted() ([]filter.Exhausted, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.egress.Address.IsValid() {
+		return nil, nil
+	}
+	return g.exhausted, g.egressErr
 }
 
 // Zones returns the usage of zones at the last count, and what has failed then.
@@ -86,9 +135,10 @@ func (g *Guard) Run(ctx context.Context) error {
 		}
 		g.mu.Lock()
 		changed := g.changed
+		egress := g.egress
 		want, g.changed = g.want, false
 		g.mu.Unlock()
-		if len(want.zones) == 0 {
+		if len(want.zones) == 0 && !egress.Address.IsValid() {
 			continue
 		}
 		size, _ := readSysctl(sysctlCount) // Switch.Table reports the error
@@ -97,33 +147,71 @@ func (g *Guard) Run(ctx context.Context) error {
 		}
 
 		began := time.Now()
-		counts, err := g.enforce(ctx, want)
-		var largest uint32
-		for _, zone := range want.zones {
-			largest = max(largest, counts[zone].all)
-		}
+		var full bool
+		headroom, full = g.count(ctx, want, egress)
 		pause := 50 * time.Since(began)
-		if largest >= want.share {
+		if full {
 			pause /= 10
 		}
-		due, low = time.Now().Add(max(countInterval, pause)), size
-		// Until then no zone can be near its share. A count reads at most 50 entries for each new one.
-		headroom = max(near(want.share)-min(largest, near(want.share)), want.share/8, size/50, 1)
+		due = time.Now().Add(max(countInterval, pause))
+		low = size
+		headroom = max(headroom, size/50, 1) // a count reads at most 50 entries for each new one
+	}
+}
+
+// count reads the table and acts on it. It returns by how much the table may grow before somebody is near a share,
+// and whether somebody is blocked.
+func (g *Guard) count(ctx context.Context, want guarded, egress Egress) (headroom uint32, full bool) {
+	staleErr := g.deleteStale(egress)
+	usage := newEgressUsage(egress)
+	counts, countErr := countZones(usage.add)
+	headroom = math.MaxUint32
+	if egress.Address.IsValid() { // first, because it does not wait for the switch
+		before, failed := g.Exhausted()
+		exhausted, err := usage.enforce(len(before) > 0 || failed != nil)
+		headroom = usage.headroom()
+		full = len(exhausted) > 0
 		g.mu.Lock()
-		g.counts, g.err = counts, err
+		g.exhausted = exhausted
+		g.egressErr = errors.Join(staleErr, countErr, err)
 		g.mu.Unlock()
 	}
+	if len(want.zones) == 0 {
+		return headroom, full
+	}
+	err := countErr
+	if err == nil {
+		err = g.enforce(ctx, want, counts)
+	} else {
+		counts = nil
+	}
+	var largest uint32
+	for _, zone := range want.zones {
+		largest = max(largest, counts[zone].all)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.counts = counts
+	g.err = err
+	return min(headroom, max(near(want.share)-min(largest, near(want.share)), want.share/8)), full || largest >= want.share
+}
+
+func (g *Guard) deleteStale(egress Egress) error {
+	if !egress.Address.IsValid() {
+		return nil
+	}
+	g.mu.Lock()
+	stale := g.stale
+	g.stale = staleEntries{}
+	g.mu.Unlock()
+	return stale.delete(egress.Address)
 }
 
 // near is the size from which a zone loses its closed connections.
 func near(share uint32) uint32 { return share - share/4 }
 
-// enforce counts the zones and acts on them. It returns their sizes afterwards.
-func (g *Guard) enforce(ctx context.Context, want guarded) (map[uint16]count, error) {
-	counts, err := countZones()
-	if err != nil {
-		return nil, err
-	}
+// enforce acts on the counts of the zones, and updates them.
+func (g *Guard) enforce(ctx context.Context, want guarded, counts map[uint16]count) error {
 	full := func(zone uint16) bool { return counts[zone].all >= want.share }
 	var block []uint16
 	crowded := map[uint16]bool{}
@@ -139,7 +227,7 @@ func (g *Guard) enforce(ctx context.Context, want guarded) (map[uint16]count, er
 	blockErr := g.Switch.SetLimits(ctx, want.datapath, block, blocked)
 	if len(crowded) > 0 {
 		if err := deleteClosed(crowded); err != nil {
-			return counts, errors.Join(blockErr, err)
+			return errors.Join(blockErr, err)
 		}
 		for zone := range crowded {
 			counts[zone] = count{all: counts[zone].all - counts[zone].closed}
@@ -148,5 +236,5 @@ func (g *Guard) enforce(ctx context.Context, want guarded) (map[uint16]count, er
 	// This also finds the limits of an earlier agent.
 	limited, err := g.Switch.Zones(ctx, want.datapath, want.zones)
 	unblock := slices.DeleteFunc(slices.Sorted(maps.Keys(limited)), full)
-	return counts, errors.Join(blockErr, err, g.Switch.DeleteLimits(ctx, want.datapath, unblock))
+	return errors.Join(blockErr, err, g.Switch.DeleteLimits(ctx, want.datapath, unblock))
 }

@@ -18,11 +18,19 @@ const (
 
 // entry is what the guard reads of a conntrack entry. Its slices are valid until the next one.
 type entry struct {
-	family    uint8
-	zone      uint16
-	closed    bool
-	tuple, id []byte
+	family           uint8
+	zone             uint16
+	closed           bool
+	status           uint32
+	tuple, reply, id []byte
 }
+
+// Bits of an entry's status.
+const (
+	statusSeenReply = 1 << 1
+	statusAssured   = 1 << 2
+	statusSourceNAT = 1 << 4
+)
 
 // attributes yields the types and values of netlink attributes, up to the first malformed one. The
 // library's parsers allocate for each attribute, and a table has millions.
@@ -55,6 +63,10 @@ func parseEntry(message []byte) (e entry) {
 		switch {
 		case kind == nl.CTA_TUPLE_ORIG:
 			e.tuple = value
+		case kind == nl.CTA_TUPLE_REPLY:
+			e.reply = value
+		case kind == nl.CTA_STATUS && len(value) == 4:
+			e.status = binary.BigEndian.Uint32(value)
 		case kind == nl.CTA_ID:
 			e.id = value
 		case kind == nl.CTA_ZONE && len(value) == 2:
@@ -88,30 +100,39 @@ func eachEntry(f func(entry)) error {
 // count is the number of entries in a zone.
 type count struct{ all, closed uint32 }
 
-func countZones() (map[uint16]count, error) {
+func (c count) with(e entry) count {
+	c.all++
+	if e.closed {
+		c.closed++
+	}
+	return c
+}
+
+// countZones also shows each entry to a function, so that the table is read once.
+func countZones(observe func(entry)) (map[uint16]count, error) {
 	counts := map[uint16]count{}
 	err := eachEntry(func(e entry) {
-		c := counts[e.zone]
-		c.all++
-		if e.closed {
-			c.closed++
-		}
-		counts[e.zone] = c
+		counts[e.zone] = counts[e.zone].with(e)
+		observe(e)
 	})
 	return counts, err
 }
 
 // deleteClosed deletes the closed TCP connections of some zones.
 func deleteClosed(zones map[uint16]bool) error {
+	return deleteIf(func(e entry) bool { return e.closed && zones[e.zone] })
+}
+
+func deleteIf(match func(entry) bool) error {
 	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER)
 	if err != nil {
-		return fmt.Errorf("delete closed connections: %w", err)
+		return fmt.Errorf("delete conntrack entries: %w", err)
 	}
 	defer socket.Close()
 	var failure error
 	err = eachEntry(func(e entry) {
 		// A request without a tuple would flush the whole table.
-		if !e.closed || !zones[e.zone] || len(e.tuple) == 0 || failure != nil {
+		if len(e.tuple) == 0 || failure != nil || !match(e) {
 			return
 		}
 		// The kernel has done it when Send returns. Its only response would be that the entry is gone.
@@ -120,7 +141,7 @@ func deleteClosed(zones map[uint16]bool) error {
 		r.AddData(nl.NewRtAttr(nl.CTA_ZONE, binary.BigEndian.AppendUint16(nil, e.zone)))
 		r.AddData(nl.NewRtAttr(nl.CTA_ID, e.id)) // spares a new connection with the same ports
 		if err := socket.Send(r); err != nil {
-			failure = fmt.Errorf("delete a closed connection in zone %d: %w", e.zone, err)
+			failure = fmt.Errorf("delete an entry of conntrack zone %d: %w", e.zone, err)
 		}
 	})
 	return errors.Join(err, failure)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"os/exec"
 	"slices"
 	"testing"
@@ -55,7 +56,7 @@ func TestOnlyClosedConnectionsOfTheNamedZonesAreDeleted(t *testing.T) {
 	expect := func(zone uint16, want count) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-			counts, err := countZones()
+			counts, err := countZones(func(entry) {})
 			must(err)
 			if counts[zone] == want {
 				return
@@ -90,6 +91,7 @@ func TestOnlyTimeWaitAndCloseAreClosed(t *testing.T) {
 func FuzzParseEntry(f *testing.F) {
 	f.Add(tcpEntry(tcpTimeWait))
 	f.Fuzz(func(t *testing.T, message []byte) {
+		flowOf(parseEntry(message), netip.MustParsePrefix("169.254.192.1/18"))
 		if e := parseEntry(message); !bytes.Contains(message, e.tuple) || !bytes.Contains(message, e.id) {
 			t.Errorf("%+v is not from the message", e)
 		}

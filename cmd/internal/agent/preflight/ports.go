@@ -15,6 +15,10 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"kvnet/cmd/internal/agent/firewall"
+	"kvnet/southbound/bridges"
+	"kvnet/southbound/ovsdb"
 )
 
 const dialTimeout = 5 * time.Second
@@ -29,6 +33,9 @@ func (h Host) ovsdbPort() Result {
 		_, bound = manager.Key("status", "bound_port")
 	}
 	switch err := tryBind(address); {
+	case errors.Is(err, unix.EADDRINUSE) && bound && len(h.Firewalls) > 0 && address.Addr().Is4() && !ovsdb.Atom[bool](manager, "is_connected"):
+		return Result{CheckOVSDBPort, Failed, fmt.Sprintf("no server connects to TCP port %d, and the host has a firewall", port),
+			h.Firewalls.Allow(firewall.Anywhere, firewall.TCP, port)}
 	case errors.Is(err, unix.EADDRINUSE) && bound:
 		return Result{CheckOVSDBPort, OK, fmt.Sprintf("ovsdb-server listens on TCP port %d", port), ""}
 	case errors.Is(err, unix.EADDRINUSE) && h.Switch.Tables != nil:
@@ -79,6 +86,18 @@ func ForeignTunnelPort(link netlink.Link) int {
 	return 0
 }
 
+// TunnelPorts returns the UDP ports of the tunnels that the switch has.
+func (s *Switch) TunnelPorts() (ports []uint16) {
+	for _, kind := range []string{"vxlan", "geneve"} {
+		if tunnel := s.tunnel(kind); tunnel != nil {
+			option, _ := tunnel.Key("options", "dst_port")
+			port, _ := strconv.ParseUint(option, 10, 16) // 0 without the option
+			ports = append(ports, cmp.Or(uint16(port), bridges.UDPPorts{}.Of(kind)))
+		}
+	}
+	return ports
+}
+
 // tunnelPorts looks for devices, such as the pod network's, that have the UDP port of VXLAN or Geneve.
 func (h Host) tunnelPorts() (results Results) {
 	links, err := netlink.LinkList()
@@ -96,8 +115,8 @@ func (h Host) tunnelPorts() (results Results) {
 		ports = append(ports, port)
 		if at := slices.IndexFunc(links, func(l netlink.Link) bool { return strconv.Itoa(ForeignTunnelPort(l)) == port }); at >= 0 {
 			results = append(results, Result{CheckTunnelPorts, failedIf(tunnel != nil),
-				fmt.Sprintf("UDP port %s is taken by the host's device %s, so %s networks do not work", port, links[at].Attrs().Name, strings.ToUpper(kinds[i])),
-				fmt.Sprintf("choose another with the servers' --%s-port", kinds[i])})
+				fmt.Sprintf("UDP port %s is taken by the host's device %s, so %s networks cannot use it", port, links[at].Attrs().Name, strings.ToUpper(kinds[i])),
+				fmt.Sprintf("a new cluster chooses another by itself; in others, set the servers' --%s-port", kinds[i])})
 		}
 	}
 	if len(results) == 0 {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"kvnet/cmd/internal/agent/firewall"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/cmd/internal/agent/uplink"
 	"kvnet/southbound/ovsdb"
@@ -32,6 +33,7 @@ const (
 	CheckOpenFlow    Check = "openflow"
 	CheckServers     Check = "servers"
 	CheckUplinks     Check = "uplinks"
+	CheckEgress      Check = "node-egress"
 	CheckPlugins     Check = "cni-directory"
 )
 
@@ -92,6 +94,8 @@ type Host struct {
 	// Root has /proc and /sys.
 	Root   fs.FS
 	Kernel Kernel
+	// Firewalls may drop packets for the host.
+	Firewalls firewall.Firewalls
 	// Settings are the servers', or their defaults. ManagementIP may be invalid.
 	Settings protocol.Settings
 	// TunnelFilter says that the agent installs the filter.
@@ -102,7 +106,8 @@ type Host struct {
 	Switch *Switch
 	// Servers are dialled. They are of the form HOST:PORT.
 	Servers []string
-	// ForReport leaves out what the leader concludes from other keys of the host report: taken tunnel ports and refused uplinks.
+	// ForReport leaves out what the leader concludes from other keys of the host report: taken tunnel ports, refused uplinks
+	// and a fault of the node egress.
 	ForReport bool
 }
 
@@ -131,6 +136,7 @@ func Run(ctx context.Context, h Host) Results {
 		results = append(results, h.ovsdbPort())
 		if !h.ForReport {
 			results = append(results, h.tunnelPorts()...)
+			results = append(results, s.egress()...)
 		}
 		results = slices.Concat(results, h.uplinks(), h.plugins())
 	}

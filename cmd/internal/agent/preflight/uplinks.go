@@ -1,6 +1,8 @@
 package preflight
 
 import (
+	"strings"
+
 	"kvnet/cmd/internal/agent/uplink"
 	"kvnet/internal/externalids"
 	"kvnet/internal/uplinks"
@@ -33,4 +35,17 @@ func (h Host) uplinks() (results Results) {
 		}
 	}
 	return results
+}
+
+// egress returns what the running agent's probe has found.
+func (s *Switch) egress() Results {
+	if s.Root == nil {
+		return nil
+	}
+	fault, found := s.Root.Key("external_ids", externalids.AgentEgressFault)
+	if !found {
+		return nil
+	}
+	cause, remedy, _ := strings.Cut(fault, "\n")
+	return Results{{CheckEgress, Failed, cause, remedy}}
 }

@@ -55,6 +55,8 @@ type Settings struct {
 	UplinkIPv6 bool `json:"uplinkIpv6,omitempty"`
 	// Egress is for a node with the uplink model.NodeEgress, once a network uses that.
 	Egress *filter.Egress `json:"egress,omitempty"`
+	// EgressRouters are the routers that leave through the node. It is nil without Egress, and from servers up to v0.5.0.
+	EgressRouters []EgressRouter `json:"egressRouters,omitzero"`
 
 	// OVSDBPort is the port to open with TLS.
 	OVSDBPort uint16 `json:"ovsdbPort"`
@@ -70,4 +72,11 @@ type Settings struct {
 	TunnelTCPPorts []uint16 `json:"tunnelTcpPorts,omitempty"`
 	// Zones are the conntrack zones that the node may use, ascending. Servers up to v0.3.0 send those of all nodes.
 	Zones []uint16 `json:"zones,omitempty"`
+}
+
+// EgressRouter is a router on the node egress.
+type EgressRouter struct {
+	Address netip.Addr `json:"address"`
+	// Created tells it from a former router with that address.
+	Created int64 `json:"created"`
 }

@@ -25,6 +25,7 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 	"kvnet/model/state"
+	"kvnet/southbound/bridges"
 )
 
 // Config configures a Service.
@@ -34,6 +35,8 @@ type Config struct {
 	CertLifetime time.Duration
 	// Settings holds the ports that flags set. The service adds what comes from DB.
 	Settings protocol.Settings
+	// TunnelPorts are those that flags set.
+	TunnelPorts bridges.UDPPorts
 	// Kubernetes is nil if only join tokens are accepted.
 	Kubernetes *Kubernetes
 	Logger     *slog.Logger

@@ -64,7 +64,7 @@ func affectsSettings(c model.Change) bool {
 		return slices.ContainsFunc(model.Versions[*model.Network](c), func(n *model.Network) bool {
 			return n.Type == model.NetworkSTT || usesUplinkIPv6(n) || n.IsNodeEgress()
 		})
-	case model.KindNode:
+	case model.KindNode, model.KindPolicy:
 		return true
 	default:
 		return false
@@ -85,6 +85,8 @@ func (s *Service) sharedOf(snap state.Snapshot) protocol.Settings {
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	settings := s.c.Settings
 	settings.NodeAddresses = slices.Compact(addresses)
+	ports := s.c.TunnelPorts.OrStored(snap.Policy())
+	settings.TunnelUDPPorts = []uint16{ports.Of("vxlan"), ports.Of("geneve")}
 	var egress *model.Network // a host has one bridge, so the oldest counts
 	for n := range snap.Networks() {
 		if n.IsNodeEgress() && (egress == nil || model.Older(n, egress)) {
@@ -98,6 +100,7 @@ func (s *Service) sharedOf(snap state.Snapshot) protocol.Settings {
 	}
 	if egress != nil && egress.GatewayIP.Is4() && egress.Prefix().Contains(egress.GatewayIP) {
 		settings.Egress = egressOf(egress, settings.NodeAddresses)
+		settings.Egress.Helpers = snap.Policy().UsesHelpers()
 	}
 	return settings
 }
@@ -135,6 +138,9 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 		}
 		settings, zones := withNode(shared.Settings, snap.Node(id.Node)), s.zones.of(id.Node)
 		settings.Zones = zones.zones
+		if settings.Egress != nil {
+			settings.EgressRouters = zones.egressRouters
+		}
 		body, err := json.Marshal(settings)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -51,9 +52,24 @@ var workerZones = state.NewFact(func(db state.View, network string) (zones []uin
 	return zones
 })
 
+// egressRoutersOn returns the routers that have entries in the host's own zone. It is never nil.
+func egressRoutersOn(db state.View, n *model.Node) []protocol.EgressRouter {
+	routers := []protocol.EgressRouter{}
+	if !n.HasNodeEgress() {
+		return routers
+	}
+	for name := range db.RoutersByGateway(n.Hostname) {
+		if r := db.Router(name); r != nil && r.External != nil && db.Network(r.External.NetworkID).IsNodeEgress() {
+			routers = append(routers, protocol.EgressRouter{Address: r.SNATIP(), Created: r.Created})
+		}
+	}
+	return routers
+}
+
 // nodeZones are the zones of one node.
 type nodeZones struct {
-	zones []uint16
+	zones         []uint16
+	egressRouters []protocol.EgressRouter
 	// replaced is closed when they change. It is nil for a host that is no node.
 	replaced chan struct{}
 }
@@ -79,7 +95,7 @@ func (t *zoneTracker) update(db state.View, changes []model.Change) {
 		if !u.Gone() {
 			t.follower.Run(u, func(db state.View) {
 				if n := db.Node(u.Key); n != nil {
-					t.set(u.Key, zonesOn(db, n))
+					t.set(u.Key, zonesOn(db, n), egressRoutersOn(db, n))
 				}
 			})
 		} else if db.Node(u.Key) == nil {
@@ -88,11 +104,11 @@ func (t *zoneTracker) update(db state.View, changes []model.Change) {
 	}
 }
 
-func (t *zoneTracker) set(node string, zones []uint16) {
+func (t *zoneTracker) set(node string, zones []uint16, routers []protocol.EgressRouter) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if old, ok := t.nodes[node]; ok {
-		if slices.Equal(old.zones, zones) {
+		if slices.Equal(old.zones, zones) && slices.Equal(old.egressRouters, routers) {
 			return
 		}
 		close(old.replaced)
@@ -100,7 +116,7 @@ func (t *zoneTracker) set(node string, zones []uint16) {
 	if t.nodes == nil {
 		t.nodes = map[string]nodeZones{}
 	}
-	t.nodes[node] = nodeZones{zones, make(chan struct{})}
+	t.nodes[node] = nodeZones{zones, routers, make(chan struct{})}
 }
 
 // remove wakes nobody: the shared settings change with every node.

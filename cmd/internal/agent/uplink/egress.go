@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
@@ -15,15 +13,15 @@ import (
 	"kvnet/model"
 )
 
-// egressMAC is the same on all hosts, so that a router keeps its upstream router when it moves.
-var egressMAC = net.HardwareAddr{0x02, 0x6b, 0x76, 0, 0, 1}
+// EgressMAC is the same on all hosts, so that a router keeps its upstream router when it moves.
+var EgressMAC = net.HardwareAddr{0x02, 0x6b, 0x76, 0, 0, 1}
 
 // PrepareEgress keeps the bridge model.NodeEgress with one address, or with none if that is invalid.
 func PrepareEgress(address netip.Prefix) error {
 	bridge, err := netlink.LinkByName(model.NodeEgress)
 	if _, missing := errors.AsType[netlink.LinkNotFoundError](err); missing {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.HardwareAddr = model.NodeEgress, egressMAC
+		attrs.Name, attrs.HardwareAddr = model.NodeEgress, EgressMAC
 		bridge = &netlink.Bridge{LinkAttrs: attrs}
 		if err = netlink.LinkAdd(bridge); err == nil {
 			err = disableIP(bridge)
@@ -32,7 +30,7 @@ func PrepareEgress(address netip.Prefix) error {
 	if err != nil {
 		return fmt.Errorf("create the bridge %s: %w", model.NodeEgress, err)
 	}
-	if !bytes.Equal(bridge.Attrs().HardwareAddr, egressMAC) {
+	if !bytes.Equal(bridge.Attrs().HardwareAddr, EgressMAC) {
 		return fmt.Errorf("the host has its own interface %s: rename it", model.NodeEgress)
 	}
 	present, err := netlink.AddrList(bridge, netlink.FAMILY_V4)
@@ -56,22 +54,11 @@ func PrepareEgress(address netip.Prefix) error {
 // RemoveEgress deletes the bridge of PrepareEgress, and reports whether it existed.
 func RemoveEgress() (bool, error) {
 	bridge, _ := netlink.LinkByName(model.NodeEgress) // nil if there is none
-	if bridge == nil || !bytes.Equal(bridge.Attrs().HardwareAddr, egressMAC) {
+	if bridge == nil || !bytes.Equal(bridge.Attrs().HardwareAddr, EgressMAC) {
 		return false, nil
 	}
 	if err := netlink.LinkDel(bridge); err != nil {
 		return false, fmt.Errorf("delete the bridge %s: %w", model.NodeEgress, err)
 	}
 	return true, nil
-}
-
-// forwardingOff warns of a host that does not route.
-func forwardingOff() []Finding {
-	if setting, err := os.ReadFile("/proc/sys/net/ipv4/ip_forward"); err != nil || strings.TrimSpace(string(setting)) != "0" {
-		return nil
-	}
-	return []Finding{{
-		Cause:  "the host does not forward IPv4, so VMs reach nothing through " + model.NodeEgress,
-		Remedy: "set net.ipv4.ip_forward=1 in /etc/sysctl.d, and run: sysctl --system",
-	}}
 }

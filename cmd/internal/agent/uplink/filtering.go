@@ -11,7 +11,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"kvnet/internal/uplinks"
-	"kvnet/model"
 )
 
 // vlanFiltering warns of a Linux bridge that drops the tagged frames of kvnet's port.
@@ -45,10 +44,6 @@ func bridgesUseNetfilter() bool { return bridgesCall("iptables") || bridgesCall(
 func forwardPolicy(bridge string) (out []Finding) {
 	c := &nftables.Conn{}
 	ipv4, ipv6 := bridgesCall("iptables"), bridgesCall("ip6tables")
-	routed := bridge == model.NodeEgress
-	if routed {
-		ipv4, ipv6 = true, false
-	}
 	for _, f := range []struct {
 		family     nftables.TableFamily
 		word, tool string
@@ -74,10 +69,6 @@ func forwardPolicy(bridge string) (out []Finding) {
 			if slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return accepts(r, bridge) }) {
 				continue
 			}
-			if routed {
-				out = append(out, routedDrop(f.word, f.tool, chain))
-				continue
-			}
 			command := fmt.Sprintf("nft insert rule %s %s %s iifname %s oifname %[4]s accept", f.word, chain.Table.Name, chain.Name, bridge)
 			if f.tool != "" && chain.Table.Name == "filter" && chain.Name == "FORWARD" {
 				command = fmt.Sprintf("%s -I FORWARD -i %s -o %[2]s -j ACCEPT", f.tool, bridge)
@@ -93,20 +84,6 @@ func forwardPolicy(bridge string) (out []Finding) {
 	}
 	slices.SortFunc(out, func(a, b Finding) int { return strings.Compare(a.Cause, b.Cause) })
 	return out
-}
-
-// routedDrop is the finding for a chain that drops what the host routes for the node egress. kvnet's own table filters that.
-func routedDrop(family, tool string, chain *nftables.Chain) Finding {
-	rule := fmt.Sprintf("nft insert rule %s %s %s", family, chain.Table.Name, chain.Name)
-	command := fmt.Sprintf("%s iifname %s accept; %[1]s oifname %[2]s accept", rule, model.NodeEgress)
-	if tool != "" && chain.Table.Name == "filter" && chain.Name == "FORWARD" {
-		command = fmt.Sprintf("%s -I FORWARD -i %s -j ACCEPT; %[1]s -I FORWARD -o %[2]s -j ACCEPT", tool, model.NodeEgress)
-	}
-	return Finding{
-		Cause: fmt.Sprintf("VMs reach nothing through %s, because the policy of the chain %s of the table %s %s is drop",
-			model.NodeEgress, chain.Name, family, chain.Table.Name),
-		Remedy: "add to the host's firewall: " + command,
-	}
 }
 
 // accepts reports whether a rule accepts packets from a bridge to the same bridge.

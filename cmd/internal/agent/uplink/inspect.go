@@ -66,9 +66,8 @@ func Inspect(names []string, s Switch) ([]Uplink, error) {
 			u.Carrier = hasCarrier(link)
 		case uplinks.LinuxBridge:
 			u.Carrier = h.bridgeCarrier(link)
-			u.Findings = slices.Concat(u.Findings, h.vlanFiltering(link), forwardPolicy(name))
-			if name == model.NodeEgress {
-				u.Findings = append(u.Findings, forwardingOff()...)
+			if name != model.NodeEgress { // that one is routed, and has a probe
+				u.Findings = slices.Concat(u.Findings, h.vlanFiltering(link), forwardPolicy(name))
 			}
 		}
 		out = append(out, u)
