@@ -54,17 +54,19 @@ help: ## List the targets
 build: ## Build the static binaries bin/kvnet and bin/kvnet-cni
 	$(GOBUILD) -o bin/ $(COMMANDS)
 
+# A pushed tag serves both architectures, unless ARCH names one.
+IMAGE_ARCHES := $(or $(ARCH),$(if $(filter-out 0 false,$(PUSH)),amd64 arm64,$(shell $(GO) env GOARCH)))
 ARCH  ?= $(shell $(GO) env GOARCH)
 IMAGE ?= localhost/kvnet:latest
-MAKEIMAGE = $(GO) run ./deploy/image -binary bin/$(ARCH)/kvnet -plugin bin/$(ARCH)/kvnet-cni -arch $(ARCH) -version '$(VERSION)' \
-	-name '$(IMAGE)' -push=$(or $(PUSH),false)
+MAKEIMAGE = $(GO) run ./deploy/image -binary 'bin/{arch}/kvnet' -plugin 'bin/{arch}/kvnet-cni' -arch $(shell echo $(IMAGE_ARCHES) | tr ' ' ,) \
+	-version '$(VERSION)' -name '$(IMAGE)' -push=$(or $(PUSH),false)
 
+# The image with Open vSwitch comes first, so that nothing is pushed if a download fails.
 .PHONY: image
 image: ## Build reproducible container images in bin/, one with Open vSwitch (ARCH=arm64, IMAGE=name:tag, PUSH=1)
-	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/ $(COMMANDS)
-	$(MAKEIMAGE) -out bin/kvnet-image-$(ARCH).tar
-	$(MAKEIMAGE) -out bin/kvnet-openvswitch-image-$(ARCH).tar -openvswitch deploy/image/openvswitch.lock $(if $(MIRROR),-mirror '$(MIRROR)') || \
-		echo 'WARNING: the image with Open vSwitch is missing. Only the chart value openvswitch.enabled needs it.' >&2
+	set -e; for arch in $(IMAGE_ARCHES); do GOOS=linux GOARCH=$$arch $(GOBUILD) -o bin/$$arch/ $(COMMANDS); done
+	$(MAKEIMAGE) -out 'bin/kvnet-openvswitch-image-{arch}.tar' -openvswitch deploy/image/openvswitch.lock $(if $(MIRROR),-mirror '$(MIRROR)')
+	$(MAKEIMAGE) -out 'bin/kvnet-image-{arch}.tar'
 
 PREFIX     ?= /usr/local
 SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/etc

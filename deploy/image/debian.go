@@ -40,19 +40,32 @@ func readLock(o options) (packages []debianPackage, err error) {
 	if err != nil {
 		return nil, err
 	}
-	mirrors := []string{o.mirror}
+	var snapshot string
 	for line := range strings.Lines(string(text)) {
 		switch f := strings.Fields(line); {
 		case len(f) == 2 && f[0] == "snapshot":
-			mirrors = []string{o.mirror, "https://snapshot.debian.org/archive/debian/" + f[1]}
+			snapshot = f[1]
 		case len(f) == 3 && f[0] == o.arch:
-			packages = append(packages, debianPackage{f[1], f[2], mirrors})
+			packages = append(packages, debianPackage{f[1], f[2], mirrorsOf(f[2], o.mirror, snapshot)})
 		}
 	}
 	if len(packages) == 0 {
 		return nil, fmt.Errorf("%s has no packages for %s", o.lock, o.arch)
 	}
 	return packages, nil
+}
+
+// mirrorsOf returns the archives that may have a file. Security updates are in their own, beside the main one.
+func mirrorsOf(file, mirror, snapshot string) []string {
+	var suffix string
+	if strings.HasPrefix(file, "pool/updates/") {
+		suffix = "-security"
+	}
+	mirrors := []string{strings.TrimSuffix(mirror, "/") + suffix}
+	if snapshot != "" {
+		mirrors = append(mirrors, "https://snapshot.debian.org/archive/debian"+suffix+"/"+snapshot)
+	}
+	return mirrors
 }
 
 func (p debianPackage) matches(content []byte) bool {

@@ -79,3 +79,12 @@ func TestTheSwitchImageHasOnlyTheLockedPackages(t *testing.T) {
 		t.Errorf("the image has %q", files)
 	}
 }
+
+func TestSecurityUpdatesComeFromTheirOwnArchive(t *testing.T) {
+	for file, archive := range map[string]string{"pool/main/a.deb": "debian", "pool/updates/main/a.deb": "debian-security"} {
+		want := []string{"http://mirror.example.net/" + archive, "https://snapshot.debian.org/archive/" + archive + "/DATE"}
+		if got := mirrorsOf(file, "http://mirror.example.net/debian/", "DATE"); !slices.Equal(got, want) {
+			t.Errorf("%s comes from %q, want %q", file, got, want)
+		}
+	}
+}

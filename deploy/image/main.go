@@ -1,6 +1,6 @@
 // Command image makes a container image of a static binary of kvnet, without Docker and without
 // a base image. It writes the archive that ctr, docker and podman import, and can push the
-// image to a registry.
+// image to a registry. Several architectures get an archive each, and one tag.
 //
 // The image has the binary, the small CNI plugin, the licence files and nothing else. All certificates that
 // kvnet needs are files that its settings name, and it writes to its data directory only.
@@ -19,6 +19,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -28,6 +29,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
 // options are the command's flags.
@@ -40,6 +42,17 @@ type options struct {
 	lock, mirror          string // of Debian's packages; no lock file: the image has none
 }
 
+const archPlaceholder = "{arch}"
+
+// forArch returns the options for one of the architectures.
+func (o options) forArch(arch string) options {
+	o.arch = arch
+	o.binary = strings.ReplaceAll(o.binary, archPlaceholder, arch)
+	o.plugin = strings.ReplaceAll(o.plugin, archPlaceholder, arch)
+	o.out = strings.ReplaceAll(o.out, archPlaceholder, arch)
+	return o
+}
+
 // licenseFiles must accompany the binary (Apache-2.0, section 4).
 var licenseFiles = []string{"LICENSE", "NOTICE"}
 
@@ -47,14 +60,14 @@ func main() {
 	var o options
 	flag.StringVar(&o.binary, "binary", "", "the static binary")
 	flag.StringVar(&o.plugin, "plugin", "", "the static kvnet-cni; without it the agent installs the binary as the CNI plugin")
-	flag.StringVar(&o.arch, "arch", "", "its architecture, as GOARCH has it")
+	flag.StringVar(&o.arch, "arch", "", "its architecture, as GOARCH has it, or several with commas; each replaces {arch} in -binary, -plugin and -out")
 	flag.StringVar(&o.version, "version", "", "the binary's version, for the image's label")
 	flag.StringVar(&o.name, "name", "localhost/kvnet:latest", "the image's repository and tag")
 	flag.StringVar(&o.out, "out", "", "the archive to write")
 	flag.StringVar(&o.licenses, "licenses", ".", "the directory with LICENSE and NOTICE")
 	flag.BoolVar(&o.push, "push", false, "also push the image, with the credentials of docker login or podman login")
 	flag.StringVar(&o.lock, "openvswitch", "", "add the packages in this lock file, and -openvswitch to the repository's name")
-	flag.StringVar(&o.mirror, "mirror", "http://deb.debian.org/debian", "where to download those packages")
+	flag.StringVar(&o.mirror, "mirror", "http://deb.debian.org/debian", "where to download those packages; security updates come from this URL with -security")
 	flag.Parse()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	err := run(ctx, o)
@@ -78,20 +91,48 @@ func run(ctx context.Context, o options) error {
 			return fmt.Errorf("name %q: %w", o.name, err)
 		}
 	}
-	img, err := build(ctx, o)
-	if err != nil {
+	manifest, err := writeArchives(ctx, o, tag)
+	if err != nil || !o.push {
 		return err
 	}
-	if err := tarball.WriteToFile(o.out, tag, img); err != nil {
-		return fmt.Errorf("write %s: %w", o.out, err)
-	}
-	if !o.push {
-		return nil
-	}
-	if err := remote.Write(tag, img, remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)); err != nil {
+	if err := remote.Push(tag, manifest, remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)); err != nil {
 		return fmt.Errorf("push %s: %w", tag, err)
 	}
 	return nil
+}
+
+// writeArchives writes the archive of each architecture. It returns the only image, or an index of all.
+func writeArchives(ctx context.Context, o options, tag name.Tag) (remote.Taggable, error) {
+	arches := strings.Split(o.arch, ",")
+	if len(arches) == 1 {
+		return writeArchive(ctx, o.forArch(o.arch), tag)
+	}
+	for _, file := range []string{o.binary, o.plugin, o.out} {
+		if file != "" && !strings.Contains(file, archPlaceholder) {
+			return nil, fmt.Errorf("%s cannot serve several architectures: put %s into its path", file, archPlaceholder)
+		}
+	}
+	index := mutate.IndexMediaType(empty.Index, types.DockerManifestList) // the images have Docker's format too
+	for _, arch := range arches {
+		img, err := writeArchive(ctx, o.forArch(arch), tag)
+		if err != nil {
+			return nil, err
+		}
+		platform := &v1.Platform{OS: "linux", Architecture: arch}
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: platform}})
+	}
+	return index, nil
+}
+
+func writeArchive(ctx context.Context, o options, tag name.Tag) (v1.Image, error) {
+	img, err := build(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := tarball.WriteToFile(o.out, tag, img); err != nil {
+		return nil, fmt.Errorf("write %s: %w", o.out, err)
+	}
+	return img, nil
 }
 
 func build(ctx context.Context, o options) (v1.Image, error) {

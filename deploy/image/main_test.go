@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/compare"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
@@ -93,6 +94,51 @@ func TestPushUploadsTheImageWithDockersCredentials(t *testing.T) {
 	}
 	if err := compare.Images(pulled, archived); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestOneTagServesEachArchitectureItsBinary(t *testing.T) {
+	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
+	defer server.Close()
+	dir := t.TempDir()
+	t.Setenv("HOME", dir)
+	t.Setenv("DOCKER_CONFIG", dir)
+	o := testOptions(t, server.Listener.Addr().String()+"/kvnet:v1", true)
+	o.arch = "amd64,arm64"
+	tag, err := name.NewTag(o.name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "several architectures") {
+		t.Errorf("one binary for both: %v", err)
+	}
+	o.binary = filepath.Join(dir, "{arch}")
+	o.out = filepath.Join(dir, "{arch}.tar")
+	for arch := range strings.SplitSeq(o.arch, ",") {
+		if run(t.Context(), o) == nil {
+			t.Errorf("no error without the binary for %s", arch)
+		}
+		if _, err := remote.Head(tag); err == nil {
+			t.Errorf("the tag was pushed without %s", arch)
+		}
+		if err := os.WriteFile(filepath.Join(dir, arch), []byte("binary for "+arch), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	for arch := range strings.SplitSeq(o.arch, ",") {
+		img, err := remote.Image(tag, remote.WithPlatform(v1.Platform{OS: "linux", Architecture: arch}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c, err := img.ConfigFile(); err != nil || c.Architecture != arch {
+			t.Errorf("%s gets the configuration %+v, %v", arch, c, err)
+		}
+		if files, err := io.ReadAll(mutate.Extract(img)); err != nil || !bytes.Contains(files, []byte("binary for "+arch)) {
+			t.Errorf("%s does not get its binary: %v", arch, err)
+		}
 	}
 }
 
