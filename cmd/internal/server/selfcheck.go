@@ -38,6 +38,7 @@ func (s *server) checkSelf() selfCheck {
 	if len(c.StoreEndpoints) == 0 {
 		out.Findings = append(out.Findings, check.Disk(subject, c.DataDir)...)
 	}
+	out.Findings = append(out.Findings, c.checkPersistence()...)
 	for _, u := range (lateStore{s}).Unreadable() {
 		out.Findings = append(out.Findings, api.Finding{Severity: api.SeverityProblem, Check: "store", Subject: subject,
 			Found: fmt.Sprintf("it can't read the stored value %s", u.Key), Cure: "GET /kvnet/v1/unreadable says why, and how to delete it"})
