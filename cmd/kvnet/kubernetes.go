@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -13,6 +14,8 @@ import (
 
 func (c *serverFlags) kubernetesFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.LegacyNamespaces, "legacy-namespaces", []string{"*"}, "namespaces that may define ONOS-style networks; * means all; existing networks are kept")
+	f.StringVar(&c.CNIOVSRunDir, "cni-ovs-run-dir", "",
+		"the nodes' directory with Open vSwitch's sockets, for the generated NetworkAttachmentDefinitions; default: /run/openvswitch")
 	settings.StructureVar[kubernetes.NodeRoles](f, &c.nodeRoles, "node-roles",
 		"gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, runVMs, uplinks}")
 }
@@ -23,6 +26,9 @@ func (c *serverFlags) checkKubernetes() (err error) {
 		if faults := validation.IsDNS1123Label(namespace); namespace != "*" && len(faults) > 0 {
 			return fmt.Errorf("--legacy-namespaces: %q is not a namespace: %s", namespace, strings.Join(faults, "; "))
 		}
+	}
+	if c.CNIOVSRunDir != "" && !path.IsAbs(c.CNIOVSRunDir) {
+		return fmt.Errorf("--cni-ovs-run-dir: %q is not an absolute path", c.CNIOVSRunDir)
 	}
 	if c.NodeRoles, err = kubernetes.ParseNodeRoles(c.nodeRoles); err != nil {
 		return fmt.Errorf("--node-roles: %w", err)

@@ -42,6 +42,7 @@ type mirror struct {
 	legacy      legacyNamespaces
 	teams       *teams
 	events      *kubeevent.Writer
+	ovsRunDir   string
 	// serversBefore is Config.ServersBefore.
 	serversBefore func(rulesVersion int) []string
 }

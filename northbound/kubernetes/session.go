@@ -77,7 +77,7 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 	server := newDefinitions(client, meta)
 	s := sessionFor(mirror{
 		db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{},
-		definitions: server, client: client, legacy: c.LegacyNamespaces, serversBefore: c.ServersBefore,
+		definitions: server, client: client, legacy: c.LegacyNamespaces, serversBefore: c.ServersBefore, ovsRunDir: c.OVSRunDir,
 	})
 	s.roles, s.patience, s.server, s.waits = c.NodeRoles, cmp.Or(c.patience, patience), server, c.problems
 	for _, k := range kinds {

@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -48,8 +49,8 @@ func (t *teams) lookAtDefinition(ctx context.Context, namespace, name string) er
 	switch {
 	case n == nil && present != nil:
 		err = t.send(ctx, networkDefinitions, namespace, name, present, nil)
-	case n != nil && owner != nil && (present == nil || !isCurrent(present, owner, n)):
-		want := &view{owner: owner, labels: map[string]string{generatedLabel: "true"}, spec: map[string]any{"config": pluginConfig(name, n)}}
+	case n != nil && owner != nil && (present == nil || !t.isCurrent(present, owner, n)):
+		want := &view{owner: owner, labels: map[string]string{generatedLabel: "true"}, spec: map[string]any{"config": t.pluginConfig(name, n)}}
 		err = t.send(ctx, networkDefinitions, namespace, name, present, want)
 	}
 	if err == nil || apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
@@ -61,13 +62,17 @@ func (t *teams) lookAtDefinition(ctx context.Context, namespace, name string) er
 	return err
 }
 
-func pluginConfig(name string, n *model.Network) string {
-	return fmt.Sprintf(`{"cniVersion":"1.0.0","name":%q,"type":%q,"mtu":%d}`, name, pluginKvnet, n.MTU)
+func (t *teams) pluginConfig(name string, n *model.Network) string {
+	var ovsdb string
+	if t.ovsRunDir != "" {
+		ovsdb = fmt.Sprintf(`,"ovsdb":%q`, "unix:"+path.Join(t.ovsRunDir, "db.sock"))
+	}
+	return fmt.Sprintf(`{"cniVersion":"1.0.0","name":%q,"type":%q,"mtu":%d%s}`, name, pluginKvnet, n.MTU, ovsdb)
 }
 
 // isCurrent reports whether a generated definition has the right plugin and owner, and no annotation that
 // would make it an ONOS-style network.
-func isCurrent(definition, owner *object, n *model.Network) bool {
-	return definition.plugin.text == pluginConfig(owner.Name, n) && definition.wanted == nil && definition.err == nil &&
+func (t *teams) isCurrent(definition, owner *object, n *model.Network) bool {
+	return definition.plugin.text == t.pluginConfig(owner.Name, n) && definition.wanted == nil && definition.err == nil &&
 		slices.ContainsFunc(definition.OwnerReferences, func(r metav1.OwnerReference) bool { return r.UID == owner.UID })
 }

@@ -22,6 +22,16 @@ func wantEqual(t testing.TB, what string, got any, want string) {
 	}
 }
 
+func TestDefinitionsFollowTheSwitchsRunDirectory(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	l.ovsRunDir = "/run/other/"
+	l.restart()
+	wantEqual(t, "definition", l.objects[networkDefinitions].at("blue/app").plugin.text,
+		`{"cniVersion":"1.0.0","name":"app","type":"kvnet","mtu":1450,"ovsdb":"unix:/run/other/db.sock"}`)
+	wantEqual(t, "writes after another restart", l.restart(), "0")
+}
+
 func TestTwoTeamsApplyTheSameFile(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)

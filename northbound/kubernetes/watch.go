@@ -29,6 +29,8 @@ type Config struct {
 	Kubeconfig string
 	// LegacyNamespaces are the namespaces in which ONOS-style definitions count; nil or *: all.
 	LegacyNamespaces []string
+	// OVSRunDir is the nodes' directory with Open vSwitch's sockets, for the generated definitions; empty: the plugin's default.
+	OVSRunDir string
 	// NodeRoles apply to the nodes that lack ONOS's annotations.
 	NodeRoles NodeRoles
 	// ServersBefore names the servers whose rules version is lower than the given one; nil: there are none.

@@ -24,6 +24,7 @@ type Config struct {
 	UsersFile                 string
 	AllowDefaultAccounts      bool
 	Kubeconfig                string
+	CNIOVSRunDir              string
 	LegacyNamespaces          []string
 	NodeRoles                 kubernetes.NodeRoles
 

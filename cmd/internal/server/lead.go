@@ -92,7 +92,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
-		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, ServersBefore: s.node.ServersBefore,
+		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, OVSRunDir: s.c.CNIOVSRunDir, ServersBefore: s.node.ServersBefore,
 		Problems: func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 
 	s.leading.Store(&leading{t, engine, watcher, services.AddressHolder})
