@@ -14,6 +14,7 @@ openvswitch:
   # Create the DaemonSet kvnet-switch.
   enabled: false
   # By default image.repository with "-openvswitch", and image.tag, as `make image` names it.
+  # Under Helm 4, an upgrade keeps the installed image unless you set this.
   image: {repository: "", tag: ""}
   # By default agents.nodeSelector.
   nodeSelector: {}
@@ -24,6 +25,8 @@ openvswitch:
 nodeEgress: false
 # The nodes that run those routers, and VMs too. By default agents.nodeSelector.
 nodeEgressSelector: {}
+# Let the agents add accept rules for the node egress to the hosts' firewalls. It has no effect without nodeEgress, and is refused then.
+openFirewall: false
 
 # Nodes that run routers, selected by `nodes`, `nodeSelector` or both. With `runVMs` they run VMs too.
 # `network` names the physical network. `interface` leads there: a bridge of the host, which may have
@@ -68,6 +71,7 @@ servers:
   # The taints that the servers tolerate.
   tolerations:
   - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
+  - {key: node-role.kubernetes.io/etcd, operator: Exists}
   - {key: CriticalAddonsOnly, operator: Exists}
   - {key: kvnet.io/gateway, operator: Exists, effect: NoSchedule}
   # For a large cluster, see docs/sizing.md.
@@ -80,8 +84,9 @@ agents:
   ovsRunDir: /var/run/openvswitch
   # The host's directory for the node's key and certificate.
   stateDir: /var/lib/openvswitch/kvnet
-  # The host's directory in which Multus looks for CNI plugins.
-  cniBinDir: /opt/cni/bin
+  # The host's directory in which Multus looks for CNI plugins. By default that of k3s or GKE, or else /opt/cni/bin.
+  # An upgrade keeps the installed directory unless you set this.
+  cniBinDir: ""
   # Flags of `kvnet agent`, such as {conntrack-zone-limit: "10%"}.
   settings: {}
   # The nodes that get an agent. Pods on a node without an agent can send packets to the tunnel endpoints.

@@ -9,7 +9,7 @@ servers:
 agents:
   ovsRunDir: /var/run/openvswitch
   stateDir: /var/lib/openvswitch/kvnet
-  cniBinDir: /opt/cni/bin
+  cniBinDir: ""
   nodeSelector: {kubernetes.io/os: linux}
   tolerations:
   - {operator: Exists}

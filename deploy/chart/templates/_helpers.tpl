@@ -95,3 +95,60 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- if $selected }}true{{ end }}
 {{- end }}
 {{- end }}
+
+{{/* The annotations of an object that outlives the release. */}}
+{{- define "kvnet.keep" -}}
+helm.sh/resource-policy: keep
+argocd.argoproj.io/sync-options: Prune=false,Delete=false
+kustomize.toolkit.fluxcd.io/prune: disabled
+{{- end }}
+
+{{/* agents.ovsRunDir, unless it is where all programs look by default. */}}
+{{- define "kvnet.customRunDir" -}}
+{{- if ne (trimPrefix "/var" .Values.agents.ovsRunDir) "/run/openvswitch" }}{{ clean .Values.agents.ovsRunDir }}{{ end }}
+{{- end }}
+
+{{/* agents.cniBinDir, or else the directory of the installed agents, or else that of the nodes' distribution. */}}
+{{- define "kvnet.cniBinDir" -}}
+{{- $dir := .Values.agents.cniBinDir }}
+{{- range lookup "apps/v1" "DaemonSet" .Release.Namespace "kvnet-agent" | dig "spec" "template" "spec" "volumes" list }}
+{{- if eq .name "cni" }}
+{{- $dir = $dir | default .hostPath.path }}
+{{- end }}
+{{- end }}
+{{- if not $dir }}
+{{- range (lookup "v1" "Node" "" "").items }}
+{{- $version := dig "status" "nodeInfo" "kubeletVersion" "" . }}
+{{- /* k3s uses its own directory only with its own flannel. */}}
+{{- if dig "metadata" "annotations" "k3s.io/node-args" "" . | regexMatch `flannel-backend\W+none` }}
+{{- $dir = "/opt/cni/bin" }}
+{{- else if contains "+k3s" $version }}
+{{- $dir = $dir | default "/var/lib/rancher/k3s/data/cni" }}
+{{- else if contains "-gke." $version }}
+{{- $dir = "/home/kubernetes/bin" }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $dir | default "/opt/cni/bin" }}
+{{- end }}
+
+{{/* Names the taints that keep servers off their nodes. It is empty if there are none. */}}
+{{- define "kvnet.untoleratedTaints" -}}
+{{- $found := list }}
+{{- range $name := include "kvnet.serverNodes" . | fromJsonArray }}
+{{- range $taint := lookup "v1" "Node" "" $name | dig "spec" "taints" list }}
+{{- /* Keys such as node.kubernetes.io/unschedulable and node.cilium.io/agent-not-ready are temporary. */}}
+{{- $tolerated := or (eq .effect "PreferNoSchedule") (hasPrefix "node." .key) }}
+{{- range $.Values.servers.tolerations }}
+{{- $key := has (get . "key") (list "" $taint.key) }}
+{{- $effect := has (get . "effect") (list "" $taint.effect) }}
+{{- $value := or (eq (get . "operator") "Exists") (eq (get . "value" | toString) (get $taint "value")) }}
+{{- $tolerated = or $tolerated (and $key $effect $value) }}
+{{- end }}
+{{- if not $tolerated }}
+{{- $found = append $found (printf "%s:%s on %s" .key .effect $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with $found }}the servers do not tolerate {{ join ", " . }}: set servers.tolerations or servers.nodes{{ end }}
+{{- end }}

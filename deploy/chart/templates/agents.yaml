@@ -1,4 +1,5 @@
 {{- $agents := .Values.agents }}
+{{- $cniBinDir := include "kvnet.cniBinDir" . }}
 {{- $settings := dict
   "server" (printf "kvnet-servers.%s.svc:%v" .Release.Namespace .Values.ports.enrollment)
   "service-account-token-file" "/etc/kvnet-agent/token"
@@ -8,6 +9,18 @@
   "metrics-listen" (printf "%s:%v" (include "kvnet.metricsHost" .) .Values.ports.agentMetrics) }}
 {{- if .Values.nodeEgress }}
 {{- $_ := set $settings "node-egress" true }}
+{{- else if not (get ($agents.settings | default dict) "node-egress") }}
+{{- if .Values.openFirewall }}
+{{- fail "openFirewall has no effect without nodeEgress=true" }}
+{{- end }}
+{{- range $flag, $value := pick ($agents.settings | default dict) "egress-probe" "open-firewall" }}
+{{- if $value }}
+{{- fail (printf "agents.settings.%s has no effect without nodeEgress=true" $flag) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if .Values.openFirewall }}
+{{- $_ := set $settings "open-firewall" true }}
 {{- end }}
 {{- range $flag, $_ := $agents.settings }}
 {{- if hasKey $settings $flag }}
@@ -79,7 +92,7 @@ spec:
       - name: ovs
         hostPath: {path: {{ quote $agents.ovsRunDir }}, type: DirectoryOrCreate}
       - name: cni
-        hostPath: {path: {{ quote $agents.cniBinDir }}, type: DirectoryOrCreate}
+        hostPath: {path: {{ quote $cniBinDir }}, type: DirectoryOrCreate}
       - name: token
         projected:
           sources:
@@ -92,3 +105,14 @@ metadata:
   name: kvnet-ca
   namespace: {{ .Release.Namespace }}
   labels: {{- include "kvnet.labels" . | nindent 4 }}
+---
+# Tells the cleanup chart where the plugin is.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kvnet-cni
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "kvnet.labels" . | nindent 4 }}
+  annotations: {{- include "kvnet.keep" . | nindent 4 }}
+data:
+  binDir: {{ quote $cniBinDir }}

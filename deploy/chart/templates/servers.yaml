@@ -11,6 +11,15 @@
 {{- if lookup "apps/v1" "DaemonSet" .Release.Namespace "kvnet-cleanup" }}
 {{- fail "the DaemonSet kvnet-cleanup would remove what kvnet makes: uninstall it first" }}
 {{- end }}
+{{- /* A cluster that works must stay upgradable. Its notes warn of a taint instead. */}}
+{{- if not (dig "status" "numberReady" 0 $running) }}
+{{- if .Capabilities.APIVersions.Has "network.harvesterhci.io/v1beta1" }}
+{{- fail "Harvester is not supported: its webhook refuses kvnet's NetworkAttachmentDefinitions (docs/kubernetes.md#distributions)" }}
+{{- end }}
+{{- with include "kvnet.untoleratedTaints" . }}
+{{- fail . }}
+{{- end }}
+{{- end }}
 {{- /* A misspelt name would take the role, and with it the bridges, from the node that was meant. */}}
 {{- if lookup "v1" "Namespace" "" "kube-system" }}
 {{- range $value, $entries := dict "servers" (list .Values.servers) "gateways" .Values.gateways "uplinks" .Values.uplinks }}
@@ -42,6 +51,9 @@
   "legacy-namespaces" (include "kvnet.legacyNamespaces" . | fromJsonArray | join ",") }}
 {{- if gt $count 1 }}
 {{- $_ := set $settings "join" (printf "kvnet-servers.%s.svc:%v" .Release.Namespace $ports.gossip) }}
+{{- end }}
+{{- if and (include "kvnet.customRunDir" .) (not (hasKey (.Values.servers.settings | default dict) "cni-ovs-run-dir")) }}
+{{- $_ := set $settings "cni-ovs-run-dir" (include "kvnet.customRunDir" .) }}
 {{- end }}
 {{- if .Values.rest.tls }}
 {{- $_ := merge $settings (dict "rest-tls-cert" "/etc/kvnet-rest-tls/tls.crt" "rest-tls-key" "/etc/kvnet-rest-tls/tls.key") }}

@@ -8,6 +8,7 @@
 {{- fail (printf "kvnet is still installed (pod %s): wait until its pods are gone" .metadata.name) }}
 {{- end }}
 {{- end }}
+{{- $installedIn := lookup "v1" "ConfigMap" .Release.Namespace "kvnet-cni" | dig "data" "binDir" "/opt/cni/bin" }}
 {{- $agents := .Values.agents -}}
 
 # A pod is ready once its node is clean.
@@ -66,7 +67,7 @@ spec:
       {{- end }}
       # The parents of the directories that are removed.
       volumes:
-      {{- range $name, $path := dict "ovs" $agents.ovsRunDir "cni" $agents.cniBinDir "state" (dir $agents.stateDir) "data" (dir .Values.servers.dataDir) }}
+      {{- range $name, $path := dict "ovs" $agents.ovsRunDir "cni" ($agents.cniBinDir | default $installedIn) "state" (dir $agents.stateDir) "data" (dir .Values.servers.dataDir) }}
       - name: {{ $name }}
         hostPath: {path: {{ quote $path }}, type: DirectoryOrCreate}
       {{- end }}
