@@ -19,6 +19,10 @@ import (
 
 const (
 	switchPods = "-n kvnet -l app.kubernetes.io/name=kvnet-switch"
+	// switchImage prints the image that a new switch pod would get.
+	switchImage = "kubectl -n kvnet get daemonset kvnet-switch -o 'jsonpath={.spec.template.spec.containers[0].image}'"
+	// upgradeAndWait follows the name of a Helm binary.
+	upgradeAndWait = " upgrade kvnet deploy/chart -n kvnet --reuse-values --wait --timeout 8m "
 	// bareHost prints what kvnet may add to a host.
 	bareHost = `ip -o link | cut -d: -f2 | cut -d@ -f1 | grep -vE 'veth|pods' | sort; { ip -4 -br address; ip route; } | grep -v pods | sed s/@if[0-9]*// | tr -s " "
 		nft list tables | grep kvnet || true; pgrep -l '^ovs(db-server|-vswitchd)' || true
@@ -58,8 +62,11 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 			t.Fatalf("%s is not bare: it has %s", node, got)
 		}
 		before[node] = c.Node(node).Run(t, bareHost)
+		c.Node(node).Run(t, "for name in kvnet kvnet-openvswitch; do for tag in v2 v3; do ctr -n k8s.io images tag localhost/$name:{latest,$tag}; done; done")
 	}
-	install := fromManual(t, "README.md", `(?s)(helm install .*?)\nkubectl apply`)
+	refused(t, c.Shell, `kubectl run host --image none --dry-run=server --overrides '{"spec":{"hostNetwork":true}}'`, `PodSecurity "baseline`)
+	t.Run("defaults fit the distribution", func(t *testing.T) { testDistributions(t, c.Cluster) })
+	install := fromManual(t, "README.md", `(?s)PUSH=1\n(.*?)\nkubectl apply`)
 	start := time.Now()
 	c.Run(t, strings.NewReplacer("registry.example.net", "localhost", "tag=v1", "tag=latest").Replace(install))
 	for i, name := range []string{"blue", "red"} {
@@ -75,6 +82,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	t.Run("VMs reach the outside and nothing else", c.testIsolation)
 	t.Run("a VM is reached by its own team only", c.testTeams)
 	t.Run("SSH", c.testSSH)
+	t.Run("upgrades restart no switch", c.testUpgrades)
 	t.Run("a switch's pod is replaced", c.testSwitchRestart)
 	t.Run("a gateway loses power", c.testPowerLoss)
 	t.Run("mistakes", func(t *testing.T) {
@@ -85,6 +93,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 		c.waitSource(t, "blue")
 		c.Until(t, "kubectl -n red get krouter edge -o 'jsonpath={.status.conditions[0].status}'", "False")
 	})
+	t.Run("an upgrade ignores the distribution", func(t *testing.T) { testInstalledDistribution(t, c.Cluster) })
 
 	for _, vm := range c.vms {
 		vm.Stop(t)
@@ -196,6 +205,7 @@ func (c *bareCluster) requireClosed(t *testing.T, from *netns.NS, to netip.AddrP
 
 // testSSH runs the manual's commands against OpenSSH in the VM's namespace.
 func (c *bareCluster) testSSH(t *testing.T) {
+	c.Run(t, "kubectl label namespace blue pod-security.kubernetes.io/enforce=privileged") // as the page says of its pod
 	key := filepath.Join(c.Dir, "ssh-key")
 	c.Run(t, "ssh-keygen -q -N '' -t ed25519 -f "+key)
 	sshd := c.vms["blue"].NS.Command(t.Context(), "unshare", "--mount", "sh", "-ec", fmt.Sprintf(`mount -t tmpfs none /run; mkdir /run/sshd
@@ -213,10 +223,50 @@ func (c *bareCluster) testSSH(t *testing.T) {
 	c.Until(t, inBlue+commands, c.vms["blue"].IP.String()+"/24")
 }
 
+func (c *bareCluster) testUpgrades(t *testing.T) {
+	const containers = "kubectl get pods " + switchPods + " -o 'jsonpath={.items[*].status.containerStatuses[*].containerID}'"
+	before := c.Run(t, containers)
+	if len(strings.Fields(before)) != len(c.Nodes) {
+		t.Fatalf("the switches are %q", before)
+	}
+	var streams []*testcluster.Traffic
+	for _, vm := range c.vms {
+		streams = append(streams, testcluster.StartTraffic(t, vm.NS, testcluster.ExternalIP))
+	}
+	// The last release's chart gets the present image and CRDs, which the stored objects need. Nothing waits for its pods.
+	c.Run(t, "helm upgrade kvnet bin/released/deploy/chart -n kvnet --set openvswitch.enabled=true,nodeEgress=true,crds.enabled=false")
+	for _, step := range []struct{ name, command, switchTag string }{
+		{"Helm 4 from the last release", "helm" + upgradeAndWait + "--set image.tag=v2,crds.enabled=true", "latest"},
+		{"Helm 4 again", "helm" + upgradeAndWait, "latest"},
+		{"Helm 3", "helm3" + upgradeAndWait + "--set image.tag=v3", "v3"},
+		{"Helm 3 with outdated switches", "helm3" + upgradeAndWait, "v3"},
+		{"Helm 4 with outdated switches", "helm" + upgradeAndWait, "v3"},
+	} {
+		c.Run(t, step.command)
+		if got := c.Run(t, switchImage); !strings.HasSuffix(got, ":"+step.switchTag) {
+			t.Errorf("%s: new switches get %s, want the tag %s", step.name, got, step.switchTag)
+		}
+		if after := c.Run(t, containers); after != before {
+			t.Fatalf("%s: the switches were %s, and are %s", step.name, before, after)
+		}
+	}
+	c.WaitComplete(t)
+	for _, s := range streams {
+		s.RequireNoLoss(t)
+	}
+}
+
+// testSwitchRestart gives one node a new image, as the manual does.
 func (c *bareCluster) testSwitchRestart(t *testing.T) {
-	vm := c.vms["blue"]
-	node := vm.Simulated.Node()
-	c.Run(t, "kubectl delete pod "+switchPods+" --field-selector spec.nodeName="+node)
+	node := c.vms["blue"].Simulated.Node()
+	commands := fromManual(t, "docs/open-vswitch.md", "(?s)## Restarting a switch.*?```sh\n(.*?)```")
+	c.Run(t, strings.ReplaceAll(commands, "node1", node))
+	const images = "kubectl get pods " + switchPods + " -o 'jsonpath={range .items[*]}{.spec.nodeName}={.spec.containers[0].image} {end}'"
+	c.Until(t, images, node+"=localhost/kvnet-openvswitch:v2")
+	c.Run(t, "helm"+upgradeAndWait)
+	if got := c.Run(t, images); strings.Count(got, ":latest") != len(c.Nodes)-1 {
+		t.Errorf("only %s should have a new image: %s", node, got)
+	}
 	c.Until(t, switchLog(node), "restoring rules", "Open vSwitch is running")
 	c.waitSource(t, "blue")
 	c.WaitComplete(t)

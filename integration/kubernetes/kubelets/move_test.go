@@ -37,7 +37,7 @@ func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 
 	c.Install(t, adopt, "--set plaintext=true,rest.tls=false")
 	c.Run(t, "kubectl -n kvnet delete poddisruptionbudget kvnet --ignore-not-found")
-	c.Run(t, "kubectl -n kvnet get configmaps -o name | grep -vE '/(kvnet-ca|kube-root-ca.crt)$' | xargs kubectl -n kvnet delete")
+	c.Run(t, "kubectl -n kvnet get configmaps -o name | grep -vE '/(kvnet-ca|kvnet-cni|kube-root-ca.crt)$' | xargs kubectl -n kvnet delete")
 	for _, node := range c.Nodes {
 		testcluster.Eventually(t, node+" uses only TLS", func() error {
 			targets := c.Node(node).Run(t, "ovs-vsctl --bare --columns=target list controller; ovs-vsctl get-manager")
