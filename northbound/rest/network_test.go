@@ -16,12 +16,13 @@ func networkWithFields(kind, more string) string {
 func TestOptionalNetworkFieldsAreShownOnlyIfSetAndTheirChangeIsAnEvent(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
+	events := l.listen("").placed()
 	l.must(201, "POST", networksPath, networkWithFields("VXLAN", `,"physicalNetwork":null,"dhcp":null`))
 	plain := string(l.must(200, "GET", networksPath+"/n", "").body)
 	if !strings.HasSuffix(plain, `"end":"192.0.2.9"}}`) {
 		t.Errorf("the network has fields that ONOS lacks: %s", plain)
 	}
-	events := l.listen("").placed()
+	events.until("KUBEVIRT_NETWORK_CREATED")
 	for _, field := range []string{`,"physicalNetwork":"lan"`, `,"dedicatedBridge":false`, `,"dedicatedBridge":true`, `,"dhcp":false`, `,"dhcp":true`, ""} {
 		l.must(200, "PUT", networksPath+"/n", networkWithFields("VXLAN", field))
 		want := strings.TrimSuffix(plain, "}") + field + "}"
