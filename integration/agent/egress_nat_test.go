@@ -114,6 +114,7 @@ func (s *egressSite) connect(port uint16) (client, accepted net.Conn) {
 }
 
 func (s *egressSite) requireActiveFTP() {
+	s.must(s.outside().IP(s.ctx, "route", "add", nicAddresses[w1].String(), "dev", "eth0", "src", internet.String()))
 	client, ftp := s.connect(21)
 	say := func(from, to net.Conn, line string) string {
 		_, err := io.WriteString(from, line+"\r\n")

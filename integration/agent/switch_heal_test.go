@@ -15,7 +15,9 @@ import (
 
 const (
 	switchRunning = "Open vSwitch is running"
-	switchPID     = "cat $OVS_RUNDIR/ovs-vswitchd.pid"
+	// lastingRules leaves out the neighbours that the switch learns.
+	lastingRules = allRules + " | sed /hard_timeout/d"
+	switchPID    = "cat $OVS_RUNDIR/ovs-vswitchd.pid"
 )
 
 // newSupervisedSite runs the switch of w1 under `kvnet switch`.
@@ -41,7 +43,7 @@ func TestSwitchKeepsItsRulesWithoutItsDatabase(t *testing.T) {
 	t.Parallel()
 	s, red, _ := newSupervisedSite(t)
 	s.must(s.Kill())
-	const state = switchPID + "; " + allRules
+	const state = switchPID + "; " + lastingRules
 	want := s.shell(w1, state)
 	for _, damage := range []string{"true", "echo damaged >$file", "printf XXXX | dd of=$file bs=1 seek=$(($(head -n 3 $file | wc -c) + 5)) conv=notrunc"} {
 		if damage != "true" {
@@ -62,12 +64,12 @@ func TestSwitchRestoresItsRulesBesideANewPort(t *testing.T) {
 	t.Parallel()
 	s, red, stop := newSupervisedSite(t)
 	s.must(s.Kill())
-	want := s.shell(w1, allRules)
+	want := s.shell(w1, lastingRules)
 	stop()
 	s.shell(w1, `cd $OVS_RUNDIR; ovsdb-server kvnet-conf.db --remote=punix:early.sock \
 		--run 'ovs-vsctl --db=unix:early.sock --no-wait add-port br-int early -- set interface early type=internal'`)
 	s.startSwitch(switchRunning)
-	if got := s.shell(w1, allRules); got != want {
+	if got := s.shell(w1, lastingRules); got != want {
 		t.Fatalf("with a new port the switch has:\n%s\nand before:\n%s", got, want)
 	}
 	s.requireTraffic(red)

@@ -70,7 +70,8 @@ func (d *daemons) run(ctx context.Context) error {
 		return err
 	}
 	defer context.AfterFunc(d.database.life, cancel)()
-	if err := d.holdPackets(starting); err != nil {
+	pin, unpin := d.portPins()
+	if err := d.holdPackets(starting, pin); err != nil {
 		return err
 	}
 	vswitchd, err := d.start("ovs-vswitchd", "unix:"+d.path(socketFile))
@@ -79,7 +80,7 @@ func (d *daemons) run(ctx context.Context) error {
 	}
 	defer vswitchd.stop()
 	defer context.AfterFunc(vswitchd.life, cancel)()
-	if err := d.resume(starting); err != nil {
+	if err := d.resume(starting, unpin); err != nil {
 		return errors.Join(context.Cause(d.database.life), context.Cause(vswitchd.life), err)
 	}
 	d.log.Info("Open vSwitch is running")
@@ -100,12 +101,28 @@ func (d *daemons) run(ctx context.Context) error {
 }
 
 // holdPackets prepares the database for a switch that gets its rules back before it handles packets.
-func (d *daemons) holdPackets(ctx context.Context) error {
+func (d *daemons) holdPackets(ctx context.Context, pin []ovsdb.Operation) error {
 	if _, err := d.tool(ctx, "ovs-vsctl", "--no-wait", "set", "open_vswitch", ".", "other_config:flow-restore-wait=true"); err != nil {
 		return err
 	}
-	_, err := d.session.Transact(ctx, d.serviceControllers()...)
+	_, err := d.session.Transact(ctx, append(d.serviceControllers(), pin...)...)
 	return err
+}
+
+// portPins returns what requests the present OpenFlow numbers of all ports, and what undoes that. A starting switch would
+// otherwise give a new port the number of one that it has yet to add.
+func (d *daemons) portPins() (pin, unpin []ovsdb.Operation) {
+	const (
+		request   = "ofport_request"
+		maxNumber = 0xfeff // a bridge's own port is above it
+	)
+	for i := range d.replica.Tables().All("Interface") {
+		if number := ovsdb.Atom[int64](i, "ofport"); number > 0 && number <= maxNumber && ovsdb.Atom[int64](i, request) == 0 {
+			pin = append(pin, ovsdb.Update("Interface", ovsdb.Row{request: ovsdb.Of(number)}, ovsdb.IsRow(i.ID)))
+			unpin = append(unpin, ovsdb.Update("Interface", ovsdb.Row{request: ovsdb.Set{}}, ovsdb.IsRow(i.ID)))
+		}
+	}
+	return pin, unpin
 }
 
 // serviceControllers converts kvnet's controllers. A bridge drops its rules when it gets a primary
@@ -121,12 +138,12 @@ func (d *daemons) serviceControllers() []ovsdb.Operation {
 }
 
 // resume restores the saved rules, and lets the switch handle packets. What is not restored comes from the leader.
-func (d *daemons) resume(ctx context.Context) error {
+func (d *daemons) resume(ctx context.Context, unpin []ovsdb.Operation) error {
 	// ovs-vsctl returns when the switch has applied the change, and so has its bridges.
 	if _, err := d.tool(ctx, "ovs-vsctl", "set", "open_vswitch", ".", fmt.Sprint("other_config:kvnet-started=", time.Now().UnixNano())); err != nil {
 		return err
 	}
-	_, err := d.session.Transact(ctx, ovsdb.Comment("kvnet switch")) // brings the replica up to date
+	_, err := d.session.Transact(ctx, append(unpin, ovsdb.Comment("kvnet switch"))...) // also brings the replica up to date
 	if err == nil {
 		err = d.restore(ctx)
 	}

@@ -19,7 +19,7 @@ import (
 var monitored = map[string][]string{
 	"Open_vSwitch": {"external_ids", "manager_options", "ssl"},
 	"Bridge":       {"name"},
-	"Interface":    {"name", "ofport", "options", "external_ids"},
+	"Interface":    {"name", "ofport", "ofport_request", "options", "external_ids"},
 	"Controller":   {"external_ids"},
 }
 
