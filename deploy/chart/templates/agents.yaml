@@ -76,7 +76,8 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           # NET_ADMIN is for nftables; the others are for an Open vSwitch that runs as another user.
-          capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN, DAC_OVERRIDE]}
+          # The probe of the node egress also needs NET_RAW.
+          capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN, DAC_OVERRIDE{{ if or .Values.nodeEgress (get ($agents.settings | default dict) "node-egress") }}, NET_RAW{{ end }}]}
           seccompProfile: {type: RuntimeDefault}
           # The default type, container_t, may not write the host's directories. Ignored without SELinux.
           seLinuxOptions: {type: spc_t, level: s0}

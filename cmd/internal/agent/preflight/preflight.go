@@ -26,6 +26,7 @@ const (
 	CheckDatabase    Check = "ovsdb-server"
 	CheckSwitch      Check = "ovs-vswitchd"
 	CheckMeters      Check = "meters"
+	CheckFTPHelper   Check = "ftp-helper"
 	CheckOwner       Check = "owner"
 	CheckTLS         Check = "tls-files"
 	CheckOVSDBPort   Check = "ovsdb-port"
@@ -129,7 +130,7 @@ func Run(ctx context.Context, h Host) Results {
 	results := append(Results{h.Kernel.version()}, h.features()...)
 	if s := h.Switch; s != nil {
 		results = append(results, s.database(), s.vswitchd())
-		results = append(results, s.meters()...)
+		results = append(results, s.knownBugs()...)
 		if s.Tables != nil {
 			results = append(results, s.Owner(), s.tlsFiles(), h.openFlow())
 		}

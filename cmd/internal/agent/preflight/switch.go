@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -81,6 +82,8 @@ func (s *Switch) vswitchd() Result {
 		return checkVersion(CheckSwitch, "Open vSwitch", s.Version, 3, 1)
 	case s.DatabaseErr != nil:
 		return Result{CheckSwitch, Unknown, "not checked without ovsdb-server", ""}
+	case errors.Is(s.VersionErr, context.DeadlineExceeded):
+		return Result{CheckSwitch, Failed, "ovs-vswitchd hangs or is overloaded", "restart it if that lasts; kvnet switch replaces a hung one after a minute"}
 	}
 	return Result{CheckSwitch, Failed, "the switch does not respond: " + s.VersionErr.Error(), "start ovs-vswitchd with --pidfile, as ovs-ctl does"}
 }
@@ -111,10 +114,8 @@ func (f bugFix) missingFrom(version string) bool {
 	return false
 }
 
-const checkFTPHelper Check = "ftp-helper"
-
-// meters warns of the known bugs of the datapath in use. It never fails, because a distribution may have backported a fix.
-func (s *Switch) meters() Results {
+// knownBugs warns of the known bugs of the datapath in use. It never fails, because a distribution may have backported a fix.
+func (s *Switch) knownBugs() Results {
 	const updateSwitch = "give the chart's switch the current image (docs/open-vswitch.md#restarting-a-switch), or install "
 	affected := "Open vSwitch " + s.Version + " may be affected by "
 	switch datapath := s.datapath(); {
@@ -123,7 +124,7 @@ func (s *Switch) meters() Results {
 			affected + "a bug: after a crash with more than 1,017 meters it refuses all, which ends bandwidth limits",
 			updateSwitch + "3.3.7, 3.4.5, 3.5.3, 3.6.1 or a later release of these branches, or 3.7; see docs/bandwidth.md#refused-meters"}}
 	case datapath == "netdev" && ftpHelperFix.missingFrom(s.Version):
-		return Results{{checkFTPHelper, Warning,
+		return Results{{CheckFTPHelper, Warning,
 			affected + "CVE-2026-34956: FTP traffic can corrupt its memory, unless the servers have --conntrack-helpers=false",
 			updateSwitch + "3.3.9, 3.4.6, 3.5.4, 3.6.3, 3.7.1 or a later release of these branches, or 4.0; see docs/open-vswitch.md#known-bugs"}}
 	}
