@@ -31,7 +31,7 @@ func (s *egressSite) in(t *testing.T) *egressSite {
 
 func (s *egressSite) outside() *netns.NS { return s.listeners[lab.External] }
 
-// gatherRouters moves all routers to w1, and keeps them there.
+// gatherRouters moves all routers to w1, and keeps them there while it has a way out.
 func (s *egressSite) gatherRouters() {
 	s.t.Helper()
 	for _, tenant := range s.tenants {

@@ -152,7 +152,8 @@ func TestBesideAFirewall(t *testing.T) {
 				}
 			}
 			s.waitFindings("firewall drops", 1)
-			if _, err := probe.AskTCP(s.within(attempt), s.tenants[0].vm1.NS, 0, outsideWeb); err == nil {
+			// Its router may have moved to the drained node, as a last resort.
+			if seen, _ := probe.AskTCP(s.within(attempt), s.tenants[0].vm1.NS, 0, outsideWeb); seen.Addr().Unmap() == nicAddresses[w1] {
 				t.Error("a VM passes the closed firewall")
 			}
 
