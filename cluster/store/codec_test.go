@@ -155,7 +155,8 @@ func full() []model.Object {
 			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int"}}, VirtualIPs: []netip.Addr{ip}, Declined: ip},
 		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535, Advertisement: &model.Advertisement{Entries: []model.AdvertisedEntry{
 			{Kind: model.AdvertisedRoute, Prefix: netip.MustParsePrefix("::/0"), Router: ip6, WithdrawnUntil: time.Unix(1<<31, 0).UTC()}}}},
-		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true},
+		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true,
+			TunnelPorts: model.TunnelPorts{VXLAN: 14789, Geneve: 16081}, TunnelPortsPending: true, NodeEgressUsed: true},
 	}
 	for _, o := range objects {
 		if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok {

@@ -171,4 +171,15 @@ func TestANamedAddressShowsAFaultBeyondTheNextHop(t *testing.T) {
 		plant: dropIn("netdev", "ingress device eth2", "ip saddr "+internet.String()), clear: "nft delete table netdev fault",
 	})
 	s.waitFindings(noWayOut, 0)
+
+	// A probe of a dead address does not overrule a real response.
+	for _, node := range s.nodes() {
+		s.agents[node].kill()
+	}
+	s.startAgents(s.nodes(), "--node-egress", "--egress-probe="+silent.String())
+	s.waitFindings(noWayOut, 2)
+	s.eventually("a live trace works", func() error {
+		_, body, err := s.Do(s.ctx, http.MethodPost, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=80", s.tenants[0].mac(1), internet), nil)
+		return errors.Join(err, contains(string(body), `"works":true`))
+	})
 }

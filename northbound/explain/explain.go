@@ -56,7 +56,11 @@ func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) 
 		out = f.report(all, worst(all))
 	}
 	f.answerDHCP(&out, all[0][0])
-	if why := cmp.Or(f.wrongReceiver(q.To, all[0][0]), f.noWayOut(all[0])); why != "" {
+	why := f.wrongReceiver(q.To, all[0][0])
+	if !q.Live || !out.Works { // a real response counts for more than the agent's probe
+		why = cmp.Or(why, f.noWayOut(all[0]))
+	}
+	if why != "" {
 		out.Works, out.Request.Arrives, out.Answer = false, false, nil
 		out.Request.End += ", " + why
 	}

@@ -126,6 +126,8 @@ func firewallFault(cause string) model.EgressFault {
 	remedy := firewall.AllowEgress()
 	if remedy == "" {
 		remedy = "find the rule with `nft list ruleset`, and accept forwarded packets from and to " + model.NodeEgress + " before it"
+	} else {
+		remedy += " # rules must be saved; see --open-firewall in docs/node-egress.md#beside-a-firewall"
 	}
 	return model.EgressFault{Cause: cause, Remedy: remedy}
 }
