@@ -99,12 +99,13 @@ func TestNodeEgressKeepsTheConntrackLimit(t *testing.T) {
 	}
 	s.shell(w1, "sysctl -qw net.netfilter.nf_conntrack_tcp_timeout_time_wait=600")
 	var opened atomic.Int64
-	for opened.Load() < attempts && s.ctx.Err() == nil {
+	for opened.Load() < 2*share && s.ctx.Err() == nil {
 		flood(s.ctx, greedy, target.String(), share*2/3, func(c net.Conn) {
 			opened.Add(1)
 			_ = c.Close()
 		})
 		othersConnect()
+		t.Logf("after %d connections, the host has %d entries", opened.Load(), s.sysctl(w1, "nf_conntrack_count"))
 		if !ovs.InKernel() { // its limit counts closed connections, which would end the flood
 			s.shell(w1, "ovs-appctl dpctl/flush-conntrack")
 		}
@@ -113,5 +114,5 @@ func TestNodeEgressKeepsTheConntrackLimit(t *testing.T) {
 	s.floodUDP(greedy, target, attempts)
 	othersConnect()
 	s.waitHostEntries(share)
-	t.Logf("after %d connections, the host has %d entries", opened.Load(), s.sysctl(w1, "nf_conntrack_count"))
+	t.Logf("after %d UDP flows, the host has %d entries", attempts, s.sysctl(w1, "nf_conntrack_count"))
 }

@@ -128,7 +128,7 @@ func testMonitoring(t *testing.T, c *testcluster.Cluster) {
 	// The histograms need observations after the first scrape.
 	red.start(t, c)
 	returnsData(`kvnet_traffic_packets_total{job="kvnet-traffic",kind="port"}`)
-	returnsData(`kvnet_traffic_packets_total{kind="port",tenant!="",tenant!="kvnet"}`)
+	returnsData(`kvnet_traffic_packets_total{kind="port",tenant="kvnet"}`) // the namespace of these VMs
 	returnsData(`min(up{job="kvnet-traffic"}) == 1`)
 	for _, panel := range m.dashboard.Panels {
 		for _, target := range panel.Targets {
