@@ -95,7 +95,7 @@ func (s firewallSite) enable() {
 func (s firewallSite) restartAgent(flags ...string) {
 	a := s.agents[w1]
 	a.kill()
-	a.flags = append(flags, "--node-egress")
+	a.flags = append([]string{"--node-egress"}, flags...)
 	a.start()
 }
 
