@@ -31,6 +31,7 @@ func newCloudVM(t *testing.T, c *testcluster.Cluster, name, node string) *cloudV
 
 func (v *cloudVM) boot(t *testing.T, node string) {
 	t.Helper()
+	defer v.logPathIfFailed(t)
 	v.VM = v.cluster.BootVM(t, "default", v.name, node)
 	ctx, cancel := context.WithCancel(t.Context())
 	guest := v.NS.Command(ctx, "../../guest/cloud", "boot", v.disk)
@@ -51,6 +52,17 @@ func (v *cloudVM) boot(t *testing.T, node string) {
 	if !strings.Contains(string(config), "MACAddress="+v.MAC) {
 		t.Fatalf("the guest does not depend on its MAC %s: %v\n%s", v.MAC, err, config)
 	}
+}
+
+// logPathIfFailed tells missing rules from a stale megaflow, while the guest still runs.
+func (v *cloudVM) logPathIfFailed(t *testing.T) {
+	if !t.Failed() || v.VM == nil {
+		return
+	}
+	for _, node := range v.cluster.Nodes {
+		t.Log(node, v.cluster.Node(node).Run(t, "ovs-appctl dpctl/dump-flows --names | grep "+v.MAC+" || true"))
+	}
+	t.Log(v.cluster.Run(t, fmt.Sprintf("%strace --from %s --to %s --live 2>&1 || true; %[1]scheck 2>&1 || true", testcluster.Kvnet, v.MAC, testcluster.ExternalIP)))
 }
 
 func (v *cloudVM) restart(t *testing.T, node string) {
