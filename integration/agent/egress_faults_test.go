@@ -128,7 +128,7 @@ func TestRoutersLeaveAHostWithoutAWayOut(t *testing.T) {
 			defer s.shell(node, forwardingOff.clear)
 		}
 		s.waitFindings(noWayOut, 2)
-		s.waitResponse("/kvnet/v1/describe/router/router1", "no way out through gateway "+gateway)
+		s.waitResponse("/kvnet/v1/describe/router/router1", "no way out through it: the host "+forwardingOff.cause)
 		s.waitResponse(fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=80", red.mac(1), internet), "no way out of "+gateway)
 		time.Sleep(3 * time.Second) // a move would be due by now
 	})

@@ -25,7 +25,7 @@ const (
 	// probeInterval is the pause after a probe that has passed.
 	probeInterval = time.Second
 	// probeAttempts is how many probes in a row must fail for a fault.
-	probeAttempts = 3
+	probeAttempts = 2
 )
 
 var errNoHelpers = errors.New("the kernel lacks nf_conntrack_ftp or nf_conntrack_tftp, so active FTP and TFTP fail: " +

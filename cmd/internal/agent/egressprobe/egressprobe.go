@@ -183,12 +183,13 @@ func (p *Prober) dropsResponses(ctx context.Context) bool {
 
 // changes waits until a counter has another value.
 func changes(ctx context.Context, c filter.Counter, from uint64) bool {
-	const polls = 10
-	for range polls {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	for ctx.Err() == nil {
 		if c.Read() != from {
 			return true
 		}
-		pause.For(ctx, Timeout/polls)
+		pause.For(ctx, Timeout/10)
 	}
 	return c.Read() != from
 }
