@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -79,6 +80,7 @@ func TestAConntrackTableIsFoundBeforeItIsFull(t *testing.T) {
 }
 
 func TestADiskIsFoundBeforeItIsFull(t *testing.T) {
+	testenv.NeedRoot(t)
 	for size, want := range map[int][]string{2048: nil, 512: {"warning disk: 512 MiB"}, 64: {"problem disk: 64 MiB"}} {
 		dir := t.TempDir()
 		must(t, syscall.Mount("none", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", size)))

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/internal/testenv"
 	"kvnet/internal/tlstest"
 	"kvnet/model"
 	"kvnet/southbound/openflow"
@@ -202,6 +203,7 @@ func TestCertificatesAreReplacedWhileRunning(t *testing.T) {
 
 // TestCertificatesOfOVSPKI takes the way that the documentation shows.
 func TestCertificatesOfOVSPKI(t *testing.T) {
+	testenv.NeedSwitch(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for _, args := range [][]string{{"init"}, {"req+sign", "kvnet", "controller"}, {"req+sign", "node1", "switch"}} {

@@ -6,10 +6,13 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"kvnet/internal/testenv"
 )
 
 // A process that reads nothing is told from a host that receives nothing.
 func TestOnlyALostHostLeavesDataUnacknowledged(t *testing.T) {
+	testenv.NeedRoot(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

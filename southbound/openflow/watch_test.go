@@ -8,11 +8,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"kvnet/internal/testenv"
 	"kvnet/model/state"
 )
 
 // The switch never replies, as if its process were stalled. Its host first drops all packets, and then acknowledges them.
 func TestALateAcknowledgementEndsTheSuspicionOfAHost(t *testing.T) {
+	testenv.NeedRoot(t)
 	t.Parallel()
 	must := func(err error) {
 		t.Helper()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/internal/testenv"
 	"kvnet/internal/testseed"
 	"kvnet/southbound/ovsdb"
 )
@@ -115,6 +116,7 @@ func (h *hostile) tables() any {
 }
 
 func TestKeeperSurvivesAnyDatabase(t *testing.T) {
+	testenv.NeedSwitch(t)
 	t.Parallel()
 	schema, err := os.ReadFile("/usr/share/openvswitch/vswitch.ovsschema")
 	if err != nil {
