@@ -691,22 +691,3 @@ func (d *Decider) learn(ctx context.Context, router string, change func(*model.R
 		}
 	}
 }
-
-// wantedPolicy is the policy that follows from this server's settings.
-func (d *Decider) wantedPolicy(snap state.Snapshot) *model.Policy {
-	p := decide.Policy(snap, d.c.SecurityGroups, d.c.Guard)
-	p.NoHelpers = d.c.NoHelpers
-	return p
-}
-
-// concernsPolicy reports whether a change may settle what a policy decides once.
-func (d *Decider) concernsPolicy(p *model.Policy, c model.Change) bool {
-	if p == nil {
-		return false
-	}
-	choosing := p.TunnelPortsPending && !d.c.UnmanagedBridges
-	if n, ok := c.New.(*model.Network); ok {
-		return choosing && n.Type.IsTunnel() || !p.NodeEgressUsed && n.IsNodeEgress()
-	}
-	return choosing && (c.Kind == model.KindHost || c.Kind == model.KindNode)
-}
