@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -25,7 +26,17 @@ const noWayOut = "no way out"
 // findings returns those of kvnet check that have a text.
 func (s *site) findings(text string) (found []api.Finding, err error) {
 	var checkup api.Checkup
-	err = s.Read(s.ctx, "/kvnet/v1/check", &checkup)
+	method := http.MethodGet
+	if s.testPackets {
+		method = http.MethodPost
+	}
+	status, body, err := s.Do(s.ctx, method, "/kvnet/v1/check", nil)
+	if err == nil && status != http.StatusOK {
+		err = fmt.Errorf("%d %s", status, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &checkup)
+	}
 	for _, f := range checkup.Findings {
 		if strings.Contains(f.Found, text) {
 			found = append(found, f)

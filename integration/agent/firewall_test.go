@@ -148,7 +148,9 @@ func TestBesideAFirewall(t *testing.T) {
 				s.must(errors.Join(s.Kill(), s.Start(s.ctx)))
 				s.follow("no server connects", `firewall \(remedy: ([^)]*)\)`)
 				if ovs.InKernel() { // the userspace datapath receives tunnels before the firewall
+					s.testPackets = true
 					s.follow("is blocked", `on w1: (.*)`)
+					s.testPackets = false
 				}
 			}
 			s.waitFindings("firewall drops", 1)

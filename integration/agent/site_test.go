@@ -42,6 +42,8 @@ type site struct {
 	agents map[string]*agentProcess
 	// dualStack gives later tenants IPv6 too.
 	dualStack bool
+	// testPackets lets kvnet check send them.
+	testPackets bool
 }
 
 // newSite starts servers with further flags, and creates the nodes. It starts no agent.
