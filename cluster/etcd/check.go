@@ -21,9 +21,9 @@ import (
 // checkFiles finds out before etcd starts what etcd would die or wait for ever
 // of, and puts right what can be. It returns the members that the database knows.
 func checkFiles(c Config, id Identity) ([]membership.Member, error) {
-	if free, ok := c.free(); ok && c.MinFree > 0 && free < segment {
-		if _, err := os.Stat(filepath.Join(engineDir(c), "member", "wal")); errors.Is(err, os.ErrNotExist) {
-			return nil, fmt.Errorf("%w: the disk has %d MiB left, the store's log alone needs %d MiB", ErrNoSpace, free>>20, segment>>20)
+	if free, ok := c.free(); ok && c.MinFree > 0 && free < minDisk {
+		if _, err := os.Stat(logDir(c)); errors.Is(err, os.ErrNotExist) {
+			return nil, fmt.Errorf("%w: the disk has %d MiB left, the store's log alone needs %d MiB", ErrNoSpace, free>>20, minDisk>>20)
 		}
 	}
 	var members []membership.Member
@@ -50,6 +50,9 @@ func checkFiles(c Config, id Identity) ([]membership.Member, error) {
 // databasePath is that of the engine's database.
 func databasePath(c Config) string { return filepath.Join(engineDir(c), "member", "snap", "db") }
 
+// logDir is the directory of the write-ahead log.
+func logDir(c Config) string { return filepath.Join(engineDir(c), "member", "wal") }
+
 // membersBucket is the part of the database in which etcd keeps its members.
 var membersBucket = []byte("members")
 
@@ -57,7 +60,7 @@ var membersBucket = []byte("members")
 // committed, not even that this server is a member. A log that can't be read is
 // none of these: etcd tells what is wrong with it.
 func neverCommitted(c Config) (never bool) {
-	dir := filepath.Join(engineDir(c), "member", "wal")
+	dir := logDir(c)
 	if !wal.Exist(dir) {
 		return false
 	}

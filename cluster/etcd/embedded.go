@@ -27,7 +27,11 @@ const (
 	// handle: it may hang, and its files are as they are.
 	stopTimeoutDead = time.Second
 	// segment is the size of the pieces in which the engine allocates its log.
-	segment = 64 << 20
+	segment = 16 << 20
+	// minDisk is the free space below which no store is created.
+	minDisk = 64 << 20
+	// snapshotCount is the number of log entries after which etcd takes a snapshot, and releases older log files.
+	snapshotCount = 1000
 
 	// The database is synced after this time or this many operations. Writes are durable before that, in the
 	// log. The limit bounds the buffer that each read after a write copies.
@@ -52,8 +56,9 @@ type Server struct {
 	mayReadAlone bool
 	readsAlone   atomic.Bool
 
-	kick      chan struct{} // wakes the upkeep
-	compacted int64         // only of makeRoom
+	kick        chan struct{} // wakes the upkeep
+	compacted   int64         // only of makeRoom
+	releasedLog string        // the newest log file when releaseLog last succeeded
 }
 
 // Start starts etcd in c.Dir and waits until it is ready. fail is told

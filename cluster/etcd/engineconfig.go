@@ -10,9 +10,13 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/storage/wal"
 
 	"kvnet/internal/hostport"
 )
+
+// etcd holds up to three log files at a time, and has no setting for their size.
+func init() { wal.SegmentSizeBytes = segment }
 
 // engineDir is the engine's own directory.
 func engineDir(c Config) string { return filepath.Join(c.Dir, "etcd") }
@@ -70,6 +74,8 @@ func engineConfig(c Config, id Identity, members int) (*embed.Config, error) {
 	cfg.MaxLearners = maxLearners
 	cfg.AutoCompactionMode = embed.CompactorModePeriodic
 	cfg.AutoCompactionRetention = compactAfter
+	cfg.SnapshotCount = snapshotCount
+	cfg.MaxWalFiles = 1 // etcd keeps all that a restart needs anyway
 	cfg.QuotaBackendBytes = c.Quota + c.Headroom
 	cfg.MaxTxnOps = uint(c.MaxOps) + 1 // the fence's
 	cfg.MaxRequestBytes = maxRequest

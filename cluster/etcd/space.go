@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
 
 	"kvnet/internal/pause"
 )
@@ -23,6 +27,7 @@ func (e *Server) Admit(size int, reserved bool) error {
 		need /= 2
 	}
 	if free, ok := e.c.free(); ok && e.c.MinFree > 0 && free < need+int64(size) {
+		e.Reclaim()
 		return fmt.Errorf("%w: the disk of %q has %d MiB left, %d MiB are kept for the store's log",
 			ErrNoSpace, e.c.Dir, free>>20, need>>20)
 	}
@@ -90,7 +95,15 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 	hard := e.c.Quota + e.c.Headroom
 	alarms := e.alarms()
 	refuses := len(alarms) > 0
-	if !refuses && !forced && e.used() < e.c.Quota && e.size() < hard-hard/10 {
+	free, known := e.c.free()
+	if known && free < segment {
+		return // reclaiming writes too
+	}
+	low := known && free < e.c.MinFree+2*segment
+	if low {
+		defer e.releaseLog(ctx)
+	}
+	if !refuses && !forced && !low && e.used() < e.c.Quota && e.size() < hard-hard/10 && !e.fragmented(low) {
 		return
 	}
 	resp, err := e.client.Get(ctx, e.c.UnusedKey)
@@ -105,15 +118,13 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 		e.log.Warn("cannot compact the store to free space", "err", err)
 		return
 	}
-	backend := e.etcd.Server.Backend()
-	backend.ForceCommit() // counts the pages that are free now
-	if e.size() >= hard-hard/10 && e.used() < hard-hard/5 {
-		free, ok := e.c.free()
-		if ok && free < e.used()+segment {
+	e.etcd.Server.Backend().ForceCommit() // counts the pages that are free now
+	if e.size() >= hard-hard/10 && e.used() < hard-hard/5 || e.fragmented(low) {
+		if known && free < e.used()+segment {
 			e.log.Warn("the disk is too full to defragment the store", "free", free, "needed", e.used()+segment)
 			return
 		}
-		if err := backend.Defrag(); err != nil {
+		if err := e.etcd.Server.Defragment(); err != nil {
 			e.log.Warn("cannot defragment the store", "err", err)
 			return
 		}
@@ -128,6 +139,38 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 		}
 		e.log.Info("the store has free space again", "used", e.used())
 	}
+}
+
+// fragmented reports whether the file has enough free pages to be worth a defragmentation, during which
+// this member serves nothing.
+func (e *Server) fragmented(lowDisk bool) bool {
+	unused := e.size() - e.used()
+	if lowDisk {
+		return unused > max(4<<20, e.used()/4)
+	}
+	return unused > max(64<<20, 2*e.used())
+}
+
+// releaseLog lets etcd delete its older log files, which it does within 30 s. They are needed until the next
+// snapshot, and the only safe way to cause one is to append entries.
+func (e *Server) releaseLog(ctx context.Context) {
+	files, _ := fs.Glob(os.DirFS(logDir(e.c)), "*.wal") // only a bad pattern is an error
+	if len(files) < 2 || slices.Max(files) == e.releasedLog {
+		return
+	}
+	var g errgroup.Group
+	g.SetLimit(200) // concurrent entries share a sync
+	for range snapshotCount + 1 {
+		g.Go(func() error {
+			_, err := e.client.Delete(ctx, e.c.UnusedKey)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		e.log.Warn("cannot release the store's old log files", "err", err)
+		return
+	}
+	e.releasedLog = slices.Max(files)
 }
 
 // alarms lists the members that have met the engine's hard quota and for which
