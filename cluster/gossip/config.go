@@ -49,6 +49,9 @@ type Config struct {
 	Logger *slog.Logger
 	// Observer hears of what happens, for figures; nil: nobody does.
 	Observer Observer
+	// Grace returns how much longer than the preset says an unresponsive member stays alive while its
+	// host accepts connections. It must not block. nil: hosts are not probed, and the preset alone decides.
+	Grace func() time.Duration
 	// Transport carries the gossip. nil: sockets on Listen.
 	Transport memberlist.Transport
 

@@ -65,7 +65,13 @@ func (d delegate) listed(n *memberlist.Node, joined bool) {
 }
 
 // NotifyLeave takes in that a member failed or left.
-func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.view.unlisted(n.Name) }
+func (d delegate) NotifyLeave(n *memberlist.Node) {
+	var grace time.Duration
+	if d.g.c.Grace != nil && n.Name != d.g.c.Name {
+		grace = d.g.c.Grace()
+	}
+	d.g.view.unlisted(n.Name, grace)
+}
 
 // NotifyAlive refuses news of servers that can't be members.
 func (d delegate) NotifyAlive(n *memberlist.Node) error { return d.g.admit(n) }

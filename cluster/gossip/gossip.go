@@ -107,6 +107,10 @@ func Start(ctx context.Context, c Config) (*Gossip, error) {
 	if !c.tuning.noSessions {
 		g.wg.Go(func() { g.sessions.run(g.closing) })
 	}
+	if c.Grace != nil {
+		g.Handle(hostDownKind, g.serveHostDown)
+		g.wg.Go(func() { g.probeHosts(g.closing) })
+	}
 	g.wg.Go(func() { g.keepJoined(g.closing) })
 	return g, nil
 }

@@ -45,6 +45,7 @@ type entry struct {
 	listed  bool      // memberlist counts it as alive
 	left    bool      // it took its leave
 	refused time.Time // when nobody listened at its address; zero: not so
+	host    hostState
 }
 
 // state is the member's state as this server counts it. A leave is final for
@@ -54,7 +55,7 @@ func (e *entry) state() State {
 	switch {
 	case e.left:
 		return Left
-	case !e.listed || !e.refused.IsZero():
+	case !e.listed && e.host.graceEnd.IsZero(), !e.refused.IsZero(), e.host.down:
 		return Failed
 	}
 	return Alive

@@ -105,7 +105,7 @@ func TestLeaveReachesAMemberThatSeemsFailed(t *testing.T) {
 		n1, n2 := w.start(1, noProbes), w.start(2, join(1), noProbes)
 		n1.sees("n1 n2")
 		n2.sees("n1 n2")
-		n1.Gossip.view.unlisted("n2")
+		n1.Gossip.view.unlisted("n2", 0)
 		n1.close()
 		n2.sees("n1- n2")
 	})
@@ -400,7 +400,7 @@ func TestViewBounded(t *testing.T) {
 	for i := range maxKnown + 10 {
 		name := fmt.Sprintf("n%05d", i)
 		v.listed(name, addr(i), Meta{}, true)
-		v.unlisted(name)
+		v.unlisted(name, 0)
 	}
 	if m, _ := v.members(); len(m) != maxKnown || m[len(m)-1].Name != fmt.Sprintf("n%05d", maxKnown+9) {
 		t.Errorf("%d are known", len(m))

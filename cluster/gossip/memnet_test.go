@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -35,6 +36,8 @@ type memHost struct {
 	streams chan net.Conn
 	done    chan struct{}
 	once    sync.Once
+	// stalled is a process that does not run, while its kernel accepts connections.
+	stalled atomic.Bool
 
 	mu    sync.Mutex
 	conns []net.Conn
@@ -114,7 +117,7 @@ func (h *memHost) WriteTo(b []byte, addr string) (time.Time, error) {
 	h.n.mu.Lock()
 	drop := h.n.udpCut
 	h.n.mu.Unlock()
-	if to != nil && ok && !drop {
+	if to != nil && ok && !drop && !h.stalled.Load() && !to.stalled.Load() {
 		select {
 		case to.packets <- &memberlist.Packet{Buf: append([]byte(nil), b...), From: memAddr(h.addr), Timestamp: now}:
 		default: // as a full socket buffer
@@ -147,6 +150,9 @@ func (h *memHost) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 	a, b := memPipe(memAddr(h.addr), memAddr(addr))
 	h.keep(a)
 	to.keep(b)
+	if h.stalled.Load() || to.stalled.Load() {
+		return a, nil
+	}
 	select {
 	case to.streams <- b:
 		return a, nil

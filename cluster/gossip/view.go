@@ -77,14 +77,24 @@ func (v *view) listed(name, address string, m Meta, joined bool) {
 		// News of a life that took its leave may still be on their way.
 		if e.Meta.Instance != m.Instance {
 			e.left = false
+			e.host = hostState{}
 		}
+		if joined {
+			e.host.down = false
+		}
+		e.host.graceEnd = time.Time{}
 		e.listed, e.Address, e.Meta = true, address, m
 	})
 }
 
 // unlisted takes over that memberlist counts a member as alive no longer.
-func (v *view) unlisted(name string) {
-	v.update(name, false, func(e *entry) { e.listed = false })
+func (v *view) unlisted(name string, grace time.Duration) {
+	v.update(name, false, func(e *entry) {
+		e.listed = false
+		if grace > 0 && e.State == Alive {
+			e.host.graceEnd = time.Now().Add(grace)
+		}
+	})
 }
 
 // leave marks a life of a member as over.

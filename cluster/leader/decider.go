@@ -71,7 +71,10 @@ type DeciderConfig struct {
 	// gateway is complete: that may forward, and nobody else would. Default: a day. It is
 	// no shorter than AnswerGrace.
 	LostGrace time.Duration
-	Logger    *slog.Logger
+	// Slack returns what is added to each of these when it begins, because switches take longer to
+	// connect to a slow server. It may be nil.
+	Slack  func() time.Duration
+	Logger *slog.Logger
 }
 
 // Decider runs the functions of model/decide whenever what they look at changes,
@@ -104,7 +107,11 @@ func NewDecider(c DeciderConfig) *Decider {
 	if c.PartGrace == 0 {
 		c.PartGrace = 30 * time.Second
 	}
-	c.PartGrace = max(c.PartGrace, c.Grace)
+	if c.Slack == nil {
+		c.Slack = func() time.Duration { return 0 }
+	}
+	c.Grace += c.Slack()
+	c.PartGrace = max(c.PartGrace+c.Slack(), c.Grace)
 	if c.CutGrace == 0 {
 		c.CutGrace = 3 * time.Second
 	}

@@ -11,7 +11,8 @@
 // A leader asks the store again and again whether its term is in force, and
 // stops a fixed time (Patience) after the last question that was answered with
 // yes, measured on the monotonic clock. So one that is cut off from the quorum
-// stops by itself. It is not a condition for the next leader, which takes a later
+// stops by itself. One that is only slow goes on (LeadershipConfig.Keep).
+// The lease is not a condition for the next leader, which takes a later
 // term as soon as the quorum gives it one: two may act at the same time for as
 // long as the lease lasts. That does no harm where terms are checked, which is
 // on every switch and on every write to the store; what a leader does elsewhere,

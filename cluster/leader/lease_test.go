@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/pause"
 )
 
 // slowTerms answers each question late, with what was true when it was asked.
@@ -96,5 +97,52 @@ func TestACandidateThatIsLateStandsAgain(t *testing.T) {
 		if now, err := s.CurrentTerm(t.Context()); err != nil || now != b || len(events) != 0 {
 			t.Fatalf("term %+v, %v; %d calls", now, err, len(events))
 		}
+	})
+}
+
+func TestASlowLeaderStaysForAsLongAsKeepSays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := slowTerms{newTerms(), func(ctx context.Context) { <-ctx.Done() }}
+		l, events := run(t, s, func(c *LeadershipConfig) {
+			c.Keep = func(_ store.Term, overdue time.Duration) bool { return overdue < time.Minute }
+		})
+		e := next(t, events, true)
+		time.Sleep(59 * time.Second)
+		if _, leads := l.Term(); !leads || e.ctx.Err() != nil {
+			t.Fatalf("it has resigned: %v", context.Cause(e.ctx))
+		}
+		next(t, events, false)
+	})
+}
+
+func TestTimeoutsCauseNoBackoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, events := run(t, slowTerms{newTerms(), func(ctx context.Context) { <-ctx.Done() }}, nil)
+		next(t, events, true)
+		for range 10 {
+			next(t, events, false)
+			lost := time.Now()
+			next(t, events, true)
+			if gap := time.Since(lost); gap > minBackoff {
+				t.Fatalf("nobody has led for %s", gap)
+			}
+		}
+	})
+}
+
+// slowElections takes a second for each term.
+type slowElections struct{ *terms }
+
+func (s slowElections) TakeTermAfter(ctx context.Context, name, instance string, seen store.Term) (store.Term, error) {
+	if !pause.For(ctx, time.Second) {
+		return store.Term{}, ctx.Err()
+	}
+	return s.terms.TakeTermAfter(ctx, name, instance, seen)
+}
+
+func TestAnElectionThatTimesOutGetsMoreTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, events := run(t, slowElections{newTerms()}, nil)
+		next(t, events, true)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"kvnet/model/state"
 )
 
-// loss is when a node became INCOMPLETE or began to reconnect, and how many of the graces are over:
+// loss is when a node became INCOMPLETE or began to reconnect, plus the Slack, and how many of the graces are over:
 // CutGrace, then AnswerGrace, then LostGrace.
 type loss struct {
 	at     time.Time
@@ -28,7 +28,7 @@ func (d *Decider) noteLost(st *model.NodeStatus) {
 	if st.State != model.NodeIncomplete || st.Degraded {
 		delete(d.lost, st.Hostname)
 	} else if _, known := d.lost[st.Hostname]; !known {
-		d.lost[st.Hostname] = loss{at: time.Now()}
+		d.lost[st.Hostname] = loss{at: time.Now().Add(d.c.Slack())}
 	}
 }
 
@@ -36,7 +36,7 @@ func (d *Decider) noteLost(st *model.NodeStatus) {
 // Bridges reconnect one by one, and the probes that kept the routers there end with that one.
 func (d *Decider) restartGraces(hostname string) {
 	if _, lost := d.lost[hostname]; lost {
-		d.lost[hostname] = loss{at: time.Now()}
+		d.lost[hostname] = loss{at: time.Now().Add(d.c.Slack())}
 	}
 }
 

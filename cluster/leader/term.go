@@ -46,7 +46,11 @@ type LeadershipConfig struct {
 	// Patience is the length of the lease, counted from the start of the last check that
 	// succeeded. Default 5 s.
 	Patience time.Duration
-	// Attempt is the deadline of one attempt to take a term. Default Patience.
+	// Keep is asked every CheckInterval whether a term goes on although its lease is overdue.
+	// It must not block. nil: the term ends with the lease.
+	Keep func(t store.Term, overdue time.Duration) bool
+	// Attempt is the deadline of the first attempt to take a term. It doubles after each
+	// timeout, up to maxAttempt. Default Patience.
 	Attempt time.Duration
 	// Timing returns CheckInterval and Patience again whenever the store was asked,
 	// for a cluster that grows or shrinks. nil: they stay as they are.
@@ -82,10 +86,11 @@ const (
 // The pauses between attempts to get a term.
 const (
 	minBackoff = 100 * time.Millisecond
-	maxBackoff = 30 * time.Second
-	// maxOutage is the longest pause while the store doesn't answer: when it does
-	// again, nobody may lead before this server tries.
-	maxOutage = time.Second
+	// maxBackoff is short, because nobody may lead before this server tries.
+	maxBackoff = time.Second
+	// stableTerm is how long a term must last for its loss to reset the backoff.
+	stableTerm = 30 * time.Second
+	maxAttempt = time.Minute
 	// logOutageEvery is how often a lasting outage is logged.
 	logOutageEvery = 30 * time.Second
 )
@@ -113,12 +118,12 @@ func NewLeadership(c LeadershipConfig) (*Leadership, error) {
 func (l *Leadership) Instance() string { return l.instance }
 
 // Term is the term under which this server leads; ok is false if it doesn't.
-// After a pause of the process it is false at once, before anything else has
-// noticed that the lease has ended.
+// Without Keep it is false at once after a pause of the process, before anything
+// else has noticed that the lease has ended.
 func (l *Leadership) Term() (t store.Term, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.term, l.held && time.Now().Before(l.until)
+	return l.term, l.held && (l.c.Keep != nil || time.Now().Before(l.until))
 }
 
 // Renew gives up the term and takes a later one, as is needed after the epoch
@@ -130,6 +135,7 @@ func (l *Leadership) Renew() {
 // Run takes terms until ctx ends. It returns the context's cause.
 func (l *Leadership) Run(ctx context.Context) error {
 	backoff := minBackoff
+	timeout := l.c.Attempt
 	var lastLogged time.Time // when an outage was last logged
 	for {
 		if err := l.c.Stand(ctx); err != nil {
@@ -138,7 +144,7 @@ func (l *Leadership) Run(ctx context.Context) error {
 		// The lease begins before the term is asked for: it is in force from some
 		// moment after that.
 		asked := time.Now()
-		t, err := l.take(ctx)
+		t, err := l.take(ctx, timeout)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -147,14 +153,15 @@ func (l *Leadership) Run(ctx context.Context) error {
 			l.c.Logger.Info("another server won the election", "err", err)
 			backoff = minBackoff
 		case err != nil:
-			if errors.Is(err, store.ErrUnavailable) {
-				backoff = min(backoff, maxOutage)
+			if time.Since(asked) >= timeout {
+				timeout = max(timeout, min(2*timeout, maxAttempt))
 			}
 			if time.Since(lastLogged) > logOutageEvery {
 				lastLogged = time.Now()
 				l.c.Logger.Warn("cannot acquire leadership; retrying", "err", err)
 			}
 		default:
+			timeout = l.c.Attempt
 			began := time.Now()
 			why := l.lead(ctx, t, asked)
 			if ctx.Err() != nil {
@@ -165,7 +172,7 @@ func (l *Leadership) Run(ctx context.Context) error {
 				continue
 			}
 			// Two servers that take the lead from each other must slow down.
-			if time.Since(began) > maxBackoff {
+			if time.Since(began) > stableTerm || errors.Is(why, errLease) {
 				backoff = minBackoff
 			}
 			l.c.Logger.Warn("leadership lost; campaigning again", "term", t.Term, "in", backoff, "err", why)
@@ -177,8 +184,8 @@ func (l *Leadership) Run(ctx context.Context) error {
 	}
 }
 
-func (l *Leadership) take(ctx context.Context) (store.Term, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.c.Attempt)
+func (l *Leadership) take(ctx context.Context, timeout time.Duration) (store.Term, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	seen, _ := l.c.Store.Leader()
 	return l.c.Store.TakeTermAfter(ctx, l.c.Name, l.instance, seen)
@@ -196,16 +203,20 @@ var errRenew = errors.New("a new term was requested")
 func (l *Leadership) lead(ctx context.Context, t store.Term, confirmed time.Time) (why error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	interval, patience := l.timing()
-	lease := time.AfterFunc(time.Until(confirmed.Add(patience)), func() { cancel(errLease) })
-	defer lease.Stop()
 	l.set(t, true, confirmed.Add(patience))
+	var lease sync.WaitGroup
+	defer lease.Wait()
+	lease.Go(func() {
+		l.waitForExpiry(ctx, t)
+		cancel(errLease)
+	})
 	l.c.Logger.Info("this server is now the leader", "term", t.Term, "epoch", t.Epoch)
 	if l.c.OnElected != nil {
 		l.c.OnElected(ctx, t)
 	}
 	defer func() {
-		l.set(t, false, time.Time{})
 		cancel(why)
+		l.set(t, false, time.Time{})
 		if l.c.OnLost != nil {
 			l.c.OnLost(t)
 		}
@@ -236,12 +247,29 @@ func (l *Leadership) lead(ctx context.Context, t store.Term, confirmed time.Time
 				last = err
 			case now != t:
 				return fmt.Errorf("%w: %q is the leader in term %d", store.ErrNotLeader, now.Name, now.Term)
-			case !lease.Stop():
-				return errLease // it ended while the answer was on its way
+			case ctx.Err() != nil:
+				return ended(ctx, last) // while the answer was on its way
 			default:
 				l.set(t, true, asked.Add(patience))
-				lease.Reset(time.Until(asked.Add(patience)))
 			}
+		}
+	}
+}
+
+// waitForExpiry returns when the lease has ended and Keep does not extend it, or ctx has.
+func (l *Leadership) waitForExpiry(ctx context.Context, t store.Term) {
+	for {
+		l.mu.Lock()
+		left := time.Until(l.until)
+		l.mu.Unlock()
+		if left <= 0 {
+			if l.c.Keep == nil || !l.c.Keep(t, -left) {
+				return
+			}
+			left, _ = l.timing()
+		}
+		if !pause.For(ctx, left) {
+			return
 		}
 	}
 }

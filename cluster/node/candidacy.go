@@ -154,7 +154,7 @@ func (n *Node) waitForTurn(ctx context.Context) error {
 				idle = idleCandidate{}
 			case now != idle:
 				idle, since = now, time.Now()
-			case time.Since(since) > idleFor:
+			case time.Since(since) > idleFor+n.load.Grace():
 				return nil
 			}
 		}
@@ -243,7 +243,7 @@ type takeOverRequest struct {
 
 // askToTakeOver has another server take the lead, and returns when it has it.
 func (n *Node) askToTakeOver(ctx context.Context, name string, r takeOverRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, takeOverTimeout)
+	ctx, cancel := context.WithTimeout(ctx, takeOverTimeout+n.load.Grace())
 	defer cancel()
 	b, err := json.Marshal(r)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"kvnet/cluster/gossip"
 	"kvnet/internal/hostport"
@@ -27,6 +28,7 @@ type Config struct {
 
 	StoreListen                              string
 	StorePeerCert, StorePeerKey, StorePeerCA string
+	StoreElectionTimeout                     time.Duration
 
 	StoreEndpoints               []string
 	StoreCert, StoreKey, StoreCA string

@@ -220,6 +220,11 @@ func (n *Node) open(ctx context.Context, plan store.Cluster) error {
 	}
 	sc.Name, sc.Dir, sc.Logger, sc.Observer = c.Name, c.DataDir, n.log, n.storeStats
 	sc.ServersBefore, sc.AddressHolder = n.ServersBefore, n.host.AddressHolder
+	sc.Grace = n.load.Grace
+	sc.Election = c.StoreElectionTimeout
+	if len(sc.Endpoints) == 0 {
+		sc.OpenTimeout = foundingTimeout // a restart would only read the same files again
+	}
 	sc.Listen, sc.Advertise, sc.Cluster = c.StoreListen, c.storeAdvertise(host), plan
 	sc.PeerCertFile, sc.PeerKeyFile, sc.PeerCAFile = c.StorePeerCert, c.StorePeerKey, c.StorePeerCA
 	if key, err := n.gossipKey(); err != nil {

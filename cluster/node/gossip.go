@@ -72,7 +72,7 @@ func (n *Node) startGossip(ctx context.Context, clusterID string, hasData bool, 
 			REST: reachable(restAddr, host), OpenFlow: n.host.Controllers.Address(), PeerURL: n.peerURL(),
 			Version: n.c.Version, HasData: hasData, RulesVersion: n.c.RulesVersion,
 		},
-		SeedFile: filepath.Join(n.c.DataDir, "gossip-seeds.json"), Logger: n.log, Observer: n.cluster,
+		SeedFile: filepath.Join(n.c.DataDir, "gossip-seeds.json"), Logger: n.log, Observer: n.cluster, Grace: n.load.Grace,
 	})
 	if err != nil {
 		if n.c.clustered() || n.c.GossipGiven {

@@ -11,6 +11,9 @@ import (
 const (
 	lagInterval = 5 * time.Second
 	lagTimeout  = 2 * time.Second
+	// etcd repeats a read every half second. Each response after the second then stops its Raft loop for
+	// a second, unless another read is waiting. So a read that took slowRead is followed by one.
+	slowRead = time.Second
 )
 
 // lag is how far this server's snapshot is behind the store.
@@ -31,13 +34,14 @@ func (n *Node) watchLag(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-n.readAgain:
 		case <-time.After(pause.Aligned(lagInterval)):
 		}
 	}
 }
 
 func (n *Node) measureLag(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout+n.load.Grace())
 	defer cancel()
 	revision, err := n.store.Revision(ctx)
 	if err != nil {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -14,7 +15,7 @@ func (n *Node) prepareElections() error {
 	found, _ := n.store.Leader()
 	n.initial = found.Generation()
 	l, err := leader.NewLeadership(leader.LeadershipConfig{
-		Store: n.store, Name: n.c.Name, Logger: n.log, Stand: n.waitForCandidacy, Timing: n.timing,
+		Store: n.store, Name: n.c.Name, Logger: n.log, Stand: n.waitForCandidacy, Timing: n.timing, Keep: n.keepTerm,
 		OnElected: func(ctx context.Context, t store.Term) {
 			n.cluster.elections.Inc()
 			select {
@@ -29,6 +30,31 @@ func (n *Node) prepareElections() error {
 	return err
 }
 
+// keepTerm reports whether this server goes on leading although the store is late in confirming its term.
+// Terms are fenced, so it resigns only if the others may have replaced it, or need to.
+func (n *Node) keepTerm(t store.Term, overdue time.Duration) bool {
+	n.storeFailed.Store(true) // a read that hangs on the disk never returns an error
+	if seen, _ := n.store.Leader(); seen.Generation() > t.Generation() {
+		return false
+	}
+	late := overdue >= n.load.Grace()
+	health, embedded := n.store.Health()
+	if !embedded {
+		return !late // servers that gossip does not know may share the store
+	}
+	if !n.Others() {
+		return true
+	}
+	others := n.successors()
+	for _, m := range others {
+		peer := n.peers.get(m.Name)
+		if peer.Term > t.Term || late && !health.Quorum && peer.fresh() && peer.Quorum {
+			return false
+		}
+	}
+	return 2*(1+len(others)) > health.Voters
+}
+
 // Work is what a server does while it leads. ctx ends with the term. After an error the
 // node takes a new term.
 type Work func(ctx context.Context, t store.Term) error
@@ -41,6 +67,7 @@ func (n *Node) Run(ctx context.Context, shutdown <-chan struct{}, work Work) err
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return n.leadership.Run(ctx) })
 	g.Go(func() error { return n.lead(ctx, work) })
+	g.Go(func() error { n.load.Run(ctx); return nil })
 	g.Go(func() error { return n.watchLag(ctx) })
 	g.Go(func() error { return n.watchWrites(ctx) })
 	g.Go(func() error { return n.beMember(ctx) })
@@ -82,7 +109,6 @@ func (n *Node) lead(ctx context.Context, work Work) error {
 				n.log.Warn("a leader task stopped; starting a new term", "term", e.term.Term, "error", err)
 				n.Renew()
 			}
-			n.storeFailed.Store(true) // a read that hangs on the disk ends the lease, but never returns an error
 		}
 	}
 }

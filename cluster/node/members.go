@@ -85,7 +85,7 @@ func (n *Node) Members() []Member {
 			Since: x.Since, Quorum: peer.Quorum,
 			Name: x.Name, Address: x.Address, State: x.State.String(), Voter: votes[x.Name] || st != nil && !embedded && x.Meta.ClusterID != "", Version: x.Meta.Version,
 		}
-		if x.State == gossip.Alive && !peer.at.IsZero() {
+		if x.State == gossip.Alive && !peer.expires.IsZero() {
 			v.Term, v.Lag, v.Switches = &peer.Term, &peer.Lag, &peer.Switches
 		}
 		// Who leads is told at once by the store; that it doesn't lead, by itself.

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/cluster/gossip"
+	"kvnet/cluster/internal/load"
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
 	"kvnet/model"
@@ -57,12 +58,14 @@ type Node struct {
 	storeStats store.Observer
 	started    time.Time
 
-	store  *store.Store                // for what begins when it is open
-	opened atomic.Pointer[store.Store] // nil until it is open
-	gossip atomic.Pointer[gossip.Gossip]
-	phase  phase
-	peers  peers
-	lag    lag
+	store     *store.Store                // for what begins when it is open
+	opened    atomic.Pointer[store.Store] // nil until it is open
+	gossip    atomic.Pointer[gossip.Gossip]
+	phase     phase
+	peers     peers
+	lag       lag
+	readAgain chan struct{} // see slowRead
+	load      load.Monitor
 
 	leadership *leader.Leadership
 	elected    chan election
@@ -78,7 +81,7 @@ type Node struct {
 func New(c Config, h Host) *Node {
 	n := &Node{
 		c: c, host: h, log: h.Logger, cluster: newClusterMetrics(h.Registry),
-		started: time.Now(), elected: make(chan election, 1), takeOver: make(chan uint64, 1),
+		started: time.Now(), elected: make(chan election, 1), takeOver: make(chan uint64, 1), readAgain: make(chan struct{}, 1),
 	}
 	n.storeStats = storeObserver{newStoreMetrics(h.Registry), n}
 	n.phase.set(openingStore)
@@ -99,3 +102,9 @@ func (n *Node) Store() *store.Store { return n.opened.Load() }
 
 // Gossip returns the gossip, or nil if it is not running.
 func (n *Node) Gossip() *gossip.Gossip { return n.gossip.Load() }
+
+// Stalled returns the total time for which this server could not run.
+func (n *Node) Stalled() time.Duration { return n.load.Stalled() }
+
+// Grace returns what to add to a timeout for the store or another server. It is zero while no server is slow.
+func (n *Node) Grace() time.Duration { return n.load.Grace() }

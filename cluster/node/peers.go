@@ -30,15 +30,17 @@ type status struct {
 	Version  string `json:"version"`
 	// Unfit says that it can't read all that is stored, and so doesn't lead.
 	Unfit bool `json:"unfit,omitempty"`
+	// Delay is the longest that it has recently waited for the CPU or the store.
+	Delay time.Duration `json:"delay,omitempty"`
 }
 
-// heard is a status and when it was asked for.
+// heard is a status and until when it counts.
 type heard struct {
 	status
-	at time.Time
+	expires time.Time
 }
 
-func (h heard) fresh() bool { return time.Since(h.at) < statusFresh }
+func (h heard) fresh() bool { return time.Now().Before(h.expires) }
 
 // peers is what is known of the other servers.
 type peers struct {
@@ -88,7 +90,7 @@ func (p *peers) keep(names map[string]bool) {
 
 // status is this server's own.
 func (n *Node) status() status {
-	out := status{Version: n.c.Version, Leading: n.host.Leading(), Quorum: true}
+	out := status{Version: n.c.Version, Leading: n.host.Leading(), Quorum: true, Delay: n.load.Delay()}
 	st := n.opened.Load()
 	if st == nil {
 		return status{Version: n.c.Version, Learner: true}
@@ -139,7 +141,7 @@ func pollMembers(ctx context.Context, subscribe func() <-chan struct{}, read fun
 }
 
 func (n *Node) lookAtMembers(ctx context.Context, g *gossip.Gossip) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout+n.load.Grace())
 	defer cancel()
 	switch members, err := n.store.Members(ctx); {
 	case err == nil:
@@ -178,7 +180,8 @@ func (n *Node) askMembers(ctx context.Context, g *gossip.Gossip) map[string]bool
 			b, err := g.Call(ctx, m.Name, statusKind, nil)
 			var st status
 			if err == nil && json.Unmarshal(b, &st) == nil {
-				n.peers.set(m.Name, heard{st, asked})
+				n.load.AddPeer(st.Delay)
+				n.peers.set(m.Name, heard{st, asked.Add(statusFresh + n.load.Grace())})
 			}
 		})
 	}

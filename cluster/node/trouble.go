@@ -43,7 +43,25 @@ func (n *Node) Trouble() string {
 	if g := n.gossip.Load(); g != nil {
 		members = g.Members()
 	}
-	return noMajority(n.c.Name, n.peers.members(), members)
+	voters := n.peers.members()
+	return noMajority(n.c.Name, voters, members) + changedAddresses(voters, members)
+}
+
+// changedAddresses names the servers that are no longer where the others look for their stores.
+func changedAddresses(voters []store.Member, members []gossip.Member) string {
+	var changed []string
+	for _, m := range members {
+		_, address, _ := strings.Cut(m.Meta.PeerURL, "://")
+		for _, v := range voters {
+			if v.Name == m.Name && m.State == gossip.Alive && address != "" && address != v.Address {
+				changed = append(changed, fmt.Sprintf("%s has moved from %s to %s", v.Name, v.Address, address))
+			}
+		}
+	}
+	if len(changed) == 0 {
+		return ""
+	}
+	return "; " + strings.Join(changed, ", ") + "; give a majority their former addresses and then change one at a time, or run kvnet cluster recover"
 }
 
 // noMajority says which voters don't answer this one.

@@ -31,6 +31,12 @@ type storeObserver struct {
 // Operation implements store.Observer.
 func (o storeObserver) Operation(op store.Op, took time.Duration, err error) {
 	o.storeMetrics.Operation(op, took, err)
+	if err == nil && op == store.OpRead { // the others take longer the more they have to do
+		o.n.load.AddOperation(took)
+	}
+	if took >= slowRead {
+		pause.Wake(o.n.readAgain)
+	}
 	if errors.Is(err, store.ErrUnavailable) {
 		o.n.storeFailed.Store(true)
 	}
@@ -103,7 +109,7 @@ func (n *Node) measureWrites(ctx context.Context) (gossip.Writes, error) {
 
 func (n *Node) probeWrites(ctx context.Context) (err error) {
 	for range writeProbes {
-		probe, cancel := context.WithTimeout(ctx, writeProbeTimeout)
+		probe, cancel := context.WithTimeout(ctx, writeProbeTimeout+n.load.Grace())
 		err = n.store.ProbeWrite(probe)
 		cancel()
 		if err == nil {

@@ -50,7 +50,7 @@ type Config struct {
 	// Quota limits the embedded engine's file in bytes. Default 2 GiB.
 	Quota int64
 	// MinFree is the space in bytes on the disk of Dir below which clients'
-	// writes are refused. The engine allocates its log in pieces of 64 MiB and
+	// writes are refused. The engine allocates its log in pieces of 16 MiB and
 	// can't go on when it doesn't get one. Default 128 MiB; negative: no check.
 	MinFree int64
 	// ServersBefore names the servers whose rules version is lower than the given one. A write that sets a field
@@ -76,6 +76,8 @@ type Config struct {
 	// OpTimeout is the deadline of an operation whose context has none. Default
 	// 5 s.
 	OpTimeout time.Duration
+	// Grace returns what is added to OpTimeout while the servers are slow. It may be nil.
+	Grace func() time.Duration
 	// OpenTimeout is the deadline of Open if its context has none. Default 30 s.
 	OpenTimeout time.Duration
 
@@ -160,4 +162,11 @@ func (c Config) embedded() etcd.Config {
 		Headroom: c.tuning.headroom, MaxOps: c.tuning.maxOps, CatchUpEntries: c.tuning.catchUp,
 		ForceNew: c.tuning.forceNew, FreeBytes: c.tuning.free,
 	}
+}
+
+func (c Config) opTimeout() time.Duration {
+	if c.Grace == nil {
+		return c.OpTimeout
+	}
+	return c.OpTimeout + c.Grace()
 }

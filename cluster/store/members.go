@@ -229,7 +229,7 @@ func (s *Store) changeMembers(ctx context.Context, doing string, f func(context.
 		var last error
 		for {
 			// One attempt must not use up the time of all.
-			try, cancel := context.WithTimeout(ctx, s.c.OpTimeout)
+			try, cancel := context.WithTimeout(ctx, s.c.opTimeout())
 			again, err := f(try)
 			cancel()
 			switch {

@@ -193,7 +193,7 @@ func (s *Store) op(ctx context.Context, op Op, doing string, f func(context.Cont
 }
 
 func (s *Store) run(ctx context.Context, doing string, f func(context.Context) (int64, error)) (int64, error) {
-	ctx, cancel := deadline(ctx, s.c.OpTimeout)
+	ctx, cancel := deadline(ctx, s.c.opTimeout())
 	defer cancel()
 	ctx, release := s.during(ctx)
 	defer release()

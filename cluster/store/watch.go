@@ -183,7 +183,7 @@ func (s *Store) read(events []*clientv3.Event) []state.Event {
 // checkRevision finds out that the store has been put back to an earlier state
 // under us. A watch from a future revision would wait without a word.
 func (s *Store) checkRevision(ctx context.Context, revision int64) error {
-	ctx, cancel := deadline(ctx, s.c.OpTimeout)
+	ctx, cancel := deadline(ctx, s.c.opTimeout())
 	defer cancel()
 	local := s.engine.ReadOptions(false)
 	now, err := s.askRevision(ctx, local...)

@@ -82,6 +82,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.Lookup("guard").DefValue = "" // the default depends on the store, so help must not print "true"
 	f.BoolVar(&c.helpers, "conntrack-helpers", true, "let FTP and TFTP data connections pass SNAT and security groups")
 	f.StringVar(&c.GossipPreset, "gossip-preset", "lan", "failure detection timers: lan or rack")
+	f.DurationVar(&c.StoreElectionTimeout, "store-election-timeout", minElectionTimeout, "election timeout of the embedded etcd; raise it on all servers if disks take longer than this to sync")
 	f.StringVar(&c.RESTTLSCert, "rest-tls-cert", "", "certificate chain file for REST (PEM); enables HTTPS")
 	f.StringVar(&c.RESTTLSKey, "rest-tls-key", "", "key file of --rest-tls-cert (PEM)")
 	f.StringVar(&c.OpenFlowTLSListen, "openflow-tls-listen", "", "listen address for OpenFlow over TLS")
@@ -102,6 +103,12 @@ func (c *serverFlags) load(cmd *cobra.Command) error {
 
 // minAuditInterval keeps a slip of the pen from making servers do nothing but audits.
 const minAuditInterval = 100 * time.Millisecond
+
+// The range of --store-election-timeout.
+const (
+	minElectionTimeout = 500 * time.Millisecond
+	maxElectionTimeout = 10 * time.Second
+)
 
 // check refuses settings that can't work, in words.
 func (c *serverFlags) check(f *pflag.FlagSet) error {
@@ -139,6 +146,10 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 		return usage.Errorf("--dhcp-renew-time: %s is less than 10s", c.DHCP.Renew)
 	case c.GossipPreset != "lan" && c.GossipPreset != "rack":
 		return usage.Errorf("--gossip-preset: %q is neither lan nor rack", c.GossipPreset)
+	case c.StoreElectionTimeout < minElectionTimeout || c.StoreElectionTimeout > maxElectionTimeout:
+		return usage.Errorf("--store-election-timeout: %s is not between %s and %s", c.StoreElectionTimeout, minElectionTimeout, maxElectionTimeout)
+	case c.StoreElectionTimeout != minElectionTimeout && len(c.StoreEndpoints) > 0:
+		return usage.Errorf("--store-election-timeout has no effect with --store-endpoints")
 	case c.SNATZoneBase == math.MaxUint16:
 		return usage.Errorf("--snat-zone-base: no zone is left above %d; the last one for SNAT is %d", c.SNATZoneBase, model.ZoneSNATMax)
 	case (c.RESTTLSCert == "") != (c.RESTTLSKey == ""):

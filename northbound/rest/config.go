@@ -84,6 +84,8 @@ type Config struct {
 
 	// Limits bounds what clients can take.
 	Limits Limits
+	// Grace returns what is added to the waits for the store while the servers are slow. It may be nil.
+	Grace func() time.Duration
 }
 
 // Limits bounds what clients can take. Zero values mean the defaults.

@@ -72,7 +72,7 @@ func (s *Server) sandbox(c *gin.Context) (sandbox, error) {
 	if !ok {
 		return sandbox{}, refuse(http.StatusNotImplemented, "this server's store has no dry runs")
 	}
-	ctx, cancel := context.WithTimeout(c.Request.Context(), s.limits.Store)
+	ctx, cancel := context.WithTimeout(c.Request.Context(), s.withGrace(s.limits.Store))
 	defer cancel()
 	copied, db, err := original.Sandbox(ctx)
 	if err != nil {

@@ -40,7 +40,7 @@ func (s *Server) freshen(c *gin.Context, r *route) error {
 	if want, err := asked(c, consistentParam); err != nil || !want {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Request.Context(), freshTimeout)
+	ctx, cancel := context.WithTimeout(c.Request.Context(), s.withGrace(freshTimeout))
 	defer cancel()
 	revision, err := s.store.Linearizable(ctx)
 	if err == nil {

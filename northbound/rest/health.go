@@ -55,7 +55,7 @@ func (s *Server) ready(c *gin.Context) error {
 	if !s.db.Snapshot().Complete() {
 		return s.notYet()
 	}
-	ctx, cancel := context.WithTimeout(c.Request.Context(), readyTimeout)
+	ctx, cancel := context.WithTimeout(c.Request.Context(), s.withGrace(readyTimeout))
 	defer cancel()
 	if err := s.store.Ping(ctx); err != nil {
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "the store does not respond", cause: err}

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/gin-gonic/gin"
 	"golang.org/x/sync/singleflight"
@@ -32,6 +33,7 @@ type Server struct {
 	waiting        func() string
 	trouble        func() string
 	refused        func() string
+	grace          func() time.Duration
 	epochs         Epochs
 	adopter        Adopter
 	members        Members
@@ -105,7 +107,7 @@ func New(c Config) (*Server, error) {
 	}
 	kept := newForms(c.DB)
 	s := &Server{
-		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
+		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, grace: c.Grace, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
 		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, leader: c.Leader,
 		requiresAgents: c.RequiresAgents,
 		costly:         make(chan struct{}, maxCostly),

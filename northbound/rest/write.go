@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/gin-gonic/gin"
 
@@ -16,7 +17,15 @@ import (
 // when its client goes away: its outcome is known to the log then.
 func (s *Server) storeContext(c *gin.Context) (context.Context, context.CancelFunc) {
 	callOf(c).revision = s.db.Snapshot().Revision()
-	return context.WithTimeout(context.WithoutCancel(c.Request.Context()), s.limits.Store)
+	return context.WithTimeout(context.WithoutCancel(c.Request.Context()), s.withGrace(s.limits.Store))
+}
+
+// withGrace extends a wait for the store while the servers are slow. A client's retry would otherwise time out as well.
+func (s *Server) withGrace(timeout time.Duration) time.Duration {
+	if s.grace == nil {
+		return timeout
+	}
+	return timeout + s.grace()
 }
 
 // settle waits until this server can read what was written at the revision, so
@@ -31,7 +40,7 @@ func (s *Server) settle(c *gin.Context, revision int64) {
 	if s.db.Snapshot().Revision() >= revision {
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.Request.Context(), s.limits.OwnWrite)
+	ctx, cancel := context.WithTimeout(c.Request.Context(), s.withGrace(s.limits.OwnWrite))
 	defer cancel()
 	if s.db.WaitRevision(ctx, revision) != nil {
 		s.metrics.lateReads.Inc()

@@ -17,7 +17,7 @@ type watch struct {
 	urgent   bool      // so has the loss of its host
 	echo     time.Time // when a sign of life was asked for; zero: it isn't
 	last     time.Time // the last check
-	awake    time.Time // since when checks have come in time
+	awake    time.Time // the beginning of the silence, without this server's stalls
 	silent   bool      // Observer was told so
 	cutOff   bool      // only because its host acknowledges nothing
 	ack      ackTimer
@@ -82,14 +82,18 @@ func (w *watch) check(now time.Time) ([]byte, error) {
 // tell has Observer know when the switch falls silent and when it speaks again. If
 // this server itself was stopped meanwhile, that is no silence of the switch.
 func (w *watch) tell(now, read time.Time) {
-	if now.Sub(w.last) > w.s.cfg.SilentAfter/2 {
-		w.awake = now
-	}
-	w.last = now
 	since := read
 	if w.awake.After(since) {
 		since = w.awake
 	}
+	switch gap := now.Sub(w.last); {
+	case gap > w.s.cfg.SilentAfter/2:
+		since = now
+	case gap > w.s.cfg.SilentAfter/4: // shorter stalls must not add up either
+		since = since.Add(min(gap, now.Sub(since)))
+	}
+	w.awake = since
+	w.last = now
 	silent := w.attended && now.Sub(since) >= w.s.cfg.SilentAfter
 	// The kernel of a host acknowledges an echo request even while Open vSwitch is busy or
 	// stopped. So this finds a host that is cut off, and takes no stalled process for one.

@@ -30,10 +30,8 @@ func newDump() (read func(context.Context, Session) ([]openflow.FlowStats, error
 }
 
 func (d *dump) read(ctx context.Context, s Session) ([]openflow.FlowStats, error) {
-	ctx, cancel := context.WithTimeout(ctx, ioTimeout)
-	defer cancel()
 	d.flows, d.bytes = d.flows[:0], d.bytes[:0]
-	err := s.EachFlow(ctx, allFlows, func(rules iter.Seq[*openflow.FlowStats]) {
+	err := eachFlow(ctx, s, allFlows, func(rules iter.Seq[*openflow.FlowStats]) {
 		for f := range rules {
 			kept := *f
 			kept.MatchBytes, kept.InstructionBytes = d.keep(f.MatchBytes), d.keep(f.InstructionBytes)

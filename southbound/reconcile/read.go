@@ -195,9 +195,7 @@ func (t *target) audit(ctx context.Context, s Session, full bool) error {
 // readOwn compares kvnet's rules on the switch as they come. Neither are they all kept,
 // nor does anybody wait for all of them.
 func (t *target) readOwn(ctx context.Context, s Session, x *reading) error {
-	ctx, cancel := context.WithTimeout(ctx, ioTimeout)
-	defer cancel()
-	return s.EachFlow(ctx, ownFlows, func(rules iter.Seq[*openflow.FlowStats]) {
+	return eachFlow(ctx, s, ownFlows, func(rules iter.Seq[*openflow.FlowStats]) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if t.session != s {

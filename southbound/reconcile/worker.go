@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"time"
 
@@ -20,6 +21,21 @@ func readFlows(ctx context.Context, s Session, q openflow.FlowQuery) ([]openflow
 	ctx, cancel := context.WithTimeout(ctx, ioTimeout)
 	defer cancel()
 	return s.Flows(ctx, q)
+}
+
+// eachFlow applies ioTimeout to each part of a dump, because a dump that is merely slow would be as slow the next time.
+func eachFlow(ctx context.Context, s Session, q openflow.FlowQuery, each func(iter.Seq[*openflow.FlowStats])) error {
+	ctx, cancel := context.WithTimeout(ctx, 20*ioTimeout)
+	defer cancel()
+	stalled := time.AfterFunc(ioTimeout, cancel)
+	err := s.EachFlow(ctx, q, func(rules iter.Seq[*openflow.FlowStats]) {
+		each(rules)
+		stalled.Reset(ioTimeout)
+	})
+	if !stalled.Stop() && err != nil {
+		return fmt.Errorf("read the rules: %w", context.DeadlineExceeded)
+	}
+	return err
 }
 
 func readGroups(ctx context.Context, s Session) ([]openflow.GroupEntry, error) {

@@ -141,7 +141,7 @@ spec:
         readinessProbe:
           httpGet: {path: /readyz, port: rest, scheme: {{ $scheme }}}
           periodSeconds: 5
-          timeoutSeconds: 3
+          timeoutSeconds: 15
         resources: {{- toYaml .Values.servers.resources | nindent 10 }}
         # Root only because it owns the data directory.
         securityContext:

@@ -1,0 +1,122 @@
+// Package load measures how slow the servers have recently been, so that timeouts can tell slow from dead.
+package load
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"kvnet/internal/pause"
+)
+
+const (
+	// Window is how long a delay is remembered.
+	Window = 10 * time.Minute
+	// MaxGrace bounds how much longer a server that hangs stays in office.
+	MaxGrace = 10 * time.Second
+	// graceFactor allows for a next delay that is longer than all so far.
+	graceFactor = 6
+	// minDelay is the shortest delay that counts. The ordinary timeouts cover shorter ones.
+	minDelay      = 250 * time.Millisecond
+	timerInterval = 250 * time.Millisecond
+)
+
+// Monitor remembers delays. Its zero value is ready to use.
+type Monitor struct {
+	mu         sync.Mutex
+	own, peers peaks
+	stalled    time.Duration
+	lastSlow   time.Time // when the last slow operation ended
+}
+
+// Run measures how late timers fire, until ctx ends. That covers a busy host, a CPU limit and swapping alike.
+func (m *Monitor) Run(ctx context.Context) {
+	for last := time.Now(); ; {
+		wait := pause.Aligned(timerInterval)
+		if !pause.For(ctx, wait) {
+			return
+		}
+		now := time.Now()
+		m.addStall(now.Sub(last) - wait)
+		last = now
+	}
+}
+
+func (m *Monitor) addStall(late time.Duration) {
+	if late < minDelay {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.stalled += late
+	m.own.add(late)
+}
+
+// AddOperation records a store operation that has just succeeded. A slow one counts only after an
+// earlier one, because a single election of etcd delays all that are in progress.
+func (m *Monitor) AddOperation(took time.Duration) {
+	if took < minDelay {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if since := time.Since(m.lastSlow); since >= took && since < time.Minute {
+		m.own.add(took)
+	}
+	m.lastSlow = time.Now()
+}
+
+// AddPeer records the Delay of another server.
+func (m *Monitor) AddPeer(delay time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.peers.add(min(delay, MaxGrace))
+}
+
+// Delay returns this server's longest delay in the last minute.
+func (m *Monitor) Delay() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.own.longest(time.Minute)
+}
+
+// Grace returns what to add to a timeout between servers. It is zero while none of them is slow.
+func (m *Monitor) Grace() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return min(graceFactor*max(m.own.longest(Window), m.peers.longest(Window)), MaxGrace)
+}
+
+// Stalled returns the total time for which this server could not run.
+func (m *Monitor) Stalled() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.stalled
+}
+
+// peaks has the longest delay of each minute, the latest first.
+type peaks [Window / time.Minute]peak
+
+type peak struct {
+	first, last time.Time
+	delay       time.Duration
+}
+
+func (p *peaks) add(delay time.Duration) {
+	now := time.Now()
+	if now.Sub(p[0].first) >= time.Minute {
+		copy(p[1:], p[:])
+		p[0] = peak{first: now}
+	}
+	p[0].last = now
+	p[0].delay = max(p[0].delay, delay)
+}
+
+func (p *peaks) longest(within time.Duration) (delay time.Duration) {
+	for _, minute := range p {
+		if time.Since(minute.last) < within {
+			delay = max(delay, minute.delay)
+		}
+	}
+	return delay
+}

@@ -1,0 +1,32 @@
+package load
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestGraceFollowsRecentDelays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m Monitor
+		expect := func(after string, grace, delay time.Duration) {
+			t.Helper()
+			if m.Grace() != grace || m.Delay() != delay {
+				t.Errorf("after %s the grace is %s and the delay %s; want %s and %s", after, m.Grace(), m.Delay(), grace, delay)
+			}
+		}
+		m.addStall(100 * time.Millisecond)
+		m.AddOperation(time.Second)
+		m.AddOperation(time.Second)
+		expect("a short stall and one election of etcd", 0, 0)
+		time.Sleep(2 * time.Second)
+		m.AddOperation(time.Second)
+		expect("another slow operation", 6*time.Second, time.Second)
+		m.AddPeer(time.Hour)
+		expect("a peer's long stall", MaxGrace, time.Second)
+		time.Sleep(Window / 2)
+		m.addStall(500 * time.Millisecond)
+		time.Sleep(Window / 2)
+		expect("the window", 3*time.Second, 0)
+	})
+}
