@@ -60,6 +60,8 @@ const (
 	AgentEgressFault    = Agent + "-egress-fault"
 	AgentAllowTunnels   = Agent + "-allow-tunnels"
 	AgentSwitchVersion  = Agent + "-switch-version"
+	AgentNode           = Agent + "-node"
+	AgentPurges         = Agent + "-purges"
 )
 
 // FullZone is the format with which a line of AgentProblems about a conntrack zone begins. Servers read the number from it, also

@@ -179,9 +179,12 @@ func (a *Authority) VerifyNode(cert *x509.Certificate, at time.Time) (Identity, 
 	return IdentityOf(cert), nil
 }
 
+// IssueTime is when a node's certificate was issued.
+func IssueTime(cert *x509.Certificate) time.Time { return cert.NotBefore.Add(clockSkew) }
+
 // RenewalTime is when half the lifetime of a node's certificate has passed.
 func RenewalTime(cert *x509.Certificate) time.Time {
-	issued := cert.NotBefore.Add(clockSkew)
+	issued := IssueTime(cert)
 	return issued.Add(cert.NotAfter.Sub(issued) / 2)
 }
 

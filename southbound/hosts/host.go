@@ -60,9 +60,20 @@ func (m *Manager) newHost(a netip.Addr) *host {
 		address: a, reports: m.reports, stop: func() {}, done: done,
 		config: vswitch.Config{
 			Remote: remote, OVSDB: ovsdb.Config{TLS: m.c.TLS}, Cluster: m.c.Cluster, Generation: m.c.Generation, Logger: m.c.Logger,
-			MACOf: m.macOf,
+			MACOf: m.macOf, Connected: m.connected,
 		},
 	}
+}
+
+func (m *Manager) connected(d model.DPID) bool {
+	sw := m.c.DB.Snapshot().Switch(d)
+	return sw != nil && sw.Connected
+}
+
+// sameMachine reports whether two addresses lead to one host, or to copies that cannot be told apart.
+func (h *host) sameMachine(other *host) bool {
+	enrolled := func(x *host) bool { return x.report.Node == x.node }
+	return h.report.Database == other.report.Database && (h.node == other.node || !enrolled(h) || !enrolled(other))
 }
 
 // macOf responds only for a bridge that obeys this leader, as the plugin expects. After a rebuild that

@@ -40,6 +40,8 @@ type Config struct {
 	Dial func(node string) func(context.Context, ovsdb.Remote, ovsdb.Config) (*ovsdb.Session, error)
 	// MACOf is vswitch.Config.MACOf, by the namespace of the pod and the ID of the interface. It may be nil.
 	MACOf func(namespace, id string) (mac model.MAC, known bool)
+	// Adopted is vswitch.Config.Adopted for the host of a node. It may be nil.
+	Adopted func(node string, generation uint64) bool
 	// DatapathType is the type of new bridges: "" for any that a host has.
 	DatapathType string
 	TunnelPorts  bridges.UDPPorts
@@ -292,6 +294,9 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		fallthrough
 	case h.request != n.InitRequest || h.node != n.Hostname || h.leaving:
 		h.node, h.request, h.leaving = n.Hostname, n.InitRequest, false
+		if m.c.Adopted != nil {
+			h.config.Adopted = func(generation uint64) bool { return m.c.Adopted(n.Hostname, generation) }
+		}
 		if m.c.Dial != nil {
 			h.config.OVSDB.Dial = m.c.Dial(n.Hostname)
 		}
@@ -345,7 +350,7 @@ func (m *Manager) awaitsTunnelPorts(p *model.Policy) bool {
 func (m *Manager) first(h *host) *host {
 	first, node := h, m.owner(h.address)
 	for a, o := range m.hosts {
-		if o.report.Database != h.report.Database {
+		if !o.sameMachine(h) {
 			continue
 		}
 		n := m.owner(a)
@@ -413,7 +418,7 @@ func (m *Manager) forget(h *host) {
 // heard takes in what the Keepers have said.
 func (m *Manager) heard() {
 	for h, r := range m.reports.take() {
-		if r.Database != h.report.Database {
+		if r.Database != h.report.Database || r.Node != h.report.Node {
 			for a, o := range m.hosts {
 				// It concerns the hosts that are or were the same machine, and the former hosts of nodes.
 				same := o.report.Database != "" && (o.report.Database == r.Database || o.report.Database == h.report.Database)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -34,7 +35,10 @@ type Config struct {
 	// written there. It is called from a session's reader goroutine and must not block.
 	// nil: no switch is examined, and all are this cluster's.
 	Foreign func(model.DPID, Signs) string
-	Logger  *slog.Logger
+	// AtNode reports whether an address is one of the node that has a datapath id. It decides between two
+	// hosts that have the same one. nil: the first keeps it.
+	AtNode func(model.DPID, netip.Addr) bool
+	Logger *slog.Logger
 	// EchoInterval is how long a silent connection may be before the switch is
 	// asked for a sign of life (5 s), EchoTimeout how long that may take (10 s).
 	EchoInterval, EchoTimeout time.Duration

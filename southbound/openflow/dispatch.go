@@ -46,6 +46,8 @@ func (s *Session) handle(h wire.Header, msg []byte) error {
 		return s.handleError(msg)
 	}
 	switch s.stage {
+	case stageRefused:
+		return s.handleRefused(h, msg)
 	case stageFeatures:
 		if h.Type == wire.TypeFeaturesReply && h.XID == s.xid {
 			return s.handleFeatures(msg)
@@ -86,8 +88,7 @@ func (s *Session) handleFeatures(msg []byte) error {
 	s.dpid = f.DPID
 	old, err := s.srv.register(s)
 	if err != nil {
-		s.stage = stageRefused
-		return err
+		return s.refuse(err)
 	}
 	s.log = s.log.With("switch", s.dpid.String())
 	if old != nil {

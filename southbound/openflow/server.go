@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,7 @@ type Server struct {
 	role atomic.Pointer[Role] // nil until SetRole
 
 	refused     complaints
+	strays      strays
 	tlsFailures atomic.Uint64
 
 	// mu guards sessions. It is held over memory operations only.
@@ -44,10 +46,13 @@ func NewServer(c Config) *Server {
 	if c.Attend == nil {
 		c.Attend = func(model.DPID) bool { return false }
 	}
+	if c.AtNode == nil {
+		c.AtNode = func(model.DPID, netip.Addr) bool { return false }
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Server{cfg: c, sessions: map[model.DPID]*Session{}}
+	return &Server{cfg: c, sessions: map[model.DPID]*Session{}, strays: strays{all: map[strayKey]*stray{}}}
 }
 
 // Serve accepts connections from ln until ctx ends, which ends all sessions that
@@ -61,7 +66,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 type Authorizer func(*x509.Certificate, model.DPID) error
 
 // ServeAuthorized is Serve over TLS, for switches that authorize accepts. config must
-// require client certificates. An authorized session replaces any other session of its switch,
+// require client certificates. An authorized session replaces any unauthorized one of its switch,
 // and only another authorized one replaces it.
 func (s *Server) ServeAuthorized(ctx context.Context, ln net.Listener, config *tls.Config, authorize Authorizer) error {
 	return s.accept(ctx, tls.NewListener(ln, config), authorize)
@@ -152,28 +157,40 @@ func (s *Server) all() []*Session {
 // register makes ses the session of its datapath id. A living session of the
 // same datapath id from another address stays, and ses is refused; one from the
 // same address is a connection that the switch has given up, and is replaced. It
-// is returned: ses has to wait until it is gone. See ServeAuthorized for the exceptions.
+// is returned: ses has to wait until it is gone. See ServeAuthorized and Config.AtNode for the exceptions.
 func (s *Server) register(ses *Session) (replaced *Session, err error) {
 	if ses.Authorized() {
-		if err := ses.authorize(ses.conn.(*tls.Conn).ConnectionState().PeerCertificates[0], ses.dpid); err != nil {
+		cert := ses.conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+		if err := ses.authorize(cert, ses.dpid); err != nil {
+			if errors.Is(err, ErrUnknownNode) {
+				s.strays.addOrphan(ses, cert.Subject.CommonName)
+			} else {
+				s.strays.remove(ses)
+			}
 			return nil, err
 		}
 	}
+	atNode := func(x *Session) bool { return s.cfg.AtNode(x.dpid, x.remoteIP()) }
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.sessions[ses.dpid]
 	switch {
 	case old == nil || old.ended():
-	case ses.Authorized():
-		// A move to TLS must not look like a failure of the node.
-		if !old.Authorized() {
-			old.successor.Store(ses)
+		if s.strays.isCopy(ses) && !atNode(ses) {
+			return nil, fmt.Errorf("switch %s is a copy of its node's", ses.dpid)
 		}
-	case old.Authorized():
+	case ses.Authorized() && !old.Authorized():
+		// A move to TLS must not look like a failure of the node.
+		old.successor.Store(ses)
+	case old.Authorized() && !ses.Authorized():
 		return nil, fmt.Errorf("switch %s is connected with its node's certificate already", ses.dpid)
-	case host(old.conn) != host(ses.conn):
+	case host(old.conn) == host(ses.conn):
+	case atNode(ses) && (ses.Authorized() || !atNode(old)):
+	default:
+		s.strays.addDuplicate(ses, old, atNode(old) && !atNode(ses))
 		return nil, fmt.Errorf("switch %s is connected from %s already", ses.dpid, old.RemoteAddr())
 	}
+	s.strays.remove(ses)
 	s.sessions[ses.dpid] = ses
 	return old, nil
 }

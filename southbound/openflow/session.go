@@ -40,9 +40,10 @@ type Session struct {
 	endErr  error // set before done is closed
 
 	// Only the reader uses what follows.
-	stage stage
-	xid   uint32 // of the request of the present stage
-	ports map[uint32]model.SwitchPort
+	stage   stage
+	refusal error  // in stageRefused
+	xid     uint32 // of the request of the present stage
+	ports   map[uint32]model.SwitchPort
 
 	roles roles
 }

@@ -38,20 +38,36 @@ func (f fence) standing(root *ovsdb.Record) (standing, string) {
 	former, _ := root.Key("external_ids", keyFormer)
 	text, _ := root.Key("external_ids", keyTerm)
 	if owner != "" && owner != f.cluster {
-		return fenceForeign, fmt.Sprintf("the host belongs to the kvnet cluster %s. If that cluster no longer exists, run on the host: ovs-vsctl remove open_vswitch . external_ids %s %s",
-			owner, keyCluster, keyTerm)
+		return fenceForeign, fmt.Sprintf("the host belongs to the kvnet cluster %s. If that cluster no longer exists, run kvnet adopt", owner)
 	}
 	if owner == "" && former != f.cluster {
 		return fenceFree, ""
 	}
-	// A text that somebody has written by hand counts as no generation.
-	switch g, _ := strconv.ParseUint(text, 10, 64); {
+	switch g := generationOf(root); {
 	case g > f.generation:
 		return fenceLost, fmt.Sprintf("a newer leader, of generation %d, manages the host", g)
 	case owner == "" || text != f.text():
 		return fenceFree, ""
 	}
 	return fenceHeld, ""
+}
+
+// generationOf returns the generation in the fence. A text that somebody has written by hand counts as none.
+func generationOf(root *ovsdb.Record) uint64 {
+	text, _ := root.Key("external_ids", keyTerm)
+	g, _ := strconv.ParseUint(text, 10, 64)
+	return g
+}
+
+// adopt is take for the host of another cluster. That cluster's rows become this one's, so that it can delete them.
+func (f fence) adopt(root *ovsdb.Record) []ovsdb.Operation {
+	owner, _ := root.Key("external_ids", keyCluster)
+	ops := f.take(root)
+	mark := []ovsdb.Mutation{{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(keyCluster)}, insertIDs(map[string]string{keyCluster: f.cluster})}
+	for _, table := range []string{tableBridge, tablePort, tableInterface, tableController} {
+		ops = append(ops, ovsdb.Mutate(table, mark, includes(map[string]string{keyCluster: owner})))
+	}
+	return ops
 }
 
 // wait begins each transaction.

@@ -21,6 +21,8 @@ type Host struct {
 	// Database tells the host from others, whatever address it was reached at; empty: nothing
 	// is known of it yet.
 	Database string
+	// Node is the name in the agent's certificate. It tells a copy of a host, which has the same Database, from the original.
+	Node string
 	// Reason is a sentence for people that says why nothing is written to the host, such
 	// as "ovsdb at 192.0.2.1:6650 refused the connection". It is empty if all is well.
 	Reason string

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/externalids"
+	"kvnet/internal/ovsbugs"
 	"kvnet/model"
 	"kvnet/southbound/ovsdb"
 )
@@ -15,6 +17,10 @@ import (
 type Inventory struct {
 	Bridges []BridgeSettings // by name
 	Ports   []PortSettings   // by name
+	// Generation is that of the last leader that has managed the host.
+	Generation uint64
+	// StaleMegaflows says that a datapath may keep outdated flows, and no agent purges them.
+	StaleMegaflows bool
 }
 
 // BridgeSettings says how a bridge is controlled.
@@ -55,6 +61,7 @@ func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventor
 	defer s.Close()
 	read := maps.Clone(columns)
 	read[tableController] = append(slices.Clip(read[tableController]), "status")
+	read[tableRoot] = append(slices.Clip(read[tableRoot]), "ovs_version")
 	replica, err := s.Monitor(ctx, read)
 	if err != nil {
 		return Inventory{}, err
@@ -67,8 +74,13 @@ func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventor
 }
 
 func (v *view) inventory() (out Inventory) {
+	out.Generation = generationOf(v.root)
+	version := ovsdb.Atom[string](v.root, "ovs_version")
 	for _, n := range slices.Sorted(maps.Keys(v.bridges)) {
 		r := v.bridges[n]
+		if ovsbugs.StaleMegaflows(version, datapathType(r)) && !v.root.HasExternalID(externalids.AgentPurges) {
+			out.StaleMegaflows = true
+		}
 		b := BridgeSettings{Name: n, DPID: datapathID(r), Secure: ovsdb.Atom[string](r, "fail_mode") == "secure"}
 		for _, id := range ovsdb.Atoms[ovsdb.UUID](r, "controller") {
 			if c := v.tables.Get(tableController, id); c != nil {

@@ -2,6 +2,7 @@ package vswitch
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"reflect"
@@ -30,8 +31,13 @@ type Config struct {
 	Changed func(Host)
 	// MACOf returns the MAC for an interface whose CNI plugin asks for one, or zero if any will do. It is called
 	// until that is known, and must not block. If it is nil, any will do.
-	MACOf  func(Interface) (mac model.MAC, known bool)
-	Logger *slog.Logger
+	MACOf func(Interface) (mac model.MAC, known bool)
+	// Adopted reports whether a host that a leader of another cluster has managed is this cluster's now. It may be nil.
+	Adopted func(generation uint64) bool
+	// Connected reports whether a switch is connected to this server, which the database learns up to 5 s late.
+	// If it is nil, the controllers of disconnected bridges are left alone.
+	Connected func(model.DPID) bool
+	Logger    *slog.Logger
 	// BridgePort is the port at which a bridge of the host is made to listen for a moment
 	// if its rules have to be saved (6633).
 	BridgePort uint16
@@ -52,7 +58,8 @@ type Keeper struct {
 
 	// Run alone uses what follows.
 	host    Host
-	refused map[string]*refusal // by bridge
+	refused map[string]*refusal  // by bridge
+	resets  map[string]time.Time // when each disconnected bridge gets new controllers
 	pace    pace
 	behind  time.Time // since when ovs-vswitchd hasn't done what the database says
 	// firstApplied is cur_cfg at the beginning of the session; nil before it is read.
@@ -149,6 +156,9 @@ func (k *Keeper) publish(h Host) {
 	}
 }
 
+// maxCallTimeout is where the timeout of OVSDB requests stops growing.
+const maxCallTimeout = 40 * time.Second
+
 // session works on one connection until that ends. lasted reports whether the database
 // could be read and written.
 func (k *Keeper) session(ctx context.Context) (lasted bool, err error) {
@@ -157,12 +167,19 @@ func (k *Keeper) session(ctx context.Context) (lasted bool, err error) {
 		return false, err
 	}
 	defer s.Close()
+	defer func() {
+		// A host that has connected is only slow, and the next session has to read as much.
+		if _, used := s.Peer(); errors.Is(err, context.DeadlineExceeded) && used.CallTimeout < maxCallTimeout {
+			k.cfg.OVSDB.CallTimeout = 2 * used.CallTimeout
+		}
+	}()
 	replica, err := s.Monitor(ctx, columns)
 	if err != nil {
 		return false, err
 	}
 	k.log.Debug("OVSDB connected")
 	k.firstApplied = nil
+	k.resets = nil
 	for {
 		again, err := k.reconcile(ctx, s, replica)
 		if err != nil {
@@ -172,8 +189,8 @@ func (k *Keeper) session(ctx context.Context) (lasted bool, err error) {
 		if err != nil {
 			return lasted, err
 		}
-		if pending && (again == 0 || again > macRetry) {
-			again = macRetry
+		if pending {
+			again = earliest(again, macRetry)
 		}
 		lasted = true
 		var timer <-chan time.Time

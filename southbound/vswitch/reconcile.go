@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
@@ -30,14 +31,20 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 	}
 	standing, reason := k.fence.standing(v.root)
 	h := Host{Connected: true, Database: string(v.root.ID), Reason: reason, Revision: wanted.revision, Interfaces: v.list(), Agent: v.agent()}
+	h.Node, _ = v.root.Key("external_ids", externalids.AgentNode)
 	h.EgressFault = v.egressFault()
 	h.TunnelPorts = model.TunnelPorts{VXLAN: udpPort("vxlan", v.interfaces["vxlan"]), Geneve: udpPort("geneve", v.interfaces["geneve"])}
 	h.LockedOut = standing == fenceLost || standing == fenceForeign
+	if standing == fenceForeign && len(wanted.bridges) > 0 {
+		k.publish(h)
+		return adoptionInterval, k.adoptHost(ctx, s, v.root)
+	}
 	if wanted.revision == 0 || h.LockedOut {
 		k.publish(h)
 		return 0, nil
 	}
 	want, unattached := resolveUplinks(&h, marker(k.cfg.Cluster), v, wanted.bridges)
+	want, nextReset := k.resetControllers(v, want)
 	d := datapaths{marker(k.cfg.Cluster), v, applied != *k.firstApplied}
 	steps, problems, ok := planHost(&h, d, want)
 	if !ok {
@@ -52,11 +59,11 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 	refresh = refresh || d.inDoubt(want)
 	steps, refusals, again := k.withoutRefused(steps)
 	h.Problems = sortProblems(slices.Concat(problems, unattached, refusals, v.defects(want)))
-	if late, left := k.late(v); late {
+	late, left := k.late(v)
+	if late {
 		h.Reason = "ovs-vswitchd has not applied the OVSDB configuration: is it running?"
-	} else if left > 0 && (again == 0 || left < again) {
-		again = left
 	}
+	again = earliest(again, left, nextReset)
 	owned := standing == fenceHeld
 	h.Settled = len(steps) == 0 && v.applied() && !d.inDoubt(want) && owned == (len(want) > 0)
 	k.publish(h)
@@ -84,6 +91,33 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 		return again, nil // the replica shows by whom
 	}
 	return again, err
+}
+
+// earliest returns the shortest positive delay, or 0.
+func earliest(delays ...time.Duration) (first time.Duration) {
+	for _, d := range delays {
+		if d > 0 && (first == 0 || d < first) {
+			first = d
+		}
+	}
+	return first
+}
+
+// adoptionInterval is how often Config.Adopted is asked about the host of another cluster.
+const adoptionInterval = time.Second
+
+// adoptHost takes the host of another cluster if that is adopted. The fence only moves to a later generation,
+// so two clusters that have adopted each other do not take turns.
+func (k *Keeper) adoptHost(ctx context.Context, s *ovsdb.Session, root *ovsdb.Record) error {
+	generation := generationOf(root)
+	if k.cfg.Adopted == nil || generation >= k.cfg.Generation || !k.cfg.Adopted(generation) {
+		return nil
+	}
+	k.log.Warn("adopting a host of another kvnet", "its_generation", generation)
+	if err := k.transact(ctx, s, k.fence.adopt(root)...); !errors.Is(err, errOvertaken) {
+		return err
+	}
+	return nil
 }
 
 // planHost is plan for a host that kvnet can serve, and notes in h what it finds. If ok is false nothing may
