@@ -398,6 +398,13 @@ bench: build ## Run the benchmarks
 bench-bandwidth: root deps build ## Measure how close one TCP stream comes to its bandwidth limit
 	$(GOTEST) -v ./integration/tenants -run '^TestRateOfOneTCPStream$$' -rates $(TESTFLAGS)
 
+STARVE ?= 10m
+
+.PHONY: bench-overload
+bench-overload: root deps build ## Measure slow disks, starved servers and a power failure (STARVE=10m)
+	@.ci/deps strace
+	$(GOTEST) -timeout 0 -v ./integration/faults -run 'OverloadFigures|LosesPower' -gossip-preset lan -starve $(STARVE) $(TESTFLAGS)
+
 .PHONY: bench-conntrack
 bench-conntrack: ## Measure what the kernel's conntrack costs a takeover and a new connection
 	@$(MAKE) --no-print-directory test-agent DATAPATH=kernel KERNEL_SETUP= CASES='-run ^TestCostOf -costs'

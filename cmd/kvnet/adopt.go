@@ -20,8 +20,8 @@ func adoptCommand() *cobra.Command {
 until it is adopted. Without --yes this is a dry run, which shows the rules and groups that
 would be replaced, removed and added on each connected switch.
 
-Without --cookie, it adopts the switches of another kvnet cluster, or of one whose data is
-lost. If this server was started with the wrong --data-dir, correct that instead.
+Without --cookie, it adopts the switches and hosts of another kvnet cluster, or of one whose
+data is lost. If this server was started with the wrong --data-dir, correct that instead.
 
 With --cookie, it replaces ONOS's rules on each switch in one step, adding kvnet's rules
 first so that no packet is lost. Stop ONOS first, or it reinstalls its rules.

@@ -1,32 +1,121 @@
 package agent
 
 import (
+	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+	"kvnet/northbound/api"
 )
 
-func TestARestoredClusterManagesTheBridges(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+// backUp returns a function that restores the backup.
+func (s *site) backUp() (restore func()) {
+	s.t.Helper()
 	status, backup, err := s.Do(s.ctx, http.MethodPost, "/kvnet/v1/cluster/backup", nil)
 	if err != nil || status != http.StatusOK {
-		t.Fatalf("back up: status %d, %v", status, err)
+		s.t.Fatalf("back up: status %d, %v", status, err)
 	}
-	file := filepath.Join(t.TempDir(), "backup")
+	file := filepath.Join(s.t.TempDir(), "backup")
 	s.must(os.WriteFile(file, backup, 0o600))
-	s.must(s.Server.Stop())
-	s.must(os.RemoveAll(s.DataDir()))
-	restore := exec.CommandContext(s.ctx, s.Server.Binary, "cluster", "restore", file, "--data-dir", s.DataDir(), "--name", s.Server.Name)
-	if out, err := restore.CombinedOutput(); err != nil {
-		t.Fatalf("restore: %v: %s", err, out)
+	return func() {
+		s.t.Helper()
+		s.must(s.Server.Stop())
+		s.must(os.RemoveAll(s.DataDir()))
+		command := exec.CommandContext(s.ctx, s.Server.Binary, "cluster", "restore", file, "--data-dir", s.DataDir(), "--name", s.Server.Name)
+		if out, err := command.CombinedOutput(); err != nil {
+			s.t.Fatalf("restore: %v: %s", err, out)
+		}
+		s.must(s.Server.Start(s.ctx))
 	}
-	s.must(s.Server.Start(s.ctx))
-	s.addTenant(1) // its VMs need new bridges
+}
+
+func TestARestoredClusterManagesTheBridgesAndClearsALaterGateway(t *testing.T) {
+	t.Parallel()
+	const later = "gw2"
+	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 1, agentListen, tlsOnly)
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	red := s.addTenant(1)
+	s.addRouter(red)
+	restore := s.backUp()
+	body, err := s.Bare.Bare.AddGateway(s.ctx, later)
+	s.must(err)
+	s.Must(s.ctx, http.MethodPost, server.NodePath, body)
+	s.startAgents([]string{later})
+	s.waitComplete(later)
+	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+gw1+"/drain", nil)
+	s.waitOutput(later, "ovs-ofctl -O OpenFlow13 dump-flows br-int", "arp_tpa=172.16.0.10")
+
+	restore()
+	s.addTenant(2) // its VMs need new bridges
+	s.waitNoRules(later)
+	s.waitFindings("a certificate for node gw2, which does not exist", 1)
+	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+}
+
+func TestAdoptTakesHostsAndAgentsAlong(t *testing.T) {
+	t.Parallel()
+	// With another port, the switches cannot connect before their hosts are adopted.
+	for name, flags := range map[string][]string{"same address": nil, "new address": {"--agent-openflow-listen=0.0.0.0:6655"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
+			s.startAgents(s.nodes())
+			s.waitComplete(s.nodes()...)
+			red := s.addTenant(1)
+			for _, a := range s.agents {
+				a.setToken("expired")
+			}
+			s.must(s.Server.Stop())
+			s.must(os.RemoveAll(s.DataDir()))
+			s.Server.Args = append(s.Server.Args, flags...)
+			s.must(s.Server.Start(s.ctx))
+			for i := range 5 { // the nodes get other revisions than in their certificates
+				s.Create(s.ctx, "security-group", testbed.GroupBody(fmt.Sprint("group", i)))
+			}
+			s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
+			for _, node := range s.nodes() {
+				s.waitReason(node, "belongs to the kvnet cluster")
+			}
+			s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
+
+			_, response, err := s.Do(s.ctx, http.MethodPost, "/kvnet/v1/adopt", testbed.Object{"dryRun": false})
+			var report api.AdoptReport
+			s.must(errors.Join(err, json.Unmarshal(response, &report)))
+			if !slices.Equal(report.Hosts, s.nodes()) {
+				t.Errorf("adopt responds %s", response)
+			}
+			s.addTenant(2)
+			for node, a := range s.agents {
+				a.waitPage("/metrics", `kvnet_agent_task_failing{task="settings"} 0`)
+				if marks := s.shell(node, "ovs-vsctl --columns=external_ids list bridge"); strings.Contains(marks, "kvnet-adopted") {
+					t.Errorf("the bridges of %s would outlive their node: %s", node, marks)
+				}
+			}
+		})
+	}
+}
+
+func TestCheckNamesServersThatHaveAllMoved(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, lab.BareConfig{Workers: 1}, 3)
+	for _, m := range s.Servers {
+		s.must(m.Stop())
+	}
+	for _, m := range s.Servers {
+		m.Store = m.Host + ":2381"
+		s.must(m.Launch())
+	}
+	s.waitFindings("s2 has moved from 192.0.2.202:2380 to 192.0.2.202:2381", 1)
 }

@@ -36,6 +36,7 @@ var faults = []fault{
 	{name: "disk of the leader hangs, gateway dies", own: true, inject: failingDisk(cluster.SyncHangs)},
 	{name: "disk of the leader fails, gateway dies", own: true, inject: failingDisk(cluster.SyncFails)},
 	{name: "all disks low", own: true, inject: allLowOnDisk},
+	{name: "starved servers, slow disks and handshakes", own: true, inject: overloaded},
 	{name: "restored backup", own: true, inject: restoreBackup},
 	{name: "wrong directory and back", own: true, inject: wrongDirectory},
 }

@@ -57,7 +57,7 @@ func newLinkSite(t *testing.T, workers, members int, vms ...routedVM) linkSite {
 func newLinkSiteOf(t *testing.T, c lab.BareConfig, members int, vms ...routedVM) linkSite {
 	t.Helper()
 	ctx := harness.Context(t, time.Hour)
-	s := linkSite{harness.StartBare(t, ctx, c, harness.Options{Members: members}), t, ctx}
+	s := linkSite{harness.StartBare(t, ctx, c, harness.Options{Members: members, Args: []string{"--gossip-preset", *preset}}), t, ctx}
 	s.WriteNodes(ctx)
 	harness.ServeTCP(t, s.Lab.Host(lab.External).NS, internetService)
 	// Linux would ignore an announcement for a second after the last one.

@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
+	"kvnet/internal/testseed"
 )
 
 var (
@@ -50,6 +51,7 @@ type field struct {
 	leader *cluster.Member
 	mark   cluster.Mark
 	notes  []string
+	seed   uint64
 	// verdict is that of a case with a cluster of its own; nil: it has none.
 	verdict *cluster.Verdict
 }
@@ -127,7 +129,7 @@ func (s *shared) run(t *testing.T, c fault) (r row) {
 	began := time.Now()
 	defer func() { r.took = time.Since(began) }()
 	if c.own {
-		f := &field{ctx: ctx}
+		f := &field{ctx: ctx, seed: testseed.Get(t)}
 		r.err = c.inject(f)
 		r.notes, r.verdict, r.withoutTraffic = f.notes, f.verdict, true
 		return r

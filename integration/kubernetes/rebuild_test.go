@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -130,11 +129,6 @@ func TestARebuildUnderTrafficKeepsTeamsApart(t *testing.T) {
 		team.expectTraffic("before the adoption")
 	}
 	k.must(t, ctx, kvnet+"adopt --yes")
-	for _, node := range slices.Concat(k.Gateways, k.Workers) {
-		if err := k.Node(node).Vsctl(ctx, "remove", "open_vswitch", ".", "external_ids", "kvnet", "kvnet-term"); err != nil {
-			t.Fatal(err)
-		}
-	}
 	k.must(t, ctx, kvnet+"wait nodes --all; "+kvnet+"wait routers --all")
 
 	for _, team := range teams {

@@ -147,7 +147,8 @@ func TestBetweenSteps7And8(t *testing.T) {
 			}
 			return errors.New(out)
 		})
-		s.must(s.Node("w2").Vsctl(s.ctx, "remove", "open_vswitch", ".", "external_ids", "kvnet", "kvnet-term"))
+		_, err := s.client("adopt", "--yes")
+		s.must(err)
 		s.finish()
 	})
 }

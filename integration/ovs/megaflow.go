@@ -2,10 +2,10 @@ package ovs
 
 import (
 	"context"
-	"fmt"
 	"regexp"
-	"slices"
 	"strings"
+
+	"kvnet/internal/ovsbugs"
 )
 
 // Megaflows are the IPv4 flows that a datapath has cached, as dpctl/dump-flows prints them.
@@ -28,18 +28,13 @@ func (i *Instance) PurgeMegaflows(ctx context.Context) error {
 	return err
 }
 
-// PurgeIfMegaflowsGoStale purges the cache of a userspace datapath before Open vSwitch 3.1.3. Asked to change one of
-// two overlapping megaflows, that may change the other, and the first keeps its old actions for as long as it is used.
+// PurgeIfMegaflowsGoStale purges the cache of a userspace datapath before Open vSwitch 3.1.3.
 func (i *Instance) PurgeIfMegaflowsGoStale(ctx context.Context) error {
 	out, err := i.Appctl(ctx, "version")
 	if err != nil {
 		return err
 	}
-	var version [3]int
-	if _, err := fmt.Sscanf(out, "ovs-vswitchd (Open vSwitch) %d.%d.%d", &version[0], &version[1], &version[2]); err != nil {
-		return fmt.Errorf("read the version in %q: %w", out, err)
-	}
-	if InKernel() || slices.Compare(version[:], []int{3, 1, 3}) >= 0 {
+	if InKernel() || !ovsbugs.StaleMegaflows(strings.TrimPrefix(out, "ovs-vswitchd (Open vSwitch) "), "netdev") {
 		return nil
 	}
 	return i.PurgeMegaflows(ctx)

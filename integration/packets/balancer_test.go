@@ -274,7 +274,11 @@ func (w *balancerWorld) expectBack() {
 		}
 	}
 	w.t.Logf("the balancer was away for %d ms", len(r.Lost))
-	if gaps > 2 || len(r.Lost) > 500 {
+	allowed := 2
+	if ovs.InKernel() {
+		allowed = 1
+	}
+	if gaps > allowed || len(r.Lost) > 500 {
 		w.t.Errorf("%s", r)
 	}
 }

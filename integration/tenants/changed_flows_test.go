@@ -309,6 +309,10 @@ func changedRules(s *site, c *flowScene, flows []*steadyFlow) {
 			before = []string{}
 		}
 		s.writeBalancer(c.balancer, object{field: before})
+		if ovs.InKernel() {
+			s.expectFlows("with the former "+field, c.former, flows...)
+			continue
+		}
 		s.expectFlows("with the former "+field, c.former, withoutPings(flows)...)
 		// The userspace conntrack frees the tuple of a deleted entry at its next sweep, and cannot remap a ping.
 		for _, f := range flows {

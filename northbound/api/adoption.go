@@ -11,6 +11,8 @@ import (
 // AdoptReport is the answer of POST /kvnet/v1/adopt.
 type AdoptReport struct {
 	Switches []AdoptView `json:"switches" validate:"required"`
+	// The nodes whose bridges another kvnet manages, and which are taken over too.
+	Hosts []string `json:"hosts,omitempty"`
 	// The owners with missing dependencies, whose rules are not added yet.
 	Waiting []WaitingView `json:"waiting" validate:"required"`
 	// The VMs that would lose connectivity, and the bridges that are skipped.

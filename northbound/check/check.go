@@ -35,6 +35,8 @@ type Sources struct {
 	Taps *tap.Runner
 	// TunnelPorts are named in what a finding asks of firewalls.
 	TunnelPorts bridges.UDPPorts
+	// Strays are the switches that the leader refuses.
+	Strays []openflow.Stray
 }
 
 const (
@@ -64,6 +66,7 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	c.contestedPorts()
 	c.gateways()
 	c.switches()
+	c.strays()
 	c.objects()
 	c.policy()
 	c.bindings()

@@ -35,6 +35,10 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 			c.bridge(n.Hostname, b)
 		}
 	}
+	if inventory.StaleMegaflows {
+		c.add(warning, "megaflows", "Open vSwitch before 3.1.3", "its userspace datapath can keep outdated flows after a change, which stalls their traffic",
+			"upgrade it, or run kvnet agent, which purges them; ovs-appctl revalidator/purge ends a stall").affects("node " + n.Hostname)
+	}
 	for _, i := range inventory.Ports {
 		c.plug(n.Hostname, i)
 	}
@@ -67,7 +71,7 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 			continue
 		}
 		c.add(severity, "controller", "controller "+x.Target, strings.TrimSuffix("switches cannot connect to it: "+x.LastError, ": "),
-			"check that this server runs, and that routes and firewalls allow the connection; if the address is wrong, set its --openflow-advertise").
+			"check that this server runs and is not overloaded, and that routes and firewalls allow the connection; if the address is wrong, set its --openflow-advertise").
 			affects("node " + host).causedBy(faultControl.on(host)).
 			withEvidence(strings.TrimSuffix(fmt.Sprintf("no connection to %s: %s", x.Target, x.LastError), ": "))
 	}

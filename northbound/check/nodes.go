@@ -101,7 +101,7 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 	}
 	switch unmanaged := "kvnet does not manage its bridges: " + host.Reason; {
 	case host.LockedOut:
-		report(problem, unmanaged, on(name, `ovs-vsctl get open_vswitch . external_ids shows the owner; see "Switch ownership" in docs/cluster.md`)).withEvidence(host.Reason)
+		report(problem, unmanaged, `kvnet adopt shows what this cluster would take over; see "Switch ownership" in docs/cluster.md`).withEvidence(host.Reason)
 	case host.Reason != "":
 		report(warning, unmanaged, reachOVSDB(n)).withEvidence(host.Reason).establishes(faultOVSDB.on(name))
 	}

@@ -32,6 +32,26 @@ func (c *checker) switches() {
 	}
 }
 
+// strays reports copies of nodes, and hosts whose nodes do not exist.
+func (c *checker) strays() {
+	for _, s := range c.Strays {
+		subject := "host " + s.Address.String()
+		if s.Node != "" {
+			c.add(warning, "node", subject, fmt.Sprintf("it has a certificate for node %s, which does not exist", s.Node),
+				"create the node and give its agent a new join token; or stop the agent, and "+on(s.Address.String(), "kvnet agent cleanup")).
+				handledBy("it refuses that host's switches")
+			continue
+		}
+		original := "switch " + s.DPID.String()
+		if b, ok := c.bridges[s.DPID]; ok {
+			original = "node " + b.Node
+		}
+		c.add(problem, "copy", subject, fmt.Sprintf("it has the identity of %s at %s, as a copy of its disk would", original, s.Holder),
+			"create a node for the copy and give its agent a new join token; without an agent, delete the copy's conf.db and restart its Open vSwitch").
+			handledBy("it refuses that host's switches")
+	}
+}
+
 func (c *checker) name(d model.DPID) string { return effect.SwitchName(c.DB, c.bridges, d) }
 
 // foreignRules checks whether a switch has rules of somebody else. Kvnet never removes them.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 
 	"kvnet/northbound/api"
@@ -24,10 +25,11 @@ func (s Session) Adopt(ctx context.Context, a client.Adoption) error {
 func showAdoption(out io.Writer, a client.Adoption, r api.AdoptReport) error {
 	var b bytes.Buffer
 	switch {
-	case len(r.Switches) == 0 && a.Cookie == "":
+	case len(r.Switches) == 0 && len(r.Hosts)+len(r.Warnings) == 0 && a.Cookie == "":
 		fmt.Fprintln(&b, "No switch of another kvnet is connected. To replace ONOS's rules, use --cookie.")
 		_, err := out.Write(b.Bytes())
 		return err
+	case len(r.Switches) == 0 && a.Cookie == "":
 	case len(r.Switches) == 0:
 		fmt.Fprintln(&b, "No switch is connected.")
 	default:
@@ -41,6 +43,9 @@ func showAdoption(out io.Writer, a client.Adoption, r api.AdoptReport) error {
 		}
 	}
 	unsupported := showRemoved(&b, a, r.Switches)
+	if len(r.Hosts) > 0 {
+		fprintf(&b, "Nodes whose bridges pass to this cluster: %s.\n", strings.Join(r.Hosts, ", "))
+	}
 	for _, x := range r.Waiting {
 		fprintf(&b, "%s waits for %s: its rules are not added yet.\n", x.Owner, x.For)
 	}

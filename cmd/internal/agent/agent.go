@@ -86,6 +86,7 @@ type agent struct {
 	dropped     uint64      // the filter's counter when it was last read
 	plugin      os.FileInfo // as installed; nil: not yet
 	conntrack   conntrackReport
+	megaflows   megaflows
 	links       map[string]string // the last result of reportLinks
 
 	// tunnelPorts are the UDP ports of the switch's tunnels, when it was last seen.
@@ -213,9 +214,10 @@ func (a *agent) checkHost(ctx context.Context) {
 		return
 	}
 	record(taskFilter, a.installFilter(settings))
-	var conntrackErr error
+	var conntrackErr, purgeErr error
 	if settings.ManagementIP.IsValid() {
 		if databaseErr == nil {
+			purgeErr = a.megaflows.purge(ctx, a.guard.Switch)
 			conntrackErr = a.limitZones(ctx, settings.Zones)
 			databaseErr = stateErr // Open vSwitch needs the files
 		}
@@ -224,6 +226,7 @@ func (a *agent) checkHost(ctx context.Context) {
 		}
 	}
 	record(taskConntrack, conntrackErr)
+	record(taskMegaflows, purgeErr)
 	record(taskOVSDB, databaseErr)
 }
 

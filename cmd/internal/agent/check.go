@@ -98,6 +98,7 @@ func (a *agent) preflight(ctx context.Context, s *protocol.Settings) error {
 		h.Settings, h.Switch = *s, a.database.inspect(ctx)
 		if h.Switch.Tables != nil {
 			a.tunnelPorts = h.Switch.TunnelPorts()
+			a.megaflows.inspect(h.Switch)
 		}
 	}
 	failures := preflight.Run(ctx, h).Failures()

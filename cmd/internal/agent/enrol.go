@@ -32,16 +32,20 @@ func (a *agent) followServers(ctx context.Context, source tokenSource) {
 	}
 	for delay := minRetryDelay; ; {
 		var enrolErr, settingsErr error
-		if refused || !time.Now().Before(renewAt) {
-			var creds *credentials
-			if creds, enrolErr = a.enrol(ctx, c, source); enrolErr == nil {
-				// The lower bound holds back a host whose clock is far ahead.
-				renewAt = time.Now().Add(max(time.Until(pki.RenewalTime(creds.Leaf)), time.Second))
-				a.credentials.Store(creds)
-				a.metrics.renewals.Inc()
-				a.log.Info("certificate received", "node", pki.IdentityOf(creds.Leaf).Node, "expires", creds.Leaf.NotAfter)
-				a.signalChange()
-			}
+		var issued *credentials
+		if a.hasTokenForAnotherNode() {
+			issued, enrolErr = enrolWithToken(ctx, c, source)
+		}
+		if issued == nil && (refused || !time.Now().Before(renewAt)) {
+			issued, enrolErr = a.enrol(ctx, c, source)
+		}
+		if issued != nil {
+			// The lower bound holds back a host whose clock is far ahead.
+			renewAt = time.Now().Add(max(time.Until(pki.RenewalTime(issued.Leaf)), time.Second))
+			a.credentials.Store(issued)
+			a.metrics.renewals.Inc()
+			a.log.Info("certificate received", "node", pki.IdentityOf(issued.Leaf).Node, "expires", issued.Leaf.NotAfter)
+			a.signalChange()
 		}
 		if ctx.Err() != nil {
 			return
@@ -81,15 +85,26 @@ func (a *agent) enrol(ctx context.Context, c *client, source tokenSource) (*cred
 			return creds, renewErr
 		}
 	}
-	token, serverCA, err := source(ctx)
-	var creds *credentials
-	if err == nil {
-		creds, err = requestCertificate(ctx, c, request{header: http.Header{"Authorization": {"Bearer " + token}}, serverCA: serverCA})
-	}
+	creds, err := enrolWithToken(ctx, c, source)
 	if err != nil && renewErr != nil {
 		err = fmt.Errorf("%w; with a token: %w", renewErr, err)
 	}
 	return creds, err
+}
+
+// hasTokenForAnotherNode is true on a copy of a node's disk that is to become a new node.
+func (a *agent) hasTokenForAnotherNode() bool {
+	creds := a.credentials.Load()
+	node := a.c.nodeOfToken()
+	return creds != nil && node != "" && node != pki.IdentityOf(creds.Leaf).Node
+}
+
+func enrolWithToken(ctx context.Context, c *client, source tokenSource) (*credentials, error) {
+	token, serverCA, err := source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return requestCertificate(ctx, c, request{header: http.Header{"Authorization": {"Bearer " + token}}, serverCA: serverCA})
 }
 
 // requestCertificate completes and sends a request that has its credentials set.
@@ -145,6 +160,11 @@ func (a *agent) fetchSettings(ctx context.Context, c *client, creds *credentials
 	var settings protocol.Settings
 	if err := json.Unmarshal(resp.body, &settings); err != nil {
 		return "", fmt.Errorf("the server's response: %w", err)
+	}
+	if old := a.settings.Load(); old != nil && len(settings.NodeAddresses) == 0 {
+		// An empty store must not open the tunnel filter: the switches still forward.
+		settings.NodeAddresses = old.NodeAddresses
+		settings.TunnelUDPPorts = old.TunnelUDPPorts
 	}
 	a.settings.Store(&settings)
 	a.signalChange()

@@ -16,6 +16,7 @@ import (
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/cmd/internal/localswitch"
 	"kvnet/internal/externalids"
+	"kvnet/internal/pki"
 )
 
 // Keys of the host report, in the external_ids of the table Open_vSwitch. keyAgent is the prefix
@@ -43,6 +44,10 @@ func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]stri
 		keyConntrack:      strconv.FormatUint(a.conntrack.percent/10*10, 10),
 	}
 	report[externalids.AgentSwitchVersion] = localswitch.Version(a.c.OVSRunDir)
+	report[externalids.AgentNode] = pki.IdentityOf(creds.Leaf).Node
+	if a.megaflows.affected {
+		report[externalids.AgentPurges] = "true"
+	}
 	links, err := a.reportLinks(s)
 	a.status.record(taskReport, err)
 	if err == nil {

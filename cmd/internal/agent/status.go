@@ -29,6 +29,7 @@ const (
 	taskUplinks     task = "uplinks"
 	taskEgress      task = "egress"
 	taskEgressProbe task = "egress-probe"
+	taskMegaflows   task = "megaflows"
 	taskReport      task = "report"
 )
 
@@ -45,6 +46,7 @@ var goals = map[task]string{
 	taskUplinks:     "prepare the uplinks",
 	taskEgress:      "prepare the node egress",
 	taskEgressProbe: "test the node egress",
+	taskMegaflows:   "purge outdated megaflows",
 	taskReport:      "inspect the host",
 }
 

@@ -1,9 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"kvnet/cmd/internal/agent/kube"
 	"kvnet/internal/pki"
@@ -37,6 +41,28 @@ func newTokenSource(c Config) (tokenSource, error) {
 		text, err := readToken("--service-account-token-file", c.ServiceAccountTokenFile)
 		return text, pki.PinOf(ca), err
 	}, nil
+}
+
+// nodeOfToken returns the node that the token names, or "" if it cannot be read or has expired. The servers verify it.
+func (c Config) nodeOfToken() string {
+	text, err := readToken("", cmp.Or(c.JoinTokenFile, c.ServiceAccountTokenFile))
+	if err != nil {
+		return ""
+	}
+	if token, err := pki.ParseJoinToken(text); err == nil && time.Now().Before(token.Expires) {
+		return token.Node
+	}
+	parts := strings.Split(text, ".")
+	if len(parts) != 3 {
+		return ""
+	}
+	var claims struct {
+		Kubernetes struct{ Node struct{ Name string } } `json:"kubernetes.io"`
+	}
+	if payload, err := base64.RawURLEncoding.DecodeString(parts[1]); err != nil || json.Unmarshal(payload, &claims) != nil {
+		return ""
+	}
+	return claims.Kubernetes.Node.Name
 }
 
 func readToken(flag, path string) (string, error) {

@@ -27,6 +27,6 @@ func (s *server) makeBridges(ctx context.Context, t store.Term, watcher *kuberne
 	return hosts.New(hosts.Config{
 		DB: s.db, Cluster: id, Generation: t.Generation(), Port: s.c.OVSDBPort, TLS: s.ovsdbTLS,
 		Dial: s.ovsdbDialer, Controllers: s.controllers, DatapathType: s.c.DatapathType, TunnelPorts: s.c.TunnelPorts, Logger: s.log,
-		MACOf: watcher.MACOf,
+		MACOf: watcher.MACOf, Adopted: s.ownsHost,
 	}).Run(ctx)
 }

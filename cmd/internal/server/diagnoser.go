@@ -79,7 +79,7 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 	for _, r := range k.Refused {
 		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: "correct the object with kubectl edit"})
 	}
-	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts}
+	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays()}
 	if probe {
 		sources.Taps = d.s.taps
 	}

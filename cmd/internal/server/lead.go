@@ -78,6 +78,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
 		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(), NoHelpers: s.c.NoHelpers,
+		Slack:            s.node.Grace,
 		UnmanagedBridges: !s.c.ManageBridges,
 		Logger:           s.log,
 		Answers:          func() (map[string]map[string]decide.Answer, <-chan struct{}) { return services.Answers() },

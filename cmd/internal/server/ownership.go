@@ -3,11 +3,13 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"kvnet/cluster/store"
+	"kvnet/handlers"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -32,7 +34,7 @@ func (a *adopted) add(d model.DPID, generation uint64) {
 	if a.switches == nil {
 		a.switches = map[model.DPID]uint64{}
 	}
-	a.switches[d] = generation
+	a.switches[d] = max(a.switches[d], generation)
 }
 
 func (a *adopted) has(d model.DPID, generation uint64) bool {
@@ -74,6 +76,22 @@ func (s *server) foreign(d model.DPID, signs openflow.Signs) string {
 		s.metRestarted.Store(true)
 	}
 	return fmt.Sprintf("the switch holds %d rules of a kvnet, but this store was empty when the first such switch connected; it is not programmed until it is adopted (kvnet adopt)", signs.Rules)
+}
+
+// atNode is openflow.Config.AtNode.
+func (s *server) atNode(d model.DPID, address netip.Addr) bool {
+	db := s.db.Snapshot()
+	n := db.NodeByBridge(d)
+	if n == nil { // a network's own bridge
+		n = db.Node(handlers.Bridges(db.View)[d].Node)
+	}
+	return n != nil && address.IsValid() && (n.ManagementIP.Unmap() == address || n.DataIP.Unmap() == address)
+}
+
+// ownsHost is hosts.Config.Adopted.
+func (s *server) ownsHost(node string, generation uint64) bool {
+	n := s.db.Snapshot().Node(node)
+	return n != nil && (s.node.Store().Ownership().Has(uint32(generation>>32)) || s.adopted.has(n.IntegrationDPID(), generation))
 }
 
 // amongForeign reports whether another kvnet controls all other switches that are

@@ -24,6 +24,8 @@ type selfCheck struct {
 	api.Checkup
 	// Shared is what all servers must have in common, because the leader's counts.
 	Shared string `json:"shared"`
+	// elections are reported only by the server that was asked.
+	elections []api.Finding
 }
 
 func (s *server) checkSelf() selfCheck {
@@ -38,7 +40,9 @@ func (s *server) checkSelf() selfCheck {
 	if len(c.StoreEndpoints) == 0 {
 		out.Findings = append(out.Findings, check.Disk(subject, c.DataDir)...)
 	}
-	out.Findings = append(out.Findings, c.checkPersistence()...)
+	overloaded, elections := s.load.Findings(subject)
+	out.elections = elections
+	out.Findings = slices.Concat(out.Findings, overloaded, c.checkPersistence())
 	for _, u := range (lateStore{s}).Unreadable() {
 		out.Findings = append(out.Findings, api.Finding{Severity: api.SeverityProblem, Check: "store", Subject: subject,
 			Found: fmt.Sprintf("it can't read the stored value %s", u.Key), Cure: "GET /kvnet/v1/unreadable says why, and how to delete it"})
@@ -61,7 +65,7 @@ func (s *server) checkServers(ctx context.Context) []api.Finding {
 		}
 	}
 	wg.Wait()
-	return append(own.Findings, slices.Concat(found...)...)
+	return slices.Concat(own.elections, own.Findings, slices.Concat(found...))
 }
 
 func (s *server) checkServer(ctx context.Context, m rest.Member, own selfCheck) []api.Finding {
@@ -72,7 +76,7 @@ func (s *server) checkServer(ctx context.Context, m rest.Member, own selfCheck) 
 	if m.State != gossip.Alive.String() {
 		return finding(api.SeverityProblem, "it has "+m.State, "start it again; if it is gone for good: kvnet cluster remove "+quote.Operand(m.Name))
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a starved server has the most to report
 	defer cancel()
 	var other selfCheck
 	asked := time.Now()

@@ -19,6 +19,7 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/node"
+	"kvnet/cmd/internal/overload"
 	"kvnet/handlers/all"
 	"kvnet/internal/pause"
 	"kvnet/model/state"
@@ -52,6 +53,7 @@ type server struct {
 	newest      atomic.Uint64           // generation that a switch has refused ours for
 	passedCalls atomic.Int32            // of other servers that are being answered
 	adopted     adopted
+	load        overload.History
 	// metRestarted: a restarted switch with rules of kvnet has come before the store
 	// held an object.
 	metRestarted atomic.Bool
@@ -110,12 +112,16 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		RequiresAgents: c.Agents.TLSOnly && s.ovsdbTLS == nil,
 		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
-		Logger:         log, Registry: registry, Version: c.Version,
+		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace,
 	})
 	if err != nil {
 		return err
 	}
-	s.of = openflow.NewServer(openflow.Config{Observer: s.db, Events: events{s}, Foreign: s.foreign, Attend: s.ofGateway, Urgent: s.canFailOver, Logger: log})
+	s.load.Read = s.loadCounters
+	s.registerLoadMetrics(registry)
+	s.of = openflow.NewServer(openflow.Config{
+		Observer: s.db, Events: events{s}, Foreign: s.foreign, Attend: s.ofGateway, Urgent: s.canFailOver, AtNode: s.atNode, Logger: log,
+	})
 	s.taps, s.rest, s.registry = tap.NewRunner(s.of.Session), api, registry
 	log.With(switches.logged()...).Info("listening", "rest", api.Addr().String(), "metrics", c.MetricsListen, "data", c.DataDir)
 
@@ -153,6 +159,7 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 	if s.agents != nil {
 		g.Go(func() error { return s.serveAgents(life) })
 	}
+	g.Go(func() error { s.load.Run(life); return nil })
 	g.Go(func() error { return s.followTerm(life) })
 	g.Go(func() error { return s.watchOwnership(life) })
 	g.Go(func() error {

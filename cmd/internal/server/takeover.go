@@ -1,11 +1,15 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"kvnet/model"
 	"kvnet/northbound/rest"
@@ -27,7 +31,12 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 			found = append(found, x)
 		}
 	}
-	if r.Switch != 0 && len(found) == 0 {
+	hosts, warnings := a.s.lockedHosts(ctx, r.Switch)
+	out.Warnings = warnings
+	for _, h := range hosts {
+		out.Hosts = append(out.Hosts, h.node.Hostname)
+	}
+	if r.Switch != 0 && len(found)+len(hosts) == 0 {
 		out.Switches = []rest.AdoptView{{ID: r.Switch.String(), Error: "the switch is not connected, or belongs to this kvnet already"}}
 		return out, nil
 	}
@@ -37,8 +46,8 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		wg.Go(func() { views[i] = l.engine.Preview(ctx, x) })
 	}
 	wg.Wait()
-	if !r.DryRun && len(found) > 0 {
-		if err := a.s.takeSwitches(ctx, l, found, views, r.Switch == 0); err != nil {
+	if !r.DryRun && len(found)+len(hosts) > 0 {
+		if err := a.s.takeSwitches(ctx, l, found, hosts, views, r.Switch == 0); err != nil {
 			return out, err
 		}
 	}
@@ -48,20 +57,60 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 	return out, nil
 }
 
+// lockedHost is the host of a node whose database names a leader of another kvnet.
+type lockedHost struct {
+	node       *model.Node
+	generation uint64
+}
+
+// lockedHosts finds all such hosts, or only that of a switch. Their switches may be connecting to servers that are gone.
+func (s *server) lockedHosts(ctx context.Context, only model.DPID) (hosts []lockedHost, warnings []string) {
+	db := s.db.Snapshot()
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(32)
+	for n := range db.Nodes() {
+		if h := db.Host(n.Hostname); h == nil || !h.LockedOut || only != 0 && db.NodeByBridge(only) != n {
+			continue
+		}
+		g.Go(func() error {
+			inventory, err := diagnoser{s}.inventory(ctx, n)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				warnings = append(warnings, fmt.Sprintf("the host of node %s cannot be read: %v", n.Hostname, err))
+			} else {
+				hosts = append(hosts, lockedHost{n, inventory.Generation})
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // what fails is a warning
+	slices.SortFunc(hosts, func(a, b lockedHost) int { return cmp.Compare(a.node.Hostname, b.node.Hostname) })
+	slices.Sort(warnings)
+	return hosts, warnings
+}
+
 // takeSwitches has switches of another kvnet asked for the role MASTER, and puts into
 // views which of them refuse. With all, the store then takes those for its own, too, that
 // the same kvnet has controlled and that connect later.
-func (s *server) takeSwitches(ctx context.Context, l *leading, found []*openflow.Session, views []reconcile.AdoptView, all bool) error {
+func (s *server) takeSwitches(ctx context.Context, l *leading, found []*openflow.Session, hosts []lockedHost, views []reconcile.AdoptView, all bool) error {
 	var newest uint64
 	var epochs []uint32
-	for _, x := range found {
-		_, g := x.Role()
-		s.adopted.add(x.DPID(), g)
-		s.log.Warn("adopted a switch of another kvnet", "switch", x.DPID(), "its_generation", g)
+	adopt := func(d model.DPID, g uint64) {
+		s.adopted.add(d, g)
 		newest = max(newest, g)
 		if epoch := uint32(g >> 32); epoch != 0 {
 			epochs = append(epochs, epoch)
 		}
+	}
+	for _, x := range found {
+		_, g := x.Role()
+		adopt(x.DPID(), g)
+		s.log.Warn("adopted a switch of another kvnet", "switch", x.DPID(), "its_generation", g)
+	}
+	for _, h := range hosts {
+		adopt(h.node.IntegrationDPID(), h.generation)
 	}
 	if newest < l.term.Generation() {
 		s.of.Examine()

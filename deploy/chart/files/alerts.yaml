@@ -23,6 +23,26 @@ groups:
     annotations:
       summary: The server on {{ $labels.instance }} sees no quorum.
       description: It refuses writes. Restart the missing servers, or fix the network between them.
+  - alert: KvnetFrequentElections
+    expr: sum(increase(kvnet_elections_won_total[10m])) >= 5
+    labels: {severity: warning}
+    annotations:
+      summary: The kvnet servers hold frequent elections.
+      description: Changes and failovers are slow. Check the network between the servers, and raise servers.resources.requests.cpu.
+  - alert: KvnetServerStarved
+    expr: increase(kvnet_stalled_seconds_total[10m]) >= 10
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The server on {{ $labels.instance }} waits for the CPU.
+      description: Changes and failovers are slow. Raise servers.resources.requests.cpu to 1 or more, and set no CPU limit.
+  - alert: KvnetSlowDisk
+    expr: (increase(kvnet_store_slow_syncs_total[10m]) >= 10) >= increase(kvnet_store_syncs_total[10m]) / 10
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The disk of the server on {{ $labels.instance }} syncs slowly.
+      description: Put servers.dataDir on a disk that VMs do not use. If writes fail meanwhile, raise store-election-timeout to 5s.
   - alert: KvnetStoreAlmostFull
     expr: kvnet_store_used_bytes / kvnet_store_quota_bytes > 0.8
     for: 15m

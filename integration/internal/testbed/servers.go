@@ -87,7 +87,7 @@ func addMachines(ctx context.Context, l *lab.Bare, c server.Config, n int) (conf
 	for i := range n {
 		addresses = append(addresses, fmt.Sprintf("192.0.2.%d", 201+i))
 	}
-	args := slices.Concat(c.Args, []string{"--gossip-key-file", key, "--gossip-preset", "rack", "--allow-default-accounts"})
+	args := slices.Concat([]string{"--gossip-preset", "rack"}, c.Args, []string{"--gossip-key-file", key, "--allow-default-accounts"})
 	if n > 1 {
 		args = append(args, "--bootstrap-expect", fmt.Sprint(n), "--join", strings.Join(addresses, ":7946,")+":7946")
 	}

@@ -123,10 +123,6 @@ func followRestore(t *testing.T, c *testcluster.Cluster, section, dir string) {
 			if err := os.WriteFile(filepath.Join(dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-		case strings.HasPrefix(text, "ovs-vsctl"):
-			for _, node := range c.Nodes {
-				c.Node(node).Run(t, text)
-			}
 		case language == "sh":
 			t.Log(c.Run(t, prelude+text))
 		default:

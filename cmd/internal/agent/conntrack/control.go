@@ -33,6 +33,21 @@ func (s Switch) Version(ctx context.Context) (string, error) {
 	return line[strings.LastIndex(line, " ")+1:], err
 }
 
+// Counter returns the value of a coverage counter.
+func (s Switch) Counter(ctx context.Context, name string) (uint64, error) {
+	output, err := s.call(ctx, "coverage/read-counter", name)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseUint(strings.TrimSpace(output), 10, 64)
+}
+
+// PurgeMegaflows empties the datapaths' caches. Connections and rules stay.
+func (s Switch) PurgeMegaflows(ctx context.Context) error {
+	_, err := s.call(ctx, "revalidator/purge")
+	return err
+}
+
 // call runs a command and returns its output.
 func (s Switch) call(ctx context.Context, command string, args ...string) (string, error) {
 	output, err := s.exchange(ctx, command, args)

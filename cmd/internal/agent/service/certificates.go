@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"time"
 
 	"kvnet/cmd/internal/agent/kube"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/pki"
+	"kvnet/model"
+	"kvnet/model/state"
 )
 
 // Values of the label result.
@@ -82,7 +85,22 @@ func (s *Service) authenticate(r *http.Request) (pki.Identity, *statusError) {
 	case !snap.Complete():
 		return id, errNotLoaded
 	}
+	if n := snap.Node(id.Node); n != nil && n.Created != id.Created && s.wasAdopted(r, snap, n) {
+		id.Created = n.Created
+	}
 	return id, checkNodeObject(snap, id)
+}
+
+// wasAdopted reports whether a request comes from a node's host that has enrolled with a former store, and
+// that this one has adopted. Its certificate cannot be for a node that this store has deleted.
+func (s *Service) wasAdopted(r *http.Request, snap state.Snapshot, n *model.Node) bool {
+	client, err := netip.ParseAddrPort(r.RemoteAddr)
+	sw := snap.Switch(n.IntegrationDPID())
+	if err != nil || client.Addr().Unmap() != n.ManagementIP.Unmap() || sw == nil || !sw.Connected || sw.Foreign {
+		return false
+	}
+	created, err := s.c.StoreCreated(r.Context())
+	return err == nil && pki.IssueTime(r.TLS.PeerCertificates[0]).Before(created)
 }
 
 func (s *Service) authenticateJoinToken(token string) (pki.Identity, *statusError) {

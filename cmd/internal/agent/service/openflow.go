@@ -10,6 +10,7 @@ import (
 	"kvnet/internal/pki"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/openflow"
 )
 
 // OpenFlowTLS returns the TLS settings of the OpenFlow listener for nodes with an agent.
@@ -22,7 +23,12 @@ func (s *Service) OpenFlowTLS() *tls.Config {
 
 // AuthorizeSwitch returns an error unless a datapath id belongs to the node of a verified certificate.
 func (s *Service) AuthorizeSwitch(cert *x509.Certificate, d model.DPID) error {
-	if node := pki.IdentityOf(cert).Node; !s.OwnsSwitch(node, d) {
+	node := pki.IdentityOf(cert).Node
+	// A node that was renamed keeps its bridges while its agent enrols again.
+	if snap := s.c.DB.Snapshot(); snap.Complete() && snap.Node(node) == nil && snap.NodeByBridge(d) == nil {
+		return fmt.Errorf("the certificate is for node %s: %w", node, openflow.ErrUnknownNode)
+	}
+	if !s.OwnsSwitch(node, d) {
 		return fmt.Errorf("the certificate is for node %s, which has no bridge with this datapath id", node)
 	}
 	return nil

@@ -33,6 +33,8 @@ type Config struct {
 	DB           *state.DB
 	Authority    *pki.Authority
 	CertLifetime time.Duration
+	// StoreCreated returns when the store was first created.
+	StoreCreated func(context.Context) (time.Time, error)
 	// Settings holds the ports that flags set. The service adds what comes from DB.
 	Settings protocol.Settings
 	// TunnelPorts are those that flags set.

@@ -16,6 +16,10 @@ tests:
   - {series: 'kvnet_nodes{type="WORKER",state="COMPLETE"}', values: 2x120}
   - {series: 'kvnet_nodes{type="WORKER",state="INCOMPLETE"}', values: 0x80 1x4 0x30}
   - {series: 'kvnet_refusals_total', values: 3x120}
+  - {series: 'kvnet_elections_won_total{instance="cp1"}', values: 0x80 3x40}
+  - {series: 'kvnet_stalled_seconds_total{instance="cp1"}', values: 0+0.5x120}
+  - {series: 'kvnet_store_syncs_total{instance="cp1"}', values: 0+100x120}
+  - {series: 'kvnet_store_slow_syncs_total{instance="cp1"}', values: 0+5x120}
   - {series: 'kvnet_recompute_differences', values: 0x120}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="w1"}', values: 1296000x120}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="not-enrolled"}', values: 0x120}
@@ -38,6 +42,10 @@ tests:
   - {series: 'kvnet_store_disk_free_bytes{instance="cp1"}', values: 500000000x120}
   - {series: 'kvnet_nodes{type="WORKER",state="INIT"}', values: 1x120}
   - {series: 'kvnet_refusals_total', values: 0x105 1x15}
+  - {series: 'kvnet_elections_won_total{instance="cp1"}', values: 0+1x120}
+  - {series: 'kvnet_stalled_seconds_total{instance="cp1"}', values: 0+2x120}
+  - {series: 'kvnet_store_syncs_total{instance="cp1"}', values: 0+100x120}
+  - {series: 'kvnet_store_slow_syncs_total{instance="cp1"}', values: 0+20x120}
   - {series: 'kvnet_recompute_differences', values: 1x120}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="w1"}', values: 500000x120}
   - {series: 'kvnet_agent_task_failing{instance="w1",task="filter"}', values: 1x120}
@@ -48,6 +56,9 @@ tests:
     eval_time: 110m
     exp_samples:
     - {value: 1, labels: '{alertname="KvnetNoLeader"}'}
+    - {value: 1, labels: '{alertname="KvnetFrequentElections"}'}
+    - {value: 1, labels: '{alertname="KvnetServerStarved"}'}
+    - {value: 1, labels: '{alertname="KvnetSlowDisk"}'}
     - {value: 1, labels: '{alertname="KvnetTargetDown"}'}
     - {value: 1, labels: '{alertname="KvnetStoreNoQuorum"}'}
     - {value: 1, labels: '{alertname="KvnetStoreAlmostFull"}'}
