@@ -59,6 +59,8 @@ type Server struct {
 	kick        chan struct{} // wakes the upkeep
 	compacted   int64         // only of makeRoom
 	releasedLog string        // the newest log file when releaseLog last succeeded
+	// reclaimedSize is that of the file after the last attempt to make room.
+	reclaimedSize atomic.Int64
 }
 
 // Start starts etcd in c.Dir and waits until it is ready. fail is told

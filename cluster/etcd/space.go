@@ -18,6 +18,9 @@ import (
 	"kvnet/internal/pause"
 )
 
+// minGain is the least space that is worth reclaiming.
+const minGain = 4 << 20
+
 // Admit refuses a transaction for which there is no space. The engine doesn't
 // survive a full disk, so it must not come to that.
 // size is the bytes that it stores; reserved lets it use the space kept from clients.
@@ -27,7 +30,10 @@ func (e *Server) Admit(size int, reserved bool) error {
 		need /= 2
 	}
 	if free, ok := e.c.free(); ok && e.c.MinFree > 0 && free < need+int64(size) {
-		e.Reclaim()
+		// If others have filled the disk, compacting at each refusal would only make slow watches list again.
+		if e.size() > e.reclaimedSize.Load()+minGain {
+			e.Reclaim()
+		}
 		return fmt.Errorf("%w: the disk of %q has %d MiB left, %d MiB are kept for the store's log",
 			ErrNoSpace, e.c.Dir, free>>20, need>>20)
 	}
@@ -106,6 +112,7 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 	if !refuses && !forced && !low && e.used() < e.c.Quota && e.size() < hard-hard/10 && !e.fragmented(low) {
 		return
 	}
+	defer func() { e.reclaimedSize.Store(e.size()) }()
 	resp, err := e.client.Get(ctx, e.c.UnusedKey)
 	if err == nil && resp.Header.Revision > e.compacted {
 		rev := resp.Header.Revision
@@ -146,7 +153,7 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 func (e *Server) fragmented(lowDisk bool) bool {
 	unused := e.size() - e.used()
 	if lowDisk {
-		return unused > max(4<<20, e.used()/4)
+		return unused > max(minGain, e.used()/4)
 	}
 	return unused > max(64<<20, 2*e.used())
 }

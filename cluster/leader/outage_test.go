@@ -36,10 +36,10 @@ func TestAfterALongOutageTheLeadIsTakenSoon(t *testing.T) {
 		defer end()
 		time.Sleep(10 * time.Minute)
 		s.fail(nil)
-		time.Sleep(maxOutage)
+		time.Sleep(maxBackoff)
 		synctest.Wait()
 		if _, ok := l.Term(); !ok {
-			t.Errorf("nobody leads %s after the outage", maxOutage)
+			t.Errorf("nobody leads %s after the outage", maxBackoff)
 		}
 	})
 }
