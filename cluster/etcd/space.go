@@ -135,6 +135,7 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 			e.log.Warn("cannot defragment the store", "err", err)
 			return
 		}
+		e.log.Info("the store has dropped its history to free disk space", "size", e.size())
 	}
 	if refuses && e.size() < hard-hard/10 {
 		for _, id := range alarms {

@@ -20,7 +20,7 @@ var telling = []struct {
 	{"decrypt packet failed", OtherKey, "its gossip key and this server's differ, or it has none"},
 	{"encryption is configured but remote state is not encrypted", OtherKey, "it has no gossip key and this server has one"},
 	{"remote state is encrypted and encryption is not configured", OtherKey, "it has a gossip key and this server has none"},
-	{"over tcp but udp probes failed", "", "a member is reachable by TCP but not by UDP; check the firewall"},
+	{"over tcp but udp probes failed", "", "a member is reachable by TCP but not by UDP; check the firewall, unless a server is overloaded"},
 	{"handler queue full", "", "gossip messages are dropped: this server can't keep up"},
 }
 

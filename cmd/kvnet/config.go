@@ -82,7 +82,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.Lookup("guard").DefValue = "" // the default depends on the store, so help must not print "true"
 	f.BoolVar(&c.helpers, "conntrack-helpers", true, "let FTP and TFTP data connections pass SNAT and security groups")
 	f.StringVar(&c.GossipPreset, "gossip-preset", "lan", "failure detection timers: lan or rack")
-	f.DurationVar(&c.StoreElectionTimeout, "store-election-timeout", minElectionTimeout, "election timeout of the embedded etcd; raise it on all servers if disks take longer than this to sync")
+	f.DurationVar(&c.StoreElectionTimeout, "store-election-timeout", minElectionTimeout, "election timeout of the embedded etcd, from 500ms to 10s; raise it on all servers if disks take longer than this to sync")
 	f.StringVar(&c.RESTTLSCert, "rest-tls-cert", "", "certificate chain file for REST (PEM); enables HTTPS")
 	f.StringVar(&c.RESTTLSKey, "rest-tls-key", "", "key file of --rest-tls-cert (PEM)")
 	f.StringVar(&c.OpenFlowTLSListen, "openflow-tls-listen", "", "listen address for OpenFlow over TLS")

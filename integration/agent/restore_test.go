@@ -81,6 +81,9 @@ func TestAdoptTakesHostsAndAgentsAlong(t *testing.T) {
 			s.must(os.RemoveAll(s.DataDir()))
 			s.Server.Args = append(s.Server.Args, flags...)
 			s.must(s.Server.Start(s.ctx))
+			if flags == nil {
+				s.waitFindings("its store has no nodes", 1)
+			}
 			for i := range 5 { // the nodes get other revisions than in their certificates
 				s.Create(s.ctx, "security-group", testbed.GroupBody(fmt.Sprint("group", i)))
 			}

@@ -36,9 +36,15 @@ func (c *checker) switches() {
 func (c *checker) strays() {
 	for _, s := range c.Strays {
 		subject := "host " + s.Address.String()
+		if s.Node != "" && c.DB.Len(model.KindNode) == 0 {
+			c.add(problem, "store", "the cluster", "its store has no nodes, but hosts that have enrolled connect to it",
+				"restart the servers with the right --data-dir, or restore a backup; without one, create all objects again and run kvnet adopt").
+				affects("node " + s.Node)
+			continue
+		}
 		if s.Node != "" {
 			c.add(warning, "node", subject, fmt.Sprintf("it has a certificate for node %s, which does not exist", s.Node),
-				"create the node and give its agent a new join token; or stop the agent, and "+on(s.Address.String(), "kvnet agent cleanup")).
+				"create the node and give its agent a new join token; or, if its VMs are no longer needed, stop the agent, and "+on(s.Address.String(), "kvnet agent cleanup")).
 				handledBy("it refuses that host's switches")
 			continue
 		}
@@ -47,7 +53,7 @@ func (c *checker) strays() {
 			original = "node " + b.Node
 		}
 		c.add(problem, "copy", subject, fmt.Sprintf("it has the identity of %s at %s, as a copy of its disk would", original, s.Holder),
-			"create a node for the copy and give its agent a new join token; without an agent, delete the copy's conf.db and restart its Open vSwitch").
+			"give the copy a node and a join token of its own, and new MACs for bridges that you created; see docs/agent.md#copies-of-a-node").
 			handledBy("it refuses that host's switches")
 	}
 }

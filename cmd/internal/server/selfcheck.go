@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -33,6 +34,9 @@ func (s *server) checkSelf() selfCheck {
 	out := selfCheck{Shared: fmt.Sprintf("version %s with --security-groups=%s --guard=%t --manage-bridges=%t", c.Version, c.SecurityGroups, c.Guard, c.ManageBridges)}
 	if c.NoHelpers {
 		out.Shared += " --conntrack-helpers=false"
+	}
+	if c.StoreElectionTimeout != 0 {
+		out.Shared += " --store-election-timeout=" + c.StoreElectionTimeout.String()
 	}
 	out.Time = time.Now()
 	out.Findings = slices.Concat(check.Conntrack(subject, os.DirFS("/proc")),
@@ -83,6 +87,9 @@ func (s *server) checkServer(ctx context.Context, m rest.Member, own selfCheck) 
 	answer, err := s.node.Gossip().Call(ctx, m.Name, selfCheckKind, nil)
 	if err == nil {
 		err = json.Unmarshal(answer, &other)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return finding(api.SeverityProblem, "it does not respond", "check its process, and its host's CPU and disk")
 	}
 	if err != nil {
 		return finding(api.SeveritySkipped, err.Error(), "try again")

@@ -32,7 +32,7 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		}
 	}
 	hosts, warnings := a.s.lockedHosts(ctx, r.Switch)
-	out.Warnings = warnings
+	out.Warnings = append(warnings, a.s.missingNodes()...)
 	for _, h := range hosts {
 		out.Hosts = append(out.Hosts, h.node.Hostname)
 	}
@@ -55,6 +55,17 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		out.Switches = append(out.Switches, adoptView(v))
 	}
 	return out, nil
+}
+
+// missingNodes warns of hosts that would lose their rules, because their nodes have not been created again.
+func (s *server) missingNodes() (warnings []string) {
+	for _, stray := range s.of.Strays() {
+		if stray.Node != "" {
+			warnings = append(warnings, fmt.Sprintf("node %s does not exist; create it first, or its host %s loses its rules", stray.Node, stray.Address))
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }
 
 // lockedHost is the host of a node whose database names a leader of another kvnet.

@@ -118,12 +118,12 @@ func followRestore(t *testing.T, c *testcluster.Cluster, section, dir string) {
 	}
 	prelude := fmt.Sprintf(`kvnet() { %s "$@"; }; ln -sfn $PWD/deploy %s/deploy; cd %[2]s; `, testcluster.Kvnet, dir)
 	for _, block := range blocks {
-		switch language, text := block[1], block[2]; {
-		case language == "yaml":
+		switch language, text := block[1], block[2]; language {
+		case "yaml":
 			if err := os.WriteFile(filepath.Join(dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-		case language == "sh":
+		case "sh":
 			t.Log(c.Run(t, prelude+text))
 		default:
 			t.Log(c.Until(t, prelude+strings.ReplaceAll(text, "$ ", ""), "web-1", "web-2", "edge"))

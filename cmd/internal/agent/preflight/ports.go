@@ -42,7 +42,7 @@ func (h Host) ovsdbPort() Result {
 		return Result{CheckOVSDBPort, Failed, fmt.Sprintf("TCP port %d is in use, and not by the agent's OVSDB manager", port),
 			fmt.Sprintf("stop what `ss -ltnp sport = :%d` shows, or change the servers' --agent-ovsdb-port", port)}
 	case errors.Is(err, unix.EADDRNOTAVAIL):
-		return Result{CheckOVSDBPort, Failed, fmt.Sprintf("the host does not have the address %s", address.Addr()), "correct the node's managementIp"}
+		return Result{CheckOVSDBPort, Failed, fmt.Sprintf("the host does not have the address %s", address.Addr()), "correct the node's managementIp, unless this host is a copy of the node and needs its own join token"}
 	case err != nil:
 		return Result{CheckOVSDBPort, Unknown, fmt.Sprintf("%s: %v", address, err), ""}
 	case manager == nil:

@@ -168,7 +168,7 @@ func (s *Service) verifyClient(r *http.Request) (pki.Identity, *statusError) {
 // checkNodeObject refuses a certificate from a join token after its node was deleted.
 func checkNodeObject(snap state.Snapshot, id pki.Identity) *statusError {
 	if n := snap.Node(id.Node); id.Created != 0 && (n == nil || n.Created != id.Created) {
-		return forbidden(fmt.Errorf("node %s was deleted after it enrolled, and needs a new join token", id.Node))
+		return forbidden(fmt.Errorf("node %s was deleted after it enrolled, and needs a new join token, or kvnet adopt if the store was rebuilt", id.Node))
 	}
 	return nil
 }
