@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -251,15 +252,22 @@ func TestHostOfAnotherClusterIsLeftAlone(t *testing.T) {
 	k.settle(want(t, worker()))
 	k.stop()
 	before := contents(t, ovs)
-	other := keep(t, ovs, 8, func(c *Config) { c.Cluster = "c2" })
+	var adopted atomic.Bool
+	other := keep(t, ovs, 8, func(c *Config) {
+		c.Cluster = "c2"
+		c.Adopted = func(generation uint64) bool { return generation == 7 && adopted.Load() }
+	})
 	other.Want(want(t, worker(), vxlan("1")))
 	h := other.await("reason", func(h Host) bool { return h.Reason != "" })
 	if !strings.HasPrefix(h.Reason, "the host belongs to the kvnet cluster c1.") || contents(t, ovs) != before {
 		t.Errorf("reason %q, and the host has\n%s", h.Reason, contents(t, ovs))
 	}
-	_, command, _ := strings.Cut(h.Reason, "run on the host: ovs-vsctl ")
-	ovs.Vsctl(append([]string{"--no-wait"}, strings.Fields(command)...)...)
+	adopted.Store(true)
 	other.await("take-over", func(h Host) bool { return h.Reason == "" })
+	other.settle(nil)
+	if left := ovs.Vsctl("list-br"); left != "" {
+		t.Errorf("the former cluster's bridges stay: %s", left)
+	}
 }
 
 func TestDatabaseIsRestartedInTheMiddle(t *testing.T) {
