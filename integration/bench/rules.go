@@ -76,16 +76,9 @@ type watched struct {
 }
 
 func (w *watched) Bundle(ctx context.Context, m []openflow.Message) error {
-	return w.answered(len(m), w.Session.Bundle(ctx, m))
-}
-
-func (w *watched) Finish(ctx context.Context, b *openflow.Started, m []openflow.Message) error {
-	return w.answered(len(m), w.Session.Finish(ctx, b, m))
-}
-
-func (w *watched) answered(messages int, err error) error {
+	err := w.Session.Bundle(ctx, m)
 	if err == nil {
-		w.committed(messages, time.Now())
+		w.committed(len(m), time.Now())
 	}
 	return err
 }

@@ -15,6 +15,8 @@ import (
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 	"kvnet/southbound/openflow/wire"
+	"kvnet/southbound/reconcile/internal/adopt"
+	"kvnet/southbound/reconcile/internal/switchsync"
 )
 
 const (
@@ -223,7 +225,7 @@ func TestAdoptionWaitsForPortsOfOwnRules(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		v, err := w.engine.Adopt(ctx, Adoption{Cookie: onosCookie, Mask: onosMask})
-		if err != nil || len(v) != 1 || !errors.Is(v[0].Err, errIncomplete) {
+		if err != nil || len(v) != 1 || !errors.Is(v[0].Err, adopt.ErrIncomplete) {
 			t.Fatalf("%+v, %v", v, err)
 		}
 		holds(t, s, old1)
@@ -267,7 +269,7 @@ func TestAdoptionOfOneApplicationLeavesTheSwitchToTheOthers(t *testing.T) {
 func TestLargeAdoptionGoesInSeveralBundlesDeletesLast(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
 		var set flow.Set
-		for i := range maxBundle + 100 {
+		for i := range switchsync.MaxBundle + 100 {
 			set.Rules = append(set.Rules, rule(t, 1, fmt.Sprintf("table=31,priority=100,ip,nw_dst=10.%d.%d.%d,actions=drop", i>>16, i>>8&255, i&255)))
 		}
 		w, s := formerWorld(t, former{rules: []string{old2}, groups: []uint32{5}}, set)
@@ -327,27 +329,4 @@ func TestAdoptionOfAnUnknownSwitchSaysSo(t *testing.T) {
 			t.Errorf("%+v, %v", v, err)
 		}
 	})
-}
-
-func TestKeyOfAnUnreadableRuleIsThatOfItsMatch(t *testing.T) {
-	t.Parallel()
-	r := rule(t, 1, drop1)
-	e, err := openflow.EncodeRule(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := openflow.FlowEntry{Table: e.Table, Priority: e.Priority, MatchBytes: e.Match, DecodeErr: errors.New("unknown")}
-	if k := keyOf(&f); k != r.Key() {
-		t.Errorf("key %+v, want %+v", k, r.Key())
-	}
-}
-
-func TestGroupsOfUnreadableRulesStay(t *testing.T) {
-	t.Parallel()
-	f := openflow.FlowEntry{DecodeErr: errors.New("unknown"), InstructionBytes: []byte{
-		0, 4, 0, 24, 0, 0, 0, 0, 0xff, 0xff, 0, 8, 0, 0, 0, 1, 0, 22, 0, 8, 0, 0, 0, 5,
-	}}
-	if ids := groupsOf(&f); !slices.Equal(ids, []uint32{5}) {
-		t.Errorf("groups %v", ids)
-	}
 }

@@ -35,8 +35,9 @@ func TestDuplicateGroupsOfAnOwnerAreReported(t *testing.T) {
 	elsewhere, different := first, first
 	elsewhere.Switch = 2
 	different.Buckets = []flow.Bucket{{Actions: []flow.Action{flow.Output{Port: flow.Normal}}}}
-	set, conflicts := mergeDuplicates(flow.Set{Groups: []flow.Group{first, first, elsewhere, different}})
-	if len(set.Groups) != 2 || len(conflicts) != 1 || !strings.Contains(conflicts[0], different.String()) {
-		t.Errorf("got groups %v and conflicts %q", set.Groups, conflicts)
+	e := planned(t, map[flow.Owner]flow.Set{"w/a": {Groups: []flow.Group{first, first, elsewhere, different}}})
+	groups, conflicts := e.Rules(Filter{}), e.Waiting(Filter{})
+	if len(groups) != 2 || len(conflicts) != 1 || !strings.Contains(conflicts[0].For, different.String()) {
+		t.Errorf("got groups %v and conflicts %q", groups, conflicts)
 	}
 }

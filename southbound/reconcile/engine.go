@@ -1,21 +1,22 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
-	"kvnet/southbound/flow"
-	"kvnet/southbound/openflow"
+	"kvnet/southbound/reconcile/internal/announce"
+	"kvnet/southbound/reconcile/internal/plan"
+	"kvnet/southbound/reconcile/internal/switchsync"
+	"kvnet/southbound/reconcile/internal/waves"
+	"kvnet/southbound/reconcile/internal/zones"
 )
 
 // Config says how an Engine works. Zero durations take the defaults.
@@ -69,72 +70,66 @@ func (c *Config) defaults() {
 // which is while this server leads; the OpenFlow server
 // reports to it through Events.
 type Engine struct {
-	cfg       Config
-	db        *state.DB
-	log       *slog.Logger
-	metrics   *Metrics
-	announcer *announcer
-	receivers []subscription // not changed once switches come
-	waves     pendingWaves
-	objects   objectIndex
+	cfg           Config
+	syncers       switchsync.Config
+	announcer     *announce.Announcer
+	waves         *waves.Coordinator[*target]
+	subscriptions []subscription // not changed once switches come
+	running       sync.WaitGroup
 
-	complete atomic.Bool // the snapshot was complete once
-	planned  atomic.Bool // the first plan is made
-	since    time.Time   // of the take-over; set before the first target runs
+	// These belong to the goroutine of Run, except for the planner's catalog.
+	planner *plan.Planner
+	zones   *zones.Registry
 
-	budget    *semaphore.Weighted // of large transfers
-	audits    *semaphore.Weighted // of large periodic audits
-	installed atomic.Int64        // rules on all switches
+	progress atomic.Pointer[progress] // nil until the engine leads
 
-	wg sync.WaitGroup
-
-	// targetsMu lets packet-ins find a target without mu. targets is written with both locks
-	// held, and may be read with either.
-	targetsMu sync.RWMutex
-
-	mu      sync.Mutex // guards the fields below
-	ctx     context.Context
+	mu      sync.RWMutex
+	ctx     context.Context // of the syncers; nil: none may run
 	targets map[model.DPID]*target
-	waiting map[flow.Owner][]*model.Problem
-
-	// The fields below belong to the goroutine of Run.
-	units *desired.Follower[*owned]
-	round uint32   // of replace
-	specs interner // of that round
-	sets  ruleSets
-	jobs  []*job // unfinished, in the order of their turns
-	leads bool   // false while it only keeps the plan up to date
-	snap  state.Snapshot
-	queue []*unit // of the full recompute that is under way
-	// cached is snap with the facts that the full recompute has computed from it; nil: none yet.
-	cached    *state.View
-	zoneUsers zoneUsers
-	// assignedZones has as keys the uint16 zones that were assigned under this leader. The workers read it.
-	assignedZones sync.Map
 }
+
+// progress says that the syncers have all rules for a revision of the store, in versions up to a number.
+type progress struct {
+	revision int64
+	version  uint64
+}
+
+const (
+	// verifyPause is the time between two steps of the planner's verification.
+	verifyPause = 5 * time.Millisecond
+	// gatewayHeadStart is short because a gateway may have died with the former leader, and workers must then learn of its successor.
+	gatewayHeadStart = time.Second
+)
 
 // New makes an Engine. It does nothing before Run.
 func New(c Config) *Engine {
 	c.defaults()
-	if c.ShareRules {
-		c.Handlers = oneUnitPerPort(c.Handlers)
+	m := c.Metrics
+	e := &Engine{cfg: c, announcer: announce.New(c.Logger), targets: map[model.DPID]*target{}}
+	e.planner = plan.New(plan.Config{Handlers: c.Handlers, ShareRules: c.ShareRules, Logger: c.Logger, Computed: m.recomputed, Differences: m.differences})
+	e.syncers = switchsync.Config{
+		Logger: c.Logger, Budget: switchsync.NewBudget(),
+		AuditInterval: c.AuditInterval, FullAuditInterval: c.FullAuditInterval,
+		DeleteHold: c.DeleteHold, AssembleHold: c.AssembleHold, RefusedBackoff: c.RefusedBackoff,
+		Messages: m.messages, Bundles: m.bundles, Refusals: m.refused, Repairs: m.repairs,
 	}
-	e := &Engine{cfg: c, db: c.DB, log: c.Logger, metrics: c.Metrics, announcer: newAnnouncer(),
-		budget: semaphore.NewWeighted(transferBudget), audits: semaphore.NewWeighted(auditBudget),
-		since: time.Now(), targets: map[model.DPID]*target{}, waiting: map[flow.Owner][]*model.Problem{},
-		units: desired.Follow[*owned](c.Handlers...), waves: pendingWaves{current: map[*target]*wave{}, next: map[*target]*wave{}}}
-	e.zoneUsers = zoneUsers{}
-	e.objects.units = map[string][]*unit{}
-	e.sets = ruleSets{byScope: map[flow.Scope]*ruleSet{}, byKey: map[uint32][]*sharedClaim{}}
-	e.Receive(desired.ProbeHandler, e.hearRival)
+	e.waves = waves.New(c.WaveTimeout, e.waveEnded)
+	e.zones = zones.NewRegistry(func(d model.DPID) *zones.Tracker {
+		if t := e.existing(d); t != nil {
+			return t.zones
+		}
+		return nil
+	})
+	e.Receive(desired.ProbeHandler, func(d model.DPID, _ uint32, frame []byte) {
+		if t := e.existing(d); t != nil {
+			t.responders.Receive(frame)
+		}
+	})
 	return e
 }
 
-// spread makes a timer whose first period is between half of d and d, so that what
-// begins for many switches at once does not go on in step.
-func spread(d time.Duration) *time.Timer {
-	return time.NewTimer(d - time.Duration(rand.Int64N(int64(d/2)+1)))
-}
+// Planned reports whether the engine has computed the rules of the whole state once.
+func (e *Engine) Planned() bool { return e.progress.Load() != nil }
 
 // Run works until ctx ends. It may be called once.
 func (e *Engine) Run(ctx context.Context) error {
@@ -145,308 +140,178 @@ func (e *Engine) Run(ctx context.Context) error {
 
 // RunFrom is Run that only plans until lead is closed, so that a new leader has its rules ready.
 func (e *Engine) RunFrom(ctx context.Context, lead <-chan struct{}) error {
-	sub, snap := e.db.Subscribe()
+	sub, snap := e.cfg.DB.Subscribe()
 	defer sub.Close()
-	defer func() {
-		e.mu.Lock()
-		e.ctx = nil // no worker starts any more
-		e.mu.Unlock()
-		e.wg.Wait()
-	}()
+	defer e.planner.Close()
+	for !snap.Complete() && ctx.Err() == nil {
+		snap, _, _ = sub.Next(ctx) // it fails only with ctx
+	}
+	if ctx.Err() == nil {
+		e.follow(ctx, sub, snap, lead)
+	}
+	if ctx.Err() == nil { // else the plan may be incomplete
+		e.lead(ctx, sub)
+	}
+	return nil
+}
 
-	for !snap.Complete() {
-		var err error
-		if snap, _, err = sub.Next(ctx); err != nil {
-			return nil
+// follow plans the whole state, and then its changes until lead is closed.
+func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state.Snapshot, lead <-chan struct{}) {
+	for sw := range snap.Switches() {
+		e.announcer.SetUnresponsive(sw.DPID, sw.Silent)
+	}
+	e.planner.Start(snap)
+	for leads := false; ; {
+		for e.planner.Busy() && ctx.Err() == nil {
+			e.distribute(ctx, e.planner.Step())
 		}
-	}
-	e.complete.Store(true)
-	// The changes that are still to be taken are those after this snapshot.
-	if e.first(ctx, snap); ctx.Err() != nil {
-		return nil
-	}
-	for leads := false; !leads; {
+		if leads || ctx.Err() != nil {
+			return
+		}
 		select {
 		case <-ctx.Done():
-			return nil
 		case <-sub.C():
 		case <-lead:
 			leads = true
 		}
 		// Also at the end: an older plan would undo the last changes of the former leader.
-		snap, changes := sub.Take()
-		e.plan(ctx, snap, changes)
+		e.update(ctx, sub)
 	}
-	e.lead(ctx)
+}
 
-	full := spread(e.cfg.FullAuditInterval)
-	defer full.Stop()
-	tick := time.NewTimer(time.Hour)
-	defer tick.Stop()
-	rivals := time.NewTimer(askRivals)
-	defer rivals.Stop()
+// lead runs the syncers, and plans in steps between which new changes are taken in.
+func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
+	e.gatewaysFirst(ctx)
+	e.recordProgress()
+	e.startSyncers(ctx)
+	defer e.stopSyncers()
+	e.cfg.Logger.Info("leading: rules computed", "objects", e.planner.Len(), "revision", e.planner.Taken().Revision)
+
+	verify := time.NewTimer(switchsync.FirstInterval(e.cfg.FullAuditInterval))
+	defer verify.Stop()
+	probe := time.NewTimer(announce.ProbeInterval)
+	defer probe.Stop()
+	atOnce := make(chan time.Time)
+	close(atOnce)
 	for {
+		var step <-chan time.Time
+		if e.planner.Busy() {
+			e.distribute(ctx, e.planner.Step())
+			if len(sub.C()) == 0 {
+				step = atOnce
+			}
+		} else if e.planner.Verifying() {
+			step = time.After(verifyPause)
+		}
 		select {
 		case <-ctx.Done():
-			return nil
-		case now := <-rivals.C:
-			e.askForRivals(now)
-			rivals.Reset(pause.Aligned(askRivals))
+			return
 		case <-sub.C():
-			snap, changes := sub.Take()
-			e.plan(ctx, snap, changes)
-		case <-full.C:
-			e.prune()
-			e.beginFull()
-			full.Reset(e.stretch(e.cfg.FullAuditInterval))
-		case <-tick.C:
-			if len(e.jobs) == 0 { // else it would find their changes as differences
-				e.someOfFull(ctx)
+			e.update(ctx, sub)
+		case <-step:
+			e.planner.Verify()
+		case <-probe.C:
+			e.announcer.Probe(e.gateways())
+			probe.Reset(pause.Aligned(announce.ProbeInterval))
+		case <-verify.C:
+			// The state may learn of a session's end before its target does, which is then left over.
+			for _, t := range e.selected(0) {
+				e.forget(t)
 			}
-		}
-		e.nextTurn(ctx)
-		if len(e.jobs) > 0 {
-			tick.Reset(0)
-		} else if len(e.queue) > 0 {
-			tick.Reset(5 * time.Millisecond)
+			e.planner.BeginVerification()
+			verify.Reset(e.syncers.Budget.Stretch(e.cfg.FullAuditInterval))
 		}
 	}
 }
 
-// first plans everything from the first complete snapshot. If ctx ends meanwhile, no switch gets a part of the plan.
-func (e *Engine) first(ctx context.Context, snap state.Snapshot) {
-	e.snap = snap
-	b := newBatch()
-	if e.computeAll(ctx, e.units.Renew(e.view()), b); ctx.Err() != nil {
-		return
+// update takes in the changes of the state.
+func (e *Engine) update(ctx context.Context, sub *state.Subscription) {
+	snap, changes := sub.Take()
+	published := e.planner.Update(snap, changes)
+	if e.Planned() { // else the leader of that time flushes the zones, and a later flush would end new connections
+		e.zones.Follow(e.planner.Taken().Update, snap, changes)
 	}
-	e.settleSets(b)
-	for sw := range snap.Switches() {
-		if sw.Silent {
-			e.announcer.silence(sw.DPID, true)
-		}
-		if sw.Connected {
-			for p := range snap.SwitchPorts(sw.DPID) {
-				e.portChanged(sw.DPID, p.Name, b)
-			}
-		}
-	}
-	b.unstage()
-}
-
-// lead starts the workers of the switches.
-func (e *Engine) lead(ctx context.Context) {
-	e.leads = true
-	e.gatewaysFirst(ctx)
-	e.mu.Lock()
-	e.ctx, e.since = ctx, time.Now()
-	e.planned.Store(true)
-	for _, t := range e.targets {
-		e.start(t)
-		t.wake()
-	}
-	e.mu.Unlock()
-	e.log.Info("leading: rules computed", "objects", e.units.Len(), "revision", e.snap.Revision())
-}
-
-// view is the state as handlers get it.
-func (e *Engine) view() state.View {
-	if e.cfg.ShareRules {
-		return e.snap.SharingRules()
-	}
-	return e.snap.View
-}
-
-// plan takes in changes of the state.
-func (e *Engine) plan(ctx context.Context, snap state.Snapshot, changes []model.Change) {
-	e.snap, e.cached = snap, nil
-	b := newBatch()
 	for _, c := range changes {
-		if c.Kind == model.KindSwitchPort {
-			if p := model.Versions[*model.SwitchPort](c); len(p) > 0 {
-				e.portChanged(p[0].DPID, p[0].Name, b)
-			}
+		if c.Kind != model.KindSwitch {
+			continue
 		}
-		if c.Kind == model.KindSwitch {
-			for _, sw := range model.Versions[*model.Switch](c) {
-				e.forget(sw.DPID)
-			}
-			if old, now := model.OldNew[*model.Switch](c); now != nil && (old != nil && old.Silent) != now.Silent {
-				announceRemaining(e.announcer.silence(now.DPID, now.Silent), time.Now())
-			}
+		if old, now := model.OldNew[*model.Switch](c); now != nil && (old != nil && old.Silent) != now.Silent {
+			e.announcer.SetUnresponsive(now.DPID, now.Silent)
 		}
 	}
-	e.advance(e.newJob(changes), b)
-	e.send(ctx, b)
+	e.distribute(ctx, published)
+	for _, c := range changes {
+		e.notify(snap, c)
+	}
 }
 
-func (e *Engine) wakeNode(hostname string) {
-	n := e.snap.Node(hostname)
-	if n == nil {
-		return
+// notify tells syncers of a change in their environment.
+func (e *Engine) notify(snap state.Snapshot, c model.Change) {
+	with := func(d model.DPID, f func(*target)) {
+		if t := e.existing(d); t != nil {
+			f(t)
+		}
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for _, d := range state.NodeBridges(n) {
-		if t := e.targets[d]; t != nil {
-			t.wake()
+	switch o := cmp.Or(c.New, c.Old).(type) {
+	case *model.SwitchPort:
+		with(o.DPID, (*target).PortsChanged)
+	case *model.Switch:
+		with(o.DPID, e.forget)
+	case *model.NodeStatus:
+		if n := snap.Node(o.Hostname); n != nil && o.Operable() { // that ends the hold on deletions
+			for _, d := range state.NodeBridges(n) {
+				with(d, (*target).Wake)
+			}
 		}
 	}
 }
 
-// target returns the switch's target, which it makes if there is none.
-func (e *Engine) target(d model.DPID) *target {
-	if t := e.existing(d); t != nil {
-		return t
+// distribute gives the syncers the result of a step of the planner.
+func (e *Engine) distribute(ctx context.Context, p plan.Publication) {
+	for _, use := range p.ZoneUses {
+		e.zones.Use(use.Switches, use.Zones)
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.targetLocked(d)
-}
-
-func (e *Engine) targetLocked(d model.DPID) *target {
-	t := e.targets[d]
-	if t == nil {
-		t = newTarget(e, d)
-		e.targetsMu.Lock()
-		e.targets[d] = t
-		e.targetsMu.Unlock()
-		e.start(t)
+	published, _ := e.planner.Published()
+	events := e.zones.TakeEvents(published.Update)
+	targets := make([]*target, 0, len(p.Versions))
+	connected := 0
+	for d := range p.Versions {
+		t := e.target(d)
+		targets = append(targets, t)
+		if t.Connected() {
+			connected++
+		}
 	}
-	return t
-}
-
-// start starts the worker of a target; called with e.mu held.
-func (e *Engine) start(t *target) {
-	if e.ctx == nil || t.stop != nil {
-		return
+	wave := p.Deletes && connected > 1 && e.Planned() // on one switch, a bundle keeps the order
+	for _, t := range targets {
+		t.Submit(p.Versions[t.dpid], wave, events[t.dpid]...)
+		delete(events, t.dpid)
+		if p.Versions[t.dpid].Empty() {
+			e.forget(t)
+		}
 	}
-	ctx, cancel := context.WithCancel(e.ctx)
-	t.stop = cancel
-	e.wg.Go(func() {
-		defer cancel()
-		t.run(ctx)
-	})
-}
-
-func (e *Engine) existing(d model.DPID) *target {
-	e.targetsMu.RLock()
-	defer e.targetsMu.RUnlock()
-	return e.targets[d]
-}
-
-// assembling reports whether the switch belongs to a node that is not complete.
-func (e *Engine) assembling(d model.DPID) bool {
-	s := e.db.Snapshot()
-	n := s.NodeByBridge(d)
-	return n != nil && !s.NodeStatus(n.Hostname).Operable()
-}
-
-// portChanged tells a switch's target that a port has come, changed or gone.
-func (e *Engine) portChanged(d model.DPID, name string, b *batch) {
-	t := e.existing(d)
-	if t == nil {
-		return
+	for d, actions := range events {
+		t := e.target(d)
+		t.Submit(t.Version(), false, actions...)
 	}
-	b.stage(t)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	// The worker may have taken newer ports from the state than this change
-	// knows, so that counts which is there now. Ports that went with their
-	// connection are not gone: nothing is known of them until the switch is back.
-	s := e.db.Snapshot()
-	if sw := s.Switch(d); sw == nil || !sw.Connected {
-		return
+	if wave {
+		e.waves.Add(ctx, p.Number, targets)
 	}
-	var number uint32
-	p := s.SwitchPort(d, name)
-	if p != nil {
-		number = p.Number
-	}
-	if t.setPort(name, number, p != nil) {
-		b.touch(t)
+	if e.Planned() {
+		e.recordProgress()
 	}
 }
 
-// MasterUp says that this server is MASTER of the session's switch, whose ports
-// are in the state.
-func (e *Engine) MasterUp(s Session) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	t := e.targetLocked(s.DPID())
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.session, t.synced, t.upSince, t.lastError, t.lagging = s, false, time.Now(), "", false
-	t.meterless = false // it may be another version by now
-	t.rivalry.clean, t.rivalry.stale = false, false
-	t.wake()
+func (e *Engine) recordProgress() {
+	at, version := e.planner.Published()
+	e.progress.Store(&progress{at.Revision, version})
 }
 
-// SessionDown says that a session has ended.
-func (e *Engine) SessionDown(s Session, reason error) {
-	t := e.existing(s.DPID())
-	if t == nil {
-		return
+func (e *Engine) waveEnded(late []*target) {
+	result := "answered"
+	for _, t := range late {
+		result = "timeout"
+		e.cfg.Logger.Warn("switch did not respond in time; continuing with the others", "switch", t.dpid)
 	}
-	t.mu.Lock()
-	if t.session != s {
-		t.mu.Unlock()
-		return
-	}
-	t.session, t.synced, t.rivalry.clean = nil, false, false
-	if reason != nil {
-		t.lastError = reason.Error()
-	}
-	t.answered(t.gen)
-	t.sched = nil
-	t.mu.Unlock()
-	// Its responders can't be removed any more: the switch counts as gone.
-	announceRemaining(e.announcer.gone(s.DPID()), time.Now())
-	t.wake()
+	e.cfg.Metrics.waves.WithLabelValues(result).Inc()
 }
-
-// FlowRemoved says that a switch has removed a rule with this cookie; groupGone
-// tells that it went with its group.
-func (e *Engine) FlowRemoved(s Session, cookie uint64, groupGone bool) {
-	if !own(cookie) {
-		return
-	}
-	t := e.existing(s.DPID())
-	if t == nil {
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	// The report of a rule that was just added may overtake the worker that
-	// learns that it was.
-	c := t.cookies.wanting(cookie)
-	_, deleted := t.deleted[cookie]
-	if t.session != s || t.cookies.holder(cookie) == nil && (c == nil || !c.inflight) && (deleted || len(t.sets) == 0) {
-		delete(t.deleted, cookie)
-		return
-	}
-	t.suspects[cookie] = struct{}{}
-	t.recheck = t.recheck || groupGone
-	t.wake()
-}
-
-// ReasonGroupDelete is OFPRR_GROUP_DELETE (OpenFlow 1.3.5, section 7.4.2).
-const ReasonGroupDelete = 3
-
-// Events forwards the events of an OpenFlow server to an Engine. Stale is left to the
-// type that embeds it.
-type Events struct{ Engine *Engine }
-
-// MasterUp passes the session on.
-func (v Events) MasterUp(s *openflow.Session) { v.Engine.MasterUp(s) }
-
-// SessionDown passes the end of the session on.
-func (v Events) SessionDown(s *openflow.Session, err error) { v.Engine.SessionDown(s, err) }
-
-// FlowRemoved passes the removal on.
-func (v Events) FlowRemoved(s *openflow.Session, f openflow.FlowRemoved) {
-	v.Engine.FlowRemoved(s, f.Cookie, f.Reason == ReasonGroupDelete)
-}
-
-// PacketIn passes the packet on.
-func (v Events) PacketIn(s *openflow.Session, p openflow.PacketIn) { v.Engine.PacketIn(s, p) }

@@ -190,22 +190,14 @@ func (w *world) connect(s *oftest.Switch) *oftest.Switch {
 func (w *world) freeze(s *oftest.Switch) {
 	w.t.Helper()
 	until(w.t, "the engine has the session", func() bool {
-		e := w.current()
-		e.mu.Lock()
-		t := e.targets[s.DPID()]
-		e.mu.Unlock()
-		if t == nil {
-			return false
-		}
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		return t.session != nil
+		t := w.current().existing(s.DPID())
+		return t != nil && t.Connected()
 	})
 	s.Freeze()
 }
 
 // until waits for a condition; the deadline only bounds a failing test.
-func until(t *testing.T, what string, ok func() bool) {
+func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	end := time.Now().Add(20 * time.Second)
 	for !ok() {

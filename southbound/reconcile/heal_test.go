@@ -10,6 +10,7 @@ import (
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
+	"kvnet/southbound/reconcile/internal/ruleset"
 )
 
 // byHand adds a rule as somebody else would. It goes through kvnet's session,
@@ -133,7 +134,7 @@ func TestRemovalThatOvertakesTheAnswerToItsAddHeals(t *testing.T) {
 		var bundles atomic.Int32
 		s.bundle = func(context.Context, []openflow.Message) error {
 			if bundles.Add(1) == 1 {
-				w.engine.FlowRemoved(s, cookieOf(enc), false)
+				w.engine.FlowRemoved(s, ruleset.CookieOf(enc), false)
 			}
 			return nil
 		}

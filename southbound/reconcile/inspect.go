@@ -2,12 +2,12 @@ package reconcile
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/reconcile/internal/ruleset"
 )
 
 // RuleState says how far a rule has come.
@@ -76,10 +76,13 @@ func (f Filter) owner(o flow.Owner) bool {
 // something changes it may show a part of the change.
 func (e *Engine) Rules(f Filter) []RuleView {
 	var out []RuleView
-	for _, t := range e.sorted() {
-		if f.Switch == 0 || f.Switch == t.dpid {
-			t.view(f, &out)
+	for _, t := range e.selected(f.Switch) {
+		if s := t.Status(); f.Failed && s.Read && s.Conflicts == 0 && !s.Refuses {
+			continue
 		}
+		snapshot := t.Snapshot()
+		out = appendRuleViews(out, snapshot, ruleset.AllKeys, f)
+		out = appendGroupViews(out, snapshot, f)
 	}
 	return sortedRules(out)
 }
@@ -88,7 +91,7 @@ func sortedRules(out []RuleView) []RuleView {
 	slices.SortFunc(out, func(a, b RuleView) int {
 		return cmp.Or(cmp.Compare(a.Switch, b.Switch), cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Rule, b.Rule))
 	})
-	// A rule that goes and comes back meanwhile may have been met twice.
+	// An owner may have one rule in several sets.
 	return slices.CompactFunc(out, func(a, b RuleView) bool {
 		return a.Switch == b.Switch && a.Owner == b.Owner && a.Rule == b.Rule
 	})
@@ -112,19 +115,10 @@ type OwnerProblem struct {
 func (e *Engine) Problems(f Filter) []OwnerProblem {
 	var out []OwnerProblem
 	if f.Switch == 0 {
-		inTurns(&e.mu, maps.All(e.waiting), func(o flow.Owner, problems []*model.Problem) {
-			if f.owner(o) {
-				for _, p := range problems {
-					out = append(out, OwnerProblem{o, p})
-				}
-			}
-		}, nil)
+		out = pickProblems(e.planner.Catalog.Problems(), f)
 	}
-	for _, t := range e.sorted() {
-		if f.Switch == 0 || f.Switch == t.dpid {
-			out = append(out, t.waitingForPorts(f)...)
-			out = append(out, t.waitingToBeHeard(f)...)
-		}
+	for _, t := range e.selected(f.Switch) {
+		out = append(out, t.problems(f)...)
 	}
 	return sortedProblems(out)
 }
@@ -137,26 +131,12 @@ func sortedProblems(out []OwnerProblem) []OwnerProblem {
 	return slices.CompactFunc(out, func(a, b OwnerProblem) bool { return compare(a, b) == 0 })
 }
 
-func (t *target) ref() model.Ref { return model.Ref{Kind: model.KindSwitch, Key: t.dpid.String()} }
-
 // Switches lists what is known of each switch, by datapath id.
 func (e *Engine) Switches() []SwitchView {
 	var out []SwitchView
-	for _, t := range e.sorted() {
-		t.mu.Lock()
-		out = append(out, SwitchView{DPID: t.dpid, Rules: t.installed, Groups: t.groupsIn, Blocked: t.blocked, LastError: t.lastError})
-		t.mu.Unlock()
+	for _, t := range e.selected(0) {
+		s := t.Status()
+		out = append(out, SwitchView{DPID: t.dpid, Rules: s.Rules, Groups: s.Groups, Blocked: s.Blocked, LastError: s.LastError})
 	}
-	return out
-}
-
-func (e *Engine) sorted() []*target {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	out := make([]*target, 0, len(e.targets))
-	for _, t := range e.targets {
-		out = append(out, t)
-	}
-	slices.SortFunc(out, func(a, b *target) int { return cmp.Compare(a.dpid, b.dpid) })
 	return out
 }

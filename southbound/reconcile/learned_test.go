@@ -53,7 +53,7 @@ func TestRulesThatOpenVSwitchLearnsAreLeftAlone(t *testing.T) {
 	until(t, "a rule of the new leader", func() bool { return has("nw_dst=10.0.0.1") })
 	ovs.Ofctl("add-flow", "br0", "cookie=0x6b00000000000001,table=9,priority=7,actions=drop")
 	until(t, "an audit", func() bool { return !has("priority=7") })
-	if repairs := testutil.ToFloat64(w.current().metrics.repairs); !learned() || repairs != 1 {
+	if repairs := testutil.ToFloat64(w.current().cfg.Metrics.repairs); !learned() || repairs != 1 {
 		t.Errorf("after %v repairs the switch has %q", repairs, ovs.Flows("br0"))
 	}
 

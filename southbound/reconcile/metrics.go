@@ -2,7 +2,8 @@ package reconcile
 
 import (
 	"strconv"
-	"time"
+
+	"kvnet/southbound/flow"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -43,22 +44,6 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 	return m
 }
 
-var opNames = map[opKind]string{
-	opGroupAdd: "group_add", opGroupModify: "group_modify", opFlowAdd: "flow_add", opFlowDelete: "flow_delete",
-	opFlowClean: "flow_delete", opOrphan: "flow_delete", opStray: "flow_delete", opGroupDelete: "group_delete",
-	opOrphanGroup: "group_delete", opAnnounce: "packet_out", opForeign: "flow_delete", opForeignGroup: "group_delete",
-}
-
-func (m *Metrics) sent(n [opKinds]int) {
-	for k, n := range n {
-		if n > 0 {
-			m.messages.WithLabelValues(opNames[opKind(k)]).Add(float64(n))
-		}
-	}
-}
-
-func (m *Metrics) bundle(d time.Duration) { m.bundles.Observe(d.Seconds()) }
-
 var (
 	rulesDesc     = prometheus.NewDesc("kvnet_rules", "kvnet rules installed on a switch.", []string{"switch"}, nil)
 	tablesDesc    = prometheus.NewDesc("kvnet_table_rules", "kvnet rules installed on a switch, by table.", []string{"switch", "table"}, nil)
@@ -78,22 +63,21 @@ func (e *Engine) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (e *Engine) Collect(ch chan<- prometheus.Metric) {
-	for _, t := range e.sorted() {
-		t.mu.Lock()
-		rules, groups, conflicts, tables := t.installed, t.groupsIn, t.conflicts, t.byTable
-		t.mu.Unlock()
+	for _, t := range e.selected(0) {
+		status := t.Status()
 		d := t.dpid.String()
-		for table, n := range tables {
+		for table, n := range status.ByTable {
 			if n > 0 {
 				ch <- prometheus.MustNewConstMetric(tablesDesc, prometheus.GaugeValue, float64(n), d, strconv.Itoa(table))
 			}
 		}
-		ch <- prometheus.MustNewConstMetric(rulesDesc, prometheus.GaugeValue, float64(rules), d)
-		ch <- prometheus.MustNewConstMetric(groupsDesc, prometheus.GaugeValue, float64(groups), d)
-		ch <- prometheus.MustNewConstMetric(conflictsDesc, prometheus.GaugeValue, float64(conflicts), d)
+		ch <- prometheus.MustNewConstMetric(rulesDesc, prometheus.GaugeValue, float64(status.Rules), d)
+		ch <- prometheus.MustNewConstMetric(groupsDesc, prometheus.GaugeValue, float64(status.Groups), d)
+		ch <- prometheus.MustNewConstMetric(conflictsDesc, prometheus.GaugeValue, float64(status.Conflicts), d)
 	}
-	e.mu.Lock()
-	waiting := len(e.waiting)
-	e.mu.Unlock()
-	ch <- prometheus.MustNewConstMetric(waitingDesc, prometheus.GaugeValue, float64(waiting))
+	waiting := map[flow.Owner]bool{}
+	for _, p := range e.planner.Catalog.Problems() {
+		waiting[p.Owner] = true
+	}
+	ch <- prometheus.MustNewConstMetric(waitingDesc, prometheus.GaugeValue, float64(len(waiting)))
 }

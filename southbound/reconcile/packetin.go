@@ -3,11 +3,12 @@ package reconcile
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"kvnet/model"
 	"kvnet/southbound/desired"
-	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
+	"kvnet/southbound/reconcile/internal/ruleset"
 )
 
 // Receiver handles a packet that a rule has sent to the controller. It must not block or
@@ -39,40 +40,59 @@ func (e *Engine) SubscribePackets(r func(desired.Packet), handlers ...string) {
 	for _, h := range handlers {
 		s.owners = append(s.owners, h+"/")
 	}
-	e.receivers = append(e.receivers, s)
+	e.subscriptions = append(e.subscriptions, s)
 }
 
 // PacketIn hands a packet to the receivers of the handlers that claim its rule. If nobody
 // is known to claim it, all receivers get the packet: the switch may still be read, and
 // until it is adopted it may have rules of a former controller that do the same.
 func (e *Engine) PacketIn(s Session, p openflow.PacketIn) {
-	for _, r := range e.receiversOf(s.DPID(), p.Cookie) {
-		r(desired.Packet{Switch: s.DPID(), InPort: p.InPort, Frame: p.Data, Register: p.Address})
+	packet := desired.Packet{Switch: s.DPID(), InPort: p.InPort, Frame: p.Data, Register: p.Address}
+	if t := e.existing(s.DPID()); t != nil {
+		if receivers, known := t.packetIns.lookup(p.Cookie); known {
+			for _, receive := range receivers {
+				receive(packet)
+			}
+			return
+		}
+	}
+	for _, sub := range e.subscriptions {
+		sub.to(packet)
 	}
 }
 
-// receiversOf returns who gets the packets of the rule with this cookie.
-func (e *Engine) receiversOf(d model.DPID, cookie uint64) []func(desired.Packet) {
-	out := make([]func(desired.Packet), 0, len(e.receivers))
-	var c *cell
-	if t := e.existing(d); t != nil {
-		t.lookupMu.Lock()
-		defer t.lookupMu.Unlock()
-		if c = t.cookies.holder(cookie); c == nil {
-			c = t.cookies.wanting(cookie) // it was just added, and the answer to that is under way
-		}
-	}
-	for _, r := range e.receivers {
-		if c == nil || !c.claimed || slices.ContainsFunc(r.owners, c.claimedBelow) {
-			out = append(out, r.to)
-		}
-	}
-	return out
+// packetRoutes has the receivers of a switch's rules that send to the controller. Its own lock keeps packets from waiting for the syncer.
+type packetRoutes struct {
+	mu       sync.Mutex
+	byCookie map[uint64][]func(desired.Packet)
 }
 
-// claimedBelow reports whether an owner whose name begins with prefix has a claim. It
-// looks at few of the claims, since they are in order.
-func (c *cell) claimedBelow(prefix string) bool {
-	i, _ := c.find(flow.Owner(prefix), 0)
-	return i < c.claimCount() && strings.HasPrefix(string(c.claim(i).owner), prefix)
+func (r *packetRoutes) lookup(cookie uint64) (receivers []func(desired.Packet), known bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	receivers, known = r.byCookie[cookie]
+	return receivers, known
+}
+
+func (r *packetRoutes) update(f *ruleset.Flow, wanted bool, all []subscription) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !wanted {
+		delete(r.byCookie, f.Cookie)
+		return
+	}
+	var receivers []func(desired.Packet)
+	for _, s := range all {
+		if slices.ContainsFunc(f.Claims, s.covers) {
+			receivers = append(receivers, s.to)
+		}
+	}
+	if r.byCookie == nil {
+		r.byCookie = map[uint64][]func(desired.Packet){}
+	}
+	r.byCookie[f.Cookie] = receivers
+}
+
+func (s subscription) covers(r ruleset.Rule) bool {
+	return slices.ContainsFunc(s.owners, func(prefix string) bool { return strings.HasPrefix(string(r.Owner()), prefix) })
 }

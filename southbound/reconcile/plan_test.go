@@ -10,11 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
+	"kvnet/southbound/reconcile/internal/switchsync"
 )
 
 func TestAChangeIsOneBundleThoughTheWorkerIsAwake(t *testing.T) {
@@ -33,7 +36,7 @@ func TestAChangeIsOneBundleThoughTheWorkerIsAwake(t *testing.T) {
 		w.touch("a", "b")
 		<-g.reached
 		for range 10 {
-			w.engine.existing(1).wake()
+			w.engine.existing(1).Wake()
 			time.Sleep(2 * time.Millisecond)
 		}
 		close(g.open)
@@ -252,4 +255,30 @@ func TestRestartSendsNothingWhenSwitchesComeOneByOneInAnyOrder(t *testing.T) {
 			t.Errorf("%d messages were sent", after-before)
 		}
 	})
+}
+
+func TestFirstPlanEndsWithItsContextAndIsNotSent(t *testing.T) {
+	t.Parallel()
+	const networks = 5 * switchsync.LargeTransfer
+	var objects []model.Object
+	for i := range networks {
+		objects = append(objects, &model.Network{ID: fmt.Sprint(i)})
+	}
+	db := state.New()
+	if err := db.Replace(1, objects); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	computed := 0
+	each := handlers.For(func(state.View, *model.Network, handlers.Give) {
+		computed++
+		cancel()
+	})
+	e := New(Config{DB: db, Handlers: []handlers.Handler{{Name: "w", Each: []handlers.Each{each}}}})
+	if err := e.Run(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if computed > switchsync.LargeTransfer || e.Planned() {
+		t.Errorf("%d of %d objects were computed; planned: %v", computed, networks, e.Planned())
+	}
 }

@@ -64,8 +64,8 @@ func plantMessages(t *testing.T, s *oftest.Switch, msgs []openflow.Message) {
 }
 
 // differences is what the full recomputes have found.
-func (w *world) differences() float64 { return testutil.ToFloat64(w.current().metrics.differences) }
+func (w *world) differences() float64 { return testutil.ToFloat64(w.current().cfg.Metrics.differences) }
 
-func waves(w *world, result string) float64 {
-	return testutil.ToFloat64(w.current().metrics.waves.WithLabelValues(result))
+func endedWaves(w *world, result string) float64 {
+	return testutil.ToFloat64(w.current().cfg.Metrics.waves.WithLabelValues(result))
 }

@@ -71,12 +71,7 @@ func TestGroupThatIsWantedAgainWhileItsDeletionIsHeldStays(t *testing.T) {
 		until(t, "the switch is read", func() bool { return s.Counts().GroupQueries > before.GroupQueries })
 		until(t, "the group is orphaned", func() bool {
 			x := w.engine.existing(1)
-			if x == nil {
-				return false
-			}
-			x.mu.Lock()
-			defer x.mu.Unlock()
-			return x.synced
+			return x != nil && x.Status().Read
 		})
 		w.wantSet("g", set)
 		until(t, "the group is its owner's again", func() bool {

@@ -12,6 +12,7 @@ import (
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 	"kvnet/southbound/openflow/wire"
+	"kvnet/southbound/reconcile/internal/switchsync"
 )
 
 const tooMuch = "table=31,priority=666,ip,actions=drop"
@@ -138,9 +139,7 @@ func TestRefusalIsForgottenOnceTheSwitchAgrees(t *testing.T) {
 		w.settled()
 		until(t, "nobody backs off", func() bool {
 			x := w.engine.existing(1)
-			x.mu.Lock()
-			defer x.mu.Unlock()
-			return len(x.backoffs) == 0
+			return !x.Status().Refuses
 		})
 	})
 }
@@ -155,7 +154,7 @@ func TestManyRefusalsAreNoSilence(t *testing.T) {
 		left.Store(30)
 		s.bundle = func(ctx context.Context, msgs []openflow.Message) error {
 			select {
-			case <-time.After(ioTimeout / 20): // 30 of them take longer than one may
+			case <-time.After(switchsync.Timeout / 20): // 30 of them take longer than one may
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -169,7 +168,7 @@ func TestManyRefusalsAreNoSilence(t *testing.T) {
 		}
 		until(t, "all is planned", func() bool { return len(w.engine.Rules(Filter{})) == 31 })
 		w.engine.MasterUp(s)
-		time.Sleep(ioTimeout * 3 / 2)
+		time.Sleep(switchsync.Timeout * 3 / 2)
 		until(t, "the last is installed", func() bool {
 			for _, v := range w.engine.Rules(Filter{}) {
 				if v.State == StateInstalled {
@@ -197,9 +196,7 @@ func TestGroupOfTheSmallerOwnerStandsAndTheOtherCounts(t *testing.T) {
 		}
 		conflicts := func() int {
 			x := w.engine.existing(1)
-			x.mu.Lock()
-			defer x.mu.Unlock()
-			return x.conflicts
+			return x.Status().Conflicts
 		}
 		w.wantSet("b", group(2))
 		until(t, "the group of b", weight(2))
@@ -215,5 +212,21 @@ func TestGroupOfTheSmallerOwnerStandsAndTheOtherCounts(t *testing.T) {
 		}
 		w.wantSet("b", flow.Set{})
 		until(t, "no group", func() bool { return len(s.Groups()) == 0 })
+	})
+}
+
+func TestAnOwnerWithAnInvalidRuleKeepsItsOldOnes(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w, s := refusing(t)
+		w.want("a", rule(t, 1, drop1))
+		w.settled()
+		backwards := rule(t, 1, drop1)
+		backwards.Goto = 1
+		w.want("a", backwards, rule(t, 1, drop2))
+		w.refused("a")
+		time.Sleep(time.Second)
+		holds(t, s, drop1)
+		w.want("a", rule(t, 1, drop2))
+		holds(t, s, drop2)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"kvnet/southbound/flow"
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/oftest"
+	"kvnet/southbound/reconcile/internal/announce"
 )
 
 var (
@@ -82,18 +83,21 @@ func TestAnAddressIsDefendedUntilTheFormerGatewayIsClean(t *testing.T) {
 		s2.PacketIn(1, 31, 0, arp.ReplyFrame(answer))
 		answer.SenderIP = address
 		s2.PacketIn(1, 31, 0, arp.ReplyFrame(answer))
-		until(t, "the address is defended", func() bool { return sent(s2, isDefence) == len(contested) })
+		until(t, "the address is defended", func() bool { return sent(s2, isDefence) == defences })
 
 		s1.Connect(t, w.addr)
 		holds(t, s1, drop1)
-		until(t, "it is defended once more when the former rules are gone", func() bool { return sent(s2, isDefence) >= 2*len(contested) })
+		until(t, "it is defended once more when the former rules are gone", func() bool { return sent(s2, isDefence) >= 2*defences })
 		before := sent(s2, isQuestion)
-		time.Sleep(2 * askRivals)
+		time.Sleep(2 * announce.ProbeInterval)
 		if n := sent(s2, isQuestion); n > before+1 {
 			t.Errorf("the address was asked for %d times more though no other gateway can have it", n-before)
 		}
 	})
 }
+
+// defences is how often an address is announced after a conflict.
+const defences = 4
 
 var peer = netip.MustParseAddr("172.16.0.1")
 
@@ -105,19 +109,9 @@ func TestNobodyAsksWhileAllGatewaysAreClean(t *testing.T) {
 		w.want("base", rule(t, 1, drop1), rule(t, 2, drop1))
 		w.want("a", addressRule(t, 1))
 		w.settled()
-		until(t, "both are clean", func() bool {
-			for _, x := range w.engine.gateways() {
-				x.mu.Lock()
-				clean := x.rivalry.clean
-				x.mu.Unlock()
-				if !clean {
-					return false
-				}
-			}
-			return len(w.engine.gateways()) == 2
-		})
+		time.Sleep(announce.ProbeInterval)
 		before := sent(s1, isQuestion)
-		time.Sleep(2 * askRivals)
+		time.Sleep(2 * announce.ProbeInterval)
 		if n := sent(s1, isQuestion) + sent(s2, isQuestion); n > before+1 {
 			t.Errorf("%d questions", n)
 		}

@@ -167,14 +167,15 @@ func testSharedRules(t *testing.T, audits time.Duration) {
 			w.want(fmt.Sprint(o))
 		}
 		w.check()
+		time.Sleep(time.Second)
 		w.end()
-		if sets := w.current().sets; len(sets.byScope)+len(sets.byKey) > 0 {
-			t.Errorf("%d sets and %d keys are left", len(sets.byScope), len(sets.byKey))
+		if units, objects := w.current().planner.Len(), len(w.db.Snapshot().Keys(model.KindNetwork)); units != objects {
+			t.Errorf("%d sets are left", units-objects)
 		}
 	})
 }
 
-func TestInstalledSharedRulesNeedNoCellsAndATakeoverWritesNothing(t *testing.T) {
+func TestATakeoverWritesNoSharedRule(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
 		w := newSetWorld(t, time.Hour)
 		w.setScope("left", 0b1110)
@@ -189,12 +190,7 @@ func TestInstalledSharedRulesNeedNoCellsAndATakeoverWritesNothing(t *testing.T) 
 		for _, when := range []string{"at first", "after a takeover"} {
 			w.check()
 			for d, s := range w.switches {
-				x := w.current().existing(d)
-				until(t, "the rules are folded "+when, func() bool {
-					x.mu.Lock()
-					defer x.mu.Unlock()
-					return x.synced && x.cells.Len() == 0
-				})
+				<-w.current().existing(d).Added()
 				if bundles, known := before[d]; known && s.Counts().Bundles != bundles {
 					t.Errorf("switch %s got a bundle %s", d, when)
 				}

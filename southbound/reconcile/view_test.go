@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -14,28 +13,8 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// probe is an action that reports whether a lock is held while its text is made.
-type probe struct {
-	flow.Action
-	locks []*sync.Mutex
-	texts int
-	held  bool
-}
-
-func (p *probe) String() string {
-	p.texts++
-	for _, mu := range p.locks {
-		if mu.TryLock() {
-			mu.Unlock()
-		} else {
-			p.held = true
-		}
-	}
-	return p.Action.String()
-}
-
-// still is an engine that has computed its owners and doesn't run.
-func still(t testing.TB, sets map[flow.Owner]flow.Set) *Engine {
+// planned is an engine without switches that has computed its owners.
+func planned(t testing.TB, sets map[flow.Owner]flow.Set) *Engine {
 	t.Helper()
 	w := &wishes{sets: sets}
 	db := state.New()
@@ -47,65 +26,11 @@ func still(t testing.TB, sets map[flow.Owner]flow.Set) *Engine {
 		t.Fatal(err)
 	}
 	e := New(Config{DB: db, Handlers: []handlers.Handler{w.handler()}})
-	e.first(t.Context(), db.Snapshot())
+	var running sync.WaitGroup
+	running.Go(func() { _ = e.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	until(t, "the first plan", e.Planned)
 	return e
-}
-
-func TestTextsAreMadeWithoutALock(t *testing.T) {
-	t.Parallel()
-	p := &probe{Action: flow.Output{Port: flow.NamedPort("p1")}}
-	r := rule(t, 1, drop1)
-	r.Actions = []flow.Action{p}
-	g := flow.Group{Switch: 1, ID: flow.GroupIDMin + 1, Type: flow.GroupSelect,
-		Buckets: []flow.Bucket{{Weight: 1, Actions: []flow.Action{p}}}}
-	set := flow.Set{Rules: []flow.Rule{r}, Groups: []flow.Group{g}}
-	e := still(t, map[flow.Owner]flow.Set{"w/a": set, "w/b": set})
-	p.locks = []*sync.Mutex{&e.mu, &e.target(1).mu}
-	for _, f := range []Filter{{}, {Switch: 1}, {Owner: "w/a"}, {Owner: "w", Switch: 1}} {
-		p.texts = 0
-		e.Rules(f)
-		e.Waiting(f)
-		if p.texts == 0 || p.held {
-			t.Errorf("%+v: %d texts made, under a lock: %v", f, p.texts, p.held)
-		}
-	}
-}
-
-func TestReadersOfALargeMapLetOthersHaveTheLock(t *testing.T) {
-	t.Parallel()
-	var mu sync.Mutex
-	m := map[int]bool{}
-	for i := range 10*turn + 1 {
-		m[i] = true
-	}
-	most, now, met := 0, 0, map[int]int{}
-	inTurns(&mu, maps.All(m), func(k int, _ bool) {
-		now++
-		met[k]++
-		most = max(most, now)
-	}, func() {
-		if !mu.TryLock() {
-			t.Fatal("the lock is held")
-		}
-		defer mu.Unlock()
-		now = 0
-		// Others change the map meanwhile.
-		m[-len(m)] = true
-		for k := range m {
-			if met[k] > 0 {
-				delete(m, k)
-				break
-			}
-		}
-	})
-	if most > turn {
-		t.Errorf("%d entries were looked at in one go, want %d at most", most, turn)
-	}
-	for i := range 10*turn + 1 {
-		if met[i] != 1 {
-			t.Fatalf("entry %d was met %d times", i, met[i])
-		}
-	}
 }
 
 func TestFiltersPickTheSameRulesAsAWalk(t *testing.T) {
@@ -120,7 +45,7 @@ func TestFiltersPickTheSameRulesAsAWalk(t *testing.T) {
 			sets[o] = s
 		}
 	}
-	e := still(t, sets)
+	e := planned(t, sets)
 	all := e.Rules(Filter{})
 	if len(all) != 5*3*3 {
 		t.Fatalf("%d rules and groups are listed, want %d", len(all), 5*3*3)
@@ -142,7 +67,7 @@ func TestOwnersThatWaitForAPortAreListed(t *testing.T) {
 	t.Parallel()
 	group := flow.Group{Switch: 1, ID: flow.GroupIDMin + 1, Type: flow.GroupSelect,
 		Buckets: []flow.Bucket{{Weight: 1, Actions: []flow.Action{flow.Output{Port: flow.NamedPort("p2")}}}}}
-	e := still(t, map[flow.Owner]flow.Set{
+	e := planned(t, map[flow.Owner]flow.Set{
 		"w/in":    {Rules: []flow.Rule{rule(t, 1, `table=31,priority=1,in_port="p1",actions=drop`)}},
 		"w/out":   {Rules: []flow.Rule{rule(t, 1, `table=31,priority=2,actions=output:"p1"`)}},
 		"w/group": {Groups: []flow.Group{group}},
@@ -160,14 +85,14 @@ func TestOwnersThatWaitForAPortAreListed(t *testing.T) {
 		t.Errorf("without a connection the ports are not known, yet it says %s", got)
 	}
 	e.MasterUp(newFake(1))
+	<-e.existing(1).Added()
 	const sw = " on switch of:0000000000000001"
 	if got, want := waiting(), "w/group: port p2"+sw+"; w/in: port p1"+sw+"; w/out: port p1"+sw+"; w/to: port p2"+sw; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	x := e.target(1)
-	x.mu.Lock()
-	x.setPort("p1", 1, true)
-	x.mu.Unlock()
+	before := waiting()
+	e.cfg.DB.SwitchConnected(model.Switch{DPID: 1}, []model.SwitchPort{{DPID: 1, Name: "p1", Number: 1}})
+	until(t, "the port is taken in", func() bool { return waiting() != before })
 	if got, want := waiting(), "w/group: port p2"+sw+"; w/to: port p2"+sw; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -180,7 +105,7 @@ func BenchmarkRules(b *testing.B) {
 		o := flow.Owner(fmt.Sprintf("w/%d", i))
 		sets[o] = flow.Set{Rules: []flow.Rule{rule(b, 1, fmt.Sprintf("table=31,priority=100,ip,nw_dst=10.%d.%d.%d,actions=drop", i>>16, i>>8&255, i&255))}}
 	}
-	e := still(b, sets)
+	e := planned(b, sets)
 	for _, f := range []Filter{{}, {Owner: "w/77"}} {
 		b.Run("owner="+string(f.Owner), func(b *testing.B) {
 			for b.Loop() {

@@ -13,6 +13,7 @@ import (
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/oftest"
 	"kvnet/southbound/openflow/wire"
+	"kvnet/southbound/reconcile/internal/announce"
 )
 
 // journal records what several switches carry out, in one order.
@@ -92,7 +93,7 @@ func TestAFrozenSwitchKeepsNobodyWaitingTwice(t *testing.T) {
 			w.want("y", rule(t, 2, d), rule(t, 3, d))
 			holds(t, s3, drop2, d)
 		}
-		if n := waves(w, "timeout"); n != 1 {
+		if n := endedWaves(w, "timeout"); n != 1 {
 			t.Errorf("%v waves ran into the time limit", n)
 		}
 	})
@@ -260,7 +261,7 @@ func TestANewFrameOfAnUnchangedIPv6RuleIsAnnounced(t *testing.T) {
 		expect := func(total int, letter string) {
 			t.Helper()
 			until(t, "three announcements of "+letter, func() bool { return s.Counts().PacketOuts == total })
-			time.Sleep(recent)
+			time.Sleep(announce.Recent)
 			quiet(t, s, total)
 			if frame := string(s.PacketOuts()[total-3].Frame); frame != strings.Repeat(letter, 42) {
 				t.Errorf("announced %s, want %s", frame, letter)
@@ -296,7 +297,7 @@ func TestNewLeaderRepeatsTheAnnouncementsOfRecentResponders(t *testing.T) {
 // quiet checks that no further frame leaves for as long as repeats may take.
 func quiet(t *testing.T, s *oftest.Switch, want int) {
 	t.Helper()
-	time.Sleep(repeats[len(repeats)-1] + time.Second)
+	time.Sleep(4 * time.Second)
 	if n := s.Counts().PacketOuts; n != want {
 		t.Errorf("%d frames left, not %d", n, want)
 	}

@@ -79,21 +79,12 @@ func TestWavesOfTheSameSwitchKeepTheirOrderAndStayFew(t *testing.T) {
 		if n := len(s1.Rules()); n != 51 {
 			t.Errorf("%d rules are left while an earlier wave of the switch waits", n)
 		}
-		ws := &w.engine.waves
-		ws.mu.Lock()
-		pending := map[*wave]bool{}
-		for _, x := range []map[*target]*wave{ws.current, ws.next} {
-			for _, y := range x {
-				pending[y] = true
-			}
-		}
-		ws.mu.Unlock()
-		if len(pending) != 2 {
-			t.Errorf("%d waves wait for one switch", len(pending))
-		}
 		s2.Thaw()
 		holds(t, s1)
 		holds(t, s3, all...)
+		if n := endedWaves(w, "answered"); n > 2 {
+			t.Errorf("%v waves have waited for one switch", n)
+		}
 	})
 }
 
@@ -109,20 +100,13 @@ func TestAWaveIsAnsweredThoughChangesToItsSwitchNeverEnd(t *testing.T) {
 
 		var over atomic.Bool
 		n := 0
-		s2.bundle = func(ctx context.Context, _ []openflow.Message) error {
+		s2.bundle = func(context.Context, []openflow.Message) error {
 			if over.Load() {
 				return nil
 			}
 			n++
 			w.want("b", rule(t, 2, fmt.Sprintf("table=31,priority=100,ip,nw_dst=10.9.0.%d,actions=drop", n%250)))
-			for x := w.engine.existing(2); ctx.Err() == nil; time.Sleep(time.Millisecond) {
-				x.mu.Lock()
-				more := x.dirty.n > 0 && !x.staged
-				x.mu.Unlock()
-				if more {
-					break
-				}
-			}
+			time.Sleep(time.Millisecond) // until it is planned
 			return nil
 		}
 		w.want("b", rule(t, 2, drop2))
@@ -134,7 +118,7 @@ func TestAWaveIsAnsweredThoughChangesToItsSwitchNeverEnd(t *testing.T) {
 }
 
 // The planner has begun with the next change before the switch got the rules of a wave.
-func TestAWaveWaitsForASwitchThatWaitsForThePlanner(t *testing.T) {
+func TestAWaveDoesNotWaitForThePlanner(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
 		w := newWorld(t, func(c *Config) { c.WaveTimeout = 500 * time.Millisecond })
 		var mu sync.Mutex
@@ -167,24 +151,10 @@ func TestAWaveWaitsForASwitchThatWaitsForThePlanner(t *testing.T) {
 		close(first.open)
 		<-second.reached
 		close(busy)
-		time.Sleep(w.cfg.WaveTimeout * 3 / 2)
-		if n := count(); n != 2 {
-			t.Errorf("%d bundles were sent during the plan", n)
-		}
-		close(second.open)
+		defer close(second.open)
 		until(t, "the move is over", func() bool { return count() == 4 })
 		if got := fmt.Sprint(log); got != "[s1 s2 s2 s1]" {
 			t.Errorf("order %s", got)
 		}
 	})
-}
-
-func TestNumbersOfWavesBeginAnew(t *testing.T) {
-	t.Parallel()
-	x := &target{waves: 1, wavesOver: 1<<16 - 1}
-	for wave, want := range map[uint16]bool{1<<16 - 2: false, 1<<16 - 1: false, 0: true, 1: true, 2: false} {
-		if got := x.holds(wave); got != want {
-			t.Errorf("wave %d: %v", wave, got)
-		}
-	}
 }

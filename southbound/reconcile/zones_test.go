@@ -14,7 +14,12 @@ import (
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
+	"kvnet/southbound/reconcile/internal/zones"
 )
+
+func marker(zone uint64) flow.Rule {
+	return flow.Rule{Table: flow.TableGwEmptyZones, Match: flow.Match{Metadata: flow.Masked64{Value: zone, Mask: ^uint64(0)}}}
+}
 
 const networkZone = model.ZoneNetworks + 1
 
@@ -64,7 +69,7 @@ func (w *zoneWorld) holdRules(set flow.Set, events ...state.Event) {
 	w.wishes.mu.Unlock()
 	rev := w.db.Snapshot().Revision() + 1
 	w.store(append(events, state.Event{Kind: model.KindNetwork, Key: "holder", Object: &model.Network{ID: "holder", Meta: model.Meta{Created: rev, Modified: rev}}})...)
-	time.Sleep(flushDelay / 10)
+	time.Sleep(zones.FlushDelay / 10)
 }
 
 // route puts a router with SNAT in zone 1 on a gateway.
@@ -247,7 +252,7 @@ func TestTheGatewayRoleFlushesNoZoneOfTheWorkerRole(t *testing.T) {
 		come()
 		w.switches[bridge].Disconnect()
 		w.combine(false)
-		time.Sleep(flushDelay / 10)
+		time.Sleep(zones.FlushDelay / 10)
 		w.combine(true)
 		w.rest()
 		w.expect("the role returns at once", 3)
@@ -444,7 +449,7 @@ func TestARebuiltStoreUsesAZoneOnlyAfterItsFormerRulesAndEntriesAreGone(t *testi
 		w.attach(2)
 
 		worker.Connect(w.t, w.addr)
-		time.Sleep(flushDelay / 2)
+		time.Sleep(zones.FlushDelay / 2)
 		if rules := worker.Rules(); len(rules) != 1 {
 			w.t.Errorf("while cached flows may remain, the switch has %v", rules)
 		}

@@ -1,0 +1,212 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/desired"
+)
+
+const (
+	// A step ends after so many units or rules.
+	unitsPerStep = 16
+	rulesPerStep = 2000
+	// maxJobs bounds the jobs of a namespace. Further changes join one of them.
+	maxJobs = 16
+)
+
+// task is a unit whose published rules may be outdated. Several jobs may have it; each publishes its latest result.
+type task struct {
+	unit  *unit
+	job   *job // the last that got it
+	stale bool // it must be computed
+
+	ready    bool // it has a result that is not published
+	output   *output
+	switches []model.DPID // the result for a scope
+}
+
+// job is the tasks of some changes. They are computed in steps, and published together.
+//
+// Handlers always read the latest state. So a job that passes another one already follows that one's change:
+// a new port may get the rules of an edited network before the older ports do.
+type job struct {
+	urgency   urgency
+	namespace string
+	after     Position       // of the last update before its first change
+	tasks     map[*task]bool // true: it is in the queue
+	queue     []*task
+	// credit is how many more computations it may take before later changes stop joining it.
+	// Steady changes would otherwise keep it from ending.
+	credit int
+}
+
+type urgency uint8
+
+const (
+	routine urgency = iota
+	migration
+	failover
+)
+
+func urgencyOf(changes []model.Change) (u urgency) {
+	for _, c := range changes {
+		switch old := c.Old.(type) {
+		case *model.RouterStatus:
+			if now, ok := c.New.(*model.RouterStatus); ok && now.Gateway != old.Gateway {
+				return failover
+			}
+		case *model.PortStatus:
+			if now, ok := c.New.(*model.PortStatus); ok && (now.DeviceID != old.DeviceID || len(now.Targets) > 0) {
+				u = migration
+			}
+		}
+	}
+	return u
+}
+
+// namespaceOf returns the first namespace among the changed objects. A status has that of its object.
+func namespaceOf(db state.Snapshot, changes []model.Change) string {
+	for _, c := range changes {
+		o := cmp.Or(c.New, c.Old)
+		if kind, ok := strings.CutSuffix(string(c.Kind), "-status"); ok {
+			o = db.Get(model.Kind(kind), c.Key)
+		}
+		if namespace := model.NamespaceOf(o); namespace != "" {
+			return namespace
+		}
+	}
+	return ""
+}
+
+// enqueue returns the job that will compute some units. Jobs that share a unit become one, but a failover joins only
+// failovers, so that it waits for nothing else. followsFailover says that the job would publish a part of one if it went first.
+func (p *Planner) enqueue(units []*unit, u urgency, namespace string) (j *job, followsFailover bool) {
+	if len(units) == 0 {
+		return nil, false
+	}
+	j = &job{urgency: u, namespace: namespace, after: p.taken, tasks: make(map[*task]bool, len(units)), credit: 2 * len(units)}
+	overlapping := map[*job]bool{}
+	for _, x := range units {
+		t := p.invalidate(x)
+		overlapping[t.job] = true
+		j.add(t, true)
+	}
+	others := 0 // of the namespace
+	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool {
+		if (o.urgency == failover) != (u == failover) {
+			followsFailover = followsFailover || overlapping[o] && o.urgency == failover
+			return false
+		}
+		if o.namespace == namespace && o.credit > 0 {
+			others++
+		}
+		if o.credit <= 0 || !overlapping[o] && (o.namespace != namespace || others < maxJobs) {
+			return false
+		}
+		j = o.absorb(j)
+		return true
+	})
+	p.jobs = append(p.jobs, j)
+	return j, followsFailover
+}
+
+// invalidate marks a unit to be computed.
+func (p *Planner) invalidate(u *unit) *task {
+	u.Postpone()
+	t := p.tasks[u.Subject]
+	if t == nil {
+		t = &task{unit: u}
+		if p.tasks == nil {
+			p.tasks = map[state.Subject]*task{}
+		}
+		p.tasks[u.Subject] = t
+	}
+	if t.unit != u && !u.Gone() { // the successor of a deleted object replaces its rules
+		u.Data = t.unit.Data
+		t.unit = u
+	}
+	t.stale = true
+	return t
+}
+
+func (j *job) add(t *task, queued bool) {
+	t.job = j
+	if queued && !j.tasks[t] {
+		j.queue = append(j.queue, t)
+	}
+	j.tasks[t] = j.tasks[t] || queued
+}
+
+// absorb adds the tasks of another job, and returns j.
+func (j *job) absorb(o *job) *job {
+	if len(o.tasks) > len(j.tasks) {
+		j.credit = max(j.credit, o.credit)
+	}
+	for _, t := range o.queue {
+		j.add(t, true)
+	}
+	for t := range o.tasks {
+		j.add(t, false)
+	}
+	j.urgency = max(j.urgency, o.urgency)
+	if o.after.Update < j.after.Update {
+		j.after = o.after
+	}
+	return j
+}
+
+// Step advances the most urgent job. Among equally urgent ones namespaces take turns, and so do the jobs of each.
+func (p *Planner) Step() Publication {
+	if !p.Busy() {
+		return Publication{}
+	}
+	j := slices.MaxFunc(p.jobs, func(a, b *job) int { return cmp.Compare(a.urgency, b.urgency) })
+	var served []*job
+	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool {
+		if o.namespace == j.namespace && o != j {
+			served = append(served, o)
+		}
+		return o.namespace == j.namespace
+	})
+	p.jobs = append(append(p.jobs, served...), j)
+	return p.advance(j)
+}
+
+// advance computes some tasks of a job, and publishes it after the last.
+func (p *Planner) advance(j *job) Publication {
+	var units, rules int
+	for ; len(j.queue) > 0; j.queue = j.queue[1:] {
+		if units == unitsPerStep || rules >= rulesPerStep {
+			return Publication{}
+		}
+		t := j.queue[0]
+		j.tasks[t] = false
+		if t.stale {
+			rules += p.compute(t)
+			units++
+			j.credit--
+		}
+	}
+	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool { return o == j })
+	return p.publish(j)
+}
+
+// compute gives a task its result, and returns how many rules its handlers emitted.
+func (p *Planner) compute(t *task) (rules int) {
+	t.stale = false
+	t.ready = true
+	t.output = nil
+	if t.unit.Gone() {
+		return 0
+	}
+	if s, ok := t.unit.Part.(*scope); ok {
+		t.switches = p.switchesOf(s)
+		return 0
+	}
+	t.output, rules = p.collect(t.unit.Data, func(emit desired.Give) { p.units.Compute(t.unit, emit) })
+	return rules
+}

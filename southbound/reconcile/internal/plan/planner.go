@@ -1,0 +1,137 @@
+// Package plan runs the handlers for what has changed in the state, and publishes their rules as immutable versions.
+// It knows nothing of connections, or of what is installed.
+//
+// Its work comes in short steps, which its caller takes one at a time. So a failover or another tenant's change
+// can pass a long computation (job.go).
+package plan
+
+import (
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/desired"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/reconcile/internal/ruleset"
+)
+
+// Config configures a Planner.
+type Config struct {
+	Handlers []desired.Handler
+	// ShareRules lets handlers emit a rule once for many switches.
+	ShareRules bool
+	Logger     *slog.Logger
+	// Computed counts owners, and Differences the objects that fail verification.
+	Computed, Differences prometheus.Counter
+}
+
+// unit is an object, a part of one, or a scope. Its data is what was last published for it; nil: nothing.
+type unit = state.Unit[*output]
+
+// Planner belongs to one goroutine, except for its Catalog.
+type Planner struct {
+	Catalog Catalog
+
+	cfg     Config
+	snap    state.Snapshot
+	units   *desired.Follower[*output]
+	encoder encoder
+
+	tasks map[state.Subject]*task
+	jobs  []*job // in the order of their turns
+	taken Position
+
+	number   uint64 // of the last publication
+	versions map[model.DPID]ruleset.Version
+	scopes   map[flow.Scope]*scope
+	lastSet  ruleset.SetID
+
+	verification *verification // nil: none is under way
+}
+
+// Position is a point in the sequence of updates.
+type Position struct {
+	Update   uint64
+	Revision int64 // of the store
+}
+
+// New returns a planner. Its work begins with Start, and ends with Close.
+func New(c Config) *Planner {
+	if c.ShareRules {
+		c.Handlers = oneUnitPerPort(c.Handlers)
+	}
+	return &Planner{
+		Catalog:  Catalog{outputs: map[string][]*output{}, waiting: map[*output]struct{}{}, switches: map[flow.Scope][]model.DPID{}},
+		cfg:      c,
+		units:    desired.Follow[*output](c.Handlers...),
+		versions: map[model.DPID]ruleset.Version{},
+		scopes:   map[flow.Scope]*scope{},
+	}
+}
+
+// Start queues the computation of a whole state.
+func (p *Planner) Start(snap state.Snapshot) {
+	p.snap = snap
+	p.enqueue(p.units.Renew(p.view()), routine, "")
+	p.taken = Position{Update: 1, Revision: snap.Revision()}
+}
+
+// Update takes in the changes that lead to a state, and takes the first step for them. Most need no other.
+func (p *Planner) Update(snap state.Snapshot, changes []model.Change) Publication {
+	p.snap = snap
+	j, followsFailover := p.enqueue(p.units.Update(p.view(), changes), urgencyOf(changes), namespaceOf(snap, changes))
+	p.taken = Position{Update: p.taken.Update + 1, Revision: snap.Revision()}
+	if j == nil || followsFailover {
+		return Publication{}
+	}
+	return p.advance(j)
+}
+
+// Busy reports whether Step has work.
+func (p *Planner) Busy() bool { return len(p.jobs) > 0 }
+
+// Taken returns the position of the last update.
+func (p *Planner) Taken() Position { return p.taken }
+
+// Published returns the position up to which all updates are published, and the number of the last publication.
+func (p *Planner) Published() (Position, uint64) {
+	at := p.taken
+	for _, j := range p.jobs {
+		if j.after.Update < at.Update {
+			at = j.after
+		}
+	}
+	return at, p.number
+}
+
+// Len counts the objects, parts and scopes that the planner follows.
+func (p *Planner) Len() int { return p.units.Len() }
+
+func (p *Planner) view() state.View {
+	if p.cfg.ShareRules {
+		return p.snap.SharingRules()
+	}
+	return p.snap.View
+}
+
+// oneUnitPerPort runs all functions for a port together. They read much the same, which is then recorded once.
+func oneUnitPerPort(handlers []desired.Handler) []desired.Handler {
+	var others, ofPorts []desired.Each
+	for _, h := range handlers {
+		for _, e := range h.Each {
+			if e.Subjects.AreObjects(model.KindPort) {
+				ofPorts = append(ofPorts, e)
+			} else {
+				others = append(others, e)
+			}
+		}
+	}
+	all := desired.Each{Subjects: state.Objects(model.KindPort), Compute: func(db state.View, s state.Subject, give desired.Give) {
+		for _, e := range ofPorts {
+			e.Compute(db, s, give)
+		}
+	}}
+	return []desired.Handler{{Each: append(others, all)}}
+}

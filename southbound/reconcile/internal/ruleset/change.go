@@ -1,0 +1,114 @@
+package ruleset
+
+// Keys selects rules by table, priority and match. It may select a few more.
+type Keys struct {
+	all    bool
+	hashes []uint32
+}
+
+// AllKeys selects every rule.
+var AllKeys = Keys{all: true}
+
+// KeysOf selects the keys of some rules.
+func KeysOf(rules []Rule) Keys {
+	hashes := make([]uint32, len(rules))
+	for i, r := range rules {
+		hashes[i] = r.hash
+	}
+	return Keys{hashes: distinct(hashes)}
+}
+
+// Change says where two targets of a switch may differ.
+type Change struct {
+	To     Target
+	Keys   Keys
+	Groups []uint32
+}
+
+// Len estimates how many rules change.
+func (c Change) Len() int {
+	if c.Keys.all {
+		return c.To.Len()
+	}
+	return len(c.Keys.hashes)
+}
+
+// WithVersion returns the change to another version, which may be older or newer.
+func (t Target) WithVersion(v Version) Change {
+	c := Change{To: t}
+	c.To.Version = v
+	var hashes []uint32
+	old := t.sets
+	for _, s := range v.sets {
+		if len(old) > 0 && old[0] == s {
+			old = old[1:]
+			continue
+		}
+		var before *trie
+		for ; len(old) > 0 && old[0].id <= s.id; old = old[1:] {
+			if old[0].id == s.id {
+				before = old[0].indexes[byKey]
+			} else {
+				hashes = appendChanged(hashes, old[0].indexes[byKey], nil, Rule.Equal)
+			}
+		}
+		hashes = appendChanged(hashes, before, s.indexes[byKey], Rule.Equal)
+	}
+	for _, s := range old {
+		hashes = appendChanged(hashes, s.indexes[byKey], nil, Rule.Equal)
+	}
+	c.Keys.hashes = hashes
+	for _, h := range appendChanged(nil, t.Own().indexes[byGroup], v.Own().indexes[byGroup], identical) {
+		c.Groups = append(c.Groups, spread(h))
+	}
+	return t.complete(c)
+}
+
+// WithPorts returns the change to other port numbers.
+func (t Target) WithPorts(ports Ports) Change {
+	c := Change{To: t}
+	c.To.Ports = ports
+	var uses []uint32
+	for _, name := range t.Ports.changed(ports) {
+		uses = append(uses, hashOf(name))
+	}
+	c.addUsers(uses)
+	return t.complete(c)
+}
+
+// WithMeters returns the change to rules with or without their meters.
+func (t Target) WithMeters(on bool) Change {
+	c := Change{To: t, Keys: Keys{all: t.NoMeters == on}}
+	c.To.NoMeters = !on
+	return c
+}
+
+// complete adds the rules that begin or cease to wait for a group's port.
+func (t Target) complete(c Change) Change {
+	var uses []uint32
+	for _, id := range c.Groups {
+		if t.missingOfGroup(id) != c.To.missingOfGroup(id) {
+			uses = append(uses, spread(id))
+		}
+	}
+	c.addUsers(uses)
+	c.Keys.hashes = distinct(c.Keys.hashes)
+	c.Groups = distinct(c.Groups)
+	return c
+}
+
+func (c *Change) addUsers(uses []uint32) {
+	added := map[*Block]bool{}
+	for _, e := range c.To.find(byUse, distinct(uses)) {
+		if added[e.block] {
+			continue
+		}
+		added[e.block] = true
+		for r := range e.block.Rules() {
+			c.Keys.hashes = append(c.Keys.hashes, r.hash)
+		}
+		for _, g := range e.block.groups() {
+			c.Groups = append(c.Groups, g.ID)
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package switchsync
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+const (
+	// LargeTransfer is the number of rules from which a transfer needs the budget.
+	LargeTransfer = 1024
+
+	transferBudget = 32 << 20 // bytes
+	sendCost       = 600      // bytes of a rule on its way to a switch
+	readCost       = 700      // of one that is expected, and may have to be sent
+	auditCost      = 300      // of one that is expected and received
+
+	// slowTransfer is how long an exchange counts against the budget. After that the switch is too slow to wait for.
+	slowTransfer = 5 * time.Second
+
+	// Periodic audits have a budget of their own, which they hold to their end. They are slow when the
+	// server is overloaded too, and to admit more of them then would add to the overload.
+	auditBudget = 16 << 20 // bytes
+	auditRetry  = time.Second
+	// rulesPerAudit is how many rules of all switches are read in one interval. More would keep a core busy.
+	rulesPerAudit = 3_000_000
+)
+
+// Budget bounds the memory of large transfers, so that hundreds of switches that connect at once take turns.
+// One switch takes a quarter at most.
+type Budget struct {
+	transfers, audits *semaphore.Weighted
+	installed         atomic.Int64 // rules on all switches
+}
+
+// NewBudget returns an unused budget.
+func NewBudget() *Budget {
+	return &Budget{transfers: semaphore.NewWeighted(transferBudget), audits: semaphore.NewWeighted(auditBudget)}
+}
+
+// Pause keeps large transfers from starting, except those of urgent switches. It has no effect while one is under way.
+func (b *Budget) Pause() (resume func()) {
+	if !b.transfers.TryAcquire(transferBudget) {
+		return func() {}
+	}
+	return func() { b.transfers.Release(transferBudget) }
+}
+
+// Stretch returns an audit interval with jitter, and longer in proportion for a fleet with more than rulesPerAudit.
+func (b *Budget) Stretch(d time.Duration) time.Duration {
+	return jitter(max(d, d/rulesPerAudit*time.Duration(b.installed.Load())))
+}
+
+func jitter(d time.Duration) time.Duration { return d - d/10 + rand.N(d/5+1) }
+
+// FirstInterval is between half an interval and a whole one, so that switches that connect together are not audited together.
+func FirstInterval(d time.Duration) time.Duration { return d - rand.N(d/2+1) }
+
+// admitAudit fails if the audits' budget is used up, or transfers wait.
+func (b *Budget) admitAudit(size int64) (release func(), ok bool) {
+	size = min(size, auditBudget/4)
+	ok = size == 0 || b.transfers.TryAcquire(0) && b.audits.TryAcquire(size)
+	return func() { b.audits.Release(size) }, ok
+}
+
+// costOf returns the bytes of a transfer; 0: it is exempt.
+func (s *Syncer) costOf(rules, each int) int64 {
+	if rules < LargeTransfer || s.env.Urgent() {
+		return 0
+	}
+	return int64(rules) * int64(each)
+}
+
+// reservation is a syncer's part of the budget. The zero value holds nothing.
+type reservation struct {
+	giveBack func() // may be called more than once
+}
+
+// reserve waits for room for a transfer, unless the syncer has some.
+func (s *Syncer) reserve(ctx context.Context, rules, each int) error {
+	size := min(s.costOf(rules, each), transferBudget/4)
+	if size == 0 || s.room.giveBack != nil {
+		return nil
+	}
+	if err := s.cfg.Budget.transfers.Acquire(ctx, size); err != nil {
+		return fmt.Errorf("wait for other switches: %w", err)
+	}
+	s.room.giveBack = sync.OnceFunc(func() { s.cfg.Budget.transfers.Release(size) })
+	return nil
+}
+
+func (r *reservation) release() {
+	if r.giveBack != nil {
+		r.giveBack()
+		r.giveBack = nil
+	}
+}
+
+// releaseIfSlow lets others go on unless the returned function is called within slowTransfer.
+func (r *reservation) releaseIfSlow() (done func()) {
+	if r.giveBack == nil {
+		return func() {}
+	}
+	timer := time.AfterFunc(slowTransfer, r.giveBack)
+	return func() { timer.Stop() }
+}

@@ -1,0 +1,94 @@
+package switchsync
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestLargeTransfersTakeTurnsButSlowSwitchesStopNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = transferBudget / (LargeTransfer * readCost)
+		c := config()
+		session := &scripted{bundleResult: make(chan error)}
+		expect := func(when string, want int32) {
+			if synctest.Wait(); session.bundles.Load() != want {
+				t.Errorf("%s: %d switches are sent to, want %d", when, session.bundles.Load(), want)
+			}
+		}
+		large := version(1, LargeTransfer)
+		for range room + 2 {
+			start(t, c, large, session)
+		}
+		expect("large changes", room)
+		start(t, c, version(1, 1), session)
+		expect("and a small one", room+1)
+		session.bundleResult <- nil
+		expect("after one response", room+2)
+		time.Sleep(slowTransfer)
+		expect("without further responses", room+3)
+		close(session.bundleResult)
+		if synctest.Wait(); !c.Budget.transfers.TryAcquire(transferBudget) {
+			t.Error("a part of the budget was not given back")
+		}
+	})
+}
+
+func TestSlowAuditsStayWithinTheirBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = auditBudget / (LargeTransfer * auditCost)
+		c := config()
+		c.AuditInterval = Timeout / 2
+		v := version(1, LargeTransfer)
+		session := holding(v)
+		session.readResult = make(chan error)
+		for range 2 * room {
+			start(t, c, v, session)
+			session.readResult <- nil
+		}
+		time.Sleep(Timeout)
+		if n := session.reads.Load() - 2*room; n != room {
+			t.Errorf("%d audits run, want %d", n, room)
+		}
+		if !c.Budget.transfers.TryAcquire(transferBudget) {
+			t.Error("audits take the room of changes")
+		}
+		close(session.readResult)
+		if synctest.Wait(); !c.Budget.audits.TryAcquire(auditBudget) {
+			t.Error("a part of the budget was not given back")
+		}
+	})
+}
+
+func TestAuditsYieldToChangesAndAreRarerInALargeFleet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := config()
+		session := holding(version(1, LargeTransfer))
+		s := start(t, c, version(1, LargeTransfer), session)
+		<-s.Added()
+		expect := func(when string, during time.Duration, want int32) {
+			before := session.reads.Load()
+			time.Sleep(during)
+			if n := session.reads.Load() - before; n != want {
+				t.Errorf("%s: %d audits, want %d", when, n, want)
+			}
+		}
+		c.Budget.audits.TryAcquire(auditBudget)
+		expect("without room", 2*time.Minute, 0)
+		s.Submit(version(2, LargeTransfer+1), false)
+		<-s.Added()
+		c.Budget.audits.Release(auditBudget)
+		expect("with room again", 2*auditRetry, 1)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		c.Budget.transfers.TryAcquire(1)
+		go func() { _ = c.Budget.transfers.Acquire(ctx, transferBudget) }()
+		expect("while a transfer waits", 5*time.Minute, 0)
+		if n := c.Budget.installed.Swap(4 * rulesPerAudit); n != LargeTransfer+1 {
+			t.Errorf("%d rules are counted", n)
+		}
+		cancel()
+		expect("ten intervals with four times the rules", 10*time.Minute, 3)
+	})
+}
