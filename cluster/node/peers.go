@@ -121,7 +121,13 @@ func (n *Node) beMember(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { n.seekVote(ctx) })
-	pollMembers(ctx, g.Changes, func() { n.lookAtMembers(ctx, g) })
+	// A read of the store can hang with the disk. The leader then needs the others' statuses to hand over.
+	wg.Go(func() { pollMembers(ctx, g.Changes, func() { n.lookAtMembers(ctx, g) }) })
+	pollMembers(ctx, g.Changes, func() {
+		ctx, cancel := context.WithTimeout(ctx, statusTimeout+n.load.Grace())
+		defer cancel()
+		n.peers.keep(n.askMembers(ctx, g))
+	})
 	return nil
 }
 
@@ -152,7 +158,6 @@ func (n *Node) lookAtMembers(ctx context.Context, g *gossip.Gossip) {
 	case errors.Is(err, store.ErrNotEmbedded):
 		n.host.Controllers.SetMembers(n.c.Name, inGossip(g), g.Members())
 	}
-	n.peers.keep(n.askMembers(ctx, g))
 }
 
 // inGossip lists the servers that share an external store. Only the gossip knows them.

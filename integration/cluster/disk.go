@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -88,8 +89,22 @@ const (
 
 // BreakDisk injects a fault into the member's fsync and fdatasync calls, until repair is called.
 func (m *Member) BreakDisk(ctx context.Context, fault SyncFault) (repair func(), err error) {
+	return m.BreakFile(ctx, fault, "")
+}
+
+// BreakFile is BreakDisk for the open file whose path has a suffix; empty: for all files.
+func (m *Member) BreakFile(ctx context.Context, fault SyncFault, suffix string) (repair func(), err error) {
 	pid := strconv.Itoa(m.PID())
 	strace := exec.Command("strace", "-f", "-qq", "-o", os.DevNull, "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+string(fault), "-p", pid)
+	open, _ := filepath.Glob("/proc/" + pid + "/fd/*") // the pattern is valid
+	for _, fd := range open {
+		if path, _ := os.Readlink(fd); suffix != "" && strings.HasSuffix(path, suffix) {
+			strace.Args = append(strace.Args, "-P", path)
+		}
+	}
+	if suffix != "" && !slices.Contains(strace.Args, "-P") {
+		return nil, fmt.Errorf("%s has no open file %s", m.Name, suffix)
+	}
 	if err := netns.Spawn(strace); err != nil {
 		return nil, fmt.Errorf("break the disk of %s: %w", m.Name, err)
 	}

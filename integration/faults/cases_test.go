@@ -33,8 +33,10 @@ var faults = []fault{
 	{name: "leader loses switches", inject: leaderLosesSwitches},
 	{name: "disk of the leader full", own: true, inject: fullDisk},
 	{name: "disk of the leader low, gateway dies", own: true, inject: leaderLowOnDisk},
-	{name: "disk of the leader hangs, gateway dies", own: true, inject: failingDisk(cluster.SyncHangs)},
-	{name: "disk of the leader fails, gateway dies", own: true, inject: failingDisk(cluster.SyncFails)},
+	{name: "disk of the leader hangs, gateway dies", own: true, inject: failingDisk(cluster.SyncHangs, "")},
+	// Unlike a log that hangs, this also blocks local reads.
+	{name: "database of the leader hangs, gateway dies", own: true, inject: failingDisk(cluster.SyncHangs, "/snap/db")},
+	{name: "disk of the leader fails, gateway dies", own: true, inject: failingDisk(cluster.SyncFails, "")},
 	{name: "all disks low", own: true, inject: allLowOnDisk},
 	{name: "starved servers, slow disks and handshakes", own: true, inject: overloaded},
 	{name: "restored backup", own: true, inject: restoreBackup},

@@ -136,10 +136,10 @@ func TestLeaderLowOnDiskHandsOver(t *testing.T) {
 	t.Log(strings.Join(f.notes, "; "))
 }
 
-func failingDisk(fault cluster.SyncFault) func(*field) error {
+func failingDisk(fault cluster.SyncFault, file string) func(*field) error {
 	return func(f *field) error {
 		return f.onSmallDisks(func() error {
-			repair, err := f.leader.BreakDisk(f.ctx, fault)
+			repair, err := f.leader.BreakFile(f.ctx, fault, file)
 			if err != nil {
 				return err
 			}

@@ -120,7 +120,8 @@ func (f *field) tryLateCommit() (answered bool, err error) {
 			return m.Switch == name && m.Direction == relay.ToServer && transaction(m) == commit &&
 				(m.Type == relay.Error || m.Type == relay.Experimenter)
 		})) > 0
-		if !answered && old.Relay.Connected(name) {
+		reconnected := len(old.Relay.Since(from, func(m relay.Frame) bool { return m.Switch == name && m.Type == relay.Hello })) > 0
+		if !answered && !reconnected && old.Relay.Connected(name) {
 			return errors.New("there is none")
 		}
 		return nil

@@ -49,7 +49,9 @@ func (m *Monitor) addStall(late time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stalled += late
-	m.own.add(late)
+	if late <= 2*MaxGrace { // else the server was suspended, which says nothing of its load
+		m.own.add(late)
+	}
 }
 
 // AddOperation records a store operation that has just succeeded. A slow one counts only after an

@@ -16,9 +16,10 @@ func TestGraceFollowsRecentDelays(t *testing.T) {
 			}
 		}
 		m.addStall(100 * time.Millisecond)
+		m.addStall(time.Minute)
 		m.AddOperation(time.Second)
 		m.AddOperation(time.Second)
-		expect("a short stall and one election of etcd", 0, 0)
+		expect("a short stall, a suspension and one election of etcd", 0, 0)
 		time.Sleep(2 * time.Second)
 		m.AddOperation(time.Second)
 		expect("another slow operation", 6*time.Second, time.Second)
