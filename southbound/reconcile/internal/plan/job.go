@@ -24,9 +24,10 @@ type task struct {
 	job   *job // the last that got it
 	stale bool // it must be computed
 
-	ready    bool // it has a result that is not published
-	output   *output
-	switches []model.DPID // the result for a scope
+	ready          bool // it has a result that is not published
+	output         *output
+	removed, added []placement  // compared with what is published
+	switches       []model.DPID // the result for a scope
 }
 
 // job is the tasks of some changes. They are computed in steps, and published together.
@@ -200,13 +201,13 @@ func (p *Planner) compute(t *task) (rules int) {
 	t.stale = false
 	t.ready = true
 	t.output = nil
-	if t.unit.Gone() {
-		return 0
-	}
-	if s, ok := t.unit.Part.(*scope); ok {
+	switch s, isScope := t.unit.Part.(*scope); {
+	case t.unit.Gone():
+	case isScope:
 		t.switches = p.switchesOf(s)
-		return 0
+	default:
+		t.output, rules = p.collect(t.unit.Data, func(emit desired.Give) { p.units.Compute(t.unit, emit) })
 	}
-	t.output, rules = p.collect(t.unit.Data, func(emit desired.Give) { p.units.Compute(t.unit, emit) })
+	t.removed, t.added = difference(t.unit.Data, t.output)
 	return rules
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile/internal/ruleset"
@@ -101,6 +102,19 @@ func reuse(placements, former []placement) (unchanged bool) {
 		}
 	}
 	return unchanged
+}
+
+func difference(former, next *output) (removed, added []placement) {
+	removed, added = state.Changed(former.all(), next.all())
+	if len(removed) == 0 || len(added) == 0 {
+		return removed, added
+	}
+	count := make(map[placement]int, len(removed))
+	for _, x := range slices.Concat(removed, added) {
+		count[x]++
+	}
+	inBoth := func(x placement) bool { return count[x] > 1 }
+	return slices.DeleteFunc(slices.Clone(removed), inBoth), slices.DeleteFunc(slices.Clone(added), inBoth)
 }
 
 // encoder turns an owner's set into a block for each destination.

@@ -68,26 +68,6 @@ func (d *draft) edit(of destination) *edit {
 	return e
 }
 
-func (d *draft) replace(former, next *output) {
-	removed, added := state.Changed(former.all(), next.all())
-	gone := make(map[placement]bool, len(removed))
-	for _, x := range removed {
-		gone[x] = true
-	}
-	for _, x := range added {
-		if gone[x] {
-			delete(gone, x)
-			continue
-		}
-		e := d.edit(x.destination)
-		e.added = append(e.added, x.block)
-	}
-	for x := range gone {
-		e := d.edit(x.destination)
-		e.removed = append(e.removed, x.block)
-	}
-}
-
 // distribute gives some switches a set in place of a former one.
 func (d *draft) distribute(switches []model.DPID, former, next *ruleset.Set) {
 	if former == next || len(switches) == 0 {
@@ -155,7 +135,14 @@ func (p *Planner) takeResult(t *task, d *draft) {
 		e.rescoped = true
 		e.switches = t.switches
 	} else if t.output != u.Data {
-		d.replace(u.Data, t.output)
+		for _, x := range t.removed {
+			e := d.edit(x.destination)
+			e.removed = append(e.removed, x.block)
+		}
+		for _, x := range t.added {
+			e := d.edit(x.destination)
+			e.added = append(e.added, x.block)
+		}
 		p.Catalog.replace(u.Key, u.Data, t.output)
 		u.Data = t.output
 	}

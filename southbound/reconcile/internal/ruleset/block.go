@@ -19,7 +19,8 @@ func hashOf(s string) uint32 { return uint32(maphash.String(seed, s)) }
 type Block struct {
 	owner     flow.Owner
 	records   string
-	extras    *extras // nil in nearly all blocks
+	extras    *extras       // nil in nearly all blocks
+	cookies   []cookieCache // if the rules are shared
 	ownerHash uint32
 }
 

@@ -3,6 +3,8 @@ package ruleset
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"hash/maphash"
+	"sync/atomic"
 
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
@@ -24,3 +26,28 @@ func CookieOf(e openflow.EncodedRule) uint64 {
 
 // OwnCookie reports whether a cookie has kvnet's mark.
 func OwnCookie(cookie uint64) bool { return cookie&flow.CookieMask == flow.CookieMark }
+
+// bytesPerCookie is less than nearly every record, so that each has its own cookieCache.
+const bytesPerCookie = 64
+
+// cookieCache remembers the last cookie of a shared rule. Most switches have the same port numbers, and SHA-256
+// would be most of the cost of reading them.
+type cookieCache struct {
+	cookie atomic.Uint64
+	check  atomic.Uint64 // the cookie plus a hash of the rule, so that the halves of two writes do not match
+}
+
+func (r Rule) cookie(slot Slot, e openflow.EncodedRule) uint64 {
+	if r.block.cookies == nil {
+		return CookieOf(e)
+	}
+	cache := &r.block.cookies[r.offset/bytesPerCookie]
+	hash := uint64(slot) + maphash.Bytes(seed, e.Instructions)
+	cookie := cache.cookie.Load()
+	if cache.check.Load() != cookie+hash {
+		cookie = CookieOf(e)
+		cache.cookie.Store(cookie)
+		cache.check.Store(cookie + hash)
+	}
+	return cookie
+}

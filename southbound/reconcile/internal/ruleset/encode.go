@@ -36,6 +36,9 @@ func (e *Encoder) Block(owner flow.Owner, rules []*flow.Rule, groups []flow.Grou
 		x.groups = append(x.groups, newGroup(g))
 	}
 	b.records = string(e.records)
+	if len(rules) > 0 && rules[0].Shared != nil {
+		b.cookies = make([]cookieCache, len(b.records)/bytesPerCookie+1)
+	}
 	return b
 }
 

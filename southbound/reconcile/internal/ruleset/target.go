@@ -164,7 +164,7 @@ func (t Target) resolve(f *Flow, claims []Rule) {
 	if rec.has(flagFrameInCookie) {
 		hashed.Instructions = append(hashed.Instructions, r.Announcement().Frame...)
 	}
-	f.Cookie = CookieOf(hashed)
+	f.Cookie = r.cookie(f.Slot, hashed)
 }
 
 func (t Target) number(f *Flow, port string) uint32 {
