@@ -40,6 +40,7 @@ var kinds = []kind{
 	{KindPortStatus, Decided, func() Object { return &PortStatus{} }},
 	{KindNetworkStatus, Decided, func() Object { return &NetworkStatus{} }},
 	{KindPolicy, Decided, func() Object { return &Policy{} }},
+	{KindHoldDown, Decided, func() Object { return &HoldDown{} }},
 
 	{KindSwitch, Observed, func() Object { return &Switch{} }},
 	{KindSwitchPort, Observed, func() Object { return &SwitchPort{} }},

@@ -20,6 +20,7 @@ const (
 	KindPortStatus         Kind = "port-status"
 	KindNetworkStatus      Kind = "network-status"
 	KindPolicy             Kind = "policy"
+	KindHoldDown           Kind = "hold-down"
 
 	KindSwitch     Kind = "switch"
 	KindSwitchPort Kind = "switch-port"

@@ -38,6 +38,8 @@ type DeciderConfig struct {
 	// ZoneBase is the number below the first conntrack zone: zones are given out
 	// from ZoneBase+1 up to model.ZoneSNATMax. See FirstZone for a base above that range.
 	ZoneBase uint16
+	// HoldDownZones stores a model.HoldDown for each conntrack zone that loses its holder. The leader must end them.
+	HoldDownZones bool
 	// SecurityGroups and Guard are what this server's settings say about the traffic of VMs;
 	// empty and nil: nothing.
 	SecurityGroups model.SecurityGroupMode
@@ -259,6 +261,9 @@ func (d *Decider) begin(snap state.Snapshot) {
 		d.tracks.Use(uint32(st.Zone))
 		d.networks[st.ID] = struct{}{}
 	}
+	for h := range snap.Objects(model.KindHoldDown) {
+		d.followHoldDown(model.Change{New: h})
+	}
 	d.policy = true
 	d.tellStoredPolicy(snap)
 	d.warnOfLowZones(snap)
@@ -360,6 +365,8 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		for l := range snap.LoadBalancersByNetwork(c.Key) {
 			d.markDualStack(snap, l.Name)
 		}
+	case model.KindHoldDown:
+		d.followHoldDown(c)
 	case model.KindNetworkStatus:
 		follow(d.tracks, c, func(s *model.NetworkStatus) uint32 { return uint32(s.Zone) }, snap.NetworkStatus(c.Key) != nil)
 		d.networks[c.Key] = struct{}{}
@@ -602,7 +609,7 @@ func same(a, b model.Object) bool {
 // write stores decisions and waits until the snapshot has them, so that nothing
 // is decided twice. What could not be written is marked again.
 func (d *Decider) write(ctx context.Context, ds []store.Decision) (again bool, err error) {
-	rev, err := d.c.Store.Decide(ctx, d.c.Term, ds)
+	rev, err := d.c.Store.Decide(ctx, d.c.Term, d.withHoldDowns(ds))
 	switch {
 	case err == nil:
 		d.tell(ds)

@@ -2,6 +2,7 @@ package leader_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
 	"math"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvnet/cluster/leader"
 	"kvnet/model"
@@ -149,5 +151,34 @@ func TestAnAllocatedPrefixIsRoutedOnlyForItsNetwork(t *testing.T) {
 		if routed := l.settled().RouterStatus("red").Routed; !slices.Contains(routed, prefix) {
 			t.Errorf("after the prefix is released, red routes %v", routed)
 		}
+	})
+}
+
+func TestAZoneIsNotGivenOutWhileItIsHeldDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &ledger{db: state.New()}
+		if err := l.db.Replace(1, nil); err != nil {
+			t.Fatal(err)
+		}
+		c := leader.DeciderConfig{DB: l.db, Store: l, HoldDownZones: true}
+		silently(model.ZoneSNATMax - 1)(&c)
+		expect := func(when string, want uint16) {
+			time.Sleep(time.Hour)
+			if zone := l.settled().RouterStatus("next").Zone; zone != want {
+				t.Errorf("%s: the next router has zone %d, want %d", when, zone, want)
+			}
+		}
+		term, resign := context.WithCancel(t.Context())
+		go func() { _ = leader.NewDecider(c).Run(term) }()
+		l.settled(&model.Router{Name: "former"}, &model.Router{Name: "next"})
+		l.remove(model.KindRouter, "former")
+		expect("under the same leader", 0)
+		resign()
+		run(t, c)
+		expect("under a new leader", 0)
+		for _, key := range l.settled().Keys(model.KindHoldDown) {
+			l.remove(model.KindHoldDown, key)
+		}
+		expect("after the hold-down", model.ZoneSNATMax)
 	})
 }

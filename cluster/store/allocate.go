@@ -183,7 +183,7 @@ func complete(db state.View, w Write, a Allocation, inUse ...netip.Addr) (model.
 	case *model.Network:
 		n := *o
 		if n.Type.IsTunnel() && n.SegmentID == "" {
-			n.SegmentID, err = freeSegment(db, from)
+			n.SegmentID, err = freeSegment(db, n.ID, from)
 		}
 		old, _ := w.Old.(*model.Network)
 		keepsPrefix := n.CIDR6.IsValid() && old != nil && old.CIDR6 == n.CIDR6
@@ -194,7 +194,7 @@ func complete(db state.View, w Write, a Allocation, inUse ...netip.Addr) (model.
 	case *model.Router:
 		r := *o
 		if r.MAC.IsZero() {
-			r.MAC = freeMAC(db, from)
+			r.MAC = freeMAC(db, r.Name, from)
 		}
 		if r.External != nil {
 			var ip netip.Addr
@@ -237,10 +237,15 @@ func joinsAddress(db state.View, f *model.FloatingIP) (joins bool) {
 	return joins
 }
 
-func freeSegment(db state.View, from uint64) (string, error) {
+func freeSegment(db state.View, network string, from uint64) (string, error) {
 	for i := range uint64(segmentCount) {
-		if id := firstSegment + (from+i)%segmentCount; db.NetworkBySegment(uint32(id)) == nil {
-			return strconv.FormatUint(id, 10), nil
+		id := firstSegment + (from+i)%segmentCount
+		if db.NetworkBySegment(uint32(id)) != nil {
+			continue
+		}
+		n := &model.Network{ID: network, Type: model.NetworkVXLAN, SegmentID: strconv.FormatUint(id, 10)}
+		if !db.SegmentHeldDown(n, func(*model.Network) bool { return true }) {
+			return n.SegmentID, nil
 		}
 	}
 	return "", &AllocationError{Exhausted: true, Reason: "all segment ids are in use"}
@@ -301,10 +306,10 @@ func hasRouterFor6(db state.View, n *model.Network) bool {
 }
 
 // freeMAC returns a locally administered unicast address that no port or router has.
-func freeMAC(db state.View, from uint64) model.MAC {
+func freeMAC(db state.View, router string, from uint64) model.MAC {
 	for ; ; from++ {
 		mac := model.MAC(binary.BigEndian.AppendUint64(nil, from)[2:])
-		if mac[0] = 0x6e; db.HolderOfMAC(mac) == nil {
+		if mac[0] = 0x6e; db.HolderOfMAC(mac) == nil && !db.MACHeldDown(mac, router) {
 			return mac
 		}
 	}

@@ -20,9 +20,6 @@ import (
 // maxBackoff bounds the pause between two attempts to get the watch back.
 const maxBackoff = 5 * time.Second
 
-// holdDownTime outlasts the former rules for a MAC or segment id, whose deletion the reconciler delays by up to 1 s.
-const holdDownTime = 3 * time.Second
-
 // errRewound says that the store has gone back to an earlier revision.
 var errRewound = errors.New("the store is at an earlier revision than before, as after a restored backup")
 

@@ -142,6 +142,11 @@ func (s *Store) planWrites(writes []Write) (*plan, error) {
 		if err := p.object(w); err != nil {
 			return nil, err
 		}
+		if w.Old != nil && s.storesHoldDowns() {
+			if err := p.holdDown(w); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if err := p.refs(writes); err != nil {
 		return nil, err

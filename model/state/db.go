@@ -33,7 +33,6 @@ type DB struct {
 func New() *DB {
 	db := statedb.New()
 	d := &DB{db: db, t: newTables(db), subs: map[*Subscription]struct{}{}, waiting: map[*revisionWaiter]struct{}{}}
-	typed(d.t).byKind[kindHoldDown] = newTable[*holdDown](db, "hold-downs")
 	d.current.Store(&Snapshot{View: View{txn: db.ReadTxn(), t: d.t, addresses: ipam.NewIndex()}})
 	return d
 }

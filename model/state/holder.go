@@ -34,7 +34,7 @@ func (v View) routerMAC(r *model.Router, active bool) model.MAC {
 		return r.MAC
 	}
 	for _, mac := range []model.MAC{r.MAC, r.SubstituteMAC()} {
-		if former := v.reservedFor(mac.String()); active && len(former) > 0 && former[0].Key() != r.Name {
+		if active && v.MACHeldDown(mac, r.Name) {
 			continue
 		}
 		if holder := v.HolderOfMAC(mac); holder == nil || !model.Older(holder, r) {

@@ -395,6 +395,7 @@ type tables struct {
 	portStatuses         table[*model.PortStatus]
 	networkStatuses      table[*model.NetworkStatus]
 	policies             table[*model.Policy]
+	holdDowns            table[*model.HoldDown]
 
 	switches    table[*model.Switch]
 	switchPorts table[*model.SwitchPort]
@@ -439,6 +440,7 @@ func newTables(db *statedb.DB) *tables {
 		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary, portStatusByVirtualIP.secondary, portStatusByList),
 		networkStatuses:      newTable[*model.NetworkStatus](db, "network-statuses"),
 		policies:             newTable[*model.Policy](db, "policies"),
+		holdDowns:            newTable[*model.HoldDown](db, "hold-downs", holdDownByIdentifier),
 		switches:             newTable[*model.Switch](db, "switches"),
 		switchPorts:          newTable[*model.SwitchPort](db, "switch-ports", switchPortBySwitch),
 		hosts:                newTable[*model.Host](db, "hosts"),
@@ -460,6 +462,7 @@ func newTables(db *statedb.DB) *tables {
 		model.KindPortStatus:         t.portStatuses,
 		model.KindNetworkStatus:      t.networkStatuses,
 		model.KindPolicy:             t.policies,
+		model.KindHoldDown:           t.holdDowns,
 		model.KindSwitch:             t.switches,
 		model.KindSwitchPort:         t.switchPorts,
 		model.KindHost:               t.hosts,

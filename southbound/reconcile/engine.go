@@ -82,6 +82,7 @@ type Engine struct {
 	zones   *zones.Registry
 
 	progress atomic.Pointer[progress] // nil until the engine leads
+	ledFrom  int64                    // the store's revision at that time
 
 	mu      sync.RWMutex
 	ctx     context.Context // of the syncers; nil: none may run
@@ -182,6 +183,7 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 // lead runs the syncers, and plans in steps between which new changes are taken in.
 func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
 	e.gatewaysFirst(ctx)
+	e.ledFrom = e.cfg.DB.Snapshot().Revision()
 	e.recordProgress()
 	e.startSyncers(ctx)
 	defer e.stopSyncers()

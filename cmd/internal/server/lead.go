@@ -78,6 +78,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
 		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(), NoHelpers: s.c.NoHelpers,
+		HoldDownZones:    true,
 		Slack:            s.node.Grace,
 		UnmanagedBridges: !s.c.ManageBridges,
 		Logger:           s.log,
@@ -104,6 +105,12 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	parts := []part{
 		{"reconcile switch rules", planner.run},
 		{"update object status", decider.Run},
+		{"end hold-downs", func(ctx context.Context) error {
+			engine.EndHoldDowns(ctx, func(ctx context.Context, holds []*model.HoldDown) (int64, error) {
+				return s.node.Store().EndHoldDowns(ctx, t, holds)
+			})
+			return nil
+		}},
 		{"manage node bridges", func(ctx context.Context) error { return s.makeBridges(ctx, t, watcher) }},
 		{"read counters of switches", counters.Run},
 		{"watch Kubernetes", func(ctx context.Context) error { return s.watchKubernetes(ctx, watcher) }},

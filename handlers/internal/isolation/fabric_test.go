@@ -150,7 +150,7 @@ func (f *fabric) follow(from socket, p trace.Packet) trace.Hop {
 	}
 	db := f.DB.Snapshot()
 	for n := range db.Nodes() {
-		if n.DataIP == p.TunDst {
+		if n.DataIP == p.TunDst && db.Node(from.bridge.Node) != nil {
 			p.TunSrc, p.TunDst, p.PktMark = db.Node(from.bridge.Node).DataIP, netip.Addr{}, 0
 			to := f.tunnelPort(n.Hostname, from.port.Name)
 			return trace.Hop{Bridge: to.bridge, In: to.port, Packet: p}
