@@ -60,8 +60,9 @@ func (p Cluster) check(name string) error {
 const (
 	// With one member there is nobody whose messages could be late: it elects
 	// itself at once. The timers of several make its start 0.2 to 0.4 s slower.
-	aloneHeartbeat = 20 * time.Millisecond
-	aloneElection  = 200 * time.Millisecond
+	// A shorter heartbeat would be most of an idle server's work.
+	aloneHeartbeat = 50 * time.Millisecond
+	aloneElection  = 250 * time.Millisecond
 )
 
 // maxLearners is how many members may be on their way in at one time. etcd's

@@ -74,7 +74,8 @@ func FuzzUpdate(f *testing.F) {
 		size := 0
 		for row := range r.Tables().All("Bridge") {
 			size += row.size
-			for c, v := range row.values {
+			for _, x := range row.values {
+				c, v := x.column.Value(), x.value
 				b, err := json.Marshal(v)
 				if err != nil {
 					t.Fatalf("%s: %v", c, err)

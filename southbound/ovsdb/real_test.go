@@ -135,7 +135,8 @@ func contents(t *Tables) map[UUID]map[string]Value {
 	for table := range columns {
 		for r := range t.All(table) {
 			out[r.ID] = map[string]Value{}
-			for c, v := range r.values {
+			for _, x := range r.values {
+				c, v := x.column.Value(), x.value
 				if v.size() > valueSize { // an empty value may be absent
 					out[r.ID][c] = v
 				}

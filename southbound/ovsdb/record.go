@@ -3,22 +3,27 @@ package ovsdb
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
+	"unique"
 )
 
 // Record is a row of the database. It never changes.
 type Record struct {
 	ID     UUID
-	values map[string]Value
+	values []columnValue // a map of so few would take several times the memory
 	size   int
+}
+
+type columnValue struct {
+	column unique.Handle[string]
+	value  Value
 }
 
 // with returns the row after a change; r is nil if the row is new.
 func (r *Record) with(id UUID, changes map[string]json.RawMessage, types map[string]columnType) (*Record, error) {
-	out := &Record{ID: id, values: make(map[string]Value, len(types)), size: valueSize + len(id)}
+	var values []columnValue
 	if r != nil {
-		maps.Copy(out.values, r.values)
+		values = slices.Clone(r.values)
 	}
 	for c, raw := range changes {
 		t, ok := types[c]
@@ -30,12 +35,15 @@ func (r *Record) with(id UUID, changes map[string]json.RawMessage, types map[str
 			return nil, fmt.Errorf("column %s: %w", c, err)
 		}
 		if r != nil && t.several {
-			v = change(out.values[c], v)
+			v = change(r.Value(c), v)
 		}
-		out.values[c] = v
+		column := unique.Make(c)
+		values = slices.DeleteFunc(values, func(x columnValue) bool { return x.column == column })
+		values = append(values, columnValue{column, v})
 	}
-	for _, v := range out.values {
-		out.size += valueSize + v.size()
+	out := &Record{ID: id, values: slices.Clone(values), size: valueSize + len(id)}
+	for _, x := range values {
+		out.size += valueSize + x.value.size()
 	}
 	return out, nil
 }
@@ -54,11 +62,18 @@ func change(old, difference Value) Value {
 }
 
 // Value returns a column: nil if it is empty or the database doesn't have it.
-func (r *Record) Value(column string) Value { return r.values[column] }
+func (r *Record) Value(column string) Value {
+	for _, x := range r.values {
+		if x.column.Value() == column {
+			return x.value
+		}
+	}
+	return nil
+}
 
 // Atoms returns the atoms of a column that have type A.
 func Atoms[A any](r *Record, column string) []A {
-	s, _ := r.values[column].(Set)
+	s, _ := r.Value(column).(Set)
 	out := make([]A, 0, len(s))
 	for _, a := range s {
 		if a, ok := a.(A); ok {
@@ -70,7 +85,7 @@ func Atoms[A any](r *Record, column string) []A {
 
 // Atom returns the first atom of a column, or the zero value if there is none.
 func Atom[A any](r *Record, column string) (a A) {
-	if s, _ := r.values[column].(Set); len(s) > 0 {
+	if s, _ := r.Value(column).(Set); len(s) > 0 {
 		a, _ = s[0].(A)
 	}
 	return a
@@ -78,13 +93,13 @@ func Atom[A any](r *Record, column string) (a A) {
 
 // Refers reports whether a column of references holds the row.
 func (r *Record) Refers(column string, id UUID) bool {
-	s, _ := r.values[column].(Set)
+	s, _ := r.Value(column).(Set)
 	return slices.Contains(s, any(id))
 }
 
 // Key returns what a map of strings holds under a key.
 func (r *Record) Key(column, key string) (value string, ok bool) {
-	m, _ := r.values[column].(Map)
+	m, _ := r.Value(column).(Map)
 	value, ok = m[key].(string)
 	return value, ok
 }

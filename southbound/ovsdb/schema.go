@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 )
 
 // kind is the type of an atom.
@@ -26,6 +27,27 @@ type columnType struct {
 
 // schema holds the types of the columns of each table.
 type schema map[string]map[string]columnType
+
+type parsedSchema struct {
+	text   string
+	schema schema
+}
+
+// lastSchema spares a new leader from parsing and keeping the same schema for every host.
+var lastSchema atomic.Pointer[parsedSchema]
+
+// parseSchema returns a schema that must not be modified.
+func parseSchema(text []byte) (schema, error) {
+	if last := lastSchema.Load(); last != nil && last.text == string(text) {
+		return last.schema, nil
+	}
+	var s schema
+	if err := json.Unmarshal(text, &s); err != nil {
+		return nil, err
+	}
+	lastSchema.Store(&parsedSchema{string(text), s})
+	return s, nil
+}
 
 // UnmarshalJSON reads the answer to get_schema (RFC 7047, section 3.2).
 func (s *schema) UnmarshalJSON(b []byte) error {

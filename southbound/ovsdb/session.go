@@ -115,8 +115,8 @@ func start(ctx context.Context, r Remote, cfg Config, conn net.Conn) (*Session, 
 	}
 	s.ended.Go(s.write)
 	s.ended.Go(s.read)
-	if err := s.call(ctx, "get_schema", []any{cfg.Database}, func(b json.RawMessage) error {
-		if err := json.Unmarshal(b, &s.schema); err != nil {
+	if err := s.call(ctx, "get_schema", []any{cfg.Database}, func(b json.RawMessage) (err error) {
+		if s.schema, err = parseSchema(b); err != nil {
 			return fmt.Errorf("its schema: %w", err)
 		}
 		return nil

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/google/renameio/v2"
 
@@ -128,10 +129,15 @@ func readFields(n *document.Node, targets map[string]*string) error {
 	return nil
 }
 
-var validName = regexp.MustCompile(`^[\pL\pN][\pL\pN._@/-]{0,252}$`)
+// A counted repetition of these classes would take 7 MB in every process.
+var namePattern = regexp.MustCompile(`^[\pL\pN][\pL\pN._@/-]*$`)
+
+func validName(name string) bool {
+	return namePattern.MatchString(name) && utf8.RuneCountInString(name) <= 253
+}
 
 func (e entry) validate() error {
-	if !validName.MatchString(e.Name) {
+	if !validName(e.Name) {
 		return errors.New("a context needs a name of letters, digits and . _ @ / -")
 	}
 	for _, text := range splitURLs(e.URL) {
@@ -178,7 +184,7 @@ func (f *file) find(name string) (entry, error) {
 		return f.Contexts[i], nil
 	}
 	what := "context of that name"
-	if validName.MatchString(name) {
+	if validName(name) {
 		what = fmt.Sprintf("context %q", name)
 	}
 	return entry{}, fmt.Errorf("%s has no %s; kvnet config get-contexts lists them", cmp.Or(f.path, "the context file"), what)
