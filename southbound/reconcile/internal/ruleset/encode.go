@@ -102,6 +102,9 @@ func (e *Encoder) appendRecord(r *flow.Rule) error {
 // appendRefs appends the references of a valid rule, and returns its flags.
 func (e *Encoder) appendRefs(b []byte, r *flow.Rule, instructions []byte) ([]byte, flags) {
 	var f flags
+	if r.Announce != nil {
+		f |= flagAnnouncement
+	}
 	if r.Announce != nil && r.Match.EthType == flow.EthTypeIPv6 {
 		f |= flagFrameInCookie
 	}
@@ -124,6 +127,7 @@ func (e *Encoder) appendRefs(b []byte, r *flow.Rule, instructions []byte) ([]byt
 			b = be.AppendUint32(beginRef(b, refMeter, 8), a.ID)
 			b = be.AppendUint32(b, a.Kbps)
 		case flow.CT:
+			f |= flagConntrack
 			if !a.SameZone {
 				b = be.AppendUint16(beginRef(b, refZone, 2), a.Zone)
 			}

@@ -33,6 +33,8 @@ const (
 	flagConjunction
 	flagController
 	flagSourceNAT
+	flagConntrack
+	flagAnnouncement
 	flagFrameInCookie
 	flagInvalid // the rule is in extras, and its text replaces match and instructions
 )

@@ -59,12 +59,16 @@ func (t Target) Flows(keys Keys) iter.Seq[*Flow] {
 	return func(yield func(*Flow) bool) {
 		var f Flow
 		for rest := t.rules(keys); len(rest) > 0; {
-			n := gatherClaims(rest)
-			t.resolve(&f, rest[:n:n])
-			if !yield(&f) {
-				return
+			var some []Rule
+			some, rest = t.nextWindow(rest)
+			for len(some) > 0 {
+				n := gatherClaims(some)
+				t.resolve(&f, some[:n:n])
+				if !yield(&f) {
+					return
+				}
+				some = some[n:]
 			}
-			rest = rest[n:]
 		}
 	}
 }
@@ -85,9 +89,44 @@ func (t Target) rules(keys Keys) []Rule {
 			rules = s.indexes[byKey].appendAll(rules)
 		}
 	}
-	rules = slices.DeleteFunc(rules, func(r Rule) bool { return r.excludes(t.Switch) })
-	slices.SortFunc(rules, func(a, b Rule) int { return cmp.Compare(a.hash, b.hash) })
-	return rules
+	return sortedByHash(rules)
+}
+
+// sortedByHash is a bucket sort, which takes linear time because hashes are uniform.
+func sortedByHash(rules []Rule) []Rule {
+	bucket := func(r Rule) uint64 { return uint64(r.hash) * uint64(len(rules)) >> 32 }
+	next := make([]int32, len(rules)+1)
+	for _, r := range rules {
+		next[bucket(r)+1]++
+	}
+	for i := range rules {
+		next[i+1] += next[i]
+	}
+	sorted := make([]Rule, len(rules))
+	for _, r := range rules {
+		i := next[bucket(r)]
+		next[bucket(r)]++
+		for ; i > 0 && sorted[i-1].hash > r.hash; i-- {
+			sorted[i] = sorted[i-1]
+		}
+		sorted[i] = r
+	}
+	return sorted
+}
+
+// nextWindow cuts off the rules of a few keys, without those that exclude the switch. Rules are scattered in memory.
+// This short loop lets the processor fetch many at once, and they are still in its cache when they are resolved.
+func (t Target) nextWindow(rules []Rule) (window, rest []Rule) {
+	n := min(len(rules), 64)
+	for n < len(rules) && rules[n].hash == rules[n-1].hash {
+		n++
+	}
+	for _, r := range rules[:n] {
+		if r.block.cookies != nil {
+			r.block.cookies[r.offset/bytesPerCookie].cookie.Load()
+		}
+	}
+	return slices.DeleteFunc(rules[:n], func(r Rule) bool { return r.excludes(t.Switch) }), rules[n:]
 }
 
 // gatherClaims moves the rules with the first one's key to the front, the winner first, and returns their number.

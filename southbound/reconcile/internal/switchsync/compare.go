@@ -34,6 +34,7 @@ type expectation struct {
 	slot         ruleset.Slot
 	instructions uint64 // their hash
 	age          time.Duration
+	stateful     bool
 	found        bool
 }
 
@@ -49,7 +50,9 @@ func newComparison(former *diff, full bool, visit func(*ruleset.Flow)) *comparis
 		visit(f)
 		if f.Missing == "" {
 			c.byCookie[f.Cookie] = int32(len(c.expected))
-			c.expected = append(c.expected, expectation{claims: f.Claims, slot: f.Slot, instructions: maphash.Bytes(seed, f.Instructions)})
+			c.expected = append(c.expected, expectation{
+				claims: f.Claims, slot: f.Slot, instructions: maphash.Bytes(seed, f.Instructions), stateful: f.Rule().Stateful(),
+			})
 		}
 	}
 	c.result = diff{target: former.target, unresolved: former.unresolved, conflicts: former.conflicts, backoffs: former.backoffs}
@@ -172,7 +175,7 @@ func (c *comparison) wanted(yield func(*ruleset.Flow, time.Duration) bool) {
 	for _, x := range c.expected {
 		f.Claims = x.claims
 		f.Slot = x.slot
-		if x.found && !yield(&f, x.age) {
+		if x.found && x.stateful && !yield(&f, x.age) {
 			return
 		}
 	}

@@ -35,7 +35,7 @@ type Packet struct {
 
 // Reading is what a switch has of kvnet's, besides Conn.Unwanted.
 type Reading struct {
-	// Wanted yields the wanted flows that the switch has, without their bytes, and their ages.
+	// Wanted yields the wanted, stateful flows that the switch has, without their bytes, and their ages.
 	Wanted iter.Seq2[*ruleset.Flow, time.Duration]
 	// Markers are the rules in flow.TableGwEmptyZones, which the syncer leaves to the observer.
 	Markers []flow.Rule
