@@ -28,6 +28,7 @@ type task struct {
 	output         *output
 	removed, added []placement  // compared with what is published
 	switches       []model.DPID // the result for a scope
+	draft          *draft       // that has taken the result
 }
 
 // job is the tasks of some changes. They are computed in steps, and published together.
@@ -43,6 +44,9 @@ type job struct {
 	// credit is how many more computations it may take before later changes stop joining it.
 	// Steady changes would otherwise keep it from ending.
 	credit int
+
+	draft  *draft // nil until its tasks are computed
+	drafts int    // how many it has begun
 }
 
 type urgency uint8
@@ -147,6 +151,7 @@ func (j *job) absorb(o *job) *job {
 	if len(o.tasks) > len(j.tasks) {
 		j.credit = max(j.credit, o.credit)
 	}
+	j.draft = nil
 	for _, t := range o.queue {
 		j.add(t, true)
 	}
@@ -192,12 +197,16 @@ func (p *Planner) advance(j *job) Publication {
 			j.credit--
 		}
 	}
+	if !p.advanceDraft(j) {
+		return Publication{}
+	}
 	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool { return o == j })
-	return p.publish(j)
+	return p.publish(j.draft)
 }
 
 // compute gives a task its result, and returns how many rules its handlers emitted.
 func (p *Planner) compute(t *task) (rules int) {
+	t.leaveDraft()
 	t.stale = false
 	t.ready = true
 	t.output = nil

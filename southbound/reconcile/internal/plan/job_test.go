@@ -217,8 +217,9 @@ func TestInterleavedJobsEndLikeAFullComputation(t *testing.T) {
 	const ports = 5 * unitsPerStep
 	rnd, p := rand.New(rand.NewPCG(testseed.Get(t), 0)), newPlanner(t, ports, ports, ports)
 	for round := range 60 {
+		p.blocksPerStep = 1 << rnd.IntN(10)
 		for range 15 {
-			switch n := rnd.IntN(3); rnd.IntN(5) {
+			switch n := rnd.IntN(3); rnd.IntN(7) {
 			case 0:
 				p.put(jobNetwork(n, 10+rnd.Int32N(6)))
 			case 1:
@@ -227,11 +228,13 @@ func TestInterleavedJobsEndLikeAFullComputation(t *testing.T) {
 				p.put(jobPort(n, rnd.IntN(2)))
 			case 3:
 				p.remove(jobPort(n, rnd.IntN(2)))
+			case 4:
+				p.remove(jobNetwork(n, 0))
 			default:
-				p.turns(1)
+				p.turns(rnd.IntN(20))
 			}
 		}
-		p.turns(100)
+		p.turns(10_000)
 		if !slices.Equal(p.claims(), plannerOf(t, p.db, portHandler).claims()) {
 			t.Fatalf("the rules differ after round %d", round)
 		}

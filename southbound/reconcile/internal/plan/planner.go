@@ -39,9 +39,10 @@ type Planner struct {
 	units   *desired.Follower[*output]
 	encoder encoder
 
-	tasks map[state.Subject]*task
-	jobs  []*job // in the order of their turns
-	taken Position
+	tasks         map[state.Subject]*task
+	jobs          []*job // in the order of their turns
+	taken         Position
+	blocksPerStep int
 
 	number   uint64 // of the last publication
 	versions map[model.DPID]ruleset.Version
@@ -63,11 +64,12 @@ func New(c Config) *Planner {
 		c.Handlers = oneUnitPerPort(c.Handlers)
 	}
 	return &Planner{
-		Catalog:  Catalog{outputs: map[string][]*output{}, waiting: map[*output]struct{}{}, switches: map[flow.Scope][]model.DPID{}},
-		cfg:      c,
-		units:    desired.Follow[*output](c.Handlers...),
-		versions: map[model.DPID]ruleset.Version{},
-		scopes:   map[flow.Scope]*scope{},
+		Catalog:       Catalog{outputs: map[string][]*output{}, waiting: map[*output]struct{}{}, switches: map[flow.Scope][]model.DPID{}},
+		cfg:           c,
+		blocksPerStep: defaultBlocksPerStep,
+		units:         desired.Follow[*output](c.Handlers...),
+		versions:      map[model.DPID]ruleset.Version{},
+		scopes:        map[flow.Scope]*scope{},
 	}
 }
 

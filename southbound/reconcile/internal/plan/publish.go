@@ -45,29 +45,6 @@ func (s *scope) switchesIn(db state.View) []model.DPID {
 	return slices.Compact(switches)
 }
 
-// edit is what a job changes in a set.
-type edit struct {
-	removed, added []*ruleset.Block
-	rescoped       bool
-	switches       []model.DPID // if rescoped
-}
-
-// draft collects a publication.
-type draft struct {
-	Publication
-	edits map[destination]*edit
-	sets  map[model.DPID][]*ruleset.Set
-}
-
-func (d *draft) edit(of destination) *edit {
-	e := d.edits[of]
-	if e == nil {
-		e = &edit{}
-		d.edits[of] = e
-	}
-	return e
-}
-
 // distribute gives some switches a set in place of a former one.
 func (d *draft) distribute(switches []model.DPID, former, next *ruleset.Set) {
 	if former == next || len(switches) == 0 {
@@ -81,31 +58,30 @@ func (d *draft) distribute(switches []model.DPID, former, next *ruleset.Set) {
 	}
 }
 
-func (d *draft) apply(e *edit, set *ruleset.Set) *ruleset.Set {
-	if len(e.removed)+len(e.added) == 0 {
-		return set
-	}
-	next, shrinks := set.Edit(e.removed, e.added)
-	d.Deletes = d.Deletes || shrinks
-	return next
-}
-
-// publish makes new versions from the results of a job. It only indexes the changed rules: they are encoded already.
-func (p *Planner) publish(j *job) Publication {
-	d := &draft{edits: map[destination]*edit{}, sets: map[model.DPID][]*ruleset.Set{}}
-	for t := range j.tasks {
-		p.takeResult(t, d)
+// publish makes new versions from a complete draft.
+func (p *Planner) publish(d *draft) Publication {
+	for _, t := range d.tasks {
+		t.ready = false
+		t.draft = nil
+		if u := t.unit; u.Data != t.output {
+			p.Catalog.replace(u.Key, u.Data, t.output)
+			u.Data = t.output
+		}
+		if !t.stale {
+			delete(p.tasks, t.unit.Subject)
+		}
 	}
 	if len(p.tasks) == 0 {
 		p.tasks = nil // a map keeps the room of the largest job
 	}
-	for of, e := range d.edits {
-		if of.scope != nil {
-			p.publishScope(of.scope, e, d)
-			continue
+	for _, e := range d.edits {
+		p.index(e) // a job that has passed may have changed the set
+		d.Deletes = d.Deletes || e.shrinks
+		if e.scope != nil {
+			p.publishScope(e, d)
+		} else {
+			d.distribute([]model.DPID{e.dpid}, e.base, e.next)
 		}
-		own := p.versions[of.dpid].Own()
-		d.distribute([]model.DPID{of.dpid}, own, d.apply(e, own))
 	}
 	p.number++
 	d.Number = p.number
@@ -121,45 +97,18 @@ func (p *Planner) publish(j *job) Publication {
 	return d.Publication
 }
 
-func (p *Planner) takeResult(t *task, d *draft) {
-	if !t.ready {
-		return // another job has published it
-	}
-	t.ready = false
-	u := t.unit
-	if !t.stale {
-		delete(p.tasks, u.Subject)
-	}
-	if s, ok := u.Part.(*scope); ok && !u.Gone() {
-		e := d.edit(destination{scope: s.name})
-		e.rescoped = true
-		e.switches = t.switches
-	} else if t.output != u.Data {
-		for _, x := range t.removed {
-			e := d.edit(x.destination)
-			e.removed = append(e.removed, x.block)
-		}
-		for _, x := range t.added {
-			e := d.edit(x.destination)
-			e.added = append(e.added, x.block)
-		}
-		p.Catalog.replace(u.Key, u.Data, t.output)
-		u.Data = t.output
-	}
-}
-
-func (p *Planner) publishScope(name flow.Scope, e *edit, d *draft) {
+func (p *Planner) publishScope(e *edit, d *draft) {
+	name := e.scope
+	next := e.next
 	s := p.scopes[name]
 	if s == nil {
-		p.lastSet++
-		s = &scope{name: name, set: ruleset.NewSet(p.lastSet)}
+		s = &scope{name: name, set: next.Cleared()}
 		s.unit = p.units.Watch(s)
 		p.scopes[name] = s
 		e.switches = p.switchesOf(s)
-	} else if !e.rescoped {
+	} else if e.rescoped != s {
 		e.switches = s.switches
 	}
-	next := d.apply(e, s.set)
 	if next.Empty() {
 		e.switches = nil
 		p.units.Unwatch(s.unit)

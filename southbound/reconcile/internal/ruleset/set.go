@@ -143,8 +143,10 @@ func (v Version) Own() *Set {
 	if len(v.sets) > 0 && v.sets[0].id == OwnSet {
 		return v.sets[0]
 	}
-	return NewSet(OwnSet)
+	return noOwnRules
 }
+
+var noOwnRules = NewSet(OwnSet)
 
 // Empty reports whether nothing is wanted.
 func (v Version) Empty() bool { return len(v.sets) == 0 }
