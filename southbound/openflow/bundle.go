@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"kvnet/southbound/openflow/wire"
 )
@@ -139,6 +140,9 @@ func (s *Session) sendRest(ctx context.Context, x *Started, msgs []Message) erro
 // bundleChunk is how many bytes of a bundle are queued at once.
 const bundleChunk = 48 << 10
 
+// chunks are returned by the writer. Programming a large fleet would otherwise leave gigabytes of them to the collector.
+var chunks = sync.Pool{New: func() any { return new([bundleChunk]byte) }}
+
 // addBundle sends what is left of the messages and closes the bundle, or commits
 // it if there is one message only.
 func (s *Session) addBundle(ctx context.Context, x *Started, msgs []Message) error {
@@ -172,7 +176,7 @@ func (x *Started) add(msgs []Message, queue func([]byte) error) error {
 			if err := queue(x.chunk); err != nil {
 				return err
 			}
-			x.chunk = make([]byte, 0, bundleChunk)
+			x.chunk = chunks.Get().(*[bundleChunk]byte)[:0]
 		}
 		x.chunk = appendBundleAdd(x.chunk, x.b.message(x.sent), x.b.id, m)
 		x.sent++

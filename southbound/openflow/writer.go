@@ -117,6 +117,9 @@ func (s *Session) writeLoop() {
 			}
 		}
 		_, err := w.Write(b)
+		if cap(b) == bundleChunk {
+			chunks.Put((*[bundleChunk]byte)(b[:bundleChunk]))
+		}
 		last := b != nil && len(b) == 0
 		if err == nil && (last || s.out.idle()) {
 			err = w.Flush()

@@ -35,7 +35,10 @@ func (a *Announcer) NewSwitch(d model.DPID, wake func()) *Switch {
 
 // update changes the responder in a flow's slot, if there is one or the flow has an announcement.
 func (s *Switch) update(f *ruleset.Flow, change func(*responder, *flow.Announcement)) {
-	a := f.Rule().Announcement()
+	var a *flow.Announcement
+	if f.Stateful {
+		a = f.Rule().Announcement()
+	}
 	r := s.bySlot[f.Slot]
 	if r == nil && a == nil {
 		return

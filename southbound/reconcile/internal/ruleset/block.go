@@ -88,9 +88,6 @@ func (r Rule) ToController() bool { return r.record().has(flagController) }
 // TranslatesSource reports whether the rule has a source NAT action.
 func (r Rule) TranslatesSource() bool { return r.record().has(flagSourceNAT) }
 
-// Stateful reports whether the rule uses conntrack or has an announcement.
-func (r Rule) Stateful() bool { return r.record().has(flagConntrack | flagAnnouncement) }
-
 // IsConjunction reports whether the rule is merged with other conjunctions of the same key.
 func (r Rule) IsConjunction() bool { return r.record().has(flagConjunction) }
 

@@ -27,6 +27,8 @@ type Flow struct {
 	Slot   Slot
 	// Claims begins with the one that takes precedence: that of the first owner by name.
 	Claims []Rule
+	// Stateful says that the rule uses conntrack or has an announcement. Asking its claim would cost a cache miss.
+	Stateful bool
 	// Missing names a port that the switch lacks. Then only Claims is set.
 	Missing string
 	// Err says why the rule cannot be sent.
@@ -161,7 +163,7 @@ func (t Target) resolve(f *Flow, claims []Rule) {
 	r := claims[0]
 	rec := r.record()
 	match, inPort := rec.match()
-	*f = Flow{Claims: claims, EncodedRule: openflow.EncodedRule{
+	*f = Flow{Claims: claims, Stateful: rec.has(flagConntrack | flagAnnouncement), EncodedRule: openflow.EncodedRule{
 		Table: r.Table(), Priority: rec.priority(), Match: append(f.Match[:0], match...), Instructions: f.Instructions[:0],
 	}}
 	if rec.has(flagConjunction) {

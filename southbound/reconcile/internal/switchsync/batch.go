@@ -108,7 +108,7 @@ func (s *Syncer) addFlows(b *batch, now time.Time) (replaced map[*ruleset.Flow]b
 		if old := occupants[f.Slot]; old != nil {
 			put(&replaced, old, true)
 		}
-		if !d.backsOff(f.Rule().Owner(), now) {
+		if len(d.backoffs) == 0 || !d.backsOff(f.Rule().Owner(), now) {
 			b.additions = append(b.additions, f)
 		}
 	}

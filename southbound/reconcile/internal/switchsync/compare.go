@@ -51,7 +51,7 @@ func newComparison(former *diff, full bool, visit func(*ruleset.Flow)) *comparis
 		if f.Missing == "" {
 			c.byCookie[f.Cookie] = int32(len(c.expected))
 			c.expected = append(c.expected, expectation{
-				claims: f.Claims, slot: f.Slot, instructions: maphash.Bytes(seed, f.Instructions), stateful: f.Rule().Stateful(),
+				claims: f.Claims, slot: f.Slot, instructions: maphash.Bytes(seed, f.Instructions), stateful: f.Stateful,
 			})
 		}
 	}
@@ -151,6 +151,10 @@ func (c *comparison) compareGroups(groups []openflow.GroupEntry) {
 
 // finish completes the result, and returns the flows that the switch was thought to have.
 func (c *comparison) finish() (lost []*ruleset.Flow) {
+	if missing := len(c.expected) - c.counts.Rules; missing > 0 {
+		c.result.additions = make(map[uint64]*ruleset.Flow, missing)
+		lost = make([]*ruleset.Flow, 0, missing)
+	}
 	for i := range c.expected {
 		if x := &c.expected[i]; !x.found {
 			f := c.result.target.Flow(x.claims)
@@ -171,7 +175,7 @@ func (c *comparison) finish() (lost []*ruleset.Flow) {
 
 // wanted is Reading.Wanted.
 func (c *comparison) wanted(yield func(*ruleset.Flow, time.Duration) bool) {
-	var f ruleset.Flow
+	f := ruleset.Flow{Stateful: true}
 	for _, x := range c.expected {
 		f.Claims = x.claims
 		f.Slot = x.slot
