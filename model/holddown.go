@@ -15,6 +15,9 @@ type HoldDown struct {
 	Holder string `json:"holder"`
 	Life   int64  `json:"life"`
 
+	// Segment is from a tunnel network. It names the tenant bridges that may have rules.
+	Segment uint32 `json:"segment,omitempty"`
+
 	// These are from a VLAN network. They say on which physical network its id is reserved.
 	Name            string `json:"name,omitempty"`
 	PhysicalNetwork string `json:"physicalNetwork,omitempty"`

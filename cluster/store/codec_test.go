@@ -157,7 +157,8 @@ func full() []model.Object {
 			{Kind: model.AdvertisedRoute, Prefix: netip.MustParsePrefix("::/0"), Router: ip6, WithdrawnUntil: time.Unix(1<<31, 0).UTC()}}}},
 		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true,
 			TunnelPorts: model.TunnelPorts{VXLAN: 14789, Geneve: 16081}, TunnelPortsPending: true, NodeEgressUsed: true},
-		&model.HoldDown{Identifier: "VLAN 7", Holder: "red", Life: 3, Name: "n", PhysicalNetwork: "lan", Strict: true, NetworkZone: 1, RouterZone: 2, CombinedZone: 3},
+		&model.HoldDown{Identifier: "VLAN 7", Holder: "red", Life: 3, Segment: 4, Name: "n",
+			PhysicalNetwork: "lan", Strict: true, NetworkZone: 1, RouterZone: 2, CombinedZone: 3},
 	}
 	for _, o := range objects {
 		if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok {

@@ -69,7 +69,7 @@ func (v View) segmentHoldDowns(n *model.Network, users ...*model.Network) (holds
 	if id, ok := n.Segment(); ok && n.Type.IsTunnel() {
 		users = slices.AppendSeq(users, list(v, typed(v.t).networks, tunnelBySegment, segmentKey(id)))
 		if first := oldest(slices.Values(users)); first != nil {
-			holds = append(holds, &model.HoldDown{Identifier: segmentIdentifier(n), Holder: first.ID, Life: first.Created})
+			holds = append(holds, &model.HoldDown{Identifier: segmentIdentifier(n), Holder: first.ID, Life: first.Created, Segment: id})
 		}
 	} else if n.VLAN() != 0 {
 		for _, u := range slices.AppendSeq(users, v.NetworksByVLAN(n.VLAN())) {

@@ -47,6 +47,7 @@ type Releaser struct {
 // identifier stands for all its hold-downs. They end together, because they say in their order who may use it.
 type identifier struct {
 	name     string
+	segment  uint32
 	modified int64 // the latest
 	life     int64 // the earliest
 }
@@ -126,7 +127,7 @@ func (r *Releaser) poll() (due []*model.HoldDown, interval time.Duration) {
 }
 
 func identifierOf(holds []*model.HoldDown) identifier {
-	id := identifier{name: holds[0].Identifier, life: holds[0].Life}
+	id := identifier{name: holds[0].Identifier, segment: holds[0].Segment, life: holds[0].Life}
 	for _, h := range holds {
 		id.modified = max(id.modified, h.Modified)
 		id.life = min(id.life, h.Life)
@@ -135,7 +136,7 @@ func identifierOf(holds []*model.HoldDown) identifier {
 }
 
 func (r *Releaser) over(id identifier, w *wait) bool {
-	for len(w.pending) > 0 && r.Switches.Clean(w.pending[0], w.version, id.life) {
+	for len(w.pending) > 0 && r.clean(w.pending[0], id, w.version) {
 		w.pending = w.pending[1:]
 		w.confirmed = time.Now()
 	}
@@ -144,4 +145,17 @@ func (r *Releaser) over(id identifier, w *wait) bool {
 		r.Logger.Info("an identifier stays reserved until a switch has deleted its old rules, or its node is deleted", "identifier", id.name, "switch", w.pending[0])
 	}
 	return len(w.pending) == 0 && time.Since(w.confirmed) >= grace
+}
+
+// clean also covers the tenant bridge behind a br-tun. The segment's next holder would get that bridge with the rules
+// that it has, and a new leader knows it only by its patch port until it connects.
+func (r *Releaser) clean(d model.DPID, id identifier, version uint64) bool {
+	db := r.DB.Snapshot()
+	if id.segment != 0 && db.SwitchPort(d, model.TunnelPatchPort(id.segment)) != nil && db.NodeByBridge(d) != nil {
+		bridge := model.TenantDPID(db.NodeByBridge(d).Hostname, id.segment)
+		if sw := db.Switch(bridge); sw == nil || !sw.Connected || !r.Switches.Clean(bridge, version, id.life) {
+			return false
+		}
+	}
+	return r.Switches.Clean(d, version, id.life)
 }
