@@ -179,7 +179,10 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 }
 
 func drawObject(t *rapid.T) model.Object {
-	switch rapid.IntRange(0, 17).Draw(t, "kind") {
+	switch rapid.IntRange(0, 18).Draw(t, "kind") {
+	case 18:
+		identifier := pick(t, "held", []string{"segment ", "VLAN "}) + pick(t, "segment", segments)
+		return &model.HoldDown{Identifier: identifier, Holder: pick(t, "network", networks)}
 	case 15:
 		return drawSecurityGroup(t, pick(t, "group", securityGroups))
 	case 16:

@@ -208,7 +208,12 @@ func TestARemappedConnectionSurvivesAnUpgradeAndItsGateway(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.WaitComplete(w.ctx)
-	w.waitInstalled()
+	w.WaitSettled(w.ctx, func(flows []server.Flow) error {
+		if len(flows) == 0 { // so none is pending either, although no switch has connected
+			return errors.New("the server does not lead yet")
+		}
+		return nil
+	})
 	w.waitFlowCache(gw1)
 	echo := func(when string) {
 		t.Helper()

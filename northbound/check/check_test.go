@@ -21,6 +21,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/southbound/openflow/ovstest"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/reconcile"
@@ -147,4 +148,23 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 		reconcile.OwnerProblem{Owner: "snat/r1/port/02:00:00:00:00:01", Problem: stopped}))) // no fault of the router
 	expect(t, c.rootCauses(), "warning waiting: bound to a worker | VM vm0, VM vm1, VM vm2, VM vm3 and 4 more",
 		"warning waiting: it does not exist | VM vm7, VM vm8")
+}
+
+func TestAReservedSegmentNamesTheNodeThatIsDown(t *testing.T) {
+	db := state.New()
+	blue := &model.Network{ID: "blue", Type: model.NetworkVXLAN, SegmentID: "7"}
+	must(t, db.Replace(1, []model.Object{
+		blue, &model.HoldDown{Identifier: "segment 7", Segment: 7, Holder: "red"},
+		&model.Node{Hostname: "w2"}, &model.NodeStatus{Hostname: "w2", State: model.NodeIncomplete},
+	}))
+	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	if f := fmt.Sprint(*c.awaited(handlers.TunnelOf(c.DB.View, "blue").Problem)); !strings.Contains(f, "bring back w2") {
+		t.Errorf("the finding is %s", f)
+	}
+	if w := fmt.Sprint(diagnosis.Warnings(c.DB, blue)); !strings.Contains(w, "not connected: w2") {
+		t.Errorf("a write warns %s", w)
+	}
+	if !c.reservedBridges()[model.TenantDPID("w2", 7)] {
+		t.Error("its tenant bridge counts as an unknown switch")
+	}
 }

@@ -13,10 +13,24 @@ import (
 	"kvnet/southbound/tap"
 )
 
+// reservedBridges returns the tenant bridges of the networks that wait for their segment id.
+func (c *checker) reservedBridges() map[model.DPID]bool {
+	bridges := map[model.DPID]bool{}
+	for o := range c.DB.Objects(model.KindHoldDown) {
+		if segment := o.(*model.HoldDown).Segment; segment != 0 && c.DB.NetworkBySegment(segment) != nil {
+			for n := range c.DB.Nodes() {
+				bridges[model.TenantDPID(n.Hostname, segment)] = true
+			}
+		}
+	}
+	return bridges
+}
+
 // switches reports unknown switches, and rules that are not installed.
 func (c *checker) switches() {
+	reserved := c.reservedBridges()
 	for sw := range c.DB.Switches() {
-		if _, ok := c.bridges[sw.DPID]; !ok && sw.Connected && c.DB.NodeByBridge(sw.DPID) == nil {
+		if _, ok := c.bridges[sw.DPID]; !ok && sw.Connected && !reserved[sw.DPID] && c.DB.NodeByBridge(sw.DPID) == nil {
 			c.add(warning, "switch", c.name(sw.DPID), "it is connected, but belongs to no node",
 				"create its node with kvnet apply, or set a node's integrationBridge or tunnelBridge to "+sw.DPID.String())
 		}

@@ -10,6 +10,7 @@ import (
 	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
 )
@@ -93,6 +94,10 @@ func (c *checker) awaited(p *model.Problem) *finding {
 			return f.causedBy(field)
 		}
 		return f.establishes(field)
+	case model.CodePending:
+		if down := diagnosis.UnreachableNodes(c.DB); p.Field == "segmentId" && down != "" {
+			return c.addFor(warning, "waiting", p.Cause, found, "choose another id, bring back "+down+", or shut such a node down and delete it")
+		}
 	case model.CodeBlocked:
 		return c.addFor(warning, "waiting", p.Cause, found, command("describe", p.Cause)+" says why").
 			causedBy(fault{kind: faultNotReady, object: p.Cause}, fault{kind: faultOVSDB, object: p.Cause})

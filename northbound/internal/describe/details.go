@@ -64,6 +64,8 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.bandwidth("external bandwidth", x.Bandwidth, model.Bandwidth{})
 		if mac := db.RouterMAC(x); mac != x.MAC && !mac.IsZero() {
 			d.add("substitute MAC", fmt.Sprintf("%s, because an older router or port has %s", mac, x.MAC))
+		} else if active := db.ActiveRouterMAC(x); active != mac && !active.IsZero() {
+			d.add("substitute MAC", fmt.Sprintf("%s, until all nodes have removed the rules of the previous router with %s", active, x.MAC))
 		}
 		for _, route := range decide.UpstreamRoutes(db.View, x) {
 			d.add("upstream route to "+route.Destination.String(), "via "+route.Nexthop.String())

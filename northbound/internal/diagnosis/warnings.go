@@ -18,7 +18,8 @@ const maxWarnings = 8
 func Warnings(db state.Snapshot, o model.Object) []string { return messages(atWrite(db, o)) }
 
 func atWrite(db state.Snapshot, o model.Object) []*model.Problem {
-	once := warn(displaced(db, o), portConflicts(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
+	once := warn(displaced(db, o), portConflicts(db, o), holdDownWarnings(db, o),
+		idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
 	return bounded(append(warnings(db, o), once...))
 }
 
