@@ -72,7 +72,7 @@ func attempt(ctx context.Context, c *switchsync.Conn, r Request) (Result, error)
 		result.Err = fmt.Errorf("no rule has the cookie 0x%016x/0x%016x, but %s", r.Cookie, r.Mask, c.Blocked())
 	}
 	if r.DryRun || result.Matched == 0 || result.Err != nil {
-		return result, nil
+		return result, nil //nolint:nilerr // the adoption fails, and the session goes on
 	}
 	if c.HoldsDeletions() {
 		return Result{Err: ErrIncomplete}, nil
