@@ -95,7 +95,11 @@ func (c *checker) awaited(p *model.Problem) *finding {
 		}
 		return f.establishes(field)
 	case model.CodePending:
-		if down := diagnosis.UnreachableNodes(c.DB); p.Field == "segmentId" && down != "" {
+		n, _ := c.DB.Get(p.Cause.Kind, p.Cause.Key).(*model.Network)
+		if n == nil || !c.DB.SegmentHeldDown(n, func(*model.Network) bool { return true }) {
+			break
+		}
+		if down := diagnosis.UnreachableNodes(c.DB); down != "" {
 			return c.addFor(warning, "waiting", p.Cause, found, "choose another id, bring back "+down+", or shut such a node down and delete it")
 		}
 	case model.CodeBlocked:
