@@ -19,6 +19,11 @@ func actionTable() []*actionInfo {
 			check: actionCheck.output,
 			code:  standard(ofwire.ActionOutput), encode: appendOutput, decode: decodeOutput,
 		}.info(),
+		actionRow[ToControllerID]{
+			syntax: syntax{"controller(id=*)": numeric(func(id uint16) Action { return ToControllerID{id} })},
+			check:  actionCheck.controllerID,
+			code:   nicira(ofwire.NiciraController), encode: appendControllerID, decode: decodeControllerID,
+		}.info(),
 		actionRow[ToGroup]{
 			syntax: syntax{"group:*": numeric(func(id uint32) Action { return ToGroup{id} })},
 			check:  actionCheck.group,

@@ -18,6 +18,15 @@ const (
 	MeterIDMax             = MeterIDMin + 1<<24 - 1
 )
 
+// The first ids of the meters that limit DNS queries, of ports with and without a known worker. There are 1<<21 of each.
+const (
+	MeterIDDNS         = MeterIDMin + 1<<21
+	MeterIDDNSAnywhere = MeterIDMin + 3<<21
+)
+
+// DNSRate is how many queries a second one port may send. Each costs its switch up to a millisecond.
+const DNSRate uint32 = 200
+
 // minBurst is the smallest burst in kbit. The kernel meters a TCP segment of 64 KiB before it is split, and
 // never passes one that exceeds the burst.
 const minBurst = 600
@@ -32,6 +41,9 @@ const portMeterRate uint32 = 100
 func RateOf(meter uint32) uint32 {
 	if meter >= MeterIDPorts && meter < MeterIDFragments {
 		return portMeterRate
+	}
+	if first := MeterIDMin + (meter-MeterIDMin)&^(1<<21-1); first == MeterIDDNS || first == MeterIDDNSAnywhere {
+		return DNSRate
 	}
 	return MeterRate
 }

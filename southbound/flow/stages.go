@@ -90,6 +90,13 @@ const (
 	TableFlowMember  uint8 = 28 // may its member keep it?
 )
 
+// Tables of the bridges of VMs for DNS queries.
+const (
+	TableDNSLease    uint8 = 18  // who answers local names; agents and the leader write it
+	TableDNSDispatch uint8 = 19  // to that holder, or on to the security groups
+	TableDNSMeter    uint8 = 253 // the limit of each port; it is last for the reason given at TableGwMetered
+)
+
 // TableDrops drops every packet, and counts some in rules that the switch learns.
 const TableDrops uint8 = 248
 

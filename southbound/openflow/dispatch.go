@@ -218,6 +218,7 @@ func (s *Session) handleFlowRemoved(msg []byte) error {
 		return err
 	}
 	f.Rule.Switch = s.dpid
+	s.leases.removed(f.Cookie)
 	s.cfg.Events.FlowRemoved(s, f)
 	return nil
 }

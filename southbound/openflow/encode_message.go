@@ -82,17 +82,21 @@ func PacketThrough(actions []flow.Action, frame []byte) (Message, error) {
 
 // PacketFrom does actions with a frame, as if it had come in by a port.
 func PacketFrom(inPort uint32, actions []flow.Action, frame []byte) (Message, error) {
-	b := be.AppendUint32(be.AppendUint32(nil, noBuffer), inPort)
-	b = append(b, make([]byte, 8)...) // the length of the actions follows
-	head := len(b)
-	b, err := flow.AppendActions(b, actions)
+	encoded, err := flow.AppendActions(nil, actions)
 	if err != nil {
 		return Message{}, fmt.Errorf("packet-out: %w", err)
 	}
+	return packetOut(inPort, encoded, frame)
+}
+
+func packetOut(inPort uint32, actions, frame []byte) (Message, error) {
+	b := be.AppendUint32(be.AppendUint32(nil, noBuffer), inPort)
+	b = append(b, make([]byte, 8)...) // the length of the actions follows
+	b = append(b, actions...)
 	if n := wire.HeaderLen + len(b) + len(frame); n > maxMessage {
 		return Message{}, fmt.Errorf("packet-out of %d bytes: %w", n, ErrTooLarge)
 	}
-	be.PutUint16(b[8:], uint16(len(b)-head))
+	be.PutUint16(b[8:], uint16(len(actions)))
 	return Message{newMessage(wire.TypePacketOut, 0, append(b, frame...))}, nil
 }
 

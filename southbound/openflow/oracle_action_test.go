@@ -63,6 +63,11 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 		return ofp.NewNXActionResubmitTableAction(wire.SamePort, a.Table), nil
 	case flow.ResubmitFrom:
 		return ofp.NewNXActionResubmitTableAction(uint16(a.Port.Number), a.Table), nil
+	case flow.ToControllerID:
+		c := ofp.NewNXActionController(a.ID)
+		c.MaxLen = 0xffff
+		c.Reason = ofp.R_ACTION
+		return c, nil
 	case flow.DecTTL:
 		return ofp.NewActionDecNwTtl(), nil
 	case flow.ClearCT, flow.Clone, flow.Learn, flow.LearnPort, flow.LearnNeighbour, flow.LearnCounter, flow.CheckLength,

@@ -45,7 +45,8 @@ type Session struct {
 	xid     uint32 // of the request of the present stage
 	ports   map[uint32]model.SwitchPort
 
-	roles roles
+	roles  roles
+	leases leases
 }
 
 func newSession(srv *Server, conn net.Conn) *Session {

@@ -125,6 +125,8 @@ func (t *Tracer) apply(c *cursor, actions []flow.Action) bool {
 			c.ct = tracking{}
 		case flow.ToGroup:
 			t.group(c, c.bridge.Groups[a.ID])
+		case flow.ToControllerID:
+			t.output(c, flow.Controller)
 		case flow.Output:
 			t.output(c, a.Port)
 		default:

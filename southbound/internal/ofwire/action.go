@@ -30,6 +30,7 @@ const (
 	NiciraCTClear  uint16 = 43
 	NiciraLearn2   uint16 = 45 // with a limit
 
+	NiciraController  uint16 = 20
 	NiciraMultipath   uint16 = 10
 	NiciraCheckLength uint16 = 49
 
@@ -57,6 +58,7 @@ const WholeZone uint16 = 15
 // Parts of a learned rule (NXAST_LEARN in Open vSwitch's nicira-ext.h): the header of each says
 // where a value comes from, what it is for, and how many bits it has.
 const (
+	LearnReport uint16 = 1 // flag: the switch reports the end of the rule
 	LearnDelete uint16 = 2 // flag: the rule ends with the one that has learned it
 
 	LearnValue  uint16 = 1 << 13 // the value follows; without it a field of the packet
