@@ -30,13 +30,14 @@ root:
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) conntrack dhclient git iptables-nft keepalived mount openssl time
+	@.ci/deps $(LAB) conntrack dhclient dig git iptables-nft keepalived mount openssl time
 
 # The long cases boot guests in QEMU, one by PXE, and run DHCPv6 clients. Debian installs systemd-networkd disabled.
 .PHONY: guest
 guest:
 	@.ci/deps dnsmasq ipxe radvd qemu-system-x86_64 systemd-networkd
 	@integration/guest/build bin/guest
+	@integration/guest/resolved bin/resolved
 
 ##@ Build
 
@@ -351,7 +352,7 @@ test-faults: CASES = -kills 0 -faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS
 test-connections: PACKET_CASES = ^TestLB$$/^FLAT$$/^(client|long)
 test-guest: export KERNEL_SETUP = modprobe tun
 test-ipv6: CASES = -run '^TestIPv6$$/($(IPV6_CASES))/^(VXLAN and GENEVE on br-int|FLAT)$$'
-test-agent: CASES = -run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch|PodNetwork'
+test-agent: CASES = -run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch|PodNetwork|DNS'
 test-agent: export KERNEL_SETUP = sysctl -w net.netfilter.nf_conntrack_max=2000
 test-firewalls: CASES = -run '^TestBesideAFirewall$$/ufw'
 test-filter: export KERNEL_SETUP = modprobe -a br_netfilter ip_vs ip_vs_rr

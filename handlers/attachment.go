@@ -17,6 +17,8 @@ type Attachment struct {
 	Interface string
 	// Target says that the VM may be migrating there.
 	Target bool
+	// ClusterIngress is the switch port by which the VM's pod forwards to it; empty: none.
+	ClusterIngress string
 }
 
 // Attachments returns the bridges with rules for a port: where its VM runs, then its migration targets.
@@ -28,7 +30,7 @@ func Attachments(db state.View, p *model.Port) (out []Attachment, missing *model
 	if missing = CheckMAC(db, p); missing != nil {
 		return nil, missing
 	}
-	add := func(s Switch, intf string, target bool) {
+	add := func(s Switch, at location) {
 		segment, why := SegmentOn(db, s.Worker, p.NetworkID)
 		if why == nil && segment.IsTunnel() && s.Tenant == 0 && s.Learning {
 			why = waitfor.Ready(model.KindNode, s.Worker, "OVSDB of node %s, without which br-int carries no tunnel network", s.Worker)
@@ -41,16 +43,16 @@ func Attachments(db state.View, p *model.Port) (out []Attachment, missing *model
 			return
 		}
 		if !slices.ContainsFunc(out, func(a Attachment) bool { return a.DPID == s.DPID }) { // two nodes may name one bridge
-			out = append(out, Attachment{s, segment, intf, target})
+			out = append(out, Attachment{s, segment, at.intf, at.target, at.clusterIngress})
 		}
 	}
 	if MayBeAnywhere(db, p) {
 		for _, s := range FallbackSwitches(db) {
-			add(s, "", false)
+			add(s, location{})
 		}
 	}
 	for _, l := range locationsOf(db, p) {
-		add(switches.Of(db, tenantOnNode{l.worker, l.tenant}), l.intf, l.target)
+		add(switches.Of(db, tenantOnNode{l.worker, l.tenant}), l)
 	}
 	return out, missing
 }
@@ -79,6 +81,8 @@ type location struct {
 	tenant uint32 // Switch.Tenant
 	intf   string
 	target bool
+
+	clusterIngress string
 }
 
 // locationsOf returns where a port's VM runs and then its migration targets, each bridge once.
@@ -90,7 +94,7 @@ func locationsOf(db state.View, p *model.Port) (out []location) {
 		}
 		tenant, ok := tenantOf(db, h, x, p.NetworkID)
 		if ok && !slices.ContainsFunc(out, func(l location) bool { return l.worker == h.name && l.tenant == tenant }) {
-			out = append(out, location{h.name, tenant, x.Interface, i > 0})
+			out = append(out, location{h.name, tenant, x.Interface, i > 0, x.ClusterIngress})
 		}
 	}
 	return out

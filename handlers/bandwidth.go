@@ -47,15 +47,25 @@ const meterSlots = 1 << 21
 
 // FirstMeterOf returns the first of a port's two bandwidth meters on a worker. No other port there has them.
 func FirstMeterOf(db state.View, p *model.Port, worker string) uint32 {
-	first := flow.MeterIDPortBandwidth
 	if MayBeAnywhere(db, p) {
-		first, worker = first+2*meterSlots, ""
+		return flow.MeterIDPortBandwidth + 2*(meterSlots+slotOn(db, p, ""))
 	}
-	slot, displaced := displacedSlots.Of(db, worker)[p.Key()]
-	if !displaced {
-		slot = meterSlot(p.Key())
+	return flow.MeterIDPortBandwidth + 2*slotOn(db, p, worker)
+}
+
+// DNSMeterOf returns the meter for a port's DNS queries on a worker. No other port there has it.
+func DNSMeterOf(db state.View, p *model.Port, worker string) uint32 {
+	if MayBeAnywhere(db, p) {
+		return flow.MeterIDDNSAnywhere + slotOn(db, p, "")
 	}
-	return first + 2*slot
+	return flow.MeterIDDNS + slotOn(db, p, worker)
+}
+
+func slotOn(db state.View, p *model.Port, worker string) uint32 {
+	if slot, displaced := displacedSlots.Of(db, worker)[p.Key()]; displaced {
+		return slot
+	}
+	return meterSlot(p.Key())
 }
 
 func meterSlot(port string) uint32 {

@@ -119,6 +119,7 @@ func guardedPageState(t *testing.T) *handlertest.Lab {
 		{Direction: "ingress", Protocol: new("TCP"), PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))},
 		{Direction: "ingress", Protocol: new("TCP"), PortRangeMin: new(int32(22)), PortRangeMax: new(int32(22)), RemoteIPPrefix: netip.MustParsePrefix("203.0.113.0/24")},
 		{Direction: "ingress", Protocol: new("112"), RemoteGroupID: new("web")},
+		{Direction: "ingress", Protocol: new("TCP"), PortRangeMin: new(int32(443)), PortRangeMax: new(int32(443)), Cluster: true},
 		{Direction: "egress"},
 	}})
 	for p := range snap.Ports() {
@@ -135,13 +136,23 @@ func guardedPageState(t *testing.T) *handlertest.Lab {
 	put(l, snap.LoadBalancer("xweb"), func(lb *model.LoadBalancer) { lb.PreserveClientAddress, lb.VIP6 = true, model.DerivedVIP6 })
 	put(l, snap.Network("vx1"), func(n *model.Network) { n.CIDR6 = netip.MustParsePrefix("2001:db8:12::/64") })
 	put(l, snap.Network("flat2"), func(n *model.Network) { n.CIDR6 = netip.MustParsePrefix("2001:db8:20::/64") })
+	put(l, snap.Network("flat1"), func(n *model.Network) {
+		n.ClusterIngress = true
+		n.DNSDomain = "internal"
+	})
+	put(l, l.DB.Snapshot().NetworkStatus("flat1"), func(st *model.NetworkStatus) {
+		st.DNS = &model.DNSStatus{Servers: []netip.Addr{netip.MustParseAddr("192.0.2.53")}}
+	})
 
 	l.Put(handlertest.Port(0x52, "vx1", "192.168.12.52", "cb"))
 	l.KnowInterfaces("w1", model.UnboundInterface{Name: "veth61", Bridge: model.BridgeIntegration})
 	for n, bridge := range map[string]string{"31": model.BridgeIntegration, "41": model.BridgeIntegration, "51": model.TenantBridge(5001), "52": model.BridgeIntegration} {
 		l.Bind("fa:16:3e:00:00:"+n, "tap"+n, bridge)
 	}
-	l.EditStatus("fa:16:3e:00:00:31", func(st *model.PortStatus) { st.VirtualIPs = []netip.Addr{virtual} })
+	l.EditStatus("fa:16:3e:00:00:31", func(st *model.PortStatus) {
+		st.VirtualIPs = []netip.Addr{virtual}
+		st.ClusterIngress = "pod31"
+	})
 	l.EditStatus("fa:16:3e:00:00:53", func(st *model.PortStatus) {
 		st.Targets = []model.Plug{{DeviceID: snap.Node("w1").IntegrationBridge, Interface: "tap53", Bridge: model.TenantBridge(5001)}}
 	})

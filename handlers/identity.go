@@ -34,6 +34,10 @@ func SubjectOf(mac model.MAC) Subject {
 	return Subject(binary.BigEndian.Uint64(append([]byte{0, 0}, mac[:]...)))
 }
 
+// ClusterSubjectOf returns the subject of what passes between a port and its launcher pod. No rule about the port itself
+// matches it, so none admits that traffic by accident.
+func ClusterSubjectOf(mac model.MAC) Subject { return 1<<50 | SubjectOf(mac) }
+
 // MAC is the inverse of SubjectOf.
 func (s Subject) MAC() model.MAC { return model.MAC(binary.BigEndian.AppendUint64(nil, uint64(s))[2:]) }
 

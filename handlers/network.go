@@ -22,7 +22,7 @@ var networks = state.NewFamilyFact(func(db state.View, id string) *model.Network
 		return nil
 	}
 	return &model.Network{ID: n.ID, Type: n.Type, Name: n.Name, SegmentID: n.SegmentID, GatewayIP: n.GatewayIP, CIDR: n.CIDR,
-		PhysicalNetwork: n.PhysicalNetwork, DHCP: n.DHCP, Strict: n.Strict}
+		PhysicalNetwork: n.PhysicalNetwork, DHCP: n.DHCP, Strict: n.Strict, ClusterIngress: n.ClusterIngress, DNSDomain: n.DNSDomain}
 })
 
 // ZoneOf is the conntrack zone of a network's VMs; 0: none is decided.

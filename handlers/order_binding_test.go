@@ -35,14 +35,15 @@ func drawPortStatus(t *rapid.T, mac model.MAC, n *model.Network) *model.PortStat
 		}
 		return model.Plug{
 			DeviceID: bridges[pick(t, "worker", hostnames[2:])][0], Interface: fmt.Sprint("tap", mac[5]),
-			Bridge: usually(t, "bridge", bridge, "", model.TenantBridge(100)),
+			Bridge:         usually(t, "bridge", bridge, "", model.TenantBridge(100)),
+			ClusterIngress: pick(t, "cluster ingress", []string{"", fmt.Sprint("pod", mac[5])}),
 		}
 	}
 	at := plug()
 	if !usually(t, "bound", true, false) {
 		at = model.Plug{DeviceID: usually(t, "device", at.DeviceID, "")}
 	}
-	st := &model.PortStatus{MAC: mac, NetworkID: n.ID, DeviceID: at.DeviceID, Interface: at.Interface, Bridge: at.Bridge}
+	st := &model.PortStatus{MAC: mac, NetworkID: n.ID, DeviceID: at.DeviceID, Interface: at.Interface, Bridge: at.Bridge, ClusterIngress: at.ClusterIngress}
 	if rapid.Bool().Draw(t, "migrating") {
 		st.Targets = []model.Plug{plug()}
 	}
@@ -187,8 +188,8 @@ func TestRandomStatesReachEveryTable(t *testing.T) {
 		}).Example(seed)
 	}
 	for name, table := range tablesOf(t, "stages.go") {
-		// The switch and the reconciler fill these two.
-		if name != "TableGwLearned" && name != "TableGwEmptyZones" && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] {
+		// The switch, the reconciler and the holders of leases fill these.
+		if !slices.Contains([]string{"TableGwLearned", "TableGwEmptyZones", "TableDNSLease"}, name) && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] {
 			t.Errorf("no random state has a rule in %s", name)
 		}
 	}

@@ -25,7 +25,11 @@ func drawPolicy(t *rapid.T) *model.Policy {
 }
 
 func drawNetworkStatus(t *rapid.T, id string) *model.NetworkStatus {
-	return &model.NetworkStatus{ID: id, Zone: usually(t, "zone", model.ZoneNetworks+uint16(slices.Index(networks, id)), 0)}
+	servers := rapid.SliceOfNDistinct(rapid.SampledFrom(slices.Concat(addresses[1:3], addresses6[:1])), 1, 2, rapid.ID[netip.Addr])
+	return &model.NetworkStatus{
+		ID: id, Zone: usually(t, "zone", model.ZoneNetworks+uint16(slices.Index(networks, id)), 0),
+		DNS: usually(t, "DNS", &model.DNSStatus{Servers: servers.Draw(t, "DNS servers")}, nil),
+	}
 }
 
 func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
@@ -37,9 +41,12 @@ func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
 			EtherType:    pick(t, "ether type", []*string{nil, new("IPv6")}),
 			PortRangeMin: pick(t, "port", []*int32{nil, new(int32(22))}),
 		}
-		if rapid.Bool().Draw(t, "has a remote prefix") {
+		switch pick(t, "peer", []string{"prefix", "group", "cluster"}) {
+		case "prefix":
 			r.RemoteIPPrefix = netip.MustParsePrefix(pick(t, "prefix", prefixes))
-		} else {
+		case "cluster":
+			r.Cluster = true
+		default:
 			r.RemoteGroupID = new(pick(t, "remote group", securityGroups))
 		}
 		g.Rules = append(g.Rules, r)

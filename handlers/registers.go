@@ -10,12 +10,14 @@ const (
 	RegOrigin       = 0 // OriginVM, or 0 for a frame from an uplink, a tunnel or the controller
 	RegDirection    = 1 // which end security groups evaluate
 	RegUnbound      = 2 // 1: unbound interfaces get the frame
+	RegDNS          = 2 // before that: who holds the lease for local names
 	RegMark         = 3 // the conntrack mark that is still to be committed
 	RegFragmentPort = 3 // before that, in port security: the UDP destination port or ICMPv6 type of a first fragment
 	RegVRRPSource   = 3 // likewise: what is known of the source of a VRRP advertisement
 	RegSegment      = 4 // the Segment; on br-tun too
 	RegMulticast    = 5 // 1: the destination MAC is multicast; on br-tun too
 	RegZone         = 6 // the conntrack zone of the network of the evaluated port
+	RegDNSMetered   = 6 // before that: 1 if a DNS query has passed its port's meter
 	RegExempt       = 7 // 1: the source port may use its address although a node has it too
 	RegTracked      = 7 // in tunnel networks: MarkDirect once a member's packet has left the forward stage to be tracked
 )

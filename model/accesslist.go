@@ -17,6 +17,8 @@ type AccessList struct {
 	Egress bool
 	Prefix netip.Prefix // invalid: all addresses, unless there is a Group
 	Group  string       // the addresses of the ports with this security group
+	// Cluster says that the other end is the VM's launcher pod. It excludes the other fields.
+	Cluster bool
 }
 
 // String names the list within its group.
@@ -26,6 +28,8 @@ func (l AccessList) String() string {
 		direction = "egress"
 	}
 	switch {
+	case l.Cluster:
+		return direction + "/cluster"
 	case l.Group != "":
 		return direction + "/group/" + l.Group
 	case l.Prefix.IsValid():
@@ -89,6 +93,8 @@ func (r *SecurityGroupRule) List() (l AccessList, why string) {
 	switch {
 	case r.RemoteGroupID != nil && *r.RemoteGroupID != "":
 		l.Group = *r.RemoteGroupID
+	case r.Cluster:
+		l.Cluster = true
 	case !r.RemoteIPPrefix.IsValid():
 	case !r.Family().Has(r.RemoteIPPrefix.Addr()):
 		return l, "remoteIpPrefix " + r.RemoteIPPrefix.String() + " is not an " + r.Family().String() + " prefix"

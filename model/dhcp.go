@@ -41,14 +41,12 @@ func (o DHCPOptions) Validate(f *Faults) {
 	if why := domainFault(o.DomainName); o.DomainName != "" && why != "" {
 		f.Add("dhcpOptions.domainName %q is not a domain name: %s", Shown(o.DomainName), why)
 	}
-	size := 0
 	for i, name := range o.SearchDomains {
 		if why := domainFault(name); why != "" {
 			f.Add("dhcpOptions.searchDomains[%d] %q is not a domain name: %s", i, Shown(name), why)
 		}
-		size += len(name) + 2
 	}
-	if size > MaxSearchListBytes {
+	if size := searchListBytes(o.SearchDomains); size > MaxSearchListBytes {
 		f.Add("dhcpOptions.searchDomains takes %d bytes in a lease, but the limit is %d: each domain takes 2 more than its length", size, MaxSearchListBytes)
 	}
 	for i, ip := range o.NTPServers {
@@ -64,6 +62,13 @@ func (o DHCPOptions) Validate(f *Faults) {
 	} else if strings.ContainsFunc(o.BootFile, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		f.Add("dhcpOptions.bootFile %q has a space, or a character that is not printable ASCII", Shown(o.BootFile))
 	}
+}
+
+func searchListBytes(domains []string) (size int) {
+	for _, name := range domains {
+		size += len(name) + 2
+	}
+	return size
 }
 
 func isServerAddress(ip netip.Addr) bool {
@@ -111,8 +116,10 @@ func (n *Network) dhcpWarnings() []string {
 
 // HostName returns the VM's name up to its first dot, as a DNS label: other characters become hyphens. It is empty
 // if nothing is left.
-func (p *Port) HostName() string {
-	name, _, _ := strings.Cut(p.VMName, ".")
+func (p *Port) HostName() string { return hostLabel(p.VMName) }
+
+func hostLabel(name string) string {
+	name, _, _ = strings.Cut(name, ".")
 	name = strings.TrimLeft(strings.Map(func(r rune) rune {
 		if isLabelRune(r) {
 			return r

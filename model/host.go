@@ -65,6 +65,8 @@ type Interface struct {
 	Plugin bool
 	// Pod is NAMESPACE/POD/INTERFACE if the plugin has created it for a pod. It is for messages, and binds nothing.
 	Pod string
+	// ClusterIngress names the switch port by which the pod forwards to the VM behind this interface; empty: it has none.
+	ClusterIngress string
 }
 
 // HasTagOf reports whether the interface's VLAN tag fits a network. On br-int any other tag puts it into

@@ -23,6 +23,7 @@ const (
 	MaxAllowedAddresses   = 256 // of a port
 	MaxPortSecurityGroups = 32  // of a port
 	MaxInterfaceIDs       = 64  // of a port
+	MaxForeignInterfaces  = 4   // of a port
 
 	MaxRouterNetworks = 64 // internal networks of a router
 	// MaxNetworksTimesRoutes keeps a router from having both lists at their limits: each entry has rules on every worker.
@@ -110,6 +111,7 @@ func Sizes(o Object) (sizes []Size) {
 		list("allowedAddresses", len(o.AllowedAddresses), MaxAllowedAddresses)
 		list("securityGroups", len(o.SecurityGroups), MaxPortSecurityGroups)
 		list("interfaceIds", len(o.InterfaceIDs), MaxInterfaceIDs)
+		list("foreignInterfaces", len(o.ForeignInterfaces), MaxForeignInterfaces)
 	case *Router:
 		list("internal", len(o.Internal), MaxRouterNetworks)
 		list("routes", len(o.Routes), MaxRoutes)

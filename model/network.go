@@ -46,7 +46,13 @@ type Network struct {
 	DNSes        []netip.Addr `json:"dnses,omitempty"`
 	// NoDefaultDNS says that DNSes has only IPv6 servers, and that DHCP adds none. See DecideDefaultDNS. It has no
 	// tag since, because no client sets it: a write must not fail for it during an upgrade.
-	NoDefaultDNS bool `json:"noDefaultDns,omitempty" rules:"-"`
+	NoDefaultDNS bool `json:"noDefaultDns,omitempty"`
+	// InheritsDNS says that the Network of kvnet.io takes the DNS servers of its router's external network if it names none.
+	InheritsDNS bool `json:"inheritsDns,omitempty" since:"19" rules:"-"`
+	// DNSDomain is the domain in which kvnet answers for the network's VMs and load balancers; empty: none.
+	DNSDomain string `json:"dnsDomain,omitempty" since:"19"`
+	// DNSDomainByDefault says that the Network of kvnet.io needs no dnsDomain to have one.
+	DNSDomainByDefault bool `json:"dnsDomainByDefault,omitempty" rules:"-"`
 	// CIDR6 makes the network dual-stack. Gateway6 has the default of GatewayIP6.
 	CIDR6      netip.Prefix `json:"cidr6,omitzero" since:"16"`
 	GatewayIP6 netip.Addr   `json:"gatewayIp6,omitzero" since:"16"`
@@ -77,6 +83,8 @@ type Network struct {
 	DHCPOptions DHCPOptions `json:"dhcpOptions,omitzero" since:"16" rules:"-"`
 	// HostNameByDefault says that the Network of kvnet.io needs no dhcpOptions.hostName to give host names.
 	HostNameByDefault bool `json:"hostNameByDefault,omitempty" rules:"-"`
+	// ClusterIngress lets the launcher pods of VMs forward to them, as far as rules with Cluster allow.
+	ClusterIngress bool `json:"clusterIngress,omitempty" since:"19"`
 	// Strict is set when a network is created, and never changes. Networks that earlier releases
 	// stored lack it, and keep working as they did: they use every uplink that may carry them, and
 	// share a VLAN id with an older network.
@@ -165,6 +173,10 @@ func (n *Network) Validate(f *Faults) {
 	n.validateIPv6(f)
 	ValidateRoutedPrefixes(n.RoutedPrefixes, f)
 	n.validateEgress(f)
+	if n.ClusterIngress {
+		ValidateClusterIngress(n.Prefix(), f)
+	}
+	ValidateDNSDomain(n.DNSDomain, f)
 	if n.IPPool.Start.Is4() != n.IPPool.End.Is4() {
 		f.Add("ipPool goes from %s to %s: both must be IPv4 or both IPv6", n.IPPool.Start, n.IPPool.End)
 	}
@@ -237,7 +249,7 @@ func (n *Network) Warnings() (out []string) {
 	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))
 	}
-	return slices.Concat(out, n.dhcpWarnings(), n.ipv6Warnings(), n.egressWarnings())
+	return slices.Concat(out, n.dhcpWarnings(), n.DNSWarnings(), n.ipv6Warnings(), n.egressWarnings())
 }
 
 // Bridge returns the name of the bridge that the network's VMs are plugged into.

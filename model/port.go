@@ -28,6 +28,8 @@ type Port struct {
 	// NetworkNamespace is the namespace of the NetworkAttachmentDefinition that defined the network when
 	// the port joined it; empty: none did, or an earlier release stored the port.
 	NetworkNamespace string `json:"networkNamespace,omitempty" rules:"-"`
+	// ForeignInterfaces names some interfaces of the VM that kvnet does not attach, and so does not filter. No client sets it.
+	ForeignInterfaces []string `json:"foreignInterfaces,omitempty" rules:"-"`
 	// PortNumber is informative; nil: none.
 	PortNumber     *uint32  `json:"portNumber,omitempty" rules:"-"`
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates
@@ -75,6 +77,8 @@ type PortStatus struct {
 	// bridge. Both are empty for an unbound port.
 	Interface string `json:"interface,omitempty"`
 	Bridge    string `json:"bridge,omitempty"`
+	// ClusterIngress is Interface.ClusterIngress of that interface.
+	ClusterIngress string `json:"clusterIngress,omitempty"`
 	// Targets are the places that the VM may be moving to.
 	Targets []Plug `json:"targets,omitempty"`
 	// VirtualIPs are the allowed addresses that this port announced last, the oldest first.
@@ -88,7 +92,7 @@ const MaxVirtualIPs = 32
 
 // Plugs returns where the VM runs, followed by its migration targets.
 func (s *PortStatus) Plugs() []Plug {
-	return append([]Plug{{DeviceID: s.DeviceID, Interface: s.Interface, Bridge: s.Bridge}}, s.Targets...)
+	return append([]Plug{{DeviceID: s.DeviceID, Interface: s.Interface, Bridge: s.Bridge, ClusterIngress: s.ClusterIngress}}, s.Targets...)
 }
 
 // Plug is an interface by which a VM is plugged in on a worker.
@@ -98,6 +102,8 @@ type Plug struct {
 	// Bridge is the name of the interface's bridge. Earlier releases stored none: it is the
 	// network's default then.
 	Bridge string `json:"bridge,omitempty"`
+	// ClusterIngress is Interface.ClusterIngress.
+	ClusterIngress string `json:"clusterIngress,omitempty"`
 }
 
 // Kind implements Object.

@@ -33,6 +33,8 @@ type SecurityGroupRule struct {
 	Protocol        *string      `json:"protocol,omitempty"`
 	RemoteIPPrefix  netip.Prefix `json:"remoteIpPrefix"` // invalid: none
 	RemoteGroupID   *string      `json:"remoteGroupId,omitempty"`
+	// Cluster makes the VM's launcher pod the peer. No other rule admits that; see Network.ClusterIngress.
+	Cluster bool `json:"cluster,omitempty" since:"19"`
 }
 
 // Kind implements Object.
@@ -52,6 +54,7 @@ func (g *SecurityGroup) Validate(f *Faults) {
 }
 
 func (r *SecurityGroupRule) validate(f *Faults, path string) {
+	r.validateCluster(f, path)
 	ok := inRange(f, path+".portRangeMin", r.PortRangeMin, 0)
 	ok = inRange(f, path+".portRangeMax", r.PortRangeMax, 0) && ok
 	if !ok {

@@ -77,6 +77,8 @@ type NetworkStatus struct {
 	Zone uint16 `json:"zone"`
 	// Advertisement is nil if the network neither advertises nor withdraws anything.
 	Advertisement *Advertisement `json:"advertisement,omitempty" since:"18"`
+	// DNS is nil if the network has no DNSDomain.
+	DNS *DNSStatus `json:"dns,omitempty" since:"19"`
 }
 
 // Kind implements Object.

@@ -545,6 +545,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			}
 			st := *decide.Network(snap, n, d.tracks.rested(id, nil))
 			st.Meta, st.Advertisement = model.Meta{}, decide.Advertisement(snap.View, n, time.Now())
+			st.DNS = decide.DNS(snap.View, n)
 			if st.Zone == 0 {
 				d.tracks.waiting[id] = struct{}{}
 				d.c.Logger.Error("no conntrack zone is free", "network", id)

@@ -16,6 +16,8 @@ func (c *serverFlags) kubernetesFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.LegacyNamespaces, "legacy-namespaces", []string{"*"}, "namespaces that may define ONOS-style networks; * means all; existing networks are kept")
 	f.StringVar(&c.CNIOVSRunDir, "cni-ovs-run-dir", "",
 		"the nodes' directory with Open vSwitch's sockets, for the generated NetworkAttachmentDefinitions; default: /run/openvswitch")
+	f.BoolVar(&c.DefaultLoadBalancer, "default-load-balancer", false,
+		"also serve LoadBalancer Services without a class that select VMs; for clusters with no other default load balancer")
 	settings.StructureVar[kubernetes.NodeRoles](f, &c.nodeRoles, "node-roles",
 		"gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, runVMs, uplinks}")
 }

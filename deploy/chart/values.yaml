@@ -28,6 +28,9 @@ nodeEgressSelector: {}
 # Let the agents add accept rules for the node egress to the hosts' firewalls. It has no effect without nodeEgress, and is refused then.
 openFirewall: false
 
+# Also serve the LoadBalancer Services that name no class and select VMs in a Network. Leave it off if another load balancer takes those.
+defaultLoadBalancer: false
+
 # Nodes that run routers, selected by `nodes`, `nodeSelector` or both. With `runVMs` they run VMs too.
 # `network` names the physical network. `interface` leads there: a bridge of the host, which may have
 # the node's address, or a spare interface without an address.

@@ -65,6 +65,9 @@ spec:
                   description: The traffic that the group allows. Replies need no rule.
                   items:
                     properties:
+                      cluster:
+                        description: 'For ingress rules: the peers are the clients of ordinary Kubernetes Services, in a network with clusterIngress. No other rule admits them. Responses show their address, 198.19.255.1/32, as remoteIpPrefix. ONOS has no such field. Example: false'
+                        x-kubernetes-preserve-unknown-fields: true
                       direction:
                         description: 'ingress or egress. Example: ingress'
                         x-kubernetes-int-or-string: true

@@ -1,20 +1,18 @@
-# Forwards port 2222 of the router's address to SSH on the VM of first-vm.yaml. See docs/tasks/ssh.md.
+# Opens SSH of the VM of first-vm.yaml on a port of every node. The VM needs your key: see docs/tasks/ssh.md.
 apiVersion: kvnet.io/v1alpha1
 kind: SecurityGroup
 metadata: {name: ssh}
 spec:
   vmSelector:
     matchLabels: {vm.kubevirt.io/name: vm1}
-  ingress: [{protocol: TCP, port: 22}, {network: app}]
+  ingress:
+  - {protocol: TCP, port: 22, cluster: true}
+  - {network: app}   # a group replaces the default, which admits the VM's own network
 ---
 apiVersion: v1
 kind: Service
-metadata:
-  name: ssh
-  annotations: {kvnet.io/share-address: router}
+metadata: {name: ssh}
 spec:
-  type: LoadBalancer
-  loadBalancerClass: kvnet.io/lb
-  allocateLoadBalancerNodePorts: false
+  type: NodePort
   selector: {vm.kubevirt.io/name: vm1}
-  ports: [{port: 2222, targetPort: 22}]
+  ports: [{port: 22}]

@@ -2,7 +2,9 @@
 apiVersion: kvnet.io/v1alpha1
 kind: Network
 metadata: {name: app}
-spec: {cidr: 10.10.0.0/24}
+spec:
+  cidr: 10.10.0.0/24
+  clusterIngress: true   # ordinary Services can reach the ports that a SecurityGroup opens to them
 ---
 apiVersion: kvnet.io/v1alpha1
 kind: Router
@@ -18,8 +20,20 @@ spec:
     spec:
       domain:
         memory: {guest: 1Gi}
-        devices: {interfaces: [{name: app, bridge: {}}]}
+        devices:
+          disks: [{name: system, disk: {bus: virtio}}, {name: init, disk: {bus: virtio}}]
+          interfaces: [{name: app, bridge: {}}]
       networks: [{name: app, multus: {networkName: app}}]
       volumes:
       - {name: system, containerDisk: {image: "quay.io/containerdisks/fedora:latest"}}
-      - {name: init, cloudInitNoCloud: {userData: "#cloud-config\n{password: change-me, ssh_pwauth: true}"}}
+      - name: init
+        cloudInitNoCloud:
+          userData: |   # the VM has no password; `virtctl console` logs you in
+            #cloud-config
+            write_files:
+            - path: /etc/systemd/system/serial-getty@.service.d/autologin.conf
+              content: |
+                [Service]
+                ExecStart=
+                ExecStart=-/sbin/agetty --autologin fedora --noclear %I $TERM
+            runcmd: [systemctl daemon-reload, systemctl try-restart 'serial-getty@*']

@@ -8,8 +8,20 @@ spec:
     spec:
       domain:
         memory: {guest: 1Gi}
-        devices: {interfaces: [{name: app, bridge: {}}]}
+        devices:
+          disks: [{name: system, disk: {bus: virtio}}, {name: init, disk: {bus: virtio}}]
+          interfaces: [{name: app, bridge: {}}]
       networks: [{name: app, multus: {networkName: app}}]
       volumes:
       - {name: system, containerDisk: {image: "quay.io/containerdisks/fedora:latest"}}
-      - {name: init, cloudInitNoCloud: {userData: "#cloud-config\n{password: change-me, ssh_pwauth: true}"}}
+      - name: init
+        cloudInitNoCloud:
+          userData: |   # the VM has no password; `virtctl console` logs you in
+            #cloud-config
+            write_files:
+            - path: /etc/systemd/system/serial-getty@.service.d/autologin.conf
+              content: |
+                [Service]
+                ExecStart=
+                ExecStart=-/sbin/agetty --autologin fedora --noclear %I $TERM
+            runcmd: [systemctl daemon-reload, systemctl try-restart 'serial-getty@*']

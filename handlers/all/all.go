@@ -11,9 +11,11 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/asker"
 	"kvnet/handlers/dhcp"
+	"kvnet/handlers/dns"
 	"kvnet/handlers/floatingip"
 	"kvnet/handlers/guard"
 	"kvnet/handlers/health"
+	"kvnet/handlers/internal/clusteringress"
 	"kvnet/handlers/internal/external"
 	"kvnet/handlers/internal/icmp"
 	"kvnet/handlers/internal/mld"
@@ -32,6 +34,7 @@ import (
 	"kvnet/handlers/snat"
 	"kvnet/handlers/tenant"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 )
 
 // feature is one function of the network.
@@ -205,6 +208,21 @@ var features = []feature{
 		},
 	},
 	{
+		rules: dns.New,
+		owners: []owner{
+			{kind: model.KindNetwork, pattern: "network/="},
+			{kind: model.KindNode, pattern: "node/="},
+			{kind: model.KindPort, pattern: "port/="},
+		},
+		service: func(e env) service {
+			if e.DNS == nil {
+				return service{}
+			}
+			r := dns.NewResponder(e.DB, e.DNS, e.Logger)
+			return service{receive: func(p desired.Packet) { r.HandlePacket(e.term, p) }, loops: []Loop{{"answer local DNS names", r.Run}}}
+		},
+	},
+	{
 		rules:  neighbour.New,
 		owners: []owner{{kind: model.KindNode, pattern: "="}},
 		service: func(e env) service {
@@ -229,6 +247,10 @@ var features = []feature{
 			{kind: model.KindPort, pattern: "port/="},
 			{kind: model.KindPort, pattern: "member/="},
 		},
+	},
+	{
+		rules:  clusteringress.New,
+		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
 	},
 	{
 		rules: guard.New,

@@ -9,6 +9,7 @@ import (
 
 	"kvnet/handlers/asker"
 	"kvnet/handlers/dhcp"
+	"kvnet/handlers/dns"
 	"kvnet/handlers/health"
 	"kvnet/handlers/internal/virtualip"
 	"kvnet/handlers/liveness"
@@ -49,6 +50,8 @@ type Leader struct {
 	DHCP     dhcp.LeaseTimes
 	// Declines stores the leases that VMs decline; nil: they are only logged.
 	Declines dhcp.Recorder
+	// DNS reaches the switches on which the leader answers local names; nil: it answers none.
+	DNS dns.Switches
 	// NextHopSender sends ARP requests to next hops. It skips switches of another cluster.
 	NextHopSender routerarp.Sender
 	// HeardElsewhere reports whether another server reaches a switch.
@@ -103,6 +106,7 @@ func (l Leader) subscribe(r func(desired.Packet), handlers ...string) {
 // env is what a feature creates its service from.
 type env struct {
 	Leader
+	term       context.Context
 	metrics    *prometheus.CounterVec
 	sendToPort func(sw model.DPID, port uint32, frame []byte) error
 	send       func(sw model.DPID, actions []flow.Action, frame []byte) error
@@ -138,7 +142,7 @@ func (s *Services) ForTerm(ctx context.Context, l Leader) Term {
 		if f.service == nil {
 			continue
 		}
-		svc := f.service(env{Leader: l, metrics: s.metrics[i], send: send, sendToPort: sendToPort, out: &t})
+		svc := f.service(env{Leader: l, term: ctx, metrics: s.metrics[i], send: send, sendToPort: sendToPort, out: &t})
 		if svc.receive != nil {
 			l.subscribe(svc.receive, append([]string{f.rules().Name}, svc.alsoFrom...)...)
 		}

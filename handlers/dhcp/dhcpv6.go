@@ -38,7 +38,7 @@ func respond6(db state.View, p *model.Port, d packet.Datagram, times LeaseTimes)
 	if !ok {
 		return nil, nil // a guest may send anything
 	}
-	l := lease6{network: n, hostName: p.HostName(), times: times}
+	l := lease6{network: n, options: n.DHCPOptionsOf(p), hostName: p.HostName(), times: times}
 	if p6 := db.In(model.IPv6).Port(p.MAC); p6 != nil {
 		l.ip = handlers.OwnAddress(db.In(model.IPv6), p6)
 	}
@@ -56,6 +56,7 @@ func respond6(db state.View, p *model.Port, d packet.Datagram, times LeaseTimes)
 type lease6 struct {
 	ip       netip.Addr // invalid: the network has no IPv6, or another port has the address
 	network  *model.Network
+	options  model.DHCPOptions
 	hostName string
 	times    LeaseTimes
 }
@@ -155,7 +156,7 @@ func (l lease6) addOptions(reply *dhcpv6.Message, request request6) {
 	if len(servers) > 0 {
 		reply.AddOption(dhcpv6.OptDNS(servers...))
 	}
-	options := l.network.DHCPOptions
+	options := l.options
 	domains := options.SearchDomains
 	if len(domains) == 0 && options.DomainName != "" {
 		domains = []string{options.DomainName}

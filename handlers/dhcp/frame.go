@@ -25,7 +25,7 @@ const (
 )
 
 // serverMAC is the address that answers come from, as in ONOS.
-var serverMAC = model.MAC{0xfe, 0, 0, 0, 0, 0x02}
+var serverMAC = model.ResponderMAC
 
 // request is what a client has sent.
 type request struct {

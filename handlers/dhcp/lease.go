@@ -39,14 +39,27 @@ func leaseOf(db state.View, mac model.MAC) (l lease, ok bool) {
 	if n == nil || !n.ServesDHCP() || !n.GatewayIP.Is4() || !n.Prefix().Addr().Is4() {
 		return lease{}, false
 	}
-	l = lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: n.DNSes, routes: n.HostRoutes, defaultRoute: n.DefaultRoute}
-	if !n.NoDefaultDNS && !slices.ContainsFunc(n.DNSes, netip.Addr.Is4) {
-		l.dnses = model.DefaultDNSServers()
-	}
-	if l.options = n.DHCPOptions; l.options.HostName {
+	l = lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: n.DNSServers4(), defaultRoute: n.DefaultRoute}
+	l.routes = append(serviceRoutes(db, n, p), n.HostRoutes...)
+	if l.options = n.DHCPOptionsOf(p); l.options.HostName {
 		l.hostName = p.HostName()
 	}
 	return l, true
+}
+
+// serviceRoutes are the routes that the guest needs for what kvnet offers in its network.
+func serviceRoutes(db state.View, n *model.Network, p *model.Port) (routes []model.HostRoute) {
+	// Responses to the pod must leave by this interface, wherever the default route leads.
+	if st := db.PortStatus(p); n.ClusterIngress && st != nil && st.ClusterIngress != "" {
+		routes = append(routes, model.HostRoute{Destination: model.ClusterPeer})
+	}
+	for _, server := range n.DNSServers4() {
+		// Many guests would look for such a server, as NodeLocal DNS is, on their own link.
+		if n.DNSDomain != "" && n.DefaultRoute && server.IsLinkLocalUnicast() && !n.Prefix().Contains(server) {
+			routes = append(routes, model.HostRoute{Destination: netip.PrefixFrom(server, server.BitLen()), Nexthop: n.GatewayIP})
+		}
+	}
+	return routes
 }
 
 // mask is the subnet mask.

@@ -16,7 +16,7 @@ const name = "network"
 // New makes the handler that attaches routers to their internal networks. It has an owner for each
 // router, and for each of its networks.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(router), handlers.ForEach(internal, gateways)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(router), handlers.ForEach(internal, gateways), handlers.For(standIn)}}
 }
 
 func owner(router, network string) flow.Owner { return handlers.OwnerOf(name, router, network) }

@@ -140,13 +140,18 @@ var listsByRemote = state.NewFamilyFact(func(db state.View, group string) map[st
 type vmEnds struct {
 	priority        uint16
 	ingress, egress []flow.Action
+	cluster         []flow.Action
 }
 
 var vmEndsOf = state.NewFamilyFact(func(db state.View, group string) (ends vmEnds) {
 	for _, l := range listsIn(db, group) {
-		if ends.priority = l.priority; l.Egress {
+		ends.priority = l.priority
+		switch {
+		case l.Egress:
 			ends.egress = append(ends.egress, l.clause(endOfVM))
-		} else {
+		case l.Cluster:
+			ends.cluster = append(ends.cluster, l.clause(endOfVM))
+		default:
 			ends.ingress = append(ends.ingress, l.clause(endOfVM))
 		}
 	}

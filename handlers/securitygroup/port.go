@@ -67,6 +67,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 			}
 			ends := &byPriority[i]
 			ends.ingress, ends.egress = append(ends.ingress, more.ingress...), append(ends.egress, more.egress...)
+			ends.cluster = append(ends.cluster, more.cluster...)
 		}
 		matches := func(outbound bool) []flow.Match {
 			if ip.IsValid() && db.Policy().UsesHelpers() {
@@ -80,6 +81,9 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 		for _, e := range byPriority {
 			own = append(own, withClauses(e.priority, e.egress, matches(true)...)...)
 			own = append(own, withClauses(e.priority, e.ingress, matches(false)...)...)
+			if len(e.cluster) > 0 {
+				own = append(own, withClauses(e.priority, e.cluster, sidesOf(handlers.ClusterSubjectOf(p.MAC), false)...)...)
+			}
 		}
 		if slices.ContainsFunc(byPriority, func(e vmEnds) bool { return len(e.ingress) > 0 }) {
 			own = append(own, errorsAboutReplies(db.Family(), p, ip)...)
@@ -155,12 +159,15 @@ var (
 // sender of a connection when the VM sends (egress) or gets them (ingress), and the answers
 // the other way.
 func sides(mac model.MAC, outbound bool) []flow.Match {
+	return sidesOf(handlers.SubjectOf(mac), outbound)
+}
+
+func sidesOf(port handlers.Subject, outbound bool) []flow.Match {
 	const bit = handlers.DirectionIngress // it is set for stateless ingress too
 	first, answer := flow.Registers{}.And(handlers.RegDirection, 0, bit), flow.Registers{}.And(handlers.RegDirection, bit, bit)
 	if !outbound {
 		first, answer = answer, first
 	}
-	port := handlers.SubjectOf(mac)
 	return []flow.Match{
 		port.Match(flow.Match{EthType: flow.EthTypeIPv4, Registers: first, CTState: original}),
 		port.Match(flow.Match{EthType: flow.EthTypeIPv4, Registers: answer, CTState: reverse}),

@@ -21,7 +21,7 @@ routes=$staticroutes
 [ -n "$routes" ] || [ -z "$router" ] || routes="0.0.0.0/0 $router"
 set -- $routes
 while [ $# -gt 1 ]; do
-	ip route add "$1" via "$2" || exit 1
+	ip route add "$1" via "$2" dev "$interface" || exit 1
 	shift 2
 done
 `

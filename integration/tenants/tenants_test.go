@@ -48,6 +48,14 @@ func TestTenants(t *testing.T) {
 		{"a guest boots by PXE", pxeBoot, long, []layout{vxlanOnBrInt, vlan}},
 		{"TFTP works for a port without an address", tftpWithoutAddress, short, []layout{vxlanOnBrInt, vlan}},
 
+		{"names resolve within a router, and follow changes", localNames, short, []layout{vxlanOnBrInt, vlan, vxlan}},
+		{"names resolve without a router", localNamesWithoutRouter, short, []layout{vxlanOnBrInt, vxlan}},
+		{"names resolve over IPv6", localNamesOverIPv6, short, []layout{vxlanOnBrInt, vlan}},
+		{"names resolve with dig, glibc and busybox", realResolvers, short, []layout{vxlanOnBrInt}},
+		{"names resolve with systemd-resolved", systemdResolved, long, []layout{vxlanOnBrInt}},
+		{"names resolve after malformed queries", malformedQueries, long, []layout{vxlanOnBrInt}},
+		{"only rules with cluster let a pod reach its VM", clusterIngress, short, []layout{vxlanOnBrInt, vlan}},
+
 		{"a tunnel network needs no bridge", networkWithoutBridge, long, []layout{vxlanOnBrInt, geneveBrInt}},
 		{"both bridge layouts share a network", mixedBridges, short, []layout{vxlan, gre}},
 		{"the CNI plugin needs no bridge and no tag", pluginPort, short, []layout{vlan, vxlanOnBrInt, vxlan, flat}},

@@ -31,6 +31,9 @@ const (
 	MACRequest = "kvnet-mac-request"
 	// MACResponse is the MAC that the leader has for the interface, or NoMAC.
 	MACResponse = "kvnet-mac"
+	// ClusterIngress names the interface by which the pod forwards to the VM. That one has ClusterIngressOf, which names this one.
+	ClusterIngress   = "kvnet-cluster-ingress"
+	ClusterIngressOf = "kvnet-cluster-ingress-of"
 )
 
 // NoMAC is the MACResponse for an interface that may have any MAC.

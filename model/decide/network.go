@@ -82,3 +82,20 @@ func advertised(db state.View, n *model.Network) []model.AdvertisedEntry {
 	}
 	return dedup.List(entries)
 }
+
+// formerDNSServers bounds the servers that a network remembers besides its present ones.
+const formerDNSServers = 8
+
+// DNS decides NetworkStatus.DNS. A guest uses a former server until it renews its lease, and must not lose
+// the local names meanwhile.
+func DNS(db state.View, n *model.Network) *model.DNSStatus {
+	if n.DNSDomain == "" {
+		return nil
+	}
+	servers := dedup.List(slices.Concat(n.DNSServers4(), n.DNSServers6()))
+	limit := len(servers) + formerDNSServers
+	if old := db.NetworkStatus(n.ID); old != nil && old.DNS != nil {
+		servers = dedup.List(append(servers, old.DNS.Servers...))
+	}
+	return &model.DNSStatus{Servers: servers[:min(len(servers), limit)]}
+}

@@ -101,6 +101,7 @@ func unlessEmpty(st *model.PortStatus) *model.PortStatus {
 // bind makes one of the plugs the port's binding. Those on other workers become its targets.
 func bind(st *model.PortStatus, to model.Plug, plugs []plug) {
 	st.DeviceID, st.Interface, st.Bridge, st.Targets = to.DeviceID, to.Interface, to.Bridge, targets(plugs, to.DeviceID)
+	st.ClusterIngress = to.ClusterIngress
 }
 
 // Moved decides about a VM that has spoken from a port of a switch. It returns nil if that
@@ -170,7 +171,7 @@ func plugsOf(db state.Snapshot, p *model.Port) iter.Seq[plug] {
 			if n == nil || n.IntegrationDPID() == 0 || !network.AttachesTo(i.Bridge) || !i.HasTagOf(network) {
 				continue
 			}
-			if !yield(plug{model.Plug{DeviceID: n.IntegrationBridge, Interface: i.Name, Bridge: i.Bridge}, i.DPID, i.Up && there(db, n)}) {
+			if !yield(plug{model.Plug{DeviceID: n.IntegrationBridge, Interface: i.Name, Bridge: i.Bridge, ClusterIngress: i.ClusterIngress}, i.DPID, i.Up && there(db, n)}) {
 				return
 			}
 		}

@@ -105,6 +105,8 @@ type SecurityRuleSummary struct {
 	Protocol  string `json:"protocol" validate:"required" example:"TCP"`
 	// Ports, or the type and code of ICMP. Absent: all.
 	Ports string `json:"ports,omitempty" example:"8000-8080"`
+	// Whether the other end is the VM's pod, which forwards for ordinary Services.
+	Cluster bool `json:"cluster,omitempty" example:"false"`
 	// The other end. If both are absent, it may have any address.
 	RemotePrefix string `json:"remotePrefix,omitempty" example:"198.51.100.0/24"`
 	RemoteGroup  string `json:"remoteGroup,omitempty"`

@@ -52,6 +52,10 @@ type Network struct {
 	DHCP *bool `json:"dhcp,omitempty" read:"exact" example:"true" onos:"-" wide:"DHCP"`
 	// DHCP options besides the address, routes and DNS servers. ONOS has no such field.
 	DHCPOptions *DHCPOptions `json:"dhcpOptions,omitempty" onos:"-"`
+	// Lets ordinary Kubernetes Services reach the VMs through their pods, as far as rules with cluster allow. The CNI configuration needs the same key. ONOS has no such field.
+	ClusterIngress *bool `json:"clusterIngress,omitempty" read:"exact" example:"false" onos:"-"`
+	// kvnet answers queries to the network's DNS servers for VM.DOMAIN and LOADBALANCER.DOMAIN, and DHCP adds the domain to the search list. At most 125 characters. ONOS has no such field.
+	DNSDomain *string `json:"dnsDomain,omitempty" read:"exact" example:"internal" maxLength:"125" onos:"-" wide:"DNS-DOMAIN"`
 } // @name KubevirtNetwork
 
 // IPPool is the range that a network's addresses are taken from, both ends
@@ -106,6 +110,8 @@ func (n *Network) convert() *model.Network {
 		CIDR6:           n.cidr6(),
 		GatewayIP6:      address(n.GatewayIP6),
 		IPv6Mode:        model.IPv6Mode(text(n.IPv6Mode)),
+		DNSDomain:       text(n.DNSDomain),
+		ClusterIngress:  n.ClusterIngress != nil && *n.ClusterIngress,
 	}
 	if out.Type != model.NetworkFLAT { // as in ONOS
 		out.SegmentID = text(n.SegmentID)
@@ -154,6 +160,10 @@ func NetworkOf(n *model.Network) *Network {
 		DHCPOptions:     dhcpOptionsOf(n.DHCPOptions),
 		GatewayIP6:      addressText(n.GatewayIP6),
 		IPv6Mode:        textOrNil(string(n.IPv6Mode)),
+		DNSDomain:       textOrNil(n.DNSDomain),
+	}
+	if n.ClusterIngress {
+		out.ClusterIngress = new(true)
 	}
 	if n.CIDR6.IsValid() {
 		out.CIDR6 = new(n.CIDR6.String())

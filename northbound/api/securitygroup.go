@@ -36,6 +36,8 @@ type SecurityGroupRule struct {
 	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,prefix" example:"198.51.100.0/24" format:"cidr" restricts:"true" teams:"cidr network"`
 	// The id of a security group whose ports are the allowed peers. It overrides remoteIpPrefix.
 	RemoteGroupID *string `json:"remoteGroupId,omitempty" example:"sg-2" restricts:"true" teams:"securityGroup"`
+	// For ingress rules: the peers are the clients of ordinary Kubernetes Services, in a network with clusterIngress. No other rule admits them. Responses show their address, 198.19.255.1/32, as remoteIpPrefix. ONOS has no such field.
+	Cluster *bool `json:"cluster,omitempty" read:"exact" example:"false" onos:"-" restricts:"true"`
 } // @name KubevirtSecurityGroupRule
 
 // Entity implements Body.
@@ -51,7 +53,7 @@ func (g *SecurityGroup) Key() string { return *g.ID }
 func (g *SecurityGroup) convert() *model.SecurityGroup {
 	out := &model.SecurityGroup{ID: *g.ID, Name: *g.Name, Description: g.Description}
 	for _, r := range g.Rules {
-		out.Rules = append(out.Rules, model.SecurityGroupRule{
+		rule := model.SecurityGroupRule{
 			ID:              *r.ID,
 			SecurityGroupID: *r.SecurityGroupID,
 			Direction:       *r.Direction,
@@ -61,7 +63,12 @@ func (g *SecurityGroup) convert() *model.SecurityGroup {
 			Protocol:        r.Protocol,
 			RemoteIPPrefix:  prefix(r.RemoteIPPrefix),
 			RemoteGroupID:   r.RemoteGroupID,
-		})
+			Cluster:         r.Cluster != nil && *r.Cluster,
+		}
+		if rule.Cluster && !rule.RemoteIPPrefix.IsValid() {
+			rule.RemoteIPPrefix = model.ClusterPeer
+		}
+		out.Rules = append(out.Rules, rule)
 	}
 	return out
 }
@@ -118,6 +125,9 @@ func SecurityGroupOf(g *model.SecurityGroup) *SecurityGroup {
 		}
 		if r.RemoteIPPrefix.IsValid() {
 			x.RemoteIPPrefix = new(r.RemoteIPPrefix.String())
+		}
+		if r.Cluster {
+			x.Cluster = new(true)
 		}
 		out.Rules = append(out.Rules, x)
 	}

@@ -167,6 +167,9 @@ var securityGroups = &Kind{
 	list: listOf(client.SecurityGroups, func(g api.SecurityGroup) row {
 		allows := joined(g.Rules, func(r api.SecurityGroupRule) string {
 			remote := cmp.Or(text(r.RemoteGroupID), text(r.RemoteIPPrefix))
+			if r.Cluster != nil && *r.Cluster {
+				remote = "cluster"
+			}
 			direction := text(r.Direction)
 			if strings.EqualFold(text(r.EtherType), model.IPv6.String()) {
 				direction += "6"

@@ -15,6 +15,9 @@ import (
 // whyNotSwitched says why a bridge with VMs drops a packet.
 func (f *fabric) whyNotSwitched(l leg) string {
 	last, p := l.path.Last(), l.path.Packet
+	if why := f.whyNotFromCluster(l); why != "" {
+		return why
+	}
 	switch stage := f.stageOf(l.path.Steps); stage {
 	case stageClassify:
 		return f.whyNotClassified(last)
@@ -24,6 +27,9 @@ func (f *fabric) whyNotSwitched(l leg) string {
 		}
 		return f.whyForged(p)
 	case stageServices:
+		if n := l.sender.network; n != nil && p.EthDst == model.ResponderMAC {
+			return fmt.Sprintf("no router has network %s among its internal networks", n.ID)
+		}
 		if handlers.IsProtected(f.DB.View, last.Bridge.Node, p.Src) {
 			return fmt.Sprintf("%s is a node's address, which VMs may not use: %s shares an uplink between the host and its VMs", p.Src, last.Bridge.Node)
 		}

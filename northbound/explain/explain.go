@@ -178,6 +178,12 @@ func (f *fabric) report(all []exchange, x exchange) api.Trace {
 		}
 	}
 	f.noteNextHop(x[0])
+	f.noteLocalNames(x[0])
+	for _, p := range []*model.Port{x[0].sender.port, x[0].sender.podOf, f.DB.Port(x[0].path.Packet.EthDst)} {
+		if p != nil {
+			f.noteForeignInterfaces(p)
+		}
+	}
 	f.noteTrouble(x)
 	out.Notes = f.notes
 	return out

@@ -24,6 +24,8 @@ type fabric struct {
 	sender *model.Port
 	// assumedPorts are the interfaces that the trace has picked for unbound ports. They may be those of other VMs.
 	assumedPorts map[bridgePort]bool
+	// pods has the port of the VM for each switch port by which a pod forwards to one.
+	pods map[bridgePort]*model.Port
 	// readsSwitches says that the rules are those that the switches hold, with what they have learned.
 	readsSwitches bool
 }
@@ -35,6 +37,7 @@ type bridgePort struct {
 
 func newFabric(ctx context.Context, s Sources) *fabric {
 	f := &fabric{Sources: s, ctx: ctx, bridges: map[model.DPID]*trace.Bridge{}, assumedPorts: map[bridgePort]bool{}}
+	f.pods = map[bridgePort]*model.Port{}
 	f.rules = func(b *trace.Bridge) {
 		b.Groups = s.Engine.WantedShared(b.DPID, func(r flow.Rule, o flow.Owner, others []flow.Owner) {
 			b.Rules = append(b.Rules, trace.Rule{Rule: r, Owner: o, SharedWith: others})
@@ -174,6 +177,10 @@ func (f *fabric) addInterfaces(b *trace.Bridge) {
 			for _, a := range attachments {
 				if a.DPID == b.DPID && (a.Interface != "" || a == blind) {
 					add(trace.Port{Name: a.Interface, Tag: a.Segment.Tag(), MAC: p.MAC})
+				}
+				if a.DPID == b.DPID && a.ClusterIngress != "" {
+					add(trace.Port{Name: a.ClusterIngress})
+					f.pods[bridgePort{b, a.ClusterIngress}] = p
 				}
 			}
 		}

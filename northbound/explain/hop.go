@@ -42,6 +42,8 @@ func (f *fabric) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 	switch segment := uint32(number); {
 	case !out.MAC.IsZero():
 		return f.deliver(b, out, p)
+	case f.podBehind(b, out.Name) != nil:
+		return trace.Hop{Text: "arrives at the pod of " + vmName(f.podBehind(b, out.Name))}
 	case out.Name == flow.PortIntToTun:
 		return enter(f.tunnel(n), flow.PortTunToInt, p, patch)
 	case out.Name == flow.PortTunToInt:

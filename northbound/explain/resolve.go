@@ -22,6 +22,8 @@ import (
 type machine struct {
 	port    *model.Port
 	network *model.Network
+	// podOf is set instead for the pod that forwards to a VM.
+	podOf *model.Port
 }
 
 func (m machine) String() string {
@@ -30,6 +32,8 @@ func (m machine) String() string {
 		return vmName(m.port)
 	case m.network != nil:
 		return "a host in network " + m.network.ID
+	case m.podOf != nil:
+		return "the pod of " + vmName(m.podOf)
 	}
 	return outside
 }
@@ -59,6 +63,12 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 	case model.ProtocolICMP:
 		p = trace.Ping(family)
 	}
+	if meansCluster(db, q.From) {
+		if family == model.IPv6 || q.Live {
+			return from, p, invalid("from: a trace from the %s is for IPv4, and cannot be live", cluster)
+		}
+		return resolveCluster(db, q.To, p)
+	}
 	if from, p.Src, err = sender(db, q.From, family); err != nil {
 		return from, p, err
 	}
@@ -80,7 +90,7 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 	}
 	if from == (machine{}) {
 		if vm := forwarder(db, p.Src, p.Dst); vm != nil {
-			from = machine{db.Port(vm.MAC), db.Network(vm.NetworkID)}
+			from = machine{port: db.Port(vm.MAC), network: db.Network(vm.NetworkID)}
 		} else {
 			p.Dst = publicAddress(db, network, p.Dst)
 		}
@@ -140,7 +150,7 @@ func sender(db state.Snapshot, name string, family model.Family) (machine, netip
 		if err != nil {
 			return machine{}, ip, err
 		}
-		return machine{p, db.Network(p.NetworkID)}, ip, nil
+		return machine{port: p, network: db.Network(p.NetworkID)}, ip, nil
 	case isLinkLocal6(ip):
 		return machine{}, ip, invalid("from: %s is not the link-local address that follows from the MAC of a port", ip)
 	case !ip.IsGlobalUnicast():

@@ -29,6 +29,7 @@ var stages = map[uint8]string{
 	flow.TablePortSecurity: stagePortSecurity, flow.TableClaims: stagePortSecurity,
 	flow.TableMessages: stagePortSecurity, flow.TableTargets: stagePortSecurity,
 	flow.TableServices: stageServices, flow.TableMetered: stageServices, flow.TableAdvertise: stageServices, flow.TableAdvertised: stageServices,
+	flow.TableDNSLease: stageServices, flow.TableDNSMeter: stageServices, flow.TableDNSDispatch: stageServices,
 	flow.TableEgress:  stageEgress,
 	flow.TableForward: stageForward, flow.TableNotLocal: stageForward, flow.TableFloodTrack: stageForward, flow.TableFlood: stageForward,
 	flow.TableRouteDestination: stageRoute, flow.TableRouteMember: stageRoute, flow.TableRouteTracked: stageRoute, flow.TableRoute: stageRoute,
@@ -64,8 +65,15 @@ func (f *fabric) stageOf(steps []trace.Step) string {
 	case last.Table == flow.TableTunnelDefault && f.fromRouters(last):
 		return stageForward
 	}
-	for _, s := range slices.Backward(steps) {
-		if stage := stages[s.Table]; stage != "" {
+	for i, s := range slices.Backward(steps) {
+		// Packets between a VM and its pod go straight to the rules of the groups.
+		toGroups := i < len(steps)-1 && steps[i+1].Table == flow.TableGroupRules
+		switch stage := stages[s.Table]; {
+		case stage == stageClassify && toGroups:
+			return stageIngress
+		case stage == stageServices && toGroups:
+			return stageEgress
+		case stage != "":
 			return stage
 		}
 	}
@@ -88,6 +96,9 @@ func (f *fabric) purpose(s trace.Step) string {
 	case flow.TableClassify:
 		if vm := f.DB.Port(s.In.MAC); vm != nil {
 			return fmt.Sprintf("%s is bound to %s", f.interfaceName(s.Bridge, s.In), vmName(vm))
+		}
+		if vm := f.podBehind(s.Bridge, s.In.Name); vm != nil {
+			return "it comes from the pod of " + vmName(vm)
 		}
 		if r.Goto == flow.TableClassifyMAC {
 			return f.interfaceName(s.Bridge, s.In) + " is not bound to a port"

@@ -7,6 +7,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
+	"kvnet/handlers/network"
 	"kvnet/model"
 	"kvnet/southbound/packet"
 	"kvnet/southbound/trace"
@@ -20,6 +21,8 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	switch {
 	case from == machine{}:
 		return f.fromOutside(p)
+	case from.podOf != nil:
+		return f.fromPod(from.podOf, p)
 	case from.network == nil:
 		return lost("network %s of %s does not exist", from.port.NetworkID, from)
 	}
@@ -54,6 +57,8 @@ func (f *fabric) destinationMAC(stored *model.Network, dst netip.Addr) (mac mode
 	switch vm := withLinkLocal(f.DB, dst); {
 	case dst == limitedBroadcast:
 		return packet.Broadcast, ""
+	case dst == model.ClusterIngressSource && stored.ClusterIngress:
+		return model.ResponderMAC, ""
 	case dst.IsMulticast():
 		return packet.MulticastMAC(dst), ""
 	case vm != nil && vm.NetworkID == stored.ID:
@@ -101,6 +106,9 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 	if p := db.HolderOfAddress(n.ID, ip); p != nil {
 		return p.MAC, ""
 	}
+	if ip == n.GatewayIP && ip.Is4() && network.HasStandIn(db, n.ID) {
+		return model.ResponderMAC, ""
+	}
 	trouble = f.unowned(n.ID, ip)
 	if ip.Is6() && ip == n.GatewayIP && n.IPv6Mode == model.ModeExternal {
 		trouble = fmt.Sprintf("network %s has ipv6Mode %s", n.ID, n.IPv6Mode)
@@ -115,9 +123,9 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 }
 
 // unowned says that no port holds an address of a network.
-func (f *fabric) unowned(network string, ip netip.Addr) string {
-	text := fmt.Sprintf("no port of network %s has address %s", network, ip)
-	for p := range f.DB.PortsWithOtherAddresses(network) {
+func (f *fabric) unowned(id string, ip netip.Addr) string {
+	text := fmt.Sprintf("no port of network %s has address %s", id, ip)
+	for p := range f.DB.PortsWithOtherAddresses(id) {
 		if p.Allows(ip) && !p.Addressless() {
 			return fmt.Sprintf("%s: %s has it in allowedAddresses, but has not announced it", text, vmName(p))
 		}
@@ -163,7 +171,7 @@ func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop
 // receiver returns the machine at the end of a path.
 func (f *fabric) receiver(p trace.Path) machine {
 	if vm := f.DB.Port(p.Packet.EthDst); vm != nil {
-		return machine{vm, f.DB.Network(vm.NetworkID)}
+		return machine{port: vm, network: f.DB.Network(vm.NetworkID)}
 	}
 	if from := f.DB.Port(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC && !f.routes(p.Last().Bridge) {
 		return machine{network: f.DB.Network(from.NetworkID)}

@@ -31,6 +31,9 @@ type vmAnnotations struct {
 	groups []string
 	// groupsInvalid says that the annotation securityGroups is no JSON list.
 	groupsInvalid bool
+
+	// ignoredWarnings are those that the VM's owner has dealt with.
+	ignoredWarnings []string
 }
 
 // addressing is an element of the annotation: what it asks for on one interface.

@@ -20,13 +20,14 @@ const defaultPodMTU = 1500
 
 // cniConfig is what is read of the configuration of ovs-cni or of kvnet's plugin.
 type cniConfig struct {
-	Type    string            `json:"type"`
-	Bridge  string            `json:"bridge"`
-	VLAN    *int              `json:"vlan"`
-	Trunk   []json.RawMessage `json:"trunk"`
-	MTU     int32             `json:"mtu"`
-	IPAM    json.RawMessage   `json:"ipam"`
-	Plugins []cniConfig       `json:"plugins"`
+	Type           string            `json:"type"`
+	Bridge         string            `json:"bridge"`
+	VLAN           *int              `json:"vlan"`
+	Trunk          []json.RawMessage `json:"trunk"`
+	MTU            int32             `json:"mtu"`
+	IPAM           json.RawMessage   `json:"ipam"`
+	Plugins        []cniConfig       `json:"plugins"`
+	ClusterIngress bool              `json:"clusterIngress"`
 	// text is spec.config as it is written.
 	text string
 }
@@ -70,6 +71,11 @@ func (c cniConfig) misfits(n *model.Network) (out []string) {
 		}
 	default:
 		return nil
+	}
+	if n.ClusterIngress && (c.Type != pluginKvnet || !c.ClusterIngress) {
+		out = append(out, `the network's clusterIngress has no effect: spec.config needs the plugin kvnet with "clusterIngress": true`)
+	} else if c.ClusterIngress && !n.ClusterIngress {
+		out = append(out, "clusterIngress in spec.config has no effect: the network needs that field too")
 	}
 	// KubeVirt sizes the VM's tap device by the pod's interface.
 	if mtu := cmp.Or(c.MTU, defaultPodMTU); mtu < n.MTU {

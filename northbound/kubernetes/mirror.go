@@ -43,6 +43,8 @@ type mirror struct {
 	teams       *teams
 	events      *kubeevent.Writer
 	ovsRunDir   string
+	// defaultLoadBalancer is that of Config.
+	defaultLoadBalancer bool
 	// serversBefore is Config.ServersBefore.
 	serversBefore func(rulesVersion int) []string
 }

@@ -46,6 +46,8 @@ type object struct {
 	// spec and rawStatus are set for the kinds of teams.
 	spec      *team.Object
 	rawStatus json.RawMessage
+	// service is set for a Service that is not of kvnet's class.
+	service *ordinaryService
 	// allocated is what counts of team.AllocatedAnnotation, and allocatedSum the hash of its text.
 	allocated    team.Allocated
 	allocatedSum [sha256.Size]byte

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"unicode"
 
 	"k8s.io/apimachinery/pkg/types"
 
@@ -19,7 +20,45 @@ const reasonAsymmetricRouting = "AsymmetricRouting"
 
 // podNetworkAdvice names no other object, so that a VM gets one event however many forward to it.
 const podNetworkAdvice = `the VM is on the pod network too, so its guest may send the responses of a floating IP or Service through that ` +
-	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/teams.md`
+	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/teams.md, ` +
+	`and then give the VM's template the annotation ` + team.IgnoreAnnotation + `: ` + reasonAsymmetricRouting
+
+// ignorableWarnings are those about what kvnet cannot see.
+var ignorableWarnings = []string{reasonAsymmetricRouting, team.UncoveredInterface}
+
+func (v *vm) readIgnoredWarnings(text string) {
+	for _, name := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		if !slices.Contains(ignorableWarnings, name) {
+			v.ignore("annotation %s: %q is not one of %s", team.IgnoreAnnotation, model.Shown(name), strings.Join(ignorableWarnings, ", "))
+		} else if !v.ignores(name) {
+			v.ignoredWarnings = append(v.ignoredWarnings, name)
+		}
+	}
+}
+
+func (a *vmAnnotations) ignores(warning string) bool {
+	return slices.Contains(a.ignoredWarnings, warning)
+}
+
+// interfacesOutside names a VM's interfaces in the pod network, and those with a definition that is not inside.
+func (m *mirror) interfacesOutside(v *vm, inside func(definition *object) bool) (names []string) {
+	names = slices.Clone(v.podInterfaces)
+	for _, i := range v.interfaces {
+		if definition := m.objects[networkDefinitions].at(i.definition()); definition != nil && !inside(definition) {
+			names = append(names, i.name)
+		}
+	}
+	names = names[:min(len(names), model.MaxForeignInterfaces)]
+	for i, name := range names {
+		names[i] = model.Shown(name)
+	}
+	return names
+}
+
+// isKvnets reports whether a definition attaches to a network of kvnet, of either style.
+func isKvnets(definition *object) bool {
+	return definition.wanted != nil || definition.err != nil || definition.plugin.usesKvnetBridge()
+}
 
 var errMultusDefault = errors.New("multus.default is not supported, and the VM's pod cannot start: the plugin kvnet gives a pod no address. " +
 	"Remove the field; a VM needs no pod network")
@@ -55,7 +94,8 @@ func (v *views) adviseOfPodNetwork(db state.View, path string, o *object, ports 
 		delete(v.advised, path)
 	}
 	v.mu.Unlock()
-	if advised || o == nil || o.vm == nil || !o.vm.podNetwork || !slices.ContainsFunc(ports, func(p *model.Port) bool { return hasRemoteClients(db, p) }) {
+	if advised || o == nil || o.vm == nil || len(o.vm.podInterfaces) == 0 || o.vm.ignores(reasonAsymmetricRouting) ||
+		!slices.ContainsFunc(ports, func(p *model.Port) bool { return hasRemoteClients(db, p) }) {
 		return nil
 	}
 	if !v.events.Add(o.event(reasonAsymmetricRouting, podNetworkAdvice)) {

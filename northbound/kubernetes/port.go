@@ -309,6 +309,7 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 		return nil, err
 	}
 	next.Bandwidth = m.bandwidthOf(r)
+	next.ForeignInterfaces = m.interfacesOutside(r.vm.vm, isKvnets)
 	next.Origin = r.vm.origin()
 	next.Origin.Part = r.name
 	if n := m.db.Snapshot().Network(next.NetworkID); n != nil && n.Origin.Kind == networkDefinitions.name {

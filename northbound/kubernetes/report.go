@@ -209,9 +209,12 @@ func (r *reporter) evaluate(t *reported) (o *object, patch any) {
 		} else {
 			patch, ready = r.statusPatch(o, in)
 		}
-		if ready != nil && (ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect) {
+		switch {
+		case ready == nil && o.service != nil:
+			r.remind(o, reasonUnreachableVM, t, r.unreachableVMs(db, o))
+		case ready != nil && (ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect):
 			r.remind(o, reasonWaiting, t, ready.Message)
-		} else if ready != nil {
+		case ready != nil:
 			clear(t.due)
 		}
 	})

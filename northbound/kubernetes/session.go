@@ -78,6 +78,7 @@ func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *se
 	s := sessionFor(mirror{
 		db: c.DB, store: c.Store, term: c.Term, log: c.Logger, objects: map[*kind]*objects{},
 		definitions: server, client: client, legacy: c.LegacyNamespaces, serversBefore: c.ServersBefore, ovsRunDir: c.OVSRunDir,
+		defaultLoadBalancer: c.DefaultLoadBalancer,
 	})
 	s.roles, s.patience, s.server, s.waits = c.NodeRoles, cmp.Or(c.patience, patience), server, c.problems
 	for _, k := range kinds {
@@ -182,7 +183,11 @@ func (s *session) informer(k *kind) cache.SharedIndexInformer {
 		if err != nil {
 			return nil, err
 		}
-		return k.read(raw)
+		o, err := k.read(raw)
+		if err == nil && s.defaultLoadBalancer {
+			o.serveByDefault()
+		}
+		return o, err
 	})
 	_, _ = i.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(x any) { s.changed(nil, x) },
@@ -216,6 +221,9 @@ func (s *session) changed(old, now any) {
 		}
 		if s.add(o.subjects()...); was != is { // a resync changes nothing
 			s.addDependents(o)
+			if o.vm != nil {
+				s.touchServices(o)
+			}
 		}
 	}
 	if was != nil && was.err != nil && was.kind.reports && was.kind.want != nil && (is == nil || is.err == nil) {

@@ -37,10 +37,13 @@ func teamKind(k team.Kind, resource schema.GroupVersionResource) *kind {
 	return &kind{name: string(k), resource: resource, reports: true, parse: func(o *object, raw []byte) error {
 		parsed, err := team.Parse(k, raw)
 		if parsed == nil {
-			o.Labels, o.rawStatus = nil, nil // a Service of another class
 			return err
 		}
 		parsed.Allocated = o.allocated
+		if spec, ok := parsed.Spec.(*team.ServiceSpec); k == team.KindService && (!ok || !spec.IsServed(false)) {
+			o.keepOrdinary(parsed, spec)
+			return nil
+		}
 		o.spec = parsed
 		return parsed.Err
 	}}
@@ -110,7 +113,11 @@ func (c teamCluster) Namespaces() []string { return c.objects[namespaceKind].Lis
 func (c teamCluster) VMs(namespace string) (out []team.VM) {
 	for _, o := range c.vmsIn(namespace) {
 		if o.vm != nil {
-			out = append(out, teamVM(o))
+			vm := teamVM(o)
+			if !o.vm.ignores(team.UncoveredInterface) {
+				vm.Uncovered = c.interfacesOutside(o.vm, isGenerated)
+			}
+			out = append(out, vm)
 		}
 	}
 	return out
@@ -181,6 +188,10 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	}
 	translator := t.translator()
 	result := translator.Translate(source)
+	if result.Unclaimed {
+		t.record(ref, nil, awaited{})
+		return nil
+	}
 	starved, err := t.apply(ctx, translator, o, &result)
 	if err != nil {
 		return &refusal{o, err}

@@ -63,11 +63,14 @@ func (t *teams) lookAtDefinition(ctx context.Context, namespace, name string) er
 }
 
 func (t *teams) pluginConfig(name string, n *model.Network) string {
-	var ovsdb string
+	var optional string
 	if t.ovsRunDir != "" {
-		ovsdb = fmt.Sprintf(`,"ovsdb":%q`, "unix:"+path.Join(t.ovsRunDir, "db.sock"))
+		optional = fmt.Sprintf(`,"ovsdb":%q`, "unix:"+path.Join(t.ovsRunDir, "db.sock"))
 	}
-	return fmt.Sprintf(`{"cniVersion":"1.0.0","name":%q,"type":%q,"mtu":%d%s}`, name, pluginKvnet, n.MTU, ovsdb)
+	if n.ClusterIngress {
+		optional += `,"clusterIngress":true`
+	}
+	return fmt.Sprintf(`{"cniVersion":"1.0.0","name":%q,"type":%q,"mtu":%d%s}`, name, pluginKvnet, n.MTU, optional)
 }
 
 // isCurrent reports whether a generated definition has the right plugin and owner, and no annotation that

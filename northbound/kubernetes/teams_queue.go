@@ -61,7 +61,8 @@ func sameForTeams(a, b *object) bool {
 	case a.kind == nodes:
 		return slices.Equal(a.prefixes, b.prefixes)
 	case a.vm != nil && b.vm != nil:
-		return reflect.DeepEqual(teamVM(a), teamVM(b))
+		return reflect.DeepEqual(teamVM(a), teamVM(b)) && slices.Equal(a.vm.podInterfaces, b.vm.podInterfaces) &&
+			slices.Equal(a.vm.ignoredWarnings, b.vm.ignoredWarnings)
 	case a.kind.resource.Group == team.Group:
 		return a.Generation == b.Generation
 	}

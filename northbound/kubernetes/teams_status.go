@@ -52,7 +52,7 @@ func (t *teams) outcomeOf(o *team.Object) *outcome {
 func (t *teams) status(o *object, in statusInput) (any, *metav1.Condition) {
 	source := teamObject(o)
 	if source == nil {
-		return nil, nil
+		return withdrawnStatus(o), nil
 	}
 	c := metav1.Condition{Type: conditionReady, Status: metav1.ConditionFalse, ObservedGeneration: o.Generation}
 	last := t.outcomeOf(source)

@@ -119,7 +119,7 @@ func (v *views) addPortViews(c model.Change) {
 			v.addViewOf(p)
 		}
 	case model.KindNetwork:
-		if old, next := model.OldNew[*model.Network](c); old.Addressing6() != next.Addressing6() {
+		if old, next := model.OldNew[*model.Network](c); old == nil || next == nil || old.Addressing6() != next.Addressing6() || old.DNSDomain != next.DNSDomain {
 			v.addViewsIn(db, c.Key)
 		}
 	case model.KindLoadBalancer:

@@ -47,8 +47,8 @@ type vm struct {
 	ready bool
 	// probeDeadline is when the readiness probe of a new migration target should have passed; zero: none is awaited.
 	probeDeadline time.Time
-	// podNetwork says that the VM has an interface in the pod network.
-	podNetwork bool
+	// podInterfaces names the VM's interface in the pod network, if it has one.
+	podInterfaces []string
 	// receiver says that the VM waits for a guest to migrate into it.
 	receiver bool
 	handover handover
@@ -261,6 +261,7 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 	if text, ok := annotations[securityGroupsAnnotation]; ok {
 		out.readGroups(text)
 	}
+	out.readIgnoredWarnings(annotations[team.IgnoreAnnotation])
 	return out, nil
 }
 
@@ -315,7 +316,9 @@ func (v *vm) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 		if definitions[n.Name] = ""; n.Multus != nil {
 			definitions[n.Name], defaults[n.Name] = n.Multus.NetworkName, n.Multus.Default
 		}
-		v.podNetwork = v.podNetwork || n.Pod != nil
+		if n.Pod != nil {
+			v.podInterfaces = []string{n.Name}
+		}
 	}
 	for _, i := range s.Domain.Devices.Interfaces {
 		at, network := networkOfInterface(definitions, namespace, i.Name)

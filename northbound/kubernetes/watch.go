@@ -31,6 +31,8 @@ type Config struct {
 	LegacyNamespaces []string
 	// OVSRunDir is the nodes' directory with Open vSwitch's sockets, for the generated definitions; empty: the plugin's default.
 	OVSRunDir string
+	// DefaultLoadBalancer has kvnet serve the LoadBalancer Services that name no class and select its VMs.
+	DefaultLoadBalancer bool
 	// NodeRoles apply to the nodes that lack ONOS's annotations.
 	NodeRoles NodeRoles
 	// ServersBefore names the servers whose rules version is lower than the given one; nil: there are none.

@@ -153,7 +153,7 @@ func TestARuleThatWouldAllowMoreThanItSaysIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for rule, want := range map[string]string{
-		`"protocol":"TCP","port_range_min":22,"port_range_max":22`: "rules[0].port_range_min is unknown; there are direction, etherType, id, portRangeMax,",
+		`"protocol":"TCP","port_range_min":22,"port_range_max":22`: "rules[0].port_range_min is unknown; there are cluster, direction, etherType, id, portRangeMax,",
 		`"portRangeMin":80,"portRangeMax":81`:                      "rules[0]: portRangeMin and portRangeMax need a protocol that has ports",
 	} {
 		r := l.must(400, "POST", networkingPath+"/security-group", `{"id":"g","name":"g","rules":[{"id":"r","securityGroupId":"g","direction":"ingress",`+rule+`}]}`)
@@ -213,4 +213,34 @@ func TestATunnelNetworkAsExternalNetworkGetsAWarning(t *testing.T) {
 	if got := strings.Join(r.header.Values("Warning"), "\n"); !strings.Contains(got, "external.network has no effect: n is a VXLAN network") {
 		t.Errorf("Warning %q", got)
 	}
+}
+
+func TestBadValuesForClusterIngressAndDNSAreRefused(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	for rule, want := range map[string]string{
+		`"direction":"ingress","protocol":"ICMP"`:             "cluster",
+		`"direction":"ingress","etherType":"IPv6"`:            "cluster",
+		`"direction":"ingress","remoteIpPrefix":"10.0.0.0/8"`: "remoteIpPrefix",
+		`"direction":"ingress","remoteGroupId":"g"`:           "remoteGroupId",
+		`"direction":"egress"`:                                "ingress",
+	} {
+		r := l.must(400, "POST", networkingPath+"/security-group", `{"id":"g","name":"g","rules":[{"id":"r","securityGroupId":"g","cluster":true,`+rule+`}]}`)
+		if !strings.Contains(string(r.body), "rules[0]") || !strings.Contains(string(r.body), want) {
+			t.Errorf("%s: %s, want %q", rule, r.body, want)
+		}
+	}
+	l.must(404, "GET", networkingPath+"/security-group/g", "")
+	for fields, want := range map[string]string{
+		`"dnsDomain":"a b"`: "dnsDomain",
+		`"dnsDomain":"` + strings.Repeat("abcdefghi.", 13) + `x"`: "dnsDomain has 131 bytes",
+		`"clusterIngress":true`:                                   "clusterIngress",
+	} {
+		r := l.must(400, "POST", networkingPath+"/network", `{"networkId":"n","name":"n","type":"FLAT","mtu":1500,"defaultRoute":true,
+			"gatewayIp":"198.19.0.1","ipPool":{"start":"198.19.0.2","end":"198.19.0.9"},"cidr":"198.19.0.0/16",`+fields+`}`)
+		if !strings.Contains(string(r.body), want) {
+			t.Errorf("%s: %s, want %q", fields, r.body, want)
+		}
+	}
+	l.must(404, "GET", networkingPath+"/network/n", "")
 }

@@ -75,6 +75,8 @@ type Interface struct {
 	Plugin bool
 	// Pod is NAMESPACE/POD/INTERFACE if the plugin has created it for a pod.
 	Pod string
+	// ClusterIngress is as in model.Interface. The port that it names is not listed.
+	ClusterIngress string
 }
 
 // localPort is the number of a bridge's own port as the database has it, which is that
@@ -85,6 +87,9 @@ const localPort = 65534
 func (v *view) list() []Interface {
 	out := make([]Interface, 0, len(v.interfaces))
 	for _, i := range v.interfaces {
+		if i.HasExternalID(externalids.ClusterIngressOf) {
+			continue
+		}
 		port := v.portOf[i.ID]
 		bridge := v.bridgeOf[port.ID]
 		x := Interface{
@@ -98,6 +103,7 @@ func (v *view) list() []Interface {
 			x.Number = uint32(n)
 		}
 		_, x.Plugin = i.Key("external_ids", externalids.Configuration)
+		x.ClusterIngress, _ = i.Key("external_ids", externalids.ClusterIngress)
 		id, _ := i.Key("external_ids", externalids.InterfaceID)
 		// A pod is known by its UID alone: its author chooses the MAC, and with ovs-cni the iface-id.
 		if x.ID = podInterface(i, externalids.PodUID, externalids.IfName); x.ID == "" {

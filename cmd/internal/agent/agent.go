@@ -1,11 +1,11 @@
 // Package agent prepares a host for kvnet: it checks the host, gets the node's certificate, opens OVSDB over
 // TLS, installs the CNI plugin and the tunnel filter, limits conntrack zones, and reports facts
-// about the host. It is in neither the data path nor the control path, and undoes nothing when
-// it stops; Cleanup does that.
+// about the host. It also answers local DNS names, which the leader takes over when it stops. It
+// undoes nothing then; Cleanup does that.
 //
 // One goroutine gets the certificate and the settings from the servers (enrol.go). Another
-// compares the host with them, and changes it. The kernel's conntrack table, the uplinks and the
-// probe of the node egress cannot wait for that one, and have their own.
+// compares the host with them, and changes it. The kernel's conntrack table, the uplinks, the
+// probe of the node egress and DNS cannot wait for that one, and have their own.
 package agent
 
 import (
@@ -23,6 +23,7 @@ import (
 	"kvnet/cmd/internal/agent/firewall"
 	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/resolver"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/agent/ruleset"
 	"kvnet/internal/pause"
@@ -67,6 +68,8 @@ type agent struct {
 	metrics *metrics
 	guard   *conntrack.Guard
 
+	resolver *resolver.Resolver
+
 	// The goroutine that talks to the servers writes these, and then signals changed.
 	credentials atomic.Pointer[credentials]
 	settings    atomic.Pointer[protocol.Settings]
@@ -108,6 +111,10 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 		guard: &conntrack.Guard{Switch: conntrack.Switch{RunDir: c.OVSRunDir}},
 	}
 	a.status = newStatus(log, a.metrics.failing)
+	a.resolver = resolver.New(resolver.Config{
+		RunDir: c.OVSRunDir, Local: a.metrics.queries.WithLabelValues("local"), Forwarded: a.metrics.queries.WithLabelValues("forwarded"),
+		Report: func(err error) { a.status.record(taskDNS, err) },
+	})
 	source, err := newTokenSource(c)
 	if err != nil {
 		return err
@@ -125,6 +132,14 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	}
 	g.Go(func() error {
 		a.followServers(ctx, source)
+		return nil
+	})
+	g.Go(func() error {
+		a.followNames(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		a.resolver.Run(ctx)
 		return nil
 	})
 	g.Go(func() error {

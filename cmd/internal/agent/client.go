@@ -100,8 +100,8 @@ func withoutAddresses(err error) error {
 	return err
 }
 
-// send uses a connection of its own, so that the server always sees the current certificate.
-func send(ctx context.Context, address string, r request) (response, error) {
+// open sends a request on a connection of its own, so that the server always sees the current certificate.
+func open(ctx context.Context, address string, r request) (*http.Response, error) {
 	config := &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		InsecureSkipVerify: true, // VerifyConnection checks the chain against the pin
@@ -119,14 +119,18 @@ func send(ctx context.Context, address string, r request) (response, error) {
 		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: 3 * connectTimeout,
 		TLSClientConfig: config, DisableKeepAlives: true,
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, r.method, "https://"+address+r.path, bytes.NewReader(r.body))
 	if err != nil {
-		return response{}, err
+		return nil, err
 	}
 	req.Header = r.header
-	resp, err := transport.RoundTrip(req)
+	return transport.RoundTrip(req)
+}
+
+func send(ctx context.Context, address string, r request) (response, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	resp, err := open(ctx, address, r)
 	if err != nil {
 		return response{}, err
 	}

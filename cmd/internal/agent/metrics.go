@@ -19,6 +19,7 @@ type metrics struct {
 	expiry, egressFault     prometheus.Gauge
 	renewals, dropped       prometheus.Counter
 	failing, entries, limit *prometheus.GaugeVec
+	queries                 *prometheus.CounterVec
 }
 
 func newMetrics() *metrics {
@@ -39,6 +40,9 @@ func newMetrics() *metrics {
 		dropped: with.NewCounter(prometheus.CounterOpts{
 			Name: "kvnet_agent_tunnel_packets_dropped_total", Help: "Packets dropped by the tunnel filter.",
 		}),
+		queries: with.NewCounterVec(prometheus.CounterOpts{
+			Name: "kvnet_agent_dns_queries_total", Help: "DNS queries of VMs, by result: local or forwarded.",
+		}, []string{"result"}),
 		failing: with.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "kvnet_agent_task_failing", Help: "1 if the last attempt of a task failed.",
 		}, []string{"task"}),

@@ -30,6 +30,7 @@ const (
 	taskEgress      task = "egress"
 	taskEgressProbe task = "egress-probe"
 	taskMegaflows   task = "megaflows"
+	taskDNS         task = "dns"
 	taskReport      task = "report"
 )
 
@@ -47,6 +48,7 @@ var goals = map[task]string{
 	taskEgress:      "prepare the node egress",
 	taskEgressProbe: "test the node egress",
 	taskMegaflows:   "purge outdated megaflows",
+	taskDNS:         "answer local DNS names",
 	taskReport:      "inspect the host",
 }
 

@@ -47,7 +47,8 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 		return err
 	}
 
-	if err := s.addVeth(r); err != nil {
+	pair := veth{host: r.hostName(), container: r.ifName, mac: r.mac, mtu: r.mtu}
+	if err := s.addVeth(pair); err != nil {
 		return err
 	}
 	defer func() {
@@ -55,11 +56,16 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 			err = errors.Join(err, rollBack(ctx, c.OVSDB, r.attachment))
 		}
 	}()
-	host, container, err := s.configureVeth(r, ovsdb.Atom[string](bridge, "datapath_type") == "netdev")
+	userspace := ovsdb.Atom[string](bridge, "datapath_type") == "netdev"
+	host, container, err := s.configureVeth(pair, userspace)
 	if err != nil {
 		return err
 	}
-	if err := db.addPort(ctx, bridge.ID, r, container.Attrs().HardwareAddr); err != nil {
+	ingress, err := s.prepareLauncher(r, userspace)
+	if err != nil {
+		return err
+	}
+	if err := db.addPorts(ctx, bridge.ID, r, container.Attrs().HardwareAddr, ingress); err != nil {
 		return err
 	}
 	if err := db.waitAttached(ctx, r.attachment); err != nil {
@@ -77,7 +83,7 @@ func rollBack(ctx context.Context, remote string, a attachment) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	if err := detach(ctx, remote, a); err != nil {
-		return fmt.Errorf("roll back: %w", errors.Join(err, removeVeth(a.hostName())))
+		return fmt.Errorf("roll back: %w", errors.Join(err, removeVeths(a)))
 	}
 	return nil
 }

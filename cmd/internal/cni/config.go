@@ -32,9 +32,10 @@ type target struct {
 // config is the configuration of ADD, CHECK and STATUS.
 type config struct {
 	types.PluginConf
-	OVSDB         string `json:"ovsdb"`
-	MTU           int    `json:"mtu"`
-	RuntimeConfig struct {
+	OVSDB          string `json:"ovsdb"`
+	MTU            int    `json:"mtu"`
+	ClusterIngress bool   `json:"clusterIngress"`
+	RuntimeConfig  struct {
 		MAC string `json:"mac"`
 	} `json:"runtimeConfig"`
 
@@ -92,10 +93,12 @@ type request struct {
 	pod pod
 	mac net.HardwareAddr // nil: the leader or the kernel chooses
 	mtu int
+
+	clusterIngress bool
 }
 
 func parseRequest(c *config, args *skel.CmdArgs) (*request, error) {
-	r := &request{attachment: attachment{c.Name, args.ContainerID, args.IfName}, mtu: c.MTU}
+	r := &request{attachment: attachment{c.Name, args.ContainerID, args.IfName}, mtu: c.MTU, clusterIngress: c.ClusterIngress}
 	var mac string
 	if err := parseArgs(args.Args, map[string]*string{
 		"K8S_POD_NAMESPACE": &r.pod.namespace, "K8S_POD_NAME": &r.pod.name, "K8S_POD_UID": &r.pod.uid, "MAC": &mac,

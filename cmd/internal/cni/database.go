@@ -43,6 +43,8 @@ type switchPort struct {
 	// macResponse is empty until the leader has responded.
 	macResponse  string
 	macRequested bool
+	// isIngress tells the attachment's second port, by which its pod forwards to the VM.
+	isIngress bool
 }
 
 func connect(ctx context.Context, remote string) (*database, error) {
@@ -109,6 +111,7 @@ func (d *database) ports(configuration string) (out []switchPort) {
 		port.ifName, _ = i.Key("external_ids", externalids.IfName)
 		port.macResponse, _ = i.Key("external_ids", externalids.MACResponse)
 		port.macRequested = i.HasExternalID(externalids.MACRequest)
+		port.isIngress = i.HasExternalID(externalids.ClusterIngressOf)
 		out = append(out, port)
 	}
 	return out
@@ -116,19 +119,19 @@ func (d *database) ports(configuration string) (out []switchPort) {
 
 func (d *database) port(a attachment) (switchPort, bool) {
 	for _, p := range d.ports(a.configuration) {
-		if p.attachment == a {
+		if p.attachment == a && !p.isIngress {
 			return p, true
 		}
 	}
 	return switchPort{}, false
 }
 
-// addPort adds the host's end of the veth pair to a bridge. mac is that of the container's end.
-func (d *database) addPort(ctx context.Context, bridge ovsdb.UUID, r *request, mac net.HardwareAddr) error {
-	ids := map[string]string{
-		externalids.Configuration: r.configuration, externalids.ContainerID: r.containerID, externalids.IfName: r.ifName,
-		externalids.InterfaceID: r.containerID + "/" + r.ifName, externalids.AttachedMAC: mac.String(),
-	}
+// addPorts adds the host's ends of the veth pairs to a bridge, in one transaction. mac is that of the container's interface.
+func (d *database) addPorts(ctx context.Context, bridge ovsdb.UUID, r *request, mac net.HardwareAddr, ingress bool) error {
+	ops := []ovsdb.Operation{ovsdb.WaitForAny(tableBridge, ovsdb.IsRow(bridge))}
+	ids := r.externalIDs()
+	ids[externalids.InterfaceID] = r.containerID + "/" + r.ifName
+	ids[externalids.AttachedMAC] = mac.String()
 	if r.pod != (pod{}) {
 		ids[externalids.InterfaceID] = r.pod.namespace + "/" + r.pod.name + "/" + r.ifName
 		ids[externalids.PodUID] = r.pod.uid
@@ -136,19 +139,33 @@ func (d *database) addPort(ctx context.Context, bridge ovsdb.UUID, r *request, m
 	if r.needsMAC() && d.leaderAssignsMACs() {
 		ids[externalids.MACRequest] = "true"
 	}
-	name := ovsdb.Of(r.hostName())
-	_, err := d.session.Transact(ctx,
-		ovsdb.WaitForAny(tableBridge, ovsdb.IsRow(bridge)),
-		ovsdb.Insert(tableInterface, "intf", ovsdb.Row{"name": name, "external_ids": ovsdb.StringMap(ids)}),
-		ovsdb.Insert(tablePort, "port", ovsdb.Row{
-			"name": name, "interfaces": ovsdb.Of(ovsdb.Named("intf")), "vlan_mode": ovsdb.Of("trunk"), "trunks": ovsdb.Of(deadVLAN),
-			"external_ids": ovsdb.Map{externalids.Configuration: r.configuration},
-		}),
-		ovsdb.Mutate(tableBridge, []ovsdb.Mutation{{Column: "ports", Mutator: "insert", Value: ovsdb.Of(ovsdb.Named("port"))}}, ovsdb.IsRow(bridge)))
-	if err != nil {
+	if ingress {
+		name := r.ingress().hostName()
+		ids[externalids.ClusterIngress] = name
+		second := r.externalIDs()
+		second[externalids.ClusterIngressOf] = r.hostName()
+		ops = append(ops, insertPort(bridge, name, second)...)
+	}
+	if _, err := d.session.Transact(ctx, append(ops, insertPort(bridge, r.hostName(), ids)...)...); err != nil {
 		return fmt.Errorf("add port %s to br-int: %w", r.hostName(), err)
 	}
 	return nil
+}
+
+func (a attachment) externalIDs() map[string]string {
+	return map[string]string{externalids.Configuration: a.configuration, externalids.ContainerID: a.containerID, externalids.IfName: a.ifName}
+}
+
+func insertPort(bridge ovsdb.UUID, name string, ids map[string]string) []ovsdb.Operation {
+	intf, port := "intf_"+name, "port_"+name
+	return []ovsdb.Operation{
+		ovsdb.Insert(tableInterface, intf, ovsdb.Row{"name": ovsdb.Of(name), "external_ids": ovsdb.StringMap(ids)}),
+		ovsdb.Insert(tablePort, port, ovsdb.Row{
+			"name": ovsdb.Of(name), "interfaces": ovsdb.Of(ovsdb.Named(intf)), "vlan_mode": ovsdb.Of("trunk"), "trunks": ovsdb.Of(deadVLAN),
+			"external_ids": ovsdb.Map{externalids.Configuration: ids[externalids.Configuration]},
+		}),
+		ovsdb.Mutate(tableBridge, []ovsdb.Mutation{{Column: "ports", Mutator: "insert", Value: ovsdb.Of(ovsdb.Named(port))}}, ovsdb.IsRow(bridge)),
+	}
 }
 
 // waitAttached waits until ovs-vswitchd has opened the port of an attachment.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"strings"
 
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/vishvananda/netlink"
@@ -16,11 +15,11 @@ import (
 
 // needsMAC reports whether KubeVirt will give a guest whatever MAC the container's interface has.
 func (r *request) needsMAC() bool {
-	return r.mac == nil && strings.HasPrefix(r.pod.name, "virt-launcher-")
+	return r.mac == nil && r.pod.isLauncher()
 }
 
 // assignMAC gives the container's interface the MAC of its VM's port, so that the guest has the same at each start.
-// It does nothing unless addPort has requested one.
+// It does nothing unless addPorts has requested one.
 func assignMAC(ctx context.Context, db *database, s *sandbox, a attachment, container netlink.Link) error {
 	port, err := db.waitMAC(ctx, a)
 	if err != nil || port.macResponse == "" || port.macResponse == externalids.NoMAC {

@@ -31,12 +31,16 @@ func detach(ctx context.Context, remote string, a attachment) error {
 		return errors.Join(err, lookup)
 	}
 	defer db.close()
-	if p, found := db.port(a); found {
-		if err := db.removePorts(ctx, p); err != nil {
-			return err
-		}
+	ports := slices.DeleteFunc(db.ports(a.configuration), func(p switchPort) bool { return p.attachment != a })
+	if err := db.removePorts(ctx, ports...); err != nil {
+		return err
 	}
-	return removeVeth(a.hostName())
+	return removeVeths(a)
+}
+
+// removeVeths removes the veth pairs of an attachment.
+func removeVeths(a attachment) error {
+	return errors.Join(removeVeth(a.ingress().hostName()), removeVeth(a.hostName()))
 }
 
 // collect implements GC.
@@ -65,7 +69,7 @@ func collect(ctx context.Context, args *skel.CmdArgs) error {
 	})
 	errs := []error{db.removePorts(ctx, stale...)}
 	for _, p := range stale {
-		errs = append(errs, removeVeth(p.hostName()))
+		errs = append(errs, removeVeths(p.attachment))
 	}
 	return errors.Join(errs...)
 }

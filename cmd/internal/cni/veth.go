@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"runtime"
 
@@ -28,20 +29,29 @@ func openSandbox(path string) (*sandbox, error) {
 		return nil, errorf(types.ErrInvalidNetNS, "open CNI_NETNS %s: %v", path, err)
 	}
 	s := &sandbox{ns: ns}
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // never unlocked, so that no other goroutine runs in the namespace
-		done <- s.openSockets()
-	}()
-	if err := <-done; err != nil {
+	if err := s.do(s.openSockets); err != nil {
 		s.close()
 		return nil, errorf(types.ErrInvalidNetNS, "enter CNI_NETNS %s: %v", path, err)
 	}
 	return s, nil
 }
 
-// openSockets moves the calling thread into the namespace.
-func (s *sandbox) openSockets() error {
+// do runs f in the namespace.
+func (s *sandbox) do(f func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // never unlocked, so that no other goroutine runs in the namespace
+		err := s.enter()
+		if err == nil {
+			err = f()
+		}
+		done <- err
+	}()
+	return <-done
+}
+
+// enter moves the calling thread into the namespace.
+func (s *sandbox) enter() error {
 	host, err := netns.Get()
 	if err != nil {
 		return err
@@ -50,9 +60,10 @@ func (s *sandbox) openSockets() error {
 	if host.Equal(s.ns) {
 		return errors.New("it is the host's own namespace")
 	}
-	if err := netns.Set(s.ns); err != nil {
-		return err
-	}
+	return netns.Set(s.ns)
+}
+
+func (s *sandbox) openSockets() (err error) {
 	if s.links, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
 		return err
 	}
@@ -70,41 +81,48 @@ func (s *sandbox) close() {
 	_ = s.ns.Close()
 }
 
+// veth describes a pair of interfaces.
+type veth struct {
+	host, container string
+	mac             net.HardwareAddr // of the container's end; nil: the kernel chooses
+	mtu             int
+}
+
 // addVeth creates the veth pair, with both ends down.
-func (s *sandbox) addVeth(r *request) error {
+func (s *sandbox) addVeth(v veth) error {
 	attrs := netlink.NewLinkAttrs()
 	// Open vSwitch lowers the MTU of a bridge's internal ports to that of its smallest port.
-	attrs.Name, attrs.MTU = r.hostName(), max(r.mtu, defaultMTU)
-	veth := netlink.NewVeth(attrs)
-	veth.PeerName, veth.PeerNamespace, veth.PeerHardwareAddr, veth.PeerMTU = r.ifName, netlink.NsFd(s.ns), r.mac, uint32(r.mtu)
-	switch err := netlink.LinkAdd(veth); {
+	attrs.Name, attrs.MTU = v.host, max(v.mtu, defaultMTU)
+	pair := netlink.NewVeth(attrs)
+	pair.PeerName, pair.PeerNamespace, pair.PeerHardwareAddr, pair.PeerMTU = v.container, netlink.NsFd(s.ns), v.mac, uint32(v.mtu)
+	switch err := netlink.LinkAdd(pair); {
 	case errors.Is(err, unix.EEXIST):
-		return fmt.Errorf("the container has an interface %s already, or the host has %s", r.ifName, r.hostName())
+		return fmt.Errorf("the container has an interface %s already, or the host has %s", v.container, v.host)
 	case err != nil:
-		return fmt.Errorf("create interface %s: %w", r.ifName, err)
+		return fmt.Errorf("create interface %s: %w", v.container, err)
 	}
 	return nil
 }
 
 // configureVeth brings both ends up, and returns them.
-func (s *sandbox) configureVeth(r *request, userspace bool) (host, container netlink.Link, err error) {
-	if host, err = netlink.LinkByName(r.hostName()); err != nil {
-		return nil, nil, fmt.Errorf("find interface %s: %w", r.hostName(), err)
+func (s *sandbox) configureVeth(v veth, userspace bool) (host, container netlink.Link, err error) {
+	if host, err = netlink.LinkByName(v.host); err != nil {
+		return nil, nil, fmt.Errorf("find interface %s: %w", v.host, err)
 	}
-	if container, err = s.links.LinkByName(r.ifName); err != nil {
-		return nil, nil, fmt.Errorf("find interface %s: %w", r.ifName, err)
+	if container, err = s.links.LinkByName(v.container); err != nil {
+		return nil, nil, fmt.Errorf("find interface %s: %w", v.container, err)
 	}
 	if err := isolate(host); err != nil {
-		return nil, nil, fmt.Errorf("turn IP off on interface %s: %w", r.hostName(), err)
+		return nil, nil, fmt.Errorf("turn IP off on interface %s: %w", v.host, err)
 	}
 	// The userspace datapath forwards packets as they are, so nobody would fill in their checksums.
 	if userspace {
-		if err := s.features.Change(r.ifName, map[string]bool{"tx-checksum-ip-generic": false, "tx-checksum-sctp": false}); err != nil {
-			return nil, nil, fmt.Errorf("turn tx checksumming off on interface %s: %w", r.ifName, err)
+		if err := s.features.Change(v.container, map[string]bool{"tx-checksum-ip-generic": false, "tx-checksum-sctp": false}); err != nil {
+			return nil, nil, fmt.Errorf("turn tx checksumming off on interface %s: %w", v.container, err)
 		}
 	}
 	if err := errors.Join(netlink.LinkSetUp(host), s.links.LinkSetUp(container)); err != nil {
-		return nil, nil, fmt.Errorf("bring interface %s up: %w", r.ifName, err)
+		return nil, nil, fmt.Errorf("bring interface %s up: %w", v.container, err)
 	}
 	return host, container, nil
 }
@@ -114,13 +132,20 @@ func (s *sandbox) configureVeth(r *request, userspace bool) (host, container net
 func isolate(host netlink.Link) error {
 	name := host.Attrs().Name
 	// No packet passes the reverse path filter of an interface without an address.
-	if err := os.WriteFile("/proc/sys/net/ipv4/conf/"+name+"/rp_filter", []byte("1"), 0); err != nil {
-		return err
+	return errors.Join(enableIPv4Setting(name, "rp_filter"), disableIPv6(name), netlink.LinkSetARPOff(host))
+}
+
+// enableIPv4Setting turns on a kernel setting of an interface in the namespace of the calling thread.
+func enableIPv4Setting(link, setting string) error {
+	return os.WriteFile("/proc/sys/net/ipv4/conf/"+link+"/"+setting, []byte("1"), 0)
+}
+
+func disableIPv6(link string) error {
+	err := os.WriteFile("/proc/sys/net/ipv6/conf/"+link+"/disable_ipv6", []byte("1"), 0)
+	if errors.Is(err, fs.ErrNotExist) { // the kernel has no IPv6
+		return nil
 	}
-	if err := os.WriteFile("/proc/sys/net/ipv6/conf/"+name+"/disable_ipv6", []byte("1"), 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return netlink.LinkSetARPOff(host)
+	return err
 }
 
 // findVeth returns the host's end of a veth pair, or nil.

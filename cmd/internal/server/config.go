@@ -25,6 +25,7 @@ type Config struct {
 	AllowDefaultAccounts      bool
 	Kubeconfig                string
 	CNIOVSRunDir              string
+	DefaultLoadBalancer       bool
 	LegacyNamespaces          []string
 	NodeRoles                 kubernetes.NodeRoles
 

@@ -89,13 +89,14 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	})
 	services = s.services.ForTerm(ctx, all.Leader{
 		DB: s.db, Logger: s.log, Recorder: decider, Sender: sender{s}, NextHopSender: peerSender{sender{s}}, HeardElsewhere: s.heardElsewhere,
-		DHCP: s.c.DHCP, Declines: decider,
+		DHCP: s.c.DHCP, Declines: decider, DNS: sender{s},
 		SubscribePackets: engine.SubscribePackets,
 	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
 		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, OVSRunDir: s.c.CNIOVSRunDir, ServersBefore: s.node.ServersBefore,
-		Problems: func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
+		DefaultLoadBalancer: s.c.DefaultLoadBalancer,
+		Problems:            func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 
 	s.leading.Store(&leading{t, engine, watcher, services.AddressHolder})
 	defer s.leading.Store(nil)
@@ -272,10 +273,6 @@ func (x sender) send(ctx context.Context, d model.DPID, port flow.Port, frame []
 
 // PacketThrough has a switch do actions with frame.
 func (x sender) PacketThrough(ctx context.Context, d model.DPID, actions []flow.Action, frame []byte) error {
-	sess := x.s.of.Session(d)
-	if sess == nil {
-		return errors.New("the switch is not connected")
-	}
 	inPort := flow.Controller
 	// Open vSwitch drops a packet from the controller that crosses a patch port and then recirculates, as one from
 	// br-gw to a local VM does. So it enters by a real port, and is the controller's only for the rules.
@@ -283,9 +280,29 @@ func (x sender) PacketThrough(ctx context.Context, d model.DPID, actions []flow.
 		asController := flow.Load{Field: flow.FieldInPort, Value: uint64(flow.Controller.Number & 0xffff)}
 		inPort, actions = flow.Local, append([]flow.Action{asController}, actions...)
 	}
-	m, err := openflow.PacketFrom(inPort.Number, actions, frame)
+	return x.PacketFrom(ctx, d, inPort.Number, actions, frame)
+}
+
+var errNotConnected = errors.New("the switch is not connected")
+
+// PacketFrom has a switch do actions with frame, as if it had arrived on a port.
+func (x sender) PacketFrom(ctx context.Context, d model.DPID, inPort uint32, actions []flow.Action, frame []byte) error {
+	sess := x.s.of.Session(d)
+	if sess == nil {
+		return errNotConnected
+	}
+	m, err := openflow.PacketFrom(inPort, actions, frame)
 	if err != nil {
 		return err
 	}
 	return sess.Send(ctx, m)
+}
+
+// Hold adds or renews a lease on a switch.
+func (x sender) Hold(ctx context.Context, d model.DPID, l flow.Lease) error {
+	sess := x.s.of.Session(d)
+	if sess == nil {
+		return errNotConnected
+	}
+	return sess.Hold(ctx, l)
 }

@@ -55,6 +55,9 @@
 {{- if and (include "kvnet.customRunDir" .) (not (hasKey (.Values.servers.settings | default dict) "cni-ovs-run-dir")) }}
 {{- $_ := set $settings "cni-ovs-run-dir" (include "kvnet.customRunDir" .) }}
 {{- end }}
+{{- if .Values.defaultLoadBalancer }}
+{{- $_ := set $settings "default-load-balancer" true }}
+{{- end }}
 {{- if .Values.rest.tls }}
 {{- $_ := merge $settings (dict "rest-tls-cert" "/etc/kvnet-rest-tls/tls.crt" "rest-tls-key" "/etc/kvnet-rest-tls/tls.key") }}
 {{- end }}

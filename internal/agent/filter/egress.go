@@ -45,6 +45,7 @@ func ApplyEgress(e Egress) (*ruleset.Fingerprint, error) {
 	input := w.hook("input", nftables.ChainHookInput, afterDNAT)
 	forward := w.hook("forward", nftables.ChainHookForward, afterDNAT)
 
+	w.addLocalDNS(input, e)
 	w.add(input, fromBridge, jump(check))
 	for _, ip := range e.Allowed {
 		w.add(input, fromBridge, ipv4.is(ipv4.destination, ip), accept)
@@ -57,7 +58,7 @@ func ApplyEgress(e Egress) (*ruleset.Fingerprint, error) {
 	}
 
 	w.addProbeRules(forward, e.ProbeSource())
-	w.addMSSClamp(forward)
+	w.addMSSClamp(forward, fromBridge, toBridge)
 	if e.Helpers {
 		w.addHelpers(forward)
 	}
@@ -67,6 +68,22 @@ func ApplyEgress(e Egress) (*ruleset.Fingerprint, error) {
 	}
 	return w.result(w.flushWithMasquerade(e.Address))
 }
+
+// addLocalDNS admits queries to a server on the host itself. NodeLocal DNS exempts them from conntrack.
+func (w *writer) addLocalDNS(input *nftables.Chain, e Egress) {
+	if !e.Address.IsValid() {
+		return
+	}
+	fromRouter := ipv4.prefix(ipv4.source, expr.CmpOpEq, e.Address)
+	for _, server := range e.DNSServers {
+		for _, number := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
+			w.add(input, fromBridge, fromRouter, ipv4.is(ipv4.destination, server), port{number, dnsPort}.destination(),
+				inState(expr.CtStateBitUNTRACKED), accept)
+		}
+	}
+}
+
+const dnsPort = 53
 
 // addChecks adds the rules that decide what routers reach.
 func (w *writer) addChecks(check *nftables.Chain, e Egress) error {
@@ -81,14 +98,13 @@ func (w *writer) addChecks(check *nftables.Chain, e Egress) error {
 	if err := w.addLimits(check); err != nil {
 		return err
 	}
-	const reply = 1 // IP_CT_DIR_REPLY
-	w.add(check, ipv4.is(ipv4.destination, e.Address.Addr()), []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDIRECTION}, equals(reply)}, accept)
+	w.add(check, ipv4.is(ipv4.destination, e.Address.Addr()), isReply, accept)
 	for _, ip := range e.Allowed {
 		w.add(check, openedTo(ip), accept)
 	}
 	for _, server := range e.DNSServers {
 		for _, number := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
-			w.add(check, openedTo(server), protocol(number), []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyPROTODST}, equals(0, 53)}, accept)
+			w.add(check, openedTo(server), protocol(number), []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyPROTODST}, equals(0, dnsPort)}, accept)
 		}
 	}
 	w.add(check, ipv4.address(ipv4.destination, blocked, true), drop)
@@ -97,9 +113,12 @@ func (w *writer) addChecks(check *nftables.Chain, e Egress) error {
 
 func differs(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: data} }
 
-func viaBridge(key expr.MetaKey, op expr.CmpOp) []expr.Any {
+func viaBridge(key expr.MetaKey, op expr.CmpOp) []expr.Any { return via(key, op, EgressName) }
+
+// via compares the name of the input or output interface.
+func via(key expr.MetaKey, op expr.CmpOp, link string) []expr.Any {
 	name := make([]byte, unix.IFNAMSIZ)
-	copy(name, EgressName)
+	copy(name, link)
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: op, Register: 1, Data: name}}
 }
 
@@ -107,6 +126,10 @@ func viaBridge(key expr.MetaKey, op expr.CmpOp) []expr.Any {
 func openedTo(ip netip.Addr) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(ipv4.protocol), &expr.Ct{Register: 1, Key: expr.CtKeyDST}, equals(ip.AsSlice()...)}
 }
+
+const directionReply = 1 // IP_CT_DIR_REPLY
+
+var isReply = []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDIRECTION}, equals(directionReply)}
 
 func inState(bits uint32) []expr.Any { return hasBits(expr.CtKeySTATE, bits) }
 

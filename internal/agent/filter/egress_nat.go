@@ -93,12 +93,12 @@ func masqueradeToPorts() ([]byte, error) {
 }
 
 // addMSSClamp lowers the MSS to what the host's routes carry, because many servers get no ICMP errors.
-func (w *writer) addMSSClamp(forward *nftables.Chain) {
+func (w *writer) addMSSClamp(forward *nftables.Chain, directions ...[]expr.Any) {
 	const (
 		syn       = 0x02
 		optionMSS = 2
 	)
-	for _, direction := range [][]expr.Any{fromBridge, toBridge} {
+	for _, direction := range directions {
 		w.add(forward, direction, protocol(unix.IPPROTO_TCP), []expr.Any{
 			transportHeader(tcpFlags, 1),
 			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{syn}, Xor: []byte{0}},

@@ -52,11 +52,13 @@ type Subnet struct {
 	// Gateway defaults to the first host address.
 	Gateway netip.Addr
 	// Pool defaults to all host addresses, without the gateway's if that is the first or the last.
-	Pool         model.IPPool
-	MTU          int32
-	DNSServers   []netip.Addr
-	DefaultRoute bool
-	DHCPOptions  model.DHCPOptions
+	Pool           model.IPPool
+	MTU            int32
+	DNSServers     []netip.Addr
+	DefaultRoute   bool
+	DHCPOptions    model.DHCPOptions
+	DNSDomain      string
+	ClusterIngress bool
 }
 
 // TunnelNetwork returns a VXLAN network without a segment id.
@@ -114,12 +116,17 @@ func (s Subnet) network(id string, mtu int32) (*model.Network, error) {
 		return nil, fmt.Errorf("pool starts at %s, after its end %s", pool.Start, pool.End)
 	}
 	var faults model.Faults
+	model.ValidateDNSDomain(s.DNSDomain, &faults)
+	if s.ClusterIngress {
+		model.ValidateClusterIngress(s.CIDR, &faults)
+	}
 	if s.DHCPOptions.Validate(&faults); len(faults) > 0 {
 		return nil, faults.Err()
 	}
 	return &model.Network{
 		ID: id, Name: id, CIDR: s.CIDR.String(), GatewayIP: gateway, IPPool: pool, MTU: cmp.Or(s.MTU, mtu),
 		DNSes: s.DNSServers, DefaultRoute: s.DefaultRoute, DHCPOptions: s.DHCPOptions, Strict: true,
+		DNSDomain: s.DNSDomain, ClusterIngress: s.ClusterIngress,
 	}, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/dhcp"
+	"kvnet/handlers/dns"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -57,8 +58,12 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.add("router", shownNames(db.RoutersByInternal(x.ID))...)
 		d.add("external network of", shownNames(db.RoutersByExternal(x.ID))...)
 		d.add("load balancers", shownNames(db.LoadBalancersByNetwork(x.ID))...)
+		if x.DNSDomain != "" {
+			d.add("local names at DNS servers", addressTexts(dns.ServersOf(db.View, x.ID))...)
+		}
 	case *model.Port:
 		d.port(db, x)
+		d.clusterIngress(db, x)
 	case *model.Router:
 		d.site(db, x.Name)
 		d.bandwidth("external bandwidth", x.Bandwidth, model.Bandwidth{})
@@ -97,7 +102,27 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	case *model.Node:
 		d.node(db, x)
 	}
+	if name := dns.NameOf(db.View, o); name != "" {
+		d.add("DNS name", name)
+	}
 	return d
+}
+
+func addressTexts(addresses []netip.Addr) (out []string) {
+	for _, ip := range addresses {
+		out = append(out, ip.String())
+	}
+	return out
+}
+
+// clusterIngress adds how ordinary Services reach a port, and the interfaces of its VM that kvnet does not filter.
+func (d *details) clusterIngress(db state.Snapshot, p *model.Port) {
+	if n := db.Network(p.NetworkID); n != nil && n.ClusterIngress {
+		d.add("cluster ingress", cmp.Or(db.PortStatus(p), &model.PortStatus{}).ClusterIngress)
+	}
+	if len(p.ForeignInterfaces) > 0 {
+		d.add("interfaces outside kvnet", p.ForeignInterfaces...)
+	}
 }
 
 // uplinks adds the nodes of a FLAT or VLAN network, grouped by the uplink that carries it there.

@@ -83,10 +83,33 @@ func portWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
 	if w := DeclinedAddress(db.View, p); w != "" {
 		add("ipAddress", w)
 	}
+	if n != nil && n.ClusterIngress {
+		out = append(out, warn(clusterIngressWarnings(db, p))...)
+	}
 	if n != nil {
 		out = slices.Concat(out, warn(addressWarnings(db, p, n)), workerWarnings(db, p, n))
 	}
 	return out
+}
+
+// clusterIngressWarnings says why the rules with cluster admit nobody to a port of a network with clusterIngress.
+func clusterIngressWarnings(db state.Snapshot, p *model.Port) []string {
+	hasRule := slices.ContainsFunc(p.SecurityGroups, func(id string) bool {
+		g := db.SecurityGroup(id)
+		return g != nil && slices.ContainsFunc(g.Lists(), func(l model.AccessList) bool { return l.Cluster })
+	})
+	if !hasRule || db.PortStatus(p) == nil || db.PortStatus(p).Interface == "" {
+		return nil
+	}
+	if p.Addressless() {
+		return []string{"its rules with cluster have no effect: kvnet does not know the VM's address"}
+	}
+	for other := range db.PortsByVM(p.VMName) { // one interface of a VM is enough
+		if st := db.PortStatus(other); VMName(other) == VMName(p) && st != nil && st.ClusterIngress != "" {
+			return nil
+		}
+	}
+	return []string{"its rules with cluster have no effect yet: the VM was started without clusterIngress, so restart or migrate it"}
 }
 
 // DeclinedAddress says that the VM of a port refuses its lease, or returns "".

@@ -28,7 +28,11 @@ func Uncontrolled(sw *model.Switch) string {
 
 // Learned reports whether a switch writes rules into a table by itself.
 func Learned(table uint8) bool {
-	return table == flow.TableGwAffinity || table == flow.TableGwLearned || table == flow.TableLearned || table == flow.TableMigrated || table == flow.TableDrops
+	switch table {
+	case flow.TableGwAffinity, flow.TableGwLearned, flow.TableLearned, flow.TableMigrated, flow.TableDrops, flow.TableDNSLease:
+		return true
+	}
+	return false
 }
 
 // SwitchName names a switch by bridge and node, or by its address if it belongs to no node.

@@ -40,6 +40,7 @@ func ruleSummary(group string, r *model.SecurityGroupRule, onos bool) api.Securi
 		Group: group, ID: r.ID, Direction: strings.ToLower(r.Direction), Family: r.Family().String(),
 		Protocol: cmp.Or(protocolNames[number], fmt.Sprint(number)), RemoteGroup: list.Group, NoEffect: why,
 	}
+	s.Cluster = list.Cluster
 	if list.Group == "" && r.RemoteIPPrefix.IsValid() {
 		s.RemotePrefix = r.RemoteIPPrefix.Masked().String()
 	}

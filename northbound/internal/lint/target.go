@@ -45,6 +45,6 @@ func blocksTarget(g *model.SecurityGroup, rule model.LoadBalancerRule, f model.F
 		protocol, _ := r.ProtocolNumber()
 		below := r.PortRangeMax != nil && *r.PortRangeMax != 0 && *r.PortRangeMax < *first
 		above := r.PortRangeMin != nil && *r.PortRangeMin > *last
-		return noEffect == "" && !list.Egress && r.Family() == f && (protocol == 0 || protocol == served) && !below && !above
+		return noEffect == "" && !list.Egress && !list.Cluster && r.Family() == f && (protocol == 0 || protocol == served) && !below && !above
 	})
 }

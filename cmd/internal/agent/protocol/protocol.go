@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/localdns"
 )
 
 const (
@@ -24,6 +25,12 @@ const (
 	SettingsPath = "/v1/settings"
 	// MaxWait bounds the wait for changed settings.
 	MaxWait = 25 * time.Second
+
+	// NamesPath streams a line of JSON with Names for each change of the local names that the node's VMs see. The first
+	// has all of them, and an idle stream gets an empty one every NamesKeepalive.
+	NamesPath = "/v1/names"
+	// NamesKeepalive is the longest time between two such lines.
+	NamesKeepalive = 10 * time.Second
 
 	// FailurePath takes a PUT of a sentence that says why the agent has not opened OVSDB, where
 	// it would report anything else. The agent sends it to all servers every FailureInterval,
@@ -79,4 +86,11 @@ type EgressRouter struct {
 	Address netip.Addr `json:"address"`
 	// Created tells it from a former router with that address.
 	Created int64 `json:"created"`
+}
+
+// Names is a line of NamesPath.
+type Names struct {
+	localdns.Update
+	// Bridges are all on which the agent answers.
+	Bridges []string `json:"bridges,omitempty"`
 }

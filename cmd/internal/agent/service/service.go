@@ -22,6 +22,7 @@ import (
 
 	"kvnet/cmd/internal/agent/kube"
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/handlers/dns"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 	"kvnet/model/state"
@@ -64,6 +65,7 @@ type Service struct {
 	reviewing sync.Map
 	shared    atomic.Pointer[sharedSettings] // nil until the state is loaded
 	zones     zoneTracker
+	names     *dns.Feed
 	tenants   tenantBridges
 	failures  failures
 }
@@ -75,7 +77,7 @@ func New(c Config) (*Service, error) {
 		return nil, fmt.Errorf("issue the server's certificate: %w", err)
 	}
 	s := &Service{
-		c: c, certificate: certificate, refusalLog: rate.NewLimiter(1, 20),
+		c: c, certificate: certificate, names: dns.NewFeed(c.DB), refusalLog: rate.NewLimiter(1, 20),
 		requests: promauto.With(c.Registry).NewCounterVec(prometheus.CounterOpts{
 			Name: "kvnet_agent_requests_total", Help: "Certificate requests of agents, by result: issued, refused or failed.",
 		}, []string{"result"}),
@@ -92,6 +94,7 @@ func (s *Service) Serve(ctx context.Context, ln net.Listener) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+protocol.CertificatePath, s.serveCertificate)
 	mux.HandleFunc("GET "+protocol.SettingsPath, s.serveSettings)
+	mux.HandleFunc("GET "+protocol.NamesPath, s.serveNames)
 	mux.HandleFunc("PUT "+protocol.FailurePath, s.serveFailure)
 	server := &http.Server{
 		Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx },
@@ -113,6 +116,7 @@ func (s *Service) Serve(ctx context.Context, ln net.Listener) error {
 		s.watchState(ctx)
 		return server.Close()
 	})
+	g.Go(func() error { return s.names.Run(ctx) })
 	if s.c.Kubernetes != nil {
 		g.Go(func() error {
 			s.publishCA(ctx)

@@ -131,6 +131,11 @@ spec:
                 maxLength: 253
                 pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                 type: string
+              clusterIngress:
+                description: Lets ordinary Services reach the VMs, on the ports that
+                  a rule with cluster allows. A running VM gets this when it restarts
+                  or migrates.
+                type: boolean
               defaultRoute:
                 description: Whether DHCP announces the gateway as the default route.
                   Defaults to true.
@@ -178,9 +183,17 @@ spec:
                     maxItems: 8
                     type: array
                 type: object
+              dnsDomain:
+                description: |-
+                  The domain in which kvnet answers for the names of VMs and Services. "" turns that off. Defaults to internal for a Network that
+                  was created after v0.5.0, and otherwise to off.
+                maxLength: 125
+                pattern: ^([a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*)?$
+                type: string
               dnsServers:
-                description: The DNS servers that VMs are told, of either family.
-                  At most 8. The default is 8.8.8.8 and 8.8.4.4.
+                description: |-
+                  The DNS servers that VMs are told, of either family. At most 8. The default is 8.8.8.8 and 8.8.4.4, but a Network that was created
+                  after v0.5.0 takes those of its Router's ProviderNetwork, if that has some.
                 items:
                   maxLength: 45
                   type: string
@@ -302,6 +315,10 @@ spec:
               message: must be within cidr
               rule: '!has(self.pool) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.pool.start)
                 && cidr(self.cidr).containsIP(self.pool.end)'
+            - fieldPath: .clusterIngress
+              message: needs 198.19.255.0/30 for itself, which overlaps cidr
+              rule: '!has(self.clusterIngress) || !self.clusterIngress || !isCIDR(self.cidr)
+                || !cidr(self.cidr).containsIP(''198.19.255.1'')'
           status:
             default:
               observedGeneration: -1
@@ -359,6 +376,17 @@ spec:
               dhcpHostName:
                 description: True if DHCP gives VMs their host names.
                 type: boolean
+              dnsDomain:
+                description: The domain in which kvnet answers for VMs and Services.
+                maxLength: 125
+                type: string
+              dnsServers:
+                description: The DNS servers that VMs are told.
+                items:
+                  maxLength: 45
+                  type: string
+                maxItems: 64
+                type: array
               gateway:
                 description: The gateway address.
                 format: ipv4

@@ -94,6 +94,11 @@ spec:
                   type: string
                 maxItems: 2
                 type: array
+              dnsName:
+                description: The name under which the VMs of the network and of its
+                  Router find the addresses.
+                maxLength: 253
+                type: string
               externalAddresses:
                 description: The floating IPs that are forwarded to the addresses.
                 items:

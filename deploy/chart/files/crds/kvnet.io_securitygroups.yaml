@@ -67,7 +67,8 @@ spec:
                   of whose groups has this field may send anywhere.
                 items:
                   description: Rule allows traffic to or from a peer. Without cidr,
-                    network and securityGroup it applies to every peer.
+                    network, securityGroup and cluster it applies to every peer but
+                    the cluster.
                   properties:
                     cidr:
                       description: The peers' prefix. Its family is the rule's, whatever
@@ -78,6 +79,11 @@ spec:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
                         rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    cluster:
+                      description: 'For ingress: the peers are all pods and nodes,
+                        and the clients of ordinary Services. The network needs clusterIngress.
+                        No other rule admits them.'
+                      type: boolean
                     endPort:
                       description: The end of a range that starts at port.
                       format: int32
@@ -112,6 +118,9 @@ spec:
                       type: string
                   type: object
                   x-kubernetes-validations:
+                  - message: 'cluster is for ingress rules: no VM can connect to the
+                      cluster'
+                    rule: '!has(self.cluster) || !self.cluster'
                   - message: port needs the protocol TCP, UDP or SCTP
                     rule: '!has(self.port) || has(self.protocol) && self.protocol
                       != "ICMP"'
@@ -120,6 +129,15 @@ spec:
                   - message: set at most one of cidr, network and securityGroup
                     rule: '(has(self.cidr) ? 1 : 0) + (has(self.network) ? 1 : 0)
                       + (has(self.securityGroup) ? 1 : 0) <= 1'
+                  - fieldPath: .cluster
+                    message: 'excludes cidr, network and securityGroup: the guest
+                      does not see the client''s address'
+                    rule: '!has(self.cluster) || !self.cluster || !has(self.cidr)
+                      && !has(self.network) && !has(self.securityGroup)'
+                  - fieldPath: .cluster
+                    message: needs the protocol TCP or UDP, or none
+                    rule: '!has(self.cluster) || !self.cluster || !has(self.protocol)
+                      || self.protocol in [''TCP'', ''UDP'']'
                 maxItems: 64
                 type: array
               ingress:
@@ -127,7 +145,8 @@ spec:
                   whose groups has this field accepts everything from its own network.
                 items:
                   description: Rule allows traffic to or from a peer. Without cidr,
-                    network and securityGroup it applies to every peer.
+                    network, securityGroup and cluster it applies to every peer but
+                    the cluster.
                   properties:
                     cidr:
                       description: The peers' prefix. Its family is the rule's, whatever
@@ -138,6 +157,11 @@ spec:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
                         rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    cluster:
+                      description: 'For ingress: the peers are all pods and nodes,
+                        and the clients of ordinary Services. The network needs clusterIngress.
+                        No other rule admits them.'
+                      type: boolean
                     endPort:
                       description: The end of a range that starts at port.
                       format: int32
@@ -180,6 +204,15 @@ spec:
                   - message: set at most one of cidr, network and securityGroup
                     rule: '(has(self.cidr) ? 1 : 0) + (has(self.network) ? 1 : 0)
                       + (has(self.securityGroup) ? 1 : 0) <= 1'
+                  - fieldPath: .cluster
+                    message: 'excludes cidr, network and securityGroup: the guest
+                      does not see the client''s address'
+                    rule: '!has(self.cluster) || !self.cluster || !has(self.cidr)
+                      && !has(self.network) && !has(self.securityGroup)'
+                  - fieldPath: .cluster
+                    message: needs the protocol TCP or UDP, or none
+                    rule: '!has(self.cluster) || !self.cluster || !has(self.protocol)
+                      || self.protocol in [''TCP'', ''UDP'']'
                 maxItems: 64
                 type: array
               ipFamilies:

@@ -119,7 +119,7 @@ function securityRulesCard(kind, { securityRules: rules = [] }) {
     r.direction, r.family, r.protocol, r.ports ? h('code', {}, r.ports) : muted('all'),
     [
       muted(r.direction === 'egress' ? 'to ' : 'from '),
-      (r.remoteGroup && ['group ', objectLink('security-group', r.remoteGroup)]) || (r.remotePrefix && h('code', {}, r.remotePrefix)) || 'anywhere',
+      (r.cluster && 'the cluster') || (r.remoteGroup && ['group ', objectLink('security-group', r.remoteGroup)]) || (r.remotePrefix && h('code', {}, r.remotePrefix)) || 'anywhere',
       r.noEffect && h('p.reason', {}, badge('warning', 'no effect'), ' ', r.noEffect),
     ],
     kind === 'port' ? objectLink('security-group', r.group) : muted(r.id),

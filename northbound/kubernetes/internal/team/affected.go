@@ -91,7 +91,7 @@ func (t Translator) AffectedByStored(c model.Change) []Ref {
 	if !ok {
 		return nil
 	}
-	out := []Ref{ref}
+	out := append(t.heirsOfDNSServers(c), ref)
 	if old, next := model.OldNew[*model.Network](c); old != nil && old.CIDR6.IsValid() && (next == nil || next.CIDR6 != old.CIDR6) {
 		out = append(out, t.awaitingPrefix("")...)
 	}
@@ -118,6 +118,23 @@ func (t Translator) AffectedByStored(c model.Change) []Ref {
 			spec := specOf[*FloatingIPSpec](o)
 			if spec != nil && slices.ContainsFunc(model.Versions[*model.LoadBalancer](c), func(lb *model.LoadBalancer) bool { return lb.VIP == spec.Address }) {
 				out = append(out, o.Ref)
+			}
+		}
+	}
+	return out
+}
+
+// heirsOfDNSServers returns the Networks that may take other DNS servers after a change of a router or of its external network.
+func (t Translator) heirsOfDNSServers(c model.Change) (out []Ref) {
+	routers := model.Versions[*model.Router](c)
+	if old, next := model.OldNew[*model.Network](c); next != nil && (old == nil || !slices.Equal(old.DNSes, next.DNSes)) {
+		routers = slices.Collect(t.DB.RoutersByExternal(c.Key))
+	}
+	for _, r := range routers {
+		for _, id := range r.Internal {
+			if n := stored[*model.Network](t.DB, id); n != nil && n.InheritsDNS {
+				ref, _ := RefOf(Key{model.KindNetwork, id})
+				out = append(out, ref)
 			}
 		}
 	}

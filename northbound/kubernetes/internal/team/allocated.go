@@ -37,6 +37,8 @@ type Allocated struct {
 	HostName     bool  `json:"hostName,omitempty"`
 	NoDefaultDNS bool  `json:"noDefaultDns,omitempty"`
 	HealthCheck  bool  `json:"healthCheck,omitempty"`
+	DNSDomain    bool  `json:"dnsDomain,omitempty"`
+	InheritsDNS  bool  `json:"inheritsDns,omitempty"`
 }
 
 // Interface is what an interface of a VM has got.
@@ -194,6 +196,8 @@ func (a Allocated) WithStored(db state.View, ref Ref) (_ Allocated, ok bool) {
 			a.MTU = n.MTU
 			a.HostName = n.HostNameByDefault
 			a.NoDefaultDNS = n.NoDefaultDNS
+			a.DNSDomain = n.DNSDomainByDefault
+			a.InheritsDNS = n.InheritsDNS
 		}
 		if lb, is := o.(*model.LoadBalancer); is {
 			a.VIP = ClaimOf(lb)

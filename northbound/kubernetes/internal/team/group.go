@@ -22,6 +22,10 @@ func (r Rule) withoutPeer(direction string, f model.Family) model.SecurityGroupR
 	if f == model.IPv6 {
 		rule.EtherType = new(f.String())
 	}
+	if r.Cluster {
+		rule.Cluster = true
+		rule.RemoteIPPrefix = model.ClusterPeer
+	}
 	if r.Protocol != "" {
 		rule.Protocol = &r.Protocol
 	}
@@ -84,13 +88,30 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 	}
 	r.store(defaults.Group(o.ID(), append(rules, rules6...)...))
 	if t.Cluster.VMsListed() {
-		t.warnOfEmptyGroups(r, o, spec)
+		vms := t.Cluster.VMs(o.Namespace)
+		t.warnOfEmptyGroups(r, o, spec, vms)
+		warnOfUncoveredInterfaces(r, spec, vms)
+	}
+}
+
+// UncoveredInterface names the warning about an interface that no SecurityGroup applies to.
+const UncoveredInterface = "UncoveredInterface"
+
+// IgnoreAnnotation lists the warnings that the owner of a VM has dealt with.
+const IgnoreAnnotation = "kvnet.io/ignore-warnings"
+
+func warnOfUncoveredInterfaces(r *Result, spec *SecurityGroupSpec, vms []VM) {
+	for _, vm := range vms {
+		if len(vm.Uncovered) > 0 && spec.VMSelector.Selects(vm.Labels) {
+			r.warn("the group does not cover interface %q of VM %s, which is not in a Network or ProviderNetwork. Protect it otherwise, as with a NetworkPolicy "+
+				"for the pod network, and then give the VM's template the annotation %s: %s", vm.Uncovered[0], vm.Name, IgnoreAnnotation, UncoveredInterface)
+			return
+		}
 	}
 }
 
 // warnOfEmptyGroups says if a group selects no VM, or a group that its rules have as a peer. An invalid peer keeps its VMs.
-func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupSpec) {
-	vms := t.Cluster.VMs(o.Namespace)
+func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupSpec, vms []VM) {
 	empty := func(s Selector) bool {
 		return !slices.ContainsFunc(vms, func(vm VM) bool { return s.Selects(vm.Labels) })
 	}

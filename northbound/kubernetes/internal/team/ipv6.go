@@ -114,7 +114,7 @@ func (s *SecurityGroupSpec) appliesTo(r Rule, f model.Family) bool {
 	switch {
 	case r.CIDR.IsValid():
 		return f.Has(r.CIDR.Addr())
-	case len(s.IPFamilies) == 0:
+	case len(s.IPFamilies) == 0, r.Cluster:
 		return f == model.IPv4
 	}
 	return slices.Contains(s.IPFamilies, f.String())

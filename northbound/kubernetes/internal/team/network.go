@@ -12,6 +12,7 @@ import (
 // subnet returns the description of the network.
 func (s *SubnetSpec) subnet(mtu int32) defaults.Subnet {
 	return defaults.Subnet{
+		DNSDomain: *cmp.Or(s.DNSDomain, new("")), ClusterIngress: s.ClusterIngress,
 		CIDR: s.CIDR, Gateway: s.Gateway, Pool: model.IPPool(s.Pool), MTU: mtu, DNSServers: s.DNSServers,
 		DefaultRoute: s.DefaultRoute == nil || *s.DefaultRoute, DHCPOptions: s.DHCPOptions.model(),
 	}
@@ -30,8 +31,35 @@ func (t Translator) networkDefaults(o *Object) Allocated {
 		return decided
 	}
 	// A new one must not have to wait for the end of an upgrade.
-	hostName := t.ServersBefore == nil || model.CheckNewFields(nil, &model.Network{DHCPOptions: model.DHCPOptions{HostName: true}}, t.ServersBefore) == nil
-	return Allocated{HostName: hostName, NoDefaultDNS: true}
+	known := func(n *model.Network) bool {
+		return t.ServersBefore == nil || model.CheckNewFields(nil, n, t.ServersBefore) == nil
+	}
+	return Allocated{
+		HostName:     known(&model.Network{DHCPOptions: model.DHCPOptions{HostName: true}}),
+		NoDefaultDNS: true,
+		DNSDomain:    known(&model.Network{DNSDomain: defaultDNSDomain}),
+		InheritsDNS:  known(&model.Network{InheritsDNS: true}),
+	}
+}
+
+// defaultDNSDomain is reserved for private use.
+const defaultDNSDomain = "internal"
+
+// addDNSDefaults completes a Network that was created with them.
+func (t Translator) addDNSDefaults(n *model.Network, spec *NetworkSpec, decided Allocated) {
+	n.DNSDomainByDefault = decided.DNSDomain
+	n.InheritsDNS = decided.InheritsDNS
+	if decided.DNSDomain && spec.DNSDomain == nil {
+		n.DNSDomain = defaultDNSDomain
+	}
+	if !decided.InheritsDNS || len(spec.DNSServers) > 0 {
+		return
+	}
+	router := t.routerOf(defaults.Namespace(n.ID), n.ID, "")
+	if external := stored[*model.Network](t.DB, externalOf(router)); external != nil {
+		// IPv6 leaves the router only if it is routed.
+		n.DNSes = slices.DeleteFunc(slices.Clone(external.DNSes), func(ip netip.Addr) bool { return ip.Is6() && !router.RouteExternal6 })
+	}
 }
 
 // warnOfSharedExternalMode warns if the VMs of several namespaces can take each other's addresses.
@@ -92,6 +120,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 			n.HostNameByDefault, n.DHCPOptions.HostName = true, spec.DHCPOptions.HostName == nil || *spec.DHCPOptions.HostName
 		}
 		if err == nil {
+			t.addDNSDefaults(n, spec, decided)
 			err = spec.addIPv6(n)
 		}
 	}
@@ -105,6 +134,9 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	}
 	if spec := specOf[*NetworkSpec](o); spec != nil {
 		t.claimPrefix(r, o, spec, n, old)
+	}
+	for _, w := range n.DNSWarnings() {
+		r.warn("%s", w)
 	}
 	n.DecideDefaultDNS(old)
 	if old == nil && !decided.NoDefaultDNS {

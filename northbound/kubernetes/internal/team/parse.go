@@ -30,7 +30,7 @@ const (
 	sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
 )
 
-// Parse reads the JSON of an object. It returns nil for a Service of another class.
+// Parse reads the JSON of an object. Of a Service that kvnet does not serve, only Spec counts; see ServiceSpec.IsServed.
 func Parse(kind Kind, raw []byte) (*Object, error) {
 	var head struct {
 		Metadata metav1.ObjectMeta `json:"metadata"`
@@ -43,9 +43,6 @@ func Parse(kind Kind, raw []byte) (*Object, error) {
 	err := json.Unmarshal(head.Spec, spec)
 	decoded := err == nil
 	if s, ok := spec.(*ServiceSpec); ok {
-		if s.Type != "LoadBalancer" || s.LoadBalancerClass != LoadBalancerClass {
-			return nil, nil
-		}
 		err = cmp.Or(err, s.readAnnotations(m.Annotations))
 	}
 	o := &Object{Ref: Ref{kind, m.Namespace, m.Name}, UID: m.UID, Generation: m.Generation, Created: m.CreationTimestamp}
@@ -128,6 +125,9 @@ func (s *ProviderNetworkSpec) validate() error {
 	if s.IPv4Mode != "" && (s.External || s.IPv4Mode != IPv4DHCP && s.IPv4Mode != IPv4External) {
 		faults.Add("ipv4Mode must be DHCP or External, and excludes external: true")
 	}
+	if s.External && (s.ClusterIngress || s.DNSDomain != nil && *s.DNSDomain != "") {
+		faults.Add("clusterIngress and dnsDomain are for VMs, and a network with external: true has none")
+	}
 	if err := faults.Err(); err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (s *SecurityGroupSpec) validate() error {
 	}
 	for direction, rules := range s.directions() {
 		for i, r := range rules {
-			if err := r.validate(); err != nil {
+			if err := cmp.Or(r.validate(), r.validateCluster(direction)); err != nil {
 				return fmt.Errorf("%s[%d]: %w", direction, i, err)
 			}
 		}
@@ -195,6 +195,19 @@ func (r Rule) validate() error {
 		return errors.New("cidr must be a prefix without host bits")
 	}
 	return cmp.Or(localNames("network", r.Network), localNames("securityGroup", r.SecurityGroup))
+}
+
+func (r Rule) validateCluster(direction string) error {
+	switch {
+	case !r.Cluster:
+	case direction != defaults.Ingress:
+		return errors.New("cluster is for ingress rules: no VM can connect to the cluster")
+	case r.CIDR.IsValid() || r.Network != "" || r.SecurityGroup != "":
+		return errors.New("cluster excludes cidr, network and securityGroup: the guest does not see the client's address")
+	case r.Protocol != "" && !model.HasPorts(r.Protocol):
+		return errors.New("cluster needs the protocol TCP or UDP, or none")
+	}
+	return nil
 }
 
 func (s *ServiceSpec) validate() error { return localNames("annotation "+networkAnnotation, s.Network) }

@@ -73,6 +73,7 @@ type Pool struct {
 // +kubebuilder:validation:XValidation:rule="has(self.gateway) == has(oldSelf.gateway)",message="is immutable",fieldPath=".gateway"
 // +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.gateway)",message="must be within cidr",fieldPath=".gateway"
 // +kubebuilder:validation:XValidation:rule="!has(self.pool) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.pool.start) && cidr(self.cidr).containsIP(self.pool.end)",message="must be within cidr",fieldPath=".pool"
+// +kubebuilder:validation:XValidation:rule="!has(self.clusterIngress) || !self.clusterIngress || !isCIDR(self.cidr) || !cidr(self.cidr).containsIP('198.19.255.1')",message="needs 198.19.255.0/30 for itself, which overlaps cidr",fieldPath=".clusterIngress"
 type SubnetSpec struct {
 	// The network's IPv4 prefix, of 8 to 30 bits. Immutable.
 	// +required
@@ -92,12 +93,20 @@ type SubnetSpec struct {
 	Pool Pool `json:"pool"`
 	// The limits of each VM interface. A VM's annotation interfaces overrides them; if the network is not its namespace's, only with lower ones.
 	Bandwidth Bandwidth `json:"bandwidth"`
-	// The DNS servers that VMs are told, of either family. At most 8. The default is 8.8.8.8 and 8.8.4.4.
+	// The DNS servers that VMs are told, of either family. At most 8. The default is 8.8.8.8 and 8.8.4.4, but a Network that was created
+	// after v0.5.0 takes those of its Router's ProviderNetwork, if that has some.
 	// +kubebuilder:validation:MaxItems=8
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=45
 	// +kubebuilder:validation:items:XValidation:rule="isIP(self)",message="must be an IP address"
 	DNSServers []netip.Addr `json:"dnsServers"`
+	// The domain in which kvnet answers for the names of VMs and Services. "" turns that off. Defaults to internal for a Network that
+	// was created after v0.5.0, and otherwise to off.
+	// +kubebuilder:validation:MaxLength=125
+	// +kubebuilder:validation:Pattern=`^([a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*)?$`
+	DNSDomain *string `json:"dnsDomain"`
+	// Lets ordinary Services reach the VMs, on the ports that a rule with cluster allows. A running VM gets this when it restarts or migrates.
+	ClusterIngress bool `json:"clusterIngress"`
 	// Whether DHCP announces the gateway as the default route. Defaults to true.
 	DefaultRoute *bool `json:"defaultRoute"`
 	// What else DHCP announces. Running guests get a change when they renew their lease.
@@ -172,6 +181,8 @@ const (
 // ProviderNetworkSpec is the spec of a ProviderNetwork.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.ipv4Mode) || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".ipv4Mode"
+// +kubebuilder:validation:XValidation:rule="!has(self.clusterIngress) || !self.clusterIngress || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".clusterIngress"
+// +kubebuilder:validation:XValidation:rule="!has(self.dnsDomain) || size(self.dnsDomain) == 0 || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".dnsDomain"
 // +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
 // +kubebuilder:validation:XValidation:rule="!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".routedPrefixes"
 // +kubebuilder:validation:XValidation:rule="!has(self.blockedPrefixes) || size(self.blockedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".blockedPrefixes"
@@ -326,17 +337,20 @@ type SecurityGroupSpec struct {
 	Ingress []Rule `json:"ingress"`
 	// What the VMs may open, in at most 64 rules. A VM none of whose groups has this field may send anywhere.
 	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:XValidation:rule="!has(self.cluster) || !self.cluster",message="cluster is for ingress rules: no VM can connect to the cluster"
 	Egress []Rule `json:"egress"`
 
 	// large says that the rules exceed a limit, which only a stored group may do.
 	large bool
 }
 
-// Rule allows traffic to or from a peer. Without cidr, network and securityGroup it applies to every peer.
+// Rule allows traffic to or from a peer. Without cidr, network, securityGroup and cluster it applies to every peer but the cluster.
 //
 // +kubebuilder:validation:XValidation:rule=`!has(self.port) || has(self.protocol) && self.protocol != "ICMP"`,message="port needs the protocol TCP, UDP or SCTP"
 // +kubebuilder:validation:XValidation:rule="!has(self.endPort) || has(self.port) && self.port <= self.endPort",message="endPort needs a port that is not greater"
 // +kubebuilder:validation:XValidation:rule="(has(self.cidr) ? 1 : 0) + (has(self.network) ? 1 : 0) + (has(self.securityGroup) ? 1 : 0) <= 1",message="set at most one of cidr, network and securityGroup"
+// +kubebuilder:validation:XValidation:rule="!has(self.cluster) || !self.cluster || !has(self.cidr) && !has(self.network) && !has(self.securityGroup)",message="excludes cidr, network and securityGroup: the guest does not see the client's address",fieldPath=".cluster"
+// +kubebuilder:validation:XValidation:rule="!has(self.cluster) || !self.cluster || !has(self.protocol) || self.protocol in ['TCP', 'UDP']",message="needs the protocol TCP or UDP, or none",fieldPath=".cluster"
 type Rule struct {
 	// The protocol. Defaults to all.
 	// +kubebuilder:validation:Enum=TCP;UDP;SCTP;ICMP
@@ -358,4 +372,6 @@ type Rule struct {
 	Network objectName `json:"network"`
 	// A SecurityGroup of this namespace whose VMs are the peers.
 	SecurityGroup objectName `json:"securityGroup"`
+	// For ingress: the peers are all pods and nodes, and the clients of ordinary Services. The network needs clusterIngress. No other rule admits them.
+	Cluster bool `json:"cluster"`
 }

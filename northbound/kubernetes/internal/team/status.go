@@ -75,6 +75,14 @@ type NetworkStatus struct {
 	Pool *Pool `json:"pool"`
 	// True if DHCP gives VMs their host names.
 	DHCPHostName *bool `json:"dhcpHostName"`
+	// The domain in which kvnet answers for VMs and Services.
+	// +kubebuilder:validation:MaxLength=125
+	DNSDomain *string `json:"dnsDomain"`
+	// The DNS servers that VMs are told.
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=45
+	DNSServers []netip.Addr `json:"dnsServers"`
 	// How full the pool of each prefix is. The gateway address is not counted.
 	// +kubebuilder:validation:MaxItems=2
 	PoolUsage []PoolUsage `json:"poolUsage"`
@@ -187,6 +195,8 @@ func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Con
 			s.SegmentID, s.MTU, s.Gateway, s.Pool = orNil(segment), &n.MTU, &n.GatewayIP, new(Pool(n.IPPool))
 			s.CIDR6, s.GatewayIP6 = orNil(n.CIDR6), orNil(n.Gateway6())
 			s.PoolUsage, s.DHCPHostName = []PoolUsage{UsageOf(db, n)}, orNil(n.DHCPOptions.HostName)
+			s.DNSDomain = orNil(n.DNSDomain)
+			s.DNSServers = append(n.DNSServers4(), n.DNSServers6()...)
 		}
 		return s
 	case KindRouter:

@@ -25,6 +25,8 @@ func problem(code model.ProblemCode, format string, args ...any) *model.Problem 
 type Result struct {
 	// Keep says that what is stored stays as it is.
 	Keep bool
+	// Unclaimed says that the object is a Service that kvnet leaves to others. Nothing else is set then, but Keep.
+	Unclaimed bool
 	// Objects are to be stored. Stored objects with one of the other keys are deleted.
 	Objects map[Key]model.Object
 	// Fallbacks are stored instead while an object cannot get its address.
@@ -64,6 +66,9 @@ func (r *Result) warn(format string, args ...any) {
 
 // Translate returns what must be stored for an object.
 func (t Translator) Translate(o *Object) Result {
+	if spec := specOf[*ServiceSpec](o); spec != nil && !t.claims(o, spec) {
+		return Result{Keep: true, Unclaimed: true}
+	}
 	r := Result{Objects: map[Key]model.Object{}, Fallbacks: map[Key]model.Object{}}
 	for _, key := range o.Keys() {
 		if stored := t.DB.Get(key.Kind, key.ID); stored != nil && !o.Owns(stored) {

@@ -79,6 +79,8 @@ type VM struct {
 	Down []string
 	// Networks has namespace/name of the NetworkAttachmentDefinition of each interface.
 	Networks []string
+	// Uncovered names the interfaces to which no SecurityGroup applies, unless the VM's owner has dealt with that.
+	Uncovered []string
 }
 
 // Labels are what selectors see of a VM.

@@ -6,6 +6,7 @@ import (
 
 	"go4.org/netipx"
 
+	"kvnet/handlers/dns"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -51,6 +52,9 @@ type PortStatus struct {
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=45
 	Addresses []netip.Addr `json:"addresses,omitempty"`
+	// The name under which the VMs of the network and of its Router find the addresses.
+	// +kubebuilder:validation:MaxLength=253
+	DNSName string `json:"dnsName,omitempty"`
 	// The addresses that the guest agent reports, if the interface has no IPv4 address from kvnet.
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:items:Type=string
@@ -90,6 +94,7 @@ func VMPort(db state.View, p *model.Port) PortStatus {
 		s.Addresses = []netip.Addr{p.IP}
 		s.ExternalAddresses = ExternalAddresses(db, p.NetworkID, p.IP)
 	}
+	s.DNSName = dns.NameOf(db, p)
 	if db.PortStatus(p).Declines(p) {
 		s.DeclinedAddresses = s.Addresses
 	}
@@ -115,7 +120,7 @@ func ServicePortStatus(db state.View, service *Object) (s PortStatus, ok bool) {
 		return s, false
 	}
 	return PortStatus{
-		Service: service.Name, Network: networkName(service.Namespace, lb.NetworkID), State: PortVIP,
+		Service: service.Name, Network: networkName(service.Namespace, lb.NetworkID), State: PortVIP, DNSName: dns.NameOf(db, lb),
 		Addresses: withValid([]netip.Addr{lb.VIP}, vip6(db, lb)), ExternalAddresses: ExternalAddresses(db, lb.NetworkID, lb.VIP),
 	}, true
 }

@@ -1,0 +1,69 @@
+package service
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"time"
+
+	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/internal/pause"
+)
+
+// namesDelay combines a burst of changes into one line.
+const namesDelay = 50 * time.Millisecond
+
+// serveNames streams until the agent hangs up, or its certificate no longer counts.
+func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
+	node, refusal := s.verifyNode(r)
+	if refusal != nil {
+		refusal.write(w)
+		return
+	}
+	sub := s.names.Subscribe(node)
+	defer sub.Close()
+	update, bridges, loaded := sub.Take()
+	if !loaded {
+		errNotLoaded.write(w)
+		return
+	}
+	w.Header().Set("Content-Type", "application/jsonl")
+	stream := http.NewResponseController(w)
+	verified := time.Now()
+	for {
+		// The server's timeouts are for whole requests.
+		deadline := time.Now().Add(3 * protocol.NamesKeepalive)
+		err := errors.Join(stream.SetReadDeadline(deadline), stream.SetWriteDeadline(deadline))
+		if err != nil || json.NewEncoder(w).Encode(protocol.Names{Update: update, Bridges: bridges}) != nil || stream.Flush() != nil {
+			return // the agent connects again
+		}
+		select {
+		case <-sub.Changed():
+		case <-time.After(protocol.NamesKeepalive):
+		case <-r.Context().Done():
+		}
+		if !pause.For(r.Context(), namesDelay) {
+			return
+		}
+		if time.Since(verified) > time.Minute {
+			if _, refusal := s.verifyNode(r); refusal != nil {
+				return
+			}
+			verified = time.Now()
+		}
+		update, bridges, _ = sub.Take()
+	}
+}
+
+// verifyNode returns the node that a request's certificate stands for.
+func (s *Service) verifyNode(r *http.Request) (string, *statusError) {
+	id, refusal := s.verifyClient(r)
+	if refusal != nil {
+		return "", refusal
+	}
+	snap := s.c.DB.Snapshot()
+	if !snap.Complete() {
+		return "", errNotLoaded
+	}
+	return id.Node, checkNodeObject(snap, id)
+}

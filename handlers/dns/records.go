@@ -1,0 +1,88 @@
+package dns
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"kvnet/internal/dedup"
+	"kvnet/internal/localdns"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// zoneOf returns the zone of a network, or nil.
+func zoneOf(db state.View, network string) *localdns.Zone {
+	n := db.Network(network)
+	if n == nil || n.DNSDomain == "" {
+		return nil
+	}
+	z := &localdns.Zone{Domain: strings.ToLower(n.DNSDomain), Namespace: n.Origin.Namespace}
+	for _, p := range []netip.Prefix{n.Prefix(), n.CIDR6} {
+		if p.IsValid() && n.Type.IsTunnel() { // a LAN has other hosts
+			z.Prefixes = append(z.Prefixes, p)
+		}
+	}
+	for _, id := range neighboursOf(db, network) {
+		z.Neighbours = append(z.Neighbours, localdns.ZoneOf(id))
+	}
+	return z
+}
+
+// neighboursOf returns the other networks of a network's routers that have local names.
+func neighboursOf(db state.View, network string) (out []string) {
+	for r := range db.RoutersByInternal(network) {
+		out = append(out, r.Internal...)
+	}
+	return slices.DeleteFunc(dedup.List(out), func(id string) bool { return id == network || !hasNames(db, id) })
+}
+
+// networkOf returns the network of a port or load balancer, and "" for other objects.
+func networkOf(o model.Object) string {
+	switch x := o.(type) {
+	case *model.Port:
+		return x.NetworkID
+	case *model.LoadBalancer:
+		return x.NetworkID
+	}
+	return ""
+}
+
+func keyOf(o model.Object) string { return string(o.Kind()) + "/" + o.Key() }
+
+// recordOf returns the record of a port or load balancer, or nil if it has no name or no address.
+func recordOf(db state.View, o model.Object) *localdns.Record {
+	var r localdns.Record
+	for _, f := range model.Families {
+		var ip netip.Addr
+		switch x := db.In(f).As(o).(type) {
+		case *model.Port:
+			ip = x.IP
+			r.Label = x.HostName()
+			r.Namespace = x.Origin.Namespace
+		case *model.LoadBalancer:
+			ip = x.VIP
+			r.Label = x.HostName()
+			r.Namespace = x.Origin.Namespace
+			r.LoadBalancer = true
+		}
+		if f.Has(ip) {
+			r.Addresses = append(r.Addresses, ip)
+		}
+	}
+	if r.Label == "" || len(r.Addresses) == 0 {
+		return nil
+	}
+	r.Label = strings.ToLower(r.Label)
+	return &r
+}
+
+// NameOf returns the DNS name of a port or load balancer, or "".
+func NameOf(db state.View, o model.Object) string {
+	z := zoneOf(db, networkOf(o))
+	r := recordOf(db, o)
+	if z == nil || r == nil {
+		return ""
+	}
+	return z.Name(r)
+}

@@ -1,0 +1,209 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"kvnet/integration/internal/dnstest"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/server"
+	"kvnet/internal/testenv"
+)
+
+// newNamedSite has a tenant with local names and a router, and an agent on w1.
+func newNamedSite(t *testing.T) (*site, tenant) {
+	t.Helper()
+	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 1, agentListen)
+	s.startAgents([]string{w1})
+	s.waitTLSOnly(w1)
+	s.waitComplete(s.nodes()...)
+	red := s.addTenant(1)
+	s.addRouter(red)
+	dnstest.Serve(t, s.Lab.Host(lab.External).NS, internet)
+	s.addNames(red, internet)
+	s.waitAgentAnswers(red)
+	return s, red
+}
+
+func (s *site) addNames(t tenant, dnsServer netip.Addr) {
+	s.t.Helper()
+	n := tenantNetwork(fmt.Sprint("net", t.segment), t.segment)
+	body := n.Body()
+	body["dnsDomain"] = "internal"
+	body["dnses"] = []netip.Addr{dnsServer}
+	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", n.ID), body)
+}
+
+func (s *site) waitName(from *lab.Host, name, want string) {
+	s.t.Helper()
+	s.eventually("a name", func() error {
+		return dnstest.Expect(s.within(ovs.Patience(time.Second)), from.NS, internet, name, dns.TypeA, want)
+	})
+}
+
+// waitAgentAnswers waits until the agent of w1 has answered a query, which it does only with the lease.
+func (s *site) waitAgentAnswers(t tenant) {
+	s.t.Helper()
+	s.eventually("the agent answers", func() error {
+		s.waitName(t.vm1, fmt.Sprintf("vm%d-2.internal", t.segment), vm2IP.String())
+		page, err := s.agents[w1].get("/metrics")
+		if err == nil && contains(page, `kvnet_agent_dns_queries_total{result="local"} 0`) == nil {
+			err = fmt.Errorf("it has answered no query")
+		}
+		return err
+	})
+}
+
+func TestDNSOutlivesTheAgentOrTheServers(t *testing.T) {
+	t.Parallel()
+	s, red := newNamedSite(t)
+	resolves := func() {
+		t.Helper()
+		s.waitName(red.vm1, "vm1-2.internal", vm2IP.String())
+		s.waitName(red.vm1, dnstest.OutsideName, dnstest.OutsideAddress)
+	}
+	resolves()
+	s.waitName(red.vm2, "vm1-1.internal", vm1IP.String()) // the leader answers there
+
+	const mac = "fa:16:3e:00:01:03"
+	s.Create(s.ctx, "port", testbed.PortBody("stopped", "net1", mac, "10.10.0.13", ""))
+	s.waitName(red.vm1, "stopped.internal", "10.10.0.13")
+
+	s.agents[w1].kill()
+	resolves()
+	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("port", mac), nil)
+	s.agents[w1].start()
+	s.waitAgentAnswers(red)
+	s.waitName(red.vm1, "stopped.internal", dnstest.NXDomain)
+
+	s.must(s.Node(w1).KillSwitch())
+	s.must(s.Node(w1).StartSwitch(s.ctx))
+	s.waitOutput(w1, "ovs-ofctl -O OpenFlow13 dump-flows "+tenantNetwork("", red.segment).Bridge()+" table=18 || true", "priority=3")
+	resolves()
+
+	s.must(s.Servers[0].Kill())
+	s.waitName(red.vm2, "vm1-1.internal", dnstest.NXDomain) // so the leader's leases have expired
+	s.waitName(red.vm2, dnstest.OutsideName, dnstest.OutsideAddress)
+	resolves()
+
+	// A flow that the switch has cached without a lease must not outlast that time.
+	agent := s.agents[w1].cmd.Process
+	s.must(agent.Signal(syscall.SIGSTOP))
+	s.waitName(red.vm1, "vm1-2.internal", dnstest.NXDomain)
+	s.waitName(red.vm1, dnstest.OutsideName, dnstest.OutsideAddress)
+	s.must(agent.Signal(syscall.SIGCONT))
+	resolves()
+	s.must(s.Servers[0].Start(s.ctx))
+	s.waitName(red.vm2, "vm1-1.internal", vm1IP.String())
+}
+
+func TestDNSOfTheSiteWaitsForNobodyMoreThanThreeSeconds(t *testing.T) {
+	testenv.Alone(t)
+	s, red := newNamedSite(t)
+	s.waitName(red.vm1, dnstest.OutsideName, dnstest.OutsideAddress)
+	s.must(s.Servers[0].Signal(syscall.SIGSTOP))
+	defer func() { s.must(s.Servers[0].Signal(syscall.SIGCONT)) }()
+	s.must(s.agents[w1].cmd.Process.Signal(syscall.SIGSTOP))
+	stopped := time.Now()
+	s.eventually("an outside name", func() error {
+		return dnstest.Expect(s.within(100*time.Millisecond), red.vm1.NS, internet, dnstest.OutsideName, dns.TypeA, dnstest.OutsideAddress)
+	})
+	lost := time.Since(stopped)
+	t.Logf("queries were lost for %v", lost)
+	if lost > 3*time.Second {
+		t.Error("want at most 3 s")
+	}
+}
+
+func TestDNSFloodCostsANeighbourNoQuery(t *testing.T) {
+	testenv.Alone(t)
+	s, red := newNamedSite(t)
+	blue := s.addTenant(2)
+	s.addNames(blue, internet)
+	s.waitName(blue.vm1, "vm2-2.internal", vm2IP.String())
+	c := tenantNetwork("net1", 1).Guest("loud", red.mac(3), "10.10.0.13")
+	c.InterfaceID = c.Name
+	loud := s.PlugVM(s.ctx, w1, tenantNetwork("", 1).Bridge(), c)
+	s.Create(s.ctx, "port", testbed.PortBody(c.Name, "net1", c.MAC, "10.10.0.13", "", "net1"))
+	s.waitName(loud, "vm1-2.internal", vm2IP.String())
+
+	ctx, stop := context.WithCancel(s.ctx)
+	var flood sync.WaitGroup
+	var sent int
+	flood.Go(func() { sent = floodQueries(ctx, t, loud) })
+	const queries = 200
+	for range queries {
+		for vm, name := range map[*lab.Host]string{red.vm1: "vm1-2.internal", blue.vm1: "vm2-2.internal"} {
+			if err := dnstest.Expect(s.within(ovs.Patience(2*time.Second)), vm.NS, internet, name, dns.TypeA, vm2IP.String()); err != nil {
+				t.Error(err)
+			}
+		}
+		time.Sleep(10 * time.Millisecond) // below the limit of a port
+	}
+	stop()
+	flood.Wait()
+	t.Logf("the flood had %d queries", sent)
+	if sent < 10*queries {
+		t.Errorf("%d queries are no flood", sent)
+	}
+}
+
+// floodQueries sends local, outside and malformed queries, in bursts.
+func floodQueries(ctx context.Context, t *testing.T, from *lab.Host) (sent int) {
+	conn, err := from.NS.Dial(ctx, "udp", netip.AddrPortFrom(internet, 53).String())
+	if err != nil {
+		t.Error(err)
+		return 0
+	}
+	defer conn.Close()
+	local, _ := new(dns.Msg).SetQuestion("vm1-2.internal.", dns.TypeA).Pack()
+	outside, _ := new(dns.Msg).SetQuestion(dnstest.OutsideName+".", dns.TypeA).Pack()
+	for ctx.Err() == nil {
+		for range 10 {
+			for _, query := range [][]byte{local, outside, local[:15]} {
+				if _, err := conn.Write(query); err == nil {
+					sent++
+				}
+			}
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return sent
+}
+
+// NodeLocal DNS has an address on each node, and exempts its packets from conntrack.
+func TestNodeEgressReachesNodeLocalDNS(t *testing.T) {
+	t.Parallel()
+	s, _ := newEgressSite(t)
+	nodeLocal, unlisted := netip.MustParseAddr("169.254.20.10"), netip.MustParseAddr("169.254.20.11")
+	for _, node := range s.nodes() {
+		s.shell(node, fmt.Sprintf(`ip address add %[1]s/32 dev lo; ip address add %[2]s/32 dev lo; nft add table ip nodelocal
+			for hook in prerouting output; do
+				nft add chain ip nodelocal $hook "{ type filter hook $hook priority -300; }"
+				nft add rule ip nodelocal $hook ip daddr { %[1]s, %[2]s } notrack; nft add rule ip nodelocal $hook ip saddr { %[1]s, %[2]s } notrack
+			done`, nodeLocal, unlisted))
+		dnstest.Serve(t, s.Node(node).NS, nodeLocal)
+	}
+	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", egressNetwork.ID), egressBody(testbed.Object{"dnses": []netip.Addr{nodeLocal}}))
+	red := s.tenants[0]
+	s.addNames(red, nodeLocal)
+	for name, want := range map[string]string{dnstest.OutsideName: dnstest.OutsideAddress, "vm1-2.internal": vm2IP.String()} {
+		s.eventually(name, func() error { return dnstest.Expect(s.within(attempt), red.vm1.NS, nodeLocal, name, dns.TypeA, want) })
+	}
+	s.waitConnects(red.vm1.NS, netip.AddrPortFrom(nodeLocal, 53))
+	for _, closed := range []netip.AddrPort{netip.AddrPortFrom(nodeLocal, 80), netip.AddrPortFrom(unlisted, 53)} {
+		if s.connects(red.vm1.NS, closed) {
+			t.Errorf("the VM reaches %s", closed)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package filter
+
+import (
+	"net/netip"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// This file has the tables of a VM's launcher pod. They are written in the network namespace of the calling thread.
+
+func from(link string) []expr.Any    { return via(expr.MetaKeyIIFNAME, expr.CmpOpEq, link) }
+func notFrom(link string) []expr.Any { return via(expr.MetaKeyIIFNAME, expr.CmpOpNeq, link) }
+func to(link string) []expr.Any      { return via(expr.MetaKeyOIFNAME, expr.CmpOpEq, link) }
+func notTo(link string) []expr.Any   { return via(expr.MetaKeyOIFNAME, expr.CmpOpNeq, link) }
+
+// IsolateBridge keeps the pod from receiving or routing what arrives on a bridge, which need not exist yet.
+func IsolateBridge(bridge string) error {
+	w := replace(&nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet-" + bridge})
+	w.add(w.hook("input", nftables.ChainHookInput, afterDNAT), from(bridge), drop)
+	// With br_netfilter, the frames that the bridge switches pass this hook too.
+	w.add(w.hook("forward", nftables.ChainHookForward, afterDNAT), from(bridge), notTo(bridge), drop)
+	return writeError(w.table, w.Flush())
+}
+
+// Ingress forwards TCP and UDP from one interface of a pod to an address behind another. Only responses come back.
+type Ingress struct {
+	From, To string
+	Target   netip.Addr
+	// PodBridge is KubeVirt's bridge for From, whose connections need tracking.
+	PodBridge string
+}
+
+const (
+	// beforeDefragmentation keeps untracked packets out of reassembly too.
+	beforeDefragmentation nftables.ChainPriority = -450
+	// afterKubeVirt lets the DNAT of an interface with masquerade win.
+	afterKubeVirt nftables.ChainPriority = -99
+)
+
+// guestBridges begins the names of KubeVirt's bridges.
+const guestBridges = "k6t-"
+
+// ApplyIngress replaces the table.
+func ApplyIngress(i Ingress) error {
+	w := replace(&nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet-ingress"})
+	raw := w.hook("prerouting-raw", nftables.ChainHookPrerouting, beforeDefragmentation)
+	// NAT turns conntrack on, and with br_netfilter that would see all traffic of the guest.
+	fromGuest := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(guestBridges)...)}
+	w.add(raw, fromGuest, notFrom(i.PodBridge), []expr.Any{&expr.Notrack{}})
+	w.add(raw, notFrom(i.To), ipv4.is(ipv4.source, i.Target), drop)
+
+	dnat := w.natHook("prerouting", nftables.ChainHookPrerouting, afterKubeVirt)
+	for _, number := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+		w.add(dnat, from(i.From), protocol(number), []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(ipv4.protocol),
+			&expr.Immediate{Register: 1, Data: i.Target.AsSlice()},
+			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
+		})
+	}
+	w.add(w.natHook("postrouting", nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource), to(i.To), []expr.Any{&expr.Masq{}})
+
+	// The switch does not translate the packet inside an ICMP error, so the guest cannot learn of a smaller MTU.
+	w.add(w.hook("prerouting-mangle", nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle), from(i.To), allowFragmentation)
+
+	w.add(w.hook("input", nftables.ChainHookInput, afterDNAT), from(i.To), drop)
+	forward := w.hook("forward", nftables.ChainHookForward, afterDNAT)
+	w.addMSSClamp(forward, from(i.To), to(i.To))
+	w.add(forward, from(i.To), to(i.From), isReply, accept)
+	w.add(forward, from(i.To), drop)
+	w.add(forward, to(i.To), notFrom(i.From), drop)
+	w.add(forward, notTo(i.To), ipv4.is(ipv4.destination, i.Target), drop) // after the interface was unplugged
+	return writeError(w.table, w.Flush())
+}
+
+func (w *writer) natHook(name string, number *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
+	return w.AddChain(&nftables.Chain{Table: w.table, Name: name, Type: nftables.ChainTypeNAT, Hooknum: number, Priority: &priority})
+}
+
+// Offsets in the IPv4 header.
+const (
+	fragmentField = 6
+	checksumField = 10
+)
+
+// allowFragmentation clears the flag "don't fragment".
+var allowFragmentation = []expr.Any{
+	&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(unix.NFPROTO_IPV4),
+	&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2},
+	&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0xbf, 0xff}, Xor: []byte{0, 0}},
+	&expr.Payload{
+		OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2,
+		CsumType: expr.CsumTypeInet, CsumOffset: checksumField,
+	},
+}

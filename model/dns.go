@@ -1,0 +1,85 @@
+package model
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// MaxDNSDomain leaves room in a name for the labels of a VM and its namespace.
+const MaxDNSDomain = maxDomainName - 2*(maxLabel+1)
+
+// DNSStatus is what the leader decides for a network with a DNSDomain.
+type DNSStatus struct {
+	// Servers are those that the network announces, followed by former ones that guests may still use.
+	Servers []netip.Addr `json:"servers"`
+}
+
+// ValidateDNSDomain checks Network.DNSDomain.
+func ValidateDNSDomain(domain string, f *Faults) {
+	if domain == "" {
+		return
+	}
+	if why := domainFault(domain); why != "" {
+		f.Add("dnsDomain %q is not a domain name: %s", Shown(domain), why)
+	} else if len(domain) > MaxDNSDomain {
+		f.Add("dnsDomain has %d bytes, but the limit is %d", len(domain), MaxDNSDomain)
+	}
+}
+
+// DNSWarnings say why guests may not resolve the names of the network's DNSDomain.
+func (n *Network) DNSWarnings() (out []string) {
+	if domain := strings.ToLower(n.DNSDomain); domain == "local" || strings.HasSuffix(domain, ".local") {
+		out = append(out, "dnsDomain ends in local, for which many guests use multicast DNS instead of their DNS servers: choose another, such as internal")
+	}
+	if n.DNSDomain != "" && (!n.ServesDHCP() || n.ExternalIPv4) && len(n.DNSes) == 0 {
+		out = append(out, "dnsDomain needs the DNS servers that the guests use, because kvnet answers only queries to those: list them")
+	}
+	return out
+}
+
+// DNSServers4 returns the name servers that DHCP announces.
+func (n *Network) DNSServers4() []netip.Addr {
+	servers := slices.DeleteFunc(slices.Clone(n.DNSes), netip.Addr.Is6)
+	if len(servers) == 0 && !n.NoDefaultDNS {
+		return DefaultDNSServers()
+	}
+	return servers
+}
+
+// DNSNamespace returns the label between the names of an object and the network's DNSDomain. It is empty for the
+// objects of the network's owner, so no other namespace can take their names.
+func (n *Network) DNSNamespace(o Origin) string {
+	if o.Namespace == n.Origin.Namespace {
+		return ""
+	}
+	return o.Namespace
+}
+
+// DHCPOptionsOf returns the DHCPOptions for a port, with the DNSDomain among its domains.
+func (n *Network) DHCPOptionsOf(p *Port) DHCPOptions {
+	o := n.DHCPOptions
+	if n.DNSDomain == "" {
+		return o
+	}
+	local := []string{n.DNSDomain}
+	if namespace := n.DNSNamespace(p.Origin); namespace != "" {
+		local = []string{namespace + "." + n.DNSDomain, n.DNSDomain}
+	}
+	written := o.SearchDomains
+	if o.DomainName == "" { // some clients read no search list
+		o.DomainName = local[0]
+	} else if len(written) == 0 { // it was searched without a list
+		written = []string{o.DomainName}
+	}
+	local = slices.DeleteFunc(local, func(domain string) bool { return slices.Contains(written, domain) })
+	if all := slices.Concat(local, written); searchListBytes(all) <= MaxSearchListBytes {
+		o.SearchDomains = all
+	}
+	return o
+}
+
+// HostName returns the label of a load balancer in its network's DNSDomain.
+func (lb *LoadBalancer) HostName() string {
+	return hostLabel(lb.Name[strings.LastIndex(lb.Name, "/")+1:])
+}
