@@ -69,6 +69,8 @@ type Network struct {
 	// RoutedPrefixes are what routers with this external network may route without NAT. If it is empty, the routers
 	// of teams may route nothing, and the others anything.
 	RoutedPrefixes []netip.Prefix `json:"routedPrefixes,omitempty" since:"16"`
+	// FloatingPool replaces IPPool for new floating IPs. It lies outside CIDR, so each of them needs an upstream route.
+	FloatingPool IPPool `json:"floatingPool,omitzero" since:"19"`
 	// BlockedPrefixes are destinations that the VMs of routers with this external network do not reach, and
 	// AllowedPrefixes are exceptions. See Blocked.
 	BlockedPrefixes []netip.Prefix `json:"blockedPrefixes,omitempty" since:"18"`
@@ -177,6 +179,7 @@ func (n *Network) Validate(f *Faults) {
 		ValidateClusterIngress(n.Prefix(), f)
 	}
 	ValidateDNSDomain(n.DNSDomain, f)
+	n.validateFloatingPool(f)
 	if n.IPPool.Start.Is4() != n.IPPool.End.Is4() {
 		f.Add("ipPool goes from %s to %s: both must be IPv4 or both IPv6", n.IPPool.Start, n.IPPool.End)
 	}
@@ -249,7 +252,7 @@ func (n *Network) Warnings() (out []string) {
 	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
 		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))
 	}
-	return slices.Concat(out, n.dhcpWarnings(), n.DNSWarnings(), n.ipv6Warnings(), n.egressWarnings())
+	return slices.Concat(out, n.dhcpWarnings(), n.DNSWarnings(), n.ipv6Warnings(), n.egressWarnings(), n.floatingPoolWarnings())
 }
 
 // Bridge returns the name of the bridge that the network's VMs are plugged into.

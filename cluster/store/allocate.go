@@ -321,21 +321,34 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		return &AllocationError{network, exhausted, fmt.Sprintf(format, args...)}
 	}
 	n := db.Network(network)
-	switch {
-	case n == nil:
+	if n == nil {
 		return netip.Addr{}, refuse(false, "network %s does not exist", network)
+	}
+	floating := obj.Kind() == model.KindFloatingIP && n.HasFloatingPool()
+	poolOf := decide.AddressPoolOf
+	name := fmt.Sprintf("the pool of network %s, %s to %s", network, n.IPPool.Start, n.IPPool.End)
+	if floating {
+		poolOf = decide.FloatingPoolOf
+		name = fmt.Sprintf("the floatingPool of network %s, %s to %s", network, n.FloatingPool.Start, n.FloatingPool.End)
+	}
+	first, _ := decide.PoolRange(n)
+	switch {
+	case !requested.IsValid() && !floating && !first.IsValid():
+		return netip.Addr{}, refuse(false, "the ipPool of network %s, %s to %s, has no IPv4 host address of its cidr %s: "+
+			"correct it, and use floatingPool for floating IPs outside the cidr", network, n.IPPool.Start, n.IPPool.End, n.CIDR)
 	case !requested.IsValid():
-		pool := decide.AddressPoolOf(db, n)
+		pool := poolOf(db, n)
 		for _, ip := range slices.Concat(peersOf(obj), inUse) {
 			pool.Use(ip)
 		}
 		if ip, ok := a.chooseAddress(network, pool, from); ok {
 			return ip, nil
 		}
-		return netip.Addr{}, refuse(true, "all addresses in the pool of network %s, %s to %s, are in use", network, n.IPPool.Start, n.IPPool.End)
+		return netip.Addr{}, refuse(true, "all addresses in %s, are in use", name)
 	case a.Restoring && decide.Usable(n, requested):
+	case floating && n.FloatingPool.Contains(requested):
 	case !decide.InPool(n, requested):
-		return netip.Addr{}, refuse(false, "address %s is outside the pool of network %s, %s to %s", requested, network, n.IPPool.Start, n.IPPool.End)
+		return netip.Addr{}, refuse(false, "address %s is outside %s", requested, name)
 	}
 	for h := range db.AddressHolders(network, requested) {
 		if holder := db.HolderObject(h); holder.Kind() != obj.Kind() || holder.Key() != obj.Key() {

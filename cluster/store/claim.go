@@ -119,7 +119,9 @@ func (p *plan) neighbours(network string, ip netip.Addr) []string {
 		return nil
 	}
 	p.requireNoLaterClaim(claim{prefix: vlanRefs(n.VLAN()), what: fmt.Sprintf("the VLAN of network %q", network)})
-	return p.db.AddressSpace(n, func(other *model.Network) bool { return other.Prefix().Contains(ip) })[1:]
+	return p.db.AddressSpace(n, func(other *model.Network) bool {
+		return other.Prefix().Contains(ip) || other.FloatingPool.Contains(ip)
+	})[1:]
 }
 
 // writes reports whether the plan writes or deletes the object of a holder.

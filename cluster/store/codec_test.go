@@ -126,7 +126,7 @@ func full() []model.Object {
 			InheritsDNS: true, DNSDomain: "d", DNSDomainByDefault: true, ClusterIngress: true,
 			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, ExternalIPv4: true, Strict: true,
 			CIDR6: netip.MustParsePrefix("2001:db8::/64"), GatewayIP6: ip6, IPv6Mode: model.ModeSLAAC, CIDR6From: "p",
-			RoutedPrefixes: prefixes, BlockedPrefixes: prefixes, AllowedPrefixes: prefixes, ClusterPrefixes: prefixes,
+			FloatingPool: model.IPPool{Start: ip, End: ip}, RoutedPrefixes: prefixes, BlockedPrefixes: prefixes, AllowedPrefixes: prefixes, ClusterPrefixes: prefixes,
 			DHCPOptions: model.DHCPOptions{HostName: true, DomainName: "d", SearchDomains: []string{"s"}, NTPServers: []netip.Addr{ip}, BootServer: ip, BootFile: "f"}},
 		&model.Router{Name: "r", Description: &text, EnableSNAT: true, RouteExternal: true, RouteExternal6: true, MAC: mac, Internal: []string{"a"}, Bandwidth: bandwidth,
 			External: &model.External{IPText: "x", NetworkID: "n", IP6: ip6}, Peer: &model.PeerRouter{IP: ip, IP6: ip6, MAC: mac, Write: 1 << 63},

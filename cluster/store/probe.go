@@ -32,6 +32,9 @@ func (s *Store) completeProbed(ctx context.Context, w Write, a Allocation) (mode
 		if written.IsValid() || !ip.IsValid() || s.c.AddressHolder == nil {
 			return next, nil
 		}
+		if n := s.db.Snapshot().Network(network); n != nil && n.FloatingPool.Contains(ip) {
+			return next, nil // it is not on the link, so only proxy ARP would respond
+		}
 		mac := s.c.AddressHolder(ctx, network, ip)
 		if mac.IsZero() {
 			return next, nil

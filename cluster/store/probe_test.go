@@ -53,6 +53,13 @@ func TestAnExternalAddressIsProbedBeforeItsFirstUse(t *testing.T) {
 		t.Errorf("a written address: probes of %s, %v", probed, err)
 	}
 
+	routed := pool("routed", 8)
+	routed.FloatingPool = model.IPPool{Start: netip.MustParseAddr("198.18.0.1"), End: netip.MustParseAddr("198.18.0.1")}
+	f.at(f.Create(ctx(t), routed))
+	if _, _, err := f.PutAllocating(ctx(t), Write{New: &model.FloatingIP{ID: "routed", NetworkName: "routed"}}); err != nil || len(probed) > 0 {
+		t.Errorf("an address of a floatingPool: probes of %s, %v", probed, err)
+	}
+
 	holder = func(netip.Addr) model.MAC { return model.MAC{2, 0, 0, 0, 0, 1} }
 	if ip, err := allocate(6, netip.Addr{}); err != nil || ip != probed[0] {
 		t.Errorf("behind proxy ARP: %s after probes of %s: %v", ip, probed, err)

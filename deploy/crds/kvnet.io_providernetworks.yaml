@@ -219,6 +219,25 @@ spec:
                 x-kubernetes-validations:
                 - message: is immutable
                   rule: self == oldSelf
+              floatingPool:
+                description: |-
+                  For an external network: a range outside cidr, from which new FloatingIPs and Services get their addresses instead of pool.
+                  The upstream router needs a route for each, as from BGP. An address that leaves the range is replaced.
+                properties:
+                  end:
+                    description: The last address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  start:
+                    description: The first address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                required:
+                - end
+                - start
+                type: object
               gateway:
                 description: The gateway address. Defaults to the first host address.
                   Immutable.
@@ -394,6 +413,13 @@ spec:
               message: 'needs external: true'
               rule: '!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 ||
                 self.external'
+            - fieldPath: .floatingPool
+              message: 'needs external: true'
+              rule: '!has(self.floatingPool) || self.external'
+            - fieldPath: .floatingPool
+              message: must be outside cidr
+              rule: '!has(self.floatingPool) || !isCIDR(self.cidr) || !cidr(self.cidr).containsIP(self.floatingPool.start)
+                && !cidr(self.cidr).containsIP(self.floatingPool.end)'
             - fieldPath: .blockedPrefixes
               message: 'needs external: true'
               rule: '!has(self.blockedPrefixes) || size(self.blockedPrefixes) == 0

@@ -21,6 +21,15 @@ func AddressPoolOf(db state.View, n *model.Network) AddressPool {
 	return p
 }
 
+// FloatingPoolOf is AddressPoolOf for floating IPs: the network's floatingPool, or its ipPool if it has none.
+func FloatingPoolOf(db state.View, n *model.Network) AddressPool {
+	if !n.HasFloatingPool() {
+		return AddressPoolOf(db, n)
+	}
+	everywhere := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
+	return AddressPool{db.FreeIn(n, ipam.NewPool(everywhere, n.FloatingPool.Start, n.FloatingPool.End))}
+}
+
 // FreeAddress returns what Next(from) of the network's pool returns after Reserve(port). size is the Size
 // of the pool.
 func FreeAddress(db state.View, n *model.Network, port *model.Port, from uint64) (ip netip.Addr, size uint64) {

@@ -81,6 +81,8 @@ func WhyNotRoutable(db state.View, r *model.Router, p netip.Prefix) string {
 		return "it needs an IPv4 cidr"
 	case p.Overlaps(external.Prefix()):
 		return fmt.Sprintf("it overlaps the external network %s (%s)", model.Shown(external.ID), external.Prefix())
+	case external.FloatingPool.Overlaps(p): // the router would get the traffic of other tenants' floating IPs
+		return "it overlaps the floatingPool of network " + model.Shown(external.ID)
 	case len(external.RoutedPrefixes) == 0 && !r.IsTeams():
 		return "" // an administrator needs no grant
 	case !slices.ContainsFunc(external.RoutedPrefixes, func(grant netip.Prefix) bool { return ipam.Covers(grant, p) }):

@@ -34,6 +34,8 @@ type Network struct {
 	HostRoutes []HostRoute `json:"hostRoutes,omitempty" validate:"dive"`
 	// The range from which kvnet allocates addresses.
 	IPPool *IPPool `json:"ipPool" validate:"required" teams:"pool"`
+	// For an external network: an IPv4 range outside cidr, from which new floating IPs are allocated instead of ipPool. The upstream router needs a route for each, as from BGP. ONOS has no such field.
+	FloatingPool *FloatingPool `json:"floatingPool,omitempty" read:"exact" onos:"-"`
 	// The DNS servers that are announced to VMs.
 	DNSes []string `json:"dnses,omitempty" validate:"dive,address" example:"192.0.2.53" format:"ip" teams:"dnsServers"`
 	// The limits of each port that has none of its own. ONOS has no such field.
@@ -66,6 +68,14 @@ type IPPool struct {
 	// The last address.
 	End *string `json:"end" validate:"required,address" example:"192.0.2.99" format:"ip"`
 } // @name KubevirtIpPool
+
+// FloatingPool is the range that floating IPs are taken from, both ends included.
+type FloatingPool struct {
+	// The first address.
+	Start *string `json:"start" read:"exact" validate:"required,host" example:"198.18.0.10" format:"ip"`
+	// The last address.
+	End *string `json:"end" read:"exact" validate:"required,host" example:"198.18.0.99" format:"ip"`
+} // @name FloatingPool
 
 // HostRoute is a route that VMs of the network get.
 type HostRoute struct {
@@ -115,6 +125,9 @@ func (n *Network) convert() *model.Network {
 	}
 	if out.Type != model.NetworkFLAT { // as in ONOS
 		out.SegmentID = text(n.SegmentID)
+	}
+	if pool := n.FloatingPool; pool != nil {
+		out.FloatingPool = model.IPPool{Start: address(pool.Start), End: address(pool.End)}
 	}
 	out.RoutedPrefixes = exactPrefixes(n.RoutedPrefixes)
 	out.BlockedPrefixes, out.AllowedPrefixes = exactPrefixes(n.BlockedPrefixes), exactPrefixes(n.AllowedPrefixes)
@@ -167,6 +180,9 @@ func NetworkOf(n *model.Network) *Network {
 	}
 	if n.CIDR6.IsValid() {
 		out.CIDR6 = new(n.CIDR6.String())
+	}
+	if n.HasFloatingPool() {
+		out.FloatingPool = &FloatingPool{addressText(n.FloatingPool.Start), addressText(n.FloatingPool.End)}
 	}
 	out.RoutedPrefixes = prefixTexts(n.RoutedPrefixes)
 	out.BlockedPrefixes, out.AllowedPrefixes = prefixTexts(n.BlockedPrefixes), prefixTexts(n.AllowedPrefixes)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/internal/guest"
@@ -139,7 +140,7 @@ func sendFrom(uplink *model.SwitchPort, frame []byte) tap.Probe {
 // A firewall may drop either, so a route is missing only if neither comes back while a ping from the router's own address does.
 func (c *checker) returnPaths(x *tap.Experiment, r *model.Router, uplink *model.SwitchPort) (out []evaluation) {
 	witnesses := map[netip.Addr]int{}
-	for _, route := range decide.UpstreamRoutes(c.DB.View, r) {
+	for _, route := range append(decide.UpstreamRoutes(c.DB.View, r), c.floatingPoolRoutes(r)...) {
 		inside := route.Destination.Addr()
 		if !route.Destination.IsSingleIP() {
 			inside = inside.Next()
@@ -161,6 +162,21 @@ func (c *checker) returnPaths(x *tap.Experiment, r *model.Router, uplink *model.
 		})
 	}
 	return out
+}
+
+// floatingPoolRoutes returns the routes to a router's floating IPs from a floatingPool. Other floating IPs outside the
+// external network's prefix may be in a second subnet of that link, and need none.
+func (c *checker) floatingPoolRoutes(r *model.Router) (routes []model.Route) {
+	if !c.DB.Network(handlers.SiteOf(c.DB.View, r.Name).External).HasFloatingPool() {
+		return nil
+	}
+	db := c.DB.CacheFacts()
+	for f := range db.FloatingIPsByRouter(r.Name) {
+		if route, _ := handlers.FloatingIPRoute(db, f); route.Destination.IsValid() {
+			routes = append(routes, route)
+		}
+	}
+	return dedup.List(routes)
 }
 
 // ping sends an echo request through a router's upstream router. It returns the index of the tap for that router's

@@ -51,6 +51,11 @@ func (c *checker) pool(n *model.Network) {
 			"delete unused ports and floating IPs, or widen ipPool: "+command("edit", model.RefOf(n))).
 			affects("new VMs and other objects that need an address in it")
 	}
+	if n.HasFloatingPool() && decide.FloatingPoolOf(c.DB.View, n).Free() == 0 {
+		c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its floatingPool %s-%s is exhausted", n.FloatingPool.Start, n.FloatingPool.End),
+			"delete unused floating IPs, or widen floatingPool: "+command("edit", model.RefOf(n))).
+			affects("new floating IPs")
+	}
 }
 
 // members reports the members of a load balancer that fail their health check.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"go4.org/netipx"
+
 	"kvnet/internal/dedup"
 	"kvnet/internal/ipam"
 	"kvnet/model"
@@ -117,7 +119,7 @@ func (x holders) usersIn(n *model.Network) map[netip.Addr][]string {
 	for _, id := range space {
 		for _, u := range x.uses[id] {
 			// The networkName of a floating IP may be that of its VM.
-			if n.Prefix().Contains(u.Addr) || n.CIDR6.Contains(u.Addr) || id == n.ID && u.Role != ipam.Floating {
+			if n.Prefix().Contains(u.Addr) || n.CIDR6.Contains(u.Addr) || n.FloatingPool.Contains(u.Addr) || id == n.ID && u.Role != ipam.Floating {
 				users[u.Addr] = append(users[u.Addr], u.name)
 			}
 		}
@@ -128,24 +130,19 @@ func (x holders) usersIn(n *model.Network) map[netip.Addr][]string {
 	return users
 }
 
-// addressesOf returns the used addresses of a network and the gaps that they leave in its pool, in order.
+// addressesOf returns the used addresses of a network and the gaps that they leave in its pools, in order.
 func addressesOf(n *model.Network, used map[netip.Addr][]string) (out []address) {
-	next, last := decide.PoolRange(n)
-	gap := func(to netip.Addr) {
-		if last.Less(to) {
-			to = last
-		}
-		if next.IsValid() && !to.Less(next) {
-			out = append(out, address{Network: n.ID, First: next, Last: to, Available: true})
-		}
+	var free netipx.IPSetBuilder
+	free.AddRange(netipx.IPRangeFrom(decide.PoolRange(n)))
+	free.AddRange(netipx.IPRangeFrom(n.FloatingPool.Start, n.FloatingPool.End))
+	for ip, users := range used {
+		free.Remove(ip)
+		out = append(out, address{Network: n.ID, First: ip, Last: ip, UsedBy: users})
 	}
-	for _, ip := range slices.SortedFunc(maps.Keys(used), netip.Addr.Compare) {
-		gap(ip.Prev())
-		out = append(out, address{Network: n.ID, First: ip, Last: ip, UsedBy: used[ip]})
-		if next.IsValid() && !ip.Less(next) {
-			next = ip.Next()
-		}
+	gaps, _ := free.IPSet() // it only leaves out a pool that is absent
+	for _, gap := range gaps.Ranges() {
+		out = append(out, address{Network: n.ID, First: gap.From(), Last: gap.To(), Available: true})
 	}
-	gap(last)
+	slices.SortFunc(out, func(a, b address) int { return a.First.Compare(b.First) })
 	return out
 }

@@ -18,16 +18,18 @@ type awaited struct {
 	network string
 	// ip is the requested address; invalid: any of the pool.
 	ip netip.Addr
+	// floating says that the pool is the network's floatingPool.
+	floating bool
 }
 
 // awaitedBy returns the address that the store refused to an object.
 func awaitedBy(db state.View, o model.Object, refused *store.AllocationError) awaited {
 	for _, h := range db.AddressesOf(o) {
 		if h.Network == refused.Network && !h.Role.IsRouting() {
-			return awaited{h.Network, h.Addr}
+			return awaited{network: h.Network, ip: h.Addr}
 		}
 	}
-	return awaited{network: refused.Network}
+	return awaited{network: refused.Network, floating: o.Kind() == model.KindFloatingIP && db.Network(refused.Network).HasFloatingPool()}
 }
 
 // awaitedByPort returns the pool that was empty when the ports of a VM were reconciled with that error, which may be nil.
@@ -109,12 +111,16 @@ func (t *teams) waitersFor(c model.Change) (out []subject) {
 		if n == nil {
 			continue
 		}
+		poolIn := func(n *model.Network) awaited {
+			return awaited{network: n.ID, floating: n.FloatingPool.Contains(h.Addr)}
+		}
 		var requests, pools []awaited
 		for _, id := range db.AddressSpace(n, func(other *model.Network) bool {
-			return t.waiters.has(awaited{other.ID, h.Addr}) || t.waiters.has(awaited{network: other.ID})
+			return t.waiters.has(awaited{network: other.ID, ip: h.Addr}) || t.waiters.has(poolIn(other))
 		}) {
-			if decide.InPool(db.Network(id), h.Addr) {
-				requests, pools = append(requests, awaited{id, h.Addr}), append(pools, awaited{network: id})
+			if pool := poolIn(db.Network(id)); pool.floating || decide.InPool(db.Network(id), h.Addr) {
+				requests = append(requests, awaited{network: id, ip: h.Addr})
+				pools = append(pools, pool)
 			}
 		}
 		if waiter, ok := t.firstWaiter(append(requests, pools...)); ok {

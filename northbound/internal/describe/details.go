@@ -54,6 +54,9 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.add("bridge", x.Bridge())
 		d.uplinks(db, x)
 		d.add("free addresses", fmt.Sprint(decide.AddressPoolOf(db.View, x).Free()))
+		if x.HasFloatingPool() {
+			d.add("free floating IPs", fmt.Sprint(decide.FloatingPoolOf(db.View, x).Free()))
+		}
 		d.add("VMs", shownNames(db.PortsByNetwork(x.ID))...)
 		d.add("router", shownNames(db.RoutersByInternal(x.ID))...)
 		d.add("external network of", shownNames(db.RoutersByExternal(x.ID))...)
@@ -94,6 +97,11 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 			d.add("forwards to load balancer", slices.DeleteFunc(slices.Collect(db.LoadBalancersByVIP(x.FixedIP)), ofAnotherRouter)...)
 		}
 		d.forwardedPorts(db, x.RouterName, x.FloatingIP)
+		if route, why := handlers.FloatingIPRoute(db.View, x); why != "" {
+			d.add("upstream route", "none: "+why)
+		} else if route.Destination.IsValid() {
+			d.add("upstream route to "+route.Destination.String(), "via "+route.Nexthop.String())
+		}
 	case *model.LoadBalancer:
 		d.balancer(db, x)
 	case *model.SecurityGroup:

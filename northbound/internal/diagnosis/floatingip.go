@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
@@ -27,7 +28,38 @@ func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
 	if w := cmp.Or(holderWarning(db, f), Unused(db, f)); w != "" {
 		return []string{w}
 	}
+	// Without a floatingPool, the upstream router may have the address on its link, and need no route.
+	if db.Network(handlers.SiteOf(db.View, f.RouterName).External).HasFloatingPool() && handlers.FloatingIPStands(db.View, f) {
+		if _, why := handlers.FloatingIPRoute(db.View, f); why != "" {
+			return []string{"the floating IP gets no upstream route: " + why}
+		}
+	}
 	return nil
+}
+
+// floatingPoolOverlaps names the other networks that give out addresses of a network's floatingPool. Tenants of
+// both could then have one address. It is no fault, because the networks may lead to different sites.
+func floatingPoolOverlaps(db state.Snapshot, n *model.Network) (out []string) {
+	if !n.HasFloatingPool() {
+		return nil
+	}
+	for other := range db.Networks() {
+		field := ""
+		switch {
+		case other.ID == n.ID || other.Type.IsTunnel():
+			continue
+		case n.FloatingPool.Overlaps(other.Prefix()):
+			field = "cidr"
+		case n.FloatingPool.Intersect(other.FloatingPool) != model.IPPool{}:
+			field = "floatingPool"
+		case slices.ContainsFunc(other.RoutedPrefixes, n.FloatingPool.Overlaps):
+			field = "routedPrefixes"
+		default:
+			continue
+		}
+		out = append(out, fmt.Sprintf("floatingPool overlaps the %s of network %s: an upstream router of both reaches only one holder of an address", field, model.Shown(other.ID)))
+	}
+	return out
 }
 
 // Unused says why a floating IP stands for nobody; empty: it does, or it was given nobody yet.

@@ -33,7 +33,7 @@ func warnings(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	}
 	switch x := o.(type) {
 	case *model.Network:
-		out = slices.Concat(out, warn(lint.MTU(x)), warnOf(model.RefOf(x), "segmentId", segmentWarnings(db, x)...), warn(uplinkWarnings(db, withAge(db, x))))
+		out = slices.Concat(out, warn(lint.MTU(x)), warnOf(model.RefOf(x), "segmentId", segmentWarnings(db, x)...), warn(uplinkWarnings(db, withAge(db, x)), floatingPoolOverlaps(db, x)))
 		if x.ClusterIngress {
 			out = append(out, ifGroupsOff(db, "clusterIngress has no effect")...)
 		}

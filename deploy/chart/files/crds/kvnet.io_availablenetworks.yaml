@@ -75,6 +75,24 @@ spec:
                 description: If true, a Router can name the network as external. Otherwise
                   VMs can name it as networkName.
                 type: boolean
+              floatingPool:
+                description: The addresses that FloatingIPs and Services get, instead
+                  of those of the subnet's pool.
+                properties:
+                  end:
+                    description: The last address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                  start:
+                    description: The first address.
+                    format: ipv4
+                    maxLength: 15
+                    type: string
+                required:
+                - end
+                - start
+                type: object
               ipv4Mode:
                 description: 'If External, kvnet gives VMs no IPv4 addresses: they
                   have static ones, or use the network''s own DHCP server.'

@@ -79,8 +79,8 @@ spec:
                 maxLength: 15
                 type: string
               externalAddress:
-                description: A free address of the external network's pool. By default
-                  kvnet chooses one.
+                description: A free address of the external network's pool or floatingPool.
+                  By default kvnet chooses one.
                 format: ipv4
                 maxLength: 15
                 type: string

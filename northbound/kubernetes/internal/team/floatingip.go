@@ -115,7 +115,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 		return
 	}
 	switch stays := next.NetworkName == old.NetworkName; {
-	case stays && !decide.Usable(t.DB.Network(old.NetworkName), old.FloatingIP):
+	case stays && !t.hasUsableAddress(old):
 		r.dropUnusable(old.FloatingIP, old.NetworkName)
 		return
 	case stays && t.leavesAddress(old, next):
@@ -134,6 +134,13 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 		next.FloatingIP = requested
 	}
 	r.store(next)
+}
+
+// hasUsableAddress reports whether a stored floating IP may keep its address. Outside the network's prefix, only
+// the floatingPool grants one.
+func (t Translator) hasUsableAddress(f *model.FloatingIP) bool {
+	n := t.DB.Network(f.NetworkName)
+	return decide.Usable(n, f.FloatingIP) || n.FloatingPool.Contains(f.FloatingIP)
 }
 
 // dropUnusable says why an object is not stored: its network has another prefix or gateway now. The deletion

@@ -25,6 +25,7 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		Egress            any             `json:"egress"`
 		RouterBandwidth   json.RawMessage `json:"routerBandwidth"`
 		RoutedPrefixes    json.RawMessage `json:"routedPrefixes"`
+		FloatingPool      json.RawMessage `json:"floatingPool"`
 		External          bool            `json:"external"`
 	}
 	if json.Unmarshal(raw, &s) != nil {
@@ -44,6 +45,9 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		}
 		if s.RoutedPrefixes != nil && json.Unmarshal(s.RoutedPrefixes, &p.RoutedPrefixes) != nil {
 			p.RoutedPrefixes = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)} // which revokes nothing
+		}
+		if s.FloatingPool != nil && json.Unmarshal(s.FloatingPool, &p.FloatingPool) != nil {
+			p.FloatingPool = Pool{Start: netip.IPv4Unspecified()} // which is no valid pool either
 		}
 		return p
 	case KindSecurityGroup:
@@ -127,8 +131,8 @@ func (t Translator) standIn(o *Object) *Object {
 	return &out
 }
 
-// withoutRevoked returns what is stored for an invalid ProviderNetwork, less the routed prefixes that its spec no
-// longer grants. It is nil if there are none.
+// withoutRevoked returns what is stored for an invalid ProviderNetwork, less the routed prefixes and floating
+// addresses that its spec no longer grants. It is nil if there are none.
 func (t Translator) withoutRevoked(o *Object) *model.Network {
 	spec, old := specOf[*ProviderNetworkSpec](o), stored[*model.Network](t.DB, o.ID())
 	if spec == nil || old == nil {
@@ -146,11 +150,17 @@ func (t Translator) withoutRevoked(o *Object) *model.Network {
 			}
 		}
 	}
-	if kept = dedup.List(kept); slices.Equal(kept, old.RoutedPrefixes) {
+	n := *old
+	n.RoutedPrefixes = dedup.List(kept)
+	n.FloatingPool = model.IPPool(spec.FloatingPool)
+	if faultsOf(&n) == nil {
+		n.FloatingPool = n.FloatingPool.Intersect(old.FloatingPool)
+	} else { // an invalid pool revokes nothing
+		n.FloatingPool = old.FloatingPool
+	}
+	if slices.Equal(n.RoutedPrefixes, old.RoutedPrefixes) && n.FloatingPool == old.FloatingPool {
 		return nil
 	}
-	n := *old
-	n.RoutedPrefixes = kept
 	return &n
 }
 

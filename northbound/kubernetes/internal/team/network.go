@@ -82,6 +82,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		n, err = defaults.ProviderNetwork(o.ID(), spec.PhysicalNetwork, spec.VLAN, spec.subnet(cmp.Or(spec.MTU, decided.MTU)))
 		if err == nil {
 			n.BlockedPrefixes, n.AllowedPrefixes = spec.BlockedPrefixes, spec.AllowedPrefixes
+			n.FloatingPool = model.IPPool(spec.FloatingPool)
 			n.ExternalIPv4 = spec.IPv4Mode == IPv4External
 			n.RoutedPrefixes, err = spec.RoutedPrefixes, spec.addIPv6(n)
 		}

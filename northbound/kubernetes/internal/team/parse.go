@@ -119,6 +119,9 @@ func (s *ProviderNetworkSpec) validate() error {
 	if model.ValidateRoutedPrefixes(s.RoutedPrefixes, &faults); len(s.RoutedPrefixes) > 0 && !s.External {
 		faults.Add("routedPrefixes needs external: true")
 	}
+	if !s.External && s.FloatingPool != (Pool{}) {
+		faults.Add("floatingPool needs external: true")
+	}
 	if !s.External && (len(s.BlockedPrefixes)+len(s.AllowedPrefixes) > 0 || s.PhysicalNetwork == model.NodeEgress) {
 		faults.Add("blockedPrefixes, allowedPrefixes and the physicalNetwork %s need external: true", model.NodeEgress)
 	}
@@ -134,6 +137,7 @@ func (s *ProviderNetworkSpec) validate() error {
 	n, err := defaults.ProviderNetwork("-", s.PhysicalNetwork, s.VLAN, s.subnet(s.MTU))
 	if err == nil {
 		n.BlockedPrefixes, n.AllowedPrefixes = s.BlockedPrefixes, s.AllowedPrefixes
+		n.FloatingPool = model.IPPool(s.FloatingPool)
 		err = cmp.Or(s.addIPv6(n), faultsOf(n))
 	}
 	return cmp.Or(err, s.Bandwidth.validate("bandwidth"), s.RouterBandwidth.validate("routerBandwidth"))

@@ -5,7 +5,6 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
-	"kvnet/model/decide"
 )
 
 // Services with equal values of shareAnnotation behind one router have one external address.
@@ -25,7 +24,7 @@ func (t Translator) sharedAddress(old, next *model.FloatingIP) netip.Addr {
 	// All follow the oldest, so two that were given addresses at the same time agree later.
 	oldest := &model.FloatingIP{}
 	for f := range t.DB.FloatingIPsByRouter(next.RouterName) {
-		if f.ShareKey == next.ShareKey && f.NetworkName == next.NetworkName && decide.Usable(t.DB.Network(f.NetworkName), f.FloatingIP) &&
+		if f.ShareKey == next.ShareKey && f.NetworkName == next.NetworkName && t.hasUsableAddress(f) &&
 			(oldest.ID == "" || f.Before(oldest)) {
 			oldest = f
 		}

@@ -81,7 +81,7 @@ func (t Translator) externalClaim(o *Object, ip netip.Addr) Claim {
 	for _, name := range candidates {
 		provider := Ref{Kind: KindProviderNetwork, Name: name}
 		spec := specOf[*ProviderNetworkSpec](t.Cluster.Get(provider))
-		if spec != nil && spec.CIDR.Contains(ip) && t.access(provider, o.Namespace, forRouters, true) == nil {
+		if spec != nil && (spec.CIDR.Contains(ip) || model.IPPool(spec.FloatingPool).Contains(ip)) && t.access(provider, o.Namespace, forRouters, true) == nil {
 			return Claim{Network: provider.ID(), Address: ip}
 		}
 	}

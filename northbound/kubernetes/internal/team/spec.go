@@ -185,6 +185,8 @@ const (
 // +kubebuilder:validation:XValidation:rule="!has(self.dnsDomain) || size(self.dnsDomain) == 0 || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".dnsDomain"
 // +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
 // +kubebuilder:validation:XValidation:rule="!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".routedPrefixes"
+// +kubebuilder:validation:XValidation:rule="!has(self.floatingPool) || self.external",message="needs external: true",fieldPath=".floatingPool"
+// +kubebuilder:validation:XValidation:rule="!has(self.floatingPool) || !isCIDR(self.cidr) || !cidr(self.cidr).containsIP(self.floatingPool.start) && !cidr(self.cidr).containsIP(self.floatingPool.end)",message="must be outside cidr",fieldPath=".floatingPool"
 // +kubebuilder:validation:XValidation:rule="!has(self.blockedPrefixes) || size(self.blockedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".blockedPrefixes"
 // +kubebuilder:validation:XValidation:rule="!has(self.allowedPrefixes) || size(self.allowedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".allowedPrefixes"
 // +kubebuilder:validation:XValidation:rule="!has(self.gatewayIp6) || has(self.cidr6)",message="needs cidr6",fieldPath=".gatewayIp6"
@@ -232,6 +234,9 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:validation:items:MaxLength=49
 	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
 	RoutedPrefixes []netip.Prefix `json:"routedPrefixes"`
+	// For an external network: a range outside cidr, from which new FloatingIPs and Services get their addresses instead of pool.
+	// The upstream router needs a route for each, as from BGP. An address that leaves the range is replaced.
+	FloatingPool Pool `json:"floatingPool"`
 	// For an external network: destinations that no VM reaches through it. Its own dnsServers stay reachable on port 53. At most 256.
 	// +kubebuilder:validation:MaxItems=256
 	// +kubebuilder:validation:items:Type=string
@@ -314,7 +319,7 @@ type FloatingIPSpec struct {
 	// +kubebuilder:validation:Format=ipv4
 	// +kubebuilder:validation:MaxLength=15
 	Address netip.Addr `json:"address"`
-	// A free address of the external network's pool. By default kvnet chooses one.
+	// A free address of the external network's pool or floatingPool. By default kvnet chooses one.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Format=ipv4
 	// +kubebuilder:validation:MaxLength=15

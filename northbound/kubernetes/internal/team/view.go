@@ -187,6 +187,8 @@ type AvailableNetworkStatus struct {
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
 	RoutedPrefixes []netip.Prefix `json:"routedPrefixes,omitempty"`
+	// The addresses that FloatingIPs and Services get, instead of those of the subnet's pool.
+	FloatingPool *Pool `json:"floatingPool,omitempty"`
 	// If External, kvnet gives VMs no IPv4 addresses: they have static ones, or use the network's own DHCP server.
 	// +kubebuilder:validation:Enum=DHCP;External
 	IPv4Mode IPv4Mode `json:"ipv4Mode,omitempty"`
@@ -243,5 +245,5 @@ func (t Translator) Available(namespace, name string, usedPercent int) (s Availa
 		}
 		subnets = append(subnets, AvailableSubnet{a.Prefix, n.Gateway6(), pool, usedPercent})
 	}
-	return AvailableNetworkStatus{spec.External, n.MTU, subnets, n.RoutedPrefixes, spec.IPv4Mode}, true
+	return AvailableNetworkStatus{spec.External, n.MTU, subnets, n.RoutedPrefixes, orNil(Pool(n.FloatingPool)), spec.IPv4Mode}, true
 }
