@@ -3,6 +3,7 @@ package settings
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"strings"
 
@@ -33,16 +34,37 @@ func isStructure(fl *pflag.Flag, v *document.Node) bool {
 }
 
 func structureTexts(fl *pflag.Flag, f document.Field) ([]string, error) {
-	v, err := plain(f.Name, f.Value, fl.Value.(structure).target)
+	text, err := structureJSON(f.Name, f.Value, fl.Value.(structure).target)
+	return []string{string(text)}, err
+}
+
+// DecodeStructure reads the text of a flag of StructureVar by the rules for a file. name stands for it in errors.
+func DecodeStructure[T any](name, text string) (out T, err error) {
+	documents, err := document.Parse([]byte(text))
+	if err != nil {
+		return out, err
+	}
+	if len(documents) != 1 {
+		return out, fmt.Errorf("%s must be one JSON or YAML document", name)
+	}
+	encoded, err := structureJSON(name, documents[0], reflect.TypeFor[T]())
+	if err == nil {
+		err = json.Unmarshal(encoded, &out)
+	}
+	return out, err
+}
+
+func structureJSON(name string, n *document.Node, t reflect.Type) ([]byte, error) {
+	v, err := plain(name, n, t)
 	if err != nil {
 		return nil, err
 	}
-	text, err := json.Marshal(v)
-	return []string{string(text)}, err
+	return json.Marshal(v)
 }
 
 // plain converts n for encoding/json. It refuses a blank value: a selector that a template left empty would match everything.
 func plain(name string, n *document.Node, t reflect.Type) (v any, err error) {
+	number, isNumber := document.Int(n.Text)
 	switch b, isBool := document.Bool(n.Text); {
 	case t == nil:
 		return nil, document.Errorf(n.Line, "there is no field %q", model.Shown(name))
@@ -50,6 +72,10 @@ func plain(name string, n *document.Node, t reflect.Type) (v any, err error) {
 		return nil, document.Errorf(n.Line, "%s has no value: give it one, or remove it", model.Shown(name))
 	case n.Kind == document.Null:
 		return nil, nil
+	case t.Kind() == reflect.Pointer:
+		return plain(name, n, t.Elem())
+	case isNumber && t.Kind() == reflect.Int64:
+		return number, nil
 	case isBool && t.Kind() == reflect.Bool:
 		return b, nil
 	case n.Kind == document.Scalar && t.Kind() == reflect.String:
@@ -71,7 +97,7 @@ func plain(name string, n *document.Node, t reflect.Type) (v any, err error) {
 		}
 		return fields, nil
 	}
-	shapes := map[reflect.Kind]string{reflect.String: "a single value", reflect.Bool: "true or false", reflect.Slice: "a list"}
+	shapes := map[reflect.Kind]string{reflect.String: "a single value", reflect.Bool: "true or false", reflect.Int64: "a whole number", reflect.Slice: "a list"}
 	return nil, document.Errorf(n.Line, "%s must be %s", model.Shown(name), cmp.Or(shapes[t.Kind()], "a mapping"))
 }
 
