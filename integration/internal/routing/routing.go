@@ -1,0 +1,107 @@
+// Package routing runs Debian's FRR and BIRD in a network namespace, for tests of BGP. They write no file of the
+// machine, and end with the test.
+package routing
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"kvnet/integration/netns"
+	"kvnet/internal/testenv"
+)
+
+const (
+	zebra = "/usr/lib/frr/zebra"
+	bgpd  = "/usr/lib/frr/bgpd"
+)
+
+// StartFRR runs zebra, and bgpd with a configuration. restart kills bgpd and starts it again.
+func StartFRR(t testing.TB, ns *netns.NS, config string) (restart func()) {
+	t.Helper()
+	testenv.NeedPrograms(t, "mount", zebra, bgpd)
+	h := newHost(t, ns, map[string]string{"zebra.conf": "", "bgpd.conf": config})
+	// Without the last option, zebra updates an IPv6 route by deleting and adding it.
+	h.start(zebra, "--config_file=/run/zebra.conf", "--vty_port=0", "--log=stdout", "--v6-rr-semantics")
+	testenv.Eventually(t, "zebra listens", func() error { // bgpd would retry only after seconds
+		_, err := os.Stat(filepath.Join(h.dir, "frr/zserv.api"))
+		return err
+	})
+	command := []string{bgpd, "--config_file=/run/bgpd.conf", "--vty_port=0", "--log=stdout"}
+	kill := h.start(command...)
+	return func() {
+		kill()
+		kill = h.start(command...)
+	}
+}
+
+// StartBIRD runs BIRD with a configuration. restart kills it, and starts it again for a graceful recovery.
+func StartBIRD(t testing.TB, ns *netns.NS, config string) (restart func()) {
+	t.Helper()
+	testenv.NeedPrograms(t, "mount", "bird")
+	h := newHost(t, ns, map[string]string{"bird.conf": "log stderr all;\n" + config})
+	command := []string{"bird", "-f", "-c", "/run/bird.conf", "-s", "/run/bird.ctl"}
+	kill := h.start(command...)
+	return func() {
+		kill()
+		kill = h.start(append(command, "-R")...)
+	}
+}
+
+// host is a namespace, and the directory that its daemons see as /run.
+type host struct {
+	t   testing.TB
+	ns  *netns.NS
+	dir string
+}
+
+func newHost(t testing.TB, ns *netns.NS, files map[string]string) host {
+	t.Helper()
+	h := host{t, ns, t.TempDir()}
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(h.dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return h
+}
+
+// confine stays the first process of its namespace, because FRR changes its user, and so would outlive a test that dies.
+const confine = `
+mount -n --bind "$1" /run
+mkdir -p /run/frr
+chmod a+rwX /run /run/frr /run/*.conf
+for dir in /var/tmp /var/lib; do mount -n -t tmpfs tmpfs $dir; done
+shift
+"$@" &
+wait $!`
+
+// start runs a daemon until the test ends or kill is called. A test that fails shows its output.
+func (h host) start(command ...string) (kill func()) {
+	h.t.Helper()
+	unshare := []string{"--mount", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", confine, "confine", h.dir}
+	cmd := h.ns.Command(context.Background(), "unshare", append(unshare, command...)...)
+	var output strings.Builder // behind a pipe, so Wait also waits for the daemon
+	cmd.Stdout = &output
+	cmd.Stderr = &output
+	if err := netns.Spawn(cmd); err != nil {
+		h.t.Fatal(err)
+	}
+	kill = sync.OnceFunc(func() {
+		if err := syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); err != nil {
+			h.t.Errorf("kill %s: %v", command[0], err)
+		}
+		_ = cmd.Wait() // reports the signal
+	})
+	h.t.Cleanup(func() {
+		kill()
+		if h.t.Failed() {
+			h.t.Logf("output of %s:\n%s", command[0], output.String())
+		}
+	})
+	return kill
+}
