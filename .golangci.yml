@@ -32,6 +32,11 @@ linters:
           deny:
             - pkg: github.com/gin-gonic/gin
               desc: only northbound/rest knows the web framework
+        gobgp:
+          files: ["!**/cmd/internal/bgp/**"]
+          deny:
+            - pkg: github.com/osrg/gobgp
+              desc: only cmd/internal/bgp speaks BGP
         client-go:
           files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/cmd/internal/agent/kube/**", "!**/integration/**"]
           deny:

@@ -30,12 +30,12 @@ root:
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) conntrack dhclient dig git iptables-nft keepalived mount openssl time
+	@.ci/deps $(LAB) conntrack dhclient dig frr git iptables-nft keepalived mount openssl time
 
-# The long cases boot guests in QEMU, one by PXE, and run DHCPv6 clients. Debian installs systemd-networkd disabled.
+# The long cases boot guests in QEMU, one by PXE, and run BIRD and DHCPv6 clients. Debian installs systemd-networkd disabled.
 .PHONY: guest
 guest:
-	@.ci/deps dnsmasq ipxe radvd qemu-system-x86_64 systemd-networkd
+	@.ci/deps bird dnsmasq ipxe radvd qemu-system-x86_64 systemd-networkd
 	@integration/guest/build bin/guest
 	@integration/guest/resolved bin/resolved
 

@@ -34,6 +34,7 @@ type serverFlags struct {
 	logLevel    string
 	helpers     bool
 	nodeRoles   string
+	bgp         string
 	plaintext   bool
 	// agentAccount is --agent-service-account.
 	agentAccount string
@@ -72,6 +73,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	c.kubernetesFlags(f)
 	c.bridgeFlags(f)
 	c.agentFlags(f)
+	c.bgpFlags(f)
 	f.DurationVar(&c.DHCP.Lease, "dhcp-lease-time", 30*24*time.Hour, "duration of a DHCP lease, at least 1m; 0: infinite, and never renewed")
 	f.DurationVar(&c.DHCP.Renew, "dhcp-renew-time", time.Hour, "time until a guest renews its lease, at least 10s; at most half the lease time is used")
 	f.DurationVar(&c.AuditInterval, "audit-interval", 30*time.Second, "interval between audits of each switch's cookies and groups")
@@ -159,7 +161,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}
-	if err := errors.Join(c.Check(), c.checkAgents(f), c.checkOpenFlow(), c.checkBridges(), c.checkKubernetes()); err != nil {
+	if err := errors.Join(c.Check(), c.checkAgents(f), c.checkOpenFlow(), c.checkBridges(), c.checkKubernetes(), c.checkBGP()); err != nil {
 		return usage.Wrap(err)
 	}
 	c.keepGivenTunnelPorts(f)

@@ -171,8 +171,12 @@ func TestEverySettingThatTakesYAMLTakesItInAFile(t *testing.T) {
 			if f.Name == "config" || !strings.Contains(f.Usage, "JSON") && !strings.Contains(f.Usage, "YAML") {
 				return
 			}
-			name := file(t, f.Name+":\n- {}")
-			if err := settings.Load(cmd.Flags(), &name); err != nil || f.Value.String() != "[{}]" {
+			empty := "{}"
+			if strings.Contains(f.Usage, "YAML list") {
+				empty = "[{}]"
+			}
+			name := file(t, f.Name+": "+empty)
+			if err := settings.Load(cmd.Flags(), &name); err != nil || f.Value.String() != empty {
 				t.Errorf("--%s is %s, %v; define it with settings.StructureVar", f.Name, f.Value, err)
 			}
 		})

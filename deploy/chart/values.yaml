@@ -43,6 +43,12 @@ gateways: []
 uplinks: []
 # - {nodeSelector: {rack: a}, network: lan, interface: eth2}
 
+# Announce routed prefixes and floating IPs to the site's routers. docs/reference/bgp.md has the fields.
+bgp: {}
+#   asn: 64512
+#   peers:
+#   - {address: 203.0.113.1, asn: 64500, network: outside, passwordSecret: {name: bgp, key: password}}
+
 # Namespaces, besides the release's, whose NetworkAttachmentDefinitions may define ONOS-style
 # networks. Their authors can choose any segment or VLAN. "*" is all namespaces.
 legacyNamespaces: []

@@ -23,7 +23,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
 		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"},
-		{"import"}, {"gitops"}, {"lan", "remove-node"},
+		{"import"}, {"gitops"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
 	// integration/commands follows the first of these, and package kubelets the second. restore_test.go makes Velero's writes.
 	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "velero")
@@ -108,6 +108,8 @@ func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 			for line := range strings.Lines(text) {
 				r.run(ctx, t, strings.TrimSpace(line))
 			}
+		case "frr":
+			r.startLANRouter(ctx, t, text)
 		case "console":
 			for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
 				command, shown, _ := strings.Cut(step, "\n")
@@ -141,6 +143,9 @@ func (r *taskRun) run(ctx context.Context, t *testing.T, command string) {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+	if strings.HasPrefix(command, "helm upgrade") && strings.Contains(command, "bgp-values.yaml") {
+		r.restartWithBGP(ctx, t)
 	}
 	if strings.HasPrefix(command, "kubectl apply") {
 		r.bootNewVMs(ctx, t)

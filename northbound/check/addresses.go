@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -157,11 +158,19 @@ func (c *checker) returnPaths(x *tap.Experiment, r *model.Router, uplink *model.
 		out = append(out, func(seen tap.Seen) {
 			if len(seen[witness]) > 0 && len(seen[response])+len(seen[returned]) == 0 {
 				c.addFor(problem, "route", model.RefOf(r), fmt.Sprintf("upstream router %s sends nothing for %s back to the router", site.PeerIP, route.Destination),
-					fmt.Sprintf("on the upstream router, add the route %s via %s", route.Destination, route.Nexthop))
+					c.routeRemedy(site.External, route))
 			}
 		})
 	}
 	return out
+}
+
+// routeRemedy says how the upstream router of an external network gets a route.
+func (c *checker) routeRemedy(network string, route model.Route) string {
+	if slices.ContainsFunc(c.BGPPeerings, func(p model.BGPPeering) bool { return p.Networks.Contains(network) }) {
+		return fmt.Sprintf("check that the BGP peers are up, and that their import policy accepts the route %s via %s", route.Destination, route.Nexthop)
+	}
+	return fmt.Sprintf("on the upstream router, add the route %s via %s", route.Destination, route.Nexthop)
 }
 
 // floatingPoolRoutes returns the routes to a router's floating IPs from a floatingPool. Other floating IPs outside the

@@ -37,6 +37,8 @@ type Sources struct {
 	TunnelPorts bridges.UDPPorts
 	// Strays are the switches that the leader refuses.
 	Strays []openflow.Stray
+	// BGPPeerings are the leader's sessions.
+	BGPPeerings []model.BGPPeering
 }
 
 const (

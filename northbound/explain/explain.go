@@ -27,6 +27,8 @@ type Sources struct {
 	// Session and Taps are for live traces. Session returns nil for a switch that is not connected.
 	Session func(model.DPID) *openflow.Session
 	Taps    *tap.Runner
+	// BGPPeerings are the sessions of the server that traces.
+	BGPPeerings []model.BGPPeering
 }
 
 const (

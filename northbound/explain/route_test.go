@@ -116,6 +116,35 @@ func TestTraceFollowsARouter(t *testing.T) {
 	}
 }
 
+func TestTraceSaysWhoAnnouncesTheRouteToAFloatingIP(t *testing.T) {
+	for address, want := range map[netip.Addr]string{
+		ip(198, 18, 0, 1): "The trace assumes that 198.18.0.1 is routed to 172.16.0.100 in the external network. " +
+			"Server s1 announces that route to BGP peer 172.16.0.1. Server s1 cannot announce that route to BGP peer 172.16.0.2: it is connecting.",
+		ip(198, 18, 0, 2): "The trace assumes that the upstream router reaches 198.18.0.2, although it gets no route: " +
+			"198.18.0.2 is outside the cidr and the floatingPool of network ext.",
+		ip(172, 16, 0, 12): "",
+	} {
+		s := routedSite()
+		for _, o := range s.objects {
+			if n, ok := o.(*model.Network); ok && n.ID == "ext" {
+				n.FloatingPool = model.IPPool{Start: ip(198, 18, 0, 1), End: ip(198, 18, 0, 1)}
+			}
+		}
+		s.add(&model.FloatingIP{ID: "f", RouterName: "r", FloatingIP: address, VMName: new("b"), FixedIP: s.b.IP})
+		sources := s.sources(t)
+		sources.BGPPeerings = []model.BGPPeering{
+			{Server: "s1", Peer: ip(172, 16, 0, 1), Networks: model.BGPNetworks{"ext"}},
+			{Server: "s1", Peer: ip(172, 16, 0, 2), Networks: model.BGPNetworks{"ext"}, Down: "it is connecting"},
+			{Server: "s1", Peer: ip(172, 16, 0, 3), Networks: model.BGPNetworks{"other"}},
+		}
+		got, err := Trace(t.Context(), sources, api.TraceQuery{From: "outside", To: "f", Protocol: model.ProtocolICMP})
+		notes := slices.DeleteFunc(got.Notes, func(note string) bool { return !strings.Contains(note, "route") })
+		if err != nil || !got.Works || strings.Join(notes, " ") != want {
+			t.Errorf("%s: works %t, error %v, notes %q", address, got.Works, err, notes)
+		}
+	}
+}
+
 func (s *site) setMTU(network string, mtu int32) {
 	for _, o := range s.objects {
 		if n, ok := o.(*model.Network); ok && n.ID == network {

@@ -144,9 +144,7 @@ func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 		return lost("%s is not a floating IP, SNAT address or routed address of any router, so no gateway accepts it from outside", p.Dst)
 	}
 	db := viewOf(f.DB, p.Dst)
-	if routing := routerRouting(db, p.Dst); routing != nil && routing.Name == r.Name {
-		f.note("The trace assumes that %s is routed to %s in the external network.", p.Dst, r.SNATIP())
-	}
+	f.noteUpstreamRoute(r, p.Dst)
 	site, by := handlers.SiteOf(db, r.Name), "the upstream router"
 	p.EthSrc, p.EthDst, p.VLAN = site.PeerMAC, site.ExternalMAC, site.ExternalTag
 	if p.Src != site.PeerIP && handlers.RoutingTableOf(db, r.Name).External.Prefix.Contains(p.Src) && routerOutside(f.DB, p.Src) == nil {

@@ -66,6 +66,8 @@ type Config struct {
 	Traffic TrafficReader
 	// Leader takes the calls that only the leader can answer; nil: none is passed on.
 	Leader Leader
+	// BGPPeerings returns this server's BGP sessions, for describe; nil: it has none.
+	BGPPeerings func() []model.BGPPeering
 	// ManagesBridges says that kvnet makes the bridges of nodes.
 	ManagesBridges bool
 	// RequiresAgents says that the servers reach only hosts that have an agent.

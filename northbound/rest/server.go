@@ -30,6 +30,7 @@ type Server struct {
 	// managesBridges says that kvnet makes the bridges of nodes.
 	managesBridges bool
 	requiresAgents bool
+	bgpPeerings    func() []model.BGPPeering
 	waiting        func() string
 	trouble        func() string
 	refused        func() string
@@ -110,6 +111,7 @@ func New(c Config) (*Server, error) {
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, grace: c.Grace, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
 		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, leader: c.Leader,
 		requiresAgents: c.RequiresAgents,
+		bgpPeerings:    c.BGPPeerings,
 		costly:         make(chan struct{}, maxCostly),
 		feed:           events.NewFeed(c.DB, kept.forget, c.Limits.Events, m.events, c.Logger),
 		streams:        make(chan struct{}, c.Limits.Events.Streams),

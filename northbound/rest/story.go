@@ -52,6 +52,9 @@ func (s *Server) story(c *gin.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.bgpPeerings != nil {
+		out.Decided = append(out.Decided, describe.BGPPeers(db, o, s.bgpPeerings())...)
+	}
 	if out.Events, err = s.feed.Latest(kind, key, storyEvents); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvnet/cluster/node"
+	"kvnet/cmd/internal/bgp"
 	"kvnet/handlers/dhcp"
 	"kvnet/northbound/api"
 	"kvnet/northbound/kubernetes"
@@ -40,6 +41,7 @@ type Config struct {
 	TunnelPorts                           bridges.UDPPorts
 
 	Agents AgentConfig
+	BGP    bgp.Config
 
 	SNATZoneBase   uint16
 	SecurityGroups string

@@ -60,7 +60,8 @@ func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, erro
 	if err != nil {
 		return api.Trace{}, err
 	}
-	return explain.Trace(ctx, explain.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Inventory: d.inventory, Session: d.s.of.Session, Taps: d.s.taps}, q)
+	return explain.Trace(ctx, explain.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Inventory: d.inventory, Session: d.s.of.Session, Taps: d.s.taps,
+		BGPPeerings: d.s.bgp.Peerings()}, q)
 }
 
 func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Finding {
@@ -79,7 +80,8 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 	for _, r := range k.Refused {
 		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: "correct the object with kubectl edit"})
 	}
-	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays()}
+	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays(),
+		BGPPeerings: d.s.bgp.Peerings()}
 	if probe {
 		sources.Taps = d.s.taps
 	}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"regexp"
 	"sync"
@@ -19,6 +20,7 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/node"
+	"kvnet/cmd/internal/bgp"
 	"kvnet/cmd/internal/overload"
 	"kvnet/handlers/all"
 	"kvnet/internal/pause"
@@ -44,6 +46,7 @@ type server struct {
 	metrics  *reconcile.Metrics
 	services *all.Services
 	gauges   *stats.Gauges
+	bgp      *bgp.Service
 	// controllers are where switches connect, ovsdbTLS are settings for their databases.
 	controllers *controllers
 	ovsdbTLS    func() *tls.Config
@@ -105,7 +108,10 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		AddressHolder: s.addressHolder,
 	})
 	s.gauges = stats.NewGauges(s.db)
-	registry.MustRegister(collector{s}, s.gauges)
+	if s.bgp, err = bgp.New(c.BGP, bgp.Host{Name: c.Name, DB: s.db, Logger: log, Confirm: (&routeAuthority{s: s}).confirm}); err != nil {
+		return fmt.Errorf("--bgp: %w", err)
+	}
+	registry.MustRegister(collector{s}, s.gauges, s.bgp)
 	api, err := rest.New(rest.Config{
 		Listen: c.RESTListen, MetricsListen: c.MetricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.node.NotReady, Trouble: s.node.Trouble, Refused: s.refused,
 		Inspector: inspector{s}, Epochs: epochs{s}, Adopter: adopter{s}, Members: members{s}, Cluster: clusterKeeper{s},
@@ -113,7 +119,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		RequiresAgents: c.Agents.TLSOnly && s.ovsdbTLS == nil,
 		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
-		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace,
+		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace, BGPPeerings: s.bgp.Peerings,
 	})
 	if err != nil {
 		return err
@@ -161,6 +167,7 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 		g.Go(func() error { return s.serveAgents(life) })
 	}
 	g.Go(func() error { s.load.Run(life); return nil })
+	g.Go(func() error { s.bgp.Run(life); return nil })
 	g.Go(func() error { return s.followTerm(life) })
 	g.Go(func() error { return s.watchOwnership(life) })
 	g.Go(func() error {

@@ -64,6 +64,20 @@ groups:
     annotations:
       summary: "{{ $value }} {{ $labels.type }} nodes are {{ $labels.state }}."
       description: Run `kvnet get nodes` and `kvnet describe node NAME`.
+  - alert: KvnetBGPSessionDown
+    expr: kvnet_bgp_session_up == 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The server on {{ $labels.instance }} has no BGP session with {{ $labels.peer }}.
+      description: Run `kvnet check`.
+  - alert: KvnetBGPPeerLost
+    expr: max by (peer) (kvnet_bgp_session_up) == 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: No server has a BGP session with {{ $labels.peer }}.
+      description: That peer drops the routes to routed prefixes and floating IPs after bgp.restartTime. Run `kvnet check`.
   - alert: KvnetRulesRejected
     expr: increase(kvnet_refusals_total[15m]) > 0
     labels: {severity: warning}

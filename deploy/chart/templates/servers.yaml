@@ -61,6 +61,10 @@
 {{- if .Values.rest.tls }}
 {{- $_ := merge $settings (dict "rest-tls-cert" "/etc/kvnet-rest-tls/tls.crt" "rest-tls-key" "/etc/kvnet-rest-tls/tls.key") }}
 {{- end }}
+{{- with include "kvnet.bgp" . }}
+{{- $_ := set $settings "bgp" . }}
+{{- end }}
+{{- $bgpPasswords := include "kvnet.bgpPasswords" . | fromJsonArray }}
 {{- range $flag, $_ := .Values.servers.settings }}
 {{- if or (hasKey $settings $flag) (has $flag (list "name" "advertise")) }}
 {{- fail (printf "servers.settings.%s: the chart sets this flag from other values" $flag) }}
@@ -161,6 +165,9 @@ spec:
         {{- if .Values.rest.tls }}
         - {name: rest-tls, mountPath: /etc/kvnet-rest-tls, readOnly: true}
         {{- end }}
+        {{- if $bgpPasswords }}
+        - {name: bgp, mountPath: /etc/kvnet-bgp, readOnly: true}
+        {{- end }}
       volumes:
       - name: data
         hostPath: {path: {{ quote .Values.servers.dataDir }}, type: DirectoryOrCreate}
@@ -169,4 +176,8 @@ spec:
       {{- if .Values.rest.tls }}
       - name: rest-tls
         secret: {secretName: {{ .Values.rest.existingSecret | default "kvnet-rest" | quote }}, defaultMode: 256}
+      {{- end }}
+      {{- with $bgpPasswords }}
+      - name: bgp
+        projected: {sources: {{ toJson . }}, defaultMode: 256}
       {{- end }}

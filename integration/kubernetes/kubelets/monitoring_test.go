@@ -137,7 +137,9 @@ func testMonitoring(t *testing.T, c *testcluster.Cluster) {
 	}
 	for _, rule := range m.rules.Groups[0].Rules {
 		for _, name := range metricName.FindAllString(rule.Expr, -1) {
-			returnsData(name)
+			if name != "kvnet_bgp_session_up" { // this cluster has no peer; integration/bgp reads it
+				returnsData(name)
+			}
 		}
 	}
 	returnsData(fmt.Sprint(`sum(kvnet_nodes{state="COMPLETE"}) == `, len(c.Nodes)))

@@ -9,6 +9,35 @@ import (
 
 const render = "helm template kvnet deploy/chart -n kvnet "
 
+// withBGPPeer returns the flag for one BGP peer with some fields.
+func withBGPPeer(fields string) string {
+	return `--set-json 'bgp={"asn":4200000001,"peers":[{` + fields + `}]}'`
+}
+
+const bgpPeer = `"address":"203.0.113.1","asn":64500,"network":"outside"`
+
+func TestBadBGPValuesAreRefused(t *testing.T) {
+	tools := testcluster.Tools(t)
+	for _, c := range [][2]string{
+		{"--set bgp.asn=64512", "peers"},
+		{withBGPPeer(bgpPeer) + " --set bgp.restartTime=long", "/bgp/restartTime"},
+		{withBGPPeer(bgpPeer) + " --set bgp.restartTime=1h9m", "bgp.restartTime: 1h9m is not from 1s to 4095s"},
+		{withBGPPeer(bgpPeer + `,"source":"2001:db8::/64"`), "bgp.peers[0].source"},
+		{withBGPPeer(bgpPeer + `,"source":"10.0.0/8"`), "/bgp/peers/0/source"},
+		{withBGPPeer(bgpPeer + `},{"address":"203.0.113.1","asn":1,"network":"b"`), "bgp.peers[1].address"},
+		{withBGPPeer(`"address":"fe80::1","asn":64500,"network":"outside"`), "/bgp/peers/0/address"},
+		{withBGPPeer(bgpPeer) + " --set servers.settings.bgp=x", "servers.settings.bgp"},
+		{withBGPPeer(bgpPeer + `,"password":"x"`), "password"},
+		{withBGPPeer(bgpPeer + `,"passwordSecret":{"name":"bgp"}`), "key"},
+		{withBGPPeer(`"address":"router","asn":64500,"network":"outside"`), "/bgp/peers/0/address"},
+		{withBGPPeer(`"address":"203.0.113.1","asn":0,"network":"outside"`), "/bgp/peers/0/asn"},
+		{withBGPPeer(`"address":"203.0.113.1","asn":4200000001,"network":"outside","hops":2`), "bgp.peers[0].hops"},
+		{withBGPPeer(`"address":"203.0.113.1","asn":64500,"network":"node-egress"`) + " --set nodeEgress=true", "bgp.peers[0].network"},
+	} {
+		refused(t, tools, render+c[0], c[1])
+	}
+}
+
 func TestBadValuesAreRefused(t *testing.T) {
 	tools := testcluster.Tools(t)
 	tools.Run(t, "helm lint --strict deploy/chart deploy/cleanup")
@@ -60,6 +89,9 @@ func TestValuesReachTheManifests(t *testing.T) {
 		{"--set agents.ovsRunDir=/run/openvswitch", `path: "/opt/cni/bin"`, "KVNET_CNI_OVS_RUN_DIR"},
 		{"--set agents.ovsRunDir=/run/other", `KVNET_CNI_OVS_RUN_DIR value: "/run/other"`, ""},
 		{"--set agents.ovsRunDir=/run/other,openvswitch.enabled=true", "--ovs-run-dir=/run/other", "/var/run/openvswitch"},
+		{"--set bgp=null", "kind: DaemonSet", "KVNET_BGP"},
+		{withBGPPeer(bgpPeer), `KVNET_BGP value: "{\"asn\":4200000001,\"peers\":[{\"address\":\"203.0.113.1\"`, "/etc/kvnet-bgp"},
+		{withBGPPeer(bgpPeer + `,"passwordSecret":{"name":"s","key":"k"}`), `\"passwordFile\":\"/etc/kvnet-bgp/s/k\"`, "passwordSecret"},
 		{"-s templates/quota.yaml", "system-node-critical, system-cluster-critical", ""},
 		{"--set crds.enabled=false", "kind: DaemonSet", "kind: CustomResourceDefinition"},
 	} {

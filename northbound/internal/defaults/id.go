@@ -3,11 +3,13 @@ package defaults
 import (
 	"cmp"
 	"strings"
+
+	"kvnet/model"
 )
 
 // ProviderScope takes the place of the namespace in the id of a provider network. No namespace has a dot
 // in its name.
-const ProviderScope = "kvnet.io"
+const ProviderScope = model.ProviderScope
 
 // ID returns the id of a named object. Neither part may contain a slash or a colon.
 func ID(namespace, name string) string { return namespace + "/" + name }

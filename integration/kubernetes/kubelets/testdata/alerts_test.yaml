@@ -15,6 +15,8 @@ tests:
   - {series: 'kvnet_store_disk_free_bytes{instance="cp1"}', values: 600000000x120}
   - {series: 'kvnet_nodes{type="WORKER",state="COMPLETE"}', values: 2x120}
   - {series: 'kvnet_nodes{type="WORKER",state="INCOMPLETE"}', values: 0x80 1x4 0x30}
+  - {series: 'kvnet_bgp_session_up{instance="cp1",peer="203.0.113.1"}', values: 1x80 0x4 1x30}
+  - {series: 'kvnet_bgp_session_up{instance="cp2",peer="203.0.113.1"}', values: 1x120}
   - {series: 'kvnet_refusals_total', values: 3x120}
   - {series: 'kvnet_elections_won_total{instance="cp1"}', values: 0x80 3x40}
   - {series: 'kvnet_stalled_seconds_total{instance="cp1"}', values: 0+0.5x120}
@@ -41,6 +43,7 @@ tests:
   - {series: 'kvnet_store_quota_bytes{instance="cp1"}', values: 100x120}
   - {series: 'kvnet_store_disk_free_bytes{instance="cp1"}', values: 500000000x120}
   - {series: 'kvnet_nodes{type="WORKER",state="INIT"}', values: 1x120}
+  - {series: 'kvnet_bgp_session_up{instance="cp1",peer="203.0.113.1"}', values: 0x120}
   - {series: 'kvnet_refusals_total', values: 0x105 1x15}
   - {series: 'kvnet_elections_won_total{instance="cp1"}', values: 0+1x120}
   - {series: 'kvnet_stalled_seconds_total{instance="cp1"}', values: 0+2x120}
@@ -64,6 +67,8 @@ tests:
     - {value: 1, labels: '{alertname="KvnetStoreAlmostFull"}'}
     - {value: 1, labels: '{alertname="KvnetDiskAlmostFull"}'}
     - {value: 1, labels: '{alertname="KvnetNodeNotComplete"}'}
+    - {value: 1, labels: '{alertname="KvnetBGPSessionDown"}'}
+    - {value: 1, labels: '{alertname="KvnetBGPPeerLost"}'}
     - {value: 1, labels: '{alertname="KvnetRulesRejected"}'}
     - {value: 1, labels: '{alertname="KvnetRecomputeDiffers"}'}
     - {value: 1, labels: '{alertname="KvnetCertificateNotRenewed"}'}

@@ -1,0 +1,73 @@
+package bgp
+
+import (
+	"log/slog"
+	"sync"
+
+	"kvnet/model"
+)
+
+// failure says why a session is not established. Both fields are for people.
+type failure struct{ cause, remedy string }
+
+var (
+	connecting    = failure{"it is connecting", "try again"}
+	tooManyRoutes = failure{"the peer sends too many routes", "on the peer, export no routes to kvnet, which uses none"}
+)
+
+// sessionState is what is known of a session.
+type sessionState struct {
+	// failure is zero while the session is established.
+	failure
+	// The peer's capabilities, while it is established.
+	gracefulRestart bool
+	families        []model.Family
+}
+
+func (s sessionState) established() bool { return s.failure == failure{} }
+
+// session holds the state of one speaker's session, which that speaker's goroutines write, and logs its changes.
+type session struct {
+	log *slog.Logger
+	// onEstablished is called for each new connection.
+	onEstablished func()
+
+	mu    sync.Mutex
+	state sessionState
+	// logged keeps failures that alternate from filling the log.
+	logged map[failure]bool
+}
+
+func newSession(log *slog.Logger, onEstablished func()) *session {
+	return &session{log: log, onEstablished: onEstablished, state: sessionState{failure: connecting}, logged: map[failure]bool{}}
+}
+
+func (s *session) get() sessionState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state
+}
+
+func (s *session) establish(state sessionState) {
+	s.mu.Lock()
+	s.state = state
+	clear(s.logged)
+	s.mu.Unlock()
+	s.onEstablished()
+	s.log.Info("the BGP session is established", "graceful_restart", state.gracefulRestart)
+}
+
+func (s *session) fail(f failure) {
+	s.mu.Lock()
+	if s.state.failure == tooManyRoutes { // it is final, and the notification that follows says less
+		s.mu.Unlock()
+		return
+	}
+	s.state = sessionState{failure: f}
+	again := s.logged[f]
+	s.logged[f] = true
+	s.mu.Unlock()
+	if !again {
+		s.log.Warn("the BGP session is down", "cause", f.cause)
+	}
+}

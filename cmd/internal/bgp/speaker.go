@@ -1,0 +1,188 @@
+package bgp
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"math"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/osrg/gobgp/v4/api"
+	"github.com/osrg/gobgp/v4/pkg/apiutil"
+	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
+	gobgp "github.com/osrg/gobgp/v4/pkg/server"
+
+	"kvnet/model"
+)
+
+const (
+	connectRetrySeconds = 3
+	// deferralSeconds bounds two waits after a start: for the first connection, which alone tells the peer that
+	// forwarding has gone on, and for the peer's End-of-RIB.
+	deferralSeconds = 30
+	// maxReceivedRoutes bounds the memory for each family, because GoBGP keeps rejected routes too. A peer may
+	// send kvnet's own routes back.
+	maxReceivedRoutes = 100_000
+)
+
+var wireFamilies = map[model.Family]bgp.Family{model.IPv4: bgp.RF_IPv4_UC, model.IPv6: bgp.RF_IPv6_UC}
+
+// speaker is an instance of GoBGP for one peer. So a peer gets the whole table, and no export policy is needed.
+type speaker struct {
+	config  Config
+	server  *gobgp.BgpServer
+	log     *failureLog
+	serving sync.WaitGroup
+	unwatch context.CancelFunc
+}
+
+// startSpeaker returns a speaker without routes, which is not connected. Call stop even if it fails.
+func startSpeaker(ctx context.Context, c Config, serverName string, state *session) (*speaker, error) {
+	s := &speaker{config: c, log: &failureLog{session: state}}
+	s.server = gobgp.NewBgpServer(gobgp.LoggerOption(slog.New(s.log), nil))
+	s.serving.Go(s.server.Serve)
+	ctx, s.unwatch = context.WithCancel(ctx)
+	const noListener = -1
+	err := s.server.StartBgp(ctx, &api.StartBgpRequest{Global: &api.Global{Asn: c.asn, RouterId: routerID(serverName).String(), ListenPort: noListener}})
+	if err == nil {
+		err = s.server.WatchEvent(ctx, gobgp.WatchEventMessageCallbacks{
+			OnPeerUpdate: func(e *apiutil.WatchEventMessage_PeerEvent, _ time.Time) { observe(state, e) },
+		}, gobgp.WatchPeer())
+	}
+	if err != nil {
+		return s, fmt.Errorf("start the BGP speaker: %w", err)
+	}
+	return s, nil
+}
+
+// routerID is none of the host's addresses: it may have no IPv4 one, and another speaker there may use those.
+func routerID(serverName string) netip.Addr {
+	sum := sha256.Sum256([]byte(serverName))
+	return netip.AddrFrom4([4]byte{10, sum[0], sum[1], sum[2]})
+}
+
+func observe(s *session, e *apiutil.WatchEventMessage_PeerEvent) {
+	switch peer := e.Peer.State; {
+	case e.Type != apiutil.PEER_EVENT_STATE:
+	case peer.AdminState == api.PeerState_ADMIN_STATE_PFX_CT:
+		s.fail(tooManyRoutes)
+	case peer.SessionState == bgp.BGP_FSM_ESTABLISHED:
+		s.establish(capabilities(peer.RemoteCap))
+	case s.get().established():
+		s.fail(failure{"the connection was lost", checkPeer})
+	}
+}
+
+func capabilities(list []bgp.ParameterCapabilityInterface) (state sessionState) {
+	multiprotocol := false
+	for _, c := range list {
+		switch c := c.(type) {
+		case *bgp.CapGracefulRestart:
+			state.gracefulRestart = true
+		case *bgp.CapMultiProtocol:
+			multiprotocol = true
+			for family, wire := range wireFamilies {
+				if c.CapValue == wire {
+					state.families = append(state.families, family)
+				}
+			}
+		}
+	}
+	if !multiprotocol {
+		state.families = []model.Family{model.IPv4}
+	}
+	return state
+}
+
+// connect starts the session, and reconnects until stop. The speaker must have all routes by then, because the peer
+// drops those that the first update lacks. source may be invalid, and password empty.
+func (s *speaker) connect(ctx context.Context, t transport, source netip.Addr, password string) error {
+	p := &api.Peer{
+		Conf:         &api.PeerConf{NeighborAddress: t.address.String(), PeerAsn: t.asn, AuthPassword: password},
+		Timers:       &api.Timers{Config: &api.TimersConfig{ConnectRetry: connectRetrySeconds}},
+		EbgpMultihop: &api.EbgpMultihop{Enabled: t.hops > 1, MultihopTtl: uint32(t.hops)},
+		ApplyPolicy:  &api.ApplyPolicy{ImportPolicy: &api.PolicyAssignment{DefaultAction: api.RouteAction_ROUTE_ACTION_REJECT}},
+		GracefulRestart: &api.GracefulRestart{
+			Enabled: true, RestartTime: uint32(s.config.restartTime / time.Second), LocalRestarting: true, DeferralTime: deferralSeconds,
+			NotificationEnabled: true, // with RFC 8538, routes also outlast a machine that goes silent
+		},
+	}
+	if source.IsValid() {
+		p.Transport = &api.Transport{LocalAddress: source.String()}
+	}
+	for _, wire := range wireFamilies {
+		family := apiutil.ToApiFamily(wire.Afi(), wire.Safi())
+		p.AfiSafis = append(p.AfiSafis, &api.AfiSafi{
+			Config:            &api.AfiSafiConfig{Family: family, Enabled: true},
+			MpGracefulRestart: &api.MpGracefulRestart{Config: &api.MpGracefulRestartConfig{Enabled: true}},
+			PrefixLimits:      &api.PrefixLimit{Family: family, MaxPrefixes: maxReceivedRoutes},
+		})
+	}
+	if err := s.server.AddPeer(ctx, &api.AddPeerRequest{Peer: p}); err != nil {
+		return fmt.Errorf("add the peer: %w", err)
+	}
+	return nil
+}
+
+// apply changes the routes to those of a revision of the store.
+func (s *speaker) apply(changes routeChanges, revision int64) error {
+	var announce, withdraw []*apiutil.Path
+	for _, route := range changes.announce {
+		p, err := announcement(route, revision)
+		if err != nil {
+			return fmt.Errorf("encode the route to %s: %w", route.Destination, err)
+		}
+		announce = append(announce, p)
+	}
+	for _, prefix := range changes.withdraw {
+		p, err := pathTo(prefix)
+		if err != nil {
+			return fmt.Errorf("encode the withdrawal of %s: %w", prefix, err)
+		}
+		p.Withdrawal = true
+		withdraw = append(withdraw, p)
+	}
+	if len(announce) > 0 {
+		if _, err := s.server.AddPath(apiutil.AddPathRequest{Paths: announce}); err != nil {
+			return fmt.Errorf("announce routes: %w", err)
+		}
+	}
+	if len(withdraw) > 0 {
+		if err := s.server.DeletePath(apiutil.DeletePathRequest{Paths: withdraw}); err != nil {
+			return fmt.Errorf("withdraw routes: %w", err)
+		}
+	}
+	return nil
+}
+
+func pathTo(p netip.Prefix) (*apiutil.Path, error) {
+	nlri, err := bgp.NewIPAddrPrefix(p)
+	return &apiutil.Path{Family: wireFamilies[model.FamilyOf(p.Addr())], Nlri: nlri}, err
+}
+
+// announcement gives a later revision a lower MED. So the peer prefers a changed route to the former one, which it
+// still has from a server that is down or cut off.
+func announcement(route model.Route, revision int64) (*apiutil.Path, error) {
+	p, err := pathTo(route.Destination)
+	if err != nil {
+		return nil, err
+	}
+	// GoBGP moves an IPv4 next hop to its own attribute.
+	reach, err := bgp.NewPathAttributeMpReachNLRI(p.Family, []bgp.PathNLRI{{NLRI: p.Nlri}}, route.Nexthop)
+	med := uint32(max(math.MaxInt32-revision, 0))
+	p.Attrs = []bgp.PathAttributeInterface{bgp.NewPathAttributeOrigin(bgp.BGP_ORIGIN_ATTR_TYPE_IGP), bgp.NewPathAttributeMultiExitDisc(med), reach}
+	return p, err
+}
+
+// stop closes the connection without a notification, so that the peer keeps the routes.
+func (s *speaker) stop() error {
+	s.unwatch()
+	s.log.muted.Store(true)
+	err := s.server.StopBgp(context.Background(), &api.StopBgpRequest{AllowGracefulRestart: true})
+	s.server.Stop() // ends the goroutines that StopBgp leaves
+	s.serving.Wait()
+	return err
+}
