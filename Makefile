@@ -198,6 +198,11 @@ STATES ?= 27
 test-trace: deps ## Compare kvnet trace with ofproto/trace (STATES=27)
 	$(GOTEST) -timeout 60m -v ./northbound/explain -states $(STATES) $(TESTFLAGS)
 
+.PHONY: test-bgp
+test-bgp: root deps build ## Announce routes to FRR and BIRD while servers, gateways and peers fail
+	@.ci/deps bird ss
+	$(GOTEST) -timeout 30m -v ./integration/bgp $(TESTFLAGS)
+
 .PHONY: test-lb-minute
 test-lb-minute: root deps build-race ## Update load balancers under traffic for a minute
 	GO='$(GO)' RACE=all .ci/test all ./integration/packets -run '^TestLBUnderTraffic$$/.*/under_traffic' -updating 1m

@@ -1,0 +1,5 @@
+package bgp
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }

@@ -1,0 +1,82 @@
+package bgp
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// routes are next hops by destination.
+type routes map[netip.Prefix]netip.Addr
+
+func union(list ...routes) routes {
+	all := routes{}
+	for _, r := range list {
+		maps.Copy(all, r)
+	}
+	return all
+}
+
+func isLearned(r netlink.Route) bool {
+	return r.Protocol == unix.RTPROT_BGP || r.Protocol == unix.RTPROT_BIRD
+}
+
+// learnedRoutes reads what the daemons have put into the upstream router's kernel.
+func (s *site) learnedRoutes() (routes, error) {
+	learned := routes{}
+	return learned, s.upstream.Do(func() error {
+		list, err := netlink.RouteList(nil, netlink.FAMILY_ALL)
+		for _, r := range list {
+			if isLearned(r) {
+				nexthop, _ := netip.AddrFromSlice(r.Gw) // a route without one equals none that a test wants
+				learned[netip.MustParsePrefix(r.Dst.String())] = nexthop.Unmap()
+			}
+		}
+		return err
+	})
+}
+
+// expectRoutes waits until the upstream router has exactly these routes.
+func (s *site) expectRoutes(when string, list ...routes) {
+	s.t.Helper()
+	want := union(list...)
+	s.Eventually("the learned routes "+when, func() error {
+		got, err := s.learnedRoutes()
+		if err == nil && !maps.Equal(got, want) {
+			err = fmt.Errorf("they are %v, want %v", got, want)
+		}
+		return err
+	})
+}
+
+// withoutLosingRoutes fails the test if the upstream router's kernel loses a route during an event, however briefly.
+func (s *site) withoutLosingRoutes(event string, run func()) {
+	s.t.Helper()
+	before, err := s.learnedRoutes()
+	s.must(err)
+	updates := make(chan netlink.RouteUpdate, 1024)
+	done := make(chan struct{})
+	defer close(done)
+	s.must(s.upstream.Do(func() error { return netlink.RouteSubscribe(updates, done) }))
+	run()
+	// The routes of a new tenant show that the peer has processed all that came before.
+	s.addTenants(green)
+	s.expectRoutes("after "+event, before, green.routes())
+	s.remove("router", green.name())
+	s.remove("network", green.name())
+	s.expectRoutes("after "+event, before)
+	for u := range updates {
+		if u.Type != unix.RTM_DELROUTE || !isLearned(u.Route) {
+			continue
+		}
+		prefix := netip.MustParsePrefix(u.Dst.String())
+		if _, isMarker := green.routes()[prefix]; isMarker {
+			return
+		}
+		s.t.Errorf("the route to %s was removed during %s", prefix, event)
+	}
+	s.t.Fatal("the kernel's route updates have ended")
+}
