@@ -77,10 +77,14 @@ func TestAddressesOfAFloatingPoolOutliveTheStore(t *testing.T) {
 	l := newTeamLab(t)
 	l.offerFloatingPool(10, 250, "")
 	l.populate("blue", 1)
-	l.apply("blue", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1, externalAddress: 198.18.0.77}"))
+	l.apply("blue", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1, externalAddress: 198.18.0.78}"))
 	l.apply("blue", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1}"))
+	// Without the annotation, only the status has the address.
+	o := l.objects[teamKinds[team.KindFloatingIP]].at("blue/web-1")
+	o.readAllocated(nil)
+	o.spec.Allocated = team.Allocated{}
 	l.loseStore()
-	wantEqual(t, "the address", l.db.Snapshot().FloatingIP("blue/web-1").FloatingIP, "198.18.0.77")
+	wantEqual(t, "the address", l.db.Snapshot().FloatingIP("blue/web-1").FloatingIP, "198.18.0.78")
 }
 
 func TestNoTeamRoutesAddressesOfAFloatingPool(t *testing.T) {
