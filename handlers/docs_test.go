@@ -34,8 +34,8 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 		functions[m[1]] = true
 	}
 	for file, names := range map[string]*regexp.Regexp{
-		"docs/deviations.md":       regexp.MustCompile("`(Test\\w+)`"),
-		"docs/develop/port-map.md": regexp.MustCompile("`(?:[a-zA-Z]+\\.|\\(\\*[a-zA-Z]+\\)\\.)([A-Za-z]+)`"),
+		"docs/reference/deviations.md": regexp.MustCompile("`(Test\\w+)`"),
+		"docs/develop/port-map.md":     regexp.MustCompile("`(?:[a-zA-Z]+\\.|\\(\\*[a-zA-Z]+\\)\\.)([A-Za-z]+)`"),
 	} {
 		text, err := os.ReadFile(filepath.Join(root, file))
 		if err != nil {

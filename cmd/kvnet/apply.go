@@ -17,7 +17,7 @@ func applyCommand() *cobra.Command {
 		Use:   "apply [KIND] -f FILE",
 		Short: "Create or replace objects",
 		Long: `Create the objects in a file, or replace them if they exist. The format is that of
-"kvnet get -o yaml". "kvnet explain KIND" describes the fields, and docs/files.md their
+"kvnet get -o yaml". "kvnet explain KIND" describes the fields, and docs/reference/files.md their
 defaults. All objects are validated before the first is written.`,
 		Example: "  kvnet get router edge -o yaml > edge.yaml\n  kvnet apply -f edge.yaml",
 	}, allFormats...)

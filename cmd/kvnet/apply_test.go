@@ -54,7 +54,7 @@ func (u user) expect(code int, stdin, line, pattern string) string {
 }
 
 func TestTheShortFileOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/files.md")
+	page, err := os.ReadFile("../../docs/reference/files.md")
 	if err != nil {
 		t.Fatal(err)
 	}

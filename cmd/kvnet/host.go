@@ -15,7 +15,7 @@ func hostCommand() *cobra.Command {
 		Short: "Save the bridges that ONOS controls on this host",
 		Long: `Save the protocols, controllers, groups and rules of every bridge that has a controller to a
 new file. Run it as root on each host, while ONOS still controls it. It fails if a bridge would
-lose its rules when ONOS stops. See docs/moving-from-onos.md.`,
+lose its rules when ONOS stops. See docs/tasks/moving-from-onos.md.`,
 		Args: usage.Arguments("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return rollback.Save(c.Context(), runDir, args[0], c.OutOrStdout())

@@ -31,7 +31,7 @@ a router's gateway, its upstream router's MAC, and a port's address. --replace o
 the other fields too.
 
 Repeat the command to resume an incomplete import. To import after ONOS has stopped, write
-a file with --save and pass it to --from. See docs/moving-from-onos.md for the procedure.
+a file with --save and pass it to --from. See docs/tasks/moving-from-onos.md for the procedure.
 
 The password for ONOS comes from ONOS_PASSWORD, and defaults to "rocks".`,
 		Args: usage.Arguments(),

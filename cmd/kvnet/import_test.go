@@ -364,7 +364,7 @@ func TestAnImportSaysWhatItCannotRead(t *testing.T) {
 	}
 }
 
-// docs/moving-from-onos.md hands over what ONOS's shell prints.
+// docs/tasks/moving-from-onos.md hands over what ONOS's shell prints.
 func TestTheAPIConfigurationOfONOSCanBePosted(t *testing.T) {
 	c := startLeading(t)
 	config, err := os.ReadFile(recorded + "apiconfig-typical-https.json")

@@ -18,7 +18,7 @@ var updateManual = flag.Bool("update", false, "write the generated page")
 func TestGeneratedFlags(t *testing.T) {
 	const file = "../../docs/reference/flags.md"
 	page := "<!-- Written by `make generate`. Do not edit. -->\n\n# Flags\n\n" +
-		"Each flag can also be [a variable or a key in a file](../server.md#settings). For the [client commands](commands.md), see their `--help`.\n"
+		"Each flag can also be [a variable or a key in a file](server.md#settings). For the [client commands](commands.md), see their `--help`.\n"
 	escape := strings.NewReplacer("|", `\|`, "*", `\*`, "<", `\<`, "\n", " ")
 	for _, cmd := range []*cobra.Command{serverCommand(), agentCommand()} {
 		page += "\n## kvnet " + cmd.Name() + "\n\n| Flag | Default | Meaning |\n|---|---|---|\n"
@@ -46,7 +46,7 @@ func TestGeneratedFlags(t *testing.T) {
 	}
 }
 
-// Examples may refer to the objects of the first one in docs/files.md.
+// Examples may refer to the objects of the first one in docs/reference/files.md.
 func TestTheManifestsOfTheManualAreAccepted(t *testing.T) {
 	manifest := regexp.MustCompile("(?s)```yaml\n((?:nodes|networks|security-groups|routers|ports|loadbalancers|floating-ips):.*?)```")
 	examples := func(pattern string) (out []string) {
@@ -69,8 +69,8 @@ func TestTheManifestsOfTheManualAreAccepted(t *testing.T) {
 		return out
 	}
 	u := newUser(t)
-	u.expect(0, examples("files.md")[0], "apply -f -", "created")
-	for _, example := range append(examples("*.md"), examples("*/*.md")...) {
+	u.expect(0, examples("reference/files.md")[0], "apply -f -", "created")
+	for _, example := range examples("*/*.md") {
 		if out, code := u.run(example, "apply", "--dry-run", "-f", "-"); code != 0 {
 			t.Errorf("%s\n%s", example, out)
 		}

@@ -83,7 +83,7 @@ servers:
   - {key: node-role.kubernetes.io/etcd, operator: Exists}
   - {key: CriticalAddonsOnly, operator: Exists}
   - {key: kvnet.io/gateway, operator: Exists, effect: NoSchedule}
-  # For a large cluster, see docs/sizing.md.
+  # For a large cluster, see docs/reference/sizing.md.
   resources:
     requests: {cpu: 200m, memory: 256Mi}
     limits: {memory: 2Gi}

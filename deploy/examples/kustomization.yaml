@@ -1,7 +1,7 @@
-# New clusters start with provider-network.yaml, team.yaml and team-vms.yaml (docs/teams.md).
+# New clusters start with provider-network.yaml, team.yaml and team-vms.yaml (docs/reference/teams.md).
 #
 # This file lists the ONOS-style examples, which work together. Change addresses and segment ids to yours.
-# They need a gateway and its interfaces (docs/kubernetes.md).
+# They need a gateway and its interfaces (docs/tasks/kubernetes.md).
 resources:
 - outside.yaml
 - security-groups.yaml

@@ -1,5 +1,5 @@
 # Start here. The cluster's administrator offers the network outside to all namespaces, once.
-# Put your own addresses in. Then each team applies team.yaml and team-vms.yaml (docs/teams.md).
+# Put your own addresses in. Then each team applies team.yaml and team-vms.yaml (docs/reference/teams.md).
 apiVersion: kvnet.io/v1alpha1
 kind: ProviderNetwork
 metadata: {name: outside}

@@ -14,7 +14,7 @@ import (
 )
 
 // Two balancers may serve overlapping ports at one VIP. Their rules would meet, so each port is
-// left to the balancer whose name comes first (row L-25 of docs/deviations.md). Only a service
+// left to the balancer whose name comes first (row L-25 of docs/reference/deviations.md). Only a service
 // that both have as it is stays with both: the claims of one place show as conflict.
 
 // atVIP are the services of f at its VIP, and what others have taken of them.

@@ -170,7 +170,7 @@ func (u *upgrade) underTraffic(do func() error) (cluster.Loss, error) {
 	return traffic.Stop(), err
 }
 
-// replaceAll replaces the servers as docs/upgrading.md says: one after the other, waiting
+// replaceAll replaces the servers as docs/tasks/upgrading.md says: one after the other, waiting
 // until each is ready.
 func (u *upgrade) replaceAll() error {
 	binary, err := server.Binary()

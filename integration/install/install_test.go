@@ -112,7 +112,7 @@ func TestServicesOfTheRPM(t *testing.T) {
 	run(t, `
 		rpm --dbpath "$SCRATCH/rpm" --install --nodeps "$PACKAGE.rpm"
 		check_files /usr
-		`+find(t, "docs/install.md", shellBlocks)+`
+		`+find(t, "docs/tasks/install.md", shellBlocks)+`
 		is_complete() { command kvnet get nodes | grep -w COMPLETE; }
 		again is_complete
 		ovs-vsctl get-controller br-int | grep ^ssl:

@@ -93,7 +93,7 @@ func StartCluster(ctx context.Context, c Config) (k *Cluster, err error) {
 // Close ends the cluster and removes all of it.
 func (k *Cluster) Close() error { return k.Bare.Close() }
 
-// nodes are the hosts as Kubernetes has them, with the annotations of docs/kubernetes.md.
+// nodes are the hosts as Kubernetes has them, with the annotations of docs/tasks/kubernetes.md.
 func (k *Cluster) nodes() string {
 	var all []string
 	for _, n := range k.NodeBody().Nodes {

@@ -45,7 +45,7 @@ type documentedVM struct {
 func TestTheSnippetsOfTheTeamsPageWork(t *testing.T) {
 	ctx := harness.Context(t, 15*time.Minute)
 	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
-	page, err := os.ReadFile("../../docs/teams.md")
+	page, err := os.ReadFile("../../docs/reference/teams.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"kvnet/integration/server"
 )
 
-// ONOS has most of what it knows from Kubernetes, as docs/moving-from-onos.md says.
+// ONOS has most of what it knows from Kubernetes, as docs/tasks/moving-from-onos.md says.
 func TestAnImportFromONOSLeavesObjectsToKubernetes(t *testing.T) {
 	w := newWorld(t)
 	w.sh("kubectl apply -f " + recorded)

@@ -27,6 +27,10 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	}
 	// integration/commands follows the first of these, and package kubelets the second. restore_test.go makes Velero's writes.
 	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "velero")
+	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
+	followed = append(followed, "kubernetes", "install", "moving-from-onos")
+	// No test executes these pages. integration/faults upgrades servers in the order of the first.
+	followed = append(followed, "upgrading")
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)
@@ -215,7 +219,7 @@ func TestTheObjectsAndValuesOfTheManualAreAccepted(t *testing.T) {
 	ctx := harness.Context(t, 10*time.Minute)
 	k := startClusterWith(ctx, t, Config{Teams: true})
 	k.must(t, ctx, "kubectl create namespace blue")
-	for _, block := range codeBlock.FindAllStringSubmatch(k.must(t, ctx, "cd ../..; cat README.md docs/*.md docs/reference/*.md"), -1) {
+	for _, block := range codeBlock.FindAllStringSubmatch(k.must(t, ctx, "cd ../..; cat README.md docs/*.md docs/reference/*.md docs/tasks/kubernetes.md docs/tasks/upgrading.md docs/tasks/moving-from-onos.md"), -1) {
 		for start, command := range map[string]string{
 			"apiVersion:":   "kubectl -n blue apply --dry-run=server --validate=strict -f -",
 			"# values.yaml": "helm template ../../deploy/chart --kube-version 1.34.0 --set existingSecret=x -f -",

@@ -25,12 +25,12 @@ import (
 	"kvnet/southbound/openflow/flowsave"
 )
 
-// guide are the scripts for hosts of docs/moving-from-onos.md.
+// guide are the scripts for hosts of docs/tasks/moving-from-onos.md.
 type guide struct{ save, toKvnet, back string }
 
 func readGuide(t *testing.T) guide {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/moving-from-onos.md")
+	page, err := os.ReadFile("../../docs/tasks/moving-from-onos.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func (w *world) rulesWithCookies() map[string][]string {
 	return out
 }
 
-// A network moves as docs/moving-from-onos.md says, and back. A kvnet plays ONOS: it has the
+// A network moves as docs/tasks/moving-from-onos.md says, and back. A kvnet plays ONOS: it has the
 // same REST, and switches get ONOS's rules.
 func TestMovingFromONOSLosesNoPacket(t *testing.T) {
 	testenv.Alone(t)
@@ -178,7 +178,7 @@ func (w *world) printed(path, list string) (file string) {
 	return file
 }
 
-// Last of all, docs/moving-from-onos.md has kvnet make the bridges. Those of ONOS name kvnet as
+// Last of all, docs/tasks/moving-from-onos.md has kvnet make the bridges. Those of ONOS name kvnet as
 // their controller by then.
 func TestBridgesThatObeyKvnetAreTakenOverWithoutAPacketLost(t *testing.T) {
 	testenv.Alone(t)

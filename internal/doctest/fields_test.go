@@ -124,12 +124,12 @@ func (k teamKind) read(t *testing.T) (name string, root schema) {
 const teamIntro = `# Fields of the teams' kinds
 
 These are the fields of each kind's spec, and then of its status. The second column has the name in [REST and files](rest-fields.md).
-See also the fields of [Services](../teams.md#services), and the [annotations of VMs](kubernetes-onos.md#vms).
+See also the fields of [Services](teams.md#services), and the [annotations of VMs](kubernetes-onos.md#vms).
 `
 
 const restIntro = `# Fields of REST and files
 
-[REST](rest.md), [files](../files.md) and [ONOS-style objects](kubernetes-onos.md) share these fields. Files have [defaults](../files.md#defaults) for many
+[REST](rest.md), [files](files.md) and [ONOS-style objects](kubernetes-onos.md) share these fields. Files have [defaults](files.md#defaults) for many
 that REST requires. The second column has the name in the spec of the [teams' kind](kubernetes-fields.md).
 `
 

@@ -78,7 +78,7 @@ func TestGeneratedChartValues(t *testing.T) {
 	)
 	decode(t, "deploy/chart/values.yaml", &values)
 	decode(t, "deploy/chart/values.schema.json", &root)
-	page := generatedNote + "# Chart values\n\nThese are the values of the [Helm chart](../kubernetes.md). The two `settings` take [flags](flags.md).\n\n" +
+	page := generatedNote + "# Chart values\n\nThese are the values of the [Helm chart](../tasks/kubernetes.md). The two `settings` take [flags](flags.md).\n\n" +
 		"| Value | Type | Default | Meaning |\n|---|---|---|---|\n"
 	checkGenerated(t, "docs/reference/chart-values.md", page+root.Definitions.valueRows(t, "", root, values.Content[0]))
 }

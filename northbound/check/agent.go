@@ -30,7 +30,7 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 		}
 		if router := c.exhaustedRouter(text); router != nil {
 			message += "; it belongs to " + model.RefOf(router).String()
-			remedy = "kvnet top shows the busiest VMs; docs/node-egress.md#limits describes the shares"
+			remedy = "kvnet top shows the busiest VMs; docs/reference/node-egress.md#limits describes the shares"
 		}
 		f := c.addFor(warning, "node", subject, message, on(n.Hostname, remedy)).
 			causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname)).withEvidence("its agent reports: " + text)
@@ -40,7 +40,7 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 	}
 	if r.SwitchVersion != "" && r.SwitchVersion != r.Version { // nodes with the same versions share the finding
 		c.add(warning, "node", "outdated switches", fmt.Sprintf("kvnet switch runs in version %s beside agents of version %s", r.SwitchVersion, r.Version),
-			"restart them with the new version, one node at a time: docs/open-vswitch.md#restarting-a-switch").affects("node " + n.Hostname)
+			"restart them with the new version, one node at a time: docs/reference/open-vswitch.md#restarting-a-switch").affects("node " + n.Hostname)
 	}
 	if end := r.CertificateExpiry; !end.IsZero() && end.Sub(now) < agentRenewsBefore {
 		severity := warning

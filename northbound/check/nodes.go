@@ -24,7 +24,7 @@ func (c *checker) nodes() {
 		case !n.HasRole():
 		case c.unsupported(name):
 			c.outage(name, c.addFor(problem, "node", nodeRef(name), "kvnet cannot serve it: "+c.DB.NodeReason(name),
-				`see "Unsupported hosts" in docs/troubleshooting.md, or: kvnet delete node `+quote.Operand(name)))
+				`see "Unsupported hosts" in docs/reference/troubleshooting.md, or: kvnet delete node `+quote.Operand(name)))
 		default:
 			host := cmp.Or(c.DB.Host(name), &model.Host{})
 			slices.Sort(uncontrolled[name])
@@ -101,7 +101,7 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 	}
 	switch unmanaged := "kvnet does not manage its bridges: " + host.Reason; {
 	case host.LockedOut:
-		report(problem, unmanaged, `kvnet adopt shows what this cluster would take over; see "Switch ownership" in docs/cluster.md`).withEvidence(host.Reason)
+		report(problem, unmanaged, `kvnet adopt shows what this cluster would take over; see "Switch ownership" in docs/reference/cluster.md`).withEvidence(host.Reason)
 	case host.Reason != "":
 		report(warning, unmanaged, reachOVSDB(n)).withEvidence(host.Reason).establishes(faultOVSDB.on(name))
 	}
@@ -126,7 +126,7 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 
 func reachOVSDB(n *model.Node) string {
 	return on(n.Hostname, "ovs-vsctl get-manager; ovsdb-server must run, and listen at the node's managementIp %s; "+
-		"start the agent, or run ovs-vsctl set-manager as in docs/server.md", n.ManagementIP)
+		"start the agent, or run ovs-vsctl set-manager as in docs/reference/server.md", n.ManagementIP)
 }
 
 // carriers reports the uplinks of a node that are down. That is a warning on a worker where no VM uses them.

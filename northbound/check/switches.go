@@ -37,7 +37,7 @@ func (c *checker) switches() {
 	}
 	for _, v := range c.Engine.Switches() {
 		if v.Blocked != "" {
-			c.add(problem, "switch", c.name(v.DPID), v.Blocked, "kvnet adopt; see step 7 of docs/moving-from-onos.md")
+			c.add(problem, "switch", c.name(v.DPID), v.Blocked, "kvnet adopt; see step 7 of docs/tasks/moving-from-onos.md")
 		}
 	}
 	for _, r := range c.Engine.Rules(reconcile.Filter{Failed: true}) {
@@ -67,7 +67,7 @@ func (c *checker) strays() {
 			original = "node " + b.Node
 		}
 		c.add(problem, "copy", subject, fmt.Sprintf("it has the identity of %s at %s, as a copy of its disk would", original, s.Holder),
-			"give the copy a node and a join token of its own, and new MACs for bridges that you created; see docs/agent.md#copies-of-a-node").
+			"give the copy a node and a join token of its own, and new MACs for bridges that you created; see docs/reference/agent.md#copies-of-a-node").
 			handledBy("it refuses that host's switches")
 	}
 }

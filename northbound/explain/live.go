@@ -52,7 +52,7 @@ func (f *fabric) live(wanted []exchange) api.Trace {
 		}
 	}
 	if !works && f.egressRouter(w.exchange) != nil {
-		text = append(text, "The router's host also filters the node egress, and blocks all its own addresses: see docs/node-egress.md.")
+		text = append(text, "The router's host also filters the node egress, and blocks all its own addresses: see docs/reference/node-egress.md.")
 	}
 	out.Works, out.Live = out.Works && works, append(differences, text...)
 	if from.port != nil {

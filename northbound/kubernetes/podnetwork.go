@@ -20,7 +20,7 @@ const reasonAsymmetricRouting = "AsymmetricRouting"
 
 // podNetworkAdvice names no other object, so that a VM gets one event however many forward to it.
 const podNetworkAdvice = `the VM is on the pod network too, so its guest may send the responses of a floating IP or Service through that ` +
-	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/teams.md, ` +
+	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/reference/teams.md, ` +
 	`and then give the VM's template the annotation ` + team.IgnoreAnnotation + `: ` + reasonAsymmetricRouting
 
 // ignorableWarnings are those about what kvnet cannot see.

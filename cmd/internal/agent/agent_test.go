@@ -14,7 +14,7 @@ import (
 )
 
 func TestManualNamesAllMetricsAndTasks(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/agent.md")
+	manual, err := os.ReadFile("../../../docs/reference/agent.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestManualNamesAllMetricsAndTasks(t *testing.T) {
 	}
 	for _, name := range names {
 		if !strings.Contains(string(manual), "`"+name+"`") {
-			t.Errorf("docs/agent.md lacks %s", name)
+			t.Errorf("docs/reference/agent.md lacks %s", name)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func explain(path string, recursive bool) (string, error) {
 	if object := defs.object(s); len(object.Properties) > 0 {
 		b.WriteString("\nFIELDS:\n" + strings.TrimRight(defs.fields(object, "  ", recursive, k.Writable()), "\n") + "\n")
 		if k.Writable() && len(object.Required) > 0 {
-			b.WriteString("\n-required- refers to the REST API. kvnet apply has defaults for many such fields: see docs/files.md.\n")
+			b.WriteString("\n-required- refers to the REST API. kvnet apply has defaults for many such fields: see docs/reference/files.md.\n")
 		}
 	}
 	return b.String(), nil

@@ -6,7 +6,7 @@
 
 {{- $running := lookup "apps/v1" "DaemonSet" .Release.Namespace "kvnet" }}
 {{- if and $running (not .Values.plaintext) (ne (dig "metadata" "labels" "app.kubernetes.io/managed-by" "" $running) "Helm") }}
-{{- fail "kvnet from deploy/base is running, and its nodes have no certificates yet: set plaintext=true for the first step of the move (docs/kubernetes.md)" }}
+{{- fail "kvnet from deploy/base is running, and its nodes have no certificates yet: set plaintext=true for the first step of the move (docs/tasks/kubernetes.md)" }}
 {{- end }}
 {{- if lookup "apps/v1" "DaemonSet" .Release.Namespace "kvnet-cleanup" }}
 {{- fail "the DaemonSet kvnet-cleanup would remove what kvnet makes: uninstall it first" }}
@@ -14,7 +14,7 @@
 {{- /* A cluster that works must stay upgradable. Its notes warn of a taint instead. */}}
 {{- if not (dig "status" "numberReady" 0 $running) }}
 {{- if .Capabilities.APIVersions.Has "network.harvesterhci.io/v1beta1" }}
-{{- fail "Harvester is not supported: its webhook refuses kvnet's NetworkAttachmentDefinitions (docs/kubernetes.md#distributions)" }}
+{{- fail "Harvester is not supported: its webhook refuses kvnet's NetworkAttachmentDefinitions (docs/tasks/kubernetes.md#distributions)" }}
 {{- end }}
 {{- with include "kvnet.untoleratedTaints" . }}
 {{- fail . }}

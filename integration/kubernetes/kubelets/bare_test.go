@@ -102,7 +102,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 		c.Node(node).Run(t, "ovs-vsctl del-br br-phy; ip link delete eth2") // the cluster script's
 	}
 	c.Run(t, uninstall)
-	cleanup := fromManual(t, "docs/kubernetes.md", "(?s)(helm install kvnet-cleanup .*?)kubectl delete namespace")
+	cleanup := fromManual(t, "docs/tasks/kubernetes.md", "(?s)(helm install kvnet-cleanup .*?)kubectl delete namespace")
 	c.Run(t, strings.ReplaceAll(cleanup, "-f values.yaml", ""))
 	for _, node := range c.Nodes {
 		if after := c.Node(node).Run(t, bareHost); after != before[node] {
@@ -259,7 +259,7 @@ func (c *bareCluster) testUpgrades(t *testing.T) {
 // testSwitchRestart gives one node a new image, as the manual does.
 func (c *bareCluster) testSwitchRestart(t *testing.T) {
 	node := c.vms["blue"].Simulated.Node()
-	commands := fromManual(t, "docs/open-vswitch.md", "(?s)## Restarting a switch.*?```sh\n(.*?)```")
+	commands := fromManual(t, "docs/reference/open-vswitch.md", "(?s)## Restarting a switch.*?```sh\n(.*?)```")
 	c.Run(t, strings.ReplaceAll(commands, "node1", node))
 	const images = "kubectl get pods " + switchPods + " -o 'jsonpath={range .items[*]}{.spec.nodeName}={.spec.containers[0].image} {end}'"
 	c.Until(t, images, node+"=localhost/kvnet-openvswitch:v2")

@@ -127,7 +127,7 @@ func firewallFault(cause string) model.EgressFault {
 	if remedy == "" {
 		remedy = "find the rule with `nft list ruleset`, and accept forwarded packets from and to " + model.NodeEgress + " before it"
 	} else {
-		remedy += " # rules must be saved; see --open-firewall in docs/node-egress.md#beside-a-firewall"
+		remedy += " # rules must be saved; see --open-firewall in docs/reference/node-egress.md#beside-a-firewall"
 	}
 	return model.EgressFault{Cause: cause, Remedy: remedy}
 }

@@ -116,17 +116,17 @@ func (f bugFix) missingFrom(version string) bool {
 
 // knownBugs warns of the known bugs of the datapath in use. It never fails, because a distribution may have backported a fix.
 func (s *Switch) knownBugs() Results {
-	const updateSwitch = "give the chart's switch the current image (docs/open-vswitch.md#restarting-a-switch), or install "
+	const updateSwitch = "give the chart's switch the current image (docs/reference/open-vswitch.md#restarting-a-switch), or install "
 	affected := "Open vSwitch " + s.Version + " may be affected by "
 	switch datapath := s.datapath(); {
 	case datapath == "system" && meterProbeFix.missingFrom(s.Version):
 		return Results{{CheckMeters, Warning,
 			affected + "a bug: after a crash with more than 1,017 meters it refuses all, which ends bandwidth limits",
-			updateSwitch + "3.3.7, 3.4.5, 3.5.3, 3.6.1 or a later release of these branches, or 3.7; see docs/bandwidth.md#refused-meters"}}
+			updateSwitch + "3.3.7, 3.4.5, 3.5.3, 3.6.1 or a later release of these branches, or 3.7; see docs/reference/bandwidth.md#refused-meters"}}
 	case datapath == "netdev" && ftpHelperFix.missingFrom(s.Version):
 		return Results{{CheckFTPHelper, Warning,
 			affected + "CVE-2026-34956: FTP traffic can corrupt its memory, unless the servers have --conntrack-helpers=false",
-			updateSwitch + "3.3.9, 3.4.6, 3.5.4, 3.6.3, 3.7.1 or a later release of these branches, or 4.0; see docs/open-vswitch.md#known-bugs"}}
+			updateSwitch + "3.3.9, 3.4.6, 3.5.4, 3.6.3, 3.7.1 or a later release of these branches, or 4.0; see docs/reference/open-vswitch.md#known-bugs"}}
 	}
 	return nil
 }

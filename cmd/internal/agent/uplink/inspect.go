@@ -138,7 +138,7 @@ func (h *Host) kind(name string) uplinks.Kind {
 	return uplinks.Device
 }
 
-const bridgeGuide = "docs/uplinks.md#one-interface"
+const bridgeGuide = "docs/reference/uplinks.md#one-interface"
 
 // unfit says why an uplink must not become a port of Open vSwitch. That would take all its
 // frames, except those of its VLAN subinterfaces, which the kernel delivers first.
