@@ -14,7 +14,7 @@
 {{- /* A cluster that works must stay upgradable. Its notes warn of a taint instead. */}}
 {{- if not (dig "status" "numberReady" 0 $running) }}
 {{- if .Capabilities.APIVersions.Has "network.harvesterhci.io/v1beta1" }}
-{{- fail "Harvester is not supported: its webhook refuses kvnet's NetworkAttachmentDefinitions (docs/tasks/kubernetes.md#distributions)" }}
+{{- fail "Harvester is not supported: its webhook refuses kvnet's NetworkAttachmentDefinitions (docs/reference/platforms.md#cannot-run)" }}
 {{- end }}
 {{- with include "kvnet.untoleratedTaints" . }}
 {{- fail . }}
