@@ -1,4 +1,4 @@
-# Three servers of kvnet. docs/tasks/kubernetes.md says how to install them, and how to change settings and
+# Three servers of kvnet. docs/tasks/without-helm.md says how to install them, and how to change settings and
 # the image by a kustomization of your own.
 namespace: kvnet
 resources:

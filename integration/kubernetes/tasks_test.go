@@ -28,9 +28,9 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	// integration/commands follows the first of these, and package kubelets the second. restore_test.go makes Velero's writes.
 	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "velero")
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
-	followed = append(followed, "kubernetes", "install", "moving-from-onos")
-	// No test executes these pages. integration/faults upgrades servers in the order of the first.
-	followed = append(followed, "upgrading")
+	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
+	// No test executes these pages. integration/faults and package kubelets have their own copies of the upgrade and of the move to the chart.
+	followed = append(followed, "upgrading", "without-helm")
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)

@@ -35,10 +35,10 @@ func readGuide(t *testing.T) guide {
 		t.Fatal(err)
 	}
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(blocks) != 4 {
-		t.Fatalf("the guide has %d scripts, want 4", len(blocks))
+	if len(blocks) != 3 {
+		t.Fatalf("the guide has %d scripts, want 3", len(blocks))
 	}
-	return guide{blocks[0][1], blocks[1][1], blocks[2][1]} // the last one is for rules that v0.3.0's guide has saved
+	return guide{blocks[0][1], blocks[1][1], blocks[2][1]}
 }
 
 // onHosts runs a script of the guide on all hosts, where kvnet has sockets for addresses.

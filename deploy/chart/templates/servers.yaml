@@ -6,7 +6,7 @@
 
 {{- $running := lookup "apps/v1" "DaemonSet" .Release.Namespace "kvnet" }}
 {{- if and $running (not .Values.plaintext) (ne (dig "metadata" "labels" "app.kubernetes.io/managed-by" "" $running) "Helm") }}
-{{- fail "kvnet from deploy/base is running, and its nodes have no certificates yet: set plaintext=true for the first step of the move (docs/tasks/kubernetes.md)" }}
+{{- fail "kvnet from deploy/base is running, and its nodes have no certificates yet: set plaintext=true for the first step of the move (docs/tasks/without-helm.md#moving-from-deploybase)" }}
 {{- end }}
 {{- if lookup "apps/v1" "DaemonSet" .Release.Namespace "kvnet-cleanup" }}
 {{- fail "the DaemonSet kvnet-cleanup would remove what kvnet makes: uninstall it first" }}

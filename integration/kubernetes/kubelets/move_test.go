@@ -11,7 +11,7 @@ import (
 	"kvnet/integration/kubernetes/internal/testcluster"
 )
 
-// The steps are those of "Moving from deploy/base" in docs/tasks/kubernetes.md. The Makefile puts the
+// The steps are those of "Moving from deploy/base" in docs/tasks/without-helm.md. The Makefile puts the
 // earlier release's image and manifests into bin/.
 func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 	c := testcluster.Start(t, "cp1", "cp2", "cp3", "w1", "w2")
