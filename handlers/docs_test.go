@@ -33,9 +33,10 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 	for _, m := range regexp.MustCompile(`func (?:\([^)]*\) )?(\w+)\(`).FindAllStringSubmatch(code, -1) {
 		functions[m[1]] = true
 	}
-	for file, names := range map[string]*regexp.Regexp{
-		"docs/reference/deviations.md": regexp.MustCompile("`(Test\\w+)`"),
-		"docs/develop/port-map.md":     regexp.MustCompile("`(?:[a-zA-Z]+\\.|\\(\\*[a-zA-Z]+\\)\\.)([A-Za-z]+)`"),
+	const file = "docs/develop/port-map.md"
+	for _, names := range []*regexp.Regexp{
+		regexp.MustCompile("`(Test\\w+)`"),
+		regexp.MustCompile("`(?:[a-zA-Z]+\\.|\\(\\*[a-zA-Z]+\\)\\.)([A-Za-z]+)`"),
 	} {
 		text, err := os.ReadFile(filepath.Join(root, file))
 		if err != nil {
