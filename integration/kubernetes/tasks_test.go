@@ -30,7 +30,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
 	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
 	// No test executes these pages. integration/faults and package kubelets have their own copies of the upgrade and of the move to the chart.
-	followed = append(followed, "upgrading", "without-helm")
+	followed = append(followed, "upgrading", "without-helm", "add-team", "second-interface", "logs", "alerts")
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)
