@@ -47,7 +47,7 @@ const (
 	MACTerm = "kvnet-mac-term"
 )
 
-// Keys of the table Open_vSwitch that hold the agent's report. docs/develop/probes.md describes their values.
+// Keys of the table Open_vSwitch that hold the agent's report. docs/develop/hosts.md describes their values.
 const (
 	Agent               = "kvnet-agent"
 	AgentProblems       = Agent + "-problems"
