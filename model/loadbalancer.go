@@ -75,6 +75,9 @@ type LoadBalancerStatus struct {
 	Members []netip.Addr `json:"members,omitempty"`
 	// Health is what checks have said of the balancer's present members, by address.
 	Health []MemberHealth `json:"health,omitempty"`
+	// RankedByAge says that the load balancer leaves the ports of its VIP to older ones. Those that v0.5.0 or an earlier
+	// release has served lack it, and stay ranked by name, so that an upgrade moves no traffic.
+	RankedByAge bool `json:"rankedByAge,omitempty" since:"19"`
 }
 
 // AskingGroup is the group that hands a packet to each member of the balancer with that group.

@@ -21,6 +21,7 @@ type config struct {
 	served []service
 	others []string // protocols that can't be balanced
 	group  uint32
+	rank   rank
 	// clients are the sources that may connect. The zero prefix stands for all.
 	clients []netip.Prefix
 	// affinity is for how many seconds a client keeps its member; 0: it doesn't.
@@ -46,6 +47,7 @@ var configs = state.NewFamilyFact(func(db state.View, name string) config {
 	}
 	f := config{name: name, family: db.Family(), vip: lb.VIP, network: lb.NetworkID, router: routers.Of(db, name), affinity: uint16(lb.SessionAffinity)}
 	f.served, f.others = services(lb)
+	f.rank = rankOf(db, lb)
 	f.clients = slices.DeleteFunc(slices.Clone(lb.SourceRanges), func(p netip.Prefix) bool { return !f.family.Has(p.Addr()) })
 	if len(lb.SourceRanges) == 0 || slices.ContainsFunc(f.clients, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
 		f.clients = []netip.Prefix{{}}

@@ -1,10 +1,10 @@
 package loadbalancer
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/internal/dedup"
@@ -14,8 +14,26 @@ import (
 )
 
 // Two balancers may serve overlapping ports at one VIP. Their rules would meet, so each port is
-// left to the balancer whose name comes first (row L-25 of docs/reference/deviations.md). Only a service
-// that both have as it is stays with both: the claims of one place show as conflict.
+// left to the balancer that ranks first (row L-25 of docs/reference/deviations.md). Among those that are ranked by
+// name, a service that both have as it is stays with both: the claims of one place show as conflict.
+
+// rank orders the load balancers of one VIP. Those that are ranked by name come first: an earlier release has stored them.
+type rank struct {
+	byAge   bool
+	created int64 // 0 without byAge
+	name    string
+}
+
+func rankOf(db state.View, lb *model.LoadBalancer) rank {
+	if st := db.LoadBalancerStatus(lb.Name); st != nil && !st.RankedByAge {
+		return rank{name: lb.Name}
+	}
+	return rank{byAge: true, created: lb.Created, name: lb.Name}
+}
+
+func (r rank) compare(o rank) int {
+	return cmp.Or(cmp.Compare(r.created, o.created), cmp.Compare(r.name, o.name))
+}
 
 // atVIP are the services of f at its VIP, and what others have taken of them.
 func (f config) atVIP(db state.View) ([]service, []*model.Problem) {
@@ -23,13 +41,68 @@ func (f config) atVIP(db state.View) ([]service, []*model.Problem) {
 }
 
 // before are the balancers with the VIP of f that come before it.
-func (f config) before(db state.View) (all []config) {
+func (f config) before(db state.View) []config {
+	return slices.DeleteFunc(f.rivals(db), func(o config) bool { return o.rank.compare(f.rank) > 0 })
+}
+
+// rivals are the other load balancers with the VIP and the router of f. Without a router, only its network counts.
+func (f config) rivals(db state.View) (all []config) {
 	for name := range db.LoadBalancersByVIP(f.vip) {
-		if name < f.name && routers.Of(db, name) == f.router {
-			all = append(all, configs.Of(db, name))
+		if name == f.name || routers.Of(db, name) != f.router {
+			continue
+		}
+		if o := configs.Of(db, name); f.router != "" || o.network == f.network {
+			all = append(all, o)
 		}
 	}
 	return all
+}
+
+// Overlap says that two load balancers want the same ports of a VIP.
+type Overlap struct {
+	VIP netip.Addr
+	// Ports names the first of them, such as "TCP port 80".
+	Ports         string
+	Winner, Loser string
+	// ByAge is false if the names decide, as for two load balancers of an earlier release.
+	ByAge bool
+}
+
+// Overlaps returns an Overlap for each load balancer to which a stored one loses ports, or from which it takes them.
+func Overlaps(db state.View, name string) (out []Overlap) {
+	for _, family := range model.Families {
+		f := configs.Of(db.In(family), name)
+		if !family.Has(f.vip) {
+			continue
+		}
+		for _, o := range f.rivals(db.In(family)) {
+			winner, loser := f, o
+			if o.rank.compare(f.rank) < 0 {
+				winner, loser = o, f
+			}
+			if x, ok := firstShared(winner.served, loser.served); ok {
+				out = append(out, Overlap{VIP: f.vip, Ports: x.String(), Winner: winner.name, Loser: loser.name, ByAge: loser.rank.byAge})
+			}
+		}
+	}
+	return dedup.By(out, func(o Overlap) [2]string { return [2]string{o.Winner, o.Loser} })
+}
+
+func firstShared(a, b []service) (service, bool) {
+	index := indexOf(a)
+	for _, x := range b {
+		if _, met := x.split(index.overlapping(x, nil)); len(met) > 0 {
+			return met[0], true
+		}
+	}
+	return service{}, false
+}
+
+// Serves reports whether a load balancer has a port of its VIP in the view's family. ICMP has port 0.
+func Serves(db state.View, name string, protocol uint8, port uint16) bool {
+	wanted := service{protocol: protocol, ports: flow.ExactPort(port)}
+	served, _ := configs.Of(db, name).atVIP(db)
+	return slices.ContainsFunc(served, func(x service) bool { return x.contains(wanted) })
 }
 
 // atMember are the TCP services that only f has at a member, by the ports of the member, and those
@@ -113,12 +186,12 @@ func withMember(db state.View, network string, ip netip.Addr) []string {
 // after returns the services that are left of f after other balancers.
 func (f config) after(before []config) (left []service, lost []*model.Problem) {
 	left = f.served
-	slices.SortFunc(before, func(a, b config) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(before, func(a, b config) int { return a.rank.compare(b.rank) })
 	for _, o := range before {
 		var rest []service
 		index := indexOf(o.served)
 		for _, x := range left {
-			parts := x.without(index.overlapping(x, nil))
+			parts := f.keeps(x, index.overlapping(x, nil))
 			if !slices.Equal(parts, []service{x}) {
 				lost = append(lost, waitfor.Another(model.KindLoadBalancer, f.name, "rules", "load balancer %s to release its share of %s", o.name, x))
 			}
@@ -127,6 +200,15 @@ func (f config) after(before []config) (left []service, lost []*model.Problem) {
 		left = dedup.By(rest, service.withoutTarget)
 	}
 	return left, lost
+}
+
+// keeps are the blocks of x that stay with f if a load balancer before it has taken some services.
+func (f config) keeps(x service, taken []service) []service {
+	if !f.rank.byAge {
+		return x.without(taken)
+	}
+	apart, _ := x.split(taken)
+	return apart
 }
 
 // without are the blocks of x that don't overlap any of taken, or are one of them.

@@ -11,7 +11,7 @@ import (
 // LoadBalancer decides about a balancer: its group id, once for its life, and whose connections
 // it knows. It returns nil if no id is free.
 func LoadBalancer(db state.Snapshot, l *model.LoadBalancer, groups Numbers) *model.LoadBalancerStatus {
-	st := model.LoadBalancerStatus{Name: l.Name, Life: l.Created}
+	st := model.LoadBalancerStatus{Name: l.Name, Life: l.Created, RankedByAge: true}
 	if old := db.LoadBalancerStatus(l.Name); old != nil {
 		st = *old
 	} else if id, ok := groups.Next(); ok {

@@ -196,10 +196,16 @@ func (f *fabric) balancer(p trace.Packet) *model.LoadBalancer {
 		}
 	}
 	db := viewOf(f.DB, vip)
+	var first *model.LoadBalancer
 	for name := range db.LoadBalancersByVIP(vip) {
-		if lb := db.LoadBalancer(name); r != nil && slices.Contains(r.Internal, lb.NetworkID) {
+		lb := db.LoadBalancer(name)
+		if r == nil || !slices.Contains(r.Internal, lb.NetworkID) {
+			continue
+		}
+		if loadbalancer.Serves(db, name, p.Protocol, p.DstPort) {
 			return lb
 		}
+		first = cmp.Or(first, lb)
 	}
-	return nil
+	return first
 }

@@ -4,11 +4,12 @@ import (
 	"fmt"
 
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
 )
 
-// displaced names the younger objects that lose an address, a MAC or a segment id to o, as after an edit of o.
+// displaced names the younger objects that lose an address, a port, a MAC or a segment id to o, as after an edit of o.
 func displaced(db state.Snapshot, o model.Object) (out []string) {
 	switch o := o.(type) {
 	case *model.Network:
@@ -45,6 +46,13 @@ func displaced(db state.Snapshot, o model.Object) (out []string) {
 			}
 			if ip := o.SNATIP(); ip.IsValid() && r.SNATIP() == ip && r.External.NetworkID == o.External.NetworkID && (!later || stored.SNATIP() != ip) {
 				out = append(out, fmt.Sprintf("external.ip %s is also the address of the younger %s, which therefore does no SNAT", o.SNATIP(), model.NameFor(o, r)))
+			}
+		}
+	case *model.LoadBalancer:
+		for _, x := range loadbalancer.Overlaps(db.View, o.Name) {
+			if x.Winner == o.Name {
+				out = append(out, fmt.Sprintf("%s of %s is also in the rules of %s, which therefore gets no connections there",
+					x.Ports, x.VIP, model.NameFor(o, db.LoadBalancer(x.Loser))))
 			}
 		}
 	case *model.FloatingIP:

@@ -18,7 +18,7 @@ const maxWarnings = 8
 func Warnings(db state.Snapshot, o model.Object) []string { return messages(atWrite(db, o)) }
 
 func atWrite(db state.Snapshot, o model.Object) []*model.Problem {
-	once := warn(displaced(db, o), portConflicts(db, o), holdDownWarnings(db, o),
+	once := warn(displaced(db, o), portConflicts(db, o), holdDownWarnings(db, o), idleExternalFieldsBehind(db, o),
 		idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
 	return bounded(append(warnings(db, o), once...))
 }
@@ -34,6 +34,7 @@ func warnings(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	switch x := o.(type) {
 	case *model.Network:
 		out = slices.Concat(out, warn(lint.MTU(x)), warnOf(model.RefOf(x), "segmentId", segmentWarnings(db, x)...), warn(uplinkWarnings(db, withAge(db, x)), floatingPoolOverlaps(db, x)))
+		out = append(out, warn(idleExternalFields(db, x))...)
 		if x.ClusterIngress {
 			out = append(out, ifGroupsOff(db, "clusterIngress has no effect")...)
 		}
@@ -46,7 +47,7 @@ func warnings(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	case *model.SecurityGroup:
 		out = append(out, groupWarnings(db, x)...)
 	case *model.LoadBalancer:
-		out = append(out, warn(loadBalancerWarnings(db, x))...)
+		out = slices.Concat(out, warn(loadBalancerWarnings(db, x)), warnOf(model.RefOf(x), "rules", lostPorts(db, x)...))
 	case *model.FloatingIP:
 		out = append(out, warnOf(model.RefOf(x), "floatingIp", floatingIPWarnings(db, withAge(db, x))...)...)
 	}
@@ -66,6 +67,22 @@ func loadBalancerWarnings(db state.Snapshot, lb *model.LoadBalancer) (out []stri
 	}
 	for _, name := range loadbalancer.NoLongerPreserved(db.View, lb) {
 		out = append(out, fmt.Sprintf("preserveClientAddress is missing, which turns it off for load balancer %s with the same VIP too", model.Shown(name)))
+	}
+	return out
+}
+
+// lostPorts names the load balancers that have ports which lb wants at its VIP.
+func lostPorts(db state.Snapshot, lb *model.LoadBalancer) (out []string) {
+	for _, o := range loadbalancer.Overlaps(db.View, lb.Name) {
+		if o.Loser != lb.Name {
+			continue
+		}
+		winner := "the older " + model.NameFor(lb, db.LoadBalancer(o.Winner))
+		if !o.ByAge {
+			winner = model.NameFor(lb, db.LoadBalancer(o.Winner)) + ", whose name comes first"
+		}
+		out = append(out, fmt.Sprintf("%s of %s is in use by %s: load balancer %s gets no connections there; change its vip or its rules",
+			o.Ports, o.VIP, winner, model.Shown(lb.Name)))
 	}
 	return out
 }
