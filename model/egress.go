@@ -77,30 +77,74 @@ func (n *Network) validateEgress(f *Faults) {
 }
 
 func (n *Network) egressWarnings() []string {
-	switch {
-	case len(n.BlockedPrefixes) > 0 && n.Type.IsTunnel():
+	if len(n.BlockedPrefixes) > 0 && n.Type.IsTunnel() {
 		return []string{"blockedPrefixes has no effect: a " + string(n.Type) + " network cannot be a router's external network"}
-	case len(n.AllowedPrefixes) > 0 && !n.Blocks():
-		return []string{"allowedPrefixes has no effect: it lists exceptions to blockedPrefixes, which is empty"}
 	}
 	return n.ExceptionWarnings()
 }
 
-// ExceptionWarnings names the AllowedPrefixes of a network on NodeEgress that open more or less than they seem to.
+// metadataServers give a cloud's machines their credentials: that of most clouds, and that of Alibaba.
+var metadataServers = []netip.Addr{netip.MustParseAddr("169.254.169.254"), netip.MustParseAddr("100.100.100.200")}
+
+// ExceptionWarnings says where the BlockedPrefixes and AllowedPrefixes of an external network leave more or less open
+// than they seem to.
 func (n *Network) ExceptionWarnings() (out []string) {
-	for _, p := range n.AllowedPrefixes {
-		inside := func(q netip.Prefix) bool { return q.Bits() > p.Bits() && p.Overlaps(q) }
+	if len(n.AllowedPrefixes) > 0 && !n.Blocks() {
+		return []string{"allowedPrefixes has no effect: it lists exceptions to blockedPrefixes, which is empty"}
+	}
+	for _, p := range n.BlockedPrefixes {
 		switch {
-		case !n.IsNodeEgress():
-		case p.Overlaps(n.Prefix()) && p.Bits() >= n.Prefix().Bits() && !p.IsSingleIP():
-			out = append(out, fmt.Sprintf("allowedPrefixes %s lets VMs reach the routers of other tenants", p))
-		case slices.Contains(privateRanges, p) && !slices.ContainsFunc(n.BlockedPrefixes, inside):
-			out = append(out, fmt.Sprintf("allowedPrefixes %s also opens the pods and Services in it: add their ranges to blockedPrefixes", p))
-		case slices.ContainsFunc(privateRanges, inside):
-			out = append(out, fmt.Sprintf("allowedPrefixes %s does not open the private ranges in it: list those that VMs should reach", p))
+		case p.Addr().IsUnspecified() && p.IsSingleIP():
+			out = append(out, fmt.Sprintf("blockedPrefixes %s blocks nothing: write %s/0 for all addresses", p, p.Addr()))
+		case p.Bits() == 0 && n.CIDR6.IsValid() && !slices.ContainsFunc(n.BlockedPrefixes, func(q netip.Prefix) bool { return q.Addr().Is6() }):
+			out = append(out, fmt.Sprintf(`blockedPrefixes %s leaves IPv6 open, and the network has cidr6: add "::/0"`, p))
+		}
+	}
+	for _, p := range n.AllowedPrefixes {
+		if server := n.openedMetadataServer(p); server.IsValid() {
+			out = append(out, fmt.Sprintf("allowedPrefixes %s also opens the metadata server %s, where a cloud gives out the node's credentials: "+
+				"add %[2]s/32 to blockedPrefixes", p, server))
+		}
+		if w := n.exceptionWarning(p); w != "" {
+			out = append(out, fmt.Sprintf("allowedPrefixes %s %s", p, w))
 		}
 	}
 	return out
+}
+
+// openedMetadataServer returns the metadata server that an allowed prefix opens along with other addresses, if any.
+func (n *Network) openedMetadataServer(p netip.Prefix) netip.Addr {
+	if !n.IsNodeEgress() || p.IsSingleIP() {
+		return netip.Addr{}
+	}
+	for _, server := range metadataServers {
+		blocks := func(q netip.Prefix) bool { return q.Bits() > p.Bits() && q.Contains(server) }
+		if p.Contains(server) && !slices.ContainsFunc(privateRanges, blocks) && !slices.ContainsFunc(n.BlockedPrefixes, blocks) {
+			return server
+		}
+	}
+	return netip.Addr{}
+}
+
+// exceptionWarning completes a sentence about an allowed prefix, or returns "".
+func (n *Network) exceptionWarning(p netip.Prefix) string {
+	inside := func(q netip.Prefix) bool { return q.Bits() > p.Bits() && p.Overlaps(q) }
+	around := func(q netip.Prefix) bool { return q.Bits() <= p.Bits() && p.Overlaps(q) }
+	mayHavePods := !p.IsSingleIP() && !p.Addr().IsLinkLocalUnicast()
+	switch {
+	case slices.Contains(n.BlockedPrefixes, p):
+		return "is in blockedPrefixes too, and stays open: remove it from one list"
+	case !n.IsNodeEgress() && !slices.ContainsFunc(n.BlockedPrefixes, around):
+		return "has no effect: it lies inside none of blockedPrefixes, and what those do not block is open anyway"
+	case !n.IsNodeEgress():
+	case p.Overlaps(n.Prefix()) && p.Bits() >= n.Prefix().Bits() && !p.IsSingleIP():
+		return "lets VMs reach the routers of other tenants"
+	case slices.Contains(privateRanges, p) && mayHavePods && !slices.ContainsFunc(n.BlockedPrefixes, inside):
+		return "also opens the pods and Services in it: add their ranges to blockedPrefixes"
+	case slices.ContainsFunc(privateRanges, inside):
+		return "does not open the private ranges in it: list those that VMs should reach"
+	}
+	return ""
 }
 
 // EgressFault says why a host does not forward NodeEgress to the outside. Both fields are for people.

@@ -40,10 +40,38 @@ func TestSurprisingExceptionsWarn(t *testing.T) {
 	n := &Network{Type: NetworkFLAT, PhysicalNetwork: NodeEgress, CIDR: "169.254.192.0/18"}
 	for allowed, want := range map[string]string{
 		"10.0.0.0/8": "pods and Services", "0.0.0.0/0": "does not open", "169.254.192.0/18": "other tenants", "10.20.0.0/16": "",
+		"169.254.0.0/16": "metadata server 169.254.169.254", "169.254.169.0/24": "metadata server", "100.100.0.0/16": "metadata server",
+		"169.254.169.254/32": "", "168.63.129.16/32": "", "169.254.20.0/24": "",
 	} {
 		n.AllowedPrefixes = []netip.Prefix{netip.MustParsePrefix(allowed)}
 		if got := strings.Join(n.egressWarnings(), "; "); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: the warnings are %q, want %q", allowed, got, want)
+		}
+	}
+}
+
+func TestBlockedPrefixesThatLeaveMoreOpenThanTheySeemWarn(t *testing.T) {
+	prefixes := func(text string) (out []netip.Prefix) {
+		for field := range strings.FieldsSeq(text) {
+			out = append(out, netip.MustParsePrefix(field))
+		}
+		return out
+	}
+	for _, c := range []struct{ physical, blocked, allowed, want string }{
+		{"lan", "0.0.0.0/0", "", "leaves IPv6 open"},
+		{"lan", "0.0.0.0/0 ::/0", "192.0.2.0/24", ""},
+		{"lan", "10.0.0.0/8", "", ""},
+		{"lan", "0.0.0.0/32", "", "write 0.0.0.0/0"},
+		{"lan", "10.0.0.0/8", "192.168.0.0/16", "192.168.0.0/16 has no effect"},
+		{"lan", "10.0.0.0/8", "0.0.0.0/0", "0.0.0.0/0 has no effect"},
+		{"lan", "10.0.0.0/8", "10.0.0.0/8", "in blockedPrefixes too"},
+		{"lan", "10.0.0.0/8", "10.1.0.0/16", ""},
+		{NodeEgress, "169.254.169.254/32", "169.254.0.0/16", ""},
+	} {
+		n := &Network{Type: NetworkFLAT, PhysicalNetwork: c.physical, CIDR: "203.0.113.0/24", CIDR6: netip.MustParsePrefix("2001:db8::/64"),
+			BlockedPrefixes: prefixes(c.blocked), AllowedPrefixes: prefixes(c.allowed)}
+		if got := strings.Join(n.egressWarnings(), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: the warnings are %q", c, got)
 		}
 	}
 }

@@ -91,11 +91,11 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		}
 		if n.IsNodeEgress() {
 			n.ClusterPrefixes = t.Cluster.Prefixes()
+		}
+		if err == nil {
 			for _, w := range n.ExceptionWarnings() {
 				r.warn("%s", w)
 			}
-		} else if len(spec.AllowedPrefixes) > 0 && len(spec.BlockedPrefixes) == 0 {
-			r.warn("allowedPrefixes has no effect: it lists exceptions to blockedPrefixes, which is empty")
 		}
 		if hasVMs = !spec.External; !hasVMs && !spec.DHCPOptions.model().IsZero() {
 			r.warn("dhcpOptions have no effect: an external network has no VMs")
