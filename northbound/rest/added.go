@@ -228,6 +228,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	}
 	s.settle(c, rev)
 	warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), former))
+	warnAll(c, api.LiftedRestrictions(former, obj))
 	if takeover != "" {
 		warn(c, takeover)
 	}

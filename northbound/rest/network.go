@@ -152,9 +152,9 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	var before model.Addressing6
+	var before *model.Network
 	stored, rev, err := s.update(ctx, model.KindNetwork, n, func(_, old model.Object) error {
-		before = old.(*model.Network).Addressing6()
+		before = old.(*model.Network)
 		return nil
 	})
 	if errors.Is(err, store.ErrNotFound) {
@@ -164,7 +164,8 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	}
 	s.settle(c, rev)
 	warnOf(c, diagnosis.Written(s.db.Snapshot(), stored))
-	warnAll(c, diagnosis.ChangedIPv6(s.db.Snapshot(), before, stored.(*model.Network)))
+	warnAll(c, api.LiftedRestrictions(before, stored))
+	warnAll(c, diagnosis.ChangedIPv6(s.db.Snapshot(), before.Addressing6(), stored.(*model.Network)))
 	empty(c, http.StatusOK)
 	return nil
 }

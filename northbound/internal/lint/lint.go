@@ -53,9 +53,9 @@ func Slips(o model.Object, network func(id string) *model.Network) []string {
 	case *model.Router:
 		out = append(out, routerSlips(x, network)...)
 	case *model.Network:
-		if x.Prefix().Bits() == 0 {
-			out = append(out, fmt.Sprintf("cidr %s has length 0, which puts every address into the network: write its length", x.Prefix()))
-		}
+		out = append(out, networkSlips(x)...)
+	case *model.LoadBalancer:
+		out = append(out, loadBalancerSlips(x)...)
 	}
 	return out
 }

@@ -55,12 +55,14 @@ func ruleSlips(g *model.SecurityGroup) (out []string) {
 		switch use := PortUseOf(*r.Protocol); {
 		case number == 0 && strings.HasPrefix(*r.Protocol, "0"):
 			warn("protocol is 0, which allows every protocol: name one, or write ANY if that is meant")
+		case number == protoICMPv6 && r.Family() == model.IPv4:
+			warn("protocol %d is ICMPv6, which an IPv4 rule never matches: set etherType to IPv6", number)
 		case number == 0, r.PortRangeMin == nil && r.PortRangeMax == nil:
 		case use == Ports && low == 0 && high == 0:
 			warn("%s is 0, which allows all ports: write a port, or leave the range out if that is meant", field)
 		case use == Ports && r.PortRangeMin != nil && low == 0 && high < maxPort:
 			warn("portRangeMin is 0, which allows all ports up to %d: write the first port, or 1 if that is meant", high)
-		case (use == NoPorts || number == protoICMPv6 && r.Family() == model.IPv4) && (low != 0 || high != 0):
+		case use == NoPorts && (low != 0 || high != 0):
 			warn("%s has no effect: protocol %d has no ports, so the rule allows all of its packets", field, number)
 		}
 	}

@@ -1,0 +1,59 @@
+package api
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"kvnet/model"
+)
+
+// LiftedRestrictions warns of each field with the tag restricts that a stored object had and its next version lacks.
+// A client that does not know a field drops it with every write, and nothing else would show that.
+func LiftedRestrictions(stored, next model.Object) []string {
+	before := restricting(stored)
+	if before == nil {
+		return nil
+	}
+	return lifted("", reflect.ValueOf(before), reflect.ValueOf(restricting(next)))
+}
+
+// restricting returns the JSON type of an object, or nil if only the items of its lists restrict: those have no identity
+// that lasts from one write to the next.
+func restricting(o model.Object) any {
+	switch x := o.(type) {
+	case *model.Network:
+		return NetworkOf(x)
+	case *model.Port:
+		return PortOf(x)
+	case *model.Router:
+		return &Router{Bandwidth: bandwidthOf(x.Bandwidth)}
+	case *model.LoadBalancer:
+		return LoadBalancerOf(x)
+	}
+	return nil
+}
+
+// lifted compares two pointers to one struct type.
+func lifted(path string, before, now reflect.Value) (out []string) {
+	if before.IsNil() {
+		return nil
+	}
+	if now.IsNil() {
+		now = reflect.New(before.Type().Elem())
+	}
+	for field, had := range before.Elem().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		has := now.Elem().FieldByIndex(field.Index)
+		switch {
+		case field.Tag.Get("restricts") == "true":
+			if has.IsZero() && !had.IsZero() && !reflect.Indirect(had).IsZero() {
+				out = append(out, fmt.Sprintf("%s was %s and is now removed, which lifts that restriction: a write replaces the whole object, so repeat the field to keep it",
+					joinPath(path, name), cutValue(fmt.Sprint(reflect.Indirect(had)))))
+			}
+		case field.Type.Kind() == reflect.Pointer && field.Type.Elem().Kind() == reflect.Struct:
+			out = append(out, lifted(joinPath(path, name), had, has)...)
+		}
+	}
+	return out
+}

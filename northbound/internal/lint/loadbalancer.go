@@ -1,0 +1,26 @@
+package lint
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"kvnet/model"
+)
+
+// loadBalancerSlips warns of values with which a load balancer forwards nothing.
+func loadBalancerSlips(lb *model.LoadBalancer) (out []string) {
+	if len(lb.Rules) == 0 && len(lb.Members) > 0 {
+		out = append(out, "rules is empty, so the members get no connections: list the protocols and ports")
+	}
+	if slices.Contains(lb.Members, lb.VIP) {
+		out = append(out, fmt.Sprintf("members: %s is the vip itself: list the addresses of the VMs", lb.VIP))
+	}
+	if i := slices.IndexFunc(lb.SourceRanges, isNoHost); i >= 0 {
+		out = append(out, fmt.Sprintf("sourceRanges %s admits no client: write %s/0 for all addresses", lb.SourceRanges[i], lb.SourceRanges[i].Addr()))
+	}
+	return out
+}
+
+// isNoHost reports whether a prefix has only the unspecified address.
+func isNoHost(p netip.Prefix) bool { return p.IsSingleIP() && p.Addr().IsUnspecified() }
