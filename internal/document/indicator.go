@@ -18,7 +18,8 @@ var indicator = regexp.MustCompile(`(?:^|[-:][ \t]|[\[{,])[ \t]*(` +
 	"|[@`%!])" +
 	`|(?:^[ \t]*-|:)[ \t]+([,\]}]` +
 	`|(?:\[[^\]]*\]+|\{[^}]*\}+|"[^"]*"|'[^']*')[ \t]*[^\s#,\]}])` + // text follows, as in [::1]:80
-	`|:[ \t]+([-?:](?:\s|$))`)
+	`|:[ \t]+([-?:](?:\s|$))` +
+	`|(?:[\[,]|:[ \t])[ \t]*(::)`) // an IPv6 address, which is a mistake only in brackets or braces
 
 // maxSuspects bounds how many lines unquoted tries, because each costs two runs of the parser.
 const maxSuspects = 4
@@ -37,12 +38,15 @@ func unquoted(text []byte, from int, cause error) error {
 		if m == nil {
 			continue
 		}
-		start := end - len(line) + max(m[2], m[4], m[6])
+		start := end - len(line) + max(m[2], m[4], m[6], m[8])
 		character := text[start : start+1]
 		letters := slices.Concat(text[:start], bytes.ReplaceAll(text[start:end], character, []byte("x")))
 		if failsWith(text[:end], cause) && !failsWith(letters, cause) {
 			if character[0] == '"' || character[0] == '\'' {
 				return Errorf(at, "text follows the closing %s: put quotes around the whole value", character)
+			}
+			if m[8] >= 0 {
+				return Errorf(at, `a string that starts with : needs quotes inside [] and {}, as in "::/0"`)
 			}
 			return Errorf(at, "a string that starts with %s needs quotes, because YAML takes that character for syntax", character)
 		}

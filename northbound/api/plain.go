@@ -25,7 +25,7 @@ func plainSentence(path string, fe validator.FieldError) string {
 		}
 	case tagPrefix, tagCIDR:
 		if addressErr == nil && fe.StructField() != "CIDR" {
-			return fmt.Sprintf("%s %s has no prefix length: write %s/%d for that one address", path, value, address, address.BitLen())
+			return fmt.Sprintf("%s %s has no prefix length: %s", path, value, lengthHint(address))
 		}
 		return fmt.Sprintf("%s %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", path, value)
 	case tagMAC, tagMACAuto:
@@ -34,6 +34,18 @@ func plainSentence(path string, fe validator.FieldError) string {
 		}
 	}
 	return ""
+}
+
+// lengthHint suggests the prefix that an address without a length is likely to mean.
+func lengthHint(a netip.Addr) string {
+	single := fmt.Sprintf("%s/%d for that one address", a, a.BitLen())
+	switch {
+	case a.IsUnspecified():
+		return fmt.Sprintf("write %s/0 for all addresses", a)
+	case a.As16()[15] == 0:
+		return "add the length of its network, or write " + single
+	}
+	return "write " + single
 }
 
 func addressHint(value string) string {

@@ -171,7 +171,7 @@ var mistakes = map[string]string{
 	physicalText + "segmentId: null":                                         "line 4: network: segmentId has no value",
 	physicalText + "segmentId: 0":                                            `line 4: network: segmentId "0" is not a number from 1 to 4094`,
 	physicalText + "segmentId: auto":                                         "line 4: network: segmentId is auto, which only a tunnel network allows",
-	groupText + "  remoteIpPrefix: 10.1.2.0":                                 "rules[0].remoteIpPrefix 10.1.2.0 has no prefix length: write 10.1.2.0/32",
+	groupText + "  remoteIpPrefix: 10.1.2.0":                                 "rules[0].remoteIpPrefix 10.1.2.0 has no prefix length: add the length of its network, or write 10.1.2.0/32",
 	groupText + "  remoteIpPrefix:\n  remoteGroupId:":                        "rules[0].remoteIpPrefix is empty",
 	groupText + "  portRangeMin: 0\n  portRangeMax:":                         "rules[0].portRangeMax is empty",
 	groupText + "  portRangeMin: false":                                      "rules[0].portRangeMin needs a whole number",
