@@ -58,6 +58,6 @@ func root() *cobra.Command {
 	cmd.AddCommand(editCommand(), topCommand(), switchCommand(), schema.Command(), contexts.Command())
 	cmd.InitDefaultCompletionCmd() // a group, too
 	usage.RefuseMistakes(cmd)
-	settings.ReadDecimal(cmd)
+	settings.AcceptUsualForms(cmd)
 	return cmd
 }

@@ -75,7 +75,7 @@ func TestAMistakeInTheSettingsIsNamedWithItsLine(t *testing.T) {
 		"node-roles:\n- uplinks: [eth1]":                "line 2: uplinks must be a mapping",
 		"node-roles:\n- uplinks: {x: [eth1]}":           "line 2: x must be a single value",
 		"node-roles: {gateway: x}":                      "line 1: node-roles must be a list",
-		"node-roles:\n- interface: eth1":                `line 2: there is no field "interface"`,
+		"node-roles:\n- interface: eth1":                `line 2: there is no field "interface": the fields are nodes, nodeSelector, gateway, runVMs, uplinks`,
 		"guard=false":                                   `line 1: settings are lines of "name: value"`,
 		"name: a\nguard: " + strings.Repeat("x", 1<<16): "line 2: guard:",
 	} {

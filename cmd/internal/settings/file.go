@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"kvnet/cmd/internal/usage"
@@ -119,6 +118,8 @@ func settingText(fl *pflag.Flag, text string) string {
 	switch {
 	case !strings.HasPrefix(fl.Value.Type(), "string"): // a limit or a duration may be a number too
 		return decimalText(text)
+	case fl.Value.Type() == listType: // the flag would read the first line alone
+		return strings.ReplaceAll(strings.TrimSpace(text), "\n", ",")
 	case slices.Contains(keywordSettings, fl.Name):
 		return strings.ToLower(text)
 	}
@@ -138,20 +139,4 @@ func decimalText(text string) string {
 		return strconv.FormatInt(n, 10)
 	}
 	return text
-}
-
-type decimalValue struct{ pflag.Value }
-
-func (v decimalValue) Set(text string) error { return v.Value.Set(decimalText(text)) }
-
-// ReadDecimal makes the integer flags of cmd and its subcommands read 06640 as 6640, as files do.
-func ReadDecimal(cmd *cobra.Command) {
-	for _, sub := range cmd.Commands() {
-		ReadDecimal(sub)
-	}
-	cmd.Flags().VisitAll(func(fl *pflag.Flag) {
-		if isInteger(fl) {
-			fl.Value = decimalValue{fl.Value}
-		}
-	})
 }

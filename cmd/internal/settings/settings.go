@@ -32,8 +32,10 @@ func Load(f *pflag.FlagSet, file *string) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if *file == "" {
-		return nil
+	if *file != "" {
+		if err := applySettingsFile(f, *file, given); err != nil {
+			return err
+		}
 	}
-	return applySettingsFile(f, *file, given)
+	return trimLists(f)
 }

@@ -66,8 +66,6 @@ func structureJSON(name string, n *document.Node, t reflect.Type) ([]byte, error
 func plain(name string, n *document.Node, t reflect.Type) (v any, err error) {
 	number, isNumber := document.Int(n.Text)
 	switch b, isBool := document.Bool(n.Text); {
-	case t == nil:
-		return nil, document.Errorf(n.Line, "there is no field %q", model.Shown(name))
 	case n.Kind == document.Blank:
 		return nil, document.Errorf(n.Line, "%s has no value: give it one, or remove it", model.Shown(name))
 	case n.Kind == document.Null:
@@ -91,7 +89,11 @@ func plain(name string, n *document.Node, t reflect.Type) (v any, err error) {
 	case n.Kind == document.Object && (t.Kind() == reflect.Map || t.Kind() == reflect.Struct):
 		fields := map[string]any{}
 		for _, f := range n.Fields {
-			if fields[f.Name], err = plain(f.Name, f.Value, memberType(t, f.Name)); err != nil {
+			member := memberType(t, f.Name)
+			if member == nil {
+				return nil, document.Errorf(f.Line, "there is no field %q: the fields are %s", model.Shown(f.Name), strings.Join(memberNames(t), ", "))
+			}
+			if fields[f.Name], err = plain(f.Name, f.Value, member); err != nil {
 				return nil, err
 			}
 		}
@@ -112,4 +114,13 @@ func memberType(t reflect.Type, name string) reflect.Type {
 		}
 	}
 	return nil
+}
+
+// memberNames returns the JSON names of a struct's fields.
+func memberNames(t reflect.Type) (names []string) {
+	for f := range t.Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		names = append(names, name)
+	}
+	return names
 }
