@@ -44,6 +44,9 @@ or by a key in the --config file. Flags override the environment, which override
 				log.Warn("--snat-zone-base leaves no zone in the SNAT range; existing routers keep their zones, new routers get lower ones",
 					"base", c.SNATZoneBase, "first", first, "last", model.ZoneSNATMax)
 			}
+			for _, f := range c.CheckNodeRoles() {
+				log.Warn("a node role may select more nodes than is meant", "found", f.Found, "remedy", f.Cure)
+			}
 			limitMemory(memlimit.FromCgroup, log)
 			paceCollector()
 			c.Shown = settingsOf(cmd.Flags())
