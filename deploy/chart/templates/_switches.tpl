@@ -11,10 +11,20 @@ OnDelete. So under Helm 4 the template keeps its image, and a DaemonSet with out
 {{- else }}{}{{ end }}
 {{- end }}
 
+{{/* Empty unless kvnet's image has a digest, and the switch's is another image without a tag of its own. */}}
+{{- define "kvnet.unpinnedSwitches" -}}
+{{- $other := ne (dig "image" "repository" "" .Values.openvswitch) .Values.image.repository }}
+{{- if and $other (contains "@" .Values.image.tag) (not (dig "image" "tag" "" .Values.openvswitch)) }}true{{ end }}
+{{- end }}
+
 {{- define "kvnet.switchImage" -}}
 {{- $repository := dig "image" "repository" "" .Values.openvswitch }}
 {{- $tag := dig "image" "tag" "" .Values.openvswitch }}
-{{- $image := printf "%s:%s" ($repository | default (printf "%s-openvswitch" .Values.image.repository)) ($tag | default .Values.image.tag) }}
+{{- $inherited := .Values.image.tag }}
+{{- if include "kvnet.unpinnedSwitches" . }}
+{{- $inherited = splitList "@" $inherited | first }}
+{{- end }}
+{{- $image := printf "%s:%s" ($repository | default (printf "%s-openvswitch" .Values.image.repository)) ($tag | default $inherited) }}
 {{- with include "kvnet.awaitedSwitches" . | fromJson }}
 {{- $live := (first .spec.template.spec.containers).image }}
 {{- if and (not $tag) (or (not $repository) (hasPrefix (printf "%s:" $repository) $live)) }}
