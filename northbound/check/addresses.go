@@ -91,12 +91,18 @@ func (c *checker) guestAddress(x *tap.Experiment, p *model.Port) evaluation {
 		if !ok {
 			return
 		}
-		const remedy = "let the guest use DHCP and its port's MAC; or correct the port, or add the address to its allowedAddresses"
+		remedy := "let the guest use DHCP and its port's MAC; or correct the port, or add the address to its allowedAddresses"
+		if t.InPod() {
+			remedy = "let the guest use DHCP and its port's MAC; or put the address into the VM's annotation interfaces: " + c.edit(model.RefOf(p))
+		}
 		switch mismatch := t.Mismatch(seen); {
 		case mismatch != "" && t.Responds(seen):
 			c.addFor(warning, "guest", model.RefOf(p), mismatch, remedy)
 		case mismatch != "":
 			c.addFor(problem, "guest", model.RefOf(p), mismatch, remedy)
+		case !t.Responds(seen) && t.InPod(): // every launcher pod causes drops, so they prove nothing
+			c.addFor(skipped, "guest", model.RefOf(p), t.Silence()+": its guest is still booting, or has not asked for a lease",
+				"nothing, if it is booting; else look at its console")
 		case !t.Responds(seen):
 			c.addFor(warning, "guest", model.RefOf(p), t.Silence()+", and port security has dropped packets of it within the last hour", remedy)
 		}

@@ -39,6 +39,8 @@ type Sources struct {
 	Strays []openflow.Stray
 	// BGPPeerings are the leader's sessions.
 	BGPPeerings []model.BGPPeering
+	// AwaitsVM reports whether the VM of a port is known to be stopped or starting. It may be nil.
+	AwaitsVM func(*model.Port) bool
 }
 
 const (

@@ -24,9 +24,10 @@ func (c *checker) gateways() {
 			serving++
 		}
 	}
-	if serving == 1 && c.DB.Len(model.KindRouter) > 0 {
+	// A cluster of one node has nothing to fail over to, and its owner knows that.
+	if serving == 1 && c.DB.Len(model.KindRouter) > 0 && c.DB.Len(model.KindNode) > 1 {
 		c.add(warning, "gateway", "all routers", "only one gateway is available, so routers cannot fail over",
-			"give another worker enableGateway and gatewayBridgeName, or add a node of type GATEWAY").
+			c.addGateway("another")).
 			causedBy(c.gatewayOutages()...).affects("gateway redundancy")
 	}
 }
@@ -108,7 +109,7 @@ func (c *checker) gatewayFinding(gateway string, x decide.GatewayFault) (f *find
 	case linkOf(x).upstream.IsValid():
 		f = c.silentUpstream(warning, x.Network.ID, x.NextHop.IP)
 	case len(x.Uplinks) == 0:
-		f = add("name the uplink in the node's phyIntfs, and an external one also in gatewayBridgeName: kvnet edit node "+quote.Operand(gateway)).
+		f = add("name the uplink in the node's phyIntfs, and an external one also in gatewayBridgeName: "+c.edit(nodeRef(gateway))).
 			establishes(fault{faultField, nodeRef(gateway), "phyIntfs"}, fault{faultField, nodeRef(gateway), "gatewayBridgeName"})
 	default:
 		f = add(on(gateway, "ip -s link show %s; check its cable, and the VLANs of its port on the physical switch", x.Uplinks[0].Intf)).

@@ -56,7 +56,7 @@ func (c *checker) disconnected(n *model.Node, host *model.Host, uncontrolled []m
 	remedy := on(n.Hostname, "ovs-appctl version; if that fails, start Open vSwitch; else let the host reach the controllers that ovs-vsctl show lists")
 	switch {
 	case host.LockedOut, len(host.Faults) > 0: // their findings add the reason
-		remedy = inspectHost(n.Hostname)
+		remedy = c.inspectHost(n.Hostname)
 	case host.Reason != "":
 		found = "the host or its Open vSwitch is down or unreachable: " + found
 		remedy = fmt.Sprintf("ping %s, its managementIp; then %s", n.ManagementIP, remedy)
@@ -89,8 +89,8 @@ func (c *checker) takenOver(node string, uncontrolled []model.DPID) {
 		on(node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", names[0])+reclaim))
 }
 
-func inspectHost(node string) string {
-	return on(node, "ovs-vsctl show; correct the host, or the node's bridges and phyIntfs: kvnet edit node ") + quote.Operand(node)
+func (c *checker) inspectHost(node string) string {
+	return on(node, "ovs-vsctl show; correct the host, or the node's bridges and phyIntfs: ") + c.edit(nodeRef(node))
 }
 
 // setup reports what keeps kvnet from configuring a node's bridges.
@@ -106,16 +106,16 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 		report(warning, unmanaged, reachOVSDB(n)).withEvidence(host.Reason).establishes(faultOVSDB.on(name))
 	}
 	for _, text := range host.Faults {
-		report(warning, text, inspectHost(name)).withEvidence(text).establishes(faultSetup.on(name))
+		report(warning, text, c.inspectHost(name)).withEvidence(text).establishes(faultSetup.on(name))
 	}
 	for _, text := range host.OtherFaults {
 		if !slices.Contains(host.Agent.Problems, text) && !isPortConflict(host, text) { // see agentReport
-			report(warning, text, inspectHost(name)).withEvidence(text)
+			report(warning, text, c.inspectHost(name)).withEvidence(text)
 		}
 	}
 	if nodeState != model.NodeComplete { // this makes its cause a problem
 		found := fmt.Sprintf("it is %s: %s", nodeState, cmp.Or(c.DB.NodeReason(name), "its bridges are not connected"))
-		f := report(problem, found, inspectHost(name)).causedBy(faultSetup.on(name)).establishes(faultNotReady.on(name))
+		f := report(problem, found, c.inspectHost(name)).causedBy(faultSetup.on(name)).establishes(faultNotReady.on(name))
 		for _, p := range n.PhysIntfs {
 			if n.IsGateway() {
 				f.causedBy(faultCarrier.onUplinks(name, p.Network)...)

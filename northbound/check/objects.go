@@ -34,7 +34,7 @@ func (c *checker) objects() {
 
 func (c *checker) warnings(o model.Object) {
 	for _, p := range effect.Individual(c.DB, o) {
-		f := c.addFor(warning, "object", p.Object, p.Message, "correct it: "+command("edit", p.Object)).causedBy(fault{faultField, p.Cause, p.Field})
+		f := c.addFor(warning, "object", p.Object, p.Message, "correct it: "+c.edit(p.Object)).causedBy(fault{faultField, p.Cause, p.Field})
 		if port, ok := o.(*model.Port); ok {
 			f.Subject += " (" + vmName(port) + ")"
 		}
@@ -48,12 +48,12 @@ func (c *checker) warnings(o model.Object) {
 func (c *checker) pool(n *model.Network) {
 	if first, last := decide.PoolRange(n); first != last && decide.AddressPoolOf(c.DB.View, n).Free() == 0 {
 		c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its address pool %s-%s is exhausted", first, last),
-			"delete unused ports and floating IPs, or widen ipPool: "+command("edit", model.RefOf(n))).
+			"delete unused ports and floating IPs, or widen "+poolField(n)+": "+c.edit(model.RefOf(n))).
 			affects("new VMs and other objects that need an address in it")
 	}
 	if n.HasFloatingPool() && decide.FloatingPoolOf(c.DB.View, n).Free() == 0 {
 		c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its floatingPool %s-%s is exhausted", n.FloatingPool.Start, n.FloatingPool.End),
-			"delete unused floating IPs, or widen floatingPool: "+command("edit", model.RefOf(n))).
+			"delete unused floating IPs, or widen floatingPool: "+c.edit(model.RefOf(n))).
 			affects("new floating IPs")
 	}
 }
@@ -67,7 +67,7 @@ func (c *checker) members(lb *model.LoadBalancer) {
 			"give it a healthCheck, or try each member with kvnet trace --live")
 	}
 	for _, p := range effect.DownMembers(c.DB, lb) {
-		f := c.addFor(problem, "member", ref, p.Message, "check that the VM runs, has this address and listens on it, or remove it from members: "+command("edit", ref)).
+		f := c.addFor(problem, "member", ref, p.Message, "check that the VM runs, has this address and listens on it, or remove it from members: "+c.edit(ref)).
 			affects(partOf(p))
 		if port, ok := c.DB.Get(model.KindPort, p.Cause.Key).(*model.Port); ok {
 			f.causedBy(fault{kind: faultInterface, object: p.Cause}).causedBy(c.pathFaults(handlers.PlaceOf(c.DB.View, port).Worker, lb.NetworkID)...)
@@ -92,7 +92,7 @@ func (c *checker) blockedMembers(lb *model.LoadBalancer) {
 		}
 		if target := blocked(port, m.Family); target != "" {
 			c.addFor(warning, "member", model.RefOf(lb), fmt.Sprintf("members' security groups allow no %s client to %s", m.Family, target),
-				"add an ingress rule: "+command("edit", model.Ref{Kind: model.KindSecurityGroup, Key: port.SecurityGroups[0]})).affects(vmName(port))
+				"add an ingress rule: "+c.edit(model.Ref{Kind: model.KindSecurityGroup, Key: port.SecurityGroups[0]})).affects(vmName(port))
 		}
 	}
 }

@@ -20,6 +20,9 @@ import (
 func (c *checker) allWaiting(list []reconcile.OwnerProblem) {
 	byCause := map[model.Problem]*finding{}
 	for _, w := range list {
+		if c.awaitsVM(w.Problem) {
+			continue
+		}
 		p, cause := w.Problem, *w.Problem
 		cause.Object, cause.Part = model.Ref{}, ""
 		if byCause[cause] == nil {
@@ -36,6 +39,15 @@ func (c *checker) allWaiting(list []reconcile.OwnerProblem) {
 			f.affects(p.Object.String()).establishes(fault{kind: faultNotReady, object: p.Object}).Severity = problem
 		}
 	}
+}
+
+// awaitsVM reports whether a problem only says that a VM is stopped or starting.
+func (c *checker) awaitsVM(p *model.Problem) bool {
+	if p.Code != model.CodeNoWorker || c.AwaitsVM == nil {
+		return false
+	}
+	port, ok := c.DB.Get(p.Cause.Kind, p.Cause.Key).(*model.Port)
+	return ok && c.AwaitsVM(port)
 }
 
 func partOf(p *model.Problem) string {
@@ -64,19 +76,22 @@ func (c *checker) awaited(p *model.Problem) *finding {
 	switch p.Code {
 	case model.CodeNoGateway:
 		return c.add(warning, "gateway", "all routers", "no gateway node is available",
-			"give a worker enableGateway and gatewayBridgeName, or add a node of type GATEWAY; kvnet get gateways must show it as COMPLETE").
+			c.addGateway("a")+"; kvnet get gateways must show it as COMPLETE").
 			causedBy(c.gatewayOutages()...)
 	case model.CodeNoNextHop:
 		return c.unresolvedUpstream(p.Cause.Key)
 	case model.CodeNoWorker:
-		f := c.add(warning, "waiting", "unbound ports", "a VM has no traffic until its port is bound to a worker",
-			"nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac")
+		remedy := "nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac"
+		if c.originOf(p.Cause).Name != "" {
+			remedy = "read the VM's events with kubectl describe vmi, and check that kvnet get nodes shows its node as COMPLETE"
+		}
+		f := c.add(warning, "waiting", "unbound ports", "a VM has no traffic until its port is bound to a worker", remedy)
 		return f.causedBy(fault{kind: faultInterface, object: p.Cause})
 	case model.CodeSwitchOffline, model.CodeNoSwitchPort:
 		d, _ := model.DeviceID(p.Cause.Key).DPID()
 		node, remedy := c.bridges[d].Node, "nothing, if its node or network was deleted; else: kvnet get switches"
 		if node != "" {
-			remedy = inspectHost(node)
+			remedy = c.inspectHost(node)
 		}
 		return c.add(warning, "waiting", c.name(d), found, remedy).causedBy(faultControl.on(node), faultSetup.on(node))
 	case model.CodeNotFound:
@@ -89,7 +104,7 @@ func (c *checker) awaited(p *model.Problem) *finding {
 		if !p.Code.Waits() {
 			found = p.Message
 		}
-		f := c.addFor(warning, "waiting", p.Cause, found, fmt.Sprintf("correct %s: %s", p.Field, command("edit", p.Cause)))
+		f := c.addFor(warning, "waiting", p.Cause, found, fmt.Sprintf("correct %s: %s", p.Field, c.edit(p.Cause)))
 		if p.Cause.Kind == model.KindNode { // the checks of nodes and gateways say more
 			return f.causedBy(field)
 		}

@@ -81,7 +81,7 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: "correct the object with kubectl edit"})
 	}
 	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays(),
-		BGPPeerings: d.s.bgp.Peerings()}
+		BGPPeerings: d.s.bgp.Peerings(), AwaitsVM: l.kubernetes.AwaitsVM}
 	if probe {
 		sources.Taps = d.s.taps
 	}

@@ -86,8 +86,8 @@ func (t Test) Mismatch(seen tap.Seen) string {
 		switch own := t.db.In(model.FamilyOf(ip)).Port(t.port.MAC); {
 		case !ip.IsValid():
 			continue
-		case mac != t.port.MAC && ip.Is6() && !ip.IsGlobalUnicast() && t.Responds(seen):
-			continue // the pod's own interfaces solicit routers and report their groups
+		case mac != t.port.MAC && isFromIdleInterface(frame) && (t.InPod() || t.Responds(seen)):
+			continue // the pod's own interfaces
 		case mac != t.port.MAC:
 			sends, has = mac, t.port.MAC
 		case ip.IsUnspecified() || ip.IsLinkLocalUnicast() || t.port.Allows(ip) || own == nil || !own.IP.IsValid() || ip == own.IP:
@@ -98,6 +98,17 @@ func (t Test) Mismatch(seen tap.Seen) string {
 		return fmt.Sprintf("VM %s sends from %s, but its port has %s, so port security drops the packets", diagnosis.VMName(t.port), sends, has)
 	}
 	return ""
+}
+
+// InPod reports whether the VM runs in a launcher pod, whose own interfaces send through the VM's port too.
+func (t Test) InPod() bool { return t.port.Origin != model.Origin{} }
+
+// isFromIdleInterface reports whether Linux sends such a frame from an interface without an address, to solicit
+// routers or to report its groups.
+func isFromIdleInterface(frame []byte) bool {
+	const igmp = 2
+	d, _ := packet.ParseIP(frame)
+	return d.Src.Is6() && !d.Src.IsGlobalUnicast() || d.Src.IsUnspecified() && d.Protocol == igmp
 }
 
 // Silence says that the guest does not respond.
