@@ -45,11 +45,33 @@ func (s *Store) completeProbed(ctx context.Context, w Write, a Allocation) (mode
 		inUse, several = append(inUse, ip), several || mac != holder
 	}
 	if len(inUse) > 1 && !several {
+		s.warnOfHolder(ctx, first, holder)
 		return first, nil // a router with proxy ARP responds for every address
 	}
 	network, ip := externalAddress(first)
 	return nil, &AllocationError{network, true,
 		fmt.Sprintf("other hosts use the free addresses in the pool of network %s: the one with MAC %s has %s", network, holder, ip)}
+}
+
+type warningsKey struct{}
+
+// WithWarnings returns a context in which an allocation calls warn if it takes an address that may be in use.
+func WithWarnings(ctx context.Context, warn func(text string)) context.Context {
+	return context.WithValue(ctx, warningsKey{}, warn)
+}
+
+// warnOfHolder warns that one host has responded for all free addresses, unless that is the network's gateway. Proxy
+// ARP on another host looks like a host that has those addresses, so a refusal would be wrong.
+func (s *Store) warnOfHolder(ctx context.Context, o model.Object, holder model.MAC) {
+	network, ip := externalAddress(o)
+	if n := s.db.Snapshot().Network(network); n != nil && s.c.AddressHolder(ctx, network, n.GatewayIP) == holder {
+		return
+	}
+	s.log.Warn("allocating an address for which another host responds", "network", network, "address", ip, "mac", holder)
+	if warn, ok := ctx.Value(warningsKey{}).(func(string)); ok {
+		warn(fmt.Sprintf("address %s may be in use: the host with MAC %s responds for all free addresses of network %s; "+
+			"unless that is proxy ARP, keep its addresses out of the pool, and choose another", ip, holder, model.Shown(network)))
+	}
 }
 
 // externalAddress returns the address that a router or floating IP has in an external network.

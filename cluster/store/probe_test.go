@@ -65,3 +65,28 @@ func TestAnExternalAddressIsProbedBeforeItsFirstUse(t *testing.T) {
 		t.Errorf("behind proxy ARP: %s after probes of %s: %v", ip, probed, err)
 	}
 }
+
+func TestAnAddressForWhichOneHostRespondsIsAllocatedWithAWarning(t *testing.T) {
+	t.Parallel()
+	network := pool("net", 8)
+	network.GatewayIP = network.IPPool.End.Next()
+	host := model.MAC{2, 0, 0, 0, 0, 1}
+	var gateway model.MAC
+	c := config(t)
+	c.AddressHolder = func(_ context.Context, _ string, ip netip.Addr) model.MAC {
+		if ip == network.GatewayIP {
+			return gateway
+		}
+		return host
+	}
+	f := open(t, c)
+	f.at(f.Create(ctx(t), network))
+	for i, mac := range []model.MAC{host, {2, 0, 0, 0, 0, 2}} {
+		gateway = mac
+		var warning string
+		_, _, err := f.PutAllocating(WithWarnings(ctx(t), func(text string) { warning = text }), Write{New: addressUser(i, netip.Addr{})})
+		if err != nil || strings.Contains(warning, host.String()) != (gateway != host) {
+			t.Errorf("the gateway has %s: warning %q, %v", gateway, warning, err)
+		}
+	}
+}

@@ -250,11 +250,23 @@ func (t *teams) allocateWith(ctx context.Context, old, next model.Object, how st
 		return fmt.Errorf("the store %T cannot allocate", t.store)
 	}
 	how.Granted = func(namespace string) bool { return t.translator().MayUsePoolOf(next, namespace) }
+	ctx = store.WithWarnings(ctx, func(text string) { t.warnOfAllocation(next, text) })
 	revision, err := a.AllocateWith(ctx, t.term, store.Write{Old: old, New: next}, how)
 	if err != nil {
 		return err
 	}
 	return t.db.WaitRevision(ctx, revision)
+}
+
+// warnOfAllocation writes an event for the object that a stored one comes from.
+func (t *teams) warnOfAllocation(stored model.Object, text string) {
+	ref, ok := team.RefOf(team.Key{Kind: stored.Kind(), ID: stored.Key()})
+	if !ok {
+		return
+	}
+	if o := t.objects[teamKinds[ref.Kind]].at(ref.ID()); o != nil {
+		t.events.Add(o.event(string(model.CodeConflict), text))
+	}
 }
 
 // remove deletes what is stored for an object that is gone.

@@ -17,7 +17,8 @@ import (
 // when its client goes away: its outcome is known to the log then.
 func (s *Server) storeContext(c *gin.Context) (context.Context, context.CancelFunc) {
 	callOf(c).revision = s.db.Snapshot().Revision()
-	return context.WithTimeout(context.WithoutCancel(c.Request.Context()), s.withGrace(s.limits.Store))
+	ctx := store.WithWarnings(context.WithoutCancel(c.Request.Context()), func(text string) { warn(c, text) })
+	return context.WithTimeout(ctx, s.withGrace(s.limits.Store))
 }
 
 // withGrace extends a wait for the store while the servers are slow. A client's retry would otherwise time out as well.
