@@ -16,7 +16,10 @@ import (
 
 // This file warns of what goes wrong between pods, their network and kvnet's networks.
 
-const reasonAsymmetricRouting = "AsymmetricRouting"
+const (
+	reasonAsymmetricRouting    = "AsymmetricRouting"
+	reasonSeveralDefaultRoutes = "SeveralDefaultRoutes"
+)
 
 // podNetworkAdvice names no other object, so that a VM gets one event however many forward to it.
 const podNetworkAdvice = `the VM is on the pod network too, so its guest may send the responses of a floating IP or Service through that ` +
@@ -24,7 +27,7 @@ const podNetworkAdvice = `the VM is on the pod network too, so its guest may sen
 	`and then give the VM's template the annotation ` + team.IgnoreAnnotation + `: ` + reasonAsymmetricRouting
 
 // ignorableWarnings are those about what kvnet cannot see.
-var ignorableWarnings = []string{reasonAsymmetricRouting, team.UncoveredInterface}
+var ignorableWarnings = []string{reasonAsymmetricRouting, team.UncoveredInterface, reasonSeveralDefaultRoutes}
 
 func (v *vm) readIgnoredWarnings(text string) {
 	for _, name := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
@@ -85,26 +88,62 @@ func (s *session) warnPlainPod(i *model.Interface) {
 		Reason: reasonNoEffect, Text: "interface " + name + " passes no traffic: only VMs can attach to a kvnet network"})
 }
 
-// adviseOfPodNetwork writes one event for a VM that may respond by the wrong interface. It is no refusal, because kvnet cannot
+// adviseOfRoutes writes the events for a VM that may send by the wrong interface. They are no refusals, because kvnet cannot
 // see whether the guest's routes are right. o is the VM with a path, or nil.
-func (v *views) adviseOfPodNetwork(db state.View, path string, o *object, ports []*model.Port) error {
+func (v *views) adviseOfRoutes(db state.View, path string, o *object, ports []*model.Port) error {
+	return errors.Join(
+		v.advise(advice{path, reasonAsymmetricRouting}, o, func() string {
+			if len(o.vm.podInterfaces) == 0 || !slices.ContainsFunc(ports, func(p *model.Port) bool { return hasRemoteClients(db, p) }) {
+				return ""
+			}
+			return podNetworkAdvice
+		}),
+		v.advise(advice{path, reasonSeveralDefaultRoutes}, o, func() string { return defaultRouteAdvice(db, ports) }))
+}
+
+// advice names an event that a VM gets once.
+type advice struct{ vmPath, reason string }
+
+// advise writes an event, unless the VM has got it or ignores it, or text returns "".
+func (v *views) advise(a advice, o *object, text func() string) error {
 	v.mu.Lock()
-	advised := o != nil && v.advised[path] == o.UID
+	advised := o != nil && v.advised[a] == o.UID
 	if !advised {
-		delete(v.advised, path)
+		delete(v.advised, a)
 	}
 	v.mu.Unlock()
-	if advised || o == nil || o.vm == nil || len(o.vm.podInterfaces) == 0 || o.vm.ignores(reasonAsymmetricRouting) ||
-		!slices.ContainsFunc(ports, func(p *model.Port) bool { return hasRemoteClients(db, p) }) {
+	if advised || o == nil || o.vm == nil || o.vm.ignores(a.reason) {
 		return nil
 	}
-	if !v.events.Add(o.event(reasonAsymmetricRouting, podNetworkAdvice)) {
+	message := text()
+	if message == "" {
+		return nil
+	}
+	if !v.events.Add(o.event(a.reason, message)) {
 		return errViewPending
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.advised[path] = o.UID
+	v.advised[a] = o.UID
 	return nil
+}
+
+// defaultRouteAdvice names the interfaces of a VM that get a default route, if there are several. The pod network is
+// left to podNetworkAdvice, because its route does no harm until a client from outside connects.
+func defaultRouteAdvice(db state.View, ports []*model.Port) string {
+	var names []string
+	for _, p := range ports {
+		if n := db.Network(p.NetworkID); n != nil && n.DefaultRoute && n.ServesDHCP() && !p.Addressless() {
+			names = append(names, model.Shown(p.Origin.Part))
+		}
+	}
+	if len(names) < 2 {
+		return ""
+	}
+	slices.Sort(names)
+	return "the interfaces " + strings.Join(names, " and ") + " each get a default route, and the guest may use one that leads nowhere. " +
+		"Set defaultRoute: false in all of their networks but one. If the guest chooses its routes itself, " +
+		"give the VM's template the annotation " + team.IgnoreAnnotation + ": " + reasonSeveralDefaultRoutes
 }
 
 // hasRemoteClients reports whether a floating IP or a load balancer forwards to a port from outside its subnet. The

@@ -142,6 +142,9 @@ func (t *teams) condition(ref team.Ref, last *outcome, in statusInput) (reason, 
 			return condition(r)
 		}
 		notes = slices.Concat(notes, r.Blocking, r.Notes)
+		if router, ok := o.(*model.Router); ok && router.External == nil && len(router.Routes) == 0 { // no event, because that may be meant
+			notes = append(notes, &model.Problem{Code: model.CodeWarning, Message: "it has no external, so its VMs reach nothing beyond its networks"})
+		}
 	}
 	return condition(readiness.Result{Notes: append(notes, warnings...)})
 }

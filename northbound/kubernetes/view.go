@@ -66,15 +66,15 @@ type views struct {
 	mu sync.Mutex
 	// usage has the usedPercent that is shown for each ProviderNetwork.
 	usage map[string]int
-	// advised has the UID of each VM that has got the event about its pod network, by path.
-	advised map[string]types.UID
+	// advised has the UID of each VM that has got an event about its routes.
+	advised map[advice]types.UID
 	// forbidden has the namespaces in which kvnet was not allowed to annotate, and when.
 	forbidden        map[string]time.Time
 	forbiddenWarning sync.Once
 }
 
 func newViews(s *session) *views {
-	return &views{session: s, warning: rate.Sometimes{Interval: repetition}, usage: map[string]int{}, advised: map[string]types.UID{},
+	return &views{session: s, warning: rate.Sometimes{Interval: repetition}, usage: map[string]int{}, advised: map[advice]types.UID{},
 		forbidden: map[string]time.Time{}}
 }
 

@@ -51,7 +51,7 @@ func (v *views) reconcilePorts(ctx context.Context, key string) error {
 	if owner != nil {
 		ports = v.portsOf(owner)
 	}
-	errs := []error{v.adviseOfPodNetwork(db, key, owner, ports)}
+	errs := []error{v.adviseOfRoutes(db, key, owner, ports)}
 	if !v.objects[portViews].synced() {
 		return errs[0]
 	}
@@ -119,7 +119,8 @@ func (v *views) addPortViews(c model.Change) {
 			v.addViewOf(p)
 		}
 	case model.KindNetwork:
-		if old, next := model.OldNew[*model.Network](c); old == nil || next == nil || old.Addressing6() != next.Addressing6() || old.DNSDomain != next.DNSDomain {
+		old, next := model.OldNew[*model.Network](c)
+		if old == nil || next == nil || old.Addressing6() != next.Addressing6() || old.DNSDomain != next.DNSDomain || old.DefaultRoute != next.DefaultRoute {
 			v.addViewsIn(db, c.Key)
 		}
 	case model.KindLoadBalancer:

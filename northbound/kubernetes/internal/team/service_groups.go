@@ -1,6 +1,7 @@
 package team
 
 import (
+	"net/netip"
 	"slices"
 
 	"kvnet/model"
@@ -15,6 +16,8 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 		return
 	}
 	blocked := lint.BlockedTargets(lb, t.DB.SecurityGroup)
+	clients := t.clientsOf(r, lb, f)
+	blockedForClients := lint.BlockedTargetsFor(lb, t.DB.SecurityGroup, clients.mayBeIn)
 	for _, p := range members {
 		if !r.Internal && slices.Contains(p.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
 			if f == model.IPv4 || r.IPv6Only { // once is enough
@@ -30,5 +33,65 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 			r.warn("no SecurityGroup of VM %s allows the target port, %s%s", p.VMName, target, hint)
 			return
 		}
+		if target := blockedForClients(p, f); target != "" {
+			r.warn("the SecurityGroups of VM %s allow the target port, %s, to none of the Service's %s clients: %s", p.VMName, target, f, clients.remedy())
+			return
+		}
 	}
+}
+
+// serviceClients says with which addresses the clients of a Service can arrive at its members.
+type serviceClients struct {
+	// network is that of the members, and gateway its gateway address.
+	network netip.Prefix
+	gateway netip.Addr
+	// ranges are those of loadBalancerSourceRanges. Empty: all.
+	ranges []netip.Prefix
+	// external says that the Service is meant for clients outside.
+	external bool
+	// hidden says that all VMs that can be clients appear as the gateway address.
+	hidden bool
+}
+
+func (t Translator) clientsOf(r *Result, lb *model.LoadBalancer, f model.Family) serviceClients {
+	c := serviceClients{ranges: lb.SourceRanges, external: !r.Internal && len(lb.SourceRanges) == 0}
+	n := t.DB.Network(lb.NetworkID)
+	if n == nil {
+		return serviceClients{}
+	}
+	c.network = n.Prefix()
+	c.gateway = n.GatewayIP
+	if f == model.IPv6 {
+		c.network = n.CIDR6
+		c.gateway = n.Gateway6()
+		c.external = c.external && r.IPv6Only // IPv6 need not leave the router
+	}
+	for router := range t.DB.RoutersByInternal(n.ID) {
+		c.hidden = !lb.PreserveClientAddress && len(router.Internal) == 1
+	}
+	return c
+}
+
+// mayBeIn reports whether a client may be among the peers of a rule. In doubt it may.
+func (c serviceClients) mayBeIn(peers model.AccessList) bool {
+	inRanges := func(p netip.Prefix) bool { return len(c.ranges) == 0 || slices.ContainsFunc(c.ranges, p.Overlaps) }
+	switch {
+	case peers.Group != "":
+		return !c.external && !c.hidden
+	case !peers.Prefix.IsValid():
+		return true
+	case peers.Prefix.Bits() >= c.network.Bits() && c.network.Overlaps(peers.Prefix):
+		return !c.external && inRanges(c.network) && (!c.hidden || peers.Prefix.Contains(c.gateway))
+	}
+	return inRanges(peers.Prefix) || peers.Prefix.Contains(c.gateway) && inRanges(c.network)
+}
+
+func (c serviceClients) remedy() string {
+	switch {
+	case len(c.ranges) > 0:
+		return "add a rule with a cidr of loadBalancerSourceRanges"
+	case c.external:
+		return "add a rule with their cidr, or with no peer"
+	}
+	return "they appear as the gateway address " + c.gateway.String() + ", so allow that, or set the annotation kvnet.io/preserve-client-address"
 }

@@ -1,0 +1,89 @@
+package kubernetes
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+func TestOnlyAVMThatDoesNotRunIsAwaited(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"))
+	g := guest{name: "web", network: "app"}
+	for _, step := range []struct {
+		manifest string
+		awaited  bool
+	}{
+		{g.machine(), true}, {g.instance("phase: Scheduling"), true}, {g.instance("phase: Running, nodeName: w1"), false}, {g.instance("phase: Succeeded"), true},
+	} {
+		l.apply("blue", step.manifest)
+		ports := l.portsOf(l.vmAt("blue/web"))
+		if len(ports) != 1 || l.awaitsVM(ports[0]) != step.awaited {
+			t.Errorf("%s: %d ports, want one that is awaited: %t", step.manifest, len(ports), step.awaited)
+		}
+	}
+}
+
+func TestAVMWithTwoDefaultRoutesGetsOneEvent(t *testing.T) {
+	l := newTeamLab(t)
+	advised := func() (names []string) {
+		for _, e := range l.session.events.Queued() {
+			if e.Reason == reasonSeveralDefaultRoutes {
+				names = append(names, e.Name)
+			}
+		}
+		return names
+	}
+	const machine = `{kind: VirtualMachine, metadata: {name: %s}, spec: {template: {metadata: {annotations: {%s}}, spec: {
+  domain: {devices: {interfaces: [{name: a}, {name: b}]}}, networks: [{name: a, multus: {networkName: app}}, {name: b, multus: {networkName: db}}]}}}}`
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), teamYAML(team.KindNetwork, "db", "{cidr: 10.20.0.0/24, defaultRoute: false}"))
+	l.apply("blue", fmt.Sprintf(machine, "both", ""), fmt.Sprintf(machine, "aware", team.IgnoreAnnotation+": "+reasonSeveralDefaultRoutes),
+		guest{name: "single", network: "app", podNetwork: true}.machine())
+	wantEqual(t, "with one default route", advised(), "[]")
+	l.apply("blue", teamYAML(team.KindNetwork, "db", "{cidr: 10.20.0.0/24}"))
+	l.apply("blue", teamYAML(team.KindRouter, "edge", "{networks: [app, db]}"))
+	wantEqual(t, "with two", advised(), "[both]")
+}
+
+func TestARouterWithoutExternalSaysSo(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"))
+	for spec, want := range map[string]bool{"{networks: [app]}": true, "{networks: [app], external: outside}": false} {
+		l.apply("blue", teamYAML(team.KindRouter, "edge", spec))
+		if status := l.status(team.KindRouter, "blue/edge"); strings.Contains(status, "it has no external") != want {
+			t.Errorf("%s: %s", spec, status)
+		}
+	}
+}
+
+func TestAServiceWarnsOfGroupsThatAdmitNoneOfItsClients(t *testing.T) {
+	const (
+		internal  = `kvnet.io/internal: "true"`
+		preserved = internal + `, kvnet.io/preserve-client-address: "true"`
+		ranges    = ", loadBalancerSourceRanges: [192.0.2.0/24]"
+	)
+	l := newTeamLab(t)
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), teamYAML(team.KindRouter, "edge", "{networks: [app], external: outside}"),
+		instanceYAML("web-1", "app", "02:00:00:00:00:01", true, webLabel))
+	for _, c := range []struct{ annotations, spec, peer, want string }{
+		{"", "", "", ""},
+		{"", "", "cidr: 198.51.100.0/24", ""},
+		{"", "", "network: app", "their cidr"},
+		{"", "", "securityGroup: web", "their cidr"},
+		{"", ranges, "cidr: 192.0.2.128/25", ""},
+		{"", ranges, "cidr: 198.51.100.0/24", "loadBalancerSourceRanges"},
+		{internal, "", "network: app", ""},
+		{internal, "", "securityGroup: web", "gateway address 10.10.0.1"},
+		{internal, "", "cidr: 10.10.0.9/32", "gateway address 10.10.0.1"},
+		{preserved, "", "securityGroup: web", ""},
+	} {
+		l.apply("blue", serviceYAML("web", c.annotations, "selector: {app: web}, ports: [{port: 80}]"+c.spec),
+			teamYAML(team.KindSecurityGroup, "web", "{vmSelector: {}, ingress: [{protocol: TCP, port: 80, "+c.peer+"}]}"))
+		got := strings.Join(l.teams.outcomes[team.Ref{Kind: team.KindService, Namespace: "blue", Name: "web"}].warnings, "; ")
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
