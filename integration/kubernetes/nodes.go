@@ -19,8 +19,13 @@ type labNodes struct {
 	plugin string // kvnet's
 }
 
+// Sandbox gives the pod an eth0, as every pod has, because clusterIngress forwards from there. It leads nowhere.
 func (l labNodes) Sandbox(ctx context.Context, p *kubevirt.Pod) (*netns.NS, error) {
-	return l.AddNamespace(ctx, "pod-"+p.UID[:8])
+	ns, err := l.AddNamespace(ctx, "pod-"+p.UID[:8])
+	if err != nil {
+		return nil, err
+	}
+	return ns, ns.IP(ctx, "link", "add", "eth0", "type", "bridge")
 }
 
 func (labNodes) Exit(context.Context, *kubevirt.Pod) error { return nil }

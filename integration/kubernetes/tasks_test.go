@@ -25,8 +25,8 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"},
 		{"import"}, {"gitops"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
-	// integration/commands follows the first of these, and package kubelets the second. restore_test.go makes Velero's writes.
-	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "velero")
+	// integration/commands follows the first of these, and package kubelets the next two. restore_test.go makes Velero's writes.
+	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "velero")
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
 	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
 	// No test executes these pages. integration/faults and package kubelets have their own copies of the upgrade and of the move to the chart.
@@ -59,7 +59,10 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 			r.prelude = fmt.Sprintf("cd %q; export KVNET_URL=http://%s; binary=%q external=%q office=%q\n%s",
 				r.dir, k.Servers[0].REST, k.Servers[0].Binary, k.Host(lab.External).NS.Name, office.NS.Name, taskCommands)
 			defer r.deleteAll(ctx, t)
-			r.run(ctx, t, fmt.Sprintf("ln -s %q/../../deploy .", here))
+			r.run(ctx, t, fmt.Sprintf("ln -s %q/../../deploy .; echo ssh-ed25519 AAAA >id_ed25519.pub", here))
+			if slices.Contains(pages, "dns") {
+				r.run(ctx, t, "kubectl create -f - <<<'"+nodeEgress+"'")
+			}
 			r.run(ctx, t, "kubectl apply -f deploy/examples/first-vm.yaml")
 			for _, page := range pages {
 				r.follow(ctx, t, page)
@@ -67,6 +70,13 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 		})
 	}
 }
+
+// nodeEgress stands for the ProviderNetwork of the README's installation. No node of the lab has an agent that provides it.
+const nodeEgress = `{apiVersion: kvnet.io/v1alpha1, kind: ProviderNetwork, metadata: {name: node-egress}, spec: {
+  physicalNetwork: kvnet-egress, cidr: 169.254.64.0/24, external: true, namespaceSelector: {}}}`
+
+// throughANode is the section of ssh.md that needs kube-proxy. TestTheREADMEOnBareNodes follows it.
+var throughANode = regexp.MustCompile(`(?s)## Through a node.*?\n## `)
 
 // taskCommands adapts the pages' commands to the lab. Its nodes have their uplinks already, so helm only checks the
 // values. Its guests run no real servers, so ssh and curl only connect and wait for a response.
@@ -96,10 +106,11 @@ func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, _, _ := strings.Cut(string(raw), "## Through a node") // needs a kubelet: TestTheREADMEOnBareNodes
-	page, _, _ = strings.Cut(page, "## Argo CD")                // which does not run here, nor does Flux
+	page := throughANode.ReplaceAllString(string(raw), "## ")
+	page, _, _ = strings.Cut(page, "## Argo CD") // which does not run here, nor does Flux
 	server := r.Servers[0]
-	page = strings.NewReplacer("\\\n", "", "--name node1", "--name "+server.Name, "node1", "w1", "node2", "w2", "/var/lib/kvnet", server.DataDir()).Replace(page)
+	page = strings.NewReplacer("\\\n", "", "--name node1", "--name "+server.Name, "node1", "w1", "node2", "w2", "/var/lib/kvnet", server.DataDir(),
+		"~/.ssh/", "", "patch vm ", "patch virtualmachine ").Replace(page)
 	for _, block := range codeBlock.FindAllStringSubmatch(page, -1) {
 		switch language, text := block[1], block[2]; language {
 		case "yaml":
@@ -135,7 +146,7 @@ func (r *taskRun) run(ctx context.Context, t *testing.T, command string) {
 	switch command {
 	case "virtctl restart vm1":
 		finish(ctx, t, r.vms["vm1"].Stop())
-		boot(ctx, t, r.vms["vm1"], "w1")
+		bootServer(ctx, t, r.vms["vm1"])
 	case "virtctl migrate vm1", "kubectl drain w1 --ignore-daemonsets --delete-emptydir-data":
 		finish(ctx, t, r.vms["vm1"].Migrate("w2"))
 	case "systemctl stop kvnet-server":
@@ -170,10 +181,15 @@ func (r *taskRun) bootNewVMs(ctx context.Context, t *testing.T) {
 			}
 			continue
 		}
-		ip := boot(ctx, t, v, "w1")
-		harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 22))
-		harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 8080))
+		bootServer(ctx, t, v)
 	}
+}
+
+// bootServer starts a VM whose guest listens on the ports that the pages use.
+func bootServer(ctx context.Context, t *testing.T, v *kubevirt.VM) {
+	ip := boot(ctx, t, v, "w1")
+	harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 22))
+	harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 8080))
 }
 
 func (r *taskRun) expect(ctx context.Context, t *testing.T, command, shown string) {
@@ -210,7 +226,7 @@ func (r *taskRun) deleteAll(ctx context.Context, t *testing.T) {
 	for _, v := range r.vms {
 		finish(ctx, t, v.Stop())
 	}
-	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet --all; kubectl delete service web --ignore-not-found")
+	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet --all; kubectl delete service/web secret/ssh-key --ignore-not-found")
 	r.expect(ctx, t, "kvnet get networks,ports,routers 2>&1", "No objects found.")
 }
 

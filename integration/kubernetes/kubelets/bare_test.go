@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -81,7 +80,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 
 	t.Run("VMs reach the outside and nothing else", c.testIsolation)
 	t.Run("a VM is reached by its own team only", c.testTeams)
-	t.Run("SSH", c.testSSH)
+	t.Run("tasks", c.testTasks)
 	t.Run("upgrades restart no switch", c.testUpgrades)
 	t.Run("a switch's pod is replaced", c.testSwitchRestart)
 	t.Run("a gateway loses power", c.testPowerLoss)
@@ -128,6 +127,26 @@ func (c *bareCluster) waitSource(t *testing.T, namespace string) {
 	})
 }
 
+// forwardedSSH forwards port 2222 of the router's address to the README's VM.
+const forwardedSSH = `
+apiVersion: kvnet.io/v1alpha1
+kind: SecurityGroup
+metadata: {name: forwarded}
+spec:
+  vmSelector: {matchLabels: {vm.kubevirt.io/name: vm1}}
+  ingress: [{protocol: TCP, port: 22}, {network: app}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: forwarded, annotations: {kvnet.io/share-address: router}}
+spec:
+  type: LoadBalancer
+  loadBalancerClass: kvnet.io/lb
+  allocateLoadBalancerNodePorts: false
+  selector: {vm.kubevirt.io/name: vm1}
+  ports: [{port: 2222, targetPort: 22}]
+`
+
 func (c *bareCluster) testIsolation(t *testing.T) {
 	const port = 8080
 	everywhere := netip.AddrPortFrom(netip.IPv4Unspecified(), port)
@@ -158,7 +177,9 @@ func (c *bareCluster) testIsolation(t *testing.T) {
 
 	// Each team forwards a port of its router's address, to which only that router's node can connect.
 	for namespace, vm := range c.vms {
-		c.Run(t, "kubectl apply -f deploy/examples/first-vm-ssh.yaml -n "+namespace)
+		if _, err := c.Feed(forwardedSSH, "kubectl apply -f - -n "+namespace); err != nil {
+			t.Fatal(err)
+		}
 		ssh := harness.ServeTCP(t, vm.NS, netip.AddrPortFrom(vm.IP, 22))
 		forwarded := netip.AddrPortFrom(address("kubectl get krouter edge -o 'jsonpath={.status.externalAddress}' -n "+namespace).Addr(), 2222)
 		host := c.NodeNS(t, c.gateway(t, namespace))
@@ -201,26 +222,6 @@ func (c *bareCluster) requireClosed(t *testing.T, from *netns.NS, to netip.AddrP
 	if connected, err := probe.ConnectsBefore(from, to, func() { connect(t, from, c.outside) }); connected || err != nil {
 		t.Errorf("a VM connects to %s: %t, %v", to, connected, err)
 	}
-}
-
-// testSSH runs the manual's commands against OpenSSH in the VM's namespace.
-func (c *bareCluster) testSSH(t *testing.T) {
-	c.Run(t, "kubectl label namespace blue pod-security.kubernetes.io/enforce=privileged") // as the page says of its pod
-	key := filepath.Join(c.Dir, "ssh-key")
-	c.Run(t, "ssh-keygen -q -N '' -t ed25519 -f "+key)
-	sshd := c.vms["blue"].NS.Command(t.Context(), "unshare", "--mount", "sh", "-ec", fmt.Sprintf(`mount -t tmpfs none /run; mkdir /run/sshd
-		exec /usr/sbin/sshd -D -f /dev/null -h %s -o AuthorizedKeysFile=%[1]s.pub -o StrictModes=no -o UsePAM=yes`, key))
-	if err := netns.Spawn(sshd); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = sshd.Wait() }) // the context kills it
-	commands := strings.NewReplacer("--image busybox", "--image localhost/busybox:1",
-		"fedora@vm1", "-i "+key+" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null root@vm1 ip -br address",
-	).Replace(fromManual(t, "docs/tasks/ssh.md", "(?s)## Through a node.*?```sh\n(.*?)```"))
-	const inBlue = `mkdir -p $RUN/blue; printf '#!/bin/sh\nexec %s -n blue "$@"\n' "$(PATH=${PATH#$RUN/blue:} command -v kubectl)" >$RUN/blue/kubectl
-		chmod +x $RUN/blue/kubectl; PATH=$RUN/blue:$PATH; kubectl delete pod jump --ignore-not-found --now
-		`
-	c.Until(t, inBlue+commands, c.vms["blue"].IP.String()+"/24")
 }
 
 func (c *bareCluster) testUpgrades(t *testing.T) {

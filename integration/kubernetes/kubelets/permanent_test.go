@@ -120,9 +120,7 @@ func followRestore(t *testing.T, c *testcluster.Cluster, section, dir string) {
 	for _, block := range blocks {
 		switch language, text := block[1], block[2]; language {
 		case "yaml":
-			if err := os.WriteFile(filepath.Join(dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			saveBlock(t, dir, text)
 		case "sh":
 			t.Log(c.Run(t, prelude+text))
 		default:

@@ -1,0 +1,101 @@
+package kubelets
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/kubernetes/internal/testcluster"
+	"kvnet/integration/netns"
+)
+
+// testTasks follows the pages of docs/tasks that need kube-proxy, each with a new first VM in the namespace default.
+func (c *bareCluster) testTasks(t *testing.T) {
+	c.Run(t, "kubectl apply -f deploy/examples/first-vm.yaml")
+	t.Cleanup(func() { c.Run(t, "kubectl delete -f deploy/examples/first-vm.yaml") })
+	t.Run("ordinary-service", c.testOrdinaryServiceTask)
+	t.Run("ssh", c.testSSHTask)
+}
+
+func (c *bareCluster) testOrdinaryServiceTask(t *testing.T) {
+	const greeting = "hello from vm1"
+	serveHTTP(t, c.StartVM(t, "default", "vm1", c.Nodes[0]).NS, ":8080", greeting)
+	dir := t.TempDir()
+	prelude := fmt.Sprintf(`kvnet() { %s "$@"; }; cd %s; `, testcluster.Kvnet, dir)
+	page := strings.ReplaceAll(c.Run(t, "cat docs/tasks/ordinary-service.md"), "--image busybox", "--image localhost/busybox:1 --command")
+	for _, block := range pageBlock.FindAllStringSubmatch(page, -1) {
+		switch language, text := block[1], block[2]; language {
+		case "yaml":
+			saveBlock(t, dir, text)
+		case "sh":
+			c.Run(t, prelude+text)
+		default:
+			for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
+				command, shown, _ := strings.Cut(strings.TrimSpace(step), "\n")
+				if strings.Contains(command, "wget") {
+					shown = greeting
+				}
+				t.Log(c.Until(t, prelude+command, strings.Split(shown, "…")...))
+			}
+		}
+	}
+	// The pod network of this cluster enforces no NetworkPolicy.
+	c.Run(t, prelude+"kubectl apply --dry-run=server --validate=strict -f only-monitoring.yaml; kubectl delete -f metrics.yaml")
+}
+
+// saveBlock saves a page's yaml block under the name in its first line.
+func saveBlock(t *testing.T, dir, text string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func serveHTTP(t *testing.T, ns *netns.NS, address, body string) {
+	var listener net.Listener
+	if err := ns.Do(func() (err error) {
+		listener, err = net.Listen("tcp", address)
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{
+		Handler:           http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) }),
+		ReadHeaderTimeout: time.Minute,
+	}
+	go func() { _ = server.Serve(listener) }() // until Close
+	t.Cleanup(func() { _ = server.Close() })
+}
+
+// testSSHTask follows the page through its section on nodes, against OpenSSH in the VM's namespace.
+func (c *bareCluster) testSSHTask(t *testing.T) {
+	dir := t.TempDir()
+	key := filepath.Join(dir, "id_ed25519")
+	c.Run(t, "ssh-keygen -q -N '' -t ed25519 -f "+key)
+	// The simulator's kinds have no short names, and only its instances have a status.
+	adapt := strings.NewReplacer("~/.ssh", dir, "patch vm ", "patch virtualmachine ", "vm/vm1", "virtualmachineinstance/vm1",
+		"fedora@$node", "-i "+key+" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o ConnectTimeout=5 root@$node ip -br address")
+	commands := func(pattern string) string { return adapt.Replace(fromManual(t, "docs/tasks/ssh.md", pattern)) }
+
+	saveBlock(t, dir, commands("(?s)```yaml\n(.*?)```"))
+	c.Run(t, "cd "+dir+"\n"+commands("(?s)```sh\n(.*?)virtctl restart vm1\n"))
+	vm := c.StartVM(t, "default", "vm1", c.Nodes[1])
+	// KubeVirt and cloud-init would take the key from the Secret that the instance names.
+	c.Run(t, `secret=$(kubectl get virtualmachineinstance vm1 -o 'jsonpath={.spec.accessCredentials[0].sshPublicKey.source.secret.secretName}')
+		kubectl get secret $secret -o 'jsonpath={.data.*}' | base64 -d >`+dir+"/authorized_keys")
+	sshd := vm.NS.Command(t.Context(), "unshare", "--mount", "sh", "-ec", fmt.Sprintf(`mount -t tmpfs none /run; mkdir /run/sshd
+		exec /usr/sbin/sshd -D -f /dev/null -h %s -o AuthorizedKeysFile=%s/authorized_keys -o StrictModes=no -o UsePAM=yes`, key, dir))
+	if err := netns.Spawn(sshd); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = sshd.Wait() }) // the context kills it
+
+	c.Until(t, commands("(?s)## Through a node.*?```sh\n(.*?)```")+commands("(?s)## Through a node.*?```console\n\\$ (.*?)```"), vm.IP.String()+"/24")
+	c.Run(t, "kubectl delete -f deploy/examples/first-vm-ssh.yaml")
+}
