@@ -73,6 +73,31 @@ link set k6t-1 up
 	return l
 }
 
+// masqueradeIP is a guest's address on an interface with masquerade.
+var masqueradeIP = netip.MustParseAddr("10.0.2.2")
+
+// addMasquerade gives a guest a second interface, as KubeVirt's masquerade binding does for one declared port. It
+// checks that connections pass that interface in both directions.
+func (s *site) addMasquerade(l launcher) {
+	s.t.Helper()
+	const port = 2222
+	s.must(lab.Veth(s.ctx, l.pod.NS, "tap0", l.guest.NS, "eth1"))
+	s.must(l.pod.Batch(s.ctx, `link add k6t-eth0 type bridge
+link set tap0 master k6t-eth0
+address add 10.0.2.1/24 dev k6t-eth0
+link set k6t-eth0 up
+`))
+	s.must(l.guest.Batch(s.ctx, fmt.Sprintf("address add %s/24 dev eth1\nroute add %s/32 via 10.0.2.1\n", masqueradeIP, clientIP)))
+	s.output(l.pod, "nft", fmt.Sprintf(`table ip nat {
+		chain prerouting { type nat hook prerouting priority -100; iifname eth0 tcp dport %d dnat to %s; }
+		chain postrouting { type nat hook postrouting priority 100; ip saddr %[2]s masquerade; }
+	}`, port, masqueradeIP))
+	harness.ServeTCP(s.t, l.guest.NS, netip.AddrPortFrom(masqueradeIP, port))
+	_, err := probe.AskTCP(s.within(timeout), l.client.NS, 0, netip.AddrPortFrom(launcherIP, port))
+	s.must(err)
+	s.expectConnection(l.guest, clientIP, l.client, launcherIP)
+}
+
 func clusterRule(protocol string, port int) object {
 	return object{"direction": "ingress", "protocol": protocol, "portRangeMin": port, "portRangeMax": port, "cluster": true}
 }
@@ -126,6 +151,9 @@ func clusterIngress(s *site, l layout) {
 	}, a.guest)
 
 	s.expectNoWayOut(a)
+	s.addMasquerade(a)
+	s.expectConnection(a.client, launcherIP, a.guest, model.ClusterIngressSource)
+	s.expectNoWayOut(a)
 
 	lease := s.udhcpcLease(a.guest)
 	if !strings.Contains(lease["staticroutes"], model.ClusterPeer.String()+" 0.0.0.0") {
@@ -168,12 +196,13 @@ func (s *site) expectClosed(l launcher, open *probe.Connection) {
 	s.expectNoConnection(l.client, launcherIP)
 }
 
-// expectNoWayOut checks that a guest that may send anything reaches neither its pod nor the pod network.
+// expectNoWayOut checks that a guest that may send anything reaches neither its pod nor the pod network by kvnet's interface.
 func (s *site) expectNoWayOut(l launcher) {
 	s.t.Helper()
 	socket := harness.ServeUDP(s.t, l.pod.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), udpPort))
+	defer socket.Close()
 	for _, mac := range []net.HardwareAddr{l.bridgeMAC, model.ResponderMAC[:]} {
-		for _, source := range []netip.Addr{l.guest.ip, model.ClusterIngressTarget, clientIP.Next().Next()} {
+		for _, source := range []netip.Addr{l.guest.ip, masqueradeIP, model.ClusterIngressTarget, clientIP.Next().Next()} {
 			for _, destination := range []netip.Addr{clientIP, launcherIP, model.ClusterIngressSource} {
 				from, to := endpoint{l.guest.mac, source}, endpoint{mac, destination}
 				s.expectDrop(fmt.Sprintf("from %s to %s at %s", source, destination, mac), func(payload []byte) error {
