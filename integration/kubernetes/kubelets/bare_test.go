@@ -81,6 +81,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	t.Run("VMs reach the outside and nothing else", c.testIsolation)
 	t.Run("a VM is reached by its own team only", c.testTeams)
 	t.Run("tasks", c.testTasks)
+	t.Run("ordinary Services", c.testOrdinaryServices)
 	t.Run("upgrades restart no switch", c.testUpgrades)
 	t.Run("a switch's pod is replaced", c.testSwitchRestart)
 	t.Run("a gateway loses power", c.testPowerLoss)

@@ -26,6 +26,12 @@ func (c *bareCluster) testTasks(t *testing.T) {
 func (c *bareCluster) testOrdinaryServiceTask(t *testing.T) {
 	const greeting = "hello from vm1"
 	serveHTTP(t, c.StartVM(t, "default", "vm1", c.Nodes[0]).NS, ":8080", greeting)
+	// The cluster's DNS server runs on the hub, which needs routes to respond to pods.
+	for _, node := range c.Nodes {
+		route := fmt.Sprintf("10.244.%d.0/24 via %s", c.NodeIP(node).As4()[3], c.NodeIP(node))
+		c.Run(t, "ip route add "+route)
+		t.Cleanup(func() { c.Run(t, "ip route delete "+route) })
+	}
 	dir := t.TempDir()
 	prelude := fmt.Sprintf(`kvnet() { %s "$@"; }; cd %s; `, testcluster.Kvnet, dir)
 	page := strings.ReplaceAll(c.Run(t, "cat docs/tasks/ordinary-service.md"), "--image busybox", "--image localhost/busybox:1 --command")
