@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/vmname"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -19,12 +20,12 @@ const cluster = "cluster"
 // meansCluster reports whether the name of a sender stands for the pod of the receiver. The client may have put a namespace
 // before it, and a VM of that name wins.
 func meansCluster(db state.Snapshot, name string) bool {
-	return path.Base(name) == cluster && len(portsNamed(db, name)) == 0
+	return path.Base(name) == cluster && len(vmname.Ports(db, name)) == 0
 }
 
 // resolveCluster completes a packet that the pod of a VM forwards to it.
 func resolveCluster(db state.Snapshot, to string, p trace.Packet) (machine, trace.Packet, error) {
-	ports := portsNamed(db, to)
+	ports := vmname.Ports(db, to)
 	forwarded := slices.IndexFunc(ports, func(p *model.Port) bool {
 		st := db.PortStatus(p)
 		return st != nil && st.ClusterIngress != ""
@@ -35,7 +36,7 @@ func resolveCluster(db state.Snapshot, to string, p trace.Packet) (machine, trac
 	if len(ports) == 0 {
 		return machine{}, p, invalid("to: %q is not a VM, which a trace from the %s needs", model.Shown(to), cluster)
 	}
-	port, err := onePort("to", to, ports)
+	port, err := vmname.One("to", to, ports)
 	p.Src = model.ClusterIngressSource
 	p.Dst = model.ClusterIngressTarget
 	return machine{podOf: port}, p, err

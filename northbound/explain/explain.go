@@ -10,6 +10,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/vmname"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
@@ -79,7 +80,7 @@ func (f *fabric) wrongReceiver(name string, request leg) string {
 	if !request.arrives() || got == nil {
 		return ""
 	}
-	if ports := portsNamed(f.DB, name); len(ports) > 0 {
+	if ports := vmname.Ports(f.DB, name); len(ports) > 0 {
 		if ports[0].MAC != got.MAC {
 			return fmt.Sprintf("in network %s, not at %s in network %s", got.NetworkID, vmName(ports[0]), ports[0].NetworkID)
 		}

@@ -21,14 +21,6 @@ func viewOf(db state.Snapshot, ip netip.Addr) state.View { return db.In(model.Fa
 
 func isLinkLocal6(ip netip.Addr) bool { return model.LinkLocal.Contains(ip) }
 
-// withLinkLocal returns the port whose MAC yields a link-local address, or nil.
-func withLinkLocal(db state.Snapshot, ip netip.Addr) *model.Port {
-	if p := db.Port(model.EmbeddedMAC(ip)); p != nil && p.LinkLocalAddress() == ip {
-		return p
-	}
-	return nil
-}
-
 // linkLocalSource gives a packet to a link-local address a link-local source, as a guest does.
 func linkLocalSource(from machine, p *trace.Packet) error {
 	switch {

@@ -10,6 +10,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/vmname"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/trace"
 )
@@ -65,7 +66,7 @@ func (f *fabric) noteProblems(objects []model.Ref, bridges []*trace.Bridge, fami
 		}
 		problem, subject := *w.Problem, objects[i].String()
 		if problem.Object = objects[i]; problem.Object.Kind == model.KindPort {
-			subject = "the port of " + vmName(portsNamed(f.DB, problem.Object.Key)[0])
+			subject = "the port of " + vmName(vmname.Ports(f.DB, problem.Object.Key)[0])
 		}
 		text := problem.Error()
 		if problem.Cause.Kind == model.KindSwitch {

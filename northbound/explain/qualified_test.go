@@ -7,6 +7,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/vmname"
 )
 
 func TestTraceTakesAndShowsNamespaceAndName(t *testing.T) {
@@ -34,10 +35,10 @@ func TestAVMFromAFileIsInTheNamespaceOfItsNetwork(t *testing.T) {
 	if err := db.Replace(1, ports); err != nil {
 		t.Fatal(err)
 	}
-	if got := portsNamed(db.Snapshot(), "red/web"); len(got) != 1 || got[0].NetworkID != "red/front" {
+	if got := vmname.Ports(db.Snapshot(), "red/web"); len(got) != 1 || got[0].NetworkID != "red/front" {
 		t.Errorf("red/web means %v", got)
 	}
-	if _, err := onePort("from", "web", portsNamed(db.Snapshot(), "web")); err == nil || !strings.Contains(err.Error(), "(VM blue/web)") {
+	if _, err := vmname.One("from", "web", vmname.Ports(db.Snapshot(), "web")); err == nil || !strings.Contains(err.Error(), "(VM blue/web)") {
 		t.Errorf("the ambiguous name gives %v", err)
 	}
 }

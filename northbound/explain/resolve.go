@@ -3,16 +3,14 @@ package explain
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/vmname"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -131,19 +129,11 @@ func sender(db state.Snapshot, name string, family model.Family) (machine, netip
 	if name == outside {
 		return machine{}, netip.Addr{}, nil
 	}
-	ip, ports, view := parseAddress(name), portsNamed(db, name), db.In(family)
-	if p := withLinkLocal(db, ip); p != nil {
-		ports = append(ports, p)
-	} else if ip.IsValid() {
-		for n := range view.Networks() {
-			if p := view.HolderOfAddress(n.ID, ip); p != nil {
-				ports = append(ports, db.Port(p.MAC))
-			}
-		}
-	}
+	ip := parseAddress(name)
+	ports := append(vmname.Ports(db, name), vmname.PortsAt(db, ip)...)
 	switch {
 	case len(ports) > 0:
-		p, err := onePort("from", name, ports)
+		p, err := vmname.One("from", name, ports)
 		if err == nil && !ip.IsValid() {
 			ip, err = addressOf(db, "from", p, family)
 		}
@@ -156,7 +146,7 @@ func sender(db state.Snapshot, name string, family model.Family) (machine, netip
 	case !ip.IsGlobalUnicast():
 		return machine{}, ip, invalid("from: %q is not a VM, the MAC of a port, a unicast IP address or the word %s", model.Shown(name), outside)
 	}
-	for n := range view.Networks() {
+	for n := range db.In(family).Networks() {
 		if n.Type.IsTunnel() && n.Prefix().Contains(ip) {
 			return machine{}, ip, invalid("from: %s is in network %s, but no port has that address", ip, n.ID)
 		}
@@ -167,8 +157,8 @@ func sender(db state.Snapshot, name string, family model.Family) (machine, netip
 // destination returns the address that a name stands for, and the network of a VM or a balancer.
 func destination(db state.Snapshot, name string, family model.Family) (ip netip.Addr, network string, err error) {
 	ip = parseAddress(name)
-	if ports := portsNamed(db, name); len(ports) > 0 {
-		p, err := onePort("to", name, ports)
+	if ports := vmname.Ports(db, name); len(ports) > 0 {
+		p, err := vmname.One("to", name, ports)
 		if err == nil {
 			ip, err = addressOf(db, "to", p, family)
 		}
@@ -199,39 +189,6 @@ func publicAddress(db state.Snapshot, network string, ip netip.Addr) netip.Addr 
 		}
 	}
 	return ip
-}
-
-func portsNamed(db state.Snapshot, name string) []*model.Port {
-	if mac, err := net.ParseMAC(name); err == nil && len(mac) == len(model.MAC{}) {
-		if p := db.Port(model.MAC(mac)); p != nil {
-			return []*model.Port{p}
-		}
-	}
-	ports := slices.Collect(db.PortsByVM(name))
-	if namespace, vm, ok := strings.Cut(name, "/"); ok && namespace != "" {
-		for p := range db.PortsByVM(vm) {
-			if defaults.VMPath(p.Origin.Namespace, vm, p.NetworkID) == name {
-				ports = append(ports, p)
-			}
-		}
-	}
-	return ports
-}
-
-func onePort(field, name string, ports []*model.Port) (*model.Port, error) {
-	if len(ports) > 1 {
-		var choices []string
-		ways := "by its MAC"
-		for _, p := range ports[:min(len(ports), 8)] {
-			choice := fmt.Sprintf("%s in network %s", p.MAC, p.NetworkID)
-			if path := defaults.VMPath(p.Origin.Namespace, p.VMName, p.NetworkID); path != p.VMName && path != name {
-				choice, ways = choice+" (VM "+path+")", "by its MAC or as namespace/name"
-			}
-			choices = append(choices, choice)
-		}
-		return nil, invalid("%s: %q matches %d ports; name one %s: %s", field, model.Shown(name), len(ports), ways, strings.Join(choices, ", "))
-	}
-	return ports[0], nil
 }
 
 // addressOf returns the address of a port in a family.

@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers/loadbalancer"
 	"kvnet/handlers/network"
 	"kvnet/model"
+	"kvnet/northbound/internal/vmname"
 	"kvnet/southbound/packet"
 	"kvnet/southbound/trace"
 )
@@ -54,7 +55,7 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 // destinationMAC returns the MAC to which a machine in a network sends a packet, or why it finds none.
 func (f *fabric) destinationMAC(stored *model.Network, dst netip.Addr) (mac model.MAC, trouble string) {
 	n := viewOf(f.DB, dst).Network(stored.ID)
-	switch vm := withLinkLocal(f.DB, dst); {
+	switch vm := vmname.WithLinkLocal(f.DB, dst); {
 	case dst == limitedBroadcast:
 		return packet.Broadcast, ""
 	case dst == model.ClusterIngressSource && stored.ClusterIngress:

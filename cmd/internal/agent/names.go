@@ -1,16 +1,14 @@
 package agent
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"time"
 
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/internal/jsonl"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 )
@@ -52,30 +50,24 @@ func (a *agent) followNames(ctx context.Context) {
 
 // readNames follows one server until that fails.
 func (a *agent) readNames(ctx context.Context, address string, creds *credentials) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silence := time.AfterFunc(namesTimeout, cancel)
-	defer silence.Stop()
-	resp, err := open(ctx, address, request{
-		method: http.MethodGet, path: protocol.NamesPath, header: http.Header{},
-		serverCA: pki.PinOf(creds.serverCA), certificate: &creds.Certificate,
-	})
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the server responds with %s", resp.Status)
-	}
-	lines := bufio.NewScanner(resp.Body)
-	lines.Buffer(nil, maxNames)
-	for first := true; lines.Scan(); first = false {
-		silence.Reset(namesTimeout)
-		var names protocol.Names
-		if err := json.Unmarshal(lines.Bytes(), &names); err != nil {
-			return fmt.Errorf("the server's response: %w", err)
+	stream := jsonl.Stream{MaxLine: maxNames, Timeout: namesTimeout, Open: func(ctx context.Context) (io.ReadCloser, error) {
+		resp, err := open(ctx, address, request{
+			method: http.MethodGet, path: protocol.NamesPath, header: http.Header{},
+			serverCA: pki.PinOf(creds.serverCA), certificate: &creds.Certificate,
+		})
+		if err != nil {
+			return nil, err
 		}
+		if resp.StatusCode != http.StatusOK {
+			resp.Body.Close()
+			return nil, fmt.Errorf("the server responds with %s", resp.Status)
+		}
+		return resp.Body, nil
+	}}
+	first := true
+	return jsonl.Follow(ctx, stream, func(names protocol.Names) (bool, error) {
 		a.resolver.Update(names, first)
-	}
-	return cmp.Or(lines.Err(), io.EOF)
+		first = false
+		return false, nil
+	})
 }

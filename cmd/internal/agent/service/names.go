@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/internal/jsonl"
 	"kvnet/internal/pause"
 )
 
@@ -27,7 +28,7 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 		errNotLoaded.write(w)
 		return
 	}
-	w.Header().Set("Content-Type", "application/jsonl")
+	w.Header().Set("Content-Type", jsonl.ContentType)
 	stream := http.NewResponseController(w)
 	verified := time.Now()
 	for {

@@ -1,0 +1,80 @@
+// Package vmname finds the ports that a user means by the name, MAC or address of a VM.
+package vmname
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
+)
+
+// Ports returns the port with a MAC, or those of the VMs that are called NAME or NAMESPACE/NAME.
+func Ports(db state.Snapshot, name string) []*model.Port {
+	if mac, err := net.ParseMAC(name); err == nil && len(mac) == len(model.MAC{}) {
+		if p := db.Port(model.MAC(mac)); p != nil {
+			return []*model.Port{p}
+		}
+	}
+	ports := slices.Collect(db.PortsByVM(name))
+	if namespace, vm, ok := strings.Cut(name, "/"); ok && namespace != "" {
+		for p := range db.PortsByVM(vm) {
+			if defaults.VMPath(p.Origin.Namespace, vm, p.NetworkID) == name {
+				ports = append(ports, p)
+			}
+		}
+	}
+	return ports
+}
+
+// PortsAt returns the ports that hold an address, which may be invalid, in any network.
+func PortsAt(db state.Snapshot, ip netip.Addr) (ports []*model.Port) {
+	if p := WithLinkLocal(db, ip); p != nil {
+		return []*model.Port{p}
+	}
+	if !ip.IsValid() {
+		return nil
+	}
+	view := db.In(model.FamilyOf(ip))
+	for n := range view.Networks() {
+		if p := view.HolderOfAddress(n.ID, ip); p != nil {
+			ports = append(ports, db.Port(p.MAC))
+		}
+	}
+	return ports
+}
+
+// WithLinkLocal returns the port whose MAC yields a link-local address, or nil.
+func WithLinkLocal(db state.Snapshot, ip netip.Addr) *model.Port {
+	if p := db.Port(model.EmbeddedMAC(ip)); p != nil && p.LinkLocalAddress() == ip {
+		return p
+	}
+	return nil
+}
+
+// One returns the only one of the ports that a name in a field matches. For several, a *model.InvalidError lists them.
+func One(field, name string, ports []*model.Port) (*model.Port, error) {
+	if len(ports) == 1 {
+		return ports[0], nil
+	}
+	if len(ports) == 0 {
+		return nil, &model.InvalidError{Message: fmt.Sprintf("%s: %q is not a VM, or the MAC or address of a port", field, model.Shown(name))}
+	}
+	var choices []string
+	ways := "by its MAC"
+	for _, p := range ports[:min(len(ports), 8)] {
+		choice := fmt.Sprintf("%s in network %s", p.MAC, p.NetworkID)
+		if path := defaults.VMPath(p.Origin.Namespace, p.VMName, p.NetworkID); path != p.VMName && path != name {
+			choice += " (VM " + path + ")"
+			ways = "by its MAC or as namespace/name"
+		}
+		choices = append(choices, choice)
+	}
+	return nil, &model.InvalidError{
+		Message: fmt.Sprintf("%s: %q matches %d ports; name one %s: %s", field, model.Shown(name), len(ports), ways, strings.Join(choices, ", ")),
+	}
+}
