@@ -24,6 +24,10 @@ type AgentReport struct {
 	AllowTunnels string
 	// SwitchVersion is that of the `kvnet switch` that runs Open vSwitch, if one does.
 	SwitchVersion string
+	// CapturePort is where the agent takes requests for packet captures; 0: they are off.
+	CapturePort uint16
+	// AllowCapture has the commands that open that port in the host's firewall, if it has one.
+	AllowCapture string
 }
 
 // TunnelDevice is a VXLAN or Geneve device of the kernel.

@@ -88,6 +88,8 @@ func (c *agentFlags) flags(f *pflag.FlagSet) {
 	f.BoolVar(&c.OpenFirewall, "open-firewall", false, "add accept rules for the node egress to the host's firewall")
 	f.StringSliceVar(&c.egressProbes, "egress-probe", nil,
 		"outside IPv4 address to ping through the node egress; may be repeated, and routers leave a host on which none responds")
+	f.BoolVar(&c.Capture, "capture", false, "let admins capture the packets of this node's VMs; opens --capture-port, and needs the capability NET_RAW")
+	f.Uint16Var(&c.CapturePort, "capture-port", protocol.DefaultCapturePort, "TCP port at the node's managementIp where servers request captures")
 	f.StringVar(&c.MetricsListen, "metrics-listen", "127.0.0.1:9301", "listen address for /metrics, /livez and /readyz; - disables it")
 	f.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
 }
@@ -117,6 +119,9 @@ func (c *agentFlags) load(f *pflag.FlagSet) error {
 		}
 		c.EgressProbes = append(c.EgressProbes, ip)
 	}
+	if c.CapturePort == 0 {
+		return usage.Errorf("--capture-port: 0 is not a port from 1 to 65535")
+	}
 	if _, _, err := net.SplitHostPort(c.MetricsListen); err != nil && c.MetricsListen != "-" {
 		return usage.Errorf("--metrics-listen: %q is not an address of the form HOST:PORT", c.MetricsListen)
 	}
@@ -134,6 +139,8 @@ func (c *agentFlags) checkComplete() error {
 		return usage.Errorf("--kubeconfig and --ca-configmap have no effect with --join-token-file")
 	case !c.NodeEgress && (c.OpenFirewall || len(c.EgressProbes) > 0):
 		return usage.Errorf("--open-firewall and --egress-probe have no effect without --node-egress")
+	case !c.Capture && c.CapturePort != protocol.DefaultCapturePort:
+		return usage.Errorf("--capture-port has no effect without --capture")
 	case !filepath.IsAbs(c.StateDir):
 		return usage.Errorf("--state-dir: %q is not an absolute path, which Open vSwitch needs", c.StateDir)
 	}

@@ -55,7 +55,7 @@ func root() *cobra.Command {
 	}
 	cmd.AddCommand(serverCommand(), agentCommand(), clusterCommand(), gatewayCommand(), importCommand(), adoptCommand(), hostCommand(),
 		getCommand(), describeCommand(), applyCommand(), diffCommand(), deleteCommand(), waitCommand(), versionCommand(), traceCommand(), checkCommand(), supportBundleCommand())
-	cmd.AddCommand(editCommand(), topCommand(), switchCommand(), schema.Command(), contexts.Command())
+	cmd.AddCommand(editCommand(), topCommand(), captureCommand(), switchCommand(), schema.Command(), contexts.Command())
 	cmd.InitDefaultCompletionCmd() // a group, too
 	usage.RefuseMistakes(cmd)
 	settings.AcceptUsualForms(cmd)

@@ -28,6 +28,9 @@ nodeEgressSelector: {}
 # Let the agents add accept rules for the node egress to the hosts' firewalls. It has no effect without nodeEgress, and is refused then.
 openFirewall: false
 
+# Let admins capture the packets of VMs. The agents get the capability NET_RAW, and listen on ports.capture, which openFirewall does not open.
+capture: false
+
 # Also serve the LoadBalancer Services that name no class and select VMs in a Network. Leave it off if another load balancer takes those.
 defaultLoadBalancer: false
 
@@ -122,6 +125,8 @@ ports:
   ovsdb: 6651
   # OpenFlow on the servers.
   openflow: 6654
+  # Where servers request captures from the agents, with capture=true.
+  capture: 8185
   # The servers' metrics.
   serverMetrics: 9300
   # The agents' metrics and probes.

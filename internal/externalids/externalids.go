@@ -65,6 +65,8 @@ const (
 	AgentSwitchVersion  = Agent + "-switch-version"
 	AgentNode           = Agent + "-node"
 	AgentPurges         = Agent + "-purges"
+	AgentCapturePort    = Agent + "-capture-port"
+	AgentAllowCapture   = Agent + "-allow-capture"
 )
 
 // FullZone is the format with which a line of AgentProblems about a conntrack zone begins. Servers read the number from it, also

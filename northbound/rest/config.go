@@ -64,6 +64,8 @@ type Config struct {
 	Diagnoser Diagnoser
 	// Traffic reads counters; nil: there are no such routes and metrics.
 	Traffic TrafficReader
+	// Capturer captures the packets of VMs; nil: there is no such route.
+	Capturer Capturer
 	// Leader takes the calls that only the leader can answer; nil: none is passed on.
 	Leader Leader
 	// BGPPeerings returns this server's BGP sessions, for describe; nil: it has none.

@@ -66,6 +66,7 @@ func descriptions(l *lab) []*described {
 func withAllCalls(c *Config) {
 	c.Epochs, c.Adopter, c.Members, c.Cluster = &epochs{}, &adopter{}, fixedMembers{}, &keeper{}
 	c.Diagnoser, c.Traffic = namedServer(""), fakeTraffic
+	c.Capturer = fakeCapture
 }
 
 var (

@@ -82,6 +82,7 @@ func (s *Server) table() []route {
 		s.eventRoutes(),
 		s.diagnoseRoutes(),
 		s.trafficRoutes(),
+		s.captureRoutes(),
 		s.inventoryRoutes(),
 		statusPageRoutes(),
 		s.profileRoutes(),

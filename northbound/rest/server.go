@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -41,6 +42,7 @@ type Server struct {
 	keeper         Cluster
 	diagnoser      Diagnoser
 	traffic        TrafficReader
+	capturer       Capturer
 	leader         Leader
 	feed           *events.Feed
 	auth           authenticator
@@ -56,6 +58,9 @@ type Server struct {
 	costly chan struct{}
 	// streams limits the open streams of events.
 	streams chan struct{}
+	// captures limits the running captures. They end once stopping is set.
+	captures chan struct{}
+	stopping atomic.Bool
 
 	// lookup resolves the name of an API server, reach connects to one, for all
 	// who ask at the same time.
@@ -112,6 +117,8 @@ func New(c Config) (*Server, error) {
 		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, leader: c.Leader,
 		requiresAgents: c.RequiresAgents,
 		bgpPeerings:    c.BGPPeerings,
+		capturer:       c.Capturer,
+		captures:       make(chan struct{}, maxCaptures),
 		costly:         make(chan struct{}, maxCostly),
 		feed:           events.NewFeed(c.DB, kept.forget, c.Limits.Events, m.events, c.Logger),
 		streams:        make(chan struct{}, c.Limits.Events.Streams),
@@ -172,6 +179,7 @@ func (s *Server) listen(address string, h http.Handler) (listener, error) {
 	}
 	return listener{l, &http.Server{
 		Handler:           h,
+		ConnContext:       withConnection,
 		ReadHeaderTimeout: s.limits.Header,
 		ReadTimeout:       s.limits.Request,
 		WriteTimeout:      s.limits.Response,
@@ -218,6 +226,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	case err = <-ended:
 		left--
 	}
+	s.stopping.Store(true)
 	stopFeed()
 	feed.Wait()
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.limits.Shutdown)

@@ -104,29 +104,14 @@ func (v *view) list() []Interface {
 		}
 		_, x.Plugin = i.Key("external_ids", externalids.Configuration)
 		x.ClusterIngress, _ = i.Key("external_ids", externalids.ClusterIngress)
-		id, _ := i.Key("external_ids", externalids.InterfaceID)
-		// A pod is known by its UID alone: its author chooses the MAC, and with ovs-cni the iface-id.
-		if x.ID = podInterface(i, externalids.PodUID, externalids.IfName); x.ID == "" {
-			x.AttachedMAC, _ = i.Key("external_ids", externalids.AttachedMAC)
-			x.ID = cmp.Or(podInterface(port, "contPodUid", "contIface"), id)
-		} else {
-			x.Pod = id
-		}
+		vm := externalids.VMOf(i, port)
+		x.AttachedMAC = vm.MAC
+		x.ID = vm.ID
+		x.Pod = vm.Pod
 		out = append(out, x)
 	}
 	slices.SortFunc(out, func(a, b Interface) int { return strings.Compare(a.Name, b.Name) })
 	return out
-}
-
-// podInterface returns <UID of the pod>/<name of the interface in the pod> from two keys of a row's
-// external_ids, or "".
-func podInterface(r *ovsdb.Record, uidKey, nameKey string) string {
-	uid, _ := r.Key("external_ids", uidKey)
-	name, ok := r.Key("external_ids", nameKey)
-	if uid == "" || !ok {
-		return ""
-	}
-	return uid + "/" + name
 }
 
 // accessTag returns the VLAN id of a port, or 0 for a trunk.

@@ -21,6 +21,8 @@ type Inventory struct {
 	Generation uint64
 	// StaleMegaflows says that a datapath may keep outdated flows, and no agent purges them.
 	StaleMegaflows bool
+	// Agent is what the host's agent reports.
+	Agent model.AgentReport
 }
 
 // BridgeSettings says how a bridge is controlled.
@@ -75,6 +77,7 @@ func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventor
 
 func (v *view) inventory() (out Inventory) {
 	out.Generation = generationOf(v.root)
+	out.Agent = v.agent()
 	version := ovsdb.Atom[string](v.root, "ovs_version")
 	for _, n := range slices.Sorted(maps.Keys(v.bridges)) {
 		r := v.bridges[n]

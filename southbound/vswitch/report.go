@@ -28,6 +28,10 @@ func (v *view) agent() model.AgentReport {
 	}
 	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key(externalids.AgentCertExpiry))
 	r.ConntrackPercent, _ = strconv.Atoi(key(externalids.AgentConntrack))
+	if port, err := strconv.ParseUint(key(externalids.AgentCapturePort), 10, 16); err == nil {
+		r.CapturePort = uint16(port)
+		r.AllowCapture = clip(key(externalids.AgentAllowCapture))
+	}
 	for _, entry := range entries(key(externalids.AgentUDPPorts), ",") {
 		text, device, _ := strings.Cut(entry, "=")
 		if port, err := strconv.ParseUint(text, 10, 16); err == nil {

@@ -5,7 +5,7 @@
 //
 // One goroutine gets the certificate and the settings from the servers (enrol.go). Another
 // compares the host with them, and changes it. The kernel's conntrack table, the uplinks, the
-// probe of the node egress and DNS cannot wait for that one, and have their own.
+// probe of the node egress, DNS and captures cannot wait for that one, and have their own.
 package agent
 
 import (
@@ -58,6 +58,9 @@ type Config struct {
 	OpenFirewall bool
 	// EgressProbes are outside addresses that respond to pings.
 	EgressProbes []netip.Addr
+	// Capture opens CapturePort, where servers get the packets of VMs.
+	Capture     bool
+	CapturePort uint16
 }
 
 type agent struct {
@@ -76,6 +79,7 @@ type agent struct {
 	changed     chan struct{}
 	// uplinksChanged is also signalled for changes of the host's interfaces.
 	uplinksChanged chan struct{}
+	captureChanged chan struct{}
 	// The goroutine of the uplinks writes egress, and that of the probe egressFault. Each is nil until it is known.
 	egress      atomic.Pointer[egressTable]
 	egressFault atomic.Pointer[model.EgressFault]
@@ -108,7 +112,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	a := &agent{
 		c: c, log: log, state: stateDir(c.StateDir), metrics: newMetrics(),
 		changed: make(chan struct{}, 1), uplinksChanged: make(chan struct{}, 1), database: database{runDir: c.OVSRunDir},
-		guard: &conntrack.Guard{Switch: conntrack.Switch{RunDir: c.OVSRunDir}},
+		guard: &conntrack.Guard{Switch: conntrack.Switch{RunDir: c.OVSRunDir}}, captureChanged: make(chan struct{}, 1),
 	}
 	a.status = newStatus(log, a.metrics.failing)
 	a.resolver = resolver.New(resolver.Config{
@@ -125,10 +129,21 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	}
 	defer unlock()
 	a.loadState()
+	if !c.Capture && !c.NodeEgress {
+		if err := dropNetRaw(); err != nil {
+			log.Warn("cannot drop the capability NET_RAW, which these settings do not need", "error", err)
+		}
+	}
 
 	g, ctx := errgroup.WithContext(ctx)
 	if c.MetricsListen != "-" {
 		g.Go(func() error { return a.serveHTTP(ctx) })
+	}
+	if c.Capture {
+		g.Go(func() error {
+			a.serveCaptures(ctx)
+			return nil
+		})
 	}
 	g.Go(func() error {
 		a.followServers(ctx, source)
@@ -193,6 +208,7 @@ func (a *agent) loadState() {
 func (a *agent) signalChange() {
 	pause.Wake(a.changed)
 	pause.Wake(a.uplinksChanged)
+	pause.Wake(a.captureChanged)
 }
 
 // maintainHost keeps the host as the settings say until ctx ends.

@@ -48,6 +48,12 @@ func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]stri
 	if a.megaflows.affected {
 		report[externalids.AgentPurges] = "true"
 	}
+	if a.c.Capture {
+		report[externalids.AgentCapturePort] = strconv.Itoa(int(a.c.CapturePort))
+		if s.ManagementIP.Unmap().Is4() {
+			report[externalids.AgentAllowCapture] = a.inputFirewalls.Allow(firewall.Anywhere, firewall.TCP, a.c.CapturePort)
+		}
+	}
 	links, err := a.reportLinks(s)
 	a.status.record(taskReport, err)
 	if err == nil {

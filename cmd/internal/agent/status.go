@@ -31,6 +31,7 @@ const (
 	taskEgressProbe task = "egress-probe"
 	taskMegaflows   task = "megaflows"
 	taskDNS         task = "dns"
+	taskCapture     task = "capture"
 	taskReport      task = "report"
 )
 
@@ -49,6 +50,7 @@ var goals = map[task]string{
 	taskEgressProbe: "test the node egress",
 	taskMegaflows:   "purge outdated megaflows",
 	taskDNS:         "answer local DNS names",
+	taskCapture:     "listen for captures",
 	taskReport:      "inspect the host",
 }
 

@@ -120,6 +120,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
 		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace, BGPPeerings: s.bgp.Peerings,
+		Capturer: s.capture,
 	})
 	if err != nil {
 		return err

@@ -22,6 +22,13 @@
 {{- if .Values.openFirewall }}
 {{- $_ := set $settings "open-firewall" true }}
 {{- end }}
+{{- if .Values.capture }}
+{{- $_ := set $settings "capture" true }}
+{{- /* An upgrade with --reuse-values lacks the port. */}}
+{{- $_ := set $settings "capture-port" (.Values.ports.capture | default 8185) }}
+{{- else if pick ($agents.settings | default dict) "capture" "capture-port" }}
+{{- fail "agents.settings.capture and capture-port: set capture=true and ports.capture instead" }}
+{{- end }}
 {{- range $flag, $_ := $agents.settings }}
 {{- if hasKey $settings $flag }}
 {{- fail (printf "agents.settings.%s: the chart sets this flag from other values" $flag) }}
@@ -76,8 +83,8 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           # NET_ADMIN is for nftables; the others are for an Open vSwitch that runs as another user.
-          # The probe of the node egress also needs NET_RAW.
-          capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN, DAC_OVERRIDE{{ if or .Values.nodeEgress (get ($agents.settings | default dict) "node-egress") }}, NET_RAW{{ end }}]}
+          # Captures and the probe of the node egress also need NET_RAW.
+          capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN, DAC_OVERRIDE{{ if or .Values.capture .Values.nodeEgress (get ($agents.settings | default dict) "node-egress") }}, NET_RAW{{ end }}]}
           seccompProfile: {type: RuntimeDefault}
           # The default type, container_t, may not write the host's directories. Ignored without SELinux.
           seLinuxOptions: {type: spc_t, level: s0}

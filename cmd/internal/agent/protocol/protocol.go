@@ -1,4 +1,4 @@
-// Package protocol defines the HTTPS requests of agents to servers. Errors are plain text.
+// Package protocol defines the HTTPS requests between agents and servers. Errors are plain text.
 package protocol
 
 import (

@@ -39,7 +39,7 @@ func (s *Service) dialOVSDB(ctx context.Context, node string, fallback ovsdb.Rem
 	}
 	remote := ovsdb.Remote{Method: "ssl", Address: net.JoinHostPort(host, strconv.Itoa(int(s.c.Settings.OVSDBPort)))}
 	agentCfg := cfg
-	agentCfg.TLS = func() *tls.Config { return s.ovsdbTLS(node) }
+	agentCfg.TLS = func() *tls.Config { return s.nodeTLS(node) }
 	if s.c.Settings.TLSOnly && fallback.Method != "ssl" {
 		session, err = ovsdb.Dial(ctx, remote, agentCfg)
 		return session, err == nil, err
@@ -81,7 +81,8 @@ func closeWhenReachable(ctx context.Context, session *ovsdb.Session, remote ovsd
 	}
 }
 
-func (s *Service) ovsdbTLS(node string) *tls.Config {
+// nodeTLS accepts only the certificate of one node.
+func (s *Service) nodeTLS(node string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{s.certificate},
 		InsecureSkipVerify: true, // node names need not be DNS names; VerifyConnection checks them
