@@ -226,7 +226,7 @@ test-apiserver: root kubernetes build ## Test against a real kube-apiserver
 
 .PHONY: kubelets
 kubelets: root deps image
-	@.ci/deps iptables qemu-system-x86_64 ssh sshd
+	@.ci/deps iptables qemu-system-x86_64 ssh sshd tcpdump
 	@integration/kubernetes/build nodes
 	@integration/guest/cloud build
 

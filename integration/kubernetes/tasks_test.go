@@ -25,8 +25,8 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"},
 		{"import"}, {"gitops"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
-	// integration/commands follows the first of these, and package kubelets the next two. restore_test.go makes Velero's writes.
-	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "velero")
+	// integration/commands follows the first of these, and package kubelets the next three. restore_test.go makes Velero's writes.
+	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "velero")
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
 	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
 	// No test executes these pages. integration/faults and package kubelets have their own copies of the upgrade and of the move to the chart.

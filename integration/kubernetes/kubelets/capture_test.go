@@ -1,0 +1,158 @@
+package kubelets
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/kubernetes/internal/testcluster"
+	"kvnet/integration/probe"
+	"kvnet/internal/pause"
+)
+
+// capturePage is one reader's way through docs/tasks/capture.md.
+type capturePage struct {
+	c            *testcluster.Cluster
+	dir, prelude string
+	blocks       [][]string
+}
+
+func newCapturePage(t *testing.T, c *testcluster.Cluster) *capturePage {
+	p := &capturePage{c: c, dir: t.TempDir()}
+	p.prelude = fmt.Sprintf(`kvnet() { %s "$@"; }; ln -sfn $PWD/deploy %s/deploy; cd %[2]s; `, testcluster.Kvnet, p.dir)
+	p.blocks = pageBlock.FindAllStringSubmatch(strings.ReplaceAll(c.Run(t, "cat docs/tasks/capture.md"), "node1", "w1"), -1)
+	return p
+}
+
+// follow follows the next blocks. It repeats a console block until it prints what the page shows.
+func (p *capturePage) follow(t *testing.T, blocks int) {
+	t.Helper()
+	for _, block := range p.blocks[:blocks] {
+		switch language, text := block[1], block[2]; language {
+		case "yaml":
+			if err := os.WriteFile(filepath.Join(p.dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		case "sh":
+			p.c.Run(t, p.prelude+text)
+		default:
+			for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
+				command, shown, _ := strings.Cut(step, "\n")
+				testcluster.Eventually(t, command, func() error { return p.prints(t, command, shown) })
+			}
+		}
+	}
+	p.blocks = p.blocks[blocks:]
+}
+
+func (p *capturePage) prints(t *testing.T, command, shown string) error {
+	out, err := p.c.Try(p.prelude + "exec 2>&1; " + command)
+	if err != nil {
+		return err
+	}
+	for line := range strings.Lines(shown) {
+		if !regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(line)), "…", ".*")).MatchString(out) {
+			return fmt.Errorf("the page shows %q, but the output is\n%s", line, out)
+		}
+	}
+	t.Logf("$ %s\n%s", command, out)
+	return nil
+}
+
+// repeating calls send again and again while f runs, because a script does not tell when its capture has begun.
+func repeating(t *testing.T, send func(context.Context), f func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	defer cancel()
+	sender.Go(func() {
+		for pause.For(ctx, 200*time.Millisecond) {
+			attempt, cancel := context.WithTimeout(ctx, time.Second)
+			send(attempt)
+			cancel()
+		}
+	})
+	f()
+}
+
+// datagrams returns a function that sends a text. Only a capture tells whether it has.
+func datagrams(from *testcluster.VM, to netip.Addr, text string) func(context.Context) {
+	return func(ctx context.Context) {
+		if conn, err := from.NS.Dial(ctx, "udp", netip.AddrPortFrom(to, 9).String()); err == nil {
+			_, _ = conn.Write([]byte(text))
+			conn.Close()
+		}
+	}
+}
+
+func TestCapture(t *testing.T) {
+	c := testcluster.Start(t, "cp1", "w1")
+	c.Install(t)
+	c.Run(t, "kubectl apply -f deploy/examples/first-vm.yaml")
+	vm1 := c.StartVM(t, "default", "vm1", "w1")
+	const capture = testcluster.Kvnet + "capture default/vm1 -w - "
+	refused(t, c.Shell, capture, "captures are off on node w1: set capture=true")
+
+	page := newCapturePage(t, c)
+	page.follow(t, 1)
+	c.Run(t, "kubectl -n kvnet rollout status daemonset/kvnet-agent --timeout 8m")
+	// The client's script fails, because the guest has its address already.
+	repeating(t, func(ctx context.Context) { _, _ = probe.Lease(ctx, vm1.NS, "eth0") }, func() { page.follow(t, 1) })
+
+	page.follow(t, 2)
+	vm2 := c.StartVM(t, "default", "vm2", "w1")
+	ssh := netip.AddrPortFrom(vm2.IP, 22)
+	harness.ServeTCP(t, vm2.NS, ssh)
+	repeating(t, func(ctx context.Context) { _, _ = probe.AskTCP(ctx, vm1.NS, 0, ssh) }, func() { page.follow(t, 1) })
+	page.follow(t, len(page.blocks))
+
+	t.Run("it has no packet of another VM", func(t *testing.T) {
+		c.Apply(t, testcluster.Manifest("vm3", "app", "{}"))
+		vm3 := c.StartVM(t, "default", "vm3", "w1")
+		testcluster.Ping(t, vm2.NS, vm3.IP)
+		testcluster.Ping(t, vm2.NS, vm1.IP)
+		foreign := datagrams(vm2, vm3.IP, "between others")
+		own := datagrams(vm2, vm1.IP, "for the captured VM")
+		send := func(ctx context.Context) {
+			foreign(ctx)
+			own(ctx)
+		}
+		repeating(t, send, func() {
+			c.Until(t, testcluster.Kvnet+"capture default/vm3 --udp 9 --count 1 -w - | tcpdump -n -A -r -", "between others")
+			if out := c.Until(t, capture+"--udp 9 --count 10 | tcpdump -n -A -r -", "for the captured VM"); strings.Contains(out, "between others") {
+				t.Errorf("the capture is\n%s", out)
+			}
+		})
+	})
+
+	t.Run("clients that stop reading free their slots", func(t *testing.T) {
+		// The loop holds a pipe open without reading it, until the test's directory is removed.
+		dir := t.TempDir()
+		for range 2 {
+			c.Run(t, fmt.Sprintf("(%s --duration 10m | while [ -d %s ]; do sleep 1; done) >/dev/null 2>&1 </dev/null &", capture, dir))
+		}
+		agentLog := "kubectl -n kvnet logs " + c.Run(t, "kubectl get pods -o name "+agentOn("w1"))
+		running := agentLog + ` | awk '/capture started/ {n++} /capture ended/ {n--} END {print "running: " n}'`
+		c.Until(t, running, "running: 2")
+		refused(t, c.Shell, capture, "it runs 2 captures already")
+		large := datagrams(vm1, vm2.IP, strings.Repeat("x", 60000))
+		fill := func(ctx context.Context) {
+			for range 10 {
+				large(ctx)
+			}
+		}
+		repeating(t, fill, func() { c.Until(t, running, "running: 0") })
+		if log := c.Run(t, agentLog); strings.Contains(log, "size limit") {
+			t.Errorf("a capture has ended by its size:\n%s", log)
+		}
+		c.Run(t, capture+"--duration 1s >/dev/null")
+	})
+}
