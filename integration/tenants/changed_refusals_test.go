@@ -63,6 +63,15 @@ func noRouteIsReported(s *site, l layout) {
 	s.settle()
 	s.expectConnection(vm, internetIP6, s.ext, vm.ip)
 	s.expectNoRoute(blue, other, "already routes")
+
+	s.updateRouter(red, object{"enableSnat": false})
+	s.settle()
+	s.expectConnection(vm, internetIP6, s.ext, vm.ip)
+	s.expectICMPError("IPv4 without SNAT", s.newDatagram(vm.v4, endpoint{red.mac, internetIP}), noRouteAt(red.first.address4(1)), s.ext)
+	if _, err := probe.AskTCP(s.within(timeout), vm.NS, 0, netip.AddrPortFrom(internetIP, tcpPort)); !errors.Is(err, syscall.ENETUNREACH) {
+		s.t.Errorf("an IPv4 connection gets %v, want %v", err, syscall.ENETUNREACH)
+	}
+	s.expectConnection(other.v4, internetIP, s.ext.v4, blue.snat)
 }
 
 func noRouteIsMetered(s *site, l layout) {

@@ -55,6 +55,10 @@ func externalOnLink(s *site, l layoutPair) {
 	s.expectExternalReach(blue, machine.ip, machine)
 	s.expectArrival("to a known host of the external network", s.newDatagram(blue.private, endpoint{blue.mac, machine.ip}), machine, s.ext)
 	s.expectSNAT(red.private, red.router)
+	for _, vm := range (hosts{red.private, red.public}) {
+		s.expectDrop("a limited broadcast for the router's MAC", vm.udpTo(endpoint{red.mac, broadcastIP}), s.ext, machine)
+		s.expectDrop("a multicast for the router's MAC", vm.udpTo(endpoint{red.mac, multicastIP}), s.ext, machine)
+	}
 
 	s.ip(machine, "link", "set", "eth0", "address", s.newMAC().String())
 	s.expectConnection(machine, red.floating, red.public, machine.ip)

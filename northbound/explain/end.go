@@ -80,6 +80,9 @@ func (f *fabric) whyNotRouted(l leg) string {
 	if r := l.path.Last().Rule; r != nil && r.Table == flow.TableGwDrop && r.Priority == flow.PrioritySpoofed {
 		return fmt.Sprintf("it comes from the external network, but %s is in an internal network of the router", p.Src)
 	}
+	if l.path.Last().Table == flow.TableGwLeave && (p.Dst == limitedBroadcast || p.Dst.IsMulticast()) {
+		return "a router forwards neither broadcast nor multicast"
+	}
 	if last := l.path.Last(); last.Table == flow.TableGwBlocked && last.Rule != nil {
 		return f.whyBlocked(last, p.Dst)
 	}

@@ -63,6 +63,9 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	if r.UsesExternalAddress() && l.SNATIP.IsValid() {
 		rules = append(rules, l.address(db, l.SNATIP, l.ExternalMAC, reenterTracked)...)
 	}
+	if db.Family() == model.IPv4 {
+		rules = handlers.AppendOn(rules, l.Integration, keepOnLink()...)
+	}
 	if l.Combined && db.Family() == model.IPv4 {
 		rules = append(rules, l.shortcutFrom()...)
 	}

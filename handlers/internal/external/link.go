@@ -89,6 +89,16 @@ func (l link) length(table handlers.RoutingTable) []flow.Rule {
 		})
 }
 
+// notForwarded are the IPv4 destinations that stay on their link, even in a frame for the router's MAC.
+var notForwarded = []netip.Prefix{netip.MustParsePrefix("255.255.255.255/32"), netip.MustParsePrefix("224.0.0.0/4")}
+
+func keepOnLink() (rules []flow.Rule) {
+	for _, to := range notForwarded {
+		rules = append(rules, flow.Rule{Table: flow.TableGwLeave, Priority: flow.PriorityException, Match: flow.Match{EthType: flow.EthTypeIPv4, IPDst: to}})
+	}
+	return rules
+}
+
 // resolution finds the MAC of the next hop. If that is stale or unknown, the controller asks for it. Meanwhile the
 // packet goes to the stale MAC, or else to the upstream router, which may forward it.
 func (l link) resolution(f model.Family) []flow.Rule {

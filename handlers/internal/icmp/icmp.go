@@ -28,7 +28,9 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	table := handlers.RoutingTableOf(db, r.Name)
 	rules := slices.Concat(meters(site), expiry(table), lengths(table, site.Combined))
 	if db.Family() == model.IPv6 {
-		rules = append(rules, noRoute(site.MAC))
+		rules = append(rules, noRoute(flow.Match{EthType: flow.EthTypeIPv6}, site.MAC))
+	} else if !r.EnableSNAT && routesIPv6.Of(db, r.Name) {
+		rules = append(rules, noRoute(flow.Match{Registers: handlers.RouterFlag(handlers.FlagTranslate, false), EthType: flow.EthTypeIPv4}, site.MAC))
 	}
 	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, rules...)}, nil)
 }

@@ -10,18 +10,24 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 )
 
-// noRoute reports the IPv6 packets from inside that no route takes, and counts them as dropped. Guests prefer IPv6,
-// and without an error they would wait for a timeout before they try IPv4.
-func noRoute(router model.MAC) flow.Rule {
+var routesIPv6 = state.NewFact(func(db state.View, router string) bool {
+	return len(handlers.RoutingTableOf(db.In(model.IPv6), router).Internal) > 0
+})
+
+// noRoute reports the packets from inside that no route takes, and counts them as dropped. Without an error,
+// a dual-stack guest would wait for a timeout before it tries the other family.
+func noRoute(m flow.Match, router model.MAC) flow.Rule {
+	m.EthDst = router
 	punt := handlers.Punt{Router: router, Reason: handlers.PuntNoRoute}.Actions()
 	report, _ := flow.CloneOf(append(punt, flow.Resubmit{Table: flow.TableGwMetered}))
 	return flow.Rule{
 		Table: flow.TableGwEntry, Priority: flow.PriorityNoSNAT + 1, // below all routes
-		Match: flow.Match{EthType: flow.EthTypeIPv6, EthDst: router}, Actions: []flow.Action{report}, Goto: flow.TableDrops,
+		Match: m, Actions: []flow.Action{report}, Goto: flow.TableDrops,
 	}
 }
 
@@ -72,9 +78,12 @@ func (d ipPacket) tooBig(from netip.Addr, mtu uint16) []byte {
 	return fragmentationNeeded(header.IPv4(d), from, mtu)
 }
 
-// unroutable returns the error that no route leads to the destination of an IPv6 packet, or nil.
+// unroutable returns the error that no route leads to the destination of d, or nil.
 func (d ipPacket) unroutable(from netip.Addr) []byte {
-	return errorAbout6(d, from, header.ICMPv6DstUnreachable, 0)
+	if d.family() == model.IPv6 {
+		return errorAbout6(d, from, header.ICMPv6DstUnreachable, 0)
+	}
+	return errorAbout(header.IPv4(d), from, header.ICMPv4DstUnreachable, header.ICMPv4NetUnreachable, 0)
 }
 
 // errorAbout6 makes an ICMPv6 error. There is none about an error, or a packet that is not between two hosts (RFC 4443, 2.4).
