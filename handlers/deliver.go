@@ -84,7 +84,7 @@ func (d Delivery) Rules(db state.View, p *model.Port) (rules []flow.Rule, missin
 	last := flow.Rule{
 		Switch: d.gateway.Integration, Table: flow.TableGwDrop, Priority: flow.PriorityStatefulSNAT,
 		Match:   flow.Match{EthType: flow.EthTypeIPv4, EthSrc: d.mac, IPDst: flow.Host(p.IP)},
-		Actions: append([]flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}}, PushTag(d.tag)...),
+		Actions: append([]flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: LinkAddress(db, p)}}, PushTag(d.tag)...),
 	}
 	if d.Learns() {
 		last.Goto = flow.TableForwarding

@@ -19,6 +19,14 @@ import (
 
 var vmNames = []string{"", "vm1", "vm2"}
 
+// nestedMACs are two free MACs, and those of a port and a router.
+var nestedMACs = []model.MAC{{2, 0, 0, 0, 3, 1}, {2, 0, 0, 0, 3, 2}, {2, 0, 0, 0, 0, 1}, {2, 0, 0, 0, 1, 1}}
+
+func drawAllowedMACs(t *rapid.T, own model.MAC) []model.MAC {
+	macs := rapid.SliceOfNDistinct(rapid.SampledFrom(nestedMACs), 0, 2, rapid.ID[model.MAC]).Draw(t, "allowed MACs")
+	return slices.DeleteFunc(macs, func(m model.MAC) bool { return m == own })
+}
+
 func drawPrefixes(t *rapid.T) (out []netip.Prefix) {
 	for _, p := range rapid.SliceOfN(rapid.SampledFrom(prefixes), 0, 2).Draw(t, "allowed addresses") {
 		out = append(out, netip.MustParsePrefix(p))
@@ -48,6 +56,9 @@ func drawPortStatus(t *rapid.T, mac model.MAC, n *model.Network) *model.PortStat
 		st.Targets = []model.Plug{plug()}
 	}
 	st.VirtualIPs = rapid.SliceOfNDistinct(rapid.SampledFrom(slices.Concat(vips, addresses[1:3])), 0, 2, rapid.ID[netip.Addr]).Draw(t, "virtual addresses")
+	if len(st.VirtualIPs) > 0 && rapid.Bool().Draw(t, "announced by a nested machine") {
+		st.VirtualMACs = []model.VirtualMAC{{IP: st.VirtualIPs[0], MAC: pick(t, "nested MAC", nestedMACs)}}
+	}
 	return st
 }
 

@@ -109,8 +109,8 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		PhysicalNetwork: pick(t, "physical network", []string{"", "", "ext", "net-1", "absent"}),
 		DedicatedBridge: pick(t, "dedicated bridge", maybe), DHCP: pick(t, "dhcp", maybe), Strict: rapid.Bool().Draw(t, "strict"),
 		DNSDomain: pick(t, "DNS domain", []string{"", "internal"}), ClusterIngress: rapid.Bool().Draw(t, "cluster ingress"),
-		Bandwidth: drawBandwidth(t),
-		MTU:       usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
+		Bandwidth: drawBandwidth(t), GrantedMACs: pick(t, "granted MACs", [][]model.MACRange{nil, {{Start: nestedMACs[0], End: nestedMACs[0]}}}),
+		MTU: usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
 	}
 	if id == "ext" && rapid.Bool().Draw(t, "has the upstream router") {
 		n.CIDR, n.RoutedPrefixes = "172.16.0.0/24", usually(t, "grants", nil, routedBy["r1"])
@@ -175,6 +175,7 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 
 		SecurityGroups:   some(t, "groups", securityGroups),
 		AllowedAddresses: drawPrefixes(t),
+		AllowedMACs:      drawAllowedMACs(t, mac),
 		Bandwidth:        drawBandwidth(t),
 	}
 }

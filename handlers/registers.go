@@ -14,6 +14,7 @@ const (
 	RegMark         = 3 // the conntrack mark that is still to be committed
 	RegFragmentPort = 3 // before that, in port security: the UDP destination port or ICMPv6 type of a first fragment
 	RegVRRPSource   = 3 // likewise: what is known of the source of a VRRP advertisement
+	RegAllowedMAC   = 3 // likewise: 1 if the source MAC is one of the port's allowed ones
 	RegSegment      = 4 // the Segment; on br-tun too
 	RegMulticast    = 5 // 1: the destination MAC is multicast; on br-tun too
 	RegZone         = 6 // the conntrack zone of the network of the evaluated port

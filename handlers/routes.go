@@ -212,7 +212,7 @@ var ToGateway = []flow.Action{Load(RegCentral, 1), flow.Resubmit{Table: flow.Tab
 // RouteToPort returns the actions of a worker's br-tun that route a packet to a port at its places.
 func RouteToPort(db state.View, router model.MAC, p *model.Port, places []Place, worker string) []flow.Action {
 	t := TunnelOf(db, p.NetworkID)
-	actions := []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: router}, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, flow.DecTTL{}}
+	actions := []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: router}, flow.SetMAC{Field: flow.FieldEthDst, MAC: LinkAddress(db, p)}, flow.DecTTL{}}
 	actions = append(actions, t.ToPlaces(db, worker, places)...)
 	if IsOn(places, worker) { // the packet may return to the bridge that it came from
 		actions = append(actions, TunnelSegment(t.Segment).Load(), Load(RegDirect, 1), flow.FromNowhere, flow.Resubmit{Table: flow.TableArrival})

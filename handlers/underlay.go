@@ -1,7 +1,6 @@
 package handlers
 
 import (
-	"bytes"
 	"maps"
 	"net/netip"
 	"slices"
@@ -37,7 +36,7 @@ func ProtectedMACs(db state.View, hostname string) []model.MAC {
 	if !sharesUplink.Of(db, hostname) {
 		return nil
 	}
-	return slices.SortedFunc(maps.Keys(nodeMACs.Of(db, struct{}{})), func(a, b model.MAC) int { return bytes.Compare(a[:], b[:]) })
+	return slices.SortedFunc(maps.Keys(nodeMACs.Of(db, struct{}{})), model.MAC.Compare)
 }
 
 // checkUnprotectedMAC returns a problem if a port's MAC is in ProtectedMACs.

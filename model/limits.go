@@ -14,13 +14,15 @@ const (
 	MaxText     = 4096
 	MaxListText = 128 << 10
 
-	MaxHostRoutes = 256 // of a network
-	MaxDNSServers = 64  // of a network
+	MaxHostRoutes  = 256 // of a network
+	MaxDNSServers  = 64  // of a network
+	MaxGrantedMACs = 64  // ranges of a network
 
 	MaxRoutedPrefixes  = 256 // of a network
 	MaxBlockedPrefixes = 256 // of a network, and as many allowed ones
 
 	MaxAllowedAddresses   = 256 // of a port
+	MaxAllowedMACs        = 32  // of a port
 	MaxPortSecurityGroups = 32  // of a port
 	MaxInterfaceIDs       = 64  // of a port
 	MaxForeignInterfaces  = 4   // of a port
@@ -103,12 +105,14 @@ func Sizes(o Object) (sizes []Size) {
 		list("routedPrefixes", len(o.RoutedPrefixes), MaxRoutedPrefixes)
 		list("blockedPrefixes", len(o.BlockedPrefixes), MaxBlockedPrefixes)
 		list("allowedPrefixes", len(o.AllowedPrefixes), MaxBlockedPrefixes)
+		list("grantedMacs", len(o.GrantedMACs), MaxGrantedMACs)
 		list("hostRoutes", len(o.HostRoutes), MaxHostRoutes)
 		list("dnses", len(o.DNSes), MaxDNSServers)
 		list("dhcpOptions.searchDomains", len(o.DHCPOptions.SearchDomains), MaxSearchDomains)
 		list("dhcpOptions.ntpServers", len(o.DHCPOptions.NTPServers), MaxNTPServers)
 	case *Port:
 		list("allowedAddresses", len(o.AllowedAddresses), MaxAllowedAddresses)
+		list("allowedMacs", len(o.AllowedMACs), MaxAllowedMACs)
 		list("securityGroups", len(o.SecurityGroups), MaxPortSecurityGroups)
 		list("interfaceIds", len(o.InterfaceIDs), MaxInterfaceIDs)
 		list("foreignInterfaces", len(o.ForeignInterfaces), MaxForeignInterfaces)

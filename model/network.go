@@ -87,6 +87,8 @@ type Network struct {
 	HostNameByDefault bool `json:"hostNameByDefault,omitempty" rules:"-"`
 	// ClusterIngress lets the launcher pods of VMs forward to them, as far as rules with Cluster allow.
 	ClusterIngress bool `json:"clusterIngress,omitempty" since:"19"`
+	// GrantedMACs bound the AllowedMACs of ports; see GrantsMAC.
+	GrantedMACs []MACRange `json:"grantedMacs,omitempty" since:"19"`
 	// Strict is set when a network is created, and never changes. Networks that earlier releases
 	// stored lack it, and keep working as they did: they use every uplink that may carry them, and
 	// share a VLAN id with an older network.
@@ -180,6 +182,7 @@ func (n *Network) Validate(f *Faults) {
 	}
 	ValidateDNSDomain(n.DNSDomain, f)
 	n.validateFloatingPool(f)
+	ValidateGrantedMACs(n.GrantedMACs, f)
 	if n.IPPool.Start.Is4() != n.IPPool.End.Is4() {
 		f.Add("ipPool goes from %s to %s: both must be IPv4 or both IPv6", n.IPPool.Start, n.IPPool.End)
 	}

@@ -35,6 +35,8 @@ type Port struct {
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates
 	// AllowedAddresses are what the VM may send from besides IP.
 	AllowedAddresses []netip.Prefix `json:"allowedAddresses,omitempty"`
+	// AllowedMACs are those of the machines inside the VM, which use its AllowedAddresses.
+	AllowedMACs []MAC `json:"allowedMacs,omitempty" since:"19"`
 	// Bandwidth overrides that of the network, for each direction that it sets.
 	Bandwidth Bandwidth `json:"bandwidth,omitzero" since:"16"`
 }
@@ -83,6 +85,8 @@ type PortStatus struct {
 	Targets []Plug `json:"targets,omitempty"`
 	// VirtualIPs are the allowed addresses that this port announced last, the oldest first.
 	VirtualIPs []netip.Addr `json:"virtualIps,omitempty"`
+	// VirtualMACs has an entry for each of VirtualIPs that is not at the port's own MAC.
+	VirtualMACs []VirtualMAC `json:"virtualMacs,omitempty"`
 	// Declined is the port's address while its VM refuses it with DHCPDECLINE, because another machine uses it.
 	Declined netip.Addr `json:"declined,omitzero" rules:"-"`
 }
@@ -161,6 +165,7 @@ func (p *Port) Validate(f *Faults) {
 	if p.IP6.IsValid() && p.IP.Is6() {
 		f.Add("ipAddress %s must be an IPv4 address when ipAddress6 is set", p.IP)
 	}
+	p.validateAllowedMACs(f)
 	p.Bandwidth.Validate(f)
 }
 

@@ -309,7 +309,7 @@ func hasRouterFor6(db state.View, n *model.Network) bool {
 func freeMAC(db state.View, router string, from uint64) model.MAC {
 	for ; ; from++ {
 		mac := model.MAC(binary.BigEndian.AppendUint64(nil, from)[2:])
-		if mac[0] = 0x6e; db.HolderOfMAC(mac) == nil && !db.MACHeldDown(mac, router) {
+		if mac[0] = 0x6e; db.HolderOfMAC(mac) == nil && db.PortWithMAC(mac) == nil && !db.MACHeldDown(mac, router) {
 			return mac
 		}
 	}

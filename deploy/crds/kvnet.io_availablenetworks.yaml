@@ -93,6 +93,27 @@ spec:
                 - end
                 - start
                 type: object
+              grantedMacs:
+                description: The ranges, inside which VMs may have allowedMacs.
+                items:
+                  description: MACRange is a range of unicast MACs, both ends included.
+                  properties:
+                    end:
+                      description: The last MAC.
+                      maxLength: 17
+                      pattern: ^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$
+                      type: string
+                    start:
+                      description: The first MAC.
+                      maxLength: 17
+                      pattern: ^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$
+                      type: string
+                  required:
+                  - end
+                  - start
+                  type: object
+                maxItems: 64
+                type: array
               ipv4Mode:
                 description: 'If External, kvnet gives VMs no IPv4 addresses: they
                   have static ones, or use the network''s own DHCP server.'

@@ -253,6 +253,29 @@ spec:
                 format: ipv6
                 maxLength: 45
                 type: string
+              grantedMacs:
+                description: The ranges, inside which VMs may have allowedMacs. No
+                  host of the physical network may have a MAC there. At most 64. Defaults
+                  to none.
+                items:
+                  description: MACRange is a range of unicast MACs, both ends included.
+                  properties:
+                    end:
+                      description: The last MAC.
+                      maxLength: 17
+                      pattern: ^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$
+                      type: string
+                    start:
+                      description: The first MAC.
+                      maxLength: 17
+                      pattern: ^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$
+                      type: string
+                  required:
+                  - end
+                  - start
+                  type: object
+                maxItems: 64
+                type: array
               ipv4Mode:
                 description: |-
                   How VMs get their IPv4 addresses. Defaults to DHCP, from kvnet. With External they have static ones, or get them from the network's own
@@ -406,6 +429,9 @@ spec:
             - fieldPath: .dnsDomain
               message: 'is for VMs, and a network with external: true has none'
               rule: '!has(self.dnsDomain) || size(self.dnsDomain) == 0 || !self.external'
+            - fieldPath: .grantedMacs
+              message: 'is for VMs, and a network with external: true has none'
+              rule: '!has(self.grantedMacs) || size(self.grantedMacs) == 0 || !self.external'
             - fieldPath: .vlan
               message: is immutable
               rule: has(self.vlan) == has(oldSelf.vlan)

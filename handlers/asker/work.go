@@ -300,7 +300,7 @@ func (w *work) refuse(p packet, site handlers.Site) {
 // The reset enters the client's own bridge: Open vSwitch drops a packet-out that recirculates behind a patch port.
 func (w *work) refuseOnWorker(db state.View, p packet, site handlers.Site) {
 	network, _ := handlers.RoutingTableOf(db, site.Router).SubnetWith(p.far.Addr())
-	client := db.Port(p.next)
+	client := db.PortWithMAC(p.next)
 	if client == nil || client.NetworkID != network.ID {
 		return
 	}
@@ -309,7 +309,7 @@ func (w *work) refuseOnWorker(db state.View, p packet, site handlers.Site) {
 	for _, p.sw = range handlers.BridgesOf(db, client) {
 		w.send(p, site, segment.reset, []flow.Action{
 			flow.CT{Zone: choices}, // closes the connection there
-			flow.SetMAC{Field: flow.FieldEthSrc, MAC: site.MAC}, flow.SetMAC{Field: flow.FieldEthDst, MAC: client.MAC},
+			flow.SetMAC{Field: flow.FieldEthSrc, MAC: site.MAC}, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.next},
 			handlers.TunnelSegment(handlers.TunnelOf(db, network.ID).Segment).Load(), flow.Resubmit{Table: flow.TableForward},
 		})
 	}

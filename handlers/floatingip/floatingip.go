@@ -72,12 +72,14 @@ type binding struct {
 	port     *model.Port
 	tag      uint16 // of the VM's network
 	delivery handlers.Delivery
+	// fixedMAC belongs to the fixed address.
+	fixedMAC model.MAC
 	// sourceMAC is the MAC of the floating IP in the external network.
 	sourceMAC model.MAC
 }
 
 func bindingOf(db state.View, f *model.FloatingIP, port *model.Port) (b binding, missing *model.Problem) {
-	b = binding{Site: handlers.SiteOf(db, f.RouterName), floating: f, port: port}
+	b = binding{Site: handlers.SiteOf(db, f.RouterName), floating: f, port: port, fixedMAC: handlers.LinkAddress(db, port)}
 	b.sourceMAC = b.FloatingMAC(db, f, port)
 	if b.tag, missing = handlers.VLANTag(db, port.NetworkID); missing == nil {
 		b.delivery, missing = b.DeliveryIn(db, port.NetworkID)
@@ -87,7 +89,7 @@ func bindingOf(db state.View, f *model.FloatingIP, port *model.Port) (b binding,
 
 // upstream is Fip-U: what the VM sends to the router leaves with the floating IP.
 func (b binding) upstream() flow.Rule {
-	m := flow.Match{EthType: flow.EthTypeIPv4, EthSrc: b.port.MAC, EthDst: b.MAC, IPSrc: flow.Host(b.port.IP)}
+	m := flow.Match{EthType: flow.EthTypeIPv4, EthSrc: b.fixedMAC, EthDst: b.MAC, IPSrc: flow.Host(b.port.IP)}
 	return b.entry(flow.PriorityFloatingUpstream, m, b.tag, append([]flow.Action{
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: b.PeerMAC},
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: b.sourceMAC},

@@ -68,9 +68,11 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	set := flow.Set{Rules: reserve(db, p.NetworkID, own)}
 	var rules []flow.Rule
 	if db.Family() == model.IPv4 {
-		rules = allowed(p, own, handlers.ForwardsDHCP(db, p))
+		rules = allowed(p, own, handlers.AllowedMACs(db, p), handlers.ForwardsDHCP(db, p))
 	} else {
-		set.Rules = append(set.Rules, reserve(db, p.NetworkID, p.LinkLocalAddress())...)
+		for _, mac := range handlers.MACsOf(db, p) {
+			set.Rules = append(set.Rules, reserve(db, p.NetworkID, model.WithMAC(model.LinkLocal, mac))...)
+		}
 		rules = allowedIPv6(db, p, own)
 	}
 	for _, b := range handlers.BridgesOf(db, p) {
@@ -83,33 +85,36 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 var unset = netip.MustParsePrefix("0.0.0.0/32")
 
 // allowed are the rules for what a port may send. own is invalid if it has no address that it can use.
-func allowed(p *model.Port, own netip.Addr, forwardsDHCP bool) (rules []flow.Rule) {
+func allowed(p *model.Port, own netip.Addr, macs []model.MAC, forwardsDHCP bool) (rules []flow.Rule) {
 	rules = make([]flow.Rule, 0, 5+2*len(p.AllowedAddresses))
-	allow := func(priority uint16, m flow.Match, next uint8) {
-		m.VLAN, m.EthSrc = flow.NoVLAN, p.MAC
-		rules = append(rules, flow.Rule{Table: flow.TablePortSecurity, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: next})
-	}
 	ip := func(from netip.Prefix) flow.Match { return flow.Match{EthType: flow.EthTypeIPv4, IPSrc: from} }
-	arp := func(from netip.Prefix) flow.Match {
-		return flow.Match{EthType: flow.EthTypeARP, ARPSHA: p.MAC, ARPSPA: from}
-	}
+	arp := func(from netip.Prefix) flow.Match { return flow.Match{EthType: flow.EthTypeARP, ARPSPA: from} }
+	forwardedDHCP := handlers.DHCPRequest
+	forwardedDHCP.IPSrc = unset
 
-	allow(priorityOwnMAC, flow.Match{}, flow.TableServices)
-	allow(priorityOwn, arp(unset), flow.TableServices)
+	all := senders(p.MAC, macs)
+	vm := all[0]
+	rules = append(rules, vm.pass(priorityOwnMAC, flow.Match{}, flow.TableServices))
 	if own.IsValid() {
-		allow(priorityOwn, ip(flow.Host(own)), flow.TableServices)
-		allow(priorityOwn, arp(flow.Host(own)), flow.TableServices)
+		rules = append(rules, vm.pass(priorityOwn, ip(flow.Host(own)), flow.TableServices), vm.pass(priorityOwn, arp(flow.Host(own)), flow.TableServices))
 	}
-	for _, a := range handlers.AllowedPrefixes(p) {
-		allow(priorityAllowed, ip(handlers.MatchPrefix(a)), flow.TableServices)
-		allow(priorityAllowed, arp(handlers.MatchPrefix(a)), flow.TableClaims)
+	if !forwardsDHCP {
+		// Only the controller gets these requests. They may come from any address, so that the renewal of a former one gets a NAK.
+		rules = append(rules, vm.pass(priorityOwn, handlers.DHCPRequest, flow.TableServices))
 	}
-	// Only the controller gets the requests that kvnet serves. They may come from any address, so that the
-	// renewal of a former one gets a NAK.
-	dhcp := handlers.DHCPRequest
-	if forwardsDHCP {
-		dhcp.IPSrc = unset
+	for _, s := range all {
+		rules = append(rules, s.pass(priorityOwn, arp(unset), flow.TableServices))
+		for _, a := range handlers.AllowedPrefixes(p) {
+			a = handlers.MatchPrefix(a)
+			rules = append(rules, s.pass(priorityAllowed, ip(a), flow.TableServices), s.pass(priorityAllowed, arp(a), flow.TableClaims))
+		}
+		if forwardsDHCP {
+			rules = append(rules, s.pass(priorityOwn, forwardedDHCP, flow.TableServices))
+		}
 	}
-	allow(priorityOwn, dhcp, flow.TableServices)
+	for _, mac := range macs {
+		s := firstPass(p.MAC, mac)
+		rules = append(rules, s.pass(priorityOwnMAC, flow.Match{}, flow.TableServices), s.checkAddress(flow.EthTypeIPv4), s.checkAddress(flow.EthTypeARP))
+	}
 	return dedup.By(rules, flow.Rule.Key)
 }

@@ -130,31 +130,45 @@ func messageChecks(db state.View, n *model.Node, give handlers.Give) {
 
 // allowedIPv6 are the rules for what a dual-stack port may send. own is invalid if it has no address that it can use.
 func allowedIPv6(db state.View, p *model.Port, own netip.Addr) (rules []flow.Rule) {
-	add := func(table uint8, priority uint16, m flow.Match, next uint8, actions ...flow.Action) {
-		if table == flow.TablePortSecurity && next != 0 {
-			m.VLAN, m.EthSrc = flow.NoVLAN, p.MAC
+	add := func(table uint8, priority uint16, m flow.Match, next uint8) {
+		rules = append(rules, flow.Rule{Table: table, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: next})
+	}
+	macs := handlers.AllowedMACs(db, p)
+	all := senders(p.MAC, macs)
+	vm := all[0]
+	pass := func(priority uint16, m flow.Match, next uint8, actions ...flow.Action) {
+		for _, s := range all {
+			rules = append(rules, s.pass(priority, m, next, actions...))
 		}
-		rules = append(rules, flow.Rule{Table: table, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Actions: actions, Goto: next})
+	}
+	owns := func(s sender, priority uint16, ip netip.Addr) {
+		rules = append(rules, s.pass(priority, from(anyIPv6, flow.Host(ip)), flow.TableMessages))
+		add(flow.TableTargets, flow.PriorityException+1, about(advertisement, flow.Host(ip)), flow.TableServices)
 	}
 	add(flow.TablePortSecurity, priorityAddressed, anyIPv6, 0)
-	add(flow.TablePortSecurity, priorityOwn, from(icmp6, unspecified), flow.TableMessages)
-	add(flow.TableMessages, flow.PrioritySpecific, naming(solicitation, p.MAC), flow.TableServices)
-	add(flow.TableMessages, flow.PrioritySpecific, naming(advertisement, p.MAC), flow.TableTargets)
-	for _, ip := range []netip.Addr{own, p.LinkLocalAddress()} {
-		if ip.IsValid() {
-			add(flow.TablePortSecurity, priorityOwn, from(anyIPv6, flow.Host(ip)), flow.TableMessages)
-			add(flow.TableTargets, flow.PriorityException+1, about(advertisement, flow.Host(ip)), flow.TableServices)
-		}
+	pass(priorityOwn, from(icmp6, unspecified), flow.TableMessages)
+	for _, mac := range handlers.MACsOf(db, p) {
+		add(flow.TableMessages, flow.PrioritySpecific, naming(solicitation, mac), flow.TableServices)
+		add(flow.TableMessages, flow.PrioritySpecific, naming(advertisement, mac), flow.TableTargets)
+	}
+	if own.IsValid() {
+		owns(vm, priorityOwn, own)
+	}
+	owns(vm, priorityOwn, p.LinkLocalAddress())
+	for _, mac := range macs {
+		s := firstPass(p.MAC, mac)
+		rules = append(rules, s.checkAddress(flow.EthTypeIPv6))
+		owns(s, priorityOwn+1, model.WithMAC(model.LinkLocal, mac))
 	}
 
 	others := handlers.AllowedPrefixesIn(model.IPv6, p)
 	for _, a := range others {
-		add(flow.TablePortSecurity, priorityAllowed, from(anyIPv6, a), flow.TableClaims)
+		pass(priorityAllowed, from(anyIPv6, a), flow.TableClaims)
 		add(flow.TableTargets, flow.PriorityGeneral, about(advertisement, a), flow.TableServices)
 	}
 	// Many guests choose a random link-local address. A tunnel network has one tenant, and so lets them.
 	if handlers.TunnelOf(db, p.NetworkID) != (handlers.Tunnel{}) {
-		add(flow.TablePortSecurity, priorityLinkLocal, from(anyIPv6, model.LinkLocal), flow.TableClaims)
+		pass(priorityLinkLocal, from(anyIPv6, model.LinkLocal), flow.TableClaims)
 		add(flow.TableTargets, priorityLinkLocalTarget, about(advertisement, model.LinkLocal), flow.TableServices)
 		others = append(others, model.LinkLocal)
 	}
@@ -169,13 +183,17 @@ func allowedIPv6(db state.View, p *model.Port, own netip.Addr) (rules []flow.Rul
 		harmless = append(harmless, handlers.ICMPv6(flow.RouterSolicitation), handlers.DHCPv6Request)
 	}
 	for _, m := range harmless {
-		add(flow.TablePortSecurity, priorityLinkLocal, from(m, model.LinkLocal), flow.TableMessages)
+		pass(priorityLinkLocal, from(m, model.LinkLocal), flow.TableMessages)
 	}
 	if len(others) > 0 {
-		add(flow.TablePortSecurity, priorityLinkLocal, from(vrrp, model.LinkLocal), flow.TableClaims, markUnchecked...)
+		pass(priorityLinkLocal, from(vrrp, model.LinkLocal), flow.TableClaims, markUnchecked...)
 	}
 	if own.IsValid() {
-		add(flow.TablePortSecurity, priorityLinkLocal, from(solicitation, model.LinkLocal), flow.TableMessages, flow.SetIP{Field: flow.FieldIPv6Src, IP: own})
+		fromOwn := flow.SetIP{Field: flow.FieldIPv6Src, IP: own}
+		rules = append(rules, vm.pass(priorityLinkLocal, from(solicitation, model.LinkLocal), flow.TableMessages, fromOwn))
+		if len(others) > 0 { // MetalLB advertises an allowed address from any link-local one. Neighbours learn only the target.
+			pass(priorityLinkLocal, from(advertisement, model.LinkLocal), flow.TableMessages, fromOwn)
+		}
 	}
 	return dedup.By(rules, flow.Rule.Key)
 }

@@ -100,6 +100,7 @@ func (w worker) availability(db state.View, ip netip.Addr) (rules []flow.Rule) {
 func (w worker) forwarding(db state.View, p *model.Port) []flow.Rule {
 	to, places := *p, handlers.PlacesOf(db, p)
 	to.MAC = memberMAC(db, p)
+	to.AllowedMACs = nil
 	r := w.rule(flow.TableBalanceForward, flow.PrioritySpecific, w.toMemberOf(p.IP))
 	return choosingTunnels.AppendToPort(nil, db, w.choosers(), r, places, func(worker string) []flow.Action {
 		return handlers.RouteToPort(db, w.mac, &to, places, worker)

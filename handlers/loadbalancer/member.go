@@ -19,7 +19,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*mo
 	if p == nil {
 		return flow.Set{}, []*model.Problem{waitfor.Any(model.KindPort, "a port with address %s in network %s", ip, f.network)}
 	}
-	set.Rules = append(append(f.resuming(db, p), f.upstream(p)), f.ownClient(db, ip)...)
+	set.Rules = append(append(f.resuming(db, p), f.upstream(db, p)), f.ownClient(db, ip)...)
 	set.Rules = append(set.Rules, f.memberCheck(db, ip, flow.PrioritySpecific, flow.Match{IPDst: flow.Host(ip)}, flow.TableGwDrop)...)
 	way, missing := []flow.Rule(nil), f.undelivered
 	if missing == nil {
@@ -48,8 +48,8 @@ func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 }
 
 // upstream is Lb-U: what a member sends to the router may be an answer for the balancer.
-func (f front) upstream(p *model.Port) flow.Rule {
-	return f.rule(flow.TableGwMembers, flow.PriorityLB, flow.Match{EthSrc: p.MAC, EthDst: f.mac, IPSrc: flow.Host(p.IP)},
+func (f front) upstream(db state.View, p *model.Port) flow.Rule {
+	return f.rule(flow.TableGwMembers, flow.PriorityLB, flow.Match{EthSrc: handlers.LinkAddress(db, p), EthDst: f.mac, IPSrc: flow.Host(p.IP)},
 		flow.CT{Zone: f.zone, Table: flow.TableGwResponse, NAT: flow.NAT{Kind: flow.NATKnown}})
 }
 
@@ -91,7 +91,7 @@ func (f front) directResumed(delivery flow.Rule) (rules []flow.Rule) {
 func (f front) resuming(db state.View, p *model.Port) (rules []flow.Rule) {
 	add := func(x service, actions ...flow.Action) {
 		r := f.rule(flow.TableGwEntry, flow.PriorityLBResumed, flow.Match{
-			CTState: unknownConnection, Registers: notResumed, EthSrc: p.MAC, EthDst: f.mac, IPProto: x.protocol, IPSrc: flow.Host(p.IP), TPSrc: x.ports,
+			CTState: unknownConnection, Registers: notResumed, EthSrc: handlers.LinkAddress(db, p), EthDst: f.mac, IPProto: x.protocol, IPSrc: flow.Host(p.IP), TPSrc: x.ports,
 		}, actions...)
 		if len(actions) != 0 {
 			r.Goto = flow.TableGwResumed

@@ -42,7 +42,7 @@ func (o outside) fromOwnPort(db state.View, x service, member netip.Addr) (rules
 		flow.SetIP{Field: flow.FieldIPSrc, IP: o.fip.FloatingIP},
 	}, o.toUpstream()...)
 	m := flow.Match{
-		Registers: notResumed, EthSrc: portOf(db, o.network, member).MAC, EthDst: o.mac,
+		Registers: notResumed, EthSrc: handlers.LinkAddress(db, portOf(db, o.network, member)), EthDst: o.mac,
 		IPProto: x.protocol, IPSrc: flow.Host(member), TPSrc: x.ports, Fragment: flow.FragmentNo,
 	}
 	for _, m.IPDst = range o.clients {

@@ -135,7 +135,7 @@ func addressesOf(db state.View, p *model.Port) []netip.Addr {
 func (w worker) fromItself(db state.View, p *model.Port) (rules []flow.Rule) {
 	record := flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: handlers.Field(handlers.RegDirect), NAT: flow.NAT{Kind: flow.NATSource, IPMin: w.gateIP, IPMax: w.gateIP}}
 	for _, ip := range w.ownAddresses(db, p.IP) {
-		m := flow.Match{Registers: w.segment.Exactly(), EthDst: p.MAC, IPSrc: flow.Host(ip)}
+		m := flow.Match{Registers: w.segment.Exactly(), EthDst: handlers.LinkAddress(db, p), IPSrc: flow.Host(ip)}
 		rules = append(rules, then(w.rule(flow.TableBalanceRecord, flow.PriorityException, m, handlers.Load(handlers.RegDirect, handlers.MarkItself), record), flow.TableOutput))
 	}
 	return rules

@@ -91,7 +91,7 @@ func (w worker) evictSYN() flow.Rule {
 // translation are the rules of a member's worker for the packets that clients' workers send to it.
 func (w worker) translation(db state.View, p *model.Port) (rules []flow.Rule) {
 	deliver := func(table uint8, priority uint16, m flow.Match, nat ...flow.Action) {
-		toMember := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, flow.Resubmit{Table: flow.TableBalanceRecord}}
+		toMember := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: handlers.LinkAddress(db, p)}, flow.Resubmit{Table: flow.TableBalanceRecord}}
 		rules = append(rules, w.rule(table, priority, m, slices.Concat(nat, toMember)...))
 	}
 	toPort := func(port uint16) flow.Action {

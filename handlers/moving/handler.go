@@ -36,7 +36,9 @@ func place(db state.View, st *model.PortStatus, give handlers.Give) {
 		if a.Target {
 			set.Rules = append(set.Rules, target(a, p.MAC, db.Addressing6(p.NetworkID).Prefix.IsValid())...)
 		} else if announced && !a.Learning {
-			set.Rules = append(set.Rules, announcement(a, p.MAC))
+			for _, mac := range handlers.MACsOf(db, p) {
+				set.Rules = append(set.Rules, announcement(a, mac))
+			}
 		}
 	}
 	set.Rules = append(set.Rules, loadbalancer.AffinityTransfer(db, p)...)

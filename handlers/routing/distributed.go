@@ -265,9 +265,11 @@ func distributedPort(db state.View, p *model.Port, give handlers.Give) {
 	}
 	for _, router := range routers {
 		var set flow.Set
-		route := func(worker string) []flow.Action { return handlers.RouteToPort(db, router.mac, p, places, worker) }
 		for _, ip := range addresses {
 			if router.prefix.Contains(ip) {
+				route := func(worker string) []flow.Action {
+					return handlers.RouteToPort(db, router.mac, handlers.WithAddress(p, ip), places, worker)
+				}
 				r := toPrefix(flow.TableRoute, router.mac, flow.Host(ip))
 				r.Priority = priorityHost(db.Family())
 				set.Rules = routerTunnels.AppendToPort(set.Rules, db, router.name, r, places, route)

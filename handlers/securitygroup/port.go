@@ -46,7 +46,9 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 			own = append(own, ownConnections(p, ip)...)
 		}
 		if len(attachments) == 1 && !handlers.MayBeAnywhere(db, p) {
-			own = append(own, commitAtIngress(p.MAC, zone))
+			for _, mac := range handlers.MACsOf(db, p) {
+				own = append(own, commitAtIngress(mac, zone))
+			}
 		}
 		if db.Family() == model.IPv4 && handlers.ForwardsDHCP(db, p) { // see linkMessages for DHCPv6
 			requests, responses := forwardedDHCP(p, handlers.NetworkOf(db, p.NetworkID).Prefix())

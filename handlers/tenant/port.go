@@ -8,7 +8,7 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// port forwards frames for a port's MAC to its worker, from each worker where its network has a port.
+// port forwards frames for a port's MACs to its worker, from each worker where its network has a port.
 // During a live migration they go to both of its workers.
 func port(db state.View, p *model.Port, give handlers.Give) {
 	t := handlers.TunnelOf(db, p.NetworkID)
@@ -17,10 +17,13 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 	places := handlers.PlacesOf(db, p)
 	var set flow.Set
-	if places[0] != (handlers.Place{}) {
-		m := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), EthDst: p.MAC}
+	for _, mac := range handlers.MACsOf(db, p) {
+		if places[0] == (handlers.Place{}) {
+			break
+		}
+		m := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), EthDst: mac}
 		r := flow.Rule{Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: m}
-		set.Rules = shared.NetworkTunnels.AppendToPort(nil, db, p.NetworkID, r, places, func(worker string) []flow.Action {
+		set.Rules = shared.NetworkTunnels.AppendToPort(set.Rules, db, p.NetworkID, r, places, func(worker string) []flow.Action {
 			if worker == "" {
 				return t.ToPlaces(db, "", places)
 			}

@@ -184,6 +184,17 @@ func limitCases(seed uint64) []limitCase {
 			network.Name = strings.Repeat("x", n)
 			return only(network)
 		}},
+		{model.KindNetwork, "grantedMacs", entries, model.MaxGrantedMACs, func(n int) []model.Object {
+			network := sceneNetwork(0)
+			network.GrantedMACs = listOf(n, func(i int) model.MACRange { return model.MACRange{Start: mac(0x06, 2*i), End: mac(0x06, 2*i+1)} })
+			return only(network)
+		}},
+		{model.KindPort, "allowedMacs", entries, model.MaxAllowedMACs, func(n int) []model.Object {
+			p := scenePort(0)
+			p.AllowedAddresses = prefixes(model.MaxAllowedAddresses)
+			p.AllowedMACs = listOf(n, func(i int) model.MAC { return mac(0x06, i) })
+			return only(p)
+		}},
 		{model.KindPort, "allowedAddresses", entries, model.MaxAllowedAddresses, func(n int) []model.Object {
 			p := scenePort(0)
 			p.AllowedAddresses = prefixes(n)

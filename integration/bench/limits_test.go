@@ -35,8 +35,8 @@ func TestEveryListOfTheSceneHasACaseAtItsLimit(t *testing.T) {
 	cases := limitCases(testseed.Get(t))
 	for _, o := range scene() {
 		for _, s := range model.Sizes(o) {
-			// REST can't write interfaceIds, and no rule depends on them.
-			if !strings.HasPrefix(s.Unit, "bytes") && s.Field != "interfaceIds" &&
+			// REST can't write interfaceIds and foreignInterfaces, and no rule depends on them.
+			if !strings.HasPrefix(s.Unit, "bytes") && s.Field != "interfaceIds" && s.Field != "foreignInterfaces" &&
 				!slices.ContainsFunc(cases, func(c limitCase) bool { return c.kind == o.Kind() && c.field == s.Field && c.unit == s.Unit }) {
 				t.Fatalf("no case for the %s in %s of a %s", s.Unit, s.Field, o.Kind())
 			}

@@ -45,6 +45,7 @@ func TestIPv6(t *testing.T) {
 		{"static routes", staticRoutes6, long, common},
 		{"load balancer", balancer6, short, common},
 		{"virtual address", virtualAddress6, long, common},
+		{"allowed MACs", nestedMachinesIn, long, common},
 		{"the LAN's router", lanRouter6, long, []layoutPair{{flat, flat}}},
 		{"a network gets IPv6 when its owner asks", optInToIPv6, long, common},
 		{"a router takes IPv6 only from dual-stack networks", onlyFromDualStack, long, []layoutPair{{flat, vxlan}, {flat, vlan}}},
@@ -203,7 +204,12 @@ func virtualAddress6(s *site, l layoutPair) {
 	s.settle()
 	for _, owner := range (hosts{b, a, b}) {
 		s.addAddress(owner, virtual)
-		s.must(owner.gratuitousARP(virtual)(nil))
+		source := endpoint{owner.mac, virtual}
+		if owner == a { // as MetalLB does in a guest with stable privacy addresses
+			source.ip = netip.MustParseAddr("fe80::1234:5678:9abc:def0")
+		}
+		s.expectDelivery("the advertisement", owner.advertise(source, endpoint{owner.mac, virtual}), clients[:2], nil)
+		s.expectDrop("that of a neighbour's address", owner.advertise(source, endpoint{owner.mac, clients[0].ip}), clients[1])
 		s.expectDrop("the advertisement of a VM that is not allowed the address", clients[0].gratuitousARP(virtual), a, b)
 		for _, c := range clients {
 			s.expectConnection(c, virtual, owner, c.ip)

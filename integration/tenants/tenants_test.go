@@ -32,6 +32,7 @@ func TestTenants(t *testing.T) {
 
 		{"a virtual address follows gratuitous ARP", virtualAddress, short, []layout{vlan, vxlan, vxlanOnBrInt}},
 		{"a VM routes an allowed prefix", vmAsRouter, short, []layout{vxlan, vxlanOnBrInt, vlan}},
+		{"machines inside a VM use its allowed MACs", nestedMachines, short, []layout{vxlanOnBrInt, vlan, vxlan}},
 		{"neighbours learn the MAC of a reused address", reusedAddress, long, []layout{vxlan, vxlanOnBrInt, vlan}},
 
 		{"connections end with their port", connectionsOfDeletedPort, short, []layout{vxlan, vlan}},

@@ -83,8 +83,8 @@ func namedPlace(db state.Snapshot, p *model.Port) *model.PortStatus {
 			st.Declined = p.IP
 		}
 		for _, ip := range old.VirtualIPs {
-			if mayHold(db, p, ip) {
-				st.VirtualIPs = append(st.VirtualIPs, ip)
+			if mac := old.MACOf(ip); mayHold(db, p, ip) && (mac == p.MAC || slices.Contains(p.AllowedMACs, mac)) {
+				addVirtual(st, ip, mac)
 			}
 		}
 	}

@@ -24,35 +24,50 @@ func mayHold(snap state.Snapshot, p *model.Port, ip netip.Addr) bool {
 	return true
 }
 
-// Announced returns the statuses that change when the VM of a port has announced an address: the
+// Announced returns the statuses that change when an address is announced from a port's own or allowed MAC: the
 // port gains it as a virtual address, and its former holder loses it. It returns none if the port
-// holds the address already or may not.
+// holds the address at that MAC already, or may not hold it.
 func Announced(db state.Snapshot, mac model.MAC, ip netip.Addr) (changed []*model.PortStatus) {
-	p := db.Port(mac)
+	p := db.PortWithMAC(mac)
 	if p == nil || !mayHold(db, p, ip) {
 		return nil
 	}
 	next := namedPlace(db, p)
 	if old := db.PortStatus(p); old != nil {
-		if old.NetworkID != p.NetworkID || slices.Contains(old.VirtualIPs, ip) {
+		if old.NetworkID != p.NetworkID || slices.Contains(old.VirtualIPs, ip) && old.MACOf(ip) == mac {
 			return nil
 		}
-		*next = *old
-		next.Meta = model.Meta{}
+		next = withoutVirtual(old, ip)
 	}
-	kept := next.VirtualIPs[max(0, len(next.VirtualIPs)+1-model.MaxVirtualIPs):]
-	next.VirtualIPs = append(slices.Clone(kept), ip)
+	for len(next.VirtualIPs) >= model.MaxVirtualIPs {
+		next = withoutVirtual(next, next.VirtualIPs[0])
+	}
+	addVirtual(next, ip, mac)
 	for key := range db.PortStatusesByVirtualIP(p.NetworkID, ip) {
 		if old, ok := db.Get(model.KindPortStatus, key).(*model.PortStatus); ok && key != p.Key() {
-			former := *old
-			former.Meta, former.VirtualIPs = model.Meta{}, nil
-			for _, other := range old.VirtualIPs {
-				if other != ip {
-					former.VirtualIPs = append(former.VirtualIPs, other)
-				}
-			}
-			changed = append(changed, &former)
+			changed = append(changed, withoutVirtual(old, ip))
 		}
 	}
 	return append(changed, next)
+}
+
+func addVirtual(st *model.PortStatus, ip netip.Addr, mac model.MAC) {
+	st.VirtualIPs = append(st.VirtualIPs, ip)
+	if mac != st.MAC {
+		st.VirtualMACs = append(st.VirtualMACs, model.VirtualMAC{IP: ip, MAC: mac})
+	}
+}
+
+// withoutVirtual returns a status that lacks a virtual address, and has lists of its own.
+func withoutVirtual(old *model.PortStatus, ip netip.Addr) *model.PortStatus {
+	next := *old
+	next.Meta = model.Meta{}
+	next.VirtualIPs = nil
+	next.VirtualMACs = nil
+	for _, other := range old.VirtualIPs {
+		if other != ip {
+			addVirtual(&next, other, old.MACOf(other))
+		}
+	}
+	return &next
 }

@@ -58,6 +58,22 @@ func (v View) HolderOfMAC(mac model.MAC) (holder model.Object) {
 	return holder
 }
 
+// PortWithMAC returns the port whose own MAC it is, else the oldest that lists it as an allowed one, or nil.
+func (v View) PortWithMAC(mac model.MAC) *model.Port {
+	if p := v.Port(mac); p != nil {
+		return p
+	}
+	return oldest(list(v, typed(v.t).ports, portByAllowedMAC, mac.String()))
+}
+
+// IsNextHopMAC reports whether a MAC was written or learned for a router's upstream router.
+func (v View) IsNextHopMAC(mac model.MAC) bool {
+	v.family = model.IPv4
+	written := oldest(list(v, typed(v.t).routers, routerByPeerMAC, mac.String()))
+	learned := oldest(list(v, typed(v.t).routerStatuses, routerStatusByPeerMAC, mac.String()))
+	return written != nil || learned != nil
+}
+
 // RouterByMAC returns the router that uses a MAC in its networks, or nil.
 func (v View) RouterByMAC(mac model.MAC) *model.Router {
 	if r, ok := v.HolderOfMAC(mac).(*model.Router); ok && v.ActiveRouterMAC(r) == mac {

@@ -198,6 +198,7 @@ var (
 		return append(ipam.PrefixKeys(static...), "true")
 	})
 	routerByPeer       = by("peer", func(r *model.Router) []string { return ifValid(cmp.Or(r.Peer, &model.PeerRouter{}).IP) })
+	routerByPeerMAC    = by("peerMac", func(r *model.Router) []string { return macKeys(cmp.Or(r.Peer, &model.PeerRouter{}).MAC) })
 	routerByMAC        = by("mac", func(r *model.Router) []string { return one(r.MAC.String()) })
 	routerBySubstitute = by("substitute", func(r *model.Router) []string { return one(r.SubstituteMAC().String()) })
 	routerBySNAT       = by("snat", func(r *model.Router) []string {
@@ -207,6 +208,7 @@ var (
 		return addressKeys(r.External.NetworkID, r.SNATIP(), r.External.IP6)
 	})
 	routerStatusByPrefix  = by("prefix", func(s *model.RouterStatus) []string { return ipam.PrefixKeys(s.Routed...) })
+	routerStatusByPeerMAC = by("peerMac", func(s *model.RouterStatus) []string { return macKeys(s.PeerMAC) })
 	routerStatusByGateway = byNames("gateway", func(s *model.RouterStatus) []string { return one(s.Gateway) })
 	routerStatusByZone    = byNames("zone", func(s *model.RouterStatus) []string {
 		if s.CombinedZone != 0 {
@@ -264,8 +266,9 @@ var (
 		}
 		return one(p.NetworkID)
 	})
-	portByGroup = by("group", func(p *model.Port) []string { return p.SecurityGroups })
-	portByVM    = by("vm", func(p *model.Port) []string { return one(p.VMName) })
+	portByAllowedMAC = by("allowedMac", func(p *model.Port) []string { return macKeys(p.AllowedMACs...) })
+	portByGroup      = by("group", func(p *model.Port) []string { return p.SecurityGroups })
+	portByVM         = by("vm", func(p *model.Port) []string { return one(p.VMName) })
 
 	floatingIPByRouter  = by("router", func(f *model.FloatingIP) []string { return one(f.RouterName) })
 	floatingIPByAddress = by("address", func(f *model.FloatingIP) []string { return ifValid(f.FloatingIP) })
@@ -427,14 +430,14 @@ func row[T model.Object](o T) []string { return []string{o.Key()} }
 func newTables(db *statedb.DB) *tables {
 	t := &tables{
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByTag, networkByPrefix),
-		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
-		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
+		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByPeerMAC, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
+		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
 		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType, nodeByRole),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),
-		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary, routerStatusByZone.secondary, routerStatusByPrefix),
+		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary, routerStatusByZone.secondary, routerStatusByPrefix, routerStatusByPeerMAC),
 		loadBalancerStatuses: newTable[*model.LoadBalancerStatus](db, "load-balancer-statuses", loadBalancerStatusByMember.secondary),
 		nodeStatuses:         newTable[*model.NodeStatus](db, "node-statuses"),
 		portStatuses:         newTable[*model.PortStatus](db, "port-statuses", portStatusByDevice.secondary, portStatusByPlace.secondary, portStatusByVirtualIP.secondary, portStatusByList),
@@ -482,4 +485,14 @@ func (t *tables) of(kinds []model.Kind) []statedb.TableMeta {
 		}
 	}
 	return out
+}
+
+// macKeys leaves out the zero MAC, which stands for none.
+func macKeys(macs ...model.MAC) (keys []string) {
+	for _, mac := range dedup.List(macs) {
+		if !mac.IsZero() {
+			keys = append(keys, mac.String())
+		}
+	}
+	return keys
 }

@@ -58,7 +58,17 @@ type Network struct {
 	ClusterIngress *bool `json:"clusterIngress,omitempty" read:"exact" example:"false" onos:"-"`
 	// kvnet answers queries to the network's DNS servers for VM.DOMAIN and LOADBALANCER.DOMAIN, and DHCP adds the domain to the search list. At most 125 characters. ONOS has no such field.
 	DNSDomain *string `json:"dnsDomain,omitempty" read:"exact" example:"internal" maxLength:"125" onos:"-" wide:"DNS-DOMAIN"`
+	// Up to 64 ranges, inside which ports may have allowedMacs. If absent, VMs from Kubernetes have them only in a tunnel network of their own namespace, and other ports anywhere. ONOS has no such field.
+	GrantedMACs []MACRange `json:"grantedMacs,omitempty" read:"exact" validate:"dive" onos:"-" restricts:"true"`
 } // @name KubevirtNetwork
+
+// MACRange is a range of unicast MACs, both ends included.
+type MACRange struct {
+	// The first MAC.
+	Start *string `json:"start" read:"exact" validate:"required,mac48" example:"52:54:00:00:00:00" format:"mac"`
+	// The last MAC.
+	End *string `json:"end" read:"exact" validate:"required,mac48" example:"52:54:00:00:00:ff" format:"mac"`
+} // @name MacRange
 
 // IPPool is the range that a network's addresses are taken from, both ends
 // included.
@@ -129,6 +139,9 @@ func (n *Network) convert() *model.Network {
 	if pool := n.FloatingPool; pool != nil {
 		out.FloatingPool = model.IPPool{Start: address(pool.Start), End: address(pool.End)}
 	}
+	for _, r := range n.GrantedMACs {
+		out.GrantedMACs = append(out.GrantedMACs, model.MACRange{Start: mac(r.Start), End: mac(r.End)})
+	}
 	out.RoutedPrefixes = exactPrefixes(n.RoutedPrefixes)
 	out.BlockedPrefixes, out.AllowedPrefixes = exactPrefixes(n.BlockedPrefixes), exactPrefixes(n.AllowedPrefixes)
 	for _, r := range n.HostRoutes {
@@ -183,6 +196,9 @@ func NetworkOf(n *model.Network) *Network {
 	}
 	if n.HasFloatingPool() {
 		out.FloatingPool = &FloatingPool{addressText(n.FloatingPool.Start), addressText(n.FloatingPool.End)}
+	}
+	for _, r := range n.GrantedMACs {
+		out.GrantedMACs = append(out.GrantedMACs, MACRange{upperMAC(r.Start), upperMAC(r.End)})
 	}
 	out.RoutedPrefixes = prefixTexts(n.RoutedPrefixes)
 	out.BlockedPrefixes, out.AllowedPrefixes = prefixTexts(n.BlockedPrefixes), prefixTexts(n.AllowedPrefixes)

@@ -32,6 +32,8 @@ type Port struct {
 	SecurityGroups []string `json:"securityGroups" example:"sg-1"`
 	// Prefixes from which the VM may send besides ipAddress, for example for an address that it shares with others. ONOS has no such field.
 	AllowedAddresses []string `json:"allowedAddresses,omitempty" validate:"dive,prefix" example:"192.0.2.100/32" format:"cidr" onos:"-"`
+	// Up to 32 MACs of machines inside the VM, which may use its allowedAddresses. Each must be unique in the cluster. ONOS has no such field.
+	AllowedMACs []string `json:"allowedMacs,omitempty" read:"exact" validate:"dive,mac48" example:"52:54:00:00:00:01" format:"mac" onos:"-"`
 	// The port's limits, in place of its network's. ONOS has no such field.
 	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`
 } // @name KubevirtPort
@@ -101,6 +103,10 @@ func (p *Port) Apply(old model.Object) model.Object {
 		AllowedAddresses: allowed,
 		Bandwidth:        p.Bandwidth.model(),
 	}
+	for i := range p.AllowedMACs {
+		out.AllowedMACs = append(out.AllowedMACs, mac(&p.AllowedMACs[i]))
+	}
+	out.AllowedMACs = unique(out.AllowedMACs)
 	auto := text(p.IP) == autoAddress
 	present, _ := old.(*model.Port)
 	given := present != nil && present.IPGiven
@@ -132,6 +138,9 @@ func PortOf(p *model.Port) *Port {
 	}
 	for _, a := range p.AllowedAddresses {
 		out.AllowedAddresses = append(out.AllowedAddresses, a.String())
+	}
+	for _, allowed := range p.AllowedMACs {
+		out.AllowedMACs = append(out.AllowedMACs, *upperMAC(allowed))
 	}
 	if p.PortNumber != nil {
 		out.PortNumber = new(strconv.FormatUint(uint64(*p.PortNumber), 10))

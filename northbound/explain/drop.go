@@ -41,7 +41,7 @@ func (f *fabric) whyNotSwitched(l leg) string {
 
 // plugTrouble says what is wrong with the interface of the port with a MAC; empty: nothing.
 func (f *fabric) plugTrouble(mac model.MAC) string {
-	p := f.DB.Port(mac)
+	p := f.DB.PortWithMAC(mac)
 	if p == nil {
 		return ""
 	}
@@ -63,7 +63,7 @@ func (f *fabric) whyNotClassified(s trace.Step) string {
 
 // whyForged says why port security drops a packet.
 func (f *fabric) whyForged(p trace.Packet) string {
-	vm := f.DB.Port(p.EthSrc)
+	vm := f.DB.PortWithMAC(p.EthSrc)
 	if vm == nil {
 		return fmt.Sprintf("the source MAC %s does not belong to the interface's port", p.EthSrc)
 	}
@@ -82,9 +82,9 @@ func (f *fabric) whyForged(p trace.Packet) string {
 // whyRefused says which security groups have refused a packet.
 func (f *fabric) whyRefused(l leg, stage string) string {
 	p := l.path.Packet
-	vm, direction, way, far := f.DB.Port(p.EthDst), "ingress", "in", "from "+p.Src.String()
+	vm, direction, way, far := f.DB.PortWithMAC(p.EthDst), "ingress", "in", "from "+p.Src.String()
 	if stage == stageEgress {
-		vm, direction, way, far = f.DB.Port(p.EthSrc), "egress", "out", "to "+p.Dst.String()
+		vm, direction, way, far = f.DB.PortWithMAC(p.EthSrc), "egress", "out", "to "+p.Dst.String()
 	}
 	switch {
 	case vm == nil:
@@ -105,7 +105,7 @@ func (f *fabric) whyRefused(l leg, stage string) string {
 // whyNotDelivered says why a bridge with VMs has neither an interface nor an uplink for a packet.
 func (f *fabric) whyNotDelivered(l leg) string {
 	last, p := l.path.Last(), l.path.Packet
-	to, node := f.DB.Port(p.EthDst), last.Bridge.Node
+	to, node := f.DB.PortWithMAC(p.EthDst), last.Bridge.Node
 	if why := cmp.Or(f.plugTrouble(p.EthDst), f.plugTrouble(p.EthSrc)); why != "" {
 		return why
 	}

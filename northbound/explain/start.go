@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers/loadbalancer"
 	"kvnet/handlers/network"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/internal/vmname"
 	"kvnet/southbound/packet"
 	"kvnet/southbound/trace"
@@ -32,7 +33,7 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 		return lost("%s", trouble)
 	}
 	if p.EthSrc = strangerMAC; from.port != nil {
-		p.EthSrc = from.port.MAC
+		p.EthSrc = macFor(f.DB, from.port, p.Src)
 	}
 	var x plug
 	if from.port != nil {
@@ -52,6 +53,11 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	return lost("neither %s nor %s is on a known worker, so the packet does not pass through kvnet", p.Src, p.Dst)
 }
 
+// macFor returns the one of a port's MACs from which an address was announced.
+func macFor(db state.Snapshot, p *model.Port, ip netip.Addr) model.MAC {
+	return handlers.LinkAddress(viewOf(db, ip), handlers.WithAddress(p, ip))
+}
+
 // destinationMAC returns the MAC to which a machine in a network sends a packet, or why it finds none.
 func (f *fabric) destinationMAC(stored *model.Network, dst netip.Addr) (mac model.MAC, trouble string) {
 	n := viewOf(f.DB, dst).Network(stored.ID)
@@ -63,7 +69,7 @@ func (f *fabric) destinationMAC(stored *model.Network, dst netip.Addr) (mac mode
 	case dst.IsMulticast():
 		return packet.MulticastMAC(dst), ""
 	case vm != nil && vm.NetworkID == stored.ID:
-		return vm.MAC, ""
+		return model.EmbeddedMAC(dst), ""
 	case n == nil:
 		return mac, fmt.Sprintf("network %s has no cidr6", stored.ID)
 	case dst == stored.LinkLocalGateway():
@@ -105,7 +111,7 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 		return f.DB.ActiveRouterMAC(r), ""
 	}
 	if p := db.HolderOfAddress(n.ID, ip); p != nil {
-		return p.MAC, ""
+		return macFor(f.DB, p, ip), ""
 	}
 	if ip == n.GatewayIP && ip.Is4() && network.HasStandIn(db, n.ID) {
 		return model.ResponderMAC, ""
@@ -169,10 +175,10 @@ func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop
 
 // receiver returns the machine at the end of a path.
 func (f *fabric) receiver(p trace.Path) machine {
-	if vm := f.DB.Port(p.Packet.EthDst); vm != nil {
+	if vm := f.DB.PortWithMAC(p.Packet.EthDst); vm != nil {
 		return machine{port: vm, network: f.DB.Network(vm.NetworkID)}
 	}
-	if from := f.DB.Port(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC && !f.routes(p.Last().Bridge) {
+	if from := f.DB.PortWithMAC(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC && !f.routes(p.Last().Bridge) {
 		return machine{network: f.DB.Network(from.NetworkID)}
 	}
 	return machine{}

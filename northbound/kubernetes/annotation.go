@@ -40,6 +40,7 @@ type vmAnnotations struct {
 type addressing struct {
 	ip      string // empty: one from the pool
 	allowed []netip.Prefix
+	macs    []model.MAC
 
 	bandwidth model.Bandwidth
 	// keepsBandwidth says that bandwidth is invalid, so the port keeps what it has.
@@ -64,7 +65,7 @@ func (a *vmAnnotations) unreadable(network string, n int) bool {
 	return a.invalid[addressingKey{network, n}] || a.incomplete && n >= len(a.addresses[network])
 }
 
-// readAddresses reads the annotation with the addresses. A bad entry of allowedAddresses is left out.
+// readAddresses reads the annotation with the addresses. A bad entry of allowedAddresses or allowedMacs is left out.
 func (v *vm) readAddresses(text string) {
 	if text == "" {
 		return
@@ -81,11 +82,12 @@ func (v *vm) readAddresses(text string) {
 			Network   string          `json:"network"`
 			Address   string          `json:"ipAddress"`
 			Allowed   any             `json:"allowedAddresses"`
+			MACs      json.RawMessage `json:"allowedMacs"`
 			Bandwidth json.RawMessage `json:"bandwidth"`
 		}
 		err := json.Unmarshal(raw, &x) // after a value of the wrong type it reads on
-		if err == nil && (x.Network == "" || x.Address == "" && x.Allowed == nil && x.Bandwidth == nil) {
-			err = errors.New("each element needs network and ipAddress, allowedAddresses or bandwidth")
+		if err == nil && (x.Network == "" || x.Address == "" && x.Allowed == nil && x.MACs == nil && x.Bandwidth == nil) {
+			err = errors.New("each element needs network and ipAddress, allowedAddresses, allowedMacs or bandwidth")
 		}
 		if err != nil {
 			v.ignore("annotation %s: [%d]: %v", addressesAnnotation, i, err)
@@ -106,6 +108,9 @@ func (v *vm) readAddresses(text string) {
 			v.allowedTotal += len(allowed)
 		}
 		element := addressing{ip: x.Address, allowed: allowed}
+		if x.MACs != nil {
+			element.macs = v.readMACs(fmt.Sprintf("annotation %s: [%d].allowedMacs", addressesAnnotation, i), x.MACs)
+		}
 		if x.Bandwidth != nil {
 			if element.bandwidth, err = team.ReadBandwidth(fmt.Sprintf("[%d].bandwidth", i), x.Bandwidth); err != nil {
 				v.ignore("annotation %s: %v", addressesAnnotation, err)

@@ -64,11 +64,14 @@ func nameFor(reader *object, p *model.Port) string {
 	return p.QualifiedVMName()
 }
 
-// infrastructureWith names the router, next hop or gateway that has the requested MAC, or returns "". In
+// infrastructureWith names the router, nested machine, next hop or gateway that has the requested MAC, or returns "". In
 // the legacy namespaces a VM may be the next hop.
 func (m *mirror) infrastructureWith(db state.Snapshot, r *portRequest) string {
 	if db.HolderOfMAC(r.mac) != nil {
 		return "a router"
+	}
+	if p := db.PortWithMAC(r.mac); p != nil && p.MAC != r.mac && p != r.old {
+		return "a machine inside a VM"
 	}
 	if r.attachment.legacy && m.legacy.has(r.vm.Namespace) {
 		return ""
@@ -98,7 +101,7 @@ func (m *mirror) addressesOf(r *portRequest) addressing {
 			r.note("allowedAddresses: %s is refused: network %s does not belong to this namespace", p, r.attachment.network)
 		}
 	}
-	out := addressing{ip: asked.ip, allowed: m.availableAllowed(r, allowed)}
+	out := addressing{ip: asked.ip, allowed: m.availableAllowed(r, allowed), macs: asked.macs}
 	// A running guest keeps using its lease, and port security would drop its packets.
 	edited := vm.running && asked.ip != nth(vm.started[r.network], r.index).ip
 	if ip, err := netip.ParseAddr(asked.ip); err == nil && edited && current != nil && current.IP.IsValid() && current.IP != ip {

@@ -55,6 +55,7 @@ func (r *portRequest) usableAddresses() (addressing, error) {
 	v, current := r.vm.vm, r.current()
 	asked, stored := nth(v.addresses[r.network], r.index), addressing{keepsBandwidth: true}
 	if current != nil {
+		stored.macs = current.AllowedMACs
 		if stored.allowed = current.AllowedAddresses; current.IP.IsValid() && !current.IPGiven {
 			stored.ip = current.IP.String()
 		}

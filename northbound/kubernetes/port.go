@@ -312,6 +312,9 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	next.ForeignInterfaces = m.interfacesOutside(r.vm.vm, isKvnets)
 	next.Origin = r.vm.origin()
 	next.Origin.Part = r.name
+	if macs := m.allowedMACsOf(r, next, addresses.macs); len(macs) > 0 {
+		next.AllowedMACs = macs
+	}
 	if n := m.db.Snapshot().Network(next.NetworkID); n != nil && n.Origin.Kind == networkDefinitions.name {
 		next.NetworkNamespace = r.attachment.owner
 	}

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/gin-gonic/gin"
 
 	"kvnet/cluster/store"
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
@@ -143,7 +145,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	obj := o.Apply(nil)
-	if err := cmp.Or(s.checkRoutes(obj, nil), s.checkAddresses(obj, nil)); err != nil {
+	if err := cmp.Or(s.checkRoutes(obj, nil), s.checkAddresses(obj, nil), s.checkMACs(obj, nil)); err != nil {
 		return err
 	}
 	obj, rev, err := s.create(ctx, o, obj)
@@ -188,6 +190,25 @@ func (s *Server) checkAddresses(o, stored model.Object) error {
 	return nil
 }
 
+// checkMACs refuses a port with a new MAC that belongs to something else, or that its network does not grant. stored may be nil.
+func (s *Server) checkMACs(o, stored model.Object) error {
+	p, ok := o.(*model.Port)
+	if !ok {
+		return nil
+	}
+	db := s.db.Snapshot().View
+	old, _ := stored.(*model.Port)
+	if holder := db.PortWithMAC(p.MAC); holder != nil && holder.MAC != p.MAC {
+		return refuse(http.StatusConflict, "macAddress %s is in the allowedMacs of port %s", p.MAC, holder.MAC)
+	}
+	for i, mac := range p.AllowedMACs {
+		if why := handlers.WhyNotAllowed(db, p, mac); why != "" && (old == nil || !slices.Contains(old.AllowedMACs, mac)) {
+			return badRequest("allowedMacs[%d] %s %s", i, mac, why)
+		}
+	}
+	return nil
+}
+
 // answerWrite answers the write of an object. Kvnet may have chosen the address of a port, so
 // the answer shows it.
 func (s *Server) answerWrite(c *gin.Context, status int, o model.Object) error {
@@ -219,7 +240,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
 		}
 		former = old
-		return cmp.Or(check(old), s.checkRoutes(next, old), s.checkAddresses(next, old))
+		return cmp.Or(check(old), s.checkRoutes(next, old), s.checkAddresses(next, old), s.checkMACs(next, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return r.absent(key)

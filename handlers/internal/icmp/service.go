@@ -172,7 +172,7 @@ func asReceiver(db state.View, site handlers.Site, p punted, ip []byte) []output
 	link := packet.Ethernet{Src: site.ExternalMAC, Dst: site.MAC, VLAN: tag}
 	if subnet, ok := handlers.RoutingTableOf(db, site.Router).SubnetWith(receiver); ok {
 		if port := db.HolderOfAddress(subnet.ID, receiver); port != nil {
-			link.Src = port.MAC
+			link.Src = handlers.LinkAddress(db, handlers.WithAddress(port, receiver))
 		}
 	}
 	return frames(link, []flow.Action{flow.Resubmit{Table: flow.TableGwRoutes}}, ip)

@@ -26,9 +26,11 @@ func limits(db state.View, a handlers.Attachment, p *model.Port, rates model.Rat
 	for _, r := range unlimited {
 		r.Priority += flow.PriorityException
 		r.Match = subject.Match(r.Match)
-		r.Match.EthDst = p.MAC
 		r.Actions = append([]flow.Action{handlers.LimitIngress}, r.Actions...)
-		rules = append(rules, r)
+		for _, mac := range handlers.MACsOf(db, p) {
+			r.Match.EthDst = mac
+			rules = append(rules, r)
+		}
 	}
 	return rules
 }

@@ -18,10 +18,16 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	attachments, missing := handlers.Attachments(db, p)
 	anywhere := handlers.MayBeAnywhere(db, p)
 	rates := handlers.RatesOf(db, p)
+	macs := handlers.MACsOf(db, p)
 	var rules []flow.Rule
 	for _, a := range attachments {
-		rules = append(rules, handlers.On(a.DPID, slices.Concat(classify(db, a, p.MAC, anywhere, rates.Egress != 0),
-			forward(a, p.MAC, anywhere || len(attachments) > 1), output(a, p.MAC), limits(db, a, p, rates))...)...)
+		for _, mac := range macs {
+			if mac == p.MAC || a.Interface == "" {
+				rules = handlers.AppendOn(rules, a.DPID, classify(db, a, p, mac, anywhere, rates.Egress != 0)...)
+			}
+			rules = handlers.AppendOn(rules, a.DPID, forward(a, p, mac, anywhere || len(attachments) > 1)...)
+		}
+		rules = handlers.AppendOn(rules, a.DPID, slices.Concat(output(a, p.MAC), limits(db, a, p, rates))...)
 	}
 	if len(attachments) > 0 {
 		rules = appendDirectARP(append(rules, reserveMAC(db, p, attachments)...), db, p, attachments)
@@ -34,9 +40,9 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 }
 
-// classify recognises the port by its interface, or by its MAC on unbound interfaces with the right tag.
-func classify(db state.View, a handlers.Attachment, mac model.MAC, anywhere, limited bool) []flow.Rule {
-	r := flow.Rule{Priority: flow.PrioritySpecific, Actions: []flow.Action{handlers.SubjectOf(mac).Load(), a.Segment.Load()}, Goto: flow.TablePortSecurity}
+// classify recognises the port by its interface, or by one of its MACs on unbound interfaces with the right tag.
+func classify(db state.View, a handlers.Attachment, p *model.Port, mac model.MAC, anywhere, limited bool) []flow.Rule {
+	r := flow.Rule{Priority: flow.PrioritySpecific, Actions: []flow.Action{handlers.SubjectOf(p.MAC).Load(), a.Segment.Load()}, Goto: flow.TablePortSecurity}
 	if limited {
 		r.Actions = append(r.Actions, handlers.LimitEgress)
 	}
@@ -64,7 +70,7 @@ func classify(db state.View, a handlers.Attachment, mac model.MAC, anywhere, lim
 	return []flow.Rule{r}
 }
 
-// reserveMAC keeps other interfaces from using the port's MAC, on the bridges that accept unknown MACs.
+// reserveMAC keeps other interfaces from using the port's MACs, on the bridges that accept unknown MACs.
 func reserveMAC(db state.View, p *model.Port, attachments []handlers.Attachment) (rules []flow.Rule) {
 	policy := db.Policy()
 	if !policy.Guarded() {
@@ -74,7 +80,9 @@ func reserveMAC(db state.View, p *model.Port, attachments []handlers.Attachment)
 	reserve := func(s handlers.Switch) {
 		if !done[s.DPID] {
 			done[s.DPID] = true
-			rules = append(rules, flow.Rule{Switch: s.DPID, Table: flow.TableClassifyMAC, Priority: flow.PriorityGeneral, Match: flow.Match{EthSrc: p.MAC}})
+			for _, mac := range handlers.MACsOf(db, p) {
+				rules = append(rules, flow.Rule{Switch: s.DPID, Table: flow.TableClassifyMAC, Priority: flow.PriorityGeneral, Match: flow.Match{EthSrc: mac}})
+			}
 		}
 	}
 	for _, a := range attachments {
@@ -104,12 +112,12 @@ var openSwitches = state.NewFact(func(db state.View, network string) (out []hand
 	return out
 })
 
-// forward makes the port the destination of frames for its MAC. If the VM may be elsewhere, what local VMs
+// forward makes the port the destination of frames for one of its MACs. If the VM may be elsewhere, what local VMs
 // send goes there too.
-func forward(a handlers.Attachment, mac model.MAC, elsewhere bool) (rules []flow.Rule) {
+func forward(a handlers.Attachment, p *model.Port, mac model.MAC, elsewhere bool) (rules []flow.Rule) {
 	r := flow.Rule{
 		Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: flow.Match{EthDst: mac},
-		Actions: []flow.Action{handlers.SubjectOf(mac).Load()}, Goto: flow.TableIngress,
+		Actions: []flow.Action{handlers.SubjectOf(p.MAC).Load()}, Goto: flow.TableIngress,
 	}
 	if a.Learning && a.Tenant == 0 {
 		return []flow.Rule{r} // NORMAL keeps VLANs apart, and finds the uplink

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/mdlayher/ndp"
@@ -18,7 +19,7 @@ import (
 
 // Recorder stores who holds a virtual address.
 type Recorder interface {
-	// Announced says that the VM of a port has claimed an address.
+	// Announced says that an address was claimed from a port's own or allowed MAC.
 	Announced(ctx context.Context, mac model.MAC, ip netip.Addr) error
 }
 
@@ -72,8 +73,11 @@ func (l *Listener) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	if !ok {
 		return // a guest may send anything
 	}
-	p := db.Port(claim.mac)
-	if p == nil || model.MAC(frame[6:12]) != p.MAC || len(decide.Announced(db, p.MAC, claim.ip)) == 0 {
+	p := db.PortWithMAC(claim.mac)
+	if p == nil || model.MAC(frame[6:12]) != claim.mac || len(decide.Announced(db, claim.mac, claim.ip)) == 0 {
+		return
+	}
+	if !slices.Contains(handlers.MACsOf(db.View, p), claim.mac) {
 		return
 	}
 	if claim.tentative && db.In(model.IPv6).HolderOfAddress(p.NetworkID, claim.ip) != nil {

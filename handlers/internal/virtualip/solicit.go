@@ -98,7 +98,10 @@ func (l *Listener) solicit(ctx context.Context, sender Sender, limits *portlimit
 		}
 		attachments, _ := handlers.Attachments(db, p)
 		for _, a := range attachments {
-			actions := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}, handlers.SubjectOf(p.MAC).Load(), a.Segment.Load()}
+			actions := []flow.Action{handlers.SubjectOf(p.MAC).Load(), a.Segment.Load()}
+			if len(p.AllowedMACs) == 0 { // otherwise it stays a multicast, which reaches the machines inside the VM too
+				actions = append(actions, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC})
+			}
 			if a.Learning {
 				actions = append(actions, handlers.PushTag(a.Segment.Tag())...)
 			}

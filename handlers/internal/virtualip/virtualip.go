@@ -25,10 +25,13 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	if len(prefixes) == 0 {
 		return
 	}
-	rules := []flow.Rule{handlers.ToController(0, p.MAC, flow.Match{EthType: flow.EthTypeARP})}
+	punt := handlers.ToController(0, p.MAC, flow.Match{EthType: flow.EthTypeARP})
 	if db.Family() == model.IPv6 {
-		rules[0] = handlers.IPv6ToController(0, p.MAC)
+		punt = handlers.IPv6ToController(0, p.MAC)
+	} else if len(p.AllowedMACs) > 0 {
+		punt.Match.EthSrc = model.MAC{} // the listener checks it
 	}
+	rules := []flow.Rule{punt}
 	report := func(table, next uint8, m flow.Match) {
 		priority := flow.PrioritySpecific
 		if table == flow.TableMessages { // it replaces a rule of port security

@@ -193,6 +193,13 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	if len(p.AllowedAddresses) > 0 || p.Addressless() {
 		d.add("virtual addresses", virtual...)
 	}
+	if len(p.AllowedMACs) > 0 {
+		var usable []string
+		for _, mac := range handlers.AllowedMACs(db.View, p) {
+			usable = append(usable, mac.String())
+		}
+		d.add("allowed MACs in effect", usable...)
+	}
 	if n := db.Network(p.NetworkID); n != nil && !n.DHCPOptions.IsZero() {
 		d.add("DHCP lease", dhcp.Describe(db.View, p.MAC)...)
 	}
@@ -261,7 +268,11 @@ func virtualAddressesOf(db state.Snapshot, p *model.Port) (out []string) {
 	if st := db.PortStatus(p); st != nil {
 		for _, ip := range st.VirtualIPs {
 			if holder := db.HolderOfAddress(p.NetworkID, ip); holder != nil && holder.MAC == p.MAC {
-				out = append(out, ip.String())
+				text := ip.String()
+				if mac := st.MACOf(ip); mac != p.MAC {
+					text += " at " + mac.String()
+				}
+				out = append(out, text)
 			}
 		}
 	}

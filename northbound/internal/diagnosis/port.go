@@ -57,6 +57,14 @@ func sourceWarnings(db state.Snapshot, p *model.Port) (out []string) {
 	if len(p.AllowedAddresses) > 0 && !policy.Guarded() {
 		out = append(out, "allowedAddresses only name virtual addresses and restrict nothing: --guard is false, so the VM may send from any address")
 	}
+	for _, mac := range p.AllowedMACs {
+		if why := handlers.WhyNotAllowed(db.View, p, mac); why != "" {
+			out = append(out, fmt.Sprintf("allowedMacs: %s has no effect, because it %s", mac, why))
+		}
+	}
+	if len(p.AllowedMACs) > 0 && len(p.AllowedAddresses) == 0 && !p.Addressless() && policy.Guarded() {
+		out = append(out, "the machines with the allowedMacs have no address to send from: list their addresses in allowedAddresses")
+	}
 	return out
 }
 

@@ -86,6 +86,8 @@ func (t Test) Mismatch(seen tap.Seen) string {
 		switch own := t.db.In(model.FamilyOf(ip)).Port(t.port.MAC); {
 		case !ip.IsValid():
 			continue
+		case slices.Contains(handlers.AllowedMACs(t.db, t.port), mac):
+			continue // a machine inside the VM
 		case mac != t.port.MAC && isFromIdleInterface(frame) && (t.InPod() || t.Responds(seen)):
 			continue // the pod's own interfaces
 		case mac != t.port.MAC:

@@ -48,9 +48,10 @@ func PortsAt(db state.Snapshot, ip netip.Addr) (ports []*model.Port) {
 	return ports
 }
 
-// WithLinkLocal returns the port whose MAC yields a link-local address, or nil.
+// WithLinkLocal returns the port of which a MAC yields a link-local address, or nil.
 func WithLinkLocal(db state.Snapshot, ip netip.Addr) *model.Port {
-	if p := db.Port(model.EmbeddedMAC(ip)); p != nil && p.LinkLocalAddress() == ip {
+	mac := model.EmbeddedMAC(ip)
+	if p := db.PortWithMAC(mac); p != nil && model.WithMAC(model.LinkLocal, mac) == ip {
 		return p
 	}
 	return nil

@@ -26,6 +26,7 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		RouterBandwidth   json.RawMessage `json:"routerBandwidth"`
 		RoutedPrefixes    json.RawMessage `json:"routedPrefixes"`
 		FloatingPool      json.RawMessage `json:"floatingPool"`
+		GrantedMACs       json.RawMessage `json:"grantedMacs"`
 		External          bool            `json:"external"`
 	}
 	if json.Unmarshal(raw, &s) != nil {
@@ -48,6 +49,9 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		}
 		if s.FloatingPool != nil && json.Unmarshal(s.FloatingPool, &p.FloatingPool) != nil {
 			p.FloatingPool = Pool{Start: netip.IPv4Unspecified()} // which is no valid pool either
+		}
+		if s.GrantedMACs != nil && json.Unmarshal(s.GrantedMACs, &p.GrantedMACs) != nil {
+			p.GrantedMACs = []MACRange{{End: model.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}} // which revokes nothing
 		}
 		return p
 	case KindSecurityGroup:
@@ -131,8 +135,8 @@ func (t Translator) standIn(o *Object) *Object {
 	return &out
 }
 
-// withoutRevoked returns what is stored for an invalid ProviderNetwork, less the routed prefixes and floating
-// addresses that its spec no longer grants. It is nil if there are none.
+// withoutRevoked returns what is stored for an invalid ProviderNetwork, less the routed prefixes, floating
+// addresses and MACs that its spec no longer grants. It is nil if there are none.
 func (t Translator) withoutRevoked(o *Object) *model.Network {
 	spec, old := specOf[*ProviderNetworkSpec](o), stored[*model.Network](t.DB, o.ID())
 	if spec == nil || old == nil {
@@ -158,10 +162,29 @@ func (t Translator) withoutRevoked(o *Object) *model.Network {
 	} else { // an invalid pool revokes nothing
 		n.FloatingPool = old.FloatingPool
 	}
-	if slices.Equal(n.RoutedPrefixes, old.RoutedPrefixes) && n.FloatingPool == old.FloatingPool {
+	n.GrantedMACs = commonRanges(old.GrantedMACs, spec.grantedMACs())
+	if slices.Equal(n.RoutedPrefixes, old.RoutedPrefixes) && n.FloatingPool == old.FloatingPool && slices.Equal(n.GrantedMACs, old.GrantedMACs) {
 		return nil
 	}
 	return &n
+}
+
+// commonRanges returns the parts of the stored ranges that are still granted.
+func commonRanges(stored, granted []model.MACRange) (kept []model.MACRange) {
+	for _, had := range stored {
+		var parts []model.MACRange
+		for _, g := range granted {
+			if both, ok := had.Intersect(g); ok {
+				parts = append(parts, both)
+			}
+		}
+		if slices.Contains(parts, had) {
+			parts = []model.MACRange{had}
+		}
+		kept = append(kept, parts...)
+	}
+	kept = dedup.List(kept)
+	return kept[:min(len(kept), model.MaxGrantedMACs)]
 }
 
 func nameOf(id string) string {

@@ -25,6 +25,13 @@ func (o DHCPOptions) model() model.DHCPOptions {
 	}
 }
 
+func (s *ProviderNetworkSpec) grantedMACs() (ranges []model.MACRange) {
+	for _, r := range s.GrantedMACs {
+		ranges = append(ranges, model.MACRange(r))
+	}
+	return ranges
+}
+
 // networkDefaults returns the defaults that were decided for a network, or else those for a new one.
 func (t Translator) networkDefaults(o *Object) Allocated {
 	if decided, isStored := o.Allocated.WithStored(t.DB, o.Ref); isStored || !decided.IsZero() {
@@ -83,6 +90,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		if err == nil {
 			n.BlockedPrefixes, n.AllowedPrefixes = spec.BlockedPrefixes, spec.AllowedPrefixes
 			n.FloatingPool = model.IPPool(spec.FloatingPool)
+			n.GrantedMACs = spec.grantedMACs()
 			n.ExternalIPv4 = spec.IPv4Mode == IPv4External
 			n.RoutedPrefixes, err = spec.RoutedPrefixes, spec.addIPv6(n)
 		}

@@ -128,6 +128,9 @@ func (s *ProviderNetworkSpec) validate() error {
 	if s.IPv4Mode != "" && (s.External || s.IPv4Mode != IPv4DHCP && s.IPv4Mode != IPv4External) {
 		faults.Add("ipv4Mode must be DHCP or External, and excludes external: true")
 	}
+	if model.ValidateGrantedMACs(s.grantedMACs(), &faults); s.External && len(s.GrantedMACs) > 0 {
+		faults.Add("grantedMacs is for VMs, and a network with external: true has none")
+	}
 	if s.External && (s.ClusterIngress || s.DNSDomain != nil && *s.DNSDomain != "") {
 		faults.Add("clusterIngress and dnsDomain are for VMs, and a network with external: true has none")
 	}

@@ -178,11 +178,28 @@ const (
 	IPv4External IPv4Mode = "External"
 )
 
+// MACRange is a range of unicast MACs, both ends included.
+type MACRange struct {
+	// The first MAC.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=17
+	// +kubebuilder:validation:Pattern=`^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$`
+	Start model.MAC `json:"start"`
+	// The last MAC.
+	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=17
+	// +kubebuilder:validation:Pattern=`^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$`
+	End model.MAC `json:"end"`
+}
+
 // ProviderNetworkSpec is the spec of a ProviderNetwork.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.ipv4Mode) || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".ipv4Mode"
 // +kubebuilder:validation:XValidation:rule="!has(self.clusterIngress) || !self.clusterIngress || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".clusterIngress"
 // +kubebuilder:validation:XValidation:rule="!has(self.dnsDomain) || size(self.dnsDomain) == 0 || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".dnsDomain"
+// +kubebuilder:validation:XValidation:rule="!has(self.grantedMacs) || size(self.grantedMacs) == 0 || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".grantedMacs"
 // +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
 // +kubebuilder:validation:XValidation:rule="!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".routedPrefixes"
 // +kubebuilder:validation:XValidation:rule="!has(self.floatingPool) || self.external",message="needs external: true",fieldPath=".floatingPool"
@@ -197,6 +214,9 @@ type ProviderNetworkSpec struct {
 	// DHCP server, and can take the address of any host there. A VM that has or requests an address from kvnet keeps it, and is held to it.
 	// +kubebuilder:validation:Enum=DHCP;External
 	IPv4Mode IPv4Mode `json:"ipv4Mode"`
+	// The ranges, inside which VMs may have allowedMacs. No host of the physical network may have a MAC there. At most 64. Defaults to none.
+	// +kubebuilder:validation:MaxItems=64
+	GrantedMACs []MACRange `json:"grantedMacs"`
 	// Adds IPv6: the network's /64. A change renumbers its VMs and routers.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49

@@ -192,6 +192,9 @@ type AvailableNetworkStatus struct {
 	// If External, kvnet gives VMs no IPv4 addresses: they have static ones, or use the network's own DHCP server.
 	// +kubebuilder:validation:Enum=DHCP;External
 	IPv4Mode IPv4Mode `json:"ipv4Mode,omitempty"`
+	// The ranges, inside which VMs may have allowedMacs.
+	// +kubebuilder:validation:MaxItems=64
+	GrantedMACs []MACRange `json:"grantedMacs,omitempty"`
 }
 
 // AvailableSubnet is a prefix of an AvailableNetwork.
@@ -245,5 +248,9 @@ func (t Translator) Available(namespace, name string, usedPercent int) (s Availa
 		}
 		subnets = append(subnets, AvailableSubnet{a.Prefix, n.Gateway6(), pool, usedPercent})
 	}
-	return AvailableNetworkStatus{spec.External, n.MTU, subnets, n.RoutedPrefixes, orNil(Pool(n.FloatingPool)), spec.IPv4Mode}, true
+	var macs []MACRange
+	for _, r := range n.GrantedMACs {
+		macs = append(macs, MACRange(r))
+	}
+	return AvailableNetworkStatus{spec.External, n.MTU, subnets, n.RoutedPrefixes, orNil(Pool(n.FloatingPool)), spec.IPv4Mode, macs}, true
 }

@@ -1,0 +1,66 @@
+package handlers
+
+import (
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// AllowedMACs returns those of a port's allowed MACs that it may use.
+func AllowedMACs(db state.View, p *model.Port) []model.MAC {
+	if len(p.AllowedMACs) == 0 {
+		return nil
+	}
+	return usableMACs.Of(db, p.MAC)
+}
+
+// usableMACs keeps a change of the network, of a node or of a router from the rules of ports whose MACs it does not concern.
+var usableMACs = state.NewFact(func(db state.View, own model.MAC) []model.MAC {
+	p := db.Port(own)
+	if p == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.AllowedMACs), func(mac model.MAC) bool { return WhyNotAllowed(db, p, mac) != "" })
+})
+
+// MACsOf returns the own MAC of a port, followed by its AllowedMACs.
+func MACsOf(db state.View, p *model.Port) []model.MAC {
+	return append([]model.MAC{p.MAC}, AllowedMACs(db, p)...)
+}
+
+// LinkAddress returns the MAC that belongs to a port's address. That is an allowed one if the port is WithAddress of a nested machine.
+func LinkAddress(db state.View, p *model.Port) model.MAC {
+	if len(p.AllowedMACs) == 0 {
+		return p.MAC
+	}
+	if st := db.PortStatus(p); st != nil && slices.Contains(AllowedMACs(db, p), st.MACOf(p.IP)) {
+		return st.MACOf(p.IP)
+	}
+	return p.MAC
+}
+
+// WhyNotAllowed says why a port, which need not be stored, may not use a MAC besides its own, or returns "".
+// It names no other object, because tenants read it.
+func WhyNotAllowed(db state.View, p *model.Port, mac model.MAC) string {
+	db = db.In(model.IPv4)
+	n := db.Network(p.NetworkID)
+	holder := db.PortWithMAC(mac)
+	switch {
+	case model.WhyNoAllowedMAC(mac) != "":
+		return model.WhyNoAllowedMAC(mac)
+	case mac == p.MAC:
+		return "is the port's own MAC"
+	case n != nil && !n.GrantsMAC(p, mac):
+		return "is not within the grantedMacs of network " + model.Shown(n.ID)
+	case holder != nil && holder.MAC != p.MAC:
+		return "is in use by another port"
+	case db.HolderOfMAC(mac) != nil || db.MACHeldDown(mac, ""):
+		return "is in use by a router"
+	case db.IsNextHopMAC(mac):
+		return "is in use by a router's next hop"
+	case nodeByMAC.Of(db, mac) != "":
+		return "is in use by a node"
+	}
+	return ""
+}
