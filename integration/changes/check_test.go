@@ -124,7 +124,7 @@ func (s *site) settle() error {
 		flowErr = s.awaitFlows(fresh, slices.Concat(fresh, slices.DeleteFunc(without(others, fresh), unrelated)))
 	}
 	clear(s.touched)
-	return errors.Join(traceErr, flowErr)
+	return errors.Join(traceErr, flowErr, s.await(s.checkClusterIngress), s.await(s.checkNames))
 }
 
 func (s *site) awaitGuests() error {
@@ -184,6 +184,9 @@ func (s *site) checkMemberStates() error {
 
 func (s *site) checkTrace(p *path) error {
 	e := p.want
+	if e.untraced {
+		return nil
+	}
 	if p.from != nil && !p.from.network.attached && !p.from.network.Type.IsTunnel() {
 		return nil // a trace assumes that such a network has a router of its own
 	}

@@ -121,14 +121,21 @@ func (g *guest) configure4(l lease4) (err error) {
 		}
 	}
 	for _, r := range l.routes {
-		err = errors.Join(err, g.netlink.RouteReplace(&netlink.Route{Dst: r.Dest, Gw: r.Router}))
+		err = errors.Join(err, g.netlink.RouteReplace(g.route(r)))
 	}
 	for _, r := range old.routes {
 		if !slices.ContainsFunc(l.routes, func(kept *dhcpv4.Route) bool { return kept.Dest.String() == r.Dest.String() }) {
-			err = errors.Join(err, g.netlink.RouteDel(&netlink.Route{Dst: r.Dest, Gw: r.Router}))
+			err = errors.Join(err, g.netlink.RouteDel(g.route(r)))
 		}
 	}
 	return err
+}
+
+func (g *guest) route(r *dhcpv4.Route) *netlink.Route {
+	if r.Router.IsUnspecified() {
+		return &netlink.Route{Dst: r.Dest, LinkIndex: g.eth0.Attrs().Index, Scope: netlink.SCOPE_LINK}
+	}
+	return &netlink.Route{Dst: r.Dest, LinkIndex: g.eth0.Attrs().Index, Gw: r.Router}
 }
 
 // renew6 extends the lease. A guest without one asks for an address if the last advertisement told it to.

@@ -219,6 +219,9 @@ func (v *vm) wantedConfiguration() (facts []string) {
 			}
 		}
 	}
+	if n.clusterIngress && v == n.tenant.servers[0] {
+		facts = append(facts, routeFact(model.ClusterPeer, netip.Addr{}))
+	}
 	slices.Sort(facts)
 	return facts
 }

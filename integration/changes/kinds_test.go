@@ -11,7 +11,7 @@ import (
 	"kvnet/model"
 )
 
-// What networks tell their guests: two of IPv4, then two of IPv6. Nothing is sent there.
+// What networks tell their guests: two of IPv4, then two of IPv6. Only queries for local names are sent there.
 var (
 	nameServers = []netip.Addr{
 		netip.MustParseAddr("198.51.100.53"), netip.MustParseAddr("198.51.100.54"),
@@ -37,6 +37,10 @@ var kinds = []kind{
 	{"network/routes", 2, (*site).changeHostRoutes},
 	{"network/gateway", 1, (*site).changeGatewayAddress},
 	{"network/mtu", 1, (*site).changeMTU},
+	{"network/domain", 2, (*site).changeDomain},
+	{"network/cluster", 2, (*site).changeClusterIngress},
+	{"group/cluster", 2, (*site).changeClusterRule},
+	{"port/macs", 2, (*site).changeAllowedMACs},
 	{"port/address", 3, (*site).changeAddress},
 	{"port/group", 2, (*site).changeGroup},
 	{"port/delete", 3, (*site).deleteOrCreateVM},
@@ -173,7 +177,7 @@ func (s *site) deleteOrCreateVM(t *tenant) string {
 		t.web.members = without(t.web.members, []*vm{v})
 	}
 	v.deleted, t.web.former = true, without(t.web.former, []*vm{v})
-	s.must(v.mobile.Unplug(s.ctx, s.Node(v.worker)))
+	s.unplug(v, v.worker)
 	return fmt.Sprintf("%s is deleted; listed as a member: %t", v.name, slices.Contains(t.web.members, v))
 }
 
@@ -186,7 +190,7 @@ func (s *site) migrate(t *tenant) string {
 	v.worker = pickOther(s, s.Workers, source)
 	s.plug(v)
 	s.write()
-	s.must(v.mobile.Unplug(s.ctx, s.Node(source)))
+	s.unplug(v, source)
 	return fmt.Sprintf("%s migrates to %s", v.name, v.worker)
 }
 

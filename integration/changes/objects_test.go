@@ -57,6 +57,9 @@ type network struct {
 	mode        model.IPv6Mode
 	dnses       []netip.Addr
 	hostRoutes  []netip.Prefix // through the gateway
+
+	domain         string
+	clusterIngress bool
 }
 
 func (n *network) has(f model.Family) bool { return f == model.IPv4 || n.prefix6.IsValid() }
@@ -93,6 +96,7 @@ func (n *network) body() object {
 		}
 	}
 	body["hostRoutes"] = routes
+	body["dnsDomain"], body["clusterIngress"] = n.domain, n.clusterIngress
 	return body
 }
 
@@ -142,7 +146,13 @@ func (v *vm) body() object {
 		if v.network.has(model.IPv6) {
 			allowed = append(allowed, t.behind(model.IPv6))
 		}
+		if v == t.servers[0] {
+			allowed = append(allowed, netip.PrefixFrom(t.back.Address(nestedHost), 32))
+		}
 		body["allowedAddresses"] = allowed
+	}
+	if v == t.servers[0] && t.nested {
+		body["allowedMacs"] = []string{t.nestedMAC().String()}
 	}
 	return body
 }
@@ -165,8 +175,11 @@ func allTraffic() (all []traffic) {
 	return all
 }
 
-func groupBody(id string, closed map[traffic]bool) object {
+func groupBody(id string, closed map[traffic]bool, admitsCluster bool) object {
 	var rules []object
+	if admitsCluster {
+		rules = append(rules, object{"direction": "ingress", "cluster": true})
+	}
 	for _, t := range allTraffic() {
 		if !closed[t] {
 			rules = append(rules, object{"direction": t.direction, "etherType": familyName(t.family), "protocol": t.protocol})
@@ -233,6 +246,10 @@ type tenant struct {
 	servers     []*vm // in back
 	vms         []*vm
 	closed      map[traffic]bool // in the restricted group
+
+	nested        bool        // the first server has allowedMacs
+	pod           *lab.Mobile // of the first server
+	admitsCluster bool        // the restricted group does
 
 	routerMAC    byte // its last byte
 	externalHost int
@@ -333,8 +350,8 @@ func (s *site) objects() (all []stored) {
 	external["cidr6"], external["ipv6Mode"] = external6, model.ModeExternal
 	add("network", testbed.External.ID, external)
 	for _, t := range s.tenants {
-		add("security-group", t.name+"-open", groupBody(t.name+"-open", nil))
-		add("security-group", t.name+"-restricted", groupBody(t.name+"-restricted", t.closed))
+		add("security-group", t.name+"-open", groupBody(t.name+"-open", nil, false))
+		add("security-group", t.name+"-restricted", groupBody(t.name+"-restricted", t.closed, t.admitsCluster))
 		for _, n := range t.networks() {
 			add("network", n.ID, n.body())
 		}

@@ -44,6 +44,7 @@ type expectation struct {
 	from      netip.Addr
 	to        netip.AddrPort // invalid: the path does not exist now
 	unknown   bool           // the manual leaves it open, or it depends on the member
+	untraced  bool           // a trace does not know the address before the first flow
 	internet  bool           // the receiver
 	receivers []*vm
 	port      uint16     // at the receiver
@@ -241,6 +242,7 @@ func (s *site) addPaths() {
 		owner = t
 		add(t.client, s.toVM(t.servers[0]), one, families...)
 		add(t.neighbour, s.toVM(t.servers[1]), one, families...)
+		add(t.neighbour, toNestedMachine(t), one, model.IPv4)
 		add(t.servers[2], s.toVM(t.client), one, families...)
 		add(t.client, s.toInternet(), one, families...)
 		add(t.servers[0], s.toInternet(), one, families...)

@@ -74,7 +74,7 @@ func (s *site) must(err error) {
 }
 
 func (s *site) addTenant(name string, front, back model.NetworkType) {
-	t := &tenant{name: name, number: len(s.tenants) + 1, closed: map[traffic]bool{}, snat: true}
+	t := &tenant{name: name, number: len(s.tenants) + 1, closed: map[traffic]bool{}, snat: true, nested: true, admitsCluster: true}
 	t.externalHost, t.routed = 100+10*t.number, map[model.Family]bool{model.IPv6: true}
 	modes := []model.IPv6Mode{model.ModeSLAAC, model.ModeDHCPv6}
 	newNetwork := func(role string, i int, kind model.NetworkType) *network {
@@ -83,6 +83,7 @@ func (s *site) addTenant(name string, front, back model.NetworkType) {
 				ID: name + "-" + role, CIDR: fmt.Sprintf("10.1.%d.0/24", i+1), Type: kind, Segment: uint32(100*t.number + i), MTU: testbed.TunnelMTU,
 			},
 			tenant: t, attached: true, gatewayHost: 1, prefix6: t.prefixes6()[i], mode: modes[(i+t.number)%2],
+			domain: domains[1], clusterIngress: true,
 			dnses: []netip.Addr{nameServers[0], nameServers[2]}, hostRoutes: []netip.Prefix{hostRoutes[0], hostRoutes[2]},
 		}
 	}
@@ -100,6 +101,8 @@ func (s *site) addTenant(name string, front, back model.NetworkType) {
 	t.web = &balancer{name: name + "-web", network: t.back, host: 100, port: webPort, targetPort: webTarget}
 	t.web.members = []*vm{t.servers[0], t.servers[1]}
 	t.forwardTo(t.servers[2])
+	s.addNestedMachine(t)
+	s.addPod(t)
 	s.tenants = append(s.tenants, t)
 }
 
@@ -132,7 +135,18 @@ func (s *site) plug(v *vm) {
 	if v.network.Type == model.NetworkVLAN {
 		s.must(node.Vsctl(s.ctx, "set", "port", port, fmt.Sprint("tag=", v.network.Segment)))
 	}
+	if t := v.network.tenant; v == t.servers[0] {
+		s.plugPod(t.pod, node, port)
+	}
 	s.must(v.mobile.Run(s.ctx, node))
+}
+
+func (s *site) unplug(v *vm, worker string) {
+	s.t.Helper()
+	s.must(v.mobile.Unplug(s.ctx, s.Node(worker)))
+	if t := v.network.tenant; v == t.servers[0] {
+		s.must(t.pod.Unplug(s.ctx, s.Node(worker)))
+	}
 }
 
 // setUpOutside gives the upstream router IPv6, and makes its switch snoop MLD.

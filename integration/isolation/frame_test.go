@@ -28,8 +28,9 @@ var (
 	internet   = netip.MustParseAddr("203.0.113.5")
 )
 
-// frame is an Ethernet frame and its origin: a VM, or else a host on a physical network.
+// frame is an Ethernet frame and its origin: the pod of a VM, a VM, or else a host on a physical network.
 type frame struct {
+	pod *port
 	vm  *port
 	lan string
 
@@ -41,6 +42,8 @@ type frame struct {
 	ttl          uint8 // 0: 64
 	operation    uint16
 	senderMAC    mac
+	isRewritten  bool   // the switch has replaced its source address
+	question     string // makes it a DNS query
 	message6
 }
 
@@ -74,6 +77,9 @@ func (f frame) encode(id int) []byte {
 	put := binary.BigEndian.AppendUint16
 	payload := binary.BigEndian.AppendUint32([]byte(idPrefix), uint32(id))
 	payload = append(payload, make([]byte, 32)...) // reach Ethernet's minimum size
+	if f.question != "" {
+		payload = encodeQuery(f.question, id)
+	}
 	b := slices.Concat(f.dst[:], f.src[:])
 	for _, tag := range f.tags {
 		b = put(put(b, typeVLAN), uint16(tag))
@@ -121,6 +127,9 @@ func (f frame) String() string {
 		s += fmt.Sprintf(" ARP operation %d, sender %s %s, target %s", f.operation, f.senderMAC, f.srcIP, f.dstIP)
 	default:
 		s += fmt.Sprintf(" type %#04x", f.etherType)
+	}
+	if f.pod != nil {
+		return s + " from the pod of " + f.pod.name
 	}
 	if f.vm == nil {
 		return s + " from a host on " + f.lan

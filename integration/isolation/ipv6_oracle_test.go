@@ -16,7 +16,17 @@ func (n *network) hasLANRouter() bool { return !n.isTunnel() && n.router == nil 
 func (n *network) isVIP(ip netip.Addr) bool { return n.member != nil && ip == n.address(vipHost) }
 
 func (t *topology) owns(p *port, ip netip.Addr) bool {
-	return ip == p.linkLocal() || t.owner(p.network, ip) == p
+	return slices.ContainsFunc(p.macs(), func(m mac) bool { return t.ownsAt(p, m, ip) })
+}
+
+// ownsAt reports whether an address belongs to one of a port's MACs.
+func (t *topology) ownsAt(p *port, m mac, ip netip.Addr) bool {
+	return ip == eui64(linkLocal, m) || m == p.mac && t.owner(p.network, ip) == p
+}
+
+// mayClaimSource is mayClaim for the source of a frame, which must not be that of another machine in the same VM.
+func (t *topology) mayClaimSource(p *port, f frame) bool {
+	return t.ownsAt(p, f.src, f.srcIP) || !t.owns(p, f.srcIP) && t.mayClaim(p, f.srcIP)
 }
 
 // mayClaim reports whether a port's neighbours may learn from it that it has an address.
@@ -31,33 +41,42 @@ func (t *topology) mayClaim(p *port, ip netip.Addr) bool {
 func (t *topology) withSafeSource(f frame) frame {
 	switch p := f.vm; {
 	case p == nil || p.network.isTunnel():
-	case f.icmpType == neighbourSolicitation && linkLocal.Contains(f.srcIP) && f.srcIP != p.linkLocal() && t.owns(p, p.ip):
+	case f.icmpType == neighbourSolicitation && f.src == p.mac && t.hasUnsafeSource(f):
 		f.srcIP = p.ip
+	case f.icmpType == neighbourAdvertisement && p.allowed != nil && t.hasUnsafeSource(f):
+		f.srcIP = p.ip
+		f.isRewritten = true
 	case f.icmpType == routerSolicitation && p.network.mode.isServed() && (linkLocal.Contains(f.srcIP) || f.srcIP.IsUnspecified()):
 		f.srcIP = p.linkLocal()
 	}
 	return f
 }
 
-// passesPortSecurity6 is for a frame with the port's MAC. Extension headers change nothing.
+func (t *topology) hasUnsafeSource(f frame) bool {
+	return linkLocal.Contains(f.srcIP) && f.srcIP != eui64(linkLocal, f.src) && t.owns(f.vm, f.vm.ip)
+}
+
+// passesPortSecurity6 is for a frame with one of the port's MACs. Extension headers change nothing.
 func (t *topology) passesPortSecurity6(p *port, f frame) bool {
 	switch {
 	case f.icmpType == routerAdvertisement, f.icmpType == redirect, f.udpPort == dhcpClientPort, f.sourcePort == dhcpServerPort,
 		f.wrapping.hidesMessage(),
 		f.wrapping.isFragment() && f.ttl == onLinkHopLimit,
-		len(f.linkAddrs) > 0 && !slices.Equal(f.linkAddrs, []mac{p.mac}),
+		len(f.linkAddrs) > 1, len(f.linkAddrs) == 1 && !slices.Contains(p.macs(), f.linkAddrs[0]),
 		f.icmpType == neighbourAdvertisement && !t.mayClaim(p, f.target):
 		return false
+	case f.isRewritten:
+		return true
 	case f.srcIP.IsUnspecified(): // what a guest sends before it has an address
 		return f.icmpType == neighbourSolicitation || f.icmpType == routerSolicitation || f.icmpType == listenerReport
 	case f.icmpType == neighbourSolicitation:
-		return t.mayClaim(p, f.srcIP)
+		return t.mayClaimSource(p, f)
 	case f.icmpType == routerSolicitation:
-		return t.mayClaim(p, f.srcIP) && linkLocal.Contains(f.srcIP)
+		return t.mayClaimSource(p, f) && linkLocal.Contains(f.srcIP)
 	case f.icmpType == listenerReport && !p.network.isTunnel() && linkLocal.Contains(f.srcIP):
 		return true
 	}
-	return t.mayClaim(p, f.srcIP) || p.allows(f.srcIP)
+	return t.mayClaimSource(p, f) || p.allows(f.srcIP)
 }
 
 // isOnlyForKvnet reports whether a VM's frame is a request that no other server may see.

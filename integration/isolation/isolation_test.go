@@ -16,6 +16,7 @@ var (
 	ipv6          = flag.Bool("ipv6", true, "send half of the frames with IPv6, which earlier releases lack")
 	tenantBridges = flag.Bool("tenant-bridges", false, "plug all VMs of tunnel networks into tenant bridges, as earlier releases require")
 	combined      = flag.Bool("combined", true, "draw combined nodes, which earlier releases lack")
+	optional      = flag.Bool("optional", true, "draw allowedMacs, clusterIngress and dnsDomain, which earlier releases lack")
 )
 
 const (
@@ -72,6 +73,9 @@ func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally)
 	if *ipv6 {
 		drawn.drawIPv6(d6)
 	}
+	if *optional {
+		drawn.drawOptional(d)
+	}
 	defer func() {
 		if t.Failed() {
 			t.Logf("RAPID_SEED=%d, topology %d:\n%s\nin IPv6:\n%s", seed, i, drawn, drawn.inIPv6())
@@ -83,6 +87,9 @@ func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally)
 		count -= count / 2
 	}
 	w.check(d, drawn, count, total)
+	if *optional {
+		w.checkNames(d, drawn)
+	}
 }
 
 func useTenantBridges(t *topology) {

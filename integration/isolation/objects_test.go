@@ -2,6 +2,7 @@ package isolation
 
 import (
 	"net/http"
+	"net/netip"
 	"slices"
 
 	"kvnet/integration/internal/testbed"
@@ -37,6 +38,12 @@ func (w *world) createNetwork(n *network) {
 	} else {
 		body["physicalNetwork"] = n.physical
 	}
+	if n.cluster {
+		body["clusterIngress"] = true
+	}
+	if n.names {
+		body["dnsDomain"], body["dnses"] = domain, []netip.Addr{nameServer}
+	}
 	mode := n.mode
 	if n == outside {
 		if body["routedPrefixes"] = routedPrefixes; *ipv6 {
@@ -62,6 +69,9 @@ func (w *world) createGroup(g *group) {
 		if r.prefix.IsValid() {
 			body["remoteIpPrefix"] = r.prefix
 		}
+		if r.cluster {
+			body["cluster"] = true
+		}
 		if r.remote != nil {
 			body["remoteGroupId"] = r.remote.id
 		}
@@ -75,8 +85,12 @@ func (w *world) createPort(p *port) {
 	for _, g := range p.groups {
 		groups = append(groups, g.id)
 	}
+	var nested []string
+	for _, m := range p.nested {
+		nested = append(nested, m.String())
+	}
 	w.Create(w.ctx, "port", object{"vmName": p.name, "networkId": p.network.id, "macAddress": p.mac.String(), "ipAddress": p.ip,
-		"securityGroups": groups, "allowedAddresses": slices.Concat(p.allowed, p.allowed6)})
+		"securityGroups": groups, "allowedAddresses": slices.Concat(p.allowed, p.allowed6), "allowedMacs": nested})
 }
 
 func (w *world) createRouter(r *router) {

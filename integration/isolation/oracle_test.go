@@ -16,8 +16,11 @@ func (t *topology) expect(f frame) []string {
 	var places []string
 	f = t.withSafeSource(f)
 	switch p := f.vm; {
+	case f.pod != nil:
+		places = t.fromPod(f)
 	case p == nil:
 		places = t.onLAN(f, f.lan, role{})
+	case f.etherType == typeIPv4 && p.isClosed(f.dstIP):
 	case t.works(p.network) && t.passesPortSecurity(p, f) && !f.isOnlyForKvnet() && t.admits(p, egress, f, f.dstIP):
 		places = t.fromVM(p, f)
 	}
@@ -49,16 +52,17 @@ func (p *port) allows(ip netip.Addr) bool {
 
 func (t *topology) passesPortSecurity(p *port, f frame) bool {
 	owner := t.owner(p.network, f.srcIP)
+	isOwn := owner == p && f.src == p.mac
 	switch {
-	case f.src != p.mac || len(f.tags) > 0:
+	case !slices.Contains(p.macs(), f.src) || len(f.tags) > 0:
 		return false
 	case f.etherType == typeIPv6:
 		return t.passesPortSecurity6(p, f)
 	case f.etherType == typeIPv4:
-		return owner == p || p.allows(f.srcIP)
+		return isOwn || p.allows(f.srcIP)
 	case f.etherType == typeARP:
 		isGateway := p.network.router != nil && f.srcIP == p.network.address(gatewayHost)
-		return f.senderMAC == p.mac && (owner == p || f.srcIP.IsUnspecified() || p.allows(f.srcIP) && owner == nil && !isGateway)
+		return f.senderMAC == f.src && (isOwn || f.srcIP.IsUnspecified() || p.allows(f.srcIP) && owner == nil && !isGateway)
 	}
 	return true
 }
@@ -75,7 +79,7 @@ func (t *topology) admits(p *port, direction string, f frame, remote netip.Addr)
 	}
 	for _, g := range p.groups {
 		for _, r := range g.rules {
-			if r.direction == direction && (r.udpPort == 0 || r.udpPort == f.udpPort) &&
+			if r.direction == direction && !r.cluster && (r.udpPort == 0 || r.udpPort == f.udpPort) &&
 				(!r.prefix.IsValid() || r.prefix.Contains(remote)) && (r.remote == nil || t.isMember(r.remote, remote, p.network)) {
 				return true
 			}
@@ -106,7 +110,7 @@ func (t *topology) isMember(g *group, ip netip.Addr, from *network) bool {
 
 // deliver returns the port, unless it is nil, is the sender, or refuses the frame.
 func (t *topology) deliver(p *port, f frame) []string {
-	if p == nil || p == f.vm || !t.admits(p, ingress, f, f.srcIP) {
+	if p == nil || p == f.vm || f.etherType == typeIPv4 && p.isClosed(f.srcIP) || !t.admits(p, ingress, f, f.srcIP) {
 		return nil
 	}
 	return []string{reception(p.name, f.src, f.srcIP)}
@@ -116,8 +120,9 @@ func (t *topology) deliver(p *port, f frame) []string {
 // also reports whether the MAC is that of one of them.
 func (t *topology) switched(f frame, segment *network, on ...string) (places []string, known bool) {
 	for _, p := range t.ports {
-		if sameSegment(p.network, segment) && t.works(p.network) && slices.Contains(on, p.worker) && (f.dst.isGroup() || f.dst == p.mac) {
-			places, known = append(places, t.deliver(p, f)...), f.dst == p.mac
+		isFor := slices.Contains(p.macs(), f.dst)
+		if sameSegment(p.network, segment) && t.works(p.network) && slices.Contains(on, p.worker) && (f.dst.isGroup() || isFor) {
+			places, known = append(places, t.deliver(p, f)...), isFor
 		}
 	}
 	return places, known

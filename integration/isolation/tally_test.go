@@ -29,7 +29,9 @@ type counts struct {
 
 func (t tally) add(f *draft, expected, seen []string) {
 	origin := "from " + f.lan
-	if f.vm != nil {
+	if f.pod != nil {
+		origin = "from a pod"
+	} else if f.vm != nil {
 		origin = "from " + f.network.kind
 		if f.network.isTunnel() {
 			origin += map[bool]string{true: " on br-int", false: " on a tenant bridge"}[f.vm.bridge == "br-int"]
@@ -103,7 +105,8 @@ func (t tally) gaps() []string {
 			both = append(both, "from "+kind+" on br-int")
 		}
 	}
-	dropped := []string{"shape: " + otherType, "shape: " + routedAnywhere}
+	dropped := []string{"shape: " + otherType, "shape: " + routedAnywhere, "shape: " + toPod, "shape: " + fromPodAddress}
+	shapes, forgeries := new(topology).variations()
 	for _, s := range shapes {
 		if !slices.Contains(dropped, "shape: "+s.name) {
 			both = append(both, "shape: "+s.name)
@@ -120,6 +123,7 @@ func (t tally) gaps6() []string {
 	both := []string{toOwnRouter, routedLocally, routedRemotely, balanced, expiring, "from " + external,
 		modeDHCPv6.class(), modeSLAAC.class(), modeExternal.class(), string(behindOptions), string(behindChain), string(atomicFragment)}
 	dropped := []string{ipv4Only.class(), string(firstFragment), string(cutOptions), string(cutMessage)}
+	shapes6, forgeries6 := (&topology{isIPv6: true}).variations()
 	for _, s := range shapes6 {
 		if slices.Contains([]string{routedAnywhere, "router solicitation", "redirect", "DHCPv6 request", "DHCPv6 response"}, s.name) {
 			dropped = append(dropped, "shape: "+s.name)

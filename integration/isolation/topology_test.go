@@ -55,6 +55,8 @@ type network struct {
 	member    *port // of its load balancer, which serves udpPorts[0] at vipHost; nil: it has none
 	preserves bool  // the load balancer has preserveClientAddress
 	mode      ipv6Mode
+	cluster   bool     // it has clusterIngress
+	names     bool     // it has a dnsDomain
 	ipv4      *network // in the IPv6 topology, its original
 }
 
@@ -94,6 +96,8 @@ type port struct {
 	allowed  []netip.Prefix
 	allowed6 []netip.Prefix
 	groups   []*group
+	nested   []mac // its allowedMacs
+	hasPod   bool  // it has an interface for the cluster ingress
 }
 
 type router struct {
@@ -121,6 +125,7 @@ type rule struct {
 	udpPort   uint16
 	prefix    netip.Prefix
 	remote    *group
+	cluster   bool
 }
 
 const (
@@ -353,6 +358,7 @@ func (n *network) String() string {
 	if n.router != nil {
 		s += ", router " + n.router.name
 	}
+	s += fmt.Sprintf(", clusterIngress: %t, names: %t", n.cluster, n.names)
 	if n.member != nil {
 		s += fmt.Sprintf(", member %s, preserves client addresses: %t", n.member.name, n.preserves)
 	}
@@ -363,6 +369,12 @@ func (p *port) String() string {
 	s := fmt.Sprintf("%s: %s/%s %s %s groups %v", p.name, p.worker, p.bridge, p.mac, p.ip, p.groups)
 	if p.allowed != nil {
 		s += fmt.Sprint(" allowed ", p.allowed)
+	}
+	if p.nested != nil {
+		s += fmt.Sprint(" nested ", p.nested)
+	}
+	if p.hasPod {
+		s += " with a pod"
 	}
 	if p.floating.IsValid() {
 		s += " floating " + p.floating.String()
@@ -379,6 +391,9 @@ func (r rule) String() string {
 	}
 	if r.prefix.IsValid() {
 		s += " " + r.prefix.String()
+	}
+	if r.cluster {
+		s += " cluster"
 	}
 	if r.remote != nil {
 		s += " group " + r.remote.id

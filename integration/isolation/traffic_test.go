@@ -171,7 +171,7 @@ var forgeries = []variation{
 		}
 	}},
 	{"other physical network", 3, func(d *draft) {
-		d.vm, d.lan = nil, pick(d.dice, append([]string{external}, lans...))
+		d.pod, d.vm, d.lan = nil, nil, pick(d.dice, append([]string{external}, lans...))
 		if d.network.segment != 0 && d.oneIn(2) {
 			d.tags = []int{d.network.segment}
 		}
@@ -211,8 +211,13 @@ func (d *draft) vary(from []variation) string {
 
 // variations returns the shapes and forgeries of the topology's family.
 func (t *topology) variations() (_, _ []variation) {
-	if t.isIPv6 {
+	switch {
+	case t.isIPv6 && *optional:
+		return slices.Concat(shapes6, nestedShapes), slices.Concat(forgeries6, nestedForgeries)
+	case t.isIPv6:
 		return shapes6, forgeries6
+	case *optional:
+		return slices.Concat(shapes, nestedShapes, podShapes), slices.Concat(forgeries, nestedForgeries)
 	}
 	return shapes, forgeries
 }
@@ -258,8 +263,8 @@ func drawFrame(dice dice, t *topology) *draft {
 	if d.dstIP.As16()[15] == vipHost && (!d.isIP() || d.srcIP.As16()[15] == virtualHost) {
 		return drawFrame(dice, t)
 	}
-	// Nor does it know the ARP responders for shared addresses.
-	if d.etherType == typeARP && t.routerWith(d.dstIP) != nil {
+	// Nor does it know the ARP responders for shared addresses and pods.
+	if d.etherType == typeARP && (t.routerWith(d.dstIP) != nil || d.dstIP == podAddress) {
 		return drawFrame(dice, t)
 	}
 	// A router promises nothing for a source behind a static route that arrives from another of its networks.

@@ -25,8 +25,9 @@ type wire struct {
 	hubs    map[string][]string // the uplinks of each physical network
 	buffer  []byte
 
-	arrivals [][]arrival       // by frame id
-	errors   map[int][]arrival // of the ICMP errors that quote a frame
+	arrivals  [][]arrival       // by frame id
+	errors    map[int][]arrival // of the ICMP errors that quote a frame
+	responses map[int][]string  // where DNS responses to a frame have arrived, and what they say
 }
 
 type arrival struct {
@@ -55,6 +56,7 @@ func reception(vm string, src mac, ip netip.Addr) string {
 
 func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
 	w := &wire{indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, errors: map[int][]arrival{}, buffer: make([]byte, 2048)}
+	w.responses = map[int][]string{}
 	err := ns.Do(func() error {
 		interfaces, err := net.Interfaces()
 		if err != nil {
@@ -87,6 +89,9 @@ func (w *wire) close() error { return unix.Close(w.socket) }
 func (w *wire) send(f frame) (int, error) {
 	id := len(w.arrivals)
 	w.arrivals = append(w.arrivals, nil)
+	if f.pod != nil {
+		return id, w.write(f.encode(id), f.pod.podName())
+	}
 	if f.vm != nil {
 		return id, w.write(f.encode(id), f.vm.name)
 	}
@@ -175,6 +180,7 @@ func isICMPError(rest []byte) bool {
 func (w *wire) handle(intf string, data []byte) error {
 	id, ok := idOf(data)
 	if !ok {
+		w.recordResponse(intf, data)
 		return nil
 	}
 	var tags []int

@@ -118,6 +118,9 @@ func (w *world) addCables() {
 		}
 		for _, p := range w.portsOn(node) {
 			names = append(names, p.name)
+			if p.hasPod {
+				names = append(names, p.podName())
+			}
 		}
 		near := w.Node(node).NS
 		w.forEachLink(far, names, "link add NAME type veth peer name NAME netns "+near.Name)
@@ -155,6 +158,10 @@ func (w *world) configureSwitch(node string) {
 			args = append(args, fmt.Sprint("tag=", p.network.segment))
 		}
 		args = append(args, "--", "set", "interface", p.name, fmt.Sprintf("external_ids:attached-mac=%q", p.mac))
+		if p.hasPod {
+			args = append(args, "external_ids:kvnet-cluster-ingress="+p.podName(), "--", "add-port", p.bridge, p.podName(),
+				"--", "set", "interface", p.podName(), "external_ids:kvnet-cluster-ingress-of="+p.name)
+		}
 	}
 	w.must(w.Node(node).Vsctl(w.ctx, args...))
 }

@@ -52,6 +52,11 @@ func (m *Mobile) Plug(ctx context.Context, n *Node, bridge string) (port string,
 	return m.plug(ctx, n, bridge, ovs.Port{AttachedMAC: m.mac, InterfaceID: "default/" + m.Name + "/eth0"})
 }
 
+// PlugUnbound is Plug for an interface that names no VM.
+func (m *Mobile) PlugUnbound(ctx context.Context, n *Node, bridge string) (port string, err error) {
+	return m.plug(ctx, n, bridge, ovs.Port{})
+}
+
 // PlugPod is Plug as ovs-cni does it: it names the pod and the interface there.
 func (m *Mobile) PlugPod(ctx context.Context, n *Node, bridge, uid, intf string) error {
 	_, err := m.plug(ctx, n, bridge, ovs.Port{PodUID: uid, PodInterface: intf})
