@@ -28,6 +28,8 @@ func (l labNodes) Sandbox(ctx context.Context, p *kubevirt.Pod) (*netns.NS, erro
 	return ns, ns.IP(ctx, "link", "add", "eth0", "type", "bridge")
 }
 
+func (labNodes) OpenGate(context.Context, *kubevirt.Pod) error { return nil }
+
 func (labNodes) Exit(context.Context, *kubevirt.Pod) error { return nil }
 
 // Add makes the port that ovs-cni makes for the type ovs, and calls kvnet's plugin for any other.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/kubernetes/internal/testcluster"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
@@ -107,7 +108,13 @@ func (c *bareCluster) testOrdinaryServices(t *testing.T) {
 	red.waitReached(t)
 
 	t.Log("migrating")
-	blue.Migrate(t, c.Nodes[1])
+	migration := blue.Simulated.Migrate(c.Nodes[1])
+	if err := migration.Through(t.Context(), kubevirt.MigrationStarted); err != nil {
+		t.Fatal(err)
+	}
+	c.Until(t, "kubectl -n blue get endpointslice -l kubernetes.io/service-name=exposed -o 'jsonpath={..conditions.ready}'", "true", "false")
+	blue.waitReached(t)
+	testcluster.Finish(t, migration)
 	blue.waitReached(t)
 
 	t.Log("restarting")

@@ -63,7 +63,7 @@ func (v *VM) move(node string, reportsReady bool) []step {
 			return v.write(ctx, Object{nodeLabel: node}, Object{"nodeName": node, "migrationState": state})
 		}, func(ctx context.Context) error {
 			return v.sim.API.Patch(ctx, target.ref(), Object{"metadata": Object{"annotations": Object{"kubevirt.io/migration-target-ready-timestamp": now()}}})
-		}, v.sim.labelNode(target))},
+		}, v.sim.activate(target))},
 		step{Completed, v.migrationState(Object{"completed": true})})
 }
 

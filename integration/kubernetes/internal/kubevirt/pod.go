@@ -22,6 +22,10 @@ const (
 	targetLabel      = "kubevirt.io/migrationTargetNodeName"
 )
 
+// ReadinessGate keeps a launcher pod out of Services until it is its instance's active pod. So the target of a
+// migration gets no connections before the guest has moved.
+const ReadinessGate = "kubevirt.io/virtual-machine-unpaused"
+
 // Pod is a virt-launcher pod.
 type Pod struct {
 	Namespace, Name, UID, Node string
@@ -119,7 +123,8 @@ func (v *VM) createPod(ctx context.Context, p *Pod) error {
 		"metadata": Object{"name": p.Name, "labels": labels, "annotations": annotations, "ownerReferences": ownedBy("VirtualMachineInstance", v.Name, v.uid)},
 		"spec": Object{
 			"schedulerName": "simulator", "restartPolicy": "Never", "terminationGracePeriodSeconds": 1, "automountServiceAccountToken": false,
-			"containers": []Object{{"name": "compute", "image": "localhost/busybox:1"}},
+			"containers":     []Object{{"name": "compute", "image": "localhost/busybox:1"}},
+			"readinessGates": []Object{{"conditionType": ReadinessGate}},
 		},
 	})
 	if apierrors.IsForbidden(err) { // a new namespace has no service account yet
@@ -264,8 +269,14 @@ func (s *Simulator) end(p *Pod) action {
 	}
 }
 
-func (s *Simulator) labelNode(p *Pod) action {
+// activate marks a pod as the one that runs its instance.
+func (s *Simulator) activate(p *Pod) action {
 	return func(ctx context.Context) error {
+		if s.Kubelets {
+			if err := s.Nodes.OpenGate(ctx, p); err != nil {
+				return err
+			}
+		}
 		return s.API.Patch(ctx, p.ref(), Object{"metadata": Object{"labels": Object{nodeLabel: p.Node}}})
 	}
 }

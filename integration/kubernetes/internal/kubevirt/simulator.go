@@ -26,6 +26,8 @@ type Nodes interface {
 	// Add and Del make one call of the attachment's CNI plugin.
 	Add(ctx context.Context, p *Pod, a Attachment) error
 	Del(ctx context.Context, p *Pod, a Attachment) error
+	// OpenGate sets the pod's condition ReadinessGate. It is called only with Kubelets.
+	OpenGate(ctx context.Context, p *Pod) error
 	// Exit ends the pod's process.
 	Exit(ctx context.Context, p *Pod) error
 	// AddNamespace makes a network namespace for a guest. It lasts as long as the Nodes.

@@ -121,7 +121,7 @@ func (v *VM) createInstance(ctx context.Context) error {
 func (v *VM) scheduled(p *Pod) action {
 	return all(func(ctx context.Context) error {
 		return v.write(ctx, Object{nodeLabel: p.Node}, Object{"phase": "Scheduled", "nodeName": p.Node, "interfaces": interfaces(p, nil)})
-	}, v.sim.labelNode(p))
+	}, v.sim.activate(p))
 }
 
 func (v *VM) running(ctx context.Context) error {

@@ -79,6 +79,13 @@ func (n *nodes) cni(command string, p *kubevirt.Pod, a kubevirt.Attachment) erro
 	return err
 }
 
+// OpenGate uses a strategic merge patch, as KubeVirt does, which keeps the kubelet's conditions.
+func (n *nodes) OpenGate(_ context.Context, p *kubevirt.Pod) error {
+	_, err := n.c.Try(fmt.Sprintf(`kubectl -n %s patch pod %s --subresource status -p '{"status": {"conditions": [{"type": %q, "status": "True"}]}}'`,
+		p.Namespace, p.Name, kubevirt.ReadinessGate))
+	return err
+}
+
 // Exit ends the container, if it still runs. It then exits with 0, so its pod succeeds.
 func (n *nodes) Exit(_ context.Context, p *kubevirt.Pod) error {
 	_, err := n.c.Node(p.Node).Try(fmt.Sprintf(`

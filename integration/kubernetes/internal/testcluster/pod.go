@@ -75,9 +75,9 @@ func (c *Cluster) Attach(t testing.TB, p *Pod, network string) {
 	})
 }
 
-// sandbox waits until a pod is ready, and returns the name of its network namespace on the node.
+// sandbox waits until a pod's containers are ready, and returns the name of its network namespace on the node.
 func (c *Cluster) sandbox(namespace, name, node, uid string) (string, error) {
-	if _, err := c.Try(fmt.Sprintf("kubectl -n %s wait --for=condition=Ready pod/%s --timeout=%s", namespace, name, Limit)); err != nil {
+	if _, err := c.Try(fmt.Sprintf("kubectl -n %s wait --for=condition=ContainersReady pod/%s --timeout=%s", namespace, name, Limit)); err != nil {
 		return "", err
 	}
 	return c.script("", "netns", node, uid)
