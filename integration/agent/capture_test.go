@@ -216,8 +216,8 @@ func TestClientsThatStopReadingFreeTheirSlots(t *testing.T) {
 	// The packets fill all buffers. They stay far from the size limit, because a full path takes no more.
 	send := s.sender(red.vm1, vm2IP, openPort)
 	harness.Eventually(t, ovs.Patience(3*time.Minute), "both captures end", func() error {
-		for range 10 {
-			send(strings.Repeat("x", 60000))
+		for range 450 {
+			send(strings.Repeat("x", 1300)) // unfragmented, because a flood of fragments can crash a userspace switch
 		}
 		log, err := os.ReadFile(s.agents[w1].path("agent.log"))
 		if running := strings.Count(string(log), "capture started") - strings.Count(string(log), "capture ended"); running > 0 {
