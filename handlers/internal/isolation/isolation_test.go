@@ -107,9 +107,10 @@ func (x *exchange) stops(what string, f frame, except ...string) trace.Packet {
 	return first.Packet
 }
 
-// rejects sends a forged frame for which a router has no route. The leader gets one of IPv6, to respond with an error.
+// rejects sends a forged frame for which a router has no route. The leader gets it, to respond with an error,
+// unless it is of IPv4 and the router has SNAT.
 func (x *exchange) rejects(what string, f frame) {
-	if x.family == model.IPv6 {
+	if x.family == model.IPv6 || !x.DB.Snapshot().RouterByMAC(f.EthDst).EnableSNAT {
 		x.stops(what, f, leader)
 	} else {
 		x.stops(what, f)

@@ -78,6 +78,18 @@ var routers = []scenario{
 		x.rejects("from a network that is not routed", x.tcp("red/client", "192.0.2.9"))
 		x.stops("from there with a routed source", x.tcp("red/appliance", "192.0.2.9").from(f.Src))
 	}},
+	{name: "a router without SNAT and IPv6", only: "IPv4", with: withoutSNATAndIPv6, run: func(x *exchange) {
+		f := x.tcp("red/public-appliance", "192.0.2.9")
+		x.delivers(f, external)
+		x.stops("from the other tenant's prefix", f.from(ip("203.0.113.41")))
+		x.stops("from a network that is not routed", x.tcp("red/client", "192.0.2.9"))
+	}},
+	{name: "destinations that stay on their link", only: "IPv4", run: func(x *exchange) {
+		f := x.tcp("red/client", "192.0.2.9").asUDP()
+		x.delivers(f, external)
+		x.stops("a limited broadcast", f.to(ip("255.255.255.255")))
+		x.stops("a multicast", f.to(ip("239.1.1.1")))
+	}},
 	{name: "sources that enter a routed prefix", run: func(x *exchange) {
 		f := x.tcp(external, "198.51.100.41")
 		x.delivers(f, "red/public")
@@ -120,6 +132,13 @@ func withBlockedPrefixes(c *cluster) {
 }
 
 func withoutSNAT(c *cluster) { c.Edit("red", func(r *model.Router) { r.EnableSNAT = false }) }
+
+func withoutSNATAndIPv6(c *cluster) {
+	withoutSNAT(c)
+	for _, id := range c.DB.Snapshot().Router("red").Internal {
+		edit(c, c.DB.Snapshot().Network(id), func(n *model.Network) { n.CIDR6, n.GatewayIP6 = netip.Prefix{}, netip.Addr{} })
+	}
+}
 
 func withDefaultRoute(c *cluster) {
 	c.Edit("red", func(r *model.Router) {
