@@ -23,16 +23,16 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 	}
 	subject, r := model.RefOf(n), &h.Agent
 	for _, text := range r.Problems {
-		message, remedy := text, "kvnet agent check"
+		message, remedy := text, c.onAgent(n.Hostname, "kvnet agent check")
 		if owners := c.ownersOfFullZone(n, text); len(owners) > 0 {
 			message += "; it belongs to " + some(owners)
-			remedy = "raise the agent's --conntrack-zone-limit, unless a VM opens too many connections; kvnet top shows the busiest"
+			remedy = "raise " + c.agentSetting(n.Hostname, "conntrack-zone-limit") + ", unless a VM opens too many connections; kvnet top shows the busiest"
 		}
 		if router := c.exhaustedRouter(text); router != nil {
 			message += "; it belongs to " + model.RefOf(router).String()
 			remedy = "kvnet top shows the busiest VMs; docs/reference/node-egress.md#limits describes the shares"
 		}
-		f := c.addFor(warning, "node", subject, message, on(n.Hostname, remedy)).
+		f := c.addFor(warning, "node", subject, message, remedy).
 			causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname)).withEvidence("its agent reports: " + text)
 		if c.DB.NodeState(n.Hostname) != model.NodeComplete {
 			f.Severity = problem
@@ -47,7 +47,7 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 		if now.After(end) {
 			severity = problem
 		}
-		c.addFor(severity, "certificate", subject, "its certificate is valid until "+end.Format(time.RFC3339), on(n.Hostname, "kvnet agent check; the agent must run and reach a server to renew it"))
+		c.addFor(severity, "certificate", subject, "its certificate is valid until "+end.Format(time.RFC3339), c.onAgent(n.Hostname, "kvnet agent check; the agent must run and reach a server to renew it"))
 	}
 	if r.ConntrackPercent >= fullConntrack {
 		c.addFor(problem, "conntrack", subject, fmt.Sprintf("its conntrack table is %d%% full", r.ConntrackPercent),

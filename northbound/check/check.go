@@ -92,13 +92,18 @@ type checker struct {
 
 func (c *checker) controls(d model.DPID) bool { return effect.Uncontrolled(c.DB.Switch(d)) == "" }
 
-// on returns the remedy that is a command on a host. Strings in args are names, and are quoted for the shell.
+// on returns the remedy that is a command on a host.
 func on(host, format string, args ...any) string {
+	return "on " + host + ": " + shellf(format, args...)
+}
+
+// shellf formats a command. Strings in args are names, and are quoted for the shell.
+func shellf(format string, args ...any) string {
 	args = slices.Clone(args)
 	for i, arg := range args {
 		if name, ok := arg.(string); ok {
 			args[i] = quote.Shell(name)
 		}
 	}
-	return "on " + host + ": " + fmt.Sprintf(format, args...)
+	return fmt.Sprintf(format, args...)
 }

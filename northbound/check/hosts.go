@@ -27,7 +27,7 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 	inventory, err := c.Inventory(ctx, n)
 	if err != nil {
 		c.add(skipped, "hosts", "node "+n.Hostname, "fail modes, controllers and VLAN tags are not checked: "+err.Error(),
-			reachOVSDB(n)).causedBy(faultControl.on(n.Hostname), faultOVSDB.on(n.Hostname))
+			c.reachOVSDB(n)).causedBy(faultControl.on(n.Hostname), faultOVSDB.on(n.Hostname))
 		return
 	}
 	for _, b := range inventory.Bridges {
@@ -55,10 +55,10 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 	subject := handlers.Bridge{Node: host, Name: b.Name}.String()
 	if !b.Secure {
 		c.add(problem, "fail-mode", subject, "the bridge is in standalone mode: without a controller it drops its rules and lets everything pass",
-			on(host, "ovs-vsctl set-fail-mode %s secure (that empties the bridge until kvnet has written its rules again)", b.Name))
+			c.onSwitch(host, "ovs-vsctl set-fail-mode %s secure (that empties the bridge until kvnet has written its rules again)", b.Name))
 	}
 	if len(b.Controllers) == 0 {
-		c.add(problem, "controller", subject, "the bridge has no controller", on(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name)).
+		c.add(problem, "controller", subject, "the bridge has no controller", c.onSwitch(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name)).
 			establishes(faultNoController.on(host))
 	}
 	for _, x := range b.Controllers {
@@ -105,7 +105,7 @@ func (c *checker) plugInto(p *model.Port, n *model.Network, host string, i vswit
 	}
 	bridge := n.Bridge()
 	tag, _ := handlers.VLANTag(c.DB.View, n.ID)
-	retag := on(host, `ovs-vsctl set port %s tag=%d vlan_mode=access; with ovs-cni, put "vlan": %d into the network's definition`, i.Name, tag, tag)
+	retag := c.onSwitch(host, `ovs-vsctl set port %s tag=%d vlan_mode=access; with ovs-cni, put "vlan": %d into the network's definition`, i.Name, tag, tag)
 	known, result := handlers.InterfacesKnown(c.DB.View, host), ""
 	if known {
 		result = ", so the VM's port is not bound to the interface"
@@ -119,10 +119,10 @@ func (c *checker) plugInto(p *model.Port, n *model.Network, host string, i vswit
 	case i.Tag == 0 && tag != 0:
 		report("vlan", fmt.Sprintf("the port is in trunk mode, but network %s is VLAN %d%s", n.ID, tag, result), retag)
 	case i.Tag != 0 && tag == 0:
-		report("vlan", fmt.Sprintf("the port has VLAN tag %d, but network %s has none%s", i.Tag, n.ID, result), on(host, "ovs-vsctl clear port %s tag", i.Name))
+		report("vlan", fmt.Sprintf("the port has VLAN tag %d, but network %s has none%s", i.Tag, n.ID, result), c.onSwitch(host, "ovs-vsctl clear port %s tag", i.Name))
 	case i.Tag != tag:
 		report("vlan", fmt.Sprintf("the port has VLAN tag %d, but network %s is VLAN %d%s", i.Tag, n.ID, tag, result), retag)
 	case n.Type == model.NetworkFLAT && !c.DB.Policy().Guarded():
-		c.add(warning, "vlan", "network "+n.ID, "its VMs have ports in trunk mode and port security is off, so they can send into every VLAN", "start the servers with --guard=true")
+		c.add(warning, "vlan", "network "+n.ID, "its VMs have ports in trunk mode and port security is off, so they can send into every VLAN", c.setServers("guard"))
 	}
 }

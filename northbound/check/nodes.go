@@ -53,7 +53,10 @@ func (c *checker) disconnected(n *model.Node, host *model.Host, uncontrolled []m
 		return
 	}
 	found := "no OpenFlow response from " + some(sortedSet(names))
-	remedy := on(n.Hostname, "ovs-appctl version; if that fails, start Open vSwitch; else let the host reach the controllers that ovs-vsctl show lists")
+	remedy := c.onSwitch(n.Hostname, "ovs-appctl version; if that fails, start Open vSwitch; else let the host reach the controllers that ovs-vsctl show lists")
+	if c.hasSwitchPod(n.Hostname) {
+		remedy = "check the kvnet-switch pod of " + n.Hostname + " and its log (docs/tasks/logs.md); if it runs, let the host reach the servers' OpenFlow port"
+	}
 	switch {
 	case host.LockedOut, len(host.Faults) > 0: // their findings add the reason
 		remedy = c.inspectHost(n.Hostname)
@@ -86,11 +89,11 @@ func (c *checker) takenOver(node string, uncontrolled []model.DPID) {
 		reclaim = "kvnet adopt for all switches, or kvnet adopt --yes --switch " + sw.DPID.String()
 	}
 	c.outage(node, c.add(problem, "switch", some(names)+" of "+node, "another controller has taken it: "+effect.Uncontrolled(sw),
-		on(node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", names[0])+reclaim))
+		c.onSwitch(node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", names[0])+reclaim))
 }
 
 func (c *checker) inspectHost(node string) string {
-	return on(node, "ovs-vsctl show; correct the host, or the node's bridges and phyIntfs: ") + c.edit(nodeRef(node))
+	return c.onSwitch(node, "ovs-vsctl show; correct the host, or the node's bridges and phyIntfs: ") + c.edit(nodeRef(node))
 }
 
 // setup reports what keeps kvnet from configuring a node's bridges.
@@ -103,7 +106,7 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 	case host.LockedOut:
 		report(problem, unmanaged, `kvnet adopt shows what this cluster would take over; see "Switch ownership" in docs/reference/cluster.md`).withEvidence(host.Reason)
 	case host.Reason != "":
-		report(warning, unmanaged, reachOVSDB(n)).withEvidence(host.Reason).establishes(faultOVSDB.on(name))
+		report(warning, unmanaged, c.reachOVSDB(n)).withEvidence(host.Reason).establishes(faultOVSDB.on(name))
 	}
 	for _, text := range host.Faults {
 		report(warning, text, c.inspectHost(name)).withEvidence(text).establishes(faultSetup.on(name))
@@ -124,8 +127,8 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 	}
 }
 
-func reachOVSDB(n *model.Node) string {
-	return on(n.Hostname, "ovs-vsctl get-manager; ovsdb-server must run, and listen at the node's managementIp %s; "+
+func (c *checker) reachOVSDB(n *model.Node) string {
+	return c.onSwitch(n.Hostname, "ovs-vsctl get-manager; ovsdb-server must run, and listen at the node's managementIp %s; "+
 		"start the agent, or run ovs-vsctl set-manager as in docs/reference/server.md", n.ManagementIP)
 }
 

@@ -18,7 +18,7 @@ func (c *checker) policy() {
 		return
 	}
 	const off = "port security is off, so VMs can send from any MAC and IP address: "
-	const turnOn = "list the VMs' extra addresses in allowedAddresses, then start all servers with --guard=true"
+	turnOn := "list the VMs' extra addresses in allowedAddresses, then " + c.setServers("guard")
 	switch {
 	case policy.Guarded():
 	case policy.Inherited:
@@ -26,7 +26,7 @@ func (c *checker) policy() {
 	default:
 		c.add(warning, "port-security", "all ports", off+"--guard is false", turnOn)
 	}
-	const closePorts = "give each port a security group, then start all servers with --security-groups=true"
+	closePorts := "give each port a security group, then " + c.setServers("security-groups")
 	if !policy.Enforced() {
 		c.add(warning, "open-ports", "all ports", "security groups are off, so all ports are open: --security-groups is false", closePorts).
 			establishes(fault{faultField, model.Ref{Kind: model.KindPolicy}, "securityGroups"})
@@ -104,7 +104,7 @@ func (c *checker) learningBridges() {
 			c.add(warning, "learning", some(list), "a learning bridge delivers by learned MACs and floods, which isolates VMs less than explicit output; it learns because "+why, remedy)
 		}
 	}
-	report(unknown, "kvnet does not know its interfaces", "start the servers with --manage-bridges, and let them reach the OVSDB of the hosts")
-	report(unguarded, "port security is off", "start all servers with --guard=true")
+	report(unknown, "kvnet does not know its interfaces", c.setServers("manage-bridges")+", and let them reach the OVSDB of the hosts")
+	report(unguarded, "port security is off", c.setServers("guard"))
 	report(handMade, "its node has no phyIntfs, so an interface that names no VM may be an uplink", "name the uplinks in the node's phyIntfs")
 }

@@ -63,3 +63,45 @@ func poolField(n *model.Network) string {
 	}
 	return "ipPool"
 }
+
+// setServers says how to give all servers a boolean flag with the value true.
+func (c *checker) setServers(flag string) string {
+	if c.hasKubernetesNodes() {
+		return "set the chart value servers.settings." + flag + "=true"
+	}
+	return "start all servers with --" + flag + "=true"
+}
+
+// agentSetting returns the name that a flag of a node's agent has for its administrator.
+func (c *checker) agentSetting(node, flag string) string {
+	if c.originOf(nodeRef(node)).Name != "" {
+		return "the chart value agents.settings." + flag
+	}
+	return "--" + flag + " of the agent on " + node
+}
+
+// onAgent is on for a command of a node's agent. A node of Kubernetes has that only in a pod.
+func (c *checker) onAgent(node, format string, args ...any) string {
+	if c.originOf(nodeRef(node)).Name == "" {
+		return on(node, format, args...)
+	}
+	return inPod("kvnet-agent", node) + shellf(format, args...)
+}
+
+// onSwitch is on for a command of Open vSwitch.
+func (c *checker) onSwitch(node, format string, args ...any) string {
+	if !c.hasSwitchPod(node) {
+		return on(node, format, args...)
+	}
+	return inPod("kvnet-switch", node) + shellf(format, args...)
+}
+
+// hasSwitchPod reports whether a node's Open vSwitch is the chart's, so that the host has none of its commands.
+func (c *checker) hasSwitchPod(node string) bool {
+	host := c.DB.Host(node)
+	return host != nil && host.Agent.SwitchVersion != "" && c.originOf(nodeRef(node)).Name != ""
+}
+
+func inPod(daemonSet, node string) string {
+	return "with kubectl exec in the " + daemonSet + " pod of " + node + " (docs/tasks/logs.md): "
+}

@@ -53,3 +53,36 @@ func TestNothingWaitsForAStoppedVM(t *testing.T) {
 		expect(t, c.rootCauses(), want...)
 	}
 }
+
+func TestCommandsAndSettingsAreThoseOfTheInstallation(t *testing.T) {
+	const inPod = "with kubectl exec in the "
+	plain := &model.Node{Hostname: "w1"}
+	kubernetes := &model.Node{Hostname: "w1", Written: from("Node", "", "w1")}
+	for name, tc := range map[string]struct {
+		node                               *model.Node
+		switchVersion                      string
+		vswitch, agent, servers, agentFlag string
+	}{
+		"packages": {plain, "v1",
+			"on w1: ", "on w1: ", "start all servers with --guard=true", "--x of the agent on w1"},
+		"chart": {kubernetes, "v1",
+			inPod + "kvnet-switch pod of w1", inPod + "kvnet-agent pod of w1", "set the chart value servers.settings.guard=true", "the chart value agents.settings.x"},
+		"chart beside the host's switch": {kubernetes, "",
+			"on w1: ", inPod + "kvnet-agent pod of w1", "set the chart value servers.settings.guard=true", "the chart value agents.settings.x"},
+	} {
+		db := state.New()
+		must(t, db.Replace(1, []model.Object{tc.node}))
+		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: model.AgentReport{SwitchVersion: tc.switchVersion}}}})
+		c := &checker{Sources: Sources{DB: db.Snapshot()}}
+		for got, want := range map[string]string{
+			c.inspectHost("w1"):                  tc.vswitch,
+			c.onAgent("w1", "kvnet agent check"): tc.agent,
+			c.setServers("guard"):                tc.servers,
+			c.agentSetting("w1", "x"):            tc.agentFlag,
+		} {
+			if !strings.HasPrefix(got, want) {
+				t.Errorf("%s: %q, want %q", name, got, want)
+			}
+		}
+	}
+}

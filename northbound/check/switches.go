@@ -104,6 +104,6 @@ func (c *checker) foreignRules(ctx context.Context, d model.DPID) {
 			example = examples[0].Rule.String()
 		}
 		c.add(warning, "foreign-rules", b.String(), fmt.Sprintf("it has rules that are not kvnet's (%d), such as %s", count, example),
-			"if nobody needs them, "+on(b.Node, "ovs-ofctl -O OpenFlow13 del-flows %s cookie=%#x/-1", b.Name, first.Cookie))
+			"if nobody needs them, "+c.onSwitch(b.Node, "ovs-ofctl -O OpenFlow13 del-flows %s cookie=%#x/-1", b.Name, first.Cookie))
 	}
 }
