@@ -167,8 +167,12 @@ func TestACaptureEndsWhenTheInterfaceIsNoLongerTheVMs(t *testing.T) {
 
 	c := s.startCapture(capturedVM)
 	c.waitText("of the first VM", send)
+	// The server would end the capture too, but it may learn of the change late. So the agent must see it alone.
+	s.must(s.Servers[0].Signal(unix.SIGSTOP))
 	attach(red.mac(9))
 	send("of the next VM")
+	s.waitLog(s.agents[w1].path("agent.log"), "the VM's interface is gone")
+	s.must(s.Servers[0].Signal(unix.SIGCONT))
 	c.waitEnd("the VM's interface is gone")
 	if hasText(c.packets(), "of the next VM") {
 		t.Error("the capture has a packet of the interface's next VM")
