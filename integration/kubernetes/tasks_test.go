@@ -23,14 +23,14 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
 		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"nested"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"},
-		{"import"}, {"gitops"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
+		{"import"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
-	// integration/commands follows the first of these, and package kubelets the next three. restore_test.go makes Velero's writes.
-	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "velero")
+	// integration/commands follows the first of these, and package kubelets the next five. restore_test.go makes Velero's writes.
+	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "add-team", "logs", "velero")
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
 	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
 	// No test executes these pages. integration/faults and package kubelets have their own copies of the upgrade and of the move to the chart.
-	followed = append(followed, "upgrading", "without-helm", "add-team", "second-interface", "logs", "alerts")
+	followed = append(followed, "upgrading", "without-helm", "alerts")
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)
@@ -59,6 +59,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 			r.prelude = fmt.Sprintf("cd %q; export KVNET_URL=http://%s; binary=%q external=%q office=%q\n%s",
 				r.dir, k.Servers[0].REST, k.Servers[0].Binary, k.Host(lab.External).NS.Name, office.NS.Name, taskCommands)
 			defer r.deleteAll(ctx, t)
+			r.must(t, ctx, "kubectl delete events --all -A") // of the last task's deletions
 			r.run(ctx, t, fmt.Sprintf("ln -s %q/../../deploy .; echo ssh-ed25519 AAAA >id_ed25519.pub", here))
 			if slices.Contains(pages, "dns") {
 				r.run(ctx, t, "kubectl create -f - <<<'"+nodeEgress+"'")
@@ -67,6 +68,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 			for _, page := range pages {
 				r.follow(ctx, t, page)
 			}
+			r.expectNoWarnings(ctx, t)
 		})
 	}
 }
@@ -208,6 +210,37 @@ func (r *taskRun) expect(ctx context.Context, t *testing.T, command, shown strin
 		t.Logf("$ %s\n%s", command, out)
 		return nil
 	})
+}
+
+// expectNoWarnings requires that kvnet has nothing to report while the VMs run, are stopped and start again.
+func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
+	check := func(state string) {
+		for name := range r.vms {
+			r.expect(ctx, t, "kubectl get kport | grep ^"+name, "… "+state+" …")
+		}
+		r.expect(ctx, t, "kvnet check", "Problems: 0. Warnings: 0. …")
+	}
+	check("Running")
+	starts := map[*kubevirt.VM]*kubevirt.Sequence{}
+	for _, v := range r.vms {
+		node := v.Node()
+		finish(ctx, t, v.Stop())
+		starts[v] = v.Start(node)
+	}
+	check("Stopped")
+	for _, step := range []kubevirt.Step{kubevirt.PodListed, kubevirt.Plugged} {
+		for _, start := range starts {
+			through(ctx, t, start, step)
+		}
+		check("…")
+	}
+	for _, start := range starts {
+		finish(ctx, t, start)
+	}
+	check("Running") // the guests have not asked for leases yet
+	if events := r.must(t, ctx, "kubectl get events -A --no-headers --field-selector type=Warning 2>/dev/null"); events != "" {
+		t.Errorf("a correct setup has Warning events:\n%s", events)
+	}
 }
 
 // pattern matches a line of output. An ellipsis stands for any text, and an address that kvnet chose for any in its /24.

@@ -76,7 +76,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	}
 	c.WaitComplete(t)
 	c.Run(t, "kubectl wait -A kvnet-team --all --for condition=Ready --timeout 3m")
-	c.Until(t, testcluster.Kvnet+"check")
+	expectNoWarnings(t, c.Cluster)
 
 	t.Run("VMs reach the outside and nothing else", c.testIsolation)
 	t.Run("a VM is reached by its own team only", c.testTeams)

@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -17,55 +14,6 @@ import (
 	"kvnet/integration/probe"
 	"kvnet/internal/pause"
 )
-
-// capturePage is one reader's way through docs/tasks/capture.md.
-type capturePage struct {
-	c            *testcluster.Cluster
-	dir, prelude string
-	blocks       [][]string
-}
-
-func newCapturePage(t *testing.T, c *testcluster.Cluster) *capturePage {
-	p := &capturePage{c: c, dir: t.TempDir()}
-	p.prelude = fmt.Sprintf(`kvnet() { %s "$@"; }; ln -sfn $PWD/deploy %s/deploy; cd %[2]s; `, testcluster.Kvnet, p.dir)
-	p.blocks = pageBlock.FindAllStringSubmatch(strings.ReplaceAll(c.Run(t, "cat docs/tasks/capture.md"), "node1", "w1"), -1)
-	return p
-}
-
-// follow follows the next blocks. It repeats a console block until it prints what the page shows.
-func (p *capturePage) follow(t *testing.T, blocks int) {
-	t.Helper()
-	for _, block := range p.blocks[:blocks] {
-		switch language, text := block[1], block[2]; language {
-		case "yaml":
-			if err := os.WriteFile(filepath.Join(p.dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		case "sh":
-			p.c.Run(t, p.prelude+text)
-		default:
-			for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
-				command, shown, _ := strings.Cut(step, "\n")
-				testcluster.Eventually(t, command, func() error { return p.prints(t, command, shown) })
-			}
-		}
-	}
-	p.blocks = p.blocks[blocks:]
-}
-
-func (p *capturePage) prints(t *testing.T, command, shown string) error {
-	out, err := p.c.Try(p.prelude + "exec 2>&1; " + command)
-	if err != nil {
-		return err
-	}
-	for line := range strings.Lines(shown) {
-		if !regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(line)), "…", ".*")).MatchString(out) {
-			return fmt.Errorf("the page shows %q, but the output is\n%s", line, out)
-		}
-	}
-	t.Logf("$ %s\n%s", command, out)
-	return nil
-}
 
 // repeating calls send again and again while f runs, because a script does not tell when its capture has begun.
 func repeating(t *testing.T, send func(context.Context), f func()) {
@@ -101,7 +49,7 @@ func TestCapture(t *testing.T) {
 	const capture = testcluster.Kvnet + "capture default/vm1 -w - "
 	refused(t, c.Shell, capture, "captures are off on node w1: set capture=true")
 
-	page := newCapturePage(t, c)
+	page := openPage(t, c, "capture", "node1", "w1")
 	page.follow(t, 1)
 	c.Run(t, "kubectl -n kvnet rollout status daemonset/kvnet-agent --timeout 8m")
 	// The client's script fails, because the guest has its address already.
@@ -112,7 +60,8 @@ func TestCapture(t *testing.T) {
 	ssh := netip.AddrPortFrom(vm2.IP, 22)
 	harness.ServeTCP(t, vm2.NS, ssh)
 	repeating(t, func(ctx context.Context) { _, _ = probe.AskTCP(ctx, vm1.NS, 0, ssh) }, func() { page.follow(t, 1) })
-	page.follow(t, len(page.blocks))
+	page.finish(t)
+	expectNoWarnings(t, c)
 
 	t.Run("it has no packet of another VM", func(t *testing.T) {
 		c.Apply(t, testcluster.Manifest("vm3", "app", "{}"))

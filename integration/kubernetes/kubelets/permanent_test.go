@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -106,25 +105,10 @@ func TestAGuestThatKeepsItsDiskKeepsItsNetwork(t *testing.T) {
 	}
 }
 
-var pageBlock = regexp.MustCompile("(?s)```(yaml|sh|console)\n(.*?)```")
-
 // followRestore follows a section of docs/tasks/restore-chart.md in a directory. It repeats a console block until it lists the objects.
 func followRestore(t *testing.T, c *testcluster.Cluster, section, dir string) {
 	_, text, _ := strings.Cut(c.Run(t, "cat docs/tasks/restore-chart.md"), "## "+section)
 	text, _, _ = strings.Cut(text, "\n## ")
-	blocks := pageBlock.FindAllStringSubmatch(strings.ReplaceAll(text, "registry.example.net/kvnet:v1", "localhost/kvnet:latest"), -1)
-	if len(blocks) == 0 {
-		t.Fatalf("the section %q has no commands", section)
-	}
-	prelude := fmt.Sprintf(`kvnet() { %s "$@"; }; ln -sfn $PWD/deploy %s/deploy; cd %[2]s; `, testcluster.Kvnet, dir)
-	for _, block := range blocks {
-		switch language, text := block[1], block[2]; language {
-		case "yaml":
-			saveBlock(t, dir, text)
-		case "sh":
-			t.Log(c.Run(t, prelude+text))
-		default:
-			t.Log(c.Until(t, prelude+strings.ReplaceAll(text, "$ ", ""), "web-1", "web-2", "edge"))
-		}
-	}
+	adapt := strings.NewReplacer("registry.example.net/kvnet:v1", "localhost/kvnet:latest", "get routers,ports\n", "get routers,ports\nweb-1\nweb-2\nedge\n")
+	newTaskPage(t, c, dir, adapt.Replace(text)).finish(t)
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,12 +14,14 @@ import (
 	"kvnet/integration/netns"
 )
 
-// testTasks follows the pages of docs/tasks that need kube-proxy, each with a new first VM in the namespace default.
+// testTasks follows the pages of docs/tasks that need kubelets or kube-proxy, each with a new first VM in the namespace default.
 func (c *bareCluster) testTasks(t *testing.T) {
 	c.Run(t, "kubectl apply -f deploy/examples/first-vm.yaml")
 	t.Cleanup(func() { c.Run(t, "kubectl delete -f deploy/examples/first-vm.yaml") })
 	t.Run("ordinary-service", c.testOrdinaryServiceTask)
 	t.Run("ssh", c.testSSHTask)
+	t.Run("add-team", c.testAddTeamTask)
+	t.Run("logs", func(t *testing.T) { openPage(t, c.Cluster, "logs", "node1", c.Nodes[0]).finish(t) })
 }
 
 func (c *bareCluster) testOrdinaryServiceTask(t *testing.T) {
@@ -32,35 +33,24 @@ func (c *bareCluster) testOrdinaryServiceTask(t *testing.T) {
 		c.Run(t, "ip route add "+route)
 		t.Cleanup(func() { c.Run(t, "ip route delete "+route) })
 	}
-	dir := t.TempDir()
-	prelude := fmt.Sprintf(`kvnet() { %s "$@"; }; cd %s; `, testcluster.Kvnet, dir)
-	page := strings.ReplaceAll(c.Run(t, "cat docs/tasks/ordinary-service.md"), "--image busybox", "--image localhost/busybox:1 --command")
-	for _, block := range pageBlock.FindAllStringSubmatch(page, -1) {
-		switch language, text := block[1], block[2]; language {
-		case "yaml":
-			saveBlock(t, dir, text)
-		case "sh":
-			c.Run(t, prelude+text)
-		default:
-			for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
-				command, shown, _ := strings.Cut(strings.TrimSpace(step), "\n")
-				if strings.Contains(command, "wget") {
-					shown = greeting
-				}
-				t.Log(c.Until(t, prelude+command, strings.Split(shown, "…")...))
-			}
-		}
-	}
+	page := openPage(t, c.Cluster, "ordinary-service", "--image busybox", "--image localhost/busybox:1 --command", "http://metrics/\n", "http://metrics/\n"+greeting+"\n")
+	page.finish(t)
+	expectNoWarnings(t, c.Cluster)
 	// The pod network of this cluster enforces no NetworkPolicy.
-	c.Run(t, prelude+"kubectl apply --dry-run=server --validate=strict -f only-monitoring.yaml; kubectl delete -f metrics.yaml")
+	c.Run(t, page.prelude+"kubectl apply --dry-run=server --validate=strict -f only-monitoring.yaml; kubectl delete -f metrics.yaml")
 }
 
-// saveBlock saves a page's yaml block under the name in its first line.
-func saveBlock(t *testing.T, dir, text string) {
-	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+// testAddTeamTask also applies the first VM as a member of the team, as the page says that one can.
+func (c *bareCluster) testAddTeamTask(t *testing.T) {
+	openPage(t, c.Cluster, "add-team", "blue", "green", "get kanet\n", "get kanet\nnode-egress\n").finish(t)
+	t.Cleanup(func() { c.Run(t, "kubectl delete namespace green") })
+	c.Until(t, "kubectl -n green get resourcequota networking -o 'jsonpath={.status.used}'", "count/networks.kvnet.io")
+	// KubeVirt's own roles would let the team create the VM.
+	c.Run(t, `kubectl -n green create role vms --verb '*' --resource virtualmachines.kubevirt.io
+		kubectl -n green create rolebinding vms --role vms --group green-team`)
+	c.Until(t, "kubectl -n green apply -f deploy/examples/first-vm.yaml --as someone --as-group green-team")
+	testcluster.Ping(t, c.StartVM(t, "green", "vm1", c.Nodes[2]).NS, testcluster.ExternalIP)
+	expectNoWarnings(t, c.Cluster)
 }
 
 func serveHTTP(t *testing.T, ns *netns.NS, address, body string) {
@@ -103,5 +93,6 @@ func (c *bareCluster) testSSHTask(t *testing.T) {
 	t.Cleanup(func() { _ = sshd.Wait() }) // the context kills it
 
 	c.Until(t, commands("(?s)## Through a node.*?```sh\n(.*?)```")+commands("(?s)## Through a node.*?```console\n\\$ (.*?)```"), vm.IP.String()+"/24")
+	expectNoWarnings(t, c.Cluster)
 	c.Run(t, "kubectl delete -f deploy/examples/first-vm-ssh.yaml")
 }
