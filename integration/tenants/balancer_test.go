@@ -56,6 +56,7 @@ func (s *site) runBalancerCases(last ...balancerCase) {
 		{"source ranges and security groups hold", balancedAccess},
 		{"connections follow their member's state", balancedMembers},
 		{"a member is a client too", memberAsClient},
+		{"a newer load balancer takes no port of the VIP", newerBalancerWaits},
 		{"two virtual addresses of one port are two members", balancedVirtualAddresses},
 		{"connections survive the member's migration", balancedMemberMigrates},
 		{"connections survive the client's migration", balancedClientMigrates},
@@ -381,6 +382,30 @@ func memberAsClient(s *site, b *balancer) {
 	s.must(probe.AskUDP(s.within(timeout), member.NS, 0, b.at(otherUDPPort)))
 	s.must(probe.Ping(s.within(timeout), member.NS, b.vip))
 	s.expectSurvival(hosts{member.host}, b.at(otherTCPPort), member.host, func() { s.migrate(member, otherWorker(member)) })
+}
+
+func newerBalancerWaits(s *site, b *balancer) {
+	client := s.addVM("client", b.clients, w1, 11)
+	member := s.addMember(b, w2, 21)
+	rival := s.addMember(b, w2, 22)
+	s.setMembers(b, member)
+	floating, _ := s.addFloatingIP("fip", b.router, "", b.vip)
+	expectMember := func(want *host) {
+		s.t.Helper()
+		s.settle()
+		s.memberOf(s.hold(client, 0, b.at(tcpPort)), want)
+		s.memberOf(s.hold(s.ext, 0, netip.AddrPortFrom(floating, tcpPort)), want)
+	}
+
+	name := s.newName("a") // sorts before the older one's
+	newer := maps.Clone(b.body)
+	maps.Copy(newer, object{"name": name, "members": []netip.Addr{rival.ip}})
+	older := fmt.Sprint(b.body["name"])
+	s.expectWarning("the newer load balancer", s.create("loadbalancer", name, newer), older)
+	expectMember(member)
+
+	s.write(http.MethodDelete, server.ObjectPath("loadbalancer", older), nil)
+	expectMember(rival)
 }
 
 func balancedVirtualAddresses(s *site, b *balancer) {
