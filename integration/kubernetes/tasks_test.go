@@ -232,7 +232,7 @@ func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
 		for _, start := range starts {
 			through(ctx, t, start, step)
 		}
-		check("…")
+		check("Starting")
 	}
 	for _, start := range starts {
 		finish(ctx, t, start)
