@@ -15,8 +15,26 @@ func LiftedRestrictions(stored, next model.Object) []string {
 	if before == nil {
 		return nil
 	}
-	return lifted("", reflect.ValueOf(before), reflect.ValueOf(restricting(next)))
+	return append(lifted("", reflect.ValueOf(before), reflect.ValueOf(restricting(next))), droppedFromNetwork(stored, next)...)
 }
+
+// droppedFromNetwork warns of the fields without which kvnet does more on a physical network than it did.
+func droppedFromNetwork(stored, next model.Object) (out []string) {
+	before, isNetwork := stored.(*model.Network)
+	if !isNetwork {
+		return nil
+	}
+	now := next.(*model.Network)
+	if !before.ServesDHCP() && now.DHCP == nil {
+		out = append(out, "dhcp was false and is now removed, so kvnet answers DHCP requests instead of the network's own server: "+repeatIt)
+	}
+	if before.PhysicalNetwork != "" && now.PhysicalNetwork == "" && !before.Type.IsTunnel() && !now.Type.IsTunnel() {
+		out = append(out, fmt.Sprintf("physicalNetwork was %s and is now removed, so each node chooses the uplink itself: %s", model.Shown(before.PhysicalNetwork), repeatIt))
+	}
+	return out
+}
+
+const repeatIt = "a write replaces the whole object, so repeat the field to keep it"
 
 // restricting returns the JSON type of an object, or nil if only the items of its lists restrict: those have no identity
 // that lasts from one write to the next.
@@ -48,8 +66,8 @@ func lifted(path string, before, now reflect.Value) (out []string) {
 		switch {
 		case field.Tag.Get("restricts") == "true":
 			if has.IsZero() && !had.IsZero() && !reflect.Indirect(had).IsZero() {
-				out = append(out, fmt.Sprintf("%s was %s and is now removed, which lifts that restriction: a write replaces the whole object, so repeat the field to keep it",
-					joinPath(path, name), cutValue(fmt.Sprint(reflect.Indirect(had)))))
+				out = append(out, fmt.Sprintf("%s was %s and is now removed, which lifts that restriction: %s",
+					joinPath(path, name), cutValue(fmt.Sprint(reflect.Indirect(had))), repeatIt))
 			}
 		case field.Type.Kind() == reflect.Pointer && field.Type.Elem().Kind() == reflect.Struct:
 			out = append(out, lifted(joinPath(path, name), had, has)...)

@@ -78,7 +78,7 @@ func TestValuesWithoutEffectAreNamed(t *testing.T) {
 		write{"POST", "/network", route(""), "hostRoutes[0].nexthop 192.0.2.1 is outside of cidr"},
 		write{"PUT", "/network/n", route(`,{"destination":"192.0.2.1/32","nexthop":"0.0.0.0"}`), ""},
 		write{"PUT", "/network/n", with(route(""), `"dhcp":false`), "hostRoutes[0] has no effect: dhcp is false"},
-		write{"PUT", "/network/n", blocking, ""},
+		write{"PUT", "/network/n", with(blocking, `"dhcp":true`), ""},
 		write{"POST", "/router", `{"name":"r","mac":"02:00:00:00:01:01","internal":["n"]}`, "blockedPrefixes of network n has no effect"},
 		write{"PUT", "/network/n", blocking, "blockedPrefixes of network n has no effect"},
 		write{"PUT", "/router/r", `{"name":"r","mac":"02:00:00:00:01:01","external":{"ip":"10.0.0.3","network":"n"}}`, ""},

@@ -18,7 +18,7 @@ const maxWarnings = 8
 func Warnings(db state.Snapshot, o model.Object) []string { return messages(atWrite(db, o)) }
 
 func atWrite(db state.Snapshot, o model.Object) []*model.Problem {
-	once := warn(displaced(db, o), portConflicts(db, o), holdDownWarnings(db, o), idleExternalFieldsBehind(db, o),
+	once := warn(displaced(db, o), duplicates(db, o), portConflicts(db, o), holdDownWarnings(db, o), idleExternalFieldsBehind(db, o),
 		idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
 	return bounded(append(warnings(db, o), once...))
 }

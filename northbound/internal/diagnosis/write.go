@@ -41,12 +41,7 @@ func Written(db state.Snapshot, o model.Object) []*model.Problem {
 func WrittenNodes(db state.Snapshot, nodes []*model.Node) (out []*model.Problem) {
 	for _, n := range nodes {
 		out = append(out, atWrite(db, n)...)
-		for o := range db.Nodes() {
-			if o.Hostname != n.Hostname && o.DataIP == n.DataIP && n.DataIP.IsValid() {
-				out = append(out, warnf("dataIp %s of %s is also used by %s: tunnels reach only one of them", n.DataIP, model.RefOf(n), model.RefOf(o))...)
-				break
-			}
-		}
+		out = append(out, sharedNodeAddress(db, n)...)
 	}
 	return bounded(out)
 }
